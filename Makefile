@@ -46,11 +46,11 @@ anywhere := $(if $(and $(CCACHE),$(filter file,$(origin CFLAGS))),"-fdebug-prefi
 ldflags := -pthread $(if $(SAN),-fsanitize=$(SAN)) -Wl,--as-needed
 
 # Each module is one static archive; its folder's module.mk lists sources and pkg-config packages.
-modules := base io wire lock place rocks conf report auth rpc live client ufs job raft journal meta master block worker cvfs gateway cli
+modules := base io wire attachment manifest lock place rocks conf report auth rpc live client ufs job raft journal meta master block worker cvfs gateway cli
 include $(wildcard $(addsuffix /module.mk,src/* raft raft/journal meta meta/master worker worker/block fuse gateway cli))
 
 # In link order: a module uses only those behind it.
-link_order := cli gateway cvfs worker block master meta journal raft job client ufs place lock rocks live rpc auth report conf wire io base
+link_order := cli gateway cvfs worker block master meta journal raft job client ufs place lock rocks live rpc auth report conf manifest attachment wire io base
 libs       := $(foreach m,$(link_order),$(if $($(m)_src),$(O)/lib/libcv_$(m).a))
 # Red Hat's RocksDB has nothing for pkg-config. ROCKSDB=DIR: another one than the system's, in DIR/include and DIR/lib.
 ROCKSDB    ?=
@@ -152,7 +152,7 @@ $(O)/bin/cv: $(call objs,src/ufs/ufs_curl_lazy.c)
 # libcurvine: shared (only curvine_* is visible, versioned) and static, with what it stands on.
 soname   := libcurvine.so.0
 # (without the daemons' options; of conf, what reads the addresses of the masters)
-lib_src  := $(filter-out %_options.c,$(foreach m,client place lock rpc auth report io wire base,$($(m)_src)))
+lib_src  := $(filter-out %_options.c,$(foreach m,client place lock rpc auth report io attachment wire base,$($(m)_src)))
 lib_src  += $(addprefix src/conf/,common_options.c config.c config_yaml.c json.c nearest.c options.c)
 .PHONY: libcurvine
 libcurvine: $(O)/lib/$(soname) $(O)/lib/libcurvine.a $(O)/lib/curvine.pc $(O)/include/curvine_error.h

@@ -38,7 +38,7 @@
 #include "client/client_stamp.h"
 #include "conf/daemon.h"
 #include "live/check_in.h"
-#include "meta/meta_format.h"
+#include "meta/format/meta_format.h"
 #include "fuse/cvfs.h"
 #include "fuse/daemon/cvfs_finish.h"
 #include "fuse/daemon/cvfs_link.h"
@@ -47,7 +47,7 @@
 #include "fuse/ops/cvfs_splice.h"
 #include "fuse/supervisor/cvfs_supervisor.h"
 #include "rpc/rpc_supervisor.h"
-#include "wire/attachment_writeback.h"
+#include "attachment/attachment_writeback.h"
 
 #define CONNECT_WAIT_MS 10000
 #define RESUME_WAIT_MS  3000

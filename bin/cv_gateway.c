@@ -28,7 +28,7 @@
 #include "gateway/server.h"
 #include "gateway/webhdfs/webhdfs.h"
 #include "live/check_in.h"
-#include "meta/meta_format.h"
+#include "meta/format/meta_format.h"
 #include "wire/live.h"
 
 static int is_ready(void *arg, char *why, size_t why_size)

@@ -22,7 +22,7 @@
 #include "bin/sections.h"
 #include "conf/daemon.h"
 #include "live/check_in.h"
-#include "meta/meta_format.h"
+#include "meta/format/meta_format.h"
 #include "raft/journal/journal.h"
 #include "raft/journal/tool/journal_tool.h"
 #include "rocks/rocks_abort.h"

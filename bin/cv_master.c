@@ -30,7 +30,7 @@
 #include "bin/sections.h"
 #include "conf/daemon.h"
 #include "live/check_in.h"
-#include "meta/meta_format.h"
+#include "meta/format/meta_format.h"
 #include "conf/data_dirs.h"
 #include "conf/dir_lock.h"
 #include "meta/master/db/master_check.h"

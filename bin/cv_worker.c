@@ -25,7 +25,7 @@
 #include "bin/sections.h"
 #include "conf/daemon.h"
 #include "live/check_in.h"
-#include "meta/meta_format.h"
+#include "meta/format/meta_format.h"
 #include "conf/data_dirs.h"
 #include "rocks/rocks_abort.h"
 #include "ufs/ufs.h"

@@ -38,14 +38,14 @@
 
 #include "base/error.h"
 #include "base/text.h"
-#include "meta/meta_format.h"
-#include "meta/meta_leases.h"
+#include "meta/format/meta_format.h"
+#include "meta/table/meta_leases.h"
 #include "meta/meta_ops.h"
 #include "wire/access.h"
 #include "wire/message.h"
 
 struct meta;
-struct redo_row; /* meta/meta_redo.h */
+struct redo_row; /* meta/format/meta_redo.h */
 
 /* --- the base ------------------------------------------------------------------------------------------------- */
 

@@ -2,7 +2,7 @@
 /*
  * Inside the namespace core: the state, and what its files offer one another. For users: meta.h.
  *
- * Each line calls those below it, never above:
+ * From the top down; "make circles" checks that no files call each other:
  *
  *      run/              the life of the namespace; requests are made, decoded, fetched and run
  *      op/meta_op.c      the table of operations           op/meta_op_*.c  what they do
@@ -10,25 +10,15 @@
  *      writeback/task/   the queue of write-back becomes tasks for workers
  *      step/             what operations share: names, content, quotas, the trash, provisional changes, checks of rows
  *      writeback/        the queue of changes for an attachment's store (writeback/writeback.h)
- *      meta_subtree.c    what a key may reach              meta_origin.c   keys of under file systems
- *      meta_overwrite.c  changes of existing bytes
- *      meta_replica.c    replicas of written blocks        meta_pause.c    the leader takes the writers' turn
- *      meta_attachment.c what attachments allow            meta_access.c   permissions
- *      meta_acl.c        access control lists
- *      meta_own.c        whose own an inode is
- *      meta_batch.c      closing, committing, undoing, applying batches
- *      meta_put.c        rows into the open batch
- *      meta_notice.c     who holds a lease, and hears      meta_leases.c   the table of leases
- *      meta_watch.c      many directories under one lease
- *      meta_catalog.c    whole attachments under one lease
- *      meta_resident.c   what rows mean for what is always in memory
- *      meta_usage.c      the sums of quotas
- *      meta_scan.c       ranges through the layers         meta_see.c      single rows through the layers
- *      meta_session.c    sessions, slots, open handles     meta_registry.c attachments and workers, in memory
- *      meta_record.c     committed records, in memory      meta_bookmark.c where removals of trees have stopped
- *      meta_fresh.c      when names of stores were last compared
- *      meta_tree.c       resident nodes and names          meta_rows.c     rows, delta
- *      meta_redo.c       log entries                       meta_format.c   rows as bytes
+ *      access/           permissions, access control lists, and what a key may reach
+ *      attachment/       what attachments allow, and their keys in stores
+ *      meta_replica.c    replicas of written blocks
+ *      batch/            rows are read through the layers, put into the open batch, and committed or undone
+ *      lease/            who holds a lease, a catalog, a turn or an own directory, and hears of changes
+ *      meta_usage.c      the sums of quotas                meta_record.c   committed records, in memory
+ *      meta_rows.c       rows, delta
+ *      table/            what is in memory: the tree, sessions, leases, attachments, the age of listings
+ *      format/           rows and log entries as bytes
  *
  * An operation is one function (op/meta_op_*.c) that runs twice: dry, under the shared lock, on whatever thread has the
  * request, to find what is not in memory; then on the scribe, for good. It first sees all it needs (see_*), checks, and
@@ -45,16 +35,16 @@
 #include "base/hash.h"
 #include "base/list.h"
 #include "meta/meta.h"
-#include "meta/meta_bookmark.h"
-#include "meta/meta_fresh.h"
+#include "meta/table/meta_bookmark.h"
+#include "meta/table/meta_fresh.h"
 #include "meta/meta_record.h"
 #include "lock/locks.h"
-#include "meta/meta_redo.h"
+#include "meta/format/meta_redo.h"
 #include "meta/meta_rows.h"
-#include "meta/meta_tree.h"
+#include "meta/table/meta_tree.h"
 #include "meta/meta_usage.h"
-#include "meta/meta_session.h"
-#include "meta/meta_registry.h"
+#include "meta/table/meta_session.h"
+#include "meta/table/meta_registry.h"
 #include "wire/data_flags.h"
 #include "wire/meta_flags.h"
 #include "wire/own.h"
@@ -489,7 +479,7 @@ int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_K
 bool origin_is_bucket(const struct run *u, uint32_t attachment);
 /* A read-only bucket whose directories have no attributes. Any key below a directory confirms it. */
 bool origin_is_plain(const struct run *u, uint32_t attachment);
-/* The stored record of a file or directory (wire/object_record.h); empty if it has none, or one that has lapsed. */
+/* The stored record of a file or directory (attachment/object_record.h); empty if it has none, or one that has lapsed. */
 int origin_record_see(struct run *u, const struct meta_inode *i, struct text *ret);
 /* It will have another place here: ufs_at becomes its whole key (in `key`, which must stay). */
 int origin_pin(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);

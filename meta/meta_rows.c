@@ -10,7 +10,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/search.h"
-#include "meta/meta_redo.h"
+#include "meta/format/meta_redo.h"
 
 uint32_t row_hash(enum meta_table table, struct text key)
 {

@@ -12,7 +12,7 @@
 
 #include "base/link_table.h"
 #include "base/list.h"
-#include "meta/meta_format.h"
+#include "meta/format/meta_format.h"
 #include "wire/quota.h"
 
 struct meta;

@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "cli/ask/cluster_view.h"
 #include "cli/ask/connect.h"
-#include "wire/attachment_writeback.h"
+#include "attachment/attachment_writeback.h"
 
 void cli_say_unsaved(struct cli *cli, const char *path, const char *advice)
 {

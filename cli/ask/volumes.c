@@ -3,7 +3,7 @@
 
 #include "base/error.h"
 #include "client/client_ask.h"
-#include "wire/tier.h"
+#include "attachment/tier.h"
 
 static int ask(struct curvine *cv, const struct rec_worker *w, struct buf *body, struct msg_volume_list_answer *ret)
 {

@@ -9,7 +9,7 @@
 #include "cli/ask/connect.h"
 #include "cli/mount/attachment_params.h"
 #include "job/job_end.h"
-#include "wire/manifest.h"
+#include "manifest/manifest.h"
 
 #define BACKUP_PATH_SIZE (PATH_MAX + 320)
 

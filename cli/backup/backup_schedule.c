@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "cli/ask/backup_plan.h"
 #include "wire/operate.h"
-#include "wire/store_name.h"
+#include "attachment/store_name.h"
 
 #define AGAIN_US 200000
 

@@ -17,7 +17,7 @@
 #include "conf/common_options.h"
 #include "conf/data_dirs.h"
 #include "rpc/rpc_heard.h"
-#include "wire/manifest.h"
+#include "manifest/manifest.h"
 
 static int check_dirs(struct restore *x, const struct config *config)
 {

@@ -9,7 +9,7 @@
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"
 #include "wire/meta_flags.h"
-#include "wire/store_name.h"
+#include "attachment/store_name.h"
 
 struct order {
     struct freeze_set set;

@@ -25,7 +25,7 @@
 #include "client/tree_walk.h"
 #include "wire/data_flags.h"
 #include "wire/meta_flags.h"
-#include "wire/tier.h"
+#include "attachment/tier.h"
 
 #define PATH_SIZE    4400
 #define ENTRIES_MAX  1000u /* of a directory: files and directories that are looked at */

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "cli/ask/records.h"
 #include "wire/operate.h"
-#include "wire/store_usage.h"
+#include "attachment/store_usage.h"
 
 struct teams {
     struct curvine *cv;

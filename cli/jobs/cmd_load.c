@@ -8,7 +8,7 @@
 #include "cli/jobs/job_follow.h"
 #include "cli/mount/left_out.h"
 #include "cli/ask/volumes.h"
-#include "wire/tier.h"
+#include "attachment/tier.h"
 
 /* Names that a bucket has and the namespace cannot show should be no surprise later. */
 static void say_left_out(struct job_order *o, struct curvine *cv)

@@ -2,7 +2,7 @@
 /* From the flags of a command that starts a job to the job's record. */
 #include "base/clock.h"
 #include "cli/jobs/job_order.h"
-#include "wire/tier.h"
+#include "attachment/tier.h"
 
 int job_limit_parse(struct cli *cli, const char *text, uint64_t *ret)
 {

@@ -10,7 +10,7 @@
 #include "cli/ask/connect.h"
 #include "cli/jobs/job_order.h"
 #include "cli/mount/store_keys.h"
-#include "wire/store_name.h"
+#include "attachment/store_name.h"
 
 #define LIST_BYTES_MAX (256u << 20)
 

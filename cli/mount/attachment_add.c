@@ -10,7 +10,7 @@
 #include "cli/mount/store_keys.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
-#include "wire/tier.h"
+#include "attachment/tier.h"
 
 #define IS_ROOT   1
 #define SET_MS    10000

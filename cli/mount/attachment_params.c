@@ -11,14 +11,14 @@
 #include "base/printable.h"
 #include "conf/nearest.h"
 #include "ufs/ufs_write.h"
-#include "wire/attachment_writeback.h"
-#include "wire/attachment_owner.h"
-#include "wire/attachment_prefetch.h"
-#include "wire/attachment_staleness.h"
+#include "attachment/attachment_writeback.h"
+#include "attachment/attachment_owner.h"
+#include "attachment/attachment_prefetch.h"
+#include "attachment/attachment_staleness.h"
 #include "wire/replica.h"
-#include "wire/store_name.h"
-#include "wire/store_usage.h"
-#include "wire/tier.h"
+#include "attachment/store_name.h"
+#include "attachment/store_usage.h"
+#include "attachment/tier.h"
 
 static const struct {
     const char *scheme, *name;

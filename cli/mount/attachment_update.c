@@ -10,8 +10,8 @@
 #include "cli/mount/mount.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
-#include "wire/attachment_writeback.h"
-#include "wire/store_name.h"
+#include "attachment/attachment_writeback.h"
+#include "attachment/store_name.h"
 
 #define UPDATE_MS 60000 /* the store is asked, perhaps more than once */
 

@@ -24,8 +24,8 @@
 #include "cli/host/mounts.h"
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
-#include "wire/store_name.h"
-#include "wire/tier.h"
+#include "attachment/store_name.h"
+#include "attachment/tier.h"
 
 /* ---- list ----------------------------------------------------------------------------------------------------------------- */
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * How objects are stored. An object is a regular file, or a directory under a key that ends with a slash. What a file cannot say is in its
- * *record* (wire/object_record.h). An attached bucket gets the record with the object, and is asked once for that of its own objects.
+ * *record* (attachment/object_record.h). An attached bucket gets the record with the object, and is asked once for that of its own objects.
  *
  * A write through a mount ends the record. Without one, the ETag is that of the file's object in an attached bucket, or is made of inode
  * and version. A directory is an object if it was PUT, or if it is empty and the gateway has not made it for the keys below it. Such an
@@ -10,7 +10,7 @@
 #pragma once
 
 #include "gateway/s3/s3_call.h"
-#include "wire/object_record.h"
+#include "attachment/object_record.h"
 
 #define PLACE_TRIES 20 /* while others prune the directories that we make */
 #define EMPTY_MD5   "d41d8cd98f00b204e9800998ecf8427e"

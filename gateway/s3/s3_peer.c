@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "wire/object_record.h"
+#include "attachment/object_record.h"
 #include "wire/writeback_flags.h"
 
 #define FIELD_MODE  "x-amz-meta-mode"

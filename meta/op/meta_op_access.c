@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#include "meta/meta_access.h"
+#include "meta/access/meta_access.h"
 #include "meta/writeback/writeback.h"
 
 /* Returns `refusal` if the inode is in the attachment. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The part of attachment_update that changes between read-only and writable (meta/meta_access.h). */
+/* The part of attachment_update that changes between read-only and writable (meta/access/meta_access.h). */
 #pragma once
 
 #include "meta/op/meta_op.h"

@@ -6,8 +6,8 @@
 #include <errno.h>
 
 #include "base/bound.h"
-#include "meta/meta_freeze.h"
-#include "meta/meta_subtree.h"
+#include "meta/attachment/meta_freeze.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_eviction.h"
 #include "meta/step/meta_quota.h"
@@ -16,12 +16,12 @@
 #include "meta/step/meta_trash.h"
 #include "meta/op/meta_op_access.h"
 #include "meta/writeback/writeback.h"
-#include "wire/hidden_url.h"
+#include "attachment/hidden_url.h"
 #include "wire/meta_flags.h"
-#include "wire/attachment_prefetch.h"
-#include "wire/attachment_staleness.h"
-#include "wire/tier.h"
-#include "wire/store_usage.h"
+#include "attachment/attachment_prefetch.h"
+#include "attachment/attachment_staleness.h"
+#include "attachment/tier.h"
+#include "attachment/store_usage.h"
 
 /* --- attaching ------------------------------------------------------------------------------------------------------------ */
 

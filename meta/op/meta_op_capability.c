@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* MSG capability: what a client of a worker may do with the content of files. The request runs with that client's rights. */
-#include "meta/meta_acl.h"
-#include "meta/meta_job.h"
-#include "meta/meta_own.h"
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_acl.h"
+#include "meta/format/meta_job.h"
+#include "meta/lease/meta_own.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 
 #define ALL_RIGHTS (FILE_LOOK | FILE_READ | FILE_WRITE)

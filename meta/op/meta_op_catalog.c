@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Pages for the catalogs of clients, and how fresh their directories are. Neither request waits for a store. */
 #include "base/clock.h"
-#include "meta/meta_catalog.h"
-#include "meta/meta_own.h"
-#include "meta/meta_subtree.h"
-#include "meta/meta_watch.h"
+#include "meta/lease/meta_catalog.h"
+#include "meta/lease/meta_own.h"
+#include "meta/access/meta_subtree.h"
+#include "meta/lease/meta_watch.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"

@@ -9,8 +9,8 @@
  * refuse older ones.
  */
 #include "meta/op/meta_op.h"
-#include "meta/meta_overwrite.h"
-#include "meta/meta_own.h"
+#include "meta/lease/meta_overwrite.h"
+#include "meta/lease/meta_own.h"
 #include "meta/step/meta_quota.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"

@@ -14,8 +14,8 @@
  */
 #include "base/bound.h"
 #include "meta/step/meta_move.h"
-#include "meta/meta_own.h"
-#include "meta/meta_pause.h"
+#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_pause.h"
 #include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"

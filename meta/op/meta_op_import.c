@@ -19,15 +19,15 @@
 
 #include "base/xattr_list.h"
 #include "base/log.h"
-#include "meta/meta_changes.h"
-#include "meta/meta_freeze.h"
+#include "meta/attachment/meta_changes.h"
+#include "meta/attachment/meta_freeze.h"
 #include "meta/meta_path.h"
 #include "meta/step/meta_quota.h"
-#include "meta/meta_reserved.h"
+#include "meta/access/meta_reserved.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback_item.h"
-#include "wire/store_time.h"
+#include "attachment/store_time.h"
 
 #define REWRITTEN_NS 2000000000ull
 

@@ -4,7 +4,7 @@
  */
 #include <errno.h>
 
-#include "meta/meta_catalog.h"
+#include "meta/lease/meta_catalog.h"
 #include "meta/step/meta_quota.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Inodes: attributes, access, the target of a symlink, the file system's figures. */
-#include "meta/meta_catalog.h"
+#include "meta/lease/meta_catalog.h"
 #include "meta/step/meta_quota.h"
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"

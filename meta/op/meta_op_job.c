@@ -5,8 +5,8 @@
  */
 #include "base/bound.h"
 #include "base/bytes.h"
-#include "meta/meta_job.h"
-#include "meta/meta_subtree.h"
+#include "meta/format/meta_job.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 
 #define PAGE_KEY_BYTES 13

@@ -4,11 +4,11 @@
  * page begins after a name, which need not exist any more. A directory that is complete in the tree and not large is
  * answered from there; any other by merging the layers and the base.
  */
-#include "meta/meta_changes.h"
-#include "meta/meta_freeze.h"
-#include "meta/meta_subtree.h"
+#include "meta/attachment/meta_changes.h"
+#include "meta/attachment/meta_freeze.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
-#include "meta/meta_own.h"
+#include "meta/lease/meta_own.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The messages about file locks. Only locks_tell writes to the log; the rules are in src/lock. */
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 

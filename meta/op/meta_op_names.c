@@ -3,8 +3,8 @@
 #include <dirent.h>
 
 #include "meta/step/meta_quota.h"
-#include "meta/meta_subtree.h"
-#include "meta/meta_watch.h"
+#include "meta/access/meta_subtree.h"
+#include "meta/lease/meta_watch.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Files as objects (wire/object_record.h). A listing tells little about an object. So the first gateway that serves one has the bucket
+ * Files as objects (attachment/object_record.h). A listing tells little about an object. So the first gateway that serves one has the bucket
  * asked, and the answer becomes the file's record. It lasts as long as the inode, which an import replaces with its object.
  */
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "meta/meta_freeze.h"
+#include "meta/attachment/meta_freeze.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_xattr.h"
-#include "wire/object_record.h"
+#include "attachment/object_record.h"
 
 #define FACTS_SIZE     128
 #define PAGE_DEPTH_MAX 64

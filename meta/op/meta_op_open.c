@@ -7,10 +7,10 @@
 #include <fcntl.h>
 
 #include "meta/step/meta_quota.h"
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
-#include "meta/meta_overwrite.h"
-#include "meta/meta_own.h"
+#include "meta/lease/meta_overwrite.h"
+#include "meta/lease/meta_own.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/step/meta_eviction.h"

@@ -4,8 +4,8 @@
  * first one, too.
  */
 #include "meta/op/meta_op.h"
-#include "meta/meta_freeze.h"
-#include "meta/meta_own.h"
+#include "meta/attachment/meta_freeze.h"
+#include "meta/lease/meta_own.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"

@@ -7,7 +7,7 @@
 #include <dirent.h>
 
 #include "meta/step/meta_quota.h"
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/step/meta_trash.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"

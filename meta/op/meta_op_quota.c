@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Operations on quotas, and the walk that gives names the quota of their directory (meta_quota.h). */
 #include "base/bound.h"
-#include "meta/meta_own.h"
+#include "meta/lease/meta_own.h"
 #include "meta/step/meta_quota.h"
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_eviction.h"

@@ -4,10 +4,10 @@
 #include <sys/stat.h>
 
 #include "base/bound.h"
-#include "meta/meta_catalog.h"
-#include "meta/meta_own.h"
-#include "meta/meta_subtree.h"
-#include "meta/meta_reserved.h"
+#include "meta/lease/meta_catalog.h"
+#include "meta/lease/meta_own.h"
+#include "meta/access/meta_subtree.h"
+#include "meta/access/meta_reserved.h"
 #include "meta/step/meta_trash.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_eviction.h"

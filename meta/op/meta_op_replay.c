@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/meta_replica.h"
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "wire/meta_flags.h"
 

@@ -4,7 +4,7 @@
  * loses its grant, or bytes that it has not committed yet.
  */
 #include "base/bound.h"
-#include "meta/meta_own.h"
+#include "meta/lease/meta_own.h"
 #include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"

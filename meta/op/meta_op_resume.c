@@ -8,7 +8,7 @@
 #include <errno.h>
 
 #include "base/error.h"
-#include "meta/meta_own.h"
+#include "meta/lease/meta_own.h"
 #include "meta/op/meta_op.h"
 
 /* Without grants, the next write gets a new epoch, and workers refuse what the predecessor still has on its way. */

@@ -9,7 +9,7 @@
  */
 #include <errno.h>
 
-#include "meta/meta_pause.h"
+#include "meta/lease/meta_pause.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 

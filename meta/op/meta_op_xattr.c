@@ -6,7 +6,7 @@
  * begins with the inode's `change` at the time.
  */
 #include "base/bytes.h"
-#include "meta/meta_acl.h"
+#include "meta/access/meta_acl.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"

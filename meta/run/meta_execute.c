@@ -12,11 +12,11 @@
  * does ask of a client that it closes its connection to the old leader before it asks the new one. Answers that say "not
  * now" no slot remembers: the client does ask again having seen them.
  */
-#include "meta/meta_own.h"
+#include "meta/lease/meta_own.h"
 
 #include "meta/step/meta_provisional.h"
 #include "meta/step/meta_quota.h"
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"

@@ -4,7 +4,7 @@
 
 #include "base/bound.h"
 #include "base/log.h"
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 
 #define MARKER_SLOTS 4096u
 

@@ -13,11 +13,11 @@
  * How much space a file takes is asked with every stat(2), so the inode row has the sum of its extent rows, and who changes
  * one of them changes the sum. A file that was first written before level 3 has no sum: it says its size.
  */
-#include "meta/meta_overwrite.h"
+#include "meta/lease/meta_overwrite.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
 #include "meta/writeback/writeback.h"
-#include "wire/attachment_prefetch.h"
+#include "attachment/attachment_prefetch.h"
 #include "wire/meta_flags.h"
 
 uint32_t base_length_of(const struct meta_inode *i, uint32_t block)

@@ -12,7 +12,7 @@
 #pragma once
 
 #include "meta/meta_core.h"
-#include "meta/meta_evicts.h"
+#include "meta/format/meta_evicts.h"
 
 /* Bytes; 0: it does not evict. */
 uint64_t eviction_limit(const struct meta *m, uint32_t attachment);

@@ -3,7 +3,7 @@
 
 #include <dirent.h>
 
-#include "meta/meta_job.h"
+#include "meta/format/meta_job.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_trash.h"
 #include "meta/writeback/writeback_fsck.h"

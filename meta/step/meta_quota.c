@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "meta/step/meta_quota.h"
 
-#include "meta/meta_own.h"
+#include "meta/lease/meta_own.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_eviction.h"
 

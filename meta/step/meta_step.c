@@ -5,12 +5,12 @@
  */
 #include <dirent.h>
 
-#include "meta/meta_acl.h"
-#include "meta/meta_catalog.h"
-#include "meta/meta_own.h"
+#include "meta/access/meta_acl.h"
+#include "meta/lease/meta_catalog.h"
+#include "meta/lease/meta_own.h"
 #include "meta/meta_path.h"
 #include "meta/step/meta_quota.h"
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"

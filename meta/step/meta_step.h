@@ -3,7 +3,7 @@
 #pragma once
 
 #include "meta/meta_core.h"
-#include "wire/attachment_commit.h"
+#include "attachment/attachment_commit.h"
 
 /* In the ufs_flags of a directory: it is final. No storage class has this number. */
 #define UFS_FLAG_FINAL (1u << 30)

@@ -15,7 +15,7 @@
  * memory: a new leader asks again.
  */
 #include "base/bound.h"
-#include "meta/meta_pause.h"
+#include "meta/lease/meta_pause.h"
 #include "meta/writeback/writeback_item.h"
 
 #define SILENCE_NS  (3000 * WRITEBACK_MS)  /* a worker or a client that has not asked for so long is gone */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A queued inode with its row, and the keys that it has and wants. */
-#include "meta/meta_catalog.h"
+#include "meta/lease/meta_catalog.h"
 #include "meta/writeback/writeback_item.h"
 
 #include <inttypes.h>

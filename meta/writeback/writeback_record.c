@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "meta/writeback/writeback_record.h"
 
-#include "wire/object_record.h"
+#include "attachment/object_record.h"
 
 /* A record's row begins with a version and the inode's `change`, which is never 0. */
 static const uint8_t lapsed_head[1 + sizeof(uint64_t)] = {META_ROW_VERSION};

@@ -7,9 +7,9 @@
 
 #include "base/cleanup.h"
 #include "base/error.h"
-#include "wire/hidden_url.h"
+#include "attachment/hidden_url.h"
 #include "wire/meta_flags.h"
-#include "wire/store_name.h"
+#include "attachment/store_name.h"
 
 /* Takes what comes before the separator off the text, and the separator. */
 static struct text split(struct text *rest, char separator)

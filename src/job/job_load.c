@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "job/job_pass.h"
 #include "wire/data_flags.h"
-#include "wire/tier.h"
+#include "attachment/tier.h"
 
 #define BLOCK_MS         300000 /* one block from a slow store */
 #define CHUNK            (1u << 20)

@@ -4,7 +4,7 @@
 #include "base/error.h"
 #include "ufs/ufs_impl.h"
 #include "ufs/ufs_segments.h"
-#include "wire/attachment_prefetch.h"
+#include "attachment/attachment_prefetch.h"
 
 static const char *const verb_names[UFS_VERBS] = {"GET", "HEAD", "PUT", "DELETE", "LIST", "POST"};
 

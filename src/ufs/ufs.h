@@ -22,8 +22,8 @@
 
 #include "base/text.h"
 #include "io/loop.h"
-#include "wire/store_time.h"
-#include "wire/store_usage.h"
+#include "attachment/store_time.h"
+#include "attachment/store_usage.h"
 
 struct ufs;
 

@@ -6,7 +6,7 @@
 
 enum ufs_directory {
     UFS_CHANGING,
-    UFS_FINAL,      /* its entries never change. Its own entry has the ETag FINAL_ETAG (wire/attachment_commit.h) */
+    UFS_FINAL, /* its entries never change. Its own entry has the ETag FINAL_ETAG (attachment/attachment_commit.h) */
     UFS_UNLISTABLE, /* the store answers only for single names in it */
 };
 

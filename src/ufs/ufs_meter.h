@@ -3,7 +3,7 @@
 #pragma once
 
 #include "wire/message.h"
-#include "wire/store_usage.h"
+#include "attachment/store_usage.h"
 
 struct ufs_metered {
     enum ufs_verb verb;

@@ -24,7 +24,7 @@ enum block_request_flag {
     BLOCK_OPEN_AGAIN = 1 << 15,    /* open: the asker has the block open, so this is no new use of it */
 };
 
-/* block_fill: flags also has, from this bit on, the set of tiers (wire/tier.h) that the block is to lie in. */
+/* block_fill: flags also has, from this bit on, the set of tiers (attachment/tier.h) that the block is to lie in. */
 #define BLOCK_TIERS_SHIFT 16
 
 /* The table of generations that block_open gives: words of 32 bits in the host's order, none of them 0. */

@@ -44,7 +44,7 @@ enum job_flag {
     JOB_EVERYWHERE = 1 << 12, /* load, pin, verify: on every worker, not only on each block's owner */
 };
 
-/* load, pin: the flags also have a set of tiers (wire/tier.h), from this bit on. */
+/* load, pin: the flags also have a set of tiers (attachment/tier.h), from this bit on. */
 #define JOB_TIERS_SHIFT 16
 
 enum job_action {

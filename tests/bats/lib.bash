@@ -196,7 +196,7 @@ lacks() {
 }
 
 # The highest feature level that the programs know.
-TOP_LEVEL=$(awk '$2 == "META_FEATURE_LEVEL" { print $3 }' "$CV_ROOT/meta/meta_format.h")
+TOP_LEVEL=$(awk '$2 == "META_FEATURE_LEVEL" { print $3 }' "$CV_ROOT/meta/format/meta_format.h")
 export TOP_LEVEL
 
 # The leader of the cluster that "c" talks to: 1, 2 or 3. Fails while a new leader is taking over.

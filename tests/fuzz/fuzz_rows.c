@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/cleanup.h"
-#include "meta/meta_format.h"
+#include "meta/format/meta_format.h"
 #include "worker/block/disk/block_format.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

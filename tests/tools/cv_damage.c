@@ -14,7 +14,7 @@
 
 #include "base/error.h"
 #include "meta/master/db/master_store.h"
-#include "meta/meta_job.h"
+#include "meta/format/meta_job.h"
 #include "meta/writeback/writeback_item.h"
 
 static struct master_store *store;

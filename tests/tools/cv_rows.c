@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-rows: what a metadata database holds, row by row, as meta/meta_rows.def names it.
+ * cv-rows: what a metadata database holds, row by row, as meta/format/meta_rows.def names it.
  *
  *   cv-rows DATABASE CLUSTER
  *
@@ -73,7 +73,7 @@ static void show_params(struct text params)
         printf(" param %.*s", (int)name.n, name.p);
 }
 
-#include "meta/meta_rows.def"
+#include "meta/format/meta_rows.def"
 // clang-format on
 
 static int show_number(struct text value, int (*decode)(struct text, uint64_t *),

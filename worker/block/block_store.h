@@ -28,7 +28,7 @@
 
 #include "base/cleanup.h"
 #include "wire/data_flags.h"
-#include "wire/tier.h"
+#include "attachment/tier.h"
 
 #define BLOCK_CHUNK_BYTES (1u << 20)
 #define BLOCK_UNIT_BYTES  (1u << 16)

@@ -24,7 +24,7 @@
 #include "base/log.h"
 #include "base/search.h"
 #include "base/thread.h"
-#include "wire/tier.h"
+#include "attachment/tier.h"
 #include "worker/block/store/block_export.h"
 #include "worker/block/disk/block_io.h"
 

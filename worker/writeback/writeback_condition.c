@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "ufs/ufs_write.h"
-#include "wire/attachment_writeback.h"
+#include "attachment/attachment_writeback.h"
 #include "wire/objects.h"
 #include "wire/writeback_flags.h"
 

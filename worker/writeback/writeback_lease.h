@@ -8,7 +8,7 @@
 
 #include "ufs/ufs_segments.h"
 #include "ufs/ufs_upload.h"
-#include "wire/object_record.h"
+#include "attachment/object_record.h"
 #include "wire/writeback_flags.h"
 #include "worker/writeback/writeback_shadow.h"
 #include "worker/writeback/writeback_task.h"

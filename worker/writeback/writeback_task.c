@@ -16,7 +16,7 @@
 #include "base/log.h"
 #include "base/utf8.h"
 #include "base/xattr_changes.h"
-#include "wire/object_record.h"
+#include "attachment/object_record.h"
 #include "wire/objects.h"
 #include "worker/writeback/writeback_condition.h"
 #include "worker/writeback/writeback_lease.h"

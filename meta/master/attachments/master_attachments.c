@@ -4,10 +4,10 @@
 #include <errno.h>
 
 #include "auth/auth_ring.h"
-#include "wire/attachment_prefetch.h"
+#include "attachment/attachment_prefetch.h"
 #include "wire/meta_flags.h"
-#include "wire/store_name.h"
-#include "wire/tier.h"
+#include "attachment/store_name.h"
+#include "attachment/tier.h"
 
 static const struct {
     const char *scheme, *name;

@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 #include "ufs/ufs_text.h"
-#include "wire/attachment_commit.h"
+#include "attachment/attachment_commit.h"
 
 #define VALUE_BYTES 32 /* of the words that choose an API */
 

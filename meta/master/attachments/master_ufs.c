@@ -15,8 +15,8 @@
 #include "meta/master/attachments/master_versions.h"
 #include "ufs/ufs_write.h"
 #include "wire/meta_flags.h"
-#include "wire/attachment_prefetch.h"
-#include "wire/attachment_writeback.h"
+#include "attachment/attachment_prefetch.h"
+#include "attachment/attachment_writeback.h"
 
 #define CHECK_NS   (15 * NS_PER_S) /* a preflight takes at most */
 #define RECHECK_NS (5 * NS_PER_S)  /* after a failure, if nobody else asks the store */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table of leases (meta/meta_leases.h) between the master's threads. The scribe queues notices; the network loop with the holder's
+ * The table of leases (meta/table/meta_leases.h) between the master's threads. The scribe queues notices; the network loop with the holder's
  * connection sends them; an acknowledgement wakes the loops whose answers wait. One mutex guards it all. It is taken after the
  * namespace's lock, never before.
  */

@@ -8,7 +8,7 @@
 #include "auth/auth_key.h"
 #include "base/clock.h"
 #include "meta/master/db/master_store.h"
-#include "wire/manifest.h"
+#include "manifest/manifest.h"
 #include "wire/message.h"
 #include "wire/operate.h"
 #include "wire/record.h"

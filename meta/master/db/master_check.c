@@ -4,7 +4,7 @@
 #include "base/error.h"
 #include "meta/master/db/master_dir.h"
 #include "meta/master/db/master_store.h"
-#include "meta/meta_redo.h"
+#include "meta/format/meta_redo.h"
 
 static int check_row(enum meta_family family, struct text key, struct text value)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Checkpoints: the state of a master at one log index, as a directory beside the state in use, with MANIFEST.cv
- * (wire/manifest.h). The files are hard links, so a checkpoint costs only what has changed since. They serve a peer
+ * (manifest/manifest.h). The files are hard links, so a checkpoint costs only what has changed since. They serve a peer
  * that is too far behind for the log, and backups.
  *
  *      DIR/checkpoint-<index>   the journal's: shared by all receivers, removed by the journal
@@ -13,7 +13,7 @@
 
 #include "base/uuid.h"
 #include "meta/master/db/master_store.h"
-#include "wire/manifest.h"
+#include "manifest/manifest.h"
 
 #define MASTER_CHECKPOINT_PREFIX "checkpoint-"
 #define MASTER_BACKUP_PREFIX     "backup-"

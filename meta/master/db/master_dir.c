@@ -25,7 +25,7 @@
 #include "meta/master/db/master_format.h"
 #include "meta/master/db/master_store.h"
 #include "wire/link.h"
-#include "wire/manifest.h"
+#include "manifest/manifest.h"
 
 /* Ids are handed out from so far above those of a backup: nobody grants so many between it and its loss. */
 #define RESTORE_JUMP (1ull << 36)

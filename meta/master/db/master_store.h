@@ -22,7 +22,7 @@
 #include "base/cleanup.h"
 #include "base/text.h"
 #include "base/uuid.h"
-#include "meta/meta_format.h"
+#include "meta/format/meta_format.h"
 
 struct master_store; /* opaque */
 

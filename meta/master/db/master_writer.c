@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "meta/meta_redo.h"
+#include "meta/format/meta_redo.h"
 
 enum { TIDY_EVERY = 16 /* flushes */ };
 

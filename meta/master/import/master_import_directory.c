@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "meta/master/import/master_import_internal.h"
-#include "wire/object_record.h"
+#include "attachment/object_record.h"
 
 /* ---- those who wait ------------------------------------------------------------------------------------------- */
 

@@ -7,7 +7,7 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
-#include "wire/object_record.h"
+#include "attachment/object_record.h"
 
 #define KEEP_NS      (60 * NS_PER_S) /* pages and credit */
 #define TOP_NS       NS_PER_S        /* other pages wait so long for one from the top of a tree */

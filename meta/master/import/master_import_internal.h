@@ -23,7 +23,7 @@
 #include "meta/master/import/master_import_flat.h"
 #include "meta/master/import/master_import_names.h"
 #include "meta/master/import/master_import_seen.h"
-#include "meta/meta_changes.h"
+#include "meta/attachment/meta_changes.h"
 #include "wire/freeze.h"
 
 #define IMPORT_BUCKETS    4096u

@@ -11,7 +11,7 @@
 #include "ufs/ufs_directory.h"
 #include "ufs/ufs_escape.h"
 #include "ufs/ufs_write.h"
-#include "wire/attachment_commit.h"
+#include "attachment/attachment_commit.h"
 
 #define LOOK_NS (10 * NS_PER_S) /* shorter than people wait: they shall hear why */
 

@@ -32,7 +32,7 @@
 #include "wire/meta_flags.h"
 #include "wire/writeback_flags.h"
 #include "meta/master/top/top.h"
-#include "meta/meta_access.h"
+#include "meta/access/meta_access.h"
 #include "rpc/rpc_probe.h"
 
 #define GROUP_MAX  64   /* looked at under one lock: bounds how long the scribe waits */

@@ -21,7 +21,7 @@
 #include "meta/master/core/master_request.h"
 #include "meta/master/net/master_server.h"
 #include "meta/master/attachments/master_ufs.h"
-#include "meta/meta_changes.h"
+#include "meta/attachment/meta_changes.h"
 #include "rpc/rpc_server.h"
 
 struct master_net {

@@ -11,7 +11,7 @@
 #include "conf/json.h"
 #include "meta/master/live/master_audit.h"
 #include "meta/master/net/master_live.h"
-#include "meta/meta_job.h"
+#include "meta/format/meta_job.h"
 #include "wire/meta_flags.h"
 #include "wire/quota.h"
 #include "wire/writeback_flags.h"

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "meta/master/records/master_records.h"
-#include "wire/store_usage.h"
+#include "attachment/store_usage.h"
 
 struct master_costs;
 struct master_gauges;

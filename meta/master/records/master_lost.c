@@ -13,7 +13,7 @@
 #include "meta/master/core/master_path.h"
 #include "meta/master/records/master_records.h"
 #include "wire/check.h"
-#include "meta/meta_evicts.h"
+#include "meta/format/meta_evicts.h"
 
 #define REVIEW_NS (50 * NS_PER_MS) /* of each second; the search for one name may take longer */
 #define ADVICE    "write it again from a copy, or delete it, unless its disk can come back"

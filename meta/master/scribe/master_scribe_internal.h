@@ -27,7 +27,7 @@
 #include "meta/master/core/master_sessions.h"
 #include "meta/master/workers/master_workers.h"
 #include "meta/master/db/master_writer.h"
-#include "wire/manifest.h"
+#include "manifest/manifest.h"
 
 #define SCRIBE_EXPIRE_MAX  64
 #define SCRIBE_DELTA_STALL 4 /* times flush_bytes: above it nothing is executed or fed until the writer caught up */

@@ -10,7 +10,7 @@
 
 #include "meta/master/db/master_dir.h"
 #include "meta/master/scribe/master_scribe_internal.h"
-#include "meta/meta_redo.h"
+#include "meta/format/meta_redo.h"
 
 static void on_attaching(void *arg, struct msg_link_attach *attach)
 {

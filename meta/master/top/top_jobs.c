@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "meta/master/repair/master_repair.h"
 #include "meta/master/top/top_internal.h"
-#include "meta/meta_job.h"
+#include "meta/format/meta_job.h"
 
 #define ENDED_SHOWN_NS (600 * NS_PER_S)
 #define CHECKPOINT_MS  2000 /* a driver stores its job more often than this */

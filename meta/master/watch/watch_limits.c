@@ -10,7 +10,7 @@
 #include "base/printable.h"
 #include "meta/master/core/master_path.h"
 #include "meta/master/watch/watch_internal.h"
-#include "meta/meta_job.h"
+#include "meta/format/meta_job.h"
 
 #define NEARLY_PERCENT 90
 

@@ -3,7 +3,7 @@
 #include "base/search.h"
 #include "meta/master/watch/watch_internal.h"
 #include "report/rows.h"
-#include "wire/store_usage.h"
+#include "attachment/store_usage.h"
 
 /* What is not in the record yet. master_watch.teams has these, sorted. */
 struct team {

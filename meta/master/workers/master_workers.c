@@ -18,7 +18,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/search.h"
-#include "wire/tier.h"
+#include "attachment/tier.h"
 
 #define REFRESH_NS (10 * NS_PER_MS) /* each renewal of a session asks for the version */
 

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "meta/master/writeback/master_staged.h"
 #include "ufs/ufs_write.h"
-#include "wire/object_record.h"
+#include "attachment/object_record.h"
 #include "wire/writeback_flags.h"
 
 #define ASK_NS          (3 * NS_PER_S) /* a GET of cached bytes waits for this */

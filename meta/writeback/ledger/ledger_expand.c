@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Entries that stand for changes below a directory, which the ledger does not know yet: a rename, or the log of an own directory. */
-#include "meta/meta_own.h"
+#include "meta/lease/meta_own.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
 #define LISTING_NS (10000 * WRITEBACK_MS) /* a listing that brings no name for so long has failed */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The turn of a queued inode. Its unfinished step comes first, then a spill, then its writes. After those it can leave the queue. */
 #include "base/bound.h"
-#include "meta/meta_own.h"
-#include "meta/meta_pause.h"
+#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_pause.h"
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_trash.h"
 #include "meta/writeback/ledger/ledger_rows.h"

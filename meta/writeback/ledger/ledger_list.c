@@ -3,7 +3,7 @@
  * What is unsaved, for cv sync status and cv sync flush. A flush waits until the list has nothing from before its start (G3). So each key
  * that differs is in the list, with the time of the oldest change that the store lacks there.
  */
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 

@@ -5,7 +5,7 @@
  * An entry that cannot go on is looked at again after an eighth of its age, so no lost wake-up can hang it. It also leaves its name with
  * the entry that it waits for, which wakes the last such waiter when it ends.
  */
-#include "meta/meta_pause.h"
+#include "meta/lease/meta_pause.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"

@@ -3,7 +3,7 @@
  * Gives a request to the worker that asks. An upload or copy is the step in its inode's row, and locks its key (K7). A deletion needs no
  * inode, and can simply be repeated. So it is only a ticket and a fence in the key's row, and its report lifts the fence.
  */
-#include "meta/meta_pause.h"
+#include "meta/lease/meta_pause.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
 int ledger_give_deletion(struct ledger *l, struct ledger_entry *e, struct ledger_key *k)

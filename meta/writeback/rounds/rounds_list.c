@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The inodes that differ, and what they wait for. */
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/writeback/rounds/rounds_plan.h"
 
 struct reasons {

@@ -15,7 +15,7 @@
 #include "meta/writeback/rounds/rounds_round.h"
 
 #include "base/bound.h"
-#include "meta/meta_own.h"
+#include "meta/lease/meta_own.h"
 
 #define GATES_MAX 256u
 #define PAGE_MAX  256u

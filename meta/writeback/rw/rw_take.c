@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A worker asks for work. This carries out the plans of the inodes that are due. */
-#include "meta/meta_pause.h"
+#include "meta/lease/meta_pause.h"
 #include "meta/writeback/rw/rw_plan.h"
 
 struct turn {

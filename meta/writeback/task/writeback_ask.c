@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "meta/meta_pause.h"
-#include "meta/meta_subtree.h"
+#include "meta/lease/meta_pause.h"
+#include "meta/access/meta_subtree.h"
 #include "meta/meta_handlers.h"
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_item.h"

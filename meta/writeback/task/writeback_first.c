@@ -17,7 +17,7 @@
  */
 #include <dirent.h>
 
-#include "meta/meta_pause.h"
+#include "meta/lease/meta_pause.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/task/writeback_task.h"

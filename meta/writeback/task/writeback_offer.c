@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The answer to a worker that asks for tasks, whichever planner chooses them. */
 #include "base/log.h"
-#include "meta/meta_pause.h"
+#include "meta/lease/meta_pause.h"
 #include "meta/writeback/task/writeback_task.h"
 
 #define YIELD_MS     100u /* at most between looks at writers that have not yielded */

@@ -8,7 +8,7 @@
 #include "meta/writeback/task/writeback_pass.h"
 
 #include "base/bound.h"
-#include "meta/meta_subtree.h"
+#include "meta/access/meta_subtree.h"
 
 #define WAIT_MAX_NS (10000 * WRITEBACK_MS)
 #define WAIT_SHARE  8                      /* it waits this part of its age, so that long waits cost few rows */

@@ -16,7 +16,7 @@
 #include "base/error.h"
 #include "base/rate.h"
 #include "raft/journal/snapshot/journal_snapshot.h"
-#include "wire/manifest.h"
+#include "manifest/manifest.h"
 
 #define CHECKPOINT_PREFIX "checkpoint-" /* as the master names them */
 #define STAGING           "staging"

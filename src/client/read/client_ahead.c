@@ -26,7 +26,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "client/read/client_read.h"
-#include "wire/attachment_prefetch.h"
+#include "attachment/attachment_prefetch.h"
 #include "wire/meta_flags.h"
 
 #define AHEAD_FIRST  (512u << 10)

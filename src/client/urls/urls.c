@@ -14,7 +14,7 @@
 #include "client/client_thread.h"
 #include "client/url_route.h"
 #include "wire/freeze.h"
-#include "wire/hidden_url.h"
+#include "attachment/hidden_url.h"
 
 #define PATIENCE_MS 1800
 #define REFRESH_MS  10000

@@ -4,7 +4,7 @@
 #include <errno.h>
 
 #include "ufs/ufs_text.h"
-#include "wire/attachment_commit.h"
+#include "attachment/attachment_commit.h"
 
 #define USUAL_ENDPOINT "https://huggingface.co"
 

@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "ufs/hub/hub.h"
 #include "ufs/ufs_text.h"
-#include "wire/attachment_commit.h"
+#include "attachment/attachment_commit.h"
 
 #define PAGES_MAX 10000 /* of one directory: only a server that goes in circles has more */
 #define NO_HUB    "the answer is not that of a Hub: check the parameter endpoint"

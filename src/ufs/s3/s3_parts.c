@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "ufs/ufs_xml.h"
-#include "wire/object_record.h"
+#include "attachment/object_record.h"
 
 void s3_parts_etag(struct text document, char *out, size_t size)
 {

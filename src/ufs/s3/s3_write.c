@@ -5,7 +5,7 @@
 
 #include "ufs/s3/s3.h"
 #include "ufs/s3/s3_parts.h"
-#include "wire/object_record.h"
+#include "attachment/object_record.h"
 
 enum { COPIES = 1, OF_UPLOAD = 2, NUMBERED = 4 };
 

@@ -11,7 +11,7 @@
 #include "base/error.h"
 #include "base/random.h"
 #include "client/client_view.h"
-#include "meta/meta_leases.h"
+#include "meta/table/meta_leases.h"
 #include "tests/unit/unit.h"
 
 enum { HOSTS = 4, DIRECTORIES = 6, NAMES = 3, LEASE_MS = 3000, STEPS = 20000, SEEDS = 12, QUEUE = 256, REQUESTS = 16 };

@@ -24,7 +24,7 @@ static enum mutant {
 #include "client/own/own_tell.c"
 #include "client/own/own_tree.c"
 #include "meta/op/meta_op_changes.c"
-#include "meta/meta_own.c"
+#include "meta/lease/meta_own.c"
 // NOLINTEND(bugprone-suspicious-include)
 
 #include "tests/unit/client/own_world.h"

@@ -5,7 +5,7 @@
 #include "base/error.h"
 #include "client/url_route.h"
 #include "tests/unit/unit.h"
-#include "wire/hidden_url.h"
+#include "attachment/hidden_url.h"
 #include "wire/meta_flags.h"
 
 TEST(a_url_finds_the_attachment_that_covers_it)

@@ -9,7 +9,7 @@
 #include "conf/config.h"
 #include "meta/master/master_daemon.h"
 #include "meta/master/db/master_dir.h"
-#include "meta/meta_format.h"
+#include "meta/format/meta_format.h"
 #include "rpc/rpc_client.h"
 
 static const struct uuid CLUSTER = {{1, 2, 3}};

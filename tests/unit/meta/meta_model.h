@@ -13,7 +13,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "meta/meta_format.h"
+#include "meta/format/meta_format.h"
 #include "wire/meta_flags.h"
 
 struct m_xattr {

@@ -10,7 +10,7 @@
 
 #include <fcntl.h>
 
-#include "meta/meta_leases.h"
+#include "meta/table/meta_leases.h"
 #include "tests/unit/meta/meta_rig.h"
 #include "worker/request/worker_compare.h"
 

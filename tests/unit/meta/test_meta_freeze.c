@@ -2,7 +2,7 @@
 /* The states of a freeze, and imports that arrive late. */
 #include "tests/unit/meta/meta_rig.h"
 
-#include "meta/meta_changes.h"
+#include "meta/attachment/meta_changes.h"
 
 static struct rig g;
 static uint32_t attachment;

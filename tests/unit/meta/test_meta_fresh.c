@@ -5,7 +5,7 @@
  */
 #include "tests/unit/meta/meta_rig.h"
 
-#include "meta/meta_fresh.h"
+#include "meta/table/meta_fresh.h"
 
 #define MS 1000000ull
 

@@ -2,7 +2,7 @@
 /* Names of under file systems: what is not listed yet, taking names over, what happens to those that change or vanish. */
 #include "tests/unit/meta/meta_rig.h"
 
-#include "meta/meta_changes.h"
+#include "meta/attachment/meta_changes.h"
 
 #include <fcntl.h>
 

@@ -41,7 +41,7 @@ static enum mutant {
 #define REPLICA_MUTANT(name) (mutant == (name))
 // NOLINTBEGIN(bugprone-suspicious-include)
 #include "meta/meta_replica.c"
-#include "meta/meta_session.c"
+#include "meta/table/meta_session.c"
 #include "meta/op/meta_op_content.c"
 #include "meta/op/meta_op_copy.c"
 #include "meta/op/meta_op_replica.c"

@@ -20,7 +20,7 @@ static enum mutant {
 #define WRITEBACK_ANY_MUTANT (mutant != NONE)
 #include "meta/writeback/writeback_hold.c" // NOLINT(bugprone-suspicious-include)
 
-#include "meta/meta_leases.h"
+#include "meta/table/meta_leases.h"
 #include "tests/unit/meta/writeback_world.h"
 #include "wire/replica.h"
 

@@ -5,7 +5,7 @@
 #include <errno.h>
 
 #include "base/cleanup.h"
-#include "wire/tier.h"
+#include "attachment/tier.h"
 
 static struct attachment_cache c;
 

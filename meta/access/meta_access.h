@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * An attachment in mode cache changes between read-only and writable by an attachment_update with ATTACHMENT_WRITEBACK. Its flag
+ * ATTACHMENT_WRITABLE says which. The row keeps ATTACHMENT_WRITEBACK once it has had it, and with that its tally and its fences.
+ */
+#pragma once
+
+#include "meta/format/meta_format.h"
+#include "wire/meta_flags.h"
+
+#define META_LEVEL_ACCESS 13
+
+/* The row's flags after an update with these. */
+static inline uint32_t meta_access_flags(const struct meta_attachment_row *row, uint32_t update)
+{
+    if (!(update & ATTACHMENT_WRITEBACK) || !((update ^ row->flags) & ATTACHMENT_WRITABLE))
+        return row->flags;
+    return (row->flags ^ ATTACHMENT_WRITABLE) | ATTACHMENT_WRITEBACK;
+}
+
+/* Must its store take writes then? */
+static inline bool meta_access_writes(const struct meta_attachment_row *row, uint32_t update)
+{
+    const uint32_t flags = meta_access_flags(row, update);
+    return flags & ATTACHMENT_WRITEBACK && (row->mode != ATTACHMENT_CACHE || flags & ATTACHMENT_WRITABLE);
+}

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/access/meta_reserved.h"
+
+#include <errno.h>
+#include <sys/stat.h>
+
+#include "meta/meta_record.h"
+
+#define LOOKS_MAX 1024 /* at keys, and at quotas, for one directory: the scribe holds the namespace meanwhile */
+
+/* so_far: of earlier calls. It goes on after a missing row, so that all are fetched at once. */
+static int holds(struct run *u, const struct meta_inode *dir, uint64_t reserved, int so_far)
+{
+    struct meta_inode i;
+    if (so_far != 0 && so_far != -CV_NOT_PREPARED)
+        return so_far;
+    const uint32_t mark = see_mark(u);
+    int r = see_inode(u, reserved, &i);
+    if (r == 0 && i.nlink && i.attachment == dir->attachment)
+        r = is_above(u, dir->id, &i);
+    see_release(u, mark);
+    return r == 0 || r == -ENOENT || r == -ESTALE ? so_far : r;
+}
+
+int reserved_see(struct run *u, const struct meta_inode *dir)
+{
+    const struct link_table *quotas = &u->m->quotas.all;
+    const bool has_directories = dir->nlink > 2;
+    struct rec_key key;
+    uint32_t looks = 0;
+    int r = 0;
+    if (!S_ISDIR(dir->mode) || quota_on(u->m, dir) || (has_directories && quotas->count > LOOKS_MAX))
+        return S_ISDIR(dir->mode);
+    for (struct rec_record k = {0}; meta_record_next(u->m, RECORD_KEY, k.key, &k);) {
+        if (rec_key_decode(k.value.p, k.value.n, &key) < 0 || !key.subtree)
+            continue;
+        if (key.subtree == dir->id || (has_directories && ++looks > LOOKS_MAX))
+            return 1;
+        if (has_directories)
+            r = holds(u, dir, key.subtree, r);
+    }
+    for (uint32_t k = 0; has_directories && quotas->count && k <= quotas->mask; k++)
+        for (struct link *l = quotas->buckets[k]; l; l = l->next) {
+            const uint64_t directory = container_of(l, struct quota, link)->now.directory;
+            r = directory ? holds(u, dir, directory, r) : r;
+        }
+    return r;
+}

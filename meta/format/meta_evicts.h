@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which attachments are scratch space that evicts. step/meta_eviction.h says what that means. */
+#pragma once
+
+#include "meta/format/meta_format.h"
+#include "wire/meta_flags.h"
+#include "attachment/tier.h"
+
+/* Bytes; 0: it does not evict. */
+static inline uint64_t eviction_limit_of(const struct meta_attachment_row *row)
+{
+    struct attachment_cache cache = {0};
+    if (row->mode != ATTACHMENT_SCRATCH)
+        return 0;
+    for (struct text left = row->params, name, value; meta_param_next(&left, &name, &value);)
+        if (text_equal(name, TEXT(ATTACHMENT_EVICT)))
+            (void)attachment_cache_set(&cache, name, value, NULL);
+    return cache.evict_bytes;
+}

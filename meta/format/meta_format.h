@@ -1,0 +1,283 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What the namespace looks like on disk and in the log: the tables of the metadata database, row keys and row values (in
+ * the log they stand in a redo record: meta_redo.h). Exact: an unknown version, table or presence bit is
+ * -CV_FORMAT_TOO_NEW, a cut or trailing byte -CV_BAD_FORMAT; neither is ever skipped over. No state: any thread.
+ *
+ * Notation: u8, u16, u32, u64 little-endian in values, big-endian in keys (be), so that bytewise order is numeric
+ * order. v = varint: 7 bits a byte, low bits first, at most 10 bytes, shortest form only. z = varint of a signed
+ * difference, zigzag. bytes = v length, then that many bytes.
+ *
+ * Keys (a key in the family "small" or "queue" begins with the table's letter):
+ *
+ *      inode      id be64                                attachment  'M' id be32
+ *      dentry     parent be64, name                      quota       'Q' id be64
+ *      extent     inode be64, block be32                 job         'J' id be64
+ *      ttl        't' due be64, inode be64               worker      'W' id be64
+ *      writeback  'm' see writeback/writeback_item.h     session     'S' id be64
+ *      inline     'i' inode be64                         slot        's' session be64, slot be16
+ *      xattr      'x' inode be64, name                   grant       'g' kind u8
+ *      orphan     'o' inode be64                         state       'a'
+ *      record     'R' kind u8, key                       tally       'Y' attachment be64
+ *      trash      'T' attachment be32, removed ns be64   quota_walk  'q' directory be64
+ *
+ * Values: meta_rows.def has a line for each field. Those that are one thing only begin with a version byte, too:
+ *
+ *      xattr, inline                the bytes after the version
+ *      orphan   since u64 (ns)
+ *      grant    limit v: ids below it were granted at some time. Kind 0: of inodes and sessions; 1: of attachments
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/text.h"
+#include "wire/freeze.h"
+#include "wire/record.h"
+
+#define META_ROW_VERSION 1
+
+/* Records of a level are written only when it is committed (META_OP level, cv upgrade finish).
+ *      1  the beginning
+ *      2  ack modes of attachments: redo kinds level and attachment_set, an ack mode among the flags of an attachment row
+ *      3  holes: INODE_COUNTED and META_HAS_ALLOCATED of an inode row, version 2 of an extent row
+ *   4..   what the META_LEVEL_* names below say
+ * A row that needs nothing of a later level looks as it always did, so a program of version 0.1 reads whatever a
+ * cluster holds whose level was not raised. */
+#define META_FEATURE_LEVEL 13 /* the highest this program knows */
+#define META_LEVEL_ACKS    2
+#define META_LEVEL_STORES  4 /* schemes besides file and s3, and parameters for writing and costs */
+#define META_LEVEL_INTENTS                                                                                             \
+    5 /* META_HAS_INTENT of a writeback row, the lanes with path keys, the parameter "attributes" */
+#define META_LEVEL_ROUNDS                                                                                              \
+    10 /* META_HAS_ROUND of a writeback row, version 2 of a tally, the lanes and marks of rounds */
+#define META_LEVEL_HOLES  3
+#define META_LEVEL_DRAIN  4 /* version 2 of a worker row */
+#define META_LEVEL_PARAMS 3 /* parameters of attachments that version 0.1 has not */
+#define META_LEVEL_WRITEBACK                                                                                           \
+    4 /* ATTACHMENT_WRITEBACK, and with it the tables writeback and tally, and META_HAS_WRITEBACK */
+#define META_LEVEL_RECORDS 4 /* the table record */
+#define META_LEVEL_POSIX   4 /* sessions that use locks, ACLs, immutable and append-only inodes, the trash */
+#define META_LEVEL_BUNDLES 5 /* workers may use block store format 2 */
+#define META_LEVEL_TIERS                                                                                               \
+    7 /* written data in further volumes; the parameters tier, cache_share and ttl; tiers of jobs */
+#define META_LEVEL_EVERYWHERE  8 /* jobs with JOB_EVERYWHERE */
+#define META_LEVEL_OWN         5 /* META_HAS_OWN of an inode row, version 2 of a slot row, the redo kind changes */
+#define META_LEVEL_MARKS       6 /* MARK_EMPTIED, _CHANGES, _FULL, _SPILLS and _FAILED; steps with WRITEBACK_MAY_MOVE */
+#define META_LEVEL_KEYS        7 /* records of the kinds KEY and ACCESS, version 3 of a session row, sealed parameters */
+#define META_LEVEL_GATEWAY     8 /* INODE_STAGED, and the extended attribute OBJECT_XATTR */
+#define META_LEVEL_OBJECTS     6 /* parameters for markers, and for what is set on objects */
+#define META_LEVEL_REPLICAS    7 /* version 3 of an extent row, the redo kind replicas, the parameters replicas and copy */
+#define META_LEVEL_PROVISIONAL 8 /* the slot row of provisional changes */
+#define META_LEVEL_QUOTAS      8 /* the tables quota and quota_walk, META_HAS_QUOTA of an inode row, the redo kind quota */
+#define META_LEVEL_WRITERS     10 /* version 4 of an extent row */
+#define META_LEVEL_HOLDS       10 /* META_HAS_HOLD of a writeback row */
+#define META_LEVEL_ID_MAPS     9  /* keys with SQUASH_UNMAPPED and an id map */
+#define META_LEVEL_TRASH_OPEN  9  /* an orphan row for a file in the trash, while that counts in a quota */
+#define META_LEVEL_PREFETCH    10 /* the attachment parameter prefetch */
+#define META_LEVEL_ADDRESSES   13 /* the attachment parameters aliases, proxy and no_proxy */
+#define META_LEVEL_ENGINES     13 /* attachments of hf://, UFS_FLAG_FINAL, the attachment parameter evict */
+#define META_LEVEL_OLD_KEYS    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a tally, LANE_DOUBT */
+#define META_LEVEL_LEDGER      13 /* META_HAS_SEAL and _LEDGER, version 4 of a tally, the lanes from LANE_INBOX on */
+#define META_LEVEL_PUBLISH     12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */
+#define META_LEVEL_SILENCE     13 /* version 5 of a session row */
+#define META_LEVEL_NAMES       13 /* the parameters order, file_mode, dir_mode and append_only */
+#define META_LEVEL_FREEZE      13 /* version 3 of an attachment row, META_HAS_UFS_VERSION of an inode row */
+#define META_LEVEL_MARKER_PATHS                                                                                        \
+    13                           /* a directory in the parameter markers: older masters would ignore all its patterns */
+#define META_LEVEL_OVERWRITES 10 /* META_HAS_OVERWRITES of an inode row */
+
+#define META_NAME_MAX        255
+#define META_TARGET_MAX      4095
+#define META_XATTR_MAX       65536 /* value; also the sum of an inode's names */
+#define META_ETAG_MAX        255
+#define META_ACL_MAX         2044 /* 255 entries. Two fit where a symlink has its target */
+#define META_TRASH_MAX       288  /* bytes of an encoded trash row */
+#define META_UFS_AT_MAX      2048
+#define META_KEY_MAX         272
+#define META_VALUE_MAX       (META_XATTR_MAX + 16)
+#define META_INODE_MAX       8192 /* bytes of an encoded inode row */
+#define META_SLOT_MAX        80   /* bytes of an encoded slot row */
+#define META_SLOTS_MAX       1024 /* per session */
+#define META_ATTACHMENTS_MAX 1024
+#define META_ATTACHMENT_MAX  16384 /* bytes of an encoded attachment row */
+#define META_PATH_MAX        4096  /* of an attachment, also its uri and the value of a param */
+#define META_PARAMS_MAX      64
+#define META_WORKERS_MAX     4096
+#define META_WORKER_MAX      1100 /* bytes of an encoded worker row */
+#define META_RECORD_HEAD     16   /* bytes of a record row before its content, at most */
+#define META_ROOT            1ull
+#define META_FIRST_ID        1024ull      /* ids below are for what exists from the start */
+#define META_ID_LIMIT        (1ull << 48) /* top 16 bits: the shard, 0 */
+#define META_BLOCK_SHIFT     26           /* of files whose row names no other */
+
+/* The column families of the metadata database. */
+#define META_FAMILIES_(F) F(inode) F(dentry) F(extent) F(queue) F(small)
+enum meta_family {
+#define F(name) META_FAMILY_##name,
+    META_FAMILIES_(F)
+#undef F
+        META_FAMILY_COUNT
+};
+const char *meta_family_name(enum meta_family family); /* "inode" */
+
+/* TABLE(name, code, family, letter); codes are retired, never reused */
+// clang-format off
+#define META_TABLES_(TABLE)                                                                                            \
+    TABLE(inode,   1,  inode,  0)   TABLE(dentry,  2,  dentry, 0)   TABLE(extent,  3,  extent, 0)                        \
+    TABLE(ttl,     4,  queue,  't') TABLE(writeback,  5,  queue,  'm') TABLE(inline,  6,  small,  'i')                      \
+    TABLE(xattr,   7,  small,  'x') TABLE(orphan,  8,  small,  'o') TABLE(attachment,   9,  small,  'M')                      \
+    TABLE(quota,   10, small,  'Q') TABLE(job,     11, small,  'J') TABLE(worker,  12, small,  'W')                      \
+    TABLE(session, 13, small,  'S') TABLE(slot,    14, small,  's') TABLE(grant,   15, small,  'g')                      \
+    TABLE(state,   16, small,  'a') TABLE(record,  17, small,  'R') TABLE(tally,   18, small,  'Y')                      \
+    TABLE(trash,   19, queue,  'T') TABLE(quota_walk, 22, queue, 'q')
+// clang-format on
+enum meta_table {
+#define TABLE(name, code, family, letter) META_TABLE_##name = code,
+    META_TABLES_(TABLE)
+#undef TABLE
+        META_TABLE_COUNT /* the list is in the order of its codes, which may have gaps */
+};
+const char *meta_table_name(enum meta_table table);        /* "inode"; "?" for none of ours */
+enum meta_family meta_table_family(enum meta_table table); /* of a table of ours */
+bool meta_table_known(uint8_t code);
+
+/* --- keys. out has META_KEY_MAX bytes; the length is returned. ------------------------------------------------- */
+uint32_t meta_key_inode(uint64_t inode, uint8_t *out);
+uint32_t meta_key_dentry(uint64_t parent, struct text name, uint8_t *out); /* empty name: the prefix of the directory */
+uint32_t meta_key_extent(uint64_t inode, uint32_t block, uint8_t *out);
+uint32_t meta_key_xattr(uint64_t inode, struct text name, uint8_t *out); /* empty name: the prefix */
+/* Of inline, orphan, quota, quota_walk, job, worker, session. */
+uint32_t meta_key_id(enum meta_table table, uint64_t id, uint8_t *out);
+uint32_t meta_key_slot(uint64_t session, uint32_t slot, uint8_t *out);
+uint32_t meta_key_grant(uint8_t kind, uint8_t *out);
+uint32_t meta_key_attachment(uint32_t attachment, uint8_t *out);
+uint32_t meta_key_state(uint8_t *out);
+uint32_t meta_key_record(uint8_t kind, struct text key, uint8_t *out);
+
+/* Has the key the shape its table gives it? */
+bool meta_key_fits(enum meta_table table, struct text key);
+
+/* --- values. Encoders return the length written to out (its max is stated there). Decoders: -CV_BAD_FORMAT,
+ * -CV_FORMAT_TOO_NEW; decoded text borrows from the value. ------------------------------------------------------- */
+
+/* Which optional fields an inode row has: META_HAS_RDEV ... */
+enum meta_present {
+#define WHEN(name, bit, rule, fields)                 META_HAS_##name = bit,
+#define ROW(name, tag, fields, optional)              fields optional
+#define ROW_OF(type, id, name, tag, fields, optional) fields optional
+#include "meta/format/meta_rows.def"
+};
+
+/* flags of an inode row; also in rec_attr.flags */
+enum inode_flag {
+    INODE_HAS_XATTR = 1,   /* xattr_count > 0: without it a client need not ask (CURVINE_HAS_XATTR) */
+    INODE_HAS_EXTENTS = 2, /* extent rows may exist */
+    INODE_HAS_INLINE = 4,  /* an inline row may exist */
+    INODE_ORPHAN = 8,      /* without a name, kept for open handles or until its rows are purged */
+    INODE_DIRTY = 16,      /* holds data the UFS does not have */
+    /* A directory of a UFS: some of its names, or none, are known here. Neither: what is here is all there is. */
+    INODE_LISTING_PARTIAL = 32,
+    INODE_LISTING_UNKNOWN = 64,
+    INODE_LOCAL_ATTRS = 128, /* modes, owners, times, links the UFS cannot hold: ours are the truth */
+    INODE_COUNTED = 256,     /* written since level 3: `allocated` is what its extent rows hold */
+    INODE_ACL = 512,         /* these two only in rec_attr.flags: the row has the lists themselves */
+    INODE_DEFAULT_ACL = 1024,
+    INODE_IMMUTABLE = 2048, /* chattr +i */
+    INODE_APPEND = 4096,    /* chattr +a */
+    INODE_STAGED = 1 << 20, /* at or below a directory STAGING_NAME (wire/objects.h) */
+    INODE_FLAGS_ALL = 511 | INODE_IMMUTABLE | INODE_APPEND | INODE_STAGED,
+};
+
+/* quota_flags of an inode row */
+enum inode_quota_flag {
+    QUOTA_PENDING = 1, /* a directory with a row in quota_walk: its names may still have another quota */
+    QUOTA_FREED = 2,   /* it has no name, and does not count */
+};
+
+/* What an inode adds to the sums of a quota. */
+struct meta_charge {
+    uint64_t quota; /* 0: nothing */
+    uint64_t bytes, size, space;
+    bool directory, unlisted, pending;
+};
+
+#define META_QUOTA_MAX      128
+#define META_QUOTA_WALK_MAX 272
+
+#define META_WRITEBACK_MAX      11200 /* bytes of an encoded writeback row */
+#define META_TALLY_MAX          480
+#define META_LEDGER_KEY_MAX     384
+#define META_LEDGER_DATA_MAX    4096
+#define META_LEDGER_ENTRY_MAX   6784
+#define META_GENERATION_WORDS   18
+#define META_LEDGER_WORDS       (18 * META_GENERATION_WORDS)
+#define META_LEDGER_COUNTS_MAX  (8 + 8 * META_LEDGER_WORDS)
+#define META_WRITEBACK_PAST_MAX 288
+#define META_UPLOAD_ID_MAX      1023
+#define META_MESSAGE_MAX        400
+
+/* flags of an extent row */
+enum extent_flag {
+    EXTENT_TRACKED = 1,   /* it has the other flags if they apply. Without this, several replicas may differ */
+    EXTENT_UNSETTLED = 2, /* its replicas may differ below the valid length */
+    EXTENT_SUSPECT = 4,   /* one of them may be damaged */
+    EXTENT_FLAGS_ALL = 7,
+};
+
+#define META_REPLICAS_MAX 8
+#define META_STALE_MAX    3
+#define META_EXTENT_MAX   154 /* bytes of an encoded extent row */
+#define META_STATE_SIZE   65
+
+// clang-format off
+/* struct meta_slot_row, meta_slot_encode(), meta_slot_decode() and so on. */
+#define VERSION_AND(name)            uint8_t name;
+#define V64(name)                    uint64_t name;
+#define V32(name)                    uint32_t name;
+#define BELOW(name, limit)           uint32_t name;
+#define FLAGS(name, all)             uint32_t name;
+#define DIFF(type, name, of)         type name;
+#define U8(name)                     uint8_t name;
+#define U16(type, name)              type name;
+#define U32(name)                    uint32_t name;
+#define U64(name)                    uint64_t name;
+#define S64(name)                    int64_t name;
+#define YES(name)                    bool name;
+#define BYTES(name, most)            struct text name;
+#define LIST64(count, name, most)    uint32_t count; uint64_t name[most];
+#define PARAMS(count, name)          uint32_t count; struct text name;
+#define NOT_STORED(type, name)       type name;
+#define WHEN(name, bit, rule, fields) fields
+#define SINCE(version, rule, fields) fields
+#define ROW(name, tag, fields, optional)                                                                               \
+    struct tag { fields optional };                                                                                    \
+    uint32_t meta_##name##_encode(const struct tag *row, uint8_t *out);                                                \
+    int meta_##name##_decode(struct text value, struct tag *ret);
+#define ROW_OF(type, id, name, tag, fields, optional)                                                                  \
+    struct tag { type id; fields optional };                                                                           \
+    uint32_t meta_##name##_encode(const struct tag *row, uint8_t *out);                                                \
+    int meta_##name##_decode(type id, struct text value, struct tag *ret);
+#include "meta/format/meta_rows.def"
+// clang-format on
+
+uint32_t meta_u64_encode(uint64_t fixed, uint8_t *out); /* orphan: version, u64. Max: 16 */
+int meta_u64_decode(struct text value, uint64_t *ret);
+uint32_t meta_limit_encode(uint64_t limit, uint8_t *out); /* grant. Max: 16 */
+int meta_limit_decode(struct text value, uint64_t *ret);
+
+#define ATTACHMENT_ROW_ACK 8 /* bit in flags */
+static inline uint8_t meta_attachment_ack(const struct meta_attachment_row *m)
+{
+    return m->flags >> ATTACHMENT_ROW_ACK & 3;
+}
+static inline void meta_attachment_set_ack(struct meta_attachment_row *m, uint8_t ack)
+{
+    m->flags = (m->flags & ~(3u << ATTACHMENT_ROW_ACK)) | (uint32_t)ack << ATTACHMENT_ROW_ACK;
+}
+/* At most META_ATTACHMENT_MAX in a row that decodes. */
+uint32_t meta_attachment_bytes(const struct meta_attachment_row *m);
+/* Params one by one. put: writes at most 16 + both lengths; returns the end. next: false after the last. */
+uint8_t *meta_param_put(uint8_t *p, struct text name, struct text value);
+bool meta_param_next(struct text *params, struct text *name, struct text *value);

@@ -1,0 +1,297 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/lease/meta_catalog.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include "base/clock.h"
+#include "wire/catalog.h"
+#include "wire/meta_flags.h"
+
+#define GROUPS_MAX (1u << 24) /* for up to a billion inodes */
+#define REST_NS    (LEASE_TERM_MS * NS_PER_MS)
+#define SWEEP      4 /* ended recalls that each new one frees */
+
+static_assert(CATALOG_GROUP_INODES == 64, "a group has a word of bits");
+
+/* What catalogs may know of an inode. */
+enum standing { NOT_GIVEN, GIVEN, RECALLED, UNANSWERED };
+
+static uint64_t bit_of(uint64_t id)
+{
+    return 1ull << id % 64;
+}
+
+/* NULL: there is no table. */
+static struct leases *lock(const struct run *u, uint64_t *ret_now_ns)
+{
+    const struct meta_lease_lock *l = &u->m->leases;
+    return l->lock ? l->lock(l->arg, ret_now_ns) : NULL;
+}
+
+static void unlock(const struct run *u)
+{
+    u->m->leases.unlock(u->m->leases.arg);
+}
+
+bool catalog_covers(const struct run *u, uint32_t attachment)
+{
+    return has_ufs(u, attachment);
+}
+
+static uint64_t silence_ns(const struct run *u)
+{
+    return ((uint64_t)u->m->options.session_ms + u->m->options.lease_ms + CATALOG_REGISTER_MS) * NS_PER_MS;
+}
+
+static void tell_holders(struct leases *t, struct lease_change *c, uint64_t attachments)
+{
+    leases_changed(t, c, 0);
+    list_for_each (e, &t->all_holders) {
+        const struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
+        if (h->catalogs & attachments)
+            leases_tell(t, c, h->link.key);
+    }
+}
+
+/* ---- groups ---- */
+
+/* A holder with a new number has lost the notices that were on their way. */
+static bool any_has_missed(const struct leases *t, const struct catalog_group *g, uint64_t now_ns)
+{
+    const uint64_t stamp = g->recall->ticket.mark.stamp;
+    list_for_each (e, &t->all_holders) {
+        const struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
+        if (h->catalogs & bit_of(g->attachment) &&
+            (h->number > stamp || (h->seen < stamp && (h->awaited >= stamp || now_ns >= h->until_ns))))
+            return true;
+    }
+    return false;
+}
+
+/* Let time pass for its recall. NULL: the group is forgotten. Kernels show what catalogs gave them for a lease. */
+static struct catalog_group *advance(const struct run *u, struct leases *t, struct catalog_group *g, uint64_t now_ns)
+{
+    struct catalog_recall *r = g->recall;
+    if (r && !r->shown_until_ns && leases_settled(t, &r->ticket, now_ns)) {
+        buf_fini(&r->ticket.called);
+        r->unanswered = any_has_missed(t, g, now_ns);
+        r->shown_until_ns = now_ns + (r->unanswered ? silence_ns(u) : t->session_ns);
+    }
+    if (!r || !r->shown_until_ns || now_ns < r->shown_until_ns)
+        return g;
+    g->given = 0;
+    if (now_ns < r->changed_ns + REST_NS)
+        return g;
+    leases_group_free(t, g);
+    return NULL;
+}
+
+static struct catalog_group *group_of(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode,
+                                      uint64_t now_ns)
+{
+    for (struct link *l = link_table_find(&t->groups, inode / CATALOG_GROUP_INODES); l; l = link_table_next(l)) {
+        struct catalog_group *g = container_of(l, struct catalog_group, link);
+        if (g->attachment == attachment)
+            return advance(u, t, g, now_ns);
+    }
+    return NULL;
+}
+
+static enum standing standing_in(const struct run *u, struct leases *t, const struct meta_inode *i, uint64_t now_ns)
+{
+    const struct catalog_group *g = group_of(u, t, i->attachment, i->id, now_ns);
+    if (!g || !(g->given & bit_of(i->id)))
+        return NOT_GIVEN;
+    return !g->recall || !g->recall->shown_until_ns ? GIVEN : g->recall->unanswered ? UNANSWERED : RECALLED;
+}
+
+static enum standing standing_of(const struct run *u, const struct meta_inode *i)
+{
+    uint64_t now_ns;
+    struct leases *t = catalog_covers(u, i->attachment) ? lock(u, &now_ns) : NULL;
+    if (!t)
+        return NOT_GIVEN;
+    const enum standing s = standing_in(u, t, i, now_ns);
+    unlock(u);
+    return s;
+}
+
+bool catalog_has(const struct run *u, const struct meta_inode *i)
+{
+    return standing_of(u, i) != NOT_GIVEN;
+}
+
+void catalog_inode_ended(const struct run *u, const struct meta_inode *i)
+{
+    uint64_t now_ns;
+    struct leases *t = i->ufs_at.n ? lock(u, &now_ns) : NULL;
+    if (!t)
+        return;
+    struct catalog_group *g = group_of(u, t, i->attachment, i->id, now_ns);
+    if (g && !(g->given &= ~bit_of(i->id)) && !g->recall)
+        leases_group_free(t, g);
+    unlock(u);
+}
+
+/* ---- granting ---- */
+
+static bool give(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode, uint64_t now_ns)
+{
+    struct catalog_group *g = group_of(u, t, attachment, inode, now_ns);
+    if (!g && t->groups.count < GROUPS_MAX && (g = calloc(1, sizeof(*g)))) {
+        g->attachment = attachment;
+        link_table_add(&t->groups, &g->link, inode / CATALOG_GROUP_INODES);
+    }
+    if (!g || g->recall)
+        return false;
+    g->given |= bit_of(inode);
+    return true;
+}
+
+/* The files of a writable directory stay in catalogs while others are made beside them. */
+void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a)
+{
+    uint64_t now_ns;
+    const bool with_parents = read_only(u, a->attachment);
+    struct leases *t = lock(u, &now_ns);
+    if (!t)
+        return;
+    struct lease_holder *h = leases_holder(t, u->q->caller.session);
+    if (h && now_ns < h->until_ns && h->listens == LISTENS_LEASES) {
+        h->catalogs |= a->entries.count ? bit_of(a->attachment) : 0;
+        rec_for_each (catalog_entry, e, &a->entries)
+            if (!give(u, t, a->attachment, e.attr.inode, now_ns) ||
+                (with_parents && !give(u, t, a->attachment, e.parent, now_ns)))
+                a->recalled |= catalog_group_bit(e.attr.inode);
+        a->holder = h->number;
+        a->stamp = t->stamp;
+    }
+    unlock(u);
+}
+
+/* ---- recalling ---- */
+
+static bool is_change(const struct meta_request *q)
+{
+    return q->type == MSG_open ? q->message.open.flags & (O_ACCMODE | O_TRUNC) : q->type && q->op->once == META_ONCE;
+}
+
+static void sweep(const struct run *u, struct leases *t, uint64_t now_ns)
+{
+    unsigned left = SWEEP;
+    list_for_each_safe (e, &t->recalls)
+        if (!left-- || advance(u, t, list_entry(e, struct catalog_recall, of_age)->group, now_ns))
+            break;
+}
+
+/* The session that wants the change is called like any other. */
+static void begin_recall(const struct run *u, struct leases *t, struct catalog_group *g, uint64_t now_ns)
+{
+    sweep(u, t, now_ns);
+    if (!(g->recall = calloc(1, sizeof(*g->recall))))
+        return;
+    g->recall->group = g;
+    list_init(&g->recall->of_age);
+    struct lease_change c = {
+        .notice = {.kind = NOTICE_CATALOG_RECALL, .inode = g->link.key * CATALOG_GROUP_INODES, .version = g->given},
+        .ticket = &g->recall->ticket,
+        .now_ns = now_ns};
+    tell_holders(t, &c, bit_of(g->attachment));
+}
+
+int catalog_recall(const struct run *u, const struct meta_inode *i)
+{
+    uint64_t now_ns;
+    const bool changes = is_change(u->q) && catalog_covers(u, i->attachment) && !read_only(u, i->attachment);
+    struct leases *t = changes ? lock(u, &now_ns) : NULL;
+    if (!t)
+        return 0;
+    struct catalog_group *g = group_of(u, t, i->attachment, i->id, now_ns);
+    const bool is_given = g && g->given & bit_of(i->id);
+    if (is_given && !g->recall)
+        begin_recall(u, t, g, now_ns);
+    if (g && g->recall) {
+        g->recall->changed_ns = now_ns;
+        list_remove(&g->recall->of_age);
+        list_push_back(&t->recalls, &g->recall->of_age);
+    }
+    const bool waits = is_given && standing_in(u, t, i, now_ns) == GIVEN;
+    unlock(u);
+    return waits ? -CV_OWNED : 0;
+}
+
+/* ---- notices. They have no names, because they also go to clients that may not read the directory. ---- */
+
+static bool may_lose_name(const struct meta_request *q, const struct meta_inode *i)
+{
+    if (!i->nlink)
+        return true;
+    if (q->type == MSG_rename)
+        return i->id != q->message.rename.parent && i->id != q->message.rename.new_parent;
+    return !S_ISDIR(i->mode) && (q->type == MSG_unlink || q->type == MSG_unlink_same || q->type == MSG_remove_below ||
+                                 q->type == MSG_publish);
+}
+
+void catalog_inode_changed(const struct run *u, struct leases *t, const struct lease_change *cause,
+                           const struct meta_inode *i)
+{
+    if (!catalog_covers(u, i->attachment) || standing_in(u, t, i, cause->now_ns) == NOT_GIVEN)
+        return;
+    struct lease_change c = *cause;
+    c.notice.kind = may_lose_name(u->q, i) ? NOTICE_CATALOG_NAME : NOTICE_CATALOG;
+    tell_holders(t, &c, bit_of(i->attachment));
+}
+
+void catalog_atimes_add(const struct run *u, struct catalog_atimes *a, const struct meta_inode *i)
+{
+    uint8_t pair[CATALOG_ATIME_SIZE];
+    put_le64(pair, i->id);
+    put_le64(pair + 8, (uint64_t)i->atime_ns);
+    if (standing_of(u, i) == GIVEN && buf_append(&a->times, pair, sizeof(pair)) == 0)
+        a->attachments |= bit_of(i->attachment);
+}
+
+void catalog_atimes_send(const struct run *u, struct catalog_atimes *a)
+{
+    struct lease_change c = {
+        .notice = {.kind = NOTICE_CATALOG_ATIMES, .name = key_of(a->times.p, (uint32_t)a->times.n)},
+        .ticket = &u->q->ticket};
+    struct leases *t = a->attachments ? lock(u, &c.now_ns) : NULL;
+    if (t) {
+        tell_holders(t, &c, a->attachments);
+        unlock(u);
+    }
+    buf_fini(&a->times);
+}
+
+/* ---- files that are open without a handle ---- */
+
+bool catalog_may_be_open(const struct run *u, const struct meta_inode *i)
+{
+    const enum standing s = S_ISREG(i->mode) ? standing_of(u, i) : NOT_GIVEN;
+    return s == GIVEN || s == UNANSWERED;
+}
+
+bool catalog_recall_failed(const struct run *u, const struct meta_inode *i)
+{
+    return S_ISREG(i->mode) && standing_of(u, i) == UNANSWERED;
+}
+
+/* An orphan's ctime says when it lost its name. */
+bool catalog_keeps_orphan(struct run *u, const struct meta_inode *i)
+{
+    if (u->dry || u->now_ns >= (uint64_t)i->ctime_ns + silence_ns(u) || !catalog_may_be_open(u, i))
+        return false;
+    if (!u->m->purge_again_ns)
+        u->m->purge_again_ns = u->now_ns + silence_ns(u);
+    return true;
+}
+
+void meta_catalog_tick(struct meta *m, uint64_t wall_ns)
+{
+    if (!m->purge_again_ns || wall_ns < m->purge_again_ns)
+        return;
+    m->purge_again_ns = m->purge_cursor = 0;
+    m->purge_scan = true;
+}

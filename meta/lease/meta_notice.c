@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tells the table of leases what answers show and what operations change. */
+#include <sys/stat.h>
+
+#include "meta/access/meta_acl.h"
+#include "meta/lease/meta_catalog.h"
+#include "meta/lease/meta_watch.h"
+
+void meta_on_leases(struct meta *m, const struct meta_lease_lock *lock)
+{
+    m->leases = *lock;
+}
+
+/* NULL: there is no table. */
+static struct leases *lock(const struct run *u, uint64_t *ret_now_ns)
+{
+    const struct meta_lease_lock *l = &u->m->leases;
+    return l->lock ? l->lock(l->arg, ret_now_ns) : NULL;
+}
+
+static void unlock(const struct run *u)
+{
+    u->m->leases.unlock(u->m->leases.arg);
+}
+
+static uint64_t lease_key(const struct meta_inode *i)
+{
+    return S_ISDIR(i->mode) ? lease_on_names(i->id) : lease_on_files(i->parent);
+}
+
+void notice_shown(const struct run *u, const struct meta_inode *i)
+{
+    struct lease_ticket *ticket = &u->q->ticket;
+    uint64_t now;
+    struct leases *t = ticket->refused || ticket->last_key == lease_key(i) ? NULL : lock(u, &now);
+    if (!t)
+        return;
+    leases_grant(t, ticket, u->q->caller.session, lease_key(i), now);
+    unlock(u);
+}
+
+static struct leases *change_begin(const struct run *u, struct lease_change *c, uint64_t key)
+{
+    c->ticket = &u->q->ticket;
+    c->session =
+        u->q->type == MSG_remove_below ? 0 : u->q->caller.session; /* its answer does not say what has changed */
+    struct leases *t = lock(u, &c->now_ns);
+    if (t)
+        leases_changed(t, c, key);
+    return t;
+}
+
+static void tell_one(const struct run *u, struct lease_change *c, uint64_t session)
+{
+    struct leases *t = change_begin(u, c, 0);
+    if (!t)
+        return;
+    leases_tell(t, c, session);
+    unlock(u);
+}
+
+static bool changes_permissions(const struct meta_request *q)
+{
+    if (q->type == MSG_setattr)
+        return q->message.setattr.valid & (SETATTR_MODE | SETATTR_UID | SETATTR_GID);
+    return (q->type == MSG_setxattr && acl_kind_of(q->message.setxattr.name)) ||
+           (q->type == MSG_removexattr && acl_kind_of(q->message.removexattr.name));
+}
+
+void notice_inode(const struct run *u, const struct meta_inode *i)
+{
+    struct lease_change c = {.notice = {.kind = NOTICE_INODE, .inode = i->id, .version = i->change, .size = i->size}};
+    if (i->id >= u->first_id || i->id == u->new_id || u->logged)
+        return;
+    if (u->q->type == MSG_accessed) /* or a thousand readers of one data set would all call each other */
+        return tell_one(u, &c, u->q->caller.session);
+    if (S_ISDIR(i->mode) && changes_permissions(u->q))
+        c.notice.name = TEXT("."); /* the mount must make sure that the kernel takes them: cvfs_notify.h */
+    struct leases *t = change_begin(u, &c, lease_key(i));
+    if (!t)
+        return;
+    for (struct link *l = link_table_find(&u->m->sessions.inodes, i->id); l; l = link_table_next(l)) {
+        uint64_t opener = container_of(l, struct handle, by_inode)->session->link.key;
+        if (opener != c.session)
+            leases_tell(t, &c, opener);
+    }
+    watch_inode_changed(t, &c, i);
+    catalog_inode_changed(u, t, &c, i);
+    unlock(u);
+}
+
+void notice_name(const struct run *u, uint64_t directory, struct text name)
+{
+    struct lease_change c = {.notice = {.kind = NOTICE_NAME, .inode = directory, .name = name}};
+    struct leases *t = u->logged ? NULL : change_begin(u, &c, lease_on_names(directory));
+    if (!t)
+        return;
+    watch_name_changed(t, &c, directory, name);
+    unlock(u);
+}
+
+void notice_all(const struct run *u)
+{
+    struct leases *t = change_begin(u, &(struct lease_change){.notice.kind = NOTICE_ALL}, 0);
+    if (!t)
+        return;
+    watch_all_changed(t, u->q->type == MSG_fsck_repair);
+    unlock(u);
+}
+
+void notice_repeated(const struct run *u)
+{
+    struct lease_change c = {0};
+    struct leases *t = change_begin(u, &c, 0);
+    if (!t)
+        return;
+    leases_wait_for_all(t, &c);
+    unlock(u);
+}
+
+void notice_turn(const struct run *u, uint64_t inode, uint64_t session, bool for_copy)
+{
+    tell_one(u, &(struct lease_change){.notice = {.kind = NOTICE_TURN, .inode = inode, .version = for_copy}}, session);
+}
+
+void notice_give_back(const struct run *u, uint64_t root, uint64_t session)
+{
+    tell_one(u, &(struct lease_change){.notice = {.kind = NOTICE_GIVE_BACK, .inode = root}}, session);
+}
+
+void notice_shown_by(const struct run *u, const struct meta_inode *i, uint64_t session)
+{
+    uint64_t now;
+    struct leases *t = lock(u, &now);
+    if (!t)
+        return;
+    leases_grant(t, &(struct lease_ticket){0}, session, lease_key(i), now);
+    unlock(u);
+}
+
+bool notice_others_know(const struct run *u, uint64_t directory)
+{
+    uint64_t now;
+    struct leases *t = lock(u, &now);
+    if (!t)
+        return false;
+    bool known = leases_held_by_others(t, lease_on_names(directory), u->q->caller.session, now);
+    unlock(u);
+    return known;
+}
+
+void notice_missed(const struct run *u, uint64_t session, uint32_t shown_ms)
+{
+    uint64_t now;
+    struct leases *t = lock(u, &now);
+    if (!t)
+        return;
+    leases_missed(t, session, now + shown_ms * 1000000ull);
+    unlock(u);
+}
+
+void notice_came_back(const struct run *u)
+{
+    uint64_t now;
+    struct leases *t = lock(u, &now);
+    if (!t)
+        return;
+    leases_came_back(t, u->q->caller.session);
+    unlock(u);
+}
+
+bool notice_inheriting(const struct run *u)
+{
+    uint64_t now;
+    const struct leases *t = u->m->sessions.untold ? lock(u, &now) : NULL;
+    if (!t)
+        return false;
+    bool inheriting = leases_inheriting(t, now);
+    unlock(u);
+    return inheriting;
+}
+
+enum hearing notice_hearing(const struct run *u, uint64_t session)
+{
+    uint64_t now;
+    const struct leases *t = lock(u, &now);
+    if (!t)
+        return HEARS_NEVER;
+    const struct lease_holder *h = leases_holder(t, session);
+    enum hearing hearing = !h || !h->number ? HEARS_NEVER : now < h->until_ns ? HEARS_NOW : HEARS_NO_MORE;
+    unlock(u);
+    return hearing;
+}

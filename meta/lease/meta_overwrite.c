@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/lease/meta_overwrite.h"
+
+#include "wire/replica.h"
+
+static bool is_counted(const struct run *u)
+{
+    return u->m->level >= META_LEVEL_OVERWRITES;
+}
+
+void overwrite_count(const struct run *u, struct meta_inode *i)
+{
+    i->overwrites += is_counted(u);
+}
+
+uint64_t overwrite_shown(const struct run *u, const struct meta_inode *i)
+{
+    return is_counted(u) ? i->overwrites + 1 : 0;
+}
+
+/* Writers of 0.3 and before announce nothing. */
+bool overwrite_is_granted(const struct msg_write_grant *msg)
+{
+    return msg->flags & GRANT_IN_PLACE || !(msg->flags & GRANT_ANNOUNCES);
+}
+
+bool overwrite_by_grant(const struct run *u, const struct meta_inode *i, const struct msg_write_grant *msg)
+{
+    if (!is_counted(u) || !overwrite_is_granted(msg))
+        return false;
+    return msg->flags & GRANT_IN_PLACE || i->flags & INODE_HAS_INLINE ||
+           (uint64_t)msg->first_block << block_shift_of(i) < i->size;
+}
+
+bool overwrite_by_inline(const struct meta_inode *i, struct text before, struct text after)
+{
+    for (uint32_t at = 0; at < i->size && at < max(before.n, after.n); at++)
+        if ((at < before.n ? before.p[at] : 0) != (at < after.n ? after.p[at] : 0))
+            return true;
+    return false;
+}
+
+/* Workers refuse the overwrites of a writer whose lease has ended, and it announces them again. */
+bool overwrite_renew(const struct run *u, const struct meta_inode *i, uint64_t but_session)
+{
+    bool any = false;
+    handle_for_each (h, &u->m->sessions, i->id) {
+        const uint64_t session = h->session->link.key;
+        if (!h->overwrites || h->yielded || session == but_session || notice_hearing(u, session) != HEARS_NOW)
+            continue;
+        notice_turn(u, i->id, session, false);
+        any = true;
+    }
+    return any;
+}
+
+int overwrite_stop(const struct run *u, const struct meta_inode *i)
+{
+    if (!is_counted(u) || !(i->flags & INODE_HAS_EXTENTS))
+        return 0;
+    return notice_inheriting(u) ? -CV_BUSY : overwrite_renew(u, i, 0) ? -CV_FILE_CHANGED : 0;
+}

@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "meta/lease/meta_own.h"
+
+#define NO_CLAIMS_NS    1000000000ull
+#define KERNEL_KEEPS_NS (2ull * OWN_SHOWN_MS * 1000000)
+
+static struct meta_slot_row log_of(const struct session *s)
+{
+    const struct slot *slot = session_slot_peek(s, s->slot_count);
+    return slot && s->now_open ? slot->now : (struct meta_slot_row){0};
+}
+
+struct meta_slot_row own_log_of(struct run *u, const struct session *s)
+{
+    const struct slot *slot = session_slot_peek(s, s->slot_count);
+    if (slot)
+        see_depend(u, slot->batch);
+    return log_of(s);
+}
+
+enum meta_owner meta_session_owns(const struct meta *m, uint64_t session)
+{
+    const struct session *s = session_find(&m->sessions, session);
+    return !s || s->uses_locks || !log_of(s).own_count ? META_OWNS_NOTHING : s->awaited ? META_OWNS_AWAITED : META_OWNS;
+}
+
+/* --- one inode --- */
+
+static void call_owner(struct run *u, struct session *s, uint64_t root)
+{
+    s->awaited = true;
+    if (u->called_root != root || !root)
+        notice_give_back(u, root, s->link.key);
+    u->called_root = root;
+}
+
+/* Is it still the own of the session that its row names? 1 or 0. */
+static int is_owned(struct run *u, const struct meta_inode *i, const struct session *s)
+{
+    struct meta_inode root;
+    see_depend(u, s->batch);
+    if (!s->now_open || !i->own_root || (OWN_MUTANT(new_leader_serves) && !s->told && !u->logged))
+        return 0;
+    if (i->own_root == i->id)
+        return 1;
+    uint32_t mark = see_mark(u);
+    int r = see_inode(u, i->own_root, &root);
+    see_release(u, mark);
+    return r == 0 ? root.own_root != 0 : r == -ENOENT ? 0 : r;
+}
+
+/* These change nothing that a log depends on. An owner sends them after its log. */
+static bool may_pass(const struct run *u, const struct meta_inode *i)
+{
+    const struct meta_request *q = u->q;
+    return !q->type || q->type == MSG_accessed || q->type == MSG_reassert ||
+           (q->op_class == META_READ && q->caller.session == i->own_session);
+}
+
+/* Returns 1 for an owned inode that the request may use. */
+static int admit(struct run *u, const struct meta_inode *i)
+{
+    struct session *s = i->own_session ? session_find(&u->m->sessions, i->own_session) : NULL;
+    int owned = s ? is_owned(u, i, s) : 0;
+    if (owned < 0)
+        return owned;
+    if (u->logged)
+        return owned && i->own_session == u->q->caller.session ? 1 : -EPERM;
+    if (owned && !may_pass(u, i)) {
+        call_owner(u, s, i->own_root);
+        return -CV_OWNED;
+    }
+    /* The former owner's kernel may still show it, though no answer of ours gave a lease. */
+    if (s && !owned && !u->dry && u->now_ns < s->gave_back_ns + KERNEL_KEEPS_NS)
+        notice_shown_by(u, i, i->own_session);
+    return owned;
+}
+
+int own_see(struct run *u, const struct meta_inode *i)
+{
+    int r = admit(u, i);
+    return min(r, 0);
+}
+
+int own_prepare(struct run *u, const struct meta_inode *i)
+{
+    const struct session *s = i->own_session ? session_find(&u->m->sessions, i->own_session) : NULL;
+    int r = s ? is_owned(u, i, s) : 0;
+    return min(r, 0);
+}
+
+int own_enter(struct run *u, const struct meta_inode *i)
+{
+    int r = admit(u, i);
+    u->q->ticket.refused |= r == 1; /* logged changes send no notices */
+    return min(r, 0);
+}
+
+bool own_may_be_owned(struct run *u, const struct meta_inode *i)
+{
+    const struct session *s = i->own_session ? session_find(&u->m->sessions, i->own_session) : NULL;
+    return s && own_log_of(u, s).own_count && !OWN_MUTANT(sweep_drops_old);
+}
+
+void own_listed(struct run *u, const struct meta_inode *i)
+{
+    if (i->own_root != i->id || i->own_session == u->q->caller.session ||
+        !session_find(&u->m->sessions, i->own_session))
+        return;
+    u->q->ticket.refused = true;
+    u->lease_cut_ms = u->m->options.lease_ms;
+}
+
+bool own_may_refuse(struct run *u, const struct meta_inode *i)
+{
+    if (u->logged)
+        notice_give_back(u, i->own_root, i->own_session);
+    return !was_answered(u);
+}
+
+/* Blocks may reach a worker and never be told. So the row has their epoch as used, and the next writer gets a later one. */
+void own_inherit(const struct run *u, const struct meta_inode *parent, struct meta_inode *i)
+{
+    i->own_session = parent->own_session;
+    i->own_root = parent->own_root;
+    if (S_ISREG(i->mode))
+        i->epoch = next_epoch(u, i);
+}
+
+/* --- all owners --- */
+
+struct owners_walk {
+    struct run *u;
+    struct buf *ranges;
+    int result;
+};
+
+static bool call_if_owner(void *arg, struct session *s)
+{
+    struct owners_walk *w = arg;
+    if (own_log_of(w->u, s).own_count) {
+        call_owner(w->u, s, 0);
+        w->result = -CV_OWNED;
+    }
+    return true;
+}
+
+static bool is_about_all(const struct meta_request *q)
+{
+    switch (q->type) {
+    case MSG_attachment_remove:
+    case MSG_attachment_set:
+    case MSG_worker_duty:
+    case MSG_evict:
+    case MSG_fsck_repair:
+    case MSG_trash_keep:
+    case MSG_trash_list: return true;
+    case MSG_writeback_status: return q->message.writeback_status.calls_in;
+    default: return false;
+    }
+}
+
+bool own_must_wait_for_all(struct run *u)
+{
+    struct owners_walk w = {.u = u};
+    if (!is_about_all(u->q))
+        return false;
+    session_each(&u->m->sessions, call_if_owner, &w);
+    if (w.result)
+        u->m->no_claims_until_ns = u->m->time_ns + NO_CLAIMS_NS;
+    return w.result != 0;
+}
+
+static bool add_range(void *arg, struct session *s)
+{
+    struct owners_walk *w = arg;
+    const struct meta_slot_row log = own_log_of(w->u, s);
+    const uint64_t range[] = {log.ids_from, log.ids_to};
+    if (log.own_count && !OWN_MUTANT(sweep_drops_untold))
+        w->result = buf_append(w->ranges, range, sizeof(range));
+    const struct slot *provisional = s->replays ? session_slot_peek(s, session_provisional_slot(s)) : NULL;
+    if (provisional && w->result == 0)
+        w->result =
+            buf_append(w->ranges, (uint64_t[]){provisional->now.ids_from, provisional->now.ids_to}, sizeof(range));
+    return w->result == 0;
+}
+
+int own_untold_ids(struct run *u, struct buf *ranges)
+{
+    struct owners_walk w = {.u = u, .ranges = ranges};
+    session_each(&u->m->sessions, add_range, &w);
+    return w.result;
+}
+
+bool own_is_untold(const struct buf *ranges, uint64_t inode)
+{
+    uint64_t range[2];
+    for (size_t at = 0; at < ranges->n; at += sizeof(range)) {
+        memcpy(range, ranges->p + at, sizeof(range));
+        if (inode >= range[0] && inode < range[1])
+            return true;
+    }
+    return false;
+}

@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/table/meta_fresh.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/cleanup.h"
+#include "base/hash.h"
+
+#define FIRST_SETS 1024u
+
+int fresh_init(struct fresh *f, uint32_t slots)
+{
+    uint32_t sets = 1;
+    while (sets * FRESH_WAYS < slots)
+        sets *= 2;
+    *f = (struct fresh){.sets = min(sets, FIRST_SETS), .sets_max = sets};
+    f->slots = calloc((size_t)f->sets * FRESH_WAYS, sizeof(*f->slots));
+    return f->slots ? 0 : -ENOMEM;
+}
+
+void fresh_fini(struct fresh *f)
+{
+    free(f->slots);
+    *f = (struct fresh){0};
+}
+
+static struct fresh_slot *set_of(const struct fresh *f, uint64_t inode)
+{
+    return &f->slots[(hash_u64(inode) & (f->sets - 1)) * FRESH_WAYS];
+}
+
+static void put(struct fresh *f, uint64_t inode, uint64_t asked_ns)
+{
+    struct fresh_slot *set = set_of(f, inode), *oldest = set;
+    for (uint32_t i = 0; i < FRESH_WAYS; i++) {
+        if (set[i].inode == inode) {
+            set[i].asked_ns = max(set[i].asked_ns, asked_ns);
+            return;
+        }
+        if (set[i].asked_ns < oldest->asked_ns)
+            oldest = &set[i];
+    }
+    f->count += !oldest->inode;
+    *oldest = (struct fresh_slot){inode, asked_ns};
+}
+
+/* Without memory it stays as it is. */
+static void grow(struct fresh *f)
+{
+    struct fresh larger = {calloc((size_t)f->sets * 2 * FRESH_WAYS, sizeof(*f->slots)), f->sets * 2, f->sets_max};
+    if (!larger.slots)
+        return;
+    for (size_t i = 0; i < (size_t)f->sets * FRESH_WAYS; i++)
+        if (f->slots[i].inode)
+            put(&larger, f->slots[i].inode, f->slots[i].asked_ns);
+    free(f->slots);
+    *f = larger;
+}
+
+/* In a table that is a quarter full, one set in 4,000 overflows. */
+void fresh_note(struct fresh *f, uint64_t inode, uint64_t asked_ns)
+{
+    if (f->sets < f->sets_max && f->count >= f->sets * FRESH_WAYS / 4)
+        grow(f);
+    put(f, inode, asked_ns);
+}
+
+uint64_t fresh_at(const struct fresh *f, uint64_t inode)
+{
+    const struct fresh_slot *set = set_of(f, inode);
+    for (uint32_t i = 0; i < FRESH_WAYS; i++)
+        if (set[i].inode == inode)
+            return set[i].asked_ns;
+    return 0;
+}
+
+void fresh_forget(struct fresh *f, uint64_t inode)
+{
+    struct fresh_slot *set = set_of(f, inode);
+    for (uint32_t i = 0; i < FRESH_WAYS; i++)
+        if (inode && set[i].inode == inode) {
+            set[i] = (struct fresh_slot){0};
+            f->count--;
+        }
+}
+
+void fresh_clear(struct fresh *f)
+{
+    f->count = 0;
+    memset(f->slots, 0, (size_t)f->sets * FRESH_WAYS * sizeof(*f->slots));
+}

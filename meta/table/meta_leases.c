@@ -1,0 +1,427 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A notice may overtake an answer. Both carry the leader's stamp, so the holder keeps no answer that is older than a notice.
+ *
+ * Leases are not replicated: under a new leader, changes wait until every holder has reconnected or its lease has run out.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bound.h"
+#include "base/cleanup.h"
+#include "base/clock.h"
+#include "base/search.h"
+#include "meta/table/meta_leases.h"
+
+#define DRIFT 10 /* a holder's clock may be slower by a tenth */
+#define SWEEP 4  /* ended leases that each new one frees */
+
+struct grant {
+    uint64_t session, until_ns;
+};
+
+struct lease {
+    struct link link;
+    struct list of_age;
+    uint64_t until_ns;    /* of its last grant, or of being hot */
+    uint64_t hot_stamp;   /* shared-hot: nobody gets it, and a NOTICE_ALL with this stamp has ended its grants */
+    struct grant *grants; /* sorted by session */
+    uint32_t count, capacity;
+};
+
+struct lease_call {
+    uint64_t session, stamp;
+};
+
+static uint64_t with_drift(uint64_t ms)
+{
+    return ms * NS_PER_MS / DRIFT * (DRIFT + 1);
+}
+
+/* ---- holders ---- */
+
+struct lease_holder *leases_holder(const struct leases *t, uint64_t session)
+{
+    struct link *l = link_table_find(&t->holders, session);
+    return l ? container_of(l, struct lease_holder, link) : NULL;
+}
+
+static struct lease_holder *living_holder(const struct leases *t, uint64_t session, uint64_t now_ns)
+{
+    struct lease_holder *h = leases_holder(t, session);
+    return h && now_ns < h->until_ns ? h : NULL;
+}
+
+static struct lease_holder *holder_get(struct leases *t, uint64_t session)
+{
+    struct lease_holder *h = leases_holder(t, session);
+    if (h || !(h = calloc(1, sizeof(*h))))
+        return h;
+    link_table_add(&t->holders, &h->link, session);
+    list_push_back(&t->all_holders, &h->of_all);
+    return h;
+}
+
+static void holder_free(struct leases *t, struct lease_holder *h)
+{
+    if (h->inherited)
+        h->inherited->count--;
+    link_table_remove(&t->holders, &h->link);
+    list_remove(&h->of_all);
+    buf_fini(&h->queue);
+    free(h);
+}
+
+uint64_t leases_renew(struct leases *t, uint64_t session, enum listens listens, void *line, uint64_t now_ns)
+{
+    struct lease_holder *h = holder_get(t, session);
+    if (!h)
+        return 0;
+    if (h->line != line || now_ns >= h->until_ns) {
+        /* A mount's kernel still has pages of open files. The mount checks those, and then acknowledges its new number. */
+        bool checks =
+            listens == LISTENS_LEASES && now_ns >= h->shown_until_ns && (h->inherited || now_ns < h->until_ns);
+        h->number = h->told = ++t->stamp;
+        h->seen = checks ? h->seen : h->number;
+        h->queue.n = h->queued = 0;
+        h->line = line;
+    }
+    h->listens = (uint8_t)listens;
+    h->until_ns = now_ns + t->session_ns;
+    return h->number;
+}
+
+void leases_end(struct leases *t, uint64_t session)
+{
+    struct lease_holder *h = leases_holder(t, session);
+    if (h)
+        holder_free(t, h);
+}
+
+void leases_missed(struct leases *t, uint64_t session, uint64_t shown_until_ns)
+{
+    struct lease_holder *h = leases_holder(t, session);
+    if (h)
+        h->shown_until_ns = shown_until_ns;
+}
+
+void leases_inherit(struct leases *t, uint64_t session, uint64_t silent_ns)
+{
+    struct lease_holder *h = holder_get(t, session);
+    struct lease_absent *absent = silent_ns ? &t->silent : &t->inherited;
+    absent->count++; /* without memory it never comes back, and changes wait for the whole lease */
+    absent->until_ns = max(absent->until_ns, silent_ns + t->session_ns);
+    if (h)
+        h->inherited = absent;
+}
+
+static void end_inheritance(struct lease_holder *h)
+{
+    if (!h->inherited || !h->came_back || h->seen < h->number)
+        return;
+    h->inherited->count--;
+    h->inherited = NULL;
+}
+
+void leases_came_back(struct leases *t, uint64_t session)
+{
+    struct lease_holder *h = leases_holder(t, session);
+    if (!h)
+        return;
+    h->came_back = true;
+    end_inheritance(h);
+}
+
+bool leases_inheriting(const struct leases *t, uint64_t now_ns)
+{
+    return (t->inherited.count && now_ns < t->inherited.until_ns) || (t->silent.count && now_ns < t->silent.until_ns);
+}
+
+/* A client renews three times in a lease, and at once when it finds a new leader. */
+bool leases_is_silent(const struct leases *t, uint64_t session, uint64_t now_ns)
+{
+    const struct lease_holder *h = leases_holder(t, session);
+    const uint64_t renewal_ns = t->session_ns / 3;
+    if (h && h->number)
+        return now_ns + renewal_ns > h->until_ns;
+    return h && (h->inherited == &t->silent || now_ns + 2 * renewal_ns > t->inherited.until_ns);
+}
+
+/* ---- granting ---- */
+
+static void lease_free(struct leases *t, struct lease *l)
+{
+    t->bytes -= sizeof(*l) + l->capacity * sizeof(*l->grants);
+    link_table_remove(&t->keys, &l->link);
+    list_remove(&l->of_age);
+    free(l->grants);
+    free(l);
+}
+
+static struct lease *lease_find(struct leases *t, uint64_t key, uint64_t now_ns)
+{
+    struct link *link = link_table_find(&t->keys, key);
+    struct lease *l = link ? container_of(link, struct lease, link) : NULL;
+    if (!l || now_ns < l->until_ns)
+        return l;
+    lease_free(t, l);
+    return NULL;
+}
+
+static void lease_prolong(struct leases *t, struct lease *l, uint64_t now_ns)
+{
+    l->until_ns = now_ns + with_drift(LEASE_TERM_MS);
+    list_remove(&l->of_age);
+    list_push_back(&t->by_age, &l->of_age);
+}
+
+static bool make_room(struct leases *t, size_t bytes, uint64_t now_ns)
+{
+    int swept = 0;
+    list_for_each_safe (e, &t->by_age) {
+        struct lease *oldest = list_entry(e, struct lease, of_age);
+        if (now_ns < oldest->until_ns || swept++ == SWEEP)
+            break;
+        lease_free(t, oldest);
+    }
+    return t->bytes + bytes <= bound(meta_lease_bytes);
+}
+
+static struct lease *lease_get(struct leases *t, uint64_t key, uint64_t now_ns)
+{
+    struct lease *l = lease_find(t, key, now_ns);
+    if (l || !make_room(t, sizeof(*l), now_ns) || !(l = calloc(1, sizeof(*l))))
+        return l;
+    t->bytes += sizeof(*l);
+    link_table_add(&t->keys, &l->link, key);
+    list_init(&l->of_age);
+    lease_prolong(t, l, now_ns);
+    return l;
+}
+
+/* Keep only the grants whose holders may still use them. */
+static void lease_prune(const struct leases *t, struct lease *l, uint64_t now_ns)
+{
+    uint32_t remaining = 0;
+    for (uint32_t i = 0; i < l->count; i++) {
+        const struct lease_holder *h = living_holder(t, l->grants[i].session, now_ns);
+        if (h && now_ns < l->grants[i].until_ns && !(l->hot_stamp && h->seen >= l->hot_stamp))
+            l->grants[remaining++] = l->grants[i];
+    }
+    l->count = remaining;
+}
+
+static bool lease_grow(struct leases *t, struct lease *l, uint64_t now_ns)
+{
+    uint32_t more = max(l->capacity, 1u);
+    if (!make_room(t, more * sizeof(*l->grants), now_ns))
+        return false;
+    struct grant *grants = reallocarray(l->grants, l->capacity + more, sizeof(*grants));
+    if (!grants)
+        return false;
+    l->grants = grants;
+    l->capacity += more;
+    t->bytes += more * sizeof(*grants);
+    return true;
+}
+
+static uint32_t grant_place(const struct lease *l, uint64_t session)
+{
+    return search_first(i, l->count, l->grants[i].session >= session);
+}
+
+static bool grant(struct leases *t, uint64_t session, uint64_t key, uint64_t now_ns)
+{
+    struct lease *l = lease_get(t, key, now_ns);
+    if (!l || l->hot_stamp)
+        return false;
+    uint32_t at = grant_place(l, session);
+    if (at == l->count || l->grants[at].session != session) {
+        if (l->count == l->capacity)
+            lease_prune(t, l, now_ns);
+        if (l->count == l->capacity && !lease_grow(t, l, now_ns))
+            return false;
+        at = grant_place(l, session);
+        memmove(&l->grants[at + 1], &l->grants[at], (l->count++ - at) * sizeof(*l->grants));
+    }
+    lease_prolong(t, l, now_ns);
+    l->grants[at] = (struct grant){session, l->until_ns};
+    return true;
+}
+
+void leases_grant(struct leases *t, struct lease_ticket *ticket, uint64_t session, uint64_t key, uint64_t now_ns)
+{
+    const struct lease_holder *h = living_holder(t, session, now_ns);
+    if (!h || h->listens != LISTENS_LEASES || !grant(t, session, key, now_ns))
+        ticket->refused = true;
+    ticket->last_key = key;
+    ticket->mark.stamp = t->stamp;
+}
+
+bool leases_held_by_others(struct leases *t, uint64_t key, uint64_t session, uint64_t now_ns)
+{
+    struct lease *l = lease_find(t, key, now_ns);
+    if (l)
+        lease_prune(t, l, now_ns);
+    return leases_inheriting(t, now_ns) || (l && (l->count > 1 || (l->count && l->grants[0].session != session)));
+}
+
+/* ---- changes ---- */
+
+static void enqueue(struct leases *t, struct lease_holder *h, const struct rec_notice *notice)
+{
+    bool fits = h->queue.n < bound(meta_notice_bytes) && rec_notice_append(&h->queue, notice) == 0;
+    if (!fits) {
+        h->queue.n = h->queued = 0;
+        if (rec_notice_append(&h->queue, &(struct rec_notice){.kind = NOTICE_ALL, .stamp = notice->stamp}) < 0) {
+            h->line = NULL; /* as if its connection were lost */
+            return;
+        }
+    }
+    h->queued++;
+    t->due(h, !notice->own);
+}
+
+static void wait_for(struct lease_ticket *ticket, struct lease_holder *h, uint64_t stamp)
+{
+    h->awaited = stamp;
+    const struct lease_call call = {h->link.key, stamp};
+    ticket->deadline_ns = max(ticket->deadline_ns, h->until_ns);
+    if (buf_append(&ticket->called, &call, sizeof(call)) < 0)
+        ticket->blind = true;
+}
+
+void leases_tell(struct leases *t, struct lease_change *c, uint64_t session)
+{
+    struct lease_holder *h = living_holder(t, session, c->now_ns);
+    if (!h || h->told == c->notice.stamp)
+        return;
+    h->told = c->notice.stamp;
+    c->notice.own = session == c->session && c->notice.kind != NOTICE_GIVE_BACK && c->notice.kind != NOTICE_TURN;
+    if (h->line)
+        enqueue(t, h, &c->notice);
+    if (!c->notice.own && c->notice.kind != NOTICE_TURN && c->notice.kind != NOTICE_GIVE_BACK &&
+        c->notice.kind != NOTICE_CATALOG_ATIMES)
+        wait_for(c->ticket, h, c->notice.stamp);
+}
+
+static void take_stamp(struct leases *t, struct lease_change *c)
+{
+    c->ticket->mark.stamp = c->notice.stamp = ++t->stamp;
+}
+
+static void tell_grants(struct leases *t, struct lease_change *c, const struct lease *l)
+{
+    for (uint32_t i = 0; i < l->count; i++)
+        leases_tell(t, c, l->grants[i].session);
+}
+
+/* Each change would call too many: call them one last time. */
+static void make_hot(struct leases *t, const struct lease_change *cause, struct lease *l)
+{
+    struct lease_change last = *cause;
+    last.notice = (struct rec_notice){.kind = NOTICE_ALL, .version = 1};
+    take_stamp(t, &last);
+    tell_grants(t, &last, l);
+    l->hot_stamp = t->stamp;
+    lease_prolong(t, l, cause->now_ns);
+}
+
+void leases_changed(struct leases *t, struct lease_change *c, uint64_t key)
+{
+    struct lease *l = key ? lease_find(t, key, c->now_ns) : NULL;
+    if (l)
+        lease_prune(t, l, c->now_ns);
+    if (l && !l->hot_stamp && l->count > bound(meta_lease_holders))
+        make_hot(t, c, l);
+    take_stamp(t, c);
+    if (l)
+        tell_grants(t, c, l);
+    if (c->notice.kind == NOTICE_ALL)
+        list_for_each (e, &t->all_holders)
+            leases_tell(t, c, list_entry(e, struct lease_holder, of_all)->link.key);
+    if (leases_inheriting(t, c->now_ns))
+        c->ticket->deadline_ns = max(c->ticket->deadline_ns, t->inherited.until_ns);
+}
+
+void leases_wait_for_all(struct leases *t, struct lease_change *c)
+{
+    list_for_each (e, &t->all_holders) {
+        struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
+        if (h->seen < h->awaited)
+            wait_for(c->ticket, h, h->awaited);
+    }
+}
+
+void leases_seen(struct leases *t, struct lease_holder *h, uint64_t stamp)
+{
+    h->seen = max(h->seen, min(stamp, h->told));
+    end_inheritance(h);
+}
+
+/* A holder without leases has nothing to show once its connection is lost: it asks for its files again. */
+static bool has_answered(const struct leases *t, const struct lease_call *call, uint64_t now_ns)
+{
+    const struct lease_holder *h = living_holder(t, call->session, now_ns);
+    if (h && call->stamp < h->number && now_ns < h->shown_until_ns)
+        return false;
+    return !h || h->seen >= call->stamp || (!h->line && h->listens != LISTENS_LEASES);
+}
+
+bool leases_settled(const struct leases *t, struct lease_ticket *ticket, uint64_t now_ns)
+{
+    if (now_ns >= ticket->deadline_ns)
+        return true;
+    for (struct lease_call call; ticket->called.n; ticket->called.n -= sizeof(call)) {
+        memcpy(&call, ticket->called.p + ticket->called.n - sizeof(call), sizeof(call));
+        if (!has_answered(t, &call, now_ns))
+            return false;
+    }
+    return !ticket->blind && !leases_inheriting(t, now_ns);
+}
+
+/* ---- life ---- */
+
+int leases_init(struct leases *t, uint32_t lease_ms, void (*due)(struct lease_holder *h, bool urgent))
+{
+    *t = (struct leases){.session_ns = with_drift(lease_ms), .due = due};
+    list_init(&t->all_holders);
+    list_init(&t->by_age);
+    list_init(&t->recalls);
+    return link_table_init(&t->holders) ?: link_table_init(&t->keys) ?: link_table_init(&t->groups);
+}
+
+void leases_group_free(struct leases *t, struct catalog_group *g)
+{
+    if (g->recall) {
+        list_remove(&g->recall->of_age);
+        buf_fini(&g->recall->ticket.called);
+        free(g->recall);
+    }
+    link_table_remove(&t->groups, &g->link);
+    free(g);
+}
+
+void leases_reset(struct leases *t, uint64_t now_ns)
+{
+    list_for_each_safe (e, &t->all_holders)
+        holder_free(t, list_entry(e, struct lease_holder, of_all));
+    list_for_each_safe (e, &t->by_age)
+        lease_free(t, list_entry(e, struct lease, of_age));
+    free(take(t->watches));
+    t->inherited = (struct lease_absent){.until_ns = now_ns + t->session_ns};
+    t->silent = (struct lease_absent){0};
+    for (uint32_t i = 0; t->groups.count; i++)
+        for (struct link *l = t->groups.buckets[i], *next; l; l = next) {
+            next = l->next;
+            leases_group_free(t, container_of(l, struct catalog_group, link));
+        }
+}
+
+void leases_fini(struct leases *t)
+{
+    leases_reset(t, 0);
+    link_table_fini(&t->holders);
+    link_table_fini(&t->keys);
+    link_table_fini(&t->groups);
+}

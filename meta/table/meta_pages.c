@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/table/meta_pages.h"
+
+#include <assert.h>
+#include <stdbool.h>
+#include <sys/mman.h>
+
+#define CHUNK_BYTES (2ul << 20)
+
+static uint8_t **chunks_of(const struct pages *p, size_t *ret_count)
+{
+    *ret_count = p->chunks.n / sizeof(uint8_t *);
+    return (uint8_t **)(void *)p->chunks.p;
+}
+
+/* Not from the heap: it would leave a gap beside each chunk, and other allocations would touch all gaps in time. */
+static uint8_t *chunk_map(void)
+{
+    uint8_t *wide = mmap(NULL, 2 * CHUNK_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (wide == MAP_FAILED)
+        return NULL;
+    /* The upper end, so that chunks lie side by side and share one mapping. */
+    const size_t after = (uintptr_t)wide % CHUNK_BYTES, before = CHUNK_BYTES - after;
+    uint8_t *chunk = wide + before;
+    if (after)
+        munmap(chunk + CHUNK_BYTES, after);
+    munmap(chunk - before, before);
+    /* cppcheck-suppress deallocret ; only the edges are unmapped */
+    return chunk;
+}
+
+void *pages_take(struct pages *p, size_t n)
+{
+    size_t count;
+    assert(CHUNK_BYTES % n == 0 && p->left % n == 0);
+    if (!p->left) {
+        const bool is_first = !p->chunks.n; /* a small tree touches little of it */
+        uint8_t *chunk = chunk_map();
+        if (!chunk)
+            return NULL;
+        if (buf_append(&p->chunks, (const void *)&chunk, sizeof(chunk)) < 0) {
+            munmap(chunk, CHUNK_BYTES);
+            return NULL;
+        }
+        (void)madvise(chunk, CHUNK_BYTES, is_first ? MADV_NOHUGEPAGE : MADV_HUGEPAGE);
+        p->left = CHUNK_BYTES;
+    }
+    uint8_t **chunks = chunks_of(p, &count);
+    p->left -= n;
+    return chunks[count - 1] + p->left;
+}
+
+void pages_fini(struct pages *p)
+{
+    size_t count;
+    uint8_t **chunks = chunks_of(p, &count);
+    for (size_t i = 0; i < count; i++)
+        munmap(chunks[i], CHUNK_BYTES);
+    buf_fini(&p->chunks);
+    p->left = 0;
+}

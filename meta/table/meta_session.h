@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Sessions, their slots, and open handles: always in memory.
+ *
+ * Sessions and slots are rows too. Each is kept as executed (now) and as committed, so that undoing a batch need not
+ * ask the base. Handles are not rows: the leader holds them, and clients tell them to a new leader. Owner: the scribe;
+ * readers look under the shared lock.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/link_table.h"
+#include "base/list.h"
+#include "base/pool.h"
+#include "meta/format/meta_format.h"
+
+/* What a slot did last. error, handle-only results and other things without a row live as long as this leader. */
+struct slot {
+    struct meta_slot_row now, committed; /* sequence 0: nothing yet */
+    int error;                           /* of now: it failed, so there is no row of it */
+    uint32_t batch;                      /* low bits; of now, when it has a row */
+};
+
+struct session {
+    struct link link; /* key: id */
+    bool now_open, committed_open;
+    bool now_silent, committed_silent;
+    bool now_uses_locks;
+    bool uses_locks;   /* as committed */
+    bool takes_leases; /* it is a mount, or has a name cache */
+    bool replays;      /* it may have provisional changes that were undone, and has not sent them again yet */
+    bool told;         /* this leader knows all its handles */
+    bool seals;        /* OP_SEALS, as of its last open or reassert */
+    bool keeps_grants; /* an older client, which uses its grants again after it has yielded */
+    uint32_t batch;    /* low bits; of the last opening or closing */
+    uint32_t slot_count, handle_count;
+    uint32_t restarts;     /* of its mount's daemon, as far as this leader knows (meta_op_resume.c) */
+    struct slot **slots;   /* each made at first use. After slot_count of them come SESSION_EXTRA_SLOTS */
+    _Atomic bool awaited;  /* somebody has waited for one of its own directories since it last sent changes */
+    uint64_t gave_back_ns; /* when it last gave one back to this leader */
+    uint64_t silent_ns;    /* when this master saw committed_silent begin, by the clock of the leases; 0: not known */
+    struct list handles;   /* struct handle.of_session */
+    uint8_t *row;          /* encoded, as it was first seen: session_row() */
+    uint32_t row_n;
+    _Atomic uint64_t holder; /* as in the row; if that has none, the first key that has used it with this master */
+};
+
+#define SESSION_ROW_MAX     1024u
+#define SESSION_EXTRA_SLOTS 2u /* that of its log (meta_own.h); that of its provisional changes (meta_provisional.h) */
+
+static inline uint32_t session_provisional_slot(const struct session *s)
+{
+    return s->slot_count + 1;
+}
+
+struct handle {
+    struct link by_id;    /* key: handle */
+    struct link by_inode; /* key: inode */
+    struct list of_session;
+    struct session *session;
+    uint64_t granted;     /* extent rows with this epoch or a later one were made for this session; 0: none */
+    uint64_t granted_to;  /* the last epoch given through this handle */
+    uint64_t turn_ticket; /* its place in the queue of writers; 0: it does not wait (meta_op_turn.c) */
+    uint64_t emptied_ns;  /* when it began to rewrite the file (writeback/writeback_hold.c); 0: it did not */
+    uint64_t reopened_ns; /* when it opened a closed file with content for writing; 0: it did not */
+    uint64_t credit;      /* bytes of the file that this unnamed one will replace (meta_quota.h) */
+    uint32_t flags;       /* of open(2) */
+    bool wrote;           /* its session has changed the content while it was open */
+    bool rewrites;        /* it has emptied the file, and has not sealed it since */
+    bool joined;          /* another session has written since emptied_ns */
+    bool inherited;       /* an earlier leader opened it */
+    bool yielded;         /* it must not write before it gets the turn */
+    bool overwrites;      /* its session may change existing bytes without asking (meta_overwrite.h) */
+    bool made;            /* it came with the create of a newborn file (meta_provisional.h), from this leader */
+    bool orphan;          /* its inode lost its last name while open */
+    bool unclaimed;       /* a former daemon of the mount had it, and the present one has not reasserted it */
+};
+
+#define SESSION_HANDLES_MAX (1u << 20)
+
+struct session_table {
+    struct link_table sessions, handles, inodes;
+    struct pool handle_pool;
+    uint32_t next_handle;
+    uint64_t open_sessions;
+    uint32_t untold;    /* sessions that may have handles the leader does not know */
+    uint32_t replaying; /* sessions with `replays` */
+};
+
+int session_table_init(struct session_table *t); /* -ENOMEM */
+void session_table_fini(struct session_table *t);
+
+/* Also those closing or opening: look at now_open. NULL: none. */
+struct session *session_find(const struct session_table *t, uint64_t id);
+/* Errors: -ENOMEM. */
+int session_add(struct session_table *t, uint64_t id, struct text row, struct session **ret);
+struct meta_session_row session_row(const struct session *s); /* as executed */
+/* The leader before may have given any of them handles; this one is known to have told all it has. */
+void session_forget_told(struct session_table *t);
+void session_has_told(struct session_table *t, struct session *s);
+void session_set_replays(struct session_table *t, struct session *s, bool replays);
+
+/* Free it when it is neither open now nor committed. Its handles must be gone. */
+void session_settle(struct session_table *t, struct session *s);
+
+/* Every session there is, until each() returns false; it may not remove any. */
+void session_each(const struct session_table *t, bool (*each)(void *arg, struct session *s), void *arg);
+
+/* The slot, made if need be. Errors: -CV_SLOT_BAD out of range; -ENOMEM. */
+int session_slot(struct session *s, uint32_t slot, struct slot **ret);
+/* The slot if it was ever used, else NULL. */
+const struct slot *session_slot_peek(const struct session *s, uint32_t slot);
+
+static inline struct handle *handle_of_inode_link(struct link *l)
+{
+    return l ? container_of(l, struct handle, by_inode) : NULL;
+}
+/* All handles of an inode. The body may not remove any. */
+#define handle_for_each(h, table, inode)                                                                               \
+    for (struct handle *h = handle_of_inode_link(link_table_find(&(table)->inodes, inode)); h;                         \
+         h = handle_of_inode_link(link_table_next(&h->by_inode)))
+
+/* Errors: -ENOMEM; -ENFILE. */
+int handle_add(struct session_table *t, struct session *s, uint64_t handle, uint64_t inode, uint32_t flags,
+               struct handle **ret);
+struct handle *handle_find(const struct session_table *t, uint64_t handle);
+bool handle_any(const struct session_table *t, uint64_t inode);
+/* Has the session the inode open; with `writes`, for writing? */
+bool handle_of(const struct session_table *t, uint64_t inode, uint64_t session, bool writes);
+void handle_remove(struct session_table *t, struct handle *h);
+/* Has the session made the inode with O_TMPFILE, and without O_EXCL? Then it may give it a name. */
+bool handle_may_link(const struct session_table *t, uint64_t inode, uint64_t session);
+/* The handle that came with an O_TMPFILE; NULL: none is open. */
+const struct handle *handle_of_unnamed(const struct session_table *t, uint64_t inode);
+/* Has the session a handle of the inode that is `made`? */
+bool handle_has_made(const struct session_table *t, uint64_t inode, uint64_t session);
+/* May this handle write? */
+bool handle_writes(const struct handle *h);
+/* Does a handle of another session than this one write to the inode? */
+bool handle_shared(const struct session_table *t, uint64_t inode, uint64_t session);
+/* One such handle; NULL: none. */
+const struct handle *handle_writer(const struct session_table *t, uint64_t inode, uint64_t session);
+/* Grants. Of the session: from which epoch on rows of the inode are its own; 0: none are known to be. */
+uint64_t handle_granted(const struct session_table *t, uint64_t inode, uint64_t session);
+/* May another session commit blocks that it was granted? */
+bool handle_others_granted(const struct session_table *t, uint64_t inode, uint64_t session);
+/* Those of all other sessions are over (session 0: of all). */
+void handle_end_grants(struct session_table *t, uint64_t inode, uint64_t but_session);
+/* The inode lost its last name: note it at its handles. */
+void handle_set_orphan(struct session_table *t, uint64_t inode);
