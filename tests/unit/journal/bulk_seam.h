@@ -13,6 +13,7 @@
 
 #include "raft/journal/snapshot/journal_snapshot_internal.h"
 #include "raft/journal/driver/journal_status.h"
+#include "raft/raft_state.h"
 
 static struct {
     char directory[256];   /* the master's; empty: none is attached */
@@ -56,7 +57,8 @@ const struct journal_view *journal_driver_view(const struct journal_driver *d)
 
 const struct raft *journal_driver_raft(const struct journal_driver *d)
 {
-    return NULL;
+    static struct raft empty;
+    return &empty;
 }
 
 struct journal_store *journal_driver_store(struct journal_driver *d)
