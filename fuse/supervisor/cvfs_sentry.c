@@ -28,7 +28,7 @@ static _Noreturn void watch(struct cvfs_sentry *s)
 {
     struct pollfd ended = {.fd = PIPE_FD};
     const bool hangs = pthread_mutex_lock(&s->alive) == EOWNERDEAD && poll(&ended, 1, ENDING_MS) != 1;
-    _exit(hangs && write(ABORT_FD, "1", 1) < 0);
+    _exit(hangs && write(ABORT_FD, "1", 1) < 0 ? errno : 0);
 }
 
 /* cv and scripts find the supervisor by its command line. The kernel has put its words one after the other. */
