@@ -27,6 +27,9 @@ struct cvfs_sentry {
 static _Noreturn void watch(struct cvfs_sentry *s)
 {
     struct pollfd ended = {.fd = PIPE_FD};
+    char locked;
+    if (TEMP_FAILURE_RETRY(read(PIPE_FD, &locked, 1)) != 1)
+        _exit(0);
     const bool hangs = pthread_mutex_lock(&s->alive) == EOWNERDEAD && poll(&ended, 1, ENDING_MS) != 1;
     _exit(hangs && write(ABORT_FD, "1", 1) < 0 ? errno : 0);
 }
@@ -56,6 +59,7 @@ static _Noreturn void detach(struct cvfs_sentry *s, int pipe_fd, int abort_fd, c
     _exit(pid < 0 ? errno : 0);
 }
 
+/* We lock after the fork, or the thread sanitizer would take the sentry for the owner. It waits for our byte. */
 static int start(struct cvfs_sentry *s, int abort_fd, char **argv)
 {
     int ends[2], status;
@@ -68,16 +72,19 @@ static int start(struct cvfs_sentry *s, int abort_fd, char **argv)
         detach(s, theirs, abort_fd, argv);
     if (pid < 0 || TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) < 0)
         return -errno;
-    return WIFEXITED(status) ? -WEXITSTATUS(status) : -ECHILD;
+    if (status)
+        return WIFEXITED(status) ? -WEXITSTATUS(status) : -ECHILD;
+    const int r = pthread_mutex_lock(&s->alive);
+    return r ? -r : write(s->pipe_fd, "", 1) < 0 ? -errno : 0;
 }
 
-static int init_and_lock(pthread_mutex_t *mutex)
+static int init_robust(pthread_mutex_t *mutex)
 {
     pthread_mutexattr_t kind;
     pthread_mutexattr_init(&kind);
     pthread_mutexattr_setpshared(&kind, PTHREAD_PROCESS_SHARED);
     pthread_mutexattr_setrobust(&kind, PTHREAD_MUTEX_ROBUST);
-    int r = pthread_mutex_init(mutex, &kind) ?: pthread_mutex_lock(mutex);
+    int r = pthread_mutex_init(mutex, &kind);
     pthread_mutexattr_destroy(&kind);
     return -r;
 }
@@ -88,7 +95,7 @@ int cvfs_sentry_new(int abort_fd, char **argv, struct cvfs_sentry **ret)
     if (s == MAP_FAILED)
         return -errno;
     s->pipe_fd = -1;
-    int r = init_and_lock(&s->alive);
+    int r = init_robust(&s->alive);
     if (r < 0) {
         munmap(s, sizeof(*s));
         return r;
@@ -106,7 +113,7 @@ struct cvfs_sentry *cvfs_sentry_free(struct cvfs_sentry *s)
     if (!s)
         return NULL;
     close_fd(s->pipe_fd);
-    pthread_mutex_unlock(&s->alive);
+    (void)pthread_mutex_unlock(&s->alive); /* EPERM if the start has failed */
     munmap(s, sizeof(*s));
     return NULL;
 }
