@@ -130,13 +130,28 @@ static int run_change(struct telling *t, const struct rec_change *c)
     return 0;
 }
 
-/* A dry run can look only at the first: the others depend on it. */
+/* The first change needs the database, so those after it are likely to. Without their rows, each would take a message
+ * of its own. They may depend on each other, so only their needs count. */
+static int find_later_needs(struct telling *t, uint64_t first, int result)
+{
+    rec_for_each (change, c, &t->msg.changes) {
+        if (t->u->q->need_count >= META_NEEDS_MAX / 2)
+            break;
+        t->log.sequence = c.number - 1;
+        if (c.number > first && run_change(t, &c) == -CV_NOT_PREPARED)
+            result = -CV_NOT_PREPARED;
+    }
+    return result;
+}
+
 static int run_changes(struct telling *t)
 {
     rec_for_each (change, c, &t->msg.changes) {
         if (c.number <= t->log.sequence)
             continue;
         int r = run_change(t, &c);
+        if (t->u->dry && t->u->q->need_count && (r == 0 || r == -CV_NOT_PREPARED))
+            return find_later_needs(t, c.number, r);
         if (r < 0 || t->u->dry)
             return r;
     }

@@ -69,16 +69,56 @@ TEST(only_an_empty_and_plain_directory_of_the_user_can_be_claimed)
     rig_fini(g);
 }
 
-static void log_change(struct rec_change change, const void *message)
+static void add_change(struct buf *list, struct rec_change change, const void *message)
 {
-    struct buf body cleanup(buf_fini) = {0}, list cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {0};
     ck_ok(wire_encode(message_desc(change.type), message, &body));
     change.body = key_of(body.p, (uint32_t)body.n);
     change.time_ns = 1;
     change.block_shift = META_BLOCK_SHIFT;
-    ck_ok(rec_change_append(&list, &change));
+    ck_ok(rec_change_append(list, &change));
+}
+
+static void log_change(struct rec_change change, const void *message)
+{
+    struct buf list cleanup(buf_fini) = {0};
+    add_change(&list, change, message);
     ck_ok(tell_as(USER, 0, (struct msg_changes){.changes = wire_list_of(&list, 1)}));
     ck_assert_uint_eq(answer->ended, 0);
+}
+
+TEST(one_message_commits_many_files_whose_extents_are_only_in_the_database)
+{
+    enum { FILES = 100 };
+    struct buf list cleanup(buf_fini) = {0}, lengths cleanup(buf_fini) = {0};
+    uint8_t worker[8];
+    rig_init(g, NULL);
+    const uint64_t own = users_dir("own");
+    ck_assert(claims(own));
+    const uint64_t first = answer->terms.ids_from, epoch = answer->terms.epoch;
+    put_le64(worker, 901);
+    ck_ok(rec_written_length_append(&lengths,
+                                    &(struct rec_written_length){.version = epoch, .epoch = epoch, .valid_length = 9}));
+    for (uint64_t n = 0; n < FILES; n++) {
+        char name[8];
+        snprintf(name, sizeof(name), "%u", (unsigned)n);
+        log_change((struct rec_change){2 * n + 1, MSG_mknod, .inode = first + n},
+                   &(struct msg_mknod){.head.uid = USER, .parent = own, .name = text_of(name), .mode = S_IFREG | 0644});
+        log_change((struct rec_change){2 * n + 2, MSG_write_grant, .replicas = key_of(worker, 8)},
+                   &(struct msg_write_grant){.head.uid = USER, .inode = first + n, .count = 1});
+        add_change(&list, (struct rec_change){n + 2ull * FILES + 1, MSG_write_commit},
+                   &(struct msg_write_commit){.head.uid = USER,
+                                              .inode = first + n,
+                                              .valid = COMMIT_SIZE | COMMIT_LENGTHS,
+                                              .size = 9,
+                                              .lengths = wire_list_of(&lengths, 1)});
+    }
+    rig_commit(g);
+    rig_flush(g);
+    ck_ok(tell_as(USER, 0, (struct msg_changes){.changes = wire_list_of(&list, FILES)}));
+    ck_assert_uint_eq(answer->ended, 0);
+    ck_assert_uint_eq(answer->done, 3ull * FILES);
+    rig_fini(g);
 }
 
 static uint32_t two_replicas(void *arg)
