@@ -298,6 +298,8 @@ void block_read_end(struct block_store *s, struct block_read *r);
 void block_read_doubt(struct block_store *s, const struct block_read *r, uint64_t gone, uint64_t perhaps);
 /* An unchecked read at this offset is about to bring in pages, which nobody may take for verified ones. Fast. */
 void block_read_from_disk(struct block_store *s, const struct block_read *r, uint32_t offset);
+/* The reader has found all of a small block in the page cache, with the right checksum. */
+void block_read_matched(struct block_store *s, const struct block_read *r);
 
 /* Load, open and verify what block_read_begin() missed. A clean chunk that does not match its CRC is dropped, and
  * then -ENODATA says so. BLOCKING. Errors as block_read_begin(). */

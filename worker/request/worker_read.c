@@ -73,10 +73,9 @@ static void answer_buffer(struct worker_request *q)
     rpc_answer_lent(q->rpc, 0, msg_block_read_answer_desc(), &a, q->buffer, q->length, &q->release);
 }
 
-static void answer_small(struct worker_request *q, const void *p)
+static void answer_small(struct worker_request *q, const void *p, uint32_t crc)
 {
-    struct msg_block_read_answer a = {
-        .length = q->length, .crc = crc32c(0, p, q->length), .missed = worker_request_missed(q)};
+    struct msg_block_read_answer a = {.length = q->length, .crc = crc, .missed = worker_request_missed(q)};
     struct iovec v = {(void *)(uintptr_t)p, q->length};
     count_sent(q, q->length, false);
     rpc_answer_data(q->rpc, 0, 0, msg_block_read_answer_desc(), &a, &v, 1);
@@ -160,18 +159,20 @@ static void copied(struct worker_request *q, int r)
     }
 }
 
+/* Only what is in memory. */
+static bool read_into_scratch(const struct worker_request *q)
+{
+    const struct iovec v = {q->net->scratch, q->length};
+    return q->length <= WORKER_SMALL_MAX && q->read.length == q->length &&
+           preadv2(q->read.fd, &v, 1, (off_t)q->read.fd_offset, RWF_NOWAIT) == (ssize_t)q->length;
+}
+
 static void copy(struct worker_request *q)
 {
-    if (q->length <= WORKER_SMALL_MAX && q->read.length == q->length) {
-        struct iovec v = {q->net->scratch, q->length};
-        ssize_t n = preadv2(q->read.fd, &v, 1, (off_t)q->read.fd_offset, RWF_NOWAIT);
-        if (n == (ssize_t)q->length) {
-            end_read(q);
-            answer_small(q, q->net->scratch);
-            return;
-        }
-    }
-    worker_request_work(q, copy_work, copied);
+    if (!read_into_scratch(q))
+        return worker_request_work(q, copy_work, copied);
+    end_read(q);
+    answer_small(q, q->net->scratch, crc32c(0, q->net->scratch, q->length));
 }
 
 /* ---- units from the disk ---- */
@@ -308,21 +309,51 @@ static bool copy_from_units(struct worker_request *q, uint32_t start)
     return true;
 }
 
+/* Then the checksum of the answer is that of the index, so one pass reads and verifies it. */
+static bool is_whole_small_block(const struct worker_request *q)
+{
+    return q->length == q->content && q->length < BLOCK_UNIT_BYTES;
+}
+
+static bool begin_unchecked(struct worker_request *q, const struct block_key *key, uint32_t offset, uint32_t n)
+{
+    const unsigned flags = BLOCK_READ_UNCHECKED | (q->counted ? BLOCK_READ_UNCOUNTED : 0);
+    const bool begun = block_read_begin(q->store, key, offset, n, flags, &q->read) == 0;
+    q->counted |= begun;
+    return begun;
+}
+
+/* On the loop. False: it needs the disk, or it is damaged. */
+static bool answer_whole_small_block(struct worker_request *q, const struct block_key *key)
+{
+    uint8_t crc[4];
+    uint32_t count;
+    if (!is_whole_small_block(q) || !begin_unchecked(q, key, 0, q->length))
+        return false;
+    const bool is_good = page_cache_has(q->read.fd, q->read.fd_offset, q->length, NULL) &&
+                         gather_crcs(q, 0, q->length, false, crc, &count) == 0 && count == 1 && read_into_scratch(q) &&
+                         crc32c(0, q->net->scratch, q->length) == get_le32(crc);
+    if (is_good)
+        block_read_matched(q->store, &q->read);
+    end_read(q);
+    if (is_good)
+        answer_small(q, q->net->scratch, get_le32(crc));
+    return is_good;
+}
+
 /* A small read from the disk takes only its units, not all of its chunk. That is verified when a read finds its bytes in memory. */
 static bool read_own_units(struct worker_request *q, const struct block_key *key)
 {
     const uint32_t start = q->offset / BLOCK_UNIT_BYTES * BLOCK_UNIT_BYTES;
     const uint32_t n = min(((q->offset + q->length - 1) / BLOCK_UNIT_BYTES + 1) * BLOCK_UNIT_BYTES, q->content) - start;
-    if (by_units(q) || q->length > WORKER_SMALL_MAX || q->content <= BLOCK_PACKED_MAX || q->verified ||
-        block_prepare(q->store, key->inode, key->index) < 0 ||
-        block_read_begin(q->store, key, start, n, BLOCK_READ_UNCHECKED | (q->counted ? BLOCK_READ_UNCOUNTED : 0),
-                         &q->read) < 0)
+    const bool is_whole = is_whole_small_block(q);
+    if (by_units(q) || q->length > WORKER_SMALL_MAX || (q->content <= BLOCK_PACKED_MAX && !is_whole) || q->verified ||
+        block_prepare(q->store, key->inode, key->index) < 0 || !begin_unchecked(q, key, start, n))
         return false;
-    q->counted = true;
-    const bool is_cold = q->read.length == n && !page_cache_has(q->read.fd, q->read.fd_offset, n, NULL);
-    if (is_cold)
+    const bool copies = q->read.length == n && (is_whole || !page_cache_has(q->read.fd, q->read.fd_offset, n, NULL));
+    if (copies)
         block_read_from_disk(q->store, &q->read, start);
-    const bool done = is_cold && copy_from_units(q, start);
+    const bool done = copies && copy_from_units(q, start);
     end_read(q);
     return done;
 }
@@ -377,11 +408,12 @@ static void read_on(struct worker_request *q)
     if (!units && !q->verified && c->options->verify == VERIFY_ALWAYS)
         q->flags |= BLOCK_VERIFY;
     q->verified |= q->flags & BLOCK_VERIFY;
-    int r =
-        q->flags & BLOCK_VERIFY || worker_request_route(q, false) < 0
-            ? -CV_NOT_PREPARED
-            : block_read_begin(q->store, &key, q->offset, q->length,
-                               (units ? BLOCK_READ_UNCHECKED : 0) | (q->counted ? BLOCK_READ_UNCOUNTED : 0), &q->read);
+    if (q->flags & BLOCK_VERIFY || worker_request_route(q, false) < 0)
+        return find(q);
+    int r = block_read_begin(q->store, &key, q->offset, q->length,
+                             (units ? BLOCK_READ_UNCHECKED : 0) | (q->counted ? BLOCK_READ_UNCOUNTED : 0), &q->read);
+    if (r == -CV_NOT_PREPARED && answer_whole_small_block(q, &key))
+        return;
     q->counted |= r == 0;
     if (r == -ENODATA && q->asked.epoch == 0) { /* the common miss */
         r = worker_block_missing(q->store, &q->block, worker_chunks(q->offset, q->length), &q->missing);

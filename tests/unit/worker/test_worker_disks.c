@@ -176,6 +176,42 @@ TEST(a_small_read_from_the_disk_takes_only_its_units_and_finds_their_damage)
     end();
 }
 
+/* Returns the reads of disk threads. */
+static unsigned read_small_file(uint64_t inode)
+{
+    const struct rec_block b = clean_block(inode, 0, 16 * KIB);
+    const unsigned passed = gate.passed;
+    ck_assert_int_eq(get_checked(&p, &b, 0, 16 * KIB, BASE), 16 * KIB);
+    return gate.passed - passed;
+}
+
+TEST(a_whole_small_file_is_verified_by_the_read_that_answers_it)
+{
+    char pattern[600];
+    glob_t files;
+    begin(1);
+    for (uint64_t inode = 10; inode < 13; inode++) {
+        ufs_file(&g, inode, BASE, 16 * KIB);
+        read_small_file(inode);
+    }
+    restart();
+    looks_cold = true;
+    ck_assert_uint_eq(read_small_file(10), 1);
+    ck_assert_uint_eq(read_small_file(11), 1);
+    looks_cold = false;
+    ck_assert_uint_eq(read_small_file(10), 0);
+    snprintf(pattern, sizeof(pattern), "%s/segments/*", g.dir);
+    ck_assert_int_eq(glob(pattern, 0, NULL, &files), 0);
+    int fd cleanup(closep) = open(files.gl_pathv[0], O_RDWR);
+    globfree(&files);
+    ck_assert_int_eq(pwrite(fd, "damage", 6, 29 * KIB), 6);
+    ck_assert_int_eq(pwrite(fd, "damage", 6, 46 * KIB), 6);
+    read_small_file(11); /* on the loop */
+    read_small_file(12); /* on a disk thread */
+    ck_assert(rig_metric(&g, "fill_gets_total") == 2);
+    end();
+}
+
 static int blocks_on(uint32_t disk)
 {
     struct block_info list[32];

@@ -147,7 +147,7 @@ static void look_ahead(struct block_store *s, const struct block_file *f, uint32
 void block_trust_before_read(struct block_store *s, struct block *b, uint32_t offset, uint32_t n)
 {
     struct block_file *f = b->file;
-    if (!block_trust_watches(s))
+    if (!block_trust_watches(s) || (f->type != BLOCK_FILE_BACKING && list_empty(&f->trusted)))
         return;
     bool in_memory = is_in_memory(s, f->fd, block_place_of(b, offset), n);
     if (f->type != BLOCK_FILE_BACKING) {
@@ -176,5 +176,18 @@ void block_read_from_disk(struct block_store *s, const struct block_read *r, uin
     pthread_mutex_lock(&s->lock);
     if (r->block->file == r->file)
         block_trust_before_read(s, r->block, offset, r->length);
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* Only a packed block cannot have changed in its place meanwhile. */
+void block_read_matched(struct block_store *s, const struct block_read *r)
+{
+    struct block *b = r->block;
+    pthread_mutex_lock(&s->lock);
+    s->stats.verified_bytes += r->length;
+    if (b->packed && !b->busy && b->file == r->file && block_place_of(b, 0) == r->fd_offset && b->length == r->length) {
+        b->checked |= b->present & ~b->damaged;
+        block_note_checked(b, b->file);
+    }
     pthread_mutex_unlock(&s->lock);
 }
