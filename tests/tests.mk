@@ -240,6 +240,8 @@ layers: ## compare the includes with tests/layers.txt, and refuse output that do
 	@tests/check-layers
 	@tests/check-text
 	@tests/check-flags
+	@sed -n 's/^NAME(NO_MODE_FS, "\*\(.*\)\*",.*/contains("\1")/p' src/attachment/special_names.def | \
+	    grep -qFf - sdk/java/src/main/java/io/curvine/Urls.java || { echo "Urls.java differs from special_names.def"; false; }
 	@! grep -rnE --include='*.[ch]' --exclude=thread.c --exclude=old_glibc.h 'pthread_create\(|_(timed|clock)(wait|lock)\(' src raft meta worker fuse gateway cli bin || \
 	    { echo "start threads and wait for a time with src/base/thread.h"; false; }
 

@@ -6,6 +6,7 @@
  */
 #include <dirent.h>
 
+#include "attachment/special_name.h"
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/step/meta_trash.h"
@@ -336,13 +337,12 @@ static int check_source(struct publishing *p)
 /* A local git clone gives up if its link turns out to be another inode. If the link is refused, it copies the file itself. */
 static int check_link(struct publishing *p)
 {
-    const struct text objects = TEXT(".git/objects/");
     struct writeback_item dir;
     if (!(p->msg->flags & PUBLISH_LIKE) || !p->source.id || p->source.parent == p->dir.id ||
         !writeback_is_on(p->u, p->dir.attachment))
         return 0;
     int r = writeback_item_see_any(&dir, p->u, p->dir.id);
-    return r == 0 && dir.path.n && memmem(dir.path.p, dir.path.n, objects.p, objects.n) ? -EPERM : r;
+    return r == 0 && special_name_is(SPECIAL_NO_LINKS, dir.path) ? -EPERM : r;
 }
 
 static int see_all(struct publishing *p)

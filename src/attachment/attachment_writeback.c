@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <strings.h>
 
+#include "attachment/special_name.h"
 #include "base/cleanup.h"
 #include "wire/message.h"
 
@@ -53,31 +54,6 @@ static bool take_patterns(struct text value, struct text *ret)
     return true;
 }
 
-/* Table formats keep their commits in a directory beside the data. */
-static const char *const known_markers[] = {
-    "_delta_log/*",                      /* Delta Lake */
-    "_spark_metadata/*",                 /* Spark's streaming file sink */
-    "_versions/*",                       /* Lance */
-    "metadata/*.metadata.json",          /* Iceberg */
-    "metadata/*.metadata.json.gz",       /* older Iceberg */
-    "metadata/version-hint.text",        /* Iceberg without a catalog */
-    "snapshot/snapshot-[0-9]*",          /* Paimon */
-    "snapshot/LATEST",                   /* Paimon */
-    ".hoodie/*commit",                   /* Hudi: commit, deltacommit, replacecommit */
-    ".hoodie/timeline/*commit",          /* the same from Hudi 1.0 on */
-    "chk-[0-9]*/_metadata",              /* Flink's checkpoints, beside shared/ */
-    "_latest.manifest",                  /* older Lance */
-    "_SUCCESS",                          /* Spark, Hadoop */
-    "latest",                            /* DeepSpeed */
-    "latest_checkpointed_iteration.txt", /* Megatron-LM */
-    ".metadata",                         /* PyTorch distributed checkpoints */
-    "__*.metadata",                      /* the same, one for each rank */
-    "commit_success.txt",                /* Orbax */
-    "_CHECKPOINT_METADATA",              /* Orbax */
-    "trainer_state.json",                /* Hugging Face Trainer */
-    "*.index.json",                      /* sharded Hugging Face models */
-};
-
 /* The last names of a key: ends[n] has n directories before the file's name, or is NULL. */
 struct key_ends {
     const char *ends[MARKER_NAMES_MAX];
@@ -110,8 +86,9 @@ bool attachment_key_is_marker(const struct attachment_writeback *m, struct text 
     if (!key.n || key.p[key.n - 1] == '/')
         return false;
     key_ends_init(&k, key);
-    for (size_t i = 0; i < array_size(known_markers); i++)
-        longest = max(longest, match(&k, known_markers[i]));
+    for (const struct special_name *s = special_names; s->pattern; s++)
+        if (s->kind == SPECIAL_MARKER)
+            longest = max(longest, match(&k, s->pattern));
     for (struct text left = m->markers; left.n;)
         if (next_pattern(&left, pattern))
             longest = max(longest, match(&k, pattern));

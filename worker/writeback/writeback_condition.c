@@ -5,31 +5,11 @@
  */
 #include "worker/writeback/writeback_condition.h"
 
-#include <fnmatch.h>
-#include <limits.h>
-#include <stdio.h>
-
 #include "ufs/ufs_write.h"
 #include "attachment/attachment_writeback.h"
+#include "attachment/special_name.h"
 #include "wire/objects.h"
 #include "wire/writeback_flags.h"
-
-#define HEX4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
-#define UUID "*" HEX4 HEX4 "-" HEX4 "-" HEX4 "-" HEX4 "-" HEX4 HEX4 HEX4 "*"
-
-/* Where Hadoop's committers and copy tools keep their output. They mean to replace its final name. */
-static const char *const scratch_keys[] = {"*/_temporary/*",  "*/.spark-staging-*", "*/.hive-staging*",
-                                           "*/.distcp.tmp.*", "*._COPYING_",        NULL};
-static const char *const unique_names[] = {"/part-" UUID, UUID ".parquet", UUID ".orc", UUID ".avro", NULL};
-
-static bool matches(const char *const *patterns, struct text key, bool only_name)
-{
-    char path[PATH_MAX];
-    snprintf(path, sizeof(path), "/" TEXT_FMT, TEXT_ARG(key));
-    while (*patterns && fnmatch(*patterns, only_name ? strrchr(path, '/') : path, 0) != 0)
-        patterns++;
-    return *patterns;
-}
 
 /* The markers of tables lie in a directory below their scope. */
 static bool is_table_commit(struct text key)
@@ -41,13 +21,14 @@ static bool is_table_commit(struct text key)
 
 static bool has_no_rival(struct text key)
 {
-    return !is_table_commit(key) && (matches(scratch_keys, key, false) || matches(unique_names, key, true));
+    return !is_table_commit(key) &&
+           (special_name_is(SPECIAL_JOB_SCRATCH, key) || special_name_is(SPECIAL_JOB_UNIQUE, key));
 }
 
 static bool is_job_output(const struct rec_writeback_task *w)
 {
     return has_no_rival(w->key) ||
-           (w->previous.key.n && !is_table_commit(w->key) && matches(scratch_keys, w->previous.key, false));
+           (w->previous.key.n && !is_table_commit(w->key) && special_name_is(SPECIAL_JOB_SCRATCH, w->previous.key));
 }
 
 bool writeback_condition_guards_copy(const struct rec_writeback_task *w, unsigned abilities)

@@ -11,6 +11,7 @@
  *
  * An attempt that reports no parts asks for no more attempts. Errors are left to the ordinary upload.
  */
+#include "attachment/special_name.h"
 #include "base/bound.h"
 #include "meta/writeback/task/writeback_task.h"
 
@@ -19,11 +20,7 @@
 /* Parts belong to their key, so a rename wastes them. */
 bool writeback_looks_temporary(struct text name)
 {
-    static const char *const signs[] = {".tmp", ".temp", ".part", ".incomplete", "._COPYING_"};
-    for (size_t n = 0; name.n && n < array_size(signs); n++)
-        if (memmem(name.p, name.n, signs[n], strlen(signs[n])))
-            return true;
-    return !name.n || name.p[0] == '.';
+    return !name.n || special_name_is(SPECIAL_TEMPORARY, name);
 }
 
 static bool is_suited(const struct run *u, const struct meta_inode *i)

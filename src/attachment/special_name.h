@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Names of other programs' files that change what write-back does. special_names.def has all patterns. Any thread. */
+#pragma once
+
+#include "base/text.h"
+
+enum special_name_kind {
+    SPECIAL_MARKER,
+    SPECIAL_TEMPORARY,
+    SPECIAL_JOB_SCRATCH,
+    SPECIAL_JOB_UNIQUE,
+    SPECIAL_NO_LINKS,
+    SPECIAL_NO_MODE_FS,
+};
+
+struct special_name {
+    enum special_name_kind kind;
+    const char *pattern; /* NULL after the last row */
+};
+
+extern const struct special_name special_names[];
+
+/* key: a name, or a path. A marker also has a scope, so attachment_key_is_marker() matches those. */
+bool special_name_is(enum special_name_kind kind, struct text key);
