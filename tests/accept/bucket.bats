@@ -39,7 +39,7 @@ equal() {
     "$CV_ROOT/tests/tools/make-tree" tree "$OBJECTS" "$LARGEST" >manifest
     as_names <manifest >manifest.names
     bytes=$(find tree -type f -printf '%s\n' | awk '{ sum += $1 } END { printf "%.0f\n", sum }')
-    cv local up --dir "$CLUSTER" --capacity $((bytes * 2 + (1 << 30))) 3>&-
+    cluster_start --capacity $((bytes * 2 + (1 << 30)))
     s3_start data
     s3_tree data tree
     rm -rf tree
@@ -61,14 +61,14 @@ equal() {
     # And from the disks of daemons that were killed.
     cv --dir "$CLUSTER" umount mnt 3>&-
     for daemon in worker master journal; do kill_daemon "$daemon"; done
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     mount_here
     equal
     [ "$(metric fill_bytes)" = 0 ]
 }
 
 @test "32 readers of cold data at once fetch it once" {
-    cv local up --dir "$CLUSTER" --capacity 2GiB 3>&-
+    cluster_start --capacity 2GiB
     s3_start data
     head -c $((67108864 + 123)) /dev/urandom >one
     sum=$(sha256sum <one)
@@ -88,7 +88,7 @@ equal() {
 }
 
 @test "what is read of a large object is fetched, not all of it" {
-    cv local up --dir "$CLUSTER" --capacity 2GiB 3>&-
+    cluster_start --capacity 2GiB
     s3_start data
     head -c 64M /dev/urandom >one
     s3_put data one one
@@ -100,7 +100,7 @@ equal() {
 }
 
 @test "a cold read from begin to end is fetched in large ranges, each byte once" {
-    cv local up --dir "$CLUSTER" --capacity 2GiB 3>&-
+    cluster_start --capacity 2GiB
     s3_start data
     head -c 256M /dev/urandom >one
     s3_put data one one

@@ -4,7 +4,6 @@
 #   cluster_begin NAME          directory of the test, a place for the cluster; cv-oracle and its like in PATH
 #   cluster_up [OPTION...]      start what does not run; :/ mounted at ./mnt if there is such a directory
 #   cluster_end                 unmount, stop, remove; the ends of the logs when the test failed
-#   pid_of NAME                 of a daemon (worker, master, journal, master-2), nothing when it does not run
 #   kill_daemon NAME            kill -9, and see it gone: only then may its successor have the directory
 #   masters                     the addresses of all masters, for --masters
 #   leader                      what the node that leads has behind its daemons' names: nothing, "-2", "-3"
@@ -20,7 +19,7 @@ cluster_begin() {
 }
 
 cluster_up() {
-    cv local up --dir "$CLUSTER" "$@" 3>&-
+    cluster_start "$@"
     if [ -d mnt ] && ! mountpoint -q mnt; then
         cv --dir "$CLUSTER" mount :/ "$PWD/mnt" 3>&-
     fi
@@ -34,8 +33,7 @@ cluster_end() {
     done
     mountpoint -q mnt 2>/dev/null && cv --dir "$CLUSTER" umount --force mnt 3>&- || true
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 20 "$CLUSTER"/log/* *.log 2>/dev/null || true
-    cv local down --dir "$CLUSTER" 3>&- || true
-    rm -rf "$CLUSTER"
+    cluster_remove
 }
 
 masters() {
@@ -55,14 +53,6 @@ whole() {
 
 needs_fuse() {
     [ -c /dev/fuse ] || skip "no /dev/fuse"
-}
-
-pid_of() {
-    cv local status --dir "$CLUSTER" -o json | jq -r ".[] | select(.daemon == \"cv-$1\") | .pid // empty"
-}
-
-gone() {
-    ! kill -0 "$1" 2>/dev/null
 }
 
 kill_daemon() {

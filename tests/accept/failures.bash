@@ -4,14 +4,6 @@ leader() { # "", "-2" or "-3"
     c node list --json | jq -r '[.[] | select(.role == "master").state] | ["", "-2", "-3"][index("leading")]'
 }
 
-kill_and_start() { # DAEMON
-    local pid
-    pid=$(pid_of "$1")
-    kill -9 "$pid"
-    tail --pid="$pid" -s 0.05 -f /dev/null
-    cv local up --dir c 3>&- >/dev/null
-}
-
 random_operations() { # COUNT KINDS_OF_FAILURES KIND OPTION...
     local failures=0 until port
     echo "SEED=${SEED:=1}"
@@ -23,7 +15,7 @@ random_operations() { # COUNT KINDS_OF_FAILURES KIND OPTION...
     up --masters 3
     cv local down --dir c
     sed -i '/^master:/a \  session_timeout_ms: 15s' c/curvine*.yaml # each leader lives long enough to end dead sessions
-    cv local up --dir c 3>&-
+    cluster_start
     attach --param fence=3s "${@:4}"
     mkdir reference
     ls m

@@ -3,11 +3,11 @@
 load ../bats/lib
 
 teardown() {
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
 }
 
 @test "cv fsck finds a few changed bytes in written data" {
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     head -c 3000000 /dev/urandom >big
     cv --dir c fs put big :/big
     spoil_and_check() {

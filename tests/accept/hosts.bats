@@ -6,8 +6,7 @@ load ../bats/lib
 teardown() {
     [ -n "${CLUSTER:-}" ] || return 0
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 8 m*.log "$CLUSTER"/log/* || true
-    cv local down --force --dir "$CLUSTER" 3>&- || true
-    rm -rf "$CLUSTER"
+    cluster_remove
 }
 
 suffer() { # MOUNTS
@@ -15,10 +14,10 @@ suffer() { # MOUNTS
     [ -z "$why" ] || skip "$why"
     echo "SEED=${SEED:=1}"
     CLUSTER=$(mktemp -d /tmp/cv-hosts-XXXXXX)
-    cv local up --dir "$CLUSTER" --masters 3 --capacity 2GiB 3>&-
+    cluster_start --masters 3 --capacity 2GiB
     cv local down --dir "$CLUSTER" 3>&-
     sed -i 's/^master:$/&\n  session_timeout_ms: 20s/' "$CLUSTER"/*.yaml # a crashed mount keeps its lock that long
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     for ((i = 0; i < ${ROUNDS:-2}; i++)); do faults+=(leader suspend kill crash); done
     "$CV_ROOT/tests/tools/many-faults" "$CLUSTER" "$1" "$SEED" "${faults[@]}" 3>&-
 }

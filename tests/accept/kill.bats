@@ -46,6 +46,6 @@ acknowledged() {
     # And once more from the log alone, after a restart of everything.
     kill_daemon master
     kill_daemon journal
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     cv-oracle verify --masters "unix:$CLUSTER/run/master.sock" --log oracle.ack
 }

@@ -115,10 +115,6 @@ load_end() {
     loads=()
 }
 
-gone() {
-    ! kill -0 "$1" 2>/dev/null
-}
-
 mark() {
     local what=$1 said
     shift

@@ -81,7 +81,7 @@ while not os.path.exists("enough"):
     up
     cv local down --dir c
     sed -i '/^master:/a \  block_bytes: 1MiB' c/curvine.yaml
-    cv local up --dir c 3>&-
+    cluster_start
     mkdir second
     second=(-c c/curvine.yaml --set worker.dirs="[SSD:1GiB]$PWD/second" --set worker.socket="$PWD/w.sock" --set worker.http_port="$(free_port)")
     cv-worker format "${second[@]}" --cluster "$(c cluster status --json | jq -r .cluster)"

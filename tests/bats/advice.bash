@@ -26,15 +26,8 @@ obey() {
 }
 
 local_cluster() {
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
-    c local up --capacity 256MiB "$@" >exports 2>up.log
-}
-
-kill_daemon() { # cv-NAME
-    local pid
-    pid=$(c local status --json 2>/dev/null | jq --arg name "$1" '.[] | select(.daemon == $name).pid')
-    kill -9 "$pid"
-    tail --pid="$pid" -s 0.02 -f /dev/null
+    cluster_new
+    cluster_start --capacity 256MiB "$@" >exports 2>up.log
 }
 
 nodes_of() { c node list --json | jq -r --arg role "$1" ".[] | select(.role == \$role).${2:-node}"; }

@@ -1,7 +1,7 @@
 # The cluster and the variables that the rows of contract.txt use. Load it after lib and live.
 
 setup_file() {
-    cluster_up --capacity 256MiB
+    live_up --capacity 256MiB
     NOBODY=127.0.0.1:$(free_port)
     export NOBODY OWNER=$UID HOST=$HOSTNAME NODE=1234 JOB=1
     mkdir "$CLUSTER"/{bucket,empty}

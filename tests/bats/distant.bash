@@ -7,12 +7,8 @@ setup_file() {
 teardown() {
     rm -f shut
     ! mountpoint -q mnt || c umount --force "$PWD/mnt"
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
-}
-
-c() {
-    cv --dir c "$@"
 }
 
 far_start() { # [OPTION...]
@@ -41,7 +37,7 @@ END
 }
 
 attach() { # [OPTION...]
-    cv local up --dir c --capacity "${capacity:-1GiB}" --workers "${workers:-1}" 3>&-
+    cluster_start --capacity "${capacity:-1GiB}" --workers "${workers:-1}"
     c mount s3://data :/s "${s3_params[@]}" "$@"
     count_anew
 }

@@ -9,7 +9,7 @@
 setup() {
     cd "$BATS_TEST_TMPDIR" || return 1
     declare -gA started=()
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-gw-XXXXXX)
+    cluster_new
     export CV="cv --dir $CLUSTER" PYTHONDONTWRITEBYTECODE=1
 }
 
@@ -18,24 +18,15 @@ teardown() {
     [ ! -d m ] || fusermount3 -uz m || true
     end_started
     [ ! -d "$CLUSTER/2" ] || cv local down --force --dir "$CLUSTER/2" 3>&- || true
-    c local down --force || true
-    rm -rf "$CLUSTER"
-}
-
-c() {
-    cv --dir "$CLUSTER" "$@" 3>&-
+    cluster_remove
 }
 
 up() {
-    c local up --gateway --capacity 1GiB "$@" >exports 2>up.log
+    cluster_start --gateway --capacity 1GiB "$@" >exports 2>up.log
     # shellcheck disable=SC1091
     . ./exports
     METRICS=http://127.0.0.1:$(awk '$1 == "http_port:" { print $2 }' "$CLUSTER/gateway.yaml")/metrics
     export METRICS
-}
-
-pid_of() {
-    c local status -o json | jq -r ".[] | select(.daemon == \"cv-$1\") | .pid // empty"
 }
 
 set_gateway() {
@@ -44,7 +35,7 @@ set_gateway() {
     kill "$pid"
     tail --pid="$pid" -s 0.05 -f /dev/null
     echo "  $1: $2" >>"$CLUSTER/gateway.yaml"
-    c local up
+    cluster_start
 }
 
 cases() {

@@ -1,9 +1,8 @@
 # For tests of jobs: `load jobs` after `load lib`. Each test makes its own cluster. No test depends on speed: a job that has to stay
 # in the middle runs under a limit with which its large files would take minutes.
 #
-#   cluster_up [OPTION...]   cv local up
+#   jobs_up [OPTION...]      a new cluster
 #   worker_up NAME           a further worker, or the same again
-#   c ARGS                   cv on that cluster
 #   job ID FILTER            jq over cv jobs show
 #   job_is ID CONDITION      for until_ok
 #   make_files               src/ with $files files of $bytes bytes; the small ones come first
@@ -11,20 +10,12 @@
 teardown() {
     end_started
     [ -n "$BATS_TEST_COMPLETED" ] || { c --timeout 5s jobs list -o wide; tail -n 12 ./*.log "$CLUSTER"/log/*worker*; } || true
-    [ -z "${CLUSTER:-}" ] || { cv local down --force --dir "$CLUSTER" 3>&- || true; rm -rf "$CLUSTER"; }
+    cluster_remove
 }
 
-c() {
-    cv --dir "$CLUSTER" "$@"
-}
-
-cluster_up() {
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-jobs-XXXXXX)
-    cv local up --dir "$CLUSTER" --capacity "${CAPACITY:-1GiB}" "$@" >up.log 2>&1 3>&-
-}
-
-pid_of() {
-    cv local status --dir "$CLUSTER" -o json | jq -r ".[] | select(.daemon == \"cv-$1\") | .pid // empty"
+jobs_up() {
+    cluster_new
+    cluster_start --capacity "${CAPACITY:-1GiB}" "$@" >up.log 2>&1
 }
 
 workers_are() {

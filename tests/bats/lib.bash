@@ -15,6 +15,7 @@
 #   needs_root WHY           skips unless root runs the tests
 #   no_fuse                  says why who runs the tests cannot mount; nothing: they can
 #
+# local-cluster.bash starts clusters.
 # CV_BIN names the directory of the programs (build/bin), CV_TOOLS that of the tests' own (build/tools).
 # CV_TMP is a directory for clusters. Its name is short enough for unix sockets, and tests/run-bats puts it in memory.
 
@@ -35,6 +36,9 @@ unset "${!AZURE_@}" "${!GOOGLE_@}" "${!GCE_@}" "${!OSS_@}" "${!ALIBABA_@}" "${!I
 export LC_ALL=C.UTF-8 CURVINE_LOCAL=${BATS_RUN_TMPDIR:?}/no-cluster
 # Nor their keys; and no test asks the instance it may run on for its own.
 export AWS_SHARED_CREDENTIALS_FILE=/dev/null AWS_CONFIG_FILE=/dev/null AWS_EC2_METADATA_DISABLED=true CLOUDSDK_CONFIG=/nonexistent
+
+# shellcheck source=tests/bats/local-cluster.bash
+. "$CV_ROOT/tests/bats/local-cluster.bash"
 
 # bats records the stack before each command, to name the line that fails. That costs more than most commands. Skip it in subshells, whose
 # records bats never sees, in bats itself, and in this file: a failure here names the caller. With another bats this may change nothing.

@@ -9,15 +9,15 @@ setup_file() {
 }
 
 teardown() {
-    [ -z "${CLUSTER:-}" ] || { cv local down --force --dir "$CLUSTER" 3>&- || true; rm -rf "$CLUSTER"; }
+    cluster_remove
     end_started
 }
 
 begin() {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     s3_start bucket old new
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-guide-XXXXXX)
-    cv local up --dir "$CLUSTER" --capacity 512MiB "$@" >up.log 2>&1 3>&-
+    cluster_new
+    cluster_start --capacity 512MiB "$@" >up.log 2>&1
     export CURVINE_CONFIG=$CLUSTER/curvine.yaml AWS_ENDPOINT_URL=$s3_endpoint AWS_REGION=$s3_region
     export AWS_ACCESS_KEY_ID=$s3_access AWS_SECRET_ACCESS_KEY=$s3_secret
 }

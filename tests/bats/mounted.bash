@@ -8,10 +8,10 @@
 setup_file() {
     PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH
     [ -z "$(no_fuse)" ] || return 0
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     export CLUSTER MNT=$CLUSTER/mnt
     mkdir "$MNT"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     cv-fuse -c "$CLUSTER/curvine.yaml" :/ "$MNT" </dev/null >>"$CLUSTER/fuse.log" 2>&1 3>&- &
     echo $! >"$CLUSTER/fuse.pid"
     for _ in $(seq 1000); do
@@ -26,7 +26,7 @@ teardown_file() {
     PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH
     [ -n "${CLUSTER:-}" ] || return 0
     kill "$(cat "$CLUSTER/fuse.pid")" 2>/dev/null || true
-    cv local down --dir "$CLUSTER" 3>&- || true
+    cluster_stop
     umount -l "$MNT" "$CLUSTER/other" 2>/dev/null || true
     rm -rf "$CLUSTER"
 }
@@ -39,10 +39,6 @@ setup() {
     TOOLS=${CV_BIN:-$CV_ROOT/build/bin}/../tools
     mkdir "$W"
     cd "$W"
-}
-
-gone() {
-    ! kill -0 "$1" 2>/dev/null
 }
 
 needs() {

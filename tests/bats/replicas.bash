@@ -10,32 +10,26 @@ c() { cv --dir "$CLUSTER" "$@" 3>&- 7>&- 8>&-; }
 
 cluster() {
     local lines=('worker_heartbeat_ms: 100ms' 'lease_ms: 500ms' 'block_bytes: 2MiB' "${@:2}")
-    WORKERS=$1 CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
-    c local up --workers "$1" --capacity 256MiB >up.log 2>&1
+    WORKERS=$1
+    cluster_new
+    cluster_start --workers "$1" --capacity 256MiB >up.log 2>&1
     c local down 2>>up.log
     sed -i "s/^master:/&$(printf '\\n  %s' "${lines[@]}")/" "$CLUSTER/curvine.yaml"
-    c local up >>up.log 2>&1
+    cluster_start >>up.log 2>&1
 }
 
 teardown() {
     exec 7>&- 8>&-
     end_started
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 8 "$CLUSTER"/log/{master,worker,fuse}*.log || true
-    c local down --force 2>/dev/null || true
-    rm -rf --one-file-system "$CLUSTER"
+    cluster_remove
 }
 
 name_of() { if [ "$1" = 1 ]; then echo worker; else echo "worker-$1"; fi; }
 dir_of() { echo "$CLUSTER/$(name_of "$1")"; }
-pid_of() { c local status --json 2>/dev/null | jq --arg name "cv-$(name_of "$1")" '.[] | select(.daemon == $name).pid'; }
+worker_pid() { pid_of "$(name_of "$1")"; }
 id_of() { sed -n '/ listening on /{s/.* worker \([0-9a-f]*\) listening .*/\1/p;q}' "$CLUSTER/log/$(name_of "$1").log"; }
-
-kill_worker() {
-    local pid
-    pid=$(pid_of "$1")
-    kill -9 "$pid"
-    tail --pid="$pid" -s 0.02 -f /dev/null
-}
+kill_worker() { kill_daemon "$(name_of "$1")"; }
 
 holders() {
     local n ids

@@ -6,17 +6,13 @@ setup_file() {
 
 teardown() {
     [ -n "$BATS_TEST_COMPLETED" ] || { c sync status --files; c sync errors; tail -n 30 c/log/* ./*.log; } || true
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
-}
-
-c() {
-    cv --dir c "$@" 3>&-
 }
 
 up() { # [OPTION...]
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
-    cv local up --dir c --capacity "${capacity:-1GiB}" "$@" 3>&-
+    cluster_start --capacity "${capacity:-1GiB}" "$@"
     mkdir -p m
 }
 
@@ -25,10 +21,6 @@ attach() { # OPTION...
     c mount s3://data :/s "${s3_params[@]}" "$@"
     [[ $* != *"--mode fs"* ]] || c trash keep :/s 0 # these tests count keys; mount/trash.bats has the trash
     c mount :/s m
-}
-
-pid_of() {
-    cv local status --dir c --json | jq -r ".[] | select(.daemon == \"cv-$1\") | .pid // empty"
 }
 
 count() { # FIELD of cv sync status

@@ -28,10 +28,6 @@ pids() {
     pgrep -f "^(curvine-heir|cv-mountd) .*${cluster:?}/" || true # the mount's daemon comes after its supervisor, which would start another
 }
 
-gone() {
-    ! kill -0 "$1" 2>/dev/null
-}
-
 begin() { # BIN [OPTION of the mount...]
     "$1/cv" local up --dir "$cluster" 3>&- && "$1/cv" --dir "$cluster" mount "${@:2}" :/ "$PWD/mnt" 3>&-
 }

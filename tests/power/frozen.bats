@@ -19,10 +19,10 @@ teardown() {
 setup_disks() {
     need_power
     power_disk a 1G
-    cv local up --dir c 3>&-
+    cluster_start
     cv local down --dir c
     sed -i "s|^  dirs:.*|  dirs: [\"[HDD:512MiB]$PWD/c/worker\", \"[SSD:512MiB]$PWD/a/0\"]\n  disk_timeout_ms: 4s\n  fill_rate: 32MiB|" c/curvine.yaml
-    cv local up --dir c 3>&-
+    cluster_start
     until_ok 20 is SSD serving
 }
 

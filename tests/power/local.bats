@@ -16,10 +16,6 @@ pids() {
     "$1/cv" local status --dir "$cluster" -o json | jq -r '.[].pid // empty'
 }
 
-gone() {
-    ! kill -0 "$1" 2>/dev/null
-}
-
 # Kill what is left of the daemons, by pid, and come back with what the disk has.
 after_the_cut() { # PID...
     local pid

@@ -7,7 +7,6 @@ load lib
 : "${CUTS:=6}" "${SEED:=1}"
 
 c() { cv --dir "$BATS_TEST_TMPDIR/c" "$@" 3>&-; }
-gone() { ! kill -0 "$1" 2>/dev/null; }
 worker_pid() { c local status -o json | jq '.[] | select(.daemon == "cv-worker").pid'; }
 name_dir() { sed -i "s|^  dirs:.*|  dirs: [\"[SSD:512MiB]$PWD/$1\"]|" c/curvine.yaml; }
 only_volume_is() { [ "$(c fs df --volumes --json | jq -r '[.[].path] | join(" ")')" = "$PWD/$1" ]; }
@@ -25,7 +24,7 @@ teardown() {
     local disks=(a b) pid from to i
     power_disk a 1G
     power_disk b 1G
-    cv local up --dir c 3>&-
+    cluster_start
     mkdir in
     for i in {1..40}; do head -c $((i % 2 ? 70000 : 2500000)) /dev/urandom >in/"$i"; done
     c fs put -r --sync in :/in
@@ -45,7 +44,7 @@ teardown() {
         until_ok 20 gone "$pid"
         power_back "$from"
         power_back "$to"
-        cv local up --dir c 3>&-
+        cluster_start
         rm -rf out
         c fs get -r :/in out
         diff -r in out

@@ -7,7 +7,6 @@ load lib
 : "${CUTS:=8}" "${SEED:=1}"
 
 c() { cv --dir "$BATS_TEST_TMPDIR/c" "$@" 3>&-; }
-gone() { ! kill -0 "$1" 2>/dev/null; }
 wrote_more_than() { [ "$(wc -l <churn.log)" -gt "$1" ]; }
 
 pid_of() { c local status -o json | jq ".[] | select(.daemon == \"cv-$1\").pid"; }

@@ -4,18 +4,18 @@
 setup() {
     cd "$BATS_TEST_TMPDIR" || return 1
     declare -gA started=()
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-sdk-XXXXXX)
+    cluster_new
     export CURVINE_LOCAL=$CLUSTER CURVINE_CONFIG=$CLUSTER/curvine.yaml
     PATH=$BATS_TEST_DIRNAME:$PATH
     s3_start data
     seq 1000 | s3_put data a.csv -
     seq 1001 201000 | s3_put data b.csv -
-    cv local up --masters 3 --capacity 2GiB 3>&-
+    cluster_start --masters 3 --capacity 2GiB
     cv mount s3://data :/data "${s3_params[@]}"
 }
 
 teardown() {
-    cv local down --force --dir "$CLUSTER" 3>&- || true
+    cluster_stop
     end_started
     rm -rf --one-file-system "$CLUSTER"
 }

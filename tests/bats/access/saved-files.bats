@@ -5,7 +5,7 @@ load ../lib
 load ../replicas
 
 small_cluster() {
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     c local up --capacity 0.25GiB 2>up.log
 }
 

@@ -31,7 +31,7 @@ lose_masters() {
     rm -r saved/{notes,curvine-0000000g-*}
 
     c backup --every 1s "$PWD/saved"
-    kill_daemon cv-master
+    kill_daemon master
     c local up
     before=$(c backup --status --json | jq .last_good)
     until_ok 30 eval '[ "$(c backup --status --json | jq .last_good)" != "$before" ]'

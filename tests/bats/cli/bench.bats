@@ -11,7 +11,7 @@ COUNTS='[.tests[] | "\(.test) \(.ops)"] == ["create 20", "stat 20", "open 20", "
 
 setup_file() {
     s3_install
-    cluster_up --capacity 64MiB
+    live_up --capacity 64MiB
 }
 
 @test "the same tests run through the library, a mount and a local directory, and leave nothing" {

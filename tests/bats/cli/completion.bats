@@ -12,8 +12,7 @@ setup_file() {
 }
 
 teardown_file() {
-    cv local down --dir "$CLUSTER" 3>&- || true
-    rm -rf "$CLUSTER"
+    cluster_remove
 }
 
 # Lines of "what is typed|the last word after Tab".

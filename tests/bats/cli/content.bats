@@ -4,18 +4,13 @@
 load ../lib
 
 setup_file() {
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     export CLUSTER
     PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH cv local up --dir "$CLUSTER" --capacity 2GiB 3>&-
 }
 
 teardown_file() {
-    PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH cv local down --dir "$CLUSTER" 3>&- || true
-    rm -rf "$CLUSTER"
-}
-
-c() {
-    cv --dir "$CLUSTER" "$@"
+    cluster_remove
 }
 
 # A tree with what trees have: empty, tiny, middling and large files, holes, links, odd names.

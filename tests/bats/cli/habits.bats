@@ -5,10 +5,10 @@
 load ../lib
 
 setup_file() {
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     export CLUSTER
     PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     seq 20 > "$CLUSTER/lines"
     cv --dir "$CLUSTER" fs mkdir -p :/a/deep :/b
     cv --dir "$CLUSTER" fs put "$CLUSTER/lines" :/a/lines.txt
@@ -17,12 +17,7 @@ setup_file() {
 }
 
 teardown_file() {
-    PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH cv local down --dir "$CLUSTER" 3>&- || true
-    rm -rf "$CLUSTER"
-}
-
-c() {
-    cv --dir "$CLUSTER" "$@"
+    cluster_remove
 }
 
 # Counters, and the units of times, may move between the two commands.

@@ -44,7 +44,7 @@ action_of() { { in_pod health --json || true; } | jq -er --arg code "$1" 'first(
         "look at its pod: kubectl -n ns describe pod mine-master-1; kubectl -n ns logs mine-master-1 --all-containers" ]
     run -1 in_pod node drain nobody
     has "try: kubectl -n ns exec deploy/mine-controller -- cv --config $PWD/pod/curvine.yaml node list;"
-    kill_daemon cv-worker-2
+    kill_daemon worker-2
     [[ $(answer_of 60 action_of WORKER_DOWN) == *"kubectl -n ns get pods -l "*"instance=mine,"*"=worker "*" spec.nodeName=local-2" ]]
     c local down
     for command in health "raft status" "fs ls" "doctor masters"; do

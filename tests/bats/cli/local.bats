@@ -5,18 +5,13 @@ load ../lib
 
 # Unix sockets want short names: the cluster lives in a directory of its own below $CV_TMP.
 setup_file() {
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     export CLUSTER
     PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH cv local up --dir "$CLUSTER" 3>&-
 }
 
 teardown_file() {
-    PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH cv local down --dir "$CLUSTER" 3>&- || true
-    rm -rf "$CLUSTER"
-}
-
-c() {
-    cv --dir "$CLUSTER" "$@"
+    cluster_remove
 }
 
 @test "local up a second time finds everything running" {

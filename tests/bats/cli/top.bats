@@ -7,7 +7,7 @@ load ../screen
 setup() {
     cd "$BATS_TEST_TMPDIR"
     declare -gA started=()
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-top-XXXXXX)
+    cluster_new
     MNT=$CLUSTER/mnt
 }
 
@@ -16,14 +16,7 @@ teardown() {
     end_started
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 5 "$CLUSTER"/log/* ./*.log | cut -c -2000 || true
     fusermount3 -uz "$MNT" 2>/dev/null || true
-    cv local down --dir "$CLUSTER" 3>&- 2>/dev/null || true
-    rm -rf "$CLUSTER"
-}
-
-c() { cv --dir "$CLUSTER" "$@"; }
-
-pid_of() {
-    cv local status --dir "$CLUSTER" -o json | jq -r ".[] | select(.daemon == \"cv-$1\") | .pid // empty"
+    cluster_remove
 }
 
 now() { c top --json | jq -ne "[inputs | $1] | any"; }
@@ -54,7 +47,7 @@ keep_busy() {
     mkdir -p store/deep
     truncate -s 4M store/deep/cold0
     truncate -s 64K store/deep/cold{1..2000}
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     c mount "file://$PWD/store" :/data --param prices=get:1,head:1
     mount_here
     mkdir "$MNT"/d{1..7}
@@ -99,7 +92,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
 
 @test "actions that change the cluster need --rw and a typed yes" {
     mkdir store
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     c mount "file://$PWD/store" ":/it's mine" --mode fs
     c sync pause
     c fs put "$BATS_TEST_FILENAME" ":/it's mine/f"
@@ -127,7 +120,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
 @test "a job shows with its progress, and can be cancelled from its page" {
     mkdir store
     truncate -s 10K store/f{1..1000}
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     c mount "file://$PWD/store" :/data
     id=$(c load -r --detach -T 1 --limit 20KiB :/data)
     soon ".jobs[] | .job == \"$id\" and .kind == \"load\" and .files > 0 and .eta_ms > 0 and (.done_percent * 10 | round) == .files"
@@ -141,7 +134,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
 }
 
 @test "the screen outlives a dead leader, and records what happened" {
-    cv local up --dir "$CLUSTER" --masters 3 3>&-
+    cluster_start --masters 3
     screen_up 120 30 cv --dir "$CLUSTER" top --interval 0.2 masters
     shows "OK  3/3 masters  1/1 workers"
 
@@ -149,7 +142,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
     shows "leader lost [0-9ms]+, trying"
     shows " LOST$"
     until_ok 40 step_back_to "3/3 masters.*FROZEN -"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     keys Space
     shows "OK  3/3 masters.* 0.2s"
 
@@ -170,7 +163,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
 
 @test "a thousand clients have a row each, and dim when they fall silent" {
     [ "$(ulimit -Hn)" -ge 4096 ] || skip "needs 4096 open files"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     start crowd "$CV_TOOLS/cv-crowd" "unix:$CLUSTER/run/master.sock" 1000
     until_ok 60 grep -q ready crowd.log
     screen_up 80 24 cv --dir "$CLUSTER" top

@@ -7,8 +7,7 @@ ABI=$CV_ROOT/tests/compat/abi
 LIB=${CV_BIN%/bin}/lib
 
 teardown() {
-    [ -z "${CLUSTER:-}" ] || cv local down --dir "$CLUSTER" >/dev/null 2>&1 || true
-    [ -z "${CLUSTER:-}" ] || rm -rf "$CLUSTER"
+    cluster_remove
     end_started
 }
 
@@ -18,8 +17,8 @@ teardown() {
     run -0 nm -D --undefined-only program
     has "curvine_open@CURVINE_0"
     lacks "CURVINE_1"
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
-    cv local up --dir "$CLUSTER" --capacity 256MiB 3>&-
+    cluster_new
+    cluster_start --capacity 256MiB
     CURVINE_MASTERS=unix:$CLUSTER/run/master.sock run -0 ./program
     has "all of the first release works"
     cc -Wall -Werror -I "$ABI/0.2" "$ABI/program.c" -L "$LIB" -lcurvine -Wl,-rpath,"$LIB" -o program

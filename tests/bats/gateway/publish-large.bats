@@ -17,16 +17,6 @@ has_files() { # DIRECTORY OPERATOR COUNT
     test "$(files_in "$1")" "$2" "$3"
 }
 
-is_down() {
-    [ -z "$(pid_of "$1")" ]
-}
-
-kill_and_start() { # DAEMON
-    kill -9 "$(pid_of "$1")"
-    until_ok 20 is_down "$1"
-    c local up
-}
-
 outgrows_cache() { # HOW OPTION...
     s3_start data
     s3_proxy --count 0 --status 503

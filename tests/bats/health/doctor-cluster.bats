@@ -11,12 +11,8 @@ setup_file() {
 
 teardown() {
     [ -z "${frozen:-}" ] || kill -CONT "$frozen"
-    [ ! -d c ] || cv local down --force --dir c 3>&- || true
+    [ ! -d c ] || cluster_stop
     end_started
-}
-
-c() {
-    cv --dir c "$@"
 }
 
 wire() {

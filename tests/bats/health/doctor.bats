@@ -5,16 +5,12 @@ load ../lib
 load ../health
 
 teardown() {
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
 }
 
-c() {
-    cv --dir c "$@"
-}
-
 @test "a healthy cluster: each check answers, and nothing is to mend" {
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     run -0 answer_of 10 c doctor limits config ports masters versions # one answer that takes 100 ms is a warning
     has "c/curvine.yaml is valid"
     has "master.sock answers in"
@@ -27,7 +23,7 @@ c() {
 }
 
 @test "a cluster that is down, a port that is taken, a directory that is gone, closed or full" {
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     cv local down --dir c 3>&-
     port=$(free_port)
     start other python3 -u -m http.server --bind 127.0.0.1 "$port"
@@ -89,7 +85,7 @@ c() {
 @test "a mount that hangs is not touched" {
     why=$(no_fuse)
     [ -z "$why" ] || skip "$why"
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     mkdir mnt
     start fuse cv-fuse --config c/curvine.yaml :/ mnt
     until_ok 10 mountpoint -q mnt

@@ -8,11 +8,7 @@ DIR=4 FILE=8 # types of names
 teardown() {
     end_started
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 8 c/log/* || true
-    cv local down --force --dir c 3>&- || true
-}
-
-c() {
-    cv --dir c "$@"
+    cluster_stop
 }
 
 up() {

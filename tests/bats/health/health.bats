@@ -4,12 +4,8 @@
 load ../lib
 
 teardown() {
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
-}
-
-c() {
-    cv --dir c "$@"
 }
 
 codes() {
@@ -32,7 +28,7 @@ end_daemon() {
 
 @test "all that is wrong is listed, and gone when it is mended" {
     mkdir src
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     c mount "file://$PWD/src" :/s
     run -0 c health
     [ "$output" = OK ]
@@ -50,7 +46,7 @@ end_daemon() {
     has "BUCKET_SILENT"
     [ "$(c cluster status --json | jq '.problems | length')" = 2 ]
     mv gone src
-    cv local up --dir c 3>&-
+    cluster_start
     until_ok 30 eval 'c fs ls :/s && [ "$(c health)" = OK ]'
     end_daemon journal
     until_ok 30 eval 'codes | grep -q NO_LEADER'

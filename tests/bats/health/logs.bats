@@ -5,7 +5,7 @@ load ../lib
 load ../live
 
 setup_file() {
-    cluster_up --capacity 256MiB
+    live_up --capacity 256MiB
     mkdir "$CLUSTER/bucket"
     head -c 4M /dev/urandom >"$CLUSTER/bucket/file"
 }

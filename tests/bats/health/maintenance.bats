@@ -63,13 +63,13 @@ load ../advice
     address=$(nodes_of journal address | head -1)
     c raft set-addr "${voters[0]}" "localhost:${address#*:}"
     [ "$(c raft status --json | grep -c '": "localhost:')" -ge 2 ]
-    kill_daemon cv-master-2
+    kill_daemon master-2
     mend MASTER_DOWN
     healthy
-    kill_daemon cv-journal-2
+    kill_daemon journal-2
     mend JOURNAL_DOWN
     healthy
-    kill_daemon cv-journal-3
+    kill_daemon journal-3
     mend MASTER_NO_JOURNAL
     healthy
 }
@@ -96,7 +96,7 @@ twin() {
     run -1 twin rejoin
     stop twin
     kill_worker 1
-    kill_daemon cv-master
+    kill_daemon master
     rm twin.log
     start twin twin
     c local up

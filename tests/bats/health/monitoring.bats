@@ -5,21 +5,18 @@ load ../lib
 
 MONITORING=$CV_ROOT/packaging/monitoring
 
-c() { cv --dir "$CLUSTER" "$@" 3>&-; }
-
 scrape() { curl -sf "http://127.0.0.1:$2/metrics" > "$1.prom"; }
 
 teardown() {
     for name in "${!started[@]}"; do stop "$name" || true; done
     [ -n "${CLUSTER:-}" ] || return 0
-    c local down --force || true
-    rm -rf --one-file-system "$CLUSTER"
+    cluster_remove
 }
 
 @test "names follow the conventions, old names stay, each health code has an alert, and every rule and panel works" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     promtool=$("$CV_ROOT/tests/tools/install-promtool")/promtool || skip "no promtool"
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     c local up --capacity 256MiB --gateway
     mkdir "$CLUSTER/mnt"
     port=$(free_port)

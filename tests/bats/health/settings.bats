@@ -5,7 +5,7 @@ load ../lib
 load ../live
 
 setup_file() {
-    CV_TEST_BOUNDS=master_roster_page=1 cluster_up --masters 3 --capacity 256MiB
+    CV_TEST_BOUNDS=master_roster_page=1 live_up --masters 3 --capacity 256MiB
     mkdir "$CLUSTER/bucket"
     head -c 100M /dev/zero >"$CLUSTER/bucket/large"
     head -c 12M /dev/urandom >"$CLUSTER/bucket/small"

@@ -42,11 +42,11 @@ state_of() { c auth list --json | jq -r --arg name "$1" '.[] | select(.name == $
 @test "a gateway is a node, also for the next leader" {
     local_cluster --gateway
     until_ok 20 eval '[ "$(nodes_of gateway state)" = up ]'
-    kill_daemon cv-gateway
+    kill_daemon gateway
     mend GATEWAY_DOWN
     healthy
-    kill_daemon cv-gateway
-    kill_daemon cv-master
+    kill_daemon gateway
+    kill_daemon master
     start master cv-master -c "$CLUSTER/curvine.yaml"
     raised GATEWAY_DOWN
     run -3 c cluster status
@@ -106,10 +106,10 @@ certify() { # NAME DAYS
     healthy
     until_ok 40 cmp f lake/f
     c fs put f :/f
-    kill_daemon cv-worker
+    kill_daemon worker
     mend WORKER_DOWN
     healthy
-    kill_daemon cv-journal
+    kill_daemon journal
     mend NO_LEADER
     healthy
     c fs cat :/f | cmp - f

@@ -11,7 +11,7 @@ setup_file() {
 
 @test "a tree goes through every kind of end unchanged, and a second copy moves nothing" {
     s3_start one two
-    CV_TEST_BOUNDS=job_page=7,worker_copy_tasks=8,worker_copy_bytes=1000000 cluster_up
+    CV_TEST_BOUNDS=job_page=7,worker_copy_tasks=8,worker_copy_bytes=1000000 jobs_up
     make_files
     head -c 20M /dev/urandom >"src/z/large & ünï+"
     touch -d 2020-01-01 src/a.txt
@@ -41,7 +41,7 @@ setup_file() {
 }
 
 @test "dry run, delete, checksum, a list; a mistyped source deletes nothing" {
-    cluster_up
+    jobs_up
     make_files
     from=file://$PWD/src to=file://$PWD/dst
     c copy "$from" "$to"
@@ -73,7 +73,7 @@ setup_file() {
 
 @test "a refused file fails alone and retry mends it; keys that are no paths stay inside the destination" {
     s3_start_any one two
-    cluster_up
+    jobs_up
     for key in a b 'c//d'; do echo "$key" | s3_put one "$key" -; done
     s3_proxy --method PUT --path /two/b --status 403 --code AccessDenied
     run -1 c copy s3://one s3://two "${s3_params[@]}" --to-param endpoint="$s3_proxy_endpoint"
@@ -103,7 +103,7 @@ begin_upload() {
 @test "copies and loads come through a storm of faults; wrong ETags and an expired token fail with their cause" {
     echo "SEED=${SEED:=1}"
     s3_start one
-    cluster_up
+    jobs_up
     mkdir src
     for size in 1 5000 70000 9M; do head -c $size /dev/urandom >src/$size; done
     through() {
@@ -132,14 +132,14 @@ begin_upload() {
 
 @test "an upload continues after a restart of the cluster; a cancelled one leaves nothing" {
     s3_start
-    cluster_up
+    jobs_up
     mkdir src
     head -c 40M /dev/urandom >src/large
     begin_upload resumed
     c jobs pause "$id"
     until_ok 20 job_is "$id" '.driver == null'
     cv local down --dir "$CLUSTER"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     c jobs limit "$id" off
     c jobs resume "$id"
     c jobs watch "$id"
@@ -155,7 +155,7 @@ begin_upload() {
 }
 
 @test "the namespace is walked in the order of a bucket's keys; a path that is too long fails alone" {
-    CV_TEST_BOUNDS=job_page=2 cluster_up
+    CV_TEST_BOUNDS=job_page=2 jobs_up
     mkdir -p src/{a,a-b,a-b-c,a-b.d,a0,é}/{x,x.y} src/a-empty
     touch src/{a,a-b,a-b-c,a-b.d,a0,é}/{x/1,x.y/1,x-z} src/a{-b-a,-b.txt,.txt,é}
     c copy "file://$PWD/src" :/tree

@@ -6,7 +6,7 @@ load ../s3
 load ../jobs
 
 @test "a load and a copy lose the terminal, the leader and a worker at once, and end with exact counters" {
-    cluster_up --masters 3
+    jobs_up --masters 3
     make_files
     c mount "file://$PWD/src" :/d
     copy=$(c copy "file://$PWD/src" "file://$PWD/dst" -T 1 --limit 10KiB --detach)
@@ -41,7 +41,7 @@ has_fragment() { c fs ls :/out --json | jq -ne 'any(input[]; .size > 0)'; }
 @test "a worker stops in the middle of a copy into --rw, also while the bucket hangs" {
     s3_install
     s3_start out
-    cluster_up
+    jobs_up
     mkdir src
     head -c 100M /dev/urandom >src/large
     c mount --rw s3://out :/out "${s3_params[@]}"

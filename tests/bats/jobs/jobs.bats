@@ -5,7 +5,7 @@ load ../lib
 load ../jobs
 
 attach() {
-    cluster_up
+    jobs_up
     make_files
     c mount "file://$PWD/src" :/d
 }

@@ -7,18 +7,13 @@ load ../s3
 
 setup_file() {
     s3_install
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     export CLUSTER
     PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH cv local up --dir "$CLUSTER" --capacity 2GiB 3>&-
 }
 
 teardown_file() {
-    PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH cv local down --force --dir "$CLUSTER" 3>&- || true
-    rm -rf "$CLUSTER"
-}
-
-c() {
-    cv --dir "$CLUSTER" "$@"
+    cluster_remove
 }
 
 # What of a path is cached: "files whole bytes cached".

@@ -8,17 +8,15 @@ LIB=${CV_BIN%/bin}/lib
 
 setup_file() {
     s3_install
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     export CLUSTER
-    cv local up --dir "$CLUSTER" --capacity 512MiB 3>&-
+    cluster_start --capacity 512MiB
 }
 
 teardown_file() {
-    cv local down --dir "$CLUSTER" >/dev/null 2>&1 || true
-    rm -rf "$CLUSTER"
+    cluster_remove
 }
 
-c() { cv --dir "$CLUSTER" "$@"; }
 library() { CURVINE_CONFIG=$CLUSTER/curvine.yaml "$CV_TOOLS/cv-library" "$@"; }
 
 # CASE FEATURES...: once for each, in a new directory. 1: cached names, 2: gathered writes, 4: own directories.

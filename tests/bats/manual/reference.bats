@@ -141,7 +141,7 @@ END
     run -0 typed operating/replicas "s|^cv local up|& --dir $CLUSTER|"
     cv local down --dir "$CLUSTER"
     sed -i "0,/dirs: \[/ s|dirs: \[.*[^]]|&, \"[MEM:64MiB]$CLUSTER/memory\"|" "$CLUSTER/curvine.yaml"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     run -0 typed operating/tiers '/^worker:/d; /^ +dirs:/d; s|s3://logs|s3://old|'
     cv mount -o wide | grep ':/logs.*HDD'
 }

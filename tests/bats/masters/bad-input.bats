@@ -22,17 +22,6 @@ pid_of() {
     cv local status --dir "$cluster" -o json | jq -r ".[] | select(.daemon == \"cv-$1\") | .pid // empty"
 }
 
-gone() {
-    ! kill -0 "$1" 2>/dev/null
-}
-
-kill_daemon() {
-    local pid
-    pid=$(pid_of "$1")
-    kill -9 "$pid"
-    until_ok 10 gone "$pid"
-}
-
 # All bytes of ours below a directory; the database writes down that it was opened.
 sum_of() {
     (cd "$1" && find . -name '*.sst' -o -path './log/*.log' -o -name ident -o -name durable.mark | sort | xargs sha256sum)

@@ -7,7 +7,7 @@ load ../lib
 setup() {
     cd "$BATS_TEST_TMPDIR"
     declare -gA started=()
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-given-up-XXXXXX)
+    cluster_new
     mkdir mnt
 }
 
@@ -15,12 +15,7 @@ teardown() {
     end_started
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 15 "$CLUSTER"/log/* ./*.log || true
     cv umount -f "$PWD/mnt" 3>&- >/dev/null 2>&1 || true
-    cv local down --dir "$CLUSTER" 3>&- || true
-    rm -rf "$CLUSTER"
-}
-
-pid_of() {
-    cv local status --dir "$CLUSTER" -o json | jq -r ".[] | select(.daemon == \"cv-$1\") | .pid // empty"
+    cluster_remove
 }
 
 # Of those that are left.
@@ -41,7 +36,7 @@ has_given_up() {
 lose_a_grant() {
     local why=$(no_fuse)
     [ -z "$why" ] || skip "$why"
-    cv local up --dir "$CLUSTER" --masters 3 3>&-
+    cluster_start --masters 3
     head -c 300000 /dev/urandom >data
     cv --dir "$CLUSTER" fs put data :/f
     cv --dir "$CLUSTER" fs put data :/still

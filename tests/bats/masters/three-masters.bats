@@ -6,27 +6,18 @@ load ../lib
 setup() {
     cd "$BATS_TEST_TMPDIR"
     declare -gA started=()
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-three-XXXXXX)
+    cluster_new
 }
 
 teardown() {
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 15 "$CLUSTER"/log/* || true
-    cv local down --dir "$CLUSTER" 3>&- || true
-    rm -rf "$CLUSTER"
+    cluster_remove
     end_started
-}
-
-c() {
-    cv --dir "$CLUSTER" "$@"
 }
 
 # Which of the nodes (1, 2, 3) leads.
 leader() {
     c node list -o json | jq -ne '[input[] | select(.role == "master").state] | index("leading") | values + 1'
-}
-
-pid_of() {
-    cv local status --dir "$CLUSTER" -o json | jq -r ".[] | select(.daemon == \"cv-$1\") | .pid // empty"
 }
 
 status_is() {
@@ -43,7 +34,7 @@ all_in_place() {
 }
 
 @test "three masters: one dies and the service goes on, all stop and come back" {
-    cv local up --dir "$CLUSTER" --masters 3 3>&-
+    cluster_start --masters 3
     until_ok 10 status_is OK
     until_ok 10 all_in_place
     run -2 cv local up --dir "$CLUSTER" --masters 5
@@ -60,7 +51,7 @@ all_in_place() {
     [ "$(jq -r .action <<< "$output")" = "start it: cv local up --dir $CLUSTER" ]
     run -3 cv local status --dir "$CLUSTER"
     [ "$(grep -c stopped <<< "$output")" = 2 ]
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     until_ok 10 status_is OK
 
     # No majority: it is said, and an end of it is an end.
@@ -70,10 +61,10 @@ all_in_place() {
     run -4 cv --dir "$CLUSTER" --timeout 2s fs ls :/
     has "there is no leader, though 3 of 3 masters answer"
     has "raft status"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
 
     cv local down --dir "$CLUSTER"
-    cv local up --dir "$CLUSTER" --masters 3 3>&-
+    cluster_start --masters 3
     run -0 c fs ls :/ -o json
     [ "$(jq -r '[.[].name] | join(" ")' <<< "$output")" = "after before" ]
 }
@@ -89,7 +80,7 @@ heard() {
 }
 
 @test "a member that is gone: it has not caught up, a flush waits for nobody, and what cannot be is refused before anything is done" {
-    cv local up --dir "$CLUSTER" --masters 3 3>&-
+    cluster_start --masters 3
     until_ok 10 all_in_place
     run -0 c raft wait-caught-up
     follower=$(($(answer_of 20 leader) % 3 + 1))
@@ -117,7 +108,7 @@ heard() {
     run -3 timeout $((30 * ${CV_PATIENCE:-1})) cv --dir "$CLUSTER" --timeout 1h raft snapshot
     [ "$(grep -c "is on disk" <<< "$output")" = 2 ]
     has "failed: Connection refused"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     run -0 c raft wait-caught-up "$id" --timeout $((20 * ${CV_PATIENCE:-1}))s
     until_ok 10 heard
 

@@ -160,6 +160,6 @@ PY
     until_ok 10 gone "$pid"
     rm -r "$CLUSTER"/worker/*
     cv-worker --config "$CLUSTER/curvine.yaml" format --cluster "$(cat "$CLUSTER/cluster-id")"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     for i in {30..16} {01..15}; do cmp "$here/$i" "$bucket/$i"; done
 }

@@ -162,7 +162,7 @@ second" ]
         pid=$(cv local status --dir "$CLUSTER" -o json | jq -r ".[] | select(.daemon == \"cv-$role\") | .pid")
         kill -9 "$pid"
         until_ok 10 gone "$pid"
-        cv local up --dir "$CLUSTER" 3>&-
+        cluster_start
     done
     wait $fsx || { cat "$BATS_TEST_TMPDIR/fsx.out"; return 1; }
 }

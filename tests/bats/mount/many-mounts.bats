@@ -3,10 +3,6 @@
 # run-bats: 20 s
 load ../lib
 
-c() {
-    cv --dir "$CLUSTER" "$@" 3>&-
-}
-
 setup() {
     local why=$(no_fuse) i
     [ -z "$why" ] || skip "$why"
@@ -25,7 +21,7 @@ setup() {
 teardown() {
     [ -n "${CLUSTER:-}" ] || return 0
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 8 "$CLUSTER"/log/* || true
-    c local down --force || true
+    cluster_stop
     end_started
     rm -rf "$CLUSTER"
 }

@@ -11,11 +11,11 @@ cluster_path() {
 setup_file() {
     cluster_path
     [ -z "$(no_fuse)" ] || return 0
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     export CLUSTER MNT=$CLUSTER/mnt
     chmod 755 "$CLUSTER" # other users come in
     mkdir "$MNT"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     mount_it
 }
 
@@ -31,16 +31,11 @@ mount_it() {
     return 1
 }
 
-# The end of the daemon, in another process than the one that started it.
-gone() {
-    ! kill -0 "$1" 2>/dev/null
-}
-
 teardown_file() {
     cluster_path
     [ -n "${CLUSTER:-}" ] || return 0
     kill "$(cat "$CLUSTER/fuse.pid")" 2>/dev/null || true
-    cv local down --dir "$CLUSTER" 3>&- || true
+    cluster_stop
     umount -l "$MNT" 2>/dev/null || true
     [ -z "${BATS_KEEP:-}" ] && rm -rf "$CLUSTER"
     true
@@ -53,10 +48,6 @@ setup() {
     W=$MNT/test-$BATS_TEST_NUMBER
     mkdir "$W"
     cd "$W"
-}
-
-c() {
-    cv --dir "$CLUSTER" "$@"
 }
 
 # Run as a user who is nobody special: uid 12345, group 12345, more groups as given.

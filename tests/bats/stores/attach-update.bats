@@ -11,18 +11,14 @@ setup_file() {
 }
 
 teardown() {
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
-}
-
-c() {
-    cv --dir c "$@"
 }
 
 # In a new cluster, mounted at m, with keys of its own.
 attach() { # [OPTION...]
     s3_user u0
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     c mount s3://data :/s "${s3_params[@]:0:4}" --param access_key=u0 --param secret_key=of-u0 "$@"
     mkdir -p m
     c mount :/s m 3>&-

@@ -79,14 +79,10 @@ load ../lib
 
 # A cluster of its own; unix sockets want short names.
 cluster() {
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     echo "$CLUSTER" > cluster
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     mkdir mnt
-}
-
-c() {
-    cv --dir "$CLUSTER" "$@"
 }
 
 teardown() {

@@ -195,7 +195,7 @@ renewal() { # [OPTION...]
     port=$(free_port)
     start many "$CV_ROOT/tests/s3/many" "$port" 1000000 2000000 never
     until_ok 20 grep -q ready many.log
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     c mount s3://data :/s --param endpoint="http://127.0.0.1:$port" --param credentials=none
     c fs stat :/s/00900000 :/s/00900001
     run -1 grep from many.log

@@ -9,17 +9,13 @@ setup_file() {
 }
 
 teardown() {
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
-}
-
-c() {
-    cv --dir c "$@"
 }
 
 # attach URI [OPTION...]: at :/s of a new cluster, mounted at m.
 attach() {
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     c mount "$1" :/s "${@:2}"
     mkdir -p m
     c mount :/s m 3>&-

@@ -10,12 +10,8 @@ setup_file() {
 }
 
 teardown() {
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
-}
-
-c() {
-    cv --dir c "$@"
 }
 
 checker_start() { # [OPTION...]
@@ -50,7 +46,7 @@ OBJECT="dir/object 3+"
     run -0 ufs s3://data get "$OBJECT"
     [ "$output" = "content of 3" ]
     run -0 ufs s3://data stat "$OBJECT" # its first answer has no body to say so in
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     run -0 c mount s3://data :/s "${s3_params[@]}"
     has "the bucket is in region eu-test-1"
     [ "$(c fs cat ":/s/$OBJECT")" = "content of 3" ]

@@ -11,12 +11,12 @@ setup_file() {
 }
 
 teardown() {
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
 }
 
 c() { cv --dir c --timeout "$((30 * ${CV_PATIENCE:-1}))s" "$@"; }
-up() { cv local up --dir c "$@" 3>&-; }
+up() { cluster_start "$@"; }
 cost_is() { c cost :/s --json | jq -ne "input | $1"; }
 
 @test "cv cost counts what the store saw, keeps it over a restart, and a budget warns" {

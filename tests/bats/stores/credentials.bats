@@ -37,12 +37,8 @@ ufs() {
 }
 
 teardown() {
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
-}
-
-c() {
-    cv --dir c "$@"
 }
 
 ROLE=arn:aws:iam::1:role/reader
@@ -192,7 +188,7 @@ END
 @test "cv mount finds keys as other tools do, says where, and stores them or where each host finds them" {
     s3_start data
     s3_fill data d/ 3
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     export AWS_CONFIG_FILE=$PWD/config AWS_SHARED_CREDENTIALS_FILE=$PWD/credentials
     printf '[work]\naws_access_key_id=%s\naws_secret_access_key=%s\n' "$s3_access" "$s3_secret" >credentials
     printf '[profile work]\nregion=%s\nendpoint_url=%s\n[profile bare]\nregion=x\n' "$s3_region" "$s3_endpoint" >config
@@ -220,7 +216,7 @@ END
         mv keys.new keys
     }
     key_of 0
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     run -0 c mount s3://data :/s --param endpoint="$s3_endpoint" --param region=$s3_region --param credentials=instance \
         --param metadata_endpoint="$giver"
     for i in {1..9}; do

@@ -10,7 +10,7 @@ setup_file() {
 }
 
 teardown() {
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
 }
 
@@ -22,7 +22,7 @@ changes() {
     start moody "$CV_ROOT/tests/s3/moody" --listen "$port" --listing "$2" --seed "$SEED"
     until_ok 20 grep -q ready moody.log
     s3_params[1]=endpoint=http://127.0.0.1:$port
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     cv --dir c mount s3://data :/s "${s3_params[@]}" --param "max_staleness=$3"
     mkdir m n
     cv --dir c mount :/s m 3>&-

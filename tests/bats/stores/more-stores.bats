@@ -11,7 +11,7 @@ setup_file() {
 }
 
 teardown() {
-    [ ! -d c ] || cv local down --force --dir c 3>&- || true
+    [ ! -d c ] || cluster_stop
     end_started
 }
 
@@ -60,7 +60,7 @@ teardown() {
     until_ok 20 curl -s "$uri"
     [ "$(store --offset=2000000 --length=99 get large | cksum)" = "$(tail -c +2000001 www/pub/large | head -c 99 | cksum)" ]
     refused EROFS probe
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     run ! cv --dir c mount "$uri/nowhere" :/w
     has "404: if the server has no index pages, give manifest=FILE"
     cv --dir c mount "$uri" :/w --param max_staleness=0
@@ -116,7 +116,7 @@ teardown() {
     uri=https://127.0.0.1:$port refused "subject name" get small
     refused "redirects to an address without TLS" get away/small
     run ! grep small plain.log
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     cv --dir c mount "$uri" :/w "${params[@]}"
     cv --dir c fs get -r :/w got
     diff -r got www
@@ -127,7 +127,7 @@ teardown() {
 @test "a directory that is renamed while it is attached does not answer until it is back" {
     mkdir src
     echo one >src/f
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     cv --dir c mount "file://$PWD/src" :/s
     cv --dir c fs ls :/s
     mv src away

@@ -10,13 +10,12 @@ setup_file() {
 
 # Short: the path of a unix socket is limited to 107 bytes.
 cluster() {
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
-    cv local up --dir "$CLUSTER" --capacity 64MiB 3>&-
+    cluster_new
+    cluster_start --capacity 64MiB
 }
 
 teardown() {
-    [ -z "${CLUSTER:-}" ] || cv local down --dir "$CLUSTER" >/dev/null 2>&1 || true
-    [ -z "${CLUSTER:-}" ] || rm -rf "$CLUSTER"
+    cluster_remove
     end_started
 }
 
@@ -64,7 +63,7 @@ names() { # DIRECTORY
     pid=$(pgrep -f "cv-master.*$CLUSTER")
     kill -9 "$pid"
     until_ok 5 eval "! kill -0 $pid 2>/dev/null"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     s3_stop
     [ "$(names :/data/many | wc -w)" -eq 3501 ]
     run -1 c fs stat :/data/many/missing

@@ -4,7 +4,7 @@
 load ../lib
 
 teardown() {
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
 }
 
@@ -55,7 +55,7 @@ names() {
 
 @test "the bucket of an old service is attached and read" {
     lister first --page 10
-    cv local up --dir c 3>&-
+    cluster_start
     cv --dir c mount s3://data :/s "${params[@]}"
     [ "$(cv --dir c fs ls :/s/d -o json | jq length)" = 26 ]
     [ "$(cv --dir c fs cat :/s/d/017 :/s/d/e/1)" = "d/017d/e/1" ]

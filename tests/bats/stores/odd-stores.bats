@@ -10,12 +10,8 @@ setup_file() {
 
 teardown() {
     umount -l m 2>/dev/null || true
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
-}
-
-c() {
-    cv --dir c "$@"
 }
 
 @test "readers of a slow store with one connection get their answers one after the other" {
@@ -23,7 +19,7 @@ c() {
     for i in 1 2 3 4; do echo "text $i" | s3_put data d/f$i -; done
     s3_proxy --method GET --path /d/f --wait 1.5 --count 1000
     s3_params[1]=endpoint=$s3_proxy_endpoint
-    cv local up --dir c 3>&-
+    cluster_start
     c mount s3://data :/s "${s3_params[@]}" --param connections=1
     mkdir m
     # Four times 1.5 s is less than 9 s, though more than half of it, which is what a first attempt gets.

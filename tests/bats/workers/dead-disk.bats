@@ -47,7 +47,7 @@ load ../advice
     cluster 1
     cp "$CLUSTER/curvine.yaml" one-disk.yaml
     sed -i "s|^  dirs: \[|&\"[SSD:256MiB]$CLUSTER/disk\", |" "$CLUSTER/curvine.yaml"
-    kill -HUP "$(pid_of 1)"
+    kill -HUP "$(worker_pid 1)"
     until_ok 20 eval 'c fs df --volumes | grep "serving.*/disk"'
     mkdir in
     for n in {1..16}; do head -c 2M /dev/urandom >in/$n; done
@@ -59,7 +59,7 @@ load ../advice
     until_ok 20 grep "should be here and are not" "$CLUSTER/log/worker.log"
     run ! all_is_there
     mv -T "$CLUSTER"/{away,disk}
-    kill -HUP "$(pid_of 1)"
+    kill -HUP "$(worker_pid 1)"
     until_ok 20 all_is_there
     healthy
 
@@ -67,7 +67,7 @@ load ../advice
     raised WORKER_TROUBLE
     has_codes WORKER_TROUBLE
     cp one-disk.yaml "$CLUSTER/curvine.yaml"
-    kill -HUP "$(pid_of 1)"
+    kill -HUP "$(worker_pid 1)"
     raised DATA_LOST
 }
 

@@ -8,7 +8,7 @@ setup() {
     cd "$BATS_TEST_TMPDIR" || return 1
     declare -gA started=()
     export CV_TEST_BOUNDS=master_drain_rows=3
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     c local up --capacity 256MiB > up.log
     c local down
     sed -i 's/^master:/&\n  worker_heartbeat_ms: 100ms\n  worker_down_ms: 1m\n  lease_ms: 500ms\n  block_bytes: 2MiB/' "$CLUSTER/curvine.yaml"
@@ -23,8 +23,7 @@ setup() {
 teardown() {
     exec 7>&- 8>&-
     for name in "${!started[@]}"; do stop "$name" KILL || true; done
-    c local down --force || true
-    rm -rf --one-file-system "$CLUSTER"
+    cluster_remove
 }
 
 c() { cv --dir "$CLUSTER" "$@" 3>&- 7>&- 8>&-; }

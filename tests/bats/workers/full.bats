@@ -7,17 +7,16 @@ load ../lib
 setup() {
     why=$(no_fuse)
     [ -z "$why" ] || skip "$why"
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     mkdir "$CLUSTER/mnt"
-    cv local up --dir "$CLUSTER" --capacity 128MiB 3>&-
+    cluster_start --capacity 128MiB
     cv --dir "$CLUSTER" mount :/ "$CLUSTER/mnt" 3>&-
     cd "$CLUSTER/mnt"
 }
 
 teardown() {
     cd /
-    [ -z "${CLUSTER:-}" ] || cv local down --force --dir "$CLUSTER" 3>&- || true
-    rm -rf --one-file-system "${CLUSTER:-}"
+    cluster_remove
     [ -z "${DISK:-}" ] || umount "$DISK"
 }
 
@@ -69,7 +68,7 @@ take_the_rest() {
     rm -rf "$CLUSTER"
     mkdir "$DISK/c"
     ln -s "$DISK/c" "$CLUSTER" # a short name for its sockets
-    cv local up --dir "$CLUSTER" --capacity 64MiB 3>&-
+    cluster_start --capacity 64MiB
     cv --dir "$CLUSTER" fs mkdir :/before
     until_ok 10 take_the_rest
     until_ok 10 nearly_full

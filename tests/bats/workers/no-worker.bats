@@ -5,14 +5,14 @@ load ../lib
 
 setup_file() {
     PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    cluster_new
     export CLUSTER
-    cv local up --dir "$CLUSTER" --capacity 256MiB 3>&-
+    cluster_start --capacity 256MiB
     cv local down --dir "$CLUSTER"
     # Whatever waited for its deadline would wait for an hour.
     sed -i 's/^master:/&\n  worker_heartbeat_ms: 200ms\n  worker_down_ms: 5m/' "$CLUSTER/curvine.yaml"
     printf '%s\n' fuse: '  deadline_ms: 1h' >>"$CLUSTER/curvine.yaml"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     mkdir "$CLUSTER/src" "$CLUSTER/mnt" "$CLUSTER/own"
     for i in {1..20}; do head -c 100000 /dev/urandom > "$CLUSTER/src/$i"; done
     cv --dir "$CLUSTER" mount "file://$CLUSTER/src" :/data
@@ -22,12 +22,7 @@ setup_file() {
 teardown_file() {
     PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH
     kill -CONT "$(worker)" || true
-    cv local down --force --dir "$CLUSTER" 3>&- || true
-    rm -rf "$CLUSTER"
-}
-
-c() {
-    cv --dir "$CLUSTER" "$@"
+    cluster_remove
 }
 
 worker() {
@@ -37,7 +32,7 @@ worker() {
 worker_down_after() { # TIME
     cv local down --force --dir "$CLUSTER"
     sed -i "s/worker_down_ms: .*/worker_down_ms: $1/" "$CLUSTER/curvine.yaml"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
 }
 
 is_down() {
@@ -75,7 +70,7 @@ is_down() {
     rm "$CLUSTER/own/4"
     c umount "$CLUSTER/own"
     grep -q CV_NO_WORKER "$CLUSTER"/log/fuse*.log
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     cmp "$CLUSTER/mnt/2" "$CLUSTER/src/2"
     c umount "$CLUSTER/mnt"
 }
@@ -130,6 +125,6 @@ is_leaderless() {
     has "cv local up --dir $CLUSTER starts what is down"
     run -4 c --timeout 2s fs ls
     has "cv local up --dir $CLUSTER starts what is down"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     c fs ls
 }

@@ -133,7 +133,7 @@ copy_has_begun() { (($(master_metric 'curvine_master_op_seconds_count{op="copy_b
 overtake_repair() { # CMD...
     local source
     cluster 3 'worker_down_ms: 5m' 'trash_ms: 0'
-    source=$(pid_of 1) runner=$(pid_of 2)
+    source=$(worker_pid 1) runner=$(worker_pid 2)
     seq 100000 >f
     for n in 2 3; do c node drain "$(id_of $n)"; done
     c mount --mode scratch --replicas 1 :/s

@@ -22,7 +22,7 @@ with_memory() {
     cluster 2
     for n in 1 2; do
         sed -i "s|^\(  dirs:.*\)]\$|\1, \"[MEM:16MiB]$CLUSTER/mem$n\"]|" "$(config_of $n)"
-        kill -HUP "$(pid_of $n)"
+        kill -HUP "$(worker_pid $n)"
     done
     until_ok 20 volumes_serve 4
 }

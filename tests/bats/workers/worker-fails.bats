@@ -8,7 +8,7 @@ two_are_up() { [ "$(c node list --json | jq '[.[] | select(.role == "worker" and
 has_data() { [ -n "$(find "$1"/{files,bundles} -type f -size +0 2>/dev/null)" ]; }
 
 # The mount a writes to the worker whose process is $USED_PID. It owns $A/own.
-cluster_up() {
+two_workers_up() {
     local second=(cv-worker -c "$CLUSTER/curvine.yaml" -s "worker.dirs=[SSD:256MiB]$CLUSTER/second" -s worker.http_port=0
         -s "worker.socket=$CLUSTER/second.sock")
     up --capacity 256MiB
@@ -32,7 +32,7 @@ arrived() { # PATH
 }
 
 @test "a dead worker holds up no new file" {
-    cluster_up
+    two_workers_up
     echo small >"$A/grows"
     kill -9 "$USED_PID"
     cp -r in "$A/own/in"
@@ -45,7 +45,7 @@ arrived() { # PATH
 }
 
 @test "nor does one that hangs" {
-    cluster_up
+    two_workers_up
     frozen=$USED_PID && kill -STOP "$frozen"
     dd if=in/3000000 of="$A/own/late" bs=1M conv=fsync
     kill -CONT "$frozen"
@@ -53,7 +53,7 @@ arrived() { # PATH
 }
 
 @test "files fill both workers before a writer hears that there is no room" {
-    cluster_up
+    two_workers_up
     head -c 1000000 /dev/urandom >file
     local n=0
     while dd if=file of="$A/own/$n" bs=1M 2>error; do n=$((n + 1)); done

@@ -3,13 +3,8 @@
 # run-bats: 5 s
 load ../lib
 
-c() {
-    cv --dir "$CLUSTER" "$@"
-}
-
 teardown() {
-    [ -z "$CLUSTER" ] || cv local down --force --dir "$CLUSTER" 3>&- || true
-    rm -rf "$CLUSTER"
+    cluster_remove
 }
 
 # The readers begin one after the other, so that some wait for the old address when the map with the new one arrives.
@@ -31,8 +26,8 @@ read_across_a_restart() {
 @test "reads that wait for a worker go on when it comes back at another address" {
     [ -w /dev/fuse ] && unshare --mount true || skip "no /dev/fuse, or no mount namespace"
     cd "$BATS_TEST_TMPDIR"
-    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
-    cv local up --dir "$CLUSTER" --capacity 256MiB 3>&-
+    cluster_new
+    cluster_start --capacity 256MiB
     mkdir files mnt
     head -c 100000 /dev/urandom >original
     for i in {0..60}; do cp original "files/$i"; done

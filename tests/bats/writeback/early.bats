@@ -7,7 +7,7 @@ load ../distant
 
 teardown() {
     exec 7>&-
-    cv local down --force --dir c 3>&- || true
+    cluster_stop
     end_started
 }
 

@@ -1,0 +1,61 @@
+# The one helper that starts and ends a cluster of "cv local up". lib.bash loads it.
+# The cluster lies in $CLUSTER, or else in ./c. A DAEMON is master, journal, worker, gateway, master-2 and so on.
+#
+#   cluster_new                set $CLUSTER to a new directory, whose name is short enough for unix sockets
+#   cluster_start [OPTION...]  make the cluster, or start what does not run
+#   cluster_stop               for a teardown: end its mounts and daemons, whatever their state
+#   cluster_remove             that, and delete $CLUSTER
+#   c ARG...                   cv of this cluster
+#   pid_of DAEMON              prints nothing if it does not run
+#   kill_daemon DAEMON         kill -9, and wait until it is gone
+#   kill_and_start DAEMON
+#   set_master NAME VALUE      give all masters an option, and start the cluster again
+
+cluster_new() {
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+}
+
+# shellcheck disable=SC2120
+cluster_start() {
+    cv local up --dir "${CLUSTER:-c}" "$@" 3>&-
+}
+
+cluster_stop() {
+    cv local down --force --dir "${CLUSTER:-c}" 3>&- || true
+}
+
+cluster_remove() {
+    [ -n "${CLUSTER:-}" ] || return 0
+    cluster_stop
+    rm -rf --one-file-system "$CLUSTER"
+}
+
+c() {
+    cv --dir "${CLUSTER:-c}" "$@" 3>&-
+}
+
+pid_of() {
+    cv local status --dir "${CLUSTER:-c}" --json | jq -r ".[] | select(.daemon == \"cv-$1\") | .pid // empty"
+}
+
+gone() { # PID
+    ! kill -0 "$1" 2>/dev/null
+}
+
+kill_daemon() {
+    local pid
+    pid=$(pid_of "$1")
+    kill -9 "$pid"
+    tail --pid="$pid" -s 0.02 -f /dev/null
+}
+
+kill_and_start() {
+    kill_daemon "$1"
+    cluster_start
+}
+
+set_master() {
+    cv local down --dir "${CLUSTER:-c}"
+    sed -i "s/^master:.*/&\n  $1: $2/" "${CLUSTER:-c}"/*.yaml
+    cluster_start
+}
