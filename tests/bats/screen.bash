@@ -2,7 +2,7 @@
 #
 #   screen_up WIDTH HEIGHT COMMAND...     keys KEY...     screen [-e]     resize WIDTH HEIGHT     screen_down
 #   shows PATTERN, hides PATTERN          wait until the screen has this extended regular expression, or lacks it
-#   golden NAME                           wait until it equals tests/top/NAME.txt. With GOLDEN=write it writes that file instead
+#   golden NAME                           wait until it equals tests/bats/cli/screens/NAME.txt. With GOLDEN=write it writes that file instead
 
 term() {
     tmux -u -f /dev/null -S "$SCREEN/tmux" "$@" 3>&-
@@ -47,7 +47,7 @@ hides() { until_ok 40 screen_has no "$1"; }
 screen_equals() { screen | diff -u "$1" -; }
 
 golden() {
-    local file=$CV_ROOT/tests/top/$1.txt
+    local file=$CV_ROOT/tests/bats/cli/screens/$1.txt
     if [ "${GOLDEN:-}" = write ]; then
         shows .
         sleep 1 # whoever writes them reads them afterwards

@@ -1,12 +1,12 @@
 #!/usr/bin/env bats
-# cv top in a real terminal, replaying the made-up cluster of tests/top/scene: golden screens, keys, and every way out.
+# cv top in a real terminal, replaying the made-up cluster of tests/bats/cli/screens/scene: golden screens, keys, and every way out.
 # run-bats: 10 s
 load ../lib
 load ../screen
 
 setup_file() {
     export TZ=UTC TAPE=$BATS_FILE_TMPDIR/scene.cvtop
-    "$CV_ROOT/tests/top/scene" | "$CV_TOOLS/cv-scene" "$TAPE"
+    "$CV_ROOT/tests/bats/cli/screens/scene" | "$CV_TOOLS/cv-scene" "$TAPE"
 }
 
 teardown() {
@@ -149,8 +149,8 @@ END
     [ "$(replay --batch --json | jq -c '[.state, .silence_ms, .cluster.hit_percent]' | uniq | xargs)" = \
         "[DEGRADED,null,97.2] [DOWN,1000,null] [DOWN,2000,null]" ]
     replay --json --filter '!gpu-1' | jq . >frame.json
-    [ "${GOLDEN:-}" != write ] || jq -c 'to_entries[] | {(.key): (.value | .[0]? // .)}' frame.json >"$CV_ROOT/tests/top/json.txt"
-    jq -c 'to_entries[] | {(.key): (.value | .[0]? // .)}' frame.json | sed 's/\.0\([,}]\)/\1/g' | diff -u "$CV_ROOT/tests/top/json.txt" -
+    [ "${GOLDEN:-}" != write ] || jq -c 'to_entries[] | {(.key): (.value | .[0]? // .)}' frame.json >"$CV_ROOT/tests/bats/cli/screens/json.txt"
+    jq -c 'to_entries[] | {(.key): (.value | .[0]? // .)}' frame.json | sed 's/\.0\([,}]\)/\1/g' | diff -u "$CV_ROOT/tests/bats/cli/screens/json.txt" -
     run -0 replay -o yaml workers
     has w7:8997
     screen_up 80 24 TERM=dumb sh -c 'cv top --replay "$TAPE" --at 7s masters; read -r _'
