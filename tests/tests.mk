@@ -216,8 +216,8 @@ lab: lab-deps ## boot real hosts, install the packages just built, and show what
 	packaging/deps.sh build
 	$(MAKE) build/tools/cv-bytes
 	tests/lab/run $(T)
-lab-packages: lab-deps ## the same for the content of the deb packages, and whether they are reproducible
-	tests/lab/run packages
+lab-packages: lab-deps ## the same for the content of the deb packages, their apt repository, and whether they are reproducible
+	tests/lab/run packages repository
 lab-one-host: lab-deps ## the same for a cluster on one host
 	tests/lab/run one-host
 lab-services: lab-deps ## the same for the units, on Debian 12 and 13
