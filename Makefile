@@ -60,7 +60,7 @@ pkgs       := $(sort $(filter-out $(if $(rocks),rocksdb),$(foreach m,$(modules),
 pkg_cflags = $(if $(1),$(shell pkg-config --cflags $(1) | sed 's/-I/-isystem /g'))
 pkg_libs   = $(if $(1),$(shell pkg-config --libs $(1)))
 # Asked for once, when something is built: "make help" and "make deps" work on a machine that has nothing yet.
-needs_pkgs := $(if $(filter-out help help-all affected deps quickstart check check-long long-status servers format clean deb rpm release lab lab-deps lab-smoke fresh python-check lint-python java-check java-deps rust-check rust-deps go-deps cv-kube image kubernetes kubernetes-check lint-kubernetes,$(or $(MAKECMDGOALS),all)),yes)
+needs_pkgs := $(if $(filter-out help help-all affected deps quickstart check check-merge check-long long-status servers format clean deb rpm release lab lab-deps lab-smoke fresh python-check lint-python java-check java-deps rust-check rust-deps go-deps cv-kube image kubernetes kubernetes-check lint-kubernetes,$(or $(MAKECMDGOALS),all)),yes)
 # (the Check library: for unit tests only. libmicrohttpd has the flags of GnuTLS)
 all_cflags := $(if $(needs_pkgs),$(if $(ROCKSDB),-isystem $(ROCKSDB)/include) $(call pkg_cflags,$(filter-out gnutls,$(pkgs)) $(shell pkg-config --exists check && echo check)))
 all_libs   := $(if $(needs_pkgs),$(if $(ROCKSDB),-L$(ROCKSDB)/lib -Wl$(comma)-rpath$(comma)$(ROCKSDB)/lib) $(if $(rocks),-lrocksdb) $(call pkg_libs,$(pkgs)) -lstdc++)
@@ -97,8 +97,9 @@ Building
   clean       remove build/
 
 Testing (see tests/README.md)
+  check       does it work here? A first test of each program
   affected    the tests that your change can affect (LIST=1: only list them)
-  check       what every change must pass
+  check-merge what every change must pass
   unit        unit tests (T=wire: one file; SAN=address,undefined)
   bats        the programs from outside (T=cli/config: one file)
   check-long  all other tests, for hours and as root (T=accept: one part)

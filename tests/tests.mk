@@ -1,9 +1,23 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
-.PHONY: check programs-build check-build check-long long-status servers
-check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 10 minutes on two cores, after the build)
-	@tests/run-steps check check-build layers circles unit sim-check bats-quick
+long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads san-long
+.PHONY: check check-merge programs-build check-build check-long long-status servers unit-first bats-first
+check: ## does it work here? Builds, and tests each program and the basic modules
+	@packaging/deps.sh check
+	@tests/run-steps check programs-build layers circles unit-first sim-cases bats-first
+
+check-merge: deps servers ## what a change must pass: layers, all unit tests, the simulator, most bats files
+	@tests/run-steps check-merge check-build layers circles unit sim-check bats-quick
+
+# The tests of "make check". They need no servers of others, and only the packages of "packaging/deps.sh check".
+first_units := auth base conf io place raft wire
+first_bats  := access/keys backup/restore cli/content cli/first-mount cli/help compat/formats gateway/requests \
+    health/health jobs/jobs library/install masters/failover masters/journal mount/locks mount/posix mount/restart \
+    workers/replicas workers/worker writeback/seals
+unit-first:
+	@$(MAKE) --no-print-directory unit T="$(patsubst test_%.c,%,$(notdir $(wildcard $(first_units:%=tests/unit/%/test_*.c))))"
+bats-first: all tools
+	@$(run_bats) --again --quick $(first_bats:%=tests/bats/%.bats)
 
 .PHONY: affected
 affected: ## the quick tests that a change can affect (LIST=1: only list them; SINCE=main; T="FILE...": for these files)
@@ -34,8 +48,11 @@ unit_sources := $(if $(filter thread,$(SAN)),$(shell grep -L 'not for the thread
 # The thread sanitizer finds nothing in a program that cannot start a thread. The ordinary build, where there is one, tells which those are.
 threadless := $(if $(filter thread,$(SAN)),$(shell for c in $(unit_sources); do t=build/test/$$(basename $$c .c); \
     [ $$t -nt $$c ] && ! grep -qa pthread_create $$t && echo $$c; done))
+# Long random histories. Under sanitizers, only "make san-long" runs them.
+slow_units := $(if $(SAN),$(if $(LONG),,writeback_clash block_crash))
+unit_sources := $(filter-out $(foreach name,$(slow_units),%/test_$(name).c),$(unit_sources))
 unit_tests := $(if $(T),$(T:%=$(O)/test/test_%),$(patsubst %.c,$(O)/test/%,$(notdir $(filter-out $(threadless),$(unit_sources)))))
-.PHONY: unit unit-build san san-build
+.PHONY: unit unit-build san san-build san-long
 unit-build: $(unit_tests)
 unit: unit-build ## unit tests (SAN=address,undefined or SAN=thread: under sanitizers; T="wire rpc": these files)
 	@tests/run-unit $(unit_tests)
@@ -55,10 +72,12 @@ include tests/sim/sim.mk
 
 san-build: load-build
 	@$(MAKE) --no-print-directory SAN=address,undefined unit-build sim-build
-	@$(MAKE) --no-print-directory SAN=thread unit-build sim-build
-san: san-build ## unit tests and simulator under the address and undefined sanitizers, then under the thread sanitizer
+	@$(MAKE) --no-print-directory SAN=thread unit-build $(if $(LONG),sim-build)
+san: san-build ## unit tests and simulator under the address and undefined sanitizers, then unit tests under the thread sanitizer
 	@$(MAKE) --no-print-directory -j1 SAN=address,undefined unit sim-check
-	@$(MAKE) --no-print-directory -j1 SAN=thread unit sim-check
+	@$(MAKE) --no-print-directory -j1 SAN=thread unit $(if $(LONG),sim-check)
+san-long: ## the same with the slowest unit tests, more seeds, and the simulator under the thread sanitizer
+	@$(MAKE) --no-print-directory LONG=1 san
 
 # RocksDB's idle threads never end: tests fork beside them, and need not wait for them at the exit. A child must keep their stacks
 # mapped (enlarge_stacks in tests/unit/unit.c).
@@ -269,10 +288,12 @@ $(O)/fuzz_%: $(O)/obj/tests/fuzz/fuzz_%.o $(fuzz_libs)
 lint_dirs    := $(or $(T),src raft meta worker fuse gateway cli bin tests)
 lint_sources := $(if $(filter lint lint-%,$(MAKECMDGOALS)),$(shell find $(lint_dirs) -name '*.c' -not -path 'tests/fuzz/*'))
 format_files  = $(shell find $(lint_dirs) $(if $(T),,sdk/python/src sdk/java/src) -name '*.[ch]')
-.PHONY: lint lint-all lint-docs lint-tidy lint-format lint-cppcheck lint-scripts lint-ansible clang-all format
-lint: lint-docs lint-cppcheck lint-scripts lint-ansible lint-python lint-java lint-rust lint-format lint-tidy ## the linters and type checkers find nothing (T=src/conf: the C of one folder)
-lint-all:
-	@$(MAKE) --no-print-directory --keep-going lint
+.PHONY: lint lint-core lint-sdks lint-docs lint-tidy lint-format lint-cppcheck lint-scripts lint-ansible clang-all format
+core_linters := lint-docs lint-cppcheck lint-scripts lint-ansible lint-format lint-tidy
+sdks_linters := lint-python lint-java lint-rust
+lint: $(core_linters) $(sdks_linters) ## the linters and type checkers find nothing (T=src/conf: the C of one folder)
+lint-core lint-sdks:
+	@$(MAKE) --no-print-directory --keep-going $($(@:lint-%=%)_linters)
 lint-tidy: $(patsubst %.c,$(O)/lint/%.tidy,$(lint_sources))
 lint-format:
 	@clang-format --dry-run -Werror $(format_files)

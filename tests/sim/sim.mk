@@ -5,9 +5,9 @@ sim_src   := $(wildcard tests/sim/*.c)
 sim_libs  := $(foreach l,raft journal meta lock rocks manifest attachment wire conf base,$(O)/lib/libcv_$(l).a)
 SIM       := $(O)/test/sim
 SIM_MUTANTS := $(O)/test/sim-mutants
-# How much "make check" does: about a minute of one core with everything, less under sanitizers.
+# The seeds of sim-check. "make sim" and "make san-long" run more.
 # Each seed runs on one thread: the thread sanitizer only shows that seeds share no state.
-SIM_SEEDS ?= $(if $(filter thread,$(SAN)),20,$(if $(SAN),2000,5000))
+SIM_SEEDS ?= $(if $(filter thread,$(SAN)),20,$(if $(SAN),$(if $(LONG),2000,200),1000))
 
 $(SIM): $(call objs,$(sim_src)) $(sim_libs)
 	@mkdir -p $(@D)
@@ -44,7 +44,7 @@ else
 	@$(SIM_MUTANTS) gate tests/sim/mutants.txt
 endif
 
-# Part of "make check", also under sanitizers: scripted cases, seeds that failed once, some seeds, mutants by cases,
+# Part of "make check-merge", also under sanitizers: scripted cases, seeds that failed once, some seeds, mutants by cases,
 # noise for the message decoder.
 sim-build: $(SIM) $(NOISE) $(if $(SAN),,$(SIM_MUTANTS))
 sim-check: sim-build
@@ -54,6 +54,9 @@ sim-check: sim-build
 	@$(SIM) seeds 1 $(SIM_SEEDS) -j 2
 	@$(if $(SAN),,$(SIM_MUTANTS) gate tests/sim/mutants.txt --cases)
 	@$(if $(SAN),,tests/sim/gate-test $(SIM_MUTANTS) tests/sim/mutants.txt)
+
+sim-cases: $(SIM)
+	@$(SIM) cases
 
 sim-nightly: $(SIM) ## simulate a million seeds
 	@$(SIM) seeds 1 1000000 $(SIM_ARGS)

@@ -34,7 +34,7 @@ project() {
 @test "a helper selects who loads it, a new test itself, and an unknown file everything" {
     project
     [ "$(tests/affected --list tests/bats/inner.bash)" = "make bats-quick T=a/one" ]
-    [ "$(tests/affected --list src/apart)" = "make check" ]
+    [ "$(tests/affected --list src/apart)" = "make check-merge" ]
     mv tests/bats/a/{two,new}.bats
     [ "$(tests/affected --list)" = "make bats T=a/new" ]
     run -2 tests/affected src/none
