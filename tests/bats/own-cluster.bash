@@ -12,16 +12,21 @@ setup() {
 }
 
 teardown() {
-    local name
+    local name pid daemons=
     [ -n "${CLUSTER:-}" ] || return 0
     cd "$BATS_TEST_TMPDIR" || return 1
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 12 ./*.log "$CLUSTER"/log/*master* || true
     [ -z "${frozen:-}" ] || kill -CONT "$frozen" || true
     for name in "${hosts[@]}"; do
-        [ -z "${started[$name]:-}" ] || end_process "${started[$name]}"
+        if [ -n "${started[$name]:-}" ]; then
+            daemons+=" $(daemon_of "${started[$name]}" || true)"
+            end_process "${started[$name]}"
+        fi
         fusermount3 -uz "$CLUSTER/$name" || true
     done
     end_started
+    # The daemon of a killed supervisor closes its open files. Without the cluster, each would wait for its deadline.
+    for pid in $daemons; do until_ok 5 test ! -e "/proc/$pid/exe" || true; done
     cluster_remove
 }
 
