@@ -38,7 +38,7 @@ setup_file() {
 
 @test "the audit log has the life of a job, without its checkpoints" {
     mkdir from to
-    head -c 1M /dev/urandom | tee from/{a,b} >to/extra
+    head -c 1M /dev/urandom | tee from/{a,b,c,d} >to/extra # each start lets one file pass the limit
     c mount "file://$PWD/from" :/from
     id=$(c load -r :/from --limit 1KiB --detach)
     for verb in pause resume cancel; do c jobs $verb "$id"; done
@@ -47,7 +47,7 @@ setup_file() {
     c jobs watch "$id"
     until_ok 20 shows 'map(select(.op == "job_put").about | split(" ")[0]) == ["start", "paused", "resume", "cancelled", "limit", "retry", "done"]' log audit
     c copy :/from "file://$PWD/to" --delete
-    until_ok 20 shows '.[1].about | endswith(" files=2 failed=0 deleted=1")' log audit -n 2
+    until_ok 20 shows '.[1].about | endswith(" files=4 failed=0 deleted=1")' log audit -n 2
     shows ".[0] | .user == $UID and (.about | startswith(\"start job=$((id + 1)) copy --delete uri=:/from -> \"))" log audit -n 2
 }
 

@@ -52,6 +52,7 @@ END
     begin
     mkdir -p results mnt/run
     echo one >results/one
+    data
     run -0 typed guides/write-back "s|sync\.db|$CLUSTER/master/&|"
     [ "$(s3_get bucket run/results/one)" = one ]
 }
