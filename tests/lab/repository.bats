@@ -31,7 +31,8 @@ typed() {
     mkdir -p "$LAB/other/apt/pool"
     sign "$LAB/site" 3>&-
     sign "$LAB/other" 3>&-
-    cp --backup=simple --suffix=.right "$LAB/other/curvine.asc" "$LAB/site"
+    mv "$LAB"/site/curvine.asc{,.right}
+    cp "$LAB/other/curvine.asc" "$LAB/site"
     lab_in setsid /usr/bin/python3 -m http.server --bind 10.87.0.1 --directory "$LAB/site" "${URL##*:}" \
         < /dev/null > "$LAB/site.log" 2>&1 3>&- &
     lab_run host apt-get install curl
