@@ -182,10 +182,15 @@ int op_mknod(struct run *u)
     if (type == S_IFDIR)
         return -EPERM;
     bool whiteout = type == S_IFCHR && !msg->rdev; /* anybody may make one */
+    struct meta_inode dir;
     if (device && !whiteout && !is_root(&u->q->caller)) {
-        struct meta_inode dir;
         int r = see_new_name(u, msg->parent, msg->name, &dir);
         return r < 0 ? r : -EPERM;
+    }
+    if (whiteout && u->m->level >= META_LEVEL_LEDGER) { /* with --rw, no flush would report that the store lacks it */
+        int r = see_new_name(u, msg->parent, msg->name, &dir);
+        if (r < 0 || writeback_goes_first(u, dir.attachment))
+            return r < 0 ? r : -EOPNOTSUPP;
     }
     if (!device && type != S_IFREG && type != S_IFIFO && type != S_IFSOCK)
         return -EINVAL;

@@ -184,17 +184,16 @@ static int xattrs_see(struct run *u, const struct meta_inode *i, struct xattrs *
 
 /* --- what no store gets --- */
 
-#define OVERLAY "trusted.overlay."
+/* Without these, an overlay shows other files or other bytes. */
+static const char *const missed[] = {"trusted.overlay.metacopy", "trusted.overlay.opaque", "trusted.overlay.redirect",
+                                     "trusted.overlay.whiteout"};
 
-/* A label of SELinux belongs to its host, and an overlay shows the same files without its notes on inode numbers. */
 static bool is_missed(struct text name)
 {
-    static const char *const harmless[] = {"security.selinux", OVERLAY "impure", OVERLAY "nlink",
-                                           OVERLAY "origin",   OVERLAY "upper",  OVERLAY "uuid"};
-    for (size_t n = 0; n < array_size(harmless); n++)
-        if (text_equal(name, text_of(harmless[n])))
-            return false;
-    return writeback_key_begins(name, TEXT("security.")) || writeback_key_begins(name, TEXT("trusted."));
+    for (size_t n = 0; n < array_size(missed); n++)
+        if (text_equal(name, text_of(missed[n])))
+            return true;
+    return false;
 }
 
 int writeback_xattr_any_missed(struct run *u, const struct meta_inode *i)
@@ -204,12 +203,10 @@ int writeback_xattr_any_missed(struct run *u, const struct meta_inode *i)
     struct text k, row;
     if (!i->xattr_count)
         return 0;
-    const uint32_t name_at = meta_key_xattr(i->id, TEXT(""), key), n = meta_key_xattr(i->id, TEXT("security."), key);
-    int r = scan_init(&s, u, META_TABLE_xattr, key_of(key, n), name_at, SCAN_PAGE, true);
-    while (r == 0 && (r = scan_next(&s, &k, &row)) == 0) {
-        const struct text name = {k.p + name_at, k.n - name_at};
-        r = text_compare(name, USER) < 0 ? is_missed(name) : -ENODATA;
-    }
+    const uint32_t name_at = meta_key_xattr(i->id, TEXT(""), key), n = meta_key_xattr(i->id, TEXT("trusted."), key);
+    int r = scan_init(&s, u, META_TABLE_xattr, key_of(key, n), n, SCAN_PAGE, true);
+    while (r == 0 && (r = scan_next(&s, &k, &row)) == 0)
+        r = is_missed((struct text){k.p + name_at, k.n - name_at});
     scan_fini(&s);
     return r == -ENODATA ? 0 : r;
 }
@@ -278,8 +275,7 @@ int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct
     struct changes c;
     if (!writeback_has_place(u, i))
         return 0;
-    if (value && u->m->level >= META_LEVEL_LEDGER && is_cached(u, i->attachment) && is_missed(name) &&
-        writeback_key_begins(name, TEXT(OVERLAY)))
+    if (value && u->m->level >= META_LEVEL_LEDGER && is_cached(u, i->attachment) && is_missed(name))
         return -EOPNOTSUPP;
     const bool of_user = name.n > USER.n && memcmp(name.p, USER.p, USER.n) == 0;
     int r = changes_see(u, i, &c);

@@ -11,7 +11,7 @@
 #include "meta/writeback/writeback_item.h"
 
 bool writeback_xattr_is_unsaved(const struct meta_inode *i);
-/* Has it a trusted.* or security.* attribute that a reader of the store would miss? 1 or 0. */
+/* Has it an attribute of an overlay that a reader of the store would miss? 1 or 0. */
 int writeback_xattr_any_missed(struct run *u, const struct meta_inode *i);
 
 /* What becomes of the row. The functions that see it return the errors of see_row(). */

@@ -65,7 +65,7 @@ void writeback_block(struct writeback_item *t, uint32_t error)
          "a store cannot keep an overlay's whiteout, so deleted files would come back: move the upper layer to scratch "
          "space"},
         {ENODATA, 0,
-         "the store has it without its trusted.* or security.* attributes: move it to scratch space, or accept that "
+         "the store has it without its trusted.overlay.* attributes: move it to scratch space, or accept that "
          "with cv sync retry --overwrite"},
     };
     size_t n = 0;

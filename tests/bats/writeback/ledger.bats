@@ -88,7 +88,7 @@ signal.pause()'
     echo content >m/f
     setfattr -n trusted.overlay.metacopy m/f
     run -1 c sync flush
-    has "trusted.*"
+    has "trusted.overlay.*"
     c sync retry --overwrite :/s/f
     saved
 }

@@ -212,10 +212,12 @@ SCHEDULE(an_opaque_directory_is_reported_and_holds_nothing_back)
 
 SCHEDULE(attributes_that_the_store_lacks_are_reported_until_the_user_accepts_that)
 {
-    static const char *const names[] = {"trusted.overlay.metacopy", "trusted.overlay.redirect", "security.capability"};
+    static const char *const names[] = {"trusted.overlay.metacopy", "trusted.overlay.redirect"};
     saves(w, "f", 1);
     const uint64_t f = inode_at(w, TEXT("f"));
     DO(w, setxattr, .inode = f, .name = TEXT("security.selinux"));
+    DO(w, setxattr, .inode = f, .name = TEXT("security.capability"));
+    DO(w, setxattr, .inode = f, .name = TEXT("trusted.note"));
     DO(w, setxattr, .inode = f, .name = TEXT("trusted.overlay.origin"));
     each_of (name, names) {
         run_for(w, 5);
