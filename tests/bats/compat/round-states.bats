@@ -11,6 +11,7 @@ setup_file() {
 
 files() { (cd "$s3_data/data" && find . -name .sgwtmp -prune -o -type f -printf '%P\n' | sort | xargs); }
 files_are() { [ "$(files)" = "$1" ]; }
+health_names_the_risk() { [[ $(c health --json) == *"without a checkpoint"*"cv upgrade finish"* ]]; }
 
 drains() { # STATE NUMBER [finish]
     needs_root "the stored files are root's"
@@ -26,6 +27,7 @@ drains() { # STATE NUMBER [finish]
     c mount update :/data "${s3_params[@]}"
     start worker cv-worker --config curvine.yaml
     until_ok 30 has_worker
+    until_ok 60 health_names_the_risk
     [ $# = 2 ] || until_ok 30 c upgrade finish
     c sync resume :/data
     c sync flush --timeout 120s
