@@ -326,7 +326,8 @@ struct writeback_window {
     int count;
     uint64_t end_ns; /* it has all inodes that are due before this */
 };
-int writeback_window_see(struct run *u, uint32_t attachment, struct writeback_window *ret);
+/* It may leave out what is due after until_ns. */
+int writeback_window_see(struct run *u, uint32_t attachment, uint64_t until_ns, struct writeback_window *ret);
 /* The number in a row of LANE_CLAIM or LANE_GATE; 0 if there is no row. */
 int writeback_number_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
                          uint64_t *ret);

@@ -49,15 +49,12 @@ struct text writeback_key(uint32_t attachment, enum writeback_lane lane, struct 
     return key_of(out, WRITEBACK_LANE_PREFIX + 16);
 }
 
-int writeback_lane_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place from,
-                       uint32_t most, struct writeback_place *ret)
+static int places_see(struct run *u, struct text from, uint32_t prefix_n, uint32_t most, struct writeback_place *ret)
 {
     struct scan s;
-    uint8_t key[META_KEY_MAX];
     struct text k, value;
     uint32_t n = 0;
-    int r = scan_init(&s, u, META_TABLE_writeback, writeback_key(attachment, lane, from, key), WRITEBACK_LANE_PREFIX,
-                      WRITEBACK_SCAN_PAGE, true);
+    int r = scan_init(&s, u, META_TABLE_writeback, from, prefix_n, WRITEBACK_SCAN_PAGE, true);
     while (r == 0 && n < most && (r = scan_next(&s, &k, &value)) == 0)
         ret[n++] =
             (struct writeback_place){get_be64(k.p + WRITEBACK_LANE_PREFIX), get_be64(k.p + WRITEBACK_LANE_PREFIX + 8)};
@@ -65,14 +62,25 @@ int writeback_lane_see(struct run *u, uint32_t attachment, enum writeback_lane l
     return r < 0 && r != -ENODATA ? r : (int)n;
 }
 
-/* The scan begins at the hint, and not among the many removed rows before it. */
-int writeback_window_see(struct run *u, uint32_t attachment, struct writeback_window *ret)
+int writeback_lane_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place from,
+                       uint32_t most, struct writeback_place *ret)
 {
-    uint64_t hint_ns = registry_find(&u->m->tallies, attachment)->hint_ns;
+    uint8_t key[META_KEY_MAX];
+    return places_see(u, writeback_key(attachment, lane, from, key), WRITEBACK_LANE_PREFIX, most, ret);
+}
+
+/* The scan begins at the hint, and not among the many removed rows before it. Each step also leaves a removed row at
+ * the end of its lease. So if it can, the scan keeps to the 4.3 s whose times begin with the same four bytes. */
+int writeback_window_see(struct run *u, uint32_t attachment, uint64_t until_ns, struct writeback_window *ret)
+{
+    uint8_t key[META_KEY_MAX];
+    const uint64_t hint_ns = registry_find(&u->m->tallies, attachment)->hint_ns, near_ns = hint_ns | UINT32_MAX;
+    const bool is_near = until_ns < near_ns;
     const struct writeback_place from = {writeback_scan_start(hint_ns), 0};
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW);
-    ret->count = writeback_lane_see(u, attachment, LANE_DUE, from, most, ret->due);
-    ret->end_ns = ret->count == (int)most ? ret->due[most - 1].a : UINT64_MAX;
+    ret->count = places_see(u, writeback_key(attachment, LANE_DUE, from, key),
+                            WRITEBACK_LANE_PREFIX + (is_near ? 4 : 0), most, ret->due);
+    ret->end_ns = ret->count == (int)most ? ret->due[most - 1].a : is_near ? near_ns : UINT64_MAX;
     return min(ret->count, 0);
 }
 

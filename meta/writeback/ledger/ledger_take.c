@@ -134,8 +134,9 @@ static void take_inodes(struct taking *k)
     struct registry_row *hints = registry_find(&u->m->tallies, k->l->attachment);
     struct writeback_window w;
     int n = 0;
-    if (!note_result(k, writeback_window_see(u, k->l->attachment, &w)))
+    if (!note_result(k, writeback_window_see(u, k->l->attachment, u->now_ns, &w)))
         return;
+    (void)is_due(u, w.end_ns); /* the next inode may lie just after the window */
     if (!u->dry)
         hints->hint_ns = w.count ? min(w.due[0].a, u->now_ns) : u->now_ns;
     for (; n < w.count && is_due(u, w.due[n].a) && has_room(k, k->l->offer->msg->slots); n++)

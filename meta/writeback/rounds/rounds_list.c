@@ -40,7 +40,7 @@ int rounds_list(struct run *u)
     const struct msg_writeback_list *msg = &u->q->message.writeback_list;
     struct writeback_window window;
     struct reasons s;
-    int r = msg->reasons ? writeback_window_see(u, msg->attachment, &window) : 0;
+    int r = msg->reasons ? writeback_window_see(u, msg->attachment, UINT64_MAX, &window) : 0;
     if (r == 0 && msg->reasons)
         r = writeback_order_see(u, msg->attachment, &window, &s.order);
     return r < 0 ? r : writeback_list_queue(u, describe, msg->reasons ? &s : NULL);

@@ -154,7 +154,7 @@ int writeback_pass_run(struct writeback_pass *p)
 {
     struct run *u = p->offer.u;
     struct writeback_window w;
-    int r = writeback_window_see(u, p->offer.msg->attachment, &w);
+    int r = writeback_window_see(u, p->offer.msg->attachment, UINT64_MAX, &w);
     if (r < 0 || u->dry)
         return r < 0 ? r : writeback_has_open_needs(u) ? -CV_NOT_PREPARED : 0;
     p->left_ns = min(w.end_ns, u->now_ns);

@@ -58,6 +58,41 @@ SCHEDULE(new_data_leaves_at_once_and_a_temporary_file_costs_nothing)
     EXPECT(w, tally(w).uploaded == 1 && !tally(w).deleted, "a temporary file has cost a request");
 }
 
+static void time_moves_to(struct world *w, uint64_t before_end_ns)
+{
+    w->rig.wall_ns = ((w->rig.wall_ns + before_end_ns) | UINT32_MAX) - before_end_ns;
+}
+
+/* Each finished upload has left a removed row there, which RocksDB would have to cross. */
+SCHEDULE(a_question_for_work_does_not_scan_the_queue_as_far_as_the_leases_end)
+{
+    const struct meta_request *q = &w->rig.q;
+    unsigned scans = 0;
+    time_moves_to(w, 1100 * WRITEBACK_MS);
+    saves(w, "x.tmp", 1);
+    works_without_time(w);
+    for (const struct meta_need *n = q->needs; n < q->needs + q->need_count; n++)
+        if (n->scan && n->table == META_TABLE_writeback &&
+            q->store.p[n->key_at + WRITEBACK_ATTACHMENT_PREFIX] == LANE_DUE) {
+            EXPECT(w, n->prefix_n > WRITEBACK_LANE_PREFIX, "it scans the whole queue");
+            scans++;
+        }
+    EXPECT(w, scans, "it does not look at the queue");
+}
+
+SCHEDULE(the_worker_asks_again_in_time_for_a_file_that_is_due_just_after_the_scan)
+{
+    time_moves_to(w, 990 * WRITEBACK_MS);
+    saves(w, "x.tmp", 1);
+    works_without_time(w);
+    time_moves_to(w, 90 * WRITEBACK_MS);
+    works_without_time(w);
+    EXPECT(w, w->rig.q.hold_ms <= 100, "it waits for %u ms", w->rig.q.hold_ms);
+    w->rig.wall_ns += 200 * WRITEBACK_MS;
+    works_without_time(w);
+    EXPECT(w, has(w, "x.tmp"), "the file is late");
+}
+
 SCHEDULE(an_append_waits_by_the_size_of_its_log_unless_a_flush_asks)
 {
     saves(w, "log", 1), saves(w, "flushed", 1);
