@@ -97,6 +97,8 @@ static bool upload_outlives_a_change(struct world *w, const char *name)
     struct task *t = w->tasks;
     pass_time(w, 1500);
     worker_take(w, 1);
+    if (t->phase == FREE && !w->rig.q.hold_ms) /* it has only recorded the inbox, and the worker asks again at once */
+        worker_take(w, 1);
     EXPECT(w, t->phase == GIVEN, "no upload has begun");
     user_save(w, name, 1);
     struct msg_writeback_report read = t->report;
