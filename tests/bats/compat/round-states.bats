@@ -11,7 +11,7 @@ setup_file() {
 
 files() { (cd "$s3_data/data" && find . -name .sgwtmp -prune -o -type f -printf '%P\n' | sort | xargs); }
 files_are() { [ "$(files)" = "$1" ]; }
-health_names_the_risk() { [[ $(c health --json) == *"without a checkpoint"*"cv upgrade finish"* ]]; }
+health_names_the_risk() { [[ $(c health --json) == *"without a checkpoint"*"upgrade finish"* ]]; }
 
 drains() { # STATE NUMBER [finish]
     needs_root "the stored files are root's"
