@@ -111,6 +111,58 @@ TEST(a_cut_during_a_reboot_is_noticed_in_blocks_that_are_not_loaded)
     expect_damage(s);
 }
 
+/* The store of the child is never closed. */
+static struct block_store *killed_after(void (*work)(struct block_store *))
+{
+    int status;
+    (void)test_dir();
+    const pid_t pid = unit_fork();
+    if (pid == 0) {
+        work(written());
+        _exit(0);
+    }
+    ck_assert(waitpid(pid, &status, 0) == pid && status == 0);
+    return test_open(64 * MIB);
+}
+
+static void append(struct block_store *s)
+{
+    put(s, first, 3 * MIB, 10);
+}
+
+static void cut_and_append(struct block_store *s)
+{
+    append(s);
+    ck_ok(block_write_sync(s, first.inode));
+    cut();
+    put(s, first, 3 * MIB + 10, 10);
+}
+
+TEST(a_write_and_a_kill_do_not_hide_an_earlier_cut)
+{
+    expect_damage(killed_after(cut_and_append));
+}
+
+TEST(a_write_and_a_kill_do_not_hide_a_later_cut)
+{
+    struct block_store *s = killed_after(append);
+    ck_ok(check(s, first, 3 * MIB));
+    cut();
+    expect_damage(s);
+}
+
+TEST(a_new_block_does_not_hide_a_cut_during_a_reboot)
+{
+    static const uint8_t boots[2][16] = {{1}, {2}};
+    block_io_boot_id = boots[0];
+    block_store_free(written());
+    cut();
+    block_io_boot_id = boots[1];
+    struct block_store *s = test_open(64 * MIB);
+    put(s, second, 0, MIB);
+    expect_damage(s);
+}
+
 TEST(sealed_chunks_that_were_cut_are_no_holes_and_are_verified_again)
 {
     struct block_store *s = written();

@@ -294,8 +294,10 @@ int block_fill_write(struct block_fill *f, uint32_t offset, const void *p, uint3
         return r;
     for (uint32_t c = offset / BLOCK_CHUNK_BYTES; c <= (offset + n - 1) / BLOCK_CHUNK_BYTES; c++)
         __atomic_fetch_or(&f->touched, 1ull << c, __ATOMIC_RELAXED);
-    if (f->file->least_size)
-        block_size_check(f->s, f->file);
+    if (f->file->least_size || f->file->has_shrunk || !f->file->knows_size)
+        r = block_size_may_grow(f->s, f->file, NULL);
+    if (r < 0)
+        return r == -EAGAIN ? -CV_BUSY : r; /* the mark syncs it within a second */
     r = block_io_write(fd, p, n, at);
     return r < 0 ? block_space_write_error(f->s, r) : block_fill_wrote(f, offset, p, n);
 }

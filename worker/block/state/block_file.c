@@ -115,6 +115,7 @@ static int load(struct block_store *s, struct block_file *f)
             f->shift = row.block_shift;
             f->exported = row.exported;
             f->written = row.written;
+            f->knows_size = !row.written;
             f->lost = row.lost;
         }
     } else if (f->type == BLOCK_FILE_BUNDLE) { /* it has no row of its own */
@@ -414,6 +415,7 @@ int block_file_create(struct block_store *s, struct block_file *f, uint64_t id, 
     block_file_named(s, f);
     f->written = f->missing = false;
     f->lost = false;
+    f->knows_size = true;
     opened(s, f, fd);
     f->users++;
     pthread_mutex_unlock(&s->lock);

@@ -42,6 +42,8 @@ struct block_file {
     _Atomic bool lost;   /* as on disk */
     /* block_size.h */
     _Atomic bool has_shrunk;
+    _Atomic bool knows_size; /* least_size also covers the blocks that are not loaded */
+    uint16_t tearing;        /* threads that still mark such blocks */
     _Atomic uint64_t least_size;
 };
 

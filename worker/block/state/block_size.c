@@ -43,6 +43,7 @@ static uint64_t tear_resident(struct block_store *s, struct block_file *f, uint6
             tear(s, list_entry(e, struct block, of_file), size, old_size);
         block_trust_withdraw_file(s, f);
         f->has_shrunk = true;
+        f->tearing++;
         f->least_size = size;
     }
     pthread_mutex_unlock(&s->lock);
@@ -50,28 +51,29 @@ static uint64_t tear_resident(struct block_store *s, struct block_file *f, uint6
     return size < old_size ? old_size : 0;
 }
 
-static int tear_if_unloaded(struct block_store *s, struct block_file *f, uint32_t index, uint64_t size)
+static int load_block(struct block_store *s, struct block_file *f, uint32_t index, uint64_t size, bool tears)
 {
     struct block *b;
     int r = block_hold(s, f->key, index, &b);
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
-    if (b->file == f && !b->cuts) /* otherwise it was resident */
+    if (tears && b->file == f && !b->cuts) /* otherwise it was resident */
         tear(s, b, size, block_place_of(b, b->in_file));
     block_unhold_locked(s, b);
     pthread_mutex_unlock(&s->lock);
     return 0;
 }
 
-static int tear_unloaded(struct block_store *s, struct block_file *f, uint64_t size)
+/* Loading a block raises least_size. */
+static int load_beyond(struct block_store *s, struct block_file *f, uint64_t size, bool tears)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, f->key);
     struct block_row_key key = block_key_block(BLOCK_ROW_BLOCK, f->key, (uint32_t)(size >> f->shift));
     struct block_iter *i cleanup(block_iter_free_p) = NULL;
     int r = block_iter_new(s->index, &prefix, &key, &i);
     while (r >= 0 && (r = block_iter_next(i, &key)) == 1)
-        r = tear_if_unloaded(s, f, get_be32(key.p + prefix.n), size);
+        r = load_block(s, f, get_be32(key.p + prefix.n), size, tears);
     return r;
 }
 
@@ -85,8 +87,53 @@ uint64_t block_size_check(struct block_store *s, struct block_file *f)
     log_warn(-CV_DATA_DAMAGED, "the data file of inode %llu in '%s' has shrunk from %llu to %llu bytes",
              (unsigned long long)f->key, s->options.dirs[0].path, (unsigned long long)old_size,
              (unsigned long long)size);
-    const int r = tear_unloaded(s, f, size);
+    const int r = load_beyond(s, f, size, true);
     if (r < 0)
         (void)block_store_fail(s, r, "marking the blocks of a file that has shrunk");
+    pthread_mutex_lock(&s->lock);
+    f->tearing--;
+    pthread_cond_broadcast(&s->changed);
+    pthread_mutex_unlock(&s->lock);
     return size;
+}
+
+/* Lock held. */
+static bool row_has_all_torn(const struct block *b)
+{
+    for (const struct block_stretch *t = b->torn.at; t < b->torn.at + BLOCK_STRETCHES && t->to; t++) {
+        struct block_stretch saved;
+        if (!block_stretches_find(&b->mended, t->from, t->to, &saved) || saved.from > t->from || saved.to < t->to)
+            return false;
+    }
+    return true;
+}
+
+static bool loss_is_saved(struct block_store *s, struct block_file *f)
+{
+    bool saved = true;
+    pthread_mutex_lock(&s->lock);
+    while (f->tearing)
+        pthread_cond_wait(&s->changed, &s->lock);
+    list_for_each (e, &f->blocks) {
+        const struct block *b = list_entry(e, struct block, of_file);
+        saved = saved && (!block_dirty(b) || !b->unsaved || row_has_all_torn(b));
+    }
+    pthread_mutex_unlock(&s->lock);
+    return saved;
+}
+
+int block_size_may_grow(struct block_store *s, struct block_file *f, uint64_t *ret_size)
+{
+    if (!f->knows_size) {
+        const int r = load_beyond(s, f, size_of(f), false);
+        if (r < 0)
+            return r;
+        f->knows_size = true;
+    }
+    const uint64_t size = block_size_check(s, f);
+    if (f->has_shrunk && !loss_is_saved(s, f))
+        return -EAGAIN;
+    if (ret_size)
+        *ret_size = size;
+    return 0;
 }

@@ -162,7 +162,7 @@ static bool in_doubt(struct block_store *s, uint64_t seal)
 
 /* A block with a writing row may have grown since its own row was written: the file's size says how far. Without one it has not. A
  * power cut may have taken its end then, and a later block of the file would make that look like zeros. */
-static int load_length(struct block_store *s, struct block *b, struct block_file *f)
+static int load_length(struct block_store *s, struct block *b, struct block_file *f, uint32_t *ret_reach)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_WRITING, b->inode, b->index);
     struct block_row_writing writing;
@@ -175,12 +175,14 @@ static int load_length(struct block_store *s, struct block *b, struct block_file
     if (fstatat(s->dir.fd, name, &st, 0) < 0)
         return errno == ENOENT ? 0 : -errno; /* found missing when it is opened */
     uint64_t start = (uint64_t)b->index << f->shift, size = (uint64_t)st.st_size;
-    if (size > start)
-        b->length = max(b->length, (uint32_t)min(size - start, (uint64_t)b->allocated));
+    if (size > start) {
+        *ret_reach = (uint32_t)min(size - start, (uint64_t)b->allocated);
+        b->length = max(b->length, *ret_reach);
+    }
     return 0;
 }
 
-static int load_chunks(struct block_store *s, struct block *b, struct block_file *f)
+static int load_chunks(struct block_store *s, struct block *b, struct block_file *f, uint32_t *ret_reach)
 {
     struct block_row_key prefix = block_key_block(BLOCK_ROW_CHUNK, b->inode, b->index), key;
     struct block_iter *i cleanup(block_iter_free_p) = NULL;
@@ -205,7 +207,7 @@ static int load_chunks(struct block_store *s, struct block *b, struct block_file
         }
     }
     if (r == 0 && b->open)
-        r = load_length(s, b, f);
+        r = load_length(s, b, f, ret_reach);
     return r;
 }
 
@@ -232,6 +234,7 @@ static int drop_dangling(struct block_store *s, struct block *b)
 static int load_data(struct block_store *s, struct block *b, const struct block_row_block *row)
 {
     struct block_file *f;
+    uint32_t reach = 0; /* of the file into the block, if that may be more than the row says */
     int r = b->packed ? block_file_hold(s, block_dirty(b) ? BLOCK_FILE_BUNDLE : BLOCK_FILE_SEGMENT, row->file_id, &f)
                       : block_file_hold(s, BLOCK_FILE_BACKING, b->inode, &f);
     if (r < 0)
@@ -248,16 +251,17 @@ static int load_data(struct block_store *s, struct block *b, const struct block_
         b->doubt = in_doubt(s, row->seal);
     } else {
         b->lost = f->lost;
-        r = load_chunks(s, b, f);
+        r = load_chunks(s, b, f, &reach);
     }
     pthread_mutex_lock(&s->lock);
     if (r >= 0 && b->exists && f->exists)
         block_attach(s, b, f);
-    if (b->file && !b->packed && block_dirty(b) && row->in_file) {
-        b->in_file = row->in_file;
-        block_file_reaches(f, block_place_of(b, b->in_file));
-    }
     b->unsaved = b->file && block_unsaved(b);
+    if (b->file && !b->packed && block_dirty(b) && (row->in_file || reach)) {
+        b->in_file = row->in_file;
+        b->unsaved |= reach > b->in_file;
+        block_file_reaches(f, block_place_of(b, max(b->in_file, reach)));
+    }
     if (b->unsaved) /* written, and then killed */
         block_store_unsynced(s, b->file);
     block_file_unhold_locked(s, f);

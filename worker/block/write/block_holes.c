@@ -91,8 +91,8 @@ static int change(struct block_store *s, struct block *b, enum block_space how, 
 {
     uint64_t fresh = x->opened & ~b->present;
     uint64_t whole = how == BLOCK_PUNCH ? whole_chunks(b, offset, end) : 0;
-    const uint64_t size = block_size_check(s, b->file);
-    int r = block_change(s, b, x);
+    uint64_t size = 0;
+    int r = block_size_may_grow(s, b->file, &size) ?: block_change(s, b, x);
     if (r < 0)
         return r;
     r = on_disk(b, how, offset, whole && end == b->length ? block_chunk_count(end) * BLOCK_CHUNK_BYTES : end);
@@ -141,14 +141,15 @@ static int change_claimed(struct block_store *s, struct block *b, const struct b
     if (r == 0) {
         r = change(s, b, how, offset, end, &x);
         block_file_unuse(s, f);
-    } else {
-        block_change_unreserve(s, &x);
     }
+    if (r < 0)
+        block_change_unreserve(s, &x);
     block_change_leave_writers(s, f);
     return r == -ENOENT ? -CV_DATA_DAMAGED : r;
 }
 
-int block_space_change(struct block_store *s, const struct block_key *key, uint64_t epoch, enum block_space how,
+/* Errors: -EAGAIN a sync first. */
+static int change_once(struct block_store *s, const struct block_key *key, uint64_t epoch, enum block_space how,
                        uint32_t offset, uint32_t n)
 {
     struct block *b;
@@ -164,6 +165,15 @@ int block_space_change(struct block_store *s, const struct block_key *key, uint6
     block_give_back(s, b);
     /* A promise of room is one only when a power cut does not take it back. */
     return r == 0 && how != BLOCK_PUNCH ? block_write_sync(s, key->inode) : r;
+}
+
+int block_space_change(struct block_store *s, const struct block_key *key, uint64_t epoch, enum block_space how,
+                       uint32_t offset, uint32_t n)
+{
+    int r = change_once(s, key, epoch, how, offset, n);
+    if (r == -EAGAIN)
+        r = block_write_sync(s, key->inode) ?: change_once(s, key, epoch, how, offset, n);
+    return r == -EAGAIN ? -CV_BUSY : r;
 }
 
 /* ---- finding ---- */

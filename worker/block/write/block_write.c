@@ -64,10 +64,8 @@ int block_write_start(struct block_store *s, const struct block_key *key, uint64
     return r;
 }
 
-void block_write_end(struct block_store *s, struct block_write *w, int result)
+static void leave(struct block_store *s, const struct block_write *w, int result)
 {
-    if (!w->block)
-        return;
     pthread_mutex_lock(&s->lock);
     assert(w->block->writers > 0 && w->file->writers > 0);
     w->block->writers--;
@@ -84,6 +82,13 @@ void block_write_end(struct block_store *s, struct block_write *w, int result)
     }
     block_file_unuse_locked(s, w->file);
     pthread_mutex_unlock(&s->lock);
+}
+
+void block_write_end(struct block_store *s, struct block_write *w, int result)
+{
+    if (!w->block)
+        return;
+    leave(s, w, result);
     if (result < 0)
         (void)block_space_write_error(s, result);
     *w = (struct block_write){.fd = -1};
@@ -123,12 +128,11 @@ static int open_chunks(struct block_store *s, struct block *b, struct block_chan
         block_change_join_writers(s, f);
     r = block_file_use(s, f);
     if (r == 0) {
-        block_size_check(s, f);
-        r = block_change(s, b, x);
+        r = block_size_may_grow(s, f, NULL) ?: block_change(s, b, x);
         block_file_unuse(s, f);
-    } else {
-        block_change_unreserve(s, x);
     }
+    if (r < 0)
+        block_change_unreserve(s, x);
     if (x->replaced)
         block_change_leave_writers(s, f);
     return r;
@@ -173,23 +177,36 @@ int block_write_prepare(struct block_store *s, const struct block_key *key, uint
     return r;
 }
 
+/* Errors: -CV_NOT_PREPARED; -EAGAIN a sync first. */
+static int write_ready(struct block_store *s, const struct block_key *key, uint64_t epoch, uint32_t offset,
+                       const void *p, uint32_t n)
+{
+    struct block_write w;
+    int r = block_write_start(s, key, epoch, offset, n, &w);
+    if (r < 0)
+        return r;
+    r = block_size_may_grow(s, w.file, &w.file_size);
+    if (r < 0) {
+        leave(s, &w, r);
+        return r;
+    }
+    r = block_io_write(w.fd, p, n, w.fd_offset);
+    block_write_end(s, &w, r);
+    return r;
+}
+
 static int write_once(struct block_store *s, const struct block_key *key, uint64_t epoch, uint32_t offset,
                       const void *p, uint32_t n)
 {
-    struct block_write w;
     int r;
-    for (int tries = 0; (r = block_write_start(s, key, epoch, offset, n, &w)) == -CV_NOT_PREPARED; tries++) {
-        r = block_write_prepare(s, key, epoch, offset, p, n);
+    for (int tries = 0; (r = write_ready(s, key, epoch, offset, p, n)) == -CV_NOT_PREPARED || r == -EAGAIN; tries++) {
+        if (r == -CV_NOT_PREPARED)
+            r = block_write_prepare(s, key, epoch, offset, p, n);
         if (r == -EAGAIN)
             r = block_write_sync(s, key->inode);
         if (r < 0 || tries == 64)
             return r < 0 ? r : -CV_BUSY;
     }
-    if (r < 0)
-        return r;
-    w.file_size = block_size_check(s, w.file);
-    r = block_io_write(w.fd, p, n, w.fd_offset);
-    block_write_end(s, &w, r);
     return r;
 }
 
