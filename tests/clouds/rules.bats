@@ -45,6 +45,21 @@ azure() {
     blob 'left?comp=blocklist&blocklisttype=all' | grep AAAA
 }
 
+@test "Azure: an abort beside a blob keeps the blob, and names the blocks that stay" {
+    azure
+    store put old small
+    before=$(identity old)
+    id=$(store begin old)
+    store --upload="$id" --share --offset=0 --length=$PART put old large
+    run -0 store --upload="$id" abort old
+    has "leaves $PART bytes of uncommitted blocks at 'old' in az://data"
+    [ "$(identity old)" = "$before" ]
+    store put old large
+    run -0 store --upload="$id" abort old
+    lacks uncommitted
+    foreign_block old
+}
+
 @test "Azure: a large blob keeps its MD5 and is not copied for a chmod; a snapshot is no fault of the keys" {
     azure
     truncate -s 257M huge

@@ -14,6 +14,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "base/log.h"
 #include "base/random.h"
 #include "ufs/azure/azure.h"
 
@@ -21,7 +22,7 @@
 #define BLOCK_ID_BYTES 65
 #define NUMBER_DIGITS  (BLOCK_ID_BYTES - 1 - ID_DIGITS - UFS_MD5_DIGITS)
 
-enum step { FIRST, LOOK_AT_FOLDER, CHANGE_FOLDER, LOOK_AT_BLOCKS, DROP_BLOCKS };
+enum step { FIRST, LOOK_AT_FOLDER, CHANGE_FOLDER, LOOK_AT_BLOCKS, DROP_BLOCKS, COUNT_BLOCKS };
 
 /* ---- the description ---- */
 
@@ -187,17 +188,20 @@ static int give_blocks(struct bucket_write *x)
 
 /* ---- aborts ---- */
 
-/* Delete Blob also takes a blob that has only uncommitted blocks. Only a write drops those of a committed one. */
+/* Delete Blob also takes a blob that has only uncommitted blocks. Only a write drops those of a committed one. That
+ * would change its ETag under its readers, and bill a new version. So those blocks stay, and the log names them. */
 static int request_abort(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
-    if (!is_upload_id(x->w->upload_id.p) || !(x->job->op->ufs->enforced & UFS_ENFORCES_DELETE))
+    if (!is_upload_id(x->w->upload_id.p))
         return BUCKET_DONE;
+    if (!(x->job->op->ufs->enforced & UFS_ENFORCES_DELETE))
+        x->step = COUNT_BLOCKS;
     if (x->step == FIRST) {
         c->kind = (struct bucket_kind_row){"HEAD", UFS_HEAD};
-    } else if (x->step == LOOK_AT_BLOCKS) {
+    } else if (x->step != DROP_BLOCKS) {
         c->kind = (struct bucket_kind_row){"GET", UFS_LIST};
-        ufs_print(&c->query, "blocklisttype=all&comp=blocklist");
+        ufs_print(&c->query, "blocklisttype=%s&comp=blocklist", x->step == COUNT_BLOCKS ? "uncommitted" : "all");
     } else { /* a blob that somebody has committed meanwhile fails this condition */
         c->kind = (struct bucket_kind_row){"DELETE", UFS_DELETE};
         bucket_headers_add(&c->headers, "if-unmodified-since: Sat, 01 Jan 2000 00:00:00 GMT");
@@ -212,16 +216,49 @@ static int refuse_foreign_block(void *arg, const struct xml_end *e)
     return foreign && !w->of_anybody ? -EBUSY : 0;
 }
 
+struct leftovers {
+    const char *upload_id;
+    bool is_ours; /* the block that is being read */
+    uint64_t bytes;
+};
+
+static int count_block(void *arg, const struct xml_end *e)
+{
+    struct leftovers *l = arg;
+    if (strcmp(e->path, "UncommittedBlocks/Block/Name") == 0)
+        l->is_ours = strncmp(e->value, l->upload_id, ID_DIGITS) == 0;
+    else if (strcmp(e->path, "UncommittedBlocks/Block/Size") == 0 && l->is_ours)
+        l->bytes += strtoull(e->value, NULL, 10);
+    return 0;
+}
+
+static void log_leftovers(struct bucket_write *x)
+{
+    struct leftovers l = {x->w->upload_id.p};
+    (void)xml_walk(ufs_text(&x->job->answer), "BlockList", count_block, &l);
+    if (l.bytes)
+        log_warn(0,
+                 "an abandoned upload leaves %" PRIu64 " bytes of uncommitted blocks at '%s' in %s. "
+                 "For a week Azure bills them, and may refuse the blocks of other tools there. "
+                 "To end that, overwrite or delete the blob",
+                 l.bytes, x->job->key, x->job->op->ufs->uri);
+}
+
 static int abort_written(struct bucket_write *x, int result)
 {
-    if (x->step == FIRST && result == -ENOENT)
-        x->step = LOOK_AT_BLOCKS;
-    else if (x->step == LOOK_AT_BLOCKS && result == 0 &&
-             xml_walk(ufs_text(&x->job->answer), "BlockList", refuse_foreign_block, x->w) >= 0)
+    if (x->step == FIRST && (result == 0 || result == -ENOENT)) {
+        x->step = result == 0 ? COUNT_BLOCKS : LOOK_AT_BLOCKS;
+        return BUCKET_SEND;
+    }
+    if (result < 0 || x->step == DROP_BLOCKS) /* an append blob has no list of blocks */
+        return result == -CV_STALE_IDENTITY || (x->step == COUNT_BLOCKS && result != -ECANCELED) ? BUCKET_DONE : result;
+    if (x->step == LOOK_AT_BLOCKS &&
+        xml_walk(ufs_text(&x->job->answer), "BlockList", refuse_foreign_block, x->w) >= 0) {
         x->step = DROP_BLOCKS;
-    else
-        return result == -CV_STALE_IDENTITY ? BUCKET_DONE : result;
-    return BUCKET_SEND;
+        return BUCKET_SEND;
+    }
+    log_leftovers(x);
+    return BUCKET_DONE;
 }
 
 /* ---- folders: the blob of that name may be a file, which must stay ---- */
