@@ -267,6 +267,7 @@ void writeback_clean_put(struct writeback_item *t, struct wire_list blocks)
             put_no_row(t->u, META_TABLE_extent, key_of(key, meta_key_extent(i->id, b.index, key)));
         i->base_version = next_epoch(t->u, i);
         i->base_bytes = i->size;
+        i->ufs_version = TEXT("");
         i->allocated = 0;
         i->flags &= ~(uint32_t)(INODE_HAS_EXTENTS | INODE_COUNTED);
         notice_inode(t->u, i);
