@@ -153,7 +153,7 @@ hdfs: all tools ## HDFS against Hadoop's own NameNodes, DataNode and HttpFS; nee
 .PHONY: clouds clouds-model
 clouds: all tools servers python-wheel ## Azure, Google and Alibaba against Azurite, fake-gcs-server and the makers' SDKs; needs npm and go
 	@tests/clouds/install > /dev/null
-	@$(run_alone) $(addprefix tests/clouds/,stores.bats rules.bats credentials.bats cluster.bats publish.bats connectors.bats)
+	@$(run_alone) $(addprefix tests/clouds/,stores.bats appends.bats rules.bats credentials.bats cluster.bats publish.bats connectors.bats)
 clouds-model: all tools servers ## the model check on those stores
 	@tests/clouds/install > /dev/null
 	@$(run_alone) tests/clouds/model.bats

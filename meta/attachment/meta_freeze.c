@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "meta/attachment/meta_freeze.h"
+#include "attachment/object_growth.h"
 
 static const struct meta_attachment_row *row_of(const struct run *u, uint32_t attachment)
 {
@@ -22,7 +23,8 @@ int freeze_admits(const struct run *u, const struct meta_inode *dir, const struc
 
 struct text freeze_version_of(const struct run *u, const struct meta_inode *i)
 {
-    return i->ufs_version.n && row_of(u, i->attachment)->freeze_versions ? i->ufs_version : TEXT("");
+    const bool is_id = i->ufs_version.n && !object_grows(i->ufs_version);
+    return is_id && row_of(u, i->attachment)->freeze_versions ? i->ufs_version : TEXT("");
 }
 
 struct rec_freeze meta_freeze_of(const struct meta_attachment_row *row)

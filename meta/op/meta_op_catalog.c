@@ -9,6 +9,7 @@
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"
 #include "wire/catalog.h"
+#include "attachment/object_growth.h"
 
 #define FRESH_MAX_NS (3600 * NS_PER_S)
 #define USES_MIN     4u   /* so many uses pay for the listing of a small directory, */
@@ -141,7 +142,8 @@ static bool is_plain(const struct meta_inode *i)
 {
     if (!i->nlink || i->flags & (INODE_ORPHAN | INODE_HAS_EXTENTS | INODE_HAS_INLINE) || check_name(name_by_key(i)) < 0)
         return false;
-    return S_ISDIR(i->mode) || (S_ISREG(i->mode) && i->nlink == 1 && i->base_bytes == i->size);
+    return S_ISDIR(i->mode) ||
+           (S_ISREG(i->mode) && i->nlink == 1 && i->base_bytes == i->size && !object_grows(i->ufs_version));
 }
 
 static bool is_at_rest(struct run *u, const struct meta_inode *i)

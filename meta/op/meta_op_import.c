@@ -4,6 +4,7 @@
  *
  *      not here                             made: base_version 1, base_bytes all of it, ufs_at its key in the directory's
  *      here, the same object                left alone
+ *      here, and has only grown there       the inode gets the new length (attachment/object_growth.h)
  *      here, another object                 a new inode takes over the name, the old one is treated as unlinked
  *      here, changed or made here           left alone, counted: whose content wins is not decided here
  *      here, and seen there later           left alone: this answer is older than what we know
@@ -28,11 +29,12 @@
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback_item.h"
 #include "attachment/store_time.h"
+#include "attachment/object_growth.h"
 
 #define REWRITTEN_NS 2000000000ull
 
 /* KEEP: it is otherwise there, and here it was changed. OWN: the same, but for owner, permissions or time. */
-enum action { LEAVE, KEEP, CREATE, REPLACE, REMOVE, OWN };
+enum action { LEAVE, KEEP, CREATE, REPLACE, REMOVE, OWN, GROW };
 
 struct import {
     struct run *u;
@@ -42,6 +44,7 @@ struct import {
     const struct attachment_owner *owner;
     bool truth; /* its mode is fs: once a directory is known, what is here counts, unless a user compares */
     bool was_unlisted;
+    bool follows_growth;
     uint64_t bytes;
     uint32_t made; /* names to be made */
     uint32_t unsaved, skipped, xattrs;
@@ -98,6 +101,7 @@ static int import_see_dir(struct import *m, uint64_t id)
     m->was_unlisted = m->dir.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN);
     m->written = k->attachment.written;
     m->owner = &k->owner;
+    m->follows_growth = m->u->m->level >= META_LEVEL_NAMES && !k->attachment.freeze_state;
     return freeze_admits(m->u, &m->dir, m->what);
 }
 
@@ -178,6 +182,19 @@ static bool has_new_marker(const struct import *m, const struct meta_import_name
            writeback_is_settled(m->u, i, m->what->asked_ns);
 }
 
+/* The version for inode i; NULL: for a new one. Mounts may believe that an older inode never changes. */
+static struct text version_for(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
+{
+    const bool may_grow = m->follows_growth && (!i || text_equal(i->ufs_version, n->version));
+    return may_grow || !object_grows(n->version) ? n->version : TEXT("");
+}
+
+static bool has_grown(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
+{
+    return S_ISREG(i->mode) && same_kind(i, n) && object_grows(version_for(m, n, i)) && n->size > i->size &&
+           read_only(m->u, i->attachment) && !m->written;
+}
+
 static int import_judge(struct import *m, uint32_t k)
 {
     const struct meta_import_name *n = &m->what->names[k];
@@ -189,8 +206,9 @@ static int import_judge(struct import *m, uint32_t k)
     if (r < 0)
         return r == -ENOENT ? -CV_BAD_FORMAT : r;
     bool same = !n->gone && same_kind(&i, n) && (n->directory || (i.ufs_at.n && same_object(&i, n)));
-    const bool other_version = !text_equal(i.ufs_version, n->version);
-    same &= !other_version || !freeze_is_closed(m->u, i.attachment) || !n->version.n;
+    const struct text version = version_for(m, n, &i);
+    const bool other_version = !text_equal(i.ufs_version, version);
+    same &= !other_version || !freeze_is_closed(m->u, i.attachment) || !version.n;
     if (!same)
         m->actions[k] = KEEP;
     else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && writeback_is_settled(m->u, &i, m->what->asked_ns) &&
@@ -201,7 +219,7 @@ static int import_judge(struct import *m, uint32_t k)
     m->bytes += m->actions[k] == OWN ? inode_text_bytes(&i) : 0;
     r = !same && may_go(m, &i) ? reserved_see(m->u, &i) : 1;
     if (r == 0) {
-        m->actions[k] = n->gone ? REMOVE : REPLACE;
+        m->actions[k] = n->gone ? REMOVE : has_grown(m, n, &i) ? GROW : REPLACE;
         m->bytes += 512 + inode_text_bytes(&i);
     }
     m->unsaved += m->actions[k] == KEEP;
@@ -275,7 +293,7 @@ static void import_make(struct import *m, const struct meta_import_name *n)
         .atime_ns = time,
         .ctime_ns = time,
         .btime_ns = time,
-        .ufs_version = n->version,
+        .ufs_version = version_for(m, n, NULL),
         .ufs_at = n->key.n ? n->key : n->name,
     };
     import_xattrs(u, &i, n->xattrs);
@@ -318,14 +336,27 @@ static void import_drop(struct import *m, struct text name, uint64_t child)
     see_release(u, mark);
 }
 
+static void take_length(struct run *u, const struct meta_import_name *n, struct meta_inode *i)
+{
+    u->m->now.bytes += n->size - i->size;
+    i->size = i->base_bytes = i->ufs_length = n->size;
+    i->base_version = next_epoch(u, i);
+    i->ufs_etag = etag_of(n);
+    i->ufs_mtime_ns = n->mtime_ns;
+    i->mtime_ns = store_time_ns(n->mtime_ns);
+    i->change++;
+}
+
 /* Its content, and what is cached of it, stays. */
-static void import_own(struct import *m, const struct meta_import_name *n, uint64_t child)
+static void import_own(struct import *m, const struct meta_import_name *n, uint64_t child, bool grown)
 {
     struct meta_inode i;
     uint32_t mark = see_mark(m->u);
     int r = see_inode(m->u, child, &i);
     assert(r == 0);
-    i.ufs_version = n->version;
+    i.ufs_version = version_for(m, n, &i);
+    if (grown)
+        take_length(m->u, n, &i);
     if (has_new_marker(m, n, &i))
         i.ufs_etag = marker_of(m, n);
     if (has_new_facts(m, n, &i)) {
@@ -352,8 +383,8 @@ static void import_put(struct import *m)
         const struct meta_import_name *n = &w->names[k];
         if (m->actions[k] <= KEEP || (m->actions[k] == CREATE && k && is_here(m, n->name)))
             continue; /* named twice */
-        if (m->actions[k] == OWN) {
-            import_own(m, n, m->children[k]);
+        if (m->actions[k] >= OWN) {
+            import_own(m, n, m->children[k], m->actions[k] == GROW);
             continue;
         }
         if (m->actions[k] == REPLACE || m->actions[k] == REMOVE) {
@@ -414,7 +445,7 @@ static void import_note(const struct import *m)
 {
     const struct meta_import *w = m->what;
     for (uint32_t k = 0; k < w->count; k++)
-        if (m->children[k] && (m->actions[k] <= KEEP || m->actions[k] == OWN) && !w->names[k].gone)
+        if (m->children[k] && (m->actions[k] <= KEEP || m->actions[k] >= OWN) && !w->names[k].gone)
             fresh_note(&m->u->m->looked, m->children[k], w->asked_ns);
     note_parents(m);
     if (w->complete)
@@ -426,8 +457,11 @@ static void import_note(const struct import *m)
 /* For who wants to know what is otherwise there. */
 static void import_tell(const struct import *m)
 {
-    static const enum store_change says[] = {
-        [KEEP] = STORE_UNSAVED, [CREATE] = STORE_ADDED, [REPLACE] = STORE_CHANGED, [REMOVE] = STORE_GONE};
+    static const enum store_change says[] = {[KEEP] = STORE_UNSAVED,
+                                             [CREATE] = STORE_ADDED,
+                                             [REPLACE] = STORE_CHANGED,
+                                             [REMOVE] = STORE_GONE,
+                                             [GROW] = STORE_CHANGED};
     const struct meta_import *w = m->what;
     for (uint32_t k = 0; w->changes && k < w->count; k++)
         if (m->actions[k] != LEAVE && m->actions[k] != OWN)

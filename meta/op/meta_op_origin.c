@@ -11,6 +11,7 @@
 #include "meta/step/meta_content.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
+#include "attachment/object_growth.h"
 
 #define CHECK_BLOCKS_MAX 2048u
 #define YOUNG_NS         (3600ll * 1000000000)
@@ -30,7 +31,7 @@ static int find_origin(struct run *u, const struct meta_inode *inode, struct msg
                                     .size = i.ufs_length,
                                     .parent = i.parent,
                                     .moving = writeback_is_busy(&i)};
-    const struct text version = freeze_version_of(u, &i);
+    const struct text version = object_grows(i.ufs_version) ? i.ufs_version : freeze_version_of(u, &i);
     uint32_t etag = i.ufs_etag.n;
     int r = origin_key(u, &i, key, &at);
     if (r == 0)
@@ -135,7 +136,8 @@ static int judge(struct run *u, uint64_t worker, const struct buf *untold, const
         return 0;
     }
     if (!h->epoch || h->version == i.base_version) {
-        bool wanted = h->version == i.base_version && base_length_of(&i, h->index);
+        const bool is_beginning = h->version < i.base_version && object_grows(i.ufs_version);
+        bool wanted = (h->version == i.base_version || is_beginning) && base_length_of(&i, h->index);
         *ret = wanted || (young && !given_up(m, h->version, i.base_version)) ? BLOCK_KEEP : BLOCK_DROP;
         return 0;
     }

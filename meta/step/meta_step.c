@@ -18,6 +18,7 @@
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 #include "wire/watch.h"
+#include "attachment/object_growth.h"
 
 #define WITNESSES_MAX 8u /* that one request tries: a whole tree may be gone */
 
@@ -536,6 +537,7 @@ void lease_cover(const struct run *u, const struct meta_inode *i)
 
 void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode *i)
 {
+    const bool never_changes = read_only(u, i->attachment) && !object_grows(i->ufs_version);
     lease_cover(u, i);
     *a = (struct rec_attr){
         .inode = i->id,
@@ -552,7 +554,7 @@ void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode 
         .btime_ns = (uint64_t)i->btime_ns,
         .version = i->change,
         .flags = i->flags | (i->xattr_count ? INODE_HAS_XATTR : 0) | (i->acl.n ? INODE_ACL : 0) |
-                 (i->default_acl.n ? INODE_DEFAULT_ACL : 0) | (read_only(u, i->attachment) ? ATTR_READ_ONLY : 0) |
+                 (i->default_acl.n ? INODE_DEFAULT_ACL : 0) | (never_changes ? ATTR_READ_ONLY : 0) |
                  writeback_attr_flags(u, i->attachment),
     };
 }

@@ -158,28 +158,6 @@ outlasts() { # STATUS CODE
     store stat names/a.a
 }
 
-@test "with append_only=yes an append blob stays readable while it grows, but not when it is replaced" {
-    cloud azurite
-    blob() {
-        "$CLOUDS/sdks/bin/python" -c "import time; from azure.storage.blob import BlobClient
-b = BlobClient('$endpoint', 'data', 'log', None, {'account_name': 'tester', 'account_key': '$ACCOUNT_KEY'},
-               api_version='2023-11-03')
-$1"
-    }
-    c local up --capacity 1GiB
-    blob 'b.create_append_blob(); b.append_block("first")'
-    for name in grown replaced; do
-        c mount "$uri" :/$name "${params[@]}" --param append_only=yes --param max_staleness=never
-        c fs ls :/$name
-    done
-    blob 'b.append_block(" second")'
-    [ "$(c fs cat :/grown/log)" = first ]
-    blob 'b.delete_blob(); time.sleep(1); b.create_append_blob(); b.append_block("another one")'
-    run c fs cat :/replaced/log
-    [ "$output" != anoth ]
-    [ "$(c fs cat :/replaced/log)" = "another one" ]
-}
-
 @test "fake-gcs-server alone" {
     conforms fake-gcs put
     [[ $(curl -sf "$endpoint/storage/v1/b/data/o") != *.curvine-upload* ]]

@@ -373,7 +373,11 @@ struct block_shape {
     uint32_t attachment;
 };
 
-enum block_fill_flags { BLOCK_FILL_PINNED = 1 };
+enum block_fill_flags {
+    BLOCK_FILL_PINNED = 1,
+    BLOCK_FILL_GROWN =
+        2, /* after block_store_grow(): clients may still map the old end, so a failure punches nothing */
+};
 
 /* Begin to fill chunks [first, first + count) of a block. Space for all of them is reserved, evicting if need be. The
  * fill owns the chunks of *ret_mine; the others are there already or are being filled by somebody else (single
@@ -503,6 +507,9 @@ int block_write_rebase(struct block_store *s, const struct block_key *key, uint6
                        uint64_t base_version);
 int block_write_outdate(struct block_store *s, uint64_t inode, uint32_t index, uint64_t base_version);
 int block_store_outdate(struct block_store *s, uint64_t inode, uint64_t base_version);
+/* The content of this version begins with that of all older ones. Their whole chunks count for it from now on. BLOCKING.
+ * Errors: -CV_BUSY an older version is in use. */
+int block_store_grow(struct block_store *s, const struct block_key *key, uint32_t length);
 
 /* Change the capacity; any thread. The store grows at once. It shrinks as block_store_maintain() evicts, and never below
  * what cannot be evicted. */

@@ -68,6 +68,7 @@ struct run {
     struct rec_block block;
     uint32_t first, count;
     struct run_kind kind;
+    bool grown; /* its object begins with the content of older versions */
     struct block_source source;
     uint64_t deadline_ns;
     uint32_t passed; /* readers that have fetched their bytes beside it */

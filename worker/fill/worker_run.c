@@ -15,6 +15,7 @@
 #include "worker/fill/fill_prefetch.h"
 #include "worker/fill/host_copies.h"
 #include "worker/fill/worker_flight.h"
+#include "attachment/object_growth.h"
 
 /* A range that was asked for late, because others were before it, is not given up before it can be here: who wanted it asks
  * again, and would find a slow store at its beginning each time. Half of the time a reader has. */
@@ -72,11 +73,14 @@ static int begin_work(struct disk_task *task)
         return e;
     if (!b->epoch)
         saved_blocks_adopt(r->all->o.core->saved, worker_route_store(r->route), &key);
-    if (!b->epoch && !r->kind.pin)
+    if (r->grown)
+        e = block_store_grow(worker_route_store(r->route), &key, b->base_length);
+    if (e == 0 && !b->epoch && !r->kind.pin)
         e = worker_route_admit(r->route, b->attachment, r->fetch.bytes);
     if (e == 0)
         e = block_fill_begin(worker_route_store(r->route), &key, &place, r->first, r->count,
-                             r->kind.pin ? BLOCK_FILL_PINNED : 0, &r->fill, &r->mine);
+                             (r->kind.pin ? BLOCK_FILL_PINNED : 0) | (r->grown ? BLOCK_FILL_GROWN : 0), &r->fill,
+                             &r->mine);
     if (e == 0)
         r->bytes = block_fill_bytes(r->fill);
     return store_error(r, e);
@@ -430,6 +434,7 @@ int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind ki
                       .source = block_sources_of(&f->sources, first),
                       .deadline_ns = deadline_ns,
                       .attachment_wait.done = with_ufs};
+    r->grown = f->known && !f->block.epoch && f->block.version > 1 && object_grows(text_of(f->origin.object_version));
     r->fetch = (struct fetch){.start = start,
                               .priority = run_priority(kind),
                               .attachment = f->block.attachment,

@@ -17,7 +17,7 @@
 
 struct flat_object {
     uint32_t key_at, key_n;
-    uint32_t target_n, xattrs_n; /* these texts follow the key */
+    uint32_t target_n, xattrs_n, version_n; /* these texts follow the key */
     enum ufs_type type;
     uint32_t mode, uid, gid;
     uint64_t mtime_ns;
@@ -56,6 +56,7 @@ static struct ufs_entry entry_at(const struct flat_page *p, size_t i)
                           .target = {key.p + key.n, o->target_n},
                           .xattrs = {key.p + key.n + o->target_n, o->xattrs_n}};
     snprintf(e.storage_class, sizeof(e.storage_class), "%s", object_class_name(o->storage_class));
+    memcpy(e.version, e.xattrs.p + e.xattrs.n, o->version_n);
     return e;
 }
 
@@ -124,6 +125,7 @@ int flat_page_add(struct flat_page *p, const struct ufs_entry *e)
                                   e->key.n,
                                   e->target.n,
                                   e->xattrs.n,
+                                  (uint32_t)strlen(e->version),
                                   e->type,
                                   e->mode,
                                   e->uid,
@@ -134,6 +136,7 @@ int flat_page_add(struct flat_page *p, const struct ufs_entry *e)
     int r = buf_append(&p->keys, e->key.p, e->key.n);
     r = r ?: buf_append(&p->keys, e->target.p, e->target.n);
     r = r ?: buf_append(&p->keys, e->xattrs.p, e->xattrs.n);
+    r = r ?: buf_append(&p->keys, e->version, o.version_n);
     return r < 0 ? r : buf_append(&p->objects, &o, sizeof(o));
 }
 

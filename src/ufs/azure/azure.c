@@ -96,10 +96,12 @@ static void header(struct bucket_job *j, struct text name, struct text value)
     } else if (ufs_begins(lower, AZURE_META)) {
         bucket_meta_note_entry(&j->seen, (struct text){name.p + meta_n, name.n - meta_n}, value);
     } else if (strcmp(lower, "x-ms-blob-type") == 0) {
-        j->appendable = text_equal(value, TEXT("AppendBlob"));
+        j->growth.appendable = text_equal(value, TEXT("AppendBlob"));
     } else if (strcmp(lower, "x-ms-creation-time") == 0) {
         snprintf(lower, sizeof(lower), TEXT_FMT, TEXT_ARG(value));
-        j->created_ns = azure_time_ns(lower);
+        j->growth.created_ns = azure_time_ns(lower);
+    } else if (strcmp(lower, "x-ms-version-id") == 0 && value.n < sizeof(j->growth.version)) {
+        snprintf(j->growth.version, sizeof(j->growth.version), TEXT_FMT, TEXT_ARG(value));
     } else if (strcmp(lower, "x-ms-access-tier") == 0) {
         bucket_meta_note(&j->seen, TEXT(BUCKET_CLASS), value);
     } else if (strcmp(lower, "content-md5") == 0 && j->call && bucket_kind_of(j)->verb == UFS_HEAD) {
@@ -226,6 +228,7 @@ const struct bucket_dialect azure_dialect = {
     .read_page = azure_read_page,
     .codes = codes,
     .permission = permission,
+    .has_appends = true,
     .request = azure_request,
     .written = azure_written,
     .follows_up = azure_follows_up,

@@ -31,7 +31,9 @@ uint64_t azure_time_ns(const char *date)
 
 struct reader {
     struct bucket_page *page;
+    const struct bucket *bucket;
     struct ufs_entry entry;
+    struct bucket_growth growth;
     struct buf name;
     struct bucket_headers metadata;
     bool recursive, versions, folder, hierarchical, any_folder;
@@ -48,6 +50,12 @@ static void take_property(struct reader *rd, const char *name, const struct xml_
         rd->entry.identity.size = strtoull(e->value, NULL, 10);
     } else if (strcmp(name, "Properties/Etag") == 0) {
         bucket_page_set_etag(&rd->entry, e->value);
+    } else if (strcmp(name, "Properties/BlobType") == 0) {
+        rd->growth.appendable = strcmp(e->value, "AppendBlob") == 0;
+    } else if (strcmp(name, "Properties/Creation-Time") == 0) {
+        rd->growth.created_ns = azure_time_ns(e->value);
+    } else if (strcmp(name, "VersionId") == 0 && strlen(e->value) < sizeof(rd->growth.version)) {
+        snprintf(rd->growth.version, sizeof(rd->growth.version), "%s", e->value);
     } else if (strcmp(name, "Properties/AccessTier") == 0) {
         snprintf(rd->entry.storage_class, sizeof(rd->entry.storage_class), "%s", e->value);
     } else if (strcmp(name, "Properties/ResourceType") == 0) {
@@ -70,6 +78,8 @@ static int take_entry(struct reader *rd, bool prefix)
     if (folder)
         ufs_print(&rd->name, "/");
     rd->entry.type = UFS_FILE;
+    if (!rd->versions)
+        bucket_note_growth(rd->bucket, &rd->growth, &rd->entry);
     if (prefix || (folder && !rd->recursive))
         rd->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
     int r = bucket_page_add(rd->page, ufs_string(&rd->name), &rd->entry);
@@ -77,6 +87,7 @@ static int take_entry(struct reader *rd, bool prefix)
         bucket_page_describe(rd->page, &rd->metadata);
     bucket_headers_clear(&rd->metadata);
     rd->entry = (struct ufs_entry){0};
+    rd->growth = (struct bucket_growth){0};
     rd->name.n = 0;
     rd->folder = false;
     return r;
@@ -113,7 +124,7 @@ static void drop_folders(struct bucket_page *p)
 int azure_read_page(struct bucket_job *j, struct text document, struct bucket_page *p)
 {
     struct azure *a = azure_of(j);
-    struct reader rd = {p, .recursive = j->recursive, .versions = j->op->as_of_ns};
+    struct reader rd = {p, &a->bucket, .recursive = j->recursive, .versions = j->op->as_of_ns};
     const bool in_order = j->kind == BUCKET_LIST && !j->level;
     int r = xml_walk(document, "EnumerationResults", take_element, &rd);
     a->bucket.saw_folders |= rd.any_folder;

@@ -81,7 +81,7 @@ void bucket_get(struct ufs *u, struct ufs_op *op, struct text key, const struct 
     if (id) {
         snprintf(j->if_match, sizeof(j->if_match), "%s", id->etag);
         j->object_size = id->size ? (int64_t)id->size : -1;
-        j->known_ns = bucket_of(j)->append_only ? id->mtime_ns : 0;
+        j->may_have_grown = j->dialect->has_appends && op->version && *op->version;
     }
     j->offset = offset;
     j->left = n;

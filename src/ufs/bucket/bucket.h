@@ -100,6 +100,7 @@ struct bucket_dialect {
     bool lists_start_key;                  /* a listing begins with the key that it was given, not after it */
     bool lists_metadata;                   /* read_page() calls bucket_page_describe() */
     bool lists_no_history;                 /* a listing has only the current version of each object */
+    bool has_appends;                      /* an object may grow within one version */
     bool has_generations;                  /* j->generation identifies an object, not the ETag */
 };
 

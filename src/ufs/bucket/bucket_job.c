@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "attachment/object_growth.h"
 
 #define ANSWER_MAX (32u << 20) /* a page with the longest keys and the most metadata fits */
 
@@ -113,18 +114,27 @@ static void identify(struct bucket_job *j)
     j->http.weak_etag = false;
 }
 
+/* A frozen data set asks for the store's own id. */
+static bool has_only_grown(const struct bucket_job *j)
+{
+    struct ufs_entry now = {.identity.mtime_ns = j->http.mtime_ns};
+    bucket_note_growth(bucket_of(j), &j->growth, &now);
+    return j->growth.appendable &&
+           strcmp(j->op->version, object_grows(text_of(j->op->version)) ? now.version : j->growth.version) == 0;
+}
+
 /* Is the body of this answer what the object stores, from the byte that we want? A service that unpacks an object ignores the range,
  * weakens the ETag, and tells another size or none. Errors: -CV_STALE_IDENTITY, -CV_UFS_FAILED, with q->error. */
 static int check_fit(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
     int64_t size = q->status == 206 ? q->range_total : q->length;
-    const bool grown = j->appendable && j->created_ns && j->created_ns <= j->known_ns && size > j->object_size;
+    const bool grown = j->may_have_grown && size >= j->object_size && has_only_grown(j);
     bool other_size = !grown && j->object_size >= 0 && size >= 0 && size != j->object_size;
     identify(j);
     if (!grown && *j->if_match && *q->etag && strcmp(j->if_match, q->etag) != 0) {
         snprintf(q->error, sizeof(q->error), "the object has changed%s",
-                 j->known_ns ? "" : ", and the service does not heed If-Match");
+                 j->may_have_grown ? "" : ", and the service does not heed If-Match");
         return -CV_STALE_IDENTITY;
     }
     j->misfit = true;
@@ -198,7 +208,7 @@ static int build(struct bucket_job *j)
         q->after = ufs_text(&j->call->after);
         q->slow = j->call->slow;
     }
-    if (!bucket_is_listing(j) && (j->kind != BUCKET_GET || j->dialect->has_generations || j->known_ns))
+    if (!bucket_is_listing(j) && (j->kind != BUCKET_GET || j->dialect->has_generations || j->may_have_grown))
         q->header = on_header;
     j->url.n = j->secret_url.n = 0;
     bucket_headers_clear(&j->headers);
@@ -215,7 +225,8 @@ static void forget_answer(struct bucket_job *j)
     bucket_headers_clear(&j->seen);
     j->answer.n = 0;
     j->code[0] = j->said[0] = j->generation[0] = '\0';
-    j->appendable = j->timed = j->is_folder = j->range_seen = j->misfit = false;
+    j->growth = (struct bucket_growth){0};
+    j->timed = j->is_folder = j->range_seen = j->misfit = false;
 }
 
 void bucket_job_send(struct bucket_job *j)
@@ -251,6 +262,7 @@ struct ufs_entry bucket_job_entry(const struct bucket_job *j, int64_t size)
                           .identity = {.mtime_ns = q->mtime_ns, .size = (uint64_t)size}};
     snprintf(e.identity.etag, sizeof(e.identity.etag), "%s", q->etag);
     bucket_meta_read(&j->seen, &e);
+    bucket_note_growth(bucket_of(j), &j->growth, &e);
     if (bucket_of(j)->times.wanted)
         e.mtime_ns = e.metadata.mtime_ns;
     return e;

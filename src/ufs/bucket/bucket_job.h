@@ -45,6 +45,16 @@ struct bucket_call {
     void (*release)(struct bucket_call *call); /* the job ends */
 };
 
+/* What an answer says of an object that may only grow. */
+struct bucket_growth {
+    bool appendable;
+    uint64_t created_ns;
+    char version[64]; /* the store's id; "": it keeps no versions */
+};
+
+/* Sets e->version as attachment/object_growth.h says, if its old bytes are guaranteed. */
+void bucket_note_growth(const struct bucket *b, const struct bucket_growth *g, struct ufs_entry *e);
+
 struct bucket_job {
     struct ufs_op *op;
     const struct bucket_dialect *dialect;
@@ -77,9 +87,8 @@ struct bucket_job {
     /* get */
     char if_match[80];     /* etag the object must have; "" any */
     uint64_t offset, left; /* what is still wanted */
-    uint64_t known_ns;     /* not 0: the object may have grown since this modification time. No If-Match is sent then */
-    uint64_t created_ns;   /* these two: as the answer says */
-    bool appendable;
+    bool may_have_grown;   /* within op->version. No If-Match is sent then */
+    struct bucket_growth growth;
     /* list */
     struct bucket_page page;
     struct ufs_level *level;        /* takes the entries in place of op->each; may be NULL */

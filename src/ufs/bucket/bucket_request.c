@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "ufs/bucket/bucket_job.h"
+#include "attachment/object_growth.h"
 
 #define PAGE_KEYS 1000
 
@@ -43,7 +44,18 @@ const char *bucket_request_bucket(const struct bucket_job *j)
 
 const char *bucket_request_version(const struct bucket_job *j)
 {
-    return j->op->version && !j->call && !bucket_is_listing(j) ? j->op->version : "";
+    const char *version = j->op->version;
+    return version && !object_grows(text_of(version)) && !j->call && !bucket_is_listing(j) ? version : "";
+}
+
+/* Azure gives a blob a new version id for every write but an append ("Blob versioning" in its manual). It promises nothing
+ * like that of the creation time. That has whole seconds, so within its first second a blob may be taken for the next. */
+void bucket_note_growth(const struct bucket *b, const struct bucket_growth *g, struct ufs_entry *e)
+{
+    if (g->appendable && *g->version)
+        snprintf(e->version, sizeof(e->version), GROWING_MARK "%s", g->version);
+    else if (g->appendable && b->append_only && g->created_ns && g->created_ns < e->identity.mtime_ns)
+        snprintf(e->version, sizeof(e->version), GROWING_MARK "%" PRIu64, g->created_ns);
 }
 
 const char *bucket_request_key(const struct bucket_job *j)
@@ -54,7 +66,7 @@ const char *bucket_request_key(const struct bucket_job *j)
 void bucket_request_headers(struct bucket_job *j, const char *range)
 {
     struct bucket_headers *h = &j->headers;
-    if (j->kind == BUCKET_GET && *j->if_match && !j->dialect->has_generations && !j->known_ns)
+    if (j->kind == BUCKET_GET && *j->if_match && !j->dialect->has_generations && !j->may_have_grown)
         bucket_headers_add(h, "if-match: \"%s\"", j->if_match);
     if (j->kind == BUCKET_GET)
         bucket_headers_add(h, "%s: bytes=%" PRIu64 "-%" PRIu64, range, j->offset, j->offset + j->left - 1);

@@ -1,6 +1,8 @@
 """Stands before Azurite. Azure's SDK checks each signature, and signs anew what goes on."""
+import datetime
 import os
 import pathlib
+import re
 import types
 import urllib.parse
 import xml.etree.ElementTree as XML
@@ -29,6 +31,7 @@ def signature(q):
 class Blob:
     def __init__(self, options, tokens):
         self.port, self.tokens = options.to, tokens
+        self.versions: dict[str, str] = {}
 
     def send(self, q):
         q.headers["content-length"] = str(len(q.body))
@@ -73,7 +76,24 @@ class Blob:
         self.check_data_lake(q)
         if "x-ms-copy-source" in q.headers:
             q.body = self.fetch_source(q)
-        return self.serve(q)
+        return self.serve_with_versions(q) if os.path.exists("versioning") else self.serve(q)
+
+    def serve_with_versions(self, q: Request) -> Answer:
+        """Each write but an append makes a version. Only the current one can be read."""
+        def with_id(name: re.Match[bytes]) -> bytes:
+            return name[0] + f"<VersionId>{self.versions[f'{q.path}/{name[1].decode()}']}</VersionId>".encode()
+
+        if "versionid" in q.query and q.query["versionid"] != self.versions.get(q.path):
+            return refusal(404, "BlobNotFound")
+        got = self.serve(q)
+        if q.method == "PUT" and got.status < 300 and q.query.get("comp") not in ("appendblock", "block"):
+            self.versions[q.path] = f"{datetime.datetime.now():%Y-%m-%dT%H:%M:%S.%f}0Z"
+        if q.query.get("comp") == "list":
+            got.body = re.sub(b"<Blob><Name>(.*?)</Name>", with_id, got.body)
+            got.headers.pop("content-length", None)
+        elif q.path in self.versions:
+            got.headers["x-ms-version-id"] = self.versions[q.path]
+        return got
 
     def serve(self, q):
         return self.send(q)

@@ -190,6 +190,7 @@ int block_fill_begin_chunks(struct block_store *s, const struct block_key *key, 
     f->place = *place;
     f->first = first;
     f->pinned = flags & BLOCK_FILL_PINNED;
+    f->grown = flags & BLOCK_FILL_GROWN;
     f->written = flags & BLOCK_FILL_WRITTEN;
     r = block_take(s, key->inode, key->index, &f->block);
     if (r < 0)
@@ -215,7 +216,7 @@ int block_fill_begin(struct block_store *s, const struct block_key *key, const s
     if (!place_ok(place) || key->version == 0 || first >= block_chunk_count(place->length) || count == 0)
         return -EINVAL;
     uint64_t chunks = bits_run(first, min(count, block_chunk_count(place->length) - first));
-    int r = block_fill_begin_chunks(s, key, place, chunks, flags & BLOCK_FILL_PINNED, ret);
+    int r = block_fill_begin_chunks(s, key, place, chunks, flags & (BLOCK_FILL_PINNED | BLOCK_FILL_GROWN), ret);
     if (r == 0)
         *ret_mine = (*ret)->mine;
     return r;
@@ -422,7 +423,7 @@ static int give_up(struct block_fill *f)
 {
     struct block_store *s = f->s;
     struct block *b = f->block;
-    int r = block_drop_punch(s, f->file, b->index, f->mine & f->touched);
+    int r = block_drop_punch(s, f->file, b->index, f->grown ? 0 : f->mine & f->touched);
     pthread_mutex_lock(&s->lock);
     uint64_t bytes = 0;
     for (uint64_t left = f->mine; left; left &= left - 1)

@@ -17,7 +17,7 @@ struct block_fill {
     uint32_t length;  /* of the block when it began */
     uint32_t first;
     enum block_space_for space;
-    bool pinned, written;
+    bool pinned, written, grown;
     void *packed;               /* length bytes */
     struct block_units units[]; /* of chunk first + i */
 };

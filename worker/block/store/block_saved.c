@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A file was uploaded and has a new base_version: its written blocks become cache. */
+/* A file has a new base_version. After an upload its written blocks become cache; after growth its cached ones stay. */
 #include "worker/block/write/block_change.h"
 #include "worker/block/state/block_state.h"
 
@@ -34,6 +34,28 @@ int block_write_rebase(struct block_store *s, const struct block_key *key, uint6
     x.version = x.base_version = base_version;
     x.row = true;
     r = !same ? -CV_STALE_EPOCH : b->packed ? rebase_packed(s, b, base_version) : block_change(s, b, &x);
+    block_give_back(s, b);
+    return r;
+}
+
+int block_store_grow(struct block_store *s, const struct block_key *key, uint32_t length)
+{
+    struct block *b;
+    int r = block_take(s, key->inode, key->index, &b);
+    if (r < 0)
+        return r;
+    pthread_mutex_lock(&s->lock);
+    const bool is_older = b->exists && b->present && !b->packed && !b->lost && !b->epoch && b->version < key->version &&
+                          b->length <= length;
+    struct block_change x = block_change_none(b);
+    x.gone = b->length < length ? block_change_short_tail(b, b->length) : 0;
+    const bool in_use = b->filling || (x.gone && b->readers);
+    pthread_mutex_unlock(&s->lock);
+    x.version = x.base_version = key->version;
+    x.length = x.base_length = length;
+    x.row = true;
+    if (is_older)
+        r = in_use ? -CV_BUSY : block_change(s, b, &x);
     block_give_back(s, b);
     return r;
 }
