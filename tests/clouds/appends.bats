@@ -24,7 +24,7 @@ attach_as() { # NAME [OPTION...]
     c fs stat ":/$1/d/log"
 }
 
-fetched() { metric worker curvine_worker_fill_bytes_total; }
+fetched() { CLUSTER=c worker_metric curvine_worker_fill_bytes_total; }
 
 follows_growth() { # HOW-TO-REPLACE [OPTION...]
     c local up --capacity 1GiB

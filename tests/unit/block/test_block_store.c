@@ -26,6 +26,40 @@ TEST(block_store_reads_back_what_was_filled)
     block_store_free(s);
 }
 
+TEST(a_grown_block_keeps_its_whole_chunks_and_a_failed_fill_keeps_its_old_end)
+{
+    struct block_store *s = test_new(64 * MIB);
+    const struct block_key old = key_of(10, 0, 1), grown = key_of(10, 0, 2);
+    const struct block_shape place = place_of(4 * MIB, 4 * MIB);
+    struct block_read rd;
+    struct block_fill *f;
+    uint64_t mine;
+    char end[100], got[sizeof(end)];
+    ck_ok(fill(s, old, place_of(2 * MIB + sizeof(end), 2 * MIB + sizeof(end))));
+    ck_ok(check(s, old, 2 * MIB + sizeof(end)));
+    ck_ok(block_read_begin(s, &old, 2 * MIB, sizeof(end), 0, &rd));
+    const int fd = dup(rd.fd);
+    ck_error(block_store_grow(s, &grown, place.length), -CV_BUSY);
+    block_read_end(s, &rd);
+    ck_ok(block_store_grow(s, &grown, place.length));
+    ck_ok(block_store_grow(s, &old, 2 * MIB + sizeof(end))); /* a late reader changes nothing */
+
+    pattern(&old, 2 * MIB, end, sizeof(end));
+    ck_ok(block_fill_begin(s, &grown, &place, 0, 4, BLOCK_FILL_GROWN, &f, &mine));
+    ck_assert_uint_eq(mine, 0xc);
+    ck_ok(block_fill_write(f, 2 * MIB, end, 10));
+    block_fill_end(f);
+    ck_assert_int_eq(pread(fd, got, sizeof(got), 2 * MIB), sizeof(got));
+    ck_assert_mem_eq(got, end, sizeof(end));
+    close(fd);
+
+    s = test_reopen(s, 64 * MIB);
+    ck_ok(check_as(s, grown, old, 0, 2 * MIB));
+    ck_error(check_as(s, grown, old, 2 * MIB, 1), -ENODATA);
+    ck_assert_uint_eq(status_of(s).used_bytes, 2 * MIB);
+    block_store_free(s);
+}
+
 TEST(block_store_packs_small_files_into_segments)
 {
     struct block_store *s = test_new(64 * MIB);
