@@ -120,7 +120,8 @@ static int check_param(const struct run *u, struct text name, bool with_writebac
     if (text_equal(name, TEXT("aliases")) || text_equal(name, TEXT("proxy")) || text_equal(name, TEXT("no_proxy")))
         needed = META_LEVEL_ADDRESSES;
     if (text_equal(name, TEXT("order")) || text_equal(name, TEXT("append_only")) ||
-        text_equal(name, TEXT("file_mode")) || text_equal(name, TEXT("dir_mode")))
+        text_equal(name, TEXT("unique_names")) || text_equal(name, TEXT("file_mode")) ||
+        text_equal(name, TEXT("dir_mode")))
         needed = META_LEVEL_NAMES;
     return u->m->level < needed ? -CV_LEVEL_TOO_LOW : 0;
 }

@@ -169,6 +169,7 @@ enum ufs_ability {
     UFS_DISLIKES_CRC = 1 << 22,   /* but also a right one, or the parts that had one */
     UFS_LISTS_METADATA = 1 << 19, /* a listing with op->attributes needs no HEAD for an object */
     UFS_LISTS_SORTED = 1 << 26,   /* listings are known to be in the bytewise order of keys */
+    UFS_UNIQUE_NAMES = 1 << 30,   /* the user says that no object has the name of a directory */
 };
 unsigned ufs_abilities(const struct ufs *u);
 /* Is the store known to judge this condition at COMPLETE? UFS_WRITE_PROBE finds out. */

@@ -24,6 +24,11 @@ requests() { # KIND
     counted | grep -c "^$1 " || true
 }
 
+# In GETs, at the prices of S3.
+price() {
+    echo $(($(requests LIST) * 25 / 2 + $(requests HEAD) + $(requests GET)))
+}
+
 kill_leader() {
     local leader
     leader=$(answer_of 20 leading_master)

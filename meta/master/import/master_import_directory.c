@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "meta/master/import/master_import_internal.h"
+#include "ufs/ufs_write.h"
 #include "attachment/object_record.h"
 
 /* ---- those who wait ------------------------------------------------------------------------------------------- */
@@ -173,12 +174,18 @@ bool import_is_plain(const struct import_directory *d)
            !master_ufs_restores(ufs, d->attachment);
 }
 
+bool import_has_unique_names(const struct import_directory *d)
+{
+    struct ufs *u;
+    return master_ufs_of(d->import->ufs, d->attachment, &u) == 0 && ufs_abilities(u) & UFS_UNIQUE_NAMES;
+}
+
 const struct flat_page *import_preview_of(const struct import_directory *d, uint64_t oldest_ns)
 {
     const uint64_t forgotten_ns = max(import_flat_oldest_ns(d->import, d->attachment), d->removed_ns);
     const struct flat_page *p = import_flat_preview(&d->import->flat, d->attachment, import_prefix_of(d),
                                                     max(oldest_ns, forgotten_ns), clock_ns());
-    return p && p->objects.n && import_is_plain(d) ? p : NULL;
+    return p && p->objects.n ? p : NULL;
 }
 
 /* ---- batches -------------------------------------------------------------------------------------------------- */

@@ -27,7 +27,7 @@ struct flat_object {
 
 /* ---- one page ---- */
 
-static size_t count_of(const struct flat_page *p)
+size_t flat_page_count(const struct flat_page *p)
 {
     return p->objects.n / sizeof(struct flat_object);
 }
@@ -62,7 +62,7 @@ static struct ufs_entry entry_at(const struct flat_page *p, size_t i)
 
 static size_t first_from(const struct flat_page *p, struct text key)
 {
-    size_t low = 0, high = count_of(p);
+    size_t low = 0, high = flat_page_count(p);
     while (low < high) {
         size_t middle = (low + high) / 2;
         if (text_compare(key_at(p, middle), key) < 0)
@@ -82,8 +82,8 @@ static bool has_directory(const struct flat_page *p, struct text prefix)
     if (p->described)
         return p->last && prefix.n + 1 == p->after.n && memcmp(prefix.p, p->after.p, prefix.n - 1) == 0;
     size_t first = first_from(p, prefix);
-    return first < count_of(p) && import_is_below(key_at(p, first), prefix) &&
-           (p->last || !import_is_below(key_at(p, count_of(p) - 1), prefix));
+    return first < flat_page_count(p) && import_is_below(key_at(p, first), prefix) &&
+           (p->last || !import_is_below(key_at(p, flat_page_count(p) - 1), prefix));
 }
 
 /* '.' comes just before '/', so the page begins with the directory's first key, or very few keys earlier. */
@@ -143,7 +143,7 @@ int flat_page_add(struct flat_page *p, const struct ufs_entry *e)
 bool flat_page_find(const struct flat_page *p, struct text key, struct ufs_entry *ret)
 {
     const size_t i = first_from(p, key);
-    if (i == count_of(p) || !text_equal(key_at(p, i), key))
+    if (i == flat_page_count(p) || !text_equal(key_at(p, i), key))
         return false;
     *ret = entry_at(p, i);
     return true;
@@ -166,7 +166,8 @@ int flat_page_list(const struct flat_page *p, struct text prefix, struct ufs_op 
 {
     struct text given = TEXT("");
     int r = 0;
-    for (size_t i = first_from(p, prefix); r == 0 && i < count_of(p) && import_is_below(key_at(p, i), prefix); i++) {
+    for (size_t i = first_from(p, prefix); r == 0 && i < flat_page_count(p) && import_is_below(key_at(p, i), prefix);
+         i++) {
         struct ufs_entry e = entry_at(p, i);
         const char *slash = memchr(e.key.p + prefix.n, '/', e.key.n - prefix.n);
         if (slash && !p->described)
@@ -189,7 +190,7 @@ void import_flat_init(struct import_flat *f)
 
 static uint32_t weight_of(const struct flat_page *p)
 {
-    return max((uint32_t)(count_of(p) / 1000), 1u);
+    return max((uint32_t)(flat_page_count(p) / 1000), 1u);
 }
 
 static void drop_oldest(struct import_flat *f)

@@ -81,6 +81,7 @@ struct flat_page *flat_page_new(uint32_t attachment, struct text prefix, uint32_
 struct flat_page *flat_page_of_tree(uint32_t attachment, struct text prefix);
 struct flat_page *flat_page_free(struct flat_page *p);
 int flat_page_add(struct flat_page *p, const struct ufs_entry *e); /* in the order of keys. Errors: -ENOMEM */
+size_t flat_page_count(const struct flat_page *p);
 /* Has it this key? *ret borrows from the page. */
 bool flat_page_find(const struct flat_page *p, struct text key, struct ufs_entry *ret);
 /* Gives what ufs_list() would give for the directory. Errors: those of each. */

@@ -80,6 +80,7 @@ struct import_look {
     uint64_t asked_ns;
     bool known;     /* somebody has an old answer: if it is gone there, it goes here */
     bool head_only; /* the answer for the object decides whether we ask for keys below the name */
+    bool alone;     /* no directory is expected beside its object */
     bool beside;    /* there is a directory of that name too */
     bool other;     /* what was found has another name */
     struct ufs_entry found;
@@ -108,6 +109,9 @@ struct import_directory {
     uint64_t window_ns;         /* when counting began */
     uint32_t window_looks;
     uint32_t heads;                 /* look-ups that took only a HEAD, and are no credit yet */
+    uint64_t spare_heads;           /* what look-ups leave for a listing: see plan_burst() */
+    uint64_t previewed_ns;          /* when it last asked for its preview */
+    bool found_file;                /* the last look-up did */
     bool had_name;                  /* somebody has asked for a new name in it */
     struct import_look *previewing; /* it has no name, and only brings the preview; may be NULL */
 };
@@ -205,7 +209,8 @@ uint64_t import_flat_oldest_ns(struct master_import *m, uint32_t attachment);
 const struct flat_page *import_flat_page_of(const struct import_directory *d, uint64_t oldest_ns); /* NULL: none */
 /* Is it in a read-only bucket that we may list ahead, and whose metadata we do not show? */
 bool import_is_plain(const struct import_directory *d);
-/* NULL: it has none with entries. */
+bool import_has_unique_names(const struct import_directory *d); /* see UFS_UNIQUE_NAMES */
+/* NULL: it has none with entries. Unless the directory is plain, they lack metadata, and only tell files from directories. */
 const struct flat_page *import_preview_of(const struct import_directory *d, uint64_t oldest_ns);
 
 void import_wait_end(struct master_import_wait *w, int result);

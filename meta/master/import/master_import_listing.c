@@ -353,7 +353,8 @@ static int listing_ask(struct listing *l)
 /* A program that lists a directory for the first time gets a new listing, whatever it has looked up before. */
 static const struct flat_page *page_of(const struct listing *l)
 {
-    return import_flat_page_of(l->of, l->oldest_ns) ?: l->guess ? import_preview_of(l->of, l->oldest_ns) : NULL;
+    const bool by_preview = l->guess && import_is_plain(l->of);
+    return import_flat_page_of(l->of, l->oldest_ns) ?: by_preview ? import_preview_of(l->of, l->oldest_ns) : NULL;
 }
 
 /* Whatever may begin now. */

@@ -216,6 +216,7 @@ static int look_describe(struct import_look *k)
         return r;
     k->key.n--;
     k->op.attributes = true;
+    k->of->spare_heads -= k->of->spare_heads > 0;
     ufs_stat(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n + (k->found.type == UFS_DIRECTORY)},
              look_described);
     return 0;
@@ -241,8 +242,10 @@ static void preview_begin(struct import_look *k, struct text prefix)
 
 static void preview_keep(struct import_look *k)
 {
-    if (k->preview && k->below.result == 0)
-        import_flat_keep(&k->of->import->flat, take(k->preview));
+    if (!k->preview || k->below.result < 0)
+        return;
+    k->preview->last = !k->below.more;
+    import_flat_keep(&k->of->import->flat, take(k->preview));
 }
 
 /* Like a guess, a preview confirms names and denies none. as_prefix: the key with a final '/'. */
@@ -254,7 +257,8 @@ static bool preview_answers(struct import_look *k, struct text as_prefix, uint64
         return false;
     const bool object = flat_page_find(p, import_text(&k->key), &found),
                directory = flat_page_find(p, as_prefix, &(struct ufs_entry){0});
-    if ((!object && !directory) || import_marked_folder(k->of, name_of(k), &found).n)
+    k->alone |= object && !directory;
+    if ((!object && !directory) || !import_is_plain(k->of) || import_marked_folder(k->of, name_of(k), &found).n)
         return false;
     k->found = found;
     k->beside = object && directory;
@@ -281,11 +285,12 @@ void import_look_preview(struct import_directory *d)
 {
     const struct text prefix = import_prefix_of(d);
     struct ufs *u;
-    assert(prefix.n > 1 && !d->previewing);
+    assert(prefix.n != 1 && !d->previewing);
     if (master_ufs_of(d->import->ufs, d->attachment, &u) < 0 || !(d->previewing = look_new(d, TEXT(""))))
         return;
+    d->previewed_ns = d->previewing->asked_ns;
     preview_begin(d->previewing, prefix);
-    ufs_stat(u, &d->previewing->below, (struct text){prefix.p, prefix.n - 1}, preview_answered);
+    ufs_stat(u, &d->previewing->below, prefix.n ? (struct text){prefix.p, prefix.n - 1} : TEXT(""), preview_answered);
 }
 
 /* ---- one name ---- */
@@ -352,6 +357,7 @@ static void look_answered(struct import_look *k)
         r = -ENOENT;
     else if (r == -ENOENT && k->known && !needs_both && import_reads_markers(d) && (r = look_for_marker(k)) == 0)
         return;
+    d->found_file = r == 0 && k->found.type == UFS_FILE;
     bool recorded = k->found.type == UFS_DIRECTORY || k->found.metadata.mode || k->found.metadata.mtime_ns;
     recorded |= k->found.has_xattrs;
     if (r < 0 || !in_bucket || !recorded || !master_ufs_restores(d->import->ufs, d->attachment))
@@ -405,6 +411,7 @@ static int look_ask(struct import_look *k, uint64_t oldest_ns, bool by_preview)
     const bool in_bucket = !(ufs_abilities(u) & UFS_HAS_TREE);
     k->op.attributes = !in_bucket && master_ufs_restores(d->import->ufs, d->attachment);
     k->op.seek = in_bucket ? UFS_SEEK_OBJECT : UFS_SEEK_ANY;
+    k->head_only |= k->alone;
     k->head_only &= in_bucket && k->key.n == d->prefix.n + k->name.n; /* an escaped name may depend on a directory */
     k->head_only |= in_bucket && import_name_is_beside(name_of(k));
     k->questions = 1 + (in_bucket && !k->head_only);
@@ -435,7 +442,7 @@ void import_look_for(struct import_directory *d, struct master_import_wait *w, b
     if (by_preview && d->previewing)
         return list_push_back(&d->previewing->waits, &w->link);
     struct import_look *k = look_find(d, w->name, w->oldest_ns);
-    if (k && (w->was_object || !k->head_only || import_name_is_beside(w->name))) {
+    if (k && (w->was_object || k->alone || !k->head_only || import_name_is_beside(w->name))) {
         k->known |= w->known;
         list_push_back(&k->waits, &w->link);
         return;
@@ -447,6 +454,7 @@ void import_look_for(struct import_directory *d, struct master_import_wait *w, b
     }
     k->known = w->known;
     k->head_only = w->was_object;
+    k->alone = import_has_unique_names(d);
     list_push_back(&k->waits, &w->link);
     atomic_fetch_add(&d->import->looks, 1);
     int r = look_ask(k, w->oldest_ns, by_preview);

@@ -10,9 +10,11 @@
  * The look-up of a small directory brings its preview (master_import_flat.h). A directory that has had no look-up asks
  * for it with its first name. The preview then answers look-ups and the guess, so such a directory costs one LIST.
  *
- * A known file takes only a HEAD, so 13 of those earn one page.
+ * Where objects have metadata, or with prefetch=no, the preview only spares each file its LIST.
  *
- * Where the price of a page is not known, or its answer serves only one request, a burst of look-ups begins a whole listing.
+ * A known file takes only a HEAD, and so does any file with unique_names=yes. So 13 of those earn one page.
+ *
+ * Where we do not guess, a burst of look-ups begins a listing. In a bucket, they must have paid for it.
  *
  * A directory that never changes is listed at once: then it answers for missing names, too, also while its store is down.
  */
@@ -21,9 +23,10 @@
 #include "base/hash.h"
 #include "meta/master/import/master_import_kind.h"
 
-#define BURST_LOOKS  8u /* within a second; one more for each page of the directory */
-#define LOOK_CREDIT  2u
-#define FIRST_CREDIT (3 * LOOK_CREDIT) /* for a directory of unknown size */
+#define BURST_LOOKS      8u              /* within a second; one more for each page of the directory */
+#define PREVIEW_PAUSE_NS (10 * NS_PER_S) /* between two of one directory: write-back may outdate each at once */
+#define LOOK_CREDIT      2u
+#define FIRST_CREDIT     (3 * LOOK_CREDIT) /* for a directory of unknown size */
 
 static bool is_burst(struct import_directory *d, uint64_t now)
 {
@@ -34,11 +37,20 @@ static bool is_burst(struct import_directory *d, uint64_t now)
     return ++d->window_looks > BURST_LOOKS + d->names / IMPORT_PAGE_KEYS;
 }
 
+static bool serves_later_requests(const struct import_directory *d, const struct master_import_wait *w)
+{
+    return w->staleness_ns >= NS_PER_S && !import_freeze_of(d).state;
+}
+
+static bool takes_only_head(const struct import_directory *d, const struct master_import_wait *w)
+{
+    return w->was_object || import_name_is_beside(w->name) || import_has_unique_names(d);
+}
+
 static enum master_ufs_guess guess_of(const struct import_directory *d, const struct master_import_wait *w)
 {
-    enum master_ufs_guess guess = w->staleness_ns < NS_PER_S || import_freeze_of(d).state
-                                      ? GUESS_NOTHING
-                                      : master_ufs_guess(d->import->ufs, d->attachment);
+    enum master_ufs_guess guess =
+        !serves_later_requests(d, w) ? GUESS_NOTHING : master_ufs_guess(d->import->ufs, d->attachment);
     return guess == GUESS_LISTED && !d->listed && (w->name.n || w->uses) ? GUESS_NOTHING : guess;
 }
 
@@ -62,9 +74,11 @@ static bool open_period(struct import_directory *d, const struct master_import_w
 static void add_credit(struct import_directory *d, const struct master_import_wait *w, bool burst)
 {
     uint64_t name = w->name.n ? hash_bytes(0, w->name.p, w->name.n) : 0;
-    const bool only_head = w->was_object || import_name_is_beside(w->name);
+    const bool previewed = name && !w->known && (d->previewing || import_preview_of(d, w->oldest_ns));
+    const bool only_head = takes_only_head(d, w) && !previewed;
+    const uint32_t pages = previewed && !import_is_plain(d) ? 1 : LOOK_CREDIT; /* then the guess is a second LIST */
     if (name && (name != d->last_name || burst))
-        d->credit += only_head ? ++d->heads % IMPORT_PAGE_HEADS == 0 : LOOK_CREDIT;
+        d->credit += only_head ? ++d->heads % IMPORT_PAGE_HEADS == 0 : pages;
     d->last_name = name;
     d->credit = max(d->credit, (uint64_t)w->uses * LOOK_CREDIT);
 }
@@ -90,11 +104,70 @@ static bool is_left_to_tree(struct import_directory *d, const struct master_impo
     return w->uses < IMPORT_RENEW_USES || (under_way && now < w->listed_ns + w->staleness_ns / 10 * 9);
 }
 
-/* The root has no look-up to save: if it is large, its preview would double the price of one name. */
-static bool lacks_preview(const struct import_directory *d, uint64_t now)
+/* ---- previews ---- */
+
+static bool may_use_preview(const struct import_directory *d, const struct master_import_wait *w)
 {
-    return d->prefix.n > 1 && !d->had_name && !d->names &&
-           !import_flat_preview(&d->import->flat, d->attachment, import_prefix_of(d), 0, now);
+    return w->name.n && !w->was_object && !import_name_is_beside(w->name) && !(w->known && import_is_plain(d));
+}
+
+static void learn_size(struct import_directory *d, uint64_t now)
+{
+    const struct flat_page *p = import_flat_preview(&d->import->flat, d->attachment, import_prefix_of(d), 0, now);
+    if (!p || d->listed)
+        return;
+    d->previewed_ns = max(d->previewed_ns, p->asked_ns);
+    d->names = max(d->names, p->last ? (uint64_t)flat_page_count(p) : IMPORT_PAGE_KEYS);
+}
+
+static bool is_of_unknown_size(const struct import_directory *d)
+{
+    return !d->previewed_ns && !d->names && !d->listed && d->prefix.n != 1;
+}
+
+/* It takes the place of the name's own LIST. The root waits for its second file: most paths only pass through it. */
+static bool lacks_preview(const struct import_directory *d, const struct master_import_wait *w, uint64_t now)
+{
+    const bool unique = import_has_unique_names(d);
+    if (d->previewing || (unique && !import_is_plain(d)))
+        return false;
+    if (is_of_unknown_size(d))
+        return d->found_file || (d->prefix.n && !d->had_name);
+    return d->found_file && !unique && d->prefix.n != 1 && d->names && d->names < IMPORT_PAGE_KEYS &&
+           d->previewed_ns + min(w->staleness_ns, PREVIEW_PAUSE_NS) < now && !import_preview_of(d, w->oldest_ns);
+}
+
+/* ---- plans ---- */
+
+/* A program pays a HEAD and a GET for a file without us, and may pay twice that. What look-ups leave of it buys the listing.
+ * In a large directory that is a bet, which gets only as much as the look-ups cost. */
+static struct import_plan plan_burst(struct import_directory *d, const struct master_import_wait *w, bool burst,
+                                     uint64_t now)
+{
+    struct master_ufs *ufs = d->import->ufs;
+    struct import_plan plan = {.by_preview = may_use_preview(d, w)};
+    const bool is_large = !d->listed && d->names >= IMPORT_PAGE_KEYS;
+    const bool only_head = takes_only_head(d, w) || d->previewing || import_preview_of(d, w->oldest_ns);
+    const bool describes =
+        !d->listed && (master_ufs_restores(ufs, d->attachment) || master_ufs_guess(ufs, d->attachment) == GUESS_LISTED);
+    const uint64_t page_heads = IMPORT_PAGE_HEADS + describes * min(d->names, (uint64_t)IMPORT_PAGE_KEYS);
+    d->spare_heads += !only_head ? IMPORT_PAGE_HEADS : w->known || is_large ? 1 : 2;
+    if (is_large) {
+        d->credit += d->spare_heads / page_heads;
+        d->spare_heads %= page_heads;
+        plan.lists = plan.guess = burst && !d->listing && has_room(d->import) && d->credit >= price_of(d);
+    } else if (burst && d->listing) {
+        plan.waits = true;
+    } else if (burst && is_of_unknown_size(d)) {
+        plan.asks_preview = true;
+    } else if (burst && !d->previewing && d->spare_heads >= (d->names / IMPORT_PAGE_KEYS + 1) * page_heads) {
+        plan.lists = plan.waits = true;
+        d->spare_heads = 0;
+    } else {
+        plan.asks_preview = plan.by_preview && lacks_preview(d, w, now);
+    }
+    d->had_name = true;
+    return plan;
 }
 
 struct import_plan import_plan(struct import_directory *d, const struct master_import_wait *w, uint64_t now)
@@ -105,6 +178,11 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
     const enum master_ufs_guess guess = guess_of(d, w);
     if (kind != UFS_CHANGING)
         return (struct import_plan){.lists = kind == UFS_FINAL, .waits = kind == UFS_FINAL};
+    if (w->name.n)
+        learn_size(d, now);
+    if (guess == GUESS_NOTHING && w->name.n && serves_later_requests(d, w) &&
+        master_ufs_is_bucket(m->ufs, d->attachment))
+        return plan_burst(d, w, burst, now);
     if (guess == GUESS_NOTHING)
         return (struct import_plan){.lists = needs_all || burst, .waits = needs_all || burst};
     if (w->listed_ns && is_left_to_tree(d, w, now))
@@ -112,7 +190,7 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
 
     const bool arrives = open_period(d, w, now) || !w->name.n, is_small = d->names < IMPORT_PAGE_KEYS;
     struct import_plan plan = {.lists = needs_all, .waits = needs_all, .guess = !needs_all};
-    plan.by_preview = w->name.n && !w->known && !import_name_is_beside(w->name) && import_is_plain(d);
+    plan.by_preview = may_use_preview(d, w);
     add_credit(d, w, burst);
     if (d->listing) {
         plan.waits |= w->name.n && is_small && (d->listed || d->listing->guess) && d->listing->asked_ns >= w->oldest_ns;
@@ -134,8 +212,8 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
     plan.lists |= plan.from_flat || plan.flat || d->credit >= price_of(d);
     plan.waits |= plan.lists && w->name.n && is_small;
     if (plan.by_preview) {
-        plan.from_flat |= plan.lists && !plan.flat && import_preview_of(d, w->oldest_ns);
-        plan.asks_preview = !plan.lists && lacks_preview(d, now);
+        plan.from_flat |= plan.lists && !plan.flat && import_is_plain(d) && import_preview_of(d, w->oldest_ns);
+        plan.asks_preview = !plan.lists && lacks_preview(d, w, now);
         d->had_name = true;
     }
     return plan;

@@ -28,6 +28,8 @@ void bucket_stat(struct ufs *u, struct ufs_op *op, struct text key)
     /* HEAD of the bucket's root would ask for something else. */
     bool root = key.n == 0;
     struct bucket_job *j = bucket_job_new(op, root ? BUCKET_CHECK : BUCKET_STAT, key);
+    if (root && bucket_wants_entries(j))
+        j->kind = BUCKET_STAT_LIST;
     j->recursive = op->as_of_ns; /* a prefix would prove nothing */
     if (!root && op->seek == UFS_SEEK_DIRECTORY)
         bucket_job_seek_directory(j);
@@ -176,13 +178,17 @@ int bucket_open(struct ufs *u, const struct bucket_dialect *dialect, struct text
     int r = dialect->open(u, b, message, size);
     r = r < 0 ? r : take_conditions(u, message, size);
     r = r < 0 ? r : take_exclusive(u, message, size);
+    bool unique_names = false;
     r = r < 0 ? r : take_order(u, b, message, size);
+    r = r < 0 ? r : web_parse_flag(u, "unique_names", &unique_names, message, size);
     r = r < 0 ? r : bucket_protection_check(u, &dialect->names, message, size);
     r = r < 0 ? r : web_open(u, &b->http, message, size);
     if (r < 0)
         return r;
     if (u->enforced & UFS_ENFORCES_PUT && (dialect->has_conditions || b->place.aws))
         u->abilities |= UFS_GUARDS_COPY;
+    if (unique_names)
+        u->abilities |= UFS_UNIQUE_NAMES;
     if (dialect->lists_metadata)
         u->abilities |= UFS_LISTS_METADATA;
     if (dialect->tags_query)

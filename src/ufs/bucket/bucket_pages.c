@@ -217,7 +217,7 @@ static int after_last_page(struct bucket_job *j)
         ufs_level_sort(j->level);
     if (j->kind != BUCKET_STAT_LIST)
         return 0;
-    if (!(bucket_of(j)->has_folders || bucket_of(j)->saw_folders) || j->op->seek != UFS_SEEK_DIRECTORY)
+    if (!(bucket_of(j)->has_folders || bucket_of(j)->saw_folders) || j->op->seek != UFS_SEEK_DIRECTORY || !j->key_n)
         return -ENOENT;
     j->asks_folder = true;
     j->kind = BUCKET_STAT; /* an empty folder is not below itself */
@@ -241,6 +241,7 @@ int bucket_take_page(struct bucket_job *j)
         return 1;                                    /* it did not understand where to begin */
     if (j->kind == BUCKET_STAT_LIST && has_key(j)) { /* something is below "key/" */
         j->op->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
+        j->op->more = bucket_wants_entries(j) && page->more;
         return bucket_wants_entries(j) && is_whole_directory(j) ? give(j, entries, count) : 0;
     }
     if (page->more && (page->token.n ? repeats_token(j) : !is_later(j, last) && !is_later(j, ufs_text(&page->marker))))

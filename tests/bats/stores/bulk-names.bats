@@ -197,10 +197,12 @@ renewal() { # [OPTION...]
     until_ok 20 grep -q ready many.log
     cv local up --dir c --capacity 1GiB 3>&-
     c mount s3://data :/s --param endpoint="http://127.0.0.1:$port" --param credentials=none
-    c fs stat :/s/00900000 :/s/00900001
+    c fs stat :/s/00900000
     run -1 grep from many.log
+    c fs stat :/s/00900001
+    [ "$(grep -c from many.log)" = 1 ] # the look-up of the directory
     c fs stat :/s/009000{02..11}
-    grep from many.log
+    until_ok 20 grep 'from 1000' many.log
     cv local down --dir c 3>&-
     [ "$(grep -c from many.log)" -le 24 ]
 }

@@ -5,10 +5,6 @@ load ../lib
 load ../gateway
 load ../inventory
 
-price() {
-    echo $(($(requests LIST) * 25 / 2 + $(requests HEAD) + $(requests GET)))
-}
-
 expire() {
     c mount update :/data --param max_staleness=3s
     sleep 3.1 # the promise itself
