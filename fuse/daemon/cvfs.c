@@ -17,6 +17,7 @@
 
 #define LET_GO_MS       1000 /* the kernel's last requests after unmounting */
 #define LAST_CHANGES_MS 5000 /* then cvfs_finish.h takes over */
+#define RELEASES_MAX    1024u
 
 static void fill_gauges(void *arg, void *gauges)
 {
@@ -136,28 +137,56 @@ int cvfs_resume(struct cvfs *fs, bool fault)
     return cvfs_channel_start(fs);
 }
 
-/* What is still open is released, so that what was written to it is kept. */
+struct release {
+    struct curvine_request q;
+    uint64_t number;
+    sem_t ended;
+};
+
+static void on_released(struct curvine_request *q)
+{
+    sem_post(&container_of(q, struct release, q)->ended);
+}
+
+static void release_begin(struct cvfs *fs, struct release *r)
+{
+    struct cvfs_handle *h = cvfs_handle_get(&fs->handles, r->number);
+    r->q = (struct curvine_request){.op = CURVINE_RELEASE,
+                                    .inode = h->inode,
+                                    .file = h->file,
+                                    .timeout_ms = (uint32_t)fs->options->deadline_ms,
+                                    .done = on_released};
+    sem_init(&r->ended, 0, 0);
+    if (h->dir) {
+        cvfs_dir_free(h->dir);
+        return on_released(&r->q);
+    }
+    r->q.flags = cvfs_closer_has_finished(&h->closer) ? 0 : CLIENT_RELEASE_UNFINISHED;
+    curvine_submit(fs->client, &r->q);
+}
+
+static void release_end(struct cvfs *fs, struct release *r)
+{
+    (void)TEMP_FAILURE_RETRY(sem_wait(&r->ended));
+    sem_destroy(&r->ended);
+    if (r->q.result < 0)
+        log_error(r->q.result, "inode %llu was open: the last writes to it may be lost",
+                  (unsigned long long)r->q.inode);
+    cvfs_row_close(fs, r->number);
+}
+
+/* What is still open is released, so that what was written to it is kept. Many at once: without a cluster, each waits
+ * for its deadline. */
 static void release_all(struct cvfs *fs)
 {
-    uint32_t position = 0;
-    for (uint64_t number; cvfs_handle_next(&fs->handles, &position, &number);) {
-        struct cvfs_handle *h = cvfs_handle_get(&fs->handles, number);
-        if (h->dir) {
-            cvfs_dir_free(h->dir);
-        } else {
-            struct curvine_request q = {
-                .op = CURVINE_RELEASE,
-                .inode = h->inode,
-                .file = h->file,
-                .flags = cvfs_closer_has_finished(&h->closer) ? 0 : CLIENT_RELEASE_UNFINISHED,
-                .timeout_ms = (uint32_t)fs->options->deadline_ms,
-            };
-            int r = curvine_run(fs->client, &q);
-            if (r < 0)
-                log_error(r, "inode %llu was open: the last writes to it may be lost", (unsigned long long)h->inode);
-            curvine_request_free(&q);
-        }
-        cvfs_row_close(fs, number);
+    struct release *many cleanup(freep) = calloc(RELEASES_MAX, sizeof(*many));
+    struct release one, *releases = many ?: &one;
+    const uint32_t most = many ? RELEASES_MAX : 1;
+    for (uint32_t position = 0, count = most; count == most;) {
+        for (count = 0; count < most && cvfs_handle_next(&fs->handles, &position, &releases[count].number); count++)
+            release_begin(fs, &releases[count]);
+        for (uint32_t i = 0; i < count; i++)
+            release_end(fs, &releases[i]);
     }
 }
 

@@ -25,7 +25,7 @@ teardown() {
         fusermount3 -uz "$CLUSTER/$name" || true
     done
     end_started
-    # The daemon of a killed supervisor closes its open files. Without the cluster, each would wait for its deadline.
+    # The daemon of a killed supervisor closes its open files. Without the cluster, it would wait for its deadline.
     for pid in $daemons; do until_ok 5 test ! -e "/proc/$pid/exe" || true; done
     cluster_remove
 }

@@ -325,3 +325,17 @@ while True:
 assert seen == [".", ".."] + names
 PY
 }
+
+@test "without a master, a mount that stops waits once for all its open files" {
+    up
+    host a -s fuse.deadline_ms=3s
+    start holder python3 -uc 'import signal, sys
+files = [open(f"{sys.argv[1]}/f{n}", "w") for n in range(100)]
+print("open")
+signal.pause()' "$CLUSTER/a"
+    until_ok 30 grep -qx open holder.log
+    daemon=$(daemon_of "${started[a]}")
+    kill_daemon master
+    kill "${started[a]}"
+    until_ok 60 test ! -e "/proc/$daemon/exe"
+}
