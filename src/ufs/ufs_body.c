@@ -9,8 +9,19 @@
 #include "base/hash.h"
 #include "ufs/ufs_text.h"
 
+#define STREAM_BYTES     ((size_t)1 << 20)
 #define FREE_ON_LOOP_MAX (1u << 20)  /* the kernel takes the pages of a larger window back one by one */
 #define HASH_ON_LOOP_MAX (32u << 10) /* cheaper than the way to a file thread and back */
+
+static bool streams(const struct ufs_body *b)
+{
+    return b->may_stream && b->source->is_near && b->size <= bound(ufs_window);
+}
+
+static uint64_t window_bytes(const struct ufs_body *b)
+{
+    return min(b->size, streams(b) ? (uint64_t)STREAM_BYTES : bound(ufs_window));
+}
 
 static int add_to_md5(struct ufs_body *b)
 {
@@ -28,8 +39,8 @@ static int hash_window(void *arg)
     struct ufs_body *b = arg;
     if (b->wants_crc)
         b->crc = crc32_gzip_refl(b->at ? b->crc : 0, b->window, b->read.n);
-    if (b->wants_hash)
-        b->hash = hash_bytes(b->at ? b->hash : 0, b->window, b->read.n);
+    for (size_t at = 0; b->wants_hash && at < b->read.n; at += STREAM_BYTES) /* the same, whether it streams or not */
+        b->hash = hash_bytes(b->at + at ? b->hash : 0, b->window + at, min(b->read.n - at, STREAM_BYTES));
     return b->wants_md5 ? add_to_md5(b) : 0;
 }
 
@@ -44,6 +55,8 @@ static void load_end(struct ufs_body *b, int result)
     b->result = result;
     b->n = result < 0 ? 0 : b->read.n;
     b->has_md5 |= b->wants_md5 && ufs_body_is_at_end(b);
+    if (b->summed && ufs_body_is_at_end(b))
+        b->summed(b);
     b->loaded(b->arg, result);
 }
 
@@ -87,9 +100,8 @@ static void ask_source(struct loop_job *job)
 void ufs_body_load(struct ufs_body *b, uint64_t at, void (*loaded)(void *arg, int result), void *arg)
 {
     assert(!b->loading && (at == 0 || at == b->at + b->n));
-    uint64_t window_bytes = min(b->size, (uint64_t)bound(ufs_window));
     if (!b->window)
-        b->window = malloc(max(window_bytes, (uint64_t)1));
+        b->window = malloc(max(window_bytes(b), (uint64_t)1));
     b->loading = true;
     b->cancelled = false;
     b->loaded = loaded;
@@ -97,7 +109,11 @@ void ufs_body_load(struct ufs_body *b, uint64_t at, void (*loaded)(void *arg, in
     b->at = at;
     b->n = 0;
     b->read = (struct ufs_read){
-        .offset = b->offset + at, .n = min(window_bytes, b->size - at), .p = b->window, .done = on_read};
+        .offset = b->offset + at, .n = min(window_bytes(b), b->size - at), .p = b->window, .done = on_read};
+    if (streams(b)) {
+        b->read.before = at;
+        b->read.after = b->size - at - b->read.n;
+    }
     b->job.run = ask_source;
     loop_post(b->loop, &b->job);
 }

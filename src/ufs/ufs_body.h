@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The bytes of one write: a window that slides over a range of a source, and their sums. Most bodies fit into the window, so
- * a retry does not read them again. Owner: the loop. Only for src/ufs.
+ * a retry does not read them again. But new memory costs four times as much as the copy into it, so a body that *streams*
+ * has a small window. Owner: the loop. Only for src/ufs.
  */
 #pragma once
 
@@ -15,6 +16,8 @@ struct ufs_body {
     struct ufs_source *source;
     uint64_t offset, size;
     bool wants_md5, wants_crc, wants_hash;
+    bool may_stream;                    /* nobody needs its sums before its bytes */
+    void (*summed)(struct ufs_body *b); /* each time that the window gets the last byte; may be NULL */
 
     uint8_t *window;
     uint64_t at; /* the window holds n bytes from here, counted from offset */

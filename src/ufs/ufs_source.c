@@ -59,7 +59,7 @@ static void fd_read(struct ufs_source *source, struct ufs_read *rd)
 
 struct ufs_source *ufs_fd_source_init(struct ufs_fd_source *s, struct loop *loop, int fd)
 {
-    *s = (struct ufs_fd_source){{fd_read}, loop, fd};
+    *s = (struct ufs_fd_source){{fd_read, .is_near = true}, loop, fd};
     return &s->source;
 }
 

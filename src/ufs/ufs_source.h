@@ -9,6 +9,8 @@ struct ufs_read {
     uint64_t offset;
     size_t n; /* never 0, 16 MiB at most */
     void *p;
+    /* Where one read is split into a series, the bytes before and after this one. No store accepts an unfinished series. */
+    size_t before, after;
     /* The source calls it exactly once, on the loop, inside read() or later: 0 when all n bytes are at p, or a negative code,
      * which ends the write. A cancelled write waits for it. */
     void (*done)(struct ufs_read *rd, int result);
@@ -20,6 +22,7 @@ struct ufs_read {
 /* Embed it in what has the bytes. */
 struct ufs_source {
     void (*read)(struct ufs_source *source, struct ufs_read *rd);
+    bool is_near; /* many small reads cost no more than a large one */
 };
 
 struct ufs_memory_source {

@@ -33,6 +33,7 @@
 #define WHOLE_COPY_MAX (256ull << 20) /* above it, parts in parallel are faster */
 #define COPY_MAX       (5ull << 30)   /* S3 copies no more in one request */
 #define CRC_BYTES_MIN  (64ull << 20)  /* the MD5 of less does not pay for the test */
+#define TEST_BYTES_MAX 64u            /* a store that does not know trailers keeps them as content */
 #define ABORT_MS       5000
 #define RESTARTS_MAX   2
 
@@ -362,7 +363,8 @@ static void lane_compare(struct lane *l)
                                     .offset = (l->part->number - 1) * l->run->part_bytes,
                                     .size = l->part->size,
                                     .wants_md5 = !l->hash,
-                                    .wants_hash = l->hash};
+                                    .wants_hash = l->hash,
+                                    .may_stream = true};
     ufs_body_load(&l->compared, 0, on_compared, l);
 }
 
@@ -461,7 +463,7 @@ static uint32_t number_for_test(const struct ufs_upload_run *run)
         ufs_newest(run->op.ufs)->abilities & UFS_CHECKS_CRC)
         return 0;
     for (const struct ufs_part *part = run->parts; part < run->parts + run->up->parts; part++)
-        if (is_ours(run, part) && !*part->etag && part->size > 1 &&
+        if (is_ours(run, part) && !*part->etag && part->size > TEST_BYTES_MAX &&
             !store_has(run, (part->number - 1) * run->part_bytes, part->size))
             return part->number;
     return 0;

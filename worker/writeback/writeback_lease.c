@@ -322,9 +322,15 @@ static void read_checked(struct worker_call *call, int result, const struct rpc_
     rd->done(rd, result);
 }
 
+/* The master vouches for a whole series at its end. */
 static void read_done(struct shadow_read *read, int result)
 {
     struct reading *x = container_of(read, struct reading, read);
+    struct ufs_read *rd = x->rd;
+    if (result == 0 && rd->after) {
+        free(x);
+        return rd->done(rd, 0);
+    }
     x->result = result;
     x->call.done = read_checked;
     tell(x->task, &x->call, WRITEBACK_READ);
@@ -371,11 +377,14 @@ static void unpaced_read(struct ufs_source *source, struct ufs_read *rd)
 static void source_read(struct ufs_source *source, struct ufs_read *rd)
 {
     struct task *t = container_of(source, struct task, source);
+    if (rd->before)
+        return unpaced_read(&t->unpaced, rd);
     struct reading *x = reading_new(t, rd);
     if (!x)
         return;
     t->copies_parts = t->copies_parts && !store_has_part(t, rd->offset / t->part_bytes); /* it has refused to */
-    x->turn = (struct writeback_turn){.bytes = rd->n, .at_once = rd->offset % t->part_bytes != 0, .go = read_now};
+    x->turn =
+        (struct writeback_turn){.bytes = rd->n + rd->after, .at_once = rd->offset % t->part_bytes != 0, .go = read_now};
     rd->state = x;
     rd->cancel = read_cancel;
     writeback_pace_wait(t->tasks->pace, &x->turn);
@@ -386,6 +395,7 @@ void task_source_start(struct task *t)
     assert(t->part_bytes && !t->shadow.live);
     t->source.read = source_read;
     t->unpaced.read = unpaced_read;
+    t->source.is_near = t->unpaced.is_near = !t->what.base.key.n; /* or a read may cost a GET */
     t->shadow = (struct writeback_shadow){.reader = t->tasks->reader,
                                           .live = t->file,
                                           .inode = t->what.inode,

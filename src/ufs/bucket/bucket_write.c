@@ -9,7 +9,6 @@
  */
 #include "ufs/bucket/bucket_write.h"
 
-#include <endian.h>
 #include <stdio.h>
 #include <strings.h>
 
@@ -135,14 +134,6 @@ static void describe(struct bucket_write *x)
             bucket_headers_add(&x->description, "%s", line);
 }
 
-static void print_sums(struct bucket_write *x)
-{
-    const uint32_t crc = htobe32(x->body.crc ^ (x->w->check == UFS_PART_WRONG_CRC));
-    if (x->body.has_md5)
-        EVP_EncodeBlock((unsigned char *)x->md5, x->body.md5, UFS_MD5_BYTES);
-    EVP_EncodeBlock((unsigned char *)x->crc, (const unsigned char *)&crc, x->body.wants_crc ? sizeof(crc) : 0);
-}
-
 static void send_write(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
@@ -153,7 +144,8 @@ static void send_write(struct bucket_write *x)
     if (x->has & METADATA && !x->is_written)
         describe(x);
     x->sends_condition = can_send_condition(x);
-    print_sums(x);
+    if (x->body.has_md5)
+        EVP_EncodeBlock((unsigned char *)x->md5, x->body.md5, UFS_MD5_BYTES);
     int r = lacks_guard(x) ? -CV_NO_CONDITIONS : x->job->dialect->request(x);
     if (r == BUCKET_SEND)
         bucket_job_send(x->job);
@@ -296,7 +288,9 @@ static void on_loaded(void *arg, int result);
 static void send_with_md5(struct bucket_write *x)
 {
     x->job->op->ufs->abilities |= UFS_DISLIKES_CRC;
-    x->body.wants_crc = false;
+    ufs_body_fini(&x->body);
+    x->body.summed = NULL;
+    x->body.wants_crc = x->body.may_stream = false;
     x->body.wants_md5 = true;
     ufs_body_load(&x->body, 0, on_loaded, x);
 }
@@ -360,7 +354,7 @@ static void on_refused(struct bucket_write *x, int r)
 static void on_bytes_taken(struct bucket_write *x)
 {
     struct bucket_job *j = x->job;
-    if (*x->crc && strcmp(bucket_headers_value(&j->seen, BUCKET_CHECKSUM "crc32"), x->crc) != 0)
+    if (x->body.wants_crc && strcmp(bucket_headers_value(&j->seen, BUCKET_CHECKSUM "crc32"), x->crc) != 0)
         return send_with_md5(x); /* another server of the service may have ignored it */
     if (*j->op->entry.identity.etag && !etag_differs(x)) {
         end(x, 0);
@@ -651,7 +645,8 @@ static void load_body(struct bucket_write *x)
     *b = (struct ufs_body){.loop = x->job->op->ufs->loop,
                            .wants_md5 = !sends_crc(x),
                            .wants_crc = sends_crc(x),
-                           .wants_hash = w->ret_hash};
+                           .wants_hash = w->ret_hash,
+                           .may_stream = sends_crc(x)};
     if (w->attributes.target.n) {
         b->source = ufs_memory_source_init(&x->memory, w->attributes.target.p);
         b->size = w->size = w->attributes.target.n;

@@ -4,7 +4,7 @@
 #include "ufs/s3/s3.h"
 #include "ufs/s3/s3_sign.h"
 
-/* The signed Content-MD5 protects a body: a second hash of it would cost as much again. */
+/* An MD5 or a CRC protects a body: a second hash of it would cost as much again. */
 static void sign_for_amazon(struct bucket_job *j, const char *host, const char *path, const char *query)
 {
     const struct s3 *s = s3_of(j);
@@ -20,7 +20,7 @@ static void sign_for_amazon(struct bucket_job *j, const char *host, const char *
         .host = host,
         .path = path,
         .query = query,
-        .payload_hash = "UNSIGNED-PAYLOAD",
+        .payload_hash = j->call && j->call->after.n ? "STREAMING-UNSIGNED-PAYLOAD-TRAILER" : "UNSIGNED-PAYLOAD",
         .headers = q->headers,
         .header_count = q->header_count,
         .now_s = (int64_t)(clock_wall_ns() / NS_PER_S),

@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The requests of writes to S3. In listings of parts and uploads, x->token holds a struct s3_marker. */
+#include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <openssl/evp.h>
 
 #include "ufs/s3/s3.h"
 #include "ufs/s3/s3_parts.h"
 #include "attachment/object_record.h"
+
+#define BEFORE_CRC "\r\n0\r\n" BUCKET_CHECKSUM "crc32:"
 
 enum { COPIES = 1, OF_UPLOAD = 2, NUMBERED = 4 };
 
@@ -101,6 +105,29 @@ static void add_sums(struct bucket_write *x)
         bucket_headers_add(h, "%s: " TEXT_FMT, sums->header, TEXT_ARG(object_part_sum(sums, x->w->number)));
 }
 
+static void fill_trailer(struct ufs_body *body)
+{
+    struct bucket_write *x = container_of(body, struct bucket_write, body);
+    const uint32_t crc = htobe32(body->crc ^ (x->w->check == UFS_PART_WRONG_CRC));
+    const size_t n = (size_t)EVP_EncodeBlock((unsigned char *)x->crc, (const unsigned char *)&crc, sizeof(crc));
+    assert(x->call.after.n > strlen(BEFORE_CRC) + n);
+    memcpy(x->call.after.p + strlen(BEFORE_CRC), x->crc, n);
+}
+
+/* The part is one chunk of aws-chunked, and its CRC follows. So its bytes can leave while they are read. */
+static void add_trailer(struct bucket_write *x)
+{
+    struct bucket_call *c = &x->call;
+    assert(x->body.size);
+    bucket_headers_add(&c->headers, "content-encoding: aws-chunked");
+    bucket_headers_add(&c->headers, "x-amz-decoded-content-length: %" PRIu64, x->body.size);
+    bucket_headers_add(&c->headers, "x-amz-trailer: " BUCKET_CHECKSUM "crc32");
+    ufs_print(&c->before, "%" PRIx64 "\r\n", x->body.size);
+    ufs_print(&c->after, BEFORE_CRC "AAAAAA==\r\n\r\n");
+    x->body.summed = fill_trailer;
+    fill_trailer(&x->body); /* the window may have all of it already */
+}
+
 int s3_request(struct bucket_write *x)
 {
     const struct row *row = &rows[x->w->kind];
@@ -120,8 +147,8 @@ int s3_request(struct bucket_write *x)
         add_condition(x);
     if (*x->md5)
         bucket_headers_add(&c->headers, "content-md5: %s", x->md5);
-    if (*x->crc)
-        bucket_headers_add(&c->headers, BUCKET_CHECKSUM "crc32: %s", x->crc);
+    if (x->body.wants_crc)
+        add_trailer(x);
     if (x->w->kind != UFS_WRITE_COMPLETE)
         return BUCKET_SEND;
     bucket_headers_add(&c->headers, "content-type: application/xml");

@@ -42,7 +42,13 @@ parts() { # END: of the server's line
     [ "$(parts "$CRC") $(parts "200 content-md5")" = "1 $PARTS" ]
 }
 
-@test "so does one whose other servers ignore it" {
+@test "one that takes a trailer for content keeps none" {
+    picky
+    upload
+    [ "$(parts 200)" = $((PARTS + 1)) ]
+}
+
+@test "one whose other servers do that gets an MD5" {
     picky --crc fickle
     upload
     [ "$(parts "200 content-md5")" = $PARTS ]
@@ -72,6 +78,7 @@ parts() { # END: of the server's line
     picky --crc checks --opaque
     CV_TEST_BOUNDS=writeback_early_bytes=$PART attach --mode fs --param part_size=$PART
     head -c 27M /dev/urandom >file
+    ls m # or the look-up of the new name would ask for a directory
     exec 7>m/file
     python3 -c 'import os; os.write(7, open("file", "rb").read(16 << 20))'
     until_ok 30 eval '[ "$(parts "200 content-md5")" = 3 ]'
@@ -82,4 +89,22 @@ parts() { # END: of the server's line
     curl -sf "http://127.0.0.1:$s3_port/data/file" | cmp - file
     [ "$(grep -c 'partNumber=2&' s3.log) $(parts content-md5)" = "2 7" ]
     run ! grep prefix=file%2F s3.log # no look at the key asks for a directory
+}
+
+@test "a worker sends parts with a CRC while it reads them, so it holds little of each" {
+    s3_start data
+    s3_proxy --method PUT --path 'partNumber=3&' --count 1 --flip
+    s3_params=(--param endpoint="$s3_proxy_endpoint" "${s3_params[@]}")
+    attach --mode fs
+    head -c 200000001 /dev/urandom >file
+    c sync pause :/s
+    c fs put file :/s/file
+    worker=$(cv local status --dir c --json | jq -r '.[] | select(.daemon == "cv-worker") | .pid')
+    peak_mib() { awk '$1 == "VmHWM:" { print int($2 / 1024) }' "/proc/$worker/status"; }
+    before=$(peak_mib)
+    c sync resume :/s
+    c sync flush :/s
+    cmp file "$s3_data/data/file"
+    [ "$(grep -c '^PUT .*partNumber=' proxy.log)" = 14 ]
+    [ $(($(peak_mib) - before)) -lt 80 ]
 }
