@@ -147,6 +147,8 @@ accept-bucket: ## the same for reading a bucket (OBJECTS=10000 LARGEST=107374182
 accept accept-failover accept-faults accept-mounts accept-history accept-bucket: all tools
 	@KILLS=$(or $(KILLS),30) $(run_alone) $(patsubst %,tests/accept/%.bats,$(or $(T),$($@_files)))
 
+accept: python-install
+
 accept-short: all tools ## a few minutes of them
 	@KILLS=$(or $(KILLS),6) OBJECTS=$(or $(OBJECTS),300) LARGEST=$(or $(LARGEST),70000000) FAILOVERS=$(or $(FAILOVERS),6) ROUNDS=2 SNAPSHOT_MB=200 \
 	    $(run_alone) $(patsubst %,tests/accept/%.bats,kill bucket damage failover members snapshot)
@@ -313,7 +315,7 @@ clang-all: ## clang builds the programs without a warning
 scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
 lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
-	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/engines/*.py tests/bench/*.py tests/clouds/mocks tests/load/campaign
+	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/engines/*.py tests/bench/*.py tests/clouds/mocks tests/load/campaign tests/tools/model
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
 	    tests/affected tests/check-text tests/check-flags packaging/site/gather tests/bench/update-page \
 	    tests/bench/beside-refused tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases tests/gateway/attached tests/gateway/differential

@@ -119,29 +119,30 @@ newest_table() { # MASTER
 
 @test "a mount stays busy while leaders are killed, and files without a name stay open" {
     needs_fuse
-    mkdir mnt
+    mkdir mnt reference
     cluster_up --masters 3
     start oracle "$CV_ROOT/tests/tools/content-oracle" run mnt acks --threads 4 --seconds 7200
-    start held "$CV_ROOT/tests/tools/held-open" mnt rounds
+    start held "$CV_ROOT/tests/tools/model-twin" change reference mnt "${SEED:-1}" 999999999 --mix held --threads 4
     until_ok 30 test -s acks
-    until_ok 30 test -s rounds
+    until_ok 30 test -s held.log
     for ((round = 0; round < (FAILOVERS + 2) / 3; round++)); do
         until_ok 60 whole
         led KILL "$(by_turns $round)"
         for pid in "${hit[@]}"; do until_ok 10 gone "$pid"; done
-        acks=$(wc -l < acks) rounds=$(wc -l < rounds)
+        acks=$(wc -l < acks) syncs=$(wc -l < held.log)
         until_ok 60 go_on
         alive oracle
         alive held
         run -0 cv local up --dir "$CLUSTER" 3>&-
     done
     for name in oracle held; do
-        stop $name || { cat $name.log; false; }
-        cat $name.log
+        stop $name || { tail -n 50 $name.log; false; }
+        tail -n 50 $name.log
         [ "$stopped" = 0 ]
     done
 }
 
 go_on() {
-    [ "$(wc -l < acks)" -gt $((acks + 20)) ] && [ "$(wc -l < rounds)" -gt $((rounds + 2)) ]
+    [ "$(wc -l < acks)" -gt $((acks + 20)) ] &&
+        [ "$(tail -n +$((syncs + 1)) held.log | sort | uniq -d | wc -l)" = 4 ]
 }

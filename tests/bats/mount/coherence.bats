@@ -24,6 +24,10 @@ hosts() {
         ! tail -n 20 "$BATS_TEST_TMPDIR/hosts.log" "$BATS_TEST_TMPDIR/other.log" "$CLUSTER/fuse.log"
 }
 
+steps() { # SEED COUNT
+    "$CV_ROOT/tests/tools/model-twin" change "$(mktemp -dp "$BATS_TEST_TMPDIR")" "$W,$B" "$@" --mix caches
+}
+
 asked() {
     master_metric "curvine_master_op_seconds_count{op=\"$1\"}" | grep . || echo 0
 }
@@ -31,12 +35,12 @@ asked() {
 @test "a change shows on the other mount as soon as its call has returned" {
     echo "SEED=${SEED:=1}"
     second_up
-    hosts steps 300 "$SEED"
+    steps "$SEED" 300
 }
 
 @test "the same with the least bounds in the second mount" {
     CV_TEST_BOUNDS=client_view_inodes=3,client_view_names=4 second_up
-    hosts steps 150 2
+    steps 2 150
 }
 
 @test "a file that is opened again and again costs few requests, and each open finds the true content" {

@@ -251,7 +251,9 @@ fd = os.open(fifo, os.O_CREAT | os.O_RDWR | os.O_NONBLOCK, 0o600)
 assert stat.S_ISFIFO(os.fstat(fd).st_mode)
 PY
     reference=$(mktemp -d -p /dev/shm 2>/dev/null) || reference=$BATS_TEST_TMPDIR
-    run -0 "$CV_ROOT/tests/tools/posix-twin" files "$reference/twin" "$W/twin,$other/${W##*/}/twin" "$SEED" 300
+    mkdir "$reference/twin" "$W/twin"
+    run -0 "$CV_ROOT/tests/tools/model-twin" change "$reference/twin" "$W/twin,$other/${W##*/}/twin" "$SEED" 300 \
+        --mix descriptors
     [ "$reference" = "$BATS_TEST_TMPDIR" ] || rm -rf "$reference"
     umount "$other"
     until_ok 20 gone "${started[other]}"

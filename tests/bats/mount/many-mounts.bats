@@ -42,8 +42,8 @@ has_grown() {
     until_ok 60 has_grown 5000
     until_ok 20 kill_leader
     wait "$load"
-    mkdir m0/later
-    run -0 "$CV_ROOT/tests/tools/many-hosts" steps 60 3 "${mounts[@]/%//later}"
+    mkdir m0/later reference
+    run -0 "$CV_ROOT/tests/tools/model-twin" change reference "$(printf %s/later, "${mounts[@]}")" 3 60 --mix caches
 }
 
 @test "in a shared-hot directory an open still finds all of a file" {

@@ -272,7 +272,8 @@ PY
     local reference
     reference=$(mktemp -d -p /dev/shm 2>/dev/null) || skip "needs /dev/shm"
     chmod 755 "$reference"
-    run -0 "$CV_ROOT/tests/tools/posix-twin" names "$reference/twin" "$W/twin" "$SEED" 1500
+    mkdir "$reference/twin" "$W/twin"
+    run -0 "$CV_ROOT/tests/tools/model-twin" change "$reference/twin" "$W/twin" "$SEED" 1500 --mix users
     rm -rf "$reference"
 }
 
