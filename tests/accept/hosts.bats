@@ -1,25 +1,18 @@
 #!/usr/bin/env bats
-# Two and ten mounts under tests/tools/many-faults, while leaders die and mounts are killed or suspended. SEED=n gives other
-# histories, ROUNDS=n repeats the faults.
+# The campaign's rounds (campaign/sharing.py) on two and ten mounts. SEED=n gives other histories, FAULTS other faults,
+# and ROUNDS=n repeats them.
 load ../bats/lib
+load ../bats/wire
+load ../load/campaign
 
-teardown() {
-    [ -n "${CLUSTER:-}" ] || return 0
-    [ -n "$BATS_TEST_COMPLETED" ] || tail -n 8 m*.log "$CLUSTER"/log/* || true
-    cluster_remove
-}
+: "${SEED:=1}" "${FAULTS:=kill-master suspend-mount orphan-mount crash-mount kill-journal kill-worker}"
 
 suffer() { # MOUNTS
-    local why=$(no_fuse) faults=(none) i
-    [ -z "$why" ] || skip "$why"
-    echo "SEED=${SEED:=1}"
-    CLUSTER=$(mktemp -d /tmp/cv-hosts-XXXXXX)
-    cluster_start --masters 3 --capacity 2GiB
-    cv local down --dir "$CLUSTER" 3>&-
-    sed -i 's/^master:$/&\n  session_timeout_ms: 20s/' "$CLUSTER"/*.yaml # a crashed mount keeps its lock that long
-    cluster_start
-    for ((i = 0; i < ${ROUNDS:-2}; i++)); do faults+=(leader suspend kill crash); done
-    "$CV_ROOT/tests/tools/many-faults" "$CLUSTER" "$1" "$SEED" "${faults[@]}" 3>&-
+    local faults=none i
+    echo "SEED=$SEED"
+    for ((i = 0; i < ${ROUNDS:-2}; i++)); do faults+=" $FAULTS"; done
+    campaign_begin "$SEED-$1-mounts"
+    campaign_run python3 campaign.sharing "$1" "$SEED" $faults
 }
 
 @test "two mounts keep every acknowledged order through failovers, suspensions and kills" {

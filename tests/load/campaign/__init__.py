@@ -3,6 +3,7 @@
 tests/load/campaign.bats runs it. From the top down:
 
     __main__.py   the course of a run, and its verdict
+    sharing.py    a second course, in rounds: hosts share locks, logs and names, and whole mounts die (hosts.bats)
     faults.py     the faults, and what each may cost
     cluster.py    hosts and daemons
     load.py       the process that uses the files: its threads, readers and the check of the bucket

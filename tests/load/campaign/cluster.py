@@ -35,7 +35,7 @@ def peer_of(host: int) -> str:
     return f"10.77.0.{host}:8996"
 
 
-def until(what: str, ask: Callable[[], T], seconds: float = 90) -> T:
+def until(what: str, ask: Callable[[], T], seconds: float = 90, pause: float = 0.3) -> T:
     deadline, why = time.time() + seconds, ""
     while time.time() < deadline:
         try:
@@ -45,7 +45,7 @@ def until(what: str, ask: Callable[[], T], seconds: float = 90) -> T:
                 return answer
         except (Wrong, OSError) as error:
             why = str(error)
-        time.sleep(0.3)
+        time.sleep(pause)
     raise Wrong(f"not within {seconds} s: {what}. {why}")
 
 
@@ -83,7 +83,7 @@ class Daemon:
 
     @property
     def name(self) -> str:
-        return f"{self.kind}{self.host}"
+        return os.path.basename(self.command[-1]) if self.kind == "mount" else f"{self.kind}{self.host}"
 
     @property
     def pid(self) -> int:
@@ -113,12 +113,12 @@ class Daemon:
 
 
 class Cluster:
-    def __init__(self, block_mib: int) -> None:
-        self.incarnation = 1
+    def __init__(self, block_mib: int, mounts: dict[str, int] = MOUNTS, **master_options: str) -> None:
+        self.incarnation, self.mounts, self.master_options = 1, mounts, master_options
         places = [(kind, host) for host in MASTERS for kind in ("journal", "master")] + [("worker", host) for host in WORKERS] + [("gateway", HERE)]
         daemons = [Daemon(kind, host, [f"cv-{kind}", "--config", config_of(host)]) for kind, host in places]
         daemons += [Daemon("mount", host, ["cv-fuse", "-c", config_of(host), *["-s", "fuse.direct_io=true"] * (name == DIRECT_MOUNT),
-                                           ":/", os.path.abspath(f"mnt/{name}")]) for name, host in MOUNTS.items()]
+                                           ":/", os.path.abspath(f"mnt/{name}")]) for name, host in mounts.items()]
         daemons += [Daemon("store", HERE, ["versitygw", "--port", STORE_URL.removeprefix("http://"), "--access", "access", "--secret", "secret",
                                            "--region", "any-region", "--keep-alive",
                                            "posix", "--sidecar", os.path.abspath("store/meta"), "store/data"])]
@@ -137,7 +137,7 @@ class Cluster:
             "cluster": {"masters": [f"10.77.0.{n}:8995" for n in MASTERS], "run_dir": f"{home}/run"},
             "journal": {"dir": f"{home}/journal", "listen": address, "cache_bytes": "64MiB", "memtable_bytes": "4MiB"},
             "master": {"dir": f"{home}/master", "listen": address, "block_bytes": f"{block_mib}MiB", "replicas": 2, "flush_bytes": "4MiB",
-                       "cache_bytes": "8MiB"},
+                       "cache_bytes": "8MiB", **self.master_options},
             "worker": {"dirs": [f"[SSD:{SSD_MIB}MiB]{home}/ssd", f"[MEM:{MEM_MIB}MiB]{home}/mem"], "listen": address, "advertise": address,
                        "host": f"host{host}", "reserve_bytes": "64MiB", "upload_rate": "8MiB", "index_cache_bytes": "8MiB"},
             "fuse": {"crashes_max": 1000},
@@ -169,8 +169,7 @@ class Cluster:
         self.daemons[f"store{HERE}"].start()
         until("the store answers", lambda: run("curl", "-s", STORE_URL))
 
-    def start(self, directory: bool) -> None:
-        self.daemons[f"relay{HERE}"].start()
+    def start_servers(self) -> None:
         cv("auth", "init", "--closed")
         for host in MASTERS + WORKERS:
             shutil.copy(f"h{HERE}/cluster.key", f"h{host}")
@@ -181,6 +180,10 @@ class Cluster:
         until("a master leads", self.leader)
         cv("auth", "add", "load", "--role", "read-write", "--file", "load.key")
         cv("fs", "mkdir", ":/plain")
+
+    def start(self, directory: bool) -> None:
+        self.daemons[f"relay{HERE}"].start()
+        self.start_servers()
         keys = [f"--param={p}" for p in ("region=any-region", "access_key=access", "secret_key=secret")]
         for name, mode in (("behind", ["--mode", "fs", FENCE]), ("through", ["--rw", FENCE]), ("cold", [])):
             endpoint = f"http://10.77.0.{HERE}:{RELAY_PORT}" if mode else STORE_URL
@@ -191,7 +194,7 @@ class Cluster:
         self.start_clients()
 
     def start_clients(self) -> None:
-        for name in MOUNTS:
+        for name in self.mounts:
             os.makedirs(f"mnt/{name}", exist_ok=True)
         for daemon in self.of_kind("mount", "gateway"):
             daemon.start()
@@ -216,7 +219,7 @@ class Cluster:
         until("all voters follow", lambda: ask("raft", "status")["status"] == "OK")
         until("all workers are up", lambda: sum(worker["state"] == "up" for worker in ask("fs", "df")) == len(WORKERS))
         until("all blocks have their replicas", lambda: (said := ask("scrub", "status"))["repair"] != "looking" and not said["short_blocks"])
-        until("the mounts serve", lambda: all(os.path.isdir(f"mnt/{name}/plain") for name in MOUNTS))
+        until("the mounts serve", lambda: all(os.path.isdir(f"mnt/{name}/plain") for name in self.mounts))
         until("the gateway answers", lambda: run("curl", "-s", GATEWAY_URL))
 
     def describe(self) -> None:

@@ -8,12 +8,15 @@ import pathlib
 import random
 import shutil
 import signal
+import subprocess
 import time
-from typing import Any, Callable
+from typing import TYPE_CHECKING, Any, Callable
 
 from .cluster import DIRECT_MOUNT, HERE, MASTERS, MOUNTS, RELAY_RULES, WORKERS, Cluster, Daemon, ask, cv, peer_of, run, until, wire
 from .history import clock
-from .ways import Event
+
+if TYPE_CHECKING:
+    from .ways import Event
 
 DAEMONS = ("journal", "master", "worker", "mount", "gateway", "store")
 ALL = [*(f"{how}-{kind}" for how in ("kill", "freeze", "slow") for kind in DAEMONS),
@@ -90,6 +93,28 @@ class Faults:
 
     def freeze(self, daemon: Daemon, seconds: float) -> None:
         stop_for(daemon.pid, seconds)
+
+    def suspend(self, mount: Daemon, seconds: float) -> None:
+        """Its host sleeps."""
+        assert mount.process
+        mount.process.send_signal(signal.SIGSTOP)
+        stop_for(mount.pid, seconds)
+        mount.process.send_signal(signal.SIGCONT)
+
+    def orphan(self, mount: Daemon, seconds: float) -> None:
+        """Its supervisor dies, so the daemon saves what it has and ends."""
+        assert mount.process
+        mount.process.kill()
+        mount.process.wait(60)
+        subprocess.run(["fusermount3", "-uzq", mount.command[-1]])
+        mount.start()
+
+    def crash(self, mount: Daemon, seconds: float) -> None:
+        """Its host dies, so neither process sees the other end."""
+        assert mount.process
+        mount.process.send_signal(signal.SIGSTOP)
+        os.kill(mount.pid, signal.SIGKILL)
+        self.orphan(mount, seconds)
 
     def slow(self, daemon: Daemon, seconds: float) -> None:
         pid = daemon.pid
