@@ -135,26 +135,27 @@ accept-faults_files   := partitions disks
 accept-mounts_files   := hosts writeback
 accept-history_files  := history
 accept-bucket_files   := bucket
-accept_files          := $(filter-out $(foreach part,$(filter accept-%,$(long_parts)),$($(part)_files)),\
-    $(basename $(notdir $(wildcard tests/accept/*.bats))))
+load_files            := bytes failures model campaign
+accept_files          := $(filter-out $(load_files) $(foreach part,$(filter accept-%,$(long_parts)),$($(part)_files)),\
+    $(basename $(notdir $(wildcard tests/load/*.bats))))
 .PHONY: accept accept-failover accept-faults accept-mounts accept-history accept-bucket accept-short soak hdfs power
-accept: ## acceptance tests: kill loops with an oracle, applications (T=kill: any one file of tests/accept; KILLS=30)
+accept: ## acceptance tests: kill loops with an oracle, applications (T=kill: any one file of tests/load; KILLS=30)
 accept-failover: ## the same for failovers, members and snapshots (FAILOVERS=100)
 accept-faults: ## the same for network partitions and failing disks (CUTS=10)
 accept-mounts: ## the same for many mounts and for write-back
 accept-history: ## the same for a long history of write-back under failures (OPERATIONS=100000 SEED=1)
 accept-bucket: ## the same for reading a bucket (OBJECTS=10000 LARGEST=1073741824)
 accept accept-failover accept-faults accept-mounts accept-history accept-bucket: all tools
-	@KILLS=$(or $(KILLS),30) $(run_alone) $(patsubst %,tests/accept/%.bats,$(or $(T),$($@_files)))
+	@KILLS=$(or $(KILLS),30) $(run_alone) $(patsubst %,tests/load/%.bats,$(or $(T),$($@_files)))
 
 accept: python-install
 
 accept-short: all tools ## a few minutes of them
 	@KILLS=$(or $(KILLS),6) OBJECTS=$(or $(OBJECTS),300) LARGEST=$(or $(LARGEST),70000000) FAILOVERS=$(or $(FAILOVERS),6) ROUNDS=2 SNAPSHOT_MB=200 \
-	    $(run_alone) $(patsubst %,tests/accept/%.bats,kill bucket damage failover members snapshot)
+	    $(run_alone) $(patsubst %,tests/load/%.bats,kill bucket damage failover members snapshot)
 	@CUTS=2 FILTER='^(the leader.*both|clients|one way: a leader|fsync.*leader|the disk of the leader.s master|the disks of all)' \
-	    $(run_alone) tests/accept/partitions.bats tests/accept/disks.bats
-	@FILTER='^(git|tar|SQLite|fio)' $(run_alone) tests/accept/apps.bats
+	    $(run_alone) tests/load/partitions.bats tests/load/disks.bats
+	@FILTER='^(git|tar|SQLite|fio)' $(run_alone) tests/load/apps.bats
 
 .PHONY: upgrade
 upgrade: all tools servers ## a rolling upgrade from the last release under load, and the way back; as root (SEED=n)
@@ -165,11 +166,11 @@ released-tests: all tools servers python-install java-deps rust-deps ## the test
 	@CV_BIN=$(O)/bin tests/compat/released-tests $(T)
 
 soak: all ## a snapshot of 5 GB under load
-	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/accept/snapshot.bats
+	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/load/snapshot.bats
 
 hdfs: all tools ## HDFS against Hadoop's own NameNodes, DataNode and HttpFS; needs java and mvn
 	packaging/deps.sh java
-	@$(run_alone) tests/hdfs/*.bats
+	@$(run_alone) tests/clouds/hdfs/*.bats
 
 .PHONY: clouds clouds-model namesakes-jobs
 cloud_files := $(or $(T),stores appends rules credentials cluster publish connectors namesakes)

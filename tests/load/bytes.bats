@@ -3,7 +3,7 @@
 # run-bats: 60 s
 load ../bats/lib
 load ../bats/s3
-load ../accept/cluster
+load cluster
 load load
 
 setup_file() {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # More loads under failures, for `make soak-bytes`. Their faults are races that need many kills, so `make load` leaves them out.
 load ../bats/lib
-load ../accept/cluster
+load cluster
 load load
 
 setup() {

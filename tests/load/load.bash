@@ -1,4 +1,4 @@
-# What the loads share, after `load ../bats/lib` and `load ../accept/cluster`. The programs are those in $CV_BIN, which `make load`
+# What the loads share, after `load ../bats/lib` and `load cluster`. The programs are those in $CV_BIN, which `make load`
 # builds with sanitizers; their bounds are so small that things are evicted, swept and waited for all the time.
 #
 #   SEED             of the loads and, unless it is 1, of the bounds, too

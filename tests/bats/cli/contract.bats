@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What every command of cv promises. The table is contract.txt; tests/tools/contract says what each check does.
-# The checks that take longer: tests/accept/contract.bats.
+# The checks that take longer: tests/load/contract.bats.
 # run-bats: 55 s
 load ../lib
 load ../live

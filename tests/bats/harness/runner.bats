@@ -74,7 +74,7 @@ END
     has "bats: 0 passed, 0 failed, 1 skipped"
     skips=fail run -1 run_bats --again inner.bats
     has "unexpected skip: lazy: no wish"
-    write_tests raft-members.bats '"listed" { skip "in tests/accept/members.bats"; }'
+    write_tests raft-members.bats '"listed" { skip "in tests/load/members.bats"; }'
     skips=fail run -0 run_bats raft-members.bats
 }
 

@@ -172,7 +172,7 @@ END
     c fs put big :/corrupt
     c fs put src/fine :/fine
     end_daemon worker
-    rm "$(backing big)" # (written data gets checksums after 30 s: tests/accept/health.bats changes a byte)
+    rm "$(backing big)" # (written data gets checksums after 30 s: tests/load/health.bats changes a byte)
     c local up &>>up.log 3>&-
     until_ok 20 eval 'c fs cat :/fine >/dev/null'
     fsck 3 --repair -y

@@ -166,7 +166,7 @@ END
     start web python3 -m http.server --bind 127.0.0.1 --directory www "$web"
     start hdfs "$CV_ROOT/tests/lab/webhdfs" "$hdfs" www
     for port in $web $hdfs; do until_ok 20 curl -s "http://127.0.0.1:$port/webhdfs/v1/?op=GETFILESTATUS"; done
-    # Azure, service accounts and Kerberos need the servers of tests/clouds and tests/hdfs.
+    # Azure, service accounts and Kerberos need the servers of tests/clouds.
     run -0 typed reference/stores "s/nn[12]:9870/127.0.0.1:$hdfs/g; s|https://httpfs:14000|http://127.0.0.1:$hdfs|
         / (az|abfss):/d; s/service-account.json/keys/; s/--param credentials=kerberos/--param-file token/
         s|https://example.org|http://127.0.0.1:$web|; s/region=\S*/region=$s3_region/; s/#.*//; s/(gs|r2):\S* \S*/& --param region=$s3_region/

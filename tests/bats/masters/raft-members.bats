@@ -208,7 +208,7 @@ all_compared() {
 }
 
 @test "membership changes under kill -9: whatever dies, typing it again ends as wanted" {
-    [ "${MEMBER_ROUNDS:-0}" -gt 0 ] || skip "in tests/accept/members.bats"
+    [ "${MEMBER_ROUNDS:-0}" -gt 0 ] || skip "in tests/load/members.bats"
     echo "SEED=${SEED:=1}"
     RANDOM=$SEED
     grow_to_three 4

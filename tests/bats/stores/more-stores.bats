@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Other services and web servers, all on loopback. HDFS has tests/hdfs.
+# Other services and web servers, all on loopback. HDFS has tests/clouds/hdfs.
 # run-bats: 35 s
 
 load ../lib

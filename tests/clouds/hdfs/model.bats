@@ -1,12 +1,12 @@
 #!/usr/bin/env bats
 # run-bats: 150 s, once
 # The model check of tests/load/model.bats on HDFS.
-load ../bats/lib
-load ../bats/stores
+load ../../bats/lib
+load ../../bats/stores
 load hadoop
-load ../bats/s3
-load ../bats/writeback
-load ../load/model
+load ../../bats/s3
+load ../../bats/writeback
+load ../../load/model
 
 export MODEL_TIME_UNIT_NS=1000000
 

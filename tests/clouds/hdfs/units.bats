@@ -2,8 +2,8 @@
 # Kerberos under the packaged units: a host of tests/lab runs this build's programs, with a keytab and no other setting. As root.
 # run-bats: 150 s
 
-load ../bats/lib
-load ../lab/lab
+load ../../bats/lib
+load ../../lab/lab
 load hadoop
 
 teardown_file() { :; } # Hadoop ends with the lab

@@ -3,7 +3,7 @@
 load ../bats/lib
 load ../bats/s3
 load ../bats/writeback
-load failures
+load history
 
 @test "random operations under failures: the bucket ends equal to the namespace" {
     random_operations 100000 3 fs --mode fs

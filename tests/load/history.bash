@@ -1,4 +1,4 @@
-# Random operations with write-back, while servers are stopped and killed. `load failures` after `load ../bats/writeback`.
+# Random operations with write-back, while servers are stopped and killed. `load history` after `load ../bats/writeback`.
 
 leader() { # "", "-2" or "-3"
     c node list --json | jq -r '[.[] | select(.role == "master").state] | ["", "-2", "-3"][index("leading")]'

@@ -3,7 +3,7 @@
 load ../bats/lib
 load ../bats/s3
 load ../bats/writeback
-load failures
+load history
 
 @test "random operations under failures with --rw, whose calls would fail without the bucket's server" {
     random_operations 3000 2 rw --rw --param max_staleness=1s

@@ -3,7 +3,7 @@
 # and ROUNDS=n repeats them.
 load ../bats/lib
 load ../bats/wire
-load ../load/campaign
+load campaign
 
 : "${SEED:=1}" "${FAULTS:=kill-master suspend-mount orphan-mount crash-mount kill-journal kill-worker}"
 
