@@ -203,11 +203,6 @@ lacks() {
 TOP_LEVEL=$(awk '$2 == "META_FEATURE_LEVEL" { print $3 }' "$CV_ROOT/meta/format/meta_format.h")
 export TOP_LEVEL
 
-# The leader of the cluster that "c" talks to: 1, 2 or 3. Fails while a new leader is taking over.
-leading_master() {
-    c node list --json | jq -ne '[input[] | select(.role == "master").state] | index("leading") | if . then . + 1 else false end'
-}
-
 # A line of the /metrics of the cluster's worker or master: its number.
 worker_metric() {
     metric_of worker "$1"

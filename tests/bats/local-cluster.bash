@@ -9,6 +9,8 @@
 #   pid_of DAEMON              prints nothing if it does not run
 #   kill_daemon DAEMON         kill -9, and wait until it is gone
 #   kill_and_start DAEMON
+#   leading_master             1, 2 or 3; fails while a new leader is taking over
+#   leader_suffix              the end of its daemons' names: nothing, "-2" or "-3"
 #   set_master NAME VALUE      give all masters an option, and start the cluster again
 
 cluster_new() {
@@ -52,6 +54,17 @@ kill_daemon() {
 kill_and_start() {
     kill_daemon "$1"
     cluster_start
+}
+
+leading_master() {
+    c node list --json |
+        jq -ne '[input[] | select(.role == "master").state] | index("leading") | if . then . + 1 else false end'
+}
+
+leader_suffix() {
+    local n
+    n=$(leading_master) || return
+    [ "$n" = 1 ] || echo "-$n"
 }
 
 set_master() {

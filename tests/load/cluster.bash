@@ -1,12 +1,9 @@
-# What the shows share, behind tests/bats/lib: a cluster of its own in $CLUSTER (short: unix sockets have short names), and
-# killing its daemons. `load cluster` after `load ../bats/lib`.
+# A cluster with a mount, for one test under load. `load cluster` after `load ../bats/lib`.
 #
 #   cluster_begin NAME          directory of the test, a place for the cluster; cv-oracle and its like in PATH
 #   cluster_up [OPTION...]      start what does not run; :/ mounted at ./mnt if there is such a directory
 #   cluster_end                 unmount, stop, remove; the ends of the logs when the test failed
-#   kill_daemon NAME            kill -9, and see it gone: only then may its successor have the directory
 #   masters                     the addresses of all masters, for --masters
-#   leader                      what the node that leads has behind its daemons' names: nothing, "-2", "-3"
 #   whole                       whether everybody is up and follows the leader
 #   needs_fuse                  skip the test where nothing can be mounted
 #   metric NAME                 one number of the worker's page
@@ -40,27 +37,12 @@ masters() {
     awk '/^ *masters:/ { gsub(/[] "[]|masters:/, ""); print }' "$CLUSTER/curvine.yaml"
 }
 
-leader() {
-    local n
-    n=$(cv --dir "$CLUSTER" node list -o json | jq -r '[.[] | select(.role == "master").state] | index("leading") // empty')
-    [ -n "$n" ] || return 1
-    [ "$n" = 0 ] || echo "-$((n + 1))"
-}
-
 whole() {
-    [ "$(cv --dir "$CLUSTER" cluster status -o json | jq -r .status)" = OK ]
+    [ "$(c cluster status -o json | jq -r .status)" = OK ]
 }
 
 needs_fuse() {
     [ -c /dev/fuse ] || skip "no /dev/fuse"
-}
-
-kill_daemon() {
-    local pid
-    pid=$(pid_of "$1")
-    [ -n "$pid" ] || return 0
-    kill -9 "$pid"
-    until_ok 10 gone "$pid"
 }
 
 metric() {

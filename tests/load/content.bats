@@ -38,13 +38,13 @@ is_equal() {
         3) kill_daemon worker; kill_daemon master; kill_daemon journal ;;
         esac
         alive content
-        run -0 cv local up --dir "$CLUSTER" 3>&-
+        run -0 cluster_start
     done
     stop content || { tail -n 50 content.log; false; }
     tail -n 50 content.log
     [ "$stopped" = 0 ]
     is_equal
     for daemon in worker master journal; do kill_daemon "$daemon"; done
-    run -0 cv local up --dir "$CLUSTER" 3>&-
+    run -0 cluster_start
     is_equal
 }

@@ -37,7 +37,7 @@ load_end() {
 # led SIGNAL WHAT: to the journal, the master, or both of the node that leads.
 led() {
     local at pids=()
-    at=$(answer_of 20 leader)
+    at=$(answer_of 20 leader_suffix)
     [ "$2" = master ] || pids+=("$(pid_of "journal$at")")
     [ "$2" = journal ] || pids+=("$(pid_of "master$at")")
     cv-failover signal "$1" --kills "$kills" --what "$2" "${pids[@]}"
@@ -49,10 +49,6 @@ by_turns() {
     echo "${all[$1 % 3]}"
 }
 
-another_leads() {
-    leader > /dev/null
-}
-
 @test "kill -9 of whoever leads: clients notice nothing" {
     cluster_up --masters 3
     load_begin
@@ -60,9 +56,9 @@ another_leads() {
         until_ok 60 whole
         led KILL "$(by_turns $round)"
         for pid in "${hit[@]}"; do until_ok 10 gone "$pid"; done
-        until_ok 30 another_leads
+        until_ok 30 leading_master
         alive load
-        run -0 cv local up --dir "$CLUSTER" 3>&-
+        run -0 cluster_start
     done
     until_ok 60 whole
     load_end
@@ -74,7 +70,7 @@ another_leads() {
     for ((round = 0; round < (FAILOVERS + 2) / 3; round++)); do
         until_ok 60 whole
         led STOP "$(by_turns $round)"
-        until_ok 30 another_leads
+        until_ok 30 leading_master
         cv-failover signal CONT --kills "$kills" --what again "${hit[@]}"
         alive load
     done
@@ -90,7 +86,7 @@ another_leads() {
         led TERM "$(by_turns $round)"
         for pid in "${hit[@]}"; do until_ok 30 gone "$pid"; done
         alive load
-        run -0 cv local up --dir "$CLUSTER" 3>&-
+        run -0 cluster_start
     done
     until_ok 60 whole
     load_end
@@ -112,7 +108,7 @@ newest_table() { # MASTER
         written=$(($(newest_table $name) - before))
         echo "$name wrote $written files"
         [ $written -lt 60 ]
-        run -0 cv local up --dir "$CLUSTER" 3>&-
+        run -0 cluster_start
     done
     load_end
 }
@@ -133,7 +129,7 @@ newest_table() { # MASTER
         until_ok 60 go_on
         alive oracle
         alive held
-        run -0 cv local up --dir "$CLUSTER" 3>&-
+        run -0 cluster_start
     done
     for name in oracle held; do
         stop $name || { tail -n 50 $name.log; false; }

@@ -1,9 +1,5 @@
 # Random operations with write-back, while servers are stopped and killed. `load history` after `load ../bats/writeback`.
 
-leader() { # "", "-2" or "-3"
-    c node list --json | jq -r '[.[] | select(.role == "master").state] | ["", "-2", "-3"][index("leading")]'
-}
-
 random_operations() { # COUNT KINDS_OF_FAILURES KIND OPTION...
     local failures=0 until port
     echo "SEED=${SEED:=1}"
@@ -13,9 +9,7 @@ random_operations() { # COUNT KINDS_OF_FAILURES KIND OPTION...
     until_ok 20 grep -q ready relay.log
     s3_params[1]=endpoint=http://127.0.0.1:$port
     up --masters 3
-    cv local down --dir c
-    sed -i '/^master:/a \  session_timeout_ms: 15s' c/curvine*.yaml # each leader lives long enough to end dead sessions
-    cluster_start
+    set_master session_timeout_ms 15s # each leader lives long enough to end dead sessions
     attach --param fence=3s "${@:4}"
     mkdir reference
     ls m
@@ -24,7 +18,7 @@ random_operations() { # COUNT KINDS_OF_FAILURES KIND OPTION...
         until=$((SECONDS + 12))
         while alive twin && [ $SECONDS -lt $until ]; do sleep 0.2; done
         case $((failures++ % $2)) in
-        0) kill_and_start "master$(leader)" ;;
+        0) kill_and_start "master$(answer_of 20 leader_suffix)" ;;
         1) kill_and_start worker ;;
         2) s3_stop; s3_restart ;; # with TERM: this server writes an object and its metadata in several steps
         esac
@@ -34,8 +28,8 @@ random_operations() { # COUNT KINDS_OF_FAILURES KIND OPTION...
     cat twin.log
     [ "$stopped" = 0 ]
     until_ok 120 is_equal
-    until_ok 10 sql_is "select pending, (select count(*) from objects) from mounts" "0|0" "$(leader)"
-    sql_is "pragma integrity_check" ok "$(leader)"
+    until_ok 10 sql_is "select pending, (select count(*) from objects) from mounts" "0|0" "$(answer_of 20 leader_suffix)"
+    sql_is "pragma integrity_check" ok "$(answer_of 20 leader_suffix)"
     count_is spared 0
     echo "# $failures failures; $(is_equal); $(c sync status --json | jq -c '.[0]')" >&3
     stop relay

@@ -35,7 +35,7 @@ acknowledged() {
         2) kill_daemon master; kill_daemon journal ;;
         esac
         alive oracle
-        run -0 cv local up --dir "$CLUSTER" 3>&-
+        run -0 cluster_start
     done
     count=$(grep -c E oracle.ack)
     until_ok 60 acknowledged $((count + 100))

@@ -39,14 +39,6 @@ round() {
         --library "env CURVINE_CONFIG=$PWD/c/curvine.yaml $CV_TOOLS/cv-library" --gateway --without "$WITHOUT"
 }
 
-kill_and_start() { # DAEMON
-    local pid
-    pid=$(pid_of "$1")
-    kill -9 "$pid"
-    tail --pid="$pid" -s 0.05 -f /dev/null
-    cv local up --dir c 3>&- >/dev/null
-}
-
 # The first worker gets memory and a slow disk. Each further call replaces that disk, so its blocks move during the next round.
 change_volumes() {
     local dirs="\"[MEM:16MiB]$PWD/mem\", \"[SSD:16MiB]$PWD/c/worker\", \"[HDD:1GiB]$PWD/hdd$rounds\""
@@ -71,7 +63,7 @@ rounds_with_failures() {
     [ -z "${tiers:-}" ] || change_volumes
     kill -9 "$(pid_of worker)"
     round
-    cv local up --dir c 3>&- >/dev/null
+    cluster_start >/dev/null
     round
     twin compare reference m,m2
 }

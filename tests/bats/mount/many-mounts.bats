@@ -26,12 +26,6 @@ teardown() {
     rm -rf "$CLUSTER"
 }
 
-kill_leader() {
-    local n
-    n=$(c node list -o json | jq -ne '[input[] | select(.role == "master").state] | index("leading")') || return
-    kill -9 "$(c local status -o json | jq "[.[] | select(.daemon | startswith(\"cv-master\"))][$n].pid")"
-}
-
 has_grown() {
     [ "$(stat -c %s m0/log)" -gt "$1" ]
 }
@@ -40,7 +34,7 @@ has_grown() {
     "$CV_ROOT/tests/tools/many-hosts" append 100 "${mounts[@]}" 3>&- &
     local load=$!
     until_ok 60 has_grown 5000
-    until_ok 20 kill_leader
+    kill_daemon "master$(answer_of 20 leader_suffix)"
     wait "$load"
     mkdir m0/later reference
     run -0 "$CV_ROOT/tests/tools/model-twin" change reference "$(printf %s/later, "${mounts[@]}")" 3 60 --mix caches
