@@ -15,7 +15,7 @@ PLACES=(plain behind through)
 
 setup_file() {
     s3_install
-    OLD=$("$CV_ROOT/tests/compat/build-release" "${RELEASE:-44b6f37a}" 3>&-)
+    OLD=$("$CV_ROOT/tests/compat/build-release" "${RELEASE:-}" 3>&-)
     export OLD
 }
 

@@ -17,7 +17,7 @@ teardown() { lab_end_test; }
 # Today's packages with the programs of the release, under a lower version.
 pack_release() {
     local bin package program version
-    bin=$("$LAB_SOURCE/tests/compat/build-release" 44b6f37a 3>&-)
+    bin=$("$LAB_SOURCE/tests/compat/build-release" 3>&-)
     mkdir "$OLD"
     for package in "$PACKAGES"/curvine-{common,journal,master,worker,gateway,client}_*.deb; do
         version=$(dpkg-deb --field "$package" Version)

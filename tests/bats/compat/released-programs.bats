@@ -1,11 +1,12 @@
 #!/usr/bin/env bats
-# The programs of the last release work beside today's: its clients at today's feature level, and its daemons during an upgrade.
-# run-bats: 80 s, long, once, disk
+# The programs of 0.3 and 0.4 work beside today's: their clients at today's feature level, and their daemons during an
+# upgrade.
+# run-bats: 140 s, long, once, disk
 load ../lib
 load ../replicas
 
 setup_file() {
-    OLD=$("$CV_ROOT/tests/compat/build-release" 3>&-)
+    OLD=$("$CV_ROOT/tests/compat/build-release" f159ccbd 3>&-)
     export OLD
 }
 
@@ -39,7 +40,7 @@ upgrade() { # DAEMON
     c local up
 }
 
-@test "a cluster is upgraded daemon by daemon, and its old mount and cv work at each step" {
+upgrade_daemon_by_daemon() {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     old cluster 2
     attach_and_mount
@@ -56,6 +57,15 @@ upgrade() { # DAEMON
     old c fs put -r in :/through/in
     old all_is_there :/through/in
     c fsck
+}
+
+@test "a cluster of 0.3 is upgraded daemon by daemon, and its old mount and cv work at each step" {
+    upgrade_daemon_by_daemon
+}
+
+@test "so is a cluster of the last release" {
+    OLD=$("$CV_ROOT/tests/compat/build-release" 3>&-)
+    upgrade_daemon_by_daemon
 }
 
 check_xattrs() { # DAEMON that is upgraded first, the other one, the value of user.shared in between
