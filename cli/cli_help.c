@@ -124,6 +124,7 @@ void cli_help_all(FILE *to)
     print_flags(cli_global_flags, to);
     fprintf(to, "\nExit status: %s\n%s\nMore on a command, with examples: cv help COMMAND\n", exit_statuses,
             json_errors);
+    fprintf(to, "Pages that messages name: /usr/share/doc/curvine-common, or docs/ in a clone\n");
 }
 
 void cli_help_family(const char *first, FILE *to)
