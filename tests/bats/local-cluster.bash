@@ -10,7 +10,7 @@
 #   kill_daemon DAEMON         kill -9, and wait until it is gone
 #   kill_and_start DAEMON
 #   leading_master             1, 2 or 3; fails while a new leader is taking over
-#   leader_suffix              the end of its daemons' names: nothing, "-2" or "-3"
+#   leader_suffix              waits for it, and prints the end of its daemons' names: nothing, "-2" or "-3"
 #   set_master NAME VALUE      give all masters an option, and start the cluster again
 
 cluster_new() {
@@ -63,7 +63,7 @@ leading_master() {
 
 leader_suffix() {
     local n
-    n=$(leading_master) || return
+    n=$(answer_of 20 leading_master) || return
     [ "$n" = 1 ] || echo "-$n"
 }
 

@@ -37,7 +37,7 @@ load_end() {
 # led SIGNAL WHAT: to the journal, the master, or both of the node that leads.
 led() {
     local at pids=()
-    at=$(answer_of 20 leader_suffix)
+    at=$(leader_suffix)
     [ "$2" = master ] || pids+=("$(pid_of "journal$at")")
     [ "$2" = journal ] || pids+=("$(pid_of "master$at")")
     cv-failover signal "$1" --kills "$kills" --what "$2" "${pids[@]}"

@@ -18,7 +18,7 @@ random_operations() { # COUNT KINDS_OF_FAILURES KIND OPTION...
         until=$((SECONDS + 12))
         while alive twin && [ $SECONDS -lt $until ]; do sleep 0.2; done
         case $((failures++ % $2)) in
-        0) kill_and_start "master$(answer_of 20 leader_suffix)" ;;
+        0) kill_and_start "master$(leader_suffix)" ;;
         1) kill_and_start worker ;;
         2) s3_stop; s3_restart ;; # with TERM: this server writes an object and its metadata in several steps
         esac
@@ -28,8 +28,8 @@ random_operations() { # COUNT KINDS_OF_FAILURES KIND OPTION...
     cat twin.log
     [ "$stopped" = 0 ]
     until_ok 120 is_equal
-    until_ok 10 sql_is "select pending, (select count(*) from objects) from mounts" "0|0" "$(answer_of 20 leader_suffix)"
-    sql_is "pragma integrity_check" ok "$(answer_of 20 leader_suffix)"
+    until_ok 10 sql_is "select pending, (select count(*) from objects) from mounts" "0|0" "$(leader_suffix)"
+    sql_is "pragma integrity_check" ok "$(leader_suffix)"
     count_is spared 0
     echo "# $failures failures; $(is_equal); $(c sync status --json | jq -c '.[0]')" >&3
     stop relay

@@ -130,7 +130,7 @@ kill_in_turn() {
             [ ! -e enough ] || return 0
             case $name in
             paused-*) pause_daemon "${name#paused-}" ;;
-            leading-*) kill_daemon "${name#leading-}$(answer_of 20 leader_suffix)" ;;
+            leading-*) kill_daemon "${name#leading-}$(leader_suffix)" ;;
             *) kill_daemon "$name" ;;
             esac
             cluster_up

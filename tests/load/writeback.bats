@@ -24,7 +24,7 @@ has_parts() {
     until_ok 60 has_parts
     keys_are ""
     kill_and_start worker
-    kill_and_start "master$(answer_of 20 leader_suffix)"
+    kill_and_start "master$(leader_suffix)"
     saved
     s3_get data large | cmp - large
     [ "$(count sent_bytes)" -le $((60 << 20)) ]

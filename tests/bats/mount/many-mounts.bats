@@ -34,7 +34,7 @@ has_grown() {
     "$CV_ROOT/tests/tools/many-hosts" append 100 "${mounts[@]}" 3>&- &
     local load=$!
     until_ok 60 has_grown 5000
-    kill_daemon "master$(answer_of 20 leader_suffix)"
+    kill_daemon "master$(leader_suffix)"
     wait "$load"
     mkdir m0/later reference
     run -0 "$CV_ROOT/tests/tools/model-twin" change reference "$(printf %s/later, "${mounts[@]}")" 3 60 --mix caches

@@ -8,7 +8,8 @@ In each round one mount makes a new directory, and one process on each mount wor
     counter    all raise it under a lock; each finds what the last one left
     log        all append; each acknowledged record is there once, after those acknowledged before it began
     claims     all create the same names with O_EXCL; one wins each
-    history    each changes a tree of its own; an orphaned mount leaves all its changes, a crashed one a prefix with all that it synced
+    history    each changes a tree of its own; an orphaned mount leaves all its changes,
+               a crashed one a prefix with all that it synced
 """
 from __future__ import annotations
 
