@@ -102,6 +102,7 @@ bats-long: export FILE_SECONDS ?= 1800
 bats-long: released-programs
 released-programs:
 	@tests/compat/build-release > /dev/null
+	@tests/compat/build-release f159ccbd > /dev/null
 
 # The programs as sanitizers see them (the libraries are those of "make san"), and the loads by the ordinary build.
 run_load = CV_BIN=$(abspath build/san-address/bin) CV_TOOLS=$(abspath $(O)/tools) FILTER="$(T)"
@@ -135,24 +136,27 @@ accept-faults_files   := partitions disks
 accept-mounts_files   := hosts writeback
 accept-history_files  := history
 accept-bucket_files   := bucket
-accept_files          := $(filter-out $(foreach part,$(filter accept-%,$(long_parts)),$($(part)_files)),\
-    $(basename $(notdir $(wildcard tests/accept/*.bats))))
+load_files            := bytes failures model campaign
+accept_files          := $(filter-out $(load_files) $(foreach part,$(filter accept-%,$(long_parts)),$($(part)_files)),\
+    $(basename $(notdir $(wildcard tests/load/*.bats))))
 .PHONY: accept accept-failover accept-faults accept-mounts accept-history accept-bucket accept-short soak hdfs power
-accept: ## acceptance tests: kill loops with an oracle, applications (T=kill: any one file of tests/accept; KILLS=30)
+accept: ## acceptance tests: kill loops with an oracle, applications (T=kill: any one file of tests/load; KILLS=30)
 accept-failover: ## the same for failovers, members and snapshots (FAILOVERS=100)
 accept-faults: ## the same for network partitions and failing disks (CUTS=10)
 accept-mounts: ## the same for many mounts and for write-back
 accept-history: ## the same for a long history of write-back under failures (OPERATIONS=100000 SEED=1)
 accept-bucket: ## the same for reading a bucket (OBJECTS=10000 LARGEST=1073741824)
 accept accept-failover accept-faults accept-mounts accept-history accept-bucket: all tools
-	@KILLS=$(or $(KILLS),30) $(run_alone) $(patsubst %,tests/accept/%.bats,$(or $(T),$($@_files)))
+	@KILLS=$(or $(KILLS),30) $(run_alone) $(patsubst %,tests/load/%.bats,$(or $(T),$($@_files)))
+
+accept: python-install
 
 accept-short: all tools ## a few minutes of them
 	@KILLS=$(or $(KILLS),6) OBJECTS=$(or $(OBJECTS),300) LARGEST=$(or $(LARGEST),70000000) FAILOVERS=$(or $(FAILOVERS),6) ROUNDS=2 SNAPSHOT_MB=200 \
-	    $(run_alone) $(patsubst %,tests/accept/%.bats,kill bucket damage failover members snapshot)
+	    $(run_alone) $(patsubst %,tests/load/%.bats,kill bucket damage failover members snapshot)
 	@CUTS=2 FILTER='^(the leader.*both|clients|one way: a leader|fsync.*leader|the disk of the leader.s master|the disks of all)' \
-	    $(run_alone) tests/accept/partitions.bats tests/accept/disks.bats
-	@FILTER='^(git|tar|SQLite|fio)' $(run_alone) tests/accept/apps.bats
+	    $(run_alone) tests/load/partitions.bats tests/load/disks.bats
+	@FILTER='^(git|tar|SQLite|fio)' $(run_alone) tests/load/apps.bats
 
 .PHONY: upgrade
 upgrade: all tools servers ## a rolling upgrade from the last release under load, and the way back; as root (SEED=n)
@@ -163,11 +167,11 @@ released-tests: all tools servers python-install java-deps rust-deps ## the test
 	@CV_BIN=$(O)/bin tests/compat/released-tests $(T)
 
 soak: all ## a snapshot of 5 GB under load
-	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/accept/snapshot.bats
+	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/load/snapshot.bats
 
 hdfs: all tools ## HDFS against Hadoop's own NameNodes, DataNode and HttpFS; needs java and mvn
 	packaging/deps.sh java
-	@$(run_alone) tests/hdfs/*.bats
+	@$(run_alone) tests/clouds/hdfs/*.bats
 
 .PHONY: clouds clouds-model namesakes-jobs
 cloud_files := $(or $(T),stores appends rules credentials cluster publish connectors namesakes)
@@ -313,7 +317,7 @@ clang-all: ## clang builds the programs without a warning
 scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
 lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
-	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/engines/*.py tests/bench/*.py tests/clouds/mocks tests/load/campaign
+	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/engines/*.py tests/bench/*.py tests/clouds/mocks tests/load/campaign tests/tools/model
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
 	    tests/affected tests/check-text tests/check-flags packaging/site/gather tests/bench/update-page \
 	    tests/bench/beside-refused tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases tests/gateway/attached tests/gateway/differential

@@ -3,7 +3,7 @@
 load ../bats/lib
 load ../bats/s3
 load ../bats/writeback
-load failures
+load history
 
 @test "random operations under failures with --rw, whose calls would fail without the bucket's server" {
     random_operations 3000 2 rw --rw --param max_staleness=1s
@@ -24,7 +24,7 @@ has_parts() {
     until_ok 60 has_parts
     keys_are ""
     kill_and_start worker
-    kill_and_start "master$(leader)"
+    kill_and_start "master$(leader_suffix)"
     saved
     s3_get data large | cmp - large
     [ "$(count sent_bytes)" -le $((60 << 20)) ]
