@@ -231,8 +231,8 @@ void put_inode_unseen(struct run *u, const struct meta_inode *i)
 
 void put_inode(struct run *u, const struct meta_inode *i)
 {
+    notice_inode(u, i); /* it compares with the old row */
     put_inode_unseen(u, i);
-    notice_inode(u, i);
 }
 
 void put_no_inode(struct run *u, const struct meta_inode *i)

@@ -5,12 +5,15 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "base/hash.h"
+#include "meta/meta_path.h"
 #include "wire/catalog.h"
 #include "wire/meta_flags.h"
 
 #define GROUPS_MAX (1u << 24) /* for up to a billion inodes */
 #define REST_NS    (LEASE_TERM_MS * NS_PER_MS)
-#define SWEEP      4 /* ended recalls that each new one frees */
+#define PATH_NS    (600 * NS_PER_S) /* a ticket may have been made with another key */
+#define SWEEP      4                /* ended recalls that each new one frees */
 
 static_assert(CATALOG_GROUP_INODES == 64, "a group has a word of bits");
 
@@ -39,17 +42,24 @@ bool catalog_covers(const struct run *u, uint32_t attachment)
     return has_ufs(u, attachment);
 }
 
+uint64_t rights_hash(const struct meta_inode *i)
+{
+    const uint32_t numbers[] = {i->mode, i->uid, i->gid};
+    return hash_bytes(hash_bytes(0, numbers, sizeof(numbers)), i->acl.p, i->acl.n);
+}
+
 static uint64_t silence_ns(const struct run *u)
 {
     return ((uint64_t)u->m->options.session_ms + u->m->options.lease_ms + CATALOG_REGISTER_MS) * NS_PER_MS;
 }
 
+/* Holders of paths get an ordinary notice, which clients of all releases know. */
 static void tell_holders(struct leases *t, struct lease_change *c, uint64_t attachments)
 {
     leases_changed(t, c, 0);
     list_for_each (e, &t->all_holders) {
         const struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
-        if (h->catalogs & attachments)
+        if ((c->notice.kind == NOTICE_INODE ? h->paths : h->catalogs) & attachments)
             leases_tell(t, c, h->link.key);
     }
 }
@@ -69,6 +79,14 @@ static bool any_has_missed(const struct leases *t, const struct catalog_group *g
     return false;
 }
 
+static struct catalog_group *keep_if_used(struct leases *t, struct catalog_group *g)
+{
+    if (g->recall || g->given || g->passed || g->reached || g->outdated)
+        return g;
+    leases_group_free(t, g);
+    return NULL;
+}
+
 /* Let time pass for its recall. NULL: the group is forgotten. Kernels show what catalogs gave them for a lease. */
 static struct catalog_group *advance(const struct run *u, struct leases *t, struct catalog_group *g, uint64_t now_ns)
 {
@@ -83,8 +101,9 @@ static struct catalog_group *advance(const struct run *u, struct leases *t, stru
     g->given = 0;
     if (now_ns < r->changed_ns + REST_NS)
         return g;
-    leases_group_free(t, g);
-    return NULL;
+    list_remove(&r->of_age);
+    free(take(g->recall));
+    return keep_if_used(t, g);
 }
 
 static struct catalog_group *group_of(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode,
@@ -125,24 +144,43 @@ bool catalog_has(const struct run *u, const struct meta_inode *i)
 void catalog_inode_ended(const struct run *u, const struct meta_inode *i)
 {
     uint64_t now_ns;
-    struct leases *t = i->ufs_at.n ? lock(u, &now_ns) : NULL;
+    struct leases *t = i->ufs_at.n || S_ISDIR(i->mode) ? lock(u, &now_ns) : NULL;
     if (!t)
         return;
     struct catalog_group *g = group_of(u, t, i->attachment, i->id, now_ns);
-    if (g && !(g->given &= ~bit_of(i->id)) && !g->recall)
-        leases_group_free(t, g);
+    if (g) {
+        g->given &= ~bit_of(i->id);
+        g->reached &= ~bit_of(i->id);
+        g->outdated &= ~bit_of(i->id);
+        keep_if_used(t, g);
+    }
     unlock(u);
 }
 
 /* ---- granting ---- */
 
-static bool give(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode, uint64_t now_ns)
+/* NULL: no room. */
+static struct catalog_group *group_get(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode,
+                                       uint64_t now_ns)
 {
     struct catalog_group *g = group_of(u, t, attachment, inode, now_ns);
     if (!g && t->groups.count < GROUPS_MAX && (g = calloc(1, sizeof(*g)))) {
         g->attachment = attachment;
         link_table_add(&t->groups, &g->link, inode / CATALOG_GROUP_INODES);
     }
+    return g;
+}
+
+/* NULL: the caller gets no leases. */
+static struct lease_holder *holder_of(const struct run *u, const struct leases *t, uint64_t now_ns)
+{
+    struct lease_holder *h = leases_holder(t, u->q->caller.session);
+    return h && now_ns < h->until_ns && h->listens == LISTENS_LEASES ? h : NULL;
+}
+
+static bool give(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode, uint64_t now_ns)
+{
+    struct catalog_group *g = group_get(u, t, attachment, inode, now_ns);
     if (!g || g->recall)
         return false;
     g->given |= bit_of(inode);
@@ -157,8 +195,8 @@ void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a)
     struct leases *t = lock(u, &now_ns);
     if (!t)
         return;
-    struct lease_holder *h = leases_holder(t, u->q->caller.session);
-    if (h && now_ns < h->until_ns && h->listens == LISTENS_LEASES) {
+    struct lease_holder *h = holder_of(u, t, now_ns);
+    if (h) {
         h->catalogs |= a->entries.count ? bit_of(a->attachment) : 0;
         rec_for_each (catalog_entry, e, &a->entries)
             if (!give(u, t, a->attachment, e.attr.inode, now_ns) ||
@@ -168,6 +206,71 @@ void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a)
         a->stamp = t->stamp;
     }
     unlock(u);
+}
+
+/* Changes in own directories send no notices. A walk takes those of other sessions back. */
+void catalog_path_add(const struct run *u, struct catalog_path *p, const struct meta_inode *directory,
+                      uint64_t staleness_ns)
+{
+    p->refused |= p->count == array_size(p->steps) || directory->own_session == u->q->caller.session;
+    if (!p->refused)
+        p->steps[p->count++] = (struct catalog_step){directory->id, staleness_ns, directory->attachment};
+}
+
+/* Walks in the last fifth of max_staleness renew the listing of the file's directory. */
+static uint64_t fresh_until_ns(const struct run *u, const struct catalog_step *s, bool is_last)
+{
+    if (s->staleness_ns == UINT64_MAX)
+        return UINT64_MAX;
+    const uint64_t looked_ns = is_last ? 0 : fresh_at(&u->m->looked, s[1].directory);
+    const uint64_t at_ns = max(fresh_at(&u->m->listed, s->directory), looked_ns);
+    return at_ns ? at_ns + (is_last ? s->staleness_ns / 5 * 4 : s->staleness_ns) : 0;
+}
+
+static uint64_t *directory_state(struct leases *t, uint64_t directory)
+{
+    return &t->states.directories[directory % array_size(t->states.directories)];
+}
+
+static uint64_t state_for(const struct leases *t, uint64_t *shared, uint64_t id, uint64_t now_ns)
+{
+    *shared = *shared ?: hash_u64(hash_u64(t->stamp) + now_ns);
+    return hash_u64(*shared + id);
+}
+
+static void give_path(const struct run *u, struct leases *t, const struct catalog_path *p, struct catalog_state *s)
+{
+    const struct catalog_step *last = &p->steps[p->count - 1];
+    struct lease_holder *h = holder_of(u, t, s->now_ns);
+    s->until_ns = s->now_ns + PATH_NS;
+    for (const struct catalog_step *step = p->steps; step <= last; step++) {
+        struct catalog_group *g = group_get(u, t, step->attachment, step->directory, s->now_ns);
+        if (!g)
+            return;
+        g->passed |= bit_of(step->directory);
+        g->reached |= step == last ? bit_of(step->directory) : 0;
+        s->until_ns = min(s->until_ns, fresh_until_ns(u, step, step == last));
+    }
+    s->directory_state = state_for(t, directory_state(t, last->directory), last->directory, s->now_ns);
+    if (!h)
+        return;
+    h->paths |= bit_of(last->attachment);
+    s->attachment_state = state_for(t, &t->states.attachments[last->attachment % 64], last->attachment, s->now_ns);
+}
+
+struct text catalog_grant_path(const struct run *u, const struct catalog_path *p, const struct meta_inode *file)
+{
+    struct catalog_state s = {.directory = file->parent};
+    uint8_t bytes[CATALOG_STATE_SIZE];
+    const bool is_only_path = p->count && file->nlink == 1 && file->parent == p->steps[p->count - 1].directory;
+    struct leases *t = is_only_path && catalog_covers(u, file->attachment) ? lock(u, &s.now_ns) : NULL;
+    if (!t)
+        return TEXT("");
+    give_path(u, t, p, &s);
+    unlock(u);
+    catalog_state_encode(&s, bytes);
+    u->q->data.n = 0;
+    return buf_append(&u->q->data, bytes, sizeof(bytes)) < 0 ? TEXT("") : key_of(u->q->data.p, sizeof(bytes));
 }
 
 /* ---- recalling ---- */
@@ -180,9 +283,11 @@ static bool is_change(const struct meta_request *q)
 static void sweep(const struct run *u, struct leases *t, uint64_t now_ns)
 {
     unsigned left = SWEEP;
-    list_for_each_safe (e, &t->recalls)
-        if (!left-- || advance(u, t, list_entry(e, struct catalog_recall, of_age)->group, now_ns))
+    list_for_each_safe (e, &t->recalls) {
+        const struct catalog_group *g = advance(u, t, list_entry(e, struct catalog_recall, of_age)->group, now_ns);
+        if (!--left || (g && g->recall))
             break;
+    }
 }
 
 /* The session that wants the change is called like any other. */
@@ -233,12 +338,60 @@ static bool may_lose_name(const struct meta_request *q, const struct meta_inode 
                                  q->type == MSG_publish);
 }
 
+static bool stays_passable(const struct run *u, const struct lease_change *cause, const struct meta_inode *dir)
+{
+    struct meta_inode old;
+    return !cause->notice.name.n && !may_lose_name(u->q, dir) && meta_path_inode(u->m, dir->id, &old) &&
+           old.parent == dir->parent && rights_hash(&old) == rights_hash(dir);
+}
+
+/* Returns whether holders must hear of it. For one lease, a further change waits for them like the first. */
+static bool outdate_paths(const struct run *u, struct leases *t, const struct lease_change *cause,
+                          const struct meta_inode *i)
+{
+    const uint64_t directory = S_ISDIR(i->mode) ? i->id : i->parent, bit = bit_of(directory);
+    struct catalog_group *g = group_of(u, t, i->attachment, directory, cause->now_ns);
+    if (!g)
+        return false;
+    if (cause->now_ns >= g->outdated_ns + t->session_ns)
+        g->outdated = 0;
+    uint64_t *given = S_ISDIR(i->mode) ? &g->passed : &g->reached;
+    if (!((*given | g->outdated) & bit) || (S_ISDIR(i->mode) && stays_passable(u, cause, i)))
+        return false;
+    if (!(*given & bit))
+        return true;
+    *given &= ~bit;
+    g->outdated |= bit;
+    g->outdated_ns = cause->now_ns;
+    if (!S_ISDIR(i->mode))
+        *directory_state(t, directory) = 0;
+    if (catalog_covers(u, i->attachment))
+        t->states.attachments[i->attachment % 64] = 0;
+    else
+        catalog_all_changed(t, false);
+    return true;
+}
+
+void catalog_all_changed(struct leases *t, bool files)
+{
+    memset(t->states.attachments, 0, sizeof(t->states.attachments));
+    if (files)
+        memset(t->states.directories, 0, sizeof(t->states.directories));
+}
+
+/* After any ordinary notice, a client asks for the states of its tickets again. */
 void catalog_inode_changed(const struct run *u, struct leases *t, const struct lease_change *cause,
                            const struct meta_inode *i)
 {
-    if (!catalog_covers(u, i->attachment) || standing_in(u, t, i, cause->now_ns) == NOT_GIVEN)
-        return;
+    const bool is_covered = catalog_covers(u, i->attachment);
     struct lease_change c = *cause;
+    if ((is_covered || S_ISDIR(i->mode)) && outdate_paths(u, t, cause, i)) {
+        c.notice = (struct rec_notice){.kind = NOTICE_INODE, .inode = META_ROOT};
+        tell_holders(t, &c, is_covered ? bit_of(i->attachment) : UINT64_MAX);
+    }
+    if (!is_covered || standing_in(u, t, i, cause->now_ns) == NOT_GIVEN)
+        return;
+    c = *cause;
     c.notice.kind = may_lose_name(u->q, i) ? NOTICE_CATALOG_NAME : NOTICE_CATALOG;
     tell_holders(t, &c, bit_of(i->attachment));
 }

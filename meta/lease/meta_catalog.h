@@ -8,15 +8,34 @@
  * silent session lasts. A client's change waits instead, until the holders have told their open files:
  *
  *      given --(a change comes)--> recalling --(all have answered)--> recalled --(no change for 30 s)--> forgotten
+ *
+ * For a ticket, a walk gives out the directories of its path. Tickets outlive sessions, so a change also renews their
+ * states. They keep no file open, so they need no recall.
  */
 #pragma once
 
 #include "meta/meta_core.h"
 
 bool catalog_covers(const struct run *u, uint32_t attachment);
+/* Of all that decides who may read or search it. */
+uint64_t rights_hash(const struct meta_inode *i);
 
 /* Lease the entries of this page: sets holder, stamp and recalled. Without entries, only the first two. */
 void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a);
+
+/* The directories that a walk has passed. */
+struct catalog_path {
+    bool refused;
+    uint32_t count;
+    struct catalog_step {
+        uint64_t directory, staleness_ns;
+        uint32_t attachment;
+    } steps[32];
+};
+void catalog_path_add(const struct run *u, struct catalog_path *p, const struct meta_inode *directory,
+                      uint64_t staleness_ns);
+/* Lease the path to this file. Returns its catalog_state, in the request's data, or nothing. */
+struct text catalog_grant_path(const struct run *u, const struct catalog_path *p, const struct meta_inode *file);
 
 /* The request is about this inode. Errors: -CV_OWNED it would change it, and its group is being recalled. */
 int catalog_recall(const struct run *u, const struct meta_inode *i);
@@ -26,6 +45,8 @@ bool catalog_has(const struct run *u, const struct meta_inode *i);
 /* With the table of leases locked. cause: the ordinary notice. */
 void catalog_inode_changed(const struct run *u, struct leases *t, const struct lease_change *cause,
                            const struct meta_inode *i);
+/* The same, after a NOTICE_ALL. files: they may have changed without a notice of their own. */
+void catalog_all_changed(struct leases *t, bool files);
 /* Its row is deleted. */
 void catalog_inode_ended(const struct run *u, const struct meta_inode *i);
 

@@ -4,7 +4,6 @@
 
 #include "meta/access/meta_acl.h"
 #include "meta/lease/meta_catalog.h"
-#include "meta/lease/meta_watch.h"
 
 void meta_on_leases(struct meta *m, const struct meta_lease_lock *lock)
 {
@@ -84,7 +83,6 @@ void notice_inode(const struct run *u, const struct meta_inode *i)
         if (opener != c.session)
             leases_tell(t, &c, opener);
     }
-    watch_inode_changed(t, &c, i);
     catalog_inode_changed(u, t, &c, i);
     unlock(u);
 }
@@ -92,11 +90,8 @@ void notice_inode(const struct run *u, const struct meta_inode *i)
 void notice_name(const struct run *u, uint64_t directory, struct text name)
 {
     struct lease_change c = {.notice = {.kind = NOTICE_NAME, .inode = directory, .name = name}};
-    struct leases *t = u->logged ? NULL : change_begin(u, &c, lease_on_names(directory));
-    if (!t)
-        return;
-    watch_name_changed(t, &c, directory, name);
-    unlock(u);
+    if (!u->logged && change_begin(u, &c, lease_on_names(directory)))
+        unlock(u);
 }
 
 void notice_all(const struct run *u)
@@ -104,7 +99,7 @@ void notice_all(const struct run *u)
     struct leases *t = change_begin(u, &(struct lease_change){.notice.kind = NOTICE_ALL}, 0);
     if (!t)
         return;
-    watch_all_changed(t, u->q->type == MSG_fsck_repair);
+    catalog_all_changed(t, u->q->type == MSG_fsck_repair);
     unlock(u);
 }
 

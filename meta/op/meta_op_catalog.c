@@ -4,7 +4,6 @@
 #include "meta/lease/meta_catalog.h"
 #include "meta/lease/meta_own.h"
 #include "meta/access/meta_subtree.h"
-#include "meta/lease/meta_watch.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"

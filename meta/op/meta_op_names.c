@@ -4,13 +4,13 @@
 
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_subtree.h"
-#include "meta/lease/meta_watch.h"
+#include "meta/lease/meta_catalog.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback.h"
 #include "wire/objects.h"
-#include "wire/watch.h"
+#include "wire/catalog.h"
 
 /* A holder hears when a listing changes the name. So only max_staleness limits it, less the last fifth, in which uses renew the listing. */
 static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *i)
@@ -88,9 +88,9 @@ int op_walk(struct run *u)
     struct msg_walk_answer *a = &u->q->answer.walk;
     struct text path = msg->path, name;
     struct meta_inode i, next;
-    struct watch_path watch; /* its steps are not cleared: most walks need none */
-    watch.refused = !(msg->head.flags & OP_WATCH);
-    watch.count = 0;
+    struct catalog_path passed; /* its steps are not cleared: most walks need none */
+    passed.refused = !(msg->head.flags & OP_FOR_TICKET);
+    passed.count = 0;
     if (path.n > 4096)
         return -ENAMETOOLONG;
     int r = see_target(u, msg->start, &i);
@@ -101,8 +101,8 @@ int op_walk(struct run *u)
         }
         if (!S_ISDIR(i.mode))
             return -ENOTDIR;
-        if (!watch.refused)
-            watch_step(u, &watch, &i, name, max_staleness_in(u, &i));
+        if (!passed.refused)
+            catalog_path_add(u, &passed, &i, max_staleness_in(u, &i));
         see_release(u, 0);
         u->q->acks = 0; /* of the last directory, and what is there */
         r = subtree_check_step(u, i.id, name);
@@ -119,7 +119,7 @@ int op_walk(struct run *u)
         return r;
     attr_fill(u, &a->attr, &i);
     a->rest = path;
-    a->target = !watch.refused && S_ISREG(i.mode) && has_ufs(u, i.attachment) ? watch_start(u, &watch, &i) : i.target;
+    a->target = !passed.refused && S_ISREG(i.mode) ? catalog_grant_path(u, &passed, &i) : i.target;
     a->lease_ms = lease_ms(u);
     return 0;
 }

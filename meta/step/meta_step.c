@@ -17,7 +17,6 @@
 #include "wire/catalog.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
-#include "wire/watch.h"
 #include "attachment/object_growth.h"
 
 #define WITNESSES_MAX 8u /* that one request tries: a whole tree may be gone */
@@ -581,7 +580,7 @@ void lease_cover(const struct run *u, const struct meta_inode *i)
     struct lease_ticket *ticket = &u->q->ticket;
     if (ticket->refused)
         return;
-    ticket->refused = u->q->replayed || (u->q->op->has_head && u->q->message.head.flags & OP_WATCH) ||
+    ticket->refused = u->q->replayed || (u->q->op->has_head && u->q->message.head.flags & OP_FOR_TICKET) ||
                       (S_ISDIR(i->mode) && may(&u->q->caller, i, MAY_READ) < 0);
     ticket->mark.of_store |= max_staleness_ns(u, i->attachment) != UINT64_MAX;
     notice_shown(u, i);

@@ -408,7 +408,7 @@ void leases_reset(struct leases *t, uint64_t now_ns)
         holder_free(t, list_entry(e, struct lease_holder, of_all));
     list_for_each_safe (e, &t->by_age)
         lease_free(t, list_entry(e, struct lease, of_age));
-    free(take(t->watches));
+    memset(&t->states, 0, sizeof(t->states));
     t->inherited = (struct lease_absent){.until_ns = now_ns + t->session_ns};
     t->silent = (struct lease_absent){0};
     for (uint32_t i = 0; t->groups.count; i++)

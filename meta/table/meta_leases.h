@@ -52,7 +52,7 @@ struct lease_holder {
     uint64_t until_ns;              /* unless it renews */
     uint64_t shown_until_ns;        /* its kernel may show what notices before `number` have outdated */
     uint64_t told, awaited, seen;   /* stamps of the last notice queued, waited for, and acknowledged */
-    uint64_t catalogs;              /* meta_catalog.h: a bit for each attachment of which it got pages, by id */
+    uint64_t catalogs, paths;       /* meta_catalog.h: a bit for each attachment of which it got pages; paths */
     uint8_t listens;                /* enum listens */
     struct lease_absent *inherited; /* it may hold leases of the leader before, and counts there */
     bool came_back;                 /* and has told us its open files */
@@ -61,10 +61,12 @@ struct lease_holder {
     void *line; /* the owner's name for its connection; NULL: lost */
 };
 
-/* meta_catalog.h: the inodes of one group and attachment that were in pages. */
+/* meta_catalog.h: the inodes of one group and attachment that were given out. */
 struct catalog_group {
-    struct link link; /* key: inode / CATALOG_GROUP_INODES */
-    uint64_t given;   /* a bit for each */
+    struct link link;               /* key: inode / CATALOG_GROUP_INODES */
+    uint64_t given;                 /* a bit for each that was in a page */
+    uint64_t passed, reached;       /* for each directory on a path; for the last one of a path */
+    uint64_t outdated, outdated_ns; /* bits that changes took from those two; when the last did */
     uint32_t attachment;
     struct catalog_recall {
         struct catalog_group *group;
@@ -86,9 +88,11 @@ struct leases {
     struct list all_holders, by_age;
     uint64_t bytes;
     struct lease_absent inherited, silent; /* the leases of silent sessions end sooner */
-    struct watches *watches;               /* meta_watch.h: one allocation; may be NULL */
     struct link_table groups;              /* struct catalog_group */
     struct list recalls;                   /* by their last change */
+    struct catalog_states {                /* of wire/catalog.h, by id; 0: the next path gets a new one */
+        uint64_t attachments[64], directories[4093];
+    } states;
 };
 
 /* Errors: -ENOMEM. */

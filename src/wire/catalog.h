@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include <stdint.h>
+#include "base/bytes.h"
 
 /* A page has the inodes whose ids give the same quotient. A listing gives its names consecutive ids. */
 #define CATALOG_PAGE_INODES 1024u
@@ -26,3 +26,33 @@ static inline uint32_t catalog_group_bit(uint64_t inode)
 #define CATALOG_REGISTER_MS 1000u
 /* op_head.flags of that open: the file is open already, so it may have lost its name. */
 #define OP_WAS_OPEN (1u << 13)
+
+/* op_head.flags of a walk: it gets no ordinary lease. If it ends at a store's file, its target is a catalog_state. */
+#define OP_FOR_TICKET (1u << 22)
+
+/* A ticket is valid for each client that gets the same states. No state comes twice, not even under another leader. */
+struct catalog_state {
+    uint64_t directory_state;  /* changes with any of its files */
+    uint64_t attachment_state; /* changes with that, and with the path; a notice says so. 0: the session has no lease */
+    uint64_t now_ns, until_ns; /* by the leader's clock: the path is fresh until then */
+    uint64_t directory;        /* 0: an older leader */
+};
+
+#define CATALOG_STATE_SIZE 40
+
+static inline void catalog_state_encode(const struct catalog_state *s, uint8_t out[CATALOG_STATE_SIZE])
+{
+    put_le64(out, s->directory_state);
+    put_le64(out + 8, s->attachment_state);
+    put_le64(out + 16, s->now_ns);
+    put_le64(out + 24, s->until_ns);
+    put_le64(out + 32, s->directory);
+}
+
+static inline struct catalog_state catalog_state_decode(const char *p, uint32_t n)
+{
+    if (n < 32)
+        return (struct catalog_state){0};
+    return (struct catalog_state){get_le64(p), get_le64(p + 8), get_le64(p + 16), get_le64(p + 24),
+                                  n < CATALOG_STATE_SIZE ? 0 : get_le64(p + 32)};
+}

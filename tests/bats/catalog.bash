@@ -19,7 +19,8 @@ asked() { # DAEMON OPERATION...
 }
 
 requests() {
-    asked master lookup walk getattr getxattr readdir layout open close object_describe catalog_page catalog_renew
+    asked master lookup walk getattr getxattr readdir layout open close object_describe catalog_page catalog_renew \
+        capability
 }
 
 opens() { asked master open; }

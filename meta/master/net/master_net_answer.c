@@ -22,7 +22,7 @@
 #include "meta/master/workers/master_workers.h"
 #include "meta/master/writeback/master_describe.h"
 #include "meta/master/writeback/master_writeback.h"
-#include "wire/watch.h"
+#include "wire/catalog.h"
 
 #define ASKERS_MS   100 /* who asks for a leader waits for us to be it */
 #define CALLS_MS    10  /* between looks at answers that wait for holders */
@@ -246,7 +246,7 @@ static void release_idle(struct master_net *n)
 static bool follows_notices(const struct net_request *q)
 {
     return q->base.meta.changed || q->op == MASTER_OP_catalog_page || q->op == MASTER_OP_catalog_renew ||
-           (q->op == MASTER_OP_walk && q->base.meta.message.head.flags & OP_WATCH);
+           (q->op == MASTER_OP_walk && q->base.meta.message.head.flags & OP_FOR_TICKET);
 }
 
 void net_answer(struct net_request *q, int error, uint64_t now)

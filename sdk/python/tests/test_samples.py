@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the datasets do without PyTorch. long/test_training.py has the rest."""
 import itertools
+import mmap
+import multiprocessing
+import random
 import time
 from collections import Counter
 
@@ -202,18 +205,53 @@ def test_max_staleness_holds_for_warm_samples(bucket, cluster, home):
     epochs.client.close()
 
 
-def test_the_first_epoch_fills_tickets_from_the_catalog(cluster, home, tmp_path):
-    for i in range(400):
-        (tmp_path / f"{i:03}").write_bytes(b"old")
-    curvine.attach(f"file://{tmp_path}", f"{home}/b", params={"max_staleness": "1h"})
-    epochs = Epochs(_samples.Files(curvine.Client(cache_names=False), f"{home}/b", "*"))
+def attach_directory(home, store, count, directories, mode):
+    for i in range(count):
+        (store / f"{i % directories:02}").mkdir(exist_ok=True)
+        (store / f"{i % directories:02}/{i:04}").write_bytes(b"old")
+    curvine.attach(f"file://{store}", f"{home}/b", mode=mode, params={"max_staleness": "1h"})
+    return Epochs(_samples.Files(curvine.Client(cache_names=False), f"{home}/b", "*"))
+
+
+@pytest.mark.parametrize("mode", ["cache", "fs"])
+def test_the_first_epoch_fills_tickets_from_the_catalog(cluster, cvfs, home, tmp_path, mode):
+    epochs = attach_directory(home, tmp_path, 400, 1, mode)
     assert epochs.cost() < 200  # for the 32 opens before the catalog begins
     epochs.client.close()
     assert epochs.cost() < 15
-    (tmp_path / "399").write_bytes(b"newer")
-    cluster.cv("refresh", f":{home}/b")
+    if mode == "fs":
+        cvfs.pipe(f"{home}/b/00/0399", b"newer")
+    else:
+        (tmp_path / "00/0399").write_bytes(b"newer")
+        cluster.cv("refresh", f":{home}/b/00")
     assert epochs.read() == [b"old"] * 399 + [b"newer"]
     epochs.client.close()
+
+
+def test_a_warm_epoch_of_new_loader_processes_costs_one_request_for_50_files(home, tmp_path):
+    epochs = attach_directory(home, tmp_path, 2000, 20, "cache")
+    epochs.tickets = memoryview(mmap.mmap(-1, len(epochs.tickets)))
+    context = multiprocessing.get_context("fork")
+    costs = context.Array("q", 2)
+
+    def load(number, share):
+        before = epochs.client.counters()
+        assert {sample.data for sample in epochs.files.read(epochs.client, share, 8, epochs.tickets)} == {b"old"}
+        costs[number] = epochs.client.counters().since(before).master_requests
+        epochs.client.close()
+
+    def cost(seed):
+        order = random.Random(seed).sample(range(2000), 2000)
+        loaders = [context.Process(target=load, args=(i, order[i::2])) for i in range(2)]
+        for loader in loaders:
+            loader.start()
+        for loader in loaders:
+            loader.join()
+        assert [loader.exitcode for loader in loaders] == [0, 0]
+        return sum(costs)
+
+    assert cost(0) > 40
+    assert any(cost(seed) <= 40 for seed in range(1, 6))  # a slow machine may lose a lease
 
 
 def test_the_catalog_opens_only_what_the_key_may_read(cluster, home, tmp_path):

@@ -186,7 +186,7 @@ static void get_opened(struct path_call *p)
 {
     void *ticket = ticket_in(p->request, p->request->value);
     if (ticket)
-        put_ticket(ticket, client_ticket_of(p->file, salt_of(p), p->request->attr.ctime_ns, p->directory_state));
+        put_ticket(ticket, client_ticket_of(p->file, salt_of(p), p->request->attr.ctime_ns, p->state.directory_state));
     p->file->closes_later = true;
     const int kept = client_small_read(p->file, p->request);
     kept < 0 ? read_for_get(p, on_got) : close_with(p, kept);
@@ -233,7 +233,7 @@ static void find_file(struct path_call *p, path_then *found)
 
 static void open_existing(struct path_call *p)
 {
-    p->directory_state = 0;
+    p->state.directory_state = 0;
     find_file(p, file_found);
 }
 
@@ -287,22 +287,20 @@ static bool read_by_ticket(struct path_call *p, const struct curvine_ticket *tic
     return true;
 }
 
-/* A watch covers one walk, and a path with a symlink or ".." takes several. */
-static void on_watched(struct path_call *p, int result)
+/* A state covers one walk, and a path with a symlink or ".." takes several. */
+static void found_with_state(struct path_call *p, int result)
 {
     const struct curvine_request *q = p->request;
     struct curvine_ticket ticket;
     if (result < 0)
         return path_end(p, result);
     const bool is_whole = S_ISREG(p->attr.mode) && !p->walk.symlinks && !strstr(p->path, "/../");
-    const struct wire_watch w = wire_watch_decode(p->step.data.p, is_whole ? p->step.data.n : 0);
-    p->directory_state = w.directory_state;
-    if (w.attachment_state)
-        put_ticket(ticket_in(q, q->name),
-                   client_ticket_watch(p->cv, ticket_in(q, q->name), &w, p->attr.flags & CURVINE_READ_ONLY,
-                                       call_of(&p->step)->sent_ns, salt_of(p)));
+    p->state = catalog_state_decode(p->step.data.p, is_whole ? p->step.data.n : 0);
+    if (p->state.attachment_state)
+        put_ticket(ticket_in(q, q->name), client_ticket_of_directory(p->cv, ticket_in(q, q->name), &p->state,
+                                                                     call_of(&p->step)->sent_ns, salt_of(p)));
     memcpy(&ticket, q->value.p, sizeof(ticket));
-    if (!client_ticket_renew(p->cv, &ticket, salt_of(p), &p->attr, w.directory_state))
+    if (!client_ticket_renew(p->cv, &ticket, salt_of(p), &p->attr, p->state.directory_state))
         return file_found(p, 0);
     put_ticket(ticket_in(q, q->value), ticket);
     if (!read_by_ticket(p, &ticket))
@@ -311,8 +309,8 @@ static void on_watched(struct path_call *p, int result)
 
 static void found_for_ticket(struct path_call *p, int result)
 {
-    if (p->walk.symlinks || p->attr.nlink != 1) /* the directory's watch does not cover it */
-        p->directory_state = 0;
+    if (p->walk.symlinks || p->attr.nlink != 1 || p->parent != p->state.directory) /* the state does not cover it */
+        p->state.directory_state = 0;
     file_found(p, result);
 }
 
@@ -325,13 +323,13 @@ static void get_by_ticket(struct loop_job *job)
     memcpy(&ticket, q->value.p, sizeof(ticket));
     p->may_end = true;
     const enum ticket_verdict verdict =
-        directory ? client_ticket_judge(p->cv, &ticket, directory, salt_of(p), &p->directory_state) : TICKET_VALID;
+        directory ? client_ticket_judge(p->cv, &ticket, directory, salt_of(p), &p->state) : TICKET_VALID;
     if (verdict == TICKET_VALID && read_by_ticket(p, &ticket))
         return;
     if (verdict == TICKET_FILL)
         return find_file(p, found_for_ticket);
-    p->head_flags |= directory ? OP_WATCH : 0;
-    find_file(p, directory ? on_watched : file_found);
+    p->head_flags |= directory ? OP_FOR_TICKET : 0;
+    find_file(p, directory ? found_with_state : file_found);
 }
 
 static void start_get(struct path_call *p)

@@ -10,7 +10,6 @@
 
 #include "base/error.h"
 #include "wire/objects.h"
-#include "wire/watch.h"
 
 /* ---- the call ---- */
 
@@ -179,6 +178,7 @@ static void enter(struct path_call *p, const struct curvine_request *answered)
 {
     if (answered->op != CURVINE_GETATTR)
         p->at += answered->name.n + 1;
+    p->parent = p->attr.inode;
     p->attr = answered->attr;
 }
 
@@ -299,7 +299,7 @@ static void find(struct path_call *p, struct text path, uint64_t flags, path_the
 {
     int r = client_walk_begin(&p->walk, path, flags | (p->request->path_flags & CURVINE_NO_SYMLINKS));
     p->found = found;
-    p->by_names = client_view_of(p->cv) && !(p->head_flags & OP_WATCH);
+    p->by_names = client_view_of(p->cv) && !(p->head_flags & OP_FOR_TICKET);
     if (go_on(p, r < 0 ? r : 1))
         walk_on(p);
 }

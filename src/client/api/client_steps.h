@@ -10,6 +10,7 @@
 
 #include "client/api/client_api.h"
 #include "client/api/client_walk.h"
+#include "wire/catalog.h"
 
 struct path_call;
 typedef void path_then(struct path_call *p, int result);
@@ -29,6 +30,7 @@ struct path_call {
 
     struct client_walk walk;
     struct curvine_attr attr; /* where the walk stands; inode 0: it has not begun */
+    uint64_t parent;          /* by names: where it stood before */
     uint32_t at;              /* bytes of walk.done that lead there */
     bool by_names;            /* one LOOKUP for each component, instead of one WALK */
     bool asks;                /* the name cache does not count */
@@ -39,7 +41,7 @@ struct path_call {
     struct curvine_file *file;
     int result;
     unsigned looks;
-    uint64_t directory_state; /* for a ticket */
+    struct catalog_state state; /* for a ticket */
     struct link_copy *copy;
     path_then *placed; /* after path_find_place() */
     char temporary[40];

@@ -20,8 +20,8 @@ struct ticket {
             uint16_t block_shift, flags;
         };
         struct {
-            uint64_t attachment_state, until_ns;
-            uint64_t read_only_ns; /* it had directory_state by then, on the leader's clock; 0: it is writable */
+            uint64_t attachment_state, until_ns, directory;
+            uint64_t since_ns; /* it had directory_state by then, on the leader's clock */
         };
     };
     uint64_t seal;
@@ -74,55 +74,57 @@ struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t sa
 }
 
 /* The lease with this state, or else the oldest. */
-static struct client_watch *lease_for(struct curvine *cv, uint64_t state)
+static struct client_path_lease *lease_for(struct curvine *cv, uint64_t state)
 {
-    struct client_watch *oldest = cv->watches;
-    for (struct client_watch *w = cv->watches; w < cv->watches + array_size(cv->watches); w++) {
-        if (w->state == state)
-            return w;
-        oldest = w->asked_ns < oldest->asked_ns ? w : oldest;
+    struct client_path_lease *oldest = cv->path_leases;
+    for (struct client_path_lease *l = cv->path_leases; l < cv->path_leases + array_size(cv->path_leases); l++) {
+        if (l->state == state)
+            return l;
+        oldest = l->asked_ns < oldest->asked_ns ? l : oldest;
     }
     return oldest;
 }
 
-static bool is_watched(const struct curvine *cv, struct client_watch *w, const struct ticket *d)
+static bool is_leased(const struct curvine *cv, struct client_path_lease *l, const struct ticket *d)
 {
-    const uint64_t now_ns = clock_ns(), age_ns = now_ns - w->asked_ns;
-    if (w->state != d->attachment_state || w->asked_ns <= cv->notices.heard_ns || now_ns >= cv->notices.until_ns)
+    const uint64_t now_ns = clock_ns(), age_ns = now_ns - l->asked_ns;
+    if (l->state != d->attachment_state || l->asked_ns <= cv->notices.heard_ns || now_ns >= cv->notices.until_ns)
         return false;
-    if (age_ns > TERM_NS / 5 * 4 && !w->renewing) { /* this read renews the lease, while the others go on */
-        w->renewing = true;
+    if (age_ns > TERM_NS / 5 * 4 && !l->renewing) { /* this read renews the lease, while the others go on */
+        l->renewing = true;
         return false;
     }
-    return age_ns < TERM_NS && w->leader_ns + age_ns < d->until_ns;
+    return age_ns < TERM_NS && l->leader_ns + age_ns < d->until_ns;
 }
 
 /* Another process may have seen a state whose notices are still on their way to us. They come before the answer of our
  * next walk. Until then our catalog must not fill tickets of that state. */
 enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
-                                        const struct curvine_ticket *directory, uint64_t salt, uint64_t *ret_state)
+                                        const struct curvine_ticket *directory, uint64_t salt,
+                                        struct catalog_state *ret_state)
 {
     struct ticket t, d;
-    struct client_watch *w = unseal(cv, salt, directory, &d) ? lease_for(cv, d.attachment_state) : NULL;
-    if (!w || !is_watched(cv, w, &d))
+    struct client_path_lease *l = unseal(cv, salt, directory, &d) ? lease_for(cv, d.attachment_state) : NULL;
+    if (!l || !is_leased(cv, l, &d))
         return TICKET_WALK;
     if (unseal(cv, salt, ticket, &t) && t.directory_state == d.directory_state)
         return TICKET_VALID;
-    if (!cv->view || !cv->notices.catalogs || !d.read_only_ns || d.read_only_ns > w->leader_ns)
+    if (!cv->view || !cv->notices.catalogs || !d.directory || d.since_ns > l->leader_ns)
         return TICKET_WALK;
-    *ret_state = d.directory_state;
+    *ret_state = (struct catalog_state){.directory_state = d.directory_state, .directory = d.directory};
     return TICKET_FILL;
 }
 
-struct curvine_ticket client_ticket_watch(struct curvine *cv, const struct curvine_ticket *former,
-                                          const struct wire_watch *w, bool read_only, uint64_t asked_ns, uint64_t salt)
+struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struct curvine_ticket *former,
+                                                 const struct catalog_state *s, uint64_t asked_ns, uint64_t salt)
 {
-    struct ticket old, d = {.directory_state = w->directory_state};
-    const bool goes_on = unseal(cv, salt, former, &old) && old.directory_state == d.directory_state && old.read_only_ns;
-    d.read_only_ns = !read_only ? 0 : goes_on ? old.read_only_ns : w->now_ns;
-    d.attachment_state = w->attachment_state;
-    d.until_ns = w->until_ns;
-    *lease_for(cv, w->attachment_state) = (struct client_watch){w->attachment_state, asked_ns, w->now_ns};
+    struct ticket old, d = {.directory_state = s->directory_state};
+    const bool goes_on = unseal(cv, salt, former, &old) && old.directory_state == d.directory_state;
+    d.since_ns = goes_on ? old.since_ns : s->now_ns;
+    d.attachment_state = s->attachment_state;
+    d.until_ns = s->until_ns;
+    d.directory = s->directory;
+    *lease_for(cv, s->attachment_state) = (struct client_path_lease){s->attachment_state, asked_ns, s->now_ns};
     return seal(cv, salt, &d);
 }
 

@@ -9,7 +9,7 @@
 
 #include "client/curvine.h"
 #include "client/curvine_reread.h"
-#include "wire/watch.h"
+#include "wire/catalog.h"
 
 /* It is empty unless all content is that of an object in a store. The last two are for the checks below, or 0. */
 struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t salt, uint64_t ctime_ns,
@@ -18,13 +18,14 @@ struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t sa
 enum ticket_verdict {
     TICKET_VALID,
     TICKET_FILL, /* only the directory's is: open the file by the catalog, and give its ticket *ret_state */
-    TICKET_WALK, /* ask the leader for a watch */
+    TICKET_WALK, /* ask the leader for the states */
 };
 enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
-                                        const struct curvine_ticket *directory, uint64_t salt, uint64_t *ret_state);
-/* A walk that was sent at asked_ns has brought a watch with a lease. Returns the ticket of its directory. */
-struct curvine_ticket client_ticket_watch(struct curvine *cv, const struct curvine_ticket *former,
-                                          const struct wire_watch *w, bool read_only, uint64_t asked_ns, uint64_t salt);
+                                        const struct curvine_ticket *directory, uint64_t salt,
+                                        struct catalog_state *ret_state);
+/* A walk that was sent at asked_ns has brought states with a lease. Returns the ticket of its directory. */
+struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struct curvine_ticket *former,
+                                                 const struct catalog_state *s, uint64_t asked_ns, uint64_t salt);
 /* A walk has found this file. False: the ticket is not of it as it is now. */
 bool client_ticket_renew(const struct curvine *cv, struct curvine_ticket *ticket, uint64_t salt,
                          const struct curvine_attr *found, uint64_t directory_state);

@@ -143,8 +143,8 @@ struct client_notices {
     struct loop_timer timer;
 };
 
-/* client_ticket.c: the lease for the watches of one attachment (wire/watch.h). */
-struct client_watch {
+/* client_ticket.c: the catalog's lease for the paths of one attachment (wire/catalog.h). */
+struct client_path_lease {
     uint64_t state, asked_ns;
     uint64_t leader_ns; /* the leader's clock showed no more than this at asked_ns */
     bool renewing;
@@ -216,7 +216,7 @@ struct curvine {
     struct client_provisional provisional;
     struct client_resume resume;
     struct client_notices notices;
-    struct client_watch watches[16];
+    struct client_path_lease path_leases[16];
     struct client_view *view; /* NULL: it caches no names */
     _Atomic uint64_t name_hits, name_misses, master_requests;
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the leader gives to catalogs, and what it owes their holders. */
 #include "base/clock.h"
+#include "client/client_catalog.h"
 #include "tests/unit/meta/meta_rig.h"
 #include "wire/catalog.h"
 
@@ -122,6 +123,82 @@ TEST(three_thousand_holders_of_a_thousand_directories_take_no_room_in_the_table_
     end();
 }
 
+#define MOUNTS      3000
+#define DIRECTORIES 1000
+#define ASKERS      10 /* mounts that send the requests of the one catalog, which stands for all. MOUNTS takes long */
+
+static struct {
+    uint64_t sessions[MOUNTS], holders[MOUNTS], first, requests;
+    struct client_catalog *catalog;
+} crowd;
+
+static void list_crowd_again(void)
+{
+    fresh_note(&g.m->listed, top, g.as_of_ns);
+    for (uint64_t i = 0; i < DIRECTORIES; i++)
+        fresh_note(&g.m->listed, crowd.first + i, g.as_of_ns);
+}
+
+static void renew_crowd(void)
+{
+    struct buf all cleanup(buf_fini) = {0}, uses cleanup(buf_fini) = {0};
+    client_catalog_begin_renewal(crowd.catalog, g.as_of_ns, &all);
+    const struct rec_catalog_use *use = (const void *)all.p;
+    const uint32_t count = (uint32_t)(all.n / sizeof(*use));
+    for (uint32_t i = 0; i < count; i++)
+        rec_catalog_use_append(&uses, &use[i]);
+    for (unsigned i = 0; i < ASKERS; i++, crowd.requests++) {
+        g.head.session = crowd.sessions[i];
+        ck_assert_int_eq(SEND(&g, catalog_renew, .directories = wire_list_of(&uses, count)), 0);
+        ck_assert_uint_eq(g.q.answer.catalog_renew.holder, crowd.holders[i]);
+    }
+    client_catalog_put_renewal(crowd.catalog, &g.q.answer.catalog_renew, g.as_of_ns);
+    client_catalog_end_renewal(crowd.catalog, g.as_of_ns);
+    if (g.q.catalog_uses.n)
+        list_crowd_again();
+}
+
+/* Two minutes outlast ordinary leases and max_staleness. Returns the requests of one mount. */
+static uint64_t read_in_crowd(unsigned files_a_second)
+{
+    begin();
+    crowd.first = list_directories(top, DIRECTORIES);
+    crowd.catalog = client_catalog_new(UINT64_MAX);
+    crowd.requests = 0;
+    uint64_t last = 0, misses = 0, lost = 0;
+    for (uint64_t i = 0; i < DIRECTORIES; i++)
+        last = list_file(crowd.first + i, 1);
+    for (unsigned i = 0; i < MOUNTS; i++) {
+        rig_open_session(&g, 1);
+        crowd.sessions[i] = g.head.session;
+        crowd.holders[i] = renew_session();
+        for (uint64_t page = top / CATALOG_PAGE_INODES; i < ASKERS && page <= last / CATALOG_PAGE_INODES; page++) {
+            const uint64_t inode = max(top, page * CATALOG_PAGE_INODES);
+            entries_in_page(inode);
+            client_catalog_put_page(crowd.catalog, inode, &g.q.answer.catalog_page, g.as_of_ns);
+        }
+    }
+    for (unsigned n = 0; n < 120 * files_a_second; n++, g.as_of_ns += NS_PER_S / files_a_second) {
+        struct curvine_request q = {.op = CURVINE_LOOKUP, .inode = crowd.first + n % DIRECTORIES, .name = {"f", 1}};
+        bool renews;
+        for (unsigned i = 0; n % files_a_second == 0 && i < MOUNTS; i++)
+            lost += leases_renew(&table, crowd.sessions[i], LISTENS_LEASES, &table, g.as_of_ns) != crowd.holders[i];
+        misses += !client_catalog_answer(crowd.catalog, &q, g.as_of_ns, UINT64_MAX, &renews);
+        if (renews)
+            renew_crowd();
+    }
+    ck_assert(!misses && !lost && !table.bytes);
+    client_catalog_free(crowd.catalog);
+    end();
+    return crowd.requests / ASKERS;
+}
+
+TEST(their_requests_do_not_grow_with_their_read_rate)
+{
+    ck_assert_uint_le(read_in_crowd(10), 6);
+    ck_assert_uint_le(read_in_crowd(10000), 6);
+}
+
 TEST(a_page_from_the_database_has_only_names_that_the_caller_may_list)
 {
     begin();
@@ -208,5 +285,68 @@ TEST(a_recalled_group_comes_back_after_a_rest)
     entries_in_page(file);
     ck_assert_uint_eq(g.q.answer.catalog_page.recalled, 0);
     ck_assert(list_empty(&table.recalls));
+    end();
+}
+
+/* ---- paths for tickets ---- */
+
+static struct catalog_state state_of(const char *path)
+{
+    renew_session();
+    g.head.flags = OP_FOR_TICKET;
+    ck_assert_int_eq(SEND(&g, walk, .start = META_ROOT, .path = text_of(path)), 0);
+    g.head.flags = 0;
+    const struct catalog_state s = catalog_state_decode(g.q.answer.walk.target.p, g.q.answer.walk.target.n);
+    ck_assert(s.attachment_state && s.directory_state);
+    return s;
+}
+
+TEST(a_changed_file_outdates_the_tickets_of_its_directory_and_any_number_of_loaders_keep_their_lease)
+{
+    begin();
+    const uint64_t first = list_directories(top, 2);
+    list_file(first, 1);
+    list_file(first + 1, 1);
+    const struct catalog_state a = state_of("m/d0000/f"), b = state_of("m/d0001/f");
+    for (unsigned i = 0; i < 100; i++) {
+        rig_open_session(&g, 1);
+        ck_assert_uint_eq(state_of("m/d0000/f").attachment_state, a.attachment_state);
+    }
+    ck_assert_uint_eq(table.bytes, 0);
+    list_file(first, 2);
+    list_for_each (e, &table.all_holders)
+        ck_assert(list_entry(e, struct lease_holder, of_all)->queued);
+    ck_assert_uint_ne(state_of("m/d0000/f").directory_state, a.directory_state);
+    ck_assert_uint_eq(state_of("m/d0001/f").directory_state, b.directory_state);
+    ck_assert_uint_ne(state_of("m/d0001/f").attachment_state, b.attachment_state);
+    end();
+}
+
+TEST(a_listing_outdates_a_path_by_new_rights_but_not_by_new_names)
+{
+    begin();
+    struct meta_import_name names[] = {{.name = TEXT("d"), .directory = true, .mode = S_IFDIR | 0755},
+                                       {.name = TEXT("e")}};
+    list_file(list_all(top, names, 1), 1);
+    const uint64_t state = state_of("m/d/f").attachment_state;
+    list_all(top, names, 2);
+    ck_assert_uint_eq(state_of("m/d/f").attachment_state, state);
+    names->mode = S_IFDIR | 0700;
+    list_all(top, names, 2);
+    ck_assert_uint_ne(state_of("m/d/f").attachment_state, state);
+    end();
+}
+
+TEST(a_second_change_waits_for_a_loader_too_and_later_ones_do_not)
+{
+    begin_in_mode(ATTACHMENT_FS);
+    const uint64_t file = list_file(top, 1), loader = g.head.session;
+    state_of("m/f");
+    rig_open_session(&g, 1);
+    for (uint32_t i = 0; i < 3; i++, g.as_of_ns += 2 * NS_PER_S) {
+        leases_renew(&table, loader, LISTENS_LEASES, &table, g.as_of_ns);
+        ck_assert_int_eq(SEND(&g, setattr, .inode = file, .valid = SETATTR_MODE, .mode = 0600 + i), 0);
+        ck_assert_int_eq(leases_settled(&table, &g.q.ticket, g.as_of_ns), i == 2);
+    }
     end();
 }
