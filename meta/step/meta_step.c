@@ -555,7 +555,7 @@ int drop_link(struct run *u, struct meta_inode *i)
         m->now.inodes--;
         m->now.directories -= directory;
         m->now.bytes -= i->size;
-        return i->base_version || (i->epoch && !u->logged) ? LINK_GONE : LINK_NEVER;
+        return i->base_version || i->epoch ? LINK_GONE : LINK_NEVER;
     }
     put_orphan(u, i, held);
     return LINK_ORPHAN;

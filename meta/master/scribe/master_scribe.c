@@ -172,7 +172,7 @@ static void on_effect(void *arg, const struct meta_effect *e)
         s->o.cut(s->o.cut_arg, e->inode, e->a);
     if (e->kind == META_EFFECT_SESSION_CLOSED && s->o.sessions)
         master_sessions_forget(s->o.sessions, e->session);
-    else if (e->kind == META_EFFECT_PURGED && s->o.workers)
+    else if (e->kind == META_EFFECT_PURGED && e->a && s->o.workers)
         master_workers_drop(s->o.workers, e->inode, 0, UINT64_MAX);
     else if (e->kind == META_EFFECT_TRUNCATED && s->o.workers)
         master_workers_drop(s->o.workers, e->inode, e->a, e->epoch);
