@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "meta/meta_path.h"
@@ -178,12 +179,19 @@ static struct lease_holder *holder_of(const struct run *u, const struct leases *
     return h && now_ns < h->until_ns && h->listens == LISTENS_LEASES ? h : NULL;
 }
 
-static bool give(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode, uint64_t now_ns)
+static bool is_public(const struct rec_attr *attr)
+{
+    return (attr->mode & 0444) == 0444 && !(attr->flags & INODE_ACL);
+}
+
+static bool give(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode, bool public,
+                 uint64_t now_ns)
 {
     struct catalog_group *g = group_get(u, t, attachment, inode, now_ns);
     if (!g || g->recall)
         return false;
     g->given |= bit_of(inode);
+    g->public = public ? g->public | bit_of(inode) : g->public & ~bit_of(inode);
     return true;
 }
 
@@ -199,13 +207,32 @@ void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a)
     if (h) {
         h->catalogs |= a->entries.count ? bit_of(a->attachment) : 0;
         rec_for_each (catalog_entry, e, &a->entries)
-            if (!give(u, t, a->attachment, e.attr.inode, now_ns) ||
-                (with_parents && !give(u, t, a->attachment, e.parent, now_ns)))
+            if (!give(u, t, a->attachment, e.attr.inode, is_public(&e.attr), now_ns) ||
+                (with_parents && !give(u, t, a->attachment, e.parent, false, now_ns)))
                 a->recalled |= catalog_group_bit(e.attr.inode);
         a->holder = h->number;
         a->stamp = t->stamp;
     }
     unlock(u);
+}
+
+static uint64_t given_of(const struct catalog_group *g, bool only_public)
+{
+    return !g ? 0 : only_public ? g->given & g->public : g->given;
+}
+
+bool catalog_span(const struct run *u, const struct meta_inode *i, bool only_public, uint8_t ret[CAPABILITY_SPAN / 8])
+{
+    uint64_t now_ns;
+    struct leases *t = lock(u, &now_ns);
+    if (!t)
+        return false;
+    const uint64_t first = i->id - i->id % CAPABILITY_SPAN;
+    const bool has = given_of(group_of(u, t, i->attachment, i->id, now_ns), only_public) & bit_of(i->id);
+    for (uint32_t n = 0; has && n < CAPABILITY_SPAN; n += CATALOG_GROUP_INODES)
+        put_le64(ret + n / 8, given_of(group_of(u, t, i->attachment, first + n, now_ns), only_public));
+    unlock(u);
+    return has;
 }
 
 /* Changes in own directories send no notices. A walk takes those of other sessions back. */
@@ -389,8 +416,10 @@ void catalog_inode_changed(const struct run *u, struct leases *t, const struct l
         c.notice = (struct rec_notice){.kind = NOTICE_INODE, .inode = META_ROOT};
         tell_holders(t, &c, is_covered ? bit_of(i->attachment) : UINT64_MAX);
     }
-    if (!is_covered || standing_in(u, t, i, cause->now_ns) == NOT_GIVEN)
+    struct catalog_group *g = is_covered ? group_of(u, t, i->attachment, i->id, cause->now_ns) : NULL;
+    if (!g || !(g->given & bit_of(i->id)))
         return;
+    g->public &= ~bit_of(i->id);
     c = *cause;
     c.notice.kind = may_lose_name(u->q, i) ? NOTICE_CATALOG_NAME : NOTICE_CATALOG;
     tell_holders(t, &c, bit_of(i->attachment));

@@ -23,6 +23,9 @@ uint64_t rights_hash(const struct meta_inode *i);
 /* Lease the entries of this page: sets holder, stamp and recalled. Without entries, only the first two. */
 void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a);
 
+/* A bit for each inode of its attachment and span that was in a page. false: it is not one of them itself. */
+bool catalog_span(const struct run *u, const struct meta_inode *i, bool only_public, uint8_t ret[CAPABILITY_SPAN / 8]);
+
 /* The directories that a walk has passed. */
 struct catalog_path {
     bool refused;

@@ -2,6 +2,7 @@
 /* MSG capability: what a client of a worker may do with the content of files. The request runs with that client's rights. */
 #include "meta/access/meta_acl.h"
 #include "meta/format/meta_job.h"
+#include "meta/lease/meta_catalog.h"
 #include "meta/lease/meta_own.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
@@ -73,6 +74,21 @@ static int see_rights(struct run *u, uint64_t inode, uint8_t *ret)
     return r == -ESTALE || r == -ENOENT ? 0 : r;
 }
 
+/* An epoch reads all files of a catalog, so one answer covers many. That needs no rows: no inode leaves its attachment. */
+static int add_span(struct run *u, uint64_t inode)
+{
+    const struct meta_rights *rights = &u->q->rights;
+    const bool acts_as_anybody = holder_is_key(rights->holder) && !rights->squash;
+    uint8_t bits[CAPABILITY_SPAN / 8];
+    struct meta_inode i;
+    int r = see_inode(u, inode, &i);
+    if (r < 0 || !catalog_covers(u, i.attachment))
+        return r == -ENOENT ? 0 : r;
+    r = subtree_holds(u, registry_find(&u->m->attachments, i.attachment)->attachment.inode);
+    return r > 0 && catalog_span(u, &i, !acts_as_anybody, bits) ? buf_append(&u->q->data, bits, sizeof(bits))
+                                                                : min(r, 0);
+}
+
 static bool owns_job(const struct run *u, uint64_t id)
 {
     const struct meta_rights *rights = &u->q->rights;
@@ -100,7 +116,12 @@ int op_capability(struct run *u)
         else if (r < 0 || (r = buf_append(&u->q->data, &rights, 1)) < 0)
             return r;
     }
-    a->rights = key_of(u->q->data.p, (uint32_t)u->q->data.n);
+    const uint32_t count = (uint32_t)u->q->data.n;
+    if (!missing && count == 1)
+        missing = add_span(u, get_le64(msg->inodes.p));
+    a->rights = key_of(u->q->data.p, count);
+    if (u->q->data.n > count)
+        a->readable = key_of(u->q->data.p + count, CAPABILITY_SPAN / 8);
     a->owns_job = owns_job(u, msg->job);
     return missing;
 }

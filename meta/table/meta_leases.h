@@ -65,6 +65,7 @@ struct lease_holder {
 struct catalog_group {
     struct link link;               /* key: inode / CATALOG_GROUP_INODES */
     uint64_t given;                 /* a bit for each that was in a page */
+    uint64_t public;                /* of those, the unchanged ones that every user may read */
     uint64_t passed, reached;       /* for each directory on a path; for the last one of a path */
     uint64_t outdated, outdated_ns; /* bits that changes took from those two; when the last did */
     uint32_t attachment;

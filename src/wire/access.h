@@ -30,6 +30,7 @@ enum auth_squash { SQUASH_NONE = 0, SQUASH_ROOT = 1, SQUASH_ALL = 2, SQUASH_UNMA
 enum file_right { FILE_LOOK = 1 /* whether it is cached */, FILE_READ = 2, FILE_WRITE = 4 };
 
 #define CAPABILITY_INODES_MAX 256u
+#define CAPABILITY_SPAN       65536u /* consecutive ids, from a multiple of this */
 
 /* A holder owns sessions and jobs. A key keeps its holder through rotations. 0: nobody in particular. */
 #define HOLDER_CLUSTER   1ull /* the cluster key; root and the daemons' user on a unix socket */

@@ -6,6 +6,7 @@
  *      cv-trespass getattr|open INODE      of the leader
  *      cv-trespass layout INODE            keep its layout in the file LAYOUT
  *      cv-trespass read|write              block 0 of that written file, at its worker
+ *      cv-trespass peek WORKER INODE...    read no bytes of each, on one connection
  *      cv-trespass session                 print the number of its session, and stay
  *      cv-trespass close SESSION
  *      cv-trespass buckets                 the attachments with their secrets, as a worker would
@@ -62,6 +63,16 @@ static int use_block(bool writes)
                              NULL, 0, 0, &body);
 }
 
+static int peek(uint64_t worker, char **inodes)
+{
+    int r = 0;
+    for (; r == 0 && *inodes; inodes++) {
+        const struct msg_block_read m = {{strtoull(*inodes, NULL, 10), .version = 1, .block_bytes = 64 << 20}};
+        r = client_ask_worker(cv, worker, MSG_block_read, msg_block_read_desc(), &m, NULL, 0, 0, &body);
+    }
+    return r;
+}
+
 static int act_for(const char *id, const char *path)
 {
     struct auth_key key;
@@ -88,6 +99,8 @@ static int run(const char *what, char **arguments)
         return save_answer("LAYOUT", MSG_layout, &(struct msg_layout){.inode = number});
     if (strcmp(what, "read") == 0 || strcmp(what, "write") == 0)
         return use_block(*what == 'w');
+    if (strcmp(what, "peek") == 0 && arguments[0])
+        return peek(strtoull(arguments[0], NULL, 16), arguments + 1);
     if (strcmp(what, "close") == 0)
         return client_ask(cv, MSG_session_close, msg_session_close_desc(), &(struct msg_session_close){number}, 1000,
                           &body);

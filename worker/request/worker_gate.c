@@ -15,12 +15,18 @@
 #define ASK_MS      1000
 #define GRACE_MS    10000 /* after a question that no leader answered */
 #define GROUPS_MAX  1024
-#define MESSAGE_MAX 512 /* bytes of a decoded message */
+#define MESSAGE_MAX 512   /* bytes of a decoded message */
+#define SPANS       1024u /* for 67 million files, in 8 MiB */
 #define ID_BYTES    ((uint32_t)sizeof(uint64_t))
 
 struct capability {
     uint64_t id, until_ns; /* an inode, or a job */
     uint8_t rights;
+};
+
+struct span {
+    uint64_t number, until_ns;
+    uint8_t readable[CAPABILITY_SPAN / 8];
 };
 
 struct worker_gate {
@@ -34,6 +40,7 @@ struct worker_gate {
     uint64_t until_ns, grace_until_ns;
     struct capability job, *files; /* files: by hash; made at the first use */
     uint32_t file_count;
+    struct span **spans; /* by number; all made at the first use */
     struct list questions;
 };
 
@@ -67,6 +74,20 @@ static struct capability *slot_of(const struct worker_gate *g, uint64_t inode)
     return &g->files[hash_u64(inode) % g->file_count];
 }
 
+/* An answer covers one attachment, and a span may have several. So answers add up, and end with the first. */
+static void remember_span(struct worker_gate *g, uint64_t number, struct text readable)
+{
+    if (!g->spans && !(g->spans = calloc(SPANS, sizeof(struct span *))))
+        return;
+    struct span *s = g->spans[number % SPANS];
+    if (!s && !(s = g->spans[number % SPANS] = calloc(1, sizeof(*s))))
+        return;
+    if (s->number != number || s->until_ns <= clock_ns())
+        *s = (struct span){number, g->until_ns};
+    for (size_t i = 0; i < sizeof(s->readable); i++)
+        s->readable[i] |= (uint8_t)readable.p[i];
+}
+
 static void remember(struct worker_gate *g, const struct question *q)
 {
     const struct msg_capability_answer *a = &q->answer;
@@ -85,6 +106,8 @@ static void remember(struct worker_gate *g, const struct question *q)
         uint64_t inode = get_le64(q->inodes + (size_t)i * ID_BYTES);
         *slot_of(g, inode) = (struct capability){inode, g->until_ns, (uint8_t)a->rights.p[i]};
     }
+    if (a->readable.n == CAPABILITY_SPAN / 8)
+        remember_span(g, get_le64(q->inodes) / CAPABILITY_SPAN, a->readable);
 }
 
 static void refuse(const struct worker_gate *g, struct rpc_request *rpc, int error, uint64_t inode)
@@ -105,6 +128,9 @@ static void free_when_quiet(struct worker_gate *g)
     if (!g->ended || !list_empty(&g->questions))
         return;
     buf_fini(&g->groups);
+    for (size_t i = 0; g->spans && i < SPANS; i++)
+        free(g->spans[i]);
+    free(g->spans);
     free(g->files);
     free(g);
 }
@@ -229,11 +255,20 @@ static bool is_valid(const struct worker_gate *g, uint64_t until_ns)
     return g->known && loop_now(g->o.loop) < max(until_ns, g->grace_until_ns);
 }
 
+static bool is_in_span(const struct worker_gate *g, uint64_t inode)
+{
+    const uint64_t number = inode / CAPABILITY_SPAN, bit = inode % CAPABILITY_SPAN;
+    const struct span *s = g->spans ? g->spans[number % SPANS] : NULL;
+    return s && s->number == number && s->readable[bit / 8] >> bit % 8 & 1 && is_valid(g, s->until_ns);
+}
+
 /* What is remembered allows; only the leader refuses. Returns 1: it may; 0: it may not; -EAGAIN: ask. */
 static int may_use(const struct worker_gate *g, uint64_t inode, enum auth_need need, const struct question *fresh)
 {
     const struct capability *c = g->files ? slot_of(g, inode) : NULL;
     if (c && c->id == inode && c->rights & need && is_valid(g, c->until_ns))
+        return 1;
+    if ((need == NEED_READ || need == NEED_LOOK) && is_in_span(g, inode))
         return 1;
     for (uint32_t at = 0; fresh && at < fresh->bytes; at += ID_BYTES)
         if (get_le64(fresh->inodes + at) == inode)

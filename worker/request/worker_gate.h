@@ -8,7 +8,8 @@
  *                        | no                              ^
  *                        '--> MSG capability (back loop) --'
  *
- * A key for all files costs one question per connection and period, any other one per file. While no leader answers, what is known stays
+ * A key for all files costs one question per connection and period, any other one per file, or per span of the files
+ * that catalogs have. While no leader answers, what is known stays
  * valid: open files remain readable. One gate for each connection. Owner: its network loop.
  */
 #pragma once
