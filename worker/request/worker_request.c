@@ -40,6 +40,7 @@ static enum route_use use_of(const struct worker_request *q)
 
 int worker_request_route(struct worker_request *q, bool may_block)
 {
+    q->lacked_disk |= worker_volumes_await_disk(q->net->core->volumes);
     int r = q->route ? 0
                      : worker_route_take_in(q->net->core->volumes, &q->block, use_of(q), worker_request_tiers(q),
                                             may_block, &q->route);
@@ -82,7 +83,7 @@ void worker_request_done(struct worker_request *q, int error)
     if (error == -CV_DATA_DAMAGED && q->asked.epoch) {
         const struct rec_lost_block block = {q->asked.inode, q->asked.index, q->asked.version};
         worker_lost_suspect(&n->core->lost, block);
-        if (!worker_volumes_await_disk(n->core->volumes))
+        if (!q->lacked_disk && !worker_volumes_await_disk(n->core->volumes))
             worker_lost_tell(&n->core->lost, block);
     }
     if (n->metrics) {

@@ -106,6 +106,7 @@ struct worker_request {
     /* Where the block is: worker_request_route(). */
     struct worker_route *route;
     struct block_store *store;
+    bool lacked_disk; /* one was awaited then, so what the request misses may not be lost */
 
     /* What was found. */
     uint64_t missing; /* chunks to be fetched before it can continue */

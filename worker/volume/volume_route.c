@@ -306,6 +306,7 @@ int worker_route_take_in(struct worker_volumes *v, const struct rec_block *b, en
                        .written = use == ROUTE_READ ? b->epoch != 0 : use != ROUTE_LOOK}};
     struct route_shard *s = shard_of(v, b->inode, b->index);
     struct worker_route *route = NULL;
+    const uint32_t generation = v->generation;
     uint64_t until_ns = 0;
     int r;
     pthread_mutex_lock(&s->lock);
@@ -320,6 +321,8 @@ int worker_route_take_in(struct worker_volumes *v, const struct rec_block *b, en
     if (r < 0)
         return r == -EINPROGRESS ? -CV_NOT_PREPARED : r;
     r = check_not_lost(&a, route, may_block);
+    if (a.wish.written && generation != v->generation) /* a volume that has returned meanwhile may have the block */
+        r = may_block ? -CV_BUSY : -CV_NOT_PREPARED;
     if (r < 0)
         worker_route_release(route);
     else

@@ -6,6 +6,7 @@
 #include "tests/unit/worker/worker_test.h"
 
 #include "base/bound.h"
+#include "tests/unit/worker/hang_test.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/state/block_state.h"
 #include "worker/repair/copy_block.h"
@@ -123,6 +124,63 @@ TEST(a_block_that_was_cut_since_may_have_a_hole_there)
     ck_ok(put(&p, &b, 3 * MIB, MIB, 1));
     b.valid_length = 4 * MIB;
     ck_assert_int_eq(get(&p, &b, MIB, MIB, 0, NULL, NULL), MIB);
+    end();
+}
+
+/* ---- the volume returns under a request ---- */
+
+static struct rec_block synced_on_absent_volume(void)
+{
+    struct rec_block b = written_block(INODE, EPOCH, 0);
+    hang_init();
+    begin();
+    ck_ok(put(&p, &b, 0, MIB, 1));
+    ck_ok(put_sync(&p, INODE));
+    b.valid_length = MIB;
+    b.min_epoch = EPOCH;
+    fail_first();
+    return b;
+}
+
+/* It stops while it searches the other volume. */
+static void begin_sums(struct pending *call, struct rec_block b)
+{
+    hang_at(BLOCK_IO_INDEX_READ, 0);
+    ask_begin(&p, call, MSG_block_sums, msg_block_sums_desc(), &(struct msg_block_sums){b}, NULL, 0);
+    until(hang.has);
+}
+
+TEST(a_replica_is_not_missing_if_its_volume_returns_during_the_search)
+{
+    struct pending call;
+    struct msg_block_sums_answer sums;
+    begin_sums(&call, synced_on_absent_volume());
+    until(has_returned());
+    first->full_until_ns = UINT64_MAX; /* or it would be found as the best place for a new block */
+    hang_end();
+    struct answer a = ask_end(&call);
+    ck_ok(a.result);
+    ck_ok(msg_block_sums_answer_decode(a.body, a.body_n, &sums));
+    ck_assert(!sums.missing);
+    answer_free(&a);
+    end();
+}
+
+TEST(a_block_is_not_reported_lost_if_its_volume_returns_just_after_the_search)
+{
+    struct pending call;
+    const struct rec_block b = synced_on_absent_volume();
+    struct worker_core *core = (struct worker_core *)(uintptr_t)worker_core_of(g.worker);
+    begin_sums(&call, b);
+    pthread_mutex_lock(&core->lost.lock); /* the request needs it at its end */
+    hang_end();
+    until(!core->works);
+    until(has_returned());
+    pthread_mutex_unlock(&core->lost.lock);
+    struct answer a = ask_end(&call);
+    answer_free(&a);
+    ck_assert_int_eq(get_checked(&p, &b, 0, MIB, 1), MIB);
+    ck_assert_ptr_null(core->lost.entries.p);
     end();
 }
 
