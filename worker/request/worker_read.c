@@ -128,7 +128,8 @@ static bool file_reaches(const struct worker_request *q)
 
 /* ---- copies ----------------------------------------------------------------------------------------------------- */
 
-/* On a disk thread: q->read is held; the file may end early: zeros, once that was verified. Errors: -EIO it has to be. */
+/* On a disk thread: q->read is held; the file may end early: zeros, once that was verified. Errors: -EIO it has to be;
+ * -ERESTART the file may have been cut meanwhile. */
 static int copy_work(struct worker_request *q)
 {
     size_t got = 0;
@@ -137,9 +138,10 @@ static int copy_work(struct worker_request *q)
     if (!q->buffer)
         return -CV_BUSY;
     int r = q->read.length ? block_io_read(q->read.fd, q->buffer, q->read.length, q->read.fd_offset, &got) : 0;
-    if (r < 0 || (got < q->read.length && !q->doubtful) ||
-        !block_read_is_uncut(q->store, &q->read, got < q->read.length))
+    if (r < 0 || (got < q->read.length && !q->doubtful))
         return r < 0 && !block_io_lost(r) ? r : -EIO;
+    if (!block_read_is_uncut(q->store, &q->read, got < q->read.length))
+        return -ERESTART;
     memset(q->buffer + got, 0, q->length - got);
     q->buffer_crc = crc32c(0, q->buffer, q->length);
     return 0;
@@ -152,6 +154,8 @@ static void copied(struct worker_request *q, int r)
         !q->doubtful) { /* what is damaged is dropped and fetched again; another replica has what was written */
         q->doubtful = true;
         q->flags |= BLOCK_VERIFY;
+        read_on(q);
+    } else if (r == -ERESTART) {
         read_on(q);
     } else if (r < 0) {
         fail(q, r == -EIO ? -CV_DATA_DAMAGED : r);

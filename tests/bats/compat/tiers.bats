@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # A stored cluster of feature level 7 whose worker has two volumes (tests/compat/make-level7-tiers), one with a
 # worker's small files (tests/compat/make-notes), one with large pages (tests/compat/make-pages), and two whose rows say how far
-# a file reaches (make-reach, make-hole).
+# a file reaches (make-reach, make-hole), and one with a padded file (make-padded).
 # run-bats: 8 s
 load ../lib
 load ../../compat/cluster
@@ -88,4 +88,24 @@ uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | deb
     config
     up
     c fs cat :/m/file | cmp - <(head -c 2M /dev/zero | tr '\0' x)
+}
+
+@test "a stored padded file is read, and has its true size after a stop" {
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/padded.tar.xz"
+    head -c 2M /dev/zero | tr '\0' x >good
+    config
+    up
+    c fs cat :/file | cmp - good
+    stop worker
+    cmp worker/written/* good
+}
+
+@test "a stored row shows that a padded file was cut and has grown again" {
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/padded.tar.xz"
+    truncate -s 1M worker/written/*
+    truncate -s 2M worker/written/*
+    config
+    up
+    run -1 eval 'c fs cat :/file >got'
+    has damaged
 }

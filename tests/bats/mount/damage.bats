@@ -104,7 +104,7 @@ PY
     cv --dir "$CLUSTER" fs put good :/cut
     exec {fd}<"$MNT/cut"
     dd if="$MNT/cut" bs=256k iflag=direct status=none | cmp - good
-    file=$(find "$CLUSTER/worker/written" -type f -size 8400000c)
+    file=$(find "$CLUSTER/worker/written" -type f -newer good)
     truncate -s 4100100 "$file"
     run -1 bash -c 'cv --dir "$0" fs cat :/cut >got' "$CLUSTER"
     has damaged
@@ -128,7 +128,7 @@ for turn in range(30):
     def cut():
         while not ended.is_set():
             for name in set(glob.glob(written + "/*")) - old:
-                if os.path.getsize(name) > (8 + turn % 16) << 20:
+                if os.stat(name).st_blocks * 512 > (8 + turn % 16) << 20:
                     return os.truncate(name, 4100100)
     cutter = threading.Thread(target=cut)
     cutter.start()

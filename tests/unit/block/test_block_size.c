@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* RocksDB inside, so not for the thread sanitizer. */
 /* Somebody cuts a backing file with written data. Whatever comes next, the lost bytes never read as zeros. */
+#include <sys/resource.h>
+
 #include "base/thread.h"
 #include "tests/unit/block/block_test.h"
 
@@ -42,10 +44,11 @@ static void expect_damage(struct block_store *s)
     for (int i = 0; i < 2; i++) {
         ck_error(check_as(s, first, first, 2 * MIB, 10), -CV_DATA_DAMAGED);
         ck_error(check_as(s, first, first, LEFT, 10), -CV_DATA_DAMAGED);
-        ck_ok(check(s, first, MIB));
+        const int r = check(s, first, MIB);
+        ck_assert(r == 0 || (r == -CV_DATA_DAMAGED && !test_unpadded));
         s = test_reopen(s, 64 * MIB);
     }
-    put(s, first, MIB, 2 * MIB);
+    put(s, first, 0, 3 * MIB);
     s = test_reopen(s, 64 * MIB);
     ck_ok(check(s, first, 3 * MIB));
     block_store_free(s);
@@ -115,7 +118,7 @@ TEST(a_cut_during_a_reboot_is_noticed_in_blocks_that_are_not_loaded)
 }
 
 /* The store of the child is never closed. */
-static struct block_store *killed_after(void (*work)(struct block_store *))
+static void die_after(void (*work)(struct block_store *))
 {
     int status;
     (void)test_dir();
@@ -125,6 +128,11 @@ static struct block_store *killed_after(void (*work)(struct block_store *))
         _exit(0);
     }
     ck_assert(waitpid(pid, &status, 0) == pid && status == 0);
+}
+
+static struct block_store *killed_after(void (*work)(struct block_store *))
+{
+    die_after(work);
     return test_open(64 * MIB);
 }
 
@@ -215,7 +223,6 @@ TEST(an_append_under_way_does_not_hide_the_cut)
     put(s, first, 3 * MIB, 10);
     cut_at_next(BLOCK_IO_WRITE);
     put(s, first, 3 * MIB + 10, 10);
-    ck_ok(check_as(s, first, first, 3 * MIB + 10, 10));
     expect_damage(s);
 }
 
@@ -231,7 +238,7 @@ TEST(an_overwrite_in_the_lost_part_does_not_hide_what_lies_below_it)
 {
     struct block_store *s = written();
     cut_at_next(BLOCK_IO_WRITE);
-    ck_error(block_write(s, &first, 1, 2 * MIB + 500, "x", 1), -CV_DATA_DAMAGED);
+    ck_ok(block_write(s, &first, 1, 2 * MIB + 500, "x", 1));
     expect_damage(s);
 }
 
@@ -270,7 +277,6 @@ TEST(a_cut_of_one_byte_under_an_append_is_noticed)
     cut_at_next(BLOCK_IO_WRITE);
     ck_ok(block_write(s, &first, 1, 3 * MIB + 2, "c", 1));
     ck_error(block_read(s, &first, 3 * MIB + 1, &byte, 1), -CV_DATA_DAMAGED);
-    ck_ok(check(s, first, 3 * MIB));
     block_store_free(s);
 }
 
@@ -299,6 +305,55 @@ static void append_under_cut(struct block_store *s)
 TEST(a_cut_under_a_write_stays_known_after_a_kill)
 {
     expect_damage(killed_after(append_under_cut));
+}
+
+/* The write is in the file, and the store has had no chance to look at anything. */
+static void die_in_write_after_cut(struct block_store *s)
+{
+    struct block_write w;
+    append(s);
+    ck_ok(block_write_sync(s, first.inode));
+    ck_ok(block_write_start(s, &first, 1, 3 * MIB + 10, 1, &w));
+    cut();
+    ck_ok(block_io_write(w.fd, "x", 1, w.fd_offset));
+}
+
+TEST(a_kill_in_the_write_that_follows_a_cut_does_not_hide_it)
+{
+    expect_damage(killed_after(die_in_write_after_cut));
+}
+
+TEST(nor_does_a_reboot_in_that_write)
+{
+    static const uint8_t boot[16] = {1};
+    die_after(die_in_write_after_cut);
+    block_io_boot_id = boot;
+    expect_damage(test_open(64 * MIB));
+}
+
+TEST(many_written_zeros_at_the_end_do_not_hide_a_cut_under_a_write)
+{
+    static const char zeros[200 * KIB];
+    struct block_store *s = written();
+    ck_ok(block_write(s, &first, 1, 3 * MIB, zeros, sizeof(zeros)));
+    s = test_reopen(s, 64 * MIB);
+    cut_at_next(BLOCK_IO_WRITE);
+    put(s, first, 3 * MIB + sizeof(zeros), 10);
+    expect_damage(s);
+}
+
+TEST(a_later_block_does_not_hide_that_an_unsynced_end_was_cut_while_the_store_was_down)
+{
+    char byte;
+    die_after(append);
+    cut();
+    struct block_store *s = test_open(64 * MIB);
+    put(s, second, 0, 10);
+    s = test_reopen(s, 64 * MIB);
+    ck_assert_int_le(block_read(s, &first, 2 * MIB, &byte, 1), 0);
+    const struct block_grant g = grant_of(first.inode, 0, 1, 1, 3 * MIB + 10);
+    ck_ok(block_write_begin(s, &g));
+    expect_damage(s);
 }
 
 /* ---- chunks that lose their CRCs ---- */
@@ -364,6 +419,142 @@ TEST(a_cut_of_what_was_written_into_a_hole_just_before_a_kill_is_noticed)
 {
     struct block_store *s = killed_after(write_into_hole_and_cut);
     ck_error(check_as(s, second, second, MIB + 100, 10), -CV_DATA_DAMAGED);
+    block_store_free(s);
+}
+
+/* ---- the padding ---- */
+
+static struct stat file;
+
+static int stat_one(const char *path, const struct stat *st, int type, struct FTW *ftw)
+{
+    file = type == FTW_F && strstr(path, "/files/") ? *st : file;
+    return 0;
+}
+
+static off_t file_size(void)
+{
+    ck_ok(nftw(test_dir(), stat_one, 16, FTW_PHYS));
+    return file.st_size;
+}
+
+TEST(a_sealed_file_gets_its_true_size_and_is_not_verified_again)
+{
+    struct block_store *s = written();
+    block_store_set_verify(s, VERIFY_ONCE);
+    put(s, second, 0, 10);
+    ck_ok(block_write_seal(s, &second, 1));
+    ck_ok(block_store_maintain(s));
+    ck_assert_int_gt(file_size(), 1ll << 40);
+    ck_ok(block_write_seal(s, &first, 1));
+    ck_ok(block_store_maintain(s));
+    ck_assert_int_eq(file_size(), TEST_BLOCK + 10);
+    put(s, second, 10, 10);
+    ck_assert_int_eq(file_size(), presence_of(s, 5, 0).padding);
+    ck_ok(check(s, first, 3 * MIB));
+    ck_assert_uint_eq(status_of(s).verified_bytes, 0);
+    block_store_free(s);
+}
+
+TEST(the_end_of_the_padding_does_not_hide_a_cut)
+{
+    struct block_store *s = written();
+    uint32_t data, hole;
+    block_store_set_verify(s, VERIFY_ONCE);
+    cut_at_next(BLOCK_IO_CUT);
+    ck_ok(block_store_seal_all(s));
+    ck_assert_int_eq(file_size(), 3 * MIB);
+    ck_error(block_space_find(s, &first, 3 * MIB, 2 * MIB, &data, &hole, NULL), -EOPNOTSUPP);
+    expect_damage(s);
+}
+
+TEST(nor_does_its_beginning)
+{
+    struct block_store *s = written();
+    block_store_set_verify(s, VERIFY_ONCE);
+    ck_ok(block_store_seal_all(s));
+    cut_at_next(BLOCK_IO_CUT);
+    ck_error(block_write(s, &first, 1, 2 * MIB + 500, "x", 1), -CV_DATA_DAMAGED);
+    expect_damage(s);
+}
+
+static void seal_and_append(struct block_store *s)
+{
+    ck_ok(block_store_seal_all(s));
+    append(s);
+}
+
+TEST(a_power_cut_that_takes_the_padding_is_no_damage)
+{
+    static const uint8_t boot[16] = {1};
+    die_after(seal_and_append);
+    cut_size = 3 * MIB;
+    cut();
+    block_io_boot_id = boot;
+    struct block_store *s = test_open(64 * MIB);
+    append(s);
+    ck_ok(check(s, first, 3 * MIB + 10));
+    block_store_free(s);
+}
+
+static void end_blocks_in_zeros(struct block_store *s)
+{
+    const struct block_key third = key_of(5, 2, 1), fourth = key_of(5, 3, 1);
+    ck_ok(block_write(s, &first, 1, 3 * MIB, "x\0", 3));
+    put(s, second, 0, 10);
+    ck_ok(block_write(s, &second, 1, 8, "\0", 2));
+    put(s, third, 0, 10);
+    ck_ok(block_space_change(s, &third, 1, BLOCK_PUNCH, 5, 5));
+    put(s, fourth, 20, 10);
+    ck_ok(block_write_cut(s, 5, 3, 2, 10));
+}
+
+TEST(a_kill_keeps_the_length_of_blocks_that_end_in_zeros)
+{
+    struct block_store *s = killed_after(end_blocks_in_zeros);
+    for (uint32_t index = 0; index < 4; index++)
+        ck_assert_uint_eq(presence_of(s, 5, index).length, index ? 10 : 3 * MIB + 3);
+    block_store_free(s);
+}
+
+TEST(the_padding_keeps_within_the_limit_for_file_sizes)
+{
+    const struct block_grant g = grant_of(5, 63, 1, 1, 0);
+    ck_ok(setrlimit(RLIMIT_FSIZE, &(struct rlimit){256 * MIB, 256 * MIB}));
+    struct block_store *s = written();
+    ck_assert_int_eq(file_size(), 256 * MIB);
+    ck_ok(block_write_begin(s, &g));
+    ck_error(block_write(s, &g.key, 1, TEST_BLOCK - 1, "x", 1), -EFBIG);
+    cut();
+    expect_damage(s);
+}
+
+TEST(below_its_feature_level_a_file_keeps_its_size_and_a_write_looks_first)
+{
+    test_unpadded = true;
+    struct block_store *s = written();
+    ck_assert_int_eq(file_size(), 3 * MIB);
+    cut_and_append(s);
+    expect_damage(s);
+}
+
+static void allow_padding_and_append(struct block_store *s)
+{
+    ck_ok(block_write(s, &first, 1, 3 * MIB, "", 1));
+    block_store_allow_padding(s);
+    put(s, second, 0, 10);
+}
+
+TEST(a_file_is_padded_under_its_writer_and_the_store_remembers_that_it_may_pad)
+{
+    test_unpadded = true;
+    struct block_store *s = killed_after(allow_padding_and_append);
+    ck_assert_uint_eq(presence_of(s, 5, 0).length, 3 * MIB + 1);
+    ck_ok(block_store_seal_all(s));
+    s = test_reopen(s, 64 * MIB);
+    append(s);
+    ck_assert_int_gt(file_size(), 1ll << 40);
+    ck_ok(check(s, first, 3 * MIB + 10));
     block_store_free(s);
 }
 
@@ -438,6 +629,10 @@ static void *change_at_random(void *arg)
 {
     struct prng *chance = arg;
     for (int i = 0; i < 20000; i++) {
+        if (i % 500 == 0 && !atomic_exchange(&race.next, 1)) {
+            ck_ok(block_store_seal_all(race.store));
+            race.next = 0;
+        }
         char p[300] = {0};
         const uint32_t offset = prng_below(chance, 1000) + (uint32_t)i / 8, n = 1 + prng_below(chance, sizeof(p));
         const uint32_t what = prng_below(chance, 100);

@@ -105,7 +105,7 @@ static_assert(sizeof(struct block_entry_head) == BLOCK_SEGMENT_ALIGN, "disk form
 
 /* ---- rows ---- */
 
-/* First byte of a key, and what follows it. A start reads only the few rows of kinds A, d, n, u, a, c, g, p, w and x. */
+/* First byte of a key, and what follows it. A start reads only the few rows of kinds A, d, n, u, a, c, e, E, g, p, w and x. */
 enum block_row_kind {
     BLOCK_ROW_STORE = 'A',    /*                                        struct block_row_store */
     BLOCK_ROW_DIR = 'd',      /* directory id be32                      struct block_row_dir */
@@ -123,6 +123,8 @@ enum block_row_kind {
     BLOCK_ROW_ROLE = 'r',     /* inode be64, block be32                 struct block_row_role */
     BLOCK_ROW_LINEAGE = 'l',  /* inode be64, block be32                 struct block_row_lineage */
     BLOCK_ROW_GARBAGE = 'g',  /* bundle id be64, offset be32            struct block_row_garbage */
+    BLOCK_ROW_PADDING = 'e',  /* file id be64                           struct block_row_padding */
+    BLOCK_ROW_PADS = 'E',     /*                                        struct block_row_mark: files may be padded */
     /* Sums: a bare u64 changed by RocksDB's uint64add merge, in the batch whose rows change it. */
     BLOCK_ROW_USED = 'u',       /* directory id be32: bytes charged */
     BLOCK_ROW_ATTACHMENT = 'm', /* attachment be32: bytes cached or written of this attachment */
@@ -193,6 +195,17 @@ struct block_row_file {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_file) == 24, "disk format");
 
+/* A backing file is padded (block_pad.h). The row outlives a deleted file for a moment. From feature level 13 on. */
+#define BLOCK_PADDING_SYNCED  0u
+#define BLOCK_PADDING_PLANNED 2u /* the file may still have its true size */
+struct block_row_padding {
+    uint8_t version;
+    uint64_t inode, size;
+    uint64_t boot; /* BLOCK_PADDING_*, or the only boot in which the file has this size for certain. That is odd */
+    uint32_t crc;
+} __attribute__((packed));
+static_assert(sizeof(struct block_row_padding) == 29, "disk format");
+
 struct block_row_segment {
     uint8_t version;
     uint8_t closed; /* nothing is appended any more; bytes is its length */
@@ -242,7 +255,7 @@ struct block_row_block {
     };
     union {
         uint32_t unit_crc[2]; /* packed */
-        uint32_t reach;       /* not packed: as in_file, of the file in the page cache. Before 0.5: 0 */
+        uint32_t reach;       /* not packed: a length that it has in the page cache. Before 0.5: 0 */
     };
     union {
         uint64_t seal;       /* packed: as in struct block_row_chunk */

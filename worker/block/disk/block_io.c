@@ -14,6 +14,7 @@
 #include <pthread.h>
 #include <sys/sendfile.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <sys/utsname.h>
@@ -211,6 +212,41 @@ int block_io_data(int fd, uint64_t offset, uint64_t end, uint64_t *ret_data, uin
     *ret_data = (uint64_t)data;
     *ret_hole = min((uint64_t)hole, end);
     return 0;
+}
+
+int block_io_last_byte(int fd, uint64_t offset, uint64_t end, uint64_t *ret)
+{
+    uint8_t page[4096];
+    uint64_t last = end - offset > sizeof(page) ? offset : end;
+    for (uint64_t data, hole = last; hole < end; last = data < hole ? hole : last) {
+        const int r = block_io_data(fd, hole, end, &data, &hole);
+        if (r < 0)
+            return r;
+    }
+    for (size_t n = 0; !n && last > offset; last += n) {
+        const size_t step = (size_t)min(last - offset, (uint64_t)sizeof(page));
+        last -= step;
+        const int r = block_io_read(fd, page, step, last, &n);
+        if (r < 0)
+            return r;
+        while (n && !page[n - 1])
+            n--;
+    }
+    *ret = last;
+    return 0;
+}
+
+/* Linux refuses to seek beyond the greatest size of a file. */
+uint64_t block_io_size_max(int fd, uint64_t most)
+{
+    struct rlimit limit;
+    uint64_t size = 0;
+    if (getrlimit(RLIMIT_FSIZE, &limit) == 0)
+        most = min(most, (uint64_t)limit.rlim_cur);
+    for (uint64_t step = UINT64_C(1) << 62; step; step /= 2)
+        if (size + step <= most && lseek(fd, (off_t)(size + step), SEEK_SET) >= 0)
+            size += step;
+    return size;
 }
 
 /* Where the file system does not list its extents (tmpfs): what is allocated and was never written does not count. */

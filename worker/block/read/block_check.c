@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/room/block_drop.h"
-#include "worker/block/state/block_sentinel.h"
+#include "worker/block/state/block_pad.h"
 #include "worker/block/state/block_size.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_trust.h"
@@ -82,7 +82,7 @@ static int read_chunk(struct block_store *s, struct block *b, uint32_t chunk, bo
             (void)posix_fadvise(f->fd, (off_t)at, length, POSIX_FADV_DONTNEED);
         r = compare(f->fd, at, length, open ? NULL : crc, ret_short);
         if (*ret_short)
-            block_sentinel_check(s, f);
+            block_size_check(s, f);
         block_file_unuse(s, f);
     } else if (r == -ENOENT || block_io_lost(r)) {
         r = -CV_DATA_DAMAGED;
@@ -97,8 +97,15 @@ int block_check_chunk(struct block_store *s, struct block *b, uint32_t chunk)
     uint64_t bit = 1ull << chunk;
     uint32_t length = 0;
     bool cut = false;
-    int r = read_chunk(s, b, chunk, false, &length, &cut);
+    int r;
+    uint32_t doubts;
     pthread_mutex_lock(&s->lock);
+    do {
+        doubts = b->file->doubts;
+        pthread_mutex_unlock(&s->lock);
+        r = read_chunk(s, b, chunk, false, &length, &cut);
+        pthread_mutex_lock(&s->lock);
+    } while (r == 0 && doubts != b->file->doubts);
     s->stats.verified_bytes += length;
     if (r == 0) {
         b->checked |= bit & ~b->open;
@@ -153,7 +160,12 @@ int block_check_before_change(struct block_store *s, struct block *b, uint64_t c
     int r = block_file_use(s, f);
     if (r < 0)
         return r == -ENOENT ? -CV_DATA_DAMAGED : r;
-    block_sentinel_check(s, f);
+    block_size_check(s, f);
+    r = b->packed ? 0 : block_pad(s, f);
+    if (r < 0) {
+        block_file_unuse(s, f);
+        return r;
+    }
     const uint64_t size = block_size_of(f);
     pthread_mutex_lock(&s->lock);
     guard_by_size(s, b, chunks, size);

@@ -16,6 +16,7 @@ struct block_fill {
     uint32_t fetched; /* bytes of the block that come from the source; zeros follow */
     uint32_t length;  /* of the block when it began */
     uint32_t first;
+    uint32_t doubts; /* of the file when it began: after one more, the chunks are verified before they are read */
     enum block_space_for space;
     bool pinned, written, grown;
     void *packed;               /* length bytes */

@@ -7,7 +7,7 @@
 
 #include "worker/block/read/block_check.h"
 #include "worker/block/state/block_commit.h"
-#include "worker/block/state/block_sentinel.h"
+#include "worker/block/state/block_size.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_trust.h"
 #include "worker/block/state/block_use.h"
@@ -50,6 +50,9 @@ int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct
             .watch = block_trust_watches(s) ? b->checked : 0,
             .slot = block_trust_slot(b),
             .generation = block_trust_generation(s, b),
+            .padding = !b->file              ? 0
+                       : b->file->is_resized ? INT64_MAX
+                                             : b->file->padding,
             .filling = b->filling,
             .damaged = b->damaged & b->written,
             .dirty = block_dirty(b),
@@ -157,7 +160,7 @@ static int find(struct block_store *s, const struct block_key *key, uint32_t off
         .fd = b->file->fd,
         .fd_offset = block_place_of(b, offset),
         .length = n,
-        .losses = b->file->losses,
+        .doubts = b->file->doubts,
         .block = b,
         .file = b->file,
     };
@@ -210,7 +213,8 @@ void block_read_end(struct block_store *s, struct block_read *r)
 
 bool block_read_looks_uncut(struct block_store *s, const struct block_read *r)
 {
-    return !r->file || ((!r->file->least_size || block_sentinel_stands(s, r->file)) && r->file->losses == r->losses);
+    const struct block_file *f = r->file;
+    return !f || ((!f->padding || block_size_of(f) >= f->padding) && !f->is_resized && f->doubts == r->doubts);
 }
 
 /* ---- the blocking part ---- */
@@ -219,8 +223,8 @@ bool block_read_is_uncut(struct block_store *s, const struct block_read *r, bool
 {
     if (!is_short && block_read_looks_uncut(s, r))
         return true;
-    block_sentinel_check(s, r->file);
-    return r->file->losses == r->losses;
+    block_size_check(s, r->file);
+    return r->file->doubts == r->doubts;
 }
 
 static bool is_here(const struct block *b, const struct block_key *key)

@@ -8,24 +8,14 @@
 #include "base/bytes.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/room/block_retire.h"
-#include "worker/block/state/block_sentinel.h"
 #include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/room/block_sweep.h"
 #include "worker/block/state/block_trust.h"
 
-static int punch_range(struct block_store *s, struct block_file *f, uint64_t from, uint64_t n)
-{
-    struct block_touch t;
-    block_touch_begin(s, f, from, from + n, &t);
-    const int r = block_io_punch(f->fd, from, n);
-    (void)block_touch_end(s, &t); /* zeros either way */
-    return r;
-}
-
 /* Punch runs of chunks; the last one to the end of the block. */
-static int punch(struct block_store *s, struct block_file *f, uint32_t index, uint64_t chunks)
+static int punch(const struct block_file *f, uint32_t index, uint64_t chunks)
 {
     uint64_t start = (uint64_t)index << f->shift;
     while (chunks) {
@@ -33,7 +23,7 @@ static int punch(struct block_store *s, struct block_file *f, uint32_t index, ui
         uint64_t run = ~(chunks >> first);
         uint32_t n = run ? (uint32_t)__builtin_ctzll(run) : 64 - first;
         n = min(n, 64 - first);
-        int r = punch_range(s, f, start + (uint64_t)first * BLOCK_CHUNK_BYTES, (uint64_t)n * BLOCK_CHUNK_BYTES);
+        int r = block_io_punch(f->fd, start + (uint64_t)first * BLOCK_CHUNK_BYTES, (uint64_t)n * BLOCK_CHUNK_BYTES);
         if (r < 0)
             return r;
         chunks &= ~bits_run(first, n);
@@ -48,37 +38,36 @@ int block_drop_punch(struct block_store *s, struct block_file *f, uint32_t index
     int r = block_file_use(s, f);
     if (r < 0)
         return r == -ENOENT || block_io_lost(r) ? 0 : r;
-    r = punch(s, f, index, chunks);
+    r = punch(f, index, chunks);
     block_file_unuse(s, f);
     return r < 0 ? block_store_fail(s, r, "giving back space") : 0;
 }
 
-/* The file ends at `from`, unless it has something beyond `to`. The touch keeps a fill of a later block from adding that meanwhile. */
+/* The file ends at `from`, unless it has something beyond `to`, or a fill may add that. */
 static int shorten(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to)
 {
-    struct block_touch t;
-    if (block_size_of(f) > to)
-        return 0;
-    block_touch_begin(s, f, from, UINT64_MAX, &t);
+    pthread_mutex_lock(&s->lock);
     const uint64_t size = block_size_of(f);
-    int r = 0;
-    if (size > from && size <= to) {
-        pthread_mutex_lock(&s->lock);
+    bool cuts = size > from && size <= to;
+    list_for_each (e, &f->blocks)
+        cuts &= !list_entry(e, struct block, of_file)->filling;
+    if (cuts)
         f->least_size = min((uint64_t)f->least_size, from);
-        pthread_mutex_unlock(&s->lock);
-        r = block_io_cut(f->fd, from);
-    }
-    (void)block_touch_end(s, &t); /* zeros either way */
-    return r;
+    pthread_mutex_unlock(&s->lock);
+    return cuts ? block_io_cut(f->fd, from) : 0;
 }
 
 int block_drop_cut_range(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to)
 {
-    block_sentinel_check(s, f);
-    int r = from < to && to != UINT64_MAX ? punch_range(s, f, from, to - from) : 0;
-    if (r == 0)
+    pthread_mutex_lock(&s->lock);
+    block_file_claim_padding(s, f);
+    pthread_mutex_unlock(&s->lock);
+    to = f->padding ? min(to, (uint64_t)f->padding) : to;
+    int r = from < to && to != UINT64_MAX ? block_io_punch(f->fd, from, to - from) : 0;
+    if (r == 0 && !f->padding)
         r = shorten(s, f, from, to);
     pthread_mutex_lock(&s->lock);
+    block_file_unclaim_padding(s, f);
     f->changes++;
     pthread_mutex_unlock(&s->lock);
     return r < 0 ? block_store_fail(s, r, "cutting a file") : 0;
@@ -110,7 +99,7 @@ static void leave_memory(struct block *b, uint64_t chunks)
 
 static void forget_written(struct block *b)
 {
-    b->durable = b->in_file = b->reach = 0;
+    b->durable = b->in_file = b->reach = b->last_byte = 0;
     b->cuts++;
     b->watched = false;
     b->torn = b->mended = b->filled = b->gaps = (struct block_stretches){0};
@@ -355,7 +344,7 @@ int block_drop_deleted(struct block_store *s, struct block_file *f)
     return r;
 }
 
-/* Before the block is loaded: the file's size says how long it is. */
+/* Before the block is loaded: the file says how long it is. */
 static int recover_cut(struct block_store *s, struct block_file *f, uint32_t index, uint32_t cut)
 {
     if (cut == BLOCK_CUT_NONE)

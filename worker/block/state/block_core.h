@@ -17,7 +17,7 @@
  *   room/   block_room.c, block_hand.c, block_clear.c     making room: the eviction clock, clearing segments
  *           block_drop.c, block_retire.c                  dropping chunks, and whole files
  *           block_segment.c, block_sweep.c                small clean files; garbage of bundles
- *   state/  block_sentinel.c, block_size.c                a file that somebody else has cut
+ *   state/  block_pad.c, block_size.c                     a file that somebody else has cut
  *           block_trust.c, block_use.c                    how long a check holds; heat, and what was evicted lately
  *           block_state.c, block_file.c, block_group.c    blocks and files in memory
  *           block_space.c, block_commit.c                 the account of space; batches, numbers, failure
@@ -88,8 +88,6 @@ struct block_store {
     pthread_mutex_t sync_lock;  /* writes of index.mark; held across I/O */
     pthread_mutex_t lock;       /* guards all below */
     pthread_cond_t changed;     /* busy, loading, filling, writers, rolling went down */
-    pthread_cond_t touched;     /* block_sentinel.c: it may be another thread's turn */
-    struct list touches;        /* the same */
 
     struct block **blocks;
     uint32_t block_mask;
@@ -163,6 +161,12 @@ struct block_store {
     struct block_generations *generations, *own_generations; /* own: NULL if the options name one */
     _Atomic enum block_verify verify;
     bool sees_page_cache;
+
+    /* block_pad.c */
+    _Atomic bool pads;          /* block_store_allow_padding() */
+    _Atomic uint64_t pad_bytes; /* the size of a padded file; 0: not known yet */
+    _Atomic bool has_padded;    /* some file may have a row for that */
+    uint64_t trim_next;         /* a file id */
 
     struct block_key *interrupted; /* block_interrupted.c */
     _Atomic size_t interrupted_count;

@@ -132,6 +132,11 @@ static int carry_file(struct healing *h, uint64_t inode, uint64_t id)
     if (r == 0 && !dirty && !file.lost)
         r = -ENOENT;
     if (r == 0) {
+        struct block_row_padding padding;
+        key = block_key_u64(BLOCK_ROW_PADDING, id);
+        r = carry_row(h, &key, BLOCK_ROW_PADDING, &padding, sizeof(padding));
+    }
+    if (r == 0) {
         file.written = 1;
         h->lost += file.lost;
         block_batch_put(h->batch, &file_key, &file, sizeof(file));

@@ -15,17 +15,14 @@ uint64_t block_size_of(const struct block_file *f)
     return size < 0 ? f->least_size : (uint64_t)size;
 }
 
-/* The file has lost [size, old_size). Lock held. */
-static void tear(struct block_store *s, struct block *b, uint64_t size, uint64_t old_size)
+void block_size_tear(struct block_store *s, struct block *b, uint64_t chunks, uint32_t from)
 {
-    const uint32_t from = block_bytes_below(b, size), to = block_bytes_below(b, old_size);
-    const uint64_t chunks = from < to ? (b->open | b->opening) & bits_touched(from, to - from, BLOCK_CHUNK_BYTES) : 0;
-    b->reach = min(b->reach, from);
+    chunks &= from < b->length ? bits_touched(from, b->length - from, BLOCK_CHUNK_BYTES) : 0;
     if (!chunks || !block_dirty(b))
         return;
     for (uint64_t left = chunks; left; left &= left - 1) {
         const uint32_t start = (uint32_t)__builtin_ctzll(left) * BLOCK_CHUNK_BYTES;
-        block_stretches_force(&b->torn, max(from, start), min(to, start + BLOCK_CHUNK_BYTES));
+        block_stretches_force(&b->torn, max(from, start), min(b->length, start + BLOCK_CHUNK_BYTES));
         s->stats.damaged_chunks++;
     }
     b->cuts++;
@@ -34,23 +31,28 @@ static void tear(struct block_store *s, struct block *b, uint64_t size, uint64_t
     block_trust_announce(s, b);
 }
 
-/* Returns the size that the file should have had; 0: we have cut it ourselves, or another thread was first. */
-static uint64_t tear_resident(struct block_store *s, struct block_file *f, uint64_t *ret_size)
+/* Returns false if we have changed the size ourselves, or another thread was first. *ret_kept: how much is intact. */
+static bool tear_resident(struct block_store *s, struct block_file *f, uint64_t *ret_kept)
 {
     pthread_mutex_lock(&s->lock);
-    const uint64_t size = block_size_of(f), old_size = f->least_size;
-    if (size < old_size) {
-        list_for_each (e, &f->blocks)
-            tear(s, list_entry(e, struct block, of_file), size, old_size);
-        block_trust_withdraw_file(s, f);
+    while (f->is_resized || f->tearing)
+        pthread_cond_wait(&s->changed, &s->lock);
+    const uint64_t size = block_size_of(f);
+    const bool is_short = size < f->least_size && !f->is_cut;
+    if (is_short) {
+        *ret_kept = f->padding ? 0 : size; /* writes do not look at a padded file, so the cut may have been anywhere */
+        f->tearing = true;
+        f->is_cut = f->padding != 0;
+        list_for_each (e, &f->blocks) {
+            struct block *b = list_entry(e, struct block, of_file);
+            block_size_tear(s, b, b->open | b->opening, block_bytes_below(b, *ret_kept));
+        }
+        block_trust_doubt_file(s, f);
         f->losses++;
-        f->knows_sentinel = false;
-        f->tearing++;
         f->least_size = size;
     }
     pthread_mutex_unlock(&s->lock);
-    *ret_size = size;
-    return size < old_size ? old_size : 0;
+    return is_short;
 }
 
 static int load_block(struct block_store *s, struct block_file *f, uint32_t index, uint64_t size, bool tears)
@@ -61,7 +63,7 @@ static int load_block(struct block_store *s, struct block_file *f, uint32_t inde
         return r;
     pthread_mutex_lock(&s->lock);
     if (tears && b->file == f && !b->cuts) /* otherwise it was resident */
-        tear(s, b, size, block_place_of(b, max(b->in_file, b->reach)));
+        block_size_tear(s, b, b->open, block_bytes_below(b, size));
     block_unhold_locked(s, b);
     pthread_mutex_unlock(&s->lock);
     return 0;
@@ -79,59 +81,31 @@ static int load_beyond(struct block_store *s, struct block_file *f, uint64_t siz
     return r;
 }
 
-uint64_t block_size_check(struct block_store *s, struct block_file *f)
+void block_size_check(struct block_store *s, struct block_file *f)
 {
     const uint64_t least = f->least_size;
-    uint64_t size = block_size_of(f);
-    const uint64_t old_size = size < least ? tear_resident(s, f, &size) : 0;
-    if (!old_size)
-        return size;
-    log_warn(-CV_DATA_DAMAGED, "the data file of inode %llu in '%s' has shrunk from %llu to %llu bytes",
-             (unsigned long long)f->key, s->options.dirs[0].path, (unsigned long long)old_size,
-             (unsigned long long)size);
-    const int r = load_beyond(s, f, size, true);
+    uint64_t kept = 0;
+    if ((block_size_of(f) >= least && !f->is_resized && !f->tearing) || !tear_resident(s, f, &kept))
+        return;
+    log_warn(-CV_DATA_DAMAGED, "the data file of inode %llu in '%s' has shrunk to %llu bytes",
+             (unsigned long long)f->key, s->options.dirs[0].path, (unsigned long long)block_size_of(f));
+    const int r = load_beyond(s, f, kept, true);
     if (r < 0)
         (void)block_store_fail(s, r, "marking the blocks of a file that has shrunk");
     pthread_mutex_lock(&s->lock);
-    f->tearing--;
+    f->doubts++;
+    f->tearing = false;
     pthread_cond_broadcast(&s->changed);
     pthread_mutex_unlock(&s->lock);
-    return size;
 }
 
-/* Lock held. */
-static bool row_has_all_torn(const struct block *b)
+int block_size_check_all(struct block_store *s, struct block_file *f)
 {
-    for (const struct block_stretch *t = b->torn.at; t < b->torn.at + BLOCK_STRETCHES && t->to; t++) {
-        struct block_stretch saved;
-        if (!block_stretches_find(&b->mended, t->from, t->to, &saved) || saved.from > t->from || saved.to < t->to)
-            return false;
-    }
-    return true;
-}
-
-static bool loss_is_saved(struct block_store *s, struct block_file *f)
-{
-    bool saved = true;
-    pthread_mutex_lock(&s->lock);
-    while (f->tearing)
-        pthread_cond_wait(&s->changed, &s->lock);
-    list_for_each (e, &f->blocks) {
-        const struct block *b = list_entry(e, struct block, of_file);
-        saved = saved && (!block_dirty(b) || !b->unsaved || row_has_all_torn(b));
-    }
-    pthread_mutex_unlock(&s->lock);
-    return saved;
-}
-
-int block_size_may_grow(struct block_store *s, struct block_file *f)
-{
-    if (!f->knows_size) {
-        const int r = load_beyond(s, f, block_size_of(f), false);
-        if (r < 0)
-            return r;
+    const int r = f->knows_size || f->padding ? 0 : load_beyond(s, f, block_size_of(f), false);
+    if (r < 0)
+        return r;
+    if (f->least_size || f->tearing)
         block_size_check(s, f);
-        f->knows_size = true;
-    }
-    return f->losses && !loss_is_saved(s, f) ? -EAGAIN : 0;
+    f->knows_size = true;
+    return 0;
 }

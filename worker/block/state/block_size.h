@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Notices a backing file that somebody else has cut. A written block may end in a hole, so the end of a file reads as zeros, and open
- * chunks have no CRC to show that those are wrong. So the store knows the least size of the file, and each block's row has its part.
+ * Notices a backing file that somebody else has cut. The store knows the least size of each written file: that of its
+ * padding (block_pad.h), or else what the rows of its blocks say.
  */
 #pragma once
 
@@ -10,10 +10,12 @@
 /* The size as the kernel has it. */
 uint64_t block_size_of(const struct block_file *f);
 
-/* Returns the size of the file. If that is too small, the lost parts of open chunks become torn, and sealed chunks are verified again.
- * Call it before the file's end counts as zeros. In use, lock not held, BLOCKING. */
-uint64_t block_size_check(struct block_store *s, struct block_file *f);
+/* If the file is too short, the open chunks that may have lost bytes become torn, and sealed chunks are verified again.
+ * Call it after reading bytes that no CRC covers. In use, lock not held, BLOCKING. */
+void block_size_check(struct block_store *s, struct block_file *f);
 
-/* Before anything that can make the file longer. Until the rows have a loss, only the size shows it to the next start.
- * Errors: -EAGAIN sync the file first; those of block_hold(). */
-int block_size_may_grow(struct block_store *s, struct block_file *f);
+/* The same, if blocks that are not loaded may know of a greater size. Errors: those of block_hold(). */
+int block_size_check_all(struct block_store *s, struct block_file *f);
+
+/* These open chunks have lost their bytes from `from` on. Lock held. */
+void block_size_tear(struct block_store *s, struct block *b, uint64_t chunks, uint32_t from);

@@ -2,6 +2,7 @@
 /* Resident blocks: the table, loading from the index, unloading when the memory budget is used up. */
 #include "worker/block/state/block_state.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 
 #include "base/clock.h"
@@ -43,9 +44,10 @@ void block_attach(struct block_store *s, struct block *b, struct block_file *f)
         list_push_back(&f->blocks, &b->of_file);
     }
     b->file = f;
-    b->in_file = b->reach = 0;
-    if (old)
+    if (old) {
+        b->in_file = b->reach = b->last_byte = 0;
         block_file_unhold_locked(s, old);
+    }
 }
 
 /* Out of the table and gone. */
@@ -160,9 +162,24 @@ static bool in_doubt(struct block_store *s, uint64_t seal)
     return found;
 }
 
-/* A block with a writing row may have grown since its own row was written: the file's size says how far. Without one it has not. A
+/* The size of a padded file says nothing. The block ends after its last byte that is not zero, or at its reach. */
+static int find_last_byte(struct block_store *s, struct block *b, const struct block_file *f, const char *name)
+{
+    const uint64_t start = (uint64_t)b->index << f->shift;
+    uint64_t end;
+    int fd cleanup(closep) = -1, r = block_io_open(s->dir.fd, name, O_RDONLY, &fd);
+    if (r == 0) {
+        (void)posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM); /* pages that are read ahead would pass for verified ones */
+        r = block_io_last_byte(fd, start + b->length, start + b->allocated, &end);
+    }
+    if (r == 0)
+        b->length = b->last_byte = (uint32_t)(end - start);
+    return r == -ENOENT || block_io_lost(r) ? 0 : r; /* then reads of the rest fail */
+}
+
+/* A block with a writing row may have grown since its own row was written: the file says how far. Without one it has not. A
  * power cut may have taken its end then, and a later block of the file would make that look like zeros. */
-static int load_length(struct block_store *s, struct block *b, struct block_file *f, uint32_t *ret_reach)
+static int load_length(struct block_store *s, struct block *b, struct block_file *f, uint32_t *ret_in_file)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_WRITING, b->inode, b->index);
     struct block_row_writing writing;
@@ -172,17 +189,20 @@ static int load_length(struct block_store *s, struct block *b, struct block_file
     char name[BLOCK_NAME_MAX];
     struct stat st;
     block_dir_name(BLOCK_FILE_BACKING, f->id, name);
+    b->length = max(b->length, b->reach);
+    if (f->padding)
+        return b->length < b->allocated ? find_last_byte(s, b, f, name) : 0;
     if (fstatat(s->dir.fd, name, &st, 0) < 0)
         return errno == ENOENT ? 0 : -errno; /* found missing when it is opened */
     uint64_t start = (uint64_t)b->index << f->shift, size = (uint64_t)st.st_size;
     if (size > start) {
-        *ret_reach = (uint32_t)min(size - start, (uint64_t)b->allocated);
-        b->length = max(b->length, *ret_reach);
+        *ret_in_file = (uint32_t)min(size - start, (uint64_t)b->allocated);
+        b->length = max(b->length, *ret_in_file);
     }
     return 0;
 }
 
-static int load_chunks(struct block_store *s, struct block *b, struct block_file *f, uint32_t *ret_reach)
+static int load_chunks(struct block_store *s, struct block *b, struct block_file *f, uint32_t *ret_in_file)
 {
     struct block_row_key prefix = block_key_block(BLOCK_ROW_CHUNK, b->inode, b->index), key;
     struct block_iter *i cleanup(block_iter_free_p) = NULL;
@@ -207,7 +227,7 @@ static int load_chunks(struct block_store *s, struct block *b, struct block_file
         }
     }
     if (r == 0 && b->open)
-        r = load_length(s, b, f, ret_reach);
+        r = load_length(s, b, f, ret_in_file);
     return r;
 }
 
@@ -234,7 +254,7 @@ static int drop_dangling(struct block_store *s, struct block *b)
 static int load_data(struct block_store *s, struct block *b, const struct block_row_block *row)
 {
     struct block_file *f;
-    uint32_t reach = 0; /* of the file into the block, if that may be more than the row says */
+    uint32_t in_file = 0; /* how far the file reaches into the block, if that may be more than the row says */
     int r = b->packed ? block_file_hold(s, block_dirty(b) ? BLOCK_FILE_BUNDLE : BLOCK_FILE_SEGMENT, row->file_id, &f)
                       : block_file_hold(s, BLOCK_FILE_BACKING, b->inode, &f);
     if (r < 0)
@@ -252,7 +272,8 @@ static int load_data(struct block_store *s, struct block *b, const struct block_
         b->doubt = in_doubt(s, row->seal);
     } else {
         b->lost = f->lost;
-        r = load_chunks(s, b, f, &reach);
+        b->reach = block_dirty(b) && row->reach_boot == s->disk_boot ? row->reach : 0;
+        r = load_chunks(s, b, f, &in_file);
     }
     pthread_mutex_lock(&s->lock);
     if (r >= 0 && b->exists && f->exists)
@@ -260,11 +281,9 @@ static int load_data(struct block_store *s, struct block *b, const struct block_
     b->unsaved = b->file && block_unsaved(b);
     if (b->file && !b->packed && block_dirty(b)) {
         b->in_file = row->in_file;
-        b->reach = row->reach_boot == s->disk_boot ? row->reach : 0;
-        reach = max(reach, b->reach);
-        b->unsaved |= reach > b->in_file;
-        if (b->in_file || reach)
-            block_file_reaches(f, block_place_of(b, max(b->in_file, reach)));
+        b->unsaved |= in_file > b->in_file;
+        if (b->in_file || in_file)
+            block_file_reaches(f, block_place_of(b, max(b->in_file, in_file)));
     }
     if (b->unsaved) /* written, and then killed */
         block_store_unsynced(s, b->file);
@@ -452,7 +471,7 @@ void block_put_row(struct block_store *s, struct block_batch *batch, const struc
         .file_id = b->file ? b->file->id : 0,
     };
     row.in_file = block_dirty(b) && b->file ? min(b->in_file, row.length) : 0;
-    row.reach = block_dirty(b) && b->file ? min(b->reach, row.length) : 0;
+    row.reach = block_dirty(b) && b->file && b->reach > row.length ? min(b->reach, b->length) : 0;
     row.reach_boot = row.reach ? s->disk_boot : 0;
     block_batch_put(batch, &key, &row, sizeof(row));
     if (block_stretches_any(&b->mended)) { /* else it may stay: it is not looked at */

@@ -69,9 +69,24 @@ uint32_t block_trust_generation(const struct block_store *s, const struct block 
     return s->generations->words[block_trust_slot(b)];
 }
 
+static uint32_t slot_of(uint64_t inode, uint32_t index)
+{
+    return (uint32_t)((hash_u64(inode) + index) % BLOCK_GENERATIONS);
+}
+
 uint32_t block_trust_slot(const struct block *b)
 {
-    return (uint32_t)((hash_u64(b->inode) + b->index) % BLOCK_GENERATIONS);
+    return slot_of(b->inode, b->index);
+}
+
+void block_trust_announce_file(struct block_store *s, const struct block_file *f, uint64_t size)
+{
+    if (!block_file_exported(s, f))
+        return;
+    for (uint32_t i = 0; i < BLOCK_GENERATIONS && (uint64_t)i << f->shift < size; i++)
+        s->generations->words[slot_of(f->key, i)] += 2;
+    list_for_each (e, &f->blocks)
+        block_trust_announce(s, list_entry(e, struct block, of_file));
 }
 
 void block_trust_announce(struct block_store *s, const struct block *b)
@@ -102,6 +117,12 @@ void block_trust_withdraw_file(struct block_store *s, struct block_file *f)
         return;
     list_for_each (e, &f->blocks)
         block_trust_withdraw(s, list_entry(e, struct block, of_file), ~0ull);
+}
+
+void block_trust_doubt_file(struct block_store *s, struct block_file *f)
+{
+    block_trust_withdraw_file(s, f);
+    f->doubts++;
 }
 
 /* Lock held, but not while the kernel is asked. */

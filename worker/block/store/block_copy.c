@@ -286,6 +286,7 @@ static int commit_written(struct block_copy *c, struct block_batch *batch)
         return r;
     pthread_mutex_lock(&s->lock);
     become(b, &c->plan);
+    b->checked = c->fill->doubts == f->doubts ? b->checked : 0;
     block_file_reaches(f, block_place_of(b, b->in_file));
     c->fill->mine = 0;
     block_space_take(s, bytes, BLOCK_SPACE_WRITTEN);

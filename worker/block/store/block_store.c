@@ -20,6 +20,7 @@
 #include "worker/block/state/block_heal.h"
 #include "worker/block/room/block_room.h"
 #include "worker/block/room/block_segment.h"
+#include "worker/block/state/block_pad.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/room/block_sweep.h"
 #include "worker/block/write/block_sync.h"
@@ -266,6 +267,8 @@ static int open_index(struct block_store *s)
     if (r == 0)
         r = recover_names(s);
     if (r == 0)
+        r = block_pad_recover(s);
+    if (r == 0)
         r = recover_left(s);
     if (r == 0)
         r = block_segment_recover(s);
@@ -300,14 +303,12 @@ static struct block_store *make_store(const struct block_store_options *o)
     list_init(&s->opened);
     list_init(&s->unsynced);
     list_init(&s->flowing);
-    list_init(&s->touches);
     pthread_mutex_init(&s->evict_lock, NULL);
     pthread_mutex_init(&s->mark_lock, NULL);
     pthread_mutex_init(&s->sync_lock, NULL);
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->changed, NULL);
     pthread_cond_init(&s->flow_wanted, NULL);
-    pthread_cond_init(&s->touched, NULL);
     return s;
 }
 
@@ -402,7 +403,6 @@ struct block_store *block_store_free(struct block_store *s)
     pthread_mutex_destroy(&s->lock);
     pthread_cond_destroy(&s->changed);
     pthread_cond_destroy(&s->flow_wanted);
-    pthread_cond_destroy(&s->touched);
     free(s);
     return NULL;
 }

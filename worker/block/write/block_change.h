@@ -4,7 +4,7 @@
  * reserved, then the rows are written in one batch, then memory and the disk follow.
  *
  * Open chunks are charged up to `allocated`, so a growing file costs one row each time it doubles, and after a crash its
- * length is found from its size. A chunk that is shorter than 1 MiB because the block ends in it is opened before the
+ * length is found in the file. A chunk that is shorter than 1 MiB because the block ends in it is opened before the
  * block grows past it: sealed chunks always cover what the block has.
  */
 #pragma once
@@ -27,6 +27,7 @@ struct block_change {
     bool sync;
     bool no_past;            /* the first rows of an empty block: the caller syncs them if it has to */
     struct block_file *file; /* NULL: as it is; else claimed, its row is written too */
+    uint64_t padding;        /* not 0: what block_pad_new() has given that file */
     int64_t delta;           /* of the charge, once reserved */
     bool reserved;
     /* Opened chunks whose content is absent or damaged. They get their bytes of this write before a reader can see them. */

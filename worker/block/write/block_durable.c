@@ -2,7 +2,7 @@
 /*
  * How much of a written block is on disk. The row of a dirty block has a length up to which everything is on disk. That
  * length is taken when no write is under way, and written to the row when an fdatasync that began later has ended. What
- * was acknowledged beyond it is in the page cache. When the process is killed nothing is lost, and the file's size says
+ * was acknowledged beyond it is in the page cache. When the process is killed nothing is lost, and the file says
  * how long the block is. A power cut leaves some pages, or holes that read as zeros. So the start after it cuts the
  * block where the row ends. The master knows how long the block was; when somebody comes with that length, the
  * difference becomes a *torn* stretch, which gives an error. Never zeros.
@@ -19,7 +19,7 @@
 #include "worker/block/room/block_drop.h"
 #include "worker/block/write/block_flow.h"
 #include "worker/block/write/block_interrupted.h"
-#include "worker/block/state/block_sentinel.h"
+#include "worker/block/state/block_size.h"
 #include "worker/block/state/block_state.h"
 
 /* ---- saving ---- */
@@ -117,7 +117,7 @@ int block_durable_save(struct block_store *s, struct block_file *f, bool patient
 {
     struct savings list = {0};
     *ret_all = true;
-    block_sentinel_check(s, f);
+    block_size_check(s, f);
     int r = look_at_all(s, f, patient, &list, ret_all);
     if (r == 0)
         r = patient ? block_file_sync(s, f) : block_file_sync_changes(s, f);
@@ -143,18 +143,17 @@ int block_durable_save(struct block_store *s, struct block_file *f, bool patient
     return r;
 }
 
-int block_durable_save_reach(struct block_store *s, struct block *b)
+int block_durable_save_reach(struct block_store *s, struct block *b, uint32_t reach)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_BLOCK, b->inode, b->index);
     struct block_row_block row;
-    struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     pthread_mutex_lock(&s->lock);
-    const bool is_here = block_dirty(b) && b->file && !b->packed;
-    const uint32_t reach = is_here ? min(block_bytes_below(b, b->file->least_size), b->durable) : 0, cuts = b->cuts;
-    const bool is_saved = reach <= max(b->in_file, b->reach);
+    reach = block_dirty(b) && b->file && !b->packed ? min(reach, b->length) : 0;
+    const bool is_saved = reach <= block_durable_reach(b);
     pthread_mutex_unlock(&s->lock);
     if (is_saved)
         return 0;
+    struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     int r = batch ? block_index_get(s->index, &key, false, &row, sizeof(row)) : -ENOMEM;
     if (r < 0)
         return block_store_index_error(s, r);
@@ -163,7 +162,7 @@ int block_durable_save_reach(struct block_store *s, struct block *b)
     block_batch_put(batch, &key, &row, sizeof(row));
     r = block_store_commit(s, batch, false);
     pthread_mutex_lock(&s->lock);
-    b->reach = r == 0 && b->cuts == cuts ? reach : b->reach;
+    b->reach = r == 0 ? reach : b->reach;
     pthread_mutex_unlock(&s->lock);
     return r;
 }

@@ -10,7 +10,8 @@
 #include "worker/block/read/block_check.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/room/block_drop.h"
-#include "worker/block/state/block_sentinel.h"
+#include "worker/block/state/block_pad.h"
+#include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_trust.h"
@@ -145,12 +146,21 @@ static int begin_in_file(struct block_store *s, struct block *b, struct block_ch
     struct block_file *f = x->file;
     pthread_mutex_lock(&s->lock);
     bool new_file = f->fresh && !f->changes && !f->written;
+    const bool is_empty = new_file && list_empty(&f->blocks);
+    pthread_mutex_unlock(&s->lock);
+    x->padding = is_empty ? block_pad_new(s, f) : 0;
+    int r = x->padding ? 0 : block_pad(s, f) ?: save_hole_at_end(s, b, x);
+    if (r < 0) {
+        block_change_unreserve(s, x);
+        return r;
+    }
+    pthread_mutex_lock(&s->lock);
     x->no_past = !b->exists && !x->length;
     f->written = true;
     while (x->cutting && f->writers) /* to other blocks of it: they see that it is claimed */
         pthread_cond_wait(&s->changed, &s->lock);
     pthread_mutex_unlock(&s->lock);
-    int r = block_change(s, b, x);
+    r = block_change(s, b, x);
     /* Checked after our rows are written: if the writing row before them is deleted later, a power cut cannot keep only that deletion. */
     if (r == 0 && x->no_past && !new_file && !follows_watched(s, b))
         r = block_store_sync_index(s);
@@ -222,16 +232,13 @@ static int begin(struct block_store *s, struct block *b, const struct block_gran
         return r == -CV_BUSY && builds_on_missing_file(s, b, g) ? -CV_DATA_DAMAGED : r;
     }
     struct block_file *f = x.file;
-    r = save_hole_at_end(s, b, &x);
-    if (r == 0)
-        r = begin_in_file(s, b, &x);
-    else
-        block_change_unreserve(s, &x);
+    r = begin_in_file(s, b, &x);
     block_file_let_go(s, f);
     return r;
 }
 
-int block_write_begin(struct block_store *s, const struct block_grant *g)
+/* Errors: -EAGAIN a sync first. */
+static int begin_once(struct block_store *s, const struct block_grant *g)
 {
     struct block *b;
     if (!block_grant_ok(g))
@@ -244,6 +251,14 @@ int block_write_begin(struct block_store *s, const struct block_grant *g)
     r = begin(s, b, g);
     block_give_back(s, b);
     return r;
+}
+
+int block_write_begin(struct block_store *s, const struct block_grant *g)
+{
+    int r = begin_once(s, g);
+    if (r == -EAGAIN)
+        r = block_write_sync(s, g->key.inode) ?: begin_once(s, g);
+    return r == -EAGAIN ? -CV_BUSY : r;
 }
 
 int block_write_cut(struct block_store *s, uint64_t inode, uint32_t index, uint64_t epoch, uint32_t length)
@@ -261,6 +276,7 @@ int block_write_cut(struct block_store *s, uint64_t inode, uint32_t index, uint6
                                   .base_version = b->base_version};
     pthread_mutex_unlock(&s->lock);
     r = cuts ? begin(s, b, &g) : 0;
+    r = r == -EAGAIN ? -CV_BUSY : r; /* until the next mark */
     block_give_back(s, b);
     return r == -CV_NO_SPACE || r == -CV_DATA_DAMAGED ? 0 : r; /* nobody reads the rest, and the next writer cuts it */
 }
@@ -324,7 +340,7 @@ static int seal_chunks(struct block_store *s, struct block *b)
         r = seal_chunk(s, b, (uint32_t)__builtin_ctzll(left), buffer, batch);
     if (r < 0)
         return r;
-    block_sentinel_check(s, b->file); /* or the CRCs might be those of zeros */
+    block_size_check(s, b->file); /* or the CRCs might be those of zeros */
     for (uint64_t left = beyond; left; left &= left - 1) {
         struct block_row_key key = block_key_chunk(b->inode, b->index, (uint8_t)__builtin_ctzll(left));
         block_batch_delete(batch, &key);

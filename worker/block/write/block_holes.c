@@ -10,10 +10,13 @@
  *
  * All of this happens in place, also in files whose descriptors clients have: they read zeros there.
  */
+#include "base/hash.h"
 #include "worker/block/write/block_change.h"
 #include "worker/block/read/block_check.h"
 #include "worker/block/state/block_commit.h"
-#include "worker/block/state/block_sentinel.h"
+#include "worker/block/write/block_durable.h"
+#include "worker/block/state/block_pad.h"
+#include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/write/block_unpack.h"
@@ -76,22 +79,16 @@ static int give_chunks_back(struct block_store *s, struct block *b, uint64_t chu
     return r < 0 ? r : block_change(s, b, &x);
 }
 
-/* Errors: -EAGAIN a sync first. */
 static int on_disk(struct block_store *s, const struct block *b, enum block_space how, uint32_t offset, uint32_t end)
 {
-    struct block_file *f = b->file;
-    struct block_touch t;
+    const struct block_file *f = b->file;
     const uint64_t at = block_place_of(b, offset), n = end - offset;
-    block_touch_begin(s, f, at, how == BLOCK_ALLOCATE ? at : at + n, &t);
-    int r = block_touch_may_grow(s, &t);
-    if (r == 0) {
-        r = how == BLOCK_ALLOCATE ? block_io_allocate(f->fd, at, n)
-            : how == BLOCK_ZERO   ? block_io_zero(f->fd, at, n)
-                                  : block_io_punch(f->fd, at, n);
-        r = r < 0 && r != -EOPNOTSUPP ? block_space_write_error(s, r) : r;
-    }
-    const int ended = block_touch_end(s, &t);
-    return r < 0 ? r : ended;
+    if (how != BLOCK_PUNCH && !block_pad_covers(f, at + n))
+        return -EFBIG;
+    const int r = how == BLOCK_ALLOCATE ? block_io_allocate(f->fd, at, n)
+                  : how == BLOCK_ZERO   ? block_io_zero(f->fd, at, n)
+                                        : block_io_punch(f->fd, at, n);
+    return r < 0 && r != -EOPNOTSUPP ? block_space_write_error(s, r) : r;
 }
 
 /* Claimed, no writer in it, the file in use. */
@@ -100,7 +97,7 @@ static int change(struct block_store *s, struct block *b, enum block_space how, 
 {
     uint64_t fresh = x->opened & ~b->present;
     uint64_t whole = how == BLOCK_PUNCH ? whole_chunks(b, offset, end) : 0;
-    int r = block_change(s, b, x);
+    int r = block_pad(s, b->file) ?: block_durable_save_reach(s, b, b->last_byte) ?: block_change(s, b, x);
     if (r < 0)
         return r;
     r = on_disk(s, b, how, offset, whole && end == b->length ? block_chunk_count(end) * BLOCK_CHUNK_BYTES : end);
@@ -202,6 +199,35 @@ static int find(const struct block *b, uint32_t length, uint32_t offset, uint32_
     return 0;
 }
 
+/* Do the CRCs say that [from, to) of a chunk is zeros? */
+static bool has_crcs_of_zeros(struct block_store *s, const struct block_key *key, uint32_t from, uint32_t to)
+{
+    static const uint8_t zeros[BLOCK_PAGE];
+    uint32_t crc[BLOCK_CHUNK_UNITS], length, wanted = 0;
+    const int r = block_read_crcs(s, key, from / BLOCK_CHUNK_BYTES, true, crc, &length);
+    for (uint32_t at = 0; at < BLOCK_UNIT_BYTES; at += BLOCK_PAGE)
+        wanted = crc32c(wanted, zeros, BLOCK_PAGE);
+    for (uint32_t unit = from / BLOCK_UNIT_BYTES; r == 0 && unit * BLOCK_UNIT_BYTES < to; unit++)
+        if (crc[unit % BLOCK_CHUNK_UNITS] != wanted)
+            return false;
+    return r == 0;
+}
+
+/* A sealed chunk that was cut is a hole once the file is longer again. Errors: -EOPNOTSUPP a read has to find out. */
+static int check_hole(struct block_store *s, struct block *b, const struct block_key *key, uint32_t from, uint32_t end)
+{
+    for (uint32_t to; from < end; from = to) {
+        const uint32_t chunk = from / BLOCK_CHUNK_BYTES;
+        to = min(end, (chunk + 1) * BLOCK_CHUNK_BYTES);
+        pthread_mutex_lock(&s->lock);
+        const bool is_unchecked = (b->present & ~b->open & ~b->checked) >> chunk & 1;
+        pthread_mutex_unlock(&s->lock);
+        if (is_unchecked && !has_crcs_of_zeros(s, key, from, to) && block_read_verify(s, key, chunk) < 0)
+            return -EOPNOTSUPP;
+    }
+    return 0;
+}
+
 int block_space_find(struct block_store *s, const struct block_key *key, uint32_t length, uint32_t offset,
                      uint32_t *ret_data, uint32_t *ret_hole, uint32_t *ret_holes)
 {
@@ -225,8 +251,9 @@ int block_space_find(struct block_store *s, const struct block_key *key, uint32_
         r = block_file_use(s, f);
         if (r == 0) {
             r = find(b, length, offset, ret_data, ret_hole, ret_holes);
-            block_sentinel_check(s, f);
+            block_size_check(s, f);
             r = f->losses ? -EOPNOTSUPP : r; /* only a read can tell its holes from lost data */
+            r = r ?: check_hole(s, b, key, offset, *ret_data);
             block_file_unuse(s, f);
         }
         block_file_unhold(s, f);
