@@ -105,7 +105,8 @@ static_assert(sizeof(struct block_entry_head) == BLOCK_SEGMENT_ALIGN, "disk form
 
 /* ---- rows ---- */
 
-/* First byte of a key, and what follows it. A start reads only the few rows of kinds A, d, n, u, a, c, e, E, g, p, w and x. */
+/* First byte of a key, and what follows it.
+ * A start reads only the few rows of kinds A, d, n, u, a, c, e, E, g, p, w and x. */
 enum block_row_kind {
     BLOCK_ROW_STORE = 'A',    /*                                        struct block_row_store */
     BLOCK_ROW_DIR = 'd',      /* directory id be32                      struct block_row_dir */

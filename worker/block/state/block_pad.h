@@ -42,7 +42,7 @@ int block_pad_write(struct block_store *s, struct block_file *f, const void *p, 
 /* Bytes that get their CRCs at once, in any backing file. Errors: -CV_BUSY until the next mark; -CV_NO_SPACE. */
 int block_pad_fill(struct block_store *s, struct block_file *f, const void *p, uint32_t n, uint64_t at);
 
-/* Give files whose chunks are all sealed their true size. It goes on where the last call ran out of time. One thread. */
+/* Give files whose chunks are all sealed their true size. It goes on where the last call stopped. One thread. */
 int block_pad_trim(struct block_store *s, uint64_t until_ns);
 
 /* At the start, before any backing file is loaded. */

@@ -177,8 +177,8 @@ static int find_last_byte(struct block_store *s, struct block *b, const struct b
     return r == -ENOENT || block_io_lost(r) ? 0 : r; /* then reads of the rest fail */
 }
 
-/* A block with a writing row may have grown since its own row was written: the file says how far. Without one it has not. A
- * power cut may have taken its end then, and a later block of the file would make that look like zeros. */
+/* A block with a writing row may have grown since its own row was written: the file says how far. Without one it
+ * has not. A power cut may have taken its end then, and a later block would make that look like zeros. */
 static int load_length(struct block_store *s, struct block *b, struct block_file *f, uint32_t *ret_in_file)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_WRITING, b->inode, b->index);
