@@ -60,7 +60,8 @@ static int resize(struct block_store *s, struct block_file *f, uint64_t end, uin
     if (r == 0) {
         f->least_size = padding ?: end;
         f->padding = padding;
-        f->pad_unsynced = f->is_cut = false;
+        f->pad_unsynced = false;
+        f->is_cut = false;
     }
     block_trust_announce_file(s, f, end);
     f->is_resized = false;
@@ -255,8 +256,10 @@ static int find_true_size(struct block_store *s, struct trim *t)
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, t->file->key), key;
     struct block_iter *i cleanup(block_iter_free_p) = NULL;
     int failed = 0, r = block_iter_new(s->index, &prefix, NULL, &i);
-    while (r >= 0 && (r = block_iter_next(i, &key)) == 1)
-        failed = add_block(s, t, get_be32(key.p + prefix.n)) ?: failed;
+    while (r >= 0 && (r = block_iter_next(i, &key)) == 1) {
+        const int added = add_block(s, t, get_be32(key.p + prefix.n));
+        failed = min(failed, added);
+    }
     return r ?: failed;
 }
 
