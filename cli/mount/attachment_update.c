@@ -87,7 +87,8 @@ const char *attachment_moved_by(const struct rec_attachment *m, const struct att
     for (uint32_t i = 0; i < p->n; i++) {
         const struct store_name before = found;
         store_name_set(p->found[i] ? &found : &now, text_of(p->name[i]), text_of(p->value[i]));
-        if (found.endpoint.p != before.endpoint.p || found.account.p != before.account.p)
+        if (found.endpoint.p != before.endpoint.p || found.account.p != before.account.p ||
+            found.domain.p != before.domain.p || (!from && found.region.p != before.region.p))
             from = p->from[i];
     }
     found.any_service = true;

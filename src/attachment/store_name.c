@@ -7,26 +7,32 @@
 #include "base/cleanup.h"
 
 #define AZURE_DOMAIN "core.windows.net"
+#define ARN          "arn:aws"
 
 static const char *const spellings[][2] = {
     {"s3a", "s3"},   {"s3n", "s3"},   {"r2", "s3"},   {"gcs", "gs"},   {"cosn", "cos"},     {"abfs", "az"},
     {"abfss", "az"}, {"azure", "az"}, {"wasb", "az"}, {"wasbs", "az"}, {"webhdfs", "hdfs"}, {"swebhdfs", "hdfs"},
 };
 
-/* All endpoints of one cloud show the same buckets. The first row of a scheme is its default. */
+/* The first row of a scheme is its default. */
 static const struct cloud {
     const char *scheme, *domain;
-    bool has_accounts; /* the first label of a host is the account, which has its own names of buckets */
+    /* How the service's label in a host begins. NULL: the first label is an account, with its own names of buckets. */
+    const char *service;
 } clouds[] = {
-    {"r2", ".r2.cloudflarestorage.com", true},
-    {"s3", ".amazonaws.com"},
-    {"gs", ".googleapis.com"},
-    {"oss", ".aliyuncs.com"},
-    {"cos", ".myqcloud.com"},
-    {"az", "." AZURE_DOMAIN, true},
-    {"az", ".core.chinacloudapi.cn", true},
-    {"az", ".core.usgovcloudapi.net", true},
+    {"r2", ".r2.cloudflarestorage.com"},
+    {"s3", ".amazonaws.com", "s3"},
+    {"s3", ".amazonaws.com.cn", "s3"},
+    {"gs", ".googleapis.com", "storage"},
+    {"oss", ".aliyuncs.com", "oss-"},
+    {"cos", ".myqcloud.com", "cos"},
+    {"az", "." AZURE_DOMAIN},
+    {"az", ".core.chinacloudapi.cn"},
+    {"az", ".core.usgovcloudapi.net"},
 };
+
+/* How the regions of Amazon's other partitions begin (partitions.json of botocore). */
+static const char *const partitions[] = {"cn-north", "us-gov-", "eusc-", "us-iso-", "us-isob-", "us-isof-", "eu-isoe-"};
 
 /* ---- texts ---- */
 
@@ -69,16 +75,38 @@ static bool ends_with(struct text t, const char *end)
     return t.n >= n && is((struct text){t.p + t.n - n, n}, end);
 }
 
+static bool begins(struct text t, const char *start)
+{
+    const uint32_t n = (uint32_t)strlen(start);
+    return t.n >= n && is((struct text){t.p, n}, start);
+}
+
+/* Empty if the text lacks the mark. */
+static struct text after(struct text t, const char *mark)
+{
+    const uint32_t n = (uint32_t)strlen(mark);
+    while (t.n && !begins(t, mark))
+        t = (struct text){t.p + 1, t.n - 1};
+    return t.n ? (struct text){t.p + n, t.n - n} : TEXT("");
+}
+
+static bool differ(struct text a, struct text b)
+{
+    return a.n && b.n && !same_word(a, b);
+}
+
 /* ---- addresses ---- */
 
 struct address {
     struct text host, port, path; /* the usual ports are empty */
 };
 
-/* [SCHEME://]HOST[:PORT][/PATH][?QUERY] */
+/* [SCHEME://]HOST[:PORT][/PATH][?QUERY], or the ARN of an access point */
 static struct address address_of(struct text url)
 {
     url = trimmed(before(url, '?'));
+    if (begins(url, ARN))
+        return (struct address){.host = url};
     const char *slashes = url.n ? memmem(url.p, url.n, "://", 3) : NULL;
     struct address a = {.path = slashes ? (struct text){slashes + 3, (uint32_t)(url.p + url.n - slashes - 3)} : url};
     a.port = split(&a.path, '/');
@@ -103,59 +131,117 @@ static bool lists(struct text addresses, struct text url, bool any_port)
     return false;
 }
 
-/* Amazon's domain also has its customers' own servers. */
-static bool is_of_s3(struct text host)
-{
-    bool found = false;
-    while (host.n) {
-        const struct text label = before(split(&host, '.'), '-');
-        if (is(label, "elb"))
-            return false;
-        found |= is(label, "s3");
-    }
-    return found;
-}
-
-/* NULL: none that we know. */
-static const struct cloud *cloud_of(const struct store_name *s)
-{
-    struct text host = address_of(s->endpoint).host;
-    if (ends_with(host, ".amazonaws.com.cn")) /* an attachment may name it by its region alone */
-        host.n -= (uint32_t)strlen(".cn");
-    for (const struct cloud *c = clouds; c < clouds + array_size(clouds); c++)
-        if (host.n ? ends_with(host, c->domain) && (strcmp(c->scheme, "s3") != 0 || is_of_s3(host))
-                   : is(s->scheme, c->scheme) || is(s->family, c->scheme))
-            return c;
-    return NULL;
-}
-
-/* Each of Azure's clouds has its own names of accounts. NULL: this name does not tell its cloud. */
-static const struct cloud *azure_cloud_of(const struct store_name *s)
-{
-    const struct text domain = s->endpoint.n                   ? address_of(s->endpoint).host
-                               : s->domain.n || s->any_service ? s->domain
-                                                               : TEXT(AZURE_DOMAIN);
-    for (const struct cloud *c = clouds; is(s->family, "az") && c < clouds + array_size(clouds); c++)
-        if (strcmp(c->scheme, "az") == 0 && ends_with(domain, c->domain + 1))
-            return c;
-    return NULL;
-}
-
-static struct text account_of(const struct store_name *s, const struct cloud *cloud)
-{
-    const bool in_host = !s->account.n && cloud && cloud->has_accounts;
-    return in_host ? before(address_of(s->endpoint).host, '.') : s->account;
-}
-
 bool store_aliases_are_valid(struct text value)
 {
     for (struct text rest = is(value, "none") ? TEXT("") : value; rest.n;) {
         const struct text url = trimmed(split(&rest, ','));
-        if (!(is(before(url, ':'), "http") || is(before(url, ':'), "https")) || !memmem(url.p, url.n, "://", 3) ||
-            memchr(url.p, ' ', url.n) || !address_of(url).host.n)
+        if (!(begins(url, "http://") || begins(url, "https://") || begins(url, ARN)) || memchr(url.p, ' ', url.n) ||
+            !address_of(url).host.n)
             return false;
     }
     return true;
+}
+
+/* ---- services ---- */
+
+/* A realm is a part of a cloud with its own names: a partition of Amazon, a domain of Azure, a jurisdiction of R2. */
+struct service {
+    struct text endpoint;
+    const struct cloud *cloud;  /* NULL: none that we know, or the endpoint chooses the bucket */
+    struct text realm, account; /* empty: not known */
+    bool is_any;                /* a job has named no endpoint */
+};
+
+static bool is_of(const struct cloud *c, const char *scheme)
+{
+    return c && strcmp(c->scheme, scheme) == 0;
+}
+
+static const struct cloud *cloud_at(struct text host)
+{
+    for (const struct cloud *c = clouds; c < clouds + array_size(clouds); c++)
+        if (ends_with(host, c->domain) || is(host, c->domain + 1))
+            return c;
+    return NULL;
+}
+
+static const struct cloud *default_cloud(const struct store_name *s)
+{
+    for (const struct cloud *c = clouds; c < clouds + array_size(clouds); c++)
+        if (is(s->scheme, c->scheme) || is(s->family, c->scheme))
+            return c;
+    return NULL;
+}
+
+/* Takes off what comes before the service's label. false: that names another bucket, or an access point. */
+static bool find_service(const struct cloud *c, struct text bucket, struct text *host)
+{
+    struct text front = TEXT("");
+    const struct text whole = *host;
+    for (struct text rest = after(whole, "."); rest.n; rest = after(rest, "."))
+        if (begins(rest, c->service)) {
+            front = (struct text){whole.p, whole.n - rest.n - 1};
+            *host = rest;
+        }
+    return !front.n || same_word(front, bucket) || begins(front, "bucket.vpce-");
+}
+
+/* Amazon's domain also has its customers' own servers, and services whose names are not those of buckets. */
+static bool is_of_s3(struct text host)
+{
+    const struct text word = before(before(host, '.'), '-');
+    return (is(word, "s3") || is(word, "s3express")) && !after(host, ".elb.").n && !begins(host, "s3-accesspoint") &&
+           !begins(host, "s3-object-lambda") && !begins(host, "s3-outposts");
+}
+
+static struct text partition_of(struct text host, struct text region)
+{
+    for (size_t i = 0; i < array_size(partitions); i++)
+        if (after(host.n && !is(host, "s3.amazonaws.com") ? host : region, partitions[i]).n)
+            return text_of(partitions[i]);
+    return TEXT("global");
+}
+
+static void place_in_azure(const struct store_name *s, struct service *v)
+{
+    const struct text host = address_of(v->endpoint.n ? v->endpoint : s->host).host;
+    if (host.n)
+        v->realm = after(host, after(host, ".dfs.").n ? ".dfs." : ".blob.");
+    else if (s->domain.n)
+        v->realm = address_of(s->domain).host;
+    else if (!s->any_service && !s->is_masked)
+        v->realm = TEXT(AZURE_DOMAIN);
+    if (v->realm.n)
+        v->cloud = cloud_at(v->realm);
+    if (v->cloud) /* ACCOUNT-secondary and its like are further hosts of the account */
+        v->account = before(v->account, '-');
+}
+
+/* For OSS a job's URL comes before its settings. ABFS demands a host, so that of a public cloud is no endpoint. */
+static struct text endpoint_of(const struct store_name *s)
+{
+    const bool in_url = is(s->family, "oss") ? s->any_service : !s->endpoint.n && !cloud_at(address_of(s->host).host);
+    return in_url && s->host.n ? s->host : s->endpoint;
+}
+
+static struct service service_of(const struct store_name *s)
+{
+    struct service v = {.endpoint = endpoint_of(s), .account = s->account};
+    struct address at = address_of(v.endpoint);
+    v.is_any = s->any_service && !v.endpoint.n;
+    v.cloud = at.host.n ? cloud_at(at.host) : default_cloud(s);
+    if (at.host.n && v.cloud && !v.cloud->service && !v.account.n)
+        v.account = before(at.host, '.');
+    if (at.host.n && v.cloud && v.cloud->service &&
+        (at.path.n || !find_service(v.cloud, s->bucket, &at.host) || (is_of(v.cloud, "s3") && !is_of_s3(at.host))))
+        v.cloud = NULL;
+    if (is(s->family, "az"))
+        place_in_azure(s, &v);
+    else if (is_of(v.cloud, "s3") && (!v.is_any || s->region.n))
+        v.realm = partition_of(at.host, s->region);
+    else if (is_of(v.cloud, "r2") && !v.is_any)
+        v.realm = at.host.n ? after(at.host, ".") : text_of(v.cloud->domain + 1);
+    return v;
 }
 
 /* ---- names ---- */
@@ -173,12 +259,14 @@ bool store_name_parse(struct text url, struct store_name *ret)
     for (size_t i = 0; i < array_size(spellings); i++)
         if (is(s.scheme, spellings[i][0]))
             s.family = text_of(spellings[i][1]);
-    if (is(s.family, "oss")) /* BUCKET.ENDPOINT: its buckets have no dots */
-        s.bucket = before(host, '.');
+    if (is(s.family, "oss")) { /* BUCKET.ENDPOINT: its buckets have no dots */
+        s.bucket = split(&host, '.');
+        s.host = host;
+    }
     if (is(s.family, "az")) { /* CONTAINER@ACCOUNT.DOMAIN */
         s.bucket = split(&host, '@');
-        s.account = split(&host, '.');
-        s.domain = host;
+        s.account = before(host, '.');
+        s.host = s.account.n < host.n ? host : TEXT("");
     }
     *ret = s;
     return true;
@@ -186,7 +274,9 @@ bool store_name_parse(struct text url, struct store_name *ret)
 
 static void take_connection_string(struct store_name *s, struct text settings)
 {
-    s->domain = memchr(settings.p, '=', settings.n) ? TEXT(AZURE_DOMAIN) : TEXT("masked");
+    s->is_masked = !memchr(settings.p, '=', settings.n);
+    s->domain = s->is_masked ? TEXT("") : TEXT(AZURE_DOMAIN);
+    s->host = TEXT("");
     while (settings.n) {
         struct text value = split(&settings, ';');
         const struct text name = trimmed(split(&value, '='));
@@ -207,12 +297,21 @@ void store_name_set(struct store_name *s, struct text name, struct text value)
         s->endpoint = value;
     else if (is(name, "account"))
         s->account = value;
+    else if (is(name, "region"))
+        s->region = value;
     else if (is(name, "aliases"))
         s->aliases = value;
     else if (is(name, "namenodes"))
         s->namenodes = value;
     else if (is(name, "connection_string"))
         take_connection_string(s, value);
+}
+
+void store_name_set_by_job(struct store_name *s, struct text endpoint)
+{
+    s->endpoint = before(endpoint, '?');
+    s->region = after(endpoint, "?region=");
+    s->any_service = true;
 }
 
 bool store_name_of(struct text url, const struct wire_list *params, struct store_name *ret)
@@ -254,43 +353,71 @@ static enum store_match compare_hosts(const struct store_name *a, const struct s
     return match;
 }
 
-/* Is b's service one of the aliases of a? */
-static bool has_alias(const struct store_name *a, const struct store_name *b, const struct cloud *of_b)
+/* Two clusters may give their nameservices one name. A job's endpoint has the NameNodes that it means. */
+static bool names_other_namenodes(const struct store_name *job, const struct store_name *s)
 {
-    for (struct text rest = a->aliases; of_b && !of_b->has_accounts && rest.n;)
-        if (cloud_of(&(struct store_name){.endpoint = split(&rest, ',')}) == of_b)
-            return true;
-    return lists(a->aliases, b->endpoint, false);
+    for (struct text hosts = job->endpoint; hosts.n;) {
+        const struct text host = split(&hosts, ',');
+        if (lists(s->bucket, host, true) || lists(s->namenodes, host, true) || lists(s->aliases, host, true))
+            return false;
+    }
+    return job->endpoint.n;
 }
 
-static bool names_no_service(const struct store_name *s)
+static enum store_match compare_clusters(const struct store_name *a, const struct store_name *b)
 {
-    return s->any_service && !s->endpoint.n;
+    const enum store_match match = max(compare_hosts(a, b), compare_hosts(b, a));
+    return match == STORE_SAME && (names_other_namenodes(a, b) || names_other_namenodes(b, a)) ? unless_told(a, b)
+                                                                                               : match;
+}
+
+static bool of_one_maker(const struct service *x, const struct service *y)
+{
+    return x->cloud && is_of(y->cloud, x->cloud->scheme);
+}
+
+/* All endpoints of a realm show the same buckets. */
+static bool show_same_buckets(const struct service *x, const struct service *y)
+{
+    const bool same_account = x->account.n && same_word(x->account, y->account);
+    if (lists(x->endpoint, y->endpoint, false))
+        return true;
+    if (of_one_maker(x, y))
+        return !differ(x->realm, y->realm) && (x->cloud->service || same_account);
+    return x->realm.n && same_word(x->realm, y->realm) && same_account && /* a private cloud of Azure */
+           text_equal(address_of(x->endpoint).port, address_of(y->endpoint).port);
+}
+
+static bool has_alias(const struct store_name *s, const struct service *other)
+{
+    for (struct text rest = s->aliases; rest.n;) {
+        const struct service alias =
+            service_of(&(struct store_name){.family = s->family, .bucket = s->bucket, .endpoint = split(&rest, ',')});
+        if (alias.endpoint.n && show_same_buckets(&alias, other))
+            return true;
+    }
+    return false;
 }
 
 static enum store_match compare_services(const struct store_name *a, const struct store_name *b)
 {
-    const struct cloud *x = cloud_of(a), *y = cloud_of(b);
-    const struct text first = account_of(a, x), second = account_of(b, y);
-    if ((first.n && second.n && !same_word(first, second)) || (!same_word(a->family, b->family) && (!x || x != y)))
+    const struct service x = service_of(a), y = service_of(b);
+    if (differ(x.account, y.account) ||
+        (of_one_maker(&x, &y) ? differ(x.realm, y.realm) : !same_word(a->family, b->family)))
         return STORE_OTHER;
-    if (azure_cloud_of(a) && azure_cloud_of(b) && azure_cloud_of(a) != azure_cloud_of(b))
-        return STORE_OTHER;
-    if (lists(a->endpoint, b->endpoint, false) || has_alias(a, b, y) || has_alias(b, a, x) ||
-        (names_no_service(a) && !first.n) || (names_no_service(b) && !second.n))
+    if (show_same_buckets(&x, &y) || has_alias(a, &y) || has_alias(b, &x) || (x.is_any && !x.account.n) ||
+        (y.is_any && !y.account.n))
         return STORE_SAME;
-    if (names_no_service(a) || names_no_service(b))
-        return first.n && second.n ? STORE_SAME : unless_told(a, b);
-    if (!x || !y)
-        return a->endpoint.n || b->endpoint.n ? unless_told(a, b) : STORE_SAME;
-    if (strcmp(x->scheme, y->scheme) != 0)
-        return STORE_OTHER;
-    return !x->has_accounts || (first.n && second.n) ? STORE_SAME : unless_told(a, b);
+    if (x.is_any || y.is_any)
+        return x.account.n && y.account.n && !differ(x.realm, y.realm) ? STORE_SAME : unless_told(a, b);
+    if (x.cloud && y.cloud)
+        return of_one_maker(&x, &y) ? unless_told(a, b) : STORE_OTHER;
+    return x.endpoint.n || y.endpoint.n || differ(x.realm, y.realm) ? unless_told(a, b) : STORE_SAME;
 }
 
 enum store_match store_compare(const struct store_name *a, const struct store_name *b)
 {
     if (is(a->family, "hdfs") && is(b->family, "hdfs"))
-        return max(compare_hosts(a, b), compare_hosts(b, a));
+        return compare_clusters(a, b);
     return text_equal(a->bucket, b->bucket) ? compare_services(a, b) : STORE_OTHER;
 }

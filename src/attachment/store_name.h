@@ -13,7 +13,10 @@ struct store_name {
     struct text key;            /* without slashes at its end */
     struct text account;        /* of Azure or R2; empty: not known */
     struct text endpoint;       /* empty: the scheme's own cloud */
-    struct text domain;         /* of Azure, from the URL or a connection string. The endpoint comes first */
+    struct text host;           /* of the service, in a URL of Azure or OSS */
+    struct text domain;         /* of Azure, from a connection string. The endpoint comes first */
+    struct text region;         /* of Amazon, whose partitions have their own names of buckets */
+    bool is_masked;             /* it has a connection string that we cannot read */
     struct text aliases, namenodes;
     bool any_service; /* an empty endpoint or account says nothing, as in a job that names none */
 };
@@ -22,7 +25,9 @@ struct store_name {
 bool store_name_parse(struct text url, struct store_name *ret);
 /* Take a parameter of ufs/ufs_params.def, in any order. */
 void store_name_set(struct store_name *s, struct text name, struct text value);
-/* Both, with a list of attachment_param. */
+/* Take what a job's connector tells, as curvine_urls_route_at() describes it. */
+void store_name_set_by_job(struct store_name *s, struct text endpoint);
+/* Parse and set, with a list of attachment_param. */
 bool store_name_of(struct text url, const struct wire_list *params, struct store_name *ret);
 
 enum store_match {

@@ -52,6 +52,8 @@ int curvine_urls_route(struct curvine_urls *urls, const char *url, struct curvin
 int curvine_urls_below(struct curvine_urls *urls, const char *url, char **ret);
 
 /* These two for a connector that was given the address of its service, such as "http://minio:9000". NULL or "": it was given none.
+ * It may also be the ARN of an access point, or a nameservice's NameNodes with commas between. For S3, "?region=NAME"
+ * may follow or stand alone.
  * A bucket of the same name at another service is not attached. Errors: -CV_WHICH_STORE one is attached in mode fs, and nothing
  * tells whether it is this one. */
 int curvine_urls_route_at(struct curvine_urls *urls, const char *endpoint, const char *url, struct curvine_place *ret);

@@ -48,8 +48,7 @@ static bool parse(struct text url, const char *endpoint, struct store_name *ret)
 {
     if (!store_name_parse(url, ret))
         return false;
-    ret->endpoint = text_of(endpoint);
-    ret->any_service = true;
+    store_name_set_by_job(ret, text_of(endpoint));
     return true;
 }
 

@@ -63,6 +63,13 @@ profile_job() {
     AWS_CONFIG_FILE=$PWD/profile java_job "$@"
 }
 
+# S3A's own request would fail, since Java finds no other host.
+POINT=arn:aws:s3:us-east-1:123456789012:accesspoint/point
+point_job() {
+    unset AWS_ENDPOINT_URL
+    java_job "$@" -Dfs.s3a.{bucket.data.accesspoint.arn=$POINT,endpoint="$s3_endpoint"}
+}
+
 names_in() { grep -o 'for-[a-z]*-by-[a-z]*' | sort -u | paste -sd' '; }
 has_only() { diff <(names_in) <(printf "for-$1-by-%s\n" "${@:2}" | names_in); } # STORE WRITER...
 
@@ -86,6 +93,10 @@ has_only() { diff <(names_in) <(printf "for-$1-by-%s\n" "${@:2}" | names_in); } 
         run -1 in_shell_of two "${sdk}_job" s3 "for-nobody-by-$sdk"
         has aliases=none
     done
+    run -1 in_shell_of one point_job s3 for-nobody-by-point
+    has aliases=none
+    c mount update :/one --param aliases=$POINT
+    in_shell_of one point_job s3 for-one-by-point
     for path in :/one :/tester; do c mount update $path --param aliases=none; done
     for sdk in "${sdks[@]}"; do
         for store in one two gateway; do in_shell_of $store "${sdk}_job" s3 "for-$store-by-$sdk"; done
@@ -104,7 +115,7 @@ has_only() { diff <(names_in) <(printf "for-$1-by-%s\n" "${@:2}" | names_in); } 
         c sync resume $path
         c sync flush $path
     done
-    has_only one "${sdks[@]}" <s3.log
+    has_only one "${sdks[@]}" point <s3.log
     has_only two "${sdks[@]}" property profile backup <two.log
     c fs ls :/data | has_only gateway "${sdks[@]}"
     grep " /tester/" azurite-emulator.log | has_only tester "${sdks[@]}"

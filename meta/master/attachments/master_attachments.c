@@ -152,6 +152,11 @@ static int add_place_in_secret(const struct rec_attachment *m, const struct rec_
     rec_for_each (attachment_param, other, &m->params)
         if (!text_equal(other.name, p->name))
             store_name_set(&shown, other.name, other.value);
+    char host[256];
+    if (!hidden.endpoint.n && hidden.account.n) { /* each of Azure's clouds has its own accounts */
+        snprintf(host, sizeof(host), TEXT_FMT ".blob." TEXT_FMT, TEXT_ARG(hidden.account), TEXT_ARG(hidden.domain));
+        hidden.endpoint = text_of(host);
+    }
     const bool account = hidden.account.n && !shown.account.n, endpoint = hidden.endpoint.n && !shown.endpoint.n;
     int r = account ? rec_attachment_param_append(list, &(struct rec_attachment_param){TEXT("account"), hidden.account})
                     : 0;

@@ -304,6 +304,17 @@ def test_a_connected_job_keeps_the_endpoint_of_an_earlier_environment(bucket, ho
             fs.pipe(f"{bucket.url}/a", b"a test")
 
 
+@pytest.mark.parametrize("way", ["client_kwargs", "config_kwargs", "environment"])
+def test_a_region_is_told_to_the_router_and_is_no_endpoint(bucket, home, monkeypatch, way):
+    curvine.attach(bucket.url, f"{home}/fs", mode="fs", params=bucket.params)
+    monkeypatch.setenv("AWS_DEFAULT_REGION", "cn-north-1" if way == "environment" else "eu-west-1")
+    options = {} if way == "environment" else {way: {"region_name": "cn-north-1"}}
+    with closing(curvine.Client(fallback_after=60)) as client:
+        fs = urls.file_system(bucket.url, client, options | {"anon": True, "skip_instance_cache": True})
+        assert fs._store_service.endpoint == "?region=cn-north-1"
+        assert fs._own_path(f"{bucket.url}/a") == f"{home}/fs/a"
+
+
 def test_mode_fs_refuses_what_would_change_only_the_store(attached, bucket, home):
     curvine.attach(f"{bucket.url}/out", f"{home}/out", mode="fs", params=bucket.params)
     fs, ours, theirs = attached(), f"{bucket.url}/out/a", f"{bucket.url}/in/a"

@@ -1,11 +1,13 @@
 """A job that keeps its URLs: connector URL ENDPOINT. URL/in is attached in mode cache, URL/out in mode fs. It stops the cluster."""
 import os
+import pickle
 import random
 import subprocess
 import sys
 
 import curvine.urls
 import fsspec
+from curvine._late_file import LateFile
 
 from . import ACCOUNT, ACCOUNT_KEY
 
@@ -26,6 +28,23 @@ for turn, writer in enumerate([fs, direct]):
     fs.ls(f"{url}/in")
 assert curvine.urls.counters().read_bytes == 2 * (2 * len(data) + 5), curvine.urls.counters()
 
+# A listed file asks the store at its first use.
+late = f"{url}/in/late"
+direct.pipe_file(late, b"old")
+fs.invalidate_cache()
+fs.ls(f"{url}/in")
+unused, listed, text, sent = (fs.open(late, mode) for mode in ("rb", "rb", "r", "rb"))
+assert isinstance(listed, LateFile)
+unused.close()
+assert "_file" not in vars(unused)
+direct.pipe_file(late, b"new\nlines")
+before = curvine.urls.counters().read_bytes
+with listed, text:
+    assert (listed.seek(0, 2), listed.seek(0), listed.readline(), listed.info()["size"]) == (9, 0, b"new\n", 9)
+    assert text.read() == "new\nlines"
+assert curvine.urls.counters().read_bytes >= before + 18
+assert pickle.loads(pickle.dumps(sent)).read() == b"new\nlines"
+
 fs.pipe(f"{url}/out/d/a", b"unsaved")
 assert fs.cat(f"{url}/out/d/a") == fs.open(f"{url}/out/d/a").read() == b"unsaved" and not direct.exists(f"{url}/out/d/a")
 assert fs.ls(f"{url}/out/d") == fs.find(f"{url}/out") == fs.glob(f"{url}/out/*/*") == ["data/out/d/a"]
@@ -33,6 +52,11 @@ fs.mv(f"{url}/out/d/a", f"{url}/out/d/b")
 assert fs.cat_ranges([f"{url}/out/d/b"], [2], [6]) == [b"save"]
 fs.rm(f"{url}/out/d", recursive=True)
 assert not fs.exists(f"{url}/out/d/b")
+
+if scheme == "az":  # without an endpoint, adlfs talks to the global cloud
+    plain = fsspec.filesystem(scheme, account_name=ACCOUNT, account_key=ACCOUNT_KEY)
+    assert plain._store_url("data/a") == f"az://data@{ACCOUNT}.blob.core.windows.net/a"
+    assert plain._own_path("data/out/a") == "/out/a"
 
 if scheme == "gs":  # gcsfs follows its variable from one call to the next
     os.environ["STORAGE_EMULATOR_HOST"] = endpoint

@@ -141,6 +141,8 @@ static void attach(struct buf *rows, const char *uri, uint8_t mode, const char *
     ck_assert_int_eq(rec_attachment_append(rows, &a), 0);
 }
 
+#define POINT "arn:aws:s3:eu-west-1:123456789012:accesspoint/"
+
 TEST(a_bucket_is_known_by_service_account_and_name)
 {
     enum { OTHER = CURVINE_ROUTE_STORE, SAME = CURVINE_ROUTE_PATH, UNSURE = -CV_WHICH_STORE };
@@ -191,16 +193,63 @@ TEST(a_bucket_is_known_by_service_account_and_name)
          {"connection_string", "AccountName=prod;EndpointSuffix=core.chinacloudapi.cn"}},
         {UNSURE, "webhdfs://h:9900", "", "webhdfs://h:9870"},
         {SAME, "webhdfs://fs:14000", "", "hdfs://service", {"namenodes", "http://fs:14000"}},
+        /* Two clusters give their nameservices one name. */
+        {UNSURE, "hdfs://service", "c:8020,d:8020", "hdfs://service", {"namenodes", "http://a:9870,http://b:9870"}},
+        {SAME, "hdfs://service", "c:8020,b:8020", "hdfs://service", {"namenodes", "http://a:9870,http://b:9870"}},
+        {SAME, "hdfs://service", "a:8020", "hdfs://service", {"namenodes", "http://fs", "aliases", "http://a:9870"}},
+        {OTHER, "hdfs://service", "c:8020", "hdfs://service", {"namenodes", "http://a:9870", "aliases", "none"}},
+        /* An endpoint that chooses the bucket. */
+        {UNSURE, "s3://b", POINT "p", "s3://b"},
+        {SAME, "s3://b", POINT "p", "s3://b", {"aliases", POINT "p"}},
+        {OTHER, "s3://b", POINT "q", "s3://b", {"aliases", POINT "p"}},
+        {UNSURE, "s3://b", "p-123456789012.s3-accesspoint.eu-west-1.amazonaws.com", "s3://b"},
+        {UNSURE, "s3://b", "accesspoint.vpce-1.s3.us-east-1.vpce.amazonaws.com", "s3://b"},
+        {UNSURE, "s3://b", "s3-outposts.eu-west-1.amazonaws.com", "s3://b"},
+        {UNSURE, "s3://b", "s3-test.s3.amazonaws.com", "s3://b"},
+        {UNSURE, "s3://b", "https://s3.amazonaws.com/c", "s3://b"},
+        {SAME, "s3://b.c", "b.c.s3.amazonaws.com", "s3://b.c"},
+        {SAME, "s3://s3", "s3.amazonaws.com", "s3://s3"},
+        {SAME, "s3://b--x-s3", "s3express-usw2-az1.us-west-2.amazonaws.com", "s3://b--x-s3"},
+        {UNSURE, "gs://b", "c.storage.googleapis.com", "gs://b"},
+        {UNSURE, "oss://b", "p-1.oss-cn-hangzhou.oss-accesspoint.aliyuncs.com", "oss://b"},
+        {SAME, "oss://b", "cn-hangzhou.oss.aliyuncs.com", "oss://b"},
+        /* An endpoint in the URL. */
+        {UNSURE, "oss://b.oss.example.org", "", "oss://b"},
+        {UNSURE, "oss://b.cn-hangzhou.oss-dls.aliyuncs.com", "oss-cn-hangzhou.aliyuncs.com", "oss://b"},
+        {UNSURE, "abfs://b@prod.dfs.stack.example", "", "az://b@prod"},
+        {SAME, "abfs://b@prod.example", "", "az://b@prod", {"aliases", "https://prod.example"}},
+        {SAME, "abfs://b@prod.dfs.stack.example", "", "az://b@prod", {"endpoint", "https://prod.blob.stack.example"}},
+        {UNSURE, "abfs://b@prod.dfs.core.windows.net", "", "abfs://b@prod.dfs.stack.example"},
+        {SAME,
+         "abfs://b@prod.dfs.core.windows.net",
+         "",
+         "abfs://b@prod.dfs.proxy.example",
+         {"aliases", "https://prod.blob.core.windows.net"}},
+        {SAME, "abfs://b@prod-microsoftrouting.dfs.core.windows.net", "", "az://b@prod"},
+        /* Parts of a cloud that have their own names. */
+        {OTHER, "s3://b", "s3.cn-north-1.amazonaws.com.cn", "s3://b"},
+        {SAME, "s3://b", "s3.cn-north-1.amazonaws.com.cn", "s3://b", {"region", "cn-northwest-1"}},
+        {OTHER, "s3://b", "s3.eu-west-1.amazonaws.com", "s3://b", {"region", "us-gov-west-1"}},
+        {SAME, "s3://b", "s3.amazonaws.com?region=us-gov-east-1", "s3://b", {"region", "us-gov-west-1"}},
+        {OTHER, "s3://b", "?region=us-gov-west-1", "s3://b"},
+        {SAME, "s3://b", "?region=eu-west-1", "s3://b"},
+        {SAME, "s3://b", "?region=cn-north-1", "s3://b", {"endpoint", "http://one"}},
+        {SAME, "s3://b", "?region=cn-north-1", "r2://b", {"account", "id"}},
+        {SAME, "s3://b", "", "s3://b", {"region", "cn-north-1"}},
+        {SAME, "s3://us-gov-data", "us-gov-data.s3.amazonaws.com", "s3://us-gov-data"},
+        {OTHER, "s3://b", "id.eu.r2.cloudflarestorage.com", "r2://b", {"account", "id"}},
     };
+    struct buf wrong cleanup(buf_fini) = {0};
     for (size_t i = 0; i < array_size(cases); i++)
         for (int fs = 0; fs < 2; fs++) {
             struct buf rows cleanup(buf_fini) = {0};
             attach(&rows, cases[i].attached, fs ? ATTACHMENT_FS : ATTACHMENT_CACHE, cases[i].params);
             const struct wire_list list = wire_list_of(&rows, 1);
             const int wanted = fs ? cases[i].route : cases[i].route == SAME ? CURVINE_ROUTE_CACHE : OTHER;
-            ck_assert_msg(url_route(&list, cases[i].endpoint, cases[i].url, &(struct curvine_place){0}) == wanted,
-                          "row %zu", i);
+            if (url_route(&list, cases[i].endpoint, cases[i].url, &(struct curvine_place){0}) != wanted)
+                ck_assert_int_ge(buf_printf(&wrong, " %zu", i), 0);
         }
+    ck_assert_msg(!wrong.n, "rows%.*s", (int)wrong.n, (const char *)wrong.p);
 }
 
 TEST(a_job_must_say_which_of_two_services_it_means)

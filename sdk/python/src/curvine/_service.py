@@ -5,20 +5,28 @@ from typing import Any, NamedTuple
 
 
 class Service(NamedTuple):
-    endpoint: str = ""  # empty: the job has named none
-    account: str = ""
+    endpoint: str = ""  # as for curvine_urls_route_at(); empty: the job has named none
+    account: str = ""  # of Azure, with its domain unless the endpoint has that
 
 
-def _of_s3fs(fs: Any) -> str:
+def _configured_endpoint(fs: Any, session: Any) -> Any:
     """botocore also finds one in the environment and in the profile."""
-    if given := fs.endpoint_url or fs.client_kwargs.get("endpoint_url"):
-        return str(given)
-    session = fs.session or import_module("botocore.session").Session(profile=fs.kwargs.get("profile"))
     provider = getattr(import_module("botocore.configprovider"), "ConfiguredEndpointProvider", None)
     ignore = "ignore_configured_endpoint_urls"
     if not provider or fs.config_kwargs.get(ignore, session.get_config_variable(ignore)):
-        return ""
-    return str(provider(session.full_config, session.get_scoped_config(), "s3").provide() or "")
+        return None
+    return provider(session.full_config, session.get_scoped_config(), "s3").provide()
+
+
+def _of_s3fs(fs: Any) -> str:
+    if given := fs.endpoint_url or fs.client_kwargs.get("endpoint_url"):
+        return str(given)
+    session = fs.session or import_module("botocore.session").Session(profile=fs.kwargs.get("profile"))
+    if configured := _configured_endpoint(fs, session):
+        return str(configured)
+    named = fs.client_kwargs.get("region_name") or fs.config_kwargs.get("region_name")
+    region = named or session.get_config_variable("region")
+    return f"?region={region}" if region else ""
 
 
 class WithService:
@@ -41,7 +49,7 @@ class WithService:
         if hasattr(self, "service_client"):  # adlfs
             client = self.service_client
             account, host = client.account_name or self.account_name or "", client.primary_hostname
-            return Service("" if host == f"{account}.blob.core.windows.net" else host, account)
+            return Service("", host) if host == f"{account}.blob.core.windows.net" else Service(host, account)
         if hasattr(self, "endpoint_url") and hasattr(self, "config_kwargs"):
             if self._s3_endpoint is None:
                 self._s3_endpoint = _of_s3fs(self)

@@ -68,6 +68,25 @@ public class RoutesTest {
         assertThat(Endpoints.inSettings(URI.create("gs://b"), conf)).isEmpty();
     }
 
+    private static String endpointOf(String url, String... settings) {
+        return Endpoints.inSettings(URI.create(url), Cluster.conf(settings));
+    }
+
+    @Test
+    public void otherSettingsChooseTheStoreToo() {
+        assertThat(endpointOf("s3a://b", "fs.s3a.endpoint", "all", "fs.s3a.bucket.b.accesspoint.arn", "arn:p"))
+                .isEqualTo("arn:p");
+        assertThat(endpointOf("s3a://b", "fs.s3a.endpoint.region", "cn-north-1")).isEqualTo("?region=cn-north-1");
+        assertThat(endpointOf("gs://b", "fs.gs.universe.domain", "x")).isEqualTo("storage.x");
+        assertThat(endpointOf("oss://b", "fs.oss.endpoint", "all", "fs.oss.bucket.b.endpoint", "own")).isEqualTo("own");
+        assertThat(endpointOf("cosn://b", "fs.cosn.customer.domain", "own")).isEqualTo("own");
+        assertThat(endpointOf("wasb://b@a.x", "fs.azure.storage.emulator.account.name", "a.x")).contains(":10000/");
+        assertThat(endpointOf("wasb://b@a.x")).isEmpty();
+        assertThat(endpointOf("hdfs://s", "dfs.ha.namenodes.s", "1, 2", "dfs.namenode.rpc-address.s.1", "a:1",
+                "dfs.namenode.rpc-address.s.2", "b:1")).isEqualTo("a:1,b:1");
+        assertThat(endpointOf("hdfs://host:8020")).isEmpty();
+    }
+
     @Test
     public void anAccountsOwnEndpointComesFirst() {
         Configuration conf = Cluster.conf("fs.azure.abfs.endpoint", "all:1", "fs.azure.abfs.endpoint.b.x", "own:1",
