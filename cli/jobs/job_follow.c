@@ -269,6 +269,8 @@ static int follower_end(struct follower *f, int r, uint64_t room)
     remark(&f->progress, job, room);
     if (job->id && !job_has_ended(job) && job->state != JOB_CANCELLING)
         say(f, "goes on without this command", "watch");
+    else if (job->state == JOB_CANCELLING && job->uploads.count)
+        say(f, "aborts its uploads; to see whether parts stay in the store", "show");
     else if (job->state == JOB_CANCELLED && !interrupted())
         say(f, "was cancelled; to run it again", "retry");
     const int status = progress_end(&f->progress);

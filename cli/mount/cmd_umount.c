@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "attachment/store_name.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
@@ -234,6 +235,23 @@ static int ask_user(const char *path, struct text uri)
     return cli_reads_yes();
 }
 
+/* The keys are gone with the attachment, so no worker can abort its uploads. */
+static void tell_of_parts(struct cli *cli, struct text uri)
+{
+    static const char *const remedies[][2] = {
+        {"s3", "abort the incomplete multipart uploads"},  {"oss", "abort the incomplete multipart uploads"},
+        {"cos", "abort the incomplete multipart uploads"}, {"gs", "delete .curvine-upload-*"},
+        {"az", "wait a week, or write that blob again"},
+    };
+    struct store_name store;
+    if (!store_name_parse(uri, &store))
+        return;
+    for (size_t i = 0; i < array_size(remedies); i++)
+        if (text_equal(store.family, text_of(remedies[i][0])))
+            cli_say(cli, "if an upload was running, its parts stay and are billed: %s in " TEXT_FMT "\n",
+                    remedies[i][1], TEXT_ARG(uri));
+}
+
 static int remove_attachment(struct cli *cli, struct curvine *cv, const struct rec_attachment *attachment,
                              const char *path, bool force)
 {
@@ -260,11 +278,8 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
                    failure_name(r));
         return CLI_FAILED;
     }
-    if (r == 0 && force && attachment->flags & ATTACHMENT_WRITEBACK && attachment->uri.n > strlen("gs:") &&
-        memcmp(attachment->uri.p, "gs:", strlen("gs:")) == 0)
-        cli_say(cli,
-                "if an upload was running, its parts stay and are billed: delete .curvine-upload-* in " TEXT_FMT "\n",
-                TEXT_ARG(attachment->uri));
+    if (r == 0 && force && attachment->flags & ATTACHMENT_WRITEBACK)
+        tell_of_parts(cli, attachment->uri);
     return r < 0 ? cli_fail(cli, r, NULL, "detach :%s", path) : CLI_OK;
 }
 

@@ -157,23 +157,24 @@ static void upload_note(struct job_pass *p, const struct rec_job_upload *upload)
     pthread_mutex_unlock(&p->mutex);
 }
 
-static void upload_abort(struct job_pass *p, const struct rec_job_upload *u)
+/* Afterwards, why is empty unless parts stay. */
+static int upload_abort(struct job_pass *p, const struct rec_job_upload *u, char why[JOB_WHY_SIZE])
 {
-    char why[JOB_WHY_SIZE];
-    if (p->ends.to.ufs)
-        (void)job_end_write(&p->ends.to,
-                            &(struct ufs_write){.kind = UFS_WRITE_ABORT, .key = u->name, .upload_id = u->id}, why);
+    const struct ufs_write w = {.kind = UFS_WRITE_ABORT, .key = u->name, .upload_id = u->id};
+    *why = '\0';
+    return p->ends.to.ufs ? job_end_write(&p->ends.to, &w, why) : 0;
 }
 
 /* The upload that an earlier driver left for this content, or "". */
 static void upload_find(struct job_pass *p, const struct msg_copy_task *m, char id[UFS_UPLOAD_ID_MAX])
 {
+    char why[JOB_WHY_SIZE];
     *id = '\0';
     rec_for_each (job_upload, u, &p->began.job.uploads) {
         if (text_equal(u.name, m->name) && u.tag == m->tag)
             snprintf(id, UFS_UPLOAD_ID_MAX, TEXT_FMT, TEXT_ARG(u.id));
         else if (text_equal(u.name, m->name))
-            upload_abort(p, &u);
+            (void)upload_abort(p, &u, why);
     }
 }
 
@@ -194,7 +195,7 @@ static uint32_t stop_tasks(struct job_pass *p, bool keep)
     return running;
 }
 
-void job_copy_stop(struct job_pass *p, bool keep)
+void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_job_note *note, void *arg), void *arg)
 {
     const struct wire_list uploads = wire_list_of(&p->uploads, p->upload_count);
     char why[JOB_WHY_SIZE];
@@ -204,8 +205,12 @@ void job_copy_stop(struct job_pass *p, bool keep)
         return;
     if (!p->ends.loop)
         (void)job_ends_open(&p->ends, p->cv, &p->began.job, p->spec, why); /* the destination is enough */
-    rec_for_each (job_upload, u, &uploads)
-        upload_abort(p, &u);
+    rec_for_each (job_upload, u, &uploads) {
+        struct buf path cleanup(buf_fini) = {0};
+        const int r = upload_abort(p, &u, why) ?: -ECANCELED;
+        if (*why && buf_printf(&path, "%s/" TEXT_FMT, p->ends.to.shown, TEXT_ARG(u.name)) >= 0)
+            (void)left(&(struct rec_job_note){(uint32_t)-r, {(char *)path.p, (uint32_t)path.n}, text_of(why)}, arg);
+    }
     p->uploads.n = p->upload_count = 0;
 }
 

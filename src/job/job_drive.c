@@ -261,7 +261,7 @@ static int pass_run(struct drive *d)
     job_run_free(p.run);
     if (r == 0 && now->flags & JOB_TWO_ENDS) {
         if (now->state != JOB_WAITING) /* the next driver adopts the tasks that run */
-            job_copy_stop(&p, now->state == JOB_PAUSED);
+            job_copy_stop(&p, now->state == JOB_PAUSED, keep_note, d);
         now->uploads = wire_list_of(&p.uploads, p.upload_count);
         r = job_record_set(&d->now, now);
     }

@@ -106,7 +106,8 @@ static int call(const struct job_end *e, struct call *c, char *why)
     loop_post(e->loop, &c->job);
     client_thread_wait(e->loop, &c->ended, call_cancel, &c->op);
     sem_destroy(&c->ended);
-    snprintf(why, JOB_WHY_SIZE, "%s", c->op.result < 0 ? c->op.message : "");
+    const bool aborts = c->write && c->write->kind == UFS_WRITE_ABORT; /* it tells what it had to leave */
+    snprintf(why, JOB_WHY_SIZE, "%s", c->op.result < 0 || aborts ? c->op.message : "");
     return c->op.result;
 }
 

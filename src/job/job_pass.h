@@ -51,8 +51,9 @@ struct job_pass {
 
 extern const struct job_steps job_load_steps, job_verify_steps, job_free_steps, job_copy_steps, job_export_steps;
 
-/* job_copy.c, after the run: stop the tasks on the workers. Unless keep is set, abort the open uploads too. */
-void job_copy_stop(struct job_pass *p, bool keep);
+/* job_copy.c, after the run: stop the tasks on the workers. Unless keep is set, abort the open uploads too.
+ * left() gets a note for each upload whose parts stay in the store. */
+void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_job_note *note, void *arg), void *arg);
 
 /* --- job_listed.c --------------------------------------------------------------------------------------------------------------- */
 

@@ -39,6 +39,9 @@ move_away() { # NAME OPTION...
     sed -i "s/:$port/:$far/" "$1.params"
 }
 
+has_blocks() { curl -s "$endpoint/data/$1?comp=blocklist&blocklisttype=uncommitted&$sas" | grep -q '<Name>'; }
+has_none() { ! has_blocks "$1"; }
+
 kill_worker() {
     local pid
     pid=$(c local status --json | jq '.[] | select(.daemon == "cv-worker").pid')
@@ -102,6 +105,33 @@ kill_worker() {
     done
 }
 
+@test "Azure: a cancelled copy drops its blocks, and names those that stay beside an old blob" {
+    samples
+    mkdir source
+    for name in new old; do head -c $((2 * PART)) /dev/urandom >source/$name; done
+    any_cloud az
+    sas=$(sdk sas rw)
+    store put old small
+    cv local up --dir c --capacity 1GiB 3>&-
+    touch gate
+    move_away az --ms 0 --gate '000002&' gate
+    id=$(c copy "file://$PWD/source" "$uri" --to-param-file az.params --detach --json | jq .id)
+    shows() { c jobs show "$id" --json | jq -e "$1"; }
+    until_ok 30 shows ".bytes >= 2 * $PART"
+    for name in new old; do until_ok 30 has_blocks $name; done
+    c jobs cancel "$id"
+    until_ok 60 shows '.state == "cancelled"'
+    shows '[.failures[].path] == ["az://data/old"]'
+    run -0 c jobs show "$id"
+    has "leaves $PART bytes of uncommitted blocks"
+    has_none new
+    holds old small
+
+    c mount --mode fs "$uri" :/w "${params[@]}"
+    run -0 c umount --force :/w
+    has "are billed"
+}
+
 @test "behind one delay, each cloud has as many requests in flight as S3, and no more requests a file" {
     mkdir tree
     for n in {1..64}; do echo "$n" >tree/file$n; done
@@ -161,12 +191,16 @@ kill_worker() {
     sas=$(sdk sas rw)
     for key in top team/d; do store put $key/file small && restrict $key; done
     handed=user::rwx,user:eve:r-x,group::---,mask::r-x,other::---
-    ACL=$ACL,default:${handed//,/,default:} restrict team
+    ACL=default:${handed//,/,default:},$ACL restrict team # Azure promises no order
     cv local up --dir c --capacity 1GiB 3>&-
-    c mount --mode fs "$uri" :/w --param-file hns.params
+    c mount --mode fs "$uri" :/w "${place[@]}" --param sas_token="$(sdk sas rlcwd)"
     c sync pause :/w
     for key in top team/d; do c fs rm -r :/w/$key && c fs mkdir :/w/$key; done
     c sync resume :/w
+    names_the_right() { [[ $(c sync errors --json) = *"needs the permission e"* ]]; }
+    until_ok 30 names_the_right
+    c mount update :/w --param account_key="$ACCOUNT_KEY"
+    c sync retry :/w
     c sync flush
     [ "$(access_of top)" = "user::rwx,group::r-x,other::--- ann web" ]
     [ "$(access_of team/d)" = "$handed,default:${handed//,/,default:} ann web" ]
@@ -235,8 +269,6 @@ kill_worker() {
     mkdir m
     c mount --mode fs "$uri" :/az --param-file az.params
     c mount :/az m
-    has_blocks() { curl -s "$endpoint/data/$1?comp=blocklist&blocklisttype=uncommitted&$sas" | grep -q '<Name>'; }
-    has_none() { ! has_blocks "$1"; }
     for name in removed renamed cut; do
         {
             head -c 16M /dev/urandom >&7

@@ -52,12 +52,26 @@ azure() {
     id=$(store begin old)
     store --upload="$id" --share --offset=0 --length=$PART put old large
     run -0 store --upload="$id" abort old
-    has "leaves $PART bytes of uncommitted blocks at 'old' in az://data"
+    has "'old' in az://data: an abandoned upload leaves $PART bytes of uncommitted blocks"
     [ "$(identity old)" = "$before" ]
     store put old large
     run -0 store --upload="$id" abort old
     lacks uncommitted
     foreign_block old
+}
+
+@test "Azure: a connection string names its account in one cloud" {
+    cloud azurite
+    samples
+    store put a small
+    no_proxy='*' cv local up --dir c --capacity 256MiB 3>&-
+    string="DefaultEndpointsProtocol=http;AccountName=tester;AccountKey=$ACCOUNT_KEY;EndpointSuffix"
+    c mount --mode fs az://data :/d --param connection_string="$string=localhost:$port"
+    c load "abfs://data@tester.dfs.localhost:$port/a"
+    run ! c load abfs://data@tester.dfs.core.chinacloudapi.cn/a
+    AZURE_STORAGE_CONNECTION_STRING=$string=localhost:$port c mount update :/d
+    AZURE_STORAGE_CONNECTION_STRING=$string=other.localhost:$port run -1 c mount update :/d
+    has "names another service"
 }
 
 @test "Azure: a large blob keeps its MD5 and is not copied for a chmod; a snapshot is no fault of the keys" {

@@ -71,6 +71,8 @@ static const char *permission(const struct bucket_job *j)
     if (strcmp(j->http.method, "PATCH") == 0)
         return keys->source ? "to keep the ACL, the identity needs the role Storage Blob Data Owner"
                             : "to keep the ACL, the sas_token needs the permission p";
+    if (!keys->source && j->call && azure_is_action(ufs_string(&j->call->query)))
+        return "to read a folder's ACL, the sas_token needs the permission e";
     if (!keys->source)
         return j->call ? "the sas_token needs the permissions rlcwd, and t for tags"
                        : "the sas_token needs the permissions r and l";

@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "ufs/azure/azure.h"
 
-#define DEFAULT   "default:"                        /* such entries come last */
+#define DEFAULT   "default:"
 #define USUAL_ACL "user::rwx,group::r-x,other::---" /* of a folder: 0777 with the umask 0027 */
 
 /* In the order in which we give them up. */
@@ -96,10 +96,21 @@ void azure_rights_ask_parent(struct bucket_write *x)
     ufs_print(&c->query, "action=getAccessControl");
 }
 
+static void print_defaults(const char *of_parent, const char *scope, struct buf *acl)
+{
+    for (const char *at = of_parent; (at = strstr(at, DEFAULT));) {
+        at += strlen(DEFAULT);
+        ufs_print(acl, "%s%s%.*s", acl->n ? "," : "", scope, (int)strcspn(at, ","), at);
+    }
+}
+
+/* The umask counts only where the parent has no default ACL. */
 void azure_rights_of_child(const struct bucket_write *x, struct buf *acl)
 {
-    const char *defaults = strstr(bucket_headers_value(&x->job->seen, AZURE_ACL), DEFAULT);
-    for (const char *at = defaults; at; at = strstr(at + 1, DEFAULT))
-        ufs_print(acl, "%.*s,", (int)strcspn(at + strlen(DEFAULT), ","), at + strlen(DEFAULT));
-    ufs_print(acl, "%s", defaults ?: USUAL_ACL);
+    const char *of_parent = bucket_headers_value(&x->job->seen, AZURE_ACL);
+    assert(!acl->n);
+    print_defaults(of_parent, "", acl);
+    print_defaults(of_parent, DEFAULT, acl);
+    if (!acl->n)
+        ufs_print(acl, USUAL_ACL);
 }

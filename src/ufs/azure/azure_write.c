@@ -189,7 +189,7 @@ static int give_blocks(struct bucket_write *x)
 /* ---- aborts ---- */
 
 /* Delete Blob also takes a blob that has only uncommitted blocks. Only a write drops those of a committed one. That
- * would change its ETag under its readers, and bill a new version. So those blocks stay, and the log names them. */
+ * would change its ETag under its readers, and bill a new version. So those blocks stay, and the abort says so. */
 static int request_abort(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
@@ -232,16 +232,19 @@ static int count_block(void *arg, const struct xml_end *e)
     return 0;
 }
 
-static void log_leftovers(struct bucket_write *x)
+static void tell_leftovers(struct bucket_write *x)
 {
     struct leftovers l = {x->w->upload_id.p};
     (void)xml_walk(ufs_text(&x->job->answer), "BlockList", count_block, &l);
-    if (l.bytes)
-        log_warn(0,
-                 "an abandoned upload leaves %" PRIu64 " bytes of uncommitted blocks at '%s' in %s. "
-                 "The next write or delete of that blob drops them. Until then, for a week at most, "
-                 "Azure bills them and may refuse the blocks of other tools there",
-                 l.bytes, x->job->key, x->job->op->ufs->uri);
+    if (!l.bytes)
+        return;
+    struct ufs_op *op = x->job->op;
+    snprintf(op->message, sizeof(op->message),
+             "an abandoned upload leaves %" PRIu64 " bytes of uncommitted blocks. "
+             "The next write or delete of this blob drops them. Until then, for a week at most, "
+             "Azure bills them and may refuse the blocks of other tools there",
+             l.bytes);
+    log_warn(0, "'%s' in %s: %s", x->job->key, op->ufs->uri, op->message);
 }
 
 static int abort_written(struct bucket_write *x, int result)
@@ -257,7 +260,7 @@ static int abort_written(struct bucket_write *x, int result)
         x->step = DROP_BLOCKS;
         return BUCKET_SEND;
     }
-    log_leftovers(x);
+    tell_leftovers(x);
     return BUCKET_DONE;
 }
 

@@ -75,7 +75,8 @@ static void end(struct bucket_write *x, int result)
     struct ufs_op *op = x->job->op;
     if (result == 0) {
         op->bytes = x->w->size;
-        op->message[0] = '\0';
+        if (x->w->kind != UFS_WRITE_ABORT || x->job->http.status != 200) /* else it tells of parts that stay */
+            op->message[0] = '\0';
     }
     if (result == 0 && x->w->ret_hash && ufs_body_is_at_end(&x->body))
         *x->w->ret_hash = x->body.hash;

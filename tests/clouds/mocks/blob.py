@@ -173,6 +173,8 @@ class Hierarchy(Blob):
         if q.query.get("comp") == "list":
             return self.listing(q)
         if q.query.get("action") == "getAccessControl":
+            if "e" not in q.query.get("sp", "e"):
+                return refusal(403, "AuthorizationPermissionMismatch")
             return Answer(200, headers=USUAL_ACCESS | self.acls.get(q.path, {}))
         if not names[-1] or "x-ms-tags" in q.headers:
             return refusal(400, "FeatureNotYetSupportedForHierarchicalNamespaceAccounts" if names[-1] else "InvalidUri")
