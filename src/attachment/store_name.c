@@ -208,7 +208,7 @@ static void place_in_azure(const struct store_name *s, struct service *v)
     if (host.n)
         v->realm = after(host, after(host, ".dfs.").n ? ".dfs." : ".blob.");
     else if (s->domain.n)
-        v->realm = address_of(s->domain).host;
+        v->realm = before(s->domain, ':');
     else if (!s->any_service && !s->is_masked)
         v->realm = TEXT(AZURE_DOMAIN);
     if (v->realm.n)
