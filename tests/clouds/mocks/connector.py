@@ -1,4 +1,5 @@
 """A job that keeps its URLs: connector URL ENDPOINT. URL/in is attached in mode cache, URL/out in mode fs. It stops the cluster."""
+import errno
 import os
 import pickle
 import random
@@ -33,17 +34,21 @@ late = f"{url}/in/late"
 direct.pipe_file(late, b"old")
 fs.invalidate_cache()
 fs.ls(f"{url}/in")
-unused, listed, text, sent = (fs.open(late, mode) for mode in ("rb", "rb", "r", "rb"))
-assert isinstance(listed, LateFile)
+unused, listed, early, sent = (fs.open(late) for _ in range(4))
+assert isinstance(listed, LateFile) and early.size == 3
 unused.close()
 assert "_file" not in vars(unused)
 direct.pipe_file(late, b"new\nlines")
 before = curvine.urls.counters().read_bytes
-with listed, text:
+with listed, fs.open(late, "r") as text:
     assert (listed.seek(0, 2), listed.seek(0), listed.readline(), listed.info()["size"]) == (9, 0, b"new\n", 9)
     assert text.read() == "new\nlines"
 assert curvine.urls.counters().read_bytes >= before + 18
 assert pickle.loads(pickle.dumps(sent)).read() == b"new\nlines"
+try:
+    raise AssertionError(f"a file of the replaced object gives {early.read()}")
+except OSError as error:
+    assert error.errno == errno.ESTALE
 
 fs.pipe(f"{url}/out/d/a", b"unsaved")
 assert fs.cat(f"{url}/out/d/a") == fs.open(f"{url}/out/d/a").read() == b"unsaved" and not direct.exists(f"{url}/out/d/a")

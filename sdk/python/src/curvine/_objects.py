@@ -3,13 +3,21 @@
 import errno
 import os
 from collections.abc import Callable
+from contextvars import ContextVar, copy_context
 from datetime import datetime
 from typing import Any, NamedTuple
+
+from fsspec.caching import ReadAheadCache
 
 from ._client import Client
 from ._operations import Info
 
 STORE, CACHE, PATH = range(3)  # enum curvine_route
+# These caches of fsspec get all bytes by their fetcher. Another may pass it, as the prefetcher of gcsfs does.
+PLAIN_CACHES = ("all", "background", "blockcache", "bytes", "first", "mmap", "none", "parts", "readahead")
+
+# The cache has failed for this range. gcsfs fetches it by cat_file(), which must not try again.
+falls_back = ContextVar("falls_back", default=False)
 
 
 class Identity(NamedTuple):
@@ -40,12 +48,16 @@ class FileCache:
 
         def fetch_of_same_object(start: int, end: int) -> Any:
             """Not every connector sends a condition."""
-            data = fetch(start, end)
+            context = copy_context()
+            context.run(falls_back.set, True)
+            data = context.run(fetch, start, end)
             if identity_of(look()) != identity:
                 raise OSError(errno.ESTALE, "the object has changed since it was opened: open it again", path)
             return data
 
         usual.fetcher = fetch_of_same_object
+        is_plain = usual.name in PLAIN_CACHES
+        self._of_store = usual if is_plain else ReadAheadCache(usual.blocksize, usual.fetcher, identity.size)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._usual, name)
@@ -55,4 +67,4 @@ class FileCache:
             self._object, self._pid = self._client._urls().open(self._path, *self._identity), os.getpid()
         first, last, _ = slice(start, end).indices(self._identity.size)
         data = self._object.read(first, max(last - first, 0))
-        return self._usual._fetch(start, end) if data is None else data
+        return self._of_store._fetch(start, end) if data is None else data

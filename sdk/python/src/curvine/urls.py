@@ -220,7 +220,8 @@ def _through_cache(usual: Any, downloads: bool) -> Any:
     async def method(fs: Any, *args: Any, **kwargs: Any) -> Any:
         given = signature.bind(fs, *args, **kwargs).arguments | kwargs
         _, path, *rest = given.values()
-        if (cached := fs._cached_path(path, given)) and _is_plain(info := await _info_now(fs, path)):
+        cached = None if _objects.falls_back.get() else fs._cached_path(path, given)
+        if cached and _is_plain(info := await _info_now(fs, path)):
             if not downloads:
                 identity = _objects.identity_of(info)
                 data = await asyncio.to_thread(_objects.read, fs._curvine, cached, identity, given.get("start"), given.get("end"))
