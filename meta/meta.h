@@ -531,6 +531,7 @@ int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t han
 void meta_on_lock_wake(struct meta *m, void (*wake)(void *arg, uint64_t session, uint64_t ticket), void *arg);
 /* Append the tickets of such requests, and move *seen: see MSG locks_wait. [R] Errors: -ENOMEM. */
 int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, struct buf *tickets);
+uint64_t meta_locks_question(const struct meta *m, uint64_t session); /* the last one to it; 0: none */
 
 /* Call it every second while leading. It lets meta_next_inner() expire the trash, and free wanted_bytes of the cache from it. [W] */
 void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes);

@@ -53,6 +53,7 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(write_grant,       SCRIBE, ONCE)           \
     OP(lock,              SCRIBE, FREE)           \
     OP(locks_tell,        SCRIBE, FREE)           \
+    OP(locks_confirm,     SCRIBE, FREE)           \
     OP(locks_list,        READ,   FREE)           \
     OP(trash_list,        READ,   FREE)           \
     OP(trash_restore,     SCRIBE, ONCE)           \

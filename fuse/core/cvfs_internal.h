@@ -33,6 +33,7 @@
 #include "base/list.h"
 #include "base/slow.h"
 #include "client/api/client_own.h"
+#include "client/client_closes.h"
 #include "fuse/cvfs.h"
 #include "fuse/table/cvfs_ahead.h"
 #include "fuse/table/cvfs_atime.h"
@@ -133,10 +134,13 @@ struct cvfs_channel {
         struct cvfs_request *kept; /* for its next request, or NULL */
         bool started;
         _Atomic bool ended;
+        pid_t id;
+        _Atomic uint32_t turn;   /* odd from before it reads a request until it has dispatched that */
+        _Atomic uint32_t served; /* requests */
     } threads[CVFS_THREADS_MAX];
     uint32_t thread_count;
     struct cvfs_readers readers;
-    _Atomic bool stopping, over;
+    _Atomic bool serving, stopping, over;
 };
 
 #define CVFS_EARLY 1024
@@ -156,6 +160,15 @@ struct cvfs_locks {
     struct list waiting;  /* requests that may wait for a file lock */
     bool stopping;
     _Atomic uint32_t dropping; /* requests that have it, and wait until the kernel has dropped its pages */
+};
+
+/* daemon/cvfs_closes.c */
+struct cvfs_closes {
+    struct client_closes asked;
+    enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place; /* where it looks now */
+    uint32_t passes, background;
+    uint32_t turns[CVFS_THREADS_MAX], served[CVFS_THREADS_MAX]; /* when the kernel's queue was empty */
+    uint64_t dispatched_ns;
 };
 
 struct cvfs_waiters {
@@ -179,6 +192,7 @@ struct cvfs {
     struct cvfs_channel channel;
     struct cvfs_interrupts interrupts;
     struct cvfs_locks locks;
+    struct cvfs_closes closes;
     struct cvfs_waiters waiters;
     struct cvfs_handles handles;
     struct cvfs_places {

@@ -96,6 +96,7 @@ static int start_parts(struct cvfs *fs)
 {
     bool claims = cvfs_option_own(fs->options);
     int r = cvfs_copy_start();
+    cvfs_closes_start(fs);
     fs->state->has_log |= claims;
     fs->state->shown_ms = max(fs->state->shown_ms, shown_ms(fs->options));
     if (r == 0)
@@ -200,6 +201,7 @@ void cvfs_stop(struct cvfs *fs)
     cvfs_channel_stop(fs);
     cvfs_interrupts_stop(fs);
     release_all(fs);
+    cvfs_closes_stop(fs);
     cvfs_listers_wait(fs);
     cvfs_atimes_stop(&fs->atimes);
     client_provisional_settle(fs->client, LAST_CHANGES_MS);
@@ -210,6 +212,7 @@ struct cvfs *cvfs_free(struct cvfs *fs)
 {
     if (!fs)
         return NULL;
+    cvfs_closes_stop(fs);
     cvfs_notify_fini(fs);
     if (fs->config.metrics)
         metrics_set_gauges(fs->config.metrics, &cvfs_metric_set, NULL, NULL);

@@ -54,11 +54,13 @@ static bool serve(struct cvfs_thread *t)
     struct cvfs_request *r = take(t->kept) ?: cvfs_request_take(fs);
     if (!r)
         return false;
+    t->turn++;
     readers->reading++;
     ssize_t n = read(fs->config.fd, r->slot + CVFS_WRITE_AT, fs->channel.slot_bytes - CVFS_WRITE_AT);
     readers->reading--;
     if (n <= 0) {
         int error = n < 0 ? -errno : -ENODEV;
+        t->turn++;
         cvfs_request_unref(r);
         if (error == -EINTR || error == -EAGAIN || error == -ENOENT) /* ENOENT: it was aborted while being read */
             return !atomic_load(&fs->channel.stopping);
@@ -72,6 +74,8 @@ static bool serve(struct cvfs_thread *t)
     }
     loop_help_begin();
     dispatch(r, (size_t)n);
+    atomic_store_explicit(&t->served, t->served + 1, memory_order_release);
+    atomic_store_explicit(&t->turn, t->turn + 1, memory_order_release);
     if (cvfs_request_reuse(r))
         t->kept = r;
     else
@@ -84,6 +88,7 @@ static void *thread_main(void *arg)
 {
     struct cvfs_thread *t = arg;
     sigset_t set;
+    t->id = gettid();
     sigemptyset(&set);
     sigaddset(&set, KICK);
     sigaddset(&set, SIGBUS); /* cvfs_copy.h */
@@ -128,7 +133,13 @@ int cvfs_channel_start(struct cvfs *fs)
         }
         t->started = true;
     }
+    c->serving = true;
     return 0;
+}
+
+void cvfs_channel_kick(const struct cvfs_thread *t)
+{
+    (void)tgkill(getpid(), t->id, KICK);
 }
 
 /* A thread may be about to read when it is kicked: kick until it has ended. */

@@ -6,6 +6,7 @@
  *      cvfs_report.c     counters for cv stats
  *      cvfs.c            starting, stopping
  *      cvfs_resume.c     continuing after another daemon; leaving for one
+ *      cvfs_closes.c     whether all closes up to some moment have been served
  *      cvfs_init.c       FUSE_INIT: which features, from an allow-list
  *      cvfs_channel.c    the descriptor: threads, slots
  */
@@ -20,6 +21,8 @@ int cvfs_channel_start(struct cvfs *fs);
 void cvfs_channel_halt(struct cvfs *fs); /* threads end */
 void cvfs_channel_stop(struct cvfs *fs); /* threads end, then every request has been answered */
 void cvfs_channel_fini(struct cvfs *fs);
+/* Its read(2) returns. It must have had a turn, and may have ended. */
+void cvfs_channel_kick(const struct cvfs_thread *t);
 /* A request of n bytes is in the slot: dispatch it, and drop the caller's reference. */
 void cvfs_channel_serve(struct cvfs_request *r, size_t n);
 
@@ -30,8 +33,15 @@ int cvfs_restore(struct cvfs *fs, bool fault, struct list *pending);
 /* Serve those, and have the kernel forget what may have changed meanwhile. */
 void cvfs_repeat(struct cvfs *fs, struct list *pending);
 
+/* ---- cvfs_closes.c ---- */
+
+void cvfs_closes_start(struct cvfs *fs);
+void cvfs_closes_stop(struct cvfs *fs);
+
 /* ---- cvfs_init.c --------------------------------------------------------------------------------------------------- */
 
+/* So many requests the kernel sends at once for which no program waits. */
+uint32_t cvfs_background_max(const struct cvfs_options *options, uint32_t write_max);
 /* What to answer. Errors: -EPROTO. */
 int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in *in, uint32_t in_bytes,
                    struct cvfs_init_out *out, uint64_t *ret_features);

@@ -34,6 +34,14 @@ static const struct feature {
     {CVFS_PASSTHROUGH, "passthrough"},
 };
 
+/* Read-ahead leaves slots and memory to other requests. */
+uint32_t cvfs_background_max(const struct cvfs_options *options, uint32_t write_max)
+{
+    uint64_t reads = cvfs_budget(options).request_bytes * 2 / 3 / min(write_max, CVFS_SPLICE_MAX);
+    return min(max((uint32_t)min(reads, (uint64_t)cvfs_requests_max(options) / 2), 4u),
+               host_defaults()->fuse_requests / 4);
+}
+
 int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in *in, uint32_t in_bytes,
                    struct cvfs_init_out *out, uint64_t *ret_features)
 {
@@ -51,10 +59,7 @@ int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in
     if (options->local_locks)
         features &= ~(uint64_t)(FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS);
     uint32_t page = (uint32_t)sysconf(_SC_PAGESIZE), write_max = (uint32_t)options->write_bytes_max / page * page;
-    /* Read-ahead leaves slots and memory to other requests. */
-    uint64_t reads = cvfs_budget(options).request_bytes * 2 / 3 / min(write_max, CVFS_SPLICE_MAX);
-    uint32_t background = min(max((uint32_t)min(reads, (uint64_t)cvfs_requests_max(options) / 2), 4u),
-                              host_defaults()->fuse_requests / 4);
+    uint32_t background = cvfs_background_max(options, write_max);
     *out = (struct cvfs_init_out){
         .major = FUSE_KERNEL_VERSION,
         .minor = min(in->minor, (uint32_t)FUSE_KERNEL_MINOR_VERSION),

@@ -74,6 +74,7 @@ int op_locks_tell(struct run *u)
     bool repeated = k->round == msg->round;
     if (!repeated)
         locker_reset(t, k, msg->round);
+    k->confirms = msg->confirms;
     uint32_t refused = 0;
     rec_for_each (lock, l, &msg->locks) {
         struct rec_lock other;
@@ -85,6 +86,15 @@ int op_locks_tell(struct run *u)
     }
     u->q->answer.locks_tell.refused = wire_list_of(&u->q->data, refused);
     put_uses_locks(u, !msg->idle);
+    return 0;
+}
+
+int op_locks_confirm(struct run *u)
+{
+    const struct msg_locks_confirm *msg = &u->q->message.locks_confirm;
+    struct locker *k = u->dry ? NULL : locker_find(&u->m->locks, u->q->caller.session);
+    if (k && k->round == msg->round && msg->question <= k->asked)
+        k->confirmed = max(k->confirmed, msg->question);
     return 0;
 }
 
@@ -124,6 +134,12 @@ void meta_on_lock_wake(struct meta *m, void (*wake)(void *arg, uint64_t session,
 {
     m->locks.wake = wake;
     m->locks.wake_arg = arg;
+}
+
+uint64_t meta_locks_question(const struct meta *m, uint64_t session)
+{
+    const struct locker *k = locker_find(&m->locks, session);
+    return k ? k->asked : 0;
 }
 
 int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, struct buf *tickets)

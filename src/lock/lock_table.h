@@ -16,6 +16,8 @@
 
 #define LOCK_END ((uint64_t)INT64_MAX) /* lock.last: up to the end, however the file grows */
 
+#define LOCK_NEW_QUESTION UINT64_MAX
+
 /* lock.type, with the numbers of F_RDLCK, F_WRLCK and F_UNLCK. */
 enum lock_type { LOCK_SHARED, LOCK_EXCLUSIVE, LOCK_NONE };
 
@@ -32,7 +34,7 @@ enum lock_outcome {
     LOCK_DONE,
     LOCK_REFUSED, /* another lock is in the way */
     LOCK_UNTOLD,  /* this leader does not know the round: send locks_tell */
-    LOCK_LATER,   /* a new leader waits for other sessions to tell their locks */
+    LOCK_LATER,   /* a new leader waits for other sessions to tell their locks, or a holder has yet to confirm */
 };
 
 struct lock_range {

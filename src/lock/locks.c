@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "lock/locks.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -151,6 +152,23 @@ static bool would_deadlock(struct locks *t, struct locker *k, const struct rec_l
 
 /* ---- requests ---- */
 
+/* May the holder have closed the file before the request was first made? Then it is asked. */
+static bool is_in_doubt(struct locks *t, struct locker *holder, uint64_t *question)
+{
+    if (!*question || !holder->confirms)
+        return false;
+    if (*question > t->questions)
+        *question = ++t->questions;
+    if (holder->asked < *question) {
+        holder->asked = t->questions;
+        holder->wakes++;
+        if (t->wake)
+            t->wake(t->wake_arg, holder->link.key, 0);
+    }
+    assert(holder->confirmed <= holder->asked);
+    return holder->confirmed < *question;
+}
+
 /* w: the request has waited before. */
 static int acquire(struct locks *t, struct locker *k, const struct msg_lock *msg, struct lock_waiter *w,
                    struct msg_lock_answer *ret)
@@ -159,6 +177,9 @@ static int acquire(struct locks *t, struct locker *k, const struct msg_lock *msg
     const struct lock_holder *blocker = lock_table_blocker(&t->table, &k->account, l, &ret->other);
     ret->outcome = blocker ? LOCK_REFUSED : t->untold ? LOCK_LATER : LOCK_DONE;
     ret->session = blocker ? locker_of(blocker)->link.key : 0;
+    ret->question = msg->question;
+    if (blocker && msg->action != LOCK_QUEUE && is_in_doubt(t, locker_of(blocker), &ret->question))
+        ret->outcome = LOCK_LATER;
     if (ret->outcome == LOCK_DONE && msg->action == LOCK_QUEUE && !(w && w->woken)) {
         const struct rivals rivals = rivals_of(lock_queue_find(t, l->inode));
         struct lock_waiter *rival = rivals_find(&rivals, l);
@@ -238,7 +259,7 @@ void locker_reset(struct locks *t, struct locker *k, uint64_t round)
     }
     t->untold -= !k->round;
     k->round = round;
-    k->wakes = 0;
+    k->wakes = k->asked = k->confirmed = 0;
 }
 
 void locker_end(struct locks *t, uint64_t session)

@@ -7,6 +7,10 @@
  * always knows what it holds, and a dead one gets nothing. Requests are woken in the order they came, and only those that
  * can succeed together.
  *
+ * A mount hears of the last close of a file after close(2) has returned. So before the leader refuses a request that
+ * does not wait, it puts a question to the mount in the way. That releases what was closed, and confirms the rest.
+ * Questions have rising numbers, and a confirmation also answers all earlier ones.
+ *
  * A client has one of these too, with itself as the only session. No I/O, no clock; the owner does the locking.
  */
 #pragma once
@@ -18,7 +22,9 @@ struct locker {
     struct link link; /* key: session */
     struct lock_account account;
     uint64_t round; /* of its last locks_tell; 0: it has not told this leader */
-    uint64_t wakes; /* counts its requests that were woken in this round */
+    uint64_t wakes; /* counts its requests that were woken in this round, and questions to it */
+    bool confirms;
+    uint64_t asked, confirmed; /* questions */
     struct list waiters;
     uint32_t waiter_count;
 };
@@ -44,7 +50,7 @@ struct locks {
     struct lock_table table;
     struct link_table lockers, queues, waiters;
     uint32_t untold; /* lockers with round 0 */
-    uint64_t searches;
+    uint64_t searches, questions;
     void (*wake)(void *arg, uint64_t session, uint64_t ticket); /* may be NULL */
     void *wake_arg;
 };

@@ -47,6 +47,7 @@ static void look(struct question *q, bool may_park)
     master_core_read_lock(n->core);
     bool own = meta_session_is_of(n->core->meta, q->message.session, master_peer_rights(rpc_peer_user(q->rpc->peer)));
     int r = own ? meta_locks_woken(n->core->meta, q->message.session, &a.seen, &tickets) : 0;
+    a.question = own ? meta_locks_question(n->core->meta, q->message.session) : 0;
     bool parks = may_park && r == 0 && a.seen == q->message.seen;
     if (parks)
         park(q);

@@ -18,12 +18,8 @@
 #include "client/lock/client_locks.h"
 
 #define PATIENCE_MS 3000 /* a waiting request asks again unwoken: the one before it may have died */
-#define LATER_MS    50
-
-/* See awaits_close(). The pauses are 1, 4, 16, 64 and 256 ms. */
-#define CLOSE_PAUSES     5
-#define VAIN_WAITS       3              /* in a row */
-#define VAIN_INTERVAL_NS (5 * NS_PER_S) /* between further ones */
+#define LATER_MS    50   /* the longest pause after LOCK_LATER */
+#define CONFIRM_MS  5000 /* the lock of a holder that is silent for so long counts as held */
 
 enum request_state { BEHIND, PUBLISHING, UNTOLD, ASKING, SLEEPING };
 
@@ -36,7 +32,7 @@ struct request {
     enum request_state state;
     struct msg_lock message;
     bool queued, woken, cancelled;
-    uint8_t close_pauses;
+    uint32_t pause_ms;
     uint64_t timeout_ns, deadline_ns;
     struct loop_timer timer;
     struct client_master_call call; /* its request also serves for publishing */
@@ -128,6 +124,7 @@ static void granted(struct request *r, const struct msg_lock_answer *a)
         refresh(r->q, a->attr.version);
     else
         client_locks_doubt(k);
+    client_locks_listen(k);
     finish(r, result);
 }
 
@@ -150,7 +147,8 @@ static void sleep_for(struct request *r, uint64_t ms)
     resume_at(r, r->woken || !r->q ? 0 : clock_ns() + ms * NS_PER_MS);
 }
 
-/* close(2) does not wait for the kernel's RELEASE, so a program's next request can overtake it. */
+/* close(2) does not wait for the kernel's RELEASE, so a program's next request can overtake it. This helps where
+ * the leader is of 0.4 or before, and asks no holder. */
 static bool close_follows(const struct request *r)
 {
     list_for_each (e, &r->line) {
@@ -159,21 +157,6 @@ static bool close_follows(const struct request *r)
             return true;
     }
     return false;
-}
-
-/* The RELEASE of another mount can be overtaken too. Its FLUSH cannot end a flock, since a duplicate of the descriptor
- * may remain. So a refused flock asks again. Waits in vain are rationed, for programs that try many held locks. */
-static bool awaits_close(const struct request *r, const struct msg_lock_answer *a)
-{
-    struct client_locks *k = r->locks;
-    const uint64_t now_ns = clock_ns();
-    if (a->outcome != LOCK_REFUSED || r->message.action != LOCK_TRY || !r->message.lock.flock || k->alone ||
-        a->session == k->cv->session || now_ns + NS_PER_S > r->deadline_ns ||
-        k->vain_until_ns > now_ns + (VAIN_WAITS - 1) * VAIN_INTERVAL_NS)
-        return false;
-    if (r->close_pauses == CLOSE_PAUSES)
-        k->vain_until_ns = max(k->vain_until_ns, now_ns) + VAIN_INTERVAL_NS;
-    return r->close_pauses < CLOSE_PAUSES;
 }
 
 static void decided(struct request *r, const struct msg_lock_answer *a)
@@ -192,9 +175,9 @@ static void decided(struct request *r, const struct msg_lock_answer *a)
         client_locks_listen(r->locks);
         sleep_for(r, PATIENCE_MS);
     } else if (in_time && (a->outcome == LOCK_LATER || (a->outcome == LOCK_REFUSED && close_follows(r)))) {
-        sleep_for(r, a->outcome == LOCK_LATER ? LATER_MS : 0);
-    } else if (awaits_close(r, a)) {
-        sleep_for(r, 1ull << 2 * r->close_pauses++);
+        r->message.question = a->question;
+        r->pause_ms = min(r->pause_ms + r->pause_ms / 2 + 1, (uint32_t)LATER_MS);
+        sleep_for(r, a->outcome == LOCK_LATER ? r->pause_ms : 0);
     } else if (action == LOCK_TEST && a->outcome != LOCK_LATER && r->q) {
         tested(r, a);
     } else {
@@ -281,6 +264,14 @@ static bool compose(struct request *r)
     return h != NULL;
 }
 
+static uint64_t question_of(const struct request *r)
+{
+    const uint64_t began_ns = r->deadline_ns - r->timeout_ns;
+    if (clock_ns() >= began_ns + min(r->timeout_ns / 2, (uint64_t)(CONFIRM_MS * NS_PER_MS)))
+        return 0;
+    return r->message.round == r->locks->round ? r->message.question : LOCK_NEW_QUESTION;
+}
+
 static void ask(struct request *r)
 {
     struct client_locks *k = r->locks;
@@ -298,6 +289,7 @@ static void ask(struct request *r)
     }
     r->state = ASKING;
     r->woken = false;
+    r->message.question = question_of(r);
     r->message.round = k->round;
     int result = k->alone ? locks_request(&k->copy, k->self, &r->message, &a) : forget(r);
     if (result < 0)
@@ -470,6 +462,7 @@ int client_locks_init(struct curvine *cv)
 void client_locks_stop(struct curvine *cv)
 {
     loop_timer_stop(cv->loop, &cv->locks->tick);
+    loop_timer_stop(cv->loop, &cv->locks->confirm.timer);
     list_for_each (e, &cv->locks->requests)
         loop_timer_stop(cv->loop, &list_entry(e, struct request, link)->timer);
 }

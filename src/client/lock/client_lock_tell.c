@@ -59,6 +59,7 @@ static void on_told(struct client_master_call *m, int result)
     k->told = k->listed = !k->telling_idle;
     k->seen = 0;
     k->wake(k, 0);
+    client_locks_listen(k);
 }
 
 static int list_locks(const struct client_locks *k, struct buf *list)
@@ -94,7 +95,7 @@ void client_locks_tell(struct client_locks *k)
     k->telling_idle = is_idle(k);
     k->generation = k->cv->generation;
     struct msg_locks_tell m = {client_locks_head(), k->round, wire_list_of(&list, k->self->account.ranges),
-                               k->telling_idle};
+                               k->telling_idle, k->closes != NULL};
     m.head.flags = OP_DURABLE;
     client_master_call(k->cv, &k->tell.call, MSG_locks_tell, false, false, msg_locks_tell_desc(), &m, UINT64_MAX,
                        on_told);
@@ -138,6 +139,8 @@ static void on_woken(struct client_master_call *m, int result)
         result = msg_locks_wait_answer_decode(m->answer.p, m->answer.n, &a);
     if (result == 0 && k->wait.round == k->round) {
         k->seen = a.seen;
+        if (a.question)
+            client_locks_confirm(k, &(struct msg_locks_confirm){client_locks_head(), k->round, a.question});
         for (size_t at = 0; at + sizeof(uint64_t) <= a.tickets.n; at += sizeof(uint64_t))
             k->wake(k, get_le64(a.tickets.p + at));
     }
@@ -149,7 +152,8 @@ static void on_woken(struct client_master_call *m, int result)
 
 void client_locks_listen(struct client_locks *k)
 {
-    if (!k->queued || !k->told || k->alone || k->wait.busy || k->cv->state == CLIENT_CLOSING)
+    const bool needed = k->queued || (k->closes && k->self->account.ranges);
+    if (!needed || !k->told || k->alone || k->wait.busy || k->cv->state == CLIENT_CLOSING)
         return;
     const struct msg_locks_wait m = {k->cv->session, k->seen};
     k->wait = (struct client_locks_call){.round = k->round, .busy = true};
@@ -166,6 +170,7 @@ static void on_woken_alone(void *arg, uint64_t session, uint64_t ticket)
 void client_locks_start(struct client_locks *k)
 {
     loop_timer_init(&k->tick, on_tick);
+    client_locks_confirm_init(k);
     k->copy.wake = on_woken_alone;
     k->copy.wake_arg = k;
 }

@@ -4,14 +4,16 @@
  * lost answer, a cancelled request) we begin a new round and tell the leader all of our copy. The copy never has more than
  * the leader has: we note a lock after it was granted, and forget it before we release it.
  *
- *      client_lock.c       one request, from its turn on the file to its end
- *      client_lock_tell.c  rounds; locks that are lost; which waiting requests should try again
- *      client_lock_copy.c  changes of the copy, and their journal for a successor
+ *      client_lock.c          one request, from its turn on the file to its end
+ *      client_lock_tell.c     rounds; locks that are lost; which waiting requests should try again
+ *      client_lock_confirm.c  answers the leader's question whether our locks are still held
+ *      client_lock_copy.c     changes of the copy, and their journal for a successor
  *
  * Owner: the loop.
  */
 #pragma once
 
+#include "client/client_closes.h"
 #include "client/content/client_content.h"
 #include "lock/locks.h"
 
@@ -24,7 +26,6 @@ struct client_locks {
     bool listed; /* our session's row may say that it uses locks */
     bool alone;  /* the cluster's feature level has no locks: the copy decides */
     uint64_t generation, used_ns;
-    uint64_t vain_until_ns; /* each vain wait for a close on another mount moves it on */
     struct loop_timer tick;
 
     struct client_locks_call {
@@ -34,6 +35,15 @@ struct client_locks {
     } tell, wait;
     bool telling_idle;
     uint64_t seen; /* of MSG locks_wait */
+
+    struct client_closes *closes; /* NULL: we hear of each close in time */
+    struct {
+        struct msg_locks_confirm heard, begun; /* the last question; the last that we began to answer */
+        bool busy;
+        uint32_t looks;
+        struct loop_timer timer;
+        struct client_master_call call;
+    } confirm;
 
     struct list requests;
     struct link_table tickets, turns; /* requests: all by ticket; by inode those whose turn it is */
@@ -61,10 +71,16 @@ void client_locks_tell(struct client_locks *k);
 void client_locks_doubt(struct client_locks *k);
 /* The session has ended, and its locks with it. */
 void client_locks_lost(struct client_locks *k);
-/* A request waits at the leader: listen for its turn. */
+/* Listen for the turns of requests that wait at the leader, and for its questions. */
 void client_locks_listen(struct client_locks *k);
 
 struct rec_op_head client_locks_head(void);
+
+/* ---- client_lock_confirm.c ---- */
+
+void client_locks_confirm_init(struct client_locks *k);
+/* Send this when the closes up to now have been served. */
+void client_locks_confirm(struct client_locks *k, const struct msg_locks_confirm *m);
 
 /* ---- client_lock_copy.c ---- */
 

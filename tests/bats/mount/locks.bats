@@ -98,15 +98,53 @@ holder_and_waiter() {
     locks_are "holds ${started[waiter]}"
 }
 
-@test "two mounts take turns with flock and close" {
+@test "a closed file is unlocked for all mounts, and a duplicate keeps its lock" {
     up
     host a
     host b
-    python3 -c '
-import fcntl, os, sys
-for _ in range(300):
-    for mount, flags, kind in ("a", os.O_RDWR | os.O_CREAT, fcntl.LOCK_EX), ("b", os.O_RDONLY, fcntl.LOCK_SH):
-        fd = os.open(f"{sys.argv[1]}/{mount}/f", flags)
-        fcntl.flock(fd, kind | fcntl.LOCK_NB)
-        os.close(fd)' "$CLUSTER"
+    env -C "$CLUSTER" python3 - <<'END'
+import fcntl, os, struct
+
+def flock(fd):
+    fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+def ofd(fd):
+    fcntl.fcntl(fd, fcntl.F_OFD_SETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0))
+
+def is_free(path, lock):
+    with open(path, "a") as file:
+        try:
+            lock(file)
+        except BlockingIOError:
+            return False
+    return True
+
+for lock in flock, ofd:
+    with open("a/held", "a") as file:
+        lock(file)
+        duplicate = os.dup(file.fileno())
+    assert not any(is_free(f"{mount}/held", lock) for mount in "abbbb")
+    for turn in range(100):
+        with open("b/f", "a") as second:
+            assert is_free("a/f", lock) and is_free("a/f", lock), turn
+            lock(second)
+    os.close(duplicate)
+END
+}
+
+@test "that holds if the holder's mount hears of the close only after the next request" {
+    printf '5.16\n%s\n' "$(uname -r)" | sort -CV || skip "this kernel sends FLUSH for every close"
+    local fd
+    up
+    host a
+    host b
+    c fs touch :/f
+    exec {fd}<"$CLUSTER/a/f"
+    flock -n "$fd"
+    signal_mount STOP "${started[a]}"
+    exec {fd}<&-
+    start next flock -n "$CLUSTER/b/f" echo locked
+    sleep 1 # the length of the fault
+    signal_mount CONT "${started[a]}"
+    until_ok 10 grep -q locked next.log
 }

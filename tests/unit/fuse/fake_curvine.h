@@ -12,6 +12,7 @@
 
 #include "base/error.h"
 #include "client/client_ask.h"
+#include "client/client_closes.h"
 #include "client/client_listen.h"
 #include "client/api/client_own.h"
 #include "client/client_provisional.h"
@@ -112,6 +113,15 @@ void curvine_cancel(struct curvine *cv, struct curvine_request *q)
 struct uuid client_cluster(const struct curvine *cv)
 {
     return (struct uuid){0};
+}
+
+void client_closes_set(struct curvine *cv, struct client_closes *c)
+{
+}
+
+bool client_may_hold_lock(const struct curvine *cv, uint64_t inode)
+{
+    return true;
 }
 
 bool client_file_had_locks(const struct curvine_file *file)

@@ -73,6 +73,45 @@ TEST(meta_locks_waiters_wake_one_by_one_and_newcomers_queue_behind)
     rig_fini(&g);
 }
 
+/* B's outcome. */
+static int try_asking(uint64_t *question)
+{
+    g.head.session = sessions[B];
+    ck_ok(SEND(&g, lock, .round = rounds[B], .lock = byte(0, LOCK_EXCLUSIVE), .question = *question));
+    *question = g.q.answer.lock.question;
+    return g.q.answer.lock.outcome;
+}
+
+static void confirm(uint64_t round, uint64_t question)
+{
+    g.head.session = sessions[A];
+    ck_ok(SEND(&g, locks_confirm, .round = round, .question = question));
+}
+
+TEST(meta_locks_a_refusal_waits_for_a_confirmation_that_is_younger_than_the_request)
+{
+    uint64_t first = LOCK_NEW_QUESTION, second = LOCK_NEW_QUESTION;
+    begin();
+    expect(A, TRY, 0, SHARED, LOCK_DONE);
+    ck_assert_int_eq(try_asking(&first), LOCK_REFUSED); /* an older holder */
+    g.head.session = sessions[A];
+    ck_ok(SEND(&g, locks_tell, .round = ++rounds[A], .confirms = 1));
+    expect(A, TRY, 0, SHARED, LOCK_DONE);
+    expect(B, TRY, 0, EXCLUSIVE, LOCK_REFUSED); /* an older asker, or one without patience */
+    ck_assert_int_eq(try_asking(&first), LOCK_LATER);
+    const uint64_t heard = meta_locks_question(g.m, sessions[A]);
+    confirm(rounds[A] - 1, heard);
+    confirm(rounds[A], heard + 1);
+    ck_assert_int_eq(try_asking(&first), LOCK_LATER);
+    ck_assert_int_eq(try_asking(&second), LOCK_LATER);
+    confirm(rounds[A], heard);
+    ck_assert_int_eq(try_asking(&first), LOCK_REFUSED);
+    ck_assert_int_eq(try_asking(&second), LOCK_LATER);
+    expect(A, TRY, 0, NONE, LOCK_DONE);
+    ck_assert_int_eq(try_asking(&second), LOCK_DONE);
+    rig_fini(&g);
+}
+
 TEST(meta_locks_a_woken_waiter_that_never_asks_is_passed)
 {
     begin();

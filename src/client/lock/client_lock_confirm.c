@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Answers the leader's questions, one at a time. One answer serves all that have come during the one before. */
+#include "base/clock.h"
+#include "client/lock/client_locks.h"
+
+#define PAUSE_STEP_NS (NS_PER_MS / 4)
+#define PAUSE_STEPS   128u
+
+static void begin(struct client_locks *k)
+{
+    const struct msg_locks_confirm *heard = &k->confirm.heard, *begun = &k->confirm.begun;
+    if (k->confirm.busy || !k->closes || k->cv->state == CLIENT_CLOSING ||
+        (heard->round == begun->round && heard->question == begun->question))
+        return;
+    k->confirm.begun = *heard;
+    k->confirm.busy = true;
+    k->confirm.looks = 0;
+    k->closes->begin(k->closes);
+    loop_timer_start(k->cv->loop, &k->confirm.timer, 0);
+}
+
+/* After an error, the leader repeats its question with the next answer to locks_wait. */
+static void on_confirmed(struct client_master_call *m, int result)
+{
+    struct client_locks *k = container_of(m, struct client_locks, confirm.call);
+    client_master_call_fini(m);
+    k->confirm.busy = false;
+    if (result < 0)
+        k->confirm.begun.question = 0;
+    else
+        begin(k);
+}
+
+static void look(struct loop_timer *timer)
+{
+    struct client_locks *k = container_of(timer, struct client_locks, confirm.timer);
+    if (!k->closes)
+        return;
+    if (!k->closes->are_served(k->closes)) {
+        k->confirm.looks += k->confirm.looks < PAUSE_STEPS;
+        return loop_timer_start(k->cv->loop, timer, clock_ns() + k->confirm.looks * PAUSE_STEP_NS);
+    }
+    k->confirm.call = (struct client_master_call){0};
+    client_master_call(k->cv, &k->confirm.call, MSG_locks_confirm, false, false, msg_locks_confirm_desc(),
+                       &k->confirm.begun, UINT64_MAX, on_confirmed);
+}
+
+void client_locks_confirm(struct client_locks *k, const struct msg_locks_confirm *m)
+{
+    k->confirm.heard = *m;
+    begin(k);
+}
+
+void client_locks_confirm_init(struct client_locks *k)
+{
+    loop_timer_init(&k->confirm.timer, look);
+}
+
+/* A release leaves the copy first, and keeps its turn until the leader has answered. */
+bool client_may_hold_lock(const struct curvine *cv, uint64_t inode)
+{
+    return lock_table_first(&cv->locks->copy.table, inode) || link_table_find(&cv->locks->turns, inode);
+}
+
+struct setting {
+    struct client_locks *locks;
+    struct client_closes *closes;
+};
+
+static int set_here(void *arg)
+{
+    const struct setting *s = arg;
+    s->locks->closes = s->closes;
+    return 0;
+}
+
+void client_closes_set(struct curvine *cv, struct client_closes *c)
+{
+    (void)loop_call(cv->loop, set_here, &(struct setting){cv->locks, c});
+}
