@@ -186,6 +186,15 @@ static void attachment_unknown(void *arg)
     loop_post(w->back, &w->refresh);
 }
 
+static struct volume_policy policy_of(const struct rec_attachment *a)
+{
+    struct attachment_replicas replicas = {0};
+    rec_for_each (attachment_param, p, &a->params)
+        (void)attachment_replicas_set(&replicas, p.name, p.value);
+    return (struct volume_policy){a->attachment, a->mode == ATTACHMENT_SCRATCH, attachment_cache_of(&a->params),
+                                  replicas.count};
+}
+
 static void attachments_listed(void *arg, const struct wire_list *attachments)
 {
     struct worker *w = arg;
@@ -193,8 +202,7 @@ static void attachments_listed(void *arg, const struct wire_list *attachments)
     uint32_t n = 0;
     rec_for_each (attachment, a, attachments)
         if (policies && n < attachments->count)
-            policies[n++] =
-                (struct volume_policy){a.attachment, a.mode == ATTACHMENT_SCRATCH, attachment_cache_of(&a.params)};
+            policies[n++] = policy_of(&a);
     int r = policies ? worker_volumes_set_policies(w->core.volumes, policies, n) : -ENOMEM;
     if (r < 0)
         log_warn(r, "take over the tiers, shares and TTLs of the attachments");
@@ -230,6 +238,7 @@ static void beaten(void *arg, const struct msg_worker_heartbeat_answer *a)
 {
     struct worker *w = arg;
     fill_peers_see(w->core.peers, a->map_version);
+    worker_volumes_set_fraction(w->core.volumes, fill_peers_own_fraction(w->core.peers));
     worker_chores_beat(w->chores);
     worker_jobs_wake(w->core.jobs);
     if (a->repairs)

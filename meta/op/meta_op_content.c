@@ -14,6 +14,7 @@
 #include "meta/step/meta_quota.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
+#include "meta/step/meta_eviction.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -123,6 +124,12 @@ static bool grant_replace(struct grant *g, uint32_t k, uint64_t avoid)
     return false;
 }
 
+/* Scratch space that evicts is spread over all workers. Its whole limit would displace the cache beside one writer. */
+static uint64_t grant_near(const struct grant *g, const struct msg_write_grant *msg)
+{
+    return eviction_limit(g->u->m, g->inode.attachment) ? 0 : msg->near;
+}
+
 /* Name other workers in the copy of an empty block's row, if the writer asks for that. Returns whether there are enough. */
 static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant *msg)
 {
@@ -134,7 +141,8 @@ static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant
     if (row->replica_count > 1 && m->replicas.spread)
         return grant_replace(g, k, msg->avoid);
     uint64_t order[META_REPLICAS_MAX + 1];
-    uint32_t found = m->place(m->place_arg, g->inode.id, msg->first_block, msg->near, row->replica_count + 1, order);
+    uint32_t found =
+        m->place(m->place_arg, g->inode.id, msg->first_block, grant_near(g, msg), row->replica_count + 1, order);
     uint32_t n = 0;
     for (uint32_t w = 0; w < found; w++)
         if (order[w] != msg->avoid)
@@ -152,8 +160,8 @@ static void grant_choose(struct grant *g, uint32_t k, const struct msg_write_gra
     struct meta_extent *row = &g->blocks[k].row;
     bool spreads = m->replicas.spread != NULL;
     uint32_t wanted = spreads && !(msg->flags & GRANT_MARKS) ? 1 : replicas_written(m, &g->inode);
-    row->replica_count =
-        m->place(m->place_arg, g->inode.id, g->blocks[k].block, msg->near, spreads ? 1 : wanted, row->replicas);
+    row->replica_count = m->place(m->place_arg, g->inode.id, g->blocks[k].block, grant_near(g, msg),
+                                  spreads ? 1 : wanted, row->replicas);
     if (!spreads || wanted == 1 || !row->replica_count)
         return;
     const struct meta_extent first = *row;

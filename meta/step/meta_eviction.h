@@ -5,6 +5,7 @@
  *      the bytes in use    a quota without a limit, made with the attachment
  *      the last use        atime, which each open moves
  *      at the limit        new names wait with -CV_BUSY
+ *      on each worker      a part of the limit: worker/volume/volume_scratch.c
  *      a full worker       its writers wait, and the deleter hears how much they want
  *
  * Nobody waits for a deleter that has deleted nothing for five seconds.

@@ -59,7 +59,6 @@ finish() {
     begin
     until_ok 120 missed $((2 * LIMIT))
     kill -9 "$(evicting_worker)"
-    echo "$(date +%s.%N) - lost" >trace3
     until_ok 120 missed $((3 * LIMIT))
     kill_daemon master "$(leading_master)"
     finish

@@ -4,7 +4,6 @@
     kv_load.py judge VALUES LOG...    compare the hits with those of an exact LRU of so many values, on the same trace
 
 run prints a line for each key: TIME KEY hit|miss|failed. A wrong value or ENOSPC ends it.
-At a line "TIME - lost" the exact LRU is emptied: writers prefer a worker of their host, so one worker may have had all values.
 """
 import argparse
 import collections
@@ -21,10 +20,7 @@ CHUNKS, PROMPTS, FLOATS = 4, 150, 1 << 18
 
 def exact_hits(capacity, trace):
     cache, hits = collections.OrderedDict(), 0
-    for _, key, what in trace:
-        if what == "lost":
-            cache.clear()
-            continue
+    for _, key, _ in trace:
         hits += key in cache
         cache[key] = cache.pop(key, None)
         if len(cache) > capacity:
@@ -34,9 +30,8 @@ def exact_hits(capacity, trace):
 
 def judge(capacity, logs):
     trace = sorted((float(when), key, what) for log in logs for when, key, what in map(str.split, open(log)))
-    asked = [line for line in trace if line[2] != "lost"]
-    hits, exact = sum(what == "hit" for _, _, what in asked), exact_hits(capacity, trace)
-    print(f"{len(asked)} keys, {hits} hits; an exact LRU has {exact}, and {exact_hits(capacity, asked)} if it loses nothing")
+    hits, exact = sum(what == "hit" for _, _, what in trace), exact_hits(capacity, trace)
+    print(f"# {len(trace)} keys, {hits} hits; an exact LRU has {exact}")
     return 0 if hits >= 0.9 * exact > 0 else 1
 
 

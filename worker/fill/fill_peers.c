@@ -155,6 +155,17 @@ static int take_worker(struct fill_peers *p, const struct rec_worker *w)
     return 0;
 }
 
+double fill_peers_own_fraction(const struct fill_peers *p)
+{
+    uint64_t own = 0, all = 0;
+    for (unsigned i = 0; i < p->member_count; i++) {
+        const struct place_member *m = &p->members[PEERS_OWNING][i];
+        all += m->in ? m->weight : 0;
+        own += m->in && m->worker == p->core->worker ? m->weight : 0;
+    }
+    return own ? (double)own / (double)all : 0;
+}
+
 static int take_map(struct fill_peers *p, const struct msg_workers_answer *a)
 {
     int r = 0;

@@ -32,6 +32,9 @@ enum peers_kind { PEERS_OWNING, PEERS_HOLDING, PEERS_KINDS };
 unsigned fill_peers_order(const struct fill_peers *p, uint64_t inode, uint32_t index, enum peers_kind kind,
                           unsigned max, uint64_t *ret);
 
+/* This worker is the first in the order of this fraction of all blocks. 0: of none, or there is no map yet. */
+double fill_peers_own_fraction(const struct fill_peers *p);
+
 /* Errors: -CV_NO_WORKER it is down, or left out; then done() does not run. */
 int fill_peers_call(struct fill_peers *p, uint64_t worker, struct peer_call *call, uint16_t type, const void *message,
                     uint64_t deadline_ns);

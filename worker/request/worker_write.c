@@ -75,13 +75,17 @@ static int change_work(struct worker_request *q)
         return -ETIME;
     if (may_hide_loss(q))
         return -CV_WRITES_LOST;
+    const uint32_t bytes = q->op == WORKER_OP_block_space && q->flags == BLOCK_PUNCH ? 0 : q->length;
+    int r = worker_route_admit_write(q->route, q->block.attachment, bytes);
+    if (r < 0)
+        return r;
     learn_length(q);
-    int r = q->change(q);
+    r = q->change(q);
     /* The file may have been uploaded to make room for this. Only an upload gives a base a version above 1. */
     if (r == -CV_NO_SPACE && q->block.base_version > 1 &&
         worker_volumes_outdate(q->net->core->volumes, q->block.inode, q->block.base_version) == 0)
         r = q->change(q);
-    return spill(q, room_soon(q, r), q->op == WORKER_OP_block_space && q->flags == BLOCK_PUNCH ? 0 : q->length);
+    return spill(q, room_soon(q, r), bytes);
 }
 
 /* This counts as no error: each writer learns our clock in this way. */
@@ -174,6 +178,9 @@ static void written(struct worker_request *q, int r)
 static void bundle_work(struct worker_request *const *requests, unsigned count, int *results)
 {
     struct block_whole files[WORKER_BATCH_MAX];
+    for (unsigned i = 0; i < count; i++)
+        if (worker_route_admit_write(requests[i]->route, requests[i]->block.attachment, requests[i]->length) < 0)
+            return; /* all go the usual way, on which they can wait */
     for (unsigned i = 0; i < count; i++)
         files[i] =
             (struct block_whole){worker_block_grant(&requests[i]->block), requests[i]->data, requests[i]->length};

@@ -9,6 +9,7 @@
  *   volume_gather.c        brings a file into one volume, for passthrough
  *   volume_move.c          the steps of a move
  *   volume_trim.c          cache shares and TTLs
+ *   volume_scratch.c       the part of scratch space that evicts
  *   volume_each.c          calls that reach every volume
  *   volume_route.c         the table of routes
  *   volume_place.c         which volume has a block, and which gets it
@@ -97,6 +98,9 @@ struct volume {
     struct io_queue queue;
     _Atomic int stuck; /* calls of volume_work() that were given up and have not ended */
 
+    /* volume_scratch.c, under the lock of all */
+    struct buf excesses;
+
     /* volume_trim.c */
     pthread_mutex_t trim_lock; /* guards the next two */
     struct volume_walk trim;
@@ -167,6 +171,7 @@ struct worker_volumes {
     struct buf losses;   /* struct volume_loss, by inode */
     uint32_t lost_all;   /* the last failure whose losses are not all in that list: it counts for every inode */
     struct buf policies; /* struct volume_policy, by attachment */
+    double fraction;     /* worker_volumes_set_fraction(); 0: not known */
     uint32_t asked_attachment;
     uint64_t asked_ns;
     struct buf next_dirs;             /* struct worker_dir: what worker_volumes_set_dirs() has left for the thread */

@@ -194,8 +194,10 @@ struct worker_volumes *worker_volumes_free(struct worker_volumes *v)
     volume_routes_fini(v);
     volume_members_close_all(v);
     block_generations_free(v->generations);
-    for (struct volume *vol = v->volumes; vol < v->volumes + WORKER_VOLUMES_MAX; vol++)
+    for (struct volume *vol = v->volumes; vol < v->volumes + WORKER_VOLUMES_MAX; vol++) {
         pthread_mutex_destroy(&vol->trim_lock);
+        buf_fini(&vol->excesses);
+    }
     pthread_cond_destroy(&v->wake);
     pthread_mutex_destroy(&v->lock);
     buf_fini(&v->gathers);

@@ -56,9 +56,12 @@ struct volume_policy {
     uint32_t attachment;
     bool scratch;
     struct attachment_cache cache;
+    uint8_t replicas; /* 0: as the cluster */
 };
 /* Of all attachments; copied. */
 int worker_volumes_set_policies(struct worker_volumes *v, const struct volume_policy *policies, uint32_t count);
+/* This worker gets this fraction of the blocks that are spread over all. */
+void worker_volumes_set_fraction(struct worker_volumes *v, double fraction);
 
 struct uuid worker_volumes_cluster(const struct worker_volumes *v);
 uint64_t worker_volumes_worker(const struct worker_volumes *v);
@@ -139,6 +142,9 @@ uint64_t worker_route_wrote(struct worker_route *r, uint64_t bytes);
 /* So many bytes of a clean block are about to be fetched: keep its attachment within its cache share. BLOCKING.
  * Errors: -CV_NO_SPACE they must not be cached. */
 int worker_route_admit(struct worker_route *r, uint32_t attachment, uint64_t bytes);
+/* So many bytes are about to be written: keep scratch space that evicts from displacing other data. BLOCKING.
+ * Errors: -CV_BUSY files have to be deleted first. */
+int worker_route_admit_write(struct worker_route *r, uint32_t attachment, uint64_t bytes);
 
 struct worker_route *worker_route_release(struct worker_route *r); /* NULL is fine, and returned */
 DEFINE_CLEANUP(struct worker_route *, worker_route_release)

@@ -65,10 +65,20 @@ used() { c quota list --json | jq '.[0].bytes_used'; }
     has "o space"
 }
 
+@test "a file that is larger than the limit is written, also into a full cache" {
+    begin --capacity 64MiB
+    mkdir models
+    head -c 50M /dev/urandom | split -b 2M - models/
+    c mount "file://$PWD/models" :/models
+    c load -r :/models
+    c mount --mode scratch --evict 16MiB :/kv
+    head -c 32M /dev/urandom | c fs put - :/kv/large
+}
+
 @test "a lost worker means misses, and no alarm about data" {
     begin --capacity 64MiB --workers 3
     c mount --mode scratch --evict 1GiB :/kv
-    put a b c
+    put a
     echo inline | c fs put - :/kv/small
     holder=$(find "$CLUSTER" -path '*/files/*' -type f | sed 's|/files/.*||; s|.*/||' | sort -u)
     c node ok-to-stop "$(c node list --json | jq -r '[.[] | select(.role == "worker")] | max_by(.used).address')"
