@@ -5,6 +5,7 @@
  */
 #include "meta/op/meta_op.h"
 #include "meta/attachment/meta_freeze.h"
+#include "meta/attachment/meta_twins.h"
 #include "meta/lease/meta_own.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/meta_replica.h"
@@ -17,7 +18,7 @@
 #define YOUNG_NS         (3600ll * 1000000000)
 
 /* Texts of the answer lie in the request's data. */
-static int find_origin(struct run *u, const struct meta_inode *inode, struct msg_origin_answer *a)
+static int find_origin(struct run *u, const struct meta_inode *inode, bool with_twins, struct msg_origin_answer *a)
 {
     struct meta_inode i = *inode;
     struct text at;
@@ -33,6 +34,7 @@ static int find_origin(struct run *u, const struct meta_inode *inode, struct msg
                                     .moving = writeback_is_busy(&i)};
     const struct text version = object_grows(i.ufs_version) ? i.ufs_version : freeze_version_of(u, &i);
     uint32_t etag = i.ufs_etag.n;
+    u->q->data.n = 0;
     int r = origin_key(u, &i, key, &at);
     if (r == 0)
         r = buf_append(&u->q->data, i.ufs_etag.p, etag) ?: buf_append(&u->q->data, version.p, version.n);
@@ -43,8 +45,13 @@ static int find_origin(struct run *u, const struct meta_inode *inode, struct msg
         r = buf_append(&u->q->data, "/", 1);
         at.n++;
     }
+    const size_t twins_at = u->q->data.n;
+    if (r == 0 && with_twins)
+        r = twins_find(u, inode, at, &u->q->data);
     if (r < 0)
         return r;
+    if (r > 0)
+        a->twins = wire_list_of(&(struct buf){u->q->data.p + twins_at, u->q->data.n - twins_at}, (uint32_t)r);
     a->etag = key_of(u->q->data.p, etag);
     a->object_version = key_of(u->q->data.p + etag, version.n);
     a->key = key_of(u->q->data.p + etag + version.n, at.n);
@@ -55,7 +62,7 @@ int op_origin(struct run *u)
 {
     struct meta_inode i;
     int r = see_inode(u, u->q->message.origin.inode, &i);
-    return r < 0 ? r : find_origin(u, &i, &u->q->answer.origin);
+    return r < 0 ? r : find_origin(u, &i, true, &u->q->answer.origin);
 }
 
 int op_object(struct run *u)
@@ -66,7 +73,7 @@ int op_object(struct run *u)
     if (r == 0)
         r = may(&u->q->caller, &i, MAY_READ);
     if (r == 0)
-        r = find_origin(u, &i, &o);
+        r = find_origin(u, &i, false, &o);
     if (r < 0)
         return r;
     uint64_t at = fresh_at(&u->m->listed, S_ISDIR(i.mode) ? i.id : i.parent), as_of = u->q->as_of_ns;

@@ -53,6 +53,8 @@ enum block_keep { KEEP_NOT = 0, KEEP_IF_CROWDED = 1, KEEP_NOW = 2 };
 /* So many others are asked for a clean block before its under file system: the first ones in its order. */
 #define BLOCK_PEERS_ASKED 3u
 
+#define TWINS_MAX 4u /* in an origin_answer */
+
 /* blocks_check: verdicts. GIVEN_UP: written under a grant of an earlier incarnation that the master's state knows nothing of
  * (cv-journal force-new-cluster lost it): kept, but it answers that it is damaged. SAVED: the file was uploaded since: it may be evicted. */
 enum block_verdict { BLOCK_KEEP = 0, BLOCK_DROP = 1, BLOCK_GIVEN_UP = 2, BLOCK_SAVED = 3 };

@@ -55,7 +55,7 @@ static void ask_next(struct block_pull *p, struct pull_call *c)
         [SOURCE_HOLDER] = BLOCK_NO_FILL, [SOURCE_PARENT] = BLOCK_HOST_COPY, [SOURCE_OWNER] = 0};
     const uint32_t offset = (uint32_t)__builtin_ctzll(p->left) * BLOCK_CHUNK_BYTES;
     *c = (struct pull_call){{.done = answered, .receive = receive}};
-    c->message = (struct msg_block_read){.block = *p->block,
+    c->message = (struct msg_block_read){.block = block_source_block(&p->source, p->block),
                                          .offset = offset,
                                          .length = min(p->bytes - min(offset, p->bytes), BLOCK_CHUNK_BYTES),
                                          .flags = p->flags | flags[p->source.kind]};

@@ -10,10 +10,10 @@
 
 static void go(struct block_sources *s);
 
-static bool is_listed(const struct block_sources *s, uint64_t worker)
+static bool is_listed(const struct block_sources *s, struct block_source source)
 {
     for (unsigned i = 0; i < s->count; i++)
-        if (s->list[i].worker == worker)
+        if (block_source_equal(s->list[i], source))
             return true;
     return false;
 }
@@ -23,19 +23,19 @@ static uint64_t all_chunks(const struct block_sources *s)
     return bits_touched(0, s->block->base_length, BLOCK_CHUNK_BYTES);
 }
 
-static void ask(struct block_sources *s, enum source_kind kind, uint64_t worker, uint16_t type, const void *message,
+static void ask(struct block_sources *s, struct block_source source, uint16_t type, const void *message,
                 void (*done)(struct peer_call *, int, const struct rpc_frame *))
 {
     s->questions = s->questions ?: calloc(SOURCES_MAX, sizeof(*s->questions));
-    if (!s->questions || worker == s->core->worker || is_listed(s, worker))
+    if (!s->questions || (source.worker == s->core->worker && !source.twin.inode) || is_listed(s, source))
         return;
     assert(s->count < SOURCES_MAX);
     struct source_question *q = &s->questions[s->count];
-    uint64_t deadline_ns = clock_ns() + (kind == SOURCE_OWNER ? OWNER_MS : HOLDER_MS) * NS_PER_MS;
+    uint64_t deadline_ns = clock_ns() + (source.kind == SOURCE_OWNER ? OWNER_MS : HOLDER_MS) * NS_PER_MS;
     *q = (struct source_question){{.done = done, .prompt = true}, s};
-    if (fill_peers_call(s->core->peers, worker, &q->call, type, message, deadline_ns) < 0)
+    if (fill_peers_call(s->core->peers, source.worker, &q->call, type, message, deadline_ns) < 0)
         return;
-    s->list[s->count++] = (struct block_source){kind, worker};
+    s->list[s->count++] = source;
     s->open++;
 }
 
@@ -76,9 +76,41 @@ static void ask_holders(struct block_sources *s)
     unsigned held = saved_blocks_holders(s->core->saved, &key, holders);
     unsigned n = fill_peers_order(s->core->peers, b->inode, b->index, PEERS_HOLDING, array_size(order), order);
     for (unsigned i = 0; i < n && s->count < BLOCK_PEERS_ASKED; i++)
-        ask(s, SOURCE_HOLDER, order[i], MSG_block_verify, &m, holder_answered);
+        ask(s, (struct block_source){SOURCE_HOLDER, order[i]}, MSG_block_verify, &m, holder_answered);
     for (unsigned i = 0; i < held; i++)
-        ask(s, SOURCE_HOLDER, holders[i], MSG_block_verify, &m, holder_answered);
+        ask(s, (struct block_source){SOURCE_HOLDER, holders[i]}, MSG_block_verify, &m, holder_answered);
+}
+
+struct rec_block block_source_block(const struct block_source *source, const struct rec_block *b)
+{
+    struct rec_block asked = *b;
+    if (source->twin.inode) {
+        asked.inode = source->twin.inode;
+        asked.version = asked.base_version = source->twin.version;
+        asked.attachment = source->twin.attachment;
+    }
+    return asked;
+}
+
+void block_sources_find_twins(struct block_sources *s, const struct rec_twin *twins, uint32_t count)
+{
+    assert(s->state == SOURCES_FOUND && count <= TWINS_MAX);
+    if (!count || s->asked_twins || s->block->epoch || block_sources_may_wait(s))
+        return;
+    s->asked_twins = true;
+    s->state = SOURCES_FINDING;
+    for (const struct rec_twin *t = twins; t < twins + count; t++) {
+        struct block_source source = {SOURCE_HOLDER, .twin = *t};
+        const struct msg_block_verify m = {.block = block_source_block(&source, s->block),
+                                           .count = s->block->block_bytes / BLOCK_CHUNK_BYTES};
+        uint64_t order[TWIN_HOLDERS];
+        unsigned n = fill_peers_order(s->core->peers, t->inode, m.block.index, PEERS_HOLDING, TWIN_HOLDERS, order);
+        for (unsigned i = 0; i < n; i++) {
+            source.worker = order[i];
+            ask(s, source, MSG_block_verify, &m, holder_answered);
+        }
+    }
+    end_when_answered(s);
 }
 
 /* ---- the tree ---- */
@@ -118,7 +150,7 @@ static void ask_owner(struct block_sources *s)
     unsigned n = fill_peers_order(s->core->peers, m.block.inode, m.block.index, PEERS_OWNING, OWNERS_TRIED, order);
     unsigned at = n && s->failed_count && order[0] == s->failed_owners[0];
     if (at < n)
-        ask(s, SOURCE_OWNER, order[at], MSG_block_feed, &m, owner_answered);
+        ask(s, (struct block_source){SOURCE_OWNER, order[at]}, MSG_block_feed, &m, owner_answered);
 }
 
 /* ---- both ---- */
@@ -172,7 +204,7 @@ bool block_sources_may_wait(const struct block_sources *s)
 void block_sources_drop(struct block_sources *s, const struct block_source *source)
 {
     for (unsigned i = 0; s->state == SOURCES_FOUND && i < s->count; i++) {
-        if (s->list[i].worker != source->worker || s->list[i].kind != source->kind)
+        if (!block_source_equal(s->list[i], *source) || s->list[i].kind != source->kind)
             continue;
         s->list[i].chunks = 0;
         if (source->kind == SOURCE_OWNER) {

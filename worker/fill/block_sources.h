@@ -5,6 +5,7 @@
  *      for a host copy    the parent that the block's owner names (reader_trees.h), then the owner. Both fetch what they lack
  *      otherwise          those that have some of it already: the first in its order, and who kept it after an upload. They neither
  *                         fetch nor wait for a fetch, so workers whose maps differ cannot wait for each other
+ *      after those        the first in the order of each twin (meta/attachment/meta_twins.h), which may be this worker
  *
  * Owner: the back loop.
  */
@@ -12,7 +13,8 @@
 
 #include "worker/fill/saved_blocks.h"
 
-#define SOURCES_MAX  (BLOCK_PEERS_ASKED + REPLICAS_MAX)
+#define TWIN_HOLDERS 2u
+#define SOURCES_MAX  (BLOCK_PEERS_ASKED + REPLICAS_MAX + TWINS_MAX * TWIN_HOLDERS)
 #define OWNERS_TRIED 2u
 
 enum source_kind { SOURCE_STORE, SOURCE_HOLDER, SOURCE_PARENT, SOURCE_OWNER };
@@ -20,7 +22,16 @@ enum source_kind { SOURCE_STORE, SOURCE_HOLDER, SOURCE_PARENT, SOURCE_OWNER };
 struct block_source {
     enum source_kind kind;
     uint64_t worker, chunks;
+    struct rec_twin twin; /* inode 0: it has the block itself */
 };
+
+static inline bool block_source_equal(struct block_source a, struct block_source b)
+{
+    return a.worker == b.worker && a.twin.inode == b.twin.inode;
+}
+
+/* The block that the source is asked for in place of b. */
+struct rec_block block_source_block(const struct block_source *source, const struct rec_block *b);
 
 /* All zero, but for the first fields, before its first use. */
 struct block_sources {
@@ -38,12 +49,15 @@ struct block_sources {
         struct block_sources *all;
     } * questions; /* one for each of the list, while they are asked */
     unsigned count, open, failed_count;
+    bool asked_twins;
     uint64_t failed_owners[OWNERS_TRIED];
     struct peers_wait map_wait;
 };
 
 /* From SOURCES_UNKNOWN. Unless they are found when it returns, found() follows. */
 void block_sources_find(struct block_sources *s);
+/* The same from SOURCES_FOUND: add the holders of these twins, unless they were asked before. */
+void block_sources_find_twins(struct block_sources *s, const struct rec_twin *twins, uint32_t count);
 
 struct block_source block_sources_of(const struct block_sources *s, uint32_t chunk);
 uint64_t block_sources_chunks(const struct block_sources *s); /* that some worker gives */

@@ -56,9 +56,9 @@ static bool make_runs(struct flight *f, uint64_t wanted, struct run_kind kind, u
     wanted &= f->known ? ~0ull : block_sources_chunks(&f->sources);
     for (wanted &= ~f->taken; wanted; wanted &= ~f->taken) {
         uint32_t first = (uint32_t)__builtin_ctzll(wanted), n = 0;
-        uint64_t source = block_sources_of(&f->sources, first).worker;
+        const struct block_source source = block_sources_of(&f->sources, first);
         while (n < most && first + n < 64 && wanted >> (first + n) & 1 &&
-               block_sources_of(&f->sources, first + n).worker == source)
+               block_source_equal(block_sources_of(&f->sources, first + n), source))
             n++;
         int r = run_add(f, first, n, kind, deadline, run_left);
         if (r < 0) {
@@ -182,9 +182,12 @@ static void flight_go(struct flight *f)
     struct run_kind kind = {.load = true, .host_copy = true};
     if (f->sources.state == SOURCES_UNKNOWN)
         block_sources_find(&f->sources);
+    if (f->sources.state == SOURCES_FOUND)
+        ask_origin(f);
+    if (f->sources.state == SOURCES_FOUND && f->known)
+        block_sources_find_twins(&f->sources, f->origin.twins, f->origin.twin_count);
     if (f->sources.state != SOURCES_FOUND)
         return;
-    ask_origin(f);
     if (f->known)
         let_readers_pass(f);
     list_for_each (e, &f->waits) {

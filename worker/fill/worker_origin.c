@@ -84,6 +84,9 @@ static int take_answer(struct entry *e, const struct rpc_frame *f)
     memcpy(o->identity.etag, a.etag.p, a.etag.n);
     if (a.object_version.n)
         memcpy(o->object_version, a.object_version.p, a.object_version.n);
+    rec_for_each (twin, twin, &a.twins)
+        if (o->twin_count < TWINS_MAX)
+            o->twins[o->twin_count++] = twin;
     return 0;
 }
 

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "ufs/ufs.h"
+#include "wire/data_flags.h"
 #include "worker/core/worker_master.h"
 
 struct worker_origins;
@@ -16,6 +17,8 @@ struct origin {
     uint32_t attachment;
     struct ufs_identity identity;
     char object_version[UFS_VERSION_SIZE]; /* for ufs_op.version */
+    struct rec_twin twins[TWINS_MAX];
+    uint32_t twin_count;
     char *key; /* zero-terminated; borrowed by whoever is given it, for the time of the call */
 };
 

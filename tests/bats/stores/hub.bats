@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Attachments of hf://, and the gateway as a Hub, against a mock. tests/engines has the standard clients.
-# run-bats: 9 s
+# run-bats: 12 s
 load ../lib
 load ../gateway
 load ../hub
@@ -68,6 +68,32 @@ begin() {
     diff -r got "$dir"
     run -1 c fs stat ":/data/$snapshot/adapter_config.json"
     has "No such file"
+}
+
+@test "a new commit fetches only the files that have changed, and trusts no other endpoint" {
+    SIZE=3M begin --workers 2
+    cp "$dir/model.safetensors" "$(hub_model models/org/m 2 1)"
+    hub_model models/org/m 3 3M
+    reads() { # PATH COMMIT
+        rm -rf got
+        c fs get -r "$1" got
+        diff -r got "hub/models/org/m/$(commit_of "$2")"
+    }
+    c mount hf:// :/hub "${hub_params[@]}"
+    for n in 1 2 3; do reads ":/hub/${snapshot%1}$n" "$n"; done
+    [ "$(hub_sent model.safetensors)" = $((6 << 20)) ]
+    for n in 1 2 3; do
+        c mount "hf://org/m@$(commit_of "$n")" ":/m$n" "${hub_params[@]}"
+        reads ":/m$n" "$n"
+    done
+    [ "$(hub_sent model.safetensors)" = $((12 << 20)) ]
+    c mount hf://org/m :/mirror --param "endpoint=${hub_endpoint/127.0.0.1/localhost}"
+    reads :/mirror 3
+    [ "$(hub_sent model.safetensors)" = $((15 << 20)) ]
+    c free -r :/m1
+    c free -r :/m2
+    reads :/m2 2
+    [ "$(hub_sent model.safetensors)" = $((18 << 20)) ]
 }
 
 @test "the gateway answers as a Hub" {

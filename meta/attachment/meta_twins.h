@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Most commits of a model leave its weights as they are. A twin of a file of hf:// has the same path and digest in
+ * another commit of its repository, at the same endpoint. Workers copy what they have cached of it, and spare the Hub.
+ */
+#pragma once
+
+#include "meta/meta_core.h"
+
+/* Append the twins that were imported last (REC twin), and return how many. key: of the file. Errors: of seeing. */
+int twins_find(struct run *u, const struct meta_inode *file, struct text key, struct buf *out);
