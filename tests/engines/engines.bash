@@ -15,7 +15,7 @@ setup_file() {
 }
 
 begin() {
-    declare -gA requests fetches
+    declare -gA requests fetches kinds
     unset PYTHONDONTWRITEBYTECODE # the engines are large
     s3_in_region=us-east-1 s3_start "$@" # ClickHouse signs for that region first
     up
@@ -50,12 +50,13 @@ counted() {
     before=$(grep -c s3_ s3.access) fetched=$(s3_fetched | wc -l)
     "${@:2}" >"$1.out"
     requests[$1]=$(($(grep -c s3_ s3.access) - before))
+    kinds[$1]=$(grep -o 's3_[A-Z]\w*' s3.access | tail -n "${requests[$1]}" | cut -c4- | sort | uniq -c | xargs)
     fetches[$1]=$(($(s3_fetched | wc -l) - fetched))
 }
 
 compare() {
-    printf '# %-32s requests to the bucket: direct %3d, cold %3d, warm %3d\n' "$1" \
-        "${requests[direct]}" "${requests[cold]}" "${requests[warm]}" >&3
+    printf '# %-32s requests to the bucket: direct %3d, cold %3d, warm %3d; cold: %s\n' "$1" \
+        "${requests[direct]}" "${requests[cold]}" "${requests[warm]}" "${kinds[cold]}" >&3
     [ -s direct.out ]
     diff direct.out cold.out
     diff direct.out warm.out
