@@ -156,6 +156,13 @@ int block_store_maintain(struct block_store *s)
     block_space_look(s);
     if (r < 0)
         return r;
+    pthread_mutex_lock(&s->evict_lock);
+    r = block_sweep(s); /* first, or garbage would cost cached data */
+    if (r == 0)
+        r = compact(s);
+    pthread_mutex_unlock(&s->evict_lock);
+    if (r < 0)
+        return block_store_index_error(s, r);
     pthread_mutex_lock(&s->lock);
     s->now_s = (uint32_t)(clock_wall_ns() / NS_PER_S);
     uint64_t aim = s->capacity - min(s->capacity - min(s->size, s->capacity), SHRINK_STEP);
@@ -166,13 +173,6 @@ int block_store_maintain(struct block_store *s)
     uint64_t left = (uint64_t)max(s->left, (int64_t)0);
     pthread_mutex_unlock(&s->lock);
     uint64_t freed, want = taken > high ? taken - low : 0;
-    pthread_mutex_lock(&s->evict_lock);
-    r = block_sweep(s);
-    if (r == 0)
-        r = compact(s);
-    pthread_mutex_unlock(&s->evict_lock);
-    if (r < 0)
-        return block_store_index_error(s, r);
     if (want && left < taken)
         r = block_hand_evict(s, want, false, &freed); /* what is open stays: it would only leave later */
     return r == -CV_NO_SPACE ? 0 : r;
