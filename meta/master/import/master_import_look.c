@@ -208,9 +208,15 @@ static void look_described(struct ufs_op *op)
     look_go_on(k, r);
 }
 
+/* The HEAD that has found an object has told all but its xattrs, and a target. An empty object may have one. */
 static int look_describe(struct import_look *k)
 {
     struct ufs *u;
+    struct ufs_entry *e = &k->found;
+    if (e->type == UFS_FILE && e->identity.size && !e->has_xattrs && !S_ISLNK(e->metadata.mode)) {
+        ufs_entry_restore(e, &e->metadata);
+        return look_import(k);
+    }
     int r = buf_append(&k->key, "/", 1);
     r = r ? r : master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
     if (r < 0)

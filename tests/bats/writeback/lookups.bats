@@ -35,6 +35,14 @@ one_name_is_cheap() { # OPTION...
     one_name_is_cheap --rw
 }
 
+@test "one HEAD finds an object with its mode" {
+    s3_start data
+    s3_curl data/d/f -X PUT --data-binary content -H "x-amz-meta-mode: 33184"
+    attach --rw
+    [ "$(stat -c %a m/d/f)" = 640 ]
+    [ "$(grep -c 's3_HeadObject d/f ' s3.access)" = 1 ]
+}
+
 @test "an object without a mode or time brings its extended attributes, also when it replaces another" {
     s3_start data
     attach --rw --param max_staleness=1s
