@@ -7,6 +7,7 @@
 #include "meta/lease/meta_catalog.h"
 #include "meta/step/meta_quota.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_eviction.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 
@@ -336,7 +337,7 @@ int inner_purge(struct run *u)
     if (!u->q->arg)
         return purge_walk(u);
     int r = see_inode(u, u->q->arg, &i);
-    if (r == -ENOENT || (r == 0 && !(i.flags & INODE_ORPHAN)))
+    if (r == -ENOENT || (r == 0 && (!(i.flags & INODE_ORPHAN) || eviction_leaves_to_silent(m, &i))))
         return 0;
     if (r == 0 && i.trashed_ns)
         return quota_release(u, &i);

@@ -4,6 +4,7 @@
 
 #include "base/bound.h"
 #include "base/log.h"
+#include "meta/step/meta_eviction.h"
 #include "meta/access/meta_subtree.h"
 
 #define MARKER_SLOTS 4096u
@@ -256,7 +257,7 @@ static bool next_purge(struct meta *m, struct meta_request *q)
     while (m->purge_count) {
         uint64_t inode = m->purge_ring[m->purge_first++ % PURGE_RING];
         m->purge_count--;
-        if (is_kept_for_silent(m, inode))
+        if (is_kept_for_silent(m, inode) && !eviction_is_used(m)) /* otherwise its row decides */
             continue;
         meta_request_inner(q, META_OP_purge, inode);
         return true;

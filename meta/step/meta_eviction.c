@@ -11,6 +11,19 @@ uint64_t eviction_limit(const struct meta *m, uint32_t attachment)
     return k && k->now ? eviction_limit_of(&k->attachment) : 0;
 }
 
+bool eviction_is_used(const struct meta *m)
+{
+    for (uint32_t n = 0; n < m->attachments.count; n++)
+        if (m->attachments.rows[n]->now && eviction_limit_of(&m->attachments.rows[n]->attachment))
+            return true;
+    return false;
+}
+
+bool eviction_leaves_to_silent(const struct meta *m, const struct meta_inode *i)
+{
+    return is_kept_for_silent(m, i->id) && !eviction_limit(m, i->attachment);
+}
+
 void eviction_attach(struct run *u, uint64_t directory)
 {
     struct meta_inode dir;

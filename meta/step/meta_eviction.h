@@ -18,6 +18,10 @@
 /* Bytes; 0: it does not evict. */
 uint64_t eviction_limit(const struct meta *m, uint32_t attachment);
 
+bool eviction_is_used(const struct meta *m); /* by any attachment */
+/* As is_kept_for_silent(), but no file that may be evicted is: the workers would hold the limit twice. */
+bool eviction_leaves_to_silent(const struct meta *m, const struct meta_inode *i);
+
 /* The attachment's directory has just been put. Reserve: one id and one row. */
 void eviction_attach(struct run *u, uint64_t directory);
 

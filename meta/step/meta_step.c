@@ -12,6 +12,7 @@
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/step/meta_content.h"
+#include "meta/step/meta_eviction.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/catalog.h"
@@ -541,7 +542,7 @@ void put_orphan(struct run *u, struct meta_inode *i, bool held)
 int drop_link(struct run *u, struct meta_inode *i)
 {
     struct meta *m = u->m;
-    bool directory = S_ISDIR(i->mode), held = handle_any(&m->sessions, i->id) || is_kept_for_silent(m, i->id);
+    bool directory = S_ISDIR(i->mode), held = handle_any(&m->sessions, i->id) || eviction_leaves_to_silent(m, i);
     i->ctime_ns = inode_time(u);
     i->nlink = directory ? 0 : i->nlink - 1;
     if (i->nlink) {

@@ -93,3 +93,20 @@ TEST(a_refused_writer_waits_for_room_and_the_deleter_hears_of_it)
     ck_assert_uint_eq(g.q.answer.quota_get.wanted, 300);
     rig_fini(&g);
 }
+
+TEST(a_new_leader_keeps_no_evicted_file_for_a_silent_session)
+{
+    const uint64_t dirs[] = {begin(), META_ROOT};
+    for (int i = 0; i < 2; i++) /* with a second row, it takes a purge */
+        ck_ok(SEND(&g, setxattr, .inode = make_file(&g, dirs[i], "f"), .name = TEXT("user.a")));
+    rig_commit(&g);
+    rig_crash(&g, g.log_count);
+    ck_assert(!meta_all_told(g.m));
+    for (int i = 0; i < 2; i++) {
+        g.head.flags |= OP_NO_TRASH;
+        ck_ok(SEND(&g, unlink, .parent = dirs[i], .name = TEXT("f")));
+        rig_purge_all(&g);
+        ck_assert_uint_eq(g.m->now.orphans, i);
+    }
+    rig_fini(&g);
+}
