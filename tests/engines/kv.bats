@@ -44,6 +44,7 @@ finish() {
         unset "started[$name]"
     done
     "$CV_PYTHON" "$BATS_TEST_DIRNAME/kv_load.py" judge $LIMIT trace? >&3
+    until_ok 60 c load -r --check :/models # it fails while a new leader takes a dead worker for up
     [ "$(c load -r --check :/models | awk 'END { print $NF }')" = 100% ]
     run c health
     lacks DATA_
