@@ -5,6 +5,7 @@
  *      the bytes in use    a quota without a limit, made with the attachment
  *      the last use        atime, which each open moves
  *      at the limit        new names wait with -CV_BUSY
+ *      on each worker      a part of the limit: worker/volume/volume_scratch.c
  *      a full worker       its writers wait, and the deleter hears how much they want
  *
  * Nobody waits for a deleter that has deleted nothing for five seconds.
@@ -16,6 +17,10 @@
 
 /* Bytes; 0: it does not evict. */
 uint64_t eviction_limit(const struct meta *m, uint32_t attachment);
+
+bool eviction_is_used(const struct meta *m); /* by any attachment */
+/* As is_kept_for_silent(), but no file that may be evicted is: the workers would hold the limit twice. */
+bool eviction_leaves_to_silent(const struct meta *m, const struct meta_inode *i);
 
 /* The attachment's directory has just been put. Reserve: one id and one row. */
 void eviction_attach(struct run *u, uint64_t directory);

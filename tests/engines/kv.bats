@@ -44,6 +44,7 @@ finish() {
         unset "started[$name]"
     done
     "$CV_PYTHON" "$BATS_TEST_DIRNAME/kv_load.py" judge $LIMIT trace? >&3
+    until_ok 60 c load -r --check :/models # it fails while a new leader takes a dead worker for up
     [ "$(c load -r --check :/models | awk 'END { print $NF }')" = 100% ]
     run c health
     lacks DATA_
@@ -59,7 +60,6 @@ finish() {
     begin
     until_ok 120 missed $((2 * LIMIT))
     kill -9 "$(evicting_worker)"
-    echo "$(date +%s.%N) - lost" >trace3
     until_ok 120 missed $((3 * LIMIT))
     kill_daemon master "$(leading_master)"
     finish
