@@ -647,6 +647,24 @@ static void *change_at_random(void *arg)
     return NULL;
 }
 
+TEST(a_fill_hides_no_cut_of_a_file_that_is_only_cached)
+{
+    struct block_store *s = test_new(64 * MIB);
+    for (uint64_t restarts = 0; restarts < 2; restarts++) {
+        const struct block_key early = key_of(5 + restarts, 0, 1), late = key_of(5 + restarts, 1, 1);
+        const struct block_shape shape = place_of(2 * MIB, 1000 * (uint64_t)MIB);
+        ck_ok(fill(s, early, shape));
+        s = restarts ? test_reopen(s, 64 * MIB) : s;
+        block_store_set_verify(s, VERIFY_ONCE);
+        ck_ok(check(s, early, 2 * MIB));
+        cut();
+        ck_ok(fill(s, late, shape));
+        ck_error(check_as(s, early, early, LEFT, 10), -ENODATA);
+        ck_ok(check(s, late, 2 * MIB));
+    }
+    block_store_free(s);
+}
+
 TEST_TIMEOUT(our_own_zeros_are_never_taken_for_a_cut, 120)
 {
     pthread_t threads[THREADS];

@@ -53,6 +53,7 @@ struct block_file {
     bool pad_busy;            /* one thread changes the padding or its row */
     bool pad_unsynced;        /* its row counts only in this boot */
     bool pad_used;            /* block_pad() has come since it was last found calm */
+    uint64_t filled_size;     /* without padding: what fills have seen or made; 0: none has come */
     uint16_t pads;            /* how often it was padded */
 };
 

@@ -198,12 +198,26 @@ int block_pad_write(struct block_store *s, struct block_file *f, const void *p, 
     return r;
 }
 
+/* A file that is only cached has CRCs for all its chunks. They must be verified again before a fill hides a cut. Lock held. */
+static void doubt_if_cut(struct block_store *s, struct block_file *f)
+{
+    const uint64_t size = block_size_of(f);
+    if (f->filled_size ? size < f->filled_size : trusts_beyond(f, size))
+        block_trust_doubt_file(s, f);
+    f->filled_size = size;
+}
+
 int block_pad_fill(struct block_store *s, struct block_file *f, const void *p, uint32_t n, uint64_t at)
 {
     pthread_mutex_lock(&s->lock);
     const bool pads = f->written || f->padding;
+    if (!pads)
+        doubt_if_cut(s, f);
     pthread_mutex_unlock(&s->lock);
     const int r = (pads ? block_pad(s, f) : 0) ?: write_below_end(s, f, p, n, at);
+    pthread_mutex_lock(&s->lock);
+    f->filled_size = pads || r < 0 ? 0 : max(f->filled_size, at + n);
+    pthread_mutex_unlock(&s->lock);
     return r == -EAGAIN ? -CV_BUSY : r == -ENOSPC || r == -EDQUOT ? -CV_NO_SPACE : r;
 }
 
