@@ -41,7 +41,7 @@ make_nodes() {
 	  dir: "$PWD/n$n/master"
 	  listen: 127.0.0.1
 	  port: ${mport[$n]}
-	  http_port: 0
+	  http_port: ${master_http:-0}
 	END
     done
 }

@@ -67,7 +67,8 @@ static int peek(uint64_t worker, char **inodes)
 {
     int r = 0;
     for (; r == 0 && *inodes; inodes++) {
-        const struct msg_block_read m = {{strtoull(*inodes, NULL, 10), .version = 1, .block_bytes = 64 << 20}};
+        const struct msg_block_read m = {
+            {strtoull(*inodes, NULL, 10), .version = 1, .base_version = 1, .block_bytes = 64 << 20}};
         r = client_ask_worker(cv, worker, MSG_block_read, msg_block_read_desc(), &m, NULL, 0, 0, &body);
     }
     return r;

@@ -5,12 +5,13 @@ load ../lib
 load ../masters
 load ../keys
 
-data_sets() { # FLAG OF cv mount...
+data_sets() {
+    master_http=$(free_port)
     found 1 --closed
     for name in set other; do
         "$CV_TOOLS/cv-epoch" write $name 600 2
         chmod -R a+rX $name
-        cvc mount "file://$PWD/$name" :/$name --param max_staleness=1h "$@"
+        cvc mount "file://$PWD/$name" :/$name --param max_staleness=1h
         cvc load -r :/$name
         epoch n1/cluster :/$name
     done
@@ -22,8 +23,7 @@ epoch() { # KEY TOP
 }
 
 questions() {
-    curl -sf "http://127.0.0.1:${mhttp[1]}/metrics" |
-        awk '/^curvine_master_op_seconds_count.op="capability"/ { n = $2 } END { print n + 0 }'
+    metric_at "$master_http" 'curvine_master_op_seconds_count{op="capability"}'
 }
 
 # Each of the eight threads may ask before the first answer is there.
