@@ -372,7 +372,9 @@ static void send_second(struct loop_timer *timer)
     assert(q->transfer && !q->second && !q->transfer->send_bytes && !q->ending);
     if (q->transfer->answered_ns || (q->deadline_ns && q->deadline_ns < now + late_ns))
         return;
-    if (now < q->began_ns + late_ns || !ufs_line_take_resend(&h->line)) /* all answers may have become slower */
+    if (now < q->began_ns + late_ns) /* all answers have become slower */
+        return loop_timer_start(h->loop, timer, q->began_ns + late_ns);
+    if (!ufs_line_take_resend(&h->line))
         return loop_timer_start(h->loop, timer, now + late_ns);
     q->second = send_request(q);
     q->resent = q->second != NULL;
