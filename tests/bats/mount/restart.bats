@@ -329,8 +329,9 @@ PY
 @test "without a master, a mount that stops waits once for all its open files" {
     up
     host a -s fuse.deadline_ms=3s
-    start holder python3 -uc 'import signal, sys
+    start holder python3 -uc 'import os, signal, sys
 files = [open(f"{sys.argv[1]}/f{n}", "w") for n in range(100)]
+os.fsync(files[-1])  # a daemon with unconfirmed names stays until a master has them
 print("open")
 signal.pause()' "$CLUSTER/a"
     until_ok 30 grep -qx open holder.log
