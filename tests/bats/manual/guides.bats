@@ -94,13 +94,17 @@ END
     printf '%s\n' '# All pages' '[fine](#all-pages) [file](none.md) [heading](#none)' >docs/README.md
     gone=$(printf 'docs/%s.md' gone) # the lint reads this file, too
     echo "$gone" >docs/Apart.md
+    mkdir packaging
+    echo docs/README.md >packaging/files.list
+    echo 'say("see left-out.md");' >message.c
     git init -q
-    git add docs
+    git add docs message.c
     run -1 "$CV_ROOT/tests/check-links"
     diff - <(echo "$output") <<END
 docs/README.md: none.md leads nowhere
 docs/README.md: #none leads nowhere
 docs/Apart.md: there is no $gone
+a message names left-out.md, which packaging/files.list lacks
 docs/README.md does not list docs/Apart.md
 END
 }
