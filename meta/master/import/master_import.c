@@ -118,6 +118,8 @@ static int follow_plan(struct import_directory *d, const struct import_plan *pla
     d->listing->flat = plan->flat;
     d->listing->from_flat = plan->from_flat;
     d->listing->oldest_ns = oldest_ns;
+    if (plan->awaits_tree)
+        import_tree_await(d->listing);
     return 0;
 }
 
@@ -335,6 +337,8 @@ static void tick_fired(struct loop_timer *timer)
             import_wait_end(w, -CV_UFS_FAILED);
         } else if (w->name.n && w->of_listing && now - w->began_ns > NS_PER_S && import_kind_of(d) != UFS_FINAL) {
             import_look_instead(d, w);
+        } else if (w->of_listing && now - w->began_ns > KNOWN_NS / 2 && d->listing && d->listing->awaits_tree) {
+            import_tree_leave(d->listing);
         }
     }
     if (!list_empty(&m->waits))

@@ -138,6 +138,7 @@ struct master_import_wait {
     uint64_t term;                /* of our leadership; 0: not said */
     bool known;                   /* there is an old answer */
     bool in_tree;                 /* as in struct meta_unlisted */
+    bool for_time;                /* all names are wanted only for the directory's time, as on the way to a file */
     enum meta_sought sought;      /* of one name */
     struct meta_changes *changes; /* of a directory: what is otherwise there is added; NULL: nobody wants to know */
     bool look_only;               /* with changes: leave what is here as it is */

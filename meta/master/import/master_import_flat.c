@@ -86,11 +86,17 @@ static bool has_directory(const struct flat_page *p, struct text prefix)
            (p->last || !import_is_below(key_at(p, flat_page_count(p) - 1), prefix));
 }
 
-/* '.' comes just before '/', so the page begins with the directory's first key, or very few keys earlier. */
+/* '.' comes just before '/'. */
+int import_key_before(struct text prefix, struct buf *key)
+{
+    assert(prefix.n);
+    return min(buf_printf(key, "%.*s.~", (int)prefix.n - 1, prefix.p), 0);
+}
+
 struct flat_page *flat_page_new(uint32_t attachment, struct text prefix, uint32_t tree_n)
 {
     struct flat_page *p = calloc(1, sizeof(*p));
-    if (!p || buf_printf(&p->after, "%.*s.~", (int)prefix.n - 1, prefix.p) < 0)
+    if (!p || import_key_before(prefix, &p->after) < 0)
         return flat_page_free(p);
     p->attachment = attachment;
     p->tree_n = tree_n;

@@ -30,6 +30,8 @@ static inline bool import_is_below(struct text key, struct text prefix)
 
 /* The length of the nearest directory above prefix that holds other, too. */
 uint32_t import_common_tree(struct text prefix, struct text other);
+/* Appends a key after which come the directory's first key, or very few others. Errors: -ENOMEM. */
+int import_key_before(struct text prefix, struct buf *key);
 
 struct flat_page {
     struct list link;

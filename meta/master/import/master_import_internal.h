@@ -34,7 +34,7 @@
 
 struct listing {
     struct import_directory *of;
-    struct list link; /* queued, until it may begin; or in awaiting */
+    struct list link; /* queued, until it may begin; or in awaiting; or waiting for a renewal */
     struct ufs_op op;
     uint64_t asked_ns, page_ns;          /* when the first and the last page were asked for; 0: not yet */
     bool begun, asking, more, importing; /* importing: a batch is with the sink, or the sweep */
@@ -44,6 +44,8 @@ struct listing {
     uint64_t needed_ns;                  /* since when it runs, and is no guess; or 0 */
     struct flat_page *flat;              /* to be asked for first */
     bool given;                          /* its keys came with it: see import_listing_give() */
+    bool awaits_tree;                    /* see import_tree_await() */
+    uint32_t tree_pages;                 /* for which it has waited */
     bool from_flat;                      /* a flat page may have its keys */
     bool in_flat_tree;                   /* one had them, and those of its subdirectories */
     uint64_t oldest_ns;                  /* such a page must not be older */
@@ -146,6 +148,7 @@ struct master_import {
     void (*span_ended)(struct master_import *m);
     struct list renewals;             /* of trees, the oldest first */
     struct loop_timer renewals_timer; /* lets them go on */
+    struct list undecided;            /* listings that await a tree, and have to choose their next page */
     uint32_t given_count;             /* listings */
     uint64_t term;
     _Atomic uint64_t forgotten_ns;         /* older flat pages do not count */
@@ -159,7 +162,8 @@ struct master_import {
 /* --- master_import_plan.c */
 struct import_plan {
     bool lists, waits;     /* a listing is to run; the request waits for it */
-    bool guess, from_flat; /* these four: as in struct listing */
+    bool guess, from_flat; /* these five: as in struct listing */
+    bool awaits_tree;
     struct flat_page *flat;
     uint32_t page_price;
     bool by_preview;   /* a look-up may use the directory's preview, and bring that of its name */
@@ -171,11 +175,16 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
 void import_tree_init(struct master_import *m);
 void import_tree_stop(struct master_import *m);
 void import_tree_fini(struct master_import *m);
-/* A program lists an old directory. If it was the top of a small walk, a page for all of its tree; or NULL. */
-struct flat_page *import_tree_page(const struct import_directory *d);
+/* Was it the top of a walk whose keys fit into one page? */
+bool import_tree_is_small(const struct import_directory *d);
 /* A directory that is old, or will be soon, was used. Renewing it alone would cost so many HEADs. Returns whether the
  * renewal of a tree around it is under way. */
 bool import_tree_pay(struct import_directory *d, const struct master_import_wait *w, uint32_t heads, uint64_t now);
+/* Has a renewal begun that can bring this directory within a few pages? */
+bool import_tree_brings(const struct import_directory *d, uint64_t now);
+/* Takes a listing out of the queue. It gets its keys from that renewal, or is queued again. */
+void import_tree_await(struct listing *l);
+void import_tree_leave(struct listing *l);
 
 /* --- master_import_bookmark.c */
 /* Before the first page: go on where an earlier listing stopped, if that one is recent enough for all who wait. */
@@ -233,7 +242,8 @@ void import_batch_give(struct master_import_batch *b);
 /* --- master_import_listing.c */
 /* Queue one. Errors: -ENOMEM. */
 int import_listing_start(struct import_directory *d);
-/* Import a page that has all of the directory, as a guess. Its end starts renewals_timer. */
+/* Import a page that has all of the directory: for the listing that awaits it, or as a guess. Its end starts
+ * renewals_timer. */
 void import_listing_give(struct import_directory *d, const struct flat_page *p);
 /* Begin those that may run by now. */
 void import_listing_next(struct master_import *m);

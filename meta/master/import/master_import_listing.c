@@ -460,11 +460,14 @@ int import_listing_start(struct import_directory *d)
 
 void import_listing_give(struct import_directory *d, const struct flat_page *p)
 {
-    if (import_listing_start(d) < 0)
+    assert(!d->listing || d->listing->awaits_tree);
+    if (!d->listing && import_listing_start(d) < 0)
         return import_idle(d);
     struct listing *l = d->listing;
     list_remove(&l->link);
-    l->guess = l->given = true;
+    l->guess = !l->awaits_tree;
+    l->awaits_tree = false;
+    l->given = true;
     d->import->given_count++;
     const int r = flat_take(l, p);
     r < 0 ? import_listing_fail(l, r) : listing_pump(l);

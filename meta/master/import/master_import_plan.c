@@ -219,16 +219,21 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
     }
     if (plan.guess && (!has_room(m) || d->previewing))
         return plan;
+    /* No HEAD can confirm the time of a directory, so shuffled paths would cost a LIST each. */
+    const bool on_path = needs_all && w->for_time && w->known && (w->in_tree || import_tree_is_small(d));
+    plan.awaits_tree = on_path && import_tree_brings(d, now);
+    if (plan.awaits_tree)
+        return plan;
     if (needs_all)
         import_walk_visit(d, w->oldest_ns, now);
     if (is_small || needs_all) {
         plan.from_flat = import_flat_page_of(d, w->oldest_ns) || (needs_all && import_walk_brings(d, w->oldest_ns));
-        if (guess == GUESS_ALL && needs_all && w->known && !plan.from_flat)
-            plan.flat = import_tree_page(d);
+        if (guess == GUESS_ALL && needs_all && w->known && !plan.from_flat && import_tree_is_small(d))
+            plan.flat = flat_page_of_tree(d->attachment, import_prefix_of(d));
         if (!plan.flat && guess == GUESS_ALL && arrives && is_small && w->uses != IMPORT_USES_AHEAD && !was_file)
             plan.flat = import_flat_visit(&m->flat, d->attachment, import_prefix_of(d), plan.from_flat, now);
     }
-    if (w->in_tree && !w->uses && !plan.from_flat)
+    if ((w->in_tree || on_path) && !w->uses && !plan.from_flat)
         import_tree_pay(d, w, was_file ? 1 : IMPORT_PAGE_HEADS / 3, now);
     plan.lists |= plan.from_flat || plan.flat || has_earned_listing(d);
     plan.waits |= plan.lists && w->name.n && is_small;

@@ -6,6 +6,10 @@
  * around the first few of them. A renewal waits when its credit is spent, so readers of a few directories do not list
  * a large tree. If it takes longer than max_staleness, the next one begins behind it.
  *
+ * A reader that needs the listing of an expired directory spends its LIST on the renewal. It waits for the next page
+ * before its directory. If that falls short, a *branch* of the renewal begins at the directory. So many readers list a
+ * tree side by side, and only the last page of each branch repeats keys.
+ *
  * Keys arrive in order, so the directories around the current key form a stack. Each collects its own entries, and is
  * imported when a key outside it arrives. A directory that nobody has visited is skipped. Any disorder ends it.
  */
@@ -17,6 +21,8 @@
 #include "ufs/ufs_escape.h"
 
 #define RENEWALS_MAX      32u
+#define BRANCHES_MAX      128u /* a tree that needs more is too large to wait for */
+#define WAITED_PAGES_MAX  3u
 #define FIRST_DIRECTORIES 4u      /* fewer are renewed alone */
 #define ENTRIES_MAX       100000u /* so is a directory with more */
 #define IMPORTS_MAX       32u     /* with the sink at a time */
@@ -37,6 +43,9 @@ struct renewal {
     enum { GATHERING, LISTING, WHOLE, FAILED } state;
     uint32_t attachment;
     struct buf tree;
+    struct buf from; /* a branch has only the keys after this one; otherwise empty */
+    bool too_large;
+    struct list waiting; /* listings, for the next page */
     uint64_t staleness_ns, began_ns, page_ns;
     uint64_t directories[FIRST_DIRECTORIES];
     uint64_t heads; /* its credit */
@@ -61,6 +70,11 @@ static struct level *deepest(const struct renewal *t)
     return list_empty(&t->open) ? NULL : list_entry(t->open.next, struct level, link);
 }
 
+static bool begins_before(const struct renewal *t, struct text prefix)
+{
+    return !t->from.n || text_compare(import_text(&t->from), prefix) < 0;
+}
+
 static int level_open(struct renewal *t, struct text prefix)
 {
     const struct master_import_sink *sink = &t->import->sink;
@@ -73,7 +87,7 @@ static int level_open(struct renewal *t, struct text prefix)
     if (!prefix.n || ufs_key_to_path((struct text){prefix.p, prefix.n - 1}, false, &path) == 0)
         v->inode = sink->visited(sink->arg, t->attachment, import_text(&path), &listed);
     v->room = listed ? ENTRIES_MAX : IMPORT_NAMES;
-    if (v->inode && (v->page = calloc(1, sizeof(*v->page))))
+    if (v->inode && begins_before(t, prefix) && (v->page = calloc(1, sizeof(*v->page))))
         v->page->asked_ns = t->page_ns;
     return buf_append(&v->prefix, prefix.p, prefix.n);
 }
@@ -109,7 +123,7 @@ static void level_import(struct renewal *t, const struct level *v)
     if (!v->page || v->page->asked_ns < m->forgotten_ns || master_ufs_restores(m->ufs, t->attachment))
         return;
     struct import_directory *d = import_find_or_add(m, v->inode, false);
-    if (!d || d->listing || d->placing)
+    if (!d || (d->listing && !d->listing->awaits_tree) || d->placing)
         return;
     d->attachment = t->attachment;
     d->placed = d->placed || buf_append(&d->prefix, v->prefix.p, v->prefix.n) == 0;
@@ -119,10 +133,27 @@ static void level_import(struct renewal *t, const struct level *v)
         import_idle(d);
 }
 
+static void level_end(struct renewal *t, struct level *v)
+{
+    list_remove(&v->link);
+    t->closed_count--;
+    level_import(t, v);
+    level_free(v);
+}
+
 /* ---- pages ---- */
+
+static void wake_waiting(struct renewal *t)
+{
+    struct master_import *m = t->import;
+    list_append_all(&m->undecided, &t->waiting);
+    if (!list_empty(&m->undecided) && !m->stopping)
+        loop_timer_start(m->loop, &m->renewals_timer, clock_ns());
+}
 
 static void fail(struct renewal *t)
 {
+    wake_waiting(t);
     list_append_all(&t->closed, &t->open);
     for (struct list *e; (e = list_pop_front(&t->closed));)
         level_free(list_entry(e, struct level, link));
@@ -141,6 +172,20 @@ static int skip_unvisited(struct renewal *t)
     return buf_append(&t->cursor.last, LAST_CHARACTER, strlen(LAST_CHARACTER));
 }
 
+/* It has come to keys that a branch has listed. That one goes on in its place. */
+static void pass_credit_on(struct renewal *t)
+{
+    const struct text last = import_text(&t->cursor.last);
+    list_for_each (e, &t->import->renewals) {
+        struct renewal *b = list_entry(e, struct renewal, link);
+        if (b->from.n && b->state == LISTING && b->attachment == t->attachment && b->page_ns > t->began_ns &&
+            begins_before(b, last) && text_compare(last, import_text(&b->cursor.last)) < 0) {
+            b->heads += t->heads;
+            t->heads = 0;
+        }
+    }
+}
+
 static void page_done(struct ufs_op *op)
 {
     struct renewal *t = container_of(op, struct renewal, op);
@@ -152,7 +197,10 @@ static void page_done(struct ufs_op *op)
         t->state = WHOLE;
         while (deepest(t))
             level_close(t);
+    } else {
+        pass_credit_on(t);
     }
+    wake_waiting(t);
     if (!m->stopping)
         loop_timer_start(m->loop, &m->renewals_timer, clock_ns());
     atomic_fetch_sub(&m->active, 1);
@@ -177,21 +225,6 @@ static bool may_ask(const struct renewal *t)
     return t->state == LISTING && !t->asking && t->heads >= IMPORT_PAGE_HEADS;
 }
 
-static void go_on(struct loop_timer *timer)
-{
-    struct master_import *m = container_of(timer, struct master_import, renewals_timer);
-    list_for_each (e, &m->renewals) {
-        struct renewal *t = list_entry(e, struct renewal, link);
-        for (; t->closed_count && m->given_count < IMPORTS_MAX; t->closed_count--) {
-            struct level *v = list_entry(list_pop_front(&t->closed), struct level, link);
-            level_import(t, v);
-            level_free(v);
-        }
-        if (may_ask(t) && t->closed_count <= IMPORT_PAGE_KEYS)
-            page_ask(t);
-    }
-}
-
 /* ---- credit ---- */
 
 static void renewal_free(struct renewal *t)
@@ -201,6 +234,7 @@ static void renewal_free(struct renewal *t)
     list_remove(&t->link);
     ufs_cursor_fini(&t->cursor);
     buf_fini(&t->tree);
+    buf_fini(&t->from);
     free(t);
 }
 
@@ -214,7 +248,7 @@ static uint32_t drop_old(struct master_import *m, uint64_t now)
         if (!t->asking && now > max(t->began_ns, t->page_ns) + kept_ns)
             renewal_free(t);
         else
-            left++;
+            left += !t->from.n;
     }
     return left;
 }
@@ -226,6 +260,7 @@ static struct renewal *renewal_new(struct import_directory *d, struct text tree,
         return NULL;
     *t = (struct renewal){
         .import = d->import, .attachment = d->attachment, .staleness_ns = staleness_ns, .began_ns = now};
+    list_init(&t->waiting);
     list_init(&t->open);
     list_init(&t->closed);
     list_push_back(&d->import->renewals, &t->link);
@@ -250,33 +285,53 @@ static void gather(struct renewal *t, const struct import_directory *d, uint64_t
 static bool will_reach(const struct renewal *t, struct text prefix)
 {
     const struct text last = import_text(&t->cursor.last);
-    return t->state == LISTING && (import_is_below(last, prefix) || text_compare(prefix, last) > 0);
+    return t->state == LISTING && begins_before(t, prefix) &&
+           (import_is_below(last, prefix) || text_compare(prefix, last) > 0);
+}
+
+static bool holds(const struct renewal *t, const struct import_directory *d)
+{
+    return t->attachment == d->attachment && t->state != GATHERING &&
+           import_is_below(import_prefix_of(d), import_text(&t->tree));
+}
+
+/* The renewal that needs the fewest pages to reach the directory, or NULL. */
+static struct renewal *nearest_to(const struct import_directory *d)
+{
+    struct renewal *nearest = NULL;
+    list_for_each (e, &d->import->renewals) {
+        struct renewal *t = list_entry(e, struct renewal, link);
+        if (holds(t, d) && will_reach(t, import_prefix_of(d)) &&
+            (!nearest || text_compare(import_text(&t->cursor.last), import_text(&nearest->cursor.last)) > 0))
+            nearest = t;
+    }
+    return nearest;
 }
 
 bool import_tree_pay(struct import_directory *d, const struct master_import_wait *w, uint32_t heads, uint64_t now)
 {
     struct master_import *m = d->import;
-    struct renewal *paid = NULL, *gathering = NULL, *latest = NULL;
+    struct renewal *gathering = NULL, *latest = NULL;
     if (!m->sink.visited || master_ufs_guess(m->ufs, d->attachment) != GUESS_ALL)
         return false;
     const bool has_room = drop_old(m, now) < RENEWALS_MAX;
     list_for_each (e, &m->renewals) {
         struct renewal *t = list_entry(e, struct renewal, link);
-        if (t->attachment == d->attachment && t->state == GATHERING) {
+        if (t->attachment == d->attachment && t->state == GATHERING)
             gathering = t;
-        } else if (t->attachment == d->attachment && import_is_below(import_prefix_of(d), import_text(&t->tree))) {
+        else if (holds(t, d) && !t->from.n)
             latest = t;
-            paid = paid ?: will_reach(t, import_prefix_of(d)) ? t : NULL;
-        }
     }
+    struct renewal *paid = nearest_to(d);
     if (!paid && latest && now < latest->began_ns + w->staleness_ns / 3 * 2)
         return latest->closed_count || d->listing;
-    if (!paid && w->in_tree) {
+    if (!paid && (w->in_tree || w->for_time)) {
         const struct text tree = latest && latest->state != FAILED ? import_text(&latest->tree) : import_prefix_of(d);
         paid = gathering ?: has_room ? renewal_new(d, tree, w->staleness_ns, now) : NULL;
     }
     if (!paid)
         return false;
+    paid->too_large |= latest && latest->too_large;
     paid->heads += heads;
     if (paid->state == GATHERING)
         gather(paid, d, now);
@@ -285,21 +340,141 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
     return paid->asking || may_ask(paid);
 }
 
-/* That page costs no more than the directory's own. A tenth of it is left for new keys. */
-struct flat_page *import_tree_page(const struct import_directory *d)
+/* A tenth of the page is left for new keys. */
+bool import_tree_is_small(const struct import_directory *d)
 {
     const struct master_import *m = d->import;
-    if (!m->sink.is_small_tree || !import_is_plain(d) ||
-        !m->sink.is_small_tree(m->sink.arg, d->inode, IMPORT_PAGE_KEYS / 10 * 9))
+    return m->sink.is_small_tree && import_is_plain(d) &&
+           m->sink.is_small_tree(m->sink.arg, d->inode, IMPORT_PAGE_KEYS / 10 * 9);
+}
+
+/* ---- listings that wait for a page ---- */
+
+/* The directory's keys, if they have arrived and wait for their import; or NULL. */
+static struct level *closed_level_of(const struct import_directory *d, struct renewal **ret)
+{
+    const struct text prefix = import_prefix_of(d);
+    list_for_each (e, &d->import->renewals) {
+        struct renewal *t = list_entry(e, struct renewal, link);
+        if (!holds(t, d) || !begins_before(t, prefix) || will_reach(t, prefix))
+            continue;
+        list_for_each (k, &t->closed) {
+            struct level *v = list_entry(k, struct level, link);
+            if (v->inode == d->inode) {
+                *ret = t;
+                return v;
+            }
+        }
+    }
+    return NULL;
+}
+
+bool import_tree_brings(const struct import_directory *d, uint64_t now)
+{
+    struct renewal *t;
+    drop_old(d->import, now);
+    list_for_each (e, &d->import->renewals) {
+        t = list_entry(e, struct renewal, link);
+        if (holds(t, d) && (t->state == FAILED || t->too_large))
+            return false;
+    }
+    return nearest_to(d) || closed_level_of(d, &t);
+}
+
+void import_tree_await(struct listing *l)
+{
+    struct master_import *m = l->of->import;
+    assert(!l->begun && !l->guess);
+    l->awaits_tree = true;
+    list_remove(&l->link);
+    list_push_back(&m->undecided, &l->link);
+    loop_timer_start(m->loop, &m->renewals_timer, clock_ns());
+}
+
+void import_tree_leave(struct listing *l)
+{
+    struct master_import *m = l->of->import;
+    assert(l->awaits_tree);
+    l->awaits_tree = false;
+    list_remove(&l->link);
+    list_push_back(&m->queued, &l->link);
+    loop_timer_start(m->loop, &m->renewals_timer, clock_ns());
+}
+
+static bool may_branch(const struct import_directory *d)
+{
+    uint32_t branches = 0;
+    list_for_each (e, &d->import->renewals)
+        branches += list_entry(e, struct renewal, link)->from.n > 0;
+    list_for_each (e, &d->import->renewals) {
+        struct renewal *t = list_entry(e, struct renewal, link);
+        t->too_large |= branches >= BRANCHES_MAX && holds(t, d);
+    }
+    return branches < BRANCHES_MAX;
+}
+
+static struct renewal *branch_new(const struct renewal *t, struct import_directory *d, uint64_t now)
+{
+    struct renewal *b = may_branch(d) ? renewal_new(d, import_text(&t->tree), t->staleness_ns, now) : NULL;
+    if (!b)
         return NULL;
-    return flat_page_of_tree(d->attachment, import_prefix_of(d));
+    b->state = LISTING;
+    if (import_key_before(import_prefix_of(d), &b->from) == 0 && buf_append(&b->cursor.last, b->from.p, b->from.n) == 0)
+        return b;
+    renewal_free(b);
+    return NULL;
+}
+
+/* The renewal whose next page the listing waits for, or NULL. It pays for two pages at most. */
+static struct renewal *choose_page(struct listing *l, uint64_t now)
+{
+    struct import_directory *d = l->of;
+    if (l->tree_pages == WAITED_PAGES_MAX || !import_tree_brings(d, now))
+        return NULL;
+    struct renewal *t = nearest_to(d);
+    if (!t || ++l->tree_pages == 1 || (l->tree_pages < WAITED_PAGES_MAX && (t->asking || may_ask(t))))
+        return t;
+    l->tree_pages = WAITED_PAGES_MAX;
+    const bool has_arrived =
+        d->prefix.n == t->tree.n || import_is_below(import_text(&t->cursor.last), import_prefix_of(d));
+    return has_arrived ? t : branch_new(t, d, now);
+}
+
+static void decide(struct listing *l, uint64_t now)
+{
+    struct renewal *t;
+    struct level *v = closed_level_of(l->of, &t);
+    if (v)
+        return level_end(t, v);
+    if (!(t = choose_page(l, now)))
+        return import_tree_leave(l);
+    if (!t->asking)
+        t->heads = max(t->heads, (uint64_t)IMPORT_PAGE_HEADS);
+    list_remove(&l->link);
+    list_push_back(&t->waiting, &l->link);
 }
 
 /* ---- life ---- */
 
+static void go_on(struct loop_timer *timer)
+{
+    struct master_import *m = container_of(timer, struct master_import, renewals_timer);
+    while (!list_empty(&m->undecided))
+        decide(list_entry(m->undecided.next, struct listing, link), clock_ns());
+    import_listing_next(m);
+    list_for_each (e, &m->renewals) {
+        struct renewal *t = list_entry(e, struct renewal, link);
+        while (t->closed_count && m->given_count < IMPORTS_MAX)
+            level_end(t, list_entry(t->closed.next, struct level, link));
+        if (may_ask(t) && (t->closed_count <= IMPORT_PAGE_KEYS || !list_empty(&t->waiting)))
+            page_ask(t);
+    }
+}
+
 void import_tree_init(struct master_import *m)
 {
     list_init(&m->renewals);
+    list_init(&m->undecided);
     loop_timer_init(&m->renewals_timer, go_on);
 }
 

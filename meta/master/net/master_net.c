@@ -220,6 +220,7 @@ static void list_names(struct net_request *q, uint64_t now)
         .known = q->base.meta.unlisted.known,
         .sought = q->base.meta.unlisted.sought,
         .in_tree = q->base.meta.unlisted.in_tree,
+        .for_time = q->op == MASTER_OP_lookup || q->op == MASTER_OP_getattr,
         .deadline_ns = q->rpc->deadline_ns,
         .cancelled = &q->rpc->cancelled,
         .loop = n->loop,
