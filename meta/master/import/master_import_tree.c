@@ -27,6 +27,7 @@
 #define ENTRIES_MAX       100000u /* so is a directory with more */
 #define IMPORTS_MAX       32u     /* with the sink at a time */
 #define PAGE_NS           (10 * NS_PER_S)
+#define BRANCH_NS         (60 * NS_PER_S) /* an idle branch stays so long at most */
 #define LAST_CHARACTER    "\xf4\x8f\xbf\xbd"
 
 struct level {
@@ -245,7 +246,7 @@ static uint32_t drop_old(struct master_import *m, uint64_t now)
     list_for_each_safe (e, &m->renewals) {
         struct renewal *t = list_entry(e, struct renewal, link);
         const uint64_t kept_ns = t->state == GATHERING || t->state == LISTING ? t->staleness_ns / 2 : t->staleness_ns;
-        if (!t->asking && now > max(t->began_ns, t->page_ns) + kept_ns)
+        if (!t->asking && now > max(t->began_ns, t->page_ns) + (t->from.n ? min(kept_ns, BRANCH_NS) : kept_ns))
             renewal_free(t);
         else
             left += !t->from.n;
