@@ -75,6 +75,13 @@ bool meta_path_inode(const struct meta *m, uint64_t id, struct meta_inode *ret)
     return id && resident(&m->tree, id, ret);
 }
 
+/* A renamed directory keeps its old key until write-back has moved it. */
+static bool is_at_key(const struct meta_inode *i, struct text path, struct text name)
+{
+    const struct text at = i->ufs_at;
+    return at.n > 1 && at.p[0] == '/' ? text_equal((struct text){at.p + 1, at.n - 1}, path) : text_equal(at, name);
+}
+
 bool meta_path_find(const struct meta *m, uint32_t attachment, struct text path, struct meta_inode *ret)
 {
     const struct registry_row *row = registry_find(&m->attachments, attachment);
@@ -84,6 +91,8 @@ bool meta_path_find(const struct meta *m, uint32_t attachment, struct text path,
         const struct text name = {path.p + at, (slash ? (uint32_t)(slash - path.p) : path.n) - at};
         const struct name *n = tree_name(&m->tree, ret->id, name, (uint32_t)hash_bytes(ret->id, name.p, name.n));
         found = n && meta_path_inode(m, name_child(n), ret) && ret->attachment == attachment;
+        if (found && row->attachment.flags & ATTACHMENT_WRITABLE)
+            found = is_at_key(ret, (struct text){path.p, at + name.n}, name);
         at += name.n + 1;
     }
     return found;

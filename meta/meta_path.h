@@ -17,7 +17,7 @@ uint64_t meta_path_unlisted(const struct meta *m, uint64_t parent, struct text n
 
 /* These see only what is in memory, too. Texts are borrowed until the next change. [R] */
 bool meta_path_inode(const struct meta *m, uint64_t id, struct meta_inode *ret);
-/* The inode at a path below the root of an attachment. */
+/* The inode at a path below the root of an attachment. With --rw, that must be its key in the store too. */
 bool meta_path_find(const struct meta *m, uint32_t attachment, struct text path, struct meta_inode *ret);
 /* The name of any file below *dir, which becomes that file's directory. Empty: none was found. */
 struct text meta_path_any_file(const struct meta *m, struct meta_inode *dir);

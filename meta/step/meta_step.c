@@ -127,8 +127,8 @@ static bool has_mostly_files(const struct meta_inode *dir)
 
 static bool is_in_tree(const struct run *u, const struct meta_inode *dir)
 {
-    return has_mostly_files(dir) && !(dir->flags & ATTR_INCOMPLETE) && origin_is_plain(u, dir->attachment) &&
-           !(u->q->op->has_head && u->q->message.head.flags & OP_FRESH);
+    return has_mostly_files(dir) && !(dir->flags & ATTR_INCOMPLETE) && is_cached(u, dir->attachment) &&
+           origin_is_bucket(u, dir->attachment) && !(u->q->op->has_head && u->q->message.head.flags & OP_FRESH);
 }
 
 /* What renews a subdirectory also proves its name. So a path through this directory does not need its listing. */

@@ -53,6 +53,7 @@ struct ufs_entry {
     struct text xattrs;      /* with op->attributes: base/xattr_list.h. Borrowed like target */
     char storage_class[24];  /* in a bucket, as its service calls it; "": it does not say */
     char version[UFS_VERSION_SIZE]; /* in a listing with op->as_of_ns: the store's id of it; "": it has none */
+    bool undescribed;               /* op->heads_max has denied it its HEAD, so its metadata is unknown */
     /* Only from ufs_stat(). */
     struct text description; /* with op->describes: see ufs_write.h. Tags are only counted. Borrowed like target */
     bool has_acl;            /* with op->attributes, outside buckets: it has more rights than its mode shows */
@@ -97,6 +98,7 @@ struct ufs_op {
     bool describes;  /* a stat in a bucket also gives entry.description */
     bool one_page;   /* a listing of a bucket ends after the first answer that has entries */
     bool plain;      /* a listing of a bucket sends no HEADs, whatever the parameter times says */
+    uint32_t heads_max, heads; /* not 0: it sends HEADs for metadata only until `heads` has grown to this */
     uint64_t
         as_of_ns; /* not 0: a listing gives versions. If the bucket has a history, they are the newest before this time */
     const char *version; /* a get or stat in a bucket is for this version; NULL or "": the current one. Borrowed */

@@ -148,12 +148,16 @@ struct text import_marked_folder(const struct import_directory *d, struct text n
     return (struct text){name.p, marks ? name.n - suffix.n : 0};
 }
 
+uint64_t import_outdated_ns(struct master_import *m, uint32_t attachment)
+{
+    return max((uint64_t)m->forgotten_ns, master_ufs_is_writable(m->ufs, attachment) ? (uint64_t)m->written_ns : 0);
+}
+
 /* In mode fs a directory is listed only once, so what its page lacks stays hidden. */
 uint64_t import_flat_oldest_ns(struct master_import *m, uint32_t attachment)
 {
     const uint64_t now = clock_ns(), recent_ns = now - min(now, 10 * NS_PER_S);
-    const uint64_t oldest_ns = master_ufs_is_writable(m->ufs, attachment) ? max((uint64_t)m->written_ns, recent_ns) : 0;
-    return max((uint64_t)m->forgotten_ns, oldest_ns);
+    return max(import_outdated_ns(m, attachment), master_ufs_is_writable(m->ufs, attachment) ? recent_ns : 0);
 }
 
 const struct flat_page *import_flat_page_of(const struct import_directory *d, uint64_t oldest_ns)

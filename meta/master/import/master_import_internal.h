@@ -214,6 +214,8 @@ bool import_freeze_answers(struct import_directory *d, struct master_import_wait
 bool import_reads_markers(const struct import_directory *d);
 /* The directory that this object marks; empty: none. */
 struct text import_marked_folder(const struct import_directory *d, struct text name, const struct ufs_entry *e);
+/* Keys of the attachment that were asked for before this time may lack a change that we know of. */
+uint64_t import_outdated_ns(struct master_import *m, uint32_t attachment);
 /* Flat pages of the attachment that were asked for before this time do not count. */
 uint64_t import_flat_oldest_ns(struct master_import *m, uint32_t attachment);
 const struct flat_page *import_flat_page_of(const struct import_directory *d, uint64_t oldest_ns); /* NULL: none */

@@ -49,7 +49,7 @@ static enum master_ufs_guess guess_of(const struct import_directory *d, const st
 {
     enum master_ufs_guess guess =
         !serves_later_requests(d, w) ? GUESS_NOTHING : master_ufs_guess(d->import->ufs, d->attachment);
-    return guess == GUESS_LISTED && !d->listed && (w->name.n || w->uses) ? GUESS_NOTHING : guess;
+    return guess == GUESS_LISTED && !d->listed && !w->listed_ns && (w->name.n || w->uses) ? GUESS_NOTHING : guess;
 }
 
 /* ---- credit ---- */
@@ -220,7 +220,8 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
     if (plan.guess && (!has_room(m) || d->previewing))
         return plan;
     /* No HEAD can confirm the time of a directory, so shuffled paths would cost a LIST each. */
-    const bool on_path = needs_all && w->for_time && w->known && (w->in_tree || import_tree_is_small(d));
+    const bool on_path =
+        needs_all && w->for_time && w->known && (w->in_tree || (guess == GUESS_ALL && import_tree_is_small(d)));
     plan.awaits_tree = on_path && import_tree_brings(d, now);
     if (plan.awaits_tree)
         return plan;
@@ -228,7 +229,7 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
         import_walk_visit(d, w->oldest_ns, now);
     if (is_small || needs_all) {
         plan.from_flat = import_flat_page_of(d, w->oldest_ns) || (needs_all && import_walk_brings(d, w->oldest_ns));
-        if (guess == GUESS_ALL && needs_all && w->known && !plan.from_flat && import_tree_is_small(d))
+        if (import_is_plain(d) && needs_all && w->known && !plan.from_flat && import_tree_is_small(d))
             plan.flat = flat_page_of_tree(d->attachment, import_prefix_of(d));
         if (!plan.flat && guess == GUESS_ALL && arrives && is_small && w->uses != IMPORT_USES_AHEAD && !was_file)
             plan.flat = import_flat_visit(&m->flat, d->attachment, import_prefix_of(d), plan.from_flat, now);

@@ -12,6 +12,9 @@
  *
  * Keys arrive in order, so the directories around the current key form a stack. Each collects its own entries, and is
  * imported when a key outside it arrives. A directory that nobody has visited is skipped. Any disorder ends it.
+ *
+ * HEADs for the metadata of new objects take credit too. A directory is left out if the credit did not cover its
+ * objects, or if write-back has changed a store since its page was asked for.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -46,7 +49,8 @@ struct renewal {
     struct buf tree;
     struct buf from; /* a branch has only the keys after this one; otherwise empty */
     bool too_large;
-    struct list waiting; /* listings, for the next page */
+    bool plain, restores; /* as the attachment was at its beginning */
+    struct list waiting;  /* listings, for the next page */
     uint64_t staleness_ns, began_ns, page_ns;
     uint64_t directories[FIRST_DIRECTORIES];
     uint64_t heads; /* its credit */
@@ -88,8 +92,9 @@ static int level_open(struct renewal *t, struct text prefix)
     if (!prefix.n || ufs_key_to_path((struct text){prefix.p, prefix.n - 1}, false, &path) == 0)
         v->inode = sink->visited(sink->arg, t->attachment, import_text(&path), &listed);
     v->room = listed ? ENTRIES_MAX : IMPORT_NAMES;
-    if (v->inode && begins_before(t, prefix) && (v->page = calloc(1, sizeof(*v->page))))
-        v->page->asked_ns = t->page_ns;
+    const bool is_wanted = v->inode && (listed || t->plain) && begins_before(t, prefix);
+    if (is_wanted && (v->page = malloc(sizeof(*v->page))))
+        *v->page = (struct flat_page){.asked_ns = t->page_ns, .restores = t->restores};
     return buf_append(&v->prefix, prefix.p, prefix.n);
 }
 
@@ -97,6 +102,15 @@ static void level_close(struct renewal *t)
 {
     list_push_back(&t->closed, list_pop_front(&t->open));
     t->closed_count++;
+}
+
+/* Without its mode, a private file or subdirectory would be open to everybody. Where modes take a HEAD, no listing
+ * shows that a directory's has changed. */
+static bool lacks_metadata(const struct renewal *t, const struct level *v, const struct ufs_entry *e, bool is_deeper)
+{
+    if (is_deeper)
+        return t->restores && (e->undescribed || master_ufs_guess(t->import->ufs, t->attachment) != GUESS_ALL);
+    return e->undescribed && (e->key.n > v->prefix.n || e->identity.size);
 }
 
 static int take_key(struct ufs_op *op, const struct ufs_entry *e)
@@ -108,9 +122,9 @@ static int take_key(struct ufs_op *op, const struct ufs_entry *e)
     while (r == 0 && !import_is_below(e->key, import_text(&deepest(t)->prefix)))
         level_close(t);
     for (struct level *v; r == 0 && (v = deepest(t))->inode;) {
-        if (v->page && (!v->room-- || flat_page_add(v->page, e) < 0))
-            v->page = flat_page_free(v->page);
         const char *slash = memchr(e->key.p + v->prefix.n, '/', e->key.n - v->prefix.n);
+        if (v->page && (lacks_metadata(t, v, e, slash != NULL) || !v->room-- || flat_page_add(v->page, e) < 0))
+            v->page = flat_page_free(v->page);
         if (!slash)
             break;
         r = level_open(t, (struct text){e->key.p, (uint32_t)(slash + 1 - e->key.p)});
@@ -121,7 +135,8 @@ static int take_key(struct ufs_op *op, const struct ufs_entry *e)
 static void level_import(struct renewal *t, const struct level *v)
 {
     struct master_import *m = t->import;
-    if (!v->page || v->page->asked_ns < m->forgotten_ns || master_ufs_restores(m->ufs, t->attachment))
+    if (!v->page || v->page->asked_ns < import_outdated_ns(m, t->attachment) ||
+        t->restores != master_ufs_restores(m->ufs, t->attachment))
         return;
     struct import_directory *d = import_find_or_add(m, v->inode, false);
     if (!d || (d->listing && !d->listing->awaits_tree) || d->placing)
@@ -192,6 +207,7 @@ static void page_done(struct ufs_op *op)
     struct renewal *t = container_of(op, struct renewal, op);
     struct master_import *m = t->import;
     t->asking = false;
+    t->heads -= min(t->heads, (uint64_t)op->heads);
     if (op->result < 0 || op->unordered || skip_unvisited(t) < 0) {
         fail(t);
     } else if (!op->more) {
@@ -211,12 +227,14 @@ static void page_ask(struct renewal *t)
 {
     struct master_import *m = t->import;
     struct ufs *u;
-    if (master_ufs_of(m->ufs, t->attachment, &u) < 0 || master_ufs_guess(m->ufs, t->attachment) != GUESS_ALL)
+    if (master_ufs_of(m->ufs, t->attachment, &u) < 0 || master_ufs_guess(m->ufs, t->attachment) == GUESS_NOTHING)
         return fail(t);
     t->heads -= IMPORT_PAGE_HEADS;
     t->asking = true;
     t->page_ns = clock_ns();
     t->op = (struct ufs_op){.deadline_ns = t->page_ns + PAGE_NS, .one_page = true, .cursor = &t->cursor};
+    t->op.attributes = t->restores;
+    t->op.heads_max = (uint32_t)min(t->heads, (uint64_t)IMPORT_PAGE_KEYS) + 1;
     atomic_fetch_add(&m->active, 1);
     ufs_list(u, &t->op, import_text(&t->tree), TEXT(""), IMPORT_PAGE_KEYS, true, take_key, page_done);
 }
@@ -261,6 +279,8 @@ static struct renewal *renewal_new(struct import_directory *d, struct text tree,
         return NULL;
     *t = (struct renewal){
         .import = d->import, .attachment = d->attachment, .staleness_ns = staleness_ns, .began_ns = now};
+    t->plain = import_is_plain(d);
+    t->restores = master_ufs_restores(d->import->ufs, d->attachment);
     list_init(&t->waiting);
     list_init(&t->open);
     list_init(&t->closed);
@@ -313,7 +333,7 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
 {
     struct master_import *m = d->import;
     struct renewal *gathering = NULL, *latest = NULL;
-    if (!m->sink.visited || master_ufs_guess(m->ufs, d->attachment) != GUESS_ALL)
+    if (!m->sink.visited || master_ufs_guess(m->ufs, d->attachment) == GUESS_NOTHING)
         return false;
     const bool has_room = drop_old(m, now) < RENEWALS_MAX;
     list_for_each (e, &m->renewals) {
@@ -345,19 +365,22 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
 bool import_tree_is_small(const struct import_directory *d)
 {
     const struct master_import *m = d->import;
-    return m->sink.is_small_tree && import_is_plain(d) &&
-           m->sink.is_small_tree(m->sink.arg, d->inode, IMPORT_PAGE_KEYS / 10 * 9);
+    return m->sink.is_small_tree && m->sink.is_small_tree(m->sink.arg, d->inode, IMPORT_PAGE_KEYS / 10 * 9);
 }
 
 /* ---- listings that wait for a page ---- */
 
+static bool has_passed(const struct renewal *t, const struct import_directory *d)
+{
+    return holds(t, d) && begins_before(t, import_prefix_of(d)) && !will_reach(t, import_prefix_of(d));
+}
+
 /* The directory's keys, if they have arrived and wait for their import; or NULL. */
 static struct level *closed_level_of(const struct import_directory *d, struct renewal **ret)
 {
-    const struct text prefix = import_prefix_of(d);
     list_for_each (e, &d->import->renewals) {
         struct renewal *t = list_entry(e, struct renewal, link);
-        if (!holds(t, d) || !begins_before(t, prefix) || will_reach(t, prefix))
+        if (!has_passed(t, d))
             continue;
         list_for_each (k, &t->closed) {
             struct level *v = list_entry(k, struct level, link);
@@ -373,13 +396,15 @@ static struct level *closed_level_of(const struct import_directory *d, struct re
 bool import_tree_brings(const struct import_directory *d, uint64_t now)
 {
     struct renewal *t;
+    bool left_out = false; /* another page would not bring it either */
     drop_old(d->import, now);
     list_for_each (e, &d->import->renewals) {
         t = list_entry(e, struct renewal, link);
         if (holds(t, d) && (t->state == FAILED || t->too_large))
             return false;
+        left_out |= has_passed(t, d) && now - t->began_ns < t->staleness_ns;
     }
-    return nearest_to(d) || closed_level_of(d, &t);
+    return (!left_out && nearest_to(d)) || closed_level_of(d, &t);
 }
 
 void import_tree_await(struct listing *l)

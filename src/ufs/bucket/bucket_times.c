@@ -10,11 +10,14 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "base/host.h"
+#include "base/log.h"
 #include "ufs/bucket/bucket_job.h"
 
-#define HEADS_MAX 32 /* at a time */
-#define SETTLE_S  5
-#define WAYS      4
+#define HEADS_MAX       32 /* at a time */
+#define SETTLE_S        5
+#define WAYS            32u   /* in a table that is half full, one set in 8,000 overflows */
+#define HOST_BYTES_EACH 4096u /* so the table takes a 128th of the memory at most */
 
 /* What is known of one version of an object. A set of WAYS follows one another; the last goes when another comes. */
 struct bucket_time {
@@ -42,6 +45,7 @@ void bucket_times_fini(struct bucket_times *t)
 {
     free(t->known);
     t->known = NULL;
+    t->sets = t->count = 0;
 }
 
 /* ---- known ones --------------------------------------------------------------------------------------------------------------- */
@@ -57,26 +61,56 @@ static uint64_t hash_of(const struct bucket_page_entry *e)
 
 static struct bucket_time *set_of(const struct bucket_times *t, uint64_t hash)
 {
-    return &t->known[hash % (bound(ufs_times) / WAYS) * WAYS];
+    return &t->known[hash % t->sets * WAYS];
 }
 
 static const struct bucket_time *find(const struct bucket_times *t, uint64_t hash)
 {
     const struct bucket_time *set = t->known ? set_of(t, hash) : NULL;
-    for (int i = 0; set && i < WAYS; i++)
+    for (unsigned i = 0; set && i < WAYS && set[i].hash; i++)
         if (set[i].hash == hash)
             return &set[i];
     return NULL;
 }
 
-/* Without memory it is asked for again next time. */
-static void note(struct bucket_times *t, uint64_t hash, struct ufs_metadata metadata)
+static void insert(struct bucket_times *t, struct bucket_time one)
 {
-    if (!t->known && !(t->known = calloc(bound(ufs_times) / WAYS * WAYS, sizeof(*t->known))))
-        return;
-    struct bucket_time *set = set_of(t, hash);
+    struct bucket_time *set = set_of(t, one.hash);
+    t->count += !set[WAYS - 1].hash;
     memmove(set + 1, set, (WAYS - 1) * sizeof(*set));
-    set[0] = (struct bucket_time){hash, metadata};
+    set[0] = one;
+}
+
+static void grow(struct bucket_times *t)
+{
+    const uint64_t most =
+        min(bound(ufs_times), max(host_defaults()->host.memory_bytes / HOST_BYTES_EACH, (uint64_t)1 << 20));
+    struct bucket_times larger = {.wanted = t->wanted, .sets = max(min(2 * t->sets, most / WAYS), (uint64_t)1)};
+    if (larger.sets <= t->sets || !(larger.known = calloc(larger.sets * WAYS, sizeof(*larger.known))))
+        return;
+    for (uint64_t i = t->sets * WAYS; i--;)
+        if (t->known[i].hash)
+            insert(&larger, t->known[i]);
+    free(t->known);
+    *t = larger;
+}
+
+/* Without memory it is asked for again next time. */
+static void note(struct bucket_job *j, struct bucket_time one)
+{
+    struct bucket_times *t = &bucket_of(j)->times;
+    if (t->count >= t->sets * WAYS / 2)
+        grow(t);
+    if (!t->known)
+        return;
+    const uint64_t crowded = t->sets * WAYS / 4 * 3, before = t->count;
+    insert(t, one);
+    if (before < crowded && t->count == crowded)
+        log_warn(
+            0,
+            "%s: this host remembers the metadata of about %llu objects. If more are in use, listings repeat their "
+            "HEADs. Give it more memory, or attach with attributes=none",
+            j->op->ufs->uri, (unsigned long long)crowded);
 }
 
 /* ---- questions ---------------------------------------------------------------------------------------------------------------- */
@@ -170,7 +204,7 @@ static void answered(struct ufs_op *op)
     /* A listing tells neither that a directory's marker has changed, nor a cluster's second chmod within a second. */
     const bool unsettled = ufs_is_cluster(u) && e->entry.identity.mtime_ns + SETTLE_S * NS_PER_S > clock_wall_ns();
     if (!xattrs.n && e->entry.type == UFS_FILE && !unsettled)
-        note(&bucket_of(h->run->job)->times, hash_of(e), op->entry.metadata);
+        note(h->run->job, (struct bucket_time){hash_of(e), op->entry.metadata});
     head_end(h, r);
 }
 
@@ -221,12 +255,18 @@ static void ask_proof(struct bucket_times_head *h, struct ufs *u)
 
 static void ask(struct bucket_times_run *run, struct ufs *u, size_t entry)
 {
+    struct bucket_page_entry *e = &run->job->page.entries[entry];
+    struct ufs_op *listing = run->job->op;
+    e->entry.undescribed = listing->heads_max && listing->heads >= listing->heads_max && !e->indirect && !e->unproved;
+    if (e->entry.undescribed)
+        return;
+    listing->heads++;
     struct bucket_times_head *h = run->heads;
     while (h->busy)
         h++;
     *h = (struct bucket_times_head){.run = run, .entry = entry, .busy = true};
     run->running++;
-    run->entries[entry].unproved ? ask_proof(h, u) : ask_head(h, u);
+    e->unproved ? ask_proof(h, u) : ask_head(h, u);
 }
 
 /* Returns whether somebody was, or is still, asked. */

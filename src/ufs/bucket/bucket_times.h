@@ -14,8 +14,9 @@
 struct bucket_job;
 
 struct bucket_times {
-    bool wanted; /* else nobody is asked */
-    struct bucket_time *known;
+    bool wanted;               /* else nobody is asked */
+    struct bucket_time *known; /* it doubles when it is half full */
+    uint64_t sets, count;
 };
 
 void bucket_times_fini(struct bucket_times *t);

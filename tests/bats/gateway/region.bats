@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # One cluster is the store of another. "m" is a mount of the first, "far" one of the second.
-# run-bats: 20 s
+# run-bats: 35 s
 load ../lib
 load ../s3
 load ../gateway
@@ -127,4 +127,36 @@ rights_cross() {
         sed "s/^cv auth/c auth/; s/^cv/second/; s|https://GATEWAY:9900|$AWS_ENDPOINT_URL|" >typed
     eval "$(cat typed)"
     second fs cat :/shared/file | cmp - exports
+}
+
+# Readers of many expired directories begin a flat listing, which has no entries for directories.
+renewed_tree_keeps_rights() {
+    mkdir -p m/set/d{10..29}/sub m/set/d{10..14}/sub/empty
+    touch m/set/d{10..29}/sub/f
+    "$@"
+    second refresh :/data
+    second fs ls -R :/data >/dev/null
+    chmod 700 m/set/*/sub
+    "$@"
+    second mount update :/data --param max_staleness=3s
+    sleep 3.1 # the promise itself
+    [ "$(stat -c %a far/set/d{29..10}/sub | uniq)" = 700 ]
+    stat far/set/d{14..10}/sub/empty >/dev/null
+}
+
+@test "the modes of directories cross in the renewal of a tree" {
+    scratch
+    two_regions --rw
+    renewed_tree_keeps_rights sync m/set
+}
+
+@test "so they do between two clusters that share a bucket" {
+    s3_xattrs=1 s3_start data
+    attach --mode fs
+    mount_data
+    second local up --capacity 256MiB
+    second mount s3://data :/data "${s3_params[@]}" --rw
+    mkdir far
+    second mount :/data far
+    renewed_tree_keeps_rights c sync flush :/data
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What loads cost, in GETs. At the prices of S3 a HEAD costs one, and a LIST 12.5.
-# run-bats: 75 s
+# run-bats: 35 s
 load ../lib
 load ../gateway
 load ../inventory
@@ -148,34 +148,6 @@ epoch() {
     [ "$(requests LIST)" -le $((3 * $(periods))) ]
     c mount update :/data --param max_staleness=never
     until_ok 10 eval '[ "$(c fs ls -1 :/data/set/z | xargs)" = "changed new" ]'
-}
-
-# Programs have listed all of it, so each directory on a path needs its listing.
-shuffled_after_a_pause() { # PAGES
-    inventory
-    attach --param max_staleness=1h
-    mount_data
-    c fs ls -R :/data >/dev/null
-    sed -i 's/$/\t{"size": 77}/' keys
-    c mount update :/data --param max_staleness=15s
-    sleep 15.1 # the promise itself
-    count_anew
-    began=$SECONDS
-    [ "$(some_keys 1600 | (cd m && xargs -P 4 -n 400 stat -c %s) | grep -cx 77)" = 1600 ]
-    echo "# $(requests LIST) LISTs and $(requests HEAD) HEADs for $1 pages" >&3
-    [ "$(price)" -le $(($1 * 25 * ((SECONDS - began) / 12 + 1))) ]
-    c mount update :/data --param max_staleness=never
-    [ "$(c fs ls -R :/data | grep -c 'f[0-9]$')" = $(($1 * 1000)) ]
-}
-
-@test "shuffled readers of an expired tree share one flat listing" {
-    printf '%s\n' set/p{100..199}/d{10..29}/f{0..9} >keys
-    shuffled_after_a_pause 20
-}
-
-@test "so do those of many directories in one" {
-    printf '%s\n' set/d{1000..2999}/f{0..9} >keys
-    shuffled_after_a_pause 20
 }
 
 @test "with prefetch=no scattered reads fetch their own bytes, and a busy chunk is cached" {

@@ -3,6 +3,7 @@
 #include "tests/unit/meta/meta_rig.h"
 
 #include "meta/attachment/meta_changes.h"
+#include "meta/meta_path.h"
 
 #include <fcntl.h>
 
@@ -248,6 +249,20 @@ TEST(meta_import_leaves_what_was_changed_here)
     ck_assert_uint_eq(sweep(top, nothing), 1); /* g */
     ck_assert_int_eq(look(&g, top, "g"), -ENOENT);
     inode_of(top, "f");
+    rig_fini(&g);
+}
+
+TEST(meta_import_a_key_leads_to_no_directory_that_has_only_taken_its_name)
+{
+    const uint64_t top = start(ATTACHMENT_WRITABLE);
+    const struct meta_import_name names[] = {dir("a"), dir("b")};
+    struct meta_inode i;
+    ck_assert_int_eq(import(top, names, 2, true), 0);
+    ck_assert_int_eq(import(inode_of(top, "a"), NULL, 0, true), 0);
+    ck_assert(meta_path_find(g.m, attachment, TEXT("a"), &i));
+    ck_assert_int_eq(SEND(&g, rename, .parent = top, .name = TEXT("a"), .new_parent = top, .new_name = TEXT("c")), 0);
+    ck_assert(!meta_path_find(g.m, attachment, TEXT("c"), &i));
+    ck_assert(meta_path_find(g.m, attachment, TEXT("b"), &i));
     rig_fini(&g);
 }
 
