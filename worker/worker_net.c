@@ -79,7 +79,8 @@ static void on_request(struct rpc_request *rpc, void *user)
 static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct msg_hello_answer *answer, void *user)
 {
     struct worker_net *n = user;
-    const struct worker_gate_options o = {n->loop, n->core->back, n->core->master, serve, n};
+    const struct worker_gate_options o = {
+        n->loop, n->core->back, n->core->master, serve, n, n->core->options->rights_bytes};
     struct worker_peer *p = calloc(1, sizeof(*p));
     if (!p || worker_gate_new(&o, peer, hello, &p->gate) < 0) {
         free(p);

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/hash.h"
@@ -179,19 +180,12 @@ static struct lease_holder *holder_of(const struct run *u, const struct leases *
     return h && now_ns < h->until_ns && h->listens == LISTENS_LEASES ? h : NULL;
 }
 
-static bool is_public(const struct rec_attr *attr)
-{
-    return (attr->mode & 0444) == 0444 && !(attr->flags & INODE_ACL);
-}
-
-static bool give(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode, bool public,
-                 uint64_t now_ns)
+static bool give(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode, uint64_t now_ns)
 {
     struct catalog_group *g = group_get(u, t, attachment, inode, now_ns);
     if (!g || g->recall)
         return false;
     g->given |= bit_of(inode);
-    g->public = public ? g->public | bit_of(inode) : g->public & ~bit_of(inode);
     return true;
 }
 
@@ -207,8 +201,8 @@ void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a)
     if (h) {
         h->catalogs |= a->entries.count ? bit_of(a->attachment) : 0;
         rec_for_each (catalog_entry, e, &a->entries)
-            if (!give(u, t, a->attachment, e.attr.inode, is_public(&e.attr), now_ns) ||
-                (with_parents && !give(u, t, a->attachment, e.parent, false, now_ns)))
+            if (!give(u, t, a->attachment, e.attr.inode, now_ns) ||
+                (with_parents && !give(u, t, a->attachment, e.parent, now_ns)))
                 a->recalled |= catalog_group_bit(e.attr.inode);
         a->holder = h->number;
         a->stamp = t->stamp;
@@ -216,23 +210,16 @@ void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a)
     unlock(u);
 }
 
-static uint64_t given_of(const struct catalog_group *g, bool only_public)
-{
-    return !g ? 0 : only_public ? g->given & g->public : g->given;
-}
-
-bool catalog_span(const struct run *u, const struct meta_inode *i, bool only_public, uint8_t ret[CAPABILITY_SPAN / 8])
+uint64_t catalog_given(const struct run *u, uint32_t attachment, uint64_t inode)
 {
     uint64_t now_ns;
     struct leases *t = lock(u, &now_ns);
     if (!t)
-        return false;
-    const uint64_t first = i->id - i->id % CAPABILITY_SPAN;
-    const bool has = given_of(group_of(u, t, i->attachment, i->id, now_ns), only_public) & bit_of(i->id);
-    for (uint32_t n = 0; has && n < CAPABILITY_SPAN; n += CATALOG_GROUP_INODES)
-        put_le64(ret + n / 8, given_of(group_of(u, t, i->attachment, first + n, now_ns), only_public));
+        return 0;
+    const struct catalog_group *g = group_of(u, t, attachment, inode, now_ns);
+    const uint64_t given = g ? g->given : 0;
     unlock(u);
-    return has;
+    return given;
 }
 
 /* Changes in own directories send no notices. A walk takes those of other sessions back. */
@@ -298,6 +285,60 @@ struct text catalog_grant_path(const struct run *u, const struct catalog_path *p
     catalog_state_encode(&s, bytes);
     u->q->data.n = 0;
     return buf_append(&u->q->data, bytes, sizeof(bytes)) < 0 ? TEXT("") : key_of(u->q->data.p, sizeof(bytes));
+}
+
+/* ---- rights for workers ---- */
+
+static uint64_t spans_max(const struct run *u)
+{
+    return min(u->m->options.memory_bytes / 64 / READABLE_SPAN_BYTES, bound(meta_readable_spans));
+}
+
+uint64_t catalog_readable_begin(const struct run *u)
+{
+    uint64_t now_ns;
+    const struct leases *t = lock(u, &now_ns);
+    if (!t)
+        return 0;
+    const uint64_t begun = t->readable.clears;
+    unlock(u);
+    return begun;
+}
+
+bool catalog_readable_add(const struct run *u, uint64_t begun, struct text reader, uint64_t inode)
+{
+    uint64_t now_ns;
+    struct leases *t = lock(u, &now_ns);
+    if (!t)
+        return false;
+    const bool added = t->readable.clears == begun && readable_add(&t->readable, reader, inode, spans_max(u));
+    if (!added)
+        readable_make_room(&t->readable, spans_max(u), now_ns);
+    unlock(u);
+    return added;
+}
+
+int catalog_readable_answer(const struct run *u, struct text reader, uint64_t inode)
+{
+    uint64_t now_ns;
+    const struct leases *t = lock(u, &now_ns);
+    if (!t)
+        return 0;
+    const uint8_t *bits = readable_span(&t->readable, reader, inode);
+    const int r = bits ? buf_append(&u->q->data, bits, READABLE_SPAN_BYTES) ?: 1 : 0;
+    unlock(u);
+    return r;
+}
+
+/* A directory that moves may take any number of files out of a subtree. */
+static void outdate_rights(const struct run *u, struct leases *t, const struct meta_inode *i)
+{
+    struct meta_inode old;
+    if (!S_ISDIR(i->mode))
+        readable_forget(&t->readable, i->id);
+    else if (readable_span(&t->readable, READABLE_WAYS, i->id) &&
+             (meta_path_inode(u->m, i->id, &old) ? old.parent != i->parent : i->nlink > 0))
+        readable_clear(&t->readable);
 }
 
 /* ---- recalling ---- */
@@ -402,8 +443,10 @@ static bool outdate_paths(const struct run *u, struct leases *t, const struct le
 void catalog_all_changed(struct leases *t, bool files)
 {
     memset(t->states.attachments, 0, sizeof(t->states.attachments));
-    if (files)
-        memset(t->states.directories, 0, sizeof(t->states.directories));
+    if (!files)
+        return;
+    memset(t->states.directories, 0, sizeof(t->states.directories));
+    readable_clear(&t->readable);
 }
 
 /* After any ordinary notice, a client asks for the states of its tickets again. */
@@ -412,6 +455,7 @@ void catalog_inode_changed(const struct run *u, struct leases *t, const struct l
 {
     const bool is_covered = catalog_covers(u, i->attachment);
     struct lease_change c = *cause;
+    outdate_rights(u, t, i);
     if ((is_covered || S_ISDIR(i->mode)) && outdate_paths(u, t, cause, i)) {
         c.notice = (struct rec_notice){.kind = NOTICE_INODE, .inode = META_ROOT};
         tell_holders(t, &c, is_covered ? bit_of(i->attachment) : UINT64_MAX);
@@ -419,7 +463,6 @@ void catalog_inode_changed(const struct run *u, struct leases *t, const struct l
     struct catalog_group *g = is_covered ? group_of(u, t, i->attachment, i->id, cause->now_ns) : NULL;
     if (!g || !(g->given & bit_of(i->id)))
         return;
-    g->public &= ~bit_of(i->id);
     c = *cause;
     c.notice.kind = may_lose_name(u->q, i) ? NOTICE_CATALOG_NAME : NOTICE_CATALOG;
     tell_holders(t, &c, bit_of(i->attachment));

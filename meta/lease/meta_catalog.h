@@ -23,8 +23,15 @@ uint64_t rights_hash(const struct meta_inode *i);
 /* Lease the entries of this page: sets holder, stamp and recalled. Without entries, only the first two. */
 void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a);
 
-/* A bit for each inode of its attachment and span that was in a page. false: it is not one of them itself. */
-bool catalog_span(const struct run *u, const struct meta_inode *i, bool only_public, uint8_t ret[CAPABILITY_SPAN / 8]);
+/* Which inodes of this group were in a page? */
+uint64_t catalog_given(const struct run *u, uint32_t attachment, uint64_t inode);
+
+/* The table of meta_readable.h. Other requests may clear it at any time, and a file must not outlast its way there.
+ * So catalog_readable_add() returns false after a clear since catalog_readable_begin(), as it does without room. */
+uint64_t catalog_readable_begin(const struct run *u);
+bool catalog_readable_add(const struct run *u, uint64_t begun, struct text reader, uint64_t inode);
+/* Append its span to the request's data. Returns 1, or 0 if the inode has no bit. Errors: -ENOMEM. */
+int catalog_readable_answer(const struct run *u, struct text reader, uint64_t inode);
 
 /* The directories that a walk has passed. */
 struct catalog_path {

@@ -6,6 +6,7 @@
 #include "meta/lease/meta_own.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
+#include "wire/catalog.h"
 
 #define ALL_RIGHTS (FILE_LOOK | FILE_READ | FILE_WRITE)
 #define NO_ID      UINT32_MAX
@@ -45,21 +46,30 @@ static uint8_t rights_as(const struct run *u, const struct meta_inode *i, uint32
     return FILE_LOOK | (may(&c, i, MAY_READ) == 0 || may(&c, i, MAY_EXEC) == 0 ? FILE_READ : 0);
 }
 
-/* An open file stays usable when its mode changes. A key has the rights of everybody for whom it can speak. */
-static uint8_t rights_to(const struct run *u, const struct meta_inode *i)
+/* A key has the rights of everybody for whom it can speak. */
+static uint8_t rights_by_mode(const struct run *u, const struct meta_inode *i)
 {
-    const struct session_table *t = &u->m->sessions;
-    uint64_t session = u->q->caller.session;
     uint8_t rights = rights_as(u, i, i->uid, i->gid);
     enum id_kind kind;
     uint32_t id;
-    if (rights == ALL_RIGHTS || handle_of(t, i->id, session, true))
+    if (rights == ALL_RIGHTS)
         return ALL_RIGHTS;
     rights |= rights_as(u, i, 0, 0) | rights_as(u, i, NO_ID, NO_ID);
     int named;
     for (uint32_t k = 0; (named = acl_named(i, k, &kind, &id)) >= 0; k++)
         if (named)
             rights |= rights_as(u, i, kind == ID_USER ? id : NO_ID, kind == ID_GROUP ? id : NO_ID);
+    return rights;
+}
+
+/* An open file stays usable when its mode changes. */
+static uint8_t rights_to(const struct run *u, const struct meta_inode *i)
+{
+    const struct session_table *t = &u->m->sessions;
+    const uint64_t session = u->q->caller.session;
+    const uint8_t rights = rights_by_mode(u, i);
+    if (rights == ALL_RIGHTS || handle_of(t, i->id, session, true))
+        return ALL_RIGHTS;
     return rights | (handle_of(t, i->id, session, false) ? FILE_READ : 0);
 }
 
@@ -74,20 +84,97 @@ static int see_rights(struct run *u, uint64_t inode, uint8_t *ret)
     return r == -ESTALE || r == -ENOENT ? 0 : r;
 }
 
-/* An epoch reads all files of a catalog, so one answer covers many. That needs no rows: no inode leaves its attachment. */
-static int add_span(struct run *u, uint64_t inode)
+/* ---- data sets: an epoch reads all files of a catalog, so one answer covers many ---- */
+
+struct survey {
+    struct text reader;
+    uint64_t begun;
+    uint64_t parent; /* of the last file */
+    int inside;      /* as note_way() said of it */
+};
+
+/* All that rights_by_mode() and the subtree depend on. */
+static int describe_reader(const struct run *u, struct buf *to)
 {
     const struct meta_rights *rights = &u->q->rights;
-    const bool acts_as_anybody = holder_is_key(rights->holder) && !rights->squash;
-    uint8_t bits[CAPABILITY_SPAN / 8];
+    const struct meta_caller *c = &u->q->caller;
+    const bool is_key = holder_is_key(rights->holder);
+    const uint64_t facts[] = {is_key, rights->subtree, rights->squash, is_key ? rights->uid : c->uid,
+                              is_key ? rights->gid : c->gid};
+    const struct text ids = is_key ? rights->id_map : key_of(c->groups, c->group_count * 4);
+    return buf_append(to, facts, sizeof(facts)) ?: ids.n ? buf_append(to, ids.p, ids.n) : 0;
+}
+
+/* Returns 1 if the directory is in the subtree, and we will hear when it leaves. Own directories send no notices. */
+static int note_way(struct run *u, const struct survey *s, uint64_t directory)
+{
+    const uint64_t top = u->q->rights.subtree;
+    int r = subtree_holds(u, directory);
+    while (r > 0 && top && directory != top) {
+        struct meta_inode d;
+        see_release(u, 0);
+        if ((r = see_inode(u, directory, &d)) < 0)
+            return r;
+        r = !own_may_be_owned(u, &d) && catalog_readable_add(u, s->begun, READABLE_WAYS, directory);
+        directory = d.parent;
+    }
+    return r;
+}
+
+/* Returns 1 if the file may get a bit. */
+static int judge_file(struct run *u, struct survey *s, uint64_t inode)
+{
+    struct meta_inode i;
+    see_release(u, 0);
+    int r = see_inode(u, inode, &i);
+    if (r < 0 || !S_ISREG(i.mode) || !i.nlink || own_may_be_owned(u, &i) || !(rights_by_mode(u, &i) & FILE_READ))
+        return r;
+    if (i.parent != s->parent)
+        s->inside = note_way(u, s, i.parent);
+    s->parent = i.parent;
+    return s->inside;
+}
+
+/* The wanted file gets its bit last, since a request that lacks rows runs again. Damaged neighbours get none. */
+static int survey_page(struct run *u, struct survey *s, uint32_t attachment, uint64_t wanted)
+{
+    const uint64_t first = wanted - wanted % CATALOG_PAGE_INODES;
+    int missing = 0, r = judge_file(u, s, wanted);
+    if (r <= 0)
+        return r;
+    for (uint64_t group = first; group < first + CATALOG_PAGE_INODES; group += CATALOG_GROUP_INODES)
+        for (uint64_t bits = catalog_given(u, attachment, group); bits; bits &= bits - 1) {
+            const uint64_t inode = group + (unsigned)__builtin_ctzll(bits);
+            r = inode == wanted ? 0 : judge_file(u, s, inode);
+            if (r == -CV_NOT_PREPARED)
+                missing = r;
+            else if (r > 0 && !catalog_readable_add(u, s->begun, s->reader, inode))
+                return 0;
+        }
+    return missing ?: catalog_readable_add(u, s->begun, s->reader, wanted);
+}
+
+static int add_span(struct run *u, uint64_t inode)
+{
+    struct buf reader cleanup(buf_fini) = {0};
     struct meta_inode i;
     int r = see_inode(u, inode, &i);
-    if (r < 0 || !catalog_covers(u, i.attachment))
+    if (r < 0 || !catalog_has(u, &i) || (r = describe_reader(u, &reader)) < 0)
         return r == -ENOENT ? 0 : r;
-    r = subtree_holds(u, registry_find(&u->m->attachments, i.attachment)->attachment.inode);
-    return r > 0 && catalog_span(u, &i, !acts_as_anybody, bits) ? buf_append(&u->q->data, bits, sizeof(bits))
-                                                                : min(r, 0);
+    struct survey s = {key_of(reader.p, (uint32_t)reader.n), catalog_readable_begin(u)};
+    r = catalog_readable_answer(u, s.reader, inode);
+    if (r == 0 && (r = survey_page(u, &s, i.attachment, inode)) > 0)
+        r = catalog_readable_answer(u, s.reader, inode);
+    return min(r, 0);
 }
+
+/* A key for all files needs no bits. */
+static bool is_restricted(const struct meta_rights *rights)
+{
+    return !holder_is_key(rights->holder) || rights->subtree || rights->squash;
+}
+
+/* ---- the request ---- */
 
 static bool owns_job(const struct run *u, uint64_t id)
 {
@@ -117,7 +204,7 @@ int op_capability(struct run *u)
             return r;
     }
     const uint32_t count = (uint32_t)u->q->data.n;
-    if (!missing && count == 1)
+    if (!missing && count == 1 && is_restricted(&u->q->rights))
         missing = add_span(u, get_le64(msg->inodes.p));
     a->rights = key_of(u->q->data.p, count);
     if (u->q->data.n > count)

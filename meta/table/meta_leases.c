@@ -388,7 +388,8 @@ int leases_init(struct leases *t, uint32_t lease_ms, void (*due)(struct lease_ho
     list_init(&t->all_holders);
     list_init(&t->by_age);
     list_init(&t->recalls);
-    return link_table_init(&t->holders) ?: link_table_init(&t->keys) ?: link_table_init(&t->groups);
+    int r = link_table_init(&t->holders) ?: link_table_init(&t->keys) ?: link_table_init(&t->groups);
+    return r ?: readable_init(&t->readable);
 }
 
 void leases_group_free(struct leases *t, struct catalog_group *g)
@@ -409,6 +410,7 @@ void leases_reset(struct leases *t, uint64_t now_ns)
     list_for_each_safe (e, &t->by_age)
         lease_free(t, list_entry(e, struct lease, of_age));
     memset(&t->states, 0, sizeof(t->states));
+    readable_clear(&t->readable);
     t->inherited = (struct lease_absent){.until_ns = now_ns + t->session_ns};
     t->silent = (struct lease_absent){0};
     for (uint32_t i = 0; t->groups.count; i++)
@@ -424,4 +426,5 @@ void leases_fini(struct leases *t)
     link_table_fini(&t->holders);
     link_table_fini(&t->keys);
     link_table_fini(&t->groups);
+    readable_fini(&t->readable);
 }

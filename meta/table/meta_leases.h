@@ -13,6 +13,7 @@
 
 #include "base/link_table.h"
 #include "base/list.h"
+#include "meta/table/meta_readable.h"
 #include "base/text.h"
 #include "wire/lease.h"
 #include "wire/message.h"
@@ -65,7 +66,6 @@ struct lease_holder {
 struct catalog_group {
     struct link link;               /* key: inode / CATALOG_GROUP_INODES */
     uint64_t given;                 /* a bit for each that was in a page */
-    uint64_t public;                /* of those, the unchanged ones that every user may read */
     uint64_t passed, reached;       /* for each directory on a path; for the last one of a path */
     uint64_t outdated, outdated_ns; /* bits that changes took from those two; when the last did */
     uint32_t attachment;
@@ -94,6 +94,7 @@ struct leases {
     struct catalog_states {                /* of wire/catalog.h, by id; 0: the next path gets a new one */
         uint64_t attachments[64], directories[4093];
     } states;
+    struct readable readable;
 };
 
 /* Errors: -ENOMEM. */

@@ -40,6 +40,7 @@ struct host_defaults host_defaults_of(struct host h)
         .worker_store_loops = (uint32_t)within(max(h.cores / 2, min(h.cores, 2u)), 1, 32),
         .worker_file_threads = (uint32_t)within(h.cores * UINT64_C(2), 8, 256),
         .worker_state_bytes = h.memory_bytes / 32,
+        .worker_rights_bytes = within(h.memory_bytes / 2048, 8 * MIB, 256 * MIB),
         .worker_fetches = (uint32_t)within(min(h.cores * UINT64_C(8), h.memory_bytes / (64 * MIB)), 128, 1024),
     };
 }

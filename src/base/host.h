@@ -29,7 +29,8 @@ struct host_defaults {
     uint32_t worker_net_loops;
     uint32_t worker_store_loops, worker_file_threads; /* at most: they start on demand */
     uint32_t worker_fetches;
-    uint64_t worker_state_bytes; /* of all directories */
+    uint64_t worker_state_bytes;  /* of all directories */
+    uint64_t worker_rights_bytes; /* of one connection, at most */
 };
 
 /* Lower *h to the limits of this process's cgroup and its ancestors, of version 1 or 2. root: "", or where a test has /proc and /sys. */

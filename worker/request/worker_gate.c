@@ -10,14 +10,17 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "base/host.h"
+#include "base/log.h"
 #include "worker/core/worker_master.h"
 
-#define ASK_MS      1000
-#define GRACE_MS    10000 /* after a question that no leader answered */
-#define GROUPS_MAX  1024
-#define MESSAGE_MAX 512   /* bytes of a decoded message */
-#define SPANS       1024u /* for 67 million files, in 8 MiB */
-#define ID_BYTES    ((uint32_t)sizeof(uint64_t))
+#define ASK_MS       1000
+#define GRACE_MS     10000 /* after a question that no leader answered */
+#define GROUPS_MAX   1024
+#define MESSAGE_MAX  512 /* bytes of a decoded message */
+#define WARN_NS      (600 * NS_PER_S)
+#define FILES_A_SPAN 4u /* single files are remembered in a table that is smaller, but made whole */
+#define ID_BYTES     ((uint32_t)sizeof(uint64_t))
 
 struct capability {
     uint64_t id, until_ns; /* an inode, or a job */
@@ -27,6 +30,12 @@ struct capability {
 struct span {
     uint64_t number, until_ns;
     uint8_t readable[CAPABILITY_SPAN / 8];
+};
+
+/* Is a table too small? It follows one entry that was displaced while it was valid. */
+struct crowding {
+    uint64_t id, until_ns;
+    uint32_t displaced; /* since then */
 };
 
 struct worker_gate {
@@ -39,7 +48,8 @@ struct worker_gate {
     bool known, every_file, ended;
     uint64_t until_ns, grace_until_ns;
     struct capability job, *files; /* files: by hash; made at the first use */
-    uint32_t file_count;
+    uint32_t file_count, span_count;
+    struct crowding file_crowding, span_crowding;
     struct span **spans; /* by number; all made at the first use */
     struct list questions;
 };
@@ -74,18 +84,52 @@ static struct capability *slot_of(const struct worker_gate *g, uint64_t inode)
     return &g->files[hash_u64(inode) % g->file_count];
 }
 
-/* An answer covers one attachment, and a span may have several. So answers add up, and end with the first. */
+/* `id` takes the slot of `old`. True: it was asked for again only because the table lacks room. */
+static bool is_crowded(struct crowding *c, uint32_t slots, uint64_t id, uint64_t old, uint64_t old_until_ns)
+{
+    const uint64_t now_ns = clock_ns();
+    const bool is_back = now_ns < c->until_ns && id == c->id, crowded = is_back && c->displaced > slots / 2;
+    if (is_back)
+        c->until_ns = 0;
+    if (old == id || old_until_ns <= now_ns)
+        return crowded;
+    if (c->until_ns <= now_ns)
+        *c = (struct crowding){old, old_until_ns};
+    c->displaced++;
+    return crowded;
+}
+
+static void warn_of_bound(uint64_t count, const char *what)
+{
+    static _Atomic uint64_t silent_until_ns; /* of all gates */
+    if (clock_ns() < silent_until_ns)
+        return;
+    silent_until_ns = clock_ns() + WARN_NS;
+    log_warn(0,
+             "a client needs the rights to more than %" PRIu64 " %s, so its reads wait for the master. "
+             "Raise worker.rights_bytes",
+             count, what);
+}
+
 static void remember_span(struct worker_gate *g, uint64_t number, struct text readable)
 {
-    if (!g->spans && !(g->spans = calloc(SPANS, sizeof(struct span *))))
+    if (!g->spans && !(g->spans = calloc(g->span_count, sizeof(struct span *))))
         return;
-    struct span *s = g->spans[number % SPANS];
-    if (!s && !(s = g->spans[number % SPANS] = calloc(1, sizeof(*s))))
+    struct span *s = g->spans[number % g->span_count];
+    if (!s && !(s = g->spans[number % g->span_count] = calloc(1, sizeof(*s))))
         return;
-    if (s->number != number || s->until_ns <= clock_ns())
-        *s = (struct span){number, g->until_ns};
-    for (size_t i = 0; i < sizeof(s->readable); i++)
-        s->readable[i] |= (uint8_t)readable.p[i];
+    if (is_crowded(&g->span_crowding, g->span_count, number, s->number, s->until_ns))
+        warn_of_bound((uint64_t)g->span_count * CAPABILITY_SPAN, "files of data sets");
+    s->number = number;
+    s->until_ns = g->until_ns;
+    memcpy(s->readable, readable.p, sizeof(s->readable));
+}
+
+/* However old. */
+static const struct span *span_of(const struct worker_gate *g, uint64_t inode)
+{
+    const struct span *s = g->spans ? g->spans[inode / CAPABILITY_SPAN % g->span_count] : NULL;
+    return s && s->number == inode / CAPABILITY_SPAN ? s : NULL;
 }
 
 static void remember(struct worker_gate *g, const struct question *q)
@@ -104,7 +148,10 @@ static void remember(struct worker_gate *g, const struct question *q)
         return;
     for (uint32_t i = 0; i < a->rights.n; i++) {
         uint64_t inode = get_le64(q->inodes + (size_t)i * ID_BYTES);
-        *slot_of(g, inode) = (struct capability){inode, g->until_ns, (uint8_t)a->rights.p[i]};
+        struct capability *c = slot_of(g, inode);
+        if (!a->readable.n && is_crowded(&g->file_crowding, g->file_count, inode, c->id, c->until_ns))
+            warn_of_bound(g->file_count, "single files");
+        *c = (struct capability){inode, g->until_ns, (uint8_t)a->rights.p[i]};
     }
     if (a->readable.n == CAPABILITY_SPAN / 8)
         remember_span(g, get_le64(q->inodes) / CAPABILITY_SPAN, a->readable);
@@ -128,7 +175,7 @@ static void free_when_quiet(struct worker_gate *g)
     if (!g->ended || !list_empty(&g->questions))
         return;
     buf_fini(&g->groups);
-    for (size_t i = 0; g->spans && i < SPANS; i++)
+    for (size_t i = 0; g->spans && i < g->span_count; i++)
         free(g->spans[i]);
     free(g->spans);
     free(g->files);
@@ -257,9 +304,9 @@ static bool is_valid(const struct worker_gate *g, uint64_t until_ns)
 
 static bool is_in_span(const struct worker_gate *g, uint64_t inode)
 {
-    const uint64_t number = inode / CAPABILITY_SPAN, bit = inode % CAPABILITY_SPAN;
-    const struct span *s = g->spans ? g->spans[number % SPANS] : NULL;
-    return s && s->number == number && s->readable[bit / 8] >> bit % 8 & 1 && is_valid(g, s->until_ns);
+    const uint64_t bit = inode % CAPABILITY_SPAN;
+    const struct span *s = span_of(g, inode);
+    return s && s->readable[bit / 8] >> bit % 8 & 1 && is_valid(g, s->until_ns);
 }
 
 /* What is remembered allows; only the leader refuses. Returns 1: it may; 0: it may not; -EAGAIN: ask. */
@@ -274,6 +321,21 @@ static int may_use(const struct worker_gate *g, uint64_t inode, enum auth_need n
         if (get_le64(fresh->inodes + at) == inode)
             return (fresh->answer.rights.p[at / ID_BYTES] & need) != 0;
     return -EAGAIN;
+}
+
+/* Reads of a data set miss together. Each first waits for an answer that is on its way, and will likely cover it. */
+static void ask_or_join(struct worker_gate *g, struct rpc_request *rpc, struct text inodes, uint64_t job,
+                        const struct question *fresh)
+{
+    const bool reads_one = inodes.n == ID_BYTES && auth_need_of(rpc->header.type) == NEED_READ;
+    const struct span *s = reads_one && !fresh ? span_of(g, get_le64(inodes.p)) : NULL;
+    if (s && loop_now(g->o.loop) < s->until_ns + ASK_MS * NS_PER_MS)
+        list_for_each (e, &g->questions) {
+            struct question *q = list_entry(e, struct question, link);
+            if (q->bytes == ID_BYTES && get_le64(q->inodes) / CAPABILITY_SPAN == s->number)
+                return list_push_back(&q->waiters, &rpc->link);
+        }
+    ask(g, rpc, inodes, job);
 }
 
 static void serve(const struct worker_gate *g, struct rpc_request *rpc)
@@ -300,7 +362,7 @@ static void judge_files(struct worker_gate *g, struct rpc_request *rpc, struct t
         int r = may_use(g, inode, need, fresh);
         rpc->user = (void *)(uintptr_t)at; /* NOLINT(performance-no-int-to-ptr) */
         if (r == -EAGAIN)
-            return ask(g, rpc, (struct text){inodes.p + at, inodes.n - at}, 0);
+            return ask_or_join(g, rpc, (struct text){inodes.p + at, inodes.n - at}, 0, fresh);
         if (r == 0)
             return refuse(g, rpc,
                           g->who.subtree && may_use(g, inode, NEED_LOOK, fresh) < 1 ? -CV_OUTSIDE_SUBTREE : -EACCES,
@@ -321,7 +383,7 @@ static void judge(struct worker_gate *g, struct rpc_request *rpc, const struct q
     if (r < 0)
         refuse(g, rpc, r, 0);
     else if (!valid)
-        ask(g, rpc, s.inodes, s.job);
+        ask_or_join(g, rpc, s.inodes, s.job, NULL);
     else if (by_role)
         serve(g, rpc);
     else if (need == NEED_JOB)
@@ -373,11 +435,13 @@ int worker_gate_new(const struct worker_gate_options *o, struct rpc_peer *peer, 
     struct worker_gate *g cleanup(freep) = malloc(sizeof(*g));
     if (!g)
         return -ENOMEM;
+    const uint64_t spans = (o->bytes ?: host_defaults()->worker_rights_bytes) / (CAPABILITY_SPAN / 8) ?: 1;
     *g = (struct worker_gate){.o = *o,
                               .who = *who,
                               .session = hello->session,
                               .pid = hello->pid,
-                              .file_count = (uint32_t)bound(worker_capabilities)};
+                              .file_count = (uint32_t)min(spans * FILES_A_SPAN, bound(worker_capabilities)),
+                              .span_count = (uint32_t)min(spans, bound(worker_spans))};
     snprintf(g->host, sizeof(g->host), TEXT_FMT, TEXT_ARG(hello->host));
     list_init(&g->questions);
     int r = auth_is_plain_user(who) ? note_groups(g, rpc_peer_conn(peer)) : 0;

@@ -24,6 +24,7 @@ struct worker_gate_options {
     struct worker_master *master; /* on the back loop */
     void (*serve)(struct rpc_request *rpc, void *user);
     void *user;
+    uint64_t bytes; /* worker.rights_bytes */
 };
 
 /* rpc_server_options.admit: the gate finds out the rest. */

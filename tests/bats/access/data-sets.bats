@@ -1,20 +1,24 @@
 #!/usr/bin/env bats
 # One answer of the leader gives a worker the rights to a whole data set, and to nothing beside it.
-# run-bats: 10 s
+# run-bats: 20 s
 load ../lib
 load ../masters
 load ../keys
 
-data_sets() {
-    master_http=$(free_port)
+data_sets() { # [TOP IN THE ATTACHMENT [MODE [FLAG OF cv mount...]]]
+    master_http=$(free_port) top=/set${1:-}
     found 1 --closed
+    mkdir -p ".$top"
+    for name in "$top" /other; do "$CV_TOOLS/cv-epoch" write ".$name" 600 2; done
+    echo secret >set/beside
+    chmod -R a+rX set other
+    ((EUID)) || chgrp -R 1234 set # no key may act as the group of root
+    find set -type f -exec chmod "${2:-644}" {} +
     for name in set other; do
-        "$CV_TOOLS/cv-epoch" write $name 600 2
-        chmod -R a+rX $name
-        cvc mount "file://$PWD/$name" :/$name --param max_staleness=1h
+        cvc mount "file://$PWD/$name" :/$name --param max_staleness=1h "${@:3}"
         cvc load -r :/$name
-        epoch n1/cluster :/$name
     done
+    for name in "$top" /other; do epoch n1/cluster ":$name"; done
     worker=$(cvc node list | awk '$1 == "worker" { print $2 }')
 }
 
@@ -30,14 +34,14 @@ questions() {
 is_cheap() { # KEY
     local before spent
     before=$(questions)
-    epoch "$1" :/set || exit 1
+    epoch "$1" ":$top" || exit 1
     spent=$(($(questions) - before))
     echo "$spent questions"
     ((spent > 0 && spent <= 12))
 }
 
 peek_after_first() { # KEY :/PATH
-    trespass "$1" peek "$worker" "$(inode_of :/set/p000/d000000/f0000000)" "$(inode_of "$2")"
+    trespass "$1" peek "$worker" "$(inode_of ":$top/p000/d000000/f0000000")" "$(inode_of "$2")"
 }
 
 @test "a key with a subtree" {
@@ -66,4 +70,47 @@ peek_after_first() { # KEY :/PATH
     epoch n1/cluster :/set # pages have it again
     run -1 peek_after_first mapped :/$file
     has EACCES
+}
+
+@test "a key to a part of an attachment, until its files move out or it is revoked" {
+    data_sets /team 644 --mode fs
+    cvc auth add part --subtree :/set/team --file part.key
+    until_ok 30 is_cheap part
+    cvc sync pause :/set
+    cvc fs mv :/set/team/p000/d000000/f0000598 :/set/file
+    for path in beside file; do
+        run -1 peek_after_first part :/set/$path
+        has CV_OUTSIDE_SUBTREE
+    done
+    peek_after_first part :/set/team/p000/d000001/f0000301
+    cvc fs mv :/set/team/p000/d000001 :/set/away
+    run -1 peek_after_first part :/set/away/f0000301
+    has CV_OUTSIDE_SUBTREE
+    cvc auth revoke part
+    run ! peek_after_first part :/set/team/p000/d000000/f0000002
+    has CV_KEY_REVOKED
+}
+
+@test "files that only a group may read" {
+    data_sets "" 640
+    cvc auth add member --as "70000:$(stat -c %g set)" --file member.key
+    cvc auth add stranger --as 70000:70000 --file stranger.key
+    until_ok 30 is_cheap member
+    run -1 trespass stranger peek "$worker" "$(inode_of :/other/p000/d000000/f0000000)" "$(inode_of :/set/beside)"
+    has EACCES
+}
+
+@test "cv top names the option when the rights do not fit into a worker" {
+    CV_TEST_BOUNDS=worker_capabilities=1 found 1 --closed
+    worker=$(cvc node list | awk '$1 == "worker" { print $2 }')
+    mkdir set
+    echo data | tee set/a set/b
+    cvc mount "file://$PWD/set" :/set
+    cvc load -r :/set
+    cvc auth add part --subtree :/set --file part.key
+    a=$(inode_of :/set/a) b=$(inode_of :/set/b)
+    trespass part peek "$worker" "$a" "$b"
+    run -1 grep rights_bytes worker.log
+    trespass part peek "$worker" "$a" "$b" "$a"
+    until_ok 20 eval 'cvc top --once --json events | grep -q worker.rights_bytes'
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the leader gives to catalogs, and what it owes their holders. */
+#include "base/bound.h"
 #include "base/clock.h"
+#include "base/log.h"
 #include "client/client_catalog.h"
 #include "tests/unit/meta/meta_rig.h"
 #include "wire/catalog.h"
@@ -285,6 +287,79 @@ TEST(a_recalled_group_comes_back_after_a_rest)
     entries_in_page(file);
     ck_assert_uint_eq(g.q.answer.catalog_page.recalled, 0);
     ck_assert(list_empty(&table.recalls));
+    end();
+}
+
+/* ---- rights at workers ---- */
+
+/* Asks for one file as a plain user of a worker's host, with one further group. Does the answer cover the other? */
+static bool covers(uint32_t uid, uint32_t group, uint64_t subtree, uint64_t asked, uint64_t other)
+{
+    uint8_t inode[8], groups[4];
+    put_le64(inode, asked);
+    put_le32(groups, group);
+    g.body.n = 0;
+    wire_encode(msg_capability_desc(), &(struct msg_capability){.inodes = {(char *)inode, 8}}, &g.body);
+    meta_request_reset(&g.q);
+    ck_assert_int_eq(meta_request_decode(&g.q, MSG_capability, g.body.p, g.body.n), 0);
+    g.q.rights = (struct meta_rights){.holder = HOLDER_USER(uid), .subtree = subtree};
+    g.q.caller = (struct meta_caller){.uid = uid, .gid = uid, .groups = groups, .group_count = 1};
+    ck_assert_int_eq(rig_run(&g, &g.q), 0);
+    const struct text bits = g.q.answer.capability.readable;
+    return bits.n && (uint8_t)bits.p[other % CAPABILITY_SPAN / 8] >> other % 8 & 1;
+}
+
+/* The first attempt begins a recall. */
+#define CHANGE(...)                                                                                                    \
+    ck_assert_int_eq(SEND(&g, __VA_ARGS__) ? (g.as_of_ns += table.session_ns, SEND(&g, __VA_ARGS__)) : 0, 0)
+
+TEST(an_answer_covers_the_private_files_of_its_user_and_no_others)
+{
+    begin_in_mode(ATTACHMENT_FS);
+    struct meta_import_name names[] = {{.name = TEXT("a")}, {.name = TEXT("b"), .mode = S_IFREG | 0640}};
+    const uint64_t a = list_all(top, names, 2), b = a + 1;
+    entries_in_page(a);
+    ck_assert(covers(7, 0, 0, a, b));
+    ck_assert(covers(7, 9, 0, a, a) && !covers(7, 9, 0, a, b));
+    CHANGE(setattr, .inode = b, .valid = SETATTR_MODE, .mode = 0600);
+    ck_assert(covers(7, 0, 0, a, a) && !covers(7, 0, 0, a, b) && !covers(7, 0, 0, b, b));
+    end();
+}
+
+TEST(it_covers_no_file_whose_grandparent_has_left_the_subtree)
+{
+    begin_in_mode(ATTACHMENT_FS);
+    const uint64_t team = list_directories(top, 2), first = list_directories(team, 2);
+    const uint64_t stays = list_file(first, 1), leaves = list_file(list_directories(first + 1, 1), 1);
+    const uint64_t outside = list_file(team + 1, 1);
+    entries_in_page(stays);
+    ck_assert(covers(7, 7, 0, stays, outside));
+    ck_assert(covers(7, 7, team, stays, leaves) && !covers(7, 7, team, stays, outside));
+    CHANGE(rename, .parent = team, .name = TEXT("d0001"), .new_parent = top, .new_name = TEXT("away"));
+    ck_assert(covers(7, 7, team, stays, stays) && !covers(7, 7, team, stays, leaves));
+    end();
+}
+
+static unsigned warnings;
+
+static void count_warning(enum log_level level, const char *line)
+{
+    warnings += strstr(line, "master.memory_bytes") != NULL;
+}
+
+TEST(a_full_table_of_rights_starts_again_once_and_then_names_its_option)
+{
+    ck_assert_int_eq(bounds_lower("meta_readable_spans=2"), 0);
+    begin();
+    log_set_level(LOG_LEVEL_WARN);
+    log_set_sink(count_warning);
+    const uint64_t file = list_file(top, 1);
+    entries_in_page(file);
+    for (uint32_t uid = 1; uid < 9; uid++) {
+        ck_assert_int_eq(covers(uid, uid, 0, file, file), uid != 3 && uid < 6);
+        ck_assert(g.q.answer.capability.rights.p[0] & FILE_READ);
+        ck_assert_uint_eq(warnings, uid >= 6);
+    }
     end();
 }
 
