@@ -232,13 +232,13 @@ void catalog_path_add(const struct run *u, struct catalog_path *p, const struct 
 }
 
 /* Walks in the last fifth of max_staleness renew the listing of the file's directory. */
-static uint64_t fresh_until_ns(const struct run *u, const struct catalog_step *s, bool is_last)
+static uint64_t fresh_until_ns(const struct run *u, const struct catalog_step *s, bool is_last, bool by_walk)
 {
     if (s->staleness_ns == UINT64_MAX)
         return UINT64_MAX;
     const uint64_t looked_ns = is_last ? 0 : fresh_at(&u->m->looked, s[1].directory);
     const uint64_t at_ns = max(fresh_at(&u->m->listed, s->directory), looked_ns);
-    return at_ns ? at_ns + (is_last ? s->staleness_ns / 5 * 4 : s->staleness_ns) : 0;
+    return at_ns ? at_ns + (is_last && by_walk ? s->staleness_ns / 5 * 4 : s->staleness_ns) : 0;
 }
 
 static uint64_t *directory_state(struct leases *t, uint64_t directory)
@@ -263,7 +263,7 @@ static void give_path(const struct run *u, struct leases *t, const struct catalo
             return;
         g->passed |= bit_of(step->directory);
         g->reached |= step == last ? bit_of(step->directory) : 0;
-        s->until_ns = min(s->until_ns, fresh_until_ns(u, step, step == last));
+        s->until_ns = min(s->until_ns, fresh_until_ns(u, step, step == last, !s->renew_ms));
     }
     s->directory_state = state_for(t, directory_state(t, last->directory), last->directory, s->now_ns);
     if (!h)
@@ -285,6 +285,19 @@ struct text catalog_grant_path(const struct run *u, const struct catalog_path *p
     catalog_state_encode(&s, bytes);
     u->q->data.n = 0;
     return buf_append(&u->q->data, bytes, sizeof(bytes)) < 0 ? TEXT("") : key_of(u->q->data.p, sizeof(bytes));
+}
+
+struct catalog_state catalog_grant_directory(const struct run *u, const struct catalog_path *p)
+{
+    const struct catalog_step *last = &p->steps[p->count - 1];
+    struct catalog_state s = {.directory = last->directory,
+                              .renew_ms = (uint32_t)(min(last->staleness_ns, PATH_NS) / 5 / NS_PER_MS)};
+    struct leases *t = catalog_covers(u, last->attachment) ? lock(u, &s.now_ns) : NULL;
+    if (t) {
+        give_path(u, t, p, &s);
+        unlock(u);
+    }
+    return s;
 }
 
 /* ---- rights for workers ---- */

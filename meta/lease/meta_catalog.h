@@ -15,6 +15,7 @@
 #pragma once
 
 #include "meta/meta_core.h"
+#include "wire/catalog.h"
 
 bool catalog_covers(const struct run *u, uint32_t attachment);
 /* Of all that decides who may read or search it. */
@@ -46,6 +47,8 @@ void catalog_path_add(const struct run *u, struct catalog_path *p, const struct 
                       uint64_t staleness_ns);
 /* Lease the path to this file. Returns its catalog_state, in the request's data, or nothing. */
 struct text catalog_grant_path(const struct run *u, const struct catalog_path *p, const struct meta_inode *file);
+/* Lease it for the files of its last directory. The caller reports their uses, so it gets all of max_staleness. */
+struct catalog_state catalog_grant_directory(const struct run *u, const struct catalog_path *p);
 
 /* The request is about this inode. Errors: -CV_OWNED it would change it, and its group is being recalled. */
 int catalog_recall(const struct run *u, const struct meta_inode *i);

@@ -95,15 +95,76 @@ static int answer_directories(struct run *u, const struct directories *d, struct
     return r;
 }
 
+/* ---- paths for tickets ---- */
+
+/* As a walk to a file in that directory, but by the names that are here. The state says how fresh they are. */
+static int follow(struct run *u, struct rec_catalog_path use, struct catalog_path *p)
+{
+    struct meta_dentry next = {.child = META_ROOT};
+    while (next.child) {
+        struct meta_inode dir;
+        struct text name;
+        see_release(u, 0);
+        int r = see_directory(u, next.child, &dir) ?: may(&u->q->caller, &dir, MAY_EXEC);
+        if (r < 0)
+            return r;
+        next.child = 0;
+        if (next_component(&use.path, &name))
+            r = check_name(name) ?: subtree_check_step(u, dir.id, name) ?: see_name(u, dir.id, name, &next);
+        else
+            r = subtree_holds(u, dir.id) ?: -CV_OUTSIDE_SUBTREE;
+        catalog_path_add(u, p, &dir, max_staleness_in(u, &dir));
+        if (r < 0 || p->refused)
+            return r < 0 ? r : -ENOTSUP;
+        if (use.uses)
+            use_listing(u, &dir, next.child, use.uses);
+    }
+    return 0;
+}
+
+static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
+{
+    struct catalog_path p = {0};
+    uint8_t bytes[CATALOG_STATE_SIZE];
+    int r = follow(u, use, &p);
+    if (r < 0)
+        return r;
+    const struct catalog_state s = catalog_grant_directory(u, &p);
+    catalog_state_encode(&s, bytes);
+    const struct rec_catalog_path_state state = {index, key_of(bytes, sizeof(bytes)), s.renew_ms};
+    return rec_catalog_path_state_append(&u->q->data, &state);
+}
+
+/* A path that fails gets no state, and its walk will tell why. */
+static int renew_paths(struct run *u, const struct wire_list *paths, struct wire_list *ret)
+{
+    uint32_t index = 0, count = 0;
+    int missing = 0;
+    rec_for_each (catalog_path, use, paths) {
+        int r = add_state(u, index++, use);
+        if (r == -CV_OWNED || r == -ENOMEM)
+            return missing ?: r;
+        if (r == -CV_NOT_PREPARED)
+            missing = r;
+        count += r == 0;
+    }
+    *ret = wire_list_of(&u->q->data, count);
+    return missing;
+}
+
+/* ---- renewals ---- */
+
 int op_catalog_renew(struct run *u)
 {
     const struct msg_catalog_renew *msg = &u->q->message.catalog_renew;
     struct msg_catalog_renew_answer *a = &u->q->answer.catalog_renew;
     struct directories fresh cleanup(directories_fini) = {0};
     int missing = 0;
-    if (msg->directories.count > CATALOG_RENEW_MAX)
+    if (msg->directories.count > CATALOG_RENEW_MAX || msg->paths.count > CATALOG_RENEW_MAX)
         return -E2BIG;
     u->q->catalog_uses.n = 0;
+    if (msg->paths.count)
+        return renew_paths(u, &msg->paths, &a->states);
     rec_for_each (catalog_use, use, &msg->directories) {
         int r = add_directory(u, &fresh, use);
         if (r == -CV_NOT_PREPARED)

@@ -68,20 +68,6 @@ int op_parent(struct run *u)
     return r;
 }
 
-/* The next component of a path; false at its end. */
-static bool component(struct text *path, struct text *ret)
-{
-    while (path->n && *path->p == '/')
-        path->p++, path->n--;
-    uint32_t n = 0;
-    while (n < path->n && path->p[n] != '/')
-        n++;
-    *ret = (struct text){path->p, n};
-    path->p += n;
-    path->n -= n;
-    return n > 0;
-}
-
 int op_walk(struct run *u)
 {
     const struct msg_walk *msg = &u->q->message.walk;
@@ -94,7 +80,7 @@ int op_walk(struct run *u)
     if (path.n > 4096)
         return -ENAMETOOLONG;
     int r = see_target(u, msg->start, &i);
-    while (r == 0 && component(&path, &name)) {
+    while (r == 0 && next_component(&path, &name)) {
         if (S_ISLNK(i.mode)) { /* in the middle: the client continues from where it points */
             path = (struct text){name.p, path.n + (uint32_t)(path.p - name.p)};
             break;

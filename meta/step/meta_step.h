@@ -14,6 +14,20 @@ static inline uint64_t max_staleness_in(const struct run *u, const struct meta_i
     return dir->ufs_flags & UFS_FLAG_FINAL ? UINT64_MAX : max_staleness_ns(u, dir->attachment);
 }
 
+/* The next component of a path; false at its end. */
+static inline bool next_component(struct text *path, struct text *ret)
+{
+    while (path->n && *path->p == '/')
+        path->p++, path->n--;
+    uint32_t n = 0;
+    while (n < path->n && path->p[n] != '/')
+        n++;
+    *ret = (struct text){path->p, n};
+    path->p += n;
+    path->n -= n;
+    return n > 0;
+}
+
 int check_name(struct text name); /* -ENOENT empty, -EINVAL ".", "..", '/' or zero in it, -ENAMETOOLONG */
 void lease_cover(const struct run *u, const struct meta_inode *i); /* ask for the lease on what the answer shows */
 void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode *i);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Two flags of CURVINE_GET for programs that read the same files again and again. */
+/* Flags of CURVINE_GET for programs that read the same files again and again. */
 #ifndef CURVINE_REREAD_H
 #define CURVINE_REREAD_H
 
@@ -27,5 +27,13 @@ struct curvine_ticket {
  * Without a name, nothing is checked: it gives the object of the first read for as long as the cache has that.
  */
 #define CURVINE_WITH_TICKET 0x20000000
+
+/*
+ * With CURVINE_WITH_TICKET: one request renews the tickets of many directories. They lie in a row, after a ticket
+ * for the row itself. size is the place of name among them, from 0. path2 has their paths in that order. Each ends with
+ * '/' and a zero byte, and an empty one follows the last. The library uses the row and path2 until done.
+ */
+#define CURVINE_IN_ROW  0x08000000
+#define CURVINE_ROW_MAX 512u /* directories */
 
 #endif

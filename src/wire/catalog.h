@@ -36,6 +36,7 @@ struct catalog_state {
     uint64_t attachment_state; /* changes with that, and with the path; a notice says so. 0: the session has no lease */
     uint64_t now_ns, until_ns; /* by the leader's clock: the path is fresh until then */
     uint64_t directory;        /* 0: an older leader */
+    uint32_t renew_ms;         /* as in catalog_directory; not encoded. 0: until_ns leaves that time to walks */
 };
 
 #define CATALOG_STATE_SIZE 40

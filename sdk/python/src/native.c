@@ -61,7 +61,7 @@ struct request {
     struct queue *queue; /* while in flight, unless run() waits for it */
     PyObject *path, *path2, *name;
     PyObject *bytes; /* what a read without a buffer fills */
-    Py_buffer view, directory_ticket;
+    Py_buffer view, directory_ticket, row;
     struct curvine_caller caller;
     struct curvine_request q;
 };
@@ -275,17 +275,17 @@ static PyObject *request_new(PyTypeObject *type, PyObject *args, PyObject *keywo
     static char *names[] = {"handle", "op",    "path",       "path2",  "name",  "file",
                             "buffer", "flags", "mode",       "umask",  "max",   "valid",
                             "length", "size",  "path_flags", "offset", "inode", "directory_ticket",
-                            NULL};
+                            "row",    NULL};
     struct request *r = (struct request *)PyType_GenericAlloc(type, 0);
     if (!r)
         return NULL;
     struct curvine_request *q = &r->q;
     PyObject *handle, *file = NULL, *buffer = NULL;
-    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O!I|O&$O&O&O!OIIIIIIKKKKw*", names, handle_type, &handle, &q->op,
-                                     PyUnicode_FSConverter, &r->path, PyUnicode_FSConverter, &r->path2,
+    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O!I|O&$O&O&O!OIIIIIIKKKKw*y*", names, handle_type, &handle,
+                                     &q->op, PyUnicode_FSConverter, &r->path, PyUnicode_FSConverter, &r->path2,
                                      PyUnicode_FSConverter, &r->name, file_type, &file, &buffer, &q->flags, &q->mode,
                                      &q->umask, &q->max, &q->valid, &q->length, &q->size, &q->path_flags, &q->offset,
-                                     &q->inode, &r->directory_ticket) ||
+                                     &q->inode, &r->directory_ticket, &r->row) ||
         !set_content(r, buffer)) {
         Py_DECREF(r);
         return NULL;
@@ -294,7 +294,7 @@ static PyObject *request_new(PyTypeObject *type, PyObject *args, PyObject *keywo
     r->file = (struct file *)Py_XNewRef(file);
     q->user = r;
     q->path = r->path ? PyBytes_AsString(r->path) : NULL;
-    q->path2 = r->path2 ? PyBytes_AsString(r->path2) : NULL;
+    q->path2 = r->path2 ? PyBytes_AsString(r->path2) : r->row.buf;
     q->name = (struct curvine_text){r->directory_ticket.buf, (uint32_t)r->directory_ticket.len};
     if (r->name)
         q->name = (struct curvine_text){PyBytes_AsString(r->name), (uint32_t)PyBytes_Size(r->name)};
@@ -311,6 +311,7 @@ static void request_free(struct request *r)
     curvine_request_free(&r->q);
     PyBuffer_Release(&r->view);
     PyBuffer_Release(&r->directory_ticket);
+    PyBuffer_Release(&r->row);
     free((void *)r->caller.groups);
     Py_XDECREF(r->path);
     Py_XDECREF(r->path2);
@@ -696,7 +697,7 @@ static const struct {
     {NAMED(KEEP_RIGHTS)}, {NAMED(PREFIXES)},  {NAMED(FOLLOW)},       {NAMED(PARENTS)},      {NAMED(UNNAMED)},
     {NAMED(ALWAYS)},      {NAMED(IF_ABSENT)}, {NAMED(SET_SIZE)},     {NAMED(CACHE_NAMES)},  {NAMED(GATHER_WRITES)},
     {NAMED(NO_TRASH)},    {NAMED(ONE_STATE)}, {NAMED(REMOVE_BELOW)}, {NAMED(REMOVE_CHECK)}, {NAMED(WITH_TICKET)},
-    {NAMED(KEEP_SMALL)},
+    {NAMED(KEEP_SMALL)},  {NAMED(IN_ROW)},    {NAMED(ROW_MAX)},
 };
 
 static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "curvine._native", .m_size = -1};

@@ -134,6 +134,8 @@ def test_checked_samples_cost_a_new_process_no_request_for_each_directory(bucket
     cluster.cv("refresh", f":{home}/b/d")
     assert epochs.cost() < 15
     epochs.warm()
+    cluster.cv("mount", "update", f":{home}/b", "--param", "max_staleness=2h")  # outdates all paths
+    assert epochs.cost() < 15
     if mode == "fs":
         cvfs.pipe(f"{home}/b/d/00/0", b"new")
     else:
@@ -252,6 +254,22 @@ def test_a_warm_epoch_of_new_loader_processes_costs_one_request_for_50_files(hom
 
     assert cost(0) > 40
     assert any(cost(seed) <= 40 for seed in range(1, 6))  # a slow machine may lose a lease
+
+
+@pytest.mark.parametrize("mode", ["cache", "fs"])
+def test_one_file_in_each_directory_costs_one_request_for_50_files(cluster, home, tmp_path, mode):
+    epochs = attach_directory(home, tmp_path, 600, 600, mode)
+    assert epochs.cost() < 300  # for the 32 opens before the catalog begins
+
+    def cost_of_renewal(minutes):
+        cluster.cv("mount", "update", f":{home}/b", "--param", f"max_staleness={minutes}m")  # outdates all paths
+        return epochs.cost()
+
+    assert any(0 < cost_of_renewal(minutes) <= 12 for minutes in range(50, 55))  # a slow machine may lose a lease
+    (tmp_path / "599/0599").write_bytes(b"newer")
+    cluster.cv("refresh", f":{home}/b/599")
+    assert Counter(epochs.read()) == {b"old": 599, b"newer": 1}
+    epochs.client.close()
 
 
 def test_the_catalog_opens_only_what_the_key_may_read(cluster, home, tmp_path):

@@ -11,7 +11,7 @@
 #include "client/client_ask.h"
 #include "client/api/client_small.h"
 #include "client/api/client_steps.h"
-#include "client/api/client_ticket.h"
+#include "client/api/client_ticket_row.h"
 #include "client/content/client_content.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
@@ -158,12 +158,9 @@ static void put_ticket(void *to, struct curvine_ticket ticket)
     memcpy(to, &ticket, sizeof(ticket));
 }
 
-/* The caller, and the path of the directory. */
 static uint64_t salt_of(const struct path_call *p)
 {
-    const struct curvine_caller *c = &p->caller;
-    const uint64_t who = hash_bytes((uint64_t)c->uid << 32 | c->gid, c->groups, c->group_count * sizeof(*c->groups));
-    return hash_bytes(who, p->path, (size_t)((strrchr(p->path, '/') ?: p->path) - p->path));
+    return client_ticket_salt(&p->caller, p->path);
 }
 
 static void read_for_get(struct path_call *p, path_then *then)
@@ -318,12 +315,14 @@ static void get_by_ticket(struct loop_job *job)
 {
     struct path_call *p = container_of(job, struct path_call, end_job);
     const struct curvine_request *q = p->request;
-    const void *directory = ticket_in(q, q->name);
+    void *directory = ticket_in(q, q->name);
     struct curvine_ticket ticket;
     memcpy(&ticket, q->value.p, sizeof(ticket));
     p->may_end = true;
     const enum ticket_verdict verdict =
         directory ? client_ticket_judge(p->cv, &ticket, directory, salt_of(p), &p->state) : TICKET_VALID;
+    if (directory && client_ticket_row_takes(p, verdict))
+        return;
     if (verdict == TICKET_VALID && read_by_ticket(p, &ticket))
         return;
     if (verdict == TICKET_FILL)
@@ -334,9 +333,10 @@ static void get_by_ticket(struct loop_job *job)
 
 static void start_get(struct path_call *p)
 {
-    if (p->request->length > CLIENT_READ_MAX)
+    const struct curvine_request *q = p->request;
+    if (q->length > CLIENT_READ_MAX || (q->flags & CURVINE_IN_ROW && (!q->path2 || q->size >= CURVINE_ROW_MAX)))
         return path_end(p, -EINVAL);
-    if (!ticket_in(p->request, p->request->value))
+    if (!ticket_in(q, q->value))
         return open_existing(p);
     p->end_job.run = get_by_ticket;
     loop_post(p->cv->loop, &p->end_job);

@@ -248,7 +248,7 @@ static void on_renewed(struct client_master_call *m, int result);
 static void renew_next(struct client_local_open *o)
 {
     struct buf list cleanup(buf_fini) = {0};
-    struct msg_catalog_renew m;
+    struct msg_catalog_renew m = {0};
     uint32_t count = 0;
     for (struct rec_catalog_use use; o->due.n && count < CATALOG_RENEW_MAX;) {
         o->due.n -= sizeof(use);

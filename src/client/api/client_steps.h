@@ -42,6 +42,8 @@ struct path_call {
     int result;
     unsigned looks;
     struct catalog_state state; /* for a ticket */
+    struct list of_renewal;     /* client_ticket_row.c, like the next */
+    unsigned renewals;
     struct link_copy *copy;
     path_then *placed; /* after path_find_place() */
     char temporary[40];

@@ -89,24 +89,21 @@ void client_ask_nobody(struct curvine *cv)
     cv->head_flags |= OP_KNOWN;
 }
 
+struct rec_op_head client_head_of(const struct curvine_caller *c, uint8_t groups[4 * CLIENT_GROUPS_MAX])
+{
+    const uint32_t n = min(c->group_count, CLIENT_GROUPS_MAX);
+    for (uint32_t i = 0; i < n; i++)
+        put_le32(groups + 4 * i, c->groups[i]);
+    return (struct rec_op_head){.uid = c->uid, .gid = c->gid, .pid = c->pid, .groups = {(const char *)groups, 4 * n}};
+}
+
 /* The caller is who asks; without one, this process. */
 static int encode(struct client_call *call, const struct curvine_request *q, uint32_t head_flags)
 {
-    struct rec_op_head head;
     uint8_t groups[4 * CLIENT_GROUPS_MAX];
-    if (q->caller) {
-        uint32_t n = min(q->caller->group_count, CLIENT_GROUPS_MAX);
-        for (uint32_t i = 0; i < n; i++)
-            put_le32(groups + 4 * i, q->caller->groups[i]);
-        head = (struct rec_op_head){
-            .uid = q->caller->uid,
-            .gid = q->caller->gid,
-            .pid = q->caller->pid,
-            .groups = {(const char *)groups, 4 * n},
-        };
-    } else {
-        head = (struct rec_op_head){.uid = geteuid(), .gid = getegid(), .pid = call->cv->pid};
-    }
+    struct rec_op_head head = q->caller
+                                  ? client_head_of(q->caller, groups)
+                                  : (struct rec_op_head){.uid = geteuid(), .gid = getegid(), .pid = call->cv->pid};
     head.flags = call->cv->head_flags | head_flags | OP_PATIENT | OP_SEALS;
     call->uid = head.uid;
     call->gid = head.gid;

@@ -22,18 +22,26 @@ struct ticket {
         struct {
             uint64_t attachment_state, until_ns, directory;
             uint64_t since_ns; /* it had directory_state by then, on the leader's clock */
+            uint32_t renew_ms;
+            uint32_t uses; /* in its last renew_ms; not sealed */
         };
     };
     uint64_t seal;
 };
 static_assert(sizeof(struct ticket) == sizeof(struct curvine_ticket), "it has no padding");
 
+uint64_t client_ticket_salt(const struct curvine_caller *c, const char *path)
+{
+    const uint64_t who = hash_bytes((uint64_t)c->uid << 32 | c->gid, c->groups, c->group_count * sizeof(*c->groups));
+    return hash_bytes(who, path, (size_t)((strrchr(path, '/') ?: path) - path));
+}
+
 /* Another cluster, or this one after a restore, gives the same numbers to other files. */
 static uint64_t seal_of(const struct curvine *cv, uint64_t salt, const struct ticket *t)
 {
     const struct rpc_heard heard = rpc_leader_heard(cv->leader);
     const uint64_t seed = hash_bytes(salt, &heard.cluster, sizeof(heard.cluster)) + heard.incarnation;
-    return hash_bytes(seed, t, offsetof(struct ticket, seal));
+    return hash_bytes(seed, t, t->inode ? offsetof(struct ticket, seal) : offsetof(struct ticket, uses));
 }
 
 static struct curvine_ticket seal(const struct curvine *cv, uint64_t salt, struct ticket *t)
@@ -85,34 +93,64 @@ static struct client_path_lease *lease_for(struct curvine *cv, uint64_t state)
     return oldest;
 }
 
-static bool is_leased(const struct curvine *cv, struct client_path_lease *l, const struct ticket *d)
+static bool is_live(const struct curvine *cv, const struct client_path_lease *l, uint64_t now_ns)
 {
-    const uint64_t now_ns = clock_ns(), age_ns = now_ns - l->asked_ns;
-    if (l->state != d->attachment_state || l->asked_ns <= cv->notices.heard_ns || now_ns >= cv->notices.until_ns)
-        return false;
-    if (age_ns > TERM_NS / 5 * 4 && !l->renewing) { /* this read renews the lease, while the others go on */
-        l->renewing = true;
-        return false;
-    }
-    return age_ns < TERM_NS && l->leader_ns + age_ns < d->until_ns;
+    return l->asked_ns > cv->notices.heard_ns && now_ns < cv->notices.until_ns && now_ns - l->asked_ns < TERM_NS;
 }
 
-/* Another process may have seen a state whose notices are still on their way to us. They come before the answer of our
- * next walk. Until then our catalog must not fill tickets of that state. */
+static bool has_any_lease(const struct curvine *cv, uint64_t now_ns)
+{
+    for (size_t i = 0; i < array_size(cv->path_leases); i++)
+        if (is_live(cv, &cv->path_leases[i], now_ns))
+            return true;
+    return false;
+}
+
+/* For how long a directory's ticket is valid by this lease. */
+static uint64_t left_ns(const struct curvine *cv, const struct client_path_lease *l, const struct ticket *d,
+                        uint64_t now_ns)
+{
+    if (l->state != d->attachment_state || !is_live(cv, l, now_ns))
+        return 0;
+    return d->until_ns - min(l->leader_ns + (now_ns - l->asked_ns), d->until_ns);
+}
+
+/* Another process may have seen a state whose notices are still on their way to us. They come before our next states.
+ * Until then our catalog must not fill tickets of that state. */
 enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
-                                        const struct curvine_ticket *directory, uint64_t salt,
+                                        struct curvine_ticket *directory, uint64_t salt,
                                         struct catalog_state *ret_state)
 {
     struct ticket t, d;
-    struct client_path_lease *l = unseal(cv, salt, directory, &d) ? lease_for(cv, d.attachment_state) : NULL;
-    if (!l || !is_leased(cv, l, &d))
-        return TICKET_WALK;
+    if (!unseal(cv, salt, directory, &d))
+        return TICKET_OLD;
+    struct client_path_lease *l = lease_for(cv, d.attachment_state);
+    const uint64_t now_ns = clock_ns(), valid_ns = left_ns(cv, l, &d, now_ns);
+    if (!valid_ns)
+        return has_any_lease(cv, now_ns) ? TICKET_OLD : TICKET_UNLEASED;
+    if (now_ns - l->asked_ns > TERM_NS / 5 * 4 && !l->renewing) { /* this read renews it, while the others go on */
+        l->renewing = true;
+        return TICKET_UNLEASED;
+    }
+    *ret_state = (struct catalog_state){.directory_state = d.directory_state, .directory = d.directory};
+    if (valid_ns <= d.renew_ms * NS_PER_MS) {
+        ret_state->renew_ms = d.renew_ms;
+        d.uses++;
+        memcpy((char *)directory + offsetof(struct ticket, uses), &d.uses, sizeof(d.uses));
+    }
     if (unseal(cv, salt, ticket, &t) && t.directory_state == d.directory_state)
         return TICKET_VALID;
-    if (!cv->view || !cv->notices.catalogs || !d.directory || d.since_ns > l->leader_ns)
-        return TICKET_WALK;
-    *ret_state = (struct catalog_state){.directory_state = d.directory_state, .directory = d.directory};
-    return TICKET_FILL;
+    return cv->view && cv->notices.catalogs && d.directory && d.since_ns <= l->leader_ns ? TICKET_FILL
+                                                                                         : TICKET_UNLEASED;
+}
+
+bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *directory, uint64_t salt, uint32_t *ret_uses)
+{
+    struct ticket d;
+    const bool is_sealed = unseal(cv, salt, directory, &d);
+    *ret_uses = is_sealed ? d.uses : 0;
+    return !is_sealed || !d.renew_ms ||
+           left_ns(cv, lease_for(cv, d.attachment_state), &d, clock_ns()) <= d.renew_ms * NS_PER_MS;
 }
 
 struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struct curvine_ticket *former,
@@ -124,6 +162,7 @@ struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struc
     d.attachment_state = s->attachment_state;
     d.until_ns = s->until_ns;
     d.directory = s->directory;
+    d.renew_ms = s->renew_ms;
     *lease_for(cv, s->attachment_state) = (struct client_path_lease){s->attachment_state, asked_ns, s->now_ns};
     return seal(cv, salt, &d);
 }

@@ -217,7 +217,8 @@ struct curvine {
     struct client_resume resume;
     struct client_notices notices;
     struct client_path_lease path_leases[16];
-    struct client_view *view; /* NULL: it caches no names */
+    struct client_row_renewal *row_renewal; /* client_ticket_row.c; NULL: none is on its way */
+    struct client_view *view;               /* NULL: it caches no names */
     _Atomic uint64_t name_hits, name_misses, master_requests;
 
     struct loop_timer renew;

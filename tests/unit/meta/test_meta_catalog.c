@@ -397,6 +397,39 @@ TEST(a_changed_file_outdates_the_tickets_of_its_directory_and_any_number_of_load
     end();
 }
 
+/* All zero: it gets none. */
+static struct catalog_state renewed(const char *path)
+{
+    struct buf paths cleanup(buf_fini) = {0};
+    rec_catalog_path_append(&paths, &(struct rec_catalog_path){TEXT("/m/none/")});
+    rec_catalog_path_append(&paths, &(struct rec_catalog_path){text_of(path), 1});
+    renew_session();
+    ck_assert_int_eq(SEND(&g, catalog_renew, .paths = wire_list_of(&paths, 2)), 0);
+    struct catalog_state s = {0};
+    rec_for_each (catalog_path_state, e, &g.q.answer.catalog_renew.states) {
+        ck_assert_uint_eq(e.index, 1);
+        s = catalog_state_decode(e.state.p, e.state.n);
+    }
+    return s;
+}
+
+TEST(a_renewal_gives_the_states_of_a_walk_while_the_path_is_fresh_and_the_caller_may_pass)
+{
+    begin();
+    list_file(list(top, (struct meta_import_name){.name = TEXT("d"), .directory = true, .mode = S_IFDIR | 0744}), 1);
+    const struct catalog_state s = renewed("/m/d/"), walked = state_of("m/d/f");
+    ck_assert(s.directory_state == walked.directory_state && s.attachment_state == walked.attachment_state);
+    ck_assert(!renewed("/m/d/f/").directory && !renewed("/m/d/../d/").directory && !renewed("/").attachment_state);
+    g.as_of_ns = s.until_ns - NS_PER_S;
+    ck_assert(renewed("/m/d/").until_ns == s.until_ns && g.q.catalog_uses.n);
+    g.as_of_ns = s.until_ns + NS_PER_S;
+    ck_assert_uint_eq(renewed("/m/d/").until_ns, s.until_ns);
+    ck_assert_int_eq(SEND(&g, walk, .start = META_ROOT, .path = TEXT("m/d/f")), -CV_NOT_LISTED);
+    g.head.uid = g.head.gid = 1234;
+    ck_assert(renewed("/m/").directory && !renewed("/m/d/").directory);
+    end();
+}
+
 TEST(a_listing_outdates_a_path_by_new_rights_but_not_by_new_names)
 {
     begin();

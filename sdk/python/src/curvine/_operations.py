@@ -34,6 +34,8 @@ class Ticket(NamedTuple):
 
     file: memoryview
     directory: memoryview
+    row: bytearray  # the paths of the directories whose tickets lie around that one
+    place: int
 
 
 def is_url_of_store(path: str | bytes | os.PathLike[str]) -> bool:
@@ -302,8 +304,9 @@ def cat(handle: Handle, path: str, start: int | None, end: int | None, expected:
     offset = start or 0
     length = max(expected, 1) if end is None else end - offset
     if 0 <= offset < 1 << 62 and 0 < length <= (TICKET_MAX if ticket else CHUNK):
-        request = (Request(handle, native.GET, path, offset=offset, length=length, flags=native.WITH_TICKET, buffer=ticket.file,
-                           directory_ticket=ticket.directory) if ticket else
+        request = (Request(handle, native.GET, path, offset=offset, length=length, buffer=ticket.file,
+                           flags=native.WITH_TICKET | native.IN_ROW, directory_ticket=ticket.directory,
+                           row=ticket.row, size=ticket.place) if ticket else
                    Request(handle, native.GET, path, offset=offset, length=length, flags=native.KEEP_SMALL))
         yield request
         data = request.data()

@@ -11,6 +11,7 @@ from typing import Any, Literal, NamedTuple
 from . import _file, _operations as operations
 from ._client import Client
 from ._drive import in_order, wait
+from ._native import ROW_MAX
 
 Remainder = Literal["pad", "drop", "keep"]
 AHEAD_BYTES = 8 << 20
@@ -46,6 +47,7 @@ class Files:
         self.names, self.sizes, self.largest = Texts(), array("Q"), 0
         self.parents = array("I")  # for each file, the number of its directory
         self.directories: dict[str, int] = {}
+        self.rows: list[bytearray] = []  # their paths, as curvine_reread.h wants them
         if isinstance(source, (str, os.PathLike)):
             def add_if_matching(path: str, size: int) -> None:
                 if fnmatchcase(os.path.basename(path), pattern):
@@ -62,8 +64,15 @@ class Files:
     def add(self, path: str, size: int) -> None:
         self.names.append(path)
         self.sizes.append(size)
-        self.parents.append(self.directories.setdefault(path.rpartition("/")[0], len(self.directories)))
+        self.parents.append(self._number_of(path.rpartition("/")[0]))
         self.largest = max(self.largest, size)
+
+    def _number_of(self, directory: str) -> int:
+        if directory not in self.directories:
+            if len(self.directories) % ROW_MAX == 0:
+                self.rows.append(bytearray(1))
+            self.rows[-1][-1:] = os.fsencode(directory).partition(b"\0")[0] + b"/\0\0"
+        return self.directories.setdefault(directory, len(self.directories))
 
     def __len__(self) -> int:
         return len(self.sizes)
@@ -72,12 +81,16 @@ class Files:
         return self.names[index]
 
     def ticket_bytes(self, recheck: bool) -> int:
-        """The tickets of the directories follow those of the files."""
-        return (len(self) + len(self.directories) * recheck) * TICKET_BYTES
+        """The rows of the directories follow the tickets of the files."""
+        return (len(self) + (len(self.directories) + len(self.rows)) * recheck) * TICKET_BYTES
 
     def ticket(self, tickets: memoryview, index: int) -> operations.Ticket | None:
-        file, directory = index * TICKET_BYTES, (len(self) + self.parents[index]) * TICKET_BYTES
-        return operations.Ticket(tickets[file:file + TICKET_BYTES], tickets[directory:directory + TICKET_BYTES]) if tickets else None
+        if not tickets:
+            return None
+        row, place = divmod(self.parents[index], ROW_MAX)
+        file, directory = index * TICKET_BYTES, (len(self) + row * (ROW_MAX + 1) + 1 + place) * TICKET_BYTES
+        return operations.Ticket(tickets[file:file + TICKET_BYTES], tickets[directory:directory + TICKET_BYTES],
+                                 self.rows[row], place)
 
     def open(self, client: Client, index: int) -> Any:
         return _file.open(self.path(index), "rb", client=client, one_state=True)

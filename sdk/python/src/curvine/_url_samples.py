@@ -13,6 +13,13 @@ from ._drive import wait
 from ._samples import NO_TICKETS, Files, Sample, Texts
 
 
+def _by_paths(ticket: operations.Ticket, url: str, path: str) -> operations.Ticket:
+    """Its row has URLs. If this guesses a neighbour's path wrongly, that one gets a ticket that no read accepts."""
+    same = len(os.path.commonprefix([url[::-1], path[::-1]]))
+    old, new = (os.fsencode(text[:len(text) - same]) for text in (url, path))
+    return ticket._replace(row=ticket.row.replace(old, new))
+
+
 class Objects(Files):
     def __init__(self, client: Client, source: str | Iterable[str], pattern: str, options: dict[str, Any]) -> None:
         self.options, self.identities = options, Texts()
@@ -50,6 +57,7 @@ class Objects(Files):
         url, data = self.path(index), None
         route, path = fs._route(url)
         if route == _objects.PATH:
+            ticket = ticket and _by_paths(ticket, url, path)
             data = wait(operations.cat(fs._curvine._handle(), path, None, None, self.sizes[index], ticket))
         elif route == _objects.CACHE:
             identity = self._identity(fs, index)

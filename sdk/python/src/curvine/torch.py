@@ -48,7 +48,7 @@ class _Dataset:
                  storage_options: dict[str, Any] | None, recheck: bool) -> None:
         if ahead < 1:
             raise ValueError(f"ahead must be positive, not {ahead}")
-        self._client = client or Client(memory_bytes=LOADER_MEMORY, cache_names=recheck)  # checking tickets needs its leases
+        self._client = client or Client(memory_bytes=LOADER_MEMORY)
         names = os.fspath(source) if isinstance(source, (str, os.PathLike)) else list(source)
         of_store = _is_of_store(names if isinstance(names, str) else next(iter(names), ""), storage_options)
         self._files = Objects(self._client, names, pattern, storage_options or {}) if of_store else Files(self._client, names, pattern)

@@ -48,3 +48,19 @@ def test_tickets_leave_most_of_dev_shm_to_the_batches(bucket, home, monkeypatch)
         dataset = curvine.torch.MapDataset(f"{home}/b/d")
         assert bool(len(dataset._tickets)) == kept
         assert [dataset[i].data for i in range(20)] == [b"old"] * 20
+
+
+def test_one_file_in_each_directory_stays_cheap_while_its_listings_are_renewed(bucket, home):
+    for i in range(2000):
+        bucket.put(f"d/{i}/f", b"old")
+    curvine.attach(bucket.url, f"{home}/b", params={**bucket.params, "max_staleness": "20s"})
+    dataset = curvine.torch.MapDataset(f"{home}/b/d")
+    dataset.__getitems__(range(2000))
+
+    def requests_in_max_staleness():
+        before, due = dataset.counters(), time.monotonic() + 20
+        while time.monotonic() < due:
+            assert {sample.data for sample in dataset.__getitems__(range(2000))} == {b"old"}
+        return dataset.counters().since(before).master_requests
+
+    assert any(requests_in_max_staleness() <= 40 for _ in range(6))  # a slow machine may list too late
