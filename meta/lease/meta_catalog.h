@@ -15,6 +15,7 @@
 #pragma once
 
 #include "meta/meta_core.h"
+#include "wire/catalog.h"
 
 bool catalog_covers(const struct run *u, uint32_t attachment);
 /* Of all that decides who may read or search it. */
@@ -23,8 +24,15 @@ uint64_t rights_hash(const struct meta_inode *i);
 /* Lease the entries of this page: sets holder, stamp and recalled. Without entries, only the first two. */
 void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a);
 
-/* A bit for each inode of its attachment and span that was in a page. false: it is not one of them itself. */
-bool catalog_span(const struct run *u, const struct meta_inode *i, bool only_public, uint8_t ret[CAPABILITY_SPAN / 8]);
+/* Which inodes of this group were in a page? */
+uint64_t catalog_given(const struct run *u, uint32_t attachment, uint64_t inode);
+
+/* The table of meta_readable.h. Other requests may clear it at any time, and a file must not outlast its way there.
+ * So catalog_readable_add() returns false after a clear since catalog_readable_begin(), as it does without room. */
+uint64_t catalog_readable_begin(const struct run *u);
+bool catalog_readable_add(const struct run *u, uint64_t begun, struct text reader, uint64_t inode);
+/* Append its span to the request's data. Returns 1, or 0 if the inode has no bit. Errors: -ENOMEM. */
+int catalog_readable_answer(const struct run *u, struct text reader, uint64_t inode);
 
 /* The directories that a walk has passed. */
 struct catalog_path {
@@ -39,6 +47,8 @@ void catalog_path_add(const struct run *u, struct catalog_path *p, const struct 
                       uint64_t staleness_ns);
 /* Lease the path to this file. Returns its catalog_state, in the request's data, or nothing. */
 struct text catalog_grant_path(const struct run *u, const struct catalog_path *p, const struct meta_inode *file);
+/* Lease it for the files of its last directory. The caller reports their uses, so it gets all of max_staleness. */
+struct catalog_state catalog_grant_directory(const struct run *u, const struct catalog_path *p);
 
 /* The request is about this inode. Errors: -CV_OWNED it would change it, and its group is being recalled. */
 int catalog_recall(const struct run *u, const struct meta_inode *i);
