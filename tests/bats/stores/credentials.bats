@@ -218,7 +218,7 @@ END
     key_of 0
     cluster_start --capacity 1GiB
     run -0 c mount s3://data :/s --param endpoint="$s3_endpoint" --param region=$s3_region --param credentials=instance \
-        --param metadata_endpoint="$giver"
+        --param metadata_endpoint="$giver" --param prefetch=no # so that each file is fetched with its own key
     for i in {1..9}; do
         key_of $i
         "$(s3_bin)/versitygw" admin --region "$s3_region" --access "$s3_access" --secret "$s3_secret" --endpoint-url "$s3_endpoint" delete-user \
