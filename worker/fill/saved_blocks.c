@@ -22,8 +22,6 @@ struct saved {
 struct saved_blocks {
     const struct worker_core *core;
     pthread_mutex_t lock; /* guards all below */
-    pthread_cond_t rebased;
-    struct list rebases; /* that are under way */
     struct recent_blocks blocks;
 };
 
@@ -84,41 +82,15 @@ unsigned saved_blocks_holders(struct saved_blocks *s, const struct block_key *ke
 
 /* ---- from written to cached ---- */
 
-struct rebase {
-    struct list link;
-    const struct block_store *store;
-    uint64_t inode;
-    uint32_t index;
-};
-
-/* One on a disk that hangs never ends, so it must not hold up other stores. Lock held. */
-static bool is_under_way(struct saved_blocks *s, const struct rebase *r)
-{
-    list_for_each (e, &s->rebases) {
-        const struct rebase *other = list_entry(e, struct rebase, link);
-        if (other->store == r->store && other->inode == r->inode && other->index == r->index)
-            return true;
-    }
-    return false;
-}
-
 /* A block that fails here only loses its place in the cache. */
 void saved_blocks_rebase(struct saved_blocks *s, struct block_store *store, const struct rec_saved_block *b)
 {
     const struct block_key written = {.inode = b->inode, .index = b->index, .version = b->version}, key = clean_key(b);
-    struct rebase r = {.store = store, .inode = b->inode, .index = b->index};
-    pthread_mutex_lock(&s->lock);
-    while (is_under_way(s, &r))
-        pthread_cond_wait(&s->rebased, &s->lock);
-    list_push_back(&s->rebases, &r.link);
-    pthread_mutex_unlock(&s->lock);
     (void)block_write_rebase(store, &written, b->epoch, b->length, b->base_version);
     pthread_mutex_lock(&s->lock);
     struct saved *saved = recent_blocks_find(&s->blocks, &key);
     if (saved)
         saved->to_adopt = false;
-    list_remove(&r.link);
-    pthread_cond_broadcast(&s->rebased);
     pthread_mutex_unlock(&s->lock);
 }
 
@@ -193,8 +165,6 @@ int saved_blocks_new(const struct worker_core *core, struct saved_blocks **ret)
     }
     s->core = core;
     pthread_mutex_init(&s->lock, NULL);
-    pthread_cond_init(&s->rebased, NULL);
-    list_init(&s->rebases);
     *ret = s;
     return 0;
 }
@@ -205,7 +175,6 @@ struct saved_blocks *saved_blocks_free(struct saved_blocks *s)
         return NULL;
     recent_blocks_fini(&s->blocks);
     pthread_mutex_destroy(&s->lock);
-    pthread_cond_destroy(&s->rebased);
     free(s);
     return NULL;
 }

@@ -20,7 +20,7 @@ bool saved_blocks_note(struct saved_blocks *s, const struct rec_saved_block *b);
 /* key: of the clean block. Returns their number. */
 unsigned saved_blocks_holders(struct saved_blocks *s, const struct block_key *key, uint64_t ret[REPLICAS_MAX]);
 
-/* block_write_rebase(), for one thread at a time. BLOCKING. */
+/* block_write_rebase(), after which the block needs no adoption. BLOCKING. */
 void saved_blocks_rebase(struct saved_blocks *s, struct block_store *store, const struct rec_saved_block *b);
 
 /* A reader may come before that. If this worker holds the clean block `key` under its written version, rebase it now. BLOCKING. */

@@ -63,7 +63,7 @@ all_say() {
         cv_on 1 fs put -r few :/b/few$replicas
         cvc export -r :/b
         cmp "$s3_data/bucket/big$replicas" big
-        until_ok 20 is_clean :/b/big$replicas
+        for name in "few$replicas"/{1..20} big$replicas; do until_ok 20 is_clean ":/b/$name"; done
         cv_on 0 fs cat :/b/big$replicas | cmp - big
         cv_on 0 fs get -r :/b/few$replicas got$replicas
         diff -r few got$replicas

@@ -193,6 +193,53 @@ TEST(an_uploaded_file_stays_cached_and_can_be_evicted)
     end_empty(s, 2);
 }
 
+static struct {
+    struct block_store *store;
+    pthread_t thread;
+    _Atomic int result; /* 1: none yet */
+} rebasing;
+
+static void *rebase_first_file(void *arg)
+{
+    const struct block_key k = key_of(1, 0, 1);
+    rebasing.result = block_write_rebase(rebasing.store, &k, 1, LENGTH, 9);
+    return NULL;
+}
+
+static uint32_t holds_of_first_file(struct block_store *s)
+{
+    pthread_mutex_lock(&s->lock);
+    const uint32_t holds = block_find(s, 1, 0)->refs;
+    pthread_mutex_unlock(&s->lock);
+    return holds;
+}
+
+static int rebase_before_write(enum block_io_op op)
+{
+    if (op != BLOCK_IO_WRITE)
+        return 0;
+    const uint32_t holds = holds_of_first_file(rebasing.store);
+    block_io_hook = NULL;
+    ck_ok(-pthread_create(&rebasing.thread, NULL, rebase_first_file, NULL));
+    until(rebasing.result != 1 || holds_of_first_file(rebasing.store) > holds);
+    return 0;
+}
+
+/* The leader and the worker that has uploaded a file both tell of it. */
+TEST(an_uploaded_file_stays_cached_when_it_is_rebased_on_its_way_to_a_segment)
+{
+    struct block_store *s = store_with(1);
+    rebasing.store = s;
+    rebasing.result = 1;
+    block_io_hook = rebase_before_write;
+    ck_ok(block_write_outdate(s, 1, 0, 9));
+    ck_assert(!block_io_hook);
+    pthread_join(rebasing.thread, NULL);
+    ck_ok(rebasing.result);
+    ck_ok(check_as(s, key_of(1, 0, 9), key_of(1, 0, 1), 0, LENGTH));
+    end_empty(s, 1);
+}
+
 TEST(healing_keeps_bundled_files_and_counts_those_without_a_row)
 {
     struct block_store *s = store_with(4);

@@ -52,6 +52,7 @@ struct block {
     bool loading, busy, packed, pinned, lost;
     bool unsaved;       /* length or torn are newer than the row's */
     bool watched;       /* has its writing row: may be written */
+    bool cleaning;      /* a thread is in block_write_clean() */
     bool unread;        /* nobody has come since its last fill */
     bool was_opened;    /* by a client of this host */
     bool recent;        /* used since unloading last looked */

@@ -455,12 +455,10 @@ static int unlink_written(struct block_store *s, struct block_file *f)
     return block_store_commit(s, batch, false);
 }
 
-int block_write_clean(struct block_store *s, const struct block_key *key, uint64_t epoch)
+static int make_clean(struct block_store *s, const struct block_key *key, uint64_t epoch)
 {
     struct block *b;
-    int r = block_store_check(s);
-    if (r == 0)
-        r = take_written(s, key, epoch, &b);
+    int r = take_written(s, key, epoch, &b);
     if (r < 0)
         return r;
     if (block_bundled(b))
@@ -497,5 +495,28 @@ int block_write_clean(struct block_store *s, const struct block_key *key, uint64
         pthread_mutex_unlock(&s->lock);
     }
     block_file_unhold(s, f);
+    return r;
+}
+
+/* A bundled block moves to a segment without the claim. A second caller waits until it has arrived. */
+int block_write_clean(struct block_store *s, const struct block_key *key, uint64_t epoch)
+{
+    struct block *b;
+    int r = block_store_check(s);
+    if (r == 0)
+        r = block_hold(s, key->inode, key->index, &b);
+    if (r < 0)
+        return r;
+    pthread_mutex_lock(&s->lock);
+    while (b->cleaning)
+        pthread_cond_wait(&s->changed, &s->lock);
+    b->cleaning = true;
+    pthread_mutex_unlock(&s->lock);
+    r = make_clean(s, key, epoch);
+    pthread_mutex_lock(&s->lock);
+    b->cleaning = false;
+    pthread_cond_broadcast(&s->changed);
+    block_unhold_locked(s, b);
+    pthread_mutex_unlock(&s->lock);
     return r;
 }
