@@ -6,23 +6,24 @@ terms() { cvc raft status --json | jq -ce '[.. | .term? // empty] | unique | sel
 resident_kib() { awk '/^VmHWM/ { print $2 }' "/proc/$1/status"; }
 
 overload() {
-    local n=0 kind rate errors least terms leader before floods=()
+    local n=0 kind rate errors least terms leader before
     found 3
     terms=$(terms)
     leader=$(leads)
     before=$(resident_kib "${started[m$leader]}")
     "$CV_TOOLS/cv-flood" read "127.0.0.1:${mport[$leader]}" "$1" 160 256 >read.out 3>&- &
-    floods+=($!)
+    started[reads]=$!
     "$CV_TOOLS/cv-flood" write "127.0.0.1:${mport[$leader]}" "$1" 320 64 >write.out 3>&- &
-    floods+=($!)
-    while kill -0 "${floods[0]}" 2>/dev/null; do
+    started[writes]=$!
+    while alive reads; do
         n=$((n + 1))
         seq 5000 | cv -c client.yaml fs put - ":/$n"
         cv -c client.yaml fs cat ":/$n" | cmp - <(seq 5000)
         sleep 0.5
     done
-    wait "${floods[0]}"
-    wait "${floods[1]}"
+    wait "${started[reads]}"
+    wait "${started[writes]}"
+    unset "started[reads]" "started[writes]"
     echo "# another client made and read $n files; the leader grew by $(($(resident_kib "${started[m$leader]}") - before)) KiB" >&3
     for kind in read write; do
         read -r rate errors least <$kind.out
