@@ -13,8 +13,9 @@
 #include "base/log.h"
 #include "rpc/rpc_heard.h"
 
-#define ASK_MS        1000 /* for one answer; then the question is asked again */
-#define AGAIN_MIN_MS  10   /* between questions while looking */
+#define ASK_MS        1000 /* for one answer; then the question is asked again, with twice the time */
+#define DOUBLINGS_MAX 3u
+#define AGAIN_MIN_MS  10 /* between questions while looking */
 #define AGAIN_MAX_MS  50
 #define LONG_MS       5000 /* having looked for so long, ask less often */
 #define LONG_MAX_MS   200
@@ -32,6 +33,7 @@ struct seat {
     struct rpc_leader *leader;
     struct rpc_client *client;
     struct rpc_call ask;
+    unsigned doublings;   /* of ASK_MS: an overloaded leader would otherwise never be found */
     uint32_t incarnation; /* that it said last; 0: not known */
     uint64_t term;        /* in which it last said that it serves */
     struct uuid cluster;
@@ -158,6 +160,7 @@ static void on_asked(struct rpc_call *call, int result, const struct rpc_frame *
     if (result == 0)
         result = msg_leader_answer_decode(f->body, f->header.body_len, &a);
     s->met = true;
+    s->doublings = result == -CV_DEADLINE ? min(s->doublings + 1, DOUBLINGS_MAX) : 0;
     if (result == 0 && a.incarnation)
         s->incarnation = a.incarnation;
     if (result == 0 && (a.node || a.serving)) {
@@ -213,7 +216,8 @@ static void ask_one(struct seat *s)
     if (rpc_call_busy(&s->ask))
         return;
     s->ask.done = on_asked;
-    rpc_client_call(s->client, &s->ask, MSG_leader, msg_leader_desc(), &m, clock_ns() + ASK_MS * NS_PER_MS);
+    const uint64_t deadline_ns = clock_ns() + (ASK_MS * NS_PER_MS << s->doublings);
+    rpc_client_call(s->client, &s->ask, MSG_leader, msg_leader_desc(), &m, deadline_ns);
 }
 
 static void ask(struct rpc_leader *l, const struct seat *but)

@@ -23,6 +23,7 @@ struct master {
     char address[160];
     _Atomic bool stopped;
     _Atomic bool serves, silent; /* silent: answers nothing, like a stopped process */
+    uint32_t delay_ms;           /* of each answer */
     _Atomic int asked;
     _Atomic uint64_t term;
     const char *names;             /* whom it names as the leader; NULL: nobody */
@@ -58,6 +59,8 @@ static void on_request(struct rpc_request *q, void *user)
     if (q->header.type == MSG_leader && msg_leader_decode(q->body, q->header.body_len, &asked) == 0 &&
         uuid_equal(uuid_from_bytes(asked.cluster), cluster))
         m->heard = asked.incarnation;
+    if (m->delay_ms)
+        usleep(m->delay_ms * 1000);
     if (m->silent || q->header.type == MSG_session_renew)
         list_push_back(&m->held, &q->link);
     else
@@ -522,4 +525,12 @@ TEST(no_flipped_bit_makes_another_incarnation_and_a_note_without_checksum_counts
     }
     ck_ok(ftruncate(fd, UUID_STRING + 2));
     ck_assert_uint_eq(rpc_heard_read(dir).incarnation, 2);
+}
+
+TEST(an_overloaded_leader_is_found_although_each_answer_takes_more_than_a_second)
+{
+    t.masters[1].delay_ms = 1200;
+    begin(1);
+    ck_assert(comes_true(is_found, 1));
+    end();
 }
