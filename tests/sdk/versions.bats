@@ -31,3 +31,10 @@ print(os.confstr("CS_GNU_LIBC_VERSION"), len(fs.cat("/a")))' "$PWD"/META-INF/nat
     PYTHONDONTWRITEBYTECODE='' "$OLD/bin/python" -m pytest -q --tb=short -p no:cacheprovider -o faulthandler_timeout=900 \
         "$CV_ROOT"/sdk/python/tests/{test_{files,fsspec,urls}.py,long/test_{tables,training,checkpoints}.py} 3>&-
 }
+
+@test "the wheel and the jar have our licence, and those of the libraries in them" {
+    for package in "$DIST"/*.{whl,jar}; do
+        run -0 jar tf "$package"
+        for name in curvine liburing isa-l xxhash yaml openssl; do has "/licenses/$name"; done
+    done
+}
