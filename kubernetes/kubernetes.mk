@@ -14,7 +14,8 @@ cv-kube: go-deps ## the CSI driver and the helpers of the chart, into build/kube
 
 image: cv-kube ## the image for all pods; as root (IMAGE=NAME:TAG; DEBS=DIR: of these packages for Debian 12, as any user)
 	$(if $(DEBS),,packaging/deps.sh lab && packaging/deb/build.sh bookworm)
-	kubernetes/build-image $(IMAGE) $(or $(DEBS),build/deb-bookworm) $(kube)/cv-kube
+	kubernetes/build-image $(IMAGE) $(or $(DEBS),build/deb-bookworm) $(kube)/cv-kube \
+	    $(BASE_IMAGE:%=--build-arg BASE=%)
 
 kubernetes-check: go-deps ## install what is needed, and run the CSI sanity suite, our tests of driver and chart, and the linters
 	@packaging/deps.sh all

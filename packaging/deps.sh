@@ -13,7 +13,7 @@ tables) kinds='tables' ;;
 lab) kinds='lab' ;;
 lab-all) kinds='lab|pack|sign' ;;
 kubernetes) kinds='lab|kube|image' ;;
-release) kinds='lib|tool|lab|sign|image' ;;
+release) kinds='lib|tool|lab|sign|image|wheel' ;;
 kernels) kinds='guest' ;;
 *) echo "usage: $0 build|check|all|java|gateway|tables|lab|lab-all|kubernetes|kernels|release" >&2; exit 2 ;;
 esac

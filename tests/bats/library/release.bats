@@ -44,7 +44,9 @@ setup_file() {
     program packaging/deb/build.sh "$(declare -f tiny_debs); tiny_debs \$1"
     program packaging/rpm/build.sh "$(declare -f tiny_rpm); tiny_rpm"
     program tests/kubernetes/install 'echo bin'
-    program bin/make 'mkdir -p build/portable/dist; touch build/portable/dist/curvine-{1.0-abi3.whl,hadoop-1.0.jar}'
+    program bin/micromamba '[ "$LACKS" != micromamba ]'
+    program bin/make '[ $1 != go-deps ] || exec test "$LACKS" != go
+        mkdir -p build/portable/dist; touch build/portable/dist/curvine-{1.0-abi3.whl,hadoop-1.0.jar}'
     program bin/buildah 'touch "$(cut -d: -f2 <<<"$4")"'
     program bin/helm 'touch "$3/curvine-${CHART:-1.0}.tgz"'
     git add .
@@ -112,7 +114,7 @@ own_apt() { # RELEASE
     for ending in deb rpm whl jar tar tgz; do has ".$ending: OK"; done
 }
 
-@test "a wrong key, a part of another version or a changed checkout makes no release" {
+@test "a wrong key, a missing tool, a part of another version or a changed checkout makes no release" {
     KEY=signer run -1 "$CHECKOUT/packaging/release/build"
     has "exists"
     git clone -q "$CHECKOUT" .
@@ -120,6 +122,7 @@ own_apt() { # RELEASE
         KEY=$key run -1 packaging/release/build
         has "gpg --list-secret-keys"
     done
+    for tool in micromamba go; do KEY=signer LACKS=$tool run -1 packaging/release/build; done
     [ ! -e build ]
     KEY=signer SUITES=bookworm RPMS=$RELEASE/yum CHART=0.9 run -1 packaging/release/build
     has "another version"
