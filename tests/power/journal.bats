@@ -26,9 +26,8 @@ cut_and_look() { # BIN N
         start proposer "$CV_TOOLS/cv-proposer" --socket "$PWD/sock" --cluster $CLUSTER --log oracle --window 16
         more_told 200
         power_cut disk proposer
-        until_ok 20 bash -c "! kill -0 ${started[journal]} 2>/dev/null" || return 9
-        stop journal KILL
         stop proposer KILL
+        journal_ends_at_next_write "$PWD/sock" "$(awk '$1 == "C" { n = $2 } END { print n }' oracle)" || return 9
         power_back disk
         cv-journal check -d disk/j || return 1
         cv-journal dump -d disk/j --json >dump || return 1

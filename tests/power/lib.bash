@@ -57,6 +57,15 @@ power_back() {
     mount -o loop "$BATS_TEST_TMPDIR/$1.img" "$BATS_TEST_TMPDIR/$1"
 }
 
+# The clients stop before the cut, so the journal may be idle and never touch its disk again. Give it an entry.
+journal_ends_at_next_write() { # SOCKET COMMITTED_INDEX
+    echo "C $2" >late
+    start late "$CV_TOOLS/cv-proposer" --socket "$1" --cluster "$CLUSTER" --log late
+    until_ok 20 gone "${started[journal]}" || return
+    stop late KILL
+    stop journal KILL
+}
+
 # bats' own teardown ends the processes first.
 eval "power_$(declare -f teardown)"
 teardown() {

@@ -53,9 +53,8 @@ cut_and_look() { # BIN N
         before=$(flushed)
         power_cut disk oracle
         stop oracle KILL
-        until_ok 20 bash -c "! kill -0 ${started[journal]} 2>/dev/null" || return 9
-        stop journal KILL
         stop master KILL
+        journal_ends_at_next_write "$PWD/journal.sock" "$before" || return 9
         power_back disk
         start journal "$1/cv-journal"
         start master "$1/cv-master"
