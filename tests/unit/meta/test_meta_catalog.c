@@ -92,7 +92,7 @@ static uint32_t entries_in_page(uint64_t inode)
 /* Returns the first. */
 static uint64_t list_directories(uint64_t parent, uint32_t count)
 {
-    static char texts[CATALOG_PAGE_INODES][8];
+    static char texts[CATALOG_PAGE_INODES][12];
     static struct meta_import_name names[CATALOG_PAGE_INODES];
     for (uint32_t i = 0; i < count; i++) {
         snprintf(texts[i], sizeof(texts[i]), "d%04u", i);
