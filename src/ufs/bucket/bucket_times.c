@@ -17,7 +17,7 @@
 #define HEADS_MAX       32 /* at a time */
 #define SETTLE_S        5
 #define WAYS            32u   /* in a table that is half full, one set in 8,000 overflows */
-#define HOST_BYTES_EACH 4096u /* so the table takes a 128th of the memory at most */
+#define HOST_BYTES_EACH 4096u /* the table takes up to a 128th of the memory, or 32 MiB */
 
 /* What is known of one version of an object. A set of WAYS follows one another; the last goes when another comes. */
 struct bucket_time {
@@ -109,7 +109,7 @@ static void note(struct bucket_job *j, struct bucket_time one)
         log_warn(
             0,
             "%s: this host remembers the metadata of about %llu objects. If more are in use, listings repeat their "
-            "HEADs. Give it more memory, or attach with attributes=none",
+            "HEADs. Give it more memory, or attach with attributes=none, which ignores modes and owners",
             j->op->ufs->uri, (unsigned long long)crowded);
 }
 
