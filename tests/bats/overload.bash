@@ -4,7 +4,6 @@
 
 terms() { cvc raft status --json | jq -ce '[.. | .term? // empty] | unique | select(length > 0)'; }
 resident_kib() { awk '/^VmHWM/ { print $2 }' "/proc/$1/status"; }
-other_client() { cv -c client.yaml --timeout $((30 * ${CV_PATIENCE:-1}))s "$@"; }
 
 overload() {
     local n=0 kind rate errors least terms leader before
@@ -18,8 +17,8 @@ overload() {
     started[writes]=$!
     while alive reads; do
         n=$((n + 1))
-        seq 5000 | other_client fs put - ":/$n"
-        other_client fs cat ":/$n" | cmp - <(seq 5000)
+        seq 5000 | cv -c client.yaml fs put - ":/$n"
+        cv -c client.yaml fs cat ":/$n" | cmp - <(seq 5000)
         sleep 0.5
     done
     wait "${started[reads]}"
