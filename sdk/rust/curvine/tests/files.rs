@@ -165,7 +165,14 @@ async fn futures_and_clients_may_be_dropped_in_flight() {
         let file = client.open(format!("{home}/old")).await.unwrap();
         start_and_drop(file.read_at(&mut vec![0; 300_000], 0));
         start_and_drop(client.open(&path));
-        start_and_drop(client.write(format!("{home}/never"), "x"));
+        let file = client.open_with(format!("{home}/never"), OpenOptions::new().unnamed()).await.unwrap();
+        start_and_drop(file.write_all_at(content.clone(), 0));
+        // One poll takes all steps of a write, if each answer comes before this thread looks for it.
+        start_and_drop(client.write(format!("{path}.perhaps"), "x"));
+    }
+    for round in 0..20 {
+        let found = other.read(format!("{home}/{round}.perhaps")).await.map_err(|error| error.kind());
+        assert!(matches!(found.as_deref(), Ok(b"x") | Err(ErrorKind::NotFound)), "{found:?}");
     }
     assert_eq!(other.metadata(format!("{home}/never")).await.unwrap_err().kind(), ErrorKind::NotFound);
 }
