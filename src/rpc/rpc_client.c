@@ -578,6 +578,14 @@ static void on_closed(struct rpc_conn *conn, int reason, void *user)
 
 static const struct rpc_conn_ops conn_ops = {.frame = on_frame, .closed = on_closed, .place = on_place};
 
+/* The steps of an attempt share one limit. If a step succeeds after that limit, the next one needs a new one. */
+static void begin_step(struct rpc_client *c, enum client_state step)
+{
+    c->state = step;
+    if (!loop_timer_running(&c->timer))
+        loop_timer_start(c->loop, &c->timer, clock_ns() + (c->options.connect_timeout_ms ?: 3000) * NS_PER_MS);
+}
+
 static void on_connected(struct io_op *op, int result)
 {
     struct rpc_client *c = container_of(op, struct rpc_client, io);
@@ -599,7 +607,7 @@ static void on_connected(struct io_op *op, int result)
     struct msg_hello hello;
     rpc_hello_fill(&c->options.self, &hello);
     hello.session = c->options.session;
-    c->state = CLIENT_GREETING;
+    begin_step(c, CLIENT_GREETING);
     struct frame_header header = {.type = MSG_hello, .incarnation = c->options.self.incarnation};
     c->reason[0] = '\0';
     result = rpc_handshake_connect(c->loop, c->conn, rpc_self_ring(&c->options.self), c->address, &header, &hello);
@@ -624,7 +632,7 @@ static void connect_resolved(struct rpc_client *c, int result)
         attempt_failed(c, result);
         return;
     }
-    c->state = CLIENT_CONNECTING;
+    begin_step(c, CLIENT_CONNECTING);
     io_connect(c->loop, &c->io, c->fd, &c->resolved.any, c->resolved.n, on_connected);
 }
 
@@ -637,9 +645,7 @@ static void on_timer(struct loop_timer *timer)
 {
     struct rpc_client *c = container_of(timer, struct rpc_client, timer);
     if (c->state == CLIENT_PAUSING) {
-        uint32_t limit = c->options.connect_timeout_ms ? c->options.connect_timeout_ms : 3000;
-        loop_timer_start(c->loop, &c->timer, clock_ns() + limit * NS_PER_MS);
-        c->state = CLIENT_RESOLVING;
+        begin_step(c, CLIENT_RESOLVING);
         int r = net_parse(c->detour[0] ? c->detour : c->address, c->options.default_port, &c->resolved);
         c->detour[0] = '\0';
         if (r == -EADDRNOTAVAIL) /* a name: ask DNS, which may take its time */
