@@ -23,7 +23,7 @@
 #define BATCH_FILES 32 /* whole files that share one synced batch */
 #define BATCH_STEPS 64 /* and then at the latest: whoever wants one of them waits */
 #define LOOK_MS     2  /* who waits for a long eviction goes on as soon as that has made room */
-#define LOOK_MAX_MS 64 /* but it looks less and less often: many waiters would take the processor from that eviction */
+#define LOOK_MAX_MS 64 /* but it looks less and less often */
 #define ROUNDS_MAX  8  /* one is a part, two find no cold chunk, two cool a chunk at 3, and the next takes it */
 
 struct pass {

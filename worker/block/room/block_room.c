@@ -7,18 +7,56 @@
 
 #define RESERVE_TRIES 8
 
-int block_room_reserve(struct block_store *s, uint64_t bytes, enum block_space_for what)
+struct waiter {
+    struct list link;
+    pthread_cond_t first;
+};
+
+static void await_turn(struct block_store *s, struct waiter *w)
 {
-    for (int tries = 0;; tries++) {
-        int r = block_space_try_reserve(s, bytes, what, tries > 0);
+    pthread_cond_init(&w->first, NULL);
+    pthread_mutex_lock(&s->lock);
+    list_push_back(&s->room_queue, &w->link);
+    while (s->room_queue.next != &w->link)
+        pthread_cond_wait(&w->first, &s->lock);
+    pthread_mutex_unlock(&s->lock);
+}
+
+static void end_turn(struct block_store *s, struct waiter *w)
+{
+    pthread_mutex_lock(&s->lock);
+    assert(s->room_queue.next == &w->link);
+    list_remove(&w->link);
+    if (!list_empty(&s->room_queue))
+        pthread_cond_signal(&list_entry(s->room_queue.next, struct waiter, link)->first);
+    pthread_mutex_unlock(&s->lock);
+    pthread_cond_destroy(&w->first);
+}
+
+/* Newcomers may take what an eviction frees, so this tries several times. */
+static int evict_and_reserve(struct block_store *s, uint64_t bytes, enum block_space_for what)
+{
+    for (int tries = 0; tries < RESERVE_TRIES; tries++) {
+        int r = block_space_missing(s, bytes) ? block_hand_make_room(s, bytes) : 0;
+        if (r < 0 && (r != -CV_BUSY || tries || what == BLOCK_SPACE_CLEAN))
+            return r;
+        r = block_space_try_reserve(s, bytes, what, true);
         if (r != -EAGAIN)
             return r;
-        r = tries < RESERVE_TRIES ? block_hand_make_room(s, bytes) : -CV_BUSY;
-        if (r == -CV_BUSY && what == BLOCK_SPACE_CLEAN)
-            return -CV_NO_SPACE;
-        if (r < 0 && (r != -CV_BUSY || tries))
-            return r;
     }
+    return -CV_BUSY;
+}
+
+int block_room_reserve(struct block_store *s, uint64_t bytes, enum block_space_for what)
+{
+    int r = block_space_try_reserve(s, bytes, what, false);
+    if (r != -EAGAIN)
+        return r;
+    struct waiter w;
+    await_turn(s, &w);
+    r = evict_and_reserve(s, bytes, what);
+    end_turn(s, &w);
+    return r == -CV_BUSY && what == BLOCK_SPACE_CLEAN ? -CV_NO_SPACE : r;
 }
 
 int block_store_make_room(struct block_store *s, uint64_t bytes)

@@ -36,9 +36,9 @@
  *   busy (file)           one thread creates, retires or empties the file
  *   loading               the row is being read
  *
- * Order: block busy, evict_lock, file busy, mark_lock, sync_lock, lock. A thread that evicts or has a file never waits
- * for a block: it tries and gives up. A state changes in memory when the index has it, except for dropped chunks: they
- * leave memory first.
+ * Order: block busy, room_queue, evict_lock, file busy, mark_lock, sync_lock, lock. A thread that evicts or has a file
+ * never waits for a block: it tries and gives up. A state changes in memory when the index has it, except for dropped
+ * chunks: they leave memory first.
  */
 #pragma once
 
@@ -132,6 +132,7 @@ struct block_store {
     uint64_t wanted;          /* written data waits for so much, which clean data may not take... */
     uint64_t wanted_until_ns; /* ...until then */
     uint64_t clean_news;      /* changes by which something may have become evictable */
+    struct list room_queue;   /* threads that found no room, oldest first; only the first evicts (block_room.c) */
 
     uint64_t seal_next, seal_limit;     /* next number; numbers below the limit may be given out */
     uint64_t id_next, id_end, id_limit; /* file ids that have their creating row: [next, end) */

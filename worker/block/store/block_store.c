@@ -303,6 +303,7 @@ static struct block_store *make_store(const struct block_store_options *o)
     list_init(&s->opened);
     list_init(&s->unsynced);
     list_init(&s->flowing);
+    list_init(&s->room_queue);
     pthread_mutex_init(&s->evict_lock, NULL);
     pthread_mutex_init(&s->mark_lock, NULL);
     pthread_mutex_init(&s->sync_lock, NULL);
