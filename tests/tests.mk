@@ -174,7 +174,7 @@ hdfs: all tools ## HDFS against Hadoop's own NameNodes, DataNode and HttpFS; nee
 	@$(run_alone) tests/clouds/hdfs/*.bats
 
 .PHONY: clouds clouds-model namesakes-jobs
-cloud_files := $(or $(T),stores appends rules credentials cluster publish connectors namesakes)
+cloud_files := $(or $(T),stores appends rules credentials cluster renewals publish connectors namesakes)
 clouds: all tools servers python-wheel $(if $(filter namesakes,$(cloud_files)),namesakes-jobs) ## Azure, Google and Alibaba against Azurite, fake-gcs-server and the makers' SDKs; needs npm and go (T=rules: one file)
 	@tests/clouds/install > /dev/null
 	@$(run_alone) $(cloud_files:%=tests/clouds/%.bats)

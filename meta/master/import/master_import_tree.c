@@ -52,6 +52,7 @@ struct renewal {
     bool plain, restores; /* as the attachment was at its beginning */
     struct list waiting;  /* listings, for the next page */
     uint64_t staleness_ns, began_ns, page_ns;
+    uint64_t gap_ns; /* since when we may have missed new keys between the last one and the next */
     uint64_t directories[FIRST_DIRECTORIES];
     uint64_t heads; /* its credit */
     struct ufs_op op;
@@ -94,7 +95,7 @@ static int level_open(struct renewal *t, struct text prefix)
     v->room = listed ? ENTRIES_MAX : IMPORT_NAMES;
     const bool is_wanted = v->inode && (listed || t->plain) && begins_before(t, prefix);
     if (is_wanted && (v->page = malloc(sizeof(*v->page))))
-        *v->page = (struct flat_page){.asked_ns = t->page_ns, .restores = t->restores};
+        *v->page = (struct flat_page){.asked_ns = t->gap_ns, .restores = t->restores};
     return buf_append(&v->prefix, prefix.p, prefix.n);
 }
 
@@ -129,6 +130,7 @@ static int take_key(struct ufs_op *op, const struct ufs_entry *e)
             break;
         r = level_open(t, (struct text){e->key.p, (uint32_t)(slash + 1 - e->key.p)});
     }
+    t->gap_ns = t->page_ns;
     return r;
 }
 
@@ -177,11 +179,13 @@ static void fail(struct renewal *t)
     t->state = FAILED;
 }
 
-/* A key of that directory that comes nevertheless is out of order. */
+/* A key of that directory that comes nevertheless is out of order. Its marker does not show that the listing is inside:
+ * "a/" may stand for Azure's folder "a", and then "a.txt" is still to come. */
 static int skip_unvisited(struct renewal *t)
 {
     const struct level *v = deepest(t);
-    if (!v || v->inode || !import_is_below(import_text(&t->cursor.last), import_text(&v->prefix)))
+    const struct text last = import_text(&t->cursor.last);
+    if (!v || v->inode || last.n == v->prefix.n || !import_is_below(last, import_text(&v->prefix)))
         return 0;
     t->cursor.token.n = 0;
     t->cursor.last.n = v->prefix.n;
@@ -232,6 +236,8 @@ static void page_ask(struct renewal *t)
     t->heads -= IMPORT_PAGE_HEADS;
     t->asking = true;
     t->page_ns = clock_ns();
+    if (!t->cursor.token.n) /* a token may name the key that was next when it was made, as Azure's does */
+        t->gap_ns = t->page_ns;
     t->op = (struct ufs_op){.deadline_ns = t->page_ns + PAGE_NS, .one_page = true, .cursor = &t->cursor};
     t->op.attributes = t->restores;
     t->op.heads_max = (uint32_t)min(t->heads, (uint64_t)IMPORT_PAGE_KEYS) + 1;

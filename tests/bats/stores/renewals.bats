@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Readers of a tree whose listings have expired. A program has listed it, so each directory on a path needs its listing.
-# run-bats: 85 s
+# run-bats: 100 s
 load ../lib
 load ../gateway
 load ../inventory
@@ -69,6 +69,65 @@ costs_twice_its_pages() {
     [ "$(stat -c %a m/set/{b,a}{29..10}/d{,/f} | xargs -n 2 | uniq)" = "700 600" ] # backwards, so that it is no walk
     counted | grep '^LIST ' | grep -qv delimiter
     [ "$(counted | grep -c '^HEAD .*/set/c/1')" -le $((40 * $(periods))) ]
+}
+
+# A new leader has no fresh listing. Four directories pay for the first page, and then the renewal waits for readers.
+begin_renewal() { # DIRECTORY...
+    kill_and_start master
+    count_anew
+    for name; do c fs ls ":/data/set/$name" >/dev/null; done
+    until_ok 20 has_flat_pages 1
+}
+
+has_flat_pages() { [ "$(counted | grep '^LIST ' | grep -cv delimiter)" = "$1" ]; }
+
+shows_the_store() {
+    awk -F'\t' '{ there[$1] = !/deleted/ } END { for (key in there) if (there[key]) print key }' keys | sort >stored
+    (cd m && find set -type f) | sort | diff stored -
+}
+
+@test "readers that wait for a page get the new objects although it fails, at once or after retries" {
+    printf '%s\n' set/d{10..49}/f{10..39} >keys # the first page ends in d43
+    listed
+    for refusal in 403 500; do
+        sed -i "s/\t.*//; s/\$/\t{\"size\": $refusal}/" keys
+        echo $refusal >refuse
+        c umount m
+        begin_renewal d{13..10}
+        c mount :/data m
+        [ "$(requests REFUSED)" = 0 ]
+        printf '%s\n' m/set/d{43..49}/f39 | timeout 60 xargs -P 7 -n 1 stat -c %s >sizes
+        [ "$(grep -cx $refusal sizes)" = 7 ]
+        [ "$(requests REFUSED)" -gt 0 ]
+        shows_the_store
+    done
+}
+
+# The witness is fresh, so only the renewal can bring its new object. It is the last whole directory of the page.
+import_next_page() { # EXPIRED WITNESS
+    echo "set/$2/witness" >>keys
+    stat "m/set/$1/f10" >/dev/null
+    until_ok 20 eval "c fs ls :/data/set/$2 | grep witness"
+}
+
+@test "a writer between two pages of a renewal loses no file, and gets no old one back" {
+    printf '%s\n' set/a{10..59}/f{10..29} set/b{10..99}/f{10..29} >keys # the first page ends before b10
+    touch storing
+    listed --rw --param attributes=none
+    begin_renewal b{99,59,58,10}
+    echo new >new
+    c fs put new :/data/set/b10/early
+    has_flat_pages 1
+    import_next_page b30 b58 # it ends inside b59
+
+    c fs rm :/data/set/b59/f10
+    for name in early f11; do c fs put new :/data/set/b59/$name; done
+    has_flat_pages 2
+    import_next_page b80 b99
+
+    shows_the_store
+    [ ! -e m/set/b59/f10 ]
+    for name in b10/early b59/{early,f11}; do cmp new "m/set/$name"; done
 }
 
 @test "cv top tells when the metadata of the objects does not fit into memory" {

@@ -74,6 +74,7 @@ class Blob:
         self.check(q)
         if q.query.get("comp") == "list" and q.gets_empty_page("marker"):
             return Answer(200, b"<EnumerationResults><Blobs/><NextMarker>empty</NextMarker></EnumerationResults>")
+        q.shorten_page("maxresults")
         self.check_data_lake(q)
         if "x-ms-copy-source" in q.headers:
             q.body = self.fetch_source(q)

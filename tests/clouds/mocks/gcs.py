@@ -51,6 +51,7 @@ class Gcs:
             return refusal(401, "authError")
         if "maxResults" in q.query and q.gets_empty_page("pageToken"):
             return json_answer({"kind": "storage#objects", "nextPageToken": "empty"})
+        q.shorten_page("maxResults")
         if q.method == "POST" and os.path.exists("hot"):
             os.remove("hot")
             return refusal(429, "rateLimitExceeded", "The object exceeded the rate limit for object mutation operations.")

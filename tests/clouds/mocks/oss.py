@@ -91,6 +91,7 @@ class Oss:
     def listing(self, q, objects):
         if q.gets_empty_page("continuation-token"):
             return document("ListBucketResult", KeyCount=0, IsTruncated="true", NextContinuationToken="empty")
+        q.shorten_page("max-keys")
         prefix, after, rows = q.query.get("prefix", ""), q.query.get("continuation-token", q.query.get("start-after", "")), {}
         for key, o in sorted(item for item in objects.items() if item[0].startswith(prefix)):
             if q.query.get("delimiter") and (slash := key.find("/", len(prefix))) >= 0:

@@ -2,7 +2,7 @@
 While the file "revoked" exists, no token holds. If the file "refuse" has "COUNT STATUS CODE", so many requests get that answer.
 While "sparse" exists, a listing begins with an empty page. While "humble" exists, the caller may not set owners, read ACLs or patch.
 While "no-acls" exists, it may not set ACLs. "of-data-lake" names a blob that Data Lake's API has made.
-While "versioning" exists, blobs have version ids.
+While "versioning" exists, blobs have version ids. While "short" exists, flat listings have pages of 20 keys.
 If "hot" exists, Google refuses one write for the limit of its name."""
 import argparse
 import http.server

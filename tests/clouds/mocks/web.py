@@ -39,6 +39,12 @@ class Request:
             return False
         return token not in self.query and os.path.exists("sparse")
 
+    def shorten_page(self, count):
+        """With the file "short", a page of a flat listing has at most 20 keys."""
+        if os.path.exists("short") and "delimiter" not in self.query and int(self.query.get(count, 0)) > 20:
+            self.target = self.target.replace(f"{count}={self.query[count]}", f"{count}=20")
+            self.query[count] = "20"
+
     def send(self, port):
         connection = http.client.HTTPConnection("127.0.0.1", port)
         connection.request(self.method, self.target, self.body or None, dict(self.headers))
