@@ -4,7 +4,9 @@ import contextlib
 import gc
 import os
 import signal
+import sys
 import threading
+import traceback
 
 import fsspec
 import pytest
@@ -12,17 +14,30 @@ import pytest
 import curvine
 
 
+def interrupt_a_wait(ended):
+    """An earlier signal would end the test's own code, and the package would never see it."""
+    def place():
+        frames = traceback.walk_stack(sys._current_frames()[threading.main_thread().ident])
+        return [frame for frame, _ in frames if frame.f_globals.get("__package__") == "curvine"]
+
+    before = None
+    while not ended.wait(0.1):
+        if (now := place()) and now == before:
+            return os.kill(os.getpid(), signal.SIGINT)
+        before = now
+
+
 @contextlib.contextmanager
 def ctrl_c():
     """The calls in it wait for an hour, so only the signal can end them."""
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
-    timer = threading.Timer(0.2, os.kill, (os.getpid(), signal.SIGINT))
+    ended = threading.Event()
     try:
         with pytest.raises(KeyboardInterrupt):
-            timer.start()
+            threading.Thread(target=interrupt_a_wait, args=[ended]).start()
             yield
     finally:
-        timer.cancel()
+        ended.set()
         signal.signal(signal.SIGINT, before)
 
 

@@ -2,11 +2,11 @@
 //! Clusters that are missing, silent or lose their leader. The tests take turns, since they stop daemons.
 mod common;
 
-use std::io::{ErrorKind, Write};
+use std::io::{self, ErrorKind, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Waker};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use common::{Finally, home, noise, run};
 use curvine::{Options, blocking};
@@ -16,8 +16,16 @@ fn turn() -> MutexGuard<'static, ()> {
     TURN.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-fn hasty() -> blocking::Client {
-    Options::new().timeout(Duration::from_secs(1)).connect_blocking().unwrap()
+/// Prepares a test with a client that waits for only a second. A busy machine may need several tries for that.
+fn hastily<T>(prepare: impl Fn(blocking::Client) -> io::Result<T>) -> T {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let is_late = |error: &io::Error| matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::HostUnreachable);
+    loop {
+        match Options::new().timeout(Duration::from_secs(1)).connect_blocking().and_then(&prepare) {
+            Err(error) if is_late(&error) && Instant::now() < deadline => println!("retrying: {error}"),
+            result => return result.unwrap(),
+        }
+    }
 }
 
 #[test]
@@ -38,8 +46,7 @@ fn a_wrong_cluster_is_named() {
 #[test]
 fn silent_masters_end_a_call_at_its_deadline() {
     let _turn = turn();
-    blocking::Client::connect().unwrap(); // waits for a leader
-    let client = hasty();
+    let client = hastily(Ok);
     let _resume = Finally(&["signal-daemon", "CONT", "cv-master"]);
     run(&["signal-daemon", "STOP", "cv-master"]);
     let error = client.create_dir_all(home()).unwrap_err();
@@ -67,22 +74,24 @@ fn the_error_of_a_write_is_never_lost() {
     let _turn = turn();
     log::set_logger(&LINES).unwrap();
     log::set_max_level(log::LevelFilter::Error);
-    let home = home();
-    blocking::Client::connect().unwrap().create_dir(&home).unwrap();
-    let client = hasty();
-    let [mut closed, mut dropped] = ["closed", "dropped"].map(|name| client.create(format!("{home}/{name}")).unwrap());
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-    let abandoned = runtime.block_on(client.to_async().create(format!("{home}/abandoned"))).unwrap();
-    let _resume = Finally(&["signal-daemon", "CONT", "cv-worker"]);
-    for file in [&mut closed, &mut dropped] {
-        file.write_all(&noise(100_000)).unwrap(); // from here on, writes are gathered
-    }
-    run(&["signal-daemon", "STOP", "cv-worker"]);
+    let (home, mut closed, dropped, abandoned, _resume) = hastily(|client| {
+        let home = home();
+        client.create_dir(&home)?;
+        let mut closed = client.create(format!("{home}/closed"))?;
+        let mut dropped = client.create(format!("{home}/dropped"))?;
+        let abandoned = runtime.block_on(client.to_async().create(format!("{home}/abandoned")))?;
+        let mut write = || [&mut closed, &mut dropped].into_iter().try_for_each(|file| file.write_all(&noise(100_000)));
+        write()?; // the worker reports its room, so the client gathers writes for a while
+        let resume = Finally(&["signal-daemon", "CONT", "cv-worker"]);
+        run(&["signal-daemon", "STOP", "cv-worker"]);
+        write()?;
+        Ok((home, closed, dropped, abandoned, resume))
+    });
 
     // Not at the end of the file, so the request itself fails, and nobody is there to see it.
     drop(std::pin::pin!(abandoned.write_all_at(noise(100_000), 1 << 20)).poll(&mut Context::from_waker(Waker::noop())));
-    closed.write_all(&noise(100_000)).unwrap();
-    dropped.write_all(&noise(100_000)).unwrap();
+    LINES.0.lock().unwrap().clear(); // those of earlier tries
     let first = closed.flush().unwrap_err().to_string();
     assert_eq!(closed.write(b"x").unwrap_err().to_string(), first);
     assert_eq!(closed.close().unwrap_err().to_string(), first);

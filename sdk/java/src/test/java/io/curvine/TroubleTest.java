@@ -16,6 +16,8 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.EnumSet;
 import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
@@ -40,6 +42,23 @@ public class TroubleTest extends InDirectory {
 
     private static IOException refusal(String uri, String... settings) {
         return assertThrows(IOException.class, () -> FileSystem.newInstance(URI.create(uri), Cluster.conf(settings)));
+    }
+
+    /** For the steps that must succeed under a short deadline. A busy machine may need several tries. */
+    private static <T> T inTime(Callable<T> step) throws Exception {
+        while (true) {
+            try {
+                return step.call();
+            } catch (SocketTimeoutException | ConnectException e) {
+                if (Thread.interrupted()) { // by the test's timeout
+                    throw e;
+                }
+            }
+        }
+    }
+
+    private static FileSystem connectHastily() throws Exception {
+        return inTime(() -> Cluster.connect("fs.cv.rpc_timeout_ms", "1000"));
     }
 
     @Test
@@ -93,7 +112,7 @@ public class TroubleTest extends InDirectory {
 
     @Test
     public void silentMastersEndACallAtItsDeadline() throws Exception {
-        try (FileSystem hasty = Cluster.connect("fs.cv.rpc_timeout_ms", "1000")) {
+        try (FileSystem hasty = connectHastily()) {
             Cluster.run("signal-daemon", "STOP", "cv-master");
             try {
                 assertThat(assertThrows(SocketTimeoutException.class, () -> hasty.mkdirs(new Path(home))))
@@ -106,9 +125,9 @@ public class TroubleTest extends InDirectory {
 
     @Test
     public void theErrorOfAWriteComesAgainUpToClose() throws Exception {
-        FileSystem hasty = Cluster.connect("fs.cv.rpc_timeout_ms", "1000");
-        FSDataOutputStream out = hasty.create(at("file"));
-        hasty.create(at("forgotten")).write(noise(100_000));
+        FileSystem hasty = connectHastily();
+        FSDataOutputStream out = inTime(() -> hasty.create(at("file-" + UUID.randomUUID())));
+        inTime(() -> hasty.create(at("forgotten-" + UUID.randomUUID()))).write(noise(100_000));
         Cluster.run("signal-daemon", "STOP", "cv-worker");
         try {
             out.write(noise(100_000));
