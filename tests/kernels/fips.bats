@@ -28,11 +28,15 @@ END
 }
 
 in_fips_mode() { OPENSSL_CONF=$BATS_FILE_TMPDIR/openssl.cnf "$@"; }
-c() { in_fips_mode cv --dir "$CLUSTER" "$@" 3>&-; }
+cv() { in_fips_mode command cv "$@"; }
 
 @test "the mode is in force" {
     in_fips_mode openssl sha256 /dev/null
     run ! in_fips_mode openssl md5 /dev/null
+    up
+    for daemon in journal master worker gateway; do
+        grep -z ^OPENSSL_CONF= "/proc/$(pid_of $daemon)/environ"
+    done
 }
 
 @test "a cluster with TLS seals the keys of a bucket, and uploads to it" {
