@@ -29,6 +29,11 @@ teardown() {
     prints 1 mounts
 }
 
+@test "the image has the daemons' home, and no systemd" {
+    prints 8995 k exec deploy/curvine-controller -- stat -c %u /var/lib/curvine
+    k exec deploy/curvine-controller -- test ! -e /lib/systemd/systemd
+}
+
 @test "two pods share a claim; others get it read-only, by subPath, and without root" {
     type_doc 'A claim' 1
     pod one shared
