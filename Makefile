@@ -11,7 +11,7 @@ WERROR  ?=
 ifeq ($(origin CC),default)
 CC := gcc
 endif
-# RocksDB has calls that its C interface lacks: meta/master/db/master_flush.cc. Nothing else is C++.
+# RocksDB has calls that its C interface lacks. Nothing else is C++.
 CXX     := $(if $(findstring clang,$(CC)),clang++,g++)
 # The compiler cache, if it is installed. CCACHE= builds without it.
 CCACHE  ?= $(shell command -v ccache)

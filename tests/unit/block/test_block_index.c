@@ -7,8 +7,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <rocksdb/c.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/error.h"
@@ -169,5 +171,37 @@ TEST(index_iterator_gives_all_rows_of_a_prefix_and_looks_at_no_others)
     ck_assert_uint_lt(rocksdb_perfcontext_metric(count, rocksdb_internal_delete_skipped_count), 10);
     rocksdb_perfcontext_destroy(count);
     rocksdb_set_perf_level(rocksdb_disable);
+    block_index_free(x);
+}
+
+TEST(a_disk_that_takes_no_writes_gives_errors_and_does_not_end_the_process)
+{
+    struct block_index *x;
+    struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();
+    const struct block_row_key key = row_key(0);
+    const char *path = index_path();
+    ck_ok(block_index_open(path, BLOCK_INDEX_CREATE, 1 << 20, &x));
+    block_batch_add(b, &key, 1);
+    ck_ok(block_index_write(x, b, false));
+
+    struct rlimit usual;
+    signal(SIGXFSZ, SIG_IGN);
+    getrlimit(RLIMIT_FSIZE, &usual);
+    setrlimit(RLIMIT_FSIZE, &(struct rlimit){1, usual.rlim_max}); /* no checks meanwhile: they write to a file */
+    const int written = block_index_write(x, b, false);
+    const int synced = block_index_sync(x);
+    const int written_again = block_index_write(x, b, true);
+    block_index_free(x);
+    const int opened = block_index_open(path, BLOCK_INDEX_OPEN, 1 << 20, &x);
+    setrlimit(RLIMIT_FSIZE, &usual);
+
+    ck_assert_int_eq(written, -EIO);
+    ck_assert_int_eq(synced, -EIO);
+    ck_assert_int_eq(written_again, -EIO);
+    ck_assert_int_eq(opened, -EIO);
+    uint64_t sum;
+    ck_ok(block_index_open(path, BLOCK_INDEX_OPEN, 1 << 20, &x));
+    ck_ok(block_index_get_sum(x, &key, &sum));
+    ck_assert_uint_eq(sum, 1);
     block_index_free(x);
 }

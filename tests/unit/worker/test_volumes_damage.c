@@ -22,7 +22,6 @@ static struct {
     {"written/*"},        {"segments/*", true},     {"bundles/*"},
     {"index/*.sst"},      {"index/*.log"},          {"index/CURRENT"},
     {"index/MANIFEST-*"}, {"index/IDENTITY", true}, {"index/OPTIONS-*", true},
-    {"index/LOG*", true},
 };
 
 static struct {

@@ -3,6 +3,7 @@
 
 #include <pthread.h>
 #include <rocksdb/c.h>
+#include <stdatomic.h>
 #include <string.h>
 
 #include "base/bound.h"
@@ -10,6 +11,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "rocks/rocks_error.h"
+#include "rocks/rocks_log.h"
 #include "rocks/rocks_table.h"
 #include "rocks/rocks_torn.h"
 #include "worker/block/disk/block_io.h"
@@ -20,6 +22,7 @@ struct block_index {
     rocksdb_cache_t *cache;
     rocksdb_readoptions_t *read, *read_memory;
     rocksdb_writeoptions_t *write;
+    atomic_int write_error;    /* stays: a RocksDB with assertions aborts in the sync of a log whose write has failed */
     pthread_mutex_t sync_lock; /* held across a sync; guards the two below */
     int sync_error;            /* stays: the kernel reports it only once */
     uint64_t synced;           /* changes up to this number are on disk */
@@ -49,6 +52,11 @@ static int take_error(char *text, const char *what)
         log_debug("block index: %s: %s", what, text);
     rocksdb_free(text);
     return r;
+}
+
+static void log_message(const char *line)
+{
+    log_debug("block index: %s", line);
 }
 
 /* A new file asks for rows that are not there. A filter answers that without a search of the memtable. C has no setter for it. */
@@ -82,9 +90,7 @@ static rocksdb_options_t *make_options(uint64_t cache_bytes, rocksdb_cache_t **r
     /* All of them: of a file that is not open, who must not block gets empty rows (#12443). */
     rocksdb_options_set_max_open_files(o, -1);
     rocksdb_options_set_skip_stats_update_on_db_open(o, 1);
-    rocksdb_options_set_keep_log_file_num(o, 2);
-    rocksdb_options_set_max_log_file_size(o, 4 << 20);
-    rocksdb_options_set_info_log_level(o, 2); /* warnings */
+    rocks_log_set(o, log_message);
 
     *ret_cache = rocks_cache_new(cache_bytes);
     rocks_table_set(o, *ret_cache);
@@ -256,8 +262,10 @@ static int sync_log(struct block_index *x)
     pthread_mutex_lock(&x->sync_lock);
     if (x->synced < wanted && !x->sync_error) {
         x->synced = block_index_sequence(x);
-        rocksdb_flush_wal(x->db, 1, &error);
-        x->sync_error = error ? take_error(error, "sync") : 0;
+        const int write_error = x->write_error;
+        if (!write_error)
+            rocksdb_flush_wal(x->db, 1, &error);
+        x->sync_error = error ? take_error(error, "sync") : write_error;
     }
     int r = x->sync_error;
     pthread_mutex_unlock(&x->sync_lock);
@@ -277,7 +285,12 @@ int block_index_write(struct block_index *x, struct block_batch *b, bool sync)
     }
     char *error = NULL;
     rocksdb_write(x->db, x->write, of(b), &error);
-    return error ? take_error(error, "write") : sync ? sync_log(x) : 0;
+    if (!error)
+        return sync ? sync_log(x) : 0;
+    r = take_error(error, "write");
+    if (r != -CV_BAD_CHECKSUM) /* a damaged table leaves the log intact */
+        x->write_error = r;
+    return r;
 }
 
 int block_index_sync(struct block_index *x)
