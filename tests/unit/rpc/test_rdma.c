@@ -3,6 +3,7 @@
  * RDMA between two loops, with libfabric's provider tcp. RDMA_ADDRESS=IP uses verbs on that address.
  * libfabric inside, so not for the thread sanitizer.
  */
+#include <pthread.h>
 #include <signal.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -327,11 +328,12 @@ static int find(enum rdma_provider provider)
 /* Each object of the library makes the next, down to the address vector, whose calls are counted. */
 static struct {
     typeof(fi_fabric) *open;
+    pthread_mutex_t lock; /* client and server share the tables below; the first one fills them */
     struct fi_ops_fabric *fabric, own_fabric;
     struct fi_ops_domain *domain, own_domain;
     struct fi_ops_av *av, own_av;
     _Atomic unsigned inserted, removed;
-} spy;
+} spy = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 static int spy_insert(struct fid_av *av, const void *address, size_t n, fi_addr_t *ret, uint64_t flags, void *context)
 {
@@ -348,10 +350,14 @@ static int spy_remove(struct fid_av *av, fi_addr_t *entries, size_t n, uint64_t 
 static int spy_av(struct fid_domain *domain, struct fi_av_attr *attr, struct fid_av **ret, void *context)
 {
     ck_ok(spy.domain->av_open(domain, attr, ret, context));
-    spy.av = (*ret)->ops;
-    spy.own_av = *spy.av;
-    spy.own_av.insert = spy_insert;
-    spy.own_av.remove = spy_remove;
+    pthread_mutex_lock(&spy.lock);
+    if (!spy.av) {
+        spy.av = (*ret)->ops;
+        spy.own_av = *spy.av;
+        spy.own_av.insert = spy_insert;
+        spy.own_av.remove = spy_remove;
+    }
+    pthread_mutex_unlock(&spy.lock);
     (*ret)->ops = &spy.own_av;
     return 0;
 }
@@ -359,9 +365,13 @@ static int spy_av(struct fid_domain *domain, struct fi_av_attr *attr, struct fid
 static int spy_domain(struct fid_fabric *fabric, struct fi_info *info, struct fid_domain **ret, void *context)
 {
     ck_ok(spy.fabric->domain(fabric, info, ret, context));
-    spy.domain = (*ret)->ops;
-    spy.own_domain = *spy.domain;
-    spy.own_domain.av_open = spy_av;
+    pthread_mutex_lock(&spy.lock);
+    if (!spy.domain) {
+        spy.domain = (*ret)->ops;
+        spy.own_domain = *spy.domain;
+        spy.own_domain.av_open = spy_av;
+    }
+    pthread_mutex_unlock(&spy.lock);
     (*ret)->ops = &spy.own_domain;
     return 0;
 }
@@ -369,9 +379,13 @@ static int spy_domain(struct fid_fabric *fabric, struct fi_info *info, struct fi
 static int spy_fabric(struct fi_fabric_attr *attr, struct fid_fabric **ret, void *context)
 {
     ck_ok(spy.open(attr, ret, context));
-    spy.fabric = (*ret)->ops;
-    spy.own_fabric = *spy.fabric;
-    spy.own_fabric.domain = spy_domain;
+    pthread_mutex_lock(&spy.lock);
+    if (!spy.fabric) {
+        spy.fabric = (*ret)->ops;
+        spy.own_fabric = *spy.fabric;
+        spy.own_fabric.domain = spy_domain;
+    }
+    pthread_mutex_unlock(&spy.lock);
     (*ret)->ops = &spy.own_fabric;
     return 0;
 }
