@@ -229,11 +229,28 @@ static void forget_answer(struct bucket_job *j)
     j->timed = j->is_folder = j->range_seen = j->misfit = false;
 }
 
+/* Moves the job to the newest parameters. Their store may not have learned yet that the account has folders, but the
+ * job's earlier requests have relied on that. false: the job cannot go on there. */
+static bool catch_up(struct bucket_job *j)
+{
+    const struct ufs *old = j->op->ufs;
+    const struct bucket *before = bucket_of(j);
+    ufs_catch_up(j->op);
+    struct bucket *b = bucket_of(j);
+    if (j->dialect != b->dialect)
+        return false;
+    if (!before->has_folders || b->has_folders)
+        return true;
+    b->has_folders = strcmp(before->place.base, b->place.base) == 0 && strcmp(before->place.path, b->place.path) == 0 &&
+                     strcmp(ufs_param(old, "directories"), ufs_param(j->op->ufs, "directories")) == 0;
+    return b->has_folders || !j->key_n || j->key[j->key_n - 1] != '/';
+}
+
 void bucket_job_send(struct bucket_job *j)
 {
-    ufs_catch_up(j->op);
+    const bool goes_on = catch_up(j);
     struct ufs *u = j->op->ufs;
-    if (j->dialect != bucket_of(j)->dialect) {
+    if (!goes_on) {
         snprintf(j->op->message, sizeof(j->op->message), "%.200s has changed its API meanwhile", u->uri);
         return bucket_job_end_later(j, -CV_UNREACHABLE);
     }
