@@ -60,9 +60,9 @@ uint64_t worker_dir_capacity(const struct worker_dir *d, const struct worker_opt
     return d->capacity_bytes ?: default_capacity(d->path, o->reserve_bytes);
 }
 
-uint64_t worker_dir_state_bytes(uint64_t capacity, const struct worker_options *o)
+uint64_t worker_dir_state_bytes(uint64_t capacity, uint32_t dir_count, const struct worker_options *o)
 {
-    const uint64_t share = host_defaults()->worker_state_bytes / max(o->dirs.n, 1u);
+    const uint64_t share = host_defaults()->worker_state_bytes / max(dir_count, 1u);
     const uint64_t useful = min(capacity / 32, UINT64_C(1) << 30); /* enough for files of 16 KiB */
     return max(o->state_bytes ?: min(share, useful), UINT64_C(64) << 20);
 }

@@ -36,5 +36,5 @@ int worker_dir_format(const struct worker_dir *d, struct uuid cluster, uint64_t 
 /* The size in its name, or else what its file system allows. */
 uint64_t worker_dir_capacity(const struct worker_dir *d, const struct worker_options *o);
 
-/* worker.state_bytes, or its default for a directory of this capacity. */
-uint64_t worker_dir_state_bytes(uint64_t capacity, const struct worker_options *o);
+/* worker.state_bytes, or its default for one of dir_count directories. */
+uint64_t worker_dir_state_bytes(uint64_t capacity, uint32_t dir_count, const struct worker_options *o);

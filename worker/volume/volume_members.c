@@ -213,6 +213,15 @@ static void close_store(struct volume *vol)
     block_store_free(store);
 }
 
+/* Another thread replaces worker.dirs at a reload, so this one must not read it. */
+static uint32_t count_named(struct worker_volumes *v)
+{
+    uint32_t count = 0;
+    volume_for_each (vol, v)
+        count += vol->named;
+    return count;
+}
+
 static int open_store(struct volume *vol)
 {
     struct worker_volumes *v = vol->all;
@@ -226,7 +235,7 @@ static int open_store(struct volume *vol)
         .dir_count = 1,
         .worker_id = v->identity.worker_id,
         .generations = v->generations,
-        .memory_bytes = worker_dir_state_bytes(vol->size, v->o.options),
+        .memory_bytes = worker_dir_state_bytes(vol->size, count_named(v), v->o.options),
         .index_cache_bytes = v->o.options->index_cache_bytes,
     };
     memcpy(o.cluster, v->identity.cluster, sizeof(o.cluster));
