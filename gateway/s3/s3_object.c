@@ -642,7 +642,11 @@ void object_prune(struct account *a, const char *top, const char *path)
         if (r < 0 || !S_ISDIR(q.attr.mode) || record_get(a, &q.attr, &arena, &record) < 0)
             return;
         const bool may_go = *record.tag ? equals(record.tag, TAG_IMPLICIT) : q.attr.flags & ATTR_IN_BUCKET;
-        if (!may_go || directory_prune(a->cv, above) < 0)
+        if (!may_go)
+            return;
+        /* The master lists a parent before its first change, and may find then that the directory is gone. */
+        r = directory_prune(a->cv, above);
+        if (r < 0 && !files_is_missing(r))
             return;
     }
 }

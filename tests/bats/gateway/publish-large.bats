@@ -168,3 +168,9 @@ keeps_markers() { # OPTION...
         getfacl -n "store$mode/f" | grep user:1234:r
     done
 }
+
+@test "the last key takes its directories with it, although nobody has listed them" {
+    s3_start_any data
+    attach --rw
+    attached unlisted_parents
+}
