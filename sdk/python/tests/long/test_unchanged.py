@@ -52,7 +52,7 @@ CELLS = {name: {"fsspec": by_fsspec, "gateway": by_gateway} for name, by_fsspec,
 @pytest.fixture(scope="module")
 def gateway(cluster, tmp_path_factory):
     key = tmp_path_factory.mktemp("gateway") / "key"
-    cluster.cv("auth", "add", "programs", "--role", "read-only", "--file", key)
+    cluster.cv("auth", "add", key.parent.name, "--role", "read-only", "--file", key)  # another name for each module
     access, secret = key.read_text().split()[-1].split(":")
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
