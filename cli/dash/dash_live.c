@@ -114,13 +114,15 @@ static void add_silence(const struct dash_live *l, struct rows *w)
 }
 
 /* A new leader begins without events and graphs, just when what led to its election matters. The last frame has them. */
-static void keep_the_past(struct dash_live *l, uint64_t term)
+static void keep_the_past(struct dash_live *l, struct row cluster)
 {
+    /* A leader of 0.4 gives only its term. */
+    const uint64_t leadership = row_number(cluster, F_leadership) ?: row_number(cluster, F_term);
     struct text rest = rows_bytes(&l->frame);
     unsigned count = 0;
-    if (term == l->term)
+    if (leadership == l->leadership)
         return;
-    l->term = term;
+    l->leadership = leadership;
     l->earlier_ms = l->frame_ms;
     rows_clear(&l->earlier);
     rows_clear(&l->earlier_trend);
@@ -158,7 +160,7 @@ static void make_frame(struct dash_live *l)
     struct rows *w = &l->frame;
     uint64_t wall_ms = clock_wall_ns() / NS_PER_MS;
     bool outdated = !l->news.error && strcmp(l->health, "DOWN") == 0;
-    keep_the_past(l, row_number(row_first(rows, ROW_CLUSTER), F_term));
+    keep_the_past(l, row_first(rows, ROW_CLUSTER));
     l->frame_ms = max(l->origin_ms + clock_ms(), l->frame_ms + 1);
     rows_clear(w);
     rows_add(w, ROW_VIEWER);

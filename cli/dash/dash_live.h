@@ -27,7 +27,7 @@ struct dash_live {
     const char *health; /* "OK", "DEGRADED", "DOWN"; "": not known */
     struct rows problems;
 
-    uint64_t term, earlier_ms;
+    uint64_t leadership, earlier_ms;
     struct rows earlier; /* events of earlier leaders, with their ages at earlier_ms */
     struct rows earlier_trend;
 };

@@ -6,6 +6,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "rpc/rpc_server.h"
 #include "meta/master/top/top_internal.h"
 
@@ -75,7 +76,9 @@ static void begin_term(struct top *t, uint64_t term, uint64_t now_ns)
     top_nodes_fini(&t->nodes);
     top_nodes_init(&t->nodes, now_ns);
     t->term = term;
-    t->nodes.events.serial = term << 32; /* cv top keeps those of earlier leaders */
+    /* cv top keeps the events of earlier leaders. The term does not tell them apart: a restarted master may keep it. */
+    t->leadership = (uint32_t)hash_u64(term + now_ns);
+    t->nodes.events.serial = (uint64_t)t->leadership << 32;
     t->ticks = t->watched_ns = t->masters.known_ns = 0;
     const struct top_node *self = term ? top_masters_self(t, now_ns) : NULL;
     if (!self)

@@ -52,7 +52,8 @@ struct top {
     struct loop_timer tick, patience;
     uint64_t watched_ns; /* when cv top last asked */
 
-    uint64_t term; /* that the aggregates belong to; 0: we do not lead */
+    uint64_t term;       /* that the aggregates belong to; 0: we do not lead */
+    uint32_t leadership; /* random, and new whenever they begin anew */
     struct top_nodes nodes;
     struct top_masters masters;
     struct reporter reporter;

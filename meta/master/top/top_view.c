@@ -69,6 +69,7 @@ static void write_cluster(struct top *t, uint64_t now_ns, struct rows *w)
     rows_add(w, ROW_CLUSTER);
     rows_text(w, F_leader, text_of(self ? self->name : ""));
     rows_number(w, F_term, t->term);
+    rows_number(w, F_leadership, t->leadership);
     rows_number(w, F_masters, masters.count);
     rows_number(w, F_masters_up, masters.up);
     rows_number(w, F_workers, workers.count);

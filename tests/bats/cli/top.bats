@@ -185,3 +185,11 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
     setpriv --reuid 65534 --regid 65534 --clear-groups "$CLUSTER/cv" -c "$CLUSTER/empty.yaml" --cluster "unix:$CLUSTER/run/master.sock" top --json >seen.json
     jq -e '.hot == [] and .cluster.clients >= 30' seen.json
 }
+
+@test "the screen keeps the events of a leader that restarts in its term" {
+    cluster_start
+    screen_up 120 30 cv --dir "$CLUSTER" top --interval 0.2 events
+    shows "master leads in term"
+    kill_and_start master
+    until_ok 20 lines_with "master leads in term" 2
+}
