@@ -93,8 +93,7 @@ static void explain(const struct node_set *s, const struct verdict *v)
     if (v->stops_worker && !v->workers_left)
         cli_say(s->cli, "no worker would be left\n");
     if (v->files)
-        cli_say(s->cli, "files would be unreadable\n  try: cv node drain HOST moves their data; cv sync flush saves "
-                        "what has a bucket\n");
+        cli_say(s->cli, "files would be unreadable\n  try: cv node drain HOST; for files of a bucket: cv sync flush\n");
     node_set_for_each (n, s)
         if (n->role != NODE_GATEWAY && !n->chosen && (n->absent || !n->up))
             cli_say(s->cli, "  " TEXT_FMT " is %s\n", TEXT_ARG(n->address),
