@@ -93,6 +93,8 @@ class Load:
             self.check_object(self.active.pop(stem))
             history.removed = True
             self.discard(history.path, rng)
+            if name == "replaced":
+                self.discard(history.path + ".tmp", rng)
         elif history.failed or history.begun > WRITES_MAX or len(history.states[-1]) > RECORDS_MAX:
             self.kept.append(self.active.pop(stem))
 
