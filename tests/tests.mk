@@ -76,7 +76,8 @@ san-build: load-build
 san: san-build ## unit tests and simulator under the address and undefined sanitizers, then unit tests under the thread sanitizer
 	@$(MAKE) --no-print-directory -j1 SAN=address,undefined unit sim-check
 	@$(MAKE) --no-print-directory -j1 SAN=thread unit $(if $(LONG),sim-check)
-san-long: ## the same with the slowest unit tests, more seeds, and the simulator under the thread sanitizer
+# The ordinary tests tell which ones the thread sanitizer can leave out.
+san-long: unit-build ## the same with the slowest unit tests, more seeds, and the simulator under the thread sanitizer
 	@$(MAKE) --no-print-directory LONG=1 san
 
 # RocksDB's idle threads never end: tests fork beside them, and need not wait for them at the exit. A child must keep their stacks
