@@ -53,7 +53,7 @@ counted() { # PASS COUNTER
     until_ok 20 grep -q ready far.log
     cv local up --capacity 8GiB 3>&-
     cv mount s3://data/tpch :/tpch "${s3_params[@]/#endpoint=*/endpoint=$far}"
-    cv mount --mode fs s3://data/out :/out "${s3_params[@]}"
+    cv mount --mode fs s3://data/out :/out "${s3_params[@]}" --param "aliases=$far"
     cv mount --mode scratch :/spill
     mkdir spill
     cv mount :/spill spill 3>&-
