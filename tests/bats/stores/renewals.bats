@@ -63,7 +63,7 @@ costs_twice_its_pages() {
     printf '%s\t{"size": 0}\n' set/{a,b}{10..29}/d/{,f} >keys
     listed --rw
     printf '%s\t{"time": 1804067200, "meta": {"mode": "33152"}}\n' set/{a,b}{10..29}/d/f set/c/{1000..1499} >new
-    printf '%s\t{"time": 1804067200, "size": 0, "meta": {"mode": "16832"}}\n' set/{a,b}{10..29}/d/ >>new
+    printf '%s\t{"time": 1804067200, "size": 0, "meta": {"mode": "16832", "uid": "'"$UID"'"}}\n' set/{a,b}{10..29}/d/ >>new
     mv new keys
     expire 3
     [ "$(stat -c %a m/set/{b,a}{29..10}/d{,/f} | xargs -n 2 | uniq)" = "700 600" ] # backwards, so that it is no walk
