@@ -510,6 +510,7 @@ static int begin(struct net_request *q)
     case MASTER_OP_attachment_remove:
     case MASTER_OP_writeback_list:
     case MASTER_OP_writeback_control:
+    case MASTER_OP_writeback_strays:
     case MASTER_OP_attachment_set:
     case MASTER_OP_trash_keep:
     case MASTER_OP_quota_set:

@@ -45,12 +45,15 @@ teardown_file() {
     theirs=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     cp -r "$CV_BIN" "$theirs/bin" # the clone may lie where only root may look
     cp "$CV_ROOT/LICENSE" "$theirs/"
+    mkdir "$theirs/store"
     chown -R nobody "$theirs"
     as() { setpriv --reuid=nobody --clear-groups "$theirs/bin/cv" --dir "$theirs/c" "$@"; }
     as local up 3>&-
     run -0 as fs put "$theirs/LICENSE" :/licence
     run -0 as fs ls :/ -o json
     [ "$(jq -r '.[0].owner' <<<"$output")" = nobody ]
+    as mount --mode fs "file://$theirs/store" :/s
+    as sync clean --yes :/s
     as local down
     rm -rf "$theirs"
 }
