@@ -40,8 +40,15 @@ type_in() {
     directly bash -euo pipefail typed.sh 3>&-
 }
 
+# With --rw, only new attributes of a directory that the bucket has may still be unsaved.
 chill() {
-    c umount --yes :/lake
+    local path change
+    c sync status --files :/lake >unsaved
+    while read -r path change _; do
+        [ "$change" = write ]
+        [ -d "$s3_data/${path#:/}" ]
+    done < <(tail -n +2 unsaved)
+    c umount --yes --wait :/lake
     c mount s3://lake :/lake "${s3_params[@]}" "$@"
 }
 
