@@ -4,5 +4,5 @@ rocks_pkgs := rocksdb
 # It derives from a class of RocksDB, whose release builds have no type information.
 $(O)/obj/src/rocks/rocks_log.o: cxxflags += -fno-rtti
 # Its inline functions replace those of the library, whose locks the thread sanitizer cannot see.
-# Clang checks C++ with a runtime that a C program does not link.
-$(O)/obj/src/rocks/rocks_log.o: cxxflags += -fno-sanitize=thread,undefined
+# Clang's check of function types needs a runtime that a C program does not link.
+$(O)/obj/src/rocks/rocks_log.o: cxxflags += -fno-sanitize=thread $(if $(findstring clang,$(CC)),-fno-sanitize=function)
