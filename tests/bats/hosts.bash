@@ -50,14 +50,10 @@ format_worker() {
     "${2:-$CV_BIN}/cv-worker" -c "n1/w$1.yaml" format --cluster "$CLUSTER" >/dev/null
 }
 
-has_beaten() { (($(metric "$1" heartbeats_total) >= $2)); }
-
-# With two heartbeats each worker has the latest map, or has asked for it.
 settle() {
-    local n beats=()
+    local n
     for n in "${!wport[@]}"; do until_ok 60 grep -q 'registered with' "w$n.log"; done
-    for n in "${!wport[@]}"; do beats[n]=$(metric "$n" heartbeats_total); done
-    for n in "${!wport[@]}"; do until_ok 20 has_beaten "$n" $((beats[n] + 2)); done
+    await_worker_map "${wport[@]}"
 }
 
 add_worker() {

@@ -213,9 +213,11 @@ master_metric() {
 }
 
 metric_of() {
-    local port
-    port=$(awk -v section="$1:" '/^[a-z]/ { here = $1 == section } here && $1 == "http_port:" { print $2 }' "$CLUSTER/curvine.yaml")
-    metric_at "$port" "$2"
+    metric_at "$(http_ports "$1" "$CLUSTER/curvine.yaml")" "$2"
+}
+
+http_ports() { # SECTION FILE...
+    awk -v section="$1:" '/^[a-z]/ { here = $1 == section } here && $1 == "http_port:" { print $2 }' "${@:2}"
 }
 
 # Prints nothing if nobody answers. Tests ask thousands of times, and curl takes ten times as long to start as awk.

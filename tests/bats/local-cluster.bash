@@ -12,6 +12,7 @@
 #   leading_master             1, 2 or 3; fails while a new leader is taking over
 #   leader_suffix              waits for it, and prints the end of its daemons' names: nothing, "-2" or "-3"
 #   set_master NAME VALUE      give all masters an option, and start the cluster again
+#   workers_know_each_other    waits for that; until then two workers may fetch the same data
 
 cluster_new() {
     CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
@@ -65,6 +66,24 @@ leader_suffix() {
     local n
     n=$(answer_of 20 leading_master) || return
     [ "$n" = 1 ] || echo "-$n"
+}
+
+has_beaten() { # PORT COUNT
+    [ "$(metric_at "$1" curvine_worker_heartbeats_total)" -ge "$2" ]
+}
+
+# After two more heartbeats each worker has the latest map of workers, or has asked for it.
+await_worker_map() { # PORT...
+    local port beats=()
+    for port; do beats[port]=$(metric_at "$port" curvine_worker_heartbeats_total); done
+    for port; do until_ok 20 has_beaten "$port" $((beats[port] + 2)); done
+}
+
+workers_know_each_other() {
+    local ports
+    mapfile -t ports < <(http_ports worker "${CLUSTER:-c}"/{curvine,worker-*}.yaml)
+    [ "${#ports[@]}" -gt 1 ]
+    await_worker_map "${ports[@]}"
 }
 
 set_master() {

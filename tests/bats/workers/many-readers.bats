@@ -219,7 +219,7 @@ has_fed() { (($(feeds "$1") >= $2)); }
         for pid in "${readers[@]}"; do wait "$pid"; done
         [ "$(metric "${tree[1]}" peer_failures_total)" = "$failures" ]
         start_worker "$owner"
-        until_ok 20 has_beaten "$owner" 2
+        until_ok 20 has_beaten "${wport[$owner]}" 2
         settle
     done
 }
