@@ -16,8 +16,10 @@ count_anew() {
     wc -l <inventory.log >counted
 }
 
+# In a writable attachment, timers make the master look for stray staging keys, and the gateway for expired uploads.
+# Those requests can come at any moment, so one of each does not count.
 counted() {
-    tail -n +$(($(<counted) + 1)) inventory.log
+    tail -n +$(($(<counted) + 1)) inventory.log | awk '!/\.curvine-(staging-|uploads|uploads%2F)$/ || seen[$1, $3]++'
 }
 
 requests() { # KIND
