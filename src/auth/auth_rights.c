@@ -40,6 +40,12 @@ bool auth_has_row(uint16_t type)
     return row_of(type).scope != SCOPE_NO_ROW;
 }
 
+bool auth_has_admin_row(uint16_t type)
+{
+    const struct row row = row_of(type);
+    return row.scope != SCOPE_NO_ROW && row.who == WHO_ADMIN;
+}
+
 enum auth_need auth_need_of(uint16_t type)
 {
     return row_of(type).need;

@@ -53,5 +53,6 @@ enum auth_need {
 enum auth_need auth_need_of(uint16_t type);
 
 bool auth_has_row(uint16_t type);
+bool auth_has_admin_row(uint16_t type);
 /* Is this error a refusal by keys or rights? */
 bool auth_is_refusal(int error);

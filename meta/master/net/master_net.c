@@ -496,6 +496,19 @@ static bool needs_administrator(const struct net_request *q)
     return q->op == MASTER_OP_writeback_control && (m->command == WRITEBACK_PAUSE || m->command == WRITEBACK_RESUME);
 }
 
+/* The core knows no administrator but root, so every administrator counts as root in these requests. */
+static bool is_administrative(const struct net_request *q)
+{
+    switch (q->op) {
+    case MASTER_OP_writeback_list:
+    case MASTER_OP_writeback_control:
+    case MASTER_OP_job_put:
+    case MASTER_OP_job_list:
+    case MASTER_OP_job_page: return true; /* other users may send these too, for their own files and jobs */
+    default: return auth_has_admin_row(q->rpc->header.type);
+    }
+}
+
 /* Decoded, and it may speak for whom it does: on its way. */
 static int begin(struct net_request *q)
 {
@@ -503,42 +516,15 @@ static int begin(struct net_request *q)
     if (needs_administrator(q) && holder_is_key(q->base.meta.rights.holder) &&
         rpc_peer_principal(q->rpc->peer)->role != AUTH_ADMIN)
         return -CV_KEY_TOO_WEAK;
-    switch (q->op) {
-    case MASTER_OP_fsck_scan:
-    case MASTER_OP_fsck_repair:
-    case MASTER_OP_attachment_add:
-    case MASTER_OP_attachment_remove:
-    case MASTER_OP_writeback_list:
-    case MASTER_OP_writeback_control:
-    case MASTER_OP_writeback_strays:
-    case MASTER_OP_attachment_set:
-    case MASTER_OP_trash_keep:
-    case MASTER_OP_quota_set:
-    case MASTER_OP_worker_duty:
-    case MASTER_OP_worker_blocks:
-    case MASTER_OP_stop_check:
-    case MASTER_OP_evict:
-    case MASTER_OP_repair_scan:
-    case MASTER_OP_replica_accept:
-    case MASTER_OP_grants_renew:
-    case MASTER_OP_move_begin:
-    case MASTER_OP_move_end:
-    case MASTER_OP_attachment_update:
-    case MASTER_OP_job_put:
-    case MASTER_OP_job_list:
-    case MASTER_OP_job_page:
-    case MASTER_OP_record_put:
-    case MASTER_OP_record_delete:
-    case MASTER_OP_record_get:
-    case MASTER_OP_record_list:
-    case MASTER_OP_upgrade:
+    if (is_administrative(q)) {
         if (master_peer_may_administer(rpc_peer_user(q->rpc->peer), caller) ||
             rpc_peer_principal(q->rpc->peer)->role == AUTH_ADMIN)
             caller->uid = 0;
         master_trail_note(q);
-        if (q->op == MASTER_OP_attachment_add || q->op == MASTER_OP_attachment_update)
-            return q->base.meta.rights.subtree ? look_before_preflight(q) : preflight(q);
-        break;
+    }
+    switch (q->op) {
+    case MASTER_OP_attachment_add:
+    case MASTER_OP_attachment_update: return q->base.meta.rights.subtree ? look_before_preflight(q) : preflight(q);
     case MASTER_OP_capability: {
         int r = master_keys_begin_capability(q->net, &q->base.meta, &q->id_map);
         if (r < 0)

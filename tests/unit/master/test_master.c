@@ -3,8 +3,13 @@
 #include "tests/unit/master/master_test.h"
 
 #include <grp.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
+
+#include "auth/auth_rights.h"
+#include "meta/meta.h"
+#include "wire/meta_flags.h"
 
 TEST(master_serves_a_name_space)
 {
@@ -313,6 +318,47 @@ TEST(master_lets_local_users_speak_for_themselves_only)
     waitpid(pid, &status, 0);
     ck_assert_int_eq(status, 0);
     cluster_fini(&k);
+}
+
+/* Send a request that has nothing but its head. */
+static int ask_empty_as(struct caller *c, uint16_t type, uint32_t uid)
+{
+    union meta_message m;
+    memset(&m, 0, sizeof(m));
+    m.head = head_of(c, 0);
+    m.head.uid = uid;
+    return finish(ask(c, type, &m));
+}
+
+TEST(master_lets_its_own_user_administer_like_root)
+{
+#define OP(name, class, once) MSG_##name,
+    static const uint16_t types[] = {META_OPS_(OP)};
+#undef OP
+    const struct auth_principal admin = {.role = AUTH_ADMIN}, writer = {.role = AUTH_READ_WRITE};
+    const uid_t before = geteuid(), owner = before ?: 65534, stranger = owner - 1;
+    ck_assert_int_eq(chown(unit_tempdir(), owner, (gid_t)-1), 0);
+    ck_assert_int_eq(seteuid(owner), 0);
+    struct cluster k;
+    cluster_init(&k);
+    cluster_start(&k);
+    for (size_t i = 0; i < array_size(types); i++) {
+        if (auth_permits(&admin, types[i]) < 0 || auth_permits(&writer, types[i]) == 0)
+            continue;
+        int of_root = ask_empty_as(k.c, types[i], 0), of_owner = ask_empty_as(k.c, types[i], owner);
+        int of_stranger = ask_empty_as(k.c, types[i], stranger);
+        ck_assert_msg(of_root != -EPERM && of_owner == of_root && of_stranger == -EPERM,
+                      "%s: root got %d, the master's user %d, another user %d", message_name(types[i]), of_root,
+                      of_owner, of_stranger);
+    }
+    const struct msg_setattr m = {.head = {.session = k.c->session, .slot = 1, .sequence = 1, .uid = owner},
+                                  .inode = META_ROOT,
+                                  .valid = SETATTR_UID,
+                                  .uid = stranger};
+    ck_assert_int_eq(finish(ask(k.c, MSG_setattr, &m)), -EPERM); /* for files it stays an ordinary user */
+    cluster_fini(&k);
+    ck_assert_int_eq(seteuid(before), 0);
+    ck_assert_int_eq(prctl(PR_SET_DUMPABLE, 1), 0); /* seteuid() has cleared it, and the leak sanitizer needs it */
 }
 
 TEST(master_stops_although_nothing_is_committed_any_more)
