@@ -31,6 +31,7 @@ load ../advice
     raised REPLICAS_MISSING
     run -3 c node ok-to-stop "$(id_of 1)"
     has "files would be unreadable"
+    has "try: cv --dir $CLUSTER node drain HOST; for files of a bucket: cv --dir $CLUSTER sync flush"
     c node ok-to-stop "$(id_of 2)"
     mv "$(dir_of 1)" "$CLUSTER/away-too"
     until_ok 20 eval 'c node ok-to-stop "$(id_of 2)" 2>&1 | grep "files would be unreadable"'
