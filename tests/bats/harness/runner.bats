@@ -38,6 +38,15 @@ first_time() { # COMMAND
     lacks flaky:
 }
 
+@test "a signal during the second run leaves no directory behind" {
+    write_tests inner.bats '"hangs" { if mkdir "$HERE/failed"; then false; fi; echo "$CV_BATS_RUN" >"$HERE/directory"; sleep 1234; }'
+    start runner env -u BATS_RUN_TMPDIR HERE="$PWD" "$CV_ROOT/tests/run-bats" --again inner.bats
+    until_ok 20 test -s directory
+    stop runner
+    [ "$stopped" = 143 ]
+    [ ! -e "$(cat directory)" ]
+}
+
 @test "wrong bytes, lost data and a sanitizer report get no second run" {
     local command
     for command in 'cmp <(echo a) <(echo b)' 'cmp -s <(echo ab) <(printf a)' '[ "$(cat /dev/null)" = written ]' \
