@@ -6,10 +6,6 @@ load ../bats/gateway
 
 LIMIT=128 # MiB, and values
 
-kill_daemon() { # NAME N
-    kill -9 "$(c local status -o json | jq -r "[.[] | select(.daemon | startswith(\"cv-$1\"))][$2 - 1].pid")"
-}
-
 evicting_worker() {
     local pid port
     for pid in $(c local status -o json | jq -r '.[] | select(.daemon | startswith("cv-worker")).pid'); do
@@ -27,7 +23,7 @@ missed() {
 }
 
 begin() {
-    c local up --masters 3 --workers 4 --capacity 128MiB
+    cluster_start --masters 3 --workers 4 --capacity 128MiB
     mkdir models
     head -c 32M /dev/urandom >models/model
     c mount "file://$PWD/models" :/models
@@ -61,6 +57,7 @@ finish() {
     until_ok 120 missed $((2 * LIMIT))
     kill -9 "$(evicting_worker)"
     until_ok 120 missed $((3 * LIMIT))
-    kill_daemon master "$(leading_master)"
+    suffix=$(leader_suffix)
+    kill_daemon "master$suffix"
     finish
 }
