@@ -27,7 +27,7 @@ def counters():
 
 
 def kill_at_next_read(before):
-    while counters() == before:
+    while counters()["read_bytes"] == before["read_bytes"]:
         time.sleep(0.01)
     subprocess.run(["signal-daemon", "KILL", "cv-"], check=True)
 
@@ -35,10 +35,11 @@ def kill_at_next_read(before):
 def run_queries(name):
     with zipfile.ZipFile(sys.argv[1]) as jar:
         for number in map(int, os.environ.get("QUERIES", "").split() or range(1, 23)):
-            killer = threading.Thread(target=kill_at_next_read if (name, number) == ("stopped", 9) else id, args=[counters()])
+            killer = threading.Thread(target=kill_at_next_read if (name, number) == ("stopped", 9) else id, args=[counters()], daemon=True)
             killer.start()
             rows = spark.sql(jar.read(f"tpch/q{number}.sql").decode()).collect()
-            killer.join()
+            killer.join(300)
+            assert not killer.is_alive(), "the query read nothing through the cache"
             yield from sorted(f"{number} {tuple(row)}\n" for row in rows)
 
 
