@@ -68,6 +68,13 @@ static bool doubts_keys(const struct bucket_job *j)
     return !*j->code || bucket_code_of(j)->flags & BUCKET_BAD_KEYS;
 }
 
+/* Given keys may have been replaced a moment ago, and then lost their rights. Returns true if the job waits to hear of that. */
+static bool waits_for_newer_keys(struct bucket_job *j)
+{
+    struct keyring *keys = &bucket_of(j)->keys;
+    return j->http.status == 403 && !keys->source && keyring_refused(keys, &j->keys);
+}
+
 /* ---- again? ---- */
 
 static void send_again(struct bucket_job *j)
@@ -505,6 +512,8 @@ static void on_answer(struct ufs_http_request *q)
         return;
     if (r < 0 && !j->op->message[0] && !(ok && j->kind == BUCKET_VERSIONING))
         bucket_explain(j);
+    if (r == -EACCES && waits_for_newer_keys(j))
+        return;
     bucket_job_end(j, r < 0 ? r : 0);
 }
 

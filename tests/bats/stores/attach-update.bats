@@ -70,6 +70,25 @@ reader() { # FIRST STEP
     [ -z "$(uniq -d fetched)" ]
 }
 
+@test "readers notice nothing if the old keys stay valid, and only lose their rights" {
+    s3_start data
+    for name in one two three; do echo $name | s3_put data $name -; done
+    for name in u0 u1; do s3_admin create-user --access $name --secret of-$name --role user; done
+    s3_admin change-bucket-owner --bucket data --owner u0
+    cluster_start --capacity 1GiB
+    set_master worker_down_ms "5m\n  worker_heartbeat_ms: 1m" # no heartbeat brings the new keys
+    c mount s3://data :/s "${s3_params[@]:0:4}" --param access_key=u0 --param secret_key=of-u0 --param max_staleness=never
+    c fs ls :/s
+    [ "$(c fs cat :/s/one)" = one ]
+    s3_admin change-bucket-owner --bucket data --owner u1
+    c mount update :/s --param access_key=u1 --param secret_key=of-u1
+    [ "$(c fs cat :/s/two)" = two ]
+
+    s3_admin change-bucket-owner --bucket data --owner u0
+    run -1 c fs cat :/s/three
+    has EACCES
+}
+
 @test "cv mount update changes what is given, keeps the rest, and refuses what the bucket refuses" {
     s3_start data
     echo one | s3_put data d/one -
