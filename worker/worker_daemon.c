@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "attachment/attachment_replicas.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/host.h"

@@ -15,7 +15,7 @@
 #include "attachment/attachment_owner.h"
 #include "attachment/attachment_prefetch.h"
 #include "attachment/attachment_staleness.h"
-#include "wire/replica.h"
+#include "attachment/attachment_replicas.h"
 #include "attachment/store_name.h"
 #include "attachment/store_usage.h"
 #include "attachment/tier.h"

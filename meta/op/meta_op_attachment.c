@@ -12,7 +12,7 @@
 #include "meta/step/meta_eviction.h"
 #include "meta/step/meta_quota.h"
 #include "meta/step/meta_step.h"
-#include "wire/replica.h"
+#include "attachment/attachment_replicas.h"
 #include "meta/step/meta_trash.h"
 #include "meta/op/meta_op_access.h"
 #include "meta/writeback/writeback.h"

@@ -11,6 +11,7 @@
 #include "meta/format/meta_format.h"
 #include "attachment/attachment_writeback.h"
 #include "attachment/attachment_owner.h"
+#include "attachment/attachment_replicas.h"
 #include "wire/replica.h"
 
 struct registry_row {

@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "wire/message.h"
-#include "wire/replica.h"
+#include "attachment/attachment_replicas.h"
 
 #define EVICT_MIN_BYTES (1u << 20)
 #define TTL_MIN_MS      1000ull

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Values in the fields of messages_replica.def, and the parameters of attachments for replicas. Values are retired, never reused. */
+/* Values in the fields of messages_replica.def. Values are retired, never reused. */
 #pragma once
 
-#include "base/text.h"
+#include <stdbool.h>
 
 #ifndef REPLICA_MUTANT
 #define REPLICA_MUTANT(name) false /* tests/unit/meta/test_replica_sim.c breaks one rule at a time */
@@ -54,16 +54,3 @@ enum repair_flag {
 
 #define SCRUB_KEY   "scrub"   /* of the record of the kind REPLICAS that holds a scrub_order */
 #define DEFAULT_KEY "default" /* of the one that says that the cluster began with replicas */
-
-struct attachment_replicas {
-    uint8_t count; /* 0: as the cluster */
-    bool later;    /* writers make one replica, and repair adds the others */
-};
-
-static inline bool attachment_is_replica_param(struct text name)
-{
-    return text_equal(name, TEXT("replicas")) || text_equal(name, TEXT("copy"));
-}
-
-/* Take one parameter. Returns 1 if it is "replicas" or "copy", else 0. Errors: -EINVAL. */
-int attachment_replicas_set(struct attachment_replicas *r, struct text name, struct text value);

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "attachment/attachment_replicas.h"
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"

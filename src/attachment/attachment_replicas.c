@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/replica.h"
+#include "attachment/attachment_replicas.h"
 
 #include <errno.h>
+
+#include "wire/replica.h"
 
 int attachment_replicas_set(struct attachment_replicas *r, struct text name, struct text value)
 {

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The attachment parameters replicas and copy: how many replicas a written block gets, and when. */
+#pragma once
+
+#include "base/text.h"
+
+struct attachment_replicas {
+    uint8_t count; /* 0: as the cluster */
+    bool later;    /* writers make one replica, and repair adds the others */
+};
+
+static inline bool attachment_is_replica_param(struct text name)
+{
+    return text_equal(name, TEXT("replicas")) || text_equal(name, TEXT("copy"));
+}
+
+/* Take one parameter. Returns 1 if it is "replicas" or "copy", else 0. Errors: -EINVAL. */
+int attachment_replicas_set(struct attachment_replicas *r, struct text name, struct text value);
