@@ -15,14 +15,21 @@
 #define ID_UNKNOWN    65534u /* what a client sees of an id that its map lacks */
 
 enum id_kind { ID_USER = 1, ID_GROUP = 2 };
+enum id_side { ID_CLIENT, ID_CLUSTER };
+
+struct id_range {
+    uint8_t kind;
+    uint32_t first[2], count; /* by side */
+};
+
+uint32_t id_map_count(struct text map);
+struct id_range id_map_at(struct text map, uint32_t index);
 
 /* False: the map lacks it, and *ret is not touched. */
 bool id_map_to_cluster(struct text map, enum id_kind kind, uint32_t id, uint32_t *ret);
 bool id_map_to_client(struct text map, enum id_kind kind, uint32_t id, uint32_t *ret);
 
-/* Add the ranges "CLIENT:CLUSTER:COUNT[,...]". Errors: -EINVAL; -EEXIST two overlap; -E2BIG too many; -ENOMEM. */
-int id_map_parse(struct buf *map, enum id_kind kind, const char *text);
-/* Append the ranges of one kind in that form. Errors: -ENOMEM. */
-int id_map_format(struct text map, enum id_kind kind, struct buf *out);
+/* UINT32_MAX is no id. Errors: -EINVAL; -EEXIST two overlap; -E2BIG too many; -ENOMEM. */
+int id_map_add(struct buf *map, const struct id_range *r);
 /* A kind without ranges gets those of the other. Errors: -ENOMEM. */
 int id_map_complete(struct buf *map);

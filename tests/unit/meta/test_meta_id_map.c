@@ -2,6 +2,7 @@
 /* A key with an id map: its clients' users 0 to 999 are 100000 and up, and their groups 200000 and up. */
 #include "tests/unit/meta/meta_rig.h"
 
+#include "auth/id_map_text.h"
 #include "wire/meta_flags.h"
 
 enum { USERS = 100000, GROUPS = 200000, ANONYMOUS = 777, FOREIGN = 5000 };

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "auth/id_map_text.h"
 #include "base/cleanup.h"
 #include "tests/unit/unit.h"
 #include "wire/id_map.h"

@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The id map of a key as people write it. */
+#pragma once
+
+#include "wire/id_map.h"
+
+/* Add the ranges "CLIENT:CLUSTER:COUNT[,...]". Errors: -EINVAL; -EEXIST two overlap; -E2BIG too many; -ENOMEM. */
+int id_map_parse(struct buf *map, enum id_kind kind, const char *text);
+/* Append the ranges of one kind in that form. Errors: -ENOMEM. */
+int id_map_format(struct text map, enum id_kind kind, struct buf *out);
