@@ -248,6 +248,7 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
     if (r < 0 && answer.reason.n) { /* the store's words, or the master's: they name the call and the fix */
         print_text(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(answer.reason),
                    failure_name(r), attachment_refusal_outcome(answer.reason));
+        attachment_refusal_advise(&a->params, answer.reason);
         advise_on_directory(cli, a->uri, r);
         return CLI_FAILED;
     }

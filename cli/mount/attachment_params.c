@@ -280,6 +280,37 @@ const char *attachment_refusal_outcome(struct text reason)
                : "nothing was changed";
 }
 
+void attachment_refusal_advise(const struct attachment_params *p, struct text reason)
+{
+    /* As src/ufs says them. The first match counts. */
+    static const struct {
+        const char *advice, *parameter;
+    } mistakes[] = {
+        {"check access_key, secret_key, region and the policy"},
+        {"check access_key", "access_key"},
+        {"check secret_key", "secret_key"},
+        {"check session_token", "session_token"},
+        {"check account and key", "account_key"},
+        {"check account and account_key", "account_key"},
+        {"check the credentials, and that the account's firewall admits this host"},
+        {"check the credentials", "credentials_json"},
+        {"check the bucket's name, or create it"},
+        {"check the container's name, or create it"},
+        {"check endpoint and that the service runs"},
+    };
+    for (size_t m = 0; m < array_size(mistakes); m++) {
+        if (!memmem(reason.p, reason.n, mistakes[m].advice, strlen(mistakes[m].advice)))
+            continue;
+        const char *from = NULL;
+        for (uint32_t i = 0; mistakes[m].parameter && i < p->n; i++)
+            if (strcmp(p->name[i], mistakes[m].parameter) == 0)
+                from = p->from[i];
+        print_text(stderr, "  try: %s%s%s; then repeat this command\n", mistakes[m].advice, from ? ", taken from " : "",
+                   from ?: "");
+        return;
+    }
+}
+
 int attachment_uri_check(const char *uri, char *scheme, size_t scheme_size, char *why, size_t size)
 {
     size_t n = strcspn(uri, ":");

@@ -67,8 +67,10 @@ int attachment_uri_check(const char *uri, char *scheme, size_t scheme_size, char
 /* A name for the attachment from the URI: its last path component, or the bucket: "s3://bucket/a/b/" is "b". -EINVAL: none. */
 int attachment_uri_name(const char *uri, char *out, size_t size);
 
-/* The last line of a refusal, which has the store's reason. */
+/* The line after a refusal, which has the store's reason. */
 const char *attachment_refusal_outcome(struct text reason);
+/* A reason has its advice after a URL and the store's own words. For the common mistakes, repeat it on a line of its own. */
+void attachment_refusal_advise(const struct attachment_params *p, struct text reason);
 
 /* Would they make an attachment evict that has these parameters, and does not? */
 struct wire_list;

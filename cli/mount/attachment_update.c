@@ -158,6 +158,7 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
     if (r < 0 && answer.reason.n) {
         print_text(stderr, "cv %s: " TEXT_FMT ": " TEXT_FMT " (%s)\n  %s\n", cli->command->name, TEXT_ARG(m->uri),
                    TEXT_ARG(answer.reason), failure_name(r), attachment_refusal_outcome(answer.reason));
+        attachment_refusal_advise(p, answer.reason);
         return CLI_FAILED;
     }
     if (flags & ATTACHMENT_WRITEBACK && (r == -ETXTBSY || r == -CV_DIRTY || r == -EOPNOTSUPP || r == -EDQUOT))

@@ -62,7 +62,8 @@ func Program(ctx context.Context, input, name string, args ...string) ([]byte, e
 			continue
 		}
 		// Whoever reads an event has typed no command, and pods have no systemd.
-		isAdvice := strings.HasPrefix(line, "Usage:") || strings.HasPrefix(line, "More:") || strings.Contains(line, "systemctl")
+		isAdvice := strings.HasPrefix(line, "Usage:") || strings.HasPrefix(line, "More:") || strings.Contains(line, "systemctl") ||
+			strings.HasSuffix(line, "then repeat this command")
 		if line != "" && !isAdvice {
 			e.Lines = append(e.Lines, line)
 		}

@@ -19,3 +19,10 @@ func TestWordsDoNotNameAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestAnEventDoesNotAskToRepeatACommand(t *testing.T) {
+	said := "refused\n  try: check secret_key; then repeat this command\n"
+	if _, err := Program(t.Context(), said, "sh", "-c", "cat >&2; exit 1"); err == nil || err.Error() != "refused" {
+		t.Fatal(err)
+	}
+}

@@ -134,18 +134,22 @@ refused() {
 @test "wrong bucket, key, secret or endpoint: the failing call and the fix, and nothing changed" {
     s3_start data
     local e=(--param endpoint="$s3_endpoint" --param region=$s3_region) k=(--param access_key="$s3_access")
-    words=(nosuchbucket)
+    words=(nosuchbucket "  try: check the bucket's name, or create it; then repeat this command")
     refused s3://nosuchbucket "${s3_params[@]}"
-    words=(access_key)
+    words=("  try: check access_key, taken from --param;")
     refused s3://data "${e[@]}" --param access_key=nobody --param secret_key=x
     words=(secret_key)
     refused s3://data "${e[@]}" "${k[@]}" --param secret_key=wrong-secret
     lacks wrong-secret
-    words=("127.0.0.1:1")
+    AWS_ACCESS_KEY_ID=$s3_access AWS_SECRET_ACCESS_KEY=wrong-secret run -1 c mount s3://data :/refused "${e[@]}"
+    [ "${lines[-1]}" = "  try: check secret_key, taken from AWS_SECRET_ACCESS_KEY; then repeat this command" ]
+    words=("127.0.0.1:1" "  try: check endpoint and that the service runs")
     refused s3://data --param endpoint=http://127.0.0.1:1 "${k[@]}" --param secret_key="$s3_secret"
     # The service names the region of a bucket, and requests go there.
     run -0 c mount s3://data :/elsewhere --param endpoint="$s3_endpoint" --param region=mars-1 "${k[@]}" --param secret_key="$s3_secret"
     has "$s3_region"
+    run -1 c mount update :/elsewhere --param secret_key=wrong-secret
+    has "  try: check secret_key, taken from --param;"
     c umount -y :/elsewhere
 }
 
