@@ -29,8 +29,9 @@ teardown() {
     prints 1 mounts
 }
 
-@test "the image has the daemons' home, and no systemd" {
+@test "the image has the daemons' home, the pages that messages name, and no systemd" {
     prints 8995 k exec deploy/curvine-controller -- stat -c %u /var/lib/curvine
+    k exec deploy/curvine-controller -- grep -x '## Lost masters' /usr/share/doc/curvine-common/kubernetes.md
     k exec deploy/curvine-controller -- test ! -e /lib/systemd/systemd
 }
 
