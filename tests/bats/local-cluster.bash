@@ -5,7 +5,7 @@
 #   cluster_start [OPTION...]  make the cluster, or start what does not run
 #   cluster_stop               for a teardown: end its mounts and daemons, whatever their state
 #   cluster_remove             that, and delete $CLUSTER
-#   c ARG...                   cv of this cluster
+#   c ARG...                   cv of this cluster; $CLUSTER_TIMEOUT, if set, is its --timeout
 #   pid_of DAEMON              prints nothing if it does not run
 #   kill_daemon DAEMON         kill -9, and wait until it is gone
 #   kill_and_start DAEMON
@@ -34,7 +34,7 @@ cluster_remove() {
 }
 
 c() {
-    cv --dir "${CLUSTER:-c}" "$@" 3>&-
+    cv --dir "${CLUSTER:-c}" ${CLUSTER_TIMEOUT:+--timeout "$CLUSTER_TIMEOUT"} "$@" 3>&-
 }
 
 pid_of() {

@@ -13,7 +13,7 @@
 #   net_up N                  a network with a namespace for each of N journals (before found_cluster; skips when not root)
 #   net_cut A B, net_cut_one A B, net_heal    nothing goes between A and B; nothing of A arrives at B; all is well again
 #   all_equal                 everything is committed and the same on all that run
-#   lost_leadership N, gone NAME, beyond_memory N    conditions to wait for
+#   lost_leadership N, beyond_memory N    conditions to wait for
 #   hold_against_oracle       the end of a test: all logs against each other and against the oracles
 
 CLUSTER=0f8fad5b-d9cb-469f-a165-70867728950e
@@ -116,10 +116,6 @@ follows() {
 
 lost_leadership() {
     [ "$(status "$1" | jq -r .role)" != leader ]
-}
-
-gone() {
-    ! kill -0 "${started[$1]}" 2>/dev/null
 }
 
 # The leader has written more than it keeps in memory.

@@ -1,12 +1,10 @@
 # A local cluster whose workers count as hosts, for the tests of replicas and of the scrub. Workers have the numbers 1 to N.
 #
 #   cluster N [LINE...]   make and start it; the lines go into the section master
-#   kill_worker N         kill -9; "c local up" starts it again
+#   kill_worker N         kill -9; cluster_start starts it again
 #   holders PATH          the numbers of the workers that have its first block in sync
 #   repaired              wait until nothing needs repair
 #   each_alone N CMD...   run CMD once for each of N workers, with that worker dead
-
-c() { cv --dir "$CLUSTER" "$@" 3>&- 7>&- 8>&-; }
 
 cluster() {
     local lines=('worker_heartbeat_ms: 100ms' 'lease_ms: 500ms' 'block_bytes: 2MiB' "${@:2}")
@@ -45,7 +43,7 @@ each_alone() {
     for n in $(seq "$1"); do
         kill_worker "$n"
         "${@:2}"
-        c local up 2>/dev/null
+        cluster_start 2>/dev/null
     done
 }
 

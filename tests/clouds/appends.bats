@@ -27,7 +27,7 @@ attach_as() { # NAME [OPTION...]
 fetched() { CLUSTER=c worker_metric curvine_worker_fill_bytes_total; }
 
 follows_growth() { # HOW-TO-REPLACE [OPTION...]
-    c local up --capacity 1GiB
+    cluster_start --capacity 1GiB
     blob 'create(); time.sleep(1); append(4 << 20); append((2 << 20) + 100)' # a creation time has whole seconds
     attach_as grown "${@:2}"
     attach_as writable --rw "${@:2}"
@@ -82,7 +82,7 @@ never_mixes() {
 
 @test "with neither, a longer blob counts as another one" {
     cloud azurite
-    c local up --capacity 1GiB
+    cluster_start --capacity 1GiB
     blob 'create(); time.sleep(1); append(5)'
     attach_as replaced
     blob 'append(5)'

@@ -66,8 +66,6 @@ restrict() { curl -sf -X PATCH -H "x-ms-acl: $ACL" -H "x-ms-owner: ann" -H "x-ms
 access_of() { curl -sfI "$endpoint/data/$1?$sas" | sed -En 's/^x-ms-(acl|owner|group|meta-cv_rights): (.*)\r/\2/p' | paste -sd' '; }
 is_restricted() { [ "$(access_of "$1")" = "$ACL ann web" ]; }
 
-c() { cv --dir c "$@" 3>&-; }
-
 end_cloud_test() {
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 12 ./*.log c/log/* 2>/dev/null | cut -c-300
     [ ! -d c ] || cv local down --force --dir c 3>&- || true

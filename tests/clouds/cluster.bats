@@ -58,7 +58,7 @@ kill_worker() {
                 put own/$file $file
         done
     done
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     for from in s3 az gs oss; do
         for to in s3 az gs oss; do
             echo "== $from $to"
@@ -86,7 +86,7 @@ kill_worker() {
 @test "a copy resumes its upload after the worker is killed" {
     mkdir source
     head -c $((3 * PART)) /dev/urandom >source/file
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     local -A last=([az]='000003&' [gs]='-00003&' [oss]='partNumber=3&')
     sent() { grep -cE '(comp=block|-0000[1-9]&.*|partNumber=.*) 20' "$name.log"; }
     two_sent() { [ "$(sent)" = 2 ] && c jobs show "$id" --json | jq -e ".bytes >= 2 * $PART"; }
@@ -98,7 +98,7 @@ kill_worker() {
         until_ok 30 two_sent
         kill_worker
         rm gate
-        cv local up --dir c 3>&-
+        cluster_start
         c jobs watch "$id"
         holds file source/file
         [ "$(sent)" -le 4 ]
@@ -112,7 +112,7 @@ kill_worker() {
     any_cloud az
     sas=$(sdk sas rw)
     store put old small
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     touch gate
     move_away az --ms 0 --gate '000002&' gate
     id=$(c copy "file://$PWD/source" "$uri" --to-param-file az.params --detach --json | jq .id)
@@ -135,7 +135,7 @@ kill_worker() {
 @test "behind one delay, each cloud has as many requests in flight as S3, and no more requests a file" {
     mkdir tree
     for n in {1..64}; do echo "$n" >tree/file$n; done
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     requests() { grep -cE "^[A-Z]+ [0-9]+ .*$1" "$name-far.log"; }
     has_in_flight() { [ "$(requests file)" -ge "$1" ]; }
     for name in s3 az gs oss; do
@@ -163,7 +163,7 @@ kill_worker() {
 
 @test "a copy names the ACL that it drops, and the headers that a directory cannot hold; extended attributes stay" {
     samples
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     any_cloud az
     for name in gs oss; do
         any_cloud $name
@@ -192,7 +192,7 @@ kill_worker() {
     for key in top team/d; do store put $key/file small && restrict $key; done
     handed=user::rwx,user:eve:r-x,group::---,mask::r-x,other::---
     ACL=default:${handed//,/,default:},$ACL restrict team # Azure promises no order
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     c mount --mode fs "$uri" :/w "${place[@]}" --param sas_token="$(sdk sas rlcwd)"
     c sync pause :/w
     for key in top team/d; do c fs rm -r :/w/$key && c fs mkdir :/w/$key; done
@@ -212,7 +212,7 @@ kill_worker() {
     sas=$(sdk sas rw)
     for key in cut old dir/file; do store put w/$key other; done
     for key in cut old dir dir/file; do restrict w/$key; done
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     c mount --mode fs "$uri/w" :/w --param-file hns.params --param fence=2s
     touch no-acls
     c fs truncate --size 3 :/w/cut
@@ -222,7 +222,7 @@ kill_worker() {
     [[ $(store get w/cut) = ano && $(access_of w/cut) = *superuser ]]
     kill_worker
     rm no-acls
-    cv local up --dir c 3>&-
+    cluster_start
     c fs mv :/w/dir :/w/moved
     until_ok 60 c sync flush
     for key in cut new moved moved/file; do is_restricted w/$key; done
@@ -240,7 +240,7 @@ kill_worker() {
 
 @test "a file that grows sends its parts before its close, and again only the one that has changed" {
     head -c 17M /dev/urandom >file
-    CV_TEST_BOUNDS=writeback_early_bytes=$PART cv local up --dir c --capacity 1GiB 3>&-
+    CV_TEST_BOUNDS=writeback_early_bytes=$PART cluster_start --capacity 1GiB
     mkdir m
     c mount :/ m
     sent() { [ "$(grep -cE '(comp=block|-0000[1-9]&.*|partNumber=.*) 20' "$name.log")" = "$1" ]; }
@@ -265,7 +265,7 @@ kill_worker() {
     any_cloud az
     sas=$(sdk sas rw)
     for name in removed renamed cut; do store put $name small; done
-    CV_TEST_BOUNDS=writeback_early_bytes=$PART cv local up --dir c --capacity 1GiB 3>&-
+    CV_TEST_BOUNDS=writeback_early_bytes=$PART cluster_start --capacity 1GiB
     mkdir m
     c mount --mode fs "$uri" :/az --param-file az.params
     c mount :/az m

@@ -10,7 +10,7 @@ teardown() { end_cloud_test; }
 
 keeps_its_urls() { # EMULATOR
     cloud "$1"
-    cv local up --dir c --capacity 256MiB 3>&-
+    cluster_start --capacity 256MiB
     c mount "$uri/in" :/in --rw "${params[@]}"
     c mount "$uri/out" :/out --mode fs "${params[@]}"
     c sync pause :/out

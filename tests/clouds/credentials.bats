@@ -73,7 +73,7 @@ lasts() { # CLOUD KIND...
         REQUESTS_CA_BUNDLE=tls/ca.pem "${PYTHON[@]}" mocks.sign_in "$kind" "$port"
         asked_since "$seen" >theirs
         seen=$(wc -l <"$log")
-        cv local up --dir c --capacity 1GiB 3>&- >/dev/null
+        cluster_start --capacity 1GiB >/dev/null
         c mount --rw "$uri/$kind" :/w "${place[@]}" "${asks[@]}" &>shown || { cat shown; false; }
         c fs put small :/w/first
         c mount "$uri/$kind" :/r "${place[@]}" "${asks[@]}" --param max_staleness=0 &>>shown
@@ -105,7 +105,7 @@ lasts() { # CLOUD KIND...
     cloud az
     files
     sas=$(sdk sas racwdl)
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     AZURE_STORAGE_CONNECTION_STRING="AccountName=tester;AccountKey=$ACCOUNT_KEY;BlobEndpoint=$endpoint;" c mount --rw az://data :/w &>shown
     c fs put large :/w/a
     AZURE_STORAGE_CONNECTION_STRING="BlobEndpoint=$endpoint/;SharedAccessSignature=$sas" c mount update :/w &>>shown
@@ -131,7 +131,7 @@ lasts() { # CLOUD KIND...
     cloud az
     files
     identity_of azure-pod
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     c fs mkdir :/t
     c auth add team --role admin --subtree :/t --file team.key
     team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
@@ -154,7 +154,7 @@ lasts() { # CLOUD KIND...
     cloud gs
     files
     identity_of google-key
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     c mount --rw gs://data :/w --param endpoint="$endpoint"
     run -1 c mount update :/w --param access_key=a --param secret_key=b
     has "then add --param api=s3"

@@ -83,7 +83,7 @@ has_only() { diff <(names_in) <(printf "for-$1-by-%s\n" "${@:2}" | names_in); } 
     start two "$(s3_bin)/versitygw" --port "$two" --access "$s3_access" --secret "$s3_secret" --region "$s3_region" \
         posix --sidecar "$PWD/meta" "$PWD/two"
     until_ok 20 is_listening "${two#*:}"
-    eval "$(cv local up --dir c --gateway --capacity 256MiB 3>&-)"
+    eval "$(cluster_start --gateway --capacity 256MiB)"
     c fs mkdir :/data
     c mount --mode fs s3://data :/one "${s3_params[@]}"
     c mount --mode fs az://data :/tester --param connection_string="$(string_of tester)"

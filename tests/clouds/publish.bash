@@ -4,7 +4,7 @@
 # A cluster with a gateway, mounted at m.
 serve() {
     samples
-    cv local up --dir c --capacity 1GiB --gateway >exports 3>&-
+    cluster_start --capacity 1GiB --gateway >exports
     # shellcheck disable=SC1091
     . ./exports
     mkdir m

@@ -64,7 +64,7 @@ azure() {
     cloud azurite
     samples
     store put a small
-    no_proxy='*' cv local up --dir c --capacity 256MiB 3>&-
+    no_proxy='*' cluster_start --capacity 256MiB
     string="DefaultEndpointsProtocol=http;AccountName=tester;AccountKey=$ACCOUNT_KEY;EndpointSuffix"
     c mount --mode fs az://data :/d --param connection_string="$string=localhost:$port"
     c load "abfs://data@tester.dfs.localhost:$port/a"
@@ -107,7 +107,7 @@ azure() {
     cloud gs
     samples
     store begin left
-    cv local up --dir c --capacity 256MiB 3>&-
+    cluster_start --capacity 256MiB
     run -0 c mount --rw "$uri" :/d "${params[@]}"
     has "unfinished uploads: 1."
     touch hot

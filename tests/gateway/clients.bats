@@ -97,7 +97,7 @@ hadoop() {
 
 @test "a second cluster attaches the gateway as its bucket" {
     prepare
-    cv local up --dir "$CLUSTER/2" --capacity 256MiB 3>&-
+    CLUSTER=$CLUSTER/2 cluster_start --capacity 256MiB
     cv --dir "$CLUSTER/2" mount --mode fs s3://data :/s --param "endpoint=$AWS_ENDPOINT_URL" --param part_size=5MiB
     cv --dir "$CLUSTER/2" fs put -r tree :/s/tree
     cv --dir "$CLUSTER/2" sync flush

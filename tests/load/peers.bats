@@ -80,7 +80,7 @@ load ../bats/peers
     ln -s small/j3 j3
     start_all -s journal.memtable_bytes=4MiB
     propose_all --window 32 --size 100000
-    until_ok 40 gone j3
+    until_ok 40 gone "${started[j3]}"
     grep -qiE "no space|Assertion" j3.log # RocksDB may notice by an assertion of its own
     [ "$(answer_of 10 leader)" != 3 ] # nor while it ran: proposals would have waited
     more_told 100

@@ -22,7 +22,7 @@ load ../bats/peers
         # count on them, and this voter stop for good when it is told.
         power_cut disk p3 j3
         kill -CONT "${started[j3]}"
-        until_ok 10 gone j3
+        until_ok 10 gone "${started[j3]}"
         stop p3 KILL
         stop j3 KILL || true
         more_told 200

@@ -8,10 +8,6 @@ load ../bats/snapshots
 
 : "${CUTS:=3}"
 
-gone() {
-    ! kill -0 "${started[$1]}" 2>/dev/null
-}
-
 # Somebody but node 3 leads.
 led_by_others() {
     local n

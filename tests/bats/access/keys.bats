@@ -233,7 +233,7 @@ load ../keys
     needs_root "to be another user"
     local dir port
     dir=$(mktemp -d "$CV_TMP"/cv-keys-XXXXXX)
-    cv local up --dir "$dir" --masters 3 --capacity 256MiB 3>&-
+    CLUSTER=$dir cluster_start --masters 3 --capacity 256MiB
     start down bash -c "trap 'cv local down --dir $dir; rm -rf $dir; exit' TERM; while sleep 0.1; do :; done"
     cv --dir "$dir" cluster status --json | jq -e '.access == "closed"'
     port=$(awk '/^master/ { m = 1 } m && $1 == "port:" { print $2; exit }' "$dir/curvine.yaml")

@@ -6,7 +6,7 @@ load ../replicas
 
 small_cluster() {
     cluster_new
-    c local up --capacity 0.25GiB 2>up.log
+    cluster_start --capacity 0.25GiB 2>up.log
 }
 
 @test "sizes have fractions, and key files come from any editor" {

@@ -69,7 +69,7 @@ sums() { find "$@" -type f -exec cksum {} + | sort; }
     first=$(answer_of 30 last_drill)
     c health | grep 'last good restore drill: .* ago'
     c local down
-    c local up
+    cluster_start
     [ "$(answer_of 30 last_drill)" = "$first" ]
 
     # The leader finds its tools beside itself. One that fails holds the first drill back until the backup is damaged.

@@ -8,7 +8,7 @@ restore() {
     c local down
     rm -r "$CLUSTER/journal" "$CLUSTER/master"
     c restore b --keep-id
-    c local up
+    cluster_start
 }
 
 @test "a restore keeps the files whose replicas have all moved, twice, and names the file that was written" {
@@ -49,7 +49,7 @@ restore() {
     restore
     for n in 1 2; do until_ok 30 grep "were asked about in incarnation 2" "$CLUSTER/log/$(name_of $n).log"; done
     kill_worker 2
-    c local up
+    cluster_start
     until_ok 30 eval 'c health | grep REPLICAS_MISSING'
     c fs rm :/s/f
     c trash list | grep /s/f

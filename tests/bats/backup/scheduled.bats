@@ -32,7 +32,7 @@ lose_masters() {
 
     c backup --every 1s "$PWD/saved"
     kill_daemon master
-    c local up
+    cluster_start
     before=$(c backup --status --json | jq .last_good)
     until_ok 30 eval '[ "$(c backup --status --json | jq .last_good)" != "$before" ]'
     c backup --every never
@@ -65,7 +65,7 @@ lose_masters() {
     [ ! -e "$CLUSTER/master" ]
     run -0 c restore "$first" --revoke doubted --json
     has "leaves it out): kept"
-    c local up
+    cluster_start
     CURVINE_KEY_FILE=kept.key c fs ls
     for name in fired doubted; do
         CURVINE_KEY_FILE=$name.key run ! c fs ls
@@ -96,7 +96,7 @@ lose_masters() {
     run -1 grep -r very-secret s3 "$CLUSTER/journal"
     lose_masters
     c restore s3://safe/series "${params[@]}"
-    c local up
+    cluster_start
     all_is_there
 }
 

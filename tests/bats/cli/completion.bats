@@ -6,7 +6,7 @@ load ../lib
 setup_file() {
     CURVINE_LOCAL=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     export CLUSTER=$CURVINE_LOCAL
-    cv local up --capacity 64MiB 3>&-
+    cv local up --capacity 64MiB 3>&- # tests that it finds its directory without --dir
     cv fs mkdir -p ':/two words/below'
     cv fs touch ':/two words/$(odd)'
 }

@@ -6,7 +6,7 @@ load ../lib
 setup_file() {
     cluster_new
     export CLUSTER
-    PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH cv local up --dir "$CLUSTER" --capacity 2GiB 3>&-
+    cluster_start --capacity 2GiB
 }
 
 teardown_file() {
@@ -188,10 +188,10 @@ backing_files() { find "$CLUSTER/worker/files" -type f | wc -l; }
 
 @test "a block size beyond what workers take counts as their largest" {
     local CLUSTER=$CLUSTER/large-blocks
-    c local up --capacity 256MiB 3>&-
+    cluster_start --capacity 256MiB
     c local down
     sed -i 's/^master:/&\n  block_bytes: 1GiB/' "$CLUSTER/curvine.yaml"
-    c local up 3>&-
+    cluster_start
     head -c 100000 /dev/urandom >file
     c fs put file :/file && c fs get :/file back || true
     c local down

@@ -23,7 +23,7 @@ load ../advice
 @test "cv local up can be repeated with the same flags" {
     local_cluster --workers 2
     c local down
-    c local up --capacity 256M --workers 2
+    run -0 c local up --capacity 256M --workers 2
     run -2 c local up --capacity 512MiB
 }
 
@@ -41,13 +41,13 @@ load ../advice
     c local down
     rm -r "$CLUSTER"/{master,journal}
     c restore --keep-id saved
-    c local up
+    cluster_start
     [ "$(c backup --status --json | jq -r .destination)" = "$PWD/saved" ]
     c local down
     rm -r "$CLUSTER"/{master,journal,worker}
     c restore saved --json | jq -r .cluster >"$CLUSTER/cluster-id"
     cv-worker format --config "$CLUSTER/curvine.yaml" --cluster "$(cat "$CLUSTER/cluster-id")"
-    c local up
+    cluster_start
     [ "$(c backup --status --json | jq .every)" = null ]
     run -0 c backup --status
     [[ $output != *saved* ]]

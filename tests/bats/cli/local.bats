@@ -7,7 +7,7 @@ load ../lib
 setup_file() {
     cluster_new
     export CLUSTER
-    PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
 }
 
 teardown_file() {
@@ -25,7 +25,7 @@ teardown_file() {
 @test "the directory may have any name but one with a comma" {
     dir="$CLUSTER/q\"x\\y: #é"
     mkdir "$dir"
-    cv local up --dir "$dir" 3>&-
+    run -0 cv local up --dir "$dir" 3>&-
     run -0 cv --dir "$dir" cluster status
     cv local down --dir "$dir"
     run -2 cv local up --dir "$CLUSTER/a,b"
@@ -270,7 +270,7 @@ teardown_file() {
     c fs mkdir :/kept
     cv local down --dir "$CLUSTER"
     run -4 cv local status --dir "$CLUSTER"
-    cv local up --dir "$CLUSTER" 3>&-
+    cluster_start
     c fs stat :/kept
     c fs rm -r :/kept
 }

@@ -175,7 +175,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
 }
 
 @test "at the least bounds clients share a row; other users see no file names" {
-    CV_TEST_BOUNDS=top_nodes=2,top_ops=2,top_hot=4,top_events=2,top_askers=1,top_inbox_bytes=8192 cv local up --dir "$CLUSTER" 3>&-
+    CV_TEST_BOUNDS=top_nodes=2,top_ops=2,top_hot=4,top_events=2,top_askers=1,top_inbox_bytes=8192 cluster_start
     start crowd "$CV_TOOLS/cv-crowd" "unix:$CLUSTER/run/master.sock" 30
     until_ok 60 now '.cluster.clients >= 30 and ([.mounts, .ops, .hot] | map(length)) == [3, 2, 4] and any(.mounts[]; .name == "(others)")'
     [ "$(id -u)" = 0 ] || return 0

@@ -5,28 +5,22 @@ load ../lib
 
 setup_file() {
     WORK=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
-    export WORK
+    export WORK CLUSTER=$WORK/c
     cd "$WORK"
     mkdir src
     head -c 5M /dev/urandom > src/large
-    PATH=$CV_BIN:$PATH
-    c local up --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     c mount "file://$WORK/src" :/s
 }
 
 teardown_file() {
-    PATH=$CV_BIN:$PATH
-    c local down --force 3>&- || true
+    cluster_stop
     rm -rf "$WORK"
 }
 
 setup() {
     cd "$WORK"
     declare -gA started=()
-}
-
-c() {
-    cv --dir "$WORK/c" "$@"
 }
 
 # Fields of the answer about a path, on one line.
@@ -167,7 +161,7 @@ elsewhere() {
     until_ok 30 c free :/s/large # fails until the worker of an earlier test counts as down
     c local down
     mv src gone
-    c local up 3>&-
+    cluster_start
     until_ok 30 eval 'why :/s/large .why | grep "does not answer: directory"'
     [ "$(why :/s/large .action)" = "cv --dir $WORK/c health explain BUCKET_SILENT" ]
     mv gone src

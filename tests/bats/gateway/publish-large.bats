@@ -104,7 +104,7 @@ each_file_is_somewhere() {
     until_ok 60 has_files new -gt 50
     kill -9 "$(pid_of worker)"
     each_file_is_somewhere
-    c local up
+    cluster_start
     until_ok 120 has_files new -gt $((files / 3))
     CURVINE_LOCAL=$CLUSTER CURVINE_CONFIG=$CLUSTER/curvine.yaml "$CV_ROOT/tests/sdk/signal-daemon" KILL leader
     each_file_is_somewhere

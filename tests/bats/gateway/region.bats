@@ -22,7 +22,7 @@ two_regions() { # OPTION...
     fill m/d
     link=$(free_port)
     link_up
-    second local up --capacity 256MiB
+    CLUSTER=$CLUSTER/2 cluster_start --capacity 256MiB
     second mount s3://data :/data --param endpoint="http://127.0.0.1:$link" --param part_size=5MiB "$@"
     mkdir far
     second mount :/data far
@@ -122,7 +122,7 @@ rights_cross() {
     up
     c fs mkdir :/shared
     c fs put exports :/shared/file
-    second local up --capacity 256MiB
+    CLUSTER=$CLUSTER/2 cluster_start --capacity 256MiB
     sed -n 's/^    //p' "$CV_ROOT/docs/guides/regions.md" |
         sed "s/^cv auth/c auth/; s/^cv/second/; s|https://GATEWAY:9900|$AWS_ENDPOINT_URL|" >typed
     eval "$(cat typed)"
@@ -154,7 +154,7 @@ renewed_tree_keeps_rights() {
     s3_xattrs=1 s3_start data
     attach --mode fs
     mount_data
-    second local up --capacity 256MiB
+    CLUSTER=$CLUSTER/2 cluster_start --capacity 256MiB
     second mount s3://data :/data "${s3_params[@]}" --rw
     mkdir far
     second mount :/data far

@@ -69,7 +69,7 @@ finds_all_between_workers() {
     s3_user first
     echo x | s3_put data f -
     mkdir src
-    c local up --capacity 1GiB >/dev/null 3>&-
+    cluster_start --capacity 1GiB >/dev/null
     AWS_ACCESS_KEY_ID=first AWS_SECRET_ACCESS_KEY=of-first c mount s3://data :/b --param "endpoint=$s3_endpoint" --param "region=$s3_region"
     c mount "file://$PWD/src" :/s
     until_ok 20 c fs cat :/b/f
@@ -89,7 +89,7 @@ finds_all_between_workers() {
 @test "a worker that may read a writable attachment's directory, but not write it" {
     unshare -Urm true || skip "no user namespaces here"
     mkdir src
-    c local up --capacity 1GiB >/dev/null 3>&-
+    cluster_start --capacity 1GiB >/dev/null
     c mount "file://$PWD/src" :/s --mode fs
     buckets() { output=$(c doctor buckets --json) || true; }
     until_ok 20 eval 'buckets; finds ok buckets "works for 2 of 2 nodes"'
@@ -104,7 +104,7 @@ finds_all_between_workers() {
 @test "cv support: one archive without secrets, also when a daemon hangs" {
     s3_start data
     echo x | s3_put data f -
-    c local up --capacity 1GiB >/dev/null 3>&-
+    cluster_start --capacity 1GiB >/dev/null
     c mount s3://data :/b "${s3_params[@]}"
     mkdir bin
     printf '#!/bin/sh\necho from the kernel\n' >bin/dmesg

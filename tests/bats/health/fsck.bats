@@ -12,7 +12,7 @@ teardown() {
 }
 
 up() {
-    c local up --capacity 1GiB &>>up.log 3>&-
+    cluster_start --capacity 1GiB &>>up.log
     head -c 3000000 /dev/urandom >big
     echo small >small
 }
@@ -35,7 +35,7 @@ damage() {
     local cluster=$(c cluster status --json | jq -r .cluster)
     end_daemon master
     "$CV_TOOLS/cv-damage" c/master/rows "$cluster"
-    c local up &>>up.log 3>&-
+    cluster_start &>>up.log
     until_ok 20 eval 'c node list --json | jq -ne "any(input[]; .capacity > 0)"'
 }
 
@@ -160,7 +160,7 @@ END
     c fs put small :/garbled
     end_daemon worker
     cp -a c/worker earlier
-    c local up &>>up.log 3>&-
+    cluster_start &>>up.log
     c fs put big :/missing
     end_daemon worker
     fsck 3 --quick
@@ -173,7 +173,7 @@ END
     c fs put src/fine :/fine
     end_daemon worker
     rm "$(backing big)" # (written data gets checksums after 30 s: tests/load/health.bats changes a byte)
-    c local up &>>up.log 3>&-
+    cluster_start &>>up.log
     until_ok 20 eval 'c fs cat :/fine >/dev/null'
     fsck 3 --repair -y
     for finding in "INODE_UNREADABLE :/garbled" "DATA_CORRUPT :/corrupt" "DATA_MISSING :/inline" "DATA_MISSING :/missing"; do

@@ -40,7 +40,7 @@ load ../advice
     healthy
     c config set master.worker_out_ms=1h
     kill_worker "$two"
-    obey REPLICAS_DOWN start c local up
+    obey REPLICAS_DOWN start cluster_start
     healthy
     c fs cat :/f | cmp - f
 }
@@ -85,7 +85,7 @@ twin() {
     cp -a "$CLUSTER/worker" "$CLUSTER/image"
     run -1 twin rejoin
     has "may be the only copy"
-    c local up
+    cluster_start
     make_files
     c fs put -r in :/
     start twin twin
@@ -99,7 +99,7 @@ twin() {
     kill_daemon master
     rm twin.log
     start twin twin
-    c local up
+    cluster_start
     until_ok 20 grep 'cannot register.*CV_WORKER_CLONED' twin.log
     all_is_there
     stop twin
@@ -115,7 +115,7 @@ twin() {
     c fs put --sync -r in :/
     c local down
     cp -a "$CLUSTER/worker" "$CLUSTER/image"
-    c local up
+    cluster_start
     mkdir mnt
     c mount :/ mnt 3>&-
     for dir in in mnt/in; do
@@ -150,7 +150,7 @@ twin() {
     has "may be the original"
     stop twin
     cv-worker -c "$CLUSTER/curvine.yaml" adopt
-    c local up
+    cluster_start
     until_ok 30 eval 'c fs df --json | jq -ne "input[0] | .state == \"up\" and .host != \"twin\""'
     all_is_there
 }
@@ -164,7 +164,7 @@ twin() {
     kill_worker 2
     rm -r "$(dir_of 2)"
     cv-worker -c "$CLUSTER/worker-2.yaml" format --cluster "$(c raft status --json | jq -r .cluster)"
-    c local up
+    cluster_start
     mend WORKER_DOWN
     grep "node remove $(id_of 2)" problem.json
     healthy

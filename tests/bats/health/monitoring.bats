@@ -17,7 +17,7 @@ teardown() {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     promtool=$("$CV_ROOT/tests/tools/install-promtool")/promtool || skip "no promtool"
     cluster_new
-    c local up --capacity 256MiB --gateway
+    cluster_start --capacity 256MiB --gateway
     mkdir "$CLUSTER/mnt"
     port=$(free_port)
     start fuse cv-fuse -c "$CLUSTER/curvine.yaml" -s "fuse.http_port=$port" :/ "$CLUSTER/mnt"

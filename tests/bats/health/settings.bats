@@ -114,7 +114,7 @@ said_by() { # COUNT TEXT
     until_ok 30 shows '.exceptions[0].state == "not reached"' config set worker.cache_bytes=280MiB --timeout 2s
     run -3 c log audit --changes
     has "are missing"
-    c local up
+    cluster_start
     until_ok 20 c config set worker.cache_bytes=280MiB
     until_ok 20 shows 'map(.master) | unique | length >= 2' log audit --changes
     c local down --force

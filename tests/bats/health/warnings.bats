@@ -69,7 +69,7 @@ certify() { # NAME DAYS
         certify $name 900
         sed -i "s|^cluster:|&\n  tls_cert: $PWD/$name.pem|" "$CLUSTER/$name.yaml"
     done
-    c local up
+    cluster_start
     c auth close --tls
     c auth add far --file far.key
     mkdir in

@@ -53,7 +53,7 @@ has_fragment() { c fs ls :/out --json | jq -ne 'any(input[]; .size > 0)'; }
         kill "$worker"
         until_ok 25 eval '[ -z "$(pid_of worker)" ]' # a call that waits for its deadline takes 30 s
         kill -CONT "${started[s3]}"
-        c local up 3>&-
+        cluster_start
     done
     c jobs limit "$copy" off
     c jobs watch "$copy"

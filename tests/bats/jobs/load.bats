@@ -9,7 +9,7 @@ setup_file() {
     s3_install
     cluster_new
     export CLUSTER
-    PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH cv local up --dir "$CLUSTER" --capacity 2GiB 3>&-
+    cluster_start --capacity 2GiB
 }
 
 teardown_file() {
@@ -56,7 +56,7 @@ make_source() {
 
 @test "more than the cache holds is loaded all the same, and that it does not fit is said" {
     small=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
-    cv local up --dir "$small" --capacity 128MiB 3>&-
+    CLUSTER=$small cluster_start --capacity 128MiB
     mkdir many
     for i in $(seq 10); do head -c 20M /dev/urandom > "many/$i"; done
     cv --dir "$small" mount "file://$PWD/many" :/many

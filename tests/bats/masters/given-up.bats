@@ -19,7 +19,7 @@ teardown() {
 }
 
 # Of those that are left.
-c() {
+survivor() {
     cv -c "$CLUSTER/curvine$suffix.yaml" "$@"
 }
 
@@ -65,17 +65,17 @@ force() {
 }
 
 is_damaged() {
-    run c fs cat :/f
+    run survivor fs cat :/f
     [ "$status" = 1 ] && has "CV_DATA_DAMAGED"
 }
 
 has_answered_a_grant() {
-    curl -sf "http://127.0.0.1:$(c config show master.http_port --json | jq '.[0].value')/metrics" |
+    curl -sf "http://127.0.0.1:$(survivor config show master.http_port --json | jq '.[0].value')/metrics" |
         grep '^curvine_master_op_seconds_count{op="write_grant"} [1-9]'
 }
 
 reads_equal() {
-    c fs cat ":/$1" | cmp - data
+    survivor fs cat ":/$1" | cmp - data
 }
 
 @test "the last grant is given up with the log: a worker that is started anew says so, what else there is stays" {
@@ -86,7 +86,7 @@ reads_equal() {
     until_ok 30 has_given_up
     until_ok 20 is_damaged
     reads_equal still
-    c fs put data :/f # replaced: good again
+    survivor fs put data :/f # replaced: good again
     reads_equal f
     [ "$(grep -c "all blocks here were asked about in incarnation 2" worker.log)" = 1 ]
 }
@@ -97,8 +97,8 @@ reads_equal() {
     worker=$(pid_of worker)
     kill -STOP "$worker"
     force
-    until_ok 20 c raft status
-    c mount :/ "$PWD/mnt" 3>&-
+    until_ok 20 survivor raft status
+    survivor mount :/ "$PWD/mnt" 3>&-
     # Asked for before the worker says anything: it waits, and does not go on from NEWER.
     start writer dd if=/dev/zero of=mnt/f bs=5 count=1 seek=400 conv=notrunc,fsync
     until_ok 30 has_answered_a_grant
@@ -108,6 +108,6 @@ reads_equal() {
     has_given_up
     until_ok 10 is_damaged
     write_at mnt/still 1000 OTHER
-    [ "$(c fs cat :/still | dd bs=1 skip=1000 count=5 status=none)" = OTHER ]
+    [ "$(survivor fs cat :/still | dd bs=1 skip=1000 count=5 status=none)" = OTHER ]
     cv umount "$PWD/mnt"
 }

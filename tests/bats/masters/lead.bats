@@ -46,7 +46,7 @@ found() {
     own_root "$(tr -d '" ' <<< "$masters")"
 }
 
-c() {
+c() { # these daemons are not of cv local up
     cv --config "$PWD/n1/node.yaml" --timeout $((20 * ${CV_PATIENCE:-1}))s "$@"
 }
 

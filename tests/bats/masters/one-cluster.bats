@@ -86,7 +86,7 @@ config() {
     mkdir backup
     run -1 cv --config curvine.yaml restore backup
     lacks "cluster $A" # what is wrong with the backup comes first
-    CURVINE_LOCAL=$PWD/c cv local up --capacity 300MiB
+    CLUSTER=$PWD/c cluster_start --capacity 300MiB
     CURVINE_LOCAL=$PWD/c cv backup "$PWD/good"
     CURVINE_LOCAL=$PWD/c cv local down
     run -1 cv --config curvine.yaml restore good

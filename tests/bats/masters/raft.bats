@@ -6,8 +6,7 @@ load ../lib
 
 setup_file() {
     export DIR=$BATS_FILE_TMPDIR/c
-    cv_bin=${CV_BIN:-$CV_ROOT/build/bin}
-    "$cv_bin/cv" local up --dir "$DIR" --capacity 256MiB 2>/dev/null 3>&-
+    CLUSTER=$DIR cluster_start --capacity 256MiB 2>/dev/null
 }
 
 teardown_file() {

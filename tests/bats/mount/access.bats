@@ -52,7 +52,7 @@ mode() { c mount --json | jq -r '.[] | select(.kind == "attached").mode'; }
     mv "$M/moved" "$M/there"
     diff -r before s3/lake/there
     c local down --force
-    c local up
+    cluster_start
     echo again | c fs put - :/data/again
     [ "$(cat s3/lake/again)" = again ]
     c fsck

@@ -151,14 +151,14 @@ PY
     needs mkfs.ext4
     local file end
     DISK=$BATS_TEST_TMPDIR/c
-    cv local up --dir "$DISK" 3>&-
+    CLUSTER=$DISK cluster_start
     cv local down --dir "$DISK" 3>&-
     mkdir "$DISK/mnt"
     truncate -s 300M "$DISK/image"
     mkfs.ext4 -q -b 4096 -O ^has_journal -E lazy_itable_init=0 -d "$DISK/worker/files" "$DISK/image"
     LOOP=$(losetup --direct-io=on -f --show "$DISK/image" 2>/dev/null) || skip "needs loop devices with direct I/O"
     mount "$LOOP" "$DISK/worker/files" # the worker's index stays on a good disk
-    cv local up --dir "$DISK" 3>&-
+    CLUSTER=$DISK cluster_start
     start fuse cv-fuse -c "$DISK/curvine.yaml" :/ "$DISK/mnt"
     until_ok 20 grep -q ': ready$' fuse.log
     attach_bucket "$DISK"

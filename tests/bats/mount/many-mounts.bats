@@ -10,7 +10,7 @@ setup() {
     declare -gA started=()
     CLUSTER=$(mktemp -d "$CV_TMP"/cv-many-XXXXXX) mounts=()
     [[ $BATS_TEST_DESCRIPTION != *shared-hot* ]] || export CV_TEST_BOUNDS=meta_lease_holders=2
-    c local up --masters 3 --capacity 256MiB
+    cluster_start --masters 3 --capacity 256MiB
     for ((i = 0; i < ${MOUNTS:-4}; i++)); do
         mkdir "m$i"
         c mount :/ "m$i"

@@ -3,13 +3,8 @@
 # run-bats: 50 s
 load ../lib
 
-cluster_path() {
-    PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH
-}
-
 # Unix sockets want short names: the cluster lives in a directory of its own below $CV_TMP.
 setup_file() {
-    cluster_path
     [ -z "$(no_fuse)" ] || return 0
     cluster_new
     export CLUSTER MNT=$CLUSTER/mnt
@@ -32,7 +27,6 @@ mount_it() {
 }
 
 teardown_file() {
-    cluster_path
     [ -n "${CLUSTER:-}" ] || return 0
     kill "$(cat "$CLUSTER/fuse.pid")" 2>/dev/null || true
     cluster_stop
@@ -61,10 +55,6 @@ as_member() {
 
 mode_is() {
     [ "$(stat -c %a "$1")" = "$2" ]
-}
-
-pid_of() {
-    (cd / && cv local status --dir "$CLUSTER" -o json) | jq -r ".[] | select(.daemon == \"cv-$1\") | .pid"
 }
 
 @test "the mount shows where it comes from" {
@@ -349,11 +339,11 @@ PY
     has_passed() { [ "$(rounds)" -gt "$1" ] || gone $mutator; }
     for role in master journal; do
         until_ok 60 has_passed $(($(rounds) + 1))
-        pid=$(pid_of $role)
+        pid=$(cd / && pid_of $role)
         [ -n "$pid" ]
         kill -9 "$pid"
         until_ok 10 gone "$pid"
-        (cd / && cv local up --dir "$CLUSTER" 3>&-) # not in the mount, which waits for it
+        (cd / && cluster_start) # not in the mount, which waits for it
     done
     until_ok 60 has_passed $(($(rounds) + 1))
     touch "$CLUSTER/enough"

@@ -116,7 +116,7 @@ is_replaced_file() {
     for n in 1 2 3; do
         : >rounds
         until_ok 60 test -s rounds
-        kill -9 "$(answer_of 20 leading_master)"
+        kill -9 "$(answer_of 20 leader_pid)"
         up
     done
     touch enough
@@ -126,7 +126,7 @@ is_replaced_file() {
     c fsck
 }
 
-leading_master() {
+leader_pid() {
     local place
     place=$(c node list --json | jq -e '[.[] | select(.role == "master").state] | index("leading")') &&
         c local status --json | jq -e "[.[] | select(.daemon | startswith(\"cv-master\")).pid][$place]"

@@ -149,19 +149,19 @@ seen_elsewhere() {
     has "process ${started[other]}"
     timeout $((10 * ${CV_PATIENCE:-1})) nsenter -t "${started[other]}" -m ls "$PWD/mnt"
     stop other KILL
-    until_ok 5 gone "$pid"
+    until_ok 5 is_dead "$pid"
     run -1 cv umount mnt
     has "nothing is mounted"
 }
 
-gone() { # or a zombie that its parent has yet to hear of
+is_dead() { # gone, or a zombie that its parent has yet to hear of
     ! grep -q '^State:.[^Z]' "/proc/$1/status" 2>/dev/null
 }
 
 @test "by force it ends all the same, also after a refusal, and the other namespace gets errors instead of waiting" {
     seen_elsewhere
     run -0 cv --timeout $((20 * ${CV_PATIENCE:-1}))s umount --force mnt
-    gone "$pid"
+    is_dead "$pid"
     run -2 timeout $((10 * ${CV_PATIENCE:-1})) nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
     stop other KILL
 
@@ -175,11 +175,11 @@ gone() { # or a zombie that its parent has yet to hear of
     newer=$(pgrep -n -f "cv-fuse .*$CLUSTER.* $PWD/mnt")
     [ "$newer" != "$pid" ]
     run -0 cv umount mnt
-    gone "$newer"
+    is_dead "$newer"
     kill -0 "$pid"
     run -0 cv --timeout $((20 * ${CV_PATIENCE:-1}))s umount --force mnt
     has "was not mounted here any more"
-    gone "$pid"
+    is_dead "$pid"
     run -2 timeout $((10 * ${CV_PATIENCE:-1})) nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
 }
 
@@ -192,14 +192,14 @@ gone() { # or a zombie that its parent has yet to hear of
     done
     kill -0 "$pid"
     run -0 cv --timeout $((30 * ${CV_PATIENCE:-1}))s local down --force --dir "$CLUSTER"
-    gone "$pid"
+    is_dead "$pid"
     run -2 timeout $((10 * ${CV_PATIENCE:-1})) nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
 }
 
 @test "cv-fuse that is told to stop ends although another mount namespace has its mount" {
     seen_elsewhere
     kill "$pid"
-    until_ok 10 gone "$pid"
+    until_ok 10 is_dead "$pid"
     run ! mountpoint -q mnt
     run -2 timeout $((10 * ${CV_PATIENCE:-1})) nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
 }
@@ -209,7 +209,7 @@ gone() { # or a zombie that its parent has yet to hear of
     cluster
     c mount :/ mnt 3>&-
     other=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
-    cv local up --dir "$other" 3>&-
+    CLUSTER=$other cluster_start
     cv local down --dir "$other"
     rm -rf "$other"
     mountpoint -q mnt
@@ -232,7 +232,7 @@ gone() { # or a zombie that its parent has yet to hear of
     c mount :/ mnt 3>&-
     pid=$(pgrep -f "cv-fuse .*$CLUSTER.* $PWD/mnt")
     kill -9 "$pid"
-    until_ok 5 gone "$pid"
+    until_ok 5 is_dead "$pid"
     run -0 c mount -o json
     [[ $(jq -r '.[] | select(.where == "'"$PWD"'/mnt") | .state' <<<"$output") == dead:* ]]
     # Nothing is changed before the new one can mount: errors are better than files written below the mount point.
@@ -317,7 +317,7 @@ gone() { # or a zombie that its parent has yet to hear of
 	set -e
 	cd "$1"
 	PATH=$PWD/bin:$PATH HOME=$PWD
-	cv local up --dir "$PWD/c"
+	cv local up --dir "$PWD/c" # this user's shell has no helpers
 	trap 'cd /; cv umount --force "$HOME/mnt" > /dev/null 2>&1 || true; cv local down --dir "$HOME/c"' EXIT
 	cv --dir c mount :/ "$PWD/mnt"
 	echo hello > mnt/x

@@ -15,15 +15,14 @@ teardown() {
     end_started
 }
 
-c() { cv --dir c --timeout "$((30 * ${CV_PATIENCE:-1}))s" "$@"; }
-up() { cluster_start "$@"; }
+export CLUSTER_TIMEOUT=$((30 * ${CV_PATIENCE:-1}))s
 cost_is() { c cost :/s --json | jq -ne "input | $1"; }
 
 @test "cv cost counts what the store saw, keeps it over a restart, and a budget warns" {
     s3_start data
     head -c 100000 /dev/urandom | s3_put data file -
     s3_proxy --method GET --path /file --status 503 --count 2
-    up --capacity 1GiB
+    cluster_start --capacity 1GiB
     c mount s3://data :/s --param endpoint="$s3_proxy_endpoint" "${s3_params[@]:2}"
     run -1 c fs stat :/s/none
     c fs cat :/s/file >got
@@ -34,7 +33,7 @@ cost_is() { c cost :/s --json | jq -ne "input | $1"; }
     has "cv help cost"
     c mount update :/s --param prices=get:2500 --param budget=2
     cv local down --dir c
-    up
+    cluster_start
     cost_is '.cost == 2.5 and .budget == 2'
     run -3 c health
     has OVER_BUDGET
@@ -56,14 +55,14 @@ interrupt_listing() { # STALENESS KEYS-AFTERWARDS
     port=$(free_port)
     start many "$CV_ROOT/tests/s3/many" "$port" 22000 21000 go
     until_ok 20 grep -q ready many.log
-    CV_TEST_BOUNDS=master_bookmark_names=12000 up --capacity 1GiB
+    CV_TEST_BOUNDS=master_bookmark_names=12000 cluster_start --capacity 1GiB
     c mount s3://data :/s -p endpoint="http://127.0.0.1:$port" -p max_staleness="$1"
     start ls cv --dir c --timeout 10m fs ls -1 :/s
     until_ok 60 has_imported 17000
     stop ls KILL
     cv local down --force --dir c
     echo "$2" >go
-    up
+    cluster_start
     : >many.log
     c fs ls -1 :/s | diff - <(seq -f %08g 0 $(($2 - 1)))
 }

@@ -19,9 +19,7 @@ teardown() {
     end_started
 }
 
-c() {
-    cv --dir "$CLUSTER" --timeout $((20 * ${CV_PATIENCE:-1}))s "$@"
-}
+export CLUSTER_TIMEOUT=$((20 * ${CV_PATIENCE:-1}))s
 
 put() { # KEY: an object that holds its key
     printf %s "$1" >object

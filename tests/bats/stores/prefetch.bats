@@ -28,7 +28,7 @@ read_all() { # FILE OF KEYS
     worker_counts fill_gets 300
     objects more 3 30 | shuffled >keys
     cv local down --dir c 3>&-
-    CV_TEST_BOUNDS=worker_prefetch_directories=1,worker_prefetch_files=1 cv local up --dir c 3>&-
+    CV_TEST_BOUNDS=worker_prefetch_directories=1,worker_prefetch_files=1 cluster_start
     read_all keys
 }
 

@@ -115,7 +115,7 @@ put_after_page() { # OPTION...
 @test "the gateway gains from listings and guesses, and cv top shows those" {
     far_start
     objects set 1 100 1000 | sed -n 1,60p >keys
-    eval "$(cv local up --gateway --dir c --capacity 1GiB 3>&-)"
+    eval "$(cluster_start --gateway --capacity 1GiB)"
     c mount s3://data :/data "${s3_params[@]}"
     count_anew
     sed "s|^|$AWS_ENDPOINT_URL/data/|" keys |

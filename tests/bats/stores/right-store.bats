@@ -55,13 +55,13 @@ with_object() {
     has "own gateway"
     has "$AWS_ENDPOINT_URL"
     [ -z "$(ls -A m)" ]
-    cv local up --dir "$CLUSTER/2" --capacity 256MiB 3>&-
+    CLUSTER=$CLUSTER/2 cluster_start --capacity 256MiB
     cv --dir "$CLUSTER/2" mount "file://$PWD/m" :/of-another
 }
 
 @test "cv mount says that it relies on the daemons' keys" {
     with_object
-    AWS_ACCESS_KEY_ID=$s3_access AWS_SECRET_ACCESS_KEY=$s3_secret c local up --capacity 256MiB
+    AWS_ACCESS_KEY_ID=$s3_access AWS_SECRET_ACCESS_KEY=$s3_secret cluster_start --capacity 256MiB
     run -0 c mount --rw s3://data/new :/a "${s3_params[@]:0:4}"
     has "relies on AWS_ACCESS_KEY_ID in the leader's environment"
     run -0 c mount s3://data :/b "${s3_params[@]}"
@@ -70,7 +70,7 @@ with_object() {
 
 @test "--param-file takes the files that people have" {
     with_object
-    c local up --capacity 256MiB
+    cluster_start --capacity 256MiB
     umask 077
     try() { # FORMAT [OPTION...]
         # shellcheck disable=SC2059
@@ -96,7 +96,7 @@ with_object() {
 @test "the shell's proxy and CA are taken if the daemons need them" {
     unset {http,https,all,no}_proxy {HTTPS,ALL,NO}_PROXY
     with_object
-    c local up --capacity 256MiB
+    cluster_start --capacity 256MiB
     # The server also answers as a proxy, but does not listen at that endpoint.
     http_proxy=http://me:hush@127.0.0.1:$s3_port \
         run -0 c mount s3://data :/p --param endpoint="http://127.0.0.2:$s3_port" "${s3_params[@]:2}"

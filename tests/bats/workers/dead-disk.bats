@@ -39,7 +39,7 @@ load ../advice
     mv "$CLUSTER/away-too" "$(dir_of 1)"
     kill_worker 2
     mv "$CLUSTER/away" "$(dir_of 2)"
-    c local up
+    cluster_start
     healthy
     until_ok 30 c node ok-to-stop "$(id_of 1)"
 }
@@ -56,7 +56,7 @@ load ../advice
     c local down
     mv "$CLUSTER"/{disk,away}
     mkdir "$CLUSTER/disk"
-    c local up
+    cluster_start
     until_ok 20 grep "should be here and are not" "$CLUSTER/log/worker.log"
     run ! all_is_there
     mv -T "$CLUSTER"/{away,disk}

@@ -9,11 +9,11 @@ setup() {
     declare -gA started=()
     export CV_TEST_BOUNDS=master_drain_rows=3
     cluster_new
-    c local up --capacity 256MiB > up.log
+    cluster_start --capacity 256MiB > up.log
     c local down
     sed -i 's/^master:/&\n  worker_heartbeat_ms: 100ms\n  worker_down_ms: 1m\n  lease_ms: 500ms\n  block_bytes: 2MiB/' "$CLUSTER/curvine.yaml"
     [[ $BATS_TEST_DESCRIPTION != *"a dead worker"* ]] || sed -i 's/worker_down_ms: 1m/worker_down_ms: 5s/' "$CLUSTER/curvine.yaml"
-    c local up > up.log
+    cluster_start > up.log
     OLD=$(workers | jq -r .node)
     mkdir in
     for size in 5000 70001 2097152 5000003; do head -c $size /dev/urandom > in/$size; done
@@ -26,7 +26,6 @@ teardown() {
     cluster_remove
 }
 
-c() { cv --dir "$CLUSTER" "$@" 3>&- 7>&- 8>&-; }
 workers() { c node list --json | jq -c '.[] | select(.role == "worker")'; }
 old_is() { [ "$(workers | jq -r --arg id "$OLD" 'select(.node == $id).state')" = "$1" ]; }
 new_is_up() { workers | jq -e --arg id "$OLD" 'select(.node != $id).state == "up"' | grep true; }
@@ -45,10 +44,10 @@ add_worker() {
     before=$(c fs stat :/in/5000003 --json)
     [ "$(c node remove --dry-run "$OLD" --json | jq -c '[.left, .files_left]')" = '[7172156,4]' ]
     old_is up
-    c local down && c local up # the rows come from the disk now
+    c local down && cluster_start # the rows come from the disk now
     [ "$(c node drain "$OLD" --json | jq -c '[.state, .moved, .left]')" = '["drained",7172156,0]' ]
     [ "$(c fs stat :/in/5000003 --json)" = "$before" ]
-    c local down && c local up
+    c local down && cluster_start
     until_ok 20 old_is draining
     until_ok 20 c health
     c fs put -r in :/later
@@ -58,7 +57,7 @@ add_worker() {
     stop new KILL
     add_worker
     all_is_there
-    c local down && c local up
+    c local down && cluster_start
     until_ok 20 c health
     old_is ''
 }
@@ -72,7 +71,7 @@ add_worker() {
     for i in {1..20}; do cp in/70001 "$CLUSTER/m/own/$i"; done
     c fs ls :/own
     add_worker
-    c local down && c local up
+    c local down && cluster_start
     timeout 30 cv --dir "$CLUSTER" node drain "$OLD"
     stop m TERM
 }
@@ -92,7 +91,7 @@ add_worker() {
 # The second worker is frozen until the command has ended, or says that it waits.
 before_new_registers() { # ARGUMENT... of cv
     kill -STOP "${started[new]}"
-    c local down && c local up
+    c local down && cluster_start
     rm -f early.log
     start early cv --dir "$CLUSTER" "$@"
     until_ok 20 eval '! alive early || grep "waiting for 1 of 2 workers" early.log'
@@ -130,7 +129,7 @@ before_new_registers() { # ARGUMENT... of cv
     has "its only worker is down"
     run ! c fs cat :/in/5000
     c node resume "$OLD"
-    c local up
+    cluster_start
     until_ok 20 old_is up
     all_is_there
 }
@@ -148,7 +147,7 @@ before_new_registers() { # ARGUMENT... of cv
     exec 7> "$CLUSTER/mnt/log" 8< "$CLUSTER/mnt/5000003"
     cat in/70001 >&7
     add_worker
-    c node remove "$OLD"
+    (c node remove "$OLD" 7>&- 8>&-)
     kill_old
     cat in/5000 >&7
     exec 7>&-
@@ -163,7 +162,7 @@ before_new_registers() { # ARGUMENT... of cv
 @test "a block that cannot be read is not moved as zeros, and its worker stays in the cluster" {
     c local down
     find "$CLUSTER/worker" -type f -size +60k -exec cmp -s -n 2097152 in/2097152 {} \; -delete
-    c local up
+    cluster_start
     add_worker
     run -1 c node remove "$OLD"
     has "still keeps written data"

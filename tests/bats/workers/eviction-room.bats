@@ -5,7 +5,7 @@ load ../lib
 load ../gateway
 
 begin() { # WORKERS, MiB OF THE MODEL, MiB OF THE LIMIT
-    c local up --workers "$1" --capacity 64MiB
+    cluster_start --workers "$1" --capacity 64MiB
     mkdir models values
     head -c "$2M" /dev/urandom | split -b 2M - models/
     c mount "file://$PWD/models" :/models

@@ -5,7 +5,7 @@ load ../lib
 load ../gateway
 
 begin() {
-    c local up "$@"
+    cluster_start "$@"
     head -c 1M /dev/urandom >value
 }
 
@@ -97,7 +97,7 @@ used() { c quota list --json | jq '.[0].bytes_used'; }
     head -c 8M /dev/urandom | c fs put - :/kv/damaged
     c local down
     find "$CLUSTER/worker/files" "$CLUSTER/worker/written" -type f -delete
-    c local up
+    cluster_start
     put whole
     run -1 c fs get :/kv/damaged got
     until_ok 30 has_names whole

@@ -84,7 +84,7 @@ take_the_rest() {
 @test "deleted files give their room back when the master has forgotten their removals" {
     cd /
     cv local down --dir "$CLUSTER"
-    CV_TEST_BOUNDS=master_drops=1 cv local up --dir "$CLUSTER" 3>&-
+    CV_TEST_BOUNDS=master_drops=1 cluster_start
     cv --dir "$CLUSTER" mount :/ "$CLUSTER/mnt" 3>&-
     head -c 200K /dev/urandom | tee "$CLUSTER"/mnt/{a,b}{1..10} >/dev/null
     rm "$CLUSTER"/mnt/b* # the worker's check at its start may find these, and is past the others then

@@ -44,7 +44,7 @@ is_down() {
     c mount :/data "$CLUSTER/mnt" 3>&-
     # Back within seconds: nobody notices but by the time.
     kill -9 "$(worker)"
-    start up bash -c "sleep 1; exec cv local up --dir $CLUSTER"
+    start up eval 'sleep 1; cluster_start'
     cmp "$CLUSTER/mnt/1" "$CLUSTER/src/1"
     wait "${started[up]}"
     unset "started[up]"

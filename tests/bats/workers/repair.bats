@@ -34,7 +34,7 @@ has_holders() { [ "$(holders "$2" | wc -w)" = "$1" ]; }
     run -3 c fsck --repair --accept-stale --yes # worker 2 is still down
     c fs cat :/f | cmp - in/2097152
     stop first
-    c local up
+    cluster_start
     until_ok 30 eval 'is_repaired && [ "$(holders :/f)" = "1 2" ]'
     each_alone 2 eval 'c fs cat :/f | cmp - in/2097152'
 }
@@ -56,7 +56,7 @@ has_holders() { [ "$(holders "$2" | wc -w)" = "$1" ]; }
     lacks REPLICA_STALE
     [ "$(holders :/f)" = 2 ]
     stop first
-    c local up
+    cluster_start
     c fs cat :/f | cmp - in/2097152
 }
 
@@ -68,7 +68,7 @@ has_holders() { [ "$(holders "$2" | wc -w)" = "$1" ]; }
         [ $n = 1 ] || config=$CLUSTER/worker-$n.yaml
         sed -i "s/^worker:/&\n  rack: r$((n / 3))/" "$config"
     done
-    c local up
+    cluster_start
     mkdir in
     for n in $(seq 12); do head -c 9000 /dev/urandom >"in/$n"; done
     c node drain "$(id_of 3)" # so the first two replicas share a rack
@@ -117,7 +117,7 @@ worker_says() {
     exec 7<"$M/b/f"
     cmp - "$CLUSTER/bucket/f" <&7
     kill_worker 1
-    c local up
+    (cluster_start 7<&-)
     exec 7<&-
     c umount "$M"
     until_ok 20 worker_says '.exports == 0'

@@ -48,7 +48,7 @@ count() { holders "$1" | wc -w; }
     until_ok 20 health_has REPLICAS_MISSING
     c top --once jobs | grep repair
     until_ok 20 eval '(($(master_metric curvine_master_repair_short_blocks) > 0))'
-    obey REPLICAS_MISSING "start the workers" c local up
+    (obey REPLICAS_MISSING "start the workers" cluster_start 7>&-)
     repaired # although the file is open
     until_ok 20 eval '(($(worker_metric curvine_worker_repaired_blocks_total) > 0))'
     (($(worker_metric curvine_worker_repair_bytes_total) >= 2097152))
@@ -109,7 +109,7 @@ count() { holders "$1" | wc -w; }
     cluster 2
     c local down
     sed -i "s/256MiB/32MiB/; /^  dirs:/s|]$|, \"[MEM:32MiB]$CLUSTER/memory\"]|" "$CLUSTER/worker-2.yaml"
-    c local up
+    cluster_start
     [ -d "$CLUSTER/memory" ]
     c mount --mode scratch :/s
     c mount --mode scratch --replicas 1 :/one

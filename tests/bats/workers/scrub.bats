@@ -62,7 +62,7 @@ with_files() {
     with_files
     c local down
     find "$(dir_of 1)/files" -type f -delete
-    c local up
+    cluster_start
     all_is_there
     scrub
     repaired
@@ -88,11 +88,11 @@ with_files() {
     make_files
     c mount "file://$PWD/in" :/in
     c load -r :/in
-    c local down && c local up
+    c local down && cluster_start
     flip 1 in/5000003
     flip 1 in/70001
     c scrub pause
-    c local down && c local up
+    c local down && cluster_start
     [ "$(c scrub status --json | jq -r .scrub)" = paused ]
     [ "$(scrub)" = 2 ]
     all_is_there
@@ -118,7 +118,7 @@ path.write_bytes(data)' "$1"
     for name in index.mark scrub settings access; do
         c local down
         flip_middle "$(dir_of 1)/$name"
-        c local up
+        cluster_start
         all_is_there
     done
     [ "$(scrub)" = 0 ]
@@ -139,7 +139,7 @@ path.write_bytes(data)' "$1"
     c local down
     sed -i 's/ 1\([0-9]\{18\}\)/ 3\1/g' "$(dir_of 1)/scrub"
     flip 1 in/5000003
-    c local up
+    cluster_start
     grep "scrub': it has a time in the future" "$CLUSTER/log/worker.log"
     [ "$(scrub)" = 1 ]
 }
@@ -160,7 +160,7 @@ path.write_bytes(data)' "$1"
 @test "when a disk of a worker fails, its replicas are made again on another disk" {
     cluster 2
     sed -i "s|^  dirs:.*|  dirs: [\"[HDD:256MiB]$CLUSTER/worker\", \"[SSD:256MiB]$CLUSTER/fast\"]|" "$CLUSTER/curvine.yaml"
-    c local down && c local up
+    c local down && cluster_start
     make_files
     c fs put --sync -r in :/in
     mv "$CLUSTER/fast" "$CLUSTER/gone"

@@ -79,7 +79,7 @@ with_memory() {
     has "too few replicas: 3"
     run -0 c fs df
     has "wait for repair"
-    c local up
+    cluster_start
     repaired
     run -0 eval 'c why :/short && c fsck && c fs df'
     has "2 replicas"
@@ -95,7 +95,7 @@ with_memory() {
     c local down
     touch -d '8 days ago' "$(dir_of 1)/identity"
     touch -d '6 days ago' "$(dir_of 2)/identity"
-    c local up
+    cluster_start
     until_ok 30 eval '(($(worker_metric curvine_worker_scrub_finished_seconds) > 0))'
     [ "$(total scrubbed_bytes_total)" = 5000003 ]
 }

@@ -19,7 +19,7 @@ read_across_a_restart() {
     for i in {1..60}; do
         echo "$i"
         sleep 0.05 # spreads the reads over the restart
-        [ "$i" != 40 ] || cv local up --dir "$CLUSTER" >&2
+        [ "$i" != 40 ] || cluster_start >&2
     done | xargs -P 0 -I {} dd if=mnt/{} of=read-{} iflag=direct bs=64k status=none
 }
 
@@ -34,7 +34,7 @@ read_across_a_restart() {
     c fs put -r files :/files
     echo 11111111-2222-3333-4444-555555555555 >boot_id
     export CLUSTER
-    export -f c read_across_a_restart
+    export -f c cluster_start read_across_a_restart
     unshare --mount --propagation private bash -c read_across_a_restart 3>&-
     for i in {1..60}; do cmp "read-$i" original; done
 }

@@ -47,7 +47,7 @@ finish() { # [KEY]
 }
 
 worker_is_back() {
-    cv local up --dir c 3>&- 7>&- && worker_count fill_gets
+    cluster_start 7>&- && worker_count fill_gets
 }
 
 overwrite() { # OFFSET

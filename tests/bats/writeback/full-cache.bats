@@ -187,7 +187,7 @@ is_blocked() { # NAME
             mv m/moved m/new
             kill -9 "$(pid_of master)"
             until_ok 10 master_is_down
-            cv local up --dir c 3>&- 7>&-
+            (cluster_start 7>&-)
             echo end >&7
             ;;
         removed) rm m/removed ;;
@@ -237,7 +237,7 @@ while os.preadv(f, [page], 0) and page[:] == open("big", "rb").read(1 << 20):
     until_ok 60 eval '(($(count sent_bytes) > 0))'
     kill -KILL "$(pid_of worker)"
     until_ok 20 eval '[ -z "$(pid_of worker)" ]'
-    c local up
+    cluster_start
     c config set worker.upload_rate=0
     wait $!
     saved

@@ -25,7 +25,7 @@ up_with_short_sessions() {
     up
     cv local down --dir c
     sed -i 's/^master:$/&\n  session_timeout_ms: 5s/' c/curvine.yaml
-    c local up
+    cluster_start
 }
 
 mount_it() {
@@ -122,7 +122,7 @@ lose_mount() {
     begin_rewrite wb
     kill -KILL "$(pid_of master)"
     lose_mount
-    c local up
+    cluster_start
     keeps_its_object
     c sync retry --overwrite :/s/model
     saved

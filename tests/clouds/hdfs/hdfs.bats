@@ -87,7 +87,7 @@ check_all() {
 
 @test "what an fs attachment writes arrives in HDFS" {
     at "127.0.0.1:$ONE"
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     cv --dir c mount --mode fs "$uri" :/h "${params[@]}" --param part_size=5MiB --param fence=1s
     cv --dir c fs mkdir :/h/d
     cv --dir c fs put small large :/h/d
@@ -113,7 +113,7 @@ check_all() {
     for file in small large; do
         store --description=$'cache-control: max-age=7\n' --attributes=640:0:0:1700000000250000000 --xattr=user.a=b put own/d/$file $file
     done
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     there=(cv --dir c copy s3://data/own "$hdfs" --from-param-file s3.params --to-param-file hdfs.params --preserve)
     run -0 "${there[@]}" --checksum
     has "cannot hold cache-control"
@@ -131,7 +131,7 @@ check_all() {
 
 @test "symlinks and extended attributes come back, in listings and by name" {
     at "127.0.0.1:$ONE"
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     mkdir m
     cv --dir c mount :/ m 3>&-
     cv --dir c mount --mode fs "$uri" :/h "${params[@]}"
@@ -167,7 +167,7 @@ check_all() {
     done
     rights moved edited d >before
     numbers=$(number moved && number d/f)
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     mkdir m
     cv --dir c mount --rw "$uri" :/h "${params[@]}"
     cv --dir c mount :/h m 3>&-
@@ -196,7 +196,7 @@ check_all() {
         rest PUT "$name?op=SETXATTR&xattr.name=user.theirs&xattr.value=0x01&flag=CREATE"
     done
     rest PUT 'team?op=MODIFYACLENTRIES&aclspec=default:user:eve:r-x'
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     cv --dir c mount --mode fs "$uri" :/h "${params[@]}"
     cv --dir c sync pause :/h
     cv --dir c fs rm -r :/h/d :/h/team/d
@@ -211,7 +211,7 @@ check_all() {
     at "127.0.0.1:$(free_port),127.0.0.1:$TWO,127.0.0.1:$ONE"
     store put d/large large
     store put small small
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     cv --dir c mount "$uri" :/h "${params[@]}"
     cv --dir c fs cat :/h/small | cmp - small
     activate 1
@@ -229,7 +229,7 @@ check_all() {
         if [[ $name = */d ]]; then rest PUT "$name?op=MKDIRS"; else rest PUT "$name?op=CREATE"; fi
         rest PUT "$name?op=SETXATTR&xattr.name=user.theirs&xattr.value=0x01&flag=CREATE"
     done
-    cv local up --dir c --capacity 1GiB 3>&-
+    cluster_start --capacity 1GiB
     mkdir m
     cv --dir c mount :/ m 3>&-
     cv --dir c mount --mode fs "$uri/shown" :/shown "${params[@]}"

@@ -68,7 +68,7 @@ keep_renewing() { while rest PUT "RENEWDELEGATIONTOKEN&token=$1"; do sleep 1; do
 
 @test "a cluster writes and reads across three expiries of tickets and tokens, and a failover in each" {
     with_keytab
-    KRB5_TRACE=$PWD/trace cv local up --dir c --capacity 1GiB 3>&-
+    KRB5_TRACE=$PWD/trace cluster_start --capacity 1GiB
     cv --dir c mount --rw "$uri" :/w "${params[@]}"
     cv --dir c mount "$uri" :/r "${params[@]}" --param max_staleness=0
     n=0
