@@ -40,6 +40,17 @@ TEST='@test "t"'
     run -0 check "$TEST" 'until [ -e a ]; do sleep 1; done' '[ -s a ]'
 }
 
+@test "in tests/bats, one helper starts clusters" {
+    mkdir -p tests/bats
+    cd tests/bats
+    local up='local up'
+    for line in "cv $up" "true && A=1 c $up" "x=\$(cv --dir d $up)" 'c() { true; }' 'gone() { true; } # PID'; do
+        run -1 check "$TEST" "$line"
+        has "case.bats:2: "
+    done
+    run -0 check "$TEST" cluster_start "run -2 cv $up" "has 'cv $up'" "cv $up # as another user"
+}
+
 @test "a file that is not there is refused" {
     run -2 "$CV_ROOT/tests/check-assertions" nowhere.bats
     has "no such file: nowhere.bats"
