@@ -53,7 +53,7 @@ format_worker() {
 settle() {
     local n
     for n in "${!wport[@]}"; do until_ok 60 grep -q 'registered with' "w$n.log"; done
-    await_worker_map "${wport[@]}"
+    await_heartbeats "${wport[@]}"
 }
 
 add_worker() {

@@ -72,8 +72,8 @@ has_beaten() { # PORT COUNT
     [ "$(metric_at "$1" curvine_worker_heartbeats_total)" -ge "$2" ]
 }
 
-# After two more heartbeats each worker has the latest map of workers, or has asked for it.
-await_worker_map() { # PORT...
+# After two more heartbeats each worker knows the latest workers and attachments, or has asked for them.
+await_heartbeats() { # PORT...
     local port beats=()
     for port; do beats[port]=$(metric_at "$port" curvine_worker_heartbeats_total); done
     for port; do until_ok 20 has_beaten "$port" $((beats[port] + 2)); done
@@ -83,7 +83,7 @@ workers_know_each_other() {
     local ports
     mapfile -t ports < <(http_ports worker "${CLUSTER:-c}"/{curvine,worker-*}.yaml)
     [ "${#ports[@]}" -gt 1 ]
-    await_worker_map "${ports[@]}"
+    await_heartbeats "${ports[@]}"
 }
 
 set_master() {

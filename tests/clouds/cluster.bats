@@ -200,6 +200,7 @@ kill_worker() {
     names_the_right() { [[ $(c sync errors --json) = *"needs the permission e"* ]]; }
     until_ok 30 names_the_right
     c mount update :/w --param account_key="$ACCOUNT_KEY"
+    await_heartbeats "$(http_ports worker c/curvine.yaml)"
     c sync retry :/w
     c sync flush
     [ "$(access_of top)" = "user::rwx,group::r-x,other::--- ann web" ]
