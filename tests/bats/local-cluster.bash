@@ -12,15 +12,20 @@
 #   leading_master             1, 2 or 3; fails while a new leader is taking over
 #   leader_suffix              waits for it, and prints the end of its daemons' names: nothing, "-2" or "-3"
 #   set_master NAME VALUE      give all masters an option, and start the cluster again
-#   workers_know_each_other    waits for that; until then two workers may fetch the same data
+#   await_heartbeats PORT...   of the workers with these http ports
 
 cluster_new() {
     CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
 }
 
+# Until new workers know each other, two of them may fetch the same data. Tests count such requests, so we wait for that.
 # shellcheck disable=SC2120
 cluster_start() {
-    cv local up --dir "${CLUSTER:-c}" "$@" 3>&-
+    local ports
+    cv local up --dir "${CLUSTER:-c}" "$@" 3>&- || return
+    [[ $* == *--workers* ]] || return 0
+    mapfile -t ports < <(http_ports worker "${CLUSTER:-c}"/*.yaml)
+    [ "${#ports[@]}" = 1 ] || await_heartbeats "${ports[@]}"
 }
 
 cluster_stop() {
@@ -77,13 +82,6 @@ await_heartbeats() { # PORT...
     local port beats=()
     for port; do beats[port]=$(metric_at "$port" curvine_worker_heartbeats_total); done
     for port; do until_ok 20 has_beaten "$port" $((beats[port] + 2)); done
-}
-
-workers_know_each_other() {
-    local ports
-    mapfile -t ports < <(http_ports worker "${CLUSTER:-c}"/{curvine,worker-*}.yaml)
-    [ "${#ports[@]}" -gt 1 ]
-    await_heartbeats "${ports[@]}"
 }
 
 set_master() {

@@ -9,7 +9,6 @@ load ../hub
     hub_start
     dir=$(hub_model models/org/m 1 72M)
     up --workers 8 --capacity 256MiB
-    workers_know_each_other
     c mount hf://org/m :/m "${hub_params[@]}"
     hub_model models/org/m 2 1M
     c load -r --everywhere :/m

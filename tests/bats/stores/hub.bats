@@ -72,7 +72,6 @@ begin() {
 
 @test "a new commit fetches only the files that have changed, and trusts no other endpoint" {
     SIZE=3M begin --workers 2
-    workers_know_each_other
     cp "$dir/model.safetensors" "$(hub_model models/org/m 2 1)"
     hub_model models/org/m 3 3M
     reads() { # PATH COMMIT

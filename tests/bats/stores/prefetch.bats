@@ -90,7 +90,6 @@ read_all() { # FILE OF KEYS
     objects set 1 200 >keys
     head -140 keys >most
     workers=2 attach
-    workers_know_each_other
     c fs ls -R :/s >/dev/null
     read_all most
     until_ok 20 at_least 170 GET
