@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "client/client_ask.h"
@@ -53,20 +54,29 @@ static const char *read_about(uint32_t thread, const char *file, char *out, size
     return out;
 }
 
-/* Python keeps a copy of the descriptor for each mapping. False if we cannot tell, as before Linux 5.14. */
+/* With this flag, FUSE sends us no request. fdinfo names the inode only from Linux 5.14. */
+static bool is_descriptor_of(uint32_t thread, const char *number, uint64_t inode)
+{
+    char path[48];
+    struct statx about;
+    snprintf(path, sizeof(path), "/proc/%u/fd/%.16s", thread, number);
+    return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &about) == 0 && about.stx_ino == inode;
+}
+
+/* Python keeps a copy of the descriptor for each mapping. False if we cannot see the process. */
 static bool has_descriptor_at(uint32_t thread, uint64_t inode, uint64_t position)
 {
-    char text[256], file[32], first_line[32], inode_line[32];
+    char text[256], file[32], first_line[32];
     bool found = false;
     snprintf(first_line, sizeof(first_line), "pos:\t%" PRIu64 "\n", position);
-    snprintf(inode_line, sizeof(inode_line), "\nino:\t%" PRIu64 "\n", inode);
     snprintf(file, sizeof(file), "/proc/%u/fdinfo", thread);
     DIR *all = opendir(file);
     if (!all)
         return false;
     for (const struct dirent *e; !found && (e = readdir(all));) {
         snprintf(file, sizeof(file), "fdinfo/%.16s", e->d_name);
-        found = strstr(read_about(thread, file, text, sizeof(text)), first_line) && strstr(text, inode_line);
+        found = strstr(read_about(thread, file, text, sizeof(text)), first_line) &&
+                is_descriptor_of(thread, e->d_name, inode);
     }
     closedir(all);
     return found;

@@ -117,7 +117,6 @@ pages.close()'
 # The calls of numpy.memmap(path, mode="w+").
 @test "nor with --rw, where the last close still waits for the store" {
     attach_directory --rw
-    grep -q ^ino: /proc/self/fdinfo/1 || skip "Linux before 5.14 does not name the file of a descriptor"
     echo good >m/array
     python3 -c 'import mmap
 def stretched(name):
