@@ -594,8 +594,6 @@ int op_write_commit(struct run *u)
         return capability;
     if (u->dry)
         return 0;
-    if (h && msg->seal != COMMIT_LOST) /* a new daemon has not seen its writes */
-        h->prints = msg->prints;
     if (msg->valid & all) {
         r = put_reserve(u, msg->lengths.count + 3,
                         PUT_INODE_BYTES + PUT_NAME_BYTES + INLINE_MAX + 32 +

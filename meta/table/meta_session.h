@@ -77,7 +77,6 @@ struct handle {
     bool made;            /* it came with the create of a newborn file (meta_provisional.h), from this leader */
     bool orphan;          /* its inode lost its last name while open */
     bool unclaimed;       /* a former daemon of the mount had it, and the present one has not reasserted it */
-    bool prints;          /* it writes text line by line, as to a log */
 };
 
 #define SESSION_HANDLES_MAX (1u << 20)

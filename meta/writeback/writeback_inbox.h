@@ -22,7 +22,6 @@ void writeback_inbox_add(struct run *u, struct meta_inode *i, bool reorders);
 void writeback_seal_now(struct run *u, struct meta_inode *i);
 /* By its name, or because a writer has it open with O_APPEND. Any beginning of a log is a good version. */
 bool writeback_is_log(const struct run *u, const struct meta_inode *i);
-bool writeback_prints_log(const struct run *u, const struct meta_inode *i, const struct handle *h);
 
 /* Can the last seal be read from the file? Without a seal of its own, a file's version is its object. */
 static inline bool writeback_seal_is_intact(const struct meta_inode *i)

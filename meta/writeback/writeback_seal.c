@@ -72,28 +72,18 @@ void writeback_unsealed(struct run *u, struct meta_inode *i, uint64_t handle, bo
         i->writeback_flags |= writeback_unsealed_mark(u, i);
 }
 
-/* A script may print a marker or a table, too. */
-bool writeback_prints_log(const struct run *u, const struct meta_inode *i, const struct handle *h)
-{
-    const struct attachment_writeback *options = &registry_find(&u->m->attachments, i->attachment)->writeback;
-    if (!h->prints || LEDGER_MUTANT(log_by_name_only))
-        return false;
-    return LEDGER_MUTANT(printed_table_is_log) || (!special_name_is(SPECIAL_TABLE, i->writeback_name) &&
-                                                   !attachment_key_is_marker(options, i->writeback_name, NULL));
-}
-
-/* A shard only grows, too. So growth does not tell a log from the data of a marker. */
+/* A shard only grows, too. So without O_APPEND, only the name tells a log from the data of a marker. */
 static bool writes_log(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
     const struct handle *h = handle_find(&u->m->sessions, handle);
-    return (h && (h->flags & O_APPEND || writeback_prints_log(u, i, h))) ||
+    return (h && h->flags & O_APPEND) ||
            (special_name_is(SPECIAL_LOG, i->writeback_name) && !LEDGER_MUTANT(log_by_flag_only));
 }
 
 bool writeback_is_log(const struct run *u, const struct meta_inode *i)
 {
     handle_for_each (h, &u->m->sessions, i->id)
-        if (handle_writes(h) && writes_log(u, i, h->by_id.key))
+        if (handle_writes(h) && h->flags & O_APPEND)
             return true;
     return writes_log(u, i, 0);
 }

@@ -52,10 +52,7 @@ bool ledger_may_give_up(struct ledger *l, struct writeback_item *t, const struct
     const uint64_t emptied_ns = writeback_emptied_ns(t) ?: (uint64_t)i->ctime_ns;
     if (l->u->now_ns < emptied_ns + REWRITE_NS && !l->u->dry)
         return false;
-    bool is_log = special_name_is(SPECIAL_LOG, e->row.key);
-    handle_for_each (h, &l->u->m->sessions, i->id)
-        is_log |= writeback_prints_log(l->u, i, h);
-    return emptied_ns < l->horizon_ns && (is_log || !is_missed(l, e, emptied_ns));
+    return emptied_ns < l->horizon_ns && (special_name_is(SPECIAL_LOG, e->row.key) || !is_missed(l, e, emptied_ns));
 }
 
 /* --- W7 and W8: directories whose content is replaced --------------------------------------------------------------- */

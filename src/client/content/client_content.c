@@ -121,8 +121,6 @@ static void on_io(struct loop_job *job)
         return client_io_finish(io, -CV_LOCK_LOST);
     if (io->request->op == CURVINE_WRITE || io->request->op == CURVINE_ALLOCATE)
         client_seal_change(f, true);
-    if (io->request->op == CURVINE_WRITE)
-        client_seal_note_bytes(f, io->request->value);
     if (client_saves_note(&f->saves, io->request))
         io->error = client_save_after(io->cv, io->request, f->inode->inode);
     io->sequence = client_writer_sequence(f->inode);

@@ -5,9 +5,7 @@
 #include "client/core/client_files.h"
 #include "wire/meta_flags.h"
 
-#define HOLD_MS      5000  /* at most: the RELEASE may wait for the room that a held removal makes */
-#define LINE_BYTES   1024u /* less than any buffer of stdio */
-#define FIRST_WRITES 2
+#define HOLD_MS 5000 /* at most: the RELEASE may wait for the room that a held removal makes */
 
 void client_seal_change(struct curvine_file *f, bool writes)
 {
@@ -16,36 +14,6 @@ void client_seal_change(struct curvine_file *f, bool writes)
     f->seal.changes++;
     if (writes)
         f->seal.last_write = f->seal.changes;
-}
-
-static bool is_text(const char *p, size_t n)
-{
-    while (n && (uint8_t)p[n - 1] >= '\a')
-        n--;
-    return !n;
-}
-
-/* A log begins with short writes, and has only lines of text. Data comes in whole buffers, at most after a header. */
-void client_seal_note_bytes(struct curvine_file *f, struct curvine_text bytes)
-{
-    struct client_seal *s = &f->seal;
-    if (!s->wanted || s->has_data || !bytes.n)
-        return;
-    const size_t n = min((size_t)bytes.n, (size_t)LINE_BYTES);
-    const bool is_early = s->short_texts < FIRST_WRITES;
-    s->has_data = (is_early && n == LINE_BYTES) || !is_text(bytes.p, n);
-    s->has_line |= memchr(bytes.p, '\n', n) || memchr(bytes.p, '\r', n);
-    s->short_texts += is_early;
-}
-
-bool client_seal_prints(const struct client_inode *in, uint64_t handle)
-{
-    list_for_each (e, &in->open_files) {
-        const struct curvine_file *f = list_entry(e, struct curvine_file, link);
-        if (f->handle == handle)
-            return f->seal.short_texts == FIRST_WRITES && f->seal.has_line && !f->seal.has_data;
-    }
-    return false;
 }
 
 bool client_seal_is_asked(const struct curvine_request *q)

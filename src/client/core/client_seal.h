@@ -22,9 +22,7 @@ struct client_seal {
     uint64_t changes, last_write;
     uint64_t finished; /* the next commit seals these */
     uint64_t told;
-    bool holds;          /* later changes of the mount wait until its seal is sent */
-    uint8_t short_texts; /* among its first writes */
-    bool has_line, has_data;
+    bool holds; /* later changes of the mount wait until its seal is sent */
 };
 
 /* Of a client. Nobody waits for a mount's RELEASE, so the program's next change could overtake its seal. */
@@ -36,8 +34,6 @@ struct client_seal_order {
 };
 
 void client_seal_change(struct curvine_file *f, bool writes);
-void client_seal_note_bytes(struct curvine_file *f, struct curvine_text bytes); /* of each write, even if it fails */
-bool client_seal_prints(const struct client_inode *in, uint64_t handle);        /* for write_commit */
 /* Would this FLUSH, FSYNC or RELEASE seal a written file? */
 bool client_seal_is_asked(const struct curvine_request *q);
 /* The last change that it seals; 0: none. Give that to client_seal_finish() when the workers have all earlier writes. */

@@ -247,7 +247,6 @@ static void commit_send(struct commit *c, struct msg_write_commit *q, struct cur
     c->call.user = c;
     c->handle = q->handle;
     q->seal = c->all ? client_seal_of_commit(in, sealer) : 0;
-    q->prints = client_seal_prints(in, q->handle);
     q->valid |= c->closing ? COMMIT_CLOSE : 0;
     client_head(in, &q->head);
     client_master_call(in->cv, &c->call, MSG_write_commit, true, false, msg_write_commit_desc(), q,

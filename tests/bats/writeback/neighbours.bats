@@ -148,18 +148,17 @@ with open("m/events", "ab", 0) as f:
     stop fuse
 }
 
-@test "a failed write delays a marker unless the file was printed line by line" {
+@test "a failed write delays a marker unless the file is a log, even if it was printed like one" {
     attach_directory --mode fs
-    mkdir m/{log,text,binary}
+    mkdir m/{log,data}
     c quota set :/s --bytes 1MiB
-    run ! sh -c '{ echo started; echo loading; seq 9000000; } >m/log/progress'
-    run ! sh -c '{ echo header; seq 9000000; } >m/text/shard'
-    run ! sh -c '{ echo header; echo size; head -c 64M /dev/zero; } >m/binary/shard'
+    for file in log/job.out data/labels.txt; do run ! sh -c "{ echo cat; echo dog; seq 9000000; } >m/$file"; done
     c quota set :/s --bytes 1GiB
-    for job in text binary log; do until_ok 20 sh -c "echo 1 >m/$job/latest"; done
+    for job in data log; do until_ok 20 sh -c "echo 1 >m/$job/latest"; done
     until_ok 30 test -s store/log/latest
-    marker_waits() { grep "$1/latest.*$1/shard" <(c sync status --files); }
-    for job in text binary; do until_ok 20 marker_waits $job; done
+    marker_waits() { grep "data/latest.*data/labels.txt" <(c sync status --files); }
+    until_ok 10 marker_waits
+    grep data/labels.txt <(c sync errors)
     files_are log/latest
 }
 

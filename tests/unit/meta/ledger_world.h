@@ -402,7 +402,7 @@ static void writes(struct world *w, const char *key, enum writing how)
 }
 
 /* HELD: a child or a mapping keeps the handle. */
-enum closing { CLOSES, HELD, FAILS, CRASHES, FAILS_TO_PRINT };
+enum closing { CLOSES, HELD, FAILS, CRASHES };
 
 static void finishes(struct world *w, const char *key, enum closing how)
 {
@@ -410,11 +410,10 @@ static void finishes(struct world *w, const char *key, enum closing how)
     if (!t || !t->handle)
         return;
     TRACE("finish %" PRIu64 " in way %d", t->inode, how);
-    const bool fails = how == FAILS || how == FAILS_TO_PRINT;
-    t->is_broken |= fails;
+    t->is_broken |= how == FAILS;
     if (how != CRASHES)
         DO(w, write_commit, .inode = t->inode, .handle = t->handle, .seal = COMMIT_SEALS, .size = size_of(t),
-           .valid = fails ? COMMIT_SIZE : 0, .failure = fails ? COMMIT_FAILED : 0, .prints = how == FAILS_TO_PRINT);
+           .valid = how == FAILS ? COMMIT_SIZE : 0, .failure = how == FAILS ? COMMIT_FAILED : 0);
     if (how != CRASHES && !t->is_broken)
         note_seal(t);
     if (how != HELD)

@@ -298,19 +298,6 @@ SCHEDULE(nor_does_it_without_markers_or_after_a_crash)
     expect_files(w, "2");
 }
 
-SCHEDULE(nor_does_a_large_log_of_any_name_once_the_job_prints_to_it)
-{
-    stored(w, "1");
-    restarts_with_unsent_log(w, "output", 2);
-    saves(w, "2", 1), removes(w, "1", false);
-    run_for(w, 6);
-    EXPECT(w, has(w, "1"), "it may be a checkpoint that is being saved again");
-    const struct thing *log = find(w->names, "output");
-    DO(w, write_commit, .inode = log->inode, .handle = log->handle, .prints = true);
-    run_for(w, 6);
-    expect_files(w, "2");
-}
-
 SCHEDULE(a_large_file_that_is_saved_again_holds_back_deletions)
 {
     stored(w, "old");
@@ -327,26 +314,6 @@ SCHEDULE(a_failed_write_to_a_redirected_log_holds_nothing_back)
     replaces_checkpoint(w, "1", (char[][KEY]){"2"}, 1);
     run_for(w, 6);
     expect_files(w, "2 latest");
-}
-
-static void fails_to_print_before_a_checkpoint(struct world *w, const char *key)
-{
-    stored(w, "1");
-    writes(w, key, APPENDS), closes(w, key, FAILS_TO_PRINT);
-    replaces_checkpoint(w, "1", (char[][KEY]){"2"}, 1);
-    run_for(w, 6);
-}
-
-SCHEDULE(nor_does_one_to_a_printed_file_of_any_name)
-{
-    fails_to_print_before_a_checkpoint(w, "output");
-    expect_files(w, "2 latest");
-}
-
-SCHEDULE(a_printed_table_whose_write_has_failed_holds_back_its_marker)
-{
-    fails_to_print_before_a_checkpoint(w, "rows.csv");
-    expect_files(w, "1 2");
 }
 
 SCHEDULE(a_log_that_has_lost_lines_with_its_mount_goes_with_the_next_append)
@@ -422,14 +389,12 @@ static const struct catcher catchers[MUTANTS] = {
     [flush_cancelled] = {a_flush_waits_for_the_successor_of_a_file_that_is_removed_before_the_cut_job},
     [gives_up_named] = {a_marker_gets_the_sealed_start_of_a_log_and_waits_for_a_file_that_was_emptied_job},
     [log_by_flag_only] = {a_failed_write_to_a_redirected_log_holds_nothing_back_job},
-    [log_by_name_only] = {nor_does_one_to_a_printed_file_of_any_name_job},
     [log_holds_deletions] = {no_small_file_deletion_cut_or_flush_of_another_path_hurries_a_log_job},
     [log_is_data] = {no_small_file_deletion_cut_or_flush_of_another_path_hurries_a_log_job},
     [log_leaves_marker] = {a_marker_waits_for_an_append_also_if_the_file_changes_after_the_cut_job},
     [lost_log_fails] = {a_log_that_has_lost_lines_with_its_mount_goes_with_the_next_append_job},
     [never_gives_up] = {a_restart_that_empties_an_unsent_log_holds_back_no_later_marker_or_deletion_job},
     [only_release_seals] = {a_sealed_file_that_is_still_open_goes_when_a_marker_needs_it_job},
-    [printed_table_is_log] = {a_printed_table_whose_write_has_failed_holds_back_its_marker_job},
     [seals_unfinished] = {a_file_that_is_renamed_over_another_goes_only_when_it_is_finished_job},
     [sends_header] = {the_header_of_a_file_that_is_being_filled_replaces_no_object_job},
     [times_not_passed] = {a_file_that_is_replaced_faster_than_its_delay_arrives_job},
