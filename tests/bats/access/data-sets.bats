@@ -45,6 +45,7 @@ peek_after_first() { # KEY :/PATH
     trespass "$1" peek "$worker" "$(inode_of ":$top/p000/d000000/f0000000")" "$(inode_of "$2")"
 }
 
+# bats test_tags=long
 @test "a key with a subtree" {
     data_sets
     cvc auth add whole --subtree :/set --file whole.key
@@ -92,6 +93,7 @@ peek_after_first() { # KEY :/PATH
     has CV_KEY_REVOKED
 }
 
+# bats test_tags=long
 @test "files that only a group may read" {
     data_sets "" 640
     cvc auth add member --as "70000:$(stat -c %g set)" --file member.key

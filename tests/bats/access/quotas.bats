@@ -73,6 +73,7 @@ uses() { [ "$(quota "$1" "$2_used")" = "$3" ]; }
     c quota check
 }
 
+# bats test_tags=long
 @test "each further writer adds at most a sixteenth, and one write" {
     up
     host a
@@ -93,6 +94,7 @@ uses() { [ "$(quota "$1" "$2_used")" = "$3" ]; }
     c quota check
 }
 
+# bats test_tags=long
 @test "a quota on a tree that exists survives a change of leader, follows renames, and gives du its sums" {
     CV_TEST_BOUNDS=meta_quota_page=2 up --masters 3
     mkdir -p tree/{a,b}/{c,d}

@@ -60,6 +60,7 @@ on_terminal() { # ANSWER COMMAND
     [ "$(cv mount --json | jq '[.[] | select(.kind == "attached")] | length')" = 1 ]
 }
 
+# bats test_tags=long
 @test "cv local down and up end the daemons of a directory that was deleted" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     pids() { cv local status --json | jq -r '.[].pid'; }

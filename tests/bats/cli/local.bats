@@ -147,6 +147,7 @@ teardown_file() {
     c fs rm -r :/dir
 }
 
+# bats test_tags=long
 @test "a directory of 3000 names is listed whole and removed" {
     c fs mkdir :/many
     for i in 1 2 3; do
@@ -181,6 +182,7 @@ teardown_file() {
     done
 }
 
+# bats test_tags=long
 @test "a tree of 1100 levels is walked and removed" {
     local path=
     for _ in $(seq 1100); do path+=/d; done
@@ -282,6 +284,7 @@ subprocess.run(sys.argv[1:], stdout=subprocess.DEVNULL, check=True)
 print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)' cv --dir "$CLUSTER" "$@"
 }
 
+# bats test_tags=long
 @test "listing, walking and adding up take no more memory for 20,000 names than for a hundred, in every form" {
     "$CV_TOOLS/cv-names" "unix:$CLUSTER/run/master.sock" /few 100
     "$CV_TOOLS/cv-names" "unix:$CLUSTER/run/master.sock" /many 20000

@@ -117,6 +117,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
     cmp store/f "$BATS_TEST_FILENAME"
 }
 
+# bats test_tags=long
 @test "a job shows with its progress, and can be cancelled from its page" {
     mkdir store
     truncate -s 10K store/f{1..1000}
@@ -133,6 +134,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
     now ".events[].text == \"job $id is cancelled\""
 }
 
+# bats test_tags=long
 @test "the screen outlives a dead leader, and records what happened" {
     cluster_start --masters 3
     screen_up 120 30 cv --dir "$CLUSTER" top --interval 0.2 masters
@@ -161,6 +163,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
     cv top --replay cv-top-*.cvtop --batch --json masters | jq -r .state | uniq | xargs | grep 'OK.*DOWN.*OK.*DEGRADED'
 }
 
+# bats test_tags=long
 @test "a thousand clients have a row each, and dim when they fall silent" {
     [ "$(ulimit -Hn)" -ge 4096 ] || skip "needs 4096 open files"
     cluster_start

@@ -21,10 +21,12 @@ round_ends() { # LEVEL [COMMAND, before the round goes on]
     [ "$(cat mirrored/step1)" = shard1 ] # an unpacked file counts as written by another program, so its removal spares it
 }
 
+# bats test_tags=long
 @test "level 10: a round with a held upload ends, and a drained file is whole" {
     round_ends 10
 }
 
+# bats test_tags=long
 @test "level 11: a round with a held upload ends, and a drained file is whole" {
     round_ends 11
 }

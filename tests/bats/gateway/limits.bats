@@ -4,6 +4,7 @@
 load ../lib
 load ../gateway
 
+# bats test_tags=long
 @test "XML and listings share a budget, of which a key gets half; GET, HEAD and DELETE keep no body" {
     up
     c fs mkdir :/b

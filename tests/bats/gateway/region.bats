@@ -73,6 +73,7 @@ rights_cross() {
     [ "$(stat -c %y m/e/secret)" = "$time" ]
 }
 
+# bats test_tags=long
 @test "they cross to a bucket of the first cluster" {
     s3_xattrs=1 s3_start data
     attach --rw
@@ -80,6 +81,7 @@ rights_cross() {
     rights_cross
 }
 
+# bats test_tags=long
 @test "they cross in mode fs, which works on while the link is cut" {
     scratch
     two_regions --mode fs --param fence=1s
@@ -94,6 +96,7 @@ rights_cross() {
     [ "$(stat -c %a m/e/new) $(cat m/e/new)" = "600 meanwhile" ]
 }
 
+# bats test_tags=long
 @test "a reader sees the rights, and their changes" {
     scratch
     two_regions
@@ -145,12 +148,14 @@ renewed_tree_keeps_rights() {
     stat far/set/d{14..10}/sub/empty >/dev/null
 }
 
+# bats test_tags=long
 @test "the modes of directories cross in the renewal of a tree" {
     scratch
     two_regions --rw
     renewed_tree_keeps_rights sync m/set
 }
 
+# bats test_tags=long
 @test "so they do between two clusters that share a bucket" {
     s3_xattrs=1 s3_start data
     attach --mode fs

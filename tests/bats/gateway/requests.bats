@@ -57,6 +57,7 @@ bucket() {
     until_ok 20 eval "curl -s ${METRICS%/*}/readyz | grep -- '--role gateway'"
 }
 
+# bats test_tags=long
 @test "1,000 silent connections take less than 64 MiB and delay nobody; a slow reader gets what was deleted meanwhile" {
     bucket
     cases slow_clients "$(pid_of gateway)"

@@ -32,6 +32,7 @@ up_with_first() {
     export AWS_ENDPOINT_URL=${AWS_ENDPOINT_URL/http:/https:} AWS_CA_BUNDLE=trusted.crt
 }
 
+# bats test_tags=long
 @test "a new certificate cuts no transfer and ends the warning, and broken files leave the old one" {
     up
     c fs mkdir :/b

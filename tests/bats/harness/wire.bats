@@ -20,6 +20,7 @@ passed() {
     wire count | awk -v link="$1" '$1 == link { print $3 }'
 }
 
+# bats test_tags=long
 @test "the wire passes, cuts one way and both, loses, doubles, delays and reorders as it is told" {
     wire_up 3 --seed 7
     start echo "$CV_TOOLS/cv-wire" "$WIRE" exec 2 "$CV_ROOT/tests/tools/udp-probe" echo 10.77.0.2

@@ -100,6 +100,7 @@ begin_upload() {
     until_ok 30 job_is "$id" '.bytes > 0'
 }
 
+# bats test_tags=long
 @test "copies and loads come through a storm of faults; wrong ETags and an expired token fail with their cause" {
     echo "SEED=${SEED:=1}"
     s3_start one
@@ -130,6 +131,7 @@ begin_upload() {
     [ ! -e out/5000 ]
 }
 
+# bats test_tags=long
 @test "an upload continues after a restart of the cluster; a cancelled one leaves nothing" {
     s3_start
     jobs_up

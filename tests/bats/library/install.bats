@@ -12,6 +12,7 @@ load ../lib
     [ "$(find root -not -type d | wc -l)" = "$listed" ]
 }
 
+# bats test_tags=long
 @test "a prefix holds everything, configuration included, and the programs find it there" {
     make -s -C "$CV_ROOT" install PREFIX="$PWD/x" DESTDIR= 3>&-
     [ "$(find x -type f -o -type l | wc -l)" = "$(grep -cvE '^(#|$)' "$CV_ROOT/packaging/files.list")" ]
@@ -60,6 +61,7 @@ in_sample() { awk '/^[a-z_]+:/ { section = $1 } /^  #[a-z_]+: / { print section 
     cv config sample | in_sample | diff <(sort -u all) -
 }
 
+# bats test_tags=long
 @test "a host that is half set up says what is missing and, as the one thing to do, which command to type" {
     printf '%s\n' "cluster:" "  masters: [127.0.0.1:1]" "  run_dir: $PWD" "journal:" "  dir: $PWD/journal" "master:" "  dir: $PWD/master" \
         "worker:" "  dirs: [$PWD/worker]" > curvine.yaml

@@ -17,6 +17,7 @@ load ../own-cluster
     for i in before 1 2 3; do c fs cat ":/$i" | cmp - data; done
 }
 
+# bats test_tags=long
 @test "a client that died before a failover is named, and holds up neither a removal below --rw nor a drain" {
     up --masters 3 --workers 3 --capacity 256MiB
     set_master session_timeout_ms 1h

@@ -79,6 +79,7 @@ heard() {
     [ "$(c raft status -o json | jq '[.members[] | select(.last_contact != null and .last_contact < 400)] | length')" = 3 ]
 }
 
+# bats test_tags=long
 @test "a member that is gone: it has not caught up, a flush waits for nobody, and what cannot be is refused before anything is done" {
     cluster_start --masters 3
     until_ok 10 all_in_place

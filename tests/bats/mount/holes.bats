@@ -49,6 +49,7 @@ PY
     [ "$(allocated_of f)" = 0 ]
 }
 
+# bats test_tags=long
 @test "cp, tar and rsync keep holes" {
     make_sparse f
     [ "$(allocated_of f)" = 16384 ]

@@ -65,6 +65,7 @@ unprivileged() {
     "$@"
 }
 
+# bats test_tags=long
 @test "a new mount lets its first caller in while another mount changes the root" {
     local i
     start changer change_forever m0
@@ -104,6 +105,7 @@ for mode in [0o600, 0o700] * 100:
     done
 }
 
+# bats test_tags=long
 @test "after a chmod, a directory shows each change, before and after the kernel caches it again" {
     mkdir m0/d
     python3 -c '

@@ -28,6 +28,7 @@ crowd() { # FILES BUDGET-IN-MIB
     is_sanitized || [ "$(cut -d" " -f3 figures)" -le 32 ] # private
 }
 
+# bats test_tags=long
 @test "so they do within the least budget, also while the daemon is replaced" {
     up
     host a -s fuse.memory_bytes=32MiB
@@ -91,6 +92,7 @@ print("written")' "$CLUSTER/a"
     until_ok 20 grep -q written appenders.log
 }
 
+# bats test_tags=long
 @test "19,000 files are open at once within the least budget" {
     up
     host a -s fuse.memory_bytes=32MiB

@@ -283,6 +283,7 @@ PY
     "${CV_BIN:-$CV_ROOT/build/bin}/../tools/cv-dirwalk" d
 }
 
+# bats test_tags=long
 @test "a listing of 3,000 names (NAMES) while half of them are removed shows each that stays exactly once" {
     mkdir big
     export NAMES=${NAMES:-3000}

@@ -51,6 +51,7 @@ make_tree() {
 log_index() { master_metric curvine_master_committed_index; }
 log_has_passed() { [ "$(log_index)" -gt "$1" ]; }
 
+# bats test_tags=long
 @test "a steady run of changes costs a log entry every 50 ms, and is told without being asked for" {
     hosts_up
     claim d

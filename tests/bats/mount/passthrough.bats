@@ -81,6 +81,7 @@ PY
     cmp "$CLUSTER/a/b/large" "$CLUSTER/bucket/large"
 }
 
+# bats test_tags=long
 @test "once it is closed, it moves to another tier and expires" {
     tiers_up
     bucket

@@ -169,6 +169,7 @@ atime_there() {
     stat -c %.9X "$OTHER/${W##*/}/$1"
 }
 
+# bats test_tags=long
 @test "reading moves atime as relatime has it: of files, of directories, once a day" {
     local name time before
     other_up

@@ -326,6 +326,7 @@ assert seen == [".", ".."] + names
 PY
 }
 
+# bats test_tags=long
 @test "without a master, a mount that stops waits once for all its open files" {
     up
     host a -s fuse.deadline_ms=3s

@@ -34,6 +34,7 @@ for path in sys.argv[1:]:
 # Each set of flags needs its own permit.
 warm_direct() { until_ok 60 costs 0 needed_loop read_all; }
 
+# bats test_tags=long
 @test "a sample of any small size takes one message and no control loop, also in a writable attachment" {
     long_leases
     up

@@ -36,6 +36,7 @@ reader() { # FIRST STEP
     done
 }
 
+# bats test_tags=long
 @test "keys are replaced every second, and the old ones taken back: readers notice nothing, no byte is fetched twice" {
     local seconds=${CV_ROTATE_S:-6} i files readers=()
     files=$((seconds * 15))

@@ -83,6 +83,7 @@ owners() { # PATH...
     [ "$(cat m/snapshots/main/config.json)" = '{"layers": 3}' ]
 }
 
+# bats test_tags=long
 @test "times=metadata: as rclone and s3fs keep them, for one HEAD an object, and none when it did not change" {
     put_at() { # TIME KEY
         echo "$2" | "$CV_ROOT/tests/s3/s3-client" --mtime "$1" put data "$2" -

@@ -45,6 +45,7 @@ stat_all() {
     has "expected yes or no"
 }
 
+# bats test_tags=long
 @test "a walk lists the next directories side by side" {
     far_start --gate 'start-after=set%2Fd0' shut
     objects set 16 460 >keys
@@ -88,6 +89,7 @@ stat_all() {
     at_least 1 LIST
 }
 
+# bats test_tags=long
 @test "a walk lists the next directories side by side where objects have attributes, and shows those" {
     far_start --gate 'prefix=set%2Fd00' shut
     objects set 20 2 >keys
@@ -132,6 +134,7 @@ stat_all() {
     at_most 5 LIST # the look-up and the listing of set, two directories alone, and one page for the rest
 }
 
+# bats test_tags=long
 @test "a walk imports many small directories with one commit, also below a flat listing" {
     commits() { CLUSTER=c master_metric curvine_master_batches_total; }
     far_start
@@ -211,6 +214,7 @@ renewal() { # [OPTION...]
     renewal
 }
 
+# bats test_tags=long
 @test "so is that of a writable attachment" {
     renewal --rw
 }

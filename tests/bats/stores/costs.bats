@@ -75,10 +75,12 @@ interrupt_listing() { # STALENESS KEYS-AFTERWARDS
     run -1 grep 'from 00000000' pages
 }
 
+# bats test_tags=long
 @test "a listing starts over when keys have gone meanwhile" {
     interrupt_listing 1h 1500
 }
 
+# bats test_tags=long
 @test "a listing does not use a bookmark that is older than max_staleness" {
     interrupt_listing 0 1500
     head -n 1 pages | grep 'from 00000000'

@@ -31,6 +31,7 @@ uploads_with_md5() { # RULE...
     uploads_with_md5 trailer={400,403,501} right-crc={400,403,500,501}
 }
 
+# bats test_tags=long
 @test "a copy of an object or of a part; the condition, the encryption and the ACL stay" {
     samples
     for status in $STATUSES; do
@@ -73,6 +74,7 @@ uploads_with_md5() { # RULE...
     done
 }
 
+# bats test_tags=long
 @test "the list of an upload's parts, and its abort" {
     samples
     for status in $STATUSES; do

@@ -85,6 +85,7 @@ grow_cluster() { # [COUNT CAPACITY]
     for n in $(seq 2 "${1:-8}"); do until_ok 30 grep -q registered "w$n.log"; done
 }
 
+# bats test_tags=long
 @test "a pinned frozen file is found after the cluster has grown" {
     up
     frozen_set --pin

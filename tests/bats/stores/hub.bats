@@ -70,6 +70,7 @@ begin() {
     has "No such file"
 }
 
+# bats test_tags=long
 @test "a new commit fetches only the files that have changed, and trusts no other endpoint" {
     SIZE=3M begin --workers 2
     cp "$dir/model.safetensors" "$(hub_model models/org/m 2 1)"

@@ -67,6 +67,7 @@ load ../distant
     worker_counts fill_failures 0
 }
 
+# bats test_tags=long
 @test "the parts of one upload take half of the connections that a user allows" {
     far_start --gate partNumber= shut
     attach --mode fs --param connections=12 --param part_size=5MiB

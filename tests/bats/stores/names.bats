@@ -51,6 +51,7 @@ names() { # DIRECTORY
     [ "$(c fs cat ':/data/x/%~/y')" = 'x//y' ]
 }
 
+# bats test_tags=long
 @test "a listing of many pages survives kill -9 of the master, and the store is not asked again" {
     s3_start bucket
     s3_fill_empty bucket many/ 3500

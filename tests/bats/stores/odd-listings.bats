@@ -27,6 +27,7 @@ names() {
     printf 'd/%03d\n' {0..24}
 }
 
+# bats test_tags=long
 @test "listings of the first version, without tokens, and with empty pages are whole, from any key on" {
     for form in first refuses no-token empty; do
         lister $form

@@ -59,14 +59,17 @@ all_see_all_keys() { # ORDER [BUCKET]
     has "unchanged, 1 deleted"
 }
 
+# bats test_tags=long
 @test "mount, gateway and cv copy see all keys in bytewise order" {
     all_see_all_keys bytes
 }
 
+# bats test_tags=long
 @test "mount, gateway and cv copy see all keys in the order of UTF-16" {
     all_see_all_keys utf16
 }
 
+# bats test_tags=long
 @test "mount, gateway and cv copy see all keys where the slash comes first" {
     all_see_all_keys slash-first
 }
@@ -75,10 +78,12 @@ all_see_all_keys() { # ORDER [BUCKET]
     all_see_all_keys shuffled
 }
 
+# bats test_tags=long
 @test "mount, gateway and cv copy see all keys where each directory is shuffled" {
     all_see_all_keys shuffled-levels
 }
 
+# bats test_tags=long
 @test "mount, gateway and cv copy see all keys of a directory bucket" {
     all_see_all_keys shuffled data--use1-az4--x-s3
     c mount s3://data--use1-az4--x-s3 :/signed "${s3_params[@]:0:2}" --param access_key=a --param secret_key=b

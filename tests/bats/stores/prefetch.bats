@@ -57,6 +57,7 @@ read_all() { # FILE OF KEYS
     diff <(sort sample keys) <(s3_fetched | sort -u)
 }
 
+# bats test_tags=long
 @test "guesses in a full cache spare what is read again" {
     far_start
     objects hot 1 10 500000 >hot

@@ -53,6 +53,7 @@ epoch() {
     costs 2 4 cat m/a/b/d3/f20
 }
 
+# bats test_tags=long
 @test "the price of one file through the gateway" {
     data_set
     costs 2 4 through_gateway data/a/b/d3/f20
@@ -63,6 +64,7 @@ epoch() {
     costs 12 3 ls -l m/a/b/d3
 }
 
+# bats test_tags=long
 @test "the price of find" {
     data_set
     costs 138 11 find m
@@ -133,6 +135,7 @@ epoch() {
     run -1 c fs stat :/data/a
 }
 
+# bats test_tags=long
 @test "one flat listing renews a tree, and skips what nobody has visited" {
     printf '%s\n' set/a{100..199}/{x,y}/f{1..6} set/unvisited/{1000..9999} set/z/{changed,gone} >keys
     inventory

@@ -39,11 +39,13 @@ costs_twice_its_pages() {
     [ "$(c fs ls -R :/data | grep -c 'f[0-9]$')" = 20000 ]
 }
 
+# bats test_tags=long
 @test "shuffled readers of an expired tree share one flat listing" {
     printf '%s\n' set/p{100..199}/d{10..29}/f{0..9} >keys
     costs_twice_its_pages
 }
 
+# bats test_tags=long
 @test "so do those of many directories in one" {
     printf '%s\n' set/d{1000..2999}/f{0..9} >keys
     costs_twice_its_pages
@@ -88,6 +90,7 @@ shows_the_store() {
     (cd m && find set -type f) | sort | diff stored -
 }
 
+# bats test_tags=long
 @test "readers that wait for a page get the new objects although it fails, at once or after retries" {
     printf '%s\n' set/d{10..49}/f{10..39} >keys # the first page ends in d43
     listed

@@ -94,6 +94,7 @@ with_object() {
     done
 }
 
+# bats test_tags=long
 @test "the shell's proxy and CA are taken if the daemons need them" {
     unset {http,https,all,no}_proxy {HTTPS,ALL,NO}_PROXY
     with_object

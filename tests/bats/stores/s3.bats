@@ -116,6 +116,7 @@ identity_of() { # URI KEY
     [ -z "$output" ]
 }
 
+# bats test_tags=long
 @test "keys with spaces, unicode, percent, plus, quotes, markup and control characters" {
     s3_start data
     keys=('a b' 'ünï/cödé 漢字 🦀' '100%' '%41' 'a+b' 'a&b=c;d' "quo'te\"d" '<tag>' 'back\slash' '~tilde' 'star*' 'q?mark#hash' $'tab\tkey' ' lead' 'trail ')
@@ -272,6 +273,7 @@ identity_of() { # URI KEY
     done
 }
 
+# bats test_tags=long
 @test "503, 429 and 500 are tried again; Retry-After is respected; a deadline ends it with the service's reason" {
     s3_start data
     head -c 100000 /dev/urandom >in
@@ -399,6 +401,7 @@ identity_of() { # URI KEY
     has "NoSuchBucket"
 }
 
+# bats test_tags=long
 @test "pauses between attempts grow, have a ceiling, and are not the same twice" {
     local run n=5
     for run in 1 2; do

@@ -54,6 +54,7 @@ signal.setitimer(signal.ITIMER_REAL, 0)
 END
 }
 
+# bats test_tags=long
 @test "cv load --files-from costs at most twice the cheaper of listing and asking for each name" {
     local step heads lists
     wide_start 20000 0

@@ -101,6 +101,7 @@ before_new_registers() { # ARGUMENT... of cv
     [ "$stopped" = 0 ]
 }
 
+# bats test_tags=long
 @test "df and drain count on a worker that has not registered with a new leader yet" {
     add_worker
     c fs mkdir :/after # the new worker's row is committed before this

@@ -28,6 +28,7 @@ model_stays() {
     model_stays
 }
 
+# bats test_tags=long
 @test "one writer does not fill the worker beside it" {
     begin 3 60 72
     write 60 512K

@@ -28,6 +28,7 @@ nearly_full() {
     cv --dir "$CLUSTER" cluster status | grep "a disk is nearly full"
 }
 
+# bats test_tags=long
 @test "on a full cache a file that is deleted makes room for the next at once" {
     head -c 40M /dev/urandom > "$CLUSTER/file"
     cp "$CLUSTER/file" one

@@ -32,6 +32,7 @@ all_say() {
     (($(total crowded_reads_total) > 0))
 }
 
+# bats test_tags=long
 @test "workers are added, and one is drained: nothing is fetched again" {
     found 2
     object big $((120 * MiB + 17)) # so many blocks that the new workers own some
@@ -111,6 +112,7 @@ all_say() {
     [ "$(metric 1 peer_bytes_total)" = "$before" ]
 }
 
+# bats test_tags=long
 @test "cv load --everywhere puts a model on every worker with one fetch, in a closed cluster" {
     found 4 --closed
     object model $((30 * MiB))
@@ -179,6 +181,7 @@ all_say() {
     [ "$(fetched)" = $((8 * MiB)) ]
 }
 
+# bats test_tags=long
 @test "cv pin --everywhere keeps a model on every worker through cv free, until cv unpin" {
     found 3
     object model $((10 * MiB))

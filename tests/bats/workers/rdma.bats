@@ -27,6 +27,7 @@ avoids_socket() {
     (($(count bytes_in) + $(count bytes_out) - before < 100000))
 }
 
+# bats test_tags=long
 @test "the data of a mount avoids the socket, also after the worker was killed, and the tools say so" {
     with_rdma tcp
     far_mount

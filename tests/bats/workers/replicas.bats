@@ -72,6 +72,7 @@ count() { holders "$1" | wc -w; }
     all_is_there
 }
 
+# bats test_tags=long
 @test "three replicas on two hosts: writes go on, and the third is made when a host joins" {
     cluster 3
     c node remove "$(id_of 3)" --json >removed.json
@@ -105,6 +106,7 @@ count() { holders "$1" | wc -w; }
     c fsck
 }
 
+# bats test_tags=long
 @test "the trash gives way to a replica that finds no room, also beside an empty memory tier" {
     cluster 2
     c local down

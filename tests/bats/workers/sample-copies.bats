@@ -17,6 +17,7 @@ samples() { # FILES
 epochs() { CURVINE_CONFIG=n1/node.yaml WARM=$(($1 - 1)) on 1 "$CV_TOOLS/cv-epoch" read :/set "$files" 4 1; }
 asked() { metric "$1" "op_seconds_count{op=\"$2\"}"; }
 
+# bats test_tags=long
 @test "a data set that outgrows the share for copies costs few questions, and gets no copies" {
     CACHE=64MiB found 2
     cvc config set worker.host_copy_percent=10
@@ -39,6 +40,7 @@ asked() { metric "$1" "op_seconds_count{op=\"$2\"}"; }
     (($(asked 2 block_read) - before < 60))
 }
 
+# bats test_tags=long
 @test "what cv load --everywhere has put here is read here" {
     found 2
     samples 1200

@@ -46,6 +46,7 @@ with_memory() {
     [ "$(c trash list --json | jq -r 'map(.path) | join(" ")')" = /plain/small ]
 }
 
+# bats test_tags=long
 @test "cv top and the metrics show the tiers, data that moves between them, and a volume that fails" {
     with_memory
     until_ok 20 eval 'c top --once workers --json | jq -ne "[input.workers[].kind] == [\"MEM,SSD\", \"MEM,SSD\"]"'
@@ -88,6 +89,7 @@ with_memory() {
     lacks "wait for repair"
 }
 
+# bats test_tags=long
 @test "with no option and no command, a scrub begins after a week, and the metrics show it" {
     cluster 2
     make_files

@@ -52,6 +52,7 @@ arrived() { # PATH
     c fs cat :/own/late | cmp - in/3000000
 }
 
+# bats test_tags=long
 @test "files fill both workers before a writer hears that there is no room" {
     two_workers_up
     head -c 1000000 /dev/urandom >file

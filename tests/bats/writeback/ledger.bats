@@ -57,6 +57,7 @@ signal.pause()'
     until_ok 30 keys_are ""
 }
 
+# bats test_tags=long
 @test "a renamed directory that cannot be listed stops no other upload or removal" {
     attach_with_rules old%2Fprivate
     for key in x/old/private/f x/old/g job/1; do echo $key | remote rcat b:data/$key; done

@@ -148,6 +148,7 @@ for p, n, v in ("d", "a", b"x"), ("d/f", "b c", b"\0\xff"), ("d/f", "empty", b""
     [ "$(c fs cat :/plain/d/link)" = "../no where" ]
 }
 
+# bats test_tags=long
 @test "sync.db lists the parts of an upload that the limit holds back, and only our own stray upload is aborted" {
     s3_start data
     "$CV_ROOT/tests/s3/s3-client" begin data large-theirs

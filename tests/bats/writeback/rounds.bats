@@ -52,6 +52,7 @@ rotate_until() { # ADVANCES
     rotate_until 2
 }
 
+# bats test_tags=long
 @test "a job rotates in a cache of one and a half checkpoints" {
     capacity=64MiB up
     attach_store

@@ -125,6 +125,7 @@ while True: os.pwrite(f, b"theirs", 100); os.fsync(f)'
     stop writer KILL
 }
 
+# bats test_tags=long
 @test "an overloaded master slows closes down and fails none" {
     CV_TEST_BOUNDS=master_queue=1 up
     mkdir store

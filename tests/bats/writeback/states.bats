@@ -70,6 +70,7 @@ END
     second_cp_during_upload
 }
 
+# bats test_tags=long
 @test "whole versions keep arriving from a loop of cp" {
     up
     attach_slow_store 12MiB --mode fs --param max_dirty_age=3s

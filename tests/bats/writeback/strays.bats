@@ -34,6 +34,7 @@ strays_are_cleaned() { # DIRECTORY COUNT ARGUMENT... of cv mount
     strays_are_cleaned "$s3_data/data" 40 s3://data "${s3_params[@]}"
 }
 
+# bats test_tags=long
 @test "also if the bucket's listings have no order" {
     s3_start data
     strays_are_cleaned "$s3_data/data" 40 s3://data "${s3_params[@]}" --param order=any

@@ -61,10 +61,12 @@ for n in range(40):
     check_directory --mode fs
 }
 
+# bats test_tags=long
 @test "also with --rw, and if the attachment does not show them" {
     check_directory --rw --param attributes=none
 }
 
+# bats test_tags=long
 @test "also before cv upgrade finish" {
     sed 's/^master:$/&\n  feature_level_max: 9/' "$CV_TEST_DEFAULTS" >defaults.yaml
     CV_TEST_DEFAULTS=$PWD/defaults.yaml up
@@ -85,6 +87,7 @@ for n in range(40):
     all_have "$(echo {11..89}=1)"
 }
 
+# bats test_tags=long
 @test "too many changes that wait for the store are refused, until it has them" {
     mkdir store
     up
