@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model triples suites upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads san-long lint-cppcheck
+long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model triples suites upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads san-long lint-cppcheck clang-all
 .PHONY: check check-merge programs-build check-build check-long long-status servers unit-first bats-first
 check: ## does it work here? Builds, and tests each program and the basic modules
 	@packaging/deps.sh check
@@ -48,8 +48,8 @@ unit_sources := $(if $(filter thread,$(SAN)),$(shell grep -L 'not for the thread
 # The thread sanitizer finds nothing in a program that cannot start a thread. The ordinary build, where there is one, tells which those are.
 threadless := $(if $(filter thread,$(SAN)),$(shell for c in $(unit_sources); do t=build/test/$$(basename $$c .c); \
     [ $$t -nt $$c ] && ! grep -qa pthread_create $$t && echo $$c; done))
-# Long random histories. Under sanitizers, only "make san-long" runs them.
-slow_units := $(if $(SAN),$(if $(LONG),,writeback_clash block_crash ledger))
+# Long random histories. Under sanitizers, only "make san-long" runs them. The simulation of imports runs on one thread.
+slow_units := $(if $(SAN),$(if $(LONG),,writeback_clash block_crash ledger $(if $(filter thread,$(SAN)),import_sim)))
 unit_sources := $(filter-out $(foreach name,$(slow_units),%/test_$(name).c),$(unit_sources))
 unit_tests := $(if $(T),$(T:%=$(O)/test/test_%),$(patsubst %.c,$(O)/test/%,$(notdir $(filter-out $(threadless),$(unit_sources)))))
 .PHONY: unit unit-build san san-build san-long
@@ -80,10 +80,10 @@ san-build: load-build
 	@$(MAKE) --no-print-directory SAN=address,undefined unit-build sim-build
 	@$(MAKE) --no-print-directory SAN=thread unit-build $(if $(LONG),sim-build)
 san: san-build ## unit tests and simulator under the address and undefined sanitizers, then unit tests under the thread sanitizer
-	@$(MAKE) --no-print-directory -j1 SAN=address,undefined unit sim-check
-	@$(MAKE) --no-print-directory -j1 SAN=thread unit $(if $(LONG),sim-check)
+	@$(if $(LONG),,UNIT_BRIEF=1) $(MAKE) --no-print-directory -j1 SAN=address,undefined unit sim-check
+	@$(if $(LONG),,UNIT_BRIEF=1) $(MAKE) --no-print-directory -j1 SAN=thread unit $(if $(LONG),sim-check)
 # The ordinary tests tell which ones the thread sanitizer can leave out.
-san-long: unit-build ## the same with the slowest unit tests, more seeds, and the simulator under the thread sanitizer
+san-long: unit-build ## the same with the slowest unit tests, all seeds and mutants, and the simulator under the thread sanitizer
 	@$(MAKE) --no-print-directory LONG=1 san
 
 # RocksDB's idle threads never end: tests fork beside them, and need not wait for them at the exit. A child must keep their stacks
@@ -332,6 +332,7 @@ lint-cppcheck:
 	    --cppcheck-build-dir=$(test_cache)/cppcheck --suppressions-list=tests/cppcheck.suppress --library=posix --library=tests/cppcheck.cfg \
 	    -DCV_VERSION='""' -I. -Isrc $(lint_sources)
 
+# lint-tidy reports the same warnings, but generates no code.
 clang-all: ## clang builds the programs without a warning
 	@$(MAKE) --no-print-directory CC=clang CFLAGS=-O0 WERROR=1 all
 

@@ -178,11 +178,19 @@ static void hide_own_cluster(void)
     setenv("XDG_CONFIG_HOME", "/nonexistent", 1);
 }
 
+/* A search for mutants tests the simulation, not the product. A brief run (amount.h) leaves it to the ordinary build. */
+static bool is_left_out(const char *name)
+{
+    return getenv("UNIT_BRIEF") && (strstr(name, "_mutant_is_caught") || strstr(name, "_deliberate_bug_is_caught"));
+}
+
 int main(int argc, char **argv)
 {
     const char *program = strrchr(argv[0], '/') ? strrchr(argv[0], '/') + 1 : argv[0];
     Suite *suite = suite_create(program);
     for (int i = 0; i < test_count; i++) {
+        if (is_left_out(tests[i].name))
+            continue;
         TCase *c = tcase_create(tests[i].name);
         tcase_set_timeout(c, tests[i].timeout_seconds * 5 * (double)patience()); /* sanitizers and a busy machine */
         tcase_add_test(c, tests[i].test);

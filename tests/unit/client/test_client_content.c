@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* libcurvine's data path against a small cluster in the process (client_rig.h): what is read is what was written. */
+#include "tests/unit/amount.h"
 #include "tests/unit/client/client_data.h"
 #include "tests/unit/client/client_tick.h"
 
@@ -228,19 +229,19 @@ static void random_work(uint64_t seed, unsigned workers, unsigned replicas, bool
 
 TEST_TIMEOUT(random_work_on_a_local_worker_agrees_with_a_model, 60)
 {
-    for (uint64_t seed = 1; seed <= 5; seed++)
+    for (uint64_t seed = 1; seed <= amount(5); seed++)
         random_work(seed, 1, 1, true, 0, false);
 }
 
 TEST_TIMEOUT(random_work_on_remote_workers_with_two_replicas_agrees_with_a_model, 60)
 {
-    for (uint64_t seed = 11; seed <= 15; seed++)
+    for (uint64_t seed = 11; seed <= 10 + amount(5); seed++)
         random_work(seed, 3, 2, false, 0, false);
 }
 
 TEST_TIMEOUT(random_work_on_base_content_agrees_with_a_model, 60)
 {
-    for (uint64_t seed = 21; seed <= 24; seed++)
+    for (uint64_t seed = 21; seed <= 20 + 2 * amount(2); seed++)
         random_work(seed, 2, 1, seed % 2, 3 * RIG_BLOCK + 4711, false);
 }
 

@@ -27,6 +27,7 @@ static enum mutant {
 #include "meta/lease/meta_own.c"
 // NOLINTEND(bugprone-suspicious-include)
 
+#include "tests/unit/amount.h"
 #include "tests/unit/client/own_world.h"
 
 #define STEPS 1500
@@ -439,8 +440,7 @@ static const char *simulate(uint64_t seed)
 
 static void holds_with(const char *bounds)
 {
-    const char *more = getenv("OWN_SEEDS");
-    uint64_t seeds = more ? strtoull(more, NULL, 10) : SEEDS;
+    uint64_t seeds = amount_from("OWN_SEEDS", SEEDS);
     ck_ok(bounds_lower(bounds));
     for (uint64_t seed = 1; seed <= seeds; seed++) {
         const char *broken = simulate(seed);

@@ -2,6 +2,7 @@
 /* Names of a slow, large or absent bucket, in simulated time. SEED=n SEEDS=count choose the random runs. TRACE=1 prints the requests. */
 #include <inttypes.h>
 
+#include "tests/unit/amount.h"
 #include "tests/unit/master/import_world.h"
 
 static int act(enum act what, const char *key)
@@ -331,7 +332,7 @@ static uint64_t number_from(const char *variable, uint64_t usual)
 TEST_TIMEOUT(random_programs_get_right_answers, 600)
 {
     uint64_t trace = 0;
-    for (uint64_t seed = number_from("SEED", 1), left = number_from("SEEDS", 30); left--; seed++) {
+    for (uint64_t seed = number_from("SEED", 1), left = amount_from("SEEDS", 30); left--; seed++) {
         const char *violation = random_run(seed);
         ck_assert_msg(!*violation, "SEED=%" PRIu64 ": %s", seed, violation);
         trace = hash_u64(trace + bucket.trace);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A whole master: real loops, sockets, scribe and database, over a journal in memory (not for the thread sanitizer). */
+#include "tests/unit/amount.h"
 #include "tests/unit/master/master_test.h"
 
 #include <grp.h>
@@ -436,26 +437,26 @@ static struct asked *unlink_one(struct caller *c, int i, uint32_t slot)
 /* A tree and a block cache too small for the rows, deltas written all the time: every way a row can take. */
 TEST_TIMEOUT(master_serves_rows_that_are_not_in_memory, 120)
 {
-    enum { FILES = 20000 };
+    const int files = (int)amount(20000);
     struct cluster k;
     cluster_init(&k);
-    k.options.memory_bytes = 1 << 20;
-    k.options.cache_bytes = 64 << 10;
+    k.options.memory_bytes = amount(1 << 20);
+    k.options.cache_bytes = amount(64 << 10);
     k.options.flush_interval_ms = 20;
     k.options.session_timeout_ms = 600000;
     cluster_start(&k);
-    each_name(&k, FILES, create_one, 0);
-    each_name(&k, FILES, create_one, -EEXIST);
+    each_name(&k, files, create_one, 0);
+    each_name(&k, files, create_one, -EEXIST);
     master_free(k.master);
     cluster_start_master(&k);
     int r;
     until((r = lookup(k.c, file_name(0))) != -CV_NOT_LEADER && r != -CV_CLOSED && r != -CV_UNREACHABLE);
     uint64_t blocking = metric_of(&k, "fetches_blocking_total");
-    each_name(&k, FILES, lookup_one, 0);
+    each_name(&k, files, lookup_one, 0);
     ck_assert_uint_gt(metric_of(&k, "fetches_blocking_total"), blocking);
     ck_assert_uint_gt(metric_of(&k, "fetches_total"), metric_of(&k, "fetches_blocking_total"));
-    each_name(&k, FILES, unlink_one, 0);
-    each_name(&k, FILES, lookup_one, -ENOENT);
+    each_name(&k, files, unlink_one, 0);
+    each_name(&k, files, lookup_one, -ENOENT);
     struct msg_reassert nothing_open = {.head.session = k.c->session, .done = 1};
     ck_ok(finish(ask(k.c, MSG_reassert, &nothing_open))); /* until then a new leader keeps what lost its name */
     for (uint64_t left; (left = inodes(k.c)) != 1; usleep(20000))

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "meta/master/attachments/master_attachments.h"
+#include "tests/unit/amount.h"
 #include "tests/unit/master/master_test.h"
 #include "wire/meta_flags.h"
 
@@ -807,7 +808,7 @@ TEST(master_stops_with_a_listing_under_way)
 
 TEST_TIMEOUT(master_lists_a_large_directory_beside_other_work, 120)
 {
-    enum { NAMES = 100000 };
+    const int names = (int)amount(100000);
     struct cluster k;
     struct ufs_dir u;
     struct rec_attr attr;
@@ -817,8 +818,8 @@ TEST_TIMEOUT(master_lists_a_large_directory_beside_other_work, 120)
     cluster_start(&k);
     struct attached m = attach_dir(k.c, &u, 0);
     int dir = open(u.dir, O_RDONLY | O_DIRECTORY);
-    for (int i = 0; i < NAMES; i++) {
-        snprintf(name, sizeof(name), "file-%06d", i);
+    for (int i = 0; i < names; i++) {
+        snprintf(name, sizeof(name), "file-%06d", 99999 - i);
         close(openat(dir, name, O_CREAT | O_WRONLY, 0644));
     }
     close(dir);
@@ -838,11 +839,11 @@ TEST_TIMEOUT(master_lists_a_large_directory_beside_other_work, 120)
     }
     uint64_t took = clock_ns() - began;
     printf("%d names listed in %llu ms; beside it %llu creates and look-ups, %llu us on average, at most %llu us\n",
-           NAMES, (unsigned long long)(took / NS_PER_MS), (unsigned long long)n, (unsigned long long)(sum / n / 1000),
+           names, (unsigned long long)(took / NS_PER_MS), (unsigned long long)n, (unsigned long long)(sum / n / 1000),
            (unsigned long long)(longest / 1000));
     ck_assert_uint_gt(n, 5); /* beside it, not behind it */
     ck_assert_int_eq(finish(a), 0);
-    ck_assert_int_eq(readdir_count(k.c, m.inode), NAMES);
+    ck_assert_int_eq(readdir_count(k.c, m.inode), names);
     ck_assert_int_eq(lookup_in(k.c, m.inode, "file-099999", &attr), 0);
     ck_assert_int_eq(lookup_in(k.c, m.inode, "file-100000", &attr), -ENOENT);
     caller_free(other);

@@ -3,6 +3,7 @@
  * Names of a store that changes behind the namespace: what is shown was true at most max_staleness ago, for as long as its
  * lease says. A model remembers what the store had when; a small daemon answers what the core asks, also late and out of order.
  */
+#include "tests/unit/amount.h"
 #include "tests/unit/meta/meta_rig.h"
 
 #include "wire/objects.h"
@@ -272,7 +273,7 @@ static void play(uint64_t seed, const char *staleness, uint64_t ms, uint32_t slo
 
 TEST(meta_fresh_shows_nothing_that_is_older_than_the_attachment_allows)
 {
-    for (uint64_t seed = 1; seed <= 60; seed++) {
+    for (uint64_t seed = 1; seed <= amount(60); seed++) {
         play(seed, "100ms", 100, 0);
         play(seed, "0", 0, 0);
     }
@@ -280,7 +281,7 @@ TEST(meta_fresh_shows_nothing_that_is_older_than_the_attachment_allows)
 
 TEST(meta_fresh_keeps_its_promise_when_it_forgets_what_was_compared)
 {
-    for (uint64_t seed = 1; seed <= 40; seed++) {
+    for (uint64_t seed = 1; seed <= amount(40); seed++) {
         play(seed, "100ms", 100, 1);
         play(seed, "0", 0, 1);
     }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Names of under file systems: what is not listed yet, taking names over, what happens to those that change or vanish. */
+#include "tests/unit/amount.h"
 #include "tests/unit/meta/meta_rig.h"
 
 #include "meta/attachment/meta_changes.h"
@@ -654,7 +655,7 @@ static void play(uint64_t seed)
 
 TEST_TIMEOUT(meta_import_ends_with_what_the_store_has_whatever_happens_on_the_way, 60)
 {
-    for (uint64_t seed = 1; seed <= 30; seed++)
+    for (uint64_t seed = 1; seed <= amount(30); seed++)
         play(seed);
 }
 

@@ -4,6 +4,7 @@
  * anywhere, batches are closed, committed, undone, written to the base; the process dies and starts again from base and log;
  * a follower applies what is committed. A failure prints its seed.
  */
+#include "tests/unit/amount.h"
 #include "tests/unit/meta/meta_play.h"
 
 /* --- the log ------------------------------------------------------------------------------------------------------------------ */
@@ -279,14 +280,7 @@ static uint64_t number(const char *name, uint64_t otherwise)
     return s ? strtoull(s, NULL, 10) : otherwise;
 }
 
-/* One thread: what the thread sanitizer could see here it sees in one seed, at a tenth of the speed. */
-#if defined(__SANITIZE_THREAD__)
-#define SEEDS 1
-#elif defined(__SANITIZE_ADDRESS__)
-#define SEEDS 3
-#else
-#define SEEDS 6
-#endif
+#define SEEDS amount(6)
 
 TEST_TIMEOUT(meta_equals_a_naive_namespace, 60)
 {

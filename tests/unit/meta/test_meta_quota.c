@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Quotas in the core: what counts, what is refused, and a seeded simulation of the walk among renames, undone batches and crashes. */
+#include "tests/unit/amount.h"
 #include "tests/unit/meta/meta_rig.h"
 
 #include <fcntl.h>
@@ -469,9 +470,8 @@ static void simulate(uint64_t seed)
 /* QUOTA_SEEDS=n runs more. */
 TEST_TIMEOUT(sums_stay_true_among_renames_walks_and_failovers, 600)
 {
-    const char *more = getenv("QUOTA_SEEDS");
     ck_ok(bounds_lower("meta_quota_page=2"));
-    for (uint64_t seed = 1, seeds = more ? strtoull(more, NULL, 10) : 12; seed <= seeds; seed++)
+    for (uint64_t seed = 1, seeds = amount_from("QUOTA_SEEDS", 12); seed <= seeds; seed++)
         simulate(seed);
     ck_assert_uint_gt(sim.refused, 0);
 }

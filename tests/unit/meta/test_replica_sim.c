@@ -49,6 +49,7 @@ static enum mutant {
 // NOLINTEND(bugprone-suspicious-include)
 
 #include "meta/master/core/master_ack.h"
+#include "tests/unit/amount.h"
 #include "tests/unit/meta/replica_world.h"
 
 #define STEPS 300
@@ -449,8 +450,7 @@ static const char *simulate(uint64_t seed)
 
 TEST_TIMEOUT(no_replica_shows_old_bytes_and_all_is_repaired, 300)
 {
-    const char *more = getenv("REPLICA_SEEDS");
-    uint64_t seeds = more ? strtoull(more, NULL, 10) : SEEDS;
+    uint64_t seeds = amount_from("REPLICA_SEEDS", SEEDS);
     for (uint64_t n = 1; n <= seeds + seeds / 2; n++) {
         const uint64_t seed = n <= seeds ? n : WIDE_SEEDS + n - seeds;
         const char *broken = simulate(seed);

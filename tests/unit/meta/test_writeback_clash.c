@@ -499,7 +499,7 @@ static const char *live_with_overwrites(uint64_t seed)
 
 TEST_TIMEOUT(overwrites_keep_the_lineage, 600)
 {
-    play_overwrites(live_with_overwrites, "6");
+    play_overwrites(live_with_overwrites, 6);
 }
 
 TEST_TIMEOUT(a_marker_whose_step_has_failed_is_not_stuck_in_all_later_rounds, 120)

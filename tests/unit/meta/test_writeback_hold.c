@@ -21,6 +21,7 @@ static enum mutant {
 #include "meta/writeback/writeback_hold.c" // NOLINT(bugprone-suspicious-include)
 
 #include "meta/table/meta_leases.h"
+#include "tests/unit/amount.h"
 #include "tests/unit/meta/writeback_world.h"
 #include "wire/replica.h"
 
@@ -628,8 +629,7 @@ static uint8_t mode_of(uint64_t seed)
 
 TEST(every_object_is_one_state_whatever_writers_do)
 {
-    const char *more = getenv("WRITEBACK_SEEDS");
-    const uint64_t seeds = more ? strtoull(more, NULL, 10) : 30;
+    const uint64_t seeds = amount_from("WRITEBACK_SEEDS", 30);
     uint64_t arrived = 0, copied = 0;
     for (uint64_t seed = 1; seed <= seeds; seed++) {
         const char *why = run(anything, mode_of(seed), NONE, seed);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A seeded job rotates its checkpoints faster than the line carries them. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on. */
 #include "base/bound.h"
+#include "tests/unit/amount.h"
 #include "tests/unit/meta/writeback_job.h"
 #include "tests/unit/meta/writeback_overwrites.h"
 
@@ -115,7 +116,7 @@ static void rotation(struct world *w)
 TEST_TIMEOUT(the_bucket_always_has_a_whole_checkpoint_and_advances_behind_a_job_that_outruns_the_line, 120)
 {
     const uint64_t first = strtoull(getenv("WRITEBACK_SEED") ?: "1", NULL, 10),
-                   count = strtoull(getenv("WRITEBACK_SEEDS") ?: "12", NULL, 10);
+                   count = amount_from("WRITEBACK_SEEDS", 12);
     for (uint64_t seed = first; seed < first + count; seed++) {
         style = seed % STYLES;
         world_uri = seed / STYLES % 2 ? "file:///b" : "s3://b";
@@ -195,5 +196,5 @@ static const char *live_with_overwrites(uint64_t seed)
 
 TEST_TIMEOUT(overwrites_keep_the_lineage, 600)
 {
-    play_overwrites(live_with_overwrites, "8");
+    play_overwrites(live_with_overwrites, 8);
 }

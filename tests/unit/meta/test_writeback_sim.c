@@ -3,6 +3,7 @@
  * The write-back rules in a seeded simulation (writeback_world.h). This file compiles the real rules with their mutants, and each mutant
  * must be caught. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on.
  */
+#include "tests/unit/amount.h"
 #include "tests/unit/meta/writeback_mutants.h"
 
 #include "base/bound.h"
@@ -144,8 +145,7 @@ static void life_with_refusals(struct world *w)
 
 static void play_seeds(void (*story)(struct world *), uint8_t mode)
 {
-    uint64_t first = strtoull(getenv("WRITEBACK_SEED") ?: "1", NULL, 10),
-             count = strtoull(getenv("WRITEBACK_SEEDS") ?: "2", NULL, 10);
+    uint64_t first = strtoull(getenv("WRITEBACK_SEED") ?: "1", NULL, 10), count = amount_from("WRITEBACK_SEEDS", 2);
     for (uint64_t seed = first; seed < first + count; seed++) {
         const char *why = play(story, seed, mode);
         ck_assert_msg(!*why, "WRITEBACK_SEED=%" PRIu64 ": %s", seed, why);
@@ -306,20 +306,20 @@ static const char *live_with_overwrites(uint64_t seed)
 
 TEST_TIMEOUT(overwrites_keep_the_lineage, 600)
 {
-    play_overwrites(live_with_overwrites, "8");
+    play_overwrites(live_with_overwrites, 8);
 }
 
 TEST_TIMEOUT(overwrites_keep_the_lineage_with_a_trash, 600)
 {
     overwritten_life = life_with_trash;
-    play_overwrites(live_with_overwrites, "4");
+    play_overwrites(live_with_overwrites, 4);
 }
 
 TEST_TIMEOUT(overwrites_keep_the_lineage_of_a_gateway, 600)
 {
     gateway_records = true;
     overwritten_life = life_with_trash;
-    play_overwrites(live_with_overwrites, "5");
+    play_overwrites(live_with_overwrites, 5);
 }
 
 TEST_TIMEOUT(a_removal_while_a_round_ends_asks_for_the_next, 120)
@@ -338,7 +338,7 @@ TEST_TIMEOUT(an_overwritten_member_that_leaves_the_trash_does_not_take_the_key_a
 TEST_TIMEOUT(overwrites_keep_the_lineage_if_the_store_goes_first, 600)
 {
     overwritten_mode = ATTACHMENT_CACHE;
-    play_overwrites(live_with_overwrites, "2");
+    play_overwrites(live_with_overwrites, 2);
 }
 
 /* The report of an upload comes again while the next upload of that file has not begun. */

@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "tests/unit/amount.h"
 #include "tests/unit/meta/writeback_world.h"
 #include "wire/objects.h"
 
@@ -195,10 +196,10 @@ static inline void user_overwrites(struct world *w, const char *key)
 }
 
 /* Plays all seeds, and lists those that fail. */
-static inline void play_overwrites(const char *(*life)(uint64_t seed), const char *seeds)
+static inline void play_overwrites(const char *(*life)(uint64_t seed), uint64_t seeds)
 {
     const uint64_t first = strtoull(getenv("WRITEBACK_SEED") ?: "1", NULL, 10),
-                   count = strtoull(getenv("WRITEBACK_SEEDS") ?: seeds, NULL, 10);
+                   count = amount_from("WRITEBACK_SEEDS", seeds);
     uint32_t failed = 0;
     overwrites = true;
     for (uint64_t seed = first; seed < first + count; seed++) {
