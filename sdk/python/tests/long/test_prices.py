@@ -1,20 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """The table of prices in docs/reference/requests.md; `pytest -s` prints it. Each program runs on the bucket, and then by each way."""
-import contextlib
 import os
 import re
 import socket
-import socketserver
 import subprocess
 import sys
-import threading
 import time
+from pathlib import Path
 
 import pytest
 
 import curvine
 from test_unchanged import CATALOG, TABLE, gateway  # noqa: F401
 
+ROOT = Path(__file__).resolve().parents[4]
 LIST = 12.5  # GETs, at the prices of S3. A HEAD costs one
 LOOK_UP = LIST + 1
 STALENESS_S = 6
@@ -57,45 +56,33 @@ assert db.sql(f"select count(*), max(n) from '{TOP}/a/t/*/*.parquet'").fetchall(
 END = "\nimport os; os._exit(0)"  # pyarrow often aborts in Python's shutdown
 
 
-class Meter(socketserver.BaseRequestHandler):
-    """Passes a connection on to the S3 server, and notes each request."""
-
-    def handle(self):
-        with socket.create_connection(self.server.store) as store, contextlib.suppress(OSError):
-            threading.Thread(target=self.answer, args=[store], daemon=True).start()
-            while data := self.request.recv(1 << 16):
-                self.server.requests += re.findall(rb"^((?:GET|HEAD) \S+) HTTP", data)
-                store.sendall(data)
-            store.shutdown(socket.SHUT_RDWR)
-
-    def answer(self, store):
-        with contextlib.suppress(OSError):
-            while data := store.recv(1 << 16):
-                self.request.sendall(data)
-
-
 @pytest.fixture
-def meter(bucket):
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Meter) as server:
-        server.daemon_threads, server.requests = True, []
-        server.store = "127.0.0.1", int(bucket.params["endpoint"].rsplit(":", 1)[1])
-        server.socket.listen(256)
-        bucket.params["endpoint"] = bucket.environment["AWS_ENDPOINT_URL"] = f"http://127.0.0.1:{server.server_address[1]}"
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield server
-        server.shutdown()
+def meter(bucket, tmp_path):
+    """The log of a proxy before the bucket."""
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    command = [ROOT / "tests/s3/fault-proxy", f"--listen={port}", "--to", bucket.params["endpoint"].rsplit(":", 1)[1], "--count=0"]
+    bucket.params["endpoint"] = bucket.environment["AWS_ENDPOINT_URL"] = f"http://127.0.0.1:{port}"
+    with open(tmp_path / "requests", "a") as output, open(output.name) as log, subprocess.Popen(command, stdout=output) as proxy:
+        try:
+            while not log.readline():
+                assert proxy.poll() is None
+                time.sleep(0.02)
+            yield log
+        finally:
+            proxy.terminate()
 
 
 @pytest.fixture
 def price(bucket, meter, tmp_path):
     def run(code, top=bucket.url, **variables):
-        meter.requests.clear()
+        meter.read()
         start = f"import fsspec; URL = {bucket.url!r}; TOP = {top!r}; fs = fsspec.url_to_fs(TOP)[0]\n"
         subprocess.run([sys.executable, "-c", start + code + END], check=True, cwd=tmp_path,
                        env=os.environ | bucket.environment | {"AWS_DEFAULT_REGION": "r"} | variables)
-        with open(tmp_path / "requests", "ab") as log:
-            log.write(b"\n".join([*meter.requests, b"----\n"]))
-        return sum(LIST if b"prefix=" in request else 1 for request in meter.requests)
+        with open(meter.name, "a") as log:
+            log.write("----\n")
+        return sum(LIST if "prefix=" in request else 1 for request in re.findall(r"(?m)^(?:GET|HEAD) \S+", meter.read()))
     return run
 
 
@@ -109,6 +96,7 @@ def test_the_price_is_bounded(name, bucket, cluster, gateway, mounted, price, tm
         curvine.attach(bucket.url, path, params=bucket.params | {"max_staleness": "1h"})
         how = {"top": str(mounted(path))} if way == "mount" else gateway if way == "gateway" else {"CURVINE_URLS": "s3"}
         cold, warm = price(read, **how), price(read, **how)
+        assert direct and cold, "the requests pass by the meter"
         cluster.cv("mount", "update", f":{path}", "--param", f"max_staleness={STALENESS_S}s")
         time.sleep(STALENESS_S + 0.1)  # the promise itself
         began = time.monotonic()
@@ -134,5 +122,5 @@ def test_scattered_files_of_a_large_directory(bucket, cluster, gateway, price): 
         curvine.attach(bucket.url, f"/{bucket.name}", params=bucket.params | {"max_staleness": "1h"})
         cold, warm = price(read, **how), price(read, **how)
         print(f"\n| 100 among 50,000 | {way} | {direct:g} | {cold:g} | {warm:g} |", end="")
-        assert cold <= 2 * direct + LOOK_UP and warm <= direct
+        assert direct and 0 < cold <= 2 * direct + LOOK_UP and warm <= direct
         cluster.cv("umount", "--yes", f":/{bucket.name}")
