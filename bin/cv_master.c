@@ -65,7 +65,7 @@ static const char *commands(void)
            "  cv-master whose [--dir DIR]\n"
            "      print the id of the cluster it belongs to; the master may run\n"
            "  cv-master restore --cluster UUID --from BACKUP [--dir DIR] [--revoke KEYS] [--access MODE]\n"
-           "      the same, with the names of a backup (cv restore does this for master and journal)\n"
+           "      the same, with the metadata of a backup (cv restore does this for master and journal)\n"
            "  cv-master describe BACKUP\n"
            "      print its keys as JSON, and the cluster keys that it needs\n"
            "  cv-master check [--dir DIR]\n"
