@@ -60,6 +60,8 @@ python_failures() { # DIRECTORY
 # What fails on the local disk too says nothing about us.
 python_passes() {
     [ -e "$BATS_FILE_TMPDIR/local" ] || python_failures local >"$BATS_FILE_TMPDIR/local"
+    # Its other class makes sparse files of up to 6 GiB, and each close would upload all their zeros.
+    [ "$kind" != rw ] || python_tests=("${python_tests[@]/%test_mmap/test_mmap.MmapTests}")
     python_failures m/python >failed || return
     comm -23 failed "$BATS_FILE_TMPDIR/local" | only_expected python
 }
