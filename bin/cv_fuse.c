@@ -369,7 +369,6 @@ static int work(struct serving *s, struct supervisor_message *m, char **argument
 {
     s->o = config_options(daemon_config(s->d), cvfs);
     cvfs_options_follow_host(daemon_config(s->d));
-    heap_trim_regularly();
     s->path = arguments[0] + 1;
     s->point = arguments[1];
     s->link.daemon = s->d;

@@ -286,7 +286,6 @@ int main(int argc, char **argv)
     };
     if ((status = daemon_open_keys(d, o->dir)) != DAEMON_OK)
         return status;
-    heap_trim_regularly();
     ufs_confine_files(config.cluster->file_stores.items, config.cluster->file_stores.n);
     struct master_supervisor *m cleanup(master_supervisor_free_p) = NULL;
     int r = master_supervisor_new(&config, &m);

@@ -2,16 +2,9 @@
 #include "base/heap.h"
 
 #include <malloc.h>
-#include <signal.h>
 
 #include "base/clock.h"
 #include "base/host.h"
-#include "base/log.h"
-#include "base/thread.h"
-
-#define TRIM_NS (10 * NS_PER_S)
-
-static struct thread trimmer;
 
 void heap_limit_arenas(void)
 {
@@ -19,25 +12,11 @@ void heap_limit_arenas(void)
 }
 
 /* A trim locks one arena at a time. The pause keeps that below a thousandth of the time, however large the heap is. */
-static void *trim(void *arg)
+void heap_trim_if_due(uint64_t *due_ns)
 {
-    for (uint64_t took_ns = 0; thread_sleep(&trimmer, clock_ns() + TRIM_NS + 1000 * took_ns);) {
-        const uint64_t began_ns = clock_ns();
-        malloc_trim(0);
-        took_ns = clock_ns() - began_ns;
-    }
-    return NULL;
-}
-
-void heap_trim_regularly(void)
-{
-    sigset_t all, before;
-    if (host_defaults()->malloc_arenas == 1 || trimmer.running)
+    const uint64_t began_ns = clock_ns();
+    if (began_ns < *due_ns)
         return;
-    sigfillset(&all);
-    pthread_sigmask(SIG_BLOCK, &all, &before);
-    int r = thread_start(&trimmer, "trim", trim, NULL);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (r < 0)
-        log_warn(r, "cannot start a thread, so freed memory may stay in the process");
+    malloc_trim(0);
+    *due_ns = began_ns + HEAP_TRIM_MS * NS_PER_MS + 1000 * (clock_ns() - began_ns);
 }

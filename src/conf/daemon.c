@@ -17,6 +17,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/heap.h"
 #include "base/log.h"
 #include "conf/common_options.h"
 #include "conf/daemon_internal.h"
@@ -362,10 +363,10 @@ static void let_signals_kill(void)
 
 int daemon_run(struct daemon *d)
 {
-    uint64_t watchdog_us = 0;
-    int timeout_ms = sd_watchdog_enabled(0, &watchdog_us) > 0 ? (int)(watchdog_us / 3000) : -1;
-    const bool watched = timeout_ms >= 0;
-    if (d->https && (!watched || timeout_ms > CERTIFICATE_MS))
+    uint64_t watchdog_us = 0, trim_ns = clock_ns() + HEAP_TRIM_MS * NS_PER_MS;
+    const bool watched = sd_watchdog_enabled(0, &watchdog_us) > 0;
+    int timeout_ms = watched ? (int)min(watchdog_us / 3000, (uint64_t)HEAP_TRIM_MS) : HEAP_TRIM_MS;
+    if (d->https && timeout_ms > CERTIFICATE_MS)
         timeout_ms = CERTIFICATE_MS;
     set_phase(d, DAEMON_RUNNING);
     sd_notify(0, "READY=1");
@@ -376,6 +377,7 @@ int daemon_run(struct daemon *d)
         if (watched)
             feed_watchdog(d);
         http_refresh(d->http);
+        heap_trim_if_due(&trim_ns);
         if (poll(fds, array_size(fds), timeout_ms) < 0 && errno != EINTR) {
             log_error(-errno, "poll");
             daemon_fail(d);
