@@ -8,7 +8,7 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 
-enum { ALIGN = 64 };
+enum { ALIGN = 64, REWIND_BYTES = 1 << 20 };
 
 /* Records in order of allocation: in [tail, head), or, when head < tail, in [tail, end) and [0, head). */
 struct journal_ring {
@@ -85,6 +85,14 @@ static bool evict(struct journal_ring *r)
     if (wrapped && r->tail == r->end)
         r->tail = 0;
     return true;
+}
+
+void journal_ring_rewind(struct journal_ring *r)
+{
+    if (r->pinned || r->used < REWIND_BYTES)
+        return;
+    while (r->count)
+        evict(r);
 }
 
 /* Make room for n contiguous bytes at head. Returns false when pinned records are in the way. */

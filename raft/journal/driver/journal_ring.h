@@ -33,6 +33,9 @@ struct journal_ring *journal_ring_free(struct journal_ring *r);
 /* Another size, at most bytes_max; takes effect as the ring turns. */
 void journal_ring_resize(struct journal_ring *r, uint64_t bytes);
 
+/* Nobody is likely to read the entries. Unless they are few or one is pinned, forget them, so that the next ones reuse their memory. */
+void journal_ring_rewind(struct journal_ring *r);
+
 /* A record for a payload of size bytes, pinned once, without an index: data, op_count, data_crc and type are the
  * caller's to fill in. Errors: -CV_BUSY everything is pinned: push back. */
 int journal_ring_alloc(struct journal_ring *r, uint32_t size, struct journal_record **ret);

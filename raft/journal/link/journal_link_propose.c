@@ -108,6 +108,8 @@ void link_on_propose(struct journal_link *l, const struct msg_link_propose *m, c
         link_drop_master(l, -CV_BAD_MESSAGE, wrong);
         return;
     }
+    if (journal_driver_view(l->driver)->members == 1) /* the master has its own entries */
+        journal_ring_rewind(journal_driver_ring(l->driver));
     struct journal_record *record;
     int r = journal_ring_alloc(journal_driver_ring(l->driver), n, &record);
     if (r < 0) {

@@ -46,6 +46,25 @@ TEST(the_newest_entries_stay_and_the_oldest_give_way)
     r = journal_ring_free(r);
 }
 
+TEST(a_ring_that_is_rewound_reuses_its_first_bytes_but_keeps_pinned_entries)
+{
+    struct journal_ring *r;
+    ck_assert_int_eq(journal_ring_new(64 << 20, 64 << 20, &r), 0);
+    struct journal_record *first = add(r, 1, 1 << 20);
+    journal_ring_rewind(r);
+    check(r, 1);
+    journal_ring_unpin(r, first);
+    for (uint64_t i = 2; i < 500; i++) {
+        journal_ring_rewind(r);
+        struct journal_record *record = add(r, i, 10000);
+        check(r, i);
+        ck_assert_uint_le((uintptr_t)record - (uintptr_t)first, 1 << 20);
+        journal_ring_unpin(r, record);
+    }
+    ck_assert_ptr_null(journal_ring_find(r, 1));
+    journal_ring_free(r);
+}
+
 TEST(pinned_entries_are_never_overwritten)
 {
     struct journal_ring *r;
