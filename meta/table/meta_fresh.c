@@ -27,21 +27,33 @@ void fresh_fini(struct fresh *f)
     *f = (struct fresh){0};
 }
 
-static struct fresh_slot *set_of(const struct fresh *f, uint64_t inode)
+/* Each inode has two sets, and a new one takes the emptier: the places alternate between them. */
+static struct fresh_slot *slot_at(const struct fresh *f, uint64_t hash, uint32_t place)
 {
-    return &f->slots[(hash_u64(inode) & (f->sets - 1)) * FRESH_WAYS];
+    return &f->slots[((place % 2 ? hash >> 32 : hash) & (f->sets - 1)) * FRESH_WAYS + place / 2];
+}
+
+static struct fresh_slot *find(const struct fresh *f, uint64_t inode)
+{
+    const uint64_t hash = hash_u64(inode);
+    for (uint32_t i = 0; inode && i < 2 * FRESH_WAYS; i++)
+        if (slot_at(f, hash, i)->inode == inode)
+            return slot_at(f, hash, i);
+    return NULL;
 }
 
 static void put(struct fresh *f, uint64_t inode, uint64_t asked_ns)
 {
-    struct fresh_slot *set = set_of(f, inode), *oldest = set;
-    for (uint32_t i = 0; i < FRESH_WAYS; i++) {
-        if (set[i].inode == inode) {
-            set[i].asked_ns = max(set[i].asked_ns, asked_ns);
+    const uint64_t hash = hash_u64(inode);
+    struct fresh_slot *oldest = slot_at(f, hash, 0);
+    for (uint32_t i = 0; i < 2 * FRESH_WAYS; i++) {
+        struct fresh_slot *slot = slot_at(f, hash, i);
+        if (slot->inode == inode) {
+            slot->asked_ns = max(slot->asked_ns, asked_ns);
             return;
         }
-        if (set[i].asked_ns < oldest->asked_ns)
-            oldest = &set[i];
+        if (slot->asked_ns < oldest->asked_ns)
+            oldest = slot;
     }
     f->count += !oldest->inode;
     *oldest = (struct fresh_slot){inode, asked_ns};
@@ -60,31 +72,27 @@ static void grow(struct fresh *f)
     *f = larger;
 }
 
-/* In a table that is a quarter full, one set in 4,000 overflows. */
+/* In a table that is five eighths full, an inode hardly ever finds both sets full. */
 void fresh_note(struct fresh *f, uint64_t inode, uint64_t asked_ns)
 {
-    if (f->sets < f->sets_max && f->count >= f->sets * FRESH_WAYS / 4)
+    if (f->sets < f->sets_max && f->count >= f->sets * FRESH_WAYS / 8 * 5)
         grow(f);
     put(f, inode, asked_ns);
 }
 
 uint64_t fresh_at(const struct fresh *f, uint64_t inode)
 {
-    const struct fresh_slot *set = set_of(f, inode);
-    for (uint32_t i = 0; i < FRESH_WAYS; i++)
-        if (set[i].inode == inode)
-            return set[i].asked_ns;
-    return 0;
+    const struct fresh_slot *slot = find(f, inode);
+    return slot ? slot->asked_ns : 0;
 }
 
 void fresh_forget(struct fresh *f, uint64_t inode)
 {
-    struct fresh_slot *set = set_of(f, inode);
-    for (uint32_t i = 0; i < FRESH_WAYS; i++)
-        if (inode && set[i].inode == inode) {
-            set[i] = (struct fresh_slot){0};
-            f->count--;
-        }
+    struct fresh_slot *slot = find(f, inode);
+    if (!slot)
+        return;
+    *slot = (struct fresh_slot){0};
+    f->count--;
 }
 
 void fresh_clear(struct fresh *f)

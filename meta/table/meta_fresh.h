@@ -5,7 +5,7 @@
  * compared, and the under file system is asked again.
  * Times are the daemon's clock_ns(); the core has no clock.
  *
- * An inode has its place in one of FRESH_WAYS neighbouring slots; the one compared longest ago makes room.
+ * An inode has its place in one of two sets of FRESH_WAYS slots; the one compared longest ago makes room.
  *
  * Owner: the scribe; readers look under the shared lock.
  */

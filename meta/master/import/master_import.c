@@ -18,6 +18,7 @@
 #include "meta/meta.h"
 
 #define TICK_NS     (50 * NS_PER_MS)
+#define EXPIRY_NS   (10 * NS_PER_S)
 #define NAME_NS     NS_PER_S           /* one name waits so long for a listing */
 #define TREE_NS     (2500 * NS_PER_MS) /* and a listing for the renewal of its tree */
 #define PROGRESS_NS (5 * NS_PER_S)     /* a patient request hears so often that its listing advances */
@@ -25,6 +26,14 @@
 #define LIST_NS     (15 * NS_PER_S)    /* master_import_list() keeps a failing listing alive for so long */
 
 static void tick_fired(struct loop_timer *timer);
+
+static void expiry_fired(struct loop_timer *timer)
+{
+    struct master_import *m = container_of(timer, struct master_import, expiry);
+    import_flat_expire(&m->flat, clock_ns());
+    if (m->flat.page_count || m->active)
+        loop_timer_start(m->loop, &m->expiry, clock_ns() + EXPIRY_NS);
+}
 
 int master_import_new(struct master_ufs *ufs, const struct master_import_sink *sink, struct master_import **ret)
 {
@@ -45,6 +54,7 @@ int master_import_new(struct master_ufs *ufs, const struct master_import_sink *s
     import_flat_init(&m->flat);
     import_tree_init(m);
     loop_timer_init(&m->tick, tick_fired);
+    loop_timer_init(&m->expiry, expiry_fired);
     *ret = m;
     return 0;
 }
@@ -289,7 +299,7 @@ void master_import_placed(struct master_import_place *p, int error)
     struct list parked = LIST_INIT(parked);
     list_append_all(&parked, &d->parked);
     if (error == 0)
-        error = buf_append(&d->prefix, p->prefix.p, p->prefix.n);
+        error = import_set_prefix(d, p->prefix);
     d->attachment = p->attachment;
     d->placed = error == 0;
     /* What is not below an attachment has no names elsewhere; what is gone the namespace tells by itself. */
@@ -322,6 +332,8 @@ static void ask_run(struct loop_job *job)
         loop_timer_start(m->loop, &m->tick, now + TICK_NS);
     if (is_over(w, now, &r))
         return import_wait_end(w, r);
+    if (!loop_timer_running(&m->expiry))
+        loop_timer_start(m->loop, &m->expiry, now + EXPIRY_NS);
     if (atomic_load(&m->waiting) > bound(master_import_waiting))
         return import_wait_end(w, -CV_BUSY);
     if (w->term > m->term) { /* another leader may have been told of changes */
@@ -491,6 +503,7 @@ static int stop_on_loop(void *arg)
     import_walk_stop(m);
     import_tree_stop(m);
     loop_timer_stop(m->loop, &m->tick);
+    loop_timer_stop(m->loop, &m->expiry);
     return 0;
 }
 

@@ -104,7 +104,7 @@ struct import_directory *import_find_at(struct master_import *m, uint64_t inode,
         return NULL;
     if (!d->placed) {
         d->attachment = attachment;
-        d->placed = buf_append(&d->prefix, prefix.p, prefix.n) == 0;
+        d->placed = import_set_prefix(d, prefix) == 0;
     }
     if (d->placed && d->attachment == attachment && text_equal(import_prefix_of(d), prefix))
         return d;
@@ -128,6 +128,16 @@ void import_idle(struct import_directory *d)
 struct text import_prefix_of(const struct import_directory *d)
 {
     return (struct text){(const char *)d->prefix.p, (uint32_t)d->prefix.n};
+}
+
+/* A buffer would begin with 256 bytes, and we keep many idle directories. */
+int import_set_prefix(struct import_directory *d, struct text prefix)
+{
+    uint8_t *p = realloc(d->prefix.p, prefix.n + 1);
+    if (!p)
+        return -ENOMEM;
+    d->prefix = (struct buf){.p = p, .capacity = prefix.n + 1};
+    return buf_append(&d->prefix, prefix.p, prefix.n);
 }
 
 struct rec_freeze import_freeze_of(const struct import_directory *d)

@@ -76,6 +76,8 @@ struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, 
                                     uint64_t now);
 /* Takes over a filled page. */
 void import_flat_keep(struct import_flat *f, struct flat_page *p);
+/* Frees the pages that are too old for any use. */
+void import_flat_expire(struct import_flat *f, uint64_t now);
 
 /* An empty page that begins at this directory. NULL: no memory. */
 struct flat_page *flat_page_new(uint32_t attachment, struct text prefix, uint32_t tree_n);

@@ -144,7 +144,7 @@ struct master_import {
     struct list waits;            /* all */
     uint32_t idle_count, running; /* listings begun */
     uint64_t progress_ns;         /* of any listing: those in the queue get nearer to their turn */
-    struct loop_timer tick;
+    struct loop_timer tick, expiry;
     struct import_flat flat;
     struct import_walk walks[16];
     struct list spans, awaiting; /* that run; listings that wait for one */
@@ -199,6 +199,7 @@ void import_idle(struct import_directory *d);
 void import_directory_free(struct import_directory *d);
 /* What keys of its names begin with, below the attachment's URI. */
 struct text import_prefix_of(const struct import_directory *d);
+int import_set_prefix(struct import_directory *d, struct text prefix); /* Errors: -ENOMEM. */
 struct rec_freeze import_freeze_of(const struct import_directory *d);
 /* For ufs_op.as_of_ns. */
 uint64_t import_as_of_ns(const struct import_directory *d);

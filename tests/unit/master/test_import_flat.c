@@ -64,6 +64,10 @@ TEST(a_page_answers_only_for_directories_that_it_has_completely)
     ck_assert_ptr_null(import_flat_find(&f, 2, TEXT("u/"), 0, NOW));
     ck_assert_ptr_null(import_flat_find(&f, 1, TEXT("u/"), NOW + 1, NOW + 1));
     ck_assert_ptr_null(import_flat_find(&f, 1, TEXT("u/"), 0, NOW + 61 * NS_PER_S));
+    import_flat_expire(&f, NOW + 59 * NS_PER_S);
+    ck_assert_uint_eq(f.page_count, 1);
+    import_flat_expire(&f, NOW + 61 * NS_PER_S);
+    ck_assert_uint_eq(f.page_count, 0);
     import_flat_fini(&f);
 }
 

@@ -440,8 +440,9 @@ TEST(the_table_of_times_grows_with_its_inodes_up_to_its_limit)
         fresh_note(&f, inode, inode);
     for (uint64_t inode = 1; inode <= 100000; inode++)
         lost += fresh_at(&f, inode) != inode;
-    ck_assert_uint_lt(lost, 100);
-    for (uint64_t inode = 100001; inode <= 200000; inode++)
+    ck_assert_uint_eq(lost, 0);
+    ck_assert_uint_eq(f.sets, (1 << 18) / FRESH_WAYS);
+    for (uint64_t inode = 100001; inode <= 400000; inode++)
         fresh_note(&f, inode, inode);
     ck_assert_uint_eq(f.sets, (1 << 19) / FRESH_WAYS);
     fresh_fini(&f);
