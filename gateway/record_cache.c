@@ -12,6 +12,7 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "client/client_options.h"
+#include "wire/objects.h"
 
 #define TEXT_MAX        1024u /* longer ones are asked for each time */
 #define SHARDS          16u
@@ -69,7 +70,8 @@ char *record_cache_get(struct record_cache *c, const struct curvine_attr *attr, 
     char *text = NULL;
     pthread_mutex_lock(&s->lock);
     struct cached_record *r = find(s, attr->inode);
-    if (r && r->version == attr->version && r->ctime_ns == attr->ctime_ns && r->flags == attr->flags) {
+    if (r && r->version == attr->version && r->ctime_ns == attr->ctime_ns &&
+        !((r->flags ^ attr->flags) & ~ATTR_UNCHECKED)) {
         text = arena_copy(arena, text_of(r->text));
         r->used_ms = clock_ms();
         list_remove(&r->by_use);

@@ -38,8 +38,9 @@
 
 #define REWRITTEN_NS 2000000000ull
 
-/* KEEP: it is otherwise there, and here it was changed. OWN: the same, but for owner, permissions or time. */
-enum action { LEAVE, KEEP, CREATE, REPLACE, REMOVE, OWN, GROW };
+/* KEEP: it is otherwise there, and here it was changed. OWN: the same, but for owner, permissions or time.
+ * CHECK: it only loses INODE_UNCHECKED. */
+enum action { LEAVE, KEEP, CREATE, REPLACE, REMOVE, GROW, OWN, CHECK };
 
 struct import {
     struct run *u;
@@ -235,10 +236,11 @@ static int import_judge(struct import *m, uint32_t k)
     else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && writeback_is_settled(m->u, &i, m->what->asked_ns) &&
              take_owner(m, n, &i))
         m->actions[k] = OWN;
-    if (same && m->actions[k] == LEAVE &&
-        (checks || other_version || has_new_facts(m, n, &i) || has_new_marker(m, n, &i)))
+    if (same && m->actions[k] == LEAVE && (other_version || has_new_facts(m, n, &i) || has_new_marker(m, n, &i)))
         m->actions[k] = OWN;
-    m->bytes += m->actions[k] == OWN ? inode_text_bytes(&i) : 0;
+    if (checks && m->actions[k] == LEAVE)
+        m->actions[k] = CHECK;
+    m->bytes += m->actions[k] >= OWN ? inode_text_bytes(&i) : 0;
     r = !same && may_go(m, &i, n) ? reserved_see(m->u, &i) : 1;
     if (r == 0) {
         m->actions[k] = n->gone ? REMOVE : has_grown(m, n, &i) ? GROW : REPLACE;
@@ -371,8 +373,8 @@ static void take_length(struct run *u, const struct meta_import_name *n, struct 
     i->change++;
 }
 
-/* Its content, and what is cached of it, stays. */
-static void import_own(struct import *m, const struct meta_import_name *n, uint64_t child, bool grown)
+/* Its content, and what is cached of it, stays. A client that still sees INODE_UNCHECKED only asks us, so CHECK needs no notice. */
+static void import_own(struct import *m, const struct meta_import_name *n, uint64_t child, enum action action)
 {
     struct meta_inode i;
     uint32_t mark = see_mark(m->u);
@@ -381,7 +383,11 @@ static void import_own(struct import *m, const struct meta_import_name *n, uint6
     i.ufs_version = version_for(m, n, &i);
     if (!n->unchecked)
         i.flags &= ~(uint32_t)INODE_UNCHECKED;
-    if (grown)
+    if (action == CHECK) {
+        put_inode_unseen(m->u, &i);
+        return see_release(m->u, mark);
+    }
+    if (action == GROW)
         take_length(m->u, n, &i);
     if (has_new_marker(m, n, &i))
         i.ufs_etag = marker_of(m, n);
@@ -409,8 +415,8 @@ static void import_put(struct import *m)
         const struct meta_import_name *n = &w->names[k];
         if (m->actions[k] <= KEEP || (m->actions[k] == CREATE && k && is_here(m, n->name)))
             continue; /* named twice */
-        if (m->actions[k] >= OWN) {
-            import_own(m, n, m->children[k], m->actions[k] == GROW);
+        if (m->actions[k] >= GROW) {
+            import_own(m, n, m->children[k], m->actions[k]);
             continue;
         }
         if (m->actions[k] == REPLACE || m->actions[k] == REMOVE) {
@@ -471,7 +477,7 @@ static void import_note(const struct import *m)
 {
     const struct meta_import *w = m->what;
     for (uint32_t k = 0; k < w->count; k++)
-        if (m->children[k] && (m->actions[k] <= KEEP || m->actions[k] >= OWN) && !w->names[k].gone)
+        if (m->children[k] && (m->actions[k] <= KEEP || m->actions[k] >= GROW) && !w->names[k].gone)
             fresh_note(&m->u->m->looked, m->children[k], w->asked_ns);
     note_parents(m);
     if (w->complete)
@@ -494,7 +500,7 @@ static void import_tell(const struct import *m)
                                              [GROW] = STORE_CHANGED};
     const struct meta_import *w = m->what;
     for (uint32_t k = 0; w->changes && k < w->count; k++)
-        if (m->actions[k] != LEAVE && m->actions[k] != OWN)
+        if (m->actions[k] != LEAVE && m->actions[k] < OWN)
             meta_changes_add(w->changes, says[m->actions[k]], w->names[k].directory, w->names[k].name);
 }
 
@@ -511,6 +517,19 @@ static bool needs_sweep(const struct import *m)
 static void date_directory(struct import *m)
 {
     m->dir.mtime_ns = m->dir.ctime_ns = (int64_t)date_of(m->u);
+}
+
+/* The names that we find in an incomplete directory were there before. A notice would stop all its files in each catalog. */
+static void put_directory(struct import *m, uint32_t flags)
+{
+    const struct meta_import *w = m->what;
+    if (w->replaced || w->removed || (w->created && !m->was_unlisted))
+        date_directory(m);
+    else if (flags == m->dir.flags)
+        return put_inode_unseen(m->u, &m->dir);
+    m->dir.flags = flags;
+    m->dir.change += m->made > 0;
+    put_inode(m->u, &m->dir);
 }
 
 /* With --rw, a directory that only waits for its own object must not hide what others write into it. */
@@ -574,11 +593,7 @@ int inner_import(struct run *u)
         return r;
     import_tell(&m);
     import_put(&m);
-    if (w->replaced || w->removed || (w->created && !(m.dir.flags & unlisted)))
-        date_directory(&m);
-    m.dir.flags = flags;
-    m.dir.change += m.made > 0;
-    put_inode(u, &m.dir);
+    put_directory(&m, flags);
     put_op(u, REDO_import, m.dir.id, w->created, w->replaced);
     w->more_here = needs_sweep(&m);
     import_note(&m);

@@ -22,7 +22,8 @@
 #define EAGER_PAGES   256u /* further pages come at their second miss: the reader may want only a sample */
 #define PATIENCE_MIN  16u  /* misses that pay for a request; it doubles after each request that gained less */
 #define PATIENCE_MAX  4096u
-#define RENEWAL_TURNS 8u /* within a directory's renew_ms */
+#define HURRIES_NS    (60 * NS_PER_S) /* after so long, a useful page may hurry again */
+#define RENEWAL_TURNS 8u              /* within a directory's renew_ms */
 #define KINDS_NEAR    8u
 #define KINDS_MAX     (4 * CATALOG_PAGE_INODES)
 /* A page must outlast the names that a kernel has of it, or a notice could not end them. */
@@ -41,7 +42,7 @@ struct __attribute__((packed)) entry {
     uint64_t parent : ID_BITS;
     uint64_t size, mtime_ns, atime_ns;
     uint16_t kind;
-    uint8_t is_directory : 1, outdated : 1, is_inline : 1;
+    uint8_t is_directory : 1, outdated : 1, is_inline : 1, unchecked : 1;
     uint8_t name_n;
     char name[]; /* and then, if it is inline, its content */
 };
@@ -53,8 +54,10 @@ struct patience {
 struct page {
     struct link link; /* key: inode / CATALOG_PAGE_INODES */
     struct list by_use;
-    uint64_t used_ns;
+    uint64_t used_ns, fetched_ns;
     struct patience patience;
+    struct patience hurry; /* misses of files that were opened before */
+    uint64_t opened[CATALOG_PAGE_INODES / 64];
     struct buf entries, kinds;
     uint32_t places[CATALOG_PAGE_INODES]; /* in entries, + 1; 0: none */
 };
@@ -185,6 +188,11 @@ static struct entry *entry_in(const struct page *p, uint64_t inode)
     return place ? (struct entry *)(p->entries.p + place - 1) : NULL;
 }
 
+static uint64_t *opened_word(struct page *p, uint64_t inode)
+{
+    return &p->opened[inode % CATALOG_PAGE_INODES / 64];
+}
+
 /* Of an inode that is in a chain of names. */
 static struct entry *chained(const struct client_catalog *c, uint64_t inode)
 {
@@ -222,7 +230,7 @@ static struct kind kind_of(const struct rec_catalog_entry *e, uint32_t attachmen
                          .nlink = a->nlink,
                          .uid = a->uid,
                          .gid = a->gid,
-                         .flags = a->flags,
+                         .flags = a->flags & ~ATTR_UNCHECKED,
                          .attachment = attachment,
                          .layout_flags = e->layout_flags,
                          .block_shift = e->block_shift};
@@ -243,7 +251,7 @@ static struct curvine_attr attr_of(const struct page *p, const struct entry *e, 
                                  .nlink = k->nlink,
                                  .uid = k->uid,
                                  .gid = k->gid,
-                                 .flags = k->flags};
+                                 .flags = k->flags | (e->unchecked ? ATTR_UNCHECKED : 0)};
 }
 
 static void unpack(const struct page *p, const struct entry *e, uint64_t inode, struct catalog_file *ret)
@@ -432,6 +440,12 @@ static struct entry *entry_add(struct client_catalog *c, struct page *p, const s
     return e;
 }
 
+/* A file loses ATTR_UNCHECKED for good, and without a notice. */
+static bool is_behind(const struct entry *e, uint32_t flags)
+{
+    return e->outdated || (e->unchecked && !(flags & ATTR_UNCHECKED));
+}
+
 /* Returns whether it was news. */
 static bool entry_put(struct client_catalog *c, struct page *p, const struct rec_catalog_entry *from,
                       uint32_t attachment)
@@ -442,7 +456,7 @@ static bool entry_put(struct client_catalog *c, struct page *p, const struct rec
         (from->inline_data.n && (from->inline_data.n != from->attr.size || from->attr.size > INLINE_MAX)))
         return false;
     struct entry *e = entry_in(p, inode);
-    if (e && !e->outdated)
+    if (e && !is_behind(e, from->attr.flags))
         return false;
     if (e &&
         (e->is_inline || from->inline_data.n || e->parent != from->parent || !text_equal(name_of(e), from->name))) {
@@ -458,6 +472,7 @@ static bool entry_put(struct client_catalog *c, struct page *p, const struct rec
     e->atime_ns = from->attr.atime_ns;
     e->kind = (uint16_t)kind;
     e->outdated = false;
+    e->unchecked = (from->attr.flags & ATTR_UNCHECKED) != 0;
     return true;
 }
 
@@ -483,10 +498,25 @@ void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const str
         trim(&p->kinds);
         c->bytes += page_bytes(p);
         patience_restart(&p->patience, gained >= PATIENCE_MIN);
+        if (gained && asked_ns >= p->fetched_ns + HURRIES_NS)
+            p->hurry.doublings = 0;
+        p->hurry.misses = 0;
+        p->fetched_ns = asked_ns;
         page_use(c, p, asked_ns);
         put_directories(c, &a->directories, a->stamp, asked_ns);
     }
     pthread_mutex_unlock(&c->lock);
+}
+
+/* A page lacks the last few files that an epoch has found or changed. Their misses would need many epochs to pay for it.
+ * So it comes at once for a file that is read again. Each time doubles that price, since the file may never be in a page. */
+static bool hurries(struct page *p, uint64_t inode)
+{
+    const uint32_t price = 1u << p->hurry.doublings;
+    if (price >= PATIENCE_MIN || !(*opened_word(p, inode) >> inode % 64 & 1) || ++p->hurry.misses < price)
+        return false;
+    p->hurry = (struct patience){.doublings = p->hurry.doublings + 1};
+    return true;
 }
 
 static bool is_worth_a_page(struct client_catalog *c, struct page *p, uint64_t inode)
@@ -494,18 +524,30 @@ static bool is_worth_a_page(struct client_catalog *c, struct page *p, uint64_t i
     uint64_t *last = &c->missed[inode / CATALOG_PAGE_INODES % MISSED];
     const bool is_second = *last != inode && *last / CATALOG_PAGE_INODES == inode / CATALOG_PAGE_INODES;
     *last = inode;
-    return p ? runs_out(&p->patience, 0) : is_second || c->pages.count < EAGER_PAGES;
+    return p ? runs_out(&p->patience, 0) || hurries(p, inode) : is_second || c->pages.count < EAGER_PAGES;
 }
 
-int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint64_t now_ns)
+int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint32_t flags, uint64_t now_ns)
 {
     pthread_mutex_lock(&c->lock);
     drop_idle(c, now_ns);
     struct page *p = page_of(c, inode);
     const struct entry *e = entry_in(p, inode);
-    const int r = e && !e->outdated ? 0 : c->bytes >= c->bytes_max ? -ENOSPC : is_worth_a_page(c, p, inode);
+    const int r = e && !is_behind(e, flags) ? 0 : c->bytes >= c->bytes_max ? -ENOSPC : is_worth_a_page(c, p, inode);
     pthread_mutex_unlock(&c->lock);
     return r;
+}
+
+void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t flags, bool is_open)
+{
+    pthread_mutex_lock(&c->lock);
+    struct page *p = page_of(c, inode);
+    struct entry *e = entry_in(p, inode);
+    if (p && is_open)
+        *opened_word(p, inode) |= 1ull << inode % 64;
+    if (e && !(flags & ATTR_UNCHECKED))
+        e->unchecked = false;
+    pthread_mutex_unlock(&c->lock);
 }
 
 /* ---- answering ---- */
@@ -534,7 +576,7 @@ static bool answer(struct client_catalog *c, struct curvine_request *q, uint64_t
     const struct entry *e = entry_in(p, inode);
     if (!e || e->outdated)
         return false;
-    if (by_name && kind_at(p, e->kind)->flags & ATTR_UNCHECKED && q->flags != CATALOG_LOOK_FOR_FILE)
+    if (by_name && e->unchecked && q->flags != CATALOG_LOOK_FOR_FILE)
         return false;
     const uint64_t fresh_until_ns = by_name || e->is_directory ? use_name(c, e, inode, now_ns) : UINT64_MAX;
     until_ns = min(until_ns, fresh_until_ns);
@@ -564,6 +606,7 @@ bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_
     const struct entry *e = entry_in(p, inode);
     const bool known = e && !e->outdated;
     if (known) {
+        *opened_word(p, inode) |= 1ull << inode % 64;
         page_use(c, p, now_ns);
         unpack(p, e, inode, ret);
     }
@@ -571,7 +614,7 @@ bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_
     return known;
 }
 
-/* A directory may have new permissions, so its names wait for a renewal. */
+/* A directory may have new permissions, so its names wait for a renewal. If they were fresh, the next miss pays for that. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret)
 {
     pthread_mutex_lock(&c->lock);
@@ -580,6 +623,8 @@ bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n,
     struct directory *d = directory_find(c, n->inode);
     c->outdated[n->inode % OUTDATED] = n->stamp;
     if (d) {
+        if (d->files.until_ns)
+            c->renewal.patience.misses = max(c->renewal.patience.misses, PATIENCE_MIN - 1);
         d->files.until_ns = d->own.until_ns = 0;
         d->changed = n->stamp;
     }

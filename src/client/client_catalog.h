@@ -38,15 +38,17 @@ struct catalog_file {
  * session's lease. *ret_renew is set once when it is time for client_catalog_begin_renewal(). */
 bool client_catalog_answer(struct client_catalog *c, struct curvine_request *q, uint64_t now_ns, uint64_t until_ns,
                            bool *ret_renew);
-/* However old its name is. */
+/* For an open, however old its name is. */
 bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_ns, struct catalog_file *ret);
 /* A NOTICE_CATALOG. True: *ret is what the catalog had. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret);
 /* A NOTICE_CATALOG_ATIMES. */
 void client_catalog_put_atimes(struct client_catalog *c, const struct rec_notice *n);
 
-/* The leader had to be asked for this inode. Returns 1: fetch its page; 0: do not; -ENOSPC the catalog is full. */
-int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint64_t now_ns);
+/* The leader had to be asked for this inode, and gave these attr.flags. Returns 1: fetch its page; 0: do not; -ENOSPC the catalog is full. */
+int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint32_t flags, uint64_t now_ns);
+/* Afterwards, and also if no page can be fetched now. */
+void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t flags, bool is_open);
 void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_answer *a,
                              uint64_t asked_ns);
 

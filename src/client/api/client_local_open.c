@@ -238,7 +238,7 @@ static void warn_of_bound(struct client_local_open *o, uint64_t now_ns)
              (unsigned long long)o->bytes_max >> 10);
 }
 
-static void fetch_page(struct client_local_open *o, uint64_t inode, uint64_t now_ns)
+static void fetch_page(struct client_local_open *o, uint64_t inode, uint32_t flags, uint64_t now_ns)
 {
     const bool takes_content = client_catalog_bytes(o->catalog) < o->bytes_max / 2; /* names get the rest */
     struct msg_catalog_page m = {
@@ -246,7 +246,8 @@ static void fetch_page(struct client_local_open *o, uint64_t inode, uint64_t now
     struct page_fetch *f = o->fetches;
     while (f < o->fetches + FETCHES && f->inode)
         f++;
-    int r = f == o->fetches + FETCHES || fetch_of(o, inode) ? 0 : client_catalog_missed(o->catalog, inode, now_ns);
+    int r =
+        f == o->fetches + FETCHES || fetch_of(o, inode) ? 0 : client_catalog_missed(o->catalog, inode, flags, now_ns);
     if (r == -ENOSPC)
         warn_of_bound(o, now_ns);
     if (r <= 0 || !head_of_asker(o, &m.head))
@@ -285,7 +286,8 @@ void client_local_open_learn(const struct client_call *call)
         learn_permit(o, call);
     }
     if (now_ns < o->opened_ns + READING_NS)
-        fetch_page(o, q->attr.inode, now_ns);
+        fetch_page(o, q->attr.inode, q->attr.flags, now_ns);
+    client_catalog_learn(o->catalog, q->attr.inode, q->attr.flags, opens);
 }
 
 /* ---- renewals ---- */

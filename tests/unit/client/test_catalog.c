@@ -129,11 +129,11 @@ TEST(a_full_catalog_keeps_the_pages_in_use_and_replaces_idle_ones)
 {
     struct client_catalog *c = client_catalog_new(128 << 10);
     for (uint64_t page = 1; page <= 3; page++) {
-        ck_assert_int_eq(client_catalog_missed(c, page * PAGE, 0), page < 3 ? 1 : -ENOSPC);
+        ck_assert_int_eq(client_catalog_missed(c, page * PAGE, 0, 0), page < 3 ? 1 : -ENOSPC);
         put_page(c, page, 1, 0);
     }
     ck_assert(knows(c, PAGE, SECOND(30)) && !knows(c, 3 * PAGE, SECOND(30)));
-    ck_assert_int_eq(client_catalog_missed(c, 3 * PAGE, SECOND(61)), 1);
+    ck_assert_int_eq(client_catalog_missed(c, 3 * PAGE, 0, SECOND(61)), 1);
     put_page(c, 3, 1, SECOND(61));
     for (uint64_t page = 1; page <= 3; page++)
         ck_assert_uint_eq(count_known(c, page, SECOND(62)), page == 2 ? 0 : PAGE);
@@ -145,8 +145,9 @@ TEST(a_page_that_brings_nothing_is_fetched_ever_more_rarely)
     struct client_catalog *c = client_catalog_new(UINT64_MAX);
     unsigned fetches = 0;
     for (unsigned i = 0; i < 10000; i++)
-        if (client_catalog_missed(c, PAGE, 0) == 1) {
+        if (client_catalog_missed(c, PAGE, 0, 0) == 1) {
             client_catalog_put_page(c, PAGE, &(struct msg_catalog_page_answer){0}, 0);
+            client_catalog_learn(c, PAGE, 0, true);
             fetches++;
         }
     ck_assert_uint_eq(fetches, 9);
@@ -208,5 +209,35 @@ TEST(a_name_that_a_head_has_found_serves_only_those_who_open_it)
     ck_assert(!client_catalog_answer(c, &q, 1, UINT64_MAX, &(bool){0}));
     q.flags = CATALOG_LOOK_FOR_FILE;
     ck_assert(client_catalog_answer(c, &q, 1, UINT64_MAX, &(bool){0}));
+    q.flags = 0;
+    client_catalog_learn(c, PAGE, ATTR_UNCHECKED, true);
+    ck_assert(!client_catalog_answer(c, &q, 1, UINT64_MAX, &(bool){0}));
+    client_catalog_learn(c, PAGE, 0, false);
+    ck_assert(client_catalog_answer(c, &q, 1, UINT64_MAX, &(bool){0}) && !q.attr.flags);
+    client_catalog_free(c);
+}
+
+TEST(a_file_that_is_read_again_gets_its_page_at_once)
+{
+    struct client_catalog *c = client_catalog_new(UINT64_MAX);
+    struct catalog_file file;
+    put_page(c, 1, 1, 0);
+    ck_assert(client_catalog_find(c, PAGE, 0, &file) && notice(c, PAGE, 2));
+    ck_assert_int_eq(client_catalog_missed(c, PAGE, 0, 0), 1);
+
+    put_entry(c, (struct rec_catalog_entry){.attr.inode = 2 * PAGE}, 1, 2);
+    ck_assert_int_eq(client_catalog_missed(c, 2 * PAGE + 1, 0, 0), 0);
+    client_catalog_learn(c, 2 * PAGE + 1, 0, true);
+    ck_assert_int_eq(client_catalog_missed(c, 2 * PAGE + 1, 0, 0), 1);
+    client_catalog_free(c);
+}
+
+TEST(a_changed_directory_is_renewed_after_one_miss)
+{
+    struct client_catalog *c = client_catalog_new(UINT64_MAX);
+    renewals = 0;
+    put_page(c, 1, 1, 0);
+    notice(c, DIRECTORY, 2);
+    ck_assert(!knows(c, PAGE, 1) && renewals == 1);
     client_catalog_free(c);
 }

@@ -430,6 +430,38 @@ TEST(a_renewal_gives_the_states_of_a_walk_while_the_path_is_fresh_and_the_caller
     end();
 }
 
+/* Returns the notices about inodes that our session gets. */
+static unsigned import_alone(struct meta_import_name name)
+{
+    struct meta_import what = {.directory = top, .asked_ns = ++g.as_of_ns, .names = &name, .count = 1};
+    const uint64_t before = table.stamp;
+    meta_request_reset(&g.q);
+    meta_request_import(&g.q, &what);
+    ck_assert_int_eq(rig_run(&g, &g.q), 0);
+    rig_commit(&g);
+    const struct lease_holder *h = leases_holder(&table, g.head.session);
+    const struct wire_list notices = wire_list_of(&h->queue, h->queued);
+    unsigned told = 0;
+    rec_for_each (notice, n, &notices)
+        told += n.stamp > before && n.kind != NOTICE_NAME;
+    return told;
+}
+
+TEST(a_listing_that_only_finds_and_confirms_names_outdates_no_entry)
+{
+    begin();
+    renew_session();
+    import_alone((struct meta_import_name){.name = TEXT("f"), .size = 1, .unchecked = true});
+    ck_assert_uint_eq(entries_in_page(top), 0);
+    ck_assert_int_eq(SEND(&g, catalog_page, .inode = top, .flags = CATALOG_UNCHECKED), 0);
+    ck_assert_uint_eq(g.q.answer.catalog_page.entries.count, 1);
+    ck_assert_uint_eq(import_alone((struct meta_import_name){.name = TEXT("e"), .size = 1}), 0);
+    ck_assert_uint_eq(import_alone((struct meta_import_name){.name = TEXT("f"), .size = 1}), 0);
+    ck_assert_uint_eq(entries_in_page(top), 2);
+    ck_assert_uint_ge(import_alone((struct meta_import_name){.name = TEXT("f"), .size = 2}), 2);
+    end();
+}
+
 TEST(a_listing_outdates_a_path_by_new_rights_but_not_by_new_names)
 {
     begin();
