@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/bound.h"
 #include "base/boot_id.h"
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -618,6 +619,8 @@ static const char *catalog_of(const struct why *y, const struct curvine_attr *at
     if (S_ISDIR(attr->mode) || client_ask(y->cv, MSG_catalog_page, msg_catalog_page_desc(), &ask, 0, &body) < 0 ||
         msg_catalog_page_answer_decode(body.p, body.n, &a) < 0 || a.left_out >= array_size(texts))
         return NULL;
+    if (a.left_out == CATALOG_HAS_IT && attr->size > bound(client_sample_bytes))
+        return "yes: readers of many files open it without the master. It is too large to bypass their control thread";
     return texts[a.left_out];
 }
 
