@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Wherever a file came from and whoever reads it, a later epoch costs the master one request for 50 files.
 # The tables of names, leases and handles are smaller than each data set.
-# run-bats: 35 s
+# run-bats: 25 s
 load ../lib
 load ../own-cluster
 load ../s3
@@ -41,28 +41,31 @@ by_gateway() {
 # A process has its own catalog, so it counts its own last epoch.
 by_library() {
     local spent
-    spent=$(WARM=3 epoch :/set) || exit 1
+    spent=$(WARM=2 epoch :/set) || exit 1
     echo "the library: $spent"
     ((${spent##* } * 50 <= files))
 }
 
+# The first epoch may find or describe a file after its page has come. The second then fetches that page again.
+third_is_cheap() { # COMMAND
+    "$1"
+    "$1"
+    costs $((files / 50)) requests "$1"
+}
+
 # The mount comes last: its look-ups settle what a HEAD alone has left open.
-# A first read may outdate its entry. The last few entries return only when their misses have paid for a page, so we wait for that.
 all_readers_are_cheap() {
-    epoch :/set
-    steadily by_library
-    TICKETS=1 steadily by_library
-    until_ok 60 costs $((files / 200)) opens by_gateway
-    later_costs $((files / 50)) requests by_gateway
+    by_library
+    TICKETS=1 by_library
+    third_is_cheap by_gateway
     host a -s fuse.entry_timeout_ms=1ms -s fuse.attr_timeout_ms=1ms
-    until_ok 60 costs $((files / 200)) requests epoch
-    steadily costs $((files / 50)) requests epoch
+    third_is_cheap epoch
 }
 
 why_says() { c why --json ":/$1" | jq -e --arg text "$2" '.catalog | contains($text)'; }
 
 @test "objects that were listed" {
-    begin 300
+    begin 200
     objects
     attach
     c load -r :/set
@@ -73,11 +76,14 @@ why_says() { c why --json ":/$1" | jq -e --arg text "$2" '.catalog | contains($t
 @test "objects that a HEAD has found in a large directory" {
     begin 100
     objects
-    (cd "$s3_data/data/p000/d000000" && seq -f another%06g 2000 | xargs touch)
+    (cd "$s3_data/data/p000/d000000" && seq -f another%06g 1010 | xargs touch)
     s3_proxy --path continuation-token --count 1000 --wait 1000 # so no listing reaches the set
     s3_params[1]=endpoint=$s3_proxy_endpoint
     attach
     all_readers_are_cheap
+    c fs stat :/set/p000/d000000/another001005 # a further name, as a listing would bring it
+    costs 2 requests epoch
+    costs 2 requests by_gateway
 }
 
 @test "files that were written here" {
@@ -156,6 +162,9 @@ why_says() { c why --json ":/$1" | jq -e --arg text "$2" '.catalog | contains($t
     echo more >>"$set/p000/d000000/f0000002"
     why_says set/p000/d000000/f0000002 unsaved
     c sync resume :/set
+    truncate -s 1M "$store/large"
+    c mount "file://$store" :/steady --param max_staleness=never
+    why_says steady/large "too large"
     c mount "file://$store" :/brief --param max_staleness=1s
     until_ok 20 why_says brief/p000/d000000/f0000003 max_staleness
 }

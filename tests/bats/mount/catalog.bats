@@ -6,6 +6,21 @@ load ../own-cluster
 load ../restart
 load ../catalog
 
+# Some machines evict idle pages within seconds. They cannot evict a page that is in a pipe, but the mount can still invalidate it.
+hold_pages() {
+    start holder python3 -c 'import fcntl, glob, os, signal, sys
+for number, path in enumerate(glob.glob(sys.argv[1] + "/*/*/*")):
+    if number % ((1 << 20) // max(16384, os.sysconf("SC_PAGESIZE"))) == 0:
+        pipe = os.pipe()[1]
+        fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, 1 << 20)
+    with open(path, "rb", buffering=0) as file:
+        while file.tell() < 16384:
+            assert os.splice(file.fileno(), pipe, 16384)
+print("held", flush=True)
+signal.pause()' "$set"
+    until_ok 60 grep -qx held holder.log
+}
+
 @test "an epoch costs the master a few pages, and the worker one request for each file" {
     long_leases
     data_set 2000 4
@@ -13,6 +28,7 @@ load ../catalog
     costs 2000 reads epoch
     later_costs 40 requests epoch
     steadily costs 0 opens epoch
+    hold_pages
     costs 0 reads epoch
     steadily costs 300 requests epoch :/set # a new process: most are for the opens before its catalog begins
 }
@@ -120,7 +136,9 @@ load ../catalog
     until_ok 20 eval 'c top --once --json events | grep -q master.memory_bytes'
 }
 
-@test "a gateway has a catalog too" {
+# The control loop would read files of this size by descriptor, without any block_read.
+@test "a gateway has a catalog too, and fetches a sample without its control loop" {
+    export FILE_BYTES=140000
     long_leases
     up --gateway >exports
     # shellcheck disable=SC1091
@@ -132,7 +150,10 @@ load ../catalog
             cmp - <(cat "$store"/p000/d000000/*)
     }
     costs 99 opens get_all
-    later_costs 2 requests get_all
+    get_all
+    before=$(requests_of worker block_read)
+    costs 2 requests costs 100 reads get_all
+    [ $(($(requests_of worker block_read) - before)) = 100 ]
 }
 
 @test "a new leader hears of such a file, and what it changes shows" {
