@@ -9,7 +9,7 @@
  *
  * Distant means 10 ms or more, and such a read has up to 512 KiB. With prefetch=no, a chunk is cached once readers have fetched a third of it.
  *
- * If the store has lost a frozen block, the range comes from the workers that still have it.
+ * A range that cannot be cached comes from the peers that have it, as in a flight. If the store has lost a frozen block, all workers are asked.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -37,6 +37,7 @@ struct direct {
     struct block_sources holders;
     struct block_pull pull;
     uint32_t first, got;         /* its part of the wait has fetch.bytes from here on */
+    uint32_t pulled;             /* the first of those that it got came from peers */
     struct list pieces, copying; /* the second are a file thread's */
     struct io_op copy;
     bool ended;
@@ -137,6 +138,7 @@ static void on_chunk(struct block_pull *p, struct ufs_piece *piece, uint64_t mis
     const size_t n = min((size_t)piece->n - skipped, (size_t)(d->fetch.bytes - d->got));
     memcpy(d->wait->into + d->first + d->got, piece->bytes + skipped, n);
     d->got += (uint32_t)n;
+    d->pulled = d->got;
     WORKER_COUNT(d->fill->o.metrics, peer_bytes, piece->n);
     ufs_piece_free(piece);
 }
@@ -156,17 +158,21 @@ static void pull_next(struct block_sources *holders)
     if (d->got == d->fetch.bytes)
         return direct_end(d, 0);
     const uint32_t chunk = (d->wait->offset + d->first + d->got) / BLOCK_CHUNK_BYTES;
+    const bool store_is_next = holders->search == SEARCH_NONE; /* then it keeps half of the time */
     d->pull = (struct block_pull){.loop = d->fill->loop,
                                   .peers = holders->core->peers,
                                   .source = block_sources_of(holders, chunk),
                                   .block = b,
                                   .left = 1ull << chunk,
                                   .bytes = b->base_length,
-                                  .deadline_ns = d->wait->deadline_ns,
+                                  .deadline_ns =
+                                      store_is_next ? clock_ns() / 2 + d->wait->deadline_ns / 2 : d->wait->deadline_ns,
                                   .arrived = on_chunk,
                                   .ended = pulled};
     if (d->pull.source.worker)
         return block_pull_start(&d->pull);
+    if (store_is_next)
+        return worker_attachments_get(d->fill->o.attachments, d->origin.attachment, &d->attachment_wait);
     log_warn(-CV_STALE_IDENTITY, "inode %llu, '%s': no other worker has the frozen bytes", (unsigned long long)b->inode,
              d->origin.key);
     end_as_changed(d);
@@ -184,22 +190,27 @@ static void search_workers(struct direct *d)
         pull_next(&d->holders);
 }
 
+/* The reader asks again, and then no peer is skipped. */
+static void end_trial(struct direct *d)
+{
+    fill_peers_doubt_store(d->fill->o.core->peers, d->wait->block.attachment);
+    direct_end(d, -EAGAIN);
+}
+
 static void got(struct ufs_op *op)
 {
     struct direct *d = container_of(op, struct direct, op);
     store_get_end(d->fill->o.core->outcomes, &d->get, op->result);
     int e = op->result == 0 && d->got != d->fetch.bytes ? -CV_STALE_IDENTITY : op->result;
     e = e == -ENOENT ? -CV_STALE_IDENTITY : e;
-    if (e == -CV_STALE_IDENTITY && d->wait->or_peers && (d->wait->random || !d->got) &&
+    if (e == -CV_STALE_IDENTITY && d->wait->or_peers && (d->wait->random || d->got == d->pulled) &&
         worker_attachments_is_frozen(d->fill->o.attachments, d->origin.attachment))
         return search_workers(d);
-    if (e < 0 && e != -CV_STALE_IDENTITY && d->is_trial) {
-        fill_peers_doubt_store(d->fill->o.core->peers, d->wait->block.attachment);
-        return direct_end(d, -EAGAIN); /* a flight asks them */
-    }
+    if (e < 0 && e != -CV_STALE_IDENTITY && d->is_trial)
+        return end_trial(d);
     if (e < 0)
         log_warn(e, "inode %llu, '%s': %s", (unsigned long long)d->origin.inode, d->origin.key, op->message);
-    d->wait->fetched += d->got;
+    d->wait->fetched += d->got - d->pulled;
     if (e == -CV_STALE_IDENTITY)
         return end_as_changed(d);
     if (e == -CV_UFS_FAILED && op->transient) /* as in worker_run.c */
@@ -223,10 +234,10 @@ static void checked(struct ufs_op *op)
 static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool early)
 {
     struct direct *d = container_of(w, struct direct, attachment_wait);
-    if (result < 0) {
-        direct_end(d, result);
-        return;
-    }
+    d->is_trial =
+        d->holders.has_skipped || (d->wait->random && fill_peers_are_skipped(d->fill->o.core->peers, &d->wait->block));
+    if (result < 0)
+        return d->is_trial ? end_trial(d) : direct_end(d, result);
     d->op = (struct ufs_op){.deadline_ns = d->wait->deadline_ns == UINT64_MAX ? 0 : d->wait->deadline_ns};
     if (d->may_read)
         return ufs_write(u, &d->op, &(struct ufs_write){.kind = UFS_WRITE_PROBE}, checked);
@@ -234,13 +245,13 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
         return ufs_check(u, &d->op, checked);
     if (d->wait->patient) /* the outcome has to arrive in time */
         d->op.deadline_ns -= (d->op.deadline_ns - min(d->op.deadline_ns, d->wait->began_ns)) / 8;
-    d->is_trial = d->wait->random && fill_peers_are_skipped(d->fill->o.core->peers, &d->wait->block);
     if (d->is_trial)
         d->op.deadline_ns = min(d->op.deadline_ns ?: UINT64_MAX, clock_ns() + STORE_TRIAL_MS * NS_PER_MS);
     d->op.watch = &d->watch;
     d->op.version = d->origin.object_version;
     store_get_begin(d->fill->o.core->outcomes, &d->get, d->origin.attachment, true);
-    ufs_get(u, &d->op, text_of(d->origin.key), &d->origin.identity, offset_of(d), d->fetch.bytes, on_piece, got);
+    ufs_get(u, &d->op, text_of(d->origin.key), &d->origin.identity, offset_of(d) + d->got, d->fetch.bytes - d->got,
+            on_piece, got);
 }
 
 static void with_origin(struct origin_wait *w, int result, const struct origin *o)
@@ -255,7 +266,12 @@ static void with_origin(struct origin_wait *w, int result, const struct origin *
         direct_end(d, result);
         return;
     }
-    worker_attachments_get(d->fill->o.attachments, d->origin.attachment, &d->attachment_wait);
+    if (!d->wait->or_peers || d->wait->random)
+        return worker_attachments_get(d->fill->o.attachments, d->origin.attachment, &d->attachment_wait);
+    d->holders = (struct block_sources){d->fill->o.core, &d->wait->block, .found = pull_next};
+    block_sources_find(&d->holders);
+    if (d->holders.state == SOURCES_FOUND)
+        pull_next(&d->holders);
 }
 
 static void start(struct fetch *fetch)

@@ -37,7 +37,7 @@ struct fill_wait {
     bool
         check; /* nothing is fetched: may we list and read the store of block.attachment? If not, into gets the reason */
     bool check_writing; /* and write there? */
-    bool or_peers;      /* with into: other workers may give the bytes of a frozen block */
+    bool or_peers;      /* with into: other workers may give the bytes. After -EAGAIN, begin again without random */
 
     struct loop *home;
     /* Once, on home. result: 0 they were readable; -CV_NO_SPACE they cannot be cached: ask again with into;

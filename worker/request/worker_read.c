@@ -268,7 +268,7 @@ static void direct_done(struct worker_request *q, int r)
 static void fetched_directly(struct fill_wait *w)
 {
     struct worker_request *q = container_of(w, struct worker_request, wait);
-    if (w->result != -EAGAIN || !w->random)
+    if (w->result != -EAGAIN || q->tries++ >= WORKER_TRIES_MAX)
         return direct_done(q, w->result);
     q->flags &= ~(uint32_t)BLOCK_RANDOM;
     rpc_buffer_free(take(q->buffer));
@@ -303,6 +303,8 @@ static void fetch_directly(struct worker_request *q)
 
 static void filled(struct worker_request *q, int r)
 {
+    if (r == -CV_NO_SPACE) /* a peer may have the bytes, and a random fetch asks none */
+        q->flags &= ~(uint32_t)BLOCK_RANDOM;
     if (r == -EAGAIN || (r == -CV_NO_SPACE && !(q->flags & BLOCK_HOST_COPY)))
         fetch_directly(q);
     else if (r < 0)

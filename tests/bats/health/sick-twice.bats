@@ -58,3 +58,28 @@ is_copied_despite() { # FAULT...
     [ "$(total peer_bytes_total)" -gt 0 ]
     rm odd/*.disk
 }
+
+fill_other_disks() {
+    local n
+    for n in "${!wport[@]}"; do [ "$n" = "$owner" ] || ln -s full "odd/${started[w$n]}.disk"; done
+}
+
+@test "workers without space pass on a sick worker's cache while the bucket refuses" {
+    begin
+    fill_other_disks
+    echo --method GET --status 403 >rules
+    reads 0 f
+    [ "$(total peer_bytes_total)" -ge $SIZE ]
+    rm odd/*.disk
+}
+
+@test "workers without space prefer the bucket, until it hangs" {
+    begin
+    fill_other_disks
+    reads 0 f
+    [ "$(total direct_bytes_total)" -gt 0 ]
+    echo --method GET --wait 100 >rules
+    cv_on 0 fs tail -b 1500000 :/b/f | cmp - <(tail -c 1500000 f)
+    [ "$(total peer_bytes_total)" -gt 0 ]
+    rm odd/*.disk
+}
