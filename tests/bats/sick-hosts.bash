@@ -50,6 +50,7 @@ worker-clock   flapping  fine   CLOCK_SKEW
 setup_file() { s3_install; }
 
 teardown() {
+    touch enough
     rm -f odd/*.disk odd/link ./*.rules
     [ -z "${started[job]:-}" ] || stop job KILL || true
     cluster_remove
@@ -159,6 +160,15 @@ flap() { # PART
     done
 }
 
+# On a busy machine the mount may already avoid worker 2 for its relay, and then nobody uses its route. New programs do not know that.
+newcomers() {
+    while :; do
+        c fs cat :/b/{0..29} | cmp - <(cat objects/{0..29}) || echo "failed newcomer"
+        [ ! -e enough ] || return 0
+        sleep 0.5
+    done
+}
+
 names_it() { # CODES; the problems are then in named.json
     c health --json >health.json || true
     cat health.json
@@ -205,8 +215,10 @@ cell() { # PART STATE JOBS CODES
     else
         put_in "$1" "$2"
     fi
+    [ "$1" != route ] || { rm -f enough && start newcomers newcomers; }
     case "$1 $2" in leader-d*" slow" | leader-d*" hung" | leader-d*" flapping") within 10 term_is_after "$term" ;; esac
     within $((began + 30 - SECONDS)) names_it "$4"
+    touch enough
     echo "# $1 $2: $(jq -r .code named.json | sort -u | xargs) after $((SECONDS - began)) s" >&3
     if [ "$3" = fails ]; then
         for _ in 1 2; do
@@ -226,6 +238,7 @@ cell() { # PART STATE JOBS CODES
     [ "$1 $2" != "bucket full" ] || until_ok 60 eval 's3_get written bucket/saved | cmp - objects/0'
     tail -n "+$((from + 1))" job.log | grep -v '^ok' >errors || true
     [ "$3" = fine ] || sed -i '/^failed cold/d' errors
+    [ "$1" != route ] || { wait "${started[newcomers]}" && unset 'started[newcomers]' && cat newcomers.log >>errors; }
     cat errors
     [ ! -s errors ]
 }

@@ -169,11 +169,29 @@ bool master_service_is_alone(const struct complaint *store, const struct store_s
 }
 
 /* A refusal by a store costs a reader little, and the worker's cache is still worth asking. */
+static bool delays_readers(const struct complaint *store, uint64_t now_ns)
+{
+    return store->stands && !store->error && now_ns < store->last_ns + AVOID_SLOW_NS;
+}
+
+uint64_t master_service_slow_store(const struct master_service *s, uint64_t now_ns)
+{
+    for (const struct complaint *c = s->stores; s->bad_ns && c < s->stores + SERVICE_STORES; c++)
+        if (delays_readers(c, now_ns))
+            return c->key;
+    return 0;
+}
+
+bool master_service_complains_of(struct master_service *s, uint64_t attachment)
+{
+    return find(s->stores, SERVICE_STORES, attachment, false);
+}
+
 bool master_service_is_sick(const struct master_service *s, const struct store_successes *successes, uint64_t now_ns)
 {
     bool sick = master_service_verdict(s, now_ns) >= SERVICE_SLOW;
     for (const struct complaint *c = s->stores; s->bad_ns && c < s->stores + SERVICE_STORES; c++)
-        sick |= !c->error && now_ns < c->last_ns + AVOID_SLOW_NS && master_service_is_alone(c, successes);
+        sick |= delays_readers(c, now_ns) && master_service_is_alone(c, successes);
     return sick;
 }
 

@@ -60,6 +60,9 @@ void master_service_age(struct master_service *s, uint64_t now_ns);
 enum service_verdict master_service_verdict(const struct master_service *s, uint64_t now_ns);
 /* Others get from that store what this worker does not. */
 bool master_service_is_alone(const struct complaint *store, const struct store_successes *successes);
+/* The attachment whose store keeps this worker's readers waiting; 0: none does. */
+uint64_t master_service_slow_store(const struct master_service *s, uint64_t now_ns);
+bool master_service_complains_of(struct master_service *s, uint64_t attachment);
 /* Readers and new data should go elsewhere. */
 bool master_service_is_sick(const struct master_service *s, const struct store_successes *successes, uint64_t now_ns);
 

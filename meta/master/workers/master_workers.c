@@ -100,12 +100,27 @@ static void row_changed(struct master_workers *w, struct worker *k)
     w->to_store = true;
 }
 
+/* Soon all of a job's readers wait at such a worker. Only when they move do we learn whether the others reach the store. */
+static bool waits_alone(const struct master_workers *w, const struct worker *k, uint64_t now_ns)
+{
+    const uint64_t attachment = master_service_slow_store(&k->service, now_ns);
+    bool has_others = false;
+    for (uint32_t i = 0; attachment && i < w->count; i++) {
+        if (w->list[i] == k || !w->list[i]->up)
+            continue;
+        if (master_service_complains_of(&w->list[i]->service, attachment))
+            return false;
+        has_others = true;
+    }
+    return has_others;
+}
+
 static void judge_service(struct master_workers *w, struct worker *k, uint64_t now_ns)
 {
     if (!k->up && k->service.bad_ns)
         k->service = (struct master_service){0};
     master_service_age(&k->service, now_ns);
-    const bool sick = master_service_is_sick(&k->service, &w->successes, now_ns);
+    const bool sick = master_service_is_sick(&k->service, &w->successes, now_ns) || waits_alone(w, k, now_ns);
     if (sick == k->sick)
         return;
     if (sick)

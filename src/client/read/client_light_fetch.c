@@ -61,13 +61,22 @@ static void call_ended(struct client_light_fetch *f, const struct rpc_frame *ans
     client_link_used(f->route.link, answer);
 }
 
+static bool is_shunned(const struct client_worker *w)
+{
+    struct client_worker_map *m = client_worker_map_get(w->cv->content);
+    const bool is_sick =
+        client_worker_map_find(m, w->id) && m->entries[client_worker_map_place(m, w->id)].avoid & WORKER_AVOID_SICK;
+    client_worker_map_unref(m);
+    return is_sick || w->pace.avoided;
+}
+
 /* A slow answer may be a fetch from a store, so time alone is no reason to leave. */
 static void on_watch(struct loop_timer *timer)
 {
     struct client_light_fetch *f = container_of(timer, struct client_light_fetch, watch);
     const bool is_late = clock_ns() >= f->mark.sent_ns + CLIENT_READ_SILENT_MS * NS_PER_MS;
     if (f->cancelled ||
-        (is_late && (f->route.worker->pace.avoided || client_link_silent_ms(f->route.link) >= CLIENT_READ_SILENT_MS)))
+        (is_late && (is_shunned(f->route.worker) || client_link_silent_ms(f->route.link) >= CLIENT_READ_SILENT_MS)))
         rpc_client_cancel(&f->rpc);
     else
         loop_timer_start(f->route.loop, &f->watch, clock_ns() + WATCH_NS);

@@ -527,3 +527,22 @@ TEST(a_refusing_store_is_told_from_a_worker_that_it_refuses)
         }
     }
 }
+
+/* No other worker has a reader, until worker 2 gets them and waits too. */
+TEST(readers_leave_the_only_worker_that_waits_for_a_store)
+{
+    struct master_workers *w cleanup(master_workers_free_p) = three_workers();
+    struct buf texts cleanup(buf_fini) = {0};
+    struct rows rows cleanup(rows_fini) = {.cells_at = 0};
+    uint64_t now = SECOND;
+    outcomes_pack(&(struct outcomes){.count = 1, .slow = 1}, ROW_FROM_STORE, 1, &rows);
+    for (unsigned second = 0; second < 20; second++) {
+        all_beat(w, now += SECOND);
+        for (uint64_t id = 1; id <= 1 + second / 10; id++)
+            master_workers_hear_worker(w, id, rows_bytes(&rows), now);
+        if (second == 2 || second == 9 || second == 19) {
+            ck_assert_uint_eq(row_of(w, 1, now, &texts).avoid, second == 9 ? WORKER_AVOID_SICK : 0);
+            ck_assert_uint_eq(row_of(w, 2, now, &texts).avoid, 0);
+        }
+    }
+}
