@@ -137,8 +137,9 @@ enum client_outcome client_pace_note(struct client_worker *w, struct client_pace
         p->bad_since_ns = p->strikes ? p->bad_since_ns : now;
         p->strikes = min(p->strikes + 2, STRIKES_MAX);
         p->sample = *read;
-        const bool goes_on = mark.sent_ns >= p->bad_since_ns &&
-                             now >= p->bad_since_ns + (outcome == OUTCOME_SLOW ? SLOW_FOR_NS : FAILING_FOR_NS);
+        const bool goes_on = outcome == OUTCOME_SLOW
+                                 ? now >= p->bad_since_ns + SLOW_FOR_NS
+                                 : mark.sent_ns >= p->bad_since_ns && now >= p->bad_since_ns + FAILING_FOR_NS;
         if (p->strikes >= STRIKES_AVOID && goes_on)
             avoid(w, now, outcome);
     } else if (outcome == OUTCOME_FAST && p->strikes) {

@@ -144,6 +144,27 @@ TEST(a_slow_worker_loses_its_reader_until_it_has_recovered)
     end_file(cv, file);
 }
 
+/* A job's readers all queue at a slow worker, so no new read may show that it is still slow. */
+TEST(reads_that_were_sent_together_and_end_one_by_one_show_a_slow_worker)
+{
+    const struct msg_block_read read = {0};
+    const struct msg_block_read_answer answer = {.flags = BLOCK_AT_HAND};
+    rig_start(&rig, 3, 1, false);
+    open_file();
+    measure_others();
+    struct client_worker_map *m = client_worker_map_get(cv->content);
+    struct client_worker *w = client_worker_map_find(m, rig.workers[0].id);
+    const struct client_pace_mark mark = {.sent_ns = clock_ns() - 20 * NS_PER_S};
+    for (unsigned i = 0; i < 3; i++)
+        ck_assert_int_eq(client_pace_note(w, mark, &read, 0, &answer), OUTCOME_SLOW);
+    ck_assert(!is_avoided(0)); /* one stall */
+    w->pace.bad_since_ns -= NS_PER_S;
+    client_pace_note(w, mark, &read, 0, &answer);
+    ck_assert(is_avoided(0));
+    client_worker_map_unref(m);
+    end_file(cv, file);
+}
+
 TEST(a_worker_that_waits_for_the_store_is_not_slow)
 {
     rig_start(&rig, 3, 1, false);
