@@ -3,7 +3,10 @@
 # run-bats: 40 s
 load ../lib
 
-teardown() { cluster_remove; }
+teardown() {
+    cluster_remove
+    ! mountpoint -q disk || umount disk
+}
 
 begin() { # OPTION...
     mkdir odd store
@@ -61,6 +64,25 @@ cached() { c why :/data/f --json | jq .cached; }
     workers_are 3
 }
 
+# bats test_tags=long
+@test "Ansible declares a disk temporary only on request, and makes its directory at each boot" {
+    command -v ansible >/dev/null || skip "needs ansible"
+    local roles=$CV_ROOT/ansible/roles
+    mkdir -p ansible_collections/curvine
+    cp -r "$CV_ROOT/ansible" ansible_collections/curvine/cluster
+    printf '%s\n' '[masters]' usual 'spot curvine_worker_temporary=true' 'kept curvine_worker_temporary=false' '[all:vars]' \
+        ansible_connection=local ansible_python_interpreter=/usr/bin/python3 "curvine_worker_dirs=['[SSD:1GiB]/disk/a']" >hosts
+    mkdir -p roles/part/tasks
+    cp -r "$roles"/common/{defaults,vars,templates} roles/part
+    sed "/^$/Q; s|dest: .*|dest: $PWD/{{ inventory_hostname }}.conf|" "$roles/worker/tasks/main.yml" >roles/part/tasks/main.yml
+    echo "- template: {src: curvine.yaml.j2, dest: '$PWD/{{ inventory_hostname }}.yaml'}" >>roles/part/tasks/main.yml
+    echo '- {hosts: all, gather_facts: false, roles: [part]}' >play.yml
+    ANSIBLE_HOME=$PWD/home ANSIBLE_COLLECTIONS_PATH=$PWD ansible-playbook -i hosts play.yml </dev/null >play.log 2>&1 3>&- || { cat play.log; false; }
+    sed -n '/^worker:/,$p' spot.yaml | grep -x '  temporary: true'
+    run -1 grep 'temporary:' usual.yaml kept.yaml
+    [ "$(grep -H . ./*.conf)" = './spot.conf:d "/disk/a" 0700 curvine curvine -' ]
+}
+
 @test "a worker makes its empty folders again" {
     begin
     kill_daemon worker
@@ -81,6 +103,28 @@ cached() { c why :/data/f --json | jq .cached; }
     [ "$(cached)" = 0 ]
     rm odd/*.disk
     until_ok 20 eval 'c fs cat :/data/f >/dev/null; [ "$(cached)" = 3000000 ]'
+}
+
+@test "the reserve stays free on a shared disk, whether the cache or another program fills it" {
+    needs_root "a small file system"
+    keeps_reserve() { [ "$(df -m --output=avail disk | tail -1)" -ge 200 ]; }
+    begin
+    mkdir disk
+    mount -t tmpfs -o size=512m tmpfs disk
+    kill_daemon worker
+    mv "$CLUSTER/worker" disk
+    ln -s "$PWD/disk/worker" "$CLUSTER/worker"
+    sed -i 's/ reserve_bytes: .*/ reserve_bytes: 200MiB/' "$CLUSTER/curvine.yaml"
+    fallocate -l 212M disk/other
+    mkdir large
+    truncate -s 10M large/{10..24}
+    cluster_start
+    c mount "file://$PWD/large" :/large
+    c fs cat :/large/{10..24} | cmp - <(cat large/*)
+    until_ok 10 keeps_reserve
+    [ "$(du -sm disk/worker | cut -f1)" -gt 50 ]
+    fallocate -l 50M disk/more
+    until_ok 10 keeps_reserve
 }
 
 @test "a leader whose clock was days ahead keeps the trash, and uploads go on" {

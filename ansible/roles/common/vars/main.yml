@@ -21,7 +21,7 @@ _curvine_dirs:
 _curvine_snapshots_elsewhere: "{{ 'masters' in group_names and curvine_master_dir != '/var/lib/curvine/master' }}"
 # Only if they are set: earlier releases refuse them.
 _curvine_replicas: "{{ {'master': {'replicas': curvine_replicas | int}} if curvine_replicas | int else {} }}"
-_curvine_temporary: "{{ {'worker': {'temporary': true}} if curvine_worker_temporary else {} }}"
+_curvine_temporary: "{{ {'worker': {'temporary': true}} if curvine_worker_temporary | bool else {} }}"
 _curvine_rack: "{{ {'worker': {'rack': curvine_rack}} if curvine_rack else {} }}"
 _curvine_gateway: >-
   {{ {'gateway': {'listen': curvine_gateway_listen, 'http_listen': curvine_metrics_listen}} if 'gateways' in group_names else {} }}

@@ -7,7 +7,7 @@
       {% endfor %}
     dest: /etc/tmpfiles.d/curvine-worker.conf
     mode: "0644"
-  when: curvine_worker_temporary
+  when: curvine_worker_temporary | bool
 
 - name: Run the worker
   ansible.builtin.import_role:
