@@ -288,10 +288,21 @@ bool account_has_ended(struct account *a, int r)
     return ended;
 }
 
+bool account_upload_is_old(struct account *a, uint64_t date_ns)
+{
+    const uint64_t due_ns = date_ns + a->gateway->options->upload_expiry_ms * NS_PER_MS;
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_cluster_status_answer status;
+    return due_ns < clock_wall_ns() &&
+           client_ask(a->cv, MSG_cluster_status, msg_cluster_status_desc(), &(struct msg_cluster_status){0}, 0,
+                      &body) >= 0 &&
+           msg_cluster_status_answer_decode(body.p, body.n, &status) == 0 && due_ns < status.wall_ns;
+}
+
 void account_remove_leftover(struct account *a, const struct client_listing *d)
 {
     if (d->name[0] == '.' && files_name_is_temporary(d->name) && S_ISREG(d->attr->mode) &&
-        d->attr->ctime_ns + a->gateway->options->upload_expiry_ms * NS_PER_MS < clock_wall_ns())
+        account_upload_is_old(a, d->attr->ctime_ns))
         (void)files_do(a->cv, .op = CURVINE_UNLINK, .inode = d->inode, .name = d->entry->name);
 }
 

@@ -46,6 +46,9 @@ void account_unref(struct account *a); /* never waits; NULL is fine */
 /* Does this error of one of its calls say that the key has ended? Then the account is not found again. */
 bool account_has_ended(struct account *a, int r);
 
+/* Is this date older than gateway.upload_expiry_ms? Our clock and the cluster's must both say so. Waits. */
+bool account_upload_is_old(struct account *a, uint64_t date_ns);
+
 /* A process that dies while it replaces a file leaves a name FILES_TEMPORARY*. Remove the current entry if it is an expired one. Waits. */
 void account_remove_leftover(struct account *a, const struct client_listing *d);
 

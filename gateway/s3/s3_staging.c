@@ -137,13 +137,12 @@ void staging_tidy(struct account *a, const char *home, bool all)
 {
     struct arena arena cleanup(arena_release) = {0};
     const char *staging = arena_printf(&arena, "%s/" STAGING_NAME, home);
-    const uint64_t expiry_ns = a->gateway->options->upload_expiry_ms * NS_PER_MS;
     struct curvine_attr attr;
     if (files_stat(a->cv, staging, &attr) < 0 || !(attr.flags & ATTR_STAGED))
         return;
     struct client_listing d cleanup(client_listing_fini) = {.cv = a->cv, .inode = attr.inode};
     while (client_listing_next(&d) > 0) {
-        const bool gone = begins(d.name, GONE), expired = d.attr->mtime_ns + expiry_ns < clock_wall_ns();
+        const bool gone = begins(d.name, GONE), expired = account_upload_is_old(a, d.attr->mtime_ns);
         const char *id = d.name + (gone ? strlen(GONE) : 0);
         if (!upload_id_is_valid(id) || !(all || gone || expired) || (!gone && make_gone(a->cv, staging, id) < 0))
             continue;

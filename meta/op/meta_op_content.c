@@ -510,13 +510,15 @@ static void inline_put(struct run *u, struct meta_inode *i, struct text data)
     i->flags |= INODE_HAS_INLINE;
 }
 
+/* Scratch files expire by their ctime, so it must advance even if the writer's clock is behind. */
 static void commit_times(const struct run *u, const struct meta_inode *before, const struct msg_write_commit *msg,
                          struct meta_inode *i)
 {
+    const int64_t minute_ns = 60ll * 1000000000;
     const struct inode_times t = times_after_commit(times_of(before), msg, inode_time(u));
     i->atime_ns = t.atime_ns;
     i->mtime_ns = t.mtime_ns;
-    i->ctime_ns = t.ctime_ns;
+    i->ctime_ns = max(t.ctime_ns, inode_time(u) - minute_ns);
 }
 
 /* Returns whether it has changed *i. */

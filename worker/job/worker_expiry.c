@@ -21,10 +21,25 @@
 #define REST_TIMES    4    /* as long as the walk took, at least */
 #define DEPTH_MAX     2048 /* more than a path can have */
 #define STACK_BYTES   (64u << 20)
+#define LAG_NS        (10 * (int64_t)NS_PER_S) /* a heartbeat's date may be so old */
+
+/* All zero: none. */
+struct dates {
+    int64_t first_ns, last_ns;
+};
+
+/* Files keep the dates that a wrong clock gave them. This lets them expire by the elapsed time (clock_ns()). */
+struct misdated {
+    int64_t lowest_ns;       /* the cluster's date less clock_ns(), at its lowest within the last TTL */
+    uint64_t lowest_seen_ns; /* 0: never */
+    struct dates future;     /* the ctimes that walks have found ahead of the date */
+    uint64_t future_seen_ns;
+};
 
 struct target {
     uint32_t attachment;
     uint64_t inode, ttl_ms, due_ns;
+    struct misdated misdated;
 };
 
 struct worker_expiry {
@@ -39,12 +54,40 @@ struct worker_expiry {
     struct buf roots;         /* inodes of all attachments: a walk does not enter another one */
 };
 
+/* ---- dates ---- */
+
+static bool dates_have(struct dates d, int64_t ns)
+{
+    return d.first_ns <= ns && ns <= d.last_ns;
+}
+
+static int64_t cluster_date_ns(const struct worker_core *c)
+{
+    const uint64_t date_ns = c->date_ns;
+    return (int64_t)(date_ns ?: clock_wall_ns());
+}
+
+/* A new leader does not know that the clock of the last one was behind. So each worker remembers that. Returns the date by that clock. */
+static int64_t note_date(struct target *t, int64_t date_ns)
+{
+    struct misdated *m = &t->misdated;
+    const uint64_t now_ns = clock_ns();
+    const int64_t offset_ns = date_ns - (int64_t)now_ns;
+    if (!m->lowest_seen_ns || offset_ns <= m->lowest_ns + LAG_NS ||
+        now_ns - m->lowest_seen_ns >= t->ttl_ms * NS_PER_MS) {
+        m->lowest_ns = offset_ns;
+        m->lowest_seen_ns = now_ns;
+    }
+    return m->lowest_ns + (int64_t)now_ns;
+}
+
 /* ---- one walk ---- */
 
 struct walk {
     struct worker_expiry *e;
     struct curvine *cv;
-    int64_t before_ns;
+    struct target *target;
+    struct dates *future; /* what this walk has found */
     uint32_t changes;
     uint64_t parent;
     unsigned depth;
@@ -62,10 +105,23 @@ static bool is_root(struct worker_expiry *e, uint64_t inode)
     return found;
 }
 
-/* ctime too: a file that was unpacked or moved here keeps an old mtime. */
+/*
+ * ctime counts too: a file that was unpacked or moved here keeps an old mtime. After a jump of the time that is in doubt, a file is old
+ * only if it was old without the jump, until the TTL has elapsed. A file from the future is old one TTL after a walk has found it.
+ */
 static bool is_old(const struct walk *w, const struct curvine_attr *a)
 {
-    return (int64_t)a->mtime_ns < w->before_ns && (int64_t)a->ctime_ns < w->before_ns;
+    const struct worker_core *c = w->e->core;
+    const struct misdated *m = &w->target->misdated;
+    const uint64_t ttl_ns = w->target->ttl_ms * NS_PER_MS;
+    const int64_t date_ns = cluster_date_ns(c), lowest_ns = note_date(w->target, date_ns);
+    const int64_t ctime_ns = (int64_t)a->ctime_ns, changed_ns = max(ctime_ns, (int64_t)a->mtime_ns);
+    const bool has_jumped = c->date_ns && c->doubt_age_ns < ttl_ns;
+    if (!c->date_ns || ctime_ns <= date_ns + LAG_NS)
+        return changed_ns < min(lowest_ns, has_jumped ? (int64_t)c->sure_date_ns : date_ns) - (int64_t)ttl_ns;
+    *w->future = (struct dates){min(w->future->first_ns ?: ctime_ns, ctime_ns), max(w->future->last_ns, ctime_ns)};
+    return !has_jumped && changed_ns <= ctime_ns + LAG_NS && dates_have(m->future, ctime_ns) &&
+           clock_ns() - m->future_seen_ns >= ttl_ns;
 }
 
 /* What was changed or removed since the listing stays as it is. */
@@ -106,21 +162,19 @@ static int visit(const struct curvine_dirent *entry, void *arg)
     return is_old(w, &entry->attr) ? delete_entry(w, entry, below.deleted) : 0;
 }
 
-/* After a jump of the time that is in doubt, files are old only once the TTL has elapsed since, or if they were old without the jump. */
-static int64_t old_before_ns(const struct worker_core *c, uint64_t ttl_ns)
+static int walk(struct worker_expiry *e, struct target *t, uint32_t changes)
 {
-    const uint64_t date_ns = c->date_ns;
-    const uint64_t now_ns = !date_ns ? clock_wall_ns() : c->doubt_age_ns >= ttl_ns ? date_ns : c->sure_date_ns;
-    return (int64_t)now_ns - (int64_t)ttl_ns;
-}
-
-static int walk(struct worker_expiry *e, const struct target *t, uint32_t changes)
-{
+    struct misdated *m = &t->misdated;
+    struct dates future = {0};
     struct curvine *cv = NULL;
     int r = job_session_open((const char *)e->masters.p, &cv);
-    struct walk w = {e, cv, old_before_ns(e->core, t->ttl_ms * NS_PER_MS), changes, t->inode};
+    struct walk w = {e, cv, t, &future, changes, t->inode};
     r = r ?: curvine_list(cv, t->inode, visit, &w);
     curvine_close(cv);
+    if (r >= 0 && !(dates_have(m->future, future.first_ns) && dates_have(m->future, future.last_ns))) {
+        m->future = future;
+        m->future_seen_ns = clock_ns();
+    }
     return r;
 }
 
@@ -149,8 +203,10 @@ static void walk_due(struct worker_expiry *e, struct target due)
     struct target *t = find(e, due.attachment);
     uint64_t rest_ns =
         max(min(due.ttl_ms / WALKS_PER_TTL, REST_MAX_MS) * NS_PER_MS, REST_TIMES * (clock_ns() - began_ns));
-    if (t)
-        t->due_ns = clock_ns() + max(r == -ECANCELED ? 0 : rest_ns, (uint64_t)NS_PER_S);
+    if (!t)
+        return;
+    t->misdated = due.misdated;
+    t->due_ns = clock_ns() + max(r == -ECANCELED ? 0 : rest_ns, (uint64_t)NS_PER_S);
 }
 
 static void *run(void *arg)
@@ -159,6 +215,9 @@ static void *run(void *arg)
     client_thread.head_flags |= OP_IF_UNUSED;
     for (uint64_t until_ns = 0; thread_sleep(&e->thread, until_ns);) {
         pthread_mutex_lock(&e->lock);
+        struct target *all = (void *)e->targets.p;
+        for (size_t i = 0; e->core->registered && e->core->date_ns && i < e->targets.n / sizeof(*all); i++)
+            note_date(&all[i], cluster_date_ns(e->core));
         const struct target *due = e->core->expires && e->core->registered ? find(e, 0) : NULL;
         until_ns = due ? 0 : clock_ns() + NS_PER_S;
         if (due)
@@ -186,7 +245,8 @@ void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachme
         struct attachment_cache cache = attachment_cache_of(&a.params);
         const struct target *old = a.attachment ? find(e, a.attachment) : NULL;
         bool same = old && old->ttl_ms == cache.ttl_ms;
-        const struct target t = {a.attachment, a.inode, cache.ttl_ms, same ? old->due_ns : 0};
+        const struct target t = {a.attachment, a.inode, cache.ttl_ms, same ? old->due_ns : 0,
+                                 old ? old->misdated : (struct misdated){0}};
         changed |= old && !same;
         r = r ?: buf_append(&roots, &a.inode, sizeof(a.inode));
         if (a.mode == ATTACHMENT_SCRATCH && cache.ttl_ms)

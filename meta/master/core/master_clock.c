@@ -11,6 +11,8 @@
 #define NEAR_NS   ((int64_t)(CLOCK_SKEW_MAX_MS * NS_PER_MS))
 #define HOLD_NS   (60 * NS_PER_S)
 #define VOTING_NS (5 * NS_PER_S) /* by then a new leader has heard the other clocks */
+#define TRIAL_NS  (3600 * NS_PER_S)
+#define FAR_NS    (72 * TRIAL_NS) /* a single host may be off for a weekend */
 #define SLEW      16
 
 /* ---- the vote ---- */
@@ -89,6 +91,7 @@ void master_clock_lead(struct master_clock *c, uint64_t stored_ns, uint64_t own_
     c->led_ns = c->ticked_ns = c->jumped_ns = now_ns;
     c->held_ns = c->doubt_ns = c->hosts = 0;
     c->before_ns = stored_ns;
+    c->lowest_ns = c->wall_ns;
     move_steady(c, now_ns);
     if (c->steady_ns - c->wall_ns > NEAR_NS)
         log_warn(0, "the last change is dated %" PRId64 " s ahead of this host's clock: one of the clocks was wrong",
@@ -105,10 +108,13 @@ void master_clock_tick(struct master_clock *c, uint64_t own_ns, uint64_t now_ns)
     const bool confirmed = c->hosts > 1;
     c->held_ns = wanted - c->wall_ns > NEAR_NS && !confirmed ? c->held_ns ?: now_ns : 0;
     if (!c->held_ns || now_ns >= c->held_ns + HOLD_NS) {
-        if (llabs(wanted - c->wall_ns) > NEAR_NS)
+        if (llabs(wanted - c->wall_ns) > NEAR_NS) {
+            c->jumped_ns = now_ns;
             log_warn(0, "the cluster's time changes by %" PRId64 " s, to that of %s",
                      (wanted - c->wall_ns) / (int64_t)NS_PER_S, wanted == own ? "this host" : "most other daemons");
+        }
         c->wall_ns = wanted;
+        c->lowest_ns = min(c->lowest_ns, wanted);
     }
     move_steady(c, now_ns);
     if (confirmed && c->steady_ns - c->wall_ns <= NEAR_NS)
@@ -134,8 +140,17 @@ struct meta_clock master_clock_state(struct master_clock *c, uint64_t now_ns)
 struct rec_cluster_time master_clock_tell(struct master_clock *c, uint64_t now_ns)
 {
     pthread_mutex_lock(&c->lock);
-    const struct rec_cluster_time time = {now_ns + (uint64_t)c->wall_ns, doubt_of(c, now_ns),
-                                          now_ns - min(now_ns, c->jumped_ns)};
+    const uint64_t doubt_ns = max(doubt_of(c, now_ns), (uint64_t)(c->wall_ns - c->lowest_ns));
+    const struct rec_cluster_time time = {now_ns + (uint64_t)c->wall_ns, doubt_ns, now_ns - min(now_ns, c->jumped_ns)};
     pthread_mutex_unlock(&c->lock);
     return time;
+}
+
+struct clock_date master_clock_date(struct master_clock *c, uint64_t now_ns)
+{
+    pthread_mutex_lock(&c->lock);
+    const bool is_far = doubt_of(c, now_ns) > FAR_NS || c->steady_ns - c->wall_ns > (int64_t)FAR_NS;
+    const struct clock_date date = {now_ns + (uint64_t)c->wall_ns, is_far && now_ns < c->jumped_ns + TRIAL_NS};
+    pthread_mutex_unlock(&c->lock);
+    return date;
 }

@@ -34,8 +34,9 @@ struct master_clock {
     uint32_t hosts;       /* that have it; 0: there is no majority */
     uint64_t led_ns, ticked_ns;
     uint64_t held_ns;             /* since when a jump waits; 0: none does */
-    uint64_t jumped_ns;           /* when the last jump in doubt was made */
-    uint64_t doubt_ns, before_ns; /* the sum of those, and the steady time before the last */
+    uint64_t jumped_ns;           /* when either time last jumped */
+    uint64_t doubt_ns, before_ns; /* the sum of the jumps in doubt, and the steady time before the last */
+    int64_t lowest_ns;            /* the lowest wall offset of this term: files may be dated by it */
 };
 
 /* stored_ns: the time of the last change. own_ns: our clock. */
@@ -46,6 +47,13 @@ void master_clock_vote(struct master_clock *c, struct clock_reading *readings, s
 
 struct meta_clock master_clock_state(struct master_clock *c, uint64_t now_ns);
 struct rec_cluster_time master_clock_tell(struct master_clock *c, uint64_t now_ns);
+
+/* The wall time, for monthly sums. It is on trial until the vote, and for an hour if it differs by days from the last sure time. */
+struct clock_date {
+    uint64_t wall_ns;
+    bool on_trial;
+};
+struct clock_date master_clock_date(struct master_clock *c, uint64_t now_ns);
 
 /* A master that does not lead has only its own clock. */
 static inline uint64_t master_clock_wall_ns(const struct master_clock *c)

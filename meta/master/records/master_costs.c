@@ -23,6 +23,8 @@ struct account {
     uint64_t created_ns;
     struct store_months months;
     struct buf served[2]; /* as in struct master_cost */
+    bool
+        on_trial; /* a date on trial has turned its month. It is not saved, so its record still has the earlier months */
 };
 
 struct master_costs {
@@ -35,6 +37,7 @@ struct master_costs {
     pthread_mutex_t lock;       /* of all below; taken before the namespace's */
     uint64_t term;              /* the accounts are of this one; 0: we do not lead */
     uint32_t month;
+    bool on_trial;        /* the date of that month is (master_clock.h) */
     struct list accounts; /* one for each attachment at most */
     uint64_t reports[REPORTS_MAX];
 };
@@ -110,6 +113,21 @@ static struct account *account_load(struct master_costs *c, const struct meta_at
     return a;
 }
 
+/* The date was wrong. What was counted under it goes to the sums of the record. NULL: no memory. */
+static struct account *account_turn_back(struct master_costs *c, struct account *wrong,
+                                         const struct meta_attachment_row *row)
+{
+    struct account *a = account_load(c, row);
+    if (a) {
+        a->months.month = a->months.month ?: c->month;
+        store_usage_add(&a->months.usage, &wrong->months.usage);
+        served_for_each (s, &wrong->served[0])
+            add_served(&a->served[0], *s);
+    }
+    account_free(wrong);
+    return a;
+}
+
 /* NULL: no memory. */
 static struct account *account_of(struct master_costs *c, const struct meta_attachment_row *row)
 {
@@ -120,8 +138,12 @@ static struct account *account_of(struct master_costs *c, const struct meta_atta
             a = one;
     }
     a = a ? a : account_load(c, row);
-    if (a)
-        account_turn(a, c->month);
+    if (a && c->month < a->months.month && a->on_trial)
+        a = account_turn_back(c, a, row);
+    if (!a)
+        return NULL;
+    a->on_trial = c->on_trial && (a->on_trial || (a->months.month && c->month > a->months.month));
+    account_turn(a, c->month);
     return a;
 }
 
@@ -175,7 +197,9 @@ static void enter(struct master_costs *c)
     if (term != c->term)
         drop_accounts(c);
     c->term = term;
-    c->month = store_month_of(master_clock_wall_ns(&c->core->clock));
+    const struct clock_date date = master_clock_date(&c->core->clock, clock_ns());
+    c->month = store_month_of(date.wall_ns);
+    c->on_trial = date.on_trial;
     ufs_meter_drain(book, c);
     book_heard(c);
 }
@@ -242,7 +266,7 @@ static void account_save(struct master_costs *c, const struct account *a)
                                                .previous = store_usage_pack(&a->months.previous, previous),
                                                .served = pack_served(&a->served[0], &served),
                                                .served_previous = pack_served(&a->served[1], &before)};
-    if ((!store_usage_requests(&a->months.usage, UFS_VERBS, OUTCOMES) && !saved.served.count) ||
+    if (a->on_trial || (!store_usage_requests(&a->months.usage, UFS_VERBS, OUTCOMES) && !saved.served.count) ||
         wire_encode(rec_attachment_usage_desc(), &saved, &value) < 0)
         return;
     const struct msg_record_put put = {.kind = RECORD_USAGE,

@@ -53,22 +53,26 @@ void master_watch_traffic(struct master_watch *w, uint64_t subtree, struct text 
         count_for(w, subtree, more);
 }
 
-static bool is_of_month(const struct rec_record *r, uint32_t month, struct rec_traffic *ret)
+/* A date on trial ends no month. */
+static bool is_current(const struct rec_record *r, struct clock_date date, struct rec_traffic *ret)
 {
-    return rec_traffic_decode(r->value.p, r->value.n, ret) == 0 && ret->month == month;
+    return rec_traffic_decode(r->value.p, r->value.n, ret) == 0 &&
+           (date.on_trial || ret->month == store_month_of(date.wall_ns));
 }
 
 /* [R] */
-static void save(struct master_watch *w, struct team t, uint32_t month)
+static void save(struct master_watch *w, struct team t, struct clock_date date)
 {
     struct buf value cleanup(buf_fini) = {0};
     uint8_t key[sizeof(uint64_t)];
     struct msg_record_put put = {.kind = RECORD_TRAFFIC, .key = record_key_of_id(t.subtree, key)};
     struct rec_traffic before;
     struct rec_record r;
-    t.more.month = month;
-    if (meta_record_newest(w->o.core->meta, RECORD_TRAFFIC, put.key, &r) && is_of_month(&r, month, &before))
+    t.more.month = store_month_of(date.wall_ns);
+    if (meta_record_newest(w->o.core->meta, RECORD_TRAFFIC, put.key, &r) && is_current(&r, date, &before)) {
+        t.more.month = before.month;
         add(&t.more, before);
+    }
     if (rec_traffic_encode(&t.more, &value) < 0)
         return;
     put.value = (struct text){(const char *)value.p, (uint32_t)value.n};
@@ -77,7 +81,7 @@ static void save(struct master_watch *w, struct team t, uint32_t month)
 
 void watch_traffic(struct master_watch *w, struct findings *f)
 {
-    const uint32_t month = store_month_of(master_clock_wall_ns(&w->o.core->clock));
+    const struct clock_date date = master_clock_date(&w->o.core->clock, clock_ns());
     struct rec_traffic old;
     watch_requests(w, count_for);
     pthread_mutex_lock(&w->lock);
@@ -86,12 +90,12 @@ void watch_traffic(struct master_watch *w, struct findings *f)
     pthread_mutex_unlock(&w->lock);
     master_core_read_lock(w->o.core);
     for (struct rec_record r = {0}; meta_record_next(w->o.core->meta, RECORD_TRAFFIC, r.key, &r);)
-        if (!is_of_month(&r, month, &old))
+        if (!is_current(&r, date, &old))
             (void)master_records_delete(
                 &w->records,
                 &(struct msg_record_delete){.kind = RECORD_TRAFFIC, .key = r.key, .if_revision = r.revision}, NULL,
                 NULL);
     for (size_t at = 0; at < teams.n; at += sizeof(struct team))
-        save(w, *(const struct team *)(const void *)(teams.p + at), month);
+        save(w, *(const struct team *)(const void *)(teams.p + at), date);
     master_core_unlock(w->o.core);
 }

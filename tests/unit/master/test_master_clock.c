@@ -102,3 +102,26 @@ TEST(a_second_host_confirms_the_time_since_the_last_change)
     run_for(1, 0);
     ck_assert_uint_eq(master_clock_state(&c, now).doubt_ns, 0);
 }
+
+TEST(workers_hear_that_an_outvoted_leader_has_dated_files_back)
+{
+    lead(TRUE + 100 * S, -(int64_t)DAY);
+    run_for(10, -(int64_t)DAY);
+    vote(-(int64_t)DAY, 0, 0);
+    run_for(3, -(int64_t)DAY);
+    ck_assert_uint_eq(master_clock_tell(&c, now).doubt_ns, DAY);
+    ck_assert_uint_eq(master_clock_tell(&c, now).doubt_age_ns, 2 * S);
+}
+
+TEST(a_far_date_is_on_trial_for_an_hour_and_a_near_one_until_the_vote)
+{
+    for (int64_t days = -99; days <= 101; days += 100) {
+        const int64_t error = days * (int64_t)DAY;
+        lead(TRUE + 100 * S, error);
+        ck_assert(master_clock_date(&c, now).on_trial);
+        run_for(3599, error);
+        ck_assert_int_eq(master_clock_date(&c, now).on_trial, days != 1);
+        run_for(1, error);
+        ck_assert(!master_clock_date(&c, now).on_trial);
+    }
+}
