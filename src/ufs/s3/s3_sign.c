@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "base/cleanup.h"
+#include "base/hash.h"
 #include "base/log.h"
 
 void s3_hex(const uint8_t *p, size_t n, char *out)
@@ -50,6 +51,21 @@ void s3_signing_key(const struct s3_credentials *c, const char *day, uint8_t out
     s3_hmac(out, 32, c->region, out);
     s3_hmac(out, 32, service_of(c), out);
     s3_hmac(out, 32, "aws4_request", out);
+}
+
+/* Deriving the key takes four of a signature's five HMACs, so each thread keeps its last one. */
+static const uint8_t *signing_key_of(const struct s3_credentials *c, const char *day)
+{
+    static _Thread_local uint64_t last_hash;
+    static _Thread_local uint8_t key[32];
+    const char *const inputs[] = {c->secret_key, day, c->region, service_of(c)};
+    uint64_t hash = 0;
+    for (size_t i = 0; i < array_size(inputs); i++)
+        hash = hash_bytes(hash, inputs[i], strlen(inputs[i]));
+    if (hash != last_hash)
+        s3_signing_key(c, day, key);
+    last_hash = hash;
+    return key;
 }
 
 struct header {
@@ -115,10 +131,8 @@ void s3_sign(const struct s3_credentials *c, const struct s3_to_sign *q, char au
     s3_sha256_hex(request.p, request.n, request_hash);
     snprintf(to_sign, sizeof(to_sign), "AWS4-HMAC-SHA256\n%s\n%s/%s/%s/aws4_request\n%s", date, day, c->region,
              service_of(c), request_hash);
-    uint8_t key[32], digest[32];
-    s3_signing_key(c, day, key);
-    s3_hmac(key, sizeof(key), to_sign, digest);
-    explicit_bzero(key, sizeof(key));
+    uint8_t digest[32];
+    s3_hmac(signing_key_of(c, day), 32, to_sign, digest);
     s3_hex(digest, sizeof(digest), signature);
     snprintf(authorization, S3_AUTHORIZATION_MAX,
              "AWS4-HMAC-SHA256 Credential=%s/%s/%s/%s/aws4_request, SignedHeaders=" TEXT_FMT ", Signature=%s",

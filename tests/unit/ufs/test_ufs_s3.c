@@ -38,6 +38,22 @@ TEST(signature_of_get_object_is_that_of_the_description)
                      "f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41");
 }
 
+TEST(a_signature_never_uses_the_key_of_another_secret_region_service_or_day)
+{
+    const struct s3_to_sign q = {
+        "GET", "examplebucket.s3.amazonaws.com", "/", "max-keys=2&prefix=J", EMPTY_HASH, .now_s = EXAMPLE_TIME};
+    char authorization[S3_AUTHORIZATION_MAX], date[17];
+    for (int i = 0; i < 4; i++) {
+        const struct s3_credentials other = {example.access_key, i == 0 ? "x" : example.secret_key, "",
+                                             i == 1 ? "x" : example.region, i == 2 ? "x" : NULL};
+        struct s3_to_sign before = q;
+        before.now_s = 0;
+        s3_sign(&(struct s3_credentials){"y", "y", "", "y", "y"}, &before, authorization, date);
+        s3_sign(&other, i == 3 ? &before : &q, authorization, date);
+        expect_signature(&q, "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7");
+    }
+}
+
 TEST(signature_of_list_objects_is_that_of_the_description)
 {
     expect_signature(&(struct s3_to_sign){.method = "GET",
