@@ -110,9 +110,6 @@ static int begin_in_file(struct block_fill *f)
 
 static int begin_packed(struct block_fill *f)
 {
-    f->packed = block_io_alloc(f->place.length);
-    if (!f->packed)
-        return -ENOMEM;
     pthread_mutex_lock(&f->s->lock);
     f->block->filling |= f->mine;
     f->fetched = f->length = f->place.length;
@@ -204,7 +201,6 @@ int block_fill_begin_chunks(struct block_store *s, const struct block_key *key, 
     pthread_mutex_unlock(&s->lock);
     if (r < 0) {
         release_file(f);
-        free(f->packed);
         return r;
     }
     *ret = take(f);
@@ -272,8 +268,10 @@ static int note_piece(struct block_fill *f, uint32_t offset, const void *p, uint
 
 int block_fill_write(struct block_fill *f, uint32_t offset, const void *p, uint32_t n)
 {
-    if (f->packed) {
-        int r = note_piece(f, offset, p, n);
+    if (!f->file) {
+        /* Only now: the many fills that wait for a store hold no memory, and this is still in the processor's cache. */
+        f->packed = f->packed ?: block_io_alloc(f->place.length);
+        int r = f->packed ? note_piece(f, offset, p, n) : -CV_NO_SPACE;
         if (r == 0)
             memcpy((char *)f->packed + offset, p, n);
         return r;
