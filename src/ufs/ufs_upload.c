@@ -680,9 +680,9 @@ static void cancel(struct ufs_op *op)
 void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct ufs_upload *up))
 {
     assert(up->source || up->base.identity || !up->size || up->attributes.target.n);
-    unsigned lanes = up->size <= (up->part_bytes ?: u->part_bytes) ? 1
-                     : up->parallel                                ? min(up->parallel, PARALLEL_MAX)
-                                                                   : PARALLEL_MAX;
+    unsigned lanes = up->size <= (up->part_bytes ?: u->part_bytes) && !up->share_bytes ? 1
+                     : up->parallel                                                    ? min(up->parallel, PARALLEL_MAX)
+                                                                                       : PARALLEL_MAX;
     struct ufs_upload_run *run = calloc(1, sizeof(*run) + lanes * sizeof(struct lane));
     if (!run)
         log_fatal(-ENOMEM, "upload to %s", u->uri);
@@ -710,6 +710,25 @@ void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct 
     run->op.cancel = cancel;
     run->start.run = start;
     loop_post(u->loop, &run->start);
+}
+
+void ufs_upload_grow(struct ufs_upload *up, uint64_t size)
+{
+    struct ufs_upload_run *run = up->run;
+    assert(up->share_bytes == up->size && up->size % run->part_bytes == 0);
+    const uint32_t count = (uint32_t)min(size / run->part_bytes, (uint64_t)UFS_PARTS_MAX);
+    struct ufs_part *parts = run->busy && run->result == 0 && count > up->parts ? calloc(count, sizeof(*parts)) : NULL;
+    if (!parts)
+        return;
+    for (uint32_t i = 0; i < count; i++)
+        parts[i] = i < up->parts ? run->parts[i] : (struct ufs_part){.number = i + 1, .size = run->part_bytes};
+    for (struct lane *l = run->lanes; l < run->lanes + run->lane_count; l++)
+        l->part = l->part ? &parts[l->part->number - 1] : NULL;
+    free(run->parts);
+    run->parts = parts;
+    up->parts = count;
+    up->size = up->share_bytes = count * run->part_bytes;
+    send_parts(run);
 }
 
 void ufs_upload_cancel(struct ufs_upload *up)

@@ -71,6 +71,10 @@ struct ufs_upload {
 /* done runs exactly once, later, on the loop. */
 void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct ufs_upload *up));
 
+/* The source has grown to `size`: a share that covers all of it also sends the new whole parts. Then up->size has grown, too.
+ * Nothing happens while no part travels. */
+void ufs_upload_grow(struct ufs_upload *up, uint64_t size);
+
 /* done runs with -ECANCELED unless the upload was faster. */
 void ufs_upload_cancel(struct ufs_upload *up);
 

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "attachment/early_upload.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -328,11 +329,22 @@ static void read_checked(struct worker_call *call, int result, const struct rpc_
     rd->done(rd, result);
 }
 
+/* Otherwise the new parts of a growing file would wait for the slowest part of this attempt. */
+static void follow_growth(struct task *t)
+{
+    if (!t->upload.share_bytes || t->what.flags & WRITEBACK_HELD)
+        return;
+    ufs_upload_grow(&t->upload, min(curvine_file_size(t->file), early_upload_end(t->upload.resumed_bytes)));
+    t->what.size = t->shadow.size = t->upload.size;
+}
+
 /* The master vouches for a whole series at its end. */
 static void read_done(struct shadow_read *read, int result)
 {
     struct reading *x = container_of(read, struct reading, read);
     struct ufs_read *rd = x->rd;
+    if (result == 0)
+        follow_growth(x->task);
     if (result == 0 && rd->after) {
         free(x);
         return rd->done(rd, 0);

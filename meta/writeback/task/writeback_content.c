@@ -5,7 +5,7 @@
  * A clean file looks like an imported one. It has no extent rows, and its base_version is above all versions of written blocks.
  * So a worker that meets this base_version knows that its written block is no longer needed, even if nobody told it.
  */
-#include "base/bound.h"
+#include "attachment/early_upload.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
 #include "meta/writeback/task/writeback_task.h"
@@ -13,8 +13,6 @@
 #include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_xattr.h"
 
-#define FIRST_GROWTHS      4u
-#define LATER_GROWTHS      16u
 #define WRITTEN_BLOCKS_MAX (1u << 17) /* 8 TiB; the base after them counts as changed */
 
 /* Call each() for the extent rows. Returns how many there are. */
@@ -106,13 +104,6 @@ static void see_previous(const struct writeback_item *t, struct rec_writeback_ta
         task->previous.etag = TEXT(""); /* it needs an object now, also if it had none */
 }
 
-/* Up to where an early attempt sends. The first is short: it may show that the store's ETags prove nothing. */
-static uint64_t early_size(const struct writeback_item *t)
-{
-    const uint64_t growths = t->row.done_bytes ? LATER_GROWTHS : FIRST_GROWTHS;
-    return min(t->inode.size, t->row.done_bytes + growths * bound(writeback_early_bytes));
-}
-
 /* The object that a published file replaces, if this task inherits from it. *ret may borrow from `predecessor`. */
 static int see_original(const struct writeback_item *t, const struct rec_writeback_task *task,
                         struct writeback_item *predecessor, struct rec_writeback_object *ret)
@@ -199,7 +190,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         task->size = task->data.n;
         task->flags |= WRITEBACK_INLINE;
     } else if (r == 0 && writes && S_ISREG(i->mode)) {
-        task->size = task->flags & WRITEBACK_EARLY ? early_size(t) : version->size;
+        task->size = task->flags & WRITEBACK_EARLY ? min(i->size, early_upload_end(t->row.done_bytes)) : version->size;
         r = writeback_fits_task(i) ? see_whole_content(t, task, content) : see_blocks(t, task, &written);
     }
     return r < 0 ? r : rec_writeback_task_append(list, task) ?: left_out;

@@ -15,11 +15,10 @@ parts_sent() {
     [ "$(grep -c '^PUT .*partNumber=' far.log)" = "$1" ]
 }
 
-# Leaves m/file open in a process that writes what descriptor 7 gets. The bucket then has three parts.
-begin() { # OPTION...
+# Leaves m/file open in a process that writes what descriptor 7 gets.
+open_file() { # OPTION...
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     mkdir m again
-    far_start
     CV_TEST_BOUNDS=writeback_early_bytes=5242880 attach --param part_size=5MiB --param fence=2s "$@"
     c mount :/s m 3>&-
     head -c 27M /dev/urandom >file
@@ -27,6 +26,12 @@ begin() { # OPTION...
     dd if=pipe of=m/file bs=1M status=none 3>&- &
     writer=$!
     exec 7>pipe
+}
+
+# The bucket then has three parts.
+begin() { # OPTION...
+    far_start
+    open_file "$@"
     head -c 16M file >&7
     until_ok 30 has_parts 3
     [ ! -e "$s3_data/data/file" ]
@@ -59,6 +64,21 @@ overwrite() { # OFFSET
     echo small >m/small
     until_ok 20 test -e "$s3_data/data/small"
     c sync flush :/s
+    finish
+    parts_sent 6
+}
+
+@test "an attempt also sends the parts that are written while it runs" {
+    far_start --gate POST shut --mib 3
+    open_file --mode fs
+    touch shut
+    head -c 11M file >&7
+    until_ok 20 at_least 1 POST
+    dd if=file bs=1M skip=11 count=5 status=none >&7
+    until_ok 20 eval '[ "$(c --json fs stat :/s/file | jq "..|.size? // empty")" = $((16 << 20)) ]'
+    rm shut
+    until_ok 30 has_parts 3
+    run ! grep '^GET .*uploadId=' far.log # a second attempt would list the parts
     finish
     parts_sent 6
 }
