@@ -87,15 +87,28 @@ static int add_part(const struct block_place *place, void *arg)
     return buf_append(&c->parts, &part, sizeof(part));
 }
 
-static int cut_file(void *pass, struct job_item *item)
+static int add_parts(struct cutting *c, const struct job_item *item)
 {
     static const struct cluster_map no_map; /* each part finds its owner when its turn comes */
+    const struct job_layout *l = &item->layout;
+    if (!l->base_version)
+        return cluster_each_block(c->pass->cv, &no_map, item->inode, add_part, c);
+    const struct rec_layout layout = {.base_version = l->base_version,
+                                      .base_bytes = l->size,
+                                      .block_shift = l->block_shift,
+                                      .attachment = l->attachment};
+    return cluster_layout_blocks(&no_map, &(struct rec_attr){.inode = item->inode, .size = l->size}, &layout, add_part,
+                                 c);
+}
+
+static int cut_file(void *pass, struct job_item *item)
+{
     struct job_pass *p = pass;
     struct cutting c = {.pass = p};
     int r = item->bytes ? -CV_DEADLINE : 0;
     for (unsigned i = 0; is_passing(r) && i < TRIES; i++) {
         c.bytes = c.parts.n = 0;
-        r = cluster_each_block(p->cv, &no_map, item->inode, add_part, &c);
+        r = add_parts(&c, item);
     }
     item->data = c.parts.p;
     const uint64_t parts = c.parts.n / sizeof(struct part) * workers_of(p);

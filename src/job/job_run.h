@@ -17,11 +17,19 @@
 
 struct job_run;
 
+/* Of a file that is exactly its object. base_version 0: it is not known. */
+struct job_layout {
+    uint64_t size, base_version;
+    uint32_t attachment;
+    uint8_t block_shift;
+};
+
 struct job_item {
     uint32_t path_number; /* in the job's list */
     const char *listed;   /* the end of path from the listed path on */
     const char *below;    /* the end of path that lies below the listed path; "": it is the listed path */
     uint64_t inode;
+    struct job_layout layout;
     bool is_file;   /* it counts in the total of files */
     uint64_t bytes; /* its share of the total; after job_run_add() only job_run_resize() changes it */
     uint32_t parts; /* set by begin() */

@@ -34,6 +34,7 @@ static int take_entry(const struct tree_entry *e, void *arg)
     if (directory && e->depth && (is_passed(w) || job_excludes_directory(w->spec, w->name)))
         return TREE_SKIP;
     w->entry = job_entry_of_attr(&e->attr);
+    w->is_read_only = e->attr.flags & CURVINE_READ_ONLY;
     w->found = fits ? !directory : -ENAMETOOLONG;
     return fits ? 0 : TREE_SKIP;
 }

@@ -14,6 +14,7 @@ struct job_walk {
     /* What job_walk_next() found, relative to the directory. After an error: the directory that cannot be listed, and why. */
     char name[JOB_PATH_SIZE];
     struct job_entry entry;
+    bool is_read_only; /* it lies in a read-only attachment */
     char why[JOB_WHY_SIZE];
 
     /* Private. */

@@ -38,6 +38,20 @@ load ../distant
     (($(worker_count works) - before <= 120))
 }
 
+@test "a load takes the layouts of read-only files from pages" {
+    far_start
+    objects set 1 300 >keys
+    objects set/large 1 1 $((3 << 20)) >>keys
+    attach
+    c load -r :/s/set
+    (($(master_asked layout) <= 70))
+    (($(master_asked catalog_page) <= 2))
+    count_anew
+    c fs get -r :/s/set copy
+    diff -r "$s3_data/data/set" copy
+    at_most 0 GET
+}
+
 @test "many streams at once read ahead in larger ranges" {
     has_filled_mib() { (($(worker_count fill_bytes) >= $1 << 20)); }
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
