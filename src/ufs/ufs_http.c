@@ -299,6 +299,11 @@ static void heard(struct ufs_transfer *t, struct transfer_news *news)
 
 /* ---- its transfer ---- */
 
+static enum ufs_priority priority_of(const struct ufs_http_request *q)
+{
+    return q->priority ? *q->priority : UFS_URGENT;
+}
+
 static long time_left(const struct ufs_http_request *q)
 {
     uint64_t now = clock_ns(), left_ns = q->deadline_ns > now ? q->deadline_ns - now : 0;
@@ -389,6 +394,7 @@ static bool set_up(struct ufs_transfer *t, struct ufs_http_request *q)
     t->user = q;
     t->piece_bytes =
         h->transfers <= LARGE_TRANSFERS * h->connections.loop_count ? UFS_PIECE_BYTES : UFS_SMALL_PIECE_BYTES;
+    t->begins_small = priority_of(q) == UFS_URGENT; /* an open may wait for it */
     for (unsigned i = 0; i < q->header_count; i++)
         if (!add_header(t, q->headers[i]))
             return false;
@@ -475,11 +481,6 @@ static void look_at_sent(struct loop_timer *timer)
 }
 
 /* ---- the queue ---- */
-
-static enum ufs_priority priority_of(const struct ufs_http_request *q)
-{
-    return q->priority ? *q->priority : UFS_URGENT;
-}
 
 static void begin(struct ufs_http_request *q)
 {

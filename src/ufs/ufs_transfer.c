@@ -7,8 +7,9 @@
 #include "base/clock.h"
 #include "ufs/ufs_http.h"
 
-#define FLUSH_MS 500 /* a slow line does not keep bytes back for longer */
-#define HEAD_MAX (1u << 20)
+#define FLUSH_MS    500 /* a slow line does not keep bytes back for longer */
+#define FIRST_BYTES (64u << 10)
+#define HEAD_MAX    (1u << 20)
 
 static void unref(struct ufs_transfer *t)
 {
@@ -77,10 +78,11 @@ static void flush(struct loop_timer *timer)
     publish(container_of(timer, struct ufs_transfer, there.flush), false);
 }
 
-/* It ends at a multiple of piece_bytes, or with the body. */
+/* Except for a small first one, it ends at a multiple of piece_bytes, or with the body. */
 static struct ufs_piece *begin_piece(struct ufs_transfer *t)
 {
-    const uint32_t n = t->piece_bytes - (uint32_t)(t->there.received % t->piece_bytes);
+    const bool is_small = t->begins_small && !t->there.received && t->there.left >= UFS_PIECE_BYTES;
+    const uint32_t n = is_small ? FIRST_BYTES : t->piece_bytes - (uint32_t)(t->there.received % t->piece_bytes);
     loop_timer_start(t->curl->loop, &t->there.flush, loop_now(t->curl->loop) + FLUSH_MS * NS_PER_MS);
     return ufs_piece_new(t->there.left > 0 && t->there.left < n ? (uint32_t)t->there.left : n);
 }

@@ -72,3 +72,6 @@ enum block_state_flag {
     BLOCK_OPEN = 16,
     BLOCK_DAMAGED = 32,
 };
+
+/* block_fill: a flag of an open, which only checks the object. -EINPROGRESS: a distant store has begun to send it. */
+#define BLOCK_CHECK_ONLY (1u << 25)

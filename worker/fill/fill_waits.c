@@ -38,6 +38,28 @@ void flight_settle(struct flight *f, uint64_t chunks, struct fill_cost cost)
     }
 }
 
+static void free_wait(struct fill_wait *w)
+{
+    free(w);
+}
+
+void flight_release(struct flight *f, struct fill_wait *w, int result, uint64_t missed)
+{
+    struct fill_wait *ahead = malloc(sizeof(*ahead));
+    if (!ahead)
+        return;
+    *ahead = (struct fill_wait){.block = w->block,
+                                .left = w->left,
+                                .ahead = true,
+                                .host_copy = w->host_copy,
+                                .deadline_ns = w->deadline_ns,
+                                .home = f->fill->loop,
+                                .done = free_wait};
+    list_push_front(&f->waits, &ahead->link); /* so the chunks count for no other wait */
+    w->missed += missed;
+    fill_wait_end(w, result);
+}
+
 void flight_fail(struct flight *f, uint64_t chunks, int error)
 {
     list_for_each_safe (e, &f->waits) {

@@ -105,11 +105,6 @@ static bool may_pass(struct flight *f, const struct fill_wait *w)
     return true;
 }
 
-static void free_wait(struct fill_wait *w)
-{
-    free(w);
-}
-
 struct scattered {
     struct recent_block recent;
     uint32_t bytes[64]; /* by chunk */
@@ -142,19 +137,10 @@ static void let_readers_pass(struct flight *f)
             fill_wait_end(w, -EAGAIN);
             continue;
         }
-        struct fill_wait *ahead = w->random && may_pass(f, w) ? malloc(sizeof(*ahead)) : NULL;
+        const bool passes = w->random && may_pass(f, w);
         w->random = false;
-        if (!ahead)
-            continue;
-        *ahead = (struct fill_wait){.block = w->block,
-                                    .left = w->left,
-                                    .ahead = true,
-                                    .host_copy = w->host_copy,
-                                    .deadline_ns = w->deadline_ns,
-                                    .home = f->fill->loop,
-                                    .done = free_wait};
-        list_push_front(&f->waits, &ahead->link);
-        fill_wait_end(w, -EAGAIN);
+        if (passes)
+            flight_release(f, w, -EAGAIN, 0);
     }
 }
 

@@ -25,6 +25,7 @@ struct fill_wait {
     bool load;             /* a job asks: it waits while other fetches take half of the cache */
     bool host_copy;        /* BLOCK_HOST_COPY */
     bool as_owner;         /* another worker takes this one for the block's owner */
+    bool check_only;       /* BLOCK_CHECK_ONLY */
     bool patient;          /* BLOCK_PATIENT */
     uint32_t purpose;      /* BLOCK_LOAD, BLOCK_PIN: a peer that is read from hears them, only for cv why */
     uint8_t tiers;         /* the set that a load asks for */
@@ -42,6 +43,7 @@ struct fill_wait {
     struct loop *home;
     /* Once, on home. result: 0 they were readable; -CV_NO_SPACE they cannot be cached: ask again with into;
      * -EAGAIN (random) asking again with into is faster, or cheaper; -CV_STORE_WORKS (patient, since_ns) the fetch advances;
+     * -EINPROGRESS (check_only) the chunks are arriving;
      * -CV_STALE_IDENTITY the object is another one; -CV_STALE_EPOCH the layout is out of date; what the under file system
      * or the master answered. */
     void (*done)(struct fill_wait *w);

@@ -133,6 +133,8 @@ struct fill_cost {
     uint64_t fetched, missed, peer; /* as in struct fill_wait */
 };
 void flight_settle(struct flight *f, uint64_t chunks, struct fill_cost cost);
+/* End a wait, and go on with its chunks as read-ahead. Without memory it goes on waiting. */
+void flight_release(struct flight *f, struct fill_wait *w, int result, uint64_t missed);
 /* They will not be: whoever waits for any of them ends with error. */
 void flight_fail(struct flight *f, uint64_t chunks, int error);
 void fill_wait_end(struct fill_wait *w, int result);

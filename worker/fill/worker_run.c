@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "ufs/ufs_line.h"
 #include "worker/fill/fill_prefetch.h"
 #include "worker/fill/host_copies.h"
 #include "worker/fill/worker_flight.h"
@@ -225,6 +226,16 @@ static void write_some(struct run *r)
 
 /* ---- getting ---- */
 
+/* The store has accepted the object's identity. The open that has begun this flight needs no more, and its reader may want the footer. */
+static void release_open(struct run *r)
+{
+    struct flight *f = r->flight;
+    struct fill_wait *w = list_empty(&f->waits) ? NULL : list_entry(f->waits.next, struct fill_wait, link);
+    const struct ufs_line *line = ufs_line_of(r->op.ufs);
+    if (w && w->check_only && w->left == run_chunks(r) && f->early && line && ufs_line_is_distant(line))
+        flight_release(f, w, -EINPROGRESS, r->fetch.bytes);
+}
+
 static int on_piece(struct ufs_op *op, const void *p, size_t n)
 {
     struct run *r = container_of(op, struct run, op);
@@ -242,6 +253,7 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
     r->watch.progress_ns = clock_ns();
     WORKER_COUNT(r->all->o.metrics, fill_bytes, n);
     r->all->o.core->filled_bytes += n;
+    release_open(r);
     const uint32_t whole = r->at == r->until ? r->at + BLOCK_CHUNK_BYTES - 1 : r->at;
     for (uint64_t c = piece->at / BLOCK_CHUNK_BYTES; r->flight->early && c < whole / BLOCK_CHUNK_BYTES; c++)
         r->got |= 1ull << c;

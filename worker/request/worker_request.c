@@ -238,7 +238,7 @@ static void fetch_done(struct fill_wait *w)
     struct worker_request *q = container_of(w, struct worker_request, wait);
     q->fetched += w->fetched;
     q->missed += w->missed;
-    if (w->fetched || w->peer || w->result == -EAGAIN)
+    if (w->fetched || w->peer || w->result == -EAGAIN || w->result == -EINPROGRESS)
         note_fetch(q);
     q->back(q, w->result);
 }
@@ -268,6 +268,7 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
         .host_copy = q->flags & BLOCK_HOST_COPY && !q->change,
         .as_owner =
             q->op == WORKER_OP_block_read && !(q->flags & BLOCK_HOST_COPY) && rpc_peer_role(q->rpc->peer) == RPC_WORKER,
+        .check_only = q->flags & BLOCK_CHECK_ONLY && q->op == WORKER_OP_block_fill,
         .patient = is_patient(q),
         .purpose = purpose_of(q),
         .tiers = (uint8_t)worker_request_tiers(q),

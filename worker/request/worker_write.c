@@ -379,10 +379,10 @@ static void fill_looked(struct worker_request *q, int r)
 }
 
 /* A job counts what was fetched so far. */
-static void answer_progress(struct worker_request *q)
+static void answer_progress(struct worker_request *q, int r)
 {
     const struct msg_block_fill_answer a = {.filled = q->fetched, .missed = q->missed};
-    rpc_answer(q->rpc, -CV_STORE_WORKS, 0, msg_block_fill_answer_desc(), &a);
+    rpc_answer(q->rpc, r, 0, msg_block_fill_answer_desc(), &a);
     worker_request_done(q, 0);
 }
 
@@ -398,8 +398,8 @@ static bool is_filled(struct worker_request *q)
 
 static void fill_filled(struct worker_request *q, int r)
 {
-    if (r == -CV_STORE_WORKS)
-        answer_progress(q);
+    if (r == -CV_STORE_WORKS || r == -EINPROGRESS)
+        answer_progress(q, r);
     else if (r < 0)
         end(q, r);
     else if (is_filled(q))

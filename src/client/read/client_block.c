@@ -25,7 +25,9 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/search.h"
+#include "client/client_ask.h"
 #include "client/read/client_read.h"
+#include "wire/meta_flags.h"
 
 #define REMOTE_MS   1000
 #define RELEASE_MS  10000
@@ -364,6 +366,12 @@ void client_blocks_let_go_of(struct client_inode *in)
             let_go(in->blocks[i]);
 }
 
+/* The read of an open only checks the object. A large file is often read from its end, so its open does not wait for the first chunk. */
+static bool only_checks(const struct client_io *io)
+{
+    return io->request->flags == CLIENT_READ_FIRST && io->inode->layout.flags & LAYOUT_PREFETCH;
+}
+
 static void on_filled(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct client_block *b = container_of(call, struct client_block, call.rpc);
@@ -372,6 +380,13 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
         list_for_each (e, &b->waiting) {
             struct client_io *io = list_entry(e, struct client_io, link);
             io->by_message = io->jumped;
+        }
+        return call_ended(b, 0);
+    }
+    if (result == -EINPROGRESS) {
+        list_for_each (e, &b->waiting) {
+            struct client_io *io = list_entry(e, struct client_io, link);
+            io->position = only_checks(io) ? io->end : io->position;
         }
         return call_ended(b, 0);
     }
@@ -409,8 +424,9 @@ static void fill_block(struct client_block *b, uint64_t missing)
                                .count = last - first + 1,
                                .flags = b->call.worker == client_block_home(b, KEEP_NOW) ? BLOCK_HOST_COPY : 0};
     m.flags |= BLOCK_PATIENT;
-    if (!list_empty(&b->waiting) && list_entry(b->waiting.next, struct client_io, link)->jumped)
-        m.flags |= BLOCK_RANDOM;
+    const struct client_io *io = list_empty(&b->waiting) ? NULL : list_entry(b->waiting.next, struct client_io, link);
+    if (io)
+        m.flags |= io->jumped ? BLOCK_RANDOM : only_checks(io) ? BLOCK_CHECK_ONLY : 0;
     client_block_desc(b->inode, b->index, &m.block);
     b->call.rpc.done = on_filled;
     rpc_client_call(conn, &b->call.rpc, MSG_block_fill, msg_block_fill_desc(), &m, attempt_deadline(b->deadline_ns));

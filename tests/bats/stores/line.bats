@@ -124,6 +124,25 @@ mount_large() {
     worker_counts fill_bytes $((1 << 20))
 }
 
+@test "the open of a large file does not wait for its first chunk, and still finds a replaced object" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    far_start --ms 15 --mib 0.5
+    head -c 16M /dev/zero | s3_put data large -
+    attach
+    mkdir mnt
+    c mount :/s "$PWD/mnt" 3>&-
+    ls -l mnt
+    head -c 17M /dev/urandom >new
+    s3_put data large new
+    count_anew
+    exec 8<mnt/large
+    run ! grep -x 'bytes 1048576' far.log
+    cmp -n 4096 new - <&8
+    exec 8<&-
+    worker_counts fill_bytes $((1 << 20))
+    at_most 2 GET # the first was refused
+}
+
 @test "the chunk of a random read is cached" {
     mount_large
     read_page 2000
