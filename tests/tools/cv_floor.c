@@ -7,6 +7,12 @@
  *
  * The mount keeps no state: a name tells its inode, and the inode where its content is. Each of its threads has one connection, and
  * answers a READ with one round trip and a CRC32C. Names are valid for a second, as with cv-fuse. It cannot list a directory.
+ *
+ * For tests/bench/figures-distant, PORT is that of an S3 server, and floor_bucket.h describes the work:
+ *
+ *     cv-floor cache PORT FILES BYTES DIR    the same mount, which answers from a mapping of the fetched objects
+ *     cv-floor load PORT FILES BYTES
+ *     cv-floor save PORT 1 BYTES
  */
 #include <arpa/inet.h>
 #include <err.h>
@@ -28,11 +34,13 @@
 #include "base/cleanup.h"
 #include "base/hash.h"
 #include "fuse/cvfs_proto.h"
+#include "tests/tools/floor_bucket.h"
 
-#define IO_BYTES (1u << 20)
-#define PAGE     4096u
-#define THREADS  4
-#define CONTENTS 251u /* as cv-epoch */
+#define IO_BYTES      (1u << 20)
+#define PAGE          4096u
+#define THREADS       4
+#define CACHE_THREADS 16   /* a READ keeps its thread while it waits for the bucket */
+#define CONTENTS      251u /* as cv-epoch */
 
 struct range {
     uint64_t offset, n;
@@ -41,6 +49,7 @@ struct range {
 static struct sockaddr_in address;
 static uint64_t files, file_bytes;
 static int pack_fd, fuse_fd;
+static bool has_bucket;
 static _Thread_local volatile uint32_t last_crc;
 
 static void spawn(void *(*run)(void *), int fd)
@@ -99,7 +108,7 @@ static _Noreturn void serve(void)
 static uint64_t inode_of(const char *name)
 {
     const uint64_t number = strtoull(name + 1, NULL, 10);
-    return *name && strchr("pdf", *name) && number < files ? number << 8 | (uint8_t)*name : 0;
+    return *name && strchr("spdf", *name) && number < files ? number << 8 | (uint8_t)*name : 0;
 }
 
 static struct fuse_attr attr_of(uint64_t inode)
@@ -109,21 +118,25 @@ static struct fuse_attr attr_of(uint64_t inode)
         .ino = inode, .size = is_file ? file_bytes : 0, .mode = is_file ? S_IFREG | 0444 : S_IFDIR | 0555, .nlink = 1};
 }
 
-static int fetch(int peer, uint64_t inode, const struct fuse_read_in *in, void *out)
+static int fetch(int peer, uint64_t inode, const struct fuse_read_in *in, void **out)
 {
     const uint64_t at = min(in->offset, file_bytes);
     const struct range r = {(inode >> 8) * file_bytes + at, min((uint64_t)in->size, file_bytes - at)};
+    if (has_bucket) {
+        *out = floor_bucket_read(inode >> 8, at, r.n);
+        return (int)r.n;
+    }
     if (r.n &&
-        (send(peer, &r, sizeof(r), MSG_NOSIGNAL) != sizeof(r) || recv(peer, out, r.n, MSG_WAITALL) != (ssize_t)r.n))
+        (send(peer, &r, sizeof(r), MSG_NOSIGNAL) != sizeof(r) || recv(peer, *out, r.n, MSG_WAITALL) != (ssize_t)r.n))
         return -EIO;
-    last_crc = crc32c(0, out, r.n);
+    last_crc = crc32c(0, *out, r.n);
     return (int)r.n;
 }
 
-#define PUT(type, ...) (*(struct type *)out = (struct type){__VA_ARGS__}, (int)sizeof(struct type))
+#define PUT(type, ...) (*(struct type *)*out = (struct type){__VA_ARGS__}, (int)sizeof(struct type))
 
-/* Returns the bytes of the answer, or an error. */
-static int answer(int peer, const struct fuse_in_header *head, void *out)
+/* Returns the bytes of the answer, or an error. A READ may point *out at other memory. */
+static int answer(int peer, const struct fuse_in_header *head, void **out)
 {
     const void *arg = head + 1;
     const struct fuse_init_in *init = arg;
@@ -154,10 +167,11 @@ static void *serve_kernel(void *arg)
             _exit(errno != ENODEV);
         if (got < 0 || head->opcode == FUSE_FORGET || head->opcode == FUSE_BATCH_FORGET)
             continue;
-        const int r = answer((int)(intptr_t)arg, head, data);
+        void *body = data;
+        const int r = answer((int)(intptr_t)arg, head, &body);
         const size_t n = (size_t)max(r, 0);
         struct fuse_out_header out = {(uint32_t)(sizeof(out) + n), min(r, 0), head->unique};
-        if (writev(fuse_fd, (struct iovec[]){{&out, sizeof(out)}, {data, n}}, 2) < 0 && errno != ENOENT)
+        if (writev(fuse_fd, (struct iovec[]){{&out, sizeof(out)}, {body, n}}, 2) < 0 && errno != ENOENT)
             _exit(errno != ENODEV);
     }
 }
@@ -165,8 +179,8 @@ static void *serve_kernel(void *arg)
 static _Noreturn void mount_at(const char *directory)
 {
     char options[100];
-    int peers[THREADS];
-    for (unsigned i = 0; i < THREADS; i++) {
+    int peers[CACHE_THREADS] = {0};
+    for (unsigned i = 0; i < THREADS && !has_bucket; i++) {
         peers[i] = without_delay(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
         if (connect(peers[i], (const struct sockaddr *)&address, sizeof(address)) < 0)
             err(1, "connect");
@@ -175,7 +189,7 @@ static _Noreturn void mount_at(const char *directory)
     snprintf(options, sizeof(options), "fd=%d,rootmode=40000,user_id=0,group_id=0,default_permissions", fuse_fd);
     if (fuse_fd < 0 || mount("floor", directory, "fuse", MS_RDONLY | MS_NOSUID | MS_NODEV, options) < 0)
         err(1, "mount %s", directory);
-    for (unsigned i = 0; i < THREADS; i++)
+    for (unsigned i = 0; i < (has_bucket ? CACHE_THREADS : THREADS); i++)
         spawn(serve_kernel, peers[i]);
     for (;;)
         pause();
@@ -183,11 +197,19 @@ static _Noreturn void mount_at(const char *directory)
 
 int main(int argc, char **argv)
 {
-    const bool serves = argc == 5 && strcmp(argv[1], "serve") == 0, mounts = argc == 6 && strcmp(argv[1], "mount") == 0;
-    if (!(serves || mounts) || !(files = strtoull(argv[3], NULL, 10)) || !(file_bytes = strtoull(argv[4], NULL, 10)))
-        errx(2, "usage: cv-floor serve|mount PORT FILES BYTES [DIR]");
+    const char *verb = argc == 5 ? argv[1] : "";
+    void (*run)(void) = strcmp(verb, "serve") == 0  ? serve
+                        : strcmp(verb, "load") == 0 ? floor_bucket_load
+                        : strcmp(verb, "save") == 0 ? floor_bucket_save
+                                                    : NULL;
+    const bool mounts = argc == 6 && (strcmp(argv[1], "mount") == 0 || strcmp(argv[1], "cache") == 0);
+    if (!(run || mounts) || !(files = strtoull(argv[3], NULL, 10)) || !(file_bytes = strtoull(argv[4], NULL, 10)))
+        errx(2, "usage: cv-floor serve|mount|cache|load|save PORT FILES BYTES [DIR]");
     address = (struct sockaddr_in){AF_INET, htons((uint16_t)atoi(argv[2])), {htonl(INADDR_LOOPBACK)}};
-    if (serves)
-        serve();
-    mount_at(argv[5]);
+    has_bucket = run != serve && strcmp(argv[1], "mount") != 0;
+    if (has_bucket)
+        floor_bucket_init(&address, files, file_bytes);
+    if (mounts)
+        mount_at(argv[5]);
+    run();
 }

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The least that a cache must do with the objects of the bucket "bucket": signed requests, a checksum, and a copy in the file floor.cache.
+ * There is no metadata, no eviction and no retry. Each thread has one connection, and any error ends the process.
+ */
+#pragma once
+
+#include <netinet/in.h>
+#include <stdint.h>
+
+/* The keys come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. */
+void floor_bucket_init(const struct sockaddr_in *server, uint64_t files, uint64_t file_bytes);
+
+/* Waits for a range of the object set/d0000/fNUMBER. The first call begins to fetch all objects, in ranges of 4 MiB. */
+void *floor_bucket_read(uint64_t number, uint64_t offset, uint64_t n);
+
+/* Lists the bucket, and fetches the objects of each page while it lists the next. */
+void floor_bucket_load(void);
+
+/* Writes a file, and sends each part with its CRC32 as soon as it is written. Prints the seconds until fsync has returned.
+ * The object is f0. */
+void floor_bucket_save(void);
