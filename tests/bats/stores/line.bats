@@ -38,6 +38,20 @@ load ../distant
     (($(worker_count works) - before <= 120))
 }
 
+@test "a load takes the layouts of read-only files from pages" {
+    far_start
+    objects set 1 300 >keys
+    objects set/large 1 1 $((3 << 20)) >>keys
+    attach
+    c load -r :/s/set
+    (($(master_asked layout) <= 70))
+    (($(master_asked catalog_page) <= 2))
+    count_anew
+    c fs get -r :/s/set copy
+    diff -r "$s3_data/data/set" copy
+    at_most 0 GET
+}
+
 @test "many streams at once read ahead in larger ranges" {
     has_filled_mib() { (($(worker_count fill_bytes) >= $1 << 20)); }
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
@@ -109,6 +123,25 @@ mount_large() {
     read_page 2000
     worker_counts direct_bytes 4096
     worker_counts fill_bytes $((1 << 20))
+}
+
+@test "the open of a large file does not wait for its first chunk, and still finds a replaced object" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    far_start --ms 15 --mib 0.5
+    head -c 16M /dev/zero | s3_put data large -
+    attach
+    mkdir mnt
+    c mount :/s "$PWD/mnt" 3>&-
+    ls -l mnt
+    head -c 17M /dev/urandom >new
+    s3_put data large new
+    count_anew
+    exec 8<mnt/large
+    run ! grep -x 'bytes 1048576' far.log
+    cmp -n 4096 new - <&8
+    exec 8<&-
+    worker_counts fill_bytes $((1 << 20))
+    at_most 2 GET # the first was refused
 }
 
 @test "the chunk of a random read is cached" {
