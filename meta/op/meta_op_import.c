@@ -527,8 +527,8 @@ static void put_directory(struct import *m, uint32_t flags)
         date_directory(m);
     else if (flags == m->dir.flags)
         return put_inode_unseen(m->u, &m->dir);
+    m->dir.change += m->made || m->dir.flags & INODE_LISTING_PARTIAL; /* also for the names of earlier batches */
     m->dir.flags = flags;
-    m->dir.change += m->made > 0;
     put_inode(m->u, &m->dir);
 }
 
