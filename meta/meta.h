@@ -514,7 +514,7 @@ void meta_set_full(struct meta *m, bool full);
 /* The time that meta_execute() and the ticks get never goes back. This says how far to believe it. All zero: it is the date. */
 struct meta_clock {
     uint64_t ahead_ns; /* of the date: a leader's clock was once ahead. Inodes get the date */
-    uint64_t doubt_ns; /* so much of the time since before_ns may not have passed. The trash waits for it again */
+    uint64_t doubt_ns; /* so much of the time up to before_ns may not have passed. The trash waits for it again */
     uint64_t before_ns;
 };
 void meta_set_clock(struct meta *m, struct meta_clock clock); /* [W] */

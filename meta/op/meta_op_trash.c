@@ -299,7 +299,7 @@ static bool has_expired(const struct run *u, uint32_t attachment, uint64_t remov
     const struct meta_clock *c = &u->m->clock;
     const uint64_t now_ns = u->m->trash.now_ns, date_ns = now_ns - min(now_ns, c->ahead_ns);
     const uint64_t due_ns = removed_ns + trash_keep_ns(u, attachment);
-    return due_ns + (removed_ns <= c->before_ns ? c->doubt_ns : 0) <= now_ns &&
+    return due_ns + min(c->doubt_ns, c->before_ns - min(c->before_ns, removed_ns)) <= now_ns &&
            (due_ns <= date_ns || removed_ns > date_ns);
 }
 

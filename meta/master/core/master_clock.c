@@ -13,6 +13,7 @@
 #define VOTING_NS (5 * NS_PER_S) /* by then a new leader has heard the other clocks */
 #define TRIAL_NS  (3600 * NS_PER_S)
 #define FAR_NS    (72 * TRIAL_NS) /* a single host may be off for a weekend */
+#define SAVE_NS   (600 * NS_PER_S)
 #define SLEW      16
 
 /* ---- the vote ---- */
@@ -73,26 +74,48 @@ void master_clock_vote(struct master_clock *c, struct clock_reading *readings, s
 
 static void move_steady(struct master_clock *c, uint64_t now_ns)
 {
-    const int64_t behind_ns = c->wall_ns - c->steady_ns;
-    if (behind_ns > NEAR_NS) {
-        c->doubt_ns += (uint64_t)behind_ns;
-        c->before_ns = now_ns + (uint64_t)c->steady_ns;
-        c->jumped_ns = now_ns;
-    }
-    c->steady_ns += max(behind_ns, -(int64_t)((now_ns - c->ticked_ns) / SLEW));
+    clock_jumps_pass(&c->doubted, now_ns - c->ticked_ns);
+    c->steady_ns += max(c->wall_ns - c->steady_ns, -(int64_t)((now_ns - c->ticked_ns) / SLEW));
     c->ticked_ns = now_ns;
 }
 
-void master_clock_lead(struct master_clock *c, uint64_t stored_ns, uint64_t own_ns, uint64_t now_ns)
+/* Both times have moved already. */
+static void note_step(struct master_clock *c, int64_t step_ns, uint64_t now_ns)
+{
+    if (llabs(step_ns) <= NEAR_NS)
+        return;
+    c->jumped_ns = now_ns;
+    c->save_ns = now_ns;
+    if (step_ns < 0)
+        return;
+    clock_jumps_add(&c->doubted, (uint64_t)step_ns);
+    c->before_ns = now_ns + (uint64_t)c->steady_ns;
+}
+
+/* Returns the date of the last change. If that is long after the record, its leader has died before it could store a jump. */
+static uint64_t inherit_jumps(struct master_clock *c, uint64_t stored_ns, const struct rec_record *saved)
+{
+    uint64_t date_ns;
+    c->doubted.count = 0;
+    if (!saved || !clock_jumps_decode(saved->value, &c->doubted, &date_ns))
+        return stored_ns;
+    const uint64_t ran_ns = min(stored_ns - min(stored_ns, saved->revision), (uint64_t)SAVE_NS);
+    clock_jumps_pass(&c->doubted, ran_ns);
+    return date_ns + ran_ns;
+}
+
+void master_clock_lead(struct master_clock *c, uint64_t stored_ns, const struct rec_record *saved, uint64_t own_ns,
+                       uint64_t now_ns)
 {
     pthread_mutex_lock(&c->lock);
-    c->wall_ns = (int64_t)(own_ns - now_ns);
-    c->steady_ns = (int64_t)((stored_ns ?: own_ns) - now_ns);
+    c->before_ns = max(stored_ns, own_ns);
+    c->lowest_ns = (int64_t)(own_ns - now_ns);
+    c->wall_ns = c->lowest_ns;
+    c->steady_ns = (int64_t)(c->before_ns - now_ns);
     c->led_ns = c->ticked_ns = c->jumped_ns = now_ns;
-    c->held_ns = c->doubt_ns = c->hosts = 0;
-    c->before_ns = stored_ns;
-    c->lowest_ns = c->wall_ns;
-    move_steady(c, now_ns);
+    c->held_ns = c->hosts = 0;
+    c->save_ns = now_ns + SAVE_NS;
+    note_step(c, (int64_t)(own_ns - inherit_jumps(c, stored_ns ?: own_ns, saved)), now_ns);
     if (c->steady_ns - c->wall_ns > NEAR_NS)
         log_warn(0, "the last change is dated %" PRId64 " s ahead of this host's clock: one of the clocks was wrong",
                  (c->steady_ns - c->wall_ns) / (int64_t)NS_PER_S);
@@ -103,29 +126,39 @@ void master_clock_lead(struct master_clock *c, uint64_t stored_ns, uint64_t own_
 void master_clock_tick(struct master_clock *c, uint64_t own_ns, uint64_t now_ns)
 {
     pthread_mutex_lock(&c->lock);
-    const int64_t own = (int64_t)(own_ns - now_ns);
+    const int64_t own = (int64_t)(own_ns - now_ns), was = c->wall_ns;
     const int64_t wanted = c->hosts && llabs(c->majority_ns - own) > NEAR_NS ? c->majority_ns : own;
     const bool confirmed = c->hosts > 1;
     c->held_ns = wanted - c->wall_ns > NEAR_NS && !confirmed ? c->held_ns ?: now_ns : 0;
     if (!c->held_ns || now_ns >= c->held_ns + HOLD_NS) {
-        if (llabs(wanted - c->wall_ns) > NEAR_NS) {
-            c->jumped_ns = now_ns;
+        if (llabs(wanted - c->wall_ns) > NEAR_NS)
             log_warn(0, "the cluster's time changes by %" PRId64 " s, to that of %s",
                      (wanted - c->wall_ns) / (int64_t)NS_PER_S, wanted == own ? "this host" : "most other daemons");
-        }
         c->wall_ns = wanted;
         c->lowest_ns = min(c->lowest_ns, wanted);
     }
     move_steady(c, now_ns);
+    note_step(c, c->wall_ns - was, now_ns);
     if (confirmed && c->steady_ns - c->wall_ns <= NEAR_NS)
-        c->doubt_ns = 0;
+        c->doubted.count = 0;
     pthread_mutex_unlock(&c->lock);
+}
+
+uint32_t master_clock_save(struct master_clock *c, uint64_t longest_ttl_ns, uint64_t now_ns,
+                           uint8_t out[CLOCK_JUMPS_BYTES])
+{
+    pthread_mutex_lock(&c->lock);
+    clock_jumps_forget(&c->doubted, longest_ttl_ns);
+    const uint32_t n = clock_jumps_encode(&c->doubted, now_ns + (uint64_t)c->wall_ns, out);
+    c->save_ns = now_ns + SAVE_NS;
+    pthread_mutex_unlock(&c->lock);
+    return n;
 }
 
 /* Until the vote, the last change may itself be dated by a wrong clock: everything is in doubt. */
 static uint64_t doubt_of(const struct master_clock *c, uint64_t now_ns)
 {
-    return c->ticked_ns < c->led_ns + VOTING_NS ? now_ns + (uint64_t)c->steady_ns : c->doubt_ns;
+    return c->ticked_ns < c->led_ns + VOTING_NS ? now_ns + (uint64_t)c->steady_ns : clock_jumps_sum(&c->doubted);
 }
 
 struct meta_clock master_clock_state(struct master_clock *c, uint64_t now_ns)

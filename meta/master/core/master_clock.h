@@ -9,7 +9,7 @@
  *               It is the wall time, unless a clock was once ahead. Then it runs a sixteenth slower, until the wall time has caught up.
  *
  * A jump forward that no second host has confirmed is *in doubt*: nothing is deleted for its age on account of it. The time since the
- * last change of an earlier leader is such a jump.
+ * last change of an earlier leader is such a jump. The leader stores these jumps in a record, so they stay in doubt after a restart.
  *
  * The scribe calls _lead() and _tick(); the rest is for any thread. now_ns is clock_ns(). An offset is a time less now_ns.
  */
@@ -18,7 +18,10 @@
 #include <pthread.h>
 
 #include "base/clock.h"
+#include "meta/master/core/clock_jumps.h"
 #include "meta/meta.h"
+
+#define CLOCK_RECORD_KEY TEXT("jumps") /* of RECORD_CLOCK */
 
 /* The clock of one daemon. */
 struct clock_reading {
@@ -29,21 +32,28 @@ struct clock_reading {
 struct master_clock {
     _Atomic int64_t wall_ns, steady_ns; /* offsets */
     _Atomic bool leads;
-    pthread_mutex_t lock; /* guards all below */
-    int64_t majority_ns;  /* offset */
-    uint32_t hosts;       /* that have it; 0: there is no majority */
+    _Atomic uint64_t save_ns; /* when the record is due */
+    pthread_mutex_t lock;     /* guards all below */
+    int64_t majority_ns;      /* offset */
+    uint32_t hosts;           /* that have it; 0: there is no majority */
     uint64_t led_ns, ticked_ns;
-    uint64_t held_ns;             /* since when a jump waits; 0: none does */
-    uint64_t jumped_ns;           /* when either time last jumped */
-    uint64_t doubt_ns, before_ns; /* the sum of the jumps in doubt, and the steady time before the last */
-    int64_t lowest_ns;            /* the lowest wall offset of this term: files may be dated by it */
+    uint64_t held_ns;   /* since when a jump waits; 0: none does */
+    uint64_t jumped_ns; /* when either time last jumped */
+    uint64_t before_ns; /* the steady time just after the last jump in doubt */
+    struct clock_jumps doubted;
+    int64_t lowest_ns; /* the lowest wall offset of this term: files may be dated by it */
 };
 
-/* stored_ns: the time of the last change. own_ns: our clock. */
-void master_clock_lead(struct master_clock *c, uint64_t stored_ns, uint64_t own_ns, uint64_t now_ns);
+/* stored_ns: the time of the last change. saved: the record of an earlier leader, or NULL. own_ns: our clock. */
+void master_clock_lead(struct master_clock *c, uint64_t stored_ns, const struct rec_record *saved, uint64_t own_ns,
+                       uint64_t now_ns);
 void master_clock_tick(struct master_clock *c, uint64_t own_ns, uint64_t now_ns);
 /* Find the time that most hosts have. It sorts the readings, among which is our own. */
 void master_clock_vote(struct master_clock *c, struct clock_reading *readings, size_t count);
+
+/* Forgets the jumps that are older than any TTL. Returns the length of the record. */
+uint32_t master_clock_save(struct master_clock *c, uint64_t longest_ttl_ns, uint64_t now_ns,
+                           uint8_t out[CLOCK_JUMPS_BYTES]);
 
 struct meta_clock master_clock_state(struct master_clock *c, uint64_t now_ns);
 struct rec_cluster_time master_clock_tell(struct master_clock *c, uint64_t now_ns);

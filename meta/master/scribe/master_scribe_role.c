@@ -15,6 +15,7 @@
 
 #include "base/random.h"
 #include "meta/master/scribe/master_scribe_internal.h"
+#include "meta/meta_record.h"
 #include "rpc/rpc_heard.h"
 #include "meta/master/attachments/master_ufs.h"
 
@@ -183,7 +184,9 @@ void scribe_lead(struct master_scribe *s)
     master_core_write_lock(s->core);
     master_core_adopt_access(s->core);
     meta_lead(m, (uint32_t)s->term);
-    master_clock_lead(&s->core->clock, meta_time_ns(m), clock_wall_ns(), clock_ns());
+    struct rec_record jumps;
+    const bool has_jumps = meta_record_find(m, RECORD_CLOCK, CLOCK_RECORD_KEY, &jumps);
+    master_clock_lead(&s->core->clock, meta_time_ns(m), has_jumps ? &jumps : NULL, clock_wall_ns(), clock_ns());
     meta_set_clock(m, master_clock_state(&s->core->clock, clock_ns()));
     meta_await_replays(m, clock_ns());
     master_leases_lead(&s->core->leases, m);

@@ -45,6 +45,24 @@ expire_witness() { # PATH TTL
     c fs cat :/day/old :/day/future | cmp - <(cat store/f store/f)
 }
 
+# bats test_tags=long
+@test "nor does a single host that starts twice with a clock ahead, or once after it was behind" {
+    begin
+    c mount --mode scratch --ttl 1d :/day
+    c trash keep :/day 1d
+    for seconds in -300000 0 300000 300000; do
+        boot_ahead "$seconds"
+        files=$((${files:-0} + 1))
+        c fs put store/f ":/day/$files"
+        c fs put store/f :/day/removed
+        c fs rm :/day/removed
+        expire_witness ":/witness$files" 6s # longer than the vote
+        c mount update :/day --ttl "$((24 + files))h"
+        expire_witness ":/second$files" 1s
+        [ "$(c fs ls --json :/day | jq length) $(c trash list --json :/day | jq length)" = "$files $files" ]
+    done
+}
+
 changed_at() { date -d "$(c fs stat "$1" --json | jq -r '.changed // .[0].changed')" +%s; }
 
 @test "a writer whose clock is days behind still renews a scratch file" {

@@ -14,7 +14,7 @@ static void lead(uint64_t stored_ns, int64_t error_ns)
 {
     c = (struct master_clock){.lock = PTHREAD_MUTEX_INITIALIZER};
     now = 100 * S;
-    master_clock_lead(&c, stored_ns, TRUE + now + (uint64_t)error_ns, now);
+    master_clock_lead(&c, stored_ns, NULL, TRUE + now + (uint64_t)error_ns, now);
 }
 
 static void run_for(unsigned seconds, int64_t error_ns)
@@ -124,4 +124,62 @@ TEST(a_far_date_is_on_trial_for_an_hour_and_a_near_one_until_the_vote)
         run_for(1, error);
         ck_assert(!master_clock_date(&c, now).on_trial);
     }
+}
+
+static uint8_t value[CLOCK_JUMPS_BYTES];
+static struct rec_record saved;
+
+static void save(uint64_t ttl_ns)
+{
+    saved = (struct rec_record){.value = {(const char *)value, master_clock_save(&c, ttl_ns, now, value)},
+                                .revision = steady()};
+}
+
+/* Returns the doubt after the vote. */
+static uint64_t restart(int64_t error_ns)
+{
+    const uint64_t stored_ns = steady();
+    c = (struct master_clock){.lock = PTHREAD_MUTEX_INITIALIZER};
+    master_clock_lead(&c, stored_ns, &saved, TRUE + now + (uint64_t)error_ns, now);
+    run_for(10, error_ns);
+    return master_clock_tell(&c, now).doubt_ns;
+}
+
+/* Each start has a clock that is right, behind or ahead. A leader whose clock has jumped forward may die before it stores that. */
+TEST(no_date_of_a_single_host_looks_old_after_any_four_restarts)
+{
+    for (unsigned schedule = 0; schedule < 6 * 6 * 6 * 6; schedule++) {
+        lead(TRUE + 100 * S, 0);
+        save(DAY);
+        uint64_t earliest_ns = wall();
+        for (unsigned n = 0, left = schedule; n < 4; n++, left /= 6) {
+            const uint64_t was_ns = wall(), doubt_ns = restart(((int64_t)(left % 3) - 1) * 3 * (int64_t)DAY);
+            earliest_ns = min(earliest_ns, wall());
+            ck_assert_msg(wall() - doubt_ns < earliest_ns + 3600 * S, "schedule %u, start %u", schedule, n);
+            if (now >= c.save_ns && (left % 6 < 3 || wall() < was_ns))
+                save(DAY);
+        }
+    }
+}
+
+/* A laptop runs for an hour each day, and has a TTL of 100 hours. */
+TEST(jumps_leave_the_doubt_when_the_ttl_has_elapsed)
+{
+    lead(TRUE + 100 * S, 0);
+    for (uint64_t day = 1; day <= 1000; day++) {
+        now += 3590 * S;
+        master_clock_tick(&c, TRUE + now + (day - 1) * DAY, now);
+        save(360000 * S);
+        const uint64_t doubt_ns = restart((int64_t)(day * DAY));
+        ck_assert_uint_ge(doubt_ns, min(day, UINT64_C(100)) * DAY);
+        ck_assert_uint_le(doubt_ns, 150 * DAY);
+    }
+}
+
+TEST(a_damaged_record_is_ignored)
+{
+    lead(TRUE + 100 * S, DAY);
+    save(DAY);
+    saved.value.n--;
+    ck_assert_uint_eq(restart(DAY), 0);
 }

@@ -197,7 +197,7 @@ TEST(meta_trash_waits_again_for_time_that_is_in_doubt)
 {
     begin(0);
     discard(0);
-    meta_set_clock(g.m, (struct meta_clock){.doubt_ns = 10 * KEEP_NS, .before_ns = meta_time_ns(g.m)});
+    meta_set_clock(g.m, (struct meta_clock){.doubt_ns = 99 * KEEP_NS, .before_ns = meta_time_ns(g.m) + 10 * KEEP_NS});
     pass(10 * KEEP_NS, 0);
     discard(0);
     pass(KEEP_NS / 2, 0);
