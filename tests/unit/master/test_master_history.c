@@ -136,7 +136,7 @@ TEST(a_removal_has_the_path_of_its_moment_and_outlives_the_master)
 TEST_TIMEOUT(a_flood_is_counted_and_leaves_the_removals_of_others, 60)
 {
     uint64_t names = 0;
-    begin("history_bytes=32768,history_notes=8,history_burst=4");
+    begin("history_bytes=32768,history_notes=8,history_burst=2");
     const uint64_t top = make_directory(META_ROOT, "top"), one = make_directory(top, "one"),
                    two = make_directory(top, "two");
     make_and_remove(top, 0);
