@@ -136,14 +136,17 @@ TEST(a_removal_has_the_path_of_its_moment_and_outlives_the_master)
 TEST_TIMEOUT(a_flood_is_counted_and_leaves_the_removals_of_others, 60)
 {
     uint64_t names = 0;
-    begin("history_bytes=32768,history_notes=8,history_burst=2");
+    begin("history_bytes=32768,history_notes=8,history_burst=4");
     const uint64_t top = make_directory(META_ROOT, "top"), one = make_directory(top, "one"),
                    two = make_directory(top, "two");
     make_and_remove(top, 0);
     removals(NULL);
     uid = 1000;
-    for (int i = 0; i < 400; i++)
+    for (int i = 0; i < 400; i++) {
         make_and_remove(i % 2 ? one : two, i);
+        if (i == 3) /* this spends the burst, even if the rest fits into one turn */
+            removals(NULL);
+    }
     const char *lines = removals(&names);
     ck_assert_msg(strstr(lines, "remove /top/f0\n") == lines && strstr(lines, "several /top\n"), "%s", lines);
     ck_assert_uint_eq(names, 401);
