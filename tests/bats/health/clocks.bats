@@ -134,7 +134,7 @@ begin_with_costs() {
     served_is 131072
 }
 
-@test "a gateway whose clock is weeks ahead aborts no upload" {
+@test "a gateway whose clock is weeks ahead keeps the temporary file of an upload" {
     begin --gateway
     c fs mkdir :/b
     # shellcheck disable=SC1091
