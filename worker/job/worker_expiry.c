@@ -28,10 +28,8 @@ struct dates {
     int64_t first_ns, last_ns;
 };
 
-/* Files keep the dates that a wrong clock gave them. This lets them expire by the elapsed time (clock_ns()). */
+/* Files keep the dates that a clock which was ahead gave them. This lets them expire by the elapsed time (clock_ns()). */
 struct misdated {
-    int64_t lowest_ns;       /* the cluster's date less clock_ns(), at its lowest within the last TTL */
-    uint64_t lowest_seen_ns; /* 0: never */
     struct dates future;     /* the ctimes that walks have found ahead of the date */
     uint64_t future_seen_ns;
 };
@@ -67,20 +65,6 @@ static int64_t cluster_date_ns(const struct worker_core *c)
     return (int64_t)(date_ns ?: clock_wall_ns());
 }
 
-/* A new leader does not know that the clock of the last one was behind. So each worker remembers that. Returns the date by that clock. */
-static int64_t note_date(struct target *t, int64_t date_ns)
-{
-    struct misdated *m = &t->misdated;
-    const uint64_t now_ns = clock_ns();
-    const int64_t offset_ns = date_ns - (int64_t)now_ns;
-    if (!m->lowest_seen_ns || offset_ns <= m->lowest_ns + LAG_NS ||
-        now_ns - m->lowest_seen_ns >= t->ttl_ms * NS_PER_MS) {
-        m->lowest_ns = offset_ns;
-        m->lowest_seen_ns = now_ns;
-    }
-    return m->lowest_ns + (int64_t)now_ns;
-}
-
 /* ---- one walk ---- */
 
 struct walk {
@@ -114,11 +98,11 @@ static bool is_old(const struct walk *w, const struct curvine_attr *a)
     const struct worker_core *c = w->e->core;
     const struct misdated *m = &w->target->misdated;
     const uint64_t ttl_ns = w->target->ttl_ms * NS_PER_MS;
-    const int64_t date_ns = cluster_date_ns(c), lowest_ns = note_date(w->target, date_ns);
+    const int64_t date_ns = cluster_date_ns(c);
     const int64_t ctime_ns = (int64_t)a->ctime_ns, changed_ns = max(ctime_ns, (int64_t)a->mtime_ns);
     const bool has_jumped = c->date_ns && c->doubt_age_ns < ttl_ns;
     if (!c->date_ns || ctime_ns <= date_ns + LAG_NS)
-        return changed_ns < min(lowest_ns, has_jumped ? (int64_t)c->sure_date_ns : date_ns) - (int64_t)ttl_ns;
+        return changed_ns < (has_jumped ? (int64_t)c->sure_date_ns : date_ns) - (int64_t)ttl_ns;
     *w->future = (struct dates){min(w->future->first_ns ?: ctime_ns, ctime_ns), max(w->future->last_ns, ctime_ns)};
     return !has_jumped && changed_ns <= ctime_ns + LAG_NS && dates_have(m->future, ctime_ns) &&
            clock_ns() - m->future_seen_ns >= ttl_ns;
@@ -215,9 +199,6 @@ static void *run(void *arg)
     client_thread.head_flags |= OP_IF_UNUSED;
     for (uint64_t until_ns = 0; thread_sleep(&e->thread, until_ns);) {
         pthread_mutex_lock(&e->lock);
-        struct target *all = (void *)e->targets.p;
-        for (size_t i = 0; e->core->registered && e->core->date_ns && i < e->targets.n / sizeof(*all); i++)
-            note_date(&all[i], cluster_date_ns(e->core));
         const struct target *due = e->core->expires && e->core->registered ? find(e, 0) : NULL;
         until_ns = due ? 0 : clock_ns() + NS_PER_S;
         if (due)
@@ -246,7 +227,7 @@ void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachme
         const struct target *old = a.attachment ? find(e, a.attachment) : NULL;
         bool same = old && old->ttl_ms == cache.ttl_ms;
         const struct target t = {a.attachment, a.inode, cache.ttl_ms, same ? old->due_ns : 0,
-                                 old ? old->misdated : (struct misdated){0}};
+                                 old ? old->misdated : (struct misdated){.future_seen_ns = 0}};
         changed |= old && !same;
         r = r ?: buf_append(&roots, &a.inode, sizeof(a.inode));
         if (a.mode == ATTACHMENT_SCRATCH && cache.ttl_ms)

@@ -29,6 +29,14 @@ void clock_jumps_add(struct clock_jumps *j, uint64_t size_ns)
     j->at[0] = (struct clock_jump){0, size_ns};
 }
 
+void clock_jumps_confirm(struct clock_jumps *j, uint64_t size_ns)
+{
+    if (j->count && j->at[0].size_ns > size_ns)
+        j->at[0].size_ns -= size_ns;
+    else if (j->count)
+        memmove(j->at, j->at + 1, --j->count * sizeof(*j->at));
+}
+
 void clock_jumps_pass(struct clock_jumps *j, uint64_t elapsed_ns)
 {
     for (uint32_t i = 0; i < j->count; i++)

@@ -23,6 +23,7 @@ struct clock_jumps {
 };
 
 void clock_jumps_add(struct clock_jumps *j, uint64_t size_ns);
+void clock_jumps_confirm(struct clock_jumps *j, uint64_t size_ns); /* so much of the newest one has really passed */
 void clock_jumps_pass(struct clock_jumps *j, uint64_t elapsed_ns);
 void clock_jumps_forget(struct clock_jumps *j, uint64_t older_than_ns);
 uint64_t clock_jumps_sum(const struct clock_jumps *j);

@@ -86,6 +86,7 @@ static void note_step(struct master_clock *c, int64_t step_ns, uint64_t now_ns)
         return;
     c->jumped_ns = now_ns;
     c->save_ns = now_ns;
+    c->pause_ns = 0;
     if (step_ns < 0)
         return;
     clock_jumps_add(&c->doubted, (uint64_t)step_ns);
@@ -109,13 +110,14 @@ void master_clock_lead(struct master_clock *c, uint64_t stored_ns, const struct 
 {
     pthread_mutex_lock(&c->lock);
     c->before_ns = max(stored_ns, own_ns);
-    c->lowest_ns = (int64_t)(own_ns - now_ns);
-    c->wall_ns = c->lowest_ns;
+    c->wall_ns = (int64_t)(own_ns - now_ns);
     c->steady_ns = (int64_t)(c->before_ns - now_ns);
     c->led_ns = c->ticked_ns = c->jumped_ns = now_ns;
     c->held_ns = c->hosts = 0;
     c->save_ns = now_ns + SAVE_NS;
-    note_step(c, (int64_t)(own_ns - inherit_jumps(c, stored_ns ?: own_ns, saved)), now_ns);
+    const int64_t step_ns = (int64_t)(own_ns - inherit_jumps(c, stored_ns ?: own_ns, saved));
+    note_step(c, step_ns, now_ns);
+    c->pause_ns = step_ns > NEAR_NS ? min((uint64_t)step_ns, own_ns - min(own_ns, stored_ns)) : 0;
     if (c->steady_ns - c->wall_ns > NEAR_NS)
         log_warn(0, "the last change is dated %" PRId64 " s ahead of this host's clock: one of the clocks was wrong",
                  (c->steady_ns - c->wall_ns) / (int64_t)NS_PER_S);
@@ -135,12 +137,14 @@ void master_clock_tick(struct master_clock *c, uint64_t own_ns, uint64_t now_ns)
             log_warn(0, "the cluster's time changes by %" PRId64 " s, to that of %s",
                      (wanted - c->wall_ns) / (int64_t)NS_PER_S, wanted == own ? "this host" : "most other daemons");
         c->wall_ns = wanted;
-        c->lowest_ns = min(c->lowest_ns, wanted);
     }
     move_steady(c, now_ns);
     note_step(c, c->wall_ns - was, now_ns);
-    if (confirmed && c->steady_ns - c->wall_ns <= NEAR_NS)
-        c->doubted.count = 0;
+    if (confirmed && c->pause_ns) {
+        clock_jumps_confirm(&c->doubted, c->pause_ns + NEAR_NS);
+        c->pause_ns = 0;
+        c->save_ns = now_ns;
+    }
     pthread_mutex_unlock(&c->lock);
 }
 
@@ -173,7 +177,7 @@ struct meta_clock master_clock_state(struct master_clock *c, uint64_t now_ns)
 struct rec_cluster_time master_clock_tell(struct master_clock *c, uint64_t now_ns)
 {
     pthread_mutex_lock(&c->lock);
-    const uint64_t doubt_ns = max(doubt_of(c, now_ns), (uint64_t)(c->wall_ns - c->lowest_ns));
+    const uint64_t doubt_ns = doubt_of(c, now_ns);
     const struct rec_cluster_time time = {now_ns + (uint64_t)c->wall_ns, doubt_ns, now_ns - min(now_ns, c->jumped_ns)};
     pthread_mutex_unlock(&c->lock);
     return time;

@@ -8,8 +8,9 @@
  *      steady   For waits and for the order of changes: meta_execute() gets it. It never goes back, not under another leader either.
  *               It is the wall time, unless a clock was once ahead. Then it runs a sixteenth slower, until the wall time has caught up.
  *
- * A jump forward that no second host has confirmed is *in doubt*: nothing is deleted for its age on account of it. The time since the
- * last change of an earlier leader is such a jump. The leader stores these jumps in a record, so they stay in doubt after a restart.
+ * A jump forward is *in doubt*: either the new time is wrong, or the old one has dated files back. Nothing is deleted for its age on
+ * account of it. The time since the last change of an earlier leader is such a jump, until a second host confirms it. The leader stores
+ * the jumps in a record, so they stay in doubt under later leaders.
  *
  * The scribe calls _lead() and _tick(); the rest is for any thread. now_ns is clock_ns(). An offset is a time less now_ns.
  */
@@ -41,7 +42,7 @@ struct master_clock {
     uint64_t jumped_ns; /* when either time last jumped */
     uint64_t before_ns; /* the steady time just after the last jump in doubt */
     struct clock_jumps doubted;
-    int64_t lowest_ns; /* the lowest wall offset of this term: files may be dated by it */
+    uint64_t pause_ns; /* the part of the newest jump that a second host can confirm */
 };
 
 /* stored_ns: the time of the last change. saved: the record of an earlier leader, or NULL. own_ns: our clock. */

@@ -162,6 +162,26 @@ TEST(no_date_of_a_single_host_looks_old_after_any_four_restarts)
     }
 }
 
+/* The leader that is behind is outvoted, or it dies first. The other hosts confirm each later leader. */
+TEST(later_leaders_know_that_one_host_has_dated_files_back)
+{
+    for (unsigned is_outvoted = 0; is_outvoted < 2; is_outvoted++) {
+        lead(TRUE + 100 * S, -3 * (int64_t)DAY);
+        const uint64_t dated_ns = wall();
+        if (is_outvoted)
+            vote(-3 * (int64_t)DAY, 0, 0);
+        run_for(2, -3 * (int64_t)DAY);
+        for (unsigned n = 0; n < 3; n++) {
+            save(DAY);
+            now += 60 * S;
+            restart(0);
+            vote(0, 0, 0);
+            run_for(2, 0);
+            ck_assert_uint_lt(wall() - master_clock_tell(&c, now).doubt_ns, dated_ns + 3600 * S);
+        }
+    }
+}
+
 /* A laptop runs for an hour each day, and has a TTL of 100 hours. */
 TEST(jumps_leave_the_doubt_when_the_ttl_has_elapsed)
 {
