@@ -30,7 +30,7 @@ struct dates {
 
 /* Files keep the dates that a clock which was ahead gave them. This lets them expire by the elapsed time (clock_ns()). */
 struct misdated {
-    struct dates future;     /* the ctimes that walks have found ahead of the date */
+    struct dates future; /* the ctimes that walks have found ahead of the date */
     uint64_t future_seen_ns;
 };
 

@@ -194,12 +194,15 @@ static void copy(struct worker_request *q)
 
 /* ---- units from the disk ---- */
 
-/* Pages count as cached while the kernel is still reading them ahead, and the last one comes last. */
-static bool is_in_memory(const struct worker_request *q)
+/* Pages count as cached while the kernel is still reading them ahead, and the last one comes last. Its byte also shows that the file
+ * is long enough. Errors: -CV_NOT_PREPARED not in memory; -ENODATA the file ends early. */
+static int check_in_memory(const struct worker_request *q)
 {
     const struct iovec v = {q->net->scratch, 1};
-    return page_cache_has(q->read.fd, q->read.fd_offset, q->length, NULL) &&
-           (preadv2(q->read.fd, &v, 1, (off_t)(q->read.fd_offset + q->length - 1), RWF_NOWAIT) >= 0 || errno != EAGAIN);
+    const bool has = page_cache_has(q->read.fd, q->read.fd_offset, q->length, NULL);
+    const ssize_t got = has ? preadv2(q->read.fd, &v, 1, (off_t)(q->read.fd_offset + q->length - 1), RWF_NOWAIT) : 0;
+    const bool waits = !has || (got < 0 && errno == EAGAIN);
+    return got < 1 && !file_reaches(q) ? -ENODATA : waits ? -CV_NOT_PREPARED : 0;
 }
 
 /* What the disk cannot read goes out as zeros. The reader notices, and has us verify. */
@@ -230,10 +233,10 @@ static void send_units(struct worker_request *q)
 {
     uint8_t crcs[4 * CRCS_MAX];
     uint32_t n;
-    int r = file_reaches(q) ? gather_crcs(q, q->offset, q->length, false, crcs, &n) : -ENODATA;
-    if (r == 0 && is_in_memory(q))
+    const int r = check_in_memory(q) ?: gather_crcs(q, q->offset, q->length, false, crcs, &n);
+    if (r == 0)
         answer_file(q, crcs, n);
-    else if (r == 0 || r == -CV_NOT_PREPARED)
+    else if (r == -CV_NOT_PREPARED)
         worker_request_work(q, load_work, loaded);
     else
         loaded(q, r);
