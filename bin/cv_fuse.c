@@ -471,6 +471,7 @@ int main(int argc, char **argv)
     crash_report_init("cv-fuse");
     page_cache_ask_under_filter();
     heap_limit_arenas();
+    heap_keep_free(4u << 20); /* the contents of samples */
     if (argc > 0 && strcmp(argv[0], SUPERVISOR_DAEMON) == 0)
         return child_main(argc, argv);
     if (argc > 2 && strcmp(argv[argc - 1], "-f") == 0 && cvfs_mount_given_fd(argv[argc - 2]) >= 0)

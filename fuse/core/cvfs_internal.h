@@ -231,7 +231,7 @@ void cvfs_request_take_this(struct cvfs_request *r);     /* it is idle, and no t
 void cvfs_request_cool(struct cvfs_request *r);          /* its slot gives back all memory but the head's */
 void cvfs_request_settle(struct cvfs_request *r,
                          size_t n); /* n bytes were read and dispatched: it needs no whole slot */
-/* True: it was a READ that is answered, and its thread has the slot for the next request. That takes no lock. */
+/* True: it is answered and was no WRITE, and its thread has the slot for the next request. That takes no lock. */
 bool cvfs_request_reuse(struct cvfs_request *r);
 void cvfs_request_unref(struct cvfs_request *r);
 void cvfs_request_end(struct cvfs_request *r); /* the operation drops its reference */

@@ -154,7 +154,7 @@ bool cvfs_request_reuse(struct cvfs_request *r)
 {
     struct cvfs_channel *c = &r->fs->channel;
     uint32_t only_ours = 1;
-    if (!r->op || r->in->opcode != FUSE_READ || r->needed != body_bytes(c) || c->paused_by ||
+    if (!r->op || r->in->opcode == FUSE_WRITE || r->needed != body_bytes(c) || c->paused_by ||
         cvfs_readers_may_rest(&c->readers) || !atomic_compare_exchange_strong(&r->refs, &only_ours, 0))
         return false;
     prepare(r);

@@ -11,6 +11,13 @@ void heap_limit_arenas(void)
     mallopt(M_ARENA_MAX, (int)host_defaults()->malloc_arenas);
 }
 
+/* mallopt(3): when a mapped chunk is freed, malloc keeps up to twice its size from then on. A setting would end that adaptation. */
+void heap_keep_free(size_t bytes)
+{
+    void *volatile chunk = malloc(bytes / 2);
+    free(chunk);
+}
+
 /* A trim locks one arena at a time. The pause keeps that below a thousandth of the time, however large the heap is. */
 void heap_trim_if_due(uint64_t *due_ns)
 {

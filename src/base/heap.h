@@ -6,9 +6,12 @@
  */
 #pragma once
 
+#include <stddef.h>
 #include <stdint.h>
 
 #define HEAP_TRIM_MS 10000 /* between two trims, at least */
 
 void heap_limit_arenas(void); /* before the second thread starts */
+/* free() leaves so much at the top of an arena. Buffers that come and go would otherwise get new pages each time. */
+void heap_keep_free(size_t bytes);
 void heap_trim_if_due(uint64_t *due_ns);
