@@ -197,7 +197,7 @@ tools := $(patsubst tests/tools/cv_%.c,$(O)/tools/cv-%,$(wildcard tests/tools/cv
 .PHONY: tools
 tools: $(tools) $(O)/tools/cv-bytes
 $(O)/tools/cv-failover $(O)/test/test_linear: $(O)/obj/tests/tools/linear.o
-$(O)/tools/cv-floor: $(O)/obj/tests/tools/floor_bucket.o
+$(O)/tools/cv-floor: $(O)/obj/tests/tools/floor_bucket.o $(O)/obj/tests/tools/floor_mirror.o
 # (several files: what is read and written by loads, every byte compared)
 $(O)/tools/cv-bytes: $(call objs,$(wildcard tests/load/*.c)) $(O)/lib/libcv_base.a
 	@mkdir -p $(@D)

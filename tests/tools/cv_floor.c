@@ -8,11 +8,20 @@
  * The mount keeps no state: a name tells its inode, and the inode where its content is. Each of its threads has one connection, and
  * answers a READ with one round trip and a CRC32C. Names are valid for a second, as with cv-fuse. It cannot list a directory.
  *
+ * A real mount cannot do that. Only an error of OPEN makes the kernel look up a replaced object again, and threads that wait for a silent
+ * worker would stop the mount. So this one fetches in OPEN, over one connection whose own thread responds, and READ takes the buffer:
+ *
+ *     cv-floor async PORT FILES BYTES DIR
+ *
  * For tests/bench/figures-distant, PORT is that of an S3 server, and floor_bucket.h describes the work:
  *
  *     cv-floor cache PORT FILES BYTES DIR    the same mount, which answers from a mapping of the fetched objects
  *     cv-floor load PORT FILES BYTES
  *     cv-floor save PORT 1 BYTES
+ *
+ * For tests/bench/figures-accelerators (floor_mirror.h):
+ *
+ *     cv-floor mirror SOURCE DIR
  */
 #include <arpa/inet.h>
 #include <err.h>
@@ -35,11 +44,13 @@
 #include "base/hash.h"
 #include "fuse/cvfs_proto.h"
 #include "tests/tools/floor_bucket.h"
+#include "tests/tools/floor_mirror.h"
 
 #define IO_BYTES      (1u << 20)
 #define PAGE          4096u
 #define THREADS       4
-#define CACHE_THREADS 16   /* a READ keeps its thread while it waits for the bucket */
+#define CACHE_THREADS 16 /* a READ keeps its thread while it waits for the bucket */
+#define OPEN_FLAGS    (CVFS_FOPEN_KEEP_CACHE | CVFS_FOPEN_NOFLUSH)
 #define CONTENTS      251u /* as cv-epoch */
 
 struct range {
@@ -49,7 +60,7 @@ struct range {
 static struct sockaddr_in address;
 static uint64_t files, file_bytes;
 static int pack_fd, fuse_fd;
-static bool has_bucket;
+static bool has_bucket, is_async, is_mirror;
 static _Thread_local volatile uint32_t last_crc;
 
 static void spawn(void *(*run)(void *), int fd)
@@ -118,12 +129,49 @@ static struct fuse_attr attr_of(uint64_t inode)
         .ino = inode, .size = is_file ? file_bytes : 0, .mode = is_file ? S_IFREG | 0444 : S_IFDIR | 0555, .nlink = 1};
 }
 
+static void respond(uint64_t unique, int result, void *body)
+{
+    const size_t n = (size_t)max(result, 0);
+    struct fuse_out_header out = {(uint32_t)(sizeof(out) + n), min(result, 0), unique};
+    if (writev(fuse_fd, (struct iovec[]){{&out, sizeof(out)}, {body, n}}, 2) < 0 && errno != ENOENT)
+        _exit(errno != ENODEV);
+}
+
+static struct {
+    pthread_mutex_t lock;
+    _Atomic uint64_t uniques[1024], sent, received;
+} opens = {PTHREAD_MUTEX_INITIALIZER};
+
+static void begin_open(int peer, const struct fuse_in_header *head)
+{
+    const struct range r = {(head->nodeid >> 8) * file_bytes, file_bytes};
+    pthread_mutex_lock(&opens.lock);
+    if (opens.sent - opens.received == array_size(opens.uniques))
+        errx(1, "too many opens at once");
+    opens.uniques[opens.sent++ % array_size(opens.uniques)] = head->unique;
+    if (send(peer, &r, sizeof(r), MSG_NOSIGNAL) != sizeof(r))
+        err(1, "send");
+    pthread_mutex_unlock(&opens.lock);
+}
+
+static void *end_opens(void *peer)
+{
+    for (;; opens.received++) {
+        void *content = malloc(file_bytes);
+        if (!content || recv((int)(intptr_t)peer, content, file_bytes, MSG_WAITALL) != (ssize_t)file_bytes)
+            err(1, "receive");
+        last_crc = crc32c(0, content, file_bytes);
+        struct fuse_open_out out = {.fh = (uintptr_t)content, .open_flags = OPEN_FLAGS};
+        respond(opens.uniques[opens.received % array_size(opens.uniques)], sizeof(out), &out);
+    }
+}
+
 static int fetch(int peer, uint64_t inode, const struct fuse_read_in *in, void **out)
 {
     const uint64_t at = min(in->offset, file_bytes);
     const struct range r = {(inode >> 8) * file_bytes + at, min((uint64_t)in->size, file_bytes - at)};
-    if (has_bucket) {
-        *out = floor_bucket_read(inode >> 8, at, r.n);
+    if (has_bucket || is_async) {
+        *out = is_async ? (char *)(uintptr_t)in->fh + at : floor_bucket_read(inode >> 8, at, r.n);
         return (int)r.n;
     }
     if (r.n &&
@@ -138,6 +186,8 @@ static int fetch(int peer, uint64_t inode, const struct fuse_read_in *in, void *
 /* Returns the bytes of the answer, or an error. A READ may point *out at other memory. */
 static int answer(int peer, const struct fuse_in_header *head, void **out)
 {
+    if (is_mirror && head->opcode != FUSE_INIT)
+        return floor_mirror_answer(head, *out);
     const void *arg = head + 1;
     const struct fuse_init_in *init = arg;
     const uint64_t child = head->opcode == FUSE_LOOKUP ? inode_of(arg) : 0;
@@ -150,9 +200,9 @@ static int answer(int peer, const struct fuse_in_header *head, void **out)
         return child ? PUT(fuse_entry_out, .nodeid = child, .entry_valid = 1, .attr_valid = 1, .attr = attr_of(child))
                      : -ENOENT;
     case FUSE_GETATTR: return PUT(fuse_attr_out, .attr_valid = 1, .attr = attr_of(head->nodeid));
-    case FUSE_OPEN: return PUT(fuse_open_out, .open_flags = CVFS_FOPEN_KEEP_CACHE | CVFS_FOPEN_NOFLUSH);
+    case FUSE_OPEN: return PUT(fuse_open_out, .open_flags = OPEN_FLAGS);
     case FUSE_READ: return fetch(peer, head->nodeid, arg, out);
-    case FUSE_RELEASE: return 0;
+    case FUSE_RELEASE: free((void *)(uintptr_t)((const struct fuse_release_in *)arg)->fh); return 0;
     default: return -ENOSYS;
     }
 }
@@ -167,12 +217,13 @@ static void *serve_kernel(void *arg)
             _exit(errno != ENODEV);
         if (got < 0 || head->opcode == FUSE_FORGET || head->opcode == FUSE_BATCH_FORGET)
             continue;
+        if (is_async && head->opcode == FUSE_OPEN) {
+            begin_open((int)(intptr_t)arg, head);
+            continue;
+        }
         void *body = data;
         const int r = answer((int)(intptr_t)arg, head, &body);
-        const size_t n = (size_t)max(r, 0);
-        struct fuse_out_header out = {(uint32_t)(sizeof(out) + n), min(r, 0), head->unique};
-        if (writev(fuse_fd, (struct iovec[]){{&out, sizeof(out)}, {body, n}}, 2) < 0 && errno != ENOENT)
-            _exit(errno != ENODEV);
+        respond(head->unique, r, body);
     }
 }
 
@@ -180,7 +231,7 @@ static _Noreturn void mount_at(const char *directory)
 {
     char options[100];
     int peers[CACHE_THREADS] = {0};
-    for (unsigned i = 0; i < THREADS && !has_bucket; i++) {
+    for (unsigned i = 0; i < (is_async ? 1 : THREADS) && !has_bucket && !is_mirror; i++) {
         peers[i] = without_delay(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
         if (connect(peers[i], (const struct sockaddr *)&address, sizeof(address)) < 0)
             err(1, "connect");
@@ -189,24 +240,32 @@ static _Noreturn void mount_at(const char *directory)
     snprintf(options, sizeof(options), "fd=%d,rootmode=40000,user_id=0,group_id=0,default_permissions", fuse_fd);
     if (fuse_fd < 0 || mount("floor", directory, "fuse", MS_RDONLY | MS_NOSUID | MS_NODEV, options) < 0)
         err(1, "mount %s", directory);
-    for (unsigned i = 0; i < (has_bucket ? CACHE_THREADS : THREADS); i++)
-        spawn(serve_kernel, peers[i]);
+    for (unsigned i = 0; i < (has_bucket ? CACHE_THREADS : is_async ? THREADS / 2 : THREADS); i++)
+        spawn(serve_kernel, peers[is_async ? 0 : i]);
+    if (is_async)
+        spawn(end_opens, peers[0]);
     for (;;)
         pause();
 }
 
 int main(int argc, char **argv)
 {
+    if (argc == 4 && strcmp(argv[1], "mirror") == 0) {
+        is_mirror = true;
+        floor_mirror_init(argv[2]);
+        mount_at(argv[3]);
+    }
     const char *verb = argc == 5 ? argv[1] : "";
     void (*run)(void) = strcmp(verb, "serve") == 0  ? serve
                         : strcmp(verb, "load") == 0 ? floor_bucket_load
                         : strcmp(verb, "save") == 0 ? floor_bucket_save
                                                     : NULL;
-    const bool mounts = argc == 6 && (strcmp(argv[1], "mount") == 0 || strcmp(argv[1], "cache") == 0);
+    is_async = argc == 6 && strcmp(argv[1], "async") == 0;
+    const bool mounts = argc == 6 && (is_async || strcmp(argv[1], "mount") == 0 || strcmp(argv[1], "cache") == 0);
     if (!(run || mounts) || !(files = strtoull(argv[3], NULL, 10)) || !(file_bytes = strtoull(argv[4], NULL, 10)))
-        errx(2, "usage: cv-floor serve|mount|cache|load|save PORT FILES BYTES [DIR]");
+        errx(2, "usage: cv-floor serve|mount|async|cache|load|save PORT FILES BYTES [DIR], or mirror SOURCE DIR");
     address = (struct sockaddr_in){AF_INET, htons((uint16_t)atoi(argv[2])), {htonl(INADDR_LOOPBACK)}};
-    has_bucket = run != serve && strcmp(argv[1], "mount") != 0;
+    has_bucket = run != serve && !is_async && strcmp(argv[1], "mount") != 0;
     if (has_bucket)
         floor_bucket_init(&address, files, file_bytes);
     if (mounts)

@@ -17,7 +17,7 @@ from .host import BIN, ROOT, TOOLS, at_end, await_port, free_port, metric, own_n
 JUICEFS = os.path.abspath(shutil.which(os.environ.get("JUICEFS", "juicefs")) or "/no/juicefs")
 OTHER_BIN = os.environ.get("CV_OTHER_BIN") and os.path.abspath(os.environ["CV_OTHER_BIN"])
 NEEDS = {"juicefs": ["root", JUICEFS, "redis-server"], "moosefs": ["root", "mfsmaster"], "hollow": ["root"], "floor": ["root"],
-         "rclone": ["rclone"], "s3fs": ["s3fs"], "s5cmd": ["s5cmd"]}
+         "async": ["root"], "rclone": ["rclone"], "s3fs": ["s3fs"], "s5cmd": ["s5cmd"]}
 
 
 def chosen(usual: str, further: str = "") -> list[str]:
@@ -71,7 +71,7 @@ class Fuse(System):
         until(lambda: os.path.ismount(self.path) or self.daemon.poll() is not None, 60)
         if self.daemon.returncode is not None:
             raise OSError(Path(f"{self}.log").read_text()[-3000:])
-        if self.name in ("hollow", "floor"):
+        if self.name in ("hollow", "floor", "async"):
             with contextlib.suppress(OSError):
                 Path(f"/sys/class/bdi/0:{os.minor(self.path.stat().st_dev)}/read_ahead_kb").write_text("512")  # as cv-fuse does
 
@@ -86,12 +86,12 @@ def hollow(content: str) -> Fuse:
     return Fuse("hollow", TOOLS / "cv-hollow", "hollow", content)
 
 
-def floor(files: int, size: int) -> Fuse:
+def floor(name: str, files: int, size: int) -> Fuse:
     """Only fetches each file of cv-epoch by TCP, and computes its CRC."""
     port = free_port()
     start("floor.log", TOOLS / "cv-floor", "serve", port, files, size)
     await_port(port)
-    return Fuse("floor", TOOLS / "cv-floor", "mount", port, files, size, "floor")
+    return Fuse(name, TOOLS / "cv-floor", "mount" if name == "floor" else name, port, files, size, name)
 
 
 def rclone(bucket: Bucket, *flags: object) -> Fuse:

@@ -9,7 +9,7 @@ from .host import setting
 
 ROUNDS = setting("ROUNDS", 5)
 TITLES = {"curvine": "Curvine", "juicefs": "JuiceFS", "moosefs": "MooseFS", "hollow": "empty FUSE", "floor": "minimal server",
-          "disk": "the disk", "beside": "with a local worker"}
+          "disk": "the disk", "beside": "with a local worker", "async": "minimal, not blocking"}
 T = TypeVar("T")
 
 
