@@ -266,6 +266,9 @@ int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct
 /* Bring the state of a block into memory and its file open. BLOCKING. Errors: -ENODATA nothing of it is here. */
 int block_prepare(struct block_store *s, uint64_t inode, uint32_t index);
 
+/* For who is about to fill it: true if memory alone shows that nothing of the block is here. It then counts as prepared. Fast. */
+bool block_prepare_absent(struct block_store *s, uint64_t inode, uint32_t index);
+
 /* ---- reading ---- */
 
 /* When sealed chunks are verified: docs/internals/worker.md. ALWAYS is DISK here; the worker does the rest. Any thread. */
@@ -400,6 +403,10 @@ enum block_fill_flags {
 int block_fill_begin(struct block_store *s, const struct block_key *key, const struct block_shape *place,
                      uint32_t first, uint32_t count, unsigned flags, struct block_fill **ret, uint64_t *ret_mine);
 
+/* The same for a small file after block_prepare_absent(). Fast. NULL: it takes block_fill_begin(). */
+struct block_fill *block_fill_begin_absent(struct block_store *s, const struct block_key *key,
+                                           const struct block_shape *place, unsigned flags);
+
 /* Bytes of the block that the source has to give: the last chunk's end there, zeros follow. */
 uint32_t block_fill_bytes(const struct block_fill *f);
 
@@ -411,6 +418,12 @@ int block_fill_write(struct block_fill *f, uint32_t offset, const void *p, uint3
 /* All bytes of the chunk are written: readable from now on. crc: what the source says the units are (checked,
  * -CV_BAD_CHECKSUM), or NULL. BLOCKING (one index write, no sync). Errors: -EAGAIN bytes are missing. */
 int block_fill_seal(struct block_fill *f, uint32_t chunk, const uint32_t *crc);
+
+/* Write and seal fills of one store that go to a segment. They share one write of it, and one of the index. data[i]: all bytes of fills[i].
+ * BLOCKING. Returns how many of the first ones are sealed, at least one. Errors: as block_fill_write(); none is sealed. */
+#define BLOCK_PACK_MAX 32u
+bool block_fill_is_packed(const struct block_fill *f);
+int block_fill_pack(struct block_fill *const *fills, const void *const *data, unsigned count);
 
 /* End: chunks not sealed are given back, nothing of them stays. NULL is fine. BLOCKING. */
 struct block_fill *block_fill_end(struct block_fill *f);

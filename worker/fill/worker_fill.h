@@ -27,6 +27,7 @@ struct fill_wait {
     bool as_owner;         /* another worker takes this one for the block's owner */
     bool check_only;       /* BLOCK_CHECK_ONLY */
     bool patient;          /* BLOCK_PATIENT */
+    bool takes_copy;       /* it reads all of a clean block, and may get `copy` */
     uint32_t purpose;      /* BLOCK_LOAD, BLOCK_PIN: a peer that is read from hears them, only for cv why */
     uint8_t tiers;         /* the set that a load asks for */
     uint64_t deadline_ns;  /* of the asker */
@@ -52,6 +53,7 @@ struct fill_wait {
     uint64_t fetched;  /* bytes that the under file system gave this worker for it */
     uint64_t missed;   /* bytes that it gave any worker, and that count for no other wait */
     uint64_t peer;     /* a worker that gave some; 0: none */
+    uint8_t *copy;     /* not NULL: the block, which is not readable yet. The asker frees it with rpc_buffer_free() */
 
     /* Private. */
     struct loop_job job;

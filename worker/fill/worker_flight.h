@@ -15,7 +15,7 @@
  * has left service, also if its disk task is stuck (volume_queue.h).
  *
  * The files from the top down: worker_fill.c has flights, worker_run.c runs, worker_direct.c directs, fill_waits.c those who wait.
- * All run on the back loop, which touches no bytes (ufs/ufs_piece.h).
+ * All run on the back loop, which touches no bytes (ufs/ufs_piece.h), except to copy a small file for its reader.
  */
 #pragma once
 
@@ -102,6 +102,8 @@ struct run {
     uint32_t bytes;          /* of the block that the source has to give; likewise */
     struct list writing;     /* pieces */
     uint64_t sealing;        /* chunks */
+    struct run *packed_next; /* small files share the task of the first one */
+    bool was_read;           /* its reader has got a copy */
 };
 
 struct worker_fill {
@@ -113,6 +115,12 @@ struct worker_fill {
     uint32_t flight_count, fetch_count; /* the second: runs and directs */
     struct fetch_queue queue;
     struct recent_blocks scattered; /* that random readers have fetched bytes of */
+    struct packing {                /* small files that have arrived, and wait for each other */
+        struct run *runs[BLOCK_PACK_MAX];
+        unsigned count;
+        uint64_t streak, last_ns; /* files that have followed each other closely; when the last one came */
+        struct loop_timer timer;
+    } packing;
     bool stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;

@@ -3,15 +3,20 @@
  * One run, a stretch of a block that is fetched: begin (disk thread), GETs of what the store does not have or a pull from a peer, writing and
  * sealing of chunks (disk thread, beside the GET), end (disk thread). A store that tells only after the last byte which object it
  * was (file://) has its chunks sealed only then, so nobody reads a mix of two objects.
+ *
+ * For a small file, the changes of thread cost more than its bytes. So it begins on the loop if the store knows that it is absent, and
+ * those that arrive together share one disk task. In a stream of them, files wait PACK_NS for each other, and readers get copies at once.
  */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/bits.h"
+#include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "rpc/rpc_buffer.h"
 #include "ufs/ufs_line.h"
 #include "worker/fill/fill_prefetch.h"
 #include "worker/fill/host_copies.h"
@@ -22,6 +27,9 @@
  * again, and would find a slow store at its beginning each time. Half of the time a reader has. */
 #define ANSWER_MS 15000
 #define PULL_MS   2000 /* at least */
+
+#define PACK_NS     (5 * NS_PER_MS)
+#define PACK_STREAM 16u /* so many files in flight, or close after each other, are a stream */
 
 static void go_on(struct run *r);
 
@@ -73,15 +81,31 @@ static int find_place(struct run *r)
     return e == 0 && is_host_copy(r) ? host_copies_admit(core->host_copies, &r->block, run_chunks(r)) : e;
 }
 
+static struct block_key key_of(const struct run *r)
+{
+    return (struct block_key){.inode = r->block.inode, .index = r->block.index, .version = r->block.version};
+}
+
+static struct block_shape shape_of(const struct run *r)
+{
+    const struct rec_block *b = &r->block;
+    return (struct block_shape){.block_bytes = b->block_bytes,
+                                .length = b->base_length,
+                                .file_bytes = b->file_bytes,
+                                .attachment = b->attachment};
+}
+
+static unsigned flags_of(const struct run *r)
+{
+    return (r->kind.pin ? BLOCK_FILL_PINNED : 0) | (r->grown ? BLOCK_FILL_GROWN : 0);
+}
+
 static int begin_work(struct disk_task *task)
 {
     struct run *r = container_of(task, struct run, task);
     const struct rec_block *b = &r->block;
-    const struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
-    const struct block_shape place = {.block_bytes = b->block_bytes,
-                                      .length = b->base_length,
-                                      .file_bytes = b->file_bytes,
-                                      .attachment = b->attachment};
+    const struct block_key key = key_of(r);
+    const struct block_shape place = shape_of(r);
     int e = r->route ? 0 : find_place(r);
     if (e < 0 || disk_task_moves(task, r->route))
         return e;
@@ -92,8 +116,7 @@ static int begin_work(struct disk_task *task)
     if (e == 0 && !b->epoch && !r->kind.pin)
         e = worker_route_admit(r->route, b->attachment, r->fetch.bytes);
     if (e == 0)
-        e = block_fill_begin(worker_route_store(r->route), &key, &place, r->first, r->count,
-                             (r->kind.pin ? BLOCK_FILL_PINNED : 0) | (r->grown ? BLOCK_FILL_GROWN : 0), &r->fill,
+        e = block_fill_begin(worker_route_store(r->route), &key, &place, r->first, r->count, flags_of(r), &r->fill,
                              &r->mine);
     if (e == 0)
         r->bytes = block_fill_bytes(r->fill);
@@ -121,6 +144,40 @@ static int write_work(struct disk_task *task)
         left &= left - 1;
     r->sealing &= ~left;
     return r->mine & ~r->sealed & ~r->sealing ? store_error(r, e) : end_work(task);
+}
+
+/* Eviction has to know of a read that did not reach the store. */
+static void count_read(const struct run *r)
+{
+    const struct block_key key = key_of(r);
+    struct block_read read;
+    if (block_read_begin(worker_route_store(r->route), &key, 0, r->bytes, BLOCK_READ_UNCHECKED, &read) == 0)
+        block_read_end(worker_route_store(r->route), &read);
+}
+
+/* The result is that of the runs that it has not sealed. */
+static int pack_work(struct disk_task *task)
+{
+    struct run *first = container_of(task, struct run, task);
+    struct block_fill *fills[BLOCK_PACK_MAX];
+    const void *data[BLOCK_PACK_MAX];
+    unsigned count = 0, sealed = 0;
+    for (const struct run *r = first; r; r = r->packed_next) {
+        fills[count] = r->fill;
+        data[count++] = list_entry(r->writing.next, struct ufs_piece, link)->p;
+    }
+    int e = worker_route_failed(first->route) ? -CV_STOPPING : 0;
+    while (e >= 0 && sealed < count && (e = block_fill_pack(fills + sealed, data + sealed, count - sealed)) > 0)
+        sealed += (unsigned)e;
+    e = store_error(first, min(e, 0));
+    for (struct run *r = first; r; r = r->packed_next) {
+        r->sealing = sealed > 0;
+        sealed -= sealed > 0;
+        if (r->was_read && r->sealing)
+            count_read(r);
+        r->fill = block_fill_end(r->fill);
+    }
+    return e;
 }
 
 /* ---- the end ---- */
@@ -172,10 +229,11 @@ static void abandon(struct run *r, int error)
 
 static void on_stuck(struct disk_task *task)
 {
-    struct run *r = container_of(task, struct run, task);
-    r->lost_volume = true;
-    abandon(r, -CV_STOPPING);
-    go_on(r);
+    for (struct run *r = container_of(task, struct run, task); r; r = r->packed_next) {
+        r->lost_volume = true;
+        abandon(r, -CV_STOPPING);
+        go_on(r);
+    }
 }
 
 static void start_work(struct run *r, int (*work)(struct disk_task *), void (*done)(struct disk_task *, int))
@@ -204,7 +262,7 @@ static uint32_t chunk_bytes(uint32_t length, uint64_t chunks)
 static void written(struct disk_task *task, int result)
 {
     struct run *r = container_of(task, struct run, task);
-    const uint64_t fetched = r->source.worker ? 0 : chunk_bytes(r->bytes, r->sealing);
+    const uint64_t fetched = r->source.worker || r->was_read ? 0 : chunk_bytes(r->bytes, r->sealing);
     r->working = false;
     r->sealed |= r->sealing;
     if (r->flight && r->sealing) {
@@ -217,11 +275,84 @@ static void written(struct disk_task *task, int result)
     go_on(r);
 }
 
+/* ---- small files ---- */
+
+static void packed(struct disk_task *task, int result)
+{
+    for (struct run *r = container_of(task, struct run, task), *next; r; r = next) {
+        next = take(r->packed_next);
+        written(&r->task, r->sealing ? 0 : result);
+    }
+}
+
+/* One task for each volume. */
+static void pack_all(struct loop_timer *timer)
+{
+    struct packing *p = container_of(timer, struct packing, timer);
+    while (p->count) {
+        struct run *first = p->runs[0], *last = first;
+        unsigned left = 0;
+        for (unsigned i = 1; i < p->count; i++)
+            if (worker_route_store(p->runs[i]->route) == worker_route_store(first->route))
+                last = last->packed_next = p->runs[i];
+            else
+                p->runs[left++] = p->runs[i];
+        p->count = left;
+        loop_timer_stop(first->all->loop, timer);
+        first->task = (struct disk_task){pack_work, packed, on_stuck, first->all->loop, .is_brief = true};
+        disk_task_start(&first->task, first->all->o.core->volumes, first->route);
+    }
+}
+
+/* The run keeps its slot and its flight, so the reader's next file needs others. */
+static bool give_copy(struct run *r, struct fill_wait *w)
+{
+    if (!w->takes_copy || w->block.base_length != r->bytes || r->all->flight_count >= bound(worker_flights) / 2 ||
+        !fetch_queue_has_room(&r->all->queue, r->block.attachment) || !(w->copy = rpc_buffer_new(r->bytes)))
+        return false;
+    memcpy(w->copy, list_entry(r->writing.next, struct ufs_piece, link)->p, r->bytes);
+    flight_settle(r->flight, r->mine, (struct fill_cost){r->bytes, r->bytes});
+    return r->was_read = true;
+}
+
+/* True if no reader will wait for the disk, and more files are likely to come. */
+static bool try_to_linger(struct run *r)
+{
+    const struct list *waits = &r->flight->waits;
+    if (list_empty(waits) || waits->next != waits->prev)
+        return false;
+    struct fill_wait *w = list_entry(waits->next, struct fill_wait, link);
+    return w->load ? r->all->queue.active >= r->all->packing.count + PACK_STREAM
+                   : r->all->packing.streak >= PACK_STREAM && give_copy(r, w);
+}
+
+static void pack_soon(struct run *r)
+{
+    struct packing *p = &r->all->packing;
+    const uint64_t now = loop_now(r->all->loop);
+    p->streak = now < p->last_ns + PACK_NS ? p->streak + 1 : p->streak / 2;
+    p->streak = min(p->streak, UINT64_C(4) * PACK_STREAM);
+    p->last_ns = now;
+    r->working = true;
+    const bool lingers = try_to_linger(r);
+    if (!p->count)
+        loop_timer_init(&p->timer, pack_all);
+    if (!p->count || !lingers)
+        loop_timer_start(r->all->loop, &p->timer, lingers ? now + PACK_NS : now);
+    p->runs[p->count++] = r;
+    if (p->count == BLOCK_PACK_MAX)
+        pack_all(&p->timer);
+}
+
 static void write_some(struct run *r)
 {
     list_append_all(&r->writing, &r->pieces);
     r->sealing = r->got & ~r->sealed;
-    start_work(r, write_work, written);
+    if (r->sealing && !r->getting && !r->result && !r->source.worker && block_fill_is_packed(r->fill) &&
+        !list_empty(&r->writing) && list_entry(r->writing.next, struct ufs_piece, link)->n == r->bytes)
+        pack_soon(r);
+    else
+        start_work(r, write_work, written);
 }
 
 /* ---- getting ---- */
@@ -257,7 +388,7 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
     const uint32_t whole = r->at == r->until ? r->at + BLOCK_CHUNK_BYTES - 1 : r->at;
     for (uint64_t c = piece->at / BLOCK_CHUNK_BYTES; r->flight->early && c < whole / BLOCK_CHUNK_BYTES; c++)
         r->got |= 1ull << c;
-    if (r->flight->early || r->at < r->until) /* otherwise one task will write and seal the rest */
+    if ((r->flight->early && r->bytes > BLOCK_PACKED_MAX) || r->at < r->until) /* or one task will do the rest */
         go_on(r);
     return 0;
 }
@@ -475,6 +606,20 @@ static void begun(struct disk_task *task, int result)
     go_on(r);
 }
 
+static bool begin_on_loop(struct run *r)
+{
+    const struct block_key key = key_of(r);
+    const struct block_shape place = shape_of(r);
+    if (!r->route || r->block.epoch || r->first || !worker_route_admits_all(r->route))
+        return false;
+    if (r->kind.ahead && place.file_bytes <= BLOCK_PACKED_MAX) /* no request has looked for a guess */
+        (void)block_prepare_absent(worker_route_store(r->route), key.inode, key.index);
+    r->fill = block_fill_begin_absent(worker_route_store(r->route), &key, &place, flags_of(r));
+    r->mine = r->fill != NULL;
+    r->bytes = place.length;
+    return r->fill;
+}
+
 static void start(struct fetch *fetch)
 {
     struct run *r = container_of(fetch, struct run, fetch);
@@ -484,7 +629,10 @@ static void start(struct fetch *fetch)
     }
     if (!is_host_copy(r))
         (void)worker_route_take_in(r->all->o.core->volumes, &r->block, ROUTE_READ, r->kind.tiers, false, &r->route);
-    start_work(r, begin_work, begun);
+    if (begin_on_loop(r))
+        go_on(r);
+    else
+        start_work(r, begin_work, begun);
 }
 
 int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind kind, uint64_t deadline_ns,

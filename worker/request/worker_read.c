@@ -303,6 +303,12 @@ static void fetch_directly(struct worker_request *q)
 
 static void filled(struct worker_request *q, int r)
 {
+    if (q->wait.copy) {
+        rpc_buffer_free(q->buffer);
+        q->buffer = take(q->wait.copy);
+        q->buffer_crc = crc32c(0, q->buffer, q->length);
+        return answer_buffer(q);
+    }
     if (r == -CV_NO_SPACE) /* a peer may have the bytes, and a random fetch asks none */
         q->flags &= ~(uint32_t)BLOCK_RANDOM;
     if (r == -EAGAIN || (r == -CV_NO_SPACE && !(q->flags & BLOCK_HOST_COPY)))
@@ -455,6 +461,8 @@ static void read_on(struct worker_request *q)
                              (units ? BLOCK_READ_UNCHECKED : 0) | (q->counted ? BLOCK_READ_UNCOUNTED : 0), &q->read);
     if (r == -CV_NOT_PREPARED && answer_whole_small_block(q, &key))
         return;
+    if (r == -CV_NOT_PREPARED && worker_block_is_absent(q))
+        return go_on(q, 0);
     q->counted |= r == 0;
     if (r == -ENODATA && q->asked.epoch == 0) { /* the common miss */
         r = worker_block_missing(q->store, &q->block, worker_chunks(q->offset, q->length), &q->missing);

@@ -270,6 +270,8 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
             q->op == WORKER_OP_block_read && !(q->flags & BLOCK_HOST_COPY) && rpc_peer_role(q->rpc->peer) == RPC_WORKER,
         .check_only = q->flags & BLOCK_CHECK_ONLY && q->op == WORKER_OP_block_fill,
         .patient = is_patient(q),
+        .takes_copy = q->op == WORKER_OP_block_read && !q->asked.epoch && q->length == q->content &&
+                      !(q->flags & BLOCK_HOST_COPY),
         .purpose = purpose_of(q),
         .tiers = (uint8_t)worker_request_tiers(q),
         .deadline_ns = q->rpc->deadline_ns,

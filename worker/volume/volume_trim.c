@@ -77,6 +77,11 @@ static int keep_share(struct volume *vol, const struct volume_policy *p, uint64_
     return r == 0 && has + more > share ? -CV_NO_SPACE : r;
 }
 
+bool worker_route_admits_all(const struct worker_route *r)
+{
+    return !r->route->all->has_shares;
+}
+
 int worker_route_admit(struct worker_route *r, uint32_t attachment, uint64_t bytes)
 {
     struct volume *vol = r->route->volume;

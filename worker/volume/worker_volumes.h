@@ -145,6 +145,7 @@ uint64_t worker_route_wrote(struct worker_route *r, uint64_t bytes);
 /* So many bytes of a clean block are about to be fetched: keep its attachment within its cache share. BLOCKING.
  * Errors: -CV_NO_SPACE they must not be cached. */
 int worker_route_admit(struct worker_route *r, uint32_t attachment, uint64_t bytes);
+bool worker_route_admits_all(const struct worker_route *r); /* then that call is not needed. Fast */
 /* So many bytes are about to be written: keep scratch space that evicts from displacing other data. BLOCKING.
  * Errors: -CV_BUSY files have to be deleted first. */
 int worker_route_admit_write(struct worker_route *r, uint32_t attachment, uint64_t bytes);

@@ -10,6 +10,7 @@
 #include "base/page_cache.h"
 #include "worker/block/disk/block_io.h"
 #include "worker/core/worker_core.h"
+#include "worker/fill/worker_flight.h"
 #include "worker/volume/volume.h"
 
 #define READERS 64
@@ -300,5 +301,53 @@ TEST(a_file_that_is_opened_for_passthrough_moves_to_one_disk)
     ck_assert(!opens_whole(b));
     until(opens_whole(b));
     ck_assert(rig_metric(&g, "fill_bytes_total") == 3 * TEST_BLOCK);
+    end();
+}
+
+TEST(a_missed_small_file_is_found_absent_without_a_disk_thread)
+{
+    begin(1);
+    for (uint64_t inode = 10; inode < 110; inode++) {
+        const struct rec_block b = clean_block(inode, 0, 16 * KIB);
+        ufs_file(&g, inode, BASE, 16 * KIB);
+        ck_ok(fill(&p, &b, 0, 1, BLOCK_LOAD, &(struct msg_block_fill_answer){0}));
+    }
+    ck_assert(rig_metric(&g, "works_total") == 1);
+    end();
+}
+
+static int hold_writes(enum block_io_op op)
+{
+    if (op == BLOCK_IO_WRITE)
+        until_within(100, !gate.holds);
+    return 0;
+}
+
+static int keep_stream_going(void *arg)
+{
+    struct packing *packing = arg;
+    packing->streak = 1000;
+    return 0;
+}
+
+TEST(a_reader_in_a_stream_of_small_files_does_not_wait_for_the_disk)
+{
+    begin(1);
+    struct worker_fill *f = worker_core_of(g.worker)->fill;
+    for (uint64_t inode = 10; inode < 20; inode++)
+        ufs_file(&g, inode, BASE, 16 * KIB);
+    read_small_file(10);
+    gate.holds = true;
+    block_io_hook = hold_writes;
+    for (uint64_t inode = 11; inode < 20; inode++) {
+        loop_call(f->loop, keep_stream_going, &f->packing);
+        read_small_file(inode);
+    }
+    ck_assert_int_eq(blocks_on(0), 1);
+    gate.holds = false;
+    restart();
+    for (uint64_t inode = 10; inode < 20; inode++)
+        read_small_file(inode);
+    ck_assert(rig_metric(&g, "fill_gets_total") == 0);
     end();
 }

@@ -101,24 +101,21 @@ int block_io_write(int fd, const void *p, size_t n, uint64_t offset)
     return 0;
 }
 
-int block_io_write2(int fd, const void *p, size_t n, const void *q, size_t m, uint64_t offset)
+int block_io_writev(int fd, const struct iovec *v, unsigned count, uint64_t offset)
 {
     CHECK(BLOCK_IO_WRITE);
-    struct iovec v[2] = {{(void *)(uintptr_t)p, n}, {(void *)(uintptr_t)q, m}};
     ssize_t k;
     do
-        k = pwritev(fd, v, 2, (off_t)offset);
+        k = pwritev(fd, v, (int)count, (off_t)offset);
     while (k < 0 && errno == EINTR);
-    if (k < 0)
-        return -errno;
-    size_t done = (size_t)k;
-    if (done < n) { /* short: the rest piece by piece */
-        int r = block_io_write(fd, (const char *)p + done, n - done, offset + done);
-        if (r < 0)
-            return r;
-        done = n;
+    int r = k < 0 ? -errno : 0;
+    for (size_t i = 0, left = (size_t)k; r == 0 && i < count; offset += v[i++].iov_len) {
+        const size_t done = min(left, v[i].iov_len);
+        left -= done;
+        if (done < v[i].iov_len) /* short: the rest piece by piece */
+            r = block_io_write(fd, (const char *)v[i].iov_base + done, v[i].iov_len - done, offset + done);
     }
-    return done == n + m ? 0 : block_io_write(fd, (const char *)q + (done - n), n + m - done, offset + done);
+    return r;
 }
 
 int block_io_sync(int fd)

@@ -64,8 +64,9 @@ int block_io_open(int dir_fd, const char *name, int flags, int *ret_fd);
 int block_io_read(int fd, void *p, size_t n, uint64_t offset, size_t *ret);
 int block_io_load(int fd, size_t n, uint64_t offset); /* into the page cache, without a copy */
 int block_io_write(int fd, const void *p, size_t n, uint64_t offset);
-int block_io_write2(int fd, const void *p, size_t n, const void *q, size_t m, uint64_t offset); /* p, then q */
-int block_io_sync(int fd);                                                                      /* fdatasync */
+struct iovec;
+int block_io_writev(int fd, const struct iovec *v, unsigned count, uint64_t offset);
+int block_io_sync(int fd);                                       /* fdatasync */
 int block_io_flow(int fd, uint64_t offset, uint64_t n);          /* begin to write it back, promise nothing */
 int block_io_flow_wait(int fd, uint64_t offset, uint64_t n);     /* the same, and wait for it */
 int block_io_sync_dir(int dir_fd, const char *name);             /* fsync of a folder */

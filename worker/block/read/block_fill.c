@@ -172,17 +172,14 @@ static void release_file(struct block_fill *f)
     block_file_unhold(f->s, take(f->file));
 }
 
-int block_fill_begin_chunks(struct block_store *s, const struct block_key *key, const struct block_shape *place,
-                            uint64_t chunks, unsigned flags, struct block_fill **ret)
+static struct block_fill *fill_new(struct block_store *s, const struct block_key *key, const struct block_shape *place,
+                                   uint64_t chunks, unsigned flags)
 {
     assert(chunks);
     uint32_t first = (uint32_t)__builtin_ctzll(chunks), count = 64 - (uint32_t)__builtin_clzll(chunks) - first;
-    int r = place_ok(place) ? block_store_check(s) : -EINVAL;
-    if (r < 0)
-        return r;
-    struct block_fill *f cleanup(freep) = block_io_alloc(sizeof(*f) + count * sizeof(f->units[0]));
+    struct block_fill *f = block_io_alloc(sizeof(*f) + count * sizeof(f->units[0]));
     if (!f)
-        return -ENOMEM;
+        return NULL;
     f->s = s;
     f->key = *key;
     f->place = *place;
@@ -190,6 +187,18 @@ int block_fill_begin_chunks(struct block_store *s, const struct block_key *key, 
     f->pinned = flags & BLOCK_FILL_PINNED;
     f->grown = flags & BLOCK_FILL_GROWN;
     f->written = flags & BLOCK_FILL_WRITTEN;
+    return f;
+}
+
+int block_fill_begin_chunks(struct block_store *s, const struct block_key *key, const struct block_shape *place,
+                            uint64_t chunks, unsigned flags, struct block_fill **ret)
+{
+    int r = place_ok(place) ? block_store_check(s) : -EINVAL;
+    if (r < 0)
+        return r;
+    struct block_fill *f cleanup(freep) = fill_new(s, key, place, chunks, flags);
+    if (!f)
+        return -ENOMEM;
     r = block_take(s, key->inode, key->index, &f->block);
     if (r < 0)
         return r;
@@ -217,6 +226,26 @@ int block_fill_begin(struct block_store *s, const struct block_key *key, const s
     if (r == 0)
         *ret_mine = (*ret)->mine;
     return r;
+}
+
+struct block_fill *block_fill_begin_absent(struct block_store *s, const struct block_key *key,
+                                           const struct block_shape *place, unsigned flags)
+{
+    if (!place_ok(place) || !key->version || !to_be_packed(key, place) || flags & BLOCK_FILL_GROWN)
+        return NULL;
+    struct block_fill *f cleanup(freep) = fill_new(s, key, place, 1, flags);
+    pthread_mutex_lock(&s->lock);
+    struct block *b = f && !s->failed ? block_find(s, key->inode, key->index) : NULL;
+    const bool begins = b && !b->refs && !b->exists && !b->lost && !b->file;
+    if (begins) {
+        assert(!b->filling && !b->busy && !b->loading);
+        b->refs++;
+        b->filling = f->mine = 1;
+        f->block = b;
+        f->fetched = f->length = place->length;
+    }
+    pthread_mutex_unlock(&s->lock);
+    return begins ? take(f) : NULL;
 }
 
 /* ---- bytes ---- */
@@ -286,56 +315,90 @@ int block_fill_write(struct block_fill *f, uint32_t offset, const void *p, uint3
 
 /* ---- sealing ---- */
 
-static int seal_packed(struct block_fill *f)
+/* Its row is written. Claimed, and lock held. */
+static void become_packed(struct block_fill *f, struct block_file *segment, const struct block_entry *e)
 {
     struct block_store *s = f->s;
     struct block *b = f->block;
+    b->exists = b->packed = true;
+    b->entry_offset = e->offset;
+    memcpy(b->entry_crc, e->head.crc, sizeof(b->entry_crc));
+    b->present = b->checked = 1;
+    b->damaged = b->doubt = b->written = b->open = 0;
+    b->filling = f->mine = 0;
+    block_use_filled(s, b, 1);
+    block_attach(s, b, segment);
+    s->clean_news++;
+    s->stats.filled_bytes += f->place.length;
+}
+
+/* Returns how many have got their rows. It waits for no claim while it has another. */
+static int commit_packed(struct block_fill *const *fills, const struct block_entry *entries, int count,
+                         struct block_file *segment)
+{
+    struct block_store *s = fills[0]->s;
+    const uint32_t attachment = fills[0]->place.attachment;
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
-    struct block_file *segment;
-    uint32_t offset;
-    uint64_t seal;
-    if (!batch)
-        return -ENOMEM;
-    struct block_entry_head head = {
-        .inode = f->key.inode,
-        .block_version = f->key.version,
-        .length = f->place.length,
-        .attachment = f->place.attachment,
-        .crc = {f->units[0].crc[0], f->units[0].crc[1]},
-    };
-    int r = block_segment_append(s, &s->fills, &head, f->packed, &segment, &offset);
+    uint64_t seal = 0;
+    int64_t bytes = 0;
+    int n = 0, r = batch ? block_store_seal(s, segment, &seal) : -ENOMEM;
     if (r < 0)
         return r;
-    r = block_store_seal(s, segment, &seal);
-    if (r == 0) {
-        pthread_mutex_lock(&s->lock);
-        block_claim(s, b);
+    pthread_mutex_lock(&s->lock);
+    block_claim(s, fills[0]->block);
+    do {
+        const struct block_fill *f = fills[n];
         (void)set_version(f); /* the row is written anyway */
-        block_put_packed_row(batch, b, segment->key, offset, f->units[0].crc, seal);
-        pthread_mutex_unlock(&s->lock);
-        struct block_row_key attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, f->place.attachment);
-        block_batch_add(batch, &attachment, block_packed_bytes(f->place.length));
-        r = block_store_commit(s, batch, false);
-        pthread_mutex_lock(&s->lock);
-        if (r == 0) {
-            b->exists = b->packed = true;
-            b->entry_offset = offset;
-            memcpy(b->entry_crc, head.crc, sizeof(b->entry_crc));
-            b->present = b->checked = 1;
-            b->damaged = b->doubt = b->written = b->open = 0;
-            b->filling = 0;
-            block_use_filled(s, b, 1);
-            block_attach(s, b, segment);
-            s->clean_news++;
-            s->stats.filled_bytes += f->place.length;
-        }
-        block_unclaim(s, b);
-        pthread_mutex_unlock(&s->lock);
+        block_put_packed_row(batch, f->block, segment->key, entries[n].offset, f->units[0].crc, seal);
+        bytes += block_packed_bytes(f->place.length);
+    } while (++n < count && fills[n]->place.attachment == attachment && block_try_claim(s, fills[n]->block));
+    pthread_mutex_unlock(&s->lock);
+    const struct block_row_key sum = block_key_u32(BLOCK_ROW_ATTACHMENT, attachment);
+    block_batch_add(batch, &sum, bytes);
+    r = block_store_commit(s, batch, false);
+    pthread_mutex_lock(&s->lock);
+    for (int i = 0; i < n; i++) {
+        if (r == 0)
+            become_packed(fills[i], segment, &entries[i]);
+        block_unclaim(s, fills[i]->block);
     }
+    pthread_mutex_unlock(&s->lock);
+    return r ?: n;
+}
+
+bool block_fill_is_packed(const struct block_fill *f)
+{
+    return !f->file;
+}
+
+int block_fill_pack(struct block_fill *const *fills, const void *const *data, unsigned count)
+{
+    struct block_store *s = fills[0]->s;
+    struct block_entry entries[BLOCK_PACK_MAX];
+    struct block_file *segment;
+    assert(count <= BLOCK_PACK_MAX);
+    for (unsigned i = 0; i < count; i++) {
+        struct block_fill *f = fills[i];
+        assert(f->s == s && block_fill_is_packed(f) && f->mine);
+        if (!block_units_complete(f->units, f->place.length))
+            block_units_add(f->units, 0, data[i], f->place.length);
+        entries[i] = (struct block_entry){{.inode = f->key.inode,
+                                           .block_version = f->key.version,
+                                           .length = f->place.length,
+                                           .attachment = f->place.attachment,
+                                           .crc = {f->units[0].crc[0], f->units[0].crc[1]}},
+                                          data[i]};
+    }
+    const int appended = block_segment_append(s, &s->fills, entries, count, &segment);
+    if (appended < 0)
+        return appended;
+    int done = 0, r = 0;
+    while (done < appended && (r = commit_packed(fills + done, entries + done, appended - done, segment)) > 0)
+        done += r;
     pthread_mutex_lock(&s->lock);
     block_segment_appended(s, segment);
     pthread_mutex_unlock(&s->lock);
-    return r;
+    return done ?: r;
 }
 
 static int seal_in_file(struct block_fill *f, uint32_t chunk)
@@ -394,10 +457,9 @@ int block_fill_seal(struct block_fill *f, uint32_t chunk, const uint32_t *crc)
     for (uint32_t i = 0; crc && i * BLOCK_UNIT_BYTES < length; i++)
         if (crc[i] != u->crc[i])
             return -CV_BAD_CHECKSUM;
-    int r = f->packed ? seal_packed(f) : seal_in_file(f, chunk);
-    if (r == 0 && f->packed)
-        f->mine = 0;
-    return r;
+    const void *data = f->packed;
+    const int r = data ? block_fill_pack(&f, &data, 1) : seal_in_file(f, chunk);
+    return min(r, 0);
 }
 
 /* ---- the end ---- */

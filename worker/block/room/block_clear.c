@@ -80,9 +80,10 @@ static int copy_entry(struct clearing *c, struct move *m, const struct block_ent
         if (crc32c(0, c->data + u * BLOCK_UNIT_BYTES, piece) != head->crc[u])
             return -CV_BAD_CHECKSUM;
     }
-    struct block_entry_head copy = *head;
-    r = block_segment_append(c->s, &c->s->survivors, &copy, c->data, &m->to, &m->offset);
-    if (r == 0) {
+    struct block_entry copy = {*head, c->data};
+    r = block_segment_append(c->s, &c->s->survivors, &copy, 1, &m->to);
+    if (r > 0) {
+        m->offset = copy.offset;
         c->copied += (uint64_t)block_packed_bytes(head->length);
         r = block_store_seal(c->s, m->to, &m->seal);
     }

@@ -6,6 +6,7 @@
 #include "worker/block/room/block_segment.h"
 
 #include <sys/stat.h>
+#include <sys/uio.h>
 
 #include "base/bytes.h"
 #include "worker/block/state/block_commit.h"
@@ -141,16 +142,35 @@ static int roll(struct block_store *s, struct block_seg_writer *w)
     return r;
 }
 
-int block_segment_append(struct block_store *s, struct block_seg_writer *w, struct block_entry_head *head,
-                         const void *data, struct block_file **ret_file, uint32_t *ret_offset)
+static uint64_t bytes_of(const struct block_entry *e)
 {
-    uint64_t bytes = align_up(sizeof(*head) + head->length);
+    return align_up(sizeof(e->head) + e->head.length);
+}
+
+static int write_entries(int fd, struct block_entry *entries, unsigned count)
+{
+    static char zeros[BLOCK_SEGMENT_ALIGN];
+    struct iovec v[3 * BLOCK_PACK_MAX];
+    unsigned n = 0;
+    for (struct block_entry *e = entries; e < entries + count; e++) {
+        block_entry_head_finish(&e->head);
+        v[n++] = (struct iovec){&e->head, sizeof(e->head)};
+        v[n++] = (struct iovec){(void *)(uintptr_t)e->data, e->head.length};
+        v[n++] = (struct iovec){zeros, bytes_of(e) - sizeof(e->head) - e->head.length};
+    }
+    return block_io_writev(fd, v, n - 1, entries->offset);
+}
+
+int block_segment_append(struct block_store *s, struct block_seg_writer *w, struct block_entry *entries, unsigned count,
+                         struct block_file **ret_file)
+{
+    assert(count && count <= BLOCK_PACK_MAX);
     int r = 0;
     pthread_mutex_lock(&s->lock);
     for (;;) {
         while (w->rolling)
             pthread_cond_wait(&s->changed, &s->lock);
-        if (w->file && w->at + bytes <= s->options.segment_bytes)
+        if (w->file && w->at + bytes_of(entries) <= s->options.segment_bytes)
             break;
         w->rolling = true;
         pthread_mutex_unlock(&s->lock);
@@ -164,16 +184,18 @@ int block_segment_append(struct block_store *s, struct block_seg_writer *w, stru
         }
     }
     struct block_file *f = w->file;
-    uint64_t at = w->at;
-    w->at += bytes;
+    unsigned n = 0;
+    do {
+        entries[n].offset = (uint32_t)w->at;
+        w->at += bytes_of(&entries[n++]);
+    } while (n < count && w->at + bytes_of(&entries[n]) <= s->options.segment_bytes);
     f->refs++;
     f->users++;
     f->writers++;
     f->changes++;
     pthread_mutex_unlock(&s->lock);
 
-    block_entry_head_finish(head);
-    r = block_io_write2(f->fd, head, sizeof(*head), data, head->length, at);
+    r = write_entries(f->fd, entries, n);
     block_file_unuse(s, f);
     if (r < 0) {
         pthread_mutex_lock(&s->lock);
@@ -182,8 +204,7 @@ int block_segment_append(struct block_store *s, struct block_seg_writer *w, stru
         return block_space_write_error(s, r);
     }
     *ret_file = f;
-    *ret_offset = (uint32_t)at;
-    return 0;
+    return (int)n;
 }
 
 void block_segment_appended(struct block_store *s, struct block_file *f)

@@ -4,10 +4,17 @@
 
 #include "worker/block/state/block_file.h"
 
-/* Append a small file; the entry is written, not synced. Lock not held, BLOCKING. *ret_file is held and stays, whatever is
- * evicted, until block_segment_appended(): when a block says that its data is there, or it is not needed. */
-int block_segment_append(struct block_store *s, struct block_seg_writer *w, struct block_entry_head *head,
-                         const void *data, struct block_file **ret_file, uint32_t *ret_offset);
+struct block_entry {
+    struct block_entry_head head;
+    const void *data;
+    uint32_t offset; /* where it was appended */
+};
+
+/* Append up to BLOCK_PACK_MAX small files; they are written, not synced. Returns how many have fitted into one segment, at least one.
+ * Lock not held, BLOCKING. *ret_file is held and stays, whatever is evicted, until block_segment_appended(): when the blocks say that
+ * their data is there, or it is not needed. */
+int block_segment_append(struct block_store *s, struct block_seg_writer *w, struct block_entry *entries, unsigned count,
+                         struct block_file **ret_file);
 void block_segment_appended(struct block_store *s, struct block_file *f); /* lock held */
 
 /* Close a segment that is being appended to. BLOCKING. Errors: -CV_BUSY it is being closed. */

@@ -102,6 +102,7 @@ struct block_store {
     struct list open_files;
     uint32_t open_count;
     uint64_t block_count, file_count;
+    bool expects_absent;        /* the last block that was looked up had no row */
     struct list hot;            /* blocks that were read again twice */
     struct block_ghost *ghosts; /* block_mask + 1 */
     struct block_loop loop;

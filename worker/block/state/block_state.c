@@ -343,6 +343,7 @@ int block_hold(struct block_store *s, uint64_t inode, uint32_t index, struct blo
         r = load(s, b);
         pthread_mutex_lock(&s->lock);
         b->loading = false;
+        s->expects_absent = !b->exists;
         block_note_open(s, b);
         pthread_cond_broadcast(&s->changed);
         if (r < 0)
@@ -353,6 +354,32 @@ int block_hold(struct block_store *s, uint64_t inode, uint32_t index, struct blo
         return block_store_index_error(s, r);
     *ret = b;
     return 0;
+}
+
+static bool surely_lacks(struct block_store *s, struct block_row_key key)
+{
+    struct block_row_block row;
+    return block_index_get(s->index, &key, true, &row, sizeof(row)) == -ENOENT;
+}
+
+/* The block stays in the table until its next holder leaves. While blocks are found, they are spared this second look-up. */
+bool block_prepare_absent(struct block_store *s, uint64_t inode, uint32_t index)
+{
+    pthread_mutex_lock(&s->lock);
+    struct block *b = s->expects_absent && !s->failed && !block_find(s, inode, index) ? make(s, inode, index) : NULL;
+    pthread_mutex_unlock(&s->lock);
+    if (!b)
+        return false;
+    const bool is_absent = surely_lacks(s, block_key_block(BLOCK_ROW_BLOCK, inode, index)) &&
+                           surely_lacks(s, block_key_file(inode, s->dir.identity.directory_id));
+    pthread_mutex_lock(&s->lock);
+    b->loading = false;
+    b->refs--;
+    pthread_cond_broadcast(&s->changed);
+    if (!is_absent)
+        forget(s, b);
+    pthread_mutex_unlock(&s->lock);
+    return is_absent;
 }
 
 void block_unhold_locked(struct block_store *s, struct block *b)
