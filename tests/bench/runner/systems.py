@@ -7,7 +7,6 @@ import re
 import shutil
 import sys
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -125,28 +124,20 @@ def moosefs(servers: int = 1) -> Fuse:
 
 
 class JuiceFS(Fuse):
-    """It reads only its own format. So it gets a copy of the bucket's objects, without the delay, and then begins with an empty cache."""
+    """It reads only its own format. So it first copies the objects into the S3 server's directory, and then begins with an empty cache."""
 
     def __init__(self, bucket: Bucket, *flags: object) -> None:
         port = free_port()
         url = f"redis://127.0.0.1:{port}/1"
         self.redis = start("redis.log", "redis-server", "--bind", "127.0.0.1", "--port", port, ready="Ready to accept")
-        bucket.path.with_name("chunks").mkdir()
-        run(JUICEFS, "format", "--storage", "minio", "--bucket", f"{bucket.near}/chunks", "--access-key", KEY, "--secret-key", SECRET,
-            url, "stall" if (bucket.path / "stall").exists() else "figures")
-        mount = JUICEFS, "mount", "--no-usage-report", url, Path("juicefs").resolve()
-        super().__init__("juicefs", *mount, "--cache-size", 0)
-        for top, _, _ in os.walk(bucket.path):
-            (self.path / Path(top).relative_to(bucket.path)).mkdir(exist_ok=True)
-
-        def copy(file: Path) -> None:
-            shutil.copyfile(file, self.path / file.relative_to(bucket.path))
-        with ThreadPoolExecutor(8) as pool:
-            list(pool.map(copy, filter(Path.is_file, bucket.path.rglob("*"))))
-        run(JUICEFS, "config", url, "--bucket", f"{bucket.endpoint}/chunks", "--yes")
-        self.data = Path("juicefs.cache").resolve()
-        self.command = *mount, "--cache-dir", self.data, *flags
-        self.remount()
+        (chunks := bucket.path.with_name("chunks")).mkdir()
+        run(JUICEFS, "format", "--storage", "file", "--bucket", f"{chunks}/", url, "stall" if (bucket.path / "stall").exists() else "figures")
+        run("env", f"VOLUME={url}", JUICEFS, "sync", "--inplace", "--dirs", "--threads", 32, f"{bucket.path}/", "jfs://VOLUME/")
+        run(JUICEFS, "config", url, "--storage", "minio", "--bucket", f"{bucket.endpoint}/chunks", "--access-key", KEY, "--secret-key", SECRET,
+            "--yes")
+        cache = Path("juicefs.cache").resolve()
+        super().__init__("juicefs", JUICEFS, "mount", "--no-usage-report", url, Path("juicefs").resolve(), "--cache-dir", cache, *flags)
+        self.data = cache
 
     def load(self, name: str) -> None:
         run(JUICEFS, "warmup", self.path / name)
