@@ -304,7 +304,7 @@ bool block_read_is_uncut(struct block_store *s, const struct block_read *r, bool
 
 /* Chunks of the block that r reads have left the page cache (gone), or may have: the kernel is asked about those. */
 void block_read_doubt(struct block_store *s, const struct block_read *r, uint64_t gone, uint64_t perhaps);
-/* An unchecked read at this offset is about to bring in pages, which nobody may take for verified ones. Fast. */
+/* An unchecked read at this offset is about to bring in pages, which nobody may take for verified ones. BLOCKING: it may read around. */
 void block_read_from_disk(struct block_store *s, const struct block_read *r, uint32_t offset);
 /* The reader has found all of a small block in the page cache, with the right checksum. */
 void block_read_matched(struct block_store *s, const struct block_read *r);

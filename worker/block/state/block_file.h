@@ -2,6 +2,7 @@
 /* Backing files, segments and bundles in memory. */
 #pragma once
 
+#include "worker/block/state/block_around.h"
 #include "worker/block/state/block_core.h"
 
 struct block_file {
@@ -12,6 +13,7 @@ struct block_file {
     struct list open;            /* on store.open_files, when fd >= 0: oldest first */
     struct list of_id;           /* on store.by_id, once it has an id */
     struct list flowing;         /* on store.flowing */
+    struct block_around around;  /* of a segment */
     uint64_t flow_from, flow_to; /* written in sequence, and not yet on its way to the disk */
     uint64_t flow_bytes;         /* how much of it was written */
     uint64_t named;              /* store.names with its last name */

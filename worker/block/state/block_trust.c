@@ -24,6 +24,7 @@
 #include <sys/vfs.h>
 
 #include "base/hash.h"
+#include "base/host.h"
 #include "base/log.h"
 #include "base/page_cache.h"
 #include "worker/block/state/block_generations.h"
@@ -199,10 +200,20 @@ void block_read_doubt(struct block_store *s, const struct block_read *r, uint64_
 
 void block_read_from_disk(struct block_store *s, const struct block_read *r, uint32_t offset)
 {
+    static _Atomic uint64_t cold_reads; /* all stores share the page cache */
+    const bool is_cold = r->file->type == BLOCK_FILE_SEGMENT && s->sees_page_cache &&
+                         !page_cache_surely_has(r->fd, r->fd_offset, r->length);
     pthread_mutex_lock(&s->lock);
-    if (r->block->file == r->file)
+    if (is_cold && block_trust_watches(s))
+        block_trust_withdraw_file(s, r->file);
+    else if (r->block->file == r->file)
         block_trust_before_read(s, r->block, offset, r->length);
+    const bool reads_around = is_cold && block_around_miss(&r->file->around, ++cold_reads, s->options.segment_bytes,
+                                                           host_defaults()->host.memory_bytes);
     pthread_mutex_unlock(&s->lock);
+    for (uint64_t at = r->fd_offset - r->fd_offset % BLOCK_AROUND_BYTES; reads_around && at < r->fd_offset + r->length;
+         at += BLOCK_AROUND_BYTES)
+        (void)posix_fadvise(r->fd, (off_t)at, BLOCK_AROUND_BYTES, POSIX_FADV_WILLNEED);
 }
 
 /* Only a packed block cannot have changed in its place meanwhile. */
@@ -211,6 +222,7 @@ void block_read_matched(struct block_store *s, const struct block_read *r)
     struct block *b = r->block;
     pthread_mutex_lock(&s->lock);
     s->stats.verified_bytes += r->length;
+    block_around_hit(&r->file->around, r->length);
     if (b->packed && !b->busy && b->file == r->file && block_place_of(b, 0) == r->fd_offset && b->length == r->length) {
         b->checked |= b->present & ~b->damaged;
         block_note_checked(b, b->file);

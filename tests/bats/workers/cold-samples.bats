@@ -1,0 +1,34 @@
+#!/usr/bin/env bats
+# Shuffled epochs over small files that are on a worker's disk, but not in its page cache.
+# run-bats: 8 s, disk
+load ../lib
+load ../own-cluster
+load ../catalog
+
+disk_tasks() { worker_metric curvine_worker_works_total; }
+
+cold_epoch() {
+    local segment
+    for segment in "$CLUSTER"/worker/segments/*; do
+        sync "$segment"
+        dd if="$segment" iflag=nocache count=0 status=none
+    done
+    epoch :/set
+}
+
+@test "one read from the disk brings many samples, and each of them is verified" {
+    up --capacity 2GiB
+    data_set 800 2
+    steadily costs 400 disk_tasks cold_epoch
+
+    epoch :/set # now the worker trusts them all
+    python3 -c 'import sys
+for path in sys.argv[1:]:
+    with open(path, "r+b") as f:
+        content = f.read().replace(b"17\0xxxx", b"99\0xxxx")
+        f.seek(0)
+        f.write(content)' "$CLUSTER"/worker/segments/*
+    fetched=$(worker_metric curvine_worker_fill_bytes_total)
+    cold_epoch
+    [ "$(worker_metric curvine_worker_fill_bytes_total)" = $((fetched + 10 * 16384)) ]
+}
