@@ -28,7 +28,7 @@
 #include "meta/attachment/meta_changes.h"
 #include "wire/freeze.h"
 
-#define IMPORT_BUCKETS   4096u
+#define IMPORT_BUCKETS   32768u
 #define IMPORT_ANSWER_MS 30000u /* of silence end an attempt */
 
 struct listing {
@@ -72,6 +72,7 @@ struct listing {
     bool lingers;     /* it has ended, and waits only for that caller */
     bool is_reported; /* it counts in master_import_being_listed() */
     struct master_import_batch *filling;
+    uint32_t batch_names; /* the capacity of its batches */
     struct list ready;    /* master_import_batch.link */
     uint32_t ready_names; /* in ready and filling */
     struct loop_timer pause;
@@ -155,10 +156,10 @@ struct master_import {
     struct list undecided;            /* listings that await a tree, and have to choose their next page */
     uint32_t given_count;             /* listings */
     uint64_t term;
-    _Atomic uint64_t forgotten_ns;         /* older flat pages do not count */
-    _Atomic uint64_t written_ns;           /* nor those of writable attachments */
-    _Atomic uint64_t uses[IMPORT_BUCKETS]; /* of expiring listings: a hash in the high half, a count in the low one */
-    _Atomic uint16_t reported[64];         /* listings, by their directory's bit */
+    _Atomic uint64_t forgotten_ns; /* older flat pages do not count */
+    _Atomic uint64_t written_ns;   /* nor those of writable attachments */
+    _Atomic uint64_t uses[4096];   /* of expiring listings: a hash in the high half, a count in the low one */
+    _Atomic uint16_t reported[64]; /* listings, by their directory's bit */
     _Atomic bool stopping;
     _Atomic uint32_t active; /* looks and listings */
     _Atomic uint64_t looks, listings, listings_failed, names, names_skipped, waiting;

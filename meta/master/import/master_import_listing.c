@@ -178,7 +178,7 @@ static int listing_batch(struct listing *l)
     if (l->filling && l->filling->count == l->filling->capacity)
         listing_seal(l);
     if (!l->filling)
-        l->filling = import_batch_new(l->of, IMPORT_NAMES, l->page_ns);
+        l->filling = import_batch_new(l->of, l->batch_names, l->page_ns);
     return l->filling ? 0 : -ENOMEM;
 }
 
@@ -479,6 +479,7 @@ int import_listing_start(struct import_directory *d)
     if (!l)
         return -ENOMEM;
     l->of = d;
+    l->batch_names = IMPORT_NAMES;
     l->more = true;
     l->watch.is_awaited = is_awaited;
     list_init(&l->ready);
@@ -501,6 +502,7 @@ void import_listing_give(struct import_directory *d, const struct flat_page *p)
     l->guess = !l->awaits_tree;
     l->awaits_tree = false;
     l->given = true;
+    l->batch_names = (uint32_t)min(flat_page_count(p) + 1, (size_t)IMPORT_NAMES);
     d->import->given_count++;
     const int r = flat_take(l, p);
     r < 0 ? import_listing_fail(l, r) : listing_pump(l);
