@@ -61,10 +61,15 @@ static uint32_t page_price_of(const struct import_facts *f)
     return IMPORT_PAGE_HEADS + (describes ? (uint32_t)min(f->account.names, (uint64_t)IMPORT_PAGE_KEYS) : 0);
 }
 
+static uint64_t pages_of(const struct import_account *a)
+{
+    return (a->names - (a->listed && a->names)) / IMPORT_PAGE_KEYS + 1;
+}
+
 /* Where a preview answers for names, importing all of them is not worth it for the first two. */
 static bool has_earned_listing(const struct import_facts *f)
 {
-    const uint64_t pages = f->account.names / IMPORT_PAGE_KEYS + 1;
+    const uint64_t pages = pages_of(&f->account);
     const bool is_bet = is_large(&f->account) || is_of_unknown_size(f) || (!f->account.listed && f->is_plain);
     return f->account.credit >= (is_bet ? max(2 * pages, (uint64_t)FIRST_PAGES) : pages) * page_price_of(f);
 }
@@ -151,13 +156,11 @@ static enum import_action without_guesses(struct import_facts *f, const struct m
 static enum import_action for_job(struct import_facts *f, const struct master_import_wait *w, struct import_plan *p)
 {
     struct import_account *a = &f->account;
-    const uint64_t pages =
-        a->listed ? (a->names + IMPORT_PAGE_KEYS - 1) / IMPORT_PAGE_KEYS : a->names / IMPORT_PAGE_KEYS + 1;
     if (f->lists)
         return f->listing_ns && f->listing_ns < w->oldest_ns ? PLAN_LOOK : PLAN_JOIN;
     if (f->has_page || (f->has_preview && f->is_plain))
         p->source = FROM_PAGE;
-    if (a->job_ns >= w->oldest_ns || (p->source == FROM_STORE && w->job_names < pages * page_price_of(f)))
+    if (a->job_ns >= w->oldest_ns || (p->source == FROM_STORE && w->job_names < pages_of(a) * page_price_of(f)))
         return PLAN_LOOK;
     a->job_ns = a->period_ns = f->now;
     a->credit = w->job_names;

@@ -10,6 +10,8 @@
  * before its directory. If that falls short, a *branch* of the renewal begins at the directory. So many readers list a
  * tree side by side, and only the last page of each branch repeats keys.
  *
+ * Look-ups of single names do not wait. But if their credit piles up, a branch takes it over, since each delay costs more HEADs.
+ *
  * Keys arrive in order, so the directories around the current key form a stack. Each collects its own entries, and is
  * imported when a key outside it arrives. A directory that nobody has visited is skipped. Any disorder ends it.
  *
@@ -31,6 +33,7 @@
 #define RENEWALS_MAX      32u
 #define BRANCHES_MAX      128u /* a tree that needs more is too large to wait for */
 #define WAITED_PAGES_MAX  3u
+#define BEHIND_PAGES      3u      /* of unspent credit begin a branch */
 #define FIRST_DIRECTORIES 4u      /* fewer are renewed alone */
 #define ENTRIES_MAX       100000u /* so is a directory with more */
 #define IMPORTS_MAX       32u     /* with the sink at a time */
@@ -338,6 +341,53 @@ static struct renewal *nearest_to(const struct import_directory *d)
     return nearest;
 }
 
+static bool has_arrived(const struct renewal *t, const struct import_directory *d)
+{
+    return d->prefix.n == t->tree.n || import_is_below(import_text(&t->cursor.last), import_prefix_of(d));
+}
+
+static uint32_t count_branches(struct master_import *m)
+{
+    uint32_t count = 0;
+    list_for_each (e, &m->renewals)
+        count += list_entry(e, struct renewal, link)->from.n > 0;
+    return count;
+}
+
+static bool may_branch(const struct import_directory *d)
+{
+    const uint32_t branches = count_branches(d->import);
+    list_for_each (e, &d->import->renewals) {
+        struct renewal *t = list_entry(e, struct renewal, link);
+        t->too_large |= branches >= BRANCHES_MAX && holds(t, d);
+    }
+    return branches < BRANCHES_MAX;
+}
+
+static struct renewal *branch_new(const struct renewal *t, struct import_directory *d, uint64_t now)
+{
+    struct renewal *b = may_branch(d) ? renewal_new(d, import_text(&t->tree), t->staleness_ns, now) : NULL;
+    if (!b)
+        return NULL;
+    b->state = LISTING;
+    if (import_key_before(import_prefix_of(d), &b->from) == 0 && buf_append(&b->cursor.last, b->from.p, b->from.n) == 0)
+        return b;
+    renewal_free(b);
+    return NULL;
+}
+
+/* Look-ups pay faster than one page can follow the other. Returns the renewal that has the credit now. */
+static struct renewal *branch_if_behind(struct renewal *t, struct import_directory *d, uint64_t now)
+{
+    const bool is_behind = t->asking && t->heads >= BEHIND_PAGES * IMPORT_PAGE_HEADS && !has_arrived(t, d);
+    struct renewal *b = is_behind && count_branches(d->import) < BRANCHES_MAX / 2 ? branch_new(t, d, now) : NULL;
+    if (!b)
+        return t;
+    b->heads = t->heads;
+    t->heads = 0;
+    return b;
+}
+
 bool import_tree_pay(struct import_directory *d, const struct master_import_wait *w, uint32_t heads, uint64_t now)
 {
     struct master_import *m = d->import;
@@ -365,6 +415,8 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
     paid->heads += heads;
     if (paid->state == GATHERING)
         gather(paid, d, now);
+    else if (w->name.n && paid->plain)
+        paid = branch_if_behind(paid, d, now);
     if (may_ask(paid))
         loop_timer_start(m->loop, &m->renewals_timer, now);
     return paid->asking || may_ask(paid);
@@ -436,30 +488,6 @@ void import_tree_leave(struct listing *l)
     loop_timer_start(m->loop, &m->renewals_timer, clock_ns());
 }
 
-static bool may_branch(const struct import_directory *d)
-{
-    uint32_t branches = 0;
-    list_for_each (e, &d->import->renewals)
-        branches += list_entry(e, struct renewal, link)->from.n > 0;
-    list_for_each (e, &d->import->renewals) {
-        struct renewal *t = list_entry(e, struct renewal, link);
-        t->too_large |= branches >= BRANCHES_MAX && holds(t, d);
-    }
-    return branches < BRANCHES_MAX;
-}
-
-static struct renewal *branch_new(const struct renewal *t, struct import_directory *d, uint64_t now)
-{
-    struct renewal *b = may_branch(d) ? renewal_new(d, import_text(&t->tree), t->staleness_ns, now) : NULL;
-    if (!b)
-        return NULL;
-    b->state = LISTING;
-    if (import_key_before(import_prefix_of(d), &b->from) == 0 && buf_append(&b->cursor.last, b->from.p, b->from.n) == 0)
-        return b;
-    renewal_free(b);
-    return NULL;
-}
-
 /* The renewal whose next page the listing waits for, or NULL. It pays for two pages at most. */
 static struct renewal *choose_page(struct listing *l, uint64_t now)
 {
@@ -470,9 +498,7 @@ static struct renewal *choose_page(struct listing *l, uint64_t now)
     if (!t || ++l->tree_pages == 1 || (l->tree_pages < WAITED_PAGES_MAX && (t->asking || may_ask(t))))
         return t;
     l->tree_pages = WAITED_PAGES_MAX;
-    const bool has_arrived =
-        d->prefix.n == t->tree.n || import_is_below(import_text(&t->cursor.last), import_prefix_of(d));
-    return has_arrived ? t : branch_new(t, d, now);
+    return has_arrived(t, d) ? t : branch_new(t, d, now);
 }
 
 static void decide(struct listing *l, uint64_t now)

@@ -223,6 +223,69 @@ TEST_TIMEOUT(the_documented_schedules_send_the_documented_requests, 60)
     ck_assert_str_eq(world_end(), "");
 }
 
+/* ---- shuffled readers of a tree that has expired ---- */
+
+static uint32_t reads_left;
+
+static void read_any_file(struct program *p)
+{
+    if (!reads_left)
+        return;
+    reads_left--;
+    begin_act(p, STAT, &bucket.keys[below(bucket.count)]);
+}
+
+static void begin_tree(uint32_t directories, uint32_t files)
+{
+    char name[16];
+    world_begin((struct setting){.seed = 1, .staleness_s = 60});
+    for (uint32_t i = 0; i < directories; i++) {
+        snprintf(name, sizeof(name), "d%03u", i);
+        bucket_fill(name, files);
+    }
+    for (uint32_t i = 0; i < directories; i++)
+        act(SCAN, bucket.keys[(size_t)i * files].text);
+    bucket.page_ms = 100;
+    bucket.head_ms = 36;
+    bucket.jitters = true;
+}
+
+/* Returns the price, in HEADs. */
+static uint64_t read_expired(uint32_t reads, uint32_t readers)
+{
+    for (uint32_t i = 0; i < 500; i++)
+        key_change(&bucket.keys[below(bucket.count)], true);
+    sim_pass(200000);
+    bucket.heads = bucket.lists = 0;
+    reads_left = reads;
+    for (struct program *p = world.programs; p < world.programs + readers; p++) {
+        p->then = read_any_file;
+        read_any_file(p);
+    }
+    world_settle();
+    sim_pass(30000);
+    return bucket.heads + bucket.lists * 25 / 2;
+}
+
+TEST_TIMEOUT(an_epoch_pays_less_than_twice_the_pages_and_a_sample_no_more_than_directly, 120)
+{
+    begin_tree(100, 1000);
+    for (uint32_t reads = 600; reads < 1500; reads += 400)
+        ck_assert_uint_le(read_expired(reads, 8), 2ull * reads);
+    read_expired(6000, 8);
+    ck_assert_uint_le(bucket.heads, 1000);
+    ck_assert_uint_le(bucket.lists, 120);
+    ck_assert_str_eq(world_end(), "");
+}
+
+/* The tree has 65 pages. */
+TEST_TIMEOUT(a_renewal_keeps_pace_with_many_readers, 120)
+{
+    begin_tree(50, 1300);
+    ck_assert_uint_le(read_expired(4000, PROGRAMS_MAX), 2400);
+    ck_assert_str_eq(world_end(), "");
+}
+
 /* ---- random runs ---- */
 
 static struct {
