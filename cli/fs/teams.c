@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "cli/ask/paths.h"
 #include "cli/ask/records.h"
 #include "wire/operate.h"
 #include "attachment/store_usage.h"
@@ -26,18 +27,13 @@ static int by_subtree(const void *first, const void *second)
                                     : text_compare(a->name, b->name);
 }
 
-static bool is_within(struct text path, struct text top)
-{
-    return path.n >= top.n && memcmp(path.p, top.p, top.n) == 0 && (path.n == top.n || path.p[top.n] == '/');
-}
-
 /* Of the attachments in the team's directory. */
 static uint64_t requests_within(const struct teams *t, struct text path)
 {
     uint64_t requests = 0;
     rec_for_each (attachment_cost, a, &t->costs.attachments) {
         const union store_usage usage = store_usage_unpack(a.usage);
-        if (is_within(a.path, path))
+        if (path_is_within(a.path, path))
             requests += store_usage_requests(&usage, UFS_VERBS, OUTCOMES);
     }
     return requests;

@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/ask/connect.h"
+#include "cli/ask/paths.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"
 #include "cli/mount/temporary_keys.h"
@@ -37,11 +38,6 @@ static bool is_attached(struct cli *cli, struct curvine *cv, struct attachment *
     return false;
 }
 
-static bool is_below(struct text path, struct text top)
-{
-    return path.n >= top.n && memcmp(path.p, top.p, top.n) == 0 && (path.n == top.n || path.p[top.n] == '/');
-}
-
 /* Which attachment is in the way; false: none that is known. */
 static bool tell_overlap(struct cli *cli, struct curvine *cv, const struct attachment *a)
 {
@@ -51,7 +47,7 @@ static bool tell_overlap(struct cli *cli, struct curvine *cv, const struct attac
     if (cli_attachment_list(cv, &body, &list) < 0)
         return false;
     rec_for_each (attachment, m, &list.attachments) {
-        if (!is_below(path, m.path) && !is_below(m.path, path))
+        if (!path_is_within(path, m.path) && !path_is_within(m.path, path))
             continue;
         m.uri = m.uri.n ? m.uri : TEXT("scratch space");
         cli_say(cli,

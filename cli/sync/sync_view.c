@@ -4,15 +4,11 @@
 #include <inttypes.h>
 
 #include "base/error.h"
+#include "cli/ask/paths.h"
 #include "cli/sync/sync.h"
 #include "client/client_ask.h"
 
 #define CAUSES_MAX 16u /* in one chain of waits */
-
-static bool is_within(struct text path, struct text top)
-{
-    return path.n >= top.n && memcmp(path.p, top.p, top.n) == 0 && (path.n == top.n || path.p[top.n] == '/');
-}
 
 void sync_view_fini(struct sync_view *v)
 {
@@ -31,7 +27,7 @@ int sync_view_renew(struct sync_view *v)
         r = msg_writeback_status_answer_decode(body.p, body.n, &a);
     v->list.n = 0;
     rec_for_each (writeback_attachment, m, &a.attachments)
-        if (r == 0 && (is_within(m.path, text_of(v->path)) || is_within(text_of(v->path), m.path))) {
+        if (r == 0 && (path_is_within(m.path, text_of(v->path)) || path_is_within(text_of(v->path), m.path))) {
             r = rec_writeback_attachment_append(&v->list, &m);
             count++;
         }
@@ -94,8 +90,8 @@ static int each_of_page(const char *top, const struct rec_writeback_attachment *
                                       e.awaited ? path_of(m, e.awaited_key, e.awaited, awaited) : NULL};
         struct text why = e.message.n ? e.message : text_of(cv_error_text(-(int)e.error));
         snprintf(reason, sizeof(reason), TEXT_FMT, TEXT_ARG(why));
-        bool meant = !e.key.n || is_within(text_of(path + 1), text_of(top)) ||
-                     (e.reason == REASON_RENAME && is_within(text_of(top), text_of(path + 1)));
+        bool meant = !e.key.n || path_is_within(text_of(path + 1), text_of(top)) ||
+                     (e.reason == REASON_RENAME && path_is_within(text_of(top), text_of(path + 1)));
         int r = meant ? each(arg, &o) : 0;
         if (r != 0)
             return r;
@@ -168,7 +164,7 @@ int sync_view_cause(struct sync_view *v, const struct sync_object *o,
 
 bool sync_view_is_whole(const struct sync_view *v, const struct rec_writeback_attachment *m)
 {
-    return is_within(m->path, text_of(v->path));
+    return path_is_within(m->path, text_of(v->path));
 }
 
 int sync_control(struct sync_view *v, uint32_t attachment, enum writeback_command command, uint64_t inode)

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "base/thread_pool.h"
+#include "cli/ask/paths.h"
 #include "cli/progress/interrupt.h"
 #include "cli/progress/progress.h"
 #include "cli/trash/trash.h"
@@ -53,7 +54,7 @@ static bool choose(const struct trash *t, struct trash_entries *l)
         const struct trash_entry e = l->all[i];
         bool meant = trash_is_meant(t, &e);
         bool above = !t->to && S_ISDIR(e.mode) && strcmp(t->path, e.path) != 0 &&
-                     trash_is_within(text_of(t->path), text_of(e.path));
+                     path_is_within(text_of(t->path), text_of(e.path));
         any |= meant;
         if ((meant || above) && (!chosen || strcmp(l->all[chosen - 1].path, e.path) != 0))
             l->all[chosen++] = e;
@@ -68,7 +69,7 @@ static bool choose(const struct trash *t, struct trash_entries *l)
 static int find_directory(struct restore *x, struct text path, uint64_t *ret)
 {
     const struct text last = {(const char *)x->directory.p, (uint32_t)x->directory.n};
-    bool below_last = last.n && trash_is_within(path, last);
+    bool below_last = last.n && path_is_within(path, last);
     uint64_t inode = below_last ? x->directory_inode : x->attachment.inode;
     for (uint32_t at = below_last ? last.n : x->attachment.path.n; at < path.n;) {
         const struct curvine_text name = {path.p + at + 1, (uint32_t)strcspn(path.p + at + 1, "/")};
@@ -150,7 +151,7 @@ static int restore(struct restore *x)
 {
     struct trash *t = x->t;
     struct trash_entries l cleanup(trash_entries_fini) = {0};
-    if (t->to && (!trash_is_within(text_of(x->to), x->attachment.path) || strlen(x->to) == x->attachment.path.n))
+    if (t->to && (!path_is_within(text_of(x->to), x->attachment.path) || strlen(x->to) == x->attachment.path.n))
         return cli_usage(t->cli, "--to: expected a path below :" TEXT_FMT, TEXT_ARG(x->attachment.path));
     int r = trash_entries_load(t, &x->attachment, &l);
     if (r < 0)

@@ -10,6 +10,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "cli/ask/paths.h"
 #include "wire/meta_flags.h"
 
 #define NO_TRASH "only attachments in the modes fs and scratch have a trash; cv mount lists them"
@@ -70,22 +71,16 @@ int trash_path(struct cli *cli, const char *argument, char out[PATH_MAX])
     return status;
 }
 
-bool trash_is_within(struct text path, struct text directory)
-{
-    return path.n >= directory.n && memcmp(path.p, directory.p, directory.n) == 0 &&
-           (path.n == directory.n || path.p[directory.n] == '/');
-}
-
 bool trash_concerns(const struct trash *t, const struct rec_attachment *m)
 {
     return m->mode != ATTACHMENT_CACHE &&
-           (trash_is_within(text_of(t->path), m->path) || trash_is_within(m->path, text_of(t->path)));
+           (path_is_within(text_of(t->path), m->path) || path_is_within(m->path, text_of(t->path)));
 }
 
 int trash_attachment(struct trash *t, struct rec_attachment *ret)
 {
     rec_for_each (attachment, m, &t->attachments.attachments)
-        if (trash_is_within(text_of(t->path), m.path)) {
+        if (path_is_within(text_of(t->path), m.path)) {
             *ret = m;
             return CLI_OK;
         }

@@ -68,7 +68,6 @@ int trash_path(struct cli *cli, const char *argument, char out[PATH_MAX]);
 int trash_open(struct trash *t, const char *argument);
 void trash_fini(struct trash *t);
 
-bool trash_is_within(struct text path, struct text directory);
 /* Can this attachment have entries at the path or below it? */
 bool trash_concerns(const struct trash *t, const struct rec_attachment *m);
 /* The attachment that the path lies in. */

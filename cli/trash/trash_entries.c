@@ -8,6 +8,7 @@
 
 #include "base/error.h"
 #include "base/link_table.h"
+#include "cli/ask/paths.h"
 #include "cli/trash/trash.h"
 #include "client/client_ask.h"
 
@@ -181,7 +182,7 @@ void trash_entries_fini(struct trash_entries *l)
 
 bool trash_is_meant(const struct trash *t, const struct trash_entry *e)
 {
-    return e->removed_ns <= t->last_ns && trash_is_within(text_of(e->path), text_of(t->path));
+    return e->removed_ns <= t->last_ns && path_is_within(text_of(e->path), text_of(t->path));
 }
 
 struct out *trash_table(struct trash *t)
