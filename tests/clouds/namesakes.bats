@@ -79,9 +79,8 @@ has_only() { diff <(names_in) <(printf "for-$1-by-%s\n" "${@:2}" | names_in); } 
     endpoint=${endpoint/tester/other} sdk make
     s3_start data
     two=127.0.0.1:$(free_port)
-    mkdir -p two/data meta
-    start two "$(s3_bin)/versitygw" --port "$two" --access "$s3_access" --secret "$s3_secret" --region "$s3_region" \
-        posix --sidecar "$PWD/meta" "$PWD/two"
+    mkdir -p two.data/data
+    start two "$CV_ROOT/tests/s3/serve" "$two" two.
     until_ok 20 is_listening "${two#*:}"
     eval "$(cluster_start --gateway --capacity 256MiB)"
     c fs mkdir :/data
