@@ -1,13 +1,15 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
 long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model triples suites upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads san-long lint-cppcheck clang-all
+# With CV_PURE_APART, check-merge and san leave to "make pure" what it runs.
+sim_check := $(if $(CV_PURE_APART),,sim-check)
 .PHONY: check check-merge programs-build check-build check-long long-status servers unit-first bats-first
 check: ## does it work here? Builds, and tests each program and the basic modules
 	@packaging/deps.sh check
 	@tests/run-steps check programs-build layers circles unit-first sim-cases bats-first
 
 check-merge: deps servers ## what a change must pass: layers, all unit tests, the simulator, most bats files
-	@tests/run-steps check-merge check-build layers circles unit sim-check bats-quick
+	@tests/run-steps check-merge check-build layers circles unit $(sim_check) bats-quick
 
 # The tests of "make check". They need no servers of others, and only the packages of "packaging/deps.sh check".
 first_units := auth base conf io place raft wire
@@ -52,10 +54,19 @@ threadless := $(if $(filter thread,$(SAN)),$(shell for c in $(unit_sources); do 
 slow_units := $(if $(SAN),$(if $(LONG),,writeback_clash block_crash ledger $(if $(filter thread,$(SAN)),import_sim)))
 unit_sources := $(filter-out $(foreach name,$(slow_units),%/test_$(name).c),$(unit_sources))
 unit_tests := $(if $(T),$(T:%=$(O)/test/test_%),$(patsubst %.c,$(O)/test/%,$(notdir $(filter-out $(threadless),$(unit_sources)))))
-.PHONY: unit unit-build san san-build san-long
+pure_tests := $(filter $(patsubst %.c,$(O)/test/%,$(notdir $(wildcard tests/unit/meta/test_*.c tests/unit/raft/test_*.c))),\
+    $(filter-out %_threads,$(if $(filter thread,$(SAN)),,$(unit_tests))))
+.PHONY: unit unit-build pure unit-pure san san-build san-long
 unit-build: $(unit_tests)
 unit: unit-build ## unit tests (SAN=address,undefined or SAN=thread: under sanitizers; T="wire rpc": these files)
-	@tests/run-unit $(unit_tests)
+	@tests/run-unit $(filter-out $(if $(CV_PURE_APART),$(pure_tests)),$(unit_tests))
+
+# The tests of the pure cores read no clock and start no daemon. So CI runs them on idle cores, where they may stand still for minutes.
+pure:
+	@$(MAKE) --no-print-directory -j1 unit-pure sim-check
+	@UNIT_BRIEF=1 $(MAKE) --no-print-directory -j1 SAN=address,undefined unit-pure sim-check
+unit-pure: $(pure_tests)
+	@CV_PATIENCE=60 tests/run-unit $^
 
 # gold links the many test programs faster. The product keeps the system's linker.
 # mold 1.10 is faster still, but it can hang, or write a program that does not start.
@@ -80,7 +91,7 @@ san-build: load-build
 	@$(MAKE) --no-print-directory SAN=address,undefined unit-build sim-build
 	@$(MAKE) --no-print-directory SAN=thread unit-build $(if $(LONG),sim-build)
 san: san-build ## unit tests and simulator under the address and undefined sanitizers, then unit tests under the thread sanitizer
-	@$(if $(LONG),,UNIT_BRIEF=1) $(MAKE) --no-print-directory -j1 SAN=address,undefined unit sim-check
+	@$(if $(LONG),,UNIT_BRIEF=1) $(MAKE) --no-print-directory -j1 SAN=address,undefined unit $(sim_check)
 	@$(if $(LONG),,UNIT_BRIEF=1) $(MAKE) --no-print-directory -j1 SAN=thread unit $(if $(LONG),sim-check)
 # The ordinary tests tell which ones the thread sanitizer can leave out.
 san-long: unit-build ## the same with the slowest unit tests, all seeds and mutants, and the simulator under the thread sanitizer
@@ -129,7 +140,7 @@ model: all tools ## random operations through two mounts and cv fs, held against
 
 .PHONY: pairs triples suites
 pairs: all tools servers ## all pairs of calls on a file, from each state and in each mode (ONLY=new/close: these cases)
-	@FILE_SECONDS=1800 $(run_bats) tests/load/pairs-*.bats
+	@JOBS=$(or $(JOBS),3) FILE_SECONDS=1800 $(run_bats) tests/load/pairs-*.bats
 triples: all tools servers ## all triples on one mount, and samples with other clients and with kills (SEED=n)
 	@JOBS=2 FILE_SECONDS=14400 $(run_bats) tests/load/triples-*.bats
 suites: all tools servers rust-deps ## pjdfstest, CPython's file tests and datasets on a mount in each mode, and direct readers of its bucket; as root
@@ -318,9 +329,9 @@ lint_dirs    := $(or $(T),src raft meta worker fuse gateway cli bin tests)
 lint_sources := $(if $(filter lint lint-%,$(MAKECMDGOALS)),$(shell find $(lint_dirs) -name '*.c' -not -path 'tests/fuzz/*'))
 format_files  = $(shell find $(lint_dirs) $(if $(T),,sdk/python/src sdk/java/src) -name '*.[ch]')
 .PHONY: lint lint-core lint-sdks lint-docs lint-tidy lint-format lint-cppcheck lint-scripts lint-ansible clang-all format
-core_linters := lint-docs lint-scripts lint-ansible lint-format lint-tidy
+core_linters := lint-docs lint-scripts lint-ansible lint-format
 sdks_linters := lint-python lint-java lint-rust
-lint: $(core_linters) lint-cppcheck $(sdks_linters) ## the linters and type checkers find nothing (T=src/conf: the C of one folder)
+lint: $(core_linters) lint-tidy lint-cppcheck $(sdks_linters) ## the linters and type checkers find nothing (T=src/conf: the C of one folder)
 lint-core lint-sdks:
 	@$(MAKE) --no-print-directory --keep-going $($(@:lint-%=%)_linters)
 lint-tidy: $(patsubst %.c,$(O)/lint/%.tidy,$(lint_sources))

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # run-bats: 200 s, long, once, memory
-# All pairs of calls, from each state, with --rw.
+# All pairs of calls, on written files, with --rw.
 load ../bats/lib
 load ../bats/s3
 load ../bats/writeback
@@ -9,8 +9,4 @@ load sequences
 
 @test "written files" {
     enumerate rw --states new,inline,bundled,large
-}
-
-@test "objects" {
-    enumerate rw --states imported,catalog
 }

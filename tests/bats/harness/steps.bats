@@ -9,7 +9,8 @@ steps() { # STEP...
     cat >Makefile <<'END'
 good: ; touch done
 bad bad-build: ; false
-send: ; timeout 60 sh -c 'chrt -p $$$$ >pipe'
+send: ; timeout 60 sh -c '(chrt -p $$$$; cat /proc/self/autogroup || echo nice 19) >pipe'
+endless: ; echo $$$$ >pid; exec sleep 600
 receive: ; timeout 60 cat pipe
 END
     env -u CV_FLAKY -u MAKEFLAGS CV_PASSED="$PWD/passed" tests/run-steps test "$@"
@@ -19,6 +20,15 @@ END
     mkfifo pipe
     run -0 steps 'send&' receive
     has SCHED_IDLE
+    has "nice 19"
+}
+
+@test "a signal to the run ends it, too" {
+    steps good
+    start steps env -u CV_FLAKY -u MAKEFLAGS tests/run-steps test 'endless&'
+    until_ok 20 test -s pid
+    stop steps
+    until_ok 20 gone "$(<pid)"
 }
 
 @test "its failure fails the run, whether or not a step waits for it" {
