@@ -46,7 +46,6 @@ public final class Figures {
     public static void main(String[] args) throws Exception {
         rounds = Integer.parseInt(args[2]);
         List<String> rows = Arrays.asList(args).subList(3, args.length);
-        System.out.printf("%-58s %9s %9s %6s%n", "", "curvine", "other", "ratio");
         try (FileSystem fs = FileSystem.get(URI.create("cv:///"), new Configuration())) {
             if (rows.contains("read")) {
                 read(fs, new File(args[0], "large"));
@@ -82,23 +81,17 @@ public final class Figures {
     }
 
     /** The first round warms caches and the compiler, and does not count. */
-    private static double median(double[] values) {
-        double[] counted = Arrays.copyOfRange(values, 1, values.length);
-        Arrays.sort(counted);
-        return counted[counted.length / 2];
-    }
-
-    private static void print(String label, double ours, double theirs) {
-        System.out.printf("%-58s %9.0f %9.0f %6.2f%n", label, ours, theirs, ours / theirs);
-    }
-
-    private static void compare(String label, int threads, int steps, int unit, Step ours, Step theirs) throws Exception {
-        double[][] rates = new double[2][rounds + 1];
-        for (int round = 0; round <= rounds; round++) {
-            rates[0][round] = unit * rate(threads, steps, ours);
-            rates[1][round] = unit * rate(threads, steps, theirs);
+    private static void note(int round, String row, String column, double value) {
+        if (round > 0) {
+            System.out.println("figure|" + row + "|" + column + "|" + value);
         }
-        print(label, median(rates[0]), median(rates[1]));
+    }
+
+    private static void compare(String row, String other, int threads, int steps, int unit, Step ours, Step theirs) throws Exception {
+        for (int round = 0; round <= rounds; round++) {
+            note(round, row, "curvine", unit * rate(threads, steps, ours));
+            note(round, row, other, unit * rate(threads, steps, theirs));
+        }
     }
 
     private static void require(boolean condition) throws IOException {
@@ -127,7 +120,7 @@ public final class Figures {
                 theirs.write(array);
             }
         }
-        compare("256 KiB into an array, MiB/s; FileInputStream", 1, 12, FILE_MIB, number -> {
+        compare("256 KiB into an array, MiB/s", "the page cache", 1, 12, FILE_MIB, number -> {
             try (InputStream in = fs.open(path)) {
                 drain(size, () -> in.read(array));
             }
@@ -136,7 +129,7 @@ public final class Figures {
                 drain(size, () -> in.read(array));
             }
         });
-        compare("256 KiB into a direct buffer, MiB/s; FileChannel", 1, 12, FILE_MIB, number -> {
+        compare("256 KiB into a direct buffer, MiB/s", "the page cache", 1, 12, FILE_MIB, number -> {
             try (FSDataInputStream in = fs.open(path)) {
                 drain(size, () -> in.read(direct.clear()));
             }
@@ -156,7 +149,7 @@ public final class Figures {
             }
         });
         for (int threads : new int[] {1, 8}) {
-            compare("read files of 16 KiB, " + threads + " at a time, /s; the mount", threads, 5 * SMALL_FILES, 1, number -> {
+            compare("files of 16 KiB, " + threads + " at a time, files/s", "the mount", threads, 5 * SMALL_FILES, 1, number -> {
                 try (InputStream in = fs.open(new Path("/small/" + number % SMALL_FILES))) {
                     require(in.read(new byte[content.length]) == content.length);
                 }
@@ -178,7 +171,6 @@ public final class Figures {
         try (MiniDFSCluster cluster = new MiniDFSCluster.Builder(conf, directory).build()) {
             String[] labels = {"create", "open", "rename", "delete"};
             FileSystem[] systems = {curvine, cluster.getFileSystem()};
-            double[][][] rates = new double[2][labels.length][rounds + 1];
             for (int round = 0; round <= rounds; round++) {
                 for (int system = 0; system < 2; system++) {
                     FileSystem fs = systems[system];
@@ -189,12 +181,9 @@ public final class Figures {
                         number -> require(fs.delete(name(number, ".new"), false)),
                     };
                     for (int step = 0; step < steps.length; step++) {
-                        rates[system][step][round] = rate(40, NAMES, steps[step]);
+                        note(round, labels[step] + ", 40 threads, files/s", system == 0 ? "curvine" : "HDFS", rate(40, NAMES, steps[step]));
                     }
                 }
-            }
-            for (int step = 0; step < labels.length; step++) {
-                print(labels[step] + ", 40 threads, /s; Hadoop's minicluster", median(rates[0][step]), median(rates[1][step]));
             }
         }
     }

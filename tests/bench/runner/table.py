@@ -11,6 +11,7 @@ ROUNDS = setting("ROUNDS", 5)
 TITLES = {"curvine": "Curvine", "juicefs": "JuiceFS", "moosefs": "MooseFS", "hollow": "empty FUSE", "floor": "minimal server",
           "disk": "the disk", "beside": "with a local worker"}
 T = TypeVar("T")
+Figure = TypeVar("Figure", float, tuple[float, str])
 
 
 def rotated(systems: Sequence[T], number: int) -> list[T]:
@@ -21,6 +22,11 @@ def turns(systems: Sequence[T], rounds: int = ROUNDS) -> Iterator[T]:
     """Each round begins with another system, since a turn inherits memory and dirty pages from the one before."""
     for number in range(rounds):
         yield from rotated(systems, number)
+
+
+def median(rounds: Sequence[Figure]) -> Figure:
+    """Of an even number, the lower of the middle two. So it is always a figure that was measured."""
+    return sorted(rounds)[(len(rounds) - 1) // 2]
 
 
 def rounded(value: float) -> str:
@@ -44,8 +50,7 @@ class Table:
             print(f"{row}: {column}: {rounded(float(value))}{mark}", file=sys.stderr)
 
     def median(self, row: str, column: str) -> tuple[float, str]:
-        rounds = sorted(self.cells[row, column])
-        return rounds[(len(rounds) - 1) // 2]
+        return median(self.cells[row, column])
 
     def cell(self, row: str, column: str) -> str:
         if (row, column) not in self.cells:

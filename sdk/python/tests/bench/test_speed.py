@@ -1,29 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Warm reads beside what they compete with, in turns, median of five. It prints ratios and asserts only the bytes. make bench T=python"""
+"""Warm reads beside what they compete with, in turns, for tests/bench/tabulate. It asserts only the bytes. make bench T=python"""
 import os
-import statistics
 import time
 
 import fsspec
 
 import curvine
 
-ROUNDS = 5
+ROUNDS = int(os.environ.get("ROUNDS") or 5)
 
 
 def compare(title, unit, count, ways):
-    """ways: functions by name. The first is the measure."""
-    rates = {name: [] for name in ways}
+    """ways: a function for each column."""
+    print()  # after the dots of pytest
     for turn in range(ROUNDS + 1):
         for name, way in ways.items():
             begin = time.perf_counter()
             way()
             if turn:  # the first warms up
-                rates[name].append(count / (time.perf_counter() - begin))
-    medians = {name: statistics.median(values) for name, values in rates.items()}
-    print(f"\n{title} (load {os.getloadavg()[0]:.1f})")
-    for name, rate in medians.items():
-        print(f"  {name:40} {rate:10.0f} {unit}  {rate / next(iter(medians.values())):6.2f}")
+                print(f"figure|{title}, {unit}|{name}|{count / (time.perf_counter() - begin)}")
 
 
 def test_large_file(bucket, home):
@@ -47,7 +42,7 @@ def test_large_file(bucket, home):
 
     for title, way in (("readinto, unbuffered", by_readinto), ("read, buffered", by_read)):
         compare(f"256 KiB by {title}", "MiB/s", 4 * mib,
-                {"page cache": lambda: way(open, bucket.directory / "large"), "curvine": lambda: way(curvine.open, f"{home}/b/large")})
+                {"the page cache": lambda: way(open, bucket.directory / "large"), "curvine": lambda: way(curvine.open, f"{home}/b/large")})
 
 
 def test_small_files(bucket, home, mounted, cvfs):
@@ -70,4 +65,4 @@ def test_small_files(bucket, home, mounted, cvfs):
     for title, way in (("one by one", one_by_one), ("all at once", all_at_once)):
         compare(f"files of 16 KiB by fsspec, {title}", "files/s", len(names), {
             "the mount": lambda: way(fsspec.filesystem("file"), point), "s3fs": lambda: way(s3, bucket.name),
-            "curvine": lambda: way(cvfs, f"{home}/b"), "curvine, no cache_names": lambda: way(asking, f"{home}/b")})
+            "curvine": lambda: way(cvfs, f"{home}/b"), "`cache_names=False`": lambda: way(asking, f"{home}/b")})

@@ -17,17 +17,16 @@ const SMALL_FILES: usize = 2000;
 const SMALL_READS: usize = 5 * SMALL_FILES;
 
 /// The two take turns. The first round warms caches, and does not count.
-fn compare(label: &str, rounds: usize, amount: usize, sides: [&dyn Fn(); 2]) {
-    let mut rates = [Vec::new(), Vec::new()];
-    for _ in 0..=rounds {
-        for (side, rates) in sides.iter().zip(&mut rates) {
+fn compare(row: &str, other: &str, rounds: usize, amount: usize, sides: [&dyn Fn(); 2]) {
+    for round in 0..=rounds {
+        for (side, column) in sides.iter().zip(["curvine", other]) {
             let began = Instant::now();
             side();
-            rates.push(amount as f64 / began.elapsed().as_secs_f64());
+            if round > 0 {
+                println!("figure|{row}|{column}|{}", amount as f64 / began.elapsed().as_secs_f64());
+            }
         }
     }
-    let [ours, theirs] = rates.map(|mut rates| *rates[1..].select_nth_unstable_by(rounds / 2, f64::total_cmp).1);
-    println!("{label:62} {ours:9.0} {theirs:9.0} {:6.2}", ours / theirs);
 }
 
 fn drain<R: Read>(open: impl Fn() -> R) {
@@ -64,10 +63,10 @@ fn main() {
     }
     client.write("/large", content).unwrap();
 
-    println!("{:62} {:>9} {:>9} {:>6}", "", "curvine", "other", "ratio");
     let page_cache = || drain(|| fs::File::open(&local).unwrap());
     compare(
-        "256 KiB, blocking, MiB/s; std::fs::File",
+        "256 KiB, blocking, MiB/s",
+        "the page cache",
         rounds,
         PASSES * FILE_MIB,
         [&|| drain(|| client.open("/large").unwrap()), &page_cache],
@@ -81,13 +80,20 @@ fn main() {
             }
         }
     };
-    compare("256 KiB, async, MiB/s; std::fs::File", rounds, PASSES * FILE_MIB, [&|| runtime.block_on(read_async()), &page_cache]);
+    compare(
+        "256 KiB, async, MiB/s",
+        "the page cache",
+        rounds,
+        PASSES * FILE_MIB,
+        [&|| runtime.block_on(read_async()), &page_cache],
+    );
 
     let mounted = |threads| read_small(threads, |i| fs::read(format!("{mount}/small/{i}")).unwrap());
     for threads in [1, 8] {
         let ours = || read_small(threads, |i| client.read(format!("/small/{i}")).unwrap());
         compare(
-            &format!("files of 16 KiB, blocking, {threads} at a time, /s; the mount"),
+            &format!("files of 16 KiB, blocking, {threads} at a time, files/s"),
+            "the mount",
             rounds,
             SMALL_READS,
             [&ours, &|| mounted(threads)],
@@ -98,5 +104,5 @@ fn main() {
         assert_eq!(store.get(&(i % SMALL_FILES).to_string().into()).await.unwrap().bytes().await.unwrap().len(), SMALL_BYTES);
     };
     let ours = || runtime.block_on(stream::iter(0..SMALL_READS).for_each_concurrent(8, get));
-    compare("files of 16 KiB, object_store, 8 at a time, /s; the mount", rounds, SMALL_READS, [&ours, &|| mounted(8)]);
+    compare("files of 16 KiB, object_store, 8 at a time, files/s", "the mount", rounds, SMALL_READS, [&ours, &|| mounted(8)]);
 }
