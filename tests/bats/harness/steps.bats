@@ -9,7 +9,7 @@ steps() { # STEP...
     cat >Makefile <<'END'
 good: ; touch done
 bad bad-build: ; false
-send: ; timeout 60 sh -c '(chrt -p $$$$; cat /proc/self/autogroup || echo nice 19) >pipe'
+send: ; @timeout 60 sh -c '(chrt -p $$$$; cat /proc/self/autogroup || echo nice 19) >pipe'
 endless: ; echo $$$$ >pid; exec sleep 600
 receive: ; timeout 60 cat pipe
 END
