@@ -9,6 +9,7 @@
 #define LIMIT_LEAST     4u /* after SlowDown: a stalled request must not stop all others */
 #define RECOVER_ANSWERS 8u /* for one more connection */
 #define REST_ROUNDS     16u
+#define BRIEF_ROUNDS    4u /* of a trial with small requests: opening connections, or one hiccup, spoils such a round */
 #define GAIN_LEAST      1.25
 #define REQUEST_BYTES   (256u << 10)   /* a request counts as so many bytes */
 #define SLOW_NS         (2 * NS_PER_S) /* longer requests could miss their deadlines in a trial */
@@ -42,8 +43,12 @@ static void judge_round(struct ufs_line *l, bool crowded)
 {
     const double rate = (double)l->limit * (double)l->round.bytes / (double)(l->round.spent_ns + 1);
     const unsigned before = l->before;
-    l->before = 0;
-    if (before && rate < l->rate_before * GAIN_LEAST) {
+    const bool fails = before && rate < l->rate_before * GAIN_LEAST;
+    if (fails && l->round.bytes / l->round.answers / 2 < REQUEST_BYTES &&
+        l->round.spent_ns / l->round.answers <= SLOW_NS && ++l->failed_rounds < BRIEF_ROUNDS)
+        return;
+    l->before = l->failed_rounds = 0;
+    if (fails) {
         l->limit = before;
         l->rest = REST_ROUNDS;
     } else if (l->round.spent_ns / l->round.answers > SLOW_NS) {

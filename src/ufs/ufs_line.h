@@ -21,7 +21,8 @@ struct ufs_line {
     unsigned first, most; /* of the limit */
     unsigned before;      /* the limit before it doubled; 0: this round is no trial */
     double rate_before;
-    unsigned rest; /* rounds until the next trial */
+    unsigned failed_rounds; /* of this trial */
+    unsigned rest;          /* rounds until the next trial */
     uint64_t cut_ns;
     struct {
         uint64_t began_ns, bytes, spent_ns;

@@ -99,3 +99,16 @@ TEST(a_read_is_split_only_where_a_connection_is_slow_beside_the_round_trip)
         ck_assert_uint_eq(ufs_line_part_bytes(&l), rows[i].part_bytes);
     }
 }
+
+TEST(one_slow_round_does_not_end_a_trial_with_small_requests)
+{
+    struct ufs_line l;
+    ufs_line_init(&l, 0);
+    for (unsigned wave = 0; wave < 6; wave++) {
+        const uint64_t began_ns = now;
+        now += (wave == 1 ? 90 : 30) * NS_PER_MS;
+        for (unsigned i = l.limit; i; i--)
+            ufs_line_done(&l, began_ns, 16 << 10, true, now);
+    }
+    ck_assert_uint_eq(l.limit, 256);
+}
