@@ -149,8 +149,9 @@ static struct import_plan plan_for(struct import_directory *d, const struct mast
         if (p.action == PLAN_TELL_TREE || p.tree_heads)
             f.tree = import_tree_pay(d, w, p.tree_heads, now) ? SAYS_YES : SAYS_NO;
         if (p.action == PLAN_TELL_WALK) {
-            import_walk_visit(d, w->oldest_ns, now);
-            f.walk = import_walk_brings(d, w->oldest_ns) ? SAYS_YES : SAYS_NO;
+            import_walk_visit(d, w->for_job, w->oldest_ns, now);
+            f.walk =
+                import_walk_brings(d, w->oldest_ns) || (w->for_job && import_listing_brings(d)) ? SAYS_YES : SAYS_NO;
         } else if (p.action == PLAN_TELL_FLAT) {
             *ret_page =
                 import_flat_visit(&d->import->flat, d->attachment, import_prefix_of(d), p.source == FROM_PAGE, now);
@@ -180,6 +181,8 @@ static int begin_listing(struct import_directory *d, const struct import_plan *p
     d->listing->guess = plan->action != PLAN_LIST;
     d->listing->page_price = plan->page_price;
     d->listing->flat = page;
+    if (page)
+        d->import->buyer = d->listing;
     d->listing->from_flat = plan->source == FROM_PAGE;
     d->listing->oldest_ns = oldest_ns;
     if (plan->source == FROM_RENEWAL)

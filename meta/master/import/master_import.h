@@ -141,6 +141,7 @@ struct master_import_wait {
     bool in_tree, wants_listing;  /* as in struct meta_unlisted */
     bool patient;                 /* after -CV_STORE_WORKS it comes again, with the same oldest_ns and a new deadline */
     bool for_time;                /* all names are wanted only for the directory's time, as on the way to a file */
+    bool for_job;                 /* a job lists it, perhaps together with the directories before it */
     enum meta_sought sought;      /* of one name */
     uint32_t job_names;           /* a job will look up so many names here, with this one; 0: not said */
     struct meta_changes *changes; /* of a directory: what is otherwise there is added; NULL: nobody wants to know */

@@ -127,11 +127,12 @@ struct import_walk {
     struct buf children; /* their keys, each with a final zero */
     struct walk_place {
         uint32_t offset, number;
-    } at, ahead;        /* the next one to be visited, and to be asked for */
-    uint32_t imported;  /* children before this number may have been imported ahead */
-    uint32_t steps;     /* visits in order */
-    uint32_t keys_each; /* below a child, as far as we have seen */
-    bool in_flat_tree;  /* one page had all of them, so it needs no spans */
+    } at, ahead;         /* the next one to be visited, and to be asked for */
+    uint32_t imported;   /* children before this number may have been imported ahead */
+    uint32_t steps;      /* visits in order */
+    uint32_t keys_each;  /* below a child, as far as we have seen */
+    bool has_small_leaf; /* the child that was listed last has few files, and no directory */
+    bool in_flat_tree;   /* one page had all of them, so it needs no spans */
 };
 
 struct master_import {
@@ -148,6 +149,7 @@ struct master_import {
     struct import_flat flat;
     struct import_walk walks[16];
     struct list spans, awaiting; /* that run; listings that wait for one */
+    struct listing *buyer;       /* the last one that is to ask for a flat page, until that has come; or NULL */
     uint32_t span_count;
     void (*span_ended)(struct master_import *m);
     struct list renewals;             /* of trees, the oldest first */
@@ -254,6 +256,8 @@ void import_listing_give(struct import_directory *d, const struct flat_page *p);
 void import_listing_next(struct master_import *m);
 /* A span has ended: those that wait for one look again. */
 void import_listing_resume(struct master_import *m);
+/* Is a flat page on its way that begins before the directory? */
+bool import_listing_brings(const struct import_directory *d);
 void import_listing_fail(struct listing *l, int error);
 void import_listing_imported(struct listing *l, const struct master_import_batch *b, int error);
 void import_listing_swept(struct listing *l, int error);
@@ -263,7 +267,7 @@ void import_listing_swept(struct listing *l, int error);
 void import_walk_note(struct listing *l, const struct ufs_entry *e);
 void import_walk_listed(struct listing *l);
 /* A program wants all names of the directory. */
-void import_walk_visit(struct import_directory *d, uint64_t oldest_ns, uint64_t now);
+void import_walk_visit(struct import_directory *d, bool for_job, uint64_t oldest_ns, uint64_t now);
 /* After that visit: the next directories that are worth importing with it, from import_find_at(). Returns their number. */
 #define IMPORT_AHEAD_MAX 64u
 unsigned import_walk_next(const struct import_directory *d, uint64_t oldest_ns,

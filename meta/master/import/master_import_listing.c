@@ -118,6 +118,21 @@ static void release_waits(struct listing *l, bool whole, bool ends)
     }
 }
 
+bool import_listing_brings(const struct import_directory *d)
+{
+    const struct flat_page *p = d->import->buyer ? d->import->buyer->flat : NULL;
+    return p && p->attachment == d->attachment && text_compare(import_prefix_of(d), import_text(&p->after)) > 0 &&
+           import_is_below(import_prefix_of(d), (struct text){(const char *)p->after.p, p->tree_n});
+}
+
+static void end_purchase(const struct listing *l)
+{
+    struct master_import *m = l->of->import;
+    if (m->buyer == l)
+        m->buyer = NULL;
+    import_listing_resume(m);
+}
+
 /* It is over, with the first error it met. */
 static void listing_end(struct listing *l)
 {
@@ -144,6 +159,8 @@ static void listing_end(struct listing *l)
     m->given_count -= l->given;
     if (l->given && !m->stopping)
         loop_timer_start(m->loop, &m->renewals_timer, clock_ns());
+    if (m->buyer == l)
+        end_purchase(l);
     listing_free(l);
     d->listing = NULL;
     if (error < 0)
@@ -312,6 +329,7 @@ static void flat_done(struct ufs_op *op)
     if (l->from_flat)
         import_flat_keep(&l->of->import->flat, take(l->flat));
     l->flat = flat_page_free(l->flat);
+    end_purchase(l);
     if (l->failed || op->result == -ECANCELED)
         return import_listing_fail(l, op->result);
     listing_pump(l);
@@ -391,7 +409,8 @@ static void listing_pump(struct listing *l)
 {
     struct list *e;
     const bool may_ask = !l->guess || l->flat || l->of->account.credit >= l->page_price;
-    if (l->from_flat && !page_of(l) && import_walk_brings(l->of, l->oldest_ns))
+    const bool follows_buyer = !l->guess && import_listing_brings(l->of) && l->of->import->buyer->asking;
+    if (l->from_flat && !page_of(l) && (import_walk_brings(l->of, l->oldest_ns) || follows_buyer))
         return list_push_back(&l->of->import->awaiting, &l->link);
     int r = l->from_flat ? flat_take(l, page_of(l)) : 0;
     if (r == 0 && may_ask && l->more && !l->asking && l->ready_names <= READY_LOW)

@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "meta/master/import/master_import_internal.h"
 #include "meta/meta_staleness.h"
+#include "wire/meta_flags.h"
 
 struct master_import_wait master_import_wait_of(const struct meta_request *q, uint64_t received_ns)
 {
@@ -26,6 +27,7 @@ struct master_import_wait master_import_wait_of(const struct meta_request *q, ui
         .job_names =
             u->sought != SOUGHT_ANY && u->serves_ns ? q->message.head.job_names : 0, /* of a path's last name */
         .in_tree = u->in_tree,
+        .for_job = q->type == MSG_readdir && q->message.head.flags & OP_FRESH,
         .for_time = q->type == MSG_lookup || q->type == MSG_getattr,
     };
 }

@@ -13,6 +13,7 @@
  *
  * A walk begins when a program has listed three subdirectories in order, in a directory that has 16 or more. It has up
  * to 12 requests in flight. Where objects cost a HEAD, it lists only directories of up to 100 names.
+ * If a job's first subdirectory was small, one span takes the place of the second one's listing.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -187,7 +188,7 @@ static struct text advance(const struct import_walk *w, struct walk_place *p)
 static void list_ahead(struct master_import *m, struct import_walk *w, uint64_t oldest_ns)
 {
     const uint32_t each = needs_heads(m, w) ? 1 : max(SPAN_KEYS / max(w->keys_each, 1u), 1u);
-    const uint32_t end = w->at.number + min(max(w->steps, 2 * each), SPANS_MAX * each);
+    const uint32_t end = w->at.number + min(max(w->steps, w->steps < FIRST_STEPS ? each : 2 * each), SPANS_MAX * each);
     while (w->ahead.number + each <= end && child_at(w, w->ahead.offset).n && m->span_count < SPANS_MAX) {
         struct text first = advance(w, &w->ahead), last = first;
         if (import_flat_find(&m->flat, w->attachment, first, max(oldest_ns, import_flat_oldest_ns(m, w->attachment)),
@@ -199,7 +200,7 @@ static void list_ahead(struct master_import *m, struct import_walk *w, uint64_t 
     }
 }
 
-void import_walk_visit(struct import_directory *d, uint64_t oldest_ns, uint64_t now)
+void import_walk_visit(struct import_directory *d, bool for_job, uint64_t oldest_ns, uint64_t now)
 {
     struct import_walk *w = d->prefix.n ? walk_of(d->import, d->attachment, parent_of(import_prefix_of(d))) : NULL;
     if (!w)
@@ -215,7 +216,8 @@ void import_walk_visit(struct import_directory *d, uint64_t oldest_ns, uint64_t 
         w->ahead = p;
     w->at = p;
     advance(w, &w->at);
-    if (w->steps >= FIRST_STEPS && !w->in_flat_tree &&
+    const bool is_early = for_job && w->steps == FIRST_STEPS - 1 && w->has_small_leaf && !needs_heads(d->import, w);
+    if ((w->steps >= FIRST_STEPS || is_early) && !w->in_flat_tree &&
         w->keys_each <= (needs_heads(d->import, w) ? DESCRIBED_KEYS_MAX : CHILD_KEYS_MAX))
         list_ahead(d->import, w, oldest_ns);
 }
@@ -259,8 +261,10 @@ void import_walk_listed(struct listing *l)
     const struct import_directory *d = l->of;
     struct master_import *m = d->import;
     struct import_walk *w = d->prefix.n ? walk_of(m, d->attachment, parent_of(import_prefix_of(d))) : NULL;
-    if (w && w->steps < FIRST_STEPS)
+    if (w && w->steps < FIRST_STEPS && w->ahead.number <= w->at.number) { /* a span knows better */
         w->keys_each = (uint32_t)min(d->account.names, (uint64_t)UINT32_MAX);
+        w->has_small_leaf = !l->child_count && w->keys_each <= SPAN_KEYS / 2;
+    }
     if (l->child_count < CHILDREN_MIN)
         return;
     struct import_walk *oldest = m->walks;
