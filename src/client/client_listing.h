@@ -25,4 +25,8 @@ struct client_listing {
 
 /* Returns 1, or 0 at the end. Errors: those of READDIR. */
 int client_listing_next(struct client_listing *l);
+/* Ask for the first page now, with at most so many entries. The listing may be moved afterwards. */
+void client_listing_begin(struct client_listing *l, uint32_t max);
+/* How many entries have arrived that follow l->entry in its array. */
+uint32_t client_listing_at_hand(const struct client_listing *l);
 void client_listing_fini(struct client_listing *l);

@@ -22,6 +22,7 @@
 #define RATE_MS            3000 /* the rate is an average over about this time */
 #define THREADS_PER_WORKER 32u
 #define LOAD_THREADS       128u /* for each worker: a small file spends its time on the way */
+#define GROUPED_FILES      256u /* for each worker: a group waits for its slowest file */
 #define BATCH_THREADS      2u
 #define MENDS_MAX          3
 
@@ -181,10 +182,12 @@ static int pass_start(struct drive *d, struct job_pass *p)
     const bool frees = p->began.job.kind == JOB_FREE, fresh = frees ? !first : first && !steps->batch;
     if (frees && first && !d->driver->known_only)
         p->next = JOB_PASS_MEND;
+    const bool groups = steps->group && p->began.job.kind == JOB_LOAD && !d->spec->threads && !p->everyone.n;
     const struct job_run_options o = {
         .steps = steps,
         .arg = p,
         .threads = steps->batch ? BATCH_THREADS : p->threads,
+        .grouped_max = groups ? GROUPED_FILES * max(up, 1u) : 0,
         .as = {.caller = &d->caller,
                .fresh_ms = fresh ? d->began_ms : 0,
                .head_flags = fresh                                      ? OP_FRESH
@@ -247,6 +250,7 @@ static int pass_run(struct drive *d)
         .spec = d->spec,
         .impatient = d->driver->impatient,
         .mutex = PTHREAD_MUTEX_INITIALIZER,
+        .layouts_mutex = PTHREAD_MUTEX_INITIALIZER,
         .lane_free = PTHREAD_COND_INITIALIZER,
         .members = now->members,
         .evictions = now->evictions,
@@ -268,6 +272,7 @@ static int pass_run(struct drive *d)
     job_ends_close(&p.ends);
     cluster_map_fini(&p.map);
     buf_fini(&p.uploads);
+    free(p.layouts);
     buf_fini(&p.everyone);
     job_record_fini(&p.began);
     return r;

@@ -5,16 +5,13 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/thread_pool.h"
-#include "client/client_ask.h"
 #include "job/job_pass.h"
 #include "job/job_walk.h"
-#include "wire/catalog.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 
 #define BATCH_PATHS   512
 #define BATCH_THREADS 32u
-#define PAGE_MISSES   32u /* so many requests for layouts cost the leader about as much as a page */
 
 struct batch {
     const struct job_end *from, *to;
@@ -137,42 +134,8 @@ int job_listed_fail(struct job_pass *p, struct job_item *item, int error, const 
     return job_run_add(p->run, item);
 }
 
-/* A page of the leader's catalog saves a request for each of its files. A read-only file's layout never changes, so it needs no lease. */
-struct layouts {
-    uint64_t page;
-    uint32_t misses; /* since the walk has come to this page */
-    struct job_layout files[CATALOG_PAGE_INODES];
-};
-
-/* After an error, each file asks for its own layout. */
-static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
-{
-    struct buf body cleanup(buf_fini) = {0};
-    const struct msg_catalog_page ask = {.head = client_thread_head(), .inode = inode};
-    struct msg_catalog_page_answer a;
-    if (client_ask(cv, MSG_catalog_page, msg_catalog_page_desc(), &ask, 0, &body) < 0 ||
-        msg_catalog_page_answer_decode(body.p, body.n, &a) < 0)
-        return;
-    rec_for_each (catalog_entry, e, &a.entries)
-        if (e.attr.inode / CATALOG_PAGE_INODES == l->page && e.layout_flags & LAYOUT_READ_ONLY)
-            l->files[e.attr.inode % CATALOG_PAGE_INODES] =
-                (struct job_layout){e.attr.size, e.base_version, a.attachment, e.block_shift};
-}
-
-/* A page grows while its directories are listed. So it is fetched again whenever the misses have doubled. */
-static struct job_layout layouts_find(struct layouts *l, struct curvine *cv, uint64_t inode)
-{
-    const struct job_layout *file = &l->files[inode % CATALOG_PAGE_INODES];
-    if (l->page != inode / CATALOG_PAGE_INODES)
-        *l = (struct layouts){.page = inode / CATALOG_PAGE_INODES};
-    if (!file->base_version && ++l->misses >= PAGE_MISSES && !(l->misses & (l->misses - 1)))
-        layouts_fetch(l, cv, inode);
-    return *file;
-}
-
-/* layouts may be NULL. */
 static int add_file(struct job_pass *p, const struct job_listed *l, const char *below, const struct job_entry *e,
-                    struct layouts *layouts)
+                    bool in_read_only_tree)
 {
     const uint8_t kind = p->began.job.kind;
     if (e->type != UFS_FILE || !job_wants_file(p->spec, e->identity.size, e->mtime_ns))
@@ -183,8 +146,7 @@ static int add_file(struct job_pass *p, const struct job_listed *l, const char *
         return -ENOMEM;
     item->is_file = true;
     item->inode = e->inode;
-    if (layouts && kind == JOB_LOAD)
-        item->layout = layouts_find(layouts, p->cv, e->inode);
+    item->in_catalog = in_read_only_tree && kind == JOB_LOAD;
     item->bytes = kind == JOB_FREE || kind == JOB_UNPIN ? 0 : range.end - range.begin; /* those count what was cached */
     return job_run_add(p->run, item);
 }
@@ -192,10 +154,9 @@ static int add_file(struct job_pass *p, const struct job_listed *l, const char *
 static int add_tree(struct job_pass *p, const struct job_listed *l)
 {
     struct job_walk w cleanup(job_walk_fini) = {0};
-    struct layouts layouts = {0};
     int r = job_walk_init(&w, &p->ends.from, p->spec, l->path, l->from.entry.inode, l->after);
     for (int found; r == 0 && (found = job_walk_next(&w)) != 0;)
-        r = found > 0 ? add_file(p, l, w.name, &w.entry, w.is_read_only ? &layouts : NULL)
+        r = found > 0 ? add_file(p, l, w.name, &w.entry, w.is_read_only)
                       : job_listed_fail(p, job_item_new(l->number, ":", l->path, w.name), found, w.why);
     return r;
 }
@@ -205,7 +166,7 @@ static int add_listed(struct job_pass *p, const struct job_listed *l)
     if (l->from.error < 0)
         return job_listed_fail(p, job_item_new(l->number, ":", l->path, ""), l->from.error, l->from.why);
     if (l->from.entry.type != UFS_DIRECTORY)
-        return job_wants_name(p->spec, l->path + strspn(l->path, "/")) ? add_file(p, l, "", &l->from.entry, NULL) : 0;
+        return job_wants_name(p->spec, l->path + strspn(l->path, "/")) ? add_file(p, l, "", &l->from.entry, false) : 0;
     if (p->began.job.flags & JOB_RECURSIVE)
         return add_tree(p, l);
     return job_listed_fail(p, job_item_new(l->number, ":", l->path, ""), -EISDIR,

@@ -5,8 +5,11 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "client/client_questions.h"
 #include "job/job_pass.h"
+#include "wire/catalog.h"
 #include "wire/data_flags.h"
+#include "wire/meta_flags.h"
 #include "attachment/tier.h"
 
 #define BLOCK_MS         300000 /* one attempt at a block */
@@ -15,6 +18,8 @@
 #define STEPS_PER_SECOND 8          /* under a limit a block is fetched in steps */
 #define LARGE_BYTES      (4u << 20) /* fewer of such blocks fill the line, and more would wait past their deadlines */
 #define TRIES            3
+#define PAGE_MISSES      32u /* so many requests for layouts cost the leader about as much as a page */
+#define PAGES_KEPT       8u
 
 /* The bytes [begin, end) of a block. */
 struct part {
@@ -22,6 +27,8 @@ struct part {
     uint32_t begin, end;
     uint64_t worker; /* that is to have it; 0: its owner, or a replica */
     bool counts;     /* its bytes are the file's */
+    int error;       /* of an attempt in a group, which began at asked_ms; 0: none counts */
+    uint64_t asked_ms;
 };
 
 static uint32_t workers_of(const struct job_pass *p)
@@ -65,8 +72,60 @@ static int ask_holder(struct job_pass *p, const struct part *part, struct job_ca
 
 /* ---- the parts of a file ---------------------------------------------------------------------------------------------------------- */
 
+/* A page of the leader's catalog saves a request for each of its files. A read-only file's layout never changes, so it needs no lease. */
+struct layouts {
+    uint64_t page;
+    uint32_t uses, misses;
+    struct job_layout {
+        uint64_t size, base_version; /* the second is 0 if the layout is not known */
+        uint32_t attachment;
+        uint8_t block_shift;
+    } files[CATALOG_PAGE_INODES];
+};
+
+/* After an error, each file asks for its own layout. */
+static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    const struct msg_catalog_page ask = {.head = client_thread_head(), .inode = inode};
+    struct msg_catalog_page_answer a;
+    if (client_ask(cv, MSG_catalog_page, msg_catalog_page_desc(), &ask, 0, &body) < 0 ||
+        msg_catalog_page_answer_decode(body.p, body.n, &a) < 0)
+        return;
+    rec_for_each (catalog_entry, e, &a.entries)
+        if (e.attr.inode / CATALOG_PAGE_INODES == l->page && e.layout_flags & LAYOUT_READ_ONLY)
+            l->files[e.attr.inode % CATALOG_PAGE_INODES] =
+                (struct job_layout){e.attr.size, e.base_version, a.attachment, e.block_shift};
+}
+
+/* A page grows while its directories are listed. So it is fetched again whenever the misses have doubled. After a page that was used
+ * well, the next one is fetched at once. */
+static struct job_layout layouts_find(struct layouts *all, struct curvine *cv, uint64_t inode)
+{
+    const uint64_t page = inode / CATALOG_PAGE_INODES;
+    struct layouts *l = &all[page % PAGES_KEPT];
+    const struct layouts *before = &all[(page - 1) % PAGES_KEPT];
+    const struct job_layout *file = &l->files[inode % CATALOG_PAGE_INODES];
+    if (l->page != page)
+        *l = (struct layouts){.page = page};
+    const bool follows = !l->uses++ && before->page + 1 == page && before->uses > 2 * PAGE_MISSES;
+    if (follows || (!file->base_version && ++l->misses >= PAGE_MISSES && !(l->misses & (l->misses - 1))))
+        layouts_fetch(l, cv, inode);
+    return *file;
+}
+
+static struct job_layout layout_of(struct job_pass *p, const struct job_item *item)
+{
+    struct job_layout found = {0};
+    pthread_mutex_lock(&p->layouts_mutex);
+    if (item->in_catalog && (p->layouts = p->layouts ?: calloc(PAGES_KEPT, sizeof(*p->layouts))))
+        found = layouts_find(p->layouts, p->cv, item->inode);
+    pthread_mutex_unlock(&p->layouts_mutex);
+    return found;
+}
+
 struct cutting {
-    const struct job_pass *pass;
+    struct job_pass *pass;
     struct buf parts;
     uint64_t bytes;
 };
@@ -90,7 +149,7 @@ static int add_part(const struct block_place *place, void *arg)
 static int add_parts(struct cutting *c, const struct job_item *item)
 {
     static const struct cluster_map no_map; /* each part finds its owner when its turn comes */
-    const struct job_layout *l = &item->layout;
+    const struct job_layout known = layout_of(c->pass, item), *l = &known;
     if (!l->base_version)
         return cluster_each_block(c->pass->cv, &no_map, item->inode, add_part, c);
     const struct rec_layout layout = {.base_version = l->base_version,
@@ -163,11 +222,11 @@ static int fill_in_lane(struct job_pass *p, const struct part *part, struct job_
 static int fill_patiently(struct job_pass *p, const struct part *part, const struct msg_block_fill *m,
                           uint64_t *fetched)
 {
-    uint64_t moved_ms = clock_ms();
-    for (unsigned failures = 0;;) {
+    uint64_t moved_ms = part->error ? part->asked_ms : clock_ms();
+    for (unsigned failures = 0, attempt = 0;; attempt++) {
         struct msg_block_fill_answer a = {0};
         struct job_call c cleanup(job_call_fini) = {MSG_block_fill, m, &a};
-        const int r = fill_in_lane(p, part, &c);
+        const int r = !attempt && part->error ? part->error : fill_in_lane(p, part, &c);
         *fetched += part->worker ? a.missed : a.filled; /* many wait for one fetch */
         moved_ms = r == -CV_STORE_WORKS ? clock_ms() : moved_ms;
         if (r == -CV_STORE_WORKS || (is_passing(r) && ++failures < TRIES))
@@ -177,15 +236,20 @@ static int fill_patiently(struct job_pass *p, const struct part *part, const str
     }
 }
 
-static int fill(struct job_pass *p, struct job_item *item, const struct part *part, uint32_t begin, uint32_t end)
+static struct msg_block_fill request_of(const struct job_pass *p, const struct part *part, uint32_t begin, uint32_t end)
 {
     const uint32_t tiers = p->began.job.flags >> JOB_TIERS_SHIFT & TIER_SET_ALL;
-    const struct msg_block_fill m = {.block = part->place.block,
-                                     .first = begin / CHUNK,
-                                     .count = chunks_of(begin, end),
-                                     .flags = BLOCK_LOAD | BLOCK_PATIENT |
-                                              (p->began.job.kind == JOB_PIN ? BLOCK_PIN : 0) |
-                                              (part->worker ? BLOCK_HOST_COPY : 0) | tiers << BLOCK_TIERS_SHIFT};
+    return (struct msg_block_fill){.block = part->place.block,
+                                   .first = begin / CHUNK,
+                                   .count = chunks_of(begin, end),
+                                   .flags = BLOCK_LOAD | BLOCK_PATIENT |
+                                            (p->began.job.kind == JOB_PIN ? BLOCK_PIN : 0) |
+                                            (part->worker ? BLOCK_HOST_COPY : 0) | tiers << BLOCK_TIERS_SHIFT};
+}
+
+static int fill(struct job_pass *p, struct job_item *item, const struct part *part, uint32_t begin, uint32_t end)
+{
+    const struct msg_block_fill m = request_of(p, part, begin, end);
     const uint64_t cost = job_run_limit(p->run) ? min(m.count * CHUNK, m.block.base_length - m.first * CHUNK) : 0;
     uint64_t fetched = 0;
     int r = cost ? job_run_pace(p->run, cost, UINT32_MAX) : 0;
@@ -208,6 +272,47 @@ static int load_part(void *pass, struct job_item *item, uint32_t number)
                        step_end = (at / CHUNK + limit / STEPS_PER_SECOND / CHUNK + 1) * CHUNK;
         end = limit && step_end < part->end ? (uint32_t)step_end : part->end;
         r = fill(p, item, part, at, end);
+    }
+    return r;
+}
+
+/* After an error the item keeps its part. A lost or a full worker is then asked again without counting this attempt. */
+static void take_answer(struct job_pass *p, struct job_item *item, const struct client_question *q)
+{
+    struct part *part = item->data;
+    struct msg_block_fill_answer a = {0};
+    int r = q->result;
+    if (r == 0 || r == -CV_STORE_WORKS)
+        r = msg_block_fill_answer_decode(q->answer.p, q->answer.n, &a) ?: r;
+    job_run_count(p->run, item, &(struct rec_job_tally){.moved_bytes = a.filled});
+    part->error = job_workers_is_loss(r) || r == -CV_NO_SPACE ? 0 : r;
+    item->parts = r < 0;
+}
+
+/* A thread for each small file would cost more than its fetch. So one thread makes the first attempt at many. */
+static int load_group(void *pass, struct job_item **items, unsigned n)
+{
+    struct job_pass *p = pass;
+    struct job_item *asked[JOB_GROUP_MAX];
+    struct msg_block_fill requests[JOB_GROUP_MAX];
+    struct client_question questions[JOB_GROUP_MAX];
+    unsigned count = 0;
+    for (unsigned i = 0; i < n; i++) {
+        if (*client_thread.give_up)
+            return -ECANCELED;
+        struct part *part = cut_file(p, items[i]) == 0 && items[i]->parts == 1 ? items[i]->data : NULL;
+        if (!part || part->place.written || part->place.block.file_bytes > JOB_SMALL_BYTES)
+            continue;
+        part->asked_ms = clock_ms();
+        asked[count] = items[i];
+        requests[count] = request_of(p, part, part->begin, part->end);
+        questions[count] = (struct client_question){job_workers_owner(p, items[i]->inode, 0), &requests[count]};
+        count += questions[count].worker != 0;
+    }
+    const int r = count ? client_ask_workers(p->cv, MSG_block_fill, questions, count, BLOCK_MS) : 0;
+    for (unsigned i = 0; r == 0 && i < count; i++) {
+        take_answer(p, asked[i], &questions[i]);
+        buf_fini(&questions[i].answer);
     }
     return r;
 }
@@ -263,7 +368,8 @@ static int load_walk(void *pass)
     return 0;
 }
 
-const struct job_steps job_load_steps = {.walk = load_walk, .begin = load_begin, .part = load_part};
+const struct job_steps job_load_steps = {
+    .walk = load_walk, .begin = load_begin, .part = load_part, .group = load_group};
 
 /* ---- verify --------------------------------------------------------------------------------------------------------------------------- */
 

@@ -41,6 +41,9 @@ struct job_pass {
     bool of_team;                /* its key is for a subtree */
     uint64_t members, evictions; /* job_workers_look() at the first start of the pass; 0: not known yet */
 
+    pthread_mutex_t layouts_mutex; /* guards the next, also while a page is fetched */
+    struct layouts *layouts;
+
     /* Copy. */
     struct job_ends ends; /* the walker opens them before it adds an item */
     struct buf uploads;   /* a list of job_upload */
@@ -81,6 +84,11 @@ int job_listed_walk(void *pass);
 /* --- job_workers.c -------------------------------------------------------------------------------------------------------------- */
 
 int job_workers_refresh(struct job_pass *p);
+
+/* The first owner of the block that is up, or 0. */
+uint64_t job_workers_owner(struct job_pass *p, uint64_t inode, uint32_t index);
+/* Does this error say that the worker is away? */
+bool job_workers_is_loss(int error);
 
 struct job_call {
     uint16_t type;

@@ -26,6 +26,7 @@ struct job_run {
     bool called;                       /* work is queued */
     struct list window, fresh, parted; /* all items; those that have not begun; those with parts left to take */
     uint64_t window_count;
+    unsigned grouped; /* items in group() */
     struct rate rate;
     struct job_run_view view;
     struct buf notes;
@@ -163,9 +164,16 @@ static void item_end(struct job_run *run, struct job_item *item)
 
 static void work(struct thread_task *task);
 
+static bool next_joins_group(const struct job_run *run)
+{
+    return run->o.grouped_max && !run->limit && !list_empty(&run->fresh) &&
+           list_entry(run->fresh.next, struct job_item, queue)->bytes <= JOB_SMALL_BYTES;
+}
+
 static bool has_work(const struct job_run *run)
 {
-    return !list_empty(&run->fresh) || !list_empty(&run->parted);
+    const bool waits = next_joins_group(run) && run->grouped >= run->o.grouped_max;
+    return (!list_empty(&run->fresh) && !waits) || !list_empty(&run->parted);
 }
 
 /* Threads start when there is work for them, so that a job of one file costs one. */
@@ -200,14 +208,20 @@ static void work_on_fresh(struct job_run *run)
     assert(!list_empty(&run->fresh) && list_empty(&run->parted));
     const struct job_steps *steps = run->o.steps;
     struct job_item *items[JOB_BATCH_MAX];
+    const bool is_group = next_joins_group(run);
     unsigned n = 0;
     do
         items[n++] = list_entry(list_pop_front(&run->fresh), struct job_item, queue);
-    while (steps->batch && n < JOB_BATCH_MAX && !list_empty(&run->fresh));
+    while (is_group ? n < JOB_GROUP_MAX && next_joins_group(run)
+                    : steps->batch && n < JOB_BATCH_MAX && !list_empty(&run->fresh));
+    run->grouped += is_group ? n : 0;
     call_thread(run);
     pthread_mutex_unlock(&run->mutex);
-    int r = steps->batch ? steps->batch(run->o.arg, items, n) : steps->begin(run->o.arg, items[0]);
+    int r = is_group       ? steps->group(run->o.arg, items, n)
+            : steps->batch ? steps->batch(run->o.arg, items, n)
+                           : steps->begin(run->o.arg, items[0]);
     pthread_mutex_lock(&run->mutex);
+    run->grouped -= is_group ? n : 0;
     for (unsigned i = 0; i < n; i++) {
         items[i]->error = items[i]->error ? items[i]->error : r;
         if (items[i]->parts && !items[i]->error)

@@ -17,23 +17,16 @@
 
 struct job_run;
 
-/* Of a file that is exactly its object. base_version 0: it is not known. */
-struct job_layout {
-    uint64_t size, base_version;
-    uint32_t attachment;
-    uint8_t block_shift;
-};
-
 struct job_item {
     uint32_t path_number; /* in the job's list */
     const char *listed;   /* the end of path from the listed path on */
     const char *below;    /* the end of path that lies below the listed path; "": it is the listed path */
     uint64_t inode;
-    struct job_layout layout;
-    bool is_file;   /* it counts in the total of files */
-    uint64_t bytes; /* its share of the total; after job_run_add() only job_run_resize() changes it */
-    uint32_t parts; /* set by begin() */
-    void *data;     /* the kind's; freed with free() */
+    bool in_catalog; /* a page of the leader's catalog may have its layout */
+    bool is_file;    /* it counts in the total of files */
+    uint64_t bytes;  /* its share of the total; after job_run_add() only job_run_resize() changes it */
+    uint32_t parts;  /* set by begin() */
+    void *data;      /* the kind's; freed with free() */
 
     /* The run's. */
     struct list link, queue;
@@ -51,13 +44,17 @@ struct job_steps {
     int (*begin)(void *arg, struct job_item *item);
     int (*part)(void *arg, struct job_item *item, uint32_t number); /* the parts of an item run at the same time */
     int (*batch)(void *arg, struct job_item **items, unsigned n); /* instead of begin(): up to JOB_BATCH_MAX at once */
+    int (*group)(void *arg, struct job_item **items, unsigned n); /* the same for small items, if there is no limit */
 };
-#define JOB_BATCH_MAX 1000
+#define JOB_BATCH_MAX   1000
+#define JOB_GROUP_MAX   32u
+#define JOB_SMALL_BYTES (128u << 10)
 
 struct job_run_options {
     const struct job_steps *steps;
     void *arg;
     unsigned threads;
+    unsigned grouped_max;       /* no group begins while so many items are in group(); 0: it is not used */
     struct client_thread as;    /* of all threads; give_up is the run's */
     const struct rec_job *from; /* cursor, settled tally, limit, and how many notes are stored */
     void (*failed)(void *failed_arg, const struct rec_job_note *note); /* at once, on any thread; may be NULL */

@@ -41,6 +41,9 @@ static int take_entry(const struct tree_entry *e, void *arg)
 
 static int namespace_start(struct job_walk *w, uint64_t inode)
 {
+    bool excludes = false;
+    rec_for_each (job_pattern, p, &w->spec->patterns)
+        excludes |= p.exclude;
     const struct tree_walk how = {
         .cv = w->end->cv,
         .order = TREE_BY_PATH,
@@ -49,6 +52,7 @@ static int namespace_start(struct job_walk *w, uint64_t inode)
         .arg = w,
         .top = &(struct curvine_attr){.inode = inode, .mode = S_IFDIR},
         .page_max = (uint32_t)bound(job_page),
+        .lists_ahead = !excludes && client_thread.fresh_ms && w->spec->threads != 1,
     };
     return tree_walker_start(&w->tree, &how, "/");
 }

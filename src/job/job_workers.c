@@ -70,6 +70,11 @@ static int bear_loss(struct job_pass *p, uint64_t worker, uint64_t *since_ms)
     return job_run_wait(p->run, AGAIN_MS) ? -ECANCELED : 0;
 }
 
+bool job_workers_is_loss(int error)
+{
+    return error == -CV_UNREACHABLE || error == -CV_CLOSED || error == -CV_STOPPING || error == -CV_NO_WORKER;
+}
+
 int job_workers_ask(struct job_pass *p, uint64_t worker, struct job_call *c)
 {
     for (uint64_t since_ms = 0;;) {
@@ -83,7 +88,7 @@ int job_workers_ask(struct job_pass *p, uint64_t worker, struct job_call *c)
                                   &c->body);
         if (r == -CV_STORE_WORKS)
             return wire_decode(message_desc(c->type | ANSWER_BIT), c->body.p, c->body.n, c->answer) ?: r;
-        if (r != -CV_UNREACHABLE && r != -CV_CLOSED && r != -CV_STOPPING && r != -CV_NO_WORKER)
+        if (!job_workers_is_loss(r))
             return r ? r : wire_decode(message_desc(c->type | ANSWER_BIT), c->body.p, c->body.n, c->answer);
         r = bear_loss(p, worker, &since_ms);
         if (r < 0)
@@ -91,7 +96,7 @@ int job_workers_ask(struct job_pass *p, uint64_t worker, struct job_call *c)
     }
 }
 
-static uint64_t owner_of(struct job_pass *p, uint64_t inode, uint32_t index)
+uint64_t job_workers_owner(struct job_pass *p, uint64_t inode, uint32_t index)
 {
     uint64_t order[OWNERS_MAX], owner = 0;
     lock_map(p);
@@ -105,7 +110,7 @@ static uint64_t owner_of(struct job_pass *p, uint64_t inode, uint32_t index)
 int job_workers_ask_owner(struct job_pass *p, uint64_t inode, uint32_t index, uint64_t *worker, struct job_call *c)
 {
     for (uint64_t since_ms = 0;; *worker = 0) {
-        *worker = *worker ? *worker : owner_of(p, inode, index);
+        *worker = *worker ? *worker : job_workers_owner(p, inode, index);
         int r = *worker ? job_workers_ask(p, *worker, c) : bear_loss(p, 0, &since_ms);
         if (*worker ? r != -CV_NO_WORKER : r < 0)
             return r;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A question of cv to one worker. It is repeated while the worker restarts. */
+/* Questions of cv to workers. Each is repeated while its worker restarts. */
 #include <assert.h>
 
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/api/client_api.h"
-#include "client/client_ask.h"
+#include "client/client_questions.h"
 #include "client/client_read_answer.h"
 #include "client/content/client_content.h"
 
@@ -13,7 +13,7 @@
 
 struct ask {
     struct rpc_call rpc;
-    struct loop_job job;
+    struct asks *all;
     struct loop_timer timer;
     struct curvine *cv;
     uint64_t worker, deadline_ns, lost_since_ns;
@@ -24,13 +24,21 @@ struct ask {
     struct buf *answer;
     int result;
     bool cancelled;
+};
+
+/* What one thread waits for. */
+struct asks {
+    struct loop_job job;
+    struct ask *each;
+    unsigned count, open;
     sem_t ended;
 };
 
 static void ask_end(struct ask *a, int result)
 {
     a->result = result;
-    sem_post(&a->ended); /* a is gone */
+    if (--a->all->open == 0)
+        sem_post(&a->all->ended); /* a is gone */
 }
 
 static int take_read(struct ask *a, const struct rpc_frame *f)
@@ -96,39 +104,75 @@ static void on_ask_timer(struct loop_timer *timer)
     ask_go(container_of(timer, struct ask, timer));
 }
 
+/* `all` is gone as soon as its last question ends. */
 static void on_ask_job(struct loop_job *job)
 {
-    struct ask *a = container_of(job, struct ask, job);
-    if (!client_worker_find(a->cv, a->worker)) /* perhaps a new one */
-        a->cv->content->map_stale = true;
-    ask_go(a);
+    const struct asks *all = container_of(job, struct asks, job);
+    for (struct ask *a = all->each, *end = a + all->count; a < end; a++) {
+        if (!client_worker_find(a->cv, a->worker)) /* perhaps a new one */
+            a->cv->content->map_stale = true;
+        ask_go(a);
+    }
 }
 
 static int ask_cancel(void *arg)
 {
-    struct ask *a = arg;
-    a->cancelled = true;
-    if (rpc_call_busy(&a->rpc))
-        rpc_client_cancel(&a->rpc);
+    const struct asks *all = arg;
+    for (struct ask *a = all->each; a < all->each + all->count; a++) {
+        a->cancelled = true;
+        if (rpc_call_busy(&a->rpc))
+            rpc_client_cancel(&a->rpc);
+    }
     return 0;
+}
+
+static void ask_all(struct curvine *cv, struct ask *each, unsigned count, uint32_t timeout_ms)
+{
+    struct asks all = {{.run = on_ask_job}, each, count, count};
+    assert(count && !loop_is_here(cv->loop));
+    for (struct ask *a = each; a < each + count; a++) {
+        a->all = &all;
+        a->cv = cv;
+        a->deadline_ns = clock_ns() + (timeout_ms ? timeout_ms : cv->options.timeout_ms) * NS_PER_MS;
+        loop_timer_init(&a->timer, on_ask_timer);
+    }
+    sem_init(&all.ended, 0, 0);
+    loop_post(cv->loop, &all.job);
+    client_thread_wait(cv->loop, &all.ended, ask_cancel, &all);
+    sem_destroy(&all.ended);
+    for (unsigned i = 0; i < count; i++)
+        each[i].all = NULL;
 }
 
 int client_ask_worker(struct curvine *cv, uint64_t worker, uint16_t type, const struct wire_desc *desc,
                       const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms, struct buf *answer)
 {
-    struct ask a = {.cv = cv, .worker = worker, .type = type, .data = data, .data_n = data_n, .answer = answer};
+    struct ask a = {.worker = worker, .type = type, .data = data, .data_n = data_n, .answer = answer};
     int r = desc ? wire_encode(desc, record, &a.body) : 0;
     if (r < 0)
         return r;
-    assert(!loop_is_here(cv->loop));
-    a.deadline_ns = clock_ns() + (timeout_ms ? timeout_ms : cv->options.timeout_ms) * NS_PER_MS;
     a.rpc.answer_bytes = type == MSG_block_read ? ((const struct msg_block_read *)record)->length : 0;
-    a.job.run = on_ask_job;
-    loop_timer_init(&a.timer, on_ask_timer);
-    sem_init(&a.ended, 0, 0);
-    loop_post(cv->loop, &a.job);
-    client_thread_wait(cv->loop, &a.ended, ask_cancel, &a);
-    sem_destroy(&a.ended);
+    ask_all(cv, &a, 1, timeout_ms);
     buf_fini(&a.body);
     return a.result;
+}
+
+int client_ask_workers(struct curvine *cv, uint16_t type, struct client_question *questions, unsigned count,
+                       uint32_t timeout_ms)
+{
+    struct ask *each cleanup(freep) = calloc(count, sizeof(*each));
+    if (!each)
+        return -ENOMEM;
+    int r = 0;
+    for (unsigned i = 0; r == 0 && i < count; i++) {
+        each[i] = (struct ask){.worker = questions[i].worker, .type = type, .answer = &questions[i].answer};
+        r = wire_encode(message_desc(type), questions[i].record, &each[i].body);
+    }
+    if (r == 0)
+        ask_all(cv, each, count, timeout_ms);
+    for (unsigned i = 0; i < count; i++) {
+        questions[i].result = each[i].result;
+        buf_fini(&each[i].body);
+    }
+    return r;
 }

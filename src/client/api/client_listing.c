@@ -17,7 +17,7 @@ struct listing_pages {
     char after[CLIENT_NAME_SIZE]; /* the name after which coming begins */
 };
 
-static void ask(struct client_listing *l, struct curvine_text after)
+static void ask(struct client_listing *l, struct curvine_text after, uint32_t max)
 {
     struct listing_pages *p = l->pages;
     uint32_t n = min(after.n, (uint32_t)sizeof(p->after));
@@ -26,7 +26,7 @@ static void ask(struct client_listing *l, struct curvine_text after)
                                          .caller = l->caller,
                                          .inode = l->inode,
                                          .name = {p->after, n},
-                                         .max = l->page_max,
+                                         .max = max,
                                          .flags = CURVINE_LIST_ATTRS | l->flags};
     p->asked = true;
     client_run_start(l->cv, &p->coming, &p->waiter);
@@ -49,7 +49,7 @@ static int turn_page(struct client_listing *l)
 {
     struct listing_pages *p = l->pages;
     if (!p->asked)
-        ask(l, (struct curvine_text){l->name, (uint32_t)strlen(l->name)});
+        ask(l, (struct curvine_text){l->name, (uint32_t)strlen(l->name)}, l->page_max);
     int r = client_run_wait(&p->coming, &p->waiter);
     p->asked = false;
     if (r < 0) {
@@ -60,8 +60,20 @@ static int turn_page(struct client_listing *l)
     p->current = p->coming;
     p->taken = 0;
     if (!l->page_max && !p->current.end && p->current.entry_count)
-        ask(l, p->current.entries[p->current.entry_count - 1].name);
+        ask(l, p->current.entries[p->current.entry_count - 1].name, 0);
     return 0;
+}
+
+void client_listing_begin(struct client_listing *l, uint32_t max)
+{
+    assert(!l->pages && !*l->name);
+    if ((l->pages = calloc(1, sizeof(*l->pages))))
+        ask(l, (struct curvine_text){"", 0}, min(max, l->page_max ?: max));
+}
+
+uint32_t client_listing_at_hand(const struct client_listing *l)
+{
+    return l->pages->current.entry_count - l->pages->taken;
 }
 
 int client_listing_next(struct client_listing *l)

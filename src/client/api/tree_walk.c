@@ -9,6 +9,10 @@
 #include "base/cleanup.h"
 #include "client/client_listing.h"
 
+#define SMALL_NAMES 16u /* a directory with fewer files and no subdirectory costs mostly its round trip */
+#define AHEAD_MIN   8u  /* such directories in a row, before as many more are listed together */
+#define AHEAD_MAX   32u
+
 /*
  * The master sorts the directory "a" before the file "a.txt", but the path "a/x" comes after it. So TREE_BY_PATH holds a directory back
  * until the next name is greater than its own with a '/'. Each held name is a prefix of those held after it, so they form a stack.
@@ -28,6 +32,9 @@ struct tree_level {
     bool ended;                        /* the listing has no more */
     struct buf held;                   /* struct held_directory */
     char held_name[CLIENT_NAME_SIZE];
+    uint64_t weight;                      /* its names so far; a subdirectory counts as SMALL_NAMES */
+    uint32_t small_in_a_row, ahead_count; /* of its subdirectories */
+    struct client_listing *ahead;         /* that have begun before their visit */
 };
 
 /* The path is its first n bytes, and the name. */
@@ -54,6 +61,37 @@ static int tell(const struct tree_walker *w, struct tree_entry e)
     return w->how.each(&e, w->how.arg);
 }
 
+static struct client_listing listing_of(const struct tree_walk *how, uint64_t inode)
+{
+    return (struct client_listing){.cv = how->cv, .caller = how->caller, .inode = inode, .page_max = how->page_max};
+}
+
+/* The leader sees a walk only if the listings come in order. */
+static void list_ahead(const struct tree_walk *how, struct tree_level *l, uint64_t first)
+{
+    if (!(l->ahead = l->ahead ?: calloc(AHEAD_MAX, sizeof(*l->ahead))))
+        return;
+    l->ahead[l->ahead_count++] = listing_of(how, first);
+    for (uint32_t i = 0; i <= client_listing_at_hand(&l->listing) && i + 1 < l->small_in_a_row; i++)
+        if (S_ISDIR(l->next[i].attr.mode))
+            l->ahead[l->ahead_count++] = listing_of(how, l->next[i].attr.inode);
+    for (uint32_t i = 0; i < l->ahead_count; i++)
+        client_listing_begin(&l->ahead[i], 4 * SMALL_NAMES);
+}
+
+static struct client_listing take_listing(const struct tree_walk *how, struct tree_level *up, uint64_t inode)
+{
+    if (up && how->lists_ahead && up->next && !up->ahead_count && up->small_in_a_row >= AHEAD_MIN)
+        list_ahead(how, up, inode);
+    for (uint32_t i = 0; up && i < up->ahead_count; i++)
+        if (up->ahead[i].inode == inode) {
+            const struct client_listing found = up->ahead[i];
+            up->ahead[i] = up->ahead[--up->ahead_count];
+            return found;
+        }
+    return listing_of(how, inode);
+}
+
 static int visit(struct tree_walker *w, struct tree_entry e)
 {
     const struct tree_walk *how = &w->how;
@@ -68,7 +106,7 @@ static int visit(struct tree_walker *w, struct tree_entry e)
         .up = w->level,
         .self = e,
         .path_n = w->path.n,
-        .listing = {.cv = how->cv, .caller = how->caller, .inode = e.attr.inode, .page_max = how->page_max},
+        .listing = take_listing(how, w->level, e.attr.inode),
     };
     w->level = l;
     return 0;
@@ -76,7 +114,8 @@ static int visit(struct tree_walker *w, struct tree_entry e)
 
 static int visit_name(struct tree_walker *w, struct curvine_text name, const struct curvine_attr *attr)
 {
-    const struct tree_level *l = w->level;
+    struct tree_level *l = w->level;
+    l->weight += S_ISDIR(attr->mode) ? SMALL_NAMES : 1;
     const struct tree_entry e = {.depth = l->self.depth + 1, .parent = l->self.attr.inode, .name = name, .attr = *attr};
     int r = set_path(w, l->path_n, name);
     return r < 0 ? r : visit(w, e);
@@ -106,6 +145,11 @@ void tree_walker_leave(struct tree_walker *w)
     struct tree_level *l = w->level;
     cut_path(w, l->path_n);
     w->level = l->up;
+    if (l->up)
+        l->up->small_in_a_row = l->ended && l->weight < SMALL_NAMES ? min(l->up->small_in_a_row + 1, AHEAD_MAX) : 0;
+    while (l->ahead_count)
+        client_listing_fini(&l->ahead[--l->ahead_count]);
+    free(l->ahead);
     client_listing_fini(&l->listing);
     buf_fini(&l->held);
     free(l);

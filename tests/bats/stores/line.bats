@@ -52,6 +52,29 @@ load ../distant
     at_most 0 GET
 }
 
+@test "a load lists small directories together, but none that it excludes" {
+    far_start --ms 30
+    objects set 60 1 >keys
+    attach --param prefetch=no
+    c load -r :/s/set
+    [ "$(requests GET)" = 60 ]
+    at_most 62 LIST
+    awk '$1 == "LIST" && $2 >= 8 { found = 1 } END { exit !found }' far.log
+    count_anew
+    c load -r :/s/set --exclude 'd0[2-5]?/'
+    at_most 22 LIST
+}
+
+# bats test_tags=long
+@test "directories that a load lists together share one flat page" {
+    far_start --ms 30
+    long=$(printf '%0240d' 0)
+    objects "$long/$long/$long/$long" 2600 1 >keys # the leader keeps only the first 1,100 of such names for a walk
+    attach
+    c load -r :/s --include nothing
+    at_most 16 LIST
+}
+
 @test "many streams at once read ahead in larger ranges" {
     has_filled_mib() { (($(worker_count fill_bytes) >= $1 << 20)); }
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"

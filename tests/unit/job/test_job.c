@@ -101,6 +101,36 @@ static int fake_part(void *arg, struct job_item *item, uint32_t number)
     return 0;
 }
 
+static _Atomic unsigned in_groups, groups;
+
+/* It lets the walker finish first. Every seventh file is left to its parts. */
+static int fake_group(void *arg, struct job_item **items, unsigned n)
+{
+    struct fake *f = arg;
+    struct job_run_view v;
+    groups++;
+    ck_assert_uint_le(in_groups += n, JOB_GROUP_MAX);
+    until_within(100, (job_run_view(f->run, &v, NULL), v.counted));
+    for (unsigned i = 0; i < n; i++)
+        items[i]->parts = items[i]->path_number % FAILS_EVERY ? 0 : PARTS;
+    in_groups -= n;
+    return 0;
+}
+
+TEST(job_run_begins_small_files_in_groups_and_fails_them_one_by_one)
+{
+    static const struct job_steps steps = {fake_walk, NULL, fake_part, .group = fake_group};
+    struct fake f = {.parts_until_stop = FILES};
+    struct job_run_view v;
+    ck_ok(job_run_start(&(struct job_run_options){&steps, &f, .threads = 8, .grouped_max = 1, .from = &f.job}, &f.run));
+    ck_assert(job_run_wait(f.run, UINT32_MAX));
+    job_run_view(f.run, &v, NULL);
+    job_run_free(f.run);
+    ck_assert_uint_le(groups, FILES / JOB_GROUP_MAX + 2);
+    ck_assert_uint_eq(v.now.failed, FILES / FAILS_EVERY);
+    ck_assert_uint_eq(v.now.bytes, (FILES - v.now.failed) * PARTS * PART_BYTES);
+}
+
 TEST(job_run_counts_each_file_once_however_often_it_is_stopped)
 {
     static const struct job_steps steps = {fake_walk, fake_begin, fake_part};
