@@ -10,9 +10,8 @@
  *
  * For tests/bench/figures-distant, PORT is that of an S3 server, and floor_bucket.h describes the work:
  *
- *     cv-floor cache PORT FILES BYTES DIR    the same mount, which answers from a mapping of the fetched objects
+ *     cv-floor cache PORT FILES BYTES DIR    the same mount, which answers from a mapping of the fetched objects, and uploads f0
  *     cv-floor load PORT FILES BYTES
- *     cv-floor save PORT 1 BYTES
  */
 #include <arpa/inet.h>
 #include <err.h>
@@ -140,26 +139,40 @@ static int answer(int peer, const struct fuse_in_header *head, void **out)
 {
     const void *arg = head + 1;
     const struct fuse_init_in *init = arg;
+    const struct fuse_open_in *open_in = arg;
+    const struct fuse_write_in *write_in = arg;
+    const struct fuse_release_in *release_in = arg;
     const uint64_t child = head->opcode == FUSE_LOOKUP ? inode_of(arg) : 0;
     switch (head->opcode) {
     case FUSE_INIT:
         return PUT(fuse_init_out, FUSE_KERNEL_VERSION, FUSE_KERNEL_MINOR_VERSION, init->max_readahead,
                    init->flags & (FUSE_ASYNC_READ | FUSE_PARALLEL_DIROPS | FUSE_MAX_PAGES), .max_background = 64,
-                   .congestion_threshold = 48, .max_write = PAGE, .max_pages = IO_BYTES / PAGE);
+                   .congestion_threshold = 48, .max_write = IO_BYTES, .max_pages = IO_BYTES / PAGE);
     case FUSE_LOOKUP:
         return child ? PUT(fuse_entry_out, .nodeid = child, .entry_valid = 1, .attr_valid = 1, .attr = attr_of(child))
                      : -ENOENT;
+    case FUSE_SETATTR:
     case FUSE_GETATTR: return PUT(fuse_attr_out, .attr_valid = 1, .attr = attr_of(head->nodeid));
-    case FUSE_OPEN: return PUT(fuse_open_out, .open_flags = CVFS_FOPEN_KEEP_CACHE | CVFS_FOPEN_NOFLUSH);
+    case FUSE_OPEN:
+        return PUT(fuse_open_out,
+                   .open_flags = (open_in->flags & O_ACCMODE ? CVFS_FOPEN_DIRECT_IO : CVFS_FOPEN_KEEP_CACHE) |
+                                 CVFS_FOPEN_NOFLUSH);
     case FUSE_READ: return fetch(peer, head->nodeid, arg, out);
-    case FUSE_RELEASE: return 0;
+    case FUSE_WRITE:
+        floor_bucket_write(write_in->offset, write_in + 1, write_in->size);
+        return PUT(fuse_write_out, write_in->size);
+    case FUSE_FSYNC: floor_bucket_sync(); return 0;
+    case FUSE_RELEASE:
+        if (release_in->flags & O_ACCMODE)
+            floor_bucket_complete();
+        return 0;
     default: return -ENOSYS;
     }
 }
 
 static void *serve_kernel(void *arg)
 {
-    static _Thread_local _Alignas(uint64_t) char request[16 * PAGE], data[IO_BYTES];
+    _Alignas(uint64_t) char request[IO_BYTES + PAGE], data[IO_BYTES];
     const struct fuse_in_header *head = (const void *)request;
     for (;;) {
         const ssize_t got = read(fuse_fd, request, sizeof(request));
@@ -187,7 +200,8 @@ static _Noreturn void mount_at(const char *directory)
     }
     fuse_fd = open("/dev/fuse", O_RDWR | O_CLOEXEC);
     snprintf(options, sizeof(options), "fd=%d,rootmode=40000,user_id=0,group_id=0,default_permissions", fuse_fd);
-    if (fuse_fd < 0 || mount("floor", directory, "fuse", MS_RDONLY | MS_NOSUID | MS_NODEV, options) < 0)
+    if (fuse_fd < 0 ||
+        mount("floor", directory, "fuse", (has_bucket ? 0 : MS_RDONLY) | MS_NOSUID | MS_NODEV, options) < 0)
         err(1, "mount %s", directory);
     for (unsigned i = 0; i < (has_bucket ? CACHE_THREADS : THREADS); i++)
         spawn(serve_kernel, peers[i]);
@@ -198,13 +212,10 @@ static _Noreturn void mount_at(const char *directory)
 int main(int argc, char **argv)
 {
     const char *verb = argc == 5 ? argv[1] : "";
-    void (*run)(void) = strcmp(verb, "serve") == 0  ? serve
-                        : strcmp(verb, "load") == 0 ? floor_bucket_load
-                        : strcmp(verb, "save") == 0 ? floor_bucket_save
-                                                    : NULL;
+    void (*run)(void) = strcmp(verb, "serve") == 0 ? serve : strcmp(verb, "load") == 0 ? floor_bucket_load : NULL;
     const bool mounts = argc == 6 && (strcmp(argv[1], "mount") == 0 || strcmp(argv[1], "cache") == 0);
     if (!(run || mounts) || !(files = strtoull(argv[3], NULL, 10)) || !(file_bytes = strtoull(argv[4], NULL, 10)))
-        errx(2, "usage: cv-floor serve|mount|cache|load|save PORT FILES BYTES [DIR]");
+        errx(2, "usage: cv-floor serve|mount|cache|load PORT FILES BYTES [DIR]");
     address = (struct sockaddr_in){AF_INET, htons((uint16_t)atoi(argv[2])), {htonl(INADDR_LOOPBACK)}};
     has_bucket = run != serve && strcmp(argv[1], "mount") != 0;
     if (has_bucket)

@@ -11,7 +11,6 @@
 #include <sys/sendfile.h>
 
 #include "base/cleanup.h"
-#include "base/clock.h"
 #include "base/hash.h"
 #include "base/thread.h"
 #include "base/thread_pool.h"
@@ -222,26 +221,31 @@ static void complete_upload(unsigned parts)
     free(receive_text());
 }
 
-void floor_bucket_save(void)
+void floor_bucket_write(uint64_t offset, const void *p, uint32_t n)
 {
-    static uint8_t data[MIB];
-    const uint64_t began_ns = clock_ns();
-    unsigned parts = 0;
-    memset(data, 'x', sizeof(data));
-    start_pool(PART_THREADS);
-    for (uint64_t at = 0, size; (size = min(object_bytes - at, PART_BYTES)); at += size) {
-        struct transfer *t = &transfers[parts++];
-        for (uint64_t left = size, n; (n = min(left, MIB)); left -= n) {
-            t->crc = crc32_gzip_refl(t->crc, data, n);
-            if (write(cache_fd, data, n) != (ssize_t)n)
-                err(1, "write");
-        }
-        start_transfer(t, at, size, send_part);
-        (void)sync_file_range(cache_fd, (off_t)at, (off_t)size, SYNC_FILE_RANGE_WRITE);
+    if (offset == 0)
+        start_pool(PART_THREADS);
+    if (offset + n > object_bytes || pwrite(cache_fd, p, n, (off_t)offset) != (ssize_t)n)
+        err(1, "write");
+    for (uint64_t at = offset, step; (step = min(offset + n - at, PART_BYTES - at % PART_BYTES)); at += step) {
+        struct transfer *t = &transfers[at / PART_BYTES];
+        t->crc = crc32_gzip_refl(t->crc, (const uint8_t *)p + (at - offset), step);
+        t->n += step;
+        if (t->n < PART_BYTES && at + step < object_bytes)
+            continue;
+        start_transfer(t, at - at % PART_BYTES, t->n, send_part);
+        (void)sync_file_range(cache_fd, (off_t)t->at, (off_t)t->n, SYNC_FILE_RANGE_WRITE);
     }
-    if (fsync(cache_fd) < 0)
-        err(1, "fsync");
-    dprintf(STDOUT_FILENO, "%f\n", (double)(clock_ns() - began_ns) / NS_PER_S);
+}
+
+void floor_bucket_sync(void)
+{
+    if (fdatasync(cache_fd) < 0)
+        err(1, "fdatasync");
+}
+
+void floor_bucket_complete(void)
+{
     thread_pool_fini(&pool);
-    complete_upload(parts);
+    complete_upload((unsigned)((object_bytes + PART_BYTES - 1) / PART_BYTES));
 }

@@ -17,6 +17,7 @@ void *floor_bucket_read(uint64_t number, uint64_t offset, uint64_t n);
 /* Lists the bucket, and fetches the objects of each page while it lists the next. */
 void floor_bucket_load(void);
 
-/* Writes a file, and sends each part with its CRC32 as soon as it is written. Prints the seconds until fsync has returned.
- * The object is f0. */
-void floor_bucket_save(void);
+/* The object f0 is written once, in order. Each part leaves with its CRC32 as soon as it is written. */
+void floor_bucket_write(uint64_t offset, const void *p, uint32_t n);
+void floor_bucket_sync(void);
+void floor_bucket_complete(void);
