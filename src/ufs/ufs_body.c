@@ -10,8 +10,9 @@
 #include "ufs/ufs_text.h"
 
 #define STREAM_BYTES     ((size_t)1 << 20)
-#define FREE_ON_LOOP_MAX (1u << 20)  /* the kernel takes the pages of a larger window back one by one */
-#define HASH_ON_LOOP_MAX (32u << 10) /* cheaper than the way to a file thread and back */
+#define SUM_BYTES        ((size_t)64 << 10) /* the second sum finds them in the processor's cache */
+#define FREE_ON_LOOP_MAX (1u << 20)         /* the kernel takes the pages of a larger window back one by one */
+#define HASH_ON_LOOP_MAX (32u << 10)        /* cheaper than the way to a file thread and back */
 
 static bool streams(const struct ufs_body *b)
 {
@@ -37,10 +38,13 @@ static int add_to_md5(struct ufs_body *b)
 static int hash_window(void *arg)
 {
     struct ufs_body *b = arg;
-    if (b->wants_crc)
-        b->crc = crc32_gzip_refl(b->at ? b->crc : 0, b->window, b->read.n);
-    for (size_t at = 0; b->wants_hash && at < b->read.n; at += STREAM_BYTES) /* the same, whether it streams or not */
-        b->hash = hash_bytes(b->at + at ? b->hash : 0, b->window + at, min(b->read.n - at, STREAM_BYTES));
+    for (size_t at = 0; at < b->read.n; at += SUM_BYTES) { /* the hash is the same, whether it streams or not */
+        const size_t n = min(b->read.n - at, SUM_BYTES);
+        if (b->wants_crc)
+            b->crc = crc32_gzip_refl(b->at + at ? b->crc : 0, b->window + at, n);
+        if (b->wants_hash)
+            b->hash = hash_bytes(b->at + at ? b->hash : 0, b->window + at, n);
+    }
     return b->wants_md5 ? add_to_md5(b) : 0;
 }
 
