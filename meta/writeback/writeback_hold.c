@@ -320,12 +320,21 @@ int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg
     return 0;
 }
 
+static bool is_finished(const struct writeback_item *t)
+{
+    if (t->row.in_ledger)
+        return !(t->inode.ledger_flags & LEDGER_UNSEALED);
+    return !writeback_has_writers(t->u, &t->inode) || t->inode.writeback_flags & MARK_URGENT;
+}
+
 void writeback_hold_report(const struct writeback_item *t)
 {
     const struct run *u = t->u;
     const struct msg_writeback_report *msg = &u->q->message.writeback_report;
     struct hold_wait *w =
         !u->dry && t->inode.writeback_flags & MARK_HELD ? wait_find(u, t->inode.id, msg->ticket) : NULL;
+    if (writeback_is_early(&t->row) && is_finished(t))
+        u->q->answer.writeback_report.wanted_end = t->inode.size; /* attachment/early_upload.h */
     if (!w)
         return;
     const uint64_t progress = msg->done_bytes + msg->read_bytes;

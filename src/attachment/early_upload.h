@@ -1,14 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How far one attempt uploads a file that is still open. The leader and the worker use the same rule. */
+/*
+ * What the leader and the worker agree on for the upload of a file that is still open.
+ *
+ * - Once the file is closed, the response to a report of an early attempt has its size in wanted_end. Older leaders leave that 0.
+ * - A task with an upload id and without WRITEBACK_AGAIN follows an early attempt of the same worker. So the object is not complete, and
+ *   nobody has replaced that worker's parts.
+ */
 #pragma once
+
+#include <stdbool.h>
 
 #include "base/bound.h"
 
 #define EARLY_FIRST_GROWTHS 4u /* the first attempt is short: it may show that the store's ETags prove nothing */
 #define EARLY_LATER_GROWTHS 16u
 
-/* done_bytes: what earlier attempts have sent. */
-static inline uint64_t early_upload_end(uint64_t done_bytes)
+/* How far one attempt goes. done_bytes: what earlier ones have sent. is_sure: the file is closed, and the worker will recognise its parts. */
+static inline uint64_t early_upload_end(uint64_t done_bytes, bool is_sure)
 {
-    return done_bytes + (done_bytes ? EARLY_LATER_GROWTHS : EARLY_FIRST_GROWTHS) * bound(writeback_early_bytes);
+    return done_bytes +
+           (done_bytes || is_sure ? EARLY_LATER_GROWTHS : EARLY_FIRST_GROWTHS) * bound(writeback_early_bytes);
 }

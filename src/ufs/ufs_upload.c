@@ -575,6 +575,16 @@ static void on_parts_listed(struct ufs_op *op)
     }
 }
 
+static void resume_with_known_parts(struct ufs_upload_run *run)
+{
+    struct ufs_op *op = &run->lanes->op;
+    op->result = 0;
+    for (size_t i = 0; i < run->up->known_count && op->result == 0; i++)
+        op->result = take_part(op, &run->up->known[i]);
+    run->up->known_count = 0;
+    on_parts_listed(op);
+}
+
 static void send_bytes(struct ufs_upload_run *run);
 
 static void on_whole(struct ufs_op *op)
@@ -614,7 +624,9 @@ static void send_bytes(struct ufs_upload_run *run)
         return;
     }
     plan_parts(run);
-    if (*up->upload_id)
+    if (*up->upload_id && up->known_count)
+        resume_with_known_parts(run);
+    else if (*up->upload_id)
         lane_send(run->lanes, UFS_WRITE_LIST_PARTS, on_parts_listed);
     else
         begin(run);
@@ -715,19 +727,23 @@ void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct 
 void ufs_upload_grow(struct ufs_upload *up, uint64_t size)
 {
     struct ufs_upload_run *run = up->run;
-    assert(up->share_bytes == up->size && up->size % run->part_bytes == 0);
-    const uint32_t count = (uint32_t)min(size / run->part_bytes, (uint64_t)UFS_PARTS_MAX);
-    struct ufs_part *parts = run->busy && run->result == 0 && count > up->parts ? calloc(count, sizeof(*parts)) : NULL;
+    assert(up->share_bytes == up->size);
+    size = min(size, UFS_PARTS_MAX * run->part_bytes);
+    const uint32_t count = (uint32_t)((size + run->part_bytes - 1) / run->part_bytes);
+    const bool grows = run->busy && run->result == 0 && size > up->size && up->size % run->part_bytes == 0;
+    struct ufs_part *parts = grows ? calloc(count, sizeof(*parts)) : NULL;
     if (!parts)
         return;
     for (uint32_t i = 0; i < count; i++)
-        parts[i] = i < up->parts ? run->parts[i] : (struct ufs_part){.number = i + 1, .size = run->part_bytes};
+        parts[i] = i < up->parts
+                       ? run->parts[i]
+                       : (struct ufs_part){.number = i + 1, .size = min(run->part_bytes, size - i * run->part_bytes)};
     for (struct lane *l = run->lanes; l < run->lanes + run->lane_count; l++)
         l->part = l->part ? &parts[l->part->number - 1] : NULL;
     free(run->parts);
     run->parts = parts;
     up->parts = count;
-    up->size = up->share_bytes = count * run->part_bytes;
+    up->size = up->share_bytes = size;
     send_parts(run);
 }
 

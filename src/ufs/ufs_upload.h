@@ -43,6 +43,9 @@ struct ufs_upload {
     /* Resuming. Given an id, the uploader keeps the parts that the store has: the caller promises that content and size are the
      * same. If the store has forgotten the id, or refuses to list its parts, the upload begins again. */
     char upload_id[UFS_UPLOAD_ID_MAX];
+    /* The store has these parts of it, so it need not list them. The uploader sets known_count to 0. */
+    const struct ufs_part *known;
+    size_t known_count;
     /* If the content may have changed, too: the same bytes as source. A part is then kept only if its ETag is their MD5. With a
      * share only the last one is compared, and a difference gives -CV_SOURCE_CHANGED. */
     struct ufs_source *compare;
@@ -71,8 +74,8 @@ struct ufs_upload {
 /* done runs exactly once, later, on the loop. */
 void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct ufs_upload *up));
 
-/* The source has grown to `size`: a share that covers all of it also sends the new whole parts. Then up->size has grown, too.
- * Nothing happens while no part travels. */
+/* The source has grown to `size`: a share that covers all of it also sends the new parts. Then up->size has grown, too.
+ * Nothing happens while no part travels, or after a short part. */
 void ufs_upload_grow(struct ufs_upload *up, uint64_t size);
 
 /* done runs with -ECANCELED unless the upload was faster. */

@@ -167,7 +167,7 @@ static void go_on(struct taker *k)
         list_remove(&k->link);
         buf_fini(&k->saved);
         buf_fini(&k->cleaning);
-        ufs_sent_fini(&k->tasks.sent);
+        writeback_tasks_fini(&k->tasks);
         free(k);
     }
 }

@@ -121,6 +121,7 @@ static void free_when_quiet(struct task *t)
     buf_fini(&t->bytes);
     buf_fini(&t->description);
     buf_fini(&t->parts);
+    buf_fini(&t->known);
     free(t);
     tasks->ended(tasks);
 }
@@ -226,7 +227,10 @@ void task_end(struct task *t, enum writeback_outcome outcome)
     t->outcome = (uint8_t)outcome;
     t->ending = true;
     loop_timer_stop(t->tasks->o->loop, &t->watch_timer);
-    writeback_shadow_stop(&t->shadow, close_file);
+    if (t->asks_size)
+        writeback_reader_cancel(&t->file_request);
+    else
+        writeback_shadow_stop(&t->shadow, close_file);
 }
 
 void task_fail(struct task *t, int error, const char *message)
@@ -268,6 +272,35 @@ static bool will_read(struct writeback_shadow *s, uint64_t offset, uint64_t n)
     return false;
 }
 
+/* Otherwise the new parts of a growing file would wait for the slowest part of this attempt. A part that fits into the window always gets
+ * an ETag that we recognise. */
+static void follow_growth(struct task *t)
+{
+    if (!t->in_upload || !t->upload.share_bytes || t->what.flags & WRITEBACK_HELD)
+        return;
+    const bool is_sure = t->closed_size && t->part_bytes <= bound(ufs_window);
+    const uint64_t size = min(curvine_file_size(t->file), early_upload_end(t->upload.resumed_bytes, is_sure));
+    ufs_upload_grow(&t->upload, size == t->closed_size ? size : size - size % t->part_bytes);
+    t->what.size = t->shadow.size = t->upload.size;
+}
+
+static void size_known(struct writeback_request *q)
+{
+    struct task *t = container_of(q, struct task, file_request);
+    t->asks_size = false;
+    t->ending ? writeback_shadow_stop(&t->shadow, close_file) : follow_growth(t);
+}
+
+/* The library learns a new size only with a read, and all parts may be in memory. */
+static void ask_size(struct task *t)
+{
+    if (t->asks_size)
+        return;
+    t->asks_size = true;
+    t->file_request = (struct writeback_request){{.op = CURVINE_READ, .file = t->file}, size_known};
+    writeback_reader_submit(t->tasks->reader, &t->file_request);
+}
+
 static void watched(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct task *t = container_of(call, struct task, watch);
@@ -277,9 +310,18 @@ static void watched(struct worker_call *call, int result, const struct rpc_frame
         return free_when_quiet(t);
     if (result == 0)
         result = msg_writeback_report_answer_decode(f->body, f->header.body_len, &a);
-    loop_timer_start(t->tasks->o->loop, &t->watch_timer, clock_ns() + (a.wanted_end ? WATCH_BUSY_NS : WATCH_NS));
-    if (result == 0 && !a.changed)
-        writeback_shadow_want(&t->shadow, a.wanted_first, a.wanted_end);
+    const bool holds = t->what.flags & WRITEBACK_HELD;
+    loop_timer_start(t->tasks->o->loop, &t->watch_timer,
+                     clock_ns() + (holds && a.wanted_end ? WATCH_BUSY_NS : WATCH_NS));
+    if (result < 0 || (holds && a.changed))
+        return;
+    if (holds)
+        return writeback_shadow_want(&t->shadow, a.wanted_first, a.wanted_end);
+    t->closed_size = a.wanted_end;
+    if (!a.changed)
+        ask_size(t);
+    else if (*t->upload.upload_id) /* without its id, the upload would stay open */
+        task_cancel(t);
 }
 
 static void watch(struct loop_timer *timer)
@@ -327,15 +369,6 @@ static void read_checked(struct worker_call *call, int result, const struct rpc_
     t->read_failed |= result < 0;
     t->read_some |= result == 0;
     rd->done(rd, result);
-}
-
-/* Otherwise the new parts of a growing file would wait for the slowest part of this attempt. */
-static void follow_growth(struct task *t)
-{
-    if (!t->upload.share_bytes || t->what.flags & WRITEBACK_HELD)
-        return;
-    ufs_upload_grow(&t->upload, min(curvine_file_size(t->file), early_upload_end(t->upload.resumed_bytes)));
-    t->what.size = t->shadow.size = t->upload.size;
 }
 
 /* The master vouches for a whole series at its end. */
@@ -421,7 +454,7 @@ void task_source_start(struct task *t)
                                           .block_shift = t->what.block_shift,
                                           .will_read = will_read,
                                           .copied = blocks_copied};
-    if (t->what.flags & WRITEBACK_HELD)
+    if (t->what.flags & (WRITEBACK_HELD | WRITEBACK_EARLY))
         loop_timer_start(t->tasks->o->loop, &t->watch_timer, clock_ns() + WATCH_BUSY_NS);
 }
 

@@ -2,6 +2,7 @@
 /*
  * A task and the leader. The task renews its lease while it runs, and cancels its requests when the lease ends. After each read it
  * asks whether a change has spoiled the upload. While it holds a state, it also asks which blocks writers wait for.
+ * An early attempt asks whether the file is closed.
  * Owner: the back loop.
  */
 #pragma once
@@ -43,10 +44,13 @@ struct task {
     bool moves;        /* the store renames the previous object, or changes it in place: no byte is copied */
     bool read_failed;  /* then the last request was not sent, unless it was the only one and has read before */
     bool began_early;  /* parts of its upload may differ from the file */
+    bool asks_size;    /* with file_request */
     bool read_some, changed;
     struct buf parts;  /* struct ufs_part: those that are done */
+    struct buf known;  /* likewise, of the early attempt before this one */
     size_t parts_told; /* reports go round and round them, so that a new leader learns all */
     uint64_t part_bytes;
+    uint64_t closed_size; /* for an early attempt; 0: the file is open */
     struct task_segments {
         uint64_t bytes, offset;            /* of each; of the one that is uploaded, in the file */
         uint64_t sent_bytes, copied_bytes; /* by those before it */

@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "base/log.h"
 #include "base/utf8.h"
 #include "base/xattr_changes.h"
@@ -36,6 +37,38 @@ static void give_up(struct task *t, int error, const char *message)
 {
     task_note(t, error, message);
     task_sweep_and_end(t, WRITEBACK_NOT_DONE);
+}
+
+/* ---- from one early attempt to the next ---- */
+
+static struct early_parts *early_parts_of(const struct task *t)
+{
+    return &t->tasks->early[t->what.inode % array_size(t->tasks->early)];
+}
+
+static uint64_t upload_name(const struct task *t)
+{
+    return hash_bytes(t->what.tag, t->upload.upload_id, strlen(t->upload.upload_id));
+}
+
+static void remember_parts(const struct task *t)
+{
+    struct early_parts *e = early_parts_of(t);
+    buf_fini(&e->parts);
+    e->name = upload_name(t);
+    (void)buf_append(&e->parts, t->parts.p, t->parts.n); /* or the next attempt lists them */
+}
+
+/* Each attempt takes them away, since it may replace parts. */
+static void recall_parts(struct task *t)
+{
+    struct early_parts *e = early_parts_of(t);
+    if (e->name != upload_name(t))
+        return;
+    t->known = e->parts;
+    *e = (struct early_parts){0};
+    t->upload.known = (const void *)t->known.p;
+    t->upload.known_count = t->what.flags & WRITEBACK_AGAIN ? 0 : t->known.n / sizeof(struct ufs_part);
 }
 
 /* ---- writing ------------------------------------------------------------------------------------------------------- */
@@ -108,7 +141,9 @@ static void uploaded(struct ufs_upload *up)
     }
     if (!(t->what.flags & WRITEBACK_EARLY))
         return written(t, up->result, up->message);
-    if (up->result < 0)
+    if (up->result == 0)
+        remember_parts(t);
+    if (up->result < 0 || up->size % t->part_bytes)
         up->parts = 0; /* the rest waits for the close */
     task_end(t, WRITEBACK_FAILED);
 }
@@ -534,6 +569,7 @@ static void take_upload_id(struct task *t, struct text id)
     if (t->began_early)
         id = (struct text){id.p + mark.n, id.n - mark.n};
     snprintf(t->upload.upload_id, sizeof(t->upload.upload_id), TEXT_FMT, TEXT_ARG(id));
+    recall_parts(t);
 }
 
 /* With the client's own parts, the store computes the ETag that the client was given. But a PUT that has spilled is copied by parts. */
@@ -631,8 +667,8 @@ static void begin(struct task *t, struct ufs *u)
     }
     guard_copy(t, u);
     t->copies_parts = ufs_abilities(u) & UFS_CAN_COPY_PARTS;
-    t->may_have_strays =
-        !bad && t->what.flags & WRITEBACK_AGAIN && (t->what.size > t->part_bytes || t->upload.in_parts);
+    t->may_have_strays = !bad && (t->what.flags & WRITEBACK_AGAIN || t->began_early) &&
+                         (t->what.size > t->part_bytes || t->upload.in_parts);
     if (t->what.flags & WRITEBACK_EARLY)
         return begin_early(t, u);
     if (!bad && directory && t->what.flags & WRITEBACK_IF_MISSING)
@@ -677,6 +713,13 @@ int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeba
     task_lease_start(t, asked_ns);
     task_with_store(t, begin);
     return 0;
+}
+
+void writeback_tasks_fini(struct writeback_tasks *tasks)
+{
+    ufs_sent_fini(&tasks->sent);
+    for (size_t i = 0; i < array_size(tasks->early); i++)
+        buf_fini(&tasks->early[i].parts);
 }
 
 void writeback_tasks_cancel(struct writeback_tasks *tasks)

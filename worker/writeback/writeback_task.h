@@ -14,6 +14,10 @@ struct writeback_tasks {
     struct writeback_reader *reader;
     struct writeback_pace *pace;
     struct ufs_sent sent; /* the parts of early uploads */
+    struct early_parts {
+        uint64_t name;    /* a hash of the step and the upload id */
+        struct buf parts; /* struct ufs_part */
+    } early[64];          /* by inode: what the store had after the last early attempt */
     uint32_t attachment;
     struct list all;
     uint32_t count, large, heavy;                 /* that have not begun their last report */
@@ -23,3 +27,4 @@ struct writeback_tasks {
 /* Copies the task. asked_ns: its lease counts from then. Errors: -ENOMEM; the leader then waits for the lease to end. */
 int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeback_task *what, uint64_t asked_ns);
 void writeback_tasks_cancel(struct writeback_tasks *tasks);
+void writeback_tasks_fini(struct writeback_tasks *tasks); /* none runs */

@@ -116,6 +116,7 @@ int ledger_give_step(struct ledger *l, struct writeback_item *t, struct ledger_s
         return ledger_commit(l);
     }
     const bool holds = needs_hold(l, t, s.entry);
+    const bool continues = !s.checks && writeback_early_continues(l->offer, t);
     if (s.step)
         step_begin(l, t, &s);
     if (takes_state) {
@@ -124,7 +125,7 @@ int ledger_give_step(struct ledger *l, struct writeback_item *t, struct ledger_s
     }
     writeback_offer_lease(l->offer, t, takes_state, holds && !u->dry);
     const size_t before = u->q->data.n;
-    step_describe(l, t, &s, again);
+    step_describe(l, t, &s, again && !continues);
     ledger_item_put(l, t, u->now_ns + ledger_fence_ns(l));
     if (ledger_commit(l) < 0) {
         u->q->data.n = before;

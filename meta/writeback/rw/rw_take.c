@@ -70,12 +70,12 @@ static bool may_move(const struct writeback_item *t)
            !t->row.publishes && t->u->m->level >= META_LEVEL_MARKS;
 }
 
-static int step_describe(struct turn *k)
+static int step_describe(struct turn *k, bool again)
 {
     struct writeback_item *t = &k->item;
     struct rec_writeback_task task = writeback_pass_task(t);
-    task.flags |= (k->plan.action != RW_BEGIN ? WRITEBACK_AGAIN : 0) |
-                  (k->plan.action == RW_CHECK ? WRITEBACK_CHECK : 0) | (k->plan.early ? WRITEBACK_EARLY : 0);
+    task.flags |= (again ? WRITEBACK_AGAIN : 0) | (k->plan.action == RW_CHECK ? WRITEBACK_CHECK : 0) |
+                  (k->plan.early ? WRITEBACK_EARLY : 0);
     if (!task.expect.key.n && overwrites_partner(t))
         task.expect = writeback_item_object_at(&k->partner, task.key);
     task.condition = (uint8_t)step_condition(t);
@@ -104,12 +104,13 @@ static int give_step(struct turn *k)
         writeback_item_put(t, t->u->now_ns + WRITEBACK_DELAY_NS, false);
         return TURN_HANDLED;
     }
+    const bool again = k->plan.action != RW_BEGIN && !(reads && writeback_early_continues(o, t));
     if (k->plan.action == RW_BEGIN)
         step_begin(t, &k->plan, large);
     if (k->plan.adopts)
         writeback_early_adopt(t);
     writeback_pass_lease(k->pass, t, takes_state, true);
-    r = step_describe(k);
+    r = step_describe(k, again);
     if (r < 0)
         return r;
     writeback_offer_given(o, t, large, takes_state);

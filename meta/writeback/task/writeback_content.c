@@ -190,7 +190,8 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         task->size = task->data.n;
         task->flags |= WRITEBACK_INLINE;
     } else if (r == 0 && writes && S_ISREG(i->mode)) {
-        task->size = task->flags & WRITEBACK_EARLY ? min(i->size, early_upload_end(t->row.done_bytes)) : version->size;
+        task->size =
+            task->flags & WRITEBACK_EARLY ? min(i->size, early_upload_end(t->row.done_bytes, false)) : version->size;
         r = writeback_fits_task(i) ? see_whole_content(t, task, content) : see_blocks(t, task, &written);
     }
     return r < 0 ? r : rec_writeback_task_append(list, task) ?: left_out;

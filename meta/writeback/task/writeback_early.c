@@ -9,7 +9,10 @@
  * S3 takes an object's metadata with the first request. Only a copy could change it, and a versioned bucket would keep both
  * objects. So the object has the modification time of that moment, and the step is aborted if a program sets an attribute.
  *
- * More parts go whenever the file has grown by writeback_early_bytes (64 MiB), and the rest a tenth of a second after the close.
+ * More parts go whenever the file has grown by writeback_early_bytes (64 MiB). An attempt that runs at the close also sends
+ * the short last part. Otherwise the rest goes a tenth of a second after the close.
+ *
+ * A client's first commit comes after a second. An earlier one would waste parts of the files that get a rename or chmod after their close.
  *
  * An attempt that reports no parts asks for no more attempts. Errors are left to the ordinary upload.
  *
@@ -77,6 +80,12 @@ int writeback_early_may_begin(const struct writeback_item *t)
 bool writeback_early_has_grown(const struct writeback_item *t)
 {
     return t->row.parts && t->inode.size >= t->row.done_bytes + bound(writeback_early_bytes);
+}
+
+bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t)
+{
+    const struct meta_writeback_row *row = &t->row;
+    return writeback_is_early(row) && row->upload_id.n && !row->ticket && row->worker == o->msg->worker;
 }
 
 void writeback_early_adopt(struct writeback_item *t)

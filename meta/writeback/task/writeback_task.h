@@ -74,6 +74,8 @@ struct writeback_offer {
 };
 bool writeback_offer_is_full(const struct writeback_offer *o); /* by its bytes */
 bool writeback_offer_takes_early(const struct writeback_offer *o);
+/* Was the last attempt an early one, which this worker has ended? The next one then goes without WRITEBACK_AGAIN. */
+bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t);
 /* Is the item better left to the worker that has the data? 1 or 0. */
 int writeback_offer_is_anothers(const struct writeback_offer *o, struct writeback_item *t);
 int writeback_offer_passes_large(const struct writeback_offer *o, struct writeback_item *t); /* that, or no slot */

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A large file that grows sends parts before its close, and still arrives as one state or not at all.
-# run-bats: 30 s, long
+# run-bats: 50 s, long
 load ../lib
 load ../s3
 load ../distant
@@ -68,19 +68,56 @@ overwrite() { # OFFSET
     parts_sent 6
 }
 
-@test "an attempt also sends the parts that are written while it runs" {
-    far_start --gate POST shut --mib 3
-    open_file --mode fs
+# The first part waits, so the first attempt cannot end.
+sends_all_in_one_attempt() { # OPTION...
+    far_start --gate 'partNumber=1&' shut
+    open_file "$@"
     touch shut
     head -c 11M file >&7
-    until_ok 20 at_least 1 POST
+    until_ok 30 has_parts 1
     dd if=file bs=1M skip=11 count=5 status=none >&7
-    until_ok 20 eval '[ "$(c --json fs stat :/s/file | jq "..|.size? // empty")" = $((16 << 20)) ]'
+    until_ok 30 has_parts 2
+    count_anew
+    tail -c 11M file >&7
+    exec 7>&-
+    until_ok 30 has_parts 5
+}
+
+arrives() {
     rm shut
-    until_ok 30 has_parts 3
-    run ! grep '^GET .*uploadId=' far.log # a second attempt would list the parts
-    finish
+    wait "$writer"
+    c sync flush :/s
+    cmp file "$s3_data/data/file" || { echo "wrong bytes" && false; }
+}
+
+@test "an attempt follows the file to its short last part, and costs no further request" {
+    sends_all_in_one_attempt --mode fs
+    arrives
     parts_sent 6
+    at_most 0 GET
+    at_most 2 HEAD # before and after the completion
+}
+
+@test "with --rw, an attempt follows the file to its short last part, too" {
+    sends_all_in_one_attempt --rw
+    arrives
+    parts_sent 6
+    at_most 0 GET
+}
+
+@test "a short last part travels again if the file grows after its close" {
+    sends_all_in_one_attempt --mode fs
+    wait "$writer"
+    echo more | tee -a file >>m/file
+    overwrite 6000000
+    arrives
+    parts_sent 8
+}
+
+@test "an upload that the bucket has lost between two attempts begins again" {
+    begin --mode fs
+    rm -r "$s3_data"/data/.sgwtmp/multipart/*
+    finish
 }
 
 @test "attributes that are set meanwhile arrive with the only version of the object" {
