@@ -172,6 +172,17 @@ arrives() {
     until_ok 20 has_parts 0
 }
 
+@test "the file arrives if another program deletes its old object meanwhile" {
+    far_start
+    echo old | s3_put data file -
+    open_file --mode fs
+    head -c 16M file >&7
+    until_ok 30 has_parts 3
+    s3_delete data file
+    finish
+    parts_sent 6
+}
+
 @test "cp -p sends each part once" {
     begin --mode fs
     mkfifo source
