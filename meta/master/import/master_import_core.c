@@ -20,6 +20,8 @@ struct master_import_core {
     struct loop *loop;
     struct master_home home;
     struct master_records records;
+    struct master_chain prepared;
+    struct loop_job push;
 };
 
 static bool leads(const struct master_import_core *c)
@@ -92,16 +94,33 @@ static void retry_fired(struct loop_timer *timer)
     import_prepare(container_of(timer, struct importing, retry));
 }
 
+static void end_or_retry(struct importing *x, int error)
+{
+    if (error == -CV_BUSY && x->retries++ < RETRY_MAX)
+        loop_timer_start(x->c->loop, &x->retry, clock_ns() + RETRY_NS);
+    else
+        import_end(x, error);
+}
+
+static void push_prepared(struct loop_job *job)
+{
+    struct master_import_core *c = container_of(job, struct master_import_core, push);
+    struct master_chain all = c->prepared;
+    c->prepared = (struct master_chain){0};
+    const int r = master_scribe_push(c->scribe, &all);
+    for (struct master_request *q = all.first, *next; r < 0 && q; q = next) {
+        next = q->next;
+        end_or_retry(container_of(q, struct importing, base), r);
+    }
+}
+
+/* A flat page may have a thousand directories. Those of one turn wake the scribe once. */
 static void import_push(struct importing *x)
 {
-    struct master_chain one = {0};
+    if (!x->c->prepared.n)
+        loop_post(x->c->loop, &x->c->push);
     x->base.again = false;
-    master_chain_add(&one, &x->base);
-    int r = master_scribe_push(x->c->scribe, &one);
-    if (r == -CV_BUSY && x->retries++ < RETRY_MAX)
-        loop_timer_start(x->c->loop, &x->retry, clock_ns() + RETRY_NS);
-    else if (r < 0)
-        import_end(x, r);
+    master_chain_add(&x->c->prepared, &x->base);
 }
 
 static void import_prepare(struct importing *x)
@@ -125,10 +144,8 @@ static void take_back(struct loop_job *job)
         next = q->next;
         if (q->again)
             import_prepare(x);
-        else if (q->meta.error == -CV_BUSY && x->retries++ < RETRY_MAX)
-            loop_timer_start(x->c->loop, &x->retry, clock_ns() + RETRY_NS);
         else
-            import_end(x, q->meta.error);
+            end_or_retry(x, q->meta.error);
     }
 }
 
@@ -393,6 +410,7 @@ int master_import_core_new(struct master_core *core, struct master_scribe *scrib
     c->core = core;
     c->scribe = scribe;
     c->loop = loop;
+    c->push.run = push_prepared;
     c->home = (struct master_home){.loop = loop, .take_back = take_back};
     int r = master_scribe_add_home(scribe, &c->home);
     if (r == 0)

@@ -148,10 +148,11 @@ int WRAP(master_scribe_add_home)(struct master_scribe *s, struct master_home *ho
 
 int WRAP(master_scribe_push)(struct master_scribe *s, struct master_chain *chain)
 {
-    struct entry *e = calloc(1, sizeof(*e));
-    ck_assert_uint_eq(chain->n, 1);
-    e->q = chain->first;
-    sim_after(&e->timer, 2, write_entry);
+    for (struct master_request *q = chain->first; q; q = take(q->next)) {
+        struct entry *e = calloc(1, sizeof(*e));
+        e->q = q;
+        sim_after(&e->timer, 2, write_entry);
+    }
     return 0;
 }
 
