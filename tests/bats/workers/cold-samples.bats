@@ -18,8 +18,8 @@ cold_epoch() {
 
 @test "one read from the disk brings many samples, and each of them is verified" {
     up --capacity 2GiB
-    data_set 800 2
-    steadily costs 400 disk_tasks cold_epoch
+    data_set 2040 2 # two full segments
+    steadily costs 700 disk_tasks cold_epoch
 
     epoch :/set # now the worker trusts them all
     python3 -c 'import sys
@@ -30,5 +30,5 @@ for path in sys.argv[1:]:
         f.write(content)' "$CLUSTER"/worker/segments/*
     fetched=$(worker_metric curvine_worker_fill_bytes_total)
     cold_epoch
-    [ "$(worker_metric curvine_worker_fill_bytes_total)" = $((fetched + 10 * 16384)) ]
+    [ "$(worker_metric curvine_worker_fill_bytes_total)" = $((fetched + 25 * 16384)) ]
 }

@@ -3,8 +3,8 @@
  * Read-around in segments. A shuffled epoch will want the neighbours of each small file, and one request to the disk brings many of them.
  *
  * That pays only if they stay in the page cache until then. A segment's share of all cold reads shows how much data is being read,
- * and that must fit into an eighth of the memory. Other programs may still displace the pages. So a segment stops when it has read
- * its own size in vain, and hits pay that debt back.
+ * and that must fit into an eighth of the memory. Other programs may still displace the pages. A second pass would then mostly bring
+ * files that the epoch is done with. So a segment gets one pass, and the next when programs have read as much of it.
  *
  * No I/O. The store's lock guards it.
  */
@@ -13,14 +13,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/cleanup.h"
-
 #define BLOCK_AROUND_BYTES (UINT64_C(256) << 10) /* cloud disks count so much as one request */
 #define BLOCK_AROUND_READS 32u                   /* cold reads for one estimate */
 
 struct block_around {
-    uint64_t first_read; /* of this estimate */
-    uint32_t debt_bytes;
+    uint64_t first_read;             /* of this estimate */
+    uint32_t pass_bytes, used_bytes; /* read around; read by programs since that began */
     uint8_t reads;
     bool fits;
 };
@@ -35,14 +33,16 @@ static inline bool block_around_miss(struct block_around *a, uint64_t number, ui
         a->fits = (number - a->first_read) / BLOCK_AROUND_READS < memory_bytes / 8 / segment_bytes;
         a->reads = 0;
     }
-    if (!a->fits || a->debt_bytes >= segment_bytes)
+    if (!a->fits || a->pass_bytes >= segment_bytes)
         return false;
-    a->debt_bytes += BLOCK_AROUND_BYTES;
+    a->pass_bytes += BLOCK_AROUND_BYTES;
     return true;
 }
 
-/* Read-around goes on while half of its bytes are used. */
-static inline void block_around_hit(struct block_around *a, uint32_t bytes)
+/* A program has read them, from memory or from the disk. */
+static inline void block_around_use(struct block_around *a, uint32_t bytes, uint32_t segment_bytes)
 {
-    a->debt_bytes -= min(a->debt_bytes, 2 * bytes);
+    a->used_bytes += a->pass_bytes ? bytes : 0;
+    if (a->used_bytes >= segment_bytes)
+        a->pass_bytes = a->used_bytes = 0;
 }

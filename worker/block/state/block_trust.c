@@ -208,6 +208,7 @@ void block_read_from_disk(struct block_store *s, const struct block_read *r, uin
         block_trust_withdraw_file(s, r->file);
     else if (r->block->file == r->file)
         block_trust_before_read(s, r->block, offset, r->length);
+    block_around_use(&r->file->around, r->length, s->options.segment_bytes);
     const bool reads_around = is_cold && block_around_miss(&r->file->around, ++cold_reads, s->options.segment_bytes,
                                                            host_defaults()->host.memory_bytes);
     pthread_mutex_unlock(&s->lock);
@@ -222,7 +223,7 @@ void block_read_matched(struct block_store *s, const struct block_read *r)
     struct block *b = r->block;
     pthread_mutex_lock(&s->lock);
     s->stats.verified_bytes += r->length;
-    block_around_hit(&r->file->around, r->length);
+    block_around_use(&r->file->around, r->length, s->options.segment_bytes);
     if (b->packed && !b->busy && b->file == r->file && block_place_of(b, 0) == r->fd_offset && b->length == r->length) {
         b->checked |= b->present & ~b->damaged;
         block_note_checked(b, b->file);
