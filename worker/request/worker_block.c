@@ -95,16 +95,6 @@ int worker_block_resolve(struct worker_request *q, uint32_t needed)
     return 0;
 }
 
-bool worker_block_is_absent(struct worker_request *q)
-{
-    if (q->asked.epoch || !q->content || max(q->block.file_bytes, (uint64_t)q->content) > BLOCK_PACKED_MAX ||
-        q->flags & BLOCK_NO_FILL || worker_request_route(q, false) < 0 ||
-        !block_prepare_absent(q->store, q->block.inode, q->block.index))
-        return false;
-    q->missing = 1;
-    return true;
-}
-
 uint64_t worker_block_readable(const struct worker_request *q, const struct block_presence *p)
 {
     uint64_t readable = p->readable & (p->checked | p->open | ~p->sealed);

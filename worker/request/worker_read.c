@@ -461,7 +461,7 @@ static void read_on(struct worker_request *q)
                              (units ? BLOCK_READ_UNCHECKED : 0) | (q->counted ? BLOCK_READ_UNCOUNTED : 0), &q->read);
     if (r == -CV_NOT_PREPARED && answer_whole_small_block(q, &key))
         return;
-    if (r == -CV_NOT_PREPARED && worker_block_is_absent(q))
+    if (r == -CV_NOT_PREPARED && worker_request_misses(q))
         return go_on(q, 0);
     q->counted |= r == 0;
     if (r == -ENODATA && q->asked.epoch == 0) { /* the common miss */

@@ -58,6 +58,16 @@ void worker_request_release_route(struct worker_request *q)
     q->store = NULL;
 }
 
+bool worker_request_misses(struct worker_request *q)
+{
+    if (q->asked.epoch || !q->content || max(q->block.file_bytes, (uint64_t)q->content) > BLOCK_PACKED_MAX ||
+        q->flags & BLOCK_NO_FILL || worker_request_route(q, false) < 0 ||
+        !block_prepare_absent(q->store, q->block.inode, q->block.index))
+        return false;
+    q->missing = 1;
+    return true;
+}
+
 static void request_drop(struct worker_request *q)
 {
     struct worker_net *n = q->net;

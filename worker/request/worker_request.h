@@ -182,7 +182,7 @@ struct block_grant worker_block_grant(const struct rec_block *b);
  * Errors: -CV_DATA_DAMAGED the content should be here and is not; -CV_STALE_EPOCH the reader's layout is old. */
 int worker_block_resolve(struct worker_request *q, uint32_t needed);
 /* True if q asks for a small clean file, and memory shows that it is not here. Then q->missing is set. Fast. */
-bool worker_block_is_absent(struct worker_request *q);
+bool worker_request_misses(struct worker_request *q);
 /* The chunks that a client of this host may read in place. */
 uint64_t worker_block_readable(const struct worker_request *q, const struct block_presence *p);
 

@@ -423,7 +423,7 @@ void worker_fill_begin(struct worker_request *q)
         r = -EINVAL;
     if (r < 0)
         return end(q, r);
-    if (!m.first && worker_block_is_absent(q))
+    if (!m.first && worker_request_misses(q))
         return fill_looked(q, 0);
     worker_request_work(q, fill_work, fill_looked);
 }
