@@ -109,7 +109,8 @@ static int fake_group(void *arg, struct job_item **items, unsigned n)
     struct fake *f = arg;
     struct job_run_view v;
     groups++;
-    ck_assert_uint_le(in_groups += n, JOB_GROUP_MAX);
+    in_groups += n;
+    ck_assert(in_groups <= JOB_GROUP_MAX);
     until_within(100, (job_run_view(f->run, &v, NULL), v.counted));
     for (unsigned i = 0; i < n; i++)
         items[i]->parts = items[i]->path_number % FAILS_EVERY ? 0 : PARTS;
