@@ -115,6 +115,7 @@ static void turn_run(struct loop_hook *hook)
     master_core_write_lock(s->core);
     uint64_t locked_ns = clock_ns();
     scribe_commit_some(s);
+    scribe_save_clock(s);
     scribe_inner_run(s);
     bool more = scribe_execute_some(s);
     scribe_release_early(s);

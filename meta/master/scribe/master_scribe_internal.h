@@ -192,6 +192,9 @@ static inline uint64_t scribe_unhurried_ns(const struct master_scribe *s)
     return s->options->max_unreplicated_ms * NS_PER_MS / 2;
 }
 
+/* --- master_scribe_clock.c */
+void scribe_save_clock(struct master_scribe *s); /* [W] */
+
 /* --- master_scribe_inner.c */
 void scribe_inner_init(struct master_scribe *s);
 void scribe_inner_run(struct master_scribe *s);   /* [W] */

@@ -98,6 +98,23 @@ is_dated_back() { # PATH
     c fs cat :/day/f | cmp - store/f
 }
 
+# bats test_tags=long
+@test "so does one whose leader died a moment after it had started with that clock" {
+    begin
+    c mount --mode scratch --ttl 1d :/day
+    echo small >small
+    touch -d 2020-01-01 small
+    kill_daemon master
+    ODD_CLOCK=-300000 up
+    c fs put small :/day/f
+    kill_and_start master
+    [ "$(changed_at :/day/f)" -lt "$(date -d -3days +%s)" ] || skip "the other daemons have outvoted the leader first"
+    expire_witness :/voted 6s
+    c mount update :/day --ttl 2d
+    expire_witness :/walked 1s
+    c fs cat :/day/f | cmp - small
+}
+
 team_reads() { CURVINE_KEY_FILE=team.key c fs cat :/data/f >/dev/null; }
 served_is() { [ "$(c cost --json | jq '.[0].served')" = "$1" ]; }
 traffic_is() { [ "$(c fs du --teams --json | tee /dev/stderr | jq '.[0].read / 131072 | round * 131072')" = "$1" ]; }
