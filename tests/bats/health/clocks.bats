@@ -99,20 +99,28 @@ is_dated_back() { # PATH
 }
 
 # bats test_tags=long
-@test "so does one whose leader died a moment after it had started with that clock" {
+@test "so does the first such file, if the leader dies right after it" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     begin
     c mount --mode scratch --ttl 1d :/day
-    echo small >small
-    touch -d 2020-01-01 small
-    kill_daemon master
-    ODD_CLOCK=-300000 up
-    c fs put small :/day/f
-    kill_and_start master
-    [ "$(changed_at :/day/f)" -lt "$(date -d -3days +%s)" ] || skip "the other daemons have outvoted the leader first"
+    c fs put store/f :/day/f
+    mkdir m
+    c mount --names sync :/day m
+    master=$(pid_of master)
+    timeout 30 python3 -c 'import os, sys, time
+for pid in sys.argv[1:]:
+    os.symlink("-300000", f"odd/{pid}.clock")
+while os.stat("m/f").st_ctime > time.time() - 86400:
+    os.utime("m/f", (1, 1))
+os.kill(int(sys.argv[1]), 9)' "$master" "$(pid_of journal)" "$(pid_of worker)"
+    rm odd/*.clock
+    until_ok 10 gone "$master"
+    cluster_start
+    c umount m
     expire_witness :/voted 6s
     c mount update :/day --ttl 2d
     expire_witness :/walked 1s
-    c fs cat :/day/f | cmp - small
+    c fs cat :/day/f | cmp - store/f
 }
 
 team_reads() { CURVINE_KEY_FILE=team.key c fs cat :/data/f >/dev/null; }
