@@ -82,10 +82,12 @@ bool writeback_early_has_grown(const struct writeback_item *t)
     return t->row.parts && t->inode.size >= t->row.done_bytes + bound(writeback_early_bytes);
 }
 
+/* A worker of 0.5 would then not look for stray uploads. None is left at this level. */
 bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;
-    return writeback_is_early(row) && row->upload_id.n && !row->ticket && row->worker == o->msg->worker;
+    return t->u->m->level >= META_LEVEL_DETOURS && writeback_is_early(row) && row->upload_id.n && !row->ticket &&
+           row->worker == o->msg->worker;
 }
 
 void writeback_early_adopt(struct writeback_item *t)
