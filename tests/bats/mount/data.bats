@@ -188,11 +188,13 @@ second" ]
     python3 - "$worker" <<'PY'
 import ctypes, errno, os, signal, subprocess, sys
 signal.signal(signal.SIGINT, lambda *_: None)
+# A later child would close the file, and so wait for the worker.
+sender = subprocess.Popen(f"read _; while sleep 0.3; do kill -INT {os.getpid()} || exit; done", shell=True, stdin=subprocess.PIPE)
 fd = os.open("f", os.O_RDWR | os.O_CREAT, 0o600)
 os.write(fd, b"x" * 1000000)
 os.kill(int(sys.argv[1]), signal.SIGSTOP)
 try:
-    sender = subprocess.Popen(f"while sleep 0.3; do kill -INT {os.getpid()}; done", shell=True)
+    sender.stdin.close()
     result = ctypes.CDLL(None, use_errno=True).fsync(fd)  # os.fsync would try again
     sender.kill()
 finally:
