@@ -2,6 +2,7 @@
 /* Stores the record of the cluster's time. After a jump back, it precedes every change with the new date in the journal. */
 #include "attachment/tier.h"
 #include "meta/master/scribe/master_scribe_internal.h"
+#include "meta/meta_record.h"
 #include "wire/meta_flags.h"
 
 #define DOUBT_MIN_MS 86400000u /* for the history, and for a TTL that is set later */
@@ -18,8 +19,9 @@ static bool see_ttl(void *arg, const struct meta_attachment_row *row)
 }
 
 /* Records are always in memory, so there is nothing to prepare. */
-static int put_record(struct master_core *core, struct text value)
+static int put_record(struct master_scribe *s, struct text value)
 {
+    struct master_core *core = s->core;
     const struct msg_record_put put = {.kind = RECORD_CLOCK, .key = CLOCK_RECORD_KEY, .value = value};
     struct buf body cleanup(buf_fini) = {0};
     struct meta_request q cleanup(meta_request_fini);
@@ -27,20 +29,36 @@ static int put_record(struct master_core *core, struct text value)
     int r = msg_record_put_encode(&put, &body);
     r = r ?: meta_request_decode(&q, MSG_record_put, body.p, body.n);
     r = r ?: meta_execute(core->meta, &q, master_clock_steady_ns(&core->clock));
-    return r ?: q.error;
+    r = r ?: q.error;
+    s->clock_revision = r == 0 ? q.answer.record_put.revision : 0;
+    return r;
+}
+
+void scribe_clock_undone(struct master_scribe *s)
+{
+    struct rec_record stored = {0};
+    (void)meta_record_find(s->core->meta, RECORD_CLOCK, CLOCK_RECORD_KEY, &stored);
+    s->owes_clock = stored.revision < s->clock_revision;
+}
+
+/* A record that the journal has rejected goes with the next request. Alone, it would be repeated without a pause. */
+static bool is_due(const struct master_scribe *s)
+{
+    return clock_ns() >= s->core->clock.save_ns || (s->owes_clock && s->waiting.first);
 }
 
 void scribe_save_clock(struct master_scribe *s)
 {
     struct master_core *core = s->core;
-    if (scribe_state(s) != SCRIBE_LEADING || s->stopping || clock_ns() < core->clock.save_ns || !core->leading ||
+    if (scribe_state(s) != SCRIBE_LEADING || s->stopping || !is_due(s) || !core->leading ||
         !scribe_close_if_due(s, false))
         return;
     uint64_t longest_ms = DOUBT_MIN_MS;
     uint8_t value[CLOCK_JUMPS_BYTES];
     meta_attachments(core->meta, see_ttl, &longest_ms);
     const uint32_t n = master_clock_save(&core->clock, longest_ms * NS_PER_MS, clock_ns(), value);
-    const int r = put_record(core, (struct text){(const char *)value, n});
+    s->owes_clock = false;
+    const int r = put_record(s, (struct text){(const char *)value, n});
     if (r < 0 && r != -CV_LEVEL_TOO_LOW)
         core->clock.save_ns = 0; /* again in the next turn */
 }

@@ -9,6 +9,7 @@
  *      master_scribe_role.c      leading: beginning, taking back, is it still us
  *      master_scribe_inner.c     what the master asks of itself      master_scribe_admin.c     what administrators ask
  *      master_scribe_snapshot.c  checkpoints, states to switch to    master_scribe_backup.c    (of the journal; backups)
+ *      master_scribe_clock.c     the record of the cluster's time
  *      master_scribe_execute.c   requests, and the batches that come of them
  *      master_scribe_answer.c    when answers may leave, and how they get home
  */
@@ -112,9 +113,11 @@ struct master_scribe {
 
     /* What the master asks of itself: one at a time. */
     struct meta_request inner;
-    bool inner_busy;     /* holds a request */
-    bool inner_fetching; /* its rows are on the way; then it is prepared again */
-    bool inner_failed;   /* do not ask for more before the next tick */
+    bool inner_busy;         /* holds a request */
+    bool inner_fetching;     /* its rows are on the way; then it is prepared again */
+    bool inner_failed;       /* do not ask for more before the next tick */
+    bool owes_clock;         /* the journal has rejected the record of the time */
+    uint64_t clock_revision; /* of the last such record that we have made */
     struct io_op inner_fetch;
     struct master_worker_row inner_worker; /* of a request that stores it */
     _Atomic bool poked;                    /* any thread, atomic: poke is posted */
@@ -193,7 +196,8 @@ static inline uint64_t scribe_unhurried_ns(const struct master_scribe *s)
 }
 
 /* --- master_scribe_clock.c */
-void scribe_save_clock(struct master_scribe *s); /* [W] */
+void scribe_save_clock(struct master_scribe *s);   /* [W] */
+void scribe_clock_undone(struct master_scribe *s); /* [W] rejected batches may have had the record */
 
 /* --- master_scribe_inner.c */
 void scribe_inner_init(struct master_scribe *s);

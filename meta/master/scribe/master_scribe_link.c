@@ -119,6 +119,7 @@ static void on_rejected(void *arg, const struct msg_link_rejected *m)
         first++;
     master_core_write_lock(s->core);
     scribe_undo(s, first, error, false);
+    scribe_clock_undone(s);
     master_core_unlock(s->core);
     scribe_post(s, true);
     if (error == -CV_BUSY) { /* still ours: begin counting anew */

@@ -3,6 +3,9 @@
 #include "tests/unit/amount.h"
 #include "tests/unit/master/master_test.h"
 
+#include "meta/master/core/master_clock.h"
+#include "wire/check.h"
+
 #include <grp.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
@@ -189,6 +192,22 @@ TEST(master_whose_proposal_is_refused_takes_it_back)
     ck_assert_int_eq(finish(ask_create_with(k.c, "x", head)), -CV_BUSY);
     ck_assert_int_eq(lookup(k.c, "x"), -ENOENT);
     ck_assert_int_eq(finish(ask_create_with(k.c, "x", head)), 0);
+    cluster_fini(&k);
+}
+
+TEST(master_stores_a_refused_record_of_its_time_before_the_next_change)
+{
+    struct cluster k;
+    cluster_init(&k);
+    cluster_start(&k);
+    fake_journal_follow(k.journal);
+    until(lookup(k.c, "x") == -CV_NOT_LEADER);
+    const uint64_t ended_ms = clock_ms();
+    until(clock_ms() > ended_ms + CLOCK_SKEW_MAX_MS); /* such a pause counts as a jump */
+    fake_journal_refuse(k.journal, CV_BUSY);
+    fake_journal_lead(k.journal);
+    until(create(k.c, "x") == 0);
+    ck_ok(finish(ask(k.c, MSG_record_get, &(struct msg_record_get){.kind = RECORD_CLOCK, .key = CLOCK_RECORD_KEY})));
     cluster_fini(&k);
 }
 
