@@ -7,7 +7,6 @@
 #include "base/error.h"
 #include "client/client_questions.h"
 #include "job/job_pass.h"
-#include "wire/catalog.h"
 #include "wire/data_flags.h"
 #include "wire/meta_flags.h"
 #include "attachment/tier.h"
@@ -18,8 +17,6 @@
 #define STEPS_PER_SECOND 8          /* under a limit a block is fetched in steps */
 #define LARGE_BYTES      (4u << 20) /* fewer of such blocks fill the line, and more would wait past their deadlines */
 #define TRIES            3
-#define PAGE_MISSES      32u /* so many requests for layouts cost the leader about as much as a page */
-#define PAGES_KEPT       8u
 
 /* The bytes [begin, end) of a block. */
 struct part {
@@ -72,58 +69,6 @@ static int ask_holder(struct job_pass *p, const struct part *part, struct job_ca
 
 /* ---- the parts of a file ---------------------------------------------------------------------------------------------------------- */
 
-/* A page of the leader's catalog saves a request for each of its files. A read-only file's layout never changes, so it needs no lease. */
-struct layouts {
-    uint64_t page;
-    uint32_t uses, misses;
-    struct job_layout {
-        uint64_t size, base_version; /* the second is 0 if the layout is not known */
-        uint32_t attachment;
-        uint8_t block_shift;
-    } files[CATALOG_PAGE_INODES];
-};
-
-/* After an error, each file asks for its own layout. */
-static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
-{
-    struct buf body cleanup(buf_fini) = {0};
-    const struct msg_catalog_page ask = {.head = client_thread_head(), .inode = inode};
-    struct msg_catalog_page_answer a;
-    if (client_ask(cv, MSG_catalog_page, msg_catalog_page_desc(), &ask, 0, &body) < 0 ||
-        msg_catalog_page_answer_decode(body.p, body.n, &a) < 0)
-        return;
-    rec_for_each (catalog_entry, e, &a.entries)
-        if (e.attr.inode / CATALOG_PAGE_INODES == l->page && e.layout_flags & LAYOUT_READ_ONLY)
-            l->files[e.attr.inode % CATALOG_PAGE_INODES] =
-                (struct job_layout){e.attr.size, e.base_version, a.attachment, e.block_shift};
-}
-
-/* A page grows while its directories are listed. So it is fetched again whenever the misses have doubled. After a page that was used
- * well, the next one is fetched at once. */
-static struct job_layout layouts_find(struct layouts *all, struct curvine *cv, uint64_t inode)
-{
-    const uint64_t page = inode / CATALOG_PAGE_INODES;
-    struct layouts *l = &all[page % PAGES_KEPT];
-    const struct layouts *before = &all[(page - 1) % PAGES_KEPT];
-    const struct job_layout *file = &l->files[inode % CATALOG_PAGE_INODES];
-    if (l->page != page)
-        *l = (struct layouts){.page = page};
-    const bool follows = !l->uses++ && before->page + 1 == page && before->uses > 2 * PAGE_MISSES;
-    if (follows || (!file->base_version && ++l->misses >= PAGE_MISSES && !(l->misses & (l->misses - 1))))
-        layouts_fetch(l, cv, inode);
-    return *file;
-}
-
-static struct job_layout layout_of(struct job_pass *p, const struct job_item *item)
-{
-    struct job_layout found = {0};
-    pthread_mutex_lock(&p->layouts_mutex);
-    if (item->in_catalog && (p->layouts = p->layouts ?: calloc(PAGES_KEPT, sizeof(*p->layouts))))
-        found = layouts_find(p->layouts, p->cv, item->inode);
-    pthread_mutex_unlock(&p->layouts_mutex);
-    return found;
-}
-
 struct cutting {
     struct job_pass *pass;
     struct buf parts;
@@ -149,7 +94,7 @@ static int add_part(const struct block_place *place, void *arg)
 static int add_parts(struct cutting *c, const struct job_item *item)
 {
     static const struct cluster_map no_map; /* each part finds its owner when its turn comes */
-    const struct job_layout known = layout_of(c->pass, item), *l = &known;
+    const struct job_layout known = job_layouts_find(c->pass, item), *l = &known;
     if (!l->base_version)
         return cluster_each_block(c->pass->cv, &no_map, item->inode, add_part, c);
     const struct rec_layout layout = {.base_version = l->base_version,

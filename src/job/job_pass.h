@@ -5,6 +5,7 @@
  *      job_drive.c     passes, checkpoints, and what cv jobs asks for
  *      job_load.c      load, pin, verify       job_free.c  free, unpin       job_copy.c  copy       job_export.c  export
  *      job_listed.c    from the listed paths to items                        job_pin.c   the room for pins
+ *      job_layouts.c   the layouts of files, from the leader's catalog
  *      job_workers.c   asking workers that may be lost                       job_walk.c  trees in the order of keys
  *      job_run.c       the window and its threads                            job_end.c   the namespace or a store
  *      job_record.c    what the masters keep                                 job_paths.c lists, filters, ranges
@@ -80,6 +81,17 @@ int job_listed_fail(struct job_pass *p, struct job_item *item, int error, const 
 
 /* The walk of kinds with one end: an item for each regular file of the namespace. */
 int job_listed_walk(void *pass);
+
+/* --- job_layouts.c -------------------------------------------------------------------------------------------------------------- */
+
+struct job_layout {
+    uint64_t size, base_version; /* the second is 0 if the layout is not known */
+    uint32_t attachment;
+    uint8_t block_shift;
+};
+
+/* It may ask the leader. Any thread of the pass. */
+struct job_layout job_layouts_find(struct job_pass *p, const struct job_item *item);
 
 /* --- job_workers.c -------------------------------------------------------------------------------------------------------------- */
 

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A page of the leader's catalog saves a request for each of its files. A read-only file's layout never changes, so it needs no lease. */
+#include "client/client_ask.h"
+#include "job/job_pass.h"
+#include "wire/catalog.h"
+#include "wire/meta_flags.h"
+
+#define PAGE_MISSES 32u /* so many requests for layouts cost the leader about as much as a page */
+#define PAGES_KEPT  8u
+
+struct layouts {
+    uint64_t page;
+    uint32_t uses, misses;
+    struct job_layout files[CATALOG_PAGE_INODES];
+};
+
+/* After an error, each file asks for its own layout. */
+static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    const struct msg_catalog_page ask = {.head = client_thread_head(), .inode = inode};
+    struct msg_catalog_page_answer a;
+    if (client_ask(cv, MSG_catalog_page, msg_catalog_page_desc(), &ask, 0, &body) < 0 ||
+        msg_catalog_page_answer_decode(body.p, body.n, &a) < 0)
+        return;
+    rec_for_each (catalog_entry, e, &a.entries)
+        if (e.attr.inode / CATALOG_PAGE_INODES == l->page && e.layout_flags & LAYOUT_READ_ONLY)
+            l->files[e.attr.inode % CATALOG_PAGE_INODES] =
+                (struct job_layout){e.attr.size, e.base_version, a.attachment, e.block_shift};
+}
+
+/* A page grows while its directories are listed. So it is fetched again whenever the misses have doubled. After a page that was used
+ * well, the next one is fetched at once. */
+static struct job_layout layouts_find(struct layouts *all, struct curvine *cv, uint64_t inode)
+{
+    const uint64_t page = inode / CATALOG_PAGE_INODES;
+    struct layouts *l = &all[page % PAGES_KEPT];
+    const struct layouts *before = &all[(page - 1) % PAGES_KEPT];
+    const struct job_layout *file = &l->files[inode % CATALOG_PAGE_INODES];
+    if (l->page != page)
+        *l = (struct layouts){.page = page};
+    const bool follows = !l->uses++ && before->page + 1 == page && before->uses > 2 * PAGE_MISSES;
+    if (follows || (!file->base_version && ++l->misses >= PAGE_MISSES && !(l->misses & (l->misses - 1))))
+        layouts_fetch(l, cv, inode);
+    return *file;
+}
+
+struct job_layout job_layouts_find(struct job_pass *p, const struct job_item *item)
+{
+    struct job_layout found = {0};
+    pthread_mutex_lock(&p->layouts_mutex);
+    if (item->in_catalog && (p->layouts = p->layouts ?: calloc(PAGES_KEPT, sizeof(*p->layouts))))
+        found = layouts_find(p->layouts, p->cv, item->inode);
+    pthread_mutex_unlock(&p->layouts_mutex);
+    return found;
+}
