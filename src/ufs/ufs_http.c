@@ -42,10 +42,11 @@
 #define TRUST_S         600L /* for so long the parsed certificates are reused */
 #define FAILURES_MAX    16u  /* in a row; then retries take turns */
 #define TURN_NS         (200 * NS_PER_MS)
-#define DEAD_NS         (3 * NS_PER_S) /* without an answer, at least; then the connection may be dead */
-#define IDLE_S          118L           /* libcurl's own limit for reusing an idle connection */
-#define SAMPLE_NS       NS_PER_S       /* between looks at what a request has sent */
-#define LARGE_TRANSFERS 16u            /* of one loop; with more, small pieces save memory */
+#define ROUNDING_NS     (2 * NS_PER_MS) /* libcurl counts a timeout in whole milliseconds */
+#define DEAD_NS         (3 * NS_PER_S)  /* without an answer, at least; then the connection may be dead */
+#define IDLE_S          118L            /* libcurl's own limit for reusing an idle connection */
+#define SAMPLE_NS       NS_PER_S        /* between looks at what a request has sent */
+#define LARGE_TRANSFERS 16u             /* of one loop; with more, small pieces save memory */
 
 struct ufs_http {
     struct loop *loop;
@@ -513,10 +514,31 @@ static struct ufs_http_request *next_waiting(struct ufs_http *h)
     return best;
 }
 
+static void fail_unsent(struct ufs_http_request *q)
+{
+    if (q->is_held)
+        snprintf(q->error, sizeof(q->error), "the store has failed every request until the deadline");
+    else
+        snprintf(q->error, sizeof(q->error), "no connection was free until the deadline (connections=%u)",
+                 q->http->line.limit);
+    fail(q, -CV_DEADLINE);
+}
+
+/* Requests often share a deadline, so one that times out frees its connection just before the timers of the others fire. */
+static bool has_waited_too_long(const struct ufs_http_request *q)
+{
+    return q->has_waited && q->deadline_ns && !q->answer_ms && clock_ns() + ROUNDING_NS >= q->deadline_ns;
+}
+
 static void send_waiting(struct ufs_http *h)
 {
-    while (h->transfers < h->line.limit && !list_empty(&h->waiting))
-        begin(next_waiting(h));
+    while (h->transfers < h->line.limit && !list_empty(&h->waiting)) {
+        struct ufs_http_request *q = next_waiting(h);
+        if (has_waited_too_long(q))
+            fail_unsent(q);
+        else
+            begin(q);
+    }
 }
 
 /* A few readers need not wait for the end of a load's range. The user's limit holds, and so does one after SlowDown. */
@@ -545,12 +567,7 @@ static void look_at_waiting(struct loop_timer *timer)
     }
     if (!q->deadline_ns || now < q->deadline_ns)
         return look_soon(q);
-    if (q->is_held)
-        snprintf(q->error, sizeof(q->error), "the store has failed every request until the deadline");
-    else
-        snprintf(q->error, sizeof(q->error), "no connection was free until the deadline (connections=%u)",
-                 q->http->line.limit);
-    fail(q, -CV_DEADLINE);
+    fail_unsent(q);
 }
 
 static void next_turn(struct loop_timer *timer)
@@ -579,6 +596,7 @@ void ufs_http_start(struct ufs_http *h, struct ufs_http_request *q)
     else if (!q->is_held && may_pass_limit(h, q))
         begin(q);
     send_waiting(h);
+    q->has_waited = !q->transfer;
 }
 
 void ufs_http_cancel(struct ufs_http_request *q)

@@ -104,7 +104,7 @@ struct ufs_http_request {
     /* Private. */
     struct ufs_http *http;
     struct ufs_transfer *transfer, *second;
-    bool reading, ending, was_urgent;
+    bool reading, ending, was_urgent, has_waited;
     bool is_held, is_fresh;  /* it waits for its turn; its next transfer gets a new connection */
     uint64_t trial_ns;       /* when it began to test the pool with a new connection; or 0 */
     uint64_t sampled;        /* one more than it had sent at the last look; 0: there was none */

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "io/loop_group.h"
 #include "io/loop_health.h"
 #include "ufs/ufs_http.h"
@@ -116,7 +117,7 @@ static int start_here(void *arg)
     c->q.method = c->q.method ?: "GET";
     c->q.url = url;
     c->q.priority = &c->priority;
-    c->q.piece = on_piece;
+    c->q.piece = c->q.piece ?: on_piece;
     c->q.done = on_done;
     ufs_http_start(http, &c->q);
     return c->q.began_ns != 0;
@@ -282,6 +283,28 @@ TEST(some_readers_do_not_wait_for_the_connections_of_a_load)
 TEST(no_reader_passes_the_limit_of_the_user)
 {
     ck_assert_uint_eq(readers_that_pass(FIRST_LIMIT), 0);
+}
+
+/* The last piece comes with the end of its request. So the connection becomes free before a timer can fire. */
+static int outlast_a_waiter(struct ufs_http_request *q, const void *p, size_t n)
+{
+    calls[1].q.deadline_ns = clock_ns() + 10 * NS_PER_MS;
+    ck_assert(!start_here(&calls[1]));
+    until(clock_ns() > calls[1].q.deadline_ns);
+    return 0;
+}
+
+TEST(a_request_is_not_sent_if_its_turn_comes_after_its_deadline)
+{
+    begin(1, 1);
+    calls[0].q.piece = outlast_a_waiter;
+    start(&calls[0]);
+    answer(take_request(), 1);
+    until(calls[1].done);
+    ck_assert_uint_eq(calls[1].q.began_ns, 0);
+    ck_assert_int_eq(calls[1].q.result, -CV_DEADLINE);
+    ck_assert_str_eq(calls[1].q.error, "no connection was free until the deadline (connections=1)");
+    end();
 }
 
 /* ---- late answers ---- */
