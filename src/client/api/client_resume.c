@@ -205,9 +205,12 @@ static void on_answer(struct rpc_call *call, int result, const struct rpc_frame 
         cv->session_ops->resumed(cv, result);
 }
 
+/* Calls that the timers of restored files have made wait until now. A log that starts after the takeover would number its changes
+ * from 1 again, and the leader would skip them as repeats. */
 static int resume_here(void *arg)
 {
     struct curvine *cv = arg;
+    assert(!cv->resume.base || cv->state == CLIENT_IDLE);
     cv->session_ops->want(cv);
     client_map_refresh(cv); /* workers of this host are told that the predecessor's files are closed */
     return 0;

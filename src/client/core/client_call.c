@@ -218,7 +218,6 @@ static void start(struct client_call *call)
         return;
     if (cv->state != CLIENT_OPEN || (cv->provisional.replaying && call->lead.type != MSG_replay)) {
         rpc_leader_call_wait(&call->lead, &cv->calls.waiting);
-        cv->session_ops->want(cv);
         return;
     }
     /* It might put an incomplete copy in the place of a good file. */

@@ -140,6 +140,39 @@ PY
     grep 'crashed before it had committed' a.log
 }
 
+# The successor starts threads after it has restored the open files. Their timers then fire before it has taken over the log.
+@test "a successor that starts slowly continues the log of own directories" {
+    gcc -D_GNU_SOURCE -shared -fPIC -o slow.so -x c - <<END
+#include <dlfcn.h>
+#include <pthread.h>
+#include <unistd.h>
+int pthread_create(pthread_t *thread, const pthread_attr_t *attr, void *(*run)(void *), void *arg)
+{
+    if (gettid() == getpid() && access("$CLUSTER/slow", F_OK) == 0)
+        usleep(200000);
+    return ((typeof(pthread_create) *)dlsym(RTLD_NEXT, "pthread_create"))(thread, attr, run, arg);
+}
+END
+    up
+    LD_PRELOAD=$PWD/slow.so ASAN_OPTIONS="${ASAN_OPTIONS:-}:verify_asan_link_order=0" host a
+    host b
+    in_mount <<'PY'
+def fill(directory):
+    os.mkdir(directory)
+    for name in "abcde":
+        os.mknod(f"{directory}/{name}")
+    os.fsync(os.open(directory, os.O_RDONLY))
+
+fill("before")
+os.mknod("../slow")
+os.write(os.open("uncommitted", os.O_CREAT | os.O_WRONLY), b"x")
+crash()
+fill("after")
+for directory in "before", "after":
+    assert sorted(os.listdir(f"{B}/{directory}")) == list("abcde"), os.listdir(f"{B}/{directory}")
+PY
+}
+
 @test "a few restarts and kills under fsx, tar, SQLite and a mapping" {
     up
     storm 2 8 0
