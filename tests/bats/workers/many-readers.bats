@@ -210,7 +210,7 @@ has_fed() { (($(feeds "$1") >= $2)); }
         for n in "${tree[@]}"; do reads "$n" model; done # the next read makes a host copy
         until_ok 20 cvc free :/b/model
         failures=$(metric "${tree[1]}" peer_failures_total) readers=()
-        kill -STOP "${started[gets]}"
+        kill -STOP "${started[proxy]}"
         for n in "${tree[@]}"; do
             fed=$(feeds "$owner")
             reads "$n" model 3>&- &
@@ -218,7 +218,7 @@ has_fed() { (($(feeds "$1") >= $2)); }
             until_ok 20 has_fed "$owner" $((fed + 1))
         done
         stop "w$owner" KILL
-        kill -CONT "${started[gets]}"
+        kill -CONT "${started[proxy]}"
         for pid in "${readers[@]}"; do wait "$pid"; done
         [ "$(metric "${tree[1]}" peer_failures_total)" = "$failures" ]
         start_worker "$owner"
