@@ -75,7 +75,7 @@ mode() { c mount --json | jq -r '.[] | select(.kind == "attached").mode'; }
     until_ok 20 c mount update --read-only :/data 5<&-
     [ "$(cat <&5)" = one ]
     exec 5<&-
-    find s3 tags -printf '%p %T@\n' >before
+    find s3.data s3.meta -printf '%p %T@\n' >before
     for change in "touch $M/two" "rm $M/one" "mv $M/one $M/two" "mkdir $M/d" "truncate -s 0 $M/one"; do
         # shellcheck disable=SC2086
         run ! $change
@@ -86,7 +86,7 @@ mode() { c mount --json | jq -r '.[] | select(.kind == "attached").mode'; }
     c sync flush
     c mount update :/data -p max_staleness=5m
     c doctor buckets
-    find s3 tags -printf '%p %T@\n' | cmp - before
+    find s3.data s3.meta -printf '%p %T@\n' | cmp - before
     c free -r --names :/data
     [ "$(stat -c %a "$M/one")" = 640 ]
 
