@@ -120,6 +120,8 @@ struct worker_fill {
         unsigned count;
         uint64_t streak, last_ns; /* files that have followed each other closely; when the last one came */
         struct loop_timer timer;
+        void (*done)(struct disk_task *task, int result);
+        void (*stuck)(struct disk_task *task);
     } packing;
     bool stopping;
     void (*stopped)(void *arg);

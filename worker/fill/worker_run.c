@@ -59,7 +59,7 @@ static void run_fail(struct run *r, int error)
 }
 
 /* What the store cannot take is served without it. A disk may fail with any error. */
-static int store_error(const struct run *r, int e)
+static int run_store_error(const struct run *r, int e)
 {
     bool refused =
         e == -ENOSPC || e == -EIO || e == -CV_STOPPING || (e < 0 && block_store_failed(worker_route_store(r->route)));
@@ -81,7 +81,7 @@ static int find_place(struct run *r)
     return e == 0 && is_host_copy(r) ? host_copies_admit(core->host_copies, &r->block, run_chunks(r)) : e;
 }
 
-static struct block_key key_of(const struct run *r)
+static struct block_key run_key(const struct run *r)
 {
     return (struct block_key){.inode = r->block.inode, .index = r->block.index, .version = r->block.version};
 }
@@ -104,7 +104,7 @@ static int begin_work(struct disk_task *task)
 {
     struct run *r = container_of(task, struct run, task);
     const struct rec_block *b = &r->block;
-    const struct block_key key = key_of(r);
+    const struct block_key key = run_key(r);
     const struct block_shape place = shape_of(r);
     int e = r->route ? 0 : find_place(r);
     if (e < 0 || disk_task_moves(task, r->route))
@@ -120,7 +120,7 @@ static int begin_work(struct disk_task *task)
                              &r->mine);
     if (e == 0)
         r->bytes = block_fill_bytes(r->fill);
-    return store_error(r, e);
+    return run_store_error(r, e);
 }
 
 static int end_work(struct disk_task *task)
@@ -143,13 +143,13 @@ static int write_work(struct disk_task *task)
     while (e == 0 && left && (e = block_fill_seal(r->fill, (uint32_t)__builtin_ctzll(left), NULL)) == 0)
         left &= left - 1;
     r->sealing &= ~left;
-    return r->mine & ~r->sealed & ~r->sealing ? store_error(r, e) : end_work(task);
+    return r->mine & ~r->sealed & ~r->sealing ? run_store_error(r, e) : end_work(task);
 }
 
 /* Eviction has to know of a read that did not reach the store. */
 static void count_read(const struct run *r)
 {
-    const struct block_key key = key_of(r);
+    const struct block_key key = run_key(r);
     struct block_read read;
     if (block_read_begin(worker_route_store(r->route), &key, 0, r->bytes, BLOCK_READ_UNCHECKED, &read) == 0)
         block_read_end(worker_route_store(r->route), &read);
@@ -169,7 +169,7 @@ static int pack_work(struct disk_task *task)
     int e = worker_route_failed(first->route) ? -CV_STOPPING : 0;
     while (e >= 0 && sealed < count && (e = block_fill_pack(fills + sealed, data + sealed, count - sealed)) > 0)
         sealed += (unsigned)e;
-    e = store_error(first, min(e, 0));
+    e = run_store_error(first, min(e, 0));
     for (struct run *r = first; r; r = r->packed_next) {
         r->sealing = sealed > 0;
         sealed -= sealed > 0;
@@ -281,7 +281,7 @@ static void packed(struct disk_task *task, int result)
 {
     for (struct run *r = container_of(task, struct run, task), *next; r; r = next) {
         next = take(r->packed_next);
-        written(&r->task, r->sealing ? 0 : result);
+        r->all->packing.done(&r->task, r->sealing ? 0 : result);
     }
 }
 
@@ -299,7 +299,7 @@ static void pack_all(struct loop_timer *timer)
                 p->runs[left++] = p->runs[i];
         p->count = left;
         loop_timer_stop(first->all->loop, timer);
-        first->task = (struct disk_task){pack_work, packed, on_stuck, first->all->loop, .is_brief = true};
+        first->task = (struct disk_task){pack_work, packed, p->stuck, first->all->loop, .is_brief = true};
         disk_task_start(&first->task, first->all->o.core->volumes, first->route);
     }
 }
@@ -326,13 +326,15 @@ static bool try_to_linger(struct run *r)
                    : r->all->packing.streak >= PACK_STREAM && give_copy(r, w);
 }
 
-static void pack_soon(struct run *r)
+static void run_pack(struct run *r, void (*done)(struct disk_task *, int), void (*stuck)(struct disk_task *))
 {
     struct packing *p = &r->all->packing;
     const uint64_t now = loop_now(r->all->loop);
     p->streak = now < p->last_ns + PACK_NS ? p->streak + 1 : p->streak / 2;
     p->streak = min(p->streak, UINT64_C(4) * PACK_STREAM);
     p->last_ns = now;
+    p->done = done;
+    p->stuck = stuck;
     r->working = true;
     const bool lingers = try_to_linger(r);
     if (!p->count)
@@ -350,7 +352,7 @@ static void write_some(struct run *r)
     r->sealing = r->got & ~r->sealed;
     if (r->sealing && !r->getting && !r->result && !r->source.worker && block_fill_is_packed(r->fill) &&
         !list_empty(&r->writing) && list_entry(r->writing.next, struct ufs_piece, link)->n == r->bytes)
-        pack_soon(r);
+        run_pack(r, written, on_stuck);
     else
         start_work(r, write_work, written);
 }
@@ -608,7 +610,7 @@ static void begun(struct disk_task *task, int result)
 
 static bool begin_on_loop(struct run *r)
 {
-    const struct block_key key = key_of(r);
+    const struct block_key key = run_key(r);
     const struct block_shape place = shape_of(r);
     if (!r->route || r->block.epoch || r->first || !worker_route_admits_all(r->route))
         return false;
