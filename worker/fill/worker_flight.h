@@ -14,11 +14,13 @@
  * A run from a peer that fails ends without an error, and the flight makes new runs from the next source. So does a run whose volume
  * has left service, also if its disk task is stuck (volume_queue.h).
  *
- * The files from the top down: worker_fill.c has flights, worker_run.c runs, worker_direct.c directs, fill_waits.c those who wait.
+ * The files from the top down: worker_fill.c has flights, worker_run.c runs, run_pack.c groups of small ones, worker_direct.c directs,
+ * fill_waits.c those who wait.
  * All run on the back loop, which touches no bytes (ufs/ufs_piece.h), except to copy a small file for its reader.
  */
 #pragma once
 
+#include "base/error.h"
 #include "worker/fill/block_pull.h"
 #include "worker/fill/fetch_queue.h"
 #include "worker/fill/recent_blocks.h"
@@ -106,6 +108,19 @@ struct run {
     bool was_read;           /* its reader has got a copy */
 };
 
+/* What the store cannot take is served without it. A disk may fail with any error. */
+static inline int run_store_error(const struct run *r, int e)
+{
+    bool refused =
+        e == -ENOSPC || e == -EIO || e == -CV_STOPPING || (e < 0 && block_store_failed(worker_route_store(r->route)));
+    return refused ? -CV_NO_SPACE : e;
+}
+
+static inline struct block_key run_key(const struct run *r)
+{
+    return (struct block_key){.inode = r->block.inode, .index = r->block.index, .version = r->block.version};
+}
+
 struct worker_fill {
     struct loop *loop;
     struct worker_fill_options o;
@@ -136,6 +151,11 @@ uint64_t run_progress_ns(const struct run *r);
 /* If its store is silent and a peer has its next chunk, it ends soon, and the flight makes new runs. */
 void run_yield(struct run *r);
 void direct_add(struct worker_fill *f, struct fill_wait *w);
+
+/* --- run_pack.c --- */
+/* Write and seal a small file whose only piece is in r->writing. done gets each run's own task, and stuck the first of a group.
+ * All runs pass the same two. */
+void run_pack(struct run *r, void (*done)(struct disk_task *, int), void (*stuck)(struct disk_task *));
 
 /* --- fill_waits.c --- */
 /* Chunks are readable: requests that waited for no others continue. */

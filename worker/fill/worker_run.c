@@ -5,18 +5,16 @@
  * was (file://) has its chunks sealed only then, so nobody reads a mix of two objects.
  *
  * For a small file, the changes of thread cost more than its bytes. So it begins on the loop if the store knows that it is absent, and
- * those that arrive together share one disk task. In a stream of them, files wait PACK_NS for each other, and readers get copies at once.
+ * run_pack.c writes it.
  */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/bits.h"
-#include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "rpc/rpc_buffer.h"
 #include "ufs/ufs_line.h"
 #include "worker/fill/fill_prefetch.h"
 #include "worker/fill/host_copies.h"
@@ -27,9 +25,6 @@
  * again, and would find a slow store at its beginning each time. Half of the time a reader has. */
 #define ANSWER_MS 15000
 #define PULL_MS   2000 /* at least */
-
-#define PACK_NS     (5 * NS_PER_MS)
-#define PACK_STREAM 16u /* so many files in flight, or close after each other, are a stream */
 
 static void go_on(struct run *r);
 
@@ -58,14 +53,6 @@ static void run_fail(struct run *r, int error)
         r->result = error;
 }
 
-/* What the store cannot take is served without it. A disk may fail with any error. */
-static int run_store_error(const struct run *r, int e)
-{
-    bool refused =
-        e == -ENOSPC || e == -EIO || e == -CV_STOPPING || (e < 0 && block_store_failed(worker_route_store(r->route)));
-    return refused ? -CV_NO_SPACE : e;
-}
-
 /* ---- in a disk queue ---- */
 
 static bool is_host_copy(const struct run *r)
@@ -79,11 +66,6 @@ static int find_place(struct run *r)
     const struct worker_core *core = r->all->o.core;
     int e = worker_route_wait(core->volumes, &r->block, ROUTE_READ, r->kind.tiers, &r->route);
     return e == 0 && is_host_copy(r) ? host_copies_admit(core->host_copies, &r->block, run_chunks(r)) : e;
-}
-
-static struct block_key run_key(const struct run *r)
-{
-    return (struct block_key){.inode = r->block.inode, .index = r->block.index, .version = r->block.version};
 }
 
 static struct block_shape shape_of(const struct run *r)
@@ -144,40 +126,6 @@ static int write_work(struct disk_task *task)
         left &= left - 1;
     r->sealing &= ~left;
     return r->mine & ~r->sealed & ~r->sealing ? run_store_error(r, e) : end_work(task);
-}
-
-/* Eviction has to know of a read that did not reach the store. */
-static void count_read(const struct run *r)
-{
-    const struct block_key key = run_key(r);
-    struct block_read read;
-    if (block_read_begin(worker_route_store(r->route), &key, 0, r->bytes, BLOCK_READ_UNCHECKED, &read) == 0)
-        block_read_end(worker_route_store(r->route), &read);
-}
-
-/* The result is that of the runs that it has not sealed. */
-static int pack_work(struct disk_task *task)
-{
-    struct run *first = container_of(task, struct run, task);
-    struct block_fill *fills[BLOCK_PACK_MAX];
-    const void *data[BLOCK_PACK_MAX];
-    unsigned count = 0, sealed = 0;
-    for (const struct run *r = first; r; r = r->packed_next) {
-        fills[count] = r->fill;
-        data[count++] = list_entry(r->writing.next, struct ufs_piece, link)->p;
-    }
-    int e = worker_route_failed(first->route) ? -CV_STOPPING : 0;
-    while (e >= 0 && sealed < count && (e = block_fill_pack(fills + sealed, data + sealed, count - sealed)) > 0)
-        sealed += (unsigned)e;
-    e = run_store_error(first, min(e, 0));
-    for (struct run *r = first; r; r = r->packed_next) {
-        r->sealing = sealed > 0;
-        sealed -= sealed > 0;
-        if (r->was_read && r->sealing)
-            count_read(r);
-        r->fill = block_fill_end(r->fill);
-    }
-    return e;
 }
 
 /* ---- the end ---- */
@@ -273,77 +221,6 @@ static void written(struct disk_task *task, int result)
         abandon(r, result);
     ufs_pieces_free(&r->writing);
     go_on(r);
-}
-
-/* ---- small files ---- */
-
-static void packed(struct disk_task *task, int result)
-{
-    for (struct run *r = container_of(task, struct run, task), *next; r; r = next) {
-        next = take(r->packed_next);
-        r->all->packing.done(&r->task, r->sealing ? 0 : result);
-    }
-}
-
-/* One task for each volume. */
-static void pack_all(struct loop_timer *timer)
-{
-    struct packing *p = container_of(timer, struct packing, timer);
-    while (p->count) {
-        struct run *first = p->runs[0], *last = first;
-        unsigned left = 0;
-        for (unsigned i = 1; i < p->count; i++)
-            if (worker_route_store(p->runs[i]->route) == worker_route_store(first->route))
-                last = last->packed_next = p->runs[i];
-            else
-                p->runs[left++] = p->runs[i];
-        p->count = left;
-        loop_timer_stop(first->all->loop, timer);
-        first->task = (struct disk_task){pack_work, packed, p->stuck, first->all->loop, .is_brief = true};
-        disk_task_start(&first->task, first->all->o.core->volumes, first->route);
-    }
-}
-
-/* The run keeps its slot and its flight, so the reader's next file needs others. */
-static bool give_copy(struct run *r, struct fill_wait *w)
-{
-    if (!w->takes_copy || w->block.base_length != r->bytes || r->all->flight_count >= bound(worker_flights) / 2 ||
-        !fetch_queue_has_room(&r->all->queue, r->block.attachment) || !(w->copy = rpc_buffer_new(r->bytes)))
-        return false;
-    memcpy(w->copy, list_entry(r->writing.next, struct ufs_piece, link)->p, r->bytes);
-    flight_settle(r->flight, r->mine, (struct fill_cost){r->bytes, r->bytes});
-    return r->was_read = true;
-}
-
-/* True if no reader will wait for the disk, and more files are likely to come. */
-static bool try_to_linger(struct run *r)
-{
-    const struct list *waits = &r->flight->waits;
-    if (list_empty(waits) || waits->next != waits->prev)
-        return false;
-    struct fill_wait *w = list_entry(waits->next, struct fill_wait, link);
-    return w->load ? r->all->queue.active >= r->all->packing.count + PACK_STREAM
-                   : r->all->packing.streak >= PACK_STREAM && give_copy(r, w);
-}
-
-static void run_pack(struct run *r, void (*done)(struct disk_task *, int), void (*stuck)(struct disk_task *))
-{
-    struct packing *p = &r->all->packing;
-    const uint64_t now = loop_now(r->all->loop);
-    p->streak = now < p->last_ns + PACK_NS ? p->streak + 1 : p->streak / 2;
-    p->streak = min(p->streak, UINT64_C(4) * PACK_STREAM);
-    p->last_ns = now;
-    p->done = done;
-    p->stuck = stuck;
-    r->working = true;
-    const bool lingers = try_to_linger(r);
-    if (!p->count)
-        loop_timer_init(&p->timer, pack_all);
-    if (!p->count || !lingers)
-        loop_timer_start(r->all->loop, &p->timer, lingers ? now + PACK_NS : now);
-    p->runs[p->count++] = r;
-    if (p->count == BLOCK_PACK_MAX)
-        pack_all(&p->timer);
 }
 
 static void write_some(struct run *r)

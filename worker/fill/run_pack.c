@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Small files that arrive together share one disk task, which packs them into a segment. In a stream of them, files wait PACK_NS for each
+ * other, and readers get copies at once.
+ */
+#include <string.h>
+
+#include "base/bound.h"
+#include "base/clock.h"
+#include "rpc/rpc_buffer.h"
+#include "worker/fill/worker_flight.h"
+
+#define PACK_NS     (5 * NS_PER_MS)
+#define PACK_STREAM 16u /* so many files in flight, or close after each other, are a stream */
+
+/* ---- in a disk queue ---- */
+
+/* Eviction has to know of a read that did not reach the store. */
+static void count_read(const struct run *r)
+{
+    const struct block_key key = run_key(r);
+    struct block_read read;
+    if (block_read_begin(worker_route_store(r->route), &key, 0, r->bytes, BLOCK_READ_UNCHECKED, &read) == 0)
+        block_read_end(worker_route_store(r->route), &read);
+}
+
+/* The result is that of the runs that it has not sealed. */
+static int pack_work(struct disk_task *task)
+{
+    struct run *first = container_of(task, struct run, task);
+    struct block_fill *fills[BLOCK_PACK_MAX];
+    const void *data[BLOCK_PACK_MAX];
+    unsigned count = 0, sealed = 0;
+    for (const struct run *r = first; r; r = r->packed_next) {
+        fills[count] = r->fill;
+        data[count++] = list_entry(r->writing.next, struct ufs_piece, link)->p;
+    }
+    int e = worker_route_failed(first->route) ? -CV_STOPPING : 0;
+    while (e >= 0 && sealed < count && (e = block_fill_pack(fills + sealed, data + sealed, count - sealed)) > 0)
+        sealed += (unsigned)e;
+    e = run_store_error(first, min(e, 0));
+    for (struct run *r = first; r; r = r->packed_next) {
+        r->sealing = sealed > 0;
+        sealed -= sealed > 0;
+        if (r->was_read && r->sealing)
+            count_read(r);
+        r->fill = block_fill_end(r->fill);
+    }
+    return e;
+}
+
+/* ---- on the loop ---- */
+
+static void packed(struct disk_task *task, int result)
+{
+    for (struct run *r = container_of(task, struct run, task), *next; r; r = next) {
+        next = take(r->packed_next);
+        r->all->packing.done(&r->task, r->sealing ? 0 : result);
+    }
+}
+
+/* One task for each volume. */
+static void pack_all(struct loop_timer *timer)
+{
+    struct packing *p = container_of(timer, struct packing, timer);
+    while (p->count) {
+        struct run *first = p->runs[0], *last = first;
+        unsigned left = 0;
+        for (unsigned i = 1; i < p->count; i++)
+            if (worker_route_store(p->runs[i]->route) == worker_route_store(first->route))
+                last = last->packed_next = p->runs[i];
+            else
+                p->runs[left++] = p->runs[i];
+        p->count = left;
+        loop_timer_stop(first->all->loop, timer);
+        first->task = (struct disk_task){pack_work, packed, p->stuck, first->all->loop, .is_brief = true};
+        disk_task_start(&first->task, first->all->o.core->volumes, first->route);
+    }
+}
+
+/* The run keeps its slot and its flight, so the reader's next file needs others. */
+static bool give_copy(struct run *r, struct fill_wait *w)
+{
+    if (!w->takes_copy || w->block.base_length != r->bytes || r->all->flight_count >= bound(worker_flights) / 2 ||
+        !fetch_queue_has_room(&r->all->queue, r->block.attachment) || !(w->copy = rpc_buffer_new(r->bytes)))
+        return false;
+    memcpy(w->copy, list_entry(r->writing.next, struct ufs_piece, link)->p, r->bytes);
+    flight_settle(r->flight, r->mine, (struct fill_cost){r->bytes, r->bytes});
+    return r->was_read = true;
+}
+
+/* True if no reader will wait for the disk, and more files are likely to come. */
+static bool try_to_linger(struct run *r)
+{
+    const struct list *waits = &r->flight->waits;
+    if (list_empty(waits) || waits->next != waits->prev)
+        return false;
+    struct fill_wait *w = list_entry(waits->next, struct fill_wait, link);
+    return w->load ? r->all->queue.active >= r->all->packing.count + PACK_STREAM
+                   : r->all->packing.streak >= PACK_STREAM && give_copy(r, w);
+}
+
+void run_pack(struct run *r, void (*done)(struct disk_task *, int), void (*stuck)(struct disk_task *))
+{
+    struct packing *p = &r->all->packing;
+    const uint64_t now = loop_now(r->all->loop);
+    p->streak = now < p->last_ns + PACK_NS ? p->streak + 1 : p->streak / 2;
+    p->streak = min(p->streak, UINT64_C(4) * PACK_STREAM);
+    p->last_ns = now;
+    p->done = done;
+    p->stuck = stuck;
+    r->working = true;
+    const bool lingers = try_to_linger(r);
+    if (!p->count)
+        loop_timer_init(&p->timer, pack_all);
+    if (!p->count || !lingers)
+        loop_timer_start(r->all->loop, &p->timer, lingers ? now + PACK_NS : now);
+    p->runs[p->count++] = r;
+    if (p->count == BLOCK_PACK_MAX)
+        pack_all(&p->timer);
+}
