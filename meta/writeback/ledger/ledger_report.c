@@ -205,6 +205,10 @@ static uint64_t not_done(struct ledger *l, struct writeback_item *t, struct ledg
         return writeback_item_front(t);
     }
     writeback_step_undo(t);
+    if (conflict && !is_moot && writeback_extends_object(t)) { /* the object may only have been deleted */
+        t->row.attempts++;
+        return writeback_item_front(t);
+    }
     t->row.conflict |= conflict && !is_moot;
     t->row.staging_failed = stages;
     if (!msg->error && t->row.step_checked) /* the entry that has ended the step goes first */

@@ -66,11 +66,11 @@ static int see_whole_content(struct writeback_item *t, struct rec_writeback_task
 }
 
 /* A file that stays open keeps its written blocks after an upload. If it has only grown since, its object still is its beginning. */
-static bool extends_object(const struct writeback_item *t, const struct rec_writeback_task *task)
+bool writeback_extends_object(const struct writeback_item *t)
 {
     return t->row.in_ledger && t->row.saved_seal > LEDGER_NO_SEAL && writeback_upload_is_intact(t) &&
-           !t->row.attempts && !(t->inode.ledger_flags & LEDGER_REPLACED) && text_equal(t->at.key, task->key) &&
-           t->at.size >= WRITEBACK_LARGE_BYTES && t->at.size < task->size && !(task->flags & WRITEBACK_OVERWRITE);
+           !t->row.attempts && !(t->inode.ledger_flags & LEDGER_REPLACED) && text_equal(t->at.key, t->row.key) &&
+           t->at.size >= WRITEBACK_LARGE_BYTES && t->at.size < t->row.step_size && !t->row.overwrites;
 }
 
 static int see_blocks(struct writeback_item *t, struct rec_writeback_task *task, struct buf *written)
@@ -78,7 +78,7 @@ static int see_blocks(struct writeback_item *t, struct rec_writeback_task *task,
     const struct meta_inode *i = &t->inode;
     task->block_shift = (uint8_t)block_shift_of(i);
     task->flags |= i->writeback_flags & MARK_HELD ? WRITEBACK_HELD : 0;
-    if (extends_object(t, task)) {
+    if (writeback_extends_object(t)) {
         task->base = t->at;
         task->base_bytes = t->at.size;
         return 0;

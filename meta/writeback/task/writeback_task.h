@@ -99,6 +99,8 @@ bool writeback_has_open_needs(const struct run *u); /* rows that the scribe has 
  * Returns how many changes of extended attributes it leaves out. */
 int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task,
                           const struct writeback_version *version, struct buf *list);
+/* Does this attempt copy the beginning of the file from its object, although the cache may have it? Only a first attempt does. */
+bool writeback_extends_object(const struct writeback_item *t);
 /* May a session that has not told this leader its open files be writing it? 1 or 0. */
 int writeback_content_has_unseen_writer(struct writeback_item *t);
 int writeback_may_be_written(struct writeback_item *t); /* that, or it is open for writing */

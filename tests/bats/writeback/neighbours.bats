@@ -126,6 +126,26 @@ with open("m/job/events", "ab", 0) as f:
     s3_get data job/events | cmp - m/job/events
 }
 
+@test "an open log is sent whole if another program deletes its object, and does not replace another's" {
+    s3_start data
+    attach --mode fs
+    {
+        head -c 5M /dev/urandom >&7
+        sync m/events
+        c sync flush --open
+        s3_delete data events
+        echo second >&7
+        sync m/events
+        c sync flush --open
+        s3_get data events | cmp - m/events
+        echo theirs | s3_put data events -
+        echo third >&7
+        sync m/events
+        run ! c sync flush --open
+        [ "$(s3_get data events)" = theirs ]
+    } 7>>m/events
+}
+
 @test "a log goes on after a crash of the mount's daemon" {
     up
     mkdir store
