@@ -223,3 +223,25 @@ provisionally() { # SCRIPT
     "$CV_TOOLS/cv-small" mnt 32 3200 600000 read
     "$CV_BIN/cv" local down --force --dir "$cluster"
 }
+
+# The fsync of another file takes the index to the disk, and not the pages of the last fills.
+load_and_sync_index() { # DIRECTORY
+    "$CV_BIN/cv" --dir "$cluster" load -r ":/b/$1"
+    dd if=small of=mnt/other conv=notrunc,fsync status=none
+}
+
+@test "power cut after small files were fetched in groups: those whose pages are lost are fetched again" {
+    make_disk_and_files
+    mkdir -p bucket/{1..20}
+    begin "$CV_BIN"
+    "$CV_BIN/cv" --dir "$cluster" mount "file://$PWD/bucket" :/b --param prefetch=no --param max_staleness=0
+    local round torn=0
+    for ((round = 1; torn < CUTS; round++)); do # the worker's own sync may come before a cut
+        ((round <= 20))
+        head -c 3M /dev/urandom | split -b $((15000 + round)) - "bucket/$round/"
+        write_and_cut load_and_sync_index $round
+        diff -r "bucket/$round" "mnt/b/$round"
+        [ "$(CLUSTER=$cluster worker_metric curvine_worker_damaged_chunks_total)" = 0 ] || ((++torn))
+    done
+    "$CV_BIN/cv" local down --force --dir "$cluster"
+}
