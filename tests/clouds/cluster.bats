@@ -239,26 +239,97 @@ kill_worker() {
     done
 }
 
-@test "a file that grows sends its parts before its close, and again only the one that has changed" {
+sent_parts() { [ "$(grep -cE '(comp=block|-0000[1-9]&.*|partNumber=.*) 20' "$name.log")" = "$1" ]; }
+
+mount_for_early_parts() {
     head -c 17M /dev/urandom >file
     CV_TEST_BOUNDS=writeback_early_bytes=$PART cluster_start --capacity 1GiB
     mkdir m
     c mount :/ m
-    sent() { [ "$(grep -cE '(comp=block|-0000[1-9]&.*|partNumber=.*) 20' "$name.log")" = "$1" ]; }
+}
+
+overwrite_start() { for copy in file "m/$name/file"; do echo "$name" | dd of="$copy" conv=notrunc status=none; done; }
+
+@test "a file that grows sends its parts before its close, and again only the one that has changed" {
+    mount_for_early_parts
     for name in az gs oss; do
         any_cloud $name
         c mount --mode fs "$uri" :/$name --param-file $name.params
         {
             head -c 16M file >&7
-            until_ok 30 sent 3
+            until_ok 30 sent_parts 3
             refused ENOENT stat file
-            for copy in file m/$name/file; do echo $name | dd of="$copy" conv=notrunc status=none; done
+            overwrite_start
             tail -c 1M file >&7
         } 7>m/$name/file
         c sync flush
         until_ok 30 holds file file
-        sent 5
+        sent_parts 5
     done
+}
+
+@test "a short last part that went early is replaced when the file grows after its close" {
+    mount_for_early_parts
+    local -A first=([az]='000001&' [gs]='00001&' [oss]='partNumber=1&')
+    for name in az gs oss; do
+        any_cloud $name
+        move_away $name --ms 0 --gate "${first[$name]}" gate
+        c mount --mode fs "$uri" :/$name --param-file $name.params
+        touch gate
+        {
+            cat file >&7
+            until_ok 30 sent_parts 2
+        } 7>m/$name/file
+        until_ok 30 sent_parts 3
+        echo more | tee -a file >>m/$name/file
+        rm gate
+        c sync flush
+        holds file file
+        sent_parts 5
+    done
+}
+
+@test "an upload begins again if the store has lost its early parts" {
+    mount_for_early_parts
+    for name in az gs; do
+        any_cloud $name
+        c mount --mode fs "$uri" :/$name --param-file $name.params
+        {
+            cat file >&7
+            until_ok 30 sent_parts 3
+            case $name in
+            az) store put file az.log && store delete file ;;
+            gs) curl -sf -X DELETE "$endpoint/storage/v1/b/data/o/$(first_part)" ;;
+            esac
+        } 7>m/$name/file
+        c sync flush
+        holds file file
+    done
+}
+
+first_part() { grep -om1 '\.curvine-upload-[0-9a-f]*-00001' gs.log; }
+
+@test "Google: a late request that brings an early part back does not get into the object" {
+    mount_for_early_parts
+    head -c $PART file >early
+    name=gs
+    any_cloud gs
+    move_away gs --ms 0 --gate /compose gate
+    c mount --mode fs "$uri" :/gs --param-file gs.params
+    touch gate
+    {
+        cat file >&7
+        until_ok 30 sent_parts 3
+        overwrite_start
+    } 7>m/gs/file
+    until_ok 30 grep -q /compose gs-far.log
+    curl -sf -H 'content-type: multipart/related' -H expect: -F "=$(jq -nc --arg name "$(first_part)" '{$name}');type=application/json" -F '=<early' \
+        "$endpoint/upload/storage/v1/b/data/o?uploadType=multipart"
+    rm gate
+    c sync flush
+    holds file file
+    run -0 curl -sf "$endpoint/storage/v1/b/data/o"
+    lacks curvine-upload
 }
 
 @test "Azure: parts that went early beside an old blob do not outlast a removal, a rename or a truncation" {

@@ -208,11 +208,13 @@ static struct group group_of(const struct bucket_write *x)
     return (struct group){level, 0, count, true};
 }
 
-static void add_source(const struct bucket_write *x, json_t *sources, unsigned level, uint32_t number)
+/* A late request may bring back a part that we have replaced, so a source names its generation. A listed part has only its MD5. */
+static void add_source(const struct bucket_write *x, json_t *sources, unsigned level, const struct ufs_part *part)
 {
+    const char *generation = *part->etag && google_generation(part->etag) == part->etag ? part->etag : NULL;
     struct buf name cleanup(buf_fini) = {0};
-    print_part(x, level, number, &name);
-    if (json_array_append_new(sources, json_pack("{ss}", "name", ufs_string(&name))) < 0)
+    print_part(x, level, part->number, &name);
+    if (json_array_append_new(sources, json_pack("{ss ss*}", "name", ufs_string(&name), "generation", generation)) < 0)
         log_fatal(-ENOMEM, "build a request");
 }
 
@@ -236,9 +238,9 @@ static void compose(struct bucket_write *x)
     struct buf joined cleanup(buf_fini) = {0};
     json_t *sources = json_array();
     for (uint32_t i = g.first; i < g.first + g.count; i++)
-        add_source(x, sources, g.level, g.level ? i : x->w->parts[i].number);
+        add_source(x, sources, g.level, g.level ? &(struct ufs_part){i} : &x->w->parts[i]);
     if (g.last)
-        add_source(x, sources, 0, 0);
+        add_source(x, sources, 0, &(struct ufs_part){0});
     else
         print_part(x, g.level + 1, g.first / COMPOSE_MAX, &joined);
     ufs_print(&x->call.path, GOOGLE_API);

@@ -30,7 +30,7 @@ class Gcs:
         wish = json.loads(q.body)
         sources = [destination.rsplit("/", 1)[0] + "/" + urllib.parse.quote(s["name"], safe="") for s in wish["sourceObjects"]]
         generations = [self.generation(path) for path in sources]
-        if "0" in generations:
+        if "0" in generations or any(str(s.get("generation") or g) != g for s, g in zip(wish["sourceObjects"], generations)):
             raise refusal(404, "notFound")
         if any(self.properties[g].get("storageClass") != wish["destination"].get("storageClass") for g in generations):
             raise refusal(400, "invalid")
