@@ -232,12 +232,12 @@ load_and_sync_index() { # DIRECTORY
 
 @test "power cut after small files were fetched in groups: those whose pages are lost are fetched again" {
     make_disk_and_files
-    mkdir -p bucket/{1..20}
+    mkdir -p bucket/{1..40}
     begin "$CV_BIN"
     "$CV_BIN/cv" --dir "$cluster" mount "file://$PWD/bucket" :/b --param prefetch=no --param max_staleness=0
     local round torn=0
-    for ((round = 1; torn < CUTS; round++)); do # the worker's own sync may come before a cut
-        ((round <= 20))
+    for ((round = 1; round <= CUTS || !torn; round++)); do # the worker's own sync may come before a cut
+        ((round <= 40))
         head -c 3M /dev/urandom | split -b $((15000 + round)) - "bucket/$round/"
         write_and_cut load_and_sync_index $round
         diff -r "bucket/$round" "mnt/b/$round"
