@@ -8,6 +8,7 @@
 #include "cli/ask/connect.h"
 #include "cli/mount/mount.h"
 #include "client/client_listing.h"
+#include "client/url_route.h"
 #include "ufs/hub/hub_key.h"
 #include "ufs/ufs_text.h"
 #include "attachment/attachment_commit.h"
@@ -151,14 +152,20 @@ int model_add(struct job_order *o, const char *argument)
     struct buf path cleanup(buf_fini) = {0}, folder cleanup(buf_fini) = {0};
     struct rec_attachment a = {0};
     struct model m;
+    struct curvine_place place;
     char commit[HUB_COMMIT_DIGITS + 1];
-    if (!parse(text_of(argument), true, &m))
-        return cli_usage(o->cli, "'%s': expected hf://ORG/NAME[@REVISION] or hf://datasets/ORG/NAME[@REVISION]",
-                         argument);
-    int status = list_attachments(o) ?: find_attachment(o, argument, &m, &a);
+    int status = list_attachments(o);
     if (status != CLI_OK)
         return status;
     o->job.flags |= JOB_RECURSIVE;
+    /* The URI of an attachment means that attachment, also with slashes in its revision or without an organization. */
+    if (url_route(&o->hub.list.attachments, NULL, argument, &place) > CURVINE_ROUTE_STORE)
+        return job_order_add_path(o, place.path);
+    if (!parse(text_of(argument), true, &m))
+        return cli_usage(o->cli, "'%s': expected hf://ORG/NAME[@REVISION] or hf://datasets/ORG/NAME[@REVISION]",
+                         argument);
+    if ((status = find_attachment(o, argument, &m, &a)) != CLI_OK)
+        return status;
     ufs_print(&path, TEXT_FMT, TEXT_ARG(a.path));
     if (is_whole_hub(&a)) {
         if (hub_repository_folder(&m.repository, &folder) < 0)

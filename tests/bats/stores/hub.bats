@@ -36,6 +36,15 @@ begin() {
     lacks hf_secret
 }
 
+@test "jobs take the URI of an attachment, also with slashes in its revision" {
+    begin
+    mkdir -p hub/models/org/m/refs/refs/pr
+    commit_of 1 >hub/models/org/m/refs/refs/pr/7
+    c mount hf://org/m@refs/pr/7 :/m "${hub_params[@]}"
+    c load -r hf://org/m@refs/pr/7
+    c load -r --check :/m | grep 100%
+}
+
 @test "hf:// is a cache folder: only refs are asked again, and a model loads by name while the Hub is down" {
     begin
     for n in $(seq 12); do hub_commit "datasets/org/d$n" 1; done
