@@ -1,6 +1,6 @@
 # What cluster.bats needs inside the lab.
 TOP=$(cd "$BATS_TEST_DIRNAME/../.." && pwd)
-S3=/var/lib/s3 ENDPOINT=http://10.77.0.1:7070
+S3=/var/lib/s3/data ENDPOINT=http://10.77.0.1:7070
 export HELM_CACHE_HOME=/run/helm HELM_CONFIG_HOME=/run/helm HELM_DATA_HOME=/run/helm
 
 k() { kubectl -n curvine "$@"; }
@@ -31,6 +31,12 @@ type_doc() {
     [ -n "$lines" ] || { echo "no block $2 under '$1'"; return 1; }
     echo "$lines"
     (cd "$TOP" && bash -euc "$lines")
+}
+
+serve_buckets() { # NAME...
+    mkdir -p "${@/#/$S3/}"
+    S3_ACCESS=lab S3_SECRET=lab-secret S3_XATTRS=1 "$TOP/tests/s3/serve" "${ENDPOINT#*//}" "${S3%data}" &> /var/log/s3 3>&- &
+    until_ok curl -s --noproxy '*' $ENDPOINT
 }
 
 install_chart() { type_doc Install 2 's|REGISTRY/curvine|localhost/curvine -f tests/kubernetes/values.yaml|'; }

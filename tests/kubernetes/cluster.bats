@@ -14,10 +14,10 @@ teardown() {
 }
 
 @test "helm install gives a healthy, closed cluster" {
-    mkdir -p $S3/{lake,results} /var/lib/lab
+    serve_buckets lake results
+    mkdir -p /var/lib/lab
     cp "$BATS_TEST_DIRNAME/reader" /var/lib/lab
     perl -e 'srand 1; print pack "N", rand 2**32 for 1 .. 2 << 20' | tee $S3/lake/big > /var/lib/lab/original
-    ROOT_ACCESS_KEY=lab ROOT_SECRET_KEY=lab-secret versitygw --quiet --port 10.77.0.1:7070 posix $S3 &> /var/log/s3 3>&- &
     for n in 0 1 2; do disk $n; done
     install_chart
     prints closed jq -r .access <(cv cluster status --json)

@@ -58,9 +58,7 @@ has_recovered() { # INCARNATION
 }
 
 @test "the volumes of all masters are deleted, and a backup is restored to three masters" {
-    mkdir -p $S3/backups
-    ROOT_ACCESS_KEY=lab ROOT_SECRET_KEY=lab-secret versitygw --quiet --port 10.77.0.1:7070 posix $S3 &> /var/log/s3 3>&- &
-    until_ok curl -s --noproxy '*' $ENDPOINT
+    serve_buckets backups
     printf '%s\n' endpoint=$ENDPOINT access_key=lab secret_key=lab-secret > "$BATS_FILE_TMPDIR/params"
     recover 1
     cv restore --drill
