@@ -61,8 +61,9 @@ play_watched() { # as play
 }
 
 @test "an upgrade with the defaults keeps the feature level, and the bucket always has a whole checkpoint" {
+    released=$(level)
     play_watched upgrade
-    [ "$(level)" = 12 ]
+    [ "$(level)" -eq "$released" ]
     for host in a client; do
         lab_sh $host 'cmp /usr/bin/cv-worker /proc/$(systemctl show -P MainPID cv-worker)/exe'
     done
@@ -71,8 +72,9 @@ play_watched() { # as play
 }
 
 @test "so it has when the upgrade is finished, and then it equals the mount" {
+    released=$(level)
     play_watched upgrade --limit a -e curvine_upgrade_finish=true
-    [ "$(level)" -gt 12 ]
+    [ "$(level)" -gt "$released" ]
     lab_sh client 'systemctl stop job; cv sync flush --timeout 120s :/data; ! systemctl is-failed job'
     sums='cd "$1" && find [0-9]* latest -type f -exec md5sum {} + | sort'
     diff <(lab_sh client "$sums" /mnt/data) <(sh -c "$sums" - "$s3_data/run")
