@@ -13,9 +13,11 @@
  *      file threads of the loops, RocksDB's (flush, compaction), one of the HTTP port
  */
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/crash.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -148,6 +150,24 @@ static int format(const struct config *config, int count, char **arguments)
     return DAEMON_OK;
 }
 
+/* The masters may boot after this host. systemd starts us again after a failure, unless we fail ten times in a minute. */
+static int await_masters(const char *masters, struct curvine **ret)
+{
+    const uint64_t end_ns = clock_ns() + 30 * NS_PER_S;
+    sigset_t stops;
+    sigemptyset(&stops);
+    sigaddset(&stops, SIGTERM);
+    sigaddset(&stops, SIGINT);
+    for (;;) {
+        const int r = job_session_open(masters, ret);
+        if (r == 0 || clock_ns() >= end_ns)
+            return r;
+        log_warn(r, "cannot ask the masters for the cluster's id, retrying");
+        if (sigtimedwait(&stops, NULL, &(struct timespec){.tv_sec = 1}) > 0)
+            return r;
+    }
+}
+
 /* A worker with temporary disks becomes a new one when they are all empty. The masters say of which cluster. Returns a status. */
 static int format_temporary(struct daemon *d, const struct worker_options *o)
 {
@@ -161,7 +181,7 @@ static int format_temporary(struct daemon *d, const struct worker_options *o)
     if (daemon_open_keys(d, dir.path) != DAEMON_OK)
         return DAEMON_USAGE;
     int r = job_session_masters(config_options(daemon_config(d), cluster), &masters);
-    r = r ?: job_session_open((const char *)masters.p, &cv);
+    r = r ?: await_masters((const char *)masters.p, &cv);
     if (r < 0) {
         log_error(r, "ask the masters for the cluster's id, to format the temporary directory '%s'", dir.path);
         return DAEMON_FAILED;

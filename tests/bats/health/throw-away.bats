@@ -40,6 +40,21 @@ cached() { c why :/data/f --json | jq .cached; }
     c health
 }
 
+# bats test_tags=long
+@test "a temporary worker on an empty disk waits for the masters" {
+    begin
+    kill_daemon worker
+    kill_daemon master
+    rm -rf "$CLUSTER"/worker/*
+    start worker cv-worker --config "$CLUSTER/curvine.yaml" --set worker.temporary=true
+    until_ok 30 grep -q "the cluster's id" worker.log
+    start master cv-master --config "$CLUSTER/curvine.yaml"
+    until_ok 30 grep -q 'this is the new worker' worker.log
+    c fs cat :/data/f | cmp - store/f
+    stop worker
+    stop master
+}
+
 @test "a temporary worker is forgotten when it goes, also by a later leader, unless it has written data" {
     begin --workers 3
     c mount --mode scratch --ttl 1d --replicas 3 :/s
