@@ -179,6 +179,21 @@ serve() { # NAME PORT COMMAND...
     reads :/hdfs
 }
 
+@test "with --rw, cv-fuse@ does not replace an object by the zeros of a user's new memmap" {
+    lab_sh host 'cv umount --yes --wait :/store; cv mount file:///srv/store :/store --rw
+        systemctl start cv-fuse@mnt-all; echo good > /mnt/all/store/array; chmod 666 /mnt/all/store/array'
+    lab_run host runuser -u curvine -- python3 -c 'import mmap
+with open("/mnt/all/store/array", "w+b", 0) as f:
+    f.seek(1 << 20)
+    f.write(bytes(1))
+    pages = mmap.mmap(f.fileno(), 0)
+assert open("/srv/store/array").read() == "good\n", "the store has the zeros"
+pages[-4:] = b"data"
+pages.close()
+assert open("/srv/store/array").read().endswith("data")'
+    lab_run host systemctl stop cv-fuse@mnt-all
+}
+
 @test "keys of a bucket: given, of a profile, of a process with a cache, of a web identity, of an instance" {
     lab_s3 lab
     mkdir "$BATS_TEST_TMPDIR/tree"
