@@ -230,10 +230,11 @@ static enum catalog_left_out judge(struct run *u, const struct meta_inode *i)
     return CATALOG_HAS_IT;
 }
 
-static bool is_wanted(const struct page *p, const struct meta_inode *i)
+/* No worker stands between a client and inline content, so the page itself needs the right to read it. */
+static bool is_wanted(const struct run *u, const struct page *p, const struct meta_inode *i)
 {
     return (!(i->flags & INODE_UNCHECKED) || p->flags & CATALOG_UNCHECKED) &&
-           (!is_inline(i) || i->size <= p->inline_bytes);
+           (!is_inline(i) || (i->size <= p->inline_bytes && may(&u->q->caller, i, MAY_READ) == 0));
 }
 
 static int add_entry(struct run *u, struct page *p, const struct meta_inode *i)
@@ -266,7 +267,7 @@ static int add_inode(struct run *u, struct page *p, uint64_t id)
     struct meta_dentry d;
     see_release(u, 0);
     int r = see_inode(u, id, &i);
-    if (r < 0 || i.attachment != p->attachment || judge(u, &i) != CATALOG_HAS_IT || !is_wanted(p, &i))
+    if (r < 0 || i.attachment != p->attachment || judge(u, &i) != CATALOG_HAS_IT || !is_wanted(u, p, &i))
         return r;
     if (i.parent != p->parent)
         p->readable = add_directory(u, p->fresh, (struct rec_catalog_use){i.parent});
