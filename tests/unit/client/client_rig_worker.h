@@ -65,7 +65,8 @@ static inline void rig_read(struct rig_worker *w, struct rpc_request *q)
     struct msg_block_read m;
     static uint8_t bytes[RIG_BLOCK];
     if (atomic_exchange(&w->rig->hold_read, false)) {
-        rpc_conn_pause(rpc_peer_conn(q->peer));
+        if (!w->rig->answers_pings)
+            rpc_conn_pause(rpc_peer_conn(q->peer));
         w->rig->held_read = q;
         return;
     }

@@ -13,10 +13,10 @@ static struct curvine *cv;
 static uint8_t content[BYTES];
 
 /* The first read also brings the map of workers. */
-static void begin(bool local)
+static void begin_with(unsigned workers, bool local)
 {
     ck_ok(setenv("CURVINE_DATA_THREADS", "2", 1));
-    rig_start(&rig, 1, 1, local);
+    rig_start(&rig, workers, 1, local);
     rig.read_only = true;
     with_base(BYTES);
     rig_base_fill(content, RIG_FIRST_INODE, 0, BYTES);
@@ -24,6 +24,11 @@ static void begin(bool local)
     struct curvine_file *f = rig_open_file(cv, 0, O_RDONLY);
     expect_base(f, 0, 0, 1, 1);
     ck_ok(curvine_file_close(f));
+}
+
+static void begin(bool local)
+{
+    begin_with(1, local);
 }
 
 /* It waits while the inode has full state. */
@@ -163,6 +168,57 @@ TEST(a_cancellation_reaches_the_data_loop)
     loop_call(rig.loop, answer_held_read, NULL);
     curvine_queue_free(queue);
     end_file(cv, f);
+}
+
+static int blame_in_map(void *owner)
+{
+    ((struct rig_worker *)owner)->avoid = WORKER_AVOID_SICK;
+    rig.map_version++;
+    return 0;
+}
+
+static int blame_here(void *owner)
+{
+    struct client_worker_map *m = client_worker_map_get(cv->content);
+    client_pace_give_up(client_worker_map_find(m, ((struct rig_worker *)owner)->id), &(struct msg_block_read){0},
+                        OUTCOME_SLOW);
+    client_worker_map_unref(m);
+    return 0;
+}
+
+/* The owner answers pings, and the deadline is far away. So only the blame ends the wait. */
+static void read_while_blamed(int (*blame)(void *owner))
+{
+    static uint8_t got[BYTES];
+    struct curvine_request *ended, q = {.op = CURVINE_READ, .length = BYTES, .buffer = got, .timeout_ms = 3600000};
+    begin_with(2, false);
+    const bool first_owns = worker->count[READS];
+    struct rig_worker *owner = &rig.workers[!first_owns], *other = &rig.workers[first_owns];
+    ck_ok(curvine_queue_new(&q.queue));
+    rig.hold_read = rig.answers_pings = true;
+    q.file = open_light();
+    curvine_submit(cv, &q);
+    wait_held_by(&rig.held_read);
+    owner->error[READS] = -CV_BUSY;
+    owner->trouble[READS] = 1000;
+    loop_call(rig.loop, blame, owner);
+    ck_assert_int_eq(curvine_queue_take(q.queue, &ended, 1, 20000), 1);
+    ck_assert_int_eq(q.result, BYTES);
+    ck_assert_mem_eq(got, content, BYTES);
+    ck_assert_int_eq(other->count[READS], 1);
+    loop_call(rig.loop, answer_held_read, NULL);
+    curvine_queue_free(q.queue);
+    end_file(cv, q.file);
+}
+
+TEST(a_read_in_flight_leaves_a_worker_that_the_leader_calls_sick)
+{
+    read_while_blamed(blame_in_map);
+}
+
+TEST(and_one_that_other_reads_have_found_slow)
+{
+    read_while_blamed(blame_here);
 }
 
 static int promote_all(void *arg)
