@@ -18,9 +18,10 @@ static int put_exported(struct block_store *s, struct block_file *f, uint64_t ex
         return -ENOMEM;
     if (f->type == BLOCK_FILE_BACKING) {
         pthread_mutex_lock(&s->lock);
-        struct block_file after = *f;
-        after.exported = exported;
-        block_file_put_row(s, batch, &after);
+        const uint64_t on_disk = f->exported;
+        f->exported = exported;
+        block_file_put_row(s, batch, f);
+        f->exported = on_disk; /* until the commit */
         pthread_mutex_unlock(&s->lock);
     } else {
         struct block_row_key key = block_key_u64(BLOCK_ROW_SEGMENT, f->key);
