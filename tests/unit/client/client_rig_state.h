@@ -128,7 +128,7 @@ struct rig {
     struct rpc_request *_Atomic held_commit;
     _Atomic bool hold_grant; /* the next one is given at once, and answered by rig_grant_go() */
     struct rpc_request *_Atomic held_grant;
-    _Atomic bool hold_read; /* the connection of the next block_read falls silent */
+    _Atomic bool hold_read;     /* the connection of the next block_read falls silent */
     _Atomic bool answers_pings; /* or only that read gets no answer */
     struct rpc_request *_Atomic held_read;
     _Atomic bool end_session, deaf_renew; /* the next renewal says so; gets no answer */

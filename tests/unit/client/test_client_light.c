@@ -195,7 +195,8 @@ static void read_while_blamed(int (*blame)(void *owner))
     const bool first_owns = worker->count[READS];
     struct rig_worker *owner = &rig.workers[!first_owns], *other = &rig.workers[first_owns];
     ck_ok(curvine_queue_new(&q.queue));
-    rig.hold_read = rig.answers_pings = true;
+    rig.answers_pings = true;
+    rig.hold_read = true;
     q.file = open_light();
     curvine_submit(cv, &q);
     wait_held_by(&rig.held_read);

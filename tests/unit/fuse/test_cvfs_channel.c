@@ -176,7 +176,8 @@ TEST(an_interrupted_request_is_cancelled_when_it_does_not_end_soon)
 TEST(a_cancellation_that_comes_after_the_answer_finds_no_running_request)
 {
     start_rig();
-    caller_is_unseen = fake.outruns_cancel = true;
+    caller_is_unseen = true;
+    fake.outruns_cancel = true;
     const struct fuse_interrupt_in in = {.unique = ask(FUSE_STATFS, 1, NULL, 0, NULL, 0)};
     fake_next();
     ask(FUSE_INTERRUPT, 0, &in, sizeof(in), NULL, 0);
