@@ -336,11 +336,12 @@ static void keep_part(struct ufs_upload *up, const struct ufs_part *part)
         up->has_part(up, part);
 }
 
+/* A driver may add a colon and more. */
 static bool etag_is_md5(const char *etag, const uint8_t md5[UFS_MD5_BYTES])
 {
     char hex[UFS_MD5_DIGITS + 1];
     ufs_md5_hex(md5, hex);
-    return strcasecmp(etag, hex) == 0;
+    return strcspn(etag, ":") == UFS_MD5_DIGITS && strncasecmp(etag, hex, UFS_MD5_DIGITS) == 0;
 }
 
 static void on_compared(void *arg, int result)

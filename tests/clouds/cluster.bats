@@ -309,6 +309,33 @@ overwrite_start() { for copy in file "m/$name/file"; do echo "$name" | dd of="$c
 
 first_part() { grep -om1 '\.curvine-upload-[0-9a-f]*-00001' gs.log; }
 
+replace_first_part() { # FILE
+    curl -sf -H 'content-type: multipart/related' -H expect: -F "=$(jq -nc --arg name "$(first_part)" '{$name}');type=application/json" -F "=<$1" \
+        "$endpoint/upload/storage/v1/b/data/o?uploadType=multipart"
+}
+
+@test "Google: a late request that replaces a part of a resumed upload does not get into the object" {
+    head -c 17M /dev/urandom >file
+    head -c $PART /dev/urandom >other
+    cluster_start --capacity 1GiB
+    name=gs
+    any_cloud gs
+    move_away gs --ms 0 --gate '00004&' gate
+    c mount --mode fs "$uri" :/gs --param-file gs.params
+    touch gate
+    c fs put file :/gs/file
+    until_ok 30 sent_parts 3
+    kill_worker
+    c local up
+    has_resumed() { [ "$(grep -c '00004&' gs-far.log)" -ge 2 ]; }
+    until_ok 150 has_resumed
+    sent_parts 3
+    replace_first_part other
+    rm gate
+    c sync flush
+    holds file file
+}
+
 @test "Google: a late request that brings an early part back does not get into the object" {
     mount_for_early_parts
     head -c $PART file >early
@@ -323,8 +350,7 @@ first_part() { grep -om1 '\.curvine-upload-[0-9a-f]*-00001' gs.log; }
         overwrite_start
     } 7>m/gs/file
     until_ok 30 grep -q /compose gs-far.log
-    curl -sf -H 'content-type: multipart/related' -H expect: -F "=$(jq -nc --arg name "$(first_part)" '{$name}');type=application/json" -F '=<early' \
-        "$endpoint/upload/storage/v1/b/data/o?uploadType=multipart"
+    replace_first_part early
     rm gate
     c sync flush
     holds file file

@@ -15,6 +15,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "base/hash.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "ufs/google/google.h"
@@ -54,12 +55,32 @@ static void print_parts_prefix(const struct bucket_write *x, struct buf *out)
         ufs_print(out, "%.*s-", ID_DIGITS, id_of(x));
 }
 
-/* Level 0 has the parts. Above it, a name also tells how the object was cut: a later attempt may cut it otherwise. */
+/* The ETag of a part is its generation, or "MD5:GENERATION" if it was listed. NULL: it has none. */
+static const char *generation_of(const struct ufs_part *part)
+{
+    const char *colon = strchr(part->etag, ':'), *digits = colon ? colon + 1 : part->etag;
+    return *digits && google_generation(digits) == digits ? digits : NULL;
+}
+
+/* Of the parts that one joined object holds. */
+static uint64_t hash_of_parts(const struct ufs_write *w, unsigned level, uint64_t number)
+{
+    uint64_t span = 1, hash = 0;
+    while (level--)
+        span *= COMPOSE_MAX;
+    for (uint64_t i = number * span; i < (number + 1) * span && i < w->part_count; i++) {
+        const char *version = generation_of(&w->parts[i]) ?: w->parts[i].etag;
+        hash = hash_bytes(hash, version, strlen(version));
+    }
+    return hash;
+}
+
+/* Level 0 has the parts. Above it, a name also tells which parts were joined: an earlier attempt may have had others. */
 static void print_part(const struct bucket_write *x, unsigned level, uint32_t number, struct buf *out)
 {
     print_parts_prefix(x, out);
     if (level)
-        ufs_print(out, "j%u-%" PRIu64 "-%u-", x->w->part_count, x->w->parts[0].size, level);
+        ufs_print(out, "j%016" PRIx64 "-%u-", hash_of_parts(x->w, level, number), level);
     ufs_print(out, "%0*u", NUMBER_DIGITS, number);
 }
 
@@ -208,10 +229,10 @@ static struct group group_of(const struct bucket_write *x)
     return (struct group){level, 0, count, true};
 }
 
-/* A late request may bring back a part that we have replaced, so a source names its generation. A listed part has only its MD5. */
+/* A late request may bring back a part that we have replaced, so a source names its generation. */
 static void add_source(const struct bucket_write *x, json_t *sources, unsigned level, const struct ufs_part *part)
 {
-    const char *generation = *part->etag && google_generation(part->etag) == part->etag ? part->etag : NULL;
+    const char *generation = generation_of(part);
     struct buf name cleanup(buf_fini) = {0};
     print_part(x, level, part->number, &name);
     if (json_array_append_new(sources, json_pack("{ss ss*}", "name", ufs_string(&name), "generation", generation)) < 0)
@@ -316,10 +337,12 @@ static int take_item(struct bucket_write *x, const json_t *item, const char *res
     const char *base64 = keys_member(item, "md5Hash");
     uint8_t md5[UFS_MD5_BYTES + 2]; /* with the padding */
     const int digits = BASE64_BYTES(UFS_MD5_BYTES) - 1;
-    if (strlen(base64) == (size_t)digits && EVP_DecodeBlock(md5, (const uint8_t *)base64, digits) > 0)
+    if (strlen(base64) == (size_t)digits && EVP_DecodeBlock(md5, (const uint8_t *)base64, digits) > 0) {
         ufs_md5_hex(md5, part.etag);
-    else
+        snprintf(part.etag + UFS_MD5_DIGITS, sizeof(part.etag) - UFS_MD5_DIGITS, ":%.20s", e.identity.etag);
+    } else {
         memcpy(part.etag, e.identity.etag, sizeof(part.etag));
+    }
     x->step |= part.number == 0; /* the upload is open */
     return part.number && x->step ? w->each_part(x->job->op, &part) : 0;
 }
