@@ -38,8 +38,8 @@ benchmark_prints() { # TITLE [STATUS]
     run -1 tests/bench/update-page --run keys
     has "figures are unchanged"
     diff "$CV_ROOT/$PAGE" $PAGE
-    benchmark_prints "a client's costs"
-    run -1 tests/bench/update-page --run cores
+    benchmark_prints "costs of a sample"
+    run -1 tests/bench/update-page --run samples
     has "figures are unchanged"
     diff "$CV_ROOT/$PAGE" $PAGE
 }
