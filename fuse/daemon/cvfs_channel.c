@@ -119,7 +119,9 @@ int cvfs_channel_start(struct cvfs *fs)
     struct cvfs_channel *c = &fs->channel;
     struct sigaction kick = {.sa_handler = on_kick}; /* without SA_RESTART: read(2) returns */
     sigaction(KICK, &kick, NULL);
+    pthread_mutex_lock(&c->lock); /* the requests of a predecessor may be ending */
     c->thread_count = thread_count(fs);
+    pthread_mutex_unlock(&c->lock);
     for (uint32_t i = 0; i < c->thread_count; i++) {
         struct cvfs_thread *t = &c->threads[i];
         char name[16];

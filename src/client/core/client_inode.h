@@ -231,12 +231,12 @@ struct curvine_file {
     uint64_t reader_second;           /* in which it is counted: client_readers; 0: in none */
     struct served_runs runs;
     struct coverage coverage;
+    _Atomic bool ahead_posted; /* apart from the loop's flags, which gcc reads as one word */
+    _Atomic bool random;       /* by advice: no read-ahead */
     _Atomic uint64_t jumps;
     uint64_t rest_first, rest_bytes; /* that were guessed: from there, around the end */
     struct strides strides;
-    uint64_t strides_end, strides_bytes; /* they were guessed up to there; so much in all */
-    _Atomic bool ahead_posted;
-    _Atomic bool random;                      /* by advice: no read-ahead */
+    uint64_t strides_end, strides_bytes;      /* they were guessed up to there; so much in all */
     uint8_t small_reads;                      /* that went by message: client_read.c */
     bool stale, reopening, refused, recalled; /* client_reopen.c */
     bool locked, lock_lost;                   /* a lock was taken through it; and ended with the session */
