@@ -197,7 +197,7 @@ static int add_page(struct hub_tree *t, const json_t *page)
     return r;
 }
 
-/* If the server cannot list recursively, the directories are listed one by one. */
+/* If the server cannot list recursively, the directories are listed one by one. A page that is not found says nothing about a file. */
 static void on_tree_page(struct hub_job *j, int r)
 {
     const struct ufs_http_request *q = &j->web.http;
@@ -205,8 +205,8 @@ static void on_tree_page(struct hub_job *j, int r)
     struct hub_tree *t = hub_tree_find(hub_of(j), &j->key.repository, j->key.revision);
     if (is_busy && web_job_retry(&j->web))
         return;
-    if (is_busy || r == -ENOENT || r == -EACCES)
-        return web_job_end(&j->web, r == -ENOENT && j->level ? -CV_UFS_FAILED : r);
+    if (is_busy || r == -EACCES)
+        return web_job_end(&j->web, r);
     json_t *page cleanup(json_decrefp) = r == 0 ? document_of(j) : NULL;
     if (r == 0 && !t && !j->pages_seen)
         t = hub_tree_make(hub_of(j), &j->key.repository, j->key.revision);

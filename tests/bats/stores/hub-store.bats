@@ -113,7 +113,7 @@ begin() {
     begin
     store --recursive "$one" list >expected
     CV_TEST_BOUNDS=least store --recursive "$one" list | diff - expected
-    for answer in 1 400 500 501; do
+    for answer in 1 400 404 500 501; do
         echo $answer >hub/flat
         store --recursive "$one" list | diff - expected
     done
