@@ -76,7 +76,8 @@ int hub_put_record(struct hub_call *c)
     return 0;
 }
 
-/* Without the Hub's list we know only main. */
+/* Without the Hub's list we know only main. That is all that llama.cpp looks for, so it gets a cached model while the Hub is down.
+ * Other clients would conclude that the branches and tags are gone. */
 int hub_get_refs(struct hub_call *c)
 {
     struct text refs;
@@ -85,6 +86,8 @@ int hub_get_refs(struct hub_call *c)
     if (r < 0)
         return r;
     r = read_record(c, param_of(c->x, "include_prs") ? HUB_RECORD_ALL_REFS : HUB_RECORD_REFS, &refs);
+    if (r < 0 && r != -ENOENT && !begins(header_of(c->x, "user-agent") ?: "", "llama-cpp"))
+        return r;
     if (r == 0)
         put_text(&c->x->body, refs);
     else if ((r = hub_find_commit(c)) == 0)

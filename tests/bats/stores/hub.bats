@@ -166,6 +166,8 @@ begin() {
     stop hub KILL
     for name in m loaded; do [ "$(ask models/org/$name | jq -r .pipeline_tag)" = fill-mask ]; done
     [ "$(ask models/org/closed --max-time 25 | jq '.siblings | length')" = 5 ]
+    [[ $(ask models/org/loaded/refs -o /dev/null -w '%{http_code}') = 50[23] ]]
+    [ "$(ask models/org/loaded/refs -A llama-cpp/b1 | jq -r '.branches[].targetCommit')" = "$(commit_of 1)" ]
 }
 
 @test "jobs take a model's name, and a gate fails until all is cached" {
