@@ -6,6 +6,7 @@
 #include "cli/ask/connect.h"
 #include "cli/progress/interrupt.h"
 #include "cli/jobs/job_follow.h"
+#include "cli/jobs/models.h"
 #include "cli/mount/left_out.h"
 #include "cli/ask/volumes.h"
 #include "attachment/tier.h"
@@ -60,7 +61,7 @@ static int run(struct job_order *o, struct curvine *cv)
         return cli_fail(o->cli, -CV_NO_WORKER, NULL, "no worker is up");
     if (o->check)
         return load_check(o, cv, &map);
-    int status = check_tiers(o, cv, &map) ?: job_places_check(o, cv);
+    int status = check_tiers(o, cv, &map) ?: job_places_check(o, cv) ?: model_check_others(o);
     if (status == CLI_OK && o->detach && !o->list_file)
         status = check_arguments(o, cv);
     if (status == CLI_OK && o->names)

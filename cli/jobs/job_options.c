@@ -145,6 +145,7 @@ void job_order_fini(struct job_order *o)
 {
     curvine_close(o->hub.cv);
     buf_fini(&o->hub.body);
+    buf_fini(&o->hub.numbers);
     buf_fini(&o->paths.encoded);
     buf_fini(&o->patterns);
     for (size_t i = 0; i < array_size(o->ends); i++) {

@@ -31,6 +31,7 @@ struct job_order {
         struct curvine *cv; /* NULL: not needed yet */
         struct buf body;
         struct msg_attachment_list_answer list;
+        struct buf numbers; /* uint32_t, ascending: of the paths that were given as a model's name */
     } hub;
     struct buf patterns;
     char title[JOB_TITLE_SIZE];

@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <strings.h>
+#include <sys/stat.h>
 
 #include "base/error.h"
 #include "cli/ask/connect.h"
@@ -157,6 +158,8 @@ int model_add(struct job_order *o, const char *argument)
     int status = list_attachments(o);
     if (status != CLI_OK)
         return status;
+    if (buf_append(&o->hub.numbers, &o->paths.count, sizeof(uint32_t)) < 0)
+        return cli_fail(o->cli, -ENOMEM, NULL, "%s", argument);
     o->job.flags |= JOB_RECURSIVE;
     /* The URI of an attachment means that attachment, also with slashes in its revision or without an organization. */
     if (url_route(&o->hub.list.attachments, NULL, argument, &place) > CURVINE_ROUTE_STORE)
@@ -181,6 +184,25 @@ int model_add(struct job_order *o, const char *argument)
     }
     ufs_print(&path, TEXT_FMT, TEXT_ARG(m.path));
     return job_order_add_path(o, (char *)path.p);
+}
+
+/* The job itself reports a path that cannot be found. */
+int model_check_others(struct job_order *o)
+{
+    const uint32_t *models = (const void *)o->hub.numbers.p;
+    const size_t count = o->hub.numbers.n / sizeof(*models);
+    struct text paths = o->spec.paths;
+    char path[JOB_PATH_SIZE] = "";
+    if (!count || cli_flag(o->cli, "recursive"))
+        return CLI_OK;
+    for (uint32_t number = 0, passed = 0; job_paths_next(&paths, path) > 0; number++) {
+        struct curvine_attr attr;
+        if (passed < count && models[passed] == number)
+            passed++;
+        else if (curvine_stat(o->hub.cv, path, 0, &attr) == 0 && S_ISDIR(attr.mode))
+            return cli_fail(o->cli, -EISDIR, "add -r for everything in it", ":%s", path);
+    }
+    return CLI_OK;
 }
 
 static bool has_commit(struct curvine *cv, const char *folder)

@@ -198,6 +198,22 @@ begin() {
     c load --check --require-all :/new
 }
 
+@test "a model's name does not stand for -r of the other paths" {
+    begin
+    mkdir store
+    echo text >store/f
+    c mount hf:// :/hub "${hub_params[@]}"
+    c mount "file://$PWD/store" :/store
+    c load hf://org/m :/store/f hf://org/m@main
+    run -1 c free hf://org/m :/store
+    has "add -r"
+    run -1 c free --files-from <(printf '%s\n' :/store hf://org/m)
+    has "add -r"
+    c load --check --require-all hf://org/m :/store
+    c free -r hf://org/m :/store
+    run -1 c load --check --require-all :/store
+}
+
 @test "cv mount takes the token of hf auth login, but not for all of the Hub" {
     begin
     mkdir home
