@@ -56,7 +56,7 @@ bool frozen_copy_is_sole(struct frozen_search *s, const struct frozen_copy *file
     return false;
 }
 
-static int ask_worker(struct frozen_search *s, struct frozen_directory *d, uint64_t worker)
+static int ask_worker(struct frozen_search *s, struct frozen_directory *d, const struct rec_worker *w)
 {
     uint8_t inodes[PRESENCE_MAX][sizeof(uint64_t)];
     struct buf body cleanup(buf_fini) = {0};
@@ -64,16 +64,16 @@ static int ask_worker(struct frozen_search *s, struct frozen_directory *d, uint6
     for (unsigned i = 0; i < d->count; i++)
         put_le64(inodes[i], d->files[i].inode);
     const struct msg_presence m = {{(const char *)inodes, d->count * (uint32_t)sizeof(*inodes)}};
-    int r = client_ask_worker(s->cv, worker, MSG_presence, msg_presence_desc(), &m, NULL, 0, 0, &body);
+    int r = client_ask_worker(s->cv, w->worker, MSG_presence, msg_presence_desc(), &m, NULL, 0, 0, &body);
     r = r ?: msg_presence_answer_decode(body.p, body.n, &answer);
     if (r < 0 || answer.inodes.count != d->count)
         return r ?: -CV_BAD_MESSAGE;
-    const bool is_chosen = s->is_chosen(s, worker);
+    const bool is_chosen = s->is_chosen(s, w->worker);
     struct frozen_copy *f = d->files;
     rec_for_each (presence, p, &answer.inodes) {
         f->bytes += is_chosen ? p.cached_bytes : 0;
         f->is_pinned |= is_chosen && p.flags & BLOCK_PINNED;
-        f->is_elsewhere |= !is_chosen && p.cached_bytes >= f->size;
+        f->is_elsewhere |= !is_chosen && !w->draining && p.cached_bytes >= f->size;
         f++;
     }
     return 0;
@@ -84,7 +84,7 @@ static int hand_over(struct frozen_search *s, struct frozen_directory *d, int r)
 {
     unsigned held = 0;
     for (unsigned w = 0; r == 0 && d->count && w < s->map->count; w++)
-        r = s->map->workers[w].up ? ask_worker(s, d, s->map->workers[w].worker) : 0;
+        r = s->map->workers[w].up ? ask_worker(s, d, &s->map->workers[w]) : 0;
     for (unsigned i = 0; i < d->count; i++)
         if (d->files[i].bytes)
             d->files[held++] = d->files[i];
@@ -132,9 +132,14 @@ static int search_directory(struct frozen_search *s, uint64_t inode, const char 
         if (d->count == PRESENCE_MAX)
             r = hand_over(s, d, r);
     }
-    r = hand_over(s, d, r);
+    r = hand_over(s, d, r == -EACCES && s->skips_forbidden ? 0 : r);
     buf_fini(&d->body);
     return r;
+}
+
+bool frozen_lacks_versions(const struct rec_attachment *m)
+{
+    return m->freeze.state == FREEZE_FROZEN && !m->freeze.versions;
 }
 
 int frozen_search_run(struct frozen_search *s)
@@ -146,7 +151,7 @@ int frozen_search_run(struct frozen_search *s)
         return r;
     rec_for_each (attachment, m, &list.attachments) {
         char *path cleanup(freep) = strndup(m.path.p, m.path.n > 1 ? m.path.n : 0);
-        if (r < 0 || m.freeze.state != FREEZE_FROZEN || m.freeze.versions || (path && !may_have_wanted(s, path)))
+        if (r < 0 || !frozen_lacks_versions(&m) || (path && !may_have_wanted(s, path)))
             continue;
         s->sets++;
         r = path ? search_directory(s, m.inode, path) : -ENOMEM;

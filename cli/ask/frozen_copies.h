@@ -13,7 +13,7 @@ struct frozen_copy {
     uint64_t inode, size;
     uint64_t bytes;    /* that the chosen workers have; never 0 */
     bool is_pinned;    /* on one of them */
-    bool is_elsewhere; /* another worker that is up has all of it */
+    bool is_elsewhere; /* another worker that is up and does not drain has all of it */
 };
 
 struct frozen_search {
@@ -23,10 +23,13 @@ struct frozen_search {
     bool (*is_chosen)(struct frozen_search *s, uint64_t worker);
     /* Some files of one directory. An error ends the search. */
     int (*found)(struct frozen_search *s, const struct frozen_copy *files, unsigned count);
+    bool skips_forbidden; /* directories that the caller may not list */
 
     unsigned sets;                      /* result: how many were searched */
     struct frozen_directory *directory; /* private */
 };
+
+bool frozen_lacks_versions(const struct rec_attachment *m);
 
 /* Errors: of found(); of asking the leader or a worker; -CV_CANCELLED. */
 int frozen_search_run(struct frozen_search *s);

@@ -1,8 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cv free refuses to drop the only copy of a frozen file. */
+#include <assert.h>
+
 #include "base/error.h"
 #include "cli/ask/frozen_copies.h"
+#include "cli/ask/paths.h"
 #include "cli/jobs/job_order.h"
+#include "client/client_thread.h"
+#include "wire/meta_flags.h"
+
+#define SYMLINKS_MAX 40
 
 struct check {
     struct frozen_search search;
@@ -45,38 +52,105 @@ static int refuse_sole(struct frozen_search *s, const struct frozen_copy *files,
     return 0;
 }
 
-/* *ret_top: a directory above all of them, or the only path. */
+/* Walk on from the directory `at` ("": the root), which then has no ".", ".." or symlink in it. *links: how many may still be followed. */
+static void walk(struct curvine *cv, char at[JOB_PATH_SIZE], const char *path, unsigned *links)
+{
+    char target[JOB_PATH_SIZE];
+    if (*path == '/')
+        *at = '\0';
+    for (size_t n; *path; path += n + (path[n] == '/')) {
+        const size_t end = strlen(at);
+        n = strcspn(path, "/");
+        if (n <= 2 && strspn(path, ".") == n) {
+            if (n == 2 && end)
+                *strrchr(at, '/') = '\0';
+            continue;
+        }
+        snprintf(at + end, JOB_PATH_SIZE - end, "/%.*s", (int)n, path);
+        if (*links && curvine_readlink(cv, at, target, sizeof(target)) >= 0) {
+            --*links;
+            at[end] = '\0';
+            walk(cv, at, target, links);
+        }
+    }
+}
+
+/* Spell sorted paths as the search does. A job does not follow a symlink at the end of its path. */
+static int resolve_paths(struct curvine *cv, char **paths, size_t count)
+{
+    char typed[JOB_PATH_SIZE] = "", directory[JOB_PATH_SIZE] = "", path[JOB_PATH_SIZE];
+    for (char **p = paths; p < paths + count; p++) {
+        char *slash = strrchr(*p, '/');
+        *slash = '\0';
+        if (strcmp(typed, *p) != 0) {
+            snprintf(typed, sizeof(typed), "%s", *p);
+            *directory = '\0';
+            walk(cv, directory, typed, &(unsigned){SYMLINKS_MAX});
+        }
+        snprintf(path, sizeof(path), "%s", directory);
+        walk(cv, path, slash + 1, &(unsigned){0});
+        free(*p);
+        if (!(*p = strdup(path)))
+            return -ENOMEM;
+    }
+    return 0;
+}
+
+/* A directory above all of them, or the only path. */
+static void find_top(char *const *paths, size_t count, char ret[JOB_PATH_SIZE])
+{
+    snprintf(ret, JOB_PATH_SIZE, "%s", paths[0]);
+    for (size_t i = 1; i < count; i++)
+        while (!path_is_within(text_of(paths[i]), text_of(ret)))
+            *strrchr(ret, '/') = '\0';
+}
+
 static int read_paths(struct check *c, char ret_top[JOB_PATH_SIZE])
 {
     char path[JOB_PATH_SIZE] = "";
     for (struct text paths = c->order->spec.paths; job_paths_next(&paths, path) > 0;) {
-        size_t n = strlen(path), same = 0;
-        char *copy = strndup(path, n - (n && path[n - 1] == '/'));
+        char *copy = strdup(path);
         if (!copy || buf_append(&c->listed, &copy, sizeof(copy)) < 0) {
             free(copy);
             return -ENOMEM;
         }
-        if (c->listed.n == sizeof(copy))
-            memcpy(ret_top, path, n + 1);
-        while (ret_top[same] && ret_top[same] == path[same])
-            same++;
-        const bool is_within = !ret_top[same] && (!path[same] || path[same] == '/');
-        while (!is_within && same && ret_top[--same] != '/')
-            continue;
-        ret_top[same] = '\0';
     }
-    if (c->listed.n)
-        qsort(c->listed.p, c->listed.n / sizeof(char *), sizeof(char *), compare_paths);
+    char **all = (void *)c->listed.p;
+    const size_t count = c->listed.n / sizeof(*all);
+    const struct client_thread before = client_thread;
+    assert(all);
+    qsort(all, count, sizeof(*all), compare_paths);
+    client_thread.head_flags |= OP_KNOWN; /* freeing needs no store */
+    const int r = resolve_paths(c->search.cv, all, count);
+    client_thread = before;
+    if (r < 0)
+        return r;
+    qsort(all, count, sizeof(*all), compare_paths);
+    find_top(all, count, ret_top);
+    return 0;
+}
+
+/* Returns 1 if the cluster has a set to search. */
+static int has_sets(struct curvine *cv)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_attachment_list_answer list;
+    const int r = cli_attachment_list(cv, &body, &list);
+    if (r < 0)
+        return r;
+    rec_for_each (attachment, m, &list.attachments)
+        if (frozen_lacks_versions(&m))
+            return 1;
     return 0;
 }
 
 int free_frozen_check(struct job_order *o, struct curvine *cv, const struct cluster_map *map)
 {
     char top[JOB_PATH_SIZE] = "";
-    struct check c = {{cv, map, top, is_any, refuse_sole}, o};
-    int r = read_paths(&c, top);
-    if (r == 0 && c.listed.n)
-        r = frozen_search_run(&c.search);
+    struct check c = {{cv, map, top, is_any, refuse_sole, .skips_forbidden = true}, o};
+    int r = has_sets(cv);
+    if (r > 0)
+        r = read_paths(&c, top) ?: frozen_search_run(&c.search);
     for (size_t i = 0; i < c.listed.n / sizeof(char *); i++)
         free(((char **)(void *)c.listed.p)[i]);
     buf_fini(&c.listed);

@@ -73,6 +73,48 @@ force_loses() { # FILE
     run -1 c fs cat :/set/d/f2
 }
 
+@test "cv free keeps an only copy however its path is spelled" {
+    up
+    frozen_set
+    c load -r :/set
+    c fs ln -s set :/relative
+    c fs ln -s /relative/d :/absolute
+    echo other >store/d/f2
+    for path in /set//d /set/./d/f2 /set/d/.. /relative/d /absolute/f2 /absolute/../d / /.; do
+        run -1 c free -r :/set/large ":$path"
+        has "the only copy of ':/set/d/f2'"
+    done
+    c free -r :/absolute/f1 :/set//large :/relative
+    all_is_readable
+}
+
+@test "cv free keeps an only copy beside a directory that its user may not list" {
+    needs_root "another user"
+    up
+    mkdir closed
+    echo secret >closed/f
+    c freeze "file://$PWD/closed" :/closed --param dir_mode=700
+    frozen_set
+    c load -r :/set
+    echo other >store/d/f2
+    run -1 as_nobody fs ls :/closed
+    run -1 as_nobody free -r :/
+    all_is_readable
+    has "the only copy of ':/set/d/f2'"
+}
+
+@test "a drain does not count on the copies of a worker that is drained" {
+    up --workers 3
+    frozen_set
+    c load -r :/set
+    overwrite_all
+    mapfile -t ids < <(workers)
+    c node drain "${ids[0]}"
+    c node drain "${ids[1]}"
+    c node ok-to-stop "${ids[0]}" "${ids[1]}"
+    all_is_readable
+}
+
 grow_cluster() { # [COUNT CAPACITY]
     cluster=$(c cluster status --json | jq -r .cluster)
     for n in $(seq 2 "${1:-8}"); do
