@@ -166,6 +166,8 @@ begin() {
     stop hub KILL
     for name in m loaded; do [ "$(ask models/org/$name | jq -r .pipeline_tag)" = fill-mask ]; done
     [ "$(ask models/org/closed --max-time 25 | jq '.siblings | length')" = 5 ]
+    [[ $(ask models/org/loaded/refs -o /dev/null -w '%{http_code}') = 50[23] ]]
+    [ "$(ask models/org/loaded/refs -A llama-cpp/b1 | jq -r '.branches[].targetCommit')" = "$(commit_of 1)" ]
 }
 
 @test "jobs take a model's name, and a gate fails until all is cached" {
@@ -194,6 +196,22 @@ begin() {
     c mount hf://org/new@main :/new "${hub_params[@]}"
     c load hf://org/new
     c load --check --require-all :/new
+}
+
+@test "a model's name does not stand for -r of the other paths" {
+    begin
+    mkdir store
+    echo text >store/f
+    c mount hf:// :/hub "${hub_params[@]}"
+    c mount "file://$PWD/store" :/store
+    c load hf://org/m :/store/f hf://org/m@main
+    run -1 c free hf://org/m :/store
+    has "add -r"
+    run -1 c free --files-from <(printf '%s\n' :/store hf://org/m)
+    has "add -r"
+    c load --check --require-all hf://org/m :/store
+    c free -r hf://org/m :/store
+    run -1 c load --check --require-all :/store
 }
 
 @test "cv mount takes the token of hf auth login, but not for all of the Hub" {
