@@ -32,11 +32,16 @@ static bool is_ok(const struct verdict *v)
     return !loses_quorum(v) && !v->files && (v->workers_left || !v->stops_worker);
 }
 
+static bool remains(const struct set_node *n)
+{
+    return n->up && !n->sick && !n->chosen && !n->absent;
+}
+
 static void count_nodes(const struct node_set *s, struct verdict *v)
 {
     node_set_for_each (n, s) {
         const struct raft_view_member *m = n->role == NODE_VOTER ? raft_view_find(&s->view.voters, n->id) : NULL;
-        const bool left = n->up && !n->sick && !n->chosen && !n->absent, votes = m && m->voter;
+        const bool left = remains(n), votes = m && m->voter;
         v->voters += votes;
         v->voters_left += votes && left;
         v->masters_left += votes && left && m->answered;
@@ -62,7 +67,7 @@ static bool stops(struct frozen_search *s, uint64_t worker)
 {
     node_set_for_each (n, container_of(s, struct frozen_count, search)->set)
         if (n->role == NODE_WORKER && n->id == worker)
-            return n->chosen || n->absent;
+            return !remains(n);
     return false;
 }
 
@@ -91,8 +96,7 @@ static int count_files(const struct node_set *s, struct verdict *v)
     node_set_for_each (n, s) {
         uint8_t id[sizeof(n->id)];
         put_le64(id, n->id);
-        if (n->role == NODE_WORKER && (n->chosen || n->absent || n->sick || !n->up) &&
-            buf_append(&stopped, id, sizeof(id)) < 0)
+        if (n->role == NODE_WORKER && !remains(n) && buf_append(&stopped, id, sizeof(id)) < 0)
             return -ENOMEM;
     }
     do {
@@ -135,7 +139,7 @@ static void explain(const struct node_set *s, const struct verdict *v)
     if (v->files)
         cli_say(s->cli, "files would be unreadable\n  try: cv node drain HOST; for files of a bucket: cv sync flush\n");
     node_set_for_each (n, s)
-        if (n->role != NODE_GATEWAY && !n->chosen && (n->absent || n->sick || !n->up))
+        if (n->role != NODE_GATEWAY && !n->chosen && !remains(n))
             cli_say(s->cli, "  " TEXT_FMT " is %s\n", TEXT_ARG(n->address),
                     n->absent ? "in maintenance"
                     : n->sick ? "slow or failing: see cv health"
