@@ -31,14 +31,16 @@ static void add_money(struct out *o, bool known, int64_t amount)
         out_text(o, NULL);
 }
 
-static void add_savings(struct out *o, bool counted, bool priced, const struct rec_savings *s)
+static void add_savings(struct out *o, bool leader_counts, const struct rec_attachment_cost *m,
+                        const struct rec_savings *s)
 {
+    const bool counted = leader_counts && (!m->partial || s->read_bytes), priced = m->priced;
     out_number_if(o, counted, s->read_bytes);
     add_money(o, counted && priced, (int64_t)s->direct);
     add_money(o, counted && priced, (int64_t)s->direct_low);
     add_money(o, counted && priced, (int64_t)s->direct_high);
-    add_money(o, counted && priced, (int64_t)s->direct - (int64_t)s->spent);
-    out_colour(o, s->direct < s->spent ? OUT_BAD : OUT_PLAIN);
+    add_money(o, counted && priced && !m->partial, (int64_t)s->direct - (int64_t)s->spent);
+    out_colour(o, s->direct < s->spent && !m->partial ? OUT_BAD : OUT_PLAIN);
 }
 
 static void add_path(struct out *o, struct text path)
@@ -62,7 +64,7 @@ static void add_attachment(struct out *o, const struct msg_costs_answer *a, cons
     add_money(o, m->priced, (int64_t)m->cost);
     out_colour(o, m->budget && m->cost > m->budget ? OUT_BAD : OUT_PLAIN);
     add_money(o, m->budget, (int64_t)m->budget);
-    add_savings(o, a->has_savings, m->priced, &m->savings);
+    add_savings(o, a->has_savings, m, &m->savings);
 }
 
 static struct out *verbs_of(const struct rec_attachment_cost *m)
@@ -127,8 +129,8 @@ static int print_teams(struct cli *cli, struct curvine *cv, const struct msg_cos
             out_text(o, r < 0 ? NULL : team);
             add_path(o, m.path);
             out_number(o, s.fetched_bytes);
-            add_money(o, m.priced, (int64_t)s.spent);
-            add_savings(o, true, m.priced, &s);
+            add_money(o, m.priced && !m.partial, (int64_t)s.spent);
+            add_savings(o, true, &m, &s);
         }
     return cli_print(cli, take(o));
 }
@@ -138,6 +140,14 @@ static bool has_estimate(const struct msg_costs_answer *a)
     rec_for_each (attachment_cost, m, &a->attachments)
         if (m.priced)
             return a->has_savings;
+    return false;
+}
+
+static bool has_partial(const struct msg_costs_answer *a)
+{
+    rec_for_each (attachment_cost, m, &a->attachments)
+        if (m.partial)
+            return true;
     return false;
 }
 
@@ -170,5 +180,7 @@ int cmd_cost(struct cli *cli, int argc, char **argv)
     if (status == CLI_OK && cli->form < OUT_AS_JSON && has_estimate(&answer))
         cli_say(cli, "DIRECT and SAVED are an estimate: a GET for each open and jump, a LIST for 1,000 opens; "
                      "-o wide gives a range\n");
+    if (status == CLI_OK && cli->form < OUT_AS_JSON && has_partial(&answer))
+        cli_say(cli, "SERVED and DIRECT count only since the upgrade, so SAVED begins with the month after it\n");
     return status;
 }

@@ -22,7 +22,8 @@ struct account {
     uint32_t attachment;
     uint64_t created_ns;
     struct store_months months;
-    struct buf served[2]; /* as in struct master_cost */
+    struct buf served[2];  /* as in struct master_cost */
+    uint32_t counted_from; /* as in its record, but never 0 */
     bool
         on_trial; /* a date on trial has turned its month. It is not saved, so its record still has the earlier months */
 };
@@ -98,13 +99,14 @@ static struct account *account_load(struct master_costs *c, const struct meta_at
     struct account *a = malloc(sizeof(*a));
     if (!a)
         return NULL;
-    *a = (struct account){.attachment = row->attachment, .created_ns = row->created_ns};
+    *a = (struct account){.attachment = row->attachment, .created_ns = row->created_ns, .counted_from = 1};
     list_push_back(&c->accounts, &a->link);
     if (meta_record_find(c->core->meta, RECORD_USAGE, record_key(row->attachment, key), &record) &&
         wire_decode(rec_attachment_usage_desc(), record.value.p, record.value.n, &saved) >= 0 &&
         saved.created_ns == a->created_ns) {
         a->months =
             (struct store_months){saved.month, store_usage_unpack(saved.usage), store_usage_unpack(saved.previous)};
+        a->counted_from = saved.counted_from ?: saved.month + 1;
         rec_for_each (served, s, &saved.served)
             add_served(&a->served[0], s);
         rec_for_each (served, s, &saved.served_previous)
@@ -265,7 +267,8 @@ static void account_save(struct master_costs *c, const struct account *a)
                                                .usage = store_usage_pack(&a->months.usage, usage),
                                                .previous = store_usage_pack(&a->months.previous, previous),
                                                .served = pack_served(&a->served[0], &served),
-                                               .served_previous = pack_served(&a->served[1], &before)};
+                                               .served_previous = pack_served(&a->served[1], &before),
+                                               .counted_from = a->counted_from};
     if (a->on_trial || (!store_usage_requests(&a->months.usage, UFS_VERBS, OUTCOMES) && !saved.served.count) ||
         wire_encode(rec_attachment_usage_desc(), &saved, &value) < 0)
         return;
@@ -317,6 +320,8 @@ static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
     if (!a)
         return true;
     struct master_cost cost = {row->attachment, row->path, a->months.usage, a->months.previous, .served = a->served};
+    cost.partial[0] = a->months.month < a->counted_from;
+    cost.partial[1] = store_month_before(a->months.month) < a->counted_from;
     for (struct text left = row->params, name, value; meta_param_next(&left, &name, &value);)
         store_prices_set(&cost.prices, name, value);
     v->each(v->arg, &cost);
@@ -366,7 +371,8 @@ static void add_cost(void *arg, const struct master_cost *cost)
                                             .cost = store_cost(&cost->prices, usage),
                                             .budget = cost->prices.budget,
                                             .savings = store_savings(&cost->prices, usage, &all, &all),
-                                            .teams = wire_list_of(&teams, count)};
+                                            .teams = wire_list_of(&teams, count),
+                                            .partial = cost->partial[to->previous]};
     to->error = to->error ? to->error : rec_attachment_cost_append(to->list, &one);
     to->count++;
 }
@@ -429,7 +435,8 @@ static void add_gauges(void *arg, const struct master_cost *cost)
     const struct rec_savings s = store_savings(&cost->prices, &cost->usage, &all, &all);
     gauge_family_add(&g->month_served_bytes, path, (int64_t)s.read_bytes);
     gauge_family_add(&g->month_direct_millionths, path, (int64_t)s.direct);
-    gauge_family_add(&g->month_saved_millionths, path, (int64_t)s.direct - (int64_t)s.spent);
+    if (!cost->partial[0])
+        gauge_family_add(&g->month_saved_millionths, path, (int64_t)s.direct - (int64_t)s.spent);
     g->mounts_over_budget += is_over(cost);
 }
 

@@ -29,6 +29,7 @@ struct master_cost {
     union store_usage usage, previous; /* this month, and the one before */
     struct store_prices prices;
     const struct buf *served; /* two, for the same months: a struct rec_served for each subtree */
+    bool partial[2];          /* the same months: an older leader has counted requests, but no reads */
 };
 
 /* Each attachment that has a store; none unless we lead. It takes the namespace's read lock and holds it while each() runs. */
