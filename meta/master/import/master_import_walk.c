@@ -232,13 +232,15 @@ unsigned import_walk_next(const struct import_directory *d, uint64_t oldest_ns,
     if (most < AHEAD_MIN || w->at.number <= w->imported || needs_heads(m, w) || m->given_count > IMPORT_AHEAD_MAX ||
         !m->sink.unlisted || master_ufs_is_writable(m->ufs, d->attachment))
         return 0;
+    struct buf name cleanup(buf_fini) = {0};
     unsigned count = 0;
     oldest_ns = max(oldest_ns, import_flat_oldest_ns(m, d->attachment));
     for (struct walk_place p = w->at; p.number < w->at.number + most && child_at(w, p.offset).n;) {
-        const struct text child = advance(w, &p), name = {child.p + parent.n, child.n - parent.n - 1};
+        const struct text child = advance(w, &p), component = {child.p + parent.n, child.n - parent.n - 1};
         if (!import_flat_find(&m->flat, d->attachment, child, oldest_ns, w->used_ns))
             break;
-        const uint64_t inode = m->sink.unlisted(m->sink.arg, w->inode, name);
+        const bool has_name = import_name_of(component, false, &name) == 0;
+        const uint64_t inode = has_name ? m->sink.unlisted(m->sink.arg, w->inode, import_text(&name)) : 0;
         ret[count] = inode ? import_find_at(m, inode, d->attachment, child) : NULL;
         count += ret[count] != NULL;
         w->imported = p.number;

@@ -148,6 +148,17 @@ stat_all() {
     at_most 10 LIST
 }
 
+@test "a walk does not give a directory the files of a key that looks like its escaped name" {
+    printf 'set/%s\n' '#'{10..29}/file %~/literal /empty >keys
+    mock_start mock --objects keys
+    cluster_start
+    c mount s3://data :/s "${s3_params[@]}"
+    c fs ls :/s/set :/s/set/'#'{10..29} >/dev/null
+    run -1 c fs stat :/s/set/%~/literal
+    c fs stat :/s/set/%~/empty
+    [ "$(c fs cat :/s/set/%~%%~/literal)" = set/%~/literal ]
+}
+
 @test "a listing that nobody asked for hides no new object" {
     far_start
     attach
