@@ -64,6 +64,26 @@ health_asks_for_it() {
     c fsck
 }
 
+@test "a log that waits in a stored ledger gets its last line" { # tests/compat/make-log
+    needs_root "the stored files are root's"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/log.tar.xz"
+    mkdir bucket
+    [ "$(tail -n 1 mirrored/log)" = old ]
+    cp -r master/rows rows
+    run -0 "$CV_TOOLS/cv-rows" rows $CLUSTER
+    has " order_ns 1 "
+    order=7ffffffffffffffe # as the keys of the index have it
+    has $order
+    config
+    up
+    c sync flush --timeout 60s
+    cmp mirrored/log <(head -c 8M <(yes old) && echo new)
+    c fsck
+    down
+    run -0 "$CV_TOOLS/cv-rows" master/rows $CLUSTER
+    [[ $output != *$order* ]]
+}
+
 @test "level 14: a checkpoint ends its detour, and a frozen file has its ctime" { # tests/compat/make-level14
     needs_root "the stored files are root's"
     tar --no-same-owner -xf "$CV_ROOT/tests/compat/level14.tar.xz"
