@@ -228,7 +228,6 @@ static void on_done(struct curvine_request *q)
     hops_note(&r->hops, content ? HOP_data : HOP_master, now);
     if (q->result >= 0)
         r->advanced_ns = now;
-    q->done = NULL; /* a cancellation may be on its way, and the library ignores it then */
     r->then(r);
 }
 
@@ -237,7 +236,7 @@ static void submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r),
     struct cvfs *fs = r->fs;
     uint64_t now = clock_ns(), spent_ms = (now - max(r->start_ns, r->advanced_ns)) / NS_PER_MS,
              deadline_ms = fs->options->deadline_ms;
-    bool first = !r->q.user;
+    bool first = !r->q.done;
     hops_note(&r->hops, HOP_self, now);
     if (first || r->as_root)
         cvfs_fill_caller(r);

@@ -126,7 +126,7 @@ void client_queue_put(struct curvine_request *q)
 {
     struct curvine_queue *queue = q->queue;
     client_results_copy(q);
-    q->done = NULL; /* for curvine_cancel() */
+    q->done = NULL;
     pthread_mutex_lock(&queue->lock);
     if (list_empty(&queue->ended))
         eventfd_write(queue->fd, 1);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* curvine_submit() and curvine_cancel(): a request goes by path or by inode, and ends in its done function or in a queue. */
+#include <stdlib.h>
+
 #include "base/error.h"
 #include "client/api/client_steps.h"
 #include "client/client_ask.h"
@@ -21,7 +23,7 @@ struct refusal {
 static void on_refused(struct loop_job *job)
 {
     struct curvine_request *q = container_of(job, struct refusal, job)->request;
-    q->done(q);
+    client_request_end(q);
 }
 
 void client_request_start(struct curvine *cv, struct curvine_request *q, bool may_end)
@@ -32,6 +34,7 @@ void client_request_start(struct curvine *cv, struct curvine_request *q, bool ma
         q->result = -CV_FORKED;
         return q->done(q);
     }
+    client_request_begin(q);
     if (!is_by_path(q)) {
         if (!may_end || !client_submit_anywhere(cv, q))
             client_submit_for(cv, q, client_thread_flags(), (struct client_job){client_thread.fresh_ms});
@@ -69,24 +72,59 @@ int client_request_cancel(void *request)
     return 0;
 }
 
-struct cancellation {
-    struct curvine *cv;
-    struct curvine_request *q;
-};
+/* False: the request has ended, or another cancellation is on its way. */
+static bool attach(struct client_cancellation *c, struct curvine *cv, struct curvine_request *q)
+{
+    uintptr_t running = REQUEST_RUNNING;
+    *c = (struct client_cancellation){.cv = cv, .request = q};
+    return atomic_compare_exchange_strong(client_request_state(q), &running, (uintptr_t)c);
+}
 
 static int cancel_here(void *arg)
 {
-    const struct cancellation *c = arg;
+    const struct client_cancellation *c = arg;
     pthread_rwlock_wrlock(&c->cv->content->endings);
-    const bool queued = !c->q->done;
-    if (!queued && !client_lock_cancel(c->cv, c->q))
-        client_request_cancel(c->q);
+    if (c->request) {
+        *client_request_state(c->request) = REQUEST_RUNNING;
+        if (!client_lock_cancel(c->cv, c->request))
+            client_request_cancel(c->request);
+    }
     pthread_rwlock_unlock(&c->cv->content->endings);
+    return 0;
+}
+
+static void on_cancel(struct loop_job *job)
+{
+    struct client_cancellation *c = container_of(job, struct client_cancellation, job);
+    cancel_here(c);
+    free(c);
+}
+
+/* Inside a done function. Without memory, the request runs to its end. */
+static void cancel_later(struct curvine *cv, struct curvine_request *q)
+{
+    struct client_cancellation *c = malloc(sizeof(*c));
+    if (!c || !attach(c, cv, q))
+        return free(c);
+    c->job.run = on_cancel;
+    loop_post(cv->loop, &c->job);
+}
+
+static int await_endings(void *cv)
+{
+    client_lights_await_endings(cv);
     return 0;
 }
 
 void curvine_cancel(struct curvine *cv, struct curvine_request *q)
 {
-    if (!client_is_inherited(cv))
-        loop_call(cv->loop, cancel_here, &(struct cancellation){cv, q});
+    struct client_cancellation c;
+    if (client_is_inherited(cv))
+        return;
+    if (loop_is_here(cv->loop))
+        return cancel_later(cv, q);
+    if (!attach(&c, cv, q))
+        return;
+    loop_call(cv->loop, await_endings, cv); /* a done function may be submitting it, and its job must come first */
+    loop_call(cv->loop, cancel_here, &c);
 }

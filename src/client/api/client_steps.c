@@ -63,7 +63,7 @@ static void on_end(struct loop_job *job)
     p->ended = true;
     if (!p->cancelling)
         free(p);
-    q->done(q);
+    client_request_end(q);
 }
 
 void path_end(struct path_call *p, int result)

@@ -188,11 +188,12 @@ enum client_light_way client_submit_light(struct curvine *cv, struct curvine_req
 bool client_submit_anywhere(struct curvine *cv, struct curvine_request *q)
 {
     const bool excludes_notices = q->op == CURVINE_OPEN && cv->mount_point && !loop_is_here(cv->loop);
+    client_request_begin(q);
     if (excludes_notices)
         pthread_rwlock_rdlock(&cv->content->endings);
     const enum client_light_way way = client_submit_light(cv, q, client_thread_flags());
     if (way == LIGHT_ENDED)
-        q->done(q);
+        client_request_end(q);
     if (excludes_notices)
         pthread_rwlock_unlock(&cv->content->endings);
     return way != LIGHT_DECLINED;
@@ -201,6 +202,7 @@ bool client_submit_anywhere(struct curvine *cv, struct curvine_request *q)
 void client_submit_once(struct curvine *cv, struct curvine_request *q, struct resume_change *record)
 {
     enum resume_stage stage = record->stage;
+    client_request_begin(q);
     if (is_content(q))
         return client_submit(cv, q, 0);
     bool only_opens = q->op == CURVINE_OPEN && stage == RESUME_ENDED && record->result == 0 && !record->handle;
@@ -232,6 +234,7 @@ void client_submit_parent(struct curvine *cv, struct curvine_request *q)
 {
     const struct msg_parent m = {.head = {.uid = geteuid(), .gid = getegid()}, .inode = q->inode};
     struct client_call *call = client_call_init(cv, q, NULL);
+    client_request_begin(q);
     call->lead.type = MSG_parent;
     call->answered = take_parent;
     call->result = msg_parent_encode(&m, &call->lead.body);

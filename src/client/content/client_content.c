@@ -105,7 +105,7 @@ static void on_io(struct loop_job *job)
     struct client_io *io = container_of(job, struct client_io, job);
     struct curvine_file *f = io->request->file;
     if (f->is_light && ends_light(io))
-        return io->request->done(io->request);
+        return client_request_end(io->request);
     io->inode = f->inode;
     if (io->request->op == CURVINE_RELEASE && f->ahead_posted) { /* its job is behind us in the queue */
         loop_post(io->cv->loop, job);

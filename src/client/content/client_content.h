@@ -61,6 +61,7 @@ int client_light_promote(struct curvine_file *f); /* any file is fine. Errors: -
 void client_lights_changed(struct curvine *cv, uint64_t inode);
 void client_lights_all_changed(struct curvine *cv);
 void client_lights_adopt(struct client_inode *in);
+void client_lights_await_endings(struct curvine *cv);         /* that other threads have begun */
 bool client_lights_tick(struct curvine *cv, uint64_t now_ns); /* true: some are open */
 int client_lights_init(struct curvine *cv);                   /* Errors: -ENOMEM */
 void client_lights_fini(struct curvine *cv);

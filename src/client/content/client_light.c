@@ -252,16 +252,20 @@ void client_lights_all_changed(struct curvine *cv)
     }
 }
 
+void client_lights_await_endings(struct curvine *cv)
+{
+    pthread_rwlock_wrlock(&cv->content->endings);
+    pthread_rwlock_unlock(&cv->content->endings);
+}
+
 bool client_lights_tick(struct curvine *cv, uint64_t now_ns)
 {
     struct client_lights *all = cv->content->lights;
     const bool has_expired = cv->notices.offered && now_ns >= cv->notices.until_ns;
     const uint64_t before_ns = has_expired ? now_ns : now_ns - min(now_ns, CATALOG_REGISTER_MS * NS_PER_MS);
     bool some = false;
-    if (has_expired) { /* reads that still saw the lease end first */
-        pthread_rwlock_wrlock(&cv->content->endings);
-        pthread_rwlock_unlock(&cv->content->endings);
-    }
+    if (has_expired) /* reads that still saw the lease end first */
+        client_lights_await_endings(cv);
     all->is_watched = false;
     for (struct shard *s = all->shards; s < all->shards + SHARDS; s++)
         some |= promote_older(cv, s, before_ns);

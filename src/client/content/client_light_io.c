@@ -86,7 +86,7 @@ static void end_read(struct light_read *r, int result)
         client_light_keep(q->file, take(r->content));
     }
     set_result(io, r->fetch.read.block.inode, result ?: (int)length_of(q));
-    q->done(q);
+    client_request_end(q);
 }
 
 static void on_fetched(struct client_light_fetch *fetch, int result)

@@ -16,7 +16,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/core/client_internal.h"
+#include "client/core/client_cancel.h"
 
 #define NO_SLOT     UINT32_MAX
 #define BUSY_MIN_MS 2
@@ -96,7 +96,7 @@ void client_call_finish(struct client_call *call, int result)
     if (call->repeats_open && --call->cv->resume.opens == 0)
         call->cv->session_ops->reassert(call->cv);
     const struct curvine_dirent *entries = q->entries;
-    q->done(q);
+    client_request_end(q);
     free((void *)(uintptr_t)entries);
 }
 

@@ -11,7 +11,7 @@
 #include "base/strides.h"
 #include "base/link_table.h"
 #include "client/client_ask.h"
-#include "client/core/client_internal.h"
+#include "client/core/client_cancel.h"
 #include "client/core/client_save.h"
 #include "client/core/client_seal.h"
 #include "client/core/client_holds.h"

@@ -22,7 +22,7 @@
  *      client_open_cache.c   opens from leases                   client_save.c    waiting for the bucket
  *      client_call.c         calls: slots, sending, retrying     client_holds.c   descriptors that we hold
  *      client_provisional.c  changes that were answered early    client_report.c  what is counted for cv top
- *      client_bytes.c        buffers of content
+ *      client_bytes.c        buffers of content                  client_cancel.h  a cancellation and its request
  */
 #pragma once
 
@@ -90,7 +90,7 @@ struct client_call {
     void (*ending)(struct client_call *call); /* runs before done; may be NULL */
     struct resume_change *record;             /* how far it has come, for a successor; may be NULL */
 };
-/* The rest of the reserved words is kept for fields to come: see curvine.h. */
+/* Two words follow for client_cancel.h. The rest is kept for fields to come: see curvine.h. */
 #define CLIENT_RESERVED (56 * sizeof(uint64_t))
 static_assert(sizeof(struct client_call) <= CLIENT_RESERVED, "reserved is too small");
 

@@ -81,6 +81,6 @@ void client_io_finish(struct client_io *io, int result)
     list_remove(&io->order);
     q->result = result;
     client_report_request(io->cv, q, 0, NULL, in->inode, io->began_ns);
-    q->done(q); /* io may be gone */
+    client_request_end(q); /* io may be gone */
     client_inode_unref(in);
 }

@@ -31,12 +31,13 @@ static bool changes_name(const struct curvine_request *q)
 static void finish(struct saving *s, int result)
 {
     struct curvine_request *q = s->request;
+    *client_request_goes_on(q) = false;
     q->done = s->done;
     q->user = s->user;
     /* Such a change has happened in both places. The wait only let write-back tidy up. */
     q->result = s->asking && changes_name(q) && q->parent.flags & ATTR_STORE_FIRST ? 0 : result;
     free(s);
-    q->done(q);
+    client_request_end(q);
 }
 
 /* The store's ENOENT or EEXIST would mislead the caller, and after ESTALE the kernel repeats a change of names. */
@@ -118,6 +119,7 @@ int client_save_after(struct curvine *cv, struct curvine_request *q, uint64_t in
         return -ENOMEM;
     *s = (struct saving){.cv = cv, .request = q, .done = q->done, .user = q->user, .inode = inode};
     s->handle = changes_name(q) ? 0 : q->file->handle;
+    *client_request_goes_on(q) = true;
     q->done = changed;
     q->user = s;
     return 0;

@@ -83,7 +83,7 @@ static void answer(struct curvine_request *q, int result)
     if (q->op != CURVINE_LOCK)
         return client_io_start(q->file->cv, q);
     q->result = result;
-    q->done(q);
+    client_request_end(q);
 }
 
 static void finish(struct request *r, int result)

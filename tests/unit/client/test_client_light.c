@@ -260,3 +260,76 @@ TEST(reads_closes_and_cancellations_race_with_promotions)
     ck_assert_uint_gt(client_light_counts(cv).promotions, 0);
     end_file(cv, NULL);
 }
+
+/* ---- cancellations and done functions ---- */
+
+static void submit(struct flush *f, struct curvine_request q)
+{
+    f->q = q;
+    f->q.done = q.done ?: on_flushed;
+    sem_init(&f->done, 0, 0);
+    curvine_submit(cv, &f->q);
+}
+
+static struct curvine_request read_of(struct curvine_file *f)
+{
+    static uint8_t got[BYTES];
+    return (struct curvine_request){.op = CURVINE_READ, .file = f, .length = BYTES, .buffer = got};
+}
+
+TEST(a_cancellation_after_done_is_ignored)
+{
+    struct flush close;
+    begin(false);
+    submit(&close, (struct curvine_request){.op = CURVINE_RELEASE, .file = rig_open_file(cv, 0, O_RDONLY)});
+    ck_ok(flush_end(&close));
+    curvine_cancel(cv, &close.q);
+    ck_ok(close.q.result);
+    end_file(cv, NULL);
+}
+
+static void cancel_both(struct curvine_request *q)
+{
+    curvine_cancel(cv, q);
+    curvine_cancel(cv, q->user);
+    on_flushed(q);
+}
+
+TEST(a_done_function_may_cancel)
+{
+    struct flush read, stat;
+    begin(false);
+    rig.hold_read = true;
+    submit(&read, read_of(open_light()));
+    wait_held_by(&rig.held_read);
+    submit(&stat, (struct curvine_request){
+                      .op = CURVINE_GETATTR, .inode = RIG_FIRST_INODE, .done = cancel_both, .user = &read.q});
+    ck_ok(flush_end(&stat));
+    ck_error(flush_end(&read), -CV_CANCELLED);
+    loop_call(rig.loop, answer_held_read, NULL);
+    end_file(cv, read.q.file);
+}
+
+static void overwrite(struct curvine_request *q)
+{
+    memset(q, 0x55, sizeof(*q));
+    on_flushed(q);
+}
+
+static int advise_and_cancel(void *arg)
+{
+    struct flush *advice = arg;
+    submit(advice, advice->q);
+    curvine_cancel(cv, &advice->q);
+    return 0;
+}
+
+TEST(a_cancellation_on_its_way_does_not_touch_a_request_that_done_has_freed)
+{
+    begin(false);
+    struct curvine_file *f = open_light();
+    struct flush advice = {.q = {.op = CURVINE_ADVISE, .file = f, .done = overwrite}};
+    loop_call(cv->loop, advise_and_cancel, &advice);
+    flush_end(&advice);
+    end_file(cv, f);
+}

@@ -32,7 +32,6 @@ static struct fake_curvine {
     bool (*answer)(struct curvine_request *q);
     int64_t (*pieces)(uint64_t offset, uint32_t length, struct curvine_piece *pieces, unsigned *ret_count);
     _Atomic uint32_t generation; /* pieces are stamped with 0 */
-    _Atomic bool outruns_cancel; /* a request ends with EIO just before its cancellation arrives */
     uint64_t file_size;
     _Atomic unsigned uncommitted;
     _Atomic uint64_t accessed_count, accessed_sum; /* of the inodes that MSG_accessed named */
@@ -106,12 +105,6 @@ void curvine_cancel(struct curvine *cv, struct curvine_request *q)
 {
     if (!fake_take(q))
         return;
-    if (fake.outruns_cancel) {
-        q->result = -EIO;
-        q->done(q);
-        fake.cancelled += q->done != NULL; /* the library would take it for a running one */
-        return;
-    }
     fake.cancelled++;
     q->result = -CV_CANCELLED;
     q->done(q);
