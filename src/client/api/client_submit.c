@@ -135,6 +135,8 @@ static struct client_call *prepare(struct curvine *cv, struct curvine_request *q
         if (q->file) {
             q->inode = curvine_file_inode(q->file);
             q->handle = q->file->handle;
+            if (q->op == CURVINE_SETATTR && q->file->light)
+                q->file->light->had_setattr = true;
         }
     } else if (opens(q)) {
         q->file = NULL;

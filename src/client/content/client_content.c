@@ -105,7 +105,7 @@ static void on_io(struct loop_job *job)
     struct client_io *io = container_of(job, struct client_io, job);
     struct curvine_file *f = io->request->file;
     if (f->is_light && ends_light(io))
-        return client_request_end(io->request);
+        return client_io_end(io);
     io->inode = f->inode;
     if (io->request->op == CURVINE_RELEASE && f->ahead_posted) { /* its job is behind us in the queue */
         loop_post(io->cv->loop, job);
@@ -160,14 +160,20 @@ static bool reads_in_place(const struct curvine_request *q)
     return q->op == CURVINE_READ && q->flags == CLIENT_READ_IN_PLACE;
 }
 
+static void post(struct client_io *io)
+{
+    client_io_begin(io);
+    loop_post(io->cv->loop, &io->job);
+}
+
 void client_io_start(struct curvine *cv, struct curvine_request *q)
 {
-    loop_post(cv->loop, &prepare(cv, q, reads_in_place(q))->job);
+    post(prepare(cv, q, reads_in_place(q)));
 }
 
 void client_io_start_waiting(struct curvine *cv, struct curvine_request *q)
 {
-    loop_post(cv->loop, &prepare(cv, q, true)->job);
+    post(prepare(cv, q, true));
 }
 
 enum client_light_way client_io_start_light(struct curvine *cv, struct curvine_request *q)

@@ -40,6 +40,11 @@ static int use_content(struct curvine_request *q)
     return (int)n;
 }
 
+static bool is_in_use(const struct curvine_file *f)
+{
+    return f->users || f->light->had_locks || f->light->had_setattr;
+}
+
 static int answer(struct curvine_request *q)
 {
     switch (q->op) {
@@ -52,7 +57,7 @@ static int answer(struct curvine_request *q)
         q->file->random = q->flags == CURVINE_ADVISE_RANDOM;
         return 0;
     case CURVINE_RELEASE:
-        if (!client_light_close(q->file))
+        if (is_in_use(q->file) || !client_light_close(q->file))
             return -EAGAIN;
         q->file = NULL;
         return 0;
@@ -86,7 +91,7 @@ static void end_read(struct light_read *r, int result)
         client_light_keep(q->file, take(r->content));
     }
     set_result(io, r->fetch.read.block.inode, result ?: (int)length_of(q));
-    client_request_end(q);
+    client_io_end(io);
 }
 
 static void on_fetched(struct client_light_fetch *fetch, int result)
@@ -136,6 +141,7 @@ bool client_light_read(struct client_io *io)
                              .io = io,
                              .content = content};
     io->light_fetch = &r->fetch;
+    client_io_begin(io);
     client_light_fetch_start(&r->fetch);
     return true;
 }

@@ -269,6 +269,9 @@ void client_io_wake_error(struct list *where, int error); /* some may have time 
 uint64_t client_io_extend(struct client_io *io, uint64_t from_ns);
 uint64_t client_io_extend_all(struct list *where, uint64_t from_ns);
 void client_io_finish(struct client_io *io, int result);
+/* Any thread. RELEASE waits for an operation between these two calls. The second one runs done. */
+void client_io_begin(struct client_io *io);
+void client_io_end(struct client_io *io);
 bool client_worker_error(int r); /* try another, or later */
 
 /* ---- client_bytes.c ---- */

@@ -252,7 +252,9 @@ struct curvine_file {
     struct client_opened {
         bool checked; /* CURVINE_ONE_STATE, of a file that can change */
         uint64_t told, here, size;
-    } state; /* at the open */
+    } state;                      /* at the open */
+    _Atomic int users;            /* operations in flight, but for RELEASE. That subtracts 1, and goes on at -1 */
+    struct loop_job *release_job; /* NULL: it has not subtracted yet */
     struct loop_job ahead_job;
     struct resume_file *_Atomic row; /* for a successor; may be NULL */
     bool writes_lost;                /* with the predecessor. Set before any request has the file */
@@ -280,6 +282,7 @@ struct client_light {
     struct list by_age;
     struct client_bytes *content;        /* all of it; NULL: not here */
     _Atomic enum client_light_copy copy; /* what the worker of this host has said */
+    _Atomic bool had_locks, had_setattr; /* such a request is on its way to promote it */
     char inline_data[];                  /* the object's layout points here */
 };
 

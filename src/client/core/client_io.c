@@ -72,6 +72,20 @@ uint64_t client_io_extend_all(struct list *where, uint64_t from_ns)
     return latest_ns;
 }
 
+void client_io_begin(struct client_io *io)
+{
+    if (io->request->op != CURVINE_RELEASE)
+        io->request->file->users++;
+}
+
+void client_io_end(struct client_io *io)
+{
+    struct curvine_request *q = io->request;
+    if (q->op != CURVINE_RELEASE && --q->file->users < 0)
+        loop_post(io->cv->loop, q->file->release_job);
+    client_request_end(q);
+}
+
 void client_io_finish(struct client_io *io, int result)
 {
     struct client_inode *in = io->inode;
@@ -81,6 +95,6 @@ void client_io_finish(struct client_io *io, int result)
     list_remove(&io->order);
     q->result = result;
     client_report_request(io->cv, q, 0, NULL, in->inode, io->began_ns);
-    client_request_end(q); /* io may be gone */
+    client_io_end(io); /* io may be gone */
     client_inode_unref(in);
 }

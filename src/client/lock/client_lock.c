@@ -418,7 +418,7 @@ static void on_submitted(struct loop_job *job)
 
 bool client_file_had_locks(const struct curvine_file *f)
 {
-    return !f->is_light && f->inode->had_locks;
+    return (f->light && f->light->had_locks) || (!f->is_light && f->inode->had_locks);
 }
 
 bool client_lock_submit(struct curvine *cv, struct curvine_request *q)
@@ -426,7 +426,9 @@ bool client_lock_submit(struct curvine *cv, struct curvine_request *q)
     const bool closes = q->op == CURVINE_FLUSH || q->op == CURVINE_RELEASE;
     if (q->op != CURVINE_LOCK && !(closes && client_file_had_locks(q->file)))
         return false;
-    if (!q->file->is_light)
+    if (q->file->is_light)
+        q->file->light->had_locks = true;
+    else
         q->file->inode->had_locks = true;
     struct submission *s = (struct submission *)(void *)q->reserved;
     *s = (struct submission){.job.run = on_submitted, .q = q};

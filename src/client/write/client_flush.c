@@ -4,7 +4,7 @@
  *
  *      FLUSH     drain -> commit -> a majority of the masters has the file's provisional changes
  *      FSYNC     drain -> block_sync at all workers with written data -> commit -> a majority of the masters has it
- *      RELEASE   drain -> commit that closes the handle, or close
+ *      RELEASE   drain -> commit that closes the handle -> the file's other operations end -> close, if no commit did
  *
  * A sync names the blocks that we wrote, and a worker that has less refuses. A truncation, an upload or a repair may explain that. So
  * the writes count as lost only if a fresh layout has the same epochs.
@@ -490,6 +490,26 @@ static bool awaits_majority(const struct client_io *io)
            client_provisional_holds_close(io->cv, io->inode->inode);
 }
 
+static void on_unused(struct loop_job *job)
+{
+    flush_go(container_of(job, struct client_io, job));
+}
+
+/* Also after its own deadline, because they still use the file. */
+static bool awaits_users(struct client_io *io)
+{
+    struct curvine_file *f = io->request->file;
+    if (f->release_job)
+        return false;
+    io->job.run = on_unused;
+    f->release_job = &io->job;
+    if (--f->users >= 0)
+        return true;
+    if (f->ahead_posted) /* by a read that has just ended */
+        loop_post(io->cv->loop, &io->job);
+    return f->ahead_posted;
+}
+
 static void flush_go(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -535,6 +555,8 @@ static void flush_go(struct client_io *io)
             wait_durable(io);
             return;
         case FLUSH_CLOSE:
+            if (op == CURVINE_RELEASE && awaits_users(io))
+                return;
             if (op == CURVINE_RELEASE)
                 client_reopen_forget(f);
             if (op == CURVINE_RELEASE && f->reopening) { /* its new handle is to be closed, and it is in use */

@@ -333,3 +333,80 @@ TEST(a_cancellation_on_its_way_does_not_touch_a_request_that_done_has_freed)
     flush_end(&advice);
     end_file(cv, f);
 }
+
+/* ---- a RELEASE behind other requests ---- */
+
+static struct curvine_request *next_of(struct curvine_queue *queue)
+{
+    struct curvine_request *ended;
+    ck_assert_int_eq(curvine_queue_take(queue, &ended, 1, 20000), 1);
+    return ended;
+}
+
+static int serve_held_read(void *arg)
+{
+    rig_read(worker, atomic_exchange(&rig.held_read, NULL));
+    return 0;
+}
+
+static void release_during_read(struct curvine_file *f)
+{
+    struct curvine_request read = read_of(f), close = {.op = CURVINE_RELEASE, .file = f}, *ended;
+    ck_ok(curvine_queue_new(&read.queue));
+    close.queue = read.queue;
+    rig.answers_pings = true;
+    rig.hold_read = true;
+    curvine_submit(cv, &read);
+    wait_held_by(&rig.held_read);
+    curvine_submit(cv, &close);
+    for (int i = 0; i < 2; i++) /* the master would have answered a close by then */
+        ck_ok(curvine_run(cv, &(struct curvine_request){.op = CURVINE_GETATTR, .inode = RIG_FIRST_INODE}));
+    ck_assert_int_eq(curvine_queue_take(read.queue, &ended, 1, 0), 0);
+    loop_call(rig.loop, serve_held_read, NULL);
+    ck_assert_int_eq(next_of(read.queue)->result, BYTES);
+    ck_assert_mem_eq(read.buffer, content, BYTES);
+    ck_ok(next_of(read.queue)->result);
+    curvine_queue_free(read.queue);
+    end_file(cv, NULL);
+}
+
+TEST(a_release_waits_for_a_read_on_a_data_loop)
+{
+    begin(false);
+    release_during_read(open_light());
+}
+
+TEST(and_for_a_read_of_an_ordinary_file)
+{
+    begin(false);
+    release_during_read(rig_open_file(cv, 0, O_RDONLY));
+}
+
+/* On the loop, so that the first one cannot begin meanwhile. Returns how many have ended. */
+static int submit_two(void *arg)
+{
+    struct curvine_request *two = arg, *ended;
+    curvine_submit(cv, &two[0]);
+    curvine_submit(cv, &two[1]);
+    return curvine_queue_take(two->queue, &ended, 1, 0);
+}
+
+TEST(a_release_does_not_overtake_a_request_on_its_way_to_the_loop)
+{
+    const struct curvine_request firsts[] = {{.op = CURVINE_FLUSH},
+                                             {.op = CURVINE_SETATTR, .valid = CURVINE_SET_MODE},
+                                             {.op = CURVINE_LOCK, .inode2 = 1, .mode = F_UNLCK}};
+    struct curvine_queue *queue;
+    begin(false);
+    ck_ok(curvine_queue_new(&queue));
+    for (size_t i = 0; i < array_size(firsts); i++) {
+        struct curvine_request two[] = {firsts[i], {.op = CURVINE_RELEASE}};
+        two[0].file = two[1].file = open_light();
+        two[0].queue = two[1].queue = queue;
+        ck_assert_int_eq(loop_call(cv->loop, submit_two, two), 0);
+        ck_ok(next_of(queue)->result);
+        ck_ok(next_of(queue)->result);
+    }
+    curvine_queue_free(queue);
+    end_file(cv, NULL);
+}
