@@ -156,8 +156,11 @@ static void become_holder(struct curvine *cv, uint64_t holder)
     cv->notices.holder = holder;
     if (!holder)
         return;
-    if (cv->notices.missed)
+    if (cv->notices.missed) {
+        pthread_rwlock_wrlock(&cv->content->endings);
         take_notice(cv, &(struct rec_notice){.kind = NOTICE_ALL}, clock_ns());
+        pthread_rwlock_unlock(&cv->content->endings);
+    }
     if (!cv->notices.missed && !cv->notices.listener)
         return;
     /* A holder's number is the stamp at which its notices begin. Earlier changes wait for this acknowledgement. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Light files, which the tests open as the catalog would. tests/bats/mount/samples.bats has them in a cluster. */
 #include "base/thread.h"
-#include "client/content/client_content.h"
+#include "client/api/client_api.h"
 #include "tests/unit/client/client_data.h"
 
 #define BYTES   110000u
@@ -408,5 +408,35 @@ TEST(a_release_does_not_overtake_a_request_on_its_way_to_the_loop)
         ck_ok(next_of(queue)->result);
     }
     curvine_queue_free(queue);
+    end_file(cv, NULL);
+}
+
+/* ---- notices ---- */
+
+static bool excluded_endings;
+
+static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n)
+{
+    excluded_endings = pthread_rwlock_tryrdlock(&cv->content->endings) != 0;
+    if (!excluded_endings)
+        pthread_rwlock_unlock(&cv->content->endings);
+    return 0;
+}
+
+static int miss_notices(void *arg)
+{
+    struct client_listener listener = {.changed = on_changed};
+    cv->notices.listener = &listener;
+    for (uint64_t holder = 1; holder <= 2; holder++)
+        client_notices_renewed(cv, holder, clock_ns() + NS_PER_S);
+    cv->notices.listener = NULL;
+    return 0;
+}
+
+TEST(the_check_after_missed_notices_meets_no_open_that_is_half_ended)
+{
+    begin(false);
+    loop_call(cv->loop, miss_notices, NULL);
+    ck_assert(excluded_endings);
     end_file(cv, NULL);
 }
