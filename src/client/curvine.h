@@ -169,7 +169,9 @@ enum curvine_op {
     CURVINE_STATFS,      /* inode -> statfs */
     CURVINE_CREATE,      /* inode (parent), name, mode, umask, flags -> attr, parent, handle, created, file */
     CURVINE_OPEN,        /* inode, flags -> attr, handle, file */
-    CURVINE_RELEASE,     /* file -> result: its last write error. Frees file. Or, without file: inode, handle */
+    /* It waits for the file's earlier requests on content, even past its own deadline. A LOCK that waits and a PUBLISH must have ended
+     * before. No request on the file may follow. */
+    CURVINE_RELEASE, /* file -> result: its last write error. Frees file. Or, without file: inode, handle */
     /* Content of an open file. Many requests may run on one file at once; overlapping writes have no order. */
     CURVINE_READ, /* file, offset, length, buffer -> result: bytes read, less than length only at the end of the file */
     CURVINE_WRITE, /* file, offset, value (stays until done), flags (enum curvine_where) -> result: bytes written */
@@ -341,7 +343,7 @@ struct curvine_request {
     uint64_t index; /* log index the answer depends on */
 
     void *owned;           /* curvine_run: copies that curvine_request_free() frees */
-    uint64_t reserved[65]; /* the library's. The last 9 are 0, and become new fields */
+    uint64_t reserved[65]; /* the library's. The last 9 must be 0; 7 of them become new fields */
     uint64_t replaced;     /* result of RENAME: the inode that had the new name; 0: none */
 
     /* Instead of inode, or of parent and name. Not for WALK and operations on an open file. OPEN and CREATE by path give a regular
@@ -356,8 +358,9 @@ struct curvine_request {
 /* Start a request. Never fails, and done never runs inside this call, except with -CV_FORKED. */
 void curvine_submit(struct curvine *cv, struct curvine_request *request);
 
-/* End a request early: done runs soon, with -ECANCELED unless the result was faster. A change may have happened. Any thread,
- * but only while the caller knows that done has not run; with a queue, until the request is taken from it. */
+/* End a request early: done runs soon, with -ECANCELED unless the result was faster. A change may have happened. A request
+ * that has ended is ignored, but its memory must still be there, and no other thread may be overwriting it. Any thread, also inside a
+ * done function. Elsewhere it waits for the library's thread, so hold no lock that done takes. */
 void curvine_cancel(struct curvine *cv, struct curvine_request *request);
 
 /* Submit and wait; returns request->result. Sets done and user. Copies data, rest and entries; free them with
