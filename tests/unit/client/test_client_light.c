@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Light files, which the tests open as the catalog would. tests/bats/mount/samples.bats has them in a cluster. */
 #include "base/thread.h"
-#include "client/content/client_content.h"
+#include "client/api/client_api.h"
 #include "tests/unit/client/client_data.h"
 
 #define BYTES   110000u
@@ -258,5 +258,185 @@ TEST(reads_closes_and_cancellations_race_with_promotions)
         ck_assert_ptr_null(failed);
     }
     ck_assert_uint_gt(client_light_counts(cv).promotions, 0);
+    end_file(cv, NULL);
+}
+
+/* ---- cancellations and done functions ---- */
+
+static void submit(struct flush *f, struct curvine_request q)
+{
+    f->q = q;
+    f->q.done = q.done ?: on_flushed;
+    sem_init(&f->done, 0, 0);
+    curvine_submit(cv, &f->q);
+}
+
+static struct curvine_request read_of(struct curvine_file *f)
+{
+    static uint8_t got[BYTES];
+    return (struct curvine_request){.op = CURVINE_READ, .file = f, .length = BYTES, .buffer = got};
+}
+
+TEST(a_cancellation_after_done_is_ignored)
+{
+    struct flush close;
+    begin(false);
+    submit(&close, (struct curvine_request){.op = CURVINE_RELEASE, .file = rig_open_file(cv, 0, O_RDONLY)});
+    ck_ok(flush_end(&close));
+    curvine_cancel(cv, &close.q);
+    ck_ok(close.q.result);
+    end_file(cv, NULL);
+}
+
+static void cancel_both(struct curvine_request *q)
+{
+    curvine_cancel(cv, q);
+    curvine_cancel(cv, q->user);
+    on_flushed(q);
+}
+
+TEST(a_done_function_may_cancel)
+{
+    struct flush read, stat;
+    begin(false);
+    rig.hold_read = true;
+    submit(&read, read_of(open_light()));
+    wait_held_by(&rig.held_read);
+    submit(&stat, (struct curvine_request){
+                      .op = CURVINE_GETATTR, .inode = RIG_FIRST_INODE, .done = cancel_both, .user = &read.q});
+    ck_ok(flush_end(&stat));
+    ck_error(flush_end(&read), -CV_CANCELLED);
+    loop_call(rig.loop, answer_held_read, NULL);
+    end_file(cv, read.q.file);
+}
+
+static void overwrite(struct curvine_request *q)
+{
+    memset(q, 0x55, sizeof(*q));
+    on_flushed(q);
+}
+
+static int advise_and_cancel(void *arg)
+{
+    struct flush *advice = arg;
+    submit(advice, advice->q);
+    curvine_cancel(cv, &advice->q);
+    return 0;
+}
+
+TEST(a_cancellation_on_its_way_does_not_touch_a_request_that_done_has_freed)
+{
+    begin(false);
+    struct curvine_file *f = open_light();
+    struct flush advice = {.q = {.op = CURVINE_ADVISE, .file = f, .done = overwrite}};
+    loop_call(cv->loop, advise_and_cancel, &advice);
+    flush_end(&advice);
+    end_file(cv, f);
+}
+
+/* ---- a RELEASE behind other requests ---- */
+
+static struct curvine_request *next_of(struct curvine_queue *queue)
+{
+    struct curvine_request *ended;
+    ck_assert_int_eq(curvine_queue_take(queue, &ended, 1, 20000), 1);
+    return ended;
+}
+
+static int serve_held_read(void *arg)
+{
+    rig_read(worker, atomic_exchange(&rig.held_read, NULL));
+    return 0;
+}
+
+static void release_during_read(struct curvine_file *f)
+{
+    struct curvine_request read = read_of(f), close = {.op = CURVINE_RELEASE, .file = f}, *ended;
+    ck_ok(curvine_queue_new(&read.queue));
+    close.queue = read.queue;
+    rig.answers_pings = true;
+    rig.hold_read = true;
+    curvine_submit(cv, &read);
+    wait_held_by(&rig.held_read);
+    curvine_submit(cv, &close);
+    for (int i = 0; i < 2; i++) /* the master would have answered a close by then */
+        ck_ok(curvine_run(cv, &(struct curvine_request){.op = CURVINE_GETATTR, .inode = RIG_FIRST_INODE}));
+    ck_assert_int_eq(curvine_queue_take(read.queue, &ended, 1, 0), 0);
+    loop_call(rig.loop, serve_held_read, NULL);
+    ck_assert_int_eq(next_of(read.queue)->result, BYTES);
+    ck_assert_mem_eq(read.buffer, content, BYTES);
+    ck_ok(next_of(read.queue)->result);
+    curvine_queue_free(read.queue);
+    end_file(cv, NULL);
+}
+
+TEST(a_release_waits_for_a_read_on_a_data_loop)
+{
+    begin(false);
+    release_during_read(open_light());
+}
+
+TEST(and_for_a_read_of_an_ordinary_file)
+{
+    begin(false);
+    release_during_read(rig_open_file(cv, 0, O_RDONLY));
+}
+
+/* On the loop, so that the first one cannot begin meanwhile. Returns how many have ended. */
+static int submit_two(void *arg)
+{
+    struct curvine_request *two = arg, *ended;
+    curvine_submit(cv, &two[0]);
+    curvine_submit(cv, &two[1]);
+    return curvine_queue_take(two->queue, &ended, 1, 0);
+}
+
+TEST(a_release_does_not_overtake_a_request_on_its_way_to_the_loop)
+{
+    const struct curvine_request firsts[] = {{.op = CURVINE_FLUSH},
+                                             {.op = CURVINE_SETATTR, .valid = CURVINE_SET_MODE},
+                                             {.op = CURVINE_LOCK, .inode2 = 1, .mode = F_UNLCK}};
+    struct curvine_queue *queue;
+    begin(false);
+    ck_ok(curvine_queue_new(&queue));
+    for (size_t i = 0; i < array_size(firsts); i++) {
+        struct curvine_request two[] = {firsts[i], {.op = CURVINE_RELEASE}};
+        two[0].file = two[1].file = open_light();
+        two[0].queue = two[1].queue = queue;
+        ck_assert_int_eq(loop_call(cv->loop, submit_two, two), 0);
+        ck_ok(next_of(queue)->result);
+        ck_ok(next_of(queue)->result);
+    }
+    curvine_queue_free(queue);
+    end_file(cv, NULL);
+}
+
+/* ---- notices ---- */
+
+static bool excluded_endings;
+
+static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n)
+{
+    excluded_endings = pthread_rwlock_tryrdlock(&cv->content->endings) != 0;
+    if (!excluded_endings)
+        pthread_rwlock_unlock(&cv->content->endings);
+    return 0;
+}
+
+static int miss_notices(void *arg)
+{
+    struct client_listener listener = {.changed = on_changed};
+    cv->notices.listener = &listener;
+    for (uint64_t holder = 1; holder <= 2; holder++)
+        client_notices_renewed(cv, holder, clock_ns() + NS_PER_S);
+    cv->notices.listener = NULL;
+    return 0;
+}
+
+TEST(the_check_after_missed_notices_meets_no_open_that_is_half_ended)
+{
+    begin(false);
+    loop_call(cv->loop, miss_notices, NULL);
+    ck_assert(excluded_endings);
     end_file(cv, NULL);
 }
