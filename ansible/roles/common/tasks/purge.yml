@@ -42,3 +42,17 @@
     - /etc/systemd/system/cv-fuse@.service.d
     - /etc/tmpfiles.d/curvine-worker.conf
     - "{{ _curvine_package_cache }}"
+
+# rpm has no purge, so it leaves these.
+- name: Find the links that start Curvine at boot
+  ansible.builtin.find:
+    paths: /etc/systemd/system/multi-user.target.wants
+    patterns: [curvine.target, cv-fuse@*.service]
+    file_type: link
+  register: curvine_links
+
+- name: Remove those links
+  ansible.builtin.file:
+    path: "{{ item }}"
+    state: absent
+  loop: "{{ curvine_links.files | map(attribute='path') | list }}"
