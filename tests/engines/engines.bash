@@ -2,7 +2,7 @@
 #
 #   begin BUCKET...               an S3 server, and a cluster with a gateway
 #   directly CMD...               run CMD with the bucket's endpoint and key in AWS_*, in place of the gateway's
-#   section GUIDE HEADING         print that part of docs/guides/GUIDE.md
+#   section GUIDE HEADING         print that section of "tests/manual-part GUIDE"
 #   type_in GUIDE HEADING [SED]   type its commands, for the bucket "lake"
 #   chill OPTION...               attach "lake" anew, so that the cluster knows neither its names nor its data
 #   counted RUN CMD...            run CMD with its output to RUN.out, and count the bucket's requests
