@@ -20,7 +20,6 @@ static void done_run(struct loop_job *job)
 static void request_done(struct curvine_request *request)
 {
     struct writeback_request *q = container_of(request, struct writeback_request, request);
-    request->done = NULL; /* curvine_cancel() ignores it from now on */
     loop_post(q->reader->loop, &q->job);
 }
 
