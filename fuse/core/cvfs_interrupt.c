@@ -47,12 +47,10 @@ static uint64_t ending_signals(uint32_t tid)
     return pending & ~unheard & (ENDING | ~(HARMLESS | mask_of(&status, "\nSigCgt:")));
 }
 
-static bool cancel_one(struct cvfs_request *r)
+static void cancel_one(struct cvfs_request *r)
 {
-    if (!atomic_load(&r->cancellable))
-        return false;
-    curvine_cancel(r->fs->client, &r->q);
-    return true;
+    if (atomic_load(&r->cancellable))
+        curvine_cancel(r->fs->client, &r->q);
 }
 
 /* The pid is 0 outside our PID namespace. We cannot see the signal then, and it may be a kill. */
@@ -62,7 +60,7 @@ static bool is_due(const struct cvfs_request *r, uint64_t waited_ns)
     return signals & SIGNAL_BIT(SIGKILL) || (signals && waited_ns >= CANCEL_AFTER_MS * NS_PER_MS && !cvfs_is_append(r));
 }
 
-/* Cancel what is due; returns how many are not yet. */
+/* Cancel what is due. Returns how many were interrupted: a cancellation between two steps is lost, so we watch each to its end. */
 static uint32_t look(struct cvfs *fs)
 {
     uint32_t left = 0;
@@ -72,8 +70,9 @@ static uint32_t look(struct cvfs *fs)
         if (!unique || !since || !cvfs_request_ref_unique(r, unique))
             continue;
         /* An interrupt may have come during this loop, so we read the clock after it. */
-        if (!r->cancellable || !is_due(r, clock_ns() - since) || !cancel_one(r))
-            left++;
+        if (r->cancellable && is_due(r, clock_ns() - since))
+            cancel_one(r);
+        left++;
         cvfs_request_unref(r);
     }
     return left;

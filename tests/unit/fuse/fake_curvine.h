@@ -32,6 +32,7 @@ static struct fake_curvine {
     bool (*answer)(struct curvine_request *q);
     int64_t (*pieces)(uint64_t offset, uint32_t length, struct curvine_piece *pieces, unsigned *ret_count);
     _Atomic uint32_t generation; /* pieces are stamped with 0 */
+    _Atomic bool misses_cancel;  /* the next cancellation comes between two steps */
     uint64_t file_size;
     _Atomic unsigned uncommitted;
     _Atomic uint64_t accessed_count, accessed_sum; /* of the inodes that MSG_accessed named */
@@ -103,7 +104,7 @@ static bool fake_take(struct curvine_request *q)
 
 void curvine_cancel(struct curvine *cv, struct curvine_request *q)
 {
-    if (!fake_take(q))
+    if (atomic_exchange(&fake.misses_cancel, false) || !fake_take(q))
         return;
     fake.cancelled++;
     q->result = -CV_CANCELLED;

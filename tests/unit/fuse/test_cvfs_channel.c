@@ -173,6 +173,19 @@ TEST(an_interrupted_request_is_cancelled_when_it_does_not_end_soon)
     stop_rig();
 }
 
+TEST(a_cancellation_that_comes_between_two_steps_is_repeated)
+{
+    start_rig();
+    caller_is_unseen = true;
+    fake.misses_cancel = true;
+    const struct fuse_interrupt_in in = {.unique = ask(FUSE_STATFS, 1, NULL, 0, NULL, 0)};
+    fake_next();
+    ask(FUSE_INTERRUPT, 0, &in, sizeof(in), NULL, 0);
+    next_reply();
+    ck_assert_int_eq(reply.head.error, -EINTR);
+    stop_rig();
+}
+
 /* Interrupts a request of a process that lives, and later one of this process. Is the later one ended first? */
 static bool overtakes(pid_t pid)
 {
