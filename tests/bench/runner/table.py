@@ -72,7 +72,8 @@ class Table:
         columns = sorted(dict.fromkeys(column for _, column in self.cells), key=lambda c: (c != self.ours, c.startswith("our ")))
         beside = [column for column in self.beside if column in columns]
         head = [self.title, *(TITLES.get(c, c) for c in columns), *(f"÷ {TITLES.get(c, c)}" for c in beside)]
-        print(f"\nrounds: {max(map(len, self.cells.values()))}; load before: {self.load:.1f}; {os.cpu_count()} cores, Linux {platform.release()}")
+        rounds = median([len(cell) for cell in self.cells.values()])  # a few cells are measured twice in a round, or only once
+        print(f"\nrounds: {rounds}; load before: {self.load:.1f}; {os.cpu_count()} cores, Linux {platform.release()}")
         print("\n|", " | ".join(head), "|\n" + "|---" * len(head) + "|")
         for row in dict.fromkeys(row for row, _ in self.cells):
             print("|", " | ".join([row, *(self.cell(row, c) for c in columns), *(self.ratio(row, c) for c in beside)]), "|", flush=True)
