@@ -110,6 +110,7 @@ said_by() { # COUNT TEXT
 @test "settings survive the leader, and a worker that was down gets them and keeps them without a master" {
     local leader
     leader=master-$(answer_of 20 leading_master)
+    until_ok 20 c config set worker.cache_bytes=290MiB # another master may have led during the earlier tests, and may lead again
     kill -9 "$(pid_of worker)" "$(pid_of "${leader%-1}")"
     until_ok 30 shows '.exceptions[0].state == "not reached"' config set worker.cache_bytes=280MiB --timeout 2s
     run -3 c log audit --changes

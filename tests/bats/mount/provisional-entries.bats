@@ -11,12 +11,13 @@ entries() { master_metric curvine_master_batches_total; }
 without_history() { c config set master.history_ms=0; }
 
 # The command adds at most one log entry, and so one sync, for each file. A few more are for its session and for pauses of the machine.
+# $directories: how many it makes, for an entry each.
 once_a_file() {
     local before
     before=$(entries)
     "$@"
     echo "$(($(entries) - before)) entries for $FILES files"
-    [ $(($(entries) - before)) -le $((FILES + 6)) ]
+    [ $(($(entries) - before)) -le $((FILES + ${directories:-0} + 6)) ]
 }
 
 write_files() { head -c 16384 tree.tar >small && for n in $(seq $FILES); do cp small "$1/$n"; done; }
@@ -39,7 +40,7 @@ unpack_again() { # DIR
     setfacl -d -m u:1234:rw "$A/acl"
     unpack_again acl
     getfacl -n "$B/acl/tree/x/20" | grep user:1234
-    once_a_file c fs put -r --threads 1 tree :/put/
+    directories=3 once_a_file c fs put -r --threads 1 tree :/put/
     diff -r tree "$B/put/tree"
     c fsck
 }
