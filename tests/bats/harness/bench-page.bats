@@ -43,3 +43,15 @@ benchmark_prints() { # TITLE [STATUS]
     has "figures are unchanged"
     diff "$CV_ROOT/$PAGE" $PAGE
 }
+
+@test "a table names the steal time, unless it is small" {
+    benchmark_prints "keys and TLS"
+    cp tests/bench/runner/host.py host.py
+    counters() { { cat host.py; echo "machine_cpu_s, stolen_s = iter([0, $1]).__next__, iter([0, $2]).__next__"; } >tests/bench/runner/host.py; }
+    counters 75 25
+    tests/bench/update-page --run keys
+    grep '^\*Version 99.0.*, 25 % steal time' $PAGE
+    counters 98 2
+    tests/bench/update-page --run keys
+    run ! grep '^\*Version 99.0.*steal' $PAGE
+}

@@ -210,6 +210,11 @@ def machine_cpu_s() -> float:
     return sum(int(ticks[n]) for n in (1, 2, 3, 6, 7)) / os.sysconf("SC_CLK_TCK")
 
 
+def stolen_s() -> float:
+    """How long the cores of this virtual machine have waited for its host."""
+    return int(Path("/proc/stat").read_text().split()[8]) / os.sysconf("SC_CLK_TCK")
+
+
 def memory_mib(*pids: int, kind: str = "RssAnon") -> float:
     """By default, the page cache and shared mappings do not count."""
     return sum(int(re.findall(kind + r":\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[0]) for pid in pids) / KIB

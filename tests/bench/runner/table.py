@@ -5,7 +5,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from typing import TypeVar
 
-from .host import setting
+from .host import machine_cpu_s, setting, stolen_s
 
 ROUNDS = setting("ROUNDS", 5)
 TITLES = {"curvine": "Curvine", "juicefs": "JuiceFS", "moosefs": "MooseFS", "hollow": "empty FUSE", "floor": "minimal server",
@@ -42,7 +42,7 @@ class Table:
     def __init__(self, title: str, *beside: str, ours: str = "curvine") -> None:
         self.title, self.ours, self.beside = title, ours, (*beside, "other")
         self.cells: dict[tuple[str, str], list[tuple[float, str]]] = {}
-        self.load = os.getloadavg()[0]
+        self.load, self.used_s, self.stolen_s = os.getloadavg()[0], machine_cpu_s(), stolen_s()
 
     def note(self, row: str, column: object, value: float | str, mark: str = "") -> None:
         self.cells.setdefault((row, str(column)), []).append((float(value), mark))
@@ -63,6 +63,12 @@ class Table:
             return ""
         return f"{self.median(row, self.ours)[0] / self.median(row, column)[0]:.2f}"
 
+    def machine(self) -> str:
+        """A virtual machine can be idle and still lose half its speed to its neighbours."""
+        used, stolen = machine_cpu_s() - self.used_s, stolen_s() - self.stolen_s
+        steal = f", {100 * stolen / (used + stolen):.0f} % steal time" if stolen > max(1, used / 20) else ""
+        return f"{os.cpu_count()} cores, Linux {platform.release()}{steal}"
+
     def __enter__(self) -> "Table":
         return self
 
@@ -73,7 +79,7 @@ class Table:
         beside = [column for column in self.beside if column in columns]
         head = [self.title, *(TITLES.get(c, c) for c in columns), *(f"÷ {TITLES.get(c, c)}" for c in beside)]
         rounds = median([len(cell) for cell in self.cells.values()])  # a few cells are measured twice in a round, or only once
-        print(f"\nrounds: {rounds}; load before: {self.load:.1f}; {os.cpu_count()} cores, Linux {platform.release()}")
+        print(f"\nrounds: {rounds}; load before: {self.load:.1f}; {self.machine()}")
         print("\n|", " | ".join(head), "|\n" + "|---" * len(head) + "|")
         for row in dict.fromkeys(row for row, _ in self.cells):
             print("|", " | ".join([row, *(self.cell(row, c) for c in columns), *(self.ratio(row, c) for c in beside)]), "|", flush=True)
