@@ -51,12 +51,12 @@ struct raft_log {
     uint64_t claims[RAFT_WRITES_MAX];
 };
 
-/* What a leader knows of another member. Reset at each election. */
 /* How long writes have waited for a disk. */
 struct raft_waits {
     uint64_t slow_ms, worst_ms; /* when one was last slow, and the longest wait since about then */
 };
 
+/* What a leader knows of another member. Reset at each election. */
 struct raft_peer {
     uint64_t id;
     enum raft_progress_state state;
