@@ -145,7 +145,8 @@ enum raft_message_type {
 enum raft_heartbeat_flag {
     RAFT_HEARTBEAT_CAN_LEAD = 1,  /* the application is attached, near enough and able to lead */
     RAFT_HEARTBEAT_LOG_FULL = 2,  /* this node's log reached its byte cap: see RAFT_IN_APP */
-    RAFT_HEARTBEAT_RELUCTANT = 4, /* able, but should not if another one is: a disk is nearly full, or slow */
+    RAFT_HEARTBEAT_RELUCTANT = 4, /* able, but should not if another one is: a disk is nearly full, or stalls */
+    RAFT_HEARTBEAT_SLOW = 8,      /* a disk was slow lately: less fit than others, but fitter than the reluctant */
 };
 
 /* One message; fields by type in raft_message.def. */
@@ -312,10 +313,11 @@ struct raft_input {
         /* The application's watermarks, whenever they change: applied, flushed (survives a crash; the log up to here
          * is not needed by this node), can_lead (a leader with false hands over at once; a follower waits one more
          * timeout before it campaigns), reluctant (it can lead, and should only if nobody else can: the same, but handed
-         * over only to members that are not), log_full (the log's bytes reached their cap: do not wait for silent members). */
+         * over only to members that are not), slow (as reluctant, but a reluctant leader hands over to it: waiting is better
+         * than errors), log_full (the log's bytes reached their cap: do not wait for silent members). */
         struct {
             uint64_t applied, flushed;
-            bool can_lead, reluctant, log_full;
+            bool can_lead, reluctant, slow, log_full;
         } app;
 
         /* The driver is about to delete entries below first (its decision by bytes; at most output.compact_to + 1).
@@ -486,5 +488,5 @@ struct raft_status {
 
 void raft_status(const struct raft *r, struct raft_status *ret);
 
-/* Leader: could it hand over now to a voter that can lead, and is not reluctant unless reluctant_too? */
+/* Leader: could it hand over now to a voter that can lead, and is neither slow nor reluctant unless reluctant_too? */
 bool raft_has_successor(const struct raft *r, bool reluctant_too);

@@ -393,6 +393,7 @@ static int on_app(struct raft *r, const struct raft_input *in)
     r->flushed = min(in->app.flushed, applied);
     r->can_lead = in->app.can_lead;
     r->reluctant = in->app.reluctant;
+    r->slow = in->app.slow;
     r->log_full = in->app.log_full;
     return 0;
 }

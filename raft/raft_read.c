@@ -135,9 +135,10 @@ void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
     reply->heartbeat_reply.match = min(r->accepted, r->log.durable);
     reply->heartbeat_reply.flushed = r->flushed;
     const bool is_slow = raft_disk_is_slow(r) && !MUTANT(slow_disk_untold);
-    reply->heartbeat_reply.flags = (r->can_lead ? RAFT_HEARTBEAT_CAN_LEAD : 0) |
-                                   (r->reluctant || is_slow ? RAFT_HEARTBEAT_RELUCTANT : 0) |
-                                   (r->log_full ? RAFT_HEARTBEAT_LOG_FULL : 0);
+    const bool stalls = is_slow && !r->disk.fast_writes; /* it could not store its vote in time */
+    reply->heartbeat_reply.flags =
+        (r->can_lead ? RAFT_HEARTBEAT_CAN_LEAD : 0) | (r->reluctant || stalls ? RAFT_HEARTBEAT_RELUCTANT : 0) |
+        (r->slow || is_slow ? RAFT_HEARTBEAT_SLOW : 0) | (r->log_full ? RAFT_HEARTBEAT_LOG_FULL : 0);
 }
 
 /* What its log holds of ours tells whether messages were lost. */
@@ -185,6 +186,7 @@ void raft_on_heartbeat_reply(struct raft *r, struct raft_peer *p, const struct r
     p->flushed = h->flushed;
     p->can_lead = h->flags & RAFT_HEARTBEAT_CAN_LEAD;
     p->reluctant = h->flags & RAFT_HEARTBEAT_RELUCTANT;
+    p->slow = h->flags & RAFT_HEARTBEAT_SLOW;
     p->log_full = h->flags & RAFT_HEARTBEAT_LOG_FULL;
     raft_disk_watch_peer(r, p, h->accepted, h->match);
     if (!MUTANT(lost_ack_stays_lost))

@@ -11,11 +11,11 @@
 
 #include <errno.h>
 
-enum fitness { UNABLE, RELUCTANT, ABLE };
+enum fitness { UNABLE, RELUCTANT, SLOW, ABLE };
 
-static enum fitness fitness(bool can_lead, bool reluctant)
+static enum fitness fitness(bool can_lead, bool reluctant, bool slow)
 {
-    return !can_lead ? UNABLE : reluctant ? RELUCTANT : ABLE;
+    return !can_lead ? UNABLE : reluctant ? RELUCTANT : slow ? SLOW : ABLE;
 }
 
 /* The full voter to ask first: fittest, then furthest, then by priority. Only those that are so fit at least. */
@@ -30,7 +30,7 @@ static struct raft_peer *best_successor(struct raft *r, enum fitness least)
         struct raft_peer *p = raft_peer_find(r, m->id);
         if (!p || !raft_votes(m) || m->journal_only || !raft_peer_heard(r, p))
             continue;
-        enum fitness fit = fitness(p->can_lead, p->reluctant);
+        enum fitness fit = fitness(p->can_lead, p->reluctant, p->slow);
         if (fit < least)
             continue;
         bool better = !best || fit > best_fit ||
@@ -88,7 +88,7 @@ static enum fitness fitness_of_disk(struct raft *r)
     enum { HUNG_STALLS = 4 };
     const uint64_t behind_ms = raft_disk_behind_ms(r);
     const bool hung = behind_ms >= (uint64_t)HUNG_STALLS * r->options.stall_ms && !MUTANT(hung_leader_is_choosy);
-    const enum fitness fit = hung ? UNABLE : RELUCTANT;
+    const enum fitness fit = hung ? UNABLE : SLOW;
     if (!r->leave_ms && behind_ms >= r->options.stall_ms && !MUTANT(stalled_leader_stays) &&
         best_successor(r, fit + 1)) {
         r->lease_lost = true;
@@ -105,7 +105,7 @@ void raft_transfer_tick(struct raft *r)
     }
     /* A leader that should not be one: never with one voter, there is nobody else. */
     const struct raft_member *self = raft_self(r);
-    enum fitness own = self && self->journal_only ? UNABLE : fitness(r->can_lead, r->reluctant);
+    enum fitness own = self && self->journal_only ? UNABLE : fitness(r->can_lead, r->reluctant, r->slow);
     own = min(own, fitness_of_disk(r));
     bool unfit = self && raft_conf_voters(raft_conf_current(r)) > 1 && own < ABLE &&
                  !(self->journal_only && MUTANT(journal_leader_stays));

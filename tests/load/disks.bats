@@ -203,6 +203,22 @@ cv_at() {
     done
 }
 
+@test "the disk of the leader's master fills up while the others are slow: one of them leads, and takes new data" {
+    small_disks master
+    wired_format
+    gcc -D_GNU_SOURCE -shared -fPIC -o odd.so "$CV_ROOT/tests/tools/odd_host.c"
+    LD_PRELOAD=$PWD/odd.so ODD_DIR=$PWD ASAN_OPTIONS="${ASAN_OPTIONS:-}:verify_asan_link_order=0" wired_start 1 2 3
+    until_ok 20 whole
+    old=$(answer_of 20 leader)
+    for n in $(others "$old"); do
+        ln -s slow "${started[m$n]}.disk"
+        until_ok 20 grep -q "is slow or hangs" "m$n.log"
+    done
+    fill "$NODES/n$old/master" 40
+    until_ok 20 another_than "$old"
+    cv_at fs mkdir :/new
+}
+
 refuses_new() {
     ! cv_at fs mkdir :/new 2>refused || { cv_at fs rm -r :/new; return 1; }
     grep -q ENOSPC refused

@@ -222,6 +222,7 @@ static int step_app(struct journal_driver *d)
                 .flushed = d->flushed,
                 .can_lead = d->can_lead,
                 .reluctant = d->reluctant,
+                .slow = d->slow,
                 .log_full = d->log_full},
     };
     return driver_step(d, &in, NULL);
@@ -289,9 +290,10 @@ int journal_driver_propose(struct journal_driver *d, uint64_t term, struct journ
     return r;
 }
 
-void journal_driver_reluctant(struct journal_driver *d, bool reluctant)
+void journal_driver_reluctant(struct journal_driver *d, bool reluctant, bool slow)
 {
     d->reluctant = reluctant;
+    d->slow = slow;
 }
 
 int journal_driver_applied(struct journal_driver *d, uint64_t applied, uint64_t flushed, bool can_lead)

@@ -174,9 +174,14 @@ static bool is_able(const struct journal_link *l)
 
 /* With one of its disks nearly full a node will soon have to refuse, or to stand, and one that cannot read all has errors to
  * give: then another should lead. */
+static bool gives_errors(const struct journal_link *l)
+{
+    return link_disk_is_low(l) || l->session.unfit == LINK_UNFIT_DAMAGE;
+}
+
 static bool should_lead(const struct journal_link *l)
 {
-    bool reluctant = link_disk_is_low(l) || l->session.unfit == LINK_UNFIT_DAMAGE || minds_slow_disk(l);
+    bool reluctant = gives_errors(l) || minds_slow_disk(l);
     return is_able(l) && !(reluctant && journal_driver_view(l->driver)->voters > 1);
 }
 
@@ -188,7 +193,7 @@ int link_tell_app(struct journal_link *l)
         s->core_can_lead = fit;
     /* Because of a disk it only should not. */
     bool reluctant = !s->core_can_lead && is_able(l);
-    journal_driver_reluctant(l->driver, reluctant);
+    journal_driver_reluctant(l->driver, reluctant && gives_errors(l), reluctant && !gives_errors(l));
     return journal_driver_applied(l->driver, s->applied, s->flushed, s->core_can_lead || reluctant);
 }
 

@@ -421,6 +421,27 @@ TEST(raft_a_reluctant_leader_hands_over_to_who_is_not_and_to_nobody_else)
     cluster_stop(&c);
 }
 
+TEST(raft_a_reluctant_leader_hands_over_to_a_slow_voter_once_its_stall_has_ended)
+{
+    cluster_start(&c, 3);
+    cluster_elect(&c, 1);
+    make(2, false, false);
+    node_of(&c, 3)->disk_held = true;
+    ck_assert_uint_ne(propose(&c, 1), 0);
+    run_ms(&c, 3000);
+    make(1, true, true);
+    run_ms(&c, 100);
+    ck_assert_uint_ne(propose(&c, 1), 0); /* a transfer would refuse it */
+    node_of(&c, 3)->disk_held = false;
+    run_ms(&c, 100);
+    (void)propose(&c, 1);
+    run_ms(&c, 300);
+    ck_assert_uint_eq(leader_of(&c), 3);
+    run_ms(&c, 10000);
+    ck_assert_uint_eq(node_of(&c, 1)->leader_times, 1);
+    cluster_stop(&c);
+}
+
 TEST(raft_a_leader_that_cannot_lead_hands_over_to_the_reluctant_when_nobody_is_willing)
 {
     cluster_start(&c, 3);
