@@ -68,3 +68,13 @@ llama() { # CACHE [OPTION...]
     cmp home/models--org--m/snapshots/*/m-Q4_K_M.gguf "$dir/m-Q4_K_M.gguf"
     [ "$(hub_sent m-Q4_K_M.gguf)" = $((1 << 20)) ]
 }
+
+@test "llama.cpp gets a loaded model through the gateway while the Hub is down" {
+    begin
+    head -c 1M /dev/urandom >"$dir/m-Q4_K_M.gguf"
+    c load hf://org/m
+    [ "$(hub_count /refs)" = 0 ] # so the gateway lacks the list of branches, which llama.cpp asks for first
+    stop hub KILL
+    HF_TOKEN=$token llama home
+    cmp home/models--org--m/snapshots/*/m-Q4_K_M.gguf "$dir/m-Q4_K_M.gguf"
+}
