@@ -42,3 +42,8 @@ END
     run -1 steps 'bad-build&' bad-build good
     [ ! -e "done" ]
 }
+
+@test "the last lines name the failure, however many steps follow it" {
+    run -1 steps bad good good good
+    [[ ${lines[-1]} == *"bad] Error 1" ]]
+}
