@@ -9,12 +9,14 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -77,7 +79,9 @@ master: {dir: %[1]s/volume/master, listen: %[2]s, http_port: 0}
 worker: {dirs: ["[SSD:256MiB]%[1]s/volume/worker"], listen: %[2]s, advertise: %[2]s, http_port: 0, reserve_bytes: 64MiB}
 `, dir, r.host(i), r.dir, 14000+4*r.domain+i)
 	r.must(os.MkdirAll(m.Volume, 0o755))
-	r.must(os.WriteFile(dir+"/curvine.yaml", []byte(config), 0o644))
+	if !exists(dir + "/curvine.yaml") { // a daemon that is starting would find a rewritten file empty
+		r.must(os.WriteFile(dir+"/curvine.yaml", []byte(config), 0o644))
+	}
 	r.Setenv("CURVINE_CONFIG", dir+"/curvine.yaml")
 	journalHTTPPort = 14000 + 4*r.domain + i
 	return m
@@ -93,14 +97,30 @@ func (r *release) start(i int, programs ...string) {
 	}
 }
 
-func (r *release) stop(pods ...int) {
+func (r *release) kill(pods ...int) {
 	for _, i := range pods {
 		name := r.enter(i).Name
 		for _, cmd := range r.daemons[name] {
 			_ = cmd.Process.Kill()
-			_ = cmd.Wait()
+			if err := cmd.Wait(); cmd.ProcessState.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL {
+				r.Errorf("%s of pod %d had ended by itself: %v", cmd.Args[0], i, err)
+			}
 		}
 		delete(r.daemons, name)
+	}
+}
+
+func (r *release) stop(pods ...int) {
+	r.kill(pods...)
+	for _, i := range pods {
+		// io_uring closes the sockets of a process some time after its end.
+		r.eventually(func() error {
+			if journal, err := net.Dial("tcp", r.host(i)+":8996"); err == nil {
+				journal.Close()
+				return fmt.Errorf("the journal of pod %d still listens", i)
+			}
+			return nil
+		})
 	}
 }
 
@@ -200,7 +220,7 @@ func install(t *testing.T) (*release, []byte) {
 	r := &release{t, apitest.New(t), dir, 2 + os.Getpid()%240, map[string][]*exec.Cmd{}}
 	r.must(err)
 	t.Cleanup(func() {
-		r.stop(0, 1, 2, 3)
+		r.kill(0, 1, 2, 3)
 		_ = os.RemoveAll(dir)
 	})
 	r.enter(0)
