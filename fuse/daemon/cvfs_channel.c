@@ -7,6 +7,7 @@
  */
 #include <assert.h>
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 
@@ -44,6 +45,17 @@ void cvfs_channel_serve(struct cvfs_request *r, size_t n)
     cvfs_request_unref(r);
 }
 
+/* A read that races with an unmount can fail as after an abort (fuse_dev_do_read). When the kernel has closed the connection, poll
+ * returns POLLERR, and another read tells the two apart. */
+static ssize_t read_request(int fd, void *into, size_t size)
+{
+    enum { CLOSING_MS = 5000 };
+    ssize_t n = read(fd, into, size);
+    if (n < 0 && errno == ECONNABORTED && poll(&(struct pollfd){.fd = fd}, 1, CLOSING_MS) > 0)
+        return read(fd, into, size);
+    return n;
+}
+
 /* Returns false when the thread should end. */
 static bool serve(struct cvfs_thread *t)
 {
@@ -56,7 +68,7 @@ static bool serve(struct cvfs_thread *t)
         return false;
     t->turn++;
     readers->reading++;
-    ssize_t n = read(fs->config.fd, r->slot + CVFS_WRITE_AT, fs->channel.slot_bytes - CVFS_WRITE_AT);
+    ssize_t n = read_request(fs->config.fd, r->slot + CVFS_WRITE_AT, fs->channel.slot_bytes - CVFS_WRITE_AT);
     readers->reading--;
     if (n <= 0) {
         int error = n < 0 ? -errno : -ENODEV;
