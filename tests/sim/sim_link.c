@@ -74,7 +74,10 @@ static void app_input(struct node *n, uint64_t applied, uint64_t flushed, bool c
     in.app.flushed = flushed;
     /* Some only should not: a disk that is nearly full. But nobody attached cannot. */
     in.app.reluctant = !can_lead && n->link.attached && n->link.number % 3 == 0;
-    in.app.can_lead = can_lead || in.app.reluctant;
+    /* Or a slow disk, in one seed of eight. A random draw here would change the runs of seeds.txt. */
+    const bool has_slow = !n->world->scripted && n->world->seed % 8 == 1;
+    in.app.slow = has_slow && !can_lead && n->link.attached && n->link.number % 3 == 1;
+    in.app.can_lead = can_lead || in.app.reluctant || in.app.slow;
     in.app.log_full = log_full;
     int r = node_step(n, &in);
     if (r < 0)
