@@ -64,7 +64,7 @@ struct node {
     uint32_t held_count;
 
     uint64_t applied;
-    bool can_lead, reluctant;
+    bool can_lead, reluctant, slow;
     struct raft_read reads[64]; /* answered, oldest first */
     uint32_t read_count;
     uint64_t wanted[NODES_MAX + 1]; /* by peer: min_index asked for, 0 none */
@@ -421,11 +421,11 @@ static inline int try_boot(struct cluster *c, uint64_t id)
 static inline void tell_app(struct cluster *c, uint64_t id)
 {
     struct node *n = node_of(c, id);
-    step(
-        c, id,
-        (struct raft_input){
-            .type = RAFT_IN_APP,
-            .app = {.applied = n->applied, .flushed = n->applied, .can_lead = n->can_lead, .reluctant = n->reluctant}});
+    struct raft_input in = {.type = RAFT_IN_APP, .app = {.applied = n->applied, .flushed = n->applied}};
+    in.app.can_lead = n->can_lead;
+    in.app.reluctant = n->reluctant;
+    in.app.slow = n->slow;
+    step(c, id, in);
 }
 
 static inline void boot(struct cluster *c, uint64_t id)

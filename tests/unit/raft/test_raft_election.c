@@ -442,6 +442,28 @@ TEST(raft_a_reluctant_leader_hands_over_to_a_slow_voter_once_its_stall_has_ended
     cluster_stop(&c);
 }
 
+TEST(raft_a_leader_hands_over_at_most_once_and_to_the_fittest_in_every_mix)
+{
+    enum { UNABLE, RELUCTANT, SLOW, ABLE, RANKS };
+    for (unsigned mix = 0; mix < RANKS * RANKS * RANKS; mix++) {
+        const unsigned rank[] = {0, mix % RANKS, mix / RANKS % RANKS, mix / RANKS / RANKS};
+        unsigned best = UNABLE;
+        cluster_start(&c, 3);
+        cluster_elect(&c, 1);
+        const uint64_t term = node_of(&c, 1)->out.term;
+        for (uint64_t id = 3; id > 0; id--) {
+            best = max(best, rank[id]);
+            node_of(&c, id)->slow = rank[id] == SLOW;
+            make(id, rank[id] != UNABLE, rank[id] == RELUCTANT);
+            run_ms(&c, 100);
+        }
+        run_ms(&c, 2000);
+        ck_assert_msg(leader_of(&c) && rank[leader_of(&c)] == best, "mix %u: the fittest does not lead", mix);
+        ck_assert_uint_eq(node_of(&c, 1)->out.term, term + (rank[1] < best));
+        cluster_stop(&c);
+    }
+}
+
 TEST(raft_a_leader_that_cannot_lead_hands_over_to_the_reluctant_when_nobody_is_willing)
 {
     cluster_start(&c, 3);
