@@ -127,6 +127,36 @@ grow_cluster() { # [COUNT CAPACITY]
     for n in $(seq 2 "${1:-8}"); do until_ok 30 grep -q registered "w$n.log"; done
 }
 
+slow_worker() {
+    { c health --json || true; } | jq -ner 'input[] | select(.code == "WORKER_SLOW").subject'
+}
+
+# bats test_tags=long
+@test "ok-to-stop does not count on the copies of a sick worker" {
+    gcc -D_GNU_SOURCE -shared -fPIC -o odd.so "$CV_ROOT/tests/tools/odd_host.c"
+    LD_PRELOAD=$PWD/odd.so ODD_DIR=$PWD ASAN_OPTIONS="${ASAN_OPTIONS:-}:verify_asan_link_order=0" up --workers 2
+    frozen_set --pin
+    both=$(c node list --json | jq -r '.[] | select(.role == "worker").address')
+    for worker in $both; do # then each has all files
+        c node drain "$worker"
+        c node resume "$worker"
+    done
+    overwrite_all
+    grow_cluster 2 # so that a sound worker is left
+    for worker in $both; do until_ok 20 c node ok-to-stop "$worker"; done
+
+    ln -s slow "$(pid_of worker-2).disk"
+    sick=$(answer_of 60 slow_worker)
+    sound=$(grep -vxF "$sick" <<<"$both")
+    run -3 c node ok-to-stop "$sound" --json
+    has "$sick is slow or failing"
+    jq -ne 'input | .unreadable_files == 25 and .workers_left == 1' <<<"$output"
+    c node ok-to-stop "$sick"
+
+    rm ./*.disk
+    until_ok 60 c node ok-to-stop "$sound"
+}
+
 # bats test_tags=long
 @test "a pinned frozen file is found after the cluster has grown" {
     up
