@@ -9,6 +9,7 @@
 
 #include "base/error.h"
 #include "base/printable.h"
+#include "base/text.h"
 #include "cli/node/node_set.h"
 #include "cli/ask/records.h"
 #include "client/cluster_map.h"
@@ -147,7 +148,7 @@ static const char *obstacle(const struct node *n)
 static int move_frozen(struct node *n)
 {
     struct drain_frozen f;
-    const int r = drain_frozen(n->cli, n->cv, n->worker.worker, &f);
+    const int r = drain_frozen(n->cli, n->cv, n->worker.worker, false, &f);
     if (r < 0)
         return fail(n, r, "move the frozen files of");
     n->found.bytes += f.bytes;
@@ -165,6 +166,19 @@ static int move_frozen(struct node *n)
     return CLI_FAILED;
 }
 
+/* They are no part of `left`: a drained worker keeps its cached copies, and scripts wait for that field to reach 0. */
+static int count_frozen(const struct node *n)
+{
+    struct drain_frozen f;
+    char size[32];
+    const int r = drain_frozen(n->cli, n->cv, n->worker.worker, true, &f);
+    if (r < 0)
+        cli_say(n->cli, "cannot count the frozen files that would move too: %s\n", cv_error_text(r));
+    else if (f.bytes)
+        cli_say(n->cli, "up to %s of frozen files would move too\n", format_size(f.bytes, size, sizeof(size)));
+    return CLI_OK;
+}
+
 static int drain(struct node *n)
 {
     int r = drain_count(n->cv, n->worker.worker, &n->found);
@@ -176,7 +190,7 @@ static int drain(struct node *n)
         return CLI_FAILED;
     }
     if (n->dry_run)
-        return CLI_OK;
+        return count_frozen(n);
     const struct drain_options o = {.worker = n->worker.worker, .up = n->worker.up, .wait_ms = n->wait_ms};
     r = set_duty(n, WORKER_DRAINING);
     if (r == 0)

@@ -33,5 +33,6 @@ struct drain_frozen {
     uint64_t files_left, bytes_left;
 };
 
-/* For a worker that drains: other workers take its pinned files of such sets, and those that the store has lost. Errors: of asking. */
-int drain_frozen(struct cli *cli, struct curvine *cv, uint64_t worker, struct drain_frozen *ret);
+/* For a worker that drains: other workers take its pinned files of such sets, and those that the store has lost.
+ * dry_run: only count the bytes. Errors: of asking. */
+int drain_frozen(struct cli *cli, struct curvine *cv, uint64_t worker, bool dry_run, struct drain_frozen *ret);

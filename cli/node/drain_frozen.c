@@ -17,7 +17,7 @@ struct moving {
     struct frozen_search search;
     struct cli *cli;
     uint64_t worker;
-    bool shows_progress;
+    bool dry_run, shows_progress;
     struct progress progress;
     _Atomic uint64_t files_left, bytes_left, bytes;
 };
@@ -69,7 +69,6 @@ static void move_file(struct thread_task *task)
     const int r = cluster_each_block(all->search.cv, all->search.map, m->file->inode, move_block, m);
     all->files_left += r < 0;
     all->bytes_left += r < 0 ? m->file->bytes : 0;
-    all->bytes += m->file->bytes;
     if (r == 0)
         progress_add(&all->progress, 1, m->file->bytes);
     else if (r != -CV_CANCELLED)
@@ -87,6 +86,9 @@ static int move_files(struct frozen_search *s, const struct frozen_copy *files, 
     for (unsigned i = 0; i < count; i++) {
         if (!files[i].is_pinned && (files[i].is_elsewhere || !frozen_copy_is_sole(s, &files[i])))
             continue;
+        all->bytes += files[i].bytes;
+        if (all->dry_run)
+            continue;
         if (!all->shows_progress)
             progress_start(&all->progress, all->cli, "move frozen files", stderr);
         all->shows_progress = true;
@@ -98,10 +100,10 @@ static int move_files(struct frozen_search *s, const struct frozen_copy *files, 
     return 0;
 }
 
-int drain_frozen(struct cli *cli, struct curvine *cv, uint64_t worker, struct drain_frozen *ret)
+int drain_frozen(struct cli *cli, struct curvine *cv, uint64_t worker, bool dry_run, struct drain_frozen *ret)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
-    struct moving m = {{cv, &map, NULL, is_draining, move_files}, cli, worker};
+    struct moving m = {{cv, &map, NULL, is_draining, move_files}, cli, worker, dry_run};
     int r = cluster_map_get(cv, &map);
     for (unsigned w = 0; r == 0 && w < map.count; w++) /* for the owners that blocks will have without it */
         map.members[w].in &= map.workers[w].up && !map.workers[w].draining;

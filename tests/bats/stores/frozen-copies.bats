@@ -115,6 +115,19 @@ force_loses() { # FILE
     all_is_readable
 }
 
+@test "a dry run of a drain counts the frozen files that would move" {
+    up --workers 2
+    frozen_set
+    c load -r :/set
+    dry_runs() { for id in $(workers); do c node drain --dry-run "$id" || return; done; }
+    run -0 dry_runs
+    [[ $output != *frozen* ]]
+    echo other >store/d/f2
+    run -0 dry_runs
+    has "up to 6.05 KiB of frozen files would move too"
+    [[ $output != *"move frozen files"* ]]
+}
+
 grow_cluster() { # [COUNT CAPACITY]
     cluster=$(c cluster status --json | jq -r .cluster)
     for n in $(seq 2 "${1:-8}"); do
