@@ -56,6 +56,11 @@ bool frozen_copy_is_sole(struct frozen_search *s, const struct frozen_copy *file
     return false;
 }
 
+bool frozen_is_safe_on(const struct rec_worker *w)
+{
+    return w->up && !w->draining && !w->avoid;
+}
+
 static int ask_worker(struct frozen_search *s, struct frozen_directory *d, const struct rec_worker *w)
 {
     uint8_t inodes[PRESENCE_MAX][sizeof(uint64_t)];
@@ -73,7 +78,7 @@ static int ask_worker(struct frozen_search *s, struct frozen_directory *d, const
     rec_for_each (presence, p, &answer.inodes) {
         f->bytes += is_chosen ? p.cached_bytes : 0;
         f->is_pinned |= is_chosen && p.flags & BLOCK_PINNED;
-        f->is_elsewhere |= !is_chosen && !w->draining && p.cached_bytes >= f->size;
+        f->is_elsewhere |= !is_chosen && frozen_is_safe_on(w) && p.cached_bytes >= f->size;
         f++;
     }
     return 0;

@@ -13,7 +13,7 @@ struct frozen_copy {
     uint64_t inode, size;
     uint64_t bytes;    /* that the chosen workers have; never 0 */
     bool is_pinned;    /* on one of them */
-    bool is_elsewhere; /* another worker that is up and does not drain has all of it */
+    bool is_elsewhere; /* another worker has all of it, and it is safe there */
 };
 
 struct frozen_search {
@@ -30,6 +30,9 @@ struct frozen_search {
 };
 
 bool frozen_lacks_versions(const struct rec_attachment *m);
+
+/* Is the worker up, and neither failing nor about to leave? */
+bool frozen_is_safe_on(const struct rec_worker *w);
 
 /* Errors: of found(); of asking the leader or a worker; -CV_CANCELLED. */
 int frozen_search_run(struct frozen_search *s);

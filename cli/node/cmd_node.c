@@ -161,7 +161,7 @@ static int move_frozen(struct node *n)
     print(n, "draining");
     cli_say(n->cli,
             "cv %s: worker %s still keeps frozen files of which it may have the only copies\n"
-            "  try: make room on the other workers, then repeat the command; or cv node resume %s\n",
+            "  try: free space on a healthy worker, then repeat the command; or cv node resume %s\n",
             n->cli->command->name, n->name, SHELL(n->name));
     return CLI_FAILED;
 }

@@ -82,10 +82,14 @@ static int add_frozen(struct frozen_search *s, const struct frozen_copy *files, 
     return 0;
 }
 
-static int count_frozen(const struct node_set *s, struct verdict *v)
+static int count_frozen(const struct node_set *s, bool force, struct verdict *v)
 {
     struct frozen_count c = {{s->cv, &s->map, NULL, stops, add_frozen}, s, v};
-    return frozen_search_run(&c.search);
+    const int r = frozen_search_run(&c.search);
+    if (r == 0 || r == -CV_CANCELLED || !force)
+        return r;
+    cli_say(s->cli, "cannot tell whether frozen files stay readable: %s\n", cv_error_text(r));
+    return 0;
 }
 
 static int count_files(const struct node_set *s, struct verdict *v)
@@ -114,7 +118,7 @@ static int count_files(const struct node_set *s, struct verdict *v)
     return 0;
 }
 
-static int judge(struct node_set *s, char **names, struct verdict *ret)
+static int judge(struct node_set *s, char **names, bool force, struct verdict *ret)
 {
     int status = *names ? node_set_look(s) : cli_usage(s->cli, "which host? cv node list shows them");
     for (; status == CLI_OK && *names; names++)
@@ -124,7 +128,7 @@ static int judge(struct node_set *s, char **names, struct verdict *ret)
         return status;
     *ret = (struct verdict){0};
     count_nodes(s, ret);
-    int r = ret->stops_worker ? count_files(s, ret) ?: count_frozen(s, ret) : 0;
+    int r = ret->stops_worker ? count_files(s, ret) ?: count_frozen(s, force, ret) : 0;
     return r < 0 ? cli_fail(s->cli, r == -CV_UNKNOWN_MESSAGE ? -CV_LEVEL_TOO_LOW : r, NULL, "look for the replicas")
                  : CLI_OK;
 }
@@ -179,7 +183,7 @@ int cmd_node_ok_to_stop(struct cli *cli, int argc, char **argv)
 {
     struct node_set s cleanup(node_set_fini) = {cli};
     struct verdict v = {0};
-    return judge(&s, argv, &v) ?: print_verdict(&s, &v);
+    return judge(&s, argv, false, &v) ?: print_verdict(&s, &v);
 }
 
 int cmd_node_maintain(struct cli *cli, int argc, char **argv)
@@ -190,7 +194,7 @@ int cmd_node_maintain(struct cli *cli, int argc, char **argv)
     const bool force = cli_flag(cli, "force");
     int r = -CV_CONFLICT;
     while (r == -CV_CONFLICT) {
-        int status = judge(&s, argv, &v);
+        int status = judge(&s, argv, force, &v);
         if (status != CLI_OK || (!is_ok(&v) && !force))
             return status ?: print_verdict(&s, &v);
         until_ns = s.view.leader->answer.wall_ns + ms * NS_PER_MS;

@@ -106,7 +106,7 @@ int drain_frozen(struct cli *cli, struct curvine *cv, uint64_t worker, bool dry_
     struct moving m = {{cv, &map, NULL, is_draining, move_files}, cli, worker, dry_run};
     int r = cluster_map_get(cv, &map);
     for (unsigned w = 0; r == 0 && w < map.count; w++) /* for the owners that blocks will have without it */
-        map.members[w].in &= map.workers[w].up && !map.workers[w].draining;
+        map.members[w].in &= frozen_is_safe_on(&map.workers[w]);
     r = r ?: frozen_search_run(&m.search);
     if (m.shows_progress) {
         progress_counted(&m.progress);

@@ -128,6 +128,18 @@ force_loses() { # FILE
     [[ $output != *"move frozen files"* ]]
 }
 
+@test "a forced maintenance begins although a hung worker cannot say what it has" {
+    up --workers 2
+    c config set master.worker_down_ms=2m
+    frozen_set --pin
+    worker=$(workers | head -n 1)
+    kill -STOP "$(pid_of worker-2)"
+    run c node maintain --force --timeout 2s "$worker"
+    kill -CONT "$(pid_of worker-2)"
+    [ "$status" = 0 ]
+    has "cannot tell whether frozen files stay readable"
+}
+
 grow_cluster() { # [COUNT CAPACITY]
     cluster=$(c cluster status --json | jq -r .cluster)
     for n in $(seq 2 "${1:-8}"); do
@@ -145,16 +157,17 @@ slow_worker() {
 }
 
 # bats test_tags=long
-@test "ok-to-stop does not count on the copies of a sick worker" {
+@test "neither ok-to-stop nor a drain counts on a sick worker" {
     gcc -D_GNU_SOURCE -shared -fPIC -o odd.so "$CV_ROOT/tests/tools/odd_host.c"
     LD_PRELOAD=$PWD/odd.so ODD_DIR=$PWD ASAN_OPTIONS="${ASAN_OPTIONS:-}:verify_asan_link_order=0" up --workers 2
-    frozen_set --pin
+    frozen_set
+    c load -r :/set
+    overwrite_all
     both=$(c node list --json | jq -r '.[] | select(.role == "worker").address')
     for worker in $both; do # then each has all files
         c node drain "$worker"
         c node resume "$worker"
     done
-    overwrite_all
     grow_cluster 2 # so that a sound worker is left
     for worker in $both; do until_ok 20 c node ok-to-stop "$worker"; done
 
@@ -166,8 +179,10 @@ slow_worker() {
     jq -ne 'input | .unreadable_files == 25 and .workers_left == 1' <<<"$output"
     c node ok-to-stop "$sick"
 
+    c node drain "$sound"
+    c node ok-to-stop "$sound" "$sick"
     rm ./*.disk
-    until_ok 60 c node ok-to-stop "$sound"
+    all_is_readable
 }
 
 # bats test_tags=long
