@@ -130,7 +130,7 @@ force_loses() { # FILE
 
 @test "a forced maintenance begins although a hung worker cannot say what it has" {
     up --workers 2
-    c config set master.worker_down_ms=2m
+    set_master worker_down_ms 2m
     frozen_set --pin
     worker=$(workers | head -n 1)
     kill -STOP "$(pid_of worker-2)"
