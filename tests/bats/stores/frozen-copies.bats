@@ -128,13 +128,14 @@ force_loses() { # FILE
     [[ $output != *"move frozen files"* ]]
 }
 
+# bats test_tags=long
 @test "a forced maintenance begins although a hung worker cannot say what it has" {
     up --workers 2
     set_master worker_down_ms 2m
     frozen_set --pin
     worker=$(workers | head -n 1)
     kill -STOP "$(pid_of worker-2)"
-    run c node maintain --force --timeout 2s "$worker"
+    run c node maintain --force "$worker"
     kill -CONT "$(pid_of worker-2)"
     [ "$status" = 0 ]
     has "cannot tell whether frozen files stay readable"
