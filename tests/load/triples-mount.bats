@@ -7,30 +7,37 @@ load ../bats/writeback
 load model
 load sequences
 
-@test "plain, new" { enumerate plain --states new --length 3 --clients mount; }
-@test "plain, own" { enumerate plain --states own --length 3 --clients mount; }
-@test "plain, inline" { enumerate plain --states inline --length 3 --clients mount; }
-@test "plain, bundled" { enumerate plain --states bundled --length 3 --clients mount; }
-@test "plain, large" { enumerate plain --states large --length 3 --clients mount; }
+# Bats keeps the directories of all tests until the file ends. Together they would take 50 GB.
+triples() { # KIND STATE
+    enumerate "$1" --states "$2" --length 3 --clients mount
+    cluster_stop
+    rm -rf reference s3.data c/worker
+}
 
-@test "scratch, new" { enumerate scratch --states new --length 3 --clients mount; }
-@test "scratch, own" { enumerate scratch --states own --length 3 --clients mount; }
-@test "scratch, inline" { enumerate scratch --states inline --length 3 --clients mount; }
-@test "scratch, bundled" { enumerate scratch --states bundled --length 3 --clients mount; }
-@test "scratch, large" { enumerate scratch --states large --length 3 --clients mount; }
+@test "plain, new" { triples plain new; }
+@test "plain, own" { triples plain own; }
+@test "plain, inline" { triples plain inline; }
+@test "plain, bundled" { triples plain bundled; }
+@test "plain, large" { triples plain large; }
 
-@test "fs, new" { enumerate fs --states new --length 3 --clients mount; }
-@test "fs, own" { enumerate fs --states own --length 3 --clients mount; }
-@test "fs, inline" { enumerate fs --states inline --length 3 --clients mount; }
-@test "fs, bundled" { enumerate fs --states bundled --length 3 --clients mount; }
-@test "fs, large" { enumerate fs --states large --length 3 --clients mount; }
-@test "fs, saved" { enumerate fs --states saved --length 3 --clients mount; }
-@test "fs, imported" { enumerate fs --states imported --length 3 --clients mount; }
-@test "fs, catalog" { enumerate fs --states catalog --length 3 --clients mount; }
+@test "scratch, new" { triples scratch new; }
+@test "scratch, own" { triples scratch own; }
+@test "scratch, inline" { triples scratch inline; }
+@test "scratch, bundled" { triples scratch bundled; }
+@test "scratch, large" { triples scratch large; }
 
-@test "rw, new" { enumerate rw --states new --length 3 --clients mount; }
-@test "rw, inline" { enumerate rw --states inline --length 3 --clients mount; }
-@test "rw, bundled" { enumerate rw --states bundled --length 3 --clients mount; }
-@test "rw, large" { enumerate rw --states large --length 3 --clients mount; }
-@test "rw, imported" { enumerate rw --states imported --length 3 --clients mount; }
-@test "rw, catalog" { enumerate rw --states catalog --length 3 --clients mount; }
+@test "fs, new" { triples fs new; }
+@test "fs, own" { triples fs own; }
+@test "fs, inline" { triples fs inline; }
+@test "fs, bundled" { triples fs bundled; }
+@test "fs, large" { triples fs large; }
+@test "fs, saved" { triples fs saved; }
+@test "fs, imported" { triples fs imported; }
+@test "fs, catalog" { triples fs catalog; }
+
+@test "rw, new" { triples rw new; }
+@test "rw, inline" { triples rw inline; }
+@test "rw, bundled" { triples rw bundled; }
+@test "rw, large" { triples rw large; }
+@test "rw, imported" { triples rw imported; }
+@test "rw, catalog" { triples rw catalog; }

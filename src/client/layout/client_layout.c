@@ -81,6 +81,18 @@ int client_layout_apply(struct client_inode *in, const struct rec_layout *l, boo
     return r;
 }
 
+/* A write that waits for the layout has no position yet. It must not preserve a size that another client has truncated. */
+static uint64_t end_of_writes(struct client_inode *in)
+{
+    uint64_t end = 0;
+    list_for_each (e, &in->pending.writes) {
+        const struct client_io *io = list_entry(e, struct client_io, order);
+        if (io->gathered || io->request->op == CURVINE_WRITE)
+            end = max(end, io->end);
+    }
+    return min(end, in->pending.size_next); /* a write that has failed no longer counts there */
+}
+
 void client_attr_apply(struct client_inode *in, const struct curvine_attr *attr, uint32_t lease_ms, uint64_t sent_ns)
 {
     in->layout.lease_ms = max(lease_ms, (uint32_t)LEASE_MIN_MS);
@@ -91,7 +103,7 @@ void client_attr_apply(struct client_inode *in, const struct curvine_attr *attr,
     pthread_rwlock_wrlock(&in->lock);
     if (!client_inode_dirty(in)) {
         in->layout.size = attr->size;
-        in->pending.size_next = list_empty(&in->pending.writes) ? attr->size : max(in->pending.size_next, attr->size);
+        in->pending.size_next = max(end_of_writes(in), attr->size);
         in->layout.allocated_bytes = attr->blocks * 512;
         in->layout.fresh_bytes = 0;
     }

@@ -77,6 +77,24 @@ asked() { requests_of master "$1"; }
     [ "$(cat "$W/l" "$B/l" | xargs)" = "one two three one two three" ]
 }
 
+@test "an append goes to the new end after another host has truncated the file" {
+    second_up
+    for size in 100 6000 140000; do
+        for left in 0 50; do
+            python3 -c 'import os, sys
+here, there, size, left = *sys.argv[1:3], *map(int, sys.argv[3:])
+f = os.open(here, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+os.write(f, b"a" * size)
+os.fsync(f)
+os.truncate(there, left)
+os.write(f, b"b")
+os.close(f)
+found = open(there, "rb").read()
+assert found == b"a" * left + b"b", (size, left, len(found))' {"$W","$B"}/"log-$size-$left" "$size" "$left"
+        done
+    done
+}
+
 @test "records that two mounts append at once stay whole and in order, also for readers" {
     second_up
     hosts append 150

@@ -295,13 +295,18 @@ class Case:
         yield lambda: self.same("end", Side.end)
 
 
+def is_interrupted(case):
+    first, *between, last = (m.client for m in case.methods)
+    return first == last and first not in between
+
+
 def chosen_cases(options):
     methods = [m for name, m in vars(Side).items() if options.kind in getattr(m, "kinds", []) and name not in options.without
                and (not options.clients or m.client in options.clients)]
     methods = [getattr(Side, name) for name in options.calls] or methods
     states = [s for s, (_, kinds) in STATES.items() if options.kind in kinds.split() and (not options.states or s in options.states)]
     cases = [Case(s, sequence) for s in states for sequence in itertools.product(methods, repeat=options.length)]
-    cases = [c for c in cases if options.only in c.directory]
+    cases = [c for c in cases if options.only in c.directory and (not options.interrupted or is_interrupted(c))]
     return random.Random(options.seed).sample(cases, options.sample) if 0 < options.sample < len(cases) else cases
 
 
