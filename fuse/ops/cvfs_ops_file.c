@@ -431,11 +431,18 @@ void cvfs_write_fail(struct cvfs_request *r, int code)
     cvfs_reply_error(r, code);
 }
 
+static bool is_through_pages(const struct cvfs_request *r)
+{
+    const struct fuse_write_in *in = r->arg;
+    return !r->handle->around_pages && !(in->flags & O_DIRECT) && !(in->write_flags & CVFS_WRITE_CACHE);
+}
+
 static void reply_written(struct cvfs_request *r)
 {
     const struct fuse_write_out out = {.size = (uint32_t)r->scratch};
     struct cvfs_waiters *waiters = r->slot ? NULL : &r->fs->waiters;
-    cvfs_node_wrote(&r->fs->nodes, r->q.inode, r->q.offset + r->scratch);
+    const uint32_t tid = !waiters && is_through_pages(r) ? r->in->pid : 0;
+    cvfs_node_wrote(&r->fs->nodes, r->q.inode, r->q.offset + r->scratch, tid);
     cvfs_waiter_reply(r, 0, &out, sizeof(out));
     if (waiters)
         waiters->writes--;
@@ -525,7 +532,7 @@ static void write_now(struct cvfs_request *r)
     const uint64_t end = in->offset + in->size, page = (uint32_t)getpagesize();
     if (in->write_flags & CVFS_WRITE_CACHE)
         cvfs_locked_begin(r, in->offset, end, false);
-    if (r->handle->around_pages || in->flags & O_DIRECT || in->write_flags & CVFS_WRITE_CACHE)
+    if (!is_through_pages(r))
         return cvfs_submit(r, written);
     if (end % page || in->size < page) /* only a last page that it fills in part: fuse_fill_write_pages() */
         cvfs_locked_begin(r, end - 1, end, false);

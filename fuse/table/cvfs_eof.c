@@ -54,6 +54,15 @@ void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end)
     cvfs_eof_invalidated(e);
 }
 
+void cvfs_eof_wrote_pages(struct cvfs_eof *e, uint64_t end, uint32_t tid)
+{
+    const uint64_t filled = end % (uint32_t)getpagesize();
+    if (!filled)
+        return;
+    e->refused[e->next_refused++ % CVFS_EOF_RANGES] = (struct cvfs_refused_read){end - filled, end, 0, tid};
+    e->has_refused = true; /* that READ is synchronous */
+}
+
 void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
 {
     e->lowering_until_ns = now_ns + LOWERING_NS;
@@ -123,19 +132,21 @@ void cvfs_eof_raise_end(struct cvfs_eof *e)
     e->raising = 0;
 }
 
-static bool is_safe_retry(const struct cvfs_eof *e, uint64_t offset, uint64_t end)
+static bool is_safe_retry(const struct cvfs_eof *e, uint64_t offset, uint64_t end, uint32_t tid)
 {
     for (size_t i = 0; i < array_size(e->refused); i++)
-        if (offset >= e->refused[i].offset && offset < e->refused[i].end && end >= e->refused[i].safe_from)
+        if (offset >= e->refused[i].offset && offset < e->refused[i].end && end >= e->refused[i].safe_from &&
+            (!e->refused[i].tid || e->refused[i].tid == tid))
             return true;
     return false;
 }
 
-static bool may_lower_size(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint64_t end, uint64_t now_ns)
+static bool may_lower_size(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint64_t end, uint32_t tid,
+                           uint64_t now_ns)
 {
     if (e->dropping || e->raising || e->truncating || e->partial_drops || cvfs_sleeper_lags(&e->sleeper, now_ns))
         return false;
-    if (end >= e->safe_from || is_safe_retry(e, offset, end))
+    if (end >= e->safe_from || is_safe_retry(e, offset, end, tid))
         return true;
     e->refused[e->next_refused++ % CVFS_EOF_RANGES] = (struct cvfs_refused_read){offset, offset + asked, 0};
     return false;
@@ -150,7 +161,7 @@ bool cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, ui
                         (now_ns < e->lowering_until_ns || cvfs_sleeper_lags(&e->sleeper, now_ns));
     if (!has_old_size && asked > page) /* read-ahead stays below the kernel's size */
         e->size_max = max(e->size_max, offset + asked - page + 1);
-    if (has_old_size || (end < e->size_max && !may_lower_size(e, offset, asked, end, now_ns))) {
+    if (has_old_size || (end < e->size_max && !may_lower_size(e, offset, asked, end, tid, now_ns))) {
         e->has_refused = true;
         return false;
     }

@@ -42,6 +42,7 @@ struct cvfs_eof {
     uint64_t safe_from;
     struct cvfs_refused_read {
         uint64_t offset, end, safe_from;
+        uint32_t tid; /* only for the READs of this thread; 0: of any */
     } refused[CVFS_EOF_RANGES];
     uint8_t next_refused;
 };
@@ -58,6 +59,10 @@ void cvfs_eof_invalidated(struct cvfs_eof *e);
 /* This host has written or allocated up to `end`, or has set the size. The kernel follows that by itself. */
 void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end);
 void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
+
+/* After cvfs_eof_wrote(): this thread has written through the pages. If it has filled the last one in part, the kernel reads that
+ * without a second try, so a refusal would shorten the program's read. The writer's own READ of it is newer than the write. */
+void cvfs_eof_wrote_pages(struct cvfs_eof *e, uint64_t end, uint32_t tid);
 
 /* Around a drop of the pages from this offset on. Returns where it has to begin, to include the padding. */
 uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset);

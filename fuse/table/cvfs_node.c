@@ -349,11 +349,13 @@ void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode)
     pthread_mutex_unlock(&shard_of(n, inode)->lock);
 }
 
-void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end)
+void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end, uint32_t tid)
 {
     struct cvfs_eof *e = cvfs_node_lock(n, inode);
     if (e)
         cvfs_eof_wrote(e, end);
+    if (e && tid)
+        cvfs_eof_wrote_pages(e, end, tid);
     cvfs_node_unlock(n, inode);
 }
 

@@ -97,8 +97,8 @@ uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode); /* between these
 uint64_t cvfs_node_raise_begin(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode);
 
-/* This host has written or allocated up to `end`. */
-void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end);
+/* This host has written or allocated up to `end`. tid: the thread that has written through the pages, or 0. */
+void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end, uint32_t tid);
 
 /* Around a truncation by this host. attr: its result; NULL: it has failed. */
 void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode);

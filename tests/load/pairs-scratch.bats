@@ -11,6 +11,10 @@ load sequences
     enumerate plain
 }
 
+@test "another mount truncates a file between two calls" {
+    enumerate plain --length 3 --interrupted --calls append,write_small,write_large,other_truncate
+}
+
 @test "scratch space" {
     enumerate scratch
 }

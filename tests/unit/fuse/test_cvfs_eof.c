@@ -44,6 +44,16 @@ TEST(a_read_that_another_has_overtaken_is_answered_when_the_kernel_repeats_it)
     ck_assert(!is_answered(PAGE, PAGE, 0)); /* it would make the kernel ignore the answer before */
 }
 
+TEST(only_the_writer_of_a_last_page_may_lower_the_size_at_its_first_try)
+{
+    for (uint32_t reader = 7; reader <= 8; reader++) {
+        cvfs_eof_init(&e, MIB, false);
+        cvfs_eof_wrote(&e, PAGE + 5);
+        cvfs_eof_wrote_pages(&e, PAGE + 5, 7);
+        ck_assert_int_eq(cvfs_eof_short_read(&e, PAGE, PAGE, 5, reader, 1), reader == 7);
+    }
+}
+
 TEST(the_size_does_not_pass_padding_until_that_is_dropped_or_written)
 {
     cvfs_eof_init(&e, 5, false);
