@@ -26,7 +26,7 @@
 
 struct cvfs; /* opaque: fuse/core/cvfs_internal.h */
 
-#define CVFS_RELAYS 12
+#define CVFS_RELAYS 19
 
 struct cvfs_config {
     const struct cvfs_options *options; /* stays */
@@ -34,7 +34,7 @@ struct cvfs_config {
     struct cvfs_state *state; /* stays. Its root is set */
     struct curvine *client;
     int fd; /* /dev/fuse; stays the caller's */
-    /* The supervisor writes what comes by them to fd (SUPERVISOR_RELAY); 0: there is none. The first is for names. */
+    /* The supervisor writes what comes by them to fd (SUPERVISOR_RELAY); 0: there is none. */
     int relay_fds[CVFS_RELAYS];
     /* The kernel let go of the mount (error 0: it was unmounted), or the descriptor failed. Once, on a channel thread. */
     void (*ended)(void *arg, int error);

@@ -10,6 +10,7 @@
 #include "fuse/cvfs_notification.h"
 
 #define ATTRIBUTES_ONLY (-1) /* as an offset */
+#define NAME_THREADS    8    /* a directory stays locked while a lookup in it waits for its store */
 #define PARTIAL_THREADS 3
 #define LOOK_NS         (5 * NS_PER_MS)   /* two hosts that write one file may wait for each other's drops */
 #define RETRY_NS        (200 * NS_PER_MS) /* a partial drop can meet a page that was locked just then */
@@ -178,7 +179,8 @@ static struct work *next_work(struct cvfs_forget_thread *t, struct work *done)
     if (w) {
         w->begun = true;
         t->inode = w->inode;
-        call_thread(q);
+        if (!done || done->inode != w->inode) /* or nothing has become free, and the queue may be long */
+            call_thread(q);
     }
     tell_progress(&t->fs->notify, q);
     pthread_mutex_unlock(&q->lock);
@@ -305,7 +307,8 @@ static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name
         w->queued_ns = clock_ns();
         w->partial_ns = w->queued_ns + LOOK_NS;
         list_push_back(&q->work, &w->link);
-        call_thread(q);
+        if (!thread_of(q, w->inode))
+            call_thread(q);
         if (!name.n)
             call_partial(q);
     }
@@ -388,16 +391,18 @@ int cvfs_forget_start(struct cvfs *fs)
 {
     struct cvfs_notify *s = &fs->notify;
     int r = 0;
-    s->queues[LISTEN_NAMES] = (struct cvfs_forget_queue){s->threads, 1, PTHREAD_MUTEX_INITIALIZER};
-    s->queues[LISTEN_PAGES] =
-        (struct cvfs_forget_queue){s->threads + 1, CVFS_RELAYS - 1 - PARTIAL_THREADS, PTHREAD_MUTEX_INITIALIZER};
+    s->queues[LISTEN_NAMES] = (struct cvfs_forget_queue){s->threads, NAME_THREADS, PTHREAD_MUTEX_INITIALIZER};
+    s->queues[LISTEN_PAGES] = (struct cvfs_forget_queue){
+        s->threads + NAME_THREADS, CVFS_RELAYS - NAME_THREADS - PARTIAL_THREADS, PTHREAD_MUTEX_INITIALIZER};
     for (size_t i = 0; i < LISTEN_QUEUES; i++)
         list_init(&s->queues[i].work);
     for (size_t i = 0; r == 0 && i < CVFS_RELAYS; i++) {
         struct cvfs_forget_thread *t = &s->threads[i];
-        *t = (struct cvfs_forget_thread){
-            .fs = fs, .queue = &s->queues[i ? LISTEN_PAGES : LISTEN_NAMES], .relay_fd = &fs->config.relay_fds[i]};
-        r = thread_start(&t->thread, i ? "forget-pages" : "forget-names",
+        const bool for_pages = i >= NAME_THREADS;
+        *t = (struct cvfs_forget_thread){.fs = fs,
+                                         .queue = &s->queues[for_pages ? LISTEN_PAGES : LISTEN_NAMES],
+                                         .relay_fd = &fs->config.relay_fds[i]};
+        r = thread_start(&t->thread, for_pages ? "forget-pages" : "forget-names",
                          i < CVFS_RELAYS - PARTIAL_THREADS ? run : run_partial, t);
     }
     return r;

@@ -3,7 +3,7 @@
  * Makes the kernel forget attributes, names and pages. Attributes go at once. For a name the kernel takes the directory's lock, and for
  * content the lock of each page. Requests in flight hold those, so threads that serve no request do it, through the supervisor
  * (cvfs_relay.h). Names and pages have a queue each, so that a locked directory keeps no old content readable.
- * Several threads serve the pages, one for each file, so that a slow request keeps no old content of other files readable. Further
+ * Several threads serve each queue, one for each inode, so that a slow request delays no other file or directory. Further
  * threads drop the pages behind a locked one (cvfs_locked.h).
  */
 #pragma once

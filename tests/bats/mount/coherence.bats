@@ -136,7 +136,7 @@ assert found == b"a" * left + b"b", (size, left, len(found))' {"$W","$B"}/"log-$
 # Until the supervisor's thread waits in the kernel for a request that the daemon has not answered.
 until_relay_waits() {
     local tries stat
-    stat=$(grep -l '(relay)' /proc/"$other"/task/*/stat | sort -V | tail -n 12 | head -n 1) # for names; the others are for pages
+    stat=$(grep -l '(relay)' /proc/"$other"/task/*/stat | sort -V | tail -n 19 | head -n 1) # the first for names
     for ((tries = 0; tries < 100000; tries++)); do
         [[ $(<"$stat") != *'(relay) D'* ]] || return 0
     done
@@ -152,7 +152,7 @@ until_relay_waits() {
     kill -9 "$daemon"
     until_ok 10 gone "$daemon"
     timeout $((20 * ${CV_PATIENCE:-1})) mkdir "$B/served-again"
-    until_ok 10 eval '[ "$(grep -l "(relay)" /proc/"$other"/task/*/stat | wc -l)" = 12 ]'
+    until_ok 10 eval '[ "$(grep -l "(relay)" /proc/"$other"/task/*/stat | wc -l)" = 19 ]'
     until_relay_waits
     kill -9 "$other"
     kill "$load" 2>/dev/null || true # it may have ended by the error

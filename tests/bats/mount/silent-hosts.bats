@@ -208,3 +208,25 @@ os.close(ours)
 assert (found := open("b/log").read()) == "---once", f"WRONG: {found}"
 EOF
 }
+
+@test "a directory that waits for a silent host keeps no removed name of another directory visible" {
+    long_leases
+    up
+    c fs mkdir :/locked :/free
+    for dir in locked free; do echo old | c fs put - ":/$dir/f"; done
+    host a -s fuse.entry_timeout_ms=60s -s fuse.attr_timeout_ms=60s
+    host silent
+    stat "$CLUSTER"/a/{locked,free}/f "$CLUSTER/silent/locked/f"
+    signal_mount STOP "${started[silent]}"
+    mkdir "$CLUSTER/a/locked/new" 3>&- &
+    waiting=($!)
+    until_ok 10 c fs stat :/locked/new
+    c --timeout 60s fs rm :/locked/f 3>&- &
+    waiting+=($!)
+    until_ok 10 grep -qF '(relay) D' /proc/"${started[a]}"/task/*/stat
+    c fs mv :/free/f :/free/moved
+    run until_ok 3 test ! -e "$CLUSTER/a/free/f"
+    signal_mount CONT "${started[silent]}"
+    wait "${waiting[@]}"
+    [ "$status" = 0 ]
+}
