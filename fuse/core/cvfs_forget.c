@@ -91,7 +91,7 @@ static struct cvfs_eof *lock_to_drop(struct cvfs_forget_thread *t, uint64_t inod
 {
     for (bool serves = true;; serves = thread_sleep(&t->thread, clock_ns() + NS_PER_MS)) {
         struct cvfs_eof *e = cvfs_node_lock(&t->fs->nodes, inode);
-        if (!e || !serves || !cvfs_sleeper_lags(&e->sleeper, clock_ns()))
+        if (!e || !serves || !cvfs_eof_holds_back(e, clock_ns()))
             return e;
         cvfs_node_unlock(&t->fs->nodes, inode);
     }
@@ -324,7 +324,7 @@ uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name)
 uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)
 {
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    bool later = e && cvfs_sleeper_lags(&e->sleeper, clock_ns());
+    bool later = e && cvfs_eof_holds_back(e, clock_ns());
     if (e && !later) {
         cvfs_eof_invalidated(e);
         forget_inode(fs, inode, ATTRIBUTES_ONLY, 0, 0);
@@ -358,7 +358,7 @@ void cvfs_forget_pages(struct cvfs_request *r, uint64_t offset, void (*then)(str
 void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
 {
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    if (e && !e->size_due)
+    if (e && !e->size_due && (size > e->size_min || e->raising)) /* a needless drop would make us refuse READs */
         e->size_due = size;
     if (e && e->size_due && !e->truncating && cvfs_node_opens(&fs->nodes, inode) == 1) {
         tell_size(fs, inode, e->size_due, 0);

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 
 #define LOWERING_NS (10 * NS_PER_S) /* after that, a READ beyond size_max means that our bound is wrong */
+#define RETRY_NS    (50 * NS_PER_MS)
 
 static uint64_t padding_at(uint64_t size)
 {
@@ -28,6 +29,11 @@ static void updated(struct cvfs_eof *e, uint64_t size)
         e->refused[i].safe_from = max(e->refused[i].safe_from, size);
 }
 
+bool cvfs_eof_holds_back(struct cvfs_eof *e, uint64_t now_ns)
+{
+    return now_ns < e->retry_until_ns || cvfs_sleeper_lags(&e->sleeper, now_ns);
+}
+
 void cvfs_eof_invalidated(struct cvfs_eof *e)
 {
     updated(e, UINT64_MAX);
@@ -39,6 +45,7 @@ bool cvfs_eof_tell(struct cvfs_eof *e, uint64_t size)
         return false;
     if (size < e->size_max) /* the kernel clears the rest of the last page */
         e->padded = min(e->padded, padding_at(size));
+    e->size_min = min(e->size_min, size);
     e->size_max = max(e->size_max, size);
     updated(e, size);
     return true;
@@ -57,7 +64,7 @@ void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end)
 void cvfs_eof_wrote_pages(struct cvfs_eof *e, uint64_t end, uint32_t tid)
 {
     const uint64_t filled = end % (uint32_t)getpagesize();
-    if (!filled)
+    if (!filled || e->dropping || e->sleeper.until_ns) /* those may update the attributes after that READ */
         return;
     e->refused[e->next_refused++ % CVFS_EOF_RANGES] = (struct cvfs_refused_read){end - filled, end, 0, tid};
     e->has_refused = true; /* that READ is synchronous */
@@ -67,7 +74,7 @@ void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
 {
     e->lowering_until_ns = now_ns + LOWERING_NS;
     e->size_max = size;
-    e->size_due = 0;
+    e->size_min = e->size_due = 0;
     e->padded = e->padded_before_drop = CVFS_EOF_NONE;
     cvfs_eof_invalidated(e);
 }
@@ -77,6 +84,7 @@ uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset)
     assert(!e->dropping);
     cvfs_eof_invalidated(e);
     e->dropping = true;
+    e->retry_until_ns = 0;
     e->drop_queued = false;
     offset = min(offset, e->padded);
     if (offset == 0) { /* these count from the end of the drop on */
@@ -119,7 +127,7 @@ uint64_t cvfs_eof_raise_begin(struct cvfs_eof *e)
     e->size_is_late &= e->size_due != 0;
     if (!e->size_due || e->truncating || e->size_due > e->padded)
         return 0;
-    e->raising = e->size_due;
+    e->size_min = e->raising = e->size_due;
     e->size_due = 0;
     e->size_max = max(e->size_max, e->raising);
     e->has_refused = true; /* the raise leaves an empty page, whose READ is synchronous */
@@ -144,7 +152,7 @@ static bool is_safe_retry(const struct cvfs_eof *e, uint64_t offset, uint64_t en
 static bool may_lower_size(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint64_t end, uint32_t tid,
                            uint64_t now_ns)
 {
-    if (e->dropping || e->raising || e->truncating || e->partial_drops || cvfs_sleeper_lags(&e->sleeper, now_ns))
+    if (e->dropping || end < e->raising || e->truncating || e->partial_drops || cvfs_sleeper_lags(&e->sleeper, now_ns))
         return false;
     if (end >= e->safe_from || is_safe_retry(e, offset, end, tid))
         return true;
@@ -163,12 +171,16 @@ bool cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, ui
         e->size_max = max(e->size_max, offset + asked - page + 1);
     if (has_old_size || (end < e->size_max && !may_lower_size(e, offset, asked, end, tid, now_ns))) {
         e->has_refused = true;
+        if (!has_old_size && !e->truncating && !e->retry_until_ns)
+            e->retry_until_ns = now_ns + RETRY_NS;
         return false;
     }
     if (end < e->size_max) {
         if (e->has_refused && asked <= page)
             cvfs_sleeper_begin(&e->sleeper, tid, now_ns);
+        e->size_min = min(e->size_min, end);
         e->size_max = end;
+        e->retry_until_ns = 0;
         updated(e, end);
     }
     e->padded = min(e->padded, end);

@@ -27,11 +27,13 @@
 struct cvfs_eof {
     uint64_t size_due;           /* the next drop raises the kernel's size to this; 0: it does not */
     uint64_t raising;            /* that size, while it is on its way to the kernel */
+    uint64_t size_min;           /* the kernel's size is at least this, since a raise */
     uint64_t size_max;           /* the kernel's size is at most this */
     uint64_t padded;             /* the kernel may have padding from this offset on, or CVFS_EOF_NONE */
     uint64_t padded_before_drop; /* the same for the padding that the running drop removes */
     struct cvfs_sleeper sleeper; /* it must wake up to lower the size, so nothing may be invalidated before */
     uint64_t lowering_until_ns;  /* size_max is lowered, but the kernel may not have followed before this time */
+    uint64_t retry_until_ns;     /* invalidations wait so long for the retry of a refused READ; once for each drop */
     bool has_refused;            /* since the last drop of all pages began. Only a repeated READ is synchronous */
     bool drop_queued;            /* for the padding */
     bool dropping, truncating;   /* the kernel updates the attributes at an unknown moment of these */
@@ -52,6 +54,9 @@ void cvfs_eof_init(struct cvfs_eof *e, uint64_t size, bool keeps_pages);
 
 /* The kernel is about to get attributes with this size. Returns false if they would uncover padding. */
 bool cvfs_eof_tell(struct cvfs_eof *e, uint64_t size);
+
+/* Must an invalidation wait, so that a READ can lower the size? A page fault gives SIGBUS after a few refusals. */
+bool cvfs_eof_holds_back(struct cvfs_eof *e, uint64_t now_ns);
 
 /* The kernel's attributes are about to be invalidated. */
 void cvfs_eof_invalidated(struct cvfs_eof *e);

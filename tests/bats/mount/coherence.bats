@@ -95,6 +95,19 @@ assert found == b"a" * left + b"b", (size, left, len(found))' {"$W","$B"}/"log-$
     done
 }
 
+@test "an open file can be opened and mapped again after another host has shortened it" {
+    second_up
+    python3 -c 'import mmap, os, sys
+for n in range(300):
+    here, there = (f"{top}/{n}" for top in sys.argv[1:])
+    with open(here, "a+b", 0) as held:
+        held.write(b"a" * 10000)
+        os.fsync(held)
+        os.truncate(there, 6003)
+        with open(here, "r+b", 0) as f, mmap.mmap(f.fileno(), 0) as m:
+            assert m[6000:] == b"aaa"' "$W" "$B"
+}
+
 @test "records that two mounts append at once stay whole and in order, also for readers" {
     second_up
     hosts append 150

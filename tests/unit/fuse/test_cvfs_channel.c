@@ -42,7 +42,7 @@ TEST(locks_that_wait_for_dropped_pages_leave_their_slots)
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, relay), 0);
     fake.answer = grants_locks_of_a_changed_file;
     start_rig();
-    rig.fs->config.relay_fds[LISTEN_PAGES] = relay[0];
+    rig.fs->config.relay_fds[rig.fs->notify.queues[LISTEN_PAGES].threads - rig.fs->notify.threads] = relay[0];
     const struct fuse_lk_in in = {.fh = open_file(O_RDWR), .lk = {.type = F_RDLCK}};
     for (unsigned i = 0; i < locks; i++)
         ask(FUSE_SETLK, 1234, &in, sizeof(in), NULL, 0);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/unit/unit.h"
 
+#include "base/clock.h"
 #include "client/curvine.h"
 #include "fuse/table/cvfs_node.h"
 
@@ -52,6 +53,27 @@ TEST(only_the_writer_of_a_last_page_may_lower_the_size_at_its_first_try)
         cvfs_eof_wrote_pages(&e, PAGE + 5, 7);
         ck_assert_int_eq(cvfs_eof_short_read(&e, PAGE, PAGE, 5, reader, 1), reader == 7);
     }
+}
+
+TEST(not_even_the_writer_may_if_a_drop_ran_during_its_write)
+{
+    cvfs_eof_init(&e, MIB, false);
+    cvfs_eof_drop_begin(&e, UINT64_MAX);
+    cvfs_eof_wrote(&e, PAGE + 5);
+    cvfs_eof_wrote_pages(&e, PAGE + 5, 7);
+    cvfs_eof_drop_end(&e);
+    ck_assert(!cvfs_eof_short_read(&e, PAGE, PAGE, 5, 7, 1));
+}
+
+TEST(invalidations_wait_briefly_for_the_retry_of_a_refused_read)
+{
+    cvfs_eof_init(&e, MIB, false);
+    cvfs_eof_invalidated(&e);
+    ck_assert(!is_answered(0, MIB, 5));
+    ck_assert(cvfs_eof_holds_back(&e, 2));
+    ck_assert(!cvfs_eof_holds_back(&e, NS_PER_S));
+    ck_assert(is_answered(0, MIB, 5));
+    ck_assert(!cvfs_eof_holds_back(&e, 2));
 }
 
 TEST(the_size_does_not_pass_padding_until_that_is_dropped_or_written)
