@@ -7,7 +7,7 @@ load ../bats/writeback
 load model
 load sequences
 
-# Bats keeps the directories of all tests until the file ends. Together they would take 50 GB.
+# Bats keeps the directories of all tests until the file ends. Together they would take tens of GB.
 triples() { # KIND STATE
     enumerate "$1" --states "$2" --length 3 --clients mount
     cluster_stop
