@@ -4,6 +4,9 @@
  * campaign at once. This happens when somebody asks for it, when this node leads but should not (it is journal-only, its
  * application cannot lead, or its disk stalls), and when its own removal is committed.
  *
+ * A leader's disk stalls if it still lacks an entry stall_ms (2 s) after the others have committed it. After four times
+ * as long it counts as hung, and the leader also accepts a successor whose writes were slow.
+ *
  * TIMEOUT_NOW overrides the promises that voters gave us, and may arrive long after the transfer was given up. So our
  * lease ends before it is sent and does not come back in this term.
  */

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Misses pay for requests. The client fetches a page again after 16 misses, or sooner if the page lacks a file that was
+ * opened before. Each fetch that gains fewer than 16 entries doubles the misses that the next one needs.
+ */
 #include "client/client_catalog.h"
 
 #include <assert.h>

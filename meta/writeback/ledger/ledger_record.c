@@ -3,6 +3,9 @@
  * Turns the inodes in the inbox (writeback_inbox.h) into entries, and keeps the links between inodes, keys and entries.
  * - A file that was never sealed gets a write only if it is renamed over another file.
  * - A renamed directory also gets a *rename entry*. That has the directory listed, and puts its inodes into the inbox, a page at a time.
+ * - A file is *sparse* if it has more holes than data, and over 1 GiB of holes. Any other file is *large* if it has at
+ *   least 4 MiB of data, and otherwise *small*.
+ * - A write is a *log* if it appends less than 4 MiB to an object of 1 MiB or more.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,6 +5,8 @@
  * The kernel does not tell when it evicts a page, so readers ask before they read. A read from the disk makes the kernel read ahead,
  * and those pages would look as if they had stayed. So the chunks that follow are looked at first.
  *
+ * A cold read of a file below 64 KiB in a segment may also bring its neighbours: block_around.h.
+ *
  * Clients of this host read by descriptor. They map a table of generations: a block's word changes whenever what they were told
  * about it is no longer true. Blocks share words, which costs only a question.
  *
