@@ -51,6 +51,14 @@ trace_less() {
 }
 trace_less
 
+# bats joins the output of a failed test and of its teardown. This puts a line between them, for tests/failures.
+mark_teardown() {
+    local code mark='[ -n "$BATS_TEST_COMPLETED" ] || echo "--- teardown" >>"$BATS_OUT"'
+    code=$(declare -f bats_teardown_trap) || return 0
+    eval "${code/ teardown >>/ $mark; teardown >>}"
+}
+mark_teardown
+
 setup() {
     cd "$BATS_TEST_TMPDIR" || return 1
     declare -gA started=()

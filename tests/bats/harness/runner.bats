@@ -137,7 +137,21 @@ END
     has "the cause"
     has "test_x.c:7"
     lacks good
-    [ "${#lines[@]}" -lt 20 ]
+    [ "${#lines[@]}" -lt 28 ]
+}
+
+@test "the summary has the last 12 lines of a test and its last output, and nothing of its teardown" {
+    write_tests inner.bats '"bad" { run expr 700 + 77; seq -f "step %g." 100; false; }' '"cut" { printf "no %s" newline; false; }'
+    printf '%s\n' "load $CV_ROOT/tests/bats/lib" 'teardown() { seq -f "table %g" 30; }' >>inner.bats
+    run -1 run_bats inner.bats
+    has "table 30"
+    run -0 "$CV_ROOT/tests/failures" <<<"$output"
+    has "inner.bats, line 1"
+    has "$(seq -f '# step %g.' 89 100)"
+    has "# 777"
+    has "no newline"
+    lacks "step 88."
+    lacks "# table"
 }
 
 @test "a counter that cannot be read passes no comparison" {
