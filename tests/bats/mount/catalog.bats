@@ -63,18 +63,21 @@ signal.pause()' "$set"
     replace p000/d000000/probe
     c refresh :/set
     host a
-    warm
+    # Each lookup of a name that a page lacks counts towards fetching it again. No page has the attachment's top, so the epochs
+    # start inside it. A changed directory drops out of its page, so the count comes before the change.
+    cd "$set"
+    warm .
     read_for() { # MILLISECONDS
         local due=$((${EPOCHREALTIME/./} + $1 * 1000))
-        while [ "${EPOCHREALTIME/./}" -lt $due ]; do epoch >/dev/null || return; done
+        while [ "${EPOCHREALTIME/./}" -lt $due ]; do epoch . >/dev/null || return; done
     }
     pages() { requests_of master catalog_page; }
+    costs 0 pages read_for 4500
+    [ "$(requests_of master catalog_renew)" -gt 0 ]
     cat "$set/p000/d000000/probe"
     rm "$store/p000/d000000/probe"
     read_for 2000
     [ ! -e "$set/p000/d000000/probe" ]
-    costs 0 pages read_for 2500
-    [ "$(requests_of master catalog_renew)" -gt 0 ]
 }
 
 @test "a file that was opened without the master keeps its content, and is purged after its close" {
