@@ -54,13 +54,13 @@ make_source() {
     c umount -y :/one
 }
 
-@test "more than the cache holds is loaded all the same, and that it does not fit is said" {
+load_too_much() { # [OPTION...]
     small=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     CLUSTER=$small cluster_start --capacity 128MiB
     mkdir many
     for i in $(seq 10); do head -c 20M /dev/urandom > "many/$i"; done
     cv --dir "$small" mount "file://$PWD/many" :/many
-    run cv --dir "$small" load -r :/many
+    run cv --dir "$small" load -r :/many "$@"
     cv --dir "$small" load -r --check :/many -o json > held || true
     cv local down --dir "$small"
     rm -rf "$small" many
@@ -68,7 +68,15 @@ make_source() {
     lacks "failed"
     has "load: 10 files"
     has "of 200 MiB: what was used longest ago made room for the rest"
+    cat held
+}
+
+@test "more than the cache holds is loaded all the same, and that it does not fit is said" {
+    load_too_much --threads 1
     [ "$(jq '.[0].whole' held)" -ge 4 ]
+    # Files that are fetched at once evict each other's first ranges, so any of them may stay in part.
+    load_too_much
+    [ "$(jq '.[0].cached' held)" -ge $((4 * 20 << 20)) ]
 }
 
 @test "a local path below a mount names the same files" {
