@@ -4,14 +4,18 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/ask/records.h"
 #include "wire/operate.h"
+#include "wire/worker_map.h"
 
 #define LOOK_MS 5000
+#define MAP_MS  3000
+#define STEP_MS 20
 
 void node_set_fini(struct node_set *s)
 {
@@ -166,6 +170,25 @@ static bool stays(const struct node_set *s, const struct rec_absence *a)
     return false;
 }
 
+static bool map_lags(const struct node_set *s, bool absent)
+{
+    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    if (cluster_map_get(s->cv, &map) < 0)
+        return false;
+    for (const struct rec_worker *w = map.workers; w < map.workers + map.count; w++)
+        node_set_for_each (n, s)
+            if (n->chosen && n->id == w->worker && !w->draining && absent == !(w->avoid & WORKER_AVOID_LEAVING))
+                return true;
+    return false;
+}
+
+/* The leader copies the record to its map at its next tick, and a drain chooses workers by the map. An old leader never does. */
+static void await_map(const struct node_set *s, bool absent)
+{
+    for (const uint64_t end_ms = clock_ms() + MAP_MS; clock_ms() < end_ms && map_lags(s, absent);)
+        usleep(STEP_MS * 1000);
+}
+
 int node_set_store(const struct node_set *s, uint64_t until_ns)
 {
     struct buf list cleanup(buf_fini) = {0}, value cleanup(buf_fini) = {0}, note cleanup(buf_fini) = {0};
@@ -181,14 +204,15 @@ int node_set_store(const struct node_set *s, uint64_t until_ns)
             r = r ?: buf_printf(&note, " " TEXT_FMT, TEXT_ARG(n->address));
     }
     r = r ?: rec_maintenance_encode(&(struct rec_maintenance){wire_list_of(&list, count)}, &value);
-    return r
-               ?: cli_record_put(s->cv,
-                                 (struct msg_record_put){.kind = RECORD_NODE,
-                                                         .key = TEXT(MAINTENANCE_KEY),
-                                                         .value = {(char *)value.p, (uint32_t)value.n},
-                                                         .if_revision = s->revision,
-                                                         .note = {(char *)note.p, (uint32_t)note.n}},
-                                 NULL);
+    const struct msg_record_put put = {.kind = RECORD_NODE,
+                                       .key = TEXT(MAINTENANCE_KEY),
+                                       .value = {(char *)value.p, (uint32_t)value.n},
+                                       .if_revision = s->revision,
+                                       .note = {(char *)note.p, (uint32_t)note.n}};
+    r = r ?: cli_record_put(s->cv, put, NULL);
+    if (r == 0)
+        await_map(s, until_ns != 0);
+    return r;
 }
 
 int node_set_print(const struct node_set *s, uint64_t until_ns)
