@@ -128,6 +128,37 @@ force_loses() { # FILE
     [[ $output != *"move frozen files"* ]]
 }
 
+@test "a worker with frozen files is neither drained nor removed while the only other one is in maintenance" {
+    up --workers 2
+    frozen_set --pin
+    mapfile -t ids < <(workers)
+    c node maintain "${ids[1]}"
+    for command in drain remove; do
+        run -1 c node "$command" "${ids[0]}"
+        has "still keeps frozen files"
+    done
+    overwrite_all
+    all_is_readable
+    c node resume "${ids[1]}"
+    c node drain "${ids[0]}"
+    c node ok-to-stop "${ids[0]}"
+    all_is_readable
+}
+
+# bats test_tags=long
+@test "a dry run of a drain says so if a hung worker keeps it from counting frozen files" {
+    up --workers 2
+    set_master worker_down_ms 2m
+    frozen_set --pin
+    worker=$(workers | head -n 1)
+    kill -STOP "$(pid_of worker-2)"
+    run c node drain --dry-run "$worker"
+    kill -CONT "$(pid_of worker-2)"
+    [ "$status" = 0 ]
+    has "cannot count the frozen files that would move too"
+    lacks "up to"
+}
+
 # bats test_tags=long
 @test "a forced maintenance begins although a hung worker cannot say what it has" {
     up --workers 2
@@ -180,6 +211,11 @@ slow_worker() {
     jq -ne 'input | .unreadable_files == 25 and .workers_left == 1' <<<"$output"
     c node ok-to-stop "$sick"
 
+    third=$(c node list --json | jq -r '.[] | select(.role == "worker").address' | grep -vxF "$both")
+    c node maintain "$third"
+    run -1 c node drain "$sound"
+    has "still keeps frozen files"
+    c node resume "$third"
     c node drain "$sound"
     c node ok-to-stop "$sound" "$sick"
     rm ./*.disk
