@@ -8,6 +8,7 @@ load cluster
 setup() { [ ! -e "$BATS_FILE_TMPDIR/failed" ] || [ -n "${KEEP_GOING:-}" ] || skip "an earlier step has failed"; }
 teardown() {
     [ -z "${BATS_TEST_COMPLETED:-}${BATS_TEST_SKIPPED:-}" ] || return 0
+    echo "--- teardown"
     touch "$BATS_FILE_TMPDIR/failed"
     kubectl get pod,pvc -A | head -40
     kubectl get events -A --field-selector type=Warning | tail -15

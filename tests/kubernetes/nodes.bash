@@ -3,6 +3,7 @@
 setup() { [ ! -e "$BATS_FILE_TMPDIR/failed" ] || skip "an earlier step has failed"; }
 teardown() {
     [ -z "${BATS_TEST_COMPLETED:-}${BATS_TEST_SKIPPED:-}" ] || return 0
+    echo "--- teardown"
     touch "$BATS_FILE_TMPDIR/failed"
     kubectl get node,pod -A -o wide
     kubectl get events -A --field-selector type=Warning | tail -15
