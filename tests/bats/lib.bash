@@ -160,7 +160,9 @@ keep_answer() {
 
 steadily() {
     local steadily_failures=0
-    for _ in 1 2 3 4; do "$@" || ((++steadily_failures < 2)) || return 1; done
+    for _ in 1 2 3 4; do
+        "$@" || ((++steadily_failures < 2)) || { printf '\nsteadily: failed twice: %s\n' "$*" >&2; return 1; }
+    done
 }
 
 long_leases() {

@@ -62,6 +62,28 @@ first_time() { # COMMAND
     has "not run again: it checks data"
 }
 
+# "spend" costs one, and "spend_once" does so only at its first call.
+first_time_with_costs() { # COMMAND
+    first_time ": >far.log; count_anew"$'\n'"$1"
+    printf 'load %q\n' "$CV_ROOT"/tests/bats/{lib,catalog,distant} >>inner.bats
+    echo 'setup_file() { :; }; teardown() { :; }' >>inner.bats
+    echo 'spend() { echo "GET 1" >>far.log; }; spend_once() { [ -s far.log ] || spend; }' >>inner.bats
+}
+
+@test "a broken bound on costs gets no second run" {
+    local command
+    for command in 'costs 0 requests spend' 'later_costs 0 requests spend' 'spend; at_most 0' 'steadily false'; do
+        first_time_with_costs "$command"
+        run -1 run_bats --again inner.bats
+        has "inner.bats is not run again: a bound on costs"
+        [ "$(wc -l <runs)" = 1 ]
+    done
+    first_time_with_costs $'steadily costs 0 requests spend_once\nuntil_ok 0 costs 0 requests spend'
+    run -0 run_bats --again inner.bats
+    has "not in time: costs"
+    has "flaky: inner.bats: moody"
+}
+
 @test "a crash fails the file at once, although no test noticed it" {
     cat >fault.c <<'END'
 #include <stdlib.h>
