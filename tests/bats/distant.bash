@@ -47,6 +47,7 @@ count_anew() {
 }
 
 requests() { # [VERBS]
+    [[ -s counted && -r far.log ]] || unreadable far.log || return
     tail -n +$(($(<counted) + 1)) far.log | grep -cE "^(${1:-[A-Z]+}) " || true
 }
 

@@ -96,7 +96,7 @@ of_all() { local n; for n in "${!wport[@]}"; do metric "$n" "$1"; done; }
 total() { of_all "$1" | awk '/^</ { exit bad = 1 } { sum += $1 } END { if (!bad) printf "%.0f\n", sum }' || unreadable "$1"; }
 most() { total "$1" >/dev/null && of_all "$1" | sort -n | tail -1 || unreadable "$1"; }
 
-fetched() { awk '$1 == "gives" { sum += $2 } END { print sum + 0 }' proxy.log; }
+fetched() { awk '$1 == "gives" { sum += $2 } END { print sum + 0 }' proxy.log || unreadable proxy.log; }
 
 object() {
     head -c "$2" /dev/urandom >"$1"

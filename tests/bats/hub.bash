@@ -40,9 +40,9 @@ hub_model() {
 }
 
 hub_count() {
-    grep -cE "$1" hub.log || true
+    count_lines "$1" hub.log
 }
 
 hub_sent() {
-    awk -v name="/$1\$" '$1 == "sent" && $2 ~ name { sum += $4 } END { print sum + 0 }' hub.log
+    awk -v name="/$1\$" '$1 == "sent" && $2 ~ name { sum += $4 } END { print sum + 0 }' hub.log || unreadable hub.log
 }

@@ -19,6 +19,7 @@ counted() {
 }
 
 requests() { # KIND
+    [[ -s counted && -r inventory.log ]] || unreadable inventory.log || return
     counted | grep -c "^$1 " || true
 }
 

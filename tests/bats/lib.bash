@@ -256,6 +256,10 @@ unreadable() { # WHAT
     return 1
 }
 
+count_lines() { # PATTERN FILE
+    grep -cE "$1" "$2" || [ $? = 1 ] || unreadable "$2"
+}
+
 # cv of the local cluster in $CLUSTER, as a plain user. It needs root.
 as_nobody() {
     chmod a+x "$CLUSTER" "$CLUSTER/run"

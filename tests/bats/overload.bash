@@ -3,7 +3,7 @@
 # How much gets through: tests/bench/figures-overload.
 
 terms() { cvc raft status --json | jq -ce '[.. | .term? // empty] | unique | select(length > 0)'; }
-resident_kib() { awk '/^VmHWM/ { print $2 }' "/proc/$1/status"; }
+resident_kib() { awk '/^VmHWM/ { print $2 }' "/proc/$1/status" | grep . || unreadable "the memory of process $1"; }
 
 overload() {
     local n=0 kind rate errors least terms leader before

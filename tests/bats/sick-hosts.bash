@@ -182,7 +182,7 @@ within() { CV_PATIENCE=1 until_ok "$@"; }
 term() { c raft status --json | jq -e .term; }
 term_is_after() { [ "$(term)" -gt "$1" ]; }
 
-failures() { grep -c '^failed' job.log || true; }
+failures() { count_lines '^failed' job.log; }
 has_failed_again() { [ "$(failures)" -gt "$1" ]; }
 
 # Each cv command in the advice must run. A refusal must show in its output. Other advice is the repair that cell() makes.

@@ -317,7 +317,7 @@ lab_s3() {
 
 lab_s3_tree() { lab_in "$LAB_SOURCE/tests/s3/s3-client" tree "$@"; }
 # GET requests it has answered so far.
-lab_s3_gets() { grep -c '| GET |' "$LAB/s3/log" || true; }
+lab_s3_gets() { grep -c '| GET |' "$LAB/s3/log" || [ $? = 1 ]; }
 
 # ---- what is left after a failure ------------------------------------------------------------------------------------------------
 

@@ -75,3 +75,18 @@ has_ended() {
         [ "$(SEED=7 $choose)" != "$(SEED=8 $choose)" ]
     done
 }
+
+@test "a count of a log fails without the log, and is 0 with an empty one" {
+    count_with() ( load "../$1" && "${@:2}" )
+    counts=("distant requests GET" "inventory requests GET" "hub hub_count GET" "hub hub_sent f" "hosts fetched" "sick-hosts failures")
+    echo 0 >counted
+    for count in "${counts[@]}"; do
+        run -1 count_with $count
+        has "<cannot read"
+    done
+    touch {far,inventory,hub,proxy,job}.log
+    for count in "${counts[@]}"; do
+        run -0 count_with $count
+        [ "$output" = 0 ]
+    done
+}

@@ -32,7 +32,8 @@ set_option() {
 }
 
 metric() {
-    curl -sSf -m $((10 * ${CV_PATIENCE:-1})) "http://127.0.0.1:${hport[$1]}/metrics" | awk -v n="curvine_master_$2" '$1 == n { print $2 }'
+    curl -sSf -m $((10 * ${CV_PATIENCE:-1})) "http://127.0.0.1:${hport[$1]}/metrics" | awk -v n="curvine_master_$2" '$1 == n { print $2 }' |
+        grep . || unreadable "$2 of master $1"
 }
 
 others_than() {

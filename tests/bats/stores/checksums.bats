@@ -17,7 +17,7 @@ upload() {
 }
 
 parts() { # END: of the server's line
-    grep -c "^PUT .*partNumber=.* $1\$" s3.log || true
+    grep -c "^PUT .*partNumber=.* $1\$" s3.log || [ $? = 1 ] || unreadable s3.log
 }
 
 @test "a store that refuses a wrong CRC gets no MD5, and a small object does not ask" {

@@ -28,7 +28,7 @@ giver_start() { # [OPTION...]
 }
 
 asked() { # how often the giver was asked for TEXT
-    grep -c "^$1" giver.log || true
+    grep -c "^$1" giver.log || [ $? = 1 ] || unreadable giver.log
 }
 
 ufs() {

@@ -8,7 +8,7 @@ load ../stores
 STATUSES="400 403 500 501 200" CRC=x-amz-checksum-crc32
 
 picky() { mock_start s3 --crc checks "$@"; }
-count() { grep -cE "$1" s3.log || true; }
+count() { count_lines "$1" s3.log; }
 
 uploads_with_md5() { # RULE...
     local rule

@@ -14,6 +14,7 @@ mounted() { # [OPTION...]
 }
 
 fetched_mib() {
+    [[ -s counted && -r far.log ]] || unreadable far.log || return
     tail -n +$(($(<counted) + 1)) far.log | awk '$1 == "bytes" { sum += $2 } END { print int(sum / 1048576) }'
 }
 
