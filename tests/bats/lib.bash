@@ -160,7 +160,9 @@ keep_answer() {
 
 steadily() {
     local steadily_failures=0
-    for _ in 1 2 3 4; do "$@" || ((++steadily_failures < 2)) || return 1; done
+    for _ in 1 2 3 4; do
+        "$@" || ((++steadily_failures < 2)) || { printf '\nsteadily: failed twice: %s\n' "$*" >&2; return 1; }
+    done
 }
 
 long_leases() {
@@ -252,6 +254,10 @@ metric_at() ( # PORT NAME...
 unreadable() { # WHAT
     echo "<cannot read $1, $EPOCHREALTIME>"
     return 1
+}
+
+count_lines() { # PATTERN FILE
+    grep -cE "$1" "$2" || [ $? = 1 ] || unreadable "$2"
 }
 
 # cv of the local cluster in $CLUSTER, as a plain user. It needs root.
