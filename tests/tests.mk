@@ -195,7 +195,7 @@ upgrade: all tools servers ## a rolling upgrade from the last release under load
 released-tests: all tools servers python-install java-deps rust-deps ## the tests of the last two releases (T=cli)
 	@CV_BIN=$(O)/bin tests/compat/released-tests $(T)
 
-soak: all ## a snapshot of 5 GB under load
+soak: all tools ## a snapshot of 5 GB under load
 	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/load/snapshot.bats
 
 hdfs: all tools ## HDFS against Hadoop's own NameNodes, DataNode and HttpFS; needs java and mvn

@@ -228,7 +228,7 @@ static void take_answer(struct job_pass *p, struct job_item *item, const struct 
     struct msg_block_fill_answer a = {0};
     int r = q->result;
     if (r == 0 || r == -CV_STORE_WORKS)
-        r = msg_block_fill_answer_decode(q->answer.p, q->answer.n, &a) ?: r;
+        r = msg_block_fill_answer_decode(q->answer.p, q->answer.n, &a) ?: q->result;
     job_run_count(p->run, item, &(struct rec_job_tally){.moved_bytes = a.filled});
     part->error = job_workers_is_loss(r) || r == -CV_NO_SPACE ? 0 : r;
     item->parts = r < 0;
