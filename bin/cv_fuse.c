@@ -43,6 +43,7 @@
 #include "fuse/daemon/cvfs_finish.h"
 #include "fuse/daemon/cvfs_link.h"
 #include "fuse/cvfs_mount.h"
+#include "fuse/cvfs_probe.h"
 #include "fuse/daemon/cvfs_report.h"
 #include "fuse/ops/cvfs_splice.h"
 #include "fuse/supervisor/cvfs_supervisor.h"
@@ -468,6 +469,8 @@ static int visitor_main(struct daemon **d, const char *socket, char **arguments)
 
 int main(int argc, char **argv)
 {
+    if (argc == 2 && strcmp(argv[0], CVFS_PROBE_PROGRAM) == 0)
+        _exit(cvfs_probe_main(argv[1]));
     crash_report_init("cv-fuse");
     page_cache_ask_under_filter();
     heap_limit_arenas();

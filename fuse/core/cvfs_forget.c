@@ -24,6 +24,7 @@ struct work {
     uint64_t inode, offset, number;
     uint64_t queued_ns, partial_ns; /* partial: a drop that skips locked pages may begin */
     bool begun;
+    bool lowers;                  /* the size, after the drop */
     bool passed;                  /* a partial drop has left no old page readable */
     struct cvfs_request *request; /* waits for it; may be NULL */
     uint32_t name_bytes;          /* 0: pages */
@@ -87,21 +88,11 @@ static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
     return true;
 }
 
-static struct cvfs_eof *lock_to_drop(struct cvfs_forget_thread *t, uint64_t inode)
-{
-    for (bool serves = true;; serves = thread_sleep(&t->thread, clock_ns() + NS_PER_MS)) {
-        struct cvfs_eof *e = cvfs_node_lock(&t->fs->nodes, inode);
-        if (!e || !serves || !cvfs_eof_holds_back(e, clock_ns()))
-            return e;
-        cvfs_node_unlock(&t->fs->nodes, inode);
-    }
-}
-
 /* Returns whether a READ was answered with padding meanwhile. */
 static bool drop_pages(struct cvfs_forget_thread *t, uint64_t inode, uint64_t offset)
 {
     struct cvfs *fs = t->fs;
-    struct cvfs_eof *e = lock_to_drop(t, inode);
+    struct cvfs_eof *e = cvfs_node_lock_to_invalidate(&fs->nodes, inode, &t->thread);
     if (e)
         offset = cvfs_eof_drop_begin(e, offset);
     cvfs_node_unlock(&fs->nodes, inode);
@@ -116,6 +107,20 @@ static bool drop_pages(struct cvfs_forget_thread *t, uint64_t inode, uint64_t of
     return padded;
 }
 
+/* Its caller keeps the inode locked. */
+static bool has_waiting_write(struct cvfs *fs, uint64_t inode)
+{
+    struct cvfs_forget_queue *q = &fs->notify.queues[LISTEN_PAGES];
+    bool found = false;
+    pthread_mutex_lock(&q->lock);
+    list_for_each (e, &q->work) {
+        const struct work *w = list_entry(e, struct work, link);
+        found |= w->inode == inode && w->request && w->request->in->opcode == FUSE_WRITE;
+    }
+    pthread_mutex_unlock(&q->lock);
+    return found;
+}
+
 static void do_work(struct cvfs_forget_thread *t, struct work *w)
 {
     struct cvfs *fs = t->fs;
@@ -126,6 +131,8 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
         drop_pages(t, w->inode, w->offset); /* that padding may be at the old end, and would hold the new size back */
     if (!w->name_bytes && raise_size(t, w->inode))
         drop_pages(t, w->inode, 0);
+    if (w->lowers)
+        cvfs_size_lower(fs, w->inode, has_waiting_write);
     if (w->request)
         w->request->then(w->request);
 }
@@ -208,7 +215,7 @@ static bool drop_partially(struct cvfs_forget_thread *t, uint64_t inode, bool is
     struct buf locked cleanup(buf_fini) = {0};
     if (cvfs_locked_skip(fs, inode, is_urgent, &locked) < 0 || (!locked.n && !is_urgent))
         return false;
-    struct cvfs_eof *e = lock_to_drop(t, inode);
+    struct cvfs_eof *e = cvfs_node_lock_to_invalidate(&fs->nodes, inode, &t->thread);
     if (e)
         cvfs_eof_partial_drop_begin(e);
     cvfs_node_unlock(&fs->nodes, inode);
@@ -324,7 +331,7 @@ uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name)
 uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)
 {
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    bool later = e && cvfs_eof_holds_back(e, clock_ns());
+    bool later = e && cvfs_sleeper_lags(&e->sleeper, clock_ns());
     if (e && !later) {
         cvfs_eof_invalidated(e);
         forget_inode(fs, inode, ATTRIBUTES_ONLY, 0, 0);
@@ -342,9 +349,13 @@ void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)
         cvfs_node_set_uncached(&fs->nodes, directory, 0); /* no FORGET would free the entry */
 }
 
-uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode)
+uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size)
 {
-    return cvfs_forget_attributes(fs, inode) ?: queue(fs, &(struct work){.inode = inode}, TEXT(""));
+    cvfs_forget_attributes(fs, inode);
+    const struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    const bool lowers = e && size < e->size_max;
+    cvfs_node_unlock(&fs->nodes, inode);
+    return queue(fs, &(struct work){.inode = inode, .lowers = lowers}, TEXT(""));
 }
 
 void cvfs_forget_pages(struct cvfs_request *r, uint64_t offset, void (*then)(struct cvfs_request *r))
@@ -362,7 +373,7 @@ void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
         e->size_due = size;
     if (e && e->size_due && !e->truncating && cvfs_node_opens(&fs->nodes, inode) == 1) {
         tell_size(fs, inode, e->size_due, 0);
-        e->size_max = max(e->size_max, e->size_due);
+        cvfs_eof_may_reach(e, e->size_due);
         e->size_due = 0;
     } else if (e && e->size_due) {
         e->size_is_late = true;
@@ -417,4 +428,5 @@ void cvfs_forget_stop(struct cvfs *fs)
     }
     for (size_t i = 0; i < CVFS_RELAYS; i++)
         thread_join(&fs->notify.threads[i].thread);
+    cvfs_sizes_stop(fs);
 }

@@ -39,7 +39,8 @@ void cvfs_forget_stop(struct cvfs *fs); /* while the channel still serves: a thr
 /* Any thread. These return the number of the work that they have queued (client_listener.finished), or 0. */
 uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name);
 uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
-uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode); /* and the attributes */
+/* The attributes too. size: the new one, or CVFS_EOF_NONE if it is not known. */
+uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size);
 
 /* The attributes of a directory, which is then uncached for a while (cvfs_notify.h). */
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory);

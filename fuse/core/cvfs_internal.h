@@ -7,7 +7,7 @@
  *      ops/              the handlers
  *      core/             requests and their answers
  *      table/            what is remembered: handles, inodes, ends of files, access times, groups, pages of names
- *      .                 options, metrics, the kernel's protocol, the state file, mounting
+ *      .                 options, metrics, the kernel's protocol, the state file, mounting, the probe
  *
  * In this folder:
  *
@@ -17,6 +17,7 @@
  *      cvfs_reply.c      answers; attributes as the kernel has them
  *      cvfs_activity.c   counters; when inodes were changed and listed
  *      cvfs_forget.c     makes the kernel forget names, attributes and pages
+ *      cvfs_size.c       makes the kernel lower a size
  *      cvfs_request.c    requests: taken, handed to the library, given back
  *      cvfs_caller.c     in whose name they go to the master
  *      cvfs_locked.c     the pages that requests keep locked
@@ -41,6 +42,7 @@
 #include "fuse/core/cvfs_dir.h"
 #include "fuse/core/cvfs_locked.h"
 #include "fuse/core/cvfs_readers.h"
+#include "fuse/core/cvfs_size.h"
 #include "fuse/table/cvfs_groups.h"
 #include "fuse/table/cvfs_handle.h"
 #include "fuse/cvfs_metrics.h"
@@ -98,6 +100,7 @@ struct cvfs_request {
     struct cvfs_handle *handle;
     struct list link; /* waiting in a directory, or for a write */
     struct cvfs_page_write write;
+    struct fuse_open_out opened; /* an answer that waits for a probe */
     struct {
         _Atomic uint64_t inode, offset, end;
         _Atomic uint8_t state;
@@ -206,6 +209,7 @@ struct cvfs {
     struct cvfs_dirs parked;
     struct cvfs_nodes nodes;
     struct cvfs_notify notify;
+    struct cvfs_sizes sizes;
     struct cvfs_plain plain;
     struct cvfs_ahead ahead;
     _Atomic uint32_t pages_ahead; /* of all listers */
@@ -306,8 +310,8 @@ static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 
 void cvfs_reply_error(struct cvfs_request *r, int code); /* 0: success without data; else negative, any of ours */
 void cvfs_reply_data(struct cvfs_request *r, const void *p, size_t n); /* p must be readable: see cvfs_ops_read.c */
-void cvfs_reply_short_read(struct cvfs_request *r, uint64_t inode, const void *p, uint32_t n); /* cvfs_eof.h */
-void cvfs_reply_none(struct cvfs_request *r); /* it needs no answer, or has one */
+void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n);        /* with the data of its slot: cvfs_eof.h */
+void cvfs_reply_none(struct cvfs_request *r);                          /* it needs no answer, or has one */
 void cvfs_reply_vector(struct cvfs_request *r, const struct iovec *v, unsigned count);
 int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, unsigned count); /* but this does not */
 void cvfs_reply_entry(struct cvfs_request *r, const struct curvine_attr *attr);

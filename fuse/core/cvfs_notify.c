@@ -7,11 +7,13 @@
 
 #define LATE_MS 3000 /* a commit comes after its ctime, and clocks differ */
 
-void cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr)
+bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr)
 {
     uint64_t recently_ns = (fs->options->attr_timeout_ms + LATE_MS) * NS_PER_MS;
-    if (!(attr->flags & CURVINE_READ_ONLY) && attr->ctime_ns + recently_ns > clock_wall_ns())
+    const bool has_changed = !(attr->flags & CURVINE_READ_ONLY) && attr->ctime_ns + recently_ns > clock_wall_ns();
+    if (has_changed)
         cvfs_forget_size(fs, attr->inode, attr->size);
+    return has_changed;
 }
 
 bool cvfs_notify_heard_since(struct cvfs *fs, uint64_t inode, uint64_t since_ns)
@@ -67,8 +69,9 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
         cvfs_forget_permissions(fs, n->inode);
     if (cvfs_node_is_uncached(&fs->nodes, n->inode, false))
         return 0;
-    return cvfs_node_changed(&fs->nodes, n->inode, n->version, n->size) ? cvfs_forget_content(fs, n->inode)
-                                                                        : cvfs_forget_attributes(fs, n->inode);
+    if (!cvfs_node_changed(&fs->nodes, n->inode, n->version, n->size))
+        return cvfs_forget_attributes(fs, n->inode);
+    return cvfs_forget_content(fs, n->inode, n->version ? n->size : CVFS_EOF_NONE);
 }
 
 int cvfs_notify_start(struct cvfs *fs)

@@ -156,16 +156,35 @@ void cvfs_reply_vector(struct cvfs_request *r, const struct iovec *v, unsigned c
 }
 
 /* The kernel repeats a refused read-ahead by itself. Programs repeat a read after EINTR. */
-void cvfs_reply_short_read(struct cvfs_request *r, uint64_t inode, const void *p, uint32_t n)
+static void reply_short(struct cvfs_request *r)
 {
+    const uint64_t inode = cvfs_inode_of(r->fs, r->in->nodeid);
+    const uint32_t n = (uint32_t)r->scratch;
     const struct fuse_read_in *in = r->arg;
     struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
     if (e)
         cvfs_eof_see_supervisor(e, r->fs->state->drops_begun, r->fs->state->drops_ended);
-    bool safe = !e || cvfs_eof_short_read(e, in->offset, in->size, n, r->in->pid, clock_ns());
-    int failed = send_answer(r, safe ? 0 : -EINTR, p, safe ? n : 0);
+    const bool lowers = r->fs->sizes.reads_lower;
+    const int refusal = e ? cvfs_eof_short_read(e, in->offset, in->size, n, r->in->pid, lowers, clock_ns()) : 0;
+    int failed = send_answer(r, refusal, r->slot + CVFS_DATA_AT, refusal ? 0 : n);
     cvfs_node_unlock(&r->fs->nodes, inode);
+    if (refusal && !lowers)
+        cvfs_size_lower_soon(r->fs, inode);
     finish(r, failed == -ENOENT ? 0 : failed);
+}
+
+void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n)
+{
+    const uint64_t inode = r->handle->inode;
+    const struct fuse_read_in *in = r->arg;
+    const struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
+    const bool waits = e && cvfs_eof_needs_probe(e, in->offset, r->fs->sizes.reads_lower, r->start_ns);
+    cvfs_node_unlock(&r->fs->nodes, inode);
+    r->scratch = n;
+    if (waits)
+        cvfs_size_check(r, inode, reply_short);
+    else
+        reply_short(r);
 }
 
 void cvfs_reply_none(struct cvfs_request *r)

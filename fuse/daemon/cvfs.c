@@ -78,6 +78,7 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
     cvfs_handles_init(&fs->handles);
     cvfs_groups_init(&fs->groups);
     cvfs_ahead_init(&fs->ahead);
+    cvfs_sizes_init(fs);
     int r = cvfs_nodes_init(&fs->nodes);
     int plain = cvfs_plain_init(&fs->plain), channel = cvfs_channel_init(fs); /* all, so that all can be freed */
     r = r ? r : plain ? plain : channel;

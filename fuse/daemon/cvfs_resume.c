@@ -124,9 +124,11 @@ static int restore_file(struct cvfs *fs, struct cvfs_handle_row *row, struct cvf
     h->around_pages = row->around_pages;
     h->read_only = row->file.attr_flags & CURVINE_READ_ONLY;
     h->backing = row->backing;
-    r = cvfs_node_open(&fs->nodes,
-                       &(struct curvine_attr){.inode = row->inode, .mode = row->mode, .flags = row->file.attr_flags},
-                       row->flags, &keep);
+    r = cvfs_node_open(
+        &fs->nodes,
+        &(struct curvine_attr){
+            .inode = row->inode, .size = CVFS_EOF_UNKNOWN, .mode = row->mode, .flags = row->file.attr_flags},
+        row->flags, &keep);
     if (r == 0)
         (void)cvfs_node_choose(&fs->nodes, row->inode, row->backing, row->backing != 0);
     return r;
@@ -163,7 +165,7 @@ static void forget_open_files(struct cvfs *fs)
     for (uint32_t i = 0; i < fs->state->handles_used; i++) {
         const struct cvfs_handle_row *row = &fs->state->handles[i];
         if (row->generation & 1 && !S_ISDIR(row->mode) && !(row->file.attr_flags & CURVINE_READ_ONLY))
-            cvfs_forget_content(fs, row->inode);
+            cvfs_forget_content(fs, row->inode, CVFS_EOF_NONE);
     }
 }
 
@@ -246,8 +248,11 @@ static bool commit_all(struct cvfs *fs, uint64_t until_ms)
 int cvfs_leave(struct cvfs *fs, uint32_t timeout_ms)
 {
     uint64_t until_ms = clock_ms() + timeout_ms;
-    if (!commit_all(fs, until_ms - timeout_ms * 3 / 4) && !commit_all(fs, until_ms))
+    cvfs_sizes_pause(fs, true);
+    if (!commit_all(fs, until_ms - timeout_ms * 3 / 4) && !commit_all(fs, until_ms)) {
+        cvfs_sizes_pause(fs, false);
         return -CV_DEADLINE;
+    }
     cvfs_channel_halt(fs);
     cvfs_atimes_flush(&fs->atimes);
     /* The successor would tell these, but it may never come. */

@@ -161,11 +161,17 @@ static void give_up(struct cvfs_request *r, int error)
     cvfs_submit(r, given_up);
 }
 
+static void reply_probed(struct cvfs_request *r)
+{
+    cvfs_reply_data(r, &r->opened, sizeof(r->opened));
+}
+
 /* The answer to an OPEN or CREATE that the kernel does not take (its caller was killed) is followed by a RELEASE from it all
  * the same: the kernel does that itself. */
 static void reply_opened(struct cvfs_request *r)
 {
     struct fuse_open_out out = {0};
+    bool has_changed = false;
     int whole_fd = r->q.op == CURVINE_ADVISE ? client_file_whole(r->q.file) : -1;
     int error = handle_for(r, (uint32_t)r->scratch, whole_fd, &out);
     if (r->q.op == CURVINE_GETATTR)
@@ -175,9 +181,12 @@ static void reply_opened(struct cvfs_request *r)
     if (r->scratch & O_TRUNC)
         cvfs_touch(r->fs, r->q.attr.inode);
     else if (!(out.open_flags & CVFS_FOPEN_KEEP_CACHE) && !is_own_handle(r->q.handle, r->q.inode))
-        cvfs_notify_opened(r->fs, &r->q.attr);
+        has_changed = cvfs_notify_opened(r->fs, &r->q.attr);
+    r->opened = out;
     if (error < 0)
         give_up(r, error);
+    else if (has_changed && !r->fs->sizes.reads_lower && (r->scratch & O_ACCMODE) != O_WRONLY)
+        cvfs_size_check(r, r->q.attr.inode, reply_probed);
     else
         cvfs_reply_data(r, &out, sizeof(out));
 }
@@ -441,8 +450,7 @@ static void reply_written(struct cvfs_request *r)
 {
     const struct fuse_write_out out = {.size = (uint32_t)r->scratch};
     struct cvfs_waiters *waiters = r->slot ? NULL : &r->fs->waiters;
-    const uint32_t tid = !waiters && is_through_pages(r) ? r->in->pid : 0;
-    cvfs_node_wrote(&r->fs->nodes, r->q.inode, r->q.offset + r->scratch, tid);
+    cvfs_node_wrote(&r->fs->nodes, r->q.inode, r->q.offset + r->scratch);
     cvfs_waiter_reply(r, 0, &out, sizeof(out));
     if (waiters)
         waiters->writes--;
@@ -458,6 +466,16 @@ void cvfs_write_drop_pages(struct cvfs_request *w)
     cvfs_forget_pages(w, arg->written.offset, reply_written);
 }
 
+/* An append has landed below the kernel's end of the file. The kernel adds its bytes to that old end. */
+static void note_misplaced(struct cvfs_request *r, uint64_t kernel_end)
+{
+    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->q.inode);
+    if (e)
+        cvfs_eof_may_reach(e, kernel_end);
+    cvfs_node_unlock(&r->fs->nodes, r->q.inode);
+    cvfs_size_lower_soon(r->fs, r->q.inode);
+}
+
 /* r->scratch bytes are written. After a write around the pages, a reader of this host may have old ones, or zeros where the new bytes are. */
 static void answer_written(struct cvfs_request *r)
 {
@@ -466,10 +484,12 @@ static void answer_written(struct cvfs_request *r)
                    cvfs_node_appended(&r->fs->nodes, r->q.inode);
     if (r->q.result < 0) {
         if (is_read)
-            cvfs_forget_content(r->fs, r->q.inode);
+            cvfs_forget_content(r->fs, r->q.inode, CVFS_EOF_NONE);
         return cvfs_write_fail(r, r->q.result);
     }
     cvfs_add(r->fs, write_bytes, r->scratch);
+    if (r->q.offset < in->offset)
+        note_misplaced(r, in->offset + r->scratch);
     if (!is_read)
         return reply_written(r);
     struct cvfs_request *w =

@@ -253,6 +253,8 @@ void cvfs_op_setxattr(struct cvfs_request *r)
 
 void cvfs_op_removexattr(struct cvfs_request *r)
 {
+    if (strcmp(r->a.p, CVFS_PROBE_XATTR) == 0)
+        return cvfs_reply_error(r, -ENODATA);
     if (is_foreign(r)) {
         cvfs_reply_error(r, -EOPNOTSUPP);
         return;

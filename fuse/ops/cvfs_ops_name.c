@@ -123,13 +123,31 @@ static bool look_up_by_handle(struct cvfs_request *r)
     return true;
 }
 
+static void found_for_probe(struct cvfs_request *r)
+{
+    struct fuse_entry_out out;
+    if (r->q.result < 0)
+        return cvfs_reply_error(r, r->q.result);
+    cvfs_fill_entry(r->fs, &r->q.attr, r->start_ns, r->q.lease_ms, &out);
+    out.entry_valid = out.entry_valid_nsec = 0;
+    cvfs_reply_data(r, &out, sizeof(out));
+}
+
+static void look_up_long_name(struct cvfs_request *r)
+{
+    r->q.op = CURVINE_GETATTR;
+    r->q.inode = cvfs_size_look_up(r->fs, r->a.p);
+    if (r->q.inode)
+        return cvfs_submit_or_view(r, found_for_probe);
+    cvfs_send_vector(r, -ENAMETOOLONG, NULL, 0); /* each probe ends so: we count no error */
+    cvfs_reply_none(r);
+}
+
 void cvfs_op_lookup(struct cvfs_request *r)
 {
     struct cvfs_ahead_answer a;
-    if (r->a.n > CVFS_NAME_MAX) {
-        cvfs_reply_error(r, -ENAMETOOLONG);
-        return;
-    }
+    if (r->a.n > CVFS_NAME_MAX)
+        return look_up_long_name(r);
     if (look_up_by_handle(r))
         return;
     cvfs_notify_shown(r->fs, cvfs_inode_of(r->fs, r->in->nodeid), r->a);

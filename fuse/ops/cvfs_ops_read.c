@@ -39,7 +39,7 @@ static bool is_padded(const struct cvfs_request *r, uint64_t got)
 static void answer(struct cvfs_request *r, uint32_t got)
 {
     if (is_padded(r, got))
-        cvfs_reply_short_read(r, r->handle->inode, r->slot + CVFS_DATA_AT, got);
+        cvfs_reply_short_read(r, got);
     else
         cvfs_reply_data(r, r->slot + CVFS_DATA_AT, got);
 }

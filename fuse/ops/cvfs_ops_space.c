@@ -23,7 +23,7 @@ static void allocated(struct cvfs_request *r)
 {
     if (r->q.result == 0) {
         cvfs_touch(r->fs, r->q.inode);
-        cvfs_node_wrote(&r->fs->nodes, r->q.inode, curvine_file_size(r->q.file), 0);
+        cvfs_node_wrote(&r->fs->nodes, r->q.inode, curvine_file_size(r->q.file));
     }
     cvfs_reply_error(r, r->q.result);
 }

@@ -2,12 +2,12 @@
 #include "fuse/table/cvfs_eof.h"
 
 #include <assert.h>
+#include <errno.h>
 
 #include "base/cleanup.h"
 #include "base/clock.h"
 
 #define LOWERING_NS (10 * NS_PER_S) /* after that, a READ beyond size_max means that our bound is wrong */
-#define RETRY_NS    (50 * NS_PER_MS)
 
 static uint64_t padding_at(uint64_t size)
 {
@@ -29,9 +29,10 @@ static void updated(struct cvfs_eof *e, uint64_t size)
         e->refused[i].safe_from = max(e->refused[i].safe_from, size);
 }
 
-bool cvfs_eof_holds_back(struct cvfs_eof *e, uint64_t now_ns)
+void cvfs_eof_may_reach(struct cvfs_eof *e, uint64_t size)
 {
-    return now_ns < e->retry_until_ns || cvfs_sleeper_lags(&e->sleeper, now_ns);
+    e->size_max = max(e->size_max, size);
+    e->probe_max = max(e->probe_max, size);
 }
 
 void cvfs_eof_invalidated(struct cvfs_eof *e)
@@ -46,14 +47,16 @@ bool cvfs_eof_tell(struct cvfs_eof *e, uint64_t size)
     if (size < e->size_max) /* the kernel clears the rest of the last page */
         e->padded = min(e->padded, padding_at(size));
     e->size_min = min(e->size_min, size);
-    e->size_max = max(e->size_max, size);
+    e->probe_goal = size;
+    cvfs_eof_may_reach(e, size);
     updated(e, size);
     return true;
 }
 
 void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end)
 {
-    e->size_max = max(e->size_max, end);
+    cvfs_eof_may_reach(e, end);
+    e->probe_goal = max(e->probe_goal, end);
     if (end > min(e->padded, e->padded_before_drop)) {
         e->padded = padding_at(end);
         e->padded_before_drop = CVFS_EOF_NONE;
@@ -61,19 +64,11 @@ void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end)
     cvfs_eof_invalidated(e);
 }
 
-void cvfs_eof_wrote_pages(struct cvfs_eof *e, uint64_t end, uint32_t tid)
-{
-    const uint64_t filled = end % (uint32_t)getpagesize();
-    if (!filled || e->dropping || e->sleeper.until_ns) /* those may update the attributes after that READ */
-        return;
-    e->refused[e->next_refused++ % CVFS_EOF_RANGES] = (struct cvfs_refused_read){end - filled, end, 0, tid};
-    e->has_refused = true; /* that READ is synchronous */
-}
-
 void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
 {
     e->lowering_until_ns = now_ns + LOWERING_NS;
     e->size_max = size;
+    e->probing = e->has_followed = false;
     e->size_min = e->size_due = 0;
     e->padded = e->padded_before_drop = CVFS_EOF_NONE;
     cvfs_eof_invalidated(e);
@@ -84,7 +79,6 @@ uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset)
     assert(!e->dropping);
     cvfs_eof_invalidated(e);
     e->dropping = true;
-    e->retry_until_ns = 0;
     e->drop_queued = false;
     offset = min(offset, e->padded);
     if (offset == 0) { /* these count from the end of the drop on */
@@ -129,7 +123,7 @@ uint64_t cvfs_eof_raise_begin(struct cvfs_eof *e)
         return 0;
     e->size_min = e->raising = e->size_due;
     e->size_due = 0;
-    e->size_max = max(e->size_max, e->raising);
+    cvfs_eof_may_reach(e, e->raising);
     e->has_refused = true; /* the raise leaves an empty page, whose READ is synchronous */
     return e->raising;
 }
@@ -140,49 +134,78 @@ void cvfs_eof_raise_end(struct cvfs_eof *e)
     e->raising = 0;
 }
 
-static bool is_safe_retry(const struct cvfs_eof *e, uint64_t offset, uint64_t end, uint32_t tid)
+/* Only a probe that refreshes waits for earlier writes, so only that may lower our bound. */
+void cvfs_eof_probe_begin(struct cvfs_eof *e, bool refreshes)
+{
+    e->probing = true;
+    e->probe_queued &= !refreshes;
+    e->probe_goal = CVFS_EOF_NONE;
+    if (refreshes)
+        e->probe_max = e->raising;
+    else if (e->size_max != CVFS_EOF_UNKNOWN)
+        e->probe_max = e->size_max;
+}
+
+bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
+{
+    if (!e->probing)
+        return true;
+    size = max(size, e->probe_max);
+    if (size < e->size_max)
+        e->lowering_until_ns = now_ns + LOWERING_NS;
+    e->size_max = size;
+    e->has_followed = true;
+    return size <= e->probe_goal && e->probe_goal != CVFS_EOF_NONE;
+}
+
+/* Before Linux 5.16, a read at the end asks for the page behind it. That looks like a READ with the size from before a truncation. */
+bool cvfs_eof_needs_probe(const struct cvfs_eof *e, uint64_t offset, bool lowers, uint64_t now_ns)
+{
+    const bool is_doubtful = !lowers && offset >= e->size_max && now_ns < e->lowering_until_ns && !e->has_followed;
+    return !e->probe_failed && (e->size_max == CVFS_EOF_UNKNOWN || is_doubtful);
+}
+
+static bool is_safe_retry(const struct cvfs_eof *e, uint64_t offset, uint64_t end)
 {
     for (size_t i = 0; i < array_size(e->refused); i++)
-        if (offset >= e->refused[i].offset && offset < e->refused[i].end && end >= e->refused[i].safe_from &&
-            (!e->refused[i].tid || e->refused[i].tid == tid))
+        if (offset >= e->refused[i].offset && offset < e->refused[i].end && end >= e->refused[i].safe_from)
             return true;
     return false;
 }
 
-static bool may_lower_size(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint64_t end, uint32_t tid,
-                           uint64_t now_ns)
+static bool may_lower_size(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint64_t end, uint64_t now_ns)
 {
-    if (e->dropping || end < e->raising || e->truncating || e->partial_drops || cvfs_sleeper_lags(&e->sleeper, now_ns))
+    if (e->dropping || end < e->raising || e->truncating || (e->probing && !e->probe_failed) || e->partial_drops ||
+        cvfs_sleeper_lags(&e->sleeper, now_ns))
         return false;
-    if (end >= e->safe_from || is_safe_retry(e, offset, end, tid))
+    if (end >= e->safe_from || is_safe_retry(e, offset, end))
         return true;
     e->refused[e->next_refused++ % CVFS_EOF_RANGES] = (struct cvfs_refused_read){offset, offset + asked, 0};
     return false;
 }
 
-bool cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint32_t got, uint32_t tid,
-                         uint64_t now_ns)
+int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint32_t got, uint32_t tid, bool lowers,
+                        uint64_t now_ns)
 {
     uint64_t end = offset + got, page = (uint32_t)getpagesize();
     assert(got < asked);
-    bool has_old_size = offset + asked >= e->size_max + page &&
-                        (now_ns < e->lowering_until_ns || cvfs_sleeper_lags(&e->sleeper, now_ns));
+    const bool is_lowering = now_ns < e->lowering_until_ns && (asked > page || !e->has_followed);
+    bool has_old_size = offset + asked >= e->size_max + page && (is_lowering || cvfs_sleeper_lags(&e->sleeper, now_ns));
     if (!has_old_size && asked > page) /* read-ahead stays below the kernel's size */
         e->size_max = max(e->size_max, offset + asked - page + 1);
-    if (has_old_size || (end < e->size_max && !may_lower_size(e, offset, asked, end, tid, now_ns))) {
+    if (has_old_size || (end < e->size_max && !may_lower_size(e, offset, asked, end, now_ns))) {
         e->has_refused = true;
-        if (!has_old_size && !e->truncating && !e->retry_until_ns)
-            e->retry_until_ns = now_ns + RETRY_NS;
-        return false;
+        return -EINTR;
     }
+    if (end < e->size_max && !lowers)
+        return e->probe_failed ? -ESTALE : -EINTR;
     if (end < e->size_max) {
         if (e->has_refused && asked <= page)
             cvfs_sleeper_begin(&e->sleeper, tid, now_ns);
         e->size_min = min(e->size_min, end);
         e->size_max = end;
-        e->retry_until_ns = 0;
         updated(e, end);
     }
     e->padded = min(e->padded, end);
-    return true;
+    return 0;
 }

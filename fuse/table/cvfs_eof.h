@@ -9,7 +9,8 @@
  *  2. New attributes raise the size before the kernel drops its pages (fuse_change_attributes). So they must not pass the padding.
  *
  * The kernel also ignores attributes that were asked for before an invalidation, and a read would then end at an older size. So we
- * raise its size ourselves after a drop, before the change is acknowledged (cvfs_notification.h).
+ * raise its size ourselves after a drop, before the change is acknowledged (cvfs_notification.h). We lower it then too
+ * (cvfs_size.h), so a READ must do that only during a truncation, or if no probe reaches the file.
  *
  * A READ keeps its pages locked. So it is newer than a finished drop of all pages, and newer than a refused READ of the same pages.
  * This is only the bookkeeping. The lock of the file's node guards it (cvfs_node.h).
@@ -21,8 +22,9 @@
 
 #include "fuse/table/cvfs_sleeper.h"
 
-#define CVFS_EOF_NONE   UINT64_MAX
-#define CVFS_EOF_RANGES 4
+#define CVFS_EOF_NONE    UINT64_MAX
+#define CVFS_EOF_UNKNOWN ((uint64_t)INT64_MAX) /* the size of a file that an earlier daemon has opened */
+#define CVFS_EOF_RANGES  4
 
 struct cvfs_eof {
     uint64_t size_due;           /* the next drop raises the kernel's size to this; 0: it does not */
@@ -33,7 +35,6 @@ struct cvfs_eof {
     uint64_t padded_before_drop; /* the same for the padding that the running drop removes */
     struct cvfs_sleeper sleeper; /* it must wake up to lower the size, so nothing may be invalidated before */
     uint64_t lowering_until_ns;  /* size_max is lowered, but the kernel may not have followed before this time */
-    uint64_t retry_until_ns;     /* invalidations wait so long for the retry of a refused READ; once for each drop */
     bool has_refused;            /* since the last drop of all pages began. Only a repeated READ is synchronous */
     bool drop_queued;            /* for the padding */
     bool dropping, truncating;   /* the kernel updates the attributes at an unknown moment of these */
@@ -44,9 +45,12 @@ struct cvfs_eof {
     uint64_t safe_from;
     struct cvfs_refused_read {
         uint64_t offset, end, safe_from;
-        uint32_t tid; /* only for the READs of this thread; 0: of any */
     } refused[CVFS_EOF_RANGES];
     uint8_t next_refused;
+    bool probe_queued, probing, probe_failed;
+    bool has_followed;   /* a probe has found that the kernel has followed the last lowering */
+    uint64_t probe_max;  /* the size may have risen to this, although the probe finds less */
+    uint64_t probe_goal; /* the true size, as last seen during the probe, or CVFS_EOF_NONE */
 };
 
 /* The file's first descriptor is opened. keeps_pages: the kernel still has the pages of earlier ones. */
@@ -55,8 +59,8 @@ void cvfs_eof_init(struct cvfs_eof *e, uint64_t size, bool keeps_pages);
 /* The kernel is about to get attributes with this size. Returns false if they would uncover padding. */
 bool cvfs_eof_tell(struct cvfs_eof *e, uint64_t size);
 
-/* Must an invalidation wait, so that a READ can lower the size? A page fault gives SIGBUS after a few refusals. */
-bool cvfs_eof_holds_back(struct cvfs_eof *e, uint64_t now_ns);
+/* The kernel's size may rise to this. */
+void cvfs_eof_may_reach(struct cvfs_eof *e, uint64_t size);
 
 /* The kernel's attributes are about to be invalidated. */
 void cvfs_eof_invalidated(struct cvfs_eof *e);
@@ -64,10 +68,6 @@ void cvfs_eof_invalidated(struct cvfs_eof *e);
 /* This host has written or allocated up to `end`, or has set the size. The kernel follows that by itself. */
 void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end);
 void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
-
-/* After cvfs_eof_wrote(): this thread has written through the pages. If it has filled the last one in part, the kernel reads that
- * without a second try, so a refusal would shorten the program's read. The writer's own READ of it is newer than the write. */
-void cvfs_eof_wrote_pages(struct cvfs_eof *e, uint64_t end, uint32_t tid);
 
 /* Around a drop of the pages from this offset on. Returns where it has to begin, to include the padding. */
 uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset);
@@ -84,6 +84,13 @@ void cvfs_eof_see_supervisor(struct cvfs_eof *e, uint32_t begun, uint32_t ended)
 uint64_t cvfs_eof_raise_begin(struct cvfs_eof *e);
 void cvfs_eof_raise_end(struct cvfs_eof *e);
 
-/* A READ of pages has found fewer bytes than it asked for. True: answer it before unlocking. False: refuse it. */
-bool cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint32_t got, uint32_t tid,
-                         uint64_t now_ns);
+/* Around a probe, which finds the kernel's size. One that refreshes begins with an invalidation. Returns false if the size may be too large. */
+void cvfs_eof_probe_begin(struct cvfs_eof *e, bool refreshes);
+bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
+
+/* Should a short READ wait for a probe that finds the size? lowers: this kernel lowers its size after a short answer. */
+bool cvfs_eof_needs_probe(const struct cvfs_eof *e, uint64_t offset, bool lowers, uint64_t now_ns);
+
+/* A READ of pages has found fewer bytes than it asked for. Returns 0: answer it before unlocking. Errors: -EINTR, -ESTALE: refuse it so. */
+int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint32_t got, uint32_t tid, bool lowers,
+                        uint64_t now_ns);

@@ -344,18 +344,26 @@ struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode)
     return node ? node->eof : NULL;
 }
 
+struct cvfs_eof *cvfs_node_lock_to_invalidate(struct cvfs_nodes *n, uint64_t inode, struct thread *caller)
+{
+    for (bool serves = true;; serves = thread_sleep(caller, clock_ns() + NS_PER_MS)) {
+        struct cvfs_eof *e = cvfs_node_lock(n, inode);
+        if (!e || !serves || !cvfs_sleeper_lags(&e->sleeper, clock_ns()))
+            return e;
+        cvfs_node_unlock(n, inode);
+    }
+}
+
 void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode)
 {
     pthread_mutex_unlock(&shard_of(n, inode)->lock);
 }
 
-void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end, uint32_t tid)
+void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end)
 {
     struct cvfs_eof *e = cvfs_node_lock(n, inode);
     if (e)
         cvfs_eof_wrote(e, end);
-    if (e && tid)
-        cvfs_eof_wrote_pages(e, end, tid);
     cvfs_node_unlock(n, inode);
 }
 

@@ -19,6 +19,7 @@
 #include <stdint.h>
 
 #include "base/list.h"
+#include "base/thread.h"
 #include "fuse/table/cvfs_eof.h"
 
 #define CVFS_NODE_SHARDS     16u
@@ -92,13 +93,15 @@ uint32_t cvfs_node_mode(struct cvfs_nodes *n, uint64_t inode);
 struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
 uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode); /* between these two */
+/* As cvfs_node_lock(), but it waits for a reader that is about to lower the size (cvfs_sleeper.h). */
+struct cvfs_eof *cvfs_node_lock_to_invalidate(struct cvfs_nodes *n, uint64_t inode, struct thread *caller);
 
 /* As cvfs_eof_raise_begin() and _end(). */
 uint64_t cvfs_node_raise_begin(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode);
 
-/* This host has written or allocated up to `end`. tid: the thread that has written through the pages, or 0. */
-void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end, uint32_t tid);
+/* This host has written or allocated up to `end`. */
+void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end);
 
 /* Around a truncation by this host. attr: its result; NULL: it has failed. */
 void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode);

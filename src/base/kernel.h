@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Only for advice to people. Vendors add features to old versions, so code that needs a feature tries it. */
+/* For advice to people, and for faults that no call reveals. Vendors add features to old versions, so code that needs a feature tries it. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/unit/unit.h"
 
-#include "base/clock.h"
+#include <errno.h>
+
 #include "client/curvine.h"
 #include "fuse/table/cvfs_node.h"
 
@@ -12,7 +13,7 @@ static struct cvfs_eof e;
 
 static bool is_answered(uint64_t offset, uint32_t asked, uint32_t got)
 {
-    return cvfs_eof_short_read(&e, offset, asked, got, 0, 1);
+    return cvfs_eof_short_read(&e, offset, asked, got, 0, true, 1) == 0;
 }
 
 TEST(a_read_of_the_end_that_the_kernel_knows_is_always_answered)
@@ -43,37 +44,6 @@ TEST(a_read_that_another_has_overtaken_is_answered_when_the_kernel_repeats_it)
     ck_assert(is_answered(0, PAGE, 5));
     ck_assert_uint_gt(e.sleeper.until_ns, 1);
     ck_assert(!is_answered(PAGE, PAGE, 0)); /* it would make the kernel ignore the answer before */
-}
-
-TEST(only_the_writer_of_a_last_page_may_lower_the_size_at_its_first_try)
-{
-    for (uint32_t reader = 7; reader <= 8; reader++) {
-        cvfs_eof_init(&e, MIB, false);
-        cvfs_eof_wrote(&e, PAGE + 5);
-        cvfs_eof_wrote_pages(&e, PAGE + 5, 7);
-        ck_assert_int_eq(cvfs_eof_short_read(&e, PAGE, PAGE, 5, reader, 1), reader == 7);
-    }
-}
-
-TEST(not_even_the_writer_may_if_a_drop_ran_during_its_write)
-{
-    cvfs_eof_init(&e, MIB, false);
-    cvfs_eof_drop_begin(&e, UINT64_MAX);
-    cvfs_eof_wrote(&e, PAGE + 5);
-    cvfs_eof_wrote_pages(&e, PAGE + 5, 7);
-    cvfs_eof_drop_end(&e);
-    ck_assert(!cvfs_eof_short_read(&e, PAGE, PAGE, 5, 7, 1));
-}
-
-TEST(invalidations_wait_briefly_for_the_retry_of_a_refused_read)
-{
-    cvfs_eof_init(&e, MIB, false);
-    cvfs_eof_invalidated(&e);
-    ck_assert(!is_answered(0, MIB, 5));
-    ck_assert(cvfs_eof_holds_back(&e, 2));
-    ck_assert(!cvfs_eof_holds_back(&e, NS_PER_S));
-    ck_assert(is_answered(0, MIB, 5));
-    ck_assert(!cvfs_eof_holds_back(&e, 2));
 }
 
 TEST(the_size_does_not_pass_padding_until_that_is_dropped_or_written)
@@ -116,4 +86,68 @@ TEST(an_open_keeps_pages_only_when_an_earlier_one_has_dropped_the_old_ones)
         ck_assert_int_eq(keep, used == attr.version);
     }
     cvfs_nodes_fini(&nodes);
+}
+
+TEST(after_a_probe_no_change_makes_us_refuse_the_last_page)
+{
+    cvfs_eof_init(&e, MIB, false);
+    cvfs_eof_probe_begin(&e, true);
+    ck_assert(cvfs_eof_tell(&e, 5));
+    ck_assert(cvfs_eof_probe_end(&e, 5, 1));
+    cvfs_eof_drop_begin(&e, 0);
+    ck_ok(cvfs_eof_short_read(&e, 0, PAGE, 5, 0, false, 1));
+}
+
+TEST(a_probe_that_the_kernel_has_ignored_is_repeated)
+{
+    cvfs_eof_init(&e, MIB, false);
+    cvfs_eof_probe_begin(&e, true);
+    ck_assert(cvfs_eof_tell(&e, 5));
+    ck_assert(!cvfs_eof_probe_end(&e, MIB, 1));
+    ck_assert_uint_eq(e.size_max, MIB);
+}
+
+TEST(a_write_or_truncation_outdates_what_a_probe_has_found)
+{
+    cvfs_eof_init(&e, MIB, false);
+    cvfs_eof_probe_begin(&e, true);
+    cvfs_eof_wrote(&e, 9);
+    cvfs_eof_probe_end(&e, 5, 1);
+    ck_assert_uint_eq(e.size_max, 9);
+    cvfs_eof_probe_begin(&e, true);
+    cvfs_eof_truncated(&e, 20, 1);
+    ck_assert(cvfs_eof_probe_end(&e, 9, 1));
+    ck_assert_uint_eq(e.size_max, 20);
+}
+
+TEST(on_an_old_kernel_no_read_lowers_the_size)
+{
+    cvfs_eof_init(&e, MIB, false);
+    ck_assert_int_eq(cvfs_eof_short_read(&e, 0, PAGE, 5, 0, false, 1), -EINTR);
+    e.probe_failed = true;
+    cvfs_eof_invalidated(&e);
+    ck_assert_int_eq(cvfs_eof_short_read(&e, 0, PAGE, 5, 0, false, 1), -EINTR);
+    ck_assert_int_eq(cvfs_eof_short_read(&e, 0, PAGE, 5, 0, false, 1), -ESTALE);
+}
+
+TEST(an_old_kernel_may_read_the_page_behind_a_new_end)
+{
+    cvfs_eof_init(&e, MIB, false);
+    cvfs_eof_truncated(&e, PAGE, 1);
+    ck_assert(!cvfs_eof_needs_probe(&e, PAGE, true, 1));
+    ck_assert(cvfs_eof_needs_probe(&e, PAGE, false, 1));
+    cvfs_eof_probe_begin(&e, false);
+    cvfs_eof_probe_end(&e, PAGE, 1);
+    ck_ok(cvfs_eof_short_read(&e, PAGE, PAGE, 0, 0, false, 1));
+}
+
+TEST(after_a_restart_a_probe_finds_the_size_but_forgets_no_write)
+{
+    cvfs_eof_init(&e, CVFS_EOF_UNKNOWN, false);
+    cvfs_eof_wrote(&e, 9);
+    ck_assert(cvfs_eof_needs_probe(&e, 0, true, 1));
+    ck_assert(!is_answered(0, PAGE, 9));
+    cvfs_eof_probe_begin(&e, false);
+    cvfs_eof_probe_end(&e, 5, 1);
+    ck_assert_uint_eq(e.size_max, 9);
 }

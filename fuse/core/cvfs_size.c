@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/kernel.h"
+#include "base/log.h"
+#include "base/random.h"
+#include "fuse/core/cvfs_internal.h"
+#include "fuse/cvfs_mount.h"
+
+#define TRIES   8 /* each further change can make the kernel ignore one */
+#define LOOK_NS (5 * NS_PER_MS)
+#define WAIT_NS NS_PER_S /* well within a lease */
+
+struct job {
+    struct list link;
+    uint64_t inode;
+    bool *done;                   /* of a thread that waits, or NULL */
+    struct cvfs_request *request; /* waits for it; may be NULL */
+};
+
+/* Under the node's lock. From here on, the kernel ignores all attributes that it has asked for before. */
+static void invalidate(const struct cvfs *fs, uint64_t inode, struct cvfs_eof *e)
+{
+    const struct {
+        struct fuse_out_header head;
+        struct fuse_notify_inval_inode_out what;
+    } out = {{.len = sizeof(out), .error = FUSE_NOTIFY_INVAL_INODE}, {.ino = inode, .off = -1}};
+    if (e)
+        cvfs_eof_invalidated(e);
+    (void)!write(fs->config.fd, &out, sizeof(out));
+}
+
+/* Returns the question's inode, or 0. */
+static uint64_t take_name(struct cvfs_sizes *s, const char *name, bool *ret_refreshes)
+{
+    uint64_t inode = 0;
+    pthread_mutex_lock(&s->lock);
+    for (struct cvfs_size_thread *t = s->threads; t < s->threads + CVFS_PROBES; t++)
+        if (strcmp(t->question.name, name) == 0) {
+            inode = t->inode;
+            *ret_refreshes = t->question.refreshes;
+            t->question.name[0] = '\0';
+        }
+    pthread_mutex_unlock(&s->lock);
+    return inode;
+}
+
+uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
+{
+    bool refreshes = true;
+    const uint64_t inode = take_name(&fs->sizes, name, &refreshes);
+    if (!refreshes) { /* a new size would wait for locked pages */
+        invalidate(fs, inode, cvfs_node_lock(&fs->nodes, inode));
+        cvfs_node_unlock(&fs->nodes, inode);
+    }
+    return inode;
+}
+
+static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
+{
+    struct cvfs_probe_question q = {.refreshes = refreshes};
+    int64_t size = -EBUSY;
+    for (size_t i = 0; i < CVFS_PROBES && (size == -EBUSY || size == -ECHILD); i++) {
+        snprintf(q.name, sizeof(q.name), "%-*s%016llx%016llx", CVFS_PROBE_NAME - 32, CVFS_PROBE_PROGRAM,
+                 (unsigned long long)random_u64(), (unsigned long long)random_u64());
+        pthread_mutex_lock(&t->fs->sizes.lock);
+        t->question = q;
+        pthread_mutex_unlock(&t->fs->sizes.lock);
+        size = cvfs_probe_ask(&probes[i], t->fs->state->point, &q);
+    }
+    return take_name(&t->fs->sizes, q.name, &refreshes) && size >= 0 ? -EXDEV : size;
+}
+
+/* Returns whether it has found a size that may be too large. */
+static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
+{
+    struct cvfs *fs = t->fs;
+    const bool has_path = fs->state->point[0] && cvfs_mount_given_fd(fs->state->point) < 0;
+    struct cvfs_eof *e = cvfs_node_lock_to_invalidate(&fs->nodes, t->inode, &t->thread);
+    if (e && has_path)
+        cvfs_eof_probe_begin(e, refreshes);
+    if (e && has_path && refreshes)
+        invalidate(fs, t->inode, e);
+    cvfs_node_unlock(&fs->nodes, t->inode);
+    if (!e)
+        return false;
+
+    const int64_t size = has_path ? ask(t, probes, refreshes) : -EXDEV;
+    if (size < 0)
+        log_debug("no probe reached inode %llu: %s", (unsigned long long)t->inode, strerror((int)-size));
+
+    e = cvfs_node_lock(&fs->nodes, t->inode);
+    const bool is_large = e && size >= 0 && !cvfs_eof_probe_end(e, (uint64_t)size, clock_ns());
+    if (e) {
+        e->probe_failed = size < 0 && size != -ETIMEDOUT;
+        e->probing = false;
+    }
+    cvfs_node_unlock(&fs->nodes, t->inode);
+    return is_large;
+}
+
+static void do_job(struct cvfs_size_thread *t, struct cvfs_probe *probes, const struct job *j)
+{
+    bool lowers = !j->request || (probe(t, probes, false) && j->request->in->opcode == FUSE_OPEN);
+    for (int i = 0; lowers && i < TRIES; i++)
+        lowers = probe(t, probes, true);
+}
+
+/* Locked. With inode 0: the first idle one. */
+static struct cvfs_size_thread *thread_of(struct cvfs_sizes *s, uint64_t inode)
+{
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        if (s->threads[i].inode == inode)
+            return &s->threads[i];
+    return NULL;
+}
+
+/* Locked. */
+static struct job *first_free(struct cvfs_sizes *s)
+{
+    list_for_each (e, &s->jobs)
+        if (!thread_of(s, list_entry(e, struct job, link)->inode))
+            return list_entry(e, struct job, link);
+    return NULL;
+}
+
+static void *run(void *arg);
+
+/* Locked. Most mounts never need a thread. */
+static bool is_started(struct cvfs_size_thread *t)
+{
+    return t->thread.running || thread_start(&t->thread, "probe", run, t) == 0;
+}
+
+/* Locked. */
+static void call_thread(struct cvfs_sizes *s)
+{
+    struct cvfs_size_thread *t = thread_of(s, 0);
+    if (t && first_free(s) && is_started(t))
+        thread_wake(&t->thread);
+}
+
+/* Ends `done`, which may be NULL. */
+static struct job *next_job(struct cvfs_size_thread *t, struct job *done)
+{
+    struct cvfs_sizes *s = &t->fs->sizes;
+    if (done && done->request)
+        done->request->then(done->request);
+    pthread_mutex_lock(&s->lock);
+    if (done && done->done)
+        *done->done = true;
+    s->requests -= done && done->request;
+    s->unfinished -= done != NULL;
+    pthread_cond_broadcast(&s->finished);
+    t->inode = 0;
+    struct job *j = first_free(s);
+    if (j) {
+        list_remove(&j->link);
+        t->inode = j->inode;
+        call_thread(s);
+    }
+    pthread_mutex_unlock(&s->lock);
+    free(done);
+    return j;
+}
+
+static void *run(void *arg)
+{
+    struct cvfs_size_thread *t = arg;
+    struct cvfs_probe probes[CVFS_PROBES];
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        probes[i] = (struct cvfs_probe){.fd = -1};
+    while (thread_rest(&t->thread, UINT64_MAX))
+        for (struct job *j = NULL; (j = next_job(t, j));)
+            do_job(t, probes, j);
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        close_fd(probes[i].fd);
+    return NULL;
+}
+
+/* ---- callers ---- */
+
+static struct job *queue(struct cvfs_sizes *s, const struct job *what)
+{
+    pthread_mutex_lock(&s->lock);
+    const bool is_full =
+        what->request && s->requests >= what->request->fs->channel.request_count / 2; /* probes need slots */
+    struct job *j = s->is_paused || is_full || !is_started(s->threads) ? NULL : malloc(sizeof(*j));
+    if (j) {
+        s->requests += what->request != NULL;
+        s->unfinished++;
+        *j = *what;
+        (j->done || j->request ? list_push_front : list_push_back)(&s->jobs, &j->link);
+        call_thread(s);
+    }
+    pthread_mutex_unlock(&s->lock);
+    return j;
+}
+
+void cvfs_size_lower_soon(struct cvfs *fs, uint64_t inode)
+{
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    if (e && !e->probe_queued)
+        e->probe_queued = queue(&fs->sizes, &(struct job){.inode = inode});
+    cvfs_node_unlock(&fs->nodes, inode);
+}
+
+void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct cvfs_request *r))
+{
+    r->then = then;
+    if (queue(&r->fs->sizes, &(struct job){.inode = inode, .request = r}))
+        return;
+    cvfs_size_lower_soon(r->fs, inode);
+    then(r);
+}
+
+/* Does its caller hold the lock of the file, or that of the root? */
+static bool locks(const struct fuse_in_header *in, uint64_t inode)
+{
+    switch (in->opcode) {
+    case FUSE_OPEN: return in->nodeid == inode && ((const struct fuse_open_in *)(in + 1))->flags & O_TRUNC;
+    case FUSE_WRITE:
+    case FUSE_FALLOCATE:
+    case FUSE_FSYNC:
+    case FUSE_FSYNCDIR:
+    case FUSE_SETATTR:
+    case FUSE_SETXATTR:
+    case FUSE_CREATE:
+    case FUSE_MKNOD:
+    case FUSE_MKDIR:
+    case FUSE_SYMLINK:
+    case FUSE_LINK:
+    case FUSE_UNLINK:
+    case FUSE_RMDIR:
+    case FUSE_RENAME:
+    case FUSE_RENAME2: return in->nodeid == inode || in->nodeid == CVFS_ROOT_NODE;
+    default: return false;
+    }
+}
+
+/* A change by this host keeps the inode locked. It may wait for another host, whose probe waits for a change that waits for us. */
+static bool is_held_up(struct cvfs *fs, uint64_t inode)
+{
+    const uint64_t now = clock_ns();
+    bool found = false;
+    for (uint32_t i = 0; !found && i < fs->channel.request_count; i++) {
+        struct cvfs_request *r = &fs->channel.requests[i];
+        const uint64_t unique = r->unique;
+        if (!unique || !cvfs_request_ref_unique(r, unique))
+            continue;
+        found = r->start_ns + LOOK_NS <= now && locks(r->in, inode);
+        cvfs_request_unref(r);
+    }
+    return found;
+}
+
+void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode))
+{
+    struct cvfs_sizes *s = &fs->sizes;
+    const uint64_t until_ns = clock_ns() + WAIT_NS;
+    bool done = false;
+    struct job *j = queue(s, &(struct job){.inode = inode, .done = &done});
+    pthread_mutex_lock(&s->lock);
+    for (bool waits = j; waits && !done;) {
+        thread_cond_wait(&s->finished, &s->lock, clock_ns() + LOOK_NS);
+        if (done)
+            break;
+        pthread_mutex_unlock(&s->lock);
+        waits = clock_ns() < until_ns && !is_awaited(fs, inode) && !is_held_up(fs, inode);
+        pthread_mutex_lock(&s->lock);
+    }
+    if (j && !done)
+        j->done = NULL;
+    pthread_mutex_unlock(&s->lock);
+}
+
+void cvfs_sizes_init(struct cvfs *fs)
+{
+    fs->sizes = (struct cvfs_sizes){.reads_lower = kernel_is_at_least(5, 16),
+                                    .lock = PTHREAD_MUTEX_INITIALIZER,
+                                    .finished = PTHREAD_COND_INITIALIZER};
+    list_init(&fs->sizes.jobs);
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        fs->sizes.threads[i].fs = fs;
+}
+
+void cvfs_sizes_pause(struct cvfs *fs, bool pauses)
+{
+    struct cvfs_sizes *s = &fs->sizes;
+    pthread_mutex_lock(&s->lock);
+    s->is_paused = pauses;
+    while (s->is_paused && s->unfinished)
+        thread_cond_wait(&s->finished, &s->lock, UINT64_MAX);
+    pthread_mutex_unlock(&s->lock);
+}
+
+void cvfs_sizes_stop(struct cvfs *fs)
+{
+    cvfs_sizes_pause(fs, true);
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        thread_join(&fs->sizes.threads[i].thread);
+}

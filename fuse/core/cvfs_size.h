@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Lowers the kernel's size of an open file that another host has truncated. No notification can do that, and a read or page fault
+ * below the old size asks for no attributes. So a probe (cvfs_probe.h) asks for them. It reaches the file by a random name in the
+ * mount's root, which works once.
+ *
+ * A probe cannot reach a mount that is covered, detached, or given as /dev/fd/N. There a short READ must lower the size (cvfs_eof.h).
+ * Before Linux 5.16 the kernel ignores that READ's end if any other inode has changed since (its commit 484ce65715b0).
+ */
+#pragma once
+
+#include "base/list.h"
+#include "base/thread.h"
+#include "fuse/cvfs_probe.h"
+
+#define CVFS_PROBES 4 /* threads, and processes of each: one that waits for a lock cannot be stopped */
+
+struct cvfs;
+struct cvfs_request;
+
+struct cvfs_sizes {
+    bool reads_lower;     /* the kernel follows a short READ */
+    pthread_mutex_t lock; /* guards all below */
+    pthread_cond_t finished;
+    struct list jobs;
+    uint32_t unfinished, requests; /* jobs; those for which a request waits */
+    bool is_paused;
+    struct cvfs_size_thread {
+        struct cvfs *fs;
+        struct thread thread;
+        uint64_t inode; /* that it works on; 0: it is idle */
+        struct cvfs_probe_question question;
+    } threads[CVFS_PROBES];
+};
+
+void cvfs_sizes_init(struct cvfs *fs);
+/* Waits for the queued jobs, and admits no more. A probe that waited for the next daemon could keep our container from ending. */
+void cvfs_sizes_pause(struct cvfs *fs, bool pauses);
+void cvfs_sizes_stop(struct cvfs *fs); /* while the channel still serves */
+
+/* Any thread, without the node's lock. It does not wait. */
+void cvfs_size_lower_soon(struct cvfs *fs, uint64_t inode);
+
+/* Finds the kernel's size, and then(r) follows. For an OPEN, it also lowers a size that is too large. A READ locks pages, which prevents that. */
+void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct cvfs_request *r));
+
+/* Waits for up to a second. It gives up earlier if a request that may wait for the caller holds the probe up.
+ * is_awaited() says so of requests outside the slots. */
+void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode));
+
+/* The inode that a probe means by this name, or 0. */
+uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name);

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fuse/cvfs_probe.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <sys/xattr.h>
+
+#include "base/cleanup.h"
+
+#define WAIT_MS 1000
+
+/* The kernel ignores attributes that a write has overtaken. removexattr(2) refreshes them for its check of permissions, under the
+ * inode's lock, which keeps writers out. */
+static int64_t size_of(const char *path, bool refreshes)
+{
+    char link[32];
+    struct statx st;
+    int fd cleanup(closep) = open(path, O_PATH | O_NOFOLLOW);
+    if (fd < 0)
+        return -errno;
+    snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+    if (refreshes)
+        (void)removexattr(link, CVFS_PROBE_XATTR);
+    (void)!access(path, F_OK); /* a name works once, so the kernel now frees it */
+    return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &st) < 0 ? -errno : (int64_t)st.stx_size;
+}
+
+/* It forks, so that the daemon need never wait for its end. */
+int cvfs_probe_main(const char *point)
+{
+    struct cvfs_probe_question q;
+    char path[PATH_MAX + sizeof(q.name)];
+    prctl(PR_SET_NAME, CVFS_PROBE_PROGRAM);
+    closefrom(STDIN_FILENO + 1);
+    if (chdir("/") < 0 || fork() != 0)
+        return 0;
+    while (TEMP_FAILURE_RETRY(recv(STDIN_FILENO, &q, sizeof(q), 0)) == sizeof(q)) {
+        snprintf(path, sizeof(path), "%s/%.*s", point, CVFS_PROBE_NAME, q.name);
+        const int64_t size = size_of(path, q.refreshes);
+        (void)send(STDIN_FILENO, &size, sizeof(size), MSG_NOSIGNAL);
+    }
+    return 0;
+}
+
+static int start(char *point, int *ret_fd)
+{
+    static char program[] = CVFS_PROBE_PROGRAM;
+    posix_spawn_file_actions_t actions;
+    int ends[2];
+    pid_t pid = 0;
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0)
+        return -errno;
+    int ours cleanup(closep) = ends[0], theirs cleanup(closep) = ends[1];
+    posix_spawn_file_actions_init(&actions);
+    int r = posix_spawn_file_actions_adddup2(&actions, theirs, STDIN_FILENO);
+    if (r == 0)
+        r = posix_spawn(&pid, "/proc/self/exe", &actions, NULL, (char *[]){program, point, NULL}, environ);
+    posix_spawn_file_actions_destroy(&actions);
+    if (r)
+        return -r;
+    (void)TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
+    *ret_fd = take_fd(ours);
+    return 0;
+}
+
+static int64_t receive(struct cvfs_probe *p, int timeout_ms)
+{
+    struct pollfd answer = {.fd = p->fd, .events = POLLIN};
+    int64_t result;
+    p->is_busy = TEMP_FAILURE_RETRY(poll(&answer, 1, timeout_ms)) <= 0;
+    if (p->is_busy)
+        return -ETIMEDOUT;
+    if (recv(p->fd, &result, sizeof(result), 0) == sizeof(result))
+        return result;
+    close_fd(take_fd(p->fd));
+    return -ECHILD;
+}
+
+int64_t cvfs_probe_ask(struct cvfs_probe *p, char *point, const struct cvfs_probe_question *q)
+{
+    if (p->is_busy && receive(p, 0) == -ETIMEDOUT)
+        return -EBUSY;
+    const int r = p->fd < 0 ? start(point, &p->fd) : 0;
+    if (r < 0)
+        return r;
+    if (send(p->fd, q, sizeof(*q), MSG_NOSIGNAL) < 0)
+        shutdown(p->fd, SHUT_RDWR);
+    return receive(p, WAIT_MS);
+}
