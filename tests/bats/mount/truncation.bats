@@ -1,0 +1,166 @@
+#!/usr/bin/env bats
+# Host a has a file open, and host b shortens it (fuse/table/cvfs_eof.h). SEED and ROUNDS choose other loads.
+# run-bats: 20 s, once
+load ../lib
+load ../own-cluster
+load ../restart
+
+# Mounts $A and $B. With an "old" kernel, a short READ never lowers the size on a: only its probe does.
+two_hosts() { # this|old [OPTIONS of a]
+    local kernel=()
+    [ "$1" = this ] || kernel=(setarch --uname-2.6)
+    A=$CLUSTER/a B=$CLUSTER/b
+    up
+    mkdir "$A"
+    hosts+=(a)
+    start a "${kernel[@]}" cv-fuse -c "$CLUSTER/curvine.yaml" "${@:2}" :/ "$A"
+    host b
+    until_ok 20 grep -q ': ready$' a.log
+}
+
+# In the background, because no signal ends a program that hangs in a mount.
+race() { # LOAD ROUNDS
+    start load "$CV_ROOT/tests/tools/many-hosts" "$1" "${ROUNDS:-$2}" "$B" "$A"
+    until_ok $((20 + ${ROUNDS:-0})) gone "${started[load]}"
+    stop load
+    [ "$stopped" = 0 ] || { grep '^SEED' load.log | tail -n 1; false; }
+}
+
+probes() {
+    local pid words
+    for pid in $(pgrep -x cv-probe); do
+        if mapfile -d '' words 2>/dev/null <"/proc/$pid/cmdline" && [ "${words[1]:-}" = "$A" ]; then echo "$pid"; fi
+    done
+}
+
+no_probe() { [ -z "$(probes)" ]; }
+
+# On a, descriptor 7 is the file f, and 8 is its directory.
+hold_file() {
+    seq 100000 | head -c 200000 >content
+    cp content "$B/f"
+    exec 7<"$A/f" 8<"$A"
+    cmp content - <&7
+}
+
+shorten() { truncate -s "$1" content "$B/f"; }
+
+# Reads descriptor 7 into the file "found", up to its end or an error. Within the old size, the kernel does not ask for attributes first.
+read_held() { # OLD_SIZE
+    python3 -c 'import os, sys
+with open("found", "wb") as found:
+    while data := os.pread(7, int(sys.argv[1]) - found.tell(), found.tell()):
+        found.write(data)' "$1"
+}
+
+reads_right() { # OLD_SIZE
+    read_held "$1"
+    cmp content found
+}
+
+is_stale_until_reopened() { # OLD_SIZE
+    run -1 read_held "$1"
+    has "Stale file handle"
+    cmp -n "$(stat -c %s found)" content found
+    exec 7<&-
+    exec 7</proc/self/fd/8/f
+    reads_right "$1"
+}
+
+cover() {
+    mount -t tmpfs cover "$A"
+    hosts+=(a) # the teardown unmounts twice
+    echo "another file" >"$A/f"
+}
+
+@test "reads and mappings end exactly at the new size, while the other host keeps changing the file" {
+    two_hosts this
+    race shrink 8
+}
+
+@test "the same on an old kernel" {
+    two_hosts old
+    race shrink 8
+}
+
+@test "the same on a read-only mount, on an old kernel" {
+    two_hosts old -s fuse.read_only=true
+    run -1 touch "$A/f"
+    has "Read-only file system"
+    race shrink 8
+}
+
+@test "two hosts that truncate, append and read at once come to an end, and agree" {
+    two_hosts this
+    race cut 20
+}
+
+@test "they also do on an old kernel" {
+    two_hosts old
+    race cut 20
+}
+
+@test "a mount that is covered, and then lazily unmounted, still reads a shortened file" {
+    printf '5.16\n%s\n' "$(uname -r)" | sort -CV || skip "this kernel is an old one"
+    needs_root "to cover a mount"
+    two_hosts this
+    hold_file
+    cover
+    shorten 140003
+    reads_right 200000
+    umount "$A"
+    fusermount3 -uz "$A"
+    shorten 70003
+    reads_right 140003
+}
+
+@test "on an old kernel, a covered mount gives ESTALE and no zeros, until the file is opened again" {
+    needs_root "to cover a mount"
+    two_hosts old
+    hold_file
+    cover
+    shorten 140003
+    is_stale_until_reopened 200000
+    umount "$A"
+    shorten 70003
+    reads_right 140003
+}
+
+@test "so does a lazily unmounted one, and it ends with its last descriptor" {
+    two_hosts old
+    hold_file
+    fusermount3 -uz "$A"
+    shorten 140003
+    is_stale_until_reopened 200000
+    exec 7<&- 8<&-
+    until_ok 10 gone "${started[a]}"
+    until_ok 10 no_probe
+}
+
+@test "a killed probe or daemon does not harm later truncations, and no probe outlives the mount" {
+    local probe
+    two_hosts old
+    hold_file
+    shorten 140003
+    reads_right 200000
+
+    [ -n "$(probes)" ]
+    for probe in $(probes); do kill -9 "$probe"; done
+    until_ok 10 no_probe
+    shorten 70003
+    reads_right 140003
+
+    probe=$(probes | head -n 1)
+    [ -n "$probe" ]
+    crash a
+    until_ok 10 test ! -e "/proc/$probe/exe"
+    mkdir "$A/served-again"
+    shorten 6003
+    reads_right 70003
+    exec 7<&- 8<&-
+    race shrink 1
+
+    [ -n "$(probes)" ]
+    cv umount "$A"
+    until_ok 10 no_probe
+}
