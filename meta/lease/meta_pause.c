@@ -48,14 +48,42 @@ bool pause_begin(struct run *u, uint64_t inode, enum pause_reason why)
     return true;
 }
 
-/* Writers need no rest after the start of an upload: they write while it runs. */
+void writer_yield(struct handle *h, uint64_t ticket)
+{
+    h->yielded = true;
+    h->overwrites = false;
+    h->turn_ticket = ticket;
+}
+
+int pause_for_truncation(struct run *u, uint64_t inode)
+{
+    bool waits = false;
+    if (u->dry || u->logged || u->replayed)
+        return 0;
+    if (notice_inheriting(u)) /* a new leader may not know the writers yet */
+        return -CV_BUSY;
+    handle_for_each (h, &u->m->sessions, inode) {
+        const uint64_t session = h->session->link.key;
+        if (!handle_writes(h) || h->yielded || h->asks_first || session == u->q->caller.session)
+            continue;
+        const enum hearing hearing = notice_hearing(u, session);
+        if (hearing == HEARS_NO_MORE)
+            writer_yield(h, 0);
+        if (hearing == HEARS_NOW && !pause_begin(u, inode, PAUSE_TRUNCATE))
+            notice_turn(u, inode, session, false);
+        waits |= hearing == HEARS_NOW;
+    }
+    return waits ? -CV_BUSY : 0;
+}
+
+/* Writers need a rest only after a copy. */
 void pause_end(struct run *u, uint64_t inode, enum pause_reason why)
 {
     struct pause *p = pause_of(u->m, inode);
-    if (!p || (why == PAUSE_UPLOAD && p->reasons & PAUSE_COPY))
+    if (!p || (why == PAUSE_UPLOAD && p->reasons & PAUSE_COPY) || (why == PAUSE_TRUNCATE && p->reasons != why))
         return;
     p->until_ns = why == PAUSE_COPY ? min(p->until_ns, u->now_ns) : 0;
     handle_for_each (h, &u->m->sessions, inode)
-        if (h->turn_ticket && why == PAUSE_UPLOAD)
+        if (h->turn_ticket && why != PAUSE_COPY)
             notice_turn(u, inode, h->session->link.key, false);
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The leader pauses the writers of a file by taking their turn (op/meta_op_turn.c). They commit before they yield, so the rows then
- * describe all that workers have. A copy of a block and the start of an upload both need that. A pause ends by itself after 2.5 s.
+ * describe all that workers have. A copy of a block, the start of an upload and a truncation need that.
+ * A pause ends by itself after 2.5 s.
  */
 #pragma once
 
@@ -10,13 +11,19 @@
 #define PAUSE_NS 2500000000ull
 #define REST_NS  250000000ull /* the writers' share, between two pauses */
 
-enum pause_reason { PAUSE_COPY = 1, PAUSE_UPLOAD = 2 };
+enum pause_reason { PAUSE_COPY = 1, PAUSE_UPLOAD = 2, PAUSE_TRUNCATE = 4 };
 
 /* Call the writers that have not yielded. Returns whether the file is paused; it is not while its writers get their share of time. */
 bool pause_begin(struct run *u, uint64_t inode, enum pause_reason why);
 void pause_end(struct run *u, uint64_t inode, enum pause_reason why);
 bool pause_is_on(const struct run *u, uint64_t inode);
 uint64_t pause_age_ns(const struct run *u, uint64_t inode); /* while it is on */
+
+/* Before a truncation. Another session that has the turn would append at the old end. Errors: -CV_BUSY it has been called. */
+int pause_for_truncation(struct run *u, uint64_t inode);
+
+/* ticket: its place among those that want the turn, or 0. */
+void writer_yield(struct handle *h, uint64_t ticket);
 
 /* A handle that may write without asking for the turn, and whose session hears notices in this way. NULL: there is none. */
 const struct handle *active_writer(const struct run *u, uint64_t inode, enum hearing hearing);

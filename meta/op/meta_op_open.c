@@ -84,6 +84,7 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
     h->orphan = i->flags & INODE_ORPHAN;
     h->overwrites = u->logged && handle_writes(h); /* nothing is announced in an own directory */
     h->inherited = s->opens_again;
+    h->asks_first = handle_writes(h) && !u->logged && handle_shared(t, i->id, u->q->caller.session);
     h->made = u->may_provide;
     h->reopened_ns = reopens ? u->now_ns : 0;
     *ret = u->result.handle = number;

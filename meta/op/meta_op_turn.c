@@ -13,13 +13,6 @@
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 
-static void yield(struct handle *h, uint64_t ticket)
-{
-    h->yielded = true;
-    h->overwrites = false;
-    h->turn_ticket = ticket;
-}
-
 /* Who stands between the caller and the turn. */
 struct queue {
     bool held;                  /* another session may be writing */
@@ -31,7 +24,7 @@ static void see_other(const struct run *u, struct handle *h, struct queue *queue
 {
     enum hearing hearing = notice_hearing(u, h->session->link.key);
     if (hearing == HEARS_NO_MORE)
-        yield(h, 0);
+        writer_yield(h, 0);
     if (hearing != HEARS_NOW)
         return;
     if (!h->yielded && u->q->message.write_turn.want)
@@ -72,7 +65,7 @@ int op_write_turn(struct run *u)
         if (handle_writes(h) && h->session->link.key != session) {
             see_other(u, h, &queue);
         } else if (handle_writes(h)) {
-            yield(h, !msg->want ? 0 : h->turn_ticket ? h->turn_ticket : ++u->m->turn_tickets);
+            writer_yield(h, !msg->want ? 0 : h->turn_ticket ? h->turn_ticket : ++u->m->turn_tickets);
             queue.ticket = min(queue.ticket, h->turn_ticket);
         }
     }
@@ -93,7 +86,7 @@ int op_write_turn(struct run *u)
         struct handle *h = container_of(l, struct handle, by_inode);
         if (h->session->link.key != session)
             continue;
-        h->yielded = false;
+        h->yielded = h->asks_first = false;
         h->turn_ticket = 0;
     }
     return 0;

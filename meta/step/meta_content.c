@@ -21,6 +21,7 @@
  * A new file may use the epoch of its creation for its first grant. So a truncation before that grant covers no epoch, and a saved file gives
  * that epoch up.
  */
+#include "meta/lease/meta_pause.h"
 #include "meta/lease/meta_overwrite.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
@@ -283,7 +284,7 @@ int cut_see(struct run *u, struct meta_inode *i, uint64_t size, struct cut *ret)
 {
     *ret = (struct cut){.size = size, .boundary = (uint32_t)min(size >> block_shift_of(i), (uint64_t)UINT32_MAX)};
     int r = writeback_admit_cut(u, i, size);
-    if (r < 0)
+    if (r < 0 || (r = pause_for_truncation(u, i->id)) < 0)
         return r;
     r = see_capability(u, i);
     ret->capability = r == 0;
@@ -325,6 +326,7 @@ void cut_put(struct run *u, struct meta_inode *i, struct cut *c, uint64_t handle
     uint32_t inside = (uint32_t)(c->size & ((1ull << block_shift_of(i)) - 1));
     const bool same = changes_only_times(u, i, c), shrinks = c->size < i->size;
     const bool had_blocks = i->flags & INODE_HAS_EXTENTS;
+    pause_end(u, i->id, PAUSE_TRUNCATE);
     cut_inline(u, i, c);
     if (had_blocks) {
         i->epoch = next_epoch(u, i);

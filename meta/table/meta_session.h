@@ -72,6 +72,7 @@ struct handle {
     bool rewrites;        /* it has emptied the file, and has not sealed it since */
     bool joined;          /* another session has written since emptied_ns */
     bool inherited;       /* an earlier leader opened it */
+    bool asks_first;      /* it was opened beside another writer, and has not had the turn since */
     bool yielded;         /* it must not write before it gets the turn */
     bool overwrites;      /* its session may change existing bytes without asking (meta_overwrite.h) */
     bool made;            /* it came with the create of a newborn file (meta_provisional.h), from this leader */

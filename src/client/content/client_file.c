@@ -186,6 +186,8 @@ static void set_size(struct client_call *call, const void *body, uint32_t n)
     if (in && msg_setattr_answer_decode(body, n, &a) == 0) {
         client_truncated(in, &q->attr, &a.layout);
         in->layout.index = max(in->layout.index, q->index);
+        if (in->layout.noticed_ns >= call->sent_ns) /* a later change may have overtaken this answer */
+            client_layout_expire(in);
     }
 }
 

@@ -126,7 +126,7 @@ static void on_grant(struct client_master_call *m, int result)
     } else if (result == 0) {
         in->writer->reopen_tries = 0;
         in->writer->grant_next = in->pending.grant_first + in->pending.grant_count;
-        fail_ungranted(in, in->pending.grant_first, 1, -CV_BAD_MESSAGE);
+        fail_ungranted(in, in->pending.grant_first, 1, renewed ? -CV_STALE_EPOCH : -CV_BAD_MESSAGE);
     } else if (in->cv->state != CLIENT_CLOSING &&
                ((result == -CV_NO_WORKER && !client_nobody_takes(in->cv)) || result == -CV_TOO_MUCH_UNSAVED ||
                 (result == -CV_NO_SPACE && (grant_awaits_uploads(in) || client_room_comes(in->cv))))) {
