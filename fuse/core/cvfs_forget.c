@@ -107,15 +107,15 @@ static bool drop_pages(struct cvfs_forget_thread *t, uint64_t inode, uint64_t of
     return padded;
 }
 
-/* Its caller keeps the inode locked. */
-static bool has_waiting_write(struct cvfs *fs, uint64_t inode)
+/* Its caller may keep the inode locked. */
+static bool has_waiting_request(struct cvfs *fs, uint64_t inode)
 {
     struct cvfs_forget_queue *q = &fs->notify.queues[LISTEN_PAGES];
     bool found = false;
     pthread_mutex_lock(&q->lock);
     list_for_each (e, &q->work) {
         const struct work *w = list_entry(e, struct work, link);
-        found |= w->inode == inode && w->request && w->request->in->opcode == FUSE_WRITE;
+        found |= w->inode == inode && w->request;
     }
     pthread_mutex_unlock(&q->lock);
     return found;
@@ -132,7 +132,7 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
     if (!w->name_bytes && raise_size(t, w->inode))
         drop_pages(t, w->inode, 0);
     if (w->lowers)
-        cvfs_size_lower(fs, w->inode, has_waiting_write);
+        cvfs_size_lower(fs, w->inode, has_waiting_request);
     if (w->request)
         w->request->then(w->request);
 }

@@ -166,9 +166,10 @@ static void reply_short(struct cvfs_request *r)
         cvfs_eof_see_supervisor(e, r->fs->state->drops_begun, r->fs->state->drops_ended);
     const bool lowers = r->fs->sizes.reads_lower;
     const int refusal = e ? cvfs_eof_short_read(e, in->offset, in->size, n, r->in->pid, lowers, clock_ns()) : 0;
+    const bool probes = refusal && (!lowers || (in->offset + n < e->written_max && !e->probe_failed));
     int failed = send_answer(r, refusal, r->slot + CVFS_DATA_AT, refusal ? 0 : n);
     cvfs_node_unlock(&r->fs->nodes, inode);
-    if (refusal && !lowers)
+    if (probes)
         cvfs_size_lower_soon(r->fs, inode);
     finish(r, failed == -ENOENT ? 0 : failed);
 }
@@ -176,9 +177,8 @@ static void reply_short(struct cvfs_request *r)
 void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n)
 {
     const uint64_t inode = r->handle->inode;
-    const struct fuse_read_in *in = r->arg;
-    const struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
-    const bool waits = e && cvfs_eof_needs_probe(e, in->offset, r->fs->sizes.reads_lower, r->start_ns);
+    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
+    const bool waits = e && cvfs_eof_needs_probe(e, r->in->pid);
     cvfs_node_unlock(&r->fs->nodes, inode);
     r->scratch = n;
     if (waits)

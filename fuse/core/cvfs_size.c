@@ -10,9 +10,10 @@
 #include "fuse/core/cvfs_internal.h"
 #include "fuse/cvfs_mount.h"
 
-#define TRIES   8 /* each further change can make the kernel ignore one */
-#define LOOK_NS (5 * NS_PER_MS)
-#define WAIT_NS NS_PER_S /* well within a lease */
+#define FOR_READS 0 /* a thread of their own: the other probes may wait for the pages of a READ */
+#define TRIES     8 /* each further change can make the kernel ignore one */
+#define LOOK_NS   (5 * NS_PER_MS)
+#define WAIT_NS   NS_PER_S /* well within a lease */
 
 struct job {
     struct list link;
@@ -21,41 +22,34 @@ struct job {
     struct cvfs_request *request; /* waits for it; may be NULL */
 };
 
-/* Under the node's lock. From here on, the kernel ignores all attributes that it has asked for before. */
-static void invalidate(const struct cvfs *fs, uint64_t inode, struct cvfs_eof *e)
-{
-    const struct {
-        struct fuse_out_header head;
-        struct fuse_notify_inval_inode_out what;
-    } out = {{.len = sizeof(out), .error = FUSE_NOTIFY_INVAL_INODE}, {.ino = inode, .off = -1}};
-    if (e)
-        cvfs_eof_invalidated(e);
-    (void)!write(fs->config.fd, &out, sizeof(out));
-}
-
 /* Returns the question's inode, or 0. */
-static uint64_t take_name(struct cvfs_sizes *s, const char *name, bool *ret_refreshes)
+static uint64_t take_name(struct cvfs_sizes *s, const char *name)
 {
     uint64_t inode = 0;
     pthread_mutex_lock(&s->lock);
     for (struct cvfs_size_thread *t = s->threads; t < s->threads + CVFS_PROBES; t++)
         if (strcmp(t->question.name, name) == 0) {
             inode = t->inode;
-            *ret_refreshes = t->question.refreshes;
             t->question.name[0] = '\0';
         }
     pthread_mutex_unlock(&s->lock);
     return inode;
 }
 
+/* The invalidation makes the kernel ignore this look-up's attributes, and all that it has asked for before. */
 uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
 {
-    bool refreshes = true;
-    const uint64_t inode = take_name(&fs->sizes, name, &refreshes);
-    if (!refreshes) { /* a new size would wait for locked pages */
-        invalidate(fs, inode, cvfs_node_lock(&fs->nodes, inode));
-        cvfs_node_unlock(&fs->nodes, inode);
+    const uint64_t inode = take_name(&fs->sizes, name);
+    const struct {
+        struct fuse_out_header head;
+        struct fuse_notify_inval_inode_out what;
+    } out = {{.len = sizeof(out), .error = FUSE_NOTIFY_INVAL_INODE}, {.ino = inode, .off = -1}};
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    if (e) {
+        cvfs_eof_invalidated(e);
+        (void)!write(fs->config.fd, &out, sizeof(out));
     }
+    cvfs_node_unlock(&fs->nodes, inode);
     return inode;
 }
 
@@ -71,32 +65,41 @@ static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool r
         pthread_mutex_unlock(&t->fs->sizes.lock);
         size = cvfs_probe_ask(&probes[i], t->fs->state->point, &q);
     }
-    return take_name(&t->fs->sizes, q.name, &refreshes) && size >= 0 ? -EXDEV : size;
+    return take_name(&t->fs->sizes, q.name) && size >= 0 ? -EXDEV : size;
 }
 
-/* Returns whether it has found a size that may be too large. */
-static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
+static bool has_path(const struct cvfs *fs)
+{
+    return fs->state->point[0] && cvfs_mount_given_fd(fs->state->point) < 0;
+}
+
+/* For a request it only finds the size. Returns whether it has found a size that may be too large. */
+static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const struct cvfs_request *r)
 {
     struct cvfs *fs = t->fs;
-    const bool has_path = fs->state->point[0] && cvfs_mount_given_fd(fs->state->point) < 0;
     struct cvfs_eof *e = cvfs_node_lock_to_invalidate(&fs->nodes, t->inode, &t->thread);
-    if (e && has_path)
-        cvfs_eof_probe_begin(e, refreshes);
-    if (e && has_path && refreshes)
-        invalidate(fs, t->inode, e);
+    const uint64_t lowering = e ? e->lowering_until_ns : 0;
+    if (e && !r)
+        cvfs_eof_probe_begin(e);
     cvfs_node_unlock(&fs->nodes, t->inode);
     if (!e)
         return false;
 
-    const int64_t size = has_path ? ask(t, probes, refreshes) : -EXDEV;
+    const int64_t size = has_path(fs) ? ask(t, probes, !r) : -EXDEV;
+    bool is_large = false;
     if (size < 0)
         log_debug("no probe reached inode %llu: %s", (unsigned long long)t->inode, strerror((int)-size));
 
-    e = cvfs_node_lock(&fs->nodes, t->inode);
-    const bool is_large = e && size >= 0 && !cvfs_eof_probe_end(e, (uint64_t)size, clock_ns());
-    if (e) {
-        e->probe_failed = size < 0 && size != -ETIMEDOUT;
-        e->probing = false;
+    if ((e = cvfs_node_lock(&fs->nodes, t->inode)))
+        e->probe_failed = size < 0 && size != -ETIMEDOUT && size != -EBUSY;
+    if (e && size < 0) {
+        e->probing &= r != NULL;
+        e->kernel = r && e->kernel == CVFS_EOF_LAGS ? CVFS_EOF_MAY_LAG : e->kernel;
+    } else if (e && !r) {
+        is_large = !cvfs_eof_probe_end(e, (uint64_t)size, clock_ns());
+    } else if (e && e->lowering_until_ns == lowering) {
+        cvfs_eof_found(e, (uint64_t)size, clock_ns());
+        is_large = r->in->opcode == FUSE_OPEN && (uint64_t)size > r->q.attr.size;
     }
     cvfs_node_unlock(&fs->nodes, t->inode);
     return is_large;
@@ -104,15 +107,15 @@ static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool re
 
 static void do_job(struct cvfs_size_thread *t, struct cvfs_probe *probes, const struct job *j)
 {
-    bool lowers = !j->request || (probe(t, probes, false) && j->request->in->opcode == FUSE_OPEN);
+    bool lowers = !j->request || probe(t, probes, j->request);
     for (int i = 0; lowers && i < TRIES; i++)
-        lowers = probe(t, probes, true);
+        lowers = probe(t, probes, NULL);
 }
 
 /* Locked. With inode 0: the first idle one. */
 static struct cvfs_size_thread *thread_of(struct cvfs_sizes *s, uint64_t inode)
 {
-    for (size_t i = 0; i < CVFS_PROBES; i++)
+    for (size_t i = FOR_READS + 1; i < CVFS_PROBES; i++)
         if (s->threads[i].inode == inode)
             return &s->threads[i];
     return NULL;
@@ -156,7 +159,11 @@ static struct job *next_job(struct cvfs_size_thread *t, struct job *done)
     s->unfinished -= done != NULL;
     pthread_cond_broadcast(&s->finished);
     t->inode = 0;
-    struct job *j = first_free(s);
+    struct job *j = NULL;
+    if (t != &s->threads[FOR_READS])
+        j = first_free(s);
+    else if (!list_empty(&s->reads))
+        j = list_entry(s->reads.next, struct job, link);
     if (j) {
         list_remove(&j->link);
         t->inode = j->inode;
@@ -185,15 +192,19 @@ static void *run(void *arg)
 
 static struct job *queue(struct cvfs_sizes *s, const struct job *what)
 {
+    const struct cvfs_request *r = what->request;
+    const bool is_read = r && r->in->opcode == FUSE_READ;
+    struct cvfs_size_thread *first = &s->threads[is_read ? FOR_READS : FOR_READS + 1];
     pthread_mutex_lock(&s->lock);
-    const bool is_full =
-        what->request && s->requests >= what->request->fs->channel.request_count / 2; /* probes need slots */
-    struct job *j = s->is_paused || is_full || !is_started(s->threads) ? NULL : malloc(sizeof(*j));
+    const bool is_full = r && s->requests >= r->fs->channel.request_count / 2; /* probes need slots */
+    struct job *j = s->is_paused || is_full || !is_started(first) ? NULL : malloc(sizeof(*j));
     if (j) {
-        s->requests += what->request != NULL;
-        s->unfinished++;
         *j = *what;
-        (j->done || j->request ? list_push_front : list_push_back)(&s->jobs, &j->link);
+        s->requests += r != NULL;
+        s->unfinished++;
+        list_push_back(is_read ? &s->reads : &s->jobs, &j->link);
+        if (is_read)
+            thread_wake(&first->thread);
         call_thread(s);
     }
     pthread_mutex_unlock(&s->lock);
@@ -283,6 +294,7 @@ void cvfs_sizes_init(struct cvfs *fs)
                                     .lock = PTHREAD_MUTEX_INITIALIZER,
                                     .finished = PTHREAD_COND_INITIALIZER};
     list_init(&fs->sizes.jobs);
+    list_init(&fs->sizes.reads);
     for (size_t i = 0; i < CVFS_PROBES; i++)
         fs->sizes.threads[i].fs = fs;
 }

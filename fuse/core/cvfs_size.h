@@ -22,7 +22,7 @@ struct cvfs_sizes {
     bool reads_lower;     /* the kernel follows a short READ */
     pthread_mutex_t lock; /* guards all below */
     pthread_cond_t finished;
-    struct list jobs;
+    struct list jobs, reads;
     uint32_t unfinished, requests; /* jobs; those for which a request waits */
     bool is_paused;
     struct cvfs_size_thread {
@@ -45,7 +45,7 @@ void cvfs_size_lower_soon(struct cvfs *fs, uint64_t inode);
 void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct cvfs_request *r));
 
 /* Waits for up to a second. It gives up earlier if a request that may wait for the caller holds the probe up.
- * is_awaited() says so of requests outside the slots. */
+ * is_awaited() says so of requests that wait for a drop. */
 void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode));
 
 /* The inode that a probe means by this name, or 0. */

@@ -299,7 +299,7 @@ void cvfs_op_open(struct cvfs_request *r)
     r->q.flags = in->flags & ~(uint32_t)(O_CREAT | O_EXCL | O_NOCTTY);
     r->scratch = in->flags;
     if (in->flags & O_TRUNC)
-        cvfs_node_truncating(&r->fs->nodes, r->q.inode);
+        cvfs_node_truncating(&r->fs->nodes, r->q.inode, r->in->pid);
     cvfs_submit(r, opened);
 }
 
@@ -456,6 +456,23 @@ static void reply_written(struct cvfs_request *r)
         waiters->writes--;
 }
 
+static bool extend(struct cvfs_request *r, uint64_t end)
+{
+    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->q.inode);
+    const bool uncovers = e && cvfs_eof_extend(e, end);
+    cvfs_node_unlock(&r->fs->nodes, r->q.inode);
+    return uncovers;
+}
+
+/* Another host may have truncated the file since the write, and a reader may have found that end. */
+static void dropped(struct cvfs_request *r)
+{
+    if (extend(r, r->q.offset + r->scratch))
+        cvfs_forget_pages(r, r->q.offset, reply_written);
+    else
+        reply_written(r);
+}
+
 void cvfs_write_drop_pages(struct cvfs_request *w)
 {
     const union cvfs_waiter_arg *arg = w->arg;
@@ -463,17 +480,7 @@ void cvfs_write_drop_pages(struct cvfs_request *w)
     w->q.inode = cvfs_inode_of(w->fs, w->in->nodeid);
     w->q.offset = arg->written.offset;
     w->scratch = arg->written.bytes;
-    cvfs_forget_pages(w, arg->written.offset, reply_written);
-}
-
-/* An append has landed below the kernel's end of the file. The kernel adds its bytes to that old end. */
-static void note_misplaced(struct cvfs_request *r, uint64_t kernel_end)
-{
-    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->q.inode);
-    if (e)
-        cvfs_eof_may_reach(e, kernel_end);
-    cvfs_node_unlock(&r->fs->nodes, r->q.inode);
-    cvfs_size_lower_soon(r->fs, r->q.inode);
+    cvfs_forget_pages(w, arg->written.offset, dropped);
 }
 
 /* r->scratch bytes are written. After a write around the pages, a reader of this host may have old ones, or zeros where the new bytes are. */
@@ -488,14 +495,16 @@ static void answer_written(struct cvfs_request *r)
         return cvfs_write_fail(r, r->q.result);
     }
     cvfs_add(r->fs, write_bytes, r->scratch);
-    if (r->q.offset < in->offset)
-        note_misplaced(r, in->offset + r->scratch);
+    if (r->q.offset < in->offset) { /* the kernel adds an append to its old end of the file */
+        extend(r, in->offset + r->scratch);
+        cvfs_size_lower_soon(r->fs, r->q.inode);
+    }
     if (!is_read)
         return reply_written(r);
     struct cvfs_request *w =
         cvfs_waiter_new(r, &(union cvfs_waiter_arg){.written = {r->q.offset, (uint32_t)r->scratch}});
     if (!w)
-        return cvfs_forget_pages(r, r->q.offset, reply_written);
+        return cvfs_forget_pages(r, r->q.offset, dropped);
     cvfs_write_drop_pages(w);
     cvfs_request_end(r);
 }

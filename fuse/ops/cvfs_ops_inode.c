@@ -81,6 +81,8 @@ static void changed_attr(struct cvfs_request *r)
 {
     if (r->q.valid & CURVINE_SET_SIZE)
         cvfs_node_truncated(&r->fs->nodes, r->q.inode, r->q.result < 0 ? NULL : &r->q.attr);
+    if (cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns)) /* the kernel takes this answer even if it is old */
+        r->q.lease_ms = 0;
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);
     if (r->q.result == 0 && r->q.valid & CURVINE_SET_ATIME)
@@ -105,7 +107,7 @@ static void set_attr(struct cvfs_request *r, uint32_t valid, void (*done)(struct
     if (in->valid & CVFS_FATTR_FH)
         r->q.file = file_of(r, in->fh);
     if (r->q.valid & CURVINE_SET_SIZE)
-        cvfs_node_truncating(&r->fs->nodes, r->q.inode);
+        cvfs_node_truncating(&r->fs->nodes, r->q.inode, r->in->pid);
     cvfs_submit(r, done);
 }
 

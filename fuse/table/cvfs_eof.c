@@ -53,11 +53,17 @@ bool cvfs_eof_tell(struct cvfs_eof *e, uint64_t size)
     return true;
 }
 
-void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end)
+bool cvfs_eof_extend(struct cvfs_eof *e, uint64_t end)
 {
     cvfs_eof_may_reach(e, end);
+    e->written_max = max(e->written_max, end);
+    return end > min(e->padded, e->padded_before_drop);
+}
+
+void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end)
+{
     e->probe_goal = max(e->probe_goal, end);
-    if (end > min(e->padded, e->padded_before_drop)) {
+    if (cvfs_eof_extend(e, end)) {
         e->padded = padding_at(end);
         e->padded_before_drop = CVFS_EOF_NONE;
     }
@@ -67,10 +73,13 @@ void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end)
 void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
 {
     e->lowering_until_ns = now_ns + LOWERING_NS;
+    if (size < e->size_max)
+        e->kernel = CVFS_EOF_LAGS;
     e->size_max = size;
-    e->probing = e->has_followed = false;
-    e->size_min = e->size_due = 0;
-    e->padded = e->padded_before_drop = CVFS_EOF_NONE;
+    e->probing = false;
+    e->size_min = e->size_due = e->written_max = 0;
+    e->padded = padding_at(size); /* the kernel keeps its pages if it had this size */
+    e->padded_before_drop = CVFS_EOF_NONE;
     cvfs_eof_invalidated(e);
 }
 
@@ -134,35 +143,43 @@ void cvfs_eof_raise_end(struct cvfs_eof *e)
     e->raising = 0;
 }
 
-/* Only a probe that refreshes waits for earlier writes, so only that may lower our bound. */
-void cvfs_eof_probe_begin(struct cvfs_eof *e, bool refreshes)
+void cvfs_eof_probe_begin(struct cvfs_eof *e)
 {
     e->probing = true;
-    e->probe_queued &= !refreshes;
+    e->probe_queued = false;
     e->probe_goal = CVFS_EOF_NONE;
-    if (refreshes)
-        e->probe_max = e->raising;
-    else if (e->size_max != CVFS_EOF_UNKNOWN)
-        e->probe_max = e->size_max;
+    e->probe_max = e->raising;
 }
 
 bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
 {
     if (!e->probing)
         return true;
+    e->probing = false;
     size = max(size, e->probe_max);
     if (size < e->size_max)
         e->lowering_until_ns = now_ns + LOWERING_NS;
     e->size_max = size;
-    e->has_followed = true;
+    e->written_max = min(e->written_max, size);
+    e->kernel = CVFS_EOF_FOLLOWED;
     return size <= e->probe_goal && e->probe_goal != CVFS_EOF_NONE;
 }
 
-/* Before Linux 5.16, a read at the end asks for the page behind it. That looks like a READ with the size from before a truncation. */
-bool cvfs_eof_needs_probe(const struct cvfs_eof *e, uint64_t offset, bool lowers, uint64_t now_ns)
+void cvfs_eof_found(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
 {
-    const bool is_doubtful = !lowers && offset >= e->size_max && now_ns < e->lowering_until_ns && !e->has_followed;
-    return !e->probe_failed && (e->size_max == CVFS_EOF_UNKNOWN || is_doubtful);
+    if (e->kernel == CVFS_EOF_LAGS && size > e->size_max && now_ns < e->lowering_until_ns)
+        return;
+    e->kernel = CVFS_EOF_FOLLOWED;
+    if (e->size_max == CVFS_EOF_UNKNOWN)
+        e->size_max = max(e->probe_max, e->written_max);
+    e->size_max = max(e->size_max, size);
+}
+
+bool cvfs_eof_needs_probe(struct cvfs_eof *e, uint32_t tid)
+{
+    if (tid && tid == e->truncator && !e->truncating) /* its call has returned */
+        e->kernel = CVFS_EOF_FOLLOWED;
+    return e->kernel == CVFS_EOF_LAGS || (e->size_max == CVFS_EOF_UNKNOWN && !e->probe_failed);
 }
 
 static bool is_safe_retry(const struct cvfs_eof *e, uint64_t offset, uint64_t end)
@@ -175,8 +192,10 @@ static bool is_safe_retry(const struct cvfs_eof *e, uint64_t offset, uint64_t en
 
 static bool may_lower_size(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint64_t end, uint64_t now_ns)
 {
-    if (e->dropping || end < e->raising || e->truncating || (e->probing && !e->probe_failed) || e->partial_drops ||
+    if (e->dropping || e->raising || e->truncating || (e->probing && !e->probe_failed) || e->partial_drops ||
         cvfs_sleeper_lags(&e->sleeper, now_ns))
+        return false;
+    if (end < e->written_max && !e->probe_failed)
         return false;
     if (end >= e->safe_from || is_safe_retry(e, offset, end))
         return true;
@@ -189,11 +208,13 @@ int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uin
 {
     uint64_t end = offset + got, page = (uint32_t)getpagesize();
     assert(got < asked);
-    const bool is_lowering = now_ns < e->lowering_until_ns && (asked > page || !e->has_followed);
+    /* Before Linux 5.16, a read at the end asks for the page behind it. */
+    const bool is_lowering = now_ns < e->lowering_until_ns && (asked > page || e->kernel != CVFS_EOF_FOLLOWED);
     bool has_old_size = offset + asked >= e->size_max + page && (is_lowering || cvfs_sleeper_lags(&e->sleeper, now_ns));
     if (!has_old_size && asked > page) /* read-ahead stays below the kernel's size */
         e->size_max = max(e->size_max, offset + asked - page + 1);
-    if (has_old_size || (end < e->size_max && !may_lower_size(e, offset, asked, end, now_ns))) {
+    if (has_old_size || e->kernel == CVFS_EOF_LAGS ||
+        (end < e->size_max && !may_lower_size(e, offset, asked, end, now_ns))) {
         e->has_refused = true;
         return -EINTR;
     }

@@ -31,6 +31,7 @@ struct cvfs_eof {
     uint64_t raising;            /* that size, while it is on its way to the kernel */
     uint64_t size_min;           /* the kernel's size is at least this, since a raise */
     uint64_t size_max;           /* the kernel's size is at most this */
+    uint64_t written_max;        /* a writer may yet wake up and raise it to this. Only a probe waits for that */
     uint64_t padded;             /* the kernel may have padding from this offset on, or CVFS_EOF_NONE */
     uint64_t padded_before_drop; /* the same for the padding that the running drop removes */
     struct cvfs_sleeper sleeper; /* it must wake up to lower the size, so nothing may be invalidated before */
@@ -48,7 +49,9 @@ struct cvfs_eof {
     } refused[CVFS_EOF_RANGES];
     uint8_t next_refused;
     bool probe_queued, probing, probe_failed;
-    bool has_followed;   /* a probe has found that the kernel has followed the last lowering */
+    /* It lowers its size only when the caller of a truncation wakes up. MAY_LAG: no probe can tell. */
+    enum { CVFS_EOF_FOLLOWED, CVFS_EOF_LAGS, CVFS_EOF_MAY_LAG } kernel;
+    uint32_t truncator;  /* that thread, or 0 */
     uint64_t probe_max;  /* the size may have risen to this, although the probe finds less */
     uint64_t probe_goal; /* the true size, as last seen during the probe, or CVFS_EOF_NONE */
 };
@@ -64,6 +67,9 @@ void cvfs_eof_may_reach(struct cvfs_eof *e, uint64_t size);
 
 /* The kernel's attributes are about to be invalidated. */
 void cvfs_eof_invalidated(struct cvfs_eof *e);
+
+/* A write is about to raise the kernel's size to `end`. Returns whether that would uncover padding. */
+bool cvfs_eof_extend(struct cvfs_eof *e, uint64_t end);
 
 /* This host has written or allocated up to `end`, or has set the size. The kernel follows that by itself. */
 void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end);
@@ -84,13 +90,17 @@ void cvfs_eof_see_supervisor(struct cvfs_eof *e, uint32_t begun, uint32_t ended)
 uint64_t cvfs_eof_raise_begin(struct cvfs_eof *e);
 void cvfs_eof_raise_end(struct cvfs_eof *e);
 
-/* Around a probe, which finds the kernel's size. One that refreshes begins with an invalidation. Returns false if the size may be too large. */
-void cvfs_eof_probe_begin(struct cvfs_eof *e, bool refreshes);
+/* Around a probe that refreshes the kernel's size, and then finds it. Returns false if the size may be too large. */
+void cvfs_eof_probe_begin(struct cvfs_eof *e);
 bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 
-/* Should a short READ wait for a probe that finds the size? lowers: this kernel lowers its size after a short answer. */
-bool cvfs_eof_needs_probe(const struct cvfs_eof *e, uint64_t offset, bool lowers, uint64_t now_ns);
+/* A probe has found this size, without waiting for writes or truncations. */
+void cvfs_eof_found(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 
-/* A READ of pages has found fewer bytes than it asked for. Returns 0: answer it before unlocking. Errors: -EINTR, -ESTALE: refuse it so. */
+/* Must a short READ of this thread wait for a probe that finds the size? */
+bool cvfs_eof_needs_probe(struct cvfs_eof *e, uint32_t tid);
+
+/* A READ of pages has found fewer bytes than it asked for. Returns 0: answer it before unlocking. Errors: -EINTR, -ESTALE: refuse it so.
+ * lowers: this kernel lowers its size after such an answer. */
 int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint32_t got, uint32_t tid, bool lowers,
                         uint64_t now_ns);

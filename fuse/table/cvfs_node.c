@@ -391,7 +391,7 @@ void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode)
 }
 
 /* A raise must not come after the truncation. One that takes long has raised the size, and waits for a page, perhaps for our answer. */
-void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode)
+void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint32_t tid)
 {
     struct cvfs_node_shard *s = shard_of(n, inode);
     struct cvfs_eof *e = cvfs_node_lock(n, inode);
@@ -400,8 +400,10 @@ void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode)
         const struct cvfs_node *node = *find(s, inode);
         e = node ? node->eof : NULL;
     }
-    if (e)
+    if (e) {
         e->truncating = true;
+        e->truncator = tid;
+    }
     cvfs_node_unlock(n, inode);
 }
 

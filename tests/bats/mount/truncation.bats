@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Host a has a file open, and host b shortens it (fuse/table/cvfs_eof.h). SEED and ROUNDS choose other loads.
-# run-bats: 20 s, once
+# run-bats: 25 s, once
 load ../lib
 load ../own-cluster
 load ../restart
@@ -98,6 +98,23 @@ cover() {
 @test "they also do on an old kernel" {
     two_hosts old
     race cut 20
+}
+
+@test "a log with uncommitted appends goes on at its start when another host empties it" {
+    two_hosts this
+    python3 - "$A" "$B" <<'END'
+import itertools, os, sys
+ways = [lambda path: os.truncate(path, 0), lambda path: open(path, "w").close()]
+for number, (synced, unsynced, empty) in enumerate(itertools.product([0, 100, 100000], [100, 100000], ways)):
+    with open(f"{sys.argv[1]}/{number}", "ab", buffering=0) as log:
+        log.write(b"s" * synced)
+        os.fsync(log)
+        log.write(b"u" * unsynced)
+        empty(f"{sys.argv[2]}/{number}")
+        log.write(b"new")
+    found = open(f"{sys.argv[2]}/{number}", "rb").read()
+    assert found == b"new", (synced, unsynced, len(found), found.count(0))
+END
 }
 
 @test "a mount that is covered, and then lazily unmounted, still reads a shortened file" {

@@ -91,7 +91,7 @@ TEST(an_open_keeps_pages_only_when_an_earlier_one_has_dropped_the_old_ones)
 TEST(after_a_probe_no_change_makes_us_refuse_the_last_page)
 {
     cvfs_eof_init(&e, MIB, false);
-    cvfs_eof_probe_begin(&e, true);
+    cvfs_eof_probe_begin(&e);
     ck_assert(cvfs_eof_tell(&e, 5));
     ck_assert(cvfs_eof_probe_end(&e, 5, 1));
     cvfs_eof_drop_begin(&e, 0);
@@ -101,7 +101,7 @@ TEST(after_a_probe_no_change_makes_us_refuse_the_last_page)
 TEST(a_probe_that_the_kernel_has_ignored_is_repeated)
 {
     cvfs_eof_init(&e, MIB, false);
-    cvfs_eof_probe_begin(&e, true);
+    cvfs_eof_probe_begin(&e);
     ck_assert(cvfs_eof_tell(&e, 5));
     ck_assert(!cvfs_eof_probe_end(&e, MIB, 1));
     ck_assert_uint_eq(e.size_max, MIB);
@@ -110,11 +110,11 @@ TEST(a_probe_that_the_kernel_has_ignored_is_repeated)
 TEST(a_write_or_truncation_outdates_what_a_probe_has_found)
 {
     cvfs_eof_init(&e, MIB, false);
-    cvfs_eof_probe_begin(&e, true);
+    cvfs_eof_probe_begin(&e);
     cvfs_eof_wrote(&e, 9);
     cvfs_eof_probe_end(&e, 5, 1);
     ck_assert_uint_eq(e.size_max, 9);
-    cvfs_eof_probe_begin(&e, true);
+    cvfs_eof_probe_begin(&e);
     cvfs_eof_truncated(&e, 20, 1);
     ck_assert(cvfs_eof_probe_end(&e, 9, 1));
     ck_assert_uint_eq(e.size_max, 20);
@@ -134,20 +134,36 @@ TEST(an_old_kernel_may_read_the_page_behind_a_new_end)
 {
     cvfs_eof_init(&e, MIB, false);
     cvfs_eof_truncated(&e, PAGE, 1);
-    ck_assert(!cvfs_eof_needs_probe(&e, PAGE, true, 1));
-    ck_assert(cvfs_eof_needs_probe(&e, PAGE, false, 1));
-    cvfs_eof_probe_begin(&e, false);
-    cvfs_eof_probe_end(&e, PAGE, 1);
+    e.truncator = 7;
+    ck_assert(cvfs_eof_needs_probe(&e, 8));
+    ck_assert(!cvfs_eof_needs_probe(&e, 7));
     ck_ok(cvfs_eof_short_read(&e, PAGE, PAGE, 0, 0, false, 1));
+}
+
+TEST(the_last_page_waits_until_the_kernel_has_followed_a_truncation_by_this_host)
+{
+    cvfs_eof_init(&e, MIB, false);
+    cvfs_eof_truncated(&e, 5, 1);
+    for (uint64_t found = 6; found >= 5; found--) {
+        cvfs_eof_found(&e, found, 1);
+        ck_assert_int_eq(is_answered(0, PAGE, 5), found == 5);
+    }
+}
+
+TEST(no_read_lowers_the_size_below_a_write_that_may_not_have_returned)
+{
+    cvfs_eof_init(&e, 5, false);
+    cvfs_eof_wrote(&e, 9);
+    for (int i = 0; i < 3; i++)
+        ck_assert(!is_answered(0, PAGE, 5));
 }
 
 TEST(after_a_restart_a_probe_finds_the_size_but_forgets_no_write)
 {
     cvfs_eof_init(&e, CVFS_EOF_UNKNOWN, false);
     cvfs_eof_wrote(&e, 9);
-    ck_assert(cvfs_eof_needs_probe(&e, 0, true, 1));
+    ck_assert(cvfs_eof_needs_probe(&e, 0));
     ck_assert(!is_answered(0, PAGE, 9));
-    cvfs_eof_probe_begin(&e, false);
-    cvfs_eof_probe_end(&e, 5, 1);
+    cvfs_eof_found(&e, 5, 1);
     ck_assert_uint_eq(e.size_max, 9);
 }
