@@ -143,11 +143,20 @@ static void hears(struct world *w, struct client *c)
         asks_for_turn(w, c, false);
 }
 
+static int asks_to_open(struct world *w, const struct client *c, uint32_t flags)
+{
+    return AS(w, c, create, .parent = w->root, .name = text_of(scene.name), .mode = 0644, .flags = O_RDWR | flags);
+}
+
 /* Its grants outlast a close, as they do while a reader keeps the file open. */
 static bool opens(struct world *w, struct client *c, uint32_t flags)
 {
-    if (!went(w,
-              AS(w, c, create, .parent = w->root, .name = text_of(scene.name), .mode = 0644, .flags = O_RDWR | flags)))
+    int r = asks_to_open(w, c, flags);
+    if (r == -CV_BUSY && flags & O_TRUNC) { /* the other has the turn */
+        hears(w, c == one ? two : one);
+        r = asks_to_open(w, c, flags);
+    }
+    if (!went(w, r))
         return false;
     const struct msg_create_answer *a = &ANSWER(w, create);
     scene.inode = a->attr.inode;

@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A truncation beside sessions that take turns to write the file (meta_pause.h). */
+#include "tests/unit/meta/meta_rig.h"
+
+#include <fcntl.h>
+
+#include "base/clock.h"
+#include "meta/lease/meta_pause.h"
+
+#define LEASE_MS 3000
+
+struct client {
+    uint64_t session, handle;
+    bool silent;
+};
+
+static struct rig g;
+static struct leases table;
+static uint64_t file;
+static struct client clients[3];
+static struct client *const holder = &clients[0], *const cutter = &clients[1], *const third = &clients[2];
+
+#define AS(c, ...) (g.head.session = (c)->session, SEND(&g, __VA_ARGS__))
+
+static struct leases *lock(void *arg, uint64_t *ret_now_ns)
+{
+    *ret_now_ns = g.wall_ns;
+    return &table;
+}
+
+static void unlock(void *arg)
+{
+}
+
+static void due(struct lease_holder *h, bool urgent)
+{
+}
+
+static void pass(uint64_t ns)
+{
+    g.wall_ns += ns;
+    for (size_t i = 0; i < array_size(clients); i++)
+        if (!clients[i].silent)
+            ck_assert(leases_renew(&table, clients[i].session, LISTENS_FILES, &table, g.wall_ns));
+}
+
+static void opens(struct client *c, uint32_t flags)
+{
+    ck_ok(AS(c, open, .inode = file, .flags = flags));
+    c->handle = g.q.answer.open.handle;
+}
+
+/* Inline bytes have no epoch, so only the turn can refuse them. */
+static int commits(const struct client *c, const char *content)
+{
+    return AS(c, write_commit, .inode = file, .handle = c->handle, .valid = COMMIT_INLINE | COMMIT_SIZE,
+              .size = strlen(content), .inline_data = text_of(content));
+}
+
+static int truncates(const struct client *c)
+{
+    return AS(c, setattr, .inode = file, .valid = SETATTR_SIZE, .size = 1);
+}
+
+static void yields(const struct client *c)
+{
+    ck_ok(AS(c, write_turn, .inode = file));
+}
+
+static bool gets_turn(const struct client *c)
+{
+    ck_ok(AS(c, write_turn, .inode = file, .want = 1));
+    return g.q.answer.write_turn.granted;
+}
+
+/* Since the last look. */
+static bool was_called(const struct client *c)
+{
+    struct lease_holder *h = leases_holder(&table, c->session);
+    const struct wire_list notices = wire_list_of(&h->queue, h->queued);
+    bool called = false;
+    rec_for_each (notice, n, &notices)
+        called |= n.kind == NOTICE_TURN && n.inode == file;
+    h->queue.n = h->queued = 0;
+    return called;
+}
+
+static uint64_t file_size(void)
+{
+    ck_ok(AS(cutter, getattr, .inode = file));
+    return g.q.answer.getattr.attr.size;
+}
+
+/* The holder is the sole writer of a file of three bytes. */
+static void begin(void)
+{
+    rig_init(&g, &(struct meta_options){.lease_ms = LEASE_MS, .session_ms = 60000});
+    for (size_t i = 0; i < array_size(clients); i++) {
+        rig_open_session(&g, 0);
+        clients[i] = (struct client){.session = g.head.session};
+    }
+    ck_ok(leases_init(&table, LEASE_MS, due));
+    meta_on_leases(g.m, &(struct meta_lease_lock){lock, unlock});
+    pass(0);
+    file = make_file(&g, META_ROOT, "log");
+    opens(holder, O_WRONLY | O_APPEND);
+    ck_ok(commits(holder, "abc"));
+}
+
+static void end(void)
+{
+    rig_fini(&g);
+    leases_fini(&table);
+}
+
+TEST(each_kind_of_truncation_is_busy_and_calls_the_holder)
+{
+    begin();
+    ck_assert(!was_called(holder));
+    ck_assert_int_eq(truncates(cutter), -CV_BUSY);
+    ck_assert(was_called(holder));
+    ck_assert_int_eq(AS(cutter, open, .inode = file, .flags = O_WRONLY | O_TRUNC), -CV_BUSY);
+    ck_assert(was_called(holder));
+    ck_assert_int_eq(AS(cutter, create, .parent = META_ROOT, .name = TEXT("log"), .flags = O_RDWR | O_TRUNC), -CV_BUSY);
+    ck_assert(was_called(holder));
+    ck_assert_uint_eq(file_size(), 3);
+    end();
+}
+
+TEST(the_same_request_truncates_after_the_holder_has_committed_and_yielded)
+{
+    begin();
+    const uint64_t sequence = g.sequence;
+    ck_assert_int_eq(truncates(cutter), -CV_BUSY);
+    ck_ok(commits(holder, "abcd"));
+    yields(holder);
+    g.sequence = sequence;
+    ck_ok(truncates(cutter));
+    ck_assert_uint_eq(file_size(), 1);
+    end();
+}
+
+TEST(no_turn_is_granted_until_the_truncation_is_done)
+{
+    begin();
+    ck_assert_int_eq(truncates(cutter), -CV_BUSY);
+    ck_assert(was_called(holder));
+    ck_assert(!gets_turn(holder));
+    ck_assert(!was_called(holder));
+    ck_ok(truncates(cutter));
+    ck_assert(was_called(holder));
+    ck_assert(gets_turn(holder));
+    end();
+}
+
+TEST(a_truncation_that_is_given_up_holds_writers_for_one_pause)
+{
+    begin();
+    ck_assert_int_eq(truncates(cutter), -CV_BUSY);
+    ck_assert(!gets_turn(holder));
+    pass(PAUSE_NS);
+    ck_assert(gets_turn(holder));
+    end();
+}
+
+TEST(a_handle_opened_beside_a_writer_delays_no_truncation_until_it_has_the_turn)
+{
+    begin();
+    opens(third, O_WRONLY);
+    ck_assert(g.q.answer.open.layout.flags & LAYOUT_SHARED);
+    yields(holder);
+    ck_ok(truncates(cutter));
+    ck_assert(!was_called(third));
+    ck_assert(gets_turn(third));
+    ck_assert_int_eq(truncates(cutter), -CV_BUSY);
+    ck_assert(was_called(third));
+    end();
+}
+
+TEST(the_holder_truncates_at_once_and_keeps_its_turn)
+{
+    begin();
+    opens(third, O_RDONLY);
+    ck_ok(truncates(holder));
+    ck_assert(!was_called(holder));
+    ck_ok(commits(holder, "ax"));
+    end();
+}
+
+TEST(a_silent_holder_loses_its_turn_to_a_truncation_and_its_commit_is_refused)
+{
+    begin();
+    holder->silent = true;
+    ck_assert_int_eq(truncates(cutter), -CV_BUSY);
+    pass(LEASE_MS * NS_PER_MS);
+    ck_ok(truncates(cutter));
+    holder->silent = false;
+    pass(0);
+    ck_assert_int_eq(commits(holder, "abcd"), -CV_STALE_EPOCH);
+    ck_assert_uint_eq(file_size(), 1);
+    end();
+}
