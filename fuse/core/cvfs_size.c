@@ -224,6 +224,10 @@ void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct
     r->then = then;
     if (queue(&r->fs->sizes, &(struct job){.inode = inode, .request = r}))
         return;
+    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
+    if (e && e->kernel == CVFS_EOF_LAGS)
+        e->kernel = CVFS_EOF_MAY_LAG;
+    cvfs_node_unlock(&r->fs->nodes, inode);
     cvfs_size_lower_soon(r->fs, inode);
     then(r);
 }

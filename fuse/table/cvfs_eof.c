@@ -175,9 +175,9 @@ void cvfs_eof_found(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
     e->size_max = max(e->size_max, size);
 }
 
-bool cvfs_eof_needs_probe(struct cvfs_eof *e, uint32_t tid)
+bool cvfs_eof_needs_probe(struct cvfs_eof *e, uint32_t tid, uint64_t now_ns)
 {
-    if (tid && tid == e->truncator && !e->truncating) /* its call has returned */
+    if ((tid && tid == e->truncator && !e->truncating) || now_ns >= e->lowering_until_ns) /* its call has returned */
         e->kernel = CVFS_EOF_FOLLOWED;
     return e->kernel == CVFS_EOF_LAGS || (e->size_max == CVFS_EOF_UNKNOWN && !e->probe_failed);
 }

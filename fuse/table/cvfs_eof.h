@@ -98,7 +98,7 @@ bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 void cvfs_eof_found(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 
 /* Must a short READ of this thread wait for a probe that finds the size? */
-bool cvfs_eof_needs_probe(struct cvfs_eof *e, uint32_t tid);
+bool cvfs_eof_needs_probe(struct cvfs_eof *e, uint32_t tid, uint64_t now_ns);
 
 /* A READ of pages has found fewer bytes than it asked for. Returns 0: answer it before unlocking. Errors: -EINTR, -ESTALE: refuse it so.
  * lowers: this kernel lowers its size after such an answer. */

@@ -15,6 +15,11 @@ bool pause_is_on(const struct run *u, uint64_t inode)
     return p && u->now_ns < p->until_ns;
 }
 
+bool pause_awaits_truncation(const struct run *u, uint64_t inode)
+{
+    return !u->dry && pause_is_on(u, inode) && pause_of(u->m, inode)->reasons & PAUSE_TRUNCATE;
+}
+
 uint64_t pause_age_ns(const struct run *u, uint64_t inode)
 {
     const struct pause *p = pause_of(u->m, inode);
@@ -53,6 +58,30 @@ void writer_yield(struct handle *h, uint64_t ticket)
     h->yielded = true;
     h->overwrites = false;
     h->turn_ticket = ticket;
+    h->called_ns = 0;
+}
+
+/* Repairs raise the version too, and so may a commit of the writer whose answer it lacks. */
+static bool has_changed(const struct meta_inode *i, const struct rec_write_base *base)
+{
+    const uint64_t mtime_ns = (uint64_t)i->mtime_ns;
+    return i->change >= base->next_version && mtime_ns != base->mtime_ns && mtime_ns != base->first_sent_ns &&
+           mtime_ns != base->last_sent_ns;
+}
+
+void writer_returns(struct run *u, const struct meta_inode *i, uint64_t handle, const struct rec_write_base *base)
+{
+    struct handle *own = base->next_version ? handle_find(&u->m->sessions, handle) : NULL;
+    if (!own || !handle_writes(own))
+        return;
+    bool is_late = has_changed(i, base);
+    handle_for_each (h, &u->m->sessions, i->id)
+        is_late |= h->session != own->session && h->got_turn && !h->yielded;
+    own->asks_first = false;
+    if (!is_late)
+        return;
+    writer_yield(own, 0);
+    notice_turn(u, i->id, u->q->caller.session, false);
 }
 
 int pause_for_truncation(struct run *u, uint64_t inode)
@@ -61,19 +90,22 @@ int pause_for_truncation(struct run *u, uint64_t inode)
     if (u->dry || u->logged || u->replayed)
         return 0;
     if (notice_inheriting(u)) /* a new leader may not know the writers yet */
-        return -CV_BUSY;
+        return -CV_STORE_FIRST;
     handle_for_each (h, &u->m->sessions, inode) {
         const uint64_t session = h->session->link.key;
         if (!handle_writes(h) || h->yielded || h->asks_first || session == u->q->caller.session)
             continue;
         const enum hearing hearing = notice_hearing(u, session);
-        if (hearing == HEARS_NO_MORE)
+        if (hearing == HEARS_NEVER)
+            continue;
+        h->called_ns = h->called_ns ?: u->now_ns;
+        if (hearing == HEARS_NO_MORE || u->now_ns >= h->called_ns + YIELD_NS)
             writer_yield(h, 0);
-        if (hearing == HEARS_NOW && !pause_begin(u, inode, PAUSE_TRUNCATE))
+        else if (!pause_begin(u, inode, PAUSE_TRUNCATE))
             notice_turn(u, inode, session, false);
-        waits |= hearing == HEARS_NOW;
+        waits |= !h->yielded;
     }
-    return waits ? -CV_BUSY : 0;
+    return waits ? -CV_STORE_FIRST : 0;
 }
 
 /* Writers need a rest only after a copy. */

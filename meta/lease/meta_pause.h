@@ -10,6 +10,8 @@
 
 #define PAUSE_NS 2500000000ull
 #define REST_NS  250000000ull /* the writers' share, between two pauses */
+#define YIELD_NS                                                                                                       \
+    10000000000ull /* so long a truncation waits for a writer, which may wait for the space that it frees */
 
 enum pause_reason { PAUSE_COPY = 1, PAUSE_UPLOAD = 2, PAUSE_TRUNCATE = 4 };
 
@@ -19,11 +21,16 @@ void pause_end(struct run *u, uint64_t inode, enum pause_reason why);
 bool pause_is_on(const struct run *u, uint64_t inode);
 uint64_t pause_age_ns(const struct run *u, uint64_t inode); /* while it is on */
 
-/* Before a truncation. Another session that has the turn would append at the old end. Errors: -CV_BUSY it has been called. */
+/* Before a truncation. Another session that has the turn would append at the old end.
+ * Errors: -CV_STORE_FIRST ask again; -CV_BUSY would stall the scribe. */
 int pause_for_truncation(struct run *u, uint64_t inode);
+bool pause_awaits_truncation(const struct run *u, uint64_t inode); /* new writers must then ask for the turn */
 
 /* ticket: its place among those that want the turn, or 0. */
 void writer_yield(struct handle *h, uint64_t ticket);
+
+/* A new leader or session has no record of turns. So a handle with uncommitted writes keeps its turn only if nobody else has had it. */
+void writer_returns(struct run *u, const struct meta_inode *i, uint64_t handle, const struct rec_write_base *base);
 
 /* A handle that may write without asking for the turn, and whose session hears notices in this way. NULL: there is none. */
 const struct handle *active_writer(const struct run *u, uint64_t inode, enum hearing hearing);

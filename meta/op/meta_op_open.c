@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 
+#include "meta/lease/meta_pause.h"
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
@@ -84,7 +85,6 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
     h->orphan = i->flags & INODE_ORPHAN;
     h->overwrites = u->logged && handle_writes(h); /* nothing is announced in an own directory */
     h->inherited = s->opens_again;
-    h->asks_first = handle_writes(h) && !u->logged && handle_shared(t, i->id, u->q->caller.session);
     h->made = u->may_provide;
     h->reopened_ns = reopens ? u->now_ns : 0;
     *ret = u->result.handle = number;
@@ -99,15 +99,19 @@ static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, st
     int r = truncate ? cut_reserve(u, cut, 2, 2 * PUT_INODE_BYTES) : 0;
     if (r == 0)
         r = handle_new(u, i, flags, handle);
-    const struct handle *h = r == 0 ? handle_find(&u->m->sessions, *handle) : NULL;
+    struct handle *h = r == 0 ? handle_find(&u->m->sessions, *handle) : NULL;
     if (h && h->reopened_ns)
         writeback_reopened(u, i);
-    if (r < 0 || !truncate)
-        return r;
-    cut_put(u, i, cut, mask_of(flags) & MAY_WRITE ? *handle : 0);
-    put_inode(u, i);
-    layout_head(u, i, (flags & O_ACCMODE) != O_RDONLY, layout);
-    return 0;
+    if (r == 0 && truncate) {
+        cut_put(u, i, cut, mask_of(flags) & MAY_WRITE ? *handle : 0);
+        put_inode(u, i);
+        layout_head(u, i, (flags & O_ACCMODE) != O_RDONLY, layout);
+    }
+    if (h && handle_writes(h) && !u->logged && !h->inherited) {
+        h->asks_first = layout->flags & LAYOUT_SHARED;
+        h->got_turn = !h->asks_first;
+    }
+    return r;
 }
 
 int op_open(struct run *u)
@@ -130,6 +134,7 @@ int op_open(struct run *u)
         r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);
     if (r < 0)
         return r;
+    writer_returns(u, &i, a->handle, &msg->base);
     if (!(msg->flags & O_TRUNC))
         eviction_opened(u, &i);
     u->result.inode = i.id;
@@ -308,7 +313,10 @@ static int reassert_one(struct run *u, const struct rec_held_handle *h)
         s->opens_again = !s->told;
         return -EBADF;
     }
-    return meta_reassert(u->m, u->q->caller.session, h->inode, h->handle, h->flags);
+    r = meta_reassert(u->m, u->q->caller.session, h->inode, h->handle, h->flags);
+    if (r == 0 && !numbered_by_client)
+        writer_returns(u, &i, h->handle, &h->base);
+    return r;
 }
 
 int op_reassert(struct run *u)

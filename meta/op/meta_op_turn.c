@@ -4,7 +4,7 @@
  * grant cuts off what another writer has not committed.
  *
  * A handle for writing may have the turn from its opening until its session yields. So a sole writer never asks, and a new leader
- * needs no record. A session that stopped renewing loses its turn, and the master refuses what it commits later. Clients of
+ * needs no record (writer_returns). A session that stopped renewing loses its turn, and the master refuses what it commits later. Clients of
  * version 0.1 hear no notices and take no turns. The leader takes turns, too (meta_pause.h).
  */
 #include <errno.h>
@@ -87,6 +87,7 @@ int op_write_turn(struct run *u)
         if (h->session->link.key != session)
             continue;
         h->yielded = h->asks_first = false;
+        h->got_turn = handle_writes(h);
         h->turn_ticket = 0;
     }
     return 0;

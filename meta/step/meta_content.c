@@ -77,7 +77,8 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
     /* A client may still have grants from an earlier open. It gives them up when it asks for the turn. */
     bool meets_upload =
         (u->q->type == MSG_open || u->q->type == MSG_create) && writeback_is_busy(i) && i->flags & INODE_HAS_EXTENTS;
-    if (writer && (meets_upload || handle_shared(&u->m->sessions, i->id, u->q->caller.session) || notice_inheriting(u)))
+    if (writer && (meets_upload || handle_shared(&u->m->sessions, i->id, u->q->caller.session) ||
+                   notice_inheriting(u) || pause_awaits_truncation(u, i->id)))
         ret->flags |= LAYOUT_SHARED;
     if (i->base_bytes >= PREFETCH_REST_BYTES && allows_prefetch(u, i->attachment))
         ret->flags |= LAYOUT_PREFETCH;

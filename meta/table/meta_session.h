@@ -72,6 +72,8 @@ struct handle {
     bool rewrites;        /* it has emptied the file, and has not sealed it since */
     bool joined;          /* another session has written since emptied_ns */
     bool inherited;       /* an earlier leader opened it */
+    uint64_t called_ns;   /* since then a truncation waits for it to yield; 0: none does */
+    bool got_turn;        /* from this leader, perhaps by its opening */
     bool asks_first;      /* it was opened beside another writer, and has not had the turn since */
     bool yielded;         /* it must not write before it gets the turn */
     bool overwrites;      /* its session may change existing bytes without asking (meta_overwrite.h) */

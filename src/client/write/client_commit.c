@@ -86,6 +86,10 @@ static void take_commit(struct commit *c, const struct msg_write_commit_answer *
     pthread_rwlock_unlock(&in->lock);
     in->coherent_version += in->coherent_version + 1 == a->attr.version; /* nobody wrote in between */
     in->layout.version = a->attr.version;
+    if (in->pending.reopening) /* a repeated answer may show later changes of others */
+        in->writer->base = (struct rec_write_base){in->writer->base.next_version + 1, c->mtime_ns};
+    else
+        in->writer->base = (struct rec_write_base){a->attr.version + 1, a->attr.mtime_ns};
     in->layout.generation++;
     in->layout.times.atime_ns = 0;
     in->writer->unsynced = true;
@@ -304,7 +308,9 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
         .failure = in->writer->failure,
         .lengths = wire_list_of(&list, c->count),
     };
-    c->mtime_ns = q.mtime_ns;
+    in->writer->base.last_sent_ns = c->mtime_ns = q.mtime_ns;
+    if (!in->writer->base.first_sent_ns)
+        in->writer->base.first_sent_ns = q.mtime_ns;
     if (c->count)
         q.valid |= COMMIT_LENGTHS;
     if (in->pending.inline_dirty && in->layout.inline_data) {

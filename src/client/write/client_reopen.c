@@ -94,6 +94,11 @@ static void on_reopened(struct client_master_call *m, int result)
     client_reopen_some(cv);
 }
 
+static struct rec_write_base base_of(const struct client_inode *in)
+{
+    return client_writer_has_base(in) ? in->writer->base : (struct rec_write_base){0};
+}
+
 static void reopen(struct curvine_file *f)
 {
     struct client_inode *in = f->inode;
@@ -108,7 +113,7 @@ static void reopen(struct curvine_file *f)
     f->reopening = true;
     in->cv->content->reopens++;
     const int once = O_CREAT | O_EXCL | O_TRUNC | CURVINE_ONE_STATE;
-    struct msg_open q = {.inode = in->inode, .flags = (uint32_t)(f->flags & ~once)};
+    struct msg_open q = {.inode = in->inode, .flags = (uint32_t)(f->flags & ~once), .base = base_of(in)};
     client_head(in, &q.head);
     struct msg_open unsent;
     if (f->unsent_open.n && msg_open_decode(f->unsent_open.p, f->unsent_open.n, &unsent) == 0 && !f->handle)
@@ -166,8 +171,10 @@ static void reassert(struct reassertion *t)
     for (uint32_t i = 0; i < t->count; i++) {
         struct curvine_file *f = t->files[i];
         const int once = O_CREAT | O_EXCL | O_TRUNC | CURVINE_ONE_STATE;
-        struct rec_held_handle h = {
-            .handle = f->handle, .inode = f->inode->inode, .flags = (uint32_t)(f->flags & ~once)};
+        struct rec_held_handle h = {.handle = f->handle,
+                                    .inode = f->inode->inode,
+                                    .flags = (uint32_t)(f->flags & ~once),
+                                    .base = base_of(f->inode)};
         (void)rec_held_handle_append(&list, &h); /* without memory: a bad message, and they are opened again */
         f->stale = false;
         f->reopening = true;

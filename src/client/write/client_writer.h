@@ -116,8 +116,9 @@ struct client_writer {
     struct list sync_waiting;   /* client_io: until nobody else syncs */
     struct list barriers;       /* client_call: until everything is written and committed */
     struct client_call *barrier_call;
-    struct client_sync *sync; /* one at a time */
-    bool noted_dirty;         /* in the rows of its files: client_track.c */
+    struct client_sync *sync;   /* one at a time */
+    bool noted_dirty;           /* in the rows of its files: client_track.c */
+    struct rec_write_base base; /* of the writes that are not committed */
     uint64_t commit_generation, dirty_since_ns;
     struct curvine_file *sealer; /* the commit in flight has its seal; may be NULL */
     bool loss_untold;            /* a restored file may have to send COMMIT_LOST */
@@ -207,6 +208,12 @@ void client_uploads_tick(struct client_inode *in, uint64_t now_ns);
 /* Until everything written so far is known to the master. closing: a handle that may be closed with it, or 0. */
 void client_commit_wait(struct client_io *io, uint64_t closing, void (*resume)(struct client_io *));
 void client_commit_start(struct client_inode *in, uint64_t closing);
+
+/* Has a write begun to change the file that no commit has covered? */
+static inline bool client_writer_has_base(const struct client_inode *in)
+{
+    return client_inode_uncommitted(in) || !list_empty(&in->writer->pieces);
+}
 
 /* ---- client_barrier.c ---- */
 

@@ -200,3 +200,52 @@ TEST(a_silent_holder_loses_its_turn_to_a_truncation_and_its_commit_is_refused)
     ck_assert_uint_eq(file_size(), 1);
     end();
 }
+
+TEST(a_holder_that_cannot_yield_loses_its_turn_too)
+{
+    begin();
+    for (uint64_t waited = 0; waited < YIELD_NS; waited += NS_PER_S) {
+        ck_assert_int_eq(truncates(cutter), -CV_BUSY);
+        pass(NS_PER_S);
+    }
+    ck_ok(truncates(cutter));
+    ck_assert_int_eq(commits(holder, "abcd"), -CV_STALE_EPOCH);
+    end();
+}
+
+TEST(a_writer_that_opens_again_does_not_starve_a_truncation)
+{
+    begin();
+    ck_assert_int_eq(truncates(cutter), -CV_BUSY);
+    ck_ok(AS(holder, close, .inode = file, .handle = holder->handle));
+    opens(holder, O_WRONLY);
+    ck_assert(g.q.answer.open.layout.flags & LAYOUT_SHARED);
+    ck_ok(truncates(cutter));
+    end();
+}
+
+TEST(a_writer_that_has_lost_its_handle_keeps_its_turn_unless_another_has_had_it)
+{
+    enum { NOTHING, OWN_COMMIT, OTHER_OPENS, OTHER_COMMITS };
+    for (int meanwhile = NOTHING; meanwhile <= OTHER_COMMITS; meanwhile++) {
+        begin();
+        const struct rec_attr *attr = &g.q.answer.write_commit.attr;
+        struct rec_write_base base = {attr->version + 1, attr->mtime_ns};
+        pass(NS_PER_S);
+        if (meanwhile == OWN_COMMIT) {
+            ck_ok(commits(holder, "abcd"));
+            base.last_sent_ns = attr->mtime_ns;
+        }
+        ck_ok(AS(holder, close, .inode = file, .handle = holder->handle));
+        if (meanwhile >= OTHER_OPENS)
+            opens(third, O_WRONLY);
+        if (meanwhile == OTHER_COMMITS) {
+            ck_ok(commits(third, "xyz"));
+            yields(third);
+        }
+        ck_ok(AS(holder, open, .inode = file, .flags = O_WRONLY, .base = base));
+        holder->handle = g.q.answer.open.handle;
+        ck_assert_int_eq(commits(holder, "abcde"), meanwhile >= OTHER_OPENS ? -CV_STALE_EPOCH : 0);
+        end();
+    }
+}

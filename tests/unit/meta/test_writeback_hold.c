@@ -152,7 +152,7 @@ static int asks_to_open(struct world *w, const struct client *c, uint32_t flags)
 static bool opens(struct world *w, struct client *c, uint32_t flags)
 {
     int r = asks_to_open(w, c, flags);
-    if (r == -CV_BUSY && flags & O_TRUNC) { /* the other has the turn */
+    if ((r == -CV_BUSY || r == -CV_STORE_FIRST) && flags & O_TRUNC) { /* the other has the turn */
         hears(w, c == one ? two : one);
         r = asks_to_open(w, c, flags);
     }
