@@ -45,6 +45,7 @@ static void piece_end(struct client_piece *p, int result);
 /* What waits for the grant that failed. It had the deadline of one piece; others that have time left ask again. */
 static void fail_ungranted(struct client_inode *in, uint32_t first, uint32_t count, int result)
 {
+    bool has_converted = false; /* its end may begin the next conversion, which asks for a grant of its own */
     for (bool again = true; again;) {
         again = false;
         list_for_each (e, &in->writer->pieces) {
@@ -52,7 +53,8 @@ static void fail_ungranted(struct client_inode *in, uint32_t first, uint32_t cou
             const struct client_extent *x = client_extent_find(in, p->block);
             bool has_time = result == -CV_DEADLINE && clock_ns() < p->deadline_ns && in->cv->state != CLIENT_CLOSING;
             if (p->state == PIECE_NEW && p->block - first < count && !(x && x->granted) && !has_time &&
-                !client_stream_follows(p)) {
+                !client_stream_follows(p) && (p->io || !has_converted)) {
+                has_converted |= !p->io;
                 piece_end(p, result);
                 again = true;
                 break;
@@ -146,6 +148,16 @@ static void on_grant(struct client_master_call *m, int result)
 
 /* ---- pieces ---------------------------------------------------------------------------------------------------------------- */
 
+/* Another host has taken the file, so our inline content will never be accepted. */
+static void give_up_inline(struct client_inode *in)
+{
+    in->pending.committed_generation = in->pending.dirty_generation;
+    in->pending.inline_dirty = false;
+    in->layout.generation++;
+    client_layout_expire(in);
+    client_io_wake_error(&in->writer->commit_waiting, -CV_STALE_EPOCH);
+}
+
 static void converted(struct client_piece *p, int result)
 {
     struct client_inode *in = p->in;
@@ -158,10 +170,13 @@ static void converted(struct client_piece *p, int result)
         in->pending.inline_dirty = in->pending.inline_told = false;
         client_dirty(in);
     } else {
-        if (in->pending.inline_dirty && list_empty(&in->writer->write_waiting))
+        const bool is_lost = in->pending.inline_dirty && result == -CV_STALE_EPOCH;
+        if (is_lost || (in->pending.inline_dirty && list_empty(&in->writer->write_waiting)))
             client_error(in, result);
         list_for_each (e, &in->writer->write_waiting)
             list_entry(e, struct client_io, link)->error = result;
+        if (is_lost)
+            give_up_inline(in);
     }
 }
 
