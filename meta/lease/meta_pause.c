@@ -53,7 +53,7 @@ bool pause_begin(struct run *u, uint64_t inode, enum pause_reason why)
     return true;
 }
 
-void writer_yield(struct handle *h, uint64_t ticket)
+void handle_yield(struct handle *h, uint64_t ticket)
 {
     h->yielded = true;
     h->overwrites = false;
@@ -69,7 +69,7 @@ static bool has_changed(const struct meta_inode *i, const struct rec_write_base 
            mtime_ns != base->last_sent_ns;
 }
 
-void writer_returns(struct run *u, const struct meta_inode *i, uint64_t handle, const struct rec_write_base *base)
+void handle_returns(struct run *u, const struct meta_inode *i, uint64_t handle, const struct rec_write_base *base)
 {
     struct handle *own = base->next_version ? handle_find(&u->m->sessions, handle) : NULL;
     if (!own || !handle_writes(own))
@@ -80,7 +80,7 @@ void writer_returns(struct run *u, const struct meta_inode *i, uint64_t handle, 
     own->asks_first = false;
     if (!is_late)
         return;
-    writer_yield(own, 0);
+    handle_yield(own, 0);
     notice_turn(u, i->id, u->q->caller.session, false);
 }
 
@@ -100,7 +100,7 @@ int pause_for_truncation(struct run *u, uint64_t inode)
             continue;
         h->called_ns = h->called_ns ?: u->now_ns;
         if (hearing == HEARS_NO_MORE || u->now_ns >= h->called_ns + YIELD_NS)
-            writer_yield(h, 0);
+            handle_yield(h, 0);
         else if (!pause_begin(u, inode, PAUSE_TRUNCATE))
             notice_turn(u, inode, session, false);
         waits |= !h->yielded;

@@ -27,10 +27,10 @@ int pause_for_truncation(struct run *u, uint64_t inode);
 bool pause_awaits_truncation(const struct run *u, uint64_t inode); /* new writers must then ask for the turn */
 
 /* ticket: its place among those that want the turn, or 0. */
-void writer_yield(struct handle *h, uint64_t ticket);
+void handle_yield(struct handle *h, uint64_t ticket);
 
 /* A new leader or session has no record of turns. So a handle with uncommitted writes keeps its turn only if nobody else has had it. */
-void writer_returns(struct run *u, const struct meta_inode *i, uint64_t handle, const struct rec_write_base *base);
+void handle_returns(struct run *u, const struct meta_inode *i, uint64_t handle, const struct rec_write_base *base);
 
 /* A handle that may write without asking for the turn, and whose session hears notices in this way. NULL: there is none. */
 const struct handle *active_writer(const struct run *u, uint64_t inode, enum hearing hearing);

@@ -134,7 +134,7 @@ int op_open(struct run *u)
         r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);
     if (r < 0)
         return r;
-    writer_returns(u, &i, a->handle, &msg->base);
+    handle_returns(u, &i, a->handle, &msg->base);
     if (!(msg->flags & O_TRUNC))
         eviction_opened(u, &i);
     u->result.inode = i.id;
@@ -315,7 +315,7 @@ static int reassert_one(struct run *u, const struct rec_held_handle *h)
     }
     r = meta_reassert(u->m, u->q->caller.session, h->inode, h->handle, h->flags);
     if (r == 0 && !numbered_by_client)
-        writer_returns(u, &i, h->handle, &h->base);
+        handle_returns(u, &i, h->handle, &h->base);
     return r;
 }
 

@@ -4,7 +4,7 @@
  * grant cuts off what another writer has not committed.
  *
  * A handle for writing may have the turn from its opening until its session yields. So a sole writer never asks, and a new leader
- * needs no record (writer_returns). A session that stopped renewing loses its turn, and the master refuses what it commits later. Clients of
+ * needs no record (handle_returns). A session that stopped renewing loses its turn, and the master refuses what it commits later. Clients of
  * version 0.1 hear no notices and take no turns. The leader takes turns, too (meta_pause.h).
  */
 #include <errno.h>
@@ -24,7 +24,7 @@ static void see_other(const struct run *u, struct handle *h, struct queue *queue
 {
     enum hearing hearing = notice_hearing(u, h->session->link.key);
     if (hearing == HEARS_NO_MORE)
-        writer_yield(h, 0);
+        handle_yield(h, 0);
     if (hearing != HEARS_NOW)
         return;
     if (!h->yielded && u->q->message.write_turn.want)
@@ -65,7 +65,7 @@ int op_write_turn(struct run *u)
         if (handle_writes(h) && h->session->link.key != session) {
             see_other(u, h, &queue);
         } else if (handle_writes(h)) {
-            writer_yield(h, !msg->want ? 0 : h->turn_ticket ? h->turn_ticket : ++u->m->turn_tickets);
+            handle_yield(h, !msg->want ? 0 : h->turn_ticket ? h->turn_ticket : ++u->m->turn_tickets);
             queue.ticket = min(queue.ticket, h->turn_ticket);
         }
     }
