@@ -25,7 +25,7 @@ def run(command):
 
 def restart_if(now):
     if when == now:
-        run(f"kill -9 {master}; while [ -e /proc/{master}/exe ]; do sleep 0.01; done; cv --dir {cluster} local up")
+        run(f"kill -9 {master}; while [ -e /proc/{master}/exe ]; do sleep 0.01; done; cv --dir {cluster} local up")  # only the master starts
 
 changes = [("rb", 0), ("ab", 20), ("ab", 20000), ("wb", 0), ("wb", 100), ("wb", 10000), ("r+b", 20)]
 cases = list(itertools.product([0, 100, 10000], [10, 10000], changes, [0, 5000]))
@@ -54,11 +54,11 @@ for n, (_, unsynced, (mode, _), later) in enumerate(cases):
         files[n].write(b"u" * later)
         os.fsync(files[n])
         is_saved = True
-    found = pathlib.Path(f"b/{n}").read_bytes()
-    is_lost = found.count(b"u") != unsynced + later and mode in ("rb", "ab") and is_saved
-    if found != theirs[n].ljust(len(found), b"u") or is_lost or (mode == "rb" and when != "evicted" and not is_saved):
-        wrong.append((cases[n], is_saved, [(chr(byte), len(list(run))) for byte, run in itertools.groupby(found)]))
-    elif pathlib.Path(f"a/{n}").read_bytes() != found:
+    content = pathlib.Path(f"b/{n}").read_bytes()
+    is_lost = content.count(b"u") != unsynced + later and mode in ("rb", "ab") and is_saved
+    if content != theirs[n].ljust(len(content), b"u") or is_lost or (mode == "rb" and when != "evicted" and not is_saved):
+        wrong.append((cases[n], is_saved, [(chr(byte), len(list(run))) for byte, run in itertools.groupby(content)]))
+    elif pathlib.Path(f"a/{n}").read_bytes() != content:
         wrong.append((cases[n], "the hosts disagree"))
 assert not wrong, "WRONG:\n" + "\n".join(map(str, wrong))
 END
