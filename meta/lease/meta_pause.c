@@ -65,8 +65,8 @@ void handle_yield(struct handle *h, uint64_t ticket)
 static bool has_changed(const struct meta_inode *i, const struct rec_write_base *base)
 {
     const uint64_t mtime_ns = (uint64_t)i->mtime_ns;
-    return i->change >= base->next_version && mtime_ns != base->mtime_ns && mtime_ns != base->first_sent_ns &&
-           mtime_ns != base->last_sent_ns;
+    const bool is_own = mtime_ns && (mtime_ns == base->first_sent_ns || mtime_ns == base->last_sent_ns);
+    return i->change >= base->next_version && (uint64_t)i->ctime_ns != base->ctime_ns && !is_own;
 }
 
 void handle_returns(struct run *u, const struct meta_inode *i, uint64_t handle, const struct rec_write_base *base)
@@ -74,7 +74,7 @@ void handle_returns(struct run *u, const struct meta_inode *i, uint64_t handle, 
     struct handle *own = base->next_version ? handle_find(&u->m->sessions, handle) : NULL;
     if (!own || !handle_writes(own))
         return;
-    bool is_late = has_changed(i, base);
+    bool is_late = base->lost || has_changed(i, base);
     handle_for_each (h, &u->m->sessions, i->id)
         is_late |= h->session != own->session && h->got_turn && !h->yielded;
     own->asks_first = false;

@@ -314,7 +314,7 @@ static int reassert_one(struct run *u, const struct rec_held_handle *h)
         return -EBADF;
     }
     r = meta_reassert(u->m, u->q->caller.session, h->inode, h->handle, h->flags);
-    if (r == 0 && !numbered_by_client)
+    if (r == 0)
         handle_returns(u, &i, h->handle, &h->base);
     return r;
 }

@@ -265,7 +265,7 @@ static bool decode_field(const struct wire_field *f, struct reader *rd, void *re
     return false;
 }
 
-/* Rows nest two deep at most (a record in a list in a message), so this recursion ends. */
+/* No record contains itself, so this recursion ends. */
 static bool decode_fields(const struct wire_desc *d, struct reader *rd, void *record, bool keep)
 {
     if (keep)

@@ -47,13 +47,6 @@ static bool answer_tells(const struct client_inode *in, const struct rec_extent 
            r->epoch > e->epoch;
 }
 
-/* The end of our session gives its blocks new epochs. If we took those, the commit would tell the size without the bytes. */
-static bool commit_tells(const struct client_inode *in, const struct rec_extent *r)
-{
-    const struct client_extent *e = client_extent_find(in, r->block);
-    return e && e->ours && e->session != in->cv->session && r->epoch > e->epoch && e->valid > e->committed;
-}
-
 int client_layout_apply(struct client_inode *in, const struct rec_layout *l, bool whole)
 {
     if (l->block_shift && (l->block_shift < CLIENT_SHIFT_MIN || l->block_shift > CLIENT_SHIFT_MAX))
@@ -75,7 +68,7 @@ int client_layout_apply(struct client_inode *in, const struct rec_layout *l, boo
     if (!converted)
         client_extents_drop(in, l, l->first_block, end);
     rec_for_each (extent, e, &l->extents)
-        if (r == 0 && !answer_tells(in, &e) && !commit_tells(in, &e))
+        if (r == 0 && !answer_tells(in, &e))
             r = client_extent_put(in, &e, false);
     if (whole || l->first_block <= in->layout.known_end || !in->layout.next_known) {
         in->layout.next_known = l->next_block != 0;

@@ -94,9 +94,14 @@ static void on_reopened(struct client_master_call *m, int result)
     client_reopen_some(cv);
 }
 
+/* The end of a session gives its blocks new epochs, and lets an upload take them. A commit would then tell the size without the bytes. */
 static struct rec_write_base base_of(const struct client_inode *in)
 {
-    return client_writer_has_base(in) ? in->writer->base : (struct rec_write_base){0};
+    const struct client_writer *w = in->writer;
+    const bool in_blocks = (client_inode_dirty(in) && !in->pending.inline_dirty) || !list_empty(&w->pieces);
+    struct rec_write_base base = client_writer_has_base(in) ? w->base : (struct rec_write_base){0};
+    base.lost = in_blocks && w->base_session != in->cv->session;
+    return base;
 }
 
 static void reopen(struct curvine_file *f)

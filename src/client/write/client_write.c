@@ -114,8 +114,10 @@ bool client_write_waits(struct client_io *io)
         client_io_wait(io, &in->writer->write_waiting, io->go);
         return true;
     }
-    if (!client_writer_has_base(in))
-        in->writer->base = (struct rec_write_base){in->layout.version + 1, in->layout.times.told_mtime_ns};
+    if (!client_writer_has_base(in)) {
+        in->writer->base = (struct rec_write_base){in->layout.version + 1, in->layout.times.ctime_ns};
+        in->writer->base_session = io->cv->session;
+    }
     return false;
 }
 

@@ -119,6 +119,7 @@ struct client_writer {
     struct client_sync *sync;   /* one at a time */
     bool noted_dirty;           /* in the rows of its files: client_track.c */
     struct rec_write_base base; /* of the writes that are not committed */
+    uint64_t base_session;
     uint64_t commit_generation, dirty_since_ns;
     struct curvine_file *sealer; /* the commit in flight has its seal; may be NULL */
     bool loss_untold;            /* a restored file may have to send COMMIT_LOST */

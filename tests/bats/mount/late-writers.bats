@@ -25,40 +25,46 @@ def run(command):
 
 def restart_if(now):
     if when == now:
-        run(f"kill -9 {master}; while [ -e /proc/{master}/exe ]; do sleep 0.01; done; cv --dir {cluster} local up")  # only the master starts
+        run(f"kill -9 {master}; tail -s 0.01 --pid {master} -f /dev/null; cv --dir {cluster} local up")  # only the master starts
 
 changes = [("rb", 0), ("ab", 20), ("ab", 20000), ("wb", 0), ("wb", 100), ("wb", 10000), ("r+b", 20)]
-cases = list(itertools.product([0, 100, 10000], [10, 10000], changes, [0, 5000]))
-files, theirs, wrong = [open(f"a/{n}", "ab", buffering=0) for n in range(len(cases))], [], []
+cases = list(itertools.product([0, 100, 10000], [10, 10000], changes, [0, 5000], [".", "own"]))
+names = [f"{case[-1]}/{n}" for n, case in enumerate(cases)]
+os.mkdir("a/own")
+files, theirs, wrong = [open(f"a/{names[n]}", "ab", buffering=0) for n in range(len(cases))], [], []
 for f, (synced, *_) in zip(files, cases):
     f.write(b"s" * synced)
     os.fsync(f)
+os.listdir("b/own")  # a gives the directory back
 for f, (_, unsynced, *_) in zip(files, cases):
     f.write(b"u" * unsynced)
 try:
     freeze(mount)
     restart_if("before")
-    for n, (_, _, (mode, size), _) in enumerate(cases):
-        with open(f"b/{n}", mode, buffering=0) as f:
+    for n, (_, _, (mode, size), *_) in enumerate(cases):
+        with open(f"b/{names[n]}", mode, buffering=0) as f:
+            before = os.fstat(f.fileno())
             assert not size or f.write(b"B" * size)
+            if mode == "r+b":
+                os.utime(f.fileno(), ns=(before.st_atime_ns, before.st_mtime_ns))
             os.fsync(f)
-        theirs.append(pathlib.Path(f"b/{n}").read_bytes())
+        theirs.append(pathlib.Path(f"b/{names[n]}").read_bytes())
     restart_if("after")
     if when == "evicted":
         run(f"cv --dir {cluster} node evict {session}")
 finally:
     os.kill(int(mount), signal.SIGCONT)
-for n, (_, unsynced, (mode, _), later) in enumerate(cases):
+for n, (_, unsynced, (mode, _), later, _) in enumerate(cases):
     is_saved = False
     with contextlib.suppress(OSError), files[n]:
         files[n].write(b"u" * later)
         os.fsync(files[n])
         is_saved = True
-    content = pathlib.Path(f"b/{n}").read_bytes()
+    content = pathlib.Path(f"b/{names[n]}").read_bytes()
     is_lost = content.count(b"u") != unsynced + later and mode in ("rb", "ab") and is_saved
     if content != theirs[n].ljust(len(content), b"u") or is_lost or (mode == "rb" and when != "evicted" and not is_saved):
         wrong.append((cases[n], is_saved, [(chr(byte), len(list(run))) for byte, run in itertools.groupby(content)]))
-    elif pathlib.Path(f"a/{n}").read_bytes() != content:
+    elif pathlib.Path(f"a/{names[n]}").read_bytes() != content:
         wrong.append((cases[n], "the hosts disagree"))
 assert not wrong, "WRONG:\n" + "\n".join(map(str, wrong))
 END

@@ -230,7 +230,7 @@ TEST(a_writer_that_has_lost_its_handle_keeps_its_turn_unless_another_has_had_it)
     for (int meanwhile = NOTHING; meanwhile <= OTHER_COMMITS; meanwhile++) {
         begin();
         const struct rec_attr *attr = &g.q.answer.write_commit.attr;
-        struct rec_write_base base = {attr->version + 1, attr->mtime_ns};
+        struct rec_write_base base = {attr->version + 1, attr->ctime_ns};
         pass(NS_PER_S);
         if (meanwhile == OWN_COMMIT) {
             ck_ok(commits(holder, "abcd"));
