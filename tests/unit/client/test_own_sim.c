@@ -250,9 +250,18 @@ static void learn(struct sim *s, struct user *u, const union meta_answer *const 
     }
 }
 
+/* These mounts take no turns, so no truncation may wait for one. test_meta_turn has that. */
+static bool have_no_turn(void *arg, struct session *session)
+{
+    list_for_each (e, &session->handles)
+        list_entry(e, struct handle, of_session)->asks_first = true;
+    return true;
+}
+
 static int send_to(struct sim *s, enum side side, const struct mount *m, uint16_t type, union meta_message message)
 {
     struct rig *g = &s->w.rigs[side];
+    session_each(&g->m->sessions, have_no_turn, NULL);
     message.head.session = m->session[side];
     message.head.sequence = ++g->sequence;
     int r = rig_send(g, type, &message);

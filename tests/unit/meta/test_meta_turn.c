@@ -192,7 +192,8 @@ TEST(a_silent_holder_loses_its_turn_to_a_truncation_and_its_commit_is_refused)
     begin();
     holder->silent = true;
     ck_assert_int_eq(truncates(cutter), -CV_BUSY);
-    pass(LEASE_MS * NS_PER_MS);
+    ck_assert_uint_lt(table.session_ns, YIELD_NS);
+    pass(table.session_ns);
     ck_ok(truncates(cutter));
     holder->silent = false;
     pass(0);
