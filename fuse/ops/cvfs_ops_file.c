@@ -24,7 +24,8 @@ static void begin(struct cvfs_request *r, enum curvine_op op)
 
 static void answer_error(struct cvfs_request *r)
 {
-    if (r->q.result < 0) /* lost writes leave the file shorter */
+    /* Refused writes leave the file shorter. Without a leader, a probe would only keep the mount busy. */
+    if (r->q.result == -CV_STALE_EPOCH)
         cvfs_size_lower_soon(r->fs, r->q.inode);
     cvfs_reply_error(r, r->q.result);
 }
