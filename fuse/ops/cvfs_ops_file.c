@@ -498,10 +498,6 @@ static void answer_written(struct cvfs_request *r)
         return cvfs_write_fail(r, r->q.result);
     }
     cvfs_add(r->fs, write_bytes, r->scratch);
-    if (r->q.offset < in->offset) { /* the kernel adds an append to its old end of the file */
-        extend(r, in->offset + r->scratch);
-        cvfs_size_lower_soon(r->fs, r->q.inode);
-    }
     if (!is_read)
         return reply_written(r);
     struct cvfs_request *w =
