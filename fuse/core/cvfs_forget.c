@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
+#include <stdio.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 
 #include "base/bound.h"
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/log.h"
 #include "fuse/core/cvfs_internal.h"
 #include "fuse/cvfs_notification.h"
@@ -31,14 +33,13 @@ struct work {
     char name[];
 };
 
-/* Returns 0 or a negative errno. */
-static int relay(int fd, const struct iovec *iov, size_t count)
+static struct cvfs_relayed relay(int fd, const struct iovec *iov, size_t count)
 {
     const struct msghdr message = {.msg_iov = (struct iovec *)(uintptr_t)iov, .msg_iovlen = count};
-    int32_t result = -ENOTCONN;
+    struct cvfs_relayed answer = {.result = -ENOTCONN};
     if (TEMP_FAILURE_RETRY(sendmsg(fd, &message, MSG_NOSIGNAL)) > 0)
-        (void)TEMP_FAILURE_RETRY(recv(fd, &result, sizeof(result), 0));
-    return result;
+        (void)TEMP_FAILURE_RETRY(recv(fd, &answer, sizeof(answer), 0));
+    return answer;
 }
 
 /* ENOENT: the kernel does not have it. */
@@ -49,7 +50,7 @@ static int tell_kernel(const struct cvfs *fs, int code, void *what, size_t n, ch
     const struct iovec iov[] = {{&head, sizeof(head)}, {what, n}, {name, name_bytes}};
     int r = 0;
     if (relay_fd)
-        r = relay(relay_fd, iov, array_size(iov));
+        r = relay(relay_fd, iov, array_size(iov)).result;
     else if (writev(fs->config.fd, iov, array_size(iov)) < 0)
         r = -errno;
     if (r < 0 && r != -ENOENT && !fs->channel.over)
@@ -70,7 +71,7 @@ static void tell_size(const struct cvfs *fs, uint64_t inode, uint64_t size, int 
         struct fuse_out_header head;
         struct fuse_notify_store_out store;
     } out = {{.len = sizeof(out) + 1, .error = FUSE_NOTIFY_STORE}, {.nodeid = inode, .offset = size - 1, .size = 1}};
-    int r = relay_fd ? relay(relay_fd, &(struct iovec){&out, sizeof(out)}, 1)
+    int r = relay_fd ? relay(relay_fd, &(struct iovec){&out, sizeof(out)}, 1).result
                      : cvfs_notification_write(fs->config.fd, &out, sizeof(out));
     if (r < 0 && r != -ENOENT && !fs->channel.over)
         log_debug("the kernel refused a size: %s", strerror(-r));
@@ -186,6 +187,7 @@ static struct work *next_work(struct cvfs_forget_thread *t, struct work *done)
     if (w) {
         w->begun = true;
         t->inode = w->inode;
+        t->number = w->number;
         if (!done || done->inode != w->inode) /* or nothing has become free, and the queue may be long */
             call_thread(q);
     }
@@ -198,6 +200,9 @@ static struct work *next_work(struct cvfs_forget_thread *t, struct work *done)
 static void *run(void *arg)
 {
     struct cvfs_forget_thread *t = arg;
+    char nothing = 0; /* too short for a notification */
+    if (t->queue == &t->fs->notify.queues[LISTEN_NAMES] && *t->relay_fd)
+        t->relay_tid = relay(*t->relay_fd, &(struct iovec){&nothing, 1}, 1).tid;
     for (bool last = false; !last;) {
         last = !thread_rest(&t->thread, UINT64_MAX);
         for (struct work *w = NULL; (w = next_work(t, w));)
@@ -326,6 +331,33 @@ static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name
 uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name)
 {
     return queue(fs, &(struct work){.inode = directory}, name);
+}
+
+/* A thread that waits for a directory's lock sleeps uninterruptibly. */
+static bool may_wait_for_lock(uint32_t tid)
+{
+    char path[32];
+    struct buf status cleanup(buf_fini) = {0};
+    snprintf(path, sizeof(path), "/proc/%u/status", tid);
+    return file_read_whole(path, 1 << 20, &status) < 0 || strstr((const char *)status.p, "\nState:\tD");
+}
+
+/* Threads take names in order. So a name that has no thread, and is not about to get one, waits for an earlier name. */
+bool cvfs_forget_names_are_locked(struct cvfs *fs, uint64_t number)
+{
+    struct cvfs_forget_queue *q = &fs->notify.queues[LISTEN_NAMES];
+    uint32_t tids[NAME_THREADS];
+    unsigned count = 0;
+    pthread_mutex_lock(&q->lock);
+    const struct work *next = thread_of(q, 0) ? first_free(q) : NULL;
+    bool locked = !next || next->number > number;
+    for (const struct cvfs_forget_thread *t = q->threads; t < q->threads + q->thread_count; t++)
+        if (t->inode && t->number <= number)
+            tids[count++] = t->relay_tid;
+    pthread_mutex_unlock(&q->lock);
+    for (unsigned i = 0; locked && i < count; i++)
+        locked = may_wait_for_lock(tids[i]);
+    return locked;
 }
 
 uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)

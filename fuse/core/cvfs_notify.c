@@ -74,10 +74,16 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
     return cvfs_forget_content(fs, n->inode, n->version ? n->size : CVFS_EOF_NONE);
 }
 
+static bool names_are_locked(struct client_listener *l, uint64_t work)
+{
+    return cvfs_forget_names_are_locked(container_of(l, struct cvfs, notify.listener), work);
+}
+
 int cvfs_notify_start(struct cvfs *fs)
 {
     struct cvfs_notify *s = &fs->notify;
     s->listener.changed = on_changed;
+    s->listener.names_are_locked = names_are_locked;
     int r = cvfs_forget_start(fs);
     if (r < 0)
         return r;

@@ -25,10 +25,11 @@ static void relay_free(struct relay *r)
 static void *relay_main(void *arg)
 {
     struct relay *r = arg;
+    struct cvfs_relayed answer = {.tid = (uint32_t)gettid()};
     char packet[SUPERVISOR_RELAY_BYTES];
     for (ssize_t n; (n = TEMP_FAILURE_RETRY(recv(r->socket_fd, packet, sizeof(packet), 0))) > 0;) {
-        int32_t result = cvfs_notification_write(r->device_fd, packet, (size_t)n);
-        (void)send(r->socket_fd, &result, sizeof(result), MSG_NOSIGNAL);
+        answer.result = cvfs_notification_write(r->device_fd, packet, (size_t)n);
+        (void)send(r->socket_fd, &answer, sizeof(answer), MSG_NOSIGNAL);
     }
     relay_free(r);
     return NULL;

@@ -35,10 +35,9 @@ enum supervisor_type {
     SUPERVISOR_LEAVE = 22, /* commit and exit for a successor. The answer is LEAVING or STAYS */
 
     /* From a daemon. */
-    SUPERVISOR_MOUNTED = 30, /* descriptors as for RESUME */
-    SUPERVISOR_CHECKED = 31, /* value: 0, or a negative code and why */
-    SUPERVISOR_RELAY =
-        32, /* a socket. The supervisor writes each packet from it to the device, and answers with an i32 */
+    SUPERVISOR_MOUNTED = 30,  /* descriptors as for RESUME */
+    SUPERVISOR_CHECKED = 31,  /* value: 0, or a negative code and why */
+    SUPERVISOR_RELAY = 32,    /* a socket. Each packet goes to the device, and gets a struct cvfs_relayed */
     SUPERVISOR_READY = 33,    /* it serves */
     SUPERVISOR_ALIVE = 34,    /* at least once a second */
     SUPERVISOR_LEAVING = 35,  /* its end follows, and is no crash */

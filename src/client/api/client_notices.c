@@ -4,7 +4,7 @@
  * for the listener, because the kernel behind it has caches, too.
  *
  * The kernel may need a lock for that which one of our own requests holds. That request may wait for the acknowledgement of a host that
- * waits for ours. So while changes of ours are under way, we wait only briefly for names.
+ * waits for ours. So while changes of ours are under way, we wait only briefly for names that are behind a lock.
  *
  * After notices were missed, the acknowledgement also waits until the version of each open file is checked. After a recall of
  * the catalog, it waits until the open files have handles.
@@ -38,12 +38,19 @@ static bool is_changing(const struct curvine *cv)
     return cv->content->writes > 0;
 }
 
+static bool waits_for_names(const struct curvine *cv, uint64_t work, uint64_t waited_ms)
+{
+    struct client_listener *l = cv->notices.listener;
+    if (l->finished[LISTEN_NAMES] >= work || waited_ms >= PATIENCE_MS)
+        return false;
+    return waited_ms < PATIENCE_CHANGING_MS || !is_changing(cv) || !l->names_are_locked(l, work);
+}
+
 static bool waits_for_listener(struct curvine *cv, const struct client_unseen *u, uint64_t now)
 {
     const struct client_notices *s = &cv->notices;
     uint64_t waited_ms = (now - u->since_ns) / NS_PER_MS;
-    if (s->listener->finished[LISTEN_NAMES] < u->work[LISTEN_NAMES] &&
-        waited_ms < (is_changing(cv) ? PATIENCE_CHANGING_MS : PATIENCE_MS))
+    if (waits_for_names(cv, u->work[LISTEN_NAMES], waited_ms))
         return true;
     if (s->checks && waited_ms < PATIENCE_MS)
         return true;

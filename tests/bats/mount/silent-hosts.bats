@@ -230,3 +230,26 @@ EOF
     wait "${waiting[@]}"
     [ "$status" = 0 ]
 }
+
+# The stopped supervisor stands for a busy processor: it passes invalidations of names to the kernel.
+@test "a mount that is changing one directory does not write to files that have lost their names in another" {
+    long_leases
+    up
+    c fs mkdir :/locked :/free
+    host a
+    host silent
+    stat "$CLUSTER/silent/locked"
+    signal_mount STOP "${started[silent]}"
+    mkdir "$CLUSTER/a/locked/new" 3>&- &
+    waiting=$!
+    until_ok 10 c fs stat :/locked/new
+    echo old | c fs put - :/free/f
+    kill -STOP "${started[a]}"
+    stat "$CLUSTER/a/free/f"
+    c fs mv :/free/f :/free/moved
+    echo new >"$CLUSTER/a/free/f"
+    kill -CONT "${started[a]}"
+    signal_mount CONT "${started[silent]}"
+    wait "$waiting"
+    [ "$(c fs cat :/free/moved :/free/f)" = $'old\nnew' ]
+}
