@@ -78,6 +78,7 @@ void handle_returns(struct run *u, const struct meta_inode *i, uint64_t handle, 
     handle_for_each (h, &u->m->sessions, i->id)
         is_late |= h->session != own->session && h->got_turn && !h->yielded;
     own->asks_first = false;
+    own->got_turn = !is_late;
     if (!is_late)
         return;
     handle_yield(own, 0);

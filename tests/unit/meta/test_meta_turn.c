@@ -250,3 +250,38 @@ TEST(a_writer_that_has_lost_its_handle_keeps_its_turn_unless_another_has_had_it)
         end();
     }
 }
+
+static void new_leader(void)
+{
+    rig_commit(&g);
+    rig_crash(&g, g.log_count);
+    leases_reset(&table, g.wall_ns);
+    meta_on_leases(g.m, &(struct meta_lease_lock){lock, unlock});
+    pass(0);
+}
+
+static void reasserts(const struct client *c, struct rec_write_base base)
+{
+    struct buf list = {0};
+    ck_ok(rec_held_handle_append(&list, &(struct rec_held_handle){c->handle, file, O_WRONLY, base}));
+    ck_ok(AS(c, reassert, .handles = wire_list_of(&list, 1), .done = 1));
+    buf_fini(&list);
+}
+
+TEST(of_two_writers_that_bring_uncommitted_writes_to_a_new_leader_only_one_keeps_the_turn)
+{
+    begin();
+    const struct rec_attr attr = g.q.answer.write_commit.attr;
+    const struct rec_write_base base = {attr.version + 1, attr.ctime_ns};
+    opens(third, O_WRONLY);
+    holder->silent = true;
+    pass(table.session_ns);
+    ck_assert(gets_turn(third));
+    holder->silent = false;
+    new_leader();
+    reasserts(third, base);
+    reasserts(holder, base);
+    ck_ok(commits(third, "abcT"));
+    ck_assert_int_eq(commits(holder, "abcH"), -CV_STALE_EPOCH);
+    end();
+}
