@@ -34,6 +34,7 @@ struct reopen {
 struct reassertion {
     struct client_master_call call;
     struct curvine *cv;
+    uint64_t session; /* for which the bases were told */
     bool as_self;
     uint32_t count;
     struct curvine_file *files[REASSERT_FILES];
@@ -162,6 +163,9 @@ static void on_reasserted(struct client_master_call *m, int result)
     for (uint32_t i = 0; i < t->count; i++) {
         bool again = result == -EPERM && !t->as_self;
         int error = result ? result : -(int)get_le32((const uint8_t *)a.results.p + 4 * (size_t)i);
+        /* The request has outlived its session, so it did not say that these writes are lost. */
+        if (!error && t->session != cv->session && base_of(t->files[i]->inode).lost)
+            error = -CV_SESSION_ENDED;
         reasserted(t->files[i], error, again);
     }
     client_master_call_fini(m);
@@ -186,6 +190,7 @@ static void reassert(struct reassertion *t)
         cv->content->stale_files--;
     }
     struct msg_reassert q = {.head.flags = OP_SEALS, .handles = wire_list_of(&list, t->count)};
+    t->session = cv->session;
     t->as_self = cv->content->as_self;
     if (t->as_self) {
         q.head.uid = geteuid();

@@ -6,15 +6,17 @@ load ../own-cluster
 
 export PYTHONPATH=$CV_ROOT/tests/bats PYTHONDONTWRITEBYTECODE=1
 
-returns_late() { # never|before|after|evicted: the master restarts before or after the other host's changes, or ends the session
+# The master restarts before or after the other host's changes, ends the session, or does both. If the journal restarts too, a new term
+# begins. The master then accepts the old handles, so the mount does not open its files again.
+returns_late() { # never|before|after|evicted|evicted-after [journal]
     up --capacity 1GiB
     host a
     session=$(c node evict -n "$(hostname)" --json | jq -er '.[] | select(.mount_point) | .session')
     host b
-    python3 - "$CLUSTER" "$(daemon_of "${started[a]}")" "$(pid_of master)" "$session" "$1" 3>&- <<'END'
+    python3 - "$CLUSTER" "$(daemon_of "${started[a]}")" "$(pid_of master) ${2:+$(pid_of "$2")}" "$session" "$1" 3>&- <<'END'
 import contextlib, itertools, os, pathlib, signal, subprocess, sys
 from freeze import freeze
-cluster, mount, master, session, when = sys.argv[1:]
+cluster, mount, daemons, session, when = sys.argv[1:]
 os.chdir(cluster)
 # A child that is started later would flush the files, and wait for the stopped mount.
 shell = subprocess.Popen(["sh"], stdin=subprocess.PIPE)
@@ -23,10 +25,8 @@ def run(command):
     shell.communicate(command.encode())
     assert shell.returncode == 0
 
-def restart_if(now):
-    if when == now:
-        run(f"kill -9 {master}; tail -s 0.01 --pid {master} -f /dev/null; cv --dir {cluster} local up")  # only the master starts
-
+restart = f"kill -9 {daemons}; for p in {daemons}; do tail -s 0.01 --pid $p -f /dev/null; done; cv --dir {cluster} local up"
+evict = f"cv --dir {cluster} node evict {session}"
 changes = [("rb", 0), ("ab", 20), ("ab", 20000), ("wb", 0), ("wb", 100), ("wb", 10000), ("r+b", 20)]
 cases = list(itertools.product([0, 100, 10000], [10, 10000], changes, [0, 5000], [".", "own"]))
 names = [f"{case[-1]}/{n}" for n, case in enumerate(cases)]
@@ -40,7 +40,8 @@ for f, (_, unsynced, *_) in zip(files, cases):
     f.write(b"u" * unsynced)
 try:
     freeze(mount)
-    restart_if("before")
+    if when == "before":
+        run(restart)
     for n, (_, _, (mode, size), *_) in enumerate(cases):
         with open(f"b/{names[n]}", mode, buffering=0) as f:
             before = os.fstat(f.fileno())
@@ -49,9 +50,8 @@ try:
                 os.utime(f.fileno(), ns=(before.st_atime_ns, before.st_mtime_ns))
             os.fsync(f)
         theirs.append(pathlib.Path(f"b/{names[n]}").read_bytes())
-    restart_if("after")
-    if when == "evicted":
-        run(f"cv --dir {cluster} node evict {session}")
+    if command := {"after": restart, "evicted": evict, "evicted-after": f"set -e; {evict}; {restart}"}.get(when):
+        run(command)
 finally:
     os.kill(int(mount), signal.SIGCONT)
 for n, (_, unsynced, (mode, _), later, _) in enumerate(cases):
@@ -62,7 +62,7 @@ for n, (_, unsynced, (mode, _), later, _) in enumerate(cases):
         is_saved = True
     content = pathlib.Path(f"b/{names[n]}").read_bytes()
     is_lost = content.count(b"u") != unsynced + later and mode in ("rb", "ab") and is_saved
-    if content != theirs[n].ljust(len(content), b"u") or is_lost or (mode == "rb" and when != "evicted" and not is_saved):
+    if content != theirs[n].ljust(len(content), b"u") or is_lost or (mode == "rb" and "evicted" not in when and not is_saved):
         wrong.append((cases[n], is_saved, [(chr(byte), len(list(run))) for byte, run in itertools.groupby(content)]))
     elif pathlib.Path(f"a/{names[n]}").read_bytes() != content:
         wrong.append((cases[n], "the hosts disagree"))
@@ -74,3 +74,5 @@ END
 @test "nor if a new leader never knew it" { returns_late before; }
 @test "nor if a new leader does not know that it has lost its turn" { returns_late after; }
 @test "nor if its session has ended" { returns_late evicted; }
+@test "nor if the leader of a new term never knew it" { returns_late before journal; }
+@test "nor if that leader tells it that its session has ended" { returns_late evicted-after journal; }
