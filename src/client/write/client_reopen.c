@@ -201,10 +201,23 @@ static void reassert(struct reassertion *t)
     buf_fini(&list);
 }
 
+/* Writes that still wait, as for the layout, have no base. So the leader cannot refuse them if another host has the turn by now. */
+static void make_waiting_writes_ask(struct client_inode *in)
+{
+    if (!in->cv->notices.offered || client_writer_has_base(in))
+        return;
+    list_for_each (e, &in->pending.writes) {
+        const struct client_io *io = list_entry(e, struct client_io, order);
+        if (!io->started)
+            in->writer->turn.end = min(in->writer->turn.end, io->sequence);
+    }
+}
+
 /* The file's turn, in *t with others or alone. Returns false when enough is under way. */
 static bool tell(struct curvine *cv, struct curvine_file *f, struct reassertion **t)
 {
     struct client_content *c = cv->content;
+    make_waiting_writes_ask(f->inode);
     if (!*t && !f->refused && c->reassertions < bound(client_reasserts) && (*t = malloc(sizeof(**t)))) {
         memset(&(*t)->call, 0, sizeof((*t)->call));
         (*t)->cv = cv;

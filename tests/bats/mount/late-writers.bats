@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A host with uncommitted appends is silent, and returns after another host has changed the files.
-# run-bats: 25 s
+# run-bats: 50 s
 load ../lib
 load ../own-cluster
 
@@ -76,3 +76,46 @@ END
 @test "nor if its session has ended" { returns_late evicted; }
 @test "nor if the leader of a new term never knew it" { returns_late before journal; }
 @test "nor if that leader tells it that its session has ended" { returns_late evicted-after journal; }
+
+@test "a write that waited for the layout while the leader changed asks for the turn" {
+    up --capacity 1GiB
+    host a
+    host b
+    python3 - "$CLUSTER" "$(daemon_of "${started[a]}")" "$(pid_of master)" 3>&- <<'END'
+import concurrent.futures, os, pathlib, signal, subprocess, sys, threading, time
+from freeze import freeze
+cluster, mount, master = sys.argv[1:]
+os.chdir(cluster)
+shell = subprocess.Popen(["sh"], stdin=subprocess.PIPE)
+writer = concurrent.futures.ThreadPoolExecutor(1)
+call = pathlib.Path(f"/proc/self/task/{writer.submit(threading.get_native_id).result()}/syscall")
+ours, other = open("a/log", "ab", buffering=0), open("a/other", "ab", buffering=0)
+ours.write(b"s")
+open("a/log", "rb").close()  # beside uncommitted writes, this expires the layout
+os.fsync(ours)
+other.write(b"1")
+try:
+    freeze(master)
+    write = writer.submit(ours.write, b"a")
+    deadline = time.monotonic() + 20
+    while call.read_text().split()[1:2] != [hex(ours.fileno())]:
+        assert not write.done() and time.monotonic() < deadline, "the write does not wait"
+        time.sleep(0.001)
+    other.write(b"2")  # the mount responds by itself, after it has seen the first write
+    freeze(mount)
+    shell.communicate(f"kill -9 {master}; tail -s 0.01 --pid {master} -f /dev/null; cv --dir {cluster} local up".encode())
+    assert shell.returncode == 0
+    theirs = open("b/log", "ab", buffering=0)
+    theirs.write(b"B")
+    os.fsync(theirs)
+    theirs.write(b"B")
+finally:
+    os.kill(int(mount), signal.SIGCONT)
+write.result()
+os.fsync(ours)
+os.fsync(theirs)
+for host in "ab":
+    content = pathlib.Path(f"{host}/log").read_bytes()
+    assert content == b"sBBa", f"WRONG: {host} reads {content}"
+END
+}
