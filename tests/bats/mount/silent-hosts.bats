@@ -241,7 +241,7 @@ EOF
     stat "$CLUSTER/silent/locked"
     signal_mount STOP "${started[silent]}"
     mkdir "$CLUSTER/a/locked/new" 3>&- &
-    waiting=$!
+    waiting=($!)
     until_ok 10 c fs stat :/locked/new
     echo old | c fs put - :/free/f
     kill -STOP "${started[a]}"
@@ -250,6 +250,6 @@ EOF
     echo new >"$CLUSTER/a/free/f"
     kill -CONT "${started[a]}"
     signal_mount CONT "${started[silent]}"
-    wait "$waiting"
+    wait "${waiting[@]}"
     [ "$(c fs cat :/free/moved :/free/f)" = $'old\nnew' ]
 }
