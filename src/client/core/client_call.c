@@ -228,6 +228,10 @@ static void start(struct client_call *call)
     if ((call->request->op == CURVINE_LINK || call->request->op == CURVINE_PUBLISH) &&
         cv->session_ops->is_reopening(cv, call->request->inode2))
         return pause_call(call);
+    /* A new leader recognises an unanswered commit of ours by its mtime (handle_returns). */
+    if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_MTIME &&
+        cv->session_ops->is_reopening(cv, call->request->inode))
+        return pause_call(call);
     if (call->once && call->slot != NO_SLOT && call->session != cv->session) {
         if (call->sent) {
             client_call_finish(call, -CV_SESSION_ENDED);

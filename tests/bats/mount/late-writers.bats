@@ -119,3 +119,46 @@ for host in "ab":
     assert content == b"sBBa", f"WRONG: {host} reads {content}"
 END
 }
+
+@test "a sole writer that sets the mtime keeps its writes, although the leader died before it confirmed a commit" {
+    up --capacity 1GiB
+    host a
+    python3 - "$CLUSTER" "$(pid_of journal)" "$(pid_of master)" 3>&- <<'END'
+import concurrent.futures, os, pathlib, signal, subprocess, sys, threading, time
+from freeze import freeze
+cluster, journal, master = sys.argv[1:]
+os.chdir(cluster)
+shell = subprocess.Popen(["sh"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
+
+def wait_until(condition):
+    deadline = time.monotonic() + 20
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.001)
+
+def succeeds(command):
+    print(f"({command}) >/dev/null; echo $?", file=shell.stdin)
+    return shell.stdout.readline() == "0\n"
+
+setter = concurrent.futures.ThreadPoolExecutor(1)
+call = pathlib.Path(f"/proc/self/task/{setter.submit(threading.get_native_id).result()}/syscall")
+log = open("a/log", "ab", buffering=0)
+log.write(b"s")
+os.fsync(log)
+noise = os.urandom(3000)
+try:
+    freeze(journal)
+    log.write(noise)
+    wait_until(lambda: succeeds(f"ss -Hxnp | awk '$3 > 3000' | grep pid={journal},"))  # the commit of the next tick
+    log.write(b"e")
+    assert succeeds(f"kill -9 {master}; tail -s 0.01 --pid {master} -f /dev/null")
+finally:
+    os.kill(int(journal), signal.SIGCONT)
+times = setter.submit(os.utime, log.fileno(), ns=(5, 5))
+wait_until(lambda: times.done() or call.read_text().split()[1:2] == [hex(log.fileno())])
+assert succeeds(f"cv --dir {cluster} local up")
+times.result()
+os.fsync(log)
+assert pathlib.Path("a/log").read_bytes() == b"s" + noise + b"e"
+END
+}
