@@ -56,16 +56,32 @@ bool pause_begin(struct run *u, uint64_t inode, enum pause_reason why)
 void handle_yield(struct handle *h, uint64_t ticket)
 {
     h->yielded = true;
-    h->overwrites = false;
+    h->overwrites = h->lost_turn = false;
     h->turn_ticket = ticket;
     h->called_ns = 0;
 }
 
-/* Repairs raise the version too, and so may a commit of the writer whose answer it lacks. */
+void handle_lose_turn(struct handle *h)
+{
+    const bool had_turn = !h->yielded || h->lost_turn;
+    handle_yield(h, 0);
+    h->lost_turn = had_turn;
+}
+
+bool handle_lacks_turn(const struct run *u, const struct handle *own)
+{
+    handle_for_each (h, &u->m->sessions, own->by_inode.key)
+        if (h->lost_turn && h->session == own->session)
+            return true;
+    return own->yielded;
+}
+
+/* Repairs raise the version too. So may a commit of the writer whose answer it lacks, but only by one: others can restore its mtime. */
 static bool has_changed(const struct meta_inode *i, const struct rec_write_base *base)
 {
     const uint64_t mtime_ns = (uint64_t)i->mtime_ns;
-    const bool is_own = mtime_ns && (mtime_ns == base->first_sent_ns || mtime_ns == base->last_sent_ns);
+    const bool is_own = i->change == base->next_version && mtime_ns &&
+                        (mtime_ns == base->first_sent_ns || mtime_ns == base->last_sent_ns);
     return i->change >= base->next_version && (uint64_t)i->ctime_ns != base->ctime_ns && !is_own;
 }
 
@@ -81,7 +97,7 @@ void handle_returns(struct run *u, const struct meta_inode *i, uint64_t handle, 
     own->got_turn = !is_late;
     if (!is_late)
         return;
-    handle_yield(own, 0);
+    handle_lose_turn(own);
     notice_turn(u, i->id, u->q->caller.session, false);
 }
 
@@ -101,7 +117,7 @@ int pause_for_truncation(struct run *u, uint64_t inode)
             continue;
         h->called_ns = h->called_ns ?: u->now_ns;
         if (hearing == HEARS_NO_MORE || u->now_ns >= h->called_ns + YIELD_NS)
-            handle_yield(h, 0);
+            handle_lose_turn(h);
         else if (!pause_begin(u, inode, PAUSE_TRUNCATE))
             notice_turn(u, inode, session, false);
         waits |= !h->yielded;

@@ -28,6 +28,9 @@ bool pause_awaits_truncation(const struct run *u, uint64_t inode); /* new writer
 
 /* ticket: its place among those that want the turn, or 0. */
 void handle_yield(struct handle *h, uint64_t ticket);
+/* The leader takes the turn away. The session may still have uncommitted writes, which it could commit through any handle. */
+void handle_lose_turn(struct handle *h);
+bool handle_lacks_turn(const struct run *u, const struct handle *own);
 
 /* A new leader or session has no record of turns. So a handle with uncommitted writes keeps its turn only if nobody else has had it. */
 void handle_returns(struct run *u, const struct meta_inode *i, uint64_t handle, const struct rec_write_base *base);

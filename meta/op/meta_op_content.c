@@ -11,6 +11,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/lease/meta_overwrite.h"
 #include "meta/lease/meta_own.h"
+#include "meta/lease/meta_pause.h"
 #include "meta/step/meta_quota.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
@@ -308,7 +309,7 @@ int op_write_grant(struct run *u)
     struct handle *h = write_handle(u, msg->handle, msg->inode);
     if (!h && !was_answered(u)) /* a log comes to a new leader before its handles */
         return -EBADF;
-    if (h && h->yielded)
+    if (h && handle_lacks_turn(u, h))
         return -CV_STALE_EPOCH;
     if ((r = quota_check_grant(u, &g.inode, msg)) < 0)
         return r;
@@ -578,7 +579,7 @@ int op_write_commit(struct run *u)
     struct handle *h = write_handle(u, msg->handle, i.id);
     if (!h && (msg->valid != COMMIT_CLOSE || msg->seal) && !was_answered(u))
         return -EBADF;
-    if (msg->valid & all && h && h->yielded)
+    if (msg->valid & all && h && handle_lacks_turn(u, h))
         return -CV_STALE_EPOCH;
     if (msg->valid & all && read_only(u, i.attachment))
         return -CV_READ_ONLY_MOUNT;

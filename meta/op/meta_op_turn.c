@@ -24,7 +24,7 @@ static void see_other(const struct run *u, struct handle *h, struct queue *queue
 {
     enum hearing hearing = notice_hearing(u, h->session->link.key);
     if (hearing == HEARS_NO_MORE)
-        handle_yield(h, 0);
+        handle_lose_turn(h);
     if (hearing != HEARS_NOW)
         return;
     if (!h->yielded && u->q->message.write_turn.want)

@@ -76,6 +76,7 @@ struct handle {
     bool got_turn;        /* from this leader, perhaps by its opening */
     bool asks_first;      /* it was opened beside another writer, and has not had the turn since */
     bool yielded;         /* it must not write before it gets the turn */
+    bool lost_turn;       /* it did not yield by itself, and its session has not asked or yielded since */
     bool overwrites;      /* its session may change existing bytes without asking (meta_overwrite.h) */
     bool made;            /* it came with the create of a newborn file (meta_provisional.h), from this leader */
     bool orphan;          /* its inode lost its last name while open */

@@ -87,7 +87,7 @@ static void take_commit(struct commit *c, const struct msg_write_commit_answer *
     in->coherent_version += in->coherent_version + 1 == a->attr.version; /* nobody wrote in between */
     in->layout.version = a->attr.version;
     if (in->pending.reopening) /* a repeated answer may show later changes of others */
-        in->writer->base = (struct rec_write_base){in->writer->base.next_version + 1, .first_sent_ns = c->mtime_ns};
+        in->writer->base = (struct rec_write_base){in->writer->base.next_version + 1};
     else
         in->writer->base = (struct rec_write_base){a->attr.version + 1, a->attr.ctime_ns};
     in->writer->base_session = call_of(&c->call.q)->session ?: in->cv->session;

@@ -268,6 +268,42 @@ static void reasserts(const struct client *c, struct rec_write_base base)
     buf_fini(&list);
 }
 
+TEST(an_unanswered_commit_hides_no_later_write_that_has_restored_its_mtime)
+{
+    begin();
+    const struct rec_attr *attr = &g.q.answer.write_commit.attr;
+    struct rec_write_base base = {attr->version + 1, attr->ctime_ns};
+    pass(NS_PER_S);
+    ck_ok(commits(holder, "abcd"));
+    base.first_sent_ns = base.last_sent_ns = attr->mtime_ns;
+    new_leader();
+    opens(third, O_WRONLY);
+    ck_ok(commits(third, "XYZd"));
+    ck_ok(AS(third, setattr, .inode = file, .valid = SETATTR_MTIME, .mtime_ns = base.last_sent_ns));
+    yields(third);
+    reasserts(holder, base);
+    ck_assert_int_eq(commits(holder, "abcde"), -CV_STALE_EPOCH);
+    end();
+}
+
+TEST(a_session_that_has_lost_its_turn_cannot_commit_through_a_new_handle_until_it_has_asked)
+{
+    begin();
+    opens(third, O_WRONLY);
+    holder->silent = true;
+    pass(table.session_ns);
+    ck_assert(gets_turn(third));
+    ck_ok(commits(third, "abcT"));
+    ck_ok(AS(third, close, .inode = file, .handle = third->handle));
+    holder->silent = false;
+    pass(0);
+    opens(holder, O_WRONLY);
+    ck_assert_int_eq(commits(holder, "abcH"), -CV_STALE_EPOCH);
+    ck_assert(gets_turn(holder));
+    ck_ok(commits(holder, "abcTH"));
+    end();
+}
+
 TEST(of_two_writers_that_bring_uncommitted_writes_to_a_new_leader_only_one_keeps_the_turn)
 {
     begin();
