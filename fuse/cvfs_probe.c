@@ -29,9 +29,11 @@ static int64_t size_of(const char *path, bool refreshes)
     snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
     const bool was_refused =
         refreshes && removexattr(link, CVFS_PROBE_XATTR) < 0 && errno != ENODATA; /* such as EROFS */
-    const int how = was_refused ? AT_STATX_FORCE_SYNC : AT_STATX_DONT_SYNC;
     (void)!access(path, F_OK); /* a name works once, so the kernel now frees it */
-    return statx(fd, "", AT_EMPTY_PATH | how, STATX_SIZE, &st) < 0 ? -errno : (int64_t)st.stx_size;
+    /* This call returns the daemon's size, even if the kernel has ignored it. */
+    if (was_refused && statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st) < 0)
+        return -errno;
+    return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &st) < 0 ? -errno : (int64_t)st.stx_size;
 }
 
 /* It forks, so that the daemon need never wait for its end. */

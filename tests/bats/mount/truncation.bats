@@ -1,11 +1,11 @@
 #!/usr/bin/env bats
 # Host a has a file open, and host b shortens it (fuse/table/cvfs_eof.h). SEED and ROUNDS choose other loads.
-# run-bats: 25 s, once
+# run-bats: 45 s, once
 load ../lib
 load ../own-cluster
 load ../restart
 
-# Mounts $A and $B. With an "old" kernel, a short READ never lowers the size on a: only its probe does.
+# Mounts $A and $B. With an "old" kernel, a short READ never lowers the size on a: only its probe does. $through runs a.
 two_hosts() { # this|old [OPTIONS of a]
     local kernel=()
     [ "$1" = this ] || kernel=(setarch --uname-2.6)
@@ -13,7 +13,7 @@ two_hosts() { # this|old [OPTIONS of a]
     up
     mkdir "$A"
     hosts+=(a)
-    start a "${kernel[@]}" cv-fuse -c "$CLUSTER/curvine.yaml" "${@:2}" :/ "$A"
+    start a "${through[@]}" "${kernel[@]}" cv-fuse -c "$CLUSTER/curvine.yaml" "${@:2}" :/ "$A"
     host b
     until_ok 20 grep -q ': ready$' a.log
 }
@@ -65,6 +65,67 @@ is_stale_until_reopened() { # OLD_SIZE
     exec 7<&-
     exec 7</proc/self/fd/8/f
     reads_right "$1"
+}
+
+# The size of descriptor 7, without a request.
+kernel_has() { stat -L --cached=always -c %s /proc/self/fd/7 | diff - <(echo "$1"); }
+
+# As two_hosts, but files steer a. "overtake": another change overtakes the next attributes of a file. "slow": probes take half a second.
+# "hold": see begin_slow_call. Each probe adds a byte to "probed".
+two_odd_hosts() {
+    cat >odd.c <<'END'
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/uio.h>
+#include <unistd.h>
+ssize_t writev(int fd, const struct iovec *v, int count)
+{
+    const struct fuse_attr_out *a = count == 2 && v[1].iov_len == sizeof(*a) ? v[1].iov_base : NULL;
+    struct {
+        struct fuse_out_header head;
+        struct fuse_notify_inval_inode_out what;
+    } change = {{sizeof(change), FUSE_NOTIFY_INVAL_INODE}, {a ? a->attr.ino : 0, -1}};
+    if (a && S_ISREG(a->attr.mode) && unlink(HERE "/overtake") == 0)
+        write(fd, &change, sizeof(change));
+    if (count == 1 && v->iov_len == sizeof(change.head) &&
+        ((struct fuse_out_header *)v->iov_base)->error == -EOPNOTSUPP && rename(HERE "/hold", HERE "/held") == 0)
+        for (const pid_t supervisor = getppid(); access(HERE "/held", F_OK) == 0 && getppid() == supervisor;)
+            usleep(10000);
+    return syscall(SYS_writev, fd, v, count);
+}
+int removexattr(const char *path, const char *name)
+{
+    const int fd = open(HERE "/probed", O_WRONLY | O_APPEND);
+    write(fd, "", 1);
+    close(fd);
+    if (access(HERE "/slow", F_OK) == 0)
+        usleep(500000);
+    return syscall(SYS_removexattr, path, name);
+}
+END
+    touch probed
+    gcc -DHERE="\"$PWD\"" -shared -fPIC -o odd.so odd.c
+    through=(env "LD_PRELOAD=$PWD/odd.so" "ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0")
+    two_hosts "$@" -s fuse.threads=4 # a slow call takes one
+}
+
+at_most_probed() { [ "$(stat -c %s probed)" -le "$1" ] || { stat -c "%s probes" probed; false; }; }
+
+# The call keeps PATH locked on a, until end_slow_call.
+begin_slow_call() { # setxattr|removexattr PATH
+    touch hold
+    start slow python3 -c 'import os, sys
+getattr(os, sys.argv[1])(sys.argv[2], "system.unknown", *[b""] * (sys.argv[1] == "setxattr"))' "$@"
+    until_ok 20 test -e held
+}
+
+end_slow_call() {
+    rm held
+    stop slow 0
 }
 
 cover() {
@@ -180,4 +241,13 @@ END
     [ -n "$(probes)" ]
     cv umount "$A"
     until_ok 10 no_probe
+}
+
+@test "a probe that may not write tries again if the kernel has ignored the new size" {
+    two_odd_hosts this -s fuse.read_only=true
+    hold_file
+    touch overtake
+    shorten 199000
+    [ ! -e overtake ]
+    kernel_has 199000
 }
