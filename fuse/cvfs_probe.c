@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
+#include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <sys/prctl.h>
@@ -12,8 +13,10 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
+#include <time.h>
 
 #include "base/cleanup.h"
+#include "base/clock.h"
 
 #define WAIT_MS 1000
 
@@ -36,18 +39,44 @@ static int64_t size_of(const char *path, bool refreshes)
     return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &st) < 0 ? -errno : (int64_t)st.stx_size;
 }
 
+static void on_timer(int signal)
+{
+}
+
+/* Without a leader, a call would keep the mount busy until its deadline. SIGTERM makes the daemon cancel it (cvfs_interrupt.c). */
+static int make_timer(timer_t *ret)
+{
+    sigset_t set;
+    sigemptyset(&set);
+    sigaddset(&set, SIGTERM);
+    sigaction(SIGTERM, &(struct sigaction){.sa_handler = on_timer}, NULL);
+    sigprocmask(SIG_UNBLOCK, &set, NULL);
+    struct sigevent event = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGTERM};
+    return timer_create(CLOCK_MONOTONIC, &event, ret) < 0 ? -errno : 0;
+}
+
+/* 0: never. */
+static void interrupt_each(timer_t timer, uint64_t period_ms)
+{
+    const struct timespec period = ns_to_timespec(period_ms * NS_PER_MS);
+    timer_settime(timer, 0, &(struct itimerspec){period, period}, NULL);
+}
+
 /* It forks, so that the daemon need never wait for its end. */
 int cvfs_probe_main(const char *point)
 {
     struct cvfs_probe_question q;
     char path[PATH_MAX + sizeof(q.name)];
+    timer_t timer;
     prctl(PR_SET_NAME, CVFS_PROBE_PROGRAM);
     closefrom(STDIN_FILENO + 1);
-    if (chdir("/") < 0 || fork() != 0)
+    if (chdir("/") < 0 || fork() != 0 || make_timer(&timer) < 0)
         return 0;
     while (TEMP_FAILURE_RETRY(recv(STDIN_FILENO, &q, sizeof(q), 0)) == sizeof(q)) {
         snprintf(path, sizeof(path), "%s/%.*s", point, CVFS_PROBE_NAME, q.name);
+        interrupt_each(timer, WAIT_MS);
         const int64_t size = size_of(path, q.refreshes);
+        interrupt_each(timer, 0);
         (void)send(STDIN_FILENO, &size, sizeof(size), MSG_NOSIGNAL);
     }
     return 0;

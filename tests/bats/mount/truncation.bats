@@ -251,3 +251,25 @@ END
     [ ! -e overtake ]
     kernel_has 199000
 }
+
+@test "a probe that has lost the leader does not keep the mount busy" {
+    local port probe asked
+    port=$(free_port)
+    getattrs() { metric_at "$port" 'curvine_fuse_op_seconds_count{op="getattr"}'; }
+    has_asked() { [ "$(getattrs)" -gt "$asked" ]; }
+    waits_for_leader() { ! timeout -s KILL 1 stat "$A"; }
+    two_hosts this -s fuse.deadline_ms=10m -s fuse.http_port="$port"
+    hold_file
+    shorten 140003
+    frozen=$(probes)
+    kill -STOP "$frozen"
+    shorten 70003
+    exec 7<&- 8<&-
+    kill_daemon master
+    until_ok 20 waits_for_leader
+
+    asked=$(getattrs)
+    kill -CONT "$frozen"
+    until_ok 20 has_asked
+    until_ok 20 fusermount3 -u "$A"
+}
