@@ -190,6 +190,19 @@ static void *run(void *arg)
 
 /* ---- callers ---- */
 
+/* Locked. A job that has not begun also serves later changes of its file. So a slow probe cannot make the queue grow. */
+static struct job *join(struct cvfs_sizes *s, const struct job *what)
+{
+    list_for_each (e, &s->jobs) {
+        struct job *j = list_entry(e, struct job, link);
+        if (j->inode == what->inode && !j->request && !(j->done && what->done)) {
+            j->done = j->done ?: what->done;
+            return j;
+        }
+    }
+    return NULL;
+}
+
 static struct job *queue(struct cvfs_sizes *s, const struct job *what)
 {
     const struct cvfs_request *r = what->request;
@@ -197,8 +210,8 @@ static struct job *queue(struct cvfs_sizes *s, const struct job *what)
     struct cvfs_size_thread *first = &s->threads[is_read ? FOR_READS : FOR_READS + 1];
     pthread_mutex_lock(&s->lock);
     const bool is_full = r && s->requests >= r->fs->channel.request_count / 2; /* probes need slots */
-    struct job *j = s->is_paused || is_full || !is_started(first) ? NULL : malloc(sizeof(*j));
-    if (j) {
+    struct job *j = r ? NULL : join(s, what);
+    if (!j && !s->is_paused && !is_full && is_started(first) && (j = malloc(sizeof(*j)))) {
         *j = *what;
         s->requests += r != NULL;
         s->unfinished++;
@@ -213,9 +226,8 @@ static struct job *queue(struct cvfs_sizes *s, const struct job *what)
 
 void cvfs_size_lower_soon(struct cvfs *fs, uint64_t inode)
 {
-    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    if (e && !e->probe_queued)
-        e->probe_queued = queue(&fs->sizes, &(struct job){.inode = inode});
+    if (cvfs_node_lock(&fs->nodes, inode))
+        queue(&fs->sizes, &(struct job){.inode = inode});
     cvfs_node_unlock(&fs->nodes, inode);
 }
 

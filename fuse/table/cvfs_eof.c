@@ -146,7 +146,6 @@ void cvfs_eof_raise_end(struct cvfs_eof *e)
 void cvfs_eof_probe_begin(struct cvfs_eof *e)
 {
     e->probing = true;
-    e->probe_queued = false;
     e->probe_goal = CVFS_EOF_NONE;
     e->probe_max = e->raising;
 }

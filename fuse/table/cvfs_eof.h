@@ -48,7 +48,7 @@ struct cvfs_eof {
         uint64_t offset, end, safe_from;
     } refused[CVFS_EOF_RANGES];
     uint8_t next_refused;
-    bool probe_queued, probing, probe_failed;
+    bool probing, probe_failed;
     /* It lowers its size only when the caller of a truncation wakes up. MAY_LAG: no probe can tell. */
     enum { CVFS_EOF_FOLLOWED, CVFS_EOF_LAGS, CVFS_EOF_MAY_LAG } kernel;
     uint32_t truncator;  /* that thread, or 0 */

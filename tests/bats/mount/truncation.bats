@@ -273,3 +273,17 @@ END
     until_ok 20 has_asked
     until_ok 20 fusermount3 -u "$A"
 }
+
+@test "truncations of one file that pile up behind a slow call share a probe" {
+    kernel_follows() { truncate -s -1 "$B/f" && kernel_has "$(stat -c %s "$B/f")"; }
+    long_leases
+    two_odd_hosts this
+    hold_file
+    begin_slow_call setxattr "$A"
+    python3 -c 'import os, sys
+for size in range(199999, 199949, -1):
+    os.truncate(sys.argv[1], size)' "$B/f"
+    end_slow_call
+    until_ok 20 kernel_follows
+    at_most_probed 10
+}
