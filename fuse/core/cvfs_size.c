@@ -62,7 +62,10 @@ static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool r
                  (unsigned long long)random_u64(), (unsigned long long)random_u64());
         pthread_mutex_lock(&t->fs->sizes.lock);
         t->question = q;
+        const bool is_paused = t->fs->sizes.is_paused;
         pthread_mutex_unlock(&t->fs->sizes.lock);
+        if (is_paused)
+            break;
         size = cvfs_probe_ask(&probes[i], t->fs->state->point, &q);
     }
     return take_name(&t->fs->sizes, q.name) && size >= 0 ? -EXDEV : size;

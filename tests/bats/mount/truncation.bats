@@ -287,3 +287,20 @@ for size in range(199999, 199949, -1):
     until_ok 20 kernel_follows
     at_most_probed 10
 }
+
+@test "a restart does not wait for the probes that have piled up" {
+    local name fd
+    long_leases
+    two_odd_hosts this
+    for name in {1..90}; do
+        echo content >"$B/$name"
+        exec {fd}<"$A/$name"
+    done
+    begin_slow_call setxattr "$A"
+    truncate -s 1 "$B"/{1..90}
+    touch slow
+    end_slow_call
+    restart a
+    at_most_probed 60
+    [ "$(cat <&"$fd")" = c ]
+}
