@@ -116,9 +116,14 @@ static int64_t receive(struct cvfs_probe *p, int timeout_ms)
     return -ECHILD;
 }
 
+bool cvfs_probe_is_busy(struct cvfs_probe *p)
+{
+    return p->is_busy && receive(p, 0) == -ETIMEDOUT;
+}
+
 int64_t cvfs_probe_ask(struct cvfs_probe *p, char *point, const struct cvfs_probe_question *q)
 {
-    if (p->is_busy && receive(p, 0) == -ETIMEDOUT)
+    if (cvfs_probe_is_busy(p))
         return -EBUSY;
     const int r = p->fd < 0 ? start(point, &p->fd) : 0;
     if (r < 0)

@@ -13,14 +13,17 @@
 #define CVFS_PROBE_NAME    256             /* bytes: one more than a file's name can have */
 
 struct cvfs_probe {
-    int fd;       /* -1: it has not started. It ends when this is closed */
-    bool is_busy; /* with a question that has timed out */
+    int fd;         /* -1: it has not started. It ends when this is closed */
+    bool is_busy;   /* with a question that has timed out */
+    uint64_t inode; /* of that question. The caller sets it */
 };
 
 struct cvfs_probe_question {
     char name[CVFS_PROBE_NAME + 1]; /* of the file, in the mount's root */
     bool refreshes;                 /* otherwise it waits for no lock of the file or of its pages */
 };
+
+bool cvfs_probe_is_busy(struct cvfs_probe *p);
 
 /* Returns the kernel's size of the file. Errors: -EBUSY at once; -ETIMEDOUT; -ECHILD the process has died; another errno. */
 int64_t cvfs_probe_ask(struct cvfs_probe *p, char *point, const struct cvfs_probe_question *q);

@@ -53,10 +53,20 @@ uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
     return inode;
 }
 
+static bool waits_for(struct cvfs_probe *probes, uint64_t inode)
+{
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        if (probes[i].inode == inode && cvfs_probe_is_busy(&probes[i]))
+            return true;
+    return false;
+}
+
 static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
 {
     struct cvfs_probe_question q = {.refreshes = refreshes};
     int64_t size = -EBUSY;
+    if (refreshes && waits_for(probes, t->inode)) /* a second one would wait too, and other files need it */
+        return size;
     for (size_t i = 0; i < CVFS_PROBES && (size == -EBUSY || size == -ECHILD); i++) {
         snprintf(q.name, sizeof(q.name), "%-*s%016llx%016llx", CVFS_PROBE_NAME - 32, CVFS_PROBE_PROGRAM,
                  (unsigned long long)random_u64(), (unsigned long long)random_u64());
@@ -67,6 +77,8 @@ static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool r
         if (is_paused)
             break;
         size = cvfs_probe_ask(&probes[i], t->fs->state->point, &q);
+        if (size == -ETIMEDOUT)
+            probes[i].inode = t->inode;
     }
     return take_name(&t->fs->sizes, q.name) && size >= 0 ? -EXDEV : size;
 }

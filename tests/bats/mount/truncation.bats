@@ -304,3 +304,17 @@ for size in range(199999, 199949, -1):
     at_most_probed 60
     [ "$(cat <&"$fd")" = c ]
 }
+
+@test "a file that a slow call keeps locked does not take the probes of other files" {
+    local size
+    long_leases
+    two_odd_hosts this
+    hold_file
+    cp content "$B/locked"
+    exec 9<"$A/locked"
+    begin_slow_call removexattr "$A/locked"
+    for size in 5 4 3 2 1; do truncate -s "$size" "$B/locked"; done
+    shorten 70003
+    kernel_has 70003
+    end_slow_call
+}
