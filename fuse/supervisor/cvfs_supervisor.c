@@ -374,13 +374,22 @@ static void hear_signal(struct supervisor *s)
     tell(&s->daemon, SUPERVISOR_STOP);
 }
 
+/* Process 1 of a container inherits the sentry of each mount, and the probes of each daemon. */
+static void reap_orphans(const struct supervisor *s)
+{
+    for (siginfo_t ended = {0}; waitid(P_ALL, 0, &ended, WEXITED | WNOHANG | WNOWAIT) == 0; ended.si_pid = 0) {
+        if (!ended.si_pid || ended.si_pid == s->daemon.pid || ended.si_pid == s->candidate.pid)
+            return;
+        (void)waitpid(ended.si_pid, NULL, WNOHANG);
+    }
+}
+
 /* Ticks are counted, not seconds: a host or container that was frozen blames nobody. */
 static void tick(struct supervisor *s)
 {
     struct cvfs_child *d = &s->daemon;
     unsigned absence_s = (unsigned)(s->o->options->absence_ms / TICK_MS);
-    if (s->o->socket) /* process 1 of a container inherits the sentry of each mount */
-        (void)waitpid(-1, NULL, WNOHANG);
+    reap_orphans(s);
     if (s->visitor_fd >= 0 && ++s->visitor_s > VISITOR_S)
         s->visitor_fd = close_fd(s->visitor_fd);
     if (s->candidate.fd >= 0 && !s->candidate.approved && ++s->candidate.silent_s > CANDIDATE_S)

@@ -318,3 +318,18 @@ for size in range(199999, 199949, -1):
     kernel_has 70003
     end_slow_call
 }
+
+@test "a supervisor that is process 1 of a container reaps the probes of earlier daemons" {
+    local supervisor probe
+    needs_root "for a pid namespace"
+    through=(unshare --pid --fork --kill-child)
+    two_hosts this
+    hold_file
+    shorten 140003
+    probe=$(probes)
+    [ -n "$probe" ]
+    supervisor=$(pgrep -P "${started[a]}")
+    kill -9 "$(daemon_of "$supervisor")"
+    until_ok 10 gone "$probe"
+    reads_right 200000
+}
