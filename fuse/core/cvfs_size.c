@@ -53,17 +53,32 @@ uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
     return inode;
 }
 
+static bool waits_for(struct cvfs_probe *probes, uint64_t inode)
+{
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        if (probes[i].inode == inode && cvfs_probe_is_busy(&probes[i]))
+            return true;
+    return false;
+}
+
 static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
 {
     struct cvfs_probe_question q = {.refreshes = refreshes};
     int64_t size = -EBUSY;
+    if (refreshes && waits_for(probes, t->inode)) /* a second one would wait too, and other files need it */
+        return size;
     for (size_t i = 0; i < CVFS_PROBES && (size == -EBUSY || size == -ECHILD); i++) {
         snprintf(q.name, sizeof(q.name), "%-*s%016llx%016llx", CVFS_PROBE_NAME - 32, CVFS_PROBE_PROGRAM,
                  (unsigned long long)random_u64(), (unsigned long long)random_u64());
         pthread_mutex_lock(&t->fs->sizes.lock);
         t->question = q;
+        const bool is_paused = t->fs->sizes.is_paused;
         pthread_mutex_unlock(&t->fs->sizes.lock);
+        if (is_paused)
+            break;
         size = cvfs_probe_ask(&probes[i], t->fs->state->point, &q);
+        if (size == -ETIMEDOUT)
+            probes[i].inode = t->inode;
     }
     return take_name(&t->fs->sizes, q.name) && size >= 0 ? -EXDEV : size;
 }
@@ -190,6 +205,19 @@ static void *run(void *arg)
 
 /* ---- callers ---- */
 
+/* Locked. A job that has not begun also serves later changes of its file. So a slow probe cannot make the queue grow. */
+static struct job *join(struct cvfs_sizes *s, const struct job *what)
+{
+    list_for_each (e, &s->jobs) {
+        struct job *j = list_entry(e, struct job, link);
+        if (j->inode == what->inode && !j->request && !(j->done && what->done)) {
+            j->done = j->done ?: what->done;
+            return j;
+        }
+    }
+    return NULL;
+}
+
 static struct job *queue(struct cvfs_sizes *s, const struct job *what)
 {
     const struct cvfs_request *r = what->request;
@@ -197,8 +225,8 @@ static struct job *queue(struct cvfs_sizes *s, const struct job *what)
     struct cvfs_size_thread *first = &s->threads[is_read ? FOR_READS : FOR_READS + 1];
     pthread_mutex_lock(&s->lock);
     const bool is_full = r && s->requests >= r->fs->channel.request_count / 2; /* probes need slots */
-    struct job *j = s->is_paused || is_full || !is_started(first) ? NULL : malloc(sizeof(*j));
-    if (j) {
+    struct job *j = r ? NULL : join(s, what);
+    if (!j && !s->is_paused && !is_full && is_started(first) && (j = malloc(sizeof(*j)))) {
         *j = *what;
         s->requests += r != NULL;
         s->unfinished++;
@@ -213,9 +241,8 @@ static struct job *queue(struct cvfs_sizes *s, const struct job *what)
 
 void cvfs_size_lower_soon(struct cvfs *fs, uint64_t inode)
 {
-    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    if (e && !e->probe_queued)
-        e->probe_queued = queue(&fs->sizes, &(struct job){.inode = inode});
+    if (cvfs_node_lock(&fs->nodes, inode))
+        queue(&fs->sizes, &(struct job){.inode = inode});
     cvfs_node_unlock(&fs->nodes, inode);
 }
 

@@ -1,11 +1,11 @@
 #!/usr/bin/env bats
 # Host a has a file open, and host b shortens it (fuse/table/cvfs_eof.h). SEED and ROUNDS choose other loads.
-# run-bats: 25 s, once
+# run-bats: 45 s, once
 load ../lib
 load ../own-cluster
 load ../restart
 
-# Mounts $A and $B. With an "old" kernel, a short READ never lowers the size on a: only its probe does.
+# Mounts $A and $B. With an "old" kernel, a short READ never lowers the size on a: only its probe does. $through runs a.
 two_hosts() { # this|old [OPTIONS of a]
     local kernel=()
     [ "$1" = this ] || kernel=(setarch --uname-2.6)
@@ -13,7 +13,7 @@ two_hosts() { # this|old [OPTIONS of a]
     up
     mkdir "$A"
     hosts+=(a)
-    start a "${kernel[@]}" cv-fuse -c "$CLUSTER/curvine.yaml" "${@:2}" :/ "$A"
+    start a "${through[@]}" "${kernel[@]}" cv-fuse -c "$CLUSTER/curvine.yaml" "${@:2}" :/ "$A"
     host b
     until_ok 20 grep -q ': ready$' a.log
 }
@@ -65,6 +65,67 @@ is_stale_until_reopened() { # OLD_SIZE
     exec 7<&-
     exec 7</proc/self/fd/8/f
     reads_right "$1"
+}
+
+# The size of descriptor 7, without a request.
+kernel_has() { stat -L --cached=always -c %s /proc/self/fd/7 | diff - <(echo "$1"); }
+
+# As two_hosts, but files steer a. "overtake": another change overtakes the next attributes of a file. "slow": probes take half a second.
+# "hold": see begin_slow_call. Each probe adds a byte to "probed".
+two_odd_hosts() {
+    cat >odd.c <<'END'
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/uio.h>
+#include <unistd.h>
+ssize_t writev(int fd, const struct iovec *v, int count)
+{
+    const struct fuse_attr_out *a = count == 2 && v[1].iov_len == sizeof(*a) ? v[1].iov_base : NULL;
+    struct {
+        struct fuse_out_header head;
+        struct fuse_notify_inval_inode_out what;
+    } change = {{sizeof(change), FUSE_NOTIFY_INVAL_INODE}, {a ? a->attr.ino : 0, -1}};
+    if (a && S_ISREG(a->attr.mode) && unlink(HERE "/overtake") == 0)
+        write(fd, &change, sizeof(change));
+    if (count == 1 && v->iov_len == sizeof(change.head) &&
+        ((struct fuse_out_header *)v->iov_base)->error == -EOPNOTSUPP && rename(HERE "/hold", HERE "/held") == 0)
+        for (const pid_t supervisor = getppid(); access(HERE "/held", F_OK) == 0 && getppid() == supervisor;)
+            usleep(10000);
+    return syscall(SYS_writev, fd, v, count);
+}
+int removexattr(const char *path, const char *name)
+{
+    const int fd = open(HERE "/probed", O_WRONLY | O_APPEND);
+    write(fd, "", 1);
+    close(fd);
+    if (access(HERE "/slow", F_OK) == 0)
+        usleep(500000);
+    return syscall(SYS_removexattr, path, name);
+}
+END
+    touch probed
+    gcc -DHERE="\"$PWD\"" -shared -fPIC -o odd.so odd.c
+    through=(env "LD_PRELOAD=$PWD/odd.so" "ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0")
+    two_hosts "$@" -s fuse.threads=4 # a slow call takes one
+}
+
+at_most_probed() { [ "$(stat -c %s probed)" -le "$1" ] || { stat -c "%s probes" probed; false; }; }
+
+# The call keeps PATH locked on a, until end_slow_call.
+begin_slow_call() { # setxattr|removexattr PATH
+    touch hold
+    start slow python3 -c 'import os, sys
+getattr(os, sys.argv[1])(sys.argv[2], "system.unknown", *[b""] * (sys.argv[1] == "setxattr"))' "$@"
+    until_ok 20 test -e held
+}
+
+end_slow_call() {
+    rm held
+    stop slow 0
 }
 
 cover() {
@@ -180,4 +241,95 @@ END
     [ -n "$(probes)" ]
     cv umount "$A"
     until_ok 10 no_probe
+}
+
+@test "a probe that may not write tries again if the kernel has ignored the new size" {
+    two_odd_hosts this -s fuse.read_only=true
+    hold_file
+    touch overtake
+    shorten 199000
+    [ ! -e overtake ]
+    kernel_has 199000
+}
+
+@test "a probe that has lost the leader does not keep the mount busy" {
+    local port probe asked
+    port=$(free_port)
+    getattrs() { metric_at "$port" 'curvine_fuse_op_seconds_count{op="getattr"}'; }
+    has_asked() { [ "$(getattrs)" -gt "$asked" ]; }
+    waits_for_leader() { ! timeout -s KILL 1 stat "$A"; }
+    two_hosts this -s fuse.deadline_ms=10m -s fuse.http_port="$port"
+    hold_file
+    shorten 140003
+    frozen=$(probes)
+    kill -STOP "$frozen"
+    shorten 70003
+    exec 7<&- 8<&-
+    kill_daemon master
+    until_ok 20 waits_for_leader
+
+    asked=$(getattrs)
+    kill -CONT "$frozen"
+    until_ok 20 has_asked
+    until_ok 20 fusermount3 -u "$A"
+}
+
+@test "truncations of one file that pile up behind a slow call share a probe" {
+    kernel_follows() { truncate -s -1 "$B/f" && kernel_has "$(stat -c %s "$B/f")"; }
+    long_leases
+    two_odd_hosts this
+    hold_file
+    begin_slow_call setxattr "$A"
+    python3 -c 'import os, sys
+for size in range(199999, 199949, -1):
+    os.truncate(sys.argv[1], size)' "$B/f"
+    end_slow_call
+    until_ok 20 kernel_follows
+    at_most_probed 10
+}
+
+@test "a restart does not wait for the probes that have piled up" {
+    local name fd
+    long_leases
+    two_odd_hosts this
+    for name in {1..90}; do
+        echo content >"$B/$name"
+        exec {fd}<"$A/$name"
+    done
+    begin_slow_call setxattr "$A"
+    truncate -s 1 "$B"/{1..90}
+    touch slow
+    end_slow_call
+    restart a
+    at_most_probed 60
+    [ "$(cat <&"$fd")" = c ]
+}
+
+@test "a file that a slow call keeps locked does not take the probes of other files" {
+    local size
+    long_leases
+    two_odd_hosts this
+    hold_file
+    cp content "$B/locked"
+    exec 9<"$A/locked"
+    begin_slow_call removexattr "$A/locked"
+    for size in 5 4 3 2 1; do truncate -s "$size" "$B/locked"; done
+    shorten 70003
+    kernel_has 70003
+    end_slow_call
+}
+
+@test "a supervisor that is process 1 of a container reaps the probes of earlier daemons" {
+    local supervisor probe
+    needs_root "for a pid namespace"
+    through=(unshare --pid --fork --kill-child)
+    two_hosts this
+    hold_file
+    shorten 140003
+    probe=$(probes)
+    [ -n "$probe" ]
+    supervisor=$(pgrep -P "${started[a]}")
+    kill -9 "$(daemon_of "$supervisor")"
+    until_ok 10 gone "$probe"
+    reads_right 200000
 }
