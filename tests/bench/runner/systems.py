@@ -208,7 +208,9 @@ class Curvine(System):
                 for port in re.findall(rf"^{daemon}:.*\n(?: .*\n)*? +http_port: (\d+)", config.read_text(), re.M)]
 
     def metric(self, daemon: str, pattern: str) -> float:
-        return sum(metric(port, f"{daemon}_{pattern}") for port in self.ports(daemon))
+        if not (ports := self.ports(daemon)):
+            raise OSError(f"no configuration in {self.data} has {daemon}.http_port")
+        return sum(metric(port, f"{daemon}_{pattern}") for port in ports)
 
     def requests(self, daemon: str) -> float:
         """Those that every idle cluster has do not count."""
