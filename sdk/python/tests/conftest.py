@@ -136,6 +136,18 @@ def home(cvfs):
 
 
 @pytest.fixture
+def steadily():
+    """steadily(cost, most) measures cost() four times, and three must be within the bound. A renewal or a lost lease may break it once.
+
+    Warm the cache first. tests/bats/lib.bash has the same rule.
+    """
+    def check(cost, most, least=0):
+        costs = [cost() for _ in range(4)]
+        assert sum(least <= one <= most for one in costs) >= 3, f"the costs were {costs}, and {least} to {most} are allowed"
+    return check
+
+
+@pytest.fixture
 def python():
     def run(code, *arguments):
         return subprocess.run([sys.executable, "-c", code, *arguments], capture_output=True, text=True, timeout=60)

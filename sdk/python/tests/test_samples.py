@@ -112,7 +112,7 @@ class Epochs:
         return self.client.counters().since(before).master_requests
 
     def warm(self):
-        """A slow machine may lose a lease."""
+        """This only waits. Check a bound on costs after it, with steadily."""
         assert any(self.cost() == 0 for _ in range(20))
 
 
@@ -230,11 +230,11 @@ def test_the_first_epoch_fills_tickets_from_the_catalog(cluster, cvfs, home, tmp
     epochs.client.close()
 
 
-def test_a_warm_epoch_of_new_loader_processes_costs_one_request_for_50_files(home, tmp_path):
+def test_a_warm_epoch_of_new_loader_processes_costs_one_request_for_50_files(home, tmp_path, steadily):
     epochs = attach_directory(home, tmp_path, 2000, 20, "cache")
     epochs.tickets = memoryview(mmap.mmap(-1, len(epochs.tickets)))
     context = multiprocessing.get_context("fork")
-    costs = context.Array("q", 2)
+    costs, seeds = context.Array("q", 2), itertools.count()
 
     def load(number, share):
         before = epochs.client.counters()
@@ -242,8 +242,8 @@ def test_a_warm_epoch_of_new_loader_processes_costs_one_request_for_50_files(hom
         costs[number] = epochs.client.counters().since(before).master_requests
         epochs.client.close()
 
-    def cost(seed):
-        order = random.Random(seed).sample(range(2000), 2000)
+    def cost():
+        order = random.Random(next(seeds)).sample(range(2000), 2000)
         loaders = [context.Process(target=load, args=(i, order[i::2])) for i in range(2)]
         for loader in loaders:
             loader.start()
@@ -252,20 +252,22 @@ def test_a_warm_epoch_of_new_loader_processes_costs_one_request_for_50_files(hom
         assert [loader.exitcode for loader in loaders] == [0, 0]
         return sum(costs)
 
-    assert cost(0) > 40
-    assert any(cost(seed) <= 40 for seed in range(1, 6))  # a slow machine may lose a lease
+    assert cost() > 40
+    steadily(cost, most=40)
 
 
 @pytest.mark.parametrize("mode", ["cache", "fs"])
-def test_one_file_in_each_directory_costs_one_request_for_50_files(cluster, home, tmp_path, mode):
+def test_one_file_in_each_directory_costs_one_request_for_50_files(cluster, home, tmp_path, steadily, mode):
     epochs = attach_directory(home, tmp_path, 600, 600, mode)
     assert epochs.cost() < 300  # for the 32 opens before the catalog begins
+    epochs.warm()
+    minutes = itertools.count(50)
 
-    def cost_of_renewal(minutes):
-        cluster.cv("mount", "update", f":{home}/b", "--param", f"max_staleness={minutes}m")  # outdates all paths
+    def cost_of_renewal():
+        cluster.cv("mount", "update", f":{home}/b", "--param", f"max_staleness={next(minutes)}m")  # outdates all paths
         return epochs.cost()
 
-    assert any(0 < cost_of_renewal(minutes) <= 12 for minutes in range(50, 55))  # a slow machine may lose a lease
+    steadily(cost_of_renewal, least=1, most=12)
     (tmp_path / "599/0599").write_bytes(b"newer")
     cluster.cv("refresh", f":{home}/b/599")
     assert Counter(epochs.read()) == {b"old": 599, b"newer": 1}

@@ -17,14 +17,17 @@ def attached(bucket, home, max_staleness):
     return fs, lambda: [fs.cat_file(f"{home}/b/d/{i}") for i in range(20)]
 
 
-def test_warm_epoch_asks_no_master_and_sees_a_refresh(bucket, home, cluster):
+def test_warm_epoch_asks_no_master_and_sees_a_refresh(bucket, home, cluster, steadily):
     fs, epoch = attached(bucket, home, "10m")
-    costs = []
-    for _ in range(6):  # the catalog begins after 32 opens, and a slow machine may lose a lease
+
+    def cost():
         before = fs.client.counters()
         assert epoch() == [b"old"] * 20
-        costs.append(fs.client.counters().since(before).master_requests)
-    assert costs[0] >= 20 and min(costs) == 0, costs
+        return fs.client.counters().since(before).master_requests
+
+    assert cost() >= 20
+    assert any(cost() == 0 for _ in range(20))  # waits for the catalog, which begins after 32 opens
+    steadily(cost, most=0)
     bucket.put("d/0", b"newer")
     cluster.cv("refresh", f":{home}/b/d")
     assert epoch()[0] == b"newer"
@@ -50,7 +53,7 @@ def test_tickets_leave_most_of_dev_shm_to_the_batches(bucket, home, monkeypatch)
         assert [dataset[i].data for i in range(20)] == [b"old"] * 20
 
 
-def test_one_file_in_each_directory_stays_cheap_while_its_listings_are_renewed(bucket, home):
+def test_one_file_in_each_directory_stays_cheap_while_its_listings_are_renewed(bucket, home, steadily):
     for i in range(2000):
         bucket.put(f"d/{i}/f", b"old")
     curvine.attach(bucket.url, f"{home}/b", params={**bucket.params, "max_staleness": "20s"})
@@ -63,4 +66,4 @@ def test_one_file_in_each_directory_stays_cheap_while_its_listings_are_renewed(b
             assert {sample.data for sample in dataset.__getitems__(range(2000))} == {b"old"}
         return dataset.counters().since(before).master_requests
 
-    assert any(requests_in_max_staleness() <= 40 for _ in range(6))  # a slow machine may list too late
+    steadily(requests_in_max_staleness, most=40)
