@@ -172,6 +172,9 @@ mount_large() {
     read_page 2000
     until_ok 20 worker_counts fill_bytes $((2 << 20))
     until_ok 20 another_page_is_cached
+    count_anew
+    read_page 1976 # in the same chunk. No read above has brought it into the kernel's cache
+    at_most 0 GET
     CLUSTER=c worker_metric 'curvine_loop_busy_seconds_total{loop="store0"}'
     until_ok 20 eval 'c top --once --json workers | grep -q "back [0-9]*%"'
 }

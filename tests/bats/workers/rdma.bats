@@ -32,6 +32,7 @@ avoids_socket() {
     with_rdma tcp
     far_mount
     until_ok 60 avoids_socket
+    steadily avoids_socket
     (($(count rdma_bytes_in) >= 8 << 20 && $(count rdma_bytes_out) >= 8 << 20))
     until_ok 60 says "by RDMA" why :/f
     CURVINE_RDMA=off until_ok 60 says "by TCP: CURVINE_RDMA=off" why :/f
@@ -42,6 +43,7 @@ avoids_socket() {
     tail --pid="$pid" -s 0.05 -f /dev/null
     up
     until_ok 60 avoids_socket
+    steadily avoids_socket
     [ ! -e failed ]
 }
 
