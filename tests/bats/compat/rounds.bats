@@ -64,6 +64,12 @@ health_asks_for_it() {
     c fsck
 }
 
+# The sum of these flags of a ledger's entry, as today's programs number them.
+entry_flags() { # NAME...
+    awk -v names=" ${*/#/ENTRY_} " '$2 == "=" && index(names, " " $1 " ") { sum += $3 } END { print sum }' \
+        "$CV_ROOT/meta/writeback/ledger/ledger_rows.h"
+}
+
 @test "a log that waits in a stored ledger gets its last line" { # tests/compat/make-log
     needs_root "the stored files are root's"
     tar --no-same-owner -xf "$CV_ROOT/tests/compat/log.tar.xz"
@@ -71,6 +77,7 @@ health_asks_for_it() {
     [ "$(tail -n 1 mirrored/log)" = old ]
     cp -r master/rows rows
     run -0 "$CV_TOOLS/cv-rows" rows $CLUSTER
+    has " flags $(entry_flags APPENDS) uid 0 key \"log\" "
     has " order_ns 1 "
     order=7ffffffffffffffe # as the keys of the index have it
     has $order
@@ -90,7 +97,11 @@ health_asks_for_it() {
     mkdir bucket
     [ "$(cat mirrored/last/.metadata)" = step1 ]
     cp -r master/rows rows
-    "$CV_TOOLS/cv-rows" rows $CLUSTER | grep ufs_version
+    run -0 "$CV_TOOLS/cv-rows" rows $CLUSTER
+    has ufs_version
+    has " flags $(entry_flags REMOVED SWAPPED) uid 0 key \"last/.metadata\" "
+    has " flags $(entry_flags DETOUR) uid 0 key \"last\" "
+    has " flush_ns 1798806685536075390 "
     config
     sed -i 's/^master:$/&\n  session_timeout_ms: 5s/' curvine.yaml # the uploader is gone
     up
