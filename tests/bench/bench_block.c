@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "worker/block/block_store.h"
+#include "tests/bench/median.h"
 
 enum { ROUNDS = 7, FILE_MIB = 256, SMALL_FILES = 20000, SMALL_BYTES = 16 << 10, LOOKUPS = 2000000 };
 #define MIB (1u << 20)
@@ -31,18 +32,6 @@ static void must(int r, const char *what)
 {
     if (r < 0)
         log_fatal(r, "%s", what);
-}
-
-static int by_value(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-    return (x > y) - (x < y);
-}
-
-static double median(double *v, int n)
-{
-    qsort(v, (size_t)n, sizeof(*v), by_value);
-    return v[n / 2];
 }
 
 static double seconds_since(uint64_t begin)

@@ -22,6 +22,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "client/curvine.h"
+#include "tests/bench/median.h"
 
 enum { ROUNDS = 7, FILE_MIB = 256 };
 #define FILE_BYTES ((uint64_t)FILE_MIB << 20)
@@ -43,18 +44,6 @@ static void must(int64_t r, const char *what)
 static uint64_t cpu_ns(void)
 {
     return clock_read(CLOCK_PROCESS_CPUTIME_ID);
-}
-
-static int by_value(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-    return (x > y) - (x < y);
-}
-
-static double median(double *v)
-{
-    qsort(v, ROUNDS, sizeof(*v), by_value);
-    return v[ROUNDS / 2];
 }
 
 /* ---- reading ------------------------------------------------------------------------------------------------------ */
@@ -111,10 +100,10 @@ static void reads(const char *name, uint32_t n, bool random)
             ns[how][round] = f.ns;
             cpu[how][round] = f.cpu;
         }
-    double base = median(ns[PLAIN]);
+    double base = median(ns[PLAIN], ROUNDS);
     for (enum how how = PLAIN; how <= PIECES; how++) {
-        double t = median(ns[how]);
-        printf("%-22s %-7s %9.0f ns  cpu %9.0f ns  %7.0f MiB/s  x %.2f\n", name, hows[how], t, median(cpu[how]),
+        double t = median(ns[how], ROUNDS);
+        printf("%-22s %-7s %9.0f ns  cpu %9.0f ns  %7.0f MiB/s  x %.2f\n", name, hows[how], t, median(cpu[how], ROUNDS),
                (double)n / 1048576 / (t / 1e9), base / t);
     }
 }
@@ -142,11 +131,11 @@ static void writes(uint32_t n)
             ns[how][round] = f.ns;
             cpu[how][round] = f.cpu;
         }
-    double base = median(ns[PLAIN]), t = median(ns[COPY]);
+    double base = median(ns[PLAIN], ROUNDS), t = median(ns[COPY], ROUNDS);
     printf("%-22s %-7s %9.0f ns  cpu %9.0f ns  %7.0f MiB/s  x 1.00\n", "128 KiB writes", "plain", base,
-           median(cpu[PLAIN]), (double)n / 1048576 / (base / 1e9));
-    printf("%-22s %-7s %9.0f ns  cpu %9.0f ns  %7.0f MiB/s  x %.2f\n", "128 KiB writes", "copy", t, median(cpu[COPY]),
-           (double)n / 1048576 / (t / 1e9), base / t);
+           median(cpu[PLAIN], ROUNDS), (double)n / 1048576 / (base / 1e9));
+    printf("%-22s %-7s %9.0f ns  cpu %9.0f ns  %7.0f MiB/s  x %.2f\n", "128 KiB writes", "copy", t,
+           median(cpu[COPY], ROUNDS), (double)n / 1048576 / (t / 1e9), base / t);
 }
 
 /* ---- the cluster ---------------------------------------------------------------------------------------------------- */

@@ -23,6 +23,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "worker/block/block_store.h"
+#include "tests/bench/median.h"
 
 enum { ROUNDS = 5, FILE_BYTES = 400, READS = 20000, DISK_READS = 2000, SYNC_EVERY = 20000 };
 #define SHUFFLE 2654435761ull /* a prime above all counts */
@@ -36,17 +37,6 @@ static void must(int r, const char *what)
 {
     if (r < 0)
         log_fatal(r, "%s", what);
-}
-
-static int by_value(const void *a, const void *b)
-{
-    return (*(const double *)a > *(const double *)b) - (*(const double *)a < *(const double *)b);
-}
-
-static double median(double rates[ROUNDS])
-{
-    qsort(rates, ROUNDS, sizeof(*rates), by_value);
-    return rates[ROUNDS / 2];
 }
 
 static double seconds_since(uint64_t began_ns)
@@ -146,7 +136,7 @@ static void measure_reads(const char *from, unsigned count)
     const uint64_t before = bytes_from_disk();
     for (int i = 0; i < ROUNDS; i++)
         reads[i] = read_some(count);
-    printf("%15s %6.0f reads/s from %s; the disk gave %llu bytes for each\n", "", median(reads), from,
+    printf("%15s %6.0f reads/s from %s; the disk gave %llu bytes for each\n", "", median(reads, ROUNDS), from,
            (bytes_from_disk() - before) / ROUNDS / count + 0ull);
 }
 
@@ -176,7 +166,7 @@ static void measure(uint64_t count, uint64_t round_files)
     disk_bytes = index_bytes = 0;
     nftw(dir, add_size, 16, FTW_PHYS);
     printf("%9llu files: %6.0f stored/s, open %3.0f ms, disk %llu bytes a file (index %llu)\n", stored + 0ull,
-           median(stores), open_ms, disk_bytes / stored + 0ull, index_bytes / stored + 0ull);
+           median(stores, ROUNDS), open_ms, disk_bytes / stored + 0ull, index_bytes / stored + 0ull);
     nftw(dir, uncache, 16, FTW_PHYS);
     measure_reads("the disk", DISK_READS);
     const pid_t keeper = keep_cached();

@@ -16,6 +16,7 @@
 #include "base/random.h"
 #include "meta/meta_core.h"
 #include "wire/meta_flags.h"
+#include "tests/bench/median.h"
 
 #define BATCH   100
 #define PER_DIR 1000
@@ -97,18 +98,6 @@ static void inner(enum meta_inner what, uint64_t arg)
     commit();
 }
 
-static int compare(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-    return (x > y) - (x < y);
-}
-
-static double median(double *v)
-{
-    qsort(v, ROUNDS, sizeof(*v), compare);
-    return v[ROUNDS / 2];
-}
-
 /* Spread over the name like real names, 16 bytes. */
 static void file_name(uint64_t i, char out[17])
 {
@@ -128,7 +117,7 @@ static uint64_t *dirs, *ids, file_count;
 
 static void row(const char *what, double *ns)
 {
-    printf("%-44s %8.0f ns   %7.2f M/s\n", what, median(ns), 1e3 / ns[ROUNDS / 2]);
+    printf("%-44s %8.0f ns   %7.2f M/s\n", what, median(ns, ROUNDS), 1e3 / median(ns, ROUNDS));
 }
 
 static void bench_create(void)

@@ -33,6 +33,7 @@
 #include "wire/data_flags.h"
 #include "worker/worker_daemon.h"
 #include "worker/conf/worker_dir.h"
+#include "tests/bench/median.h"
 
 enum { ROUNDS = 5, IN_FLIGHT = 8, FILE_MIB = 256, SEALED_S = 2 };
 #define MIB   (1u << 20)
@@ -47,18 +48,6 @@ static void must(int r, const char *what)
 {
     if (r < 0)
         log_fatal(r, "%s", what);
-}
-
-static int by_value(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-    return (x > y) - (x < y);
-}
-
-static double median(double *v)
-{
-    qsort(v, ROUNDS, sizeof(*v), by_value);
-    return v[ROUNDS / 2];
 }
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
@@ -310,8 +299,8 @@ static void measure(const char *what, const char *address, bool write, bool rand
         ratio[i] = plain / took;
         cpu[i] = (worker_cpu() - before) / gib;
     }
-    printf("%-28s %7.2f %-7s %5.2f of the plain file, %6.2f s CPU a GiB\n", what, median(rate),
-           n >= 64 * KIB ? "GiB/s" : "k/s", median(ratio), median(cpu));
+    printf("%-28s %7.2f %-7s %5.2f of the plain file, %6.2f s CPU a GiB\n", what, median(rate, ROUNDS),
+           n >= 64 * KIB ? "GiB/s" : "k/s", median(ratio, ROUNDS), median(cpu, ROUNDS));
     fflush(stdout);
     free(data);
 }
@@ -330,8 +319,8 @@ static void measure_beside_sendfile(void)
         rate[i] = count / 1024.0 / took;
         ratio[i] = bare / took;
     }
-    printf("%-28s %7.2f %-7s %5.2f of a bare sendfile server\n", "read 1 MiB, TCP", median(rate), "GiB/s",
-           median(ratio));
+    printf("%-28s %7.2f %-7s %5.2f of a bare sendfile server\n", "read 1 MiB, TCP", median(rate, ROUNDS), "GiB/s",
+           median(ratio, ROUNDS));
     free(data);
 }
 
