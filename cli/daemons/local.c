@@ -142,7 +142,7 @@ pid_t local_pid(const char *dir, const struct local_daemon *d)
 static bool was_wiped(struct cli *cli, const char *dir, const struct local_daemon *d, const char *config)
 {
     struct config *c cleanup(config_free_p) = NULL;
-    char folder[LOCAL_DIR_MAX + 32], dirs[OPTION_WRITTEN_MAX];
+    char folder[LOCAL_DIR_MAX + 32], dirs[PATH_MAX];
     struct stat st;
     snprintf(folder, sizeof(folder), "%s/%s", dir, d->name);
     return strcmp(d->program, "cv-worker") == 0 && data_dir_is_empty(folder) == 1 &&

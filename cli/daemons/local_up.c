@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Brings a local cluster up: sets it up if it is new, starts what does not run, and waits until it serves. */
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -126,7 +127,7 @@ static int check_installed(struct cli *cli)
 static bool has_capacity(struct cli *cli, const char *dir, uint64_t capacity)
 {
     struct config *c cleanup(config_free_p) = NULL;
-    char path[4200], dirs[OPTION_WRITTEN_MAX], size[40];
+    char path[4200], dirs[PATH_MAX], size[40];
     local_config(dir, 1, path, sizeof(path));
     snprintf(size, sizeof(size), "[SSD:%lluMiB]", (unsigned long long)(capacity >> 20));
     return config_new(cli->sections, &c) == 0 && config_load(c, path) == 0 &&

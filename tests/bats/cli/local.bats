@@ -33,6 +33,17 @@ teardown_file() {
     [ ! -e "$CLUSTER/a,b" ]
 }
 
+@test "a directory with a long name starts again with its capacity, and with a wiped worker" {
+    dir=$(printf '%s/%080d' "$CLUSTER" 0 | cut -c -70)
+    cv local up --dir "$dir" --capacity 64MiB 3>&- # it tests this command
+    cv local down --dir "$dir"
+    rm -r "$dir/worker"
+    run cv local up --dir "$dir" --capacity 64MiB 3>&-
+    cv local down --dir "$dir"
+    [ "$status" = 0 ]
+    has "begins with an empty cache"
+}
+
 @test "without --dir the local cluster is meant, when no other is configured" {
     [ ! -e /etc/curvine/curvine.yaml ] || skip "a cluster is installed here"
     CURVINE_LOCAL=$CLUSTER run -0 cv cluster status -o json
