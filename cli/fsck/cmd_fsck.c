@@ -33,7 +33,7 @@ static int check(struct fsck *k)
 {
     struct fsck_pass *p = &k->pass;
     pass_fini(p);
-    int r = cluster_map_get(k->cv, &p->map);
+    int r = cli_worker_space(k->cli, k->cv, &p->map);
     if (r == 0 && !(p->worker_errors = calloc(p->map.count + 1, sizeof(*p->worker_errors))))
         r = -ENOMEM;
     r = r < 0 ? r : fsck_lost_read(k);

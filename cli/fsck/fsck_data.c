@@ -47,15 +47,19 @@ static void give_up_worker(struct fsck *k, unsigned w, int error)
     if (atomic_exchange(&k->pass.worker_errors[w], error) == 0)
         fsck_found(k, (struct fsck_finding){.worker = worker->worker}, "worker " TEXT_FMT ": %s",
                    TEXT_ARG(worker->address),
-                   error == -CV_UNKNOWN_MESSAGE ? "it is too old, upgrade it" : cv_error_text(error));
+                   worker->awaited                ? "it has not registered with the leader"
+                   : error == -CV_UNKNOWN_MESSAGE ? "it is too old, upgrade it"
+                                                  : cv_error_text(error));
 }
 
+/* A new leader lists every stored worker as up. After a restore, one that has not registered may respond, but serve the old cluster. */
 static bool can_ask(struct fsck *k, unsigned w)
 {
     const struct rec_worker *worker = &k->pass.map.workers[w];
-    if (!worker->up && worker->in)
+    const bool registered = worker->up && worker->in && !worker->awaited;
+    if (!registered && worker->in)
         give_up_worker(k, w, -CV_UNREACHABLE);
-    return worker->up && !k->pass.worker_errors[w];
+    return registered && !k->pass.worker_errors[w];
 }
 
 /* ---- on the thread pool ------------------------------------------------------------------------------------------- */

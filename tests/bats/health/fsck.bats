@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv fsck: each kind of damage is planted, found without a change, and repaired. (MEMORY_DIFFERS: test_meta_fsck.c.)
-# run-bats: 65 s
+# run-bats: 90 s
 load ../lib
 
 DIR=4 FILE=8 # types of names
@@ -9,6 +9,7 @@ teardown() {
     end_started
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 8 c/log/* || true
     cluster_stop
+    [ ! -d n ] || CLUSTER=n cluster_stop
 }
 
 up() {
@@ -255,4 +256,39 @@ END
     diff -r t bucket/t
     [ "$(c sync status --json | jq '.[0].pending')" = 0 ]
     fsck 0
+}
+
+# The backup names the old worker, and that still responds at its address.
+@test "a cluster that was restored beside the old one does not count the old workers' data as its own" {
+    up
+    c fs put big :/f
+    c backup b
+    CLUSTER=n up
+    CLUSTER=n set_master worker_down_ms 5m
+    cv local down --dir n
+    rm -r n/journal n/master n/worker
+    CLUSTER=n c restore b
+    CLUSTER=n cluster_start
+    CLUSTER=n fsck 3 --quick
+    has "NOT_CHECKED :/f"
+    [ "$(jq -r .status said)" = incomplete ]
+    grep "it has not registered with the leader" said
+    fsck 0
+}
+
+@test "a check waits for a worker that has yet to register with a new leader" {
+    up
+    c fs put big :/f
+    set_master worker_down_ms 5m
+    worker=$(pid_of worker)
+    kill_daemon master
+    kill -STOP "$worker"
+    start master cv-master -c c/curvine.yaml
+    until_ok 20 grep ': ready$' master.log
+    start early cv --dir c fsck --quick
+    until_ok 20 eval '! alive early || grep "waiting for 1 of 1 workers" early.log'
+    kill -CONT "$worker"
+    stop early 0
+    run -0 cat early.log
+    has clean
 }
