@@ -172,6 +172,18 @@ static int choose_identity(struct restore *x)
     return CLI_OK;
 }
 
+static const char *next_steps(const struct restore *x)
+{
+    char dir[PATH_MAX];
+    if (x->in_use)
+        return "the backup is good; to restore it, first stop all masters and move these directories away";
+    if (x->dry_run)
+        return "nothing was changed; without --dry-run it would be";
+    return cli_typed(x->cli, cli_is_local(x->cli, dir, sizeof(dir))
+                                 ? "cv local up; cv fsck --quick"
+                                 : "cv cluster init; start the daemons; cv fsck --quick; then cv raft add the others");
+}
+
 static struct out *describe_restored(const struct restore *x)
 {
     const struct manifest *m = &x->manifest;
@@ -197,11 +209,7 @@ static struct out *describe_restored(const struct restore *x)
     out_text(o, backup_place_path(&x->place, x->name, path));
     out_text(o, words_of(&x->valid));
     out_text(o, words_of(&x->ended));
-    out_text(
-        o, x->in_use ? "the backup is good; to restore it, first stop all masters and move these directories away"
-           : x->dry_run
-               ? "nothing was changed; without --dry-run it would be"
-               : cli_typed(x->cli, "cv cluster init; start the daemons; cv fsck --quick; then cv raft add the others"));
+    out_text(o, next_steps(x));
     return o;
 }
 

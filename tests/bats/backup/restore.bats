@@ -92,6 +92,19 @@ EOF
     [ "$(cat store/f)" = hello ]
 }
 
+@test "the next steps fit the kind of cluster" {
+    up --capacity 256MiB
+    c backup b
+    lose_masters
+    run -0 c restore b
+    has "cv local up --dir $CLUSTER; cv --dir $CLUSTER fsck --quick"
+    lacks "cluster init"
+    lose_masters
+    cp "$CLUSTER/curvine.yaml" installed.yaml
+    run -0 cv --config installed.yaml restore b
+    has "cluster init"
+}
+
 @test "root restores into directories of the services' user" {
     needs_root "to give directories away"
     up --capacity 256MiB
