@@ -89,7 +89,8 @@ static int find_worker(struct node *n, bool also_removed)
         n->worker.worker = strtoull(n->name, NULL, 16);
     if (n->worker.worker)
         return CLI_OK;
-    cli_say(n->cli, "cv %s: there is no worker '%s'\n  try: cv node list; for a master or a journal: cv raft remove\n",
+    cli_say(n->cli,
+            "cv %s: there is no worker '%s'\n  try: cv fs df -o wide; for a master or a journal: cv raft remove\n",
             n->cli->command->name, n->name);
     return CLI_FAILED;
 }
@@ -301,7 +302,7 @@ static int run(struct cli *cli, int argc, char **argv, enum worker_duty duty)
                                         .force = cli_flag(cli, "force"),
                                         .wait_ms = cli_number(cli, "wait", WAIT_MS)};
     if (argc != 1 || !*argv[0])
-        return cli_usage(cli, "which worker? Give its host, address or id, as cv node list shows them");
+        return cli_usage(cli, "which worker? Give its host, address or id, as cv fs df -o wide shows them");
     n.name = argv[0];
     struct buf body cleanup(buf_fini) = {0};
     struct rec_record record;

@@ -117,6 +117,10 @@ before_new_registers() { # ARGUMENT... of cv
     has "add a worker first"
     run -1 c node remove nobody
     has "there is no worker 'nobody'"
+    has "fs df -o wide"
+    run -2 c node remove
+    has "fs df -o wide"
+    c fs df -o wide | grep -w HOST
     run -2 c node drain "$OLD" --wait soon
     add_worker
     run -2 c node drain 127.0.0.1
