@@ -3,6 +3,7 @@
 
 #include "base/error.h"
 #include "base/printable.h"
+#include "cli/ask/frozen_copies.h"
 #include "cli/freeze/freeze.h"
 #include "cli/progress/interrupt.h"
 #include "cli/jobs/job_order.h"
@@ -262,6 +263,50 @@ int cmd_freeze(struct cli *cli, int argc, char **argv)
     return status;
 }
 
+/* ---- thawing ---- */
+
+struct sole_search {
+    struct frozen_search search;
+    char example[PATH_MAX];
+};
+
+static bool is_any(struct frozen_search *s, uint64_t worker)
+{
+    return true;
+}
+
+static int stop_at_sole(struct frozen_search *s, const struct frozen_copy *files, unsigned count)
+{
+    struct sole_search *sole = container_of(s, struct sole_search, search);
+    for (const struct frozen_copy *f = files; f < files + count; f++)
+        if (frozen_copy_is_sole(s, f)) {
+            snprintf(sole->example, sizeof(sole->example), "%s", f->path);
+            return -CV_FROZEN;
+        }
+    return 0;
+}
+
+/* Asks only if the thaw may give up an only copy. */
+static bool user_agrees(struct freeze_set *s)
+{
+    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct sole_search sole = {{s->cv, &map, s->path, is_any, stop_at_sole}};
+    const int r = cluster_map_get(s->cv, &map) ?: frozen_search_run(&sole.search);
+    if (r == 0)
+        return true;
+    if (*sole.example)
+        cli_say(s->cli, "the cache may have the only copy of ':%s', whose object has changed since the freeze\n",
+                sole.example);
+    else
+        cli_say(s->cli, "cannot tell whether the cache has the only copies of some files: %s\n", cv_error_text(r));
+    cli_say(s->cli,
+            "a thaw gives up such copies, even pinned ones\n"
+            "  to list them: cv freeze --check :%s\n"
+            "Thaw it? [y/N] ",
+            SHELL(s->path));
+    return cli_reads_yes();
+}
+
 int cmd_thaw(struct cli *cli, int argc, char **argv)
 {
     struct freeze_set s cleanup(freeze_set_fini) = {cli};
@@ -271,9 +316,17 @@ int cmd_thaw(struct cli *cli, int argc, char **argv)
     if (status != CLI_OK)
         return status;
     const bool changes = s.attachment.freeze.state;
+    const bool may_lose = frozen_lacks_versions(&s.attachment) && !cli_flag(cli, "yes") && cli->form < OUT_AS_JSON;
+    const bool asks = may_lose && isatty(STDIN_FILENO) && isatty(STDERR_FILENO); /* the search lists the store */
+    if (asks && !user_agrees(&s)) {
+        cli_say(cli, "nothing was changed\n");
+        return CLI_FAILED;
+    }
     const int r = changes ? freeze_set_step(&s, &(struct rec_freeze){0}) : 0;
     if (r < 0)
         return cli_fail(cli, r, NULL, "thaw ':%s'", s.path);
+    if (may_lose && !asks)
+        cli_say(cli, "it had no versions: files whose objects have changed since the freeze lose their old bytes\n");
     s.attachment.freeze = (struct rec_freeze){0};
     if (cli->form >= OUT_AS_JSON)
         return print_set(&s, changes);
