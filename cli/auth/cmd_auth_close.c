@@ -130,7 +130,7 @@ static int find_victims(struct cli *cli, struct auth_leader *l, bool patient, st
 /* Only where the leader lacks it, and a daemon of this host would read it. */
 static int make_key_if_none(struct cli *cli, const struct auth_leader *l)
 {
-    char path[PATH_MAX], dir[OPTION_WRITTEN_MAX];
+    char path[PATH_MAX], dir[PATH_MAX];
     const struct config *config;
     int status = cluster_key_path(cli, path);
     if (status != CLI_OK || l->status.issuer.n || access(path, F_OK) == 0)
