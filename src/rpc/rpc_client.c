@@ -417,6 +417,10 @@ static void on_greeted(struct rpc_client *c, const struct rpc_frame *f)
     }
     if (r == 0)
         r = rpc_hello_accept(&c->options.self, &answer);
+    if (r == -CV_WRONG_CLUSTER && c->options.node) {
+        r = -CV_UNREACHABLE;
+        snprintf(c->reason, sizeof(c->reason), "a node of another cluster answers there");
+    }
     if (r == 0 && c->options.node && answer.node && answer.node != c->options.node) {
         r = -CV_UNREACHABLE;
         snprintf(c->reason, sizeof(c->reason), "node %016llx answers there", (unsigned long long)answer.node);

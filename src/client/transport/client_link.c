@@ -81,6 +81,8 @@ static struct rpc_client *connect_to(struct loop *loop, struct client_worker *w,
                             : on_state,
         .user = w,
     };
+    if (w->cv->leader) /* a cluster that was restored under a new id still lists the workers of the old one */
+        memcpy(o.self.cluster, rpc_leader_heard(w->cv->leader).cluster.b, sizeof(o.self.cluster));
     struct rpc_client *c;
     int r = rpc_client_new(loop, &o, &c);
     if (r == 0)

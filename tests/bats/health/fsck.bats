@@ -259,16 +259,32 @@ END
 }
 
 # The backup names the old worker, and that still responds at its address.
-@test "a cluster that was restored beside the old one does not count the old workers' data as its own" {
+restore_beside() {
     up
     c fs put big :/f
     c backup b
-    CLUSTER=n up
+    CLUSTER=n cluster_start --capacity 1GiB
     CLUSTER=n set_master worker_down_ms 5m
     cv local down --dir n
     rm -r n/journal n/master n/worker
     CLUSTER=n c restore b
     CLUSTER=n cluster_start
+}
+
+@test "a cluster that was restored beside the old one neither reads nor changes the old workers' data" {
+    restore_beside
+    mkdir m
+    start mount cv-fuse -c n/curvine.yaml -s fuse.deadline_ms=2s :/ m
+    until_ok 20 grep -q ': ready$' mount.log
+    run dd of=m/f conv=notrunc,fsync <<<changed
+    stop mount
+    c --timeout 10s fs cat :/f | cmp - big
+    [ "$status" != 0 ]
+    run ! cv --dir n --timeout 2s fs get :/f got
+}
+
+@test "a cluster that was restored beside the old one does not count the old workers' data as its own" {
+    restore_beside
     CLUSTER=n fsck 3 --quick
     has "NOT_CHECKED :/f"
     [ "$(jq -r .status said)" = incomplete ]
