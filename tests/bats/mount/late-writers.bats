@@ -25,7 +25,7 @@ def run(command):
     shell.communicate(command.encode())
     assert shell.returncode == 0
 
-restart = f"kill -9 {daemons}; for p in {daemons}; do tail -s 0.01 --pid $p -f /dev/null; done; cv --dir {cluster} local up"
+restart = f"kill -9 {daemons}; for p in {daemons}; do tail -s 0.01 --pid $p -f /dev/null; done; cv --dir {cluster} local up"  # starts only the killed ones
 evict = f"cv --dir {cluster} node evict {session}"
 changes = [("rb", 0), ("ab", 20), ("ab", 20000), ("wb", 0), ("wb", 100), ("wb", 10000), ("r+b", 20)]
 cases = list(itertools.product([0, 100, 10000], [10, 10000], changes, [0, 5000], [".", "own"]))
@@ -103,7 +103,7 @@ try:
         time.sleep(0.001)
     other.write(b"2")  # the mount responds by itself, after it has seen the first write
     freeze(mount)
-    shell.communicate(f"kill -9 {master}; tail -s 0.01 --pid {master} -f /dev/null; cv --dir {cluster} local up".encode())
+    shell.communicate(f"kill -9 {master}; tail -s 0.01 --pid {master} -f /dev/null; cv --dir {cluster} local up".encode())  # only the master starts
     assert shell.returncode == 0
     theirs = open("b/log", "ab", buffering=0)
     theirs.write(b"B")
@@ -156,7 +156,7 @@ finally:
     os.kill(int(journal), signal.SIGCONT)
 times = setter.submit(os.utime, log.fileno(), ns=(5, 5))
 wait_until(lambda: times.done() or call.read_text().split()[1:2] == [hex(log.fileno())])
-assert succeeds(f"cv --dir {cluster} local up")
+assert succeeds(f"cv --dir {cluster} local up")  # only the master starts
 times.result()
 os.fsync(log)
 assert pathlib.Path("a/log").read_bytes() == b"s" + noise + b"e"
