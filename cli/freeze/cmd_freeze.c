@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
+#include "base/thread.h"
 #include "cli/ask/frozen_copies.h"
 #include "cli/freeze/freeze.h"
 #include "cli/progress/interrupt.h"
 #include "cli/jobs/job_order.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"
+#include "client/client_thread.h"
 #include "wire/meta_flags.h"
 #include "attachment/store_name.h"
 
@@ -265,8 +268,13 @@ int cmd_freeze(struct cli *cli, int argc, char **argv)
 
 /* ---- thawing ---- */
 
+#define SEARCH_S 5
+#define PAUSE_S  10
+
 struct sole_search {
     struct frozen_search search;
+    struct thread timer;
+    _Atomic bool is_late;
     char example[PATH_MAX];
 };
 
@@ -283,28 +291,53 @@ static int stop_at_sole(struct frozen_search *s, const struct frozen_copy *files
             snprintf(sole->example, sizeof(sole->example), "%s", f->path);
             return -CV_FROZEN;
         }
-    return 0;
+    return sole->is_late ? -CV_DEADLINE : 0;
 }
 
-/* Asks only if the thaw may give up an only copy. */
-static bool user_agrees(struct freeze_set *s)
+static void *end_search_later(void *arg)
+{
+    struct sole_search *sole = arg;
+    sole->is_late = thread_sleep(&sole->timer, clock_ns() + SEARCH_S * NS_PER_S);
+    return NULL;
+}
+
+/* Returns 0 if the cache has no only copy. Errors: -CV_FROZEN with an example; -CV_DEADLINE; of asking. */
+static int search_briefly(struct sole_search *sole, struct cluster_map *map)
+{
+    const _Atomic bool *before = client_thread.give_up;
+    int r = thread_start(&sole->timer, "timer", end_search_later, sole);
+    client_thread.give_up = &sole->is_late;
+    r = r ?: cluster_map_get(sole->search.cv, map) ?: frozen_search_run(&sole->search);
+    client_thread.give_up = before;
+    if (r < 0 && sole->is_late)
+        r = -CV_DEADLINE;
+    thread_join(&sole->timer);
+    for (unsigned w = 0; r == 0 && w < map->count; w++) /* the search skips such workers */
+        r = map->workers[w].in && !map->workers[w].up ? -CV_UNREACHABLE : 0;
+    return r;
+}
+
+/* Released scripts run cv thaw on terminals too. So it reads no input, refuses nothing, and takes a bounded time. */
+static void pause_before_loss(struct freeze_set *s)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
     struct sole_search sole = {{s->cv, &map, s->path, is_any, stop_at_sole}};
-    const int r = cluster_map_get(s->cv, &map) ?: frozen_search_run(&sole.search);
+    const int r = search_briefly(&sole, &map);
     if (r == 0)
-        return true;
-    if (*sole.example)
-        cli_say(s->cli, "the cache may have the only copy of ':%s', whose object has changed since the freeze\n",
-                sole.example);
+        return;
+    if (r == -CV_FROZEN)
+        cli_say(s->cli, "the cache may have the only copy of ':%s'\n", sole.example);
     else
-        cli_say(s->cli, "cannot tell whether the cache has the only copies of some files: %s\n", cv_error_text(r));
+        cli_say(s->cli, "cannot tell whether the cache has the only copies of some files: %s\n",
+                r == -CV_DEADLINE      ? "the search takes too long"
+                : r == -CV_UNREACHABLE ? "a daemon does not respond"
+                                       : cv_error_text(r));
     cli_say(s->cli,
             "a thaw gives up such copies, even pinned ones\n"
             "  to list them: cv freeze --check :%s\n"
-            "Thaw it? [y/N] ",
-            SHELL(s->path));
-    return cli_reads_yes();
+            "thawing in %d s; press Ctrl-C to keep the set frozen\n",
+            SHELL(s->path), PAUSE_S);
+    sleep(PAUSE_S);
 }
 
 int cmd_thaw(struct cli *cli, int argc, char **argv)
@@ -317,15 +350,14 @@ int cmd_thaw(struct cli *cli, int argc, char **argv)
         return status;
     const bool changes = s.attachment.freeze.state;
     const bool may_lose = frozen_lacks_versions(&s.attachment) && !cli_flag(cli, "yes") && cli->form < OUT_AS_JSON;
-    const bool asks = may_lose && isatty(STDIN_FILENO) && isatty(STDERR_FILENO); /* the search lists the store */
-    if (asks && !user_agrees(&s)) {
-        cli_say(cli, "nothing was changed\n");
-        return CLI_FAILED;
-    }
+    /* Ctrl-C reaches only the foreground of a terminal. A pause could exceed --timeout. */
+    const bool searches = may_lose && tcgetpgrp(STDERR_FILENO) == getpgrp() && !cli->timeout_ms;
+    if (searches)
+        pause_before_loss(&s);
     const int r = changes ? freeze_set_step(&s, &(struct rec_freeze){0}) : 0;
     if (r < 0)
         return cli_fail(cli, r, NULL, "thaw ':%s'", s.path);
-    if (may_lose && !asks)
+    if (may_lose && !searches)
         cli_say(cli, "it had no versions: files whose objects have changed since the freeze lose their old bytes\n");
     s.attachment.freeze = (struct rec_freeze){0};
     if (cli->form >= OUT_AS_JSON)
