@@ -217,6 +217,20 @@ sign() { # NAME DAYS ADDRESS
     grep -rq 'sealed:' n1/journal
 }
 
+@test "closing makes the cluster key on a master whose directory has a long name" {
+    local long
+    long=$PWD/n1/$(printf %0100d 0)
+    found 1
+    stop m1
+    mv n1/master "$long"
+    sed -i "s|$PWD/n1/master|$long|" n1/node.yaml
+    start_master_of 1
+    until_ok 30 access_is open
+    cvc auth close --force
+    [ -s n1/cluster.key ]
+    access_is closed
+}
+
 @test "file:// reaches only the directories that the configuration allows" {
     found 1 --closed
     mkdir -p allowed/store allowed-not
