@@ -70,14 +70,20 @@ is_stale_until_reopened() { # OLD_SIZE
 # The size of descriptor 7, without a request.
 kernel_has() { stat -L --cached=always -c %s /proc/self/fd/7 | diff - <(echo "$1"); }
 
-# As two_hosts, but files steer a. "overtake": another change overtakes the next attributes of a file. "slow": probes take half a second.
-# "hold": see begin_slow_call. Each probe adds a byte to "probed".
+# As two_hosts, but files steer a. "overtake": another change overtakes the next attributes of a file. "hold": see begin_slow_call.
+# "stall": probes wait until a restart waits for them. Each probe adds a byte to "probed".
 two_odd_hosts() {
     cat >odd.c <<'END'
+#define _GNU_SOURCE
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
+#include <poll.h>
+#include <pthread.h>
 #include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
@@ -102,13 +108,23 @@ int removexattr(const char *path, const char *name)
     const int fd = open(HERE "/probed", O_WRONLY | O_APPEND);
     write(fd, "", 1);
     close(fd);
-    if (access(HERE "/slow", F_OK) == 0)
-        usleep(500000);
+    struct pollfd daemon_ends = {STDIN_FILENO};
+    while (access(HERE "/stall", F_OK) == 0 && poll(&daemon_ends, 1, 10) <= 0)
+        ;
     return syscall(SYS_removexattr, path, name);
+}
+/* The thread "link" carries out a restart. It first waits in cvfs_sizes_pause(). */
+int pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *lock, clockid_t clock, const struct timespec *until)
+{
+    typeof(pthread_cond_clockwait) *real = dlsym(RTLD_NEXT, "pthread_cond_clockwait");
+    char thread[16];
+    if (prctl(PR_GET_NAME, thread) == 0 && strcmp(thread, "link") == 0)
+        unlink(HERE "/stall");
+    return real(cond, lock, clock, until);
 }
 END
     touch probed
-    gcc -DHERE="\"$PWD\"" -shared -fPIC -o odd.so odd.c
+    gcc -DHERE="\"$PWD\"" -shared -fPIC -o odd.so odd.c -ldl
     through=(env "LD_PRELOAD=$PWD/odd.so" "ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0")
     two_hosts "$@" -s fuse.threads=4 # a slow call takes one
 }
@@ -296,12 +312,14 @@ for size in range(199999, 199949, -1):
         echo content >"$B/$name"
         exec {fd}<"$A/$name"
     done
+    grep -qx link "/proc/$(serving a)"/task/*/comm
+    touch stall
     begin_slow_call setxattr "$A"
     truncate -s 1 "$B"/{1..90}
-    touch slow
     end_slow_call
     restart a
-    at_most_probed 60
+    rm -f stall # it remains if the daemon had given up all probes before the restart
+    at_most_probed 16 # CVFS_PROBES threads, with as many processes each
     [ "$(cat <&"$fd")" = c ]
 }
 
