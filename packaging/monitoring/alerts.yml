@@ -207,7 +207,7 @@ groups:
         for: 2m
         labels: {severity: warning, code: BUCKET_SILENT}
         annotations:
-          summary: a bucket does not answer
+          summary: a bucket does not respond
           description: Run "cv health" for the action, and "cv health explain BUCKET_SILENT" for the cause.
       - alert: CurvineBucketReadsFail
         expr: max by (cluster) (curvine_master_workers_reads_fail and curvine_master_leading == 1) > 0
@@ -391,7 +391,7 @@ groups:
         expr: increase(curvine_master_lost_acked_ops_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: a failover lost changes that were answered early (ack mode local or applied)
+          summary: a failover lost changes that were acknowledged early (ack mode local or applied)
           description: The log of this master lists each of them.
       - alert: CurvineLeaderFlapping
         expr: sum by (cluster) (increase(curvine_master_leaderships_total[15m])) > 5
@@ -404,7 +404,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: a mount does not answer
+          summary: a mount does not respond
           description: Run "cv mount" on its host.
       - alert: CurvineMountTimeouts
         expr: increase(curvine_fuse_deadlines_missed_total[10m]) > 0
