@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table holds about one directory for each 4 KiB of master.memory_bytes, up to two million. */
+/*
+ * The table holds about one directory for each 4 KiB of master.memory_bytes, up to two million.
+ *
+ * A listing is renewed during a *margin* at the end of max_staleness. The margin is a fifth of that time. If the listing takes less than
+ * half of max_staleness, the margin is at least 1.5 times its duration, and at most that half. So readers do not wait for the renewal.
+ */
 #include "meta/table/meta_fresh.h"
 
 #include <errno.h>

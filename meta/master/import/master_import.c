@@ -2,6 +2,9 @@
 /*
  * Where an import begins: finds or makes the directory that a request waits for, then looks for a single name or joins
  * a listing.
+ *
+ * If the store is silent while a request waits, master_ufs.c probes it. A listing may first be silent for as long as its slowest page
+ * took, up to 5 s.
  */
 #include "base/bound.h"
 #include "meta/master/import/master_import_internal.h"

@@ -184,7 +184,8 @@ uint64_t import_outdated_ns(struct master_import *m, uint32_t attachment)
     return max((uint64_t)m->forgotten_ns, master_ufs_is_writable(m->ufs, attachment) ? (uint64_t)m->written_ns : 0);
 }
 
-/* In mode fs a directory is listed only once, so what its page lacks stays hidden. */
+/* In mode fs a directory is listed only once, so what its page lacks stays hidden.
+ * That is why a writable attachment uses a page for 10 s at most. */
 uint64_t import_flat_oldest_ns(struct master_import *m, uint32_t attachment)
 {
     const uint64_t now = clock_ns(), recent_ns = now - min(now, 10 * NS_PER_S);

@@ -7,12 +7,23 @@
  * cost at most twice what the look-ups did (the ski rental rule: Karlin et al., "Competitive snoopy caching", 1988). A request for one
  * name waits for one page at most.
  *
+ * A page costs 13 HEADs, and credit lasts for max_staleness. A look-up earns 26 if it takes a LIST or uses a preview. If it takes only a
+ * HEAD, it earns 2, or 1 if the file is known or the directory is large. For a directory that was never listed, a guess needs twice the
+ * price of its known pages, and at least 78. A guess lists from the first name, and the names that it has brought are fresh.
+ *
+ * A job that wants 13 or more names of a directory gets their number as the credit for one guess, unless the directory is known to need
+ * more.
+ *
+ * Uses of a listing that is about to expire (meta_fresh.c) pay for its renewal. The fourth use earns 104, which buys eight pages, and
+ * each further use earns 26.
+ *
  * The look-up of a small directory brings its preview (master_import_flat.h). A directory that has had no look-up asks
  * for it with its first name. The preview then answers look-ups and the guess, so such a directory costs one LIST.
  *
  * Where objects have metadata, or with prefetch=no, the preview only spares each file its LIST.
  *
- * Where we do not guess, only a burst of look-ups begins a listing. In a bucket, their credit must cover it too.
+ * Where we do not guess, only a burst of look-ups begins a listing: more than 8 a second. In a bucket, their credit must cover it too,
+ * which means that they have cost half as much as the listing.
  *
  * A directory that never changes is listed at once: then it answers for missing names, too, also while its store is down.
  */
