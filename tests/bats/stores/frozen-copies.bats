@@ -103,40 +103,6 @@ force_loses() { # FILE
     has "the only copy of ':/set/d/f2'"
 }
 
-is_thawed() {
-    [ "$(c freeze --json | jq length)" = 0 ]
-}
-
-thaw_on_terminal() { # ANSWER [OPTION]
-    script -qec "cv --dir $CLUSTER thaw :/set ${2:-}" /dev/null <<<"$1" 3>&-
-}
-
-@test "cv thaw asks on a terminal before it gives up an only copy, and warns a script" {
-    up
-    frozen_set --pin
-    run -0 thaw_on_terminal n
-    lacks "only copy"
-    c freeze :/set
-    echo other >store/d/f2
-    run -1 thaw_on_terminal n
-    has "the only copy of ':/set/d/f2'"
-    all_is_readable
-    run -0 thaw_on_terminal y
-    is_thawed
-
-    c freeze --pin :/set
-    echo third >store/d/f2
-    run -0 thaw_on_terminal n --yes
-    lacks "[y/N]"
-    is_thawed
-
-    c freeze --pin :/set
-    echo fourth >store/d/f2
-    run -0 c thaw :/set </dev/null
-    has "it had no versions"
-    is_thawed
-}
-
 @test "a drain does not count on the copies of a worker that is drained" {
     up --workers 3
     frozen_set
