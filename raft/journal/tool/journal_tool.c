@@ -23,7 +23,7 @@ static const struct {
     {"whose", tool_whose, "", "print the id of the cluster this log belongs to; the journal may run"},
     {"describe", tool_describe, "", "print its cluster, incarnation and node as JSON"},
     {"check", tool_check, "[--json] [--repair-tail [--yes UUID]]",
-     "verify every entry and row; --repair-tail cuts off a damaged end that was never acknowledged"},
+     "verify every entry and row; --repair-tail truncates a damaged end that was never acknowledged"},
     {"compare", tool_compare, "DIR DIR... [--json]", "find the longest of several logs, and where they differ"},
     {"dump", tool_dump, "[--from N] [--to N] [--json]", "list the entries of a stopped journal"},
     {"rejoin", tool_rejoin, "[--incarnation N] [--cluster UUID] [--yes UUID] [--json]",
