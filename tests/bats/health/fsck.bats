@@ -7,6 +7,7 @@ DIR=4 FILE=8 # types of names
 
 teardown() {
     end_started
+    [ ! -e mount.log ] || fusermount3 -uz m 2>/dev/null || true
     [ -n "$BATS_TEST_COMPLETED" ] || tail -n 8 c/log/* || true
     cluster_stop
     [ ! -d n ] || CLUSTER=n cluster_stop
@@ -280,6 +281,7 @@ restore_beside() {
     stop mount
     c --timeout 10s fs cat :/f | cmp - big
     [ "$status" != 0 ]
+    cv --dir n fs stat :/f
     run ! cv --dir n --timeout 2s fs get :/f got
 }
 
@@ -305,6 +307,7 @@ restore_beside() {
     until_ok 20 eval '! alive early || grep "waiting for 1 of 1 workers" early.log'
     kill -CONT "$worker"
     stop early 0
+    [ "$stopped" = 0 ]
     run -0 cat early.log
     has clean
 }
