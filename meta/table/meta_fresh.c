@@ -4,6 +4,15 @@
  *
  * A listing is renewed during a *margin* at the end of max_staleness. The margin is a fifth of that time. If the listing takes less than
  * half of max_staleness, the margin is at least 1.5 times its duration, and at most that half. So readers do not wait for the renewal.
+ *
+ * What a result proves:
+ * - Any page of a listing proves that a name exists. To prove that a name does not exist takes a look-up, or a whole
+ *   listing that a program has asked for.
+ * - In a read-only bucket without attributes=metadata, a fresh name also proves that the directories above it exist.
+ *
+ * A look-up of one of a listing's names is a *use*. If the directory is small and a program has listed it, a look-up of
+ * the directory itself is a use too. These uses earn the credit for the renewal. The renewal is a guess, and no call
+ * waits for it.
  */
 #include "meta/table/meta_fresh.h"
 

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The *probe* is one LIST of the attachment's top directory, on a new connection. While the store is down, the leader
+ * repeats the probe until the store responds.
+ */
 #include "meta/master/attachments/master_ufs.h"
 
 #include <assert.h>

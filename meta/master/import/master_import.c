@@ -5,6 +5,10 @@
  *
  * If the store is silent while a request waits, master_ufs.c probes it. A listing may first be silent for as long as its slowest page
  * took, up to 5 s.
+ *
+ * Only the client's deadline limits a call. A look-up must end within it. A listing may take longer: the leader reports
+ * progress with CV_STORE_WORKS, and the client asks again with a new deadline. Workers do the same for fetches. The
+ * leader retries transient failures while anybody waits, but not a refusal such as 403.
  */
 #include "base/bound.h"
 #include "meta/master/import/master_import_internal.h"

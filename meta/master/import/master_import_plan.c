@@ -26,6 +26,38 @@
  * which means that they have cost half as much as the listing.
  *
  * A directory that never changes is listed at once: then it answers for missing names, too, also while its store is down.
+ *
+ * The attachment's top directory needs no request. In a read-only bucket, other calls send these:
+ * - All names of a directory: a LIST for each 1,000 names, one after the other. No preview or guess is used instead.
+ * - A new name: nothing if the directory's fresh preview has it. Otherwise a HEAD of NAME and a LIST of NAME/, at the
+ *   same time.
+ * - A new file that an SDK, the gateway or a job opens: the same, but the LIST follows only if the HEAD finds nothing,
+ *   or an empty object.
+ * - A known file that has expired: a HEAD.
+ * - A known directory that has expired: a HEAD of any known file below it. If the directory is small and a program has
+ *   listed it, the leader lists it again instead, which renews all its names.
+ *
+ * If a name is missing, and the leader has once listed all of its directory, it sends one more HEAD, for Hadoop's
+ * NAME_$folder$. If the store refuses a HEAD, the leader sends a LIST of the prefix NAME.
+ *
+ * A call that needs all names shares a listing that is already running. If that one began too long ago to be fresh, the
+ * call waits for the next. A call that needs one name waits briefly for a running listing if the directory is small,
+ * and then looks its name up. In a large directory it does not wait. Only jobs, freezes, calls in a directory that
+ * never changes, and the first change in a writable directory wait for the whole listing.
+ *
+ * cv load --files-from is a job that says how many names it wants. If its guess does not reach the end of the
+ * directory, each remaining name may cost a HEAD.
+ *
+ * Other attachments prefetch less:
+ * - In a writable attachment, the leader lists a directory before the first change in it. It uses prefetched metadata
+ *   only briefly, and only until write-back next changes a store. Each file takes a HEAD, even with a preview.
+ * - If each object needs a HEAD for its metadata, the leader still renews listings, and still lists small directories
+ *   ahead of a program that walks a tree.
+ * - In that case, with prefetch=no, and in stores that are not buckets, the leader makes no guesses.
+ *
+ * A guess uses the preview if there is one.
+ *
+ * A directory is *small* if it has fewer than 1,000 names, and otherwise *large*.
  */
 #include "meta/master/import/master_import_plan.h"
 

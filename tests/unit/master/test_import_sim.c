@@ -151,6 +151,25 @@ TEST_TIMEOUT(a_slow_listing_is_renewed_in_time, 60)
 
 /* ---- the schedules of docs/internals/listings.md ---- */
 
+/*
+ * max_staleness is 60 s. small/ has 99 files, and large/ has 10,000. Schedules 1 to 8 follow one another, two seconds
+ * apart. 9 and 10 each begin with a new attachment.
+ *
+ *      schedule                                HEADs  LISTs  why
+ *   1  stat a file in small                        1      1  the look-up of small; its preview has the file
+ *   2  stat the other 98                           0      0  the third name earns a guess, which uses the preview
+ *   3  stat a missing name there                   2      1  a guess proves no absence. The second HEAD is for
+ *                                                            NAME_$folder$
+ *   4  ls small, and stat that name again          0      1  a listing that a program asked for does prove absence
+ *   5  stat a file in large                        2      2  two look-ups, because large does not fit into a preview
+ *   6  ls large                                    0     10  ten pages
+ *   7  nothing for ten minutes                     0      0
+ *   8  stat a file in large                        2      0  one HEAD confirms the directory, and another the file
+ *   9  load 1,000 files of large                   1     11  the look-up of large, and ten pages
+ *  10  load 40 files, spread over large           31      4  that look-up, three pages, and 30 files: a guess that
+ *                                                            stops imports only its full batches of 500 names
+ */
+
 static uint32_t job_left, job_step;
 
 static void load_next(struct program *p)
