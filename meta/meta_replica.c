@@ -1,4 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Seven rules keep the replicas in sync equal:
+ * 1. The client sends each write to all of them. If some fail, it acknowledges the write only after the master has
+ *    marked those stale, and has told the readers. The last replica never becomes stale.
+ * 2. Before a writer overwrites bytes, the row becomes *unsettled*, because the replicas may differ if the writer
+ *    dies. Readers then use only the first replica. Appended bytes are visible only once they are committed, so they
+ *    leave a row settled.
+ * 3. fsync covers the blocks that the caller wrote, and all unsettled blocks of the file. If a worker does not
+ *    confirm the sync, its replicas of those blocks become stale.
+ * 4. A replica whose version is below the row's min_epoch has missed writes, and its worker refuses to serve it.
+ * 5. After a power cut, a worker refuses unsettled blocks of the files that were being written, until it has reported
+ *    the power cut to the master.
+ * 6. A write that got no response may still arrive later. So the next overwrite of its block uses a new epoch, and
+ *    workers then refuse the late write.
+ * 7. The same operation (worker/repair/copy_block.h) repairs a block, settles it, or moves it off a draining worker.
+ *    The leader gives the block a new version, and a worker makes the replicas equal. The result, or a report of damage,
+ *    counts only if the row has not changed meanwhile.
+ *
+ * fsync also covers what any host wrote and closed before the file was opened. So the first fsync after an open
+ * contacts each worker that stores a part of the file. If the file has over 64 blocks, it contacts every live worker.
+ */
 #include "meta/meta_replica.h"
 
 void meta_on_replicas(struct meta *m, const struct meta_replicas *r)

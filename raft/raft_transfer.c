@@ -9,6 +9,13 @@
  *
  * TIMEOUT_NOW overrides the promises that voters gave us, and may arrive long after the transfer was given up. So our
  * lease ends before it is sent and does not come back in this term.
+ *
+ * A leader with a slow disk does not choose a voter whose writes were slow lately, unless its own disk hangs. So the
+ * leadership does not go round in circles when all disks are slow. A leader whose disk is nearly full also accepts a
+ * slow voter, unless that voter's writes are still stalled.
+ *
+ * A leader that lacks disk space hands over only to a member with free space, unless it cannot lead at all. So the
+ * leadership does not go round in circles when all disks are full.
  */
 #include "raft/raft_state.h"
 

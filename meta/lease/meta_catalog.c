@@ -3,6 +3,15 @@
  * A change recalls the group of 64 inodes around each one that it touches. New files recall only their directory's group. If a holder is
  * silent, the change waits until its lease ends. A removed file then counts as open for master.session_timeout_ms, so its object gets a
  * staging copy. New access times are sent without waiting.
+ *
+ * A client's catalog keeps the usual promises:
+ * - Coherence. The leader remembers each inode that it has given out, and announces its changes. A client that misses
+ *   such a notice drops its catalog.
+ * - max_staleness. An entry is valid only while its directory's listing is fresh. One request renews 1,024 directories.
+ * - Permissions. The leader checks a caller's first open of a file. For 30 s, the client reuses that result for all
+ *   files with the same mode, owner, group and ACL.
+ * - An open file keeps its content. A client reports the files that stay open for a second, and the leader keeps a
+ *   removed file for at least master.session_timeout_ms.
  */
 #include "meta/lease/meta_catalog.h"
 

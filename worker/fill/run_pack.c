@@ -2,6 +2,9 @@
 /*
  * Small files that arrive together share one disk task, which packs them into a segment. In a stream of them, files wait PACK_NS for each
  * other, and readers get copies at once.
+ *
+ * They also share one write of the index. A reader of a whole file gets its bytes from memory, before they are stored.
+ * cv load always waits until they are stored.
  */
 #include <string.h>
 

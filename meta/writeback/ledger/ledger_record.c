@@ -6,6 +6,14 @@
  * - A file is *sparse* if it has more holes than data, and over 1 GiB of holes. Any other file is *large* if it has at
  *   least 4 MiB of data, and otherwise *small*.
  * - A write is a *log* if it appends less than 4 MiB to an object of 1 MiB or more.
+ *
+ * A new entry replaces the open entry of the same key. If a removed file has no object yet, its deletion ends at once.
+ * So temporary files usually cost nothing.
+ *
+ * For each inode, the leader adds a write for the key of its present path. If the inode had another key before, it adds
+ * a deletion for that one.
+ *
+ * Once an entry waits for a log, the log counts as small data.
  */
 #include <inttypes.h>
 #include <stdio.h>

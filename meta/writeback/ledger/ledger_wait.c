@@ -20,6 +20,15 @@
  *   key that the user has not removed.
  * - W6. An open entry of the phases 4 to 7 also needs *quiet*. That means no removal or rename for 250 ms, no own directory, and no change in
  *   the inbox that is older than a recorded one. The leader recalls an own directory after a second.
+ *
+ * Entries are ranked by generation, then by phase, then by the time of the change. The phases are:
+ * - 1: renames
+ * - 2: new directories, outer ones first
+ * - 3: data, large files first
+ * - 4: markers, those of inner scopes first
+ * - 5: deletions of markers, those of outer scopes first
+ * - 6: deletions of files
+ * - 7: deletions of directories, inner ones first
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The journal store: creates, opens and checks a log, and reads from it. See journal_store.h. */
+/*
+ * The journal store: creates, opens and checks a log, and reads from it. See journal_store.h.
+ *
+ * When it starts, the journal verifies the end of its log. It also checks that the log still has every entry that it
+ * knew to be on disk.
+ */
 #include "raft/journal/store/journal_store_internal.h"
 
 #include <assert.h>
