@@ -6,6 +6,9 @@
  * A handle for writing may have the turn from its opening until its session yields. So a sole writer never asks, and a new leader
  * needs no record (handle_returns). A session that stopped renewing loses its turn, and the master refuses what it commits later. Clients of
  * version 0.1 hear no notices and take no turns. The leader takes turns, too (meta_pause.h).
+ *
+ * Before a host writes, it asks the leader for the turn. The host that has the turn then commits its data, and gives
+ * the turn up.
  */
 #include <errno.h>
 

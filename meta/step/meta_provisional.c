@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A provisional change goes to the journals within 25 ms, or when another client looks at it. */
 #include "meta/step/meta_provisional.h"
 
 #include <errno.h>

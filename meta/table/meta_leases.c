@@ -3,6 +3,9 @@
  * A notice may overtake an answer. Both carry the leader's stamp, so the holder keeps no answer that is older than a notice.
  *
  * Leases are not replicated: under a new leader, changes wait until every holder has reconnected or its lease has run out.
+ *
+ * After a failover, the new leader waits for the leases of clients that do not reconnect. It does not wait again if a
+ * second failover follows.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -16,6 +16,16 @@
  *
  * Rule 4 applies after 10 s without progress, during cv sync pause, and after 10 s if several clients write. The truncation of rule 5 waits up
  * to 3 s. After a failover, a rewritten file waits for all programs that had it open for writing, and max_dirty_age begins again.
+ *
+ * Somebody needs the state (rule 3) in three cases: with --rw, if the file has been unsaved for max_dirty_age, or if a
+ * marker, a flush or anything else waits for it.
+ *
+ * With --rw, a close does not wait for data that other programs write after it was called. It does wait while they keep
+ * changing the file's attributes. If another program has truncated the file to zero since the caller's last write, the
+ * close waits for that program's close. If that program writes nothing for 5 s, the file is uploaded as it is.
+ *
+ * cp and > truncate a file to zero bytes before they write it. The bucket should not get half a file, so by rule 5 the
+ * upload and its markers wait until that program closes the file, or for max_dirty_age.
  */
 #include "base/bound.h"
 #include "meta/lease/meta_pause.h"

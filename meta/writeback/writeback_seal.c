@@ -15,6 +15,11 @@
  *   are lost with a mount's daemon count as failed, unless their handle has O_APPEND or the file has the name of a log.
  * - S3. A failed write() prevents seals until the program repeats it or truncates the file. If the file has no intact version, its close makes
  *   a failed entry, because a marker may name the file. With O_APPEND or the name of a log, the close makes no entry.
+ *
+ * To create a memmap, NumPy sets the file's size, maps it, and closes one descriptor while the array is still empty.
+ * That close does not seal the file, unless the mount cannot tell who closes it. But open_memmap first writes a header
+ * and closes the file. That is an ordinary close, so with --rw the object holds only the header until the array is
+ * finished.
  */
 #include <fcntl.h>
 

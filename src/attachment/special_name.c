@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A prefix counts as a table if its top has only table files, directories such as day=1, and names that begin with '.'
+ * or '_' (cli/sync/sync_removed.c).
+ */
 #include "attachment/special_name.h"
 
 #include <assert.h>

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Without order=sorted, a walk first lists all keys to check their order. It remembers only the first 320,000, so it
+ * lists the others a second time.
+ */
 #include "job/job_walk.h"
 
 #include <assert.h>

@@ -12,6 +12,8 @@
  * The first stat saves sending what the condition would refuse, or what an earlier run has completed. The second one is for
  * stores that copy parts without checking their source. If the key takes no parts, the uploader drops
  * those that other programs have left there. If that does not help, the object goes like a small one.
+ *
+ * Files above part_size (16 MiB) are uploaded in parts of that size. Files above 156 GiB get larger parts.
  */
 #include "ufs/ufs_upload.h"
 

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * If a worker dies, another one continues its uploads after twice the time of the parameter fence. If a close with --rw
+ * is waiting for the upload, it continues after 8 s. It sends only the missing parts.
+ */
 #include "worker/writeback/writeback_lease.h"
 
 #include <assert.h>

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * If attachments overlap, a request is charged to the one with the longest matching URI, or to the first of several
+ * such.
+ */
 #include "meta/master/records/master_costs.h"
 
 #include <pthread.h>

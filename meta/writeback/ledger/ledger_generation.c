@@ -14,6 +14,9 @@
  *   time of the oldest change that its key lacks, and passes that time on when it is replaced or dropped. The flush waits until no entry is
  *   older than its start, except for those that wait for a writer. A file that it waits for may be removed before its generation is closed.
  *   That deletion then stays, although the key has no object. So by W5, the flush waits for the file's successor.
+ *
+ * So if a job writes faster than its files are uploaded, the bucket skips some checkpoints, but keeps getting newer
+ * ones. The removed files of a closed generation count as unsaved until they are uploaded.
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 

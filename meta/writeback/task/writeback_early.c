@@ -19,6 +19,8 @@
  * Markers and temporary names wait for their close. So does a private file in a directory that is not private, since cp -p is probably writing
  * it. With a KMS key, the bucket's ETags do not show what a part contains. The parts are then sent again if the worker restarts, or another
  * worker continues.
+ *
+ * A rename of the file starts its upload again, too.
  */
 #include "attachment/special_name.h"
 #include "base/bound.h"

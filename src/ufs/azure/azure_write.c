@@ -11,6 +11,8 @@
  *
  * We drop the blocks of an abandoned upload, unless an older blob must stay: the write would change its ETag and time, and might bill a
  * version.
+ *
+ * If a firewall stops a copy inside the account, the bytes pass through a worker.
  */
 #include <ctype.h>
 #include <inttypes.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* In a manifest, lines that are whole URLs are skipped, and blanks around a path are ignored. */
 #include "ufs/http/http_index.h"
 
 #include <errno.h>

@@ -1,4 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A commit costs up to four requests to the Hub's API, and one more for each 1,000 files. A file costs one request to
+ * /resolve/ for each worker that fetches it.
+ *
+ * A new commit downloads only the files that have changed. Workers copy the others from the cache of the last four
+ * commits that had them.
+ */
 #include "ufs/hub/hub.h"
 
 #include <errno.h>

@@ -19,6 +19,9 @@
  *  - It answers 409 at the end of an upload in parts: we begin a new upload.
  *  - It declines a CRC, a copy or a listing of parts, or answers one without a result: we send the bytes, with an MD5.
  *  - It demands Content-MD5 (object lock): after the first refusal, we read parts above 16 MiB twice.
+ *
+ * Requests to a directory bucket (S3 Express One Zone) are signed with the user's own credentials, not with those of a
+ * session. They carry a CRC32 in place of Content-MD5.
  */
 #include "ufs/s3/s3_service.h"
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The statuses 408, 429, 500, 502, 503 and 504 are retried until the deadline. */
 #include "ufs/web/ufs_web.h"
 
 #include <inttypes.h>
