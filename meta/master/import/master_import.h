@@ -13,7 +13,7 @@
  * listing, names that it did not have are removed.
  *
  * A request waits while the store is slow, and transient failures are retried. Only if the store is down does a request take the
- * old answer that it has (known). docs/internals/listings.md has the rules.
+ * old answer that it has (known). master_import_plan.c has the rules.
  *
  * Owner: the loop of master_ufs.h, but for what is marked.
  */

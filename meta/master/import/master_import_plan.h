@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What to ask the store for one request. Pure: facts go in, and one action comes out with its charge. docs/internals/listings.md has
- * the rules and examples.
+ * What to ask the store for one request. Pure: facts go in, and one action comes out with its charge. master_import_plan.c has
+ * the rules.
  */
 #pragma once
 
