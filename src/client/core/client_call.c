@@ -8,6 +8,8 @@
  *
  * A change holds a slot from its first sending to its end. When it is sent again, it carries the same (session, slot,
  * sequence), so the master executes it once and answers both times alike. Reads need no slot and are simply repeated.
+ *
+ * A request that the master has refused for an ended session goes again under the next one, unless it is bound to its session.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -24,6 +26,7 @@
 #define YIELD_TRIES 25 /* about 4 s: longer than the lease of a silent writer */
 
 static void start(struct client_call *call);
+static void on_master_call(struct curvine_request *q);
 
 /* ---- slots ------------------------------------------------------------------------------------------------------------ */
 
@@ -210,6 +213,14 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
 
 /* ---- sending ---------------------------------------------------------------------------------------------------------------- */
 
+/* These describe handles and uncommitted writes as they were in one session. They end with it, and their senders compose them anew. */
+static bool is_bound_to_session(const struct client_call *call)
+{
+    const uint16_t type = call->lead.type;
+    return call->request->done == on_master_call &&
+           (type == MSG_open || type == MSG_reassert || type == MSG_write_grant || type == MSG_write_commit);
+}
+
 /* On the loop, on no list: send, or wait for what is missing. */
 static void start(struct client_call *call)
 {
@@ -220,6 +231,8 @@ static void start(struct client_call *call)
         rpc_leader_call_wait(&call->lead, &cv->calls.waiting);
         return;
     }
+    if (is_bound_to_session(call) && call->session != cv->session)
+        return client_call_finish(call, -CV_SESSION_ENDED);
     /* It might put an incomplete copy in the place of a good file. */
     if ((call->lead.type == MSG_rename || call->lead.type == MSG_publish) &&
         cv->provisional.use == PROVISIONAL_COPIES && cv->provisional.lost)
@@ -342,6 +355,8 @@ void client_master_call(struct curvine *cv, struct client_master_call *m, uint16
     m->q.done = on_master_call;
     int r = wire_encode(desc, record, &body);
     client_submit_encoded(cv, &m->q, &m->op, &body, &m->answer, plain, r);
+    if (is_bound_to_session(call_of(&m->q))) /* it starts in a later job of this loop */
+        call_of(&m->q)->session = cv->session;
 }
 
 void client_master_call_fini(struct client_master_call *m)

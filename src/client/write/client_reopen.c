@@ -34,7 +34,6 @@ struct reopen {
 struct reassertion {
     struct client_master_call call;
     struct curvine *cv;
-    uint64_t session; /* for which the bases were told */
     bool as_self;
     uint32_t count;
     struct curvine_file *files[REASSERT_FILES];
@@ -69,6 +68,15 @@ static void recall_ended(struct curvine_file *f)
     f->recalled = false;
 }
 
+/* It still counts in pending.reopening. refused: it needs a new handle. */
+static void tell_again(struct curvine_file *f, bool refused)
+{
+    f->stale = true;
+    f->refused = refused;
+    f->cv->content->stale_files++;
+    f->inode->ops->advance(f->inode); /* who closes it need not wait for that, and may free it */
+}
+
 static void on_reopened(struct client_master_call *m, int result)
 {
     struct reopen *o = container_of(m, struct reopen, call);
@@ -89,9 +97,13 @@ static void on_reopened(struct client_master_call *m, int result)
     client_master_call_fini(m);
     free(o);
     f->reopening = false;
-    recall_ended(f);
     cv->content->reopens--;
-    reopening_ended(in);
+    if (result == -CV_SESSION_ENDED) {
+        tell_again(f, true);
+    } else {
+        recall_ended(f);
+        reopening_ended(in);
+    }
     client_reopen_some(cv);
 }
 
@@ -136,16 +148,11 @@ static void reopen(struct curvine_file *f)
 /* The master has taken this one, or (error) it is opened again by itself. */
 static void reasserted(struct curvine_file *f, int error, bool again)
 {
-    struct client_inode *in = f->inode;
     f->reopening = false;
-    if (error) {
-        f->stale = true;
-        f->refused = !again;
-        in->cv->content->stale_files++;
-        in->ops->advance(in); /* who closes it need not wait for that, and may free it */
-    } else {
-        reopening_ended(in);
-    }
+    if (error)
+        tell_again(f, !again);
+    else
+        reopening_ended(f->inode);
 }
 
 static void on_reasserted(struct client_master_call *m, int result)
@@ -161,11 +168,8 @@ static void on_reasserted(struct client_master_call *m, int result)
         result = -CV_BAD_MESSAGE;
     cv->content->reassertions--;
     for (uint32_t i = 0; i < t->count; i++) {
-        bool again = result == -EPERM && !t->as_self;
+        bool again = result == -CV_SESSION_ENDED || (result == -EPERM && !t->as_self);
         int error = result ? result : -(int)get_le32((const uint8_t *)a.results.p + 4 * (size_t)i);
-        /* The request has outlived its session, so it did not say that these writes are lost. */
-        if (!error && t->session != cv->session && base_of(t->files[i]->inode).lost)
-            error = -CV_SESSION_ENDED;
         reasserted(t->files[i], error, again);
     }
     client_master_call_fini(m);
@@ -190,7 +194,6 @@ static void reassert(struct reassertion *t)
         cv->content->stale_files--;
     }
     struct msg_reassert q = {.head.flags = OP_SEALS, .handles = wire_list_of(&list, t->count)};
-    t->session = cv->session;
     t->as_self = cv->content->as_self;
     if (t->as_self) {
         q.head.uid = geteuid();

@@ -314,6 +314,8 @@ static inline void rig_master_request(struct rpc_request *q, void *user)
 {
     struct rig *g = user;
     atomic_fetch_add(&g->asked[q->header.type & 0xff], 1);
+    if (g->intercepts && g->intercepts(q))
+        return;
     switch (q->header.type) {
     case MSG_leader: {
         const struct msg_leader_answer a = {.serving = 1};

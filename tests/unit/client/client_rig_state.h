@@ -113,6 +113,8 @@ struct rig {
     _Atomic uint64_t sessions;
     uint64_t handles, map_version;
     void (*answer_map)(struct rpc_request *q); /* in place of rig_workers() */
+    bool (*_Atomic intercepts)(
+        struct rpc_request *q); /* sees each request to the master first; true: it has answered */
     _Atomic bool acks_early;
     _Atomic int durable_asked; /* sync: waits for a majority */
     _Atomic uint64_t generation;

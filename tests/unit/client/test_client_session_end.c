@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The session ends while a request is in flight. What the client knew before must not count under the next session. */
+#include "tests/unit/client/client_data.h"
+
+#include "tests/unit/client/client_tick.h"
+
+static _Atomic uint16_t fatal_type; /* the session ends when the next such request arrives */
+static _Atomic int fatal_result;    /* of that request */
+static _Atomic uint64_t ended;      /* sessions up to this one */
+static _Atomic bool knows_loss;     /* the client has said that its writes are lost, so it may not commit them */
+static _Atomic int stale_bases;     /* that came under the next session and did not say so */
+
+static const char bytes[10000] = {1};
+
+static void see_base(const struct rec_write_base *base)
+{
+    knows_loss = knows_loss || base->lost;
+    stale_bases += ended && base->next_version && !base->lost;
+}
+
+#define DECODE(name)                                                                                                   \
+    struct msg_##name m;                                                                                               \
+    ck_ok(msg_##name##_decode(q->body, q->header.body_len, &m))
+
+#define SESSION_OF(name)                                                                                               \
+    case MSG_##name: {                                                                                                 \
+        DECODE(name);                                                                                                  \
+        return m.head.session;                                                                                         \
+    }
+
+static uint64_t session_of(const struct rpc_request *q)
+{
+    switch (q->header.type) {
+        SESSION_OF(open)
+        SESSION_OF(reassert)
+        SESSION_OF(layout)
+        SESSION_OF(setattr)
+        SESSION_OF(write_grant)
+        SESSION_OF(write_commit)
+    case MSG_session_renew: {
+        DECODE(session_renew);
+        return m.session;
+    }
+    default: return UINT64_MAX;
+    }
+}
+
+static int refusal_of(const struct rpc_request *q)
+{
+    if (q->header.type == fatal_type) {
+        fatal_type = 0;
+        ended = rig.sessions;
+        rig_forget_handles(&rig);
+        return fatal_result;
+    }
+    if (session_of(q) <= ended)
+        return -CV_SESSION_ENDED;
+    if (q->header.type == MSG_open) {
+        DECODE(open);
+        see_base(&m.base);
+    } else if (q->header.type == MSG_reassert) {
+        DECODE(reassert);
+        rec_for_each (held_handle, h, &m.handles)
+            see_base(&h.base);
+    }
+    return knows_loss && (q->header.type == MSG_write_commit || q->header.type == MSG_write_grant) ? -CV_STALE_EPOCH
+                                                                                                   : 0;
+}
+
+static bool intercept(struct rpc_request *q)
+{
+    const int refusal = refusal_of(q);
+    if (refusal)
+        rpc_answer(q, refusal, 0, NULL, NULL);
+    return refusal;
+}
+
+static struct curvine_file *begin(struct curvine **ret)
+{
+    fatal_type = 0;
+    fatal_result = -CV_SESSION_ENDED;
+    ended = 0;
+    stale_bases = 0;
+    knows_loss = false;
+    rig_start(&rig, 1, 1, true);
+    rig.intercepts = intercept;
+    *ret = rig_client(&rig);
+    struct curvine_file *f = rig_open_file(*ret, 0, O_RDWR);
+    loop_call((*ret)->loop, stop_tick, *ret);
+    return f;
+}
+
+/* A new leader refuses the commit's handle, and the session ends while the client replaces it. */
+static void end_session_during(uint16_t type, int result, size_t written)
+{
+    struct curvine *cv;
+    struct curvine_file *f = begin(&cv);
+    const bool is_inline = written <= INLINE_MAX;
+    ck_assert_int_eq(curvine_pwrite(f, bytes, written, 0), written);
+    rig.takes_handles = type == MSG_reassert;
+    fatal_result = result;
+    fatal_type = type;
+    loop_call(rig.loop, rig_forget_handles, &rig);
+    ck_assert_int_eq(curvine_fsync(f), is_inline ? 0 : -CV_STALE_EPOCH);
+    ck_assert_uint_eq(rig.sessions, 2);
+    ck_assert_uint_eq(rig.files[0].size, is_inline ? written : 0);
+    ck_assert(is_inline || !stale_bases);
+    end_file(cv, f);
+}
+
+static const int results[] = {-CV_SESSION_ENDED, -CV_NOT_LEADER, -CV_UNKNOWN_OUTCOME};
+
+TEST(a_repeated_open_that_outlives_its_session_hides_no_lost_writes)
+{
+    for (size_t i = 0; i < array_size(results); i++)
+        end_session_during(MSG_open, results[i], sizeof(bytes));
+}
+
+TEST(a_reassertion_that_outlives_its_session_hides_no_lost_writes)
+{
+    for (size_t i = 0; i < array_size(results); i++)
+        end_session_during(MSG_reassert, results[i], sizeof(bytes));
+}
+
+TEST(inline_writes_survive_a_session_that_ends_during_a_repeated_open)
+{
+    for (size_t i = 0; i < array_size(results); i++)
+        end_session_during(MSG_open, results[i], 100);
+}
