@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/core/client_cancel.h"
+#include "client/core/client_inode.h"
 
 #define NO_SLOT     UINT32_MAX
 #define BUSY_MIN_MS 2
@@ -221,6 +222,12 @@ static bool is_bound_to_session(const struct client_call *call)
            (type == MSG_open || type == MSG_reassert || type == MSG_write_grant || type == MSG_write_commit);
 }
 
+/* Another host may have the lock by now, and may have written under it. */
+static bool truncates_without_lock(const struct curvine_request *q)
+{
+    return q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE && q->file && q->file->lock_lost;
+}
+
 /* On the loop, on no list: send, or wait for what is missing. */
 static void start(struct client_call *call)
 {
@@ -233,6 +240,8 @@ static void start(struct client_call *call)
     }
     if (is_bound_to_session(call) && call->session != cv->session)
         return client_call_finish(call, -CV_SESSION_ENDED);
+    if (!call->sent && truncates_without_lock(call->request))
+        return client_call_finish(call, -CV_LOCK_LOST);
     /* It might put an incomplete copy in the place of a good file. */
     if ((call->lead.type == MSG_rename || call->lead.type == MSG_publish) &&
         cv->provisional.use == PROVISIONAL_COPIES && cv->provisional.lost)

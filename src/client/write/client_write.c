@@ -95,6 +95,8 @@ bool client_write_waits(struct client_io *io)
         io->error = -CV_DEADLINE;
     if (!io->error)
         io->error = io->request->file->gather_error;
+    if (!io->error && !io->started && io->request->file->lock_lost) /* it has ended while the write waited */
+        io->error = -CV_LOCK_LOST;
     if (io->error)
         return false;
     if (!client_map_ready(io->cv)) {

@@ -2,6 +2,8 @@
 /* The session ends while a request is in flight. What the client knew before must not count under the next session. */
 #include "tests/unit/client/client_data.h"
 
+#include "client/layout/client_layout.h"
+#include "lock/lock_table.h"
 #include "tests/unit/client/client_tick.h"
 
 static _Atomic uint16_t fatal_type; /* the session ends when the next such request arrives */
@@ -72,7 +74,11 @@ static bool intercept(struct rpc_request *q)
     const int refusal = refusal_of(q);
     if (refusal)
         rpc_answer(q, refusal, 0, NULL, NULL);
-    return refusal;
+    else if (q->header.type == MSG_lock)
+        rpc_answer(q, 0, 0, msg_lock_answer_desc(), &(struct msg_lock_answer){.outcome = LOCK_DONE});
+    else
+        return false;
+    return true;
 }
 
 static struct curvine_file *begin(struct curvine **ret)
@@ -126,4 +132,52 @@ TEST(inline_writes_survive_a_session_that_ends_during_a_repeated_open)
 {
     for (size_t i = 0; i < array_size(results); i++)
         end_session_during(MSG_open, results[i], 100);
+}
+
+static void lock(struct curvine *cv, struct curvine_file *f, uint32_t mode)
+{
+    ck_ok(curvine_run(cv, &(struct curvine_request){.op = CURVINE_LOCK, .file = f, .inode2 = 1, .mode = mode}));
+}
+
+static int expire_layout(void *f)
+{
+    client_layout_expire(((struct curvine_file *)f)->inode);
+    return 0;
+}
+
+TEST(a_write_that_waits_while_its_lock_ends_is_refused)
+{
+    struct curvine *cv;
+    struct curvine_file *f = begin(&cv);
+    lock(cv, f, F_WRLCK);
+    loop_call(cv->loop, expire_layout, f);
+    fatal_type = MSG_layout;
+    ck_assert_int_eq(curvine_pwrite(f, bytes, 100, 0), -CV_LOCK_LOST);
+    lock(cv, f, F_UNLCK);
+    ck_ok(curvine_fsync(f));
+    ck_assert_uint_eq(rig.files[0].size, 0);
+    ck_assert_int_eq(curvine_pwrite(f, bytes, 100, 0), 100);
+    end_file(cv, f);
+}
+
+static int empty_file(struct curvine *cv, struct curvine_file *f)
+{
+    return curvine_run(cv, &(struct curvine_request){.op = CURVINE_SETATTR, .file = f, .valid = CURVINE_SET_SIZE});
+}
+
+TEST(a_truncation_is_refused_while_or_after_its_lock_ends)
+{
+    struct curvine *cv;
+    struct curvine_file *f = begin(&cv);
+    lock(cv, f, F_WRLCK);
+    ck_assert_int_eq(curvine_pwrite(f, bytes, 100, 0), 100);
+    ck_ok(curvine_fsync(f));
+    fatal_type = MSG_setattr;
+    ck_assert_int_eq(empty_file(cv, f), -CV_LOCK_LOST);
+    ck_assert_int_eq(empty_file(cv, f), -CV_LOCK_LOST);
+    ck_assert_uint_eq(rig.files[0].size, 100);
+    lock(cv, f, F_UNLCK);
+    ck_ok(empty_file(cv, f));
+    ck_assert_uint_eq(rig.files[0].size, 0);
+    end_file(cv, f);
 }
