@@ -251,6 +251,7 @@ static void commit_send(struct commit *c, struct msg_write_commit *q, struct cur
     client_inode_ref(in);
     c->call.user = c;
     c->handle = q->handle;
+    q->handle = c->bare ? q->handle : client_reopen_handle(in, q->handle);
     q->seal = c->all ? client_seal_of_commit(in, sealer) : 0;
     q->valid |= c->closing ? COMMIT_CLOSE : 0;
     client_head(in, &q->head);

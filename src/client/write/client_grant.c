@@ -111,7 +111,7 @@ void client_grant_want(struct client_inode *in, uint32_t block, bool overwrites,
     in->writer->grant_renews = e && e->renews;
     struct msg_write_grant q = {
         .inode = in->inode,
-        .handle = in->writer->grant_handle,
+        .handle = client_reopen_handle(in, in->writer->grant_handle),
         .first_block = block,
         .count = in->pending.grant_count,
         .near = client_near_worker(in->cv),
@@ -124,7 +124,7 @@ void client_grant_want(struct client_inode *in, uint32_t block, bool overwrites,
         in->overwrites.ours = OVERWRITE_ASKED;
         q.flags |= GRANT_IN_PLACE;
     }
-    m->q.offset = q.handle;
+    m->q.offset = in->writer->grant_handle;
     client_head(in, &q.head);
     client_master_call(in->cv, m, MSG_write_grant, true, false, msg_write_grant_desc(), &q, deadline_ns, done);
     /* The call has rounded its deadline up. That is no progress, for which the writes would get more time. */

@@ -68,6 +68,12 @@ static void recall_ended(struct curvine_file *f)
     f->recalled = false;
 }
 
+/* The leader has taken the file. It checks the base only for a handle that writes. */
+static void note_base_told(const struct curvine_file *f)
+{
+    f->inode->writer->base_untold &= (f->flags & O_ACCMODE) == O_RDONLY;
+}
+
 /* It still counts in pending.reopening. refused: it needs a new handle. */
 static void tell_again(struct curvine_file *f, bool refused)
 {
@@ -92,6 +98,7 @@ static void on_reopened(struct client_master_call *m, int result)
         if (f->handle && in->writer->grant_handle == f->handle)
             in->writer->grant_handle = a.handle;
         f->handle = a.handle;
+        note_base_told(f);
         client_file_note(f);
     } /* otherwise what needs the handle says that it is bad */
     client_master_call_fini(m);
@@ -150,9 +157,9 @@ static void reasserted(struct curvine_file *f, int error, bool again)
 {
     f->reopening = false;
     if (error)
-        tell_again(f, !again);
-    else
-        reopening_ended(f->inode);
+        return tell_again(f, !again);
+    note_base_told(f);
+    reopening_ended(f->inode);
 }
 
 static void on_reasserted(struct client_master_call *m, int result)
@@ -296,7 +303,8 @@ void client_reopen_one(struct curvine_file *f)
     if (f->stale || f->reopening || f->closing || (!f->handle && !f->register_ns)) /* it was opened by a ticket */
         return;
     f->stale = true;
-    f->refused = !f->handle;
+    /* The leader checks no base for a handle that it knows, and this one may be newer than the writes. */
+    f->refused = !f->handle || f->inode->writer->base_untold;
     f->inode->pending.reopening++;
     f->cv->content->stale_files++;
 }
@@ -334,6 +342,7 @@ static void mark(struct client_inode *in)
 {
     list_for_each (e, &in->open_files)
         client_reopen_one(list_entry(e, struct curvine_file, link));
+    in->writer->base_untold = client_writer_has_base(in);
 }
 
 void client_reopen_all(struct curvine *cv)

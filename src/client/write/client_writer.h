@@ -120,6 +120,7 @@ struct client_writer {
     bool noted_dirty;           /* in the rows of its files: client_track.c */
     struct rec_write_base base; /* of the writes that are not committed */
     uint64_t base_session;
+    bool base_untold; /* the leader may not have checked it: client_reopen_handle() */
     uint64_t commit_generation, dirty_since_ns;
     struct curvine_file *sealer; /* the commit in flight has its seal; may be NULL */
     bool loss_untold;            /* a restored file may have to send COMMIT_LOST */
@@ -268,3 +269,10 @@ void client_turn_tick(struct client_inode *in);
 bool client_reopen_bad(struct client_inode *in,
                        uint64_t handle);           /* -EBADF for it. True: try again when it is open again */
 void client_reopen_forget(struct curvine_file *f); /* it is being closed */
+
+/* What a grant or commit names instead of this handle. 0, which the leader refuses, until it has checked the base of the writes:
+ * a handle that was opened meanwhile has a turn that does not cover them. */
+static inline uint64_t client_reopen_handle(const struct client_inode *in, uint64_t handle)
+{
+    return in->writer->base_untold ? 0 : handle;
+}

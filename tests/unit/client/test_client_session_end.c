@@ -11,6 +11,8 @@ static _Atomic int fatal_result;    /* of that request */
 static _Atomic uint64_t ended;      /* sessions up to this one */
 static _Atomic bool knows_loss;     /* the client has said that its writes are lost, so it may not commit them */
 static _Atomic int stale_bases;     /* that came under the next session and did not say so */
+static _Atomic bool refuses_bases;  /* an open that brings one fails */
+static _Atomic int refused_bases;
 
 static const char bytes[10000] = {1};
 
@@ -59,11 +61,16 @@ static int refusal_of(const struct rpc_request *q)
         return -CV_SESSION_ENDED;
     if (q->header.type == MSG_open) {
         DECODE(open);
+        if (refuses_bases && m.base.next_version) {
+            refused_bases++;
+            return -ENFILE;
+        }
         see_base(&m.base);
     } else if (q->header.type == MSG_reassert) {
         DECODE(reassert);
         rec_for_each (held_handle, h, &m.handles)
-            see_base(&h.base);
+            if (rig.takes_handles && !rig_knows(&rig, h.handle))
+                see_base(&h.base);
     }
     return knows_loss && (q->header.type == MSG_write_commit || q->header.type == MSG_write_grant) ? -CV_STALE_EPOCH
                                                                                                    : 0;
@@ -86,8 +93,8 @@ static struct curvine_file *begin(struct curvine **ret)
     fatal_type = 0;
     fatal_result = -CV_SESSION_ENDED;
     ended = 0;
-    stale_bases = 0;
-    knows_loss = false;
+    stale_bases = refused_bases = 0;
+    knows_loss = refuses_bases = false;
     rig_start(&rig, 1, 1, true);
     rig.intercepts = intercept;
     *ret = rig_client(&rig);
@@ -132,6 +139,29 @@ TEST(inline_writes_survive_a_session_that_ends_during_a_repeated_open)
 {
     for (size_t i = 0; i < array_size(results); i++)
         end_session_during(MSG_open, results[i], 100);
+}
+
+/* The first file gets no handle under the next session. A second one opens by itself, and its close commits for both. */
+static void commit_through_new_handle(bool stays_refused, size_t written, int expected)
+{
+    struct curvine *cv;
+    struct curvine_file *f = begin(&cv);
+    ck_assert_int_eq(curvine_pwrite(f, bytes, written, 0), written);
+    refuses_bases = true;
+    fatal_type = MSG_session_renew;
+    until(refused_bases);
+    refuses_bases = stays_refused;
+    ck_assert_int_eq(curvine_file_close(rig_open_file(cv, 0, O_WRONLY)), expected);
+    ck_assert_int_eq(curvine_fsync(f), expected);
+    ck_assert_uint_eq(rig.files[0].size, expected ? 0 : written);
+    end_file(cv, f);
+}
+
+TEST(a_new_handle_commits_no_earlier_writes_until_the_leader_has_checked_them)
+{
+    commit_through_new_handle(false, sizeof(bytes), -CV_STALE_EPOCH);
+    commit_through_new_handle(false, 100, 0);
+    commit_through_new_handle(true, 100, -EBADF);
 }
 
 static void lock(struct curvine *cv, struct curvine_file *f, uint32_t mode)
