@@ -245,6 +245,7 @@ struct curvine_file {
     bool closing;                    /* its handle is being closed: not opened again, the file may be freed any time */
     bool closes_later;               /* RELEASE does not wait until the master has closed its handle */
     uint32_t errors_told;            /* of inode.error_count */
+    uint32_t errors_closed;          /* the same, with those that only a close on a mount has reported */
     int gather_error;                /* why gathered writes were lost: later ones would leave zeros in their place */
     struct client_original original; /* of a copy; zeros: it is none */
     struct client_saves saves;

@@ -165,7 +165,7 @@ static void wake_committed(struct client_inode *in, int error, bool refused)
         if (failed)
             io->error = error;
         if (failed && io->request->op != CURVINE_LOCK) { /* programs do not look at what an unlock returns */
-            client_error_told(io->request->file);
+            client_error_told(io->request);
             told = max(told, io->generation);
         }
         io->resume(io);

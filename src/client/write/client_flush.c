@@ -459,11 +459,12 @@ static void flush_end(struct client_io *io)
     bool writer = (f->flags & O_ACCMODE) != O_RDONLY;
     int result = io->error;
     if ((writer && io->request->op != CURVINE_LOCK) || io->request->op == CURVINE_FSYNC) {
-        if (!result && f->errors_told != in->writer->error_count)
+        const uint32_t told = io->request->op == CURVINE_FSYNC ? f->errors_told : f->errors_closed;
+        if (!result && told != in->writer->error_count)
             result = in->writer->error;
         if (!result)
             result = f->writes_lost ? -CV_DAEMON_CRASHED : f->gather_error;
-        client_error_told(f);
+        client_error_told(io->request);
     }
     client_inode_ref(in);
     if (io->request->op == CURVINE_RELEASE) {

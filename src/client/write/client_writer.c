@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "client/client_ask.h"
 #include "client/write/client_writer.h"
 
 void client_dirty(struct client_inode *in)
@@ -78,10 +79,19 @@ void client_note_written(struct client_inode *in, uint64_t from, uint64_t to, in
     client_dirty(in);
 }
 
-void client_error_told(struct curvine_file *f)
+/* On a mount, exec(2), exit(2) and dup2(2) close descriptors too, and drop the result. So a close leaves the error for the next fsync.
+ * The close of a process that has only inherited the descriptor leaves it for the next close as well. */
+void client_error_told(const struct curvine_request *q)
 {
-    f->inode->writer->error_told |= f->errors_told != f->inode->writer->error_count;
-    f->errors_told = f->inode->writer->error_count;
+    struct curvine_file *f = q->file;
+    struct client_writer *w = f->inode->writer;
+    const uint32_t closer = q->op == CURVINE_FLUSH ? q->flags : 0;
+    if (closer == CLIENT_FLUSH_BY_OTHER)
+        return;
+    w->error_told |= f->errors_closed != w->error_count;
+    f->errors_closed = w->error_count;
+    if (closer != CLIENT_FLUSH_BY_OPENER && closer != CLIENT_FLUSH_BY_WRITER)
+        f->errors_told = w->error_count;
 }
 
 struct client_touched *client_touched_find(struct client_inode *in, uint64_t worker)

@@ -139,7 +139,7 @@ struct client_writer {
 
 /* A write of [from, to) has ended with this result. A file is not uploaded while one has failed and was not made again. */
 void client_note_written(struct client_inode *in, uint64_t from, uint64_t to, int result);
-void client_error_told(struct curvine_file *f);          /* it learns, or learned, of the newest */
+void client_error_told(const struct curvine_request *q); /* its file learns, or learned, of the newest */
 void client_extents_end_grants(struct client_inode *in); /* the next write of each block asks the master */
 bool client_fits_inline(const struct client_inode *in, uint64_t end);
 /* Inline content is another copy each time: readers may be looking at the old one. data NULL: zeros. */

@@ -52,7 +52,7 @@ void client_writer_open(struct client_inode *in, struct curvine_file *f, struct 
         in->writer->turn.end = min(in->writer->turn.end, in->writer->sequence);
     if (in->writer->closed_handle == q->handle) /* own files use their numbers again */
         in->writer->closed_handle = 0;
-    f->errors_told = in->writer->error_count - (in->writer->error_count && !in->writer->error_told);
+    f->errors_told = f->errors_closed = in->writer->error_count - (in->writer->error_count && !in->writer->error_told);
 }
 
 /* Its layout has run out, it has no turn to write, and any worker may have unsynced data. */
@@ -81,7 +81,7 @@ void client_writer_restore(struct client_inode *in, struct curvine_file *f, cons
         w->loss_untold |= row->writes_lost || row->dirty;
     }
     int error = row->dirty ? -CV_DAEMON_CRASHED : row->error;
-    f->errors_told = in->writer->error_count - (error != 0);
+    f->errors_told = f->errors_closed = in->writer->error_count - (error != 0);
     if (error) {
         in->writer->error = error;
         in->writer->error_told &= (row->flags & O_ACCMODE) == O_RDONLY;

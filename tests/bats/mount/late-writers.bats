@@ -162,3 +162,32 @@ os.fsync(log)
 assert pathlib.Path("a/log").read_bytes() == b"s" + noise + b"e"
 END
 }
+
+@test "a child that inherits the descriptor does not take the error of lost writes with it" {
+    up --capacity 1GiB
+    host a
+    session=$(c node evict -n "$(hostname)" --json | jq -er '.[] | select(.mount_point) | .session')
+    python3 - "$CLUSTER" "$(daemon_of "${started[a]}")" "$session" 3>&- <<'END'
+import os, pathlib, signal, subprocess, sys
+from freeze import freeze
+cluster, mount, session = sys.argv[1:]
+os.chdir(cluster)
+shell = subprocess.Popen(["sh"], stdin=subprocess.PIPE)
+log = open("a/log", "ab", buffering=0)
+log.write(b"s" * 10000)
+os.fsync(log)
+log.write(b"u" * 10000)
+try:
+    freeze(mount)
+    shell.communicate(f"cv --dir {cluster} node evict {session}".encode())
+    assert shell.returncode == 0
+finally:
+    os.kill(int(mount), signal.SIGCONT)
+subprocess.run(["true"], check=True)
+try:
+    os.fsync(log)
+except OSError:
+    sys.exit()
+assert pathlib.Path("a/log").read_bytes().count(b"u") == 10000, "WRONG: fsync succeeded, and the writes are lost"
+END
+}

@@ -134,6 +134,29 @@ TEST(a_refused_commit_is_reported)
     end_file(cv, f);
 }
 
+static int close_as(struct curvine *cv, struct curvine_file *f, uint32_t closer)
+{
+    return curvine_run(cv, &(struct curvine_request){.op = CURVINE_FLUSH, .file = f, .flags = closer});
+}
+
+/* On a mount, exec(2), exit(2) and dup2(2) close descriptors too, and drop the result. */
+TEST(a_close_that_nobody_checks_hides_no_refused_commit)
+{
+    rig_start(&rig, 1, 1, true);
+    struct curvine *cv = rig_client(&rig);
+    struct curvine_file *f = rig_open_file(cv, 0, O_RDWR);
+    char bytes[10000] = {1};
+    rig.refuse_commit = 1;
+    ck_assert_int_eq(curvine_pwrite(f, bytes, sizeof(bytes), 0), sizeof(bytes));
+    ck_assert_int_eq(close_as(cv, f, CLIENT_FLUSH_BY_OTHER), -CV_STALE_EPOCH);
+    ck_assert_int_eq(close_as(cv, f, CLIENT_FLUSH_BY_OPENER), -CV_STALE_EPOCH);
+    ck_ok(close_as(cv, f, CLIENT_FLUSH_BY_OPENER));
+    ck_ok(curvine_file_close(rig_open_file(cv, 0, O_RDWR)));
+    ck_assert_int_eq(curvine_fsync(f), -CV_STALE_EPOCH);
+    ck_ok(curvine_fsync(f));
+    end_file(cv, f);
+}
+
 static int forget_grants(void *arg)
 {
     for (unsigned b = 0; b < RIG_BLOCKS; b++)
