@@ -354,9 +354,18 @@ void client_reopen_all(struct curvine *cv)
     client_reopen_some(cv);
 }
 
+/* Its file was opened again, or closed. */
+static bool is_replaced(const struct client_inode *in, uint64_t handle)
+{
+    list_for_each (e, &in->open_files)
+        if (list_entry(e, struct curvine_file, link)->handle == handle)
+            return false;
+    return handle != in->writer->grant_handle;
+}
+
 bool client_reopen_bad(struct client_inode *in, uint64_t handle)
 {
-    if (in->pending.reopening || handle != in->writer->grant_handle)
+    if (in->pending.reopening || is_replaced(in, handle))
         return true;
     /* The same master may lead again under another term, and know the handle no more, any number of times. */
     if (in->writer->reopen_tries >= REOPEN_TRIES_MAX)

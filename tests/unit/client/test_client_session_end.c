@@ -12,13 +12,14 @@ static _Atomic uint64_t ended;      /* sessions up to this one */
 static _Atomic bool knows_loss;     /* the client has said that its writes are lost, so it may not commit them */
 static _Atomic int stale_bases;     /* that came under the next session and did not say so */
 static _Atomic bool refuses_bases;  /* an open that brings one fails */
-static _Atomic int refused_bases;
+static _Atomic int refused_bases, checked_bases;
 
 static const char bytes[10000] = {1};
 
 static void see_base(const struct rec_write_base *base)
 {
     knows_loss = knows_loss || base->lost;
+    checked_bases += base->next_version != 0;
     stale_bases += ended && base->next_version && !base->lost;
 }
 
@@ -93,7 +94,7 @@ static struct curvine_file *begin(struct curvine **ret)
     fatal_type = 0;
     fatal_result = -CV_SESSION_ENDED;
     ended = 0;
-    stale_bases = refused_bases = 0;
+    stale_bases = refused_bases = checked_bases = 0;
     knows_loss = refuses_bases = false;
     rig_start(&rig, 1, 1, true);
     rig.intercepts = intercept;
@@ -162,6 +163,26 @@ TEST(a_new_handle_commits_no_earlier_writes_until_the_leader_has_checked_them)
     commit_through_new_handle(false, sizeof(bytes), -CV_STALE_EPOCH);
     commit_through_new_handle(false, 100, 0);
     commit_through_new_handle(true, 100, -EBADF);
+}
+
+/* A master that is elected again keeps the connection, so only the refusal shows that it has forgotten the handle. */
+TEST(a_refused_commit_does_not_move_to_a_newer_handle_unchecked)
+{
+    struct curvine *cv;
+    struct curvine_file *f = begin(&cv);
+    struct flush flush;
+    ck_assert_int_eq(curvine_pwrite(f, bytes, 100, 0), 100);
+    rig.hold_commit = true;
+    flush_begin(&flush, cv, f);
+    wait_held();
+    loop_call(rig.loop, rig_forget_handles, &rig);
+    struct curvine_file *newer = rig_open_file(cv, 0, O_WRONLY);
+    ck_assert_int_eq(curvine_pwrite(newer, bytes, 100, 100), 100);
+    loop_call(rig.loop, rig_commit_go, &rig);
+    ck_ok(flush_end(&flush));
+    ck_assert_int_eq(checked_bases, 1);
+    ck_ok(curvine_file_close(newer));
+    end_file(cv, f);
 }
 
 static void lock(struct curvine *cv, struct curvine_file *f, uint32_t mode)
