@@ -125,7 +125,7 @@ int op_open(struct run *u)
         r = check_open(u, &i, msg->flags & ~(uint32_t)O_CREAT);
     if (r == 0)
         r = see_opening(u, &i, msg->flags, &cut, &a->layout);
-    if (r == 0)
+    if (r == 0 && !msg->base.next_version) /* without a handle, uncommitted writes would be lost */
         r = writeback_delays_open(u, i.attachment, msg->flags);
     if (r != 0 || u->dry)
         return r > 0 ? -CV_TOO_MUCH_UNSAVED : r;

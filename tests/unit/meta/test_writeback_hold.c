@@ -558,6 +558,24 @@ TEST(a_close_does_not_wait_for_a_program_that_has_emptied_the_file_and_rests)
     ck_assert_str_eq(run(emptier_rests, ATTACHMENT_CACHE, NONE, 1), "");
 }
 
+static void returns_to_a_backlog(struct world *w)
+{
+    const struct rec_attr attr = ANSWER(w, write_commit).attr;
+    const struct rec_write_base base = {attr.version + 1, attr.ctime_ns};
+    closes(w, one);
+    struct registry_row *attachment = registry_find(&w->rig.m->attachments, w->attachment);
+    attachment->writeback.max_dirty_bytes = 1;
+    attachment->hint_ns = w->rig.wall_ns; /* uploads make progress */
+    EXPECT(w, AS(w, one, open, .inode = scene.inode, .flags = O_RDWR) == -CV_TOO_MUCH_UNSAVED, "nothing is delayed");
+    EXPECT(w, AS(w, one, open, .inode = scene.inode, .flags = O_RDWR, .base = base) == 0, "its writes have no handle");
+    one->handle = ANSWER(w, open).handle;
+}
+
+TEST(too_much_unsaved_data_delays_no_open_that_replaces_the_handle_of_uncommitted_writes)
+{
+    ck_assert_str_eq(run(returns_to_a_backlog, ATTACHMENT_FS, NONE, 1), "");
+}
+
 RULE(without_room_a_writer_waits_while_the_upload_makes_progress, ATTACHMENT_FS, never_holds, "it did not wait")
 {
     scene.no_room = true;
