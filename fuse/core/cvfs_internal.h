@@ -15,6 +15,7 @@
  *      cvfs_notify.c     what other hosts have changed
  *      cvfs_waiter.c     requests that wait outside the slots
  *      cvfs_reply.c      answers; attributes as the kernel has them
+ *      cvfs_stale.c      changes whose path may have used an old name
  *      cvfs_activity.c   counters; when inodes were changed and listed
  *      cvfs_forget.c     makes the kernel forget names, attributes and pages
  *      cvfs_size.c       makes the kernel lower a size
@@ -43,6 +44,7 @@
 #include "fuse/core/cvfs_locked.h"
 #include "fuse/core/cvfs_readers.h"
 #include "fuse/core/cvfs_size.h"
+#include "fuse/core/cvfs_stale.h"
 #include "fuse/table/cvfs_groups.h"
 #include "fuse/table/cvfs_handle.h"
 #include "fuse/cvfs_metrics.h"
@@ -210,6 +212,7 @@ struct cvfs {
     struct cvfs_nodes nodes;
     struct cvfs_notify notify;
     struct cvfs_sizes sizes;
+    struct cvfs_stale stale;
     struct cvfs_plain plain;
     struct cvfs_ahead ahead;
     _Atomic uint32_t pages_ahead; /* of all listers */
@@ -261,6 +264,8 @@ void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_ha
 void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number); /* before its id is closed, and used again */
 int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the one before */
 void cvfs_row_close(struct cvfs *fs, uint64_t number);                      /* the number means nothing from now on */
+/* Is this file or directory open? It reads all rows. */
+bool cvfs_row_exists(const struct cvfs *fs, uint64_t inode);
 /* Changes whenever the file gets uncommitted writes, and when they are committed. Never 0. */
 uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number);
 

@@ -57,6 +57,10 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
     struct cvfs *fs = container_of(l, struct cvfs, notify.listener);
     if (n->kind == NOTICE_ALL) /* names and attributes run out, and the library checks each open file */
         return 0;
+    if (n->kind == NOTICE_NAME && !n->inode) { /* the library waits no longer: see client_notices.c */
+        cvfs_stale_begin(fs, n->version);
+        return 0;
+    }
     cvfs_add(fs, notices, 1);
     cvfs_touch(fs, n->inode);
     if (n->kind == NOTICE_NAME)

@@ -94,6 +94,10 @@ int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, u
     assert(count <= CLIENT_VECTOR_MAX);
     if (r->hops.last_ns > r->start_ns && slow_is(r->hops.last_ns - r->start_ns))
         note_program(r); /* it may exit as soon as it has the answer */
+    if (error == -ESTALE)
+        cvfs_stale_refused(r);
+    else if (r->op && r->in->opcode == FUSE_LOOKUP && cvfs_stale_watches(&r->fs->stale, r->start_ns))
+        cvfs_stale_looked_up(r, count ? v->iov_base : NULL);
     for (unsigned i = 0; i < count; i++) {
         iov[1 + i] = v[i];
         n += v[i].iov_len;
@@ -269,6 +273,8 @@ void cvfs_fill_entry(struct cvfs *fs, const struct curvine_attr *attr, uint64_t 
                      struct fuse_entry_out *out)
 {
     *out = (struct fuse_entry_out){.nodeid = cvfs_node_of(fs, attr->inode, true)};
+    if (S_ISFIFO(attr->mode))
+        fs->state->shown_fifos[attr->inode % CVFS_FIFOS] = true;
     if (!client_key_changes_users(
             fs->client)) /* or the kernel would give the name to callers whom the master refuses */
         set_valid(fs->options->entry_timeout_ms, lease_ms, &out->entry_valid, &out->entry_valid_nsec);

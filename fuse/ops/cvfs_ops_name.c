@@ -249,6 +249,8 @@ static void renamed(struct cvfs_request *r)
         cvfs_touch(r->fs, r->q.attr.inode);
         cvfs_touch(r->fs, r->q.inode);
         cvfs_touch(r->fs, r->q.inode2);
+        if (r->q.flags & RENAME_WHITEOUT) /* overlayfs tries this when it is mounted */
+            r->fs->state->is_upper_layer = true;
         if (S_ISDIR(r->q.attr.mode) && r->q.replaced && !(r->q.flags & RENAME_EXCHANGE))
             cvfs_node_removed(&r->fs->nodes, r->q.replaced);
     }
