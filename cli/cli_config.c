@@ -34,6 +34,15 @@ int cli_add_set(struct cli *cli, const char *key, const char *value)
     return 0;
 }
 
+static void say_no_cluster(struct cli *cli)
+{
+    const bool restores = cli->command && strcmp(cli->command->name, "restore") == 0 && !cli_flag(cli, "drill");
+    cli_say(cli, "cv: no cluster in '%s': it has no curvine.yaml\n  try: %s\n", cli->dir,
+            restores ? "first create one: cv local up; cv local down; then remove its master, journal and worker, and "
+                       "replace its cluster.key, as 'Backup and restore' in operations.md says"
+                     : "check --dir, or make one: cv local up");
+}
+
 int cli_config(struct cli *cli, const struct config **ret)
 {
     if (cli->config) {
@@ -58,7 +67,9 @@ int cli_config(struct cli *cli, const struct config **ret)
     for (uint32_t i = 0; i < cli->n_sets; i++)
         sets[n++] = cli->sets[i];
     r = config_read(c, cli_config_path(cli), sets, n);
-    if (r < 0)
+    if (r < 0 && cli->dir && !cli->config_path && access(cli_config_path(cli), F_OK) < 0 && errno == ENOENT)
+        say_no_cluster(cli);
+    else if (r < 0)
         fprintf(stderr, "%s", config_errors(c));
     const struct auth_ring_options keys = {.config = c, .config_path = cli_config_path(cli)};
     if (r < 0 || (needs_keys(cli) && (r = auth_process_open(&keys)) < 0)) {

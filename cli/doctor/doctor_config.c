@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cv doctor: is the configuration valid? */
+#include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/config/config_clash.h"
 #include "cli/doctor/doctor.h"
@@ -9,6 +11,9 @@ void doctor_check_config(struct doctor *d)
 {
     struct buf problems cleanup(buf_fini) = {0}, notes cleanup(buf_fini) = {0};
     const char *path = cli_config_path(d->cli);
+    if (d->cli->dir && !d->cli->config_path && access(path, F_OK) < 0 && errno == ENOENT)
+        return doctor_say(d, DOCTOR_WRONG, "check --dir, or make a cluster: cv local up", "%s: %s", path,
+                          strerror(ENOENT));
     int r = config_problems(d->cli, path, &problems, &notes);
     if (r < 0)
         doctor_say(d, DOCTOR_WRONG, NULL, "cannot be checked: %s", strerror(-r));

@@ -279,6 +279,21 @@ teardown_file() {
     has "is it running?"
 }
 
+@test "a directory without a cluster: the message says so, and how to make one" {
+    new=$BATS_TEST_TMPDIR/new
+    for command in "fs ls" health "restore --drill b" "restore b"; do
+        run -2 cv --dir "$new" $command
+        has "no cluster in '$new'"
+        has "cv local up --dir $new"
+    done
+    has "cv local down --dir $new"
+    has "'Backup and restore' in operations.md"
+    CURVINE_ERRORS=json run -2 cv --dir "$new" fs ls
+    has '"error": "CV_CONFIG_BAD"'
+    run -3 cv --dir "$new" doctor config
+    has "cv local up --dir $new"
+}
+
 @test "what was acknowledged is there after down and up" {
     c fs mkdir :/kept
     cv local down --dir "$CLUSTER"
