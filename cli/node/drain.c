@@ -200,6 +200,7 @@ int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o
     progress_expect(&d.progress, expected->files, expected->bytes);
     progress_counted(&d.progress);
     int r = watch(&d, expected);
+    d.progress.hinted = -CV_NO_WORKER; /* no advice to start a worker that is being given up */
     if (r >= 0 && !o->up && d.left.sole_bytes)
         r = each_block(cv, o->worker, fail_if_unreadable, &d);
     progress_end(&d.progress);

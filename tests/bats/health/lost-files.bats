@@ -80,7 +80,10 @@ file_of() { grep -rl "marked-$1" "$CLUSTER/worker/files"; }
     worker=$(c node list --json | jq -r '.[] | select(.role == "worker").node')
     kill -9 "$(pid_of worker)"
     until_ok 20 eval 'c health | grep WORKER_DOWN'
-    c node remove --force "$worker"
+    run -0 c node remove --force "$worker"
+    has "its only worker is down"
+    has "node resume $worker"
+    lacks "local up"
     until_ok 20 lost_are ":/a, :/b, files not named here: 1"
 }
 
