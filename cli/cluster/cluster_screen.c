@@ -89,6 +89,19 @@ static void print_service(struct screen *s, const char *label, struct cluster_co
          rest);
 }
 
+/* For some seconds, a new leader lists workers and gateways as up that it has not heard from. It knows no version of those. */
+static void print_reporting(struct screen *s, const char *label, struct text role, struct cluster_count count,
+                            const char *rest)
+{
+    char text[OPEN_PORTS_TEXT];
+    uint32_t awaited = 0;
+    rec_for_each (node_info, n, &s->look->view.leader->answer.nodes)
+        awaited += text_equal(n.role, role) && text_equal(n.state, TEXT("up")) && !n.version.n && !n.started_ns;
+    count.up -= min(awaited, count.up);
+    snprintf(text, sizeof(text), ", waiting for %" PRIu32 " to report to the new leader%s", awaited, rest);
+    print_service(s, label, count, awaited ? text : rest);
+}
+
 static void print_services(struct screen *s, const struct msg_cluster_status_answer *a)
 {
     const struct cluster_look *l = s->look;
@@ -104,12 +117,12 @@ static void print_services(struct screen *s, const struct msg_cluster_status_ans
         draining += n.draining;
     snprintf(text, sizeof(text), ", %" PRIu32 " draining or drained", draining);
     if (l->worker_count.all)
-        print_service(s, "workers:", l->worker_count, draining ? text : "");
+        print_reporting(s, "workers:", TEXT("worker"), l->worker_count, draining ? text : "");
     else
         line(s, "workers:", YELLOW, "%s",
              cluster_view_serves(&l->view) ? "none: files above 4 KiB need one" : "only a leader knows them");
     if (l->gateway_count.all)
-        print_service(s, "gateways:", l->gateway_count, "");
+        print_reporting(s, "gateways:", TEXT("gateway"), l->gateway_count, "");
     const char *backup = cluster_look_age(l, "backup", text);
     if (backup)
         line(s, "backup:", PLAIN, "%s", backup);

@@ -76,18 +76,22 @@ EOF
 }
 
 @test "under a new id, too, write-back waits for cv sync resume" {
-    up --capacity 256MiB
+    up --capacity 256MiB --gateway
     mkdir store
     c mount "file://$PWD/store" :/s --mode fs
+    until_ok 20 eval 'c cluster status | grep "gateways: 1 of 1 healthy"'
     c backup b
     lose_masters
-    rm -r "$CLUSTER/worker"
+    rm -r "$CLUSTER/worker" "$CLUSTER/gateway.yaml"
     id=$(c restore b --json | jq -r .cluster)
     cv-worker -c "$CLUSTER/curvine.yaml" format --cluster "$id"
     up
+    run c cluster status # the old worker and gateway are in their grace period, or down
+    has "gateways: 0 of 1 healthy"
+    has "workers:  1 of 2 healthy"
     [ "$(c sync status --json | jq -r '.[0].state')" = restored ]
-    c sync resume :/s
     echo hello | c fs put - :/s/f
+    c sync resume :/s
     c sync flush
     [ "$(cat store/f)" = hello ]
 }
