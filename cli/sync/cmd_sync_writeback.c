@@ -76,9 +76,16 @@ static int print_objects(struct sync_view *v, struct out *o, int (*add)(void *, 
     return cli_fail(v->cli, r, NULL, "list what is unsaved");
 }
 
+struct files {
+    struct out *out;
+    const char *pause; /* the reason of a change that waits for nothing else */
+};
+
 static int add_file(void *arg, const struct sync_object *x)
 {
-    struct out *o = arg;
+    const struct files *f = arg;
+    const bool held = x->attachment->paused && x->entry.state == WRITEBACK_WAITING && x->entry.reason <= REASON_DELAY;
+    struct out *o = f->out;
     out_text(o, x->path);
     out_text(o, x->entry.removed ? "delete" : "write");
     out_text(o, writeback_state_name(x->entry.state));
@@ -87,7 +94,7 @@ static int add_file(void *arg, const struct sync_object *x)
     out_number(o, x->entry.since_ns);
     out_id(o, x->entry.worker);
     out_text(o, x->awaited);
-    out_text(o, writeback_reason_text(x->entry.reason));
+    out_text(o, held ? f->pause : writeback_reason_text(x->entry.reason));
     return out_error(o);
 }
 
@@ -104,8 +111,9 @@ static int print_files(struct sync_view *v)
         {"waits_for", OUT_TEXT},
         {"reason", OUT_TEXT},
     };
-    struct out *o = cli_flow(v->cli, columns, array_size(columns));
-    return print_objects(v, o, add_file, o);
+    struct files f = {cli_flow(v->cli, columns, array_size(columns)),
+                      cli_typed(v->cli, "the end of the pause (cv sync resume)")};
+    return print_objects(v, f.out, add_file, &f);
 }
 
 struct waits {

@@ -91,6 +91,7 @@ EOF
     has "workers:  1 of 2 healthy"
     [ "$(c sync status --json | jq -r '.[0].state')" = restored ]
     echo hello | c fs put - :/s/f
+    until_ok 20 eval 'c sync status --files | grep -F "the end of the pause (cv --dir $CLUSTER sync resume)"'
     c sync resume :/s
     c sync flush
     [ "$(cat store/f)" = hello ]
