@@ -158,7 +158,8 @@ static void reasserted(struct curvine_file *f, int error, bool again)
     f->reopening = false;
     if (error)
         return tell_again(f, !again);
-    note_base_told(f);
+    if (f->handle == f->inode->writer->base_handle)
+        note_base_told(f);
     reopening_ended(f->inode);
 }
 
@@ -338,8 +339,20 @@ void client_reopen_tick(struct client_inode *in, uint64_t now)
     }
 }
 
+static uint64_t oldest_write_handle(const struct client_inode *in)
+{
+    list_for_each (e, &in->open_files) {
+        const struct curvine_file *f = list_entry(e, struct curvine_file, link);
+        if ((f->flags & O_ACCMODE) != O_RDONLY && !f->closing)
+            return f->handle;
+    }
+    return 0;
+}
+
 static void mark(struct client_inode *in)
 {
+    if (!in->writer->base_untold) /* a newer one may be of this leader, which then takes it without a check */
+        in->writer->base_handle = oldest_write_handle(in);
     list_for_each (e, &in->open_files)
         client_reopen_one(list_entry(e, struct curvine_file, link));
     in->writer->base_untold = client_writer_has_base(in);

@@ -120,7 +120,8 @@ struct client_writer {
     bool noted_dirty;           /* in the rows of its files: client_track.c */
     struct rec_write_base base; /* of the writes that are not committed */
     uint64_t base_session;
-    bool base_untold; /* the leader may not have checked it: client_reopen_handle() */
+    bool base_untold;     /* the leader may not have checked it: client_reopen_handle() */
+    uint64_t base_handle; /* the one whose reassertion counts as that check */
     uint64_t commit_generation, dirty_since_ns;
     struct curvine_file *sealer; /* the commit in flight has its seal; may be NULL */
     bool loss_untold;            /* a restored file may have to send COMMIT_LOST */

@@ -185,6 +185,49 @@ TEST(a_refused_commit_does_not_move_to_a_newer_handle_unchecked)
     end_file(cv, f);
 }
 
+/* The leader knows the newer handle, so it accepts its reassertion without a look at the base. */
+TEST(the_reassertion_of_a_newer_handle_is_no_check_of_earlier_writes)
+{
+    struct curvine *cv;
+    struct curvine_file *f = begin(&cv);
+    struct flush flush;
+    rig.hold_commit = true;
+    ck_assert_int_eq(curvine_pwrite(f, bytes, 100, 0), 100);
+    flush_begin(&flush, cv, f);
+    wait_held();
+    loop_call(rig.loop, rig_forget_handles, &rig);
+    struct curvine_file *newer = rig_open_file(cv, 0, O_WRONLY);
+    ck_assert_int_eq(curvine_pwrite(newer, bytes, 100, 100), 100);
+    refuses_bases = true;
+    loop_call(rig.loop, rig_commit_go, &rig);
+    ck_assert_int_eq(flush_end(&flush), -EBADF);
+    ck_assert_int_eq(curvine_file_close(newer), -EBADF);
+    ck_assert_uint_eq(rig.files[0].size, 0);
+    end_file(cv, f);
+}
+
+TEST(a_failover_opens_no_file_again_whose_handle_the_leader_takes)
+{
+    struct curvine *cv;
+    struct curvine_file *f = begin(&cv);
+    struct flush flush;
+    rig.hold_commit = rig.takes_handles = true;
+    ck_assert_int_eq(curvine_pwrite(f, bytes, 100, 0), 100);
+    flush_begin(&flush, cv, f);
+    wait_held();
+    struct curvine_file *reader = rig_open_file(cv, 0, O_RDONLY), *newer = rig_open_file(cv, 0, O_WRONLY);
+    ck_assert_int_eq(curvine_pwrite(newer, bytes, 100, 100), 100);
+    loop_call(rig.loop, rig_forget_handles, &rig);
+    loop_call(rig.loop, rig_commit_go, &rig);
+    ck_ok(flush_end(&flush));
+    ck_ok(curvine_file_close(newer));
+    ck_ok(curvine_file_close(reader));
+    ck_assert_uint_eq(rig.files[0].size, 200);
+    ck_assert_int_eq(rig.asked[MSG_open & 0xff], 3);
+    ck_assert_int_eq(rig.asked[MSG_reassert & 0xff], 1);
+    end_file(cv, f);
+}
+
 static void lock(struct curvine *cv, struct curvine_file *f, uint32_t mode)
 {
     ck_ok(curvine_run(cv, &(struct curvine_request){.op = CURVINE_LOCK, .file = f, .inode2 = 1, .mode = mode}));
