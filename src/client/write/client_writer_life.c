@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 #include "client/write/client_writer.h"
+#include "wire/own.h"
 
 #define COMMIT_AFTER_MS 1000
 
@@ -40,12 +41,32 @@ static bool has_writer(const struct client_inode *in)
     return false;
 }
 
+/* Writes are uncommitted, and the leader may have given this handle without knowing one that has guarded them. */
+static bool finds_unguarded_writes(const struct client_inode *in, const struct curvine_request *q)
+{
+    if ((q->flags & O_ACCMODE) == O_RDONLY || !client_writer_has_base(in) || is_own_handle(q->handle, in->inode))
+        return false;
+    if (in->cv->state != CLIENT_OPEN) /* a new leader has not heard of our handles yet */
+        return true;
+    list_for_each (e, &in->open_files) {
+        const struct curvine_file *f = list_entry(e, struct curvine_file, link);
+        if ((f->flags & O_ACCMODE) != O_RDONLY && !f->closing)
+            return false;
+    }
+    return true;
+}
+
 void client_writer_open(struct client_inode *in, struct curvine_file *f, struct curvine_request *q,
                         const struct rec_layout *layout, bool overtaken)
 {
     client_touch_earlier(in, layout);
     if ((q->flags & O_ACCMODE) != O_RDONLY && !has_writer(in)) /* the master forgets them with the last writer */
         client_extents_end_grants(in);
+    if (finds_unguarded_writes(in, q)) {
+        in->writer->base_untold = true;
+        in->writer->base_handle = 0;
+        in->writer->grant_handle = q->handle;
+    }
     if (overtaken || layout->flags & LAYOUT_SHARED)
         client_turn_end(in);
     if (in->cv->resume.takes_over || call_of(q)->repeats_open) /* taking the session over ends this handle's turn */

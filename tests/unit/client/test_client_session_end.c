@@ -13,6 +13,10 @@ static _Atomic bool knows_loss;     /* the client has said that its writes are l
 static _Atomic int stale_bases;     /* that came under the next session and did not say so */
 static _Atomic bool refuses_bases;  /* an open that brings one fails */
 static _Atomic int refused_bases, checked_bases;
+static _Atomic int unchecked_commits; /* through a valid handle, before any base was checked */
+static _Atomic bool drops_commits;    /* they time out */
+static _Atomic bool has_no_leader, holds_open;
+static struct rpc_request *_Atomic held_open;
 
 static const char bytes[10000] = {1};
 
@@ -72,6 +76,13 @@ static int refusal_of(const struct rpc_request *q)
         rec_for_each (held_handle, h, &m.handles)
             if (rig.takes_handles && !rig_knows(&rig, h.handle))
                 see_base(&h.base);
+    } else if (q->header.type == MSG_write_commit) {
+        DECODE(write_commit);
+        if (drops_commits)
+            return -CV_DEADLINE;
+        unchecked_commits += rig_knows(&rig, m.handle) && !checked_bases;
+    } else if (q->header.type == MSG_leader && has_no_leader) {
+        return -CV_NOT_LEADER;
     }
     return knows_loss && (q->header.type == MSG_write_commit || q->header.type == MSG_write_grant) ? -CV_STALE_EPOCH
                                                                                                    : 0;
@@ -84,6 +95,8 @@ static bool intercept(struct rpc_request *q)
         rpc_answer(q, refusal, 0, NULL, NULL);
     else if (q->header.type == MSG_lock)
         rpc_answer(q, 0, 0, msg_lock_answer_desc(), &(struct msg_lock_answer){.outcome = LOCK_DONE});
+    else if (q->header.type == MSG_open && atomic_exchange(&holds_open, false))
+        held_open = q;
     else
         return false;
     return true;
@@ -94,7 +107,7 @@ static struct curvine_file *begin(struct curvine **ret)
     fatal_type = 0;
     fatal_result = -CV_SESSION_ENDED;
     ended = 0;
-    stale_bases = refused_bases = checked_bases = 0;
+    stale_bases = refused_bases = checked_bases = unchecked_commits = 0;
     knows_loss = refuses_bases = false;
     rig_start(&rig, 1, 1, true);
     rig.intercepts = intercept;
@@ -226,6 +239,67 @@ TEST(a_failover_opens_no_file_again_whose_handle_the_leader_takes)
     ck_assert_int_eq(rig.asked[MSG_open & 0xff], 3);
     ck_assert_int_eq(rig.asked[MSG_reassert & 0xff], 1);
     end_file(cv, f);
+}
+
+static int lose_leader(void *arg)
+{
+    struct curvine *cv = arg;
+    cv->session_ops->lost_leader(cv, -CV_NOT_LEADER);
+    return 0;
+}
+
+static int answer_open(void *unused)
+{
+    rig_layout_request(&rig, atomic_exchange(&held_open, NULL));
+    return 0;
+}
+
+static void submit(struct curvine *cv, struct flush *f, struct curvine_request q)
+{
+    f->q = q;
+    f->q.done = on_flushed;
+    sem_init(&f->done, 0, 0);
+    curvine_submit(cv, &f->q);
+}
+
+/* A master that is elected again serves the connection as soon as it has said that it leads. The client tells its handles later. */
+TEST(a_handle_that_arrives_while_the_leader_is_sought_commits_nothing_unchecked)
+{
+    struct curvine *cv;
+    struct curvine_file *f = begin(&cv);
+    struct flush open, release;
+    ck_assert_int_eq(curvine_pwrite(f, bytes, 100, 0), 100);
+    holds_open = has_no_leader = true;
+    submit(cv, &open, (struct curvine_request){.op = CURVINE_OPEN, .inode = RIG_FIRST_INODE, .flags = O_WRONLY});
+    wait_held_by(&held_open);
+    loop_call(cv->loop, lose_leader, cv);
+    loop_call(rig.loop, rig_forget_handles, &rig);
+    loop_call(rig.loop, answer_open, NULL);
+    ck_ok(flush_end(&open));
+    submit(cv, &release, (struct curvine_request){.op = CURVINE_RELEASE, .file = open.q.file});
+    loop_call(cv->loop, start_tick, cv); /* the release has begun by now */
+    has_no_leader = false;
+    ck_ok(flush_end(&release));
+    ck_assert_int_eq(unchecked_commits, 0);
+    ck_assert_uint_eq(rig.files[0].size, 100);
+    end_file(cv, f);
+}
+
+/* The handle is closed, so another host may write before the file is opened here again. */
+TEST(writes_that_outlive_their_close_are_checked_before_the_next_handle_commits_them)
+{
+    struct curvine *cv;
+    struct curvine_file *f = begin(&cv);
+    struct curvine_file *reader = rig_open_file(cv, 0, O_RDONLY); /* it keeps the inode and its writes */
+    ck_assert_int_eq(curvine_pwrite(f, bytes, 100, 0), 100);
+    drops_commits = true;
+    ck_assert_int_eq(curvine_file_close(f), -CV_DEADLINE);
+    drops_commits = false;
+    loop_call(rig.loop, rig_forget_handles, &rig);
+    ck_ok(curvine_file_close(rig_open_file(cv, 0, O_WRONLY)));
+    ck_assert_int_eq(unchecked_commits, 0);
+    ck_assert_uint_eq(rig.files[0].size, 100);
+    end_file(cv, reader);
 }
 
 static void lock(struct curvine *cv, struct curvine_file *f, uint32_t mode)
