@@ -217,6 +217,8 @@ void client_write_begin(struct client_io *io, void (*go)(struct client_io *))
     io->cv->content->writes++;
     if (!client_inode_dirty(in) && clock_ns() >= io->cv->notices.until_ns) /* we may have lost the turn unawares */
         client_turn_end(in);
+    if (!client_writer_has_base(in) && list_empty(&in->pending.writes)) /* earlier writes may have used them up */
+        in->writer->reopen_tries = 0;
     io->sequence = in->writer->sequence++;
     list_push_back(&in->pending.writes, &io->order);
     go(io);

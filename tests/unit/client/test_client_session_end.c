@@ -302,6 +302,21 @@ TEST(writes_that_outlive_their_close_are_checked_before_the_next_handle_commits_
     end_file(cv, reader);
 }
 
+TEST(a_file_that_could_not_be_opened_again_recovers_with_its_next_write)
+{
+    struct curvine *cv;
+    struct curvine_file *f = begin(&cv);
+    ck_assert_int_eq(curvine_pwrite(f, bytes, 100, 0), 100);
+    refuses_bases = true;
+    loop_call(rig.loop, rig_forget_handles, &rig);
+    ck_assert_int_eq(curvine_fsync(f), -EBADF);
+    refuses_bases = false;
+    ck_assert_int_eq(curvine_pwrite(f, bytes, 50, 0), 50);
+    ck_ok(curvine_fsync(f));
+    ck_assert_uint_eq(rig.files[0].size, 50);
+    end_file(cv, f);
+}
+
 static void lock(struct curvine *cv, struct curvine_file *f, uint32_t mode)
 {
     ck_ok(curvine_run(cv, &(struct curvine_request){.op = CURVINE_LOCK, .file = f, .inode2 = 1, .mode = mode}));
