@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A host with uncommitted appends is silent, and returns after another host has changed the files.
-# run-bats: 50 s
+# run-bats: 60 s
 load ../lib
 load ../own-cluster
 
@@ -191,3 +191,43 @@ except OSError:
 assert pathlib.Path("a/log").read_bytes().count(b"u") == 10000, "WRONG: fsync succeeded, and the writes are lost"
 END
 }
+
+# Nobody else writes. Some files have several descriptors, no name, or an own directory.
+outlives() { # [journal]
+    up --capacity 1GiB
+    host a
+    python3 - "$CLUSTER" "$(daemon_of "${started[a]}")" "$(pid_of master) ${1:+$(pid_of "$1")}" 3>&- <<'END'
+import itertools, os, signal, subprocess, sys
+from freeze import freeze
+cluster, mount, daemons = sys.argv[1:]
+os.chdir(cluster)
+shell = subprocess.Popen(["sh"], stdin=subprocess.PIPE)
+restart = f"kill -9 {daemons}; for p in {daemons}; do tail -s 0.01 --pid $p -f /dev/null; done; cv --dir {cluster} local up"  # starts only the killed ones
+os.mkdir("a/own")
+cases = list(itertools.product([10, 10000], [1, 3], [False, True], [".", "own"], range(3)))
+files = []
+for n, (size, count, is_unlinked, directory, _) in enumerate(cases):
+    name = f"a/{directory}/{n}"
+    files.append(([open(name, "ab", buffering=0) for _ in range(count)], open(name, "rb", buffering=0)))
+    if is_unlinked:
+        os.unlink(name)
+for (size, *_), (writers, _) in zip(cases, files):
+    for f in writers:
+        f.write(b"u" * size)
+try:
+    freeze(mount)
+    shell.communicate(restart.encode())
+    assert shell.returncode == 0
+finally:
+    os.kill(int(mount), signal.SIGCONT)
+for case, (writers, reader) in zip(cases, files):
+    for f in writers:
+        f.write(b"u" * case[0])
+        os.fsync(f)
+        f.close()
+    assert reader.read() == b"u" * (2 * case[0] * case[1]), f"WRONG: {case}"
+END
+}
+
+@test "a sole host keeps its uncommitted writes when the master restarts" { outlives; }
+@test "and when a new term begins" { outlives journal; }
