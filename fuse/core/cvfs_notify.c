@@ -57,10 +57,6 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
     struct cvfs *fs = container_of(l, struct cvfs, notify.listener);
     if (n->kind == NOTICE_ALL) /* names and attributes run out, and the library checks each open file */
         return 0;
-    if (n->kind == NOTICE_NAME && !n->inode) { /* the library waits no longer: see client_notices.c */
-        cvfs_stale_begin(fs, n->version);
-        return 0;
-    }
     cvfs_add(fs, notices, 1);
     cvfs_touch(fs, n->inode);
     if (n->kind == NOTICE_NAME)
@@ -83,11 +79,17 @@ static bool names_are_locked(struct client_listener *l, uint64_t work)
     return cvfs_forget_names_are_locked(container_of(l, struct cvfs, notify.listener), work);
 }
 
+static void acknowledges_early(struct client_listener *l, uint64_t work)
+{
+    cvfs_stale_begin(container_of(l, struct cvfs, notify.listener), work);
+}
+
 int cvfs_notify_start(struct cvfs *fs)
 {
     struct cvfs_notify *s = &fs->notify;
     s->listener.changed = on_changed;
     s->listener.names_are_locked = names_are_locked;
+    s->listener.acknowledges_early = acknowledges_early;
     int r = cvfs_forget_start(fs);
     if (r < 0)
         return r;

@@ -14,6 +14,8 @@ struct client_listener {
     /* Does the unfinished work for names, up to this number, wait for locks, and not just for a processor? Runs on the library's
      * thread. NULL if `changed` leaves no such work. */
     bool (*names_are_locked)(struct client_listener *l, uint64_t work);
+    /* The maker of the change goes on, although the work for names up to this number is unfinished. Thread and NULL as above. */
+    void (*acknowledges_early)(struct client_listener *l, uint64_t work);
     _Atomic uint64_t
         finished[LISTEN_QUEUES]; /* that work is done up to this number: the maker of the change waits for it */
 };

@@ -5,7 +5,6 @@
  *
  * The kernel may need a lock for that which one of our own requests holds. That request may wait for the acknowledgement of a host that
  * waits for ours. So while changes of ours are under way, we wait only briefly for names that are behind a lock.
- * The listener hears when we stop waiting: it gets a NOTICE_NAME without a directory, whose version is the number of the work.
  *
  * After notices were missed, the acknowledgement also waits until the version of each open file is checked. After a recall of
  * the catalog, it waits until the open files have handles.
@@ -47,7 +46,7 @@ static bool waits_for_names(const struct curvine *cv, uint64_t work, uint64_t wa
     if (waited_ms < PATIENCE_CHANGING_MS ||
         (waited_ms < PATIENCE_MS && !(is_changing(cv) && l->names_are_locked(l, work))))
         return true;
-    l->changed(l, &(struct rec_notice){.kind = NOTICE_NAME, .version = work});
+    l->acknowledges_early(l, work);
     return false;
 }
 

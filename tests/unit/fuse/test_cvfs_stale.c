@@ -55,7 +55,7 @@ static void notice(struct rec_notice n)
 
 static void acknowledge_early(uint64_t work)
 {
-    notice((struct rec_notice){.kind = NOTICE_NAME, .version = work});
+    rig.fs->notify.listener.acknowledges_early(&rig.fs->notify.listener, work);
 }
 
 static void start(void)
