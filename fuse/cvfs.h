@@ -34,8 +34,8 @@ struct cvfs_config {
     struct cvfs_state *state; /* stays. Its root is set */
     struct curvine *client;
     int fd; /* /dev/fuse; stays the caller's */
-    /* The supervisor writes what comes by them to fd (SUPERVISOR_RELAY); 0: there is none. */
-    int relay_fds[CVFS_RELAYS];
+    /* The supervisor writes what comes by them to fd (SUPERVISOR_RELAY); 0: there is none. The last one orders probes. */
+    int relay_fds[CVFS_RELAYS + 1];
     /* The kernel let go of the mount (error 0: it was unmounted), or the descriptor failed. Once, on a channel thread. */
     void (*ended)(void *arg, int error);
     void *arg;

@@ -194,7 +194,7 @@ static void *run(void *arg)
     struct cvfs_size_thread *t = arg;
     struct cvfs_probe probes[CVFS_PROBES];
     for (size_t i = 0; i < CVFS_PROBES; i++)
-        probes[i] = (struct cvfs_probe){.fd = -1};
+        probes[i] = (struct cvfs_probe){.relay_fd = t->fs->config.relay_fds[CVFS_RELAYS], .fd = -1};
     while (thread_rest(&t->thread, UINT64_MAX))
         for (struct job *j = NULL; (j = next_job(t, j));)
             do_job(t, probes, j);

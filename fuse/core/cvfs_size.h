@@ -34,7 +34,7 @@ struct cvfs_sizes {
 };
 
 void cvfs_sizes_init(struct cvfs *fs);
-/* Waits for the running probes, and starts no more. A probe that waited for the next daemon could keep our container from ending. */
+/* Waits for the running probes, and starts no more. An own probe that waited for the next daemon could keep our container from ending. */
 void cvfs_sizes_pause(struct cvfs *fs, bool pauses);
 void cvfs_sizes_stop(struct cvfs *fs); /* while the channel still serves */
 

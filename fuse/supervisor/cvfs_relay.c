@@ -7,8 +7,11 @@
 #include <sys/socket.h>
 
 #include "base/cleanup.h"
+#include "base/log.h"
 #include "base/thread.h"
 #include "fuse/cvfs_notification.h"
+#include "fuse/cvfs_probe.h"
+#include "io/net.h"
 #include "rpc/rpc_supervisor.h"
 
 struct relay {
@@ -22,15 +25,44 @@ static void relay_free(struct relay *r)
     free(r);
 }
 
+static void start_probe(char *order, size_t n, const int *fds)
+{
+    const size_t word = strlen(CVFS_PROBE_ORDER);
+    if (n <= word || memcmp(order, CVFS_PROBE_ORDER, word) != 0 || order[n - 1])
+        return;
+    int r = cvfs_probe_spawn(order + word, fds);
+    if (r < 0)
+        log_warn(r, "start " CVFS_PROBE_PROGRAM ", leaving that to the daemon");
+}
+
+/* Returns false at the end of the socket. */
+static bool serve_packet(const struct relay *r, uint32_t tid)
+{
+    char packet[SUPERVISOR_RELAY_BYTES];
+    struct msghdr message = {.msg_iov = &(struct iovec){packet, sizeof(packet)}, .msg_iovlen = 1};
+    union net_control control;
+    int fds[CVFS_PROBE_FDS];
+    net_fd_prepare(&message, &control);
+    const ssize_t n = TEMP_FAILURE_RETRY(recvmsg(r->socket_fd, &message, MSG_CMSG_CLOEXEC));
+    if (n <= 0)
+        return false;
+    const int count = net_take_fds(&message, fds, CVFS_PROBE_FDS);
+    if (count == 0) {
+        const struct cvfs_relayed answer = {cvfs_notification_write(r->device_fd, packet, (size_t)n), tid};
+        (void)send(r->socket_fd, &answer, sizeof(answer), MSG_NOSIGNAL);
+    } else if (count == CVFS_PROBE_FDS) {
+        start_probe(packet, (size_t)n, fds);
+    }
+    for (int i = 0; i < count; i++)
+        close_fd(fds[i]);
+    return true;
+}
+
 static void *relay_main(void *arg)
 {
     struct relay *r = arg;
-    struct cvfs_relayed answer = {.tid = (uint32_t)gettid()};
-    char packet[SUPERVISOR_RELAY_BYTES];
-    for (ssize_t n; (n = TEMP_FAILURE_RETRY(recv(r->socket_fd, packet, sizeof(packet), 0))) > 0;) {
-        answer.result = cvfs_notification_write(r->device_fd, packet, (size_t)n);
-        (void)send(r->socket_fd, &answer, sizeof(answer), MSG_NOSIGNAL);
-    }
+    for (const uint32_t tid = (uint32_t)gettid(); serve_packet(r, tid);)
+        ;
     relay_free(r);
     return NULL;
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Host a has a file open, and host b shortens it (fuse/table/cvfs_eof.h). SEED and ROUNDS choose other loads.
-# run-bats: 45 s, once
+# run-bats: 50 s, once, unshare
 load ../lib
 load ../own-cluster
 load ../restart
@@ -70,9 +70,9 @@ is_stale_until_reopened() { # OLD_SIZE
 # The size of descriptor 7, without a request.
 kernel_has() { stat -L --cached=always -c %s /proc/self/fd/7 | diff - <(echo "$1"); }
 
-# As two_hosts, but files steer a. "overtake": another change overtakes the next attributes of a file. "hold": see begin_slow_call.
+# Sets $through, so that files steer a. "overtake": another change overtakes the next attributes of a file. "hold": see begin_slow_call.
 # "stall": probes wait until a restart waits for them. Each probe adds a byte to "probed".
-two_odd_hosts() {
+make_odd() {
     cat >odd.c <<'END'
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -126,8 +126,33 @@ END
     touch probed
     gcc -DHERE="\"$PWD\"" -shared -fPIC -o odd.so odd.c -ldl
     through=(env "LD_PRELOAD=$PWD/odd.so" "ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0")
+}
+
+two_odd_hosts() {
+    make_odd
     two_hosts "$@" -s fuse.threads=4 # a slow call takes one
 }
+
+# As two_odd_hosts, but the daemon "first" of a is process 1 of a container. Its supervisor runs outside, and does not see the mount.
+two_hosts_and_container() { # [COMMAND that runs the supervisor]
+    needs_root "for namespaces"
+    A=$CLUSTER/a B=$CLUSTER/b
+    make_odd
+    up
+    mkdir "$A"
+    hosts+=(a)
+    start a unshare --mount "$@" cv-fuse supervise "$CLUSTER/socket"
+    until_ok 20 test -S "$CLUSTER/socket"
+    serve_in_container first
+    host b
+}
+
+serve_in_container() { # NAME
+    start "$1" "${through[@]}" unshare --pid --fork --kill-child cv-fuse -c "$CLUSTER/curvine.yaml" -s fuse.threads=4 serve "$CLUSTER/socket" :/ "$A"
+    until_ok 20 grep -q ': ready$' "$1.log"
+}
+
+probe_is_in_container() { [ "$(readlink "/proc/$(probes)/ns/pid")" != "$(readlink /proc/self/ns/pid)" ]; }
 
 at_most_probed() { [ "$(stat -c %s probed)" -le "$1" ] || { stat -c "%s probes" probed; false; }; }
 
@@ -350,4 +375,41 @@ for size in range(199999, 199949, -1):
     kill -9 "$(daemon_of "$supervisor")"
     until_ok 10 gone "$probe"
     reads_right 200000
+}
+
+@test "a probe that waits for a lock does not keep the container of a killed daemon from ending" {
+    local probe
+    waiting_probe() { probes | xargs -r ps -o pid,wchan:40 | awk '/rwsem|removexattr/ { print $1 }' | grep .; }
+    long_leases
+    two_hosts_and_container
+    hold_file
+    begin_slow_call removexattr "$A/f"
+    shorten 140003
+    until_ok 20 waiting_probe
+    probe=$(waiting_probe)
+    pkill -KILL -P "${started[first]}"
+    until_ok 20 gone "${started[first]}"
+
+    serve_in_container second 7<&- 8<&-
+    end_slow_call
+    reads_right 200000
+    until_ok 20 gone "$probe"
+}
+
+@test "the daemon starts its probe if the supervisor starts none, as one of version 0.5" {
+    echo 'int posix_spawn(void) { return 38; }' | gcc -shared -fPIC -o no-spawn.so -x c -
+    two_hosts_and_container env "LD_PRELOAD=$PWD/no-spawn.so" "ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0"
+    hold_file
+    shorten 140003
+    until_ok 20 kernel_has 140003
+    probe_is_in_container
+}
+
+@test "the daemon starts its probe if that of the supervisor may not enter the mount" {
+    two_hosts_and_container setpriv --bounding-set=-dac_override,-dac_read_search
+    hold_file
+    chmod 0 "$A"
+    shorten 140003
+    until_ok 20 kernel_has 140003
+    until_ok 20 probe_is_in_container
 }
