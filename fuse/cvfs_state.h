@@ -22,7 +22,7 @@
 #define CVFS_HANDLES_MAX       (1u << 20)
 #define CVFS_WAITERS_MAX       32768u /* more than bound(lock_ranges) */
 #define CVFS_PLACES_MAX        16384u
-#define CVFS_FIFOS             1024u
+#define CVFS_SPECIALS          1024u
 #define CVFS_REQUESTS_MAX      65536u
 #define CVFS_LOG_BYTES         (9u << 19) /* at least own_log_size() */
 #define CVFS_PROVISIONAL_BYTES (1u << 19) /* at least PROVISIONAL_LOG_BYTES */
@@ -91,8 +91,8 @@ struct cvfs_state {
     struct cvfs_place places[2 * CVFS_PLACES_MAX];
     _Atomic uint32_t drops_begun, drops_ended; /* by the supervisor. Earlier ones leave them zero */
     /* For cvfs_stale.c. Earlier daemons leave them zero. */
-    _Atomic bool is_upper_layer;          /* of an overlay, perhaps. That makes many changes for one call */
-    _Atomic bool shown_fifos[CVFS_FIFOS]; /* by inode. The kernel opens a FIFO without a request */
+    _Atomic bool is_upper_layer;                /* of an overlay, perhaps. That makes many changes for one call */
+    _Atomic bool shown_specials[CVFS_SPECIALS]; /* by inode. The kernel opens a FIFO or device without a request */
     /* The slots of requests follow, at CVFS_SLOTS_AT. */
 };
 

@@ -273,8 +273,8 @@ void cvfs_fill_entry(struct cvfs *fs, const struct curvine_attr *attr, uint64_t 
                      struct fuse_entry_out *out)
 {
     *out = (struct fuse_entry_out){.nodeid = cvfs_node_of(fs, attr->inode, true)};
-    if (S_ISFIFO(attr->mode))
-        fs->state->shown_fifos[attr->inode % CVFS_FIFOS] = true;
+    if (S_ISFIFO(attr->mode) || S_ISCHR(attr->mode) || S_ISBLK(attr->mode))
+        fs->state->shown_specials[attr->inode % CVFS_SPECIALS] = true;
     if (!client_key_changes_users(
             fs->client)) /* or the kernel would give the name to callers whom the master refuses */
         set_valid(fs->options->entry_timeout_ms, lease_ms, &out->entry_valid, &out->entry_valid_nsec);

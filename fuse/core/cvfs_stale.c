@@ -10,6 +10,9 @@
 
 /* ---- which calls the kernel repeats ---- */
 
+/* open(2) strips both flags, and fanotify does not. The second is __FMODE_NONOTIFY, which newer kernels do not send. */
+#define OF_FANOTIFY (O_CLOEXEC | 0x4000000)
+
 static uint64_t hash_of(uint64_t node, struct curvine_text name)
 {
     return hash_bytes(node, name.p, name.n);
@@ -21,9 +24,10 @@ static uint64_t subject_of(const struct cvfs_request *r)
     const uint64_t node = r->in->nodeid;
     const uint32_t *word = r->arg; /* the flags, the valid bits or the mode */
     switch (r->in->opcode) {
-    case FUSE_OPEN: return *word & (O_ACCMODE | O_TRUNC) ? node : 0; /* fanotify and ioctls open for reading */
+    case FUSE_OPEN: /* the kernel opens for reading in many calls, such as ioctls */
+        return *word & (O_ACCMODE | O_TRUNC) && !(*word & OF_FANOTIFY) ? node : 0;
     case FUSE_OPENDIR: /* `rm -r` goes on from the descriptor. The kernel's own opens have none of these flags */
-        return *word & (O_DIRECTORY | O_NONBLOCK | O_NOFOLLOW) ? node : 0;
+        return *word & (O_DIRECTORY | O_NONBLOCK | O_NOFOLLOW) && !(*word & OF_FANOTIFY) ? node : 0;
     case FUSE_SETATTR: return *word & CVFS_FATTR_FH ? 0 : node;
     case FUSE_REMOVEXATTR: return strcmp(r->a.p, "security.capability") ? node : 0; /* that precedes other changes */
     case FUSE_SETXATTR:
@@ -48,16 +52,16 @@ static bool may_use_descriptor(const struct cvfs_request *r)
     const uint64_t inode = cvfs_inode_of(r->fs, r->in->nodeid);
     if (opcode == FUSE_SETATTR ? *word & FATTR_SIZE : opcode != FUSE_SETXATTR && opcode != FUSE_REMOVEXATTR)
         return false;
-    return r->fs->state->shown_fifos[inode % CVFS_FIFOS] || cvfs_row_exists(r->fs, inode);
+    return r->fs->state->shown_specials[inode % CVFS_SPECIALS] || cvfs_row_exists(r->fs, inode);
 }
 
-/* Such as those of the NFS server. They have no memory of their own. */
-static bool is_kernel_thread(uint32_t tid)
+/* Such as those of the NFS server. They have no memory of their own. /proc may hide them from us. */
+static bool may_be_kernel_thread(uint32_t tid)
 {
     char path[32];
     struct buf status cleanup(buf_fini) = {0};
     snprintf(path, sizeof(path), "/proc/%u/status", tid);
-    return file_read_whole(path, 1 << 20, &status) == 0 && !strstr((const char *)status.p, "\nVmSize:");
+    return file_read_whole(path, 1 << 20, &status) < 0 || !strstr((const char *)status.p, "\nVmSize:");
 }
 
 /* ---- threads ---- */
@@ -123,7 +127,7 @@ bool cvfs_stale_refuses(const struct cvfs_request *r)
             t->clean_work = s->work;
     }
     pthread_mutex_unlock(&s->lock);
-    return !is_safe && !may_use_descriptor(r) && !is_kernel_thread(r->in->pid);
+    return !is_safe && !may_use_descriptor(r) && !may_be_kernel_thread(r->in->pid);
 }
 
 /* After a missing name, the repetition either creates that name, or ends without a request. */

@@ -11,10 +11,10 @@ export PYTHONPATH=$CV_ROOT/tests/bats PYTHONDONTWRITEBYTECODE=1
 #   unlock()      ends that
 #   other(...)    cv fs, which the silent mount does not delay
 #   begin(call)   runs it in a thread, until it has returned or waits for a lock. Returns its future
-in_mount() {
+in_mount() { # [OPTIONS]
     long_leases
     up --capacity 256MiB
-    host a -s fuse.entry_timeout_ms=60s -s fuse.attr_timeout_ms=60s -s fuse.names=sync
+    host a -s fuse.entry_timeout_ms=60s -s fuse.attr_timeout_ms=60s -s fuse.names=sync "$@"
     host silent
     cat >test.py <<'EOF'
 import concurrent.futures, os, pathlib, signal, socket, subprocess, sys, threading, time
@@ -169,6 +169,54 @@ subprocess.run(["mount", "-t", "overlay", "overlay", "-o", "lowerdir=../lower,up
 try:
     lock()
     other("rm", ":/locked/0")
+    write("../overlay/f", "a")
+    unlock()
+    assert read("../overlay/f") == "oldnew"
+finally:
+    subprocess.run(["umount", "-l", "../overlay"], check=True)
+EOF
+}
+
+@test "an open device gets no error while a locked directory has an old name" {
+    needs_root "it makes a device"
+    in_mount -s fuse.mount_options=dev <<'EOF'
+os.mknod("free/null", 0o20600, os.stat("/dev/null").st_rdev)
+device = os.open("free/null", os.O_RDWR)
+lock()
+other("rm", ":/locked/0")
+os.fchmod(device, 0o640)
+unlock()
+EOF
+}
+
+@test "a scanner that fanotify gives writable descriptors gets no error while a locked directory has an old name" {
+    needs_root "for fanotify"
+    python3 -c 'import ctypes; exit(ctypes.CDLL(None).fanotify_init(0, 0) < 0)' || skip "needs fanotify"
+    in_mount <<'EOF'
+import ctypes
+libc = ctypes.CDLL(None)
+FAN_MARK_ADD, FAN_OPEN, AT_FDCWD = 1, ctypes.c_uint64(0x20), -100
+events = libc.fanotify_init(0, os.O_RDWR | os.O_CLOEXEC)
+assert libc.fanotify_mark(events, FAN_MARK_ADD, FAN_OPEN, AT_FDCWD, b"locked/1") == 0
+read("locked/1")
+lock()
+other("rm", ":/locked/0")
+assert os.read(events, 4096)
+unlock()
+EOF
+}
+
+@test "an overlay that reads from the mount gets no error while a locked directory has an old name" {
+    needs_root "it mounts an overlay"
+    in_mount <<'EOF'
+for name in "../upper", "../work", "../overlay":
+    os.mkdir(name)
+write("free/f", text="old")
+subprocess.run(["mount", "-t", "overlay", "overlay", "-o", "lowerdir=free,upperdir=../upper,workdir=../work", "../overlay"], check=True)
+try:
+    lock()
+    other("rm", ":/locked/0")
+    assert os.listdir("../overlay") == ["f"]
     write("../overlay/f", "a")
     unlock()
     assert read("../overlay/f") == "oldnew"
