@@ -59,8 +59,10 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
         return 0;
     cvfs_add(fs, notices, 1);
     cvfs_touch(fs, n->inode);
-    if (n->kind == NOTICE_NAME)
+    if (n->kind == NOTICE_NAME) {
+        cvfs_stale_changed(fs, n->inode, (struct curvine_text){n->name.p, n->name.n});
         return may_be_shown(fs, n->inode, n->name) ? cvfs_forget_name(fs, n->inode, n->name) : 0;
+    }
     fs->notify.heard_ns = clock_ns();
     cvfs_plain_set(&fs->plain, n->inode, 0);
     if (is_new_root(fs, n->inode))

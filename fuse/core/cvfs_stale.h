@@ -6,6 +6,9 @@
  * A request does not show its path. So we then refuse each change once, with ESTALE. The kernel repeats the call with LOOKUP_REVAL
  * (retry_estale, do_filp_open). That sends a LOOKUP for each name, and drops an old one without the directory's lock.
  * The kernel repeats a call only once, and some calls never. So we must recognise the repetition by its thread, and spare those calls.
+ *
+ * A refusal also uses up the repetition that the call needs if another host deletes its file just then. So we note where the
+ * kernel's names lead. The old name of a file endangers only that file. That of a directory or symlink endangers every change.
  */
 #pragma once
 
@@ -14,8 +17,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CVFS_STALE_SETS 512
-#define CVFS_STALE_WAYS 8
+#include "client/curvine.h"
+
+#define CVFS_STALE_SETS  512
+#define CVFS_STALE_WAYS  8
+#define CVFS_STALE_NAMES 16384
+#define CVFS_STALE_LOCKS 64
 
 struct cvfs;
 struct cvfs_request;
@@ -23,12 +30,22 @@ struct fuse_entry_out;
 
 struct cvfs_stale {
     _Atomic uint64_t watches_until_ns; /* later requests need not come here */
-    pthread_mutex_t lock;              /* guards all below */
+    /* Until then a call may have used an old name: of a directory or symlink; of any file; of a file with this hash. */
+    _Atomic uint64_t paths_old_until_ns, files_old_until_ns, file_old_until_ns[CVFS_STALE_NAMES];
+    pthread_mutex_t name_locks[CVFS_STALE_LOCKS];
+    struct cvfs_stale_name {
+        _Atomic uint64_t changed_ns;    /* by another host */
+        uint64_t hash, inode, until_ns; /* of the last file, and how long the kernel may have its name */
+        uint64_t others_until_ns;       /* the same of the files that it has displaced */
+        uint64_t paths_until_ns;        /* and of directories and symlinks */
+    } names[CVFS_STALE_NAMES];          /* by hash of directory and name */
+    pthread_mutex_t lock;               /* guards all below */
     uint64_t begun_ns, refuses_until_ns;
     uint64_t work; /* the last name that was acknowledged early (cvfs_forget.h) */
     struct cvfs_stale_thread {
         uint32_t tid;
         bool repeats;        /* its last call got ESTALE, and the kernel repeats it */
+        bool walked;         /* it got that during the walk, so it may be no change */
         uint64_t refused_ns; /* when that was */
         uint64_t refused;    /* the subject of that call: a node, or the hash of a directory and a name. Or 0 */
         uint64_t looked_ns, name, node; /* of its last LOOKUP since. Node 0: that has failed */
@@ -36,8 +53,16 @@ struct cvfs_stale {
     } threads[CVFS_STALE_SETS][CVFS_STALE_WAYS];
 };
 
+void cvfs_stale_init(struct cvfs_stale *s);
+
 /* The kernel may still have the names up to this number, and the other host goes on. Any thread, like all below. */
 void cvfs_stale_begin(struct cvfs *fs, uint64_t work);
+
+/* The kernel is about to get this name, which was current at asked_ns. attr NULL: it may lead to anything. */
+void cvfs_stale_shown(struct cvfs *fs, uint64_t directory, struct curvine_text name, const struct curvine_attr *attr,
+                      uint64_t asked_ns);
+/* Another host has changed this name. */
+void cvfs_stale_changed(struct cvfs *fs, uint64_t directory, struct curvine_text name);
 
 static inline bool cvfs_stale_watches(struct cvfs_stale *s, uint64_t now_ns)
 {

@@ -72,7 +72,7 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
     pthread_cond_init(&fs->interrupts.changed, NULL);
     pthread_mutex_init(&fs->locks.lock, NULL);
     pthread_mutex_init(&fs->waiters.lock, NULL);
-    pthread_mutex_init(&fs->stale.lock, NULL);
+    cvfs_stale_init(&fs->stale);
     list_init(&fs->locks.waiting);
     pthread_mutex_init(&fs->atimes.lock, NULL);
     pthread_cond_init(&fs->atimes.changed, NULL);

@@ -326,6 +326,7 @@ static void created(struct cvfs_request *r)
         return;
     }
     cvfs_notify_shown(r->fs, r->q.inode, r->a);
+    cvfs_stale_shown(r->fs, r->q.inode, r->a, &r->q.attr, r->start_ns);
     cvfs_fill_entry(r->fs, &r->q.attr, r->start_ns, r->q.lease_ms, &out.entry);
     cvfs_reply_data(r, &out, sizeof(out));
 }

@@ -15,6 +15,11 @@ static void begin(struct cvfs_request *r, enum curvine_op op)
     r->q.name = r->a;
 }
 
+static void show(const struct cvfs_request *r, const struct curvine_attr *attr, uint64_t asked_ns)
+{
+    cvfs_stale_shown(r->fs, cvfs_inode_of(r->fs, r->in->nodeid), r->a, attr, asked_ns);
+}
+
 /* ---- look-up ------------------------------------------------------------------------------------------------------------ */
 
 static void looked_up(struct cvfs_request *r)
@@ -22,6 +27,7 @@ static void looked_up(struct cvfs_request *r)
     uint64_t negative_ms = min(r->fs->options->negative_timeout_ms, (uint64_t)r->q.lease_ms);
     if (r->q.result == 0) {
         cvfs_notify_shown(r->fs, r->q.inode, r->a);
+        show(r, &r->q.attr, r->start_ns);
         cvfs_reply_entry(r, &r->q.attr);
     } else if (r->q.result == -ENOENT && negative_ms) { /* "there is none" may be kept too: node 0 */
         struct fuse_entry_out none = {
@@ -59,6 +65,7 @@ static bool answer_ahead(struct cvfs_request *r, const struct cvfs_ahead_answer 
         return false;
     cvfs_note_plain(r->fs, &a->attr, a->asked_ns, a->lease_ms);
     cvfs_fill_entry(r->fs, &a->attr, a->asked_ns, (uint32_t)(most_ms - age_ms), &out);
+    show(r, &a->attr, a->asked_ns);
     cvfs_add(r->fs, lookups_ahead, 1);
     cvfs_reply_data(r, &out, sizeof(out));
     return true;
@@ -173,6 +180,7 @@ static void made(struct cvfs_request *r)
         return;
     }
     cvfs_notify_shown(r->fs, r->q.inode, r->a);
+    show(r, &r->q.attr, r->start_ns);
     cvfs_touch(r->fs, r->q.attr.inode);
     cvfs_reply_entry(r, &r->q.attr);
 }
@@ -249,6 +257,9 @@ static void renamed(struct cvfs_request *r)
         cvfs_touch(r->fs, r->q.attr.inode);
         cvfs_touch(r->fs, r->q.inode);
         cvfs_touch(r->fs, r->q.inode2);
+        cvfs_stale_shown(r->fs, r->q.inode2, r->b, r->q.flags & RENAME_EXCHANGE ? NULL : &r->q.attr, r->start_ns);
+        if (r->q.flags & RENAME_EXCHANGE)
+            show(r, NULL, r->start_ns);
         if (r->q.flags & RENAME_WHITEOUT) /* overlayfs tries this when it is mounted */
             r->fs->state->is_upper_layer = true;
         if (S_ISDIR(r->q.attr.mode) && r->q.replaced && !(r->q.flags & RENAME_EXCHANGE))

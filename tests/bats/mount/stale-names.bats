@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Another host changes names in a directory that a call of this mount keeps locked, so the kernel cannot forget them.
-# run-bats: 25 s
+# run-bats: 40 s
 load ../lib
 load ../own-cluster
 
@@ -9,6 +9,7 @@ export PYTHONPATH=$CV_ROOT/tests/bats PYTHONDONTWRITEBYTECODE=1
 # Runs the Python of stdin in a mount. Its directory "locked" has the files 0 to 7 and d/f, and "free" is empty.
 #   lock()        a link holds "locked", and waits for a silent mount
 #   unlock()      ends that
+#   endanger_all() leaves the kernel an old name of a directory, so any change may get ESTALE
 #   other(...)    cv fs, which the silent mount does not delay
 #   begin(call)   runs it in a thread, until it has returned or waits for a lock. Returns its future
 in_mount() { # [OPTIONS]
@@ -45,6 +46,8 @@ def lock():
     freeze(silent)
     holder = concurrent.futures.ThreadPoolExecutor().submit(os.link, "watched/f", "locked/held")
     until(lambda: "held" in other("ls", ":/locked"))
+def endanger_all():
+    other("mv", ":/locked/d", ":/locked/e")
 def unlock():
     assert not holder.done()
     os.kill(int(silent), signal.SIGCONT)
@@ -153,6 +156,7 @@ def work(n):
     os.rmdir(d)
 lock()
 other("mv", ":/locked/0", ":/free/moved")
+endanger_all()
 list(concurrent.futures.ThreadPoolExecutor(4).map(work, range(8)))
 unlock()
 list(concurrent.futures.ThreadPoolExecutor(4).map(work, range(8)))
@@ -168,7 +172,7 @@ write("../lower/f", text="old")
 subprocess.run(["mount", "-t", "overlay", "overlay", "-o", "lowerdir=../lower,upperdir=free/upper,workdir=free/work", "../overlay"], check=True)
 try:
     lock()
-    other("rm", ":/locked/0")
+    endanger_all()
     write("../overlay/f", "a")
     unlock()
     assert read("../overlay/f") == "oldnew"
@@ -183,7 +187,7 @@ EOF
 os.mknod("free/null", 0o20600, os.stat("/dev/null").st_rdev)
 device = os.open("free/null", os.O_RDWR)
 lock()
-other("rm", ":/locked/0")
+endanger_all()
 os.fchmod(device, 0o640)
 unlock()
 EOF
@@ -200,7 +204,7 @@ events = libc.fanotify_init(0, os.O_RDWR | os.O_CLOEXEC)
 assert libc.fanotify_mark(events, FAN_MARK_ADD, FAN_OPEN, AT_FDCWD, b"locked/1") == 0
 read("locked/1")
 lock()
-other("rm", ":/locked/0")
+endanger_all()
 assert os.read(events, 4096)
 unlock()
 EOF
@@ -215,7 +219,7 @@ write("free/f", text="old")
 subprocess.run(["mount", "-t", "overlay", "overlay", "-o", "lowerdir=free,upperdir=../upper,workdir=../work", "../overlay"], check=True)
 try:
     lock()
-    other("rm", ":/locked/0")
+    endanger_all()
     assert os.listdir("../overlay") == ["f"]
     write("../overlay/f", "a")
     unlock()
@@ -224,3 +228,36 @@ finally:
     subprocess.run(["umount", "-l", "../overlay"], check=True)
 EOF
 }
+
+# The mount must know that the kernel has the name as a directory or symlink. One old name a test: it makes the mount refuse for all.
+old_name_is_not_followed() { # HOW the kernel gets it
+    HOW=$1 in_mount <<'EOF'
+import ctypes
+def by_look_up(name):
+    other("mkdir", f":/{name}")
+    os.stat(name)
+def by_listing(name):
+    other("mkdir", f":/{name}")
+    os.listdir("locked")
+def by_rename(name):
+    os.rename("locked/d", name)
+def by_exchange(name):
+    os.mkdir("free/e")
+    write(name)
+    assert ctypes.CDLL(None).renameat2(-100, name.encode(), -100, b"free/e", 2) == 0
+def by_symlink(name):
+    os.symlink("../free", name)
+globals()[os.environ["HOW"]]("locked/way")
+lock()
+other("mv", ":/locked/way", ":/free/moved")
+call = begin(lambda: os.mkdir("locked/way/new"))
+unlock()
+assert is_missed(call), "WRONG: a renamed directory has changed"
+EOF
+}
+
+@test "no call follows the old name of a directory that was looked up" { old_name_is_not_followed by_look_up; }
+@test "no call follows the old name of a directory that was listed" { old_name_is_not_followed by_listing; }
+@test "no call follows the old name of a directory that this mount has renamed" { old_name_is_not_followed by_rename; }
+@test "no call follows the old name of a directory that this mount has exchanged" { old_name_is_not_followed by_exchange; }
+@test "no call follows the old name of a symlink" { old_name_is_not_followed by_symlink; }
