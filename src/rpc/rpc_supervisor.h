@@ -37,7 +37,7 @@ enum supervisor_type {
     /* From a daemon. */
     SUPERVISOR_MOUNTED = 30,  /* descriptors as for RESUME */
     SUPERVISOR_CHECKED = 31,  /* value: 0, or a negative code and why */
-    SUPERVISOR_RELAY = 32,    /* a socket. Each packet goes to the device, and gets a struct cvfs_relayed */
+    SUPERVISOR_RELAY = 32,    /* a socket for notifications and probes: fuse/supervisor/cvfs_relay.h */
     SUPERVISOR_READY = 33,    /* it serves */
     SUPERVISOR_ALIVE = 34,    /* at least once a second */
     SUPERVISOR_LEAVING = 35,  /* its end follows, and is no crash */
