@@ -11,6 +11,7 @@ second_up() {
 }
 
 teardown() {
+    [ -z "${load:-}" ] || gone "$load" || kill "$load" # or the file would not end
     [ -n "${other:-}" ] || return 0
     signal_mount CONT "$other" 2>/dev/null || true
     umount -l "$OTHER"
@@ -146,10 +147,12 @@ for n in range(300):
     [ "$(master_metric curvine_master_leases_run_out_total)" -le $((before + 1)) ]
 }
 
+relays=20 # CVFS_RELAYS, and one for probes
+
 # Until the supervisor's thread waits in the kernel for a request that the daemon has not answered.
 until_relay_waits() {
     local tries stat
-    stat=$(grep -l '(relay)' /proc/"$other"/task/*/stat | sort -V | tail -n 19 | head -n 1) # the first for names
+    stat=$(grep -l '(relay)' /proc/"$other"/task/*/stat | sort -V | tail -n $relays | head -n 1) # the first for names
     for ((tries = 0; tries < 100000; tries++)); do
         [[ $(<"$stat") != *'(relay) D'* ]] || return 0
     done
@@ -159,13 +162,14 @@ until_relay_waits() {
 @test "a daemon or a supervisor that is killed while the kernel makes it wait for a directory does not hang" {
     second_up
     "$CV_ROOT/tests/tools/many-hosts" churn 1000000 "$W" "$B" 2>/dev/null 3>&- &
-    local load=$! daemon
+    load=$!
+    local daemon
     daemon=$(daemon_of "$other")
     until_relay_waits
     kill -9 "$daemon"
     until_ok 10 gone "$daemon"
     timeout $((20 * ${CV_PATIENCE:-1})) mkdir "$B/served-again"
-    until_ok 10 eval '[ "$(grep -l "(relay)" /proc/"$other"/task/*/stat | wc -l)" = 19 ]'
+    until_ok 10 eval '[ "$(grep -l "(relay)" /proc/"$other"/task/*/stat | wc -l)" = $relays ]'
     until_relay_waits
     kill -9 "$other"
     kill "$load" 2>/dev/null || true # it may have ended by the error
