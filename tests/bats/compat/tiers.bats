@@ -45,7 +45,7 @@ open_with() { # DIR...
     c fs cat :/before | cmp - <(seq 100000)
     c fs cat :/after | cmp - <(seq 200000)
     down
-    run ! grep -E "damaged|anew" worker.log journal.log
+    run ! grep -P "damaged(?! chunks: 0$)|anew" worker.log journal.log
 }
 
 @test "a worker knows from its stored files where it has served, and that it met a clone" {
