@@ -14,12 +14,6 @@
 
 #include "fuse/cvfs_proto.h"
 
-/* The supervisor's answer to a notification that it has written for a daemon. Older ones send only the result. */
-struct cvfs_relayed {
-    int32_t result; /* 0 or a negative errno */
-    uint32_t tid;   /* of the thread that serves this relay */
-};
-
 /* p begins with a fuse_out_header. The bytes that its length counts beyond n cannot be read. Errors: errno. */
 static inline int cvfs_notification_write(int device_fd, void *p, size_t n)
 {

@@ -22,7 +22,6 @@
 #define CVFS_HANDLES_MAX       (1u << 20)
 #define CVFS_WAITERS_MAX       32768u /* more than bound(lock_ranges) */
 #define CVFS_PLACES_MAX        16384u
-#define CVFS_SPECIALS          1024u
 #define CVFS_REQUESTS_MAX      65536u
 #define CVFS_LOG_BYTES         (9u << 19) /* at least own_log_size() */
 #define CVFS_PROVISIONAL_BYTES (1u << 19) /* at least PROVISIONAL_LOG_BYTES */
@@ -42,7 +41,7 @@ struct cvfs_handle_row {
     uint32_t flags;              /* of open(2) */
     uint32_t mode;
     _Atomic uint32_t place; /* of a directory: 1 + the half of cvfs_state.places that counts; 0: none */
-    _Atomic uint64_t inode;
+    uint64_t inode;
     int32_t backing; /* the kernel's id of the file that it reads by itself; 0: none */
     uint8_t around_pages, unused;
     _Atomic int16_t append_error; /* for the next append: see cvfs_write_fail(). Earlier daemons leave it zero */
@@ -90,9 +89,6 @@ struct cvfs_state {
     struct cvfs_handle_row handles[CVFS_HANDLES_MAX];
     struct cvfs_place places[2 * CVFS_PLACES_MAX];
     _Atomic uint32_t drops_begun, drops_ended; /* by the supervisor. Earlier ones leave them zero */
-    /* For cvfs_stale.c. Earlier daemons leave them zero. */
-    _Atomic bool is_upper_layer;                /* of an overlay, perhaps. That makes many changes for one call */
-    _Atomic bool shown_specials[CVFS_SPECIALS]; /* by inode. The kernel opens a FIFO or device without a request */
     /* The slots of requests follow, at CVFS_SLOTS_AT. */
 };
 

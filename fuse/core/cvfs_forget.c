@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
-#include <stdio.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 
 #include "base/bound.h"
 #include "base/clock.h"
-#include "base/file.h"
 #include "base/log.h"
 #include "fuse/core/cvfs_internal.h"
 #include "fuse/cvfs_notification.h"
@@ -25,6 +23,7 @@ struct work {
     struct list link;
     uint64_t inode, offset, number;
     uint64_t queued_ns, partial_ns; /* partial: a drop that skips locked pages may begin */
+    uint64_t expires_ns;            /* of a name's entry */
     bool begun;
     bool lowers;                  /* the size, after the drop */
     bool passed;                  /* a partial drop has left no old page readable */
@@ -33,13 +32,14 @@ struct work {
     char name[];
 };
 
-static struct cvfs_relayed relay(int fd, const struct iovec *iov, size_t count)
+/* Returns 0 or a negative errno. */
+static int relay(int fd, const struct iovec *iov, size_t count)
 {
     const struct msghdr message = {.msg_iov = (struct iovec *)(uintptr_t)iov, .msg_iovlen = count};
-    struct cvfs_relayed answer = {.result = -ENOTCONN};
+    int32_t result = -ENOTCONN;
     if (TEMP_FAILURE_RETRY(sendmsg(fd, &message, MSG_NOSIGNAL)) > 0)
-        (void)TEMP_FAILURE_RETRY(recv(fd, &answer, sizeof(answer), 0));
-    return answer;
+        (void)TEMP_FAILURE_RETRY(recv(fd, &result, sizeof(result), 0));
+    return result;
 }
 
 /* ENOENT: the kernel does not have it. */
@@ -50,7 +50,7 @@ static int tell_kernel(const struct cvfs *fs, int code, void *what, size_t n, ch
     const struct iovec iov[] = {{&head, sizeof(head)}, {what, n}, {name, name_bytes}};
     int r = 0;
     if (relay_fd)
-        r = relay(relay_fd, iov, array_size(iov)).result;
+        r = relay(relay_fd, iov, array_size(iov));
     else if (writev(fs->config.fd, iov, array_size(iov)) < 0)
         r = -errno;
     if (r < 0 && r != -ENOENT && !fs->channel.over)
@@ -71,7 +71,7 @@ static void tell_size(const struct cvfs *fs, uint64_t inode, uint64_t size, int 
         struct fuse_out_header head;
         struct fuse_notify_store_out store;
     } out = {{.len = sizeof(out) + 1, .error = FUSE_NOTIFY_STORE}, {.nodeid = inode, .offset = size - 1, .size = 1}};
-    int r = relay_fd ? relay(relay_fd, &(struct iovec){&out, sizeof(out)}, 1).result
+    int r = relay_fd ? relay(relay_fd, &(struct iovec){&out, sizeof(out)}, 1)
                      : cvfs_notification_write(fs->config.fd, &out, sizeof(out));
     if (r < 0 && r != -ENOENT && !fs->channel.over)
         log_debug("the kernel refused a size: %s", strerror(-r));
@@ -122,15 +122,22 @@ static bool has_waiting_request(struct cvfs *fs, uint64_t inode)
     return found;
 }
 
-static void do_work(struct cvfs_forget_thread *t, struct work *w)
+static void drop_name(struct cvfs_forget_thread *t, struct work *w)
 {
     struct cvfs *fs = t->fs;
     struct fuse_notify_inval_entry_out out = {.parent = cvfs_node_of(fs, w->inode, false), .namelen = w->name_bytes};
+    tell_kernel(fs, FUSE_NOTIFY_INVAL_ENTRY, &out, sizeof(out), w->name, w->name_bytes + 1, *t->relay_fd);
+    cvfs_entries_dropped(&fs->entries, w->inode, w->queued_ns, clock_ns());
+}
+
+static void do_work(struct cvfs_forget_thread *t, struct work *w)
+{
+    struct cvfs *fs = t->fs;
     if (w->name_bytes)
-        tell_kernel(fs, FUSE_NOTIFY_INVAL_ENTRY, &out, sizeof(out), w->name, w->name_bytes + 1, *t->relay_fd);
-    else if (drop_pages(t, w->inode, w->offset))
+        return drop_name(t, w);
+    if (drop_pages(t, w->inode, w->offset))
         drop_pages(t, w->inode, w->offset); /* that padding may be at the old end, and would hold the new size back */
-    if (!w->name_bytes && raise_size(t, w->inode))
+    if (raise_size(t, w->inode))
         drop_pages(t, w->inode, 0);
     if (w->lowers)
         cvfs_size_lower(fs, w->inode, has_waiting_request);
@@ -166,11 +173,18 @@ static void call_thread(const struct cvfs_forget_queue *q)
         thread_wake(&idle->thread);
 }
 
+/* Does the kernel show nothing old any more, although this work is unfinished? */
+static bool is_harmless(const struct work *w, uint64_t now)
+{
+    return w->name_bytes ? now >= w->expires_ns : w->passed;
+}
+
 /* Locked. */
 static void tell_progress(struct cvfs_notify *s, const struct cvfs_forget_queue *q)
 {
     const struct list *e = q->work.next;
-    while (e != &q->work && list_entry(e, struct work, link)->passed)
+    const uint64_t now = clock_ns();
+    while (e != &q->work && is_harmless(list_entry(e, struct work, link), now))
         e = e->next;
     s->listener.finished[q - s->queues] = e == &q->work ? q->queued : list_entry(e, struct work, link)->number - 1;
 }
@@ -180,14 +194,15 @@ static struct work *next_work(struct cvfs_forget_thread *t, struct work *done)
 {
     struct cvfs_forget_queue *q = t->queue;
     pthread_mutex_lock(&q->lock);
-    if (done)
+    if (done) {
         list_remove(&done->link);
+        q->ended++;
+    }
     t->inode = 0;
     struct work *w = first_free(q);
     if (w) {
         w->begun = true;
         t->inode = w->inode;
-        t->number = w->number;
         if (!done || done->inode != w->inode) /* or nothing has become free, and the queue may be long */
             call_thread(q);
     }
@@ -200,9 +215,6 @@ static struct work *next_work(struct cvfs_forget_thread *t, struct work *done)
 static void *run(void *arg)
 {
     struct cvfs_forget_thread *t = arg;
-    char nothing = 0; /* too short for a notification */
-    if (t->queue == &t->fs->notify.queues[LISTEN_NAMES] && *t->relay_fd)
-        t->relay_tid = relay(*t->relay_fd, &(struct iovec){&nothing, 1}, 1).tid;
     for (bool last = false; !last;) {
         last = !thread_rest(&t->thread, UINT64_MAX);
         for (struct work *w = NULL; (w = next_work(t, w));)
@@ -308,7 +320,7 @@ static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name
 {
     struct cvfs_forget_queue *q = &fs->notify.queues[name.n ? LISTEN_NAMES : LISTEN_PAGES];
     pthread_mutex_lock(&q->lock);
-    bool full = name.n && q->queued - fs->notify.listener.finished[LISTEN_NAMES] >= bound(cvfs_notices);
+    bool full = name.n && q->queued - q->ended >= bound(cvfs_notices);
     struct work *w = full || q->stopping ? NULL : calloc(1, sizeof(*w) + name.n + 1);
     uint64_t number = w ? ++q->queued : 0;
     if (w) {
@@ -328,36 +340,11 @@ static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name
     return number;
 }
 
-uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name)
+uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name, uint64_t expires_ns)
 {
-    return queue(fs, &(struct work){.inode = directory}, name);
-}
-
-/* A thread that waits for a directory's lock sleeps uninterruptibly. */
-static bool may_wait_for_lock(uint32_t tid)
-{
-    char path[32];
-    struct buf status cleanup(buf_fini) = {0};
-    snprintf(path, sizeof(path), "/proc/%u/status", tid);
-    return file_read_whole(path, 1 << 20, &status) < 0 || strstr((const char *)status.p, "\nState:\tD");
-}
-
-/* Threads take names in order. So a name that has no thread, and is not about to get one, waits for an earlier name. */
-bool cvfs_forget_names_are_locked(struct cvfs *fs, uint64_t number)
-{
-    struct cvfs_forget_queue *q = &fs->notify.queues[LISTEN_NAMES];
-    uint32_t tids[NAME_THREADS];
-    unsigned count = 0;
-    pthread_mutex_lock(&q->lock);
-    const struct work *next = thread_of(q, 0) ? first_free(q) : NULL;
-    bool locked = !next || next->number > number;
-    for (const struct cvfs_forget_thread *t = q->threads; t < q->threads + q->thread_count; t++)
-        if (t->inode && t->number <= number)
-            tids[count++] = t->relay_tid;
-    pthread_mutex_unlock(&q->lock);
-    for (unsigned i = 0; locked && i < count; i++)
-        locked = may_wait_for_lock(tids[i]);
-    return locked;
+    if (clock_ns() >= expires_ns)
+        return 0;
+    return queue(fs, &(struct work){.inode = directory, .expires_ns = expires_ns}, name) ?: UINT64_MAX;
 }
 
 uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)

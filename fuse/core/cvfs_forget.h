@@ -20,18 +20,16 @@ struct cvfs_forget_thread {
     struct cvfs_forget_queue *queue;
     struct thread thread;
     const int *relay_fd;
-    _Atomic uint32_t relay_tid; /* of the supervisor's thread behind it; 0: not known */
-    uint64_t inode;             /* that it works on; 0: it is idle. Under the queue's lock */
-    uint64_t number;            /* of that work. Under that lock */
-    bool is_parked;             /* it waits for the next work without a timer. Under that lock */
+    uint64_t inode; /* that it works on; 0: it is idle. Under the queue's lock */
+    bool is_parked; /* it waits for the next work without a timer. Under that lock */
 };
 
 struct cvfs_forget_queue {
     struct cvfs_forget_thread *threads;
     unsigned thread_count;
-    pthread_mutex_t lock; /* guards all below */
-    struct list work;     /* in order, until it is finished */
-    uint64_t queued;      /* so far */
+    pthread_mutex_t lock;   /* guards all below */
+    struct list work;       /* in order, until it is finished */
+    uint64_t queued, ended; /* so far */
     bool stopping;
 };
 
@@ -39,13 +37,11 @@ int cvfs_forget_start(struct cvfs *fs);
 void cvfs_forget_stop(struct cvfs *fs); /* while the channel still serves: a thread may wait for a request */
 
 /* Any thread. These return the number of the work that they have queued (client_listener.finished), or 0. */
-uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name);
 uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
 /* The attributes too. size: the new one, or CVFS_EOF_NONE if it is not known. */
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size);
-
-/* Do the unfinished names, up to this number, all wait for the kernel's locks? Also true if we cannot tell. */
-bool cvfs_forget_names_are_locked(struct cvfs *fs, uint64_t number);
+/* expires_ns: of its entry. If the queue is full, the number is one that never finishes. */
+uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name, uint64_t expires_ns);
 
 /* The attributes of a directory, which is then uncached for a while (cvfs_notify.h). */
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory);

@@ -6,7 +6,7 @@
  *      daemon/           starting, stopping and continuing; the threads that read requests
  *      ops/              the handlers
  *      core/             requests and their answers
- *      table/            what is remembered: handles, inodes, ends of files, access times, groups, pages of names
+ *      table/            what is remembered: handles, inodes, entries, ends of files, access times, groups, pages of names
  *      .                 options, metrics, the kernel's protocol, the state file, mounting, the probe
  *
  * In this folder:
@@ -15,7 +15,6 @@
  *      cvfs_notify.c     what other hosts have changed
  *      cvfs_waiter.c     requests that wait outside the slots
  *      cvfs_reply.c      answers; attributes as the kernel has them
- *      cvfs_stale.c      changes whose path may have used an old name
  *      cvfs_activity.c   counters; when inodes were changed and listed
  *      cvfs_forget.c     makes the kernel forget names, attributes and pages
  *      cvfs_size.c       makes the kernel lower a size
@@ -44,7 +43,7 @@
 #include "fuse/core/cvfs_locked.h"
 #include "fuse/core/cvfs_readers.h"
 #include "fuse/core/cvfs_size.h"
-#include "fuse/core/cvfs_stale.h"
+#include "fuse/table/cvfs_entries.h"
 #include "fuse/table/cvfs_groups.h"
 #include "fuse/table/cvfs_handle.h"
 #include "fuse/cvfs_metrics.h"
@@ -212,7 +211,7 @@ struct cvfs {
     struct cvfs_nodes nodes;
     struct cvfs_notify notify;
     struct cvfs_sizes sizes;
-    struct cvfs_stale stale;
+    struct cvfs_entries entries;
     struct cvfs_plain plain;
     struct cvfs_ahead ahead;
     _Atomic uint32_t pages_ahead; /* of all listers */
@@ -264,8 +263,6 @@ void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_ha
 void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number); /* before its id is closed, and used again */
 int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the one before */
 void cvfs_row_close(struct cvfs *fs, uint64_t number);                      /* the number means nothing from now on */
-/* Is this file or directory open? It reads all rows. */
-bool cvfs_row_exists(const struct cvfs *fs, uint64_t inode);
 /* Changes whenever the file gets uncommitted writes, and when they are committed. Never 0. */
 uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number);
 
@@ -327,8 +324,9 @@ void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr);
 void cvfs_note_plain(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns, uint32_t lease_ms);
 
 void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fuse_attr *out);
-void cvfs_fill_entry(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns, uint32_t lease_ms,
-                     struct fuse_entry_out *out);
+/* For a name in the request's directory. The kernel does not cache an empty one. */
+void cvfs_fill_entry(struct cvfs_request *r, struct curvine_text name, const struct curvine_attr *attr,
+                     uint64_t asked_ns, uint32_t lease_ms, struct fuse_entry_out *out);
 
 /* ---- cvfs_activity.c ----------------------------------------------------------------------------------------------- */
 

@@ -2,7 +2,6 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
-#include "base/hash.h"
 #include "fuse/core/cvfs_internal.h"
 
 #define LATE_MS 3000 /* a commit comes after its ctime, and clocks differ */
@@ -35,21 +34,10 @@ bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uin
     return !cvfs_notify_heard_since(fs, attr->inode, asked_ns); /* it may have been uncached then */
 }
 
-static _Atomic uint32_t *shown_until(struct cvfs *fs, uint64_t directory, const char *name, uint32_t n)
+static uint64_t name_expires_ns(struct client_listener *l, const struct rec_notice *n)
 {
-    return &fs->notify.shown[hash_bytes(directory, name, n) % CVFS_SHOWN];
-}
-
-void cvfs_notify_shown(struct cvfs *fs, uint64_t directory, struct curvine_text name)
-{
-    uint64_t until_ms = clock_ms() + fs->options->entry_timeout_ms;
-    *shown_until(fs, directory, name.p, name.n) = (uint32_t)(until_ms / 1000 + 2);
-}
-
-static bool may_be_shown(struct cvfs *fs, uint64_t directory, struct text name)
-{
-    uint64_t now_ms = clock_ms();
-    return now_ms / 1000 < *shown_until(fs, directory, name.p, name.n) || now_ms < fs->notify.all_shown_until_ms;
+    struct cvfs *fs = container_of(l, struct cvfs, notify.listener);
+    return cvfs_entries_expire_ns(&fs->entries, (struct cvfs_name){n->inode, n->name});
 }
 
 static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n)
@@ -60,8 +48,8 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
     cvfs_add(fs, notices, 1);
     cvfs_touch(fs, n->inode);
     if (n->kind == NOTICE_NAME) {
-        cvfs_stale_changed(fs, n->inode, (struct curvine_text){n->name.p, n->name.n});
-        return may_be_shown(fs, n->inode, n->name) ? cvfs_forget_name(fs, n->inode, n->name) : 0;
+        cvfs_entries_other_change(&fs->entries, n->inode, clock_ns());
+        return cvfs_forget_name(fs, n->inode, n->name, name_expires_ns(l, n));
     }
     fs->notify.heard_ns = clock_ns();
     cvfs_plain_set(&fs->plain, n->inode, 0);
@@ -76,22 +64,11 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
     return cvfs_forget_content(fs, n->inode, n->version ? n->size : CVFS_EOF_NONE);
 }
 
-static bool names_are_locked(struct client_listener *l, uint64_t work)
-{
-    return cvfs_forget_names_are_locked(container_of(l, struct cvfs, notify.listener), work);
-}
-
-static void acknowledges_early(struct client_listener *l, uint64_t work)
-{
-    cvfs_stale_begin(container_of(l, struct cvfs, notify.listener), work);
-}
-
 int cvfs_notify_start(struct cvfs *fs)
 {
     struct cvfs_notify *s = &fs->notify;
     s->listener.changed = on_changed;
-    s->listener.names_are_locked = names_are_locked;
-    s->listener.acknowledges_early = acknowledges_early;
+    s->listener.name_expires_ns = name_expires_ns;
     int r = cvfs_forget_start(fs);
     if (r < 0)
         return r;

@@ -11,29 +11,21 @@
 #include "fuse/core/cvfs_forget.h"
 #include "fuse/cvfs.h"
 
-#define CVFS_SHOWN 262144u
-
 struct cvfs_notify {
     struct client_listener listener;
     struct cvfs_forget_queue queues[LISTEN_QUEUES];
     struct cvfs_forget_thread threads[CVFS_RELAYS];
     bool started;
-    atomic_bool root_is_new;     /* no program has entered it, so the kernel may still have mode 0 */
-    _Atomic uint64_t heard_ns;   /* of the last change of any inode */
-    uint64_t all_shown_until_ms; /* the kernel may have any name from a predecessor */
-    _Atomic uint32_t
-        shown[CVFS_SHOWN]; /* by hash of directory and name: the second from which the kernel has it no more */
+    atomic_bool root_is_new;   /* no program has entered it, so the kernel may still have mode 0 */
+    _Atomic uint64_t heard_ns; /* of the last change of any inode */
 };
 
 int cvfs_notify_start(struct cvfs *fs);
 void cvfs_notify_stop(struct cvfs *fs); /* while the channel still serves: the thread may wait for a request */
 void cvfs_notify_fini(struct cvfs *fs);
 
-/* The kernel gets this name. Call it before you check that the name is current, or on the library's thread.
- * Any thread, like the next. */
-void cvfs_notify_shown(struct cvfs *fs, uint64_t directory, struct curvine_text name);
-
-/* Close-to-open must hold without a lease, too: if the file has just changed, the kernel may have an old size. Returns whether it has changed. */
+/* Any thread, like all below.
+ * Close-to-open must hold without a lease, too: if the file has just changed, the kernel may have an old size. Returns whether it has changed. */
 bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr);
 
 /* May another host's change of this inode have been announced since then? */

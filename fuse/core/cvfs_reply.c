@@ -94,10 +94,6 @@ int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, u
     assert(count <= CLIENT_VECTOR_MAX);
     if (r->hops.last_ns > r->start_ns && slow_is(r->hops.last_ns - r->start_ns))
         note_program(r); /* it may exit as soon as it has the answer */
-    if (error == -ESTALE)
-        cvfs_stale_refused(r);
-    else if (r->op && r->in->opcode == FUSE_LOOKUP && cvfs_stale_watches(&r->fs->stale, r->start_ns))
-        cvfs_stale_looked_up(r, count ? v->iov_base : NULL);
     for (unsigned i = 0; i < count; i++) {
         iov[1 + i] = v[i];
         n += v[i].iov_len;
@@ -269,15 +265,25 @@ static uint64_t attr_timeout_ms(struct cvfs *fs, const struct curvine_attr *attr
     return cvfs_notify_may_cache(fs, attr, asked_ns) ? fs->options->attr_timeout_ms : 0;
 }
 
-void cvfs_fill_entry(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns, uint32_t lease_ms,
-                     struct fuse_entry_out *out)
+static uint64_t entry_timeout_ms(struct cvfs *fs, struct cvfs_name n, const struct curvine_attr *attr,
+                                 uint64_t asked_ns, uint64_t lease_ms)
 {
+    const bool is_writable = !(attr->flags & CURVINE_READ_ONLY);
+    uint64_t ms = min(fs->options->entry_timeout_ms, lease_ms);
+    if (!n.name.n || client_key_changes_users(fs->client))
+        return 0;    /* or the kernel would give the name to callers whom the master refuses */
+    if (is_writable) /* a change may have to wait until the entry expires */
+        ms = min(ms, fs->options->deadline_ms / 2);
+    return cvfs_entries_give(&fs->entries, n, is_writable, ms, asked_ns, clock_ns());
+}
+
+void cvfs_fill_entry(struct cvfs_request *r, struct curvine_text name, const struct curvine_attr *attr,
+                     uint64_t asked_ns, uint32_t lease_ms, struct fuse_entry_out *out)
+{
+    struct cvfs *fs = r->fs;
+    const struct cvfs_name n = {cvfs_inode_of(fs, r->in->nodeid), {name.p, name.n}};
     *out = (struct fuse_entry_out){.nodeid = cvfs_node_of(fs, attr->inode, true)};
-    if (S_ISFIFO(attr->mode) || S_ISCHR(attr->mode) || S_ISBLK(attr->mode))
-        fs->state->shown_specials[attr->inode % CVFS_SPECIALS] = true;
-    if (!client_key_changes_users(
-            fs->client)) /* or the kernel would give the name to callers whom the master refuses */
-        set_valid(fs->options->entry_timeout_ms, lease_ms, &out->entry_valid, &out->entry_valid_nsec);
+    set_valid(entry_timeout_ms(fs, n, attr, asked_ns, lease_ms), lease_ms, &out->entry_valid, &out->entry_valid_nsec);
     set_valid(attr_timeout_ms(fs, attr, asked_ns), lease_ms, &out->attr_valid, &out->attr_valid_nsec);
     cvfs_fill_attr(fs, attr, &out->attr);
 }
@@ -293,7 +299,7 @@ void cvfs_reply_entry(struct cvfs_request *r, const struct curvine_attr *attr)
 {
     cvfs_note_plain(r->fs, attr, r->start_ns, r->q.lease_ms);
     struct fuse_entry_out out;
-    cvfs_fill_entry(r->fs, attr, r->start_ns, r->q.lease_ms, &out);
+    cvfs_fill_entry(r, r->a, attr, r->start_ns, r->q.lease_ms, &out);
     cvfs_reply_data(r, &out, sizeof(out));
 }
 

@@ -21,7 +21,7 @@ void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_ha
     cvfs_state_use(&r->fs->state->handles_used, (uint32_t)number);
     row->flags = h->flags;
     row->mode = mode;
-    atomic_store_explicit(&row->inode, h->inode, memory_order_relaxed);
+    row->inode = h->inode;
     row->around_pages = h->around_pages;
     row->backing = h->backing;
     atomic_store_explicit(&row->append_error, 0, memory_order_relaxed);
@@ -40,14 +40,6 @@ int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code)
 {
     assert(code <= 0 && code >= INT16_MIN);
     return atomic_exchange(&row_of(fs, number)->append_error, (int16_t)code);
-}
-
-bool cvfs_row_exists(const struct cvfs *fs, uint64_t inode)
-{
-    for (uint32_t i = 0; i < fs->state->handles_used; i++)
-        if (fs->state->handles[i].generation & 1 && fs->state->handles[i].inode == inode)
-            return true;
-    return false;
 }
 
 uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number)

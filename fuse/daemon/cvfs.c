@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/random.h"
 #include "client/client_ask.h"
 #include "client/client_resume.h"
 #include "fuse/ops/cvfs_copy.h"
@@ -72,7 +73,7 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
     pthread_cond_init(&fs->interrupts.changed, NULL);
     pthread_mutex_init(&fs->locks.lock, NULL);
     pthread_mutex_init(&fs->waiters.lock, NULL);
-    cvfs_stale_init(&fs->stale);
+    fs->entries.seed = random_u64();
     list_init(&fs->locks.waiting);
     pthread_mutex_init(&fs->atimes.lock, NULL);
     pthread_cond_init(&fs->atimes.changed, NULL);
@@ -134,7 +135,7 @@ int cvfs_resume(struct cvfs *fs, bool fault)
     int r = cvfs_restore(fs, fault, &pending);
     if (r < 0)
         return log_error(r, "restore the open files");
-    fs->notify.all_shown_until_ms = clock_ms() + was_shown_ms;
+    cvfs_entries_inherit(&fs->entries, was_shown_ms, clock_ns());
     r = start_parts(fs);
     if (r < 0)
         return r;

@@ -84,10 +84,6 @@ void cvfs_run(struct cvfs_request *r)
 {
     struct cvfs_record *record = r->record;
     if (record->unique != r->in->unique) {
-        if (cvfs_stale_watches(&r->fs->stale, r->start_ns) && cvfs_stale_refuses(r)) {
-            cvfs_send_vector(r, -ESTALE, NULL, 0); /* no program sees it: we count no error */
-            return cvfs_reply_none(r);
-        }
         atomic_store_explicit(&record->handle, 0, memory_order_relaxed);
         record->faults = 0;
         record->append_mark = append_mark(r);

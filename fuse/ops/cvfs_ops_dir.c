@@ -103,16 +103,13 @@ static bool add_entry(struct listing *l, const struct cvfs_dir *d, uint32_t i)
     struct fuse_entry_out out;
     uint64_t age_ms = (l->now - d->page.asked_ns) / NS_PER_MS;
     const struct curvine_text name = {(const char *)d->page.names.p + e->name_at, e->name_bytes};
-    if (l->plus && e->attr.inode)
-        cvfs_notify_shown(fs, l->r->handle->inode, name);
     bool tells = !d->end && i + 1 == d->page.count;
     bool good = l->plus && !tells && e->attr.inode && age_ms < d->page.lease_ms &&
                 cvfs_touched_ns(fs, l->r->handle->inode) < d->page.asked_ns &&
                 cvfs_touched_ns(fs, e->inode) < d->page.asked_ns;
     if (good) {
-        cvfs_stale_shown(fs, l->r->handle->inode, name, &e->attr, d->page.asked_ns);
         cvfs_note_plain(fs, &e->attr, d->page.asked_ns, d->page.lease_ms);
-        cvfs_fill_entry(fs, &e->attr, d->page.asked_ns, d->page.lease_ms - (uint32_t)age_ms, &out);
+        cvfs_fill_entry(l->r, name, &e->attr, d->page.asked_ns, d->page.lease_ms - (uint32_t)age_ms, &out);
     }
     return add(l, name.p, name.n, e->inode, e->type, d->cookie + 1 + i, good ? &out : NULL);
 }

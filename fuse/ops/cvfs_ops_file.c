@@ -325,9 +325,7 @@ static void created(struct cvfs_request *r)
         give_up(r, error);
         return;
     }
-    cvfs_notify_shown(r->fs, r->q.inode, r->a);
-    cvfs_stale_shown(r->fs, r->q.inode, r->a, &r->q.attr, r->start_ns);
-    cvfs_fill_entry(r->fs, &r->q.attr, r->start_ns, r->q.lease_ms, &out.entry);
+    cvfs_fill_entry(r, r->q.name, &r->q.attr, r->start_ns, r->q.lease_ms, &out.entry);
     cvfs_reply_data(r, &out, sizeof(out));
 }
 
@@ -335,6 +333,7 @@ void cvfs_op_create(struct cvfs_request *r)
 {
     const struct fuse_create_in *in = r->arg;
     begin(r, CURVINE_CREATE);
+    cvfs_entries_own_change(&r->fs->entries, r->q.inode, r->start_ns);
     r->q.name = r->a;
     r->q.mode = in->mode;
     r->q.umask = in->umask;

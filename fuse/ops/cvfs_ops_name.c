@@ -15,9 +15,15 @@ static void begin(struct cvfs_request *r, enum curvine_op op)
     r->q.name = r->a;
 }
 
-static void show(const struct cvfs_request *r, const struct curvine_attr *attr, uint64_t asked_ns)
+static void begin_change(struct cvfs_request *r, enum curvine_op op)
 {
-    cvfs_stale_shown(r->fs, cvfs_inode_of(r->fs, r->in->nodeid), r->a, attr, asked_ns);
+    begin(r, op);
+    cvfs_entries_own_change(&r->fs->entries, r->q.inode, r->start_ns);
+}
+
+static struct text name_of(const struct cvfs_request *r)
+{
+    return (struct text){r->a.p, r->a.n};
 }
 
 /* ---- look-up ------------------------------------------------------------------------------------------------------------ */
@@ -26,10 +32,10 @@ static void looked_up(struct cvfs_request *r)
 {
     uint64_t negative_ms = min(r->fs->options->negative_timeout_ms, (uint64_t)r->q.lease_ms);
     if (r->q.result == 0) {
-        cvfs_notify_shown(r->fs, r->q.inode, r->a);
-        show(r, &r->q.attr, r->start_ns);
         cvfs_reply_entry(r, &r->q.attr);
     } else if (r->q.result == -ENOENT && negative_ms) { /* "there is none" may be kept too: node 0 */
+        const struct cvfs_name n = {r->q.inode, name_of(r)};
+        negative_ms = cvfs_entries_give(&r->fs->entries, n, true, negative_ms, r->start_ns, clock_ns());
         struct fuse_entry_out none = {
             .entry_valid = negative_ms / 1000,
             .entry_valid_nsec = (uint32_t)(negative_ms % 1000 * NS_PER_MS),
@@ -38,11 +44,6 @@ static void looked_up(struct cvfs_request *r)
     } else {
         cvfs_reply_error(r, r->q.result);
     }
-}
-
-static struct text name_of(const struct cvfs_request *r)
-{
-    return (struct text){r->a.p, r->a.n};
 }
 
 static void look_up(struct cvfs_request *r)
@@ -64,8 +65,7 @@ static bool answer_ahead(struct cvfs_request *r, const struct cvfs_ahead_answer 
     if (age_ms >= most_ms || cvfs_touched_ns(r->fs, a->attr.inode) >= a->asked_ns)
         return false;
     cvfs_note_plain(r->fs, &a->attr, a->asked_ns, a->lease_ms);
-    cvfs_fill_entry(r->fs, &a->attr, a->asked_ns, (uint32_t)(most_ms - age_ms), &out);
-    show(r, &a->attr, a->asked_ns);
+    cvfs_fill_entry(r, r->a, &a->attr, a->asked_ns, (uint32_t)(most_ms - age_ms), &out);
     cvfs_add(r->fs, lookups_ahead, 1);
     cvfs_reply_data(r, &out, sizeof(out));
     return true;
@@ -111,7 +111,7 @@ static void found_by_handle(struct cvfs_request *r)
         return cvfs_reply_error(r, r->q.result == -CV_UNKNOWN_MESSAGE ? -ESTALE : r->q.result);
     if (!attr->nlink || (attr->inode == CURVINE_ROOT && r->fs->root != CURVINE_ROOT)) /* it has left the mount */
         return cvfs_reply_error(r, -ESTALE);
-    cvfs_fill_entry(r->fs, attr, r->start_ns, r->q.lease_ms, &out);
+    cvfs_fill_entry(r, (struct curvine_text){0}, attr, r->start_ns, r->q.lease_ms, &out);
     if (r->a.n == 1)
         out.nodeid = r->in->nodeid;
     cvfs_reply_data(r, &out, sizeof(out));
@@ -135,8 +135,7 @@ static void found_for_probe(struct cvfs_request *r)
     struct fuse_entry_out out;
     if (r->q.result < 0)
         return cvfs_reply_error(r, r->q.result);
-    cvfs_fill_entry(r->fs, &r->q.attr, r->start_ns, r->q.lease_ms, &out);
-    out.entry_valid = out.entry_valid_nsec = 0;
+    cvfs_fill_entry(r, (struct curvine_text){0}, &r->q.attr, r->start_ns, r->q.lease_ms, &out);
     cvfs_reply_data(r, &out, sizeof(out));
 }
 
@@ -157,7 +156,6 @@ void cvfs_op_lookup(struct cvfs_request *r)
         return look_up_long_name(r);
     if (look_up_by_handle(r))
         return;
-    cvfs_notify_shown(r->fs, cvfs_inode_of(r->fs, r->in->nodeid), r->a);
     begin(r, CURVINE_LOOKUP);
     bool listed = cvfs_was_listed(r->fs, r->q.inode);
     if (listed)
@@ -179,8 +177,6 @@ static void made(struct cvfs_request *r)
         cvfs_reply_error(r, r->q.result);
         return;
     }
-    cvfs_notify_shown(r->fs, r->q.inode, r->a);
-    show(r, &r->q.attr, r->start_ns);
     cvfs_touch(r->fs, r->q.attr.inode);
     cvfs_reply_entry(r, &r->q.attr);
 }
@@ -188,7 +184,7 @@ static void made(struct cvfs_request *r)
 void cvfs_op_mknod(struct cvfs_request *r)
 {
     const struct fuse_mknod_in *in = r->arg;
-    begin(r, CURVINE_MKNOD);
+    begin_change(r, CURVINE_MKNOD);
     r->q.mode = in->mode;
     r->q.umask = in->umask;
     r->q.rdev = in->rdev;
@@ -198,7 +194,7 @@ void cvfs_op_mknod(struct cvfs_request *r)
 void cvfs_op_mkdir(struct cvfs_request *r)
 {
     const struct fuse_mkdir_in *in = r->arg;
-    begin(r, CURVINE_MKDIR);
+    begin_change(r, CURVINE_MKDIR);
     r->q.mode = in->mode;
     r->q.umask = in->umask;
     cvfs_submit(r, made);
@@ -206,7 +202,7 @@ void cvfs_op_mkdir(struct cvfs_request *r)
 
 void cvfs_op_symlink(struct cvfs_request *r)
 {
-    begin(r, CURVINE_SYMLINK);
+    begin_change(r, CURVINE_SYMLINK);
     r->q.value = r->b;
     cvfs_submit(r, made);
 }
@@ -222,7 +218,7 @@ static void linked(struct cvfs_request *r)
 
 void cvfs_op_link(struct cvfs_request *r)
 {
-    begin(r, CURVINE_LINK);
+    begin_change(r, CURVINE_LINK);
     r->q.inode2 = cvfs_inode_of(r->fs, ((const struct fuse_link_in *)r->arg)->oldnodeid);
     cvfs_submit(r, linked);
 }
@@ -240,28 +236,26 @@ static void gone(struct cvfs_request *r)
 
 void cvfs_op_unlink(struct cvfs_request *r)
 {
-    begin(r, CURVINE_UNLINK);
+    begin_change(r, CURVINE_UNLINK);
     cvfs_submit(r, gone);
 }
 
 void cvfs_op_rmdir(struct cvfs_request *r)
 {
-    begin(r, CURVINE_RMDIR);
+    begin_change(r, CURVINE_RMDIR);
     cvfs_submit(r, gone);
 }
 
 /* Listings that show what the rename replaced are older than the directories' change: see cvfs_ops_dir.c. */
 static void renamed(struct cvfs_request *r)
 {
+    cvfs_entries_move_end(&r->fs->entries, r->q.inode, clock_ns());
+    if (r->q.flags & RENAME_EXCHANGE)
+        cvfs_entries_move_end(&r->fs->entries, r->q.inode2, clock_ns());
     if (r->q.result == 0) {
         cvfs_touch(r->fs, r->q.attr.inode);
         cvfs_touch(r->fs, r->q.inode);
         cvfs_touch(r->fs, r->q.inode2);
-        cvfs_stale_shown(r->fs, r->q.inode2, r->b, r->q.flags & RENAME_EXCHANGE ? NULL : &r->q.attr, r->start_ns);
-        if (r->q.flags & RENAME_EXCHANGE)
-            show(r, NULL, r->start_ns);
-        if (r->q.flags & RENAME_WHITEOUT) /* overlayfs tries this when it is mounted */
-            r->fs->state->is_upper_layer = true;
         if (S_ISDIR(r->q.attr.mode) && r->q.replaced && !(r->q.flags & RENAME_EXCHANGE))
             cvfs_node_removed(&r->fs->nodes, r->q.replaced);
     }
@@ -270,11 +264,15 @@ static void renamed(struct cvfs_request *r)
 
 static void rename_to(struct cvfs_request *r, uint64_t directory, uint32_t flags)
 {
-    begin(r, CURVINE_RENAME);
+    begin_change(r, CURVINE_RENAME);
     r->q.inode2 = cvfs_inode_of(r->fs, directory);
     r->q.value = r->b;
     r->q.flags = flags;
-    cvfs_notify_shown(r->fs, r->q.inode2, r->b); /* the kernel moves its entry there */
+    const struct cvfs_name from = {r->q.inode, name_of(r)}, to = {r->q.inode2, {r->b.p, r->b.n}};
+    cvfs_entries_own_change(&r->fs->entries, to.directory, r->start_ns);
+    cvfs_entries_move_begin(&r->fs->entries, from, to);
+    if (flags & RENAME_EXCHANGE)
+        cvfs_entries_move_begin(&r->fs->entries, to, from);
     cvfs_submit(r, renamed);
 }
 

@@ -36,7 +36,7 @@ static void start_probe(char *order, size_t n, const int *fds)
 }
 
 /* Returns false at the end of the socket. */
-static bool serve_packet(const struct relay *r, uint32_t tid)
+static bool serve_packet(const struct relay *r)
 {
     char packet[SUPERVISOR_RELAY_BYTES];
     struct msghdr message = {.msg_iov = &(struct iovec){packet, sizeof(packet)}, .msg_iovlen = 1};
@@ -48,8 +48,8 @@ static bool serve_packet(const struct relay *r, uint32_t tid)
         return false;
     const int count = net_take_fds(&message, fds, CVFS_PROBE_FDS);
     if (count == 0) {
-        const struct cvfs_relayed answer = {cvfs_notification_write(r->device_fd, packet, (size_t)n), tid};
-        (void)send(r->socket_fd, &answer, sizeof(answer), MSG_NOSIGNAL);
+        const int32_t result = cvfs_notification_write(r->device_fd, packet, (size_t)n);
+        (void)send(r->socket_fd, &result, sizeof(result), MSG_NOSIGNAL);
     } else if (count == CVFS_PROBE_FDS) {
         start_probe(packet, (size_t)n, fds);
     }
@@ -61,7 +61,7 @@ static bool serve_packet(const struct relay *r, uint32_t tid)
 static void *relay_main(void *arg)
 {
     struct relay *r = arg;
-    for (const uint32_t tid = (uint32_t)gettid(); serve_packet(r, tid);)
+    while (serve_packet(r))
         ;
     relay_free(r);
     return NULL;

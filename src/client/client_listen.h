@@ -11,11 +11,8 @@ struct client_listener {
     /* Another session has changed something that an answer showed us. NOTICE_ALL: notices were missed. Runs on the library's thread
      * and must not block. Returns 0, or the number of the work that it has left to another thread. */
     uint64_t (*changed)(struct client_listener *l, const struct rec_notice *n);
-    /* Does the unfinished work for names, up to this number, wait for locks, and not just for a processor? Runs on the library's
-     * thread. NULL if `changed` leaves no such work. */
-    bool (*names_are_locked)(struct client_listener *l, uint64_t work);
-    /* The maker of the change goes on, although the work for names up to this number is unfinished. Thread and NULL as above. */
-    void (*acknowledges_early)(struct client_listener *l, uint64_t work);
+    /* `changed` has just left work for this NOTICE_NAME. From when on is the old name unused even without that work? */
+    uint64_t (*name_expires_ns)(struct client_listener *l, const struct rec_notice *n);
     _Atomic uint64_t
         finished[LISTEN_QUEUES]; /* that work is done up to this number: the maker of the change waits for it */
 };

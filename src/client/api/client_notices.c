@@ -4,7 +4,7 @@
  * for the listener, because the kernel behind it has caches, too.
  *
  * The kernel may need a lock for that which one of our own requests holds. That request may wait for the acknowledgement of a host that
- * waits for ours. So while changes of ours are under way, we wait only briefly for names that are behind a lock.
+ * waits for ours. Such a wait ends when the kernel's entry expires (fuse/table/cvfs_entries.h).
  *
  * After notices were missed, the acknowledgement also waits until the version of each open file is checked. After a recall of
  * the catalog, it waits until the open files have handles.
@@ -15,12 +15,11 @@
 #include "client/core/client_open_cache.h"
 #include "client/content/client_content.h"
 
-#define LOOK_MIN_NS          50000ull
-#define LOOK_MAX_NS          (100 * NS_PER_MS)
-#define PATIENCE_MS          1000
-#define PATIENCE_PAGES_MS    3000 /* a lease: the leader waits no longer either */
-#define PATIENCE_CHANGING_MS 5
-#define PATIENCE_RECALL_MS   LEASE_TERM_MS /* by then the leader has counted us as silent */
+#define LOOK_MIN_NS        50000ull
+#define LOOK_MAX_NS        (100 * NS_PER_MS)
+#define PATIENCE_MS        1000
+#define PATIENCE_PAGES_MS  3000          /* a lease: the leader waits no longer either */
+#define PATIENCE_RECALL_MS LEASE_TERM_MS /* by then the leader has counted us as silent */
 
 static void acknowledge(struct curvine *cv, uint64_t stamp)
 {
@@ -30,31 +29,11 @@ static void acknowledge(struct curvine *cv, uint64_t stamp)
         (void)rpc_client_tell(leader, MSG_notices_seen, msg_notices_seen_desc(), &m);
 }
 
-static bool is_changing(const struct curvine *cv)
-{
-    list_for_each (e, &cv->calls.in_flight)
-        if (container_of(e, struct client_call, lead.link)->once)
-            return true;
-    return cv->content->writes > 0;
-}
-
-static bool waits_for_names(const struct curvine *cv, uint64_t work, uint64_t waited_ms)
-{
-    struct client_listener *l = cv->notices.listener;
-    if (l->finished[LISTEN_NAMES] >= work)
-        return false;
-    if (waited_ms < PATIENCE_CHANGING_MS ||
-        (waited_ms < PATIENCE_MS && !(is_changing(cv) && l->names_are_locked(l, work))))
-        return true;
-    l->acknowledges_early(l, work);
-    return false;
-}
-
 static bool waits_for_listener(struct curvine *cv, const struct client_unseen *u, uint64_t now)
 {
     const struct client_notices *s = &cv->notices;
     uint64_t waited_ms = (now - u->since_ns) / NS_PER_MS;
-    if (waits_for_names(cv, u->work[LISTEN_NAMES], waited_ms))
+    if (s->listener->finished[LISTEN_NAMES] < u->work[LISTEN_NAMES] && now < u->names_expire_ns)
         return true;
     if (s->checks && waited_ms < PATIENCE_MS)
         return true;
@@ -108,6 +87,8 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
     uint64_t work = s->listener ? s->listener->changed(s->listener, n) : 0;
     uint64_t *awaited = &s->newer.work[n->kind == NOTICE_NAME ? LISTEN_NAMES : LISTEN_PAGES];
     *awaited = max(*awaited, work);
+    if (work && n->kind == NOTICE_NAME)
+        s->newer.names_expire_ns = max(s->newer.names_expire_ns, s->listener->name_expires_ns(s->listener, n));
     acknowledge_later(s, n->stamp, now);
 }
 

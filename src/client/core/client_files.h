@@ -142,7 +142,6 @@ struct client_content {
     bool as_self;                                /* the master lets us speak for ourselves only */
     bool tell_done; /* once all handles are reasserted, tell the new leader that no more follow */
 
-    unsigned writes;           /* under way, of all inodes */
     uint64_t noticed_ns[1024]; /* by inode: when its last notice came, which may have overtaken the answer to an open */
 
     struct loop_timer tick;

@@ -124,6 +124,7 @@ struct client_unseen {
     uint64_t stamp;               /* of the last; 0: there are none */
     uint64_t since_ns;            /* when the first came */
     uint64_t work[LISTEN_QUEUES]; /* what the listener has to finish */
+    uint64_t names_expire_ns;     /* its work for names is needless from then on */
 };
 
 /* client_notices.c */

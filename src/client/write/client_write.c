@@ -27,7 +27,6 @@ static void write_end(struct client_io *io)
         client_note_written(in, goes_on_later ? max(from, (uint64_t)in->layout.size) : from, io->end, io->error);
     }
     list_remove(&io->order);
-    io->cv->content->writes--;
     if (list_empty(&in->pending.writes) || (io->error && appends(io->request)))
         in->pending.size_next = in->layout.size;
     client_inode_ref(in);
@@ -214,7 +213,6 @@ void client_write_begin(struct client_io *io, void (*go)(struct client_io *))
 {
     struct client_inode *in = io->inode;
     io->go = go;
-    io->cv->content->writes++;
     if (!client_inode_dirty(in) && clock_ns() >= io->cv->notices.until_ns) /* we may have lost the turn unawares */
         client_turn_end(in);
     if (!client_writer_has_base(in) && list_empty(&in->pending.writes)) /* earlier writes may have used them up */

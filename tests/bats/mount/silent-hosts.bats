@@ -224,7 +224,9 @@ EOF
     c --timeout 60s fs rm :/locked/f 3>&- &
     waiting+=($!)
     until_ok 10 grep -qF '(relay) D' /proc/"${started[a]}"/task/*/stat
-    c fs mv :/free/f :/free/moved
+    c --timeout 60s fs mv :/free/f :/free/moved 3>&- &
+    waiting+=($!)
+    until_ok 10 c fs stat :/free/moved
     run until_ok 3 test ! -e "$CLUSTER/a/free/f"
     signal_mount CONT "${started[silent]}"
     wait "${waiting[@]}"

@@ -1,21 +1,21 @@
 #!/usr/bin/env bats
-# Another host changes names in a directory that a call of this mount keeps locked, so the kernel cannot forget them.
-# run-bats: 40 s
+# Another host changes names in a directory that a call of this mount keeps locked, so the kernel keeps their entries until they expire.
+# run-bats: 60 s
 load ../lib
 load ../own-cluster
 
 export PYTHONPATH=$CV_ROOT/tests/bats PYTHONDONTWRITEBYTECODE=1
 
-# Runs the Python of stdin in a mount. Its directory "locked" has the files 0 to 7 and d/f, and "free" is empty.
+# Runs the Python of stdin in a mount. Its directory "locked" has the files 0 to 7 and d/f, and the directory "unseen". "free" is empty.
 #   lock()        a link holds "locked", and waits for a silent mount
 #   unlock()      ends that
-#   endanger_all() leaves the kernel an old name of a directory, so any change may get ESTALE
 #   other(...)    cv fs, which the silent mount does not delay
+#   move(...)     several renames of that kind at once
 #   begin(call)   runs it in a thread, until it has returned or waits for a lock. Returns its future
 in_mount() { # [OPTIONS]
     long_leases
     up --capacity 256MiB
-    host a -s fuse.entry_timeout_ms=60s -s fuse.attr_timeout_ms=60s -s fuse.names=sync "$@"
+    host a -s fuse.entry_timeout_ms=2s -s fuse.attr_timeout_ms=60s -s fuse.names=sync "$@"
     host silent
     cat >test.py <<'EOF'
 import concurrent.futures, os, pathlib, signal, socket, subprocess, sys, threading, time
@@ -46,13 +46,15 @@ def lock():
     freeze(silent)
     holder = concurrent.futures.ThreadPoolExecutor().submit(os.link, "watched/f", "locked/held")
     until(lambda: "held" in other("ls", ":/locked"))
-def endanger_all():
-    other("mv", ":/locked/d", ":/locked/e")
+def move(*pairs):
+    list(concurrent.futures.ThreadPoolExecutor(len(pairs)).map(lambda p: other("mv", f":/{p[0]}", f":/{p[1]}"), pairs))
+ALL = [(f"locked/{i}", f"free/{i}") for i in range(8)]
 def unlock():
     assert not holder.done()
     os.kill(int(silent), signal.SIGCONT)
     holder.result()
-for name in "locked", "locked/d", "free", "watched":
+other("mkdir", "-p", ":/locked/unseen")
+for name in "locked/d", "free", "watched":
     os.mkdir(name)
 for name in *(f"locked/{i}" for i in range(8)), "locked/d/f", "watched/f":
     write(name, text="old")
@@ -65,8 +67,7 @@ EOF
 @test "no call changes a file by a name that it has lost in a locked directory" {
     in_mount <<'EOF'
 lock()
-for i in range(8):
-    other("mv", f":/locked/{i}", f":/free/{i}")
+move(*ALL)
 calls = [begin(call) for call in (
     lambda: write("locked/0", "w"), lambda: write("locked/1", "a"), lambda: write("locked/2", "r+"),
     lambda: os.truncate("locked/3", 0), lambda: os.chmod("locked/4", 0), lambda: os.utime("locked/5", (1, 1)),
@@ -82,8 +83,7 @@ EOF
     in_mount <<'EOF'
 old = open("locked/0")  # so it stays, while the old 2 is deleted
 lock()
-other("mv", ":/locked/1", ":/locked/0")
-other("mv", ":/locked/3", ":/locked/2")
+move(("locked/1", "locked/0"), ("locked/3", "locked/2"))
 appends = [begin(lambda: write("locked/0", "a")), begin(lambda: write("locked/2", "a"))]
 unlock()
 assert [a.result() for a in appends] == [None, None]
@@ -102,8 +102,7 @@ for i in range(8):
     os.mkdir(f"locked/{i}")
     write(f"locked/{i}/f", text="old")
 lock()
-for i in range(8):
-    other("mv", f":/locked/{i}", f":/free/{i}")
+move(*ALL)
 calls = [begin(call) for call in calls]
 unlock()
 assert all(map(is_missed, calls)), [c.exception() for c in calls]
@@ -124,120 +123,62 @@ assert sorted(os.listdir("locked/d")) == ["e", "f"]
 EOF
 }
 
-@test "valid names and open files get no error while a locked directory has an old name" {
+@test "no call finds a name that a locked directory has lost, even if it changes nothing, or the file is open" {
     in_mount <<'EOF'
-os.mkfifo("free/fifo")
-moved, fifo, directory = os.open("locked/0", os.O_RDWR), os.open("free/fifo", os.O_RDWR), os.open("locked/d", os.O_RDONLY)
-def work(n):
-    for fd in moved, fifo, directory:
-        os.fchmod(fd, 0o700)
-        os.utime(fd)
-    os.setxattr(moved, f"user.{n}", b"")
-    os.removexattr(moved, f"user.{n}")
-    os.ftruncate(moved, 3)
-    write(f"/proc/self/fd/{moved}", "r+")
-    write("locked/1", "r+")
-    d = f"free/{n}"
-    os.mkdir(d)
-    write(f"{d}/f")
-    os.symlink("made", f"{d}/symlink")
-    write(f"{d}/symlink")
-    os.link(f"{d}/f", f"{d}/link")
-    os.rename(f"{d}/link", f"{d}/renamed")
-    os.rename(f"{d}/renamed", f"{d}/made")
-    os.truncate(f"{d}/f", 1)
-    os.chmod(f"{d}/.", 0o700)
-    os.chmod(f"{d}/..", 0o755)
-    os.chmod(f"/proc/self/fd/{os.open(f'{d}/f', os.O_PATH)}", 0o600)
-    os.close(os.open(d, os.O_TMPFILE | os.O_WRONLY))
-    socket.socket(socket.AF_UNIX).bind(f"{d}/socket")
-    for name in os.listdir(d):
-        os.unlink(f"{d}/{name}")
-    os.rmdir(d)
+os.mkfifo("locked/fifo")
+kept = open("locked/0")
 lock()
-other("mv", ":/locked/0", ":/free/moved")
-endanger_all()
-list(concurrent.futures.ThreadPoolExecutor(4).map(work, range(8)))
+move(*ALL, ("locked/d", "free/d"), ("locked/fifo", "free/fifo"))
+calls = [begin(call) for call in (
+    lambda: os.chmod("locked/0", 0), lambda: os.stat("locked/1"), lambda: read("locked/2"), lambda: os.chmod("locked/fifo", 0),
+    lambda: os.open("locked/d", os.O_PATH), lambda: socket.socket(socket.AF_UNIX).bind("locked/d/socket"))]
 unlock()
-list(concurrent.futures.ThreadPoolExecutor(4).map(work, range(8)))
+assert all(map(is_missed, calls)), f"WRONG: {[c.exception() for c in calls]}"
 EOF
 }
 
-@test "an overlay that writes to the mount gets no error while a locked directory has an old name" {
-    needs_root "it mounts an overlay"
-    in_mount <<'EOF'
-for name in "free/upper", "free/work", "../lower", "../overlay":
-    os.mkdir(name)
-write("../lower/f", text="old")
-subprocess.run(["mount", "-t", "overlay", "overlay", "-o", "lowerdir=../lower,upperdir=free/upper,workdir=free/work", "../overlay"], check=True)
-try:
-    lock()
-    endanger_all()
-    write("../overlay/f", "a")
-    unlock()
-    assert read("../overlay/f") == "oldnew"
-finally:
-    subprocess.run(["umount", "-l", "../overlay"], check=True)
-EOF
-}
-
-@test "an open device gets no error while a locked directory has an old name" {
-    needs_root "it makes a device"
-    in_mount -s fuse.mount_options=dev <<'EOF'
-os.mknod("free/null", 0o20600, os.stat("/dev/null").st_rdev)
-device = os.open("free/null", os.O_RDWR)
+@test "no call finds a lost name for which the queue of invalidations had no space" {
+    CV_TEST_BOUNDS=cvfs_notices=1 in_mount <<'EOF'
 lock()
-endanger_all()
-os.fchmod(device, 0o640)
+move(ALL[0])
+write("free/late")
+move(("free/late", "free/moved"))
+found = os.path.exists("free/late")
 unlock()
+assert not found, "WRONG: the old name is still there"
 EOF
 }
 
-@test "a scanner that fanotify gives writable descriptors gets no error while a locked directory has an old name" {
-    needs_root "for fanotify"
-    python3 -c 'import ctypes; exit(ctypes.CDLL(None).fanotify_init(0, 0) < 0)' || skip "needs fanotify"
-    in_mount <<'EOF'
-import ctypes
-libc = ctypes.CDLL(None)
-FAN_MARK_ADD, FAN_OPEN, AT_FDCWD = 1, ctypes.c_uint64(0x20), -100
-events = libc.fanotify_init(0, os.O_RDWR | os.O_CLOEXEC)
-assert libc.fanotify_mark(events, FAN_MARK_ADD, FAN_OPEN, AT_FDCWD, b"locked/1") == 0
-read("locked/1")
-lock()
-endanger_all()
-assert os.read(events, 4096)
-unlock()
+# Each round has a new directory, whose entries both kernels would cache.
+@test "two mounts that remove each other's cached names at once both return, and then find none" {
+    long_leases
+    up --capacity 256MiB
+    host a -s fuse.names=sync
+    host b -s fuse.names=sync
+    cd "$CLUSTER"
+    python3 - <<'EOF'
+import concurrent.futures, os, threading
+barrier = threading.Barrier(2, timeout=60)
+def work(host, other):
+    for d in range(100):
+        os.stat(f"{host}/{d}/{other}")
+        barrier.wait()
+        os.rmdir(f"{host}/{d}/{host}")
+        assert not os.path.exists(f"{other}/{d}/{host}"), "WRONG: the old name is still there"
+for d in range(100):
+    os.makedirs(f"a/{d}/a")
+    os.mkdir(f"a/{d}/b")
+list(concurrent.futures.ThreadPoolExecutor(2).map(work, "ab", "ba"))
 EOF
 }
 
-@test "an overlay that reads from the mount gets no error while a locked directory has an old name" {
-    needs_root "it mounts an overlay"
-    in_mount <<'EOF'
-for name in "../upper", "../work", "../overlay":
-    os.mkdir(name)
-write("free/f", text="old")
-subprocess.run(["mount", "-t", "overlay", "overlay", "-o", "lowerdir=free,upperdir=../upper,workdir=../work", "../overlay"], check=True)
-try:
-    lock()
-    endanger_all()
-    assert os.listdir("../overlay") == ["f"]
-    write("../overlay/f", "a")
-    unlock()
-    assert read("../overlay/f") == "oldnew"
-finally:
-    subprocess.run(["umount", "-l", "../overlay"], check=True)
-EOF
-}
-
-# The mount must know that the kernel has the name as a directory or symlink. One old name a test: it makes the mount refuse for all.
+# The mount must know that the kernel has the entry.
 old_name_is_not_followed() { # HOW the kernel gets it
     HOW=$1 in_mount <<'EOF'
 import ctypes
 def by_look_up(name):
-    other("mkdir", f":/{name}")
     os.stat(name)
 def by_listing(name):
-    other("mkdir", f":/{name}")
     os.listdir("locked")
 def by_rename(name):
     os.rename("locked/d", name)
@@ -247,10 +188,12 @@ def by_exchange(name):
     assert ctypes.CDLL(None).renameat2(-100, name.encode(), -100, b"free/e", 2) == 0
 def by_symlink(name):
     os.symlink("../free", name)
-globals()[os.environ["HOW"]]("locked/way")
+how = globals()[os.environ["HOW"]]
+way = "locked/unseen" if how in (by_look_up, by_listing) else "locked/way"
+how(way)
 lock()
-other("mv", ":/locked/way", ":/free/moved")
-call = begin(lambda: os.mkdir("locked/way/new"))
+move((way, "free/moved"))
+call = begin(lambda: os.mkdir(f"{way}/new"))
 unlock()
 assert is_missed(call), "WRONG: a renamed directory has changed"
 EOF

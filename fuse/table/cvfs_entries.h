@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The directory entries that the kernel may have cached, and when they expire. Any thread. Hash collisions only cost time.
+ *
+ * Another host's change of a name returns when our kernel has dropped the entry, or when the entry has expired. The kernel drops it only
+ * under the directory's lock (fuse_reverse_inval_entry), which each of our own changes holds until it returns. So two hosts that
+ * change one directory can wait for each other until an entry expires. Two rules make that rare:
+ *
+ *   - The kernel caches no entries of a directory that we and another host change at about the same time.
+ *   - After such a wait, it caches no writable entries at all for a while. The hosts may be walking through the same tree.
+ *
+ * FUSE_NOTIFY_INC_EPOCH needs no lock, but it invalidates every entry, and so detaches whatever is mounted below our mount point.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "base/text.h"
+
+#define CVFS_ENTRIES           262144u
+#define CVFS_ENTRY_DIRECTORIES 16384u
+
+struct cvfs_name {
+    uint64_t directory;
+    struct text name;
+};
+
+/* All zero is a valid table. */
+struct cvfs_entries {
+    uint64_t seed;               /* so hosts do not share their collisions */
+    uint64_t inherited_until_ns; /* the kernel may have any entry from a predecessor */
+    _Atomic uint64_t uncached_until_ns;
+    _Atomic uint64_t expires_ns[CVFS_ENTRIES]; /* the empty name stands for all entries of its directory */
+    struct cvfs_entry_directory {
+        _Atomic uint64_t locked_ns;   /* when our last change began */
+        _Atomic uint64_t outdated_ns; /* names that were asked for until then may be old */
+        _Atomic uint64_t uncached_until_ns;
+        _Atomic uint32_t moves; /* under way */
+    } directories[CVFS_ENTRY_DIRECTORIES];
+};
+
+/* Before other threads use the table: a predecessor has given the kernel entries with up to this timeout. */
+void cvfs_entries_inherit(struct cvfs_entries *t, uint64_t timeout_ms, uint64_t now_ns);
+
+/* The kernel is about to get a name that was current at asked_ns. Returns its timeout: timeout_ms, or 0. */
+uint64_t cvfs_entries_give(struct cvfs_entries *t, struct cvfs_name n, bool is_writable, uint64_t timeout_ms,
+                           uint64_t asked_ns, uint64_t now_ns);
+/* From then on, the kernel asks before it uses this name. */
+uint64_t cvfs_entries_expire_ns(struct cvfs_entries *t, struct cvfs_name n);
+
+/* We begin to change a name in this directory. */
+void cvfs_entries_own_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns);
+/* Another host has changed one. Call it before cvfs_entries_expire_ns(). */
+void cvfs_entries_other_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns);
+/* The kernel has dropped an entry that another host changed at heard_ns. */
+void cvfs_entries_dropped(struct cvfs_entries *t, uint64_t directory, uint64_t heard_ns, uint64_t now_ns);
+
+/* Around a rename of ours, after which the kernel moves the entry with its timeout. */
+void cvfs_entries_move_begin(struct cvfs_entries *t, struct cvfs_name from, struct cvfs_name to);
+void cvfs_entries_move_end(struct cvfs_entries *t, uint64_t from_directory, uint64_t now_ns);
