@@ -23,7 +23,7 @@ struct work {
     struct list link;
     uint64_t inode, offset, number;
     uint64_t queued_ns, partial_ns; /* partial: a drop that skips locked pages may begin */
-    uint64_t expires_ns;            /* of a name's entry */
+    uint64_t expires_ns;            /* of an entry. Without a name, the request only waits for that */
     bool begun;
     bool lowers;                  /* the size, after the drop */
     bool passed;                  /* a partial drop has left no old page readable */
@@ -135,6 +135,10 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
     struct cvfs *fs = t->fs;
     if (w->name_bytes)
         return drop_name(t, w);
+    if (w->expires_ns) {
+        thread_sleep(&t->thread, w->expires_ns);
+        return w->request->then(w->request);
+    }
     if (drop_pages(t, w->inode, w->offset))
         drop_pages(t, w->inode, w->offset); /* that padding may be at the old end, and would hold the new size back */
     if (raise_size(t, w->inode))
@@ -335,6 +339,8 @@ static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name
             call_thread(q);
         if (!name.n)
             call_partial(q);
+    } else {
+        q->left_out_ns = max(q->left_out_ns, what->expires_ns);
     }
     pthread_mutex_unlock(&q->lock);
     return number;
@@ -345,6 +351,29 @@ uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name,
     if (clock_ns() >= expires_ns)
         return 0;
     return queue(fs, &(struct work){.inode = directory, .expires_ns = expires_ns}, name) ?: UINT64_MAX;
+}
+
+uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, struct text name)
+{
+    struct cvfs_forget_queue *q = &fs->notify.queues[LISTEN_NAMES];
+    pthread_mutex_lock(&q->lock);
+    uint64_t until_ns = q->left_out_ns;
+    list_for_each (e, &q->work) {
+        const struct work *w = list_entry(e, struct work, link);
+        if (w->inode == directory && text_equal((struct text){w->name, w->name_bytes}, name))
+            until_ns = max(until_ns, w->expires_ns);
+    }
+    pthread_mutex_unlock(&q->lock);
+    return until_ns;
+}
+
+/* The threads for names may all wait for this request. The root has no pages, so such waits share one of the other threads. */
+void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(struct cvfs_request *r))
+{
+    const struct work w = {.inode = CURVINE_ROOT, .expires_ns = until_ns, .passed = true, .request = r};
+    r->then = then;
+    if (clock_ns() >= until_ns || !queue(r->fs, &w, TEXT("")))
+        then(r);
 }
 
 uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)

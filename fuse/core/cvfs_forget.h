@@ -30,6 +30,7 @@ struct cvfs_forget_queue {
     pthread_mutex_t lock;   /* guards all below */
     struct list work;       /* in order, until it is finished */
     uint64_t queued, ended; /* so far */
+    uint64_t left_out_ns;   /* when the names expire that it had no space for */
     bool stopping;
 };
 
@@ -42,6 +43,10 @@ uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size);
 /* expires_ns: of its entry. If the queue is full, the number is one that never finishes. */
 uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name, uint64_t expires_ns);
+/* When the kernel's entry expires, if another host has changed this name and the kernel may not know yet. Otherwise a past time. */
+uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, struct text name);
+/* then(r) follows at that time. */
+void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(struct cvfs_request *r));
 
 /* The attributes of a directory, which is then uncached for a while (cvfs_notify.h). */
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory);

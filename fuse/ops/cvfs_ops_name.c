@@ -246,12 +246,26 @@ void cvfs_op_rmdir(struct cvfs_request *r)
     cvfs_submit(r, gone);
 }
 
-/* Listings that show what the rename replaced are older than the directories' change: see cvfs_ops_dir.c. */
-static void renamed(struct cvfs_request *r)
+static void reply_to_rename(struct cvfs_request *r)
 {
     cvfs_entries_move_end(&r->fs->entries, r->q.inode, clock_ns());
     if (r->q.flags & RENAME_EXCHANGE)
         cvfs_entries_move_end(&r->fs->entries, r->q.inode2, clock_ns());
+    cvfs_reply_error(r, r->q.result);
+}
+
+/* If another host has just replaced the source, the kernel would move the entry of the replaced file to the new name. */
+static uint64_t source_is_outdated_until_ns(const struct cvfs_request *r)
+{
+    const uint64_t until_ns = cvfs_forget_outdated_until_ns(r->fs, r->q.inode, name_of(r));
+    if (!(r->q.flags & RENAME_EXCHANGE))
+        return until_ns;
+    return max(until_ns, cvfs_forget_outdated_until_ns(r->fs, r->q.inode2, (struct text){r->b.p, r->b.n}));
+}
+
+/* Listings that show what the rename replaced are older than the directories' change: see cvfs_ops_dir.c. */
+static void renamed(struct cvfs_request *r)
+{
     if (r->q.result == 0) {
         cvfs_touch(r->fs, r->q.attr.inode);
         cvfs_touch(r->fs, r->q.inode);
@@ -259,7 +273,7 @@ static void renamed(struct cvfs_request *r)
         if (S_ISDIR(r->q.attr.mode) && r->q.replaced && !(r->q.flags & RENAME_EXCHANGE))
             cvfs_node_removed(&r->fs->nodes, r->q.replaced);
     }
-    cvfs_reply_error(r, r->q.result);
+    cvfs_forget_await(r, r->q.result == 0 ? source_is_outdated_until_ns(r) : 0, reply_to_rename);
 }
 
 static void rename_to(struct cvfs_request *r, uint64_t directory, uint32_t flags)

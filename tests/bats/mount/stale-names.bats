@@ -149,6 +149,23 @@ assert not found, "WRONG: the old name is still there"
 EOF
 }
 
+# The rename locks its directory, and then waits in the kernel for a file that the link holds.
+@test "a rename does not move the entry of a file that another host has just replaced" {
+    in_mount <<'EOF'
+write("free/f", text="first")
+write("free/g", text="second")
+os.link("watched/f", "free/target")
+kept = open("free/f")
+lock()
+rename = begin(lambda: (os.rename("free/f", "free/target"), read("free/target"))[1])
+replace = concurrent.futures.ThreadPoolExecutor().submit(move, ("free/g", "free/f"))
+until(lambda: other("cat", ":/free/f") == "second")
+unlock()
+assert rename.result() == "second", "WRONG: the new name leads to the replaced file"
+replace.result()
+EOF
+}
+
 # Each round has a new directory, whose entries both kernels would cache.
 @test "two mounts that remove each other's cached names at once both return, and then find none" {
     long_leases
