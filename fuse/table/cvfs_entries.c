@@ -63,13 +63,17 @@ uint64_t cvfs_entries_expire_ns(struct cvfs_entries *t, struct cvfs_name n)
 
 void cvfs_entries_own_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns)
 {
-    atomic_store_explicit(&directory_of(t, directory)->locked_ns, now_ns, memory_order_relaxed);
+    struct cvfs_entry_directory *d = directory_of(t, directory);
+    d->locked_ns = now_ns;
+    if (now_ns < d->heard_ns + SAME_TIME_NS)
+        d->uncached_until_ns = now_ns + UNCACHED_DIRECTORY_NS;
 }
 
 void cvfs_entries_other_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns)
 {
     struct cvfs_entry_directory *d = directory_of(t, directory);
     advance(&d->outdated_ns, now_ns);
+    d->heard_ns = now_ns;
     if (now_ns < d->locked_ns + SAME_TIME_NS)
         d->uncached_until_ns = now_ns + UNCACHED_DIRECTORY_NS;
 }

@@ -34,6 +34,7 @@ struct cvfs_entries {
     _Atomic uint64_t expires_ns[CVFS_ENTRIES]; /* the empty name stands for all entries of its directory */
     struct cvfs_entry_directory {
         _Atomic uint64_t locked_ns;   /* when our last change began */
+        _Atomic uint64_t heard_ns;    /* of another host's last change */
         _Atomic uint64_t outdated_ns; /* names that were asked for until then may be old */
         _Atomic uint64_t uncached_until_ns;
         _Atomic uint32_t moves; /* under way */

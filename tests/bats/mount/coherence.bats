@@ -11,7 +11,6 @@ second_up() {
 }
 
 teardown() {
-    [ -z "${load:-}" ] || gone "$load" || kill "$load" # or the file would not end
     [ -n "${other:-}" ] || return 0
     signal_mount CONT "$other" 2>/dev/null || true
     umount -l "$OTHER"
@@ -119,11 +118,12 @@ for n in range(300):
     hosts stripes 60
 }
 
-@test "two mounts that change the same names do not wait for each other's leases to run out" {
+# The second one's entries last as long as its lease. stale-names.bats has the default timeouts, with which no lease runs out.
+@test "two mounts that change the same names wait for each other only at first" {
     second_up
     local before=$(master_metric curvine_master_leases_run_out_total)
-    hosts churn 60
-    [ "$(master_metric curvine_master_leases_run_out_total)" -eq "$before" ]
+    hosts churn 200
+    [ "$(master_metric curvine_master_leases_run_out_total)" -le $((before + 4)) ]
 }
 
 @test "a suspended mount holds others up once, loses its turn, and shows the truth when it wakes" {
@@ -145,36 +145,6 @@ for n in range(300):
     exec 8>&-
     [ "$(xargs <l)" = "one two three" ]
     [ "$(master_metric curvine_master_leases_run_out_total)" -le $((before + 1)) ]
-}
-
-relays=20 # CVFS_RELAYS, and one for probes
-
-# Until the supervisor's thread waits in the kernel for a request that the daemon has not answered.
-until_relay_waits() {
-    local tries stat
-    stat=$(grep -l '(relay)' /proc/"$other"/task/*/stat | sort -V | tail -n $relays | head -n 1) # the first for names
-    for ((tries = 0; tries < 100000; tries++)); do
-        [[ $(<"$stat") != *'(relay) D'* ]] || return 0
-    done
-    return 1
-}
-
-@test "a daemon or a supervisor that is killed while the kernel makes it wait for a directory does not hang" {
-    second_up
-    "$CV_ROOT/tests/tools/many-hosts" churn 1000000 "$W" "$B" 2>/dev/null 3>&- &
-    load=$!
-    local daemon
-    daemon=$(daemon_of "$other")
-    until_relay_waits
-    kill -9 "$daemon"
-    until_ok 10 gone "$daemon"
-    timeout $((20 * ${CV_PATIENCE:-1})) mkdir "$B/served-again"
-    until_ok 10 eval '[ "$(grep -l "(relay)" /proc/"$other"/task/*/stat | wc -l)" = $relays ]'
-    until_relay_waits
-    kill -9 "$other"
-    kill "$load" 2>/dev/null || true # it may have ended by the error
-    until_ok 10 gone "$other"
-    until_ok 20 gone "$load"
 }
 
 @test "programs do not hang if both are killed while the supervisor waits for a page" {

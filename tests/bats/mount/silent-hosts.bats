@@ -209,7 +209,8 @@ assert (found := open("b/log").read()) == "---once", f"WRONG: {found}"
 EOF
 }
 
-@test "a directory that waits for a silent host keeps no removed name of another directory visible" {
+# The supervisor of the mount "a" then waits in the kernel for a mkdir, which waits for a silent mount.
+make_relay_wait() {
     long_leases
     up
     c fs mkdir :/locked :/free
@@ -224,6 +225,31 @@ EOF
     c --timeout 60s fs rm :/locked/f 3>&- &
     waiting+=($!)
     until_ok 10 grep -qF '(relay) D' /proc/"${started[a]}"/task/*/stat
+}
+
+relays() { cat /proc/"${started[a]}"/task/*/stat | grep -cF '(relay)'; }
+
+@test "a daemon that is killed while the kernel makes its supervisor wait for a directory does not hang" {
+    make_relay_wait
+    local daemon=$(daemon_of "${started[a]}") before=$(relays)
+    kill -9 "$daemon"
+    until_ok 10 gone "$daemon"
+    signal_mount CONT "${started[silent]}"
+    wait "${waiting[@]}"
+    mkdir "$CLUSTER/a/locked/served-again"
+    until_ok 10 eval '[ "$(relays)" = "$before" ]'
+}
+
+@test "a supervisor that is killed while the kernel makes it wait for a directory does not hang" {
+    make_relay_wait
+    kill -9 "${started[a]}"
+    signal_mount CONT "${started[silent]}"
+    for pid in "${started[a]}" "${waiting[@]}"; do until_ok 40 gone "$pid"; done
+    unset 'started[a]'
+}
+
+@test "a directory that waits for a silent host keeps no removed name of another directory visible" {
+    make_relay_wait
     c --timeout 60s fs mv :/free/f :/free/moved 3>&- &
     waiting+=($!)
     until_ok 10 c fs stat :/free/moved

@@ -189,6 +189,15 @@ list(concurrent.futures.ThreadPoolExecutor(2).map(work, "ab", "ba"))
 EOF
 }
 
+@test "two mounts that change the same names do not wait for each other's leases to run out" {
+    long_leases
+    up --capacity 256MiB
+    host a
+    host b
+    "$CV_ROOT/tests/tools/many-hosts" churn 200 "$CLUSTER"/{a,b}
+    [ "$(master_metric curvine_master_leases_run_out_total)" = 0 ]
+}
+
 # The mount must know that the kernel has the entry.
 old_name_is_not_followed() { # HOW the kernel gets it
     HOW=$1 in_mount <<'EOF'

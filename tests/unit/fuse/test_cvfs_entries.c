@@ -61,6 +61,8 @@ TEST(a_directory_is_uncached_only_while_two_hosts_change_it)
     now_ns += 10 * NS_PER_S;
     cvfs_entries_other_change(&table, SHARED, now_ns);
     ck_assert(is_cached(NAME(SHARED, "f"), true));
+    cvfs_entries_own_change(&table, SHARED, now_ns);
+    ck_assert(!is_cached(NAME(SHARED, "f"), true));
 }
 
 TEST(a_long_wait_behind_our_own_change_leaves_only_read_only_entries_cached_for_a_while)
