@@ -210,12 +210,12 @@ EOF
 }
 
 # The supervisor of the mount "a" then waits in the kernel for a mkdir, which waits for a silent mount.
-make_relay_wait() {
+make_relay_wait() { # [TIMEOUT of the kernel's caches]
     long_leases
     up
     c fs mkdir :/locked :/free
     for dir in locked free; do echo old | c fs put - ":/$dir/f"; done
-    host a -s fuse.entry_timeout_ms=60s -s fuse.attr_timeout_ms=60s
+    host a -s fuse.entry_timeout_ms="${1:-60s}" -s fuse.attr_timeout_ms="${1:-60s}"
     host silent
     stat "$CLUSTER"/a/{locked,free}/f "$CLUSTER/silent/locked/f"
     signal_mount STOP "${started[silent]}"
@@ -230,7 +230,7 @@ make_relay_wait() {
 relays() { cat /proc/"${started[a]}"/task/*/stat | grep -cF '(relay)'; }
 
 @test "a daemon that is killed while the kernel makes its supervisor wait for a directory does not hang" {
-    make_relay_wait
+    make_relay_wait 10s # the removal waits that long after the kill
     local daemon=$(daemon_of "${started[a]}") before=$(relays)
     kill -9 "$daemon"
     until_ok 10 gone "$daemon"
