@@ -250,6 +250,7 @@ struct run {
     uint32_t lease_cut_ms;       /* the answer's lease is so much shorter: what it shows has to be asked for again */
     struct meta_slot_row result; /* for the slot: what a repetition is answered from */
     uint64_t called_root;        /* the own directory that it has last called back */
+    uint64_t paused;             /* the file whose writers it has paused, to truncate it; 0: none */
     const struct rec_change *logged; /* the client has answered it already; NULL: no */
 
     /* meta_provisional.h */

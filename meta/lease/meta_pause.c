@@ -118,11 +118,20 @@ int pause_for_truncation(struct run *u, uint64_t inode)
         h->called_ns = h->called_ns ?: u->now_ns;
         if (hearing == HEARS_NO_MORE || u->now_ns >= h->called_ns + YIELD_NS)
             handle_lose_turn(h);
-        else if (!pause_begin(u, inode, PAUSE_TRUNCATE))
+        else if (pause_begin(u, inode, PAUSE_TRUNCATE))
+            u->paused = inode;
+        else
             notice_turn(u, inode, session, false);
         waits |= !h->yielded;
     }
     return waits ? -CV_STORE_FIRST : 0;
+}
+
+void pause_follow_request(struct run *u, struct slot *slot)
+{
+    if (slot->paused && slot->paused != u->paused && pause_awaits_truncation(u, slot->paused))
+        pause_end(u, slot->paused, PAUSE_TRUNCATE);
+    slot->paused = u->paused;
 }
 
 /* Writers need a rest only after a copy. */

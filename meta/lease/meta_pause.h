@@ -25,6 +25,9 @@ uint64_t pause_age_ns(const struct run *u, uint64_t inode); /* while it is on */
  * Errors: -CV_STORE_FIRST ask again; -CV_BUSY would stall the scribe. */
 int pause_for_truncation(struct run *u, uint64_t inode);
 bool pause_awaits_truncation(const struct run *u, uint64_t inode); /* new writers must then ask for the turn */
+/* A request has ended, or has paused a file. If an earlier try has paused another file, that pause ends: a retry may fail, or find
+ * that the name has left the file, and then no truncation follows. */
+void pause_follow_request(struct run *u, struct slot *slot);
 
 /* ticket: its place among those that want the turn, or 0. */
 void handle_yield(struct handle *h, uint64_t ticket);

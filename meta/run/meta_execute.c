@@ -14,6 +14,7 @@
  */
 #include "meta/lease/meta_own.h"
 
+#include "meta/lease/meta_pause.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_subtree.h"
@@ -209,6 +210,8 @@ static int run_once(struct run *u, struct session *s)
         provisional_end(u, s);
     if (!u->dry && is_outcome(r))
         slot_remember(u, slot, h, r);
+    if (!u->dry && (is_outcome(r) || u->paused))
+        pause_follow_request(u, slot);
     return r;
 }
 

@@ -21,6 +21,7 @@ struct slot {
     struct meta_slot_row now, committed; /* sequence 0: nothing yet */
     int error;                           /* of now: it failed, so there is no row of it */
     uint32_t batch;                      /* low bits; of now, when it has a row */
+    uint64_t paused;                     /* run.paused of its last try */
 };
 
 struct session {

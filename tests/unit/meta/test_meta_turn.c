@@ -163,6 +163,54 @@ TEST(a_truncation_that_is_given_up_holds_writers_for_one_pause)
     end();
 }
 
+/* Every call is a try of the same request. */
+static int truncates_by_name(void)
+{
+    const uint64_t sequence = g.sequence;
+    g.head.slot = g.sequence = 1;
+    int r = AS(cutter, create, .parent = META_ROOT, .name = TEXT("log"), .flags = O_WRONLY | O_TRUNC);
+    g.head.slot = 0;
+    g.sequence = sequence;
+    return r;
+}
+
+TEST(a_truncation_whose_name_has_left_the_file_holds_its_writers_no_longer)
+{
+    enum { REMOVED, RENAMED, NOW_A_DIRECTORY, NOW_A_BUSY_FILE };
+    const int results[] = {0, 0, -EISDIR, -CV_BUSY};
+    for (int name = REMOVED; name <= NOW_A_BUSY_FILE; name++) {
+        begin();
+        ck_assert_int_eq(truncates_by_name(), -CV_BUSY);
+        ck_assert(was_called(holder));
+        ck_assert(!gets_turn(holder));
+        if (name == RENAMED)
+            ck_ok(AS(third, rename, .parent = META_ROOT, .name = TEXT("log"), .new_parent = META_ROOT,
+                     .new_name = TEXT("old")));
+        else
+            ck_ok(AS(third, unlink, .parent = META_ROOT, .name = TEXT("log")));
+        if (name == NOW_A_DIRECTORY)
+            ck_ok(AS(third, mkdir, .parent = META_ROOT, .name = TEXT("log")));
+        if (name == NOW_A_BUSY_FILE)
+            ck_ok(AS(third, create, .parent = META_ROOT, .name = TEXT("log"), .flags = O_WRONLY));
+        ck_assert_int_eq(truncates_by_name(), results[name]);
+        ck_assert(was_called(holder));
+        ck_assert(gets_turn(holder));
+        ck_assert_uint_eq(file_size(), 3);
+        ck_ok(commits(holder, "abcd"));
+        end();
+    }
+}
+
+TEST(neither_a_retry_nor_another_request_of_its_session_ends_the_pause_of_a_truncation)
+{
+    begin();
+    ck_assert_int_eq(truncates_by_name(), -CV_BUSY);
+    ck_assert_int_eq(truncates_by_name(), -CV_BUSY);
+    ck_ok(AS(cutter, mkdir, .parent = META_ROOT, .name = TEXT("other")));
+    ck_assert(!gets_turn(holder));
+    end();
+}
+
 TEST(a_handle_opened_beside_a_writer_delays_no_truncation_until_it_has_the_turn)
 {
     begin();
