@@ -422,6 +422,10 @@ void notice_shown(const struct run *u, const struct meta_inode *i); /* the answe
 /* put_*() call these. Call notice_inode() yourself before you give a file another parent: its lease goes by the parent. */
 void notice_inode(const struct run *u, const struct meta_inode *i);
 void notice_name(const struct run *u, uint64_t directory, struct text name);
+/* After put_name(): the name led to this inode before. */
+void notice_name_removed(const struct run *u, uint64_t directory, struct text name, uint64_t inode);
+/* The request has succeeded. If its response has no lease, get name leases, or set its lease_ms to 0. */
+void notice_names_shown(const struct run *u);
 void notice_all(const struct run *u);
 void notice_repeated(const struct run *u); /* its first execution may still wait for holders */
 void notice_turn(const struct run *u, uint64_t inode, uint64_t session, bool for_copy);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tells the table of leases what answers show and what operations change. */
+#include <stdio.h>
 #include <sys/stat.h>
 
 #include "meta/access/meta_acl.h"
@@ -36,6 +37,56 @@ void notice_shown(const struct run *u, const struct meta_inode *i)
         return;
     leases_grant(t, ticket, u->q->caller.session, lease_key(i), now);
     unlock(u);
+}
+
+static void show_name(const struct run *u, uint64_t directory, struct text name, enum name_use use, uint32_t *lease_ms)
+{
+    uint64_t now;
+    struct leases *t = name.n && (!lease_ms || *lease_ms) ? lock(u, &now) : NULL;
+    if (!t)
+        return;
+    if (!leases_grant_name(t, u->q->caller.session, directory, name, use, now) && lease_ms)
+        *lease_ms = 0;
+    unlock(u);
+}
+
+/* No call removes a read-only name, so its lease matters only if the attachment becomes writable. */
+static void show_found(const struct run *u, uint64_t directory, struct text name, const struct rec_attr *a,
+                       enum name_use use, uint32_t *lease_ms)
+{
+    if (a->flags & ATTR_READ_ONLY && S_ISREG(a->mode))
+        show_name(u, directory, name, NAME_IN_BULK, NULL);
+    else if (a->inode)
+        show_name(u, directory, name, use, lease_ms);
+}
+
+void notice_names_shown(const struct run *u)
+{
+    const union meta_message *m = &u->q->message;
+    union meta_answer *a = &u->q->answer;
+    const struct session *s = u->q->ticket.refused ? session_find(&u->m->sessions, u->q->caller.session) : NULL;
+    if (!s || !s->takes_leases)
+        return;
+    switch (u->q->type) {
+    case MSG_lookup:
+        return show_found(u, m->lookup.parent, m->lookup.name, &a->lookup.attr, NAME_FOUND, &a->lookup.lease_ms);
+    case MSG_mkdir: return show_name(u, m->mkdir.parent, m->mkdir.name, NAME_CREATED, &a->mkdir.lease_ms);
+    case MSG_mknod: return show_name(u, m->mknod.parent, m->mknod.name, NAME_CREATED, &a->mknod.lease_ms);
+    case MSG_symlink: return show_name(u, m->symlink.parent, m->symlink.name, NAME_CREATED, &a->symlink.lease_ms);
+    case MSG_link: return show_name(u, m->link.parent, m->link.name, NAME_CREATED, &a->link.lease_ms);
+    case MSG_create:
+        return show_name(u, m->create.parent, m->create.name, a->create.created ? NAME_CREATED : NAME_FOUND,
+                         &a->create.lease_ms);
+    case MSG_rename:
+        if (m->rename.flags & RENAME_EXCHANGE)
+            show_name(u, m->rename.parent, m->rename.name, NAME_MOVED, NULL);
+        return show_name(u, m->rename.new_parent, m->rename.new_name, NAME_MOVED, NULL);
+    case MSG_readdir:
+        rec_for_each (dir_entry, e, &a->readdir.entries)
+            show_found(u, m->readdir.inode, e.name, &e.attr, NAME_IN_BULK, &a->readdir.lease_ms);
+        return;
+    default: return;
+    }
 }
 
 static struct leases *change_begin(const struct run *u, struct lease_change *c, uint64_t key)
@@ -94,6 +145,16 @@ void notice_name(const struct run *u, uint64_t directory, struct text name)
         unlock(u);
 }
 
+void notice_name_removed(const struct run *u, uint64_t directory, struct text name, uint64_t inode)
+{
+    struct lease_change c = {.notice = {.kind = NOTICE_NAME, .inode = directory, .name = name}};
+    struct leases *t = u->logged ? NULL : change_begin(u, &c, 0);
+    if (!t)
+        return;
+    leases_name_removed(t, &c);
+    unlock(u);
+}
+
 /* Catalogs keep what the change cannot have touched. */
 static struct rec_notice notice_of_all(const struct meta_request *q)
 {
@@ -112,9 +173,16 @@ void notice_all(const struct run *u)
     unlock(u);
 }
 
+static bool may_remove_name(uint16_t type)
+{
+    return type == MSG_unlink || type == MSG_unlink_same || type == MSG_rmdir || type == MSG_remove_below ||
+           type == MSG_rename || type == MSG_publish || type == MSG_attachment_remove;
+}
+
 void notice_repeated(const struct run *u)
 {
     struct lease_change c = {0};
+    u->q->ticket.removes = may_remove_name(u->q->type);
     struct leases *t = change_begin(u, &c, 0);
     if (!t)
         return;
@@ -138,7 +206,10 @@ void notice_shown_by(const struct run *u, const struct meta_inode *i, uint64_t s
     struct leases *t = lock(u, &now);
     if (!t)
         return;
-    leases_grant(t, &(struct lease_ticket){0}, session, lease_key(i), now);
+    struct lease_ticket ticket = {0};
+    leases_grant(t, &ticket, session, lease_key(i), now);
+    if (ticket.refused && S_ISDIR(i->mode))
+        leases_grant_name(t, session, i->id, TEXT(""), NAME_MOVED, now);
     unlock(u);
 }
 

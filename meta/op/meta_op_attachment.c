@@ -301,6 +301,7 @@ int op_attachment_remove(struct run *u)
     put_op(u, REDO_attachment_remove, dir.id, msg->attachment, 0);
     directory_changed(u, &parent, -1, -1);
     put_name(u, parent.id, k->attachment.name, 0, 0);
+    notice_name_removed(u, parent.id, k->attachment.name, dir.id);
     put_inode(u, &parent);
     int left = drop_link(u, &dir);
     put_op(u, REDO_rmdir, dir.id, parent.id, (uint64_t)left);

@@ -273,6 +273,7 @@ static void leave_staging(struct publishing *p)
     notice_inode(p->u, &p->draft);
     directory_changed(p->u, &p->staging, -1, 0);
     put_name(p->u, p->staging.id, p->msg->old_name, 0, 0);
+    notice_name_removed(p->u, p->staging.id, p->msg->old_name, p->draft.id);
     put_inode(p->u, &p->staging);
     writeback_note_staged(p->u, &p->draft, false);
     p->draft.flags &= ~(uint32_t)INODE_STAGED;
@@ -310,6 +311,8 @@ static void put_published(struct publishing *p)
     put_inode(u, i);
     put_inode(u, &p->dir);
     put_name(u, p->dir.id, p->rest, i->id, DT_REG);
+    if (replaced.id)
+        notice_name_removed(u, p->dir.id, p->rest, replaced.id);
     put_op(u, REDO_link, i->id, p->dir.id, 0);
 }
 

@@ -31,6 +31,7 @@ static int put_removal(struct run *u, struct meta_inode *dir, struct text name, 
         return r;
     directory_changed(u, dir, -1, -is_dir);
     put_name(u, dir->id, name, 0, 0);
+    notice_name_removed(u, dir->id, name, i->id);
     if (!(u->q->message.head.flags & OP_AS_OBJECT) || !writeback_is_implied(u, dir) || dir->entries ||
         is_managed(u, dir))
         writeback_emptied(u, dir);

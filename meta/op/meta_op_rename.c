@@ -241,6 +241,9 @@ static int rename_put(struct rename *n)
             left = trash_drop_replaced(u, &n->other, n->new_parent->id, msg->new_name);
     }
     put_name(u, n->new_parent->id, msg->new_name, n->moved.id, (uint8_t)IFTODT(n->moved.mode));
+    notice_name_removed(u, n->parent.id, msg->name, n->moved.id);
+    if (n->has_other)
+        notice_name_removed(u, n->new_parent->id, msg->new_name, n->other.id);
     put_inode(u, &n->moved);
     put_inode(u, &n->parent);
     if (n->new_parent != &n->parent)

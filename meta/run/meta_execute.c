@@ -89,8 +89,7 @@ static int answer_again(struct run *u)
         attr = &a->create.attr, parent = &a->create.parent;
         a->create.handle = s->handle;
         a->create.created = s->flags & 1;
-        layout = &a->create.layout;
-        a->create.lease_ms = u->m->options.lease_ms;
+        layout = &a->create.layout; /* lease_ms stays 0: the file may have lost its name since */
         break;
     case MSG_open:
         attr = &a->open.attr;
@@ -276,6 +275,8 @@ int meta_read(const struct meta *m, struct meta_request *q)
     if (lacks_something(r))
         return r;
     q->error = r == -CV_REPLAYS_AWAITED ? -CV_BUSY : r;
+    if (r == 0)
+        notice_names_shown(&u);
     provisional_read(&u);
     return 0;
 }
@@ -313,6 +314,8 @@ int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns)
         return r;
     assert(r == 0 || !q->changed || q->op->type == 0 || writeback_goes_first(&u, q->attachment));
     q->error = error_for_client(q, r);
+    if (r == 0)
+        notice_names_shown(&u);
     if (q->replayed)
         notice_repeated(&u);
     if (q->changed) {

@@ -13,23 +13,29 @@
 #include "base/bound.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
+#include "base/hash.h"
 #include "base/search.h"
 #include "meta/table/meta_leases.h"
 
-#define DRIFT 10 /* a holder's clock may be slower by a tenth */
-#define SWEEP 4  /* ended leases that each new one frees */
+#define DRIFT     10 /* a holder's clock may be slower by a tenth */
+#define SWEEP     4  /* ended leases that each new one frees */
+#define ALL_NAMES 1  /* as the hash of a name */
 
 struct grant {
-    uint64_t session, until_ns;
+    uint64_t session;
+    uint64_t until_ns; /* 0: a notice has ended this name lease, and may not have arrived yet */
 };
 
 struct lease {
-    struct link link;
+    struct link link; /* key: that of the lease, xor `name` */
     struct list of_age;
+    uint64_t name;        /* the hash of a name lease; otherwise 0 */
+    uint64_t since;       /* the stamp at which its name was created, or 0; of ALL_NAMES: that of its last grant */
     uint64_t until_ns;    /* of its last grant, or of being hot */
     uint64_t hot_stamp;   /* shared-hot: nobody gets it, and a NOTICE_ALL with this stamp has ended its grants */
     struct grant *grants; /* sorted by session */
     uint32_t count, capacity;
+    uint64_t notices; /* that a lease on ALL_NAMES has cost */
 };
 
 struct lease_call {
@@ -53,6 +59,12 @@ static struct lease_holder *living_holder(const struct leases *t, uint64_t sessi
 {
     struct lease_holder *h = leases_holder(t, session);
     return h && now_ns < h->until_ns ? h : NULL;
+}
+
+/* Does an earlier change still wait for it? */
+static bool is_awaited(const struct lease_holder *h)
+{
+    return h->seen < h->awaited;
 }
 
 static struct lease_holder *holder_get(struct leases *t, uint64_t session)
@@ -152,18 +164,25 @@ bool leases_is_silent(const struct leases *t, uint64_t session, uint64_t now_ns)
 
 /* ---- granting ---- */
 
+static struct lease_pool *pool_of(struct leases *t, uint64_t name)
+{
+    return name ? &t->names : &t->directories;
+}
+
 static void lease_free(struct leases *t, struct lease *l)
 {
-    t->bytes -= sizeof(*l) + l->capacity * sizeof(*l->grants);
+    pool_of(t, l->name)->bytes -= sizeof(*l) + l->capacity * sizeof(*l->grants);
     link_table_remove(&t->keys, &l->link);
     list_remove(&l->of_age);
     free(l->grants);
     free(l);
 }
 
-static struct lease *lease_find(struct leases *t, uint64_t key, uint64_t now_ns)
+static struct lease *lease_find(struct leases *t, uint64_t key, uint64_t name, uint64_t now_ns)
 {
-    struct link *link = link_table_find(&t->keys, key);
+    struct link *link = link_table_find(&t->keys, key ^ name);
+    while (link && container_of(link, struct lease, link)->name != name)
+        link = link_table_next(link);
     struct lease *l = link ? container_of(link, struct lease, link) : NULL;
     if (!l || now_ns < l->until_ns)
         return l;
@@ -173,30 +192,31 @@ static struct lease *lease_find(struct leases *t, uint64_t key, uint64_t now_ns)
 
 static void lease_prolong(struct leases *t, struct lease *l, uint64_t now_ns)
 {
-    l->until_ns = now_ns + with_drift(LEASE_TERM_MS);
+    l->until_ns = now_ns + pool_of(t, l->name)->term_ns;
     list_remove(&l->of_age);
-    list_push_back(&t->by_age, &l->of_age);
+    list_push_back(&pool_of(t, l->name)->by_age, &l->of_age);
 }
 
-static bool make_room(struct leases *t, size_t bytes, uint64_t now_ns)
+static bool make_room(struct leases *t, struct lease_pool *p, size_t bytes, uint64_t bytes_max, uint64_t now_ns)
 {
     int swept = 0;
-    list_for_each_safe (e, &t->by_age) {
+    list_for_each_safe (e, &p->by_age) {
         struct lease *oldest = list_entry(e, struct lease, of_age);
         if (now_ns < oldest->until_ns || swept++ == SWEEP)
             break;
         lease_free(t, oldest);
     }
-    return t->bytes + bytes <= bound(meta_lease_bytes);
+    return p->bytes + bytes <= bytes_max;
 }
 
-static struct lease *lease_get(struct leases *t, uint64_t key, uint64_t now_ns)
+static struct lease *lease_get(struct leases *t, uint64_t key, uint64_t name, uint64_t bytes_max, uint64_t now_ns)
 {
-    struct lease *l = lease_find(t, key, now_ns);
-    if (l || !make_room(t, sizeof(*l), now_ns) || !(l = calloc(1, sizeof(*l))))
+    struct lease *l = lease_find(t, key, name, now_ns);
+    if (l || !make_room(t, pool_of(t, name), sizeof(*l), bytes_max, now_ns) || !(l = calloc(1, sizeof(*l))))
         return l;
-    t->bytes += sizeof(*l);
-    link_table_add(&t->keys, &l->link, key);
+    l->name = name;
+    pool_of(t, name)->bytes += sizeof(*l);
+    link_table_add(&t->keys, &l->link, key ^ name);
     list_init(&l->of_age);
     lease_prolong(t, l, now_ns);
     return l;
@@ -208,23 +228,24 @@ static void lease_prune(const struct leases *t, struct lease *l, uint64_t now_ns
     uint32_t remaining = 0;
     for (uint32_t i = 0; i < l->count; i++) {
         const struct lease_holder *h = living_holder(t, l->grants[i].session, now_ns);
-        if (h && now_ns < l->grants[i].until_ns && !(l->hot_stamp && h->seen >= l->hot_stamp))
+        const uint64_t until_ns = l->grants[i].until_ns;
+        if (h && (until_ns ? now_ns < until_ns : is_awaited(h)) && !(l->hot_stamp && h->seen >= l->hot_stamp))
             l->grants[remaining++] = l->grants[i];
     }
     l->count = remaining;
 }
 
-static bool lease_grow(struct leases *t, struct lease *l, uint64_t now_ns)
+static bool lease_grow(struct leases *t, struct lease *l, uint64_t bytes_max, uint64_t now_ns)
 {
     uint32_t more = max(l->capacity, 1u);
-    if (!make_room(t, more * sizeof(*l->grants), now_ns))
+    if (!make_room(t, pool_of(t, l->name), more * sizeof(*l->grants), bytes_max, now_ns))
         return false;
     struct grant *grants = reallocarray(l->grants, l->capacity + more, sizeof(*grants));
     if (!grants)
         return false;
     l->grants = grants;
     l->capacity += more;
-    t->bytes += more * sizeof(*grants);
+    pool_of(t, l->name)->bytes += more * sizeof(*grants);
     return true;
 }
 
@@ -233,16 +254,15 @@ static uint32_t grant_place(const struct lease *l, uint64_t session)
     return search_first(i, l->count, l->grants[i].session >= session);
 }
 
-static bool grant(struct leases *t, uint64_t session, uint64_t key, uint64_t now_ns)
+static bool grant(struct leases *t, struct lease *l, uint64_t session, uint64_t bytes_max, uint64_t now_ns)
 {
-    struct lease *l = lease_get(t, key, now_ns);
     if (!l || l->hot_stamp)
         return false;
     uint32_t at = grant_place(l, session);
     if (at == l->count || l->grants[at].session != session) {
         if (l->count == l->capacity)
             lease_prune(t, l, now_ns);
-        if (l->count == l->capacity && !lease_grow(t, l, now_ns))
+        if (l->count == l->capacity && !lease_grow(t, l, bytes_max, now_ns))
             return false;
         at = grant_place(l, session);
         memmove(&l->grants[at + 1], &l->grants[at], (l->count++ - at) * sizeof(*l->grants));
@@ -252,18 +272,43 @@ static bool grant(struct leases *t, uint64_t session, uint64_t key, uint64_t now
     return true;
 }
 
-void leases_grant(struct leases *t, struct lease_ticket *ticket, uint64_t session, uint64_t key, uint64_t now_ns)
+static bool takes_leases(const struct leases *t, uint64_t session, uint64_t now_ns)
 {
     const struct lease_holder *h = living_holder(t, session, now_ns);
-    if (!h || h->listens != LISTENS_LEASES || !grant(t, session, key, now_ns))
+    return h && h->listens == LISTENS_LEASES;
+}
+
+void leases_grant(struct leases *t, struct lease_ticket *ticket, uint64_t session, uint64_t key, uint64_t now_ns)
+{
+    const uint64_t bytes_max = bound(meta_lease_bytes);
+    if (!takes_leases(t, session, now_ns) ||
+        !grant(t, lease_get(t, key, 0, bytes_max, now_ns), session, bytes_max, now_ns))
         ticket->refused = true;
     ticket->last_key = key;
     ticket->mark.stamp = t->stamp;
 }
 
+static uint64_t hash_of_name(struct text name)
+{
+    return name.n ? hash_bytes(0, name.p, name.n) | 1ull << 63 : ALL_NAMES;
+}
+
+bool leases_grant_name(struct leases *t, uint64_t session, uint64_t directory, struct text name, enum name_use use,
+                       uint64_t now_ns)
+{
+    if (!takes_leases(t, session, now_ns))
+        return true; /* it has no kernel, or gives it no names now */
+    const uint64_t bytes_max =
+        use == NAME_MOVED ? UINT64_MAX : bound(meta_name_lease_bytes) / (use == NAME_IN_BULK ? 2 : 1);
+    struct lease *l = lease_get(t, lease_on_names(directory), hash_of_name(name), bytes_max, now_ns);
+    if (l && (use == NAME_CREATED || !name.n))
+        l->since = t->stamp;
+    return grant(t, l, session, bytes_max, now_ns);
+}
+
 bool leases_held_by_others(struct leases *t, uint64_t key, uint64_t session, uint64_t now_ns)
 {
-    struct lease *l = lease_find(t, key, now_ns);
+    struct lease *l = lease_find(t, key, 0, now_ns);
     if (l)
         lease_prune(t, l, now_ns);
     return leases_inheriting(t, now_ns) || (l && (l->count > 1 || (l->count && l->grants[0].session != session)));
@@ -319,7 +364,7 @@ static void tell_grants(struct leases *t, struct lease_change *c, const struct l
         leases_tell(t, c, l->grants[i].session);
 }
 
-/* Each change would call too many: call them one last time. */
+/* Each change would call too many: call them one last time. Their kernels keep the names for a while. */
 static void make_hot(struct leases *t, const struct lease_change *cause, struct lease *l)
 {
     struct lease_change last = *cause;
@@ -328,11 +373,14 @@ static void make_hot(struct leases *t, const struct lease_change *cause, struct 
     tell_grants(t, &last, l);
     l->hot_stamp = t->stamp;
     lease_prolong(t, l, cause->now_ns);
+    const uint64_t directory = l->link.key / 2;
+    for (uint32_t i = 0; l->link.key == lease_on_names(directory) && i < l->count; i++)
+        leases_grant_name(t, l->grants[i].session, directory, TEXT(""), NAME_MOVED, cause->now_ns);
 }
 
 void leases_changed(struct leases *t, struct lease_change *c, uint64_t key)
 {
-    struct lease *l = key ? lease_find(t, key, c->now_ns) : NULL;
+    struct lease *l = key ? lease_find(t, key, 0, c->now_ns) : NULL;
     if (l)
         lease_prune(t, l, c->now_ns);
     if (l && !l->hot_stamp && l->count > bound(meta_lease_holders))
@@ -347,11 +395,55 @@ void leases_changed(struct leases *t, struct lease_change *c, uint64_t key)
         c->ticket->deadline_ns = max(c->ticket->deadline_ns, t->inherited.until_ns);
 }
 
+static void wait_until(struct lease_ticket *ticket, uint64_t until_ns)
+{
+    ticket->blind = true;
+    ticket->deadline_ns = max(ticket->deadline_ns, until_ns);
+}
+
+/* If thousands of them each remove a name, it is cheaper to wait once than to tell all about all. */
+static void tell_former_holders(struct leases *t, struct lease_change *c, struct lease *all)
+{
+    all->notices += all->count;
+    if (all->notices <= bound(meta_hot_notices))
+        return tell_grants(t, c, all);
+    wait_until(c->ticket, all->until_ns);
+    t->blind_until_ns = max(t->blind_until_ns, all->until_ns);
+}
+
+static void end_name_lease(struct leases *t, struct lease_change *c, struct lease *l)
+{
+    lease_prune(t, l, c->now_ns);
+    for (uint32_t i = 0; i < l->count; i++) {
+        struct grant *g = &l->grants[i];
+        struct lease_holder *h = leases_holder(t, g->session);
+        if (g->until_ns)
+            leases_tell(t, c, g->session);
+        else if (g->session != c->session)
+            wait_for(c->ticket, h, h->awaited);
+        g->until_ns = 0;
+    }
+}
+
+void leases_name_removed(struct leases *t, struct lease_change *c)
+{
+    const uint64_t key = lease_on_names(c->notice.inode);
+    struct lease *all = lease_find(t, key, ALL_NAMES, c->now_ns);
+    struct lease *one = lease_find(t, key, hash_of_name(c->notice.name), c->now_ns);
+    c->ticket->removes = true;
+    if (all && !(one && one->since > all->since))
+        tell_former_holders(t, c, all);
+    if (one)
+        end_name_lease(t, c, one);
+}
+
 void leases_wait_for_all(struct leases *t, struct lease_change *c)
 {
+    if (c->ticket->removes && c->now_ns < t->blind_until_ns)
+        wait_until(c->ticket, t->blind_until_ns);
     list_for_each (e, &t->all_holders) {
         struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
-        if (h->seen < h->awaited)
+        if (is_awaited(h))
             wait_for(c->ticket, h, h->awaited);
     }
 }
@@ -389,7 +481,10 @@ int leases_init(struct leases *t, uint32_t lease_ms, void (*due)(struct lease_ho
 {
     *t = (struct leases){.session_ns = with_drift(lease_ms), .due = due};
     list_init(&t->all_holders);
-    list_init(&t->by_age);
+    list_init(&t->directories.by_age);
+    list_init(&t->names.by_age);
+    t->directories.term_ns = with_drift(LEASE_TERM_MS);
+    t->names.term_ns = t->session_ns;
     list_init(&t->recalls);
     int r = link_table_init(&t->holders) ?: link_table_init(&t->keys) ?: link_table_init(&t->groups);
     return r ?: readable_init(&t->readable);
@@ -410,7 +505,9 @@ void leases_reset(struct leases *t, uint64_t now_ns)
 {
     list_for_each_safe (e, &t->all_holders)
         holder_free(t, list_entry(e, struct lease_holder, of_all));
-    list_for_each_safe (e, &t->by_age)
+    list_for_each_safe (e, &t->directories.by_age)
+        lease_free(t, list_entry(e, struct lease, of_age));
+    list_for_each_safe (e, &t->names.by_age)
         lease_free(t, list_entry(e, struct lease, of_age));
     memset(&t->states, 0, sizeof(t->states));
     readable_clear(&t->readable);

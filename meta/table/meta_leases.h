@@ -8,6 +8,9 @@
  *
  * A lease covers a directory's names or the attributes of the files in it. So a million files cost two entries a holder and directory.
  * A notice says exactly what changed, and the lease goes on.
+ *
+ * A kernel also caches the names of responses that have no such lease. Each of these gets a short *name lease*, which ends with
+ * its first notice. So it costs one notice at most, and discloses no other name. See docs/internals/master.md.
  */
 #pragma once
 
@@ -36,7 +39,8 @@ struct lease_ticket {
     uint64_t last_key;    /* granted just now */
     struct buf called;    /* struct lease_call */
     uint64_t deadline_ns; /* by then the leases of all who were called have run out; 0: it waits for nobody */
-    bool blind;           /* there was no memory to note whom it called: it waits until the deadline */
+    bool removes;         /* it removes, renames or replaces a name */
+    bool blind;           /* it has not called or noted all holders: it waits until the deadline */
 };
 
 /* Sessions that may hold leases of an earlier leader, and have not come back. */
@@ -86,8 +90,12 @@ struct leases {
 
     uint64_t stamp; /* counts changes */
     struct link_table holders, keys;
-    struct list all_holders, by_age;
-    uint64_t bytes;
+    struct list all_holders;
+    struct lease_pool {
+        struct list by_age;
+        uint64_t bytes, term_ns;
+    } directories, names;
+    uint64_t blind_until_ns;               /* some removal waits until then, because it would have called too many */
     struct lease_absent inherited, silent; /* the leases of silent sessions end sooner */
     struct link_table groups;              /* struct catalog_group */
     struct list recalls;                   /* by their last change */
@@ -123,6 +131,17 @@ void leases_missed(struct leases *t, uint64_t session, uint64_t shown_until_ns);
 /* The answer of a request of this session shows something under the key. */
 void leases_grant(struct leases *t, struct lease_ticket *ticket, uint64_t session, uint64_t key, uint64_t now_ns);
 
+/* Why a kernel gets a name. */
+enum name_use {
+    NAME_IN_BULK, /* it may take only half of the space, so that the components of paths still fit */
+    NAME_FOUND,
+    NAME_MOVED, /* it always fits, because the kernel moves its entry whatever we respond */
+    NAME_CREATED,
+};
+/* The session's kernel may cache this name for one lease. The empty name stands for all. False: there is no space. */
+bool leases_grant_name(struct leases *t, uint64_t session, uint64_t directory, struct text name, enum name_use use,
+                       uint64_t now_ns);
+
 bool leases_held_by_others(struct leases *t, uint64_t key, uint64_t session, uint64_t now_ns);
 
 /* One change, and its maker. */
@@ -133,6 +152,8 @@ struct lease_change {
 };
 /* Give it the next stamp and tell the holders of the key. Key 0: tell nobody yet; NOTICE_ALL goes to every holder. */
 void leases_changed(struct leases *t, struct lease_change *c, uint64_t key);
+/* After leases_changed(): the name of this NOTICE_NAME no longer leads to its inode. Tell the holders of name leases. */
+void leases_name_removed(struct leases *t, struct lease_change *c);
 /* Tell one more session, unless it was told. */
 void leases_tell(struct leases *t, struct lease_change *c, uint64_t session);
 /* Wait for everybody whom an earlier change waits for. */

@@ -62,11 +62,22 @@ static bool learn(const struct client_call *call, const struct view_source *from
     }
 }
 
+/* A name lease (meta_leases.h) counts from the request, and holds only while we hear notices. */
+static uint32_t name_lease_ms(const struct client_call *call)
+{
+    const struct client_notices *s = &call->cv->notices;
+    const struct curvine_request *q = call->request;
+    if (!s->listener || !s->offered || q->op == CURVINE_OPEN)
+        return q->lease_ms;
+    const uint64_t until_ns = min((uint64_t)s->until_ns, call->sent_ns + q->lease_ms * NS_PER_MS);
+    return (uint32_t)((until_ns - min(until_ns, clock_ns())) / NS_PER_MS);
+}
+
 uint32_t client_learn(const struct client_call *call, int result)
 {
     const struct curvine_request *q = call->request;
     if (!call->lease.stamp || !client_view_of(call->cv))
-        return q->lease_ms;
+        return result < 0 ? q->lease_ms : name_lease_ms(call);
     const struct view_source from = {call->lease.stamp, call->sent_ns, clock_ns()};
     uint64_t until_ns = call->cv->notices.until_ns;
     /* Only the view keeps that a name is missing: from Linux 6.19 on nobody can make the kernel forget it. */

@@ -259,9 +259,9 @@ static uint64_t run(uint64_t seed, enum mutant mutant)
     }
     for (unsigned i = 0; i < STEPS; i++)
         step();
-    ck_assert_uint_le(w.table.bytes, bound(meta_lease_bytes));
+    ck_assert_uint_le(w.table.directories.bytes, bound(meta_lease_bytes));
     change_leader();
-    ck_assert_uint_eq(w.table.bytes, 0);
+    ck_assert_uint_eq(w.table.directories.bytes + w.table.names.bytes, 0);
     leases_fini(&w.table);
     for (unsigned i = 0; i < HOSTS; i++)
         client_view_free(w.hosts[i].view);
@@ -347,4 +347,144 @@ TEST(a_directory_is_complete_until_one_of_its_names_loses_its_place)
     }
     ck_assert(!client_view_answer(v, &q, 2));
     client_view_free(v);
+}
+
+/* ---- the names in kernels ---- */
+
+enum { MOUNTS = 100, JOB = 7, MAKER = MOUNTS + 1 };
+
+static void renew_all(void)
+{
+    for (uint64_t s = 1; s <= MOUNTS; s++)
+        leases_renew(&w.table, s, LISTENS_LEASES, &w, w.now_ns);
+}
+
+static void begin_job(void)
+{
+    w = (struct world){.now_ns = NS_PER_S};
+    ck_ok(leases_init(&w.table, LEASE_MS, send_nothing));
+    renew_all();
+}
+
+static void end_job(void)
+{
+    forget(w.requests);
+    leases_fini(&w.table);
+}
+
+static void pass_seconds(unsigned seconds)
+{
+    while (seconds--) {
+        w.now_ns += NS_PER_S;
+        renew_all();
+    }
+}
+
+static bool show(uint64_t session, const char *name, enum name_use use)
+{
+    return leases_grant_name(&w.table, session, JOB, text_of(name), use, w.now_ns);
+}
+
+static void change(uint64_t session, const char *name, struct lease_ticket ticket)
+{
+    struct lease_change c = {.notice = {.kind = NOTICE_NAME, .inode = JOB, .name = text_of(name)},
+                             .ticket = &w.requests->ticket,
+                             .session = session,
+                             .now_ns = w.now_ns};
+    forget(w.requests);
+    *c.ticket = ticket;
+    leases_changed(&w.table, &c, lease_on_names(JOB));
+    if (ticket.removes)
+        leases_name_removed(&w.table, &c);
+}
+
+static void create_name(const char *name)
+{
+    change(MAKER, name, (struct lease_ticket){0});
+}
+
+static void remove_name(const char *name)
+{
+    change(MAKER, name, (struct lease_ticket){.removes = true});
+}
+
+static bool has_returned(void)
+{
+    return leases_settled(&w.table, &w.requests->ticket, w.now_ns);
+}
+
+/* Returns the number of notices. */
+static unsigned acknowledge_all(void)
+{
+    unsigned count = 0;
+    for (uint64_t s = 1; s <= MOUNTS; s++) {
+        struct lease_holder *h = leases_holder(&w.table, s);
+        count += h->queued;
+        h->queue.n = h->queued = 0;
+        leases_seen(&w.table, h, h->told);
+    }
+    return count;
+}
+
+TEST(a_name_lease_costs_one_notice_and_discloses_no_other_name)
+{
+    begin_job();
+    show(1, "log", NAME_FOUND);
+    remove_name("secret");
+    ck_assert(has_returned());
+    for (int i = 0; i < 3; i++) {
+        remove_name("log");
+        ck_assert(!has_returned());
+    }
+    ck_assert_uint_eq(acknowledge_all(), 1);
+    ck_assert(has_returned());
+    remove_name("log");
+    ck_assert(has_returned());
+    end_job();
+}
+
+TEST(removals_in_a_shared_hot_directory_cost_few_notices_and_wait_once)
+{
+    ck_ok(bounds_lower("meta_hot_notices=100"));
+    begin_job();
+    for (uint64_t s = 1; s <= MOUNTS; s++)
+        leases_grant(&w.table, &(struct lease_ticket){0}, s, lease_on_names(JOB), w.now_ns);
+    create_name("first");
+    acknowledge_all();
+    for (uint64_t s = 1; s <= MOUNTS; s++) {
+        create_name("temporary");
+        show(s, "temporary", NAME_CREATED);
+        remove_name("temporary");
+        ck_assert_uint_eq(acknowledge_all(), 1);
+        ck_assert(has_returned());
+    }
+    remove_name("a");
+    ck_assert_uint_eq(acknowledge_all(), MOUNTS);
+    ck_assert(has_returned());
+    remove_name("b");
+    ck_assert_uint_eq(acknowledge_all(), 0);
+    pass_seconds(3);
+    ck_assert(!has_returned());
+    pass_seconds(1);
+    ck_assert(has_returned());
+    remove_name("c");
+    ck_assert(has_returned());
+    end_job();
+}
+
+TEST(listings_leave_space_for_the_names_of_paths)
+{
+    ck_ok(bounds_lower("meta_name_lease_bytes=1024"));
+    begin_job();
+    char name[] = "a";
+    for (enum name_use use = NAME_IN_BULK; use <= NAME_FOUND; use++) {
+        ck_assert(show(1, name, use));
+        while (show(1, name, use))
+            name[0]++;
+    }
+    ck_assert_uint_le(w.table.names.bytes, 1024);
+    ck_assert(show(1, name, NAME_MOVED));
+    pass_seconds(4);
+    ck_assert(show(1, "later", NAME_FOUND));
+    end_job();
 }

@@ -112,7 +112,7 @@ TEST(three_thousand_holders_of_a_thousand_directories_take_no_room_in_the_table_
         ck_assert(i % 100 || entries_in_page(top) >= 1000);
         ck_assert_uint_ge(entries_in_page(file), 1);
     }
-    ck_assert_uint_eq(table.bytes, 0);
+    ck_assert_uint_eq(table.directories.bytes + table.names.bytes, 0);
     list_file(directory, 2);
     unsigned told = 0;
     list_for_each (e, &table.all_holders) {
@@ -189,7 +189,7 @@ static uint64_t read_in_crowd(unsigned files_a_second)
         if (renews)
             renew_crowd();
     }
-    ck_assert(!misses && !lost && !table.bytes);
+    ck_assert(!misses && !lost && !table.directories.bytes && !table.names.bytes);
     client_catalog_free(crowd.catalog);
     end();
     return crowd.requests / ASKERS;
@@ -387,7 +387,7 @@ TEST(a_changed_file_outdates_the_tickets_of_its_directory_and_any_number_of_load
         rig_open_session(&g, 1);
         ck_assert_uint_eq(state_of("m/d0000/f").attachment_state, a.attachment_state);
     }
-    ck_assert_uint_eq(table.bytes, 0);
+    ck_assert_uint_eq(table.directories.bytes + table.names.bytes, 0);
     list_file(first, 2);
     list_for_each (e, &table.all_holders)
         ck_assert(list_entry(e, struct lease_holder, of_all)->queued);

@@ -1,0 +1,137 @@
+#!/usr/bin/env bats
+# No kernel uses a name after another host has removed it, also if no lease on the directory covers that name.
+# run-bats: 25 s
+load ../lib
+load ../own-cluster
+load ../catalog
+
+# Their kernels keep names for a whole lease. The first one, a, makes the changes.
+mounts() { # NAME...
+    local name
+    for name; do
+        host "$name" -s fuse.entry_timeout_ms=60s -s fuse.attr_timeout_ms=60s "${options[@]}"
+        ln -s "$CLUSTER/$name" "$name"
+    done
+}
+
+leases_of() { # DURATION
+    sed "s/^  lease_ms: .*/  lease_ms: $1/" "$CV_ROOT/tests/bats/timers.yaml" >timers.yaml
+    export CV_TEST_DEFAULTS=$PWD/timers.yaml
+}
+
+job() {
+    echo old >old
+    c fs mkdir -p :/job/ckpt
+    c fs put old :/job/ckpt/rank
+    c fs put old :/job/log
+}
+
+look() { stat "$1"/job/{ckpt/rank,log} >/dev/null; }
+
+rotate() {
+    mv a/job/log a/job/log.1
+    mv a/job/ckpt a/job/ckpt.old
+    mkdir a/job/ckpt
+}
+
+writes_spare_old_files() { # MOUNT
+    echo new | tee "$1"/job/{ckpt/rank,log}
+    run c fs cat :/job/{ckpt.old/rank,log.1,ckpt/rank,log}
+    echo "${lines[*]}"
+    [ "${lines[*]}" = "old old new new" ]
+}
+
+# The next change makes the directory shared-hot. The kernel of d has none of its names.
+crowd() {
+    long_leases
+    CV_TEST_BOUNDS=meta_lease_holders=2 up
+    job
+    mounts a b d
+    stat {a,d}/job
+    look b
+}
+
+@test "the rename makes the directory shared-hot" {
+    crowd
+    rotate
+    writes_spare_old_files b
+}
+
+@test "the directory is shared-hot, and its names still come from the kernel's cache" {
+    crowd
+    touch a/job/hot
+    mounts e f
+    look e
+    ls -l f/job
+    lookups() { requests_of master lookup; }
+    costs 0 lookups look e
+    rotate
+    [ ! -e f/job/log ]
+    writes_spare_old_files e
+}
+
+@test "a host has itself made the names in a shared-hot directory" {
+    local name
+    crowd
+    touch a/job/hot
+    mounts e
+    touch e/job/{created,temporary}
+    mkdir e/job/directory
+    mkfifo e/job/fifo
+    ln -s log e/job/symlink
+    ln e/job/log e/job/link
+    mv e/job/{temporary,renamed}
+    for name in created directory fifo symlink link renamed; do
+        mv "a/job/$name" "a/job/$name.old"
+        run ! stat "e/job/$name"
+    done
+}
+
+@test "the caller may not read the directory" {
+    needs_root "another user"
+    long_leases
+    up
+    job
+    mounts a
+    options=(-s fuse.allow_other=true)
+    mounts b
+    chmod 733 a/job
+    chmod 666 a/job/log
+    as_other() { env -C b setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }
+    as_other stat job/log
+    mv a/job/log a/job/log.1
+    as_other tee job/log <<<new
+    [ "$(c fs cat :/job/log.1)" = old ]
+}
+
+with_full_table() { # BOUNDS
+    long_leases
+    CV_TEST_BOUNDS=$1 up
+    job
+    c fs mkdir :/{1..40}
+    mounts a b
+    stat b/{1..40} >/dev/null
+    look b
+    rotate
+    writes_spare_old_files b
+}
+
+@test "the lease table is full" {
+    with_full_table meta_lease_bytes=1024
+}
+
+@test "the name leases are used up, too" {
+    with_full_table meta_lease_bytes=1024,meta_name_lease_bytes=1024
+}
+
+@test "an attachment has been added" {
+    long_leases
+    up
+    job
+    mounts a b
+    look b
+    mkdir store
+    c mount "file://$PWD/store" :/store --mode fs
+    rotate
+    writes_spare_old_files b
+}
