@@ -148,6 +148,7 @@ void notice_name(const struct run *u, uint64_t directory, struct text name)
 void notice_name_removed(const struct run *u, uint64_t directory, struct text name, uint64_t inode)
 {
     struct lease_change c = {.notice = {.kind = NOTICE_NAME, .inode = directory, .name = name}};
+    u->q->ticket.removes_inherited |= inode < u->m->inherited_ids;
     struct leases *t = u->logged ? NULL : change_begin(u, &c, 0);
     if (!t)
         return;
@@ -182,7 +183,7 @@ static bool may_remove_name(uint16_t type)
 void notice_repeated(const struct run *u)
 {
     struct lease_change c = {0};
-    u->q->ticket.removes = may_remove_name(u->q->type);
+    u->q->ticket.removes = u->q->ticket.removes_inherited = may_remove_name(u->q->type);
     struct leases *t = change_begin(u, &c, 0);
     if (!t)
         return;
@@ -230,7 +231,7 @@ void notice_missed(const struct run *u, uint64_t session, uint32_t shown_ms)
     struct leases *t = lock(u, &now);
     if (!t)
         return;
-    leases_missed(t, session, now + shown_ms * 1000000ull);
+    leases_missed(t, session, shown_ms, now);
     unlock(u);
 }
 

@@ -61,10 +61,10 @@ static struct lease_holder *living_holder(const struct leases *t, uint64_t sessi
     return h && now_ns < h->until_ns ? h : NULL;
 }
 
-/* Does an earlier change still wait for it? */
-static bool is_awaited(const struct lease_holder *h)
+/* May an earlier change still wait for it? */
+static bool is_awaited(const struct lease_holder *h, uint64_t now_ns)
 {
-    return h->seen < h->awaited;
+    return h->seen < h->awaited || now_ns < h->untracked_until_ns;
 }
 
 static struct lease_holder *holder_get(struct leases *t, uint64_t session)
@@ -96,6 +96,7 @@ uint64_t leases_renew(struct leases *t, uint64_t session, enum listens listens, 
         /* A mount's kernel still has pages of open files. The mount checks those, and then acknowledges its new number. */
         bool checks =
             listens == LISTENS_LEASES && now_ns >= h->shown_until_ns && (h->inherited || now_ns < h->until_ns);
+        h->lost = h->awaited;
         h->number = h->told = ++t->stamp;
         h->seen = checks ? h->seen : h->number;
         h->queue.n = h->queued = 0;
@@ -113,11 +114,24 @@ void leases_end(struct leases *t, uint64_t session)
         holder_free(t, h);
 }
 
-void leases_missed(struct leases *t, uint64_t session, uint64_t shown_until_ns)
+void leases_untracked(struct leases *t, struct lease_holder *h, uint32_t untracked_ms, uint64_t now_ns)
+{
+    const uint64_t until_ns = now_ns + min(with_drift(untracked_ms), t->session_ns);
+    if (h->seen < h->lost || h->catalogs) /* otherwise we still know the names that we have shown it */
+        h->untracked_until_ns = max(h->untracked_until_ns, until_ns);
+    if (!h->inherited)
+        return;
+    t->untracked_session = now_ns >= t->untracked_until_ns || t->untracked_session == h->link.key ? h->link.key : 0;
+    t->untracked_until_ns = max(t->untracked_until_ns, until_ns);
+}
+
+void leases_missed(struct leases *t, uint64_t session, uint32_t shown_ms, uint64_t now_ns)
 {
     struct lease_holder *h = leases_holder(t, session);
     if (h)
-        h->shown_until_ns = shown_until_ns;
+        h->shown_until_ns = now_ns + shown_ms * NS_PER_MS;
+    if (h && shown_ms)
+        leases_untracked(t, h, shown_ms, now_ns);
 }
 
 void leases_inherit(struct leases *t, uint64_t session, uint64_t silent_ns)
@@ -229,7 +243,7 @@ static void lease_prune(const struct leases *t, struct lease *l, uint64_t now_ns
     for (uint32_t i = 0; i < l->count; i++) {
         const struct lease_holder *h = living_holder(t, l->grants[i].session, now_ns);
         const uint64_t until_ns = l->grants[i].until_ns;
-        if (h && (until_ns ? now_ns < until_ns : is_awaited(h)) && !(l->hot_stamp && h->seen >= l->hot_stamp))
+        if (h && (until_ns ? now_ns < until_ns : is_awaited(h, now_ns)) && !(l->hot_stamp && h->seen >= l->hot_stamp))
             l->grants[remaining++] = l->grants[i];
     }
     l->count = remaining;
@@ -320,6 +334,7 @@ static void enqueue(struct leases *t, struct lease_holder *h, const struct rec_n
 {
     bool fits = h->queue.n < bound(meta_notice_bytes) && rec_notice_append(&h->queue, notice) == 0;
     if (!fits) {
+        h->lost = notice->stamp;
         h->queue.n = h->queued = 0;
         if (rec_notice_append(&h->queue, &(struct rec_notice){.kind = NOTICE_ALL, .stamp = notice->stamp}) < 0) {
             h->line = NULL; /* as if its connection were lost */
@@ -378,6 +393,13 @@ static void make_hot(struct leases *t, const struct lease_change *cause, struct 
         leases_grant_name(t, l->grants[i].session, directory, TEXT(""), NAME_MOVED, cause->now_ns);
 }
 
+/* A new leader does not know which kernel has which name. The maker's own kernel sees the change. */
+static bool waits_for_kernels(const struct leases *t, const struct lease_ticket *ticket, uint64_t now_ns)
+{
+    return ticket->removes_inherited && now_ns < t->untracked_until_ns &&
+           (!ticket->session || ticket->session != t->untracked_session);
+}
+
 void leases_changed(struct leases *t, struct lease_change *c, uint64_t key)
 {
     struct lease *l = key ? lease_find(t, key, 0, c->now_ns) : NULL;
@@ -391,7 +413,8 @@ void leases_changed(struct leases *t, struct lease_change *c, uint64_t key)
     if (c->notice.kind == NOTICE_ALL)
         list_for_each (e, &t->all_holders)
             leases_tell(t, c, list_entry(e, struct lease_holder, of_all)->link.key);
-    if (leases_inheriting(t, c->now_ns))
+    c->ticket->session = c->session;
+    if (leases_inheriting(t, c->now_ns) || waits_for_kernels(t, c->ticket, c->now_ns))
         c->ticket->deadline_ns = max(c->ticket->deadline_ns, t->inherited.until_ns);
 }
 
@@ -443,7 +466,7 @@ void leases_wait_for_all(struct leases *t, struct lease_change *c)
         wait_until(c->ticket, t->blind_until_ns);
     list_for_each (e, &t->all_holders) {
         struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
-        if (is_awaited(h))
+        if (is_awaited(h, c->now_ns))
             wait_for(c->ticket, h, h->awaited);
     }
 }
@@ -455,10 +478,12 @@ void leases_seen(struct leases *t, struct lease_holder *h, uint64_t stamp)
 }
 
 /* A holder without leases has nothing to show once its connection is lost: it asks for its files again. */
-static bool has_answered(const struct leases *t, const struct lease_call *call, uint64_t now_ns)
+static bool has_answered(const struct leases *t, const struct lease_call *call, bool removes, uint64_t now_ns)
 {
     const struct lease_holder *h = living_holder(t, call->session, now_ns);
     if (h && call->stamp < h->number && now_ns < h->shown_until_ns)
+        return false;
+    if (h && removes && now_ns < h->untracked_until_ns)
         return false;
     return !h || h->seen >= call->stamp || (!h->line && h->listens != LISTENS_LEASES);
 }
@@ -469,10 +494,10 @@ bool leases_settled(const struct leases *t, struct lease_ticket *ticket, uint64_
         return true;
     for (struct lease_call call; ticket->called.n; ticket->called.n -= sizeof(call)) {
         memcpy(&call, ticket->called.p + ticket->called.n - sizeof(call), sizeof(call));
-        if (!has_answered(t, &call, now_ns))
+        if (!has_answered(t, &call, ticket->removes, now_ns))
             return false;
     }
-    return !ticket->blind && !leases_inheriting(t, now_ns);
+    return !ticket->blind && !leases_inheriting(t, now_ns) && !waits_for_kernels(t, ticket, now_ns);
 }
 
 /* ---- life ---- */

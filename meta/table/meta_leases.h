@@ -35,12 +35,14 @@ static inline uint64_t lease_on_files(uint64_t directory)
 /* What one request got from the table, and whom its answer waits for. */
 struct lease_ticket {
     struct lease_mark mark;
-    bool refused;         /* something that it shows has no lease */
-    uint64_t last_key;    /* granted just now */
-    struct buf called;    /* struct lease_call */
-    uint64_t deadline_ns; /* by then the leases of all who were called have run out; 0: it waits for nobody */
-    bool removes;         /* it removes, renames or replaces a name */
-    bool blind;           /* it has not called or noted all holders: it waits until the deadline */
+    bool refused;           /* something that it shows has no lease */
+    uint64_t last_key;      /* granted just now */
+    struct buf called;      /* struct lease_call */
+    uint64_t deadline_ns;   /* by then the leases of all who were called have run out; 0: it waits for nobody */
+    bool removes;           /* it removes, renames or replaces a name */
+    bool removes_inherited; /* and an earlier leader may have shown that name */
+    uint64_t session;       /* of the request, if it changes something */
+    bool blind;             /* it has not called or noted all holders: it waits until the deadline */
 };
 
 /* Sessions that may hold leases of an earlier leader, and have not come back. */
@@ -56,7 +58,9 @@ struct lease_holder {
     uint64_t number;                /* the stamp at which its stream of notices began; 0: it has none */
     uint64_t until_ns;              /* unless it renews */
     uint64_t shown_until_ns;        /* its kernel may show what notices before `number` have outdated */
+    uint64_t untracked_until_ns;    /* its kernel may have names that no notice reaches */
     uint64_t told, awaited, seen;   /* stamps of the last notice queued, waited for, and acknowledged */
+    uint64_t lost;                  /* notices up to this stamp may never arrive */
     uint64_t catalogs, paths;       /* meta_catalog.h: a bit for each attachment of which it got pages; paths */
     uint8_t listens;                /* enum listens */
     struct lease_absent *inherited; /* it may hold leases of the leader before, and counts there */
@@ -97,6 +101,8 @@ struct leases {
     } directories, names;
     uint64_t blind_until_ns;               /* some removal waits until then, because it would have called too many */
     struct lease_absent inherited, silent; /* the leases of silent sessions end sooner */
+    uint64_t untracked_until_ns;           /* kernels may have names that an earlier leader has shown */
+    uint64_t untracked_session;            /* the only one with such a kernel; 0: there are several */
     struct link_table groups;              /* struct catalog_group */
     struct list recalls;                   /* by their last change */
     struct catalog_states {                /* of wire/catalog.h, by id; 0: the next path gets a new one */
@@ -126,7 +132,9 @@ struct lease_holder *leases_holder(const struct leases *t, uint64_t session);
 uint64_t leases_renew(struct leases *t, uint64_t session, enum listens listens, void *line, uint64_t now_ns);
 void leases_end(struct leases *t, uint64_t session);
 /* Its daemon was replaced. Changes whose notices nobody took wait until its kernel has dropped what it had. */
-void leases_missed(struct leases *t, uint64_t session, uint64_t shown_until_ns);
+void leases_missed(struct leases *t, uint64_t session, uint32_t shown_ms, uint64_t now_ns);
+/* Before leases_seen(): removals that concern it wait for so long, because its kernel has names that no notice reaches. */
+void leases_untracked(struct leases *t, struct lease_holder *h, uint32_t untracked_ms, uint64_t now_ns);
 
 /* The answer of a request of this session shows something under the key. */
 void leases_grant(struct leases *t, struct lease_ticket *ticket, uint64_t session, uint64_t key, uint64_t now_ns);

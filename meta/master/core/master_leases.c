@@ -163,15 +163,17 @@ uint64_t lease_line_renew(struct lease_line *line, struct lease_post *p, struct 
     return number;
 }
 
-void lease_line_seen(struct lease_line *line, uint64_t stamp)
+void lease_line_seen(struct lease_line *line, const struct msg_notices_seen *m)
 {
     if (!line->post)
         return;
     struct master_leases *l = line->post->leases;
     pthread_mutex_lock(&l->lock);
     struct lease_holder *h = holder_of(line);
+    if (h && m->untracked_ms)
+        leases_untracked(&l->table, h, m->untracked_ms, clock_ns());
     if (h)
-        leases_seen(&l->table, h, stamp);
+        leases_seen(&l->table, h, m->stamp);
     wake_waiting(l);
     pthread_mutex_unlock(&l->lock);
 }

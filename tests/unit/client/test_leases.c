@@ -488,3 +488,48 @@ TEST(listings_leave_space_for_the_names_of_paths)
     ck_assert(show(1, "later", NAME_FOUND));
     end_job();
 }
+
+TEST(after_a_failover_only_removals_of_older_names_wait_for_other_kernels)
+{
+    const struct lease_ticket older = {.removes = true, .removes_inherited = true};
+    begin_job();
+    leases_reset(&w.table, w.now_ns);
+    leases_inherit(&w.table, 1, 0);
+    renew_all();
+    leases_came_back(&w.table, 1);
+    leases_untracked(&w.table, leases_holder(&w.table, 1), 900, w.now_ns);
+    acknowledge_all();
+    create_name("new");
+    ck_assert(has_returned());
+    show(1, "new", NAME_FOUND);
+    remove_name("new");
+    acknowledge_all();
+    ck_assert(has_returned());
+    change(1, "own", older);
+    ck_assert(has_returned());
+    change(MAKER, "old", older);
+    ck_assert(!has_returned());
+    pass_seconds(1);
+    ck_assert(has_returned());
+    end_job();
+}
+
+TEST(after_a_reconnection_a_removal_waits_only_if_a_notice_was_lost)
+{
+    for (int is_lost = 0; is_lost < 2; is_lost++) {
+        begin_job();
+        show(1, "log", NAME_FOUND);
+        if (is_lost)
+            remove_name("log");
+        leases_holder(&w.table, 1)->line = NULL;
+        renew_all();
+        leases_untracked(&w.table, leases_holder(&w.table, 1), 900, w.now_ns);
+        if (!is_lost)
+            remove_name("log");
+        acknowledge_all();
+        ck_assert(has_returned() == !is_lost);
+        pass_seconds(1);
+        ck_assert(has_returned());
+        end_job();
+    }
+}
