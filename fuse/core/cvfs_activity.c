@@ -34,7 +34,9 @@ void cvfs_touch(struct cvfs *fs, uint64_t inode)
 
 uint64_t cvfs_touched_ns(struct cvfs *fs, uint64_t inode)
 {
-    return atomic_load_explicit(&fs->touched[hash_u64(inode) % CVFS_TOUCHED], memory_order_acquire);
+    const uint64_t touched_ns =
+        atomic_load_explicit(&fs->touched[hash_u64(inode) % CVFS_TOUCHED], memory_order_acquire);
+    return max(touched_ns, (uint64_t)fs->entries.missed_ns);
 }
 
 /* ---- how directories are used ------------------------------------------------------------------------------------------------ */

@@ -37,6 +37,8 @@ bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uin
 static uint64_t name_expires_ns(struct client_listener *l, const struct rec_notice *n)
 {
     struct cvfs *fs = container_of(l, struct cvfs, notify.listener);
+    if (n->kind == NOTICE_ALL)
+        return cvfs_entries_missed(&fs->entries, clock_ns());
     return cvfs_entries_expire_ns(&fs->entries, (struct cvfs_name){n->inode, n->name});
 }
 

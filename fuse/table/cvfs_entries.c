@@ -32,6 +32,7 @@ static void prolong(struct cvfs_entries *t, struct cvfs_name n, uint64_t until_n
 {
     advance(expiry_of(t, n.directory, n.name), until_ns);
     advance(expiry_of(t, n.directory, TEXT("")), until_ns);
+    advance(&t->all_expire_ns, until_ns);
 }
 
 static uint64_t end_of(uint64_t timeout_ms, uint64_t now_ns)
@@ -52,13 +53,19 @@ uint64_t cvfs_entries_give(struct cvfs_entries *t, struct cvfs_name n, bool is_w
     if (now_ns < d->uncached_until_ns || (is_writable && now_ns < t->uncached_until_ns))
         return 0;
     prolong(t, n, end_of(timeout_ms, now_ns));
-    return d->moves || asked_ns <= d->outdated_ns ? 0 : timeout_ms;
+    return d->moves || asked_ns <= d->outdated_ns || asked_ns <= t->missed_ns ? 0 : timeout_ms;
 }
 
 uint64_t cvfs_entries_expire_ns(struct cvfs_entries *t, struct cvfs_name n)
 {
     const uint64_t name_ns = *expiry_of(t, n.directory, n.name), all_ns = *expiry_of(t, n.directory, TEXT(""));
     return max(min(name_ns, all_ns), t->inherited_until_ns);
+}
+
+uint64_t cvfs_entries_missed(struct cvfs_entries *t, uint64_t now_ns)
+{
+    t->missed_ns = now_ns;
+    return max((uint64_t)t->all_expire_ns, t->inherited_until_ns);
 }
 
 void cvfs_entries_own_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns)

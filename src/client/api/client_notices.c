@@ -23,7 +23,8 @@
 
 static void acknowledge(struct curvine *cv, uint64_t stamp)
 {
-    const struct msg_notices_seen m = {.stamp = stamp};
+    const uint64_t until_ns = cv->notices.untracked_until_ns, left_ns = until_ns - min(until_ns, clock_ns());
+    const struct msg_notices_seen m = {stamp, (uint32_t)((left_ns + NS_PER_MS - 1) / NS_PER_MS)};
     struct rpc_client *leader = cv->leader ? rpc_leader_client(cv->leader) : NULL;
     if (leader)
         (void)rpc_client_tell(leader, MSG_notices_seen, msg_notices_seen_desc(), &m);
@@ -77,8 +78,11 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
         client_view_notice(client_view_of(cv), n, now);
     if (n->kind == NOTICE_INODE || n->kind == NOTICE_ALL)
         client_open_cache_drop(cv, n->inode);
-    if (n->kind == NOTICE_ALL && !n->version)
+    if (n->kind == NOTICE_ALL && !n->version) {
         client_local_open_forget(cv, n->attachment);
+        if (s->listener && s->listener->name_expires_ns)
+            s->untracked_until_ns = min(s->listener->name_expires_ns(s->listener, n), s->leased_until_ns);
+    }
     if (n->own && n->kind != NOTICE_ALL)
         return;
     client_content_notice(cv, n);

@@ -134,12 +134,13 @@ struct client_key_user {
 };
 
 struct client_notices {
-    bool offered;              /* the leader sends them */
-    bool catalogs;             /* and gives pages of catalogs */
-    bool missed;               /* we were another holder before */
-    uint64_t holder;           /* 0: we hear none now */
-    _Atomic uint64_t until_ns; /* changes wait for us until then. Any thread */
-    uint64_t leased_until_ns;  /* the same, but it stays when the connection is lost */
+    bool offered;                /* the leader sends them */
+    bool catalogs;               /* and gives pages of catalogs */
+    bool missed;                 /* we were another holder before */
+    uint64_t holder;             /* 0: we hear none now */
+    _Atomic uint64_t until_ns;   /* changes wait for us until then. Any thread */
+    uint64_t leased_until_ns;    /* the same, but it stays when the connection is lost */
+    uint64_t untracked_until_ns; /* the kernel may have names that no notice reaches */
     struct client_listener *listener;
     uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
     uint32_t recalled;    /* open files that need a handle before we acknowledge */

@@ -296,3 +296,13 @@ load ../keys
     cvc auth open
     run ! grep -x closed n1/cluster.key
 }
+
+@test "a mount sees at once that a directory above its subtree has lost its name" {
+    found 1 --closed
+    cvc fs mkdir -p :/teams/red
+    cvc auth add red --subtree :/teams/red --file red.key
+    mount_as red :/
+    stat red.mnt/teams/red
+    cvc fs mv :/teams :/former
+    [ ! -e red.mnt/teams/red ]
+}

@@ -135,3 +135,61 @@ with_full_table() { # BOUNDS
     rotate
     writes_spare_old_files b
 }
+
+@test "an attachment has changed, and the name came from its catalog" {
+    local file
+    data_set 400 2 1h --mode fs
+    mounts a b
+    file=set/$(env -C "$store" find p000/d000001 -type f -print -quit)
+    env -C "$store" find p000/d000000 -type f | env -C a/set xargs cat >/dev/null
+    stat "a/$file"
+    c mount update --param max_staleness=2h :/set
+    mv "b/$file" "b/$file.old"
+    [ ! -e "a/$file" ]
+}
+
+@test "the leader changes" {
+    leases_of 3s
+    up --masters 3
+    job
+    mounts a b
+    local leader=$(pid_of "master$(leader_suffix)")
+    look b
+    kill -9 "$leader"
+    rotate
+    writes_spare_old_files b
+}
+
+@test "the queue of notices overflows" {
+    local names=("$(printf %0200d 0)"{1..100}) name
+    needs_root chattr
+    CV_TEST_BOUNDS=meta_notice_bytes=512 up
+    job
+    mounts a b
+    env -C a/job touch "${names[@]}"
+    env -C a/job ln "${names[@]}" ..
+    chattr +i a/job/log # so the directory stays
+    env -C b/job stat "${names[@]}" >/dev/null
+    run ! c fs rm -r :/job
+    for name in "${names[@]}"; do [ ! -e "b/job/$name" ]; done
+}
+
+@test "a notice is lost with its connection" {
+    local port=$(free_port) master
+    up
+    job
+    mounts a
+    master=$(c node list --json | jq -r '.[] | select(.role == "master").address')
+    start link "$CV_ROOT/tests/tools/odd-link" "$port" "${master##*:}" "$PWD/state"
+    until_ok 20 grep -q ready link.log
+    options=(-s "cluster.masters=127.0.0.1:$port" -s cluster.run_dir=/nonexistent)
+    mounts b
+    look b
+    ln -s refusing state
+    rotate 3>&- &
+    local rotation=$!
+    until_ok 20 c fs stat :/job/log.1
+    rm state
+    wait "$rotation"
+    writes_spare_old_files b
+}
