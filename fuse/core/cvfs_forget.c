@@ -357,7 +357,8 @@ uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, stru
 {
     struct cvfs_forget_queue *q = &fs->notify.queues[LISTEN_NAMES];
     pthread_mutex_lock(&q->lock);
-    uint64_t until_ns = q->left_out_ns;
+    uint64_t until_ns =
+        max(q->left_out_ns, cvfs_entries_doubtful_until_ns(&fs->entries, (struct cvfs_name){directory, name}));
     list_for_each (e, &q->work) {
         const struct work *w = list_entry(e, struct work, link);
         if (w->inode == directory && text_equal((struct text){w->name, w->name_bytes}, name))

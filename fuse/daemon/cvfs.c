@@ -135,7 +135,7 @@ int cvfs_resume(struct cvfs *fs, bool fault)
     int r = cvfs_restore(fs, fault, &pending);
     if (r < 0)
         return log_error(r, "restore the open files");
-    cvfs_entries_inherit(&fs->entries, was_shown_ms, clock_ns());
+    cvfs_entries_inherit(&fs->entries, min(was_shown_ms, fs->state->session.lease_ms), clock_ns());
     r = start_parts(fs);
     if (r < 0)
         return r;

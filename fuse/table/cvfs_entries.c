@@ -42,7 +42,7 @@ static uint64_t end_of(uint64_t timeout_ms, uint64_t now_ns)
 
 void cvfs_entries_inherit(struct cvfs_entries *t, uint64_t timeout_ms, uint64_t now_ns)
 {
-    t->inherited_until_ns = end_of(timeout_ms, now_ns);
+    t->missed_expire_ns = t->inherited_until_ns = end_of(timeout_ms, now_ns);
 }
 
 /* We note the entry before we look for changes, and a change does the reverse. So one of us sees the other. */
@@ -65,7 +65,13 @@ uint64_t cvfs_entries_expire_ns(struct cvfs_entries *t, struct cvfs_name n)
 uint64_t cvfs_entries_missed(struct cvfs_entries *t, uint64_t now_ns)
 {
     t->missed_ns = now_ns;
-    return max((uint64_t)t->all_expire_ns, t->inherited_until_ns);
+    advance(&t->missed_expire_ns, t->all_expire_ns);
+    return t->missed_expire_ns;
+}
+
+uint64_t cvfs_entries_doubtful_until_ns(struct cvfs_entries *t, struct cvfs_name n)
+{
+    return min((uint64_t)t->missed_expire_ns, cvfs_entries_expire_ns(t, n));
 }
 
 void cvfs_entries_own_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns)

@@ -31,9 +31,9 @@ struct cvfs_entries {
     uint64_t seed;               /* so hosts do not share their collisions */
     uint64_t inherited_until_ns; /* the kernel may have any entry from a predecessor */
     _Atomic uint64_t uncached_until_ns;
-    _Atomic uint64_t missed_ns; /* any name that was asked for until then may be old */
-    _Atomic uint64_t all_expire_ns;
-    _Atomic uint64_t expires_ns[CVFS_ENTRIES]; /* the empty name stands for all entries of its directory */
+    _Atomic uint64_t missed_ns;                       /* any name that was asked for until then may be old */
+    _Atomic uint64_t all_expire_ns, missed_expire_ns; /* of all entries; of those from before missed_ns */
+    _Atomic uint64_t expires_ns[CVFS_ENTRIES];        /* the empty name stands for all entries of its directory */
     struct cvfs_entry_directory {
         _Atomic uint64_t locked_ns;   /* when our last change began */
         _Atomic uint64_t heard_ns;    /* of another host's last change */
@@ -53,6 +53,8 @@ uint64_t cvfs_entries_give(struct cvfs_entries *t, struct cvfs_name n, bool is_w
 uint64_t cvfs_entries_expire_ns(struct cvfs_entries *t, struct cvfs_name n);
 /* We may have missed changes of any name. Returns when all entries from before have expired. */
 uint64_t cvfs_entries_missed(struct cvfs_entries *t, uint64_t now_ns);
+/* Until then, this entry may be outdated by a change that we have missed. */
+uint64_t cvfs_entries_doubtful_until_ns(struct cvfs_entries *t, struct cvfs_name n);
 
 /* We begin to change a name in this directory. */
 void cvfs_entries_own_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns);

@@ -15,12 +15,12 @@ export PYTHONPATH=$CV_ROOT/tests/bats PYTHONDONTWRITEBYTECODE=1
 in_mount() { # [OPTIONS]
     long_leases
     up --capacity 256MiB
-    host a -s fuse.entry_timeout_ms=2s -s fuse.attr_timeout_ms=60s -s fuse.names=sync "$@"
+    host a -s fuse.entry_timeout_ms=2s -s fuse.attr_timeout_ms=2s -s fuse.names=sync "$@"
     host silent
     cat >test.py <<'EOF'
 import concurrent.futures, os, pathlib, signal, socket, subprocess, sys, threading, time
 from freeze import freeze
-cluster, silent = sys.argv[1:]
+cluster, silent, daemon = sys.argv[1:]
 os.chdir(f"{cluster}/a")
 def other(*words):
     return subprocess.run(["cv", "--dir", cluster, "fs", *words], check=True, stdout=subprocess.PIPE, text=True).stdout
@@ -61,7 +61,7 @@ for name in *(f"locked/{i}" for i in range(8)), "locked/d/f", "watched/f":
 EOF
     cat >>test.py
     frozen=$(daemon_of "${started[silent]}")
-    python3 test.py "$CLUSTER" "$frozen"
+    python3 test.py "$CLUSTER" "$frozen" "$(daemon_of "${started[a]}")"
 }
 
 @test "no call changes a file by a name that it has lost in a locked directory" {
@@ -162,6 +162,20 @@ replace = concurrent.futures.ThreadPoolExecutor().submit(move, ("free/g", "free/
 until(lambda: other("cat", ":/free/f") == "second")
 unlock()
 assert rename.result() == "second", "WRONG: the new name leads to the replaced file"
+replace.result()
+EOF
+}
+
+@test "nor does it if the notice of that replacement has died with the daemon" {
+    in_mount <<'EOF'
+kept = open("locked/0")
+write("locked/1", text="second")
+freeze(daemon)
+replace = concurrent.futures.ThreadPoolExecutor().submit(move, ("locked/1", "locked/0"))
+until(lambda: other("cat", ":/locked/0") == "second")
+os.kill(int(daemon), signal.SIGKILL)
+os.rename("locked/0", "locked/target")
+assert read("locked/target") == "second", "WRONG: the new name leads to the replaced file"
 replace.result()
 EOF
 }
