@@ -355,6 +355,7 @@ static void import_drop(struct import *m, struct text name, uint64_t child)
     assert(r == 0);
     bool directory = S_ISDIR(i.mode);
     put_name(u, m->dir.id, name, 0, 0);
+    notice_name_removed(u, m->dir.id, name, i.id);
     int left = drop_link(u, &i);
     put_op(u, directory ? REDO_rmdir : REDO_unlink, i.id, m->dir.id, (uint64_t)left);
     m->dir.entries--;

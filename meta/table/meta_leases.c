@@ -317,7 +317,10 @@ bool leases_grant_name(struct leases *t, uint64_t session, uint64_t directory, s
     struct lease *l = lease_get(t, lease_on_names(directory), hash_of_name(name), bytes_max, now_ns);
     if (l && (use == NAME_CREATED || !name.n))
         l->since = t->stamp;
-    return grant(t, l, session, bytes_max, now_ns);
+    const bool fits = grant(t, l, session, bytes_max, now_ns);
+    if (!fits)
+        t->unleased_until_ns = now_ns + t->session_ns;
+    return fits;
 }
 
 bool leases_held_by_others(struct leases *t, uint64_t key, uint64_t session, uint64_t now_ns)
@@ -413,13 +416,16 @@ void leases_changed(struct leases *t, struct lease_change *c, uint64_t key)
     if (c->notice.kind == NOTICE_ALL)
         list_for_each (e, &t->all_holders)
             leases_tell(t, c, list_entry(e, struct lease_holder, of_all)->link.key);
+    if (c->notice.kind == NOTICE_ALL && c->notice.attachment)
+        t->writable_until_ns = t->unleased_until_ns;
     c->ticket->session = c->session;
     if (leases_inheriting(t, c->now_ns) || waits_for_kernels(t, c->ticket, c->now_ns))
         c->ticket->deadline_ns = max(c->ticket->deadline_ns, t->inherited.until_ns);
 }
 
-static void wait_until(struct lease_ticket *ticket, uint64_t until_ns)
+static void wait_until(struct leases *t, struct lease_ticket *ticket, uint64_t until_ns)
 {
+    t->blind_until_ns = max(t->blind_until_ns, until_ns);
     ticket->blind = true;
     ticket->deadline_ns = max(ticket->deadline_ns, until_ns);
 }
@@ -430,8 +436,7 @@ static void tell_former_holders(struct leases *t, struct lease_change *c, struct
     all->notices += all->count;
     if (all->notices <= bound(meta_hot_notices))
         return tell_grants(t, c, all);
-    wait_until(c->ticket, all->until_ns);
-    t->blind_until_ns = max(t->blind_until_ns, all->until_ns);
+    wait_until(t, c->ticket, all->until_ns);
 }
 
 static void end_name_lease(struct leases *t, struct lease_change *c, struct lease *l)
@@ -454,6 +459,8 @@ void leases_name_removed(struct leases *t, struct lease_change *c)
     struct lease *all = lease_find(t, key, ALL_NAMES, c->now_ns);
     struct lease *one = lease_find(t, key, hash_of_name(c->notice.name), c->now_ns);
     c->ticket->removes = true;
+    if (c->now_ns < t->writable_until_ns)
+        wait_until(t, c->ticket, t->writable_until_ns);
     if (all && !(one && one->since > all->since))
         tell_former_holders(t, c, all);
     if (one)
@@ -463,7 +470,7 @@ void leases_name_removed(struct leases *t, struct lease_change *c)
 void leases_wait_for_all(struct leases *t, struct lease_change *c)
 {
     if (c->ticket->removes && c->now_ns < t->blind_until_ns)
-        wait_until(c->ticket, t->blind_until_ns);
+        wait_until(t, c->ticket, t->blind_until_ns);
     list_for_each (e, &t->all_holders) {
         struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
         if (is_awaited(h, c->now_ns))

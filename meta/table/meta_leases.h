@@ -99,7 +99,9 @@ struct leases {
         struct list by_age;
         uint64_t bytes, term_ns;
     } directories, names;
-    uint64_t blind_until_ns;               /* some removal waits until then, because it would have called too many */
+    uint64_t blind_until_ns;               /* some removal waits until then instead of calling holders */
+    uint64_t unleased_until_ns;            /* kernels may have read-only names whose leases did not fit */
+    uint64_t writable_until_ns;            /* and these may have become writable */
     struct lease_absent inherited, silent; /* the leases of silent sessions end sooner */
     uint64_t untracked_until_ns;           /* kernels may have names that an earlier leader has shown */
     uint64_t untracked_session;            /* the only one with such a kernel; 0: there are several */

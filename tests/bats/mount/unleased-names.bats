@@ -148,6 +148,25 @@ with_full_table() { # BOUNDS
     [ ! -e "a/$file" ]
 }
 
+@test "a refresh removes a name of a shared-hot directory" {
+    long_leases
+    CV_TEST_BOUNDS=meta_lease_holders=2 up
+    mkdir store
+    echo old >store/log
+    c mount --mode fs "file://$PWD/store" :/job --param max_staleness=1h
+    c fs ls :/job
+    mounts a d e
+    stat {a,d,e}/job
+    touch a/job/hot
+    c sync flush
+    mounts b
+    {
+        rm store/log
+        c refresh :/job
+        [ ! -e b/job/log ]
+    } 5<b/job/log # so the old file stays
+}
+
 @test "the leader changes" {
     leases_of 3s
     up --masters 3

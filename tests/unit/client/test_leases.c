@@ -472,6 +472,26 @@ TEST(removals_in_a_shared_hot_directory_cost_few_notices_and_wait_once)
     end_job();
 }
 
+TEST(a_removal_waits_for_read_only_names_without_a_lease_if_their_attachment_has_changed)
+{
+    ck_ok(bounds_lower("meta_name_lease_bytes=1024"));
+    begin_job();
+    char name[] = "a";
+    while (show(1, name, NAME_IN_BULK))
+        name[0]++;
+    remove_name("other");
+    ck_assert(has_returned());
+    struct lease_change update = {
+        .notice = {.kind = NOTICE_ALL, .attachment = 1}, .ticket = &w.requests->ticket, .now_ns = w.now_ns};
+    leases_changed(&w.table, &update, 0);
+    remove_name(name);
+    acknowledge_all();
+    ck_assert(!has_returned());
+    pass_seconds(4);
+    ck_assert(has_returned());
+    end_job();
+}
+
 TEST(listings_leave_space_for_the_names_of_paths)
 {
     ck_ok(bounds_lower("meta_name_lease_bytes=1024"));
