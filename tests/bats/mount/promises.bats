@@ -213,8 +213,14 @@ atime_there() {
     head -c 1 <&7 >/dev/null
     exec 7<&-
     [ "$(stat -c %.9X large)" != "$time" ]
-    touch -a large # or the mount reports this read 3 s later, while the next test counts reports
     other_down
+}
+
+# Reads a new file, and waits until the cluster knows. That report includes all earlier reads.
+report_reads() { # NAME
+    echo new >"$1"
+    cat "$1"
+    until_ok 20 eval "[ \"\$(atime_there $1)\" = \"\$(stat -c %.9X $1)\" ]"
 }
 
 @test "reading a bucket that is read-only here, or a mount with noatime, tells the master nothing" {
@@ -225,15 +231,14 @@ atime_there() {
     cv --dir "$CLUSTER" mount "file://$BATS_TEST_TMPDIR/bucket" ":/${W##*/}/b"
     echo x >f
     other_up -s fuse.mount_options=noatime
+    report_reads first # those of earlier tests
     before=$(told)
     time=$(stat -c %.9X b b/f f)
     ls b
     cat b/f >/dev/null
     cat "$OTHER/${W##*/}/f"
     ls "$OTHER/${W##*/}"
-    echo last >last
-    cat last
-    until_ok 20 eval "[ \"\$(atime_there last)\" = \"\$(stat -c %.9X last)\" ]"
+    report_reads last
     [ "$(stat -c %.9X b b/f f)" = "$time" ]
     [ "$(told)" = $((before + 1)) ]
     other_down
