@@ -90,7 +90,8 @@ static int find_worker(struct node *n, bool also_removed)
     if (n->worker.worker)
         return CLI_OK;
     cli_say(n->cli,
-            "cv %s: there is no worker '%s'\n  try: cv fs df -o wide; for a master or a journal: cv raft remove\n",
+            "cv %s: there is no worker '%s'\n  try: cv node list; for hosts: cv fs df -o wide; for a master or a "
+            "journal: cv raft remove\n",
             n->cli->command->name, n->name);
     return CLI_FAILED;
 }
