@@ -166,6 +166,8 @@ static void reply_short(struct cvfs_request *r)
         cvfs_eof_see_supervisor(e, r->fs->state->drops_begun, r->fs->state->drops_ended);
     const bool lowers = r->fs->sizes.reads_lower;
     const int refusal = e ? cvfs_eof_short_read(e, in->offset, in->size, n, r->in->pid, lowers, clock_ns()) : 0;
+    if (refusal && r->fs->sizes.is_leaving)
+        return cvfs_node_unlock(&r->fs->nodes, inode);
     const bool probes = refusal && (!lowers || (in->offset + n < e->written_max && !e->probe_failed));
     int failed = send_answer(r, refusal, r->slot + CVFS_DATA_AT, refusal ? 0 : n);
     cvfs_node_unlock(&r->fs->nodes, inode);

@@ -61,6 +61,13 @@ static bool waits_for(struct cvfs_probe *probes, uint64_t inode)
     return false;
 }
 
+/* Locked. */
+static bool may_probe(const struct cvfs_size_thread *t)
+{
+    const struct cvfs_sizes *s = &t->fs->sizes;
+    return s->probing == CVFS_PROBE_ALL || (s->probing == CVFS_PROBE_FOR_READS && t == &s->threads[FOR_READS]);
+}
+
 static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
 {
     struct cvfs_probe_question q = {.refreshes = refreshes};
@@ -72,7 +79,7 @@ static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool r
                  (unsigned long long)random_u64(), (unsigned long long)random_u64());
         pthread_mutex_lock(&t->fs->sizes.lock);
         t->question = q;
-        const bool is_paused = t->fs->sizes.is_paused;
+        const bool is_paused = !may_probe(t);
         pthread_mutex_unlock(&t->fs->sizes.lock);
         if (is_paused)
             break;
@@ -226,7 +233,7 @@ static struct job *queue(struct cvfs_sizes *s, const struct job *what)
     pthread_mutex_lock(&s->lock);
     const bool is_full = r && s->requests >= r->fs->channel.request_count / 2; /* probes need slots */
     struct job *j = r ? NULL : join(s, what);
-    if (!j && !s->is_paused && !is_full && is_started(first) && (j = malloc(sizeof(*j)))) {
+    if (!j && may_probe(first) && !is_full && is_started(first) && (j = malloc(sizeof(*j)))) {
         *j = *what;
         s->requests += r != NULL;
         s->unfinished++;
@@ -330,19 +337,28 @@ void cvfs_sizes_init(struct cvfs *fs)
         fs->sizes.threads[i].fs = fs;
 }
 
-void cvfs_sizes_pause(struct cvfs *fs, bool pauses)
+/* Locked. Is there a job of a kind that may no longer start? */
+static bool is_probing(const struct cvfs_sizes *s)
+{
+    uint32_t for_reads = s->threads[FOR_READS].inode != 0;
+    list_for_each (e, &s->reads)
+        for_reads++;
+    return s->probing != CVFS_PROBE_ALL && s->unfinished > (s->probing == CVFS_PROBE_FOR_READS ? for_reads : 0);
+}
+
+void cvfs_sizes_pause(struct cvfs *fs, enum cvfs_probing probing)
 {
     struct cvfs_sizes *s = &fs->sizes;
     pthread_mutex_lock(&s->lock);
-    s->is_paused = pauses;
-    while (s->is_paused && s->unfinished)
+    s->probing = probing;
+    while (is_probing(s))
         thread_cond_wait(&s->finished, &s->lock, UINT64_MAX);
     pthread_mutex_unlock(&s->lock);
 }
 
 void cvfs_sizes_stop(struct cvfs *fs)
 {
-    cvfs_sizes_pause(fs, true);
+    cvfs_sizes_pause(fs, CVFS_PROBE_NONE);
     for (size_t i = 0; i < CVFS_PROBES; i++)
         thread_join(&fs->sizes.threads[i].thread);
 }

@@ -18,13 +18,17 @@
 struct cvfs;
 struct cvfs_request;
 
+/* Which probes may start. */
+enum cvfs_probing { CVFS_PROBE_ALL, CVFS_PROBE_FOR_READS, CVFS_PROBE_NONE };
+
 struct cvfs_sizes {
-    bool reads_lower;     /* the kernel follows a short READ */
-    pthread_mutex_t lock; /* guards all below */
+    bool reads_lower;        /* the kernel follows a short READ */
+    _Atomic bool is_leaving; /* a READ that we would refuse is left to the next daemon */
+    pthread_mutex_t lock;    /* guards all below */
     pthread_cond_t finished;
     struct list jobs, reads;
     uint32_t unfinished, requests; /* jobs; those for which a request waits */
-    bool is_paused;
+    enum cvfs_probing probing;
     struct cvfs_size_thread {
         struct cvfs *fs;
         struct thread thread;
@@ -34,8 +38,8 @@ struct cvfs_sizes {
 };
 
 void cvfs_sizes_init(struct cvfs *fs);
-/* Waits for the running probes, and starts no more. An own probe that waited for the next daemon could keep our container from ending. */
-void cvfs_sizes_pause(struct cvfs *fs, bool pauses);
+/* Waits for the running probes, and starts only these. An own probe that waited for the next daemon could keep our container from ending. */
+void cvfs_sizes_pause(struct cvfs *fs, enum cvfs_probing probing);
 void cvfs_sizes_stop(struct cvfs *fs); /* while the channel still serves */
 
 /* Any thread, without the node's lock. It does not wait. */

@@ -248,11 +248,13 @@ static bool commit_all(struct cvfs *fs, uint64_t until_ms)
 int cvfs_leave(struct cvfs *fs, uint32_t timeout_ms)
 {
     uint64_t until_ms = clock_ms() + timeout_ms;
-    cvfs_sizes_pause(fs, true);
+    cvfs_sizes_pause(fs, CVFS_PROBE_FOR_READS);
     if (!commit_all(fs, until_ms - timeout_ms * 3 / 4) && !commit_all(fs, until_ms)) {
-        cvfs_sizes_pause(fs, false);
+        cvfs_sizes_pause(fs, CVFS_PROBE_ALL);
         return -CV_DEADLINE;
     }
+    fs->sizes.is_leaving = true;
+    cvfs_sizes_pause(fs, CVFS_PROBE_NONE);
     cvfs_channel_halt(fs);
     cvfs_atimes_flush(&fs->atimes);
     /* The successor would tell these, but it may never come. */

@@ -173,6 +173,41 @@ for directory in "before", "after":
 PY
 }
 
+# The second daemon does not know the kernel's size of the file. The kernel does not retry the read of a partly written page.
+@test "a read at the end of a file succeeds while a daemon that has inherited the file hands over" {
+    up
+    host a
+    frozen=$(pid_of worker)
+    PYTHONPATH=$CV_ROOT/tests/bats python3 -B - "$CLUSTER" "$frozen" <<'EOF'
+import ctypes, json, os, pathlib, re, signal, subprocess, sys, threading, time
+from freeze import freeze
+cluster, worker = sys.argv[1:]
+restart = ["cv", "--dir", cluster, "mount", "restart", f"{cluster}/a"]
+inline, large = (os.open(f"{cluster}/a/{name}", os.O_RDWR | os.O_CREAT) for name in ("inline", "large"))
+daemon = json.loads(subprocess.check_output([*restart, "--json"]))[0]["daemon_pid"]
+def until(condition):
+    assert any(condition() or time.sleep(0.01) for _ in range(3000))
+def polls():
+    threads = "".join(p.read_text() for p in pathlib.Path(f"/proc/{daemon}/task").glob("*/status"))
+    return int(re.search(r"Name:\tlink\n.*?\nvoluntary_ctxt_switches:\t(\d+)", threads, re.S)[1])
+second = subprocess.Popen(["sh", "-c", 'read -r _; exec "$@"', "-", *restart], stdin=subprocess.PIPE)  # a later fork would flush
+for fd, n in (large, 200000), (inline, 100):
+    os.pwrite(fd, bytes(n), 1)
+    os.fsync(fd)
+freeze(worker)
+writer = threading.Thread(target=os.write, args=(large, bytes(32 << 20)))  # delays the handover
+writer.start()
+until(lambda: hex(large) in pathlib.Path(f"/proc/self/task/{writer.native_id}/syscall").read_text().split()[1:2])
+before = polls()
+second.stdin.close()
+until(lambda: polls() > before + 30)
+got = ctypes.CDLL(None).read(inline, ctypes.create_string_buffer(200), 200)  # Python would retry
+os.kill(int(worker), signal.SIGCONT)
+second.wait()
+assert got == 101, got
+EOF
+}
+
 @test "a few restarts and kills under fsx, tar, SQLite and a mapping" {
     up
     storm 2 8 0
