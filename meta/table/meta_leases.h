@@ -9,8 +9,20 @@
  * A lease covers a directory's names or the attributes of the files in it. So a million files cost two entries a holder and directory.
  * A notice says exactly what changed, and the lease goes on.
  *
- * A kernel also caches the names of responses that have no such lease. Each of these gets a short *name lease*, which ends with
- * its first notice. So it costs one notice at most, and discloses no other name. See docs/internals/master.md.
+ * A directory is *shared-hot* for 30 s after it has changed while more than 64 clients had its lease. Nobody gets that lease meanwhile.
+ *
+ * No kernel may use a name after another host has removed, renamed or replaced it. The directory's lease does not ensure that in four cases:
+ *
+ * - The response had no such lease, because the directory is shared-hot, the caller may not read it, or the table is full. The mount then
+ *   gets a *name lease*, which covers only this name. It lasts for master.lease_ms, or until its first notice. So it costs one notice
+ *   at most, and discloses no other name. If the table has no space for it either, the kernel must not cache the name. A read-only
+ *   file is exempt, because no call removes it.
+ * - The kernel got the name just before its directory became shared-hot. For the time of one lease, the leader tells all former holders of
+ *   each removal. Once that has cost too many notices, removals wait until that time is over instead.
+ * - The kernel got the name before its mount lost notices or a catalog. The mount's acknowledgement says when the kernel's entries expire.
+ *   A removal that concerns this mount waits until then.
+ * - The kernel got the name from an earlier leader. A removal waits until the entries of all other mounts have expired. It need not
+ *   wait if the new leader has created the inode.
  */
 #pragma once
 
