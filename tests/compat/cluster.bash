@@ -28,8 +28,9 @@ up() {
     until_ok 30 has_worker
 }
 
+# A new leader lists a stored worker as up before that has even started. It knows the version only when the worker has registered.
 has_worker() {
-    c node list -o json | jq -e 'any(.[]; .role == "worker" and .state == "up")'
+    c node list -o json | jq -ne 'input | any(.[]; .role == "worker" and .state == "up" and (.version // "") != "")'
 }
 
 down() {
