@@ -15,6 +15,8 @@ proposer() {
     start proposer "$CV_TOOLS/cv-proposer" --socket "$PWD/sock" --cluster $CLUSTER --log oracle "$@"
 }
 
+has_committed() { [ "$(count_lines '^C' oracle)" -ge "$1" ]; }
+
 @test "format, check, dump: each says what it did and what to do" {
     run -4 cv-journal check -d j
     has "cv-journal format"
@@ -101,21 +103,26 @@ proposer() {
 
 @test "a flipped byte in the log: quarantine, check says where" {
     cv-journal format -d j --cluster $CLUSTER --single
-    journal
+    # No flush may come, since a start does not read a file that was flushed.
+    journal -s journal.memtable_bytes=64MiB
     until_ok 10 test -S sock
-    "$CV_TOOLS/cv-proposer" --socket sock --cluster $CLUSTER --log oracle --seconds 1
+    proposer --rate 100 --size 2000
+    until_ok 20 has_committed 100
+    stop proposer
     stop journal KILL
-    wal=$(ls -S j/log/*.log | head -1)
-    python3 - "$wal" <<-END
+    wal=(j/log/*.log)
+    [ ${#wal[@]} = 1 ]
+    # Each block of 32 KiB begins with a header of 7 bytes. So this byte is content, however the entries were batched.
+    python3 - "${wal[0]}" <<-END
 	import sys
 	f = open(sys.argv[1], "r+b")
-	f.seek(0, 2); middle = f.tell() // 2
-	f.seek(middle); b = f.read(1); f.seek(middle); f.write(bytes([b[0] ^ 16]))
+	at = 32768 + 7
+	f.seek(at); b = f.read(1); f.seek(at); f.write(bytes([b[0] ^ 16]))
 	END
     journal
     until_ok 10 grep -q "quarantine" journal.log
     alive journal
-    run -1 "$CV_TOOLS/cv-proposer" --socket sock --cluster $CLUSTER --log oracle --seconds 5
+    run -1 "$CV_TOOLS/cv-proposer" --socket sock --cluster $CLUSTER --log oracle --seconds 60
     has "CV_LOG_DAMAGED"
     stop journal
     run -1 cv-journal check -d j
