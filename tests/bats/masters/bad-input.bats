@@ -44,18 +44,19 @@ sum_of() {
     [ -n "$(pid_of journal)" ]
 }
 
-enough_lines() { [ "$(grep -c " E " oracle.ack)" -gt 500 ] && [ $((EPOCHSECONDS - began)) -ge 4 ]; }
+enough_lines() { [ "$(grep -c " E " oracle.ack)" -gt 500 ]; }
+newest_wal() { ls -t "$CLUSTER"/journal/log/*.log | head -1; }
+mark_has_caught_up() { [ ! "$(newest_wal)" -nt "$CLUSTER/journal/durable.mark" ]; }
 
 @test "a log that lost its tail: the journal says that acknowledged entries are gone, and takes no part" {
     up
     start oracle "$CV_TOOLS/cv-oracle" run --masters "unix:$CLUSTER/run/master.sock" --log oracle.ack --threads 4 --seconds 300
-    # durable.mark is up to a second behind: half of what was written in four seconds is below it, however fast that went.
-    began=$EPOCHSECONDS
     until_ok 30 enough_lines
     stop oracle KILL
     kill_daemon master
+    until_ok 10 mark_has_caught_up # it is up to a second behind
     kill_daemon journal
-    wal=$(ls -t "$CLUSTER"/journal/log/*.log | head -1)
+    wal=$(newest_wal)
     # The file is longer than what is written in it: cut at half of what is.
     python3 - "$wal" <<-END
 	import sys
@@ -85,7 +86,7 @@ enough_lines() { [ "$(grep -c " E " oracle.ack)" -gt 500 ] && [ $((EPOCHSECONDS 
     cv --dir "$CLUSTER" fs mkdir :/a
     kill_daemon master
     kill_daemon journal
-    wal=$(ls -t "$CLUSTER"/journal/log/*.log | head -1)
+    wal=$(newest_wal)
     # As a power cut leaves it: the first bytes of a record whose rest was not written.
     python3 - "$wal" <<-END
 	import sys
