@@ -26,6 +26,7 @@ enum { RECORD_HEAD = 12, TAG_LOG_NUMBER = 2 };
 struct scan {
     size_t records_end;
     bool whole, torn, zero_header;          /* what follows there: nothing, a torn record, a header of zeros */
+    size_t damaged_header_end;              /* 0, or the first fault is only a wrong length or type in this header */
     uint64_t first_sequence, next_sequence; /* of a write-ahead log; 0 without a record */
     uint64_t log_number;                    /* of a MANIFEST: older logs have been flushed */
 };
@@ -40,13 +41,37 @@ static size_t fragment_end(const struct buf *file, size_t at)
     return at + HEADER + get_le16(file->p + at + LENGTH_AT);
 }
 
+static bool has_crc(const struct buf *file, size_t at, uint32_t crc)
+{
+    return get_le32(file->p + at) == (crc >> 15 | crc << 17) + 0xa282ead8;
+}
+
 static bool is_valid(const struct buf *file, size_t at)
 {
     const size_t end = fragment_end(file, at);
-    if (end > block_end(file, at))
-        return false;
-    const uint32_t crc = crc32c(0, file->p + at + TYPE_AT, end - at - TYPE_AT);
-    return get_le32(file->p + at) == (crc >> 15 | crc << 17) + 0xa282ead8;
+    return end <= block_end(file, at) && has_crc(file, at, crc32c(0, file->p + at + TYPE_AT, end - at - TYPE_AT));
+}
+
+static bool fits_another_type(const struct buf *file, size_t at)
+{
+    const size_t end = fragment_end(file, at);
+    for (uint8_t type = FRAGMENT_FULL; type <= FRAGMENT_LAST && end <= block_end(file, at); type++)
+        if (has_crc(file, at, crc32c(crc32c(0, &type, 1), file->p + at + HEADER, end - at - HEADER)))
+            return true;
+    return false;
+}
+
+/* One of so many lengths may fit by chance. So the block must end there, or go on with a valid fragment. */
+static bool fits_another_length(const struct buf *file, size_t at)
+{
+    const size_t limit = block_end(file, at);
+    uint32_t crc = 0;
+    for (size_t end = at + HEADER; end <= limit; end++) {
+        crc = crc32c(crc, file->p + end - 1, 1);
+        if (has_crc(file, at, crc) && (end + HEADER > limit || is_valid(file, end)))
+            return true;
+    }
+    return false;
 }
 
 /* The sector in which the fragment begins keeps its older bytes. */
@@ -113,6 +138,8 @@ static struct scan scan_file(const char *path)
     if (at + HEADER <= file.n) {
         s.torn = touches_zero_sector(&file, at) && !record_follows(&file, at);
         s.zero_header = at == s.records_end && file.p[at + TYPE_AT] == 0 && fragment_end(&file, at) == at + HEADER;
+        if (fits_another_type(&file, at) || fits_another_length(&file, at))
+            s.damaged_header_end = at + HEADER;
     }
     return s;
 }
@@ -209,6 +236,20 @@ bool rocks_torn_is_only_fault(const char *dir)
         if (!scan_file(log_path(dir, &l, i, path)).whole)
             return false;
     return l.count > 0 && scan_file(log_path(dir, &l, l.count - 1, path)).torn;
+}
+
+bool rocks_torn_find_damaged_header(const char *dir, struct buf *why)
+{
+    char path[PATH_MAX];
+    struct logs l cleanup(logs_fini) = list_logs(dir);
+    for (int i = 0; i < l.count; i++) {
+        const size_t end = scan_file(log_path(dir, &l, i, path)).damaged_header_end;
+        if (end) {
+            (void)buf_printf(why, "the record at byte %zu of '%s' has a damaged header", end - HEADER, path);
+            return true;
+        }
+    }
+    return false;
 }
 
 /* ---- gaps ---- */

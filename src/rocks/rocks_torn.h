@@ -10,12 +10,19 @@
 
 #include <stdbool.h>
 
+#include "base/text.h"
+
 /* *error is what an open of dir for writing has set, or NULL. If it tells of corruption and a file has a torn record: remove the
  * record durably, free and clear *error, and return true. The caller holds the directory's lock, and opens again. */
 bool rocks_torn_remove(const char *dir, char **error);
 
 /* Is a torn record the only fault of the write-ahead log? Then a reader, which changes no file, may stop at the first fault. */
 bool rocks_torn_is_only_fault(const char *dir);
+
+/* RocksDB takes a fragment for the end of the write-ahead log if its length points beyond the file, or its type is that of a reused file.
+ * It then drops all later records, and reports nothing. If the checksum fits another length or type, the fragment was written whole.
+ * Is there such a fragment? Then this adds its place to why. Call it before an open, which may delete the file. */
+bool rocks_torn_find_damaged_header(const char *dir, struct buf *why);
 
 /* For one family with unsynced writes, before an open in the mode "point in time". That mode stops at the first fault, but it passes over
  * a header of zeros, and over whole records that are missing at the end of an older file. This writes a header with a wrong checksum

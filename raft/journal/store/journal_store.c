@@ -21,6 +21,7 @@
 #include "base/hash.h"
 #include "base/random.h"
 #include "conf/dir_lock.h"
+#include "rocks/rocks_torn.h"
 
 #define LOG_FOLDER "log"
 
@@ -223,6 +224,8 @@ static int open_checked(struct journal_store *s, const struct journal_store_opti
         (void)buf_printf(why, lost ? "there is a " JOURNAL_MARK_FILE " but no log" : "there is no log in it");
         return lost ? -CV_LOG_DAMAGED : -CV_NOT_FORMATTED;
     }
+    if (rocks_torn_find_damaged_header(s->log_dir, why))
+        return -CV_LOG_DAMAGED;
     r = journal_db_open(s->log_dir, s->read_only ? JOURNAL_DB_READ : JOURNAL_DB_WRITE, options->memtable_bytes, why,
                         &s->db);
     if (r < 0 || (r = journal_state_load(&s->db, why, &s->state)) < 0)

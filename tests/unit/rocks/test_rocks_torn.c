@@ -8,7 +8,7 @@
 #include "rocks/rocks_torn.h"
 #include "worker/block/disk/block_index.h"
 
-enum { SECTOR = 512, PAGE = 4096, BLOCK = 32768 };
+enum { HEADER = 7, SECTOR = 512, PAGE = 4096, BLOCK = 32768 };
 
 static char wal[400];
 
@@ -110,6 +110,30 @@ TEST(a_flipped_byte_in_the_last_record_is_damage)
 {
     flip_byte(wal, write_log(test_dir("j"), 100, 9000, false) + 5000);
     expect_refused_and_unchanged(test_dir("j"));
+}
+
+static void flip_bit(uint64_t bit)
+{
+    int fd cleanup(closep) = open(wal, O_RDWR);
+    uint8_t byte;
+    ck_assert_int_eq(pread(fd, &byte, 1, (off_t)(bit / 8)), 1);
+    byte ^= (uint8_t)(1 << bit % 8);
+    ck_assert_int_eq(pwrite(fd, &byte, 1, (off_t)(bit / 8)), 1);
+}
+
+/* durable.mark covers neither record, as after a crash within a second of their writes. */
+TEST_TIMEOUT(any_flipped_bit_in_the_header_of_a_record_is_damage, 60)
+{
+    const char *dir = test_dir("j");
+    const uint64_t headers[] = {0, write_log(dir, 100, 100, false)};
+    for (size_t i = 0; i < array_size(headers); i++)
+        for (uint64_t bit = 8 * headers[i]; bit < 8 * (headers[i] + HEADER); bit++) {
+            flip_bit(bit);
+            open_log_expect(dir, -CV_LOG_DAMAGED, NULL);
+            flip_bit(bit);
+        }
+    struct journal_store *s cleanup(journal_store_free_p) = open_log(dir);
+    ck_assert_uint_eq(journal_store_state(s)->last, 3);
 }
 
 TEST(zeros_in_a_last_record_that_was_on_disk_are_damage)
