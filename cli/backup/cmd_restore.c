@@ -272,5 +272,8 @@ int cmd_restore(struct cli *cli, int argc, char **argv)
     if (r < 0)
         return cli_fail(cli, r, "empty both directories and try again", "restore into '%s' and '%s'", x.dirs.master,
                         x.dirs.journal);
+    if (cli->form < OUT_AS_JSON && !x.dry_run)
+        cli_say(cli, "Write-back is paused. When the cluster runs, look for outdated files in cv sync status --files.\n"
+                     "Then run cv sync resume, unless the old cluster still writes to the same prefixes.\n");
     return cli_print(cli, describe_restored(&x));
 }

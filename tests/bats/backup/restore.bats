@@ -103,6 +103,7 @@ EOF
     lose_masters
     run -0 c restore b
     has "cv local up --dir $CLUSTER; cv --dir $CLUSTER fsck --quick"
+    has "cv --dir $CLUSTER sync resume"
     lacks "cluster init"
     lose_masters
     cp "$CLUSTER/curvine.yaml" installed.yaml
