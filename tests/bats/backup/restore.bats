@@ -83,8 +83,9 @@ EOF
     c backup b
     lose_masters
     rm -r "$CLUSTER/worker" "$CLUSTER/gateway.yaml"
-    id=$(c restore b --json | jq -r .cluster)
-    cv-worker -c "$CLUSTER/curvine.yaml" format --cluster "$id"
+    run -0 c restore b
+    has "cv --dir $CLUSTER node remove --force NODE"
+    cv-worker -c "$CLUSTER/curvine.yaml" format --cluster "$(awk '$1 == "cluster" { print $2 }' <<<"$output")"
     up
     run c cluster status # the old worker and gateway are in their grace period, or down
     has "gateways: 0 of 1 healthy"
