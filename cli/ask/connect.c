@@ -202,7 +202,7 @@ static int path_of_url(struct cli *cli, const char *url, char *out, size_t size)
     return snprintf(out, size, "%s", place.path) < (int)size ? CLI_OK : cli_fail(cli, -ENAMETOOLONG, NULL, "%s", url);
 }
 
-int cli_any_path(struct cli *cli, const char *argument, char *out, size_t size)
+int cli_start_of_path(struct cli *cli, const char *argument, const char *whole, char *out, size_t size)
 {
     char path[PATH_MAX];
     const char *given;
@@ -222,8 +222,13 @@ int cli_any_path(struct cli *cli, const char *argument, char *out, size_t size)
     return b.r == 0 ? CLI_OK
                     : cli_usage(cli,
                                 "'%s' is not below a Curvine mount (cv mount lists them); paths of the namespace begin "
-                                "with a colon: ':/data'",
-                                argument);
+                                "with a colon: ':%s'",
+                                whole, whole[0] == '/' ? whole : "/data");
+}
+
+int cli_any_path(struct cli *cli, const char *argument, char *out, size_t size)
+{
+    return cli_start_of_path(cli, argument, argument, out, size);
 }
 
 int cli_fail_path(struct cli *cli, int r, const char *what, const char *path)

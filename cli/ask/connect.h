@@ -28,6 +28,8 @@ int cli_path(struct cli *cli, const char *argument, const char **ret);
 
 /* The namespace path of ":/x" or of a local path below a mount of ours. Returns CLI_OK, or reports what is wrong. */
 int cli_any_path(struct cli *cli, const char *argument, char *out, size_t size);
+/* The same for the part of `whole` that still exists. The advice names the whole path. */
+int cli_start_of_path(struct cli *cli, const char *argument, const char *whole, char *out, size_t size);
 
 /* Of a command with any number of namespace paths: they, ":/x" as typed, ending with NULL; without any ":/". And a session. */
 int cli_connect_paths(struct cli *cli, char **argv, char ***ret_paths, struct curvine **ret);

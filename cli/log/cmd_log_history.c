@@ -124,7 +124,7 @@ static int find_path(struct cli *cli, const char *argument, char *out, size_t si
         n = slash ? (size_t)(slash + 1 - there) : 0;
         there[n] = '\0';
     }
-    const int status = cli_any_path(cli, n ? there : ".", out, size);
+    const int status = cli_start_of_path(cli, n ? there : ".", argument, out, size);
     if (status == CLI_OK)
         snprintf(out + strlen(out), size - strlen(out), "/%s", argument + n);
     return status;

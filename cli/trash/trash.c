@@ -64,7 +64,7 @@ int trash_path(struct cli *cli, const char *argument, char out[PATH_MAX])
             there[--n] = '\0';
         while (n && there[n - 1] != '/');
     }
-    int status = cli_any_path(cli, n ? there : ".", found, sizeof(found));
+    int status = cli_start_of_path(cli, n ? there : ".", argument, found, sizeof(found));
     out[0] = '\0';
     if (status == CLI_OK && !(append_names(out, found) && append_names(out, argument + n)))
         return cli_fail(cli, -ENAMETOOLONG, NULL, "%s", argument);

@@ -68,6 +68,8 @@ describe() {
     has "trash list"
     run -1 c trash list :/elsewhere
     has "fs and scratch"
+    run -2 c trash restore /no-such/d/f # as cv trash list prints paths
+    has "':/no-such/d/f'"
     run -2 c trash purge
     run -2 c trash restore e --to :/out
     run -2 c trash list --since soon
