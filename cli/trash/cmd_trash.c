@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cv trash list, purge and keep. */
 #include <errno.h>
+#include <sys/stat.h>
 
 #include "base/bytes.h"
 #include "base/error.h"
@@ -62,7 +63,7 @@ static int purge_page(struct trash *t, uint32_t attachment, const struct trash_e
         r = msg_trash_purge_answer_decode(body.p, body.n, &a);
     for (; r == 0 && *at < l->count && l->all[*at].removed_ns < a.next_ns; ++*at)
         if (p && trash_is_meant(t, &l->all[*at]))
-            progress_add(p, 1, l->all[*at].size);
+            progress_add(p, !S_ISDIR(l->all[*at].mode), l->all[*at].size);
     return r;
 }
 
@@ -72,7 +73,7 @@ static int purge_attachment(struct trash *t, const struct rec_attachment *m, str
     int r = trash_entries_load(t, m, &l);
     for (size_t i = 0; r == 0 && i < l.count; i++)
         if (p && trash_is_meant(t, &l.all[i]))
-            progress_expect(p, 1, l.all[i].size);
+            progress_expect(p, !S_ISDIR(l.all[i].mode), l.all[i].size);
     for (size_t at = 0; r == 0 && at < l.count && !interrupted();)
         r = purge_page(t, m->attachment, &l, &at, p);
     return r;

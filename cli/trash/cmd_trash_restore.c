@@ -93,14 +93,14 @@ static void task_run(struct thread_task *task)
     int r = client_ask(x->t->cv, MSG_trash_restore, msg_trash_restore_desc(), &k->message, 0, &body);
     bool directory = S_ISDIR(k->entry->mode);
     if (r == 0)
-        progress_add(&x->progress, 1, k->entry->size);
+        progress_add(&x->progress, !directory, k->entry->size);
     else if (r != -EEXIST)
         progress_fail(&x->progress, r, k->path, NULL);
     else if (!directory && strcmp(k->path, x->to) == 0)
         progress_fail(&x->progress, r, k->path, "the name is taken: choose another with --to");
     else {
         x->taken += !directory;
-        x->progress.files_total--;
+        x->progress.files_total -= !directory;
         x->progress.bytes_total -= k->entry->size;
     }
 }
@@ -134,7 +134,7 @@ static int restore_all(struct restore *x, const struct trash_entries *l)
         return cli_fail(x->t->cli, r, NULL, "start threads");
     progress_start(&x->progress, x->t->cli, "restore", NULL);
     for (size_t i = 0; i < l->count; i++)
-        progress_expect(&x->progress, 1, l->all[i].size);
+        progress_expect(&x->progress, !S_ISDIR(l->all[i].mode), l->all[i].size);
     progress_counted(&x->progress);
     for (size_t i = 0; i < l->count && !interrupted(); i++)
         restore_one(x, &l->all[i]);

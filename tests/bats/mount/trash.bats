@@ -34,13 +34,13 @@ describe() {
     run -0 c trash list
     has '/work/renamed/tree/odd\x1b'
     c trash restore --dry-run renamed/tree | grep tree/link
-    c trash restore renamed/tree/a/b/large
+    c trash restore renamed/tree/a/b/large | grep '^restore: 1 file,'
     [ "$(ls renamed/tree)" = a ]
-    c trash restore :/work/renamed//tree/
+    c trash restore :/work/renamed//tree/ | grep '^restore: 262 files,'
     diff <(cd renamed && describe tree) - <<<"$before"
     trash_is ""
     rm -r renamed
-    c trash purge :/work/renamed/tree
+    c trash purge :/work/renamed/tree | grep '^purge: 263 files,'
     trash_is /work/renamed
 }
 
