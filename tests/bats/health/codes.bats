@@ -114,7 +114,7 @@ master_with() {
     healthy
     rmdir src
     run -1 cvc fs ls :/s
-    raised BUCKET_SILENT "a bucket does not respond: that of :/s" "$PWD/src"
+    raised BUCKET_SILENT "a bucket does not answer: that of :/s" "$PWD/src"
     obey BUCKET_SILENT "$PWD/src" mkdir src
     healthy # although nobody uses the bucket
     master_with master.disk_reserve_bytes=16TiB
