@@ -34,7 +34,7 @@ bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uin
     return !cvfs_notify_heard_since(fs, attr->inode, asked_ns); /* it may have been uncached then */
 }
 
-static uint64_t name_expires_ns(struct client_listener *l, const struct rec_notice *n)
+static uint64_t on_names_outdated(struct client_listener *l, const struct rec_notice *n)
 {
     struct cvfs *fs = container_of(l, struct cvfs, notify.listener);
     if (n->kind == NOTICE_ALL)
@@ -51,7 +51,7 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
     cvfs_touch(fs, n->inode);
     if (n->kind == NOTICE_NAME) {
         cvfs_entries_other_change(&fs->entries, n->inode, clock_ns());
-        return cvfs_forget_name(fs, n->inode, n->name, name_expires_ns(l, n));
+        return cvfs_forget_name(fs, n->inode, n->name, on_names_outdated(l, n));
     }
     fs->notify.heard_ns = clock_ns();
     cvfs_plain_set(&fs->plain, n->inode, 0);
@@ -70,7 +70,7 @@ int cvfs_notify_start(struct cvfs *fs)
 {
     struct cvfs_notify *s = &fs->notify;
     s->listener.changed = on_changed;
-    s->listener.name_expires_ns = name_expires_ns;
+    s->listener.names_outdated = on_names_outdated;
     int r = cvfs_forget_start(fs);
     if (r < 0)
         return r;

@@ -12,8 +12,8 @@ struct client_listener {
      * and must not block. Returns 0, or the number of the work that it has left to another thread. */
     uint64_t (*changed)(struct client_listener *l, const struct rec_notice *n);
     /* `changed` has just left work for this NOTICE_NAME. From when on is the old name unused even without that work?
-     * For a NOTICE_ALL: from when on are all earlier names unused? NULL if no kernel caches our names. */
-    uint64_t (*name_expires_ns)(struct client_listener *l, const struct rec_notice *n);
+     * For a NOTICE_ALL: note that notices were missed. From when on are all earlier names unused? NULL if no kernel caches our names. */
+    uint64_t (*names_outdated)(struct client_listener *l, const struct rec_notice *n);
     _Atomic uint64_t
         finished[LISTEN_QUEUES]; /* that work is done up to this number: the maker of the change waits for it */
 };

@@ -80,8 +80,8 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
         client_open_cache_drop(cv, n->inode);
     if (n->kind == NOTICE_ALL && !n->version) {
         client_local_open_forget(cv, n->attachment);
-        if (s->listener && s->listener->name_expires_ns)
-            s->untracked_until_ns = min(s->listener->name_expires_ns(s->listener, n), s->leased_until_ns);
+        if (s->listener && s->listener->names_outdated)
+            s->untracked_until_ns = min(s->listener->names_outdated(s->listener, n), s->leased_until_ns);
     }
     if (n->own && n->kind != NOTICE_ALL)
         return;
@@ -92,7 +92,7 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
     uint64_t *awaited = &s->newer.work[n->kind == NOTICE_NAME ? LISTEN_NAMES : LISTEN_PAGES];
     *awaited = max(*awaited, work);
     if (work && n->kind == NOTICE_NAME)
-        s->newer.names_expire_ns = max(s->newer.names_expire_ns, s->listener->name_expires_ns(s->listener, n));
+        s->newer.names_expire_ns = max(s->newer.names_expire_ns, s->listener->names_outdated(s->listener, n));
     acknowledge_later(s, n->stamp, now);
 }
 
