@@ -50,6 +50,20 @@ TEST(a_name_that_a_change_has_overtaken_is_not_cached)
     ck_assert(is_cached(NAME(SHARED, "f"), true));
 }
 
+TEST(entries_from_before_missed_notices_are_doubtful_until_they_expire)
+{
+    const struct cvfs_name f = NAME(SHARED, "f");
+    ck_assert(is_cached(f, true));
+    ck_assert_uint_eq(cvfs_entries_doubtful_until_ns(&table, f), 0);
+    const uint64_t asked_ns = now_ns++, expires_ns = cvfs_entries_expire_ns(&table, f);
+    ck_assert_uint_eq(cvfs_entries_missed(&table, now_ns), expires_ns);
+    ck_assert_uint_eq(cvfs_entries_doubtful_until_ns(&table, f), expires_ns);
+    ck_assert_uint_eq(cvfs_entries_doubtful_until_ns(&table, NAME(OTHER, "f")), 0);
+    ck_assert_uint_eq(cvfs_entries_give(&table, f, true, TIMEOUT_MS, asked_ns, now_ns), 0);
+    cvfs_entries_inherit(&table, 5000, now_ns);
+    ck_assert_uint_gt(cvfs_entries_doubtful_until_ns(&table, NAME(OTHER, "f")), expires_ns);
+}
+
 TEST(a_directory_is_uncached_only_while_two_hosts_change_it)
 {
     cvfs_entries_own_change(&table, OTHER, now_ns);
