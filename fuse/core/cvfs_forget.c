@@ -16,6 +16,10 @@
 #define RETRY_NS        (200 * NS_PER_MS) /* a partial drop can meet a page that was locked just then */
 #define READS_NS        NS_PER_S          /* well within a lease */
 
+/* A caller that stalls in the kernel starts its entry's timeout late. So we also drop expired entries, but nobody waits for that. */
+#define LATE_NS      (30 * NS_PER_S)
+#define LATE_NOTICES 1024 /* at most: each look at the progress passes them */
+
 /* The kernel does not say when it has taken an answer. It has taken one of these, unless as many callers wait at once. */
 #define UNCACHED_ANSWERS 256
 
@@ -127,7 +131,8 @@ static void drop_name(struct cvfs_forget_thread *t, struct work *w)
     struct cvfs *fs = t->fs;
     struct fuse_notify_inval_entry_out out = {.parent = cvfs_node_of(fs, w->inode, false), .namelen = w->name_bytes};
     tell_kernel(fs, FUSE_NOTIFY_INVAL_ENTRY, &out, sizeof(out), w->name, w->name_bytes + 1, *t->relay_fd);
-    cvfs_entries_dropped(&fs->entries, w->inode, w->queued_ns, clock_ns());
+    if (w->queued_ns < w->expires_ns)
+        cvfs_entries_dropped(&fs->entries, w->inode, w->queued_ns, clock_ns());
 }
 
 static void do_work(struct cvfs_forget_thread *t, struct work *w)
@@ -324,7 +329,7 @@ static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name
 {
     struct cvfs_forget_queue *q = &fs->notify.queues[name.n ? LISTEN_NAMES : LISTEN_PAGES];
     pthread_mutex_lock(&q->lock);
-    bool full = name.n && q->queued - q->ended >= bound(cvfs_notices);
+    bool full = name.n && q->queued - q->ended >= (clock_ns() < what->expires_ns ? bound(cvfs_notices) : LATE_NOTICES);
     struct work *w = full || q->stopping ? NULL : calloc(1, sizeof(*w) + name.n + 1);
     uint64_t number = w ? ++q->queued : 0;
     if (w) {
@@ -348,9 +353,13 @@ static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name
 
 uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name, uint64_t expires_ns)
 {
-    if (clock_ns() >= expires_ns)
-        return 0;
-    return queue(fs, &(struct work){.inode = directory, .expires_ns = expires_ns}, name) ?: UINT64_MAX;
+    const struct work w = {.inode = directory, .expires_ns = expires_ns};
+    const uint64_t now = clock_ns();
+    if (now < expires_ns)
+        return queue(fs, &w, name) ?: UINT64_MAX;
+    if (now < expires_ns + LATE_NS)
+        queue(fs, &w, name);
+    return 0;
 }
 
 uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, struct text name)
