@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Host a has a file open, and host b shortens it (fuse/table/cvfs_eof.h). SEED and ROUNDS choose other loads.
-# run-bats: 50 s, once, unshare
+# run-bats: 60 s, once, unshare
 load ../lib
 load ../own-cluster
 load ../restart
@@ -72,6 +72,7 @@ kernel_has() { stat -L --cached=always -c %s /proc/self/fd/7 | diff - <(echo "$1
 
 # Sets $through, so that files steer a. "overtake": another change overtakes the next attributes of a file. "hold": see begin_slow_call.
 # "stall": probes wait until a restart waits for them. Each probe adds a byte to "probed".
+# "fail": the next question to a probe stalls in the daemon, and all further questions of that daemon fail.
 make_odd() {
     cat >odd.c <<'END'
 #define _GNU_SOURCE
@@ -112,6 +113,16 @@ int removexattr(const char *path, const char *name)
     while (access(HERE "/stall", F_OK) == 0 && poll(&daemon_ends, 1, 10) <= 0)
         ;
     return syscall(SYS_removexattr, path, name);
+}
+ssize_t send(int fd, const void *p, size_t n, int flags)
+{
+    static _Atomic int fails;
+    char thread[16];
+    const int asks = prctl(PR_GET_NAME, thread) == 0 && strcmp(thread, "probe") == 0;
+    if (asks && rename(HERE "/fail", HERE "/stall") == 0)
+        for (fails = 1; access(HERE "/stall", F_OK) == 0;)
+            usleep(10000);
+    return syscall(SYS_sendto, asks && fails ? -1 : fd, p, n, flags, NULL, 0);
 }
 /* The thread "link" carries out a restart. It first waits in cvfs_sizes_pause(). */
 int pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *lock, clockid_t clock, const struct timespec *until)
@@ -169,6 +180,8 @@ end_slow_call() {
     stop slow 0
 }
 
+needs_new_kernel() { printf '5.16\n%s\n' "$(uname -r)" | sort -CV || skip "this kernel is an old one"; }
+
 cover() {
     mount -t tmpfs cover "$A"
     hosts+=(a) # the teardown unmounts twice
@@ -220,7 +233,7 @@ END
 }
 
 @test "a mount that is covered, and then lazily unmounted, still reads a shortened file" {
-    printf '5.16\n%s\n' "$(uname -r)" | sort -CV || skip "this kernel is an old one"
+    needs_new_kernel
     needs_root "to cover a mount"
     two_hosts this
     hold_file
@@ -346,6 +359,24 @@ for size in range(199999, 199949, -1):
     rm -f stall # it remains if the daemon had given up all probes before the restart
     at_most_probed 16 # CVFS_PROBES threads, with as many processes each
     [ "$(cat <&"$fd")" = c ]
+}
+
+# The kernel does not retry the read of a partly written page.
+@test "a read that loses its probe during a restart is left to the next daemon" {
+    two_odd_hosts this
+    exec 7<>"$A/f"
+    restart a
+    start reader python3 -c 'import ctypes, os
+os.pwrite(7, b"x" * 100, 1)
+open("fail", "w").close()
+got = ctypes.CDLL(None).read(7, ctypes.create_string_buffer(200), 200)  # Python would retry
+assert got == 101, got'
+    until_ok 20 test -e stall
+    restart a
+    until_ok 20 gone "${started[reader]}"
+    stop reader
+    [ "$stopped" = 0 ]
+    grep -q 'continuing as daemon 3 .* [1-9][0-9]* unanswered' a.log
 }
 
 @test "a file that a slow call keeps locked does not take the probes of other files" {
