@@ -95,12 +95,44 @@ static bool has_path(const struct cvfs *fs)
     return fs->state->point[0] && cvfs_mount_given_fd(fs->state->point) < 0;
 }
 
+static bool has_slow_request(struct cvfs *fs, uint64_t inode, bool (*counts)(const struct fuse_in_header *, uint64_t))
+{
+    const uint64_t now = clock_ns();
+    bool found = false;
+    for (uint32_t i = 0; !found && i < fs->channel.request_count; i++) {
+        struct cvfs_request *r = &fs->channel.requests[i];
+        const uint64_t unique = r->unique;
+        if (!unique || !cvfs_request_ref_unique(r, unique))
+            continue;
+        found = r->start_ns + LOOK_NS <= now && counts(r->in, inode);
+        cvfs_request_unref(r);
+    }
+    return found;
+}
+
+static bool sets_attributes(const struct fuse_in_header *in, uint64_t inode)
+{
+    return in->opcode == FUSE_SETATTR && in->nodeid == inode;
+}
+
+/* Without a probe, /proc tells when the caller of a truncation has lowered the size. Its response must be out first. */
+static void await_truncator(struct cvfs_size_thread *t, uint32_t tid)
+{
+    struct cvfs_sleeper s;
+    cvfs_sleeper_begin(&s, tid, clock_ns());
+    while (thread_sleep(&t->thread, clock_ns() + LOOK_NS) && clock_ns() < s.until_ns &&
+           (has_slow_request(t->fs, t->inode, sets_attributes) || cvfs_sleeper_lags(&s, clock_ns())))
+        ;
+}
+
 /* For a request it only finds the size. Returns whether it has found a size that may be too large. */
 static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const struct cvfs_request *r)
 {
     struct cvfs *fs = t->fs;
     struct cvfs_eof *e = cvfs_node_lock_to_invalidate(&fs->nodes, t->inode, &t->thread);
     const uint64_t lowering = e ? e->lowering_until_ns : 0;
+    const bool lags = e && r && e->kernel == CVFS_EOF_LAGS;
+    const uint32_t truncator = e ? e->truncator : 0;
     if (e && !r)
         cvfs_eof_probe_begin(e);
     cvfs_node_unlock(&fs->nodes, t->inode);
@@ -111,12 +143,15 @@ static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const s
     bool is_large = false;
     if (size < 0)
         log_debug("no probe reached inode %llu: %s", (unsigned long long)t->inode, strerror((int)-size));
+    if (size < 0 && lags)
+        await_truncator(t, truncator);
 
     if ((e = cvfs_node_lock(&fs->nodes, t->inode)))
         e->probe_failed = size < 0 && size != -ETIMEDOUT && size != -EBUSY;
     if (e && size < 0) {
         e->probing &= r != NULL;
-        e->kernel = r && e->kernel == CVFS_EOF_LAGS ? CVFS_EOF_MAY_LAG : e->kernel;
+        if (lags && e->lowering_until_ns == lowering)
+            e->kernel = CVFS_EOF_MAY_LAG;
     } else if (e && !r) {
         is_large = !cvfs_eof_probe_end(e, (uint64_t)size, clock_ns());
     } else if (e && e->lowering_until_ns == lowering) {
@@ -258,10 +293,6 @@ void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct
     r->then = then;
     if (queue(&r->fs->sizes, &(struct job){.inode = inode, .request = r}))
         return;
-    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
-    if (e && e->kernel == CVFS_EOF_LAGS)
-        e->kernel = CVFS_EOF_MAY_LAG;
-    cvfs_node_unlock(&r->fs->nodes, inode);
     cvfs_size_lower_soon(r->fs, inode);
     then(r);
 }
@@ -291,21 +322,6 @@ static bool locks(const struct fuse_in_header *in, uint64_t inode)
 }
 
 /* A change by this host keeps the inode locked. It may wait for another host, whose probe waits for a change that waits for us. */
-static bool is_held_up(struct cvfs *fs, uint64_t inode)
-{
-    const uint64_t now = clock_ns();
-    bool found = false;
-    for (uint32_t i = 0; !found && i < fs->channel.request_count; i++) {
-        struct cvfs_request *r = &fs->channel.requests[i];
-        const uint64_t unique = r->unique;
-        if (!unique || !cvfs_request_ref_unique(r, unique))
-            continue;
-        found = r->start_ns + LOOK_NS <= now && locks(r->in, inode);
-        cvfs_request_unref(r);
-    }
-    return found;
-}
-
 void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode))
 {
     struct cvfs_sizes *s = &fs->sizes;
@@ -318,7 +334,7 @@ void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct 
         if (done)
             break;
         pthread_mutex_unlock(&s->lock);
-        waits = clock_ns() < until_ns && !is_awaited(fs, inode) && !is_held_up(fs, inode);
+        waits = clock_ns() < until_ns && !is_awaited(fs, inode) && !has_slow_request(fs, inode, locks);
         pthread_mutex_lock(&s->lock);
     }
     if (j && !done)

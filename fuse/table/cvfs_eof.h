@@ -49,7 +49,7 @@ struct cvfs_eof {
     } refused[CVFS_EOF_RANGES];
     uint8_t next_refused;
     bool probing, probe_failed;
-    /* It lowers its size only when the caller of a truncation wakes up. MAY_LAG: no probe can tell. */
+    /* It lowers its size only when the caller of a truncation wakes up. MAY_LAG: it has, but no probe confirms it. */
     enum { CVFS_EOF_FOLLOWED, CVFS_EOF_LAGS, CVFS_EOF_MAY_LAG } kernel;
     uint32_t truncator;  /* that thread, or 0 */
     uint64_t probe_max;  /* the size may have risen to this, although the probe finds less */

@@ -246,6 +246,30 @@ END
     reads_right 140003
 }
 
+# SCHED_IDLE lets the reader run between the response to a truncation and its caller.
+@test "on a covered mount, a read beside this host's truncation gets no zeros" {
+    needs_new_kernel
+    needs_root "to cover a mount"
+    two_hosts this
+    exec 7<>"$A/f"
+    cover
+    python3 - <<'END'
+import os
+if not (changer := os.fork()):
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+    for _ in range(100):
+        os.pwrite(7, b"x" * 9000, 0)
+        os.ftruncate(7, 100)
+    os._exit(0)
+zeros = 0
+while not (ended := os.waitpid(changer, os.WNOHANG))[0]:
+    os.posix_fadvise(7, 0, 0, os.POSIX_FADV_DONTNEED)
+    zeros += 0 in os.pread(7, 4096, 0)
+assert not zeros, f"WRONG: {zeros} reads got zeros"
+assert ended[1] == 0
+END
+}
+
 @test "on an old kernel, a covered mount gives ESTALE and no zeros, until the file is opened again" {
     needs_root "to cover a mount"
     two_hosts old
