@@ -152,6 +152,8 @@ static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const s
         e->probing &= r != NULL;
         if (lags && e->lowering_until_ns == lowering)
             e->kernel = CVFS_EOF_MAY_LAG;
+        if (!r && e->probe_failed) /* the size is no longer just unknown: it may be too large */
+            e->size_max = min(e->size_max, CVFS_EOF_UNKNOWN - 1);
     } else if (e && !r) {
         is_large = !cvfs_eof_probe_end(e, (uint64_t)size, clock_ns());
     } else if (e && e->lowering_until_ns == lowering) {

@@ -373,6 +373,12 @@ uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode)
     return node ? node->opens : 0;
 }
 
+bool cvfs_node_has_writers(struct cvfs_nodes *n, uint64_t inode)
+{
+    const struct cvfs_node *node = *find(shard_of(n, inode), inode);
+    return node && (node->both || node->opens > node->readers);
+}
+
 uint64_t cvfs_node_raise_begin(struct cvfs_nodes *n, uint64_t inode)
 {
     struct cvfs_eof *e = cvfs_node_lock(n, inode);

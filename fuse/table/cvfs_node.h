@@ -92,7 +92,8 @@ uint32_t cvfs_node_mode(struct cvfs_nodes *n, uint64_t inode);
 /* The end of a file that is open for reading, or NULL. Unlock in either case. */
 struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
-uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode); /* between these two */
+uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);   /* between these two */
+bool cvfs_node_has_writers(struct cvfs_nodes *n, uint64_t inode); /* likewise */
 /* As cvfs_node_lock(), but it waits for a reader that is about to lower the size (cvfs_sleeper.h). */
 struct cvfs_eof *cvfs_node_lock_to_invalidate(struct cvfs_nodes *n, uint64_t inode, struct thread *caller);
 

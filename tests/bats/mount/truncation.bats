@@ -270,6 +270,24 @@ assert ended[1] == 0
 END
 }
 
+is_stale_beside_a_writer() { # COMMAND that runs while the file is open
+    needs_new_kernel
+    needs_root "to cover a mount"
+    two_hosts this
+    hold_file
+    exec 9>>"$A/f"
+    "$@"
+    cover
+    shorten 140003
+    run -1 read_held 200000
+    has "Stale file handle"
+    exec 9>&-
+    until_ok 20 reads_right 200000
+}
+
+@test "a covered mount gives ESTALE at the new end while a write could overtake the read" { is_stale_beside_a_writer true; }
+@test "so does one whose daemon has inherited the file" { is_stale_beside_a_writer restart a; }
+
 @test "on an old kernel, a covered mount gives ESTALE and no zeros, until the file is opened again" {
     needs_root "to cover a mount"
     two_hosts old
