@@ -174,6 +174,7 @@ struct block_cursor {
     uint64_t inode;
     uint32_t index;
     bool started;
+    bool one_file; /* end with this inode: the next file with data can lie behind millions of rows without any */
 };
 struct block_info {
     uint64_t inode, version, base_version, epoch;

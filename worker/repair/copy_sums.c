@@ -15,8 +15,8 @@
 static int has_old_replica(struct block_store *s, const struct rec_block *b)
 {
     struct block_info info;
-    int r = block_store_list(s, &(struct block_cursor){.inode = b->inode, .index = b->index}, &info, 1);
-    if (r <= 0 || info.inode != b->inode || info.index != b->index || !info.dirty)
+    int r = block_store_list(s, &(struct block_cursor){b->inode, b->index, .one_file = true}, &info, 1);
+    if (r <= 0 || info.index != b->index || !info.dirty)
         return min(r, 0);
     if (info.epoch > b->epoch)
         return -CV_STALE_EPOCH;

@@ -85,8 +85,8 @@ static int is_missing(struct worker_audit *a, const struct rec_block *b)
     if (b->valid_length <= b->base_length && !b->min_epoch)
         return 0;
     int r =
-        worker_volumes_walk(a->core->volumes, &(struct block_cursor){.inode = b->inode, .index = b->index}, &info, 1);
-    if (r <= 0 || info.inode != b->inode || info.index != b->index)
+        worker_volumes_walk(a->core->volumes, &(struct block_cursor){b->inode, b->index, .one_file = true}, &info, 1);
+    if (r <= 0 || info.index != b->index)
         return r < 0 ? r : 1;
     return info.lost || (info.dirty ? info.version < b->min_epoch : info.version < b->version);
 }

@@ -65,8 +65,8 @@ static bool is_unusable(const struct worker_request *q)
 {
     const struct rec_block *b = &q->block;
     struct block_info info;
-    int n = block_store_list(q->store, &(struct block_cursor){.inode = b->inode, .index = b->index}, &info, 1);
-    return n == 1 && info.inode == b->inode && info.index == b->index && (info.lost || info.version < b->min_epoch);
+    int n = block_store_list(q->store, &(struct block_cursor){b->inode, b->index, .one_file = true}, &info, 1);
+    return n == 1 && info.index == b->index && (info.lost || info.version < b->min_epoch);
 }
 
 static int disk_work(struct worker_request *q)

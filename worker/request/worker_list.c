@@ -20,14 +20,15 @@ static uint64_t bytes_of(uint64_t chunks, uint32_t length)
     return bytes;
 }
 
-/* The next block of the inode at or after the cursor, and its state. Returns 1, 0 at the end, or an error. */
-static int next_block(struct worker_volumes *v, uint64_t inode, struct block_cursor *cursor, struct block_info *info,
+/* The next block of the cursor's file, and its state. Returns 1, 0 at the end, or an error. */
+static int next_block(struct worker_volumes *v, struct block_cursor *cursor, struct block_info *info,
                       struct block_presence *p, enum tier *ret_tier)
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
+    const uint64_t inode = cursor->inode;
     int r = worker_volumes_list(v, cursor, info, 1);
-    if (r <= 0 || info->inode != inode)
-        return r < 0 ? r : 0;
+    if (r <= 0)
+        return r;
     r = worker_route_take(v, &(struct rec_block){.inode = inode, .index = info->index}, ROUTE_LOOK, true, &route);
     if (r < 0)
         return r;
@@ -52,13 +53,13 @@ static uint32_t flags_of(const struct block_info *i)
 
 static int presence_of(struct worker_volumes *v, uint64_t inode, struct rec_presence *ret)
 {
-    struct block_cursor cursor = {.inode = inode};
+    struct block_cursor cursor = {.inode = inode, .one_file = true};
     struct block_info info;
     struct block_presence p;
     enum tier tier;
     int r;
     *ret = (struct rec_presence){.inode = inode};
-    while ((r = next_block(v, inode, &cursor, &info, &p, &tier)) == 1) {
+    while ((r = next_block(v, &cursor, &info, &p, &tier)) == 1) {
         uint64_t bytes = bytes_of(p.sealed | p.open, p.length);
         ret->cached_bytes += bytes;
         ret->dirty_bytes += info.dirty ? bytes : 0;
@@ -105,8 +106,8 @@ static int list_work(struct worker_request *q)
     enum tier tier;
     uint32_t n = 0;
     int r = msg_block_list_decode(q->rpc->body, q->rpc->header.body_len, &m);
-    struct block_cursor cursor = {.inode = m.inode, .index = m.first};
-    while (r == 0 && n < PAGE_MAX && (r = next_block(q->net->core->volumes, m.inode, &cursor, &info, &p, &tier)) == 1) {
+    struct block_cursor cursor = {.inode = m.inode, .index = m.first, .one_file = true};
+    while (r == 0 && n < PAGE_MAX && (r = next_block(q->net->core->volumes, &cursor, &info, &p, &tier)) == 1) {
         struct rec_block_state one = {
             .index = info.index,
             .version = info.version,

@@ -194,10 +194,10 @@ static void consider_up(struct batch *batch, const struct block_key *key)
 {
     struct volume *vol = batch->from;
     struct page page = {0};
-    int n = look(vol, (struct block_cursor){key->inode, key->index}, 1, &page);
+    int n = look(vol, (struct block_cursor){key->inode, key->index, .one_file = true}, 1, &page);
     const struct block_info b = page.blocks[0].info;
     const struct block_usage use = page.blocks[0].use;
-    if (n != 1 || b.inode != key->inode || b.index != key->index || !page.blocks[0].has_use)
+    if (n != 1 || b.index != key->index || !page.blocks[0].has_use)
         return;
     const struct volume_wish w = wish_for(vol, &b, use.bytes);
     for (enum tier t = TIER_MEM; t < vol->tier; t++) {

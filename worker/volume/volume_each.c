@@ -179,7 +179,7 @@ int worker_volumes_list(struct worker_volumes *v, struct block_cursor *cursor, s
     }
     memcpy(out, all, (size_t)n * sizeof(*out));
     if (n)
-        *cursor = (struct block_cursor){.inode = out[n - 1].inode, .index = out[n - 1].index, .started = true};
+        *cursor = (struct block_cursor){out[n - 1].inode, out[n - 1].index, true, cursor->one_file};
     return n;
 }
 

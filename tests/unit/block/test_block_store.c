@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* On RocksDB: not for the thread sanitizer (test_block_threads.c is). */
+#include <rocksdb/c.h>
+
 #include "tests/unit/block/block_test.h"
 
 TEST(block_store_reads_back_what_was_filled)
@@ -390,6 +392,35 @@ TEST(block_exports_end_with_the_boot)
     ck_error(check(s, k2, 10), -ENODATA);
     ck_error(check(s, k, 10), -ENODATA);
     block_store_free(s);
+}
+
+TEST(a_look_at_one_file_passes_no_rows_of_others)
+{
+    enum { FILES = 200 };
+    struct block_store *s cleanup(block_store_free_p) = test_new(64 * MIB);
+    struct block_info info[3];
+    ck_ok(fill(s, key_of(1, 0, 1), place_of(TEST_BLOCK, 2 * TEST_BLOCK)));
+    ck_ok(fill(s, key_of(1, 1, 1), place_of(TEST_BLOCK, 2 * TEST_BLOCK)));
+    for (uint64_t inode = 2; inode <= FILES; inode++)
+        ck_ok(fill(s, key_of(inode, 0, 1), place_of(1000, 1000)));
+    for (uint64_t inode = 2; inode < FILES; inode++)
+        ck_ok(block_store_remove(s, inode, BLOCK_REMOVE_CLEAN));
+
+    rocksdb_set_perf_level(rocksdb_enable_count);
+    rocksdb_perfcontext_t *count = rocksdb_perfcontext_create();
+    rocksdb_perfcontext_reset(count);
+    ck_ok(block_store_outdate(s, 2, 1));
+    struct block_cursor cursor = {.inode = 1, .one_file = true};
+    for (uint32_t index = 0; index < 2; index++) {
+        ck_assert_int_eq(block_store_list(s, &cursor, info, 1), 1);
+        ck_assert(info[0].inode == 1 && info[0].index == index);
+    }
+    ck_assert_int_eq(block_store_list(s, &cursor, info, 3), 0);
+    ck_assert_int_eq(block_store_list(s, &(struct block_cursor){.inode = 2, .one_file = true}, info, 3), 0);
+    ck_assert_uint_lt(rocksdb_perfcontext_metric(count, rocksdb_internal_key_skipped_count), 20);
+    rocksdb_perfcontext_destroy(count);
+    rocksdb_set_perf_level(rocksdb_disable);
+    ck_assert_int_eq(block_store_list(s, &(struct block_cursor){.inode = 2}, info, 3), 1);
 }
 
 TEST(block_store_counts_attachments_lists_blocks_and_removes_inodes)

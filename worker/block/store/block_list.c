@@ -6,8 +6,10 @@
 
 int block_store_list(struct block_store *s, struct block_cursor *cursor, struct block_info *out, int max)
 {
-    struct block_row_key prefix = block_key_plain(BLOCK_ROW_BLOCK), key;
-    struct block_row_key from = block_key_block(BLOCK_ROW_BLOCK, cursor->inode, cursor->index);
+    const bool one_file = cursor->one_file;
+    struct block_row_key prefix =
+        one_file ? block_key_u64(BLOCK_ROW_BLOCK, cursor->inode) : block_key_plain(BLOCK_ROW_BLOCK);
+    struct block_row_key from = block_key_block(BLOCK_ROW_BLOCK, cursor->inode, cursor->index), key;
     struct block_iter *i cleanup(block_iter_free_p) = NULL;
     int n = 0, r = block_iter_new(s->index, &prefix, &from, &i);
     while (r >= 0 && n < max && (r = block_iter_next(i, &key)) == 1) {
@@ -19,7 +21,7 @@ int block_store_list(struct block_store *s, struct block_cursor *cursor, struct 
         r = block_iter_row(i, &row, sizeof(row));
         if (r < 0)
             break;
-        *cursor = (struct block_cursor){.inode = inode, .index = index, .started = true};
+        *cursor = (struct block_cursor){inode, index, true, one_file};
         if (row.file_id == 0)
             continue; /* an epoch, no data */
         out[n++] = (struct block_info){

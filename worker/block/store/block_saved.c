@@ -80,15 +80,12 @@ int block_write_outdate(struct block_store *s, uint64_t inode, uint32_t index, u
 
 int block_store_outdate(struct block_store *s, uint64_t inode, uint64_t base_version)
 {
-    struct block_cursor cursor = {.inode = inode - 1, .index = UINT32_MAX, .started = true};
+    struct block_cursor cursor = {.inode = inode, .one_file = true};
     struct block_info page[PAGE];
     int n;
     while ((n = block_store_list(s, &cursor, page, PAGE)) > 0)
         for (int i = 0; i < n; i++) {
-            if (page[i].inode > inode)
-                return 0;
-            int r = page[i].inode == inode && page[i].dirty ? block_write_outdate(s, inode, page[i].index, base_version)
-                                                            : 0;
+            int r = page[i].dirty ? block_write_outdate(s, inode, page[i].index, base_version) : 0;
             if (r < 0)
                 return r;
         }
