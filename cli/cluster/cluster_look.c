@@ -283,7 +283,7 @@ static void add_journal(struct cluster_look *l, const struct raft_view_member *m
     const struct raft_view *v = &l->view.voters;
     bool leads = m->id == v->leader, silent = m->followed && (m->heard_ago_ms < 0 || m->heard_ago_ms > SILENT_MS);
     bool known = m->answered || m->followed;
-    char detail[200];
+    char detail[256];
     struct rec_node_info n = {.node = m->id,
                               .role = TEXT("journal"),
                               .address = text_of(m->address),
@@ -292,7 +292,7 @@ static void add_journal(struct cluster_look *l, const struct raft_view_member *m
                                                : m->answered && *m->role ? m->role
                                                : known                   ? "follower"
                                                                          : "unknown")};
-    snprintf(detail, sizeof(detail), "%s%s%.150s", m->voter ? "" : "learner", m->journal_only ? "journal only" : "",
+    snprintf(detail, sizeof(detail), "%s%s%s", m->voter ? "" : "learner", m->journal_only ? "journal only" : "",
              m->reason);
     n.detail = text_of(detail);
     if (raft_view_disk_is_slow(m))

@@ -65,7 +65,7 @@ struct node {
     struct sighting {
         const struct node *by;
         uint32_t count;
-        char detail[80];
+        char detail[256];
     } seen[FAULTS];
     bool faulty;
 };

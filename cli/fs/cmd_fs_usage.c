@@ -319,7 +319,7 @@ static int show_block(const struct block_place *b, void *arg)
     t->shown++;
     for (unsigned w = 0; w < t->map.count; w++) {
         struct rec_block_state s;
-        char state[64];
+        char state[256];
         bool owner = t->map.workers[w].worker == b->worker || cluster_has_replica(b, t->map.workers[w].worker);
         int r = block_states_find(&t->states, w, b->block.index, &s);
         if (r == -ENOENT && !owner)

@@ -42,7 +42,7 @@ struct file {
     _Atomic unsigned users;   /* threads that are inside, or will come */
     _Atomic uint64_t counted; /* bytes told to progress */
     _Atomic int error;
-    char why[200]; /* of the first error: written by who set it */
+    char why[400]; /* of the first error: written by who set it */
 };
 
 struct copier {
@@ -205,8 +205,7 @@ static int fail(struct file *f, int r, const char *step, const char *path)
 {
     int none = 0;
     if (atomic_compare_exchange_strong(&f->error, &none, r))
-        snprintf(f->why, sizeof(f->why), "%s%s%.120s: %.60s", step, path ? " " : "", path ? path : "",
-                 cv_error_text(r));
+        snprintf(f->why, sizeof(f->why), "%s%s%.120s: %s", step, path ? " " : "", path ? path : "", cv_error_text(r));
     return r;
 }
 

@@ -49,7 +49,7 @@ struct rpc_client {
     struct prng jitter;
     struct rpc_conn *conn;
     struct rdma_caller rdma;
-    char reason[128];
+    char reason[256];
     struct list waiting, sent; /* calls */
     struct place *places;
     uint32_t place_count, free_place, late_count;

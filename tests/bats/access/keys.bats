@@ -5,6 +5,8 @@ load ../lib
 load ../masters
 load ../keys
 
+error_text() { grep "^CV_ERR($1," "$CV_ROOT/src/base/error.def" | cut -d'"' -f2; }
+
 @test "missing, wrong, foreign, expired and revoked keys are refused, audited and explained" {
     found 1 --closed
     cvc auth add good --file good.key
@@ -57,6 +59,8 @@ load ../keys
     as read-only fs cat :/data | cmp - data
     run -1 as read-only fs rm :/data
     has "the key is read-only"
+    run -1 as read-only fs put data :/more
+    has "$(error_text KEY_READ_ONLY) (CV_KEY_READ_ONLY)"
     trespass admin layout "$(inode_of :/data)"
     trespass read-only read
     run -1 trespass read-only write
