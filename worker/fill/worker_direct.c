@@ -213,11 +213,10 @@ static void got(struct ufs_op *op)
     d->wait->fetched += d->got - d->pulled;
     if (e == -CV_STALE_IDENTITY)
         return end_as_changed(d);
-    if (e == -CV_UFS_FAILED && op->transient) /* as in worker_run.c */
-        e = -CV_DEADLINE;
+    e = run_error_of(op, e);
     if (e == -CV_DEADLINE && d->wait->patient && d->watch.progress_ns) /* they then ask for less */
         e = -CV_STORE_WORKS;
-    direct_end(d, e == -ECANCELED ? -CV_UFS_FAILED : e);
+    direct_end(d, e);
 }
 
 static void checked(struct ufs_op *op)

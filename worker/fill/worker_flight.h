@@ -150,6 +150,9 @@ int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind ki
 uint64_t run_progress_ns(const struct run *r);
 /* If its store is silent and a peer has its next chunk, it ends soon, and the flight makes new runs. */
 void run_yield(struct run *r);
+/* The error of a GET for those who wait. After -CV_DEADLINE they ask again, until their own deadline.
+ * They would take the store's -CV_UNREACHABLE for a fault of this worker. */
+int run_error_of(const struct ufs_op *op, int error);
 void direct_add(struct worker_fill *f, struct fill_wait *w);
 
 /* --- run_pack.c --- */

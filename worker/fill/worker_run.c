@@ -309,6 +309,13 @@ void run_yield(struct run *r)
         ufs_cancel(&r->op);
 }
 
+int run_error_of(const struct ufs_op *op, int error)
+{
+    if (error == -CV_UNREACHABLE || (error == -CV_UFS_FAILED && op->transient))
+        return -CV_DEADLINE;
+    return error == -ECANCELED ? -CV_UFS_FAILED : error;
+}
+
 static void got(struct ufs_op *op)
 {
     struct run *r = container_of(op, struct run, op);
@@ -339,10 +346,8 @@ static void got(struct ufs_op *op)
     }
     if (e < 0 && turns_to_peers(r))
         return go_on(r);
-    if (e == -CV_UFS_FAILED && op->transient) /* readers then ask again, until their own deadline */
-        e = -CV_DEADLINE;
     if (e < 0)
-        run_fail(r, e == -ECANCELED ? -CV_UFS_FAILED : e);
+        run_fail(r, run_error_of(op, e));
     else if (r->result == 0) /* after a failed write, chunks that came are not on the disk */
         for (uint32_t c = r->first; c < r->first + r->count; c++)
             if (r->mine >> c & 1 && c * BLOCK_CHUNK_BYTES < r->until)
