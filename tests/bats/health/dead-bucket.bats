@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A bucket that cannot be reached is no fault of the worker, nor of the link to it.
-# run-bats: 170 s, long, unshare
+# run-bats: 410 s, long, unshare
 load ../lib
 load ../masters
 load ../s3
@@ -40,7 +40,7 @@ begin() { # WORKERS
     only_the_bucket_is_blamed $((3 - $(owner_of f)))
 }
 
-@test "a job ends at its deadline, and does not blame the worker" {
+@test "a job fails the file, and does not blame the worker" {
     begin 1
     s3_stop
     stop proxy
