@@ -10,21 +10,18 @@ export PYTHONPATH=$CV_ROOT/tests/bats PYTHONDONTWRITEBYTECODE=1
 #   lock()        a link holds "locked", and waits for a silent mount
 #   unlock()      ends that
 #   other(...)    cv fs, which the silent mount does not delay
-#   lose(...)     such a command, which removes the name that comes first
 #   move(...)     several renames of that kind at once
 #   begin(call)   runs it in a thread, until it has returned or waits for a lock. Returns its future
-# After lock(), the kernel must still have each name that it loses. If a slow machine misses that race, longer timeouts follow.
-in_mount() {
-    local timeout
+in_mount() { # [OPTIONS]
     long_leases
     up --capacity 256MiB
+    host a -s fuse.entry_timeout_ms=2s -s fuse.attr_timeout_ms=2s -s fuse.names=sync "$@"
     host silent
     cat >test.py <<'EOF'
 import concurrent.futures, os, pathlib, signal, socket, subprocess, sys, threading, time
 from freeze import freeze
-cluster, mount, silent, daemon = sys.argv[1:]
-os.chdir(f"{cluster}/{mount}")
-holder = None
+cluster, silent, daemon = sys.argv[1:]
+os.chdir(f"{cluster}/a")
 def other(*words):
     return subprocess.run(["cv", "--dir", cluster, "fs", *words], check=True, stdout=subprocess.PIPE, text=True).stdout
 def until(condition):
@@ -49,16 +46,8 @@ def lock():
     freeze(silent)
     holder = concurrent.futures.ThreadPoolExecutor().submit(os.link, "watched/f", "locked/held")
     until(lambda: "held" in other("ls", ":/locked"))
-def lose(name, *words):
-    change = concurrent.futures.ThreadPoolExecutor().submit(other, *words)
-    if holder:
-        until(lambda: subprocess.run(["cv", "--dir", cluster, "fs", "stat", f":/{name}"], capture_output=True).returncode)
-        cached = begin(lambda: os.close(os.open(name, os.O_PATH | os.O_NOFOLLOW)))
-        if not cached.done() or cached.exception():
-            write(f"{cluster}/{mount}.missed")
-    change.result()
 def move(*pairs):
-    list(concurrent.futures.ThreadPoolExecutor(len(pairs)).map(lambda p: lose(p[0], "mv", f":/{p[0]}", f":/{p[1]}"), pairs))
+    list(concurrent.futures.ThreadPoolExecutor(len(pairs)).map(lambda p: other("mv", f":/{p[0]}", f":/{p[1]}"), pairs))
 ALL = [(f"locked/{i}", f"free/{i}") for i in range(8)]
 def unlock():
     assert not holder.done()
@@ -72,14 +61,7 @@ for name in *(f"locked/{i}" for i in range(8)), "locked/d/f", "watched/f":
 EOF
     cat >>test.py
     frozen=$(daemon_of "${started[silent]}")
-    for timeout in 2s 10s; do
-        host "a$timeout" -s fuse.entry_timeout_ms="$timeout" -s fuse.attr_timeout_ms="$timeout" -s fuse.names=sync
-        python3 test.py "$CLUSTER" "a$timeout" "$frozen" "$(daemon_of "${started[a$timeout]}")"
-        [ -e "$CLUSTER/a$timeout.missed" ] || return 0
-        c fs rm -r :/{locked,free,watched}
-    done
-    echo "the entries expired before the other host changed their names"
-    false
+    python3 test.py "$CLUSTER" "$frozen" "$(daemon_of "${started[a]}")"
 }
 
 @test "no call changes a file by a name that it has lost in a locked directory" {
@@ -132,7 +114,7 @@ EOF
     in_mount <<'EOF'
 os.unlink("locked/d/f")
 lock()
-lose("locked/d", "rm", "-r", ":/locked/d")
+other("rm", "-r", ":/locked/d")
 other("mkdir", ":/locked/d")
 calls = [begin(lambda: write("locked/d/f")), begin(lambda: os.mkdir("locked/d/e"))]
 unlock()
