@@ -5,6 +5,7 @@ load ../lib
 load ../../compat/cluster
 
 @test "a stored jump of the clock expires no scratch file" {
+    needs_root "its directories are root's"
     tar --no-same-owner -xf "$CV_ROOT/tests/compat/jumps.tar.xz"
     config
     up
