@@ -323,7 +323,8 @@ static bool locks(const struct fuse_in_header *in, uint64_t inode)
     }
 }
 
-/* A change by this host keeps the inode locked. It may wait for another host, whose probe waits for a change that waits for us. */
+/* Do not wait while a change by this host keeps the inode locked.
+ * That change may wait for another host, whose probe waits for a change that waits for us. */
 void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode))
 {
     struct cvfs_sizes *s = &fs->sizes;

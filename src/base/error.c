@@ -17,7 +17,7 @@ static const struct {
 #undef CV_ERR
 };
 
-/* Callers that keep a text have 256 bytes for it. */
+/* A buffer of 256 bytes holds any text. */
 #define CV_ERR(name, code, errno_value, text) _Static_assert(sizeof(text) <= 256, "shorten the text of CV_" #name);
 #include "base/error.def"
 #undef CV_ERR
