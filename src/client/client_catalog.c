@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * After a miss, the client fetches a *page*: the metadata of 1,024 consecutive inodes. Files that were listed together
+ * have neighbouring ids, so the shape of the tree does not matter.
+ *
  * Misses pay for requests. The client fetches a page again after 16 misses, or sooner if the page lacks a file that was
  * opened before. Each fetch that gains fewer than 16 entries doubles the misses that the next one needs.
  */

@@ -8,6 +8,9 @@
  *
  * The control loop publishes the links for light reads every 100 ms. Cancellations and notices take a lock that data
  * loops hold while they end a request, so they never meet one that is half ended.
+ *
+ * The control loop promotes a file if it stays open for a second, is locked, or changes. It also does so if a read
+ * fails, or if the client loses the leader. So only ordinary files need code for retries.
  */
 #include <errno.h>
 #include <stdlib.h>

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A worker of version 0.1 does not return the number of a block_open in its response. The client then sends releases
+ * only while no block_open is in flight.
+ */
 #include "client/core/client_holds.h"
 
 #include <assert.h>

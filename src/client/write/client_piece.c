@@ -23,6 +23,9 @@
  *
  * Inline content moves to block 0 as one piece, the conversion. The next commit deletes the master's copy. So if there is one, the piece
  * goes out a second time, as a block_sync.
+ *
+ * Workers acknowledge pieces in any order, and a reader would mistake a missing piece for a hole. So the size that the
+ * client reports, commits or syncs always ends before the first unfinished piece.
  */
 #include <errno.h>
 #include <stdlib.h>
