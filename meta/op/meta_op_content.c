@@ -7,6 +7,10 @@
  * anything of the file or the size is set. So an undone epoch that is given to another session does no harm. The memory
  * may hold less than the truth, never more: a session that asks again for what it has gets a new epoch, and workers
  * refuse older ones.
+ *
+ * A block's row also lists its replicas. The leader refuses a commit that does not name the row's version and epoch.
+ * That check and the workers' check stop an outdated writer, so the leader need not store who has which grant. A grant
+ * ends with its session, or when the file's size is set.
  */
 #include "meta/op/meta_op.h"
 #include "meta/lease/meta_overwrite.h"

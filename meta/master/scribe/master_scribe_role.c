@@ -10,6 +10,13 @@
  * A follower with over 4,096 entries left to apply lets the others stand for election first. When a client asks who leads, a follower holds
  * the question for up to 100 ms, in case it hears of a leader. A master exits at a log entry that it cannot apply. It refuses the journal of
  * another cluster, or of an earlier incarnation.
+ *
+ * A master may respond only if it was still the leader when it computed the response. For a change, the commit proves
+ * that. For any other request, the master relies on Raft's leader lease, or waits until a majority confirms that it
+ * leads.
+ *
+ * A file that was removed before a failover may still be open in a client. So the new leader keeps that inode until
+ * every session has reported its open files, or has timed out.
  */
 #include <errno.h>
 

@@ -2,6 +2,9 @@
 /*
  * Writing to the journal store: units are collected in one batch, the batch is synced to disk, then durable.mark is
  * raised. See journal_store.h.
+ *
+ * Writes into deleted files succeed. So each raise of the mark checks that the directory was not deleted, moved or
+ * replaced. If it was, the journal exits within a second of its next write.
  */
 #include <assert.h>
 #include <string.h>
