@@ -13,6 +13,15 @@
  * A look-up of one of a listing's names is a *use*. If the directory is small and a program has listed it, a look-up of
  * the directory itself is a use too. These uses earn the credit for the renewal. The renewal is a guess, and no call
  * waits for it.
+ *
+ * The leader remembers when it last *asked* the store for each name and each whole listing. These times are only in
+ * memory, so a new leader asks again. fresh_judge() applies these rules:
+ * - A result is fresh if the leader asked for it at most max_staleness before the call began. A retried call begins
+ *   with its first attempt, and the client says how long ago that was.
+ * - A lease ends before its metadata would be older than max_staleness.
+ *
+ * A job, such as cv load, needs a result that the leader asked for after the job began. That may be a prefetched
+ * result.
  */
 #include "meta/table/meta_fresh.h"
 

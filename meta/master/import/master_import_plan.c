@@ -27,6 +27,9 @@
  *
  * A directory that never changes is listed at once: then it answers for missing names, too, also while its store is down.
  *
+ * A program resolves its path from the top, one name after the other. So `stat d/f` first needs the name d, and then
+ * the name f. `ls d` needs the name d, and then all names of d.
+ *
  * The attachment's top directory needs no request. In a read-only bucket, other calls send these:
  * - All names of a directory: a LIST for each 1,000 names, one after the other. No preview or guess is used instead.
  * - A new name: nothing if the directory's fresh preview has it. Otherwise a HEAD of NAME and a LIST of NAME/, at the
@@ -51,6 +54,7 @@
  * Other attachments prefetch less:
  * - In a writable attachment, the leader lists a directory before the first change in it. It uses prefetched metadata
  *   only briefly, and only until write-back next changes a store. Each file takes a HEAD, even with a preview.
+ *   Below feature level 13, the leader also lists a directory before a look-up in it.
  * - If each object needs a HEAD for its metadata, the leader still renews listings, and still lists small directories
  *   ahead of a program that walks a tree.
  * - In that case, with prefetch=no, and in stores that are not buckets, the leader makes no guesses.
