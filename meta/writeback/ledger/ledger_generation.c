@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A cut closes the open generation, so that a busy job cannot replace its entries for ever (G1). If they cannot end, G2 reopens them.
+ * Nothing replaces a closed entry, and its file stays in the cache even if a program removes it.
  *
  * - G1. The leader wants to close the generation when an entry has waited for a second, or for a flush. It also wants to when an unsent file
  *   is removed that is large or older than a second. It closes the generation only if no entry is outdated, each rename has ended or failed,

@@ -4,6 +4,9 @@
  *
  *      LANE_ORDER      generation be32, kind, a hash for each directory (its top bit is set), 0, ~order_ns, ~number, inode
  *      LANE_ENTRY_DUE  generation be32, due_ns, ~number, inode
+ *
+ * A key has a row only while the store may differ from the namespace there. Listings do not import such a key. A
+ * directory is listed before its first change, so a single look-up never finds a removed name.
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 
