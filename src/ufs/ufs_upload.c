@@ -5,6 +5,7 @@
  *                    ^                     ^
  *      resumed:      +- gone, refused - LIST_PARTS
  *
+ * Parts carry a CRC32 in place of an MD5 if the object has 64 MiB or more, and its parts have at most 16 MiB.
  * Before the parts of the first large object, one byte with a wrong CRC takes the place of a part. That tests the store.
  * The CRC follows its part as a trailer, so a worker sends a new file while it reads it, and holds 1 MiB of each part.
  * A worker recognises the parts that it has sent by a hash that it keeps in memory. Other parts need an ETag that is their MD5.
