@@ -27,7 +27,7 @@ struct worker_exports *worker_exports_free(struct worker_exports *x);
 /* Volumes have come or gone: keep the list in dir, the home, from now on, and release what was closed while its volume was away. BLOCKING. */
 int worker_exports_review(struct worker_exports *x, const char *dir);
 
-/* Free the unlinked files that no session holds. A store misses the release of a file that is not in its memory. BLOCKING. */
+/* Free the unlinked files that no session holds. A store can forget the release of a file that is not in its memory. BLOCKING. */
 int worker_exports_sweep(struct worker_exports *x);
 
 /* The order of a message that says none. */

@@ -120,6 +120,22 @@ cached() { c why :/data/f --json | jq .cached; }
     until_ok 20 eval 'c fs cat :/data/f >/dev/null; [ "$(cached)" = 3000000 ]'
 }
 
+@test "a file that was closed while its worker was down gives way, too" {
+    begin
+    exec {reader}< <(c fs cat :/data/f)
+    head -c 1 <&"$reader" >/dev/null
+    kill_daemon worker
+    exec {reader}<&-
+    odd_start ODD_DIR="$PWD/odd"
+    port=$(http_ports worker "$CLUSTER/curvine.yaml")
+    # Nothing may ask about the file before this, or the worker would have it in memory.
+    until_ok 30 eval '[ "$(metric_at "$port" curvine_worker_sessions_ended_total)" -ge 1 ]'
+    await_heartbeats "$port"
+    [ "$(cached)" = 3000000 ]
+    ln -s full "odd/$(pid_of worker).disk"
+    until_ok 20 eval '[ "$(cached)" = 0 ]'
+}
+
 @test "the reserve stays free on a shared disk, whether the cache or another program fills it" {
     needs_root "a small file system"
     keeps_reserve() { [ "$(df -m --output=avail disk | tail -1)" -ge 200 ]; }

@@ -3,6 +3,8 @@
 /* Clean data makes room for written data: always, and at once when it can. */
 #include "tests/unit/block/block_test.h"
 
+#include "base/bound.h"
+
 #define CAPACITY (17 * MIB) /* one of it is a segment's, which is held back */
 
 /* Clean files of one block and 1 MiB each. */
@@ -104,6 +106,56 @@ TEST(released_files_that_the_kernel_has_read_give_their_room_back)
     ck_ok(block_store_remove(s, 100, BLOCK_REMOVE_ALL));
     ck_assert_uint_eq(status_of(s).left_bytes, 0);
     ck_assert_uint_eq(status_of(s).used_bytes, 0);
+    block_store_free(s);
+}
+
+static bool is_out(struct block_store *s, uint64_t inode)
+{
+    struct block_usage use;
+    ck_ok(block_store_usage(s, inode, 0, &use));
+    return use.exported;
+}
+
+TEST(a_release_counts_for_a_file_that_is_not_in_memory)
+{
+    enum { CLOSED = 1, MAPPED, OPEN };
+    struct block_store *s = test_new(CAPACITY);
+    fill_up(s, CLOSED, 3);
+    const uint64_t closed = send_out(s, CLOSED), mapped = send_out(s, MAPPED);
+    send_out(s, OPEN);
+    ck_ok(block_export_until_boot(s, mapped));
+    s = test_reopen(s, CAPACITY);
+    ck_ok(block_export_release(s, closed));
+    ck_ok(block_export_release(s, mapped));
+    ck_assert(!is_out(s, CLOSED) && !is_out(s, MAPPED) && is_out(s, OPEN));
+    for (uint64_t i = CLOSED; i <= OPEN; i++)
+        ck_ok(block_store_remove(s, i, BLOCK_REMOVE_ALL));
+    ck_assert_uint_eq(status_of(s).used_bytes, MIB);
+    block_store_free(s);
+}
+
+/* Fill more small files than the store keeps in memory. A file that is not synced would stay there. */
+static void displace_files(struct block_store *s, uint64_t first)
+{
+    ck_ok(block_store_sync(s));
+    for (uint64_t i = first; i < first + 500; i++)
+        ck_ok(fill(s, key_of(i, 0, 1), place_of(100, 100)));
+}
+
+TEST(a_release_of_a_file_that_is_not_in_memory_does_not_end_a_later_export)
+{
+    ck_ok(bounds_lower("least"));
+    struct block_store *s = test_new(CAPACITY);
+    fill_up(s, 1, 1);
+    const uint64_t file = send_out(s, 1);
+    displace_files(s, 1000);
+    ck_ok(block_export_release(s, file));
+    ck_assert(!is_out(s, 1));
+    displace_files(s, 2000);
+    ck_assert(!is_out(s, 1));
+    send_out(s, 1);
+    displace_files(s, 3000);
+    ck_assert(is_out(s, 1));
     block_store_free(s);
 }
 

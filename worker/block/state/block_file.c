@@ -152,6 +152,8 @@ int block_file_hold(struct block_store *s, enum block_file_type type, uint64_t k
         f->loading = false;
         if (f->exists)
             note_id(s, f);
+        if (block_file_out(s, f) && *block_file_release_of(s, f->id) == f->id)
+            f->exported = block_file_released(s, f);
         pthread_cond_broadcast(&s->changed);
         if (r < 0)
             block_file_unhold_locked(s, f);
@@ -201,6 +203,11 @@ bool block_file_exported(const struct block_store *s, const struct block_file *f
 bool block_file_out(const struct block_store *s, const struct block_file *f)
 {
     return (f->exported | BLOCK_EXPORT_ENDS) == s->boot;
+}
+
+uint64_t block_file_released(const struct block_store *s, const struct block_file *f)
+{
+    return f->exported == s->boot ? 0 : f->exported ^ BLOCK_EXPORT_IDLE;
 }
 
 /* ---- descriptors ---- */
