@@ -82,9 +82,12 @@ EOF
     until_ok 20 eval 'c cluster status | grep "gateways: 1 of 1 healthy"'
     c backup b
     lose_masters
-    rm -r "$CLUSTER/worker" "$CLUSTER/gateway.yaml"
+    rm -r "$CLUSTER/worker"
+    mv "$CLUSTER/gateway.yaml" .
     run -0 c restore b
     has "cv --dir $CLUSTER node remove --force NODE"
+    has "old cluster's workers as down, but they cannot join it"
+    has "An old gateway joins if you start it"
     cv-worker -c "$CLUSTER/curvine.yaml" format --cluster "$(awk '$1 == "cluster" { print $2 }' <<<"$output")"
     up
     run c cluster status # the old worker and gateway are in their grace period, or down
@@ -96,6 +99,9 @@ EOF
     c sync resume :/s
     c sync flush
     [ "$(cat store/f)" = hello ]
+    mv gateway.yaml "$CLUSTER"
+    up --gateway
+    until_ok 20 eval 'c cluster status | grep "gateways: 1 of 1 healthy"'
 }
 
 @test "the next steps fit the kind of cluster" {
