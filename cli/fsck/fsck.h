@@ -14,6 +14,7 @@
  */
 #pragma once
 
+#include "base/error_text.h"
 #include "base/thread_pool.h"
 #include "cli/fsck/id_counts.h"
 #include "cli/progress/progress.h"
@@ -36,8 +37,8 @@ struct fsck_finding {
     const char *path;        /* ":/a/b"; NULL: not known */
     uint64_t worker;         /* 0: it is in the metadata */
     struct rec_block block;
-    char detail[160];
-    int result; /* of its repair */
+    char detail[128 + ERROR_TEXT_SIZE]; /* the longest has a worker's address, and its error */
+    int result;                         /* of its repair */
 };
 
 /* Owns the texts of its findings. */

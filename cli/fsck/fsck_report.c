@@ -24,7 +24,7 @@ static struct out *table_of(const struct fsck *k, const struct fsck_findings *al
     for (size_t i = 0; i < all->count; i++) {
         const struct fsck_finding *f = &all->list[i];
         const struct fsck_kind *kind = &fsck_kinds[f->row.damage];
-        char text[300];
+        char text[128 + sizeof(f->detail)];
         if (planned_only && !fsck_plan_of(k, f))
             continue;
         out_text(o, kind->name);

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/error_text.h"
 #include "cli/ask/connect.h"
 #include "cli/progress/interrupt.h"
 #include "cli/ask/lost.h"
@@ -145,7 +146,7 @@ static int fail_if_unreadable(void *arg, const struct rec_drain_block *b, bool f
 
 static void tell(struct drain *d, const struct rec_repair_failure *f, bool is_final)
 {
-    char why[256];
+    char why[32 + ERROR_TEXT_SIZE]; /* a worker's id, and its error */
     snprintf(why, sizeof(why), TEXT_FMT, TEXT_ARG(f->why));
     for (char *c = why; *c; c++) /* a client chooses its own name */
         *c = *c >= ' ' && *c <= '~' ? *c : '?';

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/cleanup.h"
+#include "base/error_text.h"
 #include "base/old_glibc.h"
 
 static const struct {
@@ -17,8 +18,8 @@ static const struct {
 #undef CV_ERR
 };
 
-/* A buffer of 256 bytes holds any text. */
-#define CV_ERR(name, code, errno_value, text) _Static_assert(sizeof(text) <= 256, "shorten the text of CV_" #name);
+#define CV_ERR(name, code, errno_value, text)                                                                          \
+    _Static_assert(sizeof(text) <= ERROR_TEXT_SIZE, "shorten the text of CV_" #name);
 #include "base/error.def"
 #undef CV_ERR
 

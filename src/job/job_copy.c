@@ -11,6 +11,7 @@
 #include "client/client_ask.h"
 #include "job/job_pass.h"
 #include "job/job_walk.h"
+#include "job/job_why.h"
 
 #define FIRST_BYTES   (16ull << 20) /* what a task may read under a limit before it asks for more */
 #define PACE_MS       1000
@@ -86,7 +87,7 @@ static int next(struct job_pass *p, struct job_walk *w)
     if (r == -ENOENT && w->end == &p->ends.to)
         return 0;
     if (r < 0) {
-        snprintf(why, sizeof(why), "list %.200s/%.150s: %.100s", w->end->shown, w->name, cv_error_text(r));
+        job_why(why, r, "list %.200s/%.150s", w->end->shown, w->name);
         job_run_stop(p->run, r, *w->why ? w->why : why);
     }
     return r;

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/xattr_list.h"
+#include "job/job_why.h"
 #include "ufs/ufs_text.h"
 #include "ufs/ufs_upload.h"
 #include "worker/job/copy_reader.h"
@@ -318,7 +319,7 @@ static int to_namespace(struct copy_task *t)
         (void)curvine_unlink(cv, temporary);
     (void)copy_file_close(t, file); /* only now, or a bucket would get the fragment */
     if (!t->why[0])
-        snprintf(t->why, sizeof(t->why), "copy to :%.300s: %.150s", path, cv_error_text(r));
+        job_why(t->why, r, "copy to :%.300s", path);
     return r;
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/error_text.h"
 #include "base/log.h"
 #include "base/thread_pool.h"
 #include "client/client_ask.h"
@@ -97,7 +98,7 @@ static void copy_all(struct batch *b)
 
 static void note_failure(struct worker_repair *r, const struct rec_block *block, const struct copy_outcome *o)
 {
-    char why[128];
+    char why[sizeof("worker 0123456789abcdef: ") + ERROR_TEXT_SIZE];
     snprintf(why, sizeof(why), "worker %016" PRIx64 ": %s", o->worker, cv_error_text(o->error));
     const struct rec_repair_failure f = {block->inode, block->index, (uint32_t)-o->error, text_of(why), o->lost};
     if (!r->failure_count && o->error != -CV_STALE_EPOCH && !r->thread.base.stopping)

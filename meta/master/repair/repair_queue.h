@@ -10,11 +10,12 @@
  */
 #pragma once
 
+#include "base/error_text.h"
 #include "base/link_table.h"
 #include "base/list.h"
 #include "wire/message.h"
 
-#define REPAIR_WHY_SIZE 160
+#define REPAIR_WHY_SIZE (32 + ERROR_TEXT_SIZE) /* a worker's id, and its error */
 
 struct repair_count {
     uint64_t blocks, bytes, short_blocks;

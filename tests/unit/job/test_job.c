@@ -8,6 +8,7 @@
 #include "base/bound.h"
 #include "base/error.h"
 #include "job/job_run.h"
+#include "job/job_why.h"
 
 TEST(job_paths_come_back_and_a_cut_list_is_refused)
 {
@@ -28,6 +29,23 @@ TEST(job_paths_come_back_and_a_cut_list_is_refused)
     buf_fini(&p.encoded);
     ck_assert(job_path_is_plain("a/.../.b") && !job_path_is_plain("a/../b") && !job_path_is_plain("/a") &&
               !job_path_is_plain("a/"));
+}
+
+TEST(job_why_ends_with_the_whole_text_of_every_error)
+{
+    static const int errors[] = {
+#define CV_ERR(name, code, errno_value, text) -CV_##name,
+#include "base/error.def"
+#undef CV_ERR
+    };
+    char why[JOB_WHY_SIZE];
+    job_why(why, -CV_WRONG_CLUSTER, "list %s", ":/a");
+    ck_assert_str_eq(why, "list :/a: belongs to another cluster");
+    for (size_t i = 0; i < array_size(errors); i++) {
+        job_why(why, errors[i], "list %1000s", ":/a");
+        ck_assert_uint_eq(strlen(why), JOB_WHY_SIZE - 1);
+        ck_assert_str_eq(strchr(why, ':') + 2, cv_error_text(errors[i]));
+    }
 }
 
 TEST(job_patterns_match_names_at_any_depth_and_paths_from_the_top)
