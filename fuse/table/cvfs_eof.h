@@ -10,7 +10,7 @@
  *
  * The kernel also ignores attributes that were asked for before an invalidation, and a read would then end at an older size. So we
  * raise its size ourselves after a drop, before the change is acknowledged (cvfs_notification.h). We lower it then too
- * (cvfs_size.h), so a READ must do that only during a truncation, or if no probe reaches the file.
+ * (cvfs_size.h), so a READ does that only if no probe reaches the file.
  *
  * A READ keeps its pages locked. So it is newer than a finished drop of all pages, and newer than a refused READ of the same pages.
  * This is only the bookkeeping. The lock of the file's node guards it (cvfs_node.h).

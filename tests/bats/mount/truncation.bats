@@ -73,6 +73,7 @@ kernel_has() { stat -L --cached=always -c %s /proc/self/fd/7 | diff - <(echo "$1
 # Sets $through, so that files steer a. "overtake": another change overtakes the next attributes of a file. "hold": see begin_slow_call.
 # "stall": probes wait until a restart waits for them. Each probe adds a byte to "probed".
 # "fail": the next question to a probe stalls in the daemon, and all further questions of that daemon fail.
+# "delay": see begin_late_call.
 make_odd() {
     cat >odd.c <<'END'
 #define _GNU_SOURCE
@@ -89,6 +90,17 @@ make_odd() {
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
+static struct {
+    struct fuse_out_header head;
+    struct fuse_attr_out body;
+} late;
+static void *respond_late(void *fd)
+{
+    while (access(HERE "/late", F_OK) == 0)
+        usleep(10000);
+    write((long)fd, &late, late.head.len);
+    return NULL;
+}
 ssize_t writev(int fd, const struct iovec *v, int count)
 {
     const struct fuse_attr_out *a = count == 2 && v[1].iov_len == sizeof(*a) ? v[1].iov_base : NULL;
@@ -101,6 +113,18 @@ ssize_t writev(int fd, const struct iovec *v, int count)
     if (count == 1 && v->iov_len == sizeof(change.head) &&
         ((struct fuse_out_header *)v->iov_base)->error == -EOPNOTSUPP && rename(HERE "/hold", HERE "/held") == 0)
         for (const pid_t supervisor = getppid(); access(HERE "/held", F_OK) == 0 && getppid() == supervisor;)
+            usleep(10000);
+    const size_t bytes = count == 2 ? v[1].iov_len : 0;
+    const int wrote = bytes == sizeof(struct fuse_write_out) && *(int *)v[1].iov_base == 4096;
+    pthread_t thread;
+    if ((wrote || (a && a->attr.size == 100)) && rename(HERE "/delay", HERE "/late") == 0) {
+        memcpy(&late.head, v[0].iov_base, sizeof(late.head));
+        memcpy(&late.body, v[1].iov_base, bytes);
+        pthread_create(&thread, NULL, respond_late, (void *)(long)fd);
+        return late.head.len;
+    }
+    if (bytes == 100 && late.head.len < sizeof(late) && unlink(HERE "/late") == 0)
+        while (access(HERE "/returned", F_OK) != 0)
             usleep(10000);
     return syscall(SYS_writev, fd, v, count);
 }
@@ -178,6 +202,29 @@ getattr(os, sys.argv[1])(sys.argv[2], "system.unknown", *[b""] * (sys.argv[1] ==
 end_slow_call() {
     rm held
     stop slow 0
+}
+
+# The caller of a write of 4096 bytes, or of a truncation to 100, acts on its response only at end_late_call.
+# The write also ends just before the response to a READ of 100 bytes, and so overtakes it.
+begin_late_call() { # PYTHON
+    touch delay
+    start late python3 -c "import os; $1; open('returned', 'w')"
+    until_ok 20 test -e late
+}
+
+end_late_call() {
+    rm -f late
+    until_ok 20 test -e returned
+}
+
+# One read of descriptor 7, since Python would retry. The file ends 100 bytes after the offset.
+gets_no_zeros() { # OFFSET
+    python3 -c 'import ctypes, errno, os, sys
+os.posix_fadvise(7, 0, 0, os.POSIX_FADV_DONTNEED)
+found = ctypes.create_string_buffer(200)
+got = ctypes.CDLL(None, use_errno=True).pread(7, found, 200, ctypes.c_long(int(sys.argv[1])))
+assert 0 not in found.raw[:max(got, 0)], "WRONG: zeros beyond the end"
+assert got == 100 or ctypes.get_errno() == errno.EINTR, (got, ctypes.get_errno())' "$1"
 }
 
 needs_new_kernel() { printf '5.16\n%s\n' "$(uname -r)" | sort -CV || skip "this kernel is an old one"; }
@@ -287,6 +334,19 @@ is_stale_beside_a_writer() { # COMMAND that runs while the file is open
 
 @test "a covered mount gives ESTALE at the new end while a write could overtake the read" { is_stale_beside_a_writer true; }
 @test "so does one whose daemon has inherited the file" { is_stale_beside_a_writer restart a; }
+
+@test "a write that overtakes the read of the new end uncovers no zeros, while the probe is late" {
+    two_odd_hosts this
+    hold_file
+    exec 9<>"$A/f"
+    touch stall
+    shorten $((131072 + 100))
+    begin_late_call "os.pwrite(9, open('content', 'rb').read(4096), 0)"
+    gets_no_zeros 131072
+    end_late_call
+    rm stall
+    reads_right 200000
+}
 
 @test "on an old kernel, a covered mount gives ESTALE and no zeros, until the file is opened again" {
     needs_root "to cover a mount"

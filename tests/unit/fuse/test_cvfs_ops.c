@@ -230,7 +230,7 @@ TEST(reads_are_answered_from_mapped_pieces)
     fake.pieces = give_pieces;
     fake.file_size = 60100;
     start_rig();
-    struct fuse_read_in in = {.fh = open_file(O_RDONLY), .size = 65536};
+    struct fuse_read_in in = {.fh = open_file(O_RDONLY), .size = 61440};
     ask(FUSE_READ, 1234, &in, sizeof(in), NULL, 0);
     ck_assert_uint_eq(next_reply(), 60100);
     ck_assert_uint_eq(reply.bytes[99], 9);
@@ -238,7 +238,7 @@ TEST(reads_are_answered_from_mapped_pieces)
     /* Shorter than the file: to the kernel that would be its end, so it is read. */
     fake.file_size = 70000;
     ask(FUSE_READ, 1234, &in, sizeof(in), NULL, 0);
-    ck_assert_uint_eq(next_reply(), 65536);
+    ck_assert_uint_eq(next_reply(), 61440);
     ck_assert_uint_eq(reply.bytes[99], 7);
     stop_rig();
     ck_assert_uint_eq(fake.pins, 0);
@@ -273,9 +273,9 @@ TEST(pieces_whose_generation_has_changed_are_read_elsewhere)
     fake.file_size = 60100;
     fake.generation = 2;
     start_rig();
-    struct fuse_read_in in = {.fh = open_file(O_RDONLY), .size = 65536};
+    struct fuse_read_in in = {.fh = open_file(O_RDONLY), .size = 61440};
     ask(FUSE_READ, 1234, &in, sizeof(in), NULL, 0);
-    ck_assert_uint_eq(next_reply(), 65536);
+    ck_assert_uint_eq(next_reply(), 61440);
     ck_assert_uint_eq(reply.bytes[0], 7);
     stop_rig();
     ck_assert_uint_eq(fake.pins, 0);
@@ -299,12 +299,12 @@ TEST(a_mapped_file_that_is_cut_is_read_elsewhere)
     fake.pieces = give_pieces;
     fake.file_size = 60100;
     start_rig();
-    struct fuse_read_in in = {.fh = open_file(O_RDONLY), .size = 65536};
+    struct fuse_read_in in = {.fh = open_file(O_RDONLY), .size = 61440};
     for (size_t i = 0; i < array_size(lengths); i++) {
         ck_assert_int_eq(pwrite(mapped_fd, nines, sizeof(nines), 0), sizeof(nines));
         ck_assert_int_eq(ftruncate(mapped_fd, lengths[i]), 0);
         ask(FUSE_READ, 1234, &in, sizeof(in), NULL, 0);
-        ck_assert_uint_eq(next_reply(), expected[i] == 9 ? 60100 : 65536);
+        ck_assert_uint_eq(next_reply(), expected[i] == 9 ? 60100 : 61440);
         ck_assert_int_eq(reply.head.error, 0);
         ck_assert_uint_eq(reply.bytes[0], expected[i]);
         ck_assert_uint_eq(reply.bytes[99], expected[i]);
