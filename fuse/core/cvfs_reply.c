@@ -181,7 +181,7 @@ void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n)
 {
     const uint64_t inode = r->handle->inode;
     struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
-    const bool waits = e && cvfs_eof_needs_probe(e, r->in->pid, r->start_ns);
+    const bool waits = e && cvfs_eof_needs_probe(e, r->in->pid);
     cvfs_node_unlock(&r->fs->nodes, inode);
     r->scratch = n;
     if (waits)

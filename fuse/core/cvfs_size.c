@@ -115,14 +115,19 @@ static bool sets_attributes(const struct fuse_in_header *in, uint64_t inode)
     return in->opcode == FUSE_SETATTR && in->nodeid == inode;
 }
 
-/* Without a probe, /proc tells when the caller of a truncation has lowered the size. Its response must be out first. */
-static void await_truncator(struct cvfs_size_thread *t, uint32_t tid)
+/* Without a probe, /proc tells when the caller of a truncation has lowered the size. Its response must be out first.
+ * Returns whether it has. If /proc hides the caller, we can only wait a second after a recent truncation, and assume so. */
+static bool await_truncator(struct cvfs_size_thread *t, uint32_t tid, uint64_t lowering_until_ns, bool may_assume)
 {
     struct cvfs_sleeper s;
     cvfs_sleeper_begin(&s, tid, clock_ns());
+    if (!s.tid && (!may_assume || clock_ns() >= lowering_until_ns))
+        return may_assume;
+    const uint64_t until_ns = s.until_ns;
     while (thread_sleep(&t->thread, clock_ns() + LOOK_NS) && clock_ns() < s.until_ns &&
            (has_slow_request(t->fs, t->inode, sets_attributes) || cvfs_sleeper_lags(&s, clock_ns())))
         ;
+    return !s.tid || clock_ns() < until_ns;
 }
 
 /* For a request it only finds the size. Returns whether it has found a size that may be too large. */
@@ -143,21 +148,21 @@ static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const s
     bool is_large = false;
     if (size < 0)
         log_debug("no probe reached inode %llu: %s", (unsigned long long)t->inode, strerror((int)-size));
-    if (size < 0 && lags)
-        await_truncator(t, truncator);
+    const bool failed = size < 0 && size != -ETIMEDOUT && size != -EBUSY;
+    const bool has_followed = size < 0 && lags && await_truncator(t, truncator, lowering, failed);
 
     if ((e = cvfs_node_lock(&fs->nodes, t->inode)))
-        e->probe_failed = size < 0 && size != -ETIMEDOUT && size != -EBUSY;
+        e->probe_failed = failed;
     if (e && size < 0) {
         e->probing &= r != NULL;
-        if (lags && e->lowering_until_ns == lowering)
+        if (has_followed && e->lowering_until_ns == lowering)
             e->kernel = CVFS_EOF_MAY_LAG;
         if (!r && e->probe_failed) /* the size is no longer just unknown: it may be too large */
             e->size_max = min(e->size_max, CVFS_EOF_UNKNOWN - 1);
     } else if (e && !r) {
         is_large = !cvfs_eof_probe_end(e, (uint64_t)size, clock_ns());
     } else if (e && e->lowering_until_ns == lowering) {
-        cvfs_eof_found(e, (uint64_t)size, clock_ns());
+        cvfs_eof_found(e, (uint64_t)size);
         is_large = r->in->opcode == FUSE_OPEN && (uint64_t)size > r->q.attr.size;
     }
     cvfs_node_unlock(&fs->nodes, t->inode);

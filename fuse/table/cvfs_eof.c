@@ -164,9 +164,9 @@ bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
     return size <= e->probe_goal && e->probe_goal != CVFS_EOF_NONE;
 }
 
-void cvfs_eof_found(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
+void cvfs_eof_found(struct cvfs_eof *e, uint64_t size)
 {
-    if (e->kernel == CVFS_EOF_LAGS && size > e->size_max && now_ns < e->lowering_until_ns)
+    if (e->kernel == CVFS_EOF_LAGS && size > e->size_max)
         return;
     e->kernel = CVFS_EOF_FOLLOWED;
     if (e->size_max == CVFS_EOF_UNKNOWN)
@@ -174,9 +174,9 @@ void cvfs_eof_found(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
     e->size_max = max(e->size_max, size);
 }
 
-bool cvfs_eof_needs_probe(struct cvfs_eof *e, uint32_t tid, uint64_t now_ns)
+bool cvfs_eof_needs_probe(struct cvfs_eof *e, uint32_t tid)
 {
-    if ((tid && tid == e->truncator && !e->truncating) || now_ns >= e->lowering_until_ns) /* its call has returned */
+    if (tid && tid == e->truncator && !e->truncating) /* its call has returned */
         e->kernel = CVFS_EOF_FOLLOWED;
     return e->kernel == CVFS_EOF_LAGS || (e->size_max == CVFS_EOF_UNKNOWN && !e->probe_failed);
 }
@@ -210,10 +210,10 @@ int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uin
     /* Before Linux 5.16, a read at the end asks for the page behind it. */
     const bool is_lowering = now_ns < e->lowering_until_ns && (asked > page || e->kernel != CVFS_EOF_FOLLOWED);
     bool has_old_size = offset + asked >= e->size_max + page && (is_lowering || cvfs_sleeper_lags(&e->sleeper, now_ns));
+    has_old_size |= e->kernel == CVFS_EOF_LAGS;
     if (!has_old_size && asked > page) /* read-ahead stays below the kernel's size */
         e->size_max = max(e->size_max, offset + asked - page + 1);
-    if (has_old_size || e->kernel == CVFS_EOF_LAGS ||
-        (end < e->size_max && !may_lower_size(e, offset, asked, end, now_ns))) {
+    if (has_old_size || (end < e->size_max && !may_lower_size(e, offset, asked, end, now_ns))) {
         e->has_refused = true;
         return -EINTR;
     }

@@ -95,10 +95,10 @@ void cvfs_eof_probe_begin(struct cvfs_eof *e);
 bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 
 /* A probe has found this size, without waiting for writes or truncations. */
-void cvfs_eof_found(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
+void cvfs_eof_found(struct cvfs_eof *e, uint64_t size);
 
 /* Must a short READ of this thread wait for a probe that finds the size? */
-bool cvfs_eof_needs_probe(struct cvfs_eof *e, uint32_t tid, uint64_t now_ns);
+bool cvfs_eof_needs_probe(struct cvfs_eof *e, uint32_t tid);
 
 /* A READ of pages has found fewer bytes than it asked for. Returns 0: answer it before unlocking. Errors: -EINTR, -ESTALE: refuse it so.
  * lowers: this kernel lowers its size after such an answer. */

@@ -128,6 +128,12 @@ ssize_t writev(int fd, const struct iovec *v, int count)
             usleep(10000);
     return syscall(SYS_writev, fd, v, count);
 }
+/* In /proc, a late caller seems to wait for a processor. */
+char *strstr(const char *text, const char *part)
+{
+    const int is_late = strcmp(part, "\nState:\tR") == 0 && access(HERE "/late", F_OK) == 0;
+    return is_late ? (char *)text : memmem(text, strlen(text), part, strlen(part));
+}
 int removexattr(const char *path, const char *name)
 {
     const int fd = open(HERE "/probed", O_WRONLY | O_APPEND);
@@ -346,6 +352,26 @@ is_stale_beside_a_writer() { # COMMAND that runs while the file is open
     end_late_call
     rm stall
     reads_right 200000
+}
+
+outlasts_a_late_truncation() { # COMMAND that runs while the file is open
+    two_odd_hosts this
+    hold_file
+    "$@"
+    begin_late_call "os.truncate('/proc/self/fd/7', 100)"
+    local until=$((SECONDS + 12)) # the daemon's timers have then expired
+    while gets_no_zeros 0 || return; [ "$SECONDS" -lt "$until" ]; do sleep 1; done
+    end_late_call
+    truncate -s 100 content
+    reads_right 200000
+}
+
+@test "a read gets no zeros however long the caller of a truncation stalls" { outlasts_a_late_truncation true; }
+
+# bats test_tags=long
+@test "nor does it on a covered mount" {
+    needs_root "to cover a mount"
+    outlasts_a_late_truncation cover
 }
 
 @test "on an old kernel, a covered mount gives ESTALE and no zeros, until the file is opened again" {

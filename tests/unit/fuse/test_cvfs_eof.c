@@ -135,8 +135,8 @@ TEST(an_old_kernel_may_read_the_page_behind_a_new_end)
     cvfs_eof_init(&e, MIB, false);
     cvfs_eof_truncated(&e, PAGE, 1);
     e.truncator = 7;
-    ck_assert(cvfs_eof_needs_probe(&e, 8, 1));
-    ck_assert(!cvfs_eof_needs_probe(&e, 7, 1));
+    ck_assert(cvfs_eof_needs_probe(&e, 8));
+    ck_assert(!cvfs_eof_needs_probe(&e, 7));
     ck_ok(cvfs_eof_short_read(&e, PAGE, PAGE, 0, 0, false, 1));
 }
 
@@ -145,7 +145,7 @@ TEST(the_last_page_waits_until_the_kernel_has_followed_a_truncation_by_this_host
     cvfs_eof_init(&e, MIB, false);
     cvfs_eof_truncated(&e, 5, 1);
     for (uint64_t found = 6; found >= 5; found--) {
-        cvfs_eof_found(&e, found, 1);
+        cvfs_eof_found(&e, found);
         ck_assert_int_eq(is_answered(0, PAGE, 5), found == 5);
     }
 }
@@ -162,8 +162,8 @@ TEST(after_a_restart_a_probe_finds_the_size_but_forgets_no_write)
 {
     cvfs_eof_init(&e, CVFS_EOF_UNKNOWN, false);
     cvfs_eof_wrote(&e, 9);
-    ck_assert(cvfs_eof_needs_probe(&e, 0, 1));
+    ck_assert(cvfs_eof_needs_probe(&e, 0));
     ck_assert(!is_answered(0, PAGE, 9));
-    cvfs_eof_found(&e, 5, 1);
+    cvfs_eof_found(&e, 5);
     ck_assert_uint_eq(e.size_max, 9);
 }
