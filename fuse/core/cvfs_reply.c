@@ -170,6 +170,8 @@ static void reply_short(struct cvfs_request *r)
     const int refusal = e ? cvfs_eof_short_read(e, in->offset, in->size, n, r->in->pid, lowers, clock_ns()) : 0;
     if (refusal && r->fs->sizes.is_leaving)
         return cvfs_node_unlock(&r->fs->nodes, inode);
+    if (e && !refusal)
+        cvfs_node_followed(&r->fs->nodes, inode);
     int failed = send_answer(r, refusal, r->slot + CVFS_DATA_AT, refusal ? 0 : n);
     cvfs_node_unlock(&r->fs->nodes, inode);
     if (refusal && !lowers)

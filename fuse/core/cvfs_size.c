@@ -148,15 +148,19 @@ static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const s
     bool is_large = false;
     if (size < 0)
         log_debug("no probe reached inode %llu: %s", (unsigned long long)t->inode, strerror((int)-size));
-    const bool failed = size < 0 && size != -ETIMEDOUT && size != -EBUSY;
+    const bool is_suspicion = lags && !lowering; /* from before the open: a slow probe must not make such reads fail */
+    const bool failed = size < 0 && (is_suspicion || (size != -ETIMEDOUT && size != -EBUSY));
     const bool has_followed = size < 0 && lags && await_truncator(t, truncator, lowering, failed);
 
     if ((e = cvfs_node_lock(&fs->nodes, t->inode)))
         e->probe_failed = failed;
     if (e && size < 0) {
         e->probing &= r != NULL;
-        if (has_followed && e->lowering_until_ns == lowering)
+        if (has_followed && e->lowering_until_ns == lowering) {
             e->kernel = CVFS_EOF_MAY_LAG;
+            if (is_suspicion && fs->sizes.reads_lower && !cvfs_node_has_writers(&fs->nodes, t->inode))
+                cvfs_eof_may_reach(e, e->size_max + 1); /* so the READ counts as one that lowers the size */
+        }
         if (!r && e->probe_failed) /* the size is no longer just unknown: it may be too large */
             e->size_max = min(e->size_max, CVFS_EOF_UNKNOWN - 1);
     } else if (e && !r) {

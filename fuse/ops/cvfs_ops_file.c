@@ -134,6 +134,12 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, stru
     h->around_pages =
         appends_directly(flags) || fills_directly(flags, &r->q.attr) || (fs->options->direct_io && !h->read_only);
     h->file = r->q.file;
+    if (h->file && !h->read_only && cvfs_touched_ns(fs, h->inode) >= r->start_ns) {
+        struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, h->inode);
+        if (e) /* a write may have ended since the library took the size, and found no reader */
+            cvfs_eof_may_reach(e, curvine_file_size(h->file));
+        cvfs_node_unlock(&fs->nodes, h->inode);
+    }
     h->opening = keep ? 0 : r->q.attr.version;
     note_access(r, h, keep || h->backing);
     cvfs_row_open(r, out->fh, h, r->q.attr.mode);
@@ -207,8 +213,11 @@ static void looked_again(struct cvfs_request *r)
 static void answer_opened(struct cvfs_request *r)
 {
     bool keep;
-    if (r->q.attr.flags & CURVINE_READ_ONLY || r->scratch & O_TRUNC || (r->scratch & O_ACCMODE) == O_WRONLY ||
-        !cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns))
+    if (r->q.attr.flags & CURVINE_READ_ONLY || r->scratch & O_TRUNC ||
+        !cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns - NS_PER_S))
+        return reply_opened(r);
+    cvfs_node_may_lag(&r->fs->nodes, r->q.inode); /* the kernel took its size before it sent the OPEN */
+    if ((r->scratch & O_ACCMODE) == O_WRONLY || !cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns))
         return reply_opened(r);
     if (cvfs_node_open(&r->fs->nodes, &r->q.attr, O_RDONLY, &keep) < 0)
         return give_up(r, -ENOMEM);
@@ -409,6 +418,7 @@ void cvfs_op_flush(struct cvfs_request *r)
         return;
     }
     begin(r, CURVINE_FLUSH);
+    cvfs_node_see_thread(&r->fs->nodes, h->inode, r->in->pid);
     r->q.flags = cvfs_closer_flush(&h->closer, r->in->pid, h->inode);
     r->q.inode2 = ((const struct fuse_flush_in *)r->arg)->lock_owner;
     r->q.file = h->file;

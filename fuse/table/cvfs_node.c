@@ -30,6 +30,9 @@ struct cvfs_node {
     uint16_t life;        /* of a directory: how often it was removed here */
     bool is_back;         /* the kernel has seen a later life than the first */
     uint16_t uncached;    /* of a directory: so many more answers with its attributes may not be cached */
+    bool may_lag;         /* the kernel's size may be larger than the one that an open finds */
+    bool is_truncating;
+    uint32_t truncator; /* the thread whose truncation is the cause, or 0 */
 };
 static_assert(sizeof(struct cvfs_node) <= 88, "with its entry in the catalog, a file takes under 200 bytes");
 
@@ -147,8 +150,11 @@ int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32
         bool changed_unseen = node->both && !both(flags) && attr->blocks < attr->size / 512;
         node->has_older_pages |= node->version != attr->version && !(attr->flags & CURVINE_READ_ONLY);
         *ret_keep = node->version && node->version == attr->version && !changed_unseen && !node->has_older_pages;
-        if (first_reader)
+        if (first_reader) {
             cvfs_eof_init(node->eof, attr->size, *ret_keep);
+            node->eof->kernel = node->may_lag ? CVFS_EOF_LAGS : CVFS_EOF_FOLLOWED;
+            node->eof->truncator = node->truncator;
+        }
         if (!node->readers)
             node->readers_version = attr->version;
         node->version = attr->version;
@@ -226,7 +232,7 @@ int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags)
         (*at)->backing = 0;
         (*at)->has_chosen = false;
         s->idle++;
-        if (s->idle > min(bound(cvfs_nodes), host_defaults()->fuse_nodes) / CVFS_NODE_SHARDS)
+        if (!(*at)->may_lag && s->idle > min(bound(cvfs_nodes), host_defaults()->fuse_nodes) / CVFS_NODE_SHARDS)
             drop(s, at);
     }
     pthread_mutex_unlock(&s->lock);
@@ -298,6 +304,31 @@ void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode)
     pthread_mutex_unlock(&s->lock);
 }
 
+/* Locked. */
+static void set_lag(struct cvfs_node *node, uint32_t truncator)
+{
+    if (!node)
+        return;
+    node->may_lag = true;
+    node->truncator = truncator;
+}
+
+void cvfs_node_may_lag(struct cvfs_nodes *n, uint64_t inode)
+{
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    set_lag(find_or_add(s, inode), 0);
+    pthread_mutex_unlock(&s->lock);
+}
+
+void cvfs_node_see_thread(struct cvfs_nodes *n, uint64_t inode, uint32_t tid)
+{
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    struct cvfs_node *node = *find(s, inode);
+    if (node && tid && tid == node->truncator)
+        node->may_lag = false;
+    pthread_mutex_unlock(&s->lock);
+}
+
 bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, uint64_t size)
 {
     struct cvfs_node_shard *s = shard_lock(n, inode);
@@ -305,6 +336,8 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, u
     bool outdated = node && node->readers && (node->version != version || node->readers_version != version);
     if (outdated && node->eof)
         node->eof->size_due = size;
+    if (node && node->opens && !node->readers) /* a write can overtake the attributes of each later open */
+        set_lag(node, 0);
     pthread_mutex_unlock(&s->lock);
     return outdated;
 }
@@ -379,6 +412,13 @@ bool cvfs_node_has_writers(struct cvfs_nodes *n, uint64_t inode)
     return node && (node->both || node->opens > node->readers);
 }
 
+void cvfs_node_followed(struct cvfs_nodes *n, uint64_t inode)
+{
+    struct cvfs_node *node = *find(shard_of(n, inode), inode);
+    if (node && !node->is_truncating)
+        node->may_lag = false;
+}
+
 uint64_t cvfs_node_raise_begin(struct cvfs_nodes *n, uint64_t inode)
 {
     struct cvfs_eof *e = cvfs_node_lock(n, inode);
@@ -410,6 +450,10 @@ void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint32_t tid)
         e->truncating = true;
         e->truncator = tid;
     }
+    struct cvfs_node *node = find_or_add(s, inode);
+    set_lag(node, tid);
+    if (node)
+        node->is_truncating = true;
     cvfs_node_unlock(n, inode);
 }
 
@@ -420,6 +464,9 @@ void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, const struct curv
         e->truncating = false;
     if (e && attr)
         cvfs_eof_truncated(e, attr->size, clock_ns());
+    struct cvfs_node *node = *find(shard_of(n, inode), inode);
+    if (node)
+        node->is_truncating = false;
     cvfs_node_unlock(n, inode);
 }
 

@@ -4,9 +4,11 @@
  *
  *  - the version of the content at the last open: when it has not changed, the kernel keeps the pages it has;
  *  - where the kernel believes the file to end, while it is open for reading;
+ *  - whether the kernel may have missed a truncation. The next reader's last page then waits for a probe (cvfs_eof.h);
  *  - the mode: whether a write has set-id bits to clear.
  *
- * An entry may go at any time without harm while the inode is not open: the kernel then drops its pages at the next open.
+ * An entry may go without harm while the inode is not open: the kernel then drops its pages at the next open. One that notes a
+ * truncation stays until the kernel forgets the inode.
  *
  * The kernel marks a directory that it has removed as dead, for as long as anybody holds it or a file in it. The trash may bring the
  * same inode back meanwhile. Its next *life* then needs another node id, so a removed directory has an entry, too. That entry goes when
@@ -80,6 +82,11 @@ void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode);
 /* Another host has changed the inode, whose content has this version and size now. True: it is open, and the kernel's pages are outdated. */
 bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, uint64_t size);
 
+/* A file is being opened, and another host may have truncated it since the kernel took its size. */
+void cvfs_node_may_lag(struct cvfs_nodes *n, uint64_t inode);
+/* This thread makes another call, so the kernel has followed its truncation. */
+void cvfs_node_see_thread(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);
+
 /* A write went around the kernel's pages. True: a reader has the inode open. The next one to open it drops the pages anyway. */
 bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode);
 
@@ -94,6 +101,7 @@ struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
 uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);   /* between these two */
 bool cvfs_node_has_writers(struct cvfs_nodes *n, uint64_t inode); /* likewise */
+void cvfs_node_followed(struct cvfs_nodes *n, uint64_t inode);    /* likewise: a READ has confirmed the kernel's size */
 /* As cvfs_node_lock(), but it waits for a reader that is about to lower the size (cvfs_sleeper.h). */
 struct cvfs_eof *cvfs_node_lock_to_invalidate(struct cvfs_nodes *n, uint64_t inode, struct thread *caller);
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Host a has a file open, and host b shortens it (fuse/table/cvfs_eof.h). SEED and ROUNDS choose other loads.
-# run-bats: 60 s, once, unshare
+# run-bats: 90 s, once, unshare
 load ../lib
 load ../own-cluster
 load ../restart
@@ -373,6 +373,41 @@ outlasts_a_late_truncation() { # COMMAND that runs while the file is open
     needs_root "to cover a mount"
     outlasts_a_late_truncation cover
 }
+
+@test "a program that opens the file during this host's truncation gets no zeros" {
+    two_odd_hosts this
+    seq 1000 >"$A/f"
+    begin_late_call "os.truncate('$A/f', 100)"
+    for _ in 1 2; do
+        exec 7<"$A/f"
+        gets_no_zeros 0
+        exec 7<&-
+    done
+    end_late_call
+    seq 1000 | head -c 100 | cmp - "$A/f"
+}
+
+# Another change overtakes the attributes of the open, and a write overtakes the read.
+opens_after_truncation() { # FLAG of the descriptor that a holds, SECONDS until the open
+    two_odd_hosts this
+    seq 100000 | head -c $((131072 + 200)) >content
+    cp content "$B/f"
+    start holder python3 -c "import os, signal; os.dup2(os.open('$A/f', os.$1), 9); open('holds', 'w'); signal.pause()"
+    until_ok 20 test -e holds
+    shorten $((131072 + 100))
+    sleep "$2"
+    touch overtake
+    exec 7<>"/proc/${started[holder]}/fd/9"
+    [ ! -e overtake ]
+    stop holder
+    begin_late_call "os.pwrite(7, open('content', 'rb').read(4096), 0)"
+    gets_no_zeros 131072
+    end_late_call
+    reads_right $((131072 + 200))
+}
+
+@test "a program that opens the file as another host truncates it gets no zeros" { opens_after_truncation O_PATH 0; }
+@test "nor does one that opens it later, if only a writer had it open" { opens_after_truncation O_WRONLY 1.1; }
 
 @test "on an old kernel, a covered mount gives ESTALE and no zeros, until the file is opened again" {
     needs_root "to cover a mount"
