@@ -7,6 +7,7 @@ import concurrent.futures
 import itertools
 import mmap
 import os
+import pathlib
 import random
 import shlex
 import shutil
@@ -324,6 +325,8 @@ def fill(options):
     for case in filter(is_imported, chosen_cases(options)):
         os.makedirs(f"{options.reference}/{case.directory}")
         put_file(options.reference, case)
+        # versitygw removes empty directories after a DELETE, and then fails a concurrent PUT of another key below them.
+        pathlib.Path(options.reference, case.directory).with_name("never_empty").touch()
 
 
 def shell(command):
