@@ -57,43 +57,49 @@ read_equal() { # DIR
     read_equal "$MNT/bucket-$BATS_TEST_NUMBER"
 }
 
+# Each truncation gets a new object, because the mount keeps a damaged one in its memory and no longer reads the worker's file.
+# It hits only a complete file: docs/reference/data-loss.md excludes a truncation while the worker writes.
 @test "a cached file that is cut while it is read is read from the bucket" {
+    local i
     attach_bucket "$CLUSTER"
-    read_equal "$MNT/bucket-$BATS_TEST_NUMBER"
-    python3 - "$MNT/bucket-$BATS_TEST_NUMBER/large" "$BUCKET/large" "$CLUSTER/worker/files" <<'PY'
-import mmap, os, sys, threading, time
+    for i in {0..9}; do ln "$BUCKET/large" "$BUCKET/$i"; done
+    python3 - "$MNT/bucket-$BATS_TEST_NUMBER" "$BUCKET/large" "$CLUSTER/worker/files" <<'PY'
+import concurrent.futures, contextlib, glob, mmap, os, sys, threading
 cached, good, store = sys.argv[1], open(sys.argv[2], "rb").read(), sys.argv[3]
-reads, over, failures = [0], threading.Event(), []
-def reader():
-    fd = os.open(cached, os.O_RDONLY | os.O_DIRECT)
+def read_until(over, name, reads):
     n = 256 << 10
     buffer = mmap.mmap(-1, n)
+    fd = os.open(f"{cached}/{name}", os.O_RDONLY | os.O_DIRECT)
     while not over.is_set():
         for at in range(0, len(good), n):
-            try:
-                got = os.preadv(fd, [buffer], at)
-            except OSError as e:
-                failures.append((at, e))
-                return
+            got = os.preadv(fd, [buffer], at)
             if buffer[:got] != good[at:at + n]:
-                failures.append((at, "wrong bytes"))
-                return
-            reads[0] += 1
-thread = threading.Thread(target=reader)
-thread.start()
-for cut in range(10):
-    seen, until = reads[0], time.monotonic() + 30
-    while reads[0] < seen + 100 and not failures: # it reads what is mapped again
-        assert time.monotonic() < until, "the reader does not go on"
-        time.sleep(0.01)
-    for folder, _, files in os.walk(store):
-        for name in files:
-            path = os.path.join(folder, name)
-            if os.path.getsize(path) > 1000000:
-                os.truncate(path, 1000000 * cut + 5)
-over.set()
-thread.join()
-assert not failures, failures
+                raise AssertionError(f"WRONG: object {name} at {at}: {got} bytes, {buffer[:got].count(0)} of them zeros")
+            reads.append(at)
+    os.close(fd)
+def await_reads(reader, reads): # more than one pass. The mount's deadline ends a read that hangs
+    enough = len(reads) + 100
+    while len(reads) < enough:
+        with contextlib.suppress(concurrent.futures.TimeoutError):
+            reader.result(0.01)
+def complete_files():
+    paths = set()
+    for path in glob.glob(f"{store}/*/*"):
+        with contextlib.suppress(FileNotFoundError): # the worker deletes damaged files
+            if os.path.getsize(path) == len(good):
+                paths.add(path)
+    return paths
+pool = concurrent.futures.ThreadPoolExecutor(1)
+for i in range(10):
+    older, over, reads = complete_files(), threading.Event(), []
+    reader = pool.submit(read_until, over, i, reads)
+    try:
+        await_reads(reader, reads)
+        os.truncate(max(complete_files() - older, key=os.path.basename), 1000000 * i + 5) # the newest
+        await_reads(reader, reads)
+    finally:
+        over.set()
+    reader.result()
 PY
 }
 
