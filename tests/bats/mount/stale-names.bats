@@ -10,8 +10,10 @@ export PYTHONPATH=$CV_ROOT/tests/bats PYTHONDONTWRITEBYTECODE=1
 #   lock()        a link holds "locked", and waits for a silent mount
 #   unlock()      ends that
 #   other(...)    cv fs, which the silent mount does not delay
+#   lose(...)     such a command, which removes the name that comes first
 #   move(...)     several renames of that kind at once
 #   begin(call)   runs it in a thread, until it has returned or waits for a lock. Returns its future
+# After lock(), the kernel should still have each name that it loses. On a slow machine the entry expires first, and the test says so.
 in_mount() { # [OPTIONS]
     long_leases
     up --capacity 256MiB
@@ -22,6 +24,7 @@ import concurrent.futures, os, pathlib, signal, socket, subprocess, sys, threadi
 from freeze import freeze
 cluster, silent, daemon = sys.argv[1:]
 os.chdir(f"{cluster}/a")
+holder = None
 def other(*words):
     return subprocess.run(["cv", "--dir", cluster, "fs", *words], check=True, stdout=subprocess.PIPE, text=True).stdout
 def until(condition):
@@ -46,8 +49,16 @@ def lock():
     freeze(silent)
     holder = concurrent.futures.ThreadPoolExecutor().submit(os.link, "watched/f", "locked/held")
     until(lambda: "held" in other("ls", ":/locked"))
+def lose(name, *words):
+    change = concurrent.futures.ThreadPoolExecutor().submit(other, *words)
+    if holder:
+        until(lambda: change.done() or subprocess.run(["cv", "--dir", cluster, "fs", "stat", f":/{name}"], capture_output=True).returncode)
+        cached = begin(lambda: os.close(os.open(name, os.O_PATH | os.O_NOFOLLOW)))
+        if not cached.done() or cached.exception():
+            write(f"{cluster}/expired", "a", f" {name}")
+    change.result()
 def move(*pairs):
-    list(concurrent.futures.ThreadPoolExecutor(len(pairs)).map(lambda p: other("mv", f":/{p[0]}", f":/{p[1]}"), pairs))
+    list(concurrent.futures.ThreadPoolExecutor(len(pairs)).map(lambda p: lose(p[0], "mv", f":/{p[0]}", f":/{p[1]}"), pairs))
 ALL = [(f"locked/{i}", f"free/{i}") for i in range(8)]
 def unlock():
     assert not holder.done()
@@ -62,6 +73,7 @@ EOF
     cat >>test.py
     frozen=$(daemon_of "${started[silent]}")
     python3 test.py "$CLUSTER" "$frozen" "$(daemon_of "${started[a]}")"
+    [ ! -e "$CLUSTER/expired" ] || echo "# the race was not seen, because the kernel no longer had:$(<"$CLUSTER/expired")" >&3
 }
 
 @test "no call changes a file by a name that it has lost in a locked directory" {
@@ -114,7 +126,7 @@ EOF
     in_mount <<'EOF'
 os.unlink("locked/d/f")
 lock()
-other("rm", "-r", ":/locked/d")
+lose("locked/d", "rm", "-r", ":/locked/d")
 other("mkdir", ":/locked/d")
 calls = [begin(lambda: write("locked/d/f")), begin(lambda: os.mkdir("locked/d/e"))]
 unlock()
