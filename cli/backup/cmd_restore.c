@@ -259,9 +259,8 @@ int cmd_restore(struct cli *cli, int argc, char **argv)
         say_what_is_undone(&x);
     if (cli->form < OUT_AS_JSON && !x.id.same)
         cli_say(cli, "A new cluster makes no backups until it gets its own schedule: cv backup --every 1h PLACE\n"
-                     "It lists the old cluster's workers as down, but they cannot join it.\n"
-                     "Remove each from the new cluster: cv node remove --force NODE\n"
-                     "An old gateway joins if you start it with the new cluster's masters. Otherwise remove it too.\n");
+                     "It has none of the old cluster's workers. cv fsck --quick lists the files that lack their data.\n"
+                     "An old gateway joins if you start it with the new masters. Otherwise: cv node remove NODE\n");
     if ((cli->form < OUT_AS_JSON || !x.dry_run) && !say_who_gets_in(&x))
         return cli_fail(cli, -ECANCELED, "--revoke NAMES leaves keys out; nothing was changed", "restore");
     int r = x.dry_run ? 0 : restore_found_node(&x);

@@ -10,6 +10,7 @@
 #include "meta/master/db/master_store.h"
 #include "manifest/manifest.h"
 #include "wire/message.h"
+#include "wire/meta_flags.h"
 #include "wire/operate.h"
 #include "wire/record.h"
 
@@ -92,6 +93,25 @@ int master_backup_describe(const char *dir, json_t **ret)
     return r;
 }
 
+/* As cv node remove --force does. They cannot join the copy, but may still serve the original. A client of 0.5 would write to them. */
+static int remove_workers(struct master_store *s, struct master_batch *b)
+{
+    struct master_iter *it cleanup(master_iter_free_p) = NULL;
+    uint8_t first[META_KEY_MAX], value[META_WORKER_MAX];
+    meta_key_id(META_TABLE_worker, 0, first);
+    const struct text prefix = {(char *)first, 1};
+    int r = master_iter_new(s, META_FAMILY_small, prefix, false, &it);
+    for (bool more = r == 0 && master_iter_seek(it, prefix); more; more = master_iter_next(it)) {
+        struct meta_worker_row row;
+        if ((r = meta_worker_decode(0, master_iter_value(it), &row)) < 0)
+            break;
+        row.duty = WORKER_REMOVED;
+        master_batch_put(s, b, META_FAMILY_small, master_iter_key(it),
+                         (struct text){(char *)value, meta_worker_encode(&row, value)});
+    }
+    return r ?: master_iter_error(it);
+}
+
 int master_backup_exclude(const char *path, struct uuid cluster, bool is_copy, const struct master_exclusion *e)
 {
     struct master_store *s cleanup(master_store_free_p) = NULL;
@@ -101,6 +121,8 @@ int master_backup_exclude(const char *path, struct uuid cluster, bool is_copy, c
     if (!*e->keys && !e->access && !is_copy)
         return 0;
     int r = master_store_open(&(struct master_store_options){path, CACHE_BYTES}, cluster, &s) ?: master_batch_new(&b);
+    if (r == 0 && is_copy)
+        r = remove_workers(s, b);
     if (r < 0)
         return r;
     for (struct text name = {e->keys}; *name.p; name.p += name.n + (name.p[name.n] == ',')) {

@@ -85,14 +85,11 @@ EOF
     rm -r "$CLUSTER/worker"
     mv "$CLUSTER/gateway.yaml" .
     run -0 c restore b
-    has "cv --dir $CLUSTER node remove --force NODE"
-    has "old cluster's workers as down, but they cannot join it"
+    has "cv --dir $CLUSTER node remove NODE"
     has "An old gateway joins if you start it"
     cv-worker -c "$CLUSTER/curvine.yaml" format --cluster "$(awk '$1 == "cluster" { print $2 }' <<<"$output")"
     up
-    run c cluster status # the old worker and gateway are in their grace period, or down
-    has "gateways: 0 of 1 healthy"
-    has "workers:  1 of 2 healthy"
+    until_ok 20 eval 'c cluster status | grep "gateways: 0 of 1 healthy"' # it is in its grace period, or down
     [ "$(c sync status --json | jq -r '.[0].state')" = restored ]
     echo hello | c fs put - :/s/f
     until_ok 20 eval 'c sync status --files | grep -F "the end of the pause (cv --dir $CLUSTER sync resume)"'
@@ -102,6 +99,37 @@ EOF
     mv gateway.yaml "$CLUSTER"
     up --gateway
     until_ok 20 eval 'c cluster status | grep "gateways: 1 of 1 healthy"'
+}
+
+# A client of 0.5 would use any worker that is listed, and the old ones may still serve the old cluster.
+@test "a new cluster lists no worker of the old one, and nothing advises to start one" {
+    up --capacity 256MiB --workers 2
+    mkdir store
+    head -c 3M /dev/urandom >store/f
+    c mount "file://$PWD/store" :/s --mode fs
+    c fs put store/f :/s/saved
+    c sync flush
+    c fs put store/f :/unsaved
+    c backup b
+    lose_masters
+    rm -r "$CLUSTER"/worker{,-2}
+    c restore b
+    up
+    [ "$(c node list --json | jq '[.[] | select(.role == "worker")] | length')" = 2 ]
+    c fs cat :/s/saved | cmp - store/f
+    host m
+    dd of="$CLUSTER/m/s/saved" conv=notrunc,fsync <<<changed
+    run -3 c fsck --quick
+    has DATA_MISSING
+    until_ok 20 eval 'c health | grep DATA_LOST'
+    run -3 c health
+    lacks WORKER_
+    run -3 c why :/unsaved
+    lacks "local up"
+    run -1 c fs cat :/unsaved
+    c fs rm :/unsaved
+    c fs put store/f :/unsaved
+    c fs cat :/unsaved | cmp - store/f
 }
 
 @test "the next steps fit the kind of cluster" {

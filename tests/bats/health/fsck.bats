@@ -265,7 +265,6 @@ restore_beside() {
     c fs put big :/f
     c backup b
     CLUSTER=n cluster_start --capacity 1GiB
-    CLUSTER=n set_master worker_down_ms 5m
     cv local down --dir n
     rm -r n/journal n/master n/worker
     CLUSTER=n c restore b
@@ -288,9 +287,7 @@ restore_beside() {
 @test "a cluster that was restored beside the old one does not count the old workers' data as its own" {
     restore_beside
     CLUSTER=n fsck 3 --quick
-    has "NOT_CHECKED :/f"
-    [ "$(jq -r .status said)" = incomplete ]
-    grep "it has not registered with the leader" said
+    has "DATA_MISSING :/f"
     fsck 0
 }
 
