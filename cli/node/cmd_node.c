@@ -134,16 +134,19 @@ static int print(const struct node *n, const char *state)
 }
 
 /* Why a drain cannot succeed, and what to do; NULL: it can. */
-static const char *obstacle(const struct node *n)
+static const char *obstacle(const struct node *n, const char **ret_hint)
 {
     uint64_t room = 0;
     for (unsigned i = 0; i < n->map.count; i++)
         room += n->map.workers[i].worker == n->worker.worker ? 0 : n->map.workers[i].room;
-    if (!n->worker.up && n->found.sole_bytes)
-        return "it is down, and has written data that no other worker has\n"
-               "  try: start it; if its disk is lost for good, cv node remove --force gives up that data";
-    if (room < min(n->found.bytes, n->worker.dirty) || (!room && n->worker.up)) /* dirty: without holes */
-        return "the other workers have no room for its data\n  try: add a worker first; cv fs df shows the space";
+    if (!n->worker.up && n->found.sole_bytes) {
+        *ret_hint = "start it; if its disk is lost for good, cv node remove --force gives up that data";
+        return "it is down, and has written data that no other worker has";
+    }
+    if (room < min(n->found.bytes, n->worker.dirty) || (!room && n->worker.up)) { /* dirty: without holes */
+        *ret_hint = "add a worker first; cv fs df shows the space";
+        return "the other workers have no room for its data";
+    }
     return NULL;
 }
 
@@ -187,8 +190,9 @@ static int drain(struct node *n)
     if (r < 0)
         return fail(n, r, "look at");
     n->left = n->found;
-    if (obstacle(n) && !n->force) {
-        cli_say(n->cli, "cv %s: worker %s stays as it is: %s\n", n->cli->command->name, n->name, obstacle(n));
+    const char *hint, *why = obstacle(n, &hint);
+    if (why && !n->force) {
+        cli_say(n->cli, "cv %s: worker %s stays as it is: %s\n  try: %s\n", n->cli->command->name, n->name, why, hint);
         return CLI_FAILED;
     }
     if (n->dry_run)

@@ -130,6 +130,7 @@ before_new_registers() { # ARGUMENT... of cv
     until_ok 20 old_is down
     run -1 c node remove "$OLD"
     has "has written data that no other worker has"
+    [[ ${lines[-1]} == "  try: start it"* ]]
     run -0 c node remove --force "$OLD"
     has "its only worker is down"
     run ! c fs cat :/in/5000
