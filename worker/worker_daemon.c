@@ -228,11 +228,17 @@ static void attachments_listed(void *arg, const struct wire_list *attachments)
     worker_expiry_set(w->expiry, attachments);
 }
 
+static bool is_held(void *arg, uint64_t file_id)
+{
+    const struct worker *w = arg;
+    return !w->core.exports || worker_exports_anyone_has(w->core.exports, file_id);
+}
+
 static int open_volumes(struct worker *w)
 {
     struct worker_core *c = &w->core;
-    const struct worker_volumes_options o = {w->config.options, w->config.dirs_origin, volumes_changed,
-                                             attachment_unknown, w};
+    const struct worker_volumes_options o = {
+        w->config.options, w->config.dirs_origin, volumes_changed, attachment_unknown, w, is_held};
     char home[WORKER_PATH_MAX];
     int r = worker_volumes_open(&o, &c->volumes);
     if (r < 0)
@@ -524,7 +530,7 @@ struct worker *worker_free(struct worker *w)
     saved_blocks_free(w->core.saved);
     worker_lost_fini(&w->core.lost);
     worker_fences_free(w->core.fences);
-    worker_exports_free(w->core.exports);
+    w->core.exports = worker_exports_free(w->core.exports);
     worker_volumes_free(w->core.volumes);
     free(w);
     return NULL;

@@ -97,6 +97,9 @@ struct block_store_options {
     uint32_t files_max;                    /* descriptors kept open; 0: 32,768, within RLIMIT_NOFILE */
     uint32_t segment_bytes;                /* 0: 1/128 of the capacity, within 1 and 64 MiB */
     uint32_t calm_max; /* calls of block_store_maintain() without a write before a block is sealed; 0: 30 */
+    /* May a client still have a descriptor of this file? Any thread that loads a file asks. NULL: yes. */
+    bool (*is_held)(void *arg, uint64_t file_id);
+    void *arg;
 };
 
 /* Open a formatted directory. Walks nothing, whatever the number of files; heals a damaged index (clean data is

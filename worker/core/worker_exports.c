@@ -508,6 +508,14 @@ bool worker_exports_has(struct worker_exports *x, uint64_t session, uint64_t fil
     return has;
 }
 
+bool worker_exports_anyone_has(struct worker_exports *x, uint64_t file_id)
+{
+    pthread_mutex_lock(&x->lock);
+    bool has = anyone_has(x, file_id);
+    pthread_mutex_unlock(&x->lock);
+    return has;
+}
+
 bool worker_exports_count_whole(struct worker_exports *x, uint64_t session, uint64_t file_id, uint64_t bytes,
                                 uint64_t bytes_max)
 {

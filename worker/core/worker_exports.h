@@ -27,7 +27,7 @@ struct worker_exports *worker_exports_free(struct worker_exports *x);
 /* Volumes have come or gone: keep the list in dir, the home, from now on, and release what was closed while its volume was away. BLOCKING. */
 int worker_exports_review(struct worker_exports *x, const char *dir);
 
-/* Free the unlinked files that no session holds. A store can forget the release of a file that is not in its memory. BLOCKING. */
+/* Free the unlinked files that no session holds. A store misses the release of a file that is not in its memory. BLOCKING. */
 int worker_exports_sweep(struct worker_exports *x);
 
 /* The order of a message that says none. */
@@ -50,6 +50,7 @@ int worker_exports_end(struct worker_exports *x, struct worker_exporter *who, ui
 
 /* Does this session hold this file? */
 bool worker_exports_has(struct worker_exports *x, uint64_t session, uint64_t file_id);
+bool worker_exports_anyone_has(struct worker_exports *x, uint64_t file_id);
 
 /* The kernel is to read a file that the session holds. False: all such files together would have more than bytes_max. */
 bool worker_exports_count_whole(struct worker_exports *x, uint64_t session, uint64_t file_id, uint64_t bytes,

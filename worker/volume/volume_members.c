@@ -239,6 +239,8 @@ static int open_store(struct volume *vol)
         .reserve_bytes = vol->tier == TIER_MEM ? 0 : v->o.options->reserve_bytes,
         .memory_bytes = worker_dir_state_bytes(vol->size, count_named(v), v->o.options),
         .index_cache_bytes = v->o.options->index_cache_bytes,
+        .is_held = v->o.is_held,
+        .arg = v->o.arg,
     };
     memcpy(o.cluster, v->identity.cluster, sizeof(o.cluster));
     int r = block_store_open(&o, &store);

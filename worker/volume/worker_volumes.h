@@ -33,6 +33,7 @@ struct worker_volumes_options {
     void (*changed)(void *arg);
     void (*unknown)(void *arg);
     void *arg;
+    bool (*is_held)(void *arg, uint64_t file_id); /* for the stores (block_store.h), from open to free */
 };
 
 /* Open the directories of worker.dirs, and format those that are new. It is enough that one opens. Logs. BLOCKING.

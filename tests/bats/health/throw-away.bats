@@ -120,7 +120,7 @@ cached() { c why :/data/f --json | jq .cached; }
     until_ok 20 eval 'c fs cat :/data/f >/dev/null; [ "$(cached)" = 3000000 ]'
 }
 
-@test "a file that was closed while its worker was down gives way, too" {
+@test "a file that was closed while its worker was down gives way, also after another restart" {
     begin
     exec {reader}< <(c fs cat :/data/f)
     head -c 1 <&"$reader" >/dev/null
@@ -131,6 +131,11 @@ cached() { c why :/data/f --json | jq .cached; }
     # Nothing may ask about the file before this, or the worker would have it in memory.
     until_ok 30 eval '[ "$(metric_at "$port" curvine_worker_sessions_ended_total)" -ge 1 ]'
     await_heartbeats "$port"
+    # Another file is opened, so the list of open files is saved. The next worker hears nothing of the first file.
+    cp store/f store/g
+    c fs cat :/data/g >/dev/null
+    kill_daemon worker
+    odd_start ODD_DIR="$PWD/odd"
     [ "$(cached)" = 3000000 ]
     ln -s full "odd/$(pid_of worker).disk"
     until_ok 20 eval '[ "$(cached)" = 0 ]'

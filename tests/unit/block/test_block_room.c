@@ -3,7 +3,9 @@
 /* Clean data makes room for written data: always, and at once when it can. */
 #include "tests/unit/block/block_test.h"
 
-#include "base/bound.h"
+#include "worker/block/room/block_hand.h"
+#include "worker/block/state/block_file.h"
+#include "worker/block/state/block_state.h"
 
 #define CAPACITY (17 * MIB) /* one of it is a segment's, which is held back */
 
@@ -109,53 +111,70 @@ TEST(released_files_that_the_kernel_has_read_give_their_room_back)
     block_store_free(s);
 }
 
-static bool is_out(struct block_store *s, uint64_t inode)
+static bool is_the_open_one(void *open_file, uint64_t file_id)
 {
-    struct block_usage use;
-    ck_ok(block_store_usage(s, inode, 0, &use));
-    return use.exported;
+    return file_id == *(uint64_t *)open_file;
 }
 
-TEST(a_release_counts_for_a_file_that_is_not_in_memory)
+/* Afterwards no file is in memory, and no release has reached the store. */
+static struct block_store *reopen_with(struct block_store *s, uint64_t *open_file)
 {
-    enum { CLOSED = 1, MAPPED, OPEN };
+    struct block_store_options o = test_options(CAPACITY);
+    o.is_held = is_the_open_one;
+    o.arg = open_file;
+    block_store_free(s);
+    ck_ok(block_store_open(&o, &s));
+    return s;
+}
+
+TEST(files_that_missed_their_release_make_room_at_once)
+{
     struct block_store *s = test_new(CAPACITY);
-    fill_up(s, CLOSED, 3);
-    const uint64_t closed = send_out(s, CLOSED), mapped = send_out(s, MAPPED);
-    send_out(s, OPEN);
-    ck_ok(block_export_until_boot(s, mapped));
-    s = test_reopen(s, CAPACITY);
-    ck_ok(block_export_release(s, closed));
-    ck_ok(block_export_release(s, mapped));
-    ck_assert(!is_out(s, CLOSED) && !is_out(s, MAPPED) && is_out(s, OPEN));
-    for (uint64_t i = CLOSED; i <= OPEN; i++)
-        ck_ok(block_store_remove(s, i, BLOCK_REMOVE_ALL));
-    ck_assert_uint_eq(status_of(s).used_bytes, MIB);
+    fill_up(s, 1, 16);
+    uint64_t open_file = send_out(s, 1);
+    for (uint64_t i = 2; i <= 16; i += 2)
+        send_out(s, i);
+    for (uint64_t i = 3; i <= 16; i += 2)
+        ck_ok(block_export_until_boot(s, send_out(s, i)));
+    s = reopen_with(s, &open_file);
+    for (uint64_t i = 100; i < 107; i++)
+        ck_ok(write_some(s, i, 2 * MIB));
+    ck_assert_uint_eq(status_of(s).left_bytes, 0);
+    ck_ok(block_store_remove(s, 1, BLOCK_REMOVE_ALL));
+    ck_assert_uint_eq(status_of(s).left_bytes, MIB);
     block_store_free(s);
 }
 
-/* Fill more small files than the store keeps in memory. A file that is not synced would stay there. */
-static void displace_files(struct block_store *s, uint64_t first)
+TEST(a_file_that_missed_its_release_is_never_punched_and_can_be_exported_again)
 {
-    ck_ok(block_store_sync(s));
-    for (uint64_t i = first; i < first + 500; i++)
-        ck_ok(fill(s, key_of(i, 0, 1), place_of(100, 100)));
-}
-
-TEST(a_release_of_a_file_that_is_not_in_memory_does_not_end_a_later_export)
-{
-    ck_ok(bounds_lower("least"));
     struct block_store *s = test_new(CAPACITY);
+    uint64_t none = 0;
     fill_up(s, 1, 1);
     const uint64_t file = send_out(s, 1);
-    displace_files(s, 1000);
-    ck_ok(block_export_release(s, file));
-    ck_assert(!is_out(s, 1));
-    displace_files(s, 2000);
-    ck_assert(!is_out(s, 1));
+    s = reopen_with(s, &none);
+    ck_ok(check(s, key_of(1, 0, 1), MIB));
+    const struct block_file *f = block_find(s, 1, 0)->file;
+    ck_assert(block_file_exported(s, f) && !block_file_out(s, f));
     send_out(s, 1);
-    displace_files(s, 3000);
-    ck_assert(is_out(s, 1));
+    ck_assert(block_file_out(s, f));
+    ck_ok(block_export_release(s, file));
+    ck_assert(block_file_exported(s, f) && !block_file_out(s, f));
+    block_store_free(s);
+}
+
+TEST(segments_that_missed_their_release_give_way_and_are_counted_as_free)
+{
+    struct block_store *s = test_new(CAPACITY);
+    uint64_t none = 0, freed;
+    for (uint64_t i = 1; i <= 100; i++) {
+        ck_ok(fill(s, key_of(i, 0, 1), place_of(50000, 50000)));
+        send_out(s, i);
+    }
+    s = reopen_with(s, &none);
+    ck_ok(block_hand_evict(s, 3 * MIB, false, &freed));
+    const uint64_t used = status_of(s).used_bytes;
+    s = reopen_with(s, &none);
+    ck_assert_uint_eq(status_of(s).used_bytes, used);
     block_store_free(s);
 }
 

@@ -233,7 +233,7 @@ static int finish_clearing(struct clearing *c)
     block_file_put_going(s, c->batch, f, c->length);
     block_batch_delete(c->batch, &dead);
     struct block_row_key used = block_key_u32(BLOCK_ROW_USED, s->dir.identity.directory_id);
-    if (!block_file_exported(s, f)) /* as put_going saw it: the file is claimed */
+    if (!block_file_out(s, f)) /* as put_going saw it: the file is claimed */
         block_batch_add(c->batch, &used, -(int64_t)c->length);
     int r = block_store_commit(s, c->batch, true);
     if (r == 0)
@@ -247,7 +247,7 @@ static int finish_clearing(struct clearing *c)
 /* May its entries be gone through? Lock held. */
 static bool may_clear(const struct block_store *s, const struct block_file *f, enum block_segment_why why)
 {
-    return !f->writers && (why != BLOCK_SEGMENT_NOT_OUT || !block_file_exported(s, f));
+    return !f->writers && (why != BLOCK_SEGMENT_NOT_OUT || !block_file_out(s, f));
 }
 
 int block_clear_segment(struct block_store *s, uint64_t id, enum block_segment_why why, struct block_freed *freed)
@@ -287,7 +287,7 @@ int block_clear_segment(struct block_store *s, uint64_t id, enum block_segment_w
     if (r == 0 || r == -ENOENT)
         r = finish_clearing(c);
     if (r == 0) {
-        uint64_t *sum = block_file_exported(s, c->file) ? &freed->later : &freed->now;
+        uint64_t *sum = block_file_out(s, c->file) ? &freed->later : &freed->now;
         *sum += c->length > c->copied ? c->length - c->copied : 0;
     }
     if (there)

@@ -62,7 +62,6 @@
 
 #define BLOCK_PAGE     4096u
 #define BLOCK_ID_LISTS 2048u
-#define BLOCK_RELEASES 65536u
 
 /* After files/00 to files/ff. */
 enum { BLOCK_FOLDER_SEGMENTS = 256, BLOCK_FOLDER_BUNDLES, BLOCK_FOLDER_WRITTEN, BLOCK_FOLDERS };
@@ -182,6 +181,4 @@ struct block_store {
     bool sync_failed;                /* what was not on disk before may turn into zeros at any time */
     _Atomic int failed;              /* set under the lock */
     struct block_store_status stats; /* counters only */
-
-    uint64_t releases[BLOCK_RELEASES]; /* block_file_release_of() */
 };

@@ -134,6 +134,17 @@ static int load(struct block_store *s, struct block_file *f)
     return r == -ENOENT ? 0 : r;
 }
 
+/* The index finds no file by its id, so a file that is not resident misses its release. The worker may also have lost its list of
+ * holders. So the file gives way like any other, but is never punched in this boot. Lock held; let go meanwhile. */
+static void catch_up_on_release(struct block_store *s, struct block_file *f)
+{
+    pthread_mutex_unlock(&s->lock);
+    const bool held = s->options.is_held(s->options.arg, f->id);
+    pthread_mutex_lock(&s->lock);
+    if (!held && !f->busy && block_file_out(s, f)) /* busy: a release is at work */
+        f->exported = s->boot ^ BLOCK_EXPORT_ENDS ^ BLOCK_EXPORT_IDLE;
+}
+
 int block_file_hold(struct block_store *s, enum block_file_type type, uint64_t key, struct block_file **ret)
 {
     int r = 0;
@@ -149,11 +160,11 @@ int block_file_hold(struct block_store *s, enum block_file_type type, uint64_t k
         pthread_mutex_unlock(&s->lock);
         r = load(s, f);
         pthread_mutex_lock(&s->lock);
-        f->loading = false;
         if (f->exists)
-            note_id(s, f);
-        if (block_file_out(s, f) && *block_file_release_of(s, f->id) == f->id)
-            f->exported = block_file_released(s, f);
+            note_id(s, f); /* from now on a release finds it */
+        if (block_file_out(s, f) && s->options.is_held)
+            catch_up_on_release(s, f);
+        f->loading = false;
         pthread_cond_broadcast(&s->changed);
         if (r < 0)
             block_file_unhold_locked(s, f);
@@ -203,11 +214,6 @@ bool block_file_exported(const struct block_store *s, const struct block_file *f
 bool block_file_out(const struct block_store *s, const struct block_file *f)
 {
     return (f->exported | BLOCK_EXPORT_ENDS) == s->boot;
-}
-
-uint64_t block_file_released(const struct block_store *s, const struct block_file *f)
-{
-    return f->exported == s->boot ? 0 : f->exported ^ BLOCK_EXPORT_IDLE;
 }
 
 /* ---- descriptors ---- */

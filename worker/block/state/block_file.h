@@ -96,17 +96,6 @@ void block_file_unuse(struct block_store *s, struct block_file *f);
 bool block_file_exported(const struct block_store *s, const struct block_file *f);
 bool block_file_out(const struct block_store *s, const struct block_file *f);
 
-/* What `exported` of a file that is out becomes with the release. */
-uint64_t block_file_released(const struct block_store *s, const struct block_file *f);
-
-/* The index finds no file by its id. So the release of a file that is not resident waits in this word, and counts whenever the file is
- * loaded. The word holds the id until the next export. If another id takes the word, or the process ends, the file may count as out
- * again, which only makes it the last to be evicted. Lock held. */
-static inline uint64_t *block_file_release_of(struct block_store *s, uint64_t id)
-{
-    return &s->releases[id % BLOCK_RELEASES];
-}
-
 /* It has got a name just now. Lock held. */
 void block_file_named(struct block_store *s, struct block_file *f);
 

@@ -53,8 +53,6 @@ int block_export(struct block_store *s, const struct block_read *rd, struct bloc
     pthread_mutex_lock(&s->lock);
     block_file_claim(s, f);
     bool out = block_file_out(s, f), gone = f->retired && !out;
-    if (*block_file_release_of(s, f->id) == f->id)
-        *block_file_release_of(s, f->id) = 0;
     pthread_mutex_unlock(&s->lock);
     if (gone)
         r = -ENODATA; /* removed meanwhile, and no longer charged */
@@ -164,18 +162,16 @@ int block_export_release(struct block_store *s, uint64_t file_id)
     int r = forget_left(s, file_id);
     if (r != -ENOENT)
         return r;
-    /* Still in place: it may be punched and reused again. */
+    /* Still in place: it may be punched and reused again. If it is not resident, block_file_hold() catches up. */
     pthread_mutex_lock(&s->lock);
     struct block_file *f = block_file_hold_id(s, file_id);
     if (f)
         block_file_claim(s, f);
-    else
-        *block_file_release_of(s, file_id) = file_id;
     bool gone = !f || f->retired;
     pthread_mutex_unlock(&s->lock);
     r = 0;
     if (f && !gone && block_file_out(s, f))
-        r = put_exported(s, f, block_file_released(s, f));
+        r = put_exported(s, f, f->exported == s->boot ? 0 : f->exported ^ BLOCK_EXPORT_IDLE);
     if (f) {
         pthread_mutex_lock(&s->lock);
         block_file_unclaim(s, f);
