@@ -68,6 +68,14 @@ static bool may_probe(const struct cvfs_size_thread *t)
     return s->probing == CVFS_PROBE_ALL || (s->probing == CVFS_PROBE_FOR_READS && t == &s->threads[FOR_READS]);
 }
 
+static bool is_paused(struct cvfs_size_thread *t)
+{
+    pthread_mutex_lock(&t->fs->sizes.lock);
+    const bool paused = !may_probe(t);
+    pthread_mutex_unlock(&t->fs->sizes.lock);
+    return paused;
+}
+
 static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
 {
     struct cvfs_probe_question q = {.refreshes = refreshes};
@@ -79,9 +87,8 @@ static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool r
                  (unsigned long long)random_u64(), (unsigned long long)random_u64());
         pthread_mutex_lock(&t->fs->sizes.lock);
         t->question = q;
-        const bool is_paused = !may_probe(t);
         pthread_mutex_unlock(&t->fs->sizes.lock);
-        if (is_paused)
+        if (is_paused(t))
             break;
         size = cvfs_probe_ask(&probes[i], t->fs->state->point, &q);
         if (size == -ETIMEDOUT)
@@ -115,6 +122,48 @@ static bool sets_attributes(const struct fuse_in_header *in, uint64_t inode)
     return in->opcode == FUSE_SETATTR && in->nodeid == inode;
 }
 
+/* Does its caller hold the lock of the file, or that of the root? */
+static bool locks(const struct fuse_in_header *in, uint64_t inode)
+{
+    switch (in->opcode) {
+    case FUSE_OPEN: return in->nodeid == inode && ((const struct fuse_open_in *)(in + 1))->flags & O_TRUNC;
+    case FUSE_WRITE:
+    case FUSE_FALLOCATE:
+    case FUSE_FSYNC:
+    case FUSE_FSYNCDIR:
+    case FUSE_SETATTR:
+    case FUSE_SETXATTR:
+    case FUSE_CREATE:
+    case FUSE_MKNOD:
+    case FUSE_MKDIR:
+    case FUSE_SYMLINK:
+    case FUSE_LINK:
+    case FUSE_UNLINK:
+    case FUSE_RMDIR:
+    case FUSE_RENAME:
+    case FUSE_RENAME2: return in->nodeid == inode || in->nodeid == CVFS_ROOT_NODE;
+    default: return false;
+    }
+}
+
+static bool is_late(int64_t size)
+{
+    return size == -ETIMEDOUT || size == -EBUSY || size == -EINTR;
+}
+
+/* A probe's look-up waits for the root's lock. We outwait only a holder that we serve: another may be waiting for the READ's pages. */
+static int64_t ask_patiently(struct cvfs_size_thread *t, struct cvfs_probe *probes)
+{
+    int64_t size = ask(t, probes, false);
+    for (int i = 0; i < TRIES && is_late(size); i++) {
+        while (thread_sleep(&t->thread, clock_ns() + LOOK_NS) && !is_paused(t) &&
+               has_slow_request(t->fs, CVFS_ROOT_NODE, locks))
+            ;
+        size = ask(t, probes, false);
+    }
+    return size;
+}
+
 /* Without a probe, /proc tells when the caller of a truncation has lowered the size. Its response must be out first.
  * Returns whether it has. If /proc hides the caller, we can only wait a second after a recent truncation, and assume so. */
 static bool await_truncator(struct cvfs_size_thread *t, uint32_t tid, uint64_t lowering_until_ns, bool may_assume)
@@ -144,12 +193,14 @@ static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const s
     if (!e)
         return false;
 
-    const int64_t size = has_path(fs) ? ask(t, probes, !r) : -EXDEV;
+    const bool is_suspicion = lags && !lowering; /* from before the open: most such reads are harmless */
+    int64_t size = -EXDEV;
+    if (has_path(fs))
+        size = is_suspicion && r->in->opcode == FUSE_READ ? ask_patiently(t, probes) : ask(t, probes, !r);
     bool is_large = false;
     if (size < 0)
         log_debug("no probe reached inode %llu: %s", (unsigned long long)t->inode, strerror((int)-size));
-    const bool is_suspicion = lags && !lowering; /* from before the open: a slow probe must not make such reads fail */
-    const bool failed = size < 0 && (is_suspicion || (size != -ETIMEDOUT && size != -EBUSY));
+    const bool failed = size < 0 && !is_late(size);
     const bool has_followed = size < 0 && lags && await_truncator(t, truncator, lowering, failed);
 
     if ((e = cvfs_node_lock(&fs->nodes, t->inode)))
@@ -306,30 +357,6 @@ void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct
         return;
     cvfs_size_lower_soon(r->fs, inode);
     then(r);
-}
-
-/* Does its caller hold the lock of the file, or that of the root? */
-static bool locks(const struct fuse_in_header *in, uint64_t inode)
-{
-    switch (in->opcode) {
-    case FUSE_OPEN: return in->nodeid == inode && ((const struct fuse_open_in *)(in + 1))->flags & O_TRUNC;
-    case FUSE_WRITE:
-    case FUSE_FALLOCATE:
-    case FUSE_FSYNC:
-    case FUSE_FSYNCDIR:
-    case FUSE_SETATTR:
-    case FUSE_SETXATTR:
-    case FUSE_CREATE:
-    case FUSE_MKNOD:
-    case FUSE_MKDIR:
-    case FUSE_SYMLINK:
-    case FUSE_LINK:
-    case FUSE_UNLINK:
-    case FUSE_RMDIR:
-    case FUSE_RENAME:
-    case FUSE_RENAME2: return in->nodeid == inode || in->nodeid == CVFS_ROOT_NODE;
-    default: return false;
-    }
 }
 
 /* Do not wait while a change by this host keeps the inode locked.

@@ -92,8 +92,9 @@ make_odd() {
 #include <unistd.h>
 static struct {
     struct fuse_out_header head;
-    struct fuse_attr_out body;
+    char body[512];
 } late;
+static int is_overtaker;
 static void *respond_late(void *fd)
 {
     while (access(HERE "/late", F_OK) == 0)
@@ -117,13 +118,16 @@ ssize_t writev(int fd, const struct iovec *v, int count)
     const size_t bytes = count == 2 ? v[1].iov_len : 0;
     const int wrote = bytes == sizeof(struct fuse_write_out) && *(int *)v[1].iov_base == 4096;
     pthread_t thread;
-    if ((wrote || (a && a->attr.size == 100)) && rename(HERE "/delay", HERE "/late") == 0) {
+    const int succeeded = count == 1 && v->iov_len == sizeof(late.head) && !((struct fuse_out_header *)v->iov_base)->error;
+    const int overtakes = wrote || bytes == 512 || (succeeded && access(HERE "/unlinks", F_OK) == 0);
+    if ((overtakes || bytes == 50 || (a && a->attr.size == 100)) && rename(HERE "/delay", HERE "/late") == 0) {
+        is_overtaker = overtakes;
         memcpy(&late.head, v[0].iov_base, sizeof(late.head));
-        memcpy(&late.body, v[1].iov_base, bytes);
+        memcpy(late.body, v[count - 1].iov_base, bytes);
         pthread_create(&thread, NULL, respond_late, (void *)(long)fd);
         return late.head.len;
     }
-    if (bytes == 100 && late.head.len < sizeof(late) && unlink(HERE "/late") == 0)
+    if (bytes == 100 && is_overtaker && unlink(HERE "/late") == 0)
         while (access(HERE "/returned", F_OK) != 0)
             usleep(10000);
     return syscall(SYS_writev, fd, v, count);
@@ -210,8 +214,9 @@ end_slow_call() {
     stop slow 0
 }
 
-# The caller of a write of 4096 bytes, or of a truncation to 100, acts on its response only at end_late_call.
-# The write also ends just before the response to a READ of 100 bytes, and so overtakes it.
+# The caller of a truncation to 100, or of a read that finds 50 bytes, acts on its response only at end_late_call.
+# So does that of a write of 4096 bytes, of a read of 512, or of an unlink if the file "unlinks" exists.
+# These also end just before the response to a READ of 100 bytes, and so overtake it.
 begin_late_call() { # PYTHON
     touch delay
     start late python3 -c "import os; $1; open('returned', 'w')"
@@ -224,13 +229,13 @@ end_late_call() {
 }
 
 # One read of descriptor 7, since Python would retry. The file ends 100 bytes after the offset.
-gets_no_zeros() { # OFFSET
+gets_no_zeros() { # OFFSET [ERROR that it may get] [BYTES]
     python3 -c 'import ctypes, errno, os, sys
 os.posix_fadvise(7, 0, 0, os.POSIX_FADV_DONTNEED)
-found = ctypes.create_string_buffer(200)
-got = ctypes.CDLL(None, use_errno=True).pread(7, found, 200, ctypes.c_long(int(sys.argv[1])))
+found = ctypes.create_string_buffer(int(sys.argv[3]))
+got = ctypes.CDLL(None, use_errno=True).pread(7, found, len(found), ctypes.c_long(int(sys.argv[1])))
 assert 0 not in found.raw[:max(got, 0)], "WRONG: zeros beyond the end"
-assert got == 100 or ctypes.get_errno() == errno.EINTR, (got, ctypes.get_errno())' "$1"
+assert got == 100 or errno.errorcode.get(ctypes.get_errno()) == sys.argv[2], (got, ctypes.get_errno())' "$1" "${2:-EINTR}" "${3:-200}"
 }
 
 needs_new_kernel() { printf '5.16\n%s\n' "$(uname -r)" | sort -CV || skip "this kernel is an old one"; }
@@ -335,6 +340,7 @@ is_stale_beside_a_writer() { # COMMAND that runs while the file is open
     run -1 read_held 200000
     has "Stale file handle"
     exec 9>&-
+    stat -L /proc/self/fd/7
     until_ok 20 reads_right 200000
 }
 
@@ -387,27 +393,56 @@ outlasts_a_late_truncation() { # COMMAND that runs while the file is open
     seq 1000 | head -c 100 | cmp - "$A/f"
 }
 
-# Another change overtakes the attributes of the open, and a write overtakes the read.
-opens_after_truncation() { # FLAG of the descriptor that a holds, SECONDS until the open
-    two_odd_hosts this
+hold_inode() { # FLAG of the descriptor
     seq 100000 | head -c $((131072 + 200)) >content
     cp content "$B/f"
     start holder python3 -c "import os, signal; os.dup2(os.open('$A/f', os.$1), 9); open('holds', 'w'); signal.pause()"
     until_ok 20 test -e holds
+}
+
+# A write will overtake the read.
+open_held_inode() {
+    exec 7<>"/proc/${started[holder]}/fd/9"
+    stop holder
+    begin_late_call "os.pwrite(7, open('content', 'rb').read(4096), 0)"
+}
+
+# Another change overtakes the attributes of the open.
+opens_after_truncation() { # FLAG of the descriptor that a holds, SECONDS until the open, [COMMAND that reads]
+    two_odd_hosts this
+    hold_inode "$1"
     shorten $((131072 + 100))
     sleep "$2"
     touch overtake
-    exec 7<>"/proc/${started[holder]}/fd/9"
+    open_held_inode
     [ ! -e overtake ]
-    stop holder
-    begin_late_call "os.pwrite(7, open('content', 'rb').read(4096), 0)"
-    gets_no_zeros 131072
+    "${3:-gets_no_zeros}" 131072
     end_late_call
     reads_right $((131072 + 200))
 }
 
 @test "a program that opens the file as another host truncates it gets no zeros" { opens_after_truncation O_PATH 0; }
 @test "nor does one that opens it later, if only a writer had it open" { opens_after_truncation O_WRONLY 1.1; }
+
+reads_beside_locked_root() { # ARGUMENTS of gets_no_zeros
+    begin_slow_call setxattr "$A"
+    gets_no_zeros "$@" 3>&- &
+    local reader=$!
+    sleep 3 # the probes of the read-ahead and of its repetition would time out
+    end_slow_call
+    wait "$reader"
+}
+
+@test "nor does one whose probe waits for the mount's top directory" { opens_after_truncation O_PATH 0 reads_beside_locked_root; }
+
+@test "such a wait causes no error if the file has only grown" {
+    two_odd_hosts this
+    head -c 10 /dev/urandom >"$B/f"
+    stat "$A/f"
+    seq 100 | head -c 100 >>"$B/f"
+    exec 7<"$A/f"
+    reads_beside_locked_root 10 none
+}
 
 @test "on an old kernel, a covered mount gives ESTALE and no zeros, until the file is opened again" {
     needs_root "to cover a mount"
