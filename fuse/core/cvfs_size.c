@@ -209,8 +209,8 @@ static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const s
         e->probing &= r != NULL;
         if (has_followed && e->lowering_until_ns == lowering) {
             e->kernel = CVFS_EOF_MAY_LAG;
-            if (is_suspicion && fs->sizes.reads_lower && !cvfs_node_has_writers(&fs->nodes, t->inode))
-                cvfs_eof_may_reach(e, e->size_max + 1); /* so the READ counts as one that lowers the size */
+            if (is_suspicion && fs->sizes.reads_lower && !cvfs_node_is_disturbed(&fs->nodes, t->inode))
+                e->size_max++; /* so the READ counts as one that lowers the size */
         }
         if (!r && e->probe_failed) /* the size is no longer just unknown: it may be too large */
             e->size_max = min(e->size_max, CVFS_EOF_UNKNOWN - 1);

@@ -6,8 +6,9 @@
  *
  * A probe cannot reach a mount that is covered, detached, or given as /dev/fd/N. There a short READ must lower the size (cvfs_eof.h).
  * Before Linux 5.16 the kernel ignores that READ's end if any other inode has changed since (its commit 484ce65715b0).
- * Every kernel ignores it if a write overtakes it. So it gets ESTALE on old kernels, and while the file is open for writing here.
- * An unlink, an asynchronous direct read or a stalled reader can still make the kernel ignore it. We cannot see that.
+ * Every kernel ignores it if a write, an unlink, an asynchronous direct read or an invalidation overtakes it. So the READ gets ESTALE on
+ * old kernels, and if one of these could overtake it. Two cases lack that check, because it would refuse ordinary reads: the size is only
+ * suspected of being too large, or it is unknown after a restart (docs/reference/data-loss.md).
  */
 #pragma once
 

@@ -17,6 +17,7 @@ static uint64_t padding_at(uint64_t size)
 void cvfs_eof_init(struct cvfs_eof *e, uint64_t size, bool keeps_pages)
 {
     *e = (struct cvfs_eof){.size_max = size,
+                           .told = size == CVFS_EOF_UNKNOWN ? 0 : size,
                            .padded = keeps_pages ? padding_at(size) : CVFS_EOF_NONE,
                            .padded_before_drop = CVFS_EOF_NONE};
 }
@@ -32,6 +33,7 @@ static void updated(struct cvfs_eof *e, uint64_t size)
 void cvfs_eof_may_reach(struct cvfs_eof *e, uint64_t size)
 {
     e->size_max = max(e->size_max, size);
+    e->told = max(e->told, size);
     e->probe_max = max(e->probe_max, size);
 }
 
@@ -47,7 +49,7 @@ bool cvfs_eof_tell(struct cvfs_eof *e, uint64_t size)
     if (size < e->size_max) /* the kernel clears the rest of the last page */
         e->padded = min(e->padded, padding_at(size));
     e->size_min = min(e->size_min, size);
-    e->probe_goal = size;
+    e->probe_goal = e->told = size;
     cvfs_eof_may_reach(e, size);
     updated(e, size);
     return true;
@@ -75,7 +77,7 @@ void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
     e->lowering_until_ns = now_ns + LOWERING_NS;
     if (size < e->size_max)
         e->kernel = CVFS_EOF_LAGS;
-    e->size_max = size;
+    e->size_max = e->told = size;
     e->probing = false;
     e->size_min = e->size_due = e->written_max = 0;
     e->padded = padding_at(size); /* the kernel keeps its pages if it had this size */
@@ -217,13 +219,14 @@ int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uin
         e->has_refused = true;
         return -EINTR;
     }
-    if (end < e->size_max && !lowers)
+    /* A READ of one page may be synchronous. Its caller then lowers the size when it wakes up, and any change can come before. */
+    if (end < e->size_max && (!lowers || (asked <= page && end < e->told)))
         return e->probe_failed ? -ESTALE : -EINTR;
     if (end < e->size_max) {
         if (e->has_refused && asked <= page)
             cvfs_sleeper_begin(&e->sleeper, tid, now_ns);
         e->size_min = min(e->size_min, end);
-        e->size_max = end;
+        e->size_max = e->told = end;
         updated(e, end);
     }
     e->padded = min(e->padded, end);

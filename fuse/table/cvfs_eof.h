@@ -31,6 +31,7 @@ struct cvfs_eof {
     uint64_t raising;            /* that size, while it is on its way to the kernel */
     uint64_t size_min;           /* the kernel's size is at least this, since a raise */
     uint64_t size_max;           /* the kernel's size is at most this */
+    uint64_t told;               /* it has this size, unless it has ignored us. 0 after a restart */
     uint64_t written_max;        /* a writer may yet wake up and raise it to this. Only a probe waits for that */
     uint64_t padded;             /* the kernel may have padding from this offset on, or CVFS_EOF_NONE */
     uint64_t padded_before_drop; /* the same for the padding that the running drop removes */
@@ -39,6 +40,7 @@ struct cvfs_eof {
     bool has_refused;            /* since the last drop of all pages began. Only a repeated READ is synchronous */
     bool drop_queued;            /* for the padding */
     bool dropping, truncating;   /* the kernel updates the attributes at an unknown moment of these */
+    bool is_disturbed;           /* an unlink or a direct read may update them, too */
     bool size_is_late;           /* size_due is that of a change that is acknowledged already */
     uint8_t partial_drops;       /* that are running */
     uint32_t supervisor_drops;   /* that have ended, and are taken into account */

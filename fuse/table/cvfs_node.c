@@ -406,10 +406,18 @@ uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode)
     return node ? node->opens : 0;
 }
 
-bool cvfs_node_has_writers(struct cvfs_nodes *n, uint64_t inode)
+void cvfs_node_disturb(struct cvfs_nodes *n, uint64_t inode)
+{
+    struct cvfs_eof *e = cvfs_node_lock(n, inode);
+    if (e)
+        e->is_disturbed = true;
+    cvfs_node_unlock(n, inode);
+}
+
+bool cvfs_node_is_disturbed(struct cvfs_nodes *n, uint64_t inode)
 {
     const struct cvfs_node *node = *find(shard_of(n, inode), inode);
-    return node && (node->both || node->opens > node->readers);
+    return node && (node->both || node->opens > node->readers || (node->eof && node->eof->is_disturbed));
 }
 
 void cvfs_node_followed(struct cvfs_nodes *n, uint64_t inode)

@@ -99,15 +99,18 @@ uint32_t cvfs_node_mode(struct cvfs_nodes *n, uint64_t inode);
 /* The end of a file that is open for reading, or NULL. Unlock in either case. */
 struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
-uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);   /* between these two */
-bool cvfs_node_has_writers(struct cvfs_nodes *n, uint64_t inode); /* likewise */
-void cvfs_node_followed(struct cvfs_nodes *n, uint64_t inode);    /* likewise: a READ has confirmed the kernel's size */
+uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);    /* between these two */
+bool cvfs_node_is_disturbed(struct cvfs_nodes *n, uint64_t inode); /* likewise: it has writers, or was disturbed */
+void cvfs_node_followed(struct cvfs_nodes *n, uint64_t inode); /* likewise: a READ has confirmed the kernel's size */
 /* As cvfs_node_lock(), but it waits for a reader that is about to lower the size (cvfs_sleeper.h). */
 struct cvfs_eof *cvfs_node_lock_to_invalidate(struct cvfs_nodes *n, uint64_t inode, struct thread *caller);
 
 /* As cvfs_eof_raise_begin() and _end(). */
 uint64_t cvfs_node_raise_begin(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode);
+
+/* Before the response to an unlink or a direct read. Either can make the kernel ignore the end of a READ. */
+void cvfs_node_disturb(struct cvfs_nodes *n, uint64_t inode);
 
 /* This host has written or allocated up to `end`. */
 void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end);

@@ -347,6 +347,68 @@ is_stale_beside_a_writer() { # COMMAND that runs while the file is open
 @test "a covered mount gives ESTALE at the new end while a write could overtake the read" { is_stale_beside_a_writer true; }
 @test "so does one whose daemon has inherited the file" { is_stale_beside_a_writer restart a; }
 
+# The READ has two pages, so its caller need not wake up to lower the size.
+is_stale_if_overtaken() { # PYTHON
+    needs_new_kernel
+    needs_root "to cover a mount"
+    two_odd_hosts this
+    hold_file
+    echo new >"$B/new"
+    exec 6<"$A/f" 9<>"$B/f"
+    cover
+    begin_late_call "$1"
+    python3 -c 'import os; os.ftruncate(9, 131072 + 100)'
+    gets_no_zeros 131072 ESTALE 8192
+    end_late_call
+}
+
+@test "so does one on which an unlink could overtake it" {
+    is_stale_if_overtaken "open('unlinks', 'w'); os.unlink('f', dir_fd=8)"
+}
+
+@test "or a rename that replaces the file" {
+    is_stale_if_overtaken "open('unlinks', 'w'); os.rename('new', 'f', src_dir_fd=8, dst_dir_fd=8)"
+}
+
+@test "or an asynchronous direct read" {
+    gcc -shared -fPIC -o aio.so -x c - <<'END'
+#include <linux/aio_abi.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+void read_512(int fd)
+{
+    static _Alignas(4096) char found[512];
+    aio_context_t context = 0;
+    struct iocb read = {.aio_fildes = fd, .aio_buf = (long)found, .aio_nbytes = sizeof(found)};
+    syscall(SYS_io_setup, 1, &context);
+    syscall(SYS_io_submit, context, 1, &(struct iocb *){&read});
+    syscall(SYS_io_getevents, context, 1, 1, &(struct io_event){0}, NULL);
+}
+END
+    is_stale_if_overtaken "import ctypes, fcntl; fcntl.fcntl(6, fcntl.F_SETFL, os.O_DIRECT); ctypes.CDLL('./aio.so').read_512(6)"
+}
+
+@test "a covered mount gives ESTALE to a reader that could stall, until a program asks for the size" {
+    needs_new_kernel
+    needs_root "to cover a mount"
+    late_or_done() { [ -e late ] || gone "${started[reader]}"; }
+    two_odd_hosts this
+    hold_file
+    cover
+    shorten $((131072 + 50))
+    touch delay
+    start reader python3 -c 'import os; assert 0 not in os.pread(7, 200, 131072), "WRONG: zeros beyond the end"'
+    until_ok 20 late_or_done
+    chmod 600 "$B/f"
+    rm -f delay late
+    until_ok 20 gone "${started[reader]}"
+    stop reader
+    run cat reader.log
+    has "Stale file handle"
+    stat -L /proc/self/fd/7
+    reads_right 200000
+}
+
 @test "a write that overtakes the read of the new end uncovers no zeros, while the probe is late" {
     two_odd_hosts this
     hold_file

@@ -38,12 +38,23 @@ TEST(a_read_that_another_has_overtaken_is_answered_when_the_kernel_repeats_it)
 {
     cvfs_eof_init(&e, MIB, false);
     ck_assert(is_answered(MIB / 2, MIB / 2, 0));
+    ck_assert(cvfs_eof_tell(&e, 5));
+    cvfs_eof_invalidated(&e);
     ck_assert(!is_answered(0, MIB / 2, 5));
     cvfs_eof_invalidated(&e);
     ck_assert(!is_answered(0, PAGE, 5));
     ck_assert(is_answered(0, PAGE, 5));
     ck_assert_uint_gt(e.sleeper.until_ns, 1);
     ck_assert(!is_answered(PAGE, PAGE, 0)); /* it would make the kernel ignore the answer before */
+}
+
+TEST(a_read_of_one_page_is_refused_until_the_kernel_has_been_told_the_size)
+{
+    cvfs_eof_init(&e, MIB, false);
+    e.probe_failed = true;
+    ck_assert_int_eq(cvfs_eof_short_read(&e, 0, PAGE, 5, 0, true, 1), -ESTALE);
+    ck_assert(cvfs_eof_tell(&e, 5));
+    ck_assert(is_answered(0, PAGE, 5));
 }
 
 TEST(the_size_does_not_pass_padding_until_that_is_dropped_or_written)
