@@ -447,7 +447,9 @@ void cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr)
     if (!S_ISREG(attr->mode) || attr->flags & CURVINE_READ_ONLY)
         return;
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, attr->inode);
-    if (e && !cvfs_eof_tell(e, attr->size)) {
+    if (!e || cvfs_eof_tell(e, attr->size)) {
+        cvfs_node_tell(&fs->nodes, attr->inode, attr->size);
+    } else {
         cvfs_eof_invalidated(e);
         forget_inode(fs, attr->inode, ATTRIBUTES_ONLY, 0, 0);
         if (!e->drop_queued && e->padded != CVFS_EOF_NONE)

@@ -218,7 +218,7 @@ static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const s
         is_large = !cvfs_eof_probe_end(e, (uint64_t)size, clock_ns());
     } else if (e && e->lowering_until_ns == lowering) {
         cvfs_eof_found(e, (uint64_t)size);
-        is_large = r->in->opcode == FUSE_OPEN && (uint64_t)size > r->q.attr.size;
+        is_large = r->in->opcode == FUSE_OPEN && max((uint64_t)size, e->told) > r->q.attr.size;
     }
     cvfs_node_unlock(&fs->nodes, t->inode);
     return is_large;

@@ -191,10 +191,12 @@ static void reply_opened(struct cvfs_request *r)
         cvfs_touch(r->fs, r->q.attr.inode);
     else if (!(out.open_flags & CVFS_FOPEN_KEEP_CACHE) && !is_own_handle(r->q.handle, r->q.inode))
         has_changed = cvfs_notify_opened(r->fs, &r->q.attr);
+    const bool checks = has_changed && (cvfs_node_is_outdated(&r->fs->nodes, r->q.attr.inode, r->q.attr.size) ||
+                                        !r->fs->sizes.reads_lower);
     r->opened = out;
     if (error < 0)
         give_up(r, error);
-    else if (has_changed && !r->fs->sizes.reads_lower && (r->scratch & O_ACCMODE) != O_WRONLY)
+    else if (checks && (r->scratch & O_ACCMODE) != O_WRONLY)
         cvfs_size_check(r, r->q.attr.inode, reply_probed);
     else
         cvfs_reply_data(r, &out, sizeof(out));

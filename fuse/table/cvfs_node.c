@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 
 #include "base/bound.h"
 #include "base/cleanup.h"
@@ -15,6 +16,12 @@
 #include "client/curvine.h"
 
 #define BUCKETS_MIN 64u
+#define TOLD_SETS   1024u /* of a shard: 1 MiB in all */
+#define TOLD_WAYS   4u
+
+struct cvfs_told {
+    uint64_t inode, size;
+};
 
 struct cvfs_node {
     struct cvfs_node *next;
@@ -46,7 +53,8 @@ int cvfs_nodes_init(struct cvfs_nodes *n)
         list_init(&s->writes);
         s->buckets = calloc(BUCKETS_MIN, sizeof(struct cvfs_node *));
         s->bucket_count = s->buckets ? BUCKETS_MIN : 0;
-        if (!s->buckets)
+        s->told = calloc(TOLD_SETS, TOLD_WAYS * sizeof(*s->told));
+        if (!s->buckets || !s->told)
             return -ENOMEM;
     }
     return 0;
@@ -63,6 +71,7 @@ void cvfs_nodes_fini(struct cvfs_nodes *n)
                 free(node);
             }
         free(s->buckets);
+        free(s->told);
         pthread_mutex_destroy(&s->lock);
     }
 }
@@ -85,6 +94,21 @@ static struct cvfs_node **find(struct cvfs_node_shard *s, uint64_t inode)
     while (*at && (*at)->inode != inode)
         at = &(*at)->next;
     return at;
+}
+
+/* Locked. A new row has size 0, and replaces the least recently used of its set. Without `adds`, the result may be NULL. */
+static uint64_t *told_size(struct cvfs_node_shard *s, uint64_t inode, bool adds)
+{
+    struct cvfs_told *set = &s->told[(hash_u64(inode) >> 8) % TOLD_SETS * TOLD_WAYS];
+    size_t i = 0;
+    while (i < TOLD_WAYS - 1 && set[i].inode != inode)
+        i++;
+    if (set[i].inode != inode && !adds)
+        return NULL;
+    const struct cvfs_told row = {inode, set[i].inode == inode ? set[i].size : 0};
+    memmove(set + 1, set, i * sizeof(*set));
+    *set = row;
+    return &set->size;
 }
 
 static void grow(struct cvfs_node_shard *s)
@@ -154,6 +178,9 @@ int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32
             cvfs_eof_init(node->eof, attr->size, *ret_keep);
             node->eof->kernel = node->may_lag ? CVFS_EOF_LAGS : CVFS_EOF_FOLLOWED;
             node->eof->truncator = node->truncator;
+            const uint64_t *told = told_size(s, attr->inode, false);
+            if (told && !(flags & O_CREAT)) /* the kernel always takes the attributes of a CREATE */
+                cvfs_eof_may_reach(node->eof, *told);
         }
         if (!node->readers)
             node->readers_version = attr->version;
@@ -225,8 +252,10 @@ int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags)
     assert(*at && (*at)->opens > 0);
     (*at)->both -= both(flags);
     (*at)->readers -= (flags & O_ACCMODE) != O_WRONLY;
-    if (!(*at)->readers)
+    if (!(*at)->readers && (*at)->eof) {
+        *told_size(s, inode, true) = (*at)->eof->told;
         free(take((*at)->eof));
+    }
     if (--(*at)->opens == 0) {
         unused = (*at)->backing;
         (*at)->backing = 0;
@@ -320,6 +349,31 @@ void cvfs_node_may_lag(struct cvfs_nodes *n, uint64_t inode)
     pthread_mutex_unlock(&s->lock);
 }
 
+void cvfs_node_tell(struct cvfs_nodes *n, uint64_t inode, uint64_t size)
+{
+    struct cvfs_node_shard *s = shard_of(n, inode);
+    uint64_t *told = told_size(s, inode, true);
+    struct cvfs_node *node = size < *told ? find_or_add(s, inode) : NULL;
+    if (node && !node->is_truncating) /* the kernel may ignore it */
+        set_lag(node, 0);
+    *told = size;
+}
+
+bool cvfs_node_is_outdated(struct cvfs_nodes *n, uint64_t inode, uint64_t size)
+{
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    struct cvfs_node *node = *find(s, inode);
+    const uint64_t *told = told_size(s, inode, false);
+    const bool is_outdated = told && *told > size;
+    if (!told && node && !node->may_lag && node->readers <= 1) {
+        set_lag(node, 0);
+        if (node->eof)
+            node->eof->kernel = CVFS_EOF_LAGS;
+    }
+    pthread_mutex_unlock(&s->lock);
+    return is_outdated;
+}
+
 void cvfs_node_see_thread(struct cvfs_nodes *n, uint64_t inode, uint32_t tid)
 {
     struct cvfs_node_shard *s = shard_lock(n, inode);
@@ -397,6 +451,9 @@ void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end)
     struct cvfs_eof *e = cvfs_node_lock(n, inode);
     if (e)
         cvfs_eof_wrote(e, end);
+    uint64_t *told = told_size(shard_of(n, inode), inode, false);
+    if (told)
+        *told = max(*told, end);
     cvfs_node_unlock(n, inode);
 }
 
@@ -472,6 +529,8 @@ void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, const struct curv
         e->truncating = false;
     if (e && attr)
         cvfs_eof_truncated(e, attr->size, clock_ns());
+    if (attr)
+        *told_size(shard_of(n, inode), inode, true) = attr->size;
     struct cvfs_node *node = *find(shard_of(n, inode), inode);
     if (node)
         node->is_truncating = false;

@@ -10,6 +10,9 @@
  * An entry may go without harm while the inode is not open: the kernel then drops its pages at the next open. One that notes a
  * truncation stays until the kernel forgets the inode.
  *
+ * A table of fixed size also has the size that the kernel last got for each file that can change, open or not. So an open notices a
+ * truncation of which no notice has come. If the table has lost a file that has just changed, the open assumes a truncation.
+ *
  * The kernel marks a directory that it has removed as dead, for as long as anybody holds it or a file in it. The trash may bring the
  * same inode back meanwhile. Its next *life* then needs another node id, so a removed directory has an entry, too. That entry goes when
  * the kernel forgets the dead directory, unless the kernel has seen the next life by then.
@@ -31,12 +34,14 @@
 struct curvine_attr;
 
 struct cvfs_node; /* cvfs_node.c */
+struct cvfs_told;
 
 struct cvfs_nodes {
     struct cvfs_node_shard {
         pthread_mutex_t lock; /* guards the shard */
         pthread_cond_t raised;
         struct cvfs_node **buckets;
+        struct cvfs_told *told;
         uint32_t bucket_count, count, idle;
         _Atomic uint32_t removed, uncached; /* entries of directories */
         struct list writes;                 /* struct cvfs_page_write */
@@ -84,6 +89,8 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, u
 
 /* A file is being opened, and another host may have truncated it since the kernel took its size. */
 void cvfs_node_may_lag(struct cvfs_nodes *n, uint64_t inode);
+/* A file that has just changed was opened, and has this size. Returns whether the kernel has got a larger one. */
+bool cvfs_node_is_outdated(struct cvfs_nodes *n, uint64_t inode, uint64_t size);
 /* This thread makes another call, so the kernel has followed its truncation. */
 void cvfs_node_see_thread(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);
 
@@ -102,6 +109,7 @@ void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
 uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);    /* between these two */
 bool cvfs_node_is_disturbed(struct cvfs_nodes *n, uint64_t inode); /* likewise: it has writers, or was disturbed */
 void cvfs_node_followed(struct cvfs_nodes *n, uint64_t inode); /* likewise: a READ has confirmed the kernel's size */
+void cvfs_node_tell(struct cvfs_nodes *n, uint64_t inode, uint64_t size); /* likewise: the kernel gets this size */
 /* As cvfs_node_lock(), but it waits for a reader that is about to lower the size (cvfs_sleeper.h). */
 struct cvfs_eof *cvfs_node_lock_to_invalidate(struct cvfs_nodes *n, uint64_t inode, struct thread *caller);
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Host a has a file open, and host b shortens it (fuse/table/cvfs_eof.h). SEED and ROUNDS choose other loads.
-# run-bats: 90 s, once, unshare
+# run-bats: 130 s, once, unshare
 load ../lib
 load ../own-cluster
 load ../restart
@@ -474,7 +474,7 @@ opens_after_truncation() { # FLAG of the descriptor that a holds, SECONDS until 
     two_odd_hosts this
     hold_inode "$1"
     shorten $((131072 + 100))
-    sleep "$2"
+    sleep "$2" # a notice is recent for a second
     touch overtake
     open_held_inode
     [ ! -e overtake ]
@@ -485,6 +485,7 @@ opens_after_truncation() { # FLAG of the descriptor that a holds, SECONDS until 
 
 @test "a program that opens the file as another host truncates it gets no zeros" { opens_after_truncation O_PATH 0; }
 @test "nor does one that opens it later, if only a writer had it open" { opens_after_truncation O_WRONLY 1.1; }
+@test "nor does one that stalls between the attributes and the open" { opens_after_truncation O_PATH 1.1; }
 
 reads_beside_locked_root() { # ARGUMENTS of gets_no_zeros
     begin_slow_call setxattr "$A"
@@ -504,6 +505,60 @@ reads_beside_locked_root() { # ARGUMENTS of gets_no_zeros
     seq 100 | head -c 100 >>"$B/f"
     exec 7<"$A/f"
     reads_beside_locked_root 10 none
+}
+
+# The leader has no space for a lease, so a does not hear of the truncation.
+truncate_unheard() {
+    long_leases
+    CV_TEST_BOUNDS=meta_lease_bytes=1024 two_odd_hosts this -s fuse.attr_timeout_ms=60s
+    c fs mkdir :/{1..40}
+    stat "$A"/{1..40} >/dev/null
+    hold_inode O_PATH
+    shorten $((131072 + 100))
+    [ "$(stat -L -c %s "/proc/${started[holder]}/fd/9")" = $((131072 + 200)) ]
+}
+
+@test "a program that opens a file with outdated attributes gets no zeros, and no error" {
+    truncate_unheard
+    open_held_inode
+    gets_no_zeros 131072 none
+    end_late_call
+}
+
+@test "on a covered mount it gets ESTALE" {
+    needs_root "to cover a mount"
+    truncate_unheard
+    cover
+    open_held_inode
+    gets_no_zeros 131072 ESTALE
+    end_late_call
+}
+
+@test "a covered mount gives no error for a file that another host has shortened before the open" {
+    needs_root "to cover a mount"
+    two_hosts this
+    exec 8<"$A"
+    cover
+    python3 - "$B/f" <<'END'
+import ctypes, os, sys
+for flags in (os.O_RDONLY, os.O_RDWR):
+    for size in range(20000, 0, -1500):
+        with open(sys.argv[1], "wb") as f:
+            f.write(b"x" * size)
+        fd = os.open("f", flags, dir_fd=8)
+        got = ctypes.CDLL(None).read(fd, ctypes.create_string_buffer(size), size)  # Python would retry
+        assert got == size, (flags, size, got)
+        os.close(fd)
+END
+}
+
+@test "files that this host writes, overwrites and reads need no probe" {
+    two_odd_hosts this
+    for size in 5000 100 9000; do
+        for name in {1..20}; do head -c "$size" /dev/urandom >"$A/$name"; done
+        cat "$A"/{1..20} >/dev/null
+    done
+    no_probe
 }
 
 @test "on an old kernel, a covered mount gives ESTALE and no zeros, until the file is opened again" {

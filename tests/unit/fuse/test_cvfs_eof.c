@@ -2,6 +2,7 @@
 #include "tests/unit/unit.h"
 
 #include <errno.h>
+#include <fcntl.h>
 
 #include "client/curvine.h"
 #include "fuse/table/cvfs_node.h"
@@ -177,4 +178,52 @@ TEST(after_a_restart_a_probe_finds_the_size_but_forgets_no_write)
     ck_assert(!is_answered(0, PAGE, 9));
     cvfs_eof_found(&e, 5);
     ck_assert_uint_eq(e.size_max, 9);
+}
+
+static void tell(struct cvfs_nodes *nodes, uint64_t inode, uint64_t size)
+{
+    cvfs_node_lock(nodes, inode);
+    cvfs_node_tell(nodes, inode, size);
+    cvfs_node_unlock(nodes, inode);
+}
+
+/* Opens a file of 5 bytes that has just changed, copies its end to e, and closes it. Returns whether the open needs a probe. */
+static bool open_changed(struct cvfs_nodes *nodes, uint64_t inode)
+{
+    bool keep;
+    ck_ok(cvfs_node_open(nodes, &(struct curvine_attr){.inode = inode, .size = 5}, O_RDONLY, &keep));
+    const bool is_outdated = cvfs_node_is_outdated(nodes, inode, 5);
+    e = *cvfs_node_lock(nodes, inode);
+    cvfs_node_unlock(nodes, inode);
+    cvfs_node_close(nodes, inode, O_RDONLY);
+    return is_outdated;
+}
+
+TEST(an_open_starts_from_the_size_that_the_kernel_has_got_or_written)
+{
+    struct cvfs_nodes nodes;
+    ck_ok(cvfs_nodes_init(&nodes));
+    tell(&nodes, 7, 3);
+    ck_assert(!open_changed(&nodes, 7));
+    ck_assert(!cvfs_eof_needs_probe(&e, 0));
+    cvfs_node_wrote(&nodes, 7, 9);
+    ck_assert(open_changed(&nodes, 7));
+    ck_assert_uint_eq(e.size_max, 9);
+    tell(&nodes, 7, 5);
+    ck_assert(!open_changed(&nodes, 7));
+    ck_assert(cvfs_eof_needs_probe(&e, 0));
+    cvfs_nodes_fini(&nodes);
+}
+
+TEST(a_changed_file_needs_a_probe_once_other_files_have_displaced_its_size)
+{
+    struct cvfs_nodes nodes;
+    ck_ok(cvfs_nodes_init(&nodes));
+    for (uint64_t inode = 1; inode <= MIB; inode++)
+        tell(&nodes, inode, 5);
+    ck_assert(!open_changed(&nodes, MIB - 100));
+    ck_assert(!cvfs_eof_needs_probe(&e, 0));
+    ck_assert(!open_changed(&nodes, 1));
+    ck_assert(cvfs_eof_needs_probe(&e, 0));
+    cvfs_nodes_fini(&nodes);
 }

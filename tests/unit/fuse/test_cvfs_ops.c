@@ -222,6 +222,25 @@ static bool reads_sevens(struct curvine_request *q)
     return true;
 }
 
+static bool opens_beside_write(struct curvine_request *q)
+{
+    if (q->op == CURVINE_OPEN)
+        cvfs_touch(rig.fs, 1234);
+    return knows_file(q);
+}
+
+TEST(an_open_counts_a_write_that_has_ended_since_the_library_took_the_size)
+{
+    fake.answer = opens_beside_write;
+    fake.file_size = 5000;
+    start_rig();
+    open_file(O_RDONLY);
+    const uint64_t size_max = cvfs_node_lock(&rig.fs->nodes, 1234)->size_max;
+    cvfs_node_unlock(&rig.fs->nodes, 1234);
+    ck_assert_uint_eq(size_max, 5000);
+    stop_rig();
+}
+
 TEST(reads_are_answered_from_mapped_pieces)
 {
     mapped = malloc(100);
