@@ -31,14 +31,16 @@ questions() {
     metric_at "$master_http" 'curvine_master_op_seconds_count{op="capability"}'
 }
 
-# Each of the eight threads may ask before the first answer is there.
+# On each connection, all eight threads may ask before the first response is there.
+# The control loop has a connection, and so has each data loop (src/base/host.c).
 is_cheap() { # KEY
-    local before spent
+    local before spent loops=$(($(nproc) / 2))
+    loops=$((loops < 1 ? 1 : loops > 32 ? 32 : loops))
     before=$(questions)
     epoch "$1" ":$top" || exit 1
     spent=$(($(questions) - before))
     echo "$spent questions"
-    ((spent > 0 && spent <= 12))
+    ((spent > 0 && spent <= 8 * (1 + loops)))
 }
 
 peek_after_first() { # KEY :/PATH
