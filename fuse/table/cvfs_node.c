@@ -534,6 +534,10 @@ void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, const struct curv
     struct cvfs_node *node = *find(shard_of(n, inode), inode);
     if (node)
         node->is_truncating = false;
+    if (node && !attr) /* its caller gives the kernel no size */
+        node->truncator = 0;
+    if (e && !attr)
+        e->truncator = 0;
     cvfs_node_unlock(n, inode);
 }
 

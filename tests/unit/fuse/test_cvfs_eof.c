@@ -215,6 +215,29 @@ TEST(an_open_starts_from_the_size_that_the_kernel_has_got_or_written)
     cvfs_nodes_fini(&nodes);
 }
 
+TEST(a_truncation_that_fails_does_not_prove_that_the_kernel_has_the_size)
+{
+    const uint32_t thread = 42;
+    struct cvfs_nodes nodes;
+    ck_ok(cvfs_nodes_init(&nodes));
+    tell(&nodes, 7, 9);
+    tell(&nodes, 7, 5);
+    cvfs_node_truncating(&nodes, 7, thread);
+    cvfs_node_truncated(&nodes, 7, NULL);
+    cvfs_node_see_thread(&nodes, 7, thread);
+    ck_assert(!open_changed(&nodes, 7));
+    ck_assert(cvfs_eof_needs_probe(&e, thread));
+
+    bool keep;
+    ck_ok(cvfs_node_open(&nodes, &(struct curvine_attr){.inode = 7, .size = 5}, O_RDONLY, &keep));
+    cvfs_node_truncating(&nodes, 7, thread);
+    cvfs_node_truncated(&nodes, 7, NULL);
+    ck_assert(cvfs_eof_needs_probe(cvfs_node_lock(&nodes, 7), thread));
+    cvfs_node_unlock(&nodes, 7);
+    cvfs_node_close(&nodes, 7, O_RDONLY);
+    cvfs_nodes_fini(&nodes);
+}
+
 TEST(a_changed_file_needs_a_probe_once_other_files_have_displaced_its_size)
 {
     struct cvfs_nodes nodes;
