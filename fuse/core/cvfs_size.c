@@ -102,19 +102,25 @@ static bool has_path(const struct cvfs *fs)
     return fs->state->point[0] && cvfs_mount_given_fd(fs->state->point) < 0;
 }
 
-static bool has_slow_request(struct cvfs *fs, uint64_t inode, bool (*counts)(const struct fuse_in_header *, uint64_t))
+typedef bool request_filter(const struct fuse_in_header *in, uint64_t inode);
+
+static bool has_request_before(struct cvfs *fs, uint64_t time_ns, uint64_t inode, request_filter *counts)
 {
-    const uint64_t now = clock_ns();
     bool found = false;
     for (uint32_t i = 0; !found && i < fs->channel.request_count; i++) {
         struct cvfs_request *r = &fs->channel.requests[i];
         const uint64_t unique = r->unique;
         if (!unique || !cvfs_request_ref_unique(r, unique))
             continue;
-        found = r->start_ns + LOOK_NS <= now && counts(r->in, inode);
+        found = r->start_ns <= time_ns && counts(r->in, inode);
         cvfs_request_unref(r);
     }
     return found;
+}
+
+static bool has_slow_request(struct cvfs *fs, uint64_t inode, request_filter *counts)
+{
+    return has_request_before(fs, clock_ns() - LOOK_NS, inode, counts);
 }
 
 static bool sets_attributes(const struct fuse_in_header *in, uint64_t inode)
@@ -127,6 +133,9 @@ static bool locks(const struct fuse_in_header *in, uint64_t inode)
 {
     switch (in->opcode) {
     case FUSE_OPEN: return in->nodeid == inode && ((const struct fuse_open_in *)(in + 1))->flags & O_TRUNC;
+    case FUSE_RENAME:
+    case FUSE_RENAME2:
+        return in->nodeid == CVFS_ROOT_NODE || ((const struct fuse_rename_in *)(in + 1))->newdir == CVFS_ROOT_NODE;
     case FUSE_WRITE:
     case FUSE_FALLOCATE:
     case FUSE_FSYNC:
@@ -139,11 +148,16 @@ static bool locks(const struct fuse_in_header *in, uint64_t inode)
     case FUSE_SYMLINK:
     case FUSE_LINK:
     case FUSE_UNLINK:
-    case FUSE_RMDIR:
-    case FUSE_RENAME:
-    case FUSE_RENAME2: return in->nodeid == inode || in->nodeid == CVFS_ROOT_NODE;
+    case FUSE_RMDIR: return in->nodeid == inode || in->nodeid == CVFS_ROOT_NODE;
     default: return false;
     }
+}
+
+/* A shared lock holds a probe up too, as soon as a writer waits for it. */
+static bool locks_or_shares(const struct fuse_in_header *in, uint64_t root)
+{
+    const bool shares = in->opcode == FUSE_LOOKUP || in->opcode == FUSE_READDIR || in->opcode == FUSE_READDIRPLUS;
+    return shares ? in->nodeid == root : locks(in, root);
 }
 
 static bool is_late(int64_t size)
@@ -156,8 +170,10 @@ static int64_t ask_patiently(struct cvfs_size_thread *t, struct cvfs_probe *prob
 {
     int64_t size = ask(t, probes, false);
     for (int i = 0; i < TRIES && is_late(size); i++) {
+        const uint64_t late_ns = clock_ns();
         while (thread_sleep(&t->thread, clock_ns() + LOOK_NS) && !is_paused(t) &&
-               has_slow_request(t->fs, CVFS_ROOT_NODE, locks))
+               (has_slow_request(t->fs, CVFS_ROOT_NODE, locks) ||
+                has_request_before(t->fs, late_ns, CVFS_ROOT_NODE, locks_or_shares)))
             ;
         size = ask(t, probes, false);
     }

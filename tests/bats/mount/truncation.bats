@@ -507,6 +507,29 @@ reads_beside_locked_root() { # ARGUMENTS of gets_no_zeros
     reads_beside_locked_root 10 none
 }
 
+# The rename waits for the stopped master. The read needs no master, since the first page has told where the file is.
+@test "nor does a wait for a rename into the top directory" {
+    long_leases
+    two_hosts this
+    mkdir -p "$B/below/moved"
+    head -c 16M /dev/urandom >"$B/f"
+    stat "$A/f" "$A/below/moved"
+    run ! stat "$A/moved"
+    seq 100 | head -c 100 >>"$B/f"
+    exec 7<"$A/f"
+    head -c 1 <&7 >first
+    frozen=$(pid_of master)
+    kill -STOP "$frozen"
+    start slow python3 -c "import os; os.rename('$A/below/moved', '$A/moved')"
+    until_ok 20 grep -q "fuse\|request_wait" "/proc/${started[slow]}/wchan"
+    gets_no_zeros $((16 << 20)) none 3>&- &
+    local reader=$!
+    sleep 6 # all probes of the read would time out
+    kill -CONT "$frozen"
+    wait "$reader"
+    until_ok 20 test -d "$A/moved"
+}
+
 # The leader has no space for a lease, so a does not hear of the truncation.
 truncate_unheard() {
     long_leases
