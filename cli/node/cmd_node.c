@@ -25,12 +25,18 @@
 #define ID_DIGITS 16
 #define STEP_MS   100
 
+/* A restore under a new id leaves a record of the kind NODE for each old worker (meta/master/db/master_backup.c).
+ * Its key is this mark and the id. Its value is a REC worker. */
+#define FORMER_KEY_MARK 'f'
+
 struct node {
     struct cli *cli;
     struct curvine *cv;
     struct cluster_map map;
     const char *name; /* as typed */
     struct rec_worker worker;
+    bool is_former;     /* a restore has removed it */
+    struct buf records; /* such a worker borrows from it */
     bool dry_run, force;
     uint64_t wait_ms;
     uint32_t lease_ms;
@@ -39,6 +45,7 @@ struct node {
 
 static void node_fini(struct node *n)
 {
+    buf_fini(&n->records);
     cluster_map_fini(&n->map);
     curvine_close(n->cv);
 }
@@ -67,9 +74,32 @@ static bool is_replaced(const struct cluster_map *map, const struct rec_worker *
     return false;
 }
 
-/* A removed worker is not in the map: only its id names it. */
-static int find_worker(struct node *n, bool also_removed)
+static bool is_listed(const struct cluster_map *map, uint64_t worker)
 {
+    for (unsigned i = 0; i < map->count; i++)
+        if (map->workers[i].worker == worker)
+            return true;
+    return false;
+}
+
+/* Does the name mean a worker that a restore has removed? */
+static bool find_former(struct node *n, struct rec_worker *ret)
+{
+    struct wire_list all = {0};
+    (void)cli_record_list(n->cv, RECORD_NODE, &n->records, &all);
+    rec_for_each (record, r, &all)
+        if (r.key.n == 1 + sizeof(uint64_t) && r.key.p[0] == FORMER_KEY_MARK &&
+            rec_worker_decode(r.value.p, r.value.n, ret) == 0 && has_name(ret, n->name) &&
+            !is_listed(&n->map, ret->worker))
+            return true;
+    return false;
+}
+
+/* A removed worker is not in the map: only its id names it. */
+static int find_worker(struct node *n, enum worker_duty duty)
+{
+    const bool also_removed = duty == WORKER_SERVING;
+    struct rec_worker former;
     unsigned matches = 0;
     int r = cli_worker_space(n->cli, n->cv, &n->map);
     if (r < 0)
@@ -85,6 +115,15 @@ static int find_worker(struct node *n, bool also_removed)
                              n->name, n->map.workers[i].worker);
     if (matches > 1)
         return cli_usage(n->cli, "%u workers have the name '%s': give an id from cv node list", matches, n->name);
+    if (duty == WORKER_REMOVED && (!matches || n->force) && find_former(n, &former)) {
+        if (matches)
+            return cli_usage(n->cli,
+                             "'%s' names worker %016" PRIx64 ", and a worker from before the restore, %016" PRIx64
+                             ": give one of these ids",
+                             n->name, n->worker.worker, former.worker);
+        n->worker = former;
+        n->is_former = true;
+    }
     if (!matches && also_removed && is_id(n->name))
         n->worker.worker = strtoull(n->name, NULL, 16);
     if (n->worker.worker)
@@ -233,6 +272,19 @@ static int remove_drained(struct node *n)
     return print(n, "removed");
 }
 
+/* The record goes, so a second removal fails as it does for any worker. */
+static int forget_former(const struct node *n)
+{
+    char key[1 + sizeof(uint64_t)] = {FORMER_KEY_MARK};
+    put_be64(key + 1, n->worker.worker);
+    const struct msg_record_delete m = {.kind = RECORD_NODE, .key = {key, sizeof(key)}, .note = n->worker.address};
+    const int r = n->dry_run ? 0 : cli_record_delete(n->cv, m);
+    if (r < 0)
+        return cli_fail(n->cli, r, NULL, "remove worker %s", n->name);
+    cli_say(n->cli, "worker %s is removed already: the restore removed the workers of the old cluster\n", n->name);
+    return print(n, n->dry_run ? "unchanged" : "removed");
+}
+
 /* ---- commands ----------------------------------------------------------------------------------------------------------- */
 
 static int change(struct node *n, enum worker_duty duty)
@@ -241,6 +293,8 @@ static int change(struct node *n, enum worker_duty duty)
         int r = set_duty(n, duty);
         return r < 0 ? fail(n, r, "resume") : print(n, "serving");
     }
+    if (n->is_former)
+        return forget_former(n);
     int status = drain(n);
     if (status != CLI_OK)
         return status;
@@ -320,7 +374,7 @@ static int run(struct cli *cli, int argc, char **argv, enum worker_duty duty)
     if (done)
         return status;
     if (status == CLI_OK)
-        status = find_worker(&n, duty == WORKER_SERVING);
+        status = find_worker(&n, duty);
     return status == CLI_OK ? change(&n, duty) : status;
 }
 

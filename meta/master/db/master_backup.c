@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "auth/auth_key.h"
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "meta/master/db/master_store.h"
 #include "manifest/manifest.h"
@@ -14,7 +15,8 @@
 #include "wire/operate.h"
 #include "wire/record.h"
 
-#define CACHE_BYTES (8u << 20)
+#define CACHE_BYTES     (8u << 20)
+#define FORMER_KEY_MARK 'f' /* as in cli/node/cmd_node.c */
 
 static int note_sealed(json_t *all, struct text value, const char *owner)
 {
@@ -93,8 +95,32 @@ int master_backup_describe(const char *dir, json_t **ret)
     return r;
 }
 
+static int put_record(struct master_store *s, struct master_batch *b, enum record_kind kind, struct text name,
+                      const struct buf *content)
+{
+    uint8_t key[META_KEY_MAX], value[META_RECORD_HEAD + META_WORKER_MAX];
+    if (content->n > META_WORKER_MAX)
+        return -E2BIG;
+    const struct meta_record_row row = {.revision = clock_wall_ns(),
+                                        .content = {(char *)content->p, (uint32_t)content->n}};
+    master_batch_put(s, b, META_FAMILY_small, (struct text){(char *)key, meta_key_record(kind, name, key)},
+                     (struct text){(char *)value, meta_record_encode(&row, value)});
+    return 0;
+}
+
+/* Scripts for 0.5 remove each old worker after the restore. This record lets cv node remove find the worker once. */
+static int note_former(struct master_store *s, struct master_batch *b, const struct meta_worker_row *row)
+{
+    struct buf content cleanup(buf_fini) = {0};
+    uint8_t name[1 + sizeof(uint64_t)] = {FORMER_KEY_MARK};
+    put_be64(name + 1, row->worker);
+    const struct rec_worker w = {.worker = row->worker, .address = row->address, .host = row->host};
+    return rec_worker_encode(&w, &content)
+               ?: put_record(s, b, RECORD_NODE, (struct text){(char *)name, sizeof(name)}, &content);
+}
+
 /* As cv node remove --force does. They cannot join the copy, but may still serve the original. A client of 0.5 would write to them. */
-static int remove_workers(struct master_store *s, struct master_batch *b)
+static int remove_workers(struct master_store *s, struct master_batch *b, uint32_t level)
 {
     struct master_iter *it cleanup(master_iter_free_p) = NULL;
     uint8_t first[META_KEY_MAX], value[META_WORKER_MAX];
@@ -103,7 +129,10 @@ static int remove_workers(struct master_store *s, struct master_batch *b)
     int r = master_iter_new(s, META_FAMILY_small, prefix, false, &it);
     for (bool more = r == 0 && master_iter_seek(it, prefix); more; more = master_iter_next(it)) {
         struct meta_worker_row row;
-        if ((r = meta_worker_decode(0, master_iter_value(it), &row)) < 0)
+        r = meta_worker_decode(get_be64(master_iter_key(it).p + 1), master_iter_value(it), &row);
+        if (r == 0 && row.duty != WORKER_REMOVED && level >= OPERATE_LEVEL)
+            r = note_former(s, b, &row);
+        if (r < 0)
             break;
         row.duty = WORKER_REMOVED;
         master_batch_put(s, b, META_FAMILY_small, master_iter_key(it),
@@ -120,9 +149,12 @@ int master_backup_exclude(const char *path, struct uuid cluster, bool is_copy, c
     char holder[HOLDER_TEXT_SIZE], mode = (char)e->access;
     if (!*e->keys && !e->access && !is_copy)
         return 0;
-    int r = master_store_open(&(struct master_store_options){path, CACHE_BYTES}, cluster, &s) ?: master_batch_new(&b);
+    struct meta_state state = {0};
+    int r = master_store_peek(path, cluster, &state);
+    if (r == 0)
+        r = master_store_open(&(struct master_store_options){path, CACHE_BYTES}, cluster, &s) ?: master_batch_new(&b);
     if (r == 0 && is_copy)
-        r = remove_workers(s, b);
+        r = remove_workers(s, b, state.feature_level);
     if (r < 0)
         return r;
     for (struct text name = {e->keys}; *name.p; name.p += name.n + (name.p[name.n] == ',')) {

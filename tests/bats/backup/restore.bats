@@ -132,6 +132,37 @@ EOF
     c fs cat :/unsaved | cmp - store/f
 }
 
+# The manual of 0.5 had this step. There, the first removal succeeded and a second one failed.
+@test "cv node remove takes each worker of the old cluster once, and never a new worker instead" {
+    up --capacity 256MiB --workers 3
+    c node list --json | jq '[.[] | select(.role == "worker")]' >old.json
+    old() { jq -r ".[$1].$2" old.json; }
+    host=$(c fs df --json | jq -r --arg address "$(old 2 address)" '.[] | select(any(.[]; . == $address)).host')
+    c backup b
+    lose_masters
+    rm -r "$CLUSTER"/worker{,-2,-3}
+    c restore b
+    up
+    [ "$(c node remove --dry-run "$(old 0 node)" --json | jq -r .state)" = unchanged ]
+    c node remove --force "$(old 0 node)" --json >removed.json
+    jq -e --slurpfile old old.json \
+        '. == ($old[0][0] | {node, address, state: "removed", moved: 0, left: 0, files_left: 0})' removed.json
+    run -1 c node remove --force "$(old 0 node)"
+    has "there is no worker"
+    run -1 c node remove --force 0123456789abcdef
+    run -1 c node remove --force nobody
+    run -0 c node remove --force "$(old 1 address)"
+    has "is removed already"
+
+    run -2 c node remove --force "$host" # a new worker has this name too
+    has "a worker from before the restore"
+    run -0 c node remove "$host"
+    lacks "$(old 2 node)"
+    run -0 c node remove --force "$host"
+    has "$(old 2 node)"
+    run -1 c node remove --force "$host"
+}
+
 @test "the next steps fit the kind of cluster" {
     up --capacity 256MiB
     c backup b
