@@ -25,10 +25,6 @@
 #define ID_DIGITS 16
 #define STEP_MS   100
 
-/* A restore under a new id leaves a record of the kind NODE for each old worker (meta/master/db/master_backup.c).
- * Its key is this mark and the id. Its value is a REC worker. */
-#define FORMER_KEY_MARK 'f'
-
 struct node {
     struct cli *cli;
     struct curvine *cv;
@@ -88,7 +84,7 @@ static bool find_former(struct node *n, struct rec_worker *ret)
     struct wire_list all = {0};
     (void)cli_record_list(n->cv, RECORD_NODE, &n->records, &all);
     rec_for_each (record, r, &all)
-        if (r.key.n == 1 + sizeof(uint64_t) && r.key.p[0] == FORMER_KEY_MARK &&
+        if (r.key.n == FORMER_KEY_BYTES && r.key.p[0] == FORMER_KEY_MARK &&
             rec_worker_decode(r.value.p, r.value.n, ret) == 0 && has_name(ret, n->name) &&
             !is_listed(&n->map, ret->worker))
             return true;
@@ -275,9 +271,9 @@ static int remove_drained(struct node *n)
 /* The record goes, so a second removal fails as it does for any worker. */
 static int forget_former(const struct node *n)
 {
-    char key[1 + sizeof(uint64_t)] = {FORMER_KEY_MARK};
-    put_be64(key + 1, n->worker.worker);
-    const struct msg_record_delete m = {.kind = RECORD_NODE, .key = {key, sizeof(key)}, .note = n->worker.address};
+    uint8_t key[FORMER_KEY_BYTES];
+    const struct msg_record_delete m = {
+        .kind = RECORD_NODE, .key = former_key(n->worker.worker, key), .note = n->worker.address};
     const int r = n->dry_run ? 0 : cli_record_delete(n->cv, m);
     if (r < 0)
         return cli_fail(n->cli, r, NULL, "remove worker %s", n->name);

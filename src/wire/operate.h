@@ -6,6 +6,7 @@
  *      NODE      MAINTENANCE_KEY                 REC maintenance: one record, so that two administrators cannot pass the same check
  *      NODE      a gateway's id, big-endian      its address
  *      NODE      temporary_key() of a worker     empty: it has registered with worker.temporary
+ *      NODE      former_key() of a worker        REC worker: a restore under a new id has removed it. cv node remove ends the record
  *      BACKUP    BACKUP_PLAN_KEY                 REC backup_plan
  *      BACKUP    BACKUP_MADE_KEY                 REC backup_made
  *      BACKUP    BACKUP_DRILL_KEY                REC backup_made: of the last drill that succeeded, without a stamp
@@ -38,4 +39,14 @@ static inline struct text temporary_key(uint64_t worker, uint8_t key[TEMPORARY_K
     key[0] = TEMPORARY_KEY_MARK;
     put_be64(key + 1, worker);
     return (struct text){(const char *)key, TEMPORARY_KEY_BYTES};
+}
+
+#define FORMER_KEY_MARK  'f'
+#define FORMER_KEY_BYTES (1 + sizeof(uint64_t))
+
+static inline struct text former_key(uint64_t worker, uint8_t key[FORMER_KEY_BYTES])
+{
+    key[0] = FORMER_KEY_MARK;
+    put_be64(key + 1, worker);
+    return (struct text){(const char *)key, FORMER_KEY_BYTES};
 }

@@ -15,8 +15,7 @@
 #include "wire/operate.h"
 #include "wire/record.h"
 
-#define CACHE_BYTES     (8u << 20)
-#define FORMER_KEY_MARK 'f' /* as in cli/node/cmd_node.c */
+#define CACHE_BYTES (8u << 20)
 
 static int note_sealed(json_t *all, struct text value, const char *owner)
 {
@@ -112,11 +111,9 @@ static int put_record(struct master_store *s, struct master_batch *b, enum recor
 static int note_former(struct master_store *s, struct master_batch *b, const struct meta_worker_row *row)
 {
     struct buf content cleanup(buf_fini) = {0};
-    uint8_t name[1 + sizeof(uint64_t)] = {FORMER_KEY_MARK};
-    put_be64(name + 1, row->worker);
+    uint8_t name[FORMER_KEY_BYTES];
     const struct rec_worker w = {.worker = row->worker, .address = row->address, .host = row->host};
-    return rec_worker_encode(&w, &content)
-               ?: put_record(s, b, RECORD_NODE, (struct text){(char *)name, sizeof(name)}, &content);
+    return rec_worker_encode(&w, &content) ?: put_record(s, b, RECORD_NODE, former_key(row->worker, name), &content);
 }
 
 /* As cv node remove --force does. They cannot join the copy, but may still serve the original. A client of 0.5 would write to them. */
