@@ -180,6 +180,22 @@ static int if_below(const struct host_mount *m, void *arg)
     return 0;
 }
 
+/* Is the part of this path that exists below one of our mounts? */
+static bool begins_in_mount(const char *missing)
+{
+    char start[PATH_MAX], path[PATH_MAX], out[PATH_MAX];
+    struct below b = {.path = path, .out = out, .size = sizeof(out), .r = -ENOENT};
+    int r = -ENOENT;
+    snprintf(start, sizeof(start), "%s%s", missing[0] == '/' ? "" : "./", missing);
+    for (char *slash; r == -ENOENT && (slash = strrchr(start, '/')) && slash != start;) {
+        *slash = '\0';
+        r = mounts_absolute(start, path, sizeof(path));
+    }
+    if (r == 0)
+        mounts_each(if_below, &b);
+    return b.r == 0;
+}
+
 /* The master is asked once, also for a long list of URLs. */
 static int path_of_url(struct cli *cli, const char *url, char *out, size_t size)
 {
@@ -216,7 +232,7 @@ int cli_start_of_path(struct cli *cli, const char *argument, const char *whole, 
         return path_of_url(cli, argument, out, size);
     int r = mounts_absolute(argument, path, sizeof(path));
     if (r < 0)
-        return cli_fail(cli, r, r == -ENOENT ? CLI_COLON_HINT : NULL, "'%s'", argument);
+        return cli_fail(cli, r, r == -ENOENT && !begins_in_mount(argument) ? CLI_COLON_HINT : NULL, "'%s'", argument);
     struct below b = {.path = path, .out = out, .size = size, .r = -ENOENT};
     mounts_each(if_below, &b);
     return b.r == 0 ? CLI_OK

@@ -130,3 +130,19 @@ on_terminal() { # ANSWER COMMAND
     lacks secret_key
     run -2 cv help parameters ftp
 }
+
+@test "a missing path inside a mount gets no hint about the colon" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    cv mount --up "file://$PWD/store" "$home/m" 3>&-
+    for command in why load; do
+        for path in "$home/m/missing" "$home/m/missing/deeper/"; do
+            run -1 cv "$command" "$path"
+            has ENOENT
+            lacks colon
+        done
+        run -1 env -C "$home/m" cv "$command" missing
+        lacks colon
+        run -1 cv "$command" "$home/missing"
+        has "begin with a colon"
+    done
+}
