@@ -6,10 +6,12 @@
 #include <string.h>
 
 #include "auth/auth_key.h"
+#include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "meta/master/db/master_store.h"
 #include "manifest/manifest.h"
+#include "wire/check.h"
 #include "wire/message.h"
 #include "wire/meta_flags.h"
 #include "wire/operate.h"
@@ -94,26 +96,47 @@ int master_backup_describe(const char *dir, json_t **ret)
     return r;
 }
 
-static int put_record(struct master_store *s, struct master_batch *b, enum record_kind kind, struct text name,
-                      const struct buf *content)
+/* Adds records of one kind, until their table is full. */
+struct filler {
+    struct master_store *store;
+    struct master_batch *batch;
+    enum record_kind kind;
+    uint64_t room;
+};
+
+static int filler_init(struct filler *f, struct master_store *s, struct master_batch *b, enum record_kind kind)
+{
+    struct master_iter *it cleanup(master_iter_free_p) = NULL;
+    uint8_t key[META_KEY_MAX];
+    const struct text prefix = {(char *)key, meta_key_record(kind, TEXT("x"), key) - 1};
+    *f = (struct filler){s, b, kind, bound(meta_records)};
+    int r = master_iter_new(s, META_FAMILY_small, prefix, false, &it);
+    for (bool more = r == 0 && master_iter_seek(it, prefix); more && f->room; more = master_iter_next(it))
+        f->room--;
+    return r ?: master_iter_error(it);
+}
+
+static int filler_put(struct filler *f, struct text name, const struct buf *content)
 {
     uint8_t key[META_KEY_MAX], value[META_RECORD_HEAD + META_WORKER_MAX];
     if (content->n > META_WORKER_MAX)
         return -E2BIG;
     const struct meta_record_row row = {.revision = clock_wall_ns(),
                                         .content = {(char *)content->p, (uint32_t)content->n}};
-    master_batch_put(s, b, META_FAMILY_small, (struct text){(char *)key, meta_key_record(kind, name, key)},
+    master_batch_put(f->store, f->batch, META_FAMILY_small,
+                     (struct text){(char *)key, meta_key_record(f->kind, name, key)},
                      (struct text){(char *)value, meta_record_encode(&row, value)});
+    f->room--;
     return 0;
 }
 
 /* Scripts for 0.5 remove each old worker after the restore. This record lets cv node remove find the worker once. */
-static int note_former(struct master_store *s, struct master_batch *b, const struct meta_worker_row *row)
+static int note_former(struct filler *f, const struct meta_worker_row *row)
 {
     struct buf content cleanup(buf_fini) = {0};
     uint8_t name[FORMER_KEY_BYTES];
     const struct rec_worker w = {.worker = row->worker, .address = row->address, .host = row->host};
-    return rec_worker_encode(&w, &content) ?: put_record(s, b, RECORD_NODE, former_key(row->worker, name), &content);
+    return rec_worker_encode(&w, &content) ?: filler_put(f, former_key(row->worker, name), &content);
 }
 
 /* As cv node remove --force does. They cannot join the copy, but may still serve the original. A client of 0.5 would write to them. */
@@ -123,12 +146,13 @@ static int remove_workers(struct master_store *s, struct master_batch *b, uint32
     uint8_t first[META_KEY_MAX], value[META_WORKER_MAX];
     meta_key_id(META_TABLE_worker, 0, first);
     const struct text prefix = {(char *)first, 1};
-    int r = master_iter_new(s, META_FAMILY_small, prefix, false, &it);
+    struct filler formers;
+    int r = filler_init(&formers, s, b, RECORD_NODE) ?: master_iter_new(s, META_FAMILY_small, prefix, false, &it);
     for (bool more = r == 0 && master_iter_seek(it, prefix); more; more = master_iter_next(it)) {
         struct meta_worker_row row;
         r = meta_worker_decode(get_be64(master_iter_key(it).p + 1), master_iter_value(it), &row);
-        if (r == 0 && row.duty != WORKER_REMOVED && level >= OPERATE_LEVEL)
-            r = note_former(s, b, &row);
+        if (r == 0 && row.duty != WORKER_REMOVED && level >= OPERATE_LEVEL && formers.room)
+            r = note_former(&formers, &row);
         if (r < 0)
             break;
         row.duty = WORKER_REMOVED;
@@ -136,6 +160,54 @@ static int remove_workers(struct master_store *s, struct master_batch *b, uint32
                          (struct text){(char *)value, meta_worker_encode(&row, value)});
     }
     return r ?: master_iter_error(it);
+}
+
+/* A file keeps its written blocks for some seconds after its upload. It gets readable again when write-back resumes. */
+static bool is_saved(const struct meta_inode *i)
+{
+    return i->writeback_due_ns && !i->writeback_bytes;
+}
+
+/* Are the bytes of this extent row only on workers? Damaged rows are left to cv fsck. */
+static bool is_lost(struct master_store *s, struct text id, struct text value, bool removed)
+{
+    struct master_value stored cleanup(master_value_release) = {{0}};
+    struct meta_extent e;
+    struct meta_inode i;
+    return meta_extent_decode(value, &e) == 0 && e.valid_length &&
+           master_store_get(s, META_FAMILY_inode, id, &stored) == 0 &&
+           meta_inode_decode(get_be64(id.p), stored.text, &i) == 0 && removed == !i.nlink &&
+           i.flags & INODE_HAS_EXTENTS && e.version >= i.base_version && !is_saved(&i);
+}
+
+static int note_lost(struct filler *f, struct text id, uint32_t block, bool removed)
+{
+    struct buf content cleanup(buf_fini) = {0};
+    return rec_lost_file_encode(&(struct rec_lost_file){.block = block, .removed = removed}, &content)
+               ?: filler_put(f, id, &content);
+}
+
+static int list_lost(struct filler *f, bool removed)
+{
+    struct master_iter *it cleanup(master_iter_free_p) = NULL;
+    uint64_t last = 0;
+    int r = master_iter_new(f->store, META_FAMILY_extent, TEXT(""), false, &it);
+    for (bool more = r == 0 && master_iter_seek(it, TEXT("")); more && r == 0 && f->room; more = master_iter_next(it)) {
+        const struct text key = master_iter_key(it), id = {key.p, sizeof(uint64_t)};
+        if (meta_key_fits(META_TABLE_extent, key) && get_be64(id.p) != last &&
+            is_lost(f->store, id, master_iter_value(it), removed)) {
+            last = get_be64(id.p);
+            r = note_lost(f, id, get_be32(key.p + id.n), removed);
+        }
+    }
+    return r ?: master_iter_error(it);
+}
+
+/* As cv node remove --force does. The leader finds the paths. Removed files come last, since cv health does not show them. */
+static int list_lost_files(struct master_store *s, struct master_batch *b)
+{
+    struct filler f;
+    return filler_init(&f, s, b, RECORD_LOST) ?: list_lost(&f, false) ?: list_lost(&f, true);
 }
 
 int master_backup_exclude(const char *path, struct uuid cluster, bool is_copy, const struct master_exclusion *e)
@@ -152,6 +224,8 @@ int master_backup_exclude(const char *path, struct uuid cluster, bool is_copy, c
         r = master_store_open(&(struct master_store_options){path, CACHE_BYTES}, cluster, &s) ?: master_batch_new(&b);
     if (r == 0 && is_copy)
         r = remove_workers(s, b, state.feature_level);
+    if (r == 0 && is_copy && state.feature_level >= META_LEVEL_RECORDS)
+        r = list_lost_files(s, b);
     if (r < 0)
         return r;
     for (struct text name = {e->keys}; *name.p; name.p += name.n + (name.p[name.n] == ',')) {

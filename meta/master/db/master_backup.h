@@ -16,5 +16,6 @@ struct master_exclusion {
     enum access_mode access; /* ACCESS_UNSET: as in the backup */
 };
 
-/* In a restored database that nobody has open. A copy, which has a new id, also loses its workers and the schedule of backups. */
+/* In a restored database that nobody has open. A copy, which has a new id, also loses its workers and the schedule of backups.
+ * It lists the files with unsaved blocks as lost. */
 int master_backup_exclude(const char *path, struct uuid cluster, bool is_copy, const struct master_exclusion *e);

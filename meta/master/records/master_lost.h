@@ -7,6 +7,7 @@
  *                        a worker finds a frozen block neither in its store nor on any worker
  *                        a repair finds no replica with all of a block
  *                        cv fsck finds such a block, or cv node remove gives one up
+ *                        a restore under a new id leaves the block with the old workers
  *      it ends           the file is deleted for good, cut before that block, uploaded or thawed; or cv fsck finds it whole
  *
  * A thread of the leader checks the reports, keeps the paths in the records true, and ends records. The functions are for any thread.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv restore after the loss of all masters: workers that survived keep their data, and no bucket is written unasked.
-# run-bats: 40 s
+# run-bats: 60 s
 load ../lib
 load ../own-cluster
 
@@ -130,6 +130,88 @@ EOF
     c fs rm :/unsaved
     c fs put store/f :/unsaved
     c fs cat :/unsaved | cmp - store/f
+}
+
+lost() { { c health --json || true; } | jq -r '[.[] | select(.code == "DATA_LOST").subject] | sort | join(" ")'; }
+lost_are() { lost && [ "$(lost)" = "$1" ]; }
+
+restore_without_workers() {
+    lose_masters
+    rm -r "$CLUSTER"/worker*/
+    c restore "$@"
+}
+
+@test "a new cluster shows unsaved files as lost, before any fsck, until they are mended" {
+    up --capacity 256MiB
+    mkdir behind through
+    head -c 3M /dev/urandom | tee behind/read >behind/changed
+    c mount "file://$PWD/behind" :/behind --mode fs
+    c mount "file://$PWD/through" :/through --rw
+    c mount --mode scratch :/s
+    host m
+    for name in behind/saved cut deleted emptied rewritten s/trashed; do cp behind/read "$CLUSTER/m/$name"; done
+    cmp "$CLUSTER/m/behind/read" behind/changed
+    echo small >"$CLUSTER/m/inline"
+    touch "$CLUSTER/m/empty"
+    truncate -s 3M "$CLUSTER/m/sparse"
+    truncate -s 0 "$CLUSTER/m/emptied"
+    c fs rm :/s/trashed
+    c sync flush
+    c sync pause :/behind
+    dd of="$CLUSTER/m/behind/changed" conv=notrunc,fsync <<<changed
+    cp behind/read "$CLUSTER/m/behind/new"
+    cp behind/read "$CLUSTER/m/through/saved" # it keeps its written block for some seconds
+    stop m
+    c backup b
+    restore_without_workers b
+    up
+    until_ok 20 lost_are ":/behind/changed :/behind/new :/cut :/deleted :/rewritten"
+    c sync resume :/through
+    until_ok 20 eval 'c fs cat :/through/saved | cmp - behind/read'
+    run -3 c fsck --quick --json
+    [ "$(jq -r '[.findings[] | select(.kind == "DATA_MISSING").path] | sort | join(" ")' <<<"$output")" = "$(lost)" ]
+    c fs cat :/behind/{read,saved} :/{inline,empty,sparse,emptied} >/dev/null
+
+    c trash restore :/s/trashed
+    host n
+    truncate -s 0 "$CLUSTER/n/cut"
+    cp behind/read "$CLUSTER/n/rewritten"
+    c fs rm :/deleted :/behind/{changed,new}
+    until_ok 20 lost_are :/s/trashed
+}
+
+@test "a restore keeps the limit on records, and lists files with a name before those in the trash" {
+    workers() { c node list --json | jq -r '.[] | select(.role == "worker").node'; }
+    formers() { for id in $(<old); do c node remove -n "$id" 2>&1 || true; done | grep -c "is removed already"; }
+    up --capacity 256MiB --workers 5
+    head -c 8K /dev/urandom >f
+    c mount --mode scratch :/s
+    for name in trashed{1..8} named{1..9}; do c fs put f ":/s/$name"; done
+    c fs rm :/s/trashed{1..8}
+    for name in first second; do # the second backup has the records of the first restore
+        workers >>old
+        c backup $name
+        CV_TEST_BOUNDS=meta_records=8 restore_without_workers $name
+        up
+        until_ok 20 eval '[ "$(master_metric curvine_master_lost_files)" = 8 ]'
+        count=$(formers)
+        ((count >= 5 && count <= 8))
+    done
+}
+
+@test "a damaged row does not stop a restore under a new id" {
+    up --capacity 256MiB
+    head -c 8K /dev/urandom >f
+    for name in garbled unsaved; do c fs put f :/$name; done
+    inode=$(c fs stat :/garbled --json | jq '[.] | flatten[0].inode')
+    id=$(c cluster status --json | jq -r .cluster)
+    c local down
+    "$CV_TOOLS/cv-damage" "$CLUSTER/master/rows" "$id" <<<"garble $inode"
+    up
+    c backup b
+    restore_without_workers b
+    up
+    until_ok 20 eval '[ "$(master_metric curvine_master_lost_files)" = 1 ]'
 }
 
 # The manual of 0.5 had this step. There, the first removal succeeded and a second one failed.
