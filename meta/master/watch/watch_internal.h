@@ -60,7 +60,7 @@ struct vanished_search {
 /* A command of cv that the leader repeats. All zero at first. */
 struct watch_run {
     pid_t pid; /* 0: it does not run */
-    int output_fd;
+    int output_fd, leash_fd;
     uint64_t began_ns, again_ns;
     uint32_t failures; /* in a row */
     char failure[400];

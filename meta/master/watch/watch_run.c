@@ -18,8 +18,22 @@
 
 #define REST_TIMES 4 /* as long as a run took, before the next one */
 
-static int spawn(const struct watch_command *command, const char *socket, int output_fd, pid_t *ret)
+/*
+ * A master that crashes cannot end its child. So the child holds one end of a pipe, which is set to kill the child's process group when
+ * the master's end closes. Unlike PR_SET_PDEATHSIG, this needs no fork(), and also ends the tools that cv runs.
+ */
+static void tie(int child_end, pid_t group)
 {
+    if (fcntl(child_end, F_SETOWN, -group) < 0 || fcntl(child_end, F_SETSIG, SIGKILL) < 0 ||
+        fcntl(child_end, F_SETFL, O_ASYNC) < 0)
+        log_warn(-errno, "process %d would outlive a crash of this master", group);
+}
+
+static int spawn(const struct watch_command *command, const char *socket, struct watch_run *run)
+{
+    int leash[2];
+    if (pipe2(leash, O_CLOEXEC) < 0)
+        return -errno;
     char program[PATH_MAX], master[160], key[PATH_MAX + 32];
     program_path("cv", program, sizeof(program));
     snprintf(master, sizeof(master), "unix:%s", socket);
@@ -35,12 +49,19 @@ static int spawn(const struct watch_command *command, const char *socket, int ou
     posix_spawnattr_init(&attributes);
     posix_spawnattr_setsigmask(&attributes, &none);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP);
-    int error = posix_spawn_file_actions_adddup2(&files, output_fd, STDERR_FILENO);
+    int error = posix_spawn_file_actions_adddup2(&files, run->output_fd, STDERR_FILENO);
     error = error ?: posix_spawn_file_actions_adddup2(&files, empty_fd, STDIN_FILENO);
     error = error ?: posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
-    error = error ?: posix_spawnp(ret, program, &files, &attributes, (char *const *)(uintptr_t)argv, environ);
+    error = error ?: posix_spawn_file_actions_adddup2(&files, leash[0], STDERR_FILENO + 1);
+    error = error ?: posix_spawnp(&run->pid, program, &files, &attributes, (char *const *)(uintptr_t)argv, environ);
     posix_spawnattr_destroy(&attributes);
     posix_spawn_file_actions_destroy(&files);
+    if (error)
+        close(leash[1]);
+    else
+        tie(leash[0], run->pid);
+    close(leash[0]);
+    run->leash_fd = leash[1];
     return -error;
 }
 
@@ -55,7 +76,7 @@ void watch_run_start(struct watch_run *run, const struct watch_command *command,
 {
     run->began_ns = clock_ns();
     run->output_fd = memfd_create(command->noun, MFD_CLOEXEC);
-    int r = run->output_fd < 0 ? -errno : spawn(command, socket, run->output_fd, &run->pid);
+    int r = run->output_fd < 0 ? -errno : spawn(command, socket, run);
     if (r == 0)
         return;
     close_fd(run->output_fd);
@@ -96,6 +117,7 @@ bool watch_run_follow(struct watch_run *run, const struct watch_command *command
         note_failure(run, command);
     }
     close(run->output_fd);
+    close(run->leash_fd);
     return status == 0;
 }
 
@@ -109,5 +131,6 @@ void watch_run_stop(struct watch_run *run)
     for (unsigned ms = 0; ms < PATIENCE_MS && waitpid(run->pid, NULL, WNOHANG) == 0; ms++)
         usleep(1000);
     close(run->output_fd);
+    close(run->leash_fd);
     run->pid = 0;
 }

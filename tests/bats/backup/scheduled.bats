@@ -131,3 +131,15 @@ backups_are() { [ "$(find saved -name MANIFEST.cv | wc -l)" -ge "$1" ]; }
     cluster_start
     c fs stat :/later
 }
+
+@test "what the leader runs does not outlive a crash of the leader" {
+    s3_start safe
+    local_cluster
+    c backup --every 1s s3://safe/series "${s3_params[@]}"
+    kill -STOP "${started[s3]}" # a backup or a drill now hangs
+    until_ok 30 eval 'pgrep -P "$(pid_of master)" -x cv >child && sleep 1 && ! gone "$(<child)"'
+    kill_daemon master
+    run until_ok 2 test ! -e "/proc/$(<child)/exe"
+    kill -CONT "${started[s3]}"
+    [ "$status" = 0 ]
+}
