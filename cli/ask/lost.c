@@ -5,6 +5,17 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "cli/ask/connect.h"
+#include "client/client_ask.h"
+
+bool cli_is_saved(struct curvine *cv, uint64_t inode)
+{
+    const struct msg_object ask = {.head = cli_head(), .inode = inode};
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_object_answer a;
+    return client_ask(cv, MSG_object, msg_object_desc(), &ask, 0, &body) == 0 &&
+           msg_object_answer_decode(body.p, body.n, &a) == 0 && a.saved;
+}
 
 int cli_lost_add(struct curvine *cv, uint64_t inode, uint32_t block)
 {

@@ -7,6 +7,9 @@
 
 #include "cli/ask/records.h"
 
+/* Does its bucket have all that its written blocks have? Then their loss is none. False if the leader does not say. */
+bool cli_is_saved(struct curvine *cv, uint64_t inode);
+
 /* block: the first that is lost. Nothing changes if the file is on the list. */
 int cli_lost_add(struct curvine *cv, uint64_t inode, uint32_t block);
 

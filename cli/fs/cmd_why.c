@@ -22,6 +22,7 @@
 #include "cli/ask/cluster_view.h"
 #include "cli/ask/connect.h"
 #include "cli/cluster/health.h"
+#include "cli/ask/lost.h"
 #include "cli/ask/records.h"
 #include "cli/ask/repair.h"
 #include "client/client_ask.h"
@@ -48,6 +49,7 @@ enum way {
     WAY_INSTEAD,
     WAY_SILENT,
     WAY_DOWN,
+    WAY_SAVED,
     WAY_LOST,
     WAY_CHANGED,
     WAY_DAMAGED,
@@ -69,6 +71,7 @@ static const struct {
     [WAY_INSTEAD] = {"store", "not cached: this worker fetches it in place of one that does not answer or is avoided"},
     [WAY_SILENT] = {"nowhere", "only this worker has it, and it does not answer"},
     [WAY_DOWN] = {"nowhere", "only this worker has it, and it is down"},
+    [WAY_SAVED] = {"nowhere", "no worker gives it, but the store has all of the file"},
     [WAY_LOST] = {"nowhere", "only this worker had it, and it is lost"},
     [WAY_CHANGED] = {"nowhere", "frozen and not cached, and the store has another object by now"},
     [WAY_DAMAGED] = {"nowhere", "only this worker has it, and it is damaged"},
@@ -193,7 +196,6 @@ static int ask_others(struct why *y, const struct block_place *b, int r, unsigne
     return r;
 }
 
-/* Written, so no store has it. */
 static enum way way_of_written(const struct why *y, unsigned w, int r, const struct rec_block_state *s)
 {
     if (w == y->map.count || r == -ENOENT)
@@ -301,6 +303,7 @@ static int add_block(const struct block_place *b, void *arg)
         y->has_written = true;
         r = ask_others(y, b, r, &w, &s);
         enum way way = way_of_written(y, w, r, &s);
+        way = way >= WAY_DOWN && cli_is_saved(y->cv, b->block.inode) ? WAY_SAVED : way;
         count(y, w, way, length);
         list_block(y, b, w, way, &s, way < WAY_STORE ? length : 0);
         y->cached += way < WAY_STORE ? length : 0;
@@ -448,6 +451,8 @@ static void advise(const struct why *y, enum way slowest, const struct rec_attac
     out[0] = '\0';
     if (slowest == WAY_DAMAGED || slowest == WAY_LOST)
         snprintf(out, size, "write it again from a copy; which blocks: cv fs blocks :%s", SHELL(path));
+    else if (slowest == WAY_SAVED)
+        snprintf(out, size, "do not delete it; close it, and if write-back is paused: cv sync resume");
     else if (slowest == WAY_CHANGED && m)
         snprintf(out, size, "cv freeze --check :%s", SHELL_TEXT(m->path));
     else if (slowest >= WAY_SILENT)

@@ -104,7 +104,14 @@ void fsck_found(struct fsck *k, struct fsck_finding f, const char *format, ...)
         f.row.damage = DAMAGE_NONE;
         snprintf(f.detail, sizeof(f.detail), "a newer daemon found damage that this cv does not know");
     }
+    const bool saved =
+        f.row.inode.flags & FSCK_SAVED && f.block.epoch && fsck_kinds[f.row.damage].severity >= FSCK_LOST;
+    if (saved) {
+        f.row.damage = DAMAGE_NONE;
+        snprintf(f.detail, sizeof(f.detail), "no worker gives it, but its bucket has all of it; do not delete it");
+    }
     pthread_mutex_lock(&p->lock);
+    p->has_saved |= saved;
     p->has[fsck_kinds[f.row.damage].severity] = true;
     if (p->found.count >= bound(fsck_findings) || fsck_findings_add(&p->found, f) < 0)
         p->left_out++;

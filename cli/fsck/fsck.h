@@ -74,6 +74,7 @@ struct fsck {
         struct fsck_findings found;
         uint64_t left_out;            /* findings above the bound */
         bool has[FSCK_UNCHECKED + 1]; /* by severity, those too */
+        bool has_saved;               /* a file cannot be read, but its bucket has it */
     } pass;
 };
 

@@ -93,6 +93,8 @@ static const char *action_of(const struct fsck *k)
     const bool *has = k->pass.has;
     if (has[FSCK_DAMAGED])
         return k->repair && k->yes ? "run this again; if the damage stays: cv support" : "run this again with --repair";
+    if (k->pass.has_saved)
+        return "close the files that their bucket has; if write-back is paused: cv sync resume; then run this again";
     if (has[FSCK_LOST])
         return k->delete_lost ? "write these files again from a copy, or delete them: cv fs rm"
                               : "write these files again from a copy, or give them up with --repair --delete-lost";

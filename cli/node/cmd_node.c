@@ -256,7 +256,8 @@ static int remove_drained(struct node *n)
 {
     for (uint32_t ms = 0; ms < n->lease_ms && n->worker.up && !interrupted(); ms += STEP_MS)
         usleep(STEP_MS * 1000);
-    int r = interrupted() ? -CV_CANCELLED : n->left.sole_bytes ? drain_give_up(n->cv, n->worker.worker) : 0;
+    uint64_t saved = 0;
+    int r = interrupted() ? -CV_CANCELLED : n->left.sole_bytes ? drain_give_up(n->cv, n->worker.worker, &saved) : 0;
     if (r < 0 || (r = set_duty(n, WORKER_REMOVED)) < 0)
         return fail(n, r, "remove");
     if (n->left.sole_bytes)
@@ -265,6 +266,11 @@ static int remove_drained(struct node *n)
                 n->worker.worker);
     else if (n->worker.up && n->cli->form == OUT_TABLE && !release_find(n->cli, NULL))
         cli_say(n->cli, "next, on its host: systemctl disable --now cv-worker\n");
+    if (saved)
+        cli_say(n->cli,
+                "files among them that their bucket has whole: %" PRIu64 "; do not delete these, they are not lost\n"
+                "  try: close them; if write-back is paused: cv sync resume\n",
+                saved);
     return print(n, "removed");
 }
 

@@ -70,6 +70,7 @@ int drain_count(struct curvine *cv, uint64_t worker, struct drain_count *ret)
 struct giving_up {
     struct curvine *cv;
     uint64_t inode; /* the last that was noted */
+    uint64_t saved;
 };
 
 static int note_lost(void *arg, const struct rec_drain_block *b, bool first_of_file)
@@ -78,12 +79,17 @@ static int note_lost(void *arg, const struct rec_drain_block *b, bool first_of_f
     if (b->copies > 1 || !b->length || b->inode == g->inode)
         return 0;
     g->inode = b->inode;
-    return cli_lost_add(g->cv, b->inode, b->index);
+    const bool saved = cli_is_saved(g->cv, b->inode);
+    g->saved += saved;
+    return saved ? 0 : cli_lost_add(g->cv, b->inode, b->index);
 }
 
-int drain_give_up(struct curvine *cv, uint64_t worker)
+int drain_give_up(struct curvine *cv, uint64_t worker, uint64_t *ret_saved)
 {
-    return each_block(cv, worker, note_lost, &(struct giving_up){.cv = cv});
+    struct giving_up g = {.cv = cv};
+    const int r = each_block(cv, worker, note_lost, &g);
+    *ret_saved = g.saved;
+    return r;
 }
 
 /* ---- watching the workers do it ------------------------------------------------------------------------------------------ */

@@ -24,8 +24,9 @@ struct drain_options {
 int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o, const struct drain_count *expected,
               struct drain_count *ret_left);
 
-/* Put the files of which only this worker has blocks on the cluster's list of lost files. Errors: as drain_count(); of cli/ask/lost.h. */
-int drain_give_up(struct curvine *cv, uint64_t worker);
+/* Put the files of which only this worker has blocks on the cluster's list of lost files. ret_saved: how many stay off it,
+ * since their bucket has them. Errors: as drain_count(); of cli/ask/lost.h. */
+int drain_give_up(struct curvine *cv, uint64_t worker, uint64_t *ret_saved);
 
 struct drain_frozen {
     unsigned sets;  /* that are frozen and have no versions */

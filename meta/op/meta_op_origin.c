@@ -72,8 +72,10 @@ int op_object(struct run *u)
     int r = see_inode(u, u->q->message.object.inode, &i);
     if (r == 0)
         r = may(&u->q->caller, &i, MAY_READ);
-    if (r == 0)
-        r = find_origin(u, &i, false, &o);
+    const int saved = r ?: writeback_has_spare_blocks(u, &i);
+    if (saved > 0)
+        i.base_version = i.base_version ?: 1; /* it has an object, although nobody reads that yet */
+    r = saved < 0 ? saved : find_origin(u, &i, false, &o);
     if (r < 0)
         return r;
     uint64_t at = fresh_at(&u->m->listed, S_ISDIR(i.mode) ? i.id : i.parent), as_of = u->q->as_of_ns;
@@ -86,6 +88,7 @@ int op_object(struct run *u)
         .size = o.size,
         .mtime_ns = o.mtime_ns,
         .compared_ms = at && as_of ? (as_of - min(at, as_of)) / 1000000 : UINT64_MAX,
+        .saved = saved > 0,
     };
     return 0;
 }

@@ -6,6 +6,7 @@
 #include "meta/format/meta_job.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_trash.h"
+#include "meta/writeback/writeback.h"
 #include "meta/writeback/writeback_fsck.h"
 
 #define RECORD_PREFIX 2 /* bytes before the key of a record: its table and its kind */
@@ -65,7 +66,11 @@ int fsck_judge_inode(struct run *u, uint64_t id, struct text value, struct rec_f
                  (i.flags & INODE_ORPHAN ? FSCK_DELETED : 0) | (has_ufs(u, i.attachment) ? FSCK_IN_STORE : 0),
     };
     ret->damage = tree_differs(u, id, value) ? DAMAGE_MEMORY_DIFFERS : DAMAGE_NONE;
-    return ret->damage ? 0 : judge_own_rows(u, &i, &ret->damage);
+    if (ret->damage)
+        return 0;
+    const int saved = writeback_has_spare_blocks(u, &i);
+    ret->inode.flags |= saved > 0 ? FSCK_SAVED : 0;
+    return saved < 0 ? saved : judge_own_rows(u, &i, &ret->damage);
 }
 
 int fsck_see_inode(struct run *u, uint64_t id, struct rec_fsck_row *ret)

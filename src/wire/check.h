@@ -30,6 +30,7 @@ enum fsck_inode_flag {
     FSCK_FETCHED = 2,  /* an under file system has content of it */
     FSCK_DELETED = 4,  /* it has no name, and should have none */
     FSCK_IN_STORE = 8, /* it is below an attachment that has an under file system */
+    FSCK_SAVED = 16,   /* it has extents, but the under file system has all of its content too */
 };
 
 /* cli/fsck/fsck.def says what each means, and how it is repaired. */

@@ -155,7 +155,8 @@ static void review(struct master_lost *l, const struct file *was, bool reported)
     if (master_path_inode(l->core, &l->request, f.inode, &i) < 0)
         return;
     f.removed = !i.nlink;
-    if (!i.mode || (!f.removed && see_extent(l, f.inode, f.block, &e) == -ENODATA && !is_frozen(l, f.inode)))
+    if (!i.mode || i.flags & FSCK_SAVED ||
+        (!f.removed && see_extent(l, f.inode, f.block, &e) == -ENODATA && !is_frozen(l, f.inode)))
         return forget(l, &f);
     if (!f.removed && !path_is_true(l, &f) &&
         master_path_find(l->core, &l->request, f.inode, &l->thread.stopping, f.path) == -ENOENT)

@@ -1,0 +1,103 @@
+#!/usr/bin/env bats
+# A file keeps its written blocks for a while after its upload. If they are gone, the bucket still has it, so nothing calls it lost.
+# run-bats: 45 s
+load ../lib
+load ../own-cluster
+
+# :/b/saved has its written block until write-back resumes, since it was open until the pause.
+save_and_pause() { # OPTION... of the attachment
+    up --capacity 256MiB
+    mkdir store
+    yes marked | head -c 3M >f
+    c mount "file://$PWD/store" :/b "$@"
+    host m
+    python3 - "$CLUSTER" <<'END'
+import os, subprocess, sys
+with open(f"{sys.argv[1]}/m/b/saved", "wb", buffering=0) as file:
+    file.write(open("f", "rb").read())
+    os.fsync(file.fileno())
+    for words in ["flush", "--open"], ["pause"]:
+        subprocess.run(["cv", "--dir", sys.argv[1], "sync", *words, ":/b"], check=True)
+END
+    stop m
+    cmp f store/saved
+    c fs put f :/unsaved
+    old=$(c node list --json | jq -r '.[] | select(.role == "worker").node')
+}
+
+restore_without_worker() {
+    c backup b
+    c local down
+    rm -r "$CLUSTER"/{journal,master,worker}
+    c restore b "$@"
+    up
+}
+
+lost() { { c health --json || true; } | jq -r '[.[] | select(.code == "DATA_LOST").subject] | sort | join(" ")'; }
+
+remove_old_worker() {
+    until_ok 30 eval 'c node list --json | jq -e --arg old "$old" "any(.node == \$old and .state == \"down\")"'
+    run -0 c node remove --force "$old"
+    has "their bucket has whole: 1"
+    has "sync resume"
+}
+
+only_unsaved_is_lost() {
+    run -3 c fsck --quick --json
+    [ "$(jq -r '[.findings[] | select(.severity == "lost").path] | join(" ")' <<<"$output")" = :/unsaved ]
+    jq -e '.action | contains("sync resume")' <<<"$output"
+    until_ok 20 eval '[ "$(lost)" = :/unsaved ]'
+    run -3 c why :/b/saved
+    has "sync resume"
+    lacks "write it again"
+    run -3 c why :/unsaved
+    has "write it again"
+    c sync resume :/b
+    until_ok 30 eval 'c fs cat :/b/saved | cmp - f'
+    c fsck :/b
+    cmp f store/saved
+}
+
+@test "after a restore under a new id" {
+    save_and_pause --rw
+    restore_without_worker
+    only_unsaved_is_lost
+}
+
+@test "after a restore under the same id" {
+    save_and_pause --mode fs
+    restore_without_worker --keep-id
+    remove_old_worker
+    only_unsaved_is_lost
+}
+
+@test "after the loss of its worker" {
+    save_and_pause --rw
+    kill_daemon worker
+    remove_old_worker
+    rm -r "$CLUSTER/worker"
+    cv-worker -c "$CLUSTER/curvine.yaml" format --cluster "$(c cluster status --json | jq -r .cluster)"
+    up
+    only_unsaved_is_lost
+}
+
+@test "after its worker has reported that the block is gone" {
+    save_and_pause --mode fs
+    c local down
+    grep -rlZ marked "$CLUSTER/worker/files" | xargs -0 rm
+    up
+    for path in :/b/saved :/unsaved; do run -1 c fs get $path got; done
+    only_unsaved_is_lost
+}
+
+@test "a file that was written again after its upload is lost" {
+    save_and_pause --mode fs
+    host n
+    dd of="$CLUSTER/n/b/saved" conv=notrunc,fsync <<<changed
+    stop n
+    restore_without_worker
+    run -3 c fsck --quick :/b
+    has "DATA_MISSING"
+    lacks "sync resume"
+    until_ok 20 eval '[ "$(lost)" = ":/b/saved :/unsaved" ]'
+}
