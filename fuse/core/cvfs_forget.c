@@ -97,7 +97,7 @@ static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
 static bool drop_pages(struct cvfs_forget_thread *t, uint64_t inode, uint64_t offset)
 {
     struct cvfs *fs = t->fs;
-    struct cvfs_eof *e = cvfs_node_lock_to_invalidate(&fs->nodes, inode, &t->thread);
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
     if (e)
         offset = cvfs_eof_drop_begin(e, offset);
     cvfs_node_unlock(&fs->nodes, inode);
@@ -241,9 +241,9 @@ static bool drop_partially(struct cvfs_forget_thread *t, uint64_t inode, bool is
     struct buf locked cleanup(buf_fini) = {0};
     if (cvfs_locked_skip(fs, inode, is_urgent, &locked) < 0 || (!locked.n && !is_urgent))
         return false;
-    struct cvfs_eof *e = cvfs_node_lock_to_invalidate(&fs->nodes, inode, &t->thread);
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
     if (e)
-        cvfs_eof_partial_drop_begin(e);
+        e->size_is_late = e->size_due || e->raising;
     cvfs_node_unlock(&fs->nodes, inode);
 
     uint64_t offset = 0;
@@ -255,10 +255,6 @@ static bool drop_partially(struct cvfs_forget_thread *t, uint64_t inode, bool is
         offset = max(offset, range.end);
     }
     forget_inode(fs, inode, (int64_t)offset, 0, *t->relay_fd);
-
-    if ((e = cvfs_node_lock(&fs->nodes, inode)))
-        cvfs_eof_partial_drop_end(e);
-    cvfs_node_unlock(&fs->nodes, inode);
     return true;
 }
 
@@ -386,18 +382,9 @@ void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(s
         then(r);
 }
 
-uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)
+void cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)
 {
-    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    bool later = e && cvfs_sleeper_lags(&e->sleeper, clock_ns());
-    if (e && !later) {
-        cvfs_eof_invalidated(e);
-        forget_inode(fs, inode, ATTRIBUTES_ONLY, 0, 0);
-    }
-    cvfs_node_unlock(&fs->nodes, inode);
-    if (!e)
-        forget_inode(fs, cvfs_node_of(fs, inode, false), ATTRIBUTES_ONLY, 0, 0);
-    return later ? queue(fs, &(struct work){.inode = inode}, TEXT("")) : 0;
+    forget_inode(fs, cvfs_node_of(fs, inode, false), ATTRIBUTES_ONLY, 0, 0);
 }
 
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)
@@ -430,8 +417,8 @@ void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
     if (e && !e->size_due && (size > e->size_min || e->raising)) /* a needless drop would make us refuse READs */
         e->size_due = size;
     if (e && e->size_due && !e->truncating && cvfs_node_opens(&fs->nodes, inode) == 1) {
-        tell_size(fs, inode, e->size_due, 0);
         cvfs_eof_may_reach(e, e->size_due);
+        tell_size(fs, inode, e->size_due, 0);
         e->size_due = 0;
     } else if (e && e->size_due) {
         e->size_is_late = true;
@@ -439,6 +426,28 @@ void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
     }
     cvfs_node_unlock(&fs->nodes, inode);
     cvfs_forget_attributes(fs, inode);
+}
+
+/* Nobody can read our zeros: the file has no descriptor yet, and the first drop removes a page that a pipe may still hold.
+ * If we die before the second drop, the next daemon's open drops it. */
+void cvfs_forget_test_size(struct cvfs *fs, uint64_t inode, uint64_t size)
+{
+    static char zeros[1 << 16];
+    const uint32_t page = (uint32_t)getpagesize(), bytes = (uint32_t)(size % page);
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    if (e && (e->kernel == CVFS_EOF_LAGS || e->size_max > size) && e->told <= size && e->size_max != CVFS_EOF_ANY &&
+        bytes && bytes <= sizeof(zeros) && !e->truncating && !e->raising && cvfs_node_opens(&fs->nodes, inode) == 1) {
+        struct fuse_notify_store_out store = {.nodeid = inode, .offset = size - bytes, .size = bytes};
+        struct fuse_notify_retrieve_out ask = {
+            .notify_unique = clock_ns() << 1, .nodeid = inode, .offset = size - 1, .size = 2};
+        cvfs_eof_test_begin(e, ask.notify_unique, size);
+        if (forget_inode(fs, inode, (int64_t)store.offset, page, 0) < 0 ||
+            tell_kernel(fs, FUSE_NOTIFY_STORE, &store, sizeof(store), zeros, bytes, 0) < 0 ||
+            tell_kernel(fs, FUSE_NOTIFY_RETRIEVE, &ask, sizeof(ask), NULL, 0, 0) < 0)
+            cvfs_eof_test_end(e, ask.notify_unique, false);
+        forget_inode(fs, inode, (int64_t)store.offset, page, 0);
+    }
+    cvfs_node_unlock(&fs->nodes, inode);
 }
 
 /* The kernel ignores attributes that were asked for before an invalidation. */
@@ -450,7 +459,6 @@ void cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr)
     if (!e || cvfs_eof_tell(e, attr->size)) {
         cvfs_node_tell(&fs->nodes, attr->inode, attr->size);
     } else {
-        cvfs_eof_invalidated(e);
         forget_inode(fs, attr->inode, ATTRIBUTES_ONLY, 0, 0);
         if (!e->drop_queued && e->padded != CVFS_EOF_NONE)
             e->drop_queued = queue(fs, &(struct work){.inode = attr->inode, .offset = e->padded}, TEXT(""));

@@ -6,10 +6,15 @@
 
 #define LATE_MS 3000 /* a commit comes after its ctime, and clocks differ */
 
-bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr)
+bool cvfs_notify_is_recent(const struct cvfs *fs, const struct curvine_attr *attr)
 {
     uint64_t recently_ns = (fs->options->attr_timeout_ms + LATE_MS) * NS_PER_MS;
-    const bool has_changed = !(attr->flags & CURVINE_READ_ONLY) && attr->ctime_ns + recently_ns > clock_wall_ns();
+    return !(attr->flags & CURVINE_READ_ONLY) && attr->ctime_ns + recently_ns > clock_wall_ns();
+}
+
+bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr)
+{
+    const bool has_changed = cvfs_notify_is_recent(fs, attr);
     if (has_changed)
         cvfs_forget_size(fs, attr->inode, attr->size);
     return has_changed;
@@ -61,9 +66,10 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
         cvfs_forget_permissions(fs, n->inode);
     if (cvfs_node_is_uncached(&fs->nodes, n->inode, false))
         return 0;
-    if (!cvfs_node_changed(&fs->nodes, n->inode, n->version, n->size))
-        return cvfs_forget_attributes(fs, n->inode);
-    return cvfs_forget_content(fs, n->inode, n->version ? n->size : CVFS_EOF_NONE);
+    if (cvfs_node_changed(&fs->nodes, n->inode, n->version, n->size))
+        return cvfs_forget_content(fs, n->inode, n->version ? n->size : CVFS_EOF_NONE);
+    cvfs_forget_attributes(fs, n->inode);
+    return 0;
 }
 
 int cvfs_notify_start(struct cvfs *fs)

@@ -162,19 +162,14 @@ static void reply_short(struct cvfs_request *r)
     const uint32_t n = (uint32_t)r->scratch;
     const struct fuse_read_in *in = r->arg;
     struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
-    if (e)
-        cvfs_eof_see_supervisor(e, r->fs->state->drops_begun, r->fs->state->drops_ended);
-    /* The kernel ignores the end of a READ that a call overtakes. So a READ lowers the size only if no probe can. */
-    const bool lowers = r->fs->sizes.reads_lower && e && e->probe_failed &&
-                        (e->size_max == CVFS_EOF_UNKNOWN || !cvfs_node_is_disturbed(&r->fs->nodes, inode));
-    const int refusal = e ? cvfs_eof_short_read(e, in->offset, in->size, n, r->in->pid, lowers, clock_ns()) : 0;
+    const int refusal = e ? cvfs_eof_short_read(e, in->offset, in->size, n, clock_ns()) : 0;
     if (refusal && r->fs->sizes.is_leaving)
         return cvfs_node_unlock(&r->fs->nodes, inode);
     if (e && !refusal)
         cvfs_node_followed(&r->fs->nodes, inode);
     int failed = send_answer(r, refusal, r->slot + CVFS_DATA_AT, refusal ? 0 : n);
     cvfs_node_unlock(&r->fs->nodes, inode);
-    if (refusal == -ESTALE || (refusal && !lowers))
+    if (refusal)
         cvfs_size_lower_soon(r->fs, inode);
     finish(r, failed == -ENOENT ? 0 : failed);
 }

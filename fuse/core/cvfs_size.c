@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -9,6 +10,7 @@
 #include "base/random.h"
 #include "fuse/core/cvfs_internal.h"
 #include "fuse/cvfs_mount.h"
+#include "fuse/table/cvfs_sleeper.h"
 
 #define FOR_READS 0 /* a thread of their own: the other probes may wait for the pages of a READ */
 #define TRIES     8 /* each further change can make the kernel ignore one */
@@ -44,11 +46,8 @@ uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
         struct fuse_out_header head;
         struct fuse_notify_inval_inode_out what;
     } out = {{.len = sizeof(out), .error = FUSE_NOTIFY_INVAL_INODE}, {.ino = inode, .off = -1}};
-    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    if (e) {
-        cvfs_eof_invalidated(e);
+    if (cvfs_node_lock(&fs->nodes, inode))
         (void)!write(fs->config.fd, &out, sizeof(out));
-    }
     cvfs_node_unlock(&fs->nodes, inode);
     return inode;
 }
@@ -102,6 +101,11 @@ static bool has_path(const struct cvfs *fs)
     return fs->state->point[0] && cvfs_mount_given_fd(fs->state->point) < 0;
 }
 
+bool cvfs_size_is_unreachable(const struct cvfs *fs)
+{
+    return fs->sizes.has_failed || !has_path(fs);
+}
+
 static bool has_slow_request(struct cvfs *fs, uint64_t inode, bool (*counts)(const struct fuse_in_header *, uint64_t))
 {
     const uint64_t now = clock_ns();
@@ -115,11 +119,6 @@ static bool has_slow_request(struct cvfs *fs, uint64_t inode, bool (*counts)(con
         cvfs_request_unref(r);
     }
     return found;
-}
-
-static bool sets_attributes(const struct fuse_in_header *in, uint64_t inode)
-{
-    return in->opcode == FUSE_SETATTR && in->nodeid == inode;
 }
 
 /* Does its caller hold the lock of the file, or that of the root? */
@@ -146,6 +145,11 @@ static bool locks(const struct fuse_in_header *in, uint64_t inode)
     }
 }
 
+static bool may_truncate(const struct fuse_in_header *in, uint64_t inode)
+{
+    return (in->opcode == FUSE_SETATTR || in->opcode == FUSE_OPEN) && in->nodeid == inode && locks(in, inode);
+}
+
 static bool is_late(int64_t size)
 {
     return size == -ETIMEDOUT || size == -EBUSY || size == -EINTR;
@@ -164,26 +168,80 @@ static int64_t ask_patiently(struct cvfs_size_thread *t, struct cvfs_probe *prob
     return size;
 }
 
+/* The kernel numbers threads in the PID namespace of whoever mounted. Is that ours, and that of /proc? */
+static bool knows_threads(const struct cvfs *fs)
+{
+    char self[16] = "";
+    return has_path(fs) && (cvfs_groups_see_all() ||
+                            (!fs->state->session.restarts && readlink("/proc/self", self, sizeof(self) - 1) > 0 &&
+                             strtol(self, NULL, 10) == getpid()));
+}
+
+static bool has_ended(uint32_t tid)
+{
+    return tid != UINT32_MAX && kill((pid_t)tid, 0) < 0 && errno == ESRCH;
+}
+
+void cvfs_size_see_setter(struct cvfs *fs, uint64_t inode, uint32_t tid)
+{
+    const uint32_t setter = cvfs_node_setter(&fs->nodes, inode);
+    if (setter && (setter == tid || (knows_threads(fs) && has_ended(setter))))
+        cvfs_node_see_thread(&fs->nodes, inode, setter);
+}
+
 /* Without a probe, /proc tells when the caller of a truncation has lowered the size. Its response must be out first.
- * Returns whether it has. If /proc hides the caller, we can only wait a second after a recent truncation, and assume so. */
-static bool await_truncator(struct cvfs_size_thread *t, uint32_t tid, uint64_t lowering_until_ns, bool may_assume)
+ * Returns 0 if it has. Errors: -ETIMEDOUT; -ESRCH we cannot see it. An OPEN does not wait: it may be that truncation. */
+static int await_truncator(struct cvfs_size_thread *t, uint32_t tid, const struct cvfs_request *r)
 {
     struct cvfs_sleeper s;
+    if (!tid || !knows_threads(t->fs))
+        return -ESRCH;
     cvfs_sleeper_begin(&s, tid, clock_ns());
-    if (!s.tid && (!may_assume || clock_ns() >= lowering_until_ns))
-        return may_assume;
+    if (!s.tid)
+        return has_ended(tid) ? 0 : -ESRCH;
+    if (r->in->opcode == FUSE_OPEN)
+        return -ETIMEDOUT;
     const uint64_t until_ns = s.until_ns;
     while (thread_sleep(&t->thread, clock_ns() + LOOK_NS) && clock_ns() < s.until_ns &&
-           (has_slow_request(t->fs, t->inode, sets_attributes) || cvfs_sleeper_lags(&s, clock_ns())))
+           (has_slow_request(t->fs, t->inode, may_truncate) || cvfs_sleeper_lags(&s, clock_ns())))
         ;
-    return !s.tid || clock_ns() < until_ns;
+    return clock_ns() < until_ns ? 0 : -ETIMEDOUT;
+}
+
+/* A file that ends with a whole page has no short READ, as long as the kernel has its size. */
+bool cvfs_size_is_doubtful(struct cvfs *fs, uint64_t inode, uint64_t size, bool is_checked)
+{
+    const struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    const bool lags = e && e->kernel == CVFS_EOF_LAGS;
+    bool is_doubtful = e && (e->size_max > size || (lags && !(is_checked && e->truncator && !e->cannot_wait)));
+    if (is_doubtful && size && size % (uint32_t)getpagesize() == 0 && e->told <= size && !fs->sizes.is_old_kernel)
+        is_doubtful = false;
+    else if (is_doubtful && is_checked)
+        is_doubtful = e->probe_failed;
+    else if (is_doubtful) /* the READ of a suspect's last page would need a probe anyway */
+        is_doubtful =
+            cvfs_size_is_unreachable(fs) || e->size_max == CVFS_EOF_ANY || (lags && size && !e->truncator && !e->test);
+    cvfs_node_unlock(&fs->nodes, inode);
+    return is_doubtful;
+}
+
+/* The result of a test is already in the kernel's queue. */
+static struct cvfs_eof *lock_after_test(struct cvfs_size_thread *t)
+{
+    const uint64_t until_ns = clock_ns() + WAIT_NS;
+    for (bool waits = true;; waits = thread_sleep(&t->thread, clock_ns() + NS_PER_MS) && clock_ns() < until_ns) {
+        struct cvfs_eof *e = cvfs_node_lock(&t->fs->nodes, t->inode);
+        if (!e || !e->test || !waits)
+            return e;
+        cvfs_node_unlock(&t->fs->nodes, t->inode);
+    }
 }
 
 /* For a request it only finds the size. Returns whether it has found a size that may be too large. */
 static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const struct cvfs_request *r)
 {
     struct cvfs *fs = t->fs;
-    struct cvfs_eof *e = cvfs_node_lock_to_invalidate(&fs->nodes, t->inode, &t->thread);
+    struct cvfs_eof *e = lock_after_test(t);
     const uint64_t lowering = e ? e->lowering_until_ns : 0;
     const bool lags = e && r && e->kernel == CVFS_EOF_LAGS;
     const uint32_t truncator = e ? e->truncator : 0;
@@ -201,24 +259,26 @@ static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const s
     if (size < 0)
         log_debug("no probe reached inode %llu: %s", (unsigned long long)t->inode, strerror((int)-size));
     const bool failed = size < 0 && !is_late(size);
-    const bool has_followed = size < 0 && lags && await_truncator(t, truncator, lowering, failed);
+    const int awaited = size < 0 && lags ? await_truncator(t, truncator, r) : -EAGAIN;
+    if (!is_late(size))
+        fs->sizes.has_failed = failed;
 
     if ((e = cvfs_node_lock(&fs->nodes, t->inode)))
         e->probe_failed = failed;
+    if (e && r)
+        e->cannot_wait = failed && awaited == -ESRCH;
+    if (e && failed && e->row && e->size_max == CVFS_EOF_UNKNOWN)
+        e->size_max = e->row->size_max;
     if (e && size < 0) {
         e->probing &= r != NULL;
-        if (has_followed && e->lowering_until_ns == lowering) {
+        if (awaited == 0 && e->kernel == CVFS_EOF_LAGS && e->lowering_until_ns == lowering)
             e->kernel = CVFS_EOF_MAY_LAG;
-            if (is_suspicion && fs->sizes.reads_lower && !cvfs_node_is_disturbed(&fs->nodes, t->inode))
-                e->size_max++; /* so the READ counts as one that lowers the size */
-        }
-        if (!r && e->probe_failed) /* the size is no longer just unknown: it may be too large */
-            e->size_max = min(e->size_max, CVFS_EOF_UNKNOWN - 1);
     } else if (e && !r) {
         is_large = !cvfs_eof_probe_end(e, (uint64_t)size, clock_ns());
     } else if (e && e->lowering_until_ns == lowering) {
         cvfs_eof_found(e, (uint64_t)size);
-        is_large = r->in->opcode == FUSE_OPEN && max((uint64_t)size, e->told) > r->q.attr.size;
+        is_large = r->in->opcode == FUSE_OPEN &&
+                   (max((uint64_t)size, e->told) > r->q.attr.size || e->size_max == CVFS_EOF_ANY);
     }
     cvfs_node_unlock(&fs->nodes, t->inode);
     return is_large;
@@ -383,7 +443,7 @@ void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct 
 
 void cvfs_sizes_init(struct cvfs *fs)
 {
-    fs->sizes = (struct cvfs_sizes){.reads_lower = kernel_is_at_least(5, 16),
+    fs->sizes = (struct cvfs_sizes){.is_old_kernel = !kernel_is_at_least(5, 16),
                                     .lock = PTHREAD_MUTEX_INITIALIZER,
                                     .finished = PTHREAD_COND_INITIALIZER};
     list_init(&fs->sizes.jobs);

@@ -4,11 +4,12 @@
  * below the old size asks for no attributes. So a probe (cvfs_probe.h) asks for them. It reaches the file by a random name in the
  * mount's root, which works once.
  *
- * A probe cannot reach a mount that is covered, detached, or given as /dev/fd/N. There a short READ must lower the size (cvfs_eof.h).
- * Before Linux 5.16 the kernel ignores that READ's end if any other inode has changed since (its commit 484ce65715b0).
- * Every kernel ignores it if a write, an unlink, an asynchronous direct read or an invalidation overtakes it. So the READ gets ESTALE on
- * old kernels, and if one of these could overtake it. Two cases lack that check, because it would refuse ordinary reads: the size is only
- * suspected of being too large, or it is unknown after a restart (docs/reference/data-loss.md).
+ * A probe cannot reach a mount that is covered, detached, or given as /dev/fd/N. There only the kernel's own calls lower the size, and
+ * it may ignore the attributes that they get. So a short READ gets ESTALE until the size is proven (cvfs_eof.h). An open helps in two ways:
+ *
+ *  - Without other descriptors, it tests the size, on any mount. It stores a last page, and retrieves the last byte and the next one.
+ *    The kernel returns exactly one byte only if it has that size (fuse_retrieve() in fs/fuse).
+ *  - If the size stays in doubt, the new descriptor reads around the page cache. Such reads do not depend on the kernel's size.
  */
 #pragma once
 
@@ -25,8 +26,9 @@ struct cvfs_request;
 enum cvfs_probing { CVFS_PROBE_ALL, CVFS_PROBE_FOR_READS, CVFS_PROBE_NONE };
 
 struct cvfs_sizes {
-    bool reads_lower;        /* the kernel follows a short READ */
+    bool is_old_kernel;      /* before Linux 5.16: it rarely follows a short READ, and reads the page behind the end */
     _Atomic bool is_leaving; /* a READ that we would refuse is left to the next daemon */
+    _Atomic bool has_failed; /* the last probe has not reached the mount */
     pthread_mutex_t lock;    /* guards all below */
     pthread_cond_t finished;
     struct list jobs, reads;
@@ -54,6 +56,13 @@ void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct
 /* Waits for up to a second. It gives up earlier if a request that may wait for the caller holds the probe up.
  * is_awaited() says so of requests that wait for a drop. */
 void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode));
+
+/* Before this thread opens the file: has a SETATTR with an older size returned? Otherwise only a probe can wait for it. */
+void cvfs_size_see_setter(struct cvfs *fs, uint64_t inode, uint32_t tid);
+/* A file is being opened, and has this size. Could its last page be refused for want of a probe?
+ * Before cvfs_size_check(), the result says whether that call is needed. */
+bool cvfs_size_is_doubtful(struct cvfs *fs, uint64_t inode, uint64_t size, bool is_checked);
+bool cvfs_size_is_unreachable(const struct cvfs *fs); /* as far as we know */
 
 /* The inode that a probe means by this name, or 0. */
 uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name);

@@ -170,8 +170,31 @@ static void give_up(struct cvfs_request *r, int error)
     cvfs_submit(r, given_up);
 }
 
+/* The result of cvfs_forget_test_size(). */
+void cvfs_op_notify_reply(struct cvfs_request *r)
+{
+    const struct fuse_notify_retrieve_in *in = r->arg;
+    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->in->nodeid);
+    if (e && cvfs_eof_test_end(e, r->in->unique, in->size == 1))
+        cvfs_node_followed(&r->fs->nodes, r->in->nodeid);
+    cvfs_node_unlock(&r->fs->nodes, r->in->nodeid);
+    cvfs_reply_none(r);
+}
+
+static bool doubts_size(struct cvfs_request *r, bool is_checked)
+{
+    const uint64_t size = max(r->q.attr.size, r->q.file ? curvine_file_size(r->q.file) : 0);
+    return cvfs_size_is_doubtful(r->fs, r->q.attr.inode, size, is_checked);
+}
+
 static void reply_probed(struct cvfs_request *r)
 {
+    struct cvfs_handle *h = cvfs_handle_get(&r->fs->handles, r->opened.fh);
+    if (doubts_size(r, true)) {
+        h->around_pages = true;
+        cvfs_row_set_around_pages(r->fs, r->opened.fh);
+        r->opened.open_flags = (r->opened.open_flags | CVFS_FOPEN_DIRECT_IO) & ~CVFS_FOPEN_PARALLEL_DIRECT_WRITES;
+    }
     cvfs_reply_data(r, &r->opened, sizeof(r->opened));
 }
 
@@ -192,11 +215,14 @@ static void reply_opened(struct cvfs_request *r)
     else if (!(out.open_flags & CVFS_FOPEN_KEEP_CACHE) && !is_own_handle(r->q.handle, r->q.inode))
         has_changed = cvfs_notify_opened(r->fs, &r->q.attr);
     const bool checks = has_changed && (cvfs_node_is_outdated(&r->fs->nodes, r->q.attr.inode, r->q.attr.size) ||
-                                        !r->fs->sizes.reads_lower);
+                                        r->fs->sizes.is_old_kernel);
+    const bool reads = error == 0 && (r->scratch & O_ACCMODE) != O_WRONLY && !(r->q.attr.flags & CURVINE_READ_ONLY);
+    if (reads)
+        cvfs_forget_test_size(r->fs, r->q.attr.inode, r->q.attr.size);
     r->opened = out;
     if (error < 0)
         give_up(r, error);
-    else if (checks && (r->scratch & O_ACCMODE) != O_WRONLY)
+    else if (reads && (checks || doubts_size(r, false)))
         cvfs_size_check(r, r->q.attr.inode, reply_probed);
     else
         cvfs_reply_data(r, &out, sizeof(out));
@@ -215,8 +241,12 @@ static void looked_again(struct cvfs_request *r)
 static void answer_opened(struct cvfs_request *r)
 {
     bool keep;
-    if (r->q.attr.flags & CURVINE_READ_ONLY || r->scratch & O_TRUNC ||
-        !cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns - NS_PER_S))
+    if (r->q.attr.flags & CURVINE_READ_ONLY || r->scratch & O_TRUNC)
+        return reply_opened(r);
+    cvfs_size_see_setter(r->fs, r->q.inode, r->in->pid);
+    if (r->fs->state->session.restarts && (cvfs_size_is_unreachable(r->fs) || cvfs_notify_is_recent(r->fs, &r->q.attr)))
+        cvfs_node_may_have_lagged(&r->fs->nodes, r->q.inode);
+    if (!cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns - NS_PER_S))
         return reply_opened(r);
     cvfs_node_may_lag(&r->fs->nodes, r->q.inode); /* the kernel took its size before it sent the OPEN */
     if ((r->scratch & O_ACCMODE) == O_WRONLY || !cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns))

@@ -85,6 +85,8 @@ static void changed_attr(struct cvfs_request *r)
         r->q.lease_ms = 0;
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);
+    if (r->q.result == 0 && S_ISREG(r->q.attr.mode))
+        cvfs_node_set_setter(&r->fs->nodes, r->q.inode, r->in->pid);
     if (r->q.result == 0 && r->q.valid & CURVINE_SET_ATIME)
         cvfs_atime_forget(&r->fs->atimes, r->q.attr.inode);
     got_attr(r);

@@ -229,8 +229,6 @@ static void gone(struct cvfs_request *r)
 {
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);
-    if (r->q.result == 0 && r->q.op == CURVINE_UNLINK)
-        cvfs_node_disturb(&r->fs->nodes, r->q.attr.inode);
     if (r->q.result == 0 && r->q.op == CURVINE_RMDIR)
         cvfs_node_removed(&r->fs->nodes, r->q.attr.inode);
     cvfs_reply_error(r, r->q.result);
@@ -272,8 +270,6 @@ static void renamed(struct cvfs_request *r)
         cvfs_touch(r->fs, r->q.attr.inode);
         cvfs_touch(r->fs, r->q.inode);
         cvfs_touch(r->fs, r->q.inode2);
-        if (r->q.replaced)
-            cvfs_node_disturb(&r->fs->nodes, r->q.replaced);
         if (S_ISDIR(r->q.attr.mode) && r->q.replaced && !(r->q.flags & RENAME_EXCHANGE))
             cvfs_node_removed(&r->fs->nodes, r->q.replaced);
     }

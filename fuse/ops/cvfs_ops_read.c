@@ -9,7 +9,6 @@
  * the copy by a pipe: cvfs_splice.h. Only they touch the file's mapping, to look for holes.
  */
 #include <errno.h>
-#include <fcntl.h>
 
 #include "base/clock.h"
 #include "base/error.h"
@@ -185,10 +184,6 @@ void cvfs_op_read(struct cvfs_request *r)
     if (atomic_load_explicit(&h->moves_atime, memory_order_relaxed)) {
         atomic_store_explicit(&h->moves_atime, r->fs->atimes.strict, memory_order_relaxed);
         cvfs_atime_note(&r->fs->atimes, h->inode);
-    }
-    if (in->flags & O_DIRECT && !h->has_read_directly) {
-        cvfs_node_disturb(&r->fs->nodes, h->inode);
-        h->has_read_directly = true;
     }
     r->answer_bytes = in->size;
     r->then = read_by_library;

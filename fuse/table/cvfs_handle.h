@@ -29,7 +29,6 @@ struct cvfs_handle {
     bool read_only;                    /* its file never changes */
     bool around_pages;                 /* it bypasses the page cache, though the program did not ask for that */
     _Atomic bool moves_atime;          /* the next read does */
-    _Atomic bool has_read_directly;    /* with O_DIRECT, which fcntl(2) may set after the open */
     struct curvine_file *_Atomic file; /* of a file; NULL from its RELEASE on */
     struct cvfs_dir *dir;              /* of a directory */
     struct cvfs_closer closer;

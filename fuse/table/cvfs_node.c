@@ -16,11 +16,12 @@
 #include "client/curvine.h"
 
 #define BUCKETS_MIN 64u
-#define TOLD_SETS   1024u /* of a shard: 1 MiB in all */
+#define TOLD_SETS   1024u /* of a shard: 1.5 MiB in all */
 #define TOLD_WAYS   4u
 
 struct cvfs_told {
     uint64_t inode, size;
+    uint32_t setter; /* see cvfs_node_set_setter(). UINT32_MAX: a thread without a number */
 };
 
 struct cvfs_node {
@@ -29,7 +30,8 @@ struct cvfs_node {
     struct cvfs_eof *eof; /* while it has readers, unless it is read-only */
     uint64_t inode, version;
     uint64_t readers_version; /* when the first of its present readers opened it */
-    uint32_t mode, opens, readers;
+    uint32_t mode;            /* 0: it was never open */
+    uint32_t opens, readers;
     uint32_t both;   /* of the opens: for reading and writing, as a shared mapping needs it */
     int32_t backing; /* while it is open and has chosen */
     bool has_chosen;
@@ -40,6 +42,7 @@ struct cvfs_node {
     bool may_lag;         /* the kernel's size may be larger than the one that an open finds */
     bool is_truncating;
     uint32_t truncator; /* the thread whose truncation is the cause, or 0 */
+    uint32_t setter;    /* taken from its row of `told` when the file shrinks */
 };
 static_assert(sizeof(struct cvfs_node) <= 88, "with its entry in the catalog, a file takes under 200 bytes");
 
@@ -105,10 +108,15 @@ static uint64_t *told_size(struct cvfs_node_shard *s, uint64_t inode, bool adds)
         i++;
     if (set[i].inode != inode && !adds)
         return NULL;
-    const struct cvfs_told row = {inode, set[i].inode == inode ? set[i].size : 0};
+    const struct cvfs_told row = set[i].inode == inode ? set[i] : (struct cvfs_told){.inode = inode};
     memmove(set + 1, set, i * sizeof(*set));
     *set = row;
     return &set->size;
+}
+
+static uint32_t *setter_of(uint64_t *told)
+{
+    return &container_of(told, struct cvfs_told, size)->setter;
 }
 
 static void grow(struct cvfs_node_shard *s)
@@ -158,6 +166,35 @@ static void drop(struct cvfs_node_shard *s, struct cvfs_node **at)
     free(node);
 }
 
+/* Locked. */
+static void set_lag(struct cvfs_node *node, uint32_t truncator)
+{
+    if (!node)
+        return;
+    node->may_lag = true;
+    node->truncator = truncator;
+}
+
+/* Locked. Each shard has its part of the rows. A file that an earlier daemon has opened can only get the row that it had. */
+static void take_row(const struct cvfs_nodes *n, uint64_t inode, struct cvfs_eof *e)
+{
+    const uint32_t count = CVFS_SIZES_MAX / CVFS_NODE_SHARDS, restarts = *n->restarts;
+    const bool inherits = e->size_max == CVFS_EOF_UNKNOWN;
+    struct cvfs_size_row *row = &n->sizes[hash_u64(inode) % CVFS_NODE_SHARDS * count], *end = row + count;
+    while (row < end &&
+           (inherits ? row->inode != inode || row->restarts + 1 != restarts : row->inode && row->restarts == restarts))
+        row++;
+    if (row == end)
+        return;
+    if (!inherits) {
+        row->inode = 0;
+        row->size_max = e->kernel == CVFS_EOF_LAGS ? CVFS_EOF_UNKNOWN : e->size_max;
+    }
+    row->restarts = restarts;
+    row->inode = inode;
+    e->row = row;
+}
+
 static bool both(uint32_t flags)
 {
     return (flags & O_ACCMODE) == O_RDWR;
@@ -181,6 +218,10 @@ int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32
             const uint64_t *told = told_size(s, attr->inode, false);
             if (told && !(flags & O_CREAT)) /* the kernel always takes the attributes of a CREATE */
                 cvfs_eof_may_reach(node->eof, *told);
+            if (node->setter)
+                cvfs_eof_may_reach(node->eof, CVFS_EOF_ANY);
+            if (n->sizes)
+                take_row(n, attr->inode, node->eof);
         }
         if (!node->readers)
             node->readers_version = attr->version;
@@ -253,7 +294,12 @@ int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags)
     (*at)->both -= both(flags);
     (*at)->readers -= (flags & O_ACCMODE) != O_WRONLY;
     if (!(*at)->readers && (*at)->eof) {
-        *told_size(s, inode, true) = (*at)->eof->told;
+        if ((*at)->eof->told != CVFS_EOF_ANY)
+            *told_size(s, inode, true) = (*at)->eof->told;
+        if ((*at)->eof->size_max > (*at)->eof->told)
+            set_lag(*at, 0);
+        if ((*at)->eof->row)
+            (*at)->eof->row->inode = 0;
         free(take((*at)->eof));
     }
     if (--(*at)->opens == 0) {
@@ -333,19 +379,19 @@ void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Locked. */
-static void set_lag(struct cvfs_node *node, uint32_t truncator)
-{
-    if (!node)
-        return;
-    node->may_lag = true;
-    node->truncator = truncator;
-}
-
 void cvfs_node_may_lag(struct cvfs_nodes *n, uint64_t inode)
 {
     struct cvfs_node_shard *s = shard_lock(n, inode);
     set_lag(find_or_add(s, inode), 0);
+    pthread_mutex_unlock(&s->lock);
+}
+
+void cvfs_node_may_have_lagged(struct cvfs_nodes *n, uint64_t inode)
+{
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    struct cvfs_node *node = find_or_add(s, inode);
+    if (node && !node->mode)
+        set_lag(node, 0);
     pthread_mutex_unlock(&s->lock);
 }
 
@@ -356,6 +402,10 @@ void cvfs_node_tell(struct cvfs_nodes *n, uint64_t inode, uint64_t size)
     struct cvfs_node *node = size < *told ? find_or_add(s, inode) : NULL;
     if (node && !node->is_truncating) /* the kernel may ignore it */
         set_lag(node, 0);
+    if (node && *setter_of(told)) {
+        node->setter = *setter_of(told);
+        *setter_of(told) = 0;
+    }
     *told = size;
 }
 
@@ -367,8 +417,12 @@ bool cvfs_node_is_outdated(struct cvfs_nodes *n, uint64_t inode, uint64_t size)
     const bool is_outdated = told && *told > size;
     if (!told && node && !node->may_lag && node->readers <= 1) {
         set_lag(node, 0);
-        if (node->eof)
+        if (node->eof) {
             node->eof->kernel = CVFS_EOF_LAGS;
+            node->eof->truncator = 0;
+            if (node->eof->row)
+                node->eof->row->size_max = CVFS_EOF_UNKNOWN;
+        }
     }
     pthread_mutex_unlock(&s->lock);
     return is_outdated;
@@ -378,9 +432,30 @@ void cvfs_node_see_thread(struct cvfs_nodes *n, uint64_t inode, uint32_t tid)
 {
     struct cvfs_node_shard *s = shard_lock(n, inode);
     struct cvfs_node *node = *find(s, inode);
+    uint64_t *told = told_size(s, inode, false);
     if (node && tid && tid == node->truncator)
         node->may_lag = false;
+    if (node && tid == node->setter)
+        node->setter = 0;
+    if (told && tid == *setter_of(told))
+        *setter_of(told) = 0;
     pthread_mutex_unlock(&s->lock);
+}
+
+void cvfs_node_set_setter(struct cvfs_nodes *n, uint64_t inode, uint32_t tid)
+{
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    *setter_of(told_size(s, inode, true)) = tid ?: UINT32_MAX;
+    pthread_mutex_unlock(&s->lock);
+}
+
+uint32_t cvfs_node_setter(struct cvfs_nodes *n, uint64_t inode)
+{
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    const struct cvfs_node *node = *find(s, inode);
+    const uint32_t tid = node ? node->setter : 0;
+    pthread_mutex_unlock(&s->lock);
+    return tid;
 }
 
 bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, uint64_t size)
@@ -411,7 +486,7 @@ void cvfs_node_see(struct cvfs_nodes *n, const struct curvine_attr *attr)
 {
     struct cvfs_node_shard *s = shard_lock(n, attr->inode);
     struct cvfs_node *node = *find(s, attr->inode);
-    if (node)
+    if (node && node->opens)
         node->mode = attr->mode;
     pthread_mutex_unlock(&s->lock);
 }
@@ -429,16 +504,6 @@ struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode)
 {
     struct cvfs_node *node = *find(shard_lock(n, inode), inode);
     return node ? node->eof : NULL;
-}
-
-struct cvfs_eof *cvfs_node_lock_to_invalidate(struct cvfs_nodes *n, uint64_t inode, struct thread *caller)
-{
-    for (bool serves = true;; serves = thread_sleep(caller, clock_ns() + NS_PER_MS)) {
-        struct cvfs_eof *e = cvfs_node_lock(n, inode);
-        if (!e || !serves || !cvfs_sleeper_lags(&e->sleeper, clock_ns()))
-            return e;
-        cvfs_node_unlock(n, inode);
-    }
 }
 
 void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode)
@@ -463,25 +528,15 @@ uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode)
     return node ? node->opens : 0;
 }
 
-void cvfs_node_disturb(struct cvfs_nodes *n, uint64_t inode)
-{
-    struct cvfs_eof *e = cvfs_node_lock(n, inode);
-    if (e)
-        e->is_disturbed = true;
-    cvfs_node_unlock(n, inode);
-}
-
-bool cvfs_node_is_disturbed(struct cvfs_nodes *n, uint64_t inode)
-{
-    const struct cvfs_node *node = *find(shard_of(n, inode), inode);
-    return node && (node->both || node->opens > node->readers || (node->eof && node->eof->is_disturbed));
-}
-
 void cvfs_node_followed(struct cvfs_nodes *n, uint64_t inode)
 {
     struct cvfs_node *node = *find(shard_of(n, inode), inode);
-    if (node && !node->is_truncating)
-        node->may_lag = false;
+    if (!node || node->is_truncating)
+        return;
+    node->may_lag = false;
+    node->setter = 0;
+    if (node->eof && node->eof->row)
+        node->eof->row->size_max = node->eof->size_max;
 }
 
 uint64_t cvfs_node_raise_begin(struct cvfs_nodes *n, uint64_t inode)
@@ -529,11 +584,15 @@ void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, const struct curv
         e->truncating = false;
     if (e && attr)
         cvfs_eof_truncated(e, attr->size, clock_ns());
+    else if (e)
+        e->truncator = 0; /* its return proves nothing */
     if (attr)
         *told_size(shard_of(n, inode), inode, true) = attr->size;
     struct cvfs_node *node = *find(shard_of(n, inode), inode);
     if (node)
         node->is_truncating = false;
+    if (!attr)
+        set_lag(node, 0);
     cvfs_node_unlock(n, inode);
 }
 

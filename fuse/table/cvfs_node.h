@@ -24,7 +24,6 @@
 #include <stdint.h>
 
 #include "base/list.h"
-#include "base/thread.h"
 #include "fuse/table/cvfs_eof.h"
 
 #define CVFS_NODE_SHARDS     16u
@@ -37,6 +36,8 @@ struct cvfs_node; /* cvfs_node.c */
 struct cvfs_told;
 
 struct cvfs_nodes {
+    struct cvfs_size_row *sizes; /* in the state file, like `restarts`; may be NULL */
+    const uint32_t *restarts;
     struct cvfs_node_shard {
         pthread_mutex_t lock; /* guards the shard */
         pthread_cond_t raised;
@@ -89,10 +90,16 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, u
 
 /* A file is being opened, and another host may have truncated it since the kernel took its size. */
 void cvfs_node_may_lag(struct cvfs_nodes *n, uint64_t inode);
+/* A file is being opened. The same, unless this daemon has opened it before: an earlier one may have known of a truncation. */
+void cvfs_node_may_have_lagged(struct cvfs_nodes *n, uint64_t inode);
 /* A file that has just changed was opened, and has this size. Returns whether the kernel has got a larger one. */
 bool cvfs_node_is_outdated(struct cvfs_nodes *n, uint64_t inode, uint64_t size);
-/* This thread makes another call, so the kernel has followed its truncation. */
+/* This thread makes another call or has ended, so the kernel has followed its SETATTR or truncation. */
 void cvfs_node_see_thread(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);
+
+/* This thread gets the response to a SETATTR. The kernel takes its size whenever the thread wakes up, even after newer attributes. */
+void cvfs_node_set_setter(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);
+uint32_t cvfs_node_setter(struct cvfs_nodes *n, uint64_t inode); /* if the file has shrunk since; else 0 */
 
 /* A write went around the kernel's pages. True: a reader has the inode open. The next one to open it drops the pages anyway. */
 bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode);
@@ -106,19 +113,13 @@ uint32_t cvfs_node_mode(struct cvfs_nodes *n, uint64_t inode);
 /* The end of a file that is open for reading, or NULL. Unlock in either case. */
 struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
-uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);    /* between these two */
-bool cvfs_node_is_disturbed(struct cvfs_nodes *n, uint64_t inode); /* likewise: it has writers, or was disturbed */
-void cvfs_node_followed(struct cvfs_nodes *n, uint64_t inode); /* likewise: a READ has confirmed the kernel's size */
+uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);           /* between these two */
+void cvfs_node_followed(struct cvfs_nodes *n, uint64_t inode);            /* likewise: the kernel's size is confirmed */
 void cvfs_node_tell(struct cvfs_nodes *n, uint64_t inode, uint64_t size); /* likewise: the kernel gets this size */
-/* As cvfs_node_lock(), but it waits for a reader that is about to lower the size (cvfs_sleeper.h). */
-struct cvfs_eof *cvfs_node_lock_to_invalidate(struct cvfs_nodes *n, uint64_t inode, struct thread *caller);
 
 /* As cvfs_eof_raise_begin() and _end(). */
 uint64_t cvfs_node_raise_begin(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode);
-
-/* Before the response to an unlink or a direct read. Either can make the kernel ignore the end of a READ. */
-void cvfs_node_disturb(struct cvfs_nodes *n, uint64_t inode);
 
 /* This host has written or allocated up to `end`. */
 void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end);

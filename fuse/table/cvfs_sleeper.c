@@ -9,7 +9,6 @@
 #include "base/file.h"
 
 #define SEEN_NS   (10 * NS_PER_S)
-#define UNSEEN_NS NS_PER_S
 #define ENOUGH_NS NS_PER_MS /* of CPU time, for a few hundred instructions */
 
 /* Not "stat": that takes a lock which a thread holds during exec. */
@@ -37,7 +36,7 @@ void cvfs_sleeper_begin(struct cvfs_sleeper *s, uint32_t tid, uint64_t now_ns)
 {
     s->ran_ns = tid ? cpu_time(tid) : 0;
     s->tid = s->ran_ns ? tid : 0;
-    s->until_ns = now_ns + (s->tid ? SEEN_NS : UNSEEN_NS);
+    s->until_ns = now_ns + SEEN_NS;
 }
 
 bool cvfs_sleeper_lags(struct cvfs_sleeper *s, uint64_t now_ns)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A thread that sleeps in a synchronous READ. The kernel acts on our answer only when that thread runs again, which takes long on a busy
- * host or in a throttled container. /proc shows when it has.
+ * A thread that waits for our answer. The kernel acts on it only when that thread runs again, which takes long on a busy host or in a
+ * throttled container. /proc shows when it has.
  */
 #pragma once
 

@@ -5,7 +5,7 @@ load ../lib
 load ../own-cluster
 load ../restart
 
-# Mounts $A and $B. With an "old" kernel, a short READ never lowers the size on a: only its probe does. $through runs a.
+# Mounts $A and $B. With "old", a takes its kernel for one before Linux 5.16. $through runs a.
 two_hosts() { # this|old [OPTIONS of a]
     local kernel=()
     [ "$1" = this ] || kernel=(setarch --uname-2.6)
@@ -119,16 +119,17 @@ ssize_t writev(int fd, const struct iovec *v, int count)
     const int wrote = bytes == sizeof(struct fuse_write_out) && *(int *)v[1].iov_base == 4096;
     pthread_t thread;
     const int succeeded = count == 1 && v->iov_len == sizeof(late.head) && !((struct fuse_out_header *)v->iov_base)->error;
+    const int sets_mode = a && a->attr.mode == (S_IFREG | 0604);
     const int overtakes = wrote || bytes == 512 || (succeeded && access(HERE "/unlinks", F_OK) == 0);
-    if ((overtakes || bytes == 50 || (a && a->attr.size == 100)) && rename(HERE "/delay", HERE "/late") == 0) {
-        is_overtaker = overtakes;
+    if ((overtakes || bytes == 50 || (a && a->attr.size == 100) || sets_mode) && rename(HERE "/delay", HERE "/late") == 0) {
+        is_overtaker = overtakes ? 1 : 2 * sets_mode;
         memcpy(&late.head, v[0].iov_base, sizeof(late.head));
         memcpy(late.body, v[count - 1].iov_base, bytes);
         pthread_create(&thread, NULL, respond_late, (void *)(long)fd);
         return late.head.len;
     }
     if (bytes == 100 && is_overtaker && unlink(HERE "/late") == 0)
-        while (access(HERE "/returned", F_OK) != 0)
+        for (int i = 0; access(HERE "/returned", F_OK) != 0 && (is_overtaker == 1 || i < 30); i++) /* chmod waits for the page */
             usleep(10000);
     return syscall(SYS_writev, fd, v, count);
 }
@@ -170,7 +171,7 @@ int pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *lock, clockid_
 END
     touch probed
     gcc -DHERE="\"$PWD\"" -shared -fPIC -o odd.so odd.c -ldl
-    through=(env "LD_PRELOAD=$PWD/odd.so" "ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0")
+    through+=(env "LD_PRELOAD=$PWD/odd.so" "ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0")
 }
 
 two_odd_hosts() {
@@ -215,7 +216,7 @@ end_slow_call() {
 }
 
 # The caller of a truncation to 100, or of a read that finds 50 bytes, acts on its response only at end_late_call.
-# So does that of a write of 4096 bytes, of a read of 512, or of an unlink if the file "unlinks" exists.
+# So does that of a write of 4096 bytes, of a read of 512, of a chmod to 604, or of an unlink if the file "unlinks" exists.
 # These also end just before the response to a READ of 100 bytes, and so overtake it.
 begin_late_call() { # PYTHON
     touch delay
@@ -290,18 +291,29 @@ for number, (synced, unsynced, empty) in enumerate(itertools.product([0, 100, 10
 END
 }
 
-@test "a mount that is covered, and then lazily unmounted, still reads a shortened file" {
-    needs_new_kernel
+@test "a mount that is covered, and then lazily unmounted, gives ESTALE until the shortened file is opened again" {
     needs_root "to cover a mount"
     two_hosts this
     hold_file
     cover
     shorten 140003
-    reads_right 200000
+    is_stale_until_reopened 200000
     umount "$A"
     fusermount3 -uz "$A"
     shorten 70003
-    reads_right 140003
+    is_stale_until_reopened 140003
+}
+
+@test "a new descriptor reads to the end there, while an older one is still open" {
+    needs_root "to cover a mount"
+    two_hosts this
+    hold_file
+    exec 6<&7
+    cover
+    shorten 140003
+    is_stale_until_reopened 200000
+    crash a
+    reads_right 200000
 }
 
 # SCHED_IDLE lets the reader run between the response to a truncation and its caller.
@@ -337,11 +349,7 @@ is_stale_beside_a_writer() { # COMMAND that runs while the file is open
     "$@"
     cover
     shorten 140003
-    run -1 read_held 200000
-    has "Stale file handle"
-    exec 9>&-
-    stat -L /proc/self/fd/7
-    until_ok 20 reads_right 200000
+    is_stale_until_reopened 200000
 }
 
 @test "a covered mount gives ESTALE at the new end while a write could overtake the read" { is_stale_beside_a_writer true; }
@@ -388,7 +396,7 @@ END
     is_stale_if_overtaken "import ctypes, fcntl; fcntl.fcntl(6, fcntl.F_SETFL, os.O_DIRECT); ctypes.CDLL('./aio.so').read_512(6)"
 }
 
-@test "a covered mount gives ESTALE to a reader that could stall, until a program asks for the size" {
+@test "a covered mount gives ESTALE to a reader that could stall" {
     needs_new_kernel
     needs_root "to cover a mount"
     late_or_done() { [ -e late ] || gone "${started[reader]}"; }
@@ -405,8 +413,6 @@ END
     stop reader
     run cat reader.log
     has "Stale file handle"
-    stat -L /proc/self/fd/7
-    reads_right 200000
 }
 
 @test "a write that overtakes the read of the new end uncovers no zeros, while the probe is late" {
@@ -487,6 +493,26 @@ opens_after_truncation() { # FLAG of the descriptor that a holds, SECONDS until 
 @test "nor does one that opens it later, if only a writer had it open" { opens_after_truncation O_WRONLY 1.1; }
 @test "nor does one that stalls between the attributes and the open" { opens_after_truncation O_PATH 1.1; }
 
+opens_beside_late_chmod() { # ERROR, COMMAND that runs first
+    two_odd_hosts this
+    hold_inode O_PATH
+    local held=/proc/${started[holder]}/fd/9
+    "$2"
+    begin_late_call "os.chmod('$held', 0o604)"
+    shorten $((131072 + 100))
+    exec 7<"$held"
+    gets_no_zeros 131072 "$1"
+    end_late_call
+    reads_right $((131072 + 200))
+}
+
+@test "nor does one that opens it while a late chmod can bring the old size back" { opens_beside_late_chmod EINTR true; }
+
+@test "a late chmod uncovers no zeros on a covered mount either" {
+    needs_root "to cover a mount"
+    opens_beside_late_chmod none cover
+}
+
 reads_beside_locked_root() { # ARGUMENTS of gets_no_zeros
     begin_slow_call setxattr "$A"
     gets_no_zeros "$@" 3>&- &
@@ -525,13 +551,127 @@ truncate_unheard() {
     end_late_call
 }
 
-@test "on a covered mount it gets ESTALE" {
+@test "nor does it on a covered mount, where it reads around the page cache" {
     needs_root "to cover a mount"
     truncate_unheard
     cover
     open_held_inode
+    gets_no_zeros 131072 none
+    end_late_call
+}
+
+ignores_new_size() { # COMMAND that runs before the open
+    needs_root "to cover a mount"
+    two_odd_hosts this
+    hold_inode O_PATH
+    cover
+    shorten $((131072 + 100))
+    "$@"
+    touch overtake
+    open_held_inode
+    [ ! -e overtake ]
     gets_no_zeros 131072 ESTALE
     end_late_call
+}
+
+@test "a covered mount gives no zeros if its kernel has ignored the new size" { ignores_new_size true; }
+@test "nor does it if only an earlier daemon knew the old size" { ignores_new_size crash a; }
+
+shorten_then_crash() {
+    shorten $((131072 + 100))
+    crash a
+}
+
+# A child of this shell would wait for a daemon when it closes its descriptors.
+shorten_without_daemon() {
+    local daemon
+    daemon=$(serving a)
+    frozen=${started[a]}
+    python3 -c 'import os, signal, sys
+os.closerange(3, 10)
+supervisor, daemon = map(int, sys.argv[1:3])
+os.kill(supervisor, signal.SIGSTOP)
+os.kill(daemon, signal.SIGKILL)
+try:
+    os.truncate(sys.argv[3], 131072 + 100)
+finally:
+    os.kill(supervisor, signal.SIGCONT)' "$frozen" "$daemon" "$B/f"
+    until_ok 20 is_replaced a "$daemon"
+}
+
+is_stale_after_restart() { # COMMAND that shortens the file and restarts the daemon
+    needs_root "to cover a mount"
+    two_odd_hosts this
+    hold_file
+    exec 9<>"$A/f"
+    cover
+    "$1"
+    until_ok 20 stat -f /proc/self/fd/8/
+    begin_late_call "os.pwrite(9, open('content', 'rb').read(4096), 0)"
+    gets_no_zeros 131072 ESTALE 8192
+    end_late_call
+}
+
+@test "a covered mount remembers across a restart that the kernel's size is too large" { is_stale_after_restart shorten_then_crash; }
+@test "it also notices a truncation between two daemons" { is_stale_after_restart shorten_without_daemon; }
+
+@test "a covered mount gives no error for a file that this host writes across restarts" {
+    needs_root "to cover a mount"
+    two_hosts this
+    hold_file
+    exec 9>>"$A/f"
+    cover
+    for _ in 1 2; do
+        seq 1000 | tee -a content >&9
+        crash a
+        reads_right 300000
+        seq 1000 | tee -a content >&9
+        reads_right 300000
+    done
+}
+
+# The kernel names no thread outside the PID namespace of the mount.
+@test "a covered mount gives ESTALE if it cannot see whether the caller of a truncation has returned" {
+    needs_root "to cover a mount"
+    through=(unshare --pid --fork --kill-child)
+    two_odd_hosts this
+    hold_file
+    cover
+    begin_late_call "os.truncate('/proc/self/fd/7', 100)"
+    gets_no_zeros 0 ESTALE
+    end_late_call
+    truncate -s 100 content
+    is_stale_until_reopened 200000
+    python3 -c 'import os
+fd = os.open("f", os.O_RDWR | os.O_TRUNC, dir_fd=8)
+os.write(fd, b"new")
+assert os.pread(fd, 9, 0) == b"new"'
+}
+
+@test "it gives no error if it sees that the caller has ended" {
+    needs_root "to cover a mount"
+    two_hosts this
+    hold_file
+    cover
+    truncate -s 100 content /proc/self/fd/7
+    reads_right 200000
+}
+
+@test "the test of a size does not change a page that a pipe still holds" {
+    two_hosts this
+    python3 - "$A/f" "$B/f" <<'END'
+import os, sys
+here, there = sys.argv[1:]
+with open(there, "wb") as f:
+    f.write(b"x" * 100)
+out, into = os.pipe()
+with open(here, "rb") as f:
+    assert os.sendfile(into, f.fileno(), 0, 100) == 100
+os.statvfs(here)
+os.chmod(there, 0o600)
+assert open(here, "rb").read() == b"x" * 100
+assert os.read(out, 100) == b"x" * 100
+END
 }
 
 @test "a covered mount gives no error for a file that another host has shortened before the open" {
@@ -540,7 +680,8 @@ truncate_unheard() {
     exec 8<"$A"
     cover
     python3 - "$B/f" <<'END'
-import ctypes, os, sys
+import ctypes, mmap, os, sys
+out, into = os.pipe()
 for flags in (os.O_RDONLY, os.O_RDWR):
     for size in range(20000, 0, -1500):
         with open(sys.argv[1], "wb") as f:
@@ -548,7 +689,14 @@ for flags in (os.O_RDONLY, os.O_RDWR):
         fd = os.open("f", flags, dir_fd=8)
         got = ctypes.CDLL(None).read(fd, ctypes.create_string_buffer(size), size)  # Python would retry
         assert got == size, (flags, size, got)
+        with mmap.mmap(fd, size, prot=mmap.PROT_READ) as mapped:
+            assert mapped[:] == b"x" * size
+        assert os.sendfile(into, fd, 0, 30000) == size and os.read(out, 30000) == b"x" * size
         os.close(fd)
+        if size % 1000:
+            os.system("chmod 644 /proc/self/fd/8/f")
+        else:
+            os.utime("f", dir_fd=8)
 END
 }
 
@@ -679,6 +827,8 @@ for size in range(199999, 199949, -1):
 # The kernel does not retry the read of a partly written page.
 @test "a read that loses its probe during a restart is left to the next daemon" {
     two_odd_hosts this
+    echo old >"$A/f"
+    truncate -s 0 "$B/f" # so no daemon knows the kernel's size without a probe
     exec 7<>"$A/f"
     restart a
     start reader python3 -c 'import ctypes, os

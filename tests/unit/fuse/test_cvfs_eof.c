@@ -14,7 +14,7 @@ static struct cvfs_eof e;
 
 static bool is_answered(uint64_t offset, uint32_t asked, uint32_t got)
 {
-    return cvfs_eof_short_read(&e, offset, asked, got, 0, true, 1) == 0;
+    return cvfs_eof_short_read(&e, offset, asked, got, 1) == 0;
 }
 
 TEST(a_read_of_the_end_that_the_kernel_knows_is_always_answered)
@@ -22,40 +22,31 @@ TEST(a_read_of_the_end_that_the_kernel_knows_is_always_answered)
     cvfs_eof_init(&e, MIB + 5, false);
     cvfs_eof_drop_begin(&e, 0);
     ck_assert(is_answered(0, MIB + PAGE, MIB + 5));
-    ck_assert_uint_eq(e.sleeper.until_ns, 0);
 }
 
-TEST(a_read_lowers_the_size_only_after_the_drop)
+TEST(no_read_lowers_the_size_even_if_the_kernel_was_told_of_it)
 {
     cvfs_eof_init(&e, MIB, false);
-    cvfs_eof_drop_begin(&e, 0);
-    ck_assert(!is_answered(0, MIB, 5));
-    ck_assert(!is_answered(0, PAGE, 5));
-    cvfs_eof_drop_end(&e);
-    ck_assert(is_answered(0, MIB, 5));
-}
-
-TEST(a_read_that_another_has_overtaken_is_answered_when_the_kernel_repeats_it)
-{
-    cvfs_eof_init(&e, MIB, false);
-    ck_assert(is_answered(MIB / 2, MIB / 2, 0));
-    ck_assert(cvfs_eof_tell(&e, 5));
-    cvfs_eof_invalidated(&e);
-    ck_assert(!is_answered(0, MIB / 2, 5));
-    cvfs_eof_invalidated(&e);
-    ck_assert(!is_answered(0, PAGE, 5));
-    ck_assert(is_answered(0, PAGE, 5));
-    ck_assert_uint_gt(e.sleeper.until_ns, 1);
-    ck_assert(!is_answered(PAGE, PAGE, 0)); /* it would make the kernel ignore the answer before */
-}
-
-TEST(a_read_of_one_page_is_refused_until_the_kernel_has_been_told_the_size)
-{
-    cvfs_eof_init(&e, MIB, false);
+    ck_assert_int_eq(cvfs_eof_short_read(&e, 0, PAGE, 5, 1), -EINTR);
     e.probe_failed = true;
-    ck_assert_int_eq(cvfs_eof_short_read(&e, 0, PAGE, 5, 0, true, 1), -ESTALE);
     ck_assert(cvfs_eof_tell(&e, 5));
-    ck_assert(is_answered(0, PAGE, 5));
+    ck_assert_int_eq(cvfs_eof_short_read(&e, 0, PAGE, 5, 1), -ESTALE);
+    ck_assert_int_eq(cvfs_eof_short_read(&e, 0, MIB, 5, 1), -ESTALE);
+}
+
+TEST(only_the_latest_test_lowers_the_size_and_it_forgets_no_change)
+{
+    cvfs_eof_init(&e, MIB, false);
+    cvfs_eof_test_begin(&e, 2, 5);
+    ck_assert(!cvfs_eof_test_end(&e, 2, false));
+    cvfs_eof_test_begin(&e, 4, 5);
+    ck_assert(!cvfs_eof_test_end(&e, 2, true));
+    cvfs_eof_wrote(&e, 9);
+    ck_assert(cvfs_eof_test_end(&e, 4, true));
+    ck_assert_uint_eq(e.size_max, 9);
+    cvfs_eof_test_begin(&e, 6, 9);
+    cvfs_eof_truncated(&e, 3, 1);
+    ck_assert(!cvfs_eof_test_end(&e, 6, true));
 }
 
 TEST(the_size_does_not_pass_padding_until_that_is_dropped_or_written)
@@ -107,7 +98,7 @@ TEST(after_a_probe_no_change_makes_us_refuse_the_last_page)
     ck_assert(cvfs_eof_tell(&e, 5));
     ck_assert(cvfs_eof_probe_end(&e, 5, 1));
     cvfs_eof_drop_begin(&e, 0);
-    ck_ok(cvfs_eof_short_read(&e, 0, PAGE, 5, 0, false, 1));
+    ck_ok(cvfs_eof_short_read(&e, 0, PAGE, 5, 1));
 }
 
 TEST(a_probe_that_the_kernel_has_ignored_is_repeated)
@@ -132,16 +123,6 @@ TEST(a_write_or_truncation_outdates_what_a_probe_has_found)
     ck_assert_uint_eq(e.size_max, 20);
 }
 
-TEST(on_an_old_kernel_no_read_lowers_the_size)
-{
-    cvfs_eof_init(&e, MIB, false);
-    ck_assert_int_eq(cvfs_eof_short_read(&e, 0, PAGE, 5, 0, false, 1), -EINTR);
-    e.probe_failed = true;
-    cvfs_eof_invalidated(&e);
-    ck_assert_int_eq(cvfs_eof_short_read(&e, 0, PAGE, 5, 0, false, 1), -EINTR);
-    ck_assert_int_eq(cvfs_eof_short_read(&e, 0, PAGE, 5, 0, false, 1), -ESTALE);
-}
-
 TEST(an_old_kernel_may_read_the_page_behind_a_new_end)
 {
     cvfs_eof_init(&e, MIB, false);
@@ -149,7 +130,7 @@ TEST(an_old_kernel_may_read_the_page_behind_a_new_end)
     e.truncator = 7;
     ck_assert(cvfs_eof_needs_probe(&e, 8));
     ck_assert(!cvfs_eof_needs_probe(&e, 7));
-    ck_ok(cvfs_eof_short_read(&e, PAGE, PAGE, 0, 0, false, 1));
+    ck_ok(cvfs_eof_short_read(&e, PAGE, PAGE, 0, 1));
 }
 
 TEST(the_last_page_waits_until_the_kernel_has_followed_a_truncation_by_this_host)
@@ -178,6 +159,25 @@ TEST(after_a_restart_a_probe_finds_the_size_but_forgets_no_write)
     ck_assert(!is_answered(0, PAGE, 9));
     cvfs_eof_found(&e, 5);
     ck_assert_uint_eq(e.size_max, 9);
+}
+
+TEST(only_the_next_daemon_inherits_the_bound_of_a_size)
+{
+    static struct cvfs_size_row sizes[CVFS_SIZES_MAX];
+    for (uint32_t restarts = 0; restarts <= 4; restarts += 1 + (restarts == 2)) {
+        struct cvfs_nodes nodes;
+        const struct curvine_attr attr = {.inode = 7, .size = restarts ? CVFS_EOF_UNKNOWN : 5};
+        bool keep;
+        ck_ok(cvfs_nodes_init(&nodes));
+        nodes.sizes = sizes;
+        nodes.restarts = &restarts;
+        ck_ok(cvfs_node_open(&nodes, &attr, O_RDONLY, &keep));
+        cvfs_node_wrote(&nodes, 7, restarts == 1 ? 9 : 1);
+        const struct cvfs_size_row *row = cvfs_node_lock(&nodes, 7)->row;
+        cvfs_node_unlock(&nodes, 7);
+        ck_assert_uint_eq(row ? row->size_max : 0, restarts == 4 ? 0 : restarts ? 9 : 5);
+        cvfs_nodes_fini(&nodes);
+    }
 }
 
 static void tell(struct cvfs_nodes *nodes, uint64_t inode, uint64_t size)
