@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# run-bats: 3000 s, long, once
+# run-bats: 3000 s, long, once, memory
 # All triples of calls on one mount. Each state has a cluster of its own, so that the files fit.
 load ../bats/lib
 load ../bats/s3
