@@ -296,6 +296,8 @@ static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const s
         is_large = r->in->opcode == FUSE_OPEN &&
                    (max((uint64_t)size, e->told) > r->q.attr.size || e->size_max == CVFS_EOF_ANY);
     }
+    if (e && size >= 0 && !is_large && e->kernel == CVFS_EOF_FOLLOWED && e->size_max <= min(e->told, (uint64_t)size))
+        cvfs_node_followed(&fs->nodes, t->inode); /* so the next open needs no probe */
     cvfs_node_unlock(&fs->nodes, t->inode);
     return is_large;
 }

@@ -217,7 +217,7 @@ static void reply_opened(struct cvfs_request *r)
     const bool checks = has_changed && (cvfs_node_is_outdated(&r->fs->nodes, r->q.attr.inode, r->q.attr.size) ||
                                         r->fs->sizes.is_old_kernel);
     const bool reads = error == 0 && (r->scratch & O_ACCMODE) != O_WRONLY && !(r->q.attr.flags & CURVINE_READ_ONLY);
-    if (reads)
+    if (reads && cvfs_touched_ns(r->fs, r->q.attr.inode) < r->start_ns) /* a test must not undo our own truncation */
         cvfs_forget_test_size(r->fs, r->q.attr.inode, r->q.attr.size);
     r->opened = out;
     if (error < 0)

@@ -178,6 +178,8 @@ static void made(struct cvfs_request *r)
         return;
     }
     cvfs_touch(r->fs, r->q.attr.inode);
+    if (r->q.op == CURVINE_LINK && S_ISREG(r->q.attr.mode))
+        cvfs_node_set_setter(&r->fs->nodes, r->q.attr.inode, r->in->pid);
     cvfs_reply_entry(r, &r->q.attr);
 }
 

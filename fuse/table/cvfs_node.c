@@ -445,7 +445,10 @@ void cvfs_node_see_thread(struct cvfs_nodes *n, uint64_t inode, uint32_t tid)
 void cvfs_node_set_setter(struct cvfs_nodes *n, uint64_t inode, uint32_t tid)
 {
     struct cvfs_node_shard *s = shard_lock(n, inode);
+    struct cvfs_node *node = *find(s, inode);
     *setter_of(told_size(s, inode, true)) = tid ?: UINT32_MAX;
+    if (node) /* this thread holds the inode's lock, so the earlier one has returned */
+        node->setter = 0;
     pthread_mutex_unlock(&s->lock);
 }
 

@@ -97,7 +97,7 @@ bool cvfs_node_is_outdated(struct cvfs_nodes *n, uint64_t inode, uint64_t size);
 /* This thread makes another call or has ended, so the kernel has followed its SETATTR or truncation. */
 void cvfs_node_see_thread(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);
 
-/* This thread gets the response to a SETATTR. The kernel takes its size whenever the thread wakes up, even after newer attributes. */
+/* This thread gets the response to a SETATTR or LINK. The kernel takes its size whenever the thread wakes up, even after newer attributes. */
 void cvfs_node_set_setter(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);
 uint32_t cvfs_node_setter(struct cvfs_nodes *n, uint64_t inode); /* if the file has shrunk since; else 0 */
 

@@ -119,10 +119,12 @@ ssize_t writev(int fd, const struct iovec *v, int count)
     const int wrote = bytes == sizeof(struct fuse_write_out) && *(int *)v[1].iov_base == 4096;
     pthread_t thread;
     const int succeeded = count == 1 && v->iov_len == sizeof(late.head) && !((struct fuse_out_header *)v->iov_base)->error;
-    const int sets_mode = a && a->attr.mode == (S_IFREG | 0604);
+    const struct fuse_entry_out *entry = bytes == sizeof(*entry) ? v[1].iov_base : NULL;
+    const int links = entry && S_ISREG(entry->attr.mode) && entry->attr.nlink == 2;
+    const int sets_size = links || (a && a->attr.mode == (S_IFREG | 0604));
     const int overtakes = wrote || bytes == 512 || (succeeded && access(HERE "/unlinks", F_OK) == 0);
-    if ((overtakes || bytes == 50 || (a && a->attr.size == 100) || sets_mode) && rename(HERE "/delay", HERE "/late") == 0) {
-        is_overtaker = overtakes ? 1 : 2 * sets_mode;
+    if ((overtakes || bytes == 50 || (a && a->attr.size == 100) || sets_size) && rename(HERE "/delay", HERE "/late") == 0) {
+        is_overtaker = overtakes ? 1 : 2 * sets_size;
         memcpy(&late.head, v[0].iov_base, sizeof(late.head));
         memcpy(late.body, v[count - 1].iov_base, bytes);
         pthread_create(&thread, NULL, respond_late, (void *)(long)fd);
@@ -216,7 +218,7 @@ end_slow_call() {
 }
 
 # The caller of a truncation to 100, or of a read that finds 50 bytes, acts on its response only at end_late_call.
-# So does that of a write of 4096 bytes, of a read of 512, of a chmod to 604, or of an unlink if the file "unlinks" exists.
+# So does that of a write of 4096 bytes, of a read of 512, of a chmod to 604, of a link, or of an unlink if the file "unlinks" exists.
 # These also end just before the response to a READ of 100 bytes, and so overtake it.
 begin_late_call() { # PYTHON
     touch delay
@@ -493,12 +495,12 @@ opens_after_truncation() { # FLAG of the descriptor that a holds, SECONDS until 
 @test "nor does one that opens it later, if only a writer had it open" { opens_after_truncation O_WRONLY 1.1; }
 @test "nor does one that stalls between the attributes and the open" { opens_after_truncation O_PATH 1.1; }
 
-opens_beside_late_chmod() { # ERROR, COMMAND that runs first
+opens_beside_late_chmod() { # ERROR, COMMAND that runs first, [PYTHON in place of the chmod]
     two_odd_hosts this
     hold_inode O_PATH
     local held=/proc/${started[holder]}/fd/9
     "$2"
-    begin_late_call "os.chmod('$held', 0o604)"
+    begin_late_call "${3:-"os.chmod('$held', 0o604)"}"
     shorten $((131072 + 100))
     exec 7<"$held"
     gets_no_zeros 131072 "$1"
@@ -507,6 +509,10 @@ opens_beside_late_chmod() { # ERROR, COMMAND that runs first
 }
 
 @test "nor does one that opens it while a late chmod can bring the old size back" { opens_beside_late_chmod EINTR true; }
+
+make_directory() { mkdir "$A/d"; }
+
+@test "or a late link" { opens_beside_late_chmod EINTR make_directory "os.link('$CLUSTER/a/f', '$CLUSTER/a/d/g')"; }
 
 @test "a late chmod uncovers no zeros on a covered mount either" {
     needs_root "to cover a mount"
@@ -730,6 +736,21 @@ END
         cat "$A"/{1..20} >/dev/null
     done
     no_probe
+}
+
+@test "an old chmod by a thread that lives on costs probes only once" {
+    two_odd_hosts this
+    head -c 256K /dev/urandom >"$B/f"
+    start setter python3 -c "import os, signal; os.chmod('$A/f', 0o600); open('set', 'w'); signal.pause()"
+    until_ok 20 test -e set
+    truncate -s 128K "$B/f"
+    head -c 1 "$A/f" >first
+    at_most_probed 8
+    local probed
+    probed=$(stat -c %s probed)
+    ((probed > 0))
+    for _ in 1 2 3; do head -c 1 "$A/f" | cmp - first; done
+    at_most_probed "$probed"
 }
 
 @test "on an old kernel, a covered mount gives ESTALE and no zeros, until the file is opened again" {
