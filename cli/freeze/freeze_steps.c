@@ -50,8 +50,8 @@ static int compare(struct steps *t, bool takes)
 
 static int import_all(struct steps *t, const struct rec_freeze *now)
 {
-    if (now->versions == FREEZE_HISTORY) /* its time may be the end of the store's current second */
-        sleep(1);
+    if (now->versions == FREEZE_HISTORY)
+        sleep(FREEZE_MARGIN_S);
     t->progress.files = t->progress.files_total = t->progress.bytes = t->progress.bytes_total = 0;
     t->progress.counted = false;
     const int r = compare(t, true);

@@ -7,12 +7,11 @@
 #include "base/error.h"
 #include "wire/freeze.h"
 
-/* A store tells whole seconds. So the freeze has the objects of this second, too, and lists after it. */
 static int take_time(struct master_ufs_check *c)
 {
     struct rec_freeze *f = c->freeze;
     const bool has_history = f->versions == FREEZE_HISTORY;
-    const uint64_t now_ns = has_history ? c->store_ns + NS_PER_S : clock_wall_ns();
+    const uint64_t now_ns = has_history ? c->store_ns + FREEZE_MARGIN_S * NS_PER_S : clock_wall_ns();
     if (f->as_of_ns && (!has_history || f->as_of_ns > now_ns)) {
         snprintf(c->message, sizeof(c->message), "%s",
                  has_history ? "that time is still to come"

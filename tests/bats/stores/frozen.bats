@@ -240,6 +240,17 @@ epoch_has_the_bytes() {
     has "still to come"
 }
 
+# Servers cache that header. That of versitygw is often a second old.
+@test "a freeze has the newest objects, although the store's header Date is late" {
+    touch versioning
+    write f old 1000
+    inventory
+    up
+    write f new $((EPOCHSECONDS + 2))
+    freeze
+    [ "$(c fs cat :/data/f)" = new ]
+}
+
 @test "a failed freeze leaves nothing half frozen" {
     write f body
     inventory
