@@ -160,7 +160,7 @@ static int is_server(pid_t pid, const char *const *argv, void *arg)
             config = argv[i + 1];
     }
     uint64_t started = here ? process_started(pid) : 0;
-    if (!here || started < s->started || has_another_mount(pid, s->point))
+    if (!here || started < s->started || has_another_mount(pid, s->point) || !process_has_executed(pid, argv[0]))
         return true;
     s->pid = pid;
     s->started = started;

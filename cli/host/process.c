@@ -191,18 +191,24 @@ int process_stop(pid_t pid, uint64_t deadline_ns)
     return process_wait(pid, deadline_ns);
 }
 
-uint64_t process_started(pid_t pid)
+/* A number of /proc/PID/stat, or 0. */
+static uint64_t stat_field(pid_t pid, int number)
 {
     char path[64], text[1024];
-    unsigned long long ticks = 0;
+    unsigned long long value = 0;
     snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
     int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof(text) - 1);
     text[max(n, (ssize_t)0)] = '\0';
-    const char *p = strrchr(text, ')'); /* after the name, which may have blanks: field 2 of 52, this is 22 */
-    for (int field = 2; p && field < 22; field++)
+    const char *p = strrchr(text, ')'); /* after the name, which may have blanks: field 2 of 52 */
+    for (int field = 2; p && field < number; field++)
         p = strchr(p + 1, ' ');
-    return p && sscanf(p, "%llu", &ticks) == 1 ? ticks : 0;
+    return p && sscanf(p, "%llu", &value) == 1 ? value : 0;
+}
+
+uint64_t process_started(pid_t pid)
+{
+    return stat_field(pid, 22);
 }
 
 static int each_of (pid_t pid, int (*each)(pid_t, const char *const *, void *), void *arg)
@@ -216,6 +222,17 @@ static int each_of (pid_t pid, int (*each)(pid_t, const char *const *, void *), 
     for (size_t at = 0, n = 0; argv && at < text.n; at += strlen(argv[n++]) + 1)
         argv[n] = (const char *)text.p + at;
     return !argv || each(pid, argv, arg);
+}
+
+/* The kernel clears the flag only after it has replaced the arguments. So we read these again, after the flag. */
+bool process_has_executed(pid_t pid, const char *argv0)
+{
+    const uint64_t forked_without_exec = 0x40; /* PF_FORKNOEXEC */
+    char path[64];
+    struct buf text cleanup(buf_fini) = {0};
+    snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
+    return !(stat_field(pid, 9) & forked_without_exec) && file_read_whole(path, CMDLINE_BYTES, &text) >= 0 && text.n &&
+           strcmp((const char *)text.p, argv0) == 0;
 }
 
 void process_each(int (*each)(pid_t pid, const char *const *argv, void *arg), void *arg)

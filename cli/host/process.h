@@ -26,6 +26,9 @@ int process_stop(pid_t pid, uint64_t deadline_ns);
 /* When it was started, in ticks since boot; 0: it is gone. */
 uint64_t process_started(pid_t pid);
 
+/* Was it started with this first argument? A child only shows that of its parent, until it executes its own program. */
+bool process_has_executed(pid_t pid, const char *argv0);
+
 /* Call each() for every process with its arguments, until it returns false. argv ends with NULL. */
 void process_each(int (*each)(pid_t pid, const char *const *argv, void *arg), void *arg);
 

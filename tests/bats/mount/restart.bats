@@ -213,6 +213,20 @@ EOF
     storm 2 8 0
 }
 
+# The supervisor starts daemons and probes. Each has the supervisor's arguments until it executes its program.
+@test "cv does not take a child that has just been forked for the supervisor" {
+    up
+    host a
+    mkfifo pipe
+    local before
+    before=$(serving a)
+    (exec -a cv-fuse bash -c '(read -r <pipe; true) & echo $! >child' :/ "$CLUSTER/a") 3>&-
+    run restart a
+    kill "$(<child)"
+    [ "$status" = 0 ]
+    is_replaced a "$before"
+}
+
 @test "a program that cannot take over is refused, and the mount serves on" {
     up
     host a
