@@ -16,6 +16,7 @@ static struct {
     _Atomic int error;             /* the call fails with this, in place of hanging */
     _Atomic unsigned has;          /* threads that hang */
     struct volume *_Atomic volume; /* only the threads of its queue hang; NULL: any */
+    const char *_Atomic thread;    /* only threads of this name hang; NULL: any */
     sem_t end;
 } hang;
 
@@ -34,6 +35,8 @@ static inline bool hang_in_background(void)
 {
     char name[16] = "";
     pthread_getname_np(pthread_self(), name, sizeof(name));
+    if (hang.thread)
+        return strcmp(name, hang.thread) != 0;
     return strcmp(name, "maintenance") == 0 || strcmp(name, "flow") == 0;
 }
 

@@ -145,6 +145,7 @@ static struct rec_block synced_on_absent_volume(void)
 /* It stops while it searches the other volume. */
 static void begin_sums(struct pending *call, struct rec_block b)
 {
+    hang.thread = "disks"; /* the audit reads the index too */
     hang_at(BLOCK_IO_INDEX_READ, 0);
     ask_begin(&p, call, MSG_block_sums, msg_block_sums_desc(), &(struct msg_block_sums){b}, NULL, 0);
     until(hang.has);
