@@ -57,7 +57,7 @@ void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct
  * is_awaited() says so of requests that wait for a drop. */
 void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode));
 
-/* Before this thread opens the file: has a SETATTR with an older size returned? Otherwise only a probe can wait for it. */
+/* Before this thread opens the file: has a SETATTR or LINK with an older size returned? Otherwise only a probe can wait for it. */
 void cvfs_size_see_setter(struct cvfs *fs, uint64_t inode, uint32_t tid);
 /* A file is being opened, and has this size. Could its last page be refused for want of a probe?
  * Before cvfs_size_check(), the result says whether that call is needed. */

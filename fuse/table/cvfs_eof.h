@@ -20,7 +20,7 @@
 
 #define CVFS_EOF_NONE    UINT64_MAX
 #define CVFS_EOF_UNKNOWN ((uint64_t)INT64_MAX)  /* the size of a file that an earlier daemon has opened */
-#define CVFS_EOF_ANY     (CVFS_EOF_UNKNOWN - 1) /* a SETATTR may yet bring back an older size */
+#define CVFS_EOF_ANY     (CVFS_EOF_UNKNOWN - 1) /* a SETATTR or LINK may yet bring back an older size */
 
 #define CVFS_SIZES_MAX 2048u /* rows in the state file */
 

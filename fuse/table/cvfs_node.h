@@ -94,7 +94,7 @@ void cvfs_node_may_lag(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_may_have_lagged(struct cvfs_nodes *n, uint64_t inode);
 /* A file that has just changed was opened, and has this size. Returns whether the kernel has got a larger one. */
 bool cvfs_node_is_outdated(struct cvfs_nodes *n, uint64_t inode, uint64_t size);
-/* This thread makes another call or has ended, so the kernel has followed its SETATTR or truncation. */
+/* This thread makes another call or has ended, so the kernel has followed its SETATTR, LINK or truncation. */
 void cvfs_node_see_thread(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);
 
 /* This thread gets the response to a SETATTR or LINK. The kernel takes its size whenever the thread wakes up, even after newer attributes. */
