@@ -31,11 +31,13 @@ bool client_barrier_hold(struct client_call *call)
 {
     struct curvine_request *q = call->request;
     bool waits = !call->answer && (truncates(q) || gives_privilege(call));
-    struct client_inode *in = waits ? client_inode_find(call->cv, q->inode) : NULL;
+    if (!waits || (!truncates(q) && !client_inode_find(call->cv, q->inode)))
+        return false;
+    /* The file need not be open yet: another thread may open and write it while the truncation waits at the leader. */
+    struct client_inode *in = client_inode_get(call->cv, q->inode);
     if (!in)
         return false;
     call->ending = client_barrier_ended;
-    client_inode_ref(in);
     client_gather_push(in);
     rpc_leader_call_wait(&call->lead, &in->writer->barriers);
     client_barriers_next(in);
@@ -56,7 +58,8 @@ void client_barriers_next(struct client_inode *in)
         return;
     }
     in->writer->barrier_call = container_of(list_pop_front(&in->writer->barriers), struct client_call, lead.link);
-    client_call_go(&in->writer->barrier_call->lead);
+    if (!list_empty(&in->open_files) || !client_seal_holds(in->writer->barrier_call))
+        client_call_go(&in->writer->barrier_call->lead);
 }
 
 void client_barrier_ended(struct client_call *call)

@@ -50,6 +50,8 @@ static void on_turn(struct client_master_call *m, int result)
     client_master_call_fini(m);
     free(m);
     in->writer->turn.asking = false;
+    if (!a.granted) /* the handle of an open in flight may have yielded too, and its response may outlive this inode */
+        *client_noticed_ns(in->cv, in->inode) = clock_ns();
     if (a.granted || result == -CV_UNKNOWN_MESSAGE) /* an older master leads */
         take_turn(in, a.wanted);
     else if (result == -EBADF ? !client_reopen_bad(in, in->writer->grant_handle) : result < 0)

@@ -775,3 +775,41 @@ TEST(a_change_that_ends_without_its_slot_leaves_it_to_the_next)
     curvine_close(cv);
     rig_stop(&rig);
 }
+
+static bool delays_truncation(struct rpc_request *q)
+{
+    struct msg_open m;
+    const bool waits = q->header.type == MSG_open && msg_open_decode(q->body, q->header.body_len, &m) == 0 &&
+                       m.flags & O_TRUNC && !is_uploaded;
+    if (waits)
+        rpc_answer(q, -CV_STORE_FIRST, 0, NULL, NULL);
+    return waits;
+}
+
+/* Otherwise the truncation could overtake the commit of that write, and the master would refuse the commit. */
+TEST(a_write_waits_for_a_truncation_that_began_before_its_file_was_open)
+{
+    static const char bytes[10000] = {1};
+    rig_start(&rig, 1, 1, true);
+    rig.intercepts = delays_truncation;
+    struct curvine *cv = rig_client(&rig);
+    struct flush truncation = {{.op = CURVINE_OPEN, .inode = RIG_FIRST_INODE, .flags = O_WRONLY | O_TRUNC}};
+    struct flush writing = {{.op = CURVINE_WRITE, .value = {bytes, sizeof(bytes)}}};
+    truncation.q.done = writing.q.done = on_flushed;
+    sem_init(&truncation.done, 0, 0);
+    sem_init(&writing.done, 0, 0);
+    curvine_submit(cv, &truncation.q);
+    struct curvine_file *f = writing.q.file = rig_open_file(cv, 0, O_RDWR);
+    curvine_submit(cv, &writing.q);
+    rig_size(cv, 1);
+    rig_size(cv, 1); /* a grant would have been asked for by now */
+    ck_assert_int_eq(rig.asked[MSG_write_grant & 0xff], 0);
+    is_uploaded = true;
+    ck_ok(flush_end(&truncation));
+    ck_assert_int_eq(flush_end(&writing), sizeof(bytes));
+    ck_ok(curvine_file_close(truncation.q.file));
+    ck_ok(curvine_file_close(f));
+    ck_assert_uint_eq(rig.files[0].size, sizeof(bytes));
+    curvine_close(cv);
+    rig_stop(&rig);
+}
