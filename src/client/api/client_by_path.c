@@ -23,11 +23,36 @@
 
 _Static_assert(CURVINE_BUCKET_FIRST == ATTR_STORE_FIRST, "programs see the flags as the master sends them");
 
+/* ---- an inode is removed between two steps ---- */
+
+static void restart(struct path_call *p);
+
+/* The path may lead to a new inode by now. Each further attempt follows another removal, so the attempts need no limit. */
+static bool restarts(struct path_call *p, int result)
+{
+    const uint64_t inodes = hash_u64(p->step.inode) ^ p->step.inode2;
+    if (result != -ESTALE || inodes == p->stale_inodes)
+        return false;
+    p->stale_inodes = inodes;
+    p->asks = true;
+    restart(p);
+    return true;
+}
+
+static void fail(struct path_call *p, int result)
+{
+    if (!restarts(p, result))
+        path_end(p, result);
+}
+
 /* ---- one request, once its inodes are found ---- */
 
-static void on_linked(struct path_call *p, int result)
+static void on_done(struct path_call *p, int result)
 {
-    result == -EPERM ? path_link_copy(p) : path_end_as_step(p, result);
+    if (result == -EPERM && p->step.op == CURVINE_LINK)
+        path_link_copy(p);
+    else if (!restarts(p, result))
+        path_end_as_step(p, result);
 }
 
 static void ask(struct path_call *p, struct curvine_text name, struct curvine_text value)
@@ -40,24 +65,25 @@ static void ask(struct path_call *p, struct curvine_text name, struct curvine_te
     step.value = value;
     step.if_inode = p->request->if_inode;
     step.if_version = p->request->if_version;
-    path_step(p, &step, step.op == CURVINE_LINK ? on_linked : path_end_as_step);
+    path_step(p, &step, on_done);
 }
 
 static void stat_found(struct path_call *p, int result)
 {
-    if (result == 0)
-        p->request->attr = p->attr;
+    if (result < 0)
+        return fail(p, result);
+    p->request->attr = p->attr;
     path_end(p, result);
 }
 
 static void inode_found(struct path_call *p, int result)
 {
-    result < 0 ? path_end(p, result) : ask(p, p->name, p->value);
+    result < 0 ? fail(p, result) : ask(p, p->name, p->value);
 }
 
 static void parent_found(struct path_call *p, int result)
 {
-    result < 0 ? path_end(p, result) : ask(p, p->last, p->request->op == CURVINE_RENAME ? p->last2 : p->value);
+    result < 0 ? fail(p, result) : ask(p, p->last, p->request->op == CURVINE_RENAME ? p->last2 : p->value);
 }
 
 static void start_stat(struct path_call *p)
@@ -83,7 +109,7 @@ static void start_removing(struct path_call *p)
 static void second_found(struct path_call *p, int result)
 {
     if (result < 0)
-        return path_end(p, result);
+        return fail(p, result);
     p->inode2 = p->attr.inode;
     p->request->op == CURVINE_RENAME ? start_removing(p) : start_making(p);
 }
@@ -193,8 +219,10 @@ static void get_opened(struct path_call *p)
 static void on_opened(struct path_call *p, int result)
 {
     struct curvine_request *q = p->request, read = {.op = CURVINE_READ, .file = p->step.file};
-    if (result < 0) /* a busy writer has been waited for already */
-        return result == -CV_FILE_CHANGED ? path_end(p, result) : end_or_look_again(p, result);
+    if (result == -ESTALE || result == -CV_FILE_CHANGED) /* a busy writer has been waited for already */
+        return fail(p, result);
+    if (result < 0)
+        return end_or_look_again(p, result);
     p->file = p->step.file;
     q->attr = p->step.attr;
     q->parent = p->step.parent;
@@ -217,7 +245,7 @@ static void file_found(struct path_call *p, int result)
     uint32_t flags = p->request->op == CURVINE_GET ? O_RDONLY | CURVINE_ONE_STATE
                                                    : p->request->flags & ~(uint32_t)(O_CREAT | O_EXCL);
     if (result < 0 || S_ISLNK(p->attr.mode))
-        return path_end(p, result < 0 ? result : -ELOOP);
+        return fail(p, result < 0 ? result : -ELOOP);
     path_step_anywhere(p, &(struct curvine_request){.op = CURVINE_OPEN, .inode = p->attr.inode, .flags = flags},
                        on_opened);
 }
@@ -240,7 +268,7 @@ static void on_created(struct path_call *p, int result)
 {
     if (result == -ELOOP && !(p->request->flags & (O_EXCL | O_NOFOLLOW)))
         return open_existing(p);
-    result < 0 ? path_end(p, result) : on_opened(p, 0);
+    result < 0 ? fail(p, result) : on_opened(p, 0);
 }
 
 static void create_found(struct path_call *p, int result)
@@ -256,7 +284,7 @@ static void create_found(struct path_call *p, int result)
         .if_inode = q->if_inode,
         .flags = unnamed ? (q->flags & ~(uint32_t)O_EXCL) | OPEN_UNNAMED : q->flags, /* O_EXCL would forbid a name */
     };
-    result < 0 ? path_end(p, result) : path_step(p, &create, on_created);
+    result < 0 ? fail(p, result) : path_step(p, &create, on_created);
 }
 
 static void start_open(struct path_call *p)
@@ -379,6 +407,12 @@ static void (*const starts[CURVINE_OP_COUNT])(struct path_call *p) = {
     [CURVINE_PUBLISH] = path_publish,        [CURVINE_UNLINK_SAME] = start_removing,
     [CURVINE_REMOVE_BELOW] = start_on_inode, [CURVINE_REMOVE_CHECK] = start_removing,
 };
+
+/* A GET has already tried its ticket. */
+static void restart(struct path_call *p)
+{
+    p->request->op == CURVINE_GET ? open_existing(p) : starts[p->request->op](p);
+}
 
 int path_submit(struct curvine *cv, struct curvine_request *q, bool may_end)
 {

@@ -58,7 +58,7 @@ static int remove_name(const struct tree_entry *entry, void *arg)
                                 .inode = entry->parent,
                                 .name = entry->name};
     int r = entry->depth ? curvine_run(how->cv, &q) : 0;
-    return r == -ENOENT ? 0 : r;
+    return tree_is_gone(r) ? 0 : r;
 }
 
 /* For masters without MSG remove_check. Nothing above an attachment can be renamed, so its path is true. */

@@ -35,6 +35,8 @@ struct master {
     struct rpc_request *held;
     _Atomic bool hold_opens;
     struct rpc_request *held_opens[8];
+    _Atomic int replacements;        /* so many more times, an inode is replaced after its walk; -1: it stays stale */
+    _Atomic int replaced;            /* added to the inodes */
     _Atomic int opens_held, handles; /* handles: open ones */
 };
 
@@ -142,7 +144,7 @@ static void on_readdir(struct rpc_request *q)
 }
 
 /* A small tree for walks: /d (10), /d/f (11), /l -> d, /abs -> /d/f, /loop -> loop. */
-static void on_walk(struct rpc_request *q)
+static void on_walk(struct master *m, struct rpc_request *q)
 {
     struct msg_walk in;
     ck_assert_int_eq(msg_walk_decode(q->body, q->header.body_len, &in), 0);
@@ -165,7 +167,7 @@ static void on_walk(struct rpc_request *q)
         if (!whole && !middle)
             continue;
         r = 0;
-        a.attr.inode = nodes[i].inode;
+        a.attr.inode = nodes[i].inode + (uint64_t)m->replaced;
         a.attr.mode = nodes[i].mode;
         a.target = text_of(nodes[i].target);
         if (middle)
@@ -180,7 +182,13 @@ static void on_request(struct rpc_request *q, void *user)
     struct msg_session_open_answer opened = {
         .session = 1000 + (uint64_t)atomic_load(&m->sessions), .slots = 4, .lease_ms = 3000};
     const struct msg_leader_answer leader = {.serving = !atomic_load(&m->follows)};
-    switch (q->header.type) {
+    const uint16_t type = q->header.type;
+    if (m->replacements && (type == MSG_mkdir || type == MSG_open || type == MSG_create || type == MSG_readdir)) {
+        m->replaced += m->replacements > 0;
+        m->replacements -= m->replacements > 0;
+        return rpc_answer(q, -ESTALE, 0, NULL, NULL);
+    }
+    switch (type) {
     case MSG_leader: rpc_answer(q, 0, 0, msg_leader_answer_desc(), &leader); return;
     case MSG_session_open:
         atomic_fetch_add(&m->sessions, 1);
@@ -195,7 +203,7 @@ static void on_request(struct rpc_request *q, void *user)
         rpc_answer(q, 0, 0, NULL, NULL);
         return;
     case MSG_readdir: on_readdir(q); return;
-    case MSG_walk: on_walk(q); return;
+    case MSG_walk: on_walk(m, q); return;
     default: rpc_answer(q, 0, 0, NULL, NULL);
     }
 }
@@ -518,6 +526,23 @@ static void resolves(const char *path, int flags, int result, uint64_t inode)
     int r = curvine_resolve(cv, path, flags, &got, NULL);
     ck_assert_msg(r == result && got == inode, "'%s': %d, inode %d; expected %d, %d", path, r, (int)got, result,
                   (int)inode);
+}
+
+TEST(a_call_by_path_follows_a_name_that_is_replaced_between_its_steps)
+{
+    const struct curvine_request calls[] = {{.op = CURVINE_MKDIR, .path = "/d/new"},
+                                            {.op = CURVINE_CREATE, .path = "/d/new"},
+                                            {.op = CURVINE_OPEN, .path = "/d/f"},
+                                            {.op = CURVINE_READDIR, .path = "/d"}};
+    open_both();
+    for (size_t i = 0; i < 2 * array_size(calls); i++) {
+        struct curvine_request q = calls[i / 2];
+        master.replacements = i % 2 ? -1 : 20;
+        ck_assert_int_eq(curvine_run(cv, &q), i % 2 ? -ESTALE : 0);
+        curvine_file_close(q.file);
+        curvine_request_free(&q);
+    }
+    close_both();
 }
 
 TEST(paths_are_resolved_with_dots_and_symlinks)
