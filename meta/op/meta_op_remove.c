@@ -101,7 +101,7 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
     if (r == 0 && same)
         r = check_same(u, &i, same);
     if (r == 0 && is_dir && i.entries)
-        r = -ENOTEMPTY;
+        r = writeback_first_not_empty(u, &i);
     if (r == 0 && u->q->message.head.flags & (OP_IF_IMPLICIT | OP_IF_UNUSED))
         r = check_tidying(u, &i);
     if (r == 0 && is_dir && u->q->message.head.flags & OP_IF_IMPLICIT)

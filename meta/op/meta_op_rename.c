@@ -145,7 +145,7 @@ static int check_target(struct rename *n)
 {
     bool is_dir = S_ISDIR(n->moved.mode), other_dir = n->has_other && S_ISDIR(n->other.mode);
     if (!n->exchange && other_dir && n->other.entries)
-        return -ENOTEMPTY;
+        return writeback_first_not_empty(n->u, &n->other);
     int r = !n->exchange && other_dir ? see_listed(n->u, &n->other, true) : 0;
     if (r < 0)
         return r;

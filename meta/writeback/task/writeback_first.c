@@ -354,6 +354,19 @@ int writeback_first_remove(struct run *u, struct meta_inode *i, enum key_conditi
     return r < 0 ? r : change_names(&c, NULL, i);
 }
 
+int writeback_first_not_empty(struct run *u, const struct meta_inode *dir)
+{
+    struct writeback_item t;
+    if (!writeback_has_intent(dir) || !writeback_goes_first(u, dir->attachment))
+        return -ENOTEMPTY;
+    int r = writeback_item_see_any(&t, u, dir->id);
+    if (r < 0 || u->dry || t.row.intent == INTENT_MOVE || t.row.partner || t.row.refused)
+        return r < 0 ? r : -ENOTEMPTY;
+    if (put_reserve(u, CHANGE_ROWS, CHANGE_BYTES) == 0)
+        put_refused(&t, 0);
+    return -ENOTEMPTY;
+}
+
 int writeback_first_rename(struct run *u, struct meta_inode *i, const struct meta_inode *dir, struct text name,
                            struct meta_inode *replaced, bool exclusive)
 {

@@ -13,6 +13,9 @@ int writeback_first_make(struct run *u, struct meta_inode *dir, const struct new
 int writeback_first_remove(struct run *u, struct meta_inode *i, enum key_condition condition);
 int writeback_first_rename(struct run *u, struct meta_inode *i, const struct meta_inode *dir, struct text name,
                            struct meta_inode *replaced, bool exclusive);
+/* dir cannot be removed or replaced, because it has names. If those came after such a change had begun, its intent is withdrawn. Otherwise
+ * calls in dir would wait until the intent expires. Returns -ENOTEMPTY, or an error of see_*. */
+int writeback_first_not_empty(struct run *u, const struct meta_inode *dir);
 
 /* A file without a key that is to get one: op/meta_op_publish.c. */
 struct writeback_draft {

@@ -89,6 +89,20 @@ STORY(a_refused_change_leaves_nothing_behind_and_can_be_repeated)
     }
 }
 
+STORY(a_directory_that_is_filled_during_its_removal_keeps_nobody_waiting)
+{
+    const struct call directory = {REMOVE, "e/"}, file = {REMOVE, "e/late"};
+    preload_all(w);
+    EXPECT(w, is_again(user_calls(w, &directory)), "it did not wait");
+    user_save(w, file.key, 0);
+    EXPECT(w, user_calls(w, &directory) == -ENOTEMPTY, "it was not refused");
+    work_for(w, 2000);
+    EXPECT(w, is_again(user_calls(w, &file)), "it did not wait");
+    work_for(w, 2000);
+    EXPECT(w, user_calls(w, &file) == 0, "it waits until the intent expires");
+    check_all(w);
+}
+
 STORY(a_directory_that_moved_halfway_returns)
 {
     preload_all(w);
