@@ -177,7 +177,7 @@ void notice_all(const struct run *u)
 static bool may_remove_name(uint16_t type)
 {
     return type == MSG_unlink || type == MSG_unlink_same || type == MSG_rmdir || type == MSG_remove_below ||
-           type == MSG_rename || type == MSG_publish || type == MSG_attachment_remove;
+           type == MSG_rename || type == MSG_publish || type == MSG_attachment_remove || type == MSG_compare;
 }
 
 void notice_repeated(const struct run *u)

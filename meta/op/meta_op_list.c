@@ -216,5 +216,7 @@ int op_compare(struct run *u)
     a->left_out = c->counts[STORE_LEFT_OUT];
     a->newest_ns = c->newest_ns;
     a->changes = wire_list_of(&c->list, c->named);
+    if (msg->flags & (COMPARE_TAKE | COMPARE_FORGET) && a->added + a->changed + a->gone)
+        notice_repeated(u); /* the import has sent the notices, and has waited for none */
     return 0;
 }

@@ -351,7 +351,7 @@ static bool look_anew(struct net_request *q)
 
 /* ---- answers that wait for the holders of leases ------------------------------------------------------------------ */
 
-static void answer_change(struct net_request *q, uint64_t now)
+static void answer_after_holders(struct net_request *q, uint64_t now)
 {
     struct master_net *n = q->net;
     struct meta_request *m = &q->base.meta;
@@ -421,14 +421,14 @@ static void settle_certain(struct net_request *q, uint64_t now)
     if (q->op == MASTER_OP_session_renew)
         return net_answer_own(q, now);
     if (!is_read(q))
-        return answer_change(q, now);
+        return answer_after_holders(q, now);
     if (q->op == MASTER_OP_sync)
         m->depends = max(m->depends, atomic_load(&c->early));
     enum ack_mode mode = master_ack_mode(m, q->net->o->options->ack_mode, now >= c->attachment_acks_ns);
     if (m->depends > atomic_load(&c->safe[ACK_QUORUM]) && m->depends > atomic_load(&c->safe[mode]))
         wait_in(&q->net->waiting[mode], q);
     else
-        net_answer(q, m->error, now);
+        answer_after_holders(q, now); /* of the reads, only a refresh has any */
 }
 
 /* The answer is found. Returns false when it has to wait for a majority to confirm that we lead. */
@@ -485,7 +485,7 @@ static void release_some(const struct list *waiting, uint64_t released, uint64_t
         list_remove(&q->link);
         hops_note(&q->hops, HOP_journal, now);
         if (safe)
-            net_answer(q, q->base.meta.error, now);
+            answer_after_holders(q, now);
         else
             net_look_at(q);
     }

@@ -167,6 +167,21 @@ with_full_table() { # BOUNDS
     } 5<b/job/log # so the old file stays
 }
 
+@test "a refresh waits for the mounts that have a removed name" {
+    leases_of 3s
+    up
+    mkdir store
+    echo old >store/log
+    c mount --mode fs "file://$PWD/store" :/job --param max_staleness=1h
+    mounts b
+    stat b/job/log
+    frozen=$(daemon_of "${started[b]}")
+    kill -STOP "$frozen"
+    rm store/log
+    c refresh :/job
+    [ "$(master_metric curvine_master_leases_run_out_total)" = 1 ]
+}
+
 @test "the leader changes" {
     leases_of 3s
     up --masters 3
