@@ -19,6 +19,7 @@
  *      cvfs_forget.c     makes the kernel forget names, attributes and pages
  *      cvfs_size.c       makes the kernel lower a size
  *      cvfs_request.c    requests: taken, handed to the library, given back
+ *      cvfs_retry.c      calls whose inode was removed meanwhile
  *      cvfs_caller.c     in whose name they go to the master
  *      cvfs_locked.c     the pages that requests keep locked
  *      cvfs_readers.c    how many threads read
@@ -42,10 +43,12 @@
 #include "fuse/core/cvfs_dir.h"
 #include "fuse/core/cvfs_locked.h"
 #include "fuse/core/cvfs_readers.h"
+#include "fuse/core/cvfs_retry.h"
 #include "fuse/core/cvfs_size.h"
 #include "fuse/table/cvfs_entries.h"
 #include "fuse/table/cvfs_groups.h"
 #include "fuse/table/cvfs_handle.h"
+#include "fuse/table/cvfs_last_attrs.h"
 #include "fuse/cvfs_metrics.h"
 #include "fuse/table/cvfs_node.h"
 #include "fuse/core/cvfs_notify.h"
@@ -214,6 +217,8 @@ struct cvfs {
     struct cvfs_entries entries;
     struct cvfs_plain plain;
     struct cvfs_ahead ahead;
+    struct cvfs_retries retries;
+    struct cvfs_last_attrs last_attrs;
     _Atomic uint32_t pages_ahead; /* of all listers */
     struct cvfs_groups groups;
     struct cvfs_atimes atimes;

@@ -92,6 +92,7 @@ int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, u
     struct iovec iov[1 + CLIENT_VECTOR_MAX];
     size_t n = 0;
     assert(count <= CLIENT_VECTOR_MAX);
+    cvfs_retry_note_reply(r, error);
     if (r->hops.last_ns > r->start_ns && slow_is(r->hops.last_ns - r->start_ns))
         note_program(r); /* it may exit as soon as it has the answer */
     for (unsigned i = 0; i < count; i++) {
@@ -288,6 +289,7 @@ void cvfs_fill_entry(struct cvfs_request *r, struct curvine_text name, const str
     set_valid(entry_timeout_ms(fs, n, attr, asked_ns, lease_ms), lease_ms, &out->entry_valid, &out->entry_valid_nsec);
     set_valid(attr_timeout_ms(fs, attr, asked_ns), lease_ms, &out->attr_valid, &out->attr_valid_nsec);
     cvfs_fill_attr(fs, attr, &out->attr);
+    cvfs_last_attrs_put(&fs->last_attrs, attr);
 }
 
 void cvfs_note_plain(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns, uint32_t lease_ms)
@@ -311,6 +313,7 @@ void cvfs_reply_attr(struct cvfs_request *r, const struct curvine_attr *attr)
     struct fuse_attr_out out = {0};
     set_valid(attr_timeout_ms(r->fs, attr, r->start_ns), r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
     cvfs_fill_attr(r->fs, attr, &out.attr);
+    cvfs_last_attrs_put(&r->fs->last_attrs, attr);
     cvfs_reply_data(r, &out, sizeof(out));
 }
 
@@ -320,5 +323,6 @@ void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr)
     struct cvfs_statx_out out = {0};
     set_valid(attr_timeout_ms(r->fs, attr, r->start_ns), r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
     fill_statx(r->fs, attr, &out.stat);
+    cvfs_last_attrs_put(&r->fs->last_attrs, attr);
     cvfs_reply_data(r, &out, sizeof(out));
 }

@@ -228,6 +228,8 @@ static void on_done(struct curvine_request *q)
     hops_note(&r->hops, content ? HOP_data : HOP_master, now);
     if (q->result >= 0)
         r->advanced_ns = now;
+    if (q->result == -ESTALE)
+        cvfs_retry_replace_stale(r);
     r->then(r);
 }
 

@@ -78,6 +78,8 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
     pthread_mutex_init(&fs->atimes.lock, NULL);
     pthread_cond_init(&fs->atimes.changed, NULL);
     cvfs_handles_init(&fs->handles);
+    cvfs_retries_init(&fs->retries);
+    cvfs_last_attrs_init(&fs->last_attrs);
     cvfs_groups_init(&fs->groups);
     cvfs_ahead_init(&fs->ahead);
     cvfs_sizes_init(fs);
@@ -119,6 +121,8 @@ static int start_parts(struct cvfs *fs)
         r = cvfs_atimes_start(&fs->atimes, fs->client, &fs->options->mount_options, fs->options->read_only);
     if (r == 0)
         r = cvfs_interrupts_start(fs);
+    if (r == 0)
+        r = cvfs_retries_start(fs);
     return r < 0 ? log_error(r, "start") : 0;
 }
 
@@ -210,6 +214,7 @@ void cvfs_stop(struct cvfs *fs)
     cvfs_channel_stop(fs);
     cvfs_interrupts_stop(fs);
     release_all(fs);
+    cvfs_retries_stop(fs);
     cvfs_closes_stop(fs);
     cvfs_listers_wait(fs);
     cvfs_atimes_stop(&fs->atimes);
@@ -235,6 +240,8 @@ struct cvfs *cvfs_free(struct cvfs *fs)
     cvfs_plain_fini(&fs->plain);
     cvfs_ahead_fini(&fs->ahead);
     cvfs_groups_fini(&fs->groups);
+    cvfs_retries_fini(&fs->retries);
+    cvfs_last_attrs_fini(&fs->last_attrs);
     cvfs_handles_fini(&fs->handles);
     pthread_cond_destroy(&fs->atimes.changed);
     pthread_mutex_destroy(&fs->atimes.lock);

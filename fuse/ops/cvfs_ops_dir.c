@@ -22,8 +22,16 @@
 #define PAGE_ENTRIES 1000
 #define PAGE_BYTES   (256u << 10)
 
+static bool is_known_removed(struct cvfs_request *r)
+{
+    struct curvine_attr attr;
+    return cvfs_last_attrs_get(&r->fs->last_attrs, cvfs_inode_of(r->fs, r->in->nodeid), &attr) && !attr.nlink;
+}
+
 void cvfs_op_opendir(struct cvfs_request *r)
 {
+    if (is_known_removed(r) && !cvfs_retry_is_active(r)) /* its path may lead to a new directory */
+        return cvfs_reply_error(r, -ESTALE);
     struct fuse_open_out out = {0};
     struct cvfs_handle *h;
     struct cvfs_dir *d;
@@ -54,9 +62,13 @@ void cvfs_op_releasedir(struct cvfs_request *r)
     cvfs_reply_error(r, 0);
 }
 
+/* A removed directory is synced with its removal. */
 static void synced(struct cvfs_request *r)
 {
-    cvfs_reply_error(r, r->q.result);
+    if (r->q.result != -ESTALE || r->q.inode == r->fs->root)
+        return cvfs_reply_error(r, r->q.result);
+    r->q.inode = r->fs->root;
+    cvfs_submit(r, synced);
 }
 
 /* The names, and all else that was acknowledged before. */

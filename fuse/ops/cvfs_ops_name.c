@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Names: look-up, making, linking, renaming, removing. The node of a request is the directory. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
@@ -53,6 +54,45 @@ static void look_up(struct cvfs_request *r)
     begin(r, CURVINE_LOOKUP);
     cvfs_submit_or_view(r, looked_up);
 }
+
+/* ---- the look-up of a thread that retries (cvfs_retry.h) ---- */
+
+static void look_up_and_pin(struct cvfs_request *r);
+
+/* The name may have changed since it was found, so the kernel must not cache it. */
+static void pinned(struct cvfs_request *r)
+{
+    if (r->q.result == -ESTALE)
+        return look_up_and_pin(r);
+    if (r->q.result < 0)
+        return look_up(r);
+    if (cvfs_retry_pin(r) < 0) {
+        r->q.op = CURVINE_RELEASE;
+        return cvfs_submit(r, look_up);
+    }
+    r->q.lease_ms = 0;
+    cvfs_reply_entry(r, &r->q.attr);
+}
+
+/* r->scratch is the inode of the last attempt. So each further attempt follows another change of the name. */
+static void pin(struct cvfs_request *r)
+{
+    if (r->q.result < 0 || r->q.attr.inode == r->scratch || !cvfs_retry_needs_pin(r))
+        return looked_up(r);
+    r->q.op = S_ISLNK(r->q.attr.mode) ? CURVINE_READLINK : CURVINE_OPEN;
+    r->q.inode = r->scratch = r->q.attr.inode;
+    r->q.flags = O_RDONLY | O_PATH;
+    cvfs_submit(r, pinned);
+}
+
+static void look_up_and_pin(struct cvfs_request *r)
+{
+    r->q.flags = 0;
+    begin(r, CURVINE_LOOKUP);
+    cvfs_submit_or_view(r, pin);
+}
+
+/* ---- look-ups after a listing ---- */
 
 /* Answer from a page, as a listing would, unless the inode has changed here since. */
 static bool answer_ahead(struct cvfs_request *r, const struct cvfs_ahead_answer *a)
@@ -156,6 +196,8 @@ void cvfs_op_lookup(struct cvfs_request *r)
         return look_up_long_name(r);
     if (look_up_by_handle(r))
         return;
+    if (cvfs_retry_is_active(r))
+        return look_up_and_pin(r);
     begin(r, CURVINE_LOOKUP);
     bool listed = cvfs_was_listed(r->fs, r->q.inode);
     if (listed)

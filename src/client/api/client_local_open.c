@@ -130,10 +130,16 @@ static void learn_permit(struct client_local_open *o, const struct client_call *
     p->renewing = false;
 }
 
+/* With O_PATH, the caller wants a handle at the leader, so that others can still open the file after its removal. */
+static bool needs_handle(const struct curvine_request *q)
+{
+    return q->flags & (O_ACCMODE | O_TRUNC | O_PATH);
+}
+
 static bool find(struct curvine *cv, const struct curvine_request *q, struct client_local_find *ret)
 {
     struct client_catalog *c = catalog_of(cv);
-    if (!c || q->flags & (O_ACCMODE | O_TRUNC))
+    if (!c || needs_handle(q))
         return false;
     ret->stamp = client_light_stamp(cv, q->inode);
     ret->now_ns = clock_ns();
@@ -196,7 +202,7 @@ static struct page_fetch *fetch_of(struct client_local_open *o, uint64_t inode)
 bool client_local_open_take(struct client_call *call)
 {
     struct client_local_open *o = call->cv->local_open;
-    if (!catalog_of(call->cv) || call->request->flags & (O_ACCMODE | O_TRUNC))
+    if (!catalog_of(call->cv) || needs_handle(call->request))
         return false;
     if (open_here(call))
         return true;
