@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model triples suites upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads san-long lint-cppcheck clang-all
+long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model ranks triples suites upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads san-long lint-cppcheck clang-all
 # With CV_PURE_APART, check-merge and san leave to "make pure" what it runs.
 sim_check := $(if $(CV_PURE_APART),,sim-check)
 .PHONY: check check-merge programs-build check-build check-long long-status servers unit-first bats-first
@@ -134,9 +134,11 @@ load: load-build ## whole programs under sanitizers, with tiny bounds, and loads
 soak-bytes: load-build ## the same and more failures for 20 minutes, with other bounds each time (SECONDS=1200 SEED=n)
 	@$(run_load) tests/load/soak $(or $(SECONDS),1200) $(SEED)
 
-.PHONY: model
+.PHONY: model ranks
 model: all tools ## random operations through two mounts and cv fs, held against a local directory, with kills in between (SEED=n)
 	@$(run_bats) --again tests/load/model.bats
+ranks: all tools servers ## everyday idioms as 8 ranks on several mounts, against the errors of a local disk (ROUNDS=n ONLY=rm_rf)
+	@FILE_SECONDS=3600 $(run_bats) tests/load/ranks.bats
 
 .PHONY: pairs triples suites
 pairs: all tools servers ## all pairs of calls on a file, from each state and in each mode (ONLY=new/close: these cases)
@@ -165,7 +167,7 @@ accept-faults_files   := partitions disks
 accept-mounts_files   := hosts writeback
 accept-history_files  := history
 accept-bucket_files   := bucket
-load_files            := bytes failures model campaign pairs-% triples-%
+load_files            := bytes failures model ranks campaign pairs-% triples-%
 accept_files          := $(filter-out $(load_files) $(foreach part,$(filter accept-%,$(long_parts)),$($(part)_files)),\
     $(basename $(notdir $(wildcard tests/load/*.bats))))
 .PHONY: accept accept-failover accept-faults accept-mounts accept-history accept-bucket accept-short soak hdfs power
