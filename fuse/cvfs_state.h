@@ -4,7 +4,7 @@
  * it is first used.
  *
  * The daemon may be killed between any two stores. So nothing here is a pointer, and one last store makes each record valid. A daemon
- * continues only a layout that it knows. Any change here, in client/client_resume_format.h, struct own_log or struct cvfs_size_row
+ * continues only a layout that it knows. Any change here, in client/client_resume_format.h or struct own_log
  * needs a new number. Only a field in the padding needs none, if earlier daemons may leave it as it is.
  */
 #pragma once
@@ -24,7 +24,6 @@
 #define CVFS_WAITERS_MAX       32768u /* more than bound(lock_ranges) */
 #define CVFS_PLACES_MAX        16384u
 #define CVFS_REQUESTS_MAX      65536u
-#define CVFS_SIZES_BYTES       (48u << 10)
 #define CVFS_LOG_BYTES         (9u << 19) /* at least own_log_size() */
 #define CVFS_PROVISIONAL_BYTES (1u << 19) /* at least PROVISIONAL_LOG_BYTES */
 
@@ -90,8 +89,8 @@ struct cvfs_state {
     struct cvfs_waiter_row waiters[CVFS_WAITERS_MAX];
     struct cvfs_handle_row handles[CVFS_HANDLES_MAX];
     struct cvfs_place places[2 * CVFS_PLACES_MAX];
-    _Atomic uint32_t drops_begun, drops_ended;   /* by the supervisor. Only earlier daemons read them */
-    _Alignas(8) uint8_t sizes[CVFS_SIZES_BYTES]; /* struct cvfs_size_row */
+    _Atomic uint32_t drops_begun, drops_ended; /* by the supervisor. Only earlier daemons read them */
+    _Alignas(8) uint8_t reserved[48u << 10];   /* daemons of version 0.6 keep the sizes of open files here */
     /* The slots of requests follow, at CVFS_SLOTS_AT. */
 };
 

@@ -16,10 +16,6 @@
 #define RETRY_NS        (200 * NS_PER_MS) /* a partial drop can meet a page that was locked just then */
 #define READS_NS        NS_PER_S          /* well within a lease */
 
-/* A caller that stalls in the kernel starts its entry's timeout late. So we also drop expired entries, but nobody waits for that. */
-#define LATE_NS      (30 * NS_PER_S)
-#define LATE_NOTICES 1024 /* at most: each look at the progress passes them */
-
 /* The kernel does not say when it has taken an answer. It has taken one of these, unless as many callers wait at once. */
 #define UNCACHED_ANSWERS 256
 
@@ -29,6 +25,7 @@ struct work {
     uint64_t queued_ns, partial_ns; /* partial: a drop that skips locked pages may begin */
     uint64_t expires_ns;            /* of an entry. Without a name, the request only waits for that */
     bool begun;
+    bool only_waits;              /* for the end of a pause, without a drop */
     bool lowers;                  /* the size, after the drop */
     bool passed;                  /* a partial drop has left no old page readable */
     struct cvfs_request *request; /* waits for it; may be NULL */
@@ -81,11 +78,24 @@ static void tell_size(const struct cvfs *fs, uint64_t inode, uint64_t size, int 
         log_debug("the kernel refused a size: %s", strerror(-r));
 }
 
+/* As cvfs_node_lock(), when the file is not paused. */
+static struct cvfs_eof *lock_unpaused(struct cvfs_forget_thread *t, uint64_t inode)
+{
+    for (bool waits = true;; waits = thread_sleep(&t->thread, clock_ns() + NS_PER_MS)) {
+        struct cvfs_eof *e = cvfs_node_lock(&t->fs->nodes, inode);
+        if (!e || !waits || !cvfs_eof_is_paused(e, clock_ns()))
+            return e;
+        cvfs_node_unlock(&t->fs->nodes, inode);
+    }
+}
+
 /* Returns whether it has told the kernel a size. That leaves an empty page, for whose READ the kernel would make no second try. */
 static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
 {
     struct cvfs *fs = t->fs;
-    const uint64_t size = cvfs_node_raise_begin(&fs->nodes, inode);
+    struct cvfs_eof *e = lock_unpaused(t, inode);
+    const uint64_t size = e ? cvfs_eof_raise_begin(e, clock_ns()) : 0;
+    cvfs_node_unlock(&fs->nodes, inode);
     if (!size)
         return false;
     tell_size(fs, inode, size, *t->relay_fd);
@@ -97,9 +107,9 @@ static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
 static bool drop_pages(struct cvfs_forget_thread *t, uint64_t inode, uint64_t offset)
 {
     struct cvfs *fs = t->fs;
-    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    struct cvfs_eof *e = lock_unpaused(t, inode);
     if (e)
-        offset = cvfs_eof_drop_begin(e, offset);
+        offset = cvfs_eof_drop_begin(e, offset, clock_ns());
     cvfs_node_unlock(&fs->nodes, inode);
 
     forget_inode(fs, inode, (int64_t)offset, 0, *t->relay_fd);
@@ -131,8 +141,7 @@ static void drop_name(struct cvfs_forget_thread *t, struct work *w)
     struct cvfs *fs = t->fs;
     struct fuse_notify_inval_entry_out out = {.parent = cvfs_node_of(fs, w->inode, false), .namelen = w->name_bytes};
     tell_kernel(fs, FUSE_NOTIFY_INVAL_ENTRY, &out, sizeof(out), w->name, w->name_bytes + 1, *t->relay_fd);
-    if (w->queued_ns < w->expires_ns)
-        cvfs_entries_dropped(&fs->entries, w->inode, w->queued_ns, clock_ns());
+    cvfs_entries_dropped(&fs->entries, w->inode, w->queued_ns, clock_ns());
 }
 
 static void do_work(struct cvfs_forget_thread *t, struct work *w)
@@ -142,6 +151,13 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
         return drop_name(t, w);
     if (w->expires_ns) {
         thread_sleep(&t->thread, w->expires_ns);
+        return w->request->then(w->request);
+    }
+    if (w->only_waits) {
+        struct cvfs_eof *e = lock_unpaused(t, w->inode);
+        if (e)
+            cvfs_eof_updated(e, (struct cvfs_call){0}, clock_ns());
+        cvfs_node_unlock(&fs->nodes, w->inode);
         return w->request->then(w->request);
     }
     if (drop_pages(t, w->inode, w->offset))
@@ -242,9 +258,14 @@ static bool drop_partially(struct cvfs_forget_thread *t, uint64_t inode, bool is
     if (cvfs_locked_skip(fs, inode, is_urgent, &locked) < 0 || (!locked.n && !is_urgent))
         return false;
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    if (e)
+    const bool is_paused = e && cvfs_eof_is_paused(e, clock_ns());
+    if (e && !is_paused) {
         e->size_is_late = e->size_due || e->raising;
+        cvfs_eof_invalidated(e, clock_ns());
+    }
     cvfs_node_unlock(&fs->nodes, inode);
+    if (is_paused)
+        return false;
 
     uint64_t offset = 0;
     for (size_t at = 0; at < locked.n; at += sizeof(struct cvfs_range)) {
@@ -325,7 +346,7 @@ static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name
 {
     struct cvfs_forget_queue *q = &fs->notify.queues[name.n ? LISTEN_NAMES : LISTEN_PAGES];
     pthread_mutex_lock(&q->lock);
-    bool full = name.n && q->queued - q->ended >= (clock_ns() < what->expires_ns ? bound(cvfs_notices) : LATE_NOTICES);
+    bool full = name.n && q->queued - q->ended >= bound(cvfs_notices);
     struct work *w = full || q->stopping ? NULL : calloc(1, sizeof(*w) + name.n + 1);
     uint64_t number = w ? ++q->queued : 0;
     if (w) {
@@ -349,13 +370,9 @@ static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name
 
 uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name, uint64_t expires_ns)
 {
-    const struct work w = {.inode = directory, .expires_ns = expires_ns};
-    const uint64_t now = clock_ns();
-    if (now < expires_ns)
-        return queue(fs, &w, name) ?: UINT64_MAX;
-    if (now < expires_ns + LATE_NS)
-        queue(fs, &w, name);
-    return 0;
+    if (clock_ns() >= expires_ns)
+        return 0;
+    return queue(fs, &(struct work){.inode = directory, .expires_ns = expires_ns}, name) ?: UINT64_MAX;
 }
 
 uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, struct text name)
@@ -382,9 +399,38 @@ void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(s
         then(r);
 }
 
-void cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)
+void cvfs_forget_await_unpaused(struct cvfs_request *r, uint32_t tid, void (*then)(struct cvfs_request *r))
 {
-    forget_inode(fs, cvfs_node_of(fs, inode, false), ATTRIBUTES_ONLY, 0, 0);
+    struct cvfs *fs = r->fs;
+    const struct work w = {.inode = r->q.inode, .only_waits = true, .passed = true, .request = r};
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, w.inode);
+    const uint64_t now = e ? clock_ns() : 0;
+    const bool is_paused = e && cvfs_eof_is_paused(e, now);
+    if (e && !is_paused)
+        cvfs_eof_updated(e, (struct cvfs_call){tid, r->in->unique}, now);
+    cvfs_node_unlock(&fs->nodes, w.inode);
+    r->then = then;
+    if (!is_paused || !queue(fs, &w, TEXT("")))
+        then(r);
+}
+
+/* With the node's lock. Returns false if the file is paused. */
+static bool invalidate_attributes(struct cvfs *fs, uint64_t node, struct cvfs_eof *e)
+{
+    if (e && cvfs_eof_is_paused(e, clock_ns()))
+        return false;
+    if (e)
+        cvfs_eof_invalidated(e, clock_ns());
+    forget_inode(fs, node, ATTRIBUTES_ONLY, 0, 0);
+    return true;
+}
+
+uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)
+{
+    const uint64_t node = cvfs_node_of(fs, inode, false);
+    const bool is_done = invalidate_attributes(fs, node, cvfs_node_lock(&fs->nodes, inode));
+    cvfs_node_unlock(&fs->nodes, inode);
+    return is_done ? 0 : queue(fs, &(struct work){.inode = inode}, TEXT(""));
 }
 
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)
@@ -396,8 +442,8 @@ void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)
 
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size)
 {
-    cvfs_forget_attributes(fs, inode);
-    const struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    invalidate_attributes(fs, inode, e); /* the drop does so too, but later */
     const bool lowers = e && size < e->size_max;
     cvfs_node_unlock(&fs->nodes, inode);
     return queue(fs, &(struct work){.inode = inode, .lowers = lowers}, TEXT(""));
@@ -419,51 +465,36 @@ void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
     if (e && e->size_due && !e->truncating && cvfs_node_opens(&fs->nodes, inode) == 1) {
         cvfs_eof_may_reach(e, e->size_due);
         tell_size(fs, inode, e->size_due, 0);
+        e->size_min = e->size_due;
         e->size_due = 0;
     } else if (e && e->size_due) {
         e->size_is_late = true;
         queue(fs, &(struct work){.inode = inode}, TEXT(""));
     }
-    cvfs_node_unlock(&fs->nodes, inode);
-    cvfs_forget_attributes(fs, inode);
-}
-
-/* Nobody can read our zeros: the file has no descriptor yet, and the first drop removes a page that a pipe may still hold.
- * If we die before the second drop, the next daemon's open drops it. */
-void cvfs_forget_test_size(struct cvfs *fs, uint64_t inode, uint64_t size)
-{
-    static char zeros[1 << 16];
-    const uint32_t page = (uint32_t)getpagesize(), bytes = (uint32_t)(size % page);
-    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    if (e && (e->kernel == CVFS_EOF_LAGS || e->size_max > size) && e->told <= size && e->size_max != CVFS_EOF_ANY &&
-        bytes && bytes <= sizeof(zeros) && !e->truncating && !e->raising && cvfs_node_opens(&fs->nodes, inode) == 1) {
-        struct fuse_notify_store_out store = {.nodeid = inode, .offset = size - bytes, .size = bytes};
-        struct fuse_notify_retrieve_out ask = {
-            .notify_unique = clock_ns() << 1, .nodeid = inode, .offset = size - 1, .size = 2};
-        cvfs_eof_test_begin(e, ask.notify_unique, size);
-        if (forget_inode(fs, inode, (int64_t)store.offset, page, 0) < 0 ||
-            tell_kernel(fs, FUSE_NOTIFY_STORE, &store, sizeof(store), zeros, bytes, 0) < 0 ||
-            tell_kernel(fs, FUSE_NOTIFY_RETRIEVE, &ask, sizeof(ask), NULL, 0, 0) < 0)
-            cvfs_eof_test_end(e, ask.notify_unique, false);
-        forget_inode(fs, inode, (int64_t)store.offset, page, 0);
-    }
+    if (!e || e->size_max <= size) /* otherwise the open checks the size next */
+        invalidate_attributes(fs, inode, e);
     cvfs_node_unlock(&fs->nodes, inode);
 }
 
-/* The kernel ignores attributes that were asked for before an invalidation. */
-void cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr)
+/* The kernel ignores attributes that were requested before an invalidation. A paused file shows its older size instead. */
+uint64_t cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr)
 {
+    uint64_t size = attr->size;
     if (!S_ISREG(attr->mode) || attr->flags & CURVINE_READ_ONLY)
-        return;
+        return size;
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, attr->inode);
-    if (!e || cvfs_eof_tell(e, attr->size)) {
-        cvfs_node_tell(&fs->nodes, attr->inode, attr->size);
-    } else {
-        forget_inode(fs, attr->inode, ATTRIBUTES_ONLY, 0, 0);
+    if (!e) {
+        cvfs_node_tell(&fs->nodes, attr->inode, size);
+    } else if (!cvfs_eof_tell(e, size)) {
+        if (!invalidate_attributes(fs, attr->inode, e)) {
+            size = min(e->size_sent, min(e->padded, e->padded_before_drop));
+            cvfs_eof_tell(e, size);
+        }
         if (!e->drop_queued && e->padded != CVFS_EOF_NONE)
             e->drop_queued = queue(fs, &(struct work){.inode = attr->inode, .offset = e->padded}, TEXT(""));
     }
     cvfs_node_unlock(&fs->nodes, attr->inode);
+    return size;
 }
 
 int cvfs_forget_start(struct cvfs *fs)

@@ -37,8 +37,8 @@ struct cvfs_forget_queue {
 int cvfs_forget_start(struct cvfs *fs);
 void cvfs_forget_stop(struct cvfs *fs); /* while the channel still serves: a thread may wait for a request */
 
-void cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
 /* Any thread. These return the number of the work that they have queued (client_listener.finished), or 0. */
+uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
 /* The attributes too. size: the new one, or CVFS_EOF_NONE if it is not known. */
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size);
 /* expires_ns: of its entry. If the queue is full, the number is one that never finishes. */
@@ -53,11 +53,14 @@ void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory);
 
 /* The file is being opened, and the kernel may have an older size. It must be about to drop the file's pages. */
 void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size);
-/* The file is being opened. If the kernel may have ignored this size, begins a test where it can (cvfs_size.h). */
-void cvfs_forget_test_size(struct cvfs *fs, uint64_t inode, uint64_t size);
 
 /* Drop the pages of the request's inode from this offset on; then(r) follows. r must hold no page. */
 void cvfs_forget_pages(struct cvfs_request *r, uint64_t offset, void (*then)(struct cvfs_request *r));
 
-/* An answer is about to carry these attributes. If they would uncover padding (cvfs_eof.h), the kernel is made to ignore them. */
-void cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr);
+/* The response to r will make the kernel update the attributes of r's inode. then(r) follows when that file is not paused (cvfs_eof.h).
+ * tid: the thread that waits for that response, or 0. */
+void cvfs_forget_await_unpaused(struct cvfs_request *r, uint32_t tid, void (*then)(struct cvfs_request *r));
+
+/* A response is about to carry these attributes. If they would uncover padding (cvfs_eof.h), the kernel is made to ignore them.
+ * Returns the size to send. */
+uint64_t cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr);

@@ -260,7 +260,6 @@ void cvfs_fill_caller(struct cvfs_request *r);
 
 /* The request has opened this handle. Call it before the answer; of a file, on the library's thread. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode);
-void cvfs_row_set_around_pages(struct cvfs *fs, uint64_t number);
 void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number); /* before its id is closed, and used again */
 int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the one before */
 void cvfs_row_close(struct cvfs *fs, uint64_t number);                      /* the number means nothing from now on */

@@ -6,7 +6,7 @@
 
 #define LATE_MS 3000 /* a commit comes after its ctime, and clocks differ */
 
-bool cvfs_notify_is_recent(const struct cvfs *fs, const struct curvine_attr *attr)
+static bool is_recent(const struct cvfs *fs, const struct curvine_attr *attr)
 {
     uint64_t recently_ns = (fs->options->attr_timeout_ms + LATE_MS) * NS_PER_MS;
     return !(attr->flags & CURVINE_READ_ONLY) && attr->ctime_ns + recently_ns > clock_wall_ns();
@@ -14,7 +14,7 @@ bool cvfs_notify_is_recent(const struct cvfs *fs, const struct curvine_attr *att
 
 bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr)
 {
-    const bool has_changed = cvfs_notify_is_recent(fs, attr);
+    const bool has_changed = is_recent(fs, attr);
     if (has_changed)
         cvfs_forget_size(fs, attr->inode, attr->size);
     return has_changed;
@@ -68,8 +68,7 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
         return 0;
     if (cvfs_node_changed(&fs->nodes, n->inode, n->version, n->size))
         return cvfs_forget_content(fs, n->inode, n->version ? n->size : CVFS_EOF_NONE);
-    cvfs_forget_attributes(fs, n->inode);
-    return 0;
+    return cvfs_forget_attributes(fs, n->inode);
 }
 
 int cvfs_notify_start(struct cvfs *fs)

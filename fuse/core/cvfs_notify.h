@@ -27,7 +27,6 @@ void cvfs_notify_fini(struct cvfs *fs);
 /* Any thread, like all below.
  * Close-to-open must hold without a lease, too: if the file has just changed, the kernel may have an old size. Returns whether it has changed. */
 bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr);
-bool cvfs_notify_is_recent(const struct cvfs *fs, const struct curvine_attr *attr); /* only returns that */
 
 /* May another host's change of this inode have been announced since then? */
 bool cvfs_notify_heard_since(struct cvfs *fs, uint64_t inode, uint64_t since_ns);

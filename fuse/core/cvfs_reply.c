@@ -160,13 +160,10 @@ static void reply_short(struct cvfs_request *r)
 {
     const uint64_t inode = cvfs_inode_of(r->fs, r->in->nodeid);
     const uint32_t n = (uint32_t)r->scratch;
-    const struct fuse_read_in *in = r->arg;
     struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
-    const int refusal = e ? cvfs_eof_short_read(e, in->offset, in->size, n, clock_ns()) : 0;
+    const int refusal = e ? cvfs_size_admit_read(r, e) : 0;
     if (refusal && r->fs->sizes.is_leaving)
         return cvfs_node_unlock(&r->fs->nodes, inode);
-    if (e && !refusal)
-        cvfs_node_followed(&r->fs->nodes, inode);
     int failed = send_answer(r, refusal, r->slot + CVFS_DATA_AT, refusal ? 0 : n);
     cvfs_node_unlock(&r->fs->nodes, inode);
     if (refusal)
@@ -177,12 +174,10 @@ static void reply_short(struct cvfs_request *r)
 void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n)
 {
     const uint64_t inode = r->handle->inode;
-    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
-    if (e)
-        cvfs_eof_see_reader(e, r->in->pid, r->in->unique);
-    const bool waits = e && cvfs_eof_needs_probe(e);
-    cvfs_node_unlock(&r->fs->nodes, inode);
     r->scratch = n;
+    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
+    const bool waits = e && cvfs_size_delays_read(r, e);
+    cvfs_node_unlock(&r->fs->nodes, inode);
     if (waits)
         cvfs_size_check(r, inode, reply_short);
     else
@@ -206,10 +201,9 @@ void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fus
 {
     struct timespec atime = ns_to_timespec(cvfs_atime_of(&fs->atimes, attr)), mtime = ns_to_timespec(attr->mtime_ns),
                     ctime = ns_to_timespec(attr->ctime_ns);
-    cvfs_forget_padding(fs, attr);
     *out = (struct fuse_attr){
         .ino = attr->inode,
-        .size = attr->size,
+        .size = cvfs_forget_padding(fs, attr),
         .blocks = attr->blocks,
         .atime = (uint64_t)atime.tv_sec,
         .mtime = (uint64_t)mtime.tv_sec,
@@ -234,7 +228,6 @@ static struct statx_timestamp statx_time(uint64_t ns)
 
 static void fill_statx(struct cvfs *fs, const struct curvine_attr *attr, struct statx *out)
 {
-    cvfs_forget_padding(fs, attr);
     *out = (struct statx){
         .stx_mask = STATX_BASIC_STATS | STATX_BTIME,
         .stx_blksize = 4096,
@@ -243,7 +236,7 @@ static void fill_statx(struct cvfs *fs, const struct curvine_attr *attr, struct 
         .stx_gid = attr->gid,
         .stx_mode = (uint16_t)attr->mode,
         .stx_ino = attr->inode,
-        .stx_size = attr->size,
+        .stx_size = cvfs_forget_padding(fs, attr),
         .stx_blocks = attr->blocks,
         .stx_atime = statx_time(cvfs_atime_of(&fs->atimes, attr)),
         .stx_btime = statx_time(attr->btime_ns),

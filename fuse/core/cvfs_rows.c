@@ -31,11 +31,6 @@ void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_ha
     atomic_store_explicit(&row->generation, (uint32_t)(number >> 32), memory_order_release);
 }
 
-void cvfs_row_set_around_pages(struct cvfs *fs, uint64_t number)
-{
-    row_of(fs, number)->around_pages = true;
-}
-
 void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number)
 {
     row_of(fs, number)->backing = 0;

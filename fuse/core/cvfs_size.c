@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -10,7 +9,6 @@
 #include "base/random.h"
 #include "fuse/core/cvfs_internal.h"
 #include "fuse/cvfs_mount.h"
-#include "fuse/table/cvfs_sleeper.h"
 
 #define FOR_READS 0 /* a thread of their own: the other probes may wait for the pages of a READ */
 #define TRIES     8 /* each further change can make the kernel ignore one */
@@ -46,10 +44,14 @@ uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
         struct fuse_out_header head;
         struct fuse_notify_inval_inode_out what;
     } out = {{.len = sizeof(out), .error = FUSE_NOTIFY_INVAL_INODE}, {.ino = inode, .off = -1}};
-    if (cvfs_node_lock(&fs->nodes, inode))
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    const bool is_lowering = e && cvfs_eof_is_lowering(e, clock_ns()); /* after a probe that came too late */
+    if (e && !is_lowering) {
+        cvfs_eof_invalidated(e, clock_ns());
         (void)!write(fs->config.fd, &out, sizeof(out));
+    }
     cvfs_node_unlock(&fs->nodes, inode);
-    return inode;
+    return is_lowering ? 0 : inode;
 }
 
 static bool waits_for(struct cvfs_probe *probes, uint64_t inode)
@@ -106,27 +108,6 @@ bool cvfs_size_is_unreachable(const struct cvfs *fs)
     return fs->sizes.has_failed || !has_path(fs);
 }
 
-typedef bool request_filter(const struct fuse_in_header *in, uint64_t inode);
-
-static bool has_request_before(struct cvfs *fs, uint64_t time_ns, uint64_t inode, request_filter *counts)
-{
-    bool found = false;
-    for (uint32_t i = 0; !found && i < fs->channel.request_count; i++) {
-        struct cvfs_request *r = &fs->channel.requests[i];
-        const uint64_t unique = r->unique;
-        if (!unique || !cvfs_request_ref_unique(r, unique))
-            continue;
-        found = r->start_ns <= time_ns && counts(r->in, inode);
-        cvfs_request_unref(r);
-    }
-    return found;
-}
-
-static bool has_slow_request(struct cvfs *fs, uint64_t inode, request_filter *counts)
-{
-    return has_request_before(fs, clock_ns() - LOOK_NS, inode, counts);
-}
-
 /* Does its caller hold the lock of the file, or that of the root? */
 static bool locks(const struct fuse_in_header *in, uint64_t inode)
 {
@@ -152,164 +133,166 @@ static bool locks(const struct fuse_in_header *in, uint64_t inode)
     }
 }
 
-/* A shared lock holds a probe up too, as soon as a writer waits for it. */
-static bool locks_or_shares(const struct fuse_in_header *in, uint64_t root)
+static bool has_slow_request(struct cvfs *fs, uint64_t inode)
 {
-    const bool shares = in->opcode == FUSE_LOOKUP || in->opcode == FUSE_READDIR || in->opcode == FUSE_READDIRPLUS;
-    return shares ? in->nodeid == root : locks(in, root);
-}
-
-static bool may_truncate(const struct fuse_in_header *in, uint64_t inode)
-{
-    return (in->opcode == FUSE_SETATTR || in->opcode == FUSE_OPEN) && in->nodeid == inode && locks(in, inode);
-}
-
-static bool is_late(int64_t size)
-{
-    return size == -ETIMEDOUT || size == -EBUSY || size == -EINTR;
-}
-
-/* A probe's look-up waits for the root's lock. We outwait only a holder that we serve: another may be waiting for the READ's pages. */
-static int64_t ask_patiently(struct cvfs_size_thread *t, struct cvfs_probe *probes)
-{
-    int64_t size = ask(t, probes, false);
-    for (int i = 0; i < TRIES && is_late(size); i++) {
-        const uint64_t late_ns = clock_ns();
-        while (thread_sleep(&t->thread, clock_ns() + LOOK_NS) && !is_paused(t) &&
-               (has_slow_request(t->fs, CVFS_ROOT_NODE, locks) ||
-                has_request_before(t->fs, late_ns, CVFS_ROOT_NODE, locks_or_shares)))
-            ;
-        size = ask(t, probes, false);
+    const uint64_t time_ns = clock_ns() - LOOK_NS;
+    bool found = false;
+    for (uint32_t i = 0; !found && i < fs->channel.request_count; i++) {
+        struct cvfs_request *r = &fs->channel.requests[i];
+        const uint64_t unique = r->unique;
+        if (!unique || !cvfs_request_ref_unique(r, unique))
+            continue;
+        found = r->start_ns <= time_ns && locks(r->in, inode);
+        cvfs_request_unref(r);
     }
+    return found;
+}
+
+/* Returns the kernel's size of the file, or an error. A probe that refreshes may be late only because of the file's own lock. */
+static int64_t probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
+{
+    struct cvfs_sizes *s = &t->fs->sizes;
+    const int64_t size = has_path(t->fs) ? ask(t, probes, refreshes) : -EXDEV;
+    const bool is_late = size == -ETIMEDOUT || size == -EBUSY || size == -EINTR;
+    if (!is_late || !refreshes)
+        s->has_failed = size < 0;
+    if (size < 0 && !is_late && !atomic_exchange(&s->has_warned, true))
+        log_info("cv-fuse cannot reach its own mount point, so the first read of a file's end after a truncation can "
+                 "take two seconds");
+    else if (size < 0)
+        log_debug("no probe reached inode %llu: %s", (unsigned long long)t->inode, strerror((int)-size));
     return size;
 }
 
-/* The kernel numbers threads in the PID namespace of whoever mounted. Is that ours, and that of /proc? */
-static bool knows_threads(const struct cvfs *fs)
+/* Returns whether the kernel has ignored the new size. */
+static bool lower(struct cvfs_size_thread *t, struct cvfs_probe *probes)
 {
-    char self[16] = "";
-    return has_path(fs) && (cvfs_groups_see_all() ||
-                            (!fs->state->session.restarts && readlink("/proc/self", self, sizeof(self) - 1) > 0 &&
-                             strtol(self, NULL, 10) == getpid()));
-}
-
-static bool has_ended(uint32_t tid)
-{
-    return tid < CVFS_SETTER_ASSUMED && kill((pid_t)tid, 0) < 0 && errno == ESRCH;
-}
-
-void cvfs_size_see_setter(struct cvfs *fs, uint64_t inode, uint32_t tid)
-{
-    const uint32_t setter = cvfs_node_setter(&fs->nodes, inode);
-    if (setter == CVFS_SETTER_ASSUMED ? cvfs_size_is_unreachable(fs)
-                                      : setter && (setter == tid || (knows_threads(fs) && has_ended(setter))))
-        cvfs_node_see_thread(&fs->nodes, inode, setter);
-}
-
-/* Without a probe, /proc tells when the caller of a truncation has lowered the size. Its response must be out first.
- * Returns 0 if it has. Errors: -ETIMEDOUT; -ESRCH we cannot see it. An OPEN does not wait: it may be that truncation. */
-static int await_truncator(struct cvfs_size_thread *t, uint32_t tid, const struct cvfs_request *r)
-{
-    struct cvfs_sleeper s;
-    if (!tid || !knows_threads(t->fs))
-        return -ESRCH;
-    cvfs_sleeper_begin(&s, tid, clock_ns());
-    if (!s.tid)
-        return has_ended(tid) ? 0 : -ESRCH;
-    if (r->in->opcode == FUSE_OPEN)
-        return -ETIMEDOUT;
-    const uint64_t until_ns = s.until_ns;
-    while (thread_sleep(&t->thread, clock_ns() + LOOK_NS) && clock_ns() < s.until_ns &&
-           (has_slow_request(t->fs, t->inode, may_truncate) || cvfs_sleeper_lags(&s, clock_ns())))
-        ;
-    return clock_ns() < until_ns ? 0 : -ETIMEDOUT;
-}
-
-/* A file that ends with a whole page has no short READ, as long as the kernel has its size. */
-bool cvfs_size_is_doubtful(struct cvfs *fs, uint64_t inode, uint64_t size, bool is_checked)
-{
-    const struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    const bool lags = e && e->kernel == CVFS_EOF_LAGS;
-    bool is_doubtful = e && (e->size_max > size || (lags && !(is_checked && e->truncator && !e->cannot_wait)));
-    if (is_doubtful && size && size % (uint32_t)getpagesize() == 0 && e->told <= size && !fs->sizes.is_old_kernel)
-        is_doubtful = false;
-    else if (is_doubtful && is_checked)
-        is_doubtful = e->probe_failed || (e->size_max == CVFS_EOF_ANY && size % (uint32_t)getpagesize());
-    else if (is_doubtful) /* the READ of a suspect's last page would need a probe anyway */
-        is_doubtful =
-            cvfs_size_is_unreachable(fs) || e->size_max == CVFS_EOF_ANY || (lags && size && !e->truncator && !e->test);
-    cvfs_node_unlock(&fs->nodes, inode);
-    return is_doubtful;
-}
-
-/* The result of a test is already in the kernel's queue. */
-static struct cvfs_eof *lock_after_test(struct cvfs_size_thread *t)
-{
-    const uint64_t until_ns = clock_ns() + WAIT_NS;
-    for (bool waits = true;; waits = thread_sleep(&t->thread, clock_ns() + NS_PER_MS) && clock_ns() < until_ns) {
-        struct cvfs_eof *e = cvfs_node_lock(&t->fs->nodes, t->inode);
-        if (!e || !e->test || !waits)
-            return e;
-        cvfs_node_unlock(&t->fs->nodes, t->inode);
-    }
-}
-
-/* For a request it only finds the size. Returns whether it has found a size that may be too large. */
-static bool probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const struct cvfs_request *r)
-{
-    struct cvfs *fs = t->fs;
-    struct cvfs_eof *e = lock_after_test(t);
-    if (e && r && r->in->opcode == FUSE_READ && !cvfs_eof_needs_probe(e))
-        e = NULL; /* a test or another probe has found the size meanwhile */
-    const uint64_t lowering = e ? e->lowering_until_ns : 0;
-    const bool lags = e && r && e->kernel == CVFS_EOF_LAGS;
-    const uint32_t truncator = e ? e->truncator : 0;
-    if (e && !r)
+    struct cvfs_nodes *nodes = &t->fs->nodes;
+    struct cvfs_eof *e = cvfs_node_lock(nodes, t->inode);
+    if (e)
         cvfs_eof_probe_begin(e);
-    cvfs_node_unlock(&fs->nodes, t->inode);
+    cvfs_node_unlock(nodes, t->inode);
     if (!e)
         return false;
 
-    const bool is_suspicion = lags && !lowering; /* from before the open: most such reads are harmless */
-    int64_t size = -EXDEV;
-    if (has_path(fs))
-        size = is_suspicion && r->in->opcode == FUSE_READ ? ask_patiently(t, probes) : ask(t, probes, !r);
-    bool is_large = false;
-    if (size < 0)
-        log_debug("no probe reached inode %llu: %s", (unsigned long long)t->inode, strerror((int)-size));
-    const bool failed = size < 0 && !is_late(size);
-    const int awaited = size < 0 && lags ? await_truncator(t, truncator, r) : -EAGAIN;
-    if (!is_late(size))
-        fs->sizes.has_failed = failed;
+    const int64_t size = probe(t, probes, true);
 
-    if ((e = cvfs_node_lock(&fs->nodes, t->inode)))
-        e->probe_failed = failed;
-    if (e && r)
-        e->cannot_wait = failed && awaited == -ESRCH;
-    if (e && failed && e->row && e->size_max == CVFS_EOF_UNKNOWN)
-        e->size_max = e->row->size_max;
-    if (e && size < 0) {
-        e->probing &= r != NULL;
-        if (awaited == 0 && e->kernel == CVFS_EOF_LAGS && e->lowering_until_ns == lowering)
-            e->kernel = CVFS_EOF_MAY_LAG;
-    } else if (e && !r) {
-        is_large = !cvfs_eof_probe_end(e, (uint64_t)size, clock_ns());
-    } else if (e && e->lowering_until_ns == lowering) {
-        cvfs_eof_found(e, (uint64_t)size);
-        is_large = r->in->opcode == FUSE_OPEN &&
-                   (max((uint64_t)size, e->told) > r->q.attr.size || e->size_max == CVFS_EOF_ANY);
-    }
-    if (e && size >= 0 && !is_large && e->kernel == CVFS_EOF_FOLLOWED && e->size_max <= min(e->told, (uint64_t)size))
-        cvfs_node_followed(&fs->nodes, t->inode); /* so the next open needs no probe */
-    cvfs_node_unlock(&fs->nodes, t->inode);
+    e = cvfs_node_lock(nodes, t->inode);
+    if (e && size < 0)
+        e->probing = false;
+    const bool is_large = e && size >= 0 && !cvfs_eof_probe_end(e, (uint64_t)size, clock_ns());
+    cvfs_node_unlock(nodes, t->inode);
     return is_large;
 }
 
+/* ---- short READs ---- */
+
+static struct cvfs_call call_of(const struct cvfs_request *r)
+{
+    return (struct cvfs_call){r->in->pid, r->in->unique};
+}
+
+static uint64_t end_of(const struct cvfs_request *r)
+{
+    return ((const struct fuse_read_in *)r->arg)->offset + r->scratch;
+}
+
+/* A READ that ends below the file's present size is merely outdated. A truncation under way sets the size by itself. */
+static bool must_lower(const struct cvfs_request *r, const struct cvfs_eof *e)
+{
+    return cvfs_size_is_unreachable(r->fs) && end_of(r) < e->size_max && !e->truncating &&
+           end_of(r) >= curvine_file_size(r->handle->file);
+}
+
+/* May the caller of a truncation still be asleep? Where a probe can tell that, we assume nothing about its time. */
+static bool awaits_truncation(const struct cvfs_request *r)
+{
+    const uint64_t by_ns = cvfs_node_truncated_by_ns(&r->fs->nodes, r->handle->inode);
+    return by_ns && (!r->fs->sizes.has_failed || clock_ns() < by_ns);
+}
+
+/* The caller of a truncation drops the pages behind the new end, and would wait for a READ of them. The kernel does not repeat that READ. */
+static bool holds_truncation_up(const struct cvfs_request *r)
+{
+    return r->scratch == 0 && cvfs_size_is_unreachable(r->fs) && !r->fs->sizes.is_old_kernel &&
+           clock_ns() < cvfs_node_truncated_by_ns(&r->fs->nodes, r->handle->inode);
+}
+
+bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e)
+{
+    if (r->in->unique > e->truncation &&
+        !cvfs_eof_is_lowering(e, clock_ns())) /* a thread does not wait for its read-ahead */
+        cvfs_node_returned_locked(&r->fs->nodes, r->handle->inode, r->in->pid);
+    if (holds_truncation_up(r))
+        return false;
+    return awaits_truncation(r) || e->size_max == CVFS_EOF_UNKNOWN || cvfs_eof_is_lowering(e, clock_ns()) ||
+           must_lower(r, e);
+}
+
+/* Unlike lower(), it does not wait for the file's lock, whose holder may wait for the READ's pages. */
+static void find_size(struct cvfs_size_thread *t, struct cvfs_probe *probes)
+{
+    struct cvfs_nodes *nodes = &t->fs->nodes;
+    cvfs_node_lock(nodes, t->inode);
+    const uint64_t truncated_by_ns = cvfs_node_truncated_by_ns(nodes, t->inode);
+    cvfs_node_unlock(nodes, t->inode);
+
+    const int64_t size = probe(t, probes, false);
+
+    struct cvfs_eof *e = cvfs_node_lock(nodes, t->inode);
+    const bool is_current = e && size >= 0 && truncated_by_ns == cvfs_node_truncated_by_ns(nodes, t->inode);
+    if (is_current && (!truncated_by_ns || (uint64_t)size <= e->size_sent || clock_ns() >= truncated_by_ns)) {
+        cvfs_eof_found(e, (uint64_t)size);
+        cvfs_node_truncation_followed(nodes, t->inode);
+    }
+    cvfs_node_unlock(nodes, t->inode);
+}
+
+/* Returns whether the READ has to wait on. */
+static bool holds_read(struct cvfs_request *r)
+{
+    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->handle->inode);
+    const uint64_t now = clock_ns();
+    const bool holds = e && (awaits_truncation(r) || cvfs_eof_is_lowering(e, now) ||
+                             (must_lower(r, e) && now < cvfs_eof_pause(e, call_of(r), now)));
+    cvfs_node_unlock(&r->fs->nodes, r->handle->inode);
+    return holds;
+}
+
+static void delay_read(struct cvfs_size_thread *t, struct cvfs_probe *probes, struct cvfs_request *r)
+{
+    const uint64_t until_ns = r->start_ns + 2 * CVFS_STALL_NS;
+    find_size(t, probes);
+    while (holds_read(r) && clock_ns() < until_ns && !is_paused(t) && thread_sleep(&t->thread, clock_ns() + NS_PER_MS))
+        if (!t->fs->sizes.has_failed)
+            find_size(t, probes);
+}
+
+int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e)
+{
+    const struct fuse_read_in *in = r->arg;
+    const uint64_t now = clock_ns();
+    if (awaits_truncation(r) || cvfs_eof_is_lowering(e, now))
+        return -EINTR;
+    if (!must_lower(r, e))
+        return cvfs_eof_short_read(e, in->offset, in->size, (uint32_t)r->scratch, now);
+    if (r->fs->sizes.is_old_kernel && e->size_sent > end_of(r)) /* only attributes lower its size */
+        return -ESTALE;
+    if (r->start_ns <
+        max(cvfs_eof_pause(e, call_of(r), now), cvfs_node_truncated_by_ns(&r->fs->nodes, r->handle->inode)))
+        return -EINTR;
+    cvfs_eof_lower(e, end_of(r), in->size > (uint32_t)getpagesize(), r->in->pid, now);
+    return 0;
+}
+
+/* ---- threads ---- */
+
 static void do_job(struct cvfs_size_thread *t, struct cvfs_probe *probes, const struct job *j)
 {
-    bool lowers = !j->request || probe(t, probes, j->request);
-    for (int i = 0; lowers && i < TRIES; i++)
-        lowers = probe(t, probes, NULL);
+    if (t == &t->fs->sizes.threads[FOR_READS])
+        return delay_read(t, probes, j->request);
+    for (int i = 0; i < TRIES && lower(t, probes); i++)
+        ;
 }
 
 /* Locked. With inode 0: the first idle one. */
@@ -454,7 +437,7 @@ void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct 
         if (done)
             break;
         pthread_mutex_unlock(&s->lock);
-        waits = clock_ns() < until_ns && !is_awaited(fs, inode) && !has_slow_request(fs, inode, locks);
+        waits = clock_ns() < until_ns && !is_awaited(fs, inode) && !has_slow_request(fs, inode);
         pthread_mutex_lock(&s->lock);
     }
     if (j && !done)

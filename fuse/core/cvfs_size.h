@@ -4,12 +4,8 @@
  * below the old size asks for no attributes. So a probe (cvfs_probe.h) asks for them. It reaches the file by a random name in the
  * mount's root, which works once.
  *
- * A probe cannot reach a mount that is covered, detached, or given as /dev/fd/N. There only the kernel's own calls lower the size, and
- * it may ignore the attributes that they get. So a short READ gets ESTALE until the size is proven (cvfs_eof.h). An open helps in two ways:
- *
- *  - Without other descriptors, it tests the size, on any mount. It stores a last page, and retrieves the last byte and the next one.
- *    The kernel returns exactly one byte only if it has that size (fuse_retrieve() in fs/fuse).
- *  - If the size stays in doubt, the new descriptor reads around the page cache. Such reads do not depend on the kernel's size.
+ * A probe cannot reach a mount that is covered, detached, or given as /dev/fd/N. There the next short READ lowers the size, during a
+ * pause of the file (cvfs_eof.h). That takes up to two seconds, once for each truncation. Nothing else differs on such a mount.
  */
 #pragma once
 
@@ -20,6 +16,7 @@
 #define CVFS_PROBES 4 /* threads, and processes of each: one that waits for a lock cannot be stopped */
 
 struct cvfs;
+struct cvfs_eof;
 struct cvfs_request;
 
 /* Which probes may start. */
@@ -29,6 +26,7 @@ struct cvfs_sizes {
     bool is_old_kernel;      /* before Linux 5.16: it rarely follows a short READ, and reads the page behind the end */
     _Atomic bool is_leaving; /* a READ that we would refuse is left to the next daemon */
     _Atomic bool has_failed; /* the last probe has not reached the mount */
+    _Atomic bool has_warned; /* of that */
     pthread_mutex_t lock;    /* guards all below */
     pthread_cond_t finished;
     struct list jobs, reads;
@@ -50,18 +48,18 @@ void cvfs_sizes_stop(struct cvfs *fs); /* while the channel still serves */
 /* Any thread, without the node's lock. It does not wait. */
 void cvfs_size_lower_soon(struct cvfs *fs, uint64_t inode);
 
-/* Finds the kernel's size, and then(r) follows. For an OPEN, it also lowers a size that is too large. A READ locks pages, which prevents that. */
+/* An OPEN waits for a probe that lowers the size. A short READ waits until cvfs_size_admit_read() can decide. Then then(r) follows. */
 void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct cvfs_request *r));
+
+/* These two need the node's lock. The READ has found r->scratch bytes, fewer than it has requested. */
+bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e);
+/* Returns 0: respond before unlocking. Errors: -EINTR, -ESTALE: refuse it so. */
+int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e);
 
 /* Waits for up to a second. It gives up earlier if a request that may wait for the caller holds the probe up.
  * is_awaited() says so of requests that wait for a drop. */
 void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode));
 
-/* Before this thread opens the file: has a SETATTR or LINK with an older size returned? Otherwise only a probe can wait for it. */
-void cvfs_size_see_setter(struct cvfs *fs, uint64_t inode, uint32_t tid);
-/* A file is being opened, and has this size. Could its last page be refused for want of a probe?
- * Before cvfs_size_check(), the result says whether that call is needed. */
-bool cvfs_size_is_doubtful(struct cvfs *fs, uint64_t inode, uint64_t size, bool is_checked);
 bool cvfs_size_is_unreachable(const struct cvfs *fs); /* as far as we know */
 
 /* The inode that a probe means by this name, or 0. */

@@ -82,9 +82,6 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
     cvfs_ahead_init(&fs->ahead);
     cvfs_sizes_init(fs);
     int r = cvfs_nodes_init(&fs->nodes);
-    _Static_assert(CVFS_SIZES_MAX * sizeof(*fs->nodes.sizes) == CVFS_SIZES_BYTES, "the layout of the state file");
-    fs->nodes.sizes = (void *)fs->state->sizes;
-    fs->nodes.restarts = &fs->state->session.restarts;
     int plain = cvfs_plain_init(&fs->plain), channel = cvfs_channel_init(fs); /* all, so that all can be freed */
     r = r ? r : plain ? plain : channel;
     if (r == 0 && config->metrics)

@@ -124,11 +124,13 @@ static int restore_file(struct cvfs *fs, struct cvfs_handle_row *row, struct cvf
     h->around_pages = row->around_pages;
     h->read_only = row->file.attr_flags & CURVINE_READ_ONLY;
     h->backing = row->backing;
+    if (!h->read_only)
+        cvfs_node_doubt_size(&fs->nodes, row->inode);
     r = cvfs_node_open(
         &fs->nodes,
         &(struct curvine_attr){
             .inode = row->inode, .size = CVFS_EOF_UNKNOWN, .mode = row->mode, .flags = row->file.attr_flags},
-        row->flags & O_ACCMODE, CVFS_DOUBT_NOTHING, &keep);
+        row->flags & O_ACCMODE, &keep);
     if (r == 0)
         (void)cvfs_node_choose(&fs->nodes, row->inode, row->backing, row->backing != 0);
     return r;

@@ -110,18 +110,9 @@ static int choose_backing(struct cvfs *fs, struct cvfs_handle *h, int whole_fd)
     return -ETXTBSY;
 }
 
-/* The kernel's size can only be too large after a truncation, or if a daemon has died with writes. */
-static enum cvfs_doubt doubt_of(struct cvfs_request *r)
+static uint32_t truncator_of_open(const struct cvfs_request *r)
 {
-    struct cvfs *fs = r->fs;
-    if (!r->q.file || r->in->opcode != FUSE_OPEN || r->q.attr.flags & CURVINE_READ_ONLY ||
-        is_own_handle(r->q.handle, r->q.attr.inode))
-        return CVFS_DOUBT_NOTHING;
-    const bool is_unreachable = cvfs_size_is_unreachable(fs);
-    if (!client_file_only_grew(r->q.file) || cvfs_notify_heard_since(fs, r->q.attr.inode, r->start_ns))
-        return is_unreachable ? CVFS_DOUBT_SIZE : CVFS_DOUBT_SETTER;
-    const bool may_have_died = fs->state->session.restarts && (is_unreachable || cvfs_notify_is_recent(fs, &r->q.attr));
-    return may_have_died ? CVFS_DOUBT_SIZE : CVFS_DOUBT_NOTHING;
+    return (uint32_t)r->in->unique | CVFS_CALLER_OPENS;
 }
 
 /* A handle for what r->q opened. */
@@ -135,9 +126,10 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, stru
         return error;
     h->inode = r->q.attr.inode;
     h->flags = flags;
+    h->truncator = flags & O_TRUNC && r->in->opcode == FUSE_OPEN ? truncator_of_open(r) : 0;
     h->closer = (struct cvfs_closer){.opener = r->in->pid, .follows_writers = r->q.attr.flags & ATTR_CLOSE_SAVES};
     h->read_only = r->q.attr.flags & CURVINE_READ_ONLY;
-    error = cvfs_node_open(&fs->nodes, &r->q.attr, flags, doubt_of(r), &keep);
+    error = cvfs_node_open(&fs->nodes, &r->q.attr, flags, &keep);
     if (error == 0 && fs->features & CVFS_PASSTHROUGH)
         error = choose_backing(fs, h, whole_fd);
     if (error < 0) {
@@ -184,32 +176,31 @@ static void give_up(struct cvfs_request *r, int error)
     cvfs_submit(r, given_up);
 }
 
-/* The result of cvfs_forget_test_size(). */
-void cvfs_op_notify_reply(struct cvfs_request *r)
+static void send_opened(struct cvfs_request *r)
 {
-    const struct fuse_notify_retrieve_in *in = r->arg;
-    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->in->nodeid);
-    if (e && cvfs_eof_test_end(e, r->in->unique, in->size == 1))
-        cvfs_node_followed(&r->fs->nodes, r->in->nodeid);
-    cvfs_node_unlock(&r->fs->nodes, r->in->nodeid);
-    cvfs_reply_none(r);
+    cvfs_reply_data(r, &r->opened, sizeof(r->opened));
 }
 
-static bool doubts_size(struct cvfs_request *r, bool is_checked)
+/* If no probe has lowered the size, the first READ will. A drop spares it the wait for earlier invalidations (cvfs_eof.h). */
+static void size_checked(struct cvfs_request *r)
+{
+    cvfs_node_lock(&r->fs->nodes, r->q.inode);
+    const bool is_alone = cvfs_node_opens(&r->fs->nodes, r->q.inode) == 1;
+    cvfs_node_unlock(&r->fs->nodes, r->q.inode);
+    if (is_alone && cvfs_size_is_unreachable(r->fs))
+        cvfs_forget_pages(r, 0, send_opened);
+    else
+        send_opened(r);
+}
+
+/* May the kernel's size be larger than that of the file? */
+static bool doubts_size(struct cvfs_request *r)
 {
     const uint64_t size = max(r->q.attr.size, r->q.file ? curvine_file_size(r->q.file) : 0);
-    return cvfs_size_is_doubtful(r->fs, r->q.attr.inode, size, is_checked);
-}
-
-static void reply_probed(struct cvfs_request *r)
-{
-    struct cvfs_handle *h = cvfs_handle_get(&r->fs->handles, r->opened.fh);
-    if (doubts_size(r, true)) {
-        h->around_pages = true;
-        cvfs_row_set_around_pages(r->fs, r->opened.fh);
-        r->opened.open_flags = (r->opened.open_flags | CVFS_FOPEN_DIRECT_IO) & ~CVFS_FOPEN_PARALLEL_DIRECT_WRITES;
-    }
-    cvfs_reply_data(r, &r->opened, sizeof(r->opened));
+    const struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->q.inode);
+    const bool doubts = e && e->size_max > size;
+    cvfs_node_unlock(&r->fs->nodes, r->q.inode);
+    return doubts;
 }
 
 /* The answer to an OPEN or CREATE that the kernel does not take (its caller was killed) is followed by a RELEASE from it all
@@ -228,18 +219,15 @@ static void reply_opened(struct cvfs_request *r)
         cvfs_touch(r->fs, r->q.attr.inode);
     else if (!(out.open_flags & CVFS_FOPEN_KEEP_CACHE) && !is_own_handle(r->q.handle, r->q.inode))
         has_changed = cvfs_notify_opened(r->fs, &r->q.attr);
-    const bool checks = has_changed && (cvfs_node_is_outdated(&r->fs->nodes, r->q.attr.inode, r->q.attr.size) ||
-                                        r->fs->sizes.is_old_kernel);
-    const bool reads = error == 0 && (r->scratch & O_ACCMODE) != O_WRONLY && !(r->q.attr.flags & CURVINE_READ_ONLY);
-    if (reads && cvfs_touched_ns(r->fs, r->q.attr.inode) < r->start_ns) /* a test must not undo our own truncation */
-        cvfs_forget_test_size(r->fs, r->q.attr.inode, r->q.attr.size);
+    const bool reads =
+        (r->scratch & O_ACCMODE) != O_WRONLY && !(r->scratch & O_TRUNC) && !(r->q.attr.flags & CURVINE_READ_ONLY);
     r->opened = out;
     if (error < 0)
         give_up(r, error);
-    else if (reads && (checks || doubts_size(r, false)))
-        cvfs_size_check(r, r->q.attr.inode, reply_probed);
+    else if (reads && (doubts_size(r) || (has_changed && r->fs->sizes.is_old_kernel)))
+        cvfs_size_check(r, r->q.inode, size_checked);
     else
-        cvfs_reply_data(r, &out, sizeof(out));
+        send_opened(r);
 }
 
 static void looked_again(struct cvfs_request *r)
@@ -257,13 +245,13 @@ static void answer_opened(struct cvfs_request *r)
     bool keep;
     if (r->q.attr.flags & CURVINE_READ_ONLY || r->scratch & O_TRUNC)
         return reply_opened(r);
-    cvfs_size_see_setter(r->fs, r->q.inode, r->in->pid);
-    if (!cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns - NS_PER_S))
-        return reply_opened(r);
-    cvfs_node_may_lag(&r->fs->nodes, r->q.inode); /* the kernel took its size before it sent the OPEN */
+    /* A notice may have made the kernel ignore the attributes that it has requested for this open. */
+    if (cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns - CVFS_STALL_NS) && r->q.file &&
+        !client_file_only_grew(r->q.file))
+        cvfs_node_doubt_size(&r->fs->nodes, r->q.inode);
     if ((r->scratch & O_ACCMODE) == O_WRONLY || !cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns))
         return reply_opened(r);
-    if (cvfs_node_open(&r->fs->nodes, &r->q.attr, O_RDONLY, doubt_of(r), &keep) < 0)
+    if (cvfs_node_open(&r->fs->nodes, &r->q.attr, O_RDONLY, &keep) < 0)
         return give_up(r, -ENOMEM);
     r->q.op = CURVINE_GETATTR;
     r->q.flags = 0;
@@ -335,7 +323,7 @@ static bool may_pass(struct cvfs_request *r)
 static void opened(struct cvfs_request *r)
 {
     if (r->scratch & O_TRUNC)
-        cvfs_node_truncated(&r->fs->nodes, r->q.inode, r->in->pid, r->q.result < 0 ? NULL : &r->q.attr);
+        cvfs_node_truncated(&r->fs->nodes, r->q.inode, truncator_of_open(r), r->q.result < 0 ? NULL : &r->q.attr);
     if (r->q.result < 0)
         return cvfs_reply_error(r, r->q.result);
     if (!may_pass(r))
@@ -355,7 +343,7 @@ void cvfs_op_open(struct cvfs_request *r)
     r->q.flags = in->flags & ~(uint32_t)(O_CREAT | O_EXCL | O_NOCTTY);
     r->scratch = in->flags;
     if (in->flags & O_TRUNC)
-        cvfs_node_truncating(&r->fs->nodes, r->q.inode, r->in->pid, r->in->unique);
+        cvfs_node_truncating(&r->fs->nodes, r->q.inode, r->in->unique);
     cvfs_submit(r, opened);
 }
 
@@ -421,6 +409,8 @@ struct cvfs_handle *cvfs_file_handle(struct cvfs_request *r, uint64_t number)
         cvfs_reply_error(r, -EBADF);
         return NULL;
     }
+    if (h->truncator)
+        cvfs_node_returned(&r->fs->nodes, h->inode, atomic_exchange(&h->truncator, 0));
     const uint64_t version = h->opening;
     if (version) {
         h->opening = 0;
@@ -462,7 +452,7 @@ void cvfs_op_flush(struct cvfs_request *r)
         return;
     }
     begin(r, CURVINE_FLUSH);
-    cvfs_node_see_thread(&r->fs->nodes, h->inode, r->in->pid);
+    cvfs_node_returned(&r->fs->nodes, h->inode, r->in->pid);
     r->q.flags = cvfs_closer_flush(&h->closer, r->in->pid, h->inode);
     r->q.inode2 = ((const struct fuse_flush_in *)r->arg)->lock_owner;
     r->q.file = h->file;
@@ -503,7 +493,7 @@ static bool is_through_pages(const struct cvfs_request *r)
     return !r->handle->around_pages && !(in->flags & O_DIRECT) && !(in->write_flags & CVFS_WRITE_CACHE);
 }
 
-static void reply_written(struct cvfs_request *r)
+static void send_written(struct cvfs_request *r)
 {
     const struct fuse_write_out out = {.size = (uint32_t)r->scratch};
     struct cvfs_waiters *waiters = r->slot ? NULL : &r->fs->waiters;
@@ -511,6 +501,11 @@ static void reply_written(struct cvfs_request *r)
     cvfs_waiter_reply(r, 0, &out, sizeof(out));
     if (waiters)
         waiters->writes--;
+}
+
+static void reply_written(struct cvfs_request *r)
+{
+    cvfs_forget_await_unpaused(r, r->slot && is_through_pages(r) ? r->in->pid : 0, send_written);
 }
 
 static bool extend(struct cvfs_request *r, uint64_t end)
@@ -631,6 +626,7 @@ static void bits_cleared(struct cvfs_request *r)
         return;
     }
     cvfs_node_see(&r->fs->nodes, &r->q.attr);
+    cvfs_forget_attributes(r->fs, r->q.inode); /* after a write, the kernel forgets only the size and the times */
     write_now(r);
 }
 

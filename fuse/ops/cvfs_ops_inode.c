@@ -22,6 +22,10 @@ static void answer_error(struct cvfs_request *r)
 static struct curvine_file *file_of(struct cvfs_request *r, uint64_t number)
 {
     struct cvfs_handle *h = cvfs_handle_get(&r->fs->handles, number);
+    if (h) {
+        cvfs_node_returned(&r->fs->nodes, h->inode, atomic_exchange(&h->truncator, 0));
+        cvfs_node_returned(&r->fs->nodes, h->inode, r->in->pid);
+    }
     return h ? h->file : NULL;
 }
 
@@ -86,7 +90,7 @@ static void changed_attr(struct cvfs_request *r)
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);
     if (r->q.result == 0 && S_ISREG(r->q.attr.mode))
-        cvfs_node_set_setter(&r->fs->nodes, r->q.inode, r->in->pid);
+        cvfs_node_updated(&r->fs->nodes, r->q.inode);
     if (r->q.result == 0 && r->q.valid & CURVINE_SET_ATIME)
         cvfs_atime_forget(&r->fs->atimes, r->q.attr.inode);
     got_attr(r);
@@ -109,7 +113,7 @@ static void set_attr(struct cvfs_request *r, uint32_t valid, void (*done)(struct
     if (in->valid & CVFS_FATTR_FH)
         r->q.file = file_of(r, in->fh);
     if (r->q.valid & CURVINE_SET_SIZE)
-        cvfs_node_truncating(&r->fs->nodes, r->q.inode, r->in->pid, r->in->unique);
+        cvfs_node_truncating(&r->fs->nodes, r->q.inode, r->in->unique);
     cvfs_submit(r, done);
 }
 

@@ -179,7 +179,7 @@ static void made(struct cvfs_request *r)
     }
     cvfs_touch(r->fs, r->q.attr.inode);
     if (r->q.op == CURVINE_LINK && S_ISREG(r->q.attr.mode))
-        cvfs_node_set_setter(&r->fs->nodes, r->q.attr.inode, r->in->pid);
+        cvfs_node_updated(&r->fs->nodes, r->q.attr.inode);
     cvfs_reply_entry(r, &r->q.attr);
 }
 
@@ -231,6 +231,8 @@ static void gone(struct cvfs_request *r)
 {
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);
+    if (r->q.result == 0 && r->q.op == CURVINE_UNLINK)
+        cvfs_node_updated(&r->fs->nodes, r->q.attr.inode);
     if (r->q.result == 0 && r->q.op == CURVINE_RMDIR)
         cvfs_node_removed(&r->fs->nodes, r->q.attr.inode);
     cvfs_reply_error(r, r->q.result);
@@ -250,6 +252,8 @@ void cvfs_op_rmdir(struct cvfs_request *r)
 
 static void reply_to_rename(struct cvfs_request *r)
 {
+    if (r->q.result == 0 && r->q.replaced)
+        cvfs_node_updated(&r->fs->nodes, r->q.replaced);
     cvfs_entries_move_end(&r->fs->entries, r->q.inode, clock_ns());
     if (r->q.flags & RENAME_EXCHANGE)
         cvfs_entries_move_end(&r->fs->entries, r->q.inode2, clock_ns());

@@ -9,6 +9,7 @@
  * the copy by a pipe: cvfs_splice.h. Only they touch the file's mapping, to look for holes.
  */
 #include <errno.h>
+#include <fcntl.h>
 
 #include "base/clock.h"
 #include "base/error.h"
@@ -185,6 +186,9 @@ void cvfs_op_read(struct cvfs_request *r)
         atomic_store_explicit(&h->moves_atime, r->fs->atimes.strict, memory_order_relaxed);
         cvfs_atime_note(&r->fs->atimes, h->inode);
     }
+    /* The end of asynchronous I/O updates the attributes (fuse_aio_complete). */
+    if (in->flags & O_DIRECT && !h->read_only)
+        cvfs_node_updated(&r->fs->nodes, h->inode);
     r->answer_bytes = in->size;
     r->then = read_by_library;
     if (repeats_given_up(r))

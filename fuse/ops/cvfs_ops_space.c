@@ -19,13 +19,21 @@ static struct cvfs_handle *begin(struct cvfs_request *r, enum curvine_op op, uin
     return h;
 }
 
+static void reply_allocated(struct cvfs_request *r)
+{
+    cvfs_node_wrote(&r->fs->nodes, r->q.inode, curvine_file_size(r->q.file));
+    cvfs_reply_error(r, 0);
+}
+
 static void allocated(struct cvfs_request *r)
 {
-    if (r->q.result == 0) {
-        cvfs_touch(r->fs, r->q.inode);
-        cvfs_node_wrote(&r->fs->nodes, r->q.inode, curvine_file_size(r->q.file));
-    }
-    cvfs_reply_error(r, r->q.result);
+    const uint32_t mode = cvfs_node_mode(&r->fs->nodes, r->q.inode);
+    if (r->q.result != 0)
+        return cvfs_reply_error(r, r->q.result);
+    cvfs_touch(r->fs, r->q.inode);
+    if (mode != cvfs_without_setid(mode)) /* the master may have cleared these bits */
+        cvfs_forget_attributes(r->fs, r->q.inode);
+    cvfs_forget_await_unpaused(r, r->in->pid, reply_allocated);
 }
 
 /* Its modes are those of the library; it answers EOPNOTSUPP to others (collapse, insert), as the kernel does before it asks. */

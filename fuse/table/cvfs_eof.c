@@ -5,9 +5,9 @@
 #include <errno.h>
 
 #include "base/cleanup.h"
-#include "base/clock.h"
 
-#define LOWERING_NS (10 * NS_PER_S) /* after that, a READ beyond size_max means that our bound is wrong */
+#define OLD_READS_NS (10 * NS_PER_S)   /* after that, a READ beyond size_max means that our bound is wrong */
+#define REPEAT_NS    (250 * NS_PER_MS) /* for the kernel to repeat a refused READ */
 
 static uint64_t padding_at(uint64_t size)
 {
@@ -17,7 +17,7 @@ static uint64_t padding_at(uint64_t size)
 void cvfs_eof_init(struct cvfs_eof *e, uint64_t size, bool keeps_pages)
 {
     *e = (struct cvfs_eof){.size_max = size,
-                           .told = size == CVFS_EOF_UNKNOWN ? 0 : size,
+                           .size_sent = size == CVFS_EOF_UNKNOWN ? 0 : size,
                            .padded = keeps_pages ? padding_at(size) : CVFS_EOF_NONE,
                            .padded_before_drop = CVFS_EOF_NONE};
 }
@@ -25,11 +25,8 @@ void cvfs_eof_init(struct cvfs_eof *e, uint64_t size, bool keeps_pages)
 void cvfs_eof_may_reach(struct cvfs_eof *e, uint64_t size)
 {
     e->size_max = max(e->size_max, size);
-    e->told = max(e->told, size);
+    e->size_sent = max(e->size_sent, size);
     e->probe_max = max(e->probe_max, size);
-    e->test_max = max(e->test_max, size);
-    if (e->row && e->row->size_max < size)
-        e->row->size_max = size;
 }
 
 bool cvfs_eof_tell(struct cvfs_eof *e, uint64_t size)
@@ -39,7 +36,7 @@ bool cvfs_eof_tell(struct cvfs_eof *e, uint64_t size)
     if (size < e->size_max) /* the kernel clears the rest of the last page */
         e->padded = min(e->padded, padding_at(size));
     e->size_min = min(e->size_min, size);
-    e->probe_goal = e->told = size;
+    e->probe_goal = e->size_sent = size;
     cvfs_eof_may_reach(e, size);
     return true;
 }
@@ -62,21 +59,20 @@ void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end)
 
 void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
 {
-    e->lowering_until_ns = now_ns + LOWERING_NS;
-    if (size < e->size_max)
-        e->kernel = CVFS_EOF_LAGS;
-    cvfs_eof_may_reach(e, size);
-    e->size_max = e->told = size;
-    e->probing = e->cannot_wait = false;
-    e->size_min = e->size_due = e->written_max = e->test = 0;
+    e->old_reads_until_ns = now_ns + OLD_READS_NS;
+    e->size_max = e->size_sent = e->probe_max = size;
+    e->probing = false;
+    e->size_min = e->size_due = e->written_max = 0;
     e->padded = padding_at(size); /* the kernel keeps its pages if it had this size */
     e->padded_before_drop = CVFS_EOF_NONE;
 }
 
-uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset)
+uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset, uint64_t now_ns)
 {
     e->drop_queued = false;
     offset = min(offset, e->padded);
+    cvfs_eof_invalidated(e, now_ns);
+    e->full_drop_until_ns = offset == 0 ? e->invalidated_until_ns : 0;
     e->padded_before_drop = e->padded;
     e->padded = CVFS_EOF_NONE;
     return offset;
@@ -85,9 +81,11 @@ uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset)
 void cvfs_eof_drop_end(struct cvfs_eof *e)
 {
     e->padded_before_drop = CVFS_EOF_NONE;
+    if (e->invalidated_until_ns == e->full_drop_until_ns)
+        e->invalidated_until_ns = 0;
 }
 
-uint64_t cvfs_eof_raise_begin(struct cvfs_eof *e)
+uint64_t cvfs_eof_raise_begin(struct cvfs_eof *e, uint64_t now_ns)
 {
     assert(!e->raising);
     e->size_is_late &= e->size_due != 0;
@@ -96,6 +94,7 @@ uint64_t cvfs_eof_raise_begin(struct cvfs_eof *e)
     e->size_min = e->raising = e->size_due;
     e->size_due = 0;
     cvfs_eof_may_reach(e, e->raising);
+    cvfs_eof_invalidated(e, now_ns);
     return e->raising;
 }
 
@@ -118,73 +117,85 @@ bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
     e->probing = false;
     size = max(size, e->probe_max);
     if (size < e->size_max)
-        e->lowering_until_ns = now_ns + LOWERING_NS;
+        e->old_reads_until_ns = now_ns + OLD_READS_NS;
     e->size_max = size;
     e->written_max = min(e->written_max, size);
-    e->kernel = CVFS_EOF_FOLLOWED;
     return size <= e->probe_goal && e->probe_goal != CVFS_EOF_NONE;
 }
 
 void cvfs_eof_found(struct cvfs_eof *e, uint64_t size)
 {
-    if (e->kernel == CVFS_EOF_LAGS && size > e->size_max)
-        return;
-    e->kernel = CVFS_EOF_FOLLOWED;
     if (e->size_max == CVFS_EOF_UNKNOWN)
         e->size_max = max(e->probe_max, e->written_max);
     e->size_max = max(e->size_max, size);
 }
 
-void cvfs_eof_test_begin(struct cvfs_eof *e, uint64_t number, uint64_t size)
-{
-    cvfs_eof_may_reach(e, size);
-    e->test = number;
-    e->test_max = size;
-}
-
-bool cvfs_eof_test_end(struct cvfs_eof *e, uint64_t number, bool has_passed)
-{
-    if (e->test != number)
-        return false;
-    e->test = 0;
-    if (!has_passed || e->truncating)
-        return false;
-    e->size_max = e->test_max;
-    e->kernel = CVFS_EOF_FOLLOWED;
-    return true;
-}
-
-void cvfs_eof_see_thread(struct cvfs_eof *e, uint32_t tid)
-{
-    if (tid && tid == e->truncator && !e->truncating)
-        e->kernel = CVFS_EOF_FOLLOWED;
-}
-
-void cvfs_eof_see_reader(struct cvfs_eof *e, uint32_t tid, uint64_t unique)
-{
-    if (unique > e->truncation)
-        cvfs_eof_see_thread(e, tid);
-}
-
-bool cvfs_eof_needs_probe(const struct cvfs_eof *e)
-{
-    return e->test || e->kernel == CVFS_EOF_LAGS || (e->size_max == CVFS_EOF_UNKNOWN && !e->probe_failed);
-}
-
 int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint32_t got, uint64_t now_ns)
 {
-    uint64_t end = offset + got, page = (uint32_t)getpagesize();
+    const uint64_t end = offset + got, page = (uint32_t)getpagesize();
     assert(got < asked);
-    if (e->kernel == CVFS_EOF_LAGS)
-        return e->cannot_wait ? -ESTALE : -EINTR;
-    /* Before Linux 5.16, a read at the end asks for the page behind it. */
-    const bool is_lowering = now_ns < e->lowering_until_ns && (asked > page || e->kernel != CVFS_EOF_FOLLOWED);
-    if (is_lowering && offset + asked >= e->size_max + page)
+    /* Read-ahead stays below the kernel's size. A single page need not: before Linux 5.16, a read at the end requests the next one. */
+    if (asked > page && now_ns < e->old_reads_until_ns && offset + asked >= e->size_max + page)
         return -EINTR;
-    if (asked > page) /* read-ahead stays below the kernel's size */
+    if (asked > page)
         e->size_max = max(e->size_max, offset + asked - page + 1);
     if (end < e->size_max)
-        return e->probe_failed ? -ESTALE : -EINTR;
+        return -EINTR;
     e->padded = min(e->padded, end);
     return 0;
+}
+
+/* ---- without a probe ---- */
+
+void cvfs_eof_updated(struct cvfs_eof *e, struct cvfs_call call, uint64_t now_ns)
+{
+    if (call.tid != e->updater.tid && now_ns < e->updated_until_ns)
+        call.tid = 0;
+    e->updater = call;
+    e->updated_until_ns = now_ns + CVFS_STALL_NS;
+}
+
+void cvfs_eof_invalidated(struct cvfs_eof *e, uint64_t now_ns)
+{
+    e->invalidated_until_ns = now_ns + CVFS_STALL_NS;
+}
+
+bool cvfs_eof_is_paused(const struct cvfs_eof *e, uint64_t now_ns)
+{
+    return now_ns < e->paused_until_ns;
+}
+
+bool cvfs_eof_is_lowering(const struct cvfs_eof *e, uint64_t now_ns)
+{
+    return e->is_lowering && cvfs_eof_is_paused(e, now_ns);
+}
+
+uint64_t cvfs_eof_pause(struct cvfs_eof *e, struct cvfs_call read, uint64_t now_ns)
+{
+    const bool follows_updates = read.tid && read.tid == e->updater.tid && read.unique > e->updater.unique;
+    const uint64_t quiet_ns = max(follows_updates ? 0 : e->updated_until_ns, e->invalidated_until_ns);
+    assert(!cvfs_eof_is_lowering(e, now_ns));
+    e->is_lowering = false;
+    e->paused_until_ns = max(quiet_ns, now_ns) + REPEAT_NS;
+    return quiet_ns;
+}
+
+void cvfs_eof_lower(struct cvfs_eof *e, uint64_t end, bool is_read_ahead, uint32_t reader, uint64_t now_ns)
+{
+    e->size_max = end;
+    e->size_sent = min(e->size_sent, end);
+    e->size_min = min(e->size_min, end);
+    e->padded = min(e->padded, end);
+    e->old_reads_until_ns = now_ns + OLD_READS_NS;
+    e->is_lowering = !is_read_ahead;
+    e->reader = reader;
+    e->paused_until_ns = is_read_ahead ? 0 : now_ns + CVFS_STALL_NS;
+}
+
+void cvfs_eof_returned(struct cvfs_eof *e, uint32_t tid)
+{
+    if (!e->is_lowering || !tid || tid != e->reader)
+        return;
+    e->is_lowering = false;
+    e->paused_until_ns = 0;
 }

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The end of one open file in the kernel's page cache. The kernel pads a short answer to a READ with zeros, and only its idea of the
+ * The end of one open file in the kernel's page cache. The kernel pads a short response to a READ with zeros, and only its idea of the
  * file's size hides them from programs. When another host changes the size, that can fail in two ways (fs/fuse/file.c and inode.c):
  *
- *  1. The kernel's size is too large. A short answer lowers it, unless anything updates or invalidates the inode's attributes at the
- *     same time (fuse_read_update_size). We cannot rule that out. So we refuse the READ until the size is known to be low enough.
+ *  1. The kernel's size is too large. So we refuse a short READ until a probe has lowered that size (cvfs_size.h).
  *  2. New attributes raise the size before the kernel drops its pages (fuse_change_attributes). So they must not pass the padding.
  *
- * The kernel also ignores attributes that were asked for before an invalidation, and a read would then end at an older size. So we
- * raise its size ourselves after a drop, before the change is acknowledged (cvfs_notification.h). We lower it then too
- * (cvfs_size.h).
+ * The kernel also ignores attributes that were requested before an invalidation, and a read would then end at an older size. So we
+ * raise its size ourselves after a drop, before the change is acknowledged (cvfs_notification.h).
+ *
+ * Where no probe reaches the mount, the short READ itself lowers the size. The kernel follows it only if nothing updates or invalidates
+ * the inode's attributes while the READ is under way (fuse_read_update_size). So such a READ *pauses* the file: our invalidations and
+ * our responses to writes wait. A READ that may be older than the last update is refused, and the kernel repeats it within the pause.
  *
  * This is only the bookkeeping. The lock of the file's node guards it (cvfs_node.h).
  */
@@ -18,42 +20,46 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/clock.h"
+
 #define CVFS_EOF_NONE    UINT64_MAX
-#define CVFS_EOF_UNKNOWN ((uint64_t)INT64_MAX)  /* the size of a file that an earlier daemon has opened */
-#define CVFS_EOF_ANY     (CVFS_EOF_UNKNOWN - 1) /* a SETATTR or LINK may yet bring back an older size */
+#define CVFS_EOF_UNKNOWN ((uint64_t)INT64_MAX) /* as a size: the kernel may have any */
 
-#define CVFS_SIZES_MAX 2048u /* rows in the state file */
+/* The fault model: a thread stalls inside the kernel for at most this long, before its request or after our response. */
+#define CVFS_STALL_NS NS_PER_S
 
-/* The kernel's size of a file that is open for reading is at most this. Only the next daemon may trust it: earlier versions ignore it. */
-struct cvfs_size_row {
-    _Atomic uint64_t inode; /* 0: free */
-    _Atomic uint64_t size_max;
-    _Atomic uint32_t restarts; /* of the daemon that keeps it */
+/* A request, by its thread and its number. Later requests have higher numbers (fuse_get_unique). */
+struct cvfs_call {
+    uint32_t tid; /* 0: the kernel has not named the thread, or the thread does not wait for the response */
+    uint64_t unique;
 };
 
 struct cvfs_eof {
-    struct cvfs_size_row *row;   /* for the next daemon; may be NULL */
     uint64_t size_due;           /* the next drop raises the kernel's size to this; 0: it does not */
     uint64_t raising;            /* that size, while it is on its way to the kernel */
     uint64_t size_min;           /* the kernel's size is at least this, since a raise */
     uint64_t size_max;           /* the kernel's size is at most this */
-    uint64_t told;               /* it has this size, unless it has ignored us. 0 after a restart */
+    uint64_t size_sent;          /* the kernel has this size, unless it has ignored our attributes */
     uint64_t written_max;        /* a writer may yet wake up and raise it to this. Only a probe waits for that */
     uint64_t padded;             /* the kernel may have padding from this offset on, or CVFS_EOF_NONE */
     uint64_t padded_before_drop; /* the same for the padding that the running drop removes */
-    uint64_t test, test_max;     /* the number of the running test, or 0; size_max if it passes */
-    uint64_t lowering_until_ns;  /* size_max is lowered, but the kernel may not have followed before this time */
+    uint64_t old_reads_until_ns; /* size_max was lowered. Until then, read-ahead beyond it is from before that */
+    uint64_t probe_max;          /* the size may have risen to this, although the probe finds less */
+    uint64_t probe_goal;         /* the true size, as last seen during the probe, or CVFS_EOF_NONE */
+    uint64_t truncation;         /* the number of the last request that truncates */
     bool drop_queued;            /* for the padding */
     bool truncating;
     bool size_is_late; /* size_due is that of a change that is acknowledged already */
-    bool probing, probe_failed;
-    /* It lowers its size only when the caller of a truncation wakes up. MAY_LAG: it has, but only /proc confirms it. */
-    enum { CVFS_EOF_FOLLOWED, CVFS_EOF_LAGS, CVFS_EOF_MAY_LAG } kernel;
-    bool cannot_wait;    /* neither a probe nor /proc tells when LAGS ends */
-    uint32_t truncator;  /* that thread, or 0 */
-    uint64_t truncation; /* the kernel's number of its request. Later requests have higher ones (fuse_get_unique) */
-    uint64_t probe_max;  /* the size may have risen to this, although the probe finds less */
-    uint64_t probe_goal; /* the true size, as last seen during the probe, or CVFS_EOF_NONE */
+    bool probing;
+
+    /* A READ that arrives before one of these two times may be older than an update of the attributes. */
+    uint64_t updated_until_ns;     /* by a call of this host */
+    uint64_t invalidated_until_ns; /* by us. A drop of all pages ends that, since it waits for the older READs */
+    uint64_t full_drop_until_ns;   /* what the running drop of all pages has made of invalidated_until_ns */
+    struct cvfs_call updater;      /* the last of those calls, if its thread has made them all */
+    uint64_t paused_until_ns;
+    bool is_lowering; /* a reader has its short response, and lowers the size when it wakes up */
+    uint32_t reader;  /* that thread; 0: the kernel has not named it */
 };
 
 /* The file's first descriptor is opened. keeps_pages: the kernel still has the pages of earlier ones. */
@@ -73,11 +79,11 @@ void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end);
 void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 
 /* Around a drop of the pages from this offset on. Returns where it has to begin, to include the padding. */
-uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset);
+uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset, uint64_t now_ns);
 void cvfs_eof_drop_end(struct cvfs_eof *e);
 
 /* Around the raising of the kernel's size, after a drop. Returns the size, or 0 if it is not to be raised. */
-uint64_t cvfs_eof_raise_begin(struct cvfs_eof *e);
+uint64_t cvfs_eof_raise_begin(struct cvfs_eof *e, uint64_t now_ns);
 void cvfs_eof_raise_end(struct cvfs_eof *e);
 
 /* Around a probe that refreshes the kernel's size, and then finds it. Returns false if the size may be too large. */
@@ -87,18 +93,23 @@ bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 /* A probe has found this size, without waiting for writes or truncations. */
 void cvfs_eof_found(struct cvfs_eof *e, uint64_t size);
 
-/* Around a test of whether the kernel has exactly this size (cvfs_size.h). The number is not 0. */
-void cvfs_eof_test_begin(struct cvfs_eof *e, uint64_t number, uint64_t size);
-bool cvfs_eof_test_end(struct cvfs_eof *e, uint64_t number, bool has_passed); /* returns whether it has proven that */
-
-/* This thread makes another call, so its truncation has returned. */
-void cvfs_eof_see_thread(struct cvfs_eof *e, uint32_t tid);
-
-/* The same for a READ, unless its number shows that it precedes the truncation. A thread does not wait for its read-ahead. */
-void cvfs_eof_see_reader(struct cvfs_eof *e, uint32_t tid, uint64_t unique);
-
-/* Must a short READ wait for a probe that finds the size? */
-bool cvfs_eof_needs_probe(const struct cvfs_eof *e);
-
-/* A READ of pages has found fewer bytes than it asked for. Returns 0: answer it before unlocking. Errors: -EINTR, -ESTALE: refuse it so. */
+/* A READ of pages has found fewer bytes than it asked for. Returns 0: respond before unlocking. Errors: -EINTR: refuse it so. */
 int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint32_t got, uint64_t now_ns);
+
+/* ---- without a probe ---- */
+
+/* A call of this host gets its response, and then makes the kernel update the attributes. */
+void cvfs_eof_updated(struct cvfs_eof *e, struct cvfs_call call, uint64_t now_ns);
+/* We invalidate the attributes. */
+void cvfs_eof_invalidated(struct cvfs_eof *e, uint64_t now_ns);
+
+bool cvfs_eof_is_paused(const struct cvfs_eof *e, uint64_t now_ns);
+/* May a reader still be about to lower the size? No other short READ may get its response meanwhile. */
+bool cvfs_eof_is_lowering(const struct cvfs_eof *e, uint64_t now_ns);
+
+/* Pauses the file for a READ. It can lower the size if it has arrived at the returned time or later. */
+uint64_t cvfs_eof_pause(struct cvfs_eof *e, struct cvfs_call read, uint64_t now_ns);
+/* Such a READ lowers the size to `end`. is_read_ahead: it does so within our response. Otherwise the pause lasts until `reader` wakes up. */
+void cvfs_eof_lower(struct cvfs_eof *e, uint64_t end, bool is_read_ahead, uint32_t reader, uint64_t now_ns);
+/* This thread makes another call, so its READ has returned. */
+void cvfs_eof_returned(struct cvfs_eof *e, uint32_t tid);

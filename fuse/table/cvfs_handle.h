@@ -21,6 +21,7 @@ struct cvfs_dir;
 struct cvfs_handle {
     _Atomic uint64_t opening;    /* the version of a file whose open drops its pages, until the first request; else 0 */
     _Atomic uint32_t generation; /* odd: open */
+    _Atomic uint32_t truncator;  /* with O_TRUNC, its name as a caller (cvfs_node.h), until the first request; else 0 */
     uint32_t next_free;
     uint64_t inode;
     uint32_t flags;                    /* open(2) */

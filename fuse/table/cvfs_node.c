@@ -16,12 +16,11 @@
 #include "client/curvine.h"
 
 #define BUCKETS_MIN 64u
-#define TOLD_WAYS   4u
+#define SIZE_WAYS   4u
 
-struct cvfs_told {
-    uint64_t inode, size;
-    uint32_t setter; /* see cvfs_node_set_setter() */
-    bool is_partial; /* an earlier row of this file may have been lost */
+/* The kernel's size of this file is at most size_max. While the file has readers, its cvfs_eof counts instead. */
+struct cvfs_size_row {
+    uint64_t inode, size_max;
 };
 
 struct cvfs_node {
@@ -35,20 +34,19 @@ struct cvfs_node {
     uint32_t both;   /* of the opens: for reading and writing, as a shared mapping needs it */
     int32_t backing; /* while it is open and has chosen */
     bool has_chosen;
-    bool has_older_pages; /* perhaps: no open of this version is known to have dropped them */
-    uint16_t life;        /* of a directory: how often it was removed here */
-    bool is_back;         /* the kernel has seen a later life than the first */
-    uint16_t uncached;    /* of a directory: so many more answers with its attributes may not be cached */
-    bool may_lag;         /* the kernel's size may be larger than the one that an open finds */
-    bool is_truncating;
-    uint32_t truncator; /* the thread whose truncation is the cause, or 0 */
-    uint32_t setter;    /* taken from its row of `told` when the file shrinks */
+    bool has_older_pages;     /* perhaps: no open of this version is known to have dropped them */
+    uint16_t life;            /* of a directory: how often it was removed here */
+    bool is_back;             /* the kernel has seen a later life than the first */
+    uint8_t truncations;      /* of this host, that have no response yet */
+    uint16_t uncached;        /* of a directory: so many more answers with its attributes may not be cached */
+    uint32_t truncator;       /* the caller of the last truncation; 0: it is unknown, or there are several */
+    uint64_t truncated_by_ns; /* see cvfs_node_truncated_by_ns() */
 };
 static_assert(sizeof(struct cvfs_node) <= 88, "with its entry in the catalog, a file takes under 200 bytes");
 
 int cvfs_nodes_init(struct cvfs_nodes *n)
 {
-    *n = (struct cvfs_nodes){.told_sets = (uint32_t)bound(cvfs_told_sets)};
+    *n = (struct cvfs_nodes){.size_sets = (uint32_t)bound(cvfs_size_sets)};
     for (uint32_t i = 0; i < CVFS_NODE_SHARDS; i++) {
         struct cvfs_node_shard *s = &n->shards[i];
         pthread_mutex_init(&s->lock, NULL);
@@ -56,8 +54,8 @@ int cvfs_nodes_init(struct cvfs_nodes *n)
         list_init(&s->writes);
         s->buckets = calloc(BUCKETS_MIN, sizeof(struct cvfs_node *));
         s->bucket_count = s->buckets ? BUCKETS_MIN : 0;
-        s->told = calloc(n->told_sets, TOLD_WAYS * sizeof(*s->told));
-        if (!s->buckets || !s->told)
+        s->sizes = calloc(n->size_sets, SIZE_WAYS * sizeof(*s->sizes));
+        if (!s->buckets || !s->sizes)
             return -ENOMEM;
     }
     return 0;
@@ -74,7 +72,7 @@ void cvfs_nodes_fini(struct cvfs_nodes *n)
                 free(node);
             }
         free(s->buckets);
-        free(s->told);
+        free(s->sizes);
         pthread_mutex_destroy(&s->lock);
     }
 }
@@ -99,29 +97,17 @@ static struct cvfs_node **find(struct cvfs_node_shard *s, uint64_t inode)
     return at;
 }
 
-static bool has_restarted(const struct cvfs_nodes *n)
+/* Locked. A new row has size 0, and replaces the least recently used of its set. */
+static uint64_t *size_max_of(struct cvfs_nodes *n, uint64_t inode)
 {
-    return n->restarts && *n->restarts;
-}
-
-/* Locked. A new row has size 0, and replaces the least recently used of its set. Without `adds`, the result may be NULL. */
-static struct cvfs_told *told_row(struct cvfs_nodes *n, uint64_t inode, bool adds)
-{
-    struct cvfs_node_shard *s = shard_of(n, inode);
-    struct cvfs_told *set = &s->told[(hash_u64(inode) >> 8) % n->told_sets * TOLD_WAYS];
+    struct cvfs_size_row *set = &shard_of(n, inode)->sizes[(hash_u64(inode) >> 8) % n->size_sets * SIZE_WAYS];
     size_t i = 0;
-    while (i < TOLD_WAYS - 1 && set[i].inode != inode)
+    while (i < SIZE_WAYS - 1 && set[i].inode != inode)
         i++;
-    if (set[i].inode != inode && !adds)
-        return NULL;
-    struct cvfs_told row = set[i];
-    if (row.inode != inode) {
-        s->has_lost_setter |= row.setter != 0;
-        row = (struct cvfs_told){.inode = inode, .is_partial = row.inode || has_restarted(n)};
-    }
+    const struct cvfs_size_row row = set[i].inode == inode ? set[i] : (struct cvfs_size_row){.inode = inode};
     memmove(set + 1, set, i * sizeof(*set));
     *set = row;
-    return set;
+    return &set->size_max;
 }
 
 static void grow(struct cvfs_node_shard *s)
@@ -171,33 +157,9 @@ static void drop(struct cvfs_node_shard *s, struct cvfs_node **at)
     free(node);
 }
 
-/* Locked. */
-static void set_lag(struct cvfs_node *node, uint32_t truncator)
+static bool is_truncated_lately(const struct cvfs_node *node)
 {
-    if (!node)
-        return;
-    node->may_lag = true;
-    node->truncator = truncator;
-}
-
-/* Locked. Each shard has its part of the rows. A file that an earlier daemon has opened can only get the row that it had. */
-static void take_row(const struct cvfs_nodes *n, uint64_t inode, struct cvfs_eof *e)
-{
-    const uint32_t count = CVFS_SIZES_MAX / CVFS_NODE_SHARDS, restarts = *n->restarts;
-    const bool inherits = e->size_max == CVFS_EOF_UNKNOWN;
-    struct cvfs_size_row *row = &n->sizes[hash_u64(inode) % CVFS_NODE_SHARDS * count], *end = row + count;
-    while (row < end &&
-           (inherits ? row->inode != inode || row->restarts + 1 != restarts : row->inode && row->restarts == restarts))
-        row++;
-    if (row == end)
-        return;
-    if (!inherits) {
-        row->inode = 0;
-        row->size_max = e->kernel == CVFS_EOF_LAGS ? CVFS_EOF_UNKNOWN : e->size_max;
-    }
-    row->restarts = restarts;
-    row->inode = inode;
-    e->row = row;
+    return node->truncations || (node->truncated_by_ns && clock_ns() < node->truncated_by_ns);
 }
 
 static bool both(uint32_t flags)
@@ -205,28 +167,7 @@ static bool both(uint32_t flags)
     return (flags & O_ACCMODE) == O_RDWR;
 }
 
-/* Locked. The first reader starts from all that the kernel may have got. */
-static void find_end(struct cvfs_nodes *n, struct cvfs_node *node, uint32_t flags, enum cvfs_doubt doubt)
-{
-    struct cvfs_told *told = told_row(n, node->inode, doubt != CVFS_DOUBT_NOTHING);
-    if (doubt != CVFS_DOUBT_NOTHING && told->is_partial) {
-        told->is_partial = false;
-        set_lag(node, 0);
-        if (doubt == CVFS_DOUBT_SETTER && (shard_of(n, node->inode)->has_lost_setter || has_restarted(n)))
-            node->setter = CVFS_SETTER_ASSUMED;
-    }
-    node->eof->kernel = node->may_lag ? CVFS_EOF_LAGS : CVFS_EOF_FOLLOWED;
-    node->eof->truncator = node->truncator;
-    if (told && !(flags & O_CREAT)) /* the kernel always takes the attributes of a CREATE */
-        cvfs_eof_may_reach(node->eof, told->size);
-    if (node->setter)
-        cvfs_eof_may_reach(node->eof, CVFS_EOF_ANY);
-    if (n->sizes)
-        take_row(n, node->inode, node->eof);
-}
-
-int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32_t flags, enum cvfs_doubt doubt,
-                   bool *ret_keep)
+int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32_t flags, bool *ret_keep)
 {
     struct cvfs_node_shard *s = shard_lock(n, attr->inode);
     struct cvfs_node *node = find_or_add(s, attr->inode);
@@ -237,12 +178,10 @@ int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32
         bool changed_unseen = node->both && !both(flags) && attr->blocks < attr->size / 512;
         node->has_older_pages |= node->version != attr->version && !(attr->flags & CURVINE_READ_ONLY);
         *ret_keep = node->version && node->version == attr->version && !changed_unseen && !node->has_older_pages;
-        if (first_reader) {
+        if (first_reader)
             cvfs_eof_init(node->eof, attr->size, *ret_keep);
-            find_end(n, node, flags, doubt);
-        }
-        if (flags & O_CREAT && doubt == CVFS_DOUBT_NOTHING)
-            told_row(n, attr->inode, true)->is_partial = false;
+        if (first_reader && !(flags & O_CREAT)) /* the kernel always takes the attributes of a CREATE */
+            node->eof->size_max = max(attr->size, *size_max_of(n, attr->inode));
         if (!node->readers)
             node->readers_version = attr->version;
         node->version = attr->version;
@@ -314,12 +253,7 @@ int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags)
     (*at)->both -= both(flags);
     (*at)->readers -= (flags & O_ACCMODE) != O_WRONLY;
     if (!(*at)->readers && (*at)->eof) {
-        if ((*at)->eof->told != CVFS_EOF_ANY)
-            told_row(n, inode, true)->size = (*at)->eof->told;
-        if ((*at)->eof->size_max > (*at)->eof->told)
-            set_lag(*at, 0);
-        if ((*at)->eof->row)
-            (*at)->eof->row->inode = 0;
+        *size_max_of(n, inode) = (*at)->eof->size_max;
         free(take((*at)->eof));
     }
     if (--(*at)->opens == 0) {
@@ -327,7 +261,8 @@ int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags)
         (*at)->backing = 0;
         (*at)->has_chosen = false;
         s->idle++;
-        if (!(*at)->may_lag && s->idle > min(bound(cvfs_nodes), host_defaults()->fuse_nodes) / CVFS_NODE_SHARDS)
+        if (!is_truncated_lately(*at) &&
+            s->idle > min(bound(cvfs_nodes), host_defaults()->fuse_nodes) / CVFS_NODE_SHARDS)
             drop(s, at);
     }
     pthread_mutex_unlock(&s->lock);
@@ -399,68 +334,42 @@ void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode)
     pthread_mutex_unlock(&s->lock);
 }
 
-void cvfs_node_may_lag(struct cvfs_nodes *n, uint64_t inode)
+void cvfs_node_doubt_size(struct cvfs_nodes *n, uint64_t inode)
 {
-    struct cvfs_node_shard *s = shard_lock(n, inode);
-    set_lag(find_or_add(s, inode), 0);
-    pthread_mutex_unlock(&s->lock);
+    if (!cvfs_node_lock(n, inode))
+        cvfs_node_tell(n, inode, CVFS_EOF_UNKNOWN);
+    cvfs_node_unlock(n, inode);
 }
 
+/* The kernel may ignore a lower size, so the bound only rises here. */
 void cvfs_node_tell(struct cvfs_nodes *n, uint64_t inode, uint64_t size)
 {
-    struct cvfs_told *told = told_row(n, inode, true);
-    struct cvfs_node *node = size < told->size ? find_or_add(shard_of(n, inode), inode) : NULL;
-    if (node && !node->is_truncating) /* the kernel may ignore it */
-        set_lag(node, 0);
-    if (node && told->setter) {
-        node->setter = told->setter;
-        told->setter = 0;
-    }
-    told->size = size;
+    uint64_t *size_max = size_max_of(n, inode);
+    *size_max = max(*size_max, size);
 }
 
-bool cvfs_node_is_outdated(struct cvfs_nodes *n, uint64_t inode, uint64_t size)
+void cvfs_node_updated(struct cvfs_nodes *n, uint64_t inode)
 {
-    struct cvfs_node_shard *s = shard_lock(n, inode);
-    const struct cvfs_told *told = told_row(n, inode, false);
-    const bool is_outdated = told && told->size > size;
-    pthread_mutex_unlock(&s->lock);
-    return is_outdated;
+    struct cvfs_eof *e = cvfs_node_lock(n, inode);
+    if (e)
+        cvfs_eof_updated(e, (struct cvfs_call){0}, clock_ns());
+    cvfs_node_unlock(n, inode);
 }
 
-void cvfs_node_see_thread(struct cvfs_nodes *n, uint64_t inode, uint32_t tid)
+void cvfs_node_returned_locked(struct cvfs_nodes *n, uint64_t inode, uint32_t caller)
 {
-    struct cvfs_node_shard *s = shard_lock(n, inode);
-    struct cvfs_node *node = *find(s, inode);
-    struct cvfs_told *told = told_row(n, inode, false);
-    if (node && tid && tid == node->truncator)
-        node->may_lag = false;
+    struct cvfs_node *node = *find(shard_of(n, inode), inode);
+    if (node && caller && caller == node->truncator)
+        node->truncated_by_ns = 0;
     if (node && node->eof)
-        cvfs_eof_see_thread(node->eof, tid);
-    if (node && tid == node->setter)
-        node->setter = 0;
-    if (told && tid == told->setter)
-        told->setter = 0;
-    pthread_mutex_unlock(&s->lock);
+        cvfs_eof_returned(node->eof, caller);
 }
 
-void cvfs_node_set_setter(struct cvfs_nodes *n, uint64_t inode, uint32_t tid)
+void cvfs_node_returned(struct cvfs_nodes *n, uint64_t inode, uint32_t caller)
 {
-    struct cvfs_node_shard *s = shard_lock(n, inode);
-    struct cvfs_node *node = *find(s, inode);
-    told_row(n, inode, true)->setter = tid ?: CVFS_SETTER_UNNAMED;
-    if (node) /* this thread holds the inode's lock, so the earlier one has returned */
-        node->setter = 0;
-    pthread_mutex_unlock(&s->lock);
-}
-
-uint32_t cvfs_node_setter(struct cvfs_nodes *n, uint64_t inode)
-{
-    struct cvfs_node_shard *s = shard_lock(n, inode);
-    const struct cvfs_node *node = *find(s, inode);
-    const uint32_t tid = node ? node->setter : 0;
-    pthread_mutex_unlock(&s->lock);
-    return tid;
+    shard_lock(n, inode);
+    cvfs_node_returned_locked(n, inode, caller);
+    cvfs_node_unlock(n, inode);
 }
 
 bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, uint64_t size)
@@ -470,8 +379,9 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, u
     bool outdated = node && node->readers && (node->version != version || node->readers_version != version);
     if (outdated && node->eof)
         node->eof->size_due = size;
-    if (node && node->opens && !node->readers) /* a write can overtake the attributes of each later open */
-        set_lag(node, 0);
+    /* The kernel adds each append to its own size, so any excess grows with the file. */
+    if (node && node->opens && !node->readers && version && size < *size_max_of(n, inode))
+        cvfs_node_tell(n, inode, CVFS_EOF_UNKNOWN);
     pthread_mutex_unlock(&s->lock);
     return outdated;
 }
@@ -521,9 +431,8 @@ void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end)
     struct cvfs_eof *e = cvfs_node_lock(n, inode);
     if (e)
         cvfs_eof_wrote(e, end);
-    struct cvfs_told *told = told_row(n, inode, false);
-    if (told)
-        told->size = max(told->size, end);
+    else
+        cvfs_node_tell(n, inode, end);
     cvfs_node_unlock(n, inode);
 }
 
@@ -533,23 +442,17 @@ uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode)
     return node ? node->opens : 0;
 }
 
-void cvfs_node_followed(struct cvfs_nodes *n, uint64_t inode)
+uint64_t cvfs_node_truncated_by_ns(struct cvfs_nodes *n, uint64_t inode)
 {
-    struct cvfs_node *node = *find(shard_of(n, inode), inode);
-    if (!node || node->is_truncating)
-        return;
-    node->may_lag = false;
-    node->setter = 0;
-    if (node->eof && node->eof->row)
-        node->eof->row->size_max = node->eof->size_max;
+    const struct cvfs_node *node = *find(shard_of(n, inode), inode);
+    return node ? node->truncated_by_ns : 0;
 }
 
-uint64_t cvfs_node_raise_begin(struct cvfs_nodes *n, uint64_t inode)
+void cvfs_node_truncation_followed(struct cvfs_nodes *n, uint64_t inode)
 {
-    struct cvfs_eof *e = cvfs_node_lock(n, inode);
-    const uint64_t size = e ? cvfs_eof_raise_begin(e) : 0;
-    cvfs_node_unlock(n, inode);
-    return size;
+    struct cvfs_node *node = *find(shard_of(n, inode), inode);
+    if (node)
+        node->truncated_by_ns = 0;
 }
 
 void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode)
@@ -562,7 +465,7 @@ void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode)
 }
 
 /* A raise must not come after the truncation. One that takes long has raised the size, and waits for a page, perhaps for our answer. */
-void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint32_t tid, uint64_t unique)
+void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint64_t unique)
 {
     struct cvfs_node_shard *s = shard_of(n, inode);
     struct cvfs_eof *e = cvfs_node_lock(n, inode);
@@ -573,35 +476,42 @@ void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint32_t tid, ui
     }
     if (e) {
         e->truncating = true;
-        e->truncator = tid;
         e->truncation = unique;
     }
     struct cvfs_node *node = find_or_add(s, inode);
-    set_lag(node, tid);
     if (node)
-        node->is_truncating = true;
+        node->truncations++;
     cvfs_node_unlock(n, inode);
 }
 
-void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, uint32_t tid, const struct curvine_attr *attr)
+/* A SETATTR holds the inode's lock, so the one before it has returned. An OPEN with O_TRUNC takes no lock. */
+static bool overlaps_truncation(const struct cvfs_node *node, uint32_t caller)
+{
+    const bool both_lock = !((node->truncator | caller) & CVFS_CALLER_OPENS);
+    return node->truncations || (!both_lock && is_truncated_lately(node));
+}
+
+void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, uint32_t caller, const struct curvine_attr *attr)
 {
     struct cvfs_eof *e = cvfs_node_lock(n, inode);
-    if (e)
-        e->truncating = false;
-    if (e && attr)
-        cvfs_eof_truncated(e, attr->size, clock_ns());
-    if (e && (!attr || e->truncator != tid)) /* O_TRUNC takes no lock, so another truncation may have overlapped it */
-        e->truncator = 0;
-    if (attr) {
-        struct cvfs_told *told = told_row(n, inode, true);
-        told->size = attr->size;
-        told->is_partial = false; /* its caller waits for the inode's lock, and then sets the size */
-    }
     struct cvfs_node *node = *find(shard_of(n, inode), inode);
-    if (node)
-        node->is_truncating = false;
-    if (!attr || (node && node->truncator != tid))
-        set_lag(node, 0);
+    uint64_t *size_max = e ? &e->size_max : size_max_of(n, inode);
+    const uint64_t now = clock_ns();
+    if (node && node->truncations)
+        node->truncations--;
+    const bool overlaps = !node || overlaps_truncation(node, caller);
+    if (node && attr && (attr->size < *size_max || overlaps)) {
+        node->truncator = overlaps ? 0 : caller;
+        node->truncated_by_ns = now + CVFS_STALL_NS;
+    }
+    if (e) {
+        e->truncating = node->truncations;
+        cvfs_eof_updated(e, (struct cvfs_call){0}, now);
+    }
+    if (e && attr)
+        cvfs_eof_truncated(e, attr->size, now);
+    if (attr) /* the kernel takes the size of the caller that wakes up last */
+        *size_max = overlaps ? CVFS_EOF_UNKNOWN : attr->size;
     cvfs_node_unlock(n, inode);
 }
 
@@ -610,9 +520,7 @@ void cvfs_node_write_begin(struct cvfs_nodes *n, struct cvfs_page_write *w, uint
     list_init(&w->link);
     list_init(&w->reads);
     struct cvfs_node_shard *s = shard_lock(n, w->inode);
-    const struct cvfs_node *node = *find(s, w->inode);
-    if (node && node->eof)
-        cvfs_eof_see_thread(node->eof, tid);
+    cvfs_node_returned_locked(n, w->inode, tid);
     list_push_back(&s->writes, &w->link);
     s->write_count++;
     pthread_mutex_unlock(&s->lock);

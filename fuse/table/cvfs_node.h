@@ -4,15 +4,13 @@
  *
  *  - the version of the content at the last open: when it has not changed, the kernel keeps the pages it has;
  *  - where the kernel believes the file to end, while it is open for reading;
- *  - whether the kernel may have missed a truncation. The next reader's last page then waits for a probe (cvfs_eof.h);
+ *  - whether the caller of a truncation on this host may not have woken up. The kernel lowers its size only then;
  *  - the mode: whether a write has set-id bits to clear.
  *
- * An entry may go without harm while the inode is not open: the kernel then drops its pages at the next open. One that notes a
- * truncation stays until the kernel forgets the inode.
+ * An entry may go without harm while the inode is not open: the kernel then drops its pages at the next open.
  *
- * A table of fixed size also has the size that the kernel last got for each file that can change, open or not. So an open notices a
- * truncation of which no notice has come. If the table may have lost a row of the file, by age or by a restart, the open assumes a
- * truncation, unless the master has counted none.
+ * A table of fixed size also has an upper bound of the kernel's size of the files that were used last. So an open notices a truncation
+ * of which no notice has come. The kernel's attributes of an older file have expired, so the kernel refreshes them before the open.
  *
  * The kernel marks a directory that it has removed as dead, for as long as anybody holds it or a file in it. The trash may bring the
  * same inode back meanwhile. Its next *life* then needs another node id, so a removed directory has an entry, too. That entry goes when
@@ -31,24 +29,21 @@
 #define CVFS_NODE_LIFE_SHIFT 48 /* inode numbers have no higher bits */
 #define CVFS_NODE_LIFE       (UINT64_MAX << CVFS_NODE_LIFE_SHIFT)
 
-#define CVFS_SETTER_UNNAMED UINT32_MAX       /* the kernel has not named the thread */
-#define CVFS_SETTER_ASSUMED (UINT32_MAX - 1) /* see CVFS_DOUBT_SETTER */
+/* The caller of a truncation is a thread, or the descriptor that an OPEN with O_TRUNC makes. This bit marks the second kind. */
+#define CVFS_CALLER_OPENS (1u << 31)
 
 struct curvine_attr;
 
 struct cvfs_node; /* cvfs_node.c */
-struct cvfs_told;
+struct cvfs_size_row;
 
 struct cvfs_nodes {
-    struct cvfs_size_row *sizes; /* in the state file, like `restarts`; may be NULL */
-    const uint32_t *restarts;
-    uint32_t told_sets;
+    uint32_t size_sets;
     struct cvfs_node_shard {
         pthread_mutex_t lock; /* guards the shard */
         pthread_cond_t raised;
         struct cvfs_node **buckets;
-        struct cvfs_told *told;
-        bool has_lost_setter; /* with a row of `told` */
+        struct cvfs_size_row *sizes;
         uint32_t bucket_count, count, idle;
         _Atomic uint32_t removed, uncached; /* entries of directories */
         struct list writes;                 /* struct cvfs_page_write */
@@ -59,20 +54,12 @@ struct cvfs_nodes {
 int cvfs_nodes_init(struct cvfs_nodes *n);
 void cvfs_nodes_fini(struct cvfs_nodes *n);
 
-/* What an open assumes if the table may have lost a row of its file. */
-enum cvfs_doubt {
-    CVFS_DOUBT_NOTHING,
-    CVFS_DOUBT_SIZE,   /* the kernel has a larger size */
-    CVFS_DOUBT_SETTER, /* or may yet get one (cvfs_node_set_setter()). Only a probe ends that doubt */
-};
-
 /* A file with these attributes was opened, with flags as of open(2). Sets *ret_keep when the kernel's pages are still good.
  *
  * Not so for who reads a file with holes that somebody else may have mapped for writing: nobody tells us of a page that is
  * changed there, so we would call it a hole (SEEK_DATA), and cp would leave it out. When pages are not kept, the kernel writes
  * such ones back first. Errors: -ENOMEM. Any thread, like all below. */
-int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32_t flags, enum cvfs_doubt doubt,
-                   bool *ret_keep);
+int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32_t flags, bool *ret_keep);
 /* A request has come for a descriptor that was opened at this version, so the kernel has dropped the older pages. Until then each open
  * drops them: a second program could read them before the first has woken up. */
 void cvfs_node_opened(struct cvfs_nodes *n, uint64_t inode, uint64_t version);
@@ -102,16 +89,14 @@ void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode);
 /* Another host has changed the inode, whose content has this version and size now. True: it is open, and the kernel's pages are outdated. */
 bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, uint64_t size);
 
-/* A file is being opened, and another host may have truncated it since the kernel took its size. */
-void cvfs_node_may_lag(struct cvfs_nodes *n, uint64_t inode);
-/* A file that has just changed was opened, and has this size. Returns whether the kernel has got a larger one. */
-bool cvfs_node_is_outdated(struct cvfs_nodes *n, uint64_t inode, uint64_t size);
-/* This thread makes another call or has ended, so the kernel has followed its SETATTR, LINK or truncation. */
-void cvfs_node_see_thread(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);
+/* The kernel may have any size for this file, which is about to be opened. */
+void cvfs_node_doubt_size(struct cvfs_nodes *n, uint64_t inode);
 
-/* This thread gets the response to a SETATTR or LINK. The kernel takes its size whenever the thread wakes up, even after newer attributes. */
-void cvfs_node_set_setter(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);
-uint32_t cvfs_node_setter(struct cvfs_nodes *n, uint64_t inode); /* if the file has shrunk since; else 0 */
+/* A call of this host gets its response, and then makes the kernel update the file's attributes (cvfs_eof.h). */
+void cvfs_node_updated(struct cvfs_nodes *n, uint64_t inode);
+
+/* This caller makes another request, so its truncation or read has returned. */
+void cvfs_node_returned(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);
 
 /* A write went around the kernel's pages. True: a reader has the inode open. The next one to open it drops the pages anyway. */
 bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode);
@@ -125,20 +110,25 @@ uint32_t cvfs_node_mode(struct cvfs_nodes *n, uint64_t inode);
 /* The end of a file that is open for reading, or NULL. Unlock in either case. */
 struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
-uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);           /* between these two */
-void cvfs_node_followed(struct cvfs_nodes *n, uint64_t inode);            /* likewise: the kernel's size is confirmed */
-void cvfs_node_tell(struct cvfs_nodes *n, uint64_t inode, uint64_t size); /* likewise: the kernel gets this size */
 
-/* As cvfs_eof_raise_begin() and _end(). */
-uint64_t cvfs_node_raise_begin(struct cvfs_nodes *n, uint64_t inode);
+/* Call the next five between those two. */
+uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);
+/* The kernel gets this size of a file that has no reader. */
+void cvfs_node_tell(struct cvfs_nodes *n, uint64_t inode, uint64_t size);
+/* By when the kernel has followed this host's last truncation, in the fault model. 0: it has for certain. */
+uint64_t cvfs_node_truncated_by_ns(struct cvfs_nodes *n, uint64_t inode);
+void cvfs_node_truncation_followed(struct cvfs_nodes *n, uint64_t inode);
+void cvfs_node_returned_locked(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);
+
+/* As cvfs_eof_raise_end(). It also wakes a truncation that waits for the raise. */
 void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode);
 
 /* This host has written or allocated up to `end`. */
 void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end);
 
 /* Around a truncation by this host. attr: its result; NULL: it has failed. */
-void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint32_t tid, uint64_t unique);
-void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, uint32_t tid, const struct curvine_attr *attr);
+void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint64_t unique);
+void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, uint32_t caller, const struct curvine_attr *attr);
 
 /* The kernel changes a page and unlocks it before it sends the WRITE. If the page is dropped and read again meanwhile, the old bytes
  * would stay in the page cache. So such a READ waits for the write. */

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Host a has a file open, and host b shortens it (fuse/table/cvfs_eof.h). SEED and ROUNDS choose other loads.
-# run-bats: 150 s, once, unshare
+# run-bats: 140 s, once, unshare
 load ../lib
 load ../own-cluster
 load ../restart
@@ -21,7 +21,7 @@ two_hosts() { # this|old [OPTIONS of a]
 # In the background, because no signal ends a program that hangs in a mount.
 race() { # LOAD ROUNDS
     start load "$CV_ROOT/tests/tools/many-hosts" "$1" "${ROUNDS:-$2}" "$B" "$A"
-    until_ok $((20 + ${ROUNDS:-0})) gone "${started[load]}"
+    until_ok $((60 + 20 * ${ROUNDS:-0})) gone "${started[load]}"
     stop load
     [ "$stopped" = 0 ] || { grep '^SEED' load.log | tail -n 1; false; }
 }
@@ -158,12 +158,6 @@ ssize_t read(int fd, void *into, size_t size)
     aside = WAITS;
     return read(fd, into, size);
 }
-/* In /proc, a late caller seems to wait for a processor. */
-char *strstr(const char *text, const char *part)
-{
-    const int is_late = strcmp(part, "\nState:\tR") == 0 && access(HERE "/late", F_OK) == 0;
-    return is_late ? (char *)text : memmem(text, strlen(text), part, strlen(part));
-}
 int removexattr(const char *path, const char *name)
 {
     const int fd = open(HERE "/probed", O_WRONLY | O_APPEND);
@@ -191,12 +185,6 @@ int pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *lock, clockid_
     char thread[16];
     if (prctl(PR_GET_NAME, thread) == 0 && strcmp(thread, "link") == 0)
         unlink(HERE "/stall");
-    if (aside && strcmp(thread, "probe") == 0) {
-        pthread_mutex_unlock(lock);
-        for (unlink(HERE "/aside"); aside;)
-            usleep(10000);
-        return pthread_mutex_lock(lock);
-    }
     return real(cond, lock, clock, until);
 }
 END
@@ -255,16 +243,19 @@ begin_late_call() { # PYTHON
     until_ok 20 test -e late
 }
 
+# The same call, but its caller stalls for only half a second: within the fault model.
+begin_brief_call() { # PYTHON
+    begin_late_call "$1"
+    start waker sh -c 'sleep 0.5; rm -f late'
+}
+
 end_late_call() {
     rm -f late
     until_ok 20 test -e returned
 }
 
-# Later requests overtake the next one of this kind, until the file "aside" is removed or a probe's thread waits. It needs fuse.threads=1.
-put_aside() { # READ|NOTIFY_REPLY
-    local -A opcodes=([READ]=15 [NOTIFY_REPLY]=41)
-    touch "aside-${opcodes[$1]}"
-}
+# Later requests overtake the next READ, until the file "aside" is removed. It needs fuse.threads=1.
+put_aside() { touch aside-15; }
 
 # One read of descriptor 7, since Python would retry. The file ends 100 bytes after the offset.
 gets_no_zeros() { # OFFSET [ERROR that it may get] [BYTES]
@@ -328,32 +319,20 @@ for number, (synced, unsynced, empty) in enumerate(itertools.product([0, 100, 10
 END
 }
 
-@test "a mount that is covered, and then lazily unmounted, gives ESTALE until the shortened file is opened again" {
+@test "a mount that is covered, and then lazily unmounted, reads a shortened file to its new end" {
+    needs_new_kernel
     needs_root "to cover a mount"
     two_hosts this
     hold_file
     cover
     shorten 140003
-    is_stale_until_reopened 200000
+    reads_right 200000
     umount "$A"
     fusermount3 -uz "$A"
     shorten 70003
-    is_stale_until_reopened 140003
+    reads_right 140003
 }
 
-@test "a new descriptor reads to the end there, while an older one is still open" {
-    needs_root "to cover a mount"
-    two_hosts this
-    hold_file
-    exec 6<&7
-    cover
-    shorten 140003
-    is_stale_until_reopened 200000
-    crash a
-    reads_right 200000
-}
-
-# SCHED_IDLE lets the reader run between the response to a truncation and its caller.
 @test "on a covered mount, a read beside this host's truncation gets no zeros" {
     needs_new_kernel
     needs_root "to cover a mount"
@@ -363,10 +342,9 @@ END
     python3 - <<'END'
 import os
 if not (changer := os.fork()):
-    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
-    for _ in range(100):
+    for size in [0] * 50 + [100] * 3:
         os.pwrite(7, b"x" * 9000, 0)
-        os.ftruncate(7, 100)
+        os.ftruncate(7, size)
     os._exit(0)
 zeros = 0
 while not (ended := os.waitpid(changer, os.WNOHANG))[0]:
@@ -377,7 +355,7 @@ assert ended[1] == 0
 END
 }
 
-is_stale_beside_a_writer() { # COMMAND that runs while the file is open
+reads_beside_a_writer() { # COMMAND that runs while the file is open
     needs_new_kernel
     needs_root "to cover a mount"
     two_hosts this
@@ -386,14 +364,14 @@ is_stale_beside_a_writer() { # COMMAND that runs while the file is open
     "$@"
     cover
     shorten 140003
-    is_stale_until_reopened 200000
+    reads_right 200000
 }
 
-@test "a covered mount gives ESTALE at the new end while a write could overtake the read" { is_stale_beside_a_writer true; }
-@test "so does one whose daemon has inherited the file" { is_stale_beside_a_writer restart a; }
+@test "a covered mount finds the new end while the file is open for writing" { reads_beside_a_writer true; }
+@test "so does one whose daemon has inherited the file" { reads_beside_a_writer restart a; }
 
-# The READ has two pages, so its caller need not wake up to lower the size.
-is_stale_if_overtaken() { # PYTHON
+# The call would end just before the response to the READ. That has two pages, so its caller need not wake up to lower the size.
+waits_if_overtaken() { # PYTHON
     needs_new_kernel
     needs_root "to cover a mount"
     two_odd_hosts this
@@ -401,18 +379,22 @@ is_stale_if_overtaken() { # PYTHON
     echo new >"$B/new"
     exec 6<"$A/f" 9<>"$B/f"
     cover
-    begin_late_call "$1"
     python3 -c 'import os; os.ftruncate(9, 131072 + 100)'
-    gets_no_zeros 131072 ESTALE 8192
+    begin_brief_call "$1"
+    gets_no_zeros 131072 none 8192
     end_late_call
 }
 
-@test "so does one on which an unlink could overtake it" {
-    is_stale_if_overtaken "open('unlinks', 'w'); os.unlink('f', dir_fd=8)"
+@test "a covered mount waits for a write that could overtake the read of the new end" {
+    waits_if_overtaken "os.pwrite(os.open('f', os.O_RDWR, dir_fd=8), open('content', 'rb').read(4096), 0)"
+}
+
+@test "or for an unlink" {
+    waits_if_overtaken "open('unlinks', 'w'); os.unlink('f', dir_fd=8)"
 }
 
 @test "or a rename that replaces the file" {
-    is_stale_if_overtaken "open('unlinks', 'w'); os.rename('new', 'f', src_dir_fd=8, dst_dir_fd=8)"
+    waits_if_overtaken "open('unlinks', 'w'); os.rename('new', 'f', src_dir_fd=8, dst_dir_fd=8)"
 }
 
 @test "or an asynchronous direct read" {
@@ -430,27 +412,32 @@ void read_512(int fd)
     syscall(SYS_io_getevents, context, 1, 1, &(struct io_event){0}, NULL);
 }
 END
-    is_stale_if_overtaken "import ctypes, fcntl; fcntl.fcntl(6, fcntl.F_SETFL, os.O_DIRECT); ctypes.CDLL('./aio.so').read_512(6)"
+    waits_if_overtaken "import ctypes, fcntl; fcntl.fcntl(6, fcntl.F_SETFL, os.O_DIRECT); ctypes.CDLL('./aio.so').read_512(6)"
 }
 
-@test "a covered mount gives ESTALE to a reader that could stall" {
+# The reader lowers the size only when it wakes up, half a second after its response.
+waits_for_reader() { # PYTHON that would overtake it
     needs_new_kernel
     needs_root "to cover a mount"
-    late_or_done() { [ -e late ] || gone "${started[reader]}"; }
     two_odd_hosts this
     hold_file
+    exec 5<>"$A/f" 9<>"$B/f"
     cover
     shorten $((131072 + 50))
-    touch delay
-    start reader python3 -c 'import os; assert 0 not in os.pread(7, 200, 131072), "WRONG: zeros beyond the end"'
-    until_ok 20 late_or_done
-    chmod 600 "$B/f"
-    rm -f delay late
-    until_ok 20 gone "${started[reader]}"
-    stop reader
-    run cat reader.log
-    has "Stale file handle"
+    python3 - "$1" <<'END'
+import concurrent.futures, os, sys, threading, time
+open("delay", "w").close()
+reading = concurrent.futures.ThreadPoolExecutor().submit(os.pread, 7, 200, 131072)
+while not os.path.exists("late") and not reading.done():
+    time.sleep(0.001)
+threading.Timer(0.5, os.unlink, ["late"]).start()
+exec(sys.argv[1])
+assert reading.result() == open("content", "rb").read()[131072:], "WRONG: zeros beyond the end"
+END
 }
+
+@test "a covered mount lets a slow reader lower the size before another host's chmod" { waits_for_reader "os.chmod(9, 0o600)"; }
+@test "and before this host's write" { waits_for_reader "os.pwrite(5, b'1', 0)"; }
 
 @test "a write that overtakes the read of the new end uncovers no zeros, while the probe is late" {
     two_odd_hosts this
@@ -465,30 +452,35 @@ END
     reads_right 200000
 }
 
-outlasts_a_late_truncation() { # COMMAND that runs while the file is open
+waits_for_truncation() { # COMMAND that runs while the file is open
     two_odd_hosts this
     hold_file
     "$@"
-    begin_late_call "os.truncate('/proc/self/fd/7', 100)"
-    local until=$((SECONDS + 12)) # the daemon's timers have then expired
-    while gets_no_zeros 0 || return; [ "$SECONDS" -lt "$until" ]; do sleep 1; done
+    begin_brief_call "os.truncate('/proc/self/fd/7', 100)"
+    gets_no_zeros 0 none
     end_late_call
     truncate -s 100 content
     reads_right 200000
 }
 
-@test "a read gets no zeros however long the caller of a truncation stalls" { outlasts_a_late_truncation true; }
+@test "a read waits for the caller of a truncation" { waits_for_truncation true; }
 
-# bats test_tags=long
-@test "nor does it on a covered mount" {
+@test "so it does on a covered mount" {
     needs_root "to cover a mount"
-    outlasts_a_late_truncation cover
+    waits_for_truncation cover
+}
+
+# The kernel names no thread outside the PID namespace of the mount.
+@test "and on one that does not see that caller" {
+    needs_root "to cover a mount"
+    through=(unshare --pid --fork --kill-child)
+    waits_for_truncation cover
 }
 
 @test "an earlier read-ahead of that caller does not prove that its truncation has returned" {
     two_odd_hosts this -s fuse.threads=1
     hold_file
-    put_aside READ
+    put_aside
     begin_late_call "os.posix_fadvise(7, 0, 0, os.POSIX_FADV_DONTNEED); os.posix_fadvise(7, 0, 1, os.POSIX_FADV_WILLNEED)
 os.truncate('/proc/self/fd/7', 100)"
     rm aside
@@ -520,7 +512,7 @@ hold_inode() { # FLAG of the descriptor
 open_held_inode() {
     exec 7<>"/proc/${started[holder]}/fd/9"
     stop holder
-    begin_late_call "os.pwrite(7, open('content', 'rb').read(4096), 0)"
+    begin_brief_call "os.pwrite(7, open('content', 'rb').read(4096), 0)"
 }
 
 # Another change overtakes the attributes of the open.
@@ -541,29 +533,23 @@ opens_after_truncation() { # FLAG of the descriptor that a holds, SECONDS until 
 @test "nor does one that opens it later, if only a writer had it open" { opens_after_truncation O_WRONLY 1.1; }
 @test "nor does one that stalls between the attributes and the open" { opens_after_truncation O_PATH 1.1; }
 
-opens_beside_late_chmod() { # ERROR, COMMAND that runs first, [PYTHON in place of the chmod]
+opens_beside_late_call() { # PYTHON
     two_odd_hosts this
     hold_inode O_PATH
-    local held=/proc/${started[holder]}/fd/9
-    "$2"
-    begin_late_call "${3:-"os.chmod('$held', 0o604)"}"
+    mkdir "$A/d"
+    begin_brief_call "$1"
     shorten $((131072 + 100))
-    exec 7<"$held"
-    gets_no_zeros 131072 "$1"
+    exec 7<"/proc/${started[holder]}/fd/9"
+    gets_no_zeros 131072 none
     end_late_call
     reads_right $((131072 + 200))
 }
 
-@test "nor does one that opens it while a late chmod can bring the old size back" { opens_beside_late_chmod EINTR true; }
-
-make_directory() { mkdir "$A/d"; }
-
-@test "or a late link" { opens_beside_late_chmod EINTR make_directory "os.link('$CLUSTER/a/f', '$CLUSTER/a/d/g')"; }
-
-@test "a late chmod uncovers no zeros on a covered mount either" {
-    needs_root "to cover a mount"
-    opens_beside_late_chmod none cover
+@test "nor does one that opens it while a late chmod can bring the old size back" {
+    opens_beside_late_call "os.chmod('$CLUSTER/a/f', 0o604)"
 }
+
+@test "or a late link" { opens_beside_late_call "os.link('$CLUSTER/a/f', '$CLUSTER/a/d/g')"; }
 
 reads_beside_locked_root() { # ARGUMENTS of gets_no_zeros
     begin_slow_call setxattr "$A"
@@ -626,7 +612,7 @@ truncate_unheard() {
     end_late_call
 }
 
-@test "nor does it on a covered mount, where it reads around the page cache" {
+@test "nor does it on a covered mount" {
     needs_root "to cover a mount"
     truncate_unheard
     cover
@@ -645,59 +631,11 @@ ignores_new_size() { # COMMAND that runs before the open
     touch overtake
     open_held_inode
     [ ! -e overtake ]
-    gets_no_zeros 131072 ESTALE
+    gets_no_zeros 131072 none
     end_late_call
 }
 
 @test "a covered mount gives no zeros if its kernel has ignored the new size" { ignores_new_size true; }
-@test "nor does it if only an earlier daemon knew the old size" { ignores_new_size crash a; }
-
-# With the least bound, a mount remembers the sizes of 64 files.
-displace_sizes() {
-    mkdir "$B/many"
-    touch "$B"/many/{1..600}
-    stat /proc/self/fd/8/many/{1..600} >/dev/null
-}
-
-# With an attribute timeout of 100 ms, a change is recent for 3.1 s (cvfs_notify_is_recent()).
-is_not_recent() { (($(date +%s%3N) - $(stat -c %.3Z "$1" | tr -d .,) > 3100)); }
-
-# The mount has forgotten the old size, and the truncation is no longer recent.
-opens_forgotten_file() { # ERROR, COMMAND that runs first
-    CV_TEST_BOUNDS=cvfs_told_sets=1 two_odd_hosts this -s fuse.attr_timeout_ms=100
-    exec 8<"$A"
-    hold_inode O_PATH
-    "$2"
-    displace_sizes
-    shorten $((131072 + 100))
-    until_ok 20 is_not_recent "$B/f"
-    touch overtake
-    open_held_inode
-    [ ! -e overtake ]
-    gets_no_zeros 131072 "$1"
-    end_late_call
-}
-
-@test "a mount gives no zeros if it has forgotten the old size" { opens_forgotten_file EINTR true; }
-
-@test "nor does a covered one that has forgotten it" {
-    needs_root "to cover a mount"
-    opens_forgotten_file ESTALE cover
-}
-
-@test "a late chmod uncovers no zeros if the mount has forgotten it" {
-    CV_TEST_BOUNDS=cvfs_told_sets=1 two_odd_hosts this -s fuse.attr_timeout_ms=100
-    exec 8<"$A"
-    hold_inode O_PATH
-    local held=/proc/${started[holder]}/fd/9
-    begin_late_call "os.chmod('$held', 0o604)"
-    displace_sizes
-    shorten $((131072 + 100))
-    exec 7<"$held"
-    gets_no_zeros 131072
-    end_late_call
-    reads_right $((131072 + 200))
-}
 
 overwritten_then_restarted() {
     two_odd_hosts this
@@ -716,20 +654,19 @@ overwritten_then_restarted() {
     end_slow_call
 }
 
-@test "on a covered mount, only the first open after a restart reads around the page cache" {
+@test "a covered mount maps a file that it opens after a restart" {
     needs_root "to cover a mount"
     maps() { python3 -c 'import mmap, os
 assert mmap.mmap(os.open("f", os.O_RDONLY, dir_fd=8), 0, prot=mmap.PROT_READ)[:] == open("content", "rb").read()'; }
     overwritten_then_restarted
     cover
-    cmp content /proc/self/fd/8/f
-    until_ok 20 maps # the close reaches the daemon late
+    maps
 }
 
 @test "files that only grew need no probe, although the mount has forgotten their sizes" {
     up
-    c fs mkdir :/d # not an own directory of a. After a notice of it, each open of the next second would test the size
-    CV_TEST_BOUNDS=cvfs_told_sets=1 two_odd_hosts this
+    c fs mkdir :/d # not an own directory of a. After a notice of it, each open of the next second would probe
+    CV_TEST_BOUNDS=cvfs_size_sets=1 two_odd_hosts this
     for name in {1..300}; do
         echo first >"$A/d/$name"
         echo second >>"$A/d/$name"
@@ -762,7 +699,7 @@ finally:
     until_ok 20 is_replaced a "$daemon"
 }
 
-is_stale_after_restart() { # COMMAND that shortens the file and restarts the daemon
+reads_after_restart() { # COMMAND that shortens the file and restarts the daemon
     needs_root "to cover a mount"
     two_odd_hosts this
     hold_file
@@ -770,13 +707,13 @@ is_stale_after_restart() { # COMMAND that shortens the file and restarts the dae
     cover
     "$1"
     until_ok 20 stat -f /proc/self/fd/8/
-    begin_late_call "os.pwrite(9, open('content', 'rb').read(4096), 0)"
-    gets_no_zeros 131072 ESTALE 8192
+    begin_brief_call "os.pwrite(9, open('content', 'rb').read(4096), 0)"
+    gets_no_zeros 131072 none 8192
     end_late_call
 }
 
-@test "a covered mount remembers across a restart that the kernel's size is too large" { is_stale_after_restart shorten_then_crash; }
-@test "it also notices a truncation between two daemons" { is_stale_after_restart shorten_without_daemon; }
+@test "a covered mount finds the new end after a restart" { reads_after_restart shorten_then_crash; }
+@test "it also notices a truncation between two daemons" { reads_after_restart shorten_without_daemon; }
 
 @test "a covered mount gives no error for a file that this host writes across restarts" {
     needs_root "to cover a mount"
@@ -793,33 +730,6 @@ is_stale_after_restart() { # COMMAND that shortens the file and restarts the dae
     done
 }
 
-# The kernel names no thread outside the PID namespace of the mount.
-@test "a covered mount gives ESTALE if it cannot see whether the caller of a truncation has returned" {
-    needs_root "to cover a mount"
-    through=(unshare --pid --fork --kill-child)
-    two_odd_hosts this
-    hold_file
-    cover
-    begin_late_call "os.truncate('/proc/self/fd/7', 100)"
-    gets_no_zeros 0 ESTALE
-    end_late_call
-    truncate -s 100 content
-    is_stale_until_reopened 200000
-    python3 -c 'import os
-fd = os.open("f", os.O_RDWR | os.O_TRUNC, dir_fd=8)
-os.write(fd, b"new")
-assert os.pread(fd, 9, 0) == b"new"'
-}
-
-@test "it gives no error if it sees that the caller has ended" {
-    needs_root "to cover a mount"
-    two_hosts this
-    hold_file
-    cover
-    truncate -s 100 content /proc/self/fd/7
-    reads_right 200000
-}
-
 two_hosts_and_descriptor() {
     needs_root "to mount FUSE"
     A=$CLUSTER/a B=$CLUSTER/b
@@ -831,35 +741,16 @@ two_hosts_and_descriptor() {
     until_ok 20 grep -q ': ready$' a.log
 }
 
-@test "a mount that was given as a descriptor gives no error once the caller of a truncation has closed or written the file" {
+@test "on a mount that was given as a descriptor, reads and mappings end exactly at the new size" {
+    needs_new_kernel
     two_hosts_and_descriptor
-    hold_file
-    truncate -s 140003 content "$A/f"
-    reads_right 200000
-    start writer python3 -c "import os, signal; fd = os.open('$A/f', os.O_RDWR); os.ftruncate(fd, 100); os.write(fd, b'1'); open('wrote', 'w'); signal.pause()"
-    until_ok 20 test -e wrote
-    truncate -s 100 content
-    reads_right 140003
-    stop writer
-    shorten 50
-    is_stale_until_reopened 100
+    ONE_THREAD=1 race shrink 1
 }
 
-@test "the test of a size does not change a page that a pipe still holds" {
-    two_hosts this
-    python3 - "$A/f" "$B/f" <<'END'
-import os, sys
-here, there = sys.argv[1:]
-with open(there, "wb") as f:
-    f.write(b"x" * 100)
-out, into = os.pipe()
-with open(here, "rb") as f:
-    assert os.sendfile(into, f.fileno(), 0, 100) == 100
-os.statvfs(here)
-os.chmod(there, 0o600)
-assert open(here, "rb").read() == b"x" * 100
-assert os.read(out, 100) == b"x" * 100
-END
+@test "there, too, two hosts that truncate, append and read at once agree" {
+    needs_new_kernel
+    two_hosts_and_descriptor
+    race cut 5
 }
 
 @test "a covered mount gives no error for a file that another host has shortened before the open" {
@@ -895,34 +786,6 @@ END
         cat "$A"/{1..20} >/dev/null
     done
     no_probe
-}
-
-@test "a read that overtakes the test of the size needs no probe" {
-    needs_new_kernel
-    two_odd_hosts this -s fuse.threads=1
-    seq 1000 | tee content >"$B/f"
-    stat "$A/f"
-    shorten 100
-    stat "$A/f"
-    put_aside NOTIFY_REPLY
-    cmp content "$A/f"
-    [ -z "$(find . -maxdepth 1 -name 'aside*')" ]
-    no_probe
-}
-
-@test "an old chmod by a thread that lives on costs probes only once" {
-    two_odd_hosts this
-    head -c 256K /dev/urandom >"$B/f"
-    start setter python3 -c "import os, signal; os.chmod('$A/f', 0o600); open('set', 'w'); signal.pause()"
-    until_ok 20 test -e set
-    truncate -s 128K "$B/f"
-    head -c 1 "$A/f" >first
-    at_most_probed 8
-    local probed
-    probed=$(stat -c %s probed)
-    ((probed > 0))
-    for _ in 1 2 3; do head -c 1 "$A/f" | cmp - first; done
-    at_most_probed "$probed"
 }
 
 @test "on an old kernel, a covered mount gives ESTALE and no zeros, until the file is opened again" {

@@ -69,8 +69,7 @@ TEST_TIMEOUT(truncated_requests_are_refused, 60)
     fake.answer = says_enoent;
     start_rig();
     for (uint32_t opcode = 1; opcode < 54; opcode++) {
-        if (opcode == FUSE_FORGET || opcode == FUSE_BATCH_FORGET || opcode == FUSE_INTERRUPT ||
-            opcode == FUSE_NOTIFY_REPLY || opcode == FUSE_OPENDIR)
+        if (opcode == FUSE_FORGET || opcode == FUSE_BATCH_FORGET || opcode == FUSE_INTERRUPT || opcode == FUSE_OPENDIR)
             continue;
         for (uint32_t n = 0; n < 130; n++) {
             uint8_t message[256];

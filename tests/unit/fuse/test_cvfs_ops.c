@@ -365,6 +365,8 @@ TEST(writes_come_whole_and_clear_set_id_bits_once)
         data[i] = (uint8_t)(i * 7);
     struct fuse_write_in in = {.fh = open_file(O_RDWR), .size = sizeof(data), .write_flags = CVFS_WRITE_KILL_SUIDGID};
     ask(FUSE_WRITE, 1234, &in, sizeof(in), data, sizeof(data));
+    next_reply();
+    ck_assert_int_eq(reply.head.error, FUSE_NOTIFY_INVAL_INODE);
     ck_assert_uint_eq(next_reply(), sizeof(struct fuse_write_out));
     ck_assert_uint_eq(reply.write.size, sizeof(data));
     ck_assert_mem_eq(written, data, sizeof(data));
@@ -397,6 +399,8 @@ TEST(clearing_set_id_bits_gives_back_nothing_that_was_taken_away_meanwhile)
     struct fuse_write_in in = {.fh = open_file(O_RDWR), .size = 1, .write_flags = CVFS_WRITE_KILL_SUIDGID};
     mode_there = 04700; /* 06775 when it was opened */
     ask(FUSE_WRITE, 1234, &in, sizeof(in), "x", 1);
+    next_reply();
+    ck_assert_int_eq(reply.head.error, FUSE_NOTIFY_INVAL_INODE);
     ck_assert_uint_eq(next_reply(), sizeof(struct fuse_write_out));
     ck_assert_uint_eq(mode_set, 0700);
     stop_rig();

@@ -61,7 +61,7 @@ static bool opens_as(struct cvfs_nodes *n, uint32_t flags, uint64_t blocks)
 {
     const struct curvine_attr attr = {.inode = 7, .version = 1, .mode = 0644, .size = 1 << 20, .blocks = blocks};
     bool keep = false;
-    ck_assert_int_eq(cvfs_node_open(n, &attr, flags, CVFS_DOUBT_NOTHING, &keep), 0);
+    ck_assert_int_eq(cvfs_node_open(n, &attr, flags, &keep), 0);
     cvfs_node_opened(n, attr.inode, attr.version);
     return keep;
 }
@@ -70,7 +70,7 @@ static bool opens_with(struct cvfs_nodes *n, uint64_t inode, uint64_t version)
 {
     const struct curvine_attr attr = {.inode = inode, .version = version, .mode = 0644};
     bool keep = false;
-    ck_assert_int_eq(cvfs_node_open(n, &attr, O_RDONLY, CVFS_DOUBT_NOTHING, &keep), 0);
+    ck_assert_int_eq(cvfs_node_open(n, &attr, O_RDONLY, &keep), 0);
     cvfs_node_opened(n, attr.inode, attr.version);
     return keep;
 }
