@@ -250,10 +250,15 @@ PY
     echo root >>f
     [ "$(stat -c %a f)" = 6777 ]
     as_other sh -c 'echo other >>f'
-    until_ok 10 mode_is f 777 # the kernel may believe the mode it has for a second
+    mode_is f 777
     chmod 6767 f # no group execute: set-gid means nothing there and stays
     as_other sh -c 'echo other >>f'
-    until_ok 10 mode_is f 2767
+    mode_is f 2767
+    for call in 'os.write(fd, b"x")' 'os.posix_fallocate(fd, 0, 65536)'; do
+        chmod 6777 f
+        as_other python3 -c "import os; fd = os.open('f', os.O_WRONLY); $call; os.system('stat -c %a f')" >mode
+        [ "$(cat mode)" = 777 ]
+    done
 }
 
 @test "random operations of four users end as on another file system" {

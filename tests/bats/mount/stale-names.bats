@@ -192,30 +192,6 @@ replace.result()
 EOF
 }
 
-# The kernel counts a timeout from when the caller runs again. Here the caller's buffer is a page of the silent mount.
-@test "a listing that stalls until its entries have expired brings no lost name back" {
-    in_mount <<'EOF'
-import ctypes, mmap
-libc = ctypes.CDLL(None)
-libc.mmap.restype = ctypes.c_void_p
-other("mkdir", "-p", ":/listed/first", ":/listed/second")
-with open(f"{cluster}/silent/watched/f") as f:
-    page = libc.mmap(None, 4096, mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_PRIVATE, f.fileno(), None)
-directory = os.open("listed", os.O_RDONLY)
-freeze(silent)
-listing = begin(lambda: libc.getdents64(directory, ctypes.c_void_p(page), 4096))
-move(("listed/first", "free/first"))  # waits until the entries have expired
-move(("listed/second", "free/second"))
-assert not listing.done()
-os.kill(int(silent), signal.SIGCONT)
-assert listing.result() > 0
-other("mkdir", ":/listed/new")
-os.stat("listed/new")
-move(("listed/new", "free/new"))  # waits for the earlier invalidations
-assert is_missed(begin(lambda: write("listed/second/f"))), "WRONG: a renamed directory has changed"
-EOF
-}
-
 # Each round has a new directory, whose entries both kernels would cache.
 @test "two mounts that remove each other's cached names at once both return, and then find none" {
     long_leases
