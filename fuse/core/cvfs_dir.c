@@ -110,7 +110,7 @@ int64_t cvfs_dir_find(const struct cvfs_dir *d, uint64_t cookie)
     cookie = max(cookie, (uint64_t)CVFS_DOT_COOKIE);
     if (cookie == d->from)
         index = d->skip;
-    else if (cookie >= d->cookie && cookie - d->cookie <= d->page.count && cookie > CVFS_DOT_COOKIE)
+    else if (cookie > d->cookie && cookie <= cvfs_dir_page_end(d))
         index = (int64_t)(cookie - d->cookie);
     return index == (int64_t)d->page.count && !d->end ? -1 : index;
 }
@@ -119,21 +119,35 @@ struct curvine_text cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie)
 {
     struct curvine_text after = {"", 0};
     uint64_t found_cookie;
-    if (cookie == 0) {
+    if (cookie == 0 && d->log.n >= d->log_bytes_max / 2)
         log_clear(d);
-        d->valid = false;
-    }
+    d->valid &= cookie != 0;
     if (cookie > CVFS_DOT_COOKIE)
         log_find(d, cookie, &found_cookie, &after); /* none: from the start */
     return after;
 }
 
-/* All names of the page, or, when the log is full, the last one. */
+/* Do the cookies after this one, as far as they were given out, stand for the names of the page? */
+static bool page_repeats_log(const struct cvfs_dir *d, uint64_t cookie)
+{
+    for (uint32_t i = 0; i < d->page.count && ++cookie <= d->last; i++) {
+        struct curvine_text name;
+        uint64_t found_cookie;
+        if (!log_find(d, cookie, &found_cookie, &name) || found_cookie != cookie ||
+            !text_equal((struct text){name.p, name.n}, cvfs_page_name(&d->page, i)))
+            return false;
+    }
+    return true;
+}
+
+/* The names of the page that have new cookies, or, when the log is full, the last one. */
 static int log_page(struct cvfs_dir *d, bool follows)
 {
     bool full = d->log.n >= d->log_bytes_max;
     int r = 0;
-    for (uint32_t i = full && d->page.count ? d->page.count - 1 : 0; r == 0 && i < d->page.count; i++) {
+    if (cvfs_dir_page_end(d) <= d->last)
+        return 0;
+    for (uint32_t i = full ? d->page.count - 1 : (uint32_t)(d->last - d->cookie); r == 0 && i < d->page.count; i++) {
         struct text name = cvfs_page_name(&d->page, i);
         r = log_name(d, d->cookie + 1 + i, (struct curvine_text){name.p, name.n}, follows && !full);
         follows = true;
@@ -150,14 +164,14 @@ static int number_page(struct cvfs_dir *d, uint64_t cookie)
     if (cookie > CVFS_DOT_COOKIE && !log_find(d, cookie, &found_cookie, &after))
         found_cookie = CVFS_DOT_COOKIE;
     d->valid = false;
-    bool follows = cookie >= d->last && found_cookie == d->last;
-    d->cookie = d->last;
+    const bool follows = page_repeats_log(d, found_cookie);
+    d->cookie = follows ? found_cookie : d->last;
     d->from = cookie;
     d->skip = (uint32_t)min(cookie - found_cookie, (uint64_t)d->page.count);
     int r = log_page(d, follows);
     if (r < 0)
         return r;
-    d->last += d->page.count;
+    d->last = max(d->last, cvfs_dir_page_end(d));
     d->valid = true;
     return 0;
 }
@@ -172,7 +186,8 @@ int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_requ
 
 bool cvfs_dir_take_next(struct cvfs_dir *d, uint32_t flags)
 {
-    return cvfs_lister_take(d->lister, flags, &d->page, &d->end) && number_page(d, d->last) == 0;
+    const uint64_t cookie = cvfs_dir_page_end(d);
+    return cvfs_lister_take(d->lister, flags, &d->page, &d->end) && number_page(d, cookie) == 0;
 }
 
 /* ---- for a successor ------------------------------------------------------------------------------------------------------- */

@@ -2,11 +2,14 @@
 /*
  * An open directory: one page of its listing, and what the cookies (d_off) mean that the kernel was given.
  *
- * A cookie is a number that grows with every entry, and is never used twice before a rewinddir(). It means "after the
+ * A cookie is a number that grows with every entry, and always stands for the same name. It means "after the
  * entry with this number", and for that the entry's name is kept. The master lists by name, so continuing after a name
  * is right whatever was made or removed meanwhile: no entry that stays is shown twice or left out. Names take
  * DIR_LOG_BYTES at most. After that only the last name of each page is kept, and seekdir() into the middle of such a
  * page counts from its start.
+ *
+ * A page that is fetched again keeps its cookies if its names are the same, and otherwise gets new ones. rewinddir() and a seekdir() to the
+ * first position both arrive as cookie 0. So that cookie forgets the others only if their names take half of DIR_LOG_BYTES.
  *
  *      cookie 0        the start: the listing begins anew
  *      cookie 1, 2     after ".", ".."
@@ -53,7 +56,7 @@ struct cvfs_dir {
         size_t at;
     } * marks;
     uint32_t mark_count, mark_capacity, since_mark;
-    uint64_t last;        /* cookie given out last */
+    uint64_t last;        /* the highest cookie that was given out */
     bool finished;        /* an answer has said that nothing follows */
     size_t log_bytes_max; /* CVFS_DIR_LOG_BYTES */
 };
@@ -61,17 +64,22 @@ struct cvfs_dir {
 int cvfs_dir_new(struct cvfs_dir **ret);
 struct cvfs_dir *cvfs_dir_free(struct cvfs_dir *d);
 
+/* The cookie of the page's last entry. */
+static inline uint64_t cvfs_dir_page_end(const struct cvfs_dir *d)
+{
+    return d->cookie + d->page.count;
+}
+
 /* Where the entry after cookie is in the page: its index (count at the end of the last page), or -1: fetch. */
 int64_t cvfs_dir_find(const struct cvfs_dir *d, uint64_t cookie);
 
-/* What to fetch for cookie: the name to list from ("" for the start). Forgets everything when cookie is 0. The name
- * borrows until the page is taken. */
+/* What to fetch for cookie: the name to list from ("" for the start). The name borrows until the page is taken. */
 struct curvine_text cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie);
 
 /* The page that was fetched for cookie is q's result. Errors: -ENOMEM. */
 int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_request *q, uint64_t asked_ns);
 
-/* Take the page after the last cookie from the lister. False: fetch it. */
+/* Take the page after this one from the lister. False: fetch it. */
 bool cvfs_dir_take_next(struct cvfs_dir *d, uint32_t flags);
 
 /* ---- for a successor ---- */

@@ -190,7 +190,7 @@ static void serve(struct cvfs_request *r)
     while (r) {
         struct cvfs_dir *d = r->handle->dir;
         int64_t index = cvfs_dir_find(d, r->scratch);
-        if (index < 0 && d->lister && r->scratch == d->last) {
+        if (index < 0 && d->lister && r->scratch == cvfs_dir_page_end(d)) {
             if (cvfs_lister_waits(d->lister, r, serve))
                 return;
             index = cvfs_dir_take_next(d, page_flags(r)) ? 0 : -1;

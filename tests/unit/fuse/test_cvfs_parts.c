@@ -244,6 +244,38 @@ TEST(cookies_mean_the_same_after_any_change)
     cvfs_dir_free(d);
 }
 
+/* seekdir() to the first position and rewinddir() both arrive as cookie 0. */
+TEST(cookies_survive_seeks_to_the_start)
+{
+    static uint64_t before[NAMES + 1];
+    struct cvfs_dir *d;
+    memset(gone, 0, sizeof(gone));
+    ck_ok(cvfs_dir_new(&d));
+    fetch(d, 0);
+    before[0] = CVFS_DOT_COOKIE;
+    for (int i = 0; i < NAMES; i++) {
+        before[i + 1] = before[i];
+        ck_assert_int_eq(step(d, &before[i + 1]), i);
+    }
+    const size_t log_bytes = d->log.n;
+    for (int round = 0; round < 100; round++) {
+        const int i = 1 + round * 1237 % (NAMES - 1);
+        if (round == 50) {
+            ck_assert_uint_eq(d->log.n, log_bytes); /* nothing has changed yet */
+            gone[0] = true;
+        }
+        if (round % 10 == 0)
+            fetch(d, 0);
+        if (round % 10 == 0)
+            ck_assert_int_eq(step(d, &(uint64_t){before[NAMES]}), -1);
+        ck_assert_int_eq(step(d, &(uint64_t){before[i]}), i);
+    }
+    d->log_bytes_max = d->log.n;
+    fetch(d, 0);
+    ck_assert_uint_lt(d->log.n, log_bytes);
+    cvfs_dir_free(d);
+}
+
 TEST(a_full_log_of_cookies_goes_by_pages)
 {
     static uint64_t behind[NAMES];
