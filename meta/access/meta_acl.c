@@ -149,6 +149,16 @@ static int check_value(struct text acl)
     return tags && needed & ~tags ? -EINVAL : 0;
 }
 
+/* Linux lets a caller with CAP_FSETID keep the bit, but its request does not say whether the caller has that. A caller who passed the kernel's
+ * check without being the owner has capabilities. An owner may lack them, and so keeps the bit only if the mode stays, and if the ACL lets nobody
+ * else run the program. cp -a sets such an ACL after its chmod. */
+static bool keeps_set_group_id(const struct meta_caller *c, const struct meta_inode *i, struct text acl)
+{
+    const bool is_harmless =
+        mode_of(acl) == (i->mode & ACCESSPERMS) && (S_ISDIR(i->mode) || (count_of(acl) == NEEDED_COUNT && !i->acl.n));
+    return is_root(c) || in_group(c, i->gid) || (is_privileged(c) && (c->uid != i->uid || is_harmless));
+}
+
 int acl_set(const struct meta_caller *c, struct meta_inode *i, enum acl_kind kind, struct text value)
 {
     int r = value.n ? check_value(value) : 0;
@@ -165,10 +175,10 @@ int acl_set(const struct meta_caller *c, struct meta_inode *i, enum acl_kind kin
         i->default_acl = n ? value : (struct text){0};
         return 0;
     }
+    if (n && !keeps_set_group_id(c, i, value))
+        i->mode &= ~(uint32_t)S_ISGID;
     i->acl = n > NEEDED_COUNT ? value : (struct text){0};
     if (n)
         i->mode = (i->mode & ~(uint32_t)ACCESSPERMS) | mode_of(value);
-    if (n && !is_root(c) && !in_group(c, i->gid))
-        i->mode &= ~(uint32_t)S_ISGID;
     return 0;
 }

@@ -138,7 +138,7 @@ static void set_owner(struct run *u, const struct msg_setattr *msg, struct meta_
     if (S_ISDIR(i->mode))
         return;
     i->mode &= ~(uint32_t)S_ISUID; /* for root too, as Linux does */
-    if (i->mode & S_IXGRP || (!is_root(&u->q->caller) && !in_group(&u->q->caller, i->gid)))
+    if (i->mode & S_IXGRP || (!is_privileged(&u->q->caller) && !in_group(&u->q->caller, i->gid)))
         i->mode &= ~(uint32_t)S_ISGID;
 }
 

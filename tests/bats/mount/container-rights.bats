@@ -63,6 +63,21 @@ volumes() {
     done
 }
 
+@test "root of a user namespace keeps set-group-id bits, and an owner outside the group loses them" {
+    volumes
+    container
+    serve
+    inside mkdir -p m/volume/tree/{theirs,ours}
+    inside env -C m/volume/tree sh -ec 'touch program data
+        chown 1000:500 theirs; chgrp 500 ours program; chmod 2775 theirs ours program; chmod 2664 data; chown 5:5 data; cp -a . ../copy'
+    [ "$(stat -c %a m/volume/copy/{theirs,ours,program,data} | xargs)" = "2775 2775 2775 2664" ]
+    for entry in o::- u:7:rx; do
+        install -o 1000 -g 500 -m 2755 /dev/null m/program
+        user setfacl -m $entry m/program
+        [ ! -g m/program ]
+    done
+}
+
 @test "an id-mapped copy stores the container's own ids, and the trash still knows who has removed a file" {
     printf '6.12\n%s\n' "$(uname -r)" | sort -CV || skip "FUSE has id maps from Linux 6.12 on"
     [ "$(stat -Lc %i /proc/self/ns/pid)" = 4026531836 ] || skip "id maps need the host's pid namespace"
