@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/crash.h"
+#include "base/descriptors.h"
 #include "base/page_cache.h"
 #include "bin/sections.h"
 #include "cli/cli.h"
@@ -7,6 +8,7 @@
 int main(int argc, char **argv)
 {
     crash_report_init("cv");
+    descriptors_raise_limit(DESCRIPTORS_OF_CV);
     page_cache_ask_under_filter();
     return cli_main(argc, argv, curvine_sections);
 }

@@ -26,6 +26,7 @@
 #include "auth/auth_ring.h"
 #include "base/clock.h"
 #include "base/crash.h"
+#include "base/descriptors.h"
 #include "base/error.h"
 #include "base/heap.h"
 #include "base/log.h"
@@ -472,6 +473,7 @@ int main(int argc, char **argv)
     if (argc == 2 && strcmp(argv[0], CVFS_PROBE_PROGRAM) == 0)
         _exit(cvfs_probe_main(argv[1]));
     crash_report_init("cv-fuse");
+    descriptors_raise_limit(DESCRIPTORS_OF_MOUNT);
     page_cache_ask_under_filter();
     heap_limit_arenas();
     heap_keep_free(4u << 20); /* the contents of samples */

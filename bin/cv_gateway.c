@@ -13,10 +13,10 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/crash.h"
+#include "base/descriptors.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/page_cache.h"
@@ -58,14 +58,6 @@ static void begin(struct exchange *x)
     webhdfs_is_meant(x) ? webhdfs_begin(x) : hub_door_is_meant(x) ? hub_door_begin(x) : s3_begin(x);
 }
 
-/* A connection takes a descriptor, and one more while it gets a file. */
-static void raise_descriptor_limit(void)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
-        (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){limit.rlim_max, limit.rlim_max});
-}
-
 /* As a node of the cluster. */
 static void name_node(const struct gateway_options *o, char *out, size_t size)
 {
@@ -77,6 +69,7 @@ static void name_node(const struct gateway_options *o, char *out, size_t size)
 int main(int argc, char **argv)
 {
     crash_report_init("cv-gateway");
+    descriptors_raise_limit(DESCRIPTORS_OF_GATEWAY);
     page_cache_ask_under_filter();
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);
@@ -85,7 +78,6 @@ int main(int argc, char **argv)
     if (daemon_open_keys(d, NULL) != DAEMON_OK)
         return DAEMON_USAGE;
     signal(SIGPIPE, SIG_IGN);
-    raise_descriptor_limit();
     const struct option_list *list = &config_options(daemon_config(d), cluster)->masters;
     struct buf masters cleanup(buf_fini) = {0};
     for (uint32_t i = 0; i < list->n; i++)

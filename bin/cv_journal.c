@@ -13,6 +13,7 @@
  * cv-journal format, join, check, dump, compare, rejoin, force-new-cluster are tools for its directory: raft/journal/tool/journal_tool.h.
  */
 #include "base/crash.h"
+#include "base/descriptors.h"
 #include "base/printable.h"
 #include "bin/healthy.h"
 #include <libgen.h>
@@ -72,6 +73,7 @@ static int run(struct daemon *d, struct journal *j)
 int main(int argc, char **argv)
 {
     crash_report_init("cv-journal");
+    descriptors_raise_limit(DESCRIPTORS_OF_JOURNAL);
     if (journal_tool_is(argc, argv)) {
         rocks_abort_explain("the log", "journal.dir", "run the command again after the repair");
         return journal_tool_main(argc, argv, curvine_sections);

@@ -21,6 +21,7 @@
 #include <string.h>
 
 #include "base/crash.h"
+#include "base/descriptors.h"
 #include "base/error.h"
 #include "base/heap.h"
 #include "base/printable.h"
@@ -259,6 +260,7 @@ static int rejoin(const struct config *config, int count, char **arguments)
 int main(int argc, char **argv)
 {
     crash_report_init("cv-master");
+    descriptors_raise_limit(DESCRIPTORS_OF_MASTER);
     heap_limit_arenas();
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);

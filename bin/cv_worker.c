@@ -19,6 +19,7 @@
 
 #include "base/clock.h"
 #include "base/crash.h"
+#include "base/descriptors.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/printable.h"
@@ -250,6 +251,7 @@ static int run(struct daemon *d, struct worker *w)
 int main(int argc, char **argv)
 {
     crash_report_init("cv-worker");
+    descriptors_raise_limit(DESCRIPTORS_OF_WORKER);
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);
     if (!d)

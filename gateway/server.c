@@ -17,6 +17,7 @@
 #include "auth/auth_tls.h"
 #include "base/address.h"
 #include "base/clock.h"
+#include "base/descriptors.h"
 #include "base/error.h"
 #include "base/host.h"
 #include "base/log.h"
@@ -299,6 +300,8 @@ static struct MHD_Response *response_of_download(struct visit *v)
 {
     struct download *d = &v->x.download;
     int fd = d->way == DOWNLOAD_ONE_FILE ? fcntl(d->piece.fd, F_DUPFD_CLOEXEC, 0) : -1;
+    if (fd >= 0 && descriptors_are_nearly_out(fd)) /* connections need them more */
+        fd = close_fd(fd);
     v->sent_bytes = d->length;
     if (fd >= 0 || d->way == DOWNLOAD_PIECES)
         peer_of(v->connection)->loan = loan_new(v->x.account);
@@ -493,7 +496,7 @@ static int start_daemon(struct server *s)
     const unsigned threads = o->threads ?: host_defaults()->gateway_threads;
     struct MHD_OptionItem options[] = {
         {MHD_OPTION_LISTEN_SOCKET, fd},
-        {MHD_OPTION_CONNECTION_LIMIT, max(o->connections_max, threads)},
+        {MHD_OPTION_CONNECTION_LIMIT, max(min(o->connections_max, descriptors_share(DESCRIPTORS_ACCEPTED)), threads)},
         {MHD_OPTION_CONNECTION_TIMEOUT, (intptr_t)(o->idle_ms / 1000)},
         {MHD_OPTION_CONNECTION_MEMORY_LIMIT, CONNECTION_BYTES},
         {threads > 1 ? MHD_OPTION_THREAD_POOL_SIZE : MHD_OPTION_END, threads},

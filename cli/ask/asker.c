@@ -96,6 +96,7 @@ static int find_line(struct asker *a, const char *address, struct asker_line **r
                                                .default_port = MASTER_PORT,
                                                .self = {.role = RPC_CLIENT, .program = "cv " CV_VERSION},
                                                .rdma = a->rdma,
+                                               .pooled = true,
                                                .state = on_state,
                                                .user = l};
     int r = l ? rpc_client_new(a->loop, &options, &l->client) : -ENOMEM;

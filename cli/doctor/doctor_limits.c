@@ -66,7 +66,7 @@ void doctor_check_limits(struct doctor *d)
     if (!config)
         return;
     doctor_host_dirs(d, config, check);
-    if (!d->seen && is_local(d)) { /* it gets those of this shell */
+    if (!d->seen && is_local(d)) { /* it gets those of this shell, and raises that of files as cv has done */
         struct rlimit files, locked;
         getrlimit(RLIMIT_NOFILE, &files);
         getrlimit(RLIMIT_MEMLOCK, &locked);

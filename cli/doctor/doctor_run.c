@@ -13,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -49,9 +48,6 @@ static _Noreturn void run(struct cli *cli, const struct row *row, uint32_t deadl
     for (int fd = STDIN_FILENO; null >= 0 && fd <= STDERR_FILENO; fd++)
         dup2(null, fd);
     cli->timeout_ms = deadline_ms / 2; /* for what it asks masters: it is to say who does not answer */
-    struct rlimit files;               /* a check may have a connection to every worker */
-    if (row->check != doctor_check_limits && getrlimit(RLIMIT_NOFILE, &files) == 0)
-        setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
     row->check(&d);
     _exit(0);
 }

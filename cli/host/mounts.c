@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 
 #include "base/cleanup.h"
+#include "base/descriptors.h"
 #include "base/printable.h"
 #include "cli/host/process.h"
 
@@ -227,6 +228,7 @@ static int run_fusermount(const char *point, bool lazy)
     if (pid == 0) {
         dup2(said[1], STDOUT_FILENO);
         dup2(said[1], STDERR_FILENO);
+        descriptors_restore_limit();
         execlp("fusermount3", "fusermount3", lazy ? "-uz" : "-u", "--", point, (char *)NULL);
         _exit(127);
     }

@@ -18,6 +18,7 @@
 
 #include "base/cleanup.h"
 #include "base/clock.h"
+#include "base/descriptors.h"
 #include "base/error.h"
 #include "base/file.h"
 #include "base/printable.h"
@@ -38,6 +39,7 @@ int process_run(const char *const *argv)
     if (pid == 0) {
         dup2(out[1], STDOUT_FILENO);
         dup2(out[1], STDERR_FILENO);
+        descriptors_restore_limit();
         execvp(path, (char *const *)(uintptr_t)argv);
         print_text(stderr, "%s: %s\n", path, strerror(errno));
         _exit(127);
@@ -85,6 +87,7 @@ static pid_t launch(const char *const *argv, const char *log, bool own_session, 
     setenv("NOTIFY_SOCKET", notify, 1);
     unsetenv("JOURNAL_STREAM");
     signal(SIGPIPE, SIG_DFL);
+    descriptors_restore_limit();
     if (chdir("/") == 0)
         execvp(path, (char *const *)(uintptr_t)argv);
     print_text(stderr, "%s: %s\n", path, strerror(errno));

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "auth/auth_tls.h"
+#include "base/descriptors.h"
 #include "base/error.h"
 #include "cli/ask/connect.h"
 #include "cli/daemons/local.h"
@@ -30,6 +31,7 @@ static int run_words(const char *program, const char **argv, size_t n, char *wor
 {
     for (const char *word; (word = strsep(&words, " "));)
         argv[n++] = word;
+    descriptors_restore_limit();
     execvp(program ? program : argv[0], (char *const *)(uintptr_t)argv);
     return complain(argv[0], -errno);
 }

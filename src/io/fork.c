@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/descriptors.h"
 #include "base/log.h"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards marked and capacity */
@@ -23,6 +24,7 @@ static void before_fork(void)
 static void in_child(void)
 {
     generation++;
+    descriptors_reset_counts();
     for (size_t fd = 0; fd < capacity; fd++)
         if (marked[fd]) {
             marked[fd] = false;

@@ -13,17 +13,28 @@
 #include "base/bytes.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
+#include "base/descriptors.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "rpc/rdma_caller.h"
 #include "rpc/rpc_handshake.h"
 
-#define BACKOFF_MIN_MS 10
-#define BACKOFF_MAX_MS 1000
+#define BACKOFF_MIN_MS      10
+#define BACKOFF_MAX_MS      1000
+#define DESCRIPTOR_RETRY_MS 10
 
 enum call_state { CALL_IDLE, CALL_WAITING, CALL_SENT, CALL_FAILING };
-enum client_state { CLIENT_IDLE, CLIENT_PAUSING, CLIENT_RESOLVING, CLIENT_CONNECTING, CLIENT_GREETING, CLIENT_READY };
+enum client_state {
+    CLIENT_IDLE,
+    CLIENT_PAUSING,
+    CLIENT_LACKING_DESCRIPTOR,
+    CLIENT_RESOLVING,
+    CLIENT_CONNECTING,
+    CLIENT_GREETING,
+    CLIENT_READY,
+    CLIENT_CLOSING_IDLE, /* new calls wait for the next connection */
+};
 
 struct place {
     struct rpc_call *call; /* NULL: free */
@@ -44,7 +55,7 @@ struct rpc_client {
     struct net_address resolved;
     int fd;
     struct io_op io;
-    struct loop_timer timer; /* pause before the next attempt; limit of an attempt */
+    struct loop_timer timer; /* pause before the next attempt; limit of an attempt; check for idleness */
     uint32_t failures;       /* attempts in a row */
     struct prng jitter;
     struct rpc_conn *conn;
@@ -53,12 +64,56 @@ struct rpc_client {
     struct list waiting, sent; /* calls */
     struct place *places;
     uint32_t place_count, free_place, late_count;
-    uint64_t heard_ns; /* a frame came */
+    uint64_t heard_ns;   /* a frame came */
+    bool has_descriptor; /* it counts as DESCRIPTORS_WORKERS */
     bool closing;
     void (*closed)(void *arg);
     void *closed_arg;
     struct loop_job end;
 };
+
+/* ---- pooled connections ---- */
+
+/* The last quarter of the share is for connections with calls. Returns how many idle ones may still be added. */
+static int64_t idle_space(void)
+{
+    return descriptors_left(DESCRIPTORS_WORKERS) - (descriptors_share(DESCRIPTORS_WORKERS) + 3) / 4;
+}
+
+/* Loops that connect at the same moment may exceed the share by one each. */
+static bool take_descriptor(struct rpc_client *c)
+{
+    if (!c->options.pooled || c->has_descriptor)
+        return true;
+    descriptors_refresh();
+    c->has_descriptor = descriptors_left(DESCRIPTORS_WORKERS) > 0;
+    descriptors_add(DESCRIPTORS_WORKERS, c->has_descriptor);
+    return c->has_descriptor;
+}
+
+static void release_descriptor(struct rpc_client *c)
+{
+    descriptors_add(DESCRIPTORS_WORKERS, -c->has_descriptor);
+    c->has_descriptor = false;
+}
+
+static void close_if_idle(struct rpc_client *c)
+{
+    const uint64_t now = loop_now(c->loop);
+    if (c->options.is_needed && c->options.is_needed(c->options.user))
+        return release_descriptor(c); /* otherwise such connections could keep all others waiting */
+    if (!list_empty(&c->sent) || now < c->heard_ns + descriptors_idle_ns(idle_space()))
+        return loop_timer_start(c->loop, &c->timer, now + descriptors_idle_ns(0));
+    c->state = CLIENT_CLOSING_IDLE;
+    rpc_conn_close(c->conn, -CV_CLOSED);
+}
+
+/* A call ends. Its done() may begin the next, so the decision waits for the timer. */
+static void check_idle_soon(struct rpc_client *c)
+{
+    if (c->has_descriptor && c->state == CLIENT_READY && !c->closing && list_empty(&c->sent) && idle_space() < 0)
+        loop_timer_start(c->loop, &c->timer, 0);
+}
 
 /* ---- the end of a call ------------------------------------------------------------------------------------------------ */
 
@@ -92,6 +147,7 @@ static void call_end(struct rpc_call *call, int result, const struct rpc_frame *
     free(call->body);
     call->body = NULL;
     call->state = CALL_IDLE;
+    check_idle_soon(call->client);
     call->done(call, result, f);
 }
 
@@ -332,7 +388,8 @@ void rpc_client_call_body(struct rpc_client *c, struct rpc_call *call, uint16_t 
     begin(c, call, type, deadline_ns);
     if (c->closing)
         return fail_later(call, -CV_UNREACHABLE);
-    struct rdma_slot *slot = call->late ? NULL : rdma_caller_slot(&c->rdma, data_n ?: answer_bytes(call));
+    struct rdma_slot *slot =
+        call->late || c->state != CLIENT_READY ? NULL : rdma_caller_slot(&c->rdma, data_n ?: answer_bytes(call));
     if (c->state == CLIENT_READY && !slot)
         return send_body(c, call, index, body, n, data, data_n);
     if (!keep_message(call, index, body, n, data, data_n))
@@ -430,6 +487,8 @@ static void on_greeted(struct rpc_client *c, const struct rpc_frame *f)
         return;
     }
     loop_timer_stop(c->loop, &c->timer);
+    if (c->options.pooled)
+        loop_timer_start(c->loop, &c->timer, loop_now(c->loop) + descriptors_idle_ns(0));
     c->state = CLIENT_READY;
     c->reason[0] = '\0';
     rdma_caller_init(&c->rdma, c->loop, c->conn, c->options.rdma, answer.features);
@@ -531,6 +590,7 @@ static void free_now(struct loop_job *job)
     struct rpc_client *c = container_of(job, struct rpc_client, end);
     void (*closed)(void *) = c->closed;
     void *arg = c->closed_arg;
+    release_descriptor(c);
     free(c->places);
     free(c->address);
     free(c);
@@ -551,6 +611,7 @@ static void free_when_quiet(struct rpc_client *c)
 static void attempt_failed(struct rpc_client *c, int error)
 {
     loop_timer_stop(c->loop, &c->timer);
+    release_descriptor(c);
     if (c->state != CLIENT_READY || c->failures)
         c->failures++;
     c->state = CLIENT_IDLE;
@@ -577,7 +638,12 @@ static void on_closed(struct rpc_conn *conn, int reason, void *user)
         if (c->places[i].call || c->places[i].late || c->places[i].slot)
             place_release(c, i);
     rdma_caller_fini(&c->rdma);
-    attempt_failed(c, reason);
+    if (c->state != CLIENT_CLOSING_IDLE || c->closing)
+        return attempt_failed(c, reason);
+    release_descriptor(c);
+    c->state = CLIENT_IDLE;
+    if (!list_empty(&c->waiting))
+        rpc_client_connect(c);
 }
 
 static const struct rpc_conn_ops conn_ops = {.frame = on_frame, .closed = on_closed, .place = on_place};
@@ -645,17 +711,30 @@ static void on_resolved(struct io_op *op, int result)
     connect_resolved(container_of(op, struct rpc_client, io), result);
 }
 
+static void attempt_or_wait(struct rpc_client *c)
+{
+    if (!take_descriptor(c)) {
+        c->state = list_empty(&c->waiting) ? CLIENT_IDLE : CLIENT_LACKING_DESCRIPTOR;
+        if (c->state != CLIENT_IDLE)
+            loop_timer_start(c->loop, &c->timer, clock_ns() + DESCRIPTOR_RETRY_MS * NS_PER_MS);
+        return;
+    }
+    begin_step(c, CLIENT_RESOLVING);
+    int r = net_parse(c->detour[0] ? c->detour : c->address, c->options.default_port, &c->resolved);
+    c->detour[0] = '\0';
+    if (r == -EADDRNOTAVAIL) /* a name: ask DNS, which may take its time */
+        io_work(c->loop, &c->io, resolve_work, c, on_resolved);
+    else
+        connect_resolved(c, r);
+}
+
 static void on_timer(struct loop_timer *timer)
 {
     struct rpc_client *c = container_of(timer, struct rpc_client, timer);
-    if (c->state == CLIENT_PAUSING) {
-        begin_step(c, CLIENT_RESOLVING);
-        int r = net_parse(c->detour[0] ? c->detour : c->address, c->options.default_port, &c->resolved);
-        c->detour[0] = '\0';
-        if (r == -EADDRNOTAVAIL) /* a name: ask DNS, which may take its time */
-            io_work(c->loop, &c->io, resolve_work, c, on_resolved);
-        else
-            connect_resolved(c, r);
+    if (c->state == CLIENT_PAUSING || c->state == CLIENT_LACKING_DESCRIPTOR) {
+        attempt_or_wait(c);
+    } else if (c->state == CLIENT_READY) {
+        close_if_idle(c);
     } else if (c->conn) {
         snprintf(c->reason, sizeof(c->reason), "no HELLO in time");
         rpc_conn_close(c->conn, -CV_DEADLINE);
@@ -731,6 +810,11 @@ void rpc_client_drop(struct rpc_client *c)
 bool rpc_client_connected(const struct rpc_client *c)
 {
     return c->state == CLIENT_READY;
+}
+
+bool rpc_client_lacks_descriptor(const struct rpc_client *c)
+{
+    return c->state == CLIENT_LACKING_DESCRIPTOR;
 }
 
 const char *rpc_client_address(const struct rpc_client *c)

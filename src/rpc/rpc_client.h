@@ -77,6 +77,11 @@ struct rpc_client_options {
     uint32_t queued_bytes; /* that the server has not taken, above which calls are refused; 0: 32 MiB */
     struct rpc_conn_limits limits;
     struct rdma_budget *rdma; /* large data goes by RDMA if the server offers that. NULL: never */
+    /* For one of many servers. The connection then counts as DESCRIPTORS_WORKERS, and waits
+     * while that share is used up. It is closed when it has been idle for a minute, or sooner if less than a quarter of the share is left.
+     * state() is not called for that, and the next call connects again. */
+    bool pooled;
+    bool (*is_needed)(void *user); /* true: the connection leaves the pool, and stays open. May be NULL */
 
     /* The connection is there (error 0; answer of the other end) or lost or could not be made (a code; reason: the other
      * end's words, or ""). May be NULL. */
@@ -102,6 +107,7 @@ void rpc_client_close(struct rpc_client *c, void (*closed)(void *arg), void *arg
 void rpc_client_drop(struct rpc_client *c);
 
 bool rpc_client_connected(const struct rpc_client *c);
+bool rpc_client_lacks_descriptor(const struct rpc_client *c); /* then its silence is not the server's fault */
 const char *rpc_client_address(const struct rpc_client *c);
 
 /* While it is connected: begin RDMA without waiting for a large call. Returns 1 if it works, and 0 if the server has none.

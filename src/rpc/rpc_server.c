@@ -186,11 +186,14 @@ static void on_hello_late(struct loop_timer *timer)
 void rpc_server_adopt(struct rpc_server *s, int fd)
 {
     assert_on_loop(s->loop);
-    uint32_t limit = rpc_server_connections_max(s);
-    if (s->stopping || (rpc_server_connections(s) >= limit && !evict_stranger(s))) {
+    descriptors_refresh();
+    const bool is_full = rpc_server_connections(s) >= rpc_server_capacity(s) || descriptors_are_nearly_out(fd);
+    if (s->stopping || (is_full && !evict_stranger(s))) {
         RPC_COUNT(s->options.limits.metrics, connections_refused, 1);
         if (!s->stopping)
-            log_warn(0, "%u connections are open: refusing another", limit);
+            log_warn(0, "%u connections are open: refusing another; raise %s", rpc_server_connections(s),
+                     rpc_server_connections(s) >= rpc_server_connections_max(s) ? "connections_max"
+                                                                                : "the hard limit of open files");
         loop_close(s->loop, fd);
         return;
     }
@@ -270,8 +273,7 @@ static void accept_again(struct loop_timer *timer)
 static void accept_waiting(struct listener *l)
 {
     struct rpc_server *s = l->server;
-    for (int i = 0; i < ACCEPT_BATCH && !s->stopping && rpc_server_connections(s) < rpc_server_connections_max(s);
-         i++) {
+    for (int i = 0; i < ACCEPT_BATCH && !s->stopping && rpc_server_connections(s) < rpc_server_capacity(s); i++) {
         int fd = accept4(l->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd < 0)
             return;
@@ -343,6 +345,8 @@ void rpc_server_share(struct rpc_server *s, struct rpc_server *const *servers, u
 {
     s->share_count = min(count, (unsigned)SHARE_MAX);
     memcpy(s->share, servers, s->share_count * sizeof(*servers));
+    for (unsigned i = 0; i < s->share_count; i++)
+        servers[i]->server_count = s->share_count;
 }
 
 /* ---- life -------------------------------------------------------------------------------------------------------------------- */
@@ -364,6 +368,7 @@ int rpc_server_new(struct loop *loop, const struct rpc_server_options *options, 
         return -ENOMEM;
     s->loop = loop;
     s->options = *options;
+    s->server_count = 1;
     list_init(&s->peers);
     list_init(&s->strangers);
     list_init(&s->spare);

@@ -10,6 +10,7 @@
 
 #include <stdatomic.h>
 
+#include "base/descriptors.h"
 #include "rpc/rdma_peer.h"
 #include "rpc/rpc_server.h"
 #include "rpc/rpc_share.h"
@@ -34,6 +35,7 @@ struct rpc_server {
     char socket[NET_TEXT_MAX]; /* the path of a unix listener */
     struct rpc_server *share[SHARE_MAX];
     unsigned share_count, share_next;
+    unsigned server_count; /* that share the listeners, this one included */
     struct list peers;
     struct list strangers; /* peers that have not been admitted, oldest first */
     struct rpc_shares shares;
@@ -81,6 +83,12 @@ static inline uint32_t rpc_server_connections_max(const struct rpc_server *s)
 {
     uint32_t live = s->options.connections_live ? *s->options.connections_live : 0;
     return live ? live : s->options.connections_max ? s->options.connections_max : 10000;
+}
+
+/* The same within this server's part of the descriptors. */
+static inline uint32_t rpc_server_capacity(const struct rpc_server *s)
+{
+    return min(rpc_server_connections_max(s), max(descriptors_share(DESCRIPTORS_ACCEPTED) / s->server_count, 1u));
 }
 
 /* Written by the loop, read by others. */

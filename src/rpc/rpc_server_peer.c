@@ -137,13 +137,13 @@ void rpc_request_park(struct rpc_request *q)
 int rpc_peer_join_share(struct rpc_peer *p, uint8_t role)
 {
     struct rpc_server *s = p->server;
-    uint32_t limit = rpc_server_connections_max(s);
+    const uint32_t limit = rpc_server_connections_max(s), capacity = rpc_server_capacity(s);
     if (p->principal.role == AUTH_DAEMON && role != RPC_CLIENT && role != RPC_FUSE)
         return 0;
     if (!(p->share = rpc_share_get(&s->shares, p->principal.holder, rpc_conn_peer(p->conn))))
         return -ENOMEM;
     rpc_conn_count_queued(p->conn, &p->share->unsent);
-    bool fits = s->client_connections++ < limit - limit / DAEMONS_PART;
+    bool fits = s->client_connections++ < capacity - capacity / DAEMONS_PART;
     return p->share->connections++ < max(limit / 2, CLIENT_CONNECTIONS_MIN) && fits ? 0 : -CV_BUSY;
 }
 

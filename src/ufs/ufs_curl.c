@@ -6,8 +6,10 @@
 #include "ufs/ufs_curl.h"
 
 #include <poll.h>
+#include <unistd.h>
 
 #include "base/clock.h"
+#include "base/descriptors.h"
 
 #define TURN_BYTES (1u << 20) /* of one socket, before the others have their turn */
 
@@ -16,9 +18,12 @@ struct socket_watch {
     struct ufs_curl *curl;
 };
 
+/* When a request ends and libcurl has more than CURLMOPT_MAXCONNECTS connections, it closes the oldest idle one. */
 static void act(struct ufs_curl *c, curl_socket_t s, int what)
 {
     int count;
+    curl_multi_setopt(c->multi, CURLMOPT_MAXCONNECTS,
+                      descriptors_left(DESCRIPTORS_STORE_IDLE) > 0 ? (long)c->sockets_max : 1L);
     curl_multi_socket_action(c->multi, s, what, &count);
     for (const CURLMsg *m; (m = curl_multi_info_read(c->multi, &count));)
         if (m->msg == CURLMSG_DONE)
@@ -44,7 +49,7 @@ static void on_watch_stopped(struct io_watch *watch)
     struct socket_watch *w = container_of(watch, struct socket_watch, watch);
     struct ufs_curl *c = w->curl;
     free(w);
-    if (--c->watches == 0 && !c->multi)
+    if (--c->watches == 0 && c->closed)
         free(c);
 }
 
@@ -87,28 +92,110 @@ static int timer_function(CURLM *multi, long timeout_ms, void *user)
     return 0;
 }
 
-struct ufs_curl *ufs_curl_new(struct loop *loop, unsigned connections, void (*ended)(CURL *easy, CURLcode code))
+/* ---- idle connections ---- */
+
+static void count_idle(struct ufs_curl *c)
 {
-    struct ufs_curl *c cleanup(freep) = calloc(1, sizeof(*c));
-    if (!c || !(c->multi = curl_multi_init()))
-        return NULL;
-    c->loop = loop;
-    c->ended = ended;
-    loop_timer_init(&c->timer, on_timer);
+    const int count = max(c->sockets - c->requests, 0) + (c->multi && !c->requests ? UFS_CURL_DESCRIPTORS : 0);
+    descriptors_add(DESCRIPTORS_STORE_IDLE, count - c->idle_count);
+    c->idle_count = count;
+}
+
+static curl_socket_t open_socket(void *user, curlsocktype purpose, struct curl_sockaddr *address)
+{
+    struct ufs_curl *c = user;
+    const int fd = socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+    c->sockets += fd >= 0;
+    count_idle(c);
+    return fd;
+}
+
+static int close_socket(void *user, curl_socket_t s)
+{
+    struct ufs_curl *c = user;
+    c->sockets--;
+    count_idle(c);
+    return close(s);
+}
+
+static void close_multi(struct ufs_curl *c)
+{
+    assert(!c->requests);
+    if (c->multi)
+        curl_multi_cleanup(c->multi); /* it stops the watches of idle connections */
+    c->multi = NULL;
+    c->sockets = 0;
+    loop_timer_stop(c->loop, &c->timer);
+    loop_timer_stop(c->loop, &c->idle_timer);
+    count_idle(c);
+}
+
+/* libcurl looks for old and dead connections only when a request begins. Without one, only the end of the multi handle closes them. */
+static void close_if_idle(struct loop_timer *timer)
+{
+    struct ufs_curl *c = container_of(timer, struct ufs_curl, idle_timer);
+    const uint64_t now = loop_now(c->loop), idle_ns = descriptors_idle_ns(descriptors_left(DESCRIPTORS_STORE_IDLE));
+    if (now >= c->used_ns + idle_ns)
+        close_multi(c);
+    else
+        loop_timer_start(c->loop, timer, now + descriptors_idle_ns(0));
+}
+
+/* ---- requests ---- */
+
+static bool open_multi(struct ufs_curl *c)
+{
+    if (!(c->multi = curl_multi_init()))
+        return false;
     curl_multi_setopt(c->multi, CURLMOPT_SOCKETFUNCTION, socket_function);
     curl_multi_setopt(c->multi, CURLMOPT_SOCKETDATA, c);
     curl_multi_setopt(c->multi, CURLMOPT_TIMERFUNCTION, timer_function);
     curl_multi_setopt(c->multi, CURLMOPT_TIMERDATA, c);
-    curl_multi_setopt(c->multi, CURLMOPT_MAXCONNECTS, (long)connections);
-    return take(c);
+    return true;
+}
+
+bool ufs_curl_add(struct ufs_curl *c, CURL *easy)
+{
+    curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, open_socket);
+    curl_easy_setopt(easy, CURLOPT_OPENSOCKETDATA, c);
+    curl_easy_setopt(easy, CURLOPT_CLOSESOCKETFUNCTION, close_socket);
+    curl_easy_setopt(easy, CURLOPT_CLOSESOCKETDATA, c);
+    loop_timer_stop(c->loop, &c->idle_timer);
+    c->requests++;
+    count_idle(c);
+    return (c->multi || open_multi(c)) && curl_multi_add_handle(c->multi, easy) == CURLM_OK;
+}
+
+void ufs_curl_remove(struct ufs_curl *c, CURL *easy)
+{
+    if (c->multi)
+        curl_multi_remove_handle(c->multi, easy);
+    c->requests--;
+    c->used_ns = loop_now(c->loop);
+    count_idle(c);
+    if (!c->requests)
+        loop_timer_start(c->loop, &c->idle_timer,
+                         c->used_ns + descriptors_idle_ns(min(descriptors_left(DESCRIPTORS_STORE_IDLE), (int64_t)0)));
+}
+
+/* ---- life ---- */
+
+struct ufs_curl *ufs_curl_new(struct loop *loop, unsigned connections, void (*ended)(CURL *easy, CURLcode code))
+{
+    struct ufs_curl *c = malloc(sizeof(*c));
+    if (!c)
+        return NULL;
+    *c = (struct ufs_curl){.loop = loop, .ended = ended, .sockets_max = (int)connections};
+    loop_timer_init(&c->timer, on_timer);
+    loop_timer_init(&c->idle_timer, close_if_idle);
+    return c;
 }
 
 static void close_here(struct loop_job *job)
 {
     struct ufs_curl *c = container_of(job, struct ufs_curl, close_job);
-    curl_multi_cleanup(c->multi); /* it stops the watches of idle connections */
-    c->multi = NULL;
-    loop_timer_stop(c->loop, &c->timer);
+    close_multi(c);
+    c->closed = true;
     if (!c->watches)
         free(c);
 }

@@ -26,6 +26,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/descriptors.h"
 #include "base/error.h"
 #include "base/own_cluster.h"
 #include "ufs/ufs_http_head.h"
@@ -514,10 +515,20 @@ static struct ufs_http_request *next_waiting(struct ufs_http *h)
     return best;
 }
 
+/* A store may have as many requests as there are descriptors left for all stores. So busy stores get equal parts, and leave one for the
+ * next (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998). */
+static bool has_descriptor(const struct ufs_http *h)
+{
+    return !h->transfers || h->transfers < descriptors_left(DESCRIPTORS_STORE_REQUESTS);
+}
+
 static void fail_unsent(struct ufs_http_request *q)
 {
     if (q->is_held)
         snprintf(q->error, sizeof(q->error), "the store has failed every request until the deadline");
+    else if (!has_descriptor(q->http))
+        snprintf(q->error, sizeof(q->error),
+                 "no descriptor was free until the deadline: raise the hard limit of open files");
     else
         snprintf(q->error, sizeof(q->error), "no connection was free until the deadline (connections=%u)",
                  q->http->line.limit);
@@ -532,7 +543,7 @@ static bool has_waited_too_long(const struct ufs_http_request *q)
 
 static void send_waiting(struct ufs_http *h)
 {
-    while (h->transfers < h->line.limit && !list_empty(&h->waiting)) {
+    while (h->transfers < h->line.limit && has_descriptor(h) && !list_empty(&h->waiting)) {
         struct ufs_http_request *q = next_waiting(h);
         if (has_waited_too_long(q))
             fail_unsent(q);
@@ -545,7 +556,7 @@ static void send_waiting(struct ufs_http *h)
 static bool may_pass_limit(const struct ufs_http *h, const struct ufs_http_request *q)
 {
     return priority_of(q) == UFS_URGENT && h->urgent < h->line.limit / 4 && h->line.limit >= h->line.first &&
-           h->transfers < h->line.most;
+           h->transfers < h->line.most && has_descriptor(h);
 }
 
 static void look_soon(struct ufs_http_request *q)

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/clock.h"
+#include "base/descriptors.h"
 #include "ufs/ufs_http.h"
 
 #define FLUSH_MS    500 /* a slow line does not keep bytes back for longer */
@@ -189,7 +190,8 @@ static void end(struct ufs_transfer *t, CURLcode code)
         curl_easy_getinfo(t->easy, CURLINFO_REDIRECT_URL, &to);
     t->location = to ? strdup(to) : NULL;
     t->code = code;
-    curl_multi_remove_handle(t->curl->multi, t->easy);
+    if (t->there.added)
+        ufs_curl_remove(t->curl, t->easy);
     curl_easy_cleanup(take(t->easy));
     publish(t, true);
 }
@@ -206,7 +208,7 @@ static CURLcode go_on(struct ufs_transfer *t)
     if (t->there.added)
         return curl_easy_pause(t->easy, CURLPAUSE_CONT); /* the callbacks pause it again if they have to */
     t->there.added = true;
-    return curl_multi_add_handle(t->curl->multi, t->easy) == CURLM_OK ? CURLE_OK : CURLE_OUT_OF_MEMORY;
+    return ufs_curl_add(t->curl, t->easy) ? CURLE_OK : CURLE_OUT_OF_MEMORY;
 }
 
 static void obey(struct loop_job *job)
@@ -299,6 +301,15 @@ void ufs_transfer_count_sendings(struct ufs_transfer *t, const char *method)
     curl_easy_setopt(t->easy, CURLOPT_VERBOSE, 1L);
 }
 
+/* A transfer has a connection, and the first on each loop also needs the descriptors of libcurl. */
+static void count_transfer(struct ufs_connections *c, uint32_t loop_index, int by)
+{
+    unsigned *transfers = &c->transfers[loop_index];
+    const bool is_only = *transfers == (by < 0);
+    *transfers += (unsigned)by;
+    descriptors_add(DESCRIPTORS_STORE_REQUESTS, by * (1 + (is_only ? UFS_CURL_DESCRIPTORS : 0)));
+}
+
 int ufs_transfer_start(struct ufs_transfer *t, struct ufs_connections *c)
 {
     const struct loop_choice choice = loop_group_take(c->home);
@@ -310,6 +321,8 @@ int ufs_transfer_start(struct ufs_transfer *t, struct ufs_connections *c)
     if (!*curl)
         return -ENOMEM;
     t->curl = *curl;
+    t->connections = c;
+    count_transfer(c, choice.index, 1);
     t->began_ns = clock_ns();
     pthread_mutex_lock(&t->lock);
     order_and_unlock(t);
@@ -339,6 +352,8 @@ void ufs_transfer_drop(struct ufs_transfer *t)
     t->cancelled = t->dropped = true;
     order_and_unlock(t);
     ufs_flow_fini(&t->flow);
+    if (t->connections)
+        count_transfer(t->connections, t->loop_index, -1);
     if (t->home)
         loop_group_release(t->home, t->loop_index);
     unref(t);

@@ -59,6 +59,7 @@ struct ufs_transfer {
     /* Private. */
     const char *method;
     struct loop *home;
+    struct ufs_connections *connections;
     struct ufs_curl *curl;
     uint32_t loop_index;
     _Atomic unsigned refs;
@@ -85,6 +86,7 @@ struct ufs_connections {
     struct loop *home;
     unsigned most;
     struct ufs_curl *curls[LOOP_GROUP_MAX + 1];
+    unsigned transfers[LOOP_GROUP_MAX + 1];
     unsigned loop_count;
 };
 void ufs_connections_close(struct ufs_connections *c); /* all transfers are dropped */

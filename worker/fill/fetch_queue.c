@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "base/descriptors.h"
 #include "base/host.h"
 #include "ufs/ufs_line.h"
 
@@ -76,9 +77,11 @@ void fetch_queue_end(struct fetch_queue *q, struct fetch *f)
 
 /* ---- who is next ---- */
 
+/* Each fetch keeps a cache file open. */
 static uint32_t slots_of(const struct fetch_queue *q)
 {
-    return q->core->options->fill_parallel_total ?: host_defaults()->worker_fetches;
+    const uint32_t wanted = q->core->options->fill_parallel_total ?: host_defaults()->worker_fetches;
+    return min(wanted, descriptors_share(DESCRIPTORS_CACHE_FILES));
 }
 
 /* Some more than there are connections: a free one finds a request ready, and the line sees that more would be used. */

@@ -37,6 +37,7 @@ static int connect_to(struct peer_link *l)
         .connect_timeout_ms = SILENT_MS,
         .pause_max_ms = RECONNECT_MS,
         .rdma = core->rdma ? &core->rdma->budget : NULL,
+        .pooled = true,
     };
     memcpy(o.self.cluster, core->cluster.b, UUID_SIZE);
     return rpc_client_new(l->loop, &o, &l->conn);

@@ -14,6 +14,7 @@
 
 #include "base/bound.h"
 #include "base/bytes.h"
+#include "base/descriptors.h"
 #include "base/hash.h"
 #include "wire/data_flags.h"
 #include "wire/frame.h"
@@ -54,12 +55,18 @@ static struct client_backing *add(struct client_holds *h, uint64_t file)
     return b;
 }
 
+static void count_open(struct client_holds *h, int by)
+{
+    h->open_count += (unsigned)by;
+    descriptors_add(DESCRIPTORS_PASSED_FILES, by);
+}
+
 static void drop(struct client_holds *h, struct client_backing *b)
 {
     if (b->fd < 0)
         h->closed--;
     else
-        h->open_count--;
+        count_open(h, -1);
     close_fd(b->fd);
     list_remove(&b->link);
     free(b);
@@ -92,7 +99,7 @@ void client_holds_sweep(struct client_holds *h)
         if (b->fd < 0 || atomic_load(&b->refs) > 1)
             continue;
         b->fd = close_fd(b->fd);
-        h->open_count--;
+        count_open(h, -1);
         h->closed++;
     }
 }
@@ -118,6 +125,7 @@ int client_opening_begin(struct client_holds *h, struct client_opening *o, struc
     }
     if (have)
         atomic_fetch_add(&have->refs, 1);
+    descriptors_add(DESCRIPTORS_PASSED_FILES, !have); /* for the one that is to come */
     o->have = have;
     o->order = ++h->order;
     list_push_back(&h->openings, &o->link);
@@ -127,6 +135,7 @@ int client_opening_begin(struct client_holds *h, struct client_opening *o, struc
 void client_opening_end(struct client_holds *h, struct client_opening *o, bool lost)
 {
     list_remove(&o->link);
+    descriptors_add(DESCRIPTORS_PASSED_FILES, -!o->have);
     if (o->have)
         client_backing_unref(take(o->have));
     if (lost)
@@ -148,7 +157,7 @@ struct client_backing *client_opening_given(struct client_holds *h, struct clien
             b->on_tmpfs = fstatfs(*fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
             b->fd = take_fd(*fd);
             h->closed--;
-            h->open_count++;
+            count_open(h, 1);
         }
     }
     bool open = b && b->fd >= 0;

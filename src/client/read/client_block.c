@@ -22,6 +22,7 @@
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/descriptors.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/search.h"
@@ -88,6 +89,38 @@ static struct client_map *map_new(struct client_backing *backing, uint64_t fd_of
     m->start = start;
     m->p = (uint8_t *)start + skew;
     return m;
+}
+
+static void let_go(struct client_block *b)
+{
+    pthread_rwlock_wrlock(&b->inode->lock);
+    struct client_map *m = take(b->map);
+    b->readable = 0;
+    b->open = false;
+    pthread_rwlock_unlock(&b->inode->lock);
+    client_map_unref(m);
+}
+
+/* It closes a quarter of the share at a time, since a sweep visits every file. */
+bool client_backings_make_space(struct curvine *cv)
+{
+    descriptors_refresh();
+    if (descriptors_left(DESCRIPTORS_PASSED_FILES) > 0)
+        return true;
+    client_backings_sweep(cv);
+    int64_t missing = descriptors_share(DESCRIPTORS_PASSED_FILES) / 4 + 1 - descriptors_left(DESCRIPTORS_PASSED_FILES);
+    list_for_each (e, &cv->content->blocks) {
+        struct client_block *b = list_entry(e, struct client_block, lru);
+        if (missing <= 0)
+            break;
+        if (!b->map || b->busy || b->ahead_calls)
+            continue;
+        const struct client_backing *backing = b->map->backing;
+        let_go(b);
+        missing -= backing->refs == 1;
+    }
+    client_backings_sweep(cv);
+    return descriptors_left(DESCRIPTORS_PASSED_FILES) > 0;
 }
 
 /* ---- the table of an inode ------------------------------------------------------------------------------------------------- */
@@ -244,6 +277,8 @@ int client_block_open(struct client_block *b, struct client_local_call *c, uint6
     if (!conn)
         return -CV_NO_WORKER;
     struct client_backing *have = likely_file(b, c->worker);
+    if (!have && !client_backings_make_space(b->inode->cv))
+        return -EMFILE;
     int r = client_opening_begin(&c->worker->holds, &c->opening, have);
     if (r < 0)
         return r;
@@ -314,16 +349,6 @@ int client_block_opened(struct client_block *b, struct client_local_call *c, int
     r = wanted ? take_answer(b, c, &a, backing, f->fd_count > 1 ? f->fds[1] : -1) : 0;
     client_backing_unref(backing);
     return r;
-}
-
-static void let_go(struct client_block *b)
-{
-    pthread_rwlock_wrlock(&b->inode->lock);
-    struct client_map *m = take(b->map);
-    b->readable = 0;
-    b->open = false;
-    pthread_rwlock_unlock(&b->inode->lock);
-    client_map_unref(m);
 }
 
 void client_block_distrust(struct client_inode *in, uint32_t index)

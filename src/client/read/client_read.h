@@ -48,6 +48,8 @@ void client_block_distrust(struct client_inode *in, uint32_t index);
 void client_blocks_free(struct client_inode *in);
 /* Close descriptors that nobody uses and tell their workers. Returns whether some are open, or a worker is still to be told. */
 bool client_backings_sweep(struct curvine *cv);
+/* May another file be opened within DESCRIPTORS_PASSED_FILES? If need be, the oldest blocks close theirs, and open it again when they are read. */
+bool client_backings_make_space(struct curvine *cv);
 void client_blocks_let_go(struct curvine *cv); /* nothing is read through a descriptor until it is opened again */
 void client_blocks_let_go_of(struct client_inode *in);
 

@@ -66,7 +66,7 @@ void client_whole(struct client_io *io)
     bool clean = client_never_changes(in) && client_map_ready(io->cv);
     struct client_worker *w = clean ? client_block_local(in, 0) ?: client_copy_worker(io->cv) : NULL;
     struct rpc_client *conn = w ? client_worker_conn(w, true) : NULL;
-    struct whole_call *x = conn ? calloc(1, sizeof(*x)) : NULL;
+    struct whole_call *x = conn && client_backings_make_space(io->cv) ? calloc(1, sizeof(*x)) : NULL;
     if (!x || client_opening_begin(&w->holds, &x->opening, NULL) < 0) {
         free(x);
         return client_io_finish(io, -ENODATA);

@@ -51,6 +51,13 @@ static void on_socket_state(struct rpc_client *c, int error, const struct msg_he
     }
 }
 
+/* Shared memory and the table of generations would end with the connection. */
+static bool shares_resources(void *worker)
+{
+    const struct client_worker *w = worker;
+    return w->shared || w->holds.order;
+}
+
 /* Only the control loop's connection to a unix socket speaks for the session, and has descriptors and shared memory. */
 static struct rpc_client *connect_to(struct loop *loop, struct client_worker *w, const char *address, bool local,
                                      bool is_link)
@@ -76,6 +83,8 @@ static struct rpc_client *connect_to(struct loop *loop, struct client_worker *w,
         .queued_bytes = (uint32_t)(bound(rpc_queued_bytes) + min(memory_bytes / 4, bound(client_write_bytes))),
         .limits.receive_fds = local && !only_reads,
         .rdma = &w->cv->content->tasks.rdma,
+        .pooled = true,
+        .is_needed = local && !only_reads ? shares_resources : NULL,
         .state = only_reads ? NULL
                  : local    ? on_socket_state
                             : on_state,
@@ -135,7 +144,8 @@ static void on_watch(struct loop_timer *timer)
     struct client_link *l = container_of(timer, struct client_link, watch);
     const uint64_t now = clock_ns();
     client_probe(l->worker, l->conn, &l->ping, CLIENT_WATCH_MS);
-    const bool silent = rpc_client_connected(l->conn) ? rpc_call_busy(&l->ping) : l->calls > 0;
+    const bool silent =
+        rpc_client_connected(l->conn) ? rpc_call_busy(&l->ping) : l->calls && !rpc_client_lacks_descriptor(l->conn);
     l->silent_ns = silent ? atomic_load(&l->silent_ns) ?: now - WATCH_NS : 0;
     if (l->calls || silent)
         loop_timer_start(l->loop, &l->watch, now + WATCH_NS);

@@ -267,6 +267,8 @@ bool client_worker_is_silent(struct client_worker *w, const struct rpc_call *cal
     uint64_t silent_ms = (clock_ns() - sent_ns) / NS_PER_MS;
     if (!conn || conn != rpc_call_client(call)) /* it is ending anyway */
         return false;
+    if (rpc_client_lacks_descriptor(conn))
+        return false;
     if (rpc_client_connected(conn)) {
         silent_ms = min(silent_ms, rpc_client_silent_ms(conn));
         if (!rpc_call_busy(ping)) {

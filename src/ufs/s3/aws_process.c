@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
@@ -11,6 +12,7 @@
 
 #include "base/cleanup.h"
 #include "base/clock.h"
+#include "base/descriptors.h"
 
 #define OUTPUT_MAX (64u << 10)
 #define LOOK_MS    50 /* how soon a stop is noticed */
@@ -22,10 +24,12 @@ struct output {
     struct buf text;
 };
 
-/* A group of its own, so that all of it can be ended; signals as a shell expects them. */
+/* A group of its own, so that all of it can be ended; signals as a shell expects them. posix_spawn() cannot set a limit. */
 static int spawn(const char *command, int out, int err, pid_t *ret)
 {
-    const char *const argv[] = {"sh", "-c", command, NULL};
+    char script[80];
+    snprintf(script, sizeof(script), "ulimit -Sn %" PRIu64 "; exec /bin/sh -c \"$1\" sh", descriptors_original_limit());
+    const char *const argv[] = {"sh", "-c", script, "sh", command, NULL};
     posix_spawn_file_actions_t files;
     posix_spawnattr_t how;
     sigset_t none, all;

@@ -46,7 +46,7 @@ teardown() {
 }
 
 @test "a daemon that was started with less than it needs, or with another configuration" {
-    (ulimit -Sn 1000 && cluster_start --capacity 1GiB)
+    (ulimit -n 1000 && cluster_start --capacity 1GiB)
     run -3 c --set "worker.http_port=$(free_port)" doctor limits ports --json
     finds warning limits "cv-worker may open 1000 files"
     finds warning ports "cv-worker runs, but does not listen on port"

@@ -3,9 +3,11 @@
 #include "tests/unit/client/client_data.h"
 
 #include <pthread.h>
+#include <sys/resource.h>
 
 #include "base/bound.h"
 #include "base/random.h"
+#include "tests/unit/descriptors.h"
 
 static void read_files_in_turn(unsigned files, unsigned rounds)
 {
@@ -33,6 +35,70 @@ TEST(more_files_than_descriptors_are_kept_are_read_right)
 {
     ck_assert_int_eq(bounds_lower("client_backings=1"), 0);
     read_files_in_turn(8, 4);
+}
+
+static void open_all_files(struct curvine *cv, struct curvine_file *f[RIG_FILES], uint64_t bytes)
+{
+    for (unsigned i = 0; i < RIG_FILES; i++) {
+        rig.files[i].size = rig.files[i].base_bytes = bytes;
+        rig.files[i].base_version = 7;
+        f[i] = rig_open_file(cv, i, O_RDONLY);
+    }
+}
+
+static void close_all_files(struct curvine *cv, struct curvine_file *f[RIG_FILES])
+{
+    for (unsigned i = 0; i < RIG_FILES; i++)
+        ck_ok(curvine_file_close(f[i]));
+    curvine_close(cv);
+    rig_stop(&rig);
+}
+
+TEST(open_files_of_a_local_worker_take_only_their_share_of_the_programs_limit)
+{
+    struct curvine_file *f[RIG_FILES];
+    struct rlimit limit;
+    ck_ok(getrlimit(RLIMIT_NOFILE, &limit));
+    ck_ok(setrlimit(RLIMIT_NOFILE, &(struct rlimit){64, limit.rlim_max}));
+    rig_start(&rig, 1, 1, true);
+    struct curvine *cv = rig_client(&rig);
+    open_all_files(cv, f, RIG_BLOCK);
+    expect_base(f[0], 0, 8192, 4096, 4096);
+    const int before = open_descriptors();
+    for (unsigned n = 1; n < 3 * RIG_FILES; n++) {
+        expect_base(f[n % RIG_FILES], n % RIG_FILES, 8192 * n, 4096, 4096);
+        ck_assert_int_le(open_descriptors(), before + 64 / 8);
+    }
+    ck_assert_int_eq(rig.workers[0].count[MSG_block_read & 0x3f], 0);
+    descriptors_add(DESCRIPTORS_PASSED_FILES, 64); /* another handle has the whole share */
+    expect_base(f[0], 0, 8192, 4096, 4096);
+    ck_assert_int_gt(rig.workers[0].count[MSG_block_read & 0x3f], 0);
+    ck_ok(getrlimit(RLIMIT_NOFILE, &limit));
+    ck_assert_uint_eq(limit.rlim_cur, 64);
+    close_all_files(cv, f);
+}
+
+static uint32_t connections_of_workers(void)
+{
+    uint32_t count = 0;
+    for (unsigned i = 0; i < rig.worker_count; i++)
+        count += rpc_server_connections(rig.workers[i].server);
+    return count;
+}
+
+TEST(a_client_reads_from_more_workers_than_it_has_descriptors_for)
+{
+    struct curvine_file *f[RIG_FILES];
+    rig_start(&rig, RIG_WORKERS, 1, false);
+    struct curvine *cv = rig_client(&rig);
+    leave_descriptors(DESCRIPTORS_WORKERS, 2);
+    open_all_files(cv, f, RIG_BLOCK);
+    for (unsigned i = 0; i < RIG_FILES; i++) {
+        expect_base(f[i], i, RIG_BLOCK / 2 + 8192, 4096, 4096);
+        expect_base(f[i], i, 0, RIG_BLOCK, RIG_BLOCK);
+    }
+    until(connections_of_workers() == 0);
+    close_all_files(cv, f);
 }
 
 /* A reader that goes on where it stopped has the blocks ahead of it opened, which makes room among those behind. */

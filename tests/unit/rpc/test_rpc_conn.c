@@ -2,7 +2,6 @@
 /* Two connections on the ends of one socket pair, on one loop. Frames carry their number as the request id. */
 #include "tests/unit/io/loop_test.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -12,6 +11,7 @@
 #include "io/net.h"
 #include "rpc/rpc_buffer.h"
 #include "rpc/rpc_conn.h"
+#include "tests/unit/descriptors.h"
 
 struct end {
     struct rpc_conn *conn;
@@ -290,19 +290,9 @@ LOOP_TEST(rpc_conn_finish_sends_what_is_queued)
 
 /* ---- descriptors --------------------------------------------------------------------------------------------------- */
 
-static int open_fds(void)
-{
-    int n = 0;
-    DIR *d = opendir("/proc/self/fd");
-    while (readdir(d))
-        n++;
-    closedir(d);
-    return n;
-}
-
 LOOP_TEST(rpc_conn_passes_descriptors_with_their_frames)
 {
-    int before = open_fds(), pipes[4][2];
+    int before = open_descriptors(), pipes[4][2];
     struct rpc_conn_limits takes = {.receive_fds = true};
     connect_ends(loop, NULL, &takes);
     struct counted_release lent[4] = {0};
@@ -329,7 +319,7 @@ LOOP_TEST(rpc_conn_passes_descriptors_with_their_frames)
         close(pipes[i][0]);
         close(pipes[i][1]);
     }
-    ck_assert_int_le(open_fds(), before); /* the second ones, which nobody took, are closed */
+    ck_assert_int_le(open_descriptors(), before); /* the second ones, which nobody took, are closed */
     check_ended();
 }
 

@@ -4,6 +4,7 @@
 #include <sched.h>
 #include <semaphore.h>
 #include <stdatomic.h>
+#include <sys/resource.h>
 
 #include "base/clock.h"
 #include "base/error.h"
@@ -244,4 +245,20 @@ TEST_TIMEOUT(waiting_connections_are_accepted_many_in_a_turn, 60)
     loop_get_stats(loop, &after);
     end();
     ck_assert_uint_lt(after.turns - before.turns, CONNECTIONS / 8);
+}
+
+/* Both ends of each connection are in this process, so it comes near its limit before the server has used its share. */
+TEST(a_server_leaves_the_last_descriptors_to_the_rest_of_its_process)
+{
+    ck_ok(setrlimit(RLIMIT_NOFILE, &(struct rlimit){128, 128}));
+    begin(0);
+    int fd;
+    while ((fd = greet(1, RPC_WORKER)) < 128 - 128 / 8 - 3)
+        ck_assert_int_ge(fd, 0);
+    ck_assert_int_ge(dup(fd), 0);
+    ck_assert_int_ge(dup(fd), 0);
+    raw_ends(dial(1));
+    ck_assert_uint_eq(metrics.connections_refused.value, 1);
+    is_served(fd);
+    end();
 }

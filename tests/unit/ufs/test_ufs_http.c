@@ -7,10 +7,12 @@
 #include <semaphore.h>
 #include <stdio.h>
 
+#include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "io/loop_group.h"
 #include "io/loop_health.h"
+#include "tests/unit/descriptors.h"
 #include "ufs/ufs_http.h"
 #include "ufs/ufs_piece.h"
 
@@ -359,5 +361,70 @@ TEST(at_the_limit_of_the_user_the_second_request_replaces_the_first)
     ck_assert_int_le(read(fds[0], &(char){0}, 1), 0);
     answer(fds[1], MIB);
     expect_bytes(&calls[0], MIB);
+    end();
+}
+
+/* ---- descriptors ---- */
+
+static void answer_and_keep_alive(int fd)
+{
+    dprintf(fd, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
+}
+
+static bool is_closed_by_client(int fd)
+{
+    return poll(&(struct pollfd){fd, POLLRDHUP}, 1, 0) == 1;
+}
+
+TEST(idle_connections_are_closed_without_another_request)
+{
+    ck_ok(bounds_lower("connection_idle_ms=100"));
+    begin(1, 0);
+    for (int i = 0; i < 2; i++) {
+        ck_assert(start(&calls[i]));
+        const int fd = take_request();
+        answer_and_keep_alive(fd);
+        expect_bytes(&calls[i], 0);
+        until(is_closed_by_client(fd));
+    }
+    end();
+    ck_assert_int_eq(descriptors_left(DESCRIPTORS_STORE_IDLE), descriptors_share(DESCRIPTORS_STORE_IDLE));
+    ck_assert_int_eq(descriptors_left(DESCRIPTORS_STORE_REQUESTS), descriptors_share(DESCRIPTORS_STORE_REQUESTS));
+}
+
+TEST(a_busy_store_keeps_only_its_share_of_idle_connections)
+{
+    enum { COUNT = 8, IDLE = 3 };
+    int fds[COUNT];
+    begin(1, 0);
+    leave_descriptors(DESCRIPTORS_STORE_IDLE, IDLE);
+    for (int i = 0; i < COUNT; i++) {
+        ck_assert(start(&calls[i]));
+        fds[i] = take_request();
+    }
+    int open = 0;
+    for (int i = 1; i < COUNT; i++) {
+        answer_and_keep_alive(fds[i]);
+        expect_bytes(&calls[i], 0);
+    }
+    for (int i = 1; i <= COUNT - 1 - IDLE; i++)
+        until(is_closed_by_client(fds[i]));
+    for (int i = 1; i < COUNT; i++)
+        open += !is_closed_by_client(fds[i]);
+    ck_assert_int_eq(open, IDLE);
+    end();
+}
+
+TEST(a_store_takes_half_of_the_descriptors_that_are_left_and_further_requests_wait)
+{
+    enum { SENT = 4 };
+    begin(1, 0);
+    leave_descriptors(DESCRIPTORS_STORE_REQUESTS, 2 * SENT + 2);
+    for (int i = 0; i < 2 * SENT; i++)
+        ck_assert_int_eq(start(&calls[i]), i < SENT);
+    for (int i = 0; i < 2 * SENT; i++)
+        answer(take_request(), 10);
+    for (int i = 0; i < 2 * SENT; i++)
+        expect_bytes(&calls[i], 10);
     end();
 }

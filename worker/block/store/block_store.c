@@ -6,12 +6,12 @@
 
 #include <fcntl.h>
 #include <stdio.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/descriptors.h"
 #include "base/file_view.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/room/block_drop.h"
@@ -77,12 +77,10 @@ int block_store_identity(const char *path, struct block_identity_options *ret)
 
 /* ---- opening ---- */
 
-/* Half of what the process may have open: connections and the index need descriptors, too. */
 static uint32_t default_files_max(void)
 {
-    struct rlimit limit = {.rlim_cur = RLIM_INFINITY};
-    (void)getrlimit(RLIMIT_NOFILE, &limit);
-    return (uint32_t)min(bound(block_files), (uint64_t)limit.rlim_cur / 2);
+    descriptors_refresh();
+    return (uint32_t)min(bound(block_files), (uint64_t)descriptors_share(DESCRIPTORS_CACHE_FILES));
 }
 
 static void set_defaults(struct block_store_options *o)
