@@ -257,8 +257,10 @@ TEST(a_server_leaves_the_last_descriptors_to_the_rest_of_its_process)
         ck_assert_int_ge(fd, 0);
     ck_assert_int_ge(dup(fd), 0);
     ck_assert_int_ge(dup(fd), 0);
-    raw_ends(dial(1));
-    ck_assert_uint_eq(metrics.connections_refused.value, 1);
+    const uint32_t before = rpc_server_connections(server);
+    const int refused = dial(1);
     is_served(fd);
+    ck_assert_uint_eq(rpc_server_connections(server), before);
+    raw_ends(refused);
     end();
 }
