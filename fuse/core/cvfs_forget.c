@@ -78,12 +78,13 @@ static void tell_size(const struct cvfs *fs, uint64_t inode, uint64_t size, int 
         log_debug("the kernel refused a size: %s", strerror(-r));
 }
 
-/* As cvfs_node_lock(), when the file is not paused. */
-static struct cvfs_eof *lock_unpaused(struct cvfs_forget_thread *t, uint64_t inode)
+/* As cvfs_node_lock(), as soon as the file is not in that state. */
+static struct cvfs_eof *lock_unless(struct cvfs_forget_thread *t, uint64_t inode,
+                                    bool (*is_so)(const struct cvfs_eof *e, uint64_t now_ns))
 {
     for (bool waits = true;; waits = thread_sleep(&t->thread, clock_ns() + NS_PER_MS)) {
         struct cvfs_eof *e = cvfs_node_lock(&t->fs->nodes, inode);
-        if (!e || !waits || !cvfs_eof_is_paused(e, clock_ns()))
+        if (!e || !waits || !is_so(e, clock_ns()))
             return e;
         cvfs_node_unlock(&t->fs->nodes, inode);
     }
@@ -93,7 +94,7 @@ static struct cvfs_eof *lock_unpaused(struct cvfs_forget_thread *t, uint64_t ino
 static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
 {
     struct cvfs *fs = t->fs;
-    struct cvfs_eof *e = lock_unpaused(t, inode);
+    struct cvfs_eof *e = lock_unless(t, inode, cvfs_eof_is_lowering);
     const uint64_t size = e ? cvfs_eof_raise_begin(e, clock_ns()) : 0;
     cvfs_node_unlock(&fs->nodes, inode);
     if (!size)
@@ -107,7 +108,7 @@ static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
 static bool drop_pages(struct cvfs_forget_thread *t, uint64_t inode, uint64_t offset)
 {
     struct cvfs *fs = t->fs;
-    struct cvfs_eof *e = lock_unpaused(t, inode);
+    struct cvfs_eof *e = lock_unless(t, inode, cvfs_eof_is_lowering);
     if (e)
         offset = cvfs_eof_drop_begin(e, offset, clock_ns());
     cvfs_node_unlock(&fs->nodes, inode);
@@ -154,7 +155,7 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
         return w->request->then(w->request);
     }
     if (w->only_waits) {
-        struct cvfs_eof *e = lock_unpaused(t, w->inode);
+        struct cvfs_eof *e = lock_unless(t, w->inode, cvfs_eof_is_paused);
         if (e)
             cvfs_eof_updated(e, (struct cvfs_call){0}, clock_ns());
         cvfs_node_unlock(&fs->nodes, w->inode);
@@ -258,13 +259,13 @@ static bool drop_partially(struct cvfs_forget_thread *t, uint64_t inode, bool is
     if (cvfs_locked_skip(fs, inode, is_urgent, &locked) < 0 || (!locked.n && !is_urgent))
         return false;
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    const bool is_paused = e && cvfs_eof_is_paused(e, clock_ns());
-    if (e && !is_paused) {
+    const bool is_lowering = e && cvfs_eof_is_lowering(e, clock_ns());
+    if (e && !is_lowering) {
         e->size_is_late = e->size_due || e->raising;
         cvfs_eof_invalidated(e, clock_ns());
     }
     cvfs_node_unlock(&fs->nodes, inode);
-    if (is_paused)
+    if (is_lowering)
         return false;
 
     uint64_t offset = 0;

@@ -158,7 +158,7 @@ static int64_t probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool
         s->has_failed = size < 0;
     if (size < 0 && !is_late && !atomic_exchange(&s->has_warned, true))
         log_info("cv-fuse cannot reach its own mount point, so the first read of a file's end after a truncation can "
-                 "take two seconds");
+                 "take a second");
     else if (size < 0)
         log_debug("no probe reached inode %llu: %s", (unsigned long long)t->inode, strerror((int)-size));
     return size;
@@ -197,11 +197,12 @@ static uint64_t end_of(const struct cvfs_request *r)
     return ((const struct fuse_read_in *)r->arg)->offset + r->scratch;
 }
 
-/* A READ that ends below the file's present size is merely outdated. A truncation under way sets the size by itself. */
+/* A READ that ends below the file's present size is merely outdated. A truncation under way sets the size by itself.
+ * Another host's change waits for a running drop, which may wait for the READ. */
 static bool must_lower(const struct cvfs_request *r, const struct cvfs_eof *e)
 {
-    return cvfs_size_is_unreachable(r->fs) && end_of(r) < e->size_max && !e->truncating &&
-           end_of(r) >= curvine_file_size(r->handle->file);
+    return cvfs_size_is_unreachable(r->fs) && end_of(r) < e->size_max && !e->truncating && !e->dropping &&
+           !e->raising && end_of(r) >= curvine_file_size(r->handle->file);
 }
 
 /* May the caller of a truncation still be asleep? Where a probe can tell that, we assume nothing about its time. */
@@ -276,12 +277,14 @@ int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e)
         return -EINTR;
     if (!must_lower(r, e))
         return cvfs_eof_short_read(e, in->offset, in->size, (uint32_t)r->scratch, now);
-    if (r->fs->sizes.is_old_kernel && e->size_sent > end_of(r)) /* only attributes lower its size */
-        return -ESTALE;
+    /* Only attributes lower an old kernel's size. A program that repeats its read may request them, but must not spin for ever. */
+    if (r->fs->sizes.is_old_kernel && e->size_sent > end_of(r))
+        return now < cvfs_touched_ns(r->fs, r->handle->inode) + CVFS_STALL_NS ? -EINTR : -ESTALE;
     if (r->start_ns <
         max(cvfs_eof_pause(e, call_of(r), now), cvfs_node_truncated_by_ns(&r->fs->nodes, r->handle->inode)))
         return -EINTR;
-    cvfs_eof_lower(e, end_of(r), in->size > (uint32_t)getpagesize(), r->in->pid, now);
+    const bool is_read_ahead = in->size > (uint32_t)getpagesize();
+    cvfs_eof_lower(e, end_of(r), r->in->pid, is_read_ahead ? 0 : (uint32_t)in->fh | CVFS_CALLER_HANDLE, now);
     return 0;
 }
 

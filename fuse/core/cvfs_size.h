@@ -5,7 +5,7 @@
  * mount's root, which works once.
  *
  * A probe cannot reach a mount that is covered, detached, or given as /dev/fd/N. There the next short READ lowers the size, during a
- * pause of the file (cvfs_eof.h). That takes up to two seconds, once for each truncation. Nothing else differs on such a mount.
+ * pause of the file (cvfs_eof.h). That can take a second, once for each truncation. Nothing else differs on such a mount.
  */
 #pragma once
 

@@ -435,6 +435,7 @@ void cvfs_op_release(struct cvfs_request *r)
         return;
     IO_RECEIVED(); /* the kernel sends it after the last answer to a READ */
     begin(r, CURVINE_RELEASE);
+    cvfs_node_returned(&r->fs->nodes, h->inode, (uint32_t)in->fh | CVFS_CALLER_HANDLE);
     r->q.flags = CLIENT_RELEASE_UNAWAITED;
     r->q.file = atomic_exchange(&h->file, NULL);
     cvfs_row_forget_backing(r->fs, in->fh);
@@ -493,19 +494,21 @@ static bool is_through_pages(const struct cvfs_request *r)
     return !r->handle->around_pages && !(in->flags & O_DIRECT) && !(in->write_flags & CVFS_WRITE_CACHE);
 }
 
-static void send_written(struct cvfs_request *r)
+/* A write around the pages may be asynchronous. */
+static uint32_t waiting_writer(const struct cvfs_request *r)
 {
-    const struct fuse_write_out out = {.size = (uint32_t)r->scratch};
-    struct cvfs_waiters *waiters = r->slot ? NULL : &r->fs->waiters;
-    cvfs_node_wrote(&r->fs->nodes, r->q.inode, r->q.offset + r->scratch);
-    cvfs_waiter_reply(r, 0, &out, sizeof(out));
-    if (waiters)
-        waiters->writes--;
+    return r->slot && is_through_pages(r) ? r->in->pid : 0;
 }
 
 static void reply_written(struct cvfs_request *r)
 {
-    cvfs_forget_await_unpaused(r, r->slot && is_through_pages(r) ? r->in->pid : 0, send_written);
+    const struct fuse_write_out out = {.size = (uint32_t)r->scratch};
+    struct cvfs_waiters *waiters = r->slot ? NULL : &r->fs->waiters;
+    cvfs_node_wrote(&r->fs->nodes, r->q.inode, r->q.offset + r->scratch,
+                    (struct cvfs_call){waiting_writer(r), r->in->unique});
+    cvfs_waiter_reply(r, 0, &out, sizeof(out));
+    if (waiters)
+        waiters->writes--;
 }
 
 static bool extend(struct cvfs_request *r, uint64_t end)
@@ -536,7 +539,7 @@ void cvfs_write_drop_pages(struct cvfs_request *w)
 }
 
 /* r->scratch bytes are written. After a write around the pages, a reader of this host may have old ones, or zeros where the new bytes are. */
-static void answer_written(struct cvfs_request *r)
+static void drop_old_pages(struct cvfs_request *r)
 {
     const struct fuse_write_in *in = r->arg;
     bool is_read = r->handle->around_pages && !(in->write_flags & CVFS_WRITE_CACHE) && r->scratch &&
@@ -555,6 +558,11 @@ static void answer_written(struct cvfs_request *r)
         return cvfs_forget_pages(r, r->q.offset, dropped);
     cvfs_write_drop_pages(w);
     cvfs_request_end(r);
+}
+
+static void answer_written(struct cvfs_request *r)
+{
+    cvfs_forget_await_unpaused(r, waiting_writer(r), drop_old_pages);
 }
 
 /*

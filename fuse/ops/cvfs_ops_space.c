@@ -21,7 +21,8 @@ static struct cvfs_handle *begin(struct cvfs_request *r, enum curvine_op op, uin
 
 static void reply_allocated(struct cvfs_request *r)
 {
-    cvfs_node_wrote(&r->fs->nodes, r->q.inode, curvine_file_size(r->q.file));
+    cvfs_node_wrote(&r->fs->nodes, r->q.inode, curvine_file_size(r->q.file),
+                    (struct cvfs_call){r->in->pid, r->in->unique});
     cvfs_reply_error(r, 0);
 }
 

@@ -69,6 +69,7 @@ void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
 
 uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset, uint64_t now_ns)
 {
+    e->dropping = true;
     e->drop_queued = false;
     offset = min(offset, e->padded);
     cvfs_eof_invalidated(e, now_ns);
@@ -80,6 +81,7 @@ uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset, uint64_t now_n
 
 void cvfs_eof_drop_end(struct cvfs_eof *e)
 {
+    e->dropping = false;
     e->padded_before_drop = CVFS_EOF_NONE;
     if (e->invalidated_until_ns == e->full_drop_until_ns)
         e->invalidated_until_ns = 0;
@@ -180,21 +182,22 @@ uint64_t cvfs_eof_pause(struct cvfs_eof *e, struct cvfs_call read, uint64_t now_
     return quiet_ns;
 }
 
-void cvfs_eof_lower(struct cvfs_eof *e, uint64_t end, bool is_read_ahead, uint32_t reader, uint64_t now_ns)
+void cvfs_eof_lower(struct cvfs_eof *e, uint64_t end, uint32_t tid, uint32_t handle, uint64_t now_ns)
 {
     e->size_max = end;
     e->size_sent = min(e->size_sent, end);
     e->size_min = min(e->size_min, end);
     e->padded = min(e->padded, end);
     e->old_reads_until_ns = now_ns + OLD_READS_NS;
-    e->is_lowering = !is_read_ahead;
-    e->reader = reader;
-    e->paused_until_ns = is_read_ahead ? 0 : now_ns + CVFS_STALL_NS;
+    e->is_lowering = handle;
+    e->reader_tid = tid;
+    e->reader_handle = handle;
+    e->paused_until_ns = handle ? now_ns + CVFS_STALL_NS : 0;
 }
 
-void cvfs_eof_returned(struct cvfs_eof *e, uint32_t tid)
+void cvfs_eof_returned(struct cvfs_eof *e, uint32_t caller)
 {
-    if (!e->is_lowering || !tid || tid != e->reader)
+    if (!e->is_lowering || !caller || (caller != e->reader_tid && caller != e->reader_handle))
         return;
     e->is_lowering = false;
     e->paused_until_ns = 0;

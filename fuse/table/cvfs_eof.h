@@ -10,8 +10,9 @@
  * raise its size ourselves after a drop, before the change is acknowledged (cvfs_notification.h).
  *
  * Where no probe reaches the mount, the short READ itself lowers the size. The kernel follows it only if nothing updates or invalidates
- * the inode's attributes while the READ is under way (fuse_read_update_size). So such a READ *pauses* the file: our invalidations and
- * our responses to writes wait. A READ that may be older than the last update is refused, and the kernel repeats it within the pause.
+ * the inode's attributes while the READ is under way (fuse_read_update_size). So such a READ *pauses* the file: our responses to
+ * writes wait. A READ that may be older than the last update is refused, and the kernel repeats it within the pause. From our response
+ * until the reader wakes up, invalidations wait too.
  *
  * This is only the bookkeeping. The lock of the file's node guards it (cvfs_node.h).
  */
@@ -48,7 +49,7 @@ struct cvfs_eof {
     uint64_t probe_goal;         /* the true size, as last seen during the probe, or CVFS_EOF_NONE */
     uint64_t truncation;         /* the number of the last request that truncates */
     bool drop_queued;            /* for the padding */
-    bool truncating;
+    bool dropping, truncating;
     bool size_is_late; /* size_due is that of a change that is acknowledged already */
     bool probing;
 
@@ -58,8 +59,8 @@ struct cvfs_eof {
     uint64_t full_drop_until_ns;   /* what the running drop of all pages has made of invalidated_until_ns */
     struct cvfs_call updater;      /* the last of those calls, if its thread has made them all */
     uint64_t paused_until_ns;
-    bool is_lowering; /* a reader has its short response, and lowers the size when it wakes up */
-    uint32_t reader;  /* that thread; 0: the kernel has not named it */
+    bool is_lowering;                   /* a reader has its short response, and lowers the size when it wakes up */
+    uint32_t reader_tid, reader_handle; /* it as two kinds of caller (cvfs_node.h) */
 };
 
 /* The file's first descriptor is opened. keeps_pages: the kernel still has the pages of earlier ones. */
@@ -109,7 +110,7 @@ bool cvfs_eof_is_lowering(const struct cvfs_eof *e, uint64_t now_ns);
 
 /* Pauses the file for a READ. It can lower the size if it has arrived at the returned time or later. */
 uint64_t cvfs_eof_pause(struct cvfs_eof *e, struct cvfs_call read, uint64_t now_ns);
-/* Such a READ lowers the size to `end`. is_read_ahead: it does so within our response. Otherwise the pause lasts until `reader` wakes up. */
-void cvfs_eof_lower(struct cvfs_eof *e, uint64_t end, bool is_read_ahead, uint32_t reader, uint64_t now_ns);
-/* This thread makes another call, so its READ has returned. */
-void cvfs_eof_returned(struct cvfs_eof *e, uint32_t tid);
+/* Such a READ lowers the size to `end`. Read-ahead does so within our response, and has no handle here. Otherwise the pause goes on. */
+void cvfs_eof_lower(struct cvfs_eof *e, uint64_t end, uint32_t tid, uint32_t handle, uint64_t now_ns);
+/* This thread makes another call, or this handle is closed. So its READ has returned. */
+void cvfs_eof_returned(struct cvfs_eof *e, uint32_t caller);

@@ -426,13 +426,15 @@ void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode)
     pthread_mutex_unlock(&shard_of(n, inode)->lock);
 }
 
-void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end)
+void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end, struct cvfs_call call)
 {
     struct cvfs_eof *e = cvfs_node_lock(n, inode);
-    if (e)
+    if (e) {
         cvfs_eof_wrote(e, end);
-    else
+        cvfs_eof_updated(e, call, clock_ns());
+    } else {
         cvfs_node_tell(n, inode, end);
+    }
     cvfs_node_unlock(n, inode);
 }
 

@@ -29,8 +29,9 @@
 #define CVFS_NODE_LIFE_SHIFT 48 /* inode numbers have no higher bits */
 #define CVFS_NODE_LIFE       (UINT64_MAX << CVFS_NODE_LIFE_SHIFT)
 
-/* The caller of a truncation is a thread, or the descriptor that an OPEN with O_TRUNC makes. This bit marks the second kind. */
-#define CVFS_CALLER_OPENS (1u << 31)
+/* A *caller* is a thread's id, an OPEN with O_TRUNC, or a handle. These bits mark the last two kinds. */
+#define CVFS_CALLER_OPENS  (1u << 31)
+#define CVFS_CALLER_HANDLE (1u << 30)
 
 struct curvine_attr;
 
@@ -124,7 +125,7 @@ void cvfs_node_returned_locked(struct cvfs_nodes *n, uint64_t inode, uint32_t ca
 void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode);
 
 /* This host has written or allocated up to `end`. */
-void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end);
+void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end, struct cvfs_call call);
 
 /* Around a truncation by this host. attr: its result; NULL: it has failed. */
 void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint64_t unique);

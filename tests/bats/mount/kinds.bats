@@ -7,7 +7,7 @@ load ../own-cluster
 # Host b has an ordinary mount. Programs of host a use the directory $here.
 begin() {
     needs_root "to bind, cover and pass mounts"
-    python3 -c 'import numpy' && command -v vim || skip "needs NumPy and vim"
+    python3 -c 'import numpy' && command -v vim >/dev/null || skip "needs NumPy and vim"
     A=$CLUSTER/a here=$CLUSTER/a
     up
     host b

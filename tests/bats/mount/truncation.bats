@@ -744,7 +744,7 @@ two_hosts_and_descriptor() {
 @test "on a mount that was given as a descriptor, reads and mappings end exactly at the new size" {
     needs_new_kernel
     two_hosts_and_descriptor
-    ONE_THREAD=1 race shrink 1
+    UNPROBED=1 race shrink 2
 }
 
 @test "there, too, two hosts that truncate, append and read at once agree" {
@@ -910,8 +910,8 @@ for size in range(199999, 199949, -1):
     truncate -s 0 "$B/f" # so no daemon knows the kernel's size without a probe
     exec 7<>"$A/f"
     restart a
-    start reader python3 -c 'import ctypes, os
-os.pwrite(7, b"x" * 100, 1)
+    start reader python3 -c 'import concurrent.futures, ctypes, os
+concurrent.futures.ThreadPoolExecutor().submit(os.pwrite, 7, b"x" * 100, 1).result()  # so the read cannot lower the size
 open("fail", "w").close()
 got = ctypes.CDLL(None).read(7, ctypes.create_string_buffer(200), 200)  # Python would retry
 assert got == 101, got'

@@ -182,10 +182,10 @@ TEST(the_pause_lasts_until_the_reader_has_lowered_the_size)
     const uint32_t reader = 42;
     cvfs_eof_init(&e, MIB, false);
     cvfs_eof_pause(&e, UNNAMED, 1);
-    cvfs_eof_lower(&e, 2ull * PAGE, true, reader, 1);
+    cvfs_eof_lower(&e, 2ull * PAGE, reader, 0, 1);
     ck_assert(!cvfs_eof_is_paused(&e, 2));
 
-    cvfs_eof_lower(&e, 5, false, reader, 2);
+    cvfs_eof_lower(&e, 5, reader, CVFS_CALLER_HANDLE, 2);
     cvfs_eof_returned(&e, reader + 1);
     ck_assert(cvfs_eof_is_lowering(&e, 1 + CVFS_STALL_NS));
     ck_assert(!cvfs_eof_is_lowering(&e, 2 + CVFS_STALL_NS));
@@ -193,9 +193,11 @@ TEST(the_pause_lasts_until_the_reader_has_lowered_the_size)
     ck_assert(!cvfs_eof_is_paused(&e, 3));
     ck_assert(is_answered(0, PAGE, 5));
 
-    cvfs_eof_lower(&e, 3, false, 0, 4);
+    cvfs_eof_lower(&e, 3, 0, CVFS_CALLER_HANDLE, 4);
     cvfs_eof_returned(&e, 0);
     ck_assert(cvfs_eof_is_lowering(&e, 5));
+    cvfs_eof_returned(&e, CVFS_CALLER_HANDLE);
+    ck_assert(!cvfs_eof_is_lowering(&e, 5));
 }
 
 /* ---- the inode 7 in the table of nodes ---- */
@@ -239,7 +241,7 @@ TEST(an_open_starts_from_the_largest_size_that_the_kernel_may_have)
     ck_ok(cvfs_nodes_init(&table));
     send_size(3);
     ck_assert_uint_eq(bound_at_open(), 5);
-    cvfs_node_wrote(&table, 7, 9);
+    cvfs_node_wrote(&table, 7, 9, UNNAMED);
     send_size(5);
     ck_assert_uint_eq(bound_at_open(), 9);
 
