@@ -288,7 +288,7 @@ static void drop_done(struct io_op *op, int result)
     WORKER_COUNT(c->metrics, orphans, c->dropped);
     WORKER_COUNT(c->metrics, given_up, c->given_up);
     if (c->dropped)
-        log_info("dropped %u blocks that nothing refers to", c->dropped);
+        log_debug("dropped %u blocks that nothing refers to", c->dropped);
     page_over(c, result == 0);
 }
 
