@@ -250,6 +250,7 @@ static int run(struct daemon *d, struct worker *w)
 int main(int argc, char **argv)
 {
     crash_report_init("cv-worker");
+    signal(SIGXFSZ, SIG_IGN); /* a write beyond RLIMIT_FSIZE gives EFBIG */
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);
     if (!d)

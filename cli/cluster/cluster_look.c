@@ -8,6 +8,7 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
+#include "base/disk_error.h"
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/cluster/cluster_pods.h"
@@ -382,6 +383,37 @@ static void check_client_addresses(struct cluster_look *l)
     }
 }
 
+/* A worker reports "PATH: TEXT". Returns the errno that has this text, or 0. */
+static int errno_at_end(struct text detail)
+{
+    char end[128];
+    for (int error = 1; error <= EHWPOISON; error++) {
+        const size_t n = (size_t)snprintf(end, sizeof(end), ": %s", cv_error_text(error));
+        if (n <= detail.n && memcmp(detail.p + detail.n - n, end, n) == 0)
+            return -error;
+    }
+    return 0;
+}
+
+/* Only an error of the device justifies a new disk. */
+static void found_worker_trouble(struct cluster_look *l, const struct rec_node_info *n)
+{
+    const int error = errno_at_end(n->detail);
+    const bool is_condemned = disk_error_condemns(error);
+    if ((is_condemned || error == -ENOENT) && !n->capacity && !release_find(l->cli, NULL)) /* a pod formats its disks */
+        found(l, HEALTH_WORKER_TROUBLE, n->address,
+              "on " TEXT_FMT ": " TEXT_FMT "; no other disk is left. %s format the new one with "
+              "cv cluster init --cluster-id %s, then there: systemctl restart cv-worker",
+              TEXT_ARG(n->address), TEXT_ARG(n->detail),
+              is_condemned ? "Repair it, or replace it and" : "Mount it again. Only if the disk is lost,",
+              SHELL(*l->view.voters.cluster ? l->view.voters.cluster : "ID"));
+    else
+        found(l, HEALTH_WORKER_TROUBLE, n->address,
+              "on " TEXT_FMT ": " TEXT_FMT "; %s, then there: systemctl restart cv-worker", TEXT_ARG(n->address),
+              TEXT_ARG(n->detail),
+              is_condemned ? "repair or replace that disk" : "keep the data and remove that cause");
+}
+
 static void add_others(struct cluster_look *l, const struct master_says *m, struct text role)
 {
     rec_for_each (node_info, n, &m->answer.nodes) {
@@ -393,17 +425,8 @@ static void add_others(struct cluster_look *l, const struct master_says *m, stru
             found_down(l, HEALTH_JOURNAL_DOWN, "cv-journal", m->address, n.node);
         else if (!well)
             found_node_down(l, &n);
-        else if (n.detail.n && !n.capacity && !release_find(l->cli, NULL)) /* a pod formats its disks */
-            found(l, HEALTH_WORKER_TROUBLE, n.address,
-                  "on " TEXT_FMT ": " TEXT_FMT
-                  "; no other disk is left. Repair it, or replace it and format the new one with "
-                  "cv cluster init --cluster-id %s, then there: systemctl restart cv-worker",
-                  TEXT_ARG(n.address), TEXT_ARG(n.detail),
-                  SHELL(*l->view.voters.cluster ? l->view.voters.cluster : "ID"));
         else if (n.detail.n)
-            found(l, HEALTH_WORKER_TROUBLE, n.address,
-                  "on " TEXT_FMT ": " TEXT_FMT "; repair or replace that disk, then there: systemctl restart cv-worker",
-                  TEXT_ARG(n.address), TEXT_ARG(n.detail));
+            found_worker_trouble(l, &n);
         if (well && has_expired(l, m, n.node)) {
             n.state = TEXT("expired");
             well = false;

@@ -22,6 +22,15 @@ static bool ends(const char *text, const char *end)
     return n >= m && strcmp(text + n - m, end) == 0;
 }
 
+/* An open wraps the error of a system call in other kinds, even in "Corruption", and then may add a newline. */
+static bool has_cause(const char *text, int error)
+{
+    char end[128], line_end[128];
+    snprintf(end, sizeof(end), ": %s", cv_error_text(error));
+    snprintf(line_end, sizeof(line_end), ": %s\n", cv_error_text(error));
+    return ends(text, end) || ends(text, line_end);
+}
+
 int rocks_error(const char *text)
 {
     static const struct {
@@ -43,9 +52,10 @@ int rocks_error(const char *text)
     if (begins(text, "Invalid argument: ") && (ends(text, ": does not exist (create_if_missing is false)") ||
                                                ends(text, ": does not exist (open for read only)")))
         return -CV_NOT_FORMATTED;
-    if (begins(text, "IO error: ") &&
-        (ends(text, ": Too many open files") || ends(text, ": Too many open files in system")))
-        return -EMFILE;
+    static const int refusals[] = {EMFILE, ENFILE, ENOMEM, EFBIG, EDQUOT, EACCES, EPERM};
+    for (size_t i = 0; i < array_size(refusals); i++)
+        if (has_cause(text, refusals[i]))
+            return refusals[i] == ENFILE ? -EMFILE : -refusals[i];
     for (size_t i = 0; i < array_size(known); i++)
         if (begins(text, known[i].start))
             return known[i].code;

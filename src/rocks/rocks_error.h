@@ -13,6 +13,7 @@
  *   -CV_NOT_FORMATTED  there is no database, and none is to be made
  *   -ENOSPC            the disk is full
  *   -EMFILE            the process or the host has too many files open
+ *   -ENOMEM, -EFBIG, -EDQUOT, -EACCES, -EPERM  a system call gave this error, which says nothing against the disk
  *   -ENOENT            no such row
  *   -EAGAIN            not in memory, and the caller did not want to wait for the disk
  *   -EINVAL            an argument or option that RocksDB refuses

@@ -152,8 +152,16 @@ struct block_store_status {
 };
 void block_store_status(struct block_store *s, struct block_store_status *ret);
 
-/* Take the directory out of service, because of error r while doing `what`. Logs once. Returns r. */
+/* A file operation in the directory gave error r while doing `what`. If that condemns the disk (base/disk_error.h), the directory leaves
+ * service. Any other error is only logged, and the caller's request fails. Returns r. */
+int block_store_io_error(struct block_store *s, int r, const char *what);
+
+/* Take the directory out of service whatever r is: it is gone or hangs, or only a new open can make memory, index and files agree again.
+ * Logs once. Returns r. */
 int block_store_fail(struct block_store *s, int r, const char *what);
+
+/* The store holds no byte of an inode from this offset on, because the file system or RLIMIT_FSIZE allows no larger file. Whole chunks. */
+uint64_t block_store_file_bytes_max(const struct block_store *s);
 
 /* So many stores share the descriptors that this process may have open. */
 void block_store_set_neighbours(struct block_store *s, uint32_t stores);
@@ -406,7 +414,7 @@ enum block_fill_flags {
 /* Begin to fill chunks [first, first + count) of a block. Space for all of them is reserved, evicting if need be. The
  * fill owns the chunks of *ret_mine; the others are there already or are being filled by somebody else (single
  * flight is the caller's). An older version of the block is dropped first. BLOCKING.
- * Errors: -CV_NO_SPACE; -EALREADY nothing is left to fill; -ESTALE a newer version is here; -CV_BUSY the older
+ * Errors: -CV_NO_SPACE, also beyond block_store_file_bytes_max(); -EALREADY nothing is left to fill; -ESTALE a newer version is here; -CV_BUSY the older
  * version is being read or written and cannot be replaced now: serve without caching. */
 int block_fill_begin(struct block_store *s, const struct block_key *key, const struct block_shape *place,
                      uint32_t first, uint32_t count, unsigned flags, struct block_fill **ret, uint64_t *ret_mine);

@@ -20,6 +20,7 @@
  */
 #pragma once
 
+#include "base/disk_error.h"
 #include "base/error.h"
 #include "worker/fill/block_pull.h"
 #include "worker/fill/fetch_queue.h"
@@ -111,8 +112,8 @@ struct run {
 /* What the store cannot take is served without it. A disk may fail with any error. */
 static inline int run_store_error(const struct run *r, int e)
 {
-    bool refused =
-        e == -ENOSPC || e == -EIO || e == -CV_STOPPING || (e < 0 && block_store_failed(worker_route_store(r->route)));
+    bool refused = e == -ENOSPC || e == -EFBIG || e == -EIO || e == -CV_STOPPING || disk_error_is_shortage(e) ||
+                   (e < 0 && block_store_failed(worker_route_store(r->route)));
     return refused ? -CV_NO_SPACE : e;
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
+#include "base/disk_error.h"
 #include "base/error.h"
 #include "rpc/rpc_buffer.h"
 #include "worker/fill/fill_prefetch.h"
@@ -146,7 +147,7 @@ static int run_work(struct disk_task *task)
     if (r < 0 && q->route && !q->read.block &&
         worker_route_failed(q->route)) /* the next route leads to another volume */
         return -CV_BUSY;
-    return r;
+    return disk_error_is_shortage(r) ? -CV_BUSY : r;
 }
 
 static void work_done(struct disk_task *task, int result);

@@ -11,6 +11,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "base/disk_error.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/cleanup.h"
@@ -80,6 +81,9 @@ static int change_work(struct worker_request *q)
     if (may_hide_loss(q))
         return -CV_WRITES_LOST;
     const uint32_t bytes = q->op == WORKER_OP_block_space && q->flags == BLOCK_PUNCH ? 0 : q->length;
+    const uint64_t end = (uint64_t)q->block.index * q->block.block_bytes + q->offset + bytes;
+    if (bytes && end > block_store_file_bytes_max(q->store))
+        return -EFBIG; /* before the first contact, which would leave a written block behind */
     int r = worker_route_admit_write(q->route, q->block.attachment, bytes);
     if (r < 0)
         return r;
@@ -201,7 +205,7 @@ static void bundled(struct worker_request *q, int r)
         worker_request_release_route(q);
         r = -EAGAIN;
     }
-    if (r == -EAGAIN)
+    if (r == -EAGAIN || disk_error_is_shortage(r))
         worker_change(q, write_work, written);
     else
         written(q, r);

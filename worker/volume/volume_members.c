@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "base/disk_error.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
@@ -484,7 +485,7 @@ static int open_due(struct worker_volumes *v)
             if (r == -CV_LOCKED && !v->running)
                 return r;
             first = first ?: r;
-            if (r < 0 && !vol->named)
+            if (r < 0 && !vol->named && !disk_error_is_shortage(r))
                 give_up(vol);
         }
     return first;

@@ -228,7 +228,7 @@ static int ask(struct copy *c, uint64_t inode, uint32_t index)
 {
     int r = block_move_find(c->volume->store, inode, index, &c->found);
     if (block_io_lost(r))
-        block_store_fail(c->volume->store, r, "reading the index");
+        block_store_io_error(c->volume->store, r, "reading the index");
     if (r < 0 && volume_is_out(c->volume)) {
         c->found = (struct block_found){0};
         return 0;

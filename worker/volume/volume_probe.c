@@ -20,10 +20,10 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "base/disk_error.h"
 #include "base/disk_probe.h"
 #include "base/error.h"
 #include "base/thread.h"
-#include "worker/block/disk/block_io.h"
 #include "worker/volume/volume.h"
 
 struct volume_probe {
@@ -42,7 +42,7 @@ static bool rest(struct volume_probe *p)
     return thread_sleep(&p->thread, clock_ns() + p->volume->all->probe_ms * NS_PER_MS);
 }
 
-/* Not every file system takes O_DIRECT, and the process may be out of descriptors: those are no failures of the disk. */
+/* Errors: -ENOENT, -ENOTDIR the disk was unmounted, or the directory is gone; those that condemn the disk. */
 static int read_identity(struct volume *vol)
 {
     char path[WORKER_PATH_MAX + 16];
@@ -52,9 +52,9 @@ static int read_identity(struct volume *vol)
     snprintf(path, sizeof(path), "%s/identity", vol->path);
     pthread_mutex_unlock(&vol->all->lock);
     if (stat(path, &st) < 0)
-        return errno == ENOMEM ? 0 : -errno;
+        return errno == ENOENT || errno == ENOTDIR || disk_error_condemns(-errno) ? -errno : 0;
     int fd cleanup(closep) = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
-    return (fd < 0 || read(fd, page, sizeof(page)) < 0) && block_io_lost(-errno) ? -errno : 0;
+    return (fd < 0 || read(fd, page, sizeof(page)) < 0) && disk_error_condemns(-errno) ? -errno : 0;
 }
 
 /* A full disk has not failed, nor has a file system without O_TMPFILE. */
@@ -65,7 +65,7 @@ static int write_page(struct volume *vol, int *fd)
     snprintf(path, sizeof(path), "%s", vol->path);
     pthread_mutex_unlock(&vol->all->lock);
     const int r = disk_probe_write(path, fd);
-    return block_io_lost(r) || r == -EROFS ? r : 0;
+    return disk_error_condemns(r) ? r : 0;
 }
 
 /* Returns whether the disk has answered, and well. */

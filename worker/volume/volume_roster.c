@@ -227,10 +227,8 @@ int volume_roster_save(struct worker_volumes *v, const struct volume *probe)
         if (!roster.n || vol == probe || !volume_in_service(vol) || block_store_failed(vol->store))
             continue;
         int e = volume_write_file(vol, VOLUME_ROSTER_NAME, roster.p, roster.n);
-        if (e == -ENOSPC || e == -EDQUOT || e == -EMFILE || e == -ENFILE || e == -ENOMEM)
-            log_warn(e, "write '%s/" VOLUME_ROSTER_NAME "'", vol->path);
-        else if (e < 0)
-            block_store_fail(vol->store, e, "writing its file '" VOLUME_ROSTER_NAME "'");
+        if (e < 0)
+            block_store_io_error(vol->store, e, "writing its file '" VOLUME_ROSTER_NAME "'");
     }
     return r;
 }

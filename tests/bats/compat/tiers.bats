@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # A stored cluster of feature level 7 whose worker has two volumes (tests/compat/make-level7-tiers), one with a
 # worker's small files (tests/compat/make-notes), one with large pages (tests/compat/make-pages), and two whose rows say how far
-# a file reaches (make-reach, make-hole), and one with a padded file (make-padded).
-# run-bats: 8 s
+# a file reaches (make-reach, make-hole), one with a padded file (make-padded), and one that a far write has stopped (make-far).
+# run-bats: 10 s, disk
 load ../lib
 load ../../compat/cluster
 
@@ -114,4 +114,16 @@ uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | deb
     up
     run -1 eval 'c fs cat :/file >got'
     has damaged
+}
+
+@test "a worker starts from the directory in which a far write has stopped 0.6" {
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/far.tar.xz"
+    config
+    up
+    c fs cat :/checkpoint | cmp - <(head -c 2M /dev/zero | tr '\0' x)
+    c fs cat :/kept | head -c 1M | cmp - <(head -c 1M /dev/zero | tr '\0' x)
+    c fs rm :/kept
+    until_ok 20 eval '[ "$(ls worker/written | wc -l)" = 1 ]'
+    head -c 1M /dev/urandom | c fs put --sync - :/next
+    run ! grep 'data directory failed' worker.log
 }

@@ -88,12 +88,9 @@ master_with() {
     obey CLOCK_SKEW "set-ntp true" stop w
     start w cv-worker --config n1/node.yaml
     healthy
-    mv n1/worker/written n1/worker/elsewhere
-    touch n1/worker/written
-    run -1 cvc --timeout 20s fs put src/f :/more
+    mv n1/worker n1/unmounted
     raised WORKER_TROUBLE "a worker has trouble" "$PWD/n1/worker"
-    rm n1/worker/written
-    mv n1/worker/elsewhere n1/worker/written
+    mv n1/unmounted n1/worker
     mend WORKER_TROUBLE
     healthy
 }

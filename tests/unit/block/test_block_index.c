@@ -195,10 +195,10 @@ TEST(a_disk_that_takes_no_writes_gives_errors_and_does_not_end_the_process)
     const int opened = block_index_open(path, BLOCK_INDEX_OPEN, 1 << 20, &x);
     setrlimit(RLIMIT_FSIZE, &usual);
 
-    ck_assert_int_eq(written, -EIO);
-    ck_assert_int_eq(synced, -EIO);
-    ck_assert_int_eq(written_again, -EIO);
-    ck_assert_int_eq(opened, -EIO);
+    ck_assert_int_eq(written, -EFBIG);
+    ck_assert_int_eq(synced, -EFBIG);
+    ck_assert_int_eq(written_again, -EFBIG);
+    ck_assert_int_eq(opened, -EFBIG);
     uint64_t sum;
     ck_ok(block_index_open(path, BLOCK_INDEX_OPEN, 1 << 20, &x));
     ck_ok(block_index_get_sum(x, &key, &sum));

@@ -17,7 +17,11 @@ TEST(a_path_decides_nothing_about_an_error)
         int code;
     } cases[] = {
         {"IO error: While appending to file: /mnt/blockstorage/000012.log: Input/output error", -EIO},
-        {"IO error: while open a file for lock: /mnt/lock/LOCK: Permission denied", -EIO},
+        {"IO error: while open a file for lock: /mnt/lock/LOCK: Permission denied", -EACCES},
+        {"IO error: While appending to file: /a/000012.log: File too large", -EFBIG},
+        {"IO error: While appending to file: /a/000012.log: Disk quota exceeded", -EDQUOT},
+        {"IO error: While pread offset 0 len 9: /a/000005.sst: Cannot allocate memory", -ENOMEM},
+        {"Corruption: Can't list files in /a: IO error: While opendir: /a: Too many open files\n", -EMFILE},
         {"IO error: While fsync: /mnt/No space left/does not exist/000012.log: Input/output error", -EIO},
         {"IO error: While lock file: /mnt/a/LOCK: Resource temporarily unavailable", -CV_LOCKED},
         {"IO error: lock hold by current process, acquire time 1 acquiring thread 2: /a/LOCK: No locks available",

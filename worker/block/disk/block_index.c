@@ -5,10 +5,13 @@
 #include <rocksdb/c.h>
 #include <stdatomic.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/bound.h"
 #include "base/bytes.h"
+#include "base/disk_error.h"
 #include "base/error.h"
+#include "base/list.h"
 #include "base/log.h"
 #include "rocks/rocks_error.h"
 #include "rocks/rocks_log.h"
@@ -16,8 +19,16 @@
 #include "rocks/rocks_torn.h"
 #include "worker/block/disk/block_io.h"
 
+#define REOPEN_PAUSE_US 100000
+
 struct block_index {
-    rocksdb_t *db;
+    char *path;
+    pthread_rwlock_t db_lock; /* shared by each call of RocksDB; reopen() has it alone */
+    rocksdb_t *db;            /* NULL: reopen() has failed with write_error */
+    uint32_t reopens;
+    uint64_t closed_sequence;  /* of the database before it was closed */
+    pthread_mutex_t list_lock; /* guards iterators, while db_lock is shared */
+    struct list iterators;
     rocksdb_options_t *options;
     rocksdb_cache_t *cache;
     rocksdb_readoptions_t *read, *read_memory;
@@ -29,7 +40,9 @@ struct block_index {
 };
 
 struct block_iter {
-    rocksdb_iterator_t *it;
+    struct block_index *index;
+    struct list link;
+    rocksdb_iterator_t *it; /* NULL: reopen() has ended it */
     rocksdb_readoptions_t *read;
     struct block_row_key prefix, key;
     struct block_row_key end; /* after the last key with prefix, n 0: there is no such key; borrowed by it */
@@ -46,7 +59,7 @@ static int take_error(char *text, const char *what)
         r = -CV_NO_SPACE;
     else if (r == -CV_NOT_FORMATTED)
         r = -ENOENT;
-    else if (r == -EINVAL || r == -ENOTSUP || r == -EMFILE)
+    else if (r == -EINVAL || r == -ENOTSUP)
         r = -EIO;
     if (r != -CV_NOT_PREPARED)
         log_debug("block index: %s: %s", what, text);
@@ -97,11 +110,23 @@ static rocksdb_options_t *make_options(uint64_t cache_bytes, rocksdb_cache_t **r
     return o;
 }
 
+static int open_db(struct block_index *x, enum block_index_mode mode)
+{
+    char *error = NULL;
+    if (mode == BLOCK_INDEX_READ_ONLY)
+        x->db = rocksdb_open_for_read_only(x->options, x->path, 0, &error);
+    else
+        do
+            x->db = rocksdb_open(x->options, x->path, &error);
+        while (rocks_torn_remove(x->path, &error));
+    return error ? take_error(error, "open") : 0;
+}
+
 int block_index_open(const char *path, enum block_index_mode mode, uint64_t cache_bytes, struct block_index **ret)
 {
-    const int r = mode == BLOCK_INDEX_OPEN ? rocks_torn_mark_gaps(path) : 0;
+    int r = mode == BLOCK_INDEX_OPEN ? rocks_torn_mark_gaps(path) : 0;
     if (r < 0)
-        return r == -ENOSPC ? -CV_NO_SPACE : -EIO;
+        return r == -ENOSPC ? -CV_NO_SPACE : r;
     struct block_index *x cleanup(block_index_free_p) = block_io_alloc(sizeof(*x));
     if (!x)
         return -ENOMEM;
@@ -110,24 +135,57 @@ int block_index_open(const char *path, enum block_index_mode mode, uint64_t cach
     x->read_memory = rocks_read_options_new(ROCKS_MEMORY);
     x->write = rocksdb_writeoptions_create();
     pthread_mutex_init(&x->sync_lock, NULL);
-
-    char *error = NULL;
+    pthread_mutex_init(&x->list_lock, NULL);
+    x->db_lock = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+    list_init(&x->iterators);
+    x->path = strdup(path);
     if (mode == BLOCK_INDEX_CREATE) {
         rocksdb_options_set_create_if_missing(x->options, 1);
         rocksdb_options_set_error_if_exists(x->options, 1);
         /* Formatting writes few rows. With one family, this limits only what RocksDB allocates ahead for its log. */
         rocksdb_options_set_max_total_wal_size(x->options, 1 << 20);
     }
-    if (mode == BLOCK_INDEX_READ_ONLY)
-        x->db = rocksdb_open_for_read_only(x->options, path, 0, &error);
-    else
+    r = x->path ? open_db(x, mode) : -ENOMEM;
+    if (r == 0)
+        *ret = take(x);
+    return r;
+}
+
+/* Once RocksDB has lacked a descriptor for a new log or table, it refuses all writes until it is opened again. Its log has every batch
+ * that it accepted. Callers cannot take a batch back, so this waits until the shortage is over. reopens: as the failed write found it. */
+static int reopen(struct block_index *x, uint32_t reopens, int shortage)
+{
+    pthread_rwlock_wrlock(&x->db_lock);
+    if (x->db && x->reopens == reopens) {
+        log_warn(shortage, "write the index '%s', retrying", x->path);
+        list_for_each (e, &x->iterators) {
+            struct block_iter *i = list_entry(e, struct block_iter, link);
+            if (i->it)
+                rocksdb_iter_destroy(take(i->it));
+        }
+        x->closed_sequence = rocksdb_get_latest_sequence_number(x->db);
+        rocksdb_close(take(x->db));
+        int r;
         do
-            x->db = rocksdb_open(x->options, path, &error);
-        while (rocks_torn_remove(path, &error));
-    if (error)
-        return take_error(error, "open");
-    *ret = take(x);
-    return 0;
+            usleep(REOPEN_PAUSE_US);
+        while (disk_error_is_shortage(r = open_db(x, BLOCK_INDEX_OPEN)));
+        x->write_error = x->write_error ?: r;
+        x->reopens++;
+    }
+    const int r = x->write_error;
+    pthread_rwlock_unlock(&x->db_lock);
+    return r;
+}
+
+static void unlock_p(pthread_rwlock_t **lock)
+{
+    pthread_rwlock_unlock(*lock);
+}
+
+static pthread_rwlock_t *share_db(struct block_index *x)
+{
+    pthread_rwlock_rdlock(&x->db_lock);
+    return &x->db_lock;
 }
 
 int block_index_repair(const char *path)
@@ -151,18 +209,34 @@ struct block_index *block_index_free(struct block_index *x)
     rocksdb_readoptions_destroy(x->read_memory);
     rocksdb_writeoptions_destroy(x->write);
     pthread_mutex_destroy(&x->sync_lock);
+    pthread_mutex_destroy(&x->list_lock);
+    pthread_rwlock_destroy(&x->db_lock);
     rocksdb_options_destroy(x->options);
     rocksdb_cache_destroy(x->cache);
+    free(x->path);
     free(x);
     return NULL;
 }
 
+static int read_sum(const struct block_row_key *key, const void *p, size_t size, void *sum, size_t n)
+{
+    if (size != n)
+        return -CV_BAD_FORMAT;
+    *(uint64_t *)sum = get_le64(p);
+    return 0;
+}
+
 static int get(struct block_index *x, const struct block_row_key *key, bool must_not_block,
-               rocksdb_pinnableslice_t **ret)
+               typeof(block_row_read) *decode, void *out, size_t n)
 {
     int r = must_not_block ? 0 : block_io_check(BLOCK_IO_INDEX_READ);
     if (r < 0)
         return r;
+    if (must_not_block && pthread_rwlock_tryrdlock(&x->db_lock) != 0)
+        return -CV_NOT_PREPARED;
+    pthread_rwlock_t *lock cleanup(unlock_p) = must_not_block ? &x->db_lock : share_db(x);
+    if (!x->db)
+        return -CV_STOPPING;
     char *error = NULL;
     rocksdb_pinnableslice_t *v =
         rocksdb_get_pinned(x->db, must_not_block ? x->read_memory : x->read, (const char *)key->p, key->n, &error);
@@ -170,39 +244,24 @@ static int get(struct block_index *x, const struct block_row_key *key, bool must
         return take_error(error, "get");
     if (!v)
         return -ENOENT;
-    *ret = v;
-    return 0;
-}
-
-int block_index_get(struct block_index *x, const struct block_row_key *key, bool must_not_block, void *row, size_t n)
-{
-    rocksdb_pinnableslice_t *v = NULL;
-    int r = get(x, key, must_not_block, &v);
-    if (r < 0)
-        return r;
     size_t size;
     const char *p = rocksdb_pinnableslice_value(v, &size);
-    r = block_row_read(key, p, size, row, n);
+    r = decode(key, p, size, out, n);
     rocksdb_pinnableslice_destroy(v);
     return r;
 }
 
+int block_index_get(struct block_index *x, const struct block_row_key *key, bool must_not_block, void *row, size_t n)
+{
+    return get(x, key, must_not_block, block_row_read, row, n);
+}
+
 int block_index_get_sum(struct block_index *x, const struct block_row_key *key, uint64_t *ret)
 {
-    rocksdb_pinnableslice_t *v = NULL;
-    int r = get(x, key, false, &v);
-    if (r == -ENOENT) {
+    const int r = get(x, key, false, read_sum, ret, sizeof(*ret));
+    if (r == -ENOENT)
         *ret = 0;
-        return 0;
-    }
-    if (r < 0)
-        return r;
-    size_t size;
-    const char *p = rocksdb_pinnableslice_value(v, &size);
-    if (size == 8)
-        *ret = get_le64(p);
-    rocksdb_pinnableslice_destroy(v);
-    return size == 8 ? 0 : -CV_BAD_FORMAT;
+    return r == -ENOENT ? 0 : r;
 }
 
 static rocksdb_writebatch_t *of(const struct block_batch *b)
@@ -262,6 +321,7 @@ static int sync_log(struct block_index *x)
     pthread_mutex_lock(&x->sync_lock);
     if (x->synced < wanted && !x->sync_error) {
         x->synced = block_index_sequence(x);
+        pthread_rwlock_t *lock cleanup(unlock_p) = share_db(x);
         const int write_error = x->write_error;
         if (!write_error)
             rocksdb_flush_wal(x->db, 1, &error);
@@ -269,6 +329,20 @@ static int sync_log(struct block_index *x)
     }
     int r = x->sync_error;
     pthread_mutex_unlock(&x->sync_lock);
+    return r;
+}
+
+static int write_once(struct block_index *x, struct block_batch *b, uint32_t *ret_reopens)
+{
+    pthread_rwlock_t *lock cleanup(unlock_p) = share_db(x);
+    char *error = NULL;
+    *ret_reopens = x->reopens;
+    if (!x->db)
+        return x->write_error;
+    rocksdb_write(x->db, x->write, of(b), &error);
+    const int r = error ? take_error(error, "write") : 0;
+    if (r < 0 && r != -CV_BAD_CHECKSUM && !disk_error_is_shortage(r)) /* those leave the log intact */
+        x->write_error = r;
     return r;
 }
 
@@ -283,14 +357,10 @@ int block_index_write(struct block_index *x, struct block_batch *b, bool sync)
             return r;
         sync = r != BLOCK_IO_SKIP;
     }
-    char *error = NULL;
-    rocksdb_write(x->db, x->write, of(b), &error);
-    if (!error)
-        return sync ? sync_log(x) : 0;
-    r = take_error(error, "write");
-    if (r != -CV_BAD_CHECKSUM) /* a damaged table leaves the log intact */
-        x->write_error = r;
-    return r;
+    uint32_t reopens;
+    while (disk_error_is_shortage(r = write_once(x, b, &reopens)) && (r = reopen(x, reopens, r)) == 0)
+        ;
+    return r == 0 && sync ? sync_log(x) : r;
 }
 
 int block_index_sync(struct block_index *x)
@@ -303,7 +373,8 @@ int block_index_sync(struct block_index *x)
 
 uint64_t block_index_sequence(struct block_index *x)
 {
-    return rocksdb_get_latest_sequence_number(x->db);
+    pthread_rwlock_t *lock cleanup(unlock_p) = share_db(x);
+    return x->db ? rocksdb_get_latest_sequence_number(x->db) : x->closed_sequence;
 }
 
 /* Where rows of prefix end. Without that an iterator whose rows are all gone goes on over everything else that was deleted,
@@ -332,9 +403,15 @@ int block_iter_new(struct block_index *x, const struct block_row_key *prefix, co
     i->read = rocks_read_options_new(ROCKS_ALL);
     if (i->end.n)
         rocksdb_readoptions_set_iterate_upper_bound(i->read, (const char *)i->end.p, i->end.n);
-    i->it = rocksdb_create_iterator(x->db, i->read);
+    i->index = x;
+    pthread_rwlock_t *lock cleanup(unlock_p) = share_db(x);
+    pthread_mutex_lock(&x->list_lock);
+    list_push_back(&x->iterators, &i->link);
+    pthread_mutex_unlock(&x->list_lock);
     const struct block_row_key *start = from ? from : prefix;
-    rocksdb_iter_seek(i->it, (const char *)start->p, start->n);
+    i->it = x->db ? rocksdb_create_iterator(x->db, i->read) : NULL;
+    if (i->it)
+        rocksdb_iter_seek(i->it, (const char *)start->p, start->n);
     *ret = i;
     return 0;
 }
@@ -342,7 +419,12 @@ int block_iter_new(struct block_index *x, const struct block_row_key *prefix, co
 struct block_iter *block_iter_free(struct block_iter *i)
 {
     if (i) {
-        rocksdb_iter_destroy(i->it);
+        pthread_rwlock_t *lock cleanup(unlock_p) = share_db(i->index);
+        pthread_mutex_lock(&i->index->list_lock);
+        list_remove(&i->link);
+        pthread_mutex_unlock(&i->index->list_lock);
+        if (i->it)
+            rocksdb_iter_destroy(i->it);
         rocksdb_readoptions_destroy(i->read);
         free(i);
     }
@@ -351,6 +433,9 @@ struct block_iter *block_iter_free(struct block_iter *i)
 
 int block_iter_next(struct block_iter *i, struct block_row_key *ret_key)
 {
+    pthread_rwlock_t *lock cleanup(unlock_p) = share_db(i->index);
+    if (!i->it)
+        return i->index->db ? -CV_BUSY : -CV_STOPPING;
     if (i->started)
         rocksdb_iter_next(i->it);
     i->started = true;
@@ -373,6 +458,9 @@ int block_iter_next(struct block_iter *i, struct block_row_key *ret_key)
 
 int block_iter_row(struct block_iter *i, void *row, size_t n)
 {
+    pthread_rwlock_t *lock cleanup(unlock_p) = share_db(i->index);
+    if (!i->it)
+        return -CV_BUSY;
     size_t size;
     const char *p = rocksdb_iter_value(i->it, &size);
     return block_row_read(&i->key, p, size, row, n);

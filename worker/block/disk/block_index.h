@@ -45,7 +45,8 @@ void block_batch_add(struct block_batch *b, const struct block_row_key *key, int
 int block_batch_count(const struct block_batch *b);
 void block_batch_clear(struct block_batch *b);
 
-/* Apply. With sync it, and all before it, is on disk on return. */
+/* Apply. With sync it, and all before it, is on disk on return. If RocksDB lacks descriptors or memory, this waits until it can open the
+ * database again. Iterators from before then give -CV_BUSY. */
 int block_index_write(struct block_index *x, struct block_batch *b, bool sync);
 
 /* Everything written so far to disk. */

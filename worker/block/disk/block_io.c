@@ -23,6 +23,7 @@
 
 #include "base/boot_id.h"
 #include "base/cleanup.h"
+#include "base/disk_error.h"
 #include "base/error.h"
 #include "base/file.h"
 
@@ -45,7 +46,7 @@ void *block_io_alloc(size_t n)
 int block_io_open(int dir_fd, const char *name, int flags, int *ret_fd)
 {
     CHECK(flags & O_CREAT ? BLOCK_IO_CREATE : BLOCK_IO_OPEN);
-    int fd = openat(dir_fd, name, flags | O_CLOEXEC, 0600);
+    int fd = (int)TEMP_FAILURE_RETRY(openat(dir_fd, name, flags | O_CLOEXEC, 0600));
     if (fd < 0)
         return -errno;
     *ret_fd = fd;
@@ -124,7 +125,7 @@ int block_io_sync(int fd)
 #ifdef CV_TEST_NO_FSYNC /* a build that must fail the power cut tests */
     return 0;
 #endif
-    return fdatasync(fd) < 0 ? -errno : 0;
+    return TEMP_FAILURE_RETRY(fdatasync(fd)) < 0 ? -errno : 0;
 }
 
 int block_io_sync_all(int dir_fd)
@@ -170,26 +171,30 @@ int block_io_sync_dir(int dir_fd, const char *name)
     return fd < 0 || fsync(fd) < 0 ? -errno : 0;
 }
 
+static int change_space(int fd, int mode, uint64_t offset, uint64_t n)
+{
+    return TEMP_FAILURE_RETRY(fallocate(fd, mode, (off_t)offset, (off_t)n)) < 0 ? -errno : 0;
+}
+
 int block_io_punch(int fd, uint64_t offset, uint64_t n)
 {
     CHECK(BLOCK_IO_PUNCH);
-    return fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)offset, (off_t)n) < 0 ? -errno : 0;
+    return change_space(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, n);
 }
 
 int block_io_allocate(int fd, uint64_t offset, uint64_t n)
 {
     CHECK(BLOCK_IO_ALLOCATE);
-    return fallocate(fd, 0, (off_t)offset, (off_t)n) < 0 ? -errno : 0;
+    return change_space(fd, 0, offset, n);
 }
 
 int block_io_zero(int fd, uint64_t offset, uint64_t n)
 {
     CHECK(BLOCK_IO_ALLOCATE);
-    if (fallocate(fd, FALLOC_FL_ZERO_RANGE, (off_t)offset, (off_t)n) == 0)
-        return 0;
-    if (errno != EOPNOTSUPP) /* tmpfs has no such thing */
-        return -errno;
-    int r = block_io_punch(fd, offset, n);
+    int r = change_space(fd, FALLOC_FL_ZERO_RANGE, offset, n);
+    if (r != -EOPNOTSUPP) /* tmpfs has no such thing */
+        return r;
+    r = block_io_punch(fd, offset, n);
     return r < 0 ? r : block_io_allocate(fd, offset, n);
 }
 
@@ -208,6 +213,40 @@ int block_io_data(int fd, uint64_t offset, uint64_t end, uint64_t *ret_data, uin
     *ret_data = (uint64_t)data;
     *ret_hole = min((uint64_t)hole, end);
     return 0;
+}
+
+static int write_zeros(int fd, uint64_t offset, uint64_t end)
+{
+    static char zeros[1 << 16];
+    int r = 0;
+    for (; r == 0 && offset < end; offset += sizeof(zeros))
+        r = block_io_write(fd, zeros, (size_t)min(end - offset, (uint64_t)sizeof(zeros)), offset);
+    return r;
+}
+
+int block_io_erase(int fd, uint64_t offset, uint64_t end, bool may_write)
+{
+    for (uint64_t data; offset < end;) {
+        int r = block_io_data(fd, offset, end, &data, &offset);
+        if (r < 0 || data == offset)
+            return r;
+        r = block_io_punch(fd, data, offset - data);
+        if (r < 0 && may_write && !disk_error_condemns(r))
+            r = write_zeros(fd, data, offset);
+        if (r < 0)
+            return r;
+    }
+    return 0;
+}
+
+/* Linux refuses a seek beyond the largest file. */
+uint64_t block_io_file_bytes_max(int fd)
+{
+    uint64_t size = 0;
+    for (uint64_t bit = 1ull << 62; bit; bit >>= 1)
+        if (lseek(fd, (off_t)(size | bit), SEEK_SET) >= 0 || errno != EINVAL)
+            size |= bit;
+    return size;
 }
 
 int block_io_last_byte(int fd, uint64_t offset, uint64_t end, uint64_t *ret)
@@ -278,7 +317,7 @@ int block_io_allocated(int fd, uint64_t offset, uint64_t n, uint64_t *ret)
 int block_io_cut(int fd, uint64_t size)
 {
     CHECK(BLOCK_IO_CUT);
-    return ftruncate(fd, (off_t)size) < 0 ? -errno : 0;
+    return TEMP_FAILURE_RETRY(ftruncate(fd, (off_t)size)) < 0 ? -errno : 0;
 }
 
 int block_io_unlink(int dir_fd, const char *name)

@@ -77,6 +77,13 @@ int block_io_cut(int fd, uint64_t size);                         /* ftruncate */
 int block_io_unlink(int dir_fd, const char *name);               /* no such name is fine */
 int block_io_link(int dir_fd, const char *from, const char *to); /* an existing name is fine */
 
+/* The size of the largest file that the file system of fd allows. It moves the descriptor's offset. */
+uint64_t block_io_file_bytes_max(int fd);
+
+/* Make a range zeros where one block_io_punch() is refused. It punches only the parts that have data, since the others may lie beyond
+ * the largest file. If that is refused too, as on a full disk, and with may_write, it overwrites them. */
+int block_io_erase(int fd, uint64_t offset, uint64_t end, bool may_write);
+
 /* syncfs, and whether it reports every failure here: on a local file system, since Linux 5.17. */
 int block_io_sync_all(int dir_fd);
 bool block_io_sync_all_works(int dir_fd);

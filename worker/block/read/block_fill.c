@@ -196,6 +196,9 @@ int block_fill_begin_chunks(struct block_store *s, const struct block_key *key, 
     int r = place_ok(place) ? block_store_check(s) : -EINVAL;
     if (r < 0)
         return r;
+    const uint32_t last = 63 - (uint32_t)__builtin_clzll(chunks);
+    if ((uint64_t)key->index * place->block_bytes + (uint64_t)last * BLOCK_CHUNK_BYTES >= s->file_bytes_max)
+        return -CV_NO_SPACE;
     struct block_fill *f cleanup(freep) = fill_new(s, key, place, chunks, flags);
     if (!f)
         return -ENOMEM;

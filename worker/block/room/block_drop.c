@@ -14,8 +14,25 @@
 #include "worker/block/room/block_sweep.h"
 #include "worker/block/state/block_trust.h"
 
+/* The range has no rows any more, so a later write beside it would make its old bytes content again. If they cannot be erased, the store
+ * stops, and the pending row has the next open do it. Readers of an exported file notice a hole, but would believe written zeros. */
+static int erase_otherwise(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to, int refusal)
+{
+    pthread_mutex_lock(&s->lock);
+    const bool may_write = !block_file_exported(s, f);
+    pthread_mutex_unlock(&s->lock);
+    const int r = disk_error_condemns(refusal) ? refusal : block_io_erase(f->fd, from, to, may_write);
+    return r < 0 ? block_store_fail(s, r, "giving back space") : 0;
+}
+
+static int punch_range(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to)
+{
+    const int r = block_io_punch(f->fd, from, to - from);
+    return r < 0 ? erase_otherwise(s, f, from, to, r) : 0;
+}
+
 /* Punch runs of chunks; the last one to the end of the block. */
-static int punch(const struct block_file *f, uint32_t index, uint64_t chunks)
+static int punch(struct block_store *s, struct block_file *f, uint32_t index, uint64_t chunks)
 {
     uint64_t start = (uint64_t)index << f->shift;
     while (chunks) {
@@ -23,7 +40,8 @@ static int punch(const struct block_file *f, uint32_t index, uint64_t chunks)
         uint64_t run = ~(chunks >> first);
         uint32_t n = run ? (uint32_t)__builtin_ctzll(run) : 64 - first;
         n = min(n, 64 - first);
-        int r = block_io_punch(f->fd, start + (uint64_t)first * BLOCK_CHUNK_BYTES, (uint64_t)n * BLOCK_CHUNK_BYTES);
+        const uint64_t from = start + (uint64_t)first * BLOCK_CHUNK_BYTES;
+        int r = punch_range(s, f, from, from + (uint64_t)n * BLOCK_CHUNK_BYTES);
         if (r < 0)
             return r;
         chunks &= ~bits_run(first, n);
@@ -38,9 +56,21 @@ int block_drop_punch(struct block_store *s, struct block_file *f, uint32_t index
     int r = block_file_use(s, f);
     if (r < 0)
         return r == -ENOENT || block_io_lost(r) ? 0 : r;
-    r = punch(f, index, chunks);
+    r = punch(s, f, index, chunks);
     block_file_unuse(s, f);
-    return r < 0 ? block_store_fail(s, r, "giving back space") : 0;
+    return r;
+}
+
+/* Open the file that a drop will punch, while an error still changes nothing. *ret is in use; NULL: there is nothing to punch. */
+static int use_before_drop(struct block_store *s, struct block *b, bool punch_exported, struct block_file **ret)
+{
+    pthread_mutex_lock(&s->lock);
+    struct block_file *f = b->file;
+    const bool punches = f && !b->packed && b->present && (punch_exported || !block_file_exported(s, f));
+    pthread_mutex_unlock(&s->lock);
+    const int r = punches ? block_file_use(s, f) : -ENOENT;
+    *ret = r == 0 ? f : NULL;
+    return r == -ENOENT || block_io_lost(r) ? 0 : r;
 }
 
 /* The file ends at `from`, unless it has something beyond `to`, or a fill may add that. */
@@ -59,7 +89,9 @@ static int shorten(struct block_store *s, struct block_file *f, uint64_t from, u
     pthread_mutex_unlock(&s->lock);
     if (!cuts)
         return 0;
-    const int r = block_io_cut(f->fd, from);
+    int r = block_io_cut(f->fd, from);
+    if (r < 0)
+        r = erase_otherwise(s, f, from, size, r);
     pthread_mutex_lock(&s->lock);
     f->is_shortened = false;
     pthread_cond_broadcast(&s->changed);
@@ -69,13 +101,13 @@ static int shorten(struct block_store *s, struct block_file *f, uint64_t from, u
 
 int block_drop_cut_range(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to)
 {
-    int r = from < to && to != UINT64_MAX ? block_io_punch(f->fd, from, to - from) : 0;
+    int r = from < to && to != UINT64_MAX ? punch_range(s, f, from, to) : 0;
     if (r == 0)
         r = shorten(s, f, from, to);
     pthread_mutex_lock(&s->lock);
     f->changes++;
     pthread_mutex_unlock(&s->lock);
-    return r < 0 ? block_store_fail(s, r, "cutting a file") : 0;
+    return r;
 }
 
 int block_drop_cut(struct block_store *s, struct block_file *f, uint32_t index, uint32_t length)
@@ -160,7 +192,7 @@ int block_drop_settled(struct block_store *s, struct block *b)
     return block_store_commit(s, batch, false);
 }
 
-static int drop(struct block_store *s, struct block *b, uint64_t chunks, bool punch_exported)
+static int drop_opened(struct block_store *s, struct block *b, uint64_t chunks, bool punch_exported)
 {
     assert(b->busy);
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -213,6 +245,15 @@ static int drop(struct block_store *s, struct block *b, uint64_t chunks, bool pu
     return r;
 }
 
+static int drop(struct block_store *s, struct block *b, uint64_t chunks, bool punch_exported)
+{
+    struct block_file *f;
+    const int r = use_before_drop(s, b, punch_exported, &f) ?: drop_opened(s, b, chunks, punch_exported);
+    if (f)
+        block_file_unuse(s, f);
+    return r;
+}
+
 int block_drop(struct block_store *s, struct block *b, uint64_t chunks)
 {
     return drop(s, b, chunks, false);
@@ -224,7 +265,7 @@ int block_drop_for_writer(struct block_store *s, struct block *b)
     return r == -CV_BUSY ? drop(s, b, ~0ull, true) : r;
 }
 
-int block_drop_all(struct block_store *s, struct block *b)
+static int drop_all_opened(struct block_store *s, struct block *b)
 {
     assert(b->busy && !b->filling);
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -264,6 +305,15 @@ int block_drop_all(struct block_store *s, struct block *b)
         r = block_file_reap(s, f);
     if (f)
         block_file_unhold(s, f);
+    return r;
+}
+
+int block_drop_all(struct block_store *s, struct block *b)
+{
+    struct block_file *f;
+    const int r = use_before_drop(s, b, true, &f) ?: drop_all_opened(s, b);
+    if (f)
+        block_file_unuse(s, f);
     return r;
 }
 

@@ -78,7 +78,7 @@ static int begin_segment(struct block_store *s, struct block_file **ret)
     }
     r = block_io_write(f->fd, &head, sizeof(head), 0);
     if (r < 0)
-        r = block_space_write_error(s, r);
+        r = block_space_write_error(s, r, "write of a segment");
     struct block_batch *batch cleanup(block_batch_free_p) = r == 0 ? block_batch_new() : NULL;
     if (r == 0 && !batch)
         r = -ENOMEM;
@@ -201,7 +201,7 @@ int block_segment_append(struct block_store *s, struct block_seg_writer *w, stru
         pthread_mutex_lock(&s->lock);
         block_segment_appended(s, f);
         pthread_mutex_unlock(&s->lock);
-        return block_space_write_error(s, r);
+        return block_space_write_error(s, r, "write of a segment");
     }
     *ret_file = f;
     return (int)n;

@@ -8,6 +8,7 @@
 #define IDS_MIN         64ull /* taken with one sync: more when many files are made */
 #define IDS_MAX         1024ull
 #define SEALS_AT_A_TIME (1u << 16)
+#define QUIET_NS        (10 * NS_PER_S) /* between warnings of errors that fail only requests */
 
 /* ---- failing ---- */
 
@@ -23,6 +24,19 @@ int block_store_fail(struct block_store *s, int r, const char *what)
     return r;
 }
 
+int block_store_io_error(struct block_store *s, int r, const char *what)
+{
+    if (disk_error_condemns(r))
+        return block_store_fail(s, r, what);
+    const uint64_t now = clock_ns();
+    pthread_mutex_lock(&s->lock);
+    const bool logs = now >= s->quiet_until_ns;
+    if (logs)
+        s->quiet_until_ns = now + QUIET_NS;
+    pthread_mutex_unlock(&s->lock);
+    return logs ? log_warn(r, "%s in '%s', which stays in service", what, s->options.dirs[0].path) : r;
+}
+
 int block_store_fail_sync(struct block_store *s, int r, const char *what)
 {
     pthread_mutex_lock(&s->lock);
@@ -34,7 +48,7 @@ int block_store_fail_sync(struct block_store *s, int r, const char *what)
     return r;
 }
 
-/* A full disk has refused the batch; one that loses bytes may have lost earlier batches, too. */
+/* Memory may be ahead of the batch, so every error stops the store. A disk that loses bytes may have lost earlier batches, too. */
 static int fail_index(struct block_store *s, int r, bool sync, const char *what)
 {
     return sync && block_io_lost(r) ? block_store_fail_sync(s, r, what) : block_store_fail(s, r, what);
@@ -91,9 +105,9 @@ int block_store_mark(struct block_store *s, bool at_once)
     if (r == 0)
         r = block_io_sync(s->mark_fd);
     pthread_mutex_unlock(&s->sync_lock);
-    if (r == -ENOSPC) /* where files are copied on write; the mark that is there is right, too, only older */
-        return 0;
-    return r < 0 ? block_store_fail(s, r, "writing the index mark") : 0;
+    if (r < 0)
+        block_store_io_error(s, r, "writing the index mark");
+    return disk_error_condemns(r) ? r : 0; /* the mark that is there is right, too, only older */
 }
 
 int block_store_sync_index(struct block_store *s)

@@ -49,6 +49,7 @@
 #include <string.h>
 
 #include "base/bits.h"
+#include "base/disk_error.h"
 #include "base/error.h"
 #include "base/list.h"
 #include "base/pool.h"
@@ -168,6 +169,8 @@ struct block_store {
     struct block_generations *generations, *own_generations; /* own: NULL if the options name one */
     _Atomic enum block_verify verify;
     bool is_tmpfs, sees_page_cache;
+    uint64_t fs_file_bytes_max;      /* the largest file of the file system */
+    _Atomic uint64_t file_bytes_max; /* block_store_file_bytes_max() */
 
     struct block_key *interrupted; /* block_interrupted.c */
     _Atomic size_t interrupted_count;
@@ -178,6 +181,7 @@ struct block_store {
     uint64_t folder_synced[BLOCK_FOLDERS]; /* names up to this one are on disk */
     uint64_t group_names;                  /* names when block_group.c looked last */
     bool group_works, group_busy;
+    uint64_t quiet_until_ns;         /* block_store_io_error() logs nothing before */
     bool sync_failed;                /* what was not on disk before may turn into zeros at any time */
     _Atomic int failed;              /* set under the lock */
     struct block_store_status stats; /* counters only */

@@ -332,7 +332,7 @@ static int sync_folder(struct block_store *s, unsigned number, const char *name,
     pthread_mutex_unlock(&s->lock);
     int r = done ? 0 : block_io_sync_dir(s->dir.fd, name);
     if (r < 0 || done)
-        return r;
+        return r == -ENOENT ? 0 : r; /* a cleaner has found it empty, so it has no name to sync */
     pthread_mutex_lock(&s->lock);
     s->folder_synced[number] = max(s->folder_synced[number], upto);
     pthread_mutex_unlock(&s->lock);
@@ -378,9 +378,9 @@ static int sync_file(struct block_store *s, struct block_file *f, bool always)
     bool on_disk = !always && !s->failed && f->changes && f->changes == f->synced;
     pthread_mutex_unlock(&s->lock);
     int r = on_disk ? 0 : sync_data(s, f, always);
-    if (r == -CV_STOPPING)
+    if (r < 0)
         return r;
-    if (r == 0 && fresh) {
+    if (fresh) {
         char folder[BLOCK_NAME_MAX];
         block_dir_folder((enum block_file_type)f->type, f->id, folder);
         unsigned shared = f->type == BLOCK_FILE_SEGMENT ? BLOCK_FOLDER_SEGMENTS : BLOCK_FOLDER_BUNDLES;
@@ -389,9 +389,9 @@ static int sync_file(struct block_store *s, struct block_file *f, bool always)
             r = sync_folder(s, BLOCK_FOLDER_WRITTEN, "written", named);
         if (block_io_lost(r)) /* the next process does not know that the name is new */
             return block_store_fail_sync(s, r, "sync of a folder");
+        if (r < 0)
+            return block_store_io_error(s, r, "sync of a folder");
     }
-    if (r < 0)
-        return block_store_fail(s, r, "sync of a data file");
     pthread_mutex_lock(&s->lock);
     f->fresh &= f->named != named; /* got its second name meanwhile */
     s->stats.file_syncs += !on_disk;
@@ -417,8 +417,10 @@ int block_file_create(struct block_store *s, struct block_file *f, uint64_t id, 
     int fd = -1;
     block_dir_name((enum block_file_type)f->type, id, name);
     int r = block_io_open(s->dir.fd, name, O_RDWR | O_CREAT | O_EXCL, &fd);
+    if (r == -ENOENT) /* a cleaner has removed the empty folder */
+        r = block_dir_make_folders(&s->dir) ?: block_io_open(s->dir.fd, name, O_RDWR | O_CREAT | O_EXCL, &fd);
     if (r < 0)
-        return r;
+        return block_space_write_error(s, r, "creating a data file");
     pthread_mutex_lock(&s->lock);
     f->id = id;
     note_id(s, f);
@@ -461,12 +463,7 @@ int block_file_obtain(struct block_store *s, uint64_t inode, uint32_t block_byte
             r = -CV_BUSY; /* its chunks have to be found missing first */
     } else {
         uint64_t id;
-        r = block_store_file_id(s, &id);
-        if (r == 0) {
-            r = block_file_create(s, f, id, shift);
-            if (r < 0)
-                r = block_space_write_error(s, r);
-        }
+        r = block_store_file_id(s, &id) ?: block_file_create(s, f, id, shift);
     }
     if (r < 0) {
         pthread_mutex_lock(&s->lock);
@@ -495,7 +492,7 @@ void block_file_put_row(struct block_store *s, struct block_batch *batch, const 
     block_batch_delete(batch, &creating); /* always: a sync may come before the first row */
 }
 
-int block_file_link_written(struct block_store *s, struct block_file *f)
+static int link_written(struct block_store *s, struct block_file *f)
 {
     assert(f->busy && f->type == BLOCK_FILE_BACKING);
     char name[BLOCK_NAME_MAX], written[BLOCK_NAME_MAX];
@@ -504,13 +501,37 @@ int block_file_link_written(struct block_store *s, struct block_file *f)
     block_dir_name(BLOCK_FILE_BACKING, f->id, name);
     block_dir_written_name(f->key, f->id, written);
     int r = block_io_link(s->dir.fd, name, written);
-    if (r < 0)
-        return block_store_fail(s, r, "second name of a written file");
+    if (r == -ENOENT)
+        r = block_dir_make_folders(&s->dir) ?: block_io_link(s->dir.fd, name, written);
     pthread_mutex_lock(&s->lock);
-    f->linked = true;
-    block_file_named(s, f); /* its folder is synced with the data */
+    f->linked = r == 0;
+    f->link_due = r < 0;
+    if (r == 0)
+        block_file_named(s, f); /* its folder is synced with the data */
     pthread_mutex_unlock(&s->lock);
-    return 0;
+    return r < 0 ? block_space_write_error(s, r, "second name of a written file") : 0;
+}
+
+int block_file_link_written(struct block_store *s, struct block_file *f)
+{
+    const int r = link_written(s, f);
+    return disk_error_condemns(r) ? r : 0;
+}
+
+int block_file_link_if_due(struct block_store *s, struct block_file *f)
+{
+    pthread_mutex_lock(&s->lock);
+    const bool due = f->link_due;
+    if (due)
+        block_file_claim(s, f);
+    pthread_mutex_unlock(&s->lock);
+    if (!due)
+        return 0;
+    const int r = f->exists && f->written ? link_written(s, f) : 0;
+    pthread_mutex_lock(&s->lock);
+    block_file_unclaim(s, f);
+    pthread_mutex_unlock(&s->lock);
+    return r;
 }
 
 void block_file_let_go(struct block_store *s, struct block_file *f)
@@ -570,7 +591,7 @@ int block_file_unlink_names(struct block_store *s, const struct block_file *f)
     block_dir_name((enum block_file_type)f->type, f->id, name);
     if (r == 0)
         r = block_io_unlink(s->dir.fd, name);
-    return r < 0 ? block_store_fail(s, r, "unlink of a data file") : 0;
+    return r < 0 ? block_store_io_error(s, r, "unlink of a data file") : 0;
 }
 
 int block_file_unlink(struct block_store *s, struct block_file *f, uint64_t bytes)

@@ -33,12 +33,13 @@ struct block_file {
     bool grew;                   /* as a stream, since the last of those syncs */
     bool flows;                  /* that thread takes what is written */
     bool loading, busy;
-    bool syncing; /* one thread has asked fd whether all is on disk */
-    bool fresh;   /* it may have a name that is not on disk */
-    bool written; /* has, or should have, its second name */
-    bool linked;  /* we made sure of it */
-    bool missing; /* the index knows it, the file system does not */
-    bool retired; /* unlinked, no longer in the table */
+    bool syncing;  /* one thread has asked fd whether all is on disk */
+    bool fresh;    /* it may have a name that is not on disk */
+    bool written;  /* has, or should have, its second name */
+    bool linked;   /* we made sure of it */
+    bool link_due; /* the second name was refused, so the next fsync has to make it */
+    bool missing;  /* the index knows it, the file system does not */
+    bool retired;  /* unlinked, no longer in the table */
     /* Without the lock or the claim, these only say whether a closer look is needed. */
     _Atomic bool exists; /* has its row (or will have it with the batch being made) */
     _Atomic bool lost;   /* as on disk */
@@ -81,8 +82,10 @@ void block_file_put_row(struct block_store *s, struct block_batch *batch, const 
  * Errors: -EINVAL other block size; -CV_BUSY its file is missing; -CV_DATA_DAMAGED lost. */
 int block_file_obtain(struct block_store *s, uint64_t inode, uint32_t block_bytes, struct block_file **ret);
 
-/* Give it the second name, by which the data is found when the index is lost. Claimed, lock not held, BLOCKING. */
+/* Give it the second name, by which the data is found when the index is lost. Claimed, lock not held, BLOCKING. The caller's rows may be
+ * written already, so it fails only with the disk. After any other error, block_file_link_if_due() tries again: held, not claimed. */
 int block_file_link_written(struct block_store *s, struct block_file *f);
+int block_file_link_if_due(struct block_store *s, struct block_file *f);
 
 /* Ends the claim, use and hold that block_file_obtain() began. Lock not held. */
 void block_file_let_go(struct block_store *s, struct block_file *f);
@@ -99,7 +102,7 @@ bool block_file_out(const struct block_store *s, const struct block_file *f);
 /* It has got a name just now. Lock held. */
 void block_file_named(struct block_store *s, struct block_file *f);
 
-/* fdatasync, and its folders unless they were synced since it got its names. In use, lock not held, BLOCKING. An error takes the
+/* fdatasync, and its folders unless they were synced since it got its names. In use, lock not held, BLOCKING. A failed fdatasync takes the
  * directory out of service. Linux tells of a failed writeback once, by descriptors that were open when it failed: so there is
  * one for each file, it stays open while something is not synced, and one thread at a time asks. */
 int block_file_sync(struct block_store *s, struct block_file *f);

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/bytes.h"
+#include "base/disk_error.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "worker/block/state/block_state.h"
@@ -316,6 +317,12 @@ static int read_limits(struct healing *h)
     return 0;
 }
 
+/* Without the old index all written data counts as lost. A limit or a permission must not cause that. */
+static bool is_damage(int r)
+{
+    return r == -CV_BAD_CHECKSUM || r == -ENOENT || disk_error_condemns(r);
+}
+
 static int make_index(struct healing *h, const char *path)
 {
     char old_path[4096], new_path[4096];
@@ -327,10 +334,10 @@ static int make_index(struct healing *h, const char *path)
     if (r < 0)
         return r;
     r = block_index_open(old_path, BLOCK_INDEX_READ_ONLY, CACHE_BYTES, &h->old);
-    if (r < 0 && block_index_repair(old_path) == 0)
-        r = block_index_open(old_path, BLOCK_INDEX_READ_ONLY, CACHE_BYTES, &h->old);
-    if (r < 0)
-        h->old = NULL;
+    if (is_damage(r))
+        r = block_index_repair(old_path) ?: block_index_open(old_path, BLOCK_INDEX_READ_ONLY, CACHE_BYTES, &h->old);
+    if (r < 0 && !is_damage(r))
+        return r;
     h->batch = block_batch_new();
     r = h->batch ? read_limits(h) : -ENOMEM;
     if (r == 0)

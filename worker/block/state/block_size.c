@@ -147,12 +147,12 @@ int block_size_before_write(struct block_store *s, struct block_file *f)
     return r;
 }
 
+/* A full disk keeps its errno, by which block_write() knows that an eviction helps. */
 static int write_to_file(struct block_store *s, struct block_file *f, const void *p, uint32_t n, uint64_t at)
 {
     const int r = block_io_write(f->fd, p, n, at);
-    if (r < 0)
-        (void)block_space_write_error(s, r);
-    return r;
+    const int judged = r < 0 ? block_space_write_error(s, r, "write of a data file") : 0;
+    return r == -ENOSPC || r == -EDQUOT ? r : judged;
 }
 
 int block_size_write(struct block_store *s, struct block_file *f, const void *p, uint32_t n, uint64_t at)

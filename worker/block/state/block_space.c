@@ -11,6 +11,7 @@
  */
 #include "worker/block/state/block_space.h"
 
+#include <sys/resource.h>
 #include <sys/statvfs.h>
 
 #include "base/bound.h"
@@ -150,10 +151,12 @@ bool block_store_full(struct block_store *s)
     return full;
 }
 
-int block_space_write_error(struct block_store *s, int r)
+int block_space_write_error(struct block_store *s, int r, const char *what)
 {
-    if (r != -ENOSPC && r != -EDQUOT)
-        return block_store_fail(s, r, "write of a data file");
+    if (r != -ENOSPC && r != -EDQUOT) {
+        block_store_io_error(s, r, what);
+        return disk_error_condemns(r) || disk_error_is_shortage(r) || r == -EFBIG ? r : -CV_NO_SPACE;
+    }
     pthread_mutex_lock(&s->lock);
     s->capacity = min(s->capacity, max(s->used + s->reserved, (uint64_t)s->options.segment_bytes));
     pthread_mutex_unlock(&s->lock);
@@ -181,9 +184,17 @@ uint64_t block_store_size_min(const struct block_store *s)
     return SEGMENTS_MIN * s->options.segment_bytes;
 }
 
+uint64_t block_store_file_bytes_max(const struct block_store *s)
+{
+    return s->file_bytes_max;
+}
+
 void block_space_look(struct block_store *s)
 {
     struct statvfs v;
+    struct rlimit limit = {.rlim_cur = RLIM_INFINITY};
+    (void)getrlimit(RLIMIT_FSIZE, &limit);
+    s->file_bytes_max = min(s->fs_file_bytes_max, (uint64_t)limit.rlim_cur) / BLOCK_CHUNK_BYTES * BLOCK_CHUNK_BYTES;
     if (fstatvfs(s->dir.fd, &v) < 0)
         return;
     uint64_t free_bytes = (uint64_t)v.f_bavail * v.f_frsize;

@@ -32,7 +32,10 @@ uint64_t block_space_leaving(const struct block_store *s);
 /* left has moved. Lock held. */
 void block_space_left(struct block_store *s, int64_t delta);
 
-/* Judge an error of a data write. A disk that is full though there should be room: what is used counts as all there is,
- * until block_space_look() finds room again (-CV_NO_SPACE). Anything else: the directory leaves service. */
-int block_space_write_error(struct block_store *s, int r);
+/* block_store_io_error() for a call that adds data. An error of the device, a shortage and -EFBIG are returned as they are. All others
+ * become -CV_NO_SPACE, so that the data goes to another volume or worker. If the disk is full, what is used counts as all there is,
+ * until block_space_look() finds free space again. */
+int block_space_write_error(struct block_store *s, int r, const char *what);
+
+/* Follow the free space of the file system, and RLIMIT_FSIZE. */
 void block_space_look(struct block_store *s);

@@ -331,6 +331,7 @@ static int try_open(const struct block_store_options *o, struct block_dir *dir, 
     if (r == 0 && s->failed)
         r = s->failed;
     if (r == 0) {
+        s->fs_file_bytes_max = block_io_file_bytes_max(s->mark_fd);
         *dir = BLOCK_DIR_NONE;
         *ret = s;
         return 0;
@@ -350,7 +351,7 @@ int block_store_open(const struct block_store_options *o, struct block_store **r
     int r = block_dir_open(o->dirs[0].path, o->cluster, o->worker_id, &dir);
     if (r < 0)
         return r;
-    (void)block_dir_make_folders(&dir); /* a cleaner may have removed empty ones; a write will say if it matters */
+    (void)block_dir_make_folders(&dir); /* a cleaner may have removed empty ones; a write tries again */
     bool heal = block_heal_wanted(&dir);
     r = heal ? 0 : try_open(o, &dir, ret);
     if (heal || r == -CV_BAD_CHECKSUM || r == -CV_BAD_FORMAT || r == -ENOENT) {

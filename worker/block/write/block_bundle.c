@@ -30,8 +30,9 @@ static int begin_bundle(struct block_store *s, struct block_file **ret)
     struct block_file *f;
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     int r = batch ? block_dir_allow_bundles(&s->dir) : -ENOMEM;
-    if (r == 0)
-        r = block_store_file_id(s, &id);
+    if (r < 0)
+        return block_space_write_error(s, r, "preparing for bundles");
+    r = block_store_file_id(s, &id);
     if (r == 0)
         r = block_file_hold(s, BLOCK_FILE_BUNDLE, id, &f);
     if (r < 0)
@@ -124,7 +125,7 @@ static int write_entry(struct block_store *s, const struct entry *e, const void 
     int r = block_io_write(b->file->fd, &head, sizeof(head), e->number * sizeof(head));
     if (r == 0)
         r = block_io_write(b->file->fd, data, b->length, b->entry_offset);
-    return r < 0 ? block_space_write_error(s, r) : 0;
+    return r < 0 ? block_space_write_error(s, r, "write of a bundle") : 0;
 }
 
 /* Lock held. */
@@ -248,7 +249,7 @@ static void end_entry(struct block_store *s, const struct entry *e, int r)
     pthread_mutex_unlock(&s->lock);
     if (e->old)
         block_give_back(s, e->old);
-    e->whole->result = r == -CV_BUSY || r == -CV_NO_SPACE || r == -ENOSPC || r == -EDQUOT ? -EAGAIN : r;
+    e->whole->result = r == -CV_BUSY || r == -CV_NO_SPACE || r == -EFBIG ? -EAGAIN : r;
 }
 
 void block_write_wholes(struct block_store *s, struct block_whole *files, unsigned count)

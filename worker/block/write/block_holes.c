@@ -85,7 +85,7 @@ static int on_disk(struct block_store *s, const struct block *b, enum block_spac
     const int r = how == BLOCK_ALLOCATE ? block_io_allocate(f->fd, at, n)
                   : how == BLOCK_ZERO   ? block_io_zero(f->fd, at, n)
                                         : block_io_punch(f->fd, at, n);
-    return r < 0 && r != -EOPNOTSUPP ? block_space_write_error(s, r) : r;
+    return r < 0 && r != -EOPNOTSUPP ? block_space_write_error(s, r, "fallocate of a data file") : r;
 }
 
 /* Claimed, no writer in it, the file in use. */

@@ -80,6 +80,12 @@ static void add_doubt(struct block_row_dir *row, uint64_t first, uint64_t last)
     row->doubt[at].last = last;
 }
 
+/* Then the file may have lost data. After any other error, its sync is only late. */
+static bool is_loss(const struct block_store *s, int r)
+{
+    return r < 0 && (s->failed || block_io_lost(r));
+}
+
 static int sync_file(struct block_store *s, struct block_file *f)
 {
     bool all = true;
@@ -90,7 +96,7 @@ static int sync_file(struct block_store *s, struct block_file *f)
         r = block_durable_save(s, f, false, &all);
         block_file_unuse(s, f);
     }
-    if (!all) {
+    if (!all || (r < 0 && !is_loss(s, r))) {
         pthread_mutex_lock(&s->lock);
         block_store_unsynced(s, f);
         pthread_mutex_unlock(&s->lock);
@@ -151,9 +157,11 @@ static int sync_all(struct block_store *s, bool streams_too)
             break;
         struct block_file *f = list_entry(e, struct block_file, unsynced);
         int r2 = sync_file(s, f);
-        r = r < 0 ? r : r2;
+        r = is_loss(s, r) || r2 == 0 ? r : r2;
         block_file_unhold(s, f);
     }
+    if (r < 0 && !is_loss(s, r))
+        return r; /* the mark stays */
     pthread_mutex_lock(&s->lock);
     row = s->row;
     if (r < 0)

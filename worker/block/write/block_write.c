@@ -231,7 +231,7 @@ int block_write_sync(struct block_store *s, uint64_t inode)
     if (r < 0)
         return r;
     if (f->exists) {
-        r = block_file_use(s, f);
+        r = block_file_link_if_due(s, f) ?: block_file_use(s, f);
         if (r == 0) {
             r = save_all(s, f);
             block_file_unuse(s, f);

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "base/disk_error.h"
+
+#include <errno.h>
+
+#include "base/cleanup.h"
+
+static const int of_device[] = {
+    EIO,       ENODATA, EILSEQ,    EREMOTEIO, /* the medium or the controller (blk_status_to_errno() of Linux) */
+    ETIMEDOUT, ENOLINK, EBADE,                /* the way to the device */
+    ENXIO,     ENODEV,  ENOMEDIUM,            /* the device is gone */
+    EUCLEAN,   EBADMSG,                       /* the file system has found its structures damaged */
+    EROFS,                                    /* it has made itself read-only after such an error */
+    ENOTCONN,  ESTALE,                        /* a FUSE or network file system has lost its server or its files */
+};
+
+bool disk_error_condemns(int r)
+{
+    for (size_t i = 0; i < array_size(of_device); i++)
+        if (r == -of_device[i])
+            return true;
+    return false;
+}
+
+bool disk_error_is_shortage(int r)
+{
+    return r == -EMFILE || r == -ENFILE || r == -ENOMEM || r == -ENOBUFS;
+}
