@@ -133,6 +133,12 @@ bool worker_request_dead(const struct worker_request *q)
 
 /* ---- disk threads ----------------------------------------------------------------------------------------------- */
 
+/* A client that gets no descriptor reads by messages, which is better than waiting for one. */
+static bool has_fallback(const struct worker_request *q)
+{
+    return q->op == WORKER_OP_block_open || q->op == WORKER_OP_block_open_whole;
+}
+
 static int run_work(struct disk_task *task)
 {
     struct worker_request *q = container_of(task, struct worker_request, task);
@@ -147,7 +153,7 @@ static int run_work(struct disk_task *task)
     if (r < 0 && q->route && !q->read.block &&
         worker_route_failed(q->route)) /* the next route leads to another volume */
         return -CV_BUSY;
-    return disk_error_is_shortage(r) ? -CV_BUSY : r;
+    return disk_error_is_shortage(r) && !has_fallback(q) ? -CV_BUSY : r;
 }
 
 static void work_done(struct disk_task *task, int result);

@@ -55,7 +55,7 @@ int block_drop_punch(struct block_store *s, struct block_file *f, uint32_t index
         return 0;
     int r = block_file_use(s, f);
     if (r < 0)
-        return r == -ENOENT || block_io_lost(r) ? 0 : r;
+        return r == -ENOENT || block_io_lost(r) ? 0 : block_store_fail(s, r, "giving back space");
     r = punch(s, f, index, chunks);
     block_file_unuse(s, f);
     return r;
