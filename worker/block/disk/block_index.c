@@ -182,11 +182,11 @@ static void unlock_p(pthread_rwlock_t **lock)
     pthread_rwlock_unlock(*lock);
 }
 
-static pthread_rwlock_t *share_db(struct block_index *x)
-{
-    pthread_rwlock_rdlock(&x->db_lock);
-    return &x->db_lock;
-}
+/* These hold db_lock until the end of the scope. */
+#define UNLOCK_DB_AT_END(x) __attribute__((unused)) pthread_rwlock_t *held cleanup(unlock_p) = &(x)->db_lock
+#define SHARE_DB(x)                                                                                                    \
+    pthread_rwlock_rdlock(&(x)->db_lock);                                                                              \
+    UNLOCK_DB_AT_END(x)
 
 int block_index_repair(const char *path)
 {
@@ -232,9 +232,9 @@ static int get(struct block_index *x, const struct block_row_key *key, bool must
     int r = must_not_block ? 0 : block_io_check(BLOCK_IO_INDEX_READ);
     if (r < 0)
         return r;
-    if (must_not_block && pthread_rwlock_tryrdlock(&x->db_lock) != 0)
+    if ((must_not_block ? pthread_rwlock_tryrdlock(&x->db_lock) : pthread_rwlock_rdlock(&x->db_lock)) != 0)
         return -CV_NOT_PREPARED;
-    pthread_rwlock_t *lock cleanup(unlock_p) = must_not_block ? &x->db_lock : share_db(x);
+    UNLOCK_DB_AT_END(x);
     if (!x->db)
         return -CV_STOPPING;
     char *error = NULL;
@@ -321,7 +321,7 @@ static int sync_log(struct block_index *x)
     pthread_mutex_lock(&x->sync_lock);
     if (x->synced < wanted && !x->sync_error) {
         x->synced = block_index_sequence(x);
-        pthread_rwlock_t *lock cleanup(unlock_p) = share_db(x);
+        SHARE_DB(x);
         const int write_error = x->write_error;
         if (!write_error)
             rocksdb_flush_wal(x->db, 1, &error);
@@ -334,7 +334,7 @@ static int sync_log(struct block_index *x)
 
 static int write_once(struct block_index *x, struct block_batch *b, uint32_t *ret_reopens)
 {
-    pthread_rwlock_t *lock cleanup(unlock_p) = share_db(x);
+    SHARE_DB(x);
     char *error = NULL;
     *ret_reopens = x->reopens;
     if (!x->db)
@@ -373,7 +373,7 @@ int block_index_sync(struct block_index *x)
 
 uint64_t block_index_sequence(struct block_index *x)
 {
-    pthread_rwlock_t *lock cleanup(unlock_p) = share_db(x);
+    SHARE_DB(x);
     return x->db ? rocksdb_get_latest_sequence_number(x->db) : x->closed_sequence;
 }
 
@@ -404,7 +404,7 @@ int block_iter_new(struct block_index *x, const struct block_row_key *prefix, co
     if (i->end.n)
         rocksdb_readoptions_set_iterate_upper_bound(i->read, (const char *)i->end.p, i->end.n);
     i->index = x;
-    pthread_rwlock_t *lock cleanup(unlock_p) = share_db(x);
+    SHARE_DB(x);
     pthread_mutex_lock(&x->list_lock);
     list_push_back(&x->iterators, &i->link);
     pthread_mutex_unlock(&x->list_lock);
@@ -419,7 +419,7 @@ int block_iter_new(struct block_index *x, const struct block_row_key *prefix, co
 struct block_iter *block_iter_free(struct block_iter *i)
 {
     if (i) {
-        pthread_rwlock_t *lock cleanup(unlock_p) = share_db(i->index);
+        SHARE_DB(i->index);
         pthread_mutex_lock(&i->index->list_lock);
         list_remove(&i->link);
         pthread_mutex_unlock(&i->index->list_lock);
@@ -433,7 +433,7 @@ struct block_iter *block_iter_free(struct block_iter *i)
 
 int block_iter_next(struct block_iter *i, struct block_row_key *ret_key)
 {
-    pthread_rwlock_t *lock cleanup(unlock_p) = share_db(i->index);
+    SHARE_DB(i->index);
     if (!i->it)
         return i->index->db ? -CV_BUSY : -CV_STOPPING;
     if (i->started)
@@ -458,7 +458,7 @@ int block_iter_next(struct block_iter *i, struct block_row_key *ret_key)
 
 int block_iter_row(struct block_iter *i, void *row, size_t n)
 {
-    pthread_rwlock_t *lock cleanup(unlock_p) = share_db(i->index);
+    SHARE_DB(i->index);
     if (!i->it)
         return -CV_BUSY;
     size_t size;
