@@ -142,7 +142,7 @@ void extent_add_stale(const struct meta *m, struct meta_extent *row, uint64_t wo
 void extent_mark_stale(const struct meta *m, struct meta_extent *row, uint64_t worker)
 {
     assert(replicas_are_tracked(m) && extent_held_by(row, worker));
-    assert(row->replica_count > 1 || REPLICA_MUTANT(last_goes_stale));
+    assert(row->replica_count > 1);
     workers_remove(row->replicas, &row->replica_count, worker);
     extent_add_stale(m, row, worker);
 }
@@ -202,6 +202,6 @@ bool extent_needs_repair(const struct meta *m, const struct meta_inode *i, const
 void extent_note(const struct run *u, const struct meta_inode *i, const struct meta_extent *row)
 {
     struct repair_need need;
-    if (u->m->replicas.noted && !REPLICA_MUTANT(rows_not_noted) && extent_needs_repair(u->m, i, row, 0, &need))
+    if (u->m->replicas.noted && extent_needs_repair(u->m, i, row, 0, &need))
         u->m->replicas.noted(u->m->replicas.arg, i->id);
 }

@@ -62,8 +62,6 @@ void raft_conf_adopt(struct raft *r, uint64_t index, const struct raft_conf *con
 
 void raft_conf_rollback(struct raft *r, uint64_t from)
 {
-    if (MUTANT(conf_not_rolled_back))
-        return;
     while (r->conf_count && r->confs[r->conf_count - 1].index >= from) {
         if (--r->conf_count == 0)
             raft_alarm_raise(r, RAFT_ALARM_CONF_LOST);
@@ -174,10 +172,10 @@ int raft_on_conf(struct raft *r, enum raft_conf_op op, const struct raft_member 
     if (r->transfer_to || raft_log_writes_left(&r->log) <= RAFT_WRITES_SPARE)
         return -EBUSY;
     /* Guard 1: one at a time. */
-    if (r->confs[r->conf_count - 1].index > r->commit && !MUTANT(conf_while_uncommitted))
+    if (r->confs[r->conf_count - 1].index > r->commit)
         return -EBUSY;
     /* Guard 2: this term has committed something, so no earlier leader's change can come back. */
-    if (r->commit < r->start_index && !MUTANT(conf_without_current_term))
+    if (r->commit < r->start_index)
         return -EBUSY;
     struct raft_conf conf;
     int e = changed_conf(r, op, member, &conf);

@@ -129,7 +129,7 @@ int raft_new(const struct raft_options *options, const struct raft_restart *rest
     r->read_head = prng_next(&r->prng) >> 2;
     r->role = RAFT_FOLLOWER;
     /* Before the restart we may have promised a leader not to elect another for T_min (4.2.3, 6.4.1). */
-    r->sticky_ms = r->term && !MUTANT(vote_after_restart) ? r->now_ms + r->options.election_ms : 0;
+    r->sticky_ms = r->term ? r->now_ms + r->options.election_ms : 0;
     raft_reset_timeout(r);
     *ret = take(r);
     return 0;
@@ -172,7 +172,7 @@ void raft_set_vote(struct raft *r, uint64_t id)
 
 void raft_set_commit(struct raft *r, uint64_t index)
 {
-    if (index < r->commit && !MUTANT(commit_backwards)) {
+    if (index < r->commit) {
         raft_alarm_raise(r, RAFT_ALARM_COMMIT_BACKWARDS);
         return;
     }
@@ -212,8 +212,7 @@ static void become_leader(struct raft *r)
     raft_peers_sync(r);
     /* What earlier terms left is committed, and reads are answered, only after an entry of this term (3.6.2, 6.4). */
     r->start_index = r->log.last + 1;
-    if (!MUTANT(noop_omitted))
-        raft_append_made(r, RAFT_NOOP, 0);
+    raft_append_made(r, RAFT_NOOP, 0);
     raft_round_begin(r);
 }
 
@@ -235,7 +234,7 @@ void raft_append(struct raft *r, const struct raft_entry *entries, uint32_t coun
         if (!entries[i].data || raft_conf_decode(entries[i].data, entries[i].size, &conf) < 0)
             raft_alarm_raise(r, RAFT_ALARM_CONF_BAD);
         else
-            raft_conf_adopt(r, MUTANT(conf_batch_index) ? r->write.first : r->log.last, &conf);
+            raft_conf_adopt(r, r->log.last, &conf);
     }
 }
 
@@ -282,8 +281,7 @@ static void heard_leader(struct raft *r, uint64_t leader)
     }
     raft_follow(r, leader);
     raft_reset_timeout(r);
-    if (!MUTANT(vote_not_sticky))
-        r->sticky_ms = r->now_ms + r->options.election_ms;
+    r->sticky_ms = r->now_ms + r->options.election_ms;
 }
 
 /* A message of an older term is void, but its sender shall learn of ours: a leader steps down, a node that asks for
@@ -297,8 +295,6 @@ static void on_older_term(struct raft *r, const struct raft_message *m)
     case RAFT_MSG_SNAPSHOT:
     case RAFT_MSG_TIMEOUT_NOW: raft_send_new(r, RAFT_MSG_HEARTBEAT_REPLY, m->from, RAFT_GATE_TERM); break;
     case RAFT_MSG_PREVOTE:
-        if (MUTANT(prevote_no_adopt))
-            break;
         reply = raft_send_new(r, RAFT_MSG_PREVOTE_REPLY, m->from, RAFT_GATE_TERM);
         reply->prevote_reply.next_term = m->prevote.next_term;
         break;
@@ -332,8 +328,7 @@ static int on_message(struct raft *r, const struct raft_message *m)
         return 0;
     }
     /* Nor did granting one raise the voter's term: it may well be older than ours. */
-    if (m->type == RAFT_MSG_PREVOTE_REPLY && m->prevote_reply.granted &&
-        (m->term == r->term || (m->term < r->term && !MUTANT(prevote_answer_of_older_term)))) {
+    if (m->type == RAFT_MSG_PREVOTE_REPLY && m->prevote_reply.granted && m->term <= r->term) {
         raft_on_prevote_reply(r, m);
         return 0;
     }
@@ -344,8 +339,6 @@ static int on_message(struct raft *r, const struct raft_message *m)
         return 0;
     }
     if (m->term > r->term) {
-        if (m->type == RAFT_MSG_PREVOTE_REPLY && MUTANT(prevote_no_adopt))
-            return 0;
         raft_set_term(r, m->term);
         raft_follow(r, 0);
     }
@@ -464,12 +457,9 @@ static void number_write(struct raft *r)
         r->hard_seq = w->seq;
 }
 
-static uint64_t gate_seq(const struct raft *r, const struct raft_send *s, enum raft_gate gate)
+static uint64_t gate_seq(const struct raft *r, enum raft_gate gate)
 {
     uint64_t seq = gate == RAFT_GATE_NONE ? 0 : gate == RAFT_GATE_TERM ? r->hard_seq : r->log.queued_seq;
-    if ((MUTANT(ack_before_fsync) && s->message.type == RAFT_MSG_APPEND_REPLY) ||
-        (MUTANT(vote_before_fsync) && s->message.type == RAFT_MSG_VOTE_REPLY))
-        return 0;
     return seq > r->log.written_seq ? seq : 0;
 }
 
@@ -498,7 +488,7 @@ static void put_out(struct raft *r, bool role_changed, struct raft_output *ret)
     raft_disk_watch(r);
     for (uint32_t i = 0; i < r->send_count; i++) {
         r->sends[i].message.term = r->term;
-        r->sends[i].after_seq = gate_seq(r, &r->sends[i], r->gates[i]);
+        r->sends[i].after_seq = gate_seq(r, r->gates[i]);
     }
     *ret = (struct raft_output){
         .write = r->write,
@@ -562,7 +552,7 @@ int raft_step(struct raft *r, const struct raft_input *in, struct raft_output *r
     if (changed)
         raft_reads_refuse(r);
     put_out(r, changed, ret);
-    if (!r->alarm && !MUTATED)
+    if (!r->alarm)
         check_state(r);
     return r->alarm ? -CV_LOG_DIVERGED : e;
 }

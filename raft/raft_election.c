@@ -29,8 +29,6 @@ bool raft_is_sticky(const struct raft *r)
 static bool is_up_to_date(const struct raft *r, uint64_t last_index, uint64_t last_term)
 {
     uint64_t own_term = raft_log_last_term(&r->log);
-    if (MUTANT(vote_ignores_last_term))
-        return last_index >= r->log.last;
     return last_term > own_term || (last_term == own_term && last_index >= r->log.last);
 }
 
@@ -105,7 +103,7 @@ static bool may_campaign(const struct raft *r)
         return false;
     if (raft_is_voter(r))
         return true;
-    if (r->conf_count < 2 || r->confs[1].index <= r->commit || MUTANT(removed_voter_rests))
+    if (r->conf_count < 2 || r->confs[1].index <= r->commit)
         return false;
     const struct raft_member *was = raft_conf_find(&r->confs[0].conf, r->options.id);
     return was && raft_votes(was);

@@ -81,8 +81,6 @@ static void cut_claims(struct raft_log *log, uint64_t index)
 {
     log->durable = min(log->durable, index);
     log->loaded = min(log->loaded, index);
-    if (MUTANT(late_ack_aba))
-        return;
     for (uint64_t seq = log->written_seq + 1; seq <= log->queued_seq; seq++) {
         uint64_t *claim = &log->claims[seq % RAFT_WRITES_MAX];
         *claim = min(*claim, index);

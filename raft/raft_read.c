@@ -58,13 +58,12 @@ uint64_t raft_lease_until(const struct raft *r)
 {
     /* Not without a vote of our own: the configuration that removes us may already elect without us. Not after a
      * transfer began: a delayed TIMEOUT_NOW makes voters break their promise at any time in this term. */
-    if (r->role != RAFT_LEADER || r->options.no_lease || !raft_is_voter(r) ||
-        (r->lease_lost && !MUTANT(lease_survives_transfer)))
+    if (r->role != RAFT_LEADER || r->options.no_lease || !raft_is_voter(r) || r->lease_lost)
         return 0;
     uint64_t round = raft_round_confirmed(r);
     if (round == 0 || r->round - round >= RAFT_ROUNDS_MAX)
         return 0;
-    uint64_t sent_ms = MUTANT(lease_from_reply) ? r->now_ms : r->round_ms[round % RAFT_ROUNDS_MAX];
+    uint64_t sent_ms = r->round_ms[round % RAFT_ROUNDS_MAX];
     return sent_ms + (uint64_t)r->options.election_ms * (100 - r->options.drift_percent) / 100;
 }
 
@@ -91,7 +90,7 @@ bool raft_quorum_heard(const struct raft *r, const struct raft_conf *conf, bool 
 void raft_leader_tick(struct raft *r)
 {
     /* A leader cut off from its majority must not keep clients waiting, nor refuse votes for ever (6.2). */
-    if (!raft_quorum_heard(r, raft_conf_current(r), true) && !MUTANT(no_quorum_check)) {
+    if (!raft_quorum_heard(r, raft_conf_current(r), true)) {
         raft_follow(r, 0);
         return;
     }
@@ -134,7 +133,7 @@ void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
     reply->heartbeat_reply.accepted = r->accepted;
     reply->heartbeat_reply.match = min(r->accepted, r->log.durable);
     reply->heartbeat_reply.flushed = r->flushed;
-    const bool is_slow = raft_disk_is_slow(r) && !MUTANT(slow_disk_untold);
+    const bool is_slow = raft_disk_is_slow(r);
     const bool stalls = is_slow && !r->disk.fast_writes; /* it could not store its vote in time */
     reply->heartbeat_reply.flags =
         (r->can_lead ? RAFT_HEARTBEAT_CAN_LEAD : 0) | (r->reluctant || stalls ? RAFT_HEARTBEAT_RELUCTANT : 0) |
@@ -189,8 +188,7 @@ void raft_on_heartbeat_reply(struct raft *r, struct raft_peer *p, const struct r
     p->slow = h->flags & RAFT_HEARTBEAT_SLOW;
     p->log_full = h->flags & RAFT_HEARTBEAT_LOG_FULL;
     raft_disk_watch_peer(r, p, h->accepted, h->match);
-    if (!MUTANT(lost_ack_stays_lost))
-        raft_peer_acked(r, p, h->match);
+    raft_peer_acked(r, p, h->match);
     notice_loss(r, p, h->accepted);
 }
 
@@ -238,11 +236,11 @@ static int enter(struct raft *r, uint64_t context, uint64_t from)
     *w = (struct raft_waiting){
         .context = context,
         .from = from,
-        .index = MUTANT(read_before_noop) ? r->commit : max(r->commit, r->start_index),
+        .index = max(r->commit, r->start_index),
         .round = r->round + 1, /* one that begins after the read arrived */
         .since_ms = r->now_ms,
     };
-    if (raft_lease_until(r) > r->now_ms || MUTANT(read_unconfirmed))
+    if (raft_lease_until(r) > r->now_ms)
         w->round = 0;
     return 0;
 }

@@ -140,10 +140,10 @@ int raft_on_propose(struct raft *r, uint64_t term, struct raft_entry *entries, u
         if (entries[i].type < RAFT_NOOP || entries[i].type > RAFT_BARRIER || entries[i].type == RAFT_NOOP ||
             entries[i].type == RAFT_CONF)
             return -EINVAL;
-    if (r->role != RAFT_LEADER || (is_journal_only(r) && !MUTANT(journal_leader_proposes)))
+    if (r->role != RAFT_LEADER || is_journal_only(r))
         return -CV_NOT_LEADER;
     /* What was computed under another term may rest on entries that this term's log does not hold. */
-    if (term != r->term && !MUTANT(stale_term_proposal))
+    if (term != r->term)
         return -ESTALE;
     if (r->transfer_to || raft_log_writes_left(&r->log) <= RAFT_WRITES_SPARE ||
         r->log.last - r->commit + count > r->options.uncommitted_max)
@@ -201,7 +201,7 @@ static void on_rejected(struct raft *r, struct raft_peer *p, const struct raft_m
     }
     /* Not below where our log begins without having asked there: a hint may be too low, and nobody may be left who could
      * give a snapshot. */
-    if (a->index >= r->log.first && !MUTANT(low_hint_believed))
+    if (a->index >= r->log.first)
         next = max(next, r->log.first);
     next = min(next, a->index);
     raft_peer_probe(p, max(p->match + 1, next));
@@ -235,7 +235,7 @@ void raft_leader_commit(struct raft *r)
         uint64_t match;
         if (conf->members[i].id == r->options.id)
             /* Our disk works in parallel to the followers'; we are one of the majority when it is done (10.2.1). */
-            match = MUTANT(leader_counts_unsynced) ? r->log.last : r->log.durable;
+            match = r->log.durable;
         else
             match = raft_peer_find(r, conf->members[i].id)->match;
         uint32_t at = n++;
@@ -245,7 +245,7 @@ void raft_leader_commit(struct raft *r)
     }
     uint64_t index = n ? matches[n / 2] : 0; /* descending: n / 2 + 1 voters have it */
     /* Only entries of our own term by counting; older ones with them (3.6.2, figure 3.7). */
-    if (index <= r->commit || (raft_log_term(&r->log, index) != r->term && !MUTANT(commit_old_term)))
+    if (index <= r->commit || raft_log_term(&r->log, index) != r->term)
         return;
     uint64_t conf_index = r->confs[r->conf_count - 1].index;
     bool conf_committed = r->commit < conf_index && conf_index <= index;
@@ -311,8 +311,8 @@ void raft_on_append(struct raft *r, const struct raft_message *m)
     for (; skip < a->count && index + 1 <= log->last; skip++, index++)
         if (raft_log_term(log, index + 1) != m->entries[skip].term)
             break;
-    if (index < log->last && (skip < a->count || MUTANT(stale_append_truncates))) {
-        if (index < r->accepted && !MUTANT(stale_append_truncates)) {
+    if (index < log->last && skip < a->count) {
+        if (index < r->accepted) {
             raft_alarm_raise(r, RAFT_ALARM_LEADER_TRUNCATES); /* the leader of this term changed its log */
             return;
         }
@@ -325,8 +325,8 @@ void raft_on_append(struct raft *r, const struct raft_message *m)
         return;
     r->accepted = max(r->accepted, end);
     /* Up to what this message covers: after it our log may differ from the leader's (3.5). */
-    uint64_t commit = min(a->commit, MUTANT(commit_last_index) ? log->last : end);
-    if (commit > r->commit || MUTANT(commit_backwards))
+    uint64_t commit = min(a->commit, end);
+    if (commit > r->commit)
         raft_set_commit(r, commit);
     raft_ack(r, m->from, end);
 }

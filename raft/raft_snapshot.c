@@ -99,7 +99,7 @@ int raft_on_snapshot_install(struct raft *r, const struct raft_input *in)
         return -EINVAL;
     if (raft_log_writes_left(&r->log) < 1)
         return -CV_BUSY;
-    if (index <= r->commit && !MUTANT(snapshot_over_newer)) {
+    if (index <= r->commit) {
         if (index + 1 >= r->log.first && raft_log_term(&r->log, index) != term)
             raft_alarm_raise(r, RAFT_ALARM_SNAPSHOT_DIFFERS);
         r->receiving_index = 0;
@@ -108,7 +108,7 @@ int raft_on_snapshot_install(struct raft *r, const struct raft_input *in)
     if (r->role != RAFT_FOLLOWER)
         raft_follow(r, 0); /* a candidate asked for votes with another log */
     r->receiving_index = 0;
-    if (raft_log_term(&r->log, index) == term && !MUTANT(snapshot_over_newer)) {
+    if (raft_log_term(&r->log, index) == term) {
         /* Our log continues after the snapshot: keep what follows, it may have been acknowledged. */
         raft_log_compact(&r->log, index + 1);
         if (r->conf_count == 1 && r->confs[0].index > index) {
@@ -122,10 +122,7 @@ int raft_on_snapshot_install(struct raft *r, const struct raft_input *in)
         r->conf_count = 0;
         raft_conf_adopt(r, conf_index, conf);
     }
-    if (index > r->commit)
-        raft_set_commit(r, index);
-    else
-        r->commit = min(r->commit, r->log.last); /* a mutant's */
+    raft_set_commit(r, index);
     r->accepted = max(r->accepted, index);
     r->write.install.index = index;
     r->write.install.term = term;
@@ -189,7 +186,7 @@ uint64_t raft_compact_to(const struct raft *r)
     to = min(to, r->commit);
     to = min(to, r->log.durable);
     for (uint32_t i = 0; i < r->peer_count; i++)
-        if (r->peers[i].snapshot_pin && !MUTANT(compaction_ignores_pin))
+        if (r->peers[i].snapshot_pin)
             to = min(to, r->peers[i].snapshot_pin);
     return max(to, r->log.first - 1);
 }

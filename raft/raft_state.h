@@ -21,7 +21,6 @@
 #include "base/hash.h"
 #include "base/random.h"
 #include "raft/raft.h"
-#include "raft/raft_mutant.h"
 
 enum raft_alarm_code {
     RAFT_ALARM_NONE,

@@ -97,10 +97,9 @@ static enum fitness fitness_of_disk(struct raft *r)
 {
     enum { HUNG_STALLS = 4 };
     const uint64_t behind_ms = raft_disk_behind_ms(r);
-    const bool hung = behind_ms >= (uint64_t)HUNG_STALLS * r->options.stall_ms && !MUTANT(hung_leader_is_choosy);
+    const bool hung = behind_ms >= (uint64_t)HUNG_STALLS * r->options.stall_ms;
     const enum fitness fit = hung ? UNABLE : SLOW;
-    if (!r->leave_ms && behind_ms >= r->options.stall_ms && !MUTANT(stalled_leader_stays) &&
-        best_successor(r, fit + 1)) {
+    if (!r->leave_ms && behind_ms >= r->options.stall_ms && best_successor(r, fit + 1)) {
         r->lease_lost = true;
         r->leave_ms = r->now_ms + r->options.election_ms;
     }
@@ -117,8 +116,7 @@ void raft_transfer_tick(struct raft *r)
     const struct raft_member *self = raft_self(r);
     enum fitness own = self && self->journal_only ? UNABLE : fitness(r->can_lead, r->reluctant, r->slow);
     own = min(own, fitness_of_disk(r));
-    bool unfit = self && raft_conf_voters(raft_conf_current(r)) > 1 && own < ABLE &&
-                 !(self->journal_only && MUTANT(journal_leader_stays));
+    bool unfit = self && raft_conf_voters(raft_conf_current(r)) > 1 && own < ABLE;
     if (!unfit) {
         r->handover_since_ms = 0;
         return;

@@ -85,6 +85,18 @@ import_wraps := clock_gettime random_u64 loop_post loop_timer_start loop_timer_s
     master_ufs_is_down master_ufs_count_stale web_back_off fresh_judge import_seen_has
 $(O)/test/test_import_sim: private ldflags += $(addprefix -Xlinker --wrap=,$(import_wraps))
 
+# The patches put the mutants into copies of the sources. Unit tests include such a copy as "mutated/PATH".
+patches := $(wildcard tests/mutants/*.patch)
+mutated := $(addprefix $(O)/mutated/,$(sort $(raft_src) $(shell sed -n 's|^+++ b/||p' $(patches))))
+$(mutated): $(O)/mutated/%: $$(wildcard $$*) $(patches) tests/mutants/mutate
+	@mkdir -p $(@D)
+	$(Q)tests/mutants/mutate copy $* $@
+$(call objs,$(wildcard tests/unit/*/test_*.c)): | $(mutated)
+$(O)/obj/tests/unit/%.o $(O)/lint/tests/unit/%.tidy: private flags += -iquote $(O)
+.PHONY: mutants
+mutants: ## renew the patches of tests/mutants that do not fit, in $EDITOR (T=raft/raft_log.c: edit the mutants of this source)
+	@tests/mutants/mutate renew $(T)
+
 include tests/sim/sim.mk
 
 san-build: load-build
@@ -353,7 +365,7 @@ lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
 	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/engines/*.py tests/suites/*.py tests/bench/runner tests/s3/*.py tests/sdk/*.py tests/clouds/mocks tests/load/campaign tests/tools/model
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
-	    tests/affected tests/check-text tests/check-flags packaging/site/gather tests/s3/*.py tests/s3/fault-proxy tests/s3/mock-s3 \
+	    tests/affected tests/mutants/mutate tests/check-text tests/check-flags packaging/site/gather tests/s3/*.py tests/s3/fault-proxy tests/s3/mock-s3 \
 	    tests/bench/runner $(filter tests/bench/%,$(call scripts,python3)) \
 	    tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases tests/gateway/attached tests/gateway/differential
 	@tests/check-assertions

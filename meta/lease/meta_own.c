@@ -45,7 +45,7 @@ static int is_owned(struct run *u, const struct meta_inode *i, const struct sess
 {
     struct meta_inode root;
     see_depend(u, s->batch);
-    if (!s->now_open || !i->own_root || (OWN_MUTANT(new_leader_serves) && !s->told && !u->logged))
+    if (!s->now_open || !i->own_root)
         return 0;
     if (i->own_root == i->id)
         return 1;
@@ -105,7 +105,7 @@ int own_enter(struct run *u, const struct meta_inode *i)
 bool own_may_be_owned(struct run *u, const struct meta_inode *i)
 {
     const struct session *s = i->own_session ? session_find(&u->m->sessions, i->own_session) : NULL;
-    return s && own_log_of(u, s).own_count && !OWN_MUTANT(sweep_drops_old);
+    return s && own_log_of(u, s).own_count;
 }
 
 void own_listed(struct run *u, const struct meta_inode *i)
@@ -182,7 +182,7 @@ static bool add_range(void *arg, struct session *s)
     struct owners_walk *w = arg;
     const struct meta_slot_row log = own_log_of(w->u, s);
     const uint64_t range[] = {log.ids_from, log.ids_to};
-    if (log.own_count && !OWN_MUTANT(sweep_drops_untold))
+    if (log.own_count)
         w->result = buf_append(w->ranges, range, sizeof(range));
     const struct slot *provisional = s->replays ? session_slot_peek(s, session_provisional_slot(s)) : NULL;
     if (provisional && w->result == 0)

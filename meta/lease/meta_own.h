@@ -10,10 +10,6 @@
 
 #include "meta/meta_core.h"
 
-#ifndef OWN_MUTANT
-#define OWN_MUTANT(name) false /* tests/unit/client/test_own_sim.c breaks one rule at a time */
-#endif
-
 /* The state of the session's log, as executed. */
 struct meta_slot_row own_log_of(struct run *u, const struct session *s);
 

@@ -120,7 +120,7 @@ static int run_change(struct telling *t, const struct rec_change *c)
 {
     struct run u = {.m = t->u->m, .q = t->u->q, .dry = t->u->dry, .now_ns = t->u->now_ns + 1, .logged = c};
     see_release(&u, 0);
-    if (c->number != t->log.sequence + 1 && !OWN_MUTANT(gap_accepted))
+    if (c->number != t->log.sequence + 1)
         return -CV_SLOT_BAD;
     int r = c->type == MSG_give_back ? give_back(t, &u) : run_as_request(t, &u);
     if (r < 0)
@@ -191,8 +191,7 @@ static void claim(struct telling *t)
         d.own_session = t->msg.session;
         d.own_root = d.id;
         writeback_attributes(u, &d, 0); /* so write-back is not finished before the directory is given back */
-        if (!OWN_MUTANT(owner_not_in_row))
-            put_inode_unseen(u, &d);
+        put_inode_unseen(u, &d);
         t->log.own_count++;
     }
     attr_fill(u, &t->answer.claimed, &d);
@@ -312,8 +311,6 @@ static int tell(struct telling *t)
     r = run_changes(t);
     if (u->dry || (is_passing(r) && t->log.sequence == before.sequence))
         return r;
-    if (OWN_MUTANT(half_repeated) && is_passing(r))
-        t->log = before;
     t->session->awaited = false;
     give_ids(t);
     claim(t);

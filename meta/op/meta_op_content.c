@@ -217,7 +217,7 @@ static uint32_t grant_flags(const struct grant *g, uint32_t k)
 static bool grant_renews(const struct grant *g, uint32_t k)
 {
     const struct msg_write_grant *msg = &g->u->q->message.write_grant;
-    return msg->flags & GRANT_RENEW && g->blocks[k].block == msg->first_block && !REPLICA_MUTANT(renewal_keeps_epoch);
+    return msg->flags & GRANT_RENEW && g->blocks[k].block == msg->first_block;
 }
 
 /* The session keeps its grant of the block, and is about to overwrite. */
@@ -475,8 +475,7 @@ static void commit_replicas(const struct run *u, const struct rec_written_length
         return;
     extent_flag(u->m, row, w->unsettled ? EXTENT_UNSETTLED : 0);
     if (w->version == row->version)
-        row->min_epoch =
-            max(row->min_epoch, min(REPLICA_MUTANT(min_epoch_of_grant) ? UINT64_MAX : w->min_epoch, row->version));
+        row->min_epoch = max(row->min_epoch, min(w->min_epoch, row->version));
 }
 
 static void lengths_put(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg)

@@ -81,8 +81,7 @@ static bool plan_row(const struct run *u, const struct meta_inode *i, uint32_t i
     if (!extent_needs_repair(m, i, row, move_leaves(m, i->id, index), &p->need) &&
         (p->need.source_count || !row->valid_length))
         return false;
-    if ((extent_has_unseen_writer(m, i->id, row) && !REPLICA_MUTANT(new_leader_copies)) ||
-        handle_writer(&m->sessions, i->id, 0))
+    if (extent_has_unseen_writer(m, i->id, row) || handle_writer(&m->sessions, i->id, 0))
         p->need.flags |= REPAIR_OPEN;
     p->target = p->need.copies ? choose_target(m, i->id, index, row, &p->need) : 0;
     p->state = state_of(u, i, row, p);
@@ -170,7 +169,7 @@ static int copied_put(struct run *u, struct copied *c, bool new_version)
     if (r < 0)
         return r;
     c->row.epoch = c->inode.epoch = next_epoch(u, &c->inode);
-    if (new_version && !REPLICA_MUTANT(copy_keeps_version))
+    if (new_version)
         c->row.version = c->row.epoch;
     extent_put(u, c->inode.id, c->index, &c->row);
     writeback_restamp(u, &before, &c->inode);
@@ -186,8 +185,7 @@ static bool take_turn(struct run *u, uint64_t inode)
 {
     if (!pause_begin(u, inode, PAUSE_COPY))
         return false;
-    bool all = !active_writer(u, inode, HEARS_NOW) && !deaf_writer(u, inode);
-    return all || REPLICA_MUTANT(copy_ignores_writers);
+    return !active_writer(u, inode, HEARS_NOW) && !deaf_writer(u, inode);
 }
 
 static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_answer *a)
@@ -205,8 +203,7 @@ static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_answ
     extent_flag(u->m, &c->row, 0); /* before its version hides its age */
     if (r < 0 || (r = copied_put(u, c, true)) < 0)
         return r;
-    if (!REPLICA_MUTANT(copy_keeps_grants))
-        handle_end_grants(&u->m->sessions, c->inode.id, 0);
+    handle_end_grants(&u->m->sessions, c->inode.id, 0);
     const struct rec_copy_plan plan = {.block = extent_block(u->m, &c->inode, c->index, &c->row),
                                        .replicas = (uint8_t)c->row.replica_count,
                                        .sources = workers_pack(p.need.sources, p.need.source_count, sources),
@@ -295,8 +292,7 @@ static int end_one(struct run *u, struct copied *c, const struct rec_copy_result
 {
     uint64_t equal[META_REPLICAS_MAX];
     uint32_t count = workers_unpack(result->equal, equal);
-    bool same = (c->row.epoch == result->version || REPLICA_MUTANT(end_ignores_epoch)) &&
-                (c->row.replica_count == result->replicas || REPLICA_MUTANT(end_ignores_marks));
+    bool same = c->row.epoch == result->version && c->row.replica_count == result->replicas;
     if (!count || !same)
         return 0;
     order_surplus(u->m, c, equal, count);

@@ -63,9 +63,8 @@ static bool mark_row(struct marking *k, const struct rec_stale_block *named, str
         k->refused = true;
     if (!failed || (!named && !row->valid_length))
         return false;
-    k->refused |= !left && !REPLICA_MUTANT(last_goes_stale);
-    if (k->refused || !has_reason(k, row, failed) ||
-        (!named && (!extent_is_unsettled(m, row) || REPLICA_MUTANT(fsync_leaves_earlier))))
+    k->refused |= !left;
+    if (k->refused || !has_reason(k, row, failed) || (!named && !extent_is_unsettled(m, row)))
         return false;
     for (uint32_t w = 0; w < before.replica_count; w++)
         if (has_failed(k, before.replicas[w]))
@@ -119,7 +118,7 @@ static int may_mark(const struct run *u, const struct meta_inode *i)
 
 static void noted(const struct run *u, uint64_t inode)
 {
-    if (u->m->replicas.noted && !REPLICA_MUTANT(rows_not_noted))
+    if (u->m->replicas.noted)
         u->m->replicas.noted(u->m->replicas.arg, inode);
 }
 
@@ -176,9 +175,8 @@ static int take_report(struct run *u, const struct rec_lost_block *b, bool put)
     r = see_inode(u, b->inode, &i);
     if (r < 0 || !put || (msg->cause != REPLICA_INTERRUPTED && b->version < row.min_epoch))
         return r == -ENOENT ? 0 : r;
-    bool useless = msg->cause == REPLICA_INTERRUPTED
-                       ? extent_is_unsettled(u->m, &row) && !REPLICA_MUTANT(power_cut_ignored)
-                       : msg->cause == REPLICA_MISSING && !own_may_be_owned(u, &i);
+    bool useless = msg->cause == REPLICA_INTERRUPTED ? extent_is_unsettled(u->m, &row)
+                                                     : msg->cause == REPLICA_MISSING && !own_may_be_owned(u, &i);
     bool stale = useless && another_is_up(u->m, &row, msg->worker);
     if (!stale && row.flags & EXTENT_SUSPECT)
         return 0;

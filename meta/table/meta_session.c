@@ -207,7 +207,7 @@ static void pass_grants_on(const struct session_table *t, const struct handle *h
 
 void handle_remove(struct session_table *t, struct handle *h)
 {
-    if ((h->granted || h->overwrites) && !REPLICA_MUTANT(grants_end_with_handle))
+    if (h->granted || h->overwrites)
         pass_grants_on(t, h);
     link_table_remove(&t->handles, &h->by_id);
     link_table_remove(&t->inodes, &h->by_inode);

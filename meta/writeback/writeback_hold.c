@@ -109,7 +109,7 @@ bool writeback_is_rewritten(const struct writeback_item *t)
 {
     const struct run *u = t->u;
     const struct meta_inode *i = &t->inode;
-    if (!(i->writeback_flags & MARK_TRUNCATED) || HOLD_MUTANT(uploads_emptied))
+    if (!(i->writeback_flags & MARK_TRUNCATED))
         return false;
     if (notice_inheriting(u))
         return true;
@@ -157,10 +157,10 @@ bool writeback_may_seal(const struct run *u, const struct meta_inode *i, uint64_
 bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_writeback_wait *msg)
 {
     const struct run *u = t->u;
-    if (msg->flags & WRITEBACK_HURRY && msg->handle && !HOLD_MUTANT(any_close_saves))
+    if (msg->flags & WRITEBACK_HURRY && msg->handle)
         return takes_part(u, &t->inode, msg->handle);
     if (msg->flags & WRITEBACK_HURRY) /* an older client, or a job */
-        return t->inode.size || caller_has_emptied(u, t->inode.id) || HOLD_MUTANT(any_close_saves);
+        return t->inode.size || caller_has_emptied(u, t->inode.id);
     return !t->row.step && !t->row.error && u->now_ns >= msg->hurried_ns + IDLE_NS && is_idle(u, &t->inode) &&
            writeback_is_rewritten(t);
 }
@@ -176,8 +176,7 @@ static int admit_emptying(struct run *u, const struct meta_inode *i)
 {
     struct writeback_item t;
     bool awaited = i->writeback_flags & MARK_URGENT || wait_find(u, i->id, 0);
-    if (!awaited || !i->nlink || i->writeback_flags & MARK_BLOCKED || !may_wait(u, i) ||
-        HOLD_MUTANT(truncation_overtakes))
+    if (!awaited || !i->nlink || i->writeback_flags & MARK_BLOCKED || !may_wait(u, i))
         return 0;
     int r = writeback_item_see(&t, u, i->id);
     if (r < 0 || u->dry)
@@ -203,13 +202,12 @@ enum writeback_writers writeback_writers_see(const struct writeback_item *t)
     const struct meta_inode *i = &t->inode;
     if (!(i->flags & INODE_HAS_EXTENTS) || writeback_fits_task(i))
         return WRITERS_STILL;
-    if (notice_inheriting(u) || (active_writer(u, i->id, HEARS_NO_MORE) && !HOLD_MUTANT(ignores_silent)))
+    if (notice_inheriting(u) || active_writer(u, i->id, HEARS_NO_MORE))
         return WRITERS_SILENT;
     /* A writer that spills cannot yield before its write has found room. It has given up its grants instead. */
     const bool repeats = i->writeback_flags & MARK_SPILLS && t->row.step && writeback_is_staging_key(t->row.key);
     bool spills = (i->writeback_flags & MARK_FULL || repeats) && !handle_others_granted(&u->m->sessions, i->id, 0);
-    return spills || !active_writer(u, i->id, HEARS_NOW) || HOLD_MUTANT(ignores_writers) ? WRITERS_STILL
-                                                                                         : WRITERS_ACTIVE;
+    return spills || !active_writer(u, i->id, HEARS_NOW) ? WRITERS_STILL : WRITERS_ACTIVE;
 }
 
 void writeback_hold_begin(struct writeback_item *t, bool needed)
@@ -221,7 +219,7 @@ void writeback_hold_begin(struct writeback_item *t, bool needed)
         *truncation = (struct hold_wait){0};
     bool deaf = i->flags & INODE_HAS_EXTENTS && active_writer(t->u, i->id, HEARS_NEVER);
     t->row.unchecked = writeback_fits_task(i);
-    bool held = t->row.unchecked || (needed && !deaf && !HOLD_MUTANT(never_holds));
+    bool held = t->row.unchecked || (needed && !deaf);
     i->writeback_flags = (i->writeback_flags & ~(uint32_t)MARK_HELD) | (held ? MARK_HELD : 0);
     t->row.hold_epoch = held && t->u->m->level >= META_LEVEL_HOLDS ? i->epoch + 1 : 0;
 }
@@ -248,8 +246,7 @@ bool writeback_upload_is_spoiled(const struct writeback_item *t)
 
 void writeback_hold_drop(struct meta_inode *i)
 {
-    if (!HOLD_MUTANT(drop_is_forgotten))
-        i->writeback_flags &= ~(uint32_t)MARK_HELD;
+    i->writeback_flags &= ~(uint32_t)MARK_HELD;
 }
 
 static bool covers(struct block_range outer, struct block_range inner)
@@ -259,8 +256,7 @@ static bool covers(struct block_range outer, struct block_range inner)
 
 static bool has_hope(const struct run *u, const struct hold_wait *w, bool patient)
 {
-    return HOLD_MUTANT(waits_for_ever) ||
-           (u->now_ns < w->heard_ns + SILENCE_NS && u->now_ns < (patient ? w->progress_ns : w->since_ns) + PATIENCE_NS);
+    return u->now_ns < w->heard_ns + SILENCE_NS && u->now_ns < (patient ? w->progress_ns : w->since_ns) + PATIENCE_NS;
 }
 
 /* The row of an upload that reads the file. Returns 1 if there is one. */
@@ -283,7 +279,7 @@ int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_ran
     if (r <= 0 || u->dry)
         return min(r, 0);
     struct hold_wait *w = is_held(u, i, &row) && row.running ? wait_get(u, i->id, row.ticket) : NULL;
-    if (w && (covers(w->copied, blocks) || HOLD_MUTANT(change_does_not_wait))) {
+    if (w && covers(w->copied, blocks)) {
         w->since_ns = 0;
         return 0;
     }
@@ -322,7 +318,7 @@ int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg
     if (r <= 0)
         return r;
     rec_for_each (written_length, w, &msg->lengths)
-        if (w.epoch < row.hold_epoch && !HOLD_MUTANT(old_grant_passes))
+        if (w.epoch < row.hold_epoch)
             writeback_hold_drop(i);
     /* A smaller file without blocks went with the task, or a cut has waited for its copy. */
     if (msg->valid & COMMIT_INLINE && !writeback_fits_task(i))

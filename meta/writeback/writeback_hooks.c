@@ -114,7 +114,7 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     const bool spilled = writeback_is_staging_key(writeback_object_of(i).key) || writeback_is_busy(i);
     queue(u, i, spilled && i->xattr_count && origin_is_bucket(u, i->attachment) ? MARK_DESCRIBED : 0);
     i->writeback_bytes = S_ISREG(i->mode) ? bytes_to_send(i) : 0;
-    if (writeback_is_ordered(u, i->attachment) && !WRITEBACK_MUTANT(draft_joins))
+    if (writeback_is_ordered(u, i->attachment))
         i->writeback_since_ns = u->now_ns; /* a draft may have been queued at a cut, when another file had this name */
     writeback_account(u, &before, i);
     if (!S_ISREG(i->mode))
@@ -265,7 +265,7 @@ void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
     if (new_name.n) {
         i->writeback_name = new_name;
         i->ledger_flags &= ~(uint32_t)LEDGER_DETOUR;
-    } else if (!writeback_keeps_name(i) || WRITEBACK_MUTANT(kept_not_counted)) {
+    } else if (!writeback_keeps_name(i)) {
         i->writeback_bytes = 0;
         writeback_account(u, &before, i);
     }

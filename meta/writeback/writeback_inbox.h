@@ -10,11 +10,6 @@
 
 #include "meta/writeback/writeback_item.h"
 
-/* Deliberate bugs, which only tests/unit/meta/ledger_mutants.h switches on. */
-#ifndef LEDGER_MUTANT
-#define LEDGER_MUTANT(name) false
-#endif
-
 /* Call it before any other change of the ledger's fields. An inode that was queued below level 13 gets its seal, and enters the inbox. */
 void writeback_inbox_adopt(struct run *u, struct meta_inode *i);
 /* reorders: its key or version is new, so it goes after all earlier changes. */

@@ -96,7 +96,7 @@ void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *
 bool writeback_intent_needs_staging(struct writeback_item *t)
 {
     return writeback_may_be_read(t->u, &t->inode) && !t->row.doomed && !t->row.conflict && !writeback_is_staged(t) &&
-           !t->row.spare_key.n && !WRITEBACK_MUTANT(no_staging);
+           !t->row.spare_key.n;
 }
 
 bool writeback_intent_is_met(struct writeback_item *t)
@@ -108,7 +108,7 @@ bool writeback_intent_is_met(struct writeback_item *t)
         return false;
     if (row->intent == INTENT_MOVE)
         return text_equal(t->at.key, t->wanted);
-    if (t->u->now_ns < row->late_until_ns && !WRITEBACK_MUTANT(late_request_ignored))
+    if (t->u->now_ns < row->late_until_ns)
         return false;
     return !t->at.key.n || row->gone || writeback_is_staged(t) ||
            (row->intent == INTENT_YIELD && !writeback_intent_needs_staging(t));

@@ -33,14 +33,6 @@
 #define WRITEBACK_WINDOW    128u                  /* inodes at the head of the queue that one request looks at */
 #define WRITEBACK_SCAN_PAGE 1024u                 /* the base still has the rows that were removed lately */
 
-/* Deliberate bugs, which only the simulations in tests/unit/meta switch on. */
-#ifndef WRITEBACK_MUTANT
-#define WRITEBACK_MUTANT(name) false
-#endif
-#ifndef HOLD_MUTANT
-#define HOLD_MUTANT(name) false /* the same for test_writeback_hold.c */
-#endif
-
 /* Keys of the table writeback: 'm', attachment be32, lane u8, a be64, b be64. */
 enum writeback_lane {
     LANE_ITEM,  /* 0, inode: the writeback row of an inode that differs */

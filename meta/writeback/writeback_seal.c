@@ -81,8 +81,7 @@ void writeback_unsealed(struct run *u, struct meta_inode *i, uint64_t handle, bo
 static bool writes_log(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
     const struct handle *h = handle_find(&u->m->sessions, handle);
-    return (h && h->flags & O_APPEND) ||
-           (special_name_is(SPECIAL_LOG, i->writeback_name) && !LEDGER_MUTANT(log_by_flag_only));
+    return (h && h->flags & O_APPEND) || special_name_is(SPECIAL_LOG, i->writeback_name);
 }
 
 bool writeback_is_log(const struct run *u, const struct meta_inode *i)
@@ -96,19 +95,16 @@ bool writeback_is_log(const struct run *u, const struct meta_inode *i)
 /* S3: a marker may name a file whose write has failed, unless that is a log or has an older version. */
 static bool failure_holds_back(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
-    if (LEDGER_MUTANT(failed_append_blocks) || LEDGER_MUTANT(failed_close_ignored))
-        return LEDGER_MUTANT(failed_append_blocks);
     return !writes_log(u, i, handle) && (i->ledger_flags & LEDGER_NEW || writeback_seal_is_broken(i));
 }
 
 /* For SEALER_HURRY the planner seals, when the upload begins. For SEALER_USER the caller puts an item. */
 static bool seal_in_ledger(struct run *u, struct meta_inode *i, enum sealer by, uint64_t handle)
 {
-    const bool release_seals = i->ledger_flags & LEDGER_OLD_WRITER || LEDGER_MUTANT(only_release_seals);
-    if (by == SEALER_HURRY || (by == SEALER_RELEASE && !release_seals) ||
-        (by == SEALER_HANDLE && LEDGER_MUTANT(only_release_seals)))
+    const bool release_seals = i->ledger_flags & LEDGER_OLD_WRITER;
+    if (by == SEALER_HURRY || (by == SEALER_RELEASE && !release_seals))
         return false;
-    if (!(i->writeback_flags & MARK_FAILED) || LEDGER_MUTANT(failed_seals))
+    if (!(i->writeback_flags & MARK_FAILED))
         writeback_seal_now(u, i);
     else if (failure_holds_back(u, i, handle))
         i->ledger_flags |= LEDGER_AWAITS_SEAL;
@@ -141,7 +137,7 @@ bool writeback_lost(struct run *u, struct meta_inode *i, uint64_t handle)
 {
     const uint32_t before = i->writeback_flags;
     struct handle *h = handle_find(&u->m->sessions, handle);
-    if (h && i->ledger_flags && writes_log(u, i, handle) && !LEDGER_MUTANT(lost_log_fails))
+    if (h && i->ledger_flags && writes_log(u, i, handle))
         h->wrote = h->inherited = h->rewrites = false;
     else if (is_unsealed(u, i))
         writeback_failed(u, i, true);

@@ -4,10 +4,6 @@
 
 #include <stdbool.h>
 
-#ifndef REPLICA_MUTANT
-#define REPLICA_MUTANT(name) false /* tests/unit/meta/test_replica_sim.c breaks one rule at a time */
-#endif
-
 #define REPLICAS_MAX       3u /* that a user may ask for */
 #define REPLICA_BATCH_MAX  256u
 #define REPLICAS_FOUND_MAX 512u

@@ -1,6 +1,6 @@
 ##@ Simulating
 # The simulator: build/test/sim runs the very object files of the core; build/test/sim-mutants is the same built once
-# more with deliberate bugs that can be switched on (raft/raft_mutants.def, tests/sim/sim_mutants.def).
+# more with deliberate bugs that can be switched on (raft_mutants.def, sim_mutants.def).
 sim_src   := $(wildcard tests/sim/*.c)
 sim_libs  := $(foreach l,raft journal meta lock rocks manifest attachment wire conf base,$(O)/lib/libcv_$(l).a)
 SIM       := $(O)/test/sim
@@ -14,10 +14,13 @@ $(SIM): $(call objs,$(sim_src)) $(sim_libs)
 	$(call say,LD,$@)
 	$(Q)$(CC) $(ldflags) $(LDFLAGS) $^ $(all_libs) -o $@
 
-$(O)/mutants/%.o: %.c
-	@mkdir -p $(@D)
-	$(call say,CC,$@)
-	$(Q)$(call compile,$(CC) $(flags) -DRAFT_MUTANTS $(all_cflags) $(CFLAGS) $(anywhere) -c $< -o $@)
+define compile_with_mutants
+@mkdir -p $(@D)
+$(call say,CC,$@)
+$(Q)$(call compile,$(CC) $(flags) -DRAFT_MUTANTS -include tests/sim/raft_mutant.h $(all_cflags) $(CFLAGS) $(anywhere) -c $< -o $@)
+endef
+$(O)/mutants/tests/%.o: tests/%.c ; $(compile_with_mutants)
+$(O)/mutants/raft/%.o: $(O)/mutated/raft/%.c ; $(compile_with_mutants)
 
 $(SIM_MUTANTS): $(patsubst %.c,$(O)/mutants/%.o,$(sim_src) $(raft_src)) $(filter-out %/libcv_raft.a,$(sim_libs))
 	@mkdir -p $(@D)

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "raft/raft_mutant.h"
+#include "raft_mutant.h"
 #include "sim_check.h"
 #include "sim_nemesis.h"
 #include "sim_node.h"

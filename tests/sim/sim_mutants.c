@@ -14,7 +14,7 @@ static const struct {
 } mutants[] = {
     {NULL, NULL, 0, 0},
 #define RAFT_MUTANT(name, place, text) {#name, text, RAFT_MUTANT_##name, 0},
-#include "raft/raft_mutants.def"
+#include "raft_mutants.def"
 #undef RAFT_MUTANT
 #define SIM_MUTANT_DEF(name, text) {#name, text, 0, SIM_MUTANT_##name},
 #include "sim_mutants.def"

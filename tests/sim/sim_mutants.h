@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which deliberate bug is switched on: one of the core's or the disk's (raft/raft_mutants.def) or one of the
+ * Which deliberate bug is switched on: one of the core's or the disk's (raft_mutants.def) or one of the
  * simulator's own master (sim_mutants.def). SIM_MUTANT(name) is the constant 0 but in builds with -DRAFT_MUTANTS.
  */
 #pragma once
 
 #include <stdint.h>
 
-#include "raft/raft_mutant.h"
+#include "raft_mutant.h"
 
 #ifdef RAFT_MUTANTS
 enum sim_mutant {

@@ -296,8 +296,6 @@ struct copy *copy_block_write(const struct copy_peers *peers, const struct rec_c
     *c = (struct copy){peers, plan, ret, .sources = sources, .chunks = (uint32_t)chunks, .whole = true};
     for (uint32_t k = 0; k < sources; k++)
         add_part(c, get_le64(plan->sources.p + 8ul * k));
-    if (sources > 1 && REPLICA_MUTANT(copy_empties_replica))
-        c->parts[1].block.valid_length = 0;
     if (plan->target) {
         c->target = &c->parts[c->count];
         add_part(c, plan->target);
@@ -313,7 +311,7 @@ static void sync_parts(struct copy *c)
 {
     for (struct part *p = c->parts; p < c->parts + c->count; p++) {
         const struct msg_block_sync sync = {.inode = p->block.inode, .boot = p->boot};
-        int r = p->ok && p->written && !REPLICA_MUTANT(copy_not_synced) ? ask(c, p, MSG_block_sync, &sync, NULL, 0) : 0;
+        int r = p->ok && p->written ? ask(c, p, MSG_block_sync, &sync, NULL, 0) : 0;
         if (r < 0)
             fail(c, p, r);
     }

@@ -33,7 +33,7 @@ static inline enum worker_verdict worker_compare(const struct worker_held *h, co
         return HELD_NEWER;
     if (!h->written || !b->valid_length)
         return worker_was_written(b) ? HELD_LESS : HELD_BASE;
-    if (h->version < b->min_epoch && !REPLICA_MUTANT(read_ignores_version))
+    if (h->version < b->min_epoch)
         return HELD_LESS;
-    return h->length < needed && !REPLICA_MUTANT(read_ignores_length) ? HELD_LESS : HELD_CONTENT;
+    return h->length < needed ? HELD_LESS : HELD_CONTENT;
 }

@@ -15,10 +15,6 @@
 #define CHUNK_BYTES (4u << 20)
 #endif
 
-#ifndef SHADOW_MUTANT
-#define SHADOW_MUTANT(name) false /* deliberate bugs of tests/unit/worker/test_writeback_shadow.c */
-#endif
-
 enum shadow_state { LIVE, COPIED, SKIPPED };
 
 static uint64_t block_count(const struct writeback_shadow *s)
@@ -55,8 +51,7 @@ static void piece_read(struct writeback_request *q)
     struct writeback_shadow *s = rd->shadow;
     const uint32_t n = q->request.length;
     const bool was_live = q->request.file == s->live;
-    if (was_live && (state_at(s, rd->offset) != LIVE || run_length(s, rd->offset, n) < n) &&
-        !SHADOW_MUTANT(trusts_live_read))
+    if (was_live && (state_at(s, rd->offset) != LIVE || run_length(s, rd->offset, n) < n))
         return writeback_shadow_read(s, rd);
     if (q->request.result != (int)n)
         return rd->done(rd, was_live && q->request.result < 0 ? q->request.result : -ESTALE);
@@ -159,7 +154,7 @@ static void write_chunk(struct writeback_shadow *s, uint32_t n)
 static void chunk_written(struct writeback_shadow *s, uint32_t n)
 {
     assert(state_at(s, s->at) == LIVE);
-    if (s->at + n == block_end(s, s->at) || SHADOW_MUTANT(copied_too_soon))
+    if (s->at + n == block_end(s, s->at))
         s->states[s->at >> s->block_shift] = COPIED;
     s->at += n;
     copy_next(s);

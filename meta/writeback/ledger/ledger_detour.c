@@ -77,7 +77,7 @@ static bool spare_serves_marker(struct ledger *l, struct text directory)
     struct ledger_ref ids[LEDGER_PAGE];
     struct ledger_entry found;
     struct ledger_key k;
-    if (!ledger_has_marker(l, directory, UINT32_MAX) || LEDGER_MUTANT(endless_detours))
+    if (!ledger_has_marker(l, directory, UINT32_MAX))
         return false;
     for (uint32_t n = ledger_order_see(l, &range, LEDGER_PAGE, ids); n--;)
         if (ledger_entry_peek(l, ids[n], &found) && lies_in_detour(found.row.key, directory) &&
@@ -85,7 +85,7 @@ static bool spare_serves_marker(struct ledger *l, struct text directory)
             k.row.has_object && !k.row.ticket && k.row.first_entry == found.id.number &&
             !is_superseded(l, &k, directory))
             return true;
-    return LEDGER_MUTANT(marker_stops_detour);
+    return false;
 }
 
 /* A marker that has an object is whole under its former name, which stays until it has arrived here. */
@@ -93,7 +93,7 @@ bool ledger_needs_detour(struct ledger *l, const struct writeback_item *marker, 
 {
     const struct text directory = ledger_parent(e->row.key);
     if (l->u->m->level < META_LEVEL_DETOURS || !(e->row.flags & ENTRY_SWAPPED) || marker->at.key.n || !directory.n ||
-        e->row.scope_bytes != directory.n + 1 || !text_equal(marker->path, e->row.key) || LEDGER_MUTANT(no_detour))
+        e->row.scope_bytes != directory.n + 1 || !text_equal(marker->path, e->row.key))
         return false;
     const struct ledger_key *k = ledger_key(l, e->row.key, false);
     const struct ledger_entry *first = ledger_entry(l, ledger_key_first(k));

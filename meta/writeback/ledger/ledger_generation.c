@@ -33,14 +33,11 @@ static bool may_cut(const struct ledger *l)
 {
     const struct meta_writeback_tally *tally = &l->tally;
     const uint64_t now = l->u->now_ns;
-    if ((tally->outdated && !LEDGER_MUTANT(cut_always)) ||
-        closed_count(l) >= (LEDGER_MUTANT(one_generation) ? 1 : LEDGER_CLOSED_MAX) || now < tally->rest_until_ns ||
-        LEDGER_MUTANT(never_cut))
+    if (tally->outdated || closed_count(l) >= LEDGER_CLOSED_MAX || now < tally->rest_until_ns)
         return false;
-    if (ledger_count(l, KIND(RENAME), UINT32_MAX) && !LEDGER_MUTANT(cut_during_rename))
+    if (ledger_count(l, KIND(RENAME), UINT32_MAX))
         return false;
-    return (ledger_is_called_in(l) || LEDGER_MUTANT(cut_skips_own)) &&
-           (!ledger_quiet_at(l) || now >= tally->cut_wanted_ns + PATIENCE_NS);
+    return ledger_is_called_in(l) && (!ledger_quiet_at(l) || now >= tally->cut_wanted_ns + PATIENCE_NS);
 }
 
 /* A waiter counts as idle until its next turn. So all must have had a turn since a closed entry last ended. */
@@ -48,7 +45,7 @@ static bool must_reopen(const struct ledger *l)
 {
     const uint32_t closed = closed_count(l);
     const uint64_t settled_ns = l->tally.settled_ns + WRITEBACK_DELAY_NS;
-    if (!closed || LEDGER_MUTANT(no_reopen) || registry_find(&l->u->m->tallies, l->attachment)->served_ns < settled_ns)
+    if (!closed || registry_find(&l->u->m->tallies, l->attachment)->served_ns < settled_ns)
         return false;
     for (uint32_t n = 1; n <= closed; n++)
         if (l->generations[n].active)
@@ -76,13 +73,13 @@ static void reopen_entry(void *ledger, struct ledger_entry *e)
         return;
     if (!ledger_is(e, KINDS_RENAME))
         newer = ledger_entry(l, ledger_key_last(ledger_key(l, e->row.key, e->row.flags & ENTRY_DIRECTORY)));
-    if (newer && newer != e && !(LEDGER_MUTANT(drops_failed) && e->row.kind == KIND_MARKER)) {
-        newer->row.since_ns = min(newer->row.since_ns, LEDGER_MUTANT(flush_forgets) ? UINT64_MAX : e->row.since_ns);
+    if (newer && newer != e) {
+        newer->row.since_ns = min(newer->row.since_ns, e->row.since_ns);
         newer->row.flags |= e->row.flags & (ENTRY_REMOVED | ENTRY_SWAPPED);
         ledger_end(l, e);
         forget_failure(l, e);
         ledger_wake_inode(l, e->id.inode);
-    } else if (!LEDGER_MUTANT(drops_failed)) {
+    } else {
         e->row.generation = l->tally.generation;
     }
     ledger_commit(l);
@@ -97,8 +94,6 @@ static int reopen_page(struct ledger *l)
         return r;
     ledger_begin(l);
     l->tally.convert_from = end == UINT64_MAX ? 0 : end;
-    if (LEDGER_MUTANT(drops_failed) && end == UINT64_MAX)
-        l->tally.reopening_ns = 0;
     return ledger_commit(l);
 }
 

@@ -45,7 +45,7 @@ static int continue_step(struct ledger *l, struct writeback_item *t, struct ledg
 {
     if (t->row.running) { /* the worker's lease is over */
         t->row.running = false;
-        t->row.fence_until_ns = LEDGER_MUTANT(no_fence) ? 0 : l->u->now_ns + ledger_fence_ns(l);
+        t->row.fence_until_ns = l->u->now_ns + ledger_fence_ns(l);
     }
     if (l->u->now_ns < t->row.fence_until_ns)
         return look_again(l, t, t->row.fence_until_ns);

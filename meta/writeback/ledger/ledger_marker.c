@@ -31,7 +31,7 @@ static bool is_missed(struct ledger *l, const struct ledger_entry *e, uint64_t e
     struct ledger_entry marker;
     bool has_later = false;
     while (ledger_next_covering(l, &c, &marker))
-        if (marker.row.order_ns > emptied_ns || LEDGER_MUTANT(gives_up_named))
+        if (marker.row.order_ns > emptied_ns)
             has_later = true;
         else if (marker.row.changed_ns >= e->row.first_ns || e->row.flags & ENTRY_CARRIED)
             return true;
@@ -42,8 +42,7 @@ static bool is_missed(struct ledger *l, const struct ledger_entry *e, uint64_t e
 bool ledger_may_give_up(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;
-    if (!(i->writeback_flags & MARK_TRUNCATED) || i->ledger_flags & LEDGER_AWAITS_SEAL || ledger_is_exact(t, e) ||
-        LEDGER_MUTANT(never_gives_up))
+    if (!(i->writeback_flags & MARK_TRUNCATED) || i->ledger_flags & LEDGER_AWAITS_SEAL || ledger_is_exact(t, e))
         return false;
     if (ledger_has_only_header(l, t, e))
         return (uint64_t)i->ctime_ns < l->horizon_ns;
@@ -150,7 +149,7 @@ bool ledger_needs_old_marker(struct ledger *l, const struct ledger_entry *e, con
     struct ledger_ref ids[LEDGER_COVERING_MAX];
     struct ledger_entry other;
     const struct text scope = own_scope(l, marker);
-    if (!scope.n || LEDGER_MUTANT(unmarks_at_once))
+    if (!scope.n)
         return false;
     struct writeback_item *user = ledger_key_user(l, ledger_key(l, marker->row.key, false));
     const struct ledger_entry *moved = user ? ledger_item_entry(l, user) : NULL;

@@ -102,7 +102,7 @@ static int wait_for_entry(struct turn n, const struct ledger_entry *found)
 static int await_order(struct turn n)
 {
     struct ledger_entry found;
-    if (n.e->row.changed_ns >= n.l->horizon_ns && !LEDGER_MUTANT(runs_ahead))
+    if (n.e->row.changed_ns >= n.l->horizon_ns)
         return postpone(n, REASON_DELAY, 0);
     if (ledger_waits(n.l, n.e, &found))
         return wait_for_entry(n, &found);
@@ -113,7 +113,7 @@ static int await_order(struct turn n)
 
 static bool is_fenced(const struct ledger *l, const struct ledger_key *k)
 {
-    return l->u->now_ns < k->row.fence_until_ns && (k->row.ticket || !LEDGER_MUTANT(no_fence));
+    return l->u->now_ns < k->row.fence_until_ns;
 }
 
 /* K2 and K7. */
@@ -217,14 +217,14 @@ static int make_way(struct turn n, struct ledger_key *k, const struct writeback_
     struct writeback_item *user = ledger_key_user(l, k);
     if (!user || user == writer)
         return GOES_ON;
-    if (user->row.step && !LEDGER_MUTANT(no_inode_lock))
+    if (user->row.step)
         return await_step(n, user, true);
     const struct meta_inode *i = &user->inode;
-    const uint64_t heir = LEDGER_MUTANT(heir_forgotten) ? 0 : successor_of(l, user).id;
+    const uint64_t heir = successor_of(l, user).id;
     const bool inherited = writer && heir == writer->inode.id;
     const bool needed =
         i->nlink || ledger_item_entry(l, user) || writeback_may_be_read(l->u, i) || (heir && !inherited);
-    if (!needed || !can_be_staged(l, i) || user->row.step || LEDGER_MUTANT(no_staging)) {
+    if (!needed || !can_be_staged(l, i)) {
         if (!inherited)
             ledger_forget_object(l, user);
         return GOES_ON;
@@ -321,7 +321,7 @@ static int clear_clashes(struct turn n)
 {
     struct ledger_key k;
     struct ledger_entry found;
-    for (struct text rest = n.e->row.key; !LEDGER_MUTANT(no_clearing) && ledger_next_clash(n.l, n.e, &rest, &k);) {
+    for (struct text rest = n.e->row.key; ledger_next_clash(n.l, n.e, &rest, &k);) {
         if (!ledger_entry_peek(n.l, ledger_key_first(&k), &found) || !ledger_is(&found, KINDS_DELETION) ||
             found.row.generation > n.e->row.generation)
             continue;
@@ -378,7 +378,7 @@ static int await_old_marker(struct turn n, const struct ledger_key *k)
 {
     struct ledger *l = n.l;
     struct ledger_entry found;
-    if (k->directory || ledger_is_log(n.e) || LEDGER_MUTANT(old_marker_stays))
+    if (k->directory || ledger_is_log(n.e))
         return GOES_ON;
     const bool has_old = ledger_find_old_marker(l, n.t, n.e, &found);
     const struct ledger_ref first =
@@ -399,7 +399,7 @@ static int await_old_files(struct turn n, const struct ledger_key *k)
 {
     struct ledger *l = n.l;
     struct ledger_entry dir = {0}, found;
-    if (!ledger_follows_deletions(l, n.e, &dir.row.key) || LEDGER_MUTANT(marker_before_deletions))
+    if (!ledger_follows_deletions(l, n.e, &dir.row.key))
         return GOES_ON;
     const struct ledger_path path = ledger_path_of(dir.row.key);
     if (ledger_find_below(l, n.e, KIND(RENAME), path, &found))

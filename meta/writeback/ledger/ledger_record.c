@@ -61,7 +61,7 @@ static void remove_entry(struct ledger *l, struct ledger_key *k, struct ledger_e
 /* G3: a flush has waited for the file that was here. The deletion follows all writes, so the flush now waits for whatever replaces it. */
 static bool is_flushed(const struct ledger *l, const struct ledger_entry *e)
 {
-    return e->row.since_ns <= l->tally.flush_ns && l->tally.flush_ns && !LEDGER_MUTANT(flush_cancelled);
+    return e->row.since_ns <= l->tally.flush_ns && l->tally.flush_ns;
 }
 
 /* A temporary file costs nothing. The entry of a directory stays, since it stands for the keys below it. */
@@ -102,8 +102,7 @@ static struct ledger_entry *want(struct ledger *l, struct ledger_key *k, const s
 {
     struct text scope = {0};
     struct ledger_entry *old = ledger_entry(l, ledger_key_last(k));
-    const bool is_users =
-        old && old->row.kind != KIND_SWEEP && !LEDGER_MUTANT(sweeps_any); /* a user may choose such a name */
+    const bool is_users = old && old->row.kind != KIND_SWEEP; /* a user may choose such a name */
     const bool staging = !writes && !is_users && writeback_is_staging_key(k->key),
                carried = i->writeback_flags & MARK_CARRIED;
     const bool marker = !k->directory && attachment_key_is_marker(l->options, k->key, &scope);
@@ -167,7 +166,7 @@ static void leave_key(struct ledger *l, struct writeback_item *t, struct text ke
         e->row.flags |= ENTRY_REMOVED;
         e->row.seal = t->inode.parent;
     }
-    if (is_removed || LEDGER_MUTANT(times_not_passed)) /* or the next write takes its times */
+    if (is_removed) /* or the next write takes its times */
         drop_needless(l, k);
 }
 
@@ -211,7 +210,7 @@ void ledger_leave_object(struct ledger *l, struct writeback_item *t)
         return;
     struct ledger_key *k = ledger_item_key(l, t, t->at.key);
     k->row.left = true;
-    if (writeback_is_staging_key(k->key) && !text_equal(k->key, t->row.known_key) && !LEDGER_MUTANT(no_sweep)) /* K3 */
+    if (writeback_is_staging_key(k->key) && !text_equal(k->key, t->row.known_key)) /* K3 */
         want(l, k, &t->inode, false);
 }
 
@@ -299,7 +298,7 @@ struct ledger_entry *ledger_item_entry(struct ledger *l, struct writeback_item *
     t->row.second_entry = first && second ? second->id.number : 0;
     first = first ?: second;
     t->row.first_entry = first ? first->id.number : 0;
-    return second && LEDGER_MUTANT(no_inode_order) ? second : first; /* W1 */
+    return first; /* W1 */
 }
 
 /* --- recording one inode -------------------------------------------------------------------------------------------- */
@@ -357,7 +356,7 @@ static bool only_appends(struct ledger *l, const struct writeback_item *t, const
 /* G1: a log must not be outdated, which would stop the cuts. So it leaves its closed generation, unless a marker there needs it. */
 static void reopen_log(struct ledger *l, struct ledger_entry *old)
 {
-    if (ledger_has_marker(l, old->row.key, l->tally.generation - 1) && !LEDGER_MUTANT(log_leaves_marker))
+    if (ledger_has_marker(l, old->row.key, l->tally.generation - 1))
         ledger_need(old);
     else
         old->row.generation = l->tally.generation;
@@ -374,7 +373,7 @@ static void add_write(struct ledger *l, struct writeback_item *t, struct scratch
     struct ledger_entry *e = want(l, k, i, true);
     if (appends && ledger_is(e, KIND(LARGE) | KIND(SMALL)))
         e->row.flags |= ENTRY_APPENDS;
-    if (e->row.flags & ENTRY_APPENDS && t->at.size >= LEDGER_LOG_BYTES && !LEDGER_MUTANT(log_is_data)) {
+    if (e->row.flags & ENTRY_APPENDS && t->at.size >= LEDGER_LOG_BYTES) {
         e->row.kind = KIND_SPARSE;
         e->row.order_ns = LEDGER_PASSABLE;
         e->row.flags |= was_log && !old->exists && !t->row.step ? old->row.flags & ENTRY_AWAITED : 0; /* by a flush */
@@ -420,8 +419,7 @@ static void doubt_marker(struct ledger *l, const struct ledger_entry *removed, u
                                        .only_here = true};
     struct ledger_ref id;
     struct ledger_key k;
-    if (!range.path.depth || !ledger_count(l, KIND(MARKER), UINT32_MAX) || !ledger_order_see(l, &range, 1, &id) ||
-        LEDGER_MUTANT(never_doubtful))
+    if (!range.path.depth || !ledger_count(l, KIND(MARKER), UINT32_MAX) || !ledger_order_see(l, &range, 1, &id))
         return;
     struct ledger_entry *marker = ledger_entry(l, id);
     if (!marker || marker->row.order_ns <= removed->row.order_ns || marker->row.changed_ns > removed_ns ||
@@ -472,8 +470,7 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
     if (moved && t->row.known_key.n)
         leave_key(l, t, t->row.known_key);
     else if (!i->nlink && !t->row.known_key.n && i->sealed_ns && i->sealed_ns <= l->tally.flush_ns && !unsent &&
-             !t->at.key.n && i->unrecorded_ns <= l->tally.flush_ns && i->changed_ns > l->tally.flush_ns &&
-             !LEDGER_MUTANT(flush_cancelled))
+             !t->at.key.n && i->unrecorded_ns <= l->tally.flush_ns && i->changed_ns > l->tally.flush_ns)
         keep_flush_waiting(l, t, s);
     if (S_ISDIR(i->mode))
         record_directory(l, t, key);

@@ -9,8 +9,8 @@
 /* K2: until when a request of this attempt may still land; 0: none can. */
 static uint64_t late_until_ns(const struct ledger *l, const struct msg_writeback_report *msg)
 {
-    const bool in_doubt = msg->outcome == WRITEBACK_IN_DOUBT || (msg->in_doubt && !LEDGER_MUTANT(retry_hidden));
-    return in_doubt && !LEDGER_MUTANT(no_fence) ? l->u->now_ns + ledger_fence_ns(l) : 0;
+    const bool in_doubt = msg->outcome == WRITEBACK_IN_DOUBT || msg->in_doubt;
+    return in_doubt ? l->u->now_ns + ledger_fence_ns(l) : 0;
 }
 
 /* --- deletions ------------------------------------------------------------------------------------------------------ */
@@ -82,7 +82,7 @@ static bool is_cancelled(const struct ledger *l, const struct writeback_item *t,
 static bool keeps_object(const struct writeback_item *t, struct rec_writeback_object o)
 {
     const struct meta_inode *i = &t->inode;
-    if (!t->at.key.n || text_equal(t->at.key, o.key) || LEDGER_MUTANT(adopts_always))
+    if (!t->at.key.n || text_equal(t->at.key, o.key))
         return false;
     if (S_ISDIR(i->mode))
         return ledger_holds_children(i);
@@ -223,7 +223,7 @@ static uint64_t step_ended(struct ledger *l, struct writeback_item *t, const str
     const uint64_t late_ns = late_until_ns(l, msg);
     const bool is_known = msg->outcome == WRITEBACK_DONE ? !(late_ns && t->row.step_is_done)
                                                          : msg->outcome == WRITEBACK_NOT_DONE && !late_ns;
-    if (!is_known && !LEDGER_MUTANT(no_look))
+    if (!is_known)
         return writeback_report_failure(t, late_ns);
     struct ledger_key *k = ledger_item_key(l, t, t->row.key);
     struct ledger_key *source = t->at.key.n ? ledger_item_key(l, t, t->at.key) : k;
@@ -256,7 +256,7 @@ static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
     l->news = msg->outcome != WRITEBACK_RUNNING;
     ledger_item_put(l, t, l->news ? step_ended(l, t, msg) : l->u->now_ns + ledger_fence_ns(l));
     const bool is_taken_back = e && t->row.error && t->at.key.n && text_equal(t->at.key, t->row.known_key) &&
-                               !text_equal(e->row.key, t->at.key) && !LEDGER_MUTANT(way_back_waits);
+                               !text_equal(e->row.key, t->at.key);
     if (e && e->exists && (ledger_has_failed(t) || is_taken_back)) /* G2 drops it */
         ledger_stall(e);
     if (ledger_reserve(l, 1, PUT_NAME_BYTES + xattrs.row.n))

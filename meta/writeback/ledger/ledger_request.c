@@ -70,8 +70,8 @@ static void step_describe(struct ledger *l, struct writeback_item *t, const stru
 {
     const struct meta_writeback_row *row = &t->row;
     const bool stages = row->step == WRITEBACK_COPY && writeback_is_staging_key(row->key);
-    t->row.overwrites = t->inode.writeback_flags & MARK_OVERWRITE || LEDGER_MUTANT(unconditional) ||
-                        (row->conflict && (l->options->last_wins || stages));
+    t->row.overwrites =
+        t->inode.writeback_flags & MARK_OVERWRITE || (row->conflict && (l->options->last_wins || stages));
     struct rec_writeback_task task = writeback_task_of(t);
     task.flags |= (again ? WRITEBACK_AGAIN : 0) | (s->checks ? WRITEBACK_CHECK : 0) | (s->early ? WRITEBACK_EARLY : 0) |
                   (t->inode.writeback_flags & MARK_EMPTIED ? WRITEBACK_IF_MISSING : 0);

@@ -40,16 +40,14 @@ bool ledger_may_seal(const struct ledger *l, const struct writeback_item *t)
         return true;
     if (ledger_has_living_writer(l, i))
         return i->writeback_flags & MARK_URGENT || writeback_is_overdue(t);
-    return LEDGER_MUTANT(crash_seals) || /* S2 */
-           (!writeback_seal_is_broken(i) &&
-            l->u->now_ns >= i->writeback_since_ns + l->options->max_dirty_age_ms * WRITEBACK_MS);
+    return !writeback_seal_is_broken(i) && /* S2 */
+           l->u->now_ns >= i->writeback_since_ns + l->options->max_dirty_age_ms * WRITEBACK_MS;
 }
 
 /* Does the entry stand for one version, and not for the newest one? */
 bool ledger_is_exact(const struct writeback_item *t, const struct ledger_entry *e)
 {
-    return (e->row.kind == KIND_MARKER && !LEDGER_MUTANT(newest_marker)) ||
-           (!text_equal(t->row.known_key, e->row.key) && !LEDGER_MUTANT(recycled_file));
+    return e->row.kind == KIND_MARKER || !text_equal(t->row.known_key, e->row.key);
 }
 
 /* NumPy begins a memmap in this way. A marker above the file may name the small version, so it gets that. */
@@ -59,8 +57,7 @@ bool ledger_has_only_header(struct ledger *l, const struct writeback_item *t, co
     return i->writeback_flags & MARK_TRUNCATED && i->sealed_ns && i->sealed_size <= INLINE_MAX &&
            !(i->ledger_flags & LEDGER_AWAITS_SEAL) && !writeback_fits_task(i) && text_equal(t->at.key, e->row.key) &&
            !t->row.second_entry && !ledger_is_exact(t, e) && ledger_has_living_writer(l, i) &&
-           !writeback_is_rewritten(t) && !writeback_is_log(l->u, i) && !ledger_has_marker(l, e->row.key, UINT32_MAX) &&
-           !LEDGER_MUTANT(sends_header);
+           !writeback_is_rewritten(t) && !writeback_is_log(l->u, i) && !ledger_has_marker(l, e->row.key, UINT32_MAX);
 }
 
 /* S4: the step that would send the right version. Step 0: there is no such version. */
@@ -75,7 +72,7 @@ struct ledger_step ledger_choose_version(struct ledger *l, const struct writebac
         s.is_stored = t->at.key.n;
         return s;
     }
-    if (!exact && (ledger_may_seal(l, t) || (unsealed && LEDGER_MUTANT(sends_unsealed))))
+    if (!exact && ledger_may_seal(l, t))
         return as_it_is;
     if (ledger_has_only_header(l, t, e))
         return (struct ledger_step){0};
@@ -90,7 +87,7 @@ struct ledger_step ledger_choose_version(struct ledger *l, const struct writebac
     s.from_entry = exact && !s.is_stored && !current && e->row.flags & ENTRY_HAS_BYTES;
     if (s.is_stored || intact || s.from_entry)
         return s;
-    const bool is_half = i->ledger_flags & LEDGER_NEW && !writeback_is_log(l->u, i) && !LEDGER_MUTANT(seals_unfinished);
+    const bool is_half = i->ledger_flags & LEDGER_NEW && !writeback_is_log(l->u, i);
     const bool seals = !exact && !is_half && ledger_is_awaited(l, e) && ledger_has_living_writer(l, i) &&
                        writeback_has_writers(l->u, i) && !writeback_is_rewritten(t);
     return seals ? as_it_is : (struct ledger_step){0};

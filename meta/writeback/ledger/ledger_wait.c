@@ -45,7 +45,7 @@ static int inner_order(const struct ledger_entry *e)
     if (!ledger_is(e, KIND(MARKER) | KIND(UNMARK)))
         return 0;
     const int depth = (int)ledger_entry_path(&e->row, e->row.kind).depth;
-    return e->row.kind == KIND_MARKER && !LEDGER_MUTANT(outer_marker_first) ? -depth : depth;
+    return e->row.kind == KIND_MARKER ? -depth : depth;
 }
 
 bool ledger_ranks_lower(const struct ledger_entry *a, const struct ledger_entry *b)
@@ -161,7 +161,7 @@ bool ledger_has_marker(struct ledger *l, struct text key, uint32_t generation)
 static bool waits_for_clash(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     struct ledger_key k;
-    for (struct text rest = e->row.key; !LEDGER_MUTANT(no_clash_order) && ledger_next_clash(l, e, &rest, &k);)
+    for (struct text rest = e->row.key; ledger_next_clash(l, e, &rest, &k);)
         if (find_at_key(l, e, KINDS_WRITE, &k, ret) ||
             (k.directory && ledger_find_below(l, e, KINDS_WRITE, ledger_path_of(k.key), ret)))
             return true;
@@ -171,7 +171,7 @@ static bool waits_for_clash(struct ledger *l, const struct ledger_entry *e, stru
 /* A deletion that was sent may have landed, whatever its outcome said. */
 static bool is_surely_there(const struct ledger_key *k)
 {
-    return k->row.has_object && !k->row.ticket && (!k->row.left || LEDGER_MUTANT(parent_in_doubt));
+    return k->row.has_object && !k->row.ticket && !k->row.left;
 }
 
 /* W3. The parent waits for its own parent. */
@@ -179,7 +179,7 @@ static bool waits_for_parent(struct ledger *l, const struct ledger_entry *e, str
 {
     const uint32_t kinds = KIND(MKDIR) | KIND(RMDIR);
     struct ledger_key k;
-    return l->real && !LEDGER_MUTANT(no_parent_wait) && ledger_count(l, kinds, e->row.generation) &&
+    return l->real && ledger_count(l, kinds, e->row.generation) &&
            ledger_key_peek(l, ledger_parent(e->row.key), true, &k) &&
            find_at_key(l, e, is_surely_there(&k) ? KIND(RMDIR) : kinds, &k, ret);
 }
@@ -188,7 +188,7 @@ static bool waits_for_parent(struct ledger *l, const struct ledger_entry *e, str
 static bool waits_for_guard(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     struct ledger_key k;
-    if (!(e->row.flags & ENTRY_GUARDED) || !ledger_count(l, KIND(MKDIR), e->row.generation) || LEDGER_MUTANT(unguarded))
+    if (!(e->row.flags & ENTRY_GUARDED) || !ledger_count(l, KIND(MKDIR), e->row.generation))
         return false;
     for (struct text above = ledger_parent(e->row.key); above.n; above = ledger_parent(above))
         if (ledger_key_peek(l, above, true, &k) && find_at_key(l, e, KIND(MKDIR), &k, ret))
@@ -201,10 +201,9 @@ static bool waits_for_data(struct ledger *l, const struct ledger_entry *e, struc
 {
     const struct ledger_path here = ledger_entry_path(&e->row, e->row.kind), all = {0};
     if (e->row.kind == KIND_MARKER)
-        return !LEDGER_MUTANT(marker_first) && ledger_find_below(l, e, KINDS_WRITE | KINDS_ARRIVAL,
-                                                                 LEDGER_MUTANT(marker_waits_for_all) ? all : here, ret);
+        return ledger_find_below(l, e, KINDS_WRITE | KINDS_ARRIVAL, here, ret);
     const bool is_small = e->row.kind == KIND_SMALL || (ledger_is_log(e) && e->row.size < WRITEBACK_LARGE_BYTES);
-    if (!is_small || LEDGER_MUTANT(small_first))
+    if (!is_small)
         return false;
     return ledger_find_below(l, e, KIND(LARGE), e->row.flags & ENTRY_RENAMED ? all : here, ret) ||
            (e->row.flags & ENTRY_CARRIED && ledger_find_below(l, e, KIND(ARRIVAL), here, ret));
@@ -216,8 +215,7 @@ static bool waits_for_data(struct ledger *l, const struct ledger_entry *e, struc
 
 static uint32_t kinds_before_deletions(void)
 {
-    return (LEDGER_MUTANT(before_data) ? 0 : KIND(ARRIVAL) | KIND(MKDIR) | KIND(LARGE) | KIND(SMALL)) |
-           (LEDGER_MUTANT(before_marker) ? 0 : KIND(MARKER)) | (LEDGER_MUTANT(stalled_holds_all) ? KINDS_STALLED : 0);
+    return KIND(ARRIVAL) | KIND(MKDIR) | KIND(LARGE) | KIND(SMALL) | KIND(MARKER);
 }
 
 bool ledger_deletions_wait(const struct ledger *l, uint32_t generation)
@@ -230,21 +228,19 @@ static bool waits_for_stalled(struct ledger *l, const struct ledger_entry *e, st
 {
     struct ledger_key k;
     struct text remains = ledger_parent(e->row.key);
-    if (!ledger_count(l, KINDS_STALLED, e->row.generation) || LEDGER_MUTANT(before_stalled))
+    if (!ledger_count(l, KINDS_STALLED, e->row.generation))
         return false;
     while (remains.n && ledger_key_peek(l, remains, true, &k) && find_at_key(l, NULL, KIND(RMDIR), &k, ret))
         remains = ledger_parent(remains);
-    return search(
-        l, e, KINDS_STALLED,
-        (struct ledger_range){.path = ledger_path_of(remains), .skips_passable = !LEDGER_MUTANT(log_holds_deletions)},
-        ret);
+    return search(l, e, KINDS_STALLED, (struct ledger_range){.path = ledger_path_of(remains), .skips_passable = true},
+                  ret);
 }
 
 /* W5: and it counts if it is the new name of the object's file. */
 static bool waits_for_new_name(struct ledger *l, const struct ledger_entry *e, uint64_t inode, struct ledger_entry *ret)
 {
     struct meta_writeback_row row;
-    if (!inode || !ledger_count(l, KIND(SPARSE), e->row.generation) || LEDGER_MUTANT(before_rename))
+    if (!inode || !ledger_count(l, KIND(SPARSE), e->row.generation))
         return false;
     int r = writeback_row_see(l->u, &(struct meta_inode){.id = inode, .attachment = l->attachment}, &row);
     return r != -CV_BAD_FORMAT && ledger_ok(l, r) && is_lower(l, e, (struct ledger_ref){inode, row.first_entry}, ret);
@@ -268,9 +264,9 @@ static bool deletion_waits(struct ledger *l, const struct ledger_entry *e, const
     const bool clashes = e->row.flags & ENTRY_CLASHES;
     if (!clashes && ledger_find_below(l, e, kinds_before_deletions(), (struct ledger_path){0}, ret))
         return true;
-    if (e->row.kind == KIND_RMDIR && !LEDGER_MUTANT(rmdir_first) && waits_for_contents(l, e, ret))
+    if (e->row.kind == KIND_RMDIR && waits_for_contents(l, e, ret))
         return true;
-    if (!LEDGER_MUTANT(unmark_last) && ledger_find_above(l, e, KIND(UNMARK), ledger_path_above(e->row.key), ret))
+    if (ledger_find_above(l, e, KIND(UNMARK), ledger_path_above(e->row.key), ret))
         return !clashes || ret->row.flags & ENTRY_CLASHES;
     return !clashes &&
            (waits_for_stalled(l, e, ret) || waits_for_new_name(l, e, k->row.has_object ? k->row.inode : 0, ret));
@@ -281,9 +277,8 @@ static bool deletion_waits(struct ledger *l, const struct ledger_entry *e, const
 /* W2 */
 static bool waits_for_rename(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
-    const struct ledger_path path = ledger_path_of(LEDGER_MUTANT(rename_holds_all) ? TEXT("") : e->row.key);
-    return !LEDGER_MUTANT(rename_holds_nothing) &&
-           (ledger_find_above(l, e, KINDS_RENAME, path, ret) || ledger_find_below(l, e, KINDS_RENAME, path, ret));
+    const struct ledger_path path = ledger_path_of(e->row.key);
+    return ledger_find_above(l, e, KINDS_RENAME, path, ret) || ledger_find_below(l, e, KINDS_RENAME, path, ret);
 }
 
 bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
@@ -292,7 +287,7 @@ bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_
     if (!ledger_is(e, KINDS_WRITE | KINDS_DELETION))
         return false;
     ledger_key_peek(l, e->row.key, e->row.flags & ENTRY_DIRECTORY, &k);
-    if (k.row.first_entry != e->id.number && !LEDGER_MUTANT(no_key_order)) /* W1 */
+    if (k.row.first_entry != e->id.number) /* W1 */
         return ledger_entry_peek(l, ledger_key_first(&k), ret);
     if (waits_for_rename(l, e, ret))
         return true;
@@ -304,13 +299,12 @@ bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_
 
 bool ledger_is_called_in(const struct ledger *l)
 {
-    return (l->tally.newest_ns < l->horizon_ns || LEDGER_MUTANT(inbox_ignored)) &&
-           (!ledger_count(l, KIND(OWNED), 0) || LEDGER_MUTANT(not_called_in));
+    return l->tally.newest_ns < l->horizon_ns && !ledger_count(l, KIND(OWNED), 0);
 }
 
 uint64_t ledger_quiet_at(const struct ledger *l)
 {
-    if (l->u->now_ns < l->tally.removed_ns + QUIET_NS && !LEDGER_MUTANT(no_pause))
+    if (l->u->now_ns < l->tally.removed_ns + QUIET_NS)
         return l->tally.removed_ns + QUIET_NS;
     return ledger_is_called_in(l) ? 0 : l->u->now_ns + CALLING_NS;
 }
@@ -340,8 +334,6 @@ bool ledger_may_move(struct ledger *l, const struct ledger_entry *e, struct text
     if (!ledger_key_peek(l, source, false, &k) || !ledger_entry_peek(l, ledger_key_first(&k), &other) ||
         !ledger_is(&other, KINDS_DELETION))
         return false;
-    if (LEDGER_MUTANT(always_moves))
-        return true;
     for (const struct ledger_generation *g = l->generations; g < l->generations + l->generation_count; g++)
         for (enum ledger_kind kind = KIND_MARKER; kind <= KIND_UNMARK; kind++) {
             struct ledger_range range = {(uint32_t)g->number, kind, ledger_path_above(source), .only_here = true};

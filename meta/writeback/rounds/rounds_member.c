@@ -50,7 +50,7 @@ static bool is_reopened(const struct run *u, const struct meta_inode *i)
 {
     handle_for_each (h, &u->m->sessions, i->id)
         if (h->reopened_ns > i->writeback_since_ns)
-            return !WRITEBACK_MUTANT(reopened_left_out);
+            return true;
     return false;
 }
 
@@ -63,7 +63,7 @@ bool writeback_is_unfinished(const struct run *u, const struct meta_inode *i)
 static bool is_renamed_marker(const struct writeback_item *t)
 {
     return writeback_has_name(&t->inode) && !(t->inode.writeback_flags & MARK_CARRIED) &&
-           writeback_item_is_marker(t, t->at.key) && !WRITEBACK_MUTANT(marker_moves);
+           writeback_item_is_marker(t, t->at.key);
 }
 
 bool writeback_keeps_old_key(const struct writeback_item *t)
@@ -73,7 +73,7 @@ bool writeback_keeps_old_key(const struct writeback_item *t)
         writeback_is_staging_key(t->at.key))
         return false;
     const bool named = tally.round_named_ns && t->inode.mtime_ns < (int64_t)tally.round_named_ns &&
-                       t->row.round_changed_ns != tally.round_named_by_ns && !WRITEBACK_MUTANT(named_moves);
+                       t->row.round_changed_ns != tally.round_named_by_ns;
     return is_renamed_marker(t) || (named && writeback_is_member(&t->inode));
 }
 
@@ -81,7 +81,7 @@ bool writeback_moves_object(const struct writeback_item *t)
 {
     return !is_renamed_marker(t) && !S_ISDIR(t->inode.mode) && !writeback_is_unsaved(t) &&
            !text_equal(t->at.key, t->wanted) && !writeback_is_staging_key(t->at.key) &&
-           attachment_has_directories(t->attachment->attachment.uri) && !WRITEBACK_MUTANT(move_at_once);
+           attachment_has_directories(t->attachment->attachment.uri);
 }
 
 bool writeback_member_has_moved(const struct writeback_item *t)
@@ -92,7 +92,7 @@ bool writeback_member_has_moved(const struct writeback_item *t)
 bool writeback_member_is_outdated(const struct writeback_item *t)
 {
     return writeback_is_member(&t->inode) && t->row.round_stamp != writeback_stamp(&t->inode) &&
-           writeback_item_is_marker(t, t->row.round_key) && !WRITEBACK_MUTANT(newest_marker);
+           writeback_item_is_marker(t, t->row.round_key);
 }
 
 /* A file that has spilled since the cut needs its object. */
@@ -121,8 +121,7 @@ static enum round_stage stage_of_removed(const struct writeback_item *t)
 {
     if (!owns(t, t->row.round_key))
         return STAGE_NONE;
-    const bool restored =
-        t->inode.nlink && text_equal(t->at.key, t->row.round_key) && !WRITEBACK_MUTANT(restored_awaited);
+    const bool restored = t->inode.nlink && text_equal(t->at.key, t->row.round_key);
     return restored || writeback_is_stuck(&t->row) || text_equal(t->path, t->row.round_key) ? STAGE_STUCK
                                                                                             : t->row.round_stage;
 }
@@ -136,14 +135,13 @@ static bool has_arrived(const struct writeback_item *t)
 /* Rule 5. */
 static bool was_open_at_cut(const struct writeback_item *t)
 {
-    const uint64_t wait_ns = WRITEBACK_MUTANT(close_not_awaited) ? 0 : WRITEBACK_DELAY_NS;
-    if (!t->row.round_open || WRITEBACK_MUTANT(open_awaited))
+    if (!t->row.round_open)
         return false;
     if (writeback_member_is_outdated(t))
         return true;
     const bool open = writeback_item_is_marker(t, t->row.round_key) ? writeback_has_writers(t->u, &t->inode)
                                                                     : writeback_is_unfinished(t->u, &t->inode);
-    return open && t->u->now_ns >= writeback_tally(t->u, t->inode.attachment).round_cut_ns + wait_ns;
+    return open && t->u->now_ns >= writeback_tally(t->u, t->inode.attachment).round_cut_ns + WRITEBACK_DELAY_NS;
 }
 
 enum round_stage writeback_member_stage(const struct writeback_item *t)
@@ -153,19 +151,17 @@ enum round_stage writeback_member_stage(const struct writeback_item *t)
         return STAGE_NONE;
     if (row->round_removes)
         return stage_of_removed(t);
-    if (!t->inode.nlink && WRITEBACK_MUTANT(removed_left_out))
-        return STAGE_NONE;
     if (has_arrived(t))
         return writeback_item_is_marker(t, row->spare_key) ? STAGE_UNMARK : STAGE_NONE;
     if (was_open_at_cut(t)) {
         const bool had_version = owns(t, row->round_key) || t->inode.writeback_flags & MARK_REOPENED;
         const bool needed = had_version && writeback_item_is_marker(t, row->round_key);
-        return needed && !WRITEBACK_MUTANT(open_marker_left_out) ? STAGE_STUCK : STAGE_NONE;
+        return needed ? STAGE_STUCK : STAGE_NONE;
     }
     const bool on_its_way = (row->step && row->stamp == row->round_stamp) || writeback_member_sends_staged(t);
     const bool lost = writeback_member_is_outdated(t) && !writeback_member_sends_copy(t) && !on_its_way;
     if (lost || !row->round_key.n || writeback_is_stuck(row) || (row->conflict && writeback_member_has_moved(t)))
-        return WRITEBACK_MUTANT(stuck_has_arrived) ? STAGE_NONE : STAGE_STUCK;
+        return STAGE_STUCK;
     return row->round_stage;
 }
 
@@ -204,8 +200,7 @@ int writeback_member_see_rival(const struct writeback_item *t, uint64_t *ret)
     const uint32_t attachment = t->inode.attachment;
     int failure = 0;
     *ret = 0;
-    if (writeback_is_member(&t->inode) || !writeback_tally(t->u, attachment).round_moved ||
-        WRITEBACK_MUTANT(key_not_reserved))
+    if (writeback_is_member(&t->inode) || !writeback_tally(t->u, attachment).round_moved)
         return 0;
     for (uint32_t end = 1; end <= key.n && !*ret; end++) {
         if (end < key.n && key.p[end] != '/')

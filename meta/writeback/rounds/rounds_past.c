@@ -51,14 +51,14 @@ static uint64_t removed_ns(const struct run *u, uint64_t directory, struct text 
 
 bool writeback_past_is_doubtful(const struct run *u, uint64_t scope, uint64_t written_ns)
 {
-    return removed_ns(u, scope, TEXT("")) > written_ns && !WRITEBACK_MUTANT(never_doubtful);
+    return removed_ns(u, scope, TEXT("")) > written_ns;
 }
 
 int writeback_past_see_doubt(struct run *u, uint32_t attachment, uint64_t scope, uint64_t written_ns)
 {
     uint64_t stored_ns;
     const bool seems = writeback_past_is_doubtful(u, scope, written_ns);
-    if (!seems || u->m->level < META_LEVEL_OLD_KEYS || WRITEBACK_MUTANT(doubts_all))
+    if (!seems || u->m->level < META_LEVEL_OLD_KEYS)
         return seems;
     if (*slot_of(u, scope, TEXT("")) > written_ns || u->m->writeback_removed_anywhere_ns > written_ns)
         return 1;
@@ -92,7 +92,7 @@ int writeback_past_prepare(struct run *u, const struct meta_inode *i)
     const uint64_t top = registry_find(&u->m->attachments, i->attachment)->attachment.inode;
     struct meta_inode dir = *i;
     int r = 0;
-    if (S_ISDIR(i->mode) || !casts_doubt(u, i) || WRITEBACK_MUTANT(above_not_fetched))
+    if (S_ISDIR(i->mode) || !casts_doubt(u, i))
         return 0;
     for (uint32_t mark = see_mark(u); r == 0 && dir.id != top && dir.id != META_ROOT; see_release(u, mark))
         r = see_inode(u, dir.parent, &dir);
@@ -142,7 +142,7 @@ void writeback_past_note(struct run *u, const struct meta_inode *i, bool removed
     struct meta_writeback_tally tally = writeback_tally(u, i->attachment);
     const bool cutting = tally.round_state == ROUND_CUTTING;
     const bool matters = S_ISDIR(i->mode) || (i->writeback_due_ns && i->writeback_since_ns <= tally.round_cut_ns);
-    if (cutting && matters && i->writeback_moved_ns <= tally.round_cut_ns && !WRITEBACK_MUTANT(past_forgotten))
+    if (cutting && matters && i->writeback_moved_ns <= tally.round_cut_ns)
         put_past(u, i);
     if (tally.round_state && (matters || writeback_is_member(i)) && !tally.round_moved) {
         tally.round_moved = true;

@@ -108,7 +108,7 @@ static int begin_cut(struct page *p)
 static int join_if_removed_marker(struct page *p, struct writeback_item *t, bool named)
 {
     const struct text keys[] = {t->row.spare_key, t->at.key, t->row.key};
-    for (size_t n = 0; n < (named ? 1 : array_size(keys)) && p->put && !WRITEBACK_MUTANT(marker_removed_last); n++)
+    for (size_t n = 0; n < (named ? 1 : array_size(keys)) && p->put; n++)
         if (writeback_item_is_marker(t, keys[n])) {
             t->row.round_stage = STAGE_UNMARK;
             t->row.round_removes = true;
@@ -165,7 +165,7 @@ static int join_as_marker(struct page *p, struct writeback_item *t, const struct
         return min(r, 0);
     if (r)
         t->row.round_stage = STAGE_LATE;
-    t->row.round_doubtful = r && p->u->m->level >= META_LEVEL_PUBLISH && !WRITEBACK_MUTANT(doubtful_with_renames);
+    t->row.round_doubtful = r && p->u->m->level >= META_LEVEL_PUBLISH;
     t->row.round_open = writeback_waits_for_close(t);
     const bool written_since =
         i->flags & INODE_DIRTY && (uint64_t)i->mtime_ns > cut_ns && (uint64_t)i->mtime_ns < p->u->now_ns;
@@ -182,11 +182,11 @@ static int join(struct page *p, struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode, then = *i;
     char key[META_UFS_AT_MAX];
-    const bool staged = i->flags & INODE_STAGED && !WRITEBACK_MUTANT(staged_joins); /* its path is no key */
+    const bool staged = i->flags & INODE_STAGED; /* its path is no key */
     if (staged || t->row.round_stage || i->writeback_flags & MARK_SAVED ||
         i->writeback_since_ns > writeback_tally(p->u, p->attachment).round_cut_ns)
         return 0;
-    int r = WRITEBACK_MUTANT(log_not_awaited) ? 0 : own_see(p->u, i);
+    int r = own_see(p->u, i);
     if (r == -CV_OWNED && p->put)
         writeback_round_spoil(p->u, p->attachment);
     if (r == 0)

@@ -46,7 +46,7 @@ static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
 {
     const struct meta_inode *i = &t->inode;
     struct writeback_place gates[GATES_MAX];
-    if (!i->writeback_moved_ns || is_cached(t->u, i->attachment) || WRITEBACK_MUTANT(name_first))
+    if (!i->writeback_moved_ns || is_cached(t->u, i->attachment))
         return 0;
     const uint64_t moved_ns = writeback_is_member(i) ? t->row.round_changed_ns : i->writeback_moved_ns;
     if (i->writeback_due_ns < moved_ns + WRITEBACK_DELAY_NS) { /* older content may be behind it in the queue */
@@ -92,7 +92,7 @@ static bool awaits_round(const struct writeback_item *t, struct text key)
 {
     const struct meta_inode *i = &t->inode;
     const struct meta_writeback_tally tally = writeback_tally(t->u, i->attachment);
-    if (!writeback_has_rounds(t->u, i->attachment) || writeback_is_staging_key(key) || WRITEBACK_MUTANT(removal_first))
+    if (!writeback_has_rounds(t->u, i->attachment) || writeback_is_staging_key(key))
         return false;
     if (t->row.round_removes && (text_equal(key, t->row.round_key) || text_equal(t->at.key, t->row.round_key))) {
         const uint64_t left_ns =
@@ -106,7 +106,7 @@ static bool awaits_round(const struct writeback_item *t, struct text key)
 static bool clashes(const struct writeback_item *t)
 {
     const uint32_t in_the_way = S_ISDIR(t->inode.mode) ? MARK_CLASHES | MARK_IN_THE_WAY : MARK_CLASHES;
-    return t->inode.writeback_flags & in_the_way && !WRITEBACK_MUTANT(clash_waits);
+    return t->inode.writeback_flags & in_the_way;
 }
 
 static bool must_keep(const struct writeback_item *t, struct text key)
@@ -122,8 +122,7 @@ static bool sheds_spare(struct writeback_item *t)
     /* A directory's spare waits for the keys below it. Those may wait for its next step, or include its other key. */
     const bool splits =
         S_ISDIR(t->inode.mode) && !text_equal(t->at.key, t->wanted) && writeback_has_rounds(t->u, t->inode.attachment);
-    return key.n && !text_equal(key, t->wanted) && (splits || (awaits_round(t, key) && (has_two || !clashes(t)))) &&
-           !WRITEBACK_MUTANT(one_spare);
+    return key.n && !text_equal(key, t->wanted) && (splits || (awaits_round(t, key) && (has_two || !clashes(t))));
 }
 
 /* Does the object of a removed inode have to stay yet? Returns 1 or 0. */
@@ -180,8 +179,7 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
     bool needed = directory ? h->writeback_flags & MARK_TOO_DEEP
                             : writeback_has_name(h) || writeback_is_read(t->u, h) ||
                                   (h->base_bytes && writeback_handles_unknown(t));
-    p->inherit = (!needed || WRITEBACK_MUTANT(key_in_use)) && !writeback_is_busy(h) &&
-                 text_equal(writeback_object_of(h).key, t->wanted);
+    p->inherit = !needed && !writeback_is_busy(h) && text_equal(writeback_object_of(h).key, t->wanted);
     if (p->inherit || !h->writeback_due_ns || !writeback_has_rounds(t->u, h->attachment))
         return !p->inherit;
     /* A spare that waits for a round is overwritten, so that the key is never missing. */
@@ -202,7 +200,7 @@ static int lacks_directory(const struct writeback_item *t, struct writeback_plan
     const bool member = writeback_is_member(&t->inode);
     const uint64_t parent = member ? t->row.round_parent : t->inode.parent;
     if (!t->below_queued || parent == t->attachment->attachment.inode || is_cached(t->u, t->inode.attachment) ||
-        !writeback_keeps_parents(t->u, t->inode.attachment) || WRITEBACK_MUTANT(name_before_directory))
+        !writeback_keeps_parents(t->u, t->inode.attachment))
         return 0;
     int r = writeback_item_see_any(&above, t->u, parent);
     if (r < 0 || above.inode.writeback_flags & (MARK_BLOCKED | MARK_TOO_DEEP))
@@ -297,9 +295,7 @@ static int see_heir(const struct writeback_item *t, struct text key, struct meta
 static int see_heir_of_spare(const struct writeback_item *t, struct meta_inode *heir)
 {
     const bool made_way = t->row.spare_key.n && !writeback_has_name(&t->inode) && writeback_is_staging_key(t->at.key);
-    return made_way && !WRITEBACK_MUTANT(heir_not_awaited) && writeback_has_rounds(t->u, t->inode.attachment)
-               ? see_heir(t, t->row.spare_key, heir)
-               : 0;
+    return made_way && writeback_has_rounds(t->u, t->inode.attachment) ? see_heir(t, t->row.spare_key, heir) : 0;
 }
 
 /* Has another file the path of the marker that this inode was? 1 or 0. */
@@ -307,8 +303,6 @@ static int marker_is_back(const struct writeback_item *t)
 {
     struct meta_inode i;
     struct meta_dentry d;
-    if (WRITEBACK_MUTANT(renamed_never_back) && t->inode.nlink)
-        return 0;
     const uint32_t mark = see_mark(t->u);
     int r = see_inode(t->u, t->attachment->attachment.inode, &i);
     for (struct text rest = t->row.round_key; r == 0 && rest.n;) {
@@ -420,7 +414,7 @@ static bool saves_cut_state(struct writeback_item *t)
     const bool overwritten = t->at.key.n || t->inode.writeback_flags & MARK_REOPENED;
     return overwritten && writeback_is_member(&t->inode) && t->row.round_stage != STAGE_STUCK && !t->row.round_copied &&
            !t->row.round_open && S_ISREG(t->inode.mode) && writeback_item_is_marker(t, t->wanted) &&
-           writeback_may_stage(t) && t->u->m->level >= META_LEVEL_OLD_KEYS && !WRITEBACK_MUTANT(large_marker_lost);
+           writeback_may_stage(t) && t->u->m->level >= META_LEVEL_OLD_KEYS;
 }
 
 static int decide_named(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
@@ -451,7 +445,7 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
     int r = is_late(t, p);
     if (r == 0 && !large && !placed)
         r = is_gated(t, p);
-    if (r == 0 && (unsaved || !placed) && !WRITEBACK_MUTANT(marker_first))
+    if (r == 0 && (unsaved || !placed))
         r = writeback_order_holds(t, order, unsaved, p);
     if (r > 0 && unsaved && saves_cut_state(t))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
@@ -483,14 +477,14 @@ static bool has_given_up(const struct writeback_item *t)
 static bool may_have_moved(const struct writeback_item *t)
 {
     return (t->row.step == WRITEBACK_COPY || !writeback_is_unsaved(t)) && writeback_keeps_old_key(t) &&
-           writeback_keeps_parents(t->u, t->inode.attachment) && !WRITEBACK_MUTANT(move_forgotten);
+           writeback_keeps_parents(t->u, t->inode.attachment);
 }
 
 /* Rules 1 and 4. */
 static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
 {
     const struct meta_writeback_row *row = &t->row;
-    if (row->running && !WRITEBACK_MUTANT(no_fence))
+    if (row->running)
         return act(p, ACTION_FENCE);
     bool same_place = text_equal(row->key, t->wanted) || text_equal(row->key, writeback_item_staging(t));
     bool same_content = writeback_upload_is_current(t);
@@ -550,8 +544,7 @@ static bool discards_blocks(const struct writeback_item *t)
 {
     const bool has_keys = t->at.key.n || t->row.spare_key.n,
                maybe_read = t->inode.base_bytes && writeback_handles_unknown(t);
-    return has_keys && !maybe_read && writeback_is_unsaved(t) && writeback_is_waste(t->u, &t->inode) &&
-           !WRITEBACK_MUTANT(waste_kept);
+    return has_keys && !maybe_read && writeback_is_unsaved(t) && writeback_is_waste(t->u, &t->inode);
 }
 
 static int decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
@@ -688,7 +681,7 @@ static bool has_needless_blocks(const struct writeback_item *t, const struct wri
         return false;
     return writeback_has_rounds(t->u, i->attachment) && !t->row.step && !t->row.error && !writeback_is_unsaved(t) &&
            (i->flags & (INODE_DIRTY | INODE_HAS_EXTENTS | INODE_HAS_INLINE)) == (INODE_DIRTY | INODE_HAS_EXTENTS) &&
-           !i->trashed_ns && (!i->nlink || t->row.spare_key.n) && !WRITEBACK_MUTANT(blocks_kept);
+           !i->trashed_ns && (!i->nlink || t->row.spare_key.n);
 }
 
 static void assert_rules(struct writeback_item *t, const struct writeback_plan *p)
@@ -729,8 +722,7 @@ int writeback_decide(struct writeback_item *t, const struct writeback_order *ord
     else if (r == 0 && ret->action == ACTION_WAIT && has_needless_blocks(t, ret) &&
              (r = writeback_may_be_written(t)) >= 0)
         r = r ? 0 : act(ret, ACTION_CLEAN);
-    if (r == 0 && now < t->row.late_until_ns && ret->action != ACTION_REPEAT && ret->action != ACTION_FENCE &&
-        !WRITEBACK_MUTANT(late_request_ignored))
+    if (r == 0 && now < t->row.late_until_ns && ret->action != ACTION_REPEAT && ret->action != ACTION_FENCE)
         *ret = (struct writeback_plan){.action = ACTION_WAIT, .due_ns = t->row.late_until_ns};
     if (r == 0)
         assert_rules(t, ret);

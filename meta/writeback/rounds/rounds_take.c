@@ -43,7 +43,7 @@ static void put_disinherited(struct take *k)
 {
     struct writeback_item *h = &k->partner;
     const bool marker_is_back = h->row.round_removes && !writeback_is_member(&k->item.inode);
-    if (marker_is_back && !WRITEBACK_MUTANT(return_ignored))
+    if (marker_is_back)
         writeback_round_spoil(k->u, h->inode.attachment);
     writeback_mark(k->u, &h->inode, 0);
     h->before = h->inode;

@@ -217,7 +217,7 @@ static int plan_unfinished(struct writeback_item *t, struct rw_plan *p)
 {
     const struct meta_writeback_row *row = &t->row;
     const bool over = writeback_intent_is_over(t->u, row);
-    if (row->running && !WRITEBACK_MUTANT(no_fence))
+    if (row->running)
         return plan_action(p, RW_FENCE);
     if (row->step == WRITEBACK_DELETE && (over || text_equal(row->key, t->wanted)))
         return plan_action(p, RW_DROP);
@@ -319,7 +319,7 @@ int rw_decide(struct writeback_item *t, const struct writeback_offer *o, struct 
 {
     const struct meta_writeback_row *row = &t->row;
     const bool has_slot = writeback_offer_takes_early(o);
-    const bool is_fenced = t->u->now_ns < row->late_until_ns && !WRITEBACK_MUTANT(late_request_ignored);
+    const bool is_fenced = t->u->now_ns < row->late_until_ns;
     const bool grows =
         o->msg->early && writeback_is_early(row) && !row->running && !row->error && !writeback_early_is_wasted(t);
     *ret = (struct rw_plan){0};

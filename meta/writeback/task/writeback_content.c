@@ -214,8 +214,7 @@ int writeback_content_has_unseen_writer(struct writeback_item *t)
 {
     if (!may_be_open_unseen(t->u->m, t->inode.id) || S_ISDIR(t->inode.mode))
         return 0;
-    int n =
-        notice_inheriting(t->u) || WRITEBACK_MUTANT(silent_holds_all) ? 0 : each_extent(t, NULL, refuse_unseen_writer);
+    int n = notice_inheriting(t->u) ? 0 : each_extent(t, NULL, refuse_unseen_writer);
     return n == 0 || n == -EBUSY ? 1 : min(n, 0);
 }
 

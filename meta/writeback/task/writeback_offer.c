@@ -124,7 +124,7 @@ static int release_if_lost(struct writeback_item *t, struct run *u, uint64_t ino
     int r = writeback_item_see(t, u, inode);
     if (r < 0 || !put)
         return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
-    bool unanswered = t->row.ticket > msg->answered_ns || WRITEBACK_MUTANT(taken_for_lost);
+    bool unanswered = t->row.ticket > msg->answered_ns;
     if (!t->row.step || !t->row.running || t->row.worker != msg->worker || !unanswered ||
         t->row.ticket > u->m->inherited_ns)
         return 0;

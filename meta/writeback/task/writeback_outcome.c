@@ -40,7 +40,7 @@ void writeback_object_written(struct writeback_item *t, struct rec_writeback_obj
     i->writeback_flags &= ~(uint32_t)(MARK_OVERWRITE | MARK_EMPTIED);
     if (t->row.step != WRITEBACK_UPLOAD)
         return;
-    t->row.saved_stamp = WRITEBACK_MUTANT(clean_too_soon) ? writeback_stamp(i) : t->row.stamp;
+    t->row.saved_stamp = t->row.stamp;
     if (t->row.stamp == writeback_stamp(i))
         i->writeback_bytes = 0;
 }
@@ -131,8 +131,7 @@ int writeback_outcome_see(struct writeback_item *t, struct run *u)
     int r = writeback_item_see(t, u, msg->inode);
     if (r < 0)
         return r == -ENOENT ? -ESTALE : r;
-    return !t->row.in_ledger && t->row.step && (t->row.ticket == msg->ticket || WRITEBACK_MUTANT(old_step)) ? 0
-                                                                                                            : -ESTALE;
+    return !t->row.in_ledger && t->row.step && t->row.ticket == msg->ticket ? 0 : -ESTALE;
 }
 
 int writeback_outcome_put(struct writeback_item *t, writeback_outcome_fn *ended)

@@ -24,8 +24,6 @@ union message {
 static uint32_t terms_left_ms(const struct own *o, uint64_t now_ns)
 {
     uint64_t until_ns = o->terms_sent.at_ns + o->terms.lease_ms * NS_PER_MS;
-    if (OWN_MUTANT(terms_never_end))
-        return OWN_SHOWN_MS;
     return now_ns < until_ns ? (uint32_t)min((until_ns - now_ns) / NS_PER_MS, (uint64_t)OWN_SHOWN_MS) : 0;
 }
 
@@ -148,8 +146,7 @@ enum own_verdict own_ask(struct own *o, struct own_request *q)
     union message m;
     bool known = concerns_us(q->type) && wire_decode(message_desc(q->type), q->body.p, q->body.n, &m) == 0;
     enum own_verdict verdict = known ? decide(o, q, &m) : OWN_PASS;
-    q->after =
-        (known && may_overtake(q->type, &m)) || OWN_MUTANT(request_overtakes_log) ? o->last_give_back : o->logged;
+    q->after = known && may_overtake(q->type, &m) ? o->last_give_back : o->logged;
     return verdict;
 }
 

@@ -20,10 +20,6 @@
 #include "wire/meta_flags.h"
 #include "wire/quota.h"
 
-#ifndef OWN_MUTANT
-#define OWN_MUTANT(name) false /* tests/unit/client/test_own_sim.c breaks one rule at a time */
-#endif
-
 #define OWN_BODY_MAX       (12u << 10) /* of a request that may be logged, and of its answer */
 #define OWN_REPLICAS_BYTES 32u
 #define OWN_CANDIDATES     4093u

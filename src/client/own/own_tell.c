@@ -106,8 +106,7 @@ void own_called(struct own *o, uint64_t root)
 {
     if (!root)
         give_back_unused(o, UINT64_MAX);
-    else if (own_node_find(o, root) ||
-             ((root != o->claim || OWN_MUTANT(call_before_answer)) && o->committed >= o->last_give_back))
+    else if (own_node_find(o, root) || (root != o->claim && o->committed >= o->last_give_back))
         own_give_back(o, root);
 }
 

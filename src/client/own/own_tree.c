@@ -186,7 +186,7 @@ static bool log_has_space(const struct own *o)
 bool own_tell_handles(struct own *o, struct own_node *n)
 {
     uint32_t count = 0;
-    if (n->told == n->open || OWN_MUTANT(handles_not_told))
+    if (n->told == n->open)
         return true;
     if (!log_has_space(o))
         return false;

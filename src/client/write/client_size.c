@@ -6,10 +6,6 @@
  */
 #include "client/write/client_writer.h"
 
-#ifndef SIZE_MUTANT
-#define SIZE_MUTANT(name) false /* tests/unit/client/test_client_order.c breaks the rule */
-#endif
-
 void client_size_grow(struct client_io *io, uint64_t end)
 {
     struct client_inode *in = io->inode;
@@ -36,7 +32,7 @@ uint64_t client_size_to_commit(const struct client_inode *in)
         return in->layout.size;
     list_for_each (e, &in->pending.writes) {
         const struct client_io *io = list_entry(e, struct client_io, order);
-        if (may_leave_gap(io) && !SIZE_MUTANT(commit_covers_gap))
+        if (may_leave_gap(io))
             return min(io->ordered_size, (uint64_t)in->layout.size);
     }
     return in->layout.size;

@@ -20,11 +20,11 @@ static enum mutant {
 } mutant;
 #define OWN_MUTANT(name) (mutant == (name))
 // NOLINTBEGIN(bugprone-suspicious-include)
-#include "client/own/own_ask.c"
-#include "client/own/own_tell.c"
-#include "client/own/own_tree.c"
-#include "meta/op/meta_op_changes.c"
-#include "meta/lease/meta_own.c"
+#include "mutated/src/client/own/own_ask.c"
+#include "mutated/src/client/own/own_tell.c"
+#include "mutated/src/client/own/own_tree.c"
+#include "mutated/meta/op/meta_op_changes.c"
+#include "mutated/meta/lease/meta_own.c"
 // NOLINTEND(bugprone-suspicious-include)
 
 #include "tests/unit/amount.h"

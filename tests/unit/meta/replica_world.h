@@ -12,7 +12,7 @@
 
 #include "meta/table/meta_leases.h"
 #include "tests/unit/meta/meta_rig.h"
-#include "worker/request/worker_compare.h"
+#include "mutated/worker/request/worker_compare.h"
 
 #define WORKERS 4
 #define BLOCKS  2

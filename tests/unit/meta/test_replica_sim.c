@@ -40,12 +40,12 @@ static enum mutant {
 } mutant;
 #define REPLICA_MUTANT(name) (mutant == (name))
 // NOLINTBEGIN(bugprone-suspicious-include)
-#include "meta/meta_replica.c"
-#include "meta/table/meta_session.c"
-#include "meta/op/meta_op_content.c"
-#include "meta/op/meta_op_copy.c"
-#include "meta/op/meta_op_replica.c"
-#include "worker/repair/copy_block.c"
+#include "mutated/meta/meta_replica.c"
+#include "mutated/meta/table/meta_session.c"
+#include "mutated/meta/op/meta_op_content.c"
+#include "mutated/meta/op/meta_op_copy.c"
+#include "mutated/meta/op/meta_op_replica.c"
+#include "mutated/worker/repair/copy_block.c"
 // NOLINTEND(bugprone-suspicious-include)
 
 #include "meta/master/core/master_ack.h"

@@ -18,7 +18,7 @@ static enum mutant {
 } mutant;
 #define HOLD_MUTANT(name)    (mutant == (name))
 #define WRITEBACK_ANY_MUTANT (mutant != NONE)
-#include "meta/writeback/writeback_hold.c" // NOLINT(bugprone-suspicious-include)
+#include "mutated/meta/writeback/writeback_hold.c" // NOLINT(bugprone-suspicious-include)
 
 #include "meta/table/meta_leases.h"
 #include "tests/unit/amount.h"

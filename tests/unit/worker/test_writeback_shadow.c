@@ -5,7 +5,7 @@ static enum mutant { NONE, trusts_live_read, copied_too_soon } mutant;
 #define CHUNK_BYTES             24u
 #define writeback_reader_submit fake_submit
 #define writeback_reader_cancel fake_cancel
-#include "worker/writeback/writeback_shadow.c" // NOLINT(bugprone-suspicious-include)
+#include "mutated/worker/writeback/writeback_shadow.c" // NOLINT(bugprone-suspicious-include)
 
 #include "base/random.h"
 #include "tests/unit/unit.h"

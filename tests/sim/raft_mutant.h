@@ -9,7 +9,7 @@
 enum raft_mutant {
     RAFT_MUTANT_none,
 #define RAFT_MUTANT(name, place, text) RAFT_MUTANT_##name,
-#include "raft/raft_mutants.def"
+#include "raft_mutants.def"
 #undef RAFT_MUTANT
     RAFT_MUTANT_count,
 };
