@@ -15,9 +15,9 @@
  *      cvfs_notify.c     what other hosts have changed
  *      cvfs_waiter.c     requests that wait outside the slots
  *      cvfs_reply.c      answers; attributes as the kernel has them
- *      cvfs_activity.c   counters; when inodes were changed and listed
  *      cvfs_forget.c     makes the kernel forget names, attributes and pages
  *      cvfs_size.c       makes the kernel lower a size
+ *      cvfs_activity.c   counters; when inodes were changed and listed
  *      cvfs_request.c    requests: taken, handed to the library, given back
  *      cvfs_caller.c     in whose name they go to the master
  *      cvfs_locked.c     the pages that requests keep locked
