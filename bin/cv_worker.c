@@ -252,6 +252,7 @@ int main(int argc, char **argv)
 {
     crash_report_init("cv-worker");
     descriptors_raise_limit(DESCRIPTORS_OF_WORKER);
+    signal(SIGXFSZ, SIG_IGN); /* a write beyond RLIMIT_FSIZE gives EFBIG */
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);
     if (!d)
