@@ -6,12 +6,12 @@
 
 #include <fcntl.h>
 #include <stdio.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/descriptors.h"
 #include "base/file_view.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/room/block_drop.h"
@@ -77,12 +77,10 @@ int block_store_identity(const char *path, struct block_identity_options *ret)
 
 /* ---- opening ---- */
 
-/* Half of what the process may have open: connections and the index need descriptors, too. */
 static uint32_t default_files_max(void)
 {
-    struct rlimit limit = {.rlim_cur = RLIM_INFINITY};
-    (void)getrlimit(RLIMIT_NOFILE, &limit);
-    return (uint32_t)min(bound(block_files), (uint64_t)limit.rlim_cur / 2);
+    descriptors_refresh();
+    return (uint32_t)min(bound(block_files), (uint64_t)descriptors_share(DESCRIPTORS_CACHE_FILES));
 }
 
 static void set_defaults(struct block_store_options *o)
@@ -331,6 +329,7 @@ static int try_open(const struct block_store_options *o, struct block_dir *dir, 
     if (r == 0 && s->failed)
         r = s->failed;
     if (r == 0) {
+        s->fs_file_bytes_max = block_io_file_bytes_max(s->mark_fd);
         *dir = BLOCK_DIR_NONE;
         *ret = s;
         return 0;
@@ -350,7 +349,7 @@ int block_store_open(const struct block_store_options *o, struct block_store **r
     int r = block_dir_open(o->dirs[0].path, o->cluster, o->worker_id, &dir);
     if (r < 0)
         return r;
-    (void)block_dir_make_folders(&dir); /* a cleaner may have removed empty ones; a write will say if it matters */
+    (void)block_dir_make_folders(&dir); /* a cleaner may have removed empty ones; a write tries again */
     bool heal = block_heal_wanted(&dir);
     r = heal ? 0 : try_open(o, &dir, ret);
     if (heal || r == -CV_BAD_CHECKSUM || r == -CV_BAD_FORMAT || r == -ENOENT) {
