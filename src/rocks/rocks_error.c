@@ -31,6 +31,16 @@ static bool has_cause(const char *text, int error)
     return ends(text, end) || ends(text, line_end);
 }
 
+static const int refusals[] = {EMFILE, ENFILE, ENOMEM, EFBIG, EDQUOT, EACCES, EPERM};
+
+bool rocks_error_is_refusal(int r)
+{
+    for (size_t i = 0; i < array_size(refusals); i++)
+        if (r == -refusals[i])
+            return true;
+    return false;
+}
+
 int rocks_error(const char *text)
 {
     static const struct {
@@ -52,7 +62,6 @@ int rocks_error(const char *text)
     if (begins(text, "Invalid argument: ") && (ends(text, ": does not exist (create_if_missing is false)") ||
                                                ends(text, ": does not exist (open for read only)")))
         return -CV_NOT_FORMATTED;
-    static const int refusals[] = {EMFILE, ENFILE, ENOMEM, EFBIG, EDQUOT, EACCES, EPERM};
     for (size_t i = 0; i < array_size(refusals); i++)
         if (has_cause(text, refusals[i]))
             return refusals[i] == ENFILE ? -EMFILE : -refusals[i];

@@ -21,5 +21,8 @@
  *   -EIO               anything else */
 int rocks_error(const char *text);
 
+/* Is r a limit or a permission of the process? That is no evidence against the database. */
+bool rocks_error_is_refusal(int r);
+
 /* Whether the open database has vanished from dir, which RocksDB reports like damage. If so, logs that. */
 bool rocks_report_if_gone(const char *dir);

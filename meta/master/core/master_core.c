@@ -7,8 +7,8 @@
 
 #include "auth/auth_ring.h"
 #include "base/clock.h"
-#include "base/disk_error.h"
 #include "base/error.h"
+#include "rocks/rocks_error.h"
 #include "rpc/rpc_server.h"
 #include "base/log.h"
 #include "meta/meta_record.h"
@@ -18,10 +18,10 @@
 #define HAND_OVER_NS (5 * NS_PER_S)
 #define DOUBT_NS     (500 * NS_PER_MS)
 
-/* "Only the disk knows" is the core's "not prepared". A file that cannot be opened for lack of descriptors or memory is not damaged. */
+/* "Only the disk knows" is the core's "not prepared". A file that cannot be opened because of a limit or a permission is not damaged. */
 static int base_error(int r)
 {
-    return r == -EAGAIN ? -CV_NOT_PREPARED : disk_error_is_shortage(r) ? -CV_BUSY : r;
+    return r == -EAGAIN ? -CV_NOT_PREPARED : rocks_error_is_refusal(r) ? -CV_BUSY : r;
 }
 
 static int base_get(void *context, enum meta_family family, struct text key, bool memory, struct buf *value)

@@ -65,8 +65,6 @@ static int take_error(char **error)
         r = -CV_BAD_FORMAT;
     else if (r == -ENOTSUP)
         r = -CV_FORMAT_TOO_NEW;
-    else if (r == -EACCES || r == -EPERM) /* a client would take these for its own lack of rights */
-        r = -EIO;
     if (r != -ENOENT && r != -EAGAIN)
         log_error(r, "metadata rocksdb: %s", *error);
     rocksdb_free(*error);

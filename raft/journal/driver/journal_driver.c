@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "rocks/rocks_error.h"
 #include "raft/journal/driver/journal_status.h"
 
 enum {
@@ -41,7 +42,7 @@ static int load_confs(struct journal_driver *d, struct raft_conf confs[2], struc
         if (r == 0)
             r = raft_conf_decode(bytes.p, bytes.n, &confs[i - from]);
         if (r < 0)
-            return r == -ENOMEM || r == -CV_FORMAT_TOO_NEW ? r : -CV_LOG_DAMAGED;
+            return rocks_error_is_refusal(r) || r == -CV_FORMAT_TOO_NEW ? r : -CV_LOG_DAMAGED;
         restart->conf_index[i - from] = t->confs[i];
         restart->conf[i - from] = &confs[i - from];
     }

@@ -15,6 +15,7 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "raft/journal/store/journal_state.h"
+#include "rocks/rocks_error.h"
 
 DEFINE_CLEANUP(rocksdb_iterator_t *, rocksdb_iter_destroy)
 
@@ -90,6 +91,8 @@ int journal_check_entries(const struct journal_db *d, const struct journal_state
     uint64_t expected = from, chain = 0;
     int r = chain_before(d, s, from, &chain);
     bool known = r == 0;
+    if (rocks_error_is_refusal(r))
+        return r;
     if (r < 0 && from <= s->last)
         problem(c, from - 1, "entry %llu: %s", (unsigned long long)(from - 1), cv_error_text(r));
 
@@ -124,7 +127,9 @@ int journal_check_entries(const struct journal_db *d, const struct journal_state
     rocksdb_iter_get_error(it, &error);
     if (error) {
         problem(c, expected, "entry %llu cannot be read: %s", (unsigned long long)expected, error);
-        rocksdb_free(error);
+        r = journal_db_error(error, "read", NULL);
+        if (rocks_error_is_refusal(r))
+            return r;
     } else if (!enough(c) && expected != s->last + 1) {
         problem(c, expected, "entries %llu to %llu are missing", (unsigned long long)expected,
                 (unsigned long long)s->last);

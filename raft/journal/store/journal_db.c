@@ -37,7 +37,7 @@ int journal_db_error(char *error, const char *what, struct buf *why)
     int r = rocks_error(error);
     if (r == -CV_BAD_CHECKSUM)
         r = -CV_LOG_DAMAGED;
-    else if (r != -CV_LOCKED && r != -CV_NOT_FORMATTED && r != -ENOSPC)
+    else if (r != -CV_LOCKED && r != -CV_NOT_FORMATTED && r != -ENOSPC && !rocks_error_is_refusal(r))
         r = -EIO;
     if (why)
         (void)buf_printf(why, "%s: %s", what, error);

@@ -39,7 +39,8 @@ struct journal_db {
 
 /* Open the database in dir. memtable_bytes: of the family log, 0 for 64 MiB; two of them may be in memory.
  * why (may be NULL) gets the cause for people. Errors: -CV_LOG_DAMAGED RocksDB refuses its files;
- * -CV_NOT_FORMATTED no database there; -CV_LOCKED; -CV_CONFIG_BAD a setting did not take effect; -ENOSPC; -EIO; -ENOMEM. */
+ * -CV_NOT_FORMATTED no database there; -CV_LOCKED; -CV_CONFIG_BAD a setting did not take effect; -ENOSPC; -EIO;
+ * those of rocks_error_is_refusal(). */
 int journal_db_open(const char *dir, enum journal_db_mode mode, uint64_t memtable_bytes, struct buf *why,
                     struct journal_db *ret);
 void journal_db_close(struct journal_db *d);

@@ -17,6 +17,7 @@
 #include "raft/journal/store/journal_mark.h"
 #include "raft/journal/store/journal_store_internal.h"
 #include "rpc/rpc_heard.h"
+#include "rocks/rocks_error.h"
 
 /* ---- compare ---- */
 
@@ -202,7 +203,7 @@ static int read_old(const char *dir, struct buf *why, struct uuid *cluster, uint
                          (int)scratch.n, (const char *)scratch.p);
     else
         *cluster = state.cluster;
-    return r == -ENOMEM ? r : r < 0 ? -CV_LOG_DAMAGED : 0;
+    return r == 0 || rocks_error_is_refusal(r) ? r : -CV_LOG_DAMAGED;
 }
 
 /* Put what is at NEW in the place of the old log. A crash in between leaves no log, or the old log with a mark that is

@@ -8,6 +8,7 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "rocks/rocks_error.h"
 
 DEFINE_CLEANUP(rocksdb_iterator_t *, rocksdb_iter_destroy)
 DEFINE_CLEANUP(rocksdb_pinnableslice_t *, rocksdb_pinnableslice_destroy)
@@ -71,7 +72,7 @@ static int load_row(const struct journal_db *d, const char *key, void *row, size
         r = journal_row_open(key, strlen(key), value.p, value.n, row, size);
     if (r < 0 && r != -ENOENT) {
         (void)buf_printf(why, "row '%s': %s", key, cv_error_text(r));
-        r = -CV_LOG_DAMAGED;
+        r = rocks_error_is_refusal(r) ? r : -CV_LOG_DAMAGED;
     }
     return r;
 }
@@ -102,6 +103,8 @@ static int load_snap(const struct journal_db *d, struct buf *why, struct journal
     int r = journal_db_get(d, JOURNAL_DEFAULT, JOURNAL_KEY_SNAP, strlen(JOURNAL_KEY_SNAP), &slice, &value);
     if (r == -ENOENT)
         return 0;
+    if (rocks_error_is_refusal(r))
+        return r;
     struct journal_snap_row row;
     if (r == 0 && value.n >= sizeof(row) + 4) {
         memcpy(&row, value.p, sizeof(row));
@@ -260,7 +263,7 @@ static int load(const struct journal_db *d, struct buf *why, struct journal_stat
     if (r < 0) { /* written with ident, so it is always there */
         if (r == -ENOENT)
             (void)buf_printf(why, "term and vote are missing");
-        return -CV_LOG_DAMAGED;
+        return r == -ENOENT ? -CV_LOG_DAMAGED : r;
     }
     s->term = hs.term;
     s->vote = hs.vote;

@@ -2,6 +2,8 @@
 /* The log of the journal with a block that cannot be read: it is never taken for the end. RocksDB: not for the thread sanitizer. */
 #include "tests/unit/journal/journal_log.h"
 
+#include <sys/resource.h>
+
 #include "base/bytes.h"
 #include "base/cleanup.h"
 #include "raft/journal/store/journal_db.h"
@@ -134,4 +136,22 @@ TEST(a_truncated_log_whose_last_entry_is_unreadable_does_not_end_before_it)
     flip_byte(path, 100);
     const struct journal_store_options look = {.read_only = true, .no_check = true};
     ck_error(journal_store_open(copy, &look, NULL, &s), -CV_LOG_DAMAGED);
+}
+
+TEST(a_start_with_too_few_descriptors_finds_no_damage)
+{
+    const char *dir = test_dir("j");
+    struct journal_store *s = NULL;
+    struct rlimit usual;
+    log_in_files(dir);
+    ck_ok(getrlimit(RLIMIT_NOFILE, &usual));
+    for (rlim_t limit = 0; !s; limit++) {
+        struct buf why cleanup(buf_fini) = {0};
+        (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){limit, usual.rlim_max});
+        const int r = journal_store_open(dir, NULL, &why, &s);
+        (void)setrlimit(RLIMIT_NOFILE, &usual);
+        ck_assert_msg(r == 0 || r == -EMFILE, "with %d descriptors: %s: %.*s", (int)limit, cv_error_name(r), (int)why.n,
+                      (char *)why.p);
+    }
+    journal_store_free(s);
 }

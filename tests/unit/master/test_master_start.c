@@ -4,7 +4,9 @@
 
 #include <fcntl.h>
 #include <glob.h>
+#include <sys/fsuid.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 
 #include "meta/master/db/master_store.h"
 
@@ -144,6 +146,23 @@ TEST_TIMEOUT(a_file_that_gets_no_descriptor_is_not_damaged, 60)
     ck_ok(setrlimit(RLIMIT_NOFILE, &before));
     ck_error(r, -EMFILE);
     ck_ok(master_store_open_files(s, always, NULL));
+    master_store_free(s);
+    cluster_fini(&k);
+}
+
+TEST_TIMEOUT(a_file_that_may_not_be_read_is_not_damaged, 60)
+{
+    struct cluster k;
+    struct master_store *s;
+    off_t size;
+    make_files(&k, MANY);
+    ck_ok(open_store(&s));
+    int fd cleanup(closep) = middle_file(&size);
+    ck_ok(fchmod(fd, 0));
+    const uid_t usual = (uid_t)setfsuid(65534); /* root may read any file */
+    const int r = master_store_open_files(s, always, NULL);
+    setfsuid(usual);
+    ck_error(r, -EACCES);
     master_store_free(s);
     cluster_fini(&k);
 }
