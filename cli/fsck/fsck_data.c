@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "cli/ask/connect.h"
+#include "cli/fs/block_states.h"
 #include "cli/fsck/fsck.h"
 #include "client/client_ask.h"
 #include "wire/data_flags.h"
@@ -39,6 +40,7 @@ struct file {
     const struct rec_fsck_row *row;
     const char *path;
     const bool *holders; /* in the map's order */
+    struct block_states states;
 };
 
 static void give_up_worker(struct fsck *k, unsigned w, int error)
@@ -288,15 +290,23 @@ static int push(const struct file *f, const struct block_place *b, unsigned w, u
     return fsck_stopped(f->k);
 }
 
+/* A worker may have few blocks of a huge object. If it gives no list, the inspection reports why. */
+static bool may_hold(struct file *f, unsigned w, const struct rec_block *b)
+{
+    struct rec_block_state state;
+    return f->holders[w] &&
+           (b->file_bytes <= b->block_bytes || block_states_find(&f->states, w, b->index, &state) != -ENOENT);
+}
+
 static int take_block(const struct block_place *b, void *arg)
 {
-    const struct file *f = arg;
+    struct file *f = arg;
     const struct cluster_map *map = &f->k->pass.map;
     int r = 0;
     if (b->written)
         return b->block.valid_length ? push(f, b, index_of(map, b->worker), b->worker) : 0;
     for (unsigned w = 0; r == 0 && w < map->count; w++)
-        r = f->holders[w] ? push(f, b, w, map->workers[w].worker) : 0;
+        r = may_hold(f, w, &b->block) ? push(f, b, w, map->workers[w].worker) : 0;
     return r;
 }
 
@@ -335,7 +345,9 @@ static int check_file(struct fsck *k, const char *directory, struct rec_fsck_row
         return 0;
     char *path cleanup(freep) = fsck_join(directory, row.name);
     struct file f = {k, &row, path, holders};
-    int r = path ? cluster_each_block(k->cv, &k->pass.map, row.inode.inode, take_block, &f) : -ENOMEM;
+    int r = path ? block_states_init(&f.states, k->cv, &k->pass.map, row.inode.inode) : -ENOMEM;
+    r = r ?: cluster_each_block(k->cv, &k->pass.map, row.inode.inode, take_block, &f);
+    block_states_fini(&f.states);
     if (r != -CV_BAD_FORMAT && r != -CV_FORMAT_TOO_NEW)
         return tree_is_gone(r) ? 0 : r;
     row.damage = DAMAGE_DATA_MISSING;

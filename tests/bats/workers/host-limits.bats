@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A limit of the worker's file system or process, or a missing folder, fails at most a request. The disk stays in service.
-# run-bats: 15 s, disk
+# run-bats: 25 s, disk
 load ../lib
 load ../own-cluster
 load ../advice
@@ -105,4 +105,44 @@ has_written_files() { [ "$(find "$CLUSTER/worker/written" -type f | wc -l)" = "$
     cluster_start
     healthy
     c fs cat :/kept | cmp - checkpoint
+}
+
+@test "a file whose write got EFBIG holds up no other, and is uploaded when it is written again" {
+    checkpoint_up
+    mkdir store
+    c mount "file://$PWD/store" :/b --mode fs
+    host m
+    prlimit --pid "$(pid_of worker)" --fsize=$((1 << 30)):
+    run -1 dd if=checkpoint of="$CLUSTER/m/b/rewritten" bs=1M seek=1023 conv=fsync
+    has "File too large"
+    cp checkpoint "$CLUSTER/m/b/other"
+    run -1 c sync flush :/b
+    has CV_WRITE_FAILED
+    cmp checkpoint store/other
+    cp checkpoint "$CLUSTER/m/b/rewritten"
+    c sync flush :/b
+    cmp checkpoint store/rewritten
+}
+
+@test "fsck inspects only the cached blocks of a huge object" {
+    checkpoint_up
+    mkdir store
+    truncate -s 15T store/huge
+    c mount "file://$PWD/store" :/b
+    host m
+    read_at "$CLUSTER/m/b/huge" 14T >/dev/null
+    local port before
+    port=$(http_ports worker "$CLUSTER/curvine.yaml")
+    before=$(metric_at "$port" curvine_worker_works_total)
+    c --timeout 20s fsck
+    [ "$(metric_at "$port" curvine_worker_works_total)" -lt $((before + 100)) ]
+}
+
+@test "health advises a new disk after an error of the device" {
+    mkdir odd
+    gcc -D_GNU_SOURCE -shared -fPIC -o odd.so "$CV_ROOT/tests/tools/odd_host.c"
+    LD_PRELOAD=$PWD/odd.so ODD_DIR=$PWD/odd ASAN_OPTIONS="${ASAN_OPTIONS:-}:verify_asan_link_order=0" checkpoint_up
+    ln -s refusing "odd/$(pid_of worker).disk"
+    raised WORKER_TROUBLE
+    jq -r .action problem.json | grep 'Input/output error.*replace it and format the new one'
 }
