@@ -463,8 +463,16 @@ static void each_copy_thread(struct worker *w, void (*visit)(struct thread *t))
     visit(&worker_repair_thread(w->repair)->base);
 }
 
+static int stop_waiting(struct block_store *s, void *arg)
+{
+    block_store_stop_waiting(s);
+    return 0;
+}
+
 void worker_stop(struct worker *w)
 {
+    if (w->running)
+        (void)worker_volumes_each(w->core.volumes, stop_waiting, NULL);
     if (w->expiry)
         worker_expiry_stop(w->expiry);
     each_copy_thread(w, thread_stop);

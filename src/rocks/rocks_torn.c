@@ -6,6 +6,7 @@
 #include <fnmatch.h>
 #include <limits.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "base/bytes.h"
 #include "base/cleanup.h"
@@ -258,6 +259,16 @@ bool rocks_torn_find_damaged_header(const char *dir, struct buf *why)
         }
     }
     return false;
+}
+
+void rocks_torn_trim_logs(const char *dir)
+{
+    char path[PATH_MAX];
+    struct stat st;
+    struct logs l cleanup(logs_fini) = list_logs(dir);
+    for (int i = 0; i < l.count; i++)
+        if (stat(log_path(dir, &l, i, path), &st) == 0 && truncate(path, st.st_size) < 0)
+            log_warn(-errno, "free the unused space of '%s'", path);
 }
 
 /* ---- gaps ---- */

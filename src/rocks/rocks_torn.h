@@ -31,3 +31,6 @@ bool rocks_torn_find_damaged_header(const char *dir, struct buf *why);
  * a header of zeros, and over whole records that are missing at the end of an older file. This writes a header with a wrong checksum
  * in such places, so that no batch is applied behind a lost one. It changes no record. Errors: errno. */
 int rocks_torn_mark_gaps(const char *dir);
+
+/* RocksDB allocates space beyond the end of its logs, and a crash leaves it there. This frees it. The database must be closed. */
+void rocks_torn_trim_logs(const char *dir);

@@ -160,6 +160,10 @@ int block_store_io_error(struct block_store *s, int r, const char *what);
  * Logs once. Returns r. */
 int block_store_fail(struct block_store *s, int r, const char *what);
 
+/* Has the index run out of space? Then reads go on, new changes give -CV_NO_SPACE, and changes that have begun wait, as do syncs. */
+bool block_store_index_is_full(struct block_store *s);
+void block_store_stop_waiting(struct block_store *s); /* from now on, those fail the store */
+
 /* The store holds no byte of an inode from this offset on, because the file system or RLIMIT_FSIZE allows no larger file. Whole chunks. */
 uint64_t block_store_file_bytes_max(const struct block_store *s);
 

@@ -346,6 +346,8 @@ static int inherit(struct worker_exports *x)
         read_old(x, h, h->dirs[i]);
     int r = h->damaged || !h->found ? worker_volumes_each(x->volumes, protect_all, NULL) : 0;
     r = r ?: save_anew(x);
+    if (r == -ENOSPC || r == -EDQUOT) /* the old files stay, and the next export tries again */
+        return 0;
     for (uint32_t i = 1; r == 0 && i < h->count; i++) {
         snprintf(path, sizeof(path), "%s/exports", h->dirs[i]);
         (void)unlink(path);
@@ -363,7 +365,7 @@ static int release_unknown(struct worker_exports *x)
         for (int i = 0; i < n; i++)
             if (!anyone_has(x, ids[i])) {
                 int r = worker_volumes_export_release(x->volumes, ids[i]);
-                if (r < 0)
+                if (r < 0 && r != -CV_NO_SPACE)
                     return r;
             }
     }

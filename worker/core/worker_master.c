@@ -353,7 +353,7 @@ static void drops_done(struct io_op *op, int result)
     if (m->lot == m->drop_lot)
         m->dropped = max(m->dropped, m->drops->done);
     WORKER_COUNT(m->o.metrics, drops, min(m->dropped - before, (uint64_t)m->drops->count));
-    if (result < 0 && result != -CV_BUSY && result != -CV_STOPPING)
+    if (result < 0 && result != -CV_BUSY && result != -CV_STOPPING && result != -CV_NO_SPACE)
         log_warn(result, "remove the blocks of inode %llu, retrying", (unsigned long long)m->drops->all[0].inode);
     free(m->drops);
     m->drops = NULL;

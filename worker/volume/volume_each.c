@@ -28,7 +28,7 @@ static int call_one(struct block_store *s, const struct call *c)
 {
     switch (c->what) {
     case CALL_SYNC: return block_write_sync(s, c->key.inode);
-    case CALL_SYNC_INDEX: return block_store_sync_index(s);
+    case CALL_SYNC_INDEX: return block_store_index_is_full(s) ? -CV_NO_SPACE : block_store_sync_index(s);
     case CALL_REMOVE: return block_store_remove(s, c->key.inode, c->remove);
     case CALL_TRUNCATE: return block_store_truncate(s, c->key.inode, c->size, c->epoch);
     case CALL_OUTDATE: return block_store_outdate(s, c->key.inode, c->key.version);

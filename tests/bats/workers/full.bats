@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A cache that is full of data which is nowhere else: what is said, and that deleting helps at once.
-# run-bats: 20 s
+# run-bats: 26 s
 
 load ../lib
 
@@ -80,6 +80,52 @@ take_the_rest() {
     until_ok 20 cv --dir "$CLUSTER" --timeout 2s fs mkdir -p :/after
     cv --dir "$CLUSTER" fs stat :/before
     cv local down --dir "$CLUSTER"
+}
+
+start_on_full_disk() {
+    run ! dd if=/dev/zero of="$DISK/other" bs=64K oflag=append conv=notrunc
+    cluster_start
+    c fs cat :/file | cmp - file
+}
+
+@test "a worker starts on a full file system, serves its data, and writes again when there is space" {
+    needs_root "to have a small disk"
+    cd "$BATS_TEST_TMPDIR"
+    head -c 3M /dev/urandom >file
+    c fs put --sync file :/file
+    c local down
+    DISK=$BATS_TEST_TMPDIR/disk
+    mkdir "$DISK"
+    mount -t tmpfs -o size=100M tmpfs "$DISK"
+    mv "$CLUSTER/worker" "$DISK"
+    ln -s "$DISK/worker" "$CLUSTER/worker"
+    cluster_start
+    mkdir store
+    head -c 10K file >store/small
+    c mount "file://$PWD/store" :/b
+    for space in log ballast none; do # what the index can take
+        rm -f "$DISK/other"
+        run ! grep "write the index" "$CLUSTER/log/worker.log"
+        until_ok 20 test -s "$DISK/worker/index/ballast"
+        until_ok 20 c fs put --sync file :/$space
+        [ $space != none ] || c fs cat :/b/small | cmp - store/small
+        if [ $space = log ]; then kill_daemon worker; else c local down; fi
+        [ $space = ballast ] || rm -f "$DISK/worker/index/ballast"
+        start_on_full_disk
+    done
+    c fs cat :/b/small | cmp - store/small
+    c mount :/ "$CLUSTER/mnt"
+    cmp "$CLUSTER/mnt/none" file
+    grep "write the index.*retrying" "$CLUSTER/log/worker.log"
+    run -1 c fs put --sync file :/refused
+    has "space"
+    rm "$DISK/other"
+    until_ok 20 c fs put --sync file :/later
+    c fs cat :/later | cmp - file
+    [ -s "$DISK/worker/index/ballast" ]
+    kill_and_start worker
+    c fsck
+    run ! grep 'data directory failed' "$CLUSTER/log/worker.log"
 }
 
 @test "deleted files give their room back when the master has forgotten their removals" {

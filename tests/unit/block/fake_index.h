@@ -264,3 +264,24 @@ int block_iter_row(struct block_iter *i, void *row, size_t n)
 {
     return block_row_read(&i->row.key, i->row.value, i->row.n, row, n);
 }
+
+/* This index never lacks space. */
+
+bool block_index_is_full(struct block_index *x)
+{
+    return false;
+}
+
+void block_index_wait_for_space(struct block_index *x, bool waits)
+{
+}
+
+int block_index_keep_space(struct block_index *x, uint64_t ballast_bytes, uint64_t free_bytes)
+{
+    return 1;
+}
+
+int block_index_defer(struct block_index *x, struct block_batch *b)
+{
+    abort();
+}

@@ -5,10 +5,13 @@
  */
 #include "tests/unit/block/block_test.h"
 
+#include <sched.h>
 #include <signal.h>
+#include <sys/mount.h>
 #include <sys/resource.h>
 
 #include "base/bound.h"
+#include "base/thread.h"
 #include "worker/block/state/block_space.h"
 
 #define CAPACITY   (256 * MIB)
@@ -351,6 +354,116 @@ TEST(the_index_goes_on_after_a_lack_of_descriptors)
     ck_assert_uint_eq(stored, count);
     block_store_free(s);
 }
+
+/* ---- a file system that another program fills ---- */
+
+static char filler[300];
+
+static void fill_file_system(void)
+{
+    static const char page[4096];
+    int fd cleanup(closep) = open(filler, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    while (write(fd, page, sizeof(page)) > 0)
+        ;
+    ck_assert_int_eq(errno, ENOSPC);
+}
+
+/* NULL: only root may mount. */
+static struct block_store *new_store_on_small_disk(uint64_t reserve_bytes)
+{
+    struct block_store_options o = test_options(CAPACITY);
+    struct block_store *s;
+    if (unshare(CLONE_NEWNS) < 0)
+        return NULL;
+    ck_ok(bounds_lower("block_index_memtable_bytes=1048576"));
+    ck_ok(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
+    ck_ok(mkdir(test_dir(), 0700));
+    ck_ok(mount("tmpfs", test_dir(), "tmpfs", 0, "size=32m"));
+    ck_ok(block_store_format(test_dir(), &test_identity));
+    snprintf(filler, sizeof(filler), "%s/filler", test_dir());
+    log_set_sink(discard);
+    o.reserve_bytes = reserve_bytes;
+    ck_ok(block_store_open(&o, &s));
+    ck_ok(write_piece(s, grant_of(CHECKPOINT, 0, 1, 1, 0), 0));
+    ck_ok(block_write_sync(s, CHECKPOINT));
+    fill_file_system();
+    return s;
+}
+
+struct adding {
+    struct block_store *store;
+    uint64_t sync_every;
+    _Atomic uint64_t count, count_max;
+    atomic_int result;
+};
+
+static void *add_to_sum(void *arg)
+{
+    struct adding *a = arg;
+    const struct block_row_key sum = block_key_u32(BLOCK_ROW_ATTACHMENT, 99);
+    struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
+    int r = 0;
+    block_batch_add(batch, &sum, 1);
+    while (r == 0 && a->count < a->count_max)
+        r = block_store_commit(a->store, batch, ++a->count % a->sync_every == 0);
+    if (r < 0)
+        a->result = r;
+    return NULL;
+}
+
+static void check_sum_and_end(struct adding *a)
+{
+    uint64_t sum;
+    ck_ok(a->result);
+    (void)unlink(filler);
+    block_space_look(a->store);
+    run_all_steps(a->store, 10);
+    struct block_store *s = reopen_store(a->store);
+    ck_ok(block_store_attachment_bytes(s, 99, &sum));
+    ck_assert_uint_eq(sum, a->count);
+    block_store_free(s);
+    ck_ok(umount(test_dir()));
+}
+
+TEST_TIMEOUT(on_a_full_disk_the_index_takes_the_space_of_its_ballast_and_data_does_not, 60)
+{
+    struct adding a = {new_store_on_small_disk(4 * MIB), 100,
+                       .count_max = 50000}; /* more than the log has allocated ahead */
+    if (!a.store)
+        return;
+    add_to_sum(&a);
+    block_space_look(a.store);
+    ck_error(write_piece(a.store, grant_of(2, 0, 1, 1, 0), 0), -CV_NO_SPACE);
+    check_sum_and_end(&a);
+}
+
+/* The syncs race with the writes that fail. */
+TEST_TIMEOUT(without_ballast_a_full_store_serves_reads_and_its_commits_wait, 60)
+{
+    struct adding a = {new_store_on_small_disk(0), 2, .count_max = UINT64_MAX};
+    struct thread adders[8] = {0};
+    struct stat st;
+    if (!a.store)
+        return;
+    for (size_t i = 0; i < array_size(adders); i++)
+        ck_ok(thread_start(&adders[i], "adder", add_to_sum, &a));
+    for (int round = 0; round < 8; round++) {
+        for (; !block_index_is_full(a.store->index) && !a.result; usleep(1000))
+            fill_file_system();
+        ck_ok(check_piece(a.store, key_of(CHECKPOINT, 0, 1), 0));
+        ck_ok(stat(filler, &st));
+        ck_ok(truncate(filler, st.st_size - (off_t)MIB));
+        for (const uint64_t before = a.count; a.count == before && !a.result;)
+            usleep(1000);
+    }
+    a.count_max = 0;
+    ck_ok(unlink(filler));
+    for (size_t i = 0; i < array_size(adders); i++)
+        thread_join(&adders[i]);
+    check_sum_and_end(&a);
+}
+
+/* ---- a start with few descriptors ---- */
 
 static void open_with_few_descriptors(bool heals)
 {

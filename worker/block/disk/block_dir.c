@@ -115,7 +115,8 @@ static int take_lock(struct block_dir *d)
         return r;
     if (flock(d->lock_fd, LOCK_EX | LOCK_NB) < 0)
         return errno == EWOULDBLOCK ? -CV_LOCKED : -errno;
-    return dir_lock_sign(d->lock_fd);
+    r = dir_lock_sign(d->lock_fd);
+    return r == -ENOSPC || r == -EDQUOT ? 0 : r;
 }
 
 int block_dir_format(const char *path, struct block_dir *ret)

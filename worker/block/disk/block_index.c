@@ -1,18 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/block/disk/block_index.h"
 
+#include <assert.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <rocksdb/c.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/bound.h"
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/disk_error.h"
 #include "base/error.h"
 #include "base/list.h"
 #include "base/log.h"
+#include "base/text.h"
 #include "rocks/rocks_error.h"
 #include "rocks/rocks_log.h"
 #include "rocks/rocks_table.h"
@@ -20,13 +26,18 @@
 #include "worker/block/disk/block_io.h"
 
 #define REOPEN_PAUSE_US 100000
+#define TIGHT_BYTES     (64 << 20)  /* of free space */
+#define PROBE_BYTES     (256 << 10) /* with less free space, no open is tried */
 
 struct block_index {
-    char *path;
+    char *path, *ballast_path;
     pthread_rwlock_t db_lock; /* shared by each call of RocksDB; reopen() has it alone */
     rocksdb_t *db;            /* NULL: reopen() has failed with write_error */
-    uint32_t reopens;
+    atomic_int stall;         /* the lack for which db refuses writes until it is opened again */
+    atomic_bool waits_for_space;
+    atomic_bool is_tight;      /* a write may find no space soon */
     uint64_t closed_sequence;  /* of the database before it was closed */
+    struct buf deferred;       /* rocksdb_writebatch_t *: for the end of the stall */
     pthread_mutex_t list_lock; /* guards iterators, while db_lock is shared */
     struct list iterators;
     rocksdb_options_t *options;
@@ -34,7 +45,8 @@ struct block_index {
     rocksdb_readoptions_t *read, *read_memory;
     rocksdb_writeoptions_t *write;
     atomic_int write_error;    /* stays: a RocksDB with assertions aborts in the sync of a log whose write has failed */
-    pthread_mutex_t sync_lock; /* held across a sync; guards the two below */
+    pthread_mutex_t sync_lock; /* held across a sync or a resume(); guards the fields below */
+    uint64_t retry_ns;         /* resume() does nothing before */
     int sync_error;            /* stays: the kernel reports it only once */
     uint64_t synced;           /* changes up to this number are on disk */
 };
@@ -122,6 +134,31 @@ static int open_db(struct block_index *x, enum block_index_mode mode)
     return error ? take_error(error, "open") : 0;
 }
 
+static bool is_lack_of_space(int r)
+{
+    return r == -CV_NO_SPACE || r == -EDQUOT;
+}
+
+static bool is_lack(int r)
+{
+    return is_lack_of_space(r) || disk_error_is_shortage(r);
+}
+
+/* RocksDB must write in order to open. Where that is refused, it can still read. */
+static int open_or_stall(struct block_index *x)
+{
+    int r = open_db(x, BLOCK_INDEX_OPEN);
+    if (is_lack_of_space(r)) {
+        (void)unlink(x->ballast_path);
+        rocks_torn_trim_logs(x->path);
+        r = open_db(x, BLOCK_INDEX_OPEN);
+    }
+    if (r < 0 && !(is_lack_of_space(r) && open_db(x, BLOCK_INDEX_READ_ONLY) == 0))
+        return r;
+    x->stall = r;
+    return 0;
+}
+
 int block_index_open(const char *path, enum block_index_mode mode, uint64_t cache_bytes, struct block_index **ret)
 {
     int r = mode == BLOCK_INDEX_OPEN ? rocks_torn_mark_gaps(path) : 0;
@@ -139,42 +176,133 @@ int block_index_open(const char *path, enum block_index_mode mode, uint64_t cach
     x->db_lock = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
     list_init(&x->iterators);
     x->path = strdup(path);
+    if (asprintf(&x->ballast_path, "%s/ballast", path) < 0)
+        x->ballast_path = NULL;
+    if (!x->path || !x->ballast_path)
+        return -ENOMEM;
     if (mode == BLOCK_INDEX_CREATE) {
         rocksdb_options_set_create_if_missing(x->options, 1);
         rocksdb_options_set_error_if_exists(x->options, 1);
         /* Formatting writes few rows. With one family, this limits only what RocksDB allocates ahead for its log. */
         rocksdb_options_set_max_total_wal_size(x->options, 1 << 20);
     }
-    r = x->path ? open_db(x, mode) : -ENOMEM;
+    r = mode == BLOCK_INDEX_OPEN ? open_or_stall(x) : open_db(x, mode);
+    if (x->stall)
+        log_warn(x->stall, "write the index '%s', retrying", path);
     if (r == 0)
         *ret = take(x);
     return r;
 }
 
-/* Once RocksDB has lacked a descriptor for a new log or table, it refuses all writes until it is opened again. Its log has every batch
- * that it accepted. Callers cannot take a batch back, so this waits until the shortage is over. reopens: as the failed write found it. */
-static int reopen(struct block_index *x, uint32_t reopens, int shortage)
+static int allocate_ballast(struct block_index *x, uint64_t bytes)
+{
+    int fd cleanup(closep) = open(x->ballast_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    return fd < 0 || fallocate(fd, 0, 0, (off_t)bytes) < 0 ? -errno : 0;
+}
+
+static int write_deferred(struct block_index *x)
+{
+    rocksdb_writebatch_t **batches = (void *)x->deferred.p;
+    for (size_t i = 0; i < x->deferred.n / sizeof(*batches); i++) {
+        char *error = NULL;
+        if (!batches[i])
+            continue;
+        rocksdb_write(x->db, x->write, batches[i], &error);
+        if (error)
+            return take_error(error, "write");
+        rocksdb_writebatch_destroy(take(batches[i]));
+    }
+    return 0;
+}
+
+/* The log has every batch that RocksDB has accepted, and no other. The sequence number proves that. sync_lock held. */
+static void reopen(struct block_index *x)
 {
     pthread_rwlock_wrlock(&x->db_lock);
-    if (x->db && x->reopens == reopens) {
-        log_warn(shortage, "write the index '%s', retrying", x->path);
-        list_for_each (e, &x->iterators) {
-            struct block_iter *i = list_entry(e, struct block_iter, link);
-            if (i->it)
-                rocksdb_iter_destroy(take(i->it));
-        }
-        x->closed_sequence = rocksdb_get_latest_sequence_number(x->db);
-        rocksdb_close(take(x->db));
-        int r;
-        do
-            usleep(REOPEN_PAUSE_US);
-        while (disk_error_is_shortage(r = open_db(x, BLOCK_INDEX_OPEN)));
-        x->write_error = x->write_error ?: r;
-        x->reopens++;
+    const int stall = x->stall;
+    list_for_each (e, &x->iterators) {
+        struct block_iter *i = list_entry(e, struct block_iter, link);
+        if (i->it)
+            rocksdb_iter_destroy(take(i->it));
     }
-    const int r = x->write_error;
+    x->closed_sequence = rocksdb_get_latest_sequence_number(x->db);
+    rocksdb_close(take(x->db));
+    int r;
+    while (disk_error_is_shortage(r = open_or_stall(x)))
+        usleep(REOPEN_PAUSE_US);
+    if (r == 0 && rocksdb_get_latest_sequence_number(x->db) != x->closed_sequence) {
+        rocksdb_close(take(x->db));
+        r = stall;
+    }
+    if (r == 0 && !x->stall && is_lack(r = write_deferred(x))) {
+        x->stall = r;
+        r = 0;
+    }
+    x->write_error = x->write_error ?: r;
+    if (r < 0)
+        x->stall = 0;
     pthread_rwlock_unlock(&x->db_lock);
-    return r;
+}
+
+/* One attempt to end a stall. Readers wait during an open, so opens take at most a fifth of the time. sync_lock held. */
+static void resume(struct block_index *x)
+{
+    const uint64_t begin_ns = clock_ns();
+    if (!x->stall || x->write_error || x->sync_error || begin_ns < x->retry_ns)
+        return;
+    x->is_tight = true;
+    (void)unlink(x->ballast_path);
+    const int r = allocate_ballast(x, PROBE_BYTES);
+    (void)unlink(x->ballast_path);
+    if (r != -ENOSPC && !is_lack(r))
+        reopen(x);
+    x->retry_ns = begin_ns + 5 * (clock_ns() - begin_ns);
+    if (!x->stall)
+        log_info("the index '%s' accepts writes again", x->path);
+}
+
+/* Callers cannot take a batch back, so they wait until the lack is over. sync_lock held. */
+static int await_writable(struct block_index *x)
+{
+    for (;; usleep(REOPEN_PAUSE_US)) {
+        resume(x);
+        const int stall = x->stall, r = x->write_error ?: x->sync_error;
+        if (r < 0 || !stall || (is_lack_of_space(stall) && !x->waits_for_space))
+            return r ?: stall;
+    }
+}
+
+bool block_index_is_full(struct block_index *x)
+{
+    return is_lack_of_space(x->stall);
+}
+
+void block_index_wait_for_space(struct block_index *x, bool waits)
+{
+    x->waits_for_space = waits;
+}
+
+static bool has_size(const char *path, uint64_t bytes)
+{
+    struct stat st;
+    return stat(path, &st) == 0 && (uint64_t)st.st_size >= bytes;
+}
+
+int block_index_keep_space(struct block_index *x, uint64_t ballast_bytes, uint64_t free_bytes)
+{
+    x->is_tight = free_bytes < TIGHT_BYTES || x->stall;
+    if (x->stall && pthread_mutex_trylock(&x->sync_lock) == 0) { /* else a writer does it */
+        resume(x);
+        pthread_mutex_unlock(&x->sync_lock);
+    }
+    if (x->write_error || block_index_is_full(x))
+        return x->write_error;
+    if (!ballast_bytes || has_size(x->ballast_path, ballast_bytes))
+        return 1;
+    if (free_bytes < 2 * ballast_bytes)
+        return 0;
+    (void)allocate_ballast(x, ballast_bytes); /* not every file system can */
+    return 1;
 }
 
 static void unlock_p(pthread_rwlock_t **lock)
@@ -213,7 +341,13 @@ struct block_index *block_index_free(struct block_index *x)
     pthread_rwlock_destroy(&x->db_lock);
     rocksdb_options_destroy(x->options);
     rocksdb_cache_destroy(x->cache);
+    rocksdb_writebatch_t **batches = (void *)x->deferred.p;
+    for (size_t i = 0; i < x->deferred.n / sizeof(*batches); i++)
+        if (batches[i])
+            rocksdb_writebatch_destroy(batches[i]);
+    buf_fini(&x->deferred);
     free(x->path);
+    free(x->ballast_path);
     free(x);
     return NULL;
 }
@@ -313,35 +447,44 @@ void block_batch_clear(struct block_batch *b)
     rocksdb_writebatch_clear(of(b));
 }
 
-/* One sync serves all who waited for it. Unlike a write with RocksDB's sync option, it holds up no other write. */
+/* One sync serves all who waited for it. Unlike a write with RocksDB's sync option, it holds up no other write
+ * while the disk has space. */
 static int sync_log(struct block_index *x)
 {
     uint64_t wanted = block_index_sequence(x);
     char *error = NULL;
     pthread_mutex_lock(&x->sync_lock);
-    if (x->synced < wanted && !x->sync_error) {
-        x->synced = block_index_sequence(x);
-        SHARE_DB(x);
-        const int write_error = x->write_error;
-        if (!write_error)
-            rocksdb_flush_wal(x->db, 1, &error);
-        x->sync_error = error ? take_error(error, "sync") : write_error;
+    while (x->synced < wanted && !x->sync_error) {
+        x->sync_error = await_writable(x);
+        const uint64_t sequence = block_index_sequence(x);
+        if (x->is_tight) /* no write may fail between our check of write_error or stall and the sync */
+            pthread_rwlock_wrlock(&x->db_lock);
+        else
+            pthread_rwlock_rdlock(&x->db_lock);
+        UNLOCK_DB_AT_END(x);
+        if (x->sync_error || x->write_error || x->stall)
+            continue;
+        rocksdb_flush_wal(x->db, 1, &error);
+        x->sync_error = error ? take_error(error, "sync") : 0;
+        x->synced = sequence;
     }
     int r = x->sync_error;
     pthread_mutex_unlock(&x->sync_lock);
     return r;
 }
 
-static int write_once(struct block_index *x, struct block_batch *b, uint32_t *ret_reopens)
+static int write_once(struct block_index *x, struct block_batch *b)
 {
     SHARE_DB(x);
     char *error = NULL;
-    *ret_reopens = x->reopens;
-    if (!x->db)
-        return x->write_error;
+    int r = x->write_error ?: x->stall;
+    if (r < 0)
+        return r;
     rocksdb_write(x->db, x->write, of(b), &error);
-    const int r = error ? take_error(error, "write") : 0;
-    if (r < 0 && r != -CV_BAD_CHECKSUM && !disk_error_is_shortage(r)) /* those leave the log intact */
+    r = error ? take_error(error, "write") : 0;
+    if (is_lack(r) && atomic_exchange(&x->stall, r) == 0)
+        log_warn(r, "write the index '%s', retrying", x->path);
+    else if (r < 0 && !is_lack(r) && r != -CV_BAD_CHECKSUM) /* a damaged table leaves the log intact */
         x->write_error = r;
     return r;
 }
@@ -357,10 +500,26 @@ int block_index_write(struct block_index *x, struct block_batch *b, bool sync)
             return r;
         sync = r != BLOCK_IO_SKIP;
     }
-    uint32_t reopens;
-    while (disk_error_is_shortage(r = write_once(x, b, &reopens)) && (r = reopen(x, reopens, r)) == 0)
-        ;
+    while (is_lack(r = write_once(x, b))) {
+        pthread_mutex_lock(&x->sync_lock);
+        r = await_writable(x);
+        pthread_mutex_unlock(&x->sync_lock);
+        if (r < 0)
+            break;
+    }
     return r == 0 && sync ? sync_log(x) : r;
+}
+
+int block_index_defer(struct block_index *x, struct block_batch *b)
+{
+    assert(x->stall);
+    size_t n;
+    const char *rows = rocksdb_writebatch_data(of(b), &n);
+    rocksdb_writebatch_t *copy = rocksdb_writebatch_create_from(rows, n);
+    const int r = buf_append(&x->deferred, &copy, sizeof(copy));
+    if (r < 0)
+        rocksdb_writebatch_destroy(copy);
+    return r;
 }
 
 int block_index_sync(struct block_index *x)

@@ -4,6 +4,9 @@
  * all; after a crash a prefix of the batches is there, at least up to the last synced one (an index that ends before
  * its mark says so). Any thread. Everything may block, except a get that says it must not.
  *
+ * Once RocksDB has lacked space, descriptors or memory, it refuses all writes until it is opened again. The index does that by itself,
+ * and serves reads meanwhile. It gains space by deleting its ballast, a file without content. Iterators from before give -CV_BUSY.
+ *
  * Errors of all: -CV_BAD_CHECKSUM, -CV_BAD_FORMAT, -CV_FORMAT_TOO_NEW as block_row_read(), and damage RocksDB finds.
  */
 #pragma once
@@ -45,9 +48,21 @@ void block_batch_add(struct block_batch *b, const struct block_row_key *key, int
 int block_batch_count(const struct block_batch *b);
 void block_batch_clear(struct block_batch *b);
 
-/* Apply. With sync it, and all before it, is on disk on return. If RocksDB lacks descriptors or memory, this waits until it can open the
- * database again. Iterators from before then give -CV_BUSY. */
+/* Is a lack of space holding up all writes? An index opens also then. */
+bool block_index_is_full(struct block_index *x);
+
+/* With waits, writes and syncs wait while the index is full. At first they fail with -CV_NO_SPACE or -EDQUOT. */
+void block_index_wait_for_space(struct block_index *x, bool waits);
+
+/* Call it each second. It reopens a full index, and makes the ballast if twice its size is free.
+ * Returns 1 if data may grow, or 0 if the index needs all free space. Errors: the index cannot be written any more. */
+int block_index_keep_space(struct block_index *x, uint64_t ballast_bytes, uint64_t free_bytes);
+
+/* Apply. With sync it, and all before it, is on disk on return. It waits for descriptors and memory. */
 int block_index_write(struct block_index *x, struct block_batch *b, bool sync);
+
+/* Apply it before all later batches, as soon as a full index has space. Reads lack it until then. Only while one thread uses the index. */
+int block_index_defer(struct block_index *x, struct block_batch *b);
 
 /* Everything written so far to disk. */
 int block_index_sync(struct block_index *x);

@@ -494,7 +494,7 @@ static void settle(struct block_fill *f)
     bool last = !b->filling;
     bool nothing = last && !b->present && !block_dirty(b);
     pthread_mutex_unlock(&s->lock);
-    if (!last || block_store_check(s) < 0)
+    if (!last || s->failed)
         return;
     if (!nothing) {
         (void)block_drop_settled(s, b);

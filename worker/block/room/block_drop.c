@@ -452,7 +452,7 @@ int block_drop_recover(struct block_store *s)
         block_batch_delete(done, &key);
     }
     if (r == 0 && block_batch_count(done))
-        r = block_store_commit(s, done, true);
+        r = block_store_commit_cleanup(s, done, true);
     return r;
 }
 

@@ -51,7 +51,7 @@ static int close_segment(struct block_store *s, struct block_file *f, uint64_t c
         return -ENOMEM;
     put_row(s, batch, f, length, true);
     add_used(s, batch, (int64_t)(length - charged));
-    int r = block_store_commit(s, batch, false);
+    int r = block_store_commit_cleanup(s, batch, false);
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);

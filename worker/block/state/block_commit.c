@@ -12,6 +12,12 @@
 
 /* ---- failing ---- */
 
+void block_store_stop_waiting(struct block_store *s)
+{
+    if (s->index)
+        block_index_wait_for_space(s->index, false);
+}
+
 int block_store_fail(struct block_store *s, int r, const char *what)
 {
     pthread_mutex_lock(&s->lock);
@@ -19,6 +25,7 @@ int block_store_fail(struct block_store *s, int r, const char *what)
     if (first)
         s->failed = r;
     pthread_mutex_unlock(&s->lock);
+    block_store_stop_waiting(s);
     if (first)
         log_error(r, "%s: data directory failed: accepting no new data in '%s'", what, s->options.dirs[0].path);
     return r;
@@ -54,12 +61,17 @@ static int fail_index(struct block_store *s, int r, bool sync, const char *what)
     return sync && block_io_lost(r) ? block_store_fail_sync(s, r, what) : block_store_fail(s, r, what);
 }
 
+bool block_store_index_is_full(struct block_store *s)
+{
+    return block_index_is_full(s->index);
+}
+
 int block_store_check(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);
     int failed = s->failed;
     pthread_mutex_unlock(&s->lock);
-    return failed ? -CV_STOPPING : 0;
+    return failed ? -CV_STOPPING : block_index_is_full(s->index) ? -CV_NO_SPACE : 0;
 }
 
 int block_store_index_error(struct block_store *s, int r)
@@ -74,7 +86,7 @@ int block_store_index_error(struct block_store *s, int r)
 
 int block_store_commit(struct block_store *s, struct block_batch *b, bool sync)
 {
-    int r = block_store_check(s);
+    int r = s->failed ? -CV_STOPPING : 0;
     if (r == 0) {
         r = block_index_write(s->index, b, sync);
         if (r == -CV_BAD_CHECKSUM)
@@ -83,6 +95,12 @@ int block_store_commit(struct block_store *s, struct block_batch *b, bool sync)
             return fail_index(s, r, sync, "writing the index");
     }
     return r == 0 && sync ? block_store_mark(s, false) : r;
+}
+
+int block_store_commit_cleanup(struct block_store *s, struct block_batch *b, bool sync)
+{
+    return !s->is_open && block_index_is_full(s->index) ? block_index_defer(s->index, b)
+                                                        : block_store_commit(s, b, sync);
 }
 
 int block_store_mark(struct block_store *s, bool at_once)

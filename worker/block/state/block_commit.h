@@ -4,7 +4,7 @@
 
 #include "worker/block/state/block_file.h"
 
-/* -CV_STOPPING when the directory left service. */
+/* Before a change begins. Errors: -CV_STOPPING the directory has left service; -CV_NO_SPACE the change would wait for a full index. */
 int block_store_check(struct block_store *s);
 
 /* block_store_fail() for a sync. The kernel has dropped what it could not write, and will not say so again. So that gives errors
@@ -16,6 +16,9 @@ int block_store_index_error(struct block_store *s, int r);
 
 /* block_index_write, judged. */
 int block_store_commit(struct block_store *s, struct block_batch *b, bool sync);
+
+/* The same for a batch that no read depends on, and that the next start would make again. A start with a full index defers it. */
+int block_store_commit_cleanup(struct block_store *s, struct block_batch *b, bool sync);
 
 /* Write index.mark when it is older than a second (or at once). */
 int block_store_mark(struct block_store *s, bool at_once);

@@ -20,6 +20,7 @@
 #include "worker/block/state/block_commit.h"
 
 #define SEGMENTS_MIN 8ull
+#define BALLAST_MAX  (32ull << 20)     /* for the index to write out its memtables */
 #define WANTED_NS    (200 * NS_PER_MS) /* a writer who still waits asks again sooner */
 #define LEAVING_NS   (2 * NS_PER_S)    /* descriptors that were not given back by then: perhaps never */
 
@@ -151,6 +152,12 @@ bool block_store_full(struct block_store *s)
     return full;
 }
 
+/* What is used counts as all there is. Lock held. */
+static void stop_growing(struct block_store *s)
+{
+    s->capacity = min(s->capacity, max(s->used + s->reserved, (uint64_t)s->options.segment_bytes));
+}
+
 int block_space_write_error(struct block_store *s, int r, const char *what)
 {
     if (r != -ENOSPC && r != -EDQUOT) {
@@ -158,7 +165,7 @@ int block_space_write_error(struct block_store *s, int r, const char *what)
         return disk_error_condemns(r) || disk_error_is_shortage(r) || r == -EFBIG ? r : -CV_NO_SPACE;
     }
     pthread_mutex_lock(&s->lock);
-    s->capacity = min(s->capacity, max(s->used + s->reserved, (uint64_t)s->options.segment_bytes));
+    stop_growing(s);
     pthread_mutex_unlock(&s->lock);
     return -CV_NO_SPACE;
 }
@@ -199,11 +206,17 @@ void block_space_look(struct block_store *s)
         return;
     uint64_t free_bytes = (uint64_t)v.f_bavail * v.f_frsize;
     const uint64_t reserve = min(s->options.reserve_bytes, (uint64_t)v.f_blocks * v.f_frsize / 2);
+    const uint64_t ballast = min(min(reserve, s->options.dirs[0].capacity_bytes / 64), (uint64_t)BALLAST_MAX);
+    const int may_grow = block_index_keep_space(s->index, ballast, free_bytes);
+    if (may_grow < 0)
+        block_store_fail(s, may_grow, "writing the index");
     pthread_mutex_lock(&s->lock);
     s->limit = reserve ? s->used + free_bytes - min(s->used + free_bytes, reserve) : UINT64_MAX;
     s->limit_stuck = false;
     shrink(s);
-    if (s->capacity < s->size && free_bytes > s->options.segment_bytes)
+    if (!may_grow)
+        stop_growing(s);
+    else if (s->capacity < s->size && free_bytes > s->options.segment_bytes)
         s->capacity = min(s->size, s->used + s->reserved + free_bytes - s->options.segment_bytes);
     pthread_mutex_unlock(&s->lock);
 }

@@ -37,5 +37,5 @@ void block_space_left(struct block_store *s, int64_t delta);
  * until block_space_look() finds free space again. */
 int block_space_write_error(struct block_store *s, int r, const char *what);
 
-/* Follow the free space of the file system, and RLIMIT_FSIZE. */
+/* Follow the free space of the file system, and RLIMIT_FSIZE. BLOCKING. */
 void block_space_look(struct block_store *s);

@@ -70,5 +70,5 @@ int block_unpad_all(struct block_store *s)
         r = block_iter_row(i, &row, sizeof(row)) ?: unpad(s, row.inode, get_be64(key.p + 1));
         block_batch_delete(batch, &key);
     }
-    return r == 0 && block_batch_count(batch) ? block_store_commit(s, batch, true) : r;
+    return r == 0 && block_batch_count(batch) ? block_store_commit_cleanup(s, batch, true) : r;
 }

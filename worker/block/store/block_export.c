@@ -13,6 +13,8 @@
 /* Not synced: the row outlasts this process, and no descriptor outlasts this boot. */
 static int put_exported(struct block_store *s, struct block_file *f, uint64_t exported)
 {
+    if (block_store_index_is_full(s)) /* readers must not wait for space */
+        return -CV_NO_SPACE;
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
         return -ENOMEM;
@@ -142,6 +144,8 @@ static int forget_left(struct block_store *s, uint64_t file_id)
     int r = block_index_get(s->index, &key, false, &row, sizeof(row));
     if (r < 0)
         return r == -ENOENT ? r : block_store_index_error(s, r);
+    if (block_store_index_is_full(s))
+        return -CV_NO_SPACE;
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
         return -ENOMEM;

@@ -157,6 +157,10 @@ static void feed_curve(struct block_store *s)
 int block_store_maintain(struct block_store *s)
 {
     feed_curve(s);
+    if (block_index_is_full(s->index)) {
+        block_space_look(s);
+        return 0;
+    }
     int r = seal_calm(s, s->options.calm_max ?: (uint32_t)bound(block_calm));
     if (r == 0)
         r = block_store_sync_most(s);

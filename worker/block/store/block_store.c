@@ -210,7 +210,7 @@ static int recover_names(struct block_store *s)
         block_batch_delete(done, &key);
     }
     if (r == 0 && block_batch_count(done))
-        r = block_store_commit(s, done, true);
+        r = block_store_commit_cleanup(s, done, true);
     return r;
 }
 
@@ -227,7 +227,7 @@ static int recover_left(struct block_store *s)
         r = block_iter_row(i, &row, sizeof(row));
         if (r < 0)
             break;
-        if ((row.exported | BLOCK_EXPORT_ENDS) == s->boot) {
+        if ((row.exported | BLOCK_EXPORT_ENDS) == s->boot || block_index_is_full(s->index)) {
             block_space_left(s, (int64_t)row.bytes);
             continue;
         }
@@ -332,6 +332,8 @@ static int try_open(const struct block_store_options *o, struct block_dir *dir, 
         r = s->failed;
     if (r == 0) {
         s->fs_file_bytes_max = block_io_file_bytes_max(s->mark_fd);
+        s->is_open = true;
+        block_index_wait_for_space(s->index, true);
         *dir = BLOCK_DIR_NONE;
         *ret = s;
         return 0;
@@ -395,7 +397,8 @@ struct block_store *block_store_free(struct block_store *s)
 {
     if (!s)
         return NULL;
-    if (!s->failed && s->index) {
+    if (!s->failed && s->index && !block_index_is_full(s->index)) {
+        block_store_stop_waiting(s);
         (void)block_store_sync(s);
         (void)block_store_mark(s, true);
     }

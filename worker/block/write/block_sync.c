@@ -63,7 +63,7 @@ static int write_dir_row(struct block_store *s, const struct block_row_dir *row)
     struct block_row_key key = block_key_u32(BLOCK_ROW_DIR, s->dir.identity.directory_id);
     struct block_row_dir copy = *row;
     block_batch_put(b, &key, &copy, sizeof(copy));
-    return block_store_commit(s, b, true);
+    return block_store_commit_cleanup(s, b, true);
 }
 
 /* Numbers from first to last are in doubt from now on. */
