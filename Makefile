@@ -49,11 +49,11 @@ anywhere := $(if $(and $(CCACHE),$(filter file,$(origin CFLAGS))),"-fdebug-prefi
 ldflags := -pthread $(if $(SAN),-fsanitize=$(SAN)) -Wl,--as-needed
 
 # Each module is one static archive; its folder's module.mk lists sources and pkg-config packages.
-modules := base io wire attachment manifest lock place rocks conf report auth rpc live client ufs job raft journal meta master block worker cvfs gateway cli
-include $(wildcard $(addsuffix /module.mk,src/* raft raft/journal meta meta/master worker worker/block fuse gateway cli))
+modules := base io wire attachment manifest lock place rocks conf report auth rpc settings client ufs job raft journal meta master block worker cvfs gateway cli
+include $(wildcard $(addsuffix /module.mk,src/* client raft journal meta master worker worker/block fuse gateway cli))
 
 # In link order: a module uses only those behind it.
-link_order := cli gateway cvfs worker block master meta journal raft job client ufs place lock rocks live rpc auth report conf manifest attachment wire io base
+link_order := cli gateway cvfs worker block master meta journal raft job client ufs place lock rocks settings rpc auth report conf manifest attachment wire io base
 libs       := $(foreach m,$(link_order),$(if $($(m)_src),$(O)/lib/libcv_$(m).a))
 # Red Hat's RocksDB has nothing for pkg-config. ROCKSDB=DIR: another one than the system's, in DIR/include and DIR/lib.
 ROCKSDB    ?=
@@ -132,7 +132,7 @@ $(O)/obj/%.o: %.c
 	$(call say,CC,$<)
 	$(Q)$(call compile,$(CC) $(flags) $(all_cflags) $(CFLAGS) $(anywhere) -fPIC -c $< -o $@)
 
-$(call objs,$(shell grep -rls --include='*.c' CV_VERSION cli fuse gateway meta raft src tests worker)): Makefile
+$(call objs,$(shell grep -rls --include='*.c' CV_VERSION cli client fuse gateway journal master meta raft src tests worker)): Makefile
 
 $(O)/obj/%.o: %.cc
 	@mkdir -p $(@D)
@@ -161,10 +161,10 @@ lib_src  += $(addprefix src/conf/,common_options.c config.c config_yaml.c json.c
 .PHONY: libcurvine
 libcurvine: $(O)/lib/$(soname) $(O)/lib/libcurvine.a $(O)/lib/curvine.pc $(O)/include/curvine_error.h
 
-$(O)/lib/$(soname): $(call objs,$(lib_src)) src/client/curvine.map
+$(O)/lib/$(soname): $(call objs,$(lib_src)) client/curvine.map
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
-	$(Q)$(CC) -shared -Wl,-soname,$(soname) -Wl,--version-script,src/client/curvine.map -Wl,-z,defs $(ldflags) $(LDFLAGS) \
+	$(Q)$(CC) -shared -Wl,-soname,$(soname) -Wl,--version-script,client/curvine.map -Wl,-z,defs $(ldflags) $(LDFLAGS) \
 	    $(filter %.o,$^) $(all_libs) -o $@
 	@ln -sf $(soname) $(O)/lib/libcurvine.so
 
@@ -180,14 +180,14 @@ $(O)/lib/libcurvine.a: $(call objs,$(lib_src)) Makefile
 	@rm $(O)/lib/curvine.o
 
 # The error codes for programs, from the table.
-$(O)/include/curvine_error.h: src/client/curvine_error.h.in src/base/error.def
+$(O)/include/curvine_error.h: client/curvine_error.h.in src/base/error.def
 	@mkdir -p $(@D)
 	@sed -n 's|^CV_ERR(\([^,]*\), \([^,]*\), \([^,]*\), "\(.*\)")$$|    CV_\1 = \2, /* \3: \4 */|p' src/base/error.def | \
 	    sed -e '/@CODES@/ { r /dev/stdin' -e 'd }' $< > $@
 
 # Each time: PREFIX may be another one. An unchanged file keeps its time, so that Cargo builds nothing again.
 .PHONY: FORCE
-$(O)/lib/curvine.pc: src/client/curvine.pc.in FORCE
+$(O)/lib/curvine.pc: client/curvine.pc.in FORCE
 	@mkdir -p $(@D)
 	@sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@LIBDIR@|$(LIBDIR)|' $< > $@.$$$$ && \
 	    if cmp -s $@.$$$$ $@; then rm $@.$$$$; else mv $@.$$$$ $@; fi

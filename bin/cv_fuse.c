@@ -22,6 +22,7 @@
 #include <sys/prctl.h>
 #include <sys/stat.h>
 
+#include "attachment/attachment_writeback.h"
 #include "auth/auth_rights.h"
 #include "auth/auth_ring.h"
 #include "base/clock.h"
@@ -34,22 +35,21 @@
 #include "base/printable.h"
 #include "bin/healthy.h"
 #include "bin/sections.h"
-#include "client/client_ask.h"
-#include "client/client_resume.h"
-#include "client/client_stamp.h"
+#include "client/cache/client_stamp.h"
+#include "client/rpc/client_ask.h"
+#include "client/session/client_resume.h"
 #include "conf/daemon.h"
-#include "live/check_in.h"
-#include "meta/format/meta_format.h"
+#include "fuse/coherence/cvfs_probe.h"
 #include "fuse/cvfs.h"
+#include "fuse/cvfs_mount.h"
 #include "fuse/daemon/cvfs_finish.h"
 #include "fuse/daemon/cvfs_link.h"
-#include "fuse/cvfs_mount.h"
-#include "fuse/cvfs_probe.h"
 #include "fuse/daemon/cvfs_report.h"
 #include "fuse/ops/cvfs_splice.h"
 #include "fuse/supervisor/cvfs_supervisor.h"
+#include "meta/format/meta_format.h"
 #include "rpc/rpc_supervisor.h"
-#include "attachment/attachment_writeback.h"
+#include "settings/check_in.h"
 
 #define CONNECT_WAIT_MS 10000
 #define RESUME_WAIT_MS  3000

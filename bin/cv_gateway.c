@@ -27,8 +27,8 @@
 #include "gateway/s3/s3_door.h"
 #include "gateway/server.h"
 #include "gateway/webhdfs/webhdfs.h"
-#include "live/check_in.h"
 #include "meta/format/meta_format.h"
+#include "settings/check_in.h"
 #include "wire/live.h"
 
 static int is_ready(void *arg, char *why, size_t why_size)

@@ -3,14 +3,14 @@
  * cv-journal: one Raft voter. Threads:
  *
  *      main         signals, service manager                        (conf/daemon.h)
- *      journal      the loop: master's link, timer, the core        (raft/journal/driver/journal_driver.h, raft/journal/link/journal_link.h)
- *      log-writer   batches and syncs the log                       (raft/journal/driver/journal_writer.h)
+ *      journal      the loop: master's link, timer, the core        (journal/driver/journal_driver.h, journal/link/journal_link.h)
+ *      log-writer   batches and syncs the log                       (journal/driver/journal_writer.h)
  *      check-in     gets the cluster's settings from the leader
  *      file threads of the loop, at most 4: reading old entries for a master that is far behind
  *      HTTP         metrics, health, status                         (conf/http.h)
  *      RocksDB's own: flush and compaction, two
  *
- * cv-journal format, join, check, dump, compare, rejoin, force-new-cluster are tools for its directory: raft/journal/tool/journal_tool.h.
+ * cv-journal format, join, check, dump, compare, rejoin, force-new-cluster are tools for its directory: journal/tool/journal_tool.h.
  */
 #include "base/crash.h"
 #include "base/descriptors.h"
@@ -22,11 +22,11 @@
 #include "bin/keys.h"
 #include "bin/sections.h"
 #include "conf/daemon.h"
-#include "live/check_in.h"
+#include "journal/journal.h"
+#include "journal/tool/journal_tool.h"
 #include "meta/format/meta_format.h"
-#include "raft/journal/journal.h"
-#include "raft/journal/tool/journal_tool.h"
 #include "rocks/rocks_abort.h"
+#include "settings/check_in.h"
 
 static int is_ready(void *arg, char *why, size_t why_size)
 {

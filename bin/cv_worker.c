@@ -27,18 +27,18 @@
 #include "bin/healthy.h"
 #include "bin/keys.h"
 #include "bin/sections.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "conf/daemon.h"
-#include "live/check_in.h"
-#include "meta/format/meta_format.h"
 #include "conf/data_dirs.h"
+#include "meta/format/meta_format.h"
 #include "rocks/rocks_abort.h"
+#include "settings/check_in.h"
 #include "ufs/ufs.h"
 #include "worker/conf/worker_clone.h"
+#include "worker/conf/worker_dir.h"
 #include "worker/core/worker_core.h"
 #include "worker/job/job_session.h"
 #include "worker/worker_daemon.h"
-#include "worker/conf/worker_dir.h"
 
 static int is_ready(void *arg, char *why, size_t why_size)
 {

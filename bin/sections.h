@@ -7,8 +7,8 @@
 #include "fuse/cvfs_options.h"
 #include "gateway/gateway_options.h"
 #include "io/loop.h"
-#include "meta/master/core/master_options.h"
-#include "raft/journal/driver/journal_options.h"
+#include "journal/driver/journal_options.h"
+#include "master/core/master_options.h"
 #include "worker/conf/worker_options.h"
 
 /* conf does not see io: the values of cluster.io are those of enum loop_backend. */

@@ -22,7 +22,7 @@
  *      cv.c            main: which command, and its function
  *      FAMILY/         the commands (cmd_*.c) and their helpers: each folder that is not named here
  *      daemons/        the daemons of this machine: the installed ones, and a local cluster
- *      ask/            the connection, and the questions that several families ask the cluster
+ *      rpc/            the connection, and the questions that several families ask the cluster
  *      host/           this host's mounts and processes  progress/  the progress line, and Ctrl-C
  *      cli_config.c    the configuration                 flags.c    reads the flags
  *      cli_usage.c     wrong usage, deadlines

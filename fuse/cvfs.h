@@ -24,7 +24,7 @@
 #include "fuse/cvfs_options.h"
 #include "fuse/cvfs_state.h"
 
-struct cvfs; /* opaque: fuse/core/cvfs_internal.h */
+struct cvfs; /* opaque: fuse/cvfs_internal.h */
 
 #define CVFS_RELAYS 19
 

@@ -4,7 +4,7 @@
  * it is first used.
  *
  * The daemon may be killed between any two stores. So nothing here is a pointer, and one last store makes each record valid. A daemon
- * continues only a layout that it knows. Any change here, in client/client_resume_format.h or struct own_log
+ * continues only a layout that it knows. Any change here, in client/session/client_resume_format.h or struct own_log
  * needs a new number. Only a field in the padding needs none, if earlier daemons may leave it as it is.
  */
 #pragma once
@@ -12,8 +12,8 @@
 #include <limits.h>
 
 #include "base/cleanup.h"
-#include "client/client_provisional.h"
-#include "client/client_resume_format.h"
+#include "client/session/client_provisional.h"
+#include "client/session/client_resume_format.h"
 #include "fuse/cvfs_options.h"
 #include "fuse/cvfs_proto.h"
 

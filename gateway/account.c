@@ -9,9 +9,9 @@
 #include "base/error.h"
 #include "base/own_cluster.h"
 #include "base/thread.h"
-#include "client/client_ask.h"
-#include "client/client_key.h"
-#include "client/cluster_map.h"
+#include "client/rpc/client_ask.h"
+#include "client/rpc/client_key.h"
+#include "client/rpc/cluster_map.h"
 #include "wire/objects.h"
 #include "wire/worker_map.h"
 

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "client/client_stamp.h"
+#include "client/cache/client_stamp.h"
 #include "gateway/files.h"
 
 enum download_way {

@@ -5,7 +5,7 @@
 #include <fcntl.h>
 
 #include "base/error.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_thread.h"
 #include "wire/objects.h"
 
 bool files_name_is_reserved(struct text name)

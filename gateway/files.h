@@ -7,7 +7,7 @@
 
 #include <sys/stat.h>
 
-#include "client/client_listing.h"
+#include "client/tree/client_listing.h"
 #include "gateway/arena.h"
 #include "wire/objects.h"
 

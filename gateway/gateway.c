@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_thread.h"
 #include "gateway/account.h"
 #include "gateway/helpers.h"
 #include "gateway/server.h"

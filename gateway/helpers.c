@@ -2,7 +2,7 @@
 #include "gateway/helpers.h"
 
 #include "base/log.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_thread.h"
 #include "gateway/arena.h"
 
 #define THREADS_MAX 512u

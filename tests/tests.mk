@@ -308,6 +308,7 @@ fresh: ## type the README on a fresh machine that has git, make and a clone; as 
 	packaging/deps.sh lab
 	tests/lab/fresh $(or $(RELEASE),bookworm) $(T)
 
+product_dirs := src client raft journal meta master worker fuse gateway cli bin
 .PHONY: layers circles fuzz
 layers: ## compare the includes with tests/layers.txt, and refuse output that does not escape or quote
 	@tests/check-layers
@@ -315,7 +316,7 @@ layers: ## compare the includes with tests/layers.txt, and refuse output that do
 	@tests/check-flags
 	@sed -n 's/^NAME(NO_MODE_FS, "\*\(.*\)\*",.*/contains("\1")/p' src/attachment/special_names.def | \
 	    grep -qFf - sdk/java/src/main/java/io/curvine/Urls.java || { echo "Urls.java differs from special_names.def"; false; }
-	@! grep -rnE --include='*.[ch]' --exclude=thread.c --exclude=old_glibc.h 'pthread_create\(|_(timed|clock)(wait|lock)\(' src raft meta worker fuse gateway cli bin || \
+	@! grep -rnE --include='*.[ch]' --exclude=thread.c --exclude=old_glibc.h 'pthread_create\(|_(timed|clock)(wait|lock)\(' $(product_dirs) || \
 	    { echo "start threads and wait for a time with src/base/thread.h"; false; }
 
 circles: $(libs) ## compare the calls between object files with tests/circles.txt
@@ -339,7 +340,7 @@ $(O)/fuzz_%: $(O)/obj/tests/fuzz/fuzz_%.o $(fuzz_libs)
 ##@ Style
 # Headers are checked through the sources that include them. A source is looked at again when its object is built again.
 # T="src/conf": these folders only.
-lint_dirs    := $(or $(T),src raft meta worker fuse gateway cli bin tests)
+lint_dirs    := $(or $(T),$(product_dirs) tests)
 lint_sources := $(if $(filter lint lint-%,$(MAKECMDGOALS)),$(shell find $(lint_dirs) -name '*.c' -not -path 'tests/fuzz/*'))
 format_files  = $(shell find $(lint_dirs) $(if $(T),,sdk/python/src sdk/java/src) -name '*.[ch]')
 .PHONY: lint lint-core lint-sdks lint-docs lint-tidy lint-format lint-cppcheck lint-scripts lint-ansible clang-all format

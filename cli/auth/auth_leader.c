@@ -2,7 +2,7 @@
 #include "cli/auth/auth_leader.h"
 
 #include "base/error.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 
 #define KEYS_LEVEL 7 /* META_LEVEL_KEYS */
 

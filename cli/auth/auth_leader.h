@@ -2,7 +2,7 @@
 /* What the commands of cv auth begin with: a session, and what the leader says of access. */
 #pragma once
 
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 
 struct auth_leader {
     struct curvine *cv;

@@ -8,12 +8,12 @@
 #include "base/error.h"
 #include "cli/auth/auth_leader.h"
 #include "cli/auth/cluster_key.h"
-#include "cli/ask/backup_plan.h"
-#include "cli/ask/cluster_view.h"
 #include "cli/daemons/host.h"
-#include "cli/ask/records.h"
-#include "cli/ask/roster.h"
-#include "client/client_ask.h"
+#include "cli/rpc/backup_plan.h"
+#include "cli/rpc/cluster_view.h"
+#include "cli/rpc/records.h"
+#include "cli/rpc/roster.h"
+#include "client/rpc/client_ask.h"
 
 #define NOTICE_MS 5000 /* by then a program has found a new key file, and connected again */
 #define OBEY_MS   15000

@@ -14,8 +14,8 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/auth/auth_leader.h"
-#include "cli/ask/records.h"
-#include "client/client_key.h"
+#include "cli/rpc/records.h"
+#include "client/rpc/client_key.h"
 #include "wire/id_map.h"
 
 #define DAY_MS       (24ull * 3600 * 1000)

@@ -6,7 +6,7 @@
 
 #include "auth/auth_file.h"
 #include "base/error.h"
-#include "cli/ask/records.h"
+#include "cli/rpc/records.h"
 #include "conf/program.h"
 
 #define SAID_BYTES (8u << 20)

@@ -2,7 +2,7 @@
 /* Who may use a state of the namespace, and which cluster keys it needs: of a backup, or of the running cluster. */
 #pragma once
 
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 #include "wire/access.h"
 
 /* All zero: not known. */

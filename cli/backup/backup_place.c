@@ -14,8 +14,8 @@
 
 #include "auth/auth_key.h"
 #include "base/error.h"
-#include "cli/ask/backup_plan.h"
 #include "cli/mount/store_keys.h"
+#include "cli/rpc/backup_plan.h"
 
 void backup_place_fini(struct backup_place *p)
 {

@@ -6,8 +6,8 @@
 
 #include "cli/backup/backup_scratch.h"
 #include "cli/backup/backup_series.h"
-#include "cli/ask/connect.h"
 #include "cli/mount/attachment_params.h"
+#include "cli/rpc/connect.h"
 #include "job/job_end.h"
 #include "manifest/manifest.h"
 

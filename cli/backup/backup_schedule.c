@@ -4,17 +4,17 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "base/error.h"
-#include "cli/ask/backup_plan.h"
-#include "wire/operate.h"
 #include "attachment/store_name.h"
+#include "base/error.h"
+#include "cli/rpc/backup_plan.h"
+#include "wire/operate.h"
 
 #define AGAIN_US 200000
 
 struct standing {
     struct buf body;
     struct msg_cluster_status_answer status;
-    struct rec_node_info backup, drill, problem; /* meta/master/watch/master_watch.h */
+    struct rec_node_info backup, drill, problem; /* master/watch/master_watch.h */
 };
 
 static void standing_fini(struct standing *s)

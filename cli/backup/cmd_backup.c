@@ -14,10 +14,10 @@
 #include "base/random.h"
 #include "cli/backup/backup_list.h"
 #include "cli/backup/backup_schedule.h"
-#include "cli/ask/cluster_view.h"
 #include "cli/progress/interrupt.h"
 #include "cli/progress/progress.h"
 #include "cli/release.h"
+#include "cli/rpc/cluster_view.h"
 
 #define CATCH_UP_MS  5000 /* for a master that lacks acknowledged changes */
 #define AGAIN_US     50000

@@ -12,12 +12,12 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/backup/restore_drill.h"
-#include "cli/ask/cluster_view.h"
-#include "cli/ask/connect.h"
+#include "cli/rpc/cluster_view.h"
+#include "cli/rpc/connect.h"
 #include "conf/common_options.h"
 #include "conf/data_dirs.h"
-#include "rpc/rpc_heard.h"
 #include "manifest/manifest.h"
+#include "rpc/rpc_heard.h"
 
 static int check_dirs(struct restore *x, const struct config *config)
 {

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/host/process.h"
-#include "cli/ask/records.h"
+#include "cli/rpc/records.h"
 #include "wire/operate.h"
 
 #define SPARE_BYTES (1ull << 30) /* a master or a worker may share the disk */

@@ -16,7 +16,7 @@
 #include <limits.h>
 
 #include "base/random.h"
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 
 #define BENCH_TESTS_MAX 16
 #define BENCH_RANDOM_MS 3000 /* a random test ends after this time */

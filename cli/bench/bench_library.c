@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 
 #include "cli/bench/bench.h"
-#include "cli/ask/fan.h"
+#include "cli/rpc/fan.h"
 
 static struct curvine_text name_of(const char *name)
 {

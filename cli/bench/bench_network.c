@@ -2,9 +2,9 @@
 /* Plain block reads, each thread on a connection of its own: no read-ahead, no checksums, no copy. */
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/ask/asker.h"
 #include "cli/bench/bench_layers.h"
-#include "client/cluster_map.h"
+#include "cli/rpc/asker.h"
+#include "client/rpc/cluster_map.h"
 
 struct placed {
     struct rec_block block;

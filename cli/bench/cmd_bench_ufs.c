@@ -15,10 +15,10 @@
 
 #include "base/error.h"
 #include "cli/bench/bench_layers.h"
+#include "cli/host/mounts.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"
-#include "cli/host/mounts.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "wire/meta_flags.h"
 
 #define REQUEST_MS     60000

@@ -13,9 +13,9 @@
 #include "base/printable.h"
 #include "cli/cluster/cluster_pods.h"
 #include "cli/cluster/cluster_problems.h"
-#include "cli/ask/connect.h"
 #include "cli/daemons/host.h"
 #include "cli/release.h"
+#include "cli/rpc/connect.h"
 
 #define PATIENCE_MS 2000 /* for somebody to lead: a failover takes about a second */
 #define AGAIN_MS    100

@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "cli/ask/cluster_view.h"
 #include "cli/cluster/health.h"
+#include "cli/rpc/cluster_view.h"
 
 struct cluster_problem {
     enum health_code code;

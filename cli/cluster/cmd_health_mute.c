@@ -8,7 +8,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "cli/cluster/cluster_look.h"
-#include "cli/ask/records.h"
+#include "cli/rpc/records.h"
 
 #define DEFAULT_MS (3600 * 1000ull)
 

@@ -3,7 +3,7 @@
  * cv upgrade status and finish: the feature level. New packages are installed one member at a time, and write only what
  * the old ones can read. When all members run them, the level is raised, for good. The masters beside all members of
  * the log are asked: those of the configuration, and others at the address that the log has of them. A journal-only
- * member reads no records, so it is not asked. The leader knows what workers, journals and mounts run (cli/ask/roster.h).
+ * member reads no records, so it is not asked. The leader knows what workers, journals and mounts run (cli/rpc/roster.h).
  * Masters and workers must know a level before it is raised. The others are named, but hold nothing up.
  */
 #include <inttypes.h>
@@ -12,10 +12,10 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/ask/connect.h"
-#include "cli/ask/cluster_view.h"
-#include "cli/ask/roster.h"
-#include "client/client_ask.h"
+#include "cli/rpc/cluster_view.h"
+#include "cli/rpc/connect.h"
+#include "cli/rpc/roster.h"
+#include "client/rpc/client_ask.h"
 
 #define PATIENCE_MS  2000
 #define LOOK_MS      10000

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "cli/ask/cluster_view.h"
+#include "cli/rpc/cluster_view.h"
 
 #define OPEN_PORTS_TEXT 2560
 

@@ -7,8 +7,8 @@
 
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/ask/cluster_view.h"
 #include "cli/config/config_clash.h"
+#include "cli/rpc/cluster_view.h"
 #include "conf/options_doc.h"
 
 /* Which options a command is about: all, or those of "SECTION" and "SECTION.KEY" arguments. */

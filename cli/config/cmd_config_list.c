@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cv config list: what cv config set has changed, and what it can change. */
 #include "base/error.h"
-#include "cli/ask/roster.h"
+#include "cli/rpc/roster.h"
 
 /* The first process that says why the setting is not in effect there. */
 static void add_exception(struct out *o, const struct roster *r, const struct rec_setting *s)

@@ -8,9 +8,9 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/ask/records.h"
-#include "cli/ask/roster.h"
-#include "client/client_ask.h"
+#include "cli/rpc/records.h"
+#include "cli/rpc/roster.h"
+#include "client/rpc/client_ask.h"
 
 #define CHANGES_MAX 64
 #define WAIT_MS     30000

@@ -9,10 +9,10 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
 #include "cli/daemons/local.h"
 #include "cli/host/process.h"
-#include "client/cluster_map.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/cluster_map.h"
 #include "conf/program.h"
 
 #define UP_MS       60000

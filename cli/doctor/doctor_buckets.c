@@ -9,8 +9,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
 #include "cli/doctor/doctor.h"
+#include "cli/rpc/connect.h"
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
 

@@ -5,9 +5,9 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/ask/cluster_view.h"
 #include "cli/doctor/doctor.h"
 #include "cli/release.h"
+#include "cli/rpc/cluster_view.h"
 #include "conf/program.h"
 
 #define LOOK_MS 2000

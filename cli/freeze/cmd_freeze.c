@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <unistd.h>
 
+#include "attachment/store_name.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
 #include "base/thread.h"
-#include "cli/ask/frozen_copies.h"
 #include "cli/freeze/freeze.h"
-#include "cli/progress/interrupt.h"
 #include "cli/jobs/job_order.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"
-#include "client/client_thread.h"
+#include "cli/progress/interrupt.h"
+#include "cli/rpc/frozen_copies.h"
+#include "client/rpc/client_thread.h"
 #include "wire/meta_flags.h"
-#include "attachment/store_name.h"
 
 struct order {
     struct freeze_set set;

@@ -11,8 +11,8 @@
 
 #include <limits.h>
 
-#include "cli/ask/connect.h"
 #include "cli/progress/progress.h"
+#include "cli/rpc/connect.h"
 #include "wire/freeze.h"
 
 #define FREEZE_DIGEST_SIZE (2 * FREEZE_DIGEST_BYTES + 1)

@@ -5,10 +5,10 @@
 #include "base/thread_pool.h"
 #include "cli/freeze/freeze.h"
 #include "cli/progress/interrupt.h"
-#include "client/client_ask.h"
-#include "client/client_listing.h"
-#include "client/client_thread.h"
-#include "client/tree_walk.h"
+#include "client/rpc/client_ask.h"
+#include "client/rpc/client_thread.h"
+#include "client/tree/client_listing.h"
+#include "client/tree/tree_walk.h"
 #include "wire/meta_flags.h"
 
 #define COMPARE_THREADS 32

@@ -14,8 +14,8 @@
 
 #include "cli/freeze/freeze.h"
 #include "cli/progress/interrupt.h"
-#include "client/client_listing.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_thread.h"
+#include "client/tree/client_listing.h"
 #include "wire/meta_flags.h"
 
 struct walk {

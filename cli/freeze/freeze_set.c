@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/error.h"
 #include "cli/freeze/freeze.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 
 /* The leader asks the store up to four times, and reports no progress in between. */
 #define STEP_MS (3 * CLI_STORE_MS)

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 
 int block_states_init(struct block_states *s, struct curvine *cv, const struct cluster_map *map, uint64_t inode)
 {

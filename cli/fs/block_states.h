@@ -3,7 +3,7 @@
  * blocks in order. */
 #pragma once
 
-#include "client/cluster_map.h"
+#include "client/rpc/cluster_map.h"
 
 struct block_states {
     struct curvine *cv;

@@ -2,7 +2,7 @@
 #include "cli/fs/block_story.h"
 
 #include "cli/out/out.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "wire/check.h"
 #include "wire/data_flags.h"
 

@@ -2,7 +2,7 @@
 /* How a block came to its worker, or why it is not there, in words: for cv why. */
 #pragma once
 
-#include "client/cluster_map.h"
+#include "client/rpc/cluster_map.h"
 
 #define BLOCK_STORY_MAX 200
 

@@ -12,11 +12,11 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/ask/connect.h"
-#include "cli/ask/fan.h"
-#include "cli/progress/interrupt.h"
 #include "cli/fs/modes.h"
-#include "client/tree_walk.h"
+#include "cli/progress/interrupt.h"
+#include "cli/rpc/connect.h"
+#include "cli/rpc/fan.h"
+#include "client/tree/tree_walk.h"
 
 #define ERROR_PATH 4400
 

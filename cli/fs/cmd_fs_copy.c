@@ -11,12 +11,12 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "client/client_provisional.h"
-#include "client/cluster_map.h"
-#include "cli/ask/connect.h"
 #include "cli/fs/copy.h"
 #include "cli/progress/interrupt.h"
-#include "client/tree_walk.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/cluster_map.h"
+#include "client/session/client_provisional.h"
+#include "client/tree/tree_walk.h"
 #include "wire/meta_flags.h"
 
 #define PATH_SIZE 4400

@@ -10,9 +10,9 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/ask/connect.h"
 #include "cli/fs/modes.h"
-#include "client/tree_walk.h"
+#include "cli/rpc/connect.h"
+#include "client/tree/tree_walk.h"
 
 #define ERROR_PATH 4400
 

@@ -2,8 +2,8 @@
 /* cv fs locks: who holds locks on a file, and who waits for one. */
 #include <limits.h>
 
-#include "cli/ask/connect.h"
-#include "client/client_ask.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/client_ask.h"
 #include "lock/lock_table.h"
 
 static const struct out_column columns[] = {

@@ -11,7 +11,7 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 
 #define PIECE     (1u << 20)
 #define FOLLOW_MS 500 /* between two looks */

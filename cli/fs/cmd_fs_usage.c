@@ -9,11 +9,11 @@
 #include "base/error.h"
 #include "cli/fs/block_states.h"
 #include "cli/fs/teams.h"
-#include "cli/ask/volumes.h"
-#include "cli/ask/connect.h"
-#include "cli/ask/repair.h"
-#include "client/client_ask.h"
-#include "client/tree_walk.h"
+#include "cli/rpc/connect.h"
+#include "cli/rpc/repair.h"
+#include "cli/rpc/volumes.h"
+#include "client/rpc/client_ask.h"
+#include "client/tree/tree_walk.h"
 #include "wire/data_flags.h"
 
 #define PATH_SIZE 4400

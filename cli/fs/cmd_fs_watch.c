@@ -15,9 +15,9 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
 #include "cli/fs/watch.h"
-#include "client/client_listen.h"
+#include "cli/rpc/connect.h"
+#include "client/cache/client_listen.h"
 
 #define AGAIN_MS (LEASE_TERM_MS / 2)
 #define ENOUGH   (-EPIPE) /* like a reader that has left */

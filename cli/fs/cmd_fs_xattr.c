@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 
 static int find_inode(struct cli *cli, int argc, char **argv, struct curvine **cv, uint64_t *inode)
 {

@@ -10,28 +10,28 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/bound.h"
+#include "attachment/tier.h"
 #include "base/boot_id.h"
+#include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/kernel.h"
 #include "base/printable.h"
+#include "cli/cluster/health.h"
 #include "cli/fs/block_states.h"
 #include "cli/fs/block_story.h"
-#include "cli/ask/cluster_view.h"
-#include "cli/ask/connect.h"
-#include "cli/cluster/health.h"
-#include "cli/ask/lost.h"
-#include "cli/ask/records.h"
-#include "cli/ask/repair.h"
-#include "client/client_ask.h"
-#include "client/tree_walk.h"
+#include "cli/rpc/cluster_view.h"
+#include "cli/rpc/connect.h"
+#include "cli/rpc/lost.h"
+#include "cli/rpc/records.h"
+#include "cli/rpc/repair.h"
+#include "client/rpc/client_ask.h"
+#include "client/tree/tree_walk.h"
 #include "wire/catalog.h"
 #include "wire/data_flags.h"
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
-#include "attachment/tier.h"
 
 #define PATH_SIZE    4400
 #define ENTRIES_MAX  1000u /* of a directory: files and directories that are looked at */

@@ -17,7 +17,7 @@
 #include "base/random.h"
 #include "base/thread_pool.h"
 #include "cli/progress/interrupt.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 
 #define HOLE 4096 /* zeros of at least this, aligned, become a hole of a local file */
 

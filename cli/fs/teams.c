@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/error.h"
-#include "cli/ask/paths.h"
-#include "cli/ask/records.h"
-#include "wire/operate.h"
 #include "attachment/store_usage.h"
+#include "base/error.h"
+#include "cli/rpc/paths.h"
+#include "cli/rpc/records.h"
+#include "wire/operate.h"
 
 struct teams {
     struct curvine *cv;

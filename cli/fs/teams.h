@@ -2,7 +2,7 @@
 /* cv fs du --teams. A team is a directory that is the subtree of a key. */
 #pragma once
 
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 
 struct team_space {
     uint64_t files, bytes, cached;

@@ -9,10 +9,10 @@
 #include <errno.h>
 
 #include "base/error.h"
-#include "cli/ask/connect.h"
 #include "cli/fsck/fsck.h"
-#include "cli/ask/repair.h"
-#include "client/client_ask.h"
+#include "cli/rpc/connect.h"
+#include "cli/rpc/repair.h"
+#include "client/rpc/client_ask.h"
 
 #define PATH_SIZE    4400
 #define JOBS_DEFAULT 8

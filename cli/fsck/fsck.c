@@ -6,9 +6,9 @@
 #include <stdarg.h>
 
 #include "base/bound.h"
-#include "cli/ask/connect.h"
 #include "cli/progress/interrupt.h"
-#include "client/client_ask.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/client_ask.h"
 
 const struct fsck_kind fsck_kinds[DAMAGE_KINDS] = {
     [DAMAGE_NONE] = {"NOT_CHECKED", FSCK_UNCHECKED, "could not be checked", NULL},

@@ -18,7 +18,7 @@
 #include "base/thread_pool.h"
 #include "cli/fsck/id_counts.h"
 #include "cli/progress/progress.h"
-#include "client/cluster_map.h"
+#include "client/rpc/cluster_map.h"
 #include "wire/check.h"
 
 #define FSCK_ROOT 1
@@ -115,7 +115,7 @@ int fsck_data_check(struct fsck *k, const char *directory, const struct wire_lis
 int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_answer *ret);
 int fsck_held(struct fsck *k, uint64_t worker, uint64_t first, struct buf *body, struct text *ret);
 
-/* ---- fsck_lost.c: before a pass, for each file whose data it checks, and after it. Errors: of cli/ask/records.h ---- */
+/* ---- fsck_lost.c: before a pass, for each file whose data it checks, and after it. Errors: of cli/rpc/records.h ---- */
 
 int fsck_lost_read(struct fsck *k);
 void fsck_lost_meet(struct fsck *k, uint64_t inode);

@@ -10,12 +10,12 @@
 #include "base/bits.h"
 #include "base/bytes.h"
 #include "base/error.h"
-#include "cli/ask/connect.h"
 #include "cli/fs/block_states.h"
 #include "cli/fsck/fsck.h"
-#include "client/client_ask.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/client_ask.h"
+#include "client/tree/tree_walk.h"
 #include "wire/data_flags.h"
-#include "client/tree_walk.h"
 
 #define BLOCK_MS    120000 /* for 64 MiB from a busy disk, and from a bucket */
 #define LIST_MS     15000

@@ -2,7 +2,7 @@
 /* cv fsck: the cluster's list of lost files gets what a pass has found, and loses the files that the pass has read whole. */
 #include "base/bytes.h"
 #include "cli/fsck/fsck.h"
-#include "cli/ask/lost.h"
+#include "cli/rpc/lost.h"
 
 struct listed {
     uint64_t inode, revision;

@@ -5,9 +5,9 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/ask/connect.h"
 #include "cli/fsck/fsck.h"
-#include "client/client_ask.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/client_ask.h"
 
 #define DROPS_MS 10000 /* workers hear of deleted files with their next heartbeat */
 #define POLL_MS  100

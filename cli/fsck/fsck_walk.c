@@ -5,9 +5,9 @@
 #include <sys/stat.h>
 
 #include "base/search.h"
-#include "cli/ask/connect.h"
 #include "cli/fsck/fsck.h"
-#include "client/client_ask.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/client_ask.h"
 
 struct directory {
     uint64_t inode;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cv jobs: lists, shows and changes the records of jobs. Their drivers notice a change within a second. */
 #include "base/error.h"
-#include "cli/ask/connect.h"
-#include "cli/jobs/job_follow.h"
 #include "cli/fs/modes.h"
+#include "cli/jobs/job_follow.h"
+#include "cli/rpc/connect.h"
 
 #define NOTES_SHOWN 20 /* to people; the other forms have all */
 

@@ -2,14 +2,14 @@
 /* The commands that start a job. They differ only in its kind. */
 #include <sys/stat.h>
 
+#include "attachment/tier.h"
 #include "base/error.h"
-#include "cli/ask/connect.h"
-#include "cli/progress/interrupt.h"
 #include "cli/jobs/job_follow.h"
 #include "cli/jobs/models.h"
 #include "cli/mount/left_out.h"
-#include "cli/ask/volumes.h"
-#include "attachment/tier.h"
+#include "cli/progress/interrupt.h"
+#include "cli/rpc/connect.h"
+#include "cli/rpc/volumes.h"
 
 /* Names that a bucket has and the namespace cannot show should be no surprise later. */
 static void say_left_out(struct job_order *o, struct curvine *cv)

@@ -3,10 +3,10 @@
 #include <assert.h>
 
 #include "base/error.h"
-#include "cli/ask/frozen_copies.h"
-#include "cli/ask/paths.h"
 #include "cli/jobs/job_order.h"
-#include "client/client_thread.h"
+#include "cli/rpc/frozen_copies.h"
+#include "cli/rpc/paths.h"
+#include "client/rpc/client_thread.h"
 #include "wire/meta_flags.h"
 
 #define SYMLINKS_MAX 40

@@ -3,11 +3,11 @@
 #include <sys/stat.h>
 
 #include "base/error.h"
-#include "cli/ask/connect.h"
-#include "cli/progress/interrupt.h"
 #include "cli/jobs/job_order.h"
-#include "client/client_ask.h"
-#include "client/tree_walk.h"
+#include "cli/progress/interrupt.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/client_ask.h"
+#include "client/tree/tree_walk.h"
 #include "wire/meta_flags.h"
 
 #define FORGET_MS 600000 /* one directory with millions of names */

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "cli/progress/interrupt.h"
 #include "cli/progress/progress.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "conf/json.h"
 #include "job/job_drive.h"
 

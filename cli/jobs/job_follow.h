@@ -3,7 +3,7 @@
 #pragma once
 
 #include "cli/jobs/job_order.h"
-#include "client/cluster_map.h"
+#include "client/rpc/cluster_map.h"
 #include "job/job_record.h"
 
 /* These two report, and return the status to exit with. Ctrl-C cancels a job that job_start() waits for. */

@@ -11,7 +11,7 @@
 
 #include "cli/cli.h"
 #include "cli/mount/attachment_params.h"
-#include "client/cluster_map.h"
+#include "client/rpc/cluster_map.h"
 #include "job/job_paths.h"
 
 #define JOB_TITLE_SIZE 240

@@ -3,15 +3,15 @@
 #include <fcntl.h>
 #include <search.h>
 
+#include "attachment/store_name.h"
 #include "base/error.h"
 #include "base/file.h"
 #include "base/printable.h"
 #include "base/utf8.h"
-#include "cli/ask/connect.h"
 #include "cli/jobs/job_order.h"
 #include "cli/jobs/models.h"
 #include "cli/mount/store_keys.h"
-#include "attachment/store_name.h"
+#include "cli/rpc/connect.h"
 
 #define LIST_BYTES_MAX (256u << 20)
 

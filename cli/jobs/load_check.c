@@ -2,10 +2,10 @@
 /* cv load --check: how much of each argument is cached. It changes nothing, so it is no job. */
 #include <sys/stat.h>
 
-#include "cli/ask/connect.h"
 #include "cli/fs/block_states.h"
 #include "cli/jobs/job_order.h"
-#include "client/tree_walk.h"
+#include "cli/rpc/connect.h"
+#include "client/tree/tree_walk.h"
 #include "wire/meta_flags.h"
 
 struct check {

@@ -5,14 +5,14 @@
 #include <strings.h>
 #include <sys/stat.h>
 
+#include "attachment/attachment_commit.h"
 #include "base/error.h"
-#include "cli/ask/connect.h"
 #include "cli/mount/mount.h"
-#include "client/client_listing.h"
-#include "client/url_route.h"
+#include "cli/rpc/connect.h"
+#include "client/tree/client_listing.h"
+#include "client/urls/url_route.h"
 #include "ufs/hub/hub_key.h"
 #include "ufs/ufs_text.h"
-#include "attachment/attachment_commit.h"
 
 #define SCHEME "hf://"
 

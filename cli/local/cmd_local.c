@@ -13,7 +13,7 @@
 #include "cli/host/process.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/unmount.h"
-#include "cli/ask/unsaved.h"
+#include "cli/rpc/unsaved.h"
 
 #define DOWN_MS 60000
 

@@ -5,10 +5,10 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/ask/cluster_view.h"
-#include "cli/ask/roster.h"
 #include "cli/log/log_view.h"
-#include "client/client_ask.h"
+#include "cli/rpc/cluster_view.h"
+#include "cli/rpc/roster.h"
+#include "client/rpc/client_ask.h"
 
 #define ASK_MS 10000
 

@@ -7,8 +7,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/ask/roster.h"
 #include "cli/log/log_view.h"
+#include "cli/rpc/roster.h"
 #include "report/rows.h"
 #include "wire/live.h"
 

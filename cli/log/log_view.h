@@ -2,7 +2,7 @@
 /* What the commands of cv log share: they collect entries, and print the latest, oldest first. */
 #pragma once
 
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 
 #define AS_ADMINISTRATOR "as root, or as the user the masters run as"
 

@@ -5,18 +5,18 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "attachment/store_name.h"
+#include "attachment/tier.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
-#include "cli/ask/paths.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"
 #include "cli/mount/temporary_keys.h"
+#include "cli/rpc/connect.h"
+#include "cli/rpc/paths.h"
 #include "cli/trash/trash.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "wire/meta_flags.h"
-#include "attachment/store_name.h"
-#include "attachment/tier.h"
 
 #define IS_ROOT 1
 

@@ -6,14 +6,14 @@
  */
 #include <errno.h>
 
+#include "attachment/tier.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
 #include "cli/mount/mount.h"
-#include "client/client_ask.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/client_ask.h"
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
-#include "attachment/tier.h"
 
 /* With or without a final slash. */
 static bool same_uri(struct text a, struct text b)

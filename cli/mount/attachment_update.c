@@ -4,15 +4,15 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/error.h"
-#include "base/printable.h"
-#include "cli/ask/connect.h"
-#include "cli/mount/mount.h"
-#include "cli/mount/temporary_keys.h"
-#include "client/client_ask.h"
-#include "wire/meta_flags.h"
 #include "attachment/attachment_writeback.h"
 #include "attachment/store_name.h"
+#include "base/error.h"
+#include "base/printable.h"
+#include "cli/mount/mount.h"
+#include "cli/mount/temporary_keys.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/client_ask.h"
+#include "wire/meta_flags.h"
 
 #define SET_MS 10000
 

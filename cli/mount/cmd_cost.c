@@ -3,8 +3,8 @@
 #include <limits.h>
 
 #include "base/error.h"
-#include "cli/ask/connect.h"
 #include "cli/mount/cost_sizes.h"
+#include "cli/rpc/connect.h"
 #include "ufs/ufs.h"
 
 #define SAVINGS_COLUMNS                                                                                                \

@@ -15,21 +15,21 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "attachment/store_name.h"
+#include "attachment/tier.h"
 #include "base/error.h"
 #include "base/list.h"
 #include "base/printable.h"
 #include "base/thread.h"
-#include "cli/ask/connect.h"
+#include "cli/host/mounts.h"
 #include "cli/mount/first_cluster.h"
 #include "cli/mount/left_out.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/mount_state.h"
 #include "cli/mount/store_keys.h"
-#include "cli/host/mounts.h"
+#include "cli/rpc/connect.h"
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
-#include "attachment/store_name.h"
-#include "attachment/tier.h"
 
 /* ---- list ----------------------------------------------------------------------------------------------------------------- */
 

@@ -9,9 +9,9 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
-#include "cli/mount/mount.h"
 #include "cli/host/mounts.h"
+#include "cli/mount/mount.h"
+#include "cli/rpc/connect.h"
 #include "io/net.h"
 #include "rpc/rpc_supervisor.h"
 

@@ -6,10 +6,10 @@
 
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"
 #include "cli/mount/temporary_keys.h"
+#include "cli/rpc/connect.h"
 #include "wire/meta_flags.h"
 
 struct wish {

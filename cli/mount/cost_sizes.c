@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "cli/ask/volumes.h"
+#include "cli/rpc/volumes.h"
 
 #define QUARTERS_MAX 32
 #define TODAY        4

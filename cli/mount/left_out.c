@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/printable.h"
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 
 #define PATH_SIZE 8700 /* an attachment's path, a directory's below it, and '/' */
 

@@ -15,13 +15,13 @@
 #include "base/error.h"
 #include "base/mount_probe.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
 #include "cli/daemons/local.h"
+#include "cli/host/mounts.h"
+#include "cli/host/process.h"
 #include "cli/mount/launch.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/mount_state.h"
-#include "cli/host/mounts.h"
-#include "cli/host/process.h"
+#include "cli/rpc/connect.h"
 
 #define READY_MS    30000
 #define PROBE_MS    2000 /* a mount that takes longer to answer is not dead */

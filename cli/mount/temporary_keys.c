@@ -2,9 +2,9 @@
 #include "cli/mount/temporary_keys.h"
 
 #include "base/printable.h"
-#include "cli/ask/connect.h"
 #include "cli/daemons/local.h"
 #include "cli/host/process.h"
+#include "cli/rpc/connect.h"
 
 /* Only of a local cluster can we know that. */
 static bool daemons_read_our_profiles(struct cli *cli)

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 
 static bool is_this_command(const struct rec_client_info *c)
 {

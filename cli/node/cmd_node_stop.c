@@ -9,8 +9,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/ask/frozen_copies.h"
 #include "cli/node/node_set.h"
+#include "cli/rpc/frozen_copies.h"
 #include "wire/operate.h"
 
 #define FILES_NAMED 10

@@ -10,12 +10,12 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/error_text.h"
-#include "cli/ask/connect.h"
 #include "cli/progress/interrupt.h"
-#include "cli/ask/lost.h"
 #include "cli/progress/progress.h"
-#include "cli/ask/repair.h"
-#include "client/client_ask.h"
+#include "cli/rpc/connect.h"
+#include "cli/rpc/lost.h"
+#include "cli/rpc/repair.h"
+#include "client/rpc/client_ask.h"
 
 #define PAUSE_MS    250ull /* between two looks */
 #define STEP_MS     50

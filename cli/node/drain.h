@@ -25,7 +25,7 @@ int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o
               struct drain_count *ret_left);
 
 /* Put the files of which only this worker has blocks on the cluster's list of lost files. ret_saved: how many stay off it,
- * since their bucket has them. Errors: as drain_count(); of cli/ask/lost.h. */
+ * since their bucket has them. Errors: as drain_count(); of cli/rpc/lost.h. */
 int drain_give_up(struct curvine *cv, uint64_t worker, uint64_t *ret_saved);
 
 struct drain_frozen {

@@ -2,11 +2,11 @@
 /* A drain also moves what may be the only copy of a frozen file. The new owner of each block copies it from the worker that drains. */
 #include "base/error.h"
 #include "base/thread_pool.h"
-#include "cli/ask/frozen_copies.h"
 #include "cli/node/drain.h"
 #include "cli/progress/interrupt.h"
 #include "cli/progress/progress.h"
-#include "client/client_ask.h"
+#include "cli/rpc/frozen_copies.h"
+#include "client/rpc/client_ask.h"
 #include "wire/data_flags.h"
 
 #define MOVE_THREADS 16

@@ -9,7 +9,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/ask/records.h"
+#include "cli/rpc/records.h"
 #include "wire/operate.h"
 #include "wire/worker_map.h"
 

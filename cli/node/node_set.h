@@ -2,9 +2,9 @@
 /* The voters, workers and gateways of the cluster, and which of them a command is about. */
 #pragma once
 
-#include "cli/ask/cluster_view.h"
-#include "cli/ask/roster.h"
-#include "client/cluster_map.h"
+#include "cli/rpc/cluster_view.h"
+#include "cli/rpc/roster.h"
+#include "client/rpc/cluster_map.h"
 
 enum node_role { NODE_VOTER, NODE_WORKER, NODE_GATEWAY };
 

@@ -7,7 +7,7 @@
 
 #include "base/error.h"
 #include "cli/quota/quota.h"
-#include "client/tree_walk.h"
+#include "client/tree/tree_walk.h"
 #include "wire/meta_flags.h"
 
 #define TRIES 3 /* the first listing itself may bring names from a store */

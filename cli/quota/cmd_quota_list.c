@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/link_table.h"
 #include "cli/quota/quota.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "wire/meta_flags.h"
 
 #define DEPTH_MAX (PATH_MAX / 2)

@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 
 #define PAUSE_MAX_US 200000u
 #define SAY_EVERY_NS (5 * NS_PER_S)

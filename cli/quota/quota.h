@@ -9,7 +9,7 @@
 
 #include <limits.h>
 
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 #include "wire/quota.h"
 
 /* A session, and the directory that the command is about. */

@@ -12,9 +12,9 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
 #include "cli/raft/raft_change.h"
 #include "cli/release.h"
+#include "cli/rpc/connect.h"
 
 #define LOOK_MS     10000
 #define SETTLE_MS   1500 /* a new leader has heard from everybody by then */

@@ -9,10 +9,10 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
 #include "cli/daemons/host.h"
-#include "cli/ask/cluster_view.h"
 #include "cli/raft/raft_change.h"
+#include "cli/rpc/cluster_view.h"
+#include "cli/rpc/connect.h"
 #include "rpc/rpc_client.h"
 
 #define CHANGE_MS   30000

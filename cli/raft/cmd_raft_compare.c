@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * cv raft compare: compares the logs of running journals. Each journal is asked for the digest of a range of its
- * entries (raft/journal/driver/journal_digest.h), piece by piece. Where the answers differ, the first different entry is found
+ * entries (journal/driver/journal_digest.h), piece by piece. Where the answers differ, the first different entry is found
  * by halving. One journal passes all questions on, so journals without a master are asked too.
  */
 #include <errno.h>
@@ -15,8 +15,8 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "base/search.h"
-#include "cli/ask/connect.h"
-#include "cli/ask/cluster_view.h"
+#include "cli/rpc/cluster_view.h"
+#include "cli/rpc/connect.h"
 
 #define COMPARE_MS 600000
 #define ONE_MS     15000 /* one question: a journal gives another one 8 s */

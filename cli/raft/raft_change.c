@@ -10,8 +10,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/ask/connect.h"
 #include "cli/progress/interrupt.h"
+#include "cli/rpc/connect.h"
 
 #define PAUSE_MIN_MS   20
 #define PAUSE_MAX_MS   300

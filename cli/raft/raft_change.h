@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "cli/ask/cluster_view.h"
+#include "cli/rpc/cluster_view.h"
 
 enum raft_step_kind {
     STEP_ADD, /* node is a member: a learner until promoted */

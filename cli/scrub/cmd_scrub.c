@@ -6,8 +6,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/progress/interrupt.h"
-#include "cli/ask/records.h"
-#include "cli/ask/repair.h"
+#include "cli/rpc/records.h"
+#include "cli/rpc/repair.h"
 #include "wire/replica.h"
 
 #define POLL_MS 200

@@ -13,10 +13,10 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread_pool.h"
-#include "cli/ask/connect.h"
 #include "cli/progress/interrupt.h"
-#include "client/client_ask.h"
-#include "client/tree_walk.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/client_ask.h"
+#include "client/tree/tree_walk.h"
 #include "wire/meta_flags.h"
 
 #define COMPARE_THREADS 16

@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 #include "cli/sync/sync.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 
 /* The strays of one attachment: rec_listed_object. A directory follows its segments. */
 struct strays {

@@ -4,7 +4,7 @@
 
 #include <limits.h>
 
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 #include "wire/writeback_flags.h"
 
 struct sync_view {

@@ -4,9 +4,9 @@
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "cli/ask/paths.h"
+#include "cli/rpc/paths.h"
 #include "cli/sync/sync.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 
 #define CAUSES_MAX 16u /* in one chain of waits */
 

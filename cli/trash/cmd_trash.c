@@ -9,9 +9,9 @@
 #include "cli/progress/interrupt.h"
 #include "cli/progress/progress.h"
 #include "cli/trash/trash.h"
-#include "wire/writeback_flags.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "wire/meta_flags.h"
+#include "wire/writeback_flags.h"
 
 static int list(struct trash *t)
 {

@@ -9,11 +9,11 @@
 #include <sys/stat.h>
 
 #include "base/thread_pool.h"
-#include "cli/ask/paths.h"
 #include "cli/progress/interrupt.h"
 #include "cli/progress/progress.h"
+#include "cli/rpc/paths.h"
 #include "cli/trash/trash.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 
 #define THREADS 32
 

@@ -10,7 +10,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "cli/ask/paths.h"
+#include "cli/rpc/paths.h"
 #include "wire/meta_flags.h"
 
 #define NO_TRASH "only attachments in the modes fs and scratch have a trash; cv mount lists them"

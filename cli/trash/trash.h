@@ -10,7 +10,7 @@
 
 #include <limits.h>
 
-#include "cli/ask/connect.h"
+#include "cli/rpc/connect.h"
 
 #define TRASH_GROUPS_MAX 1024
 

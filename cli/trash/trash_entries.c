@@ -8,9 +8,9 @@
 
 #include "base/error.h"
 #include "base/link_table.h"
-#include "cli/ask/paths.h"
+#include "cli/rpc/paths.h"
 #include "cli/trash/trash.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 
 #define DEPTH_MAX 2048 /* renames while we look could lead in a circle */
 

@@ -10,11 +10,11 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
-#include "client/client_ask.h"
-#include "client/client_resume.h"
-#include "fuse/ops/cvfs_copy.h"
-#include "fuse/core/cvfs_dir.h"
+#include "client/rpc/client_ask.h"
+#include "client/session/client_resume.h"
 #include "fuse/daemon/cvfs_daemon.h"
+#include "fuse/directory/cvfs_dir.h"
+#include "fuse/ops/cvfs_copy.h"
 
 #define LET_GO_MS       1000 /* the kernel's last requests after unmounting */
 #define LAST_CHANGES_MS 5000 /* then cvfs_finish.h takes over */

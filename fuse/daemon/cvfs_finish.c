@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "conf/config.h"
 
 #define TRY_MS 1000

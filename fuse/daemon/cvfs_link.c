@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "client/client_resume.h"
+#include "client/session/client_resume.h"
 #include "rpc/rpc_supervisor.h"
 
 #define ALIVE_MS 500

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "client/client_report.h"
+#include "client/session/client_report.h"
 #include "fuse/cvfs_metrics.h"
 #include "rpc/rpc_supervisor.h"
 

@@ -34,9 +34,9 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "client/client_resume.h"
-#include "fuse/core/cvfs_dir.h"
+#include "client/session/client_resume.h"
 #include "fuse/daemon/cvfs_daemon.h"
+#include "fuse/directory/cvfs_dir.h"
 
 /* ---- requests ---- */
 

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "fuse/core/cvfs_internal.h"
+#include "fuse/cvfs_internal.h"
 
 /* ---- cvfs_ops.c ---------------------------------------------------------------------------------------------------- */
 

@@ -16,7 +16,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "fuse/core/cvfs_dir.h"
+#include "fuse/directory/cvfs_dir.h"
 #include "fuse/ops/cvfs_ops.h"
 
 #define PAGE_ENTRIES 1000

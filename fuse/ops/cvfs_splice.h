@@ -7,7 +7,7 @@
 
 #include <stdbool.h>
 
-#include "client/client_stamp.h"
+#include "client/cache/client_stamp.h"
 #include "client/curvine.h"
 
 #define CVFS_SPLICE_MAX                                                                                                \

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "client/curvine.h"
-#include "fuse/cvfs_notification.h"
+#include "fuse/coherence/cvfs_notification.h"
 #include "fuse/cvfs_state.h"
 
 #define THREADS_MAX 256u

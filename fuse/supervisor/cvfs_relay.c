@@ -9,8 +9,8 @@
 #include "base/cleanup.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "fuse/cvfs_notification.h"
-#include "fuse/cvfs_probe.h"
+#include "fuse/coherence/cvfs_notification.h"
+#include "fuse/coherence/cvfs_probe.h"
 #include "io/net.h"
 #include "rpc/rpc_supervisor.h"
 

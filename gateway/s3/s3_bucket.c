@@ -3,7 +3,7 @@
 #include <arpa/inet.h>
 
 #include "base/error.h"
-#include "client/tree_walk.h"
+#include "client/tree/tree_walk.h"
 #include "gateway/s3/s3_operations.h"
 #include "gateway/s3/s3_payload.h"
 #include "gateway/s3/s3_staging.h"

@@ -8,8 +8,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "client/client_ask.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_ask.h"
+#include "client/rpc/client_thread.h"
 
 static int fetch_page(struct flat *f, const char *after)
 {

@@ -4,8 +4,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/client_ask.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_ask.h"
+#include "client/rpc/client_thread.h"
 #include "gateway/s3/s3_operations.h"
 #include "gateway/s3/s3_peer.h"
 #include "ufs/ufs_content_type.h"

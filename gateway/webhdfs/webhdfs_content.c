@@ -2,7 +2,7 @@
 /* Reading and writing. A created file appears whole when its request ends; what is appended shows as it comes. */
 #include <fcntl.h>
 
-#include "client/tree_walk.h"
+#include "client/tree/tree_walk.h"
 #include "gateway/webhdfs/webhdfs_call.h"
 
 static int open_file(struct web_call *c, const char *path, uint32_t flags, struct curvine_file **ret,

@@ -5,8 +5,8 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "client/client_thread.h"
-#include "client/tree_walk.h"
+#include "client/rpc/client_thread.h"
+#include "client/tree/tree_walk.h"
 #include "gateway/webhdfs/webhdfs_call.h"
 
 #define PAGE        1000u

@@ -3,7 +3,7 @@ mvn         := mvn -B -q -Dstyle.color=never -f sdk/java/pom.xml
 java_jar    := sdk/java/target/curvine-hadoop-$(VERSION).jar
 java_native := build/java/native/META-INF/native/curvine-$(VERSION)-linux-$(firstword $(subst -, ,$(shell $(CC) -dumpmachine 2> /dev/null)))
 jdk          = $(or $(JAVA_HOME),$(patsubst %/bin/javac,%,$(realpath $(shell command -v javac))))
-jni_cflags   = -Isrc/client -isystem $(jdk)/include -isystem $(jdk)/include/linux -Wno-missing-prototypes
+jni_cflags   = -Iclient -isystem $(jdk)/include -isystem $(jdk)/include/linux -Wno-missing-prototypes
 # Maven ends before the optimising compiler of its JVM pays off.
 export MAVEN_OPTS ?= -XX:TieredStopAtLevel=1
 
@@ -16,10 +16,10 @@ $(O)/obj/sdk/java/%.o $(O)/lint/sdk/java/%.tidy: private flags += $(jni_cflags)
 
 java-native: $(java_native)/index
 	@:
-$(java_native)/index: build/obj/sdk/java/src/main/c/native.o build/lib/libcurvine.a src/client/curvine.pc.in sdk/java/link-native
+$(java_native)/index: build/obj/sdk/java/src/main/c/native.o build/lib/libcurvine.a client/curvine.pc.in sdk/java/link-native
 	$(call say,LD,$(@D)/libcurvine-jni.so)
 	@rm -rf build/java/native sdk/java/target/classes/META-INF/native
-	$(Q)sdk/java/link-native $(@D) "$$(sed -n 's/^Libs.private: //p' src/client/curvine.pc.in)" $(CC) $(LDFLAGS) $(filter %.o %.a,$^)
+	$(Q)sdk/java/link-native $(@D) "$$(sed -n 's/^Libs.private: //p' client/curvine.pc.in)" $(CC) $(LDFLAGS) $(filter %.o %.a,$^)
 
 # The jar of another version would hide this one on a class path with target/*.
 java-jar: java-deps ## the Hadoop file system, as sdk/java/target/curvine-hadoop-VERSION.jar

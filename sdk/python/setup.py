@@ -13,7 +13,7 @@ ROOT = Path(__file__).resolve().parents[2]
 GIVEN = os.environ.get("CURVINE_LIB_DIR")  # with a libcurvine.a that is built already
 LIBRARY = f"{GIVEN or 'build/lib'}/libcurvine.a"
 STABLE_ABI = sys.version_info >= (3, 11)  # see native.c
-if not (ROOT / "src/client/curvine.h").exists():
+if not (ROOT / "client/curvine.h").exists():
     raise SystemExit("curvine: build this package inside a clone of Curvine: pip install ./sdk/python")
 
 
@@ -39,11 +39,11 @@ setup(
             "curvine._native",
             ["src/native.c"],
             py_limited_api=STABLE_ABI,
-            include_dirs=[str(ROOT / "src/client")],
+            include_dirs=[str(ROOT / "client")],
             depends=[str(ROOT / LIBRARY)],
             extra_objects=[str(ROOT / LIBRARY)],
             extra_compile_args=["-std=gnu17", "-Wall", "-fvisibility=hidden"],
-            extra_link_args=["-Wl,--exclude-libs,ALL", *field("src/client/curvine.pc.in", r"^Libs.private: (.*)").split()],
+            extra_link_args=["-Wl,--exclude-libs,ALL", *field("client/curvine.pc.in", r"^Libs.private: (.*)").split()],
         )
     ],
 )

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Refusals on their way to the audit log. A daemon notes them here and hands them to the leader when it checks in (live/check_in.h). A
+ * Refusals on their way to the audit log. A daemon notes them here and hands them to the leader when it checks in (settings/check_in.h). A
  * refusal that repeats a recent one is left out, since refused programs retry. Any thread.
  */
 #pragma once

@@ -87,7 +87,7 @@ int daemon_format_arguments(int count, char **arguments, const char **ret_cluste
 const struct config *daemon_config(const struct daemon *d);
 const char *daemon_config_path(const struct daemon *d); /* NULL: it has no file */
 
-/* What lies over the files: the cluster's settings (live/check_in.h). */
+/* What lies over the files: the cluster's settings (settings/check_in.h). */
 struct daemon_overlay {
     /* Replace *config by one with the overlay's values. own: the sections that this daemon reads. */
     void (*apply)(struct daemon_overlay *o, const struct option_section *const *own, struct config **config);

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "job/job_pass.h"
 #include "job/job_walk.h"
 #include "job/job_why.h"

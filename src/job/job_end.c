@@ -8,8 +8,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/own_cluster.h"
-#include "client/client_ask.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_ask.h"
+#include "client/rpc/client_thread.h"
 
 #define DEADLINE_MS_MIN 120000u
 #define FILE_THREADS    16

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A directory of the namespace or of a store, behind one set of waiting calls. Names are relative to it. Any thread but the
- * loop's may call, and gives up as client/client_thread.h says. `why` has JOB_WHY_SIZE bytes and gets the reason of an error.
+ * loop's may call, and gives up as client/rpc/client_thread.h says. `why` has JOB_WHY_SIZE bytes and gets the reason of an error.
  */
 #pragma once
 

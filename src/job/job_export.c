@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Export to an attachment's own bucket. Write-back uploads: this job moves each file to the front of its queue, and waits for it. */
 #include "base/error.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "job/job_pass.h"
 #include "wire/writeback_flags.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A page of the leader's catalog saves a request for each of its files. A read-only file's layout never changes, so it needs no lease. */
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "job/job_pass.h"
 #include "wire/catalog.h"
 #include "wire/meta_flags.h"

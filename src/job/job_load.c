@@ -7,13 +7,13 @@
  */
 #include <stdio.h>
 
+#include "attachment/tier.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/client_questions.h"
+#include "client/rpc/client_questions.h"
 #include "job/job_pass.h"
 #include "wire/data_flags.h"
 #include "wire/meta_flags.h"
-#include "attachment/tier.h"
 
 #define BLOCK_MS         300000 /* one attempt at a block */
 #define AGAIN_MS         1000

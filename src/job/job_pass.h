@@ -14,7 +14,7 @@
 
 #include <pthread.h>
 
-#include "client/cluster_map.h"
+#include "client/rpc/cluster_map.h"
 #include "job/job_end.h"
 #include "job/job_record.h"
 #include "job/job_run.h"

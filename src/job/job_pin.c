@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "client/tree_walk.h"
+#include "client/tree/tree_walk.h"
 #include "job/job_pass.h"
 #include "wire/data_flags.h"
 #include "wire/meta_flags.h"

@@ -12,7 +12,7 @@
 #pragma once
 
 #include "base/list.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_thread.h"
 #include "job/job_paths.h"
 
 struct job_run;

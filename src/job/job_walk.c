@@ -12,7 +12,7 @@
 #include "attachment/attachment_writeback.h"
 #include "base/bound.h"
 #include "base/error.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_thread.h"
 
 #define KEPT_PAGES 64 /* of a listing whose order is being checked; later ones are listed twice */
 #define LIST_TRIES 20 /* the master goes on listing a huge directory of a bucket after our deadline */

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "client/tree_walk.h"
+#include "client/tree/tree_walk.h"
 #include "job/job_end.h"
 
 struct job_walk {

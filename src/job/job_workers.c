@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "job/job_pass.h"
 
 #define MAP_MS     1000 /* an older map is fetched again */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * How a program's requests to one worker or store have ended, since its last report. The leader judges workers and stores by these
- * (meta/master/workers/master_service.h). Whoever counts does the locking.
+ * (master/workers/master_service.h). Whoever counts does the locking.
  */
 #pragma once
 

@@ -4,7 +4,7 @@
  * written in rocks_old.cc for it, under the names and with the meaning that they have in a newer rocksdb/c.h.
  *
  * What 6.26 cannot do at all is left out where it is used: it has no wal_compression
- * (raft/journal/store/journal_settings.def).
+ * (journal/store/journal_settings.def).
  */
 #pragma once
 

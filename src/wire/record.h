@@ -4,9 +4,9 @@
  * table does not look into. Records are part of the metadata, so they survive restarts, failovers and backups.
  *
  *      wire/messages_record.def       put, delete, get and list, for administrators
- *      cli/ask/records.h              the same as functions of cv
+ *      cli/rpc/records.h              the same as functions of cv
  *      meta/meta_record.h             reading them inside a master
- *      meta/master/records/master_records.h   changing them inside a master
+ *      master/records/master_records.h   changing them inside a master
  *
  * Every change gives the record a new revision: the leader's time in ns since 1970, which never repeats. Each kind has
  * its own limits (bounds meta_records and meta_record_bytes), so that no kind crowds out another.

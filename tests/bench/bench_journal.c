@@ -17,8 +17,8 @@
 #include <sys/resource.h>
 
 #include "base/log.h"
-#include "raft/journal/journal.h"
-#include "raft/journal/store/journal_store.h"
+#include "journal/journal.h"
+#include "journal/store/journal_store.h"
 #include "tests/link_client.h"
 
 enum { ENTRY = 16000, OPS = 100, ROUNDS = 9, LONE = 300, STORE = 300 };

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "raft/journal/store/journal_format.h"
+#include "journal/store/journal_format.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,7 +9,7 @@
 
 #include "base/cleanup.h"
 #include "base/hash.h"
-#include "raft/journal/peer/journal_peer_internal.h"
+#include "journal/peer/journal_peer_internal.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

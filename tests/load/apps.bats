@@ -72,11 +72,11 @@ a_build() {
 
 a_copy() { # by tar and by rsync, compared by content
     mkdir "mnt/tar$1"
-    tar -C "$CV_ROOT" -c src meta raft worker tests/unit | tar -C "mnt/tar$1" -x
-    rsync -a "$CV_ROOT/src" "$CV_ROOT/meta" "mnt/rsync$1/"
+    tar -C "$CV_ROOT" -c src client meta master raft journal worker tests/unit | tar -C "mnt/tar$1" -x
+    rsync -a "$CV_ROOT"/{src,client,meta,master} "mnt/rsync$1/"
     diff -r "$CV_ROOT/src" "mnt/tar$1/src"
     diff -r "$CV_ROOT/src" "mnt/rsync$1/src"
-    [ -z "$(rsync -anci --no-times "$CV_ROOT/src" "$CV_ROOT/meta" "mnt/rsync$1/")" ]
+    [ -z "$(rsync -anci --no-times "$CV_ROOT"/{src,client,meta,master} "mnt/rsync$1/")" ]
     rm -rf "mnt/tar$1" "mnt/rsync$1"
 }
 

@@ -33,7 +33,7 @@ load ../bats/peers
     kill -STOP "${started[j$victim]}"
     until_ok 30 beyond_memory "$first"
     [ "$(leader)" = "$first" ]
-    # Queues to the peer: stated in raft/journal/peer/journal_peer.h.
+    # Queues to the peer: stated in journal/peer/journal_peer.h.
     run -0 status "$first"
     [ "$(jq '[.transport.peers[].queued_bytes] | max' <<<"$output")" -le $((10 << 20)) ]
     [ "$(jq '[.transport.peers[].waiting] | max' <<<"$output")" -le 256 ]

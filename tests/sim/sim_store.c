@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/hash.h"
-#include "raft/journal/store/journal_store.h"
+#include "journal/store/journal_store.h"
 #include "sim_check.h"
 #include "sim_disk.h"
 #include "sim_mutants.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The log store (raft/journal/store/journal_store.h, the very object files) beside a machine's simulated disk: in seeds with
+ * The log store (journal/store/journal_store.h, the very object files) beside a machine's simulated disk: in seeds with
  * params.store it is given each unit that reaches the disk, opens anew with each start of the journal, and must then
  * say of the log exactly what the disk says: hard state, ends, terms, configurations, every entry, its chain. Under it
  * lies sim_rocksdb.c in RocksDB's place, and real files for lock and durable.mark, in a directory of the run.

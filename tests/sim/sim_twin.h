@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The twin: the journal's end of the local link (raft/journal/link/journal_link*.c and the ring, the very object files) beside the
+ * The twin: the journal's end of the local link (journal/link/journal_link*.c and the ring, the very object files) beside the
  * model of sim_link.c, in seeds with params.link. Each proposal of the model reaches the core through it; what it tells
  * travels as encoded frames in the model's stream, so that it is delayed and lost as that is, to a master's end that
  * holds it against the committed log (sim_twin_master.c):
@@ -18,7 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "raft/journal/link/journal_link_internal.h"
+#include "journal/link/journal_link_internal.h"
 #include "sim_link.h"
 #include "sim_world.h"
 

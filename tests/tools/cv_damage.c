@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
-#include "meta/master/db/master_store.h"
+#include "master/db/master_store.h"
 #include "meta/format/meta_job.h"
 #include "meta/writeback/writeback_item.h"
 

@@ -11,7 +11,7 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "raft/journal/store/journal_db.h"
+#include "journal/store/journal_db.h"
 
 static int fail(int r, const char *what, const struct buf *why)
 {

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "meta/master/db/master_store.h"
+#include "master/db/master_store.h"
 #include "meta/writeback/writeback_item.h"
 
 static uint8_t again[META_INODE_MAX + META_ATTACHMENT_MAX + META_XATTR_MAX];

@@ -11,9 +11,9 @@
 #include <stdio.h>
 
 #include "base/error.h"
-#include "cli/dash/dash_format.h"
-#include "cli/dash/dash_history.h"
-#include "cli/dash/dash_live.h"
+#include "cli/top/dash_format.h"
+#include "cli/top/dash_history.h"
+#include "cli/top/dash_live.h"
 
 static enum row_kind kind_of(const char *name)
 {

@@ -19,9 +19,9 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "client/client_ask.h"
 #include "client/api/client_api.h"
-#include "client/client_key.h"
+#include "client/rpc/client_ask.h"
+#include "client/rpc/client_key.h"
 
 static struct curvine *cv;
 static struct buf body;

@@ -6,7 +6,7 @@
  * holds anything).
  *
  * Messages overtake one another: they come on several connections and are worked on by several threads. What counts is
- * the order in which the client sent its calls of block_open, which it numbers (src/client/core/client_holds.h is its side).
+ * the order in which the client sent its calls of block_open, which it numbers (client/core/client_holds.h is its side).
  * The table notes for each file the newest call that gave it, and a release as of an older call does not end that.
  * Clients of version 0.1 number nothing: for them the order of arrival counts (worker_exports_number()).
  *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Written blocks that this worker could not read, on their way to the leader (meta/master/records/master_lost.h). Several heartbeats name
+ * Written blocks that this worker could not read, on their way to the leader (master/records/master_lost.h). Several heartbeats name
  * each, so that a change of leader loses none. Any thread.
  */
 #pragma once

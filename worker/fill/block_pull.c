@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/client_read_answer.h"
+#include "client/rpc/client_read_answer.h"
 
 /* On a store loop. */
 static int receive(struct peer_call *call, const struct rpc_frame *f)

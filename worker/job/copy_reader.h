@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "client/client_thread.h"
+#include "client/rpc/client_thread.h"
 #include "worker/job/copy_task.h"
 
 struct copy_reader {

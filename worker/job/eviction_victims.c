@@ -9,7 +9,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/client_listing.h"
+#include "client/tree/client_listing.h"
 #include "wire/objects.h"
 
 #define BATCH      128

@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
-#include "client/cluster_map.h"
+#include "client/rpc/cluster_map.h"
 
 #define VICTIMS_YOUNG_NS NS_PER_S /* a younger file stays: its writer may be about to rename it */
 

@@ -2,9 +2,9 @@
 #include "worker/job/job_session.h"
 
 #include "base/cleanup.h"
-#include "client/client_ask.h"
-#include "client/client_key.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_ask.h"
+#include "client/rpc/client_key.h"
+#include "client/rpc/client_thread.h"
 #include "worker/core/worker_core.h"
 
 #define OPEN_MS 3000 /* short, because a worker that stops waits for it */

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "base/thread_pool.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_thread.h"
 #include "job/job_drive.h"
 #include "worker/job/copy_task.h"
 #include "worker/job/job_session.h"

@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_thread.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 #include "worker/job/job_session.h"

@@ -13,7 +13,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_thread.h"
 #include "job/job_drive.h"
 #include "worker/job/job_session.h"
 

@@ -10,12 +10,12 @@
 #include "base/error_text.h"
 #include "base/log.h"
 #include "base/thread_pool.h"
-#include "client/client_ask.h"
-#include "client/client_thread.h"
+#include "client/rpc/client_ask.h"
+#include "client/rpc/client_thread.h"
 #include "wire/replica.h"
+#include "worker/job/job_session.h"
 #include "worker/repair/copy_block.h"
 #include "worker/repair/copy_here.h"
-#include "worker/job/job_session.h"
 
 #define THREADS       64u /* of one batch */
 #define SYNC_THREADS  8u

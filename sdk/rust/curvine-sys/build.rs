@@ -19,7 +19,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let directory = Path::new(&directory);
         println!("cargo::rerun-if-changed={}", directory.join("libcurvine.a").display());
         link_archive(directory)
-    } else if root.join("src/client/curvine.h").exists() {
+    } else if root.join("client/curvine.h").exists() {
         link_archive(&build(&root)?)
     } else if let Err(error) = pkg_config::Config::new().atleast_version(env!("CARGO_PKG_VERSION")).probe("curvine") {
         eprintln!("{error}");

@@ -152,9 +152,9 @@ load ../lib
 
 @test "every option is read by the program it is for" {
     unread=
-    for option in $(cd "$CV_ROOT" && sed -n 's/^OPT[A-Z_]*(\([a-z_]*\),.*/\1/p' src/*/*_options.def raft/journal/*/*_options.def meta/master/*/*_options.def \
+    for option in $(cd "$CV_ROOT" && sed -n 's/^OPT[A-Z_]*(\([a-z_]*\),.*/\1/p' src/*/*_options.def client/*_options.def journal/*/*_options.def master/*/*_options.def \
         worker/conf/*_options.def fuse/*_options.def gateway/*_options.def | sort -u); do
-        grep -rqE "(->|\.)$option\b" "$CV_ROOT"/{src,raft,meta,worker,fuse,gateway,cli,bin} --include='*.c' --include='*.h' || unread+=" $option"
+        grep -rqE "(->|\.)$option\b" "$CV_ROOT"/{src,client,raft,journal,meta,master,worker,fuse,gateway,cli,bin} --include='*.c' --include='*.h' || unread+=" $option"
     done
     echo "nobody reads:$unread"
     [ -z "$unread" ]

@@ -24,7 +24,7 @@ teardown() {
     cc -Wall -Werror -I "$ABI/0.2" "$ABI/program.c" -L "$LIB" -lcurvine -Wl,-rpath,"$LIB" -o program
     CURVINE_MASTERS=unix:$CLUSTER/run/master.sock run -0 ./program
     # Compiled now, it tells the library how large its options are.
-    cc -Wall -Werror -I "$CV_ROOT/src" "$ABI/program.c" -L "$LIB" -lcurvine -Wl,-rpath,"$LIB" -o program
+    cc -Wall -Werror -I "$CV_ROOT" "$ABI/program.c" -L "$LIB" -lcurvine -Wl,-rpath,"$LIB" -o program
     run -0 nm -D --undefined-only program
     has "curvine_open_sized@CURVINE_1"
     CURVINE_MASTERS=unix:$CLUSTER/run/master.sock run -0 ./program
@@ -32,12 +32,12 @@ teardown() {
 
 @test "fields and numbers of curvine.h are where they were; C++ takes it, too" {
     cc -I "$ABI/0.1" "$ABI/layout.c" -o before
-    cc -I "$CV_ROOT/src" "$ABI/layout.c" -o now
+    cc -I "$CV_ROOT" "$ABI/layout.c" -o now
     ./before >before.txt
     [ "$(wc -l <before.txt)" -gt 100 ]
     ./now | diff before.txt -
     printf '#include <curvine.h>\nint main() { return curvine_open(nullptr, nullptr); }\n' >plus.cc
-    c++ -Wall -Wextra -Werror -fsyntax-only -I "$CV_ROOT/src/client" plus.cc
+    c++ -Wall -Wextra -Werror -fsyntax-only -I "$CV_ROOT/client" plus.cc
 }
 
 @test "every constant of the last releases' headers has its value" {
@@ -49,7 +49,7 @@ teardown() {
             echo '}'
         } >values.c
         cc -I "$release" values.c -o before
-        cc -I "$CV_ROOT/src" values.c -o now
+        cc -I "$CV_ROOT" values.c -o now
         ./before >before.txt
         grep -x 'CURVINE_IMMUTABLE 2048' before.txt
         ./now | diff before.txt -
@@ -60,7 +60,7 @@ teardown() {
     command -v abidiff || skip "no abidiff (make deps installs it)"
     [ "$(uname -m)" = x86_64 ] || skip "what is stored is of x86_64"
     mkdir headers
-    cp "$CV_ROOT"/src/client/curvine*.h headers/
+    cp "$CV_ROOT"/client/curvine*.h headers/
     for release in 0.1 0.2 0.3 0.4 0.5; do
         run -0 abidiff --headers-dir2 headers --drop-private-types --no-added-syms --suppressions "$ABI/may-change" \
             "$ABI/$release/libcurvine.abi" "$LIB/libcurvine.so.0"

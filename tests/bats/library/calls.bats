@@ -164,7 +164,7 @@ each() {
 
 @test "the example of docs/reference/library.md runs" {
     sed -n '/^```c$/,/^```$/{/^```/!p}' "$CV_ROOT/docs/reference/library.md" >example.c
-    cc -std=c11 -Wall -Wextra -Werror -pedantic -I "$CV_ROOT/src/client" example.c -L "$LIB" -lcurvine -Wl,-rpath,"$LIB" -o example
+    cc -std=c11 -Wall -Wextra -Werror -pedantic -I "$CV_ROOT/client" example.c -L "$LIB" -lcurvine -Wl,-rpath,"$LIB" -o example
     run -0 nm -D --undefined-only example
     has "curvine_open_sized@CURVINE_1"
     has "curvine_publish@CURVINE_2"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Every kind of mount runs the same programs. The last five cannot reach their own mount point (fuse/core/cvfs_size.h).
+# Every kind of mount runs the same programs. The last five cannot reach their own mount point (fuse/coherence/cvfs_size.h).
 # run-bats: 50 s, once, unshare
 load ../lib
 load ../own-cluster

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Host a has a file open, and host b shortens it (fuse/table/cvfs_eof.h). SEED and ROUNDS choose other loads.
+# Host a has a file open, and host b shortens it (fuse/coherence/cvfs_eof.h). SEED and ROUNDS choose other loads.
 # run-bats: 140 s, once, unshare
 load ../lib
 load ../own-cluster

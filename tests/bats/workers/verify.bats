@@ -148,7 +148,7 @@ int main(void)
     return curvine_pread(f, bytes, sizeof(bytes), 0) != sizeof(bytes) || fwrite(bytes, sizeof(bytes), 1, stdout) != 1;
 }
 END
-    cc -I "$CV_ROOT/src" filtered.c -L "$CV_BIN/../lib" -lcurvine -Wl,-rpath,"$CV_BIN/../lib" -o filtered
+    cc -I "$CV_ROOT" filtered.c -L "$CV_BIN/../lib" -lcurvine -Wl,-rpath,"$CV_BIN/../lib" -o filtered
     export CURVINE_MASTERS=unix:c/run/master.sock
     ./filtered | cmp - plain
     c fs cat :/plain | cmp - plain

@@ -22,7 +22,7 @@ static bool wait_in_vain(pthread_mutex_t *lock, uint64_t until_ns)
 
 #define clock_ns()        time_ns
 #define thread_mutex_lock wait_in_vain
-#include "worker/block/room/block_hand.c" // NOLINT(bugprone-suspicious-include)
+#include "worker/block/space/block_hand.c" // NOLINT(bugprone-suspicious-include)
 
 /* Returns how many milliseconds after the eviction has made room the thread goes on. */
 static uint64_t lag_after(uint64_t eviction_ms)

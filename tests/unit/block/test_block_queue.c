@@ -3,7 +3,7 @@
 /* Many threads need room in a full store. The test plays their evictions. */
 #include "base/thread.h"
 #include "tests/unit/block/block_test.h"
-#include "worker/block/room/block_hand.h"
+#include "worker/block/space/block_hand.h"
 
 #define THREADS 8u
 
@@ -29,7 +29,7 @@ static int evict_when_all_wait(struct block_store *s, uint64_t bytes)
 }
 
 #define block_hand_make_room evict_when_all_wait
-#include "worker/block/room/block_room.c" // NOLINT(bugprone-suspicious-include)
+#include "worker/block/space/block_room.c" // NOLINT(bugprone-suspicious-include)
 
 static unsigned queued(void)
 {

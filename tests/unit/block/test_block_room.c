@@ -3,7 +3,7 @@
 /* Clean data makes room for written data: always, and at once when it can. */
 #include "tests/unit/block/block_test.h"
 
-#include "worker/block/room/block_hand.h"
+#include "worker/block/space/block_hand.h"
 #include "worker/block/state/block_file.h"
 #include "worker/block/state/block_state.h"
 

@@ -6,8 +6,8 @@
 
 #include "base/bound.h"
 #include "base/random.h"
-#include "cli/dash/dash.h"
-#include "cli/dash/dash_term.h"
+#include "cli/top/dash.h"
+#include "cli/top/dash_term.h"
 
 static struct rows rows;
 static struct dash d = {.history.fd = -1, .record_fd = -1, .interval_ms = 1000};

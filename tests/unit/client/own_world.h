@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "client/own/own.h"
+#include "client/delegation/own.h"
 #include "tests/unit/meta/meta_rig.h"
 
 #define MOUNTS 2

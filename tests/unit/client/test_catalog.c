@@ -6,7 +6,7 @@
 
 #include "base/cleanup.h"
 #include "base/clock.h"
-#include "client/client_catalog.h"
+#include "client/cache/client_catalog.h"
 #include "tests/unit/unit.h"
 #include "wire/objects.h"
 

@@ -3,7 +3,7 @@
 #include "base/bound.h"
 #include "base/log.h"
 #include "base/random.h"
-#include "client/client_ask.h"
+#include "client/rpc/client_ask.h"
 #include "client/content/client_content.h"
 #include "tests/unit/client/client_data.h"
 #include "tests/unit/client/client_tick.h"

@@ -2,7 +2,7 @@
 /* A piece tells its worker what was acknowledged when it set out. A piece that is slow must not make the worker drop what came since. */
 static enum { SOUND, commit_covers_gap } mutant;
 #define SIZE_MUTANT(name) (mutant == (name))
-#include "mutated/src/client/write/client_size.c" // NOLINT(bugprone-suspicious-include)
+#include "mutated/client/write/client_size.c" // NOLINT(bugprone-suspicious-include)
 
 #include "client/api/client_api.h"
 #include "tests/unit/client/client_data.h"

@@ -3,7 +3,7 @@
 #include "tests/unit/client/client_data.h"
 
 #include "base/page_cache.h"
-#include "client/client_stamp.h"
+#include "client/cache/client_stamp.h"
 
 static struct curvine *cv;
 static struct curvine_file *f;

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/random.h"
-#include "client/client_view.h"
+#include "client/cache/client_view.h"
 #include "meta/table/meta_leases.h"
 #include "tests/unit/unit.h"
 

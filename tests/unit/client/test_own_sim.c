@@ -20,9 +20,9 @@ static enum mutant {
 } mutant;
 #define OWN_MUTANT(name) (mutant == (name))
 // NOLINTBEGIN(bugprone-suspicious-include)
-#include "mutated/src/client/own/own_ask.c"
-#include "mutated/src/client/own/own_tell.c"
-#include "mutated/src/client/own/own_tree.c"
+#include "mutated/client/delegation/own_ask.c"
+#include "mutated/client/delegation/own_tell.c"
+#include "mutated/client/delegation/own_tree.c"
 #include "mutated/meta/op/meta_op_changes.c"
 #include "mutated/meta/lease/meta_own.c"
 // NOLINTEND(bugprone-suspicious-include)

@@ -3,7 +3,7 @@
 
 #include "base/cleanup.h"
 #include "base/error.h"
-#include "client/url_route.h"
+#include "client/urls/url_route.h"
 #include "tests/unit/unit.h"
 #include "attachment/hidden_url.h"
 #include "wire/meta_flags.h"

@@ -11,14 +11,14 @@
 #include <time.h>
 
 #include "base/error.h"
-#include "client/client_ask.h"
-#include "client/client_closes.h"
-#include "client/client_listen.h"
 #include "client/api/client_own.h"
-#include "client/client_provisional.h"
-#include "client/client_resume.h"
-#include "client/client_stamp.h"
+#include "client/cache/client_listen.h"
+#include "client/cache/client_stamp.h"
 #include "client/curvine.h"
+#include "client/rpc/client_ask.h"
+#include "client/session/client_closes.h"
+#include "client/session/client_provisional.h"
+#include "client/session/client_resume.h"
 #include "wire/meta_flags.h"
 
 #define FAKE_WAITING_MAX 64

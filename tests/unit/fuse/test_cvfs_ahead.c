@@ -7,8 +7,8 @@
 #include "base/bound.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
-#include "fuse/table/cvfs_ahead.h"
-#include "fuse/table/cvfs_plain.h"
+#include "fuse/directory/cvfs_ahead.h"
+#include "fuse/file/cvfs_plain.h"
 
 enum { NAMES = 4000, THREAD = 7 };
 static const uint64_t directory = 5;

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
-#include "fuse/core/cvfs_internal.h"
+#include "fuse/cvfs_internal.h"
 #include "tests/unit/fuse/fake_curvine.h"
 
 TEST(what_was_read_is_noted_until_the_master_knows)

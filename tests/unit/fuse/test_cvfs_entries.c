@@ -2,9 +2,9 @@
 /* Which entries the kernel may cache, and until when. tests/bats/mount/stale-names.bats has the real kernel. */
 #include "tests/unit/unit.h"
 
-#include "base/clock.h"
 #include "base/cleanup.h"
-#include "fuse/table/cvfs_entries.h"
+#include "base/clock.h"
+#include "fuse/coherence/cvfs_entries.h"
 
 enum { SHARED = 10, OTHER, TIMEOUT_MS = 1000 };
 #define NAME(directory, name) ((struct cvfs_name){directory, TEXT(name)})

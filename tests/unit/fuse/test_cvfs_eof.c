@@ -5,7 +5,7 @@
 #include <fcntl.h>
 
 #include "client/curvine.h"
-#include "fuse/table/cvfs_node.h"
+#include "fuse/coherence/cvfs_node.h"
 
 #define PAGE ((uint32_t)getpagesize())
 #define MIB  (1u << 20)

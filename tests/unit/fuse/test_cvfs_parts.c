@@ -8,11 +8,11 @@
 
 #include "base/bound.h"
 #include "base/cleanup.h"
-#include "fuse/core/cvfs_readers.h"
-#include "fuse/core/cvfs_dir.h"
-#include "fuse/table/cvfs_groups.h"
-#include "fuse/table/cvfs_handle.h"
-#include "fuse/table/cvfs_node.h"
+#include "fuse/caller/cvfs_groups.h"
+#include "fuse/coherence/cvfs_node.h"
+#include "fuse/directory/cvfs_dir.h"
+#include "fuse/file/cvfs_handle.h"
+#include "fuse/request/cvfs_readers.h"
 
 /* ---- handles ------------------------------------------------------------------------------------------------------------ */
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What the snapshots of a journal stand on (driver, link, peers, log), made of nothing: for tests and noise that drive
- * raft/journal/snapshot/journal_snapshot*.c alone, without RocksDB. Include it once in a program; its functions take the place of the real
+ * journal/snapshot/journal_snapshot*.c alone, without RocksDB. Include it once in a program; its functions take the place of the real
  * ones. Dialing always fails: connections are given with journal_snapshots_accept().
  */
 #pragma once
@@ -11,8 +11,8 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#include "raft/journal/snapshot/journal_snapshot_internal.h"
-#include "raft/journal/driver/journal_status.h"
+#include "journal/driver/journal_status.h"
+#include "journal/snapshot/journal_snapshot_internal.h"
 #include "raft/raft_state.h"
 
 static struct {

@@ -12,7 +12,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/random.h"
-#include "raft/journal/store/journal_store.h"
+#include "journal/store/journal_store.h"
 #include "tests/unit/test_bytes.h"
 #include "tests/unit/unit.h"
 

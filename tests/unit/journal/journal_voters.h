@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/clock.h"
-#include "raft/journal/peer/journal_peer.h"
+#include "journal/peer/journal_peer.h"
 #include "tests/unit/journal/journal_log.h"
 #include "tests/unit/test_clock.h"
 

@@ -5,7 +5,7 @@
 #include <errno.h>
 
 #include "base/bytes.h"
-#include "raft/journal/driver/journal_digest.h"
+#include "journal/driver/journal_digest.h"
 
 static int digest(struct journal_store *s, uint64_t from, uint64_t to, struct journal_digest *ret)
 {

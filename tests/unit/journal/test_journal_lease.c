@@ -4,7 +4,7 @@
  * lead may answer reads by the lease it was told, and the lead goes when that is over. Two true journals, connected over
  * loopback, with a master made of plain calls beside each. RocksDB: not for the thread sanitizer.
  */
-#include "raft/journal/journal.h"
+#include "journal/journal.h"
 #include "tests/link_client.h"
 #include "tests/unit/io/reserved_port.h"
 #include "tests/unit/journal/journal_log.h"

@@ -2,7 +2,7 @@
 /* The journal as a master sees it, over its socket: real core, real log, real loop; the master is made of plain calls.
  * RocksDB: not for the thread sanitizer. */
 #include "base/bound.h"
-#include "raft/journal/journal.h"
+#include "journal/journal.h"
 #include "tests/link_client.h"
 #include "tests/unit/io/reserved_port.h"
 #include "tests/unit/journal/journal_log.h"

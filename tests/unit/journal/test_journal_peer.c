@@ -3,7 +3,7 @@
  * The network between voters: three real drivers with logs of their own, on one loop, over TCP on loopback; and a client
  * that says what no journal says. RocksDB: not for the thread sanitizer.
  */
-#include "raft/journal/peer/journal_peer_internal.h"
+#include "journal/peer/journal_peer_internal.h"
 #include "tests/unit/io/reserved_port.h"
 #include "tests/unit/journal/journal_voters.h"
 #include "tests/unit/rpc/raw_frame.h"

@@ -8,8 +8,8 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "raft/journal/store/journal_mark.h"
-#include "raft/journal/store/journal_recover.h"
+#include "journal/store/journal_mark.h"
+#include "journal/store/journal_recover.h"
 
 static struct raft_member member(uint64_t id, enum raft_member_role role, bool journal_only)
 {

@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "raft/journal/store/journal_mark.h"
+#include "journal/store/journal_mark.h"
 
 /* A log of count synced entries whose write-ahead log still holds all of them. */
 static void log_with_entries(const char *dir, uint32_t count)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The cache of the newest entries. */
-#include "raft/journal/driver/journal_ring.h"
+#include "journal/driver/journal_ring.h"
 
 #include "base/error.h"
 #include "base/random.h"

@@ -3,7 +3,7 @@
  * The files of a snapshot on the receiver's side: what is kept, what is damaged, what is removed. RocksDB: not for the
  * thread sanitizer. (The service as a whole: tests/bats/masters/snapshots.bats.)
  */
-#include "raft/journal/snapshot/journal_snapshot_internal.h"
+#include "journal/snapshot/journal_snapshot_internal.h"
 #include "tests/unit/journal/journal_log.h"
 
 #include <utime.h>

@@ -8,7 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "raft/journal/store/journal_mark.h"
+#include "journal/store/journal_mark.h"
 
 /* ---- formats ---- */
 

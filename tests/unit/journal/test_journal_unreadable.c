@@ -6,7 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/cleanup.h"
-#include "raft/journal/store/journal_db.h"
+#include "journal/store/journal_db.h"
 
 enum { ENTRIES = 200, ENTRY_BYTES = 10000, COMPACTED = 20 };
 

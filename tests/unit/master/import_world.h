@@ -8,10 +8,10 @@
 #include <stdarg.h>
 
 #include "base/log.h"
-#include "meta/master/attachments/master_attachments.h"
-#include "meta/master/core/master_request.h"
-#include "meta/master/import/master_import_core.h"
-#include "meta/master/import/master_import_internal.h"
+#include "master/attachments/master_attachments.h"
+#include "master/core/master_request.h"
+#include "master/import/master_import_core.h"
+#include "master/import/master_import_internal.h"
 #include "tests/unit/master/import_bucket.h"
 #include "tests/unit/meta/meta_rig.h"
 #include "ufs/web/ufs_web.h"

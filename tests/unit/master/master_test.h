@@ -7,8 +7,8 @@
 #include <pthread.h>
 
 #include "conf/config.h"
-#include "meta/master/master_daemon.h"
-#include "meta/master/db/master_dir.h"
+#include "master/db/master_dir.h"
+#include "master/master_daemon.h"
 #include "meta/format/meta_format.h"
 #include "rpc/rpc_client.h"
 

@@ -4,7 +4,7 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
-#include "meta/master/import/master_import_flat.h"
+#include "master/import/master_import_flat.h"
 #include "tests/unit/unit.h"
 
 #define NOW (1000 * NS_PER_S)

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/bound.h"
-#include "meta/master/attachments/master_left_out.h"
+#include "master/attachments/master_left_out.h"
 
 static struct left_out all;
 

@@ -3,7 +3,7 @@
 #include "tests/unit/amount.h"
 #include "tests/unit/master/master_test.h"
 
-#include "meta/master/core/master_clock.h"
+#include "master/core/master_clock.h"
 #include "wire/check.h"
 
 #include <grp.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The cluster's time when clocks are wrong. The elapsed time is the test's. */
-#include "meta/master/core/master_clock.h"
+#include "master/core/master_clock.h"
 #include "tests/unit/unit.h"
 
 #define S    NS_PER_S

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/bytes.h"
-#include "meta/master/attachments/master_attachments.h"
+#include "master/attachments/master_attachments.h"
 #include "tests/unit/amount.h"
 #include "tests/unit/master/master_test.h"
 #include "wire/meta_flags.h"

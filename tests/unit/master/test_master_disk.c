@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "meta/master/master_supervisor.h"
 #include "base/cleanup.h"
+#include "master/master_supervisor.h"
 
 TEST(disk_low_is_told_to_the_journal_and_nothing_is_refused_before_that_says_so)
 {

@@ -8,8 +8,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "meta/master/import/master_import.h"
-#include "meta/master/import/master_import_names.h"
+#include "master/import/master_import.h"
+#include "master/import/master_import_names.h"
 #include "tests/unit/unit.h"
 
 /* ---- keys to names ------------------------------------------------------------------------------------------------------ */

@@ -9,8 +9,8 @@
 #include "base/bound.h"
 #include "base/log.h"
 #include "base/slow.h"
-#include "meta/master/live/master_audit.h"
-#include "meta/master/live/master_roster.h"
+#include "master/processes/master_audit.h"
+#include "master/processes/master_roster.h"
 #include "wire/live.h"
 
 static char dir[PATH_MAX];

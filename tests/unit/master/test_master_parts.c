@@ -4,9 +4,9 @@
 
 #include "base/error.h"
 #include "base/random.h"
-#include "meta/master/core/master_batches.h"
-#include "meta/master/core/master_digest.h"
-#include "meta/master/core/master_sessions.h"
+#include "master/core/master_batches.h"
+#include "master/core/master_digest.h"
+#include "master/core/master_sessions.h"
 #include "tests/unit/unit.h"
 
 /* ---- batches -------------------------------------------------------------------------------------------------------- */

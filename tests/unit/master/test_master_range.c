@@ -13,8 +13,8 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/random.h"
-#include "meta/master/core/master_core.h"
-#include "meta/master/db/master_store.h"
+#include "master/core/master_core.h"
+#include "master/db/master_store.h"
 #include "rocks/rocks_c.h"
 #include "tests/unit/unit.h"
 

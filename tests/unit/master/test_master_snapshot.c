@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 
 #include "base/error.h"
-#include "meta/master/db/master_checkpoint.h"
-#include "meta/master/db/master_dir.h"
+#include "master/db/master_checkpoint.h"
+#include "master/db/master_dir.h"
 #include "tests/unit/unit.h"
 
 static struct uuid cluster;

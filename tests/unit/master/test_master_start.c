@@ -8,7 +8,7 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
-#include "meta/master/db/master_store.h"
+#include "master/db/master_store.h"
 
 /* A start opens 16 files, and RocksDB those that it moves down from the first level: 36 at most. */
 enum { FEW = 12, MANY = 200, OPEN_MOST = 60 };

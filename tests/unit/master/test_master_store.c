@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* RocksDB: not for the thread sanitizer. */
 /* The data directory and the metadata database of the master. */
-#include "meta/master/db/master_store.h"
+#include "master/db/master_store.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -16,8 +16,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/random.h"
-#include "meta/master/db/master_dir.h"
-#include "meta/master/db/master_format.h"
+#include "master/db/master_dir.h"
+#include "master/db/master_format.h"
 #include "rocks/rocks_c.h"
 #include "tests/unit/unit.h"
 

@@ -5,7 +5,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "meta/master/workers/master_workers.h"
+#include "master/workers/master_workers.h"
 #include "tests/unit/unit.h"
 #include "wire/worker_map.h"
 

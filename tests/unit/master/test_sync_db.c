@@ -7,7 +7,7 @@
 
 #include "base/bound.h"
 #include "base/cleanup.h"
-#include "meta/master/writeback/sync_db.h"
+#include "master/writeback/sync_db.h"
 #include "wire/writeback_flags.h"
 
 static const char *query(const char *sql)

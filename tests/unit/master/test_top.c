@@ -8,7 +8,7 @@
 #include "base/bound.h"
 #include "base/log.h"
 #include "base/random.h"
-#include "meta/master/top/top_nodes.h"
+#include "master/top/top_nodes.h"
 #include "report/reporter.h"
 
 #define SECOND(n) ((1000 + (uint64_t)(n)) * NS_PER_S)

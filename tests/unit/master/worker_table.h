@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/clock.h"
-#include "meta/master/workers/master_workers.h"
+#include "master/workers/master_workers.h"
 #include "tests/unit/unit.h"
 #include "wire/worker_map.h"
 

@@ -3,7 +3,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "client/client_catalog.h"
+#include "client/cache/client_catalog.h"
 #include "tests/unit/meta/meta_rig.h"
 #include "wire/catalog.h"
 

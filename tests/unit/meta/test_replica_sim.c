@@ -48,7 +48,7 @@ static enum mutant {
 #include "mutated/worker/repair/copy_block.c"
 // NOLINTEND(bugprone-suspicious-include)
 
-#include "meta/master/core/master_ack.h"
+#include "master/core/master_ack.h"
 #include "tests/unit/amount.h"
 #include "tests/unit/meta/replica_world.h"
 
@@ -58,7 +58,7 @@ static enum mutant {
  * copy too rare, so the lower seeds do without. */
 #define WIDE_SEEDS 1000000
 
-/* ---- the writer, as src/client/write does it ---- */
+/* ---- the writer, as client/write does it ---- */
 
 static void writer_open(struct world *w)
 {

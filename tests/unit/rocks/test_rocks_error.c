@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/cleanup.h"
-#include "raft/journal/store/journal_db.h"
+#include "journal/store/journal_db.h"
 #include "rocks/rocks_error.h"
 
 /* As RocksDB 7.8 writes them, in directories whose names are the words of other errors. */

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/log.h"
-#include "meta/master/db/master_store.h"
+#include "master/db/master_store.h"
 #include "rocks/rocks_torn.h"
 #include "worker/block/disk/block_index.h"
 

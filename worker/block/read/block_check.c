@@ -6,8 +6,8 @@
 
 #include "base/hash.h"
 #include "base/log.h"
+#include "worker/block/space/block_drop.h"
 #include "worker/block/state/block_commit.h"
-#include "worker/block/room/block_drop.h"
 #include "worker/block/state/block_size.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_trust.h"

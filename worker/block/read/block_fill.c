@@ -7,14 +7,14 @@
 #include "worker/block/read/block_fill.h"
 
 #include "base/log.h"
+#include "worker/block/disk/block_units.h"
+#include "worker/block/space/block_drop.h"
+#include "worker/block/space/block_room.h"
+#include "worker/block/space/block_segment.h"
 #include "worker/block/state/block_commit.h"
-#include "worker/block/room/block_drop.h"
-#include "worker/block/room/block_room.h"
-#include "worker/block/room/block_segment.h"
 #include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
-#include "worker/block/disk/block_units.h"
 #include "worker/block/state/block_use.h"
 
 static bool place_ok(const struct block_shape *p)

@@ -15,7 +15,7 @@
  *           block_interrupted.c                           blocks that were being written at a power cut
  *           block_change.c, block_gaps.c                  one change of a written block
  *   read/   block_read.c, block_fill.c, block_check.c     reads; fills; CRCs
- *   room/   block_room.c, block_hand.c, block_clear.c     making room: the eviction clock, clearing segments
+ *   space/  block_room.c, block_hand.c, block_clear.c     making room: the eviction clock, clearing segments
  *           block_drop.c, block_retire.c                  dropping chunks, and whole files
  *           block_segment.c, block_sweep.c                small clean files; garbage of bundles
  *   state/  block_unpad.c, block_size.c                   padded files of 0.5; a file that somebody else has cut

@@ -2,11 +2,11 @@
 /* A copy is a fill. That of a written block seals nothing on its way: one batch at its end makes all of it written data. */
 #include "worker/block/store/block_copy.h"
 
-#include "worker/block/write/block_change.h"
-#include "worker/block/state/block_commit.h"
-#include "worker/block/room/block_drop.h"
 #include "worker/block/read/block_fill.h"
+#include "worker/block/space/block_drop.h"
+#include "worker/block/state/block_commit.h"
 #include "worker/block/state/block_space.h"
+#include "worker/block/write/block_change.h"
 #include "worker/block/write/block_sync.h"
 
 struct block_copy {

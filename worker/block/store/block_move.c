@@ -3,9 +3,9 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "worker/block/space/block_drop.h"
+#include "worker/block/space/block_retire.h"
 #include "worker/block/state/block_commit.h"
-#include "worker/block/room/block_drop.h"
-#include "worker/block/room/block_retire.h"
 #include "worker/block/state/block_trust.h"
 
 int block_move_find(struct block_store *s, uint64_t inode, uint32_t index, struct block_found *ret)

@@ -3,8 +3,8 @@
 #include <sys/stat.h>
 
 #include "base/bytes.h"
+#include "worker/block/space/block_drop.h"
 #include "worker/block/state/block_commit.h"
-#include "worker/block/room/block_drop.h"
 #include "worker/block/state/block_state.h"
 
 /* Call visit with each block of an inode, claimed. */

@@ -13,14 +13,14 @@
 #include "worker/block/write/block_bundle.h"
 
 #include "base/bound.h"
-#include "worker/block/write/block_change.h"
+#include "worker/block/disk/block_units.h"
+#include "worker/block/space/block_drop.h"
+#include "worker/block/space/block_room.h"
+#include "worker/block/space/block_sweep.h"
 #include "worker/block/state/block_commit.h"
-#include "worker/block/room/block_drop.h"
-#include "worker/block/room/block_room.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
-#include "worker/block/room/block_sweep.h"
-#include "worker/block/disk/block_units.h"
+#include "worker/block/write/block_change.h"
 #include "worker/block/write/block_unpack.h"
 
 /* *ret is held and in use. */

@@ -3,14 +3,14 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
+#include "worker/block/space/block_drop.h"
+#include "worker/block/space/block_room.h"
 #include "worker/block/state/block_commit.h"
-#include "worker/block/room/block_drop.h"
-#include "worker/block/write/block_gaps.h"
-#include "worker/block/room/block_room.h"
 #include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_trust.h"
+#include "worker/block/write/block_gaps.h"
 
 #define FILL_WAIT_NS (500 * NS_PER_MS) /* a slow store must not hold a disk's thread */
 

@@ -18,13 +18,13 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "worker/block/write/block_change.h"
+#include "worker/block/space/block_drop.h"
 #include "worker/block/state/block_commit.h"
-#include "worker/block/room/block_drop.h"
-#include "worker/block/write/block_flow.h"
-#include "worker/block/write/block_interrupted.h"
 #include "worker/block/state/block_size.h"
 #include "worker/block/state/block_state.h"
+#include "worker/block/write/block_change.h"
+#include "worker/block/write/block_flow.h"
+#include "worker/block/write/block_interrupted.h"
 
 /* ---- saving ---- */
 

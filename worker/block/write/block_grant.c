@@ -5,16 +5,16 @@
  */
 #include "base/log.h"
 #include "wire/data_flags.h"
-#include "worker/block/write/block_bundle.h"
-#include "worker/block/write/block_change.h"
+#include "worker/block/disk/block_units.h"
 #include "worker/block/read/block_check.h"
+#include "worker/block/space/block_drop.h"
 #include "worker/block/state/block_commit.h"
-#include "worker/block/room/block_drop.h"
 #include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_trust.h"
-#include "worker/block/disk/block_units.h"
+#include "worker/block/write/block_bundle.h"
+#include "worker/block/write/block_change.h"
 #include "worker/block/write/block_unpack.h"
 
 /* ---- first contact ---- */

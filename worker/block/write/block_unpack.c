@@ -2,14 +2,14 @@
 /* Moves a packed block to a backing file, where it can be written in place. */
 #include "worker/block/write/block_unpack.h"
 
+#include "worker/block/disk/block_units.h"
 #include "worker/block/read/block_check.h"
+#include "worker/block/space/block_drop.h"
+#include "worker/block/space/block_room.h"
 #include "worker/block/state/block_commit.h"
-#include "worker/block/room/block_drop.h"
-#include "worker/block/room/block_room.h"
 #include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
-#include "worker/block/disk/block_units.h"
 
 int block_unpack_read(struct block_store *s, struct block *b, void *data)
 {

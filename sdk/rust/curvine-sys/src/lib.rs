@@ -395,7 +395,7 @@ mod tests {
     fn the_header_has_the_same_numbers_and_layout() {
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
         let mut compiler = Command::new("cc")
-            .args([format!("-I{root}/src/client"), format!("-I{root}/build/include")])
+            .args([format!("-I{root}/client"), format!("-I{root}/build/include")])
             .args(["-fsyntax-only", "-include", "curvine_urls.h", "-include", "curvine_error.h", "-xc", "-"])
             .stdin(Stdio::piped())
             .spawn()

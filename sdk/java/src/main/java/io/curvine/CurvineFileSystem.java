@@ -99,7 +99,7 @@ public class CurvineFileSystem extends FileSystem {
         }
     }
 
-    /** The totals of this file system's session, which those with the same settings share. src/client/curvine.h explains them. */
+    /** The totals of this file system's session, which those with the same settings share. client/curvine.h explains them. */
     public Map<String, Long> getCounters() throws IOException {
         long[] values = new long[COUNTERS.length];
         Errors.check(namespace.session.call(cv -> Native.counters(cv, values)), "count for", uri);

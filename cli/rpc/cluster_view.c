@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/rpc/cluster_view.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "auth/auth_rights.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "cli/rpc/connect.h"
+#include "conf/common_options.h"
+#include "rpc/rpc_heard.h"
+
+#define ONE_MS    2000 /* for one answer */
+#define GLANCE_MS 500
+#define AGAIN_MS  100
+
+bool master_self(const struct master_says *m, struct rec_node_info *ret)
+{
+    if (m->error < 0)
+        return false;
+    rec_for_each (node_info, n, &m->answer.nodes)
+        if (text_equal(n.role, TEXT("master"))) {
+            *ret = n;
+            return true;
+        }
+    return false;
+}
+
+bool cluster_view_any_left(const struct cluster_view *m)
+{
+    struct rec_node_info n;
+    for (uint32_t i = 0; i < m->count; i++)
+        if (master_self(&m->list[i], &n) && text_equal(n.state, TEXT("left behind")))
+            return true;
+    return false;
+}
+
+/* The journal beside it leads, and it is attached to it. */
+static bool says_leads(const struct master_says *m)
+{
+    if (m->error < 0 || !m->answer.leader)
+        return false;
+    rec_for_each (node_info, n, &m->answer.nodes)
+        if (n.node == m->answer.leader && text_equal(n.state, TEXT("leader")))
+            return true;
+    return false;
+}
+
+/* Of two that lead the one of the later incarnation counts, then that of the later term. */
+static bool is_ahead(const struct master_says *a, const struct master_says *b)
+{
+    return a->answer.incarnation != b->answer.incarnation ? a->answer.incarnation > b->answer.incarnation
+                                                          : a->answer.term > b->answer.term;
+}
+
+static void understand(struct cluster_view *m)
+{
+    m->answers = 0;
+    m->leader = NULL;
+    for (uint32_t i = 0; i < m->count; i++) {
+        struct master_says *s = &m->list[i];
+        if (s->error == 0)
+            s->error = msg_cluster_status_answer_decode(s->body.p, s->body.n, &s->answer);
+        m->answers += s->error == 0;
+        s->leads = says_leads(s);
+        if (s->leads && (!m->leader || is_ahead(s, m->leader)))
+            m->leader = s;
+    }
+    m->given_up = NULL;
+    for (uint32_t i = 0; m->leader && i < m->count; i++)
+        if (m->list[i].leads && rpc_incarnation_is_later(m->leader->answer.incarnation, m->list[i].answer.incarnation))
+            m->given_up = &m->list[i];
+}
+
+static void ask_once(struct cluster_view *v, uint32_t timeout_ms)
+{
+    const struct msg_cluster_status message = {.paths = true, .uid = geteuid()};
+    struct question questions[MASTERS_MAX];
+    uint64_t began_ns = clock_ns();
+    for (uint32_t i = 0; i < v->count; i++) {
+        questions[i] = (struct question){.address = v->list[i].address,
+                                         .type = MSG_cluster_status,
+                                         .desc = msg_cluster_status_desc(),
+                                         .message = &message,
+                                         .deadline_ns = clock_ns() + timeout_ms * NS_PER_MS};
+        question_start(v->asker, &questions[i]);
+    }
+    for (uint32_t i = 0; i < v->count; i++) {
+        struct question *q = &questions[i];
+        struct master_says *m = &v->list[i];
+        question_wait(q);
+        m->error = q->result;
+        m->absent = q->absent;
+        snprintf(m->reason, sizeof(m->reason), "%.159s", q->reason);
+        buf_fini(&m->body);
+        m->body = q->body;
+    }
+    v->took_ns = clock_ns() - began_ns;
+    understand(v);
+}
+
+uint32_t cluster_view_add(struct cluster_view *v, const char *address)
+{
+    uint32_t i = 0;
+    while (i < v->known && strcmp(v->list[i].address, address) != 0)
+        i++;
+    if (i == v->known && i < MASTERS_MAX)
+        snprintf(v->list[v->known++].address, sizeof(v->list[0].address), "%s", address);
+    return i;
+}
+
+int cluster_view_open(struct cli *cli, struct cluster_view *v)
+{
+    const struct config *config;
+    if (v->asker)
+        return CLI_OK;
+    if (cli_config(cli, &config) < 0)
+        return CLI_USAGE;
+    const struct cluster_options *o = config_options(config, cluster);
+    for (uint32_t i = 0; i < o->masters.n && v->known < MASTERS_MAX; i++)
+        v->list[cluster_view_add(v, o->masters.items[i])].configured = true;
+    v->count = v->known;
+    int r = asker_new(&v->asker);
+    return r < 0 ? cli_fail(cli, r, NULL, "ask the masters") : CLI_OK;
+}
+
+int cluster_view_glance(struct cli *cli, struct cluster_view *v)
+{
+    int status = cluster_view_open(cli, v);
+    if (status == CLI_OK)
+        ask_once(v, GLANCE_MS);
+    return status;
+}
+
+/* All on this host's unix sockets, as those of cv local: nobody but its owner starts them again. */
+static bool is_here(const struct cluster_view *m)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < m->count; i++)
+        n += strncmp(m->list[i].address, "unix:", 5) == 0;
+    return n == m->count;
+}
+
+static bool all_refuse(const struct cluster_view *m)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < m->count; i++)
+        n += auth_is_refusal(m->list[i].error) || (i && m->list[i].absent);
+    return n == m->count;
+}
+
+int cluster_view_look(struct cli *cli, uint32_t patience_ms, struct cluster_view *v)
+{
+    int status = cluster_view_open(cli, v);
+    if (status != CLI_OK)
+        return status;
+    uint32_t timeout_ms = cli_timeout_ms(cli, patience_ms);
+    uint64_t end = clock_ns() + timeout_ms * NS_PER_MS, absent_ns = clock_ns() + MASTERS_ABSENT_MS * NS_PER_MS;
+    for (;;) {
+        ask_once(v, min(timeout_ms, (uint32_t)ONE_MS));
+        if (all_refuse(v))
+            return cli_fail(cli, v->list[0].error, NULL, "connect to %s", v->list[0].address);
+        bool stopped = cluster_view_absent(v) && (is_here(v) || clock_ns() >= absent_ns);
+        if (v->leader || stopped || clock_ns() + AGAIN_MS * NS_PER_MS >= end)
+            return CLI_OK;
+        usleep(AGAIN_MS * 1000);
+    }
+}
+
+void cluster_view_widen(struct cli *cli, struct cluster_view *v)
+{
+    if (v->count == v->known)
+        return;
+    v->count = v->known;
+    ask_once(v, min(cli_timeout_ms(cli, ONE_MS), (uint32_t)ONE_MS));
+}
+
+bool cluster_view_serves(const struct cluster_view *v)
+{
+    struct rec_node_info self; /* trouble with its disk hides the state */
+    return v->leader && master_self(v->leader, &self) && (text_equal(self.state, TEXT("leading")) || self.detail.n);
+}
+
+int cluster_view_ask(struct cluster_view *v, uint16_t type, const void *message, struct buf *body)
+{
+    if (!v->leader)
+        return -CV_NOT_LEADER;
+    struct question q = {.address = v->leader->address,
+                         .type = type,
+                         .desc = message_desc(type),
+                         .message = message,
+                         .deadline_ns = clock_ns() + NS_PER_S};
+    question_start(v->asker, &q);
+    question_wait(&q);
+    buf_fini(body);
+    *body = q.body;
+    return q.result;
+}
+
+bool cluster_view_absent(const struct cluster_view *m)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < m->count; i++)
+        n += m->list[i].absent;
+    return n == m->count;
+}
+
+void cluster_view_fini(struct cluster_view *v)
+{
+    for (uint32_t i = 0; i < v->count; i++)
+        buf_fini(&v->list[i].body);
+    asker_free(v->asker);
+    *v = (struct cluster_view){.count = 0};
+}

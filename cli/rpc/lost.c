@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/rpc/lost.h"
+
+#include <errno.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "cli/rpc/connect.h"
+#include "client/rpc/client_ask.h"
+
+bool cli_is_saved(struct curvine *cv, uint64_t inode)
+{
+    const struct msg_object ask = {.head = cli_head(), .inode = inode};
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_object_answer a;
+    return client_ask(cv, MSG_object, msg_object_desc(), &ask, 0, &body) == 0 &&
+           msg_object_answer_decode(body.p, body.n, &a) == 0 && a.saved;
+}
+
+int cli_lost_add(struct curvine *cv, uint64_t inode, uint32_t block)
+{
+    struct buf value cleanup(buf_fini) = {0};
+    uint8_t key[sizeof(inode)];
+    put_be64(key, inode);
+    int r = rec_lost_file_encode(&(struct rec_lost_file){.block = block}, &value);
+    const struct msg_record_put m = {.kind = RECORD_LOST,
+                                     .key = {(const char *)key, sizeof(key)},
+                                     .value = {(const char *)value.p, (uint32_t)value.n},
+                                     .if_revision = RECORD_ABSENT,
+                                     .note = TEXT("a file has lost data")};
+    if (r == 0)
+        r = cli_record_put(cv, m, NULL);
+    return r == -CV_CONFLICT || r == -CV_TABLE_FULL || r == -CV_LEVEL_TOO_LOW ? 0 : r;
+}
+
+int cli_lost_remove(struct curvine *cv, uint64_t inode, uint64_t revision)
+{
+    uint8_t key[sizeof(inode)];
+    put_be64(key, inode);
+    const struct msg_record_delete m = {.kind = RECORD_LOST,
+                                        .key = {(const char *)key, sizeof(key)},
+                                        .if_revision = revision,
+                                        .note = TEXT("a file is whole again")};
+    int r = cli_record_delete(cv, m);
+    return r == -CV_CONFLICT || r == -ENOENT ? 0 : r;
+}

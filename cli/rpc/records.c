@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/rpc/records.h"
+
+#include "base/error.h"
+#include "client/rpc/client_ask.h"
+
+/* of_old_master: the result when the leader does not know the message. */
+static int ask(struct curvine *cv, uint16_t type, const void *message, struct buf *answer, int of_old_master)
+{
+    answer->n = 0;
+    int r = client_ask(cv, type, message_desc(type), message, 0, answer);
+    return r == -CV_UNKNOWN_MESSAGE ? of_old_master : r;
+}
+
+int cli_record_put(struct curvine *cv, struct msg_record_put m, uint64_t *ret_revision)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_record_put_answer a;
+    m.head = cli_head();
+    int r = ask(cv, MSG_record_put, &m, &body, -CV_LEVEL_TOO_LOW);
+    if (r == 0)
+        r = msg_record_put_answer_decode(body.p, body.n, &a);
+    if (r == 0 && ret_revision)
+        *ret_revision = a.revision;
+    return r;
+}
+
+int cli_record_delete(struct curvine *cv, struct msg_record_delete m)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    m.head = cli_head();
+    return ask(cv, MSG_record_delete, &m, &body, -ENOENT);
+}
+
+int cli_record_get(struct curvine *cv, enum record_kind kind, struct text key, struct buf *body, struct rec_record *ret)
+{
+    const struct msg_record_get m = {.head = cli_head(), .kind = (uint8_t)kind, .key = key};
+    struct msg_record_get_answer a;
+    int r = ask(cv, MSG_record_get, &m, body, -ENOENT);
+    if (r == 0)
+        r = msg_record_get_answer_decode(body->p, body->n, &a);
+    if (r == 0)
+        *ret = a.record;
+    return r;
+}
+
+int cli_record_list(struct curvine *cv, enum record_kind kind, struct buf *body, struct wire_list *ret)
+{
+    struct buf page cleanup(buf_fini) = {0};
+    struct msg_record_list m = {.head = cli_head(), .kind = (uint8_t)kind};
+    struct msg_record_list_answer a;
+    uint32_t count = 0;
+    body->n = 0;
+    do {
+        int r = ask(cv, MSG_record_list, &m, &page, 0); /* m is encoded before the page is overwritten */
+        if (r == 0)
+            r = msg_record_list_answer_decode(page.p, page.n, &a);
+        if (r == 0)
+            r = buf_append(body, a.records.p, a.records.bytes);
+        if (r < 0)
+            return r;
+        count += a.records.count;
+        rec_for_each (record, record, &a.records)
+            m.after = record.key;
+    } while (a.more && a.records.count);
+    *ret = wire_list_of(body, count);
+    return 0;
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Records (wire/record.h) for commands. Each call waits for the leader, and a change is executed once however often it
+ * is retried. Errors: those in wire/messages_record.def and of client_ask(). A master without records counts as one
+ * whose feature level is too low: it has none, and a put gets -CV_LEVEL_TOO_LOW.
+ */
+#pragma once
+
+#include "cli/rpc/connect.h"
+#include "wire/record.h"
+
+/* These fill in the head of the message. ret_revision may be NULL. */
+int cli_record_put(struct curvine *cv, struct msg_record_put m, uint64_t *ret_revision);
+int cli_record_delete(struct curvine *cv, struct msg_record_delete m);
+
+/* The record borrows from *body. */
+int cli_record_get(struct curvine *cv, enum record_kind kind, struct text key, struct buf *body,
+                   struct rec_record *ret);
+
+/* All records of a kind in the order of their keys, for rec_for_each (record, ...). The list borrows from *body. */
+int cli_record_list(struct curvine *cv, enum record_kind kind, struct buf *body, struct wire_list *ret);

@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/top/dash_history.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <zstd.h>
+
+#include "base/bound.h"
+#include "base/bytes.h"
+#include "base/cleanup.h"
+#include "base/error.h"
+#include "base/search.h"
+
+#define FAMILY          "curvine top "
+#define MAGIC           FAMILY "1\n"
+#define HEAD_BYTES      12
+#define FRAME_BYTES_MAX (32u << 20)
+
+void dash_history_fini(struct dash_history *h)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        free(h->entries[i].p);
+    free(h->entries);
+    closep(&h->fd);
+    ZSTD_freeCCtx(h->packer);
+    *h = DASH_HISTORY_NONE;
+}
+
+static int append(struct dash_history *h, struct dash_entry e)
+{
+    if (h->count == h->capacity) {
+        struct dash_entry *more = reallocarray(h->entries, (size_t)h->capacity * 2 + 64, sizeof(e));
+        if (!more)
+            return -ENOMEM;
+        h->entries = more;
+        h->capacity = h->capacity * 2 + 64;
+    }
+    h->entries[h->count++] = e;
+    return 0;
+}
+
+static void forget(struct dash_history *h, uint32_t index)
+{
+    h->bytes -= h->entries[index].bytes;
+    free(h->entries[index].p);
+    memmove(&h->entries[index], &h->entries[index + 1], (--h->count - index) * sizeof(*h->entries));
+}
+
+/* The frame that leaves the smallest gap: a large cluster keeps its ten minutes, in longer steps. */
+static uint32_t least_missed(const struct dash_history *h)
+{
+    const struct dash_entry *e = h->entries;
+    uint32_t best = 1;
+    for (uint32_t i = 2; i + 1 < h->count; i++)
+        if (e[i + 1].at_ms - e[i - 1].at_ms < e[best + 1].at_ms - e[best - 1].at_ms)
+            best = i;
+    return best;
+}
+
+int dash_history_add(struct dash_history *h, uint64_t at_ms, struct text frame)
+{
+    size_t capacity = ZSTD_compressBound(frame.n);
+    uint8_t *packed cleanup(freep) = malloc(capacity);
+    if (!packed || (!h->packer && !(h->packer = ZSTD_createCCtx())))
+        return -ENOMEM;
+    ZSTD_CCtx_setParameter(h->packer, ZSTD_c_compressionLevel, 1);
+    ZSTD_CCtx_setParameter(h->packer, ZSTD_c_checksumFlag, 1);
+    size_t n = ZSTD_compress2(h->packer, packed, capacity, frame.p, frame.n);
+    uint8_t *p = ZSTD_isError(n) ? NULL : malloc(n);
+    if (!p || append(h, (struct dash_entry){.at_ms = at_ms, .bytes = (uint32_t)n, .p = memcpy(p, packed, n)}) < 0) {
+        free(p);
+        return -ENOMEM;
+    }
+    h->bytes += n;
+    while (h->count > 1 && at_ms - h->entries[1].at_ms >= DASH_HISTORY_MS)
+        forget(h, 0);
+    while (h->count > 2 && h->bytes > bound(dash_history_bytes))
+        forget(h, least_missed(h));
+    return 0;
+}
+
+uint32_t dash_history_find(const struct dash_history *h, uint64_t at_ms)
+{
+    uint32_t later = search_first(i, h->count, h->entries[i].at_ms > at_ms);
+    return later ? later - 1 : 0;
+}
+
+int dash_history_load(const struct dash_history *h, uint32_t index, struct buf *frame)
+{
+    const struct dash_entry *e = &h->entries[index];
+    uint8_t *from_file cleanup(freep) = e->p ? NULL : malloc(e->bytes);
+    const uint8_t *packed = e->p ? e->p : from_file;
+    if (!packed)
+        return -ENOMEM;
+    if (from_file && pread(h->fd, from_file, e->bytes, (off_t)e->offset) != (ssize_t)e->bytes)
+        return -CV_BAD_CHECKSUM;
+    unsigned long long n = ZSTD_getFrameContentSize(packed, e->bytes);
+    if (n > FRAME_BYTES_MAX)
+        return -CV_BAD_CHECKSUM;
+    uint8_t *p cleanup(freep) = malloc(n + 1);
+    if (!p)
+        return -ENOMEM;
+    if (ZSTD_decompress(p, n, packed, e->bytes) != n)
+        return -CV_BAD_CHECKSUM;
+    buf_fini(frame);
+    *frame = (struct buf){take(p), n, n + 1};
+    return 0;
+}
+
+/* ---- recordings ------------------------------------------------------------------------------------------------- */
+
+static int find_entries(struct dash_history *h, uint64_t size)
+{
+    uint8_t head[HEAD_BYTES];
+    for (uint64_t at = strlen(MAGIC); pread(h->fd, head, sizeof(head), (off_t)at) == sizeof(head);) {
+        const struct dash_entry e = {.at_ms = get_le64(head), .offset = at + HEAD_BYTES, .bytes = get_le32(head + 8)};
+        at = e.offset + e.bytes;
+        if (at > size || !e.bytes || e.bytes > FRAME_BYTES_MAX ||
+            (h->count && e.at_ms <= h->entries[h->count - 1].at_ms))
+            break;
+        if (append(h, e) < 0)
+            return -ENOMEM;
+    }
+    return h->count ? 0 : -ENODATA;
+}
+
+int dash_history_open(struct dash_history *h, const char *path)
+{
+    char magic[sizeof(MAGIC)] = "";
+    struct stat st;
+    h->fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (h->fd < 0 || fstat(h->fd, &st) < 0 || pread(h->fd, magic, strlen(MAGIC), 0) < 0)
+        return -errno;
+    if (strcmp(magic, MAGIC) == 0)
+        return find_entries(h, (uint64_t)st.st_size);
+    return strncmp(magic, FAMILY, strlen(FAMILY)) == 0 && magic[strlen(FAMILY)] > '1' ? -CV_FORMAT_TOO_NEW : -EILSEQ;
+}
+
+static int write_all(int fd, const void *bytes, size_t n)
+{
+    for (size_t done = 0; done < n;) {
+        ssize_t written = write(fd, (const char *)bytes + done, n - done);
+        if (written < 0 && errno != EINTR)
+            return -errno;
+        done += (size_t)max(written, (ssize_t)0);
+    }
+    return 0;
+}
+
+int dash_history_write(const struct dash_history *h, uint32_t index, int fd)
+{
+    const struct dash_entry *e = &h->entries[index];
+    uint8_t head[HEAD_BYTES];
+    put_le64(head, e->at_ms);
+    put_le32(head + 8, e->bytes);
+    int r = write_all(fd, head, sizeof(head));
+    return r < 0 ? r : write_all(fd, e->p, e->bytes);
+}
+
+int dash_history_record(const struct dash_history *h, const char *path)
+{
+    int fd cleanup(closep) = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600); /* it names files */
+    if (fd < 0)
+        return -errno;
+    int r = write_all(fd, MAGIC, strlen(MAGIC));
+    for (uint32_t i = 0; r == 0 && i < h->count; i++)
+        r = dash_history_write(h, i, fd);
+    if (r < 0)
+        unlink(path);
+    return r < 0 ? r : take_fd(fd);
+}

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The rows of one view of a frame: filtered, sorted, and laid out for a width. */
+#pragma once
+
+#include "cli/top/dash_canvas.h"
+#include "cli/top/dash_format.h"
+#include "cli/top/dash_views.h"
+
+#define DASH_TYPED_BYTES 1024
+
+struct dash_table {
+    const struct dash_view *view;
+    struct dash_column columns[DASH_COLUMNS_MAX + 1];
+    bool chosen; /* by --columns */
+    enum field sort;
+    bool sorted_by_user, reversed; /* else texts go up and numbers down */
+    bool unmarked;                 /* no sign at the sorted column: scripts read the headings */
+    char filter[DASH_TYPED_BYTES];
+
+    struct dash_line {
+        struct row row; /* borrows from the frame */
+        struct cell by; /* field F_NONE: absent */
+        struct text name;
+        uint64_t key, ops;
+    } * lines;
+    uint32_t count, unfiltered, capacity;
+
+    uint32_t cursor, first;       /* lines: selected, and at the top of the screen */
+    uint64_t selected;            /* the key that the cursor follows; 0: it stays at the top */
+    int widest[DASH_COLUMNS_MAX]; /* so far: columns do not jump back and forth */
+    int widths[DASH_COLUMNS_MAX]; /* 0: it does not fit */
+    int gap;
+};
+
+void dash_table_init(struct dash_table *t, const struct dash_view *view);
+void dash_table_fini(struct dash_table *t);
+
+void dash_table_fill(struct dash_table *t, struct text frame);
+void dash_table_select(struct dash_table *t, int64_t line); /* the nearest that exists */
+
+/* Returns the width that is used. */
+int dash_table_lay_out(struct dash_table *t, const struct canvas *c, int width);
+void dash_table_draw_heading(const struct dash_table *t, struct pen p);
+void dash_table_draw_row(const struct dash_table *t, struct row row, struct pen p);
+/* Heading and all rows, as lines on stdout. Errors: -ENOMEM. */
+int dash_table_print(struct dash_table *t, struct canvas *c, int width, bool colour);
+
+/* The same for the same thing in every frame. */
+uint64_t dash_row_key(struct row row);
+/* Each word of the pattern is in some text or identifier of the row, in any case; a word after '!' is in none. */
+bool dash_row_matches(struct row row, const char *pattern);
+
+unsigned dash_level_style(uint64_t level);
+unsigned dash_cell_style(struct row row, enum field field);

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The terminal. It is restored on every way out that a process can notice: term_stop(), exit(), Ctrl-Z, and each signal
+ * that kills, crashes included. One per process, of the main thread.
+ */
+#pragma once
+
+#include <poll.h>
+
+#include "cli/top/dash_canvas.h"
+
+/* Beside bytes. */
+enum term_key {
+    TERM_NONE = -1,
+    TERM_ESCAPE = 27,
+    TERM_UP = 256,
+    TERM_DOWN,
+    TERM_LEFT,
+    TERM_RIGHT,
+    TERM_PAGE_UP,
+    TERM_PAGE_DOWN,
+    TERM_HOME,
+    TERM_END,
+    TERM_ENTER,
+    TERM_ERASE,
+    TERM_F1, /* and so on */
+};
+#define TERM_F(n) (TERM_F1 + (n)-1)
+
+/* Errors: -ENOTTY: there is no terminal that can move its cursor. */
+int term_start(bool colour);
+void term_stop(void);
+
+void term_size(int *ret_width, int *ret_height);
+void term_show(const struct canvas *c);
+
+/* Wait for a key, a new size, or fds[1] and the following; fds[0] is ours. timeout_ms < 0: none. Returns false when the
+ * program is to end: Ctrl-C, SIGTERM, or the terminal is gone. */
+bool term_wait(struct pollfd *fds, unsigned n, int64_t timeout_ms);
+int term_key(void); /* does not wait */

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The handle and the calls of curvine.h. Each line calls those below it:
+ *
+ *      client.c            the handle: the master that leads, the session
+ *      client_features.c   what options turn on                client_find.c    the addresses of the masters
+ *      client_tree.c       whole trees                         client_hosts.c   the hosts of a range
+ *      client_file_wait.c  calls on open files that wait       client_pread.c   reads of what is at hand
+ *      client_path.c       calls by path that wait             client_ask_worker.c
+ *      client_wait.c       curvine_run()
+ *      client_request.c    curvine_submit()                    client_queue.c   completion queues
+ *      client_by_path.c    requests by path: client_steps.h    client_walk.c    ".", ".." and symlinks
+ *      client_ticket_row.c renews the tickets of many directories
+ *      client_ticket.c     opens without the master            client_small.c   small files in memory
+ *      client_own.c        own directories: delegation/own.h
+ *      client_submit.c     requests by inode
+ *      client_resume.c     continuing a session                client_repeat.c  changes of the predecessor
+ *      client_replay.c     provisional changes for a new leader
+ *      client_notices.c    what other sessions change          client_learn.c   answers under leases
+ *      client_local_open.c lookups and opens from the catalog
+ */
+#pragma once
+
+#include "client/content/client_content.h"
+
+/* The addresses of the masters, comma-separated, and the keys: auth_process_ring(), or a new ring. Errors: as curvine_open(). */
+int client_find(const struct curvine_options *options, struct buf *ret_masters, struct auth_ring **ret_ring);
+
+/* client_submit.c: the head of this caller's requests. It points into groups. */
+struct rec_op_head client_head_of(const struct curvine_caller *c, uint8_t groups[4 * CLIENT_GROUPS_MAX]);
+
+/* client_features.c: before the loop runs; once the session is open; before it is closed; after the loop has ended. */
+int client_features_init(struct curvine *cv);
+int client_features_start(struct curvine *cv);
+void client_features_stop(struct curvine *cv);
+void client_features_fini(struct curvine *cv);
+
+/* client_resume.c. init: before the loop runs. The others on the loop. */
+void client_resume_init(struct curvine *cv);
+void client_resume_continue(struct curvine *cv); /* a leader was found */
+void client_resume_note_session(struct curvine *cv);
+
+/* client_repeat.c, any thread: the call's record has its result. Make it ask only for what is missing. */
+void client_repeat(struct client_call *call);
+
+/* client_replay.c, on the loop. */
+void client_replay(struct curvine *cv);        /* the leader may be another one */
+void client_replay_forget(struct curvine *cv); /* the session has ended */
+
+/* client_own.c */
+void client_own_leave(struct curvine *cv); /* what client_own_stop() does after it has waited */
+void client_own_free(struct client_own *c);
+
+/* client_notices.c, on the loop. */
+void client_notices_init(struct curvine *cv);
+void client_notices_told(const struct rpc_frame *f, void *cv);
+void client_notices_renewed(struct curvine *cv, uint64_t holder, uint64_t until_ns);
+void client_notices_lost(struct curvine *cv); /* the connection or the session is gone */
+
+/* client_learn.c, on the loop: the call's answer is decoded. Returns for how long its caller may use it. */
+uint32_t client_learn(const struct client_call *call, int result);
+
+/* client_request.c: any request. may_end: done may run inside the call, or on any thread. cancel: as client_cancel_here(). */
+void client_request_start(struct curvine *cv, struct curvine_request *q, bool may_end);
+int client_request_cancel(void *request);
+
+/* client_submit.c: the same for a request by inode. head_flags: enum op_flag. */
+void client_submit(struct curvine *cv, struct curvine_request *q, uint32_t head_flags);
+void client_submit_for(struct curvine *cv, struct curvine_request *q, uint32_t head_flags, struct client_job job);
+/* Before that, for a caller whose done may run on any thread: an open that gives a light file, or a request on one. */
+enum client_light_way client_submit_light(struct curvine *cv, struct curvine_request *q, uint32_t head_flags);
+/* On the loop, with content->endings held for writing unless the request is no read of a light file. */
+int client_cancel_here(void *request);
+
+/* client_queue.c, in done: copy what the results borrow; that, and put the request into its queue. */
+void client_results_copy(struct curvine_request *q);
+void client_queue_put(struct curvine_request *q);
+bool client_queue_is_inherited(const struct curvine_queue *queue);
+
+/* client_wait.c: curvine_run() in two steps, so that the caller does something else in between. */
+struct client_waiter {
+    struct curvine *cv;
+    sem_t ended;
+};
+void client_run_start(struct curvine *cv, struct curvine_request *q, struct client_waiter *w);
+int client_run_wait(struct curvine_request *q, struct client_waiter *w);

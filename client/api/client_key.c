@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "client/rpc/client_key.h"
+
+#include "auth/auth_ring.h"
+#include "base/error.h"
+#include "client/api/client_api.h"
+#include "client/rpc/client_ask.h"
+
+int client_key_fetch(struct curvine *cv, struct text id, uint64_t holder, struct auth_key *ret)
+{
+    struct buf body cleanup(auth_buf_wipe) = {0}, clear cleanup(auth_buf_wipe) = {0};
+    struct auth_key ours cleanup(auth_key_wipe);
+    struct msg_key_secret_answer a;
+    int r = client_ask(cv, MSG_key_secret, msg_key_secret_desc(), &(struct msg_key_secret){id, holder}, 0, &body);
+    if (r < 0 || (r = msg_key_secret_answer_decode(body.p, body.n, &a)) < 0)
+        return r;
+    if (!a.sealed_for.n)
+        r = buf_append(&clear, a.secret.p, a.secret.n);
+    else
+        r = auth_ring_find(cv->ring, a.sealed_for, &ours) ? auth_key_unseal(&ours, a.id, a.secret, &clear)
+                                                          : -CV_KEY_WRONG;
+    if (r < 0 || clear.n != AUTH_SECRET_SIZE || !auth_id_is_valid(a.id))
+        return r < 0 ? r : -CV_BAD_MESSAGE;
+    snprintf(ret->id, sizeof(ret->id), TEXT_FMT, TEXT_ARG(a.id));
+    memcpy(ret->secret, clear.p, AUTH_SECRET_SIZE);
+    return 0;
+}
+
+int client_key_subtree(struct curvine *cv, struct text id, struct buf *path)
+{
+    struct buf body cleanup(auth_buf_wipe) = {0};
+    struct msg_key_secret_answer a;
+    int r = client_ask(cv, MSG_key_secret, msg_key_secret_desc(), &(struct msg_key_secret){id}, 0, &body);
+    if (r < 0 || (r = msg_key_secret_answer_decode(body.p, body.n, &a)) < 0)
+        return r;
+    return a.subtree_path.n ? buf_append(path, a.subtree_path.p, a.subtree_path.n) : 0;
+}

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Lookups and opens from the catalog, and the requests that fill it. A handle with the name cache begins one when it
+ * has opened some objects. A miss goes to the leader as usual, and its answer starts the fetch of a page.
+ *
+ * Only the leader judges permissions. When it has let a caller open a file, that caller may open all files with the
+ * same mode, owner, group and ACL, for one lease. On the loop, unless noted.
+ */
+#pragma once
+
+#include "client/cache/client_catalog.h"
+#include "client/core/client_internal.h"
+
+/* Before the loop runs, and after it has ended. Errors: -ENOMEM; -EINVAL $CURVINE_CATALOG_BYTES is no size. */
+int client_local_open_init(struct curvine *cv);
+void client_local_open_fini(struct curvine *cv);
+
+/* As client_look(). Any thread. */
+bool client_local_open_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns);
+/* Any thread: an OPEN that is to give a light file, in two steps, so that only the second needs its message.
+ * False: the loop has to see to it. */
+struct client_local_find {
+    uint64_t stamp, now_ns, until_ns;
+    struct catalog_file file;
+};
+bool client_local_open_find(struct curvine *cv, const struct curvine_request *q, struct client_local_find *ret);
+bool client_local_open_light(struct client_call *call, const struct client_local_find *found);
+/* An OPEN is about to be sent. True: it has been answered, or waits for its page. */
+bool client_local_open_take(struct client_call *call);
+/* The leader has answered a call with success. */
+void client_local_open_learn(const struct client_call *call);
+
+/* As client_catalog_notice(). */
+bool client_local_open_notice(struct curvine *cv, const struct rec_notice *n, struct catalog_file *ret);
+/* NOTICE_CATALOG_RECALL and NOTICE_CATALOG_ATIMES. */
+void client_local_open_recall(struct curvine *cv, const struct rec_notice *n);
+void client_local_open_atimes(struct curvine *cv, const struct rec_notice *n);
+/* Anything of this attachment may have changed; 0: of any. */
+void client_local_open_forget(struct curvine *cv, uint32_t attachment);

@@ -1,0 +1,259 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Continues the session of a predecessor: client_resume.h. */
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/error.h"
+#include "base/log.h"
+#include "client/api/client_api.h"
+#include "client/content/client_content.h"
+#include "client/lock/client_locks.h"
+#include "client/session/client_resume.h"
+
+#define ANSWER_NS (5 * NS_PER_S)
+
+/* ---- what is noted ---- */
+
+void client_resume_note_session(struct curvine *cv)
+{
+    struct resume_session *s = cv->resume.state;
+    if (!s)
+        return;
+    const struct rpc_heard heard = rpc_leader_heard(cv->leader);
+    s->slots = cv->slot_count;
+    s->lease_ms = cv->lease_ms;
+    s->timeout_ms = cv->session_timeout_ms;
+    s->own_dir_ms = cv->own_dir_ms;
+    s->heard_ns = cv->session_heard_ns;
+    s->generation = cv->generation;
+    s->acks_early = cv->acks_early;
+    s->changes_lost = cv->lost;
+    s->incarnation = heard.incarnation;
+    memcpy(s->cluster, heard.cluster.b, sizeof(s->cluster));
+    s->session = cv->session ? cv->session : s->session;
+}
+
+/* ---- restoring ---- */
+
+void client_resume_init(struct curvine *cv)
+{
+    struct resume_session *s = cv->resume.state;
+    cv->resume.base = (uint64_t)++s->restarts << 40;
+    cv->resume.takes_over = true;
+    cv->opened_posted = true;
+    cv->session = s->session;
+    cv->lease_ms = s->lease_ms;
+    cv->session_timeout_ms = s->timeout_ms;
+    cv->own_dir_ms = s->own_dir_ms;
+    cv->session_heard_ns = s->heard_ns;
+    cv->generation = s->generation;
+    cv->acks_early = s->acks_early;
+    cv->lost = s->changes_lost;
+    cv->changes = 1; /* the predecessor may have made some that no fsync covers */
+    cv->notices.offered = true;
+    cv->locks->round = cv->resume.base;
+    cv->locks->listed = s->uses_locks;
+    own_log_recover(cv->resume.log, s->session);
+}
+
+struct restoring {
+    struct curvine *cv;
+    struct resume_file *row;
+    struct curvine_file *file;
+    struct curvine_file *(*file_of)(void *arg, uint64_t number);
+    void *arg;
+    struct resume_change *record;
+    bool opens;
+};
+
+static int restore_file_here(void *arg)
+{
+    struct restoring *t = arg;
+    t->file = client_file_restore(t->cv, t->row);
+    if (t->file)
+        client_file_track(t->file, t->row, t->row->number);
+    return t->file ? 0 : -ENOMEM;
+}
+
+int client_restore_file(struct curvine *cv, struct resume_file *row, struct curvine_file **ret)
+{
+    struct restoring t = {.cv = cv, .row = row};
+    int r = loop_call(cv->loop, restore_file_here, &t);
+    if (r == 0)
+        *ret = t.file;
+    return r;
+}
+
+static int restore_locks_here(void *arg)
+{
+    const struct restoring *t = arg;
+    return client_locks_restore(t->cv->locks, t->file_of, t->arg);
+}
+
+int client_restore_locks(struct curvine *cv, struct curvine_file *(*file_of)(void *arg, uint64_t number), void *arg)
+{
+    return loop_call(cv->loop, restore_locks_here, &(struct restoring){.cv = cv, .file_of = file_of, .arg = arg});
+}
+
+/* False: the slot is not free. */
+static bool reserve_slot(struct curvine *cv, const struct resume_change *c)
+{
+    uint32_t *at = &cv->free_slot;
+    while (*at != UINT32_MAX && *at != c->slot)
+        at = &cv->slots[*at].next_free;
+    if (*at == UINT32_MAX)
+        return false;
+    *at = cv->slots[c->slot].next_free;
+    cv->slots[c->slot].sequence = c->sequence;
+    return true;
+}
+
+/* What the log has not reached must be forgotten now: its number is given again. */
+static int restore_change_here(void *arg)
+{
+    const struct restoring *t = arg;
+    struct curvine *cv = t->cv;
+    struct resume_change *c = t->record;
+    if (c->stage == RESUME_NEW && c->logged.number > cv->resume.log->last) {
+        c->logged.number = 0;
+    } else if (c->stage == RESUME_NEW && c->logged.number) {
+        c->inode = c->logged.inode;
+        c->stage = RESUME_ENDED;
+    } else if (c->stage == RESUME_SENT && (c->session != cv->session || !reserve_slot(cv, c))) {
+        c->result = -CV_SESSION_ENDED;
+        c->stage = RESUME_ENDED;
+    }
+    cv->resume.opens += t->opens && c->stage != RESUME_NEW;
+    return 0;
+}
+
+void client_restore_change(struct curvine *cv, struct resume_change *record, bool opens)
+{
+    loop_call(cv->loop, restore_change_here, &(struct restoring){.cv = cv, .record = record, .opens = opens});
+}
+
+/* ---- with the leader ---- */
+
+static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f);
+
+static void ask(struct curvine *cv, uint16_t type, const void *message)
+{
+    cv->session_call.done = on_answer;
+    cv->resume.asked = type;
+    rpc_client_call(rpc_leader_client(cv->leader), &cv->session_call, type, message_desc(type), message,
+                    clock_ns() + ANSWER_NS);
+}
+
+/* The log goes first, so that the handles which it opens count as the predecessor's. */
+void client_resume_continue(struct curvine *cv)
+{
+    struct client_resume *r = &cv->resume;
+    const struct rec_op_head head = {.uid = geteuid(), .gid = getegid()};
+    struct msg_changes changes = {.head = head, .session = cv->session, .last = r->refused};
+    struct buf list cleanup(buf_fini) = {0};
+    uint64_t now = clock_ns();
+    if (rpc_call_busy(&cv->session_call))
+        return;
+    cv->state = CLIENT_OPENING;
+    if (!r->takes_over || (!own_log_used(r->log) && !r->refused))
+        return ask(cv, MSG_session_resume,
+                   &(struct msg_session_resume){head, cv->session, r->state->restarts, r->takes_over,
+                                                (uint32_t)((max(r->shown_until_ns, now) - now) / NS_PER_MS)});
+    if (own_log_oldest(r->log, &list, &changes.changes) < 0)
+        return cv->session_ops->resumed(cv, -CV_BUSY);
+    ask(cv, MSG_changes, &changes);
+}
+
+/* Returns 1 when there is more to ask. */
+static int take_changes(struct curvine *cv, int result, const struct rpc_frame *f)
+{
+    struct msg_changes_answer a;
+    if (result == 0)
+        result = msg_changes_answer_decode(f->body, f->header.body_len, &a);
+    if (result < 0)
+        return result;
+    uint64_t told = own_log_drop(cv->resume.log, a.done);
+    if (told)
+        log_info("the last daemon has left %llu changes: the cluster has them now", (unsigned long long)told);
+    return a.ended ? -CV_SESSION_ENDED : 1;
+}
+
+/* A leader that does not let us continue is asked to end the session, so that others get its locks at once. */
+static int take_resume(struct curvine *cv, int result)
+{
+    if (result != -CV_UNKNOWN_MESSAGE && result != -EPERM)
+        return result;
+    if (!cv->resume.takes_over)
+        return 0; /* an older master leads by now */
+    log_warn(result, "the master does not let this daemon continue the session");
+    cv->resume.refused = true;
+    return 1;
+}
+
+static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f)
+{
+    struct curvine *cv = container_of(call, struct curvine, session_call);
+    if (cv->state == CLIENT_CLOSING)
+        return;
+    result = cv->resume.asked == MSG_changes ? take_changes(cv, result, f) : take_resume(cv, result);
+    if (!rpc_leader_client(cv->leader))
+        return; /* the next leader is asked */
+    if (result == 1 || cv->state == CLIENT_FINDING)
+        client_resume_continue(cv);
+    else
+        cv->session_ops->resumed(cv, result);
+}
+
+/* Calls that the timers of restored files have made wait until now. A log that starts after the takeover would number its changes
+ * from 1 again, and the leader would skip them as repeats. */
+static int resume_here(void *arg)
+{
+    struct curvine *cv = arg;
+    assert(!cv->resume.base || cv->state == CLIENT_IDLE);
+    cv->session_ops->want(cv);
+    client_map_refresh(cv); /* workers of this host are told that the predecessor's files are closed */
+    return 0;
+}
+
+void client_resume(struct curvine *cv, uint32_t shown_ms)
+{
+    cv->resume.shown_until_ns = clock_ns() + shown_ms * NS_PER_MS;
+    loop_call(cv->loop, resume_here, cv);
+}
+
+bool client_is_resuming(const struct curvine *cv)
+{
+    return cv->resume.takes_over;
+}
+
+/* ---- leaving ---- */
+
+static int commit_all_here(void *arg)
+{
+    struct curvine *cv = arg;
+    int dirty = 0;
+    client_inode_for_each (in, cv) {
+        if (!client_inode_uncommitted(in))
+            continue;
+        dirty++;
+        client_writer_push(in);
+    }
+    return dirty;
+}
+
+unsigned client_commit_all(struct curvine *cv)
+{
+    return (unsigned)loop_call(cv->loop, commit_all_here, cv);
+}
+
+static int exit_here(void *status)
+{
+    _exit(*(int *)status);
+}
+
+void client_exit(struct curvine *cv, int status)
+{
+    loop_call(cv->loop, exit_here, &status);
+    _exit(status);
+}

@@ -1,0 +1,259 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A request by inode becomes a call to the master or an operation on content, and an answer becomes its results. */
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "client/api/client_api.h"
+#include "client/api/client_local_open.h"
+#include "client/content/client_content.h"
+#include "client/core/client_open_cache.h"
+#include "client/lock/client_locks.h"
+#include "client/rpc/client_ask.h"
+#include "client/session/client_resume.h"
+
+static bool opens(const struct curvine_request *q)
+{
+    return q->op == CURVINE_OPEN || q->op == CURVINE_CREATE;
+}
+
+/* There is no such name: for how long? An older master does not say. */
+static void take_absent(struct client_call *call, const struct rpc_frame *f)
+{
+    struct msg_lookup_answer a;
+    bool said = f && f->header.body_len && msg_lookup_answer_decode(f->body, f->header.body_len, &a) == 0;
+    call->request->lease_ms = said ? a.lease_ms : call->cv->lease_ms;
+}
+
+/* Content may have been deleted by it, and its space comes back. */
+static bool may_free(const struct curvine_request *q)
+{
+    return q->op == CURVINE_UNLINK || q->op == CURVINE_UNLINK_SAME || q->op == CURVINE_REMOVE_BELOW ||
+           q->op == CURVINE_PUBLISH || q->op == CURVINE_RENAME || (q->op == CURVINE_OPEN && q->flags & O_TRUNC) ||
+           (q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE);
+}
+
+static int take_answer(struct client_call *call, int result, const struct rpc_frame *f)
+{
+    struct curvine_request *q = call->request;
+    if (result == -ENOENT && q->op == CURVINE_LOOKUP)
+        take_absent(call, f);
+    if (result == 0 && q->op == CURVINE_FSYNC)
+        result = client_sync_decode(call, f->body, f->header.body_len);
+    else if (result == 0 && call->op->decode)
+        result = call->op->decode(q, f->body, f->header.body_len);
+    if (result == 0 && may_free(q))
+        call->cv->deleted_ns = clock_ns();
+    uint32_t lease_ms = client_learn(call, result);
+    if (result == 0 && q->op == CURVINE_OPEN && lease_ms)
+        client_open_cache_add(call, f);
+    if (result == 0)
+        client_local_open_learn(call);
+    if (result == 0 && call->cv->own_ops)
+        call->cv->own_ops->answered(call);
+    if (result == 0)
+        result = client_answered(call, f->body, f->header.body_len);
+    q->lease_ms = lease_ms;
+    if (result == 0)
+        result = client_save_name(call->cv, q);
+    if (result < 0 && opens(q) && q->handle) /* it is open, but not here */
+        client_handle_back(call->cv, q->attr.inode, q->handle);
+    return result;
+}
+
+static bool opens_without_leader(struct client_call *call)
+{
+    return call->request->op == CURVINE_OPEN && (client_local_open_take(call) || client_open_cache_take(call));
+}
+
+static void on_submitted(struct loop_job *job)
+{
+    struct client_call *call = container_of(job, struct client_call, job);
+    if (call->request->op == CURVINE_SETATTR && call->request->file && client_light_promote(call->request->file) < 0)
+        return client_call_finish(call, -ENOMEM);
+    bool durable = call->request->op == CURVINE_FSYNC && !client_acks_early(call->cv);
+    if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_MTIME)
+        client_gather_expect_close(client_inode_find(call->cv, call->request->inode));
+    if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_SIZE && call->request->file)
+        client_seal_change(call->request->file, false);
+    if (call->result < 0 || durable || client_attr_answer(call))
+        client_call_finish(call, call->result);
+    else if (!client_barrier_hold(call) && !client_seal_holds(call) && !opens_without_leader(call))
+        client_call_go(&call->lead);
+}
+
+void client_ask_nobody(struct curvine *cv)
+{
+    cv->head_flags |= OP_KNOWN;
+}
+
+bool client_may_cite_kernel(const struct curvine *cv)
+{
+    return cv->may_cite_kernel;
+}
+
+struct rec_op_head client_head_of(const struct curvine_caller *c, uint8_t groups[4 * CLIENT_GROUPS_MAX])
+{
+    const uint32_t n = min(c->group_count, CLIENT_GROUPS_MAX);
+    for (uint32_t i = 0; i < n; i++)
+        put_le32(groups + 4 * i, c->groups[i]);
+    return (struct rec_op_head){.uid = c->uid, .gid = c->gid, .pid = c->pid, .groups = {(const char *)groups, 4 * n}};
+}
+
+/* The caller is who asks; without one, this process. */
+static int encode(struct client_call *call, const struct curvine_request *q, uint32_t head_flags, struct client_job job)
+{
+    uint8_t groups[4 * CLIENT_GROUPS_MAX];
+    struct rec_op_head head = q->caller
+                                  ? client_head_of(q->caller, groups)
+                                  : (struct rec_op_head){.uid = geteuid(), .gid = getegid(), .pid = call->cv->pid};
+    head.flags = call->cv->head_flags | head_flags | OP_PATIENT | OP_SEALS;
+    const uint64_t began_ms = call->began_ns / NS_PER_MS;
+    if (job.fresh_ms && began_ms > job.fresh_ms + 1) /* rounded down */
+        head.job_ms = (uint32_t)min(began_ms - job.fresh_ms - 1, (uint64_t)UINT32_MAX);
+    head.job_names = job.names;
+    call->uid = head.uid;
+    call->gid = head.gid;
+    call->groups = head.groups.n ? hash_bytes(0, head.groups.p, head.groups.n) : 0;
+    return call->op ? call->op->encode(q, &head, &call->lead.body) : -EINVAL;
+}
+
+/* Operations on an open file's content are not messages to the master. */
+static bool is_content(const struct curvine_request *q)
+{
+    return q->file && (q->op >= CURVINE_READ || q->op == CURVINE_RELEASE);
+}
+
+static struct client_call *prepare(struct curvine *cv, struct curvine_request *q, uint32_t head_flags,
+                                   struct client_job job)
+{
+    if (q->op == CURVINE_GETATTR || q->op == CURVINE_SETATTR) {
+        if (q->file) {
+            q->inode = curvine_file_inode(q->file);
+            q->handle = q->file->handle;
+            if (q->op == CURVINE_SETATTR && q->file->light)
+                q->file->light->had_setattr = true;
+        }
+    } else if (opens(q)) {
+        q->file = NULL;
+        q->handle = 0;
+    }
+    struct client_call *call = client_call_init(cv, q, client_op_of(q->op));
+    call->job.run = on_submitted;
+    call->answered = take_answer;
+    call->opens = opens(q);
+    /* Opening changes nothing but by O_TRUNC. A handle that nobody waits for any more is given back when the answer comes; one
+     * whose answer is lost with the connection goes with its session. */
+    call->once = call->op && call->op->mutation && (q->op != CURVINE_OPEN || q->flags & O_TRUNC);
+    call->result = encode(call, q, head_flags, job);
+    if (q->op == CURVINE_SETATTR && q->file && q->file->writes_lost)
+        call->result = -CV_DAEMON_CRASHED;
+    return call;
+}
+
+void client_submit(struct curvine *cv, struct curvine_request *q, uint32_t head_flags)
+{
+    client_submit_for(cv, q, head_flags, (struct client_job){0});
+}
+
+void client_submit_for(struct curvine *cv, struct curvine_request *q, uint32_t head_flags, struct client_job job)
+{
+    if (!is_content(q))
+        loop_post(cv->loop, &prepare(cv, q, head_flags, job)->job);
+    else if (!client_lock_submit(cv, q))
+        client_io_start(cv, q);
+}
+
+static enum client_light_way open_light(struct curvine *cv, struct curvine_request *q, uint32_t head_flags)
+{
+    struct client_local_find found;
+    if (!client_local_open_find(cv, q, &found))
+        return LIGHT_DECLINED;
+    struct client_call *call = prepare(cv, q, head_flags, (struct client_job){0});
+    const bool is_open = call->result == 0 && client_local_open_light(call, &found);
+    buf_fini(&call->lead.body);
+    return is_open ? LIGHT_ENDED : LIGHT_DECLINED;
+}
+
+enum client_light_way client_submit_light(struct curvine *cv, struct curvine_request *q, uint32_t head_flags)
+{
+    if (q->op == CURVINE_OPEN)
+        return open_light(cv, q, head_flags);
+    return is_content(q) ? client_io_start_light(cv, q) : LIGHT_DECLINED;
+}
+
+/* A mount counts the file as open in done. A notice before that would leave old pages in the kernel. */
+bool client_submit_anywhere(struct curvine *cv, struct curvine_request *q)
+{
+    const bool excludes_notices = q->op == CURVINE_OPEN && cv->mount_point && !loop_is_here(cv->loop);
+    client_request_begin(q);
+    if (excludes_notices)
+        pthread_rwlock_rdlock(&cv->content->endings);
+    const enum client_light_way way = client_submit_light(cv, q, client_thread_flags());
+    if (way == LIGHT_ENDED)
+        client_request_end(q);
+    if (excludes_notices)
+        pthread_rwlock_unlock(&cv->content->endings);
+    return way != LIGHT_DECLINED;
+}
+
+void client_submit_once(struct curvine *cv, struct curvine_request *q, struct resume_change *record)
+{
+    enum resume_stage stage = record->stage;
+    client_request_begin(q);
+    if (is_content(q))
+        return client_submit(cv, q, 0);
+    bool only_opens = q->op == CURVINE_OPEN && stage == RESUME_ENDED && record->result == 0 && !record->handle;
+    if (only_opens) /* an own directory has logged the truncation */
+        q->flags &= ~(uint32_t)O_TRUNC;
+    struct client_call *call = prepare(cv, q, 0, (struct client_job){0});
+    call->record = call->once ? record : NULL;
+    call->repeats_open = opens(q) && stage != RESUME_NEW;
+    if (stage == RESUME_SENT) {
+        call->session = record->session;
+        call->slot = record->slot;
+        call->sequence = record->sequence;
+        call->sent = call->passed = true;
+    } else if (stage == RESUME_ENDED && !only_opens) {
+        client_repeat(call);
+    }
+    loop_post(cv->loop, &call->job);
+}
+
+static int take_parent(struct client_call *call, int result, const struct rpc_frame *f)
+{
+    struct msg_parent_answer a;
+    if (result == 0 && (result = msg_parent_answer_decode(f->body, f->header.body_len, &a)) == 0)
+        call->request->attr = client_attr_of(&a.attr);
+    return result;
+}
+
+void client_submit_parent(struct curvine *cv, struct curvine_request *q)
+{
+    const struct msg_parent m = {.head = {.uid = geteuid(), .gid = getegid()}, .inode = q->inode};
+    struct client_call *call = client_call_init(cv, q, NULL);
+    client_request_begin(q);
+    call->lead.type = MSG_parent;
+    call->answered = take_parent;
+    call->result = msg_parent_encode(&m, &call->lead.body);
+    loop_post(cv->loop, &call->job);
+}
+
+int client_cancel_here(void *request)
+{
+    struct curvine_request *q = request;
+    struct client_call *call = call_of(q);
+    if (client_save_cancel(q))
+        return 0;
+    if (is_content(q))
+        client_io_cancel(io_of(q));
+    else if (rpc_call_busy(&call->lead.rpc))
+        rpc_client_cancel(&call->lead.rpc);
+    else if (!list_empty(&call->lead.link))
+        client_call_finish(call, -CV_CANCELLED);
+    return 0;
+}

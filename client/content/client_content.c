@@ -1,0 +1,382 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The top of the content half. An operation may begin on any thread; the loop carries it out, and it ends with its result or at
+ * its deadline. This file dispatches operations, moves inodes on when something has ended, and runs the tick.
+ */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "client/cache/client_stamp.h"
+#include "client/content/client_content.h"
+#include "client/rpc/client_ask.h"
+
+#define DEFAULT_MEMORY  (128ull << 20)
+#define TICK_INODES     10000u      /* each so many lengthen the pause between ticks */
+#define TICK_PAUSES_MAX UINT64_C(6) /* of CLIENT_TICK_MS; leases must be renewed in time */
+
+/* Soon: what is in flight for it is called back, and ends it when the last of it has. */
+static void io_give_up(struct client_io *io, int error)
+{
+    if (!io->error)
+        io->error = error;
+    list_for_each_safe (e, &io->subs)
+        client_fetch_cancel(list_entry(e, struct client_fetch, link));
+    if (!list_empty(&io->link)) {
+        list_remove(&io->link);
+        io->resume(io);
+    } else if (io->request->op == CURVINE_WRITE || io->request->op == CURVINE_ALLOCATE)
+        client_pieces_cancel(io);
+    else if (io->request->op == CURVINE_SEEK)
+        client_seek_cancel(io);
+    else if (io->request->op != CURVINE_ADVISE) /* its call ends in a moment */
+        client_flush_leave(io);
+}
+
+static void on_io_deadline(struct loop_timer *timer)
+{
+    struct client_io *io = container_of(timer, struct client_io, timer);
+    io->expired = true;
+    io_give_up(io, -CV_DEADLINE);
+}
+
+void client_io_cancel(struct client_io *io)
+{
+    if (io->light_fetch)
+        io->light_fetch->cancelled = true;
+    else
+        io_give_up(io, -CV_CANCELLED);
+}
+
+/* The file's lock has ended with the session, or may have: somebody else may be writing under it. */
+static bool writes_without_lock(const struct curvine_request *q)
+{
+    const struct curvine_file *f = q->file;
+    return f->locked && (q->op == CURVINE_WRITE || q->op == CURVINE_ALLOCATE || q->op == CURVINE_FSYNC) &&
+           (f->lock_lost || clock_ns() > client_locks_until_ns(f->cv));
+}
+
+/* The master has asked for O_APPEND at the open, but fcntl(2), mmap(2) and fallocate(2) get around that. */
+static bool overwrites(const struct curvine_request *q)
+{
+    return (q->op == CURVINE_WRITE && q->flags == CURVINE_WRITE_AT_OFFSET) ||
+           (q->op == CURVINE_ALLOCATE && q->flags & ~(uint32_t)CURVINE_KEEP_SIZE);
+}
+
+static bool uses_content(const struct curvine_request *q)
+{
+    return q->op == CURVINE_READ || q->op == CURVINE_WRITE || q->op == CURVINE_ALLOCATE || q->op == CURVINE_SEEK;
+}
+
+/* READ and SEEK must find what was gathered. */
+static void look(struct client_io *io)
+{
+    const struct curvine_request *q = io->request;
+    bool reaches = q->op == CURVINE_SEEK || q->offset + q->length > io->inode->layout.size;
+    if (reaches && client_writer_holds_reader(io, look))
+        return;
+    if (q->op == CURVINE_READ)
+        client_read(io);
+    else
+        client_seek(io);
+}
+
+static void advise(struct client_io *io)
+{
+    switch (io->request->flags) {
+    case CLIENT_ADVISE_WHOLE: return client_whole(io);
+    case CLIENT_ADVISE_DIRECT: return client_direct(io);
+    default: return client_advise(io);
+    }
+}
+
+/* False: the file is promoted. */
+static bool ends_light(struct client_io *io)
+{
+    if (!io->error && client_light_answer(io))
+        return true;
+    io->request->result = client_light_promote(io->request->file);
+    return io->request->result < 0;
+}
+
+static void on_io(struct loop_job *job)
+{
+    struct client_io *io = container_of(job, struct client_io, job);
+    struct curvine_file *f = io->request->file;
+    if (f->is_light && ends_light(io))
+        return client_io_end(io);
+    io->inode = f->inode;
+    if (io->request->op == CURVINE_RELEASE && f->ahead_posted) { /* its job is behind us in the queue */
+        loop_post(io->cv->loop, job);
+        return;
+    }
+    client_inode_ref(f->inode);
+    loop_timer_start(io->cv->loop, &io->timer, io->deadline_ns);
+    if (f->append_only && overwrites(io->request))
+        return client_io_finish(io, -EPERM);
+    if (f->writes_lost && uses_content(io->request))
+        return client_io_finish(io, -CV_DAEMON_CRASHED);
+    if (writes_without_lock(io->request))
+        return client_io_finish(io, -CV_LOCK_LOST);
+    if (io->request->op == CURVINE_WRITE || io->request->op == CURVINE_ALLOCATE)
+        client_seal_change(f, true);
+    if (client_saves_note(&f->saves, io->request))
+        io->error = client_save_after(io->cv, io->request, f->inode->inode);
+    io->sequence = client_writer_sequence(f->inode);
+    switch (io->request->op) {
+    case CURVINE_READ:
+    case CURVINE_SEEK: look(io); break;
+    case CURVINE_WRITE: client_write(io); break;
+    case CURVINE_ALLOCATE: client_allocate(io); break;
+    case CURVINE_ADVISE: advise(io); break;
+    default: client_flush(io); break;
+    }
+}
+
+static struct client_io *prepare(struct curvine *cv, struct curvine_request *q, bool caller_copies)
+{
+    struct client_io *io = io_of(q);
+    uint32_t timeout_ms = q->timeout_ms ? q->timeout_ms : cv->options.timeout_ms;
+    *io = (struct client_io){.cv = cv,
+                             .request = q,
+                             .inode = q->file->is_light ? NULL : q->file->inode,
+                             .job.run = on_io,
+                             .caller_copies = caller_copies};
+    io->began_ns = clock_ns();
+    io->deadline_ns = io->began_ns + timeout_ms * NS_PER_MS;
+    loop_timer_init(&io->timer, on_io_deadline);
+    list_init(&io->link);
+    list_init(&io->order);
+    list_init(&io->subs);
+    q->entries = NULL;
+    q->entry_count = 0;
+    q->result = 0;
+    return io;
+}
+
+static bool reads_in_place(const struct curvine_request *q)
+{
+    return q->op == CURVINE_READ && q->flags == CLIENT_READ_IN_PLACE;
+}
+
+static void post(struct client_io *io)
+{
+    client_io_begin(io);
+    loop_post(io->cv->loop, &io->job);
+}
+
+void client_io_start(struct curvine *cv, struct curvine_request *q)
+{
+    post(prepare(cv, q, reads_in_place(q)));
+}
+
+void client_io_start_waiting(struct curvine *cv, struct curvine_request *q)
+{
+    post(prepare(cv, q, true));
+}
+
+enum client_light_way client_io_start_light(struct curvine *cv, struct curvine_request *q)
+{
+    if (!q->file->is_light)
+        return LIGHT_DECLINED;
+    struct client_io *io = prepare(cv, q, reads_in_place(q));
+    return client_light_answer(io) ? LIGHT_ENDED : client_light_read(io) ? LIGHT_STARTED : LIGHT_DECLINED;
+}
+
+void client_io_collect(struct curvine_request *q)
+{
+    client_delivery_collect(io_of(q));
+    client_gather_collect(io_of(q));
+}
+
+static void release(struct client_inode *in)
+{
+    client_layout_set_missed(in, false);
+    client_chunks_free(in);
+    client_blocks_free(in);
+    client_writer_free(in);
+}
+
+static const struct client_inode_ops inode_ops = {.init = client_writer_new,
+                                                  .adopt = client_lights_adopt,
+                                                  .advance = client_writer_advance,
+                                                  .reopened = client_writer_reopened,
+                                                  .marked = client_pieces_send,
+                                                  .sync = client_sync_ahead,
+                                                  .lost = client_error,
+                                                  .release = release};
+
+static void missed_notices(struct curvine *cv)
+{
+    client_lights_all_changed(cv);
+    client_inode_for_each (in, cv) {
+        client_layout_set_missed(in, cv->notices.listener != NULL);
+        client_layout_expire(in);
+        client_overwrites_noticed(in);
+        in->overwrites.ours = OVERWRITE_NO; /* readers may not have waited for us */
+        if (in->layout.missed)
+            client_layout_want(in, 0, UINT64_MAX);
+        client_turn_end(in);
+        if (!(in->layout.flags & LAYOUT_READ_ONLY)) /* a recall may be among them */
+            client_reopen_recalled(in);
+    }
+}
+
+void client_content_notice(struct curvine *cv, const struct rec_notice *n)
+{
+    if (n->kind == NOTICE_ALL)
+        missed_notices(cv);
+    if (n->kind != NOTICE_INODE && n->kind != NOTICE_TURN)
+        return;
+    uint64_t now = *client_noticed_ns(cv, n->inode) = clock_ns();
+    client_lights_changed(cv, n->inode);
+    struct client_inode *in = client_inode_find(cv, n->inode);
+    if (n->kind == NOTICE_INODE && in) {
+        in->layout.noticed_ns = now;
+        client_overwrites_noticed(in);
+        if (in->layout.call && cv->notices.listener) /* its answer may be older, and fill the kernel's pages again */
+            client_layout_set_missed(in, true);
+        client_layout_expire(in);
+    } else if (n->kind == NOTICE_TURN &&
+               (in = client_inode_get(cv, n->inode))) { /* also of a handle whose answer we lack */
+        client_turn_called(in, n->version == 1);
+        client_inode_unref(in);
+    }
+}
+
+/* Changes no longer wait for us, so nothing that we have cached of a writable file may be read. */
+static void forget_unleased(struct client_inode *in, uint64_t now)
+{
+    struct client_notices *s = &in->cv->notices;
+    if (!s->offered || now < s->leased_until_ns || in->layout.noticed_ns >= s->leased_until_ns ||
+        in->layout.flags & LAYOUT_READ_ONLY)
+        return;
+    const struct rec_notice n = {.kind = NOTICE_INODE, .inode = in->inode};
+    client_content_notice(in->cv, &n);
+    if (s->listener)
+        s->listener->changed(s->listener, &n);
+}
+
+/* A writer may need the room of this file's blocks. Without a layout we would not hear of that. */
+static bool may_spill(const struct client_inode *in, uint64_t now)
+{
+    const bool idle = now >= in->layout.until_ns && !in->layout.used && !in->layout.call;
+    return in->layout.flags & LAYOUT_SPILLS ||
+           (idle && in->layout.attachment && !(in->layout.flags & LAYOUT_READ_ONLY));
+}
+
+static void tick_inode(struct client_inode *in, uint64_t now)
+{
+    forget_unleased(in, now);
+    client_writer_tick(in, now);
+    if (may_spill(in, now))
+        client_blocks_let_go_of(in);
+    client_reopen_tick(in, now);
+    if (in->layout.missed || !list_empty(&in->layout.waiting))
+        client_layout_want(in, 0, UINT64_MAX);
+    if (atomic_load_explicit(&in->layout.used, memory_order_relaxed)) {
+        in->layout.used = false;
+        if (now + in->layout.lease_ms * NS_PER_MS * 3 / 4 >= in->layout.until_ns && in->layout.until_ns)
+            client_layout_want(in, 0, UINT64_MAX);
+    }
+}
+
+/* A tick visits every open file. With very many of them, frequent ticks would leave the loop no time for requests. */
+static uint64_t tick_pause_ns(const struct client_content *c)
+{
+    return min(1 + (uint64_t)c->inodes.count / TICK_INODES, TICK_PAUSES_MAX) * CLIENT_TICK_MS * NS_PER_MS;
+}
+
+static void on_tick(struct loop_timer *timer)
+{
+    struct client_content *c = container_of(timer, struct client_content, tick);
+    struct curvine *cv = c->cv;
+    uint64_t now = clock_ns();
+    if (cv->state == CLIENT_CLOSING)
+        return;
+    const bool has_lights = client_lights_tick(cv, now);
+    client_inode_for_each (in, cv)
+        tick_inode(in, now);
+    bool holds = client_backings_sweep(cv);
+    if (cv->session && now >= client_session_until_ns(cv))
+        client_blocks_let_go(cv);
+    client_workers_probe(cv);
+    client_workers_retest(cv);
+    bool warm = client_shared_tick(cv);
+    warm |= client_bytes_tick(cv, now);
+    if (c->inodes.count || has_lights || holds || warm)
+        loop_timer_start(cv->loop, &c->tick, clock_ns() + tick_pause_ns(c));
+}
+
+void client_workers_let_go(struct curvine *cv)
+{
+    struct client_content *c = cv->content;
+    client_blocks_let_go(cv);
+    for (unsigned i = 0; i < c->worker_count; i++) {
+        struct client_worker *w = c->workers[i];
+        client_holds_forget(&w->holds);
+        client_shared_leave(w);
+        if (w->unix_socket)
+            rpc_client_close(take(w->unix_socket), NULL, NULL);
+    }
+}
+
+void client_allow_help(struct curvine *cv)
+{
+    cv->content->tasks.loops_help = true;
+}
+
+void client_limit_memory(struct curvine *cv, uint64_t write_bytes, uint64_t mapped_bytes)
+{
+    cv->content->write_bytes_max = write_bytes;
+    client_pages_limit(&cv->content->pages, mapped_bytes);
+}
+
+int client_content_init(struct curvine *cv)
+{
+    struct client_content *c = calloc(1, sizeof(*c));
+    if (!c)
+        return -ENOMEM;
+    cv->content = c;
+    c->cv = cv;
+    c->ops = &inode_ops;
+    loop_timer_init(&c->tick, on_tick);
+    c->write_bytes_max = UINT64_MAX;
+    client_pages_init(&c->pages);
+    client_rwlock_init(&c->endings);
+    client_rwlock_init(&c->inodes_lock);
+    client_routes_init(&c->routes);
+    int r = client_tasks_init(cv);
+    if (!cv->options.memory_bytes)
+        cv->options.memory_bytes = DEFAULT_MEMORY;
+    c->memory_bytes = cv->options.memory_bytes;
+    struct list *lists[] = {&c->all_inodes, &c->blocks, &c->chunks, &c->write_waiters, &c->seal_order.held};
+    for (size_t i = 0; i < array_size(lists); i++)
+        list_init(lists[i]);
+    return r ?: link_table_init(&c->inodes) ?: client_workers_init(cv) ?: client_lights_init(cv);
+}
+
+/* The loop has ended: nothing is in flight. Files that were not closed are freed with the rest. */
+void client_content_fini(struct curvine *cv)
+{
+    struct client_content *c = cv->content;
+    if (!c)
+        return;
+    client_tasks_fini(cv);
+    client_lights_fini(cv);
+    client_routes_fini(&c->routes);
+    client_inode_for_each (in, cv) {
+        while (!list_empty(&in->open_files))
+            client_file_free(list_entry(in->open_files.next, struct curvine_file, link));
+        client_sync_forget(in);
+        client_chunks_forget(in);
+    }
+    link_table_fini(&c->inodes);
+    client_workers_fini(cv);
+    (void)client_bytes_tick(cv, UINT64_MAX);
+    pthread_rwlock_destroy(&c->endings);
+    pthread_rwlock_destroy(&c->inodes_lock);
+    free(c);
+    cv->content = NULL;
+}

@@ -1,0 +1,338 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Inside libcurvine: the control loop owns everything but what is marked "any thread".
+ *
+ * Each folder includes only those below it, and has a header that lists its files:
+ *
+ *      urls/        reading by the URLs of stores: curvine_urls.h
+ *      api/         the handle, its session, and the calls of curvine.h
+ *      lock/        file locks
+ *      content/     open files: dispatch, the tick
+ *      write/       writing, commits, fsync
+ *      read/        reading, read-ahead
+ *      layout/      what is known of an open file
+ *      transport/   workers, connections, and the data loops that move the bytes
+ *      core/        the state that all of these share; calls to the master
+ *      delegation/  directories that the leader has delegated to this client
+ *      session/     what a session keeps for a successor or a new leader, and what it reports
+ *      cache/       cached metadata, and the notices that invalidate it
+ *      rpc/         requests to masters and workers: their encoding, and the interfaces for our own programs
+ *      tree/        the interfaces for listing a directory and for walking a tree
+ *      .            the public headers, and the options
+ *
+ * In this folder:
+ *
+ *      client_io.c           waiting and ending of operations    client_inode.c   open inodes
+ *      client_open_cache.c   opens from leases                   client_save.c    waiting for the bucket
+ *      client_call.c         calls: slots, sending, retrying     client_holds.c   descriptors that we hold
+ *      client_provisional.c  changes that were answered early    client_report.c  what is counted for cv top
+ *      client_bytes.c        buffers of content                  client_cancel.h  a cancellation and its request
+ */
+#pragma once
+
+#include <assert.h>
+#include <semaphore.h>
+#include <stdatomic.h>
+
+#include "base/clock.h"
+#include "client/cache/client_listen.h"
+#include "client/curvine.h"
+#include "client/rpc/client_codec.h"
+#include "client/rpc/client_thread.h"
+#include "client/session/client_provisional.h"
+#include "client/session/client_report.h"
+#include "client/session/client_resume_format.h"
+#include "io/fork.h"
+#include "io/loop.h"
+#include "rpc/rpc_leader_call.h"
+
+#define CLIENT_SLOTS_MAX  1024
+#define CLIENT_GROUPS_MAX 1024u      /* of one caller */
+#define CLIENT_READ_MAX   (1u << 30) /* of one request */
+#define CLIENT_RESTART_MS 5000       /* a worker that is away for longer is not being restarted */
+
+/* Where the handle stands. */
+enum client_state {
+    CLIENT_IDLE,    /* nothing wanted yet */
+    CLIENT_FINDING, /* looking for who leads */
+    CLIENT_OPENING, /* connected, the session is being opened */
+    CLIENT_OPEN,    /* connected, with a session: requests go out */
+    CLIENT_CLOSING, /* curvine_close() */
+};
+
+/* A slot of the session: one mutation at a time, numbered; a retry carries the same number. */
+struct client_slot {
+    uint64_t sequence; /* of the newest mutation */
+    uint32_t next_free;
+};
+
+/* The part of a request that is ours: struct curvine_request.reserved. */
+struct client_call {
+    struct rpc_leader_call lead;
+    struct loop_job job;
+    struct curvine_request *request;
+    struct curvine *cv;
+    const struct client_op *op;
+    uint64_t session, sequence, began_ns, sent_ns;
+    uint64_t changes;  /* FSYNC: of the handle, when it was sent */
+    uint32_t slot;     /* UINT32_MAX: none */
+    bool once;         /* a mutation: needs a slot */
+    bool sent;         /* at least once, with an outcome we do not know */
+    bool plain;        /* the message does not begin with an op_head */
+    bool opens;        /* its answer holds a handle, which must be closed even if nobody waits any more */
+    bool repeats_open; /* it counts in client_resume.opens */
+    bool provisional;  /* it asks for a provisional answer, and counts in client_provisional.asking */
+    bool passed;       /* no own directory answers it, */
+    uint64_t after;    /* and it is sent when this change of their log is committed */
+    uint32_t retries : 24, yields : 8;
+    uint32_t uid, gid;       /* of its caller */
+    uint64_t groups;         /* a hash of the supplementary ones */
+    struct lease_mark lease; /* of its answer */
+    int result;              /* ends with this before anything is sent */
+    struct buf *answer;      /* client_ask: where the answer's body goes */
+    int (*answered)(struct client_call *call, int result, const struct rpc_frame *f); /* or who decodes it */
+    void (*ending)(struct client_call *call); /* runs before done; may be NULL */
+    struct resume_change *record;             /* how far it has come, for a successor; may be NULL */
+};
+/* Two words follow for client_cancel.h. The rest is kept for fields to come: see curvine.h. */
+#define CLIENT_RESERVED (56 * sizeof(uint64_t))
+static_assert(sizeof(struct client_call) <= CLIENT_RESERVED, "reserved is too small");
+
+static inline struct client_call *call_of(struct curvine_request *q)
+{
+    return (struct client_call *)(void *)q->reserved;
+}
+
+/* What calls tell the session. On the loop. */
+struct client_session_ops {
+    void (*want)(struct curvine *cv); /* a call waits to be sent */
+    void (*lost_leader)(struct curvine *cv, int error);
+    void (*lost_session)(struct curvine *cv);                 /* the master has ended it */
+    bool (*is_reopening)(struct curvine *cv, uint64_t inode); /* the leader does not know yet that it is open here */
+    void (*resumed)(struct curvine *cv, int result);          /* client_resume_continue() has ended */
+    void (*reassert)(struct curvine *cv);                     /* what is left to be told of open files */
+    void (*replay)(struct curvine *cv);                       /* the leader asks for the provisional changes */
+};
+
+/* What own directories hear of. On the loop. */
+struct client_own_ops {
+    bool (*offer)(struct client_call *call);    /* before it is sent. True: it was answered, or waits */
+    void (*answered)(struct client_call *call); /* with success, and decoded */
+    void (*called)(struct curvine *cv, uint64_t root);
+    void (*session)(struct curvine *cv);    /* has begun or ended */
+    void (*reasserted)(struct curvine *cv); /* the leader has taken the open files */
+};
+
+/* Notices that are not acknowledged yet. */
+struct client_unseen {
+    uint64_t stamp;               /* of the last; 0: there are none */
+    uint64_t since_ns;            /* when the first came */
+    uint64_t work[LISTEN_QUEUES]; /* what the listener has to finish */
+    uint64_t names_expire_ns;     /* its work for names is needless from then on */
+};
+
+/* client_notices.c */
+/* What our key makes of callers: enum auth_squash, and the user that it squashes them to. Any thread. */
+struct client_key_user {
+    _Atomic uint32_t squash, uid, gid;
+};
+
+struct client_notices {
+    bool offered;                /* the leader sends them */
+    bool catalogs;               /* and gives pages of catalogs */
+    bool missed;                 /* we were another holder before */
+    uint64_t holder;             /* 0: we hear none now */
+    _Atomic uint64_t until_ns;   /* changes wait for us until then. Any thread */
+    uint64_t leased_until_ns;    /* the same, but it stays when the connection is lost */
+    uint64_t untracked_until_ns; /* the kernel may have names that no notice reaches */
+    struct client_listener *listener;
+    uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
+    uint32_t recalled;    /* open files that need a handle before we acknowledge */
+    uint64_t checks_work; /* what the listener has to finish for those that had changed */
+    struct client_unseen older, newer;
+    _Atomic uint64_t heard_ns; /* when the last came, or some were lost. Any thread */
+    struct loop_timer timer;
+};
+
+/* client_ticket.c: the catalog's lease for the paths of one attachment (wire/catalog.h). */
+struct client_path_lease {
+    uint64_t state, asked_ns;
+    uint64_t leader_ns; /* the leader's clock showed no more than this at asked_ns */
+    bool renewing;
+};
+
+/* client_resume.c */
+struct client_resume {
+    struct resume_session *state; /* NULL: nobody will continue the session */
+    struct own_log *log;
+    uint64_t base;           /* where this process begins to count whatever it numbers; 0: it has no predecessor */
+    _Atomic bool takes_over; /* no leader knows of this process yet. Any thread */
+    bool refused;
+    uint16_t asked;
+    uint32_t opens; /* of the predecessor, not repeated yet: the leader must keep their handles */
+    uint64_t shown_until_ns;
+};
+
+/* client_provisional.c */
+struct client_provisional {
+    struct own_log *log, *own_log; /* NULL: the handle has no provisional changes; the same, if it is the library's */
+    enum provisional_use use;
+    uint64_t newest, done;   /* numbers of changes: the highest that was answered; a majority has all up to this one */
+    uint64_t newest_of[256]; /* by inode */
+    uint64_t asking, asking_bytes; /* calls that the log has to have space for */
+    bool replaying, syncing;       /* such a message is on its way */
+    bool lost;                     /* some change may be */
+    struct loop_timer quiet;
+    struct buf record;
+};
+
+struct curvine {
+    const struct client_session_ops *session_ops;
+    struct loop *loop;
+    struct curvine_options options;
+    char *program, *mount_point;
+    uint32_t pid;
+    uint32_t fork_generation; /* of the process that opened it */
+    struct rpc_leader *leader;
+    char sockets[108]; /* directory of the masters' unix sockets, where what was heard of incarnations is kept; "" */
+    enum client_state state;
+    _Atomic int last_error; /* why we are not open; any thread */
+    _Atomic int refusal;    /* a master has refused our key since we were last open; any thread */
+    uint64_t refusal_ns;    /* when the first did */
+    bool one_master;
+    struct auth_ring *ring; /* its own, unless it is that of the process */
+
+    uint64_t session; /* 0: none */
+    uint32_t lease_ms;
+    struct rpc_call session_call, renew_call, told_call;
+    uint64_t session_sent_ns, renew_sent_ns;
+    uint32_t session_timeout_ms; /* silence after which the master ends it; 0: not known */
+    uint32_t own_dir_ms;         /* the same while it has own directories; 0: the master knows none */
+    uint64_t session_heard_ns;   /* the master has heard of it after this time */
+
+    const struct client_own_ops *own_ops; /* NULL: it has no own directories */
+    struct client_own *own;
+    struct own_log *own_log; /* if it is the library's */
+    _Atomic bool owns;       /* the leader may count a directory as ours; any thread */
+    bool has_log;            /* of changes that no majority has yet */
+
+    /* client_sync.c: what is answered may not be replicated yet */
+    _Atomic bool may_cite_kernel;
+    bool acks_early;
+    _Atomic uint64_t losses_told; /* by a directory's fsync */
+    uint64_t acks_known_until_ns; /* until then acks_early false is true */
+    uint64_t generation;          /* of the master's early answers, 0: not known */
+    uint64_t changes, synced;     /* answered so far; of these known to be there to stay */
+    bool lost;                    /* some of them may be lost, and nobody was told */
+
+    struct client_provisional provisional;
+    struct client_resume resume;
+    struct client_notices notices;
+    struct client_key_user key_user;
+    pthread_mutex_t path_lock; /* for changes of the next, and for other threads */
+    struct client_path_lease path_leases[16];
+    _Atomic uint64_t ticket_seed;           /* client_ticket.c; 0: only the loop can tell */
+    struct client_row_renewal *row_renewal; /* client_ticket_row.c; NULL: none is on its way */
+    struct client_view *view;               /* NULL: it caches no names */
+    _Atomic uint64_t name_hits, name_misses, master_requests;
+
+    struct loop_timer renew;
+    struct client_slot slots[CLIENT_SLOTS_MAX];
+    uint32_t slot_count, free_slot;
+
+    uint32_t head_flags; /* of every request: enum op_flag */
+
+    struct rpc_leader_calls calls; /* for the session, or their answer */
+    struct list slot_waiting;      /* calls: for a free slot */
+    struct list pausing;           /* calls: for their timer */
+    unsigned open_clients;         /* while closing */
+
+    sem_t opened; /* posted once, when the first session is open */
+    bool opened_posted;
+    uint64_t index_seen;                   /* highest log index an answer depended on */
+    uint64_t deleted_ns;                   /* when a file was last deleted or cut through us; 0: never */
+    uint64_t refused_since_ns, refused_ns; /* the first and the latest of grants in a row that no worker could take */
+
+    struct client_content *content;       /* client_files.h */
+    struct client_locks *locks;           /* lock/client_locks.h */
+    struct client_small *_Atomic small;   /* api/client_small.h; may be NULL */
+    struct client_open_cache *open_cache; /* client_open_cache.h; may be NULL */
+    struct client_local_open *local_open; /* api/client_local_open.h; NULL without the name cache */
+    struct client_report *report;
+};
+
+/* The master keeps the session's locks until then. */
+static inline uint64_t client_locks_until_ns(const struct curvine *cv)
+{
+    return cv->session_timeout_ms ? cv->session_heard_ns + cv->session_timeout_ms * NS_PER_MS : UINT64_MAX;
+}
+
+/* And it does not end the session before then. */
+static inline uint64_t client_session_until_ns(const struct curvine *cv)
+{
+    return min(client_locks_until_ns(cv), cv->owns ? cv->session_heard_ns + cv->own_dir_ms * NS_PER_MS : UINT64_MAX);
+}
+
+/* In a forked child. Then nothing else of the handle may be touched: its threads are gone, and may have held locks. Any thread. */
+static inline bool client_is_inherited(const struct curvine *cv)
+{
+    return cv->fork_generation != fork_generation();
+}
+
+/* client_provisional.c, on the loop. ask: before a call with an op_head is sent. answered: with success. ended: in any way. */
+void client_provisional_ask(struct client_call *call);
+void client_provisional_answered(struct client_call *call, const struct rpc_frame *f);
+void client_provisional_ended(struct client_call *call);
+void client_provisional_confirm(struct curvine *cv, uint64_t done);
+int client_provisional_reserve(struct client_provisional *p); /* Errors: -ENOMEM */
+/* Closing the file has to wait until a majority has some change of it. */
+bool client_provisional_holds_close(const struct curvine *cv, uint64_t inode);
+
+/* Any thread. */
+static inline bool client_has_provisional(const struct curvine *cv)
+{
+    return cv->provisional.log && own_log_used(cv->provisional.log);
+}
+
+static inline struct client_view *client_view_of(const struct curvine *cv)
+{
+    return cv->view;
+}
+
+/* client_call.c, on the loop: of struct rpc_leader_calls. */
+void client_call_go(struct rpc_leader_call *lead);
+void client_call_ended(struct rpc_leader_call *lead, int result, const struct rpc_frame *f);
+
+/* client_call.c, any thread: like curvine_submit() for a message that is encoded already; the answer's body is appended to
+ * answer. plain: the message does not begin with an op_head. error: end with it (a negative code) without sending. */
+void client_submit_encoded(struct curvine *cv, struct curvine_request *q, const struct client_op *op, struct buf *body,
+                           struct buf *answer, bool plain, int error);
+
+/* client_call.c, on the loop. */
+struct client_call *client_call_init(struct curvine *cv, struct curvine_request *q,
+                                     const struct client_op *op); /* any thread */
+void client_call_answer(struct client_call *call, int result, const struct rpc_frame *f);
+void client_call_finish(struct client_call *call, int result);
+/* The master has no worker for what is written. Is it time to say so? One may be coming back, or the master has just begun to lead. */
+bool client_nobody_takes(struct curvine *cv);
+/* A worker has taken data, or another master leads: that wait starts anew. */
+void client_refusals_ended(struct curvine *cv);
+void client_handle_back(struct curvine *cv, uint64_t inode, uint64_t handle); /* close it; nobody waits */
+void client_calls_send(struct curvine *cv);                                   /* the session is open: send what waits */
+void client_calls_fail(struct curvine *cv, int result);                       /* closing */
+
+/* ---- a message to the master, from inside (client_call.c) ---- */
+
+struct client_master_call {
+    struct curvine_request q;
+    struct client_op op;
+    struct buf answer;
+    void (*done)(struct client_master_call *m, int result); /* on the loop; m->answer: the body */
+    void *user;
+};
+
+/* record begins with an op_head (unless plain). mutation: exactly once. */
+void client_master_call(struct curvine *cv, struct client_master_call *m, uint16_t type, bool mutation, bool plain,
+                        const struct wire_desc *desc, const void *record, uint64_t deadline_ns,
+                        void (*done)(struct client_master_call *m, int result));
+void client_master_call_fini(struct client_master_call *m); /* frees the answer */

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Inside own directories. Each line calls those below it:
+ *
+ *      own_ask.c       which request goes where             own_tell.c      messages, claims, terms
+ *      own_op_name.c   names                                own_op_file.c   attributes, handles, content
+ *      own_budget.c    what quotas allow
+ *      own_tree.c      inodes in memory, logging, giving back
+ *      own_names.c     a directory's names                  own_log.c       the ring
+ *
+ * An operation checks, allocates, logs, and then changes memory exactly as meta/meta_op_*.c will change rows. The leader must never
+ * refuse what was logged. tests/unit/client/test_own_sim.c compares the two.
+ */
+#pragma once
+
+#include "base/link_table.h"
+#include "base/list.h"
+#include "client/delegation/own.h"
+#include "client/delegation/own_names.h"
+#include "wire/meta_flags.h"
+#include "wire/quota.h"
+
+#define OWN_BODY_MAX       (12u << 10) /* of a request that may be logged, and of its answer */
+#define OWN_REPLICAS_BYTES 32u
+#define OWN_CANDIDATES     4093u
+
+struct own_replicas {
+    uint32_t n;
+    char packed[OWN_REPLICAS_BYTES];
+};
+
+struct own_block {
+    uint32_t valid_length, holes;
+    struct own_replicas replicas;
+};
+
+struct own_node {
+    struct link link; /* key: the inode */
+    struct list of_tree;
+    struct own_tree *tree;
+    struct rec_attr attr;
+    struct own_node *parent; /* of a directory; NULL: it is the claimed one */
+    struct own_name *names;
+    char *data;               /* inline content, or the target of a symlink */
+    struct own_block *blocks; /* from block 0 on, without gaps */
+    uint32_t data_bytes;
+    uint8_t block_count, block_shift;
+    uint64_t open, writing, told; /* a bit for each handle; told: it is in the log */
+};
+
+struct own_budget {
+    uint64_t quota;
+    struct quota_room room; /* by the last answer */
+    uint32_t trees;         /* that lie in it; 0: this one is unused */
+};
+
+/* A claimed directory with everything below it. */
+struct own_tree {
+    struct list by_use, nodes;
+    struct own_node *root;
+    struct own_budget *budget; /* NULL: it lies below no quota */
+    uint64_t used_ns;
+    uint32_t attachment;
+    uint32_t entry; /* of own_log.roots */
+    bool has_store;
+    uint8_t
+        replicas; /* of the workers in the terms, so many get a new block; 0: one, and the leader takes no stale marks */
+};
+
+struct own {
+    struct own_log *log;
+    struct client_view *view;
+    struct rec_op_head self;
+    uint64_t logged, committed, last_give_back; /* numbers of changes */
+
+    struct link_table nodes;
+    struct list trees; /* least recently used first */
+    uint64_t tree_count, bytes, names_made;
+    uint32_t inherited, next_entry; /* entries of own_log.roots without a tree; where a free one is looked for */
+
+    uint64_t candidates[OWN_CANDIDATES]; /* by inode: directories that may be claimed */
+    uint64_t claim, near;                /* for the next message */
+    struct own_sent {
+        uint64_t at_ns, claim, near;
+    } sent, terms_sent; /* the message under way; the one that brought the terms */
+    struct rec_own_terms terms;
+    struct own_replicas replicas;
+    uint64_t terms_ns; /* when they came */
+    uint64_t next_id, time_ns;
+
+    struct own_budget budgets[OWN_QUOTAS_MAX];
+    char budget_list[OWN_QUOTAS_MAX * sizeof(uint64_t)];
+    struct quota_room untold; /* what the log adds to quotas, at most */
+
+    struct buf record, body, list, message; /* for encoding */
+};
+
+/* A request about an own inode. */
+struct own_run {
+    struct own *o;
+    struct own_request *q;
+    struct own_node *node;
+    const struct rec_op_head *head;
+    uint64_t time_ns;
+    uint32_t lease_ms;
+};
+
+/* Operations return 0, a negative code for the caller, or one of these. */
+enum { OWN_CANNOT = 1, OWN_LATER = 2 };
+
+/* OP(message, does it log?). All begin with an op_head and an inode. */
+// clang-format off
+#define OWN_OPS_(OP) \
+    OP(lookup, false) OP(readdir, false) OP(readlink, false) OP(getattr, false) OP(layout, false) OP(write_turn, false) \
+    OP(getxattr, false) OP(listxattr, false) OP(removexattr, false) OP(setxattr, true) OP(setattr, true) \
+    OP(create, true) OP(mkdir, true) OP(mknod, true) OP(symlink, true) OP(link, true) OP(unlink, true) OP(rmdir, true) \
+    OP(unlink_same, true) OP(rename, true) OP(open, true) OP(close, true) OP(write_grant, true) OP(write_commit, true) \
+    OP(quota_grow, false)
+// clang-format on
+#define OP(name, logs) int own_op_##name(struct own_run *u, const struct msg_##name *m);
+OWN_OPS_(OP)
+#undef OP
+
+#define OWN_ANSWER(u, name, ...) msg_##name##_answer_encode(&(struct msg_##name##_answer){__VA_ARGS__}, (u)->q->answer)
+
+static inline struct inode_times own_times(const struct rec_attr *a)
+{
+    return (struct inode_times){(int64_t)a->atime_ns, (int64_t)a->mtime_ns, (int64_t)a->ctime_ns};
+}
+
+/* ---- own_budget.c ---- */
+
+struct own_budget *own_budget_get(struct own *o, uint64_t quota); /* NULL: all are in use */
+struct text own_budgets_list(struct own *o);
+void own_budgets_take(struct own *o, struct text rooms);
+/* 0, OWN_LATER or OWN_CANNOT. */
+int own_budget_check(const struct own_run *u, struct quota_room wanted);
+int own_budget_check_size(const struct own_run *u, uint64_t size);
+void own_budget_spend(const struct own_run *u, struct quota_room spent);
+uint64_t own_size_limit(const struct own_run *u, uint64_t size); /* layout.size_limit */
+
+/* ---- own_tree.c. What allocates returns NULL or false without memory ---- */
+
+struct own_node *own_node_find(const struct own *o, uint64_t inode);
+struct own_node *own_node_new(struct own *o, struct own_tree *t, const struct rec_attr *attr);
+void own_node_free(struct own *o, struct own_node *n);
+void own_node_free_unused(struct own *o, struct own_node *n); /* if it has neither a name nor a handle */
+bool own_node_set_data(struct own *o, struct own_node *n, struct text data);
+struct own_name *own_name_new(struct own *o, struct text name);
+void own_name_free(struct own *o, struct own_name *e);
+bool own_tree_new(struct own *o, const struct msg_changes_answer *a, struct own_budget *budget, uint64_t now_ns);
+void own_tree_free(struct own *o, struct own_tree *t);
+
+/* Is the caller allowed this (R_OK, W_OK, X_OK), whatever groups it has? */
+bool own_may(const struct own_run *u, const struct own_node *n, uint32_t mask);
+
+/* Log the request, with what we chose for it; or another message in its place. own_ask() has checked that it fits. */
+void own_log_request(struct own_run *u, struct rec_change chosen);
+void own_log_message(struct own *o, uint16_t type, const void *message, uint64_t time_ns);
+void own_log_note(const struct own_run *u, uint64_t inode); /* the next change is the request's */
+
+/* These return false when the log is full: try again later. */
+bool own_tell_handles(struct own *o, struct own_node *n);
+bool own_give_back(struct own *o, uint64_t root);

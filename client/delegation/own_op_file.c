@@ -1,0 +1,330 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Own inodes: attributes, open handles, and where content is. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "client/delegation/own_internal.h"
+
+#define BLOCKS_MAX   64u /* of an own file: they fit into one answer */
+#define SIZE_MAX_OWN (1ull << 40)
+
+/* The list lies in the buffer that own_new() has reserved. */
+static struct rec_layout layout_from(const struct own_run *u, uint32_t first)
+{
+    const struct own_node *n = u->node;
+    struct buf *list = &u->o->list;
+    uint64_t epoch = u->o->terms.epoch;
+    uint32_t count = 0;
+    list->n = 0;
+    for (uint32_t k = first; k < n->block_count; k++) {
+        const struct own_block *b = &n->blocks[k];
+        const struct rec_extent e = {k, epoch, epoch, b->valid_length, {b->replicas.packed, b->replicas.n}, b->holes};
+        count += rec_extent_append(list, &e) == 0;
+    }
+    return (struct rec_layout){
+        .block_shift = n->block_shift,
+        .attachment = n->tree->attachment,
+        .first_block = first,
+        .extents = wire_list_of(list, count),
+        .inline_data = {n->data, n->data_bytes},
+        .flags = n->block_count ? LAYOUT_COUNTED : 0,
+        .marks = n->tree->replicas != 0,
+        .size_limit = own_size_limit(u, n->attr.size),
+    };
+}
+
+/* While the content is inline, granted blocks do not count. */
+static struct rec_layout layout_of(const struct own_run *u)
+{
+    struct rec_layout l = layout_from(u, 0);
+    if (l.inline_data.n)
+        l.extents = (struct wire_list){0};
+    return l;
+}
+
+static void content_changed(const struct own_run *u, uint64_t size)
+{
+    struct own_node *n = u->node;
+    uint64_t bytes = n->data_bytes ? min(size, (uint64_t)INLINE_MAX) : 0;
+    for (uint32_t k = 0; k < n->block_count; k++)
+        bytes += n->blocks[k].valid_length - n->blocks[k].holes;
+    own_budget_spend(u, (struct quota_room){max(size, bytes) - min(max(size, bytes), n->attr.size), 0});
+    n->attr.size = size;
+    n->attr.blocks = (bytes + 511) / 512;
+    n->attr.version++;
+    n->attr.mtime_ns = n->attr.ctime_ns = u->time_ns;
+}
+
+/* ---- attributes ---- */
+
+int own_op_getattr(struct own_run *u, const struct msg_getattr *m)
+{
+    return OWN_ANSWER(u, getattr, u->node->attr, u->lease_ms);
+}
+
+static bool is_owner(const struct own_run *u)
+{
+    return u->head->uid == 0 || u->head->uid == u->node->attr.uid;
+}
+
+/* Cutting blocks needs a new epoch, which only the leader gives. */
+static bool may_set(const struct own_run *u, const struct msg_setattr *m)
+{
+    const struct rec_attr *a = &u->node->attr;
+    uint32_t v = m->valid, gid = v & SETATTR_GID ? m->gid : a->gid;
+    bool set_id = v & SETATTR_MODE && m->mode & (S_ISUID | S_ISGID);
+    if (!is_owner(u) || v & ~(uint32_t)(SETATTR_ALL - SETATTR_FLAGS) || (set_id && !S_ISDIR(a->mode)))
+        return false;
+    if (v & SETATTR_SIZE &&
+        (!S_ISREG(a->mode) || u->node->block_count || m->size > SIZE_MAX_OWN || !own_may(u, u->node, W_OK)))
+        return false;
+    return u->head->uid == 0 ||
+           ((!(v & SETATTR_UID) || m->uid == a->uid) && (gid == u->head->gid || (gid == a->gid && !set_id)));
+}
+
+static int set_attributes(struct own_run *u, const struct msg_setattr *m)
+{
+    struct own_node *n = u->node;
+    struct rec_attr *a = &n->attr;
+    uint32_t v = m->valid;
+    if (!may_set(u, m))
+        return OWN_CANNOT;
+    if (!v)
+        return 0;
+    int r = v & SETATTR_SIZE ? own_budget_check_size(u, m->size) : 0;
+    if (r)
+        return r;
+    if (v & SETATTR_SIZE && m->size < n->data_bytes &&
+        !own_node_set_data(u->o, n, (struct text){n->data, (uint32_t)m->size}))
+        return -ENOMEM;
+    own_log_note(u, a->inode);
+    own_log_message(u->o, MSG_setattr, m, u->time_ns);
+    if (v & SETATTR_SIZE)
+        content_changed(u, m->size);
+    if (v & SETATTR_UID)
+        a->uid = m->uid;
+    if (v & SETATTR_GID)
+        a->gid = m->gid;
+    if (v & SETATTR_MODE)
+        a->mode = (a->mode & S_IFMT) | (m->mode & 07777);
+    if (v & SETATTR_ATIME)
+        a->atime_ns = v & SETATTR_ATIME_NOW ? u->time_ns : m->atime_ns;
+    if (v & SETATTR_MTIME)
+        a->mtime_ns = v & SETATTR_MTIME_NOW ? u->time_ns : m->mtime_ns;
+    a->ctime_ns = u->time_ns;
+    return 0;
+}
+
+int own_op_setattr(struct own_run *u, const struct msg_setattr *m)
+{
+    int r = set_attributes(u, m);
+    return r ? r
+             : OWN_ANSWER(u, setattr, u->node->attr, u->lease_ms,
+                          m->valid & SETATTR_SIZE ? layout_of(u) : (struct rec_layout){0});
+}
+
+/* ---- extended attributes: an own inode has none. But ls asks, and cp -a sets modes as ACLs ---- */
+
+#define ACCESS_ACL  TEXT("system.posix_acl_access")
+#define DEFAULT_ACL TEXT("system.posix_acl_default")
+
+static bool is_acl(struct text name)
+{
+    return text_equal(name, ACCESS_ACL) || text_equal(name, DEFAULT_ACL);
+}
+
+static bool is_in(struct text name, struct text space)
+{
+    return name.n > space.n && name.n <= NAME_MAX && memcmp(name.p, space.p, space.n) == 0;
+}
+
+int own_op_getxattr(struct own_run *u, const struct msg_getxattr *m)
+{
+    bool plain = is_acl(m->name) || is_in(m->name, TEXT("security.")) ||
+                 (is_in(m->name, TEXT("user.")) && own_may(u, u->node, R_OK));
+    return plain ? -ENODATA : OWN_CANNOT;
+}
+
+int own_op_listxattr(struct own_run *u, const struct msg_listxattr *m)
+{
+    return OWN_ANSWER(u, listxattr, TEXT(""));
+}
+
+int own_op_removexattr(struct own_run *u, const struct msg_removexattr *m)
+{
+    return is_acl(m->name) && is_owner(u) && !S_ISLNK(u->node->attr.mode) ? 0 : OWN_CANNOT;
+}
+
+/* Of an ACL with the entries owner, group and other alone: acl(5). -1: it is another one. */
+static int mode_of_acl(struct text acl)
+{
+    enum { VERSION = 2, HEAD_BYTES = 4, ENTRY_BYTES = 8 };
+    static const uint16_t tags[] = {0x01, 0x04, 0x20};
+    int mode = 0;
+    if (acl.n != HEAD_BYTES + array_size(tags) * ENTRY_BYTES || get_le32(acl.p) != VERSION)
+        return -1;
+    for (size_t k = 0; k < array_size(tags); k++) {
+        const char *entry = acl.p + HEAD_BYTES + k * ENTRY_BYTES;
+        if (get_le16(entry) != tags[k] || get_le16(entry + 2) > S_IRWXO)
+            return -1;
+        mode = mode << 3 | get_le16(entry + 2);
+    }
+    return mode;
+}
+
+int own_op_setxattr(struct own_run *u, const struct msg_setxattr *m)
+{
+    uint32_t old = u->node->attr.mode;
+    int rights = text_equal(m->name, ACCESS_ACL) && !m->flags && !S_ISLNK(old) ? mode_of_acl(m->value) : -1;
+    const struct msg_setattr chmod = {m->head, m->inode, SETATTR_MODE,
+                                      (old & ~(uint32_t)ACCESSPERMS) | (uint32_t)rights};
+    if (rights < 0 || !may_set(u, &chmod))
+        return OWN_CANNOT;
+    return chmod.mode == old ? 0 : set_attributes(u, &chmod);
+}
+
+/* ---- handles. The leader hears of one for reading only when it has to ---- */
+
+static uint64_t bit_of(const struct own_node *n, uint64_t handle)
+{
+    return is_own_handle(handle, n->attr.inode) ? 1ull << handle % OWN_HANDLES : 0;
+}
+
+int own_op_open(struct own_run *u, const struct msg_open *m)
+{
+    struct own_node *n = u->node;
+    uint32_t access = m->flags & O_ACCMODE;
+    uint32_t mask = access == O_WRONLY ? W_OK : access != O_RDONLY ? R_OK | W_OK : m->flags & OPEN_EXEC ? X_OK : R_OK;
+    if (!S_ISREG(n->attr.mode) || m->flags & O_DIRECTORY || !own_may(u, n, mask) || n->open == UINT64_MAX)
+        return OWN_CANNOT;
+    const unsigned number = (unsigned)__builtin_ctzll(~n->open);
+    const struct msg_setattr cut = {m->head, m->inode, SETATTR_SIZE,
+                                    .handle = mask & W_OK ? own_handle(m->inode, number) : 0};
+    int r = m->flags & O_TRUNC ? set_attributes(u, &cut) : 0;
+    if (r)
+        return r;
+    n->open |= 1ull << number;
+    if (mask & W_OK)
+        n->writing |= 1ull << number;
+    if (mask & W_OK || !n->attr.nlink)
+        own_tell_handles(u->o, n);
+    return OWN_ANSWER(u, open, n->attr, own_handle(m->inode, number), u->lease_ms, layout_of(u));
+}
+
+static void close_handle(struct own_run *u, uint64_t bit)
+{
+    u->node->open &= ~bit;
+    u->node->writing &= ~bit;
+    u->node->told &= ~bit;
+    own_node_free_unused(u->o, u->node);
+}
+
+int own_op_close(struct own_run *u, const struct msg_close *m)
+{
+    if (u->node->told & bit_of(u->node, m->handle))
+        own_log_request(u, (struct rec_change){0});
+    close_handle(u, bit_of(u->node, m->handle));
+    return 0;
+}
+
+/* ---- content ---- */
+
+int own_op_layout(struct own_run *u, const struct msg_layout *m)
+{
+    if (!S_ISREG(u->node->attr.mode) || m->first_block || m->count)
+        return OWN_CANNOT;
+    return OWN_ANSWER(u, layout, u->node->attr, layout_of(u), u->lease_ms);
+}
+
+int own_op_write_turn(struct own_run *u, const struct msg_write_turn *m)
+{
+    return OWN_ANSWER(u, write_turn, .granted = m->want);
+}
+
+/* Only blocks that follow the last one. A second grant of a block needs a new epoch, or unsettles it. The workers are those of the last terms, which are
+ * renewed three times a lease: newer ones would make the writer wait for the journal. */
+int own_op_write_grant(struct own_run *u, const struct msg_write_grant *m)
+{
+    struct own *o = u->o;
+    struct own_node *n = u->node;
+    if (!(n->writing & bit_of(n, m->handle)) || m->first_block != n->block_count || !m->count ||
+        m->count > BLOCKS_MAX - n->block_count || (n->data_bytes && n->block_count))
+        return OWN_CANNOT;
+    o->near = m->near;
+    if (o->terms_sent.near != m->near)
+        return OWN_LATER;
+    struct own_block *blocks =
+        o->replicas.n ? reallocarray(n->blocks, n->block_count + m->count, sizeof(*blocks)) : NULL;
+    if (!blocks)
+        return OWN_CANNOT;
+    struct own_replicas replicas = o->replicas;
+    replicas.n = min(replicas.n, 8u * (n->tree->replicas ?: 1));
+    own_log_request(u, (struct rec_change){.replicas = {replicas.packed, replicas.n}});
+    n->blocks = blocks;
+    o->bytes += m->count * sizeof(*blocks);
+    for (uint32_t k = 0; k < m->count; k++)
+        blocks[n->block_count++] = (struct own_block){.replicas = replicas};
+    return OWN_ANSWER(u, write_grant, n->attr, layout_from(u, m->first_block));
+}
+
+static bool may_commit(const struct own_run *u, const struct msg_write_commit *m)
+{
+    const struct own_node *n = u->node;
+    uint32_t content = m->valid & (COMMIT_INLINE | COMMIT_LENGTHS);
+    bool block_0 = false;
+    if (!(n->writing & bit_of(n, m->handle)) || m->size > SIZE_MAX_OWN ||
+        (m->valid & ~(content | COMMIT_CLOSE)) != (COMMIT_SIZE | COMMIT_MTIME))
+        return false;
+    if (content != COMMIT_LENGTHS)
+        return !m->lengths.count &&
+               (!content || (content == COMMIT_INLINE && !n->block_count && m->inline_data.n <= INLINE_MAX));
+    rec_for_each (written_length, w, &m->lengths) {
+        if (w.block >= n->block_count || w.epoch != u->o->terms.epoch || w.version != w.epoch || w.unsettled ||
+            w.valid_length > 1u << n->block_shift)
+            return false;
+        block_0 |= w.block == 0;
+    }
+    return block_0 || !n->data_bytes;
+}
+
+static int answer_commit(struct own_run *u, const struct msg_write_commit *m)
+{
+    struct own_node *n = u->node;
+    int r = OWN_ANSWER(u, write_commit, n->attr, u->lease_ms, own_size_limit(u, n->attr.size));
+    if (m->valid & COMMIT_CLOSE)
+        close_handle(u, bit_of(n, m->handle));
+    return r;
+}
+
+int own_op_write_commit(struct own_run *u, const struct msg_write_commit *m)
+{
+    struct own_node *n = u->node;
+    if (m->seal && !(m->valid & ~(uint32_t)COMMIT_CLOSE) && n->writing & bit_of(n, m->handle)) {
+        own_log_request(u, (struct rec_change){0});
+        return answer_commit(u, m);
+    }
+    if (!may_commit(u, m))
+        return OWN_CANNOT;
+    if (m->valid & (COMMIT_INLINE | COMMIT_LENGTHS) &&
+        !own_node_set_data(u->o, n, m->valid & COMMIT_INLINE ? m->inline_data : TEXT("")))
+        return OWN_CANNOT;
+    own_log_request(u, (struct rec_change){0});
+    rec_for_each (written_length, w, &m->lengths) {
+        struct own_block *b = &n->blocks[w.block];
+        b->valid_length = max(b->valid_length, w.valid_length);
+        if (w.holes)
+            b->holes = min(w.holes - 1, b->valid_length);
+    }
+    const struct inode_times t = times_after_commit(own_times(&n->attr), m, (int64_t)u->time_ns);
+    content_changed(u, max(m->size, m->valid & COMMIT_INLINE ? m->inline_data.n : n->attr.size));
+    n->attr.atime_ns = (uint64_t)t.atime_ns;
+    n->attr.mtime_ns = (uint64_t)t.mtime_ns;
+    n->attr.ctime_ns = (uint64_t)t.ctime_ns;
+    return answer_commit(u, m);
+}

@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Names in own directories: looking up, listing, making, removing, renaming. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client/delegation/own_internal.h"
+
+#define PAGE_ENTRIES   1024u
+#define PAGE_BYTES     (256u << 10)
+#define PAGE_BYTES_MIN 512u
+
+static bool is_name(struct text name)
+{
+    return name.n && name.n <= NAME_MAX && !text_equal(name, TEXT(".")) && !text_equal(name, TEXT("..")) &&
+           !memchr(name.p, '/', name.n) && !memchr(name.p, 0, name.n);
+}
+
+/* 0 and its entry, -ENOENT, or OWN_CANNOT. */
+static int find(const struct own_run *u, const struct own_node *dir, struct text name, uint32_t mask,
+                struct own_name **ret)
+{
+    *ret = NULL;
+    if (!dir || dir->tree != u->node->tree || !S_ISDIR(dir->attr.mode) || !own_may(u, dir, mask | X_OK) ||
+        !is_name(name))
+        return OWN_CANNOT;
+    *ret = own_names_find(dir->names, name);
+    return *ret ? 0 : -ENOENT;
+}
+
+static int check_free(const struct own_run *u, const struct own_node *dir, struct text name)
+{
+    struct own_name *e;
+    int r = find(u, dir, name, W_OK, &e);
+    return r == 0 ? -EEXIST : r == -ENOENT ? 0 : r;
+}
+
+/* ---- reading ---- */
+
+int own_op_lookup(struct own_run *u, const struct msg_lookup *m)
+{
+    struct own_name *e;
+    int r = find(u, u->node, m->name, 0, &e);
+    if (r == -ENOENT) /* without a lease: the kernel must not keep that */
+        (void)OWN_ANSWER(u, lookup, .parent = m->parent);
+    return r ? r : OWN_ANSWER(u, lookup, e->node->attr, u->lease_ms, m->parent, u->node->attr.version);
+}
+
+int own_op_readdir(struct own_run *u, const struct msg_readdir *m)
+{
+    const struct own_node *dir = u->node;
+    struct buf *list = &u->o->list;
+    uint32_t count = 0, most = m->max_entries ? m->max_entries : PAGE_ENTRIES;
+    uint32_t max_bytes = m->max_bytes ? min(m->max_bytes, PAGE_BYTES) : PAGE_BYTES;
+    if (!S_ISDIR(dir->attr.mode) || !own_may(u, dir, R_OK) || max_bytes < PAGE_BYTES_MIN)
+        return OWN_CANNOT;
+    list->n = 0;
+    const struct own_name *e = own_names_after(dir->names, m->after);
+    for (; e && count < most && list->n + PAGE_BYTES_MIN <= max_bytes;
+         e = own_names_after(dir->names, own_name_text(e)), count++) {
+        struct rec_dir_entry entry = {e->node->attr.inode, (uint8_t)IFTODT(e->node->attr.mode), own_name_text(e)};
+        if (m->flags & READDIR_ATTR)
+            entry.attr = e->node->attr;
+        int r = rec_dir_entry_append(list, &entry);
+        if (r < 0)
+            return r;
+    }
+    return OWN_ANSWER(u, readdir, .entries = wire_list_of(list, count), .end = !e, .change = dir->attr.version,
+                      .lease_ms = u->lease_ms, .directory = dir->attr);
+}
+
+int own_op_readlink(struct own_run *u, const struct msg_readlink *m)
+{
+    return S_ISLNK(u->node->attr.mode) ? OWN_ANSWER(u, readlink, {u->node->data, u->node->data_bytes}) : -EINVAL;
+}
+
+/* ---- making ---- */
+
+static void directory_changed(const struct own_run *u, struct own_node *dir)
+{
+    dir->attr.version++;
+    dir->attr.mtime_ns = dir->attr.ctime_ns = u->time_ns;
+}
+
+static void attach(const struct own_run *u, struct own_node *dir, struct own_name *e, struct own_node *n)
+{
+    e->node = n;
+    own_names_add(&dir->names, e);
+    if (S_ISDIR(n->attr.mode)) {
+        dir->attr.nlink++;
+        n->parent = dir;
+    }
+    n->attr.ctime_ns = u->time_ns;
+    directory_changed(u, dir);
+}
+
+static struct rec_attr new_attr(const struct own_run *u, uint32_t mode, uint64_t size)
+{
+    const struct rec_attr *dir = &u->node->attr;
+    return (struct rec_attr){
+        .inode = u->o->next_id,
+        .mode = mode | (S_ISDIR(mode) ? dir->mode & S_ISGID : 0),
+        .nlink = S_ISDIR(mode) ? 2 : 1,
+        .uid = u->head->uid,
+        .gid = dir->mode & S_ISGID ? dir->gid : u->head->gid,
+        .size = size,
+        .atime_ns = u->time_ns,
+        .mtime_ns = u->time_ns,
+        .btime_ns = u->time_ns,
+        .version = 1,
+    };
+}
+
+/* No own file has a set-id bit, so none of the rules for those is needed here. */
+static int make(struct own_run *u, struct text name, uint32_t mode, struct text target, struct own_node **ret)
+{
+    struct own *o = u->o;
+    int r = mode & (S_ISUID | S_ISGID) ? OWN_CANNOT : check_free(u, u->node, name);
+    if (r || (r = own_budget_check(u, (struct quota_room){1, 1})))
+        return r;
+    if (o->next_id == o->terms.ids_to)
+        return OWN_LATER;
+    const struct rec_attr attr = new_attr(u, mode, target.n);
+    struct own_node *n = *ret = own_node_new(o, u->node->tree, &attr);
+    struct own_name *e = n && own_node_set_data(o, n, target) ? own_name_new(o, name) : NULL;
+    if (!e) {
+        if (n)
+            own_node_free(o, n);
+        return -ENOMEM;
+    }
+    own_log_request(u, (struct rec_change){.inode = o->next_id++, .block_shift = n->block_shift});
+    own_budget_spend(u, (struct quota_room){0, 1});
+    attach(u, u->node, e, n);
+    return 0;
+}
+
+int own_op_create(struct own_run *u, const struct msg_create *m)
+{
+    struct own_node *n;
+    int r =
+        m->flags & OPEN_UNNAMED ? OWN_CANNOT : make(u, m->name, S_IFREG | (m->mode & ~m->umask & 07777), TEXT(""), &n);
+    if (r)
+        return r == -EEXIST && !(m->flags & O_EXCL) ? OWN_CANNOT : r;
+    n->open = n->told = 1;
+    n->writing = (m->flags & O_ACCMODE) != O_RDONLY;
+    return OWN_ANSWER(u, create, .attr = n->attr, .parent = u->node->attr, .created = 1,
+                      .handle = own_handle(n->attr.inode, 0), .lease_ms = u->lease_ms,
+                      .layout = {.block_shift = n->block_shift,
+                                 .attachment = n->tree->attachment,
+                                 .size_limit = own_size_limit(u, 0)});
+}
+
+int own_op_mkdir(struct own_run *u, const struct msg_mkdir *m)
+{
+    struct own_node *n;
+    int r = make(u, m->name, S_IFDIR | (m->mode & ~m->umask & 01777), TEXT(""), &n);
+    return r ? r : OWN_ANSWER(u, mkdir, n->attr, u->node->attr, u->lease_ms);
+}
+
+int own_op_mknod(struct own_run *u, const struct msg_mknod *m)
+{
+    struct own_node *n;
+    if (!S_ISREG(m->mode) && !S_ISFIFO(m->mode) && !S_ISSOCK(m->mode))
+        return OWN_CANNOT;
+    int r = make(u, m->name, (m->mode & S_IFMT) | (m->mode & ~m->umask & 07777), TEXT(""), &n);
+    return r ? r : OWN_ANSWER(u, mknod, n->attr, u->node->attr, u->lease_ms);
+}
+
+int own_op_symlink(struct own_run *u, const struct msg_symlink *m)
+{
+    struct own_node *n;
+    if (!m->target.n || m->target.n >= PATH_MAX || memchr(m->target.p, 0, m->target.n))
+        return OWN_CANNOT;
+    int r = make(u, m->name, S_IFLNK | 0777, m->target, &n);
+    return r ? r : OWN_ANSWER(u, symlink, n->attr, u->node->attr, u->lease_ms);
+}
+
+/* A tree is given back whole, so links and moves within it are safe. */
+int own_op_link(struct own_run *u, const struct msg_link *m)
+{
+    struct own_node *n = u->node, *dir = own_node_find(u->o, m->parent);
+    int r = S_ISDIR(n->attr.mode) || !n->attr.nlink || n->tree->has_store ? OWN_CANNOT : check_free(u, dir, m->name);
+    if (r)
+        return r;
+    struct own_name *e = own_name_new(u->o, m->name);
+    if (!e)
+        return -ENOMEM;
+    own_log_request(u, (struct rec_change){0});
+    n->attr.nlink++;
+    attach(u, dir, e, n);
+    return OWN_ANSWER(u, link, n->attr, dir->attr, u->lease_ms);
+}
+
+/* ---- removing, renaming ---- */
+
+static void detach(struct own *o, struct own_node *dir, struct own_name *e)
+{
+    dir->attr.nlink -= S_ISDIR(e->node->attr.mode);
+    own_names_remove(&dir->names, e);
+    own_name_free(o, e);
+}
+
+/* The leader keeps a file without a name only if it knows a handle. */
+static int prepare_removal(struct own_run *u, struct own_node *n, bool directory)
+{
+    if (S_ISDIR(n->attr.mode) != directory)
+        return OWN_CANNOT;
+    return n->names ? -ENOTEMPTY : own_tell_handles(u->o, n) ? 0 : OWN_LATER;
+}
+
+/* Returns the inode's last attributes. */
+static struct rec_attr drop_link(struct own_run *u, struct own_node *dir, struct own_name *e)
+{
+    struct own_node *n = e->node;
+    detach(u->o, dir, e);
+    n->attr.nlink = S_ISDIR(n->attr.mode) ? 0 : n->attr.nlink - 1;
+    n->attr.ctime_ns = u->time_ns;
+    const struct rec_attr attr = n->attr;
+    own_node_free_unused(u->o, n);
+    return attr;
+}
+
+/* Both answers have the same fields. */
+static int remove_name(struct own_run *u, struct text name, bool directory)
+{
+    struct own_name *e;
+    int r = find(u, u->node, name, W_OK, &e);
+    if (r == 0)
+        r = prepare_removal(u, e->node, directory);
+    if (r)
+        return r;
+    own_log_request(u, (struct rec_change){0});
+    const struct rec_attr removed = drop_link(u, u->node, e);
+    directory_changed(u, u->node);
+    return OWN_ANSWER(u, unlink, removed, u->node->attr);
+}
+
+int own_op_unlink(struct own_run *u, const struct msg_unlink *m)
+{
+    return remove_name(u, m->name, false);
+}
+
+/* The leader's versions may differ from ours until it has the log. */
+int own_op_unlink_same(struct own_run *u, const struct msg_unlink_same *m)
+{
+    return OWN_CANNOT;
+}
+
+int own_op_rmdir(struct own_run *u, const struct msg_rmdir *m)
+{
+    return remove_name(u, m->name, true);
+}
+
+static bool may_move(const struct own_run *u, const struct own_node *moved, const struct own_node *to)
+{
+    if (!S_ISDIR(moved->attr.mode) || moved->parent == to)
+        return true;
+    while (to && to != moved)
+        to = to->parent;
+    return !to && own_may(u, moved, W_OK);
+}
+
+int own_op_rename(struct own_run *u, const struct msg_rename *m)
+{
+    struct own_node *from = u->node, *to = own_node_find(u->o, m->new_parent);
+    struct own_name *old, *other;
+    if (m->flags & ~(uint32_t)RENAME_NOREPLACE || find(u, to, m->new_name, W_OK, &other) == OWN_CANNOT)
+        return OWN_CANNOT;
+    int r = find(u, from, m->name, W_OK, &old);
+    if (r)
+        return r;
+    struct own_node *moved = old->node;
+    if (other && m->flags)
+        return -EEXIST;
+    if (!may_move(u, moved, to) || (other && other->node == moved))
+        return OWN_CANNOT;
+    if (other && (r = prepare_removal(u, other->node, S_ISDIR(moved->attr.mode))))
+        return r;
+    struct own_name *e = own_name_new(u->o, m->new_name);
+    if (!e)
+        return -ENOMEM;
+    own_log_request(u, (struct rec_change){0});
+    const struct rec_attr replaced = other ? drop_link(u, to, other) : (struct rec_attr){0};
+    detach(u->o, from, old);
+    directory_changed(u, from);
+    attach(u, to, e, moved);
+    return OWN_ANSWER(u, rename, moved->attr, replaced, from->attr, to->attr);
+}

@@ -1,0 +1,490 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One request about a lock. Requests for one file take turns, so the copy changes in the same order as the leader's table.
+ *
+ *      BEHIND --> PUBLISHING --> UNTOLD --> ASKING --> the end
+ *         ^       our writes     until the     |
+ *         |                      round is told |
+ *         +------------- SLEEPING <------------+  refused; others have their turns
+ *
+ * A close releases locks here first and then goes on as an operation on content.
+ *
+ * A refused call costs several requests. A mount that holds locks sends two requests a second. Its first lock after 10 s without
+ * any also writes to the journal.
+ */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "client/lock/client_locks.h"
+#include "client/rpc/client_ask.h"
+
+#define PATIENCE_MS 3000 /* a waiting request asks again unwoken: the one before it may have died */
+#define LATER_MS    50   /* the longest pause after LOCK_LATER */
+#define CONFIRM_MS  5000 /* the lock of a holder that is silent for so long counts as held */
+
+enum request_state { BEHIND, PUBLISHING, UNTOLD, ASKING, SLEEPING };
+
+struct request {
+    struct client_locks *locks;
+    struct curvine_request *q; /* NULL: it was cancelled, and only tidies up */
+    struct list link;
+    struct link ticket, turn;
+    struct list line; /* the circle of requests for this file */
+    enum request_state state;
+    struct msg_lock message;
+    bool queued, woken, cancelled;
+    uint32_t pause_ms;
+    uint64_t timeout_ns, deadline_ns;
+    struct loop_timer timer;
+    struct client_master_call call; /* its request also serves for publishing */
+};
+
+/* In curvine_request.reserved, on the way to the loop. */
+struct submission {
+    struct loop_job job;
+    struct curvine_request *q;
+};
+
+static void ask(struct request *r);
+
+static bool closes(const struct request *r)
+{
+    return r->q && r->q->op != CURVINE_LOCK;
+}
+
+static void resume_at(struct request *r, uint64_t ns)
+{
+    if (r->locks->cv->state != CLIENT_CLOSING)
+        loop_timer_start(r->locks->cv->loop, &r->timer, ns);
+}
+
+static struct lock_holder *holder_of(const struct request *r)
+{
+    return lock_table_find(&r->locks->copy.table, &r->locks->self->account, &r->message.lock);
+}
+
+/* ---- the end ---- */
+
+static void turn_leave(struct request *r)
+{
+    link_table_remove(&r->locks->turns, &r->turn);
+    if (list_empty(&r->line))
+        return;
+    struct request *next = list_entry(r->line.next, struct request, line);
+    list_remove(&r->line);
+    link_table_add(&r->locks->turns, &next->turn, r->turn.key);
+    resume_at(next, 0);
+}
+
+static void answer(struct curvine_request *q, int result)
+{
+    if (q->op != CURVINE_LOCK)
+        return client_io_start(q->file->cv, q);
+    q->result = result;
+    client_request_end(q);
+}
+
+static void finish(struct request *r, int result)
+{
+    struct client_locks *k = r->locks;
+    if (k->self->waiter_count) {
+        r->message.action = LOCK_LEAVE;
+        (void)locks_request(&k->copy, k->self, &r->message, &(struct msg_lock_answer){0});
+    }
+    turn_leave(r);
+    loop_timer_stop(k->cv->loop, &r->timer);
+    link_table_remove(&k->tickets, &r->ticket);
+    list_remove(&r->link);
+    k->queued -= r->queued;
+    k->used_ns = clock_ns();
+    if (r->q)
+        answer(r->q, result);
+    free(r);
+}
+
+/* ---- answers ---- */
+
+/* Whoever takes a lock must see what others wrote before. */
+static void refresh(struct curvine_request *q, uint64_t version)
+{
+    struct client_inode *in = q->file->inode;
+    q->created = version > in->coherent_version;
+    if (!q->created)
+        return;
+    in->coherent_version = version;
+    in->layout.generation++;
+    client_layout_expire(in);
+    client_chunks_drop(in, 0, 0, UINT32_MAX);
+}
+
+static void granted(struct request *r, const struct msg_lock_answer *a)
+{
+    struct client_locks *k = r->locks;
+    int result = r->q ? client_locks_set(k, &r->message.lock, r->q->file) : -CV_CANCELLED;
+    if (result == 0)
+        refresh(r->q, a->attr.version);
+    else
+        client_locks_doubt(k);
+    client_locks_listen(k);
+    finish(r, result);
+}
+
+static void tested(struct request *r, const struct msg_lock_answer *a)
+{
+    struct curvine_request *q = r->q;
+    q->mode = a->outcome == LOCK_REFUSED ? a->other.type : LOCK_NONE;
+    if (a->outcome == LOCK_REFUSED) {
+        q->offset = a->other.first;
+        q->size = a->other.last == LOCK_END ? 0 : a->other.last - a->other.first + 1;
+        q->max = r->locks->alone || a->session == r->locks->cv->session ? a->other.pid : 0;
+    }
+    finish(r, 0);
+}
+
+static void sleep_for(struct request *r, uint64_t ms)
+{
+    turn_leave(r);
+    r->state = SLEEPING;
+    resume_at(r, r->woken || !r->q ? 0 : clock_ns() + ms * NS_PER_MS);
+}
+
+/* close(2) does not wait for the kernel's RELEASE, so a program's next request can overtake it. This helps where
+ * the leader is of 0.4 or before, and asks no holder. */
+static bool close_follows(const struct request *r)
+{
+    list_for_each (e, &r->line) {
+        const struct curvine_request *q = list_entry(e, struct request, line)->q;
+        if (q && q->op == CURVINE_RELEASE && q->file->locked)
+            return true;
+    }
+    return false;
+}
+
+static void decided(struct request *r, const struct msg_lock_answer *a)
+{
+    uint8_t action = r->message.action;
+    bool in_time = action == LOCK_QUEUE || clock_ns() + 2 * NS_PER_MS * LATER_MS < r->deadline_ns;
+    if (closes(r)) {
+        ask(r);
+    } else if (action == LOCK_LEAVE || r->message.lock.type == LOCK_NONE) {
+        finish(r, 0);
+    } else if (a->outcome == LOCK_DONE && action != LOCK_TEST) {
+        granted(r, a);
+    } else if (a->outcome == LOCK_REFUSED && action == LOCK_QUEUE) {
+        r->locks->queued += !r->queued;
+        r->queued = true;
+        client_locks_listen(r->locks);
+        sleep_for(r, PATIENCE_MS);
+    } else if (in_time && (a->outcome == LOCK_LATER || (a->outcome == LOCK_REFUSED && close_follows(r)))) {
+        r->message.question = a->question;
+        r->pause_ms = min(r->pause_ms + r->pause_ms / 2 + 1, (uint32_t)LATER_MS);
+        sleep_for(r, a->outcome == LOCK_LATER ? r->pause_ms : 0);
+    } else if (action == LOCK_TEST && a->outcome != LOCK_LATER && r->q) {
+        tested(r, a);
+    } else {
+        finish(r, -EAGAIN);
+    }
+}
+
+static void on_answer(struct client_master_call *m, int result)
+{
+    struct request *r = container_of(m, struct request, call);
+    struct client_locks *k = r->locks;
+    struct msg_lock_answer a = {0};
+    if (result == 0)
+        result = msg_lock_answer_decode(m->answer.p, m->answer.n, &a);
+    client_master_call_fini(m);
+    if (r->message.round != k->round) /* the new round has undone whatever it did */
+        return ask(r);
+    if (result == 0 && a.outcome != LOCK_UNTOLD)
+        return decided(r, &a);
+    if (result != -EDEADLK && result != -ENOLCK)
+        client_locks_doubt(k);
+    if (result == 0 || closes(r))
+        ask(r);
+    else
+        finish(r, r->message.lock.type == LOCK_NONE ? 0 : result);
+}
+
+/* ---- asking ---- */
+
+/* FLUSH ends the fcntl locks of its owner; RELEASE all that were taken through its file. */
+static struct lock_holder *closed_holder(const struct client_locks *k, const struct curvine_request *q)
+{
+    struct lock_holder *h = lock_table_first(&k->copy.table, q->file->inode->inode);
+    while (h && (q->op == CURVINE_RELEASE ? h->user != q->file : h->flock || !q->inode2 || h->owner != q->inode2))
+        h = lock_table_next(h);
+    return h;
+}
+
+/* Without the leader. The next round tells it. */
+static void close_here(struct client_locks *k, const struct curvine_request *q)
+{
+    for (struct lock_holder *h; (h = closed_holder(k, q));)
+        client_locks_drop(k, h);
+}
+
+/* Take out of the copy what the request gives up. */
+static int forget(struct request *r)
+{
+    struct client_locks *k = r->locks;
+    struct lock_holder *h = holder_of(r);
+    if (!h || r->message.action == LOCK_TEST || r->message.action == LOCK_LEAVE)
+        return 0;
+    if (lock_holder_covers(h, &r->message.lock))
+        return client_locks_set(k, &r->message.lock, NULL);
+    if (h->flock)
+        client_locks_drop(k, h);
+    return 0;
+}
+
+static void give_up(struct request *r)
+{
+    bool releases = r->message.lock.type == LOCK_NONE;
+    int result = releases ? forget(r) : -CV_DEADLINE;
+    if (closes(r))
+        close_here(r->locks, r->q);
+    if (releases || r->queued)
+        client_locks_doubt(r->locks);
+    finish(r, result);
+}
+
+/* Settle what the message says. False: there is nothing to ask. */
+static bool compose(struct request *r)
+{
+    struct rec_lock *l = &r->message.lock;
+    if (!r->q) {
+        r->message.action = LOCK_LEAVE;
+        return r->queued;
+    }
+    if (!closes(r))
+        return l->type != LOCK_NONE || holder_of(r);
+    const struct lock_holder *h = closed_holder(r->locks, r->q);
+    if (h)
+        *l = (struct rec_lock){l->inode, h->owner, 0, LOCK_END, 0, LOCK_NONE, h->flock};
+    return h != NULL;
+}
+
+static uint64_t question_of(const struct request *r)
+{
+    const uint64_t began_ns = r->deadline_ns - r->timeout_ns;
+    if (clock_ns() >= began_ns + min(r->timeout_ns / 2, (uint64_t)(CONFIRM_MS * NS_PER_MS)))
+        return 0;
+    return r->message.round == r->locks->round ? r->message.question : LOCK_NEW_QUESTION;
+}
+
+static void ask(struct request *r)
+{
+    struct client_locks *k = r->locks;
+    struct msg_lock_answer a = {0};
+    if (!compose(r) || k->cv->state == CLIENT_CLOSING)
+        return finish(r, 0);
+    if (r->q && r->q->file->lock_lost && r->message.lock.type != LOCK_NONE)
+        return finish(r, -CV_LOCK_LOST);
+    if (clock_ns() >= r->deadline_ns)
+        return give_up(r);
+    if (!k->told) {
+        r->state = UNTOLD;
+        resume_at(r, r->deadline_ns);
+        return client_locks_tell(k);
+    }
+    r->state = ASKING;
+    r->woken = false;
+    r->message.question = question_of(r);
+    r->message.round = k->round;
+    int result = k->alone ? locks_request(&k->copy, k->self, &r->message, &a) : forget(r);
+    if (result < 0)
+        return finish(r, result);
+    if (k->alone) {
+        client_locks_note_all(k);
+        return decided(r, &a);
+    }
+    r->call = (struct client_master_call){0};
+    client_master_call(k->cv, &r->call, MSG_lock, false, false, msg_lock_desc(), &r->message, r->deadline_ns,
+                       on_answer);
+}
+
+/* An error stays with the file, for its next fsync or close. */
+static void on_published(struct curvine_request *q)
+{
+    struct request *r = container_of(q, struct request, call.q);
+    if (r->cancelled)
+        answer(take(r->q), -CV_CANCELLED);
+    ask(r);
+}
+
+/* Before a release, so that the next holder sees our writes. Before a new lock, so that the size can follow the master's. */
+static void publish(struct request *r)
+{
+    struct client_inode *in = r->q && r->message.action != LOCK_TEST && compose(r) ? r->q->file->inode : NULL;
+    if (!in || (!client_inode_dirty(in) && list_empty(&in->pending.writes)))
+        return ask(r);
+    r->state = PUBLISHING;
+    r->call.q = (struct curvine_request){
+        .op = CURVINE_LOCK, .file = r->q->file, .timeout_ms = r->q->timeout_ms, .done = on_published};
+    client_io_start(r->locks->cv, &r->call.q);
+}
+
+static void turn_take(struct request *r)
+{
+    struct link *first = link_table_find(&r->locks->turns, r->message.lock.inode);
+    if (!r->deadline_ns || r->message.action == LOCK_QUEUE)
+        r->deadline_ns = clock_ns() + r->timeout_ns;
+    r->state = BEHIND;
+    if (first)
+        return list_push_back(&container_of(first, struct request, turn)->line, &r->line);
+    link_table_add(&r->locks->turns, &r->turn, r->message.lock.inode);
+    publish(r);
+}
+
+static void on_timer(struct loop_timer *timer)
+{
+    struct request *r = container_of(timer, struct request, timer);
+    if (r->state == SLEEPING)
+        turn_take(r);
+    else
+        publish(r);
+}
+
+static void wake_one(struct request *r)
+{
+    r->woken = true;
+    if (r->state == SLEEPING || r->state == UNTOLD)
+        resume_at(r, 0);
+}
+
+static void wake(struct client_locks *k, uint64_t ticket)
+{
+    struct link *l = link_table_find(&k->tickets, ticket);
+    if (l)
+        wake_one(container_of(l, struct request, ticket));
+    else if (!ticket)
+        list_for_each (e, &k->requests)
+            wake_one(list_entry(e, struct request, link));
+}
+
+/* ---- the beginning ---- */
+
+static int message_of(const struct curvine_request *q, struct msg_lock *ret)
+{
+    const uint32_t known = CURVINE_LOCK_WAIT | CURVINE_LOCK_TEST | CURVINE_LOCK_FLOCK;
+    uint64_t inode = q->file->inode->inode;
+    *ret = (struct msg_lock){.head = client_locks_head(), .lock = {.inode = inode, .type = LOCK_NONE}};
+    if (q->op != CURVINE_LOCK)
+        return 0;
+    bool flock = q->flags & CURVINE_LOCK_FLOCK;
+    uint64_t last = q->size ? q->offset + q->size - 1 : LOCK_END;
+    ret->lock = (struct rec_lock){inode, q->inode2, q->offset, last, q->max, (uint8_t)q->mode, flock};
+    ret->action = q->flags & CURVINE_LOCK_TEST ? LOCK_TEST : q->flags & CURVINE_LOCK_WAIT ? LOCK_QUEUE : LOCK_TRY;
+    bool valid = !(q->flags & ~known) && q->mode <= LOCK_NONE && !(flock && (q->offset || q->size));
+    return valid && lock_is_valid(&ret->lock) ? 0 : -EINVAL;
+}
+
+static void on_submitted(struct loop_job *job)
+{
+    struct curvine_request *q = container_of(job, struct submission, job)->q;
+    struct client_locks *k = q->file->cv->locks;
+    if (client_light_promote(q->file) < 0)
+        return answer(q, -ENOMEM);
+    q->file->inode->had_locks = true;
+    (void)client_seal_begin(q); /* later changes wait from now on */
+    struct request *r = calloc(1, sizeof(*r));
+    int result = r ? message_of(q, &r->message) : -ENOMEM;
+    if (result < 0) {
+        free(r);
+        if (q->op != CURVINE_LOCK) {
+            close_here(k, q);
+            client_locks_doubt(k);
+        }
+        return answer(q, result);
+    }
+    if (q->op == CURVINE_LOCK && q->mode == LOCK_NONE && q->file->lock_lost) {
+        q->file->lock_lost = false;
+        client_file_note(q->file);
+    }
+    q->created = 0;
+    r->locks = k;
+    r->q = q;
+    r->timeout_ns = (q->timeout_ms ? q->timeout_ms : k->cv->options.timeout_ms) * NS_PER_MS;
+    r->message.ticket = ++k->last_ticket;
+    link_table_add(&k->tickets, &r->ticket, r->message.ticket);
+    list_push_back(&k->requests, &r->link);
+    list_init(&r->line);
+    loop_timer_init(&r->timer, on_timer);
+    turn_take(r);
+}
+
+bool client_file_had_locks(const struct curvine_file *f)
+{
+    return (f->light && f->light->had_locks) || (!f->is_light && f->inode->had_locks);
+}
+
+bool client_lock_submit(struct curvine *cv, struct curvine_request *q)
+{
+    const bool closes = q->op == CURVINE_FLUSH || q->op == CURVINE_RELEASE;
+    if (q->op != CURVINE_LOCK && !(closes && client_file_had_locks(q->file)))
+        return false;
+    if (q->file->is_light)
+        q->file->light->had_locks = true;
+    else
+        q->file->inode->had_locks = true;
+    struct submission *s = (struct submission *)(void *)q->reserved;
+    *s = (struct submission){.job.run = on_submitted, .q = q};
+    loop_post(cv->loop, &s->job);
+    return true;
+}
+
+/* A release is never cancelled: nobody would come back for the lock. */
+bool client_lock_cancel(struct curvine *cv, struct curvine_request *q)
+{
+    list_for_each (e, &cv->locks->requests) {
+        struct request *r = list_entry(e, struct request, link);
+        if (r->q != q)
+            continue;
+        r->cancelled = r->message.lock.type != LOCK_NONE;
+        if (r->cancelled && r->state != PUBLISHING) {
+            wake_one(r);
+            answer(take(r->q), -CV_CANCELLED);
+        }
+        return true;
+    }
+    return q->op == CURVINE_LOCK;
+}
+
+int client_locks_init(struct curvine *cv)
+{
+    struct client_locks *k = cv->locks = malloc(sizeof(*k));
+    if (!k)
+        return -ENOMEM;
+    *k = (struct client_locks){.cv = cv, .wake = wake};
+    list_init(&k->requests);
+    if (locks_init(&k->copy) < 0 || link_table_init(&k->tickets) < 0 || link_table_init(&k->turns) < 0 ||
+        !(k->self = locker_get(&k->copy, 0)))
+        return -ENOMEM;
+    locker_reset(&k->copy, k->self, 1);
+    client_locks_start(k);
+    return 0;
+}
+
+void client_locks_stop(struct curvine *cv)
+{
+    loop_timer_stop(cv->loop, &cv->locks->tick);
+    loop_timer_stop(cv->loop, &cv->locks->confirm.timer);
+    list_for_each (e, &cv->locks->requests)
+        loop_timer_stop(cv->loop, &list_entry(e, struct request, link)->timer);
+}
+
+void client_locks_fini(struct curvine *cv)
+{
+    struct client_locks *k = take(cv->locks);
+    if (!k)
+        return;
+    list_for_each_safe (e, &k->requests)
+        free(list_entry(e, struct request, link));
+    locks_fini(&k->copy);
+    link_table_fini(&k->tickets);
+    link_table_fini(&k->turns);
+    free(k);
+}

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * File locks in the library. The leader decides; we keep a copy of what we hold. Whenever the two may differ (a new leader, a
+ * lost answer, a cancelled request) we begin a new round and tell the leader all of our copy. The copy never has more than
+ * the leader has: we note a lock after it was granted, and forget it before we release it.
+ *
+ *      client_lock.c          one request, from its turn on the file to its end
+ *      client_lock_tell.c     rounds; locks that are lost; which waiting requests should try again
+ *      client_lock_confirm.c  answers the leader's question whether our locks are still held
+ *      client_lock_copy.c     changes of the copy, and their journal for a successor
+ *
+ * Owner: the loop.
+ */
+#pragma once
+
+#include "client/content/client_content.h"
+#include "client/session/client_closes.h"
+#include "lock/locks.h"
+
+struct client_locks {
+    struct curvine *cv;
+    struct locks copy;
+    struct locker *self; /* in the copy. lock_holder.user is the file that the owner last locked through */
+    uint64_t round;
+    bool told;   /* the leader knows this round: requests may go */
+    bool listed; /* our session's row may say that it uses locks */
+    bool alone;  /* the cluster's feature level has no locks: the copy decides */
+    uint64_t generation, used_ns;
+    struct loop_timer tick;
+
+    struct client_locks_call {
+        struct client_master_call call;
+        uint64_t round;
+        bool busy;
+    } tell, wait;
+    bool telling_idle;
+    uint64_t seen; /* of MSG locks_wait */
+
+    struct client_closes *closes; /* NULL: we hear of each close in time */
+    struct {
+        struct msg_locks_confirm heard, begun; /* the last question; the last that we began to answer */
+        bool busy;
+        uint32_t looks;
+        struct loop_timer timer;
+        struct client_master_call call;
+    } confirm;
+
+    struct list requests;
+    struct link_table tickets, turns; /* requests: all by ticket; by inode those whose turn it is */
+    uint64_t last_ticket;
+    uint32_t queued;                                       /* requests that wait at the leader */
+    void (*wake)(struct client_locks *k, uint64_t ticket); /* 0: all */
+};
+
+/* ---- client_lock.c ---- */
+
+int client_locks_init(struct curvine *cv); /* -ENOMEM */
+void client_locks_stop(struct curvine *cv);
+void client_locks_fini(struct curvine *cv);
+
+/* Any thread. Takes CURVINE_LOCK, and FLUSH and RELEASE of files that had locks. False: the request is none of these. */
+bool client_lock_submit(struct curvine *cv, struct curvine_request *q);
+bool client_lock_cancel(struct curvine *cv, struct curvine_request *q);
+
+/* ---- client_lock_tell.c ---- */
+
+void client_locks_start(struct client_locks *k);
+/* Have this round told, if it is not. wake() says when it is. */
+void client_locks_tell(struct client_locks *k);
+/* The leader may have something else than we: begin a new round. */
+void client_locks_doubt(struct client_locks *k);
+/* The session has ended, and its locks with it. */
+void client_locks_lost(struct client_locks *k);
+/* Listen for the turns of requests that wait at the leader, and for its questions. */
+void client_locks_listen(struct client_locks *k);
+
+struct rec_op_head client_locks_head(void);
+
+/* ---- client_lock_confirm.c ---- */
+
+void client_locks_confirm_init(struct client_locks *k);
+/* Send this when the closes up to now have been served. */
+void client_locks_confirm(struct client_locks *k, const struct msg_locks_confirm *m);
+
+/* ---- client_lock_copy.c ---- */
+
+/* As lock_table_set() and lock_table_drop(). file: the lock is taken through it; NULL: some of it is given up. */
+int client_locks_set(struct client_locks *k, const struct rec_lock *l, struct curvine_file *file);
+void client_locks_drop(struct client_locks *k, struct lock_holder *h);
+void client_locks_note_all(const struct client_locks *k); /* the copy was changed in another way */
+int client_locks_restore(struct client_locks *k, struct curvine_file *(*file_of)(void *arg, uint64_t number),
+                         void *arg);

@@ -1,0 +1,195 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One read of a light file, all on data loops. It tries one owner. Whatever goes wrong, its caller takes the general path.
+ *
+ *      [block_keep at this host's worker --keeps a copy--> block_read there] --otherwise--> block_read at the owner
+ *
+ * In a data set that outgrows the host's share for copies, the first step is always in vain. So a fixed part of the inodes are probes.
+ * While those get no copies, the others skip the question. The probes report the skipped bytes, or the set would seem to fit.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "client/read/client_read.h"
+#include "client/rpc/client_read_answer.h"
+
+#define PROBE_EVERY  64u /* inodes */
+#define REFUSALS_MIN 4u  /* of probes, before the others skip; a copy takes back two */
+#define REFUSALS_MAX 5u
+#define SKIP_MS      10000 /* after the last refusal */
+#define WATCH_NS     (CLIENT_WATCH_MS * NS_PER_MS)
+
+static void send_on(struct client_light_fetch *f);
+
+/* ---- whether to ask ---- */
+
+static struct client_probes *probes_of(const struct client_light_fetch *f)
+{
+    struct client_routes *s = &f->cv->content->routes;
+    return &s->probes[f->read.block.attachment % array_size(s->probes)];
+}
+
+static bool is_probe(const struct client_light_fetch *f)
+{
+    return hash_u64(f->read.block.inode) % PROBE_EVERY == 0;
+}
+
+static bool skips(const struct client_light_fetch *f)
+{
+    const struct client_probes *p = probes_of(f);
+    return !is_probe(f) && p->refusals >= REFUSALS_MIN && clock_ns() < p->refused_ns + SKIP_MS * NS_PER_MS;
+}
+
+/* Threads may lose each other's counts, which only shifts the moment. */
+static void note_probe(const struct client_light_fetch *f, bool keeps)
+{
+    struct client_probes *p = probes_of(f);
+    const uint32_t refusals = p->refusals;
+    p->refusals = keeps ? refusals - min(refusals, 2u) : min(refusals + 1, REFUSALS_MAX);
+    if (!keeps)
+        p->refused_ns = clock_ns();
+}
+
+/* ---- on a data loop ---- */
+
+static void call_ended(struct client_light_fetch *f, const struct rpc_frame *answer)
+{
+    loop_timer_stop(f->route.loop, &f->watch);
+    client_link_used(f->route.link, answer);
+}
+
+static bool is_shunned(const struct client_worker *w)
+{
+    struct client_worker_map *m = client_worker_map_get(w->cv->content);
+    const bool is_sick =
+        client_worker_map_find(m, w->id) && m->entries[client_worker_map_place(m, w->id)].avoid & WORKER_AVOID_SICK;
+    client_worker_map_unref(m);
+    return is_sick || w->pace.avoided;
+}
+
+/* A slow answer may be a fetch from a store, so time alone is no reason to leave. */
+static void on_watch(struct loop_timer *timer)
+{
+    struct client_light_fetch *f = container_of(timer, struct client_light_fetch, watch);
+    const bool is_late = clock_ns() >= f->mark.sent_ns + CLIENT_READ_SILENT_MS * NS_PER_MS;
+    if (f->cancelled ||
+        (is_late && (is_shunned(f->route.worker) || client_link_silent_ms(f->route.link) >= CLIENT_READ_SILENT_MS)))
+        rpc_client_cancel(&f->rpc);
+    else
+        loop_timer_start(f->route.loop, &f->watch, clock_ns() + WATCH_NS);
+}
+
+static void call(struct client_light_fetch *f, uint16_t type, const void *message, uint64_t deadline_ns)
+{
+    f->mark = client_pace_mark(f->route.worker);
+    struct rpc_client *conn = client_link_use(f->route.link);
+    loop_timer_start(f->route.loop, &f->watch, f->mark.sent_ns + WATCH_NS);
+    rpc_client_call(conn, &f->rpc, type, message_desc(type), message, min(deadline_ns, f->deadline_ns));
+}
+
+static void leave_home(struct client_light_fetch *f)
+{
+    *f->copy = COPY_REFUSED;
+    f->tries_home = false;
+    send_on(f);
+}
+
+static void on_read(struct rpc_call *rpc, int result, const struct rpc_frame *frame)
+{
+    struct client_light_fetch *f = container_of(rpc, struct client_light_fetch, rpc);
+    struct msg_block_read_answer a = {0};
+    call_ended(f, frame);
+    if (result == 0)
+        result = client_read_answer(frame, f->read.offset, f->read.length, &a);
+    if (result == 0 && a.length != f->read.length)
+        result = -ENODATA;
+    client_pace_note(f->route.worker, f->mark, &f->read, result, &a);
+    if (result == 0)
+        client_report_received(f->cv, &f->read.block, a.length, a.missed, f->route.is_local);
+    if (result == 0 || !f->route.is_home)
+        return f->done(f, result);
+    leave_home(f);
+}
+
+/* The general path needs time too. */
+static void send_read(struct client_light_fetch *f, uint32_t flags)
+{
+    const uint64_t now = clock_ns(), left = f->deadline_ns - min(now, f->deadline_ns);
+    f->read.flags = flags;
+    f->loan = (struct rpc_loan){.into = f->buffer, .into_n = f->read.length};
+    f->rpc = (struct rpc_call){.done = on_read, .loan = &f->loan};
+    call(f, MSG_block_read, &f->read, now + max(left / 2, NS_PER_S));
+}
+
+static void on_verdict(struct rpc_call *rpc, int result, const struct rpc_frame *frame)
+{
+    struct client_light_fetch *f = container_of(rpc, struct client_light_fetch, rpc);
+    call_ended(f, frame);
+    const bool keeps = client_copy_verdict(f->route.worker, result, frame) == KEEP_NOW;
+    if (is_probe(f))
+        note_probe(f, keeps);
+    if (!keeps)
+        return leave_home(f);
+    *f->copy = COPY_KEPT;
+    send_read(f, BLOCK_HOST_COPY);
+}
+
+static void ask_home(struct client_light_fetch *f)
+{
+    const struct msg_block_keep m = {.block = f->read.block,
+                                     .offset = f->read.offset,
+                                     .skipped = atomic_exchange(&f->cv->content->routes.skipped_bytes, 0)};
+    f->rpc = (struct rpc_call){.done = on_verdict};
+    call(f, MSG_block_keep, &m, clock_ns() + CLIENT_COPY_ASK_MS * NS_PER_MS);
+}
+
+/* The worker takes a second question for a second use. So one read of an open file asks, and others take what is there meanwhile. */
+static void on_arrived(struct loop_job *job)
+{
+    struct client_light_fetch *f = container_of(job, struct client_light_fetch, route.job);
+    enum client_light_copy was = COPY_UNASKED;
+    if (!f->route.is_home) {
+        if (f->route.has_home && *f->copy == COPY_UNASKED)
+            f->cv->content->routes.skipped_bytes += f->read.length;
+        send_read(f, 0);
+    } else if (atomic_compare_exchange_strong(f->copy, &was, COPY_ASKING)) {
+        ask_home(f);
+    } else {
+        send_read(f, was == COPY_KEPT ? BLOCK_HOST_COPY : BLOCK_NO_FILL);
+    }
+}
+
+/* ---- finding the loop ---- */
+
+static int try_send(struct client_light_fetch *f)
+{
+    f->route.job.run = on_arrived;
+    return f->cancelled ? -CV_CANCELLED : client_routes_send(f->cv, f->read.block.inode, f->tries_home, &f->route);
+}
+
+static void on_control_loop(struct loop_job *job)
+{
+    struct client_light_fetch *f = container_of(job, struct client_light_fetch, route.job);
+    client_routes_publish(f->cv);
+    const int r = try_send(f);
+    if (r < 0)
+        f->done(f, r);
+}
+
+static void send_on(struct client_light_fetch *f)
+{
+    if (try_send(f) == 0)
+        return;
+    f->route.job.run = on_control_loop;
+    loop_post(f->cv->loop, &f->route.job);
+}
+
+void client_light_fetch_start(struct client_light_fetch *f)
+{
+    loop_timer_init(&f->watch, on_watch);
+    f->tries_home = *f->copy == COPY_UNASKED ? !skips(f) : *f->copy != COPY_REFUSED;
+    send_on(f);
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Several calls of client_ask_worker() at once. They share the thread's wake-up, and their packets. */
+#pragma once
+
+#include "client/rpc/client_ask.h"
+
+struct client_question {
+    uint64_t worker;
+    const void *record;
+    struct buf answer; /* the caller frees it */
+    int result;
+};
+
+/* Waits until each has its result. Not for block_read. Errors: -ENOMEM none was asked. */
+int client_ask_workers(struct curvine *cv, uint16_t type, struct client_question *questions, unsigned count,
+                       uint32_t timeout_ms);

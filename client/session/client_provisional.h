@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Provisional changes (docs/reference/semantics.md): the leader answers them before the journal has them, and the handle keeps
+ * them until it does. CURVINE_OWN_DIRECTORIES turns them on; cv-fuse and cv fs do so themselves. Not part of the public library.
+ */
+#pragma once
+
+#include "client/curvine.h"
+#include "client/session/own_log.h"
+
+#define PROVISIONAL_LOG_BYTES (sizeof(struct own_log) + (256u << 10))
+
+enum provisional_use {
+    PROVISIONAL_NONE,  /* only what a predecessor has left is replayed */
+    PROVISIONAL_FILES, /* closing a file waits for the journal */
+    PROVISIONAL_COPIES, /* it does not: each new file gets its name by a rename, which waits. After a loss, all renames fail */
+};
+
+/* Before the first change. log: PROVISIONAL_LOG_BYTES that are zero or a predecessor's; NULL: the handle's own. Errors: -ENOMEM. */
+int client_provisional_start(struct curvine *cv, struct own_log *log, enum provisional_use use);
+
+/* Wait until a majority has them all, at most so long. If some are left, curvine_close() leaves the session open. */
+void client_provisional_settle(struct curvine *cv, uint32_t timeout_ms);
+
+/* Send what another handle has left in its log, and take out what the leader confirms. Errors: as client_ask(); -CV_CHANGES_LOST. */
+int client_provisional_finish(struct curvine *cv, struct own_log *log);

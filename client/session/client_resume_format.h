@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What a handle keeps outside of its process, so that another process can continue its session (client_resume.h). It lies in the state
+ * file of a mount: a change here needs a new CVFS_STATE_LAYOUT.
+ *
+ * The process may be killed between any two stores. So nothing here is a pointer, and one last store makes each record valid.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdint.h>
+
+#include "client/session/own_log.h"
+
+#define RESUME_UNSYNCED 3
+#define RESUME_LOCKS    32768u /* more than bound(lock_ranges) */
+
+/* An open file. */
+struct resume_file {
+    uint64_t number; /* the mount's name for it */
+    uint64_t inode;
+    _Atomic uint64_t handle;
+    uint32_t flags, attr_flags, uid, gid;
+    int32_t error, gather_error; /* error: the file was not told it yet */
+    uint8_t writes_lost, lock_lost;
+    _Atomic uint8_t dirty; /* the inode has writes that are answered and not committed */
+    uint8_t unused[3];
+    _Atomic uint16_t dirty_changes; /* how often that has changed */
+    struct resume_unsynced {
+        _Atomic uint64_t worker; /* 0: none */
+        uint64_t boot;
+    } unsynced[RESUME_UNSYNCED];
+};
+
+enum resume_stage {
+    RESUME_NEW,   /* nothing has happened, unless logged.number is set */
+    RESUME_SENT,  /* with session, slot and sequence */
+    RESUME_ENDED, /* with result, inode, handle and parent_flags */
+};
+
+/* How far a change of names or attributes has come. All zero before it begins. */
+struct resume_change {
+    _Atomic uint32_t stage;
+    uint32_t slot;
+    uint64_t session, sequence;
+    struct own_note logged;
+    int32_t result;
+    uint32_t parent_flags;
+    uint64_t inode, handle;
+};
+
+/* One call of lock_table_set(). file: the number of the file that it was taken through; 0: as before. */
+struct resume_lock {
+    uint64_t inode, owner, first, last, file;
+    uint32_t pid;
+    uint8_t type, flock, unused[2];
+};
+
+struct resume_session {
+    _Atomic uint64_t session;
+    uint32_t restarts, pid;
+    uint32_t slots, lease_ms, timeout_ms, own_dir_ms;
+    uint64_t heard_ns, generation;
+    uint8_t cluster[16];
+    uint32_t incarnation;
+    uint8_t acks_early, changes_lost, uses_locks, unused;
+
+    /* The held locks, as a journal. It is compacted into the other half. locks_end: the entry after the last one, counted over both. */
+    _Atomic uint32_t locks_end;
+    uint32_t unused2;
+    struct resume_lock locks[2][RESUME_LOCKS];
+};
+
+_Static_assert(sizeof(struct resume_file) == 104 && sizeof(struct resume_change) == 64 &&
+                   sizeof(struct resume_lock) == 48 && offsetof(struct resume_session, locks) == 80,
+               "a change of the layout needs a new number");

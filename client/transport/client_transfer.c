@@ -1,0 +1,223 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One call that moves content. Its bytes are received and sent in place, and checked where they pass:
+ *
+ *      small, or by the unix socket      all on the control loop: handing it over would cost as much
+ *      large, by TCP                     all on a data loop
+ *      large, by shared memory           another thread fills the slot, then the control loop sends the message
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "base/hash.h"
+#include "client/rpc/client_read_answer.h"
+#include "client/transport/client_transport.h"
+
+/* ---- on the loop of its connection ---- */
+
+static int take_answer(struct client_transfer *t, const struct rpc_frame *f)
+{
+    const struct msg_block_read *m = &t->message.read;
+    if (!t->loan.into)
+        return f->header.type == (MSG_block_sync | 0x8000)
+                   ? 0
+                   : msg_block_write_answer_decode(f->body, f->header.body_len, &t->answer.write);
+    int r = client_read_answer(f, m->offset, m->length, &t->answer.read);
+    if (r == 0)
+        memset(t->loan.into + t->answer.read.length, 0, m->length - t->answer.read.length);
+    return r;
+}
+
+static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f)
+{
+    struct client_transfer *t = container_of(call, struct client_transfer, rpc);
+    t->answered = f != NULL;
+    const bool has_body =
+        f && (result == 0 || (result == -ETIME && !t->loan.into)); /* that one has the worker's clock */
+    t->result = has_body ? take_answer(t, f) ?: result : result;
+    if (result == -CV_BUSY && !t->loan.into && f && f->header.body_len) /* see MSG block_write */
+        t->result = -CV_STORE_WORKS;
+    t->outcome =
+        client_pace_note(t->worker, t->mark, t->loan.into ? &t->message.read : NULL, t->result, &t->answer.read);
+    if (!t->link)
+        return t->done(t, t->result);
+    client_link_used(t->link, t->answered);
+    client_task_end(&t->task);
+}
+
+static void prepare_payload(struct client_transfer *t)
+{
+    struct client_payload *d = &t->payload;
+    if (d->slot && !d->in_slot) {
+        t->message.write.crc = crc32c_copy(0, client_shared_bytes(d->slot), d->p, d->n);
+        d->p = client_shared_bytes(d->slot);
+    } else if (!d->summed) {
+        t->message.write.crc = crc32c(0, d->p, d->n);
+    }
+    d->summed = d->in_slot = true;
+}
+
+static void send_message(struct client_transfer *t, struct rpc_client *conn)
+{
+    const struct client_payload *d = &t->payload;
+    struct msg_block_write *m = &t->message.write;
+    uint8_t body[2 * sizeof(*m)];
+    if (t->loan.into)
+        return rpc_client_call(conn, &t->rpc, MSG_block_read, msg_block_read_desc(), &t->message.read, t->deadline_ns);
+    prepare_payload(t);
+    if (d->slot && client_shared_shows(t->worker, conn, d->slot, d->p, &m->shared_offset))
+        m->shared_length = d->n;
+    assert(wire_size(msg_block_write_desc(), m) <= sizeof(body));
+    const uint8_t *end = wire_put(msg_block_write_desc(), m, body);
+    rpc_client_call_body(conn, &t->rpc, MSG_block_write, 0, body, (uint32_t)(end - body), d->p, d->n - m->shared_length,
+                         t->deadline_ns);
+}
+
+/* ---- tasks ---- */
+
+static void run_send(struct client_task *task)
+{
+    struct client_transfer *t = container_of(task, struct client_transfer, task);
+    send_message(t, client_link_use(t->link));
+}
+
+static void run_prepare(struct client_task *task)
+{
+    prepare_payload(container_of(task, struct client_transfer, task));
+    client_task_end(task);
+}
+
+static void run_cancel(struct client_task *task)
+{
+    rpc_client_cancel(&container_of(task, struct client_transfer, cancel)->rpc);
+    client_task_end(task);
+}
+
+/* ---- on the control loop ---- */
+
+/* Who has cancelled it has acted on that, so an answer that was faster does not count. */
+static void came_back(struct client_transfer *t)
+{
+    if (--t->away)
+        return;
+    t->answered &= !t->cancelled;
+    if (t->cancelled || t->link)
+        return t->done(t, t->cancelled ? -CV_CANCELLED : t->result);
+    struct rpc_client *conn = client_worker_conn(t->worker, false);
+    if (conn)
+        send_message(t, conn);
+    else
+        t->done(t, -CV_UNREACHABLE);
+}
+
+static void on_task_back(struct client_task *task)
+{
+    came_back(container_of(task, struct client_transfer, task));
+}
+
+static void on_cancel_back(struct client_task *task)
+{
+    came_back(container_of(task, struct client_transfer, cancel));
+}
+
+static void begin(struct client_transfer *t, struct client_worker *w, uint64_t deadline_ns)
+{
+    assert(!client_transfer_busy(t));
+    *t = (struct client_transfer){.done = t->done,
+                                  .rpc = {.done = on_answer, .loan = &t->loan},
+                                  .worker = w,
+                                  .deadline_ns = deadline_ns,
+                                  .outcome = OUTCOME_UNKNOWN,
+                                  .mark = client_pace_mark(w)};
+}
+
+static void send_by_best_loop(struct client_transfer *t, struct rpc_client *conn, uint32_t n)
+{
+    struct curvine *cv = t->worker->cv;
+    if (conn != t->worker->tcp || !client_task_pays(cv, n))
+        return send_message(t, conn);
+    const struct loop_choice at = client_task_place(cv, t->worker);
+    t->link = client_link_get(t->worker, at, false);
+    if (!t->link) {
+        loop_group_release(cv->loop, at.index);
+        return send_message(t, conn);
+    }
+    t->away = 1;
+    t->task = (struct client_task){run_send, on_task_back};
+    client_task_start_at(cv, &t->task, at);
+}
+
+void client_transfer_read(struct client_transfer *t, struct client_worker *w, struct rpc_client *conn,
+                          const struct msg_block_read *m, uint8_t *into, uint64_t deadline_ns)
+{
+    begin(t, w, deadline_ns);
+    t->message.read = *m;
+    t->loan.into = into;
+    t->loan.into_n = m->length;
+    send_by_best_loop(t, conn, m->length);
+}
+
+void client_transfer_write(struct client_transfer *t, struct client_worker *w, struct rpc_client *conn,
+                           const struct msg_block_write *m, struct client_payload payload, uint64_t deadline_ns)
+{
+    assert(!payload.slot || conn == w->unix_socket);
+    begin(t, w, deadline_ns);
+    t->message.write = *m;
+    t->payload = payload;
+    if (!payload.slot || (payload.in_slot && payload.summed) || !client_task_pays(w->cv, payload.n))
+        return send_by_best_loop(t, conn, payload.n);
+    t->away = 1;
+    t->task = (struct client_task){run_prepare, on_task_back};
+    client_task_start(w->cv, &t->task);
+}
+
+void client_transfer_ask(struct client_transfer *t, struct client_worker *w, struct rpc_client *conn, uint16_t type,
+                         const struct wire_desc *desc, const void *record, uint64_t deadline_ns)
+{
+    begin(t, w, deadline_ns);
+    rpc_client_call(conn, &t->rpc, type, desc, record, deadline_ns);
+}
+
+bool client_transfer_busy(const struct client_transfer *t)
+{
+    return t->away || rpc_call_busy(&t->rpc);
+}
+
+void client_transfer_cancel(struct client_transfer *t)
+{
+    if (!t->away)
+        return rpc_client_cancel(&t->rpc);
+    if (t->link && !t->cancelled) {
+        t->away++;
+        t->cancel = (struct client_task){run_cancel, on_cancel_back};
+        client_task_start_at(t->worker->cv, &t->cancel, (struct loop_choice){t->task.at.loop});
+    }
+    t->cancelled = true;
+}
+
+static bool is_silent(struct client_transfer *t, uint64_t sent_ns, uint32_t limit_ms)
+{
+    if (!t->away)
+        return client_worker_is_silent(t->worker, &t->rpc, sent_ns, limit_ms);
+    if (!t->link || t->cancelled)
+        return false;
+    const uint64_t waited_ms = (clock_ns() - sent_ns) / NS_PER_MS;
+    return client_worker_is_silent_for(t->worker, min(waited_ms, client_link_silent_ms(t->link)), limit_ms);
+}
+
+bool client_transfer_is_silent(struct client_transfer *t, uint64_t sent_ns, uint32_t limit_ms)
+{
+    const bool silent = is_silent(t, sent_ns, limit_ms);
+    if (silent)
+        client_pace_give_up(t->worker, t->loan.into ? &t->message.read : NULL, OUTCOME_FAILED);
+    return silent;
+}
+
+bool client_transfer_is_overdue(struct client_transfer *t)
+{
+    const bool overdue = !t->cancelled && client_pace_is_overdue(t->worker, t->mark, t->message.read.length);
+    if (overdue)
+        client_pace_give_up(t->worker, &t->message.read, OUTCOME_SLOW);
+    return overdue;
+}

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The inside of curvine_urls.h.
+ *
+ *      urls_object.c   finds the file of an object, and reads it
+ *      urls.c          the handle, and its thread: it connects, fetches the attachments, and finds the end of an outage
+ *      urls_saved.c    the attachments, for processes that start during an outage
+ */
+#pragma once
+
+#include <stdatomic.h>
+
+#include "base/thread.h"
+#include "client/cache/client_listen.h"
+#include "client/curvine_urls.h"
+#include "wire/message.h"
+
+/* How much a list of attachments says. */
+enum urls_knowledge {
+    URLS_NOTHING,
+    URLS_EARLIER, /* a process that has ended left it: it only says where not to use the store */
+    URLS_ALL,     /* it is from the cluster, or from a process that still runs */
+};
+
+struct urls_saved {
+    char *path; /* may be NULL */
+    int fd;
+};
+
+/* The list is the body of an attachment_list_answer. */
+enum urls_knowledge urls_saved_init(struct urls_saved *s, const struct curvine_options *options, struct buf *ret);
+void urls_saved_update(struct urls_saved *s, const struct buf *body);
+void urls_saved_fini(struct urls_saved *s);
+
+struct curvine_urls {
+    struct curvine_options options; /* with copies of its texts */
+    const char *fallback_urls;      /* a copy; may be NULL */
+    struct urls_saved saved;        /* under refreshing */
+    pid_t pid;
+    uint64_t opened_ns;
+    struct thread watcher;
+    struct curvine *_Atomic cv; /* NULL until it has connected once */
+    _Atomic int trouble;        /* why the cluster is not asked now; 0: it is */
+    _Atomic uint64_t fallbacks, mismatches;
+    _Atomic uint64_t *matches; /* hashes of files, each with the identity that it is known to have */
+    size_t match_count;
+
+    /* A new attachment in mode fs sends NOTICE_ALL, and waits until we have the list again. */
+    struct client_listener listener;
+    _Atomic uint64_t notices; /* so far. listener.finished has their number when the list was asked for */
+    pthread_mutex_t refreshing;
+
+    pthread_mutex_t lock; /* guards the rest */
+    pthread_cond_t changed;
+    bool tried; /* the first attempt has ended */
+    enum urls_knowledge knowledge;
+    struct buf body; /* list borrows from it */
+    struct msg_attachment_list_answer list;
+    struct urls_read {
+        char path[sizeof(((struct curvine_place *)0)->path)];
+        uint64_t offset;
+    } failed;           /* the outage ends when this read works; no path: when the master answers */
+    unsigned releasing; /* files on their way to be closed */
+};
+
+bool urls_is_outage(int error);
+/* Neither waiting nor the store is the answer to it. */
+bool urls_is_refusal(int error);
+
+/* The cluster has not answered. path may be "". */
+void urls_note_outage(struct curvine_urls *u, int error, const char *path, uint64_t offset);

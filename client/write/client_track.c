@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Open files in the state that outlives the process (client_resume.h). A file's row is marked dirty before a write is answered, and
+ * until all is committed. A successor that finds the mark fails all use of a file that was open for writing: otherwise its program would
+ * continue behind a hole.
+ */
+#include "base/error.h"
+#include "client/session/client_resume.h"
+#include "client/write/client_writer.h"
+
+bool client_inode_uncommitted(const struct client_inode *in)
+{
+    return client_inode_dirty(in) || in->writer->gather.count;
+}
+
+/* The workers' boots tell the next fsync whether a power cut took our writes. For further workers it cannot know, as after an open. */
+static void note_unsynced(const struct client_inode *in, struct resume_file *row)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < in->writer->touched_count && n < RESUME_UNSYNCED; i++) {
+        const struct client_touched *t = &in->writer->touched[i];
+        if (t->unsynced != UNSYNCED_OURS)
+            continue;
+        struct resume_unsynced *u = &row->unsynced[n++];
+        if (u->worker != t->worker || u->boot != t->boot) {
+            u->worker = 0;
+            u->boot = t->boot;
+            u->worker = t->worker;
+        }
+    }
+    while (n < RESUME_UNSYNCED)
+        atomic_store_explicit(&row->unsynced[n++].worker, 0, memory_order_relaxed);
+}
+
+void client_file_note(struct curvine_file *f)
+{
+    const struct client_inode *in = f->inode;
+    struct resume_file *row = f->row;
+    if (!row)
+        return;
+    row->handle = f->handle;
+    row->error = f->errors_told != in->writer->error_count ? in->writer->error : in->writer->unsure ? -CV_ACK_LOST : 0;
+    row->gather_error = f->gather_error;
+    row->writes_lost = f->writes_lost;
+    row->lock_lost = f->lock_lost;
+    if (!in->writer->sync) /* it has taken its workers off the list, and may fail */
+        note_unsynced(in, row);
+    if (row->dirty != client_inode_uncommitted(in))
+        row->dirty_changes++;
+    atomic_store_explicit(&row->dirty, client_inode_uncommitted(in), memory_order_release);
+}
+
+void client_files_note(struct client_inode *in)
+{
+    if (!in->cv->resume.state)
+        return;
+    in->writer->noted_dirty = client_inode_uncommitted(in);
+    list_for_each (e, &in->open_files)
+        client_file_note(list_entry(e, struct curvine_file, link));
+}
+
+/* The loop may promote the file and get a handle meanwhile. It stores the handle and then looks for the row; we do the reverse. */
+static void track_light(struct curvine_file *f, const struct client_object *o, struct resume_file *row, uint64_t number)
+{
+    *row = (struct resume_file){.number = number,
+                                .inode = o->attr.inode,
+                                .flags = o->flags,
+                                .attr_flags = o->attr.flags,
+                                .uid = o->uid,
+                                .gid = o->gid,
+                                .dirty_changes = row->dirty_changes};
+    f->row = row;
+    const uint64_t handle = f->handle;
+    if (handle)
+        row->handle = handle;
+}
+
+void client_file_track(struct curvine_file *f, struct resume_file *row, uint64_t number)
+{
+    const struct client_object *o = client_object_of(f);
+    if (o)
+        return track_light(f, o, row, number);
+    row->number = number;
+    row->inode = f->inode->inode;
+    row->flags = (uint32_t)f->flags;
+    row->attr_flags = f->saves.flags;
+    row->uid = f->inode->uid;
+    row->gid = f->inode->gid;
+    f->row = row;
+    client_file_note(f);
+}

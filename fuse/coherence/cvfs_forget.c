@@ -1,0 +1,532 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <errno.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+
+#include "base/bound.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "fuse/coherence/cvfs_notification.h"
+#include "fuse/cvfs_internal.h"
+
+#define ATTRIBUTES_ONLY (-1) /* as an offset */
+#define NAME_THREADS    8    /* a directory stays locked while a lookup in it waits for its store */
+#define PARTIAL_THREADS 3
+#define LOOK_NS         (5 * NS_PER_MS)   /* two hosts that write one file may wait for each other's drops */
+#define RETRY_NS        (200 * NS_PER_MS) /* a partial drop can meet a page that was locked just then */
+#define READS_NS        NS_PER_S          /* well within a lease */
+
+/* The kernel does not say when it has taken an answer. It has taken one of these, unless as many callers wait at once. */
+#define UNCACHED_ANSWERS 256
+
+struct work {
+    struct list link;
+    uint64_t inode, offset, number;
+    uint64_t queued_ns, partial_ns; /* partial: a drop that skips locked pages may begin */
+    uint64_t expires_ns;            /* of an entry. Without a name, the request only waits for that */
+    bool begun;
+    bool only_waits;              /* for the end of a pause, without a drop */
+    bool lowers;                  /* the size, after the drop */
+    bool passed;                  /* a partial drop has left no old page readable */
+    struct cvfs_request *request; /* waits for it; may be NULL */
+    uint32_t name_bytes;          /* 0: pages */
+    char name[];
+};
+
+/* Returns 0 or a negative errno. */
+static int relay(int fd, const struct iovec *iov, size_t count)
+{
+    const struct msghdr message = {.msg_iov = (struct iovec *)(uintptr_t)iov, .msg_iovlen = count};
+    int32_t result = -ENOTCONN;
+    if (TEMP_FAILURE_RETRY(sendmsg(fd, &message, MSG_NOSIGNAL)) > 0)
+        (void)TEMP_FAILURE_RETRY(recv(fd, &result, sizeof(result), 0));
+    return result;
+}
+
+/* ENOENT: the kernel does not have it. */
+static int tell_kernel(const struct cvfs *fs, int code, void *what, size_t n, char *name, size_t name_bytes,
+                       int relay_fd)
+{
+    struct fuse_out_header head = {.len = (uint32_t)(sizeof(head) + n + name_bytes), .error = code};
+    const struct iovec iov[] = {{&head, sizeof(head)}, {what, n}, {name, name_bytes}};
+    int r = 0;
+    if (relay_fd)
+        r = relay(relay_fd, iov, array_size(iov));
+    else if (writev(fs->config.fd, iov, array_size(iov)) < 0)
+        r = -errno;
+    if (r < 0 && r != -ENOENT && !fs->channel.over)
+        log_debug("the kernel refused a notification: %s", strerror(-r));
+    return r;
+}
+
+/* The node id of a file is its inode. For a directory, cvfs_node_of() takes the node's lock. Length 0: to the end. */
+static int forget_inode(struct cvfs *fs, uint64_t node, int64_t offset, uint64_t length, int relay_fd)
+{
+    struct fuse_notify_inval_inode_out out = {.ino = node, .off = offset, .len = (int64_t)length};
+    return tell_kernel(fs, FUSE_NOTIFY_INVAL_INODE, &out, sizeof(out), NULL, 0, relay_fd);
+}
+
+static void tell_size(const struct cvfs *fs, uint64_t inode, uint64_t size, int relay_fd)
+{
+    struct {
+        struct fuse_out_header head;
+        struct fuse_notify_store_out store;
+    } out = {{.len = sizeof(out) + 1, .error = FUSE_NOTIFY_STORE}, {.nodeid = inode, .offset = size - 1, .size = 1}};
+    int r = relay_fd ? relay(relay_fd, &(struct iovec){&out, sizeof(out)}, 1)
+                     : cvfs_notification_write(fs->config.fd, &out, sizeof(out));
+    if (r < 0 && r != -ENOENT && !fs->channel.over)
+        log_debug("the kernel refused a size: %s", strerror(-r));
+}
+
+/* As cvfs_node_lock(), as soon as the file is not in that state. */
+static struct cvfs_eof *lock_unless(struct cvfs_forget_thread *t, uint64_t inode,
+                                    bool (*is_so)(const struct cvfs_eof *e, uint64_t now_ns))
+{
+    for (bool waits = true;; waits = thread_sleep(&t->thread, clock_ns() + NS_PER_MS)) {
+        struct cvfs_eof *e = cvfs_node_lock(&t->fs->nodes, inode);
+        if (!e || !waits || !is_so(e, clock_ns()))
+            return e;
+        cvfs_node_unlock(&t->fs->nodes, inode);
+    }
+}
+
+/* Returns whether it has told the kernel a size. That leaves an empty page, for whose READ the kernel would make no second try. */
+static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
+{
+    struct cvfs *fs = t->fs;
+    struct cvfs_eof *e = lock_unless(t, inode, cvfs_eof_is_lowering);
+    const uint64_t size = e ? cvfs_eof_raise_begin(e, clock_ns()) : 0;
+    cvfs_node_unlock(&fs->nodes, inode);
+    if (!size)
+        return false;
+    tell_size(fs, inode, size, *t->relay_fd);
+    cvfs_node_raise_end(&fs->nodes, inode);
+    return true;
+}
+
+/* Returns whether a READ was answered with padding meanwhile. */
+static bool drop_pages(struct cvfs_forget_thread *t, uint64_t inode, uint64_t offset)
+{
+    struct cvfs *fs = t->fs;
+    struct cvfs_eof *e = lock_unless(t, inode, cvfs_eof_is_lowering);
+    if (e)
+        offset = cvfs_eof_drop_begin(e, offset, clock_ns());
+    cvfs_node_unlock(&fs->nodes, inode);
+
+    forget_inode(fs, inode, (int64_t)offset, 0, *t->relay_fd);
+
+    e = cvfs_node_lock(&fs->nodes, inode);
+    bool padded = e && e->padded != CVFS_EOF_NONE;
+    if (e)
+        cvfs_eof_drop_end(e);
+    cvfs_node_unlock(&fs->nodes, inode);
+    return padded;
+}
+
+/* Its caller may keep the inode locked. */
+static bool has_waiting_request(struct cvfs *fs, uint64_t inode)
+{
+    struct cvfs_forget_queue *q = &fs->notify.queues[LISTEN_PAGES];
+    bool found = false;
+    pthread_mutex_lock(&q->lock);
+    list_for_each (e, &q->work) {
+        const struct work *w = list_entry(e, struct work, link);
+        found |= w->inode == inode && w->request;
+    }
+    pthread_mutex_unlock(&q->lock);
+    return found;
+}
+
+static void drop_name(struct cvfs_forget_thread *t, struct work *w)
+{
+    struct cvfs *fs = t->fs;
+    struct fuse_notify_inval_entry_out out = {.parent = cvfs_node_of(fs, w->inode, false), .namelen = w->name_bytes};
+    tell_kernel(fs, FUSE_NOTIFY_INVAL_ENTRY, &out, sizeof(out), w->name, w->name_bytes + 1, *t->relay_fd);
+    cvfs_entries_dropped(&fs->entries, w->inode, w->queued_ns, clock_ns());
+}
+
+static void do_work(struct cvfs_forget_thread *t, struct work *w)
+{
+    struct cvfs *fs = t->fs;
+    if (w->name_bytes)
+        return drop_name(t, w);
+    if (w->expires_ns) {
+        thread_sleep(&t->thread, w->expires_ns);
+        return w->request->then(w->request);
+    }
+    if (w->only_waits) {
+        struct cvfs_eof *e = lock_unless(t, w->inode, cvfs_eof_is_paused);
+        if (e)
+            cvfs_eof_updated(e, (struct cvfs_call){0}, clock_ns());
+        cvfs_node_unlock(&fs->nodes, w->inode);
+        return w->request->then(w->request);
+    }
+    if (drop_pages(t, w->inode, w->offset))
+        drop_pages(t, w->inode, w->offset); /* that padding may be at the old end, and would hold the new size back */
+    if (raise_size(t, w->inode))
+        drop_pages(t, w->inode, 0);
+    if (w->lowers)
+        cvfs_size_lower(fs, w->inode, has_waiting_request);
+    if (w->request)
+        w->request->then(w->request);
+}
+
+/* Locked. With inode 0: the first idle one. */
+static struct cvfs_forget_thread *thread_of(const struct cvfs_forget_queue *q, uint64_t inode)
+{
+    for (unsigned i = 0; i < q->thread_count; i++)
+        if (q->threads[i].inode == inode)
+            return &q->threads[i];
+    return NULL;
+}
+
+/* Locked. */
+static struct work *first_free(const struct cvfs_forget_queue *q)
+{
+    list_for_each (e, &q->work) {
+        struct work *w = list_entry(e, struct work, link);
+        if (!w->begun && !thread_of(q, w->inode))
+            return w;
+    }
+    return NULL;
+}
+
+/* Locked. */
+static void call_thread(const struct cvfs_forget_queue *q)
+{
+    struct cvfs_forget_thread *idle = thread_of(q, 0);
+    if (idle && first_free(q))
+        thread_wake(&idle->thread);
+}
+
+/* Does the kernel show nothing old any more, although this work is unfinished? */
+static bool is_harmless(const struct work *w, uint64_t now)
+{
+    return w->name_bytes ? now >= w->expires_ns : w->passed;
+}
+
+/* Locked. */
+static void tell_progress(struct cvfs_notify *s, const struct cvfs_forget_queue *q)
+{
+    const struct list *e = q->work.next;
+    const uint64_t now = clock_ns();
+    while (e != &q->work && is_harmless(list_entry(e, struct work, link), now))
+        e = e->next;
+    s->listener.finished[q - s->queues] = e == &q->work ? q->queued : list_entry(e, struct work, link)->number - 1;
+}
+
+/* Frees `done`, which may be NULL. */
+static struct work *next_work(struct cvfs_forget_thread *t, struct work *done)
+{
+    struct cvfs_forget_queue *q = t->queue;
+    pthread_mutex_lock(&q->lock);
+    if (done) {
+        list_remove(&done->link);
+        q->ended++;
+    }
+    t->inode = 0;
+    struct work *w = first_free(q);
+    if (w) {
+        w->begun = true;
+        t->inode = w->inode;
+        if (!done || done->inode != w->inode) /* or nothing has become free, and the queue may be long */
+            call_thread(q);
+    }
+    tell_progress(&t->fs->notify, q);
+    pthread_mutex_unlock(&q->lock);
+    free(done);
+    return w;
+}
+
+static void *run(void *arg)
+{
+    struct cvfs_forget_thread *t = arg;
+    for (bool last = false; !last;) {
+        last = !thread_rest(&t->thread, UINT64_MAX);
+        for (struct work *w = NULL; (w = next_work(t, w));)
+            do_work(t, w);
+    }
+    return NULL;
+}
+
+/* ---- when a drop waits for a locked page ---- */
+
+/* Returns whether it has dropped all pages but the locked ones. */
+static bool drop_partially(struct cvfs_forget_thread *t, uint64_t inode, bool is_urgent)
+{
+    struct cvfs *fs = t->fs;
+    struct buf locked cleanup(buf_fini) = {0};
+    if (cvfs_locked_skip(fs, inode, is_urgent, &locked) < 0 || (!locked.n && !is_urgent))
+        return false;
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    const bool is_lowering = e && cvfs_eof_is_lowering(e, clock_ns());
+    if (e && !is_lowering) {
+        e->size_is_late = e->size_due || e->raising;
+        cvfs_eof_invalidated(e, clock_ns());
+    }
+    cvfs_node_unlock(&fs->nodes, inode);
+    if (is_lowering)
+        return false;
+
+    uint64_t offset = 0;
+    for (size_t at = 0; at < locked.n; at += sizeof(struct cvfs_range)) {
+        struct cvfs_range range;
+        memcpy(&range, locked.p + at, sizeof(range));
+        if (offset < range.offset)
+            forget_inode(fs, inode, (int64_t)offset, range.offset - offset, *t->relay_fd);
+        offset = max(offset, range.end);
+    }
+    forget_inode(fs, inode, (int64_t)offset, 0, *t->relay_fd);
+    return true;
+}
+
+/* Locked. */
+static void note_partial(struct cvfs_forget_queue *q, uint64_t inode, uint64_t passed, uint64_t next_ns)
+{
+    list_for_each (e, &q->work) {
+        struct work *w = list_entry(e, struct work, link);
+        if (w->inode != inode)
+            continue;
+        w->passed |= w->number <= passed;
+        w->partial_ns = next_ns;
+    }
+}
+
+/* Locked. */
+static const struct work *first_slow(const struct cvfs_forget_queue *q, uint64_t now)
+{
+    list_for_each (e, &q->work) {
+        const struct work *w = list_entry(e, struct work, link);
+        const bool may_be_locked = thread_of(q, w->inode) || now >= w->queued_ns + READS_NS;
+        if (!w->passed && now >= w->partial_ns && may_be_locked)
+            return w;
+    }
+    return NULL;
+}
+
+/* The first of these threads looks often. The others stand in for it. */
+static void *run_partial(void *arg)
+{
+    struct cvfs_forget_thread *t = arg;
+    struct cvfs_forget_queue *q = t->queue;
+    const uint64_t rest_ns = t == q->threads + q->thread_count ? LOOK_NS : RETRY_NS;
+    for (uint64_t until_ns = 0; thread_rest(&t->thread, until_ns);) {
+        const uint64_t now = clock_ns();
+        pthread_mutex_lock(&q->lock);
+        for (const struct work *w; (w = first_slow(q, now));) {
+            const uint64_t inode = w->inode, queued = q->queued;
+            const bool is_urgent = now >= w->queued_ns + READS_NS;
+            note_partial(q, inode, 0, clock_ns() + RETRY_NS);
+            pthread_mutex_unlock(&q->lock);
+            const bool passed = drop_partially(t, inode, is_urgent);
+            pthread_mutex_lock(&q->lock);
+            note_partial(q, inode, passed ? queued : 0, now + LOOK_NS);
+            tell_progress(&t->fs->notify, q);
+        }
+        t->is_parked = list_empty(&q->work) && until_ns != UINT64_MAX;
+        until_ns = t->is_parked ? UINT64_MAX : now + rest_ns;
+        pthread_mutex_unlock(&q->lock);
+    }
+    return NULL;
+}
+
+/* Locked. */
+static void call_partial(const struct cvfs_forget_queue *q)
+{
+    for (unsigned i = q->thread_count; i < q->thread_count + PARTIAL_THREADS; i++) {
+        if (q->threads[i].is_parked)
+            thread_wake(&q->threads[i].thread);
+        q->threads[i].is_parked = false;
+    }
+}
+
+/* ---- callers ---- */
+
+/* Returns its number, or 0 when it is not done. Only names are left out for the bound: they run out by themselves. */
+static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name)
+{
+    struct cvfs_forget_queue *q = &fs->notify.queues[name.n ? LISTEN_NAMES : LISTEN_PAGES];
+    pthread_mutex_lock(&q->lock);
+    bool full = name.n && q->queued - q->ended >= bound(cvfs_notices);
+    struct work *w = full || q->stopping ? NULL : calloc(1, sizeof(*w) + name.n + 1);
+    uint64_t number = w ? ++q->queued : 0;
+    if (w) {
+        *w = *what;
+        w->number = number;
+        w->name_bytes = name.n;
+        memcpy(w->name, name.p, name.n);
+        w->queued_ns = clock_ns();
+        w->partial_ns = w->queued_ns + LOOK_NS;
+        list_push_back(&q->work, &w->link);
+        if (!thread_of(q, w->inode))
+            call_thread(q);
+        if (!name.n)
+            call_partial(q);
+    } else {
+        q->left_out_ns = max(q->left_out_ns, what->expires_ns);
+    }
+    pthread_mutex_unlock(&q->lock);
+    return number;
+}
+
+uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name, uint64_t expires_ns)
+{
+    if (clock_ns() >= expires_ns)
+        return 0;
+    return queue(fs, &(struct work){.inode = directory, .expires_ns = expires_ns}, name) ?: UINT64_MAX;
+}
+
+uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, struct text name)
+{
+    struct cvfs_forget_queue *q = &fs->notify.queues[LISTEN_NAMES];
+    pthread_mutex_lock(&q->lock);
+    uint64_t until_ns =
+        max(q->left_out_ns, cvfs_entries_doubtful_until_ns(&fs->entries, (struct cvfs_name){directory, name}));
+    list_for_each (e, &q->work) {
+        const struct work *w = list_entry(e, struct work, link);
+        if (w->inode == directory && text_equal((struct text){w->name, w->name_bytes}, name))
+            until_ns = max(until_ns, w->expires_ns);
+    }
+    pthread_mutex_unlock(&q->lock);
+    return until_ns;
+}
+
+/* The threads for names may all wait for this request. The root has no pages, so such waits share one of the other threads. */
+void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(struct cvfs_request *r))
+{
+    const struct work w = {.inode = CURVINE_ROOT, .expires_ns = until_ns, .passed = true, .request = r};
+    r->then = then;
+    if (clock_ns() >= until_ns || !queue(r->fs, &w, TEXT("")))
+        then(r);
+}
+
+void cvfs_forget_await_unpaused(struct cvfs_request *r, uint32_t tid, void (*then)(struct cvfs_request *r))
+{
+    struct cvfs *fs = r->fs;
+    const struct work w = {.inode = r->q.inode, .only_waits = true, .passed = true, .request = r};
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, w.inode);
+    const uint64_t now = e ? clock_ns() : 0;
+    const bool is_paused = e && cvfs_eof_is_paused(e, now);
+    if (e && !is_paused)
+        cvfs_eof_updated(e, (struct cvfs_call){tid, r->in->unique}, now);
+    cvfs_node_unlock(&fs->nodes, w.inode);
+    r->then = then;
+    if (!is_paused || !queue(fs, &w, TEXT("")))
+        then(r);
+}
+
+/* With the node's lock. Returns false if the file is paused. */
+static bool invalidate_attributes(struct cvfs *fs, uint64_t node, struct cvfs_eof *e)
+{
+    if (e && cvfs_eof_is_paused(e, clock_ns()))
+        return false;
+    if (e)
+        cvfs_eof_invalidated(e, clock_ns());
+    forget_inode(fs, node, ATTRIBUTES_ONLY, 0, 0);
+    return true;
+}
+
+uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)
+{
+    const uint64_t node = cvfs_node_of(fs, inode, false);
+    const bool is_done = invalidate_attributes(fs, node, cvfs_node_lock(&fs->nodes, inode));
+    cvfs_node_unlock(&fs->nodes, inode);
+    return is_done ? 0 : queue(fs, &(struct work){.inode = inode}, TEXT(""));
+}
+
+void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)
+{
+    cvfs_node_set_uncached(&fs->nodes, directory, UNCACHED_ANSWERS);
+    if (forget_inode(fs, cvfs_node_of(fs, directory, false), ATTRIBUTES_ONLY, 0, 0) < 0)
+        cvfs_node_set_uncached(&fs->nodes, directory, 0); /* no FORGET would free the entry */
+}
+
+uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size)
+{
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    invalidate_attributes(fs, inode, e); /* the drop does so too, but later */
+    const bool lowers = e && size < e->size_max;
+    cvfs_node_unlock(&fs->nodes, inode);
+    return queue(fs, &(struct work){.inode = inode, .lowers = lowers}, TEXT(""));
+}
+
+void cvfs_forget_pages(struct cvfs_request *r, uint64_t offset, void (*then)(struct cvfs_request *r))
+{
+    r->then = then;
+    if (!queue(r->fs, &(struct work){.inode = r->q.inode, .offset = offset, .request = r}, TEXT("")))
+        then(r);
+}
+
+/* Without another descriptor, no request holds a page. Then this thread can raise the size. */
+void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
+{
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    if (e && !e->size_due && (size > e->size_min || e->raising)) /* a needless drop would make us refuse READs */
+        e->size_due = size;
+    if (e && e->size_due && !e->truncating && cvfs_node_opens(&fs->nodes, inode) == 1) {
+        cvfs_eof_may_reach(e, e->size_due);
+        tell_size(fs, inode, e->size_due, 0);
+        e->size_min = e->size_due;
+        e->size_due = 0;
+    } else if (e && e->size_due) {
+        e->size_is_late = true;
+        queue(fs, &(struct work){.inode = inode}, TEXT(""));
+    }
+    if (!e || e->size_max <= size) /* otherwise the open checks the size next */
+        invalidate_attributes(fs, inode, e);
+    cvfs_node_unlock(&fs->nodes, inode);
+}
+
+/* The kernel ignores attributes that were requested before an invalidation. A paused file shows its older size instead. */
+uint64_t cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr)
+{
+    uint64_t size = attr->size;
+    if (!S_ISREG(attr->mode) || attr->flags & CURVINE_READ_ONLY)
+        return size;
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, attr->inode);
+    if (!e) {
+        cvfs_node_tell(&fs->nodes, attr->inode, size);
+    } else if (!cvfs_eof_tell(e, size)) {
+        if (!invalidate_attributes(fs, attr->inode, e)) {
+            size = min(e->size_sent, min(e->padded, e->padded_before_drop));
+            cvfs_eof_tell(e, size);
+        }
+        if (!e->drop_queued && e->padded != CVFS_EOF_NONE)
+            e->drop_queued = queue(fs, &(struct work){.inode = attr->inode, .offset = e->padded}, TEXT(""));
+    }
+    cvfs_node_unlock(&fs->nodes, attr->inode);
+    return size;
+}
+
+int cvfs_forget_start(struct cvfs *fs)
+{
+    struct cvfs_notify *s = &fs->notify;
+    int r = 0;
+    s->queues[LISTEN_NAMES] = (struct cvfs_forget_queue){s->threads, NAME_THREADS, PTHREAD_MUTEX_INITIALIZER};
+    s->queues[LISTEN_PAGES] = (struct cvfs_forget_queue){
+        s->threads + NAME_THREADS, CVFS_RELAYS - NAME_THREADS - PARTIAL_THREADS, PTHREAD_MUTEX_INITIALIZER};
+    for (size_t i = 0; i < LISTEN_QUEUES; i++)
+        list_init(&s->queues[i].work);
+    for (size_t i = 0; r == 0 && i < CVFS_RELAYS; i++) {
+        struct cvfs_forget_thread *t = &s->threads[i];
+        const bool for_pages = i >= NAME_THREADS;
+        *t = (struct cvfs_forget_thread){.fs = fs,
+                                         .queue = &s->queues[for_pages ? LISTEN_PAGES : LISTEN_NAMES],
+                                         .relay_fd = &fs->config.relay_fds[i]};
+        r = thread_start(&t->thread, for_pages ? "forget-pages" : "forget-names",
+                         i < CVFS_RELAYS - PARTIAL_THREADS ? run : run_partial, t);
+    }
+    return r;
+}
+
+void cvfs_forget_stop(struct cvfs *fs)
+{
+    for (struct cvfs_forget_queue *q = fs->notify.queues; q < fs->notify.queues + LISTEN_QUEUES; q++) {
+        pthread_mutex_lock(&q->lock);
+        q->stopping = true;
+        pthread_mutex_unlock(&q->lock);
+    }
+    for (size_t i = 0; i < CVFS_RELAYS; i++)
+        thread_join(&fs->notify.threads[i].thread);
+    cvfs_sizes_stop(fs);
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Makes the kernel forget attributes, names and pages. Attributes go at once. For a name the kernel takes the directory's lock, and for
+ * content the lock of each page. Requests in flight hold those, so threads that serve no request do it, through the supervisor
+ * (cvfs_relay.h). Names and pages have a queue each, so that a locked directory keeps no old content readable.
+ * Several threads serve each queue, one for each inode, so that a slow request delays no other file or directory. Further
+ * threads drop the pages behind a locked one (cvfs_locked.h).
+ */
+#pragma once
+
+#include "base/list.h"
+#include "base/thread.h"
+#include "client/cache/client_listen.h"
+
+struct cvfs;
+struct cvfs_request;
+
+struct cvfs_forget_thread {
+    struct cvfs *fs;
+    struct cvfs_forget_queue *queue;
+    struct thread thread;
+    const int *relay_fd;
+    uint64_t inode; /* that it works on; 0: it is idle. Under the queue's lock */
+    bool is_parked; /* it waits for the next work without a timer. Under that lock */
+};
+
+struct cvfs_forget_queue {
+    struct cvfs_forget_thread *threads;
+    unsigned thread_count;
+    pthread_mutex_t lock;   /* guards all below */
+    struct list work;       /* in order, until it is finished */
+    uint64_t queued, ended; /* so far */
+    uint64_t left_out_ns;   /* when the names expire that it had no space for */
+    bool stopping;
+};
+
+int cvfs_forget_start(struct cvfs *fs);
+void cvfs_forget_stop(struct cvfs *fs); /* while the channel still serves: a thread may wait for a request */
+
+/* Any thread. These return the number of the work that they have queued (client_listener.finished), or 0. */
+uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
+/* The attributes too. size: the new one, or CVFS_EOF_NONE if it is not known. */
+uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size);
+/* expires_ns: of its entry. If the queue is full, the number is one that never finishes. */
+uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name, uint64_t expires_ns);
+/* When the kernel's entry expires, if another host may have changed this name without the kernel's knowing. Otherwise a past time. */
+uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, struct text name);
+/* then(r) follows at that time. */
+void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(struct cvfs_request *r));
+
+/* The attributes of a directory, which is then uncached for a while (cvfs_notify.h). */
+void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory);
+
+/* The file is being opened, and the kernel may have an older size. It must be about to drop the file's pages. */
+void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size);
+
+/* Drop the pages of the request's inode from this offset on; then(r) follows. r must hold no page. */
+void cvfs_forget_pages(struct cvfs_request *r, uint64_t offset, void (*then)(struct cvfs_request *r));
+
+/* The response to r will make the kernel update the attributes of r's inode. then(r) follows when that file is not paused (cvfs_eof.h).
+ * tid: the thread that waits for that response, or 0. */
+void cvfs_forget_await_unpaused(struct cvfs_request *r, uint32_t tid, void (*then)(struct cvfs_request *r));
+
+/* A response is about to carry these attributes. If they would uncover padding (cvfs_eof.h), the kernel is made to ignore them.
+ * Returns the size to send. */
+uint64_t cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr);

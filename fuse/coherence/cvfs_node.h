@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What is known of inodes that are open here, or were and the kernel still has them:
+ *
+ *  - the version of the content at the last open: when it has not changed, the kernel keeps the pages it has;
+ *  - where the kernel believes the file to end, while it is open for reading;
+ *  - whether the caller of a truncation on this host may not have woken up. The kernel lowers its size only then;
+ *  - the mode: whether a write has set-id bits to clear.
+ *
+ * An entry may go without harm while the inode is not open: the kernel then drops its pages at the next open.
+ *
+ * A table of fixed size also has an upper bound of the kernel's size of the files that were used last. So an open notices a truncation
+ * of which no notice has come. The kernel's attributes of an older file have expired, so the kernel refreshes them before the open.
+ *
+ * The kernel marks a directory that it has removed as dead, for as long as anybody holds it or a file in it. The trash may bring the
+ * same inode back meanwhile. Its next *life* then needs another node id, so a removed directory has an entry, too. That entry goes when
+ * the kernel forgets the dead directory, unless the kernel has seen the next life by then.
+ */
+#pragma once
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/list.h"
+#include "fuse/coherence/cvfs_eof.h"
+
+#define CVFS_NODE_SHARDS     16u
+#define CVFS_NODE_LIFE_SHIFT 48 /* inode numbers have no higher bits */
+#define CVFS_NODE_LIFE       (UINT64_MAX << CVFS_NODE_LIFE_SHIFT)
+
+/* A *caller* is a thread's id, an OPEN with O_TRUNC, or a handle. These bits mark the last two kinds. */
+#define CVFS_CALLER_OPENS  (1u << 31)
+#define CVFS_CALLER_HANDLE (1u << 30)
+
+struct curvine_attr;
+
+struct cvfs_node; /* cvfs_node.c */
+struct cvfs_size_row;
+
+struct cvfs_nodes {
+    uint32_t size_sets;
+    struct cvfs_node_shard {
+        pthread_mutex_t lock; /* guards the shard */
+        pthread_cond_t raised;
+        struct cvfs_node **buckets;
+        struct cvfs_size_row *sizes;
+        uint32_t bucket_count, count, idle;
+        _Atomic uint32_t removed, uncached; /* entries of directories */
+        struct list writes;                 /* struct cvfs_page_write */
+        _Atomic uint32_t write_count;
+    } shards[CVFS_NODE_SHARDS];
+};
+
+int cvfs_nodes_init(struct cvfs_nodes *n);
+void cvfs_nodes_fini(struct cvfs_nodes *n);
+
+/* A file with these attributes was opened, with flags as of open(2). Sets *ret_keep when the kernel's pages are still good.
+ *
+ * Not so for who reads a file with holes that somebody else may have mapped for writing: nobody tells us of a page that is
+ * changed there, so we would call it a hole (SEEK_DATA), and cp would leave it out. When pages are not kept, the kernel writes
+ * such ones back first. Errors: -ENOMEM. Any thread, like all below. */
+int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32_t flags, bool *ret_keep);
+/* A request has come for a descriptor that was opened at this version, so the kernel has dropped the older pages. Until then each open
+ * drops them: a second program could read them before the first has woken up. */
+void cvfs_node_opened(struct cvfs_nodes *n, uint64_t inode, uint64_t version);
+/* A worker has given the first byte of this open inode; and when it last did that, or 0. */
+void cvfs_node_set_checked(struct cvfs_nodes *n, uint64_t inode, uint64_t now_ns);
+uint64_t cvfs_node_checked_ns(struct cvfs_nodes *n, uint64_t inode);
+/* Returns the backing id that nobody uses any more, or 0. */
+int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags);
+
+/* The kernel wants all opens of an inode to have the same backing id, or none (0). The first to offer one decides. Returns the decision. */
+int32_t cvfs_node_choose(struct cvfs_nodes *n, uint64_t inode, int32_t backing, bool overrule);
+bool cvfs_node_is_passed(struct cvfs_nodes *n, uint64_t inode);
+
+/* The kernel is about to mark this directory as dead. */
+void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode);
+
+/* The inode with its life. shown: the kernel gets this id in an entry. */
+uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown);
+
+/* The kernel may not cache the attributes of this directory from so many answers (cvfs_notify.h). shown: count one of them. */
+void cvfs_node_set_uncached(struct cvfs_nodes *n, uint64_t inode, uint16_t answers);
+bool cvfs_node_is_uncached(struct cvfs_nodes *n, uint64_t inode, bool shown);
+
+/* The kernel forgot the inode. */
+void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode);
+
+/* Another host has changed the inode, whose content has this version and size now. True: it is open, and the kernel's pages are outdated. */
+bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, uint64_t size);
+
+/* The kernel may have any size for this file, which is about to be opened. */
+void cvfs_node_doubt_size(struct cvfs_nodes *n, uint64_t inode);
+
+/* A call of this host gets its response, and then makes the kernel update the file's attributes (cvfs_eof.h). */
+void cvfs_node_updated(struct cvfs_nodes *n, uint64_t inode);
+
+/* This caller makes another request, so its truncation or read has returned. */
+void cvfs_node_returned(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);
+
+/* A write went around the kernel's pages. True: a reader has the inode open. The next one to open it drops the pages anyway. */
+bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode);
+
+/* The mode of an inode was changed. */
+void cvfs_node_see(struct cvfs_nodes *n, const struct curvine_attr *attr);
+
+/* The mode as last seen of an open inode; 0: not open. */
+uint32_t cvfs_node_mode(struct cvfs_nodes *n, uint64_t inode);
+
+/* The end of a file that is open for reading, or NULL. Unlock in either case. */
+struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode);
+void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
+
+/* Call the next five between those two. */
+uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);
+/* The kernel gets this size of a file that has no reader. */
+void cvfs_node_tell(struct cvfs_nodes *n, uint64_t inode, uint64_t size);
+/* By when the kernel has followed this host's last truncation, in the fault model. 0: it has for certain. */
+uint64_t cvfs_node_truncated_by_ns(struct cvfs_nodes *n, uint64_t inode);
+void cvfs_node_truncation_followed(struct cvfs_nodes *n, uint64_t inode);
+void cvfs_node_returned_locked(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);
+
+/* As cvfs_eof_raise_end(). It also wakes a truncation that waits for the raise. */
+void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode);
+
+/* This host has written or allocated up to `end`. */
+void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end, struct cvfs_call call);
+
+/* Around a truncation by this host. attr: its result; NULL: it has failed. */
+void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint64_t unique);
+void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, uint32_t caller, const struct curvine_attr *attr);
+
+/* The kernel changes a page and unlocks it before it sends the WRITE. If the page is dropped and read again meanwhile, the old bytes
+ * would stay in the page cache. So such a READ waits for the write. */
+struct cvfs_page_write {
+    struct list link, reads;
+    uint64_t inode, offset, end;
+};
+void cvfs_node_write_begin(struct cvfs_nodes *n, struct cvfs_page_write *w, uint32_t tid);
+void cvfs_node_write_end(struct cvfs_nodes *n, struct cvfs_page_write *w); /* then w->reads are the caller's */
+/* True: `read` was put among the reads of a write that overlaps it. */
+bool cvfs_node_read_waits(struct cvfs_nodes *n, uint64_t inode, uint64_t offset, uint64_t end, struct list *read);

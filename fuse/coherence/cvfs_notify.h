@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Hears what other hosts have changed, and decides what the kernel must forget.
+ *
+ * The kernel ignores attributes that an invalidation has overtaken, and then checks the caller against the permissions that it had before.
+ * So a directory is uncached while the kernel may lack its permissions: answers forbid caching its attributes, and changes of its
+ * times need no invalidation. That begins with a NOTICE_INODE that has the name ".". It also holds for the root of a new mount.
+ */
+#pragma once
+
+#include "fuse/coherence/cvfs_forget.h"
+#include "fuse/cvfs.h"
+
+struct cvfs_notify {
+    struct client_listener listener;
+    struct cvfs_forget_queue queues[LISTEN_QUEUES];
+    struct cvfs_forget_thread threads[CVFS_RELAYS];
+    bool started;
+    atomic_bool root_is_new;   /* no program has entered it, so the kernel may still have mode 0 */
+    _Atomic uint64_t heard_ns; /* of the last change of any inode */
+};
+
+int cvfs_notify_start(struct cvfs *fs);
+void cvfs_notify_stop(struct cvfs *fs); /* while the channel still serves: the thread may wait for a request */
+void cvfs_notify_fini(struct cvfs *fs);
+
+/* Any thread, like all below.
+ * Close-to-open must hold without a lease, too: if the file has just changed, the kernel may have an old size. Returns whether it has changed. */
+bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr);
+
+/* May another host's change of this inode have been announced since then? */
+bool cvfs_notify_heard_since(struct cvfs *fs, uint64_t inode, uint64_t since_ns);
+
+/* The kernel gets these attributes, which were asked for at that time. May it cache them? */
+bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns);

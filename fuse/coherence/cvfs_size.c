@@ -1,0 +1,486 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/kernel.h"
+#include "base/log.h"
+#include "base/random.h"
+#include "fuse/cvfs_internal.h"
+#include "fuse/cvfs_mount.h"
+
+#define FOR_READS 0 /* a thread of their own: the other probes may wait for the pages of a READ */
+#define TRIES     8 /* each further change can make the kernel ignore one */
+#define LOOK_NS   (5 * NS_PER_MS)
+#define WAIT_NS   NS_PER_S /* well within a lease */
+
+struct job {
+    struct list link;
+    uint64_t inode;
+    bool *done;                   /* of a thread that waits, or NULL */
+    struct cvfs_request *request; /* waits for it; may be NULL */
+};
+
+/* Returns the question's inode, or 0. */
+static uint64_t take_name(struct cvfs_sizes *s, const char *name)
+{
+    uint64_t inode = 0;
+    pthread_mutex_lock(&s->lock);
+    for (struct cvfs_size_thread *t = s->threads; t < s->threads + CVFS_PROBES; t++)
+        if (strcmp(t->question.name, name) == 0) {
+            inode = t->inode;
+            t->question.name[0] = '\0';
+        }
+    pthread_mutex_unlock(&s->lock);
+    return inode;
+}
+
+/* The invalidation makes the kernel ignore this look-up's attributes, and all that it has asked for before. */
+uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
+{
+    const uint64_t inode = take_name(&fs->sizes, name);
+    const struct {
+        struct fuse_out_header head;
+        struct fuse_notify_inval_inode_out what;
+    } out = {{.len = sizeof(out), .error = FUSE_NOTIFY_INVAL_INODE}, {.ino = inode, .off = -1}};
+    struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
+    const bool is_lowering = e && cvfs_eof_is_lowering(e, clock_ns()); /* after a probe that came too late */
+    if (e && !is_lowering) {
+        cvfs_eof_invalidated(e, clock_ns());
+        (void)!write(fs->config.fd, &out, sizeof(out));
+    }
+    cvfs_node_unlock(&fs->nodes, inode);
+    return is_lowering ? 0 : inode;
+}
+
+static bool waits_for(struct cvfs_probe *probes, uint64_t inode)
+{
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        if (probes[i].inode == inode && cvfs_probe_is_busy(&probes[i]))
+            return true;
+    return false;
+}
+
+/* Locked. */
+static bool may_probe(const struct cvfs_size_thread *t)
+{
+    const struct cvfs_sizes *s = &t->fs->sizes;
+    return s->probing == CVFS_PROBE_ALL || (s->probing == CVFS_PROBE_FOR_READS && t == &s->threads[FOR_READS]);
+}
+
+static bool is_paused(struct cvfs_size_thread *t)
+{
+    pthread_mutex_lock(&t->fs->sizes.lock);
+    const bool paused = !may_probe(t);
+    pthread_mutex_unlock(&t->fs->sizes.lock);
+    return paused;
+}
+
+static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
+{
+    struct cvfs_probe_question q = {.refreshes = refreshes};
+    int64_t size = -EBUSY;
+    if (refreshes && waits_for(probes, t->inode)) /* a second one would wait too, and other files need it */
+        return size;
+    for (size_t i = 0; i < CVFS_PROBES && (size == -EBUSY || size == -ECHILD); i++) {
+        snprintf(q.name, sizeof(q.name), "%-*s%016llx%016llx", CVFS_PROBE_NAME - 32, CVFS_PROBE_PROGRAM,
+                 (unsigned long long)random_u64(), (unsigned long long)random_u64());
+        pthread_mutex_lock(&t->fs->sizes.lock);
+        t->question = q;
+        pthread_mutex_unlock(&t->fs->sizes.lock);
+        if (is_paused(t))
+            break;
+        size = cvfs_probe_ask(&probes[i], t->fs->state->point, &q);
+        if (size == -ETIMEDOUT)
+            probes[i].inode = t->inode;
+    }
+    return take_name(&t->fs->sizes, q.name) && size >= 0 ? -EXDEV : size;
+}
+
+static bool has_path(const struct cvfs *fs)
+{
+    return fs->state->point[0] && cvfs_mount_given_fd(fs->state->point) < 0;
+}
+
+bool cvfs_size_is_unreachable(const struct cvfs *fs)
+{
+    return fs->sizes.has_failed || !has_path(fs);
+}
+
+/* Does its caller hold the lock of the file, or that of the root? */
+static bool locks(const struct fuse_in_header *in, uint64_t inode)
+{
+    switch (in->opcode) {
+    case FUSE_OPEN: return in->nodeid == inode && ((const struct fuse_open_in *)(in + 1))->flags & O_TRUNC;
+    case FUSE_RENAME:
+    case FUSE_RENAME2:
+        return in->nodeid == CVFS_ROOT_NODE || ((const struct fuse_rename_in *)(in + 1))->newdir == CVFS_ROOT_NODE;
+    case FUSE_WRITE:
+    case FUSE_FALLOCATE:
+    case FUSE_FSYNC:
+    case FUSE_FSYNCDIR:
+    case FUSE_SETATTR:
+    case FUSE_SETXATTR:
+    case FUSE_CREATE:
+    case FUSE_MKNOD:
+    case FUSE_MKDIR:
+    case FUSE_SYMLINK:
+    case FUSE_LINK:
+    case FUSE_UNLINK:
+    case FUSE_RMDIR: return in->nodeid == inode || in->nodeid == CVFS_ROOT_NODE;
+    default: return false;
+    }
+}
+
+static bool has_slow_request(struct cvfs *fs, uint64_t inode)
+{
+    const uint64_t time_ns = clock_ns() - LOOK_NS;
+    bool found = false;
+    for (uint32_t i = 0; !found && i < fs->channel.request_count; i++) {
+        struct cvfs_request *r = &fs->channel.requests[i];
+        const uint64_t unique = r->unique;
+        if (!unique || !cvfs_request_ref_unique(r, unique))
+            continue;
+        found = r->start_ns <= time_ns && locks(r->in, inode);
+        cvfs_request_unref(r);
+    }
+    return found;
+}
+
+/* Returns the kernel's size of the file, or an error. A probe that refreshes may be late only because of the file's own lock. */
+static int64_t probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
+{
+    struct cvfs_sizes *s = &t->fs->sizes;
+    const int64_t size = has_path(t->fs) ? ask(t, probes, refreshes) : -EXDEV;
+    const bool is_late = size == -ETIMEDOUT || size == -EBUSY || size == -EINTR;
+    if (!is_late || !refreshes)
+        s->has_failed = size < 0;
+    if (size < 0 && !is_late && !atomic_exchange(&s->has_warned, true))
+        log_info("cv-fuse cannot reach its own mount point, so the first read of a file's end after a truncation can "
+                 "take a second");
+    else if (size < 0)
+        log_debug("no probe reached inode %llu: %s", (unsigned long long)t->inode, strerror((int)-size));
+    return size;
+}
+
+/* Returns whether the kernel has ignored the new size. */
+static bool lower(struct cvfs_size_thread *t, struct cvfs_probe *probes)
+{
+    struct cvfs_nodes *nodes = &t->fs->nodes;
+    struct cvfs_eof *e = cvfs_node_lock(nodes, t->inode);
+    if (e)
+        cvfs_eof_probe_begin(e);
+    cvfs_node_unlock(nodes, t->inode);
+    if (!e)
+        return false;
+
+    const int64_t size = probe(t, probes, true);
+
+    e = cvfs_node_lock(nodes, t->inode);
+    if (e && size < 0)
+        e->probing = false;
+    const bool is_large = e && size >= 0 && !cvfs_eof_probe_end(e, (uint64_t)size, clock_ns());
+    cvfs_node_unlock(nodes, t->inode);
+    return is_large;
+}
+
+/* ---- short READs ---- */
+
+static struct cvfs_call call_of(const struct cvfs_request *r)
+{
+    return (struct cvfs_call){r->in->pid, r->in->unique};
+}
+
+static uint64_t end_of(const struct cvfs_request *r)
+{
+    return ((const struct fuse_read_in *)r->arg)->offset + r->scratch;
+}
+
+/* A READ that ends below the file's present size is merely outdated. A truncation under way sets the size by itself.
+ * Another host's change waits for a running drop, which may wait for the READ. */
+static bool must_lower(const struct cvfs_request *r, const struct cvfs_eof *e)
+{
+    return cvfs_size_is_unreachable(r->fs) && end_of(r) < e->size_max && !e->truncating && !e->dropping &&
+           !e->raising && end_of(r) >= curvine_file_size(r->handle->file);
+}
+
+/* May the caller of a truncation still be asleep? Where a probe can tell that, we assume nothing about its time. */
+static bool awaits_truncation(const struct cvfs_request *r)
+{
+    const uint64_t by_ns = cvfs_node_truncated_by_ns(&r->fs->nodes, r->handle->inode);
+    return by_ns && (!r->fs->sizes.has_failed || clock_ns() < by_ns);
+}
+
+/* The caller of a truncation drops the pages behind the new end, and would wait for a READ of them. The kernel does not repeat that READ. */
+static bool holds_truncation_up(const struct cvfs_request *r)
+{
+    return r->scratch == 0 && cvfs_size_is_unreachable(r->fs) && !r->fs->sizes.is_old_kernel &&
+           clock_ns() < cvfs_node_truncated_by_ns(&r->fs->nodes, r->handle->inode);
+}
+
+bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e)
+{
+    if (r->in->unique > e->truncation &&
+        !cvfs_eof_is_lowering(e, clock_ns())) /* a thread does not wait for its read-ahead */
+        cvfs_node_returned_locked(&r->fs->nodes, r->handle->inode, r->in->pid);
+    if (holds_truncation_up(r))
+        return false;
+    return awaits_truncation(r) || e->size_max == CVFS_EOF_UNKNOWN || cvfs_eof_is_lowering(e, clock_ns()) ||
+           must_lower(r, e);
+}
+
+/* Unlike lower(), it does not wait for the file's lock, whose holder may wait for the READ's pages. */
+static void find_size(struct cvfs_size_thread *t, struct cvfs_probe *probes)
+{
+    struct cvfs_nodes *nodes = &t->fs->nodes;
+    cvfs_node_lock(nodes, t->inode);
+    const uint64_t truncated_by_ns = cvfs_node_truncated_by_ns(nodes, t->inode);
+    cvfs_node_unlock(nodes, t->inode);
+
+    const int64_t size = probe(t, probes, false);
+
+    struct cvfs_eof *e = cvfs_node_lock(nodes, t->inode);
+    const bool is_current = e && size >= 0 && truncated_by_ns == cvfs_node_truncated_by_ns(nodes, t->inode);
+    if (is_current && (!truncated_by_ns || (uint64_t)size <= e->size_sent || clock_ns() >= truncated_by_ns)) {
+        cvfs_eof_found(e, (uint64_t)size);
+        cvfs_node_truncation_followed(nodes, t->inode);
+    }
+    cvfs_node_unlock(nodes, t->inode);
+}
+
+/* Returns whether the READ has to wait on. */
+static bool holds_read(struct cvfs_request *r)
+{
+    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->handle->inode);
+    const uint64_t now = clock_ns();
+    const bool holds = e && (awaits_truncation(r) || cvfs_eof_is_lowering(e, now) ||
+                             (must_lower(r, e) && now < cvfs_eof_pause(e, call_of(r), now)));
+    cvfs_node_unlock(&r->fs->nodes, r->handle->inode);
+    return holds;
+}
+
+static void delay_read(struct cvfs_size_thread *t, struct cvfs_probe *probes, struct cvfs_request *r)
+{
+    const uint64_t until_ns = r->start_ns + 2 * CVFS_STALL_NS;
+    find_size(t, probes);
+    while (holds_read(r) && clock_ns() < until_ns && !is_paused(t) && thread_sleep(&t->thread, clock_ns() + NS_PER_MS))
+        if (!t->fs->sizes.has_failed)
+            find_size(t, probes);
+}
+
+int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e)
+{
+    const struct fuse_read_in *in = r->arg;
+    const uint64_t now = clock_ns();
+    if (awaits_truncation(r) || cvfs_eof_is_lowering(e, now))
+        return -EINTR;
+    if (!must_lower(r, e))
+        return cvfs_eof_short_read(e, in->offset, in->size, (uint32_t)r->scratch, now);
+    /* Only attributes lower an old kernel's size. A program that repeats its read may request them, but must not spin for ever. */
+    if (r->fs->sizes.is_old_kernel && e->size_sent > end_of(r))
+        return now < cvfs_touched_ns(r->fs, r->handle->inode) + CVFS_STALL_NS ? -EINTR : -ESTALE;
+    if (r->start_ns <
+        max(cvfs_eof_pause(e, call_of(r), now), cvfs_node_truncated_by_ns(&r->fs->nodes, r->handle->inode)))
+        return -EINTR;
+    const bool is_read_ahead = in->size > (uint32_t)getpagesize();
+    cvfs_eof_lower(e, end_of(r), r->in->pid, is_read_ahead ? 0 : (uint32_t)in->fh | CVFS_CALLER_HANDLE, now);
+    return 0;
+}
+
+/* ---- threads ---- */
+
+static void do_job(struct cvfs_size_thread *t, struct cvfs_probe *probes, const struct job *j)
+{
+    if (t == &t->fs->sizes.threads[FOR_READS])
+        return delay_read(t, probes, j->request);
+    for (int i = 0; i < TRIES && lower(t, probes); i++)
+        ;
+}
+
+/* Locked. With inode 0: the first idle one. */
+static struct cvfs_size_thread *thread_of(struct cvfs_sizes *s, uint64_t inode)
+{
+    for (size_t i = FOR_READS + 1; i < CVFS_PROBES; i++)
+        if (s->threads[i].inode == inode)
+            return &s->threads[i];
+    return NULL;
+}
+
+/* Locked. */
+static struct job *first_free(struct cvfs_sizes *s)
+{
+    list_for_each (e, &s->jobs)
+        if (!thread_of(s, list_entry(e, struct job, link)->inode))
+            return list_entry(e, struct job, link);
+    return NULL;
+}
+
+static void *run(void *arg);
+
+/* Locked. Most mounts never need a thread. */
+static bool is_started(struct cvfs_size_thread *t)
+{
+    return t->thread.running || thread_start(&t->thread, "probe", run, t) == 0;
+}
+
+/* Locked. */
+static void call_thread(struct cvfs_sizes *s)
+{
+    struct cvfs_size_thread *t = thread_of(s, 0);
+    if (t && first_free(s) && is_started(t))
+        thread_wake(&t->thread);
+}
+
+/* Ends `done`, which may be NULL. */
+static struct job *next_job(struct cvfs_size_thread *t, struct job *done)
+{
+    struct cvfs_sizes *s = &t->fs->sizes;
+    if (done && done->request)
+        done->request->then(done->request);
+    pthread_mutex_lock(&s->lock);
+    if (done && done->done)
+        *done->done = true;
+    s->requests -= done && done->request;
+    s->unfinished -= done != NULL;
+    pthread_cond_broadcast(&s->finished);
+    t->inode = 0;
+    struct job *j = NULL;
+    if (t != &s->threads[FOR_READS])
+        j = first_free(s);
+    else if (!list_empty(&s->reads))
+        j = list_entry(s->reads.next, struct job, link);
+    if (j) {
+        list_remove(&j->link);
+        t->inode = j->inode;
+        call_thread(s);
+    }
+    pthread_mutex_unlock(&s->lock);
+    free(done);
+    return j;
+}
+
+static void *run(void *arg)
+{
+    struct cvfs_size_thread *t = arg;
+    struct cvfs_probe probes[CVFS_PROBES];
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        probes[i] = (struct cvfs_probe){.relay_fd = t->fs->config.relay_fds[CVFS_RELAYS], .fd = -1};
+    while (thread_rest(&t->thread, UINT64_MAX))
+        for (struct job *j = NULL; (j = next_job(t, j));)
+            do_job(t, probes, j);
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        close_fd(probes[i].fd);
+    return NULL;
+}
+
+/* ---- callers ---- */
+
+/* Locked. A job that has not begun also serves later changes of its file. So a slow probe cannot make the queue grow. */
+static struct job *join(struct cvfs_sizes *s, const struct job *what)
+{
+    list_for_each (e, &s->jobs) {
+        struct job *j = list_entry(e, struct job, link);
+        if (j->inode == what->inode && !j->request && !(j->done && what->done)) {
+            j->done = j->done ?: what->done;
+            return j;
+        }
+    }
+    return NULL;
+}
+
+static struct job *queue(struct cvfs_sizes *s, const struct job *what)
+{
+    const struct cvfs_request *r = what->request;
+    const bool is_read = r && r->in->opcode == FUSE_READ;
+    struct cvfs_size_thread *first = &s->threads[is_read ? FOR_READS : FOR_READS + 1];
+    pthread_mutex_lock(&s->lock);
+    const bool is_full = r && s->requests >= r->fs->channel.request_count / 2; /* probes need slots */
+    struct job *j = r ? NULL : join(s, what);
+    if (!j && may_probe(first) && !is_full && is_started(first) && (j = malloc(sizeof(*j)))) {
+        *j = *what;
+        s->requests += r != NULL;
+        s->unfinished++;
+        list_push_back(is_read ? &s->reads : &s->jobs, &j->link);
+        if (is_read)
+            thread_wake(&first->thread);
+        call_thread(s);
+    }
+    pthread_mutex_unlock(&s->lock);
+    return j;
+}
+
+void cvfs_size_lower_soon(struct cvfs *fs, uint64_t inode)
+{
+    if (cvfs_node_lock(&fs->nodes, inode))
+        queue(&fs->sizes, &(struct job){.inode = inode});
+    cvfs_node_unlock(&fs->nodes, inode);
+}
+
+void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct cvfs_request *r))
+{
+    r->then = then;
+    if (queue(&r->fs->sizes, &(struct job){.inode = inode, .request = r}))
+        return;
+    cvfs_size_lower_soon(r->fs, inode);
+    then(r);
+}
+
+/* Do not wait while a change by this host keeps the inode locked.
+ * That change may wait for another host, whose probe waits for a change that waits for us. */
+void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode))
+{
+    struct cvfs_sizes *s = &fs->sizes;
+    const uint64_t until_ns = clock_ns() + WAIT_NS;
+    bool done = false;
+    struct job *j = queue(s, &(struct job){.inode = inode, .done = &done});
+    pthread_mutex_lock(&s->lock);
+    for (bool waits = j; waits && !done;) {
+        thread_cond_wait(&s->finished, &s->lock, clock_ns() + LOOK_NS);
+        if (done)
+            break;
+        pthread_mutex_unlock(&s->lock);
+        waits = clock_ns() < until_ns && !is_awaited(fs, inode) && !has_slow_request(fs, inode);
+        pthread_mutex_lock(&s->lock);
+    }
+    if (j && !done)
+        j->done = NULL;
+    pthread_mutex_unlock(&s->lock);
+}
+
+void cvfs_sizes_init(struct cvfs *fs)
+{
+    fs->sizes = (struct cvfs_sizes){.is_old_kernel = !kernel_is_at_least(5, 16),
+                                    .lock = PTHREAD_MUTEX_INITIALIZER,
+                                    .finished = PTHREAD_COND_INITIALIZER};
+    list_init(&fs->sizes.jobs);
+    list_init(&fs->sizes.reads);
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        fs->sizes.threads[i].fs = fs;
+}
+
+/* Locked. Is there a job of a kind that may no longer start? */
+static bool is_probing(const struct cvfs_sizes *s)
+{
+    uint32_t for_reads = s->threads[FOR_READS].inode != 0;
+    list_for_each (e, &s->reads)
+        for_reads++;
+    return s->probing != CVFS_PROBE_ALL && s->unfinished > (s->probing == CVFS_PROBE_FOR_READS ? for_reads : 0);
+}
+
+void cvfs_sizes_pause(struct cvfs *fs, enum cvfs_probing probing)
+{
+    struct cvfs_sizes *s = &fs->sizes;
+    pthread_mutex_lock(&s->lock);
+    s->probing = probing;
+    while (is_probing(s))
+        thread_cond_wait(&s->finished, &s->lock, UINT64_MAX);
+    pthread_mutex_unlock(&s->lock);
+}
+
+void cvfs_sizes_stop(struct cvfs *fs)
+{
+    cvfs_sizes_pause(fs, CVFS_PROBE_NONE);
+    for (size_t i = 0; i < CVFS_PROBES; i++)
+        thread_join(&fs->sizes.threads[i].thread);
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Lowers the kernel's size of an open file that another host has truncated. No notification can do that, and a read or page fault
+ * below the old size asks for no attributes. So a probe (cvfs_probe.h) asks for them. It reaches the file by a random name in the
+ * mount's root, which works once.
+ *
+ * A probe cannot reach a mount that is covered, detached, or given as /dev/fd/N. There the next short READ lowers the size, during a
+ * pause of the file (cvfs_eof.h). That can take a second, once for each truncation. Nothing else differs on such a mount.
+ */
+#pragma once
+
+#include "base/list.h"
+#include "base/thread.h"
+#include "fuse/coherence/cvfs_probe.h"
+
+#define CVFS_PROBES 4 /* threads, and processes of each: one that waits for a lock cannot be stopped */
+
+struct cvfs;
+struct cvfs_eof;
+struct cvfs_request;
+
+/* Which probes may start. */
+enum cvfs_probing { CVFS_PROBE_ALL, CVFS_PROBE_FOR_READS, CVFS_PROBE_NONE };
+
+struct cvfs_sizes {
+    bool is_old_kernel;      /* before Linux 5.16: it rarely follows a short READ, and reads the page behind the end */
+    _Atomic bool is_leaving; /* a READ that we would refuse is left to the next daemon */
+    _Atomic bool has_failed; /* the last probe has not reached the mount */
+    _Atomic bool has_warned; /* of that */
+    pthread_mutex_t lock;    /* guards all below */
+    pthread_cond_t finished;
+    struct list jobs, reads;
+    uint32_t unfinished, requests; /* jobs; those for which a request waits */
+    enum cvfs_probing probing;
+    struct cvfs_size_thread {
+        struct cvfs *fs;
+        struct thread thread;
+        uint64_t inode; /* that it works on; 0: it is idle */
+        struct cvfs_probe_question question;
+    } threads[CVFS_PROBES];
+};
+
+void cvfs_sizes_init(struct cvfs *fs);
+/* Waits for the running probes, and starts only these. An own probe that waited for the next daemon could keep our container from ending. */
+void cvfs_sizes_pause(struct cvfs *fs, enum cvfs_probing probing);
+void cvfs_sizes_stop(struct cvfs *fs); /* while the channel still serves */
+
+/* Any thread, without the node's lock. It does not wait. */
+void cvfs_size_lower_soon(struct cvfs *fs, uint64_t inode);
+
+/* An OPEN waits for a probe that lowers the size. A short READ waits until cvfs_size_admit_read() can decide. Then then(r) follows. */
+void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct cvfs_request *r));
+
+/* These two need the node's lock. The READ has found r->scratch bytes, fewer than it has requested. */
+bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e);
+/* Returns 0: respond before unlocking. Errors: -EINTR, -ESTALE: refuse it so. */
+int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e);
+
+/* Waits for up to a second. It gives up earlier if a request that may wait for the caller holds the probe up.
+ * is_awaited() says so of requests that wait for a drop. */
+void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode));
+
+bool cvfs_size_is_unreachable(const struct cvfs *fs); /* as far as we know */
+
+/* The inode that a probe means by this name, or 0. */
+uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name);

@@ -1,0 +1,359 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Inside cv-fuse. Each folder includes only those below it, and this header, which embeds their state:
+ *
+ *      supervisor/       the process that holds the mount while daemons come and go
+ *      daemon/           starting, stopping and continuing; the threads that read requests
+ *      ops/              the handlers
+ *      request/          requests of the kernel, and their responses
+ *      coherence/        keeps the kernel's caches of names, attributes, sizes and pages true
+ *      directory/        open directories and their listings
+ *      file/             open files, access times, and which inodes have no extended attributes
+ *      caller/           the process that sent a request: its identity and groups
+ *      .                 options, metrics, the kernel's protocol, the state file, mounting
+ *
+ * These sources share that state. Each calls only those below it:
+ *
+ *      request/cvfs_interrupt.c  requests whose caller was interrupted or killed
+ *      coherence/cvfs_notify.c   what other hosts have changed
+ *      request/cvfs_waiter.c     requests that wait outside the slots
+ *      request/cvfs_reply.c      answers; attributes as the kernel has them
+ *      coherence/cvfs_forget.c   makes the kernel forget names, attributes and pages
+ *      coherence/cvfs_size.c     makes the kernel lower a size
+ *      request/cvfs_activity.c   counters; when inodes were changed and listed
+ *      request/cvfs_request.c    requests: taken, handed to the library, given back
+ *      request/cvfs_retry.c      calls whose inode was removed meanwhile
+ *      caller/cvfs_caller.c      in whose name they go to the master
+ *      coherence/cvfs_locked.c   the pages that requests keep locked
+ *      request/cvfs_readers.c    how many threads read
+ *      file/cvfs_rows.c          open files and listings in the state file
+ *      directory/cvfs_dir.c      an open directory: pages, cookies
+ *      directory/cvfs_lister.c   the next pages of a long listing
+ */
+#pragma once
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/uio.h>
+
+#include "base/list.h"
+#include "base/slow.h"
+#include "client/api/client_own.h"
+#include "client/session/client_closes.h"
+#include "fuse/caller/cvfs_groups.h"
+#include "fuse/coherence/cvfs_entries.h"
+#include "fuse/coherence/cvfs_locked.h"
+#include "fuse/coherence/cvfs_node.h"
+#include "fuse/coherence/cvfs_notify.h"
+#include "fuse/coherence/cvfs_size.h"
+#include "fuse/cvfs.h"
+#include "fuse/cvfs_metrics.h"
+#include "fuse/cvfs_proto.h"
+#include "fuse/directory/cvfs_ahead.h"
+#include "fuse/directory/cvfs_dir.h"
+#include "fuse/file/cvfs_atime.h"
+#include "fuse/file/cvfs_handle.h"
+#include "fuse/file/cvfs_last_attrs.h"
+#include "fuse/file/cvfs_plain.h"
+#include "fuse/request/cvfs_readers.h"
+#include "fuse/request/cvfs_retry.h"
+
+#define CVFS_THREADS_MAX 64
+#define CVFS_FAULTS_MAX  2 /* a request that was in so many crashes fails: it may be their cause */
+#define CVFS_GROUPS_MAX  CVFS_GROUPS_EACH
+
+struct cvfs_request;
+
+/* One opcode: a row of cvfs_ops.def. */
+struct cvfs_op {
+    const char *name;
+    uint32_t argument_bytes; /* of the fixed struct after the header */
+    uint32_t names;          /* zero-terminated names after that */
+    void (*run)(struct cvfs_request *r);
+};
+
+/*
+ * One request of the kernel. Its memory in the state file:
+ *
+ *      slot                     slot + CVFS_DATA_AT
+ *      | ........ | in_header args | data of a WRITE, or of the answer to a READ ... |
+ *                 ^ request begins so that the data of a WRITE lies on a page boundary
+ *
+ * References: one of whoever dispatches it, one of the operation until it is answered, one of who cancels it: the request is
+ * not used for the next one before all are gone.
+ */
+struct cvfs_request {
+    struct cvfs *fs;
+    uint8_t *slot;              /* NULL: it is a waiter, on the heap */
+    struct cvfs_record *record; /* of the slot */
+    _Atomic uint32_t refs;
+    _Atomic uint64_t unique;         /* 0: idle */
+    _Atomic uint64_t interrupted;    /* 0, or clock_ns() when its caller wanted it ended */
+    _Atomic bool cancellable;        /* the library has it */
+    _Atomic bool held;               /* a write that waits for the successor */
+    bool touched;                    /* the first pages of its slot have memory */
+    uint32_t answer_bytes;           /* that its answer takes in the slot. The handler says so before it returns */
+    uint32_t resident;               /* bytes of the slot beyond its head that may have memory */
+    uint32_t needed, spare, writing; /* its parts of the channel's sums */
+    const struct cvfs_op *op;
+    const struct fuse_in_header *in;
+    const void *arg;       /* the fixed struct */
+    struct curvine_text a; /* first name */
+    struct curvine_text b; /* second, or what follows the first */
+    uint64_t start_ns;
+    uint64_t advanced_ns; /* when a step last succeeded: the deadline counts from the later of the two */
+    struct hops hops;
+    char program[SLOW_PROGRAM_SIZE]; /* of a slow request; otherwise empty */
+    struct cvfs_handle *handle;
+    struct list link; /* waiting in a directory, or for a write */
+    struct cvfs_page_write write;
+    struct fuse_open_out opened; /* an answer that waits for a probe */
+    struct {
+        _Atomic uint64_t inode, offset, end;
+        _Atomic uint8_t state;
+    } locked;         /* cvfs_locked.c */
+    uint8_t first;    /* byte of a file that is being opened */
+    uint64_t scratch; /* the handler's: flags of an OPEN, offset of a READDIR, ... */
+    uint64_t asked_ns;
+    bool as_root; /* what the kernel would do for the caller, whatever he may do himself */
+
+    struct curvine_caller caller;
+    uint32_t groups[CVFS_GROUPS_MAX];
+    struct curvine_request q;
+    void (*then)(struct cvfs_request *r); /* q is done */
+};
+
+#define CVFS_WRITE_AT ((uint32_t)(CVFS_DATA_AT - sizeof(struct fuse_in_header) - sizeof(struct fuse_write_in)))
+
+struct cvfs_channel {
+    size_t slot_bytes, head_bytes; /* head: it always has memory */
+    struct cvfs_request *requests;
+    uint32_t request_count;
+
+    pthread_mutex_t lock; /* guards all from here to held */
+    pthread_cond_t freed;
+    uint32_t *idle; /* a stack of request numbers: the last used is the next */
+    uint32_t idle_count;
+    uint64_t budget_bytes, needed_bytes, spare_bytes; /* of all slots, beyond their heads: cvfs_request.c */
+    uint64_t writing_bytes;                           /* of the needed ones, those of WRITEs */
+    const struct cvfs_request *_Atomic paused_by;     /* a WRITE after which nobody reads for a while */
+    uint64_t paused_until_ns;
+    _Atomic bool holding; /* the daemon is about to leave: writes wait */
+    struct list held;
+
+    struct cvfs_thread {
+        struct cvfs *fs;
+        pthread_t thread;
+        struct cvfs_request *kept; /* for its next request, or NULL */
+        bool started;
+        _Atomic bool ended;
+        pid_t id;
+        _Atomic uint32_t turn;   /* odd from before it reads a request until it has dispatched that */
+        _Atomic uint32_t served; /* requests */
+    } threads[CVFS_THREADS_MAX];
+    uint32_t thread_count;
+    struct cvfs_readers readers;
+    _Atomic bool serving, stopping, over;
+};
+
+#define CVFS_EARLY 1024
+
+struct cvfs_interrupts {
+    pthread_t thread;
+    pthread_mutex_t lock; /* guards the two below */
+    pthread_cond_t changed;
+    uint32_t pending; /* requests that were interrupted since the last look */
+    bool stopping, started;
+    /* Requests whose interrupt was read before they were dispatched, by number: see cvfs_op_interrupt(). */
+    _Atomic uint64_t early[CVFS_EARLY];
+};
+
+struct cvfs_locks {
+    pthread_mutex_t lock; /* guards the next two */
+    struct list waiting;  /* requests that may wait for a file lock */
+    bool stopping;
+    _Atomic uint32_t dropping; /* requests that have it, and wait until the kernel has dropped its pages */
+};
+
+/* daemon/cvfs_closes.c */
+struct cvfs_closes {
+    struct client_closes asked;
+    enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place; /* where it looks now */
+    uint32_t passes, background;
+    uint32_t turns[CVFS_THREADS_MAX], served[CVFS_THREADS_MAX]; /* when the kernel's queue was empty */
+    uint64_t dispatched_ns;
+};
+
+struct cvfs_waiters {
+    pthread_mutex_t lock;
+    struct buf free_rows;    /* u32 each: of cvfs_state.waiters */
+    _Atomic uint32_t writes; /* among the waiters */
+};
+
+#define CVFS_TOUCHED 4096
+
+struct cvfs {
+    struct cvfs_config config;
+    const struct cvfs_options *options;
+    struct curvine *client;
+    struct cvfs_state *state;
+    uint64_t root;               /* inode that is mounted */
+    uint32_t write_max;          /* bytes of a READ or WRITE */
+    _Atomic bool passes_nothing; /* the kernel refuses our backing files */
+    uint64_t features;           /* init flags in use */
+    bool sync;                   /* mounted with "sync" */
+    struct cvfs_channel channel;
+    struct cvfs_interrupts interrupts;
+    struct cvfs_locks locks;
+    struct cvfs_closes closes;
+    struct cvfs_waiters waiters;
+    struct cvfs_handles handles;
+    struct cvfs_places {
+        pthread_mutex_t lock;
+        struct buf free; /* u32 each: pairs of cvfs_state.places below `made` */
+        uint32_t made;
+    } places;
+    struct cvfs_dirs parked;
+    struct cvfs_nodes nodes;
+    struct cvfs_notify notify;
+    struct cvfs_sizes sizes;
+    struct cvfs_entries entries;
+    struct cvfs_plain plain;
+    struct cvfs_ahead ahead;
+    struct cvfs_retries retries;
+    struct cvfs_last_attrs last_attrs;
+    _Atomic uint32_t pages_ahead; /* of all listers */
+    struct cvfs_groups groups;
+    struct cvfs_atimes atimes;
+    /* When something about an inode of this hash was last changed through this mount: attributes older than that are not
+     * given to the kernel with a listing. */
+    _Atomic uint64_t touched[CVFS_TOUCHED];
+    /* When a directory of this hash was last listed here, and when its names were last looked up in a row. */
+    _Atomic uint64_t listed[CVFS_TOUCHED], scanned[CVFS_TOUCHED];
+    pthread_mutex_t metrics_lock; /* guards the list of blocks */
+    struct cvfs_block {
+        struct cvfs_block *next;
+        struct cvfs_metrics *metrics;
+    } * blocks;
+    uint64_t number; /* of this struct in this process: which blocks are a thread's */
+};
+
+/* ---- cvfs_request.c ------------------------------------------------------------------------------------------------ */
+
+struct cvfs_request *cvfs_request_take(struct cvfs *fs); /* waits; NULL: stopping */
+void cvfs_request_take_this(struct cvfs_request *r);     /* it is idle, and no thread runs yet */
+void cvfs_request_cool(struct cvfs_request *r);          /* its slot gives back all memory but the head's */
+void cvfs_request_settle(struct cvfs_request *r,
+                         size_t n); /* n bytes were read and dispatched: it needs no whole slot */
+/* True: it is answered and was no WRITE, and its thread has the slot for the next request. That takes no lock. */
+bool cvfs_request_reuse(struct cvfs_request *r);
+void cvfs_request_unref(struct cvfs_request *r);
+void cvfs_request_end(struct cvfs_request *r); /* the operation drops its reference */
+bool cvfs_is_append(const struct cvfs_request *r);
+/* A reference, if it is under way and is this one. */
+bool cvfs_request_ref_unique(struct cvfs_request *r, uint64_t unique);
+/* Fill r->q.caller and what every call has, and hand r->q to the library; then(r) runs with the result, on its thread. */
+void cvfs_submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
+
+/* The same for a LOOKUP or GETATTR. If the view has the answer, then(r) runs at once. */
+void cvfs_submit_or_view(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
+/* The same for client_submit_parent(). */
+void cvfs_submit_parent(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
+
+/* ---- cvfs_caller.c ------------------------------------------------------------------------------------------------- */
+
+void cvfs_fill_caller(struct cvfs_request *r);
+
+/* ---- cvfs_rows.c --------------------------------------------------------------------------------------------------- */
+
+/* The request has opened this handle. Call it before the answer; of a file, on the library's thread. */
+void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode);
+void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number); /* before its id is closed, and used again */
+int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the one before */
+void cvfs_row_close(struct cvfs *fs, uint64_t number);                      /* the number means nothing from now on */
+/* Changes whenever the file gets uncommitted writes, and when they are committed. Never 0. */
+uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number);
+
+/* Where the next answer of this listing is to be noted; NULL: there is no place left. cvfs_place_commit() makes it count. */
+struct cvfs_place *cvfs_place_next(struct cvfs *fs, uint64_t number, struct cvfs_handle *h);
+void cvfs_place_commit(struct cvfs *fs, uint64_t number, const struct cvfs_place *p);
+/* After all handles were restored. Errors: -ENOMEM. */
+int cvfs_places_restore(struct cvfs *fs);
+
+/* ---- cvfs_interrupt.c ---------------------------------------------------------------------------------------------- */
+
+/* r->unique has been set: was its interrupt faster? */
+void cvfs_interrupts_check(struct cvfs_request *r);
+void cvfs_op_interrupt(struct cvfs_request *r);
+int cvfs_interrupts_start(struct cvfs *fs);
+void cvfs_interrupts_stop(struct cvfs *fs);
+void cvfs_cancel_all(struct cvfs *fs);
+/* End the wait of this request (0: of any) for a file lock. False: there is none. */
+bool cvfs_locks_interrupt(struct cvfs *fs, uint64_t unique);
+
+/* ---- cvfs_waiter.c ------------------------------------------------------------------------------------------------- */
+
+/* A request that takes the place of r, which the caller ends with cvfs_request_end(). NULL: no row or no memory. */
+struct cvfs_request *cvfs_waiter_new(const struct cvfs_request *r, const union cvfs_waiter_arg *arg);
+struct cvfs_request *cvfs_waiter_of_row(struct cvfs *fs, uint32_t index); /* of the predecessor; NULL: no memory */
+void cvfs_waiter_free_row(struct cvfs *fs, uint32_t index);
+/* With data if n is not 0. r may also be in a slot. */
+void cvfs_waiter_reply(struct cvfs_request *r, int error, const void *p, size_t n);
+
+static inline bool cvfs_writes_content(const struct fuse_in_header *in)
+{
+    return in->opcode == FUSE_WRITE || in->opcode == FUSE_FALLOCATE;
+}
+
+static inline uint64_t cvfs_inode_of(const struct cvfs *fs, uint64_t node)
+{
+    return node == CVFS_ROOT_NODE ? fs->root : node & ~CVFS_NODE_LIFE;
+}
+
+/* shown: the kernel gets it in an entry. */
+static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
+{
+    return inode == fs->root ? CVFS_ROOT_NODE : cvfs_node_id(&fs->nodes, inode, shown);
+}
+
+/* ---- cvfs_reply.c: each ends the request ------------------------------------------------------------------------------ */
+
+void cvfs_reply_error(struct cvfs_request *r, int code); /* 0: success without data; else negative, any of ours */
+void cvfs_reply_data(struct cvfs_request *r, const void *p, size_t n); /* p must be readable: see cvfs_ops_read.c */
+void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n);        /* with the data of its slot: cvfs_eof.h */
+void cvfs_reply_none(struct cvfs_request *r);                          /* it needs no answer, or has one */
+void cvfs_reply_vector(struct cvfs_request *r, const struct iovec *v, unsigned count);
+int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, unsigned count); /* but this does not */
+void cvfs_reply_entry(struct cvfs_request *r, const struct curvine_attr *attr);
+void cvfs_reply_attr(struct cvfs_request *r, const struct curvine_attr *attr);
+void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr);
+
+/* If these attributes, asked for at that time, say that the inode has no extended ones, remember it. */
+void cvfs_note_plain(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns, uint32_t lease_ms);
+
+void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fuse_attr *out);
+/* For a name in the request's directory. The kernel does not cache an empty one. */
+void cvfs_fill_entry(struct cvfs_request *r, struct curvine_text name, const struct curvine_attr *attr,
+                     uint64_t asked_ns, uint32_t lease_ms, struct fuse_entry_out *out);
+
+/* ---- cvfs_activity.c ----------------------------------------------------------------------------------------------- */
+
+/* Something about inode changed through this mount. */
+void cvfs_touch(struct cvfs *fs, uint64_t inode);
+uint64_t cvfs_touched_ns(struct cvfs *fs, uint64_t inode);
+
+/* A directory is listed; its names are looked up one after the other. Both are remembered for a while. */
+void cvfs_listed(struct cvfs *fs, uint64_t inode);
+void cvfs_scanned(struct cvfs *fs, uint64_t inode);
+bool cvfs_was_listed(struct cvfs *fs, uint64_t inode);
+bool cvfs_was_scanned(struct cvfs *fs, uint64_t inode);
+
+/* This thread's counters; NULL when there is no memory. */
+struct cvfs_metrics *cvfs_count(struct cvfs *fs);
+
+#define cvfs_add(fs, counter, n)                                                                                       \
+    do {                                                                                                               \
+        struct cvfs_metrics *count_ = cvfs_count(fs);                                                                  \
+        if (count_)                                                                                                    \
+            counter_add(&count_->counter, (n));                                                                        \
+    } while (0)

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Look-ups ahead. `ls -l`, `du`, `find` and `rsync` list a directory and then look up each name, in the order of the names. After
+ * a few such look-ups of one thread the next names come as a page, with attributes, and the look-ups that follow need no master.
+ * A page that was hardly used is followed by as many single look-ups as it had names.
+ *
+ *      cvfs_ahead_look()   ALONE: ask for the name;  PAGE: ask for ret->names names from cvfs_ahead_from() on, then cvfs_ahead_take()
+ *                          HIT: *ret is the answer, if it still holds
+ */
+#pragma once
+
+#include <pthread.h>
+
+#include "fuse/directory/cvfs_page.h"
+
+#define CVFS_AHEAD_SLOTS 64u
+#define CVFS_NAME_MAX    255u
+
+struct cvfs_ahead {
+    struct cvfs_ahead_slot {
+        pthread_mutex_t lock;
+        uint64_t directory;
+        uint32_t thread;
+        int32_t row;    /* look-ups in order since the last page; below 0: pages do not pay */
+        uint32_t used;  /* names of the page that were looked up */
+        uint32_t names; /* of the next page */
+        uint32_t last_n;
+        char last[CVFS_NAME_MAX];
+        struct cvfs_page page;
+    } slots[CVFS_AHEAD_SLOTS];
+};
+
+enum cvfs_ahead_how { CVFS_AHEAD_ALONE, CVFS_AHEAD_PAGE, CVFS_AHEAD_HIT };
+
+struct cvfs_ahead_answer {
+    uint32_t names;
+    struct curvine_attr attr;
+    uint64_t asked_ns;
+    uint32_t lease_ms;
+};
+
+void cvfs_ahead_init(struct cvfs_ahead *a);
+void cvfs_ahead_fini(struct cvfs_ahead *a);
+
+/* name: at most CVFS_NAME_MAX bytes. changed_ns: a page asked for before that does not hold any more. Any thread, like the next. */
+enum cvfs_ahead_how cvfs_ahead_look(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, struct text name,
+                                    uint64_t changed_ns, struct cvfs_ahead_answer *ret);
+void cvfs_ahead_take(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, const struct curvine_request *q,
+                     uint64_t asked_ns);
+
+/* A text right before name, as names are ordered: a listing after it begins with name. out: CVFS_NAME_MAX bytes. */
+uint32_t cvfs_ahead_from(struct text name, char *out);

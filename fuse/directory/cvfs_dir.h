@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * An open directory: one page of its listing, and what the cookies (d_off) mean that the kernel was given.
+ *
+ * A cookie is a number that grows with every entry, and always stands for the same name. It means "after the
+ * entry with this number", and for that the entry's name is kept. The master lists by name, so continuing after a name
+ * is right whatever was made or removed meanwhile: no entry that stays is shown twice or left out. Names take
+ * DIR_LOG_BYTES at most. After that only the last name of each page is kept, and seekdir() into the middle of such a
+ * page counts from its start.
+ *
+ * A page that is fetched again keeps its cookies if its names are the same, and otherwise gets new ones. rewinddir() and a seekdir() to the
+ * first position both arrive as cookie 0. So that cookie forgets the others only if their names take half of DIR_LOG_BYTES.
+ *
+ *      cookie 0        the start: the listing begins anew
+ *      cookie 1, 2     after ".", ".."
+ *      cookie 3...     after a name
+ *
+ * An NFS server opens the directory anew for each request, and continues at the cookie that its client has. So an unfinished listing is
+ * parked when it is closed, and the next one to name such a cookie adopts it. Otherwise an unknown cookie counts names from the start.
+ *
+ * Owner: the operation that has it (cvfs_ops_dir.c lets one in at a time).
+ */
+#pragma once
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/list.h"
+#include "base/text.h"
+#include "client/curvine.h"
+#include "fuse/cvfs_state.h"
+#include "fuse/directory/cvfs_lister.h"
+#include "fuse/directory/cvfs_page.h"
+
+#define CVFS_DIR_LOG_BYTES (4u << 20)
+#define CVFS_DOT_COOKIE    2u
+
+struct cvfs_dir {
+    pthread_mutex_t lock; /* guards the two below */
+    bool busy;
+    struct list waiting; /* cvfs_request.link */
+
+    /* the page: entry i has cookie cookie + 1 + i */
+    struct cvfs_page page;
+    uint64_t from; /* the cookie it was asked for ... */
+    uint32_t skip; /* ... is in front of this entry */
+    uint64_t cookie;
+    bool valid, end;
+    struct cvfs_lister *lister; /* has the pages after it; may be NULL */
+
+    /* the log of cookies */
+    struct buf log; /* u8 length, name */
+    struct cvfs_dir_mark {
+        uint64_t cookie;
+        size_t at;
+    } * marks;
+    uint32_t mark_count, mark_capacity, since_mark;
+    uint64_t last;        /* the highest cookie that was given out */
+    bool finished;        /* an answer has said that nothing follows */
+    size_t log_bytes_max; /* CVFS_DIR_LOG_BYTES */
+};
+
+int cvfs_dir_new(struct cvfs_dir **ret);
+struct cvfs_dir *cvfs_dir_free(struct cvfs_dir *d);
+
+/* The cookie of the page's last entry. */
+static inline uint64_t cvfs_dir_page_end(const struct cvfs_dir *d)
+{
+    return d->cookie + d->page.count;
+}
+
+/* Where the entry after cookie is in the page: its index (count at the end of the last page), or -1: fetch. */
+int64_t cvfs_dir_find(const struct cvfs_dir *d, uint64_t cookie);
+
+/* What to fetch for cookie: the name to list from ("" for the start). The name borrows until the page is taken. */
+struct curvine_text cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie);
+
+/* The page that was fetched for cookie is q's result. Errors: -ENOMEM. */
+int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_request *q, uint64_t asked_ns);
+
+/* Take the page after this one from the lister. False: fetch it. */
+bool cvfs_dir_take_next(struct cvfs_dir *d, uint32_t flags);
+
+/* ---- for a successor ---- */
+
+/* An answer for cookie begins with this entry of the page. add: false if the name does not fit any more. */
+void cvfs_dir_place_begin(const struct cvfs_dir *d, uint64_t cookie, uint32_t index, struct cvfs_place *p);
+bool cvfs_dir_place_add(const struct cvfs_dir *d, uint32_t index, struct cvfs_place *p);
+/* A new one knows these cookies. Errors: -ENOMEM. */
+int cvfs_dir_restore(struct cvfs_dir *d, const struct cvfs_place *p);
+
+/* ---- listings that were closed. Any thread ---- */
+
+#define CVFS_PARKED 16u
+
+struct cvfs_dirs {
+    pthread_mutex_t lock;
+    struct cvfs_parked {
+        uint64_t inode;
+        struct cvfs_dir *dir; /* NULL: none */
+        uint64_t stamp;
+    } parked[CVFS_PARKED];
+    uint32_t next;
+    uint64_t stamp;
+};
+
+void cvfs_dirs_park(struct cvfs_dirs *s, uint64_t inode, struct cvfs_dir *d); /* takes d */
+/* If a parked listing of the inode has given out this cookie, d gets its cookies. */
+void cvfs_dirs_adopt(struct cvfs_dirs *s, uint64_t inode, uint64_t cookie, struct cvfs_dir *d);
+void cvfs_dirs_fini(struct cvfs_dirs *s);

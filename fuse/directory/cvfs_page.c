@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fuse/directory/cvfs_page.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/search.h"
+
+static int take_entry(struct cvfs_page *p, const struct curvine_dirent *e)
+{
+    p->entries[p->count++] = (struct cvfs_page_entry){
+        .inode = e->inode,
+        .type = e->type,
+        .name_at = (uint32_t)p->names.n,
+        .name_bytes = e->name.n,
+        .attr = e->attr,
+    };
+    return buf_append(&p->names, e->name.p, e->name.n);
+}
+
+int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_t asked_ns)
+{
+    if (q->entry_count > p->capacity) {
+        struct cvfs_page_entry *entries = realloc(p->entries, q->entry_count * sizeof(*entries));
+        if (!entries)
+            return -ENOMEM;
+        p->entries = entries;
+        p->capacity = q->entry_count;
+    }
+    p->count = 0;
+    p->names.n = 0;
+    p->asked_ns = asked_ns;
+    p->lease_ms = q->lease_ms;
+    int r = 0;
+    for (uint32_t i = 0; r == 0 && i < q->entry_count; i++)
+        r = take_entry(p, &q->entries[i]);
+    return r;
+}
+
+void cvfs_page_fini(struct cvfs_page *p)
+{
+    free(p->entries);
+    buf_fini(&p->names);
+    *p = (struct cvfs_page){0};
+}
+
+struct text cvfs_page_name(const struct cvfs_page *p, uint32_t i)
+{
+    return (struct text){(const char *)p->names.p + p->entries[i].name_at, p->entries[i].name_bytes};
+}
+
+const struct cvfs_page_entry *cvfs_page_find(const struct cvfs_page *p, struct text name)
+{
+    uint32_t at = search_first(i, p->count, text_compare(cvfs_page_name(p, i), name) >= 0);
+    return at < p->count && text_equal(cvfs_page_name(p, at), name) ? &p->entries[at] : NULL;
+}

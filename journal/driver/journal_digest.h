@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One number for a range of this log, so that running journals can compare their logs over the network (cv raft
+ * compare). The number is the hash chain of journal_format.h, begun anew at the first entry of the range and computed
+ * from what is read back from the disk. So two logs that differ before the range, or were compacted differently, still
+ * agree on it. The first entry where logs differ is found by halving.
+ *
+ * On the way each entry is checked against its own checksum and the stored chain. So damage on one disk shows wherever
+ * in the log it is; the check at a start reads only the end.
+ */
+#pragma once
+
+#include "io/loop.h"
+#include "journal/driver/journal_driver.h"
+
+enum { DIGEST_ENTRIES_MAX = 1024 };
+
+struct journal_digest {
+    /* Asked for; of it at most DIGEST_ENTRIES_MAX entries, and what is committed here. from 0: only where the log stands. */
+    uint64_t from, to;
+    uint64_t first, last, commit; /* of this log: there, on disk, known to be committed */
+    uint64_t covered;             /* from..covered is what digest is of; from - 1: nothing */
+    uint64_t digest;
+    uint64_t before;  /* the stored chain of entry from - 1 */
+    uint64_t damaged; /* the first entry that is not what was once written; 0: none up to covered */
+};
+
+/* Read the range. first, last and commit must be set. May block; any thread. Errors: -ENOENT from is not in this log (any
+ * more); -ENOMEM. */
+int journal_digest_read(const struct journal_store *s, struct journal_digest *d);
+
+/* As JSON, with the node it is of. */
+int journal_digest_write(const struct journal_digest *d, uint64_t node, struct buf *out);
+
+/* The same by a file thread of a loop. from..to set; done() on the loop, never inside the call, with *job all filled. */
+struct journal_digest_job {
+    struct journal_digest digest;
+    void (*done)(struct journal_digest_job *job, int result);
+
+    /* Private. */
+    struct io_op op;
+    const struct journal_store *store;
+};
+void journal_digest_start(struct loop *loop, struct journal_driver *driver, struct journal_digest_job *job);

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Section "journal" of curvine.yaml: cv-journal: one Raft voter. Rows: journal/driver/journal_options.def. */
+#pragma once
+
+#include "conf/options.h"
+
+#define OPTIONS_DEF "journal/driver/journal_options.def"
+struct journal_options {
+#include "conf/option_fields.h"
+};
+extern const struct option_section journal_section;

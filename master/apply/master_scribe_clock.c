@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Stores the record of the cluster's time. After a jump back, it precedes every change with the new date in the journal. */
+#include "attachment/tier.h"
+#include "master/apply/master_scribe_internal.h"
+#include "meta/meta_record.h"
+#include "wire/meta_flags.h"
+
+#define DOUBT_MIN_MS 86400000u /* for the history, and for a TTL that is set later */
+
+static bool see_ttl(void *arg, const struct meta_attachment_row *row)
+{
+    uint64_t *longest_ms = arg;
+    struct attachment_cache cache = {0};
+    for (struct text left = row->params, name, value; meta_param_next(&left, &name, &value);)
+        if (row->mode == ATTACHMENT_SCRATCH && text_equal(name, TEXT(ATTACHMENT_TTL)))
+            (void)attachment_cache_set(&cache, name, value, NULL);
+    *longest_ms = max(*longest_ms, max(cache.ttl_ms, row->trash_ms));
+    return true;
+}
+
+/* Records are always in memory, so there is nothing to prepare. */
+static int put_record(struct master_scribe *s, struct text value)
+{
+    struct master_core *core = s->core;
+    const struct msg_record_put put = {.kind = RECORD_CLOCK, .key = CLOCK_RECORD_KEY, .value = value};
+    struct buf body cleanup(buf_fini) = {0};
+    struct meta_request q cleanup(meta_request_fini);
+    meta_request_init(&q);
+    int r = msg_record_put_encode(&put, &body);
+    r = r ?: meta_request_decode(&q, MSG_record_put, body.p, body.n);
+    r = r ?: meta_execute(core->meta, &q, master_clock_steady_ns(&core->clock));
+    r = r ?: q.error;
+    s->clock_revision = r == 0 ? q.answer.record_put.revision : 0;
+    return r;
+}
+
+void scribe_clock_undone(struct master_scribe *s)
+{
+    struct rec_record stored = {0};
+    (void)meta_record_find(s->core->meta, RECORD_CLOCK, CLOCK_RECORD_KEY, &stored);
+    s->owes_clock = stored.revision < s->clock_revision;
+}
+
+/* A record that the journal has rejected goes with the next request. Alone, it would be repeated without a pause. */
+static bool is_due(const struct master_scribe *s)
+{
+    return clock_ns() >= s->core->clock.save_ns || (s->owes_clock && s->waiting.first);
+}
+
+void scribe_save_clock(struct master_scribe *s)
+{
+    struct master_core *core = s->core;
+    if (scribe_state(s) != SCRIBE_LEADING || s->stopping || !is_due(s) || !core->leading ||
+        !scribe_close_if_due(s, false))
+        return;
+    uint64_t longest_ms = DOUBT_MIN_MS;
+    uint8_t value[CLOCK_JUMPS_BYTES];
+    meta_attachments(core->meta, see_ttl, &longest_ms);
+    const uint32_t n = master_clock_save(&core->clock, longest_ms * NS_PER_MS, clock_ns(), value);
+    s->owes_clock = false;
+    const int r = put_record(s, (struct text){(const char *)value, n});
+    if (r < 0 && r != -CV_LEVEL_TOO_LOW)
+        core->clock.save_ns = 0; /* again in the next turn */
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Watches the file system of the metadata database. When less than the reserve is free, another master should lead, and
+ * does if one can; committed rows are still written. When much less is free, nothing is written, because a database
+ * that fails in the middle of a write has to be opened again. Committed rows then stay in memory (SCRIBE_DELTA_STALL
+ * bounds them) and in the journal, which has them on disk.
+ *
+ *      room --< reserve--> low: hands over, refuses nothing --nobody else can: the journal says so--> refuses what is new
+ *       ^                   |
+ *       '-- an eighth more -'--< a quarter of it, 64 MiB at most--> held: writes nothing
+ *
+ * A write that fails with ENOSPC all the same ends in master_supervisor.h: the database is opened again when there is room.
+ *
+ * A disk that is slow or hangs holds up every request for metadata that is not in memory. Then another master should lead, too.
+ *
+ * Another member has 3 s to take the lead from a full disk. A client gets the error of an unreadable row only if nobody takes over in 5 s.
+ */
+#include <sys/statvfs.h>
+
+#include "master/apply/master_scribe_internal.h"
+
+enum { HELD_BYTES = 64 << 20 };
+
+/* A follower reports half as long a wait. So when all disks become slow, the leader finds no successor that seems better. */
+static void look_at_speed(struct master_scribe *s)
+{
+    const uint64_t wait_ms = master_probe_wait_ms(&s->probe);
+    const uint64_t slow_ms = s->role == LINK_LEADER ? MASTER_DISK_SLOW_MS : MASTER_DISK_SLOW_MS / 2;
+    const enum link_unfit speed = wait_ms >= MASTER_DISK_HUNG_MS ? LINK_UNFIT_HUNG
+                                  : wait_ms >= slow_ms           ? LINK_UNFIT_SLOW
+                                                                 : LINK_FIT;
+    if (speed != LINK_FIT && s->disk_speed == LINK_FIT)
+        log_warn(0, "the disk of the metadata database in %s is slow or hangs: another master should lead",
+                 s->options->dir);
+    s->disk_untold |= speed != s->disk_speed;
+    s->disk_speed = speed;
+}
+
+void scribe_look_at_disk(struct master_scribe *s)
+{
+    struct master_core *c = s->core;
+    uint64_t reserve = s->options->disk_reserve_bytes;
+    struct statvfs fs;
+    look_at_speed(s);
+    if (statvfs(s->options->dir, &fs) < 0)
+        return;
+    bool was = c->disks_low & MASTER_DISK_OWN, held = c->disk_held;
+    s->disk_untold |= c->damaged_ns && !s->damage_told;
+    s->damage_told = c->damaged_ns;
+    c->disk_free = (uint64_t)fs.f_bavail * fs.f_frsize;
+    bool low = c->disk_free < reserve + (was ? reserve / 8 : 0);
+    c->disk_held = c->disk_free < min(reserve / 4, (uint64_t)HELD_BYTES);
+    master_core_note_disk(c, MASTER_DISK_OWN, low);
+    if (c->disk_held && !held)
+        log_warn(-ENOSPC, "the file system of this master is full: its database is not written until there is room");
+    s->disk_untold |= low != was;
+}
+
+bool scribe_may_write(const struct master_scribe *s)
+{
+    return !s->broken && !s->core->disk_held;
+}
+
+enum link_unfit scribe_unfit(const struct master_scribe *s)
+{
+    return s->stopping || s->broken               ? LINK_UNFIT_STOPS
+           : s->core->damaged_ns                  ? LINK_UNFIT_DAMAGE
+           : s->core->disks_low & MASTER_DISK_OWN ? LINK_UNFIT_DISK
+                                                  : s->disk_speed;
+}

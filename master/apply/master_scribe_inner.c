@@ -1,0 +1,211 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Requests that the master makes itself: the root of a new namespace, id grants, orphans to purge, sessions to end. One
+ * at a time, at most one a turn, so that clients go first.
+ */
+#include <errno.h>
+
+#include "master/apply/master_scribe_internal.h"
+
+static void inner_fetched(struct io_op *op, int result)
+{
+    struct master_scribe *s = container_of(op, struct master_scribe, inner_fetch);
+    s->inner_fetching = false;
+    if (result < 0 && result != -CV_STOPPING)
+        log_warn(result, "read rows for the master's own request, retrying later");
+    if (result == -EIO || result == -CV_BAD_CHECKSUM)
+        (void)master_core_damaged(s->core, result);
+    s->inner_failed |= result < 0;
+    if (result < 0 || scribe_state(s) != SCRIBE_LEADING)
+        s->inner_busy = false;
+    scribe_ask_for_turn(s);
+}
+
+static int inner_work(void *arg)
+{
+    struct master_scribe *s = arg;
+    return meta_fetch(&s->core->base, &s->inner, false);
+}
+
+static bool every_session(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
+{
+    struct master_scribe *s = arg;
+    s->expired[s->expired_count++] = session;
+    return s->expired_count < SCRIBE_EXPIRE_MAX;
+}
+
+/* The next one worth running. */
+static bool inner_next(struct master_scribe *s)
+{
+    struct meta *m = s->core->meta;
+    if (s->inner_failed || s->stopping)
+        return false;
+    meta_request_reset(&s->inner);
+    if (!meta_is_formatted(m)) {
+        meta_request_inner(&s->inner, META_OP_format, s->core->incarnation);
+    } else if (meta_incarnation(m) < s->core->incarnation && !s->expired_count) {
+        /* Sessions of before may know slots and handles that this log does not: they end first. */
+        meta_sessions(m, every_session, s);
+        if (s->expired_count)
+            meta_request_inner(&s->inner, META_OP_end_session, s->expired[--s->expired_count]);
+        else
+            meta_request_inner(&s->inner, META_OP_incarnation, s->core->incarnation);
+    } else if (s->expired_count) {
+        meta_request_inner(&s->inner, META_OP_end_session, s->expired[--s->expired_count]);
+        COUNT(s, sessions_expired, 1);
+    } else if (atomic_exchange(&s->checks_silence, false) && meta_silence_is_due(m)) {
+        s->checks_silence = true; /* there may be more */
+        meta_request_inner(&s->inner, META_OP_silence, 0);
+    } else if (s->o.workers && master_workers_next_row(s->o.workers, &s->inner_worker)) {
+        meta_request_worker(&s->inner, &s->inner_worker.row);
+    } else {
+        return meta_next_inner(m, &s->inner);
+    }
+    return true;
+}
+
+void scribe_inner_run(struct master_scribe *s)
+{
+    struct meta *m = s->core->meta;
+    if (scribe_state(s) != SCRIBE_LEADING || s->inner_fetching || !scribe_close_if_due(s, false))
+        return;
+    if (!s->inner_busy && !(s->inner_busy = inner_next(s)))
+        return;
+    int r = meta_prepare(m, &s->inner);
+    if (r == -CV_NOT_PREPARED) {
+        s->inner_fetching = true;
+        return; /* io_work() is called outside of the lock */
+    }
+    uint32_t ops_before = meta_batch_now(m).op_count;
+    r = meta_execute(m, &s->inner, master_clock_steady_ns(&s->core->clock));
+    if (meta_request_is_purge(&s->inner) && loop_now(s->loop) < s->provisional_ns + scribe_unhurried_ns(s))
+        s->unhurried_ops += meta_batch_now(m).op_count - ops_before;
+    if (r == -CV_NOT_PREPARED || (r == -CV_BUSY && s->batches.count))
+        return; /* again in the next turn */
+    s->inner_busy = false;
+    if (r == 0)
+        r = s->inner.error;
+    if (r < 0)
+        s->inner_failed = true;
+    else
+        scribe_ask_for_turn(s); /* there may be another */
+}
+
+static void poked_run(struct loop_job *job)
+{
+    struct master_scribe *s = container_of(job, struct master_scribe, poke);
+    atomic_store(&s->poked, false);
+    scribe_ask_for_turn(s);
+}
+
+void master_scribe_poke(struct master_scribe *s)
+{
+    if (!atomic_exchange(&s->poked, true))
+        loop_post(s->loop, &s->poke);
+}
+
+void master_scribe_end_silence(struct master_scribe *s)
+{
+    s->checks_silence = true;
+    master_scribe_poke(s);
+}
+
+void master_scribe_hurry(struct master_scribe *s, uint64_t batch)
+{
+    for (uint64_t was = s->wanted; was < batch;)
+        if (atomic_compare_exchange_weak(&s->wanted, &was, batch))
+            return master_scribe_poke(s);
+}
+
+void scribe_inner_init(struct master_scribe *s)
+{
+    meta_request_init(&s->inner);
+    s->poke.run = poked_run;
+}
+
+void scribe_inner_fetch(struct master_scribe *s)
+{
+    if (s->inner_fetching && !io_op_busy(&s->inner_fetch))
+        io_work(s->loop, &s->inner_fetch, inner_work, s, inner_fetched);
+}
+
+/* ---- sessions that did not renew ---------------------------------------------------------------------------------- */
+
+struct expiry {
+    struct master_scribe *s;
+    uint64_t now_ns;
+};
+
+/* A suspended host may have changes that it has not told yet. It keeps them while it is in nobody's way. */
+static uint64_t timeout_ms_of(const struct master_scribe *s, uint64_t session)
+{
+    enum { DAY_MS = 24 * 3600 * 1000 };
+    switch (meta_session_owns(s->core->meta, session)) {
+    case META_OWNS: return DAY_MS;
+    case META_OWNS_AWAITED: return master_own_dir_ms(s->options);
+    default: return s->options->session_timeout_ms;
+    }
+}
+
+static bool look_at_session(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
+{
+    struct expiry *e = arg;
+    struct master_scribe *s = e->s;
+    uint64_t heard = max(master_sessions_last(s->o.sessions, session), (uint64_t)s->core->led_since_ns);
+    if (heard + timeout_ms_of(s, session) * NS_PER_MS < e->now_ns || meta_holder_is_revoked(s->core->meta, row->holder))
+        s->expired[s->expired_count++] = session;
+    return s->expired_count < SCRIBE_EXPIRE_MAX;
+}
+
+/* The trash gives way before writers have to wait for it, and to missing replicas. Those also lack room while a worker is down, which no
+ * purge would mend. */
+static void trash_tick(struct master_scribe *s, uint64_t now)
+{
+    enum { FREE_SHARE = 10 };
+    struct master_workers_stats w = {0};
+    if (s->o.workers)
+        master_workers_get_stats(s->o.workers, now, &w);
+    uint64_t wanted = w.awaited_bytes ? 0 : w.disk_capacity / FREE_SHARE;
+    uint64_t for_repair = w.symptoms.nearly_full || w.disks_full ? s->core->repair_wants_bytes : 0;
+    master_core_write_lock(s->core);
+    meta_set_clock(s->core->meta, master_clock_state(&s->core->clock, now));
+    meta_catalog_tick(s->core->meta, master_clock_steady_ns(&s->core->clock));
+    meta_trash_tick(s->core->meta, master_clock_steady_ns(&s->core->clock),
+                    max(wanted - min(wanted, w.disk_room), for_repair));
+    if (now > s->core->led_since_ns + 2 * s->options->lease_ms * NS_PER_MS)
+        meta_trash_stop_waiting(s->core->meta);
+    master_core_unlock(s->core);
+}
+
+void scribe_inner_tick(struct master_scribe *s)
+{
+    s->inner_failed = false;
+    uint64_t now = clock_ns(), timeout_ns = s->options->session_timeout_ms * NS_PER_MS;
+    if (s->o.workers) {
+        struct master_workers_stats all;
+        master_workers_version(s->o.workers, now); /* somebody may be out by now */
+        master_workers_get_stats(s->o.workers, now, &all);
+        meta_set_cache_bytes(s->core->meta, all.capacity + all.awaited_bytes);
+    }
+    s->core->clock.leads = scribe_state(s) == SCRIBE_LEADING;
+    if (scribe_state(s) != SCRIBE_LEADING || s->stopping)
+        return;
+    master_clock_tick(&s->core->clock, clock_wall_ns(), clock_ns());
+    trash_tick(s, now);
+    s->checks_silence = true;
+    bool late = now - s->core->led_since_ns > timeout_ns;
+    if (!s->purge_allowed && (late || meta_all_told(s->core->meta))) {
+        s->purge_allowed = true;
+        master_core_write_lock(s->core);
+        meta_allow_purge(s->core->meta);
+        master_core_unlock(s->core);
+    }
+    uint64_t shortest_ns = min(timeout_ns, master_own_dir_ms(s->options) * NS_PER_MS);
+    if (!s->o.sessions || s->expired_count || now - s->last_expiry_ns < shortest_ns / 20)
+        return;
+    s->last_expiry_ns = now;
+    struct expiry e = {s, now};
+    master_core_read_lock(s->core);
+    meta_sessions(s->core->meta, look_at_session, &e);
+    master_core_unlock(s->core);
+}

@@ -1,0 +1,811 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The *probe* is one LIST of the attachment's top directory, on a new connection. While the store is down, the leader
+ * repeats the probe until the store responds.
+ */
+#include "master/attachments/master_ufs.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stdio.h>
+
+#include "attachment/attachment_prefetch.h"
+#include "attachment/attachment_writeback.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "master/attachments/master_left_out.h"
+#include "master/attachments/master_versions.h"
+#include "ufs/ufs_write.h"
+#include "wire/meta_flags.h"
+
+#define CHECK_NS   (15 * NS_PER_S) /* a preflight takes at most */
+#define RECHECK_NS (5 * NS_PER_S)  /* after a failure, if nobody else asks the store */
+#define SILENT_NS  (2 * NS_PER_S)  /* without a response while somebody waits; then the store is probed */
+#define PROBE_NS   (3 * NS_PER_S)  /* more without one; then it is down */
+#define PARAMS_MAX 32
+
+struct attachment {
+    struct list link;
+    uint32_t id;
+    struct ufs *ufs;
+    struct buf params; /* it was opened with these */
+    bool doubted;      /* its store refuses the keys; the job renew finds out whether there are others */
+    bool closed;
+    bool restores; /* see master_ufs_restores() */
+    enum master_ufs_guess guess;
+    bool writable;
+    struct master_ufs *of;
+    struct loop_job renew;
+    struct loop_timer recheck, verdict; /* the next probe; the end of the time for this one */
+    bool probing;
+    bool silent; /* that is why it is down, so any response ends that */
+    uint64_t probed_ns;
+    uint64_t up_ns, down_ns; /* when a probe last found it up; since when it is down, or 0 */
+    uint64_t failed_ns;      /* of the last failure; 0: something has worked since */
+    char probe_said[400];
+    char failing[400];           /* under the lock */
+    uint64_t stale_answers;      /* under the lock: since it began to fail */
+    struct master_ufs_slow slow; /* under the lock */
+    struct left_out left_out;    /* under the lock */
+};
+
+struct master_ufs {
+    struct loop *loop;
+    bool started;
+    _Atomic bool attachments_changed;
+    int (*describe)(void *arg, uint32_t attachment, struct rec_attachment *ret, struct buf *texts);
+    void *arg;
+    pthread_mutex_t lock; /* guards the list of attachments against readers on other threads */
+    struct list attachments;
+    struct list checks; /* that run */
+    uint32_t closing;   /* under file systems on their way out, and jobs */
+    bool refusing, stopping;
+    struct ufs_counters closed; /* of those that are gone */
+    uint64_t stale_answers;     /* under the lock */
+};
+
+int master_ufs_new(uint32_t io_backend, struct master_ufs **ret)
+{
+    struct master_ufs *u cleanup(master_ufs_free_p) = calloc(1, sizeof(*u));
+    if (!u)
+        return -ENOMEM;
+    list_init(&u->attachments);
+    list_init(&u->checks);
+    pthread_mutex_init(&u->lock, NULL);
+    struct loop_options lo = {.name = "ufs", .backend = (enum loop_backend)io_backend, .file_threads = 4};
+    int r = loop_new(&lo, &u->loop);
+    if (r < 0)
+        return r;
+    *ret = take(u);
+    return 0;
+}
+
+struct master_ufs *master_ufs_free(struct master_ufs *u)
+{
+    if (!u)
+        return NULL;
+    assert(!u->started && list_empty(&u->attachments));
+    loop_free(u->loop);
+    pthread_mutex_destroy(&u->lock);
+    free(u);
+    return NULL;
+}
+
+int master_ufs_start(struct master_ufs *u)
+{
+    int r = loop_start(u->loop);
+    u->started = r == 0;
+    return r;
+}
+
+struct loop *master_ufs_loop(struct master_ufs *u)
+{
+    return u->loop;
+}
+
+void master_ufs_set_describe(struct master_ufs *u,
+                             int (*describe)(void *arg, uint32_t attachment, struct rec_attachment *ret,
+                                             struct buf *texts),
+                             void *arg)
+{
+    u->describe = describe;
+    u->arg = arg;
+}
+
+/* ---- stopping: checks are cancelled and end, attachments close, then the loop may -------------------------------- */
+
+static void stop_if_done(struct master_ufs *u)
+{
+    if (u->stopping && list_empty(&u->checks) && u->closing == 0)
+        loop_stop(u->loop);
+}
+
+static void ufs_closed(void *arg)
+{
+    struct master_ufs *u = arg;
+    u->closing--;
+    stop_if_done(u);
+}
+
+static void close_ufs(struct master_ufs *u, struct ufs *ufs)
+{
+    u->closing++;
+    ufs_close(ufs, ufs_closed, u);
+}
+
+static void add_counters(struct ufs_counters *to, const struct ufs_counters *c)
+{
+    for (int i = 0; i < UFS_VERBS; i++)
+        to->requests[i] += c->requests[i];
+    to->retries += c->retries;
+    to->failures += c->failures;
+}
+
+static void close_attachment(struct master_ufs *u, struct attachment *m)
+{
+    loop_timer_stop(u->loop, &m->recheck);
+    loop_timer_stop(u->loop, &m->verdict);
+    pthread_mutex_lock(&u->lock);
+    if (m->ufs)
+        add_counters(&u->closed, ufs_counters(m->ufs));
+    list_remove(&m->link);
+    pthread_mutex_unlock(&u->lock);
+    if (m->ufs)
+        close_ufs(u, m->ufs);
+    left_out_fini(&m->left_out);
+    m->ufs = NULL;
+    if (m->params.p)
+        explicit_bzero(m->params.p, m->params.n); /* secrets */
+    buf_fini(&m->params);
+    m->closed = true;
+    if (!m->doubted) /* else its job is on the way, and frees it */
+        free(m);
+}
+
+static int refuse_on_loop(void *arg)
+{
+    struct master_ufs *u = arg;
+    u->refusing = true;
+    list_for_each_safe (e, &u->checks)
+        ufs_cancel(&list_entry(e, struct master_ufs_check, link)->op);
+    return 0;
+}
+
+void master_ufs_refuse(struct master_ufs *u)
+{
+    if (u->started)
+        loop_call(u->loop, refuse_on_loop, u);
+}
+
+static int stop_on_loop(void *arg)
+{
+    struct master_ufs *u = arg;
+    refuse_on_loop(u);
+    u->stopping = true;
+    list_for_each_safe (e, &u->attachments)
+        close_attachment(u, list_entry(e, struct attachment, link));
+    stop_if_done(u);
+    return 0;
+}
+
+void master_ufs_stop(struct master_ufs *u)
+{
+    if (!u->started)
+        return;
+    loop_call(u->loop, stop_on_loop, u);
+    loop_join(u->loop);
+    u->started = false;
+}
+
+/* ---- preflight ------------------------------------------------------------------------------------------------------------ */
+
+static char *copy_text(struct text t)
+{
+    if (t.n && memchr(t.p, 0, t.n))
+        return NULL;
+    return strndup(t.n ? t.p : "", t.n);
+}
+
+/* Names and values as ufs_open() wants them. Errors: -ENOMEM; -EINVAL. */
+static int copy_params(const struct wire_list *list, struct ufs_param **ret, unsigned *count)
+{
+    if (list->count > PARAMS_MAX)
+        return -EINVAL;
+    struct ufs_param *p = calloc(list->count + 1, sizeof(*p));
+    int r = p ? 0 : -ENOMEM;
+    *ret = p;
+    *count = 0;
+    rec_for_each (attachment_param, e, list) {
+        if (r < 0)
+            continue;
+        p[*count].name = copy_text(e.name);
+        p[*count].value = copy_text(e.value);
+        if (!p[*count].name || !p[*count].value)
+            r = -EINVAL;
+        ++*count;
+    }
+    return r;
+}
+
+static void free_params(struct ufs_param *p, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        if (p[i].value)
+            explicit_bzero((char *)(uintptr_t)p[i].value, strlen(p[i].value)); /* may be a secret */
+        free((char *)(uintptr_t)p[i].name);
+        free((char *)(uintptr_t)p[i].value);
+    }
+    free(p);
+}
+
+int master_ufs_check_new(struct text uri, const struct wire_list *params, bool writes, struct master_ufs_check **ret)
+{
+    struct master_ufs_check *c = calloc(1, sizeof(*c));
+    if (!c)
+        return -ENOMEM;
+    list_init(&c->link);
+    c->writes = writes;
+    c->uri = copy_text(uri);
+    int r = copy_params(params, &c->params, &c->count);
+    if (!c->uri || r < 0) {
+        master_ufs_check_free(c);
+        return r < 0 ? r : -EINVAL;
+    }
+    *ret = c;
+    return 0;
+}
+
+struct master_ufs_check *master_ufs_check_free(struct master_ufs_check *c)
+{
+    if (!c)
+        return NULL;
+    free_params(c->params, c->count);
+    if (c->amended.p)
+        explicit_bzero(c->amended.p, c->amended.n);
+    buf_fini(&c->amended);
+    buf_fini(&c->first_key);
+    free(c->uri);
+    free(c);
+    return NULL;
+}
+
+__attribute__((format(printf, 2, 3))) static void add_remark(struct master_ufs_check *c, const char *format, ...)
+{
+    size_t n = strlen(c->message);
+    va_list args;
+    if (n && n + strlen("; ") < sizeof(c->message))
+        n = (size_t)(stpcpy(c->message + n, "; ") - c->message);
+    va_start(args, format);
+    vsnprintf(c->message + n, sizeof(c->message) - n, format, args);
+    va_end(args);
+}
+
+static void check_end(struct master_ufs_check *c, int result)
+{
+    struct master_ufs *u = c->u;
+    c->result = result;
+    c->is_cluster = c->ufs && ufs_is_cluster(c->ufs);
+    if (result == 0 && !c->freeze && *ufs_variables(c->ufs))
+        add_remark(c, "it relies on %s in the leader's environment: each master and worker needs that at every start",
+                   ufs_variables(c->ufs));
+    list_remove(&c->link);
+    if (c->ufs)
+        close_ufs(u, c->ufs);
+    c->ufs = NULL;
+    c->done(c);
+    stop_if_done(u);
+}
+
+static int count_upload(struct ufs_op *op, const struct ufs_open_upload *upload)
+{
+    container_of(op, struct master_ufs_check, op)->open_uploads++;
+    return 0;
+}
+
+/* They may be those of another cluster, so they stay. */
+static void uploads_counted(struct ufs_op *op)
+{
+    struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
+    if (c->open_uploads)
+        add_remark(c,
+                   "unfinished uploads: %u. Their parts are billed. Unless another cluster or a copy writes here, "
+                   "delete them: "
+                   "gcloud storage rm '%s%s.curvine-upload-*'",
+                   c->open_uploads, c->uri, c->uri[strlen(c->uri) - 1] == '/' ? "" : "/");
+    check_end(c, op->result == -ECANCELED ? op->result : 0);
+}
+
+static void probe_done(struct ufs_op *op)
+{
+    struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
+    if (op->result < 0 || op->message[0])
+        snprintf(c->message, sizeof(c->message), "%s", op->message);
+    if (op->result == 0 && ufs_conditions(c->ufs))
+        snprintf(c->conditions, sizeof(c->conditions), "%s", ufs_conditions(c->ufs));
+    if (op->result < 0 || !c->is_new || !(ufs_abilities(c->ufs) & UFS_PARTS_ARE_OBJECTS))
+        return check_end(c, op->result);
+    *op = (struct ufs_op){.deadline_ns = clock_ns() + CHECK_NS};
+    ufs_write(c->ufs, op, &(struct ufs_write){UFS_WRITE_LIST_UPLOADS, TEXT(""), .each_upload = count_upload},
+              uploads_counted);
+}
+
+void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params)
+{
+    struct rec_attachment_param found = {TEXT("conditions"), text_of(c->conditions)};
+    if (c->is_new && c->is_cluster && !c->writes) /* else its private files would be public here */
+        found = (struct rec_attachment_param){TEXT("attributes"), TEXT("metadata")};
+    rec_for_each (attachment_param, given, params)
+        if (text_equal(given.name, found.name))
+            return;
+    if (found.value.n && buf_append(&c->amended, params->p, params->bytes) == 0 &&
+        rec_attachment_param_append(&c->amended, &found) == 0)
+        *params = wire_list_of(&c->amended, params->count + 1);
+}
+
+static void check_done(struct ufs_op *op)
+{
+    struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
+    snprintf(c->message, sizeof(c->message), "%s", op->message);
+    bool empty = op->result == -ENOENT && !(ufs_abilities(c->ufs) & UFS_CAN_RENAME); /* a real directory must exist */
+    if (c->freeze && op->result == 0)
+        return master_versions_ask(c, c->u->loop, check_end);
+    if (!c->writes || (op->result < 0 && !empty))
+        return check_end(c, op->result);
+    if (empty)
+        snprintf(c->message, sizeof(c->message), "the prefix has no objects yet");
+    *op = (struct ufs_op){.deadline_ns = clock_ns() + CHECK_NS};
+    ufs_write(c->ufs, op, &(struct ufs_write){.kind = UFS_WRITE_PROBE}, probe_done);
+}
+
+static void check_run(struct loop_job *job)
+{
+    struct master_ufs_check *c = container_of(job, struct master_ufs_check, job);
+    struct master_ufs *u = c->u;
+    list_push_back(&u->checks, &c->link);
+    if (u->refusing)
+        return check_end(c, -CV_STOPPING);
+    int r = ufs_open(u->loop, c->uri, c->params, c->count, &c->ufs, c->message, sizeof(c->message));
+    if (r < 0)
+        return check_end(c, r);
+    c->op.deadline_ns = c->deadline_ns ?: clock_ns() + CHECK_NS;
+    ufs_check(c->ufs, &c->op, check_done);
+}
+
+void master_ufs_check(struct master_ufs *u, struct master_ufs_check *c)
+{
+    c->u = u;
+    c->job.run = check_run;
+    loop_post(u->loop, &c->job);
+}
+
+/* ---- attachments ------------------------------------------------------------------------------------------------- */
+
+static struct attachment *find(struct master_ufs *u, uint32_t id)
+{
+    list_for_each (e, &u->attachments) {
+        struct attachment *m = list_entry(e, struct attachment, link);
+        if (m->id == id)
+            return m;
+    }
+    return NULL;
+}
+
+void master_ufs_attachments_changed(struct master_ufs *u)
+{
+    atomic_store(&u->attachments_changed, true);
+}
+
+/* ---- is the store down? ---- */
+
+/* The message that a user's request got says more than a probe's. */
+static void set_down(struct attachment *m, bool silent)
+{
+    loop_timer_stop(m->of->loop, &m->verdict);
+    if (!m->failing[0] || m->silent)
+        master_ufs_note(m->of, m->id, -CV_UFS_FAILED,
+                        *m->probe_said ? m->probe_said : "the store has not responded for 5 s");
+    m->down_ns = clock_ns();
+    m->silent = silent;
+}
+
+/* It may outlive its attachment. */
+struct probe {
+    struct ufs_op op;
+    struct master_ufs *u;
+    uint32_t id;
+    bool may_be_empty;
+};
+
+/* The message of a failed request stays for a while: its user may ask for it. */
+static void probe_ended(struct ufs_op *op)
+{
+    struct probe *p cleanup(freep) = container_of(op, struct probe, op);
+    struct attachment *m = find(p->u, p->id);
+    if (!m)
+        return;
+    m->probing = false;
+    if (op->result == 0 || (op->result == -ENOENT && p->may_be_empty)) {
+        m->up_ns = clock_ns();
+        loop_timer_stop(p->u->loop, &m->verdict);
+        if (m->down_ns || m->up_ns >= m->failed_ns + RECHECK_NS)
+            master_ufs_note(p->u, p->id, 0, "");
+    } else if (op->result != -ECANCELED) {
+        memcpy(m->probe_said, op->message, sizeof(m->probe_said));
+        if (!op->transient || m->down_ns)
+            set_down(m, op->transient);
+    }
+}
+
+static void on_verdict(struct loop_timer *timer)
+{
+    struct attachment *m = container_of(timer, struct attachment, verdict);
+    if (m->ufs && ufs_heard_ns(m->ufs) >= m->probed_ns)
+        m->up_ns = clock_ns();
+    else
+        set_down(m, true);
+}
+
+static void probe(struct master_ufs *u, uint32_t id)
+{
+    struct ufs *ufs;
+    struct attachment *m = master_ufs_of(u, id, &ufs) < 0 ? NULL : find(u, id);
+    if (!m || loop_timer_running(&m->verdict))
+        return;
+    m->probed_ns = clock_ns();
+    if (!m->down_ns)
+        loop_timer_start(u->loop, &m->verdict, m->probed_ns + PROBE_NS);
+    struct probe *p = m->probing ? NULL : malloc(sizeof(*p));
+    if (!p)
+        return;
+    *p = (struct probe){{.deadline_ns = m->probed_ns + PROBE_NS, .answer_ms = CHECK_NS / NS_PER_MS},
+                        u,
+                        id,
+                        !(ufs_abilities(ufs) & UFS_CAN_RENAME)};
+    m->probing = true;
+    m->probe_said[0] = '\0';
+    ufs_check(ufs, &p->op, probe_ended);
+}
+
+static void on_recheck(struct loop_timer *timer)
+{
+    struct attachment *m = container_of(timer, struct attachment, recheck);
+    loop_timer_start(m->of->loop, timer, clock_ns() + RECHECK_NS);
+    probe(m->of, m->id); /* that frees m if it was detached */
+}
+
+bool master_ufs_is_down(struct master_ufs *u, uint32_t id)
+{
+    assert_on_loop(u->loop);
+    const struct attachment *m = find(u, id);
+    if (m && m->silent && m->ufs && ufs_heard_ns(m->ufs) > m->down_ns)
+        master_ufs_note(u, id, 0, "");
+    return m && m->down_ns;
+}
+
+void master_ufs_awaited(struct master_ufs *u, uint32_t id, uint64_t since_ns)
+{
+    const struct attachment *m = find(u, id);
+    if (m && m->ufs && !m->down_ns && clock_ns() >= max(since_ns, ufs_heard_ns(m->ufs)) + SILENT_NS)
+        probe(u, id);
+}
+
+bool master_ufs_is_up(struct master_ufs *u, uint32_t id, uint64_t since_ns)
+{
+    const struct attachment *m = find(u, id);
+    if (!m || m->up_ns >= since_ns)
+        return true;
+    probe(u, id);
+    return false;
+}
+
+/* ---- opening ---- */
+
+static int find_or_add(struct master_ufs *u, uint32_t id, struct attachment **ret)
+{
+    *ret = find(u, id);
+    if (*ret)
+        return 0;
+    struct attachment *m = calloc(1, sizeof(*m));
+    if (!m)
+        return -ENOMEM;
+    m->id = id;
+    left_out_init(&m->left_out);
+    loop_timer_init(&m->recheck, on_recheck);
+    loop_timer_init(&m->verdict, on_verdict);
+    m->of = u;
+    pthread_mutex_lock(&u->lock);
+    list_push_back(&u->attachments, &m->link);
+    pthread_mutex_unlock(&u->lock);
+    *ret = m;
+    return 0;
+}
+
+static void doubted(void *arg);
+
+static int open_ufs(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row, struct ufs **ret,
+                    char *message, size_t size)
+{
+    struct ufs_param *params = NULL;
+    unsigned count = 0;
+    char *uri = copy_text(row->uri);
+    int r = copy_params(&row->params, &params, &count);
+    if (r == 0 && !uri)
+        r = -ENOMEM;
+    if (r == 0)
+        r = ufs_open(u->loop, uri, params, count, ret, message, size);
+    free_params(params, count);
+    free(uri);
+    m->params.n = 0;
+    if (r == 0 && row->params.bytes)
+        r = buf_append(&m->params, row->params.p, row->params.bytes);
+    if (r == 0)
+        ufs_set_doubted(*ret, doubted, m);
+    return r;
+}
+
+static bool restores(const struct rec_attachment *row)
+{
+    struct attachment_writeback writeback = {.no_attributes = !(row->flags & ATTACHMENT_WRITEBACK)};
+    rec_for_each (attachment_param, p, &row->params)
+        (void)attachment_writeback_set(&writeback, p.name, p.value, NULL);
+    return !writeback.no_attributes;
+}
+
+static enum master_ufs_guess guess_of(const struct rec_attachment *row, const struct ufs *ufs)
+{
+    bool off = false, heads = restores(row) && !(ufs && ufs_abilities(ufs) & UFS_LISTS_METADATA);
+    rec_for_each (attachment_param, p, &row->params) {
+        off |= attachment_prefetch_is_off(p.name, p.value);
+        heads |= text_equal(p.name, TEXT("times")) && text_equal(p.value, TEXT("metadata"));
+    }
+    return off ? GUESS_NOTHING : heads ? GUESS_LISTED : GUESS_ALL;
+}
+
+static int open_attachment(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)
+{
+    m->restores = restores(row);
+    m->writable = row->mode != ATTACHMENT_CACHE || row->flags & ATTACHMENT_WRITABLE;
+    char message[sizeof(m->failing)] = "the attachment's parameters are damaged";
+    struct ufs *ufs = NULL;
+    int r = open_ufs(u, m, row, &ufs, message, sizeof(message));
+    m->guess = guess_of(row, ufs);
+    pthread_mutex_lock(&u->lock);
+    m->ufs = ufs;
+    pthread_mutex_unlock(&u->lock);
+    if (r < 0 && r != -ENOMEM) /* "no such directory" is not said of a name below it */
+        r = -CV_UFS_FAILED;
+    master_ufs_note(u, m->id, r, message);
+    m->down_ns = r == -CV_UFS_FAILED ? clock_ns() : 0;
+    m->silent = false;
+    return r;
+}
+
+/* ---- what changed -------------------------------------------------------------------------------------------------------- */
+
+/* With other parameters now? What runs goes on with them. */
+static void renew(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)
+{
+    struct ufs *old = m->ufs;
+    m->guess = guess_of(row, old);
+    m->writable = row->mode != ATTACHMENT_CACHE || row->flags & ATTACHMENT_WRITABLE;
+    if (!old ||
+        (row->params.bytes == m->params.n && (!m->params.n || memcmp(row->params.p, m->params.p, m->params.n) == 0)))
+        return;
+    if (open_attachment(u, m, row) < 0) {
+        close_ufs(u, old);
+        return;
+    }
+    u->closing++;
+    ufs_replace(old, m->ufs, ufs_closed, u);
+}
+
+static void renew_or_close(struct master_ufs *u, struct attachment *m)
+{
+    struct rec_attachment row;
+    struct buf texts = {0};
+    int r = u->describe(u->arg, m->id, &row, &texts);
+    if (r == 0)
+        renew(u, m, &row);
+    else if (r == -ENOENT)
+        close_attachment(u, m);
+    if (texts.p)
+        explicit_bzero(texts.p, texts.n);
+    buf_fini(&texts);
+}
+
+static void look_for_changes(struct master_ufs *u)
+{
+    if (atomic_exchange(&u->attachments_changed, false))
+        list_for_each_safe (e, &u->attachments)
+            renew_or_close(u, list_entry(e, struct attachment, link));
+}
+
+/* The answer to doubted(). */
+static void renew_run(struct loop_job *job)
+{
+    struct attachment *m = container_of(job, struct attachment, renew);
+    struct master_ufs *u = m->of;
+    m->doubted = false;
+    u->closing--;
+    if (m->closed) {
+        free(m);
+        stop_if_done(u);
+        return;
+    }
+    const struct ufs *before = m->ufs;
+    uint32_t id = m->id;
+    renew_or_close(u, m);
+    if (find(u, id) == m && m->ufs && m->ufs == before)
+        ufs_no_news(m->ufs);
+}
+
+static void doubted(void *arg)
+{
+    struct attachment *m = arg;
+    if (m->doubted)
+        return;
+    m->doubted = true;
+    m->of->closing++; /* until it has run */
+    m->renew.run = renew_run;
+    loop_post(m->of->loop, &m->renew);
+}
+
+int master_ufs_of(struct master_ufs *u, uint32_t id, struct ufs **ret)
+{
+    struct attachment *m;
+    struct rec_attachment row;
+    struct buf texts = {0};
+    assert_on_loop(u->loop);
+    if (u->refusing)
+        return -CV_STOPPING;
+    look_for_changes(u);
+    m = find(u, id);
+    int r = m && m->ufs ? 0 : u->describe(u->arg, id, &row, &texts);
+    if (r == 0)
+        r = find_or_add(u, id, &m);
+    if (r == 0 && !m->ufs)
+        r = open_attachment(u, m, &row);
+    if (texts.p)
+        explicit_bzero(texts.p, texts.n);
+    buf_fini(&texts);
+    if (r == 0)
+        *ret = m->ufs;
+    return r;
+}
+
+bool master_ufs_is_bucket(struct master_ufs *u, uint32_t id)
+{
+    const struct attachment *m = find(u, id);
+    return m && m->ufs && !(ufs_abilities(m->ufs) & UFS_HAS_TREE);
+}
+
+bool master_ufs_restores(struct master_ufs *u, uint32_t id)
+{
+    const struct attachment *m = find(u, id);
+    return m && m->restores;
+}
+
+bool master_ufs_is_writable(struct master_ufs *u, uint32_t id)
+{
+    const struct attachment *m = find(u, id);
+    return m && m->writable;
+}
+
+enum master_ufs_guess master_ufs_guess(struct master_ufs *u, uint32_t id)
+{
+    const struct attachment *m = find(u, id);
+    return !m || !m->ufs || m->failed_ns || ufs_abilities(m->ufs) & UFS_HAS_TREE ? GUESS_NOTHING : m->guess;
+}
+
+void master_ufs_note(struct master_ufs *u, uint32_t id, int result, const char *message)
+{
+    struct attachment *m = find(u, id);
+    if (!m || result == -ENOENT || result == -ENOTDIR || result == -ECANCELED)
+        return;
+    bool was = m->failing[0];
+    m->failed_ns = result < 0 ? clock_ns() : 0;
+    if (result < 0)
+        loop_timer_start(u->loop, &m->recheck, m->failed_ns + RECHECK_NS);
+    else
+        loop_timer_stop(u->loop, &m->recheck);
+    if (result == 0) {
+        m->down_ns = 0;
+        m->silent = false;
+    }
+    pthread_mutex_lock(&u->lock);
+    m->stale_answers = was ? m->stale_answers : 0;
+    snprintf(m->failing, sizeof(m->failing), "%s", result < 0 ? message : "");
+    pthread_mutex_unlock(&u->lock);
+    if (result < 0 && !was)
+        log_warn(result, "attachment %u: %s", id, message);
+    else if (result == 0 && was)
+        log_info("attachment %u answers again", id);
+}
+
+void master_ufs_count_stale(struct master_ufs *u, uint32_t id)
+{
+    pthread_mutex_lock(&u->lock);
+    struct attachment *m = find(u, id);
+    if (m)
+        m->stale_answers++;
+    u->stale_answers++;
+    pthread_mutex_unlock(&u->lock);
+}
+
+/* It keeps the slowest directory, until that one is listed again or forgotten. */
+void master_ufs_note_listed(struct master_ufs *u, uint32_t id, uint64_t inode, struct text directory, uint64_t took_ns)
+{
+    struct attachment *m = find(u, id);
+    const uint64_t now = clock_ns();
+    if (!m || (inode != m->slow.inode && took_ns <= m->slow.took_ns && now < m->slow.until_ns))
+        return;
+    pthread_mutex_lock(&u->lock);
+    m->slow = (struct master_ufs_slow){inode, took_ns, now + 3600 * NS_PER_S};
+    snprintf(m->slow.directory, sizeof(m->slow.directory), TEXT_FMT, TEXT_ARG(directory));
+    pthread_mutex_unlock(&u->lock);
+}
+
+uint64_t master_ufs_freshness(struct master_ufs *u, uint32_t id, struct master_ufs_slow *ret)
+{
+    pthread_mutex_lock(&u->lock);
+    const struct attachment *m = find(u, id);
+    const uint64_t stale_answers = m ? m->stale_answers : 0;
+    *ret = m && clock_ns() < m->slow.until_ns ? m->slow : (struct master_ufs_slow){0};
+    pthread_mutex_unlock(&u->lock);
+    return stale_answers;
+}
+
+int master_ufs_failing(struct master_ufs *u, uint32_t id, struct buf *text)
+{
+    pthread_mutex_lock(&u->lock);
+    const struct attachment *m = find(u, id);
+    int r = m ? buf_append(text, m->failing, strlen(m->failing)) : 0;
+    pthread_mutex_unlock(&u->lock);
+    return r;
+}
+
+void master_ufs_note_left_out(struct master_ufs *u, uint32_t id, uint64_t inode, struct text directory, uint64_t count,
+                              struct text name)
+{
+    struct attachment *m = find(u, id);
+    if (!m || (count == 0 && m->left_out.count == 0))
+        return;
+    pthread_mutex_lock(&u->lock);
+    left_out_set(&m->left_out, inode, directory, count, name);
+    pthread_mutex_unlock(&u->lock);
+}
+
+int master_ufs_left_out(struct master_ufs *u, struct rec_attachment *ret, struct buf *list)
+{
+    uint32_t count = 0;
+    pthread_mutex_lock(&u->lock);
+    const struct attachment *m = find(u, ret->attachment);
+    int r = m ? left_out_list(&m->left_out, list, &count) : 0;
+    ret->left_out_more = m && m->left_out.more;
+    pthread_mutex_unlock(&u->lock);
+    ret->left_out = wire_list_of(list, count);
+    return r;
+}
+
+void master_ufs_get_stats(struct master_ufs *u, struct master_ufs_stats *ret)
+{
+    pthread_mutex_lock(&u->lock);
+    struct ufs_counters sum = u->closed;
+    *ret = (struct master_ufs_stats){.stale_answers = u->stale_answers};
+    list_for_each (e, &u->attachments) {
+        const struct attachment *m = list_entry(e, struct attachment, link);
+        if (m->ufs)
+            add_counters(&sum, ufs_counters(m->ufs)); /* a figure or two may be old */
+        ret->open += m->ufs != NULL;
+        ret->failing += m->failing[0] != 0;
+    }
+    pthread_mutex_unlock(&u->lock);
+    for (int i = 0; i < UFS_VERBS; i++)
+        ret->requests += sum.requests[i];
+    ret->failures = sum.failures;
+    ret->retries = sum.retries;
+}

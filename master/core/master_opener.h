@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A thread that opens the files of the metadata database after the start, so that the first answer does not wait for all of them. It
+ * reports a file that cannot be opened as a failed read does (master_core_damaged()).
+ */
+#pragma once
+
+#include "master/core/master_core.h"
+
+struct master_opener; /* opaque */
+
+int master_opener_start(struct master_core *core, struct master_opener **ret);
+
+/* Waits for one file at most, and frees it. */
+struct master_opener *master_opener_stop(struct master_opener *o);

@@ -1,0 +1,434 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "master/import/master_import_core.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "master/core/master_request.h"
+#include "master/records/master_records.h"
+#include "meta/meta_path.h"
+
+#define RETRY_NS  (10 * NS_PER_MS)
+#define RETRY_MAX 1000 /* of a scribe with a full queue */
+
+struct master_import_core {
+    struct master_core *core;
+    struct master_scribe *scribe;
+    struct loop *loop;
+    struct master_home home;
+    struct master_records records;
+    struct master_chain prepared;
+    struct loop_job push;
+};
+
+static bool leads(const struct master_import_core *c)
+{
+    return atomic_load_explicit(&c->core->leading, memory_order_acquire) != 0;
+}
+
+/* ---- batches ------------------------------------------------------------------------------------------------------------ */
+
+/* One batch, or one sweep, on its way: prepare --> (rows from disk) --> scribe --> done; back to prepare when rows left
+ * memory. A sweep goes that way for each page of names. */
+struct importing {
+    struct master_request base; /* first: chains point here */
+    struct master_import_core *c;
+    struct master_import_batch *batch; /* NULL: a sweep */
+    struct master_import_sweep *sweep;
+    struct io_op fetch;
+    struct loop_timer retry;
+    uint32_t retries;
+    struct meta_import what;
+    struct meta_import_name names[];
+};
+
+static void import_prepare(struct importing *x);
+
+static void next_page(struct importing *x)
+{
+    memcpy(x->what.after, x->what.next, x->what.next_n);
+    x->what.after_n = x->what.next_n;
+    meta_request_reset(&x->base.meta);
+    meta_request_sweep(&x->base.meta, &x->what);
+    import_prepare(x);
+}
+
+static void import_end(struct importing *x, int error)
+{
+    struct master_import_batch *b = x->batch;
+    struct master_import_sweep *s = x->sweep;
+    if (s && error == 0 && !x->what.end)
+        return next_page(x);
+    if (b)
+        b->more_here = x->what.more_here;
+    if (error == 0 && x->what.unsaved)
+        log_debug("%u names of an under file system were changed here and stay", x->what.unsaved);
+    meta_request_fini(&x->base.meta);
+    free(x);
+    if (s)
+        master_import_swept(s, error);
+    else
+        master_import_done(b, error);
+}
+
+static int fetch_work(void *arg)
+{
+    struct importing *x = arg;
+    return meta_fetch(&x->c->core->base, &x->base.meta, false);
+}
+
+static void fetch_done(struct io_op *op, int result)
+{
+    struct importing *x = container_of(op, struct importing, fetch);
+    if (result < 0)
+        import_end(x, result);
+    else
+        import_prepare(x);
+}
+
+static void retry_fired(struct loop_timer *timer)
+{
+    import_prepare(container_of(timer, struct importing, retry));
+}
+
+static void end_or_retry(struct importing *x, int error)
+{
+    if (error == -CV_BUSY && x->retries++ < RETRY_MAX)
+        loop_timer_start(x->c->loop, &x->retry, clock_ns() + RETRY_NS);
+    else
+        import_end(x, error);
+}
+
+static void push_prepared(struct loop_job *job)
+{
+    struct master_import_core *c = container_of(job, struct master_import_core, push);
+    struct master_chain all = c->prepared;
+    c->prepared = (struct master_chain){0};
+    const int r = master_scribe_push(c->scribe, &all);
+    for (struct master_request *q = all.first, *next; r < 0 && q; q = next) {
+        next = q->next;
+        end_or_retry(container_of(q, struct importing, base), r);
+    }
+}
+
+/* A flat page may have a thousand directories. Those of one turn wake the scribe once. */
+static void import_push(struct importing *x)
+{
+    if (!x->c->prepared.n)
+        loop_post(x->c->loop, &x->c->push);
+    x->base.again = false;
+    master_chain_add(&x->c->prepared, &x->base);
+}
+
+static void import_prepare(struct importing *x)
+{
+    struct master_core *core = x->c->core;
+    if (!leads(x->c))
+        return import_end(x, -CV_NOT_LEADER);
+    master_core_read_lock(core);
+    int r = meta_prepare(core->meta, &x->base.meta);
+    master_core_unlock(core);
+    if (r == 0)
+        import_push(x);
+    else
+        io_work(x->c->loop, &x->fetch, fetch_work, x, fetch_done);
+}
+
+static void take_back(struct loop_job *job)
+{
+    for (struct master_request *q = container_of(job, struct master_request, job), *next; q; q = next) {
+        struct importing *x = container_of(q, struct importing, base);
+        next = q->next;
+        if (q->again)
+            import_prepare(x);
+        else
+            end_or_retry(x, q->meta.error);
+    }
+}
+
+static void take_names(struct importing *x, const struct master_import_batch *b)
+{
+    for (uint32_t i = 0; i < b->count; i++) {
+        const struct master_import_name *n = &b->names[i];
+        x->names[i] = (struct meta_import_name){
+            .name = n->name,
+            .key = n->key,
+            .target = n->target,
+            .xattrs = n->xattrs,
+            .storage_class = n->storage_class,
+            .time_ns = n->mtime_ns,
+            .etag = text_of(n->identity.etag),
+            .version = n->version,
+            .gone = n->gone,
+            .unchecked = n->unchecked,
+            .directory = n->type == UFS_DIRECTORY,
+            .mode = n->mode,
+            .uid = n->uid,
+            .gid = n->gid,
+            .size = n->identity.size,
+            .mtime_ns = n->identity.mtime_ns,
+        };
+    }
+    x->what = (struct meta_import){.directory = b->directory,
+                                   .asked_ns = b->asked_ns,
+                                   .names = x->names,
+                                   .count = b->count,
+                                   .complete = b->complete,
+                                   .guess = b->guess,
+                                   .total = b->total,
+                                   .took_ns = b->took_ns,
+                                   .changes = b->changes,
+                                   .look_only = b->look_only};
+}
+
+static struct importing *importing_new(struct master_import_core *c, uint32_t names)
+{
+    struct importing *x = calloc(1, sizeof(*x) + names * sizeof(x->names[0]));
+    if (!x)
+        return NULL;
+    x->c = c;
+    loop_timer_init(&x->retry, retry_fired);
+    meta_request_init(&x->base.meta);
+    x->base.home = &c->home;
+    x->base.deadline_ns = UINT64_MAX;
+    return x;
+}
+
+static void import_run(struct loop_job *job)
+{
+    struct master_import_batch *b = container_of(job, struct master_import_batch, job);
+    struct importing *x = importing_new(b->sink, b->count);
+    if (!x)
+        return master_import_done(b, -ENOMEM);
+    x->batch = b;
+    take_names(x, b);
+    meta_request_import(&x->base.meta, &x->what);
+    import_prepare(x);
+}
+
+static void sweep_run(struct loop_job *job)
+{
+    struct master_import_sweep *s = container_of(job, struct master_import_sweep, job);
+    struct importing *x = importing_new(s->sink, 0);
+    if (!x)
+        return master_import_swept(s, -ENOMEM);
+    x->sweep = s;
+    x->what = (struct meta_import){.directory = s->directory,
+                                   .asked_ns = s->asked_ns,
+                                   .listed = s->listed,
+                                   .arg = s->arg,
+                                   .changes = s->changes,
+                                   .look_only = s->look_only,
+                                   .forgets = s->forgets};
+    meta_request_sweep(&x->base.meta, &x->what);
+    import_prepare(x);
+}
+
+static void core_sweep(void *arg, struct master_import_sweep *s)
+{
+    struct master_import_core *c = arg;
+    s->sink = c;
+    s->job.run = sweep_run;
+    loop_post(c->loop, &s->job);
+}
+
+static void core_import(void *arg, struct master_import_batch *b)
+{
+    struct master_import_core *c = arg;
+    b->sink = c;
+    b->job.run = import_run;
+    loop_post(c->loop, &b->job);
+}
+
+/* ---- bookmarks: the key is one byte of the directory's number, which bounds what abandoned listings leave ---- */
+
+static void core_mark(void *arg, const struct rec_bookmark *b)
+{
+    struct master_import_core *c = arg;
+    struct buf value cleanup(buf_fini) = {0};
+    const char slot = (char)b->directory;
+    if (!b->names)
+        master_records_delete(&c->records, &(struct msg_record_delete){.kind = RECORD_BOOKMARK, .key = {&slot, 1}},
+                              NULL, NULL);
+    else if (wire_encode(rec_bookmark_desc(), b, &value) == 0)
+        master_records_put(&c->records,
+                           &(struct msg_record_put){.kind = RECORD_BOOKMARK,
+                                                    .key = {&slot, 1},
+                                                    .value = {(const char *)value.p, (uint32_t)value.n}},
+                           NULL, NULL);
+}
+
+static bool core_recall(void *arg, uint64_t directory, struct rec_bookmark *ret, struct buf *key)
+{
+    struct master_import_core *c = arg;
+    struct rec_record record;
+    const char slot = (char)directory;
+    master_core_read_lock(c->core);
+    bool found = meta_record_find(c->core->meta, RECORD_BOOKMARK, (struct text){&slot, 1}, &record) &&
+                 wire_decode(rec_bookmark_desc(), record.value.p, record.value.n, ret) >= 0 &&
+                 ret->directory == directory && buf_append(key, ret->key.p, ret->key.n) == 0;
+    master_core_unlock(c->core);
+    return found;
+}
+
+/* ---- places --------------------------------------------------------------------------------------------------------------- */
+
+/* As a worker asks for the origin of a file. */
+struct placing {
+    struct master_import_core *c;
+    struct master_import_place *place;
+    struct meta_request q;
+    struct io_op fetch;
+    struct buf body, prefix;
+};
+
+static void place_end(struct placing *x, int error)
+{
+    struct master_import_place *p = x->place;
+    if (error == 0) {
+        const struct msg_origin_answer *a = &x->q.answer.origin;
+        p->attachment = a->attachment;
+        error = buf_append(&x->prefix, a->key.p, a->key.n);
+        p->prefix = (struct text){(const char *)x->prefix.p, (uint32_t)x->prefix.n};
+    }
+    master_import_placed(p, error);
+    meta_request_fini(&x->q);
+    buf_fini(&x->body);
+    buf_fini(&x->prefix);
+    free(x);
+}
+
+static void place_look(struct placing *x);
+
+static int place_fetch_work(void *arg)
+{
+    struct placing *x = arg;
+    return meta_fetch(&x->c->core->base, &x->q, false);
+}
+
+static void place_fetch_done(struct io_op *op, int result)
+{
+    struct placing *x = container_of(op, struct placing, fetch);
+    if (result < 0)
+        place_end(x, result);
+    else
+        place_look(x);
+}
+
+static void place_look(struct placing *x)
+{
+    struct master_core *core = x->c->core;
+    master_core_read_lock(core);
+    int r = meta_read(core->meta, &x->q);
+    master_core_unlock(core);
+    if (r == 0)
+        place_end(x, x->q.error);
+    else
+        io_work(x->c->loop, &x->fetch, place_fetch_work, x, place_fetch_done);
+}
+
+static void place_run(struct loop_job *job)
+{
+    struct master_import_place *p = container_of(job, struct master_import_place, job);
+    const struct msg_origin m = {.inode = p->directory};
+    struct placing *x = calloc(1, sizeof(*x));
+    if (!x)
+        return master_import_placed(p, -ENOMEM);
+    x->c = p->sink;
+    x->place = p;
+    meta_request_init(&x->q);
+    int r = msg_origin_encode(&m, &x->body);
+    if (r == 0)
+        r = meta_request_decode(&x->q, MSG_origin, x->body.p, x->body.n);
+    if (r < 0)
+        place_end(x, r);
+    else
+        place_look(x);
+}
+
+static void core_place(void *arg, struct master_import_place *p)
+{
+    struct master_import_core *c = arg;
+    p->sink = c;
+    p->job.run = place_run;
+    loop_post(c->loop, &p->job);
+}
+
+static uint64_t core_unlisted(void *arg, uint64_t parent, struct text name)
+{
+    struct master_import_core *c = arg;
+    master_core_read_lock(c->core);
+    const uint64_t inode = meta_path_unlisted(c->core->meta, parent, name);
+    master_core_unlock(c->core);
+    return inode;
+}
+
+static uint64_t core_visited(void *arg, uint32_t attachment, struct text path, bool *ret_listed)
+{
+    struct master_import_core *c = arg;
+    struct meta_inode i;
+    master_core_read_lock(c->core);
+    const bool found = meta_path_find(c->core->meta, attachment, path, &i) && i.entries;
+    master_core_unlock(c->core);
+    *ret_listed = found && !(i.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
+    return found ? i.id : 0;
+}
+
+static bool core_is_small_tree(void *arg, uint64_t directory, uint32_t names)
+{
+    struct master_import_core *c = arg;
+    master_core_read_lock(c->core);
+    const bool is = meta_path_is_small_tree(c->core->meta, directory, names);
+    master_core_unlock(c->core);
+    return is;
+}
+
+static struct rec_freeze core_freeze(void *arg, uint32_t attachment)
+{
+    struct master_import_core *c = arg;
+    struct meta_attachment_row row;
+    struct rec_freeze f = {0};
+    master_core_read_lock(c->core);
+    if (meta_attachment_find(c->core->meta, attachment, &row))
+        f = meta_freeze_of(&row);
+    master_core_unlock(c->core);
+    f.digest = TEXT("");
+    return f;
+}
+
+/* ---- life ------------------------------------------------------------------------------------------------------------------- */
+
+int master_import_core_new(struct master_core *core, struct master_scribe *scribe, struct loop *loop,
+                           struct master_import_core **ret)
+{
+    struct master_import_core *c cleanup(master_import_core_free_p) = calloc(1, sizeof(*c));
+    if (!c)
+        return -ENOMEM;
+    c->core = core;
+    c->scribe = scribe;
+    c->loop = loop;
+    c->push.run = push_prepared;
+    c->home = (struct master_home){.loop = loop, .take_back = take_back};
+    int r = master_scribe_add_home(scribe, &c->home);
+    if (r == 0)
+        r = master_records_init(&c->records, scribe, loop);
+    if (r < 0)
+        return r;
+    *ret = take(c);
+    return 0;
+}
+
+struct master_import_core *master_import_core_free(struct master_import_core *c)
+{
+    free(c);
+    return NULL;
+}
+
+struct master_import_sink master_import_core_sink(struct master_import_core *c)
+{
+    return (struct master_import_sink){c,           core_import,   core_place,   core_sweep,         core_mark,
+                                       core_recall, core_unlisted, core_visited, core_is_small_tree, core_freeze};
+}

@@ -1,0 +1,542 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Look-ups of single names, as long as so few are wanted that listing the directory would be more work. */
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "attachment/attachment_commit.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "master/import/master_import_internal.h"
+#include "ufs/ufs_directory.h"
+#include "ufs/ufs_escape.h"
+#include "ufs/ufs_write.h"
+
+#define LOOK_NS (10 * NS_PER_S) /* for retries, once nobody waits any more */
+
+static struct text name_of(const struct import_look *k)
+{
+    return (struct text){(const char *)k->name.p, (uint32_t)k->name.n};
+}
+
+static bool is_awaited(struct ufs_watch *watch)
+{
+    return !list_empty(&container_of(watch, struct import_look, watch)->waits);
+}
+
+static struct import_look *look_new(struct import_directory *d, struct text name)
+{
+    struct import_look *k = calloc(1, sizeof(*k));
+    if (!k || buf_append(&k->name, name.p, name.n) < 0) {
+        free(k);
+        return NULL;
+    }
+    k->of = d;
+    k->asked_ns = clock_ns();
+    k->watch.is_awaited = is_awaited;
+    k->op = k->below =
+        (struct ufs_op){.deadline_ns = k->asked_ns + LOOK_NS, .answer_ms = IMPORT_ANSWER_MS, .watch = &k->watch};
+    k->below.seek = UFS_SEEK_DIRECTORY;
+    k->below.result = -ENOENT;
+    list_init(&k->waits);
+    list_push_back(&d->looks, &k->link);
+    atomic_fetch_add(&d->import->active, 1);
+    return k;
+}
+
+static void look_end(struct import_look *k, int result)
+{
+    struct import_directory *d = k->of;
+    struct master_import *m = d->import;
+    import_waits_end(&k->waits, import_result_of(m, result));
+    list_remove(&k->link);
+    buf_fini(&k->name);
+    buf_fini(&k->key);
+    buf_fini(&k->extra);
+    flat_page_free(k->preview);
+    free(k);
+    import_idle(d);
+    atomic_fetch_sub(&m->active, 1);
+}
+
+void import_look_imported(struct import_look *k, int error)
+{
+    look_end(k, error == 0 && k->other ? -ENOENT : error);
+}
+
+static int look_add(struct master_import_batch *b, struct text component, bool beside, const struct ufs_entry *e)
+{
+    struct buf name = {0};
+    int r = import_name_of(component, beside, &name);
+    if (r == 0)
+        r = import_batch_add(b, (struct text){(const char *)name.p, (uint32_t)name.n}, component, e);
+    buf_fini(&name);
+    return r == -ENOTSUP ? -ENOENT : r;
+}
+
+/* What was found becomes one name, or two when object and directory share one. */
+static int look_import(struct import_look *k)
+{
+    static const struct ufs_entry directory = {.type = UFS_DIRECTORY};
+    uint32_t prefix = (uint32_t)k->of->prefix.n;
+    struct text component = {(const char *)k->key.p + prefix, (uint32_t)k->key.n - prefix};
+    struct master_import_batch *b = import_batch_new(k->of, 3, k->asked_ns);
+    if (!b)
+        return -ENOMEM;
+    b->look = k;
+    int r = look_add(b, component, k->beside, &k->found);
+    if (r == 0 && k->beside)
+        r = look_add(b, component, false, &directory);
+    if (r < 0) {
+        import_batch_free(b);
+        return r;
+    }
+    b->names[0].unchecked = k->head_only && !k->alone && k->found.type != UFS_DIRECTORY;
+    const struct text wanted = name_of(k);
+    k->other = true;
+    import_batch_seal(b);
+    for (uint32_t i = 0; i < b->count; i++)
+        k->other &= !text_equal(b->names[i].name, wanted);
+    if (k->other && k->known && import_batch_add_gone(b, wanted) == 0)
+        import_batch_seal(b);
+    import_batch_give(b);
+    return 0;
+}
+
+/* The name is here, and is not there any more. */
+static int look_remove(struct import_look *k)
+{
+    struct master_import_batch *b = import_batch_new(k->of, 1, k->asked_ns);
+    if (!b)
+        return -ENOMEM;
+    int r = import_batch_add_gone(b, name_of(k));
+    if (r < 0) {
+        import_batch_free(b);
+        return r;
+    }
+    b->look = k;
+    k->other = true;
+    k->of->removed_ns = clock_ns();
+    import_batch_seal(b);
+    import_batch_give(b);
+    return 0;
+}
+
+static void look_go_on(struct import_look *k, int r)
+{
+    if (r == 0)
+        r = k->found.type == UFS_SYMLINK && !k->found.target.n ? -ENOENT : look_import(k);
+    if (r == -ENOENT && k->known)
+        r = look_remove(k);
+    if (r < 0)
+        look_end(k, r);
+}
+
+static int look_any(struct ufs_op *op, const struct ufs_entry *e)
+{
+    container_of(op, struct import_look, op)->beside = true;
+    return 0;
+}
+
+static void look_listed(struct ufs_op *op)
+{
+    struct import_look *k = container_of(op, struct import_look, op);
+    int r = import_said(op->result);
+    if (r == 0) {
+        r = k->beside ? 0 : -ENOENT;
+        k->found.type = UFS_DIRECTORY;
+        k->beside = false;
+    }
+    look_go_on(k, r);
+}
+
+/* The empty name in the root: are there keys that begin with a slash? */
+static int look_for_directory(struct import_look *k)
+{
+    struct ufs *u;
+    int r = buf_append(&k->key, "/", 1);
+    if (r == 0)
+        r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
+    if (r < 0)
+        return r;
+    ufs_list(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, (struct text){0}, 1, false, look_any,
+             look_listed);
+    k->key.n--; /* the call has made its own copy */
+    return 0;
+}
+
+/* ---- what the metadata of an object or of a directory's marker records ---- */
+
+static int look_take_target(struct ufs_op *op, const void *p, size_t n)
+{
+    return buf_append(&container_of(op, struct import_look, op)->extra, p, n);
+}
+
+/* As in a listing: what may not be read shows without its attributes. */
+static int look_forgive(int r)
+{
+    return r == -ENOENT || r == -EACCES || r == -CV_ARCHIVED || r == -CV_STALE_IDENTITY ? 0 : import_said(r);
+}
+
+static void look_target_read(struct ufs_op *op)
+{
+    struct import_look *k = container_of(op, struct import_look, op);
+    if (op->result == 0 && !memchr(k->extra.p, 0, k->extra.n)) {
+        k->found.type = UFS_SYMLINK;
+        k->found.target = (struct text){(const char *)k->extra.p, (uint32_t)k->extra.n};
+    }
+    look_go_on(k, look_forgive(op->result));
+}
+
+static void look_described(struct ufs_op *op)
+{
+    struct import_look *k = container_of(op, struct import_look, op);
+    struct ufs *u;
+    const uint64_t size = k->found.identity.size;
+    int r = look_forgive(op->result);
+    op->attributes = false;
+    if (op->result < 0)
+        return look_go_on(k, r);
+    ufs_entry_restore(&k->found, &op->entry.metadata);
+    if (k->found.type == UFS_DIRECTORY && !op->entry.identity.size) /* it has a marker */
+        memcpy(k->found.identity.etag, op->entry.identity.etag, sizeof(k->found.identity.etag));
+    if (op->entry.target.n && k->found.type == UFS_FILE) {
+        op->result = look_take_target(op, op->entry.target.p, op->entry.target.n);
+        return look_target_read(op);
+    }
+    if (S_ISLNK(k->found.mode) && size && size < PATH_MAX) {
+        r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
+        if (r == 0)
+            return ufs_get(u, op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, &k->found.identity, 0,
+                           size, look_take_target, look_target_read);
+    } else if (op->entry.xattrs.n && (r = buf_append(&k->extra, op->entry.xattrs.p, op->entry.xattrs.n)) == 0) {
+        k->found.xattrs = (struct text){(const char *)k->extra.p, (uint32_t)k->extra.n};
+    }
+    look_go_on(k, r);
+}
+
+/* The HEAD that has found an object has told all but its xattrs, and a target. An empty object may have one. */
+static int look_describe(struct import_look *k)
+{
+    struct ufs *u;
+    struct ufs_entry *e = &k->found;
+    if (e->type == UFS_FILE && e->identity.size && !e->has_xattrs && !S_ISLNK(e->metadata.mode)) {
+        ufs_entry_restore(e, &e->metadata);
+        return look_import(k);
+    }
+    int r = buf_append(&k->key, "/", 1);
+    r = r ? r : master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
+    if (r < 0)
+        return r;
+    k->key.n--;
+    k->op.attributes = true;
+    k->of->account.credit -= k->of->account.credit > 0;
+    ufs_stat(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n + (k->found.type == UFS_DIRECTORY)},
+             look_described);
+    return 0;
+}
+
+/* ---- previews ---- */
+
+static int preview_add(struct ufs_op *op, const struct ufs_entry *e)
+{
+    return flat_page_add(container_of(op, struct import_look, below)->preview, e);
+}
+
+/* Without memory, `below` only proves the directory. */
+static void preview_begin(struct import_look *k, struct text prefix)
+{
+    k->preview = flat_page_of_tree(k->of->attachment, prefix);
+    if (!k->preview)
+        return;
+    k->preview->preview = true;
+    k->preview->asked_ns = k->asked_ns;
+    k->below.each = preview_add;
+}
+
+static void preview_keep(struct import_look *k)
+{
+    if (!k->preview || k->below.result < 0)
+        return;
+    k->preview->last = !k->below.more;
+    import_flat_keep(&k->of->import->flat, take(k->preview));
+}
+
+/* Like a guess, a preview confirms names and denies none. as_prefix: the key with a final '/'. */
+static bool preview_answers(struct import_look *k, struct text as_prefix, uint64_t oldest_ns)
+{
+    const struct flat_page *p = import_preview_of(k->of, oldest_ns);
+    struct ufs_entry found = {.type = UFS_DIRECTORY};
+    if (!p)
+        return false;
+    const bool object = flat_page_find(p, import_text(&k->key), &found),
+               directory = flat_page_find(p, as_prefix, &(struct ufs_entry){0});
+    k->alone |= object && !directory;
+    if ((!object && !directory) || !import_is_plain(k->of) || import_marked_folder(k->of, name_of(k), &found).n)
+        return false;
+    k->head_only = false;
+    k->found = found;
+    k->beside = object && directory;
+    k->asked_ns = p->asked_ns;
+    return true;
+}
+
+static void preview_answered(struct ufs_op *op)
+{
+    struct import_look *k = container_of(op, struct import_look, below);
+    struct import_directory *d = k->of;
+    /* A policy may allow only listings further down. */
+    const bool goes_on = op->result == 0 || op->result == -ENOENT || op->result == -EACCES;
+    preview_keep(k);
+    d->previewing = NULL;
+    if (op->result == 0 && op->more) /* the directory is large, so this page came on top of the name's own LIST */
+        d->account.credit -= min(d->account.credit, (uint64_t)IMPORT_PAGE_HEADS);
+    if (!goes_on)
+        master_ufs_note(d->import->ufs, d->attachment, op->result, op->message);
+    for (struct list *e; goes_on && (e = list_pop_front(&k->waits));)
+        import_look_for(d, list_entry(e, struct master_import_wait, link), true);
+    look_end(k, import_said(op->result));
+}
+
+void import_look_preview(struct import_directory *d)
+{
+    const struct text prefix = import_prefix_of(d);
+    struct ufs *u;
+    assert(prefix.n != 1 && !d->previewing);
+    if (master_ufs_of(d->import->ufs, d->attachment, &u) < 0 || !(d->previewing = look_new(d, TEXT(""))))
+        return;
+    d->account.previewed_ns = d->previewing->asked_ns;
+    preview_begin(d->previewing, prefix);
+    ufs_stat(u, &d->previewing->below, prefix.n ? (struct text){prefix.p, prefix.n - 1} : TEXT(""), preview_answered);
+}
+
+/* ---- one name ---- */
+
+/* In a bucket, the questions for an object and for a directory travel at the same time. Returns what they say together. */
+static int look_join(struct import_look *k)
+{
+    const int object = import_said(k->op.result), directory = import_said(k->below.result);
+    k->beside = object == 0 && directory == 0;
+    if (object == -ENOENT) {
+        k->found = k->below.entry;
+        return directory;
+    }
+    return object < 0 || directory == -ENOENT ? object : directory;
+}
+
+static void look_marker_statted(struct ufs_op *op)
+{
+    struct import_look *k = container_of(op, struct import_look, op);
+    k->found = (struct ufs_entry){.type = UFS_DIRECTORY};
+    look_go_on(k, op->result == 0 && op->entry.identity.size ? -ENOENT : import_said(op->result));
+}
+
+/* Before a directory is removed here: it may be an empty one that Hadoop has marked. */
+static int look_for_marker(struct import_look *k)
+{
+    struct buf key cleanup(buf_fini) = {0};
+    struct ufs *u;
+    int r = buf_printf(&key, TEXT_FMT IMPORT_FOLDER_SUFFIX, TEXT_ARG(import_text(&k->key)));
+    r = r ?: master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
+    if (r == 0)
+        ufs_stat(u, &k->op, import_text(&key), look_marker_statted);
+    return r;
+}
+
+static void look_below_statted(struct ufs_op *op);
+
+static void look_below(struct import_look *k)
+{
+    struct ufs *u;
+    const int r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
+    if (r < 0)
+        return look_end(k, r);
+    k->head_only = false;
+    k->questions = 1;
+    ufs_stat(u, &k->below, import_text(&k->key), look_below_statted);
+}
+
+static void look_answered(struct import_look *k);
+
+static int take_object(struct ufs_op *op, const struct ufs_entry *e)
+{
+    struct import_look *k = container_of(op, struct import_look, op);
+    if (text_equal(e->key, import_text(&k->key)))
+        k->found = *e;
+    else if (k->below.result < 0 && import_marked_folder(k->of, e->key, e).n == k->key.n)
+        k->found.type = UFS_DIRECTORY;
+    return 0;
+}
+
+/* An object sorts before all other keys that begin like it. */
+static void object_listed(struct ufs_op *op)
+{
+    struct import_look *k = container_of(op, struct import_look, op);
+    const bool is_absent = !op->more || ufs_abilities(op->ufs) & UFS_LISTS_SORTED || k->below.result == 0;
+    op->entry = k->found;
+    op->entry.key = (struct text){0};
+    if (op->result == -EOPNOTSUPP || (op->result == 0 && !k->found.type))
+        op->result = op->result == 0 && is_absent ? -ENOENT : -EACCES;
+    look_answered(k);
+}
+
+/* A policy may allow listing an object, but not reading it. Its name then shows, as it does in a listing. */
+static void look_by_list(struct import_look *k)
+{
+    struct ufs *u;
+    const int r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
+    if (r < 0)
+        return look_end(k, r);
+    k->by_list = k->op.one_page = k->op.plain = true;
+    k->questions = 1;
+    ufs_list(u, &k->op, import_text(&k->key), TEXT(""), 1, true, take_object, object_listed);
+}
+
+/* After a HEAD alone. */
+static bool needs_list(const struct import_look *k)
+{
+    if (import_name_is_beside(name_of(k)))
+        return k->op.result == 0;
+    if (k->op.result == -ENOENT)
+        return k->sought != SOUGHT_OBJECT;
+    return k->op.result == 0 && k->sought == SOUGHT_FILE && !k->alone && !k->op.entry.identity.size;
+}
+
+static void look_answered(struct import_look *k)
+{
+    struct import_directory *d = k->of;
+    if (--k->questions)
+        return;
+    if (k->op.result == -EACCES && !k->by_list && master_ufs_is_bucket(d->import->ufs, d->attachment))
+        return look_by_list(k);
+    if (k->head_only && needs_list(k))
+        return look_below(k);
+    if (k->sought == SOUGHT_OBJECT && k->head_only && k->op.result == -ENOENT)
+        return look_end(k, -ENOENT);
+    const bool needs_both = import_name_is_beside(name_of(k));
+    preview_keep(k);
+    const bool in_bucket = k->op.seek == UFS_SEEK_OBJECT;
+    const struct ufs_op *telling = in_bucket && k->op.result == -ENOENT ? &k->below : &k->op;
+    master_ufs_note(d->import->ufs, d->attachment, telling->result, telling->message);
+    k->found = k->op.entry;
+    int r = in_bucket ? look_join(k) : import_said(k->op.result);
+    if (r == 0 && !k->beside && import_marked_folder(d, name_of(k), &k->found).n)
+        r = -ENOENT;
+    else if (r == -ENOENT && k->known && !needs_both && !k->by_list && import_reads_markers(d) &&
+             (r = look_for_marker(k)) == 0)
+        return;
+    d->account.found_file = r == 0 && k->found.type == UFS_FILE;
+    bool recorded = k->found.type == UFS_DIRECTORY || k->found.metadata.mode || k->found.metadata.mtime_ns;
+    recorded |= k->found.has_xattrs;
+    if (r < 0 || !in_bucket || !recorded || !master_ufs_restores(d->import->ufs, d->attachment))
+        look_go_on(k, r);
+    else if ((r = look_describe(k)) < 0)
+        look_end(k, r);
+}
+
+static void look_statted(struct ufs_op *op)
+{
+    look_answered(container_of(op, struct import_look, op));
+}
+
+static void look_below_statted(struct ufs_op *op)
+{
+    look_answered(container_of(op, struct import_look, below));
+}
+
+/* The key a name stands for, after the prefix. Errors: -ENOENT: there can be none. */
+static int look_key(struct import_look *k)
+{
+    const struct text name = {(const char *)k->name.p, (uint32_t)k->name.n};
+    int r = buf_append(&k->key, k->of->prefix.p, k->of->prefix.n);
+    if (r == 0)
+        r = ufs_path_to_key(name, &k->key);
+    return r == -EINVAL ? -ENOENT : r;
+}
+
+static int look_ask(struct import_look *k, uint64_t oldest_ns, bool by_preview)
+{
+    struct buf as_prefix cleanup(buf_fini) = {0};
+    struct import_directory *d = k->of;
+    struct ufs *u = NULL;
+    int r = look_key(k);
+    if (r == 0 && k->key.n == 0)
+        return look_for_directory(k); /* nothing has no name at all, but "/x" may be there */
+    if (r == 0)
+        r = master_ufs_of(d->import->ufs, d->attachment, &u);
+    if (r < 0)
+        return r;
+    if (k->known && ufs_directory_of(u, import_prefix_of(d)) == UFS_UNLISTABLE &&
+        ufs_directory_of(u, import_text(&k->key)) == UFS_FINAL) {
+        k->found = (struct ufs_entry){.type = UFS_DIRECTORY, .identity.etag = FINAL_ETAG};
+        return look_import(k);
+    }
+    if (by_preview && buf_printf(&as_prefix, TEXT_FMT "/", TEXT_ARG(import_text(&k->key))) == 0) {
+        if (preview_answers(k, import_text(&as_prefix), oldest_ns))
+            return look_import(k);
+        preview_begin(k, import_text(&as_prefix));
+    }
+    const bool in_bucket = !(ufs_abilities(u) & UFS_HAS_TREE);
+    k->op.attributes = !in_bucket && master_ufs_restores(d->import->ufs, d->attachment);
+    k->op.seek = in_bucket ? UFS_SEEK_OBJECT : UFS_SEEK_ANY;
+    k->head_only |= k->alone;
+    k->head_only &= in_bucket && k->key.n == d->prefix.n + k->name.n; /* an escaped name may depend on a directory */
+    k->head_only |= in_bucket && import_name_is_beside(name_of(k));
+    k->questions = 1 + (in_bucket && !k->head_only);
+    ufs_stat(u, &k->op, import_text(&k->key), look_statted);
+    if (k->questions == 2)
+        ufs_stat(u, &k->below, import_text(&k->key), look_below_statted);
+    return 0;
+}
+
+/* One that has stopped retrying, since nobody waited, is of no use. */
+static struct import_look *look_find(const struct import_directory *d, struct text name, uint64_t oldest_ns)
+{
+    list_for_each (e, &d->looks) {
+        struct import_look *k = list_entry(e, struct import_look, link);
+        if (k->asked_ns >= oldest_ns && !k->op.transient && !k->below.transient && text_equal(name_of(k), name))
+            return k;
+    }
+    return NULL;
+}
+
+void import_look_for(struct import_directory *d, struct master_import_wait *w, bool by_preview)
+{
+    if (by_preview && d->previewing)
+        return list_push_back(&d->previewing->waits, &w->link);
+    struct import_look *k = look_find(d, w->name, w->oldest_ns);
+    if (k && k->sought <= w->sought) {
+        k->known |= w->known;
+        list_push_back(&k->waits, &w->link);
+        return;
+    }
+    k = look_new(d, w->name);
+    if (!k) {
+        import_wait_end(w, -ENOMEM);
+        return import_idle(d);
+    }
+    k->known = w->known;
+    k->sought = import_name_is_beside(w->name) ? SOUGHT_ANY : w->sought;
+    k->head_only = k->sought != SOUGHT_ANY;
+    k->alone = import_has_unique_names(d);
+    list_push_back(&k->waits, &w->link);
+    atomic_fetch_add(&d->import->looks, 1);
+    int r = look_ask(k, w->oldest_ns, by_preview);
+    if (r < 0)
+        look_end(k, r);
+}
+
+void import_look_instead(struct import_directory *d, struct master_import_wait *w)
+{
+    assert(w->name.n && w->of_listing);
+    w->of_listing = false;
+    list_remove(&w->link);
+    import_look_for(d, w, false);
+}
+
+void import_look_cancel(struct import_look *k)
+{
+    ufs_cancel(&k->op);
+    ufs_cancel(&k->below);
+}

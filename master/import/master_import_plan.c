@@ -1,0 +1,299 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Chooses between a look-up, a directory's listing and a flat listing, by what has been spent so far.
+ *
+ * Each look-up in a bucket gives its directory credit, counted in HEADs. When the credit covers the pages that the directory is
+ * expected to have, a *guess* lists it. A guess ends when the credit is used up, and the next one waits for twice as much. So guesses
+ * cost at most twice what the look-ups did (the ski rental rule: Karlin et al., "Competitive snoopy caching", 1988). A request for one
+ * name waits for one page at most.
+ *
+ * A page costs 13 HEADs, and credit lasts for max_staleness. A look-up earns 26 if it takes a LIST or uses a preview. If it takes only a
+ * HEAD, it earns 2, or 1 if the file is known or the directory is large. For a directory that was never listed, a guess needs twice the
+ * price of its known pages, and at least 78. A guess lists from the first name, and the names that it has brought are fresh.
+ *
+ * A job that wants 13 or more names of a directory gets their number as the credit for one guess, unless the directory is known to need
+ * more.
+ *
+ * Uses of a listing that is about to expire (meta_fresh.c) pay for its renewal. The fourth use earns 104, which buys eight pages, and
+ * each further use earns 26.
+ *
+ * The look-up of a small directory brings its preview (master_import_flat.h). A directory that has had no look-up asks
+ * for it with its first name. The preview then answers look-ups and the guess, so such a directory costs one LIST. If the directory
+ * turns out to be large, that page is paid from its credit.
+ *
+ * Where objects have metadata, or with prefetch=no, the preview only spares each file its LIST.
+ *
+ * Where we do not guess, only a burst of look-ups begins a listing: more than 8 a second. In a bucket, their credit must cover it too,
+ * which means that they have cost half as much as the listing.
+ *
+ * A directory that never changes is listed at once: then it answers for missing names, too, also while its store is down.
+ *
+ * A program resolves its path from the top, one name after the other. So `stat d/f` first needs the name d, and then
+ * the name f. `ls d` needs the name d, and then all names of d.
+ *
+ * The attachment's top directory needs no request. In a read-only bucket, other calls send these:
+ * - All names of a directory: a LIST for each 1,000 names, one after the other. No preview or guess is used instead.
+ * - A new name: nothing if the directory's fresh preview has it. Otherwise a HEAD of NAME and a LIST of NAME/, at the
+ *   same time.
+ * - A new file that an SDK, the gateway or a job opens: the same, but the LIST follows only if the HEAD finds nothing,
+ *   or an empty object.
+ * - A known file that has expired: a HEAD.
+ * - A known directory that has expired: a HEAD of any known file below it. If the directory is small and a program has
+ *   listed it, the leader lists it again instead, which renews all its names.
+ *
+ * If a name is missing, and the leader has once listed all of its directory, it sends one more HEAD, for Hadoop's
+ * NAME_$folder$. If the store refuses a HEAD, the leader sends a LIST of the prefix NAME.
+ *
+ * A call that needs all names shares a listing that is already running. If that one began too long ago to be fresh, the
+ * call waits for the next. A call that needs one name waits briefly for a running listing if the directory is small,
+ * and then looks its name up. In a large directory it does not wait. Only jobs, freezes, calls in a directory that
+ * never changes, and the first change in a writable directory wait for the whole listing.
+ *
+ * cv load --files-from is a job that says how many names it wants. If its guess does not reach the end of the
+ * directory, each remaining name may cost a HEAD.
+ *
+ * Other attachments prefetch less:
+ * - In a writable attachment, the leader lists a directory before the first change in it. It uses prefetched metadata
+ *   only briefly, and only until write-back next changes a store. Each file takes a HEAD, even with a preview.
+ *   Below feature level 13, the leader also lists a directory before a look-up in it.
+ * - If each object needs a HEAD for its metadata, the leader still renews listings, and still lists small directories
+ *   ahead of a program that walks a tree.
+ * - In that case, with prefetch=no, and in stores that are not buckets, the leader makes no guesses.
+ *
+ * A guess uses the preview if there is one.
+ *
+ * A directory is *small* if it has fewer than 1,000 names, and otherwise *large*.
+ */
+#include "master/import/master_import_plan.h"
+
+#include "base/clock.h"
+#include "base/hash.h"
+#include "master/import/master_import_names.h"
+
+#define BURST_LOOKS      8u                      /* within a second; one more for each page of the directory */
+#define PREVIEW_PAUSE_NS (10 * NS_PER_S)         /* between two of one directory: write-back may outdate each at once */
+#define LOOK_CREDIT      (2 * IMPORT_PAGE_HEADS) /* for a HEAD and a LIST */
+#define FIRST_PAGES      6u                      /* three such look-ups */
+
+static bool count_look(struct import_account *a, uint64_t now)
+{
+    if (now - a->window_ns > NS_PER_S) {
+        a->window_ns = now;
+        a->window_looks = 0;
+    }
+    return ++a->window_looks > BURST_LOOKS + a->names / IMPORT_PAGE_KEYS;
+}
+
+static bool takes_only_head(const struct import_facts *f, const struct master_import_wait *w)
+{
+    return w->sought != SOUGHT_ANY || import_name_is_beside(w->name) || f->has_unique_names;
+}
+
+/* ---- credit ---- */
+
+static bool is_of_unknown_size(const struct import_facts *f)
+{
+    return !f->account.previewed_ns && !f->account.names && !f->account.listed && f->prefix_n != 1;
+}
+
+static bool is_large(const struct import_account *a)
+{
+    return !a->listed && a->names >= IMPORT_PAGE_KEYS;
+}
+
+/* The first listing may send a HEAD for the metadata of each object. */
+static uint32_t page_price_of(const struct import_facts *f)
+{
+    const bool describes =
+        !f->account.listed && (f->guess == GUESS_LISTED || (f->guess == GUESS_NOTHING && f->restores));
+    return IMPORT_PAGE_HEADS + (describes ? (uint32_t)min(f->account.names, (uint64_t)IMPORT_PAGE_KEYS) : 0);
+}
+
+static uint64_t pages_of(const struct import_account *a)
+{
+    return (a->names - (a->listed && a->names)) / IMPORT_PAGE_KEYS + 1;
+}
+
+/* Where a preview answers for names, importing all of them is not worth it for the first two. */
+static bool has_earned_listing(const struct import_facts *f)
+{
+    const uint64_t pages = pages_of(&f->account);
+    const bool is_bet = is_large(&f->account) || is_of_unknown_size(f) || (!f->account.listed && f->is_plain);
+    return f->account.credit >= (is_bet ? max(2 * pages, (uint64_t)FIRST_PAGES) : pages) * page_price_of(f);
+}
+
+/* Without us a new file costs a HEAD and a GET, and it may cost twice that. So a look-up by a HEAD leaves two for the listing.
+ * It earns one if the file is known, or if the listing may never end. */
+static uint32_t credit_for(const struct import_facts *f, const struct master_import_wait *w)
+{
+    const bool previewed = f->previewing || f->has_preview;
+    if (previewed && !w->known && f->is_plain) /* the guess will send no request */
+        return LOOK_CREDIT;
+    if (!takes_only_head(f, w) && (!previewed || f->is_plain))
+        return LOOK_CREDIT;
+    return w->known || is_large(&f->account) ? 1 : 2;
+}
+
+/* Credit lasts as long as the answers that it was paid for. A program that polls for one name has no use for the others.
+ * Returns whether a new period begins. */
+static bool add_credit(struct import_facts *f, const struct master_import_wait *w, bool burst)
+{
+    struct import_account *a = &f->account;
+    const uint64_t name = w->name.n ? hash_bytes(0, w->name.p, w->name.n) : 0;
+    const bool is_new = !a->period_ns || (f->now - a->period_ns > w->staleness_ns && !f->lists);
+    if (is_new) {
+        a->period_ns = f->now;
+        a->credit = a->last_name = 0;
+    }
+    if (name && (name != a->last_name || burst))
+        a->credit += credit_for(f, w);
+    a->last_name = name;
+    a->credit = max(a->credit, (uint64_t)w->uses * LOOK_CREDIT);
+    return is_new;
+}
+
+/* Uses are reported when their count has doubled. They are worth no more than the directory's own pages. */
+static uint32_t worth_in_heads(const struct master_import_wait *w)
+{
+    if (w->uses == IMPORT_RENEW_USES)
+        return IMPORT_PAGE_HEADS;
+    return w->uses <= (w->entries / IMPORT_PAGE_KEYS + 1) * IMPORT_PAGE_HEADS ? (w->uses + 1) / 2 : 0;
+}
+
+/* ---- previews ---- */
+
+static bool may_use_preview(const struct import_facts *f, const struct master_import_wait *w)
+{
+    return w->name.n && w->sought != SOUGHT_KNOWN_FILE && !import_name_is_beside(w->name) && !(w->known && f->is_plain);
+}
+
+/* It takes the place of the name's own LIST. The root waits for its second file: most paths only pass through it. */
+static bool lacks_preview(const struct import_facts *f, const struct master_import_wait *w)
+{
+    const struct import_account *a = &f->account;
+    const bool only_head = takes_only_head(f, w);
+    if (!may_use_preview(f, w) || f->previewing || (only_head && !f->is_plain))
+        return false;
+    if (is_of_unknown_size(f))
+        return a->found_file || (f->prefix_n && !a->had_name);
+    return a->found_file && !only_head && f->prefix_n != 1 && a->names && a->names < IMPORT_PAGE_KEYS &&
+           a->previewed_ns + min(w->staleness_ns, PREVIEW_PAUSE_NS) < f->now && !f->has_preview;
+}
+
+/* ---- actions ---- */
+
+/* One name in a bucket where we do not guess. */
+static enum import_action without_guesses(struct import_facts *f, const struct master_import_wait *w, bool burst)
+{
+    add_credit(f, w, burst);
+    const bool previews = lacks_preview(f, w);
+    f->account.had_name = true;
+    if (is_large(&f->account))
+        return burst && !f->lists && f->has_room && has_earned_listing(f) ? PLAN_GUESS_AND_LOOK : PLAN_LOOK;
+    if (burst && f->lists)
+        return PLAN_JOIN;
+    if (burst && is_of_unknown_size(f))
+        return PLAN_PREVIEW;
+    if (burst && !f->previewing && has_earned_listing(f))
+        return PLAN_LIST;
+    return previews ? PLAN_PREVIEW : PLAN_LOOK;
+}
+
+/* A job says how many names it wants. It lists as many pages as their HEADs would cost, once, and asks for the rest one by one. So it
+ * pays at most twice as much as the cheaper way. */
+static enum import_action for_job(struct import_facts *f, const struct master_import_wait *w, struct import_plan *p)
+{
+    struct import_account *a = &f->account;
+    if (f->lists)
+        return f->listing_ns && f->listing_ns < w->oldest_ns ? PLAN_LOOK : PLAN_JOIN;
+    if (f->has_page || (f->has_preview && f->is_plain))
+        p->source = FROM_PAGE;
+    if (a->job_ns >= w->oldest_ns || (p->source == FROM_STORE && w->job_names < pages_of(a) * page_price_of(f)))
+        return PLAN_LOOK;
+    a->job_ns = a->period_ns = f->now;
+    a->credit = w->job_names;
+    return PLAN_GUESS_FOR_JOB;
+}
+
+/* No HEAD can confirm the time of a directory, so shuffled paths would cost a LIST each. */
+static bool is_on_path(const struct import_facts *f, const struct master_import_wait *w)
+{
+    return !w->name.n && w->for_time && w->known && (w->in_tree || f->tree_is_small);
+}
+
+/* Nothing runs for the directory. arrives: the program has just come to it. */
+static enum import_action begin(struct import_facts *f, const struct master_import_wait *w, bool arrives,
+                                struct import_plan *p)
+{
+    const bool needs_all = !w->name.n && !w->uses, is_small = f->account.names < IMPORT_PAGE_KEYS;
+    const bool was_file = w->sought == SOUGHT_KNOWN_FILE;
+    if (is_on_path(f, w) && f->tree_brings) {
+        p->source = FROM_RENEWAL;
+        return PLAN_LIST;
+    }
+    if (needs_all && f->walk == NOT_TOLD)
+        return PLAN_TELL_WALK;
+    if ((is_small || needs_all) && (f->has_page || f->walk == SAYS_YES))
+        p->source = FROM_PAGE;
+    else if (f->is_plain && f->tree_is_small)
+        p->source = FROM_TREE_PAGE;
+    if (p->source != FROM_TREE_PAGE && f->guess == GUESS_ALL && arrives && is_small && !was_file && f->flat == NOT_TOLD)
+        return PLAN_TELL_FLAT;
+    if (f->flat == SAYS_YES)
+        p->source = FROM_BOUGHT_PAGE;
+    if ((w->in_tree || is_on_path(f, w)) && !w->uses && p->source != FROM_PAGE)
+        p->tree_heads = was_file ? 1 : IMPORT_PAGE_HEADS / 3;
+    const bool lists = needs_all || p->source != FROM_STORE || has_earned_listing(f), previews = lacks_preview(f, w);
+    f->account.had_name |= p->by_preview;
+    if (!lists)
+        return previews ? PLAN_PREVIEW : PLAN_LOOK;
+    if (p->source == FROM_STORE && p->by_preview && f->is_plain && f->has_preview)
+        p->source = FROM_PAGE;
+    return needs_all ? PLAN_LIST : is_small ? PLAN_GUESS : PLAN_GUESS_AND_LOOK;
+}
+
+static enum import_action choose(struct import_facts *f, const struct master_import_wait *w, struct import_plan *p)
+{
+    struct import_account *a = &f->account;
+    const bool needs_all = !w->name.n && !w->uses, burst = w->name.n && count_look(a, f->now);
+    const bool serves_later = w->staleness_ns >= NS_PER_S && !f->freezes;
+    const bool guesses = serves_later && (f->guess == GUESS_ALL ||
+                                          (f->guess == GUESS_LISTED && (a->listed || w->listed_ns || needs_all)));
+    if (f->kind != UFS_CHANGING)
+        return f->kind == UFS_FINAL ? PLAN_LIST : PLAN_LOOK;
+    if (w->name.n && f->preview_ns && !a->listed) {
+        a->previewed_ns = max(a->previewed_ns, f->preview_ns);
+        a->names = max(a->names, f->preview_names);
+    }
+    const bool is_small = a->names < IMPORT_PAGE_KEYS;
+    if (!guesses && !(w->name.n && serves_later && f->is_bucket)) /* such a listing is worth one page at most */
+        return needs_all || (burst && (is_small || !f->is_bucket)) ? PLAN_LIST : PLAN_LOOK;
+    p->by_preview = may_use_preview(f, w);
+    if (!guesses)
+        return without_guesses(f, w, burst);
+    if (w->job_names >= IMPORT_PAGE_HEADS || (w->job_names && a->job_ns >= w->oldest_ns))
+        return for_job(f, w, p);
+    if (w->listed_ns && f->tree == NOT_TOLD) {
+        p->tree_heads = worth_in_heads(w);
+        return PLAN_TELL_TREE;
+    }
+    /* In the last tenth of its time, a directory no longer waits for its tree. */
+    if (w->listed_ns &&
+        (w->uses < IMPORT_RENEW_USES || (f->tree == SAYS_YES && f->now < w->listed_ns + w->staleness_ns / 10 * 9)))
+        return PLAN_LOOK;
+    const bool arrives = add_credit(f, w, burst) || !w->name.n;
+    if (f->lists && needs_all)
+        return PLAN_LIST;
+    if (f->lists)
+        return is_small && (a->listed || f->guesses) && f->listing_ns >= w->oldest_ns ? PLAN_JOIN : PLAN_LOOK;
+    return needs_all || (f->has_room && !f->previewing) ? begin(f, w, arrives, p) : PLAN_LOOK;
+}
+
+struct import_plan import_plan(struct import_facts f, const struct master_import_wait *w)
+{
+    struct import_plan p = {0};
+    p.action = choose(&f, w, &p);
+    p.account = f.account;
+    p.page_price = page_price_of(&f);
+    return p;
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* From a request that lacks names to its wait, and back. It runs on the request's own thread. */
+#include <errno.h>
+
+#include "base/error.h"
+#include "master/import/master_import_internal.h"
+#include "meta/meta_staleness.h"
+#include "wire/meta_flags.h"
+
+struct master_import_wait master_import_wait_of(const struct meta_request *q, uint64_t received_ns)
+{
+    const struct meta_unlisted *u = &q->unlisted;
+    const uint64_t age_ns = meta_request_age_ns(q), began_ns = received_ns - min(age_ns, received_ns);
+    return (struct master_import_wait){
+        .directory = u->directory,
+        .prefix = u->key,
+        .name = u->name,
+        .oldest_ns = u->oldest_ns,
+        .staleness_ns = u->serves_ns
+                            ?: u->oldest_ns ? began_ns - min(u->oldest_ns, began_ns)
+                                            : UINT64_MAX,
+        .session = q->type == MSG_compare ? q->message.head.session : 0,
+        .patient = age_ns != 0,
+        .wants_listing = u->wants_listing,
+        .known = u->known,
+        .sought = u->sought,
+        .job_names =
+            u->sought != SOUGHT_ANY && u->serves_ns ? q->message.head.job_names : 0, /* of a path's last name */
+        .in_tree = u->in_tree,
+        .for_job = q->type == MSG_readdir && q->message.head.flags & OP_FRESH,
+        .for_time = q->type == MSG_lookup || q->type == MSG_getattr,
+    };
+}
+
+int master_import_outcome(struct master_import *m, const struct master_import_wait *w, struct meta_request *q)
+{
+    if (w->result == 0 || w->result == -ENOENT) {
+        meta_unlisted_asked(q);
+        return 0;
+    }
+    if (!w->known || !w->store_is_down)
+        return w->result;
+    master_ufs_count_stale(m->ufs, w->attachment);
+    q->as_of_ns = 0;
+    return 0;
+}

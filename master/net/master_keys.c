@@ -1,0 +1,267 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "master/net/master_keys.h"
+
+#include "base/clock.h"
+#include "master/attachments/master_attachments.h"
+#include "meta/meta_record.h"
+
+#define CAPABILITY_MS 10000 /* so long a worker may go on serving a key that was revoked */
+
+/* ---- keys ---- */
+
+/* Without a key of its own, the principal gets the holder's newest. id_map may be NULL. */
+static int settle(struct master_core *core, struct auth_principal *p, struct buf *id_map)
+{
+    char holder[HOLDER_TEXT_SIZE];
+    struct rec_record record;
+    struct rec_key key;
+    int r = -CV_KEY_REVOKED;
+    master_core_read_lock(core);
+    if (meta_record_newest(core->meta, RECORD_KEY, text_of(auth_holder_text(p->holder, holder)), &record) &&
+        rec_key_decode(record.value.p, record.value.n, &key) == 0) {
+        if (!p->key[0])
+            snprintf(p->key, sizeof(p->key), TEXT_FMT, TEXT_ARG(key.id));
+        r = auth_principal_settle(p, &key, master_clock_wall_ns(&core->clock));
+        if (r == 0 && id_map && key.id_map.n)
+            r = buf_append(id_map, key.id_map.p, key.id_map.n);
+    }
+    master_core_unlock(core);
+    return r == -CV_KEY_REVOKED && !master_core_leads(core) ? -CV_NOT_LEADER : r;
+}
+
+int master_keys_admit(struct auth_principal *p, void *net)
+{
+    return settle(((struct master_net *)net)->core, p, NULL);
+}
+
+int master_keys_id_map(struct master_core *core, const struct auth_principal *p, struct buf *id_map)
+{
+    struct auth_principal again = *p;
+    return p->squash == SQUASH_UNMAPPED ? settle(core, &again, id_map) : 0;
+}
+
+static int principal_of(struct master_core *core, struct text id, uint64_t holder, struct auth_principal *ret)
+{
+    if (id.n && (!auth_id_is_valid(id) || auth_id_is_cluster(id)))
+        return -CV_KEY_REVOKED;
+    *ret = (struct auth_principal){.proof = AUTH_BY_CLIENT_KEY, .holder = id.n ? auth_id_holder(id) : holder};
+    if (id.n)
+        memcpy(ret->key, id.p, id.n);
+    return settle(core, ret, NULL);
+}
+
+static void store_mode(struct master_net *n, enum access_mode mode)
+{
+    const char value = (char)mode;
+    const struct msg_record_put put = {
+        .kind = RECORD_ACCESS, .key = TEXT(ACCESS_KEY), .value = {&value, 1}, .if_revision = RECORD_ABSENT};
+    (void)master_records_put(&n->records, &put, NULL, NULL); /* or at the next check-in */
+}
+
+enum access_mode master_keys_mode(struct master_net *n)
+{
+    struct master_core *core = n->core;
+    master_core_read_lock(core);
+    enum access_mode mode = master_core_access(core);
+    bool decides = !mode && meta_level(core->meta) >= META_LEVEL_KEYS && master_core_leads(core);
+    master_core_unlock(core);
+    if (decides)
+        mode = auth_ring_mode(auth_process_ring());
+    if (decides && mode > ACCESS_OPEN)
+        store_mode(n, mode);
+    return mode;
+}
+
+/* ---- capabilities ---- */
+
+static int client_of(struct master_core *core, const struct msg_capability *m, struct auth_principal *ret)
+{
+    if (m->key.n)
+        return principal_of(core, m->key, 0, ret);
+    *ret = (struct auth_principal){.proof = AUTH_BY_KERNEL, .role = AUTH_READ_WRITE, .holder = HOLDER_USER(m->uid)};
+    return 0;
+}
+
+int master_keys_begin_capability(struct master_net *n, struct meta_request *q, struct buf *id_map)
+{
+    const struct msg_capability *m = &q->message.capability;
+    struct auth_principal client;
+    int r = client_of(n->core, m, &client);
+    if (r < 0 || (r = master_keys_id_map(n->core, &client, id_map)) < 0)
+        return r;
+    q->rights = master_peers_rights(n->o->peers, &client);
+    q->rights.id_map = (struct text){(const char *)id_map->p, (uint32_t)id_map->n};
+    q->caller = (struct meta_caller){
+        .uid = m->uid, .gid = m->gid, .groups = (const uint8_t *)m->groups.p, .group_count = m->groups.n / 4};
+    return 0;
+}
+
+int master_keys_end_capability(struct master_net *n, struct meta_request *q, struct buf *texts)
+{
+    struct msg_capability_answer *a = &q->answer.capability;
+    struct auth_principal client;
+    int r = client_of(n->core, &q->message.capability, &client);
+    if (r < 0 || (r = buf_printf(texts, "%s", client.name)) < 0)
+        return r;
+    a->role = (uint8_t)client.role;
+    a->subtree = client.subtree;
+    a->name = (struct text){(const char *)texts->p, (uint32_t)texts->n};
+    a->every_file = client.proof == AUTH_BY_CLIENT_KEY && !client.subtree && !client.squash;
+    a->valid_ms = CAPABILITY_MS;
+    return 0;
+}
+
+/* ---- secrets of keys ---- */
+
+static int find_wanted(struct master_net *n, const struct rpc_request *rpc, struct auth_key *ret)
+{
+    const struct auth_principal *asker = rpc_peer_principal(rpc->peer);
+    struct auth_principal wanted;
+    struct msg_key_secret m;
+    int r = msg_key_secret_decode(rpc->body, rpc->header.body_len, &m);
+    if (r == 0 && asker->proof == AUTH_BY_NOTHING)
+        r = -CV_KEY_NEEDED;
+    if (r < 0 || (r = principal_of(n->core, m.id, m.holder, &wanted)) < 0)
+        return r;
+    if (asker->role == AUTH_GATEWAY && wanted.role != AUTH_READ_ONLY && wanted.role != AUTH_READ_WRITE)
+        return -CV_KEY_TOO_WEAK;
+    bool found = auth_ring_find(auth_process_ring(), text_of(wanted.key), ret);
+    return found && !auth_id_is_cluster(text_of(wanted.key)) ? 0 : -CV_NO_CLUSTER_KEY;
+}
+
+static int append_subtree_path(struct master_core *core, struct text id, struct buf *texts)
+{
+    struct rec_key key;
+    int r = 0;
+    master_core_read_lock(core);
+    for (struct rec_record k = {0}; meta_record_next(core->meta, RECORD_KEY, k.key, &k);)
+        if (rec_key_decode(k.value.p, k.value.n, &key) == 0 && key.subtree &&
+            auth_id_holder(key.id) == auth_id_holder(id)) {
+            r = buf_append(texts, key.path.p, key.path.n);
+            break;
+        }
+    master_core_unlock(core);
+    return r;
+}
+
+int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, struct msg_key_secret_answer *ret,
+                       struct buf *texts)
+{
+    const struct text asker = text_of(rpc_peer_principal(rpc->peer)->key);
+    struct auth_key wanted cleanup(auth_key_wipe), of_asker cleanup(auth_key_wipe);
+    const struct text secret = {(const char *)wanted.secret, sizeof(wanted.secret)};
+    int r = find_wanted(n, rpc, &wanted);
+    if (r == 0) /* so that no copy of the secret is left behind */
+        r = buf_reserve(texts, 2 * META_PATH_MAX);
+    if (r < 0 || (r = buf_append(texts, wanted.id, AUTH_ID_SIZE)) < 0)
+        return r;
+    if (!asker.n)
+        r = buf_append(texts, secret.p, secret.n);
+    else if (auth_ring_find(auth_process_ring(), asker, &of_asker))
+        r = auth_key_seal(&of_asker, text_of(wanted.id), secret, texts);
+    else
+        r = -CV_NO_CLUSTER_KEY;
+    const uint32_t n_secret = (uint32_t)texts->n;
+    r = r ? r : append_subtree_path(n->core, text_of(wanted.id), texts);
+    const char *p = (const char *)texts->p;
+    *ret = (struct msg_key_secret_answer){{p, AUTH_ID_SIZE},
+                                          {p + AUTH_ID_SIZE, n_secret - AUTH_ID_SIZE},
+                                          asker,
+                                          {p + n_secret, (uint32_t)texts->n - n_secret}};
+    return r;
+}
+
+static uint32_t level_of(struct master_core *core)
+{
+    master_core_read_lock(core);
+    uint32_t level = meta_level(core->meta);
+    master_core_unlock(core);
+    return level;
+}
+
+int master_keys_status(struct master_net *n, struct msg_auth_status_answer *ret, struct buf *texts)
+{
+    char buffer[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE];
+    (void)auth_ring_refresh(auth_process_ring(), 0);
+    uint32_t issuer_n = min(auth_ring_issuers(auth_process_ring(), buffer).n, (uint32_t)AUTH_ISSUER_SIZE);
+    *ret = (struct msg_auth_status_answer){.access = (uint8_t)auth_ring_mode(auth_process_ring()),
+                                           .wall_ns = master_clock_wall_ns(&n->core->clock),
+                                           .feature_level = level_of(n->core)};
+    uint32_t count = master_peers_strangers(n->o->peers, texts, &ret->more), bytes = (uint32_t)texts->n;
+    int r = issuer_n ? buf_append(texts, buffer, issuer_n) : 0;
+    ret->strangers = (struct wire_list){texts->p, bytes, count};
+    if (issuer_n)
+        ret->issuer = (struct text){(const char *)texts->p + bytes, issuer_n};
+    return r;
+}
+
+/* ---- secrets of stores ---- */
+
+struct sealing {
+    struct text issuer;
+    struct buf *list;
+    uint32_t count;
+};
+
+static bool is_unsealed(const struct sealing *s, const struct rec_attachment_param *p)
+{
+    return p->name.n && p->value.n && master_attachments_is_secret(p->name) &&
+           !text_equal(auth_sealed_issuer(p->value), s->issuer);
+}
+
+static int add_param(struct sealing *s, struct rec_attachment_param p)
+{
+    struct buf clear cleanup(auth_buf_wipe) = {0}, sealed cleanup(buf_fini) = {0};
+    int r = 0;
+    if (is_unsealed(s, &p) && auth_sealed_issuer(p.value).n) { /* by an earlier cluster key */
+        r = auth_ring_unseal(auth_process_ring(), p.name, p.value, &clear);
+        p.value = (struct text){(const char *)clear.p, (uint32_t)clear.n};
+    }
+    if (r == 0 && is_unsealed(s, &p)) {
+        r = auth_ring_seal(auth_process_ring(), p.name, p.value, &sealed);
+        p.value = (struct text){(const char *)sealed.p, (uint32_t)sealed.n};
+    }
+    s->count++;
+    return r ? r : rec_attachment_param_append(s->list, &p);
+}
+
+static bool has_param(const struct wire_list *params, struct text name)
+{
+    rec_for_each (attachment_param, p, params)
+        if (text_equal(p.name, name))
+            return true;
+    return false;
+}
+
+static int add_stored(struct sealing *s, struct master_core *core, uint32_t attachment, const struct wire_list *given)
+{
+    struct meta_attachment_row row;
+    struct rec_attachment_param p;
+    int r = 0;
+    master_core_read_lock(core);
+    if (meta_attachment_find(core->meta, attachment, &row))
+        for (struct text left = row.params; r == 0 && meta_param_next(&left, &p.name, &p.value);)
+            if (is_unsealed(s, &p) && !has_param(given, p.name))
+                r = add_param(s, p);
+    master_core_unlock(core);
+    return r;
+}
+
+int master_keys_seal(struct master_core *core, uint32_t attachment, struct wire_list *params, struct buf *texts)
+{
+    char buffer[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE];
+    struct sealing s = {.issuer = auth_ring_issuers(auth_process_ring(), buffer), .list = texts};
+    int r = 0;
+    if (auth_ring_mode(auth_process_ring()) == ACCESS_OPEN || level_of(core) < META_LEVEL_KEYS)
+        return 0; /* some daemon may lack the key */
+    if (!s.issuer.n)
+        return -CV_NO_CLUSTER_KEY;
+    s.issuer.n = AUTH_ISSUER_SIZE;
+    rec_for_each (attachment_param, p, params)
+        r = r ? r : add_param(&s, p);
+    if (r == 0 && attachment)
+        r = add_stored(&s, core, attachment, params);
+    if (r == 0)
+        *params = wire_list_of(texts, s.count);
+    return r;
+}

@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "master/net/master_lock_waits.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "master/net/master_net.h"
+
+#define PARKED_MS 500 /* a master that stops waits for this */
+
+struct question {
+    struct link link; /* key: session */
+    bool parked;      /* guarded by the lock. Whoever clears it has the question answered */
+    struct master_net *net;
+    struct rpc_request *rpc;
+    struct msg_locks_wait message;
+    struct loop_timer timer;
+    struct loop_job job;
+};
+
+static bool unpark(struct master_lock_waits *w, struct question *q)
+{
+    if (!q->parked)
+        return false;
+    q->parked = false;
+    link_table_remove(&w->parked, &q->link);
+    return true;
+}
+
+/* [R], so the scribe wakes nothing between our look and this. */
+static void park(struct question *q)
+{
+    struct master_lock_waits *w = q->net->o->lock_waits;
+    loop_timer_start(q->net->loop, &q->timer, clock_ns() + PARKED_MS * NS_PER_MS);
+    pthread_mutex_lock(&w->lock);
+    q->parked = true;
+    link_table_add(&w->parked, &q->link, q->message.session);
+    pthread_mutex_unlock(&w->lock);
+}
+
+static void look(struct question *q, bool may_park)
+{
+    struct master_net *n = q->net;
+    struct buf tickets cleanup(buf_fini) = {0};
+    struct msg_locks_wait_answer a = {.seen = q->message.seen};
+    master_core_read_lock(n->core);
+    bool own = meta_session_is_of(n->core->meta, q->message.session, master_peer_rights(rpc_peer_user(q->rpc->peer)));
+    int r = own ? meta_locks_woken(n->core->meta, q->message.session, &a.seen, &tickets) : 0;
+    a.question = own ? meta_locks_question(n->core->meta, q->message.session) : 0;
+    bool parks = may_park && r == 0 && a.seen == q->message.seen;
+    if (parks)
+        park(q);
+    master_core_unlock(n->core);
+    if (parks)
+        return;
+    a.tickets = (struct text){(const char *)tickets.p, (uint32_t)tickets.n};
+    loop_timer_stop(n->loop, &q->timer);
+    rpc_answer(q->rpc, r, 0, msg_locks_wait_answer_desc(), &a);
+    free(q);
+}
+
+static void woken_run(struct loop_job *job)
+{
+    look(container_of(job, struct question, job), false);
+}
+
+static void on_timer(struct loop_timer *timer)
+{
+    struct question *q = container_of(timer, struct question, timer);
+    struct master_lock_waits *w = q->net->o->lock_waits;
+    pthread_mutex_lock(&w->lock);
+    bool ours = unpark(w, q);
+    pthread_mutex_unlock(&w->lock);
+    if (ours)
+        look(q, false);
+}
+
+/* On the scribe. */
+static void wake(void *arg, uint64_t session, uint64_t ticket)
+{
+    struct master_lock_waits *w = arg;
+    pthread_mutex_lock(&w->lock);
+    for (struct link *l; (l = link_table_find(&w->parked, session));) {
+        struct question *q = container_of(l, struct question, link);
+        unpark(w, q);
+        loop_post(q->net->loop, &q->job);
+    }
+    pthread_mutex_unlock(&w->lock);
+}
+
+void master_lock_waits_request(struct master_net *n, struct rpc_request *rpc)
+{
+    struct msg_locks_wait message;
+    int r = msg_locks_wait_decode(rpc->body, rpc->header.body_len, &message);
+    if (r < 0 || !master_core_leads(n->core))
+        return master_core_refuse(n->core, rpc, r < 0 ? r : -CV_NOT_LEADER);
+    struct question *q = malloc(sizeof(*q));
+    if (!q)
+        return master_core_refuse(n->core, rpc, -ENOMEM);
+    *q = (struct question){.net = n, .rpc = rpc, .message = message, .job.run = woken_run};
+    loop_timer_init(&q->timer, on_timer);
+    look(q, true);
+}
+
+int master_lock_waits_init(struct master_lock_waits *w, struct meta *m)
+{
+    pthread_mutex_init(&w->lock, NULL);
+    meta_on_lock_wake(m, wake, w);
+    return link_table_init(&w->parked);
+}
+
+void master_lock_waits_fini(struct master_lock_waits *w)
+{
+    link_table_fini(&w->parked);
+    pthread_mutex_destroy(&w->lock);
+}

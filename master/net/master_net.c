@@ -1,0 +1,711 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One network loop. A request is in one place at a time:
+ *
+ *      arrived --turn--> [read lock] --> uncertain --> waiting for `released` --> answered
+ *          ^   \                    \--> with the scribe --> uncertain ----------> answered
+ *          |    \--> file thread (rows from disk) --.
+ *          |-----------------------------------------'------ with the scribe: rows left memory: again
+ *          '--> thread ufs (names of an under file system) --> again
+ */
+#include "master/net/master_net.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "master/attachments/master_params.h"
+#include "master/core/master_sessions.h"
+#include "master/import/master_import_names.h"
+#include "master/net/master_keys.h"
+#include "master/net/master_live.h"
+#include "master/net/master_lock_waits.h"
+#include "master/net/master_own.h"
+#include "master/processes/master_roster.h"
+#include "master/records/master_costs.h"
+#include "master/top/top.h"
+#include "master/watch/master_watch.h"
+#include "master/workers/master_workers.h"
+#include "master/writeback/master_describe.h"
+#include "meta/access/meta_access.h"
+#include "rpc/rpc_probe.h"
+#include "wire/meta_flags.h"
+#include "wire/writeback_flags.h"
+
+#define GROUP_MAX  64   /* looked at under one lock: bounds how long the scribe waits */
+#define ROUNDS_MAX 16   /* a request that finds its rows in the database's memory this often goes to a thread */
+#define ASKED_MAX  4096 /* names one request asks under file systems for: a path has no more */
+
+#define AGAIN_MIN_NS (NS_PER_MS / 2) /* between looks at a request that is OWNED or SILENT */
+#define AGAIN_MAX_NS (100 * NS_PER_MS)
+
+/* ---- back from the scribe ----------------------------------------------------------------------------------------- */
+
+static void take_back(struct loop_job *job)
+{
+    struct master_request *next = container_of(job, struct master_request, job);
+    struct master_net *n = container_of(next->home, struct master_net, home);
+    uint64_t now = clock_ns();
+    for (struct master_request *q; (q = next);) {
+        next = q->next;
+        struct net_request *r = container_of(q, struct net_request, base);
+        hops_note(&r->hops, HOP_queue, q->taken_ns ? q->taken_ns : now);
+        hops_note(&r->hops, HOP_journal, now);
+        if (q->install)
+            net_request_drop(r);
+        else if (q->again)
+            net_look_at(r);
+        else
+            net_settle(r, now);
+    }
+    net_release_waiting(n, now);
+}
+
+/* ---- the turn ----------------------------------------------------------------------------------------------------- */
+
+static int fetch_work(void *arg)
+{
+    struct net_request *q = arg;
+    return meta_fetch(&q->net->core->base, &q->base.meta, false);
+}
+
+/* What others can read is not an error yet. */
+static void fetch_failed(struct net_request *q, int error, uint64_t now)
+{
+    bool damaged = error == -EIO || error == -CV_BAD_CHECKSUM;
+    net_answer(q, damaged ? master_core_damaged(q->net->core, error) : error, now);
+}
+
+static void fetch_done(struct io_op *op, int result)
+{
+    struct net_request *q = container_of(op, struct net_request, fetch);
+    hops_note(&q->hops, HOP_disk, loop_now(q->net->loop));
+    if (result < 0)
+        fetch_failed(q, result, clock_ns());
+    else
+        net_look_at(q);
+}
+
+/* What there is to say without the core: 0: continue. */
+static int refuse(const struct net_request *q, uint64_t now)
+{
+    if (atomic_load_explicit(&q->rpc->cancelled, memory_order_relaxed))
+        return -CV_CANCELLED;
+    if (q->rpc->deadline_ns < now)
+        return -CV_DEADLINE;
+    if (!master_core_leads(q->net->core))
+        return -CV_NOT_LEADER;
+    /* A client of any release then looks for the leader, and reports its handles as after every failover. */
+    return master_peer_missed_failover(rpc_peer_user(q->rpc->peer), q->net->core->led_since_ns) ? -CV_NOT_LEADER : 0;
+}
+
+/* The outcome of a request says what comes next. With 0 or an error, that is its answer. */
+enum { EXECUTE = 1, FETCH = 2, LIST = 3, OWNED = 4, SILENT = 5 };
+
+static void hear_report(struct net_request *q, uint64_t session, struct text report, bool last)
+{
+    const struct master_server_options *o = q->net->o;
+    const uint64_t subtree = rpc_peer_principal(q->rpc->peer)->subtree;
+    master_workers_hear_client(o->workers, rpc_conn_peer(rpc_peer_conn(q->rpc->peer)), report, clock_ns());
+    top_post(o->top, ROW_CLIENT, session, report, last);
+    master_watch_traffic(o->watch, subtree, report);
+    master_costs_hear_client(o->costs, subtree, report);
+    master_live_hear_client(q->net, report);
+}
+
+/* [R] */
+static int renew_session(struct net_request *q, uint64_t now)
+{
+    struct msg_session_renew m;
+    int r = msg_session_renew_decode(q->rpc->body, q->rpc->header.body_len, &m);
+    if (r < 0)
+        return r;
+    if (!meta_session_is_of(q->net->core->meta, m.session, master_peer_rights(rpc_peer_user(q->rpc->peer))))
+        return -CV_SESSION_ENDED;
+    master_sessions_heard(q->net->o->sessions, m.session, now);
+    struct rpc_peer *peer = q->rpc->peer;
+    q->holder = m.listens ? lease_line_renew(master_peer_line(rpc_peer_user(peer)), &q->net->post, peer, &m) : 0;
+    if (q->holder && meta_session_is_silent(q->net->core->meta, m.session))
+        return SILENT;
+    hear_report(q, m.session, m.report, false);
+    return 0;
+}
+
+static void count_catalog_uses(struct net_request *q)
+{
+    const struct buf *all = &q->base.meta.catalog_uses;
+    const struct meta_catalog_use *uses = (const void *)all->p;
+    for (size_t i = 0; i < all->n / sizeof(*uses); i++)
+        for (uint32_t k = 0; k < uses[i].count; k++)
+            master_import_used(q->net->o->import, &uses[i].listing, q->base.term);
+}
+
+/* [R] Returns its outcome. */
+static int run_one(struct net_request *q, uint64_t now)
+{
+    struct master_core *c = q->net->core;
+    int r = refuse(q, now);
+    q->base.certain = r < 0;
+    if (r < 0)
+        return r;
+    q->base.term = atomic_load_explicit(&c->leading, memory_order_acquire);
+    if (q->op == MASTER_OP_session_renew)
+        return renew_session(q, now);
+    q->view = atomic_load_explicit(&c->view, memory_order_relaxed);
+    bool reads = q->base.meta.op_class == META_READ;
+    r = reads ? meta_read(c->meta, &q->base.meta) : meta_prepare(c->meta, &q->base.meta);
+    if (r == 0 && q->base.meta.expiring.directory && !c->refuses_new)
+        master_import_used(q->net->o->import, &q->base.meta.expiring, q->base.term);
+    if (r == 0 && q->op == MASTER_OP_catalog_renew && !c->refuses_new)
+        count_catalog_uses(q);
+    if (q->op == MASTER_OP_compare)
+        master_import_forget(q->net->o->import);
+    if (q->op == MASTER_OP_writeback_report && q->base.meta.message.writeback_report.outcome != WRITEBACK_RUNNING)
+        master_import_forget_writable(q->net->o->import);
+    if (r == 0)
+        return reads ? 0 : EXECUTE;
+    if (r == -CV_OWNED)
+        return OWNED;
+    if (r != -CV_NOT_LISTED)
+        return FETCH;
+    if (!c->refuses_new)
+        return LIST;
+    if (!q->base.meta.unlisted.known) /* names that come in take space, too */
+        return -ENOSPC;
+    master_ufs_count_stale(q->net->o->ufs, q->base.meta.unlisted.attachment);
+    q->base.meta.as_of_ns = 0;
+    return run_one(q, now);
+}
+
+/* Off the lock: get its rows, at once if the database has them in memory. */
+static void fetch(struct net_request *q, uint64_t now)
+{
+    struct master_net *n = q->net;
+    q->fetched = true;
+    COUNT(n, fetches, 1);
+    int r = q->rounds++ < ROUNDS_MAX ? meta_fetch(&n->core->base, &q->base.meta, true) : -CV_NOT_PREPARED;
+    if (r == 0) {
+        net_look_at(q);
+    } else if (r == -CV_NOT_PREPARED) {
+        COUNT(n, fetches_blocking, 1);
+        q->rounds = 0;
+        io_work(n->loop, &q->fetch, fetch_work, q, fetch_done);
+    } else {
+        fetch_failed(q, r, now);
+    }
+}
+
+/* What the under file system said, or why it cannot say. */
+static void listed_run(struct loop_job *job)
+{
+    struct net_request *q = container_of(container_of(job, struct master_import_wait, job), struct net_request, wait);
+    const int r = master_import_outcome(q->net->o->import, &q->wait, &q->base.meta);
+    hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
+    r < 0 ? net_answer(q, r, clock_ns()) : net_look_at(q);
+}
+
+/* For an operation on a store. Its error tells more than a timeout, so it has to arrive in time. */
+static uint64_t store_deadline_ns(const struct net_request *q)
+{
+    const uint64_t end_ns = q->rpc->deadline_ns;
+    return end_ns == UINT64_MAX ? 0 : end_ns - min((end_ns - min(end_ns, q->received_ns)) / 8, 3 * NS_PER_S);
+}
+
+/* Off the lock: let the under file system be asked. */
+static void list_names(struct net_request *q, uint64_t now)
+{
+    struct master_net *n = q->net;
+    if (q->asked++ == ASKED_MAX)
+        return net_answer(q, -CV_BUSY, now);
+    COUNT(n, unlisted, 1);
+    rpc_request_park(q->rpc);
+    q->wait = master_import_wait_of(&q->base.meta, q->received_ns);
+    q->wait.term = q->base.term;
+    q->wait.deadline_ns = q->rpc->deadline_ns;
+    q->wait.cancelled = &q->rpc->cancelled;
+    q->wait.loop = n->loop;
+    q->wait.job.run = listed_run;
+    if (q->op == MASTER_OP_object_describe || q->op == MASTER_OP_object_tag || q->op == MASTER_OP_object_list ||
+        q->op == MASTER_OP_writeback_strays) {
+        assert(!q->describe);
+        const struct master_describe_asker asker = {store_deadline_ns(q), &q->rpc->cancelled, n->loop, &q->wait.job,
+                                                    &q->wait.result};
+        if (master_describe_start(n->o->ufs, &q->base.meta, asker, &q->describe) < 0)
+            net_answer(q, -ENOMEM, now);
+        return;
+    }
+    if (q->op == MASTER_OP_compare) {
+        q->base.meta.changes = q->wait.changes = &q->changes;
+        q->wait.look_only = !(q->base.meta.message.compare.flags & (COMPARE_TAKE | COMPARE_FORGET));
+        q->wait.forgets = q->base.meta.message.compare.flags & COMPARE_FORGET;
+    }
+    master_import_want(n->o->import, &q->wait);
+}
+
+static void look_again(struct loop_timer *timer)
+{
+    struct net_request *q = container_of(timer, struct net_request, idle_timer);
+    hops_note(&q->hops, HOP_leases, loop_now(q->net->loop));
+    if (q->net->stopped)
+        net_answer(q, -CV_STOPPING, clock_ns());
+    else
+        net_look_at(q);
+}
+
+/* Off the lock: it holds nothing meanwhile and begins anew, which repeats the call. */
+static void look_again_soon(struct net_request *q, uint64_t now)
+{
+    rpc_request_park(q->rpc);
+    loop_timer_init(&q->idle_timer, look_again);
+    loop_timer_start(q->net->loop, &q->idle_timer, now + min(AGAIN_MIN_NS + (now - q->received_ns) / 4, AGAIN_MAX_NS));
+}
+
+/* Off the lock: send each where its outcome says. */
+static void dispatch(struct net_request *q, struct master_chain *to_scribe, uint64_t now)
+{
+    hops_note(&q->hops, HOP_self, now);
+    if (q->outcome == EXECUTE) {
+        q->base.again = false;
+        q->base.taken_ns = 0;
+        q->base.certain = true; /* until the scribe finds that nothing of it is committed */
+        q->base.deadline_ns = q->rpc->deadline_ns;
+        q->base.cancelled = &q->rpc->cancelled;
+        master_chain_add(to_scribe, &q->base);
+    } else if (q->outcome == FETCH) {
+        fetch(q, now);
+    } else if (q->outcome == OWNED) {
+        COUNT(q->net, own_waits, !q->called);
+        q->called = true;
+        look_again_soon(q, now);
+    } else if (q->outcome == SILENT) {
+        master_scribe_end_silence(q->net->scribe);
+        look_again_soon(q, now);
+    } else if (q->outcome == LIST) {
+        list_names(q, now);
+    } else if (q->outcome < 0 && q->op != MASTER_OP_session_renew) {
+        net_answer_own(q, now);
+    } else {
+        q->base.executed_ns = now;
+        net_settle(q, now);
+    }
+}
+
+static void look_at_group(struct master_net *n, struct master_chain *to_scribe)
+{
+    struct list group = LIST_INIT(group);
+    for (int i = 0; i < GROUP_MAX && !list_empty(&n->arrived); i++)
+        list_push_back(&group, list_pop_front(&n->arrived));
+    uint64_t now = clock_ns();
+    master_core_read_lock(n->core);
+    list_for_each (e, &group) {
+        struct net_request *q = list_entry(e, struct net_request, link);
+        q->outcome = run_one(q, now);
+    }
+    master_core_unlock(n->core);
+    now = clock_ns();
+    list_for_each_safe (e, &group) {
+        struct net_request *q = list_entry(e, struct net_request, link);
+        list_remove(&q->link);
+        dispatch(q, to_scribe, now);
+    }
+}
+
+static void turn_run(struct loop_hook *hook)
+{
+    struct master_net *n = container_of(hook, struct master_net, turn);
+    struct master_chain to_scribe = {0};
+    while (!list_empty(&n->arrived))
+        look_at_group(n, &to_scribe);
+    int r = master_scribe_push(n->scribe, &to_scribe);
+    if (r < 0)
+        for (struct master_request *q; (q = master_chain_take(&to_scribe));)
+            net_answer(container_of(q, struct net_request, base), r, clock_ns());
+    if (net_anybody_waits(n))
+        net_release_waiting(n, clock_ns());
+}
+
+/* ---- attachments: their under file system is asked first --------------------------------------------------------- */
+
+static void refuse_attachment(struct net_request *q, const struct master_ufs_check *c)
+{
+    const struct msg_attachment_add_answer add = {.reason = text_of(c->message), .error = (uint32_t)-c->result};
+    const struct msg_attachment_update_answer update = {.reason = add.reason, .error = add.error};
+    bool adds = q->op == MASTER_OP_attachment_add;
+    net_count_answer(q, c->result, clock_ns());
+    rpc_answer(q->rpc, 0, q->net->core->released_index,
+               adds ? msg_attachment_add_answer_desc() : msg_attachment_update_answer_desc(),
+               adds ? (const void *)&add : (const void *)&update);
+    net_request_drop(q);
+}
+
+static void seal_and_go_on(struct net_request *q)
+{
+    union meta_message *m = &q->base.meta.message;
+    bool adds = q->op == MASTER_OP_attachment_add;
+    int r = master_keys_seal(q->net->core, adds ? 0 : m->attachment_update.attachment,
+                             adds ? &m->attachment_add.params : &m->attachment_update.params, &q->sealed);
+    if (r < 0)
+        net_answer(q, r, clock_ns());
+    else
+        net_look_at(q);
+}
+
+static void checked_run(struct loop_job *job)
+{
+    struct net_request *q = container_of(job, struct net_request, back);
+    const struct master_ufs_check *c = q->check; /* its remark goes into the answer */
+    bool emptied =
+        q->op == MASTER_OP_attachment_update && c->result == -ENOENT; /* it is attached, so the prefix was right */
+    union meta_message *m = &q->base.meta.message;
+    master_ufs_check_amend(q->check, q->op == MASTER_OP_attachment_add ? &m->attachment_add.params
+                                                                       : &m->attachment_update.params);
+    master_params_fix_commit(q->check, &m->attachment_add.params);
+    hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
+    /* cv doctor changes no parameter, and wants to hear of a directory that is gone. */
+    if (c->result == 0 || (emptied && m->attachment_update.params.count))
+        seal_and_go_on(q);
+    else if (c->result == -CV_STOPPING || c->result == -ECANCELED)
+        net_answer(q, -CV_STOPPING, clock_ns());
+    else
+        refuse_attachment(q, c);
+}
+
+/* On the thread ufs. */
+static void check_done(struct master_ufs_check *c)
+{
+    struct net_request *q = c->arg;
+    loop_post(q->net->loop, &q->back);
+}
+
+/* What would be opened afterwards: the attachment as it is, with the changes. Nothing when there is none: the core says so. */
+static int check_of_update(struct net_request *q)
+{
+    const struct msg_attachment_update *m = &q->base.meta.message.attachment_update;
+    struct master_core *core = q->net->core;
+    struct meta_attachment_row row;
+    struct buf texts = {0};
+    struct wire_list params;
+    int r = 0;
+    if (m->freezes && m->freeze.state != FREEZE_LISTING)
+        return 0;
+    master_core_read_lock(core);
+    if (meta_attachment_find(core->meta, m->attachment, &row) && row.uri.n &&
+        !(m->freezes && row.flags & ATTACHMENT_WRITEBACK)) {
+        const bool writes = meta_access_writes(&row, m->flags); /* then the check writes to the store */
+        r = writes && row.freeze_state ? -CV_FROZEN : meta_params_merge(&row, &m->params, &texts, &params);
+        r = r < 0 ? r : master_ufs_check_new(row.uri, &params, writes, &q->check);
+        texts.n = 0;
+        if (r == 0 && (r = meta_params_merge(&row, &(struct wire_list){0}, &texts, &params)) == 0)
+            master_params_guard_api(q->check, &params);
+    }
+    master_core_unlock(core);
+    if (texts.p)
+        explicit_bzero(texts.p, texts.capacity);
+    buf_fini(&texts);
+    return r;
+}
+
+/* An administrator of a subtree may not use secrets that others have sealed, nor directories of the daemons' hosts unless
+ * cluster.file_stores names some. */
+static int check_confined(struct net_request *q)
+{
+    const union meta_message *m = &q->base.meta.message;
+    bool adds = q->op == MASTER_OP_attachment_add;
+    rec_for_each (attachment_param, p, adds ? &m->attachment_add.params : &m->attachment_update.params)
+        if (auth_sealed_issuer(p.value).n)
+            return -CV_KEY_TOO_WEAK;
+    const struct text uri = adds ? m->attachment_add.uri : TEXT("");
+    if (uri.n >= strlen("file:") && strncasecmp(uri.p, "file:", strlen("file:")) == 0 && !ufs_files_are_confined())
+        return -CV_KEY_TOO_WEAK;
+    return 0;
+}
+
+static int preflight(struct net_request *q)
+{
+    const struct msg_attachment_add *m = &q->base.meta.message.attachment_add;
+    int r = refuse(q, clock_ns());
+    if (r < 0)
+        return r;
+    if (q->base.meta.caller.uid != 0)
+        return -EPERM;
+    if (q->base.meta.rights.confined && (r = check_confined(q)) < 0)
+        return r;
+    if (q->op == MASTER_OP_attachment_update)
+        r = check_of_update(q);
+    else if (m->uri.n)
+        r = master_ufs_check_new(m->uri, &m->params, m->flags & ATTACHMENT_WRITEBACK, &q->check);
+    if (r < 0)
+        return r;
+    if (!q->check) { /* scratch, or no such attachment */
+        net_look_at(q);
+        return 0;
+    }
+    if (q->base.meta.rights.confined)
+        master_params_guard_tokens(
+            q->check, q->op == MASTER_OP_attachment_add ? &m->params : &q->base.meta.message.attachment_update.params);
+    if (q->check->result < 0) {
+        refuse_attachment(q, q->check);
+        return 0;
+    }
+    q->back.run = checked_run;
+    q->check->done = check_done;
+    q->check->arg = q;
+    q->check->is_new = q->op == MASTER_OP_attachment_add;
+    if (!q->check->is_new && q->base.meta.message.attachment_update.freezes) {
+        q->check->freeze = &q->base.meta.message.attachment_update.freeze;
+        q->check->deadline_ns = store_deadline_ns(q);
+    }
+    master_ufs_check(q->net->o->ufs, q->check);
+    return 0;
+}
+
+static int scope_work(void *arg)
+{
+    struct net_request *q = arg;
+    struct master_core *c = q->net->core;
+    for (;;) {
+        master_core_read_lock(c);
+        int r = meta_check_subtree(c->meta, &q->base.meta);
+        master_core_unlock(c);
+        if (r != -CV_NOT_PREPARED || (r = meta_fetch(&c->base, &q->base.meta, false)) < 0)
+            return r;
+    }
+}
+
+static void scope_done(struct io_op *op, int result)
+{
+    struct net_request *q = container_of(op, struct net_request, fetch);
+    int r = result < 0 ? result : preflight(q);
+    if (r == 0)
+        return;
+    q->outcome = r;
+    net_answer_own(q, clock_ns());
+}
+
+/* The store is asked before the core runs the request. A key for a subtree must not get that far with another's attachment. */
+static int look_before_preflight(struct net_request *q)
+{
+    io_work(q->net->loop, &q->fetch, scope_work, q, scope_done);
+    return 0;
+}
+
+/* ---- from the network --------------------------------------------------------------------------------------------- */
+
+/* A writer may retry and flush its files, but not hold up an attachment. */
+static bool needs_administrator(const struct net_request *q)
+{
+    const struct msg_writeback_control *m = &q->base.meta.message.writeback_control;
+    return q->op == MASTER_OP_writeback_control && (m->command == WRITEBACK_PAUSE || m->command == WRITEBACK_RESUME);
+}
+
+/* The core knows no administrator but root, so every administrator counts as root in these requests. */
+static bool is_administrative(const struct net_request *q)
+{
+    switch (q->op) {
+    case MASTER_OP_writeback_list:
+    case MASTER_OP_writeback_control:
+    case MASTER_OP_job_put:
+    case MASTER_OP_job_list:
+    case MASTER_OP_job_page: return true; /* other users may send these too, for their own files and jobs */
+    default: return auth_has_admin_row(q->rpc->header.type);
+    }
+}
+
+/* Decoded, and it may speak for whom it does: on its way. */
+static int begin(struct net_request *q)
+{
+    struct meta_caller *caller = &q->base.meta.caller;
+    if (needs_administrator(q) && holder_is_key(q->base.meta.rights.holder) &&
+        rpc_peer_principal(q->rpc->peer)->role != AUTH_ADMIN)
+        return -CV_KEY_TOO_WEAK;
+    if (is_administrative(q)) {
+        if (master_peer_may_administer(rpc_peer_user(q->rpc->peer), caller) ||
+            rpc_peer_principal(q->rpc->peer)->role == AUTH_ADMIN)
+            caller->uid = 0;
+        master_trail_note(q);
+    }
+    if (q->op == MASTER_OP_writeback_take)
+        q->base.meta.being_listed = master_import_being_listed(q->net->o->import);
+    switch (q->op) {
+    case MASTER_OP_attachment_add:
+    case MASTER_OP_attachment_update: return q->base.meta.rights.subtree ? look_before_preflight(q) : preflight(q);
+    case MASTER_OP_capability: {
+        int r = master_keys_begin_capability(q->net, &q->base.meta, &q->id_map);
+        if (r < 0)
+            return r;
+        break;
+    }
+    case MASTER_OP_session_close:
+        hear_report(q, q->base.meta.message.session_close.session, q->base.meta.message.session_close.report, true);
+        break;
+    case MASTER_OP_origin:
+    case MASTER_OP_origin_changed:
+    case MASTER_OP_siblings:
+    case MASTER_OP_writeback_take:
+    case MASTER_OP_writeback_report:
+    case MASTER_OP_replica_found:
+    case MASTER_OP_replica_report:
+    case MASTER_OP_replica_list:
+    case MASTER_OP_copy_begin:
+    case MASTER_OP_copy_end:
+    case MASTER_OP_blocks_check:
+        if (!master_peer_is_worker(q->rpc->peer))
+            return -EPERM;
+        break;
+    default: break;
+    }
+    net_look_at(q);
+    return 0;
+}
+
+/* Returns 1 for an administrator, 0 for others. Both messages begin alike. */
+static int who_asks_for_top(const struct rpc_request *rpc)
+{
+    const struct master_peer *peer = rpc_peer_user(rpc->peer);
+    struct msg_top m;
+    int r = msg_top_decode(rpc->body, rpc->header.body_len, &m);
+    if (r < 0)
+        return r;
+    bool administrator = master_peer_may_administer(peer, &(struct meta_caller){.uid = m.head.uid, .gid = m.head.gid});
+    return administrator || rpc->header.type == MSG_top ? administrator : -EPERM;
+}
+
+static void on_request(struct rpc_request *rpc, void *user)
+{
+    struct master_net *n = user;
+    int refused = auth_permits(rpc_peer_principal(rpc->peer), rpc->header.type);
+    if (refused < 0)
+        return rpc_answer(rpc, refused, 0, NULL, NULL);
+    if (rpc->header.type == MSG_net_probe)
+        return rpc_probe_serve(n->loop, rpc);
+    if (master_own_serves(rpc->header.type))
+        return master_own_request(n, rpc);
+    if (rpc->header.type == MSG_locks_wait)
+        return master_lock_waits_request(n, rpc);
+    if (master_live_request(n, rpc))
+        return;
+    if (rpc->header.type == MSG_top || rpc->header.type == MSG_top_report)
+        return top_request(n->o->top, n->loop, rpc, who_asks_for_top(rpc));
+    struct net_request *q = net_request_new(n);
+    if (!q)
+        return rpc_answer(rpc, -ENOMEM, 0, NULL, NULL);
+    q->rpc = rpc;
+    q->op = (uint8_t)master_op_of(rpc->header.type);
+    q->received_ns = loop_now(n->loop);
+    q->hops = (struct hops){.last_ns = q->received_ns};
+    q->rounds = 0;
+    q->asked = 0;
+    q->news = atomic_load_explicit(&n->core->writeback_news, memory_order_relaxed);
+    q->called = q->fetched = q->base.install = false;
+    int r = 0;
+    if (q->op != MASTER_OP_session_renew) {
+        /* What changed is first looked up like an origin: its message begins in the same way. */
+        uint16_t type = rpc->header.type == MSG_origin_changed ? MSG_origin : rpc->header.type;
+        r = meta_request_decode(&q->base.meta, type, rpc->body, rpc->header.body_len);
+        q->base.meta.as_of_ns = q->received_ns;
+        if (r == 0)
+            r = master_peer_check_request(rpc_peer_user(rpc->peer), &q->base.meta);
+    }
+    if (r == 0)
+        r = begin(q);
+    if (r == 0)
+        return;
+    q->outcome = r;
+    net_answer_own(q, loop_now(n->loop));
+}
+
+static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct msg_hello_answer *answer, void *user)
+{
+    struct master_net *n = user;
+    struct master_peer *p;
+    struct buf id_map cleanup(buf_fini) = {0};
+    int r = master_keys_id_map(n->core, rpc_peer_principal(peer), &id_map);
+    if (r == 0)
+        r = master_peer_new(n->o->peers, peer, hello, &id_map, &p);
+    if (r < 0)
+        return r;
+    rpc_peer_set_user(peer, p);
+    answer->incarnation = n->core->incarnation;
+    return 0;
+}
+
+static void on_one_way(struct rpc_peer *peer, const struct rpc_frame *f, void *user)
+{
+    struct msg_notices_seen m;
+    if (f->header.type == MSG_notices_seen && msg_notices_seen_decode(f->body, f->header.body_len, &m) == 0)
+        lease_line_seen(master_peer_line(rpc_peer_user(peer)), &m);
+    else
+        rpc_conn_close(rpc_peer_conn(peer), -CV_BAD_MESSAGE);
+}
+
+static void on_gone(struct rpc_peer *peer, void *user)
+{
+    struct master_net *n = user;
+    lease_line_lost(master_peer_line(rpc_peer_user(peer)));
+    master_roster_leave(n->o->roster, *master_peer_entry(rpc_peer_user(peer)));
+}
+
+static void forget_peer(void *peer)
+{
+    master_peer_free(peer);
+}
+
+int master_net_init(struct master_net *n, uint32_t number, struct master_core *core, struct master_scribe *scribe,
+                    const struct master_server_options *o)
+{
+    *n = (struct master_net){.core = core, .scribe = scribe, .o = o};
+    list_init(&n->arrived);
+    for (int mode = 0; mode < ACK_MODES; mode++)
+        list_init(&n->waiting[mode]);
+    list_init(&n->uncertain);
+    list_init(&n->askers);
+    list_init(&n->idle);
+    loop_timer_init(&n->askers_timer, net_askers_fired);
+    list_init(&n->calling);
+    loop_timer_init(&n->calls_timer, net_calls_fired);
+    list_init(&n->spare);
+    loop_hook_init(&n->turn, turn_run);
+    snprintf(n->name, sizeof(n->name), "net%u", number);
+    struct loop_options lo = {
+        .name = n->name, .backend = (enum loop_backend)o->io_backend, .file_threads = o->options->read_threads};
+    int r = loop_new(&lo, &n->loop);
+    if (r < 0)
+        return r;
+    n->home = (struct master_home){.loop = n->loop, .take_back = take_back, .wake.run = net_wake_run};
+    lease_post_init(&n->post, &core->leases, n->loop, net_calls_run);
+    if (o->metrics && (r = metrics_block_new(o->metrics, &master_metric_set, &n->metrics)) < 0)
+        return r;
+    struct rpc_server_options so = {
+        .self = {.role = RPC_MASTER, .node = o->master, .program = "cv-master " CV_VERSION},
+        .connections_live = &o->options->connections_max,
+        .admit = master_keys_admit,
+        .request = on_request,
+        .hello = on_hello,
+        .one_way = on_one_way,
+        .gone = on_gone,
+        .forget = forget_peer,
+        .answering = master_trail_audit,
+        .user = n,
+    };
+    memcpy(so.self.cluster, o->cluster.b, UUID_SIZE);
+    return rpc_server_new(n->loop, &so, &n->rpc);
+}
+
+void master_net_fini(struct master_net *n)
+{
+    assert(list_empty(&n->arrived) && !net_anybody_waits(n));
+    for (struct list *e; (e = list_pop_front(&n->spare));) {
+        struct net_request *q = list_entry(e, struct net_request, link);
+        meta_request_fini(&q->base.meta);
+        free(q);
+    }
+    rpc_server_free(n->rpc);
+    if (n->metrics)
+        metrics_block_free(n->o->metrics, &master_metric_set, n->metrics);
+    loop_free(n->loop);
+    buf_fini(&n->out);
+}

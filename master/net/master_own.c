@@ -1,0 +1,376 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "master/net/master_own.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "master/attachments/master_attachments.h"
+#include "master/core/master_admin.h"
+#include "master/net/master_keys.h"
+#include "master/net/master_net.h"
+#include "master/processes/master_roster.h"
+#include "master/records/master_costs.h"
+#include "master/records/master_lost.h"
+#include "master/repair/master_repair.h"
+#include "master/top/top.h"
+#include "master/watch/master_watch.h"
+#include "master/workers/master_workers.h"
+#include "master/writeback/master_writeback.h"
+
+/* One request and its answer. */
+struct own {
+    struct master_net *n;
+    struct rpc_request *rpc;
+    struct master_workers *workers;
+    uint64_t now_ns;
+    struct buf texts; /* what the answer points to */
+    char address[MASTER_ADDRESS_SIZE];
+    union {
+        struct msg_leader_answer leader;
+        struct msg_cluster_status_answer status;
+        struct msg_costs_answer costs;
+        struct msg_workers_answer workers;
+        struct msg_worker_register_answer registered;
+        struct msg_worker_heartbeat_answer heartbeat;
+        struct msg_worker_attachments_answer attachments;
+        struct msg_sessions_check_answer sessions;
+        struct msg_key_secret_answer secret;
+        struct msg_auth_status_answer auth;
+        struct msg_seal_params_answer sealed;
+        struct msg_repair_take_answer take;
+        struct msg_repair_status_answer repair;
+    } answer;
+};
+
+/* A quota may lie in a directory that the asker cannot enter. */
+static void hide_path(struct rec_node_info *n, char *subject, size_t size)
+{
+    if (!text_equal(n->state, TEXT("QUOTA_FULL")) && !text_equal(n->state, TEXT("QUOTA_NEARLY_FULL")))
+        return;
+    snprintf(subject, size, "inode %llu", (unsigned long long)n->node);
+    n->address = text_of(subject);
+    n->detail = TEXT("for the quotas that you may see: cv quota list");
+}
+
+/* Problems name paths and stores of others. A key for a subtree gets none of them. */
+static int hide_problems(struct own *o, bool subtree, struct wire_list *nodes)
+{
+    char subject[32];
+    struct buf all = o->texts; /* nodes lie in it */
+    uint32_t count = 0;
+    int r = 0;
+    o->texts = (struct buf){0};
+    rec_for_each (node_info, n, nodes)
+        if (r == 0 && !(subtree && (text_equal(n.role, TEXT("problem")) || text_equal(n.role, TEXT("bucket"))))) {
+            hide_path(&n, subject, sizeof(subject));
+            r = rec_node_info_append(&o->texts, &n);
+            count++;
+        }
+    *nodes = wire_list_of(&o->texts, count);
+    buf_fini(&all);
+    return r;
+}
+
+static int own_cluster_status(struct own *o)
+{
+    struct msg_cluster_status m;
+    struct wire_list *nodes = &o->answer.status.nodes;
+    int r = msg_cluster_status_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    if (r < 0)
+        return r;
+    bool paths =
+        m.paths && master_peer_may_administer(rpc_peer_user(o->rpc->peer), &(struct meta_caller){.uid = m.uid});
+    o->n->o->status(o->n->o->arg, &o->answer.status, &o->texts);
+    uint32_t lost = master_lost_problems(o->n->core, paths, &o->texts);
+    uint32_t unsaved = master_writeback_problems(o->n->o->writeback, paths, &o->texts);
+    uint32_t due = master_roster_certificates(o->n->o->roster, false, &o->texts);
+    due += master_roster_certificates(o->n->o->roster, true, &o->texts);
+    *nodes = wire_list_of(&o->texts, nodes->count + unsaved + lost + due);
+    o->answer.status.access = (uint8_t)auth_ring_mode(auth_process_ring());
+    const bool subtree = rpc_peer_principal(o->rpc->peer)->subtree;
+    return subtree || !paths ? hide_problems(o, subtree, nodes) : 0;
+}
+
+static int own_key_secret(struct own *o)
+{
+    return master_keys_secret(o->n, o->rpc, &o->answer.secret, &o->texts);
+}
+
+static int own_auth_status(struct own *o)
+{
+    return master_keys_status(o->n, &o->answer.auth, &o->texts);
+}
+
+static int own_seal_params(struct own *o)
+{
+    struct msg_seal_params m;
+    int r = msg_seal_params_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    o->answer.sealed.params = m.params;
+    return r < 0 ? r : master_keys_seal(o->n->core, 0, &o->answer.sealed.params, &o->texts);
+}
+
+static int own_leader(struct own *o)
+{
+    master_net_name_leader(o->n, o->rpc, o->address, &o->answer.leader);
+    return 0;
+}
+
+static int own_workers(struct own *o)
+{
+    struct msg_workers m;
+    int r = msg_workers_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    return r < 0 ? r : master_workers_map(o->workers, &m, o->now_ns, &o->answer.workers, &o->texts);
+}
+
+static uint32_t incarnation(const struct own *o)
+{
+    master_core_read_lock(o->n->core);
+    uint32_t is = meta_incarnation(o->n->core->meta);
+    master_core_unlock(o->n->core);
+    return is;
+}
+
+static bool has_level(const struct own *o, uint32_t needed)
+{
+    master_core_read_lock(o->n->core);
+    uint32_t level = meta_level(o->n->core->meta);
+    master_core_unlock(o->n->core);
+    return level >= needed;
+}
+
+static uint64_t attachments_version(const struct own *o)
+{
+    master_core_read_lock(o->n->core);
+    uint64_t version = master_attachments_version(o->n->core);
+    master_core_unlock(o->n->core);
+    return version;
+}
+
+static int own_worker_attachments(struct own *o)
+{
+    struct msg_worker_attachments m;
+    int r = msg_worker_attachments_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    if (r < 0)
+        return r;
+    master_core_read_lock(o->n->core);
+    o->answer.attachments.attachments_version = master_attachments_version(o->n->core);
+    r = master_attachments_all(o->n->core, &o->texts, &o->answer.attachments.attachments);
+    master_core_unlock(o->n->core);
+    return r;
+}
+
+static int own_usage_report(struct own *o)
+{
+    struct msg_usage_report m;
+    int r = msg_usage_report_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    if (r == 0)
+        master_costs_report(o->n->o->costs, &m);
+    return r;
+}
+
+static int own_costs(struct own *o)
+{
+    struct msg_costs m;
+    int r = msg_costs_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    if (r == 0 && m.teams &&
+        !master_peer_may_administer(rpc_peer_user(o->rpc->peer), &(struct meta_caller){.uid = m.head.uid}))
+        r = -EPERM;
+    return r < 0 ? r : master_costs_answer(o->n->o->costs, &m, &o->answer.costs, &o->texts);
+}
+
+/* Under the lock, so that no removal comes between the question and the registration. */
+static int register_unless_removed(struct own *o, const struct msg_worker_register *m)
+{
+    master_core_read_lock(o->n->core);
+    int r = meta_worker_duty(o->n->core->meta, m->worker) == WORKER_REMOVED
+                ? -CV_WORKER_REMOVED
+                : master_workers_register(o->workers, m, o->now_ns, &o->answer.registered);
+    master_core_unlock(o->n->core);
+    return r;
+}
+
+static int own_worker_register(struct own *o)
+{
+    struct msg_worker_register m;
+    int r = msg_worker_register_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    if (r == 0)
+        r = register_unless_removed(o, &m);
+    o->answer.registered.attachments_version = attachments_version(o);
+    o->answer.registered.incarnation = incarnation(o);
+    o->answer.registered.bundles = has_level(o, META_LEVEL_BUNDLES);
+    o->answer.registered.volumes = has_level(o, META_LEVEL_TIERS);
+    if (r == 0)
+        master_scribe_poke(o->n->scribe); /* its row */
+    return r;
+}
+
+static int own_worker_heartbeat(struct own *o)
+{
+    struct msg_worker_heartbeat m;
+    int r = msg_worker_heartbeat_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    if (r == 0)
+        r = master_workers_heartbeat(o->workers, &m, o->now_ns, &o->answer.heartbeat, &o->texts);
+    o->answer.heartbeat.bundles = has_level(o, META_LEVEL_BUNDLES);
+    o->answer.heartbeat.volumes = has_level(o, META_LEVEL_TIERS);
+    if (r == 0) {
+        master_workers_hear_worker(o->workers, m.worker, m.report, o->now_ns);
+        top_post(o->n->o->top, ROW_WORKER, m.worker, m.report, false);
+        master_lost_hear(o->n->o->lost, &m);
+        master_repair_heartbeat(o->n->o->repair, m.worker, &o->answer.heartbeat);
+    }
+    o->answer.heartbeat.attachments_version = attachments_version(o);
+    return r;
+}
+
+static int own_repair_take(struct own *o)
+{
+    struct msg_repair_take m;
+    int r = msg_repair_take_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    return r < 0 ? r : master_repair_take(o->n->o->repair, &m, &o->answer.take, &o->texts);
+}
+
+static int own_repair_status(struct own *o)
+{
+    struct msg_repair_status m;
+    int r = msg_repair_status_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    if (r == 0 && m.inodes.n &&
+        !master_peer_may_administer(rpc_peer_user(o->rpc->peer), &(struct meta_caller){.uid = m.head.uid}))
+        r = -EPERM;
+    r = r ?: master_repair_status(o->n->o->repair, m.inodes, &o->answer.repair, &o->texts);
+    o->answer.repair.down_blocks = master_watch_down_blocks(o->n->o->watch);
+    return r;
+}
+
+static int own_sessions_check(struct own *o)
+{
+    struct msg_sessions_check m;
+    uint8_t id[8];
+    int r = msg_sessions_check_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    if (r == 0 && m.sessions.n % 8)
+        r = -CV_BAD_MESSAGE;
+    if (r < 0)
+        return r;
+    master_core_read_lock(o->n->core);
+    for (uint32_t i = 0; r == 0 && i < m.sessions.n; i += 8) {
+        uint64_t session = get_le64((const uint8_t *)m.sessions.p + i);
+        if (meta_session_exists(o->n->core->meta, session))
+            continue;
+        put_le64(id, session);
+        r = buf_append(&o->texts, id, sizeof(id));
+    }
+    master_core_unlock(o->n->core);
+    o->answer.sessions.ended = (struct text){(const char *)o->texts.p, (uint32_t)o->texts.n};
+    return r;
+}
+
+/* worker: only a worker may ask. leader: only who leads may answer. */
+struct own_op {
+    uint16_t type;
+    bool worker, leader;
+    int (*run)(struct own *o);
+};
+
+// clang-format off
+static const struct own_op ops[] = {
+    {MSG_leader,           false, false, own_leader},
+    {MSG_cluster_status,   false, false, own_cluster_status},
+    {MSG_workers,          false, true,  own_workers},
+    {MSG_worker_register,  true,  true,  own_worker_register},
+    {MSG_worker_heartbeat, true,  true,  own_worker_heartbeat},
+    {MSG_usage_report,     true,  true,  own_usage_report},
+    {MSG_costs,            false, true,  own_costs},
+    {MSG_worker_attachments,    true,  true,  own_worker_attachments},
+    {MSG_sessions_check,   true,  true,  own_sessions_check},
+    {MSG_key_secret,       false, true,  own_key_secret},
+    {MSG_auth_status,      false, true,  own_auth_status},
+    {MSG_seal_params,      false, true,  own_seal_params},
+    {MSG_repair_take,      true,  true,  own_repair_take},
+    {MSG_repair_status,    false, true,  own_repair_status},
+    {MSG_raft_admin,       false, false, NULL}, /* answered later: master/core/master_admin.h */
+};
+// clang-format on
+
+static const struct own_op *find(uint16_t type)
+{
+    for (size_t i = 0; i < array_size(ops); i++)
+        if (ops[i].type == type)
+            return &ops[i];
+    return NULL;
+}
+
+bool master_own_serves(uint16_t type)
+{
+    return find(type) != NULL;
+}
+
+/* Who asks may know that the cluster continues without us. */
+static void hear(struct master_net *n, const struct rpc_request *rpc)
+{
+    struct msg_leader m;
+    if (msg_leader_decode(rpc->body, rpc->header.body_len, &m) == 0 && m.cluster.n == UUID_SIZE &&
+        uuid_equal(uuid_from_bytes(m.cluster), n->o->cluster) && master_core_heard(n->core, m.incarnation))
+        master_scribe_leave(n->scribe);
+}
+
+/*
+ * Has this client known the leader of another cluster? Its caches and grants name that cluster's workers, and a restored cluster even
+ * has its session. A client of 0.5 does not notice the change. Without a term, it has only read the id from a file. cv top keeps nothing.
+ */
+static bool refuses_asker(struct master_net *n, struct rpc_request *rpc)
+{
+    struct master_peer *p = rpc_peer_user(rpc->peer);
+    struct msg_leader m;
+    if (msg_leader_decode(rpc->body, rpc->header.body_len, &m) < 0 || !m.known_term || !m.incarnation ||
+        m.cluster.n != UUID_SIZE || uuid_equal(uuid_from_bytes(m.cluster), n->o->cluster) ||
+        rpc_peer_role(rpc->peer) != RPC_CLIENT || strcmp(master_peer_program(p), "cv top") == 0)
+        return false;
+    master_peer_log_foreign(p);
+    return true;
+}
+
+/* Who looks for a leader and has heard of the last one: we may be the next. */
+static bool may_wait(struct master_net *n, struct rpc_request *rpc)
+{
+    struct msg_leader m;
+    struct msg_leader_answer known;
+    char address[MASTER_ADDRESS_SIZE];
+    if (msg_leader_decode(rpc->body, rpc->header.body_len, &m) < 0 || !(m.flags & 1))
+        return false;
+    master_core_leader(n->core, address, &known);
+    return !known.serving && (!known.node || known.node == n->core->node || known.term <= m.known_term);
+}
+
+void master_own_request(struct master_net *n, struct rpc_request *rpc)
+{
+    struct own o = {.n = n, .rpc = rpc, .workers = n->o->workers, .now_ns = clock_ns()};
+    const struct own_op *op = find(rpc->header.type);
+    if (!op->run)
+        return master_admin_request(n, rpc);
+    if (rpc->header.type == MSG_leader && refuses_asker(n, rpc))
+        return master_core_refuse(n->core, rpc, -CV_WRONG_CLUSTER);
+    if (rpc->header.type == MSG_leader)
+        hear(n, rpc);
+    if (rpc->header.type == MSG_leader && may_wait(n, rpc) && master_net_wait_for_leader(n, rpc) == 0)
+        return;
+    uint64_t received_ns = loop_now(n->loop), index = n->core->released_index;
+    int r = 0;
+    if (op->worker && !master_peer_is_worker(rpc->peer))
+        r = -EPERM;
+    else if (op->leader && !master_core_leads(n->core))
+        r = -CV_NOT_LEADER;
+    else
+        r = op->run(&o);
+    /* No lease is asked for: what a leader of before says of workers and ended sessions was true and does no harm. */
+    if (r == 0 && op->leader && !master_core_leads(n->core))
+        r = -CV_NOT_LEADER;
+    master_net_count(n, master_op_of(rpc->header.type), received_ns, r, clock_ns());
+    if (r < 0)
+        master_core_refuse(n->core, rpc, r);
+    else
+        rpc_answer(rpc, 0, index, message_desc(rpc->header.type + 0x8000), &o.answer);
+    buf_fini(&o.texts);
+}

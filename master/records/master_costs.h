@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What the whole cluster has asked of each attachment's store, and what clients have read of it, this month and last month. The leader
+ * adds up the reports and its own requests in memory. It saves the sums as records every 30 s and when somebody asks for them, so a failover loses little.
+ * Any thread may call; the timer runs on the loop that master_costs_new() gets.
+ */
+#pragma once
+
+#include "attachment/store_usage.h"
+#include "master/records/master_records.h"
+
+struct master_costs;
+struct master_gauges;
+
+/* Before the loop and the scribe start. Errors: -ENOMEM. */
+int master_costs_new(struct master_core *core, struct master_scribe *scribe, struct loop *loop,
+                     struct master_costs **ret);
+/* Saves once more. Call it before the scribe stops. */
+void master_costs_stop(struct master_costs *c);
+struct master_costs *master_costs_free(struct master_costs *c);
+
+void master_costs_report(struct master_costs *c, const struct msg_usage_report *report);
+/* A client's report (report/served.h), and the subtree of its key. It takes no lock of the namespace. */
+void master_costs_hear_client(struct master_costs *c, uint64_t subtree, struct text report);
+
+struct master_cost {
+    uint32_t attachment;
+    struct text path;
+    union store_usage usage, previous; /* this month, and the one before */
+    struct store_prices prices;
+    const struct buf *served; /* two, for the same months: a struct rec_served for each subtree */
+    bool partial[2];          /* the same months: an older leader has counted requests, but no reads */
+};
+
+/* Each attachment that has a store; none unless we lead. It takes the namespace's read lock and holds it while each() runs. */
+void master_costs_each(struct master_costs *c, void (*each)(void *arg, const struct master_cost *cost), void *arg);
+
+/* The answer points into texts. Errors: -ENOMEM. */
+int master_costs_answer(struct master_costs *c, const struct msg_costs *m, struct msg_costs_answer *ret,
+                        struct buf *texts);
+/* Appends a problem (rec_node_info) for each attachment over its budget. Returns how many. */
+uint32_t master_costs_problems(struct master_costs *c, struct buf *list);
+void master_costs_gauges(struct master_costs *c, struct master_gauges *g);

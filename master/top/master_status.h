@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a master reports about itself: to clients (cluster_status), as metrics, and on /readyz and /status. */
+#pragma once
+
+#include "base/uuid.h"
+#include "master/apply/master_scribe.h"
+#include "master/attachments/master_ufs.h"
+#include "master/core/master_core.h"
+#include "master/core/master_options.h"
+#include "master/import/master_import.h"
+#include "master/workers/master_workers.h"
+#include "wire/message.h"
+
+/* Any thread. All borrowed. */
+struct master_gauges;
+
+struct master_status {
+    struct master_core *core;
+    struct master_scribe *scribe;
+    struct master_workers *workers;
+    struct master_ufs *ufs;
+    struct master_writeback *writeback;
+    struct master_import *import;
+    struct master_costs *costs;
+    struct master_history *history;
+    struct master_roster *roster;
+    struct master_repair *repair;
+    struct master_watch *watch;
+    struct master_server *server; /* NULL before it is made */
+    void (*server_gauges)(struct master_server *server, struct master_gauges *g);
+    const struct master_options *options;
+    struct uuid cluster;
+    uint64_t master;
+    uint64_t started_ns, started_wall_ns;
+    char address[300];   /* where clients reach us */
+    const char *journal; /* its socket */
+};
+
+/* The answer to cluster_status; what it points to goes into texts, which must be empty. */
+void master_status_answer(void *arg, struct msg_cluster_status_answer *ret, struct buf *texts);
+
+/* For metrics_set_gauges(). */
+void master_status_gauges(void *arg, void *gauges);
+
+/* For /readyz. 0, or -CV_NOT_LEADER and so on, with the reason in why. */
+int master_status_ready(const struct master_status *s, char *why, size_t why_size);
+
+/* For /status: one JSON object. */
+int master_status_json(struct master_status *s, struct buf *out);

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One row for each client, worker, master, bucket and job. A row has two halves: what the leader knows about the node, and
+ * the figures of the node's last report, as rates.
+ *
+ *      ok --3 periods without a report--> silent: no figures --10 periods, or known to be down--> LOST, and an event
+ *
+ * Clients without a row share the row "(others)": those that ended before they were seen, and those beyond the bound.
+ */
+#pragma once
+
+#include "base/list.h"
+#include "master/top/top_events.h"
+#include "master/top/top_window.h"
+
+#define TOP_NODE_BUCKETS 4096
+
+/* Rates, in the units of their fields. */
+struct top_load {
+    uint64_t read, write, fetch, evict, meta;
+};
+
+struct top_node {
+    struct top_node *next; /* in its bucket */
+    struct list link;
+    enum row_kind kind;
+    uint64_t id;
+
+    /* The leader's half; its sources set these. */
+    char name[TOP_NAME_BYTES];
+    char state[16];       /* while it reports; "": ok */
+    enum row_level level; /* of that state */
+    bool down, seen;      /* seen: since the last sweep */
+    uint32_t open;        /* files of a client */
+    uint64_t period_ms;   /* between its reports */
+    uint64_t started_wall_ns;
+    uint64_t version;  /* of a job's record */
+    struct rows about; /* one row of further cells */
+    void *past;        /* what its source remembers; freed with the node */
+
+    /* From its reports. */
+    uint64_t heard_ns;
+    bool lost, closed, announced;
+    struct rows figures;
+    struct top_load load;
+    uint64_t recent_read, recent_fetch; /* fading sums: read-ahead fetches before the application reads */
+};
+
+struct top_nodes {
+    struct top_node *buckets[TOP_NODE_BUCKETS];
+    struct list all;
+    uint32_t clients;
+    uint64_t others[FIELDS_MAX]; /* amounts of clients without a row, since the last tick */
+    uint64_t began_ns, tick_ns;
+    struct top_window window;
+    struct top_events events;
+};
+
+void top_nodes_init(struct top_nodes *t, uint64_t now_ns);
+void top_nodes_fini(struct top_nodes *t);
+
+struct top_node *top_nodes_find(const struct top_nodes *t, enum row_kind kind, uint64_t id);
+/* It exists: find or make it. NULL: the limit of nodes is reached. */
+struct top_node *top_nodes_see(struct top_nodes *t, enum row_kind kind, uint64_t id, uint64_t now_ns);
+/* Begin the leader's half again; returns where its cells go. */
+struct rows *top_node_describe(struct top_node *n, struct text name);
+/* A change to a bad state, or back, is an event; so is each change of a job's. */
+void top_nodes_set_state(struct top_nodes *t, struct top_node *n, const char *state, enum row_level level,
+                         struct text why, uint64_t now_ns);
+/* Drop the nodes of this kind that were not seen since the last sweep; note who came, went, was lost or is back. */
+void top_nodes_sweep(struct top_nodes *t, enum row_kind kind, uint64_t now_ns);
+
+/* report may be empty: older programs send none. */
+void top_nodes_report(struct top_nodes *t, enum row_kind kind, uint64_t id, struct text report, bool last,
+                      uint64_t at_ns);
+void top_nodes_tick(struct top_nodes *t, uint64_t now_ns);
+
+struct top_sums {
+    uint32_t count, up;
+    struct top_load load;
+    uint64_t recent_read, recent_hit;
+    uint64_t dirty;     /* also of workers that are lost */
+    uint32_t uncounted; /* workers that this sum lacks */
+};
+struct top_sums top_nodes_sum(const struct top_nodes *t, enum row_kind kind, uint64_t now_ns);
+void top_nodes_write(const struct top_nodes *t, uint64_t now_ns, uint64_t wall_ns, struct rows *w);
+
+/* The one row of about or figures. */
+static inline struct row top_half(const struct rows *half)
+{
+    return row_first(rows_bytes(half), ROW_SELF);
+}

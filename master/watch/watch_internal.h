@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ *      master_watch.c     the thread, and what others ask
+ *      watch_nodes.c      maintenance, gateways, replicas that are down
+ *      watch_clocks.c     which time most hosts have
+ *      watch_temporary.c  forgets temporary workers that have gone
+ *      watch_limits.c     keys, quotas and tables
+ *      watch_backup.c     the schedule of backups, and their drills
+ *      watch_run.c        a run of cv for them
+ *      watch_traffic.c    what teams read and write
+ *      watch_requests.c   what stores are asked for them
+ *      watch_findings.c   the result of one look
+ */
+#pragma once
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/thread.h"
+#include "master/records/master_records.h"
+#include "master/watch/master_watch.h"
+#include "wire/operate.h"
+
+#define WATCH_NAMED_MAX 20 /* problems of one code */
+
+/* Each is a gauge of that name. */
+// clang-format off
+#define WATCH_COUNTS_(X) \
+    X(nodes_in_maintenance) X(down_blocks) X(gateways_up) X(gateways_down) X(keys_expiring) X(keys_unusable) \
+    X(quotas_nearly_full) X(quotas_full) X(tables_nearly_full) X(backup_age_seconds) X(backup_overdue) \
+    X(drill_age_seconds) X(drill_failed)
+// clang-format on
+
+struct findings {
+    struct buf nodes; /* REC node_info. A quota's has its percentage in `used` */
+    uint32_t count;
+#define X(name) int64_t name;
+    WATCH_COUNTS_(X)
+#undef X
+};
+
+void findings_add(struct findings *f, const struct rec_node_info *node);
+void findings_problem(struct findings *f, const char *code, struct text subject, const char *action, ...)
+    __attribute__((format(printf, 4, 5)));
+
+enum watch_part { WATCH_NODES, WATCH_BACKUP, WATCH_LIMITS, WATCH_TRAFFIC, WATCH_CLOCKS, WATCH_TEMPORARY, WATCH_PARTS };
+
+/* A pass over all extent rows, while a worker is down. */
+struct down_count {
+    uint64_t signature, again_ns, so_far, blocks;
+    struct rec_block_id at;
+};
+
+/* A pass over all extent rows, for the blocks of a temporary worker that has vanished. */
+struct vanished_search {
+    uint64_t worker, heard_ns;
+    char from[16];
+    uint32_t from_n;
+};
+
+/* A command of cv that the leader repeats. All zero at first. */
+struct watch_run {
+    pid_t pid; /* 0: it does not run */
+    int output_fd, leash_fd;
+    uint64_t began_ns, again_ns;
+    uint32_t failures; /* in a row */
+    char failure[400];
+};
+
+struct watch_command {
+    const char *name, *option;
+    const char *noun; /* for the log */
+    uint64_t hung_ns, retry_max_ns;
+};
+
+void watch_run_start(struct watch_run *run, const struct watch_command *command, const char *socket);
+/* While it has a pid. Returns whether it has just succeeded. */
+bool watch_run_follow(struct watch_run *run, const struct watch_command *command);
+/* That is no failure. */
+void watch_run_stop(struct watch_run *run);
+
+struct backup_runs {
+    uint64_t plan_revision;
+    struct watch_run backup, drill;
+    struct rec_backup_made made; /* if the backup succeeds */
+    bool made_here;              /* in this term */
+    uint64_t drill_seen_ns;      /* the record, when the last drill began */
+};
+
+struct master_watch {
+    struct master_watch_options o;
+    struct master_records records;
+    struct thread thread;
+
+    /* The thread's. */
+    struct meta_request request;
+    uint64_t term, due_ns[WATCH_PARTS];
+    struct down_count down;
+    struct vanished_search vanished;
+    struct backup_runs backup;
+
+    pthread_mutex_t lock; /* guards all below; taken under the core's */
+    struct findings found[WATCH_PARTS];
+    struct buf teams; /* watch_traffic.c */
+};
+
+void watch_nodes(struct master_watch *w, struct findings *f);
+void watch_clocks(struct master_watch *w, struct findings *f);
+void watch_temporary(struct master_watch *w, struct findings *f);
+void watch_limits(struct master_watch *w, struct findings *f);
+void watch_backup(struct master_watch *w, struct findings *f);
+void watch_traffic(struct master_watch *w, struct findings *f);
+
+/* Take the requests that were counted by directory. Call each() once for every team in a part of an attachment that had some. */
+void watch_requests(struct master_watch *w,
+                    void (*each)(struct master_watch *w, uint64_t subtree, struct rec_traffic more));
+
+/* Any thread: add the nodes that are in maintenance now. */
+void watch_absences(struct master_watch *w, struct findings *f);
+void watch_backup_cancel(struct master_watch *w);

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "master/workers/master_drops.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/bound.h"
+#include "base/cleanup.h"
+
+int master_drops_init(struct master_drops *d)
+{
+    *d = (struct master_drops){.capacity = bound(master_drops)};
+    d->ring = calloc(d->capacity, sizeof(*d->ring));
+    return d->ring ? 0 : -ENOMEM;
+}
+
+void master_drops_fini(struct master_drops *d)
+{
+    free(d->ring);
+}
+
+void master_drops_push(struct master_drops *d, struct rec_worker_drop drop)
+{
+    drop.sequence = ++d->last;
+    d->ring[drop.sequence % d->capacity] = drop;
+}
+
+uint64_t master_drops_skip_lost(const struct master_drops *d, struct master_drops_place *p)
+{
+    const uint64_t waiting = d->last - p->done, lost = waiting - min(waiting, d->capacity);
+    p->done += lost;
+    p->forgot |= lost > 0;
+    return lost;
+}
+
+void master_drops_acknowledge(const struct master_drops *d, struct master_drops_place *p, uint64_t dropped)
+{
+    if (dropped > p->done && dropped <= d->last)
+        p->done = dropped;
+}
+
+int master_drops_tell(const struct master_drops *d, const struct master_drops_place *p, struct buf *texts,
+                      struct wire_list *ret)
+{
+    assert(d->last - p->done <= d->capacity);
+    const uint32_t n = (uint32_t)min(d->last - p->done, (uint64_t)MASTER_DROPS_TOLD);
+    for (uint32_t i = 1; i <= n; i++) {
+        int r = rec_worker_drop_append(texts, &d->ring[(p->done + i) % d->capacity]);
+        if (r < 0)
+            return r;
+    }
+    *ret = wire_list_of(texts, n);
+    return 0;
+}

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What the files of master_workers.h share. Calls go down this list:
+ *
+ *      master_workers_status.c   lists and sums for status, health and metrics
+ *      master_workers_reports.c  takes what clients and workers say of workers and stores
+ *      master_workers_place.c    chooses the workers for a block and its replicas
+ *      master_workers_map.c      the map that clients and workers fetch
+ *      master_workers_temporary.c  which workers to forget
+ *      master_workers.c          the table: registration, heartbeats, stored rows and drops
+ *
+ * The caller of a function here holds the lock.
+ */
+#pragma once
+
+#include <pthread.h>
+
+#include "master/workers/master_workers.h"
+#include "wire/worker_map.h"
+
+#define WEIGHT_SHIFT 30 /* a weight counts GiB */
+
+struct worker {
+    uint64_t id;
+    char address[256], socket[256], host[256], boot[256], version[80], trouble[160];
+    bool in, up, registered; /* registered: with us, in this term */
+    bool stored;             /* what its row says is so */
+    bool draining, repairs;
+    bool failed;        /* it runs, but none of its disks works */
+    bool absent;        /* in maintenance */
+    uint64_t rack;      /* a hash of its name; 0: none, or not registered */
+    bool temporary;     /* worker.temporary, or such a worker has taken its place */
+    bool forgotten;     /* its row is to be deleted */
+    uint64_t needed_ns; /* when it was last found to have written data, while it was down; 0: it was not */
+    struct rec_scrub_state scrub;
+    bool counted;     /* dirty is what it has told us */
+    uint32_t fullest; /* the attachment with the most of it */
+    uint32_t weight;
+    uint32_t checked; /* incarnation in which it has asked about all it holds; 0: none */
+    uint64_t heard_ns;
+    uint64_t started_ns; /* wall clock, its own */
+    uint64_t capacity, used, dirty, damaged_chunks, lost_blocks;
+    uint64_t disk_capacity, disk_dirty; /* without the memory tier, which takes written data only on request */
+    struct master_symptoms symptoms;
+    struct master_service service;
+    bool sick; /* by its service: readers and new data avoid it */
+    struct master_drops_place drops;
+};
+
+struct master_workers {
+    pthread_mutex_t lock; /* guards all below */
+    const struct master_options *o;
+    struct master_clock *clock;   /* may be NULL */
+    struct worker **list;         /* sorted by id */
+    struct place_member *members; /* for placing: as many as list, as of members_version and not old */
+    struct place_member *spares;  /* the same for further replicas */
+    struct place_member *roomy;   /* the same without those that are nearly full */
+    uint64_t *host_hashes;        /* for counting them */
+    struct master_hosts hosts;    /* as of the members */
+    uint64_t covered;
+    uint64_t members_version;
+    bool members_old;
+    uint32_t count;
+    uint64_t version;
+    bool following;
+    uint64_t fresh_until_ns; /* who is up and in needs no look before */
+    uint8_t digests[WORKER_MAP_DIGEST_BYTES];
+    uint64_t digests_version;
+    struct store_successes successes;
+    struct master_drops drops;
+    uint64_t drops_queued, drops_lost;
+    _Atomic bool to_store; /* any thread: some are not stored */
+};
+
+/* What is written and nowhere else cannot be evicted; the rest can. A sixteenth is left for what is read. */
+static inline uint64_t worker_room(const struct worker *k)
+{
+    uint64_t most = k->capacity - k->capacity / 16;
+    return k->in && k->up && !k->draining && k->dirty < most ? most - k->dirty : 0;
+}
+
+static inline uint64_t worker_disk_room(const struct worker *k)
+{
+    uint64_t most = k->disk_capacity - k->disk_capacity / 16;
+    return k->disk_capacity ? min(worker_room(k), most - min(most, k->disk_dirty)) : worker_room(k);
+}
+
+static inline bool worker_is_awaited(const struct worker *k)
+{
+    return k->in && k->up && !k->registered;
+}
+
+/* Decides which workers are up and in at this time. */
+void workers_refresh(struct master_workers *w, uint64_t now_ns);
+/* The index of the worker in the list, or the index at which it belongs. */
+uint32_t workers_position(const struct master_workers *w, uint64_t id);
+struct worker *workers_find(const struct master_workers *w, uint64_t id);
+/* Decides which members take written data. It does the work after news from a worker, not for each block. */
+void workers_update_members(struct master_workers *w);
+/* It is temporary and down, and another worker is up. Whether it has data is still to be seen. */
+bool workers_may_forget(const struct master_workers *w, const struct worker *k);

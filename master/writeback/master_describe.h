@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Asks a bucket about objects, on the thread ufs, for MSG object_describe, object_tag, object_list
+ * and writeback_strays (meta/op/meta_op_object.c). */
+#pragma once
+
+#include "master/attachments/master_ufs.h"
+#include "meta/meta.h"
+
+struct master_describe;
+
+struct master_describe_asker {
+    uint64_t deadline_ns; /* as in struct ufs_op */
+    const _Atomic bool *cancelled;
+    struct loop *loop;
+    struct loop_job *back;
+    int *result;
+};
+
+/* For a request that has returned -CV_NOT_LISTED. Then *result is set, with 0 also q->described, and `back` is posted to `loop`.
+ * Free *ret when the request has ended. Errors: -ENOMEM. */
+int master_describe_start(struct master_ufs *ufs, struct meta_request *q, struct master_describe_asker asker,
+                          struct master_describe **ret);
+struct master_describe *master_describe_free(struct master_describe *d);

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Counts stray staging keys, for cv health. A leader searches each attachment once. It searches again, ever more rarely, while it
+ * finds some or the store fails: write-back may have deleted a key just after it was listed. Owner: the thread sync.
+ */
+#pragma once
+
+#include "base/thread.h"
+#include "master/core/master_core.h"
+#include "master/writeback/master_staged.h"
+
+/* Zero it, and set the first three. */
+struct master_strays {
+    struct master_core *core;
+    struct master_ufs *ufs;
+    struct thread *thread; /* is woken when the store has answered */
+
+    /* Private. */
+    struct stray_count {
+        _Atomic uint32_t attachment; /* 0: unused */
+        _Atomic uint64_t keys;
+        uint64_t due_ns, pause_ns;
+    } counts[META_ATTACHMENTS_MAX], *searched;
+    uint64_t found;
+    struct master_staged staged;
+    struct loop_job job;
+    struct buf after;
+    _Atomic bool answered, outdated;
+};
+
+/* attachments: rec_writeback_attachment; none unless we lead. q: for its questions. Never waits for a store. */
+void master_strays_advance(struct master_strays *s, const struct wire_list *attachments, struct meta_request *q);
+void master_strays_outdate(struct master_strays *s);                           /* any thread: some may be gone */
+uint64_t master_strays_of(const struct master_strays *s, uint32_t attachment); /* any thread */
+uint64_t master_strays_total(const struct master_strays *s);                   /* any thread */
+void master_strays_fini(struct master_strays *s);                              /* after the thread ufs has ended */

@@ -1,0 +1,318 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "master/writeback/master_writeback.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/bound.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/thread.h"
+#include "master/core/master_metrics.h"
+#include "master/writeback/master_strays.h"
+#include "master/writeback/sync_db.h"
+#include "wire/writeback_flags.h"
+
+#define PAGES_A_TICK  32          /* of one attachment: a long queue takes several seconds */
+#define REPORTS_BYTES (64u << 20) /* that wait for a slow disk */
+#define KEY_SIZE      256
+#define OVERDUE       2 /* times max_dirty_age: an upload that begins at that age needs time, too */
+
+/* A pass over the queue of an attachment. */
+struct pass {
+    uint32_t attachment;
+    uint64_t number, from, rows, oldest_so_far_ns;
+    _Atomic uint64_t oldest_ns; /* of the last whole pass; 0: nothing is pending. Any thread */
+    char blocked_key[KEY_SIZE]; /* of the first blocked inode; under the lock */
+    bool met_blocked;
+};
+
+struct master_writeback {
+    struct master_core *core;
+    char path[PATH_MAX];
+    struct thread thread;
+    struct sync_db *db; /* NULL: not open */
+    int error;          /* of sync.db, as last logged */
+    bool db_current;    /* it has the summary, and nothing is pending */
+    struct meta_request request;
+    struct master_strays strays;
+    struct pass passes[META_ATTACHMENTS_MAX]; /* in the order of the summary */
+
+    pthread_mutex_t lock;        /* guards what follows */
+    struct buf reports, summary; /* lists of msg_writeback_report and of rec_writeback_attachment */
+    uint32_t report_count, attachment_count;
+};
+
+/* The answer is in m->request. */
+static int ask(struct master_writeback *m, uint16_t type, const void *message)
+{
+    return master_core_read(m->core, &m->request, type, message);
+}
+
+/* Returns whether it has changed. */
+static bool renew_summary(struct master_writeback *m)
+{
+    struct wire_list now = {0};
+    if (master_core_leads(m->core) && ask(m, MSG_writeback_status, &(struct msg_writeback_status){0}) == 0)
+        now = m->request.answer.writeback_status.attachments;
+    if (now.bytes == m->summary.n && (!now.bytes || memcmp(now.p, m->summary.p, now.bytes) == 0))
+        return false;
+    pthread_mutex_lock(&m->lock);
+    m->summary.n = 0;
+    m->attachment_count = now.bytes && buf_append(&m->summary, now.p, now.bytes) == 0 ? now.count : 0;
+    pthread_mutex_unlock(&m->lock);
+    return true;
+}
+
+static void note_blocked(struct master_writeback *m, struct pass *p, struct text key)
+{
+    p->met_blocked = true;
+    pthread_mutex_lock(&m->lock);
+    snprintf(p->blocked_key, sizeof(p->blocked_key), TEXT_FMT, TEXT_ARG(key));
+    pthread_mutex_unlock(&m->lock);
+}
+
+static void pass_page(struct master_writeback *m, struct pass *p, const struct msg_writeback_list_answer *page)
+{
+    if (!p->from) {
+        p->number = clock_wall_ns();
+        p->rows = p->oldest_so_far_ns = 0;
+        p->met_blocked = false;
+    }
+    rec_for_each (writeback_entry, e, &page->entries) {
+        if (!p->oldest_so_far_ns || e.since_ns < p->oldest_so_far_ns)
+            p->oldest_so_far_ns = e.since_ns;
+        if (e.error && !p->met_blocked)
+            note_blocked(m, p, e.key);
+        if (m->db && p->rows++ < bound(sync_rows))
+            sync_db_object(m->db, p->attachment, p->number, &e);
+    }
+    p->from = page->next;
+    if (p->from)
+        return;
+    if (!p->met_blocked)
+        note_blocked(m, p, TEXT(""));
+    p->oldest_ns = p->oldest_so_far_ns;
+    if (m->db)
+        sync_db_pass_end(m->db, p->attachment, p->number);
+}
+
+static void look_at_attachment(struct master_writeback *m, struct pass *p,
+                               const struct rec_writeback_attachment *attachment)
+{
+    if (p->attachment != attachment->attachment || !attachment->pending) {
+        p->attachment = attachment->attachment;
+        p->from = 0;
+        pass_page(m, p, &(struct msg_writeback_list_answer){0});
+    }
+    for (int pages = 0; attachment->pending && pages < PAGES_A_TICK && (p->from || !pages); pages++)
+        if (ask(m, MSG_writeback_list, &(struct msg_writeback_list){.attachment = p->attachment, .from = p->from}) == 0)
+            pass_page(m, p, &m->request.answer.writeback_list);
+    if (m->db)
+        sync_db_attachment(m->db, attachment, p->oldest_ns);
+    m->db_current &= !attachment->pending;
+}
+
+static void note_db(struct master_writeback *m, int r)
+{
+    if (r < 0 && r != m->error)
+        log_warn(r, "write '%s', retrying; write-back continues without it", m->path);
+    m->error = r;
+    m->db_current &= r == 0;
+    if (r < 0 && r != -EBUSY)
+        m->db = sync_db_free(m->db);
+}
+
+static void tick(struct master_writeback *m, struct wire_list reports)
+{
+    bool changed = renew_summary(m), lost = m->db && sync_db_is_lost(m->db);
+    const struct wire_list attachments = wire_list_of(&m->summary, m->attachment_count);
+    master_strays_advance(&m->strays, &attachments, &m->request);
+    if (m->db_current && !changed && !lost && !reports.count)
+        return;
+    if (lost)
+        m->db = sync_db_free(m->db);
+    bool wanted =
+        m->attachment_count || access(m->path, F_OK) == 0; /* a former leader's must say that it is out of date */
+    int r = !m->db && wanted ? sync_db_open(m->path, sync_db_migrations, &m->db) : 0;
+    struct pass *p = m->passes;
+    m->db_current = true;
+    if (m->db)
+        sync_db_begin(m->db, master_core_leads(m->core), clock_wall_ns());
+    rec_for_each (writeback_attachment, attachment, &attachments)
+        look_at_attachment(m, p++, &attachment);
+    for (struct msg_writeback_report report; m->db && wire_list_next(msg_writeback_report_desc(), &reports, &report);)
+        sync_db_step(m->db, &report);
+    note_db(m, m->db ? sync_db_commit(m->db) : r);
+}
+
+static void *watch(void *arg)
+{
+    struct master_writeback *m = arg;
+    for (bool last = false; !last;) {
+        last = !thread_rest(&m->thread, clock_ns() + NS_PER_S);
+        pthread_mutex_lock(&m->lock);
+        struct buf bytes = m->reports;
+        const struct wire_list reports = wire_list_of(&bytes, m->report_count);
+        m->reports = (struct buf){0};
+        m->report_count = 0;
+        pthread_mutex_unlock(&m->lock);
+        tick(m, reports);
+        buf_fini(&bytes);
+    }
+    return NULL;
+}
+
+int master_writeback_start(struct master_core *core, struct master_ufs *ufs, const char *dir,
+                           struct master_writeback **ret)
+{
+    struct master_writeback *m = calloc(1, sizeof(*m));
+    if (!m)
+        return -ENOMEM;
+    m->core = core;
+    m->strays.core = core;
+    m->strays.ufs = ufs;
+    m->strays.thread = &m->thread;
+    snprintf(m->path, sizeof(m->path), "%s/sync.db", dir);
+    meta_request_init(&m->request);
+    pthread_mutex_init(&m->lock, NULL);
+    int r = thread_start(&m->thread, "sync", watch, m);
+    if (r < 0)
+        free(m);
+    else
+        *ret = m;
+    return r;
+}
+
+void master_writeback_stop(struct master_writeback *m)
+{
+    if (m)
+        thread_join(&m->thread);
+}
+
+struct master_writeback *master_writeback_free(struct master_writeback *m)
+{
+    if (!m)
+        return NULL;
+    master_strays_fini(&m->strays);
+    sync_db_free(m->db);
+    meta_request_fini(&m->request);
+    buf_fini(&m->reports);
+    buf_fini(&m->summary);
+    free(m);
+    return NULL;
+}
+
+void master_writeback_recount(struct master_writeback *m)
+{
+    master_strays_outdate(&m->strays);
+    thread_wake(&m->thread);
+}
+
+void master_writeback_note(struct master_writeback *m, const struct msg_writeback_report *report)
+{
+    if ((report->outcome == WRITEBACK_RUNNING && !report->part_list.count) || report->outcome == WRITEBACK_READ)
+        return;
+    pthread_mutex_lock(&m->lock);
+    if (m->report_count < bound(sync_rows) && m->reports.n < REPORTS_BYTES)
+        m->report_count += wire_list_append(msg_writeback_report_desc(), report, &m->reports) == 0;
+    pthread_mutex_unlock(&m->lock);
+}
+
+/* ---- the summary --------------------------------------------------------------------------------------------------- */
+
+void master_writeback_each(struct master_writeback *m,
+                           void (*each)(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms),
+                           void *arg)
+{
+    uint64_t now = master_clock_steady_ns(&m->core->clock);
+    const struct pass *p = m->passes;
+    pthread_mutex_lock(&m->lock);
+    const struct wire_list attachments = wire_list_of(&m->summary, m->attachment_count);
+    rec_for_each (writeback_attachment, attachment, &attachments) {
+        uint64_t oldest_ns = (p++)->oldest_ns;
+        each(arg, &attachment, attachment.pending && oldest_ns && oldest_ns < now ? (now - oldest_ns) / NS_PER_MS : 0);
+    }
+    pthread_mutex_unlock(&m->lock);
+}
+
+static bool is_overdue(const struct rec_writeback_attachment *attachment, uint64_t age_ms)
+{
+    return age_ms > OVERDUE * attachment->max_dirty_age_ms;
+}
+
+static bool is_held_back(const struct rec_writeback_attachment *attachment)
+{
+    return attachment->paused && attachment->pending;
+}
+
+struct problems {
+    struct buf *list;
+    uint32_t count;
+    const struct pass *pass; /* of the next attachment; NULL: the asker gets no paths */
+    const struct master_strays *strays;
+};
+
+static void add_problem(struct problems *p, const struct rec_writeback_attachment *attachment, const char *code,
+                        const char *detail)
+{
+    char path[META_PATH_MAX + 2];
+    snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(attachment->path));
+    const struct rec_node_info node = {
+        .role = TEXT("problem"), .state = text_of(code), .address = text_of(path), .detail = text_of(detail)};
+    p->count += rec_node_info_append(p->list, &node) == 0;
+}
+
+static void add_problems(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms)
+{
+    struct problems *p = arg;
+    const char *key = p->pass ? (p->pass++)->blocked_key : "";
+    char detail[128 + KEY_SIZE];
+    snprintf(detail, sizeof(detail), "objects that cannot be written: %" PRIu64 "%s%s; see cv sync errors",
+             attachment->blocked, *key ? ", such as " : "", key);
+    if (attachment->blocked)
+        add_problem(arg, attachment, "UNSAVED_BLOCKED", detail);
+    snprintf(detail, sizeof(detail), "%schanges that wait: %" PRIu64 "; to save them: cv sync resume",
+             attachment->paused == WRITEBACK_RESTORED ? "the namespace went back to an earlier state; " : "",
+             attachment->pending);
+    if (is_held_back(attachment))
+        add_problem(arg, attachment, "UNSAVED_PAUSED", detail);
+    snprintf(detail, sizeof(detail), "the oldest change has waited for %" PRIu64 " s; %s", age_ms / 1000,
+             attachment->paused ? "write-back is paused: cv sync resume" : "see cv sync status");
+    if (is_overdue(attachment, age_ms))
+        add_problem(arg, attachment, "UNSAVED_OLD", detail);
+    if (attachment->lacks_ledger)
+        add_problem(arg, attachment, "UPGRADE_UNFINISHED",
+                    "a job that forks can leave the bucket without a checkpoint, and one blocked file can stop all "
+                    "uploads; to mend that: cv upgrade finish");
+    const uint64_t strays = master_strays_of(p->strays, attachment->attachment);
+    snprintf(detail, sizeof(detail), "staging keys that no file owns: %" PRIu64 "; to see them: cv sync clean", strays);
+    if (strays)
+        add_problem(arg, attachment, "STRAY_KEYS", detail);
+}
+
+uint32_t master_writeback_problems(struct master_writeback *m, bool paths, struct buf *list)
+{
+    struct problems p = {list, 0, paths ? m->passes : NULL, &m->strays};
+    master_writeback_each(m, add_problems, &p);
+    return p.count;
+}
+
+static void add_gauges(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms)
+{
+    struct master_gauges *g = arg;
+    g->unsaved_objects += (int64_t)attachment->pending;
+    g->unsaved_bytes += (int64_t)attachment->pending_bytes;
+    g->unsaved_blocked += (int64_t)attachment->blocked;
+    g->unsaved_paused += is_held_back(attachment);
+    g->unsaved_old += is_overdue(attachment, age_ms);
+}
+
+void master_writeback_gauges(struct master_writeback *m, struct master_gauges *g)
+{
+    g->unsaved_objects = g->unsaved_bytes = g->unsaved_blocked = g->unsaved_paused = g->unsaved_old = 0;
+    master_writeback_each(m, add_gauges, g);
+    g->stray_keys = (int64_t)master_strays_total(&m->strays);
+}

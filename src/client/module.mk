@@ -1,3 +1,0 @@
-# client: libcurvine: sessions, namespace calls, retry
-client_src  := $(wildcard src/client/*.c src/client/*/*.c)
-client_pkgs := 

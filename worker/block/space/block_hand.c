@@ -1,0 +1,394 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The hand of the eviction clock. It goes round all backing files in order of inode and block, then all segments, and
+ * again. It reads the order from the index, so it needs nothing in memory and continues where it was after a restart.
+ * The policy is in block_evict.h. One thread at a time (evict_lock). It never waits for a claimed block, because a
+ * thread that evicts to make room has claims of its own.
+ *
+ * The hand goes round all blocks, and then all segments. In a loop (block_evict.h), it cools only 3 % of the store for
+ * the chunks that pass through.
+ */
+#include "worker/block/space/block_hand.h"
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/thread.h"
+#include "worker/block/space/block_clear.h"
+#include "worker/block/space/block_drop.h"
+#include "worker/block/space/block_retire.h"
+#include "worker/block/space/block_sweep.h"
+#include "worker/block/state/block_commit.h"
+#include "worker/block/state/block_space.h"
+#include "worker/block/state/block_state.h"
+#include "worker/block/state/block_use.h"
+
+#define BATCH_FILES 32 /* whole files that share one synced batch */
+#define BATCH_STEPS 64 /* and then at the latest: whoever wants one of them waits */
+#define LOOK_MS     2  /* who waits for a long eviction goes on as soon as that has made room */
+#define LOOK_MAX_MS 64 /* but it looks less and less often */
+
+struct pass {
+    struct block_freed freed;
+    uint64_t counted;  /* of freed.now: in the store's cooling */
+    uint64_t waiting;  /* bytes of the files in the batch */
+    uint32_t held_for; /* steps since the first of them was taken */
+    uint32_t rounds;   /* times the hand came to the beginning since something was freed */
+    bool hard;         /* nothing else is left: files whose descriptors are out, and clean chunks of written blocks */
+    bool lowered;      /* since the beginning: something will come closer to going */
+    bool in_use;       /* since the beginning: something clean stayed */
+    bool over;         /* another round would be in vain */
+    struct block_batch *batch;
+    struct block_retire files[BATCH_FILES];
+    int count;
+};
+
+/* ---- whole files ---- */
+
+static int flush(struct block_store *s, struct pass *p)
+{
+    int r = p->count ? block_store_commit(s, p->batch, true) : 0;
+    for (int i = 0; i < p->count; i++) {
+        uint64_t *sum = block_file_out(s, p->files[i].file) ? &p->freed.later : &p->freed.now;
+        uint64_t bytes = p->files[i].bytes;
+        if (r < 0) {
+            block_retire_abort(s, &p->files[i]);
+            continue;
+        }
+        r = block_retire_finish(s, &p->files[i]);
+        if (r == 0)
+            *sum += bytes;
+    }
+    p->count = 0;
+    p->waiting = p->held_for = 0;
+    block_batch_clear(p->batch);
+    return r;
+}
+
+/* The hand passes over a block that stays. Returns those of the chunks that are cold. Lock held. */
+static uint64_t lower(struct block_store *s, struct pass *p, struct block *b, uint64_t chunks)
+{
+    uint64_t cold = block_heat_cold(&b->heat, chunks), clean = block_clean_chunks(b);
+    block_heat_pass(&b->heat, &s->cooling, &s->loop, block_use_time(s), b->used_stamp, chunks,
+                    block_charge(b, clean & chunks & ~cold));
+    p->lowered |= (clean & ~cold) != 0;
+    p->in_use |= clean != 0;
+    return cold;
+}
+
+static void lower_file(struct block_store *s, struct pass *p, struct block_file *f)
+{
+    pthread_mutex_lock(&s->lock);
+    list_for_each (e, &f->blocks) {
+        struct block *b = list_entry(e, struct block, of_file);
+        lower(s, p, b, b->present);
+    }
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* 1: it goes with the batch; 0: it stays. */
+static int retire_cold(struct block_store *s, struct pass *p, struct block_file *f)
+{
+    int r = block_retire_prepare(s, f, NULL, true, p->batch, &p->files[p->count]);
+    if (r == -CV_BUSY || r == -ENOENT)
+        return 0;
+    if (r < 0)
+        return r;
+    p->waiting += p->files[p->count++].bytes;
+    if (p->count == BATCH_FILES)
+        r = flush(s, p);
+    return r < 0 ? r : 1;
+}
+
+/* ---- single blocks of large files ---- */
+
+static int drop_cold(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index)
+{
+    struct block *b;
+    int r = block_hold(s, inode, index, &b);
+    if (r < 0)
+        return r == -CV_BUSY ? 0 : r;
+    pthread_mutex_lock(&s->lock);
+    uint64_t cold = 0, bytes = 0, clean = !block_dirty(b) || p->hard ? block_clean_chunks(b) : 0;
+    bool mine = clean && !b->readers && !b->writers && block_try_claim(s, b);
+    if (mine) {
+        cold = lower(s, p, b, clean);
+        bytes = block_charge(b, cold);
+    } else {
+        p->in_use |= clean != 0;
+    }
+    pthread_mutex_unlock(&s->lock);
+    if (cold) {
+        r = block_drop(s, b, cold);
+        if (r == 0) {
+            p->freed.now += bytes;
+            pthread_mutex_lock(&s->lock);
+            s->stats.evicted_bytes += bytes;
+            block_use_evicted(s, b, cold);
+            pthread_mutex_unlock(&s->lock);
+        }
+    }
+    pthread_mutex_lock(&s->lock);
+    if (mine)
+        block_unclaim(s, b);
+    block_unhold_locked(s, b);
+    pthread_mutex_unlock(&s->lock);
+    return r == -CV_BUSY ? 0 : r;
+}
+
+/* ---- the way round ---- */
+
+/* The first two block rows of a file from index on: *ret_count of them. */
+static int next_blocks(struct block_store *s, uint64_t inode, uint32_t index, uint32_t ret_index[2], int *ret_count)
+{
+    struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, inode), key;
+    struct block_row_key from = block_key_block(BLOCK_ROW_BLOCK, inode, index);
+    struct block_iter *i cleanup(block_iter_free_p) = NULL;
+    *ret_count = 0;
+    int r = block_iter_new(s->index, &prefix, &from, &i);
+    while (r >= 0 && *ret_count < 2 && (r = block_iter_next(i, &key)) == 1)
+        ret_index[(*ret_count)++] = get_be32(key.p + 9);
+    return r < 0 ? r : 0;
+}
+
+static bool spares(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index)
+{
+    pthread_mutex_lock(&s->lock);
+    const struct block *b = block_find(s, inode, index);
+    const bool spared =
+        b && !b->loading && !p->hard && p->rounds < BLOCK_ROUNDS_MAX / 2 && block_use_awaits_reader(s, b);
+    pthread_mutex_unlock(&s->lock);
+    p->lowered |= spared;
+    return spared;
+}
+
+/* The hand is on inode, at hand_index. Files whose descriptors are out go whole or not at all, and last: nothing is free before
+ * those are closed. */
+static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
+{
+    struct block_file *f;
+    uint32_t index[2];
+    int count, r = next_blocks(s, inode, s->hand_index, index, &count);
+    if (r == 0)
+        r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f);
+    if (r < 0)
+        return r;
+    /* These only choose the way. Retiring and dropping check them again. */
+    pthread_mutex_lock(&s->lock);
+    const bool exported = block_file_exported(s, f), out = block_file_out(s, f);
+    pthread_mutex_unlock(&s->lock);
+    bool more = false;
+    if (f->exists && count > 0 && spares(s, p, inode, index[0])) {
+        more = !exported;
+    } else if (f->exists && exported) {
+        r = p->hard || !out ? retire_cold(s, p, f) : 0;
+        if (r == 0)
+            lower_file(s, p, f);
+    } else if (f->exists && s->hand_index == 0 && count == 1) {
+        r = retire_cold(s, p, f);
+        if (r == 0)
+            r = drop_cold(s, p, inode, index[0]);
+    } else if (f->exists && count > 0) {
+        r = drop_cold(s, p, inode, index[0]);
+        more = true;
+    }
+    block_file_unhold(s, f);
+    s->hand_inode = more ? inode : inode + 1;
+    s->hand_index = more ? index[0] + 1 : 0;
+    return r < 0 ? r : 0;
+}
+
+/* One step among backing files; 0 at their end. */
+static int step_files(struct block_store *s, struct pass *p)
+{
+    struct block_row_key prefix = block_key_plain(BLOCK_ROW_FILE), key;
+    struct block_row_key from = block_key_file(s->hand_inode, 0);
+    struct block_iter *i cleanup(block_iter_free_p) = NULL;
+    int r = block_iter_new(s->index, &prefix, &from, &i);
+    if (r == 0)
+        r = block_iter_next(i, &key);
+    if (r <= 0)
+        return r;
+    uint64_t inode = get_be64(key.p + 1);
+    if (inode != s->hand_inode) {
+        s->hand_inode = inode;
+        s->hand_index = 0;
+    }
+    r = visit_file(s, p, inode);
+    return r < 0 ? r : 1;
+}
+
+/* A segment stays. */
+static int pass_segment(struct block_store *s, struct pass *p, uint64_t id)
+{
+    struct block_file *f;
+    int r = block_file_hold(s, BLOCK_FILE_SEGMENT, id, &f);
+    if (r < 0)
+        return r;
+    pthread_mutex_lock(&s->lock);
+    list_for_each (e, &f->blocks)
+        p->in_use |= block_clean_chunks(list_entry(e, struct block, of_file)) != 0;
+    p->lowered |= p->in_use; /* perhaps: the segment knows */
+    block_file_unhold_locked(s, f);
+    pthread_mutex_unlock(&s->lock);
+    return 0;
+}
+
+static int step_segments(struct block_store *s, struct pass *p)
+{
+    struct block_row_key prefix = block_key_plain(BLOCK_ROW_SEGMENT), key;
+    struct block_row_key from = block_key_u64(BLOCK_ROW_SEGMENT, s->hand_segment);
+    struct block_iter *i cleanup(block_iter_free_p) = NULL;
+    int r = block_iter_new(s->index, &prefix, &from, &i);
+    if (r == 0)
+        r = block_iter_next(i, &key);
+    if (r <= 0)
+        return r;
+    uint64_t id = get_be64(key.p + 1);
+    s->hand_segment = id + 1;
+    r = block_clear_segment(s, id, p->hard ? BLOCK_SEGMENT_ANY : BLOCK_SEGMENT_NOT_OUT, &p->freed);
+    if (r == -CV_BUSY)
+        r = pass_segment(s, p, id);
+    return r < 0 ? r : 1;
+}
+
+static void count_freed(struct block_store *s, struct pass *p)
+{
+    s->cooling.cold += p->freed.now - p->counted;
+    p->counted = p->freed.now;
+}
+
+/* The hand is at the beginning again. */
+static void begin_round(struct pass *p)
+{
+    p->rounds++;
+    p->over = (p->rounds > 1 && !p->lowered) || p->rounds == BLOCK_ROUNDS_MAX; /* the first one began somewhere */
+    if (!p->over)
+        p->lowered = p->in_use = false;
+}
+
+static int step(struct block_store *s, struct pass *p)
+{
+    int r = s->hand_segment == 0 ? step_files(s, p) : 0;
+    if (r != 0)
+        return r;
+    r = step_segments(s, p);
+    if (r != 0)
+        return r;
+    s->hand_inode = s->hand_segment = s->hand_index = 0;
+    r = flush(s, p); /* the hand must not come to a file that is in the batch */
+    count_freed(s, p);
+    pthread_mutex_lock(&s->lock);
+    block_cooling_round(&s->cooling, &s->loop);
+    pthread_mutex_unlock(&s->lock);
+    begin_round(p);
+    return r;
+}
+
+/* What is free with so many bytes more. What becomes free later only counts when there is nothing else. */
+static uint64_t enough(const struct pass *p, uint64_t more)
+{
+    return p->freed.now + more + (p->hard ? p->freed.later : 0);
+}
+
+/* Go on until at least bytes are free, now or later, or the hand went round in vain. With hard all that is clean goes in the
+ * end, and p->in_use says whether something stayed. evict_lock held. */
+static int run(struct block_store *s, uint64_t bytes, bool hard, struct pass *p)
+{
+    struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
+    if (!batch)
+        return -ENOMEM;
+    p->batch = batch;
+    int r = 0;
+    while (r >= 0 && !p->over && enough(p, 0) < bytes) {
+        uint64_t before = p->freed.now;
+        p->held_for += p->count > 0;
+        r = enough(p, p->waiting) >= bytes || p->held_for > BATCH_STEPS ? flush(s, p) : step(s, p);
+        if (p->freed.now > before || (p->over && hard && !p->hard)) {
+            p->hard |= p->over;
+            p->rounds = 0;
+            p->over = false;
+        }
+    }
+    int last = flush(s, p);
+    count_freed(s, p);
+    pthread_mutex_lock(&s->lock);
+    s->row.hand_inode = s->hand_inode;
+    s->row.hand_segment = s->hand_segment;
+    pthread_mutex_unlock(&s->lock);
+    return r < 0 ? r : last;
+}
+
+/* The hand went round in vain. Will there be room without it? */
+static int judge(struct block_store *s, const struct pass *p)
+{
+    pthread_mutex_lock(&s->lock);
+    bool soon = p->in_use || s->filling || block_space_leaving(s);
+    pthread_mutex_unlock(&s->lock);
+    return soon ? -CV_BUSY : -CV_NO_SPACE;
+}
+
+/* evict_lock held. Nothing has changed since the hand went round in vain. What is in use may be free by now, without a word. */
+static bool knows_better(struct block_store *s, uint64_t need, uint64_t clean_news)
+{
+    return s->vain && need >= s->vain_bytes && clean_news == s->vain_news &&
+           (s->vain == -CV_NO_SPACE || clock_ns() < s->vain_until_ns);
+}
+
+/* So much more is freed, so that not every fill has to evict. In a loop, free room costs hits. */
+static uint64_t margin_of(struct block_store *s)
+{
+    pthread_mutex_lock(&s->lock);
+    const unsigned part = block_loop_is_on(&s->loop) ? 256 : 64;
+    pthread_mutex_unlock(&s->lock);
+    return min(s->options.dirs[0].capacity_bytes / part, 64ull << 20);
+}
+
+int block_hand_make_room(struct block_store *s, uint64_t bytes)
+{
+    struct pass *p cleanup(freep) = block_io_alloc(sizeof(*p));
+    if (!p)
+        return -ENOMEM;
+    const uint64_t margin = margin_of(s);
+    for (int ms = LOOK_MS; !thread_mutex_lock(&s->evict_lock, clock_ns() + ms * NS_PER_MS);
+         ms = min(2 * ms, LOOK_MAX_MS))
+        if (!block_space_missing(s, bytes + margin))
+            return 0;
+    int r = block_sweep(s);
+    pthread_mutex_lock(&s->lock);
+    uint64_t news = s->clean_news;
+    p->freed.later = block_space_leaving(s);
+    pthread_mutex_unlock(&s->lock);
+    uint64_t need = r < 0 ? 0 : block_space_missing(s, bytes), start = clock_ns();
+    if (need && knows_better(s, need, news)) {
+        r = s->vain;
+    } else if (need) {
+        r = run(s, need + margin, true, p);
+        bool vain = r == 0 && p->freed.now < need && block_space_missing(s, bytes);
+        if (vain)
+            r = judge(s, p);
+        s->vain = vain ? r : 0;
+        s->vain_bytes = need;
+        s->vain_news = news;
+        s->vain_until_ns = clock_ns() + 4 * (clock_ns() - start); /* so most of the time is for others */
+    }
+    pthread_mutex_unlock(&s->evict_lock);
+    return block_store_index_error(s, r);
+}
+
+int block_hand_evict(struct block_store *s, uint64_t bytes, bool hard, uint64_t *ret_freed)
+{
+    struct pass *p cleanup(freep) = block_io_alloc(sizeof(*p));
+    if (!p)
+        return -ENOMEM;
+    pthread_mutex_lock(&s->evict_lock);
+    int r = run(s, bytes, hard, p);
+    pthread_mutex_unlock(&s->evict_lock);
+    *ret_freed = p->freed.now;
+    return r < 0 ? block_store_index_error(s, r) : p->freed.now >= bytes ? 0 : -CV_NO_SPACE;
+}
+
+int block_store_evict(struct block_store *s, uint64_t bytes, uint64_t *ret_freed)
+{
+    return block_hand_evict(s, bytes, true, ret_freed);
+}
