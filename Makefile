@@ -192,19 +192,19 @@ $(O)/lib/curvine.pc: client/curvine.pc.in FORCE
 	@sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@LIBDIR@|$(LIBDIR)|' $< > $@.$$$$ && \
 	    if cmp -s $@.$$$$ $@; then rm $@.$$$$; else mv $@.$$$$ $@; fi
 
-# Programs that only tests use: tests/tools/cv_oracle.c becomes build/tools/cv-oracle, tests/bench/*.c build/bench/*.
-tools := $(patsubst tests/tools/cv_%.c,$(O)/tools/cv-%,$(wildcard tests/tools/cv_*.c))
+# Programs that only tests use: tests/support/tools/cv_oracle.c becomes build/tools/cv-oracle, tests/bench/*.c build/bench/*.
+tools := $(patsubst tests/support/tools/cv_%.c,$(O)/tools/cv-%,$(wildcard tests/support/tools/cv_*.c))
 .PHONY: tools
 tools: $(tools) $(O)/tools/cv-bytes
-$(O)/tools/cv-failover $(O)/test/test_linear: $(O)/obj/tests/tools/linear.o
-$(O)/tools/cv-floor: $(O)/obj/tests/tools/floor_bucket.o $(O)/obj/tests/tools/floor_mirror.o
+$(O)/tools/cv-failover $(O)/test/test_linear: $(O)/obj/tests/support/tools/linear.o
+$(O)/tools/cv-floor: $(O)/obj/tests/support/tools/floor_bucket.o $(O)/obj/tests/support/tools/floor_mirror.o
 # (several files: what is read and written by loads, every byte compared)
-$(O)/tools/cv-bytes: $(call objs,$(wildcard tests/load/*.c)) $(O)/lib/libcv_base.a
+$(O)/tools/cv-bytes: $(call objs,$(wildcard tests/stress/*.c)) $(O)/lib/libcv_base.a
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) $(ldflags) $(LDFLAGS) $^ -o $@
 
-$(O)/tools/cv-%: $(O)/obj/tests/tools/cv_%.o $(libs)
+$(O)/tools/cv-%: $(O)/obj/tests/support/tools/cv_%.o $(libs)
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) $(ldflags) $(LDFLAGS) $(filter %.o,$^) -Wl,--start-group $(libs) -Wl,--end-group $(all_libs) -o $@

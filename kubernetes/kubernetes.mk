@@ -1,4 +1,4 @@
-# The image, the chart and cv-kube. Their tests lie beside the Go code and in tests/kubernetes.
+# The image, the chart and cv-kube. Their tests lie beside the Go code and in tests/external/kubernetes.
 IMAGE ?= curvine:$(VERSION)
 DEBS  ?=
 kube  := $(CURDIR)/build/kubernetes
@@ -25,19 +25,19 @@ kubernetes-check: go-deps ## install what is needed, and run the CSI sanity suit
 # The driver mounts, so the tests get mounts of their own. T: only the Go tests that match.
 kubernetes-test: cv-kube $(if $(CV_BIN),,$(programs))
 	$(Q)$(go) PATH=$(kube):$$PATH CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) unshare --mount $$([ $$(id -u) = 0 ] || echo --map-root-user) \
-	    ../tests/kubernetes/go-test $(if $(T),-run '$(T)')
-	$(Q)PATH=$$(tests/kubernetes/install helm):$$PATH CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) tests/run-bats tests/kubernetes/chart.bats
+	    ../tests/external/kubernetes/go-test $(if $(T),-run '$(T)')
+	$(Q)PATH=$$(tests/external/kubernetes/install helm):$$PATH CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) tests/support/run-bats tests/external/kubernetes/chart.bats
 
 lint-kubernetes: go-deps ## helm lint, go vet and golangci-lint find nothing
-	$(Q)PATH=$$(tests/kubernetes/install helm):$$PATH helm lint --strict --quiet kubernetes/chart
+	$(Q)PATH=$$(tests/external/kubernetes/install helm):$$PATH helm lint --strict --quiet kubernetes/chart
 	$(Q)$(go) go vet ./...
-	$(Q)export PATH=$$(tests/kubernetes/install golangci-lint):$$PATH && $(go) golangci-lint run ./...
+	$(Q)export PATH=$$(tests/external/kubernetes/install golangci-lint):$$PATH && $(go) golangci-lint run ./...
 
 kubernetes: cv-kube ## start a real Kubernetes, and type docs/operating/kubernetes.md there; as root (DEBS=DIR: with these packages)
 	packaging/deps.sh kubernetes
-	tests/kubernetes/run cluster $(DEBS)
+	tests/external/kubernetes/run cluster $(DEBS)
 
 kubernetes-nodes: cv-kube ## the same with three nodes and TLS, which are replaced, change disks and lose their masters
 	packaging/deps.sh kubernetes
-	tests/kubernetes/run nodes $(DEBS)
-	tests/kubernetes/run recovery $(DEBS)
+	tests/external/kubernetes/run nodes $(DEBS)
+	tests/external/kubernetes/run recovery $(DEBS)

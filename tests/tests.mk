@@ -6,10 +6,10 @@ sim_check := $(if $(CV_PURE_APART),,sim-check)
 .PHONY: check check-merge programs-build check-build check-long long-status servers unit-first bats-first
 check: ## does it work here? Builds, and tests each program and the basic modules
 	@packaging/deps.sh check
-	@tests/run-steps check programs-build layers circles unit-first sim-cases bats-first
+	@tests/support/run-steps check programs-build layers circles unit-first sim-cases bats-first
 
 check-merge: deps servers ## what a change must pass: layers, all unit tests, the simulator, most bats files
-	@tests/run-steps check-merge check-build layers circles unit $(sim_check) bats-quick
+	@tests/support/run-steps check-merge check-build layers circles unit $(sim_check) bats-quick
 
 # The tests of "make check". They need no servers of others, and only the packages of "packaging/deps.sh check".
 first_units := auth base conf io place raft wire
@@ -19,18 +19,18 @@ first_bats  := access/keys backup/restore cli/content cli/first-mount cli/help c
 unit-first:
 	@$(MAKE) --no-print-directory unit T="$(patsubst test_%.c,%,$(notdir $(wildcard $(first_units:%=tests/unit/%/test_*.c))))"
 bats-first: all tools
-	@$(run_bats) --again --quick $(first_bats:%=tests/bats/%.bats)
+	@$(run_bats) --again --quick $(first_bats:%=tests/system/%.bats)
 
 .PHONY: affected
 affected: ## the quick tests that a change can affect (LIST=1: only list them; SINCE=main; T="FILE...": for these files)
-	@tests/affected $(if $(LIST),--list) $(SINCE:%=--since %) $(T)
+	@tests/support/affected $(if $(LIST),--list) $(SINCE:%=--since %) $(T)
 
 programs-build: all tools
 check-build: programs-build bench-build unit-build sim-build
 
 check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts, which long-status lists)
 	$(if $(filter-out $(long_parts),$(T)),$(error no part $(filter-out $(long_parts),$(T)); there are $(long_parts)))
-	@CV_PASSED=$(passed) tests/run-steps check-long programs-build $(or $(T),$(long_parts))
+	@CV_PASSED=$(passed) tests/support/run-steps check-long programs-build $(or $(T),$(long_parts))
 
 test_cache := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/curvine-tests
 passed     := $(test_cache)/passed
@@ -40,8 +40,8 @@ long-status: ## when and at which commit each part of check-long last passed on 
 # Servers of others that tests run. They are compiled or fetched once, which no file's time limit should pay.
 servers:
 	@tests/s3/install > /dev/null || echo "the tests that need an S3 server are skipped"
-	@tests/tools/install-promtool > /dev/null || echo "the tests that need promtool are skipped"
-	@tests/tools/install-jq || echo "the tests use the slower jq of this system"
+	@tests/support/tools/install-promtool > /dev/null || echo "the tests that need promtool are skipped"
+	@tests/support/tools/install-jq || echo "the tests use the slower jq of this system"
 
 ##@ Tests
 # Debian's RocksDB is not built for the thread sanitizer: tests with it say so.
@@ -59,14 +59,14 @@ pure_tests := $(filter $(patsubst %.c,$(O)/test/%,$(notdir $(wildcard tests/unit
 .PHONY: unit unit-build pure unit-pure san san-build san-long
 unit-build: $(unit_tests)
 unit: unit-build ## unit tests (SAN=address,undefined or SAN=thread: under sanitizers; T="wire rpc": these files)
-	@tests/run-unit $(filter-out $(if $(CV_PURE_APART),$(pure_tests)),$(unit_tests))
+	@tests/support/run-unit $(filter-out $(if $(CV_PURE_APART),$(pure_tests)),$(unit_tests))
 
 # The tests of the pure cores read no clock and start no daemon. So CI runs them on idle cores, where they may stand still for minutes.
 pure:
 	@$(MAKE) --no-print-directory -j1 unit-pure sim-check
 	@UNIT_BRIEF=1 $(MAKE) --no-print-directory -j1 SAN=address,undefined unit-pure sim-check
 unit-pure: $(pure_tests)
-	@CV_PATIENCE=60 tests/run-unit $^
+	@CV_PATIENCE=60 tests/support/run-unit $^
 
 # gold links the many test programs faster. The product keeps the system's linker.
 # mold 1.10 is faster still, but it can hang, or write a program that does not start.
@@ -86,16 +86,16 @@ import_wraps := clock_gettime random_u64 loop_post loop_timer_start loop_timer_s
 $(O)/test/test_import_sim: private ldflags += $(addprefix -Xlinker --wrap=,$(import_wraps))
 
 # The patches put the mutants into copies of the sources. Unit tests include such a copy as "mutated/PATH".
-patches := $(wildcard tests/mutants/*.patch)
+patches := $(wildcard tests/support/mutants/*.patch)
 mutated := $(addprefix $(O)/mutated/,$(sort $(raft_src) $(shell sed -n 's|^+++ b/||p' $(patches))))
-$(mutated): $(O)/mutated/%: $$(wildcard $$*) $(patches) tests/mutants/mutate
+$(mutated): $(O)/mutated/%: $$(wildcard $$*) $(patches) tests/support/mutants/mutate
 	@mkdir -p $(@D)
-	$(Q)tests/mutants/mutate copy $* $@
+	$(Q)tests/support/mutants/mutate copy $* $@
 $(call objs,$(wildcard tests/unit/*/test_*.c)): | $(mutated)
 $(O)/obj/tests/unit/%.o $(O)/lint/tests/unit/%.tidy: private flags += -iquote $(O)
 .PHONY: mutants
-mutants: ## renew the patches of tests/mutants that do not fit, in $EDITOR (T=raft/raft_log.c: edit the mutants of this source)
-	@tests/mutants/mutate renew $(T)
+mutants: ## renew the patches of tests/support/mutants that do not fit, in $EDITOR (T=raft/raft_log.c: edit the mutants of this source)
+	@tests/support/mutants/mutate renew $(T)
 
 include tests/sim/sim.mk
 
@@ -113,16 +113,16 @@ san-long: unit-build ## the same with the slowest unit tests, all seeds and muta
 # mapped (enlarge_stacks in tests/unit/unit.c).
 .PHONY: unit-threads
 unit-threads: ## the unit tests that use RocksDB or libfabric, under the thread sanitizer
-	@TSAN_OPTIONS=suppressions=$(abspath tests/load/rocksdb.suppress):die_after_fork=0:atexit_sleep_ms=0 \
+	@TSAN_OPTIONS=suppressions=$(abspath tests/stress/rocksdb.suppress):die_after_fork=0:atexit_sleep_ms=0 \
 	    GLIBC_TUNABLES=glibc.pthread.stack_cache_size=0x40000000 $(MAKE) --no-print-directory SAN=thread unit \
 	    T="$(or $(T),$(patsubst test_%.c,%,$(notdir $(shell grep -l 'not for the thread sanitizer' tests/unit/*/test_*.c))))"
 
-run_bats = CV_BIN=$(abspath $(O))/bin tests/run-bats
+run_bats = CV_BIN=$(abspath $(O))/bin tests/support/run-bats
 .PHONY: bats bats-quick bats-long
 bats: all tools bench-build servers ## the programs from outside, a few files at a time (T=cli/config: one file; T="cli/config mount/*": several)
-	@$(run_bats) $(T:%=tests/bats/%.bats)
+	@$(run_bats) $(T:%=tests/system/%.bats)
 bats-quick bats-long: all tools bench-build servers
-	@$(run_bats) --again --$(@:bats-%=%) $(T:%=tests/bats/%.bats)
+	@$(run_bats) --again --$(@:bats-%=%) $(T:%=tests/system/%.bats)
 
 # Beside seven other files and a build, the longest ones take four times as long as alone.
 bats-long: export FILE_SECONDS ?= 1800
@@ -142,25 +142,25 @@ load-build: tools
 	@$(MAKE) --no-print-directory SAN=address,undefined all
 	@$(MAKE) --no-print-directory SAN=thread build/san-thread/bin/cv-fuse
 load: load-build ## whole programs under sanitizers, with tiny bounds, and loads that compare every byte (SEED=n; T="tar and git": one; LOADS=failures: another file)
-	@$(run_load) SEED=$(or $(SEED),1) tests/run-bats --again tests/load/$(or $(LOADS),bytes).bats
+	@$(run_load) SEED=$(or $(SEED),1) tests/support/run-bats --again tests/stress/$(or $(LOADS),bytes).bats
 soak-bytes: load-build ## the same and more failures for 20 minutes, with other bounds each time (SECONDS=1200 SEED=n)
-	@$(run_load) tests/load/soak $(or $(SECONDS),1200) $(SEED)
+	@$(run_load) tests/stress/soak $(or $(SECONDS),1200) $(SEED)
 
 .PHONY: model ranks
 model: all tools ## random operations through two mounts and cv fs, held against a local directory, with kills in between (SEED=n)
-	@$(run_bats) --again tests/load/model.bats
+	@$(run_bats) --again tests/stress/model.bats
 ranks: all tools servers ## everyday idioms as 8 ranks on several mounts, against the errors of a local disk (ROUNDS=n ONLY=rm_rf)
-	@FILE_SECONDS=3600 $(run_bats) tests/load/ranks.bats
+	@FILE_SECONDS=3600 $(run_bats) tests/stress/ranks.bats
 
 .PHONY: pairs triples suites
 pairs: all tools servers ## all pairs of calls on a file, from each state and in each mode (ONLY=new/close: these cases)
-	@JOBS=$(or $(JOBS),3) FILE_SECONDS=1800 $(run_bats) tests/load/pairs-*.bats
+	@JOBS=$(or $(JOBS),3) FILE_SECONDS=1800 $(run_bats) tests/stress/pairs-*.bats
 triples: all tools servers ## all triples on one mount, and samples with other clients and with kills (SEED=n)
-	@JOBS=2 FILE_SECONDS=14400 $(run_bats) tests/load/triples-*.bats
+	@JOBS=2 FILE_SECONDS=14400 $(run_bats) tests/stress/triples-*.bats
 suites: all tools servers rust-deps ## pjdfstest, CPython's file tests and datasets on a mount in each mode, and direct readers of its bucket; as root
 	packaging/deps.sh suites
-	@tests/suites/install > /dev/null
-	@$(run_alone) tests/suites/*.bats
+	@tests/external/suites/install > /dev/null
+	@$(run_alone) tests/external/suites/*.bats
 
 .PHONY: campaign campaign-long campaign-threads
 sanitized := $(addprefix build/san-thread/bin/cv-,fuse gateway worker)
@@ -170,7 +170,7 @@ campaign-threads:
 campaign-long:
 	@$(MAKE) --no-print-directory campaign SECONDS=$(or $(SECONDS),1200)
 campaign: all tools servers python-install ## writers and readers of the same files on several hosts, under faults; as root (SEED=1 SECONDS=60 FAULTS="kill-worker")
-	@CAMPAIGN_SECONDS=$(or $(SECONDS),60) FILE_SECONDS=$$(($(or $(SECONDS),60) + 600)) $(run_bats) tests/load/campaign.bats
+	@CAMPAIGN_SECONDS=$(or $(SECONDS),60) FILE_SECONDS=$$(($(or $(SECONDS),60) + 600)) $(run_bats) tests/stress/campaign.bats
 
 # These take the whole machine, and some take long.
 run_alone = JOBS=1 FILE_SECONDS=7200 $(run_bats) --again
@@ -181,25 +181,25 @@ accept-history_files  := history
 accept-bucket_files   := bucket
 load_files            := bytes failures model ranks campaign pairs-% triples-%
 accept_files          := $(filter-out $(load_files) $(foreach part,$(filter accept-%,$(long_parts)),$($(part)_files)),\
-    $(basename $(notdir $(wildcard tests/load/*.bats))))
+    $(basename $(notdir $(wildcard tests/stress/*.bats))))
 .PHONY: accept accept-failover accept-faults accept-mounts accept-history accept-bucket accept-short soak hdfs power
-accept: ## acceptance tests: kill loops with an oracle, applications (T=kill: any one file of tests/load; KILLS=30)
+accept: ## acceptance tests: kill loops with an oracle, applications (T=kill: any one file of tests/stress; KILLS=30)
 accept-failover: ## the same for failovers, members and snapshots (FAILOVERS=100)
 accept-faults: ## the same for network partitions and failing disks (CUTS=10)
 accept-mounts: ## the same for many mounts and for write-back
 accept-history: ## the same for a long history of write-back under failures (OPERATIONS=100000 SEED=1)
 accept-bucket: ## the same for reading a bucket (OBJECTS=10000 LARGEST=1073741824)
 accept accept-failover accept-faults accept-mounts accept-history accept-bucket: all tools
-	@KILLS=$(or $(KILLS),30) $(run_alone) $(patsubst %,tests/load/%.bats,$(or $(T),$($@_files)))
+	@KILLS=$(or $(KILLS),30) $(run_alone) $(patsubst %,tests/stress/%.bats,$(or $(T),$($@_files)))
 
 accept: python-install
 
 accept-short: all tools ## a few minutes of them
 	@KILLS=$(or $(KILLS),6) OBJECTS=$(or $(OBJECTS),300) LARGEST=$(or $(LARGEST),70000000) FAILOVERS=$(or $(FAILOVERS),6) ROUNDS=2 SNAPSHOT_MB=200 \
-	    $(run_alone) $(patsubst %,tests/load/%.bats,kill bucket damage failover members snapshot)
+	    $(run_alone) $(patsubst %,tests/stress/%.bats,kill bucket damage failover members snapshot)
 	@CUTS=2 FILTER='^(the leader.*both|clients|one way: a leader|fsync.*leader|the disk of the leader.s master|the disks of all)' \
-	    $(run_alone) tests/load/partitions.bats tests/load/disks.bats
-	@FILTER='^(git|tar|SQLite|fio)' $(run_alone) tests/load/apps.bats
+	    $(run_alone) tests/stress/partitions.bats tests/stress/disks.bats
+	@FILTER='^(git|tar|SQLite|fio)' $(run_alone) tests/stress/apps.bats
 
 .PHONY: upgrade
 upgrade: all tools servers ## a rolling upgrade from the last release under load, and the way back; as root (SEED=n)
@@ -210,7 +210,7 @@ released-tests: all tools servers python-install java-deps rust-deps ## the test
 	@CV_BIN=$(O)/bin tests/compat/released-tests $(T)
 
 soak: all tools ## a snapshot of 5 GB under load
-	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/load/snapshot.bats
+	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/stress/snapshot.bats
 
 hdfs: all tools ## HDFS against Hadoop's own NameNodes, DataNode and HttpFS; needs java and mvn
 	packaging/deps.sh java
@@ -236,27 +236,27 @@ run_guests = JOBS=$(or $(JOBS),2) FILE_SECONDS=7200 $(run_bats)
 .PHONY: kernels processors
 kernels: all tools servers python-install $(O)/test/test_rdma ## Linux 5.10, 6.1 and 6.12 and Soft-RoCE under emulation, and FIPS mode (FILTER=5.10: one)
 	packaging/deps.sh kernels
-	@$(run_guests) $(addprefix tests/kernels/,linux-*.bats rdma.bats fips.bats)
+	@$(run_guests) $(addprefix tests/external/kernels/,linux-*.bats rdma.bats fips.bats)
 processors: ## arm64, and ppc64el with pages of 64 KiB, under emulation (FILTER=arm64: one)
 	packaging/deps.sh kernels
-	@$(run_guests) $(addprefix tests/kernels/,arm64.bats ppc64el.bats)
+	@$(run_guests) $(addprefix tests/external/kernels/,arm64.bats ppc64el.bats)
 
 .PHONY: gateway tables
 gateway: all tools $(if $(filter clients,$(or $(T),clients)),java-jar) ## cv-gateway with the suites and clients of others; as root (T=suite: one file)
 	packaging/deps.sh gateway
-	@$(run_alone) $(patsubst %,tests/gateway/%.bats,$(or $(T),clients shared suite))
+	@$(run_alone) $(patsubst %,tests/external/gateway/%.bats,$(or $(T),clients shared suite))
 tables: all tools java-jar python-wheel lance-commits ## Delta, Iceberg and Lance with a second committer and kills; as root
-	@$(run_alone) tests/gateway/tables.bats
+	@$(run_alone) tests/external/gateway/tables.bats
 
 .PHONY: engines
 engines: all servers python-wheel $(if $(filter trino,$(or $(T),trino)),java-jar) ## Trino, ClickHouse, programs for models, LMCache and HDF5; as root (T=hub: one file)
-	@CV_PYTHON=$$(sdk/python/tests/long/install build/python/dist/*.whl) tests/engines/run \
-	    env $(run_alone) $(patsubst %,tests/engines/%.bats,$(or $(T),*))
+	@CV_PYTHON=$$(sdk/python/tests/long/install build/python/dist/*.whl) tests/external/engines/run \
+	    env $(run_alone) $(patsubst %,tests/external/engines/%.bats,$(or $(T),*))
 
 .PHONY: lance-commits
 lance-commits: rust-deps $$(rust_needs)
 	packaging/deps.sh tables
-	$(Q)$(cargo_env) cargo build -q --manifest-path tests/gateway/lance-commits/Cargo.toml
+	$(Q)$(cargo_env) cargo build -q --manifest-path tests/external/gateway/lance-commits/Cargo.toml
 
 # The same daemons without fsync must fail there, or the tests show nothing. Only the sources that name the macro are compiled again.
 all_src    := $(foreach m,$(modules),$($(m)_src))
@@ -264,7 +264,7 @@ nosync_src := $(if $(filter power power-build,$(MAKECMDGOALS)),$(shell grep -l C
 .PHONY: power-build
 power-build: all tools $(addprefix $(O)/nosync/bin/cv-,journal master worker)
 power: power-build ## cut the power under the daemons, on loop-mounted file systems; as root (T=journal: one file)
-	@CV_BIN_NOSYNC=$(abspath $(O))/nosync/bin $(run_alone) $(or $(T:%=tests/power/%.bats),tests/power/*.bats)
+	@CV_BIN_NOSYNC=$(abspath $(O))/nosync/bin $(run_alone) $(or $(T:%=tests/stress/power/%.bats),tests/stress/power/*.bats)
 
 # (the ordinary object stands for the headers)
 $(O)/nosync/obj/%.o: %.c $(O)/obj/%.o
@@ -285,42 +285,42 @@ $(O)/nosync/bin/cv-%: $(O)/obj/bin/cv_%.o $(O)/nosync/all.a
 .PHONY: lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm lab-smoke lab-deps
 lab-deps: ## install what the lab needs (debootstrap, systemd-nspawn, rpm)
 	packaging/deps.sh lab-all
-lab: lab-deps ## boot real hosts, install the packages just built, and show what administrators see; as root (T=one-host: one file of tests/lab)
+lab: lab-deps ## boot real hosts, install the packages just built, and show what administrators see; as root (T=one-host: one file of tests/external/lab)
 	packaging/deps.sh build
 	$(MAKE) build/tools/cv-bytes
-	tests/lab/run $(T)
+	tests/external/lab/run $(T)
 lab-packages: lab-deps ## the same for the content of the deb packages, their apt repository, and whether they are reproducible
-	tests/lab/run packages repository
+	tests/external/lab/run packages repository
 lab-one-host: lab-deps ## the same for a cluster on one host
-	tests/lab/run one-host
+	tests/external/lab/run one-host
 lab-services: lab-deps ## the same for the units, on Debian 12 and 13
-	tests/lab/run services
+	tests/external/lab/run services
 lab-ansible: lab-deps ## the same for the playbooks
-	tests/lab/run ansible ansible-release ansible-voter ansible-rdma
+	tests/external/lab/run ansible ansible-release ansible-voter ansible-rdma
 lab-second-day: lab-deps ## the same for maintenance, new disks and a restore, under load
-	tests/lab/run second-day
+	tests/external/lab/run second-day
 lab-rpm: lab-deps ## the same for the rpm packages
-	@$(run_alone) tests/lab/rpm.bats
+	@$(run_alone) tests/external/lab/rpm.bats
 lab-smoke: ## the same with one host; says why where it cannot
-	tests/lab/run smoke
+	tests/external/lab/run smoke
 .PHONY: fresh
 fresh: ## type the README on a fresh machine that has git, make and a clone; as root (RELEASE=trixie, T="commands clang user")
 	packaging/deps.sh lab
-	tests/lab/fresh $(or $(RELEASE),bookworm) $(T)
+	tests/external/lab/fresh $(or $(RELEASE),bookworm) $(T)
 
 product_dirs := src client raft journal meta master worker fuse gateway cli bin
 .PHONY: layers circles fuzz
-layers: ## compare the includes with tests/layers.txt, and refuse output that does not escape or quote
-	@tests/check-layers
-	@tests/check-text
-	@tests/check-flags
+layers: ## compare the includes with tests/lint/layers.txt, and refuse output that does not escape or quote
+	@tests/lint/check-layers
+	@tests/lint/check-text
+	@tests/lint/check-flags
 	@sed -n 's/^NAME(NO_MODE_FS, "\*\(.*\)\*",.*/contains("\1")/p' src/attachment/special_names.def | \
 	    grep -qFf - sdk/java/src/main/java/io/curvine/Urls.java || { echo "Urls.java differs from special_names.def"; false; }
 	@! grep -rnE --include='*.[ch]' --exclude=thread.c --exclude=old_glibc.h 'pthread_create\(|_(timed|clock)(wait|lock)\(' $(product_dirs) || \
 	    { echo "start threads and wait for a time with src/base/thread.h"; false; }
 
-circles: $(libs) ## compare the calls between object files with tests/circles.txt
-	@tests/check-circles $(O)
+circles: $(libs) ## compare the calls between object files with tests/lint/circles.txt
+	@tests/lint/check-circles $(O)
 	@! nm -g --defined-only $(libs) | awk '$$2 ~ /[TDBR]/ && seen[$$3]++ { print "two modules define", $$3 }' | grep .
 
 # Fuzzing builds everything once more, by clang with coverage and sanitizers, in build/fuzz.
@@ -329,7 +329,7 @@ fuzz_names := $(patsubst tests/fuzz/fuzz_%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
 fuzz: ## feed noise to the parsers, each for FUZZ_SECONDS=10 (T=config: one)
 	@$(MAKE) --no-print-directory CC=clang SAN=address,undefined,fuzzer-no-link O=build/fuzz \
 	    $(patsubst %,build/fuzz/fuzz_%,$(or $(T),$(fuzz_names)))
-	@FUZZ_SECONDS=$(FUZZ_SECONDS) tests/run-fuzz build/fuzz $(or $(T),$(fuzz_names))
+	@FUZZ_SECONDS=$(FUZZ_SECONDS) tests/support/run-fuzz build/fuzz $(or $(T),$(fuzz_names))
 
 fuzz_libs := $(filter-out $(patsubst %,$(O)/lib/libcv_%.a,cli cvfs worker master job),$(libs))
 $(O)/fuzz_config: $(call objs,$(filter %_options.c worker/conf/%,$(master_src) $(worker_src) $(cvfs_src)))
@@ -355,7 +355,7 @@ lint-format:
 lint-cppcheck:
 	@mkdir -p $(test_cache)/cppcheck
 	@flock $(test_cache)/cppcheck cppcheck --quiet --std=c11 --enable=warning,performance,portability --inline-suppr --error-exitcode=1 -j 2 \
-	    --cppcheck-build-dir=$(test_cache)/cppcheck --suppressions-list=tests/cppcheck.suppress --library=posix --library=tests/cppcheck.cfg \
+	    --cppcheck-build-dir=$(test_cache)/cppcheck --suppressions-list=tests/lint/cppcheck.suppress --library=posix --library=tests/lint/cppcheck.cfg \
 	    -DCV_VERSION='""' -I. -Isrc $(lint_sources)
 
 # lint-tidy reports the same warnings, but generates no code.
@@ -366,24 +366,24 @@ clang-all: ## clang builds the programs without a warning
 scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
 lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
-	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/engines/*.py tests/suites/*.py tests/bench/runner tests/s3/*.py tests/sdk/*.py tests/clouds/mocks tests/load/campaign tests/tools/model
-	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
-	    tests/affected tests/mutants/mutate tests/check-text tests/check-flags packaging/site/gather tests/s3/*.py tests/s3/fault-proxy tests/s3/mock-s3 \
+	@flake8 $(call scripts,python3) tests/system/*.py tests/system/posix/*.py tests/external/gateway/*.py tests/external/engines/*.py tests/external/suites/*.py tests/bench/runner tests/s3/*.py tests/external/sdk/*.py tests/clouds/mocks tests/stress/campaign tests/support/tools/model
+	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/support/run-bats tests/lint/check-assertions \
+	    tests/support/affected tests/support/mutants/mutate tests/lint/check-text tests/lint/check-flags packaging/site/gather tests/s3/*.py tests/s3/fault-proxy tests/s3/mock-s3 \
 	    tests/bench/runner $(filter tests/bench/%,$(call scripts,python3)) \
-	    tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases tests/gateway/attached tests/gateway/differential
-	@tests/check-assertions
+	    tests/lint/check-links tests/lint/check-commands tests/external/gateway/gateway_client.py tests/external/gateway/cases tests/external/gateway/attached tests/external/gateway/differential
+	@tests/lint/check-assertions
 
 lint-docs: $(O)/bin/cv $(O)/bin/cv-journal $(O)/bin/cv-master
-	@tests/check-links
-	@tests/check-commands $(O)/bin
+	@tests/lint/check-links
+	@tests/lint/check-commands $(O)/bin
 
 lint-ansible:
-	@tests/check-ansible $(O)/lint
+	@tests/lint/check-ansible $(O)/lint
 
 $(O)/lint/%.tidy: $(O)/obj/%.o .clang-tidy
 	@mkdir -p $(@D)
 	$(call say,TIDY,$*.c)
-	$(Q)tests/tidy $(<:.o=.d) $*.c $(filter-out -MMD -MP,$(flags)) -Werror $(all_cflags) && touch $@
+	$(Q)tests/lint/tidy $(<:.o=.d) $*.c $(filter-out -MMD -MP,$(flags)) -Werror $(all_cflags) && touch $@
 
 format: ## format all sources with clang-format
 	clang-format -i $(format_files)

@@ -2,7 +2,7 @@
 # Build the Debian packages of what is committed (HEAD).
 #
 #   packaging/deb/build.sh            on this machine, for its own release, into build/deb
-#   packaging/deb/build.sh RELEASE    in a tree of that release (bookworm, trixie; tests/lab/tree), as root, into build/deb-RELEASE
+#   packaging/deb/build.sh RELEASE    in a tree of that release (bookworm, trixie; tests/external/lab/tree), as root, into build/deb-RELEASE
 #   packaging/deb/build.sh --key          what the packages depend on, as a hash
 #   packaging/deb/build.sh RELEASE ARCH   for another architecture, by a cross compiler, into build/deb-RELEASE-ARCH
 #
@@ -104,7 +104,7 @@ rm -rf "$out"
 mkdir -p "$out"
 work=$out/work tree=$out/work/curvine
 if [ -n "$release" ]; then
-    root=$(tests/lab/tree "build${arch:+-$arch}" "$release")
+    root=$(tests/external/lab/tree "build${arch:+-$arch}" "$release")
     ccache=${CV_LAB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/curvine-lab}/ccache
     mkdir -p "$ccache"
     at=$inside/curvine

@@ -16,4 +16,4 @@ markdown_extensions:
   - pymdownx.superfences
   - toc:
       permalink: true
-      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # as tests/check-links has them
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # as tests/lint/check-links has them

@@ -32,16 +32,16 @@ java-check: java-deps ## install what is needed, and run Hadoop's contract tests
 	@$(MAKE) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(nproc)) java-test
 
 java-test: java-native $(if $(CV_BIN),,$(programs))
-	$(Q)MAKEFLAGS= tests/sdk/with-cluster 3 $(filter-out -q,$(mvn)) -ntp $(if $(T),-Dtest='$(T)') test
+	$(Q)MAKEFLAGS= tests/external/sdk/with-cluster 3 $(filter-out -q,$(mvn)) -ntp $(if $(T),-Dtest='$(T)') test
 
 lint-java: java-deps ## javac -Xlint, Checkstyle and clang-tidy find nothing in the Hadoop file system
 	@$(MAKE) --no-print-directory java-native build/lint/sdk/java/src/main/c/native.tidy
 	@rm -rf sdk/java/target/maven-status
 	$(Q)MAKEFLAGS= $(mvn) -Dmaven.compiler.failOnWarning test-compile checkstyle:check
-	$(Q)flake8 tests/sdk/*.py
+	$(Q)flake8 tests/external/sdk/*.py
 
 java: all tools java-jar python-install ## the jar outside the checkout, and Spark; fetches pyspark
-	@$(run_alone) tests/sdk/java.bats tests/sdk/rdma.bats
+	@$(run_alone) tests/external/sdk/java.bats tests/external/sdk/rdma.bats
 
 tpch: all tools java-jar ## TPC-H on Spark by s3a://: directly, cold, warm, and while the cluster is killed
-	@$(run_alone) tests/sdk/unchanged.bats
+	@$(run_alone) tests/external/sdk/unchanged.bats

@@ -37,9 +37,9 @@ sdk-portable: $(py)/venv/ready java-jar ## a wheel and a jar for glibc 2.28, int
 	+$(Q)sdk/portable
 
 sdk-versions: sdk-portable $(if $(CV_BIN),,$(programs)) ## those two with glibc 2.28, and the wheel with the oldest versions that it supports
-	@$(run_alone) tests/sdk/versions.bats
+	@$(run_alone) tests/external/sdk/versions.bats
 
 lint-python: $(py)/venv/ready ## flake8 and mypy find nothing in the Python package
 	$(Q)$(py_bin)/flake8 --extend-exclude=build --filename='*.py,*.pyi' --per-file-ignores='*.pyi:E301,E302,E305,E704' sdk/python
 	$(Q)cd sdk/python && $(py_bin)/mypy --strict --no-error-summary --cache-dir $(py)/mypy src/curvine examples/train.py
-	$(Q)cd sdk/python && MYPYPATH=src:../../tests/gateway $(py_bin)/mypy --strict --no-error-summary --cache-dir $(py)/mypy ../../tests/load/campaign
+	$(Q)cd sdk/python && MYPYPATH=src:../../tests/external/gateway $(py_bin)/mypy --strict --no-error-summary --cache-dir $(py)/mypy ../../tests/stress/campaign

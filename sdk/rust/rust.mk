@@ -21,7 +21,7 @@ rust-build: rust-deps $(rust_needs)
 	$(Q)$(cargo_env) cargo test -q $(crates) --no-run
 
 rust-test: rust-build $(if $(CV_BIN),,$(programs))
-	$(Q)$(cargo_env) tests/sdk/with-cluster 3 cargo test -q $(crates) --no-fail-fast $(T)
+	$(Q)$(cargo_env) tests/external/sdk/with-cluster 3 cargo test -q $(crates) --no-fail-fast $(T)
 
 # Clippy sees the DataFusion example when "make datafusion" builds it.
 lint-rust: rust-deps $(rust_needs) ## rustfmt, clippy and rustdoc find nothing in the crates
@@ -30,7 +30,7 @@ lint-rust: rust-deps $(rust_needs) ## rustfmt, clippy and rustdoc find nothing i
 	$(Q)$(cargo_env) RUSTDOCFLAGS='-D warnings' cargo doc -q $(crates) --no-deps
 
 rust: all rust-crates ## the crates outside the checkout, and before an S3 server
-	@$(cargo_env) $(run_alone) tests/sdk/rust.bats
+	@$(cargo_env) $(run_alone) tests/external/sdk/rust.bats
 
 datafusion: all rust-deps ## the store in DataFusion (Rust 1.95)
-	@$(cargo_env) $(run_alone) tests/sdk/datafusion.bats
+	@$(cargo_env) $(run_alone) tests/external/sdk/datafusion.bats

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A program that crashes says so on stderr, with its stack, and then dies of the signal. If CV_TEST_CRASH_LOG names a file, a line
- * also goes there: tests/run-bats fails a test that would not have noticed. A signal from another process is no crash.
+ * also goes there: tests/support/run-bats fails a test that would not have noticed. A signal from another process is no crash.
  */
 #pragma once
 

@@ -19,7 +19,7 @@
 #include "base/log.h"
 #include "journal/journal.h"
 #include "journal/store/journal_store.h"
-#include "tests/link_client.h"
+#include "tests/support/link_client.h"
 
 enum { ENTRY = 16000, OPS = 100, ROUNDS = 9, LONE = 300, STORE = 300 };
 

@@ -2,7 +2,7 @@
 # Azure's append blobs, which grow while they are read.
 # run-bats: 60 s
 
-load ../bats/lib
+load ../system/lib
 load clouds
 
 teardown() {

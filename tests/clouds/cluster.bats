@@ -2,9 +2,9 @@
 # Whole clusters before the clouds: copies between them, and what a distant one costs.
 # run-bats: 200 s
 
-load ../bats/lib
-load ../bats/s3
-load ../bats/stores
+load ../system/lib
+load ../system/s3
+load ../system/stores
 load clouds
 
 setup_file() { s3_install; }

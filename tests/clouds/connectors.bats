@@ -2,7 +2,7 @@
 # gs:// and az:// through the cache, with fsspec's usual connectors. It needs the wheel of "make python-wheel".
 # run-bats: 60 s
 
-load ../bats/lib
+load ../system/lib
 load clouds
 
 setup_file() { install_connectors; }

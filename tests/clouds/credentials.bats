@@ -2,8 +2,8 @@
 # Each kind of credential: our request is that of the maker's SDK, work goes on across its expiries, and no secret is shown.
 # run-bats: 300 s
 
-load ../bats/lib
-load ../bats/stores
+load ../system/lib
+load ../system/stores
 load clouds
 
 teardown() { end_cloud_test; }

@@ -1,10 +1,10 @@
 #!/usr/bin/env bats
 # run-bats: 400 s, once
-# The model check of tests/load/model.bats on each cloud. The maker's SDK reads the bucket.
-load ../bats/lib
-load ../bats/s3
-load ../bats/writeback
-load ../load/model
+# The model check of tests/stress/model.bats on each cloud. The maker's SDK reads the bucket.
+load ../system/lib
+load ../system/s3
+load ../system/writeback
+load ../stress/model
 load clouds
 
 # Unlike the reference's, a directory without an object shows its parent's owner, and goes when the gateway deletes its last key.

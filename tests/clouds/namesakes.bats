@@ -3,8 +3,8 @@
 # A job writes two objects, removes one and reads the other. "make clouds" builds the wheel, the jar and the job in Rust.
 # run-bats: 200 s
 
-load ../bats/lib
-load ../bats/s3
+load ../system/lib
+load ../system/s3
 load clouds
 
 setup_file() {

@@ -2,8 +2,8 @@
 # Whole objects go to each cloud, which others write, too.
 # run-bats: 90 s
 
-load ../bats/lib
-load ../bats/stores
+load ../system/lib
+load ../system/stores
 load clouds
 load publish
 

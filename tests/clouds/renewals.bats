@@ -1,9 +1,9 @@
 #!/usr/bin/env bats
-# One flat listing renews an expired tree (tests/bats/stores/renewals.bats). Here its pages have 20 keys.
+# One flat listing renews an expired tree (tests/system/stores/renewals.bats). Here its pages have 20 keys.
 # run-bats: 90 s
 
-load ../bats/lib
-load ../bats/stores
+load ../system/lib
+load ../system/stores
 load clouds
 
 teardown() { end_cloud_test; }

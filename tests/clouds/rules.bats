@@ -2,8 +2,8 @@
 # Rules that only Azure or Google has, and that would block a name or cost money.
 # run-bats: 60 s
 
-load ../bats/lib
-load ../bats/stores
+load ../system/lib
+load ../system/stores
 load clouds
 
 teardown() { end_cloud_test; }

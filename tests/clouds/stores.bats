@@ -1,9 +1,9 @@
 #!/usr/bin/env bats
-# What every store must do (tests/bats/stores.bash) on Azure, Google and Alibaba, and what each does in its own way.
+# What every store must do (tests/system/stores.bash) on Azure, Google and Alibaba, and what each does in its own way.
 # run-bats: 300 s
 
-load ../bats/lib
-load ../bats/stores
+load ../system/lib
+load ../system/stores
 load clouds
 
 teardown() { end_cloud_test; }

@@ -1,5 +1,5 @@
 # A cluster of one host in the current directory, with nothing in its data that names the place: what tests/compat/make-0.1 stores
-# and tests/bats/compat/formats.bats opens again. The programs are those in PATH.
+# and tests/system/compat/formats.bats opens again. The programs are those in PATH.
 #
 #   config          write curvine.yaml: directories journal, master, worker, run; ports from free_port
 #   up, down        start the daemons, each with a log of its name; stop them (from lib.bash: start, stop)

@@ -1,6 +1,6 @@
-# What make-old-xattrs and make-headers share with their tests in tests/bats/compat/gateway.bats.
-# shellcheck source=tests/bats/mock.bash
-. "$CV_ROOT/tests/bats/mock.bash"
+# What make-old-xattrs and make-headers share with their tests in tests/system/compat/gateway.bats.
+# shellcheck source=tests/system/mock.bash
+. "$CV_ROOT/tests/system/mock.bash"
 
 # A bucket at $endpoint. Its object "f" has the extended attributes user.gone and user.kept.
 start_bucket() {

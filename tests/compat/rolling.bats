@@ -5,8 +5,8 @@
 # run-bats: 200 s, once
 #
 # A host has its own mounts, boot id, loopback address and directory hN, where bin holds the installed programs.
-load ../bats/lib
-load ../bats/s3
+load ../system/lib
+load ../system/s3
 load checkpoints
 
 ID=0f8fad5b-d9cb-469f-a165-70867728950e

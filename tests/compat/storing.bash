@@ -8,10 +8,10 @@ mount --bind "$OWN_BOOT" /proc/sys/kernel/random/boot_id
 rm "$OWN_BOOT"
 here=$(cd "$(dirname "$0")" && pwd)
 CV_BIN=$(cd "$1" && pwd)
-BATS_TEST_DIRNAME=$here/../bats
+BATS_TEST_DIRNAME=$here/../system
 BATS_RUN_TMPDIR=$(mktemp -d /tmp/cv-compat-XXXXXX)
 bats_require_minimum_version() { :; }
-. "$here/../bats/lib.bash"
+. "$here/../system/lib.bash"
 . "$here/cluster.bash"
 declare -A started=()
 trap 'end_started; umount -l "$BATS_RUN_TMPDIR/mnt" 2>/dev/null || true; rm -rf --one-file-system "$BATS_RUN_TMPDIR"' EXIT

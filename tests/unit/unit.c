@@ -58,7 +58,7 @@ static void make_base(void)
 
 /* Tests kill processes, not machines: what the kernel has it keeps, synced or not, and a test that waits for the disk only
  * takes long beside others. So nothing here waits for it, RocksDB included (these stand before libc's); losing power is
- * shown by tests/power. UNIT_FSYNC=1: as ever. */
+ * shown by tests/stress/power. UNIT_FSYNC=1: as ever. */
 static int sync_call(long number, int fd)
 {
     static _Atomic int real = -1;

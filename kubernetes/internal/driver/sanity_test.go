@@ -14,7 +14,7 @@ import (
 	"github.com/kubernetes-csi/csi-test/v5/pkg/sanity"
 )
 
-// The tests of this package share a cluster, which tests/kubernetes/go-test starts, and one mount of it.
+// The tests of this package share a cluster, which tests/external/kubernetes/go-test starts, and one mount of it.
 var tested = &Driver{Name: "curvine", Version: "test", Node: "node1"}
 
 func mountRoot() error {

@@ -39,7 +39,7 @@ class Cluster:
         pids = self.pids(daemon)
         environment = {**os.environ, "CURVINE_LOCAL": str(self.directory), "PATH": f"{BIN}:{os.environ['PATH']}"}
         try:
-            subprocess.run([ROOT / "tests/sdk/signal-daemon", "STOP", daemon], check=True, env=environment, timeout=90)
+            subprocess.run([ROOT / "tests/external/sdk/signal-daemon", "STOP", daemon], check=True, env=environment, timeout=90)
             yield
         finally:
             for pid in pids:
@@ -139,7 +139,7 @@ def home(cvfs):
 def steadily():
     """steadily(cost, most) measures cost() four times, and three must be within the bound. A renewal or a lost lease may break it once.
 
-    Warm the cache first. tests/bats/lib.bash has the same rule.
+    Warm the cache first. tests/system/lib.bash has the same rule.
     """
     def check(cost, most, least=0):
         costs = [cost() for _ in range(4)]

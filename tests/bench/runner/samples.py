@@ -1,4 +1,4 @@
-"""The data set of tests/tools/cv_epoch.c."""
+"""The data set of tests/support/tools/cv_epoch.c."""
 import random
 import re
 import sys

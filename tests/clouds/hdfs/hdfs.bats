@@ -2,9 +2,9 @@
 # HDFS against Hadoop's own servers, on loopback: two NameNodes, a DataNode and HttpFS. `make hdfs` runs it.
 # run-bats: 120 s
 
-load ../../bats/lib
-load ../../bats/stores
-load ../../bats/s3
+load ../../system/lib
+load ../../system/stores
+load ../../system/s3
 load ../publish
 load hadoop
 

@@ -2,8 +2,8 @@
 # HDFS with Kerberos and two NameNodes. Tickets and delegation tokens end after seconds.
 # run-bats: 150 s
 
-load ../../bats/lib
-load ../../bats/stores
+load ../../system/lib
+load ../../system/stores
 load hadoop
 
 # A NameNode loads its web classes at the first request. On a busy machine that takes longer than a client waits for a token.

@@ -1,12 +1,12 @@
 #!/usr/bin/env bats
 # run-bats: 150 s, once
-# The model check of tests/load/model.bats on HDFS.
-load ../../bats/lib
-load ../../bats/stores
+# The model check of tests/stress/model.bats on HDFS.
+load ../../system/lib
+load ../../system/stores
 load hadoop
-load ../../bats/s3
-load ../../bats/writeback
-load ../../load/model
+load ../../system/s3
+load ../../system/writeback
+load ../../stress/model
 
 export MODEL_TIME_UNIT_NS=1000000
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env bats
-# Kerberos under the packaged units: a host of tests/lab runs this build's programs, with a keytab and no other setting. As root.
+# Kerberos under the packaged units: a host of tests/external/lab runs this build's programs, with a keytab and no other setting. As root.
 # run-bats: 150 s
 
-load ../../bats/lib
-load ../../lab/lab
+load ../../system/lib
+load ../../external/lab/lab
 load hadoop
 
 teardown_file() { :; } # Hadoop ends with the lab

@@ -1,4 +1,4 @@
-# Starts one server with the bucket "data", and sets what tests/bats/s3.bash sets. The tests run in a network of their own that
+# Starts one server with the bucket "data", and sets what tests/system/s3.bash sets. The tests run in a network of their own that
 # has only a loopback, so the servers' fixed ports are free, and none of them reaches anything else.
 # shellcheck disable=SC2034,SC2154
 

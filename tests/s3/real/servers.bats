@@ -1,9 +1,9 @@
 #!/usr/bin/env bats
 # The checks of every store, large files and freezes, on the S3 servers that sites run. Run it by: make s3-servers
 # run-bats: 600 s, long, disk
-load ../../bats/lib
-load ../../bats/s3
-load ../../bats/stores
+load ../../system/lib
+load ../../system/s3
+load ../../system/stores
 load servers
 
 teardown() {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When segments read around. tests/bats/workers/cold-samples.bats has a real disk. */
+/* When segments read around. tests/system/workers/cold-samples.bats has a real disk. */
 #include "base/hash.h"
 #include "tests/unit/unit.h"
 #include "worker/block/state/block_around.h"

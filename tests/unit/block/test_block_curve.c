@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The curve of hits on traces of chunks. tests/bats/workers/sizes.bats holds it against real clusters. */
+/* The curve of hits on traces of chunks. tests/system/workers/sizes.bats holds it against real clusters. */
 #include "tests/unit/block/fake_index.h"
 
 #include "tests/unit/block/block_test.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The catalog alone, with pages that the test makes. tests/bats/mount/catalog.bats has it in a cluster. */
+/* The catalog alone, with pages that the test makes. tests/system/mount/catalog.bats has it in a cluster. */
 #include <errno.h>
 #include <stdio.h>
 #include <sys/stat.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Light files, which the tests open as the catalog would. tests/bats/mount/samples.bats has them in a cluster. */
+/* Light files, which the tests open as the catalog would. tests/system/mount/samples.bats has them in a cluster. */
 #include "base/thread.h"
 #include "client/api/client_api.h"
 #include "tests/unit/client/client_data.h"

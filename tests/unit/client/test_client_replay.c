@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A replay of provisional changes that the leader refuses as a whole. tests/bats/mount/provisional.bats has those that it takes. */
+/* A replay of provisional changes that the leader refuses as a whole. tests/system/mount/provisional.bats has those that it takes. */
 #include "client/api/client_api.h"
 #include "tests/unit/client/client_data.h"
 

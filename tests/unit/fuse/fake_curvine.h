@@ -65,7 +65,7 @@ void client_file_track(struct curvine_file *file, struct resume_file *row, uint6
 {
 }
 
-/* Restarts need a kernel: tests/bats/mount/restart.bats. */
+/* Restarts need a kernel: tests/system/mount/restart.bats. */
 int client_restore_file(struct curvine *cv, struct resume_file *row, struct curvine_file **ret)
 {
     return -ENOSYS;

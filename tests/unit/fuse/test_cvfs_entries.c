@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which entries the kernel may cache, and until when. tests/bats/mount/stale-names.bats has the real kernel. */
+/* Which entries the kernel may cache, and until when. tests/system/mount/stale-names.bats has the real kernel. */
 #include "tests/unit/unit.h"
 
 #include "base/cleanup.h"

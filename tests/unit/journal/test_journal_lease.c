@@ -5,7 +5,7 @@
  * loopback, with a master made of plain calls beside each. RocksDB: not for the thread sanitizer.
  */
 #include "journal/journal.h"
-#include "tests/link_client.h"
+#include "tests/support/link_client.h"
 #include "tests/unit/io/reserved_port.h"
 #include "tests/unit/journal/journal_log.h"
 #include "tests/unit/test_clock.h"

@@ -3,7 +3,7 @@
  * RocksDB: not for the thread sanitizer. */
 #include "base/bound.h"
 #include "journal/journal.h"
-#include "tests/link_client.h"
+#include "tests/support/link_client.h"
 #include "tests/unit/io/reserved_port.h"
 #include "tests/unit/journal/journal_log.h"
 

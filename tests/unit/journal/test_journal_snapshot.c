@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The files of a snapshot on the receiver's side: what is kept, what is damaged, what is removed. RocksDB: not for the
- * thread sanitizer. (The service as a whole: tests/bats/masters/snapshots.bats.)
+ * thread sanitizer. (The service as a whole: tests/system/masters/snapshots.bats.)
  */
 #include "journal/snapshot/journal_snapshot_internal.h"
 #include "tests/unit/journal/journal_log.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ACLs, flags and files without a name: what the kernel checks before a mount is asked, so that tests/posix cannot show it. */
+/* ACLs, flags and files without a name: what the kernel checks before a mount is asked, so that tests/system/posix cannot show it. */
 #include "tests/unit/meta/meta_rig.h"
 
 #include <fcntl.h>

@@ -7,7 +7,7 @@
 
 #include "base/cleanup.h"
 #include "base/random.h"
-#include "tests/tools/linear.h"
+#include "tests/support/tools/linear.h"
 
 #define OPS_MAX 4096
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A flipped bit in each file of the first of two volumes, whatever its name. SEED=n: other bits. test_exports_restart.c and
- * tests/bats/workers/scrub.bats have the files of the daemon. RocksDB inside, so not for the thread sanitizer.
+ * tests/system/workers/scrub.bats have the files of the daemon. RocksDB inside, so not for the thread sanitizer.
  */
 #include "tests/unit/worker/volumes_test.h"
 

@@ -112,7 +112,7 @@ def test_the_price_is_bounded(name, bucket, cluster, gateway, mounted, price, tm
 
 
 def test_scattered_files_of_a_large_directory(bucket, cluster, gateway, price):  # noqa: F811
-    """tests/bats/stores/prices-modes.bats has the mount."""
+    """tests/system/stores/prices-modes.bats has the mount."""
     for n in range(10000, 60000):
         bucket.put(f"wide/{n}", b"sample")
     price("fs.pipe({f'{TOP}/wide/{n}': b'sample' for n in range(59999, 10000, -500)})")  # only an upload gives an ETag

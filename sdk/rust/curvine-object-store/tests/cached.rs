@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! The bucket is a local directory, or that of tests/sdk/rust.bats. This is one test, since it stops the worker.
+//! The bucket is a local directory, or that of tests/external/sdk/rust.bats. This is one test, since it stops the worker.
 #[path = "../../curvine/tests/common/mod.rs"]
 mod common;
 

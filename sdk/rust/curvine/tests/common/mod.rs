@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! The cluster that tests/sdk/with-cluster has started. The tests of curvine-object-store use this file, too.
+//! The cluster that tests/external/sdk/with-cluster has started. The tests of curvine-object-store use this file, too.
 #![allow(dead_code)]
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};

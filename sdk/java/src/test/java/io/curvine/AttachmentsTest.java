@@ -27,7 +27,7 @@ import org.junit.Rule;
 import org.junit.Test;
 import org.junit.rules.TemporaryFolder;
 
-/** A local directory is the store, and Hadoop's local file system its usual connector. tests/sdk/unchanged.bats runs S3A. */
+/** A local directory is the store, and Hadoop's local file system its usual connector. tests/external/sdk/unchanged.bats runs S3A. */
 public class AttachmentsTest extends InDirectory {
     private static final byte[] DATA = noise(1 << 20);
 

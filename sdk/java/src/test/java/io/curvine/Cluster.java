@@ -14,7 +14,7 @@ import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.security.UserGroupInformation;
 
-/** The cluster that tests/sdk/with-cluster has started. */
+/** The cluster that tests/external/sdk/with-cluster has started. */
 final class Cluster {
     static final URI ROOT = URI.create("cv:///");
 

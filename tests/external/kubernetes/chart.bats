@@ -1,0 +1,124 @@
+#!/usr/bin/env bats
+# What the chart renders, without a cluster.
+# run-bats: 5 s
+
+bats_require_minimum_version 1.5.0
+
+CHART=$BATS_TEST_DIRNAME/../../../kubernetes/chart
+ALL=gateway.enabled=true,serviceMonitor.enabled=true,fluid.enabled=true
+
+# The manifests as one JSON array.
+render() {
+    helm template curvine "$CHART" -n ns "$@" > "$BATS_TEST_TMPDIR/all.yaml"
+    /usr/bin/python3 -c 'import json, sys, yaml; json.dump([d for d in yaml.safe_load_all(sys.stdin) if d], sys.stdout)' \
+        < "$BATS_TEST_TMPDIR/all.yaml" > "$BATS_TEST_TMPDIR/all.json"
+}
+ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
+
+@test "the chart has the project's version" {
+    version=$(sed -n 's/^VERSION := //p' "$CHART/../../Makefile")
+    [ "$(grep -c "ersion: $version$" "$CHART/Chart.yaml")" = 2 ]
+}
+
+@test "the daemons accept its configuration" {
+    render --set "$ALL" --set config.master.sessions_max=2000000,workers.temporary=true \
+        --set-json 'workers.tiers=[{"tier":"MEM","path":"/dev/shm","size":"1GiB"},{"tier":"HDD","path":"/a"},{"tier":"SSD","path":"/b","leaving":true}]'
+    ask '.[] | select(.metadata.name == "curvine-config") | .data["curvine.yaml"]' > "$BATS_TEST_TMPDIR/curvine.yaml"
+    run -0 "$CV_BIN/cv" -c "$BATS_TEST_TMPDIR/curvine.yaml" config show worker.dirs --json
+    [ "$(jq -c '.[0].value' <<< "$output")" = '["[MEM:1GiB]/tiers/dev/shm","[HDD]/tiers/a"]' ]
+    "$CV_BIN/cv" -c "$BATS_TEST_TMPDIR/curvine.yaml" config show worker.temporary --json | jq -e '.[0].value == true'
+}
+
+@test "bad values are refused by name" {
+    for pair in worker.enabled=true:worker masters.count=2:count hostDir=/a/../b:hostDir 'workers.tiers[0].tier=NVME:tier' \
+        config.master.port=1:'the chart sets' 'externalMasters={a}:externalMasters' masters.storageClass=curvine:'cannot keep'; do
+        run -1 helm template curvine "$CHART" --set "${pair%%:*}"
+        [[ $output == *"${pair#*:}"* ]]
+    done
+}
+
+@test "with rdma, workers and mounts use the host's network, and the worker may only pin memory" {
+    render --set rdma=verbs
+    [ "$(ask '[.[] | select(.spec.template.spec.hostNetwork) | .metadata.name] | sort | join(" ")')" = "curvine-mount curvine-worker" ]
+    [ "$(ask '.[] | select(.metadata.name == "curvine-mount") | .spec.updateStrategy.rollingUpdate.maxSurge')" = 0 ]
+    command=$(ask '.[] | select(.kind == "DaemonSet" and .metadata.name == "curvine-worker") | .spec.template.spec.containers[0].command[2]')
+    [[ $command == *" cv-worker "*" --set worker.rdma=verbs "* ]]
+    setpriv --reuid 8995 --inh-caps +ipc_lock true || return 0
+    [ "$(bash -c "${command%% cv-worker *} grep -E '^(Uid|CapPrm)' /proc/self/status" | cut -f 2 | xargs)" = "8995 0000000000004000" ]
+}
+
+@test "a cluster that runs elsewhere gets only the driver" {
+    run -1 helm template curvine "$CHART" --set 'externalMasters={a:8995}'
+    [[ $output == *"needs key.existingSecret"* ]]
+    render --set 'externalMasters={a:8995},key.existingSecret=theirs,workers.enabled=false'
+    [ "$(ask '[.[] | select(.kind | test("Set$|Deployment")) | .metadata.name] | sort | join(" ")')" = \
+        "curvine-controller curvine-driver curvine-mount curvine-supervisor" ]
+}
+
+@test "the ServiceMonitor reaches a port of each daemon, under the job names of the alerts" {
+    render --set "$ALL"
+    [ "$(ask '[.[] | select(.kind == "ServiceMonitor") | .spec.endpoints[].port] | sort')" = \
+        "$(ask '[.[] | select(.kind == "Service" and .metadata.name == "curvine-metrics") | .spec.ports[].name] | sort')" ]
+    [ "$(ask '[.[] | select(.kind == "Service" and .metadata.name == "curvine-metrics") | .spec.ports[].targetPort] | sort')" = \
+        "$(ask '[.[].spec.template.spec | (.containers, .initContainers)[]?.ports[]?.name | select(endswith("-http"))] | sort')" ]
+    for job in $(sed -n 's/.*job_name: //p' "$CHART/../../packaging/monitoring/prometheus.yml"); do
+        ask '.[] | select(.kind == "ServiceMonitor") | .spec.endpoints[].relabelings[0].replacement' | grep -x "$job"
+    done
+}
+
+@test "Fluid's profile starts the entry point with the masters" {
+    render --set "$ALL,masters.count=1"
+    [ "$(ask '.[] | select(.kind == "ThinRuntimeProfile") | [.metadata.name] + .spec.fuse.command | join(" ")')" = \
+        "curvine-profile cv-kube fluid --masters=curvine-master-0.curvine-master.ns.svc.cluster.local:8995" ]
+}
+
+@test "certificates, annotations, variables and pull secrets reach their pods" {
+    render --set "$ALL,key.access=tls,tls.secret=own,tls.metrics=true,gateway.tlsSecret=web,workers.rackLabel=zone" \
+        --set 'workers.podAnnotations.a=b,stores.env[0].name=PROXY,stores.env[0].value=p,image.pullSecrets[0].name=pull'
+    having() { ask "[.[] | select(tostring | contains(\"$1\")) | .metadata.name | ltrimstr(\"curvine-\")] | sort | join(\" \")"; }
+    [ "$(having HTTPS)" = "gateway master mount worker" ]
+    [ "$(having PROXY)" = "master worker" ]
+    [ "$(having gateway.crt)" = gateway ]
+    [ "$(ask '.[] | select(.spec.template.metadata.annotations.a) | .metadata.name')" = curvine-worker ]
+    [ "$(ask '.[].spec.fuse.imagePullSecrets[]?.name')" = pull ]
+    run -1 helm template curvine "$CHART" --set tls.secret=own
+}
+
+@test "the guard does not tolerate the taint of Karpenter" {
+    render
+    [ "$(ask '.. | strings | fromjson? | objects | .Guard // empty | .spec.tolerations')" = '[{"effect":"NoExecute","operator":"Exists"}]' ]
+}
+
+@test "the hook is told where workers will keep data, and may see the nodes" {
+    render --set-json 'workers.tiers=[{"tier":"SSD","path":"/a"}]' --set workers.nodeSelector.pool=x
+    [ "$(ask '[.. | strings | fromjson? | objects | select(.Wiper).Workers][0]')" = \
+        '{"affinity":{},"enabled":true,"nodeSelector":{"pool":"x"},"tiers":[{"path":"/a","tier":"SSD"}],"tolerations":[]}' ]
+    [ "$(ask '.[] | select(.kind == "ClusterRole" and .metadata.name == "ns.curvine-before-rollout").rules[].resources[]')" = nodes ]
+}
+
+@test "a recovery reaches the hook, brings the rights that it needs, and restarts no pod by itself" {
+    may() { ask "[.[] | select(.kind == \"Role\" and .metadata.name == \"curvine-$1\").rules[] | \"\\(.verbs[]) \\(.resources[]) \\(.resourceNames[]? // \"any\")\"][]"; }
+    pods() { ask '[.[] | select(.kind | test("Set$|Deployment")).spec.template]'; }
+    render --set 'stores.envFrom[0].secretRef.name=keys'
+    before=$(pods)
+    [[ $(may before-rollout) != *deletecollection* ]]
+    [ "$(ask '.[] | select(.kind == "StatefulSet").spec.template.spec.initContainers[0].envFrom[0].secretRef.name')" = keys ]
+    render --set 'stores.envFrom[0].secretRef.name=keys' --set masters.recover.incarnation=2,masters.recover.from=s3://b/c,masters.recover.secret=store
+    [ "$(pods)" = "$before" ]
+    [ "$(ask '[.. | strings | fromjson? | objects | select(.Wiper).Recover][0]')" = '{"from":"s3://b/c","incarnation":2,"secret":"store"}' ]
+    may master | grep -x 'get secrets store'
+    for right in 'create configmaps any' 'patch configmaps curvine-state' 'deletecollection pods any' 'patch statefulsets curvine-master'; do
+        may before-rollout | grep -x "$right"
+    done
+    run -1 helm template curvine "$CHART" --set masters.recover.incarnation=2
+    run -1 helm template curvine "$CHART" --set masters.recover.incarnation=1,masters.recover.from=/b
+    render --set masters.recover=null # values of an earlier release
+}
+
+@test "cv learns its release, the controller may read logs, and the driver may see pods" {
+    render
+    [ "$(ask '.[] | select(.metadata.name == "curvine-config").data.kubernetes')" = "ns curvine 3 curvine-controller" ]
+    ask '.[] | select(.kind == "Role" and .metadata.name == "curvine-controller").rules[].resources[]' | grep -x pods/log
+    [ "$(ask '.[] | select(.kind == "DaemonSet" and .metadata.name == "curvine-driver").spec.template.spec.serviceAccountName')" = \
+        "$(ask '.[] | select(.kind == "ClusterRoleBinding" and .metadata.name == "ns.curvine-driver").subjects[].name')" ]
+}
