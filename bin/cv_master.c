@@ -4,7 +4,7 @@
  *
  *      cv-master    main: signals, watchdog, starting and stopping
  *      net0..       network loops: requests in, answers out, reads, preparing mutations
- *      scribe       changes the namespace: executes, proposes, commits, applies
+ *      apply thread       changes the namespace: executes, proposes, commits, applies
  *      writer       brings committed rows to the metadata database
  *      ufs          asks under file systems: preflights, listings
  *      top          keeps the live view of the cluster for cv top

@@ -11,7 +11,7 @@
 #include "base/log.h"
 #include "base/own_cluster.h"
 #include "io/loop.h"
-#include "master/apply/master_scribe.h"
+#include "master/apply/master_applier.h"
 #include "master/attachments/master_attachments.h"
 #include "master/core/master_core.h"
 #include "master/core/master_metrics.h"
@@ -57,7 +57,7 @@ struct master {
     struct master_lost *lost;
     struct master_repair *repair;
     struct master_watch *watch;
-    struct master_scribe *scribe;
+    struct master_applier *applier;
     struct master_server *server;
     struct master_status status;
     struct top *top;
@@ -136,7 +136,7 @@ static int make_threads(struct master *m)
     if (r < 0)
         return r;
     master_ufs_set_describe(m->ufs, master_attachments_describe, &m->core);
-    struct master_scribe_options so = {
+    struct master_applier_options so = {
         .options = o,
         .journal_socket = m->journal_socket,
         .cluster = m->dir.cluster,
@@ -154,10 +154,10 @@ static int make_threads(struct master *m)
         .no_room = m->config.no_room,
         .arg = m->config.arg,
     };
-    r = master_scribe_new(&m->core, &so, &m->scribe);
+    r = master_applier_new(&m->core, &so, &m->applier);
     if (r < 0)
         return log_error(r, "start the scribe (journal socket %s)", m->journal_socket);
-    r = master_import_core_new(&m->core, m->scribe, master_ufs_loop(m->ufs), &m->import_core);
+    r = master_import_core_new(&m->core, m->applier, master_ufs_loop(m->ufs), &m->import_core);
     if (r < 0)
         return r;
     const struct master_import_sink sink = master_import_core_sink(m->import_core);
@@ -165,14 +165,14 @@ static int make_threads(struct master *m)
     if (r == 0)
         r = master_writeback_start(&m->core, m->ufs, m->dir.path, &m->writeback);
     if (r == 0)
-        r = master_costs_new(&m->core, m->scribe, master_ufs_loop(m->ufs), &m->costs);
+        r = master_costs_new(&m->core, m->applier, master_ufs_loop(m->ufs), &m->costs);
     if (r == 0)
-        r = master_lost_start(m->lost, m->scribe, master_ufs_loop(m->ufs));
+        r = master_lost_start(m->lost, m->applier, master_ufs_loop(m->ufs));
     if (r == 0)
-        r = master_history_start(&m->core, o, m->scribe, master_ufs_loop(m->ufs), &m->history);
+        r = master_history_start(&m->core, o, m->applier, master_ufs_loop(m->ufs), &m->history);
     const struct master_watch_options wo = {&m->core, o, m->workers, m->roster, m->socket};
     if (r == 0)
-        r = master_watch_start(&wo, m->scribe, master_ufs_loop(m->ufs), &m->watch);
+        r = master_watch_start(&wo, m->applier, master_ufs_loop(m->ufs), &m->watch);
     if (r < 0)
         return r;
     struct master_server_options no = {
@@ -198,7 +198,7 @@ static int make_threads(struct master *m)
         .status = master_status_answer,
         .arg = &m->status,
     };
-    r = master_server_new(&m->core, m->scribe, &no, &m->server);
+    r = master_server_new(&m->core, m->applier, &no, &m->server);
     return r < 0 ? log_error(r, "start the network threads") : 0;
 }
 
@@ -223,7 +223,7 @@ int master_new(const struct master_config *config, struct master **ret)
     m->status = (struct master_status){
         .server_gauges = master_server_gauges,
         .core = &m->core,
-        .scribe = m->scribe,
+        .applier = m->applier,
         .workers = m->workers,
         .ufs = m->ufs,
         .import = m->import,
@@ -257,7 +257,7 @@ struct master *master_free(struct master *m)
     top_free(m->top);
     master_server_free(m->server);
     master_writeback_free(m->writeback);
-    master_scribe_free(m->scribe);
+    master_applier_free(m->applier);
     master_import_free(m->import);
     master_import_core_free(m->import_core);
     master_ufs_free(m->ufs);
@@ -294,7 +294,7 @@ int master_start(struct master *m)
     m->started = true;
     snprintf(m->status.address, sizeof(m->status.address), "%s:%u", m->config.options->listen, master_port(m));
     log_info("listening on %s and %s", m->status.address, m->socket);
-    r = master_scribe_start(m->scribe);
+    r = master_applier_start(m->applier);
     return r < 0 ? log_error(r, "start the scribe thread") : 0;
 }
 
@@ -322,8 +322,8 @@ void master_stop(struct master *m)
         master_import_stop(m->import);
         master_costs_stop(m->costs);
         master_history_stop(m->history);
-        master_scribe_stop(m->scribe, STOP_GRACE_MS);
-        master_import_end(m->import); /* what the scribe had has come back */
+        master_applier_stop(m->applier, STOP_GRACE_MS);
+        master_import_end(m->import); /* what the apply thread had has come back */
         master_server_end(m->server);
     }
     master_writeback_stop(m->writeback);

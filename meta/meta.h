@@ -4,7 +4,7 @@
  * clock and starts no thread; the daemon around it (master_*) brings requests, times, log positions and the base.
  *
  *          request --> meta_read (network thread)                        answer
- *                  --> meta_prepare (network thread) --> meta_execute (scribe) ------> answer when committed
+ *                  --> meta_prepare (network thread) --> meta_execute (apply thread) ------> answer when committed
  *                            |  ^ rows not in memory          |
  *                            v  |                             v meta_batch_close
  *                         meta_fetch <---- base            payload --> journal --> meta_batch_committed
@@ -17,11 +17,11 @@
  * Readers look through the layers from the top. Beside them stands the tree: nodes and names that have been used,
  * decoded enough to be fast; a pure cache of the layers under one memory budget, anything in it may leave at any time.
  *
- * The base is read only by meta_new() and meta_fetch(), never under a lock and never by the scribe. What a request got
+ * The base is read only by meta_new() and meta_fetch(), never under a lock and never by the apply thread. What a request got
  * from the base it carries with it (struct meta_request); it stays valid until the next meta_delta_written().
  *
  * LOCKS. The daemon owns one reader-writer lock; each function below says what it needs:
- *      [R] held shared at least, any thread        [W] held exclusively (the scribe, for a group of requests at a time)
+ *      [R] held shared at least, any thread        [W] held exclusively (the apply thread, for a group of requests at a time)
  *      [-] none
  * Functions on one request are called by one thread at a time, whoever has the request.
  *
@@ -98,11 +98,11 @@ uint64_t meta_applied(const struct meta *m);     /* highest log index applied, i
 
 /* How an operation runs. */
 enum meta_class {
-    META_READ,   /* meta_read, on any thread */
-    META_SCRIBE, /* meta_prepare on any thread, meta_execute on the scribe; may change rows or handles */
+    META_READ,    /* meta_read, on any thread */
+    META_APPLIER, /* meta_prepare on any thread, meta_execute on the apply thread; may change rows or handles */
 };
 
-/* INNER(name): what the master asks of itself, all on the scribe like the others (meta_request_inner). */
+/* INNER(name): what the master asks of itself, all on the apply thread like the others (meta_request_inner). */
 // clang-format off
 #define META_INNER_OPS_(INNER)                                                                                         \
     INNER(format)      /* arg: incarnation. Make the root. -EEXIST: there is one */                                    \
@@ -473,7 +473,7 @@ enum meta_owner meta_session_owns(const struct meta *m, uint64_t session); /* [R
  * meta_fetch(), and call again; -CV_NOT_LISTED: see above. Never blocks. */
 int meta_read(const struct meta *m, struct meta_request *q);
 
-/* Find out what a META_SCRIBE request needs that is not in memory. [R] Returns 0: give it to the scribe;
+/* Find out what a META_APPLIER request needs that is not in memory. [R] Returns 0: give it to the apply thread;
  * -CV_NOT_PREPARED: leave the lock, meta_fetch(), and call again; -CV_NOT_LISTED: see above. Never blocks. */
 int meta_prepare(const struct meta *m, struct meta_request *q);
 
@@ -489,7 +489,7 @@ int meta_fetch(const struct meta_base *base, struct meta_request *q, bool memory
  * (meta_execute does it by itself); may come after the answer left. */
 void meta_install(struct meta *m, struct meta_request *q);
 
-/* Run a META_SCRIBE request. [W] wall_ns: the wall clock. Returns
+/* Run a META_APPLIER request. [W] wall_ns: the wall clock. Returns
  *   0                  done: q->error, q->answer, q->depends, q->changed are set
  *   -CV_NOT_PREPARED   something it needs left memory meanwhile: back to meta_prepare
  *   -CV_NOT_LISTED     see above
@@ -554,7 +554,7 @@ void meta_catalog_tick(struct meta *m, uint64_t wall_ns);
 /* We lead no longer: forget open handles and ids. Batches not committed stay until committed or undone. [W] */
 void meta_follow(struct meta *m);
 
-/* Give the next inner request worth running (more ids; grants of an ended session; an orphan to purge), if there is one. [W] Call it when the scribe
+/* Give the next inner request worth running (more ids; grants of an ended session; an orphan to purge), if there is one. [W] Call it when the apply thread
  * has nothing else to do, and after commits; run it like any other request. */
 bool meta_next_inner(struct meta *m, struct meta_request *q);
 

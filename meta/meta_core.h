@@ -21,7 +21,7 @@
  *      format/           rows and log entries as bytes
  *
  * An operation is one function (op/meta_op_*.c) that runs twice: dry, under the shared lock, on whatever thread has the
- * request, to find what is not in memory; then on the scribe, for good. It first sees all it needs (see_*), checks, and
+ * request, to find what is not in memory; then on the apply thread, for good. It first sees all it needs (see_*), checks, and
  * returns what is wrong; after `if (u->dry) return 0` it only puts (put_*), which cannot fail.
  */
 #pragma once
@@ -241,7 +241,7 @@ static inline bool is_kept_for_silent(const struct meta *m, uint64_t inode)
 
 /* A request being run. */
 struct run {
-    struct meta *m; /* changed by the scribe only: not when dry, not by reads */
+    struct meta *m; /* changed by the apply thread only: not when dry, not by reads */
     struct meta_request *q;
     bool dry;
     uint64_t now_ns;             /* the leader's time of this operation */

@@ -27,89 +27,89 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(getxattr,          READ,   FREE)           \
     OP(listxattr,         READ,   FREE)           \
     OP(fsck_scan,         READ,   FREE)           \
-    OP(fsck_repair,       SCRIBE, ONCE_ADMIN)     \
-    OP(mkdir,             SCRIBE, ONCE)           \
-    OP(mknod,             SCRIBE, ONCE)           \
-    OP(symlink,           SCRIBE, ONCE)           \
-    OP(link,              SCRIBE, ONCE)           \
-    OP(publish,           SCRIBE, ONCE)           \
-    OP(object_describe,   SCRIBE, ONCE_ADMIN)     \
-    OP(object_tag,        SCRIBE, ONCE_ADMIN)     \
+    OP(fsck_repair,       APPLIER, ONCE_ADMIN)     \
+    OP(mkdir,             APPLIER, ONCE)           \
+    OP(mknod,             APPLIER, ONCE)           \
+    OP(symlink,           APPLIER, ONCE)           \
+    OP(link,              APPLIER, ONCE)           \
+    OP(publish,           APPLIER, ONCE)           \
+    OP(object_describe,   APPLIER, ONCE_ADMIN)     \
+    OP(object_tag,        APPLIER, ONCE_ADMIN)     \
     OP(object_list,       READ,   FREE)           \
-    OP(unlink,            SCRIBE, ONCE)           \
-    OP(unlink_same,       SCRIBE, ONCE)           \
-    OP(rmdir,             SCRIBE, ONCE)           \
-    OP(remove_below,      SCRIBE, ONCE)           \
-    OP(rename,            SCRIBE, ONCE)           \
-    OP(setattr,           SCRIBE, ONCE)           \
-    OP(setxattr,          SCRIBE, ONCE)           \
-    OP(removexattr,       SCRIBE, ONCE)           \
-    OP(create,            SCRIBE, ONCE)           \
-    OP(open,              SCRIBE, ONCE_MAYBE)     \
-    OP(close,             SCRIBE, FREE)           \
+    OP(unlink,            APPLIER, ONCE)           \
+    OP(unlink_same,       APPLIER, ONCE)           \
+    OP(rmdir,             APPLIER, ONCE)           \
+    OP(remove_below,      APPLIER, ONCE)           \
+    OP(rename,            APPLIER, ONCE)           \
+    OP(setattr,           APPLIER, ONCE)           \
+    OP(setxattr,          APPLIER, ONCE)           \
+    OP(removexattr,       APPLIER, ONCE)           \
+    OP(create,            APPLIER, ONCE)           \
+    OP(open,              APPLIER, ONCE_MAYBE)     \
+    OP(close,             APPLIER, FREE)           \
     OP(compare,           READ,   FREE)           \
     OP(object,            READ,   FREE)           \
     OP(layout,            READ,   FREE)           \
-    OP(write_grant,       SCRIBE, ONCE)           \
-    OP(lock,              SCRIBE, FREE)           \
-    OP(locks_tell,        SCRIBE, FREE)           \
-    OP(locks_confirm,     SCRIBE, FREE)           \
+    OP(write_grant,       APPLIER, ONCE)           \
+    OP(lock,              APPLIER, FREE)           \
+    OP(locks_tell,        APPLIER, FREE)           \
+    OP(locks_confirm,     APPLIER, FREE)           \
     OP(locks_list,        READ,   FREE)           \
     OP(trash_list,        READ,   FREE)           \
-    OP(trash_restore,     SCRIBE, ONCE)           \
-    OP(trash_purge,       SCRIBE, ONCE)           \
-    OP(trash_keep,        SCRIBE, ONCE)           \
-    OP(trash_room,        SCRIBE, FREE)           \
-    OP(quota_set,         SCRIBE, ONCE_ADMIN)     \
+    OP(trash_restore,     APPLIER, ONCE)           \
+    OP(trash_purge,       APPLIER, ONCE)           \
+    OP(trash_keep,        APPLIER, ONCE)           \
+    OP(trash_room,        APPLIER, FREE)           \
+    OP(quota_set,         APPLIER, ONCE_ADMIN)     \
     OP(quota_get,         READ,   FREE)           \
     OP(quota_list,        READ,   FREE)           \
     OP(quota_grow,        READ,   FREE)           \
-    OP(write_commit,      SCRIBE, ONCE)           \
-    OP(write_turn,        SCRIBE, FREE)           \
-    OP(grants_renew,      SCRIBE, ONCE_ADMIN)     \
-    OP(changes,           SCRIBE, ONCE_ADMIN)     \
-    OP(replay,            SCRIBE, ONCE_ADMIN)     \
-    OP(worker_duty,       SCRIBE, ONCE_ADMIN)     \
+    OP(write_commit,      APPLIER, ONCE)           \
+    OP(write_turn,        APPLIER, FREE)           \
+    OP(grants_renew,      APPLIER, ONCE_ADMIN)     \
+    OP(changes,           APPLIER, ONCE_ADMIN)     \
+    OP(replay,            APPLIER, ONCE_ADMIN)     \
+    OP(worker_duty,       APPLIER, ONCE_ADMIN)     \
     OP(worker_blocks,     READ,   FREE)           \
     OP(stop_check,        READ,   FREE)           \
-    OP(evict,             SCRIBE, ONCE_ADMIN)     \
-    OP(move_begin,        SCRIBE, ONCE_ADMIN)     \
-    OP(move_end,          SCRIBE, ONCE_ADMIN)     \
-    OP(replica_stale,     SCRIBE, FREE)           \
-    OP(replica_found,     SCRIBE, HEADLESS)       \
-    OP(replica_report,    SCRIBE, HEADLESS)       \
+    OP(evict,             APPLIER, ONCE_ADMIN)     \
+    OP(move_begin,        APPLIER, ONCE_ADMIN)     \
+    OP(move_end,          APPLIER, ONCE_ADMIN)     \
+    OP(replica_stale,     APPLIER, FREE)           \
+    OP(replica_found,     APPLIER, HEADLESS)       \
+    OP(replica_report,    APPLIER, HEADLESS)       \
     OP(replica_list,      READ,   HEADLESS)       \
-    OP(replica_accept,    SCRIBE, ONCE_ADMIN)     \
+    OP(replica_accept,    APPLIER, ONCE_ADMIN)     \
     OP(repair_scan,       READ,   FREE)           \
-    OP(copy_begin,        SCRIBE, HEADLESS)       \
-    OP(copy_end,          SCRIBE, HEADLESS)       \
-    OP(attachment_add,    SCRIBE, ONCE_ADMIN)     \
-    OP(attachment_remove, SCRIBE, ONCE_ADMIN)     \
+    OP(copy_begin,        APPLIER, HEADLESS)       \
+    OP(copy_end,          APPLIER, HEADLESS)       \
+    OP(attachment_add,    APPLIER, ONCE_ADMIN)     \
+    OP(attachment_remove, APPLIER, ONCE_ADMIN)     \
     OP(attachment_list,   READ,   FREE)           \
-    OP(attachment_set,    SCRIBE, ONCE_ADMIN)     \
-    OP(job_put,           SCRIBE, ONCE_ADMIN)     \
+    OP(attachment_set,    APPLIER, ONCE_ADMIN)     \
+    OP(job_put,           APPLIER, ONCE_ADMIN)     \
     OP(job_list,          READ,   FREE)           \
     OP(job_page,          READ,   FREE)           \
-    OP(attachment_update, SCRIBE, ONCE_ADMIN)     \
-    OP(record_put,        SCRIBE, ONCE_ADMIN)     \
-    OP(record_delete,     SCRIBE, ONCE_ADMIN)     \
+    OP(attachment_update, APPLIER, ONCE_ADMIN)     \
+    OP(record_put,        APPLIER, ONCE_ADMIN)     \
+    OP(record_delete,     APPLIER, ONCE_ADMIN)     \
     OP(record_get,        READ,   FREE)           \
     OP(record_list,       READ,   FREE)           \
-    OP(writeback_take,    SCRIBE, HEADLESS)       \
-    OP(writeback_report,  SCRIBE, HEADLESS)       \
-    OP(writeback_wait,    SCRIBE, ONCE_ADMIN)     \
-    OP(writeback_room,    SCRIBE, FREE)           \
+    OP(writeback_take,    APPLIER, HEADLESS)       \
+    OP(writeback_report,  APPLIER, HEADLESS)       \
+    OP(writeback_wait,    APPLIER, ONCE_ADMIN)     \
+    OP(writeback_room,    APPLIER, FREE)           \
     OP(writeback_status,  READ,   FREE)           \
     OP(writeback_list,    READ,   FREE)           \
     OP(writeback_strays,  READ,   FREE)           \
-    OP(writeback_control, SCRIBE, ONCE_ADMIN)     \
+    OP(writeback_control, APPLIER, ONCE_ADMIN)     \
     OP(sync,              READ,   FREE)           \
-    OP(reassert,          SCRIBE, FREE)           \
-    OP(session_resume,    SCRIBE, ONCE_ADMIN)     \
-    OP(upgrade,           SCRIBE, ONCE_ADMIN)     \
-    OP(accessed,          SCRIBE, FREE)           \
-    OP(session_open,      SCRIBE, HEADLESS)       \
-    OP(session_close,     SCRIBE, HEADLESS)       \
+    OP(reassert,          APPLIER, FREE)           \
+    OP(session_resume,    APPLIER, ONCE_ADMIN)     \
+    OP(upgrade,           APPLIER, ONCE_ADMIN)     \
+    OP(accessed,          APPLIER, FREE)           \
+    OP(session_open,      APPLIER, HEADLESS)       \
+    OP(session_close,     APPLIER, HEADLESS)       \
     OP(origin,            READ,   HEADLESS)       \
     OP(siblings,          READ,   HEADLESS)       \
     OP(capability,        READ,   HEADLESS)       \

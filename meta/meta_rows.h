@@ -9,7 +9,7 @@
  *      overlay           a row_table in which a key may have several versions, newest first in its chain
  *      struct meta_delta committed rows: table and order, one version a key, and the payloads it holds on to
  *
- * Owner: the scribe (exclusive lock); readers look under the shared lock. A sealed delta does not change any more, so
+ * Owner: the apply thread (exclusive lock); readers look under the shared lock. A sealed delta does not change any more, so
  * the writing thread reads it without a lock.
  */
 #pragma once

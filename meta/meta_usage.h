@@ -6,7 +6,7 @@
  * the quotas below it. An id that names no quota any more means none, and no id is used twice. So removing a quota changes one row.
  *
  * No operation keeps count itself: put_inode() books the difference between the old row and the new one. The changed quota rows
- * join the batch when the operation ends (meta_quota.h). Owner: the scribe; readers look under the shared lock.
+ * join the batch when the operation ends (meta_quota.h). Owner: the apply thread; readers look under the shared lock.
  */
 #pragma once
 

@@ -112,7 +112,7 @@ void master_ack_note(struct buf *notes, const struct meta_request *q)
         .uid = q->caller.uid,
         .attachment = q->attachment,
         .type = q->type,
-        .slot = q->op_class == META_SCRIBE ? q->message.head.slot : 0,
+        .slot = q->op_class == META_APPLIER ? q->message.head.slot : 0,
         .sequence = q->message.head.sequence,
     };
     struct text name = subject(q, &n.inode);

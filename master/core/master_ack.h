@@ -6,7 +6,7 @@
  * because the link to the journal broke, the notes are kept until the log shows it: the log has that very entry, or has
  * passed the place where it could have been.
  *
- * Owner: the scribe. No I/O but the log lines.
+ * Owner: the apply thread. No I/O but the log lines.
  */
 #pragma once
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Administration of the journal through its master (cv raft). Any master takes MSG raft_admin and hands it to the
- * scribe, whose link carries it to the journal beside it. The answer goes back the same way.
+ * apply thread, whose link carries it to the journal beside it. The answer goes back the same way.
  *
- *      cv --raft_admin--> network loop --job--> scribe --link_admin--> journal
+ *      cv --raft_admin--> network loop --job--> apply thread --link_admin--> journal
  *         <--answer------              <--job--        <--answer-------
  *
  * Why this way: cv knows the addresses of masters (cluster.masters), and masters already tell administrators from
@@ -20,7 +20,7 @@
 #include "wire/message.h"
 
 struct master_net;
-struct master_scribe;
+struct master_applier;
 struct rpc_request;
 
 /* A request for administration, on its network loop: answered from there, now or later. */
@@ -28,30 +28,30 @@ void master_admin_request(struct master_net *n, struct rpc_request *rpc);
 
 /* One question on its way. */
 struct master_admin {
-    struct loop_job job; /* to the scribe, and back */
-    struct list link;    /* the scribe's */
+    struct loop_job job; /* to the apply thread, and back */
+    struct list link;    /* the apply thread's */
     struct master_net *net;
     struct loop *home;                  /* of net, where it is answered */
     void (*back)(struct loop_job *job); /* there */
-    struct master_scribe *scribe;
+    struct master_applier *applier;
     struct rpc_request *rpc;
     struct msg_raft_admin message; /* texts lie in the request */
     uint64_t received_ns;
     uint64_t context; /* of link_admin; 0: waits for a flush */
     uint64_t flushed_to;
-    bool backup; /* and then a checkpoint, see master/apply/master_scribe_backup.c */
+    bool backup; /* and then a checkpoint, see master/apply/master_applier_backup.c */
 
     int result;      /* nobody could be asked */
     uint32_t error;  /* the journal's */
     struct buf text; /* its words */
 };
 
-/* On the scribe: result, error and text are set; the question is gone afterwards. */
+/* On the apply thread: result, error and text are set; the question is gone afterwards. */
 static inline void master_admin_done(struct master_admin *a)
 {
     a->job.run = a->back;
     loop_post(a->home, &a->job);
 }
 
-/* Any thread: hand it to the scribe (master/apply/master_scribe_admin.c). */
-void master_scribe_admin(struct master_scribe *s, struct master_admin *a);
+/* Any thread: hand it to the apply thread (master/apply/master_applier_admin.c). */
+void master_applier_admin(struct master_applier *s, struct master_admin *a);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The scribe's list of batches: one being filled, and those in flight, oldest first. Each knows the requests whose
+ * The apply thread's list of batches: one being filled, and those in flight, oldest first. Each knows the requests whose
  * answers wait for it, and what the journal has given it: first a sequence, then a log index. Digests stand among them.
  *
  *      fill --close--> to propose --proposed--> in flight --indexed--> --durable--> --committed--> gone
  *
- * Owner: the scribe. No I/O, no clock: a unit test drives it.
+ * Owner: the apply thread. No I/O, no clock: a unit test drives it.
  */
 #pragma once
 

@@ -12,7 +12,7 @@
  * account of it. The time since the last change of an earlier leader is such a jump, until a second host confirms it. The leader stores
  * the jumps in a record, so they stay in doubt under later leaders.
  *
- * The scribe calls _lead() and _tick(); the rest is for any thread. now_ns is clock_ns(). An offset is a time less now_ns.
+ * The apply thread calls _lead() and _tick(); the rest is for any thread. now_ns is clock_ns(). An offset is a time less now_ns.
  */
 #pragma once
 

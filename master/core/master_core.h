@@ -4,7 +4,7 @@
  * whether this master leads and which answers may leave. Everything else belongs to one thread.
  *
  *      network loops   read lock: look up, prepare            wait for `safe`
- *      scribe          write lock: execute, commit, apply     moves `safe`
+ *      apply thread          write lock: execute, commit, apply     moves `safe`
  *      writer          no lock: the sealed delta -> database
  */
 #pragma once
@@ -33,7 +33,7 @@ struct master_core {
     struct master_leases leases;
     struct master_clock clock;
 
-    /* Written by the scribe, read by any thread, atomic. */
+    /* Written by the apply thread, read by any thread, atomic. */
     _Atomic uint64_t leading;        /* the term we lead and serve in; 0: ask somebody else */
     _Atomic uint64_t lease_until_ns; /* we lead at least until then (CLOCK_BOOTTIME) */
     _Atomic uint64_t confirmed_ns;   /* a majority confirmed that we led in this term at this time, or later */
@@ -89,7 +89,7 @@ static inline void master_core_unlock(struct master_core *c)
     pthread_rwlock_unlock(&c->lock);
 }
 
-/* Scribe: somebody else leads now, or nobody is known to (leader 0). */
+/* Apply thread: somebody else leads now, or nobody is known to (leader 0). */
 void master_core_set_leader(struct master_core *c, uint64_t leader, uint64_t term, struct text address);
 
 /* Any thread: who leads, as it is told to who asked the wrong master. address: a buffer for the text ret points to. */
@@ -98,7 +98,7 @@ void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE]
 /* Any thread: somebody has heard of this incarnation of our cluster. True: it is a later one than ours, and was not known. */
 bool master_core_heard(struct master_core *c, uint32_t incarnation);
 
-/* The scribe: note whether a disk is nearly full; whether new names are refused for it. Said when it changes. */
+/* The apply thread: note whether a disk is nearly full; whether new names are refused for it. Said when it changes. */
 void master_core_note_disk(struct master_core *c, enum master_disk disk, bool low);
 void master_core_refuse_new(struct master_core *c, bool refuse);
 
@@ -122,7 +122,7 @@ static inline bool master_core_leads(const struct master_core *c)
 
 /* Any thread: something was read from our memory in this term, not after executed_ns. Was it the truth then, and not what
  * a leader that nobody follows any more remembers? Our lease must last until now, after it was read; or a majority was
- * asked after it was read and followed us. Returns 0; -CV_BUSY: not certain yet, master_scribe_confirm()
+ * asked after it was read and followed us. Returns 0; -CV_BUSY: not certain yet, master_applier_confirm()
  * asks; -CV_NOT_LEADER. What was committed needs no such proof: the commit is one. */
 static inline int master_core_certain(const struct master_core *c, uint64_t term, uint64_t executed_ns, uint64_t now_ns)
 {

@@ -4,7 +4,7 @@
  * for the last entries. Now and then the leader proposes one of its own as a log entry. A master with another value for
  * the same index has another state, and must stop.
  *
- * Owner: the scribe.
+ * Owner: the apply thread.
  *
  *      payload, 24 bytes, little-endian: u32 version (1), u32 0, u64 log index, u64 digest of the state there
  */

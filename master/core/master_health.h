@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The master's pulse: a thread that writes link_health to the journal every LINK_HEALTH_MS over a connection of its
- * own. It says that the process runs (and is not stopped, swapped out or frozen); a busy scribe does not silence it.
+ * own. It says that the process runs (and is not stopped, swapped out or frozen); a busy apply thread does not silence it.
  */
 #pragma once
 

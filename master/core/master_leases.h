@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table of leases (meta/table/meta_leases.h) between the master's threads. The scribe queues notices; the network loop with the holder's
+ * The table of leases (meta/table/meta_leases.h) between the master's threads. The apply thread queues notices; the network loop with the holder's
  * connection sends them; an acknowledgement wakes the loops whose answers wait. One mutex guards it all. It is taken after the
  * namespace's lock, never before.
  */
@@ -39,7 +39,7 @@ struct lease_line {
 int master_leases_init(struct master_leases *l, struct meta *m, uint32_t lease_ms);
 void master_leases_fini(struct master_leases *l);
 
-/* The scribe: we begin to lead [W]; the end of a session is committed. */
+/* The apply thread: we begin to lead [W]; the end of a session is committed. */
 void master_leases_lead(struct master_leases *l, const struct meta *m);
 void master_leases_end(struct master_leases *l, uint64_t session);
 

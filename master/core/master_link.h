@@ -8,7 +8,7 @@
  *        ^                    |                     |                           |
  *        '---- after a while --+---------------------+--- any error: lost() -----'
  *
- * Owner: one loop (the scribe's). Health has a thread and a connection of its own.
+ * Owner: one loop (the apply thread's). Health has a thread and a connection of its own.
  */
 #pragma once
 

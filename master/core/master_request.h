@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A request on its way through the master: made and answered by a network loop (its home), prepared there, executed by
- * the scribe, given back in chains: one post carries all that goes to the same loop.
+ * the apply thread, given back in chains: one post carries all that goes to the same loop.
  */
 #pragma once
 
@@ -11,19 +11,19 @@
 #include "io/loop.h"
 #include "meta/meta.h"
 
-struct master_scribe;
+struct master_applier;
 
 enum master_home_state { HOME_CONTENT, HOME_WAITS, HOME_WOKEN };
 
 /* Where requests come from and go back to. One per network loop. */
 struct master_home {
     struct loop *loop;
-    /* On the loop: the first of a chain of requests that the scribe is done with (container_of(job, ..., job)). */
+    /* On the loop: the first of a chain of requests that the apply thread is done with (container_of(job, ..., job)). */
     void (*take_back)(struct loop_job *job);
-    uint32_t number; /* set by master_scribe_add_home() */
+    uint32_t number; /* set by master_applier_add_home() */
 
     /* Answers of reads wait at home until core.released (or core.view) moves. Then `wake` is posted, once: the loop sets
-     * CONTENT -> WAITS and looks at `released` again; the scribe moves `released`, sets WAITS -> WOKEN and posts. */
+     * CONTENT -> WAITS and looks at `released` again; the apply thread moves `released`, sets WAITS -> WOKEN and posts. */
     _Atomic int state; /* enum master_home_state */
     struct loop_job wake;
 };
@@ -33,14 +33,14 @@ struct master_request {
     struct loop_job job;         /* of the first of a chain */
     struct master_request *next; /* in a chain */
     struct master_home *home;
-    struct master_scribe *scribe;  /* set by master_scribe_push() */
-    uint64_t deadline_ns;          /* clock_ns(); UINT64_MAX: none */
-    const _Atomic bool *cancelled; /* nobody waits any more; NULL: not asked */
-    bool install;                  /* a read that was answered: only put the rows it fetched into the tree */
-    uint64_t term, executed_ns;    /* not certain: the answer rests on our memory in this term, at this time */
-    uint64_t taken_ns;             /* when the scribe took it from its queue */
-    bool certain;                  /* master_core_certain() has said so, or nothing is told of our memory */
-    bool again;                    /* given back not executed: rows it needs left memory. Prepare it again */
+    struct master_applier *applier; /* set by master_applier_push() */
+    uint64_t deadline_ns;           /* clock_ns(); UINT64_MAX: none */
+    const _Atomic bool *cancelled;  /* nobody waits any more; NULL: not asked */
+    bool install;                   /* a read that was answered: only put the rows it fetched into the tree */
+    uint64_t term, executed_ns;     /* not certain: the answer rests on our memory in this term, at this time */
+    uint64_t taken_ns;              /* when the apply thread took it from its queue */
+    bool certain;                   /* master_core_certain() has said so, or nothing is told of our memory */
+    bool again;                     /* given back not executed: rows it needs left memory. Prepare it again */
 };
 
 /* A chain of requests. All zero is an empty chain. */

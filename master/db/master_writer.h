@@ -3,8 +3,8 @@
  * The writer: the thread that brings committed rows to the database. It gets one sealed delta at a time, sorts it,
  * writes it as one batch, and flushes:
  *
- *      scribe: master_writer_give(delta) --> sort, write --> written() on the scribe's loop: readers find the rows there
- *                                            flush       --> flushed() on the scribe's loop: the log may forget them
+ *      apply thread: master_writer_give(delta) --> sort, write --> written() on the apply thread's loop: readers find the rows there
+ *                                            flush       --> flushed() on the apply thread's loop: the log may forget them
  *
  * An error of the database is logged and ends the process; the journal has everything that is not flushed. After a full
  * disk the writer only stops, and its owner opens the database again when there is room.

@@ -3,7 +3,7 @@
  * Each file calls those below it:
  *
  *      master_history.c   the thread, and the inbox
- *      history_notes.c    removals as the scribe notes them; the paths of inodes
+ *      history_notes.c    removals as the apply thread notes them; the paths of inodes
  *      history_floods.c   keeps one source from pushing out the others
  *      history_pages.c    the records
  *
@@ -38,7 +38,7 @@ struct history_source {
     uint64_t began_ns, latest_ns; /* of that merging */
 };
 
-/* A ring. The scribe adds under the namespace's write lock, and the holder of master_history.lock takes under its read lock. */
+/* A ring. The apply thread adds under the namespace's write lock, and the holder of master_history.lock takes under its read lock. */
 struct history_notes {
     struct removal_note *ring;
     uint64_t first, end, lost;
@@ -51,7 +51,7 @@ struct master_history {
     struct master_records records;
     struct thread thread;
     struct history_notes notes;
-    _Atomic uint32_t changing; /* records that the scribe has not answered for */
+    _Atomic uint32_t changing; /* records that the apply thread has not answered for */
 
     pthread_mutex_t inbox_lock; /* guards inbox; taken last */
     struct history_inbox {

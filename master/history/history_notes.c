@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The scribe notes a removal in a ring, with the inode of its directory. The path is found later, off the scribe. If that directory has
+ * The apply thread notes a removal in a ring, with the inode of its directory. The path is found later, off the apply thread. If that directory has
  * gone or moved meanwhile, a later note says where it was.
  *
  * A directory takes over the notes of the names that its remover has just removed in it, so an rm -r leaves few. When the ring is half
@@ -53,7 +53,7 @@ static void count_child(struct history_notes *n, const struct removal_note *note
         *children_of(n, note->new_parent) += by;
 }
 
-/* ---- the scribe ---- */
+/* ---- the apply thread ---- */
 
 static bool is_needed(struct history_notes *n, uint64_t directory)
 {

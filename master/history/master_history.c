@@ -8,7 +8,7 @@
 #define SAVE_NS      NS_PER_S
 #define COMMIT_NS    NS_PER_S /* a reader or a stop waits so long for the pages that are being stored */
 #define ENTRY_BYTES  1536
-#define NAMES_BUDGET 32768 /* compared in one turn: the scribe waits about a millisecond at most */
+#define NAMES_BUDGET 32768 /* compared in one turn: the apply thread waits about a millisecond at most */
 
 void master_history_add(struct master_history *h, enum history_stream stream, const struct rec_history_entry *e)
 {
@@ -83,7 +83,7 @@ static void *run(void *arg)
         turn(h, last);
         pthread_mutex_unlock(&h->lock);
     }
-    await_commits(h); /* a scribe that stops refuses what it has not begun */
+    await_commits(h); /* an apply thread that stops refuses what it has not begun */
     return NULL;
 }
 
@@ -100,7 +100,7 @@ int master_history_read(struct master_history *h, const struct msg_slow_log *m, 
     return r;
 }
 
-int master_history_start(struct master_core *core, const struct master_options *options, struct master_scribe *scribe,
+int master_history_start(struct master_core *core, const struct master_options *options, struct master_applier *applier,
                          struct loop *loop, struct master_history **ret)
 {
     struct master_history *h = calloc(1, sizeof(*h));
@@ -111,7 +111,7 @@ int master_history_start(struct master_core *core, const struct master_options *
     pthread_mutex_init(&h->inbox_lock, NULL);
     pthread_mutex_init(&h->lock, NULL);
     meta_request_init(&h->request);
-    int r = master_records_init(&h->records, scribe, loop) ?: history_notes_init(h);
+    int r = master_records_init(&h->records, applier, loop) ?: history_notes_init(h);
     r = r ?: thread_start(&h->thread, "history", run, h);
     if (r < 0)
         master_history_free(h);

@@ -6,21 +6,21 @@
  *
  *      check-ins, cv top --> inbox --.
  *                                     thread "history": find paths --> merge floods --> pages --once a second--> records
- *      the scribe ---------> notes --'
+ *      the apply thread ---------> notes --'
  *
  * The functions are for any thread.
  */
 #pragma once
 
-#include "master/apply/master_scribe.h"
+#include "master/apply/master_applier.h"
 #include "wire/live.h"
 
 struct master_history; /* opaque: history_internal.h */
 
-/* Before the scribe starts. options: history_ms; borrowed. loop: as for master_records_init(). Errors: -ENOMEM; of thread_start(). */
-int master_history_start(struct master_core *core, const struct master_options *options, struct master_scribe *scribe,
+/* Before the apply thread starts. options: history_ms; borrowed. loop: as for master_records_init(). Errors: -ENOMEM; of thread_start(). */
+int master_history_start(struct master_core *core, const struct master_options *options, struct master_applier *applier,
                          struct loop *loop, struct master_history **ret);
-/* Saves once more. Call it before the scribe stops. */
+/* Saves once more. Call it before the apply thread stops. */
 void master_history_stop(struct master_history *h);
 struct master_history *master_history_free(struct master_history *h);
 

@@ -5,7 +5,7 @@
  *
  *      one name    asked for by itself (ufs_stat), until a listing is cheaper (master_import_plan.c)
  *      directory   listed page by page; names go in batches of at most IMPORT_NAMES to the sink, one listing batch at a
- *                  time and with a pause as long as it took: half of the scribe's time is left to others. A page is read
+ *                  time and with a pause as long as it took: half of the apply thread's time is left to others. A page is read
  *                  while the one before it is imported, and not before: memory is two pages a listing
  *
  * Requests for the same names share one answer, if it was asked for late enough (oldest_ns). A listing that fails half

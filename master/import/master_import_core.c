@@ -12,11 +12,11 @@
 #include "meta/meta_path.h"
 
 #define RETRY_NS  (10 * NS_PER_MS)
-#define RETRY_MAX 1000 /* of a scribe with a full queue */
+#define RETRY_MAX 1000 /* of an apply thread with a full queue */
 
 struct master_import_core {
     struct master_core *core;
-    struct master_scribe *scribe;
+    struct master_applier *applier;
     struct loop *loop;
     struct master_home home;
     struct master_records records;
@@ -31,7 +31,7 @@ static bool leads(const struct master_import_core *c)
 
 /* ---- batches ------------------------------------------------------------------------------------------------------------ */
 
-/* One batch, or one sweep, on its way: prepare --> (rows from disk) --> scribe --> done; back to prepare when rows left
+/* One batch, or one sweep, on its way: prepare --> (rows from disk) --> apply thread --> done; back to prepare when rows left
  * memory. A sweep goes that way for each page of names. */
 struct importing {
     struct master_request base; /* first: chains point here */
@@ -107,14 +107,14 @@ static void push_prepared(struct loop_job *job)
     struct master_import_core *c = container_of(job, struct master_import_core, push);
     struct master_chain all = c->prepared;
     c->prepared = (struct master_chain){0};
-    const int r = master_scribe_push(c->scribe, &all);
+    const int r = master_applier_push(c->applier, &all);
     for (struct master_request *q = all.first, *next; r < 0 && q; q = next) {
         next = q->next;
         end_or_retry(container_of(q, struct importing, base), r);
     }
 }
 
-/* A flat page may have a thousand directories. Those of one turn wake the scribe once. */
+/* A flat page may have a thousand directories. Those of one turn wake the apply thread once. */
 static void import_push(struct importing *x)
 {
     if (!x->c->prepared.n)
@@ -401,20 +401,20 @@ static struct rec_freeze core_freeze(void *arg, uint32_t attachment)
 
 /* ---- life ------------------------------------------------------------------------------------------------------------------- */
 
-int master_import_core_new(struct master_core *core, struct master_scribe *scribe, struct loop *loop,
+int master_import_core_new(struct master_core *core, struct master_applier *applier, struct loop *loop,
                            struct master_import_core **ret)
 {
     struct master_import_core *c cleanup(master_import_core_free_p) = calloc(1, sizeof(*c));
     if (!c)
         return -ENOMEM;
     c->core = core;
-    c->scribe = scribe;
+    c->applier = applier;
     c->loop = loop;
     c->push.run = push_prepared;
     c->home = (struct master_home){.loop = loop, .take_back = take_back};
-    int r = master_scribe_add_home(scribe, &c->home);
+    int r = master_applier_add_home(applier, &c->home);
     if (r == 0)
-        r = master_records_init(&c->records, scribe, loop);
+        r = master_records_init(&c->records, applier, loop);
     if (r < 0)
         return r;
     *ret = take(c);

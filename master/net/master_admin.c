@@ -56,5 +56,5 @@ void master_admin_request(struct master_net *n, struct rpc_request *rpc)
         return answer(n, rpc, received_ns, r < 0 ? r : -ENOMEM, 0, NULL);
     *a = (struct master_admin){
         .net = n, .rpc = rpc, .message = m, .received_ns = received_ns, .home = n->loop, .back = back_run};
-    master_scribe_admin(n->scribe, a);
+    master_applier_admin(n->applier, a);
 }

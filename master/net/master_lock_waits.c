@@ -28,7 +28,7 @@ static bool unpark(struct master_lock_waits *w, struct question *q)
     return true;
 }
 
-/* [R], so the scribe wakes nothing between our look and this. */
+/* [R], so the apply thread wakes nothing between our look and this. */
 static void park(struct question *q)
 {
     struct master_lock_waits *w = q->net->o->lock_waits;
@@ -76,7 +76,7 @@ static void on_timer(struct loop_timer *timer)
         look(q, false);
 }
 
-/* On the scribe. */
+/* On the apply thread. */
 static void wake(void *arg, uint64_t session, uint64_t ticket)
 {
     struct master_lock_waits *w = arg;

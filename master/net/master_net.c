@@ -3,9 +3,9 @@
  * One network loop. A request is in one place at a time:
  *
  *      arrived --turn--> [read lock] --> uncertain --> waiting for `released` --> answered
- *          ^   \                    \--> with the scribe --> uncertain ----------> answered
+ *          ^   \                    \--> with the apply thread --> uncertain ----------> answered
  *          |    \--> file thread (rows from disk) --.
- *          |-----------------------------------------'------ with the scribe: rows left memory: again
+ *          |-----------------------------------------'------ with the apply thread: rows left memory: again
  *          '--> thread ufs (names of an under file system) --> again
  */
 #include "master/net/master_net.h"
@@ -36,14 +36,14 @@
 #include "wire/meta_flags.h"
 #include "wire/writeback_flags.h"
 
-#define GROUP_MAX  64   /* looked at under one lock: bounds how long the scribe waits */
+#define GROUP_MAX  64   /* looked at under one lock: bounds how long the apply thread waits */
 #define ROUNDS_MAX 16   /* a request that finds its rows in the database's memory this often goes to a thread */
 #define ASKED_MAX  4096 /* names one request asks under file systems for: a path has no more */
 
 #define AGAIN_MIN_NS (NS_PER_MS / 2) /* between looks at a request that is OWNED or SILENT */
 #define AGAIN_MAX_NS (100 * NS_PER_MS)
 
-/* ---- back from the scribe ----------------------------------------------------------------------------------------- */
+/* ---- back from the apply thread ----------------------------------------------------------------------------------------- */
 
 static void take_back(struct loop_job *job)
 {
@@ -265,16 +265,16 @@ static void look_again_soon(struct net_request *q, uint64_t now)
 }
 
 /* Off the lock: send each where its outcome says. */
-static void dispatch(struct net_request *q, struct master_chain *to_scribe, uint64_t now)
+static void dispatch(struct net_request *q, struct master_chain *to_applier, uint64_t now)
 {
     hops_note(&q->hops, HOP_self, now);
     if (q->outcome == EXECUTE) {
         q->base.again = false;
         q->base.taken_ns = 0;
-        q->base.certain = true; /* until the scribe finds that nothing of it is committed */
+        q->base.certain = true; /* until the apply thread finds that nothing of it is committed */
         q->base.deadline_ns = q->rpc->deadline_ns;
         q->base.cancelled = &q->rpc->cancelled;
-        master_chain_add(to_scribe, &q->base);
+        master_chain_add(to_applier, &q->base);
     } else if (q->outcome == FETCH) {
         fetch(q, now);
     } else if (q->outcome == OWNED) {
@@ -282,7 +282,7 @@ static void dispatch(struct net_request *q, struct master_chain *to_scribe, uint
         q->called = true;
         look_again_soon(q, now);
     } else if (q->outcome == SILENT) {
-        master_scribe_end_silence(q->net->scribe);
+        master_applier_end_silence(q->net->applier);
         look_again_soon(q, now);
     } else if (q->outcome == LIST) {
         list_names(q, now);
@@ -294,7 +294,7 @@ static void dispatch(struct net_request *q, struct master_chain *to_scribe, uint
     }
 }
 
-static void look_at_group(struct master_net *n, struct master_chain *to_scribe)
+static void look_at_group(struct master_net *n, struct master_chain *to_applier)
 {
     struct list group = LIST_INIT(group);
     for (int i = 0; i < GROUP_MAX && !list_empty(&n->arrived); i++)
@@ -310,19 +310,19 @@ static void look_at_group(struct master_net *n, struct master_chain *to_scribe)
     list_for_each_safe (e, &group) {
         struct net_request *q = list_entry(e, struct net_request, link);
         list_remove(&q->link);
-        dispatch(q, to_scribe, now);
+        dispatch(q, to_applier, now);
     }
 }
 
 static void turn_run(struct loop_hook *hook)
 {
     struct master_net *n = container_of(hook, struct master_net, turn);
-    struct master_chain to_scribe = {0};
+    struct master_chain to_applier = {0};
     while (!list_empty(&n->arrived))
-        look_at_group(n, &to_scribe);
-    int r = master_scribe_push(n->scribe, &to_scribe);
+        look_at_group(n, &to_applier);
+    int r = master_applier_push(n->applier, &to_applier);
     if (r < 0)
-        for (struct master_request *q; (q = master_chain_take(&to_scribe));)
+        for (struct master_request *q; (q = master_chain_take(&to_applier));)
             net_answer(container_of(q, struct net_request, base), r, clock_ns());
     if (net_anybody_waits(n))
         net_release_waiting(n, clock_ns());
@@ -654,10 +654,10 @@ static void forget_peer(void *peer)
     master_peer_free(peer);
 }
 
-int master_net_init(struct master_net *n, uint32_t number, struct master_core *core, struct master_scribe *scribe,
+int master_net_init(struct master_net *n, uint32_t number, struct master_core *core, struct master_applier *applier,
                     const struct master_server_options *o)
 {
-    *n = (struct master_net){.core = core, .scribe = scribe, .o = o};
+    *n = (struct master_net){.core = core, .applier = applier, .o = o};
     list_init(&n->arrived);
     for (int mode = 0; mode < ACK_MODES; mode++)
         list_init(&n->waiting[mode]);

@@ -27,7 +27,7 @@
 struct master_net {
     struct master_home home;
     struct master_core *core;
-    struct master_scribe *scribe;
+    struct master_applier *applier;
     struct master_records records;
     const struct master_server_options *o;
     struct loop *loop;
@@ -123,7 +123,7 @@ void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc,
 int master_net_wait_for_leader(struct master_net *n, struct rpc_request *rpc);
 void master_net_answer_askers(struct master_net *n, uint64_t before_ns); /* those that came before */
 
-int master_net_init(struct master_net *n, uint32_t number, struct master_core *core, struct master_scribe *scribe,
+int master_net_init(struct master_net *n, uint32_t number, struct master_core *core, struct master_applier *applier,
                     const struct master_server_options *options);
 void master_net_fini(struct master_net *n);
 

@@ -11,7 +11,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "master/apply/master_scribe.h"
+#include "master/apply/master_applier.h"
 #include "master/attachments/master_attachments.h"
 #include "master/core/master_ack.h"
 #include "master/import/master_import_names.h"
@@ -178,13 +178,13 @@ static int grant_error(const struct net_request *q)
     return w.capacity && !w.awaited_bytes && w.dirty >= w.capacity - w.capacity / 16 ? -CV_NO_SPACE : -CV_NO_WORKER;
 }
 
-/* What a read fetched is put into the tree, for those who ask next, by the scribe. */
+/* What a read fetched is put into the tree, for those who ask next, by the apply thread. */
 static bool install(struct net_request *q)
 {
     struct master_chain one = {0};
     q->base.install = true;
     master_chain_add(&one, &q->base);
-    return master_scribe_push(q->net->scribe, &one) == 0;
+    return master_applier_push(q->net->applier, &one) == 0;
 }
 
 /* With the lease, if everything that it shows has one, and with what it says of provisional changes. */
@@ -406,14 +406,14 @@ static bool is_read(const struct net_request *q)
 static void wait_in(struct list *waiting, struct net_request *q)
 {
     COUNT(q->net, waits, 1);
-    master_scribe_hurry(q->net->scribe, q->base.meta.depends);
+    master_applier_hurry(q->net->applier, q->base.meta.depends);
     struct list *before = waiting->prev; /* mostly the highest */
     while (before != waiting && list_entry(before, struct net_request, link)->base.meta.depends > q->base.meta.depends)
         before = before->prev;
     list_insert_after(before, &q->link);
 }
 
-/* We led when it was found. Mutations have waited for their batch with the scribe. */
+/* We led when it was found. Mutations have waited for their batch with the apply thread. */
 static void settle_certain(struct net_request *q, uint64_t now)
 {
     const struct master_core *c = q->net->core;
@@ -455,7 +455,7 @@ void net_settle(struct net_request *q, uint64_t now)
         return;
     COUNT(q->net, confirmations_wanted, 1);
     list_push_back(&q->net->uncertain, &q->link);
-    master_scribe_confirm(q->net->scribe);
+    master_applier_confirm(q->net->applier);
 }
 
 static void confirm_some(struct master_net *n, uint64_t now)
@@ -471,7 +471,7 @@ static void confirm_some(struct master_net *n, uint64_t now)
     /* A question that was asked after the last of them was found is enough for all. */
     if (!list_empty(&n->uncertain) &&
         list_entry(n->uncertain.prev, struct net_request, link)->base.executed_ns > n->core->asked_ns)
-        master_scribe_confirm(n->scribe);
+        master_applier_confirm(n->applier);
 }
 
 /* Answer what may leave; look again at what rests on batches that were taken back. */
@@ -527,7 +527,7 @@ void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc,
         return;
     master_peer_note_leadership(rpc_peer_user(rpc->peer), led_since_ns);
     if (clock_ns() >= n->core->lease_until_ns) /* an idle master must notice a frozen journal, too */
-        master_scribe_confirm(n->scribe);
+        master_applier_confirm(n->applier);
 }
 
 void master_net_answer_askers(struct master_net *n, uint64_t before_ns)

@@ -204,7 +204,7 @@ static int own_worker_register(struct own *o)
     o->answer.registered.bundles = has_level(o, META_LEVEL_BUNDLES);
     o->answer.registered.volumes = has_level(o, META_LEVEL_TIERS);
     if (r == 0)
-        master_scribe_poke(o->n->scribe); /* its row */
+        master_applier_poke(o->n->applier); /* its row */
     return r;
 }
 
@@ -313,7 +313,7 @@ static void hear(struct master_net *n, const struct rpc_request *rpc)
     struct msg_leader m;
     if (msg_leader_decode(rpc->body, rpc->header.body_len, &m) == 0 && m.cluster.n == UUID_SIZE &&
         uuid_equal(uuid_from_bytes(m.cluster), n->o->cluster) && master_core_heard(n->core, m.incarnation))
-        master_scribe_leave(n->scribe);
+        master_applier_leave(n->applier);
 }
 
 /*

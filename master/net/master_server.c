@@ -23,14 +23,14 @@ struct master_server {
     _Atomic uint32_t stopping; /* loops whose server has not stopped yet */
 };
 
-/* Two threads beside the loops do real work (scribe, writer), and the journal wants its share of the machine. */
+/* Two threads beside the loops do real work (apply thread, writer), and the journal wants its share of the machine. */
 static uint32_t loops_wanted(const struct master_options *o)
 {
     uint32_t n = o->threads ?: host_defaults()->master_net_loops;
     return min(n, (uint32_t)LOOPS_MAX);
 }
 
-int master_server_new(struct master_core *core, struct master_scribe *scribe,
+int master_server_new(struct master_core *core, struct master_applier *applier,
                       const struct master_server_options *options, struct master_server **ret)
 {
     struct master_server *s cleanup(master_server_free_p) = calloc(1, sizeof(*s));
@@ -49,11 +49,11 @@ int master_server_new(struct master_core *core, struct master_scribe *scribe,
     struct rpc_server *servers[LOOPS_MAX];
     for (; s->count < n; s->count++) {
         struct master_net *net = &s->nets[s->count];
-        int r = master_net_init(net, s->count, core, scribe, &s->o);
+        int r = master_net_init(net, s->count, core, applier, &s->o);
         if (r == 0)
-            r = master_scribe_add_home(scribe, &net->home);
+            r = master_applier_add_home(applier, &net->home);
         if (r == 0)
-            r = master_records_init(&net->records, scribe, net->loop);
+            r = master_records_init(&net->records, applier, net->loop);
         if (r < 0) {
             master_net_fini(net);
             return r;

@@ -4,7 +4,7 @@
  * in one turn are looked at together under one read lock:
  *
  *      read      -> meta_read on the loop                      --> answer, when what it rests on is safe
- *      mutation  -> meta_prepare on the loop --> scribe        --> answer, when the scribe gives it back
+ *      mutation  -> meta_prepare on the loop --> apply thread        --> answer, when the apply thread gives it back
  *      names not known yet -> the thread ufs asks the under file system, and again
  *      rows not in memory -> the database's cache, at once; else a file thread of the loop reads them, and again
  *
@@ -17,7 +17,7 @@
 
 #include "base/uuid.h"
 #include "conf/metrics.h"
-#include "master/apply/master_scribe.h"
+#include "master/apply/master_applier.h"
 #include "master/core/master_core.h"
 #include "master/core/master_options.h"
 
@@ -55,9 +55,9 @@ struct master_server_options {
     void *arg;
 };
 
-/* Makes the loops and their listeners' servers, and makes them known to the scribe (which must not run yet).
+/* Makes the loops and their listeners' servers, and makes them known to the apply thread (which must not run yet).
  * Errors: -ENOMEM; those of the loops. */
-int master_server_new(struct master_core *core, struct master_scribe *scribe,
+int master_server_new(struct master_core *core, struct master_applier *applier,
                       const struct master_server_options *options, struct master_server **ret);
 
 /* After master_server_end(), or when it never ran. NULL is fine. */
@@ -68,10 +68,10 @@ DEFINE_CLEANUP(struct master_server *, master_server_free)
 int master_server_start(struct master_server *s);
 
 /* Begin to stop: no new connections and requests; what is in flight is answered, connections are closed when theirs are,
- * or after grace_ms. The scribe must still run; stop it next: it gives back what it has. */
+ * or after grace_ms. The apply thread must still run; stop it next: it gives back what it has. */
 void master_server_stop(struct master_server *s, uint32_t grace_ms);
 
-/* Wait until all is answered and end the loops. The scribe has stopped and gives nothing back any more. */
+/* Wait until all is answered and end the loops. The apply thread has stopped and gives nothing back any more. */
 void master_server_end(struct master_server *s);
 
 /* The TCP port, when the options asked for any. */

@@ -451,11 +451,11 @@ void master_costs_gauges(struct master_costs *c, struct master_gauges *g)
 
 /* ---- life ---- */
 
-int master_costs_new(struct master_core *core, struct master_scribe *scribe, struct loop *loop,
+int master_costs_new(struct master_core *core, struct master_applier *applier, struct loop *loop,
                      struct master_costs **ret)
 {
     struct master_costs *c cleanup(freep) = calloc(1, sizeof(*c));
-    int r = c ? master_records_init(&c->records, scribe, loop) : -ENOMEM;
+    int r = c ? master_records_init(&c->records, applier, loop) : -ENOMEM;
     if (r < 0)
         return r;
     c->core = core;

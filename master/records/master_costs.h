@@ -12,10 +12,10 @@
 struct master_costs;
 struct master_gauges;
 
-/* Before the loop and the scribe start. Errors: -ENOMEM. */
-int master_costs_new(struct master_core *core, struct master_scribe *scribe, struct loop *loop,
+/* Before the loop and the apply thread start. Errors: -ENOMEM. */
+int master_costs_new(struct master_core *core, struct master_applier *applier, struct loop *loop,
                      struct master_costs **ret);
-/* Saves once more. Call it before the scribe stops. */
+/* Saves once more. Call it before the apply thread stops. */
 void master_costs_stop(struct master_costs *c);
 struct master_costs *master_costs_free(struct master_costs *c);
 

@@ -332,9 +332,9 @@ int master_lost_new(struct master_core *core, struct master_lost **ret)
     return 0;
 }
 
-int master_lost_start(struct master_lost *l, struct master_scribe *scribe, struct loop *loop)
+int master_lost_start(struct master_lost *l, struct master_applier *applier, struct loop *loop)
 {
-    int r = master_records_init(&l->records, scribe, loop);
+    int r = master_records_init(&l->records, applier, loop);
     if (r == 0)
         r = thread_start(&l->thread, "lost", watch, l);
     return r;

@@ -17,14 +17,14 @@
 #include "master/core/master_core.h"
 
 struct master_lost;
-struct master_scribe;
+struct master_applier;
 struct loop;
 
 /* Errors: -ENOMEM. */
 int master_lost_new(struct master_core *core, struct master_lost **ret);
-/* Before the scribe starts. loop: as for master_records_init(). Errors: of that, and of thread_start(). */
-int master_lost_start(struct master_lost *l, struct master_scribe *scribe, struct loop *loop);
-/* Before the scribe stops. NULL is fine, and so is a second call. */
+/* Before the apply thread starts. loop: as for master_records_init(). Errors: of that, and of thread_start(). */
+int master_lost_start(struct master_lost *l, struct master_applier *applier, struct loop *loop);
+/* Before the apply thread stops. NULL is fine, and so is a second call. */
 void master_lost_stop(struct master_lost *l);
 struct master_lost *master_lost_free(struct master_lost *l);
 
@@ -32,7 +32,7 @@ struct master_lost *master_lost_free(struct master_lost *l);
 void master_lost_hear(struct master_lost *l, const struct msg_worker_heartbeat *m);
 /* A repair has found no replica with all of this block. */
 void master_lost_found(struct master_lost *l, uint64_t inode, uint32_t block);
-/* For the scribe: the inode was cut to this size. */
+/* For the apply thread: the inode was cut to this size. */
 void master_lost_cut(void *lost, uint64_t inode, uint64_t size);
 
 /* Of those that have a name. */

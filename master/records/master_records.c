@@ -41,16 +41,16 @@ static int submit(struct master_records *records, uint16_t type, const void *mes
     if (r == 0)
         r = meta_request_decode(&c->base.meta, type, c->body.p, c->body.n);
     if (r == 0)
-        r = master_scribe_push(records->scribe, &one);
+        r = master_applier_push(records->applier, &one);
     if (r < 0)
         change_free(c);
     return r;
 }
 
-int master_records_init(struct master_records *r, struct master_scribe *scribe, struct loop *loop)
+int master_records_init(struct master_records *r, struct master_applier *applier, struct loop *loop)
 {
-    *r = (struct master_records){.scribe = scribe, .home = {.loop = loop, .take_back = take_back}};
-    return master_scribe_add_home(scribe, &r->home);
+    *r = (struct master_records){.applier = applier, .home = {.loop = loop, .take_back = take_back}};
+    return master_applier_add_home(applier, &r->home);
 }
 
 int master_records_put(struct master_records *r, const struct msg_record_put *m,

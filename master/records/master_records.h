@@ -3,20 +3,20 @@
  * Changes records (wire/record.h) from inside the leading master. Reading needs none of this: meta/meta_record.h.
  *
  * Any thread may ask. Changes that one thread asks for are executed in that order. `done` runs on the loop given at
- * init, once a majority has the change or it has failed. That loop must run until the scribe has stopped.
+ * init, once a majority has the change or it has failed. That loop must run until the apply thread has stopped.
  */
 #pragma once
 
-#include "master/apply/master_scribe.h"
+#include "master/apply/master_applier.h"
 #include "meta/meta_record.h"
 
 struct master_records {
-    struct master_scribe *scribe;
+    struct master_applier *applier;
     struct master_home home;
 };
 
-/* Call before the scribe starts. There is nothing to free. Errors: as master_scribe_add_home(). */
-int master_records_init(struct master_records *r, struct master_scribe *scribe, struct loop *loop);
+/* Call before the apply thread starts. There is nothing to free. Errors: as master_applier_add_home(). */
+int master_records_init(struct master_records *r, struct master_applier *applier, struct loop *loop);
 
 /* The message is copied; leave its head zero. done may be NULL. It gets the message's errors, -CV_NOT_LEADER or
  * -CV_UNKNOWN_OUTCOME, and after a put the new revision. Errors, without a call of done: -CV_BUSY, -CV_STOPPING, -ENOMEM. */

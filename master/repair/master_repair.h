@@ -20,7 +20,7 @@ struct master_lost;
 /* It tells the namespace how many replicas to make, and where. All arguments are borrowed. Errors: -ENOMEM; of thread_start(). */
 int master_repair_start(struct master_core *core, const struct master_options *options, struct master_workers *workers,
                         struct master_lost *lost, struct master_repair **ret);
-/* Before the scribe stops. NULL is fine, and so is a second call. */
+/* Before the apply thread stops. NULL is fine, and so is a second call. */
 void master_repair_stop(struct master_repair *r);
 struct master_repair *master_repair_free(struct master_repair *r);
 

@@ -57,9 +57,9 @@ static struct text trouble(const struct master_core *c)
                          : TEXT("its journal has less than journal.disk_reserve_bytes free: another one should lead");
 }
 
-static uint32_t add_self(const struct master_status *s, const struct master_scribe_status *scribe, struct buf *list)
+static uint32_t add_self(const struct master_status *s, const struct master_applier_status *applier, struct buf *list)
 {
-    const bool slow = scribe->disk_is_slow;
+    const bool slow = applier->disk_is_slow;
     const struct text worse = trouble(s->core);
     const struct rec_node_info node = {
         .node = s->master,
@@ -69,7 +69,7 @@ static uint32_t add_self(const struct master_status *s, const struct master_scri
                  : s->core->damaged_ns ? TEXT("damaged")
                  : s->core->disks_low  ? TEXT("disk full")
                  : slow                ? TEXT("disk slow")
-                                       : text_of(scribe->state),
+                                       : text_of(applier->state),
         .detail = slow && !worse.n ? TEXT("a write has waited for seconds for the disk of its database") : worse,
         .version = TEXT(CV_VERSION),
         .started_ns = s->started_wall_ns,
@@ -78,10 +78,11 @@ static uint32_t add_self(const struct master_status *s, const struct master_scri
 }
 
 /* The journal we are attached to. What others there are it knows, not we. */
-static uint32_t add_journal(const struct master_status *s, const struct master_scribe_status *scribe, struct buf *list)
+static uint32_t add_journal(const struct master_status *s, const struct master_applier_status *applier,
+                            struct buf *list)
 {
     uint64_t id = s->core->node;
-    bool detached = !strcmp(scribe->state, "detached");
+    bool detached = !strcmp(applier->state, "detached");
     if (!id)
         return 0;
     const struct rec_node_info node = {
@@ -234,9 +235,9 @@ static uint32_t add_own_clock(const struct master_status *s, struct buf *list)
                                                   .detail = text_of(advice)});
 }
 
-static uint32_t add_nodes(const struct master_status *s, const struct master_scribe_status *scribe, struct buf *list)
+static uint32_t add_nodes(const struct master_status *s, const struct master_applier_status *applier, struct buf *list)
 {
-    return add_self(s, scribe, list) + add_journal(s, scribe, list) +
+    return add_self(s, applier, list) + add_journal(s, applier, list) +
            master_workers_nodes(s->workers, clock_ns(), list) + master_attachments_silent(s->core, s->ufs, list) +
            master_costs_problems(s->costs, list) + master_repair_problems(s->repair, list) + add_fillers(s, list);
 }
@@ -244,11 +245,11 @@ static uint32_t add_nodes(const struct master_status *s, const struct master_scr
 void master_status_answer(void *arg, struct msg_cluster_status_answer *ret, struct buf *texts)
 {
     struct master_status *s = arg;
-    struct master_scribe_status scribe;
+    struct master_applier_status applier;
     struct meta_stats meta;
-    master_scribe_get_status(s->scribe, &scribe);
+    master_applier_get_status(s->applier, &applier);
     read_stats(s, &meta);
-    uint32_t nodes = add_nodes(s, &scribe, texts);
+    uint32_t nodes = add_nodes(s, &applier, texts);
     nodes += find_silent(s, texts).named;
     nodes += add_failing_reads(s, texts);
     nodes += add_mutes(s, texts);
@@ -258,10 +259,10 @@ void master_status_answer(void *arg, struct msg_cluster_status_answer *ret, stru
         .cluster = uuid_bytes(&s->cluster),
         .incarnation = s->core->incarnation,
         .leader = s->core->leader,
-        .term = scribe.term,
-        .committed = scribe.committed,
-        .applied = scribe.applied,
-        .flushed = scribe.flushed,
+        .term = applier.term,
+        .committed = applier.committed,
+        .applied = applier.applied,
+        .flushed = applier.flushed,
         .inodes = meta.state.inodes,
         .directories = meta.state.directories,
         .memory_bytes = meta.tree_bytes + meta.delta_bytes,
@@ -331,10 +332,10 @@ void master_status_gauges(void *arg, void *gauges)
 {
     struct master_status *s = arg;
     struct master_gauges *g = gauges;
-    struct master_scribe_status scribe;
+    struct master_applier_status applier;
     struct master_store_stats store;
     struct meta_stats meta;
-    master_scribe_get_status(s->scribe, &scribe);
+    master_applier_get_status(s->applier, &applier);
     master_store_get_stats(s->core->store, &store);
     read_stats(s, &meta);
     worker_gauges(s, g);
@@ -351,9 +352,9 @@ void master_status_gauges(void *arg, void *gauges)
     g->incarnation = s->core->incarnation;
     g->feature_level = meta.level;
     g->feature_level_max = meta.level_max;
-    g->applied_index = (int64_t)scribe.applied;
-    g->committed_index = (int64_t)scribe.committed;
-    g->flushed_index = (int64_t)scribe.flushed;
+    g->applied_index = (int64_t)applier.applied;
+    g->committed_index = (int64_t)applier.committed;
+    g->flushed_index = (int64_t)applier.flushed;
     g->inodes = (int64_t)meta.state.inodes;
     g->directories = (int64_t)meta.state.directories;
     g->orphans = (int64_t)meta.state.orphans;
@@ -367,8 +368,8 @@ void master_status_gauges(void *arg, void *gauges)
     g->overlay_rows = (int64_t)meta.overlay_rows;
     g->delta_rows = (int64_t)meta.delta_rows;
     g->delta_bytes = (int64_t)meta.delta_bytes;
-    g->scribe_queue = scribe.queued;
-    g->batches_in_flight = scribe.batches_in_flight;
+    g->scribe_queue = applier.queued;
+    g->batches_in_flight = applier.batches_in_flight;
     if (s->server)
         s->server_gauges(s->server, g);
     g->database_cache_bytes = (int64_t)store.cache_bytes;
@@ -376,7 +377,7 @@ void master_status_gauges(void *arg, void *gauges)
     g->database_files = (int64_t)store.files;
     g->database_flushes = (int64_t)store.flushes;
     g->disk_free_bytes = (int64_t)s->core->disk_free;
-    g->disk_wait_ns = (int64_t)(scribe.disk_wait_ms * NS_PER_MS);
+    g->disk_wait_ns = (int64_t)(applier.disk_wait_ms * NS_PER_MS);
     g->disk_low = s->core->disks_low != 0;
     g->disk_held = s->core->disk_held;
     g->damaged = s->core->damaged_ns != 0;
@@ -386,11 +387,11 @@ void master_status_gauges(void *arg, void *gauges)
 /* A master that follows is ready too: it is what takes over. */
 int master_status_ready(const struct master_status *s, char *why, size_t why_size)
 {
-    struct master_scribe_status scribe;
-    master_scribe_get_status(s->scribe, &scribe);
+    struct master_applier_status applier;
+    master_applier_get_status(s->applier, &applier);
     if (master_core_leads(s->core))
         return 0;
-    if (scribe.attached == 0 || !strcmp(scribe.state, "detached")) {
+    if (applier.attached == 0 || !strcmp(applier.state, "detached")) {
         snprintf(why, why_size, "no link to the journal");
         return -CV_UNREACHABLE;
     }
@@ -402,8 +403,8 @@ int master_status_ready(const struct master_status *s, char *why, size_t why_siz
         snprintf(why, why_size, "no room in %s: the database is not written", s->options->dir);
         return -ENOSPC;
     }
-    if (strcmp(scribe.state, "following") != 0 || s->core->leader == s->core->node) {
-        snprintf(why, why_size, "not serving yet, applied %" PRIu64 " of %" PRIu64, scribe.applied, scribe.committed);
+    if (strcmp(applier.state, "following") != 0 || s->core->leader == s->core->node) {
+        snprintf(why, why_size, "not serving yet, applied %" PRIu64 " of %" PRIu64, applier.applied, applier.committed);
         return -CV_NOT_LEADER;
     }
     return 0;
@@ -411,17 +412,17 @@ int master_status_ready(const struct master_status *s, char *why, size_t why_siz
 
 int master_status_json(struct master_status *s, struct buf *out)
 {
-    struct master_scribe_status scribe;
+    struct master_applier_status applier;
     struct meta_stats meta;
     char cluster[UUID_STRING];
-    master_scribe_get_status(s->scribe, &scribe);
+    master_applier_get_status(s->applier, &applier);
     read_stats(s, &meta);
     int r = buf_printf(out,
                        "{\"cluster\": \"%s\", \"state\": \"%s\", \"term\": %" PRIu64 ", \"committed\": %" PRIu64
                        ", \"applied\": %" PRIu64 ", \"flushed\": %" PRIu64 ", \"inodes\": %" PRIu64
                        ", \"directories\": %" PRIu64 ", \"sessions\": %" PRIu64 ", \"ack_mode\": \"%s\", \"address\": ",
-                       uuid_format(s->cluster, cluster), scribe.state, scribe.term, scribe.committed, scribe.applied,
-                       scribe.flushed, meta.state.inodes, meta.state.directories, meta.sessions,
+                       uuid_format(s->cluster, cluster), applier.state, applier.term, applier.committed,
+                       applier.applied, applier.flushed, meta.state.inodes, meta.state.directories, meta.sessions,
                        ack_name(s->options->ack_mode));
     if (r == 0)
         r = json_write_text(out, s->address);

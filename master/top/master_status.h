@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/uuid.h"
-#include "master/apply/master_scribe.h"
+#include "master/apply/master_applier.h"
 #include "master/attachments/master_ufs.h"
 #include "master/core/master_core.h"
 #include "master/core/master_options.h"
@@ -16,7 +16,7 @@ struct master_gauges;
 
 struct master_status {
     struct master_core *core;
-    struct master_scribe *scribe;
+    struct master_applier *applier;
     struct master_workers *workers;
     struct master_ufs *ufs;
     struct master_writeback *writeback;

@@ -22,7 +22,7 @@ int top_new(struct master_status *status, struct metrics *metrics, uint32_t io_b
 struct top *top_free(struct top *t); /* after the network loops have ended */
 
 int top_start(struct top *t);
-/* Before the scribe stops: ask it nothing more, and refuse requests. */
+/* Before the apply thread stops: ask it nothing more, and refuse requests. */
 void top_stop(struct top *t);
 
 /* Any thread: a report of a ROW_CLIENT (id: its session) or a ROW_WORKER. last: the session closes. */

@@ -175,5 +175,5 @@ void top_masters_ask(struct top *t)
     m->asking_journal = true;
     m->pending++;
     m->journal = (struct master_admin){.home = t->loop, .back = on_journal, .message.command = TEXT("status")};
-    master_scribe_admin(t->status->scribe, &m->journal);
+    master_applier_admin(t->status->applier, &m->journal);
 }

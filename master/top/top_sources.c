@@ -104,19 +104,19 @@ struct text top_sources_own_report(struct top *t)
 {
     struct master_metrics *sums cleanup(freep) = metrics_sum(t->metrics, &master_metric_set);
     struct reporter *r = &t->reporter;
-    struct master_scribe_status scribe;
-    master_scribe_get_status(t->status->scribe, &scribe);
+    struct master_applier_status applier;
+    master_applier_get_status(t->status->applier, &applier);
     reporter_begin(r);
     reporter_log(r);
     for (unsigned op = 0; sums && op < MASTER_OP_COUNT; op++)
         if (is_load(op))
             reporter_op(r, LAYER_MASTER, master_op_names[op], &sums->op_ns[op], true);
     reporter_self(r);
-    rows_number(&r->rows, F_term, scribe.term);
-    rows_number(&r->rows, F_applied, scribe.applied);
-    rows_number(&r->rows, F_unapplied, scribe.committed - min(scribe.applied, scribe.committed));
-    rows_number(&r->rows, F_unflushed, scribe.applied - min(scribe.flushed, scribe.applied));
-    rows_number(&r->rows, F_queue, scribe.queued);
+    rows_number(&r->rows, F_term, applier.term);
+    rows_number(&r->rows, F_applied, applier.applied);
+    rows_number(&r->rows, F_unapplied, applier.committed - min(applier.applied, applier.committed));
+    rows_number(&r->rows, F_unflushed, applier.applied - min(applier.flushed, applier.applied));
+    rows_number(&r->rows, F_queue, applier.queued);
     rows_number(&r->rows, F_disk_free, t->status->core->disk_free);
     rows_number(&r->rows, F_uptime, (clock_ns() - t->status->started_ns) / NS_PER_MS);
     return rows_bytes(&r->rows);

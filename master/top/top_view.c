@@ -9,7 +9,7 @@
 
 #define HOT_SHOWN     100
 #define PATH_CACHE_MS 10000 /* a rename shows after this */
-#define NAMES_BUDGET  32768 /* compared for one answer: the scribe waits about a millisecond at most */
+#define NAMES_BUDGET  32768 /* compared for one answer: the apply thread waits about a millisecond at most */
 
 static struct row own_figures(struct top *t, uint64_t now_ns)
 {

@@ -103,7 +103,7 @@ uint64_t master_watch_down_blocks(struct master_watch *w)
     return (uint64_t)blocks;
 }
 
-int master_watch_start(const struct master_watch_options *o, struct master_scribe *scribe, struct loop *loop,
+int master_watch_start(const struct master_watch_options *o, struct master_applier *applier, struct loop *loop,
                        struct master_watch **ret)
 {
     struct master_watch *w = malloc(sizeof(*w));
@@ -111,7 +111,7 @@ int master_watch_start(const struct master_watch_options *o, struct master_scrib
         return -ENOMEM;
     *w = (struct master_watch){.o = *o, .lock = PTHREAD_MUTEX_INITIALIZER};
     meta_request_init(&w->request);
-    int r = master_records_init(&w->records, scribe, loop) ?: thread_start(&w->thread, "watch", run, w);
+    int r = master_records_init(&w->records, applier, loop) ?: thread_start(&w->thread, "watch", run, w);
     if (r < 0)
         master_watch_free(w);
     else

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "master/apply/master_scribe.h"
+#include "master/apply/master_applier.h"
 #include "master/core/master_metrics.h"
 
 struct master_watch;
@@ -19,10 +19,10 @@ struct master_watch_options {
     const char *socket; /* of this master */
 };
 
-/* Before the scribe starts. loop: as for master_records_init(). Errors: -ENOMEM; of thread_start(). */
-int master_watch_start(const struct master_watch_options *o, struct master_scribe *scribe, struct loop *loop,
+/* Before the apply thread starts. loop: as for master_records_init(). Errors: -ENOMEM; of thread_start(). */
+int master_watch_start(const struct master_watch_options *o, struct master_applier *applier, struct loop *loop,
                        struct master_watch **ret);
-/* Before the scribe stops. NULL is fine, and so is a second call. */
+/* Before the apply thread stops. NULL is fine, and so is a second call. */
 void master_watch_stop(struct master_watch *w);
 struct master_watch *master_watch_free(struct master_watch *w);
 

@@ -85,7 +85,7 @@ void watch_temporary(struct master_watch *w, struct findings *f)
         if (needed < 0)
             return;
         master_workers_judge_vanished(w->o.workers, v, needed, clock_ns());
-        master_scribe_poke(w->records.scribe);
+        master_applier_poke(w->records.applier);
         w->vanished = (struct vanished_search){0};
     }
 }

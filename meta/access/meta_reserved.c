@@ -6,7 +6,7 @@
 
 #include "meta/meta_record.h"
 
-#define LOOKS_MAX 1024 /* at keys, and at quotas, for one directory: the scribe holds the namespace meanwhile */
+#define LOOKS_MAX 1024 /* at keys, and at quotas, for one directory: the apply thread holds the namespace meanwhile */
 
 /* so_far: of earlier calls. It goes on after a missing row, so that all are fetched at once. */
 static int holds(struct run *u, const struct meta_inode *dir, uint64_t reserved, int so_far)

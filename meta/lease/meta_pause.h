@@ -22,7 +22,7 @@ bool pause_is_on(const struct run *u, uint64_t inode);
 uint64_t pause_age_ns(const struct run *u, uint64_t inode); /* while it is on */
 
 /* Before a truncation. Another session that has the turn would append at the old end.
- * Errors: -CV_STORE_FIRST ask again; -CV_BUSY would stall the scribe. */
+ * Errors: -CV_STORE_FIRST ask again; -CV_BUSY would stall the apply thread. */
 int pause_for_truncation(struct run *u, uint64_t inode);
 bool pause_awaits_truncation(const struct run *u, uint64_t inode); /* new writers must then ask for the turn */
 /* A request has ended, or has paused a file. If an earlier try has paused another file, that pause ends: a retry may fail, or find

@@ -17,7 +17,7 @@ static const struct meta_op ops[] = {
 };
 
 static const struct meta_op inner_ops[] = {
-#define INNER(name_) [META_OP_##name_] = {.name = #name_, .op_class = META_SCRIBE, .run = inner_##name_},
+#define INNER(name_) [META_OP_##name_] = {.name = #name_, .op_class = META_APPLIER, .run = inner_##name_},
     META_INNER_OPS_(INNER)
 #undef INNER
 };

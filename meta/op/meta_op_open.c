@@ -255,7 +255,7 @@ int op_close(struct run *u)
 
 /* --- handles of the leader before ----------------------------------------------------------------------------------------- */
 
-#define REASSERT_MAX 4096u /* in one message: the scribe's other work waits */
+#define REASSERT_MAX 4096u /* in one message: the apply thread's other work waits */
 
 /* A create or open is repeated. If an earlier leader or process executed it, the client never learned the handle and could not tell us. */
 int open_again(struct run *u, uint32_t flags)

@@ -231,7 +231,7 @@ static int run_request(struct run *u)
         return -CV_OWNED;
     if (q->op->once == META_ONCE_ADMIN && !q->caller.session)
         return q->op->run(u);
-    if (q->caller.session || q->op_class == META_SCRIBE) {
+    if (q->caller.session || q->op_class == META_APPLIER) {
         int r = see_session(u, q->caller.session, &s);
         if (r < 0)
             return r;
@@ -283,11 +283,11 @@ int meta_read(const struct meta *m, struct meta_request *q)
 
 int meta_prepare(const struct meta *m, struct meta_request *q)
 {
-    assert(q->op_class == META_SCRIBE);
+    assert(q->op_class == META_APPLIER);
     struct run u = {.m = (struct meta *)(uintptr_t)m, .q = q, .dry = true};
     run_begin(&u);
     int r = run_request(&u);
-    return lacks_something(r) ? r : 0; /* anything else is for the scribe to find */
+    return lacks_something(r) ? r : 0; /* anything else is for the apply thread to find */
 }
 
 int meta_check_subtree(const struct meta *m, struct meta_request *q)
@@ -299,7 +299,7 @@ int meta_check_subtree(const struct meta *m, struct meta_request *q)
 
 int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns)
 {
-    assert(q->op_class == META_SCRIBE);
+    assert(q->op_class == META_APPLIER);
     struct run u = {.m = m, .q = q, .now_ns = max(wall_ns, m->time_ns + 1), .first_id = m->next_id};
     run_begin(&u);
     if (q->need_count)

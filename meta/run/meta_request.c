@@ -66,7 +66,7 @@ void meta_request_inner(struct meta_request *q, enum meta_inner what, uint64_t a
 {
     q->op = meta_op_inner(what);
     q->type = 0;
-    q->op_class = META_SCRIBE;
+    q->op_class = META_APPLIER;
     q->arg = arg;
 }
 

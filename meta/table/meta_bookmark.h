@@ -3,7 +3,7 @@
  * Where the removal of a tree has stopped. The next step begins there. From the first name on, it would pass all names that are deleted
  * already, and the removal would take quadratic time.
  *
- * A bookmark is a hint in the leader's memory. It may be lost, and names before it may come back. Owner: the scribe; readers look under
+ * A bookmark is a hint in the leader's memory. It may be lost, and names before it may come back. Owner: the apply thread; readers look under
  * the shared lock.
  */
 #pragma once

@@ -7,7 +7,7 @@
  *
  * An inode has its place in one of two sets of FRESH_WAYS slots; the one compared longest ago makes room.
  *
- * Owner: the scribe; readers look under the shared lock.
+ * Owner: the apply thread; readers look under the shared lock.
  */
 #pragma once
 

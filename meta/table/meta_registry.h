@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Rows of small tables that are always in memory: attachments, their tallies, workers. Each row is kept twice, as executed (now) and as
- * committed, so that undoing a batch need not ask the base. Owner: the scribe; readers look under the shared lock.
+ * committed, so that undoing a batch need not ask the base. Owner: the apply thread; readers look under the shared lock.
  */
 #pragma once
 

@@ -3,7 +3,7 @@
  * Sessions, their slots, and open handles: always in memory.
  *
  * Sessions and slots are rows too. Each is kept as executed (now) and as committed, so that undoing a batch need not
- * ask the base. Handles are not rows: the leader holds them, and clients tell them to a new leader. Owner: the scribe;
+ * ask the base. Handles are not rows: the leader holds them, and clients tell them to a new leader. Owner: the apply thread;
  * readers look under the shared lock.
  */
 #pragma once

@@ -284,7 +284,7 @@ int writeback_see_opening(struct run *u, const struct meta_inode *i, bool only_r
     if (!(i->writeback_flags & MARK_INTENT) || !writeback_is_on(u, i->attachment))
         return 0;
     int r = writeback_row_see(u, i, &row);
-    if (r < 0 || !row.doomed || u->dry) /* only the scribe knows the time */
+    if (r < 0 || !row.doomed || u->dry) /* only the apply thread knows the time */
         return r;
     if (only_reads && row.publishes && u->now_ns > i->writeback_moved_ns + READER_WAITS_NS)
         return 0;

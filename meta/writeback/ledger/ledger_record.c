@@ -535,7 +535,7 @@ static int record_step(struct ledger *l, struct writeback_place place, bool is_o
     const uint64_t first = first_to_record(l, t, &left_behind);
     if (left_behind && !l->error)
         return writeback_carry(l->u, first) ?: !l->u->dry;
-    if (first != place.b && l->u->dry) /* the scribe will get here, too */
+    if (first != place.b && l->u->dry) /* the apply thread will get here, too */
         record_item(l, t, &s);
     if (first != place.b && !l->error) {
         ledger_begin(l);

@@ -212,7 +212,7 @@ struct ledger *ledger_new(struct run *u, uint32_t attachment)
     l->real = writeback_keeps_parents(u, attachment);
     l->horizon_ns = 0;
     l->offer = NULL;
-    if (u->dry) /* only the scribe knows the time. A guess is enough to have the right rows fetched */
+    if (u->dry) /* only the apply thread knows the time. A guess is enough to have the right rows fetched */
         u->now_ns = u->m->time_ns + 1;
     ledger_begin(l);
     return l;

@@ -2,7 +2,7 @@
 /*
  * A worker asks for work. The leader records the inbox, and gives a turn to what is due, until the worker has no free slots.
  *
- * The dry run does the same without committing, and so has the rows fetched. A turn that still lacks a row on the scribe keeps its place.
+ * The dry run does the same without committing, and so has the rows fetched. A turn that still lacks a row on the apply thread keeps its place.
  */
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/ledger/ledger_rows.h"

@@ -334,7 +334,7 @@ int writeback_round_advance(struct run *u, uint32_t attachment)
                                                   [ROUND_ENDING] = end_page};
     struct page p = {.u = u, .attachment = attachment};
     struct meta_writeback_tally tally = writeback_tally(u, attachment);
-    if (u->dry) /* only the scribe knows the time */
+    if (u->dry) /* only the apply thread knows the time */
         return tally.round_state == ROUND_SENDING
                    ? page_see(&p, LANE_MEMBER, (struct writeback_place){tally.round_from, 0})
                    : tally.round_state != ROUND_IDLE;

@@ -357,7 +357,7 @@ int rounds_take(struct run *u)
 {
     const struct msg_writeback_take *msg = &u->q->message.writeback_take;
     int r = writeback_round_advance(u, msg->attachment);
-    if (r >= 0 && u->dry && writeback_has_open_needs(u)) /* that the scribe has found */
+    if (r >= 0 && u->dry && writeback_has_open_needs(u)) /* that the apply thread has found */
         return -CV_NOT_PREPARED;
     if (r != 0)
         return min(r, 0);

@@ -186,7 +186,7 @@ int rw_take(struct run *u)
 {
     const struct msg_writeback_take *msg = &u->q->message.writeback_take;
     const bool spreading = writeback_tally(u, msg->attachment).spreading;
-    if (u->dry && writeback_has_open_needs(u)) /* that the scribe has found */
+    if (u->dry && writeback_has_open_needs(u)) /* that the apply thread has found */
         return -CV_NOT_PREPARED;
     if (spreading && (!msg->answered_ns || hash_u64(msg->answered_ns) & 1))
         return writeback_spread(u, msg->attachment);

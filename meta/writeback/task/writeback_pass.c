@@ -2,7 +2,7 @@
 /*
  * A worker asks for work. This carries out the plans of the inodes that are due, oldest first, until the worker has no free slots.
  *
- * Plans depend on the time, which only the scribe has. So the scribe goes through the inodes twice: first to find all rows that are
+ * Plans depend on the time, which only the apply thread has. So the apply thread goes through the inodes twice: first to find all rows that are
  * not in memory, then to change them. Each inode is changed whole or not at all.
  */
 #include "meta/writeback/task/writeback_pass.h"
@@ -235,7 +235,7 @@ int writeback_list_queue(struct run *u, writeback_describe_fn *describe, void *a
     struct msg_writeback_list_answer *a = &u->q->answer.writeback_list;
     struct writeback_place page[WRITEBACK_WINDOW];
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW), listed = 0;
-    struct run timed = *u; /* the rules need a time, which only the scribe has */
+    struct run timed = *u; /* the rules need a time, which only the apply thread has */
     timed.now_ns = max(u->now_ns, u->m->time_ns);
     int count = writeback_lane_see(u, msg->attachment, LANE_ITEM, (struct writeback_place){0, msg->from}, most, page);
     int missing = min(count, 0);

@@ -92,7 +92,7 @@ void writeback_offer_clean(struct writeback_offer *o, struct writeback_item *t, 
                            uint32_t count);
 void writeback_offer_answer(struct writeback_offer *o);
 int writeback_release_lost(struct run *u);
-bool writeback_has_open_needs(const struct run *u); /* rows that the scribe has asked for */
+bool writeback_has_open_needs(const struct run *u); /* rows that the apply thread has asked for */
 
 /* --- writeback_content.c --- */
 /* Complete a task with content and attributes, and append it to the list. Changes nothing.

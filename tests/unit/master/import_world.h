@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The real namespace, import and S3 client around a simulated bucket. Only the scribe, the network loop and the client's retries
+ * The real namespace, import and S3 client around a simulated bucket. Only the apply thread, the network loop and the client's retries
  * are stand-ins. Each answer is judged by the invariants of docs/internals/listings.md.
  */
 #pragma once
@@ -84,8 +84,8 @@ WRAPS(master_ufs_count_stale);
 WRAPS(web_back_off);
 WRAPS(fresh_judge);
 WRAPS(import_seen_has);
-WRAPS(master_scribe_add_home);
-WRAPS(master_scribe_push);
+WRAPS(master_applier_add_home);
+WRAPS(master_applier_push);
 /* NOLINTEND(bugprone-reserved-identifier) */
 
 bool WRAP(master_ufs_is_down)(struct master_ufs *u, uint32_t attachment)
@@ -120,7 +120,7 @@ bool WRAP(import_seen_has)(const struct import_seen *s, struct text name)
     return mutant == nothing_swept || REAL(import_seen_has)(s, name);
 }
 
-/* ---- the scribe ---- */
+/* ---- the apply thread ---- */
 
 struct entry {
     struct loop_timer timer;
@@ -141,12 +141,12 @@ static void write_entry(struct loop_timer *timer)
     loop_post(NULL, &q->job);
 }
 
-int WRAP(master_scribe_add_home)(struct master_scribe *s, struct master_home *home)
+int WRAP(master_applier_add_home)(struct master_applier *s, struct master_home *home)
 {
     return 0;
 }
 
-int WRAP(master_scribe_push)(struct master_scribe *s, struct master_chain *chain)
+int WRAP(master_applier_push)(struct master_applier *s, struct master_chain *chain)
 {
     for (struct master_request *q = chain->first; q; q = take(q->next)) {
         struct entry *e = calloc(1, sizeof(*e));
@@ -372,7 +372,7 @@ static void end_import(void)
     master_import_stop(world.import);
     while (world.import->active || world.import->waiting || sim.first)
         ck_assert(sim_step(UINT64_MAX));
-    sim_pass(5); /* bookmarks leave the scribe */
+    sim_pass(5); /* bookmarks leave the apply thread */
     world.import = master_import_free(world.import);
 }
 

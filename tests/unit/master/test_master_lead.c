@@ -218,7 +218,7 @@ TEST(lead_without_a_lease_answers_when_a_majority_has_confirmed_it)
     cluster_fini(&k);
 }
 
-/* A leader that nobody follows any more: nothing it remembers is told, whether read or found by the scribe. */
+/* A leader that nobody follows any more: nothing it remembers is told, whether read or found by the apply thread. */
 TEST(lead_that_is_not_confirmed_answers_nothing)
 {
     struct cluster k;
@@ -238,7 +238,7 @@ TEST(lead_that_is_not_confirmed_answers_nothing)
         ask_create(k.c, "there", 3),
     };
     until(k.journal->reads > asked);
-    ck_assert_int_eq(create(k.c, "y"), 0); /* behind all of them on this connection, and with the scribe */
+    ck_assert_int_eq(create(k.c, "y"), 0); /* behind all of them on this connection, and with the apply thread */
     for (int i = 0; i < 6; i++)
         ck_assert_msg(!is_answered(a[i]), "%d was answered", i);
     fake_journal_follow(k.journal);

@@ -214,7 +214,7 @@ static void play_op(struct play *p)
         ck_assert_int_eq(buf_append(&p->last, p->g.body.p, p->g.body.n), 0);
         p->last_type = p->g.q.type;
         p->last_entry = p->g.log_count + 1;
-    } else if (p->g.q.op_class == META_SCRIBE && p->g.q.type != MSG_close) {
+    } else if (p->g.q.op_class == META_APPLIER && p->g.q.type != MSG_close) {
         p->last_type = 0; /* the slot has moved on */
     }
     if (below(p, 10) == 0)

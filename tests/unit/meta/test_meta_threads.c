@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The core as the daemon uses it: readers under a shared lock, a scribe that takes it exclusively for a group, a thread
- * that writes deltas to the base beside them. The scribe makes and removes names in pairs within one group: a listing
+ * The core as the daemon uses it: readers under a shared lock, an apply thread that takes it exclusively for a group, a thread
+ * that writes deltas to the base beside them. The apply thread makes and removes names in pairs within one group: a listing
  * shows both of a pair or neither. For the thread sanitizer above all.
  */
 #include "tests/unit/meta/meta_rig.h"
@@ -204,7 +204,8 @@ static void scribe(int rounds)
             pthread_rwlock_wrlock(&s.lock);
             if (execute(&q[0], 1) == 0) {
                 ck_assert_int_eq(q[0].error, 0);
-                while (execute(&q[1], 1) < 0) /* a real scribe would let go; here readers must not see half a pair */
+                while (execute(&q[1], 1) <
+                       0) /* a real apply thread would let go; here readers must not see half a pair */
                     if (meta_prepare(s.m, &q[1]) < 0)
                         ck_assert_int_eq(meta_fetch(&s.base, &q[1], false), 0);
                 ck_assert_int_eq(q[1].error, 0);

@@ -21,7 +21,7 @@
 #include <errno.h>
 
 #include "base/random.h"
-#include "master/apply/master_scribe_internal.h"
+#include "master/apply/master_applier_internal.h"
 #include "master/attachments/master_ufs.h"
 #include "meta/meta_record.h"
 #include "rpc/rpc_heard.h"
@@ -31,7 +31,7 @@
 /* ---- is it still us? ------------------------------------------------------------------------------------------------- */
 
 /* A change of role is on its way, or too many ask. */
-static void confirm_later(struct master_scribe *s)
+static void confirm_later(struct master_applier *s)
 {
     atomic_store(&s->confirm_wanted, true);
     loop_timer_start(s->loop, &s->confirm_again, clock_ns() + CONFIRM_AGAIN_MS * NS_PER_MS);
@@ -39,9 +39,9 @@ static void confirm_later(struct master_scribe *s)
 
 /* The journal answers when a majority has followed it after we asked: then what was read before we asked was the truth.
  * The index it names is no matter to a leader: its memory is ahead of what is committed. */
-static void confirm(struct master_scribe *s)
+static void confirm(struct master_applier *s)
 {
-    if (s->confirming || scribe_state(s) != SCRIBE_LEADING || !atomic_exchange(&s->confirm_wanted, false))
+    if (s->confirming || applier_state(s) != APPLIER_LEADING || !atomic_exchange(&s->confirm_wanted, false))
         return;
     s->core->asked_ns = s->confirm_asked_ns = clock_ns();
     s->confirming = master_link_read(s->link, ++s->confirm_context) == 0;
@@ -51,9 +51,9 @@ static void confirm(struct master_scribe *s)
         confirm_later(s);
 }
 
-void scribe_on_read_index(void *arg, const struct msg_link_read_index *m)
+void applier_on_read_index(void *arg, const struct msg_link_read_index *m)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     if (!s->confirming || m->context != s->confirm_context)
         return;
     s->confirming = false;
@@ -63,22 +63,22 @@ void scribe_on_read_index(void *arg, const struct msg_link_read_index *m)
     }
     s->core->confirmed_ns = s->confirm_asked_ns;
     confirm(s);
-    scribe_post(s, true);
+    applier_post(s, true);
 }
 
 static void confirm_run(struct loop_job *job)
 {
-    struct master_scribe *s = container_of(job, struct master_scribe, confirm);
+    struct master_applier *s = container_of(job, struct master_applier, confirm);
     atomic_store(&s->confirm_posted, false);
     confirm(s);
 }
 
 static void confirm_again_fired(struct loop_timer *timer)
 {
-    confirm(container_of(timer, struct master_scribe, confirm_again));
+    confirm(container_of(timer, struct master_applier, confirm_again));
 }
 
-void master_scribe_confirm(struct master_scribe *s)
+void master_applier_confirm(struct master_applier *s)
 {
     atomic_store(&s->confirm_wanted, true);
     if (!atomic_exchange(&s->confirm_posted, true))
@@ -87,7 +87,7 @@ void master_scribe_confirm(struct master_scribe *s)
 
 /* ---- a later incarnation -------------------------------------------------------------------------------------------- */
 
-void scribe_tell_later(struct master_scribe *s)
+void applier_report_incarnation(struct master_applier *s)
 {
     const struct msg_link_later m = {.incarnation = s->core->later};
     if (rpc_incarnation_is_later(m.incarnation, s->core->incarnation))
@@ -96,18 +96,18 @@ void scribe_tell_later(struct master_scribe *s)
 
 static void leave_run(struct loop_job *job)
 {
-    struct master_scribe *s = container_of(job, struct master_scribe, leave);
+    struct master_applier *s = container_of(job, struct master_applier, leave);
     atomic_store(&s->leave_posted, false);
-    scribe_tell_later(s);
+    applier_report_incarnation(s);
 }
 
-void master_scribe_leave(struct master_scribe *s)
+void master_applier_leave(struct master_applier *s)
 {
     if (!atomic_exchange(&s->leave_posted, true))
         loop_post(s->loop, &s->leave);
 }
 
-void scribe_role_init(struct master_scribe *s)
+void applier_role_init(struct master_applier *s)
 {
     s->leave.run = leave_run;
     s->confirm.run = confirm_run;
@@ -117,14 +117,14 @@ void scribe_role_init(struct master_scribe *s)
 /* ---- leading -------------------------------------------------------------------------------------------------------- */
 
 /* Requests are served from the moment there is a root, and counters are those of this incarnation. */
-void scribe_serve_if_formatted(struct master_scribe *s)
+void applier_serve_if_formatted(struct master_applier *s)
 {
-    if (s->core->leading || scribe_state(s) != SCRIBE_LEADING || !meta_is_formatted(s->core->meta) ||
+    if (s->core->leading || applier_state(s) != APPLIER_LEADING || !meta_is_formatted(s->core->meta) ||
         meta_incarnation(s->core->meta) < s->core->incarnation)
         return;
     atomic_store_explicit(&s->core->leading, s->term, memory_order_release);
     s->serves_anew = true;
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
     uint64_t took_ns = clock_ns() - s->elected_ns;
     OBSERVE(s, promotion_ns, took_ns);
     log_info("leading in term %llu, log index %llu, %llu.%llu ms after the journal said so (%llu entries behind then)",
@@ -147,7 +147,7 @@ static bool has_sessions(const struct meta *m)
 
 static bool know_worker(void *arg, const struct meta_worker_row *row)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     int r = master_workers_known(s->o.workers, row, clock_ns());
     if (r < 0)
         log_warn(r, "worker " TEXT_FMT " is not known until it registers", TEXT_ARG(row->address));
@@ -155,7 +155,7 @@ static bool know_worker(void *arg, const struct meta_worker_row *row)
 }
 
 /* [R] */
-static void know_workers(struct master_scribe *s)
+static void know_workers(struct master_applier *s)
 {
     if (!s->o.workers)
         return;
@@ -163,16 +163,16 @@ static void know_workers(struct master_scribe *s)
     meta_workers(s->core->meta, know_worker, s);
 }
 
-void scribe_count_lost(struct master_scribe *s)
+void applier_count_lost(struct master_applier *s)
 {
     COUNT(s, lost_acked_ops, s->acks.lost - s->lost_counted);
     s->lost_counted = s->acks.lost;
 }
 
-void scribe_lead(struct master_scribe *s)
+void applier_lead(struct master_applier *s)
 {
     struct meta *m = s->core->meta;
-    s->state = SCRIBE_LEADING;
+    s->state = APPLIER_LEADING;
     if (s->o.sessions)
         master_sessions_reset(s->o.sessions);
     s->core->led_since_ns = clock_ns();
@@ -185,7 +185,7 @@ void scribe_lead(struct master_scribe *s)
     s->last_expiry_ns = 0;
     COUNT(s, leaderships, 1);
     master_ack_settle(&s->acks);
-    scribe_count_lost(s);
+    applier_count_lost(s);
     s->core->early = 0;
     s->core->generation = random_u64();
     master_core_write_lock(s->core);
@@ -197,7 +197,7 @@ void scribe_lead(struct master_scribe *s)
     meta_set_clock(m, master_clock_state(&s->core->clock, clock_ns()));
     meta_await_replays(m, clock_ns());
     master_leases_lead(&s->core->leases, m);
-    scribe_look_at_modes(s, false); /* sessions of before ask until they are told by us */
+    applier_check_ack_modes(s, false); /* sessions of before ask until they are told by us */
     know_workers(s);
     if (s->o.ufs)
         master_ufs_attachments_changed(s->o.ufs);
@@ -205,13 +205,13 @@ void scribe_lead(struct master_scribe *s)
         meta_allow_purge(m);
         s->purge_allowed = true;
     }
-    scribe_serve_if_formatted(s);
+    applier_serve_if_formatted(s);
     master_core_unlock(s->core);
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
 }
 
 /* What was answered early and is taken back: lost, unless the log may still have it. */
-static void take_notes(struct master_scribe *s, uint32_t position, bool unknown)
+static void take_notes(struct master_applier *s, uint32_t position, bool unknown)
 {
     for (uint32_t i = position; i < s->batches.count; i++) {
         struct master_batch_entry *e = master_batches_at(&s->batches, i);
@@ -221,12 +221,12 @@ static void take_notes(struct master_scribe *s, uint32_t position, bool unknown)
             master_ack_lost(&s->acks, &e->waits.acked);
     }
     master_ack_lost(&s->acks, &s->batches.filling.acked);
-    scribe_count_lost(s);
+    applier_count_lost(s);
 }
 
 /* Take back all from this position in the book on, and what is being filled, answering their requests with error. unknown:
  * they may be in the log all the same. Under the write lock. */
-void scribe_undo(struct master_scribe *s, uint32_t position, int error, bool unknown)
+void applier_undo(struct master_applier *s, uint32_t position, int error, bool unknown)
 {
     struct meta *m = s->core->meta;
     struct meta_open_batch now = meta_batch_now(m);
@@ -241,24 +241,24 @@ void scribe_undo(struct master_scribe *s, uint32_t position, int error, bool unk
         s->core->generation++;
         s->core->early = s->batches.count ? master_batches_at(&s->batches, s->batches.count - 1)->number : 0;
     }
-    if (scribe_state(s) == SCRIBE_LEADING && (first || now.op_count) &&
+    if (applier_state(s) == APPLIER_LEADING && (first || now.op_count) &&
         meta_undoes_provisional(m, first ? first : now.number)) {
         meta_await_replays(m, clock_ns());
         s->core->generation++;
     }
-    scribe_look_at_modes(s, true);
+    applier_check_ack_modes(s, true);
     s->core->view++;
     s->unhurried_ops = 0;
     s->filling_since_ns = s->opened_ns = 0;
     if (s->o.workers)
         master_workers_store_again(s->o.workers);
-    scribe_give_back_all(s, &chain, error);
+    applier_give_back_all(s, &chain, error);
 }
 
 /* Answer those who wait for a commit, and tell from which position on nothing can be committed any more. The journal says
  * "proposed" before it says that our role is over, so what it has not said that of will never be in the log. When the
  * link is lost nobody knows, but of what was never sent. */
-static uint32_t give_up_waiting(struct master_scribe *s, bool lost)
+static uint32_t give_up_waiting(struct master_applier *s, bool lost)
 {
     uint32_t void_from = s->batches.count;
     for (uint32_t i = s->batches.count; i-- > 0;) {
@@ -266,33 +266,33 @@ static uint32_t give_up_waiting(struct master_scribe *s, bool lost)
         bool is_void = lost ? e->sequence == 0 : e->index == 0;
         if (is_void)
             void_from = i;
-        scribe_give_back_all(s, &e->waits.mode, is_void ? -CV_NOT_LEADER : -CV_UNKNOWN_OUTCOME);
-        scribe_give_back_all(s, &e->waits.strict, is_void ? -CV_NOT_LEADER : -CV_UNKNOWN_OUTCOME);
+        applier_give_back_all(s, &e->waits.mode, is_void ? -CV_NOT_LEADER : -CV_UNKNOWN_OUTCOME);
+        applier_give_back_all(s, &e->waits.strict, is_void ? -CV_NOT_LEADER : -CV_UNKNOWN_OUTCOME);
     }
     return lost ? 0 : void_from;
 }
 
 /* We lead no longer. What was proposed may still be committed, if the link told us so (not lost). */
-void scribe_step_down(struct master_scribe *s, bool lost)
+void applier_step_down(struct master_applier *s, bool lost)
 {
-    bool led = scribe_state(s) == SCRIBE_LEADING;
-    s->state = lost ? SCRIBE_DETACHED : SCRIBE_FOLLOWING;
+    bool led = applier_state(s) == APPLIER_LEADING;
+    s->state = lost ? APPLIER_DETACHED : APPLIER_FOLLOWING;
     if (!led && !s->batches.count)
         return;
-    scribe_release(s); /* what was told committed is, whatever comes now */
+    applier_release(s); /* what was told committed is, whatever comes now */
     master_core_write_lock(s->core);
-    scribe_commit_some(s);
+    applier_commit_some(s);
     s->core->leading = 0;
     if (s->o.workers)
         master_workers_follow(s->o.workers);
     /* Requests wait no longer: a retry with the same slot finds out what became of them. */
-    scribe_undo(s, give_up_waiting(s, lost), -CV_NOT_LEADER, lost);
+    applier_undo(s, give_up_waiting(s, lost), -CV_NOT_LEADER, lost);
     if (led)
         meta_follow(s->core->meta);
     master_core_unlock(s->core);
-    scribe_refuse_waiting(s, -CV_NOT_LEADER);
+    applier_refuse_waiting(s, -CV_NOT_LEADER);
     if (!s->inner_fetching)
         s->inner_busy = false;
-    scribe_post(s, true);
-    scribe_ask_for_turn(s);
+    applier_post(s, true);
+    applier_schedule(s);
 }

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside of the scribe. All of it belongs to its thread but for what is marked. [W]: under the write lock. Each line calls
+ * Inside of the apply thread. All of it belongs to its thread but for what is marked. [W]: under the write lock. Each line calls
  * those below it, never above:
  *
- *      master_scribe.c           the turn, the delta, life
- *      master_scribe_link.c      what the link tells: roles, entries, commits
- *      master_scribe_disk.c      the file system of the database: how full, and what that means
- *      master_scribe_role.c      leading: beginning, taking back, is it still us
- *      master_scribe_inner.c     what the master asks of itself      master_scribe_admin.c     what administrators ask
- *      master_scribe_snapshot.c  checkpoints, states to switch to    master_scribe_backup.c    (of the journal; backups)
- *      master_scribe_clock.c     the record of the cluster's time
- *      master_scribe_execute.c   requests, and the batches that come of them
- *      master_scribe_answer.c    when answers may leave, and how they get home
+ *      master_applier.c           the turn, the delta, life
+ *      master_applier_link.c      what the link tells: roles, entries, commits
+ *      master_applier_disk.c      the file system of the database: how full, and what that means
+ *      master_applier_role.c      leading: beginning, taking back, is it still us
+ *      master_applier_inner.c     what the master asks of itself      master_applier_admin.c     what administrators ask
+ *      master_applier_snapshot.c  checkpoints, states to switch to    master_applier_backup.c    (of the journal; backups)
+ *      master_applier_clock.c     the record of the cluster's time
+ *      master_applier_execute.c   requests, and the batches that come of them
+ *      master_applier_response.c    when answers may leave, and how they get home
  */
 #pragma once
 
@@ -19,7 +19,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "manifest/manifest.h"
-#include "master/apply/master_scribe.h"
+#include "master/apply/master_applier.h"
 #include "master/core/master_ack.h"
 #include "master/core/master_admin.h"
 #include "master/core/master_batches.h"
@@ -31,16 +31,16 @@
 #include "master/db/master_writer.h"
 #include "master/workers/master_workers.h"
 
-#define SCRIBE_EXPIRE_MAX  64
-#define SCRIBE_DELTA_STALL 4 /* times flush_bytes: above it nothing is executed or fed until the writer caught up */
+#define APPLIER_EXPIRE_MAX  64
+#define APPLIER_DELTA_STALL 4 /* times flush_bytes: above it nothing is executed or fed until the writer caught up */
 
-enum scribe_state { SCRIBE_DETACHED, SCRIBE_FOLLOWING, SCRIBE_LEADING };
+enum applier_state { APPLIER_DETACHED, APPLIER_FOLLOWING, APPLIER_LEADING };
 
-/* See master_scribe_snapshot.c. */
-enum scribe_snapshot_state { SNAPSHOT_IDLE, SNAPSHOT_FLUSH, SNAPSHOT_MAKE, SNAPSHOT_LOOK };
+/* See master_applier_snapshot.c. */
+enum applier_snapshot_state { SNAPSHOT_IDLE, SNAPSHOT_FLUSH, SNAPSHOT_MAKE, SNAPSHOT_LOOK };
 
-struct scribe_snapshot {
-    enum scribe_snapshot_state state;
+struct applier_snapshot {
+    enum applier_snapshot_state state;
     struct io_op op;
     uint64_t context, index; /* as asked for */
     uint64_t until_ns;       /* FLUSH */
@@ -48,10 +48,10 @@ struct scribe_snapshot {
     char directory[64]; /* LOOK */
 };
 
-struct master_scribe {
+struct master_applier {
     struct loop *loop;
     struct master_core *core;
-    struct master_scribe_options o;
+    struct master_applier_options o;
     const struct master_options *options;
     struct master_link *link;
     struct master_writer *writer;
@@ -66,7 +66,7 @@ struct master_scribe {
     /* Any thread, atomic. */
     _Atomic uint32_t queued; /* pushed and not executed yet */
     _Atomic bool refusing;
-    _Atomic int state; /* enum scribe_state; the scribe's to write, as all below */
+    _Atomic int state; /* enum applier_state; the apply thread's to write, as all below */
     _Atomic uint64_t term, applied, committed, attached;
     _Atomic uint32_t in_flight;
 
@@ -75,7 +75,7 @@ struct master_scribe {
     uint8_t role;
     uint64_t start_index;                /* of our leadership: execute only on top of it */
     uint64_t elected_ns, elected_behind; /* when the role came, and how many entries were missing then */
-    bool applied_untold;                 /* the journal waits for link_applied: see scribe_tell_applied() */
+    bool applied_untold;                 /* the journal waits for link_applied: see applier_report_applied() */
     uint64_t applied_told;               /* what it was told last */
     bool disk_untold, damage_told;       /* what the disk is like has to be told; that it is damaged was noticed */
     struct master_probe probe;
@@ -101,7 +101,7 @@ struct master_scribe {
     bool stopping, grace_over, sealed_last, link_stopped; /* see stop_step() */
     uint64_t last_seal_ns, last_expiry_ns;
 
-    /* Is it still us who leads: one question at a time (master_scribe_role.c). */
+    /* Is it still us who leads: one question at a time (master_applier_role.c). */
     _Atomic bool confirm_wanted; /* any thread, atomic: an answer waits for a question not asked yet */
     _Atomic bool confirm_posted; /* any thread, atomic */
     struct loop_job confirm;
@@ -122,12 +122,12 @@ struct master_scribe {
     struct master_worker_row inner_worker; /* of a request that stores it */
     _Atomic bool poked;                    /* any thread, atomic: poke is posted */
     struct loop_job poke;
-    uint64_t expired[SCRIBE_EXPIRE_MAX];
+    uint64_t expired[APPLIER_EXPIRE_MAX];
     uint32_t expired_count;
     _Atomic bool checks_silence; /* a session may have stopped or resumed renewing */
 
-    struct scribe_snapshot snapshot;
-    struct { /* one backup at a time: master_scribe_backup.c */
+    struct applier_snapshot snapshot;
+    struct { /* one backup at a time: master_applier_backup.c */
         struct io_op op;
         struct master_admin *admin; /* on a file thread */
         struct manifest manifest;
@@ -140,14 +140,14 @@ struct master_scribe {
     uint32_t home_count;
 };
 
-static inline void scribe_ask_for_turn(struct master_scribe *s)
+static inline void applier_schedule(struct master_applier *s)
 {
     loop_at_turn_end(s->loop, &s->turn);
 }
 
-static inline enum scribe_state scribe_state(const struct master_scribe *s)
+static inline enum applier_state applier_state(const struct master_applier *s)
 {
-    return (enum scribe_state)s->state;
+    return (enum applier_state)s->state;
 }
 
 /* Metrics, if anybody wants them. */
@@ -162,86 +162,86 @@ static inline enum scribe_state scribe_state(const struct master_scribe *s)
             histogram_add(&(s)->metrics->name, (v));                                                                   \
     } while (0)
 
-/* --- master_scribe_answer.c */
-/* Give requests back to their homes; they leave with scribe_post(). released: reads may wait for that, too. */
-void scribe_give_back(struct master_scribe *s, struct master_request *q);
-void scribe_give_back_all(struct master_scribe *s, struct master_chain *chain, int error); /* error 0: as it is */
-void scribe_post(struct master_scribe *s, bool released);
-struct master_request *scribe_take_waiting(struct master_scribe *s); /* the next that was pushed, or NULL */
-void scribe_refuse_waiting(struct master_scribe *s, int error);
+/* --- master_applier_response.c */
+/* Give requests back to their homes; they leave with applier_post(). released: reads may wait for that, too. */
+void applier_give_back(struct master_applier *s, struct master_request *q);
+void applier_give_back_all(struct master_applier *s, struct master_chain *chain, int error); /* error 0: as it is */
+void applier_post(struct master_applier *s, bool released);
+struct master_request *applier_take_waiting(struct master_applier *s); /* the next that was pushed, or NULL */
+void applier_refuse_waiting(struct master_applier *s, int error);
 /* [W] It was executed: it leaves when its ack mode allows. */
-void scribe_answer_or_wait(struct master_scribe *s, struct master_request *q);
-/* Let answers go that depend on what is safe now. Returns whether any may: scribe_post(s, true). */
-bool scribe_release(struct master_scribe *s);
-void scribe_release_early(struct master_scribe *s); /* [W] Mode "applied": reads see at once what was executed */
+void applier_respond_or_wait(struct master_applier *s, struct master_request *q);
+/* Let answers go that depend on what is safe now. Returns whether any may: applier_post(s, true). */
+bool applier_release(struct master_applier *s);
+void applier_release_early(struct master_applier *s); /* [W] Mode "applied": reads see at once what was executed */
 /* [W] Find out which ack modes are in use. changed: modes of attachments may be others than before; a weaker one counts when all
  * sessions were told, or have nothing they were told before to go by any more. */
-void scribe_look_at_modes(struct master_scribe *s, bool changed);
+void applier_check_ack_modes(struct master_applier *s, bool changed);
 
-/* --- master_scribe_execute.c */
+/* --- master_applier_execute.c */
 /* [W] Requests that wait. Returns whether it stopped only to let readers in. */
-bool scribe_execute_some(struct master_scribe *s);
+bool applier_execute_some(struct master_applier *s);
 /* [W] Bring what the journal told committed into the namespace. */
-void scribe_commit_some(struct master_scribe *s);
+void applier_commit_some(struct master_applier *s);
 /* [W] May something be executed, as far as batches go? Closes the one being filled when it is full. */
-bool scribe_close_if_due(struct master_scribe *s, bool end_of_turn);
-void scribe_propose_some(struct master_scribe *s);
+bool applier_close_if_due(struct master_applier *s, bool end_of_turn);
+void applier_propose_some(struct master_applier *s);
 /* [R] For how long the batch being filled may stay open, counted from its first operation. */
-uint64_t scribe_window_ns(const struct master_scribe *s);
+uint64_t applier_window_ns(const struct master_applier *s);
 
 /* Nobody waits for provisional changes, so their batch stays open for the commit of their file. */
-static inline uint64_t scribe_unhurried_ns(const struct master_scribe *s)
+static inline uint64_t applier_unhurried_ns(const struct master_applier *s)
 {
     return s->options->max_unreplicated_ms * NS_PER_MS / 2;
 }
 
-/* --- master_scribe_clock.c */
-void scribe_save_clock(struct master_scribe *s);   /* [W] */
-void scribe_clock_undone(struct master_scribe *s); /* [W] rejected batches may have had the record */
+/* --- master_applier_clock.c */
+void applier_save_clock(struct master_applier *s);   /* [W] */
+void applier_clock_undone(struct master_applier *s); /* [W] rejected batches may have had the record */
 
-/* --- master_scribe_inner.c */
-void scribe_inner_init(struct master_scribe *s);
-void scribe_inner_run(struct master_scribe *s);   /* [W] */
-void scribe_inner_fetch(struct master_scribe *s); /* after the lock, if scribe_inner_run() found rows missing */
-void scribe_inner_tick(struct master_scribe *s);  /* now and then: sessions that did not renew, orphans */
+/* --- master_applier_inner.c */
+void applier_inner_init(struct master_applier *s);
+void applier_inner_run(struct master_applier *s);   /* [W] */
+void applier_inner_fetch(struct master_applier *s); /* after the lock, if applier_inner_run() found rows missing */
+void applier_inner_tick(struct master_applier *s);  /* now and then: sessions that did not renew, orphans */
 
-/* --- master_scribe_admin.c, master_scribe_backup.c */
-void scribe_admin_answered(struct master_scribe *s, const struct msg_link_admin_answer *answer);
-void scribe_admin_flushed(struct master_scribe *s);
-bool scribe_admin_wants_flush(const struct master_scribe *s);
-void scribe_admin_fail(struct master_scribe *s, int error, bool stopping);
-bool scribe_backup_is(const struct master_admin *a);
-void scribe_backup_asked(struct master_scribe *s, struct master_admin *a);   /* from the network */
-void scribe_backup_flushed(struct master_scribe *s, struct master_admin *a); /* the state is on disk */
+/* --- master_applier_admin.c, master_applier_backup.c */
+void applier_on_admin_response(struct master_applier *s, const struct msg_link_admin_answer *answer);
+void applier_admin_flushed(struct master_applier *s);
+bool applier_admin_wants_flush(const struct master_applier *s);
+void applier_admin_fail(struct master_applier *s, int error, bool stopping);
+bool applier_is_backup_request(const struct master_admin *a);
+void applier_on_backup_request(struct master_applier *s, struct master_admin *a); /* from the network */
+void applier_backup_flushed(struct master_applier *s, struct master_admin *a);    /* the state is on disk */
 
-/* --- master_scribe_snapshot.c */
-void scribe_on_snapshot_request(void *arg, const struct msg_link_snapshot_request *m);
-void scribe_on_install(void *arg, const struct msg_link_install *m);
-bool scribe_snapshot_wants_flush(const struct master_scribe *s);
-void scribe_snapshot_step(struct master_scribe *s);
+/* --- master_applier_snapshot.c */
+void applier_on_snapshot_request(void *arg, const struct msg_link_snapshot_request *m);
+void applier_on_install(void *arg, const struct msg_link_install *m);
+bool applier_snapshot_wants_flush(const struct master_applier *s);
+void applier_snapshot_step(struct master_applier *s);
 
-/* --- master_scribe_disk.c */
+/* --- master_applier_disk.c */
 /* How full and how fast is it? disk_untold: the journal has to hear of it. */
-void scribe_look_at_disk(struct master_scribe *s);
+void applier_check_disk(struct master_applier *s);
 /* May the writer be given something, and checkpoints be made? */
-bool scribe_may_write(const struct master_scribe *s);
+bool applier_may_write(const struct master_applier *s);
 /* Why we should not lead. */
-enum link_unfit scribe_unfit(const struct master_scribe *s);
+enum link_unfit applier_unfit(const struct master_applier *s);
 
-/* --- master_scribe_role.c */
-void scribe_role_init(struct master_scribe *s);
-void scribe_lead(struct master_scribe *s);
+/* --- master_applier_role.c */
+void applier_role_init(struct master_applier *s);
+void applier_lead(struct master_applier *s);
 /* If the cluster continues as a later incarnation: tell the journal. */
-void scribe_tell_later(struct master_scribe *s);
-void scribe_serve_if_formatted(struct master_scribe *s); /* [W] */
+void applier_report_incarnation(struct master_applier *s);
+void applier_serve_if_formatted(struct master_applier *s); /* [W] */
 /* [W] Take back all from this position in the book on, and what is being filled, answering their requests with error.
  * unknown: they may be in the log all the same. */
-void scribe_undo(struct master_scribe *s, uint32_t position, int error, bool unknown);
+void applier_undo(struct master_applier *s, uint32_t position, int error, bool unknown);
 /* Lose the leadership, if there is one. lost: and the link, so everything in flight has to be taken back. */
-void scribe_step_down(struct master_scribe *s, bool lost);
-void scribe_count_lost(struct master_scribe *s);                           /* acks.lost, in the metrics */
-void scribe_on_read_index(void *arg, const struct msg_link_read_index *m); /* it is, or is not, still us */
+void applier_step_down(struct master_applier *s, bool lost);
+void applier_count_lost(struct master_applier *s);                          /* acks.lost, in the metrics */
+void applier_on_read_index(void *arg, const struct msg_link_read_index *m); /* it is, or is not, still us */
 
-/* --- master_scribe_link.c */
-extern const struct master_link_events scribe_link_events;
-void scribe_tell_applied(struct master_scribe *s);
+/* --- master_applier_link.c */
+extern const struct master_link_events applier_link_events;
+void applier_report_applied(struct master_applier *s);

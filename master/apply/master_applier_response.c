@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When answers may leave the scribe, and how they return to their network loop. What an answer rests on must be as safe
+ * When answers may leave the apply thread, and how they return to their network loop. What an answer rests on must be as safe
  * as its ack mode asks: applied here, durable here, or committed.
  */
-#include "master/apply/master_scribe_internal.h"
+#include "master/apply/master_applier_internal.h"
 #include "wire/meta_flags.h"
 
 #define MODE_DRIFT 10 /* clocks of sessions may be slower by a tenth */
 
 /* ---- giving back ---------------------------------------------------------------------------------------------- */
 
-void scribe_give_back(struct master_scribe *s, struct master_request *q)
+void applier_give_back(struct master_applier *s, struct master_request *q)
 {
     master_chain_add(&s->outs[q->home->number], q);
 }
 
-void scribe_give_back_all(struct master_scribe *s, struct master_chain *chain, int error)
+void applier_give_back_all(struct master_applier *s, struct master_chain *chain, int error)
 {
     for (struct master_request *q; (q = master_chain_take(chain));) {
         if (error)
             q->meta.error = error;
-        scribe_give_back(s, q);
+        applier_give_back(s, q);
     }
 }
 
@@ -32,7 +32,7 @@ static void wake_home(struct master_home *h)
         loop_post(h->loop, &h->wake);
 }
 
-void scribe_post(struct master_scribe *s, bool released)
+void applier_post(struct master_applier *s, bool released)
 {
     for (uint32_t i = 0; i < s->home_count; i++) {
         struct master_chain *out = &s->outs[i];
@@ -47,7 +47,7 @@ void scribe_post(struct master_scribe *s, bool released)
     }
 }
 
-struct master_request *scribe_take_waiting(struct master_scribe *s)
+struct master_request *applier_take_waiting(struct master_applier *s)
 {
     struct master_request *q = master_chain_take(&s->waiting);
     if (q)
@@ -55,11 +55,11 @@ struct master_request *scribe_take_waiting(struct master_scribe *s)
     return q;
 }
 
-void scribe_refuse_waiting(struct master_scribe *s, int error)
+void applier_refuse_waiting(struct master_applier *s, int error)
 {
-    for (struct master_request *q; (q = scribe_take_waiting(s));) {
+    for (struct master_request *q; (q = applier_take_waiting(s));) {
         q->meta.error = error;
-        scribe_give_back(s, q);
+        applier_give_back(s, q);
     }
 }
 
@@ -75,7 +75,7 @@ static bool safe_up_to(struct master_core *c, enum ack_mode mode, uint64_t batch
 }
 
 /* What is late in mode "applied" waits for the commit, like everything in mode "quorum". */
-bool scribe_release(struct master_scribe *s)
+bool applier_release(struct master_applier *s)
 {
     struct master_core *c = s->core;
     bool local = s->modes & 1u << ACK_LOCAL;
@@ -89,13 +89,13 @@ bool scribe_release(struct master_scribe *s)
                      max(c->released_index, s->options->ack_mode == ACK_LOCAL ? safe : s->commit_index));
     bool waited = chain.n > 0, durable = safe_up_to(c, ACK_LOCAL, last),
          replicated = safe_up_to(c, ACK_QUORUM, committed);
-    scribe_give_back_all(s, &chain, 0);
+    applier_give_back_all(s, &chain, 0);
     return waited || durable || replicated;
 }
 
 /* Mode "applied": may an answer leave before anything of it is replicated? Not when what is older waits for long: then
  * we may be a leader that nobody follows any more, and what we acknowledge is lost. */
-static bool may_answer_early(const struct master_scribe *s, uint64_t now)
+static bool may_answer_early(const struct master_applier *s, uint64_t now)
 {
     if (!(s->modes & 1u << ACK_APPLIED) || now >= s->core->lease_until_ns)
         return false;
@@ -104,15 +104,15 @@ static bool may_answer_early(const struct master_scribe *s, uint64_t now)
 }
 
 /* Reads, too, see at once what was executed. [W] */
-void scribe_release_early(struct master_scribe *s)
+void applier_release_early(struct master_applier *s)
 {
-    if (scribe_state(s) != SCRIBE_LEADING || !may_answer_early(s, loop_now(s->loop)))
+    if (applier_state(s) != APPLIER_LEADING || !may_answer_early(s, loop_now(s->loop)))
         return;
     struct meta_open_batch now = meta_batch_now(s->core->meta);
     safe_up_to(s->core, ACK_APPLIED, now.number - (now.op_count == 0));
 }
 
-void scribe_look_at_modes(struct master_scribe *s, bool changed)
+void applier_check_ack_modes(struct master_applier *s, bool changed)
 {
     uint32_t attachments = meta_acks(s->core->meta);
     s->modes = 1u << s->options->ack_mode;
@@ -127,7 +127,7 @@ void scribe_look_at_modes(struct master_scribe *s, bool changed)
 
 /* It was executed. A change joins the batch being filled, perhaps one that answers have left early from: each decides anew
  * whether it may. */
-void scribe_answer_or_wait(struct master_scribe *s, struct master_request *q)
+void applier_respond_or_wait(struct master_applier *s, struct master_request *q)
 {
     struct master_core *c = s->core;
     uint64_t now = loop_now(s->loop), depends = q->meta.depends;
@@ -144,9 +144,9 @@ void scribe_answer_or_wait(struct master_scribe *s, struct master_request *q)
     if (provision->number) {
         s->provisional_ns = now;
         COUNT(s, provisional, 1);
-        scribe_give_back(s, q);
+        applier_give_back(s, q);
     } else if (depends <= c->safe[ACK_QUORUM] || (!changed && depends <= c->safe[mode])) {
-        scribe_give_back(s, q);
+        applier_give_back(s, q);
     } else if (mode == ACK_LOCAL) {
         master_chain_add(&w->mode, q);
     } else if (mode == ACK_QUORUM || !may_answer_early(s, now)) {
@@ -157,6 +157,6 @@ void scribe_answer_or_wait(struct master_scribe *s, struct master_request *q)
             atomic_store(&c->early, max(c->early, depends));
             COUNT(s, acked_early, 1);
         }
-        scribe_give_back(s, q);
+        applier_give_back(s, q);
     }
 }

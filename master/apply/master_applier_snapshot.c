@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots, the scribe's part. To give one: the journal asks for a checkpoint; the scribe flushes the delta if the
+ * Snapshots, the apply thread's part. To give one: the journal asks for a checkpoint; the apply thread flushes the delta if the
  * database is not far enough, then a file thread makes it. To take one: the journal has put another state beside ours.
  * When that state opens and is the expected one, the directory switches to it and the master is restarted.
  *
@@ -12,15 +12,15 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "master/apply/master_scribe_internal.h"
+#include "master/apply/master_applier_internal.h"
 #include "master/db/master_checkpoint.h"
 #include "master/db/master_dir.h"
 
 #define FLUSH_WAIT_NS (10 * NS_PER_S) /* for the delta to reach what was asked for */
 
-static void answer(struct master_scribe *s, int result)
+static void answer(struct master_applier *s, int result)
 {
-    struct scribe_snapshot *n = &s->snapshot;
+    struct applier_snapshot *n = &s->snapshot;
     char name[64] = "";
     if (result == 0)
         snprintf(name, sizeof(name), MASTER_CHECKPOINT_PREFIX "%016llx", (unsigned long long)n->manifest.index);
@@ -37,24 +37,24 @@ static void answer(struct master_scribe *s, int result)
 
 static int make(void *arg)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     return master_checkpoint_make(s->core->store, s->o.cluster, s->o.dir, MASTER_CHECKPOINT_PREFIX, 0,
                                   master_clock_wall_ns(&s->core->clock), &s->snapshot.manifest);
 }
 
 static void made(struct io_op *op, int result)
 {
-    struct master_scribe *s = container_of(op, struct master_scribe, snapshot.op);
+    struct master_applier *s = container_of(op, struct master_applier, snapshot.op);
     if (result < 0)
         log_error(result, "checkpoint of the metadata in %s", s->o.dir);
     answer(s, result);
-    scribe_ask_for_turn(s); /* stopping may wait for us */
+    applier_schedule(s); /* stopping may wait for us */
 }
 
 /* After a flush, and each turn while something is wanted. */
-void scribe_snapshot_step(struct master_scribe *s)
+void applier_snapshot_step(struct master_applier *s)
 {
-    struct scribe_snapshot *n = &s->snapshot;
+    struct applier_snapshot *n = &s->snapshot;
     if (n->state != SNAPSHOT_FLUSH)
         return;
     if (master_store_flushed(s->core->store) >= n->index) {
@@ -65,16 +65,16 @@ void scribe_snapshot_step(struct master_scribe *s)
     }
 }
 
-bool scribe_snapshot_wants_flush(const struct master_scribe *s)
+bool applier_snapshot_wants_flush(const struct master_applier *s)
 {
     return s->snapshot.state == SNAPSHOT_FLUSH;
 }
 
-void scribe_on_snapshot_request(void *arg, const struct msg_link_snapshot_request *m)
+void applier_on_snapshot_request(void *arg, const struct msg_link_snapshot_request *m)
 {
-    struct master_scribe *s = arg;
-    struct scribe_snapshot *n = &s->snapshot;
-    if (n->state != SNAPSHOT_IDLE || s->stopping || !s->o.dir || !scribe_may_write(s)) {
+    struct master_applier *s = arg;
+    struct applier_snapshot *n = &s->snapshot;
+    if (n->state != SNAPSHOT_IDLE || s->stopping || !s->o.dir || !applier_may_write(s)) {
         struct msg_link_snapshot_ready busy = {.context = m->context, .error = CV_BUSY};
         master_link_send(s->link, MSG_link_snapshot_ready, &busy);
         return;
@@ -83,16 +83,16 @@ void scribe_on_snapshot_request(void *arg, const struct msg_link_snapshot_reques
     n->context = m->context;
     n->index = m->index;
     n->until_ns = clock_ns() + FLUSH_WAIT_NS;
-    scribe_snapshot_step(s);
-    scribe_ask_for_turn(s);
+    applier_snapshot_step(s);
+    applier_schedule(s);
 }
 
 /* ---- another state ------------------------------------------------------------------------------------------------ */
 
 static int look_and_switch(void *arg)
 {
-    struct master_scribe *s = arg;
-    struct scribe_snapshot *n = &s->snapshot;
+    struct master_applier *s = arg;
+    struct applier_snapshot *n = &s->snapshot;
     char *path cleanup(freep) = NULL;
     if (asprintf(&path, "%s/%s", s->o.dir, n->directory) < 0)
         return -ENOMEM;
@@ -105,8 +105,8 @@ static int look_and_switch(void *arg)
 
 static void looked(struct io_op *op, int result)
 {
-    struct master_scribe *s = container_of(op, struct master_scribe, snapshot.op);
-    struct scribe_snapshot *n = &s->snapshot;
+    struct master_applier *s = container_of(op, struct master_applier, snapshot.op);
+    struct applier_snapshot *n = &s->snapshot;
     n->state = SNAPSHOT_IDLE;
     if (result < 0) {
         struct msg_link_install_done m = {.index = n->index, .error = (uint32_t)-result};
@@ -118,13 +118,13 @@ static void looked(struct io_op *op, int result)
                  (unsigned long long)n->index);
         s->o.install(s->o.arg);
     }
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
 }
 
-void scribe_on_install(void *arg, const struct msg_link_install *m)
+void applier_on_install(void *arg, const struct msg_link_install *m)
 {
-    struct master_scribe *s = arg;
-    struct scribe_snapshot *n = &s->snapshot;
+    struct master_applier *s = arg;
+    struct applier_snapshot *n = &s->snapshot;
     if (s->stopping || n->state == SNAPSHOT_LOOK)
         return;
     int r = m->directory.n == 0 || m->directory.n >= sizeof(n->directory) || !s->o.install ? -EINVAL

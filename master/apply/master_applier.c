@@ -4,14 +4,14 @@
  * happened and asks for a turn: requests pushed, batches committed, timers. Roles and entries come from the link and are
  * handled when they come, in order.
  */
-#include "master/apply/master_scribe.h"
+#include "master/apply/master_applier.h"
 
 #include <assert.h>
 #include <errno.h>
 
 #include "base/bound.h"
 #include "base/random.h"
-#include "master/apply/master_scribe_internal.h"
+#include "master/apply/master_applier_internal.h"
 #include "master/attachments/master_ufs.h"
 
 #define TICK_MS 1000
@@ -19,15 +19,15 @@
 /* ---- the delta ---------------------------------------------------------------------------------------------------- */
 
 /* Somebody waits until the database has everything that is applied: for a snapshot, a backup. */
-static bool is_flush_wanted(const struct master_scribe *s)
+static bool is_flush_wanted(const struct master_applier *s)
 {
-    return (scribe_snapshot_wants_flush(s) || scribe_admin_wants_flush(s)) &&
+    return (applier_snapshot_wants_flush(s) || applier_admin_wants_flush(s)) &&
            master_store_flushed(s->core->store) < s->applied;
 }
 
 /* [W] Hand the delta to the writer when there is enough of it, or it is old, or all of it is wanted: then also without rows, since
  * entries of the log that change none (a member added, a new leader) are applied, too. */
-static void seal_if_due(struct master_scribe *s)
+static void seal_if_due(struct master_applier *s)
 {
     if (!master_writer_is_idle(s->writer) || s->broken || s->sealed_last)
         return;
@@ -41,8 +41,8 @@ static void seal_if_due(struct master_scribe *s)
     if (!all && load.bytes < s->options->flush_bytes && load.operations < s->options->flush_ops &&
         now - s->last_seal_ns < s->options->flush_interval_ms * NS_PER_MS)
         return;
-    scribe_look_at_disk(s);
-    struct meta_delta *d = scribe_may_write(s) ? meta_delta_seal(s->core->meta) : NULL;
+    applier_check_disk(s);
+    struct meta_delta *d = applier_may_write(s) ? meta_delta_seal(s->core->meta) : NULL;
     if (!d)
         return;
     s->last_seal_ns = now;
@@ -52,44 +52,44 @@ static void seal_if_due(struct master_scribe *s)
 
 static void on_written(void *arg, struct meta_delta *delta)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     master_core_write_lock(s->core);
     meta_delta_written(s->core->meta, delta);
     master_core_unlock(s->core);
     if (s->applied_untold)
-        scribe_tell_applied(s);
-    scribe_ask_for_turn(s);
+        applier_report_applied(s);
+    applier_schedule(s);
 }
 
 static void on_flushed(void *arg)
 {
-    struct master_scribe *s = arg;
-    scribe_tell_applied(s);
-    scribe_admin_flushed(s);
-    scribe_ask_for_turn(s);
+    struct master_applier *s = arg;
+    applier_report_applied(s);
+    applier_admin_flushed(s);
+    applier_schedule(s);
 }
 
 /* What is committed stays in memory and in the journal; nothing more is proposed or answered by a lease from here. */
 static void on_no_room(void *arg, int error)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     s->broken = error;
     log_error(error,
               "write the metadata database in %s: another master takes over, this one reopens it when there is room",
               s->options->dir);
     atomic_store(&s->core->lease_until_ns, 0);
-    scribe_tell_applied(s);
+    applier_report_applied(s);
     if (s->o.no_room)
         s->o.no_room(s->o.arg);
     else
         s->o.failed(s->o.arg, error);
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
 }
 
 /* ---- the turn ----------------------------------------------------------------------------------------------------- */
 
 /* The batch being filled stays open: close it when its window is over. */
-static void watch_window(struct master_scribe *s, bool filling, uint64_t window_ns)
+static void watch_window(struct master_applier *s, bool filling, uint64_t window_ns)
 {
     if (!filling) {
         s->filling_since_ns = 0;
@@ -100,64 +100,64 @@ static void watch_window(struct master_scribe *s, bool filling, uint64_t window_
     }
 }
 
-static void stop_step(struct master_scribe *s);
+static void stop_step(struct master_applier *s);
 static void grace_fired(struct loop_timer *timer);
 
 static void turn_run(struct loop_hook *hook)
 {
-    struct master_scribe *s = container_of(hook, struct master_scribe, turn);
+    struct master_applier *s = container_of(hook, struct master_applier, turn);
     const uint64_t news = s->core->writeback_news;
     /* They have waited longest. But a client that attached is answered only when the thread ufs, which reads committed rows,
      * can find the attachment. */
-    bool released = scribe_release(s), held = released && s->attachments_change;
+    bool released = applier_release(s), held = released && s->attachments_change;
     if (released && !held)
-        scribe_post(s, true);
+        applier_post(s, true);
     master_core_write_lock(s->core);
     uint64_t locked_ns = clock_ns();
-    scribe_commit_some(s);
-    scribe_save_clock(s);
-    scribe_inner_run(s);
-    bool more = scribe_execute_some(s);
-    scribe_release_early(s);
-    scribe_close_if_due(s, true);
+    applier_commit_some(s);
+    applier_save_clock(s);
+    applier_inner_run(s);
+    bool more = applier_execute_some(s);
+    applier_release_early(s);
+    applier_close_if_due(s, true);
     seal_if_due(s);
-    scribe_serve_if_formatted(s);
+    applier_serve_if_formatted(s);
     bool filling = meta_batch_now(s->core->meta).op_count > 0;
-    uint64_t window_ns = scribe_window_ns(s);
+    uint64_t window_ns = applier_window_ns(s);
     master_core_unlock(s->core);
     OBSERVE(s, lock_ns, clock_ns() - locked_ns);
     COUNT(s, groups, 1);
-    scribe_propose_some(s);
-    scribe_inner_fetch(s);
+    applier_propose_some(s);
+    applier_inner_fetch(s);
     watch_window(s, filling, window_ns);
     s->attachments_change &= filling || s->batches.count > 0;
     /* Who asked for a leader waits, too, and so does write-back: its news come with the commit, after the release. */
-    scribe_post(s, held || s->serves_anew || news != s->core->writeback_news);
+    applier_post(s, held || s->serves_anew || news != s->core->writeback_news);
     s->serves_anew = false;
     s->in_flight = s->batches.count;
     if (s->disk_untold)
-        scribe_tell_applied(s);
+        applier_report_applied(s);
     s->disk_untold = false;
-    scribe_snapshot_step(s);
+    applier_snapshot_step(s);
     if (more)
-        scribe_ask_for_turn(s);
+        applier_schedule(s);
     if (s->stopping)
         stop_step(s);
 }
 
 static void window_fired(struct loop_timer *timer)
 {
-    struct master_scribe *s = container_of(timer, struct master_scribe, window);
+    struct master_applier *s = container_of(timer, struct master_applier, window);
     s->window_over = true;
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
 }
 
 static void tick_fired(struct loop_timer *timer)
 {
-    struct master_scribe *s = container_of(timer, struct master_scribe, tick);
-    scribe_look_at_disk(s);
-    scribe_inner_tick(s);
-    scribe_ask_for_turn(s);
+    struct master_applier *s = container_of(timer, struct master_applier, tick);
+    applier_check_disk(s);
+    applier_inner_tick(s);
+    applier_schedule(s);
     uint64_t ms = min((uint64_t)TICK_MS, s->options->flush_interval_ms);
     loop_timer_start(s->loop, &s->tick, clock_ns() + ms * NS_PER_MS);
 }
@@ -165,7 +165,7 @@ static void tick_fired(struct loop_timer *timer)
 /* What commits set free: blocks that are nobody's, sessions that ended. */
 static void on_effect(void *arg, const struct meta_effect *e)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     COUNT(s, effects, 1);
     if (e->kind == META_EFFECT_SESSION_CLOSED)
         master_leases_end(&s->core->leases, e->session);
@@ -192,22 +192,23 @@ static void on_effect(void *arg, const struct meta_effect *e)
 /* Who keeps a new block. */
 static uint32_t on_place(void *arg, uint64_t inode, uint32_t block, uint64_t near, uint32_t max, uint64_t *ret)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     return master_workers_place(s->o.workers, inode, block, near, max, loop_now(s->loop), ret);
 }
 
 /* Of the incarnation that the state is of. */
 static bool on_checked(void *arg, uint64_t worker)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     return master_workers_checked(s->o.workers, worker, meta_incarnation(s->core->meta));
 }
 
 /* ---- life --------------------------------------------------------------------------------------------------------- */
 
-int master_scribe_new(struct master_core *core, const struct master_scribe_options *options, struct master_scribe **ret)
+int master_applier_new(struct master_core *core, const struct master_applier_options *options,
+                       struct master_applier **ret)
 {
-    struct master_scribe *s cleanup(master_scribe_free_p) = calloc(1, sizeof(*s));
+    struct master_applier *s cleanup(master_applier_free_p) = calloc(1, sizeof(*s));
     if (!s)
         return -ENOMEM;
     s->core = core;
@@ -219,8 +220,8 @@ int master_scribe_new(struct master_core *core, const struct master_scribe_optio
     loop_timer_init(&s->tick, tick_fired);
     loop_timer_init(&s->grace, grace_fired);
     list_init(&s->admins);
-    scribe_inner_init(s);
-    scribe_role_init(s);
+    applier_inner_init(s);
+    applier_role_init(s);
     meta_on_effect(core->meta, on_effect, s);
     if (s->o.workers) {
         master_workers_use_clock(s->o.workers, &core->clock);
@@ -239,7 +240,7 @@ int master_scribe_new(struct master_core *core, const struct master_scribe_optio
         return r;
     if (s->o.metrics && (r = metrics_block_new(s->o.metrics, &master_metric_set, &s->metrics)) < 0)
         return r;
-    s->link_events = scribe_link_events;
+    s->link_events = applier_link_events;
     s->link_events.arg = s;
     struct master_link_options l = {
         .socket = s->o.journal_socket,
@@ -259,7 +260,7 @@ int master_scribe_new(struct master_core *core, const struct master_scribe_optio
     return 0;
 }
 
-struct master_scribe *master_scribe_free(struct master_scribe *s)
+struct master_applier *master_applier_free(struct master_applier *s)
 {
     if (!s)
         return NULL;
@@ -278,7 +279,7 @@ struct master_scribe *master_scribe_free(struct master_scribe *s)
     return NULL;
 }
 
-int master_scribe_add_home(struct master_scribe *s, struct master_home *home)
+int master_applier_add_home(struct master_applier *s, struct master_home *home)
 {
     if (s->home_count == MASTER_HOMES_MAX)
         return -ENOSPC;
@@ -289,14 +290,14 @@ int master_scribe_add_home(struct master_scribe *s, struct master_home *home)
 
 static int start_on_loop(void *arg)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     s->last_seal_ns = clock_ns();
-    scribe_look_at_disk(s);
+    applier_check_disk(s);
     loop_timer_start(s->loop, &s->tick, clock_ns());
     return master_link_start(s->link);
 }
 
-int master_scribe_start(struct master_scribe *s)
+int master_applier_start(struct master_applier *s)
 {
     int r = master_probe_start(&s->probe, s->options->dir) ?: loop_start(s->loop);
     if (r < 0)
@@ -309,18 +310,18 @@ int master_scribe_start(struct master_scribe *s)
 static void pushed_run(struct loop_job *job)
 {
     struct master_request *first = container_of(job, struct master_request, job), *last = first;
-    struct master_scribe *s = first->scribe;
+    struct master_applier *s = first->applier;
     uint32_t n = 1;
     for (; last->next; last = last->next)
         n++;
     struct master_chain chain = {first, last, n};
     master_chain_append(&s->waiting, &chain);
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
 }
 
 /* Counting comes before asking whether we refuse, and stopping refuses before it looks at the count: so either the
  * pusher sees that we stop, or stopping waits for what was pushed. */
-int master_scribe_push(struct master_scribe *s, struct master_chain *chain)
+int master_applier_push(struct master_applier *s, struct master_chain *chain)
 {
     if (!chain->first)
         return 0;
@@ -332,7 +333,7 @@ int master_scribe_push(struct master_scribe *s, struct master_chain *chain)
     }
     struct master_request *first = chain->first;
     *chain = (struct master_chain){0};
-    first->scribe = s;
+    first->applier = s;
     first->job.run = pushed_run;
     loop_post(s->loop, &first->job);
     return 0;
@@ -344,10 +345,10 @@ int master_scribe_push(struct master_scribe *s, struct master_chain *chain)
 
 static void link_stopped(void *arg)
 {
-    struct master_scribe *s = arg;
-    scribe_step_down(s, true); /* if batches are left, the grace was over: nobody will tell us of them */
-    scribe_post(s, true);
-    scribe_admin_fail(s, -CV_STOPPING, true);
+    struct master_applier *s = arg;
+    applier_step_down(s, true); /* if batches are left, the grace was over: nobody will tell us of them */
+    applier_post(s, true);
+    applier_admin_fail(s, -CV_STOPPING, true);
     loop_timer_stop(s->loop, &s->tick);
     loop_timer_stop(s->loop, &s->grace);
     loop_timer_stop(s->loop, &s->window);
@@ -356,14 +357,14 @@ static void link_stopped(void *arg)
     loop_stop(s->loop);
 }
 
-static void stop_step(struct master_scribe *s)
+static void stop_step(struct master_applier *s)
 {
     if (s->link_stopped || s->inner_fetching || io_op_busy(&s->snapshot.op) || io_op_busy(&s->backup.op) ||
         atomic_load(&s->queued) > 0)
         return;
     if (s->batches.count && !s->grace_over)
         return;
-    bool more = !s->sealed_last && meta_delta_load(s->core->meta).rows > 0 && !s->batches.count && scribe_may_write(s);
+    bool more = !s->sealed_last && meta_delta_load(s->core->meta).rows > 0 && !s->batches.count && applier_may_write(s);
     if (!master_writer_is_idle(s->writer) || more)
         return; /* written() and flushed() ask for the next turn */
     s->link_stopped = true;
@@ -373,33 +374,33 @@ static void stop_step(struct master_scribe *s)
 
 static void grace_fired(struct loop_timer *timer)
 {
-    struct master_scribe *s = container_of(timer, struct master_scribe, grace);
+    struct master_applier *s = container_of(timer, struct master_applier, grace);
     s->grace_over = true;
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
 }
 
 struct stop_call {
-    struct master_scribe *s;
+    struct master_applier *s;
     uint32_t grace_ms;
 };
 
 static int stop_on_loop(void *arg)
 {
     struct stop_call *call = arg;
-    struct master_scribe *s = call->s;
+    struct master_applier *s = call->s;
     s->stopping = true;
-    scribe_refuse_waiting(s, -CV_STOPPING);
-    scribe_post(s, false);
+    applier_refuse_waiting(s, -CV_STOPPING);
+    applier_post(s, false);
     loop_timer_start(s->loop, &s->grace, clock_ns() + call->grace_ms * NS_PER_MS);
     /* A leader that cannot lead hands over at once, and does not wait for the lease that ends here: answers that were found
      * before go, others ask a majority. */
     atomic_store(&s->core->lease_until_ns, 0);
     master_link_applied(s->link, s->applied, master_store_flushed(s->core->store), LINK_UNFIT_STOPS);
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
     return 0;
 }
 
-void master_scribe_stop(struct master_scribe *s, uint32_t grace_ms)
+void master_applier_stop(struct master_applier *s, uint32_t grace_ms)
 {
     if (!s->started)
         return;
@@ -410,12 +411,12 @@ void master_scribe_stop(struct master_scribe *s, uint32_t grace_ms)
     s->started = false;
 }
 
-void master_scribe_get_status(const struct master_scribe *s, struct master_scribe_status *ret)
+void master_applier_get_status(const struct master_applier *s, struct master_applier_status *ret)
 {
     static const char *const names[] = {"detached", "following", "leading"};
     int state = atomic_load(&s->state);
     const uint64_t disk_wait_ms = master_probe_wait_ms(&s->probe);
-    *ret = (struct master_scribe_status){
+    *ret = (struct master_applier_status){
         .state = s->refusing ? "stopping" : names[state],
         .term = s->term,
         .applied = s->applied,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores the record of the cluster's time. After a jump back, it precedes every change with the new date in the journal. */
 #include "attachment/tier.h"
-#include "master/apply/master_scribe_internal.h"
+#include "master/apply/master_applier_internal.h"
 #include "meta/meta_record.h"
 #include "wire/meta_flags.h"
 
@@ -19,7 +19,7 @@ static bool see_ttl(void *arg, const struct meta_attachment_row *row)
 }
 
 /* Records are always in memory, so there is nothing to prepare. */
-static int put_record(struct master_scribe *s, struct text value)
+static int put_record(struct master_applier *s, struct text value)
 {
     struct master_core *core = s->core;
     const struct msg_record_put put = {.kind = RECORD_CLOCK, .key = CLOCK_RECORD_KEY, .value = value};
@@ -34,7 +34,7 @@ static int put_record(struct master_scribe *s, struct text value)
     return r;
 }
 
-void scribe_clock_undone(struct master_scribe *s)
+void applier_clock_undone(struct master_applier *s)
 {
     struct rec_record stored = {0};
     (void)meta_record_find(s->core->meta, RECORD_CLOCK, CLOCK_RECORD_KEY, &stored);
@@ -42,16 +42,16 @@ void scribe_clock_undone(struct master_scribe *s)
 }
 
 /* A record that the journal has rejected goes with the next request. Alone, it would be repeated without a pause. */
-static bool is_due(const struct master_scribe *s)
+static bool is_due(const struct master_applier *s)
 {
     return clock_ns() >= s->core->clock.save_ns || (s->owes_clock && s->waiting.first);
 }
 
-void scribe_save_clock(struct master_scribe *s)
+void applier_save_clock(struct master_applier *s)
 {
     struct master_core *core = s->core;
-    if (scribe_state(s) != SCRIBE_LEADING || s->stopping || !is_due(s) || !core->leading ||
-        !scribe_close_if_due(s, false))
+    if (applier_state(s) != APPLIER_LEADING || s->stopping || !is_due(s) || !core->leading ||
+        !applier_close_if_due(s, false))
         return;
     uint64_t longest_ms = DOUBT_MIN_MS;
     uint8_t value[CLOCK_JUMPS_BYTES];

@@ -2,7 +2,7 @@
 /*
  * Watches the file system of the metadata database. When less than the reserve is free, another master should lead, and
  * does if one can; committed rows are still written. When much less is free, nothing is written, because a database
- * that fails in the middle of a write has to be opened again. Committed rows then stay in memory (SCRIBE_DELTA_STALL
+ * that fails in the middle of a write has to be opened again. Committed rows then stay in memory (APPLIER_DELTA_STALL
  * bounds them) and in the journal, which has them on disk.
  *
  *      room --< reserve--> low: hands over, refuses nothing --nobody else can: the journal says so--> refuses what is new
@@ -17,12 +17,12 @@
  */
 #include <sys/statvfs.h>
 
-#include "master/apply/master_scribe_internal.h"
+#include "master/apply/master_applier_internal.h"
 
 enum { HELD_BYTES = 64 << 20 };
 
 /* A follower reports half as long a wait. So when all disks become slow, the leader finds no successor that seems better. */
-static void look_at_speed(struct master_scribe *s)
+static void look_at_speed(struct master_applier *s)
 {
     const uint64_t wait_ms = master_probe_wait_ms(&s->probe);
     const uint64_t slow_ms = s->role == LINK_LEADER ? MASTER_DISK_SLOW_MS : MASTER_DISK_SLOW_MS / 2;
@@ -36,7 +36,7 @@ static void look_at_speed(struct master_scribe *s)
     s->disk_speed = speed;
 }
 
-void scribe_look_at_disk(struct master_scribe *s)
+void applier_check_disk(struct master_applier *s)
 {
     struct master_core *c = s->core;
     uint64_t reserve = s->options->disk_reserve_bytes;
@@ -56,12 +56,12 @@ void scribe_look_at_disk(struct master_scribe *s)
     s->disk_untold |= low != was;
 }
 
-bool scribe_may_write(const struct master_scribe *s)
+bool applier_may_write(const struct master_applier *s)
 {
     return !s->broken && !s->core->disk_held;
 }
 
-enum link_unfit scribe_unfit(const struct master_scribe *s)
+enum link_unfit applier_unfit(const struct master_applier *s)
 {
     return s->stopping || s->broken               ? LINK_UNFIT_STOPS
            : s->core->damaged_ns                  ? LINK_UNFIT_DAMAGE

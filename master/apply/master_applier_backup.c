@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Backups, the scribe's part (cv backup): makes a checkpoint beside the state for a program on this host, which copies
+ * Backups, the apply thread's part (cv backup): makes a checkpoint beside the state for a program on this host, which copies
  * it and then releases it. A checkpoint that was never released is removed when the master starts again.
  */
 #include <errno.h>
@@ -8,11 +8,11 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "master/apply/master_scribe_internal.h"
+#include "master/apply/master_applier_internal.h"
 #include "master/core/master_admin.h"
 #include "master/db/master_checkpoint.h"
 
-bool scribe_backup_is(const struct master_admin *a)
+bool applier_is_backup_request(const struct master_admin *a)
 {
     return text_equal(a->message.command, TEXT("backup")) || text_equal(a->message.command, TEXT("backup-end"));
 }
@@ -26,7 +26,7 @@ static void finish(struct master_admin *a, int error)
 
 static int make(void *arg)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     return master_checkpoint_make(s->core->store, s->o.cluster, s->o.dir, MASTER_BACKUP_PREFIX,
                                   s->backup.admin->message.node, master_clock_wall_ns(&s->core->clock),
                                   &s->backup.manifest);
@@ -34,7 +34,7 @@ static int make(void *arg)
 
 static void made(struct io_op *op, int result)
 {
-    struct master_scribe *s = container_of(op, struct master_scribe, backup.op);
+    struct master_applier *s = container_of(op, struct master_applier, backup.op);
     struct master_admin *a = take(s->backup.admin);
     const struct manifest *m = &s->backup.manifest;
     if (result == 0)
@@ -46,24 +46,24 @@ static void made(struct io_op *op, int result)
         (void)buf_printf(&a->text, "checkpoint of the metadata in %s: %s", s->o.dir, cv_error_text(result));
     manifest_fini(&s->backup.manifest);
     finish(a, result);
-    scribe_ask_for_turn(s); /* stopping may wait for us */
+    applier_schedule(s); /* stopping may wait for us */
 }
 
 static int drop(void *arg)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     char *path cleanup(freep) = master_checkpoint_path(s->o.dir, MASTER_BACKUP_PREFIX, s->backup.admin->message.node);
     return path ? manifest_remove_dir(path) : -ENOMEM;
 }
 
 static void dropped(struct io_op *op, int result)
 {
-    struct master_scribe *s = container_of(op, struct master_scribe, backup.op);
+    struct master_applier *s = container_of(op, struct master_applier, backup.op);
     finish(take(s->backup.admin), result);
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
 }
 
-void scribe_backup_flushed(struct master_scribe *s, struct master_admin *a)
+void applier_backup_flushed(struct master_applier *s, struct master_admin *a)
 {
     if (s->backup.admin == a)
         return;
@@ -73,7 +73,7 @@ void scribe_backup_flushed(struct master_scribe *s, struct master_admin *a)
     io_work(s->loop, &s->backup.op, make, s, made);
 }
 
-void scribe_backup_asked(struct master_scribe *s, struct master_admin *a)
+void applier_on_backup_request(struct master_applier *s, struct master_admin *a)
 {
     char host[256] = "";
     (void)gethostname(host, sizeof(host) - 1);
@@ -98,7 +98,7 @@ void scribe_backup_asked(struct master_scribe *s, struct master_admin *a)
     }
     a->flushed_to = s->applied;
     if (master_store_flushed(s->core->store) >= a->flushed_to)
-        scribe_backup_flushed(s, a);
+        applier_backup_flushed(s, a);
     else
-        scribe_ask_for_turn(s);
+        applier_schedule(s);
 }

@@ -6,13 +6,13 @@
 #include <assert.h>
 
 #include "base/hash.h"
-#include "master/apply/master_scribe_internal.h"
+#include "master/apply/master_applier_internal.h"
 
 #define GROUP_MAX 64 /* requests executed under one lock: bounds how long readers wait */
 
 /* ---- batches -------------------------------------------------------------------------------------------------- */
 
-void scribe_commit_some(struct master_scribe *s)
+void applier_commit_some(struct master_applier *s)
 {
     uint64_t now = clock_ns();
     for (const struct master_batch_entry *e; (e = master_batches_committed(&s->batches, s->commit_index));) {
@@ -29,7 +29,7 @@ void scribe_commit_some(struct master_scribe *s)
 }
 
 /* Let the others compare what they have with what we had at the last commit. */
-static void propose_digest(struct master_scribe *s)
+static void propose_digest(struct master_applier *s)
 {
     if (++s->since_digest < s->options->digest_entries || !master_batches_may_close(&s->batches, MASTER_DIGEST_SIZE))
         return;
@@ -39,7 +39,7 @@ static void propose_digest(struct master_scribe *s)
     s->since_digest = 0;
 }
 
-static void close_batch(struct master_scribe *s)
+static void close_batch(struct master_applier *s)
 {
     struct meta_payload *p = meta_batch_close(s->core->meta);
     assert(p);
@@ -55,7 +55,7 @@ static void close_batch(struct master_scribe *s)
     propose_digest(s);
 }
 
-static bool is_unhurried(const struct master_scribe *s)
+static bool is_unhurried(const struct master_applier *s)
 {
     struct meta_open_batch now = meta_batch_now(s->core->meta);
     const struct master_batch_waits *w = &s->batches.filling;
@@ -63,19 +63,19 @@ static bool is_unhurried(const struct master_scribe *s)
            !s->stalled && list_empty(&s->admins);
 }
 
-uint64_t scribe_window_ns(const struct master_scribe *s)
+uint64_t applier_window_ns(const struct master_applier *s)
 {
-    return is_unhurried(s) ? scribe_unhurried_ns(s) : s->options->batch_window_ms * NS_PER_MS;
+    return is_unhurried(s) ? applier_unhurried_ns(s) : s->options->batch_window_ms * NS_PER_MS;
 }
 
-static bool is_worth_waiting(const struct master_scribe *s)
+static bool is_worth_waiting(const struct master_applier *s)
 {
     return !s->window_over && (is_unhurried(s) || (s->batches.count && s->options->batch_window_ms));
 }
 
 /* Close the batch being filled if it is full, or if nothing is gained by waiting. Returns false when it is full and may
  * not be closed: nothing more can be executed. */
-bool scribe_close_if_due(struct master_scribe *s, bool end_of_turn)
+bool applier_close_if_due(struct master_applier *s, bool end_of_turn)
 {
     struct meta_open_batch now = meta_batch_now(s->core->meta);
     if (now.op_count == 0)
@@ -89,7 +89,7 @@ bool scribe_close_if_due(struct master_scribe *s, bool end_of_turn)
     return true;
 }
 
-void scribe_propose_some(struct master_scribe *s)
+void applier_propose_some(struct master_applier *s)
 {
     for (struct master_batch_entry *e; (e = master_batches_next(&s->batches));) {
         const struct meta_payload *batch = e->payload;
@@ -115,28 +115,28 @@ void scribe_propose_some(struct master_scribe *s)
 
 /* ---- requests ------------------------------------------------------------------------------------------------- */
 
-static bool may_execute(struct master_scribe *s)
+static bool may_execute(struct master_applier *s)
 {
-    return scribe_state(s) == SCRIBE_LEADING && s->core->leading && !s->stalled &&
-           meta_delta_load(s->core->meta).bytes < SCRIBE_DELTA_STALL * s->options->flush_bytes &&
-           scribe_close_if_due(s, false);
+    return applier_state(s) == APPLIER_LEADING && s->core->leading && !s->stalled &&
+           meta_delta_load(s->core->meta).bytes < APPLIER_DELTA_STALL * s->options->flush_bytes &&
+           applier_close_if_due(s, false);
 }
 
-static void put_waiting_back(struct master_scribe *s, struct master_request *q)
+static void put_waiting_back(struct master_applier *s, struct master_request *q)
 {
     master_chain_put_first(&s->waiting, q);
     atomic_fetch_add_explicit(&s->queued, 1, memory_order_relaxed);
 }
 
 /* It has spoken just before its end, and gets new terms. */
-static void spare_session(struct master_scribe *s, uint64_t session)
+static void spare_session(struct master_applier *s, uint64_t session)
 {
     for (uint32_t i = 0; i < s->expired_count; i++)
         if (s->expired[i] == session)
             s->expired[i] = s->expired[--s->expired_count];
 }
 
-static void note_changes(struct master_scribe *s, const struct meta_request *q)
+static void note_changes(struct master_applier *s, const struct meta_request *q)
 {
     const struct msg_changes_answer *a = &q->answer.changes;
     uint64_t session = q->message.changes.session;
@@ -150,7 +150,7 @@ static void note_changes(struct master_scribe *s, const struct meta_request *q)
 }
 
 /* Returns whether the request is done with (not: it has to wait for a commit). */
-static bool execute_one(struct master_scribe *s, struct master_request *q, uint64_t wall_ns)
+static bool execute_one(struct master_applier *s, struct master_request *q, uint64_t wall_ns)
 {
     uint32_t ops_before = meta_batch_now(s->core->meta).op_count;
     q->meta.quorum = s->options->ack_mode == ACK_QUORUM;
@@ -160,13 +160,13 @@ static bool execute_one(struct master_scribe *s, struct master_request *q, uint6
         if (s->stalled || s->inner_busy)
             return false;
         q->meta.error = -CV_BUSY; /* no commit will come to change that */
-        scribe_give_back(s, q);
+        applier_give_back(s, q);
         return true;
     }
     if (r == -CV_NOT_PREPARED || r == -CV_NOT_LISTED || r == -CV_OWNED) { /* meta_prepare() says what is missing */
         COUNT(s, not_prepared, 1);
         q->again = true;
-        scribe_give_back(s, q);
+        applier_give_back(s, q);
         return true;
     }
     COUNT(s, executed, 1);
@@ -179,21 +179,21 @@ static bool execute_one(struct master_scribe *s, struct master_request *q, uint6
         q->meta.changed && (q->meta.type == MSG_attachment_add || q->meta.type == MSG_attachment_remove ||
                             q->meta.type == MSG_attachment_update);
     if (q->meta.changed && (q->meta.type == MSG_attachment_add || q->meta.type == MSG_attachment_set))
-        scribe_look_at_modes(s, true);
+        applier_check_ack_modes(s, true);
     if (q->meta.type == MSG_session_open && !q->meta.error && s->o.sessions)
         master_sessions_heard(s->o.sessions, q->meta.answer.session_open.session, clock_ns());
     if (q->meta.type == MSG_changes && !q->meta.error)
         note_changes(s, &q->meta);
     if (q->meta.provision.number)
         s->unhurried_ops += meta_batch_now(s->core->meta).op_count - ops_before;
-    scribe_answer_or_wait(s, q);
+    applier_respond_or_wait(s, q);
     return true;
 }
 
 /* What came too late or to the wrong master is not executed. Returns its error, or 0. */
-static int refuse(struct master_scribe *s, const struct master_request *q, uint64_t now)
+static int refuse(struct master_applier *s, const struct master_request *q, uint64_t now)
 {
-    if (scribe_state(s) != SCRIBE_LEADING)
+    if (applier_state(s) != APPLIER_LEADING)
         return -CV_NOT_LEADER;
     if (s->stopping)
         return -CV_STOPPING;
@@ -203,20 +203,20 @@ static int refuse(struct master_scribe *s, const struct master_request *q, uint6
 }
 
 /* Returns whether it stopped only to let readers in. */
-bool scribe_execute_some(struct master_scribe *s)
+bool applier_execute_some(struct master_applier *s)
 {
     uint64_t wall_ns = master_clock_steady_ns(&s->core->clock), now = loop_now(s->loop);
     for (int n = 0; n < GROUP_MAX && s->waiting.first; n++) {
-        struct master_request *q = scribe_take_waiting(s);
+        struct master_request *q = applier_take_waiting(s);
         if (q->install) {
             meta_install(s->core->meta, &q->meta);
-            scribe_give_back(s, q);
+            applier_give_back(s, q);
             continue;
         }
         q->taken_ns = now;
         q->meta.error = refuse(s, q, now);
         if (q->meta.error) {
-            scribe_give_back(s, q);
+            applier_give_back(s, q);
         } else if (!may_execute(s) || !execute_one(s, q, wall_ns)) {
             put_waiting_back(s, q);
             return false;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The scribe's part in administration: passes questions to the journal, and flushes on demand. */
+/* The apply thread's part in administration: passes questions to the journal, and flushes on demand. */
 #include <errno.h>
 #include <inttypes.h>
 
-#include "master/apply/master_scribe_internal.h"
+#include "master/apply/master_applier_internal.h"
 #include "master/core/master_admin.h"
 
 static void finish(struct master_admin *a, int result)
@@ -21,7 +21,7 @@ static void answer_flushed(struct master_admin *a, uint64_t flushed)
     finish(a, 0);
 }
 
-void scribe_admin_flushed(struct master_scribe *s)
+void applier_admin_flushed(struct master_applier *s)
 {
     uint64_t flushed = master_store_flushed(s->core->store);
     list_for_each_safe (e, &s->admins) {
@@ -29,13 +29,13 @@ void scribe_admin_flushed(struct master_scribe *s)
         if (a->context || flushed < a->flushed_to)
             continue;
         if (a->backup)
-            scribe_backup_flushed(s, a);
+            applier_backup_flushed(s, a);
         else
             answer_flushed(a, flushed);
     }
 }
 
-bool scribe_admin_wants_flush(const struct master_scribe *s)
+bool applier_admin_wants_flush(const struct master_applier *s)
 {
     list_for_each (e, &s->admins)
         if (!list_entry(e, struct master_admin, link)->context &&
@@ -46,7 +46,7 @@ bool scribe_admin_wants_flush(const struct master_scribe *s)
 
 /* ---- questions for the journal ---------------------------------------------------------------------------------------- */
 
-static int ask_journal(struct master_scribe *s, struct master_admin *a)
+static int ask_journal(struct master_applier *s, struct master_admin *a)
 {
     const struct msg_raft_admin *m = &a->message;
     a->context = ++s->admin_context;
@@ -62,7 +62,7 @@ static int ask_journal(struct master_scribe *s, struct master_admin *a)
 }
 
 /* This master has no journal now: it says so, and why. */
-static void answer_alone(struct master_scribe *s, struct master_admin *a)
+static void answer_alone(struct master_applier *s, struct master_admin *a)
 {
     a->error = CV_UNREACHABLE;
     finish(a, master_link_why(s->link, &a->text));
@@ -71,10 +71,10 @@ static void answer_alone(struct master_scribe *s, struct master_admin *a)
 static void admin_run(struct loop_job *job)
 {
     struct master_admin *a = container_of(job, struct master_admin, job);
-    struct master_scribe *s = a->scribe;
+    struct master_applier *s = a->applier;
     list_push_back(&s->admins, &a->link);
-    if (!s->stopping && scribe_backup_is(a))
-        return scribe_backup_asked(s, a);
+    if (!s->stopping && applier_is_backup_request(a))
+        return applier_on_backup_request(s, a);
     if (s->stopping)
         return finish(a, -CV_STOPPING);
     if (text_equal(a->message.command, TEXT("snapshot"))) {
@@ -82,7 +82,7 @@ static void admin_run(struct loop_job *job)
         if (master_store_flushed(s->core->store) >= a->flushed_to)
             answer_flushed(a, master_store_flushed(s->core->store));
         else
-            scribe_ask_for_turn(s);
+            applier_schedule(s);
         return;
     }
     int r = ask_journal(s, a);
@@ -92,14 +92,14 @@ static void admin_run(struct loop_job *job)
         finish(a, r);
 }
 
-void master_scribe_admin(struct master_scribe *s, struct master_admin *a)
+void master_applier_admin(struct master_applier *s, struct master_admin *a)
 {
-    a->scribe = s;
+    a->applier = s;
     a->job.run = admin_run;
     loop_post(s->loop, &a->job);
 }
 
-void scribe_admin_answered(struct master_scribe *s, const struct msg_link_admin_answer *answer)
+void applier_on_admin_response(struct master_applier *s, const struct msg_link_admin_answer *answer)
 {
     list_for_each_safe (e, &s->admins) {
         struct master_admin *a = list_entry(e, struct master_admin, link);
@@ -112,7 +112,7 @@ void scribe_admin_answered(struct master_scribe *s, const struct msg_link_admin_
 }
 
 /* Nobody will answer: the link is gone, or (stopping) all of it. */
-void scribe_admin_fail(struct master_scribe *s, int error, bool stopping)
+void applier_admin_fail(struct master_applier *s, int error, bool stopping)
 {
     list_for_each_safe (e, &s->admins) {
         struct master_admin *a = list_entry(e, struct master_admin, link);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Handles what the journal tells the scribe, in the order in which it comes: who leads, what is durable and committed,
+ * Handles what the journal tells the apply thread, in the order in which it comes: who leads, what is durable and committed,
  * entries of other leaders, and what was truncated.
  */
 #include <assert.h>
@@ -8,22 +8,22 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/apply/master_scribe_internal.h"
+#include "master/apply/master_applier_internal.h"
 #include "master/db/master_dir.h"
 #include "meta/format/meta_redo.h"
 
 static void on_attaching(void *arg, struct msg_link_attach *attach)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     attach->applied = s->applied;
     attach->flushed = master_store_flushed(s->core->store);
-    attach->can_lead = scribe_unfit(s) != LINK_UNFIT_STOPS; /* whether it should: when it is attached */
+    attach->can_lead = applier_unfit(s) != LINK_UNFIT_STOPS; /* whether it should: when it is attached */
     attach->directory = text_of(s->o.dir);
     attach->state = text_of(s->o.state);
 }
 
 /* The state here belongs to this journal, or does from now on. The link tries again for ever: what is wrong is said once. */
-static int bind_journal(struct master_scribe *s, uint64_t node)
+static int bind_journal(struct master_applier *s, uint64_t node)
 {
     int r = s->o.dir ? master_dir_bind(s->o.dir, node, s->applied) : 0;
     bool said = r == s->attach_error;
@@ -40,12 +40,12 @@ static int bind_journal(struct master_scribe *s, uint64_t node)
 
 static int on_attached(void *arg, const struct msg_link_welcome *w)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     int r = bind_journal(s, w->node);
     if (r < 0)
         return r;
     assert(s->batches.count == 0);
-    s->state = SCRIBE_FOLLOWING;
+    s->state = APPLIER_FOLLOWING;
     s->role = 0;
     s->applied_untold = false;
     s->applied_told = s->applied;
@@ -54,7 +54,7 @@ static int on_attached(void *arg, const struct msg_link_welcome *w)
     s->core->incarnation = w->incarnation;
     s->core->node = w->node;
     s->core->left = false;
-    scribe_tell_later(s);
+    applier_report_incarnation(s);
     if (w->incarnation < meta_incarnation(s->core->meta)) {
         log_error(-CV_WRONG_INCARNATION,
                   "the state here is of incarnation %u, the journal of %u: that journal is of a cluster given up, "
@@ -65,28 +65,28 @@ static int on_attached(void *arg, const struct msg_link_welcome *w)
     s->attached++;
     log_info("attached to the journal: term %llu, applied %llu of %llu", (unsigned long long)w->term,
              (unsigned long long)s->applied, (unsigned long long)w->commit);
-    if (scribe_unfit(s) != LINK_FIT)
-        scribe_tell_applied(s); /* and why */
+    if (applier_unfit(s) != LINK_FIT)
+        applier_report_applied(s); /* and why */
     return 0;
 }
 
-static void lead_if_caught_up(struct master_scribe *s)
+static void lead_if_caught_up(struct master_applier *s)
 {
-    if (s->role == LINK_LEADER && scribe_state(s) == SCRIBE_FOLLOWING && s->applied >= s->start_index &&
-        scribe_unfit(s) != LINK_UNFIT_STOPS)
-        scribe_lead(s);
+    if (s->role == LINK_LEADER && applier_state(s) == APPLIER_FOLLOWING && s->applied >= s->start_index &&
+        applier_unfit(s) != LINK_UNFIT_STOPS)
+        applier_lead(s);
 }
 
 static void on_role(void *arg, const struct msg_link_role *m)
 {
-    struct master_scribe *s = arg;
-    uint64_t lease_ns = scribe_unfit(s) == LINK_UNFIT_STOPS ? 0 : m->lease_until_ns; /* it was given back */
+    struct master_applier *s = arg;
+    uint64_t lease_ns = applier_unfit(s) == LINK_UNFIT_STOPS ? 0 : m->lease_until_ns; /* it was given back */
     master_core_set_leader(s->core, m->leader, m->term, m->leader_address);
     if (m->term == s->term && m->role == s->role) {
         s->core->lease_until_ns = lease_ns;
         return;
     }
-    scribe_step_down(s, false);
+    applier_step_down(s, false);
     s->core->lease_until_ns = lease_ns; /* not before the lead of another term is over */
     s->term = m->term;
     s->role = m->role;
@@ -96,20 +96,20 @@ static void on_role(void *arg, const struct msg_link_role *m)
     s->sequence = 0;
     master_link_role_seen(s->link, m->term);
     if (s->applied_untold)
-        scribe_tell_applied(s);
+        applier_report_applied(s);
     lead_if_caught_up(s);
 }
 
 static void on_proposed(void *arg, const struct msg_link_proposed *m)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     master_batches_indexed(&s->batches, m->first_sequence, m->first_index, m->count);
 }
 
 /* Not appended, and neither is what came behind: as if it had not been executed. */
 static void on_rejected(void *arg, const struct msg_link_rejected *m)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     if (m->term != s->term)
         return;
     int error = m->error == CV_BUSY ? -CV_BUSY : -CV_NOT_LEADER;
@@ -118,10 +118,10 @@ static void on_rejected(void *arg, const struct msg_link_rejected *m)
            master_batches_at(&s->batches, first)->sequence < m->from_sequence)
         first++;
     master_core_write_lock(s->core);
-    scribe_undo(s, first, error, false);
-    scribe_clock_undone(s);
+    applier_undo(s, first, error, false);
+    applier_clock_undone(s);
     master_core_unlock(s->core);
-    scribe_post(s, true);
+    applier_post(s, true);
     if (error == -CV_BUSY) { /* still ours: begin counting anew */
         s->sequence = 0;
         master_link_role_seen(s->link, s->term);
@@ -130,34 +130,34 @@ static void on_rejected(void *arg, const struct msg_link_rejected *m)
 
 static void on_durable(void *arg, uint64_t index, uint64_t term)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     s->durable_index = max(s->durable_index, index);
     if (s->modes & 1u << ACK_LOCAL)
-        scribe_ask_for_turn(s);
+        applier_schedule(s);
 }
 
 static void on_committed(void *arg, uint64_t index, uint64_t term)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     s->commit_index = max(s->commit_index, index);
     s->committed = s->commit_index;
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
 }
 
 /* While the writer is far behind, nothing is acknowledged: the journal stops feeding us, so memory has a bound. A leader
  * in waiting takes what there is: it comes from memory, and the cluster waits for it. Whether we can lead is told always. */
-void scribe_tell_applied(struct master_scribe *s)
+void applier_report_applied(struct master_applier *s)
 {
-    bool late = meta_delta_load(s->core->meta).bytes > SCRIBE_DELTA_STALL * s->options->flush_bytes;
+    bool late = meta_delta_load(s->core->meta).bytes > APPLIER_DELTA_STALL * s->options->flush_bytes;
     s->applied_untold = late && s->role != LINK_LEADER && !s->stopping;
     if (!s->applied_untold)
         s->applied_told = s->applied;
     uint64_t flushed = min(master_store_flushed(s->core->store), s->applied_told);
-    master_link_applied(s->link, s->applied_told, flushed, scribe_unfit(s));
+    master_link_applied(s->link, s->applied_told, flushed, applier_unfit(s));
 }
 
 /* Who has another state than the leader had must not lead, nor answer, nor be copied: it stops, for good. */
-static int compare_digest(struct master_scribe *s, struct text payload)
+static int compare_digest(struct master_applier *s, struct text payload)
 {
     struct master_digest_pair d;
     char why[256];
@@ -175,7 +175,7 @@ static int compare_digest(struct master_scribe *s, struct text payload)
     return r;
 }
 
-static int apply_entry(struct master_scribe *s, const struct rec_link_entry *e, struct text payload)
+static int apply_entry(struct master_applier *s, const struct rec_link_entry *e, struct text payload)
 {
     /* What changes the name space and is not ours may not come while batches of ours are in flight: they would have been
      * cut, or committed before it. Others may: a configuration within our own term. */
@@ -212,13 +212,13 @@ static void explain(const struct rec_link_entry *e, struct text payload, int err
 
 static int on_entry(void *arg, const struct rec_link_entry *e, struct text payload, bool more)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     if (master_batches_committed(&s->batches, s->commit_index)) { /* what was told before it comes before it */
-        scribe_release(s);
+        applier_release(s);
         master_core_write_lock(s->core);
-        scribe_commit_some(s);
+        applier_commit_some(s);
         master_core_unlock(s->core);
-        scribe_post(s, true);
+        applier_post(s, true);
     }
     int r = apply_entry(s, e, payload);
     if (r < 0) {
@@ -229,22 +229,22 @@ static int on_entry(void *arg, const struct rec_link_entry *e, struct text paylo
     COUNT(s, entries_applied, 1);
     if (s->acks.count) {
         master_ack_seen(&s->acks, e->term, e->crc, e->length);
-        scribe_count_lost(s);
+        applier_count_lost(s);
     }
     s->applied = e->index;
     s->committed = max(s->committed, e->index);
     if (!more) {
         s->core->released_index = max(s->core->released_index, s->applied);
-        scribe_tell_applied(s);
+        applier_report_applied(s);
         lead_if_caught_up(s);
-        scribe_ask_for_turn(s);
+        applier_schedule(s);
     }
     return 0;
 }
 
 static void on_truncated(void *arg, uint64_t from)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     uint32_t first = 0;
     while (first < s->batches.count && master_batches_at(&s->batches, first)->index &&
            master_batches_at(&s->batches, first)->index < from)
@@ -252,31 +252,31 @@ static void on_truncated(void *arg, uint64_t from)
     if (first == s->batches.count)
         return;
     master_core_write_lock(s->core);
-    scribe_undo(s, first, -CV_NOT_LEADER, false);
+    applier_undo(s, first, -CV_NOT_LEADER, false);
     master_core_unlock(s->core);
-    scribe_post(s, true);
+    applier_post(s, true);
 }
 
 static void on_credit(void *arg, const struct msg_link_credit *credit)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     s->batches.credit_bytes = credit->bytes;
     s->batches.credit_entries = credit->entries;
     master_core_note_disk(s->core, MASTER_DISK_JOURNAL, credit->disk_low & LINK_DISK_JOURNAL);
     master_core_refuse_new(s->core, credit->disk_low & LINK_DISK_REFUSE);
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
 }
 
 static void on_admin(void *arg, const struct msg_link_admin_answer *answer)
 {
-    scribe_admin_answered(arg, answer);
+    applier_on_admin_response(arg, answer);
 }
 
 static void on_lost(void *arg, int error)
 {
-    struct master_scribe *s = arg;
-    scribe_step_down(s, true);
-    scribe_admin_fail(s, -CV_UNREACHABLE, false);
+    struct master_applier *s = arg;
+    applier_step_down(s, true);
+    applier_admin_fail(s, -CV_UNREACHABLE, false);
     s->core->left = error == -CV_WRONG_INCARNATION && master_link_is_refused(s->link);
     if (s->core->left)
         return; /* we go on answering who asks: that we do not serve, and why */
@@ -286,7 +286,7 @@ static void on_lost(void *arg, int error)
     }
 }
 
-const struct master_link_events scribe_link_events = {
+const struct master_link_events applier_link_events = {
     .attaching = on_attaching,
     .attached = on_attached,
     .role = on_role,
@@ -298,8 +298,8 @@ const struct master_link_events scribe_link_events = {
     .truncated = on_truncated,
     .credit = on_credit,
     .admin = on_admin,
-    .read = scribe_on_read_index,
-    .snapshot_request = scribe_on_snapshot_request,
-    .install = scribe_on_install,
+    .read = applier_on_read_index,
+    .snapshot_request = applier_on_snapshot_request,
+    .install = applier_on_install,
     .lost = on_lost,
 };

@@ -5,37 +5,37 @@
  */
 #include <errno.h>
 
-#include "master/apply/master_scribe_internal.h"
+#include "master/apply/master_applier_internal.h"
 
 static void inner_fetched(struct io_op *op, int result)
 {
-    struct master_scribe *s = container_of(op, struct master_scribe, inner_fetch);
+    struct master_applier *s = container_of(op, struct master_applier, inner_fetch);
     s->inner_fetching = false;
     if (result < 0 && result != -CV_STOPPING)
         log_warn(result, "read rows for the master's own request, retrying later");
     if (result == -EIO || result == -CV_BAD_CHECKSUM)
         (void)master_core_damaged(s->core, result);
     s->inner_failed |= result < 0;
-    if (result < 0 || scribe_state(s) != SCRIBE_LEADING)
+    if (result < 0 || applier_state(s) != APPLIER_LEADING)
         s->inner_busy = false;
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
 }
 
 static int inner_work(void *arg)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     return meta_fetch(&s->core->base, &s->inner, false);
 }
 
 static bool every_session(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
 {
-    struct master_scribe *s = arg;
+    struct master_applier *s = arg;
     s->expired[s->expired_count++] = session;
-    return s->expired_count < SCRIBE_EXPIRE_MAX;
+    return s->expired_count < APPLIER_EXPIRE_MAX;
 }
 
 /* The next one worth running. */
-static bool inner_next(struct master_scribe *s)
+static bool inner_next(struct master_applier *s)
 {
     struct meta *m = s->core->meta;
     if (s->inner_failed || s->stopping)
@@ -64,10 +64,10 @@ static bool inner_next(struct master_scribe *s)
     return true;
 }
 
-void scribe_inner_run(struct master_scribe *s)
+void applier_inner_run(struct master_applier *s)
 {
     struct meta *m = s->core->meta;
-    if (scribe_state(s) != SCRIBE_LEADING || s->inner_fetching || !scribe_close_if_due(s, false))
+    if (applier_state(s) != APPLIER_LEADING || s->inner_fetching || !applier_close_if_due(s, false))
         return;
     if (!s->inner_busy && !(s->inner_busy = inner_next(s)))
         return;
@@ -78,7 +78,7 @@ void scribe_inner_run(struct master_scribe *s)
     }
     uint32_t ops_before = meta_batch_now(m).op_count;
     r = meta_execute(m, &s->inner, master_clock_steady_ns(&s->core->clock));
-    if (meta_request_is_purge(&s->inner) && loop_now(s->loop) < s->provisional_ns + scribe_unhurried_ns(s))
+    if (meta_request_is_purge(&s->inner) && loop_now(s->loop) < s->provisional_ns + applier_unhurried_ns(s))
         s->unhurried_ops += meta_batch_now(m).op_count - ops_before;
     if (r == -CV_NOT_PREPARED || (r == -CV_BUSY && s->batches.count))
         return; /* again in the next turn */
@@ -88,42 +88,42 @@ void scribe_inner_run(struct master_scribe *s)
     if (r < 0)
         s->inner_failed = true;
     else
-        scribe_ask_for_turn(s); /* there may be another */
+        applier_schedule(s); /* there may be another */
 }
 
 static void poked_run(struct loop_job *job)
 {
-    struct master_scribe *s = container_of(job, struct master_scribe, poke);
+    struct master_applier *s = container_of(job, struct master_applier, poke);
     atomic_store(&s->poked, false);
-    scribe_ask_for_turn(s);
+    applier_schedule(s);
 }
 
-void master_scribe_poke(struct master_scribe *s)
+void master_applier_poke(struct master_applier *s)
 {
     if (!atomic_exchange(&s->poked, true))
         loop_post(s->loop, &s->poke);
 }
 
-void master_scribe_end_silence(struct master_scribe *s)
+void master_applier_end_silence(struct master_applier *s)
 {
     s->checks_silence = true;
-    master_scribe_poke(s);
+    master_applier_poke(s);
 }
 
-void master_scribe_hurry(struct master_scribe *s, uint64_t batch)
+void master_applier_hurry(struct master_applier *s, uint64_t batch)
 {
     for (uint64_t was = s->wanted; was < batch;)
         if (atomic_compare_exchange_weak(&s->wanted, &was, batch))
-            return master_scribe_poke(s);
+            return master_applier_poke(s);
 }
 
-void scribe_inner_init(struct master_scribe *s)
+void applier_inner_init(struct master_applier *s)
 {
     meta_request_init(&s->inner);
     s->poke.run = poked_run;
 }
 
-void scribe_inner_fetch(struct master_scribe *s)
+void applier_inner_fetch(struct master_applier *s)
 {
     if (s->inner_fetching && !io_op_busy(&s->inner_fetch))
         io_work(s->loop, &s->inner_fetch, inner_work, s, inner_fetched);
@@ -132,12 +132,12 @@ void scribe_inner_fetch(struct master_scribe *s)
 /* ---- sessions that did not renew ---------------------------------------------------------------------------------- */
 
 struct expiry {
-    struct master_scribe *s;
+    struct master_applier *s;
     uint64_t now_ns;
 };
 
 /* A suspended host may have changes that it has not told yet. It keeps them while it is in nobody's way. */
-static uint64_t timeout_ms_of(const struct master_scribe *s, uint64_t session)
+static uint64_t timeout_ms_of(const struct master_applier *s, uint64_t session)
 {
     enum { DAY_MS = 24 * 3600 * 1000 };
     switch (meta_session_owns(s->core->meta, session)) {
@@ -150,16 +150,16 @@ static uint64_t timeout_ms_of(const struct master_scribe *s, uint64_t session)
 static bool look_at_session(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
 {
     struct expiry *e = arg;
-    struct master_scribe *s = e->s;
+    struct master_applier *s = e->s;
     uint64_t heard = max(master_sessions_last(s->o.sessions, session), (uint64_t)s->core->led_since_ns);
     if (heard + timeout_ms_of(s, session) * NS_PER_MS < e->now_ns || meta_holder_is_revoked(s->core->meta, row->holder))
         s->expired[s->expired_count++] = session;
-    return s->expired_count < SCRIBE_EXPIRE_MAX;
+    return s->expired_count < APPLIER_EXPIRE_MAX;
 }
 
 /* The trash gives way before writers have to wait for it, and to missing replicas. Those also lack room while a worker is down, which no
  * purge would mend. */
-static void trash_tick(struct master_scribe *s, uint64_t now)
+static void trash_tick(struct master_applier *s, uint64_t now)
 {
     enum { FREE_SHARE = 10 };
     struct master_workers_stats w = {0};
@@ -177,7 +177,7 @@ static void trash_tick(struct master_scribe *s, uint64_t now)
     master_core_unlock(s->core);
 }
 
-void scribe_inner_tick(struct master_scribe *s)
+void applier_inner_tick(struct master_applier *s)
 {
     s->inner_failed = false;
     uint64_t now = clock_ns(), timeout_ns = s->options->session_timeout_ms * NS_PER_MS;
@@ -187,8 +187,8 @@ void scribe_inner_tick(struct master_scribe *s)
         master_workers_get_stats(s->o.workers, now, &all);
         meta_set_cache_bytes(s->core->meta, all.capacity + all.awaited_bytes);
     }
-    s->core->clock.leads = scribe_state(s) == SCRIBE_LEADING;
-    if (scribe_state(s) != SCRIBE_LEADING || s->stopping)
+    s->core->clock.leads = applier_state(s) == APPLIER_LEADING;
+    if (applier_state(s) != APPLIER_LEADING || s->stopping)
         return;
     master_clock_tick(&s->core->clock, clock_wall_ns(), clock_ns());
     trash_tick(s, now);
