@@ -180,9 +180,9 @@ static void say_unsaved(struct curvine *cv, const char *path)
 {
     const struct msg_writeback_status m = {.head = {.uid = geteuid(), .gid = getegid()}};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_writeback_status_answer a;
+    struct msg_writeback_status_response a;
     if (client_ask(cv, MSG_writeback_status, msg_writeback_status_desc(), &m, UNSAVED_WAIT_MS, &body) < 0 ||
-        msg_writeback_status_answer_decode(body.p, body.n, &a) < 0)
+        msg_writeback_status_response_decode(body.p, body.n, &a) < 0)
         return;
     rec_for_each (writeback_attachment, one, &a.attachments)
         if (attachment_has_unsaved(&one, text_of(path)))

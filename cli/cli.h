@@ -119,7 +119,7 @@ const char *cli_typed(struct cli *cli, const char *text);
 /* Say something on stderr, with the commands in it as cli_typed() has them. */
 void cli_say(struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Read the answer to a question that was asked on a terminal. */
+/* Read the response to a question that was asked on a terminal. */
 bool cli_reads_yes(void);
 
 /* Print o in the form asked for and free it. Returns CLI_OK, or reports and returns CLI_FAILED. */
@@ -187,10 +187,10 @@ bool cli_is_of_family(const struct cli_command *c, const char *name);
 const struct cli_command *cli_find_meant(char **words, int *ret_words);
 
 /* What to type instead of a command that is none, or of an option ("-t", "--print") that c has not; NULL: nothing comes to mind. */
-const char *cli_command_answer(char **words);
-const char *cli_option_answer(const struct cli_command *c, const char *typed);
+const char *cli_command_advice(char **words);
+const char *cli_option_advice(const struct cli_command *c, const char *typed);
 /* The same for an argument of a command that takes none. */
-const char *cli_argument_answer(const struct cli_command *c);
+const char *cli_argument_advice(const struct cli_command *c);
 
 /* Report that there is no such command and what is near. Returns CLI_USAGE. */
 int cli_unknown(struct cli *cli, char **words);

@@ -136,9 +136,9 @@ static const struct habit {
     const char *command, *typed, *meaning; /* command: of an option */
 } habits[] = {
 #define SAME(typed, command)           {HABIT_SAME, NULL, typed, command},
-#define COMMAND(typed, answer)         {HABIT_COMMAND, NULL, typed, answer},
-#define OPTION(command, typed, answer) {HABIT_OPTION, command, typed, answer},
-#define ARGUMENT(command, answer)      OPTION(command, "", answer)
+#define COMMAND(typed, advice)         {HABIT_COMMAND, NULL, typed, advice},
+#define OPTION(command, typed, advice) {HABIT_OPTION, command, typed, advice},
+#define ARGUMENT(command, advice)      OPTION(command, "", advice)
 #include "cli/habits.def"
 #undef ARGUMENT
 #undef SAME
@@ -181,13 +181,13 @@ const struct cli_command *cli_find_meant(char **words, int *ret_words)
     return c;
 }
 
-const char *cli_command_answer(char **words)
+const char *cli_command_advice(char **words)
 {
     int n;
     return find_habit(HABIT_COMMAND, words, &n);
 }
 
-const char *cli_option_answer(const struct cli_command *c, const char *typed)
+const char *cli_option_advice(const struct cli_command *c, const char *typed)
 {
     const struct text option = {typed, (uint32_t)strcspn(typed, "=")};
     for (const struct habit *h = habits; c && h < habits + array_size(habits); h++)
@@ -196,7 +196,7 @@ const char *cli_option_answer(const struct cli_command *c, const char *typed)
     return NULL;
 }
 
-const char *cli_argument_answer(const struct cli_command *c)
+const char *cli_argument_advice(const struct cli_command *c)
 {
-    return cli_option_answer(c, "");
+    return cli_option_advice(c, "");
 }

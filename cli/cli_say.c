@@ -13,7 +13,7 @@
 #include "cli/cli.h"
 #include "cli/release.h"
 
-static bool nobody_answers(int r)
+static bool nobody_responds(int r)
 {
     return r == -CV_UNREACHABLE || r == -CV_CLOSED || r == -ECONNREFUSED || r == -EHOSTUNREACH || r == -ENETUNREACH;
 }
@@ -34,8 +34,8 @@ void cli_say(struct cli *cli, const char *format, ...)
 
 bool cli_reads_yes(void)
 {
-    char answer[16];
-    return fgets(answer, sizeof(answer), stdin) && (answer[0] == 'y' || answer[0] == 'Y');
+    char response[16];
+    return fgets(response, sizeof(response), stdin) && (response[0] == 'y' || response[0] == 'Y');
 }
 
 const char *cli_hint(struct cli *cli, int r)
@@ -69,7 +69,7 @@ int cli_fail(struct cli *cli, int r, const char *hint, const char *format, ...)
     hint = hint ? hint : cli_hint(cli, r);
     if (hint)
         cli_say(cli, "  try: %s\n", hint);
-    return nobody_answers(r) ? CLI_UNREACHABLE : CLI_FAILED;
+    return nobody_responds(r) ? CLI_UNREACHABLE : CLI_FAILED;
 }
 
 /* The status of having written to stdout, r saying how that went. */

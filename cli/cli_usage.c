@@ -65,7 +65,7 @@ static const char *name_typed(struct cli *cli, const char *family, const char *n
 
 int cli_unknown(struct cli *cli, char **words)
 {
-    const char *answer = cli_command_answer(words);
+    const char *advice = cli_command_advice(words);
     bool member = cli_is_family(words[0]) && words[1];
     char first[32][32];
     size_t n = 0;
@@ -84,8 +84,8 @@ int cli_unknown(struct cli *cli, char **words)
         n += near.word == first[n]; /* kept only when it is the suggestion */
     }
     print_text(stderr, "cv: unknown command '%s%s%s'", words[0], member ? " " : "", member ? words[1] : "");
-    if (answer)
-        fprintf(stderr, "\n  try: %s", cli_typed(cli, answer)); /* raw: from habits.def */
+    if (advice)
+        fprintf(stderr, "\n  try: %s", cli_typed(cli, advice)); /* raw: from habits.def */
     else if (near.word)
         print_text(stderr, ", did you mean '%s'?", name_typed(cli, member ? words[0] : "", near.word));
     print_text(stderr, "\nMore: cv help %s\n", member ? words[0] : "all");

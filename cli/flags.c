@@ -120,7 +120,7 @@ static void double_dashes(const struct cli *cli, const struct grammar *g, char *
         if ((*argv)[0] != '-' || strlen(*argv) < 5 || strlen(*argv) > 13)
             continue;
         snprintf(words[n], sizeof(words[n]), "-%.14s", *argv);
-        bool known = cli_option_answer(cli->command, words[n]);
+        bool known = cli_option_advice(cli->command, words[n]);
         for (unsigned i = 0; i < g->own; i++)
             known |= strcmp(g->names[i].name, *argv + 1) == 0;
         if (known)
@@ -137,9 +137,9 @@ static int refuse(struct cli *cli, const struct grammar *g, const char *word, bo
     const char letter[] = {'-', (char)optopt, 0}, *typed = is_name ? word : letter;
     if (lacks_value)
         return cli_usage(cli, "%s needs a value", typed);
-    const char *answer = cli_option_answer(cli->command, typed);
-    if (answer)
-        return cli_usage(cli, "unknown option %s; %s", typed, answer);
+    const char *advice = cli_option_advice(cli->command, typed);
+    if (advice)
+        return cli_usage(cli, "unknown option %s; %s", typed, advice);
     if (is_name && optopt)
         return cli_usage(cli, "%.*s takes no value", (int)strcspn(typed, "="), typed);
     struct nearest near = {.wanted = {typed + 2, (uint32_t)strcspn(typed + 2, "=")}};
@@ -250,11 +250,11 @@ int cli_run(struct cli *cli, const struct cli_command *command, int (*function)(
             char **argv)
 {
     const struct cli outer = *cli;
-    const char *answer = cli_argument_answer(command);
+    const char *advice = cli_argument_advice(command);
     int status;
     cli->command = command;
     if (cli_read_flags(cli, &argc, &argv, &status))
-        status = argc && !*command->args ? cli_usage(cli, "takes no arguments%s%s", answer ? "; " : "", answer ?: "")
+        status = argc && !*command->args ? cli_usage(cli, "takes no arguments%s%s", advice ? "; " : "", advice ?: "")
                                          : function(cli, argc, argv);
     free(cli->flags);
     cli->command = outer.command;

@@ -13,7 +13,7 @@
 #define DU_DEPTH_MAX      64
 #define LOCAL_MASTERS_MAX 5
 #define LOCAL_WORKERS_MAX 9
-#define LOG_LINES_MAX     2000 /* so many fit an answer */
+#define LOG_LINES_MAX     2000 /* so many fit a response */
 
 struct cli;
 

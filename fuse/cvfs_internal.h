@@ -76,7 +76,7 @@ struct cvfs_op {
  * One request of the kernel. Its memory in the state file:
  *
  *      slot                     slot + CVFS_DATA_AT
- *      | ........ | in_header args | data of a WRITE, or of the answer to a READ ... |
+ *      | ........ | in_header args | data of a WRITE, or of the response to a READ ... |
  *                 ^ request begins so that the data of a WRITE lies on a page boundary
  *
  * References: one of whoever dispatches it, one of the operation until it is answered, one of who cancels it: the request is
@@ -92,7 +92,7 @@ struct cvfs_request {
     _Atomic bool cancellable;        /* the library has it */
     _Atomic bool held;               /* a write that waits for the successor */
     bool touched;                    /* the first pages of its slot have memory */
-    uint32_t answer_bytes;           /* that its answer takes in the slot. The handler says so before it returns */
+    uint32_t response_bytes;         /* that its response takes in the slot. The handler says so before it returns */
     uint32_t resident;               /* bytes of the slot beyond its head that may have memory */
     uint32_t needed, spare, writing; /* its parts of the channel's sums */
     const struct cvfs_op *op;
@@ -107,7 +107,7 @@ struct cvfs_request {
     struct cvfs_handle *handle;
     struct list link; /* waiting in a directory, or for a write */
     struct cvfs_page_write write;
-    struct fuse_open_out opened; /* an answer that waits for a probe */
+    struct fuse_open_out opened; /* a response that waits for a probe */
     struct {
         _Atomic uint64_t inode, offset, end;
         _Atomic uint8_t state;
@@ -255,7 +255,7 @@ bool cvfs_request_ref_unique(struct cvfs_request *r, uint64_t unique);
 /* Fill r->q.caller and what every call has, and hand r->q to the library; then(r) runs with the result, on its thread. */
 void cvfs_submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
 
-/* The same for a LOOKUP or GETATTR. If the view has the answer, then(r) runs at once. */
+/* The same for a LOOKUP or GETATTR. If the view has the response, then(r) runs at once. */
 void cvfs_submit_or_view(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
 /* The same for client_submit_parent(). */
 void cvfs_submit_parent(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
@@ -266,7 +266,7 @@ void cvfs_fill_caller(struct cvfs_request *r);
 
 /* ---- cvfs_rows.c --------------------------------------------------------------------------------------------------- */
 
-/* The request has opened this handle. Call it before the answer; of a file, on the library's thread. */
+/* The request has opened this handle. Call it before the response; of a file, on the library's thread. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode);
 void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number); /* before its id is closed, and used again */
 int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the one before */
@@ -274,7 +274,7 @@ void cvfs_row_close(struct cvfs *fs, uint64_t number);                      /* t
 /* Changes whenever the file gets uncommitted writes, and when they are committed. Never 0. */
 uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number);
 
-/* Where the next answer of this listing is to be noted; NULL: there is no place left. cvfs_place_commit() makes it count. */
+/* Where the next response of this listing is to be noted; NULL: there is no place left. cvfs_place_commit() makes it count. */
 struct cvfs_place *cvfs_place_next(struct cvfs *fs, uint64_t number, struct cvfs_handle *h);
 void cvfs_place_commit(struct cvfs *fs, uint64_t number, const struct cvfs_place *p);
 /* After all handles were restored. Errors: -ENOMEM. */
@@ -321,7 +321,7 @@ static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 void cvfs_reply_error(struct cvfs_request *r, int code); /* 0: success without data; else negative, any of ours */
 void cvfs_reply_data(struct cvfs_request *r, const void *p, size_t n); /* p must be readable: see cvfs_ops_read.c */
 void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n);        /* with the data of its slot: cvfs_eof.h */
-void cvfs_reply_none(struct cvfs_request *r);                          /* it needs no answer, or has one */
+void cvfs_reply_none(struct cvfs_request *r);                          /* it needs no response, or has one */
 void cvfs_reply_vector(struct cvfs_request *r, const struct iovec *v, unsigned count);
 int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, unsigned count); /* but this does not */
 void cvfs_reply_entry(struct cvfs_request *r, const struct curvine_attr *attr);

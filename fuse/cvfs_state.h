@@ -62,9 +62,9 @@ struct cvfs_waiter_row {
     } arg;
 };
 
-/* Where a listing stands: the names of its last answer. The kernel continues after any of them, or after the name before them. */
+/* Where a listing stands: the names of its last response. The kernel continues after any of them, or after the name before them. */
 struct cvfs_place {
-    uint64_t before, first, last; /* cookies: of that name; of the answer's first; the highest given out */
+    uint64_t before, first, last; /* cookies: of that name; of the response's first; the highest given out */
     uint32_t bytes;
     uint8_t names[8164]; /* u8 length, name. The name before comes first, and may be empty */
 };

@@ -70,14 +70,14 @@ uint32_t accounts_count(struct accounts *all)
 
 /* ---- housekeeping ---- */
 
-/* Any question would do. With the digests, the answer names only workers that have changed. */
+/* Any question would do. With the digests, the response names only workers that have changed. */
 static int ask_leader(struct accounts *all, struct curvine *cv)
 {
     const struct msg_workers m = {.digests = {(const char *)all->map_digests, sizeof(all->map_digests)}};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_workers_answer a;
+    struct msg_workers_response a;
     int r = client_ask(cv, MSG_workers, msg_workers_desc(), &m, REACH_MS, &body);
-    if (r == 0 && msg_workers_answer_decode(body.p, body.n, &a) == 0 && a.digests.n == m.digests.n)
+    if (r == 0 && msg_workers_response_decode(body.p, body.n, &a) == 0 && a.digests.n == m.digests.n)
         memcpy(all->map_digests, a.digests.p, a.digests.n);
     return r;
 }
@@ -292,11 +292,11 @@ bool account_upload_is_old(struct account *a, uint64_t date_ns)
 {
     const uint64_t due_ns = date_ns + a->gateway->options->upload_expiry_ms * NS_PER_MS;
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_cluster_status_answer status;
+    struct msg_cluster_status_response status;
     return due_ns < clock_wall_ns() &&
            client_ask(a->cv, MSG_cluster_status, msg_cluster_status_desc(), &(struct msg_cluster_status){0}, 0,
                       &body) >= 0 &&
-           msg_cluster_status_answer_decode(body.p, body.n, &status) == 0 && due_ns < status.wall_ns;
+           msg_cluster_status_response_decode(body.p, body.n, &status) == 0 && due_ns < status.wall_ns;
 }
 
 void account_remove_leftover(struct account *a, const struct client_listing *d)

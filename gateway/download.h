@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A range of a file as the body of an answer. In a read-only attachment, the kernel sends what lies in files of a local worker. Other
+ * A range of a file as the body of a response. In a read-only attachment, the kernel sends what lies in files of a local worker. Other
  * pages could still change in the socket. So the rest is copied a buffer at a time, and a slow client holds one buffer.
  */
 #pragma once

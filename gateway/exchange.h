@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One request and its answer. The server fills in the request and calls the protocol, always on a helper thread and one call at a time:
+ * One request and its response. The server fills in the request and calls the protocol, always on a helper thread and one call at a time:
  *
  *      begin()     the head has come. It answers, or sets `receive` and `end`
  *      receive()   a piece of the body. It may answer: then the rest is dropped
  *      end()       the body is complete, or there is none. It answers
- *      produce()   if it is set: for more of an answer whose length is not known
+ *      produce()   if it is set: for more of a response whose length is not known
  *      fini()      if it is set: at the end, however the request went
  *
  * To answer is to set the status.
@@ -28,7 +28,7 @@ struct exchange {
     struct fields params, headers; /* decoded; names of headers in lower case, repeated ones joined by commas */
     size_t head_bytes;
     uint64_t length;    /* of the body; LENGTH_UNKNOWN: it is chunked */
-    const char *origin; /* of a web page that may read the answer, or NULL */
+    const char *origin; /* of a web page that may read the response, or NULL */
     bool secure;
     bool of_peer; /* another cluster sends it, whose store we are */
 
@@ -46,7 +46,7 @@ struct exchange {
     struct fields reply; /* its headers */
     struct buf body;
     struct download download; /* in place of the body */
-    uint64_t head_length;     /* the Content-Length of an answer to HEAD */
+    uint64_t head_length;     /* the Content-Length of a response to HEAD */
 };
 
 /* target: as in the first line of the request. */
@@ -63,7 +63,7 @@ int exchange_connect(struct exchange *x);
  * Errors: -CV_BUSY all requests, or those of its key, would have more than gateway.document_bytes allows. */
 int exchange_hold(struct exchange *x, uint64_t bytes);
 /* When its work is done and synced. Errors: -CV_ACK_LOST another request of the key was told that changes may be lost; -CV_BUSY
- * there is no memory for the answer to a read. */
+ * there is no memory for the response to a read. */
 int exchange_confirm(struct exchange *x);
 
 /* NULL: it is not there. */
@@ -77,9 +77,9 @@ static inline const char *param_of(const struct exchange *x, const char *name)
     return fields_get(&x->params, name);
 }
 
-/* Set a header of the answer. It borrows both; value NULL: there is no such header. */
+/* Set a header of the response. It borrows both; value NULL: there is no such header. */
 void exchange_reply(struct exchange *x, const char *name, const char *value);
-/* Forget what there is of an answer. */
+/* Forget what there is of a response. */
 void exchange_reset(struct exchange *x);
 
 /* "Tue, 15 Nov 1994 08:12:31 GMT" */

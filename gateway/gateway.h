@@ -7,8 +7,8 @@
  *      gateway.c       start and stop; once a second: reach the cluster, close idle sessions, let go of sent files
  *      server.c        libmicrohttpd. Its network threads never wait for the cluster: they suspend a connection and call a helper
  *      loan.c          the files of workers that sockets still refer to
- *      exchange.c      one request and its answer, without the HTTP library
- *      download.c      the content of a file as the body of an answer
+ *      exchange.c      one request and its response, without the HTTP library
+ *      download.c      the content of a file as the body of a response
  *      record_cache.c  the ETags and headers of objects that a key has read
  *      account.c       the keys of clients, each with a handle of libcurvine, so that the masters enforce its rights
  *      files.c         waiting calls that follow no symlink

@@ -18,7 +18,7 @@ void loans_init(struct loans *all);
 void loans_collect(struct loans *all, uint64_t now_ms);
 
 struct loan *loan_new(struct account *a);
-/* Takes the pin of what is sent next, up to this position of the answer. */
+/* Takes the pin of what is sent next, up to this position of the response. */
 void loan_add(struct loan *l, void *pin, uint64_t end);
 /* The client asks again, or the socket is about to be closed. It is due when the client has taken nothing for idle_ms. */
 void loan_end(struct loan *l, struct loans *all, int socket, bool closing, uint64_t idle_ms);

@@ -29,7 +29,7 @@
 #define BUFFER_SMALL     (16u << 10)
 #define DOWNLOAD_MAX     (256u << 10) /* of a buffer: it stays in the processor's cache */
 #define UPLOAD_MAX       (1u << 20)   /* each costs a helper and a request */
-#define DROP_MAX         (16u << 20)  /* of a refused body: we read so much, or the client would miss the answer */
+#define DROP_MAX         (16u << 20)  /* of a refused body: we read so much, or the client would miss the response */
 #define TURN_PIECES      16           /* then other connections have their turn */
 #define DRAIN_MS         10000u
 
@@ -46,11 +46,11 @@ struct server {
 };
 
 struct peer {
-    struct loan *loan; /* of the last answer, or NULL */
+    struct loan *loan; /* of the last response, or NULL */
     struct http_credentials *credentials;
 };
 
-enum phase { PHASE_NEW, PHASE_BEGUN, PHASE_BODY, PHASE_ANSWERED };
+enum phase { PHASE_NEW, PHASE_BEGUN, PHASE_BODY, PHASE_RESPONDED };
 
 struct visit {
     struct exchange x;
@@ -63,9 +63,9 @@ struct visit {
     bool has_body, last, fetched;
     uint64_t began_ns, sent_bytes, buffer_bytes;
     uint8_t *buffer; /* of the request's body */
-    char *target;    /* libmicrohttpd's buffer for the answer, while a helper reads into it */
+    char *target;    /* libmicrohttpd's buffer for the response, while a helper reads into it */
     size_t n, capacity;
-    uint64_t at;       /* in the answer */
+    uint64_t at;       /* in the response */
     uint64_t position; /* in a download that goes by pieces */
     int64_t fetch;     /* the result of a helper's read */
 };
@@ -380,7 +380,7 @@ static bool gather(struct visit *v, const char *p, size_t *left)
     return !*left || call_helper(v, run_take);
 }
 
-/* An answer before the end of the request closes the connection. */
+/* A response before the end of the request closes the connection. */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *c, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
@@ -399,7 +399,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *c, const cha
     case PHASE_BODY:
         if (*upload_size)
             return gather(v, upload, upload_size) ? MHD_YES : MHD_NO;
-        v->phase = PHASE_ANSWERED;
+        v->phase = PHASE_RESPONDED;
         return call_helper(v, run_end) ? MHD_YES : MHD_NO;
     default: return respond(v);
     }

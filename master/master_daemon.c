@@ -195,7 +195,7 @@ static int make_threads(struct master *m)
         .lost = m->lost,
         .repair = m->repair,
         .watch = m->watch,
-        .status = master_status_answer,
+        .status = master_status_fill_response,
         .arg = &m->status,
     };
     r = master_server_new(&m->core, m->applier, &no, &m->server);

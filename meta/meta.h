@@ -26,7 +26,7 @@
  * Functions on one request are called by one thread at a time, whoever has the request.
  *
  * BATCHES are numbered upward from 1 by this process and are proposed and committed in that order; the number of one that
- * was undone is not used again. Every answer,
+ * was undone is not used again. Every response,
  * also an error or "no such name", tells in request.depends the highest batch it rests on; 0: committed state only. The
  * daemon lets it go when the ack mode allows.
  */
@@ -159,94 +159,94 @@ bool meta_session_is_of(const struct meta *m, uint64_t session, const struct met
 /* Has the key that a session was opened with been revoked? [R] */
 bool meta_holder_is_revoked(const struct meta *m, uint64_t holder);
 
-/* The message and the answer of the request, one member per operation: q->message.lookup.name, q->answer.lookup.attr. */
+/* The message and the response of the request, one member per operation: q->message.lookup.name, q->response.lookup.attr. */
 union meta_message {
     struct rec_op_head head;
 #define OP(name, class, once) struct msg_##name name;
     META_OPS_(OP)
 #undef OP
 };
-union meta_answer {
-    struct msg_lookup_answer lookup;
-    struct msg_walk_answer walk;
-    struct msg_parent_answer parent;
-    struct msg_readlink_answer readlink;
-    struct msg_readdir_answer readdir;
-    struct msg_catalog_page_answer catalog_page;
-    struct msg_catalog_renew_answer catalog_renew;
-    struct msg_compare_answer compare;
-    struct msg_object_answer object;
-    struct msg_fsck_scan_answer fsck_scan;
-    struct msg_getattr_answer getattr;
-    struct msg_statfs_answer statfs; /* without a quota of bytes, the daemon fills in the totals of the cache */
-    struct msg_getxattr_answer getxattr;
-    struct msg_listxattr_answer listxattr;
-    struct msg_mkdir_answer mkdir;
-    struct msg_mknod_answer mknod;
-    struct msg_symlink_answer symlink;
-    struct msg_link_answer link;
-    struct msg_unlink_answer unlink;
-    struct msg_publish_answer publish;
-    struct msg_unlink_same_answer unlink_same;
-    struct msg_remove_check_answer remove_check;
-    struct msg_object_list_answer object_list;
-    struct msg_writeback_strays_answer writeback_strays;
-    struct msg_rmdir_answer rmdir;
-    struct msg_remove_below_answer remove_below;
-    struct msg_rename_answer rename;
-    struct msg_setattr_answer setattr;
-    struct msg_create_answer create;
-    struct msg_open_answer open;
-    struct msg_lock_answer lock;
-    struct msg_locks_tell_answer locks_tell;
-    struct msg_locks_list_answer locks_list;
-    struct msg_trash_list_answer trash_list;
-    struct msg_trash_purge_answer trash_purge;
-    struct msg_trash_room_answer trash_room;
-    struct msg_quota_get_answer quota_get;
-    struct msg_quota_list_answer quota_list;
-    struct msg_quota_grow_answer quota_grow;
-    struct msg_layout_answer layout;
-    struct msg_write_grant_answer write_grant;
-    struct msg_write_commit_answer write_commit;
-    struct msg_write_turn_answer write_turn;
-    struct msg_grants_renew_answer grants_renew;
-    struct msg_changes_answer changes;
-    struct msg_replay_answer replay;
-    struct msg_writeback_take_answer writeback_take;
-    struct msg_writeback_report_answer writeback_report;
-    struct msg_writeback_wait_answer writeback_wait;
-    struct msg_writeback_room_answer writeback_room;
-    struct msg_writeback_status_answer writeback_status;
-    struct msg_writeback_list_answer writeback_list;
-    struct msg_origin_answer origin;
-    struct msg_siblings_answer siblings;
-    struct msg_capability_answer capability; /* what it says of the key is the daemon's to fill in */
-    struct msg_job_put_answer job_put;
-    struct msg_job_list_answer job_list;
-    struct msg_job_page_answer job_page;
-    struct msg_record_put_answer record_put;
-    struct msg_record_get_answer record_get;
-    struct msg_record_list_answer record_list;
-    struct msg_blocks_check_answer blocks_check;
-    struct msg_worker_duty_answer worker_duty;
-    struct msg_worker_blocks_answer worker_blocks;
-    struct msg_stop_check_answer stop_check;
-    struct msg_move_begin_answer move_begin;
-    struct msg_replica_stale_answer replica_stale;
-    struct msg_replica_list_answer replica_list;
-    struct msg_repair_scan_answer repair_scan;
-    struct msg_copy_begin_answer copy_begin;
-    struct msg_copy_end_answer copy_end;
-    struct msg_replica_accept_answer replica_accept;
-    struct msg_attachment_add_answer attachment_add;       /* reason, error: the daemon's (preflight) */
-    struct msg_attachment_remove_answer attachment_remove; /* likewise */
-    struct msg_attachment_update_answer attachment_update; /* likewise */
-    struct msg_sync_answer sync;                           /* generation and early are the daemon's to fill in */
-    struct msg_reassert_answer reassert;
-    struct msg_upgrade_answer upgrade;
-    struct msg_attachment_list_answer attachment_list; /* with secrets: the daemon masks them, and says what failed */
-    struct msg_session_open_answer session_open;       /* timeout_ms and incarnation are the daemon's to fill in */
+union meta_response {
+    struct msg_lookup_response lookup;
+    struct msg_walk_response walk;
+    struct msg_parent_response parent;
+    struct msg_readlink_response readlink;
+    struct msg_readdir_response readdir;
+    struct msg_catalog_page_response catalog_page;
+    struct msg_catalog_renew_response catalog_renew;
+    struct msg_compare_response compare;
+    struct msg_object_response object;
+    struct msg_fsck_scan_response fsck_scan;
+    struct msg_getattr_response getattr;
+    struct msg_statfs_response statfs; /* without a quota of bytes, the daemon fills in the totals of the cache */
+    struct msg_getxattr_response getxattr;
+    struct msg_listxattr_response listxattr;
+    struct msg_mkdir_response mkdir;
+    struct msg_mknod_response mknod;
+    struct msg_symlink_response symlink;
+    struct msg_link_response link;
+    struct msg_unlink_response unlink;
+    struct msg_publish_response publish;
+    struct msg_unlink_same_response unlink_same;
+    struct msg_remove_check_response remove_check;
+    struct msg_object_list_response object_list;
+    struct msg_writeback_strays_response writeback_strays;
+    struct msg_rmdir_response rmdir;
+    struct msg_remove_below_response remove_below;
+    struct msg_rename_response rename;
+    struct msg_setattr_response setattr;
+    struct msg_create_response create;
+    struct msg_open_response open;
+    struct msg_lock_response lock;
+    struct msg_locks_tell_response locks_tell;
+    struct msg_locks_list_response locks_list;
+    struct msg_trash_list_response trash_list;
+    struct msg_trash_purge_response trash_purge;
+    struct msg_trash_room_response trash_room;
+    struct msg_quota_get_response quota_get;
+    struct msg_quota_list_response quota_list;
+    struct msg_quota_grow_response quota_grow;
+    struct msg_layout_response layout;
+    struct msg_write_grant_response write_grant;
+    struct msg_write_commit_response write_commit;
+    struct msg_write_turn_response write_turn;
+    struct msg_grants_renew_response grants_renew;
+    struct msg_changes_response changes;
+    struct msg_replay_response replay;
+    struct msg_writeback_take_response writeback_take;
+    struct msg_writeback_report_response writeback_report;
+    struct msg_writeback_wait_response writeback_wait;
+    struct msg_writeback_room_response writeback_room;
+    struct msg_writeback_status_response writeback_status;
+    struct msg_writeback_list_response writeback_list;
+    struct msg_origin_response origin;
+    struct msg_siblings_response siblings;
+    struct msg_capability_response capability; /* what it says of the key is the daemon's to fill in */
+    struct msg_job_put_response job_put;
+    struct msg_job_list_response job_list;
+    struct msg_job_page_response job_page;
+    struct msg_record_put_response record_put;
+    struct msg_record_get_response record_get;
+    struct msg_record_list_response record_list;
+    struct msg_blocks_check_response blocks_check;
+    struct msg_worker_duty_response worker_duty;
+    struct msg_worker_blocks_response worker_blocks;
+    struct msg_stop_check_response stop_check;
+    struct msg_move_begin_response move_begin;
+    struct msg_replica_stale_response replica_stale;
+    struct msg_replica_list_response replica_list;
+    struct msg_repair_scan_response repair_scan;
+    struct msg_copy_begin_response copy_begin;
+    struct msg_copy_end_response copy_end;
+    struct msg_replica_accept_response replica_accept;
+    struct msg_attachment_add_response attachment_add;       /* reason, error: the daemon's (preflight) */
+    struct msg_attachment_remove_response attachment_remove; /* likewise */
+    struct msg_attachment_update_response attachment_update; /* likewise */
+    struct msg_sync_response sync;                           /* generation and early are the daemon's to fill in */
+    struct msg_reassert_response reassert;
+    struct msg_upgrade_response upgrade;
+    struct msg_attachment_list_response attachment_list; /* with secrets: the daemon masks them, and says what failed */
+    struct msg_session_open_response session_open;       /* timeout_ms and incarnation are the daemon's to fill in */
 };
 
 #define META_NEEDS_MAX 8192
@@ -261,9 +261,9 @@ struct meta_unlisted {
     uint64_t directory;
     uint32_t attachment;
     struct text key, name;
-    uint64_t oldest_ns; /* an answer will do that was asked for at this time, or later */
+    uint64_t oldest_ns; /* a response will do that was asked for at this time, or later */
     bool known;         /* what is here is only old: it can be shown when the under file system does not answer */
-    uint64_t serves_ns; /* how long the answer serves later requests; 0: as long as oldest_ns is past */
+    uint64_t serves_ns; /* how long the response serves later requests; 0: as long as oldest_ns is past */
     enum meta_sought sought;
     bool in_tree;        /* as in meta_expiring */
     struct text version; /* of the object at key, as in MSG origin; valid as long as key */
@@ -276,8 +276,8 @@ struct meta_described {
     struct text etag, record; /* no record: it has not been asked */
     uint64_t mtime_ns;
     uint32_t storage_class;
-    const struct msg_object_list_answer *page;        /* for MSG object_list; NULL: it has not been asked */
-    const struct msg_writeback_strays_answer *staged; /* the same for MSG writeback_strays, with the owned keys */
+    const struct msg_object_list_response *page;        /* for MSG object_list; NULL: it has not been asked */
+    const struct msg_writeback_strays_response *staged; /* the same for MSG writeback_strays, with the owned keys */
     /* Unless the caller is root: the directories that the page tells about, each before those below it. */
     const struct meta_page_directory {
         struct text path;        /* below the listed one, with a final '/' */
@@ -335,26 +335,26 @@ struct meta_request {
     bool quorum; /* yours to set: the cluster's ack mode waits for a majority. Only then is anything provisional */
     union meta_message message;
     int error;           /* the outcome: 0 or a negative code */
-    uint64_t depends;    /* batch the answer rests on; 0: committed */
+    uint64_t depends;    /* batch the response rests on; 0: committed */
     bool changed;        /* it put rows into batch `depends` (not: an error, a repetition, an open) */
-    bool replayed;       /* the same (session, slot, sequence) was executed before: the answer was built again */
+    bool replayed;       /* the same (session, slot, sequence) was executed before: the response was built again */
     uint32_t attachment; /* that it was about, 0: none */
     uint8_t acks;        /* bit 1 << enum attachment_ack of each inode it was about */
     struct meta_described described;
-    uint64_t to_list[8]; /* directories that write-back needs listed. The answer does not wait for that */
+    uint64_t to_list[8]; /* directories that write-back needs listed. The response does not wait for that */
     uint32_t to_list_count;
     uint64_t being_listed; /* yours to set: bit `inode % 64` for each of those whose listing still runs */
-    uint32_t hold_ms;      /* the answer says "nothing yet": hold it back so long, or until META_EFFECT_WRITEBACK */
+    uint32_t hold_ms;      /* the response says "nothing yet": hold it back so long, or until META_EFFECT_WRITEBACK */
     uint32_t prepares;     /* how often it went back to be prepared; for metrics */
     struct meta_unlisted unlisted; /* after -CV_NOT_LISTED */
     struct meta_expiring expiring;
     struct buf catalog_uses; /* struct meta_catalog_use */
     const struct meta_changes
         *changes; /* yours to set, of MSG compare: what the listing that was asked for has found */
-    union meta_answer answer;
+    union meta_response response;
     struct rec_provision
-        provision; /* with a number, the answer need not wait for `depends`. `done` holds when that is committed */
-    struct lease_ticket ticket; /* its answer waits for leases_settled() */
+        provision; /* with a number, the response need not wait for `depends`. `done` holds when that is committed */
+    struct lease_ticket ticket; /* its response waits for leases_settled() */
 
     /* --- the core's */
     const struct meta_op *op;
@@ -367,7 +367,7 @@ struct meta_request {
     struct meta_need *needs;
     uint32_t need_count, need_capacity;
     struct buf store; /* keys and values of needs */
-    struct buf data;  /* bytes the answer points to */
+    struct buf data;  /* bytes the response points to */
     uint8_t *texts;   /* texts of inode rows while they are worked on */
     uint32_t texts_used;
 };
@@ -392,12 +392,12 @@ void meta_request_worker(struct meta_request *q, const struct meta_worker_row *r
  * A directory below an attachment with an under file system is listed completely, or partly, or not at all. What is not found in
  * one of the last two kinds makes meta_read(), meta_prepare() and meta_execute() return -CV_NOT_LISTED, with q->unlisted
  * saying what to ask. So does what was last compared with the under file system longer ago than the attachment allows
- * (q->as_of_ns). The daemon asks, takes the answer in (META_OP_import), calls meta_unlisted_asked(), and runs the request
+ * (q->as_of_ns). The daemon asks, takes the response in (META_OP_import), calls meta_unlisted_asked(), and runs the request
  * again from meta_read() or meta_prepare() on. When the under file system cannot be asked, it shows what is here if that is
  * only old (unlisted.known; as_of_ns = 0), and otherwise answers the request with the reason.
  * Attachments that take changes are listed whole, never asked for one name: what was removed here may still be there. */
 
-/* q->unlisted was asked for: what is here now is the answer, until meta_request_reset(). [-] */
+/* q->unlisted was asked for: what is here now is the response, until meta_request_reset(). [-] */
 void meta_unlisted_asked(struct meta_request *q);
 
 #define META_IMPORT_NAMES 1000u
@@ -469,7 +469,7 @@ enum meta_owner meta_session_owns(const struct meta *m, uint64_t session); /* [R
 
 /* --- running --- */
 
-/* Run a META_READ request. [R] Returns 0: done, q->error and the answer are set; -CV_NOT_PREPARED: leave the lock,
+/* Run a META_READ request. [R] Returns 0: done, q->error and the response are set; -CV_NOT_PREPARED: leave the lock,
  * meta_fetch(), and call again; -CV_NOT_LISTED: see above. Never blocks. */
 int meta_read(const struct meta *m, struct meta_request *q);
 
@@ -486,20 +486,20 @@ int meta_check_subtree(const struct meta *m, struct meta_request *q);
 int meta_fetch(const struct meta_base *base, struct meta_request *q, bool memory);
 
 /* Put what the request fetched into the tree, for those who ask next. [W] Worth calling after a read that had to fetch
- * (meta_execute does it by itself); may come after the answer left. */
+ * (meta_execute does it by itself); may come after the response left. */
 void meta_install(struct meta *m, struct meta_request *q);
 
 /* Run a META_APPLIER request. [W] wall_ns: the wall clock. Returns
- *   0                  done: q->error, q->answer, q->depends, q->changed are set
+ *   0                  done: q->error, q->response, q->depends, q->changed are set
  *   -CV_NOT_PREPARED   something it needs left memory meanwhile: back to meta_prepare
  *   -CV_NOT_LISTED     see above
  *   -CV_BUSY           no granted id is left, or a limit on what is in flight: again after the next commit */
 int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns);
 
-/* Append the body of the answer message to b (nothing when the operation has none or failed; only a look-up says for how long
+/* Append the body of the response message to b (nothing when the operation has none or failed; only a look-up says for how long
  * there is no such name). [-] After meta_execute
  * or meta_read, outside of the lock. Errors: -ENOMEM, -CV_FRAME_TOO_BIG. */
-int meta_answer_encode(const struct meta_request *q, struct buf *b);
+int meta_response_encode(const struct meta_request *q, struct buf *b);
 
 /* --- leading --------------------------------------------------------------------------------------------------- */
 
@@ -507,7 +507,7 @@ int meta_answer_encode(const struct meta_request *q, struct buf *b);
  * entries of earlier terms are applied. Nothing is purged before meta_allow_purge(). [W] */
 void meta_lead(struct meta *m, uint32_t epoch);
 
-/* No room: what adds to the namespace answers -ENOSPC from now on (retries of what was done get its answer); what removes or
+/* No room: what adds to the namespace answers -ENOSPC from now on (retries of what was done get its response); what removes or
  * finishes something is taken. [W] */
 void meta_set_full(struct meta *m, bool full);
 

@@ -247,7 +247,7 @@ struct run {
     uint64_t now_ns;             /* the leader's time of this operation */
     uint64_t first_id;           /* inodes from this id on are its own work */
     uint64_t made;               /* ids taken so far */
-    uint32_t lease_cut_ms;       /* the answer's lease is so much shorter: what it shows has to be asked for again */
+    uint32_t lease_cut_ms;       /* the response's lease is so much shorter: what it shows has to be asked for again */
     struct meta_slot_row result; /* for the slot: what a repetition is answered from */
     uint64_t called_root;        /* the own directory that it has last called back */
     uint64_t paused;             /* the file whose writers it has paused, to truncate it; 0: none */
@@ -260,8 +260,8 @@ struct run {
     const struct rec_provision *replayed; /* it was executed once, with these choices; NULL: no */
 };
 
-/* Its client has had the answer, so nothing may refuse it for now only. Its handle may not be known yet. */
-static inline bool was_answered(const struct run *u)
+/* Its client has had the response, so nothing may refuse it for now only. Its handle may not be known yet. */
+static inline bool was_acknowledged(const struct run *u)
 {
     return u->logged || u->replayed;
 }
@@ -418,7 +418,7 @@ void batch_fini(struct meta *m);
 
 /* --- leases and notices (meta_notice.c) ------------------------------------------------------------------------ */
 
-void notice_shown(const struct run *u, const struct meta_inode *i); /* the answer shows it, or names in it */
+void notice_shown(const struct run *u, const struct meta_inode *i); /* the response shows it, or names in it */
 /* put_*() call these. Call notice_inode() yourself before you give a file another parent: its lease goes by the parent. */
 void notice_inode(const struct run *u, const struct meta_inode *i);
 void notice_name(const struct run *u, uint64_t directory, struct text name);
@@ -502,7 +502,7 @@ static inline struct text key_of(const uint8_t *key, uint32_t n)
     return (struct text){(const char *)key, n};
 }
 
-/* What an answer about a name is good for. */
+/* What a response about a name is good for. */
 static inline uint32_t lease_ms(const struct run *u)
 {
     return u->m->options.lease_ms - u->lease_cut_ms;
@@ -573,7 +573,7 @@ void put_no_capability(struct run *u, struct meta_inode *i);
 /* --- content -------------------------------------------------------------------------------------------------------- */
 
 #define FILE_BYTES_MAX ((1ull << 63) - 1)
-#define EXTENTS_OPEN   64u   /* extents in the answer of an open */
+#define EXTENTS_OPEN   64u   /* extents in the response of an open */
 #define EXTENTS_PAGE   1024u /* most in any answer */
 
 static inline uint32_t block_shift_of(const struct meta_inode *i)

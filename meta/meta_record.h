@@ -13,7 +13,7 @@ struct row;
 
 bool meta_record_find(const struct meta *m, enum record_kind kind, struct text key, struct rec_record *ret); /* [R] */
 
-/* Also a change that is not committed here yet: its answer may have left already. [R] */
+/* Also a change that is not committed here yet: its response may have left already. [R] */
 bool meta_record_newest(const struct meta *m, enum record_kind kind, struct text key, struct rec_record *ret);
 
 /* The first record whose key follows `after`. [R] To walk a kind:

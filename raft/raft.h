@@ -286,7 +286,7 @@ struct raft_input {
             uint64_t seq;
         } written;
 
-        /* A read wants to know from which applied index on its answer is linearizable (6.4). Answered in a later (or
+        /* A read wants to know from which applied index on its response is linearizable (6.4). Answered in a later (or
          * this) step's reads, by the leader or, at a follower, by asking the leader. Errors: -CV_BUSY too many wait;
          * -CV_NOT_LEADER there is no known leader. */
         struct {
@@ -465,7 +465,7 @@ struct raft_peer_status {
     uint64_t flushed;        /* the peer application's */
     uint64_t heard_ms;       /* when it last answered in this term; 0 never */
     uint64_t snapshot_index; /* SNAPSHOT: offered, 0 while wanted */
-    uint64_t disk_wait_ms;   /* as raft_status.disk_wait_ms, by its answers to heartbeats */
+    uint64_t disk_wait_ms;   /* as raft_status.disk_wait_ms, by its responses to heartbeats */
     bool can_lead, caught_up;
 };
 

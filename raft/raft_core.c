@@ -125,7 +125,7 @@ int raft_new(const struct raft_options *options, const struct raft_restart *rest
     r->now_ms = restart->now_ms;
     /* Nodes given the same seed must not time out together for ever. */
     r->prng.state = hash_u64(r->options.seed + hash_u64(r->options.id));
-    /* Numbers of reads differ from those before a restart, whose answers may still be on their way. */
+    /* Numbers of reads differ from those before a restart, whose responses may still be on their way. */
     r->read_head = prng_next(&r->prng) >> 2;
     r->role = RAFT_FOLLOWER;
     /* Before the restart we may have promised a leader not to elect another for T_min (4.2.3, 6.4.1). */
@@ -307,7 +307,7 @@ static void dispatch_leaders_peer(struct raft *r, const struct raft_message *m)
 {
     struct raft_peer *p = r->role == RAFT_LEADER ? raft_peer_find(r, m->from) : NULL;
     if (!p)
-        return; /* an answer to what we no longer are, or from who no longer belongs to us */
+        return; /* a response to what we no longer are, or from who no longer belongs to us */
     p->heard_ms = r->now_ms;
     switch (m->type) {
     case RAFT_MSG_APPEND_REPLY: raft_on_append_reply(r, p, m); break;
@@ -322,7 +322,7 @@ static int on_message(struct raft *r, const struct raft_message *m)
         return -CV_BAD_MESSAGE;
     if (raft_log_writes_left(&r->log) < 1)
         return -CV_BUSY;
-    /* Questions about votes neither bring a term nor an answer while we hold to a leader (4.2.3, 9.6). */
+    /* Questions about votes neither bring a term nor a response while we hold to a leader (4.2.3, 9.6). */
     if (m->type == RAFT_MSG_PREVOTE && m->term >= r->term) {
         raft_on_prevote(r, m);
         return 0;
@@ -479,7 +479,7 @@ static uint32_t warnings(const struct raft *r)
 static void put_out(struct raft *r, bool role_changed, struct raft_output *ret)
 {
     if (r->alarm) {
-        r->send_count = r->answer_count = r->want_count = 0;
+        r->send_count = r->read_result_count = r->want_count = 0;
         memset(&r->write, 0, sizeof(r->write));
         memset(&r->offer, 0, sizeof(r->offer));
         r->hard_changed = role_changed = false;
@@ -507,8 +507,8 @@ static void put_out(struct raft *r, bool role_changed, struct raft_output *ret)
         .compact_to = raft_compact_to(r),
         .warnings = warnings(r),
         .proposed_first = r->proposed_first,
-        .reads = r->answers,
-        .read_count = r->answer_count,
+        .reads = r->read_results,
+        .read_count = r->read_result_count,
         .wants = r->wants,
         .want_count = r->want_count,
         .offer = r->offer,
@@ -536,7 +536,7 @@ int raft_step(struct raft *r, const struct raft_input *in, struct raft_output *r
 {
     r->now_ms = max(r->now_ms, in->now_ms);
     r->hard_changed = false;
-    r->send_count = r->answer_count = r->want_count = 0;
+    r->send_count = r->read_result_count = r->want_count = 0;
     r->proposed_first = 0;
     memset(&r->write, 0, sizeof(r->write));
     memset(&r->offer, 0, sizeof(r->offer));

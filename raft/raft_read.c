@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rounds of heartbeats, and what the answers of a majority to a round prove (6.2, 6.4). The leader may go on leading.
+ * Rounds of heartbeats, and what the responses of a majority to a round prove (6.2, 6.4). The leader may go on leading.
  * Reads that arrived before the round began are linearizable. And since nobody who answered votes within T_min, there
  * is no other leader until T_min after the round was sent: the lease (6.4.1), less the clocks' drift.
  */
@@ -200,12 +200,12 @@ static struct raft_waiting *read_at(struct raft *r, uint64_t number)
 }
 
 /* Answer a waiting read: to our application, or to the follower that asked. False: the queue is full, retry later. */
-static bool answer(struct raft *r, struct raft_waiting *w, int result)
+static bool respond(struct raft *r, struct raft_waiting *w, int result)
 {
-    if (w->answered)
+    if (w->is_served)
         return true;
     if (w->from == 0) {
-        r->answers[r->answer_count++] = (struct raft_read){w->context, w->index, result};
+        r->read_results[r->read_result_count++] = (struct raft_read){w->context, w->index, result};
     } else {
         if (r->send_count == RAFT_SENDS_MAX)
             return false;
@@ -214,13 +214,13 @@ static bool answer(struct raft *r, struct raft_waiting *w, int result)
         m->read_reply.index = w->index;
         m->read_reply.refused = result < 0;
     }
-    w->answered = true;
+    w->is_served = true;
     return true;
 }
 
-static void pop_answered(struct raft *r)
+static void pop_served(struct raft *r)
 {
-    while (r->read_count && read_at(r, r->read_head)->answered) {
+    while (r->read_count && read_at(r, r->read_head)->is_served) {
         r->read_head++;
         r->read_count--;
     }
@@ -256,16 +256,16 @@ void raft_leader_reads(struct raft *r)
     uint64_t confirmed = raft_round_confirmed(r);
     for (uint64_t n = r->read_head; n < r->read_head + r->read_count; n++) {
         struct raft_waiting *w = read_at(r, n);
-        if (w->round <= confirmed && !answer(r, w, 0))
+        if (w->round <= confirmed && !respond(r, w, 0))
             break;
     }
-    pop_answered(r);
+    pop_served(r);
 }
 
 void raft_reads_refuse(struct raft *r)
 {
     for (; r->read_count; r->read_head++, r->read_count--)
-        answer(r, read_at(r, r->read_head), -CV_NOT_LEADER);
+        respond(r, read_at(r, r->read_head), -CV_NOT_LEADER);
 }
 
 void raft_reads_expire(struct raft *r)
@@ -274,10 +274,10 @@ void raft_reads_expire(struct raft *r)
         struct raft_waiting *w = read_at(r, n);
         if (r->now_ms - w->since_ms < r->options.election_ms)
             break;
-        if (!answer(r, w, -CV_NOT_LEADER))
+        if (!respond(r, w, -CV_NOT_LEADER))
             break;
     }
-    pop_answered(r);
+    pop_served(r);
 }
 
 int raft_on_read_local(struct raft *r, uint64_t context)
@@ -312,6 +312,6 @@ void raft_on_read_reply(struct raft *r, const struct raft_message *m)
         return;
     struct raft_waiting *w = read_at(r, number);
     w->index = m->read_reply.index;
-    answer(r, w, m->read_reply.refused ? -CV_NOT_LEADER : 0);
-    pop_answered(r);
+    respond(r, w, m->read_reply.refused ? -CV_NOT_LEADER : 0);
+    pop_served(r);
 }

@@ -66,7 +66,7 @@ struct raft_peer {
     uint32_t window;   /* REPLICATE: entries sent and not acknowledged, at most */
     bool probing;      /* PROBE: its one message is under way */
     bool can_lead, reluctant, slow, log_full;
-    uint64_t heard_ms;    /* last answer in this term, 0 never */
+    uint64_t heard_ms;    /* last response in this term, 0 never */
     uint64_t acked_round; /* newest heartbeat round it answered */
     uint64_t flushed;
     uint64_t timed_index, timed_ms; /* it had this entry in its log then; the wait ends when it is durable */
@@ -93,7 +93,7 @@ struct raft_waiting {
     uint64_t from; /* the follower that asks; 0 our own application */
     uint64_t index, round;
     uint64_t since_ms;
-    bool answered;
+    bool is_served;
 };
 
 /* Our disk's speed. One write unit at a time is timed. */
@@ -167,8 +167,8 @@ struct raft {
     struct raft_send sends[RAFT_SENDS_MAX + 1]; /* the last takes what is lost */
     uint8_t gates[RAFT_SENDS_MAX + 1];          /* enum raft_gate */
     uint32_t send_count;
-    struct raft_read answers[RAFT_READS_MAX];
-    uint32_t answer_count;
+    struct raft_read read_results[RAFT_READS_MAX];
+    uint32_t read_result_count;
     struct raft_snapshot_want wants[RAFT_PEERS_MAX];
     uint32_t want_count;
     struct raft_snapshot_offer offer;
@@ -345,7 +345,7 @@ void raft_disk_watch(struct raft *r); /* after every input */
 bool raft_disk_is_slow(const struct raft *r);
 uint64_t raft_disk_wait_ms(const struct raft *r, const struct raft_waits *w);
 
-/* Leader: time a peer's disk by its answer to a heartbeat. Nobody else can ask a journal-only voter. */
+/* Leader: time a peer's disk by its response to a heartbeat. Nobody else can ask a journal-only voter. */
 void raft_disk_watch_peer(const struct raft *r, struct raft_peer *p, uint64_t accepted, uint64_t match);
 
 /* Leader: for how long the others have had an entry committed that our disk lacks. */

@@ -91,12 +91,12 @@ static void released(struct io_op *op, int result)
     sessions_over(c);
 }
 
-static void sessions_answered(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_sessions_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct worker_chores *c = container_of(call, struct worker_chores, sessions_call);
-    struct msg_sessions_check_answer a;
+    struct msg_sessions_check_response a;
     if (result == 0)
-        result = msg_sessions_check_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_sessions_check_response_decode(f->body, f->header.body_len, &a);
     c->session_count = result == 0 ? min(a.ended.n / 8, (uint32_t)SESSIONS_MAX) : 0;
     if (!c->session_count || c->stopped) {
         sessions_over(c);
@@ -119,7 +119,7 @@ static void ask_sessions(struct worker_chores *c)
         put_le64(ids + 8 * (size_t)i, c->sessions[i]);
     struct msg_sessions_check q = {.sessions = {(const char *)ids, 8 * n}};
     c->asking_sessions = true;
-    c->sessions_call.done = sessions_answered;
+    c->sessions_call.done = on_sessions_response;
     worker_master_call(c->master, &c->sessions_call, MSG_sessions_check, msg_sessions_check_desc(), &q,
                        clock_ns() + ASK_MS * NS_PER_MS);
 }
@@ -292,12 +292,12 @@ static void drop_done(struct io_op *op, int result)
     page_over(c, result == 0);
 }
 
-static void blocks_answered(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_blocks_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct worker_chores *c = container_of(call, struct worker_chores, blocks_call);
-    struct msg_blocks_check_answer a;
+    struct msg_blocks_check_response a;
     if (result == 0)
-        result = msg_blocks_check_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_blocks_check_response_decode(f->body, f->header.body_len, &a);
     if (result < 0 || a.verdicts.n != (uint32_t)c->found || c->stopped || c->page_in != c->core->incarnation) {
         page_over(c, false);
         return;
@@ -360,13 +360,13 @@ static void ask_verdicts(struct worker_chores *c)
         n += rec_held_block_append(&list, &one) == 0;
     }
     q.blocks = wire_list_of(&list, n);
-    c->blocks_call.done = blocks_answered;
+    c->blocks_call.done = on_blocks_response;
     worker_master_call(c->master, &c->blocks_call, MSG_blocks_check, msg_blocks_check_desc(), &q,
                        clock_ns() + ASK_MS * NS_PER_MS);
     buf_fini(&list);
 }
 
-static void offer_answered(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_offer_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct worker_chores *c = container_of(call, struct worker_chores, blocks_call);
     if (c->stopped || (result < 0 && result != -CV_UNKNOWN_MESSAGE))
@@ -392,7 +392,7 @@ static void offer_repaired(struct worker_chores *c)
     if (!n)
         return ask_verdicts(c);
     const struct msg_replica_found q = {c->core->worker, wire_list_of(&list, n)};
-    c->blocks_call.done = offer_answered;
+    c->blocks_call.done = on_offer_response;
     worker_master_call(c->master, &c->blocks_call, MSG_replica_found, msg_replica_found_desc(), &q,
                        clock_ns() + ASK_MS * NS_PER_MS);
 }

@@ -259,7 +259,7 @@ static void attachments_changed(void *arg, uint64_t attachments_version)
     worker_attachments_refresh(w->attachments);
 }
 
-static void beaten(void *arg, const struct msg_worker_heartbeat_answer *a)
+static void beaten(void *arg, const struct msg_worker_heartbeat_response *a)
 {
     struct worker *w = arg;
     fill_peers_see(w->core.peers, a->map_version);

@@ -24,10 +24,10 @@ static void serve(struct rpc_request *rpc, void *user)
     if (rpc->header.type == MSG_net_probe)
         return rpc_probe_serve(n->loop, rpc);
     if (op == WORKER_OP_COUNT)
-        return rpc_answer(rpc, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL);
+        return rpc_respond(rpc, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL);
     struct worker_request *q = worker_request_new(n);
     if (!q)
-        return rpc_answer(rpc, -ENOMEM, 0, NULL, NULL);
+        return rpc_respond(rpc, -ENOMEM, 0, NULL, NULL);
     q->rpc = rpc;
     q->op = op;
     q->session = peer->session;
@@ -77,7 +77,8 @@ static void on_request(struct rpc_request *rpc, void *user)
         serve(rpc, user);
 }
 
-static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct msg_hello_answer *answer, void *user)
+static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct msg_hello_response *response,
+                    void *user)
 {
     struct worker_net *n = user;
     const struct worker_gate_options o = {

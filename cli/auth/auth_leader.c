@@ -24,7 +24,7 @@ int auth_leader_look(struct cli *cli, struct auth_leader *l)
         return status;
     l->body.n = 0;
     int r = client_ask(l->cv, MSG_auth_status, msg_auth_status_desc(), &(struct msg_auth_status){0}, 0, &l->body);
-    r = r ? r : msg_auth_status_answer_decode(l->body.p, l->body.n, &l->status);
+    r = r ? r : msg_auth_status_response_decode(l->body.p, l->body.n, &l->status);
     if (r == -CV_UNKNOWN_MESSAGE || (r == 0 && l->status.feature_level < KEYS_LEVEL))
         return cli_fail(cli, -CV_LEVEL_TOO_LOW, "cv upgrade status", "use keys");
     return r < 0 ? cli_fail(cli, r, auth_hint(r), "ask the leader about keys") : CLI_OK;

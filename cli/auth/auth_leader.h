@@ -6,7 +6,7 @@
 
 struct auth_leader {
     struct curvine *cv;
-    struct msg_auth_status_answer status;
+    struct msg_auth_status_response status;
     struct buf body;
 };
 

@@ -53,7 +53,7 @@ static bool is_of_daemon(const struct roster *roster, const struct rec_stranger 
     return false;
 }
 
-static void add_strangers(struct victims *v, const struct msg_auth_status_answer *a, const struct roster *roster)
+static void add_strangers(struct victims *v, const struct msg_auth_status_response *a, const struct roster *roster)
 {
     char here[HOST_NAME_MAX + 1] = "";
     uint32_t at = 0;
@@ -86,7 +86,7 @@ static void add_daemons(struct victims *v, const struct roster *roster, const st
             journal |= p->role == RPC_JOURNAL && p->id == m->id;
         if (!journal)
             add_victim(v, TEXT("cv-journal"), text_of(m->address), 0, "does not check in");
-        if (!m->journal_only && !m->answered)
+        if (!m->journal_only && !m->responded)
             add_victim(v, TEXT("cv-master"), text_of(*m->client_address ? m->client_address : m->address), 0,
                        "does not answer");
     }
@@ -191,21 +191,21 @@ static bool has_secret(const struct rec_attachment *a)
 static int seal_attachments(struct cli *cli, struct curvine *cv)
 {
     struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer all;
+    struct msg_attachment_list_response all;
     int r = cli_attachment_list(cv, &list, &all), status = CLI_OK;
     if (r < 0)
         return cli_fail(cli, r, "cv auth close", "encrypt the keys of buckets");
     rec_for_each (attachment, a, &all.attachments) {
         const struct msg_attachment_update m = {.head = cli_head(), .attachment = a.attachment};
-        struct msg_attachment_update_answer answer;
+        struct msg_attachment_update_response response;
         if (!has_secret(&a))
             continue;
         body.n = 0;
         r = client_ask(cv, MSG_attachment_update, msg_attachment_update_desc(), &m, 0, &body);
-        r = r ? r : msg_attachment_update_answer_decode(body.p, body.n, &answer);
-        if (r == 0 && !answer.error)
+        r = r ? r : msg_attachment_update_response_decode(body.p, body.n, &response);
+        if (r == 0 && !response.error)
             continue;
-        cli_fail(cli, r ? r : -(int)answer.error, "when its bucket answers: cv auth close",
+        cli_fail(cli, r ? r : -(int)response.error, "when its bucket answers: cv auth close",
                  "encrypt the keys of :" TEXT_FMT, TEXT_ARG(a.path));
         status = CLI_DEGRADED;
     }

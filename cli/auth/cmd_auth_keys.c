@@ -267,7 +267,7 @@ static int find_subtree(struct cli *cli, struct curvine *cv, struct order *o)
 static int find_last_job(struct cli *cli, struct curvine *cv, uint64_t *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
-    for (struct msg_job_list_answer page = {.more = 1}; page.more;) {
+    for (struct msg_job_list_response page = {.more = 1}; page.more;) {
         int r = cli_ask(cv, MSG_job_list, &(struct msg_job_list){.head = cli_head(), .after = *ret}, &body, &page);
         if (r < 0)
             return cli_fail(cli, r, NULL, "list the jobs");

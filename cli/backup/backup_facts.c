@@ -37,7 +37,7 @@ int backup_facts_read(const char *dir, struct backup_facts *ret)
 int backup_facts_ask(struct curvine *cv, struct backup_facts *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_cluster_status_answer status = {0};
+    struct msg_cluster_status_response status = {0};
     struct wire_list records = {0};
     struct rec_key k;
     int r = cli_ask(cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &body, &status)

@@ -13,7 +13,7 @@
 
 struct standing {
     struct buf body;
-    struct msg_cluster_status_answer status;
+    struct msg_cluster_status_response status;
     struct rec_node_info backup, drill, problem; /* master/watch/master_watch.h */
 };
 

@@ -60,8 +60,8 @@ static int look_for_survivors(struct restore *x)
     struct curvine *cv cleanup(curvine_closep) = NULL;
     int status = cluster_view_glance(x->cli, &view);
     for (const struct master_says *s = view.list; status == CLI_OK && s < view.list + view.count; s++) {
-        if (s->error || s->answer.cluster.n != UUID_SIZE ||
-            !uuid_equal(uuid_from_bytes(s->answer.cluster), x->manifest.cluster))
+        if (s->error || s->response.cluster.n != UUID_SIZE ||
+            !uuid_equal(uuid_from_bytes(s->response.cluster), x->manifest.cluster))
             continue;
         x->in_use |= x->id.same;
         if (x->id.same && !x->dry_run)

@@ -32,7 +32,7 @@ static void schedule_fini(struct schedule *s)
 static int ask_schedule(struct restore *x, struct schedule *s)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_cluster_status_answer a = {0};
+    struct msg_cluster_status_response a = {0};
     int status = cli_connect(x->cli, &s->cv) ?: backup_place_of_schedule(x->cli, s->cv, &x->place, &s->revision);
     if (status != CLI_OK)
         return status;

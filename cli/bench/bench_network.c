@@ -41,13 +41,13 @@ static int64_t network_read(struct bench_target *t, union bench_file f, void *p,
     const struct placed *blocks = (const struct placed *)n->blocks.p;
     uint32_t block_bytes = blocks->block.block_bytes, within = (uint32_t)(offset % block_bytes);
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_block_read_answer a;
+    struct msg_block_read_response a;
     if (offset / block_bytes >= n->blocks.n / sizeof(*blocks))
         return 0;
     const struct placed *at = &blocks[offset / block_bytes];
     const struct msg_block_read m = {at->block, within, min((uint32_t)bytes, block_bytes - within)};
     int r = ask(n, f.p, at, MSG_block_read, &m, &body);
-    return r < 0 || (r = msg_block_read_answer_decode(body.p, body.n, &a)) < 0 ? r : (int64_t)a.length;
+    return r < 0 || (r = msg_block_read_response_decode(body.p, body.n, &a)) < 0 ? r : (int64_t)a.length;
 }
 
 static int network_ping(struct bench_target *t, const char *name)

@@ -158,7 +158,7 @@ static int measure_mount(struct layers *l)
 static int detach(struct layers *l)
 {
     struct buf body cleanup(buf_fini) = {0}, none cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     int r = cli_attachment_list(l->cv, &body, &list);
     if (r < 0)
         return r;

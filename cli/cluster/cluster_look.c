@@ -35,7 +35,7 @@ bool cluster_look_find(const struct cluster_look *l, const char *role, uint64_t 
 {
     if (!l->view.leader)
         return false;
-    rec_for_each (node_info, n, &l->view.leader->answer.nodes)
+    rec_for_each (node_info, n, &l->view.leader->response.nodes)
         if ((!node || n.node == node) && text_equal(n.role, text_of(role))) {
             if (ret)
                 *ret = n;
@@ -50,7 +50,7 @@ const char *cluster_look_age(const struct cluster_look *l, const char *role, cha
     char age[32];
     if (!cluster_look_find(l, role, 0, &n))
         return NULL;
-    const uint64_t now_ns = max(l->view.leader->answer.wall_ns, n.started_ns);
+    const uint64_t now_ns = max(l->view.leader->response.wall_ns, n.started_ns);
     snprintf(out, 64, "%s ago", out_format_duration((now_ns - n.started_ns) / NS_PER_MS, age, sizeof(age)));
     return n.started_ns ? out : "none yet";
 }
@@ -68,7 +68,7 @@ static uint64_t voter_of(const struct cluster_look *l, const struct master_says 
     for (const struct raft_view_member *k = v->members; k < v->members + v->count; k++) {
         if (k->id == m->journal.node || strcmp(k->client_address, m->address) == 0)
             return k->id;
-        if (!k->answered && !k->journal_only && ++count)
+        if (!k->responded && !k->journal_only && ++count)
             silent = k->id;
     }
     return count == 1 ? silent : 0;
@@ -135,7 +135,7 @@ struct text cluster_look_address(const struct cluster_look *l, const struct mast
         everywhere |= said.n > all[i].n && memcmp(said.p, all[i].p, all[i].n) == 0;
     if (!everywhere)
         return said;
-    rec_for_each (node_info, n, &m->answer.nodes) {
+    rec_for_each (node_info, n, &m->response.nodes) {
         const struct raft_view_member *journal =
             text_equal(n.role, TEXT("journal")) ? raft_view_find(&l->view.voters, n.node) : NULL;
         if (journal && *journal->client_address)
@@ -172,12 +172,12 @@ static void found_two(struct cluster_look *l)
     const struct master_says *leader = l->view.leader, *other = l->view.given_up;
     char detail[600], journal[JOURNAL_ADDRESS_SIZE];
     snprintf(detail, sizeof(detail), ": incarnation %" PRIu32 " at %s counts, %" PRIu32 " at %s was given up",
-             leader->answer.incarnation, leader->address, other->answer.incarnation, other->address);
+             leader->response.incarnation, leader->address, other->response.incarnation, other->address);
     cluster_problem_add(
         l, HEALTH_TWO_CLUSTERS, text_of(other->address), detail,
         "on each host of the one given up: systemctl stop cv-master cv-journal; cv-journal rejoin --incarnation "
         "%" PRIu32 "; cv-master rejoin; systemctl start cv-journal cv-master; then here: cv raft add %s",
-        leader->answer.incarnation, SHELL(journal_address(other, journal)));
+        leader->response.incarnation, SHELL(journal_address(other, journal)));
 }
 
 static void found_left(struct cluster_look *l, const struct master_says *m)
@@ -227,7 +227,7 @@ static void found_master_down(struct cluster_look *l, const struct master_says *
     char journal[JOURNAL_ADDRESS_SIZE];
     bool is_member = !v->leader || voter_of(l, m);
     for (uint32_t i = 0; i < v->count; i++)
-        is_member |= !v->members[i].answered && !v->members[i].journal_only;
+        is_member |= !v->members[i].responded && !v->members[i].journal_only;
     if (is_member)
         return found_down(l, HEALTH_MASTER_DOWN, "cv-master", m->address, voter_of(l, m));
     found(l, HEALTH_MASTER_DOWN, text_of(m->address),
@@ -251,8 +251,8 @@ static void add_master(struct cluster_look *l, const struct master_says *m)
         return;
     }
     n.address = cluster_look_address(l, m, n.address);
-    uint64_t committed = leader ? leader->answer.committed : m->answer.committed;
-    uint64_t behind = committed > m->answer.applied ? committed - m->answer.applied : 0;
+    uint64_t committed = leader ? leader->response.committed : m->response.committed;
+    uint64_t behind = committed > m->response.applied ? committed - m->response.applied : 0;
     bool outside = is_outside(l, m),
          well = !outside && (text_equal(n.state, TEXT("leading")) || text_equal(n.state, TEXT("following")));
     bool left = text_equal(n.state, TEXT("left behind"));
@@ -275,7 +275,7 @@ static void add_master(struct cluster_look *l, const struct master_says *m)
               TEXT_ARG(n.address), TEXT_ARG(n.detail));
     else if (behind > bound(health_lag))
         found(l, HEALTH_MASTER_BEHIND, text_of(m->address), "it catches up by itself; watch: cv node list");
-    add_node(l, &n, text_of(m->address), m->answer.term, behind, well);
+    add_node(l, &n, text_of(m->address), m->response.term, behind, well);
 }
 
 /* A voter as the journals tell it. */
@@ -283,16 +283,16 @@ static void add_journal(struct cluster_look *l, const struct raft_view_member *m
 {
     const struct raft_view *v = &l->view.voters;
     bool leads = m->id == v->leader, silent = m->followed && (m->heard_ago_ms < 0 || m->heard_ago_ms > SILENT_MS);
-    bool known = m->answered || m->followed;
+    bool known = m->responded || m->followed;
     char detail[256];
     struct rec_node_info n = {.node = m->id,
                               .role = TEXT("journal"),
                               .address = text_of(m->address),
-                              .state = text_of(leads                     ? "leader"
-                                               : silent                  ? "down"
-                                               : m->answered && *m->role ? m->role
-                                               : known                   ? "follower"
-                                                                         : "unknown")};
+                              .state = text_of(leads                      ? "leader"
+                                               : silent                   ? "down"
+                                               : m->responded && *m->role ? m->role
+                                               : known                    ? "follower"
+                                                                          : "unknown")};
     snprintf(detail, sizeof(detail), "%s%s%s", m->voter ? "" : "learner", m->journal_only ? "journal only" : "",
              m->reason);
     n.detail = text_of(detail);
@@ -311,13 +311,13 @@ static void add_journal(struct cluster_look *l, const struct raft_view_member *m
         found(l, HEALTH_JOURNAL_BEHIND, n.address,
               "the learner %s lacks %" PRIu64 " entries; if that lasts, look at its log; watch: cv raft status",
               m->address, m->lag);
-    uint64_t term = m->answered ? m->term : leads || (m->followed && !silent) ? v->term : UINT64_MAX;
+    uint64_t term = m->responded ? m->term : leads || (m->followed && !silent) ? v->term : UINT64_MAX;
     add_node(l, &n, n.address, term, m->followed ? m->lag : UINT64_MAX, known && !silent);
 }
 
 static bool is_replaced(const struct cluster_look *l, const struct rec_node_info *worker)
 {
-    rec_for_each (node_info, n, &l->view.leader->answer.nodes)
+    rec_for_each (node_info, n, &l->view.leader->response.nodes)
         if (text_equal(n.state, TEXT("up")) && text_equal(n.address, worker->address) &&
             text_equal(n.role, worker->role))
             return true;
@@ -341,7 +341,7 @@ static void found_node_down(struct cluster_look *l, const struct rec_node_info *
 static bool has_expired(const struct cluster_look *l, const struct master_says *m, uint64_t node)
 {
     if (cluster_problem_raised(l, HEALTH_CERTIFICATE_EXPIRED))
-        rec_for_each (node_info, n, &m->answer.nodes)
+        rec_for_each (node_info, n, &m->response.nodes)
             if (n.node == node && text_equal(n.state, TEXT("CERTIFICATE_EXPIRED")))
                 return true;
     return false;
@@ -358,7 +358,7 @@ static void check_client_addresses(struct cluster_look *l)
         const struct master_says *m = &l->view.list[i];
         const struct raft_view_member *k = m->error == 0 ? raft_view_find(v, m->journal.node) : NULL;
         uint64_t there = m->journal.node;
-        if (!k || !k->answered || !*k->client_address)
+        if (!k || !k->responded || !*k->client_address)
             continue;
         int r =
             strcmp(k->client_address, m->address) == 0
@@ -416,7 +416,7 @@ static void found_worker_trouble(struct cluster_look *l, const struct rec_node_i
 
 static void add_others(struct cluster_look *l, const struct master_says *m, struct text role)
 {
-    rec_for_each (node_info, n, &m->answer.nodes) {
+    rec_for_each (node_info, n, &m->response.nodes) {
         bool well = text_equal(n.state, TEXT("up")) || text_equal(n.state, TEXT("leader")) ||
                     text_equal(n.state, TEXT("follower"));
         if (!text_equal(n.role, role))
@@ -433,7 +433,7 @@ static void add_others(struct cluster_look *l, const struct master_says *m, stru
         } else if (well && is_absent(l, n.node)) {
             n.state = TEXT("maintenance");
         }
-        add_node(l, &n, n.address, text_equal(role, TEXT("journal")) ? m->answer.term : UINT64_MAX, UINT64_MAX, well);
+        add_node(l, &n, n.address, text_equal(role, TEXT("journal")) ? m->response.term : UINT64_MAX, UINT64_MAX, well);
     }
 }
 
@@ -486,7 +486,7 @@ static bool is_settling(const struct cluster_view *v)
 {
     if (!v->leader)
         return false;
-    rec_for_each (node_info, n, &v->leader->answer.nodes)
+    rec_for_each (node_info, n, &v->leader->response.nodes)
         if (text_equal(n.role, TEXT("worker")) && text_equal(n.state, TEXT("up")) && !cluster_worker_counted(&n))
             return true;
     return !cluster_view_serves(v);
@@ -503,7 +503,7 @@ int cluster_look(struct cli *cli, struct cluster_look *ret)
     }
     if (status != CLI_OK)
         return status;
-    if (!ret->view.answers) {
+    if (!ret->view.responses) {
         /* Here, what is missing and the command for it; elsewhere, what may be the matter. */
         const struct master_says *m = &ret->view.list[0];
         struct host_daemon here[HOST_DAEMONS];

@@ -67,12 +67,12 @@ static void advise_worker(struct cluster_look *l, const struct release *r, const
 void cluster_pods_advise(struct cluster_look *l)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_workers_answer map = {0};
+    struct msg_workers_response map = {0};
     struct release r;
     if (!l->problem_count || !release_find(l->cli, &r) || !r.masters)
         return;
     if (cluster_view_ask(&l->view, MSG_workers, &(struct msg_workers){0}, &body) == 0)
-        (void)msg_workers_answer_decode(body.p, body.n, &map);
+        (void)msg_workers_response_decode(body.p, body.n, &map);
     for (struct cluster_problem *p = l->problems; p < l->problems + l->problem_count; p++) {
         if (!strstr(p->action, "systemctl") && p->code != HEALTH_MASTER_NOT_MEMBER)
             continue;

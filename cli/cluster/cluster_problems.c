@@ -82,7 +82,7 @@ static void add_maintenance(struct cluster_look *l, const struct rec_node_info *
         if (l->problems[i].code == HEALTH_IN_MAINTENANCE && text_equal(text_of(l->problems[i].subject), n->address))
             return;
     snprintf(detail, sizeof(detail), ": " TEXT_FMT, TEXT_ARG(n->address));
-    out_format_duration((n->started_ns - min(n->started_ns, l->view.leader->answer.wall_ns)) / NS_PER_MS, left,
+    out_format_duration((n->started_ns - min(n->started_ns, l->view.leader->response.wall_ns)) / NS_PER_MS, left,
                         sizeof(left));
     cluster_problem_add(l, HEALTH_IN_MAINTENANCE, n->address, detail,
                         "it ends in %s; when the host is back: cv node resume %s", left, SHELL_TEXT(n->address));
@@ -108,7 +108,7 @@ static void add_reported(struct cluster_look *l, const struct rec_node_info *n)
 /* The two read their clocks at most took_ns apart. */
 static void compare_clock(struct cluster_look *l, const struct master_says *m)
 {
-    uint64_t its = m->answer.wall_ns, leaders = l->view.leader->answer.wall_ns;
+    uint64_t its = m->response.wall_ns, leaders = l->view.leader->response.wall_ns;
     uint64_t apart_ns = its > leaders ? its - leaders : leaders - its;
     char detail[300], advice[CLOCK_ADVICE_SIZE];
     if (!its || !leaders || apart_ns <= l->view.took_ns + CLOCK_SKEW_MAX_MS * NS_PER_MS)
@@ -128,10 +128,10 @@ static void compare_versions(struct cluster_look *l)
     if (!master_self(v->leader, &leader))
         return;
     for (const struct master_says *m = v->list; m < v->list + v->count; m++) {
-        level = min(level, m->error < 0 ? 0 : m->answer.feature_level_max);
+        level = min(level, m->error < 0 ? 0 : m->response.feature_level_max);
         if (m->error < 0)
             continue;
-        rec_for_each (node_info, n, &m->answer.nodes)
+        rec_for_each (node_info, n, &m->response.nodes)
             if ((m == v->leader || text_equal(n.role, TEXT("master"))) && n.version.n &&
                 !text_equal(n.version, leader.version))
                 other = n.version;
@@ -139,14 +139,15 @@ static void compare_versions(struct cluster_look *l)
     if (other.n) {
         snprintf(detail, sizeof(detail), ": " TEXT_FMT " and " TEXT_FMT, TEXT_ARG(leader.version), TEXT_ARG(other));
         cluster_problem_add(l, HEALTH_VERSIONS_DIFFER, TEXT(""), detail, "cv upgrade status");
-    } else if (v->leader->answer.inodes && v->leader->answer.feature_level && level > v->leader->answer.feature_level) {
+    } else if (v->leader->response.inodes && v->leader->response.feature_level &&
+               level > v->leader->response.feature_level) {
         cluster_problem_add(l, HEALTH_UPGRADE_UNFINISHED, TEXT(""), "", "cv upgrade finish");
     }
 }
 
 void cluster_problems_of_leader(struct cluster_look *l)
 {
-    rec_for_each (node_info, n, &l->view.leader->answer.nodes)
+    rec_for_each (node_info, n, &l->view.leader->response.nodes)
         add_reported(l, &n);
     for (uint32_t i = 0; i < l->view.count; i++)
         if (l->view.list[i].error == 0)

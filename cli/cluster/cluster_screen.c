@@ -55,7 +55,7 @@ static void print_problem(struct screen *s, const struct cluster_problem *p, uin
     if (count > 1)
         snprintf(more, sizeof(more), ", and %" PRIu32 " more", count - 1);
     if (p->muted_until_ns) {
-        uint64_t ns = p->muted_until_ns - min(p->muted_until_ns, s->look->view.leader->answer.wall_ns);
+        uint64_t ns = p->muted_until_ns - min(p->muted_until_ns, s->look->view.leader->response.wall_ns);
         line(s, "muted:", DIM, "%s%s (%s), for %s", health_rows[p->code].summary, more, code,
              out_format_duration(ns / NS_PER_MS, left, sizeof(left)));
         return;
@@ -95,14 +95,14 @@ static void print_reporting(struct screen *s, const char *label, struct text rol
 {
     char text[OPEN_PORTS_TEXT];
     uint32_t awaited = 0;
-    rec_for_each (node_info, n, &s->look->view.leader->answer.nodes)
+    rec_for_each (node_info, n, &s->look->view.leader->response.nodes)
         awaited += text_equal(n.role, role) && text_equal(n.state, TEXT("up")) && !n.version.n && !n.started_ns;
     count.up -= min(awaited, count.up);
     snprintf(text, sizeof(text), ", waiting for %" PRIu32 " to report to the new leader%s", awaited, rest);
     print_service(s, label, count, awaited ? text : rest);
 }
 
-static void print_services(struct screen *s, const struct msg_cluster_status_answer *a)
+static void print_services(struct screen *s, const struct msg_cluster_status_response *a)
 {
     const struct cluster_look *l = s->look;
     char text[OPEN_PORTS_TEXT];
@@ -144,7 +144,7 @@ struct cluster_space cluster_space_of(const struct cluster_look *l)
     struct cluster_space sum = {.known = cluster_view_serves(&l->view)};
     if (!sum.known)
         return sum;
-    rec_for_each (node_info, n, &l->view.leader->answer.nodes) {
+    rec_for_each (node_info, n, &l->view.leader->response.nodes) {
         if (!text_equal(n.role, TEXT("worker")))
             continue;
         sum.uncounted += !cluster_worker_counted(&n);
@@ -157,7 +157,7 @@ struct cluster_space cluster_space_of(const struct cluster_look *l)
     return sum;
 }
 
-static void print_data(struct screen *s, const struct msg_cluster_status_answer *a)
+static void print_data(struct screen *s, const struct msg_cluster_status_response *a)
 {
     struct cluster_space space = cluster_space_of(s->look);
     char memory[24], used[24], capacity[24], unsaved[24];
@@ -198,7 +198,7 @@ static int print_nodes(struct screen *s, bool unhealthy)
     return cli_printed(l->cli, 0);
 }
 
-int cluster_screen_print(struct cluster_look *l, const struct msg_cluster_status_answer *a, bool unhealthy)
+int cluster_screen_print(struct cluster_look *l, const struct msg_cluster_status_response *a, bool unhealthy)
 {
     struct screen s = {.look = l};
     char id[UUID_STRING];

@@ -12,5 +12,5 @@ struct cluster_space {
 };
 struct cluster_space cluster_space_of(const struct cluster_look *l);
 
-/* a: the leader's answer, or another master's. unhealthy: only what is wrong. Takes l->table. Returns as cli_print(). */
-int cluster_screen_print(struct cluster_look *l, const struct msg_cluster_status_answer *a, bool unhealthy);
+/* a: the leader's response, or another master's. unhealthy: only what is wrong. Takes l->table. Returns as cli_print(). */
+int cluster_screen_print(struct cluster_look *l, const struct msg_cluster_status_response *a, bool unhealthy);

@@ -49,7 +49,7 @@ int cmd_node_list(struct cli *cli, int argc, char **argv)
 }
 
 /* For scripts, and -o wide. */
-static struct out *status_record(struct cluster_look *l, const struct msg_cluster_status_answer *a, bool unhealthy)
+static struct out *status_record(struct cluster_look *l, const struct msg_cluster_status_response *a, bool unhealthy)
 {
     static const struct out_column columns[] = {
         {"status", OUT_TEXT},
@@ -124,8 +124,8 @@ int cmd_cluster_status(struct cli *cli, int argc, char **argv)
     const struct master_says *m = l.view.leader ? l.view.leader : l.view.list;
     while (m->error < 0) /* one has answered */
         m++;
-    status = cli->form == OUT_TABLE ? cluster_screen_print(&l, &m->answer, unhealthy)
-                                    : cli_print(cli, status_record(&l, &m->answer, unhealthy));
+    status = cli->form == OUT_TABLE ? cluster_screen_print(&l, &m->response, unhealthy)
+                                    : cli_print(cli, status_record(&l, &m->response, unhealthy));
     return status != CLI_OK ? status : status_of(&l);
 }
 

@@ -52,7 +52,7 @@ static const struct master_says *beside(const struct upgrade *u, uint64_t journa
         const struct master_says *m = &u->view.list[i];
         if (m->error < 0)
             continue;
-        rec_for_each (node_info, n, &m->answer.nodes)
+        rec_for_each (node_info, n, &m->response.nodes)
             if (n.node == journal && text_equal(n.role, TEXT("journal")))
                 return m;
     }
@@ -62,7 +62,7 @@ static const struct master_says *beside(const struct upgrade *u, uint64_t journa
 /* Of programs before there were levels nothing is told: they know the first. */
 static uint32_t knows(const struct master_says *m)
 {
-    return max(m->answer.feature_level_max, 1u);
+    return max(m->response.feature_level_max, 1u);
 }
 
 static void note_left(struct upgrade *u, struct text host, const char *words)
@@ -184,7 +184,7 @@ static int look(struct cli *cli, struct upgrade *u)
     cluster_view_widen(cli, &u->view);
     if (!u->view.leader)
         return cli_fail(cli, -CV_UNREACHABLE, "cv cluster status", "find the leader");
-    u->level = max(u->view.leader->answer.feature_level, 1u);
+    u->level = max(u->view.leader->response.feature_level, 1u);
     for (uint32_t i = 0; i < u->view.count; i++)
         if (u->view.list[i].error == 0)
             u->newest = max(u->newest, knows(&u->view.list[i]));
@@ -304,14 +304,14 @@ static int raise_level(struct upgrade *u)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_upgrade m = {.head = cli_head(), .level = u->newest};
-    struct msg_upgrade_answer answer;
+    struct msg_upgrade_response response;
     int r = client_ask(u->cv, MSG_upgrade, msg_upgrade_desc(), &m, cli_timeout_ms(u->cli, FINISH_MS), &body);
     if (r == 0)
-        r = msg_upgrade_answer_decode(body.p, body.n, &answer);
+        r = msg_upgrade_response_decode(body.p, body.n, &response);
     if (r < 0)
         return cli_fail(u->cli, r, r == -EPERM ? "as root, or as the user the masters run as" : NULL,
                         "raise the feature level to %u", u->newest);
-    u->level = answer.level;
+    u->level = response.level;
     return CLI_OK;
 }
 

@@ -45,7 +45,7 @@ static void add_workers(struct open_ports *p, const struct cluster_view *masters
 {
     if (!masters->leader)
         return;
-    rec_for_each (node_info, n, &masters->leader->answer.nodes) {
+    rec_for_each (node_info, n, &masters->leader->response.nodes) {
         char address[300];
         snprintf(address, sizeof(address), TEXT_FMT, TEXT_ARG(n.address));
         if (text_equal(n.role, TEXT("worker")))

@@ -150,12 +150,12 @@ static bool any_is_live(struct cli *cli, const struct selection *which)
 static struct wire_list read_settings(struct cli *cli, struct buf *body)
 {
     struct cluster_view view cleanup(cluster_view_fini) = {0};
-    struct msg_roster_answer a;
+    struct msg_roster_response a;
     struct rec_settings settings = {0};
     (void)cluster_view_glance(cli, &view);
     int r = cluster_view_ask(&view, MSG_roster, &(struct msg_roster){.skip = UINT32_MAX}, body);
     if (r == 0)
-        r = msg_roster_answer_decode(body->p, body->n, &a);
+        r = msg_roster_response_decode(body->p, body->n, &a);
     if (r == 0)
         r = rec_settings_decode(a.settings.p, a.settings.n, &settings);
     if (r < 0 && r != -CV_UNKNOWN_MESSAGE && !cluster_view_absent(&view))

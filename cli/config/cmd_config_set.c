@@ -130,13 +130,13 @@ static int check_cache_size(const struct change *c)
 {
     const struct rec_setting *s = find_item(c, TEXT("worker.cache_bytes"));
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_workers_answer map;
+    struct msg_workers_response map;
     uint64_t bytes;
     char size[16];
     if (!s || parse_size(s->value.p, &bytes) < 0 || !bytes)
         return CLI_OK;
     int r = client_ask(c->cv, MSG_workers, msg_workers_desc(), &(struct msg_workers){0}, 0, &body);
-    if (r < 0 || (r = msg_workers_answer_decode(body.p, body.n, &map)) < 0)
+    if (r < 0 || (r = msg_workers_response_decode(body.p, body.n, &map)) < 0)
         return fail(c->cli, r, "ask for the workers");
     rec_for_each (worker, w, &map.workers) {
         bool concerned = c->host.n ? text_equal(w.host, c->host) : !value_before(c, s->key, w.host).n;

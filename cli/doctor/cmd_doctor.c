@@ -6,7 +6,7 @@
 
 #define CHECK_MS 8000
 
-struct answer {
+struct response {
     struct out *out;
     bool mend;
 };
@@ -15,7 +15,7 @@ static void add(enum doctor_check check, const struct doctor_finding *f, void *a
 {
     static const char *const states[] = {"ok", "warning", "wrong"};
     static const enum out_colour colours[] = {OUT_GOOD, OUT_WARN, OUT_BAD};
-    struct answer *a = arg;
+    struct response *a = arg;
     out_text(a->out, doctor_name(check));
     out_text(a->out, states[f->state]);
     out_colour(a->out, colours[f->state]);
@@ -48,7 +48,7 @@ int cmd_doctor(struct cli *cli, int argc, char **argv)
     int status = choose(cli, argv, wanted);
     if (status != CLI_OK)
         return status;
-    struct answer a = {.out = out_table(columns, array_size(columns))};
+    struct response a = {.out = out_table(columns, array_size(columns))};
     int r = doctor_run(cli, wanted, cli_timeout_ms(cli, CHECK_MS), add, &a);
     if (r < 0) {
         out_free(a.out);

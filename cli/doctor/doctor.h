@@ -39,7 +39,7 @@ enum doctor_state {
     DOCTOR_WRONG,   /* something does not work */
 };
 
-/* One line of the answer. It goes through a pipe, whole. */
+/* One line of the response. It goes through a pipe, whole. */
 struct doctor_finding {
     enum doctor_state state;
     char found[1000];

@@ -44,7 +44,7 @@ static uint32_t start_all(const struct cluster_view *v, const struct rec_attachm
     trials->message.leader =
         (struct msg_attachment_update){.head = cli_head(), .attachment = m->attachment, .flags = ATTACHMENT_CHECK};
     start(v->asker, trials, MSG_attachment_update, text_of(v->leader->address), deadline_ns);
-    rec_for_each (node_info, w, &v->leader->answer.nodes)
+    rec_for_each (node_info, w, &v->leader->response.nodes)
         if (text_equal(w.role, TEXT("worker")) && !text_equal(w.state, TEXT("down")) &&
             !text_equal(w.state, TEXT("out"))) {
             trials[n].message.worker =
@@ -57,18 +57,19 @@ static uint32_t start_all(const struct cluster_view *v, const struct rec_attachm
 }
 
 /* What the store said to it. Errors: why the node could not be asked. */
-static int outcome_of(struct question *q, struct msg_store_check_answer *ret)
+static int outcome_of(struct question *q, struct msg_store_check_response *ret)
 {
-    struct msg_attachment_update_answer leaders;
+    struct msg_attachment_update_response leaders;
     question_wait(q);
     if (q->result == -CV_DEADLINE && !*q->reason) { /* it is connected, and still waits for the store */
-        *ret = (struct msg_store_check_answer){.error = ETIMEDOUT, .reason = TEXT("the store does not answer in time")};
+        *ret =
+            (struct msg_store_check_response){.error = ETIMEDOUT, .reason = TEXT("the store does not answer in time")};
         return 0;
     }
     if (q->result < 0 || q->type == MSG_store_check)
-        return q->result < 0 ? q->result : msg_store_check_answer_decode(q->body.p, q->body.n, ret);
-    int r = msg_attachment_update_answer_decode(q->body.p, q->body.n, &leaders);
-    *ret = (struct msg_store_check_answer){.error = leaders.error, .reason = leaders.reason};
+        return q->result < 0 ? q->result : msg_store_check_response_decode(q->body.p, q->body.n, ret);
+    int r = msg_attachment_update_response_decode(q->body.p, q->body.n, &leaders);
+    *ret = (struct msg_store_check_response){.error = leaders.error, .reason = leaders.reason};
     return r;
 }
 
@@ -78,7 +79,7 @@ static void report(struct doctor *d, const struct rec_attachment *m, struct tria
     uint32_t good = 0, bad = 0;
     bool directory = m->uri.n > strlen("file:") && memcmp(m->uri.p, "file:", strlen("file:")) == 0;
     for (struct trial *t = trials; t < trials + n; t++) {
-        struct msg_store_check_answer a = {0};
+        struct msg_store_check_response a = {0};
         int r = outcome_of(&t->question, &a);
         bool emptied = a.error == ENOENT && !directory; /* a prefix without objects */
         struct text said = a.reason.n ? a.reason : text_of(cv_error_text(-(int)a.error));
@@ -129,7 +130,7 @@ void doctor_check_buckets(struct doctor *d)
     struct cluster_look l cleanup(cluster_look_end) = {0};
     struct msg_attachment_list ask = {.head = cli_head()};
     ask.head.flags |= OP_KNOWS_FROZEN;
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     if (!doctor_config(d))
         return;
     if (!doctor_look(d, &l) || !l.view.leader)
@@ -141,7 +142,7 @@ void doctor_check_buckets(struct doctor *d)
                          .deadline_ns = clock_ns() + doctor_left_ms(d) * NS_PER_MS};
     question_start(l.view.asker, &q);
     question_wait(&q);
-    int r = q.result < 0 ? q.result : msg_attachment_list_answer_decode(q.body.p, q.body.n, &list);
+    int r = q.result < 0 ? q.result : msg_attachment_list_response_decode(q.body.p, q.body.n, &list);
     if (r < 0)
         doctor_not_asked(d, "the leader", r);
     else

@@ -13,7 +13,7 @@
 #define LOOK_MS 2000
 #define SLOW_US 100000 /* changes wait for several such ways */
 
-/* One question over the connection that is there. Returns 0: no answer. */
+/* One question over the connection that is there. Returns 0: no response. */
 static uint64_t measure_us(struct cluster_view *v, const char *address)
 {
     static const struct msg_cluster_status message;
@@ -91,5 +91,5 @@ void doctor_check_versions(struct doctor *d)
             doctor_say(d, DOCTOR_WARNING, "cv upgrade status", "master %s runs %.*s, this host has " CV_VERSION,
                        v.list[i].address, (int)n.version.n, n.version.p);
     if (!d->wrong)
-        doctor_say(d, DOCTOR_OK, NULL, CV_VERSION "%s", v.answers ? ", as the masters" : "; no master says its own");
+        doctor_say(d, DOCTOR_OK, NULL, CV_VERSION "%s", v.responses ? ", as the masters" : "; no master says its own");
 }

@@ -142,9 +142,9 @@ static void compare_clocks(struct doctor *d)
 {
     struct cluster_look l cleanup(cluster_look_end) = {0};
     uint64_t before_ns = clock_wall_ns();
-    if (!doctor_look(d, &l) || !l.view.leader || !l.view.leader->answer.wall_ns)
+    if (!doctor_look(d, &l) || !l.view.leader || !l.view.leader->response.wall_ns)
         return;
-    uint64_t leaders = l.view.leader->answer.wall_ns, after_ns = clock_wall_ns();
+    uint64_t leaders = l.view.leader->response.wall_ns, after_ns = clock_wall_ns();
     uint64_t apart_ns = leaders < before_ns ? before_ns - leaders : leaders - min(leaders, after_ns);
     if (apart_ns > CLOCK_SKEW_MAX_MS * NS_PER_MS)
         doctor_say(d, DOCTOR_WARNING, "on both hosts: timedatectl set-ntp true", "this host is %.0f s %s the leader",

@@ -118,7 +118,7 @@ static int list_nodes(const struct cluster_look *l, struct network *net)
     net->first_worker = net->count;
     if (!v->leader)
         return 0;
-    rec_for_each (node_info, w, &v->leader->answer.nodes)
+    rec_for_each (node_info, w, &v->leader->response.nodes)
         if (text_equal(w.role, TEXT("worker"))) {
             struct node *n = add_node(net, RPC_WORKER, "worker", w.node, w.address);
             n->ask_at = n->address;
@@ -183,11 +183,11 @@ static void probe_all(struct network *net, struct asker *asker, uint32_t left_ms
     }
     net->nodes->question.result = rpc_probe(&net->nodes->message, &net->nodes->question.body);
     for (struct node *n = net->nodes; n < net->nodes + net->count; n++) {
-        struct msg_net_probe_answer a = {0};
+        struct msg_net_probe_response a = {0};
         if (n->ask_at)
             wait_for(asker, n, deadline_ns);
         if (n->question.body.n)
-            n->question.result = msg_net_probe_answer_decode(n->question.body.p, n->question.body.n, &a);
+            n->question.result = msg_net_probe_response_decode(n->question.body.p, n->question.body.n, &a);
         rec_for_each (probe_result, result, &a.results)
             if (n->result_count < n->message.targets.count)
                 n->results[n->result_count++] = result;

@@ -54,7 +54,7 @@ static int print_set(const struct freeze_set *s, bool changed)
 
 static int list_sets(struct freeze_set *s)
 {
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     const int r = cli_attachment_list(s->cv, &s->list, &list);
     if (r < 0)
         return cli_fail(s->cli, r, NULL, "list what is attached");

@@ -24,7 +24,7 @@ struct freeze_set {
     struct wire_list attachments;     /* all. These two borrow from list */
     struct rec_attachment attachment; /* the one at path */
     struct buf list;
-    char reason[800]; /* of the leader's last answer to a step */
+    char reason[800]; /* of the leader's last response to a step */
 };
 void freeze_set_fini(struct freeze_set *s);
 
@@ -44,7 +44,7 @@ struct freeze_comparison {
     /* Results. */
     uint64_t differences, left_out;
     uint64_t unnamed_losses; /* changed or deleted, and each() has not heard of them */
-    uint64_t newest_ns;      /* see MSG compare_answer */
+    uint64_t newest_ns;      /* see MSG compare_response */
     char where[PATH_MAX];    /* of the error, or of one difference */
 };
 int freeze_compare(struct freeze_set *s, struct freeze_comparison *c);

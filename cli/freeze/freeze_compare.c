@@ -49,7 +49,7 @@ static char *path_below(const struct task *t, struct text name)
     return asprintf(&path, "%s/" TEXT_FMT, t->path, TEXT_ARG(name)) < 0 ? NULL : path;
 }
 
-static int take_changes(const struct task *t, const struct msg_compare_answer *a)
+static int take_changes(const struct task *t, const struct msg_compare_response *a)
 {
     struct freeze_comparison *c = t->pass->comparison;
     char *example cleanup(freep) = NULL;
@@ -81,9 +81,9 @@ static int compare(const struct task *t)
     const struct msg_compare m = {
         .head = cli_patient_head(), .inode = t->inode, .flags = t->pass->comparison->takes ? COMPARE_TAKE : 0u};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_compare_answer a;
+    struct msg_compare_response a;
     int r = client_ask(s->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(s->cli, CLI_STORE_MS), &body);
-    r = r ?: msg_compare_answer_decode(body.p, body.n, &a);
+    r = r ?: msg_compare_response_decode(body.p, body.n, &a);
     return r ?: take_changes(t, &a);
 }
 

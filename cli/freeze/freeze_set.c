@@ -14,7 +14,7 @@ void freeze_set_fini(struct freeze_set *s)
 
 int freeze_set_read(struct freeze_set *s)
 {
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     s->list.n = 0;
     s->attachment = (struct rec_attachment){0};
     const int r = cli_attachment_list(s->cv, &s->list, &list);
@@ -31,15 +31,15 @@ int freeze_set_step(struct freeze_set *s, const struct rec_freeze *to)
 {
     const struct msg_attachment_update m = {
         .head = cli_head(), .attachment = s->attachment.attachment, .freezes = 1, .freeze = *to};
-    struct msg_attachment_update_answer answer;
+    struct msg_attachment_update_response response;
     struct buf body cleanup(buf_fini) = {0};
     int r = client_ask(s->cv, MSG_attachment_update, msg_attachment_update_desc(), &m, cli_timeout_ms(s->cli, STEP_MS),
                        &body);
-    if (r < 0 || (r = msg_attachment_update_answer_decode(body.p, body.n, &answer)) < 0)
+    if (r < 0 || (r = msg_attachment_update_response_decode(body.p, body.n, &response)) < 0)
         return r;
     if (to->state == FREEZE_LISTING)
-        snprintf(s->reason, sizeof(s->reason), TEXT_FMT, TEXT_ARG(answer.reason));
-    return answer.same ? -CV_LEVEL_TOO_LOW : -(int)answer.error; /* an older master saw an update of no parameter */
+        snprintf(s->reason, sizeof(s->reason), TEXT_FMT, TEXT_ARG(response.reason));
+    return response.same ? -CV_LEVEL_TOO_LOW : -(int)response.error; /* an older master saw an update of no parameter */
 }
 
 void freeze_set_detach(struct freeze_set *s)

@@ -11,9 +11,9 @@ int block_states_init(struct block_states *s, struct curvine *cv, const struct c
 {
     *s = (struct block_states){.cv = cv, .map = map, .inode = inode};
     s->bodies = calloc(map->count + 1, sizeof(*s->bodies));
-    s->answers = calloc(map->count + 1, sizeof(*s->answers));
+    s->responses = calloc(map->count + 1, sizeof(*s->responses));
     s->errors = calloc(map->count + 1, sizeof(*s->errors));
-    return s->bodies && s->answers && s->errors ? 0 : -ENOMEM;
+    return s->bodies && s->responses && s->errors ? 0 : -ENOMEM;
 }
 
 void block_states_fini(struct block_states *s)
@@ -21,7 +21,7 @@ void block_states_fini(struct block_states *s)
     for (unsigned w = 0; s->bodies && w < s->map->count; w++)
         buf_fini(&s->bodies[w]);
     free(s->bodies);
-    free(s->answers);
+    free(s->responses);
     free(s->errors);
     *s = (struct block_states){0};
 }
@@ -30,13 +30,13 @@ int block_states_find(struct block_states *s, unsigned w, uint32_t index, struct
 {
     if (!s->map->workers[w].up)
         return -CV_UNREACHABLE;
-    struct msg_block_list_answer *a = &s->answers[w];
+    struct msg_block_list_response *a = &s->responses[w];
     while (s->errors[w] == 0 && (s->bodies[w].n == 0 || (a->next && a->next <= index))) {
         struct msg_block_list ask = {.inode = s->inode, .first = s->bodies[w].n ? a->next : 0};
         s->bodies[w].n = 0;
         int r = client_ask_worker(s->cv, s->map->workers[w].worker, MSG_block_list, msg_block_list_desc(), &ask, NULL,
                                   0, 0, &s->bodies[w]);
-        s->errors[w] = r ? r : msg_block_list_answer_decode(s->bodies[w].p, s->bodies[w].n, a);
+        s->errors[w] = r ? r : msg_block_list_response_decode(s->bodies[w].p, s->bodies[w].n, a);
     }
     if (s->errors[w] < 0)
         return s->errors[w];

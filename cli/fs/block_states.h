@@ -9,9 +9,9 @@ struct block_states {
     struct curvine *cv;
     const struct cluster_map *map;
     uint64_t inode;
-    /* The answers, in the map's order. */
+    /* The responses, in the map's order. */
     struct buf *bodies;
-    struct msg_block_list_answer *answers;
+    struct msg_block_list_response *responses;
     int *errors;
 };
 

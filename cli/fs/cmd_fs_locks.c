@@ -33,7 +33,7 @@ int cmd_fs_locks(struct cli *cli, int argc, char **argv)
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
     struct msg_locks_list m = {.head = cli_head()};
-    struct msg_locks_list_answer a;
+    struct msg_locks_list_response a;
     char path[PATH_MAX];
     if (argc != 1)
         return cli_usage(cli, "expected one path");
@@ -46,7 +46,7 @@ int cmd_fs_locks(struct cli *cli, int argc, char **argv)
     if (r == 0)
         r = client_ask(cv, MSG_locks_list, msg_locks_list_desc(), &m, 0, &body);
     if (r == 0)
-        r = msg_locks_list_answer_decode(body.p, body.n, &a);
+        r = msg_locks_list_response_decode(body.p, body.n, &a);
     if (r != 0)
         return cli_fail_path(cli, r, "list the locks of", path);
     struct out *o = out_table(columns, array_size(columns));

@@ -196,12 +196,12 @@ static bool show_from_quota(struct usage *u, const char *path)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct curvine_attr attr;
-    struct msg_quota_get_answer a;
+    struct msg_quota_get_response a;
     if (curvine_stat(u->cv, path, 0, &attr) < 0 || !S_ISDIR(attr.mode))
         return false;
     const struct msg_quota_get m = {cli_head(), attr.inode};
     if (client_ask(u->cv, MSG_quota_get, msg_quota_get_desc(), &m, 0, &body) < 0 ||
-        msg_quota_get_answer_decode(body.p, body.n, &a) < 0 || !a.whole)
+        msg_quota_get_response_decode(body.p, body.n, &a) < 0 || !a.whole)
         return false;
     const struct rec_quota *q = &a.quota;
     show_sums(u, path, &(struct sums){q->files_used + 1 - q->directories, q->directories, q->sizes, q->space});

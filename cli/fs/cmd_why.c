@@ -408,7 +408,7 @@ static void find_trouble(struct why *y)
     y->trouble = HEALTH_CODES;
     if (!bytes_of(y, WAY_LOCAL, WAY_INSTEAD) || cluster_view_glance(y->cli, &v) != CLI_OK || !v.leader)
         return;
-    rec_for_each (node_info, n, &v.leader->answer.nodes) {
+    rec_for_each (node_info, n, &v.leader->response.nodes) {
         const enum health_code code = text_equal(n.role, TEXT("problem")) ? health_find(n.state) : HEALTH_CODES;
         if (code >= y->trouble || !is_on_the_way(y, &n, code))
             continue;
@@ -546,7 +546,7 @@ static struct out *reads_table(const struct why *y)
 /* ---- where it comes from ------------------------------------------------------------------------------------------------------ */
 
 /* The attachment of this id; 0: the innermost that path is below. */
-static bool find_attachment(const struct msg_attachment_list_answer *list, uint32_t id, const char *path,
+static bool find_attachment(const struct msg_attachment_list_response *list, uint32_t id, const char *path,
                             struct rec_attachment *ret)
 {
     uint32_t longest = 0;
@@ -564,7 +564,7 @@ static bool find_attachment(const struct msg_attachment_list_answer *list, uint3
 }
 
 /* The columns mount, store, object, etag, compared_ago. r: how asking for the object went. */
-static void add_object(struct out *o, const struct rec_attachment *m, int r, const struct msg_object_answer *a)
+static void add_object(struct out *o, const struct rec_attachment *m, int r, const struct msg_object_response *a)
 {
     char uri[2 * PATH_SIZE];
     struct text path = m ? m->path : TEXT("");
@@ -591,7 +591,7 @@ static void add_object(struct out *o, const struct rec_attachment *m, int r, con
 static bool is_below_level(const struct why *y, uint32_t level)
 {
     struct cluster_view v cleanup(cluster_view_fini) = {0};
-    return cluster_view_glance(y->cli, &v) == CLI_OK && v.leader && v.leader->answer.feature_level < level;
+    return cluster_view_glance(y->cli, &v) == CLI_OK && v.leader && v.leader->response.feature_level < level;
 }
 
 /* Would the kernel read it by itself, in a mount of this host? NULL: it is a directory. */
@@ -629,9 +629,9 @@ static const char *catalog_of(const struct why *y, const struct curvine_attr *at
     };
     const struct msg_catalog_page ask = {.head = cli_head(), .inode = attr->inode, .flags = CATALOG_EXPLAIN};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_catalog_page_answer a;
+    struct msg_catalog_page_response a;
     if (S_ISDIR(attr->mode) || client_ask(y->cv, MSG_catalog_page, msg_catalog_page_desc(), &ask, 0, &body) < 0 ||
-        msg_catalog_page_answer_decode(body.p, body.n, &a) < 0 || a.left_out >= array_size(texts))
+        msg_catalog_page_response_decode(body.p, body.n, &a) < 0 || a.left_out >= array_size(texts))
         return NULL;
     if (a.left_out == CATALOG_HAS_IT && attr->size > bound(client_sample_bytes))
         return "yes: readers of many files open it without the master. It is too large to bypass their control thread";
@@ -661,15 +661,15 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
         {"catalog", OUT_TEXT, .wide = directory},
     };
     struct buf attachments cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     struct msg_object ask = {.head = cli_head(), .inode = attr->inode};
-    struct msg_object_answer object = {0};
+    struct msg_object_response object = {0};
     struct rec_attachment attachment, *m = NULL;
     char text[PATH_SIZE + 100];
     find_trouble(y);
     int r = client_ask(y->cv, MSG_object, msg_object_desc(), &ask, 0, &body);
     if (r == 0)
-        r = msg_object_answer_decode(body.p, body.n, &object);
+        r = msg_object_response_decode(body.p, body.n, &object);
     uint32_t id = r == 0 ? object.attachment : directory ? 0 : y->attachment;
     if (cli_attachment_list(y->cv, &attachments, &list) == 0 && find_attachment(&list, id, path, &attachment))
         m = &attachment;
@@ -707,7 +707,7 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
 static int fail_find(struct why *y, int r, const char *path)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     struct rec_attachment m;
     char hint[PATH_SIZE + 100];
     bool stored =

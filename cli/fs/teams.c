@@ -14,7 +14,7 @@
 
 struct teams {
     struct curvine *cv;
-    struct msg_costs_answer costs;
+    struct msg_costs_response costs;
     int (*add_up)(void *arg, const char *path, struct team_space *ret);
     void *arg;
     struct out *out;
@@ -51,7 +51,7 @@ static int ask_traffic(const struct teams *t, uint64_t subtree, struct rec_traff
 static int add_team(const struct teams *t, const struct rec_key *keys, uint32_t count)
 {
     struct buf body cleanup(buf_fini) = {0}, names cleanup(buf_fini) = {0};
-    struct msg_quota_get_answer quota = {0};
+    struct msg_quota_get_response quota = {0};
     struct rec_traffic traffic = {0};
     struct team_space space = {0};
     char path[PATH_MAX];

@@ -133,19 +133,19 @@ int fsck_stopped(const struct fsck *k)
 }
 
 int fsck_scan(struct fsck *k, enum fsck_range range, uint64_t inode,
-              int (*each)(struct fsck *k, const struct msg_fsck_scan_answer *page, void *arg), void *arg)
+              int (*each)(struct fsck *k, const struct msg_fsck_scan_response *page, void *arg), void *arg)
 {
     struct buf last cleanup(buf_fini) = {0};
     struct msg_fsck_scan ask = {.head = cli_head(), .range = (uint8_t)range, .inode = inode};
     int r;
     do {
         struct buf body = {0};
-        struct msg_fsck_scan_answer page = {0};
+        struct msg_fsck_scan_response page = {0};
         r = fsck_stopped(k);
         if (r == 0)
             r = client_ask(k->cv, MSG_fsck_scan, msg_fsck_scan_desc(), &ask, 0, &body);
         if (r == 0)
-            r = msg_fsck_scan_answer_decode(body.p, body.n, &page);
+            r = msg_fsck_scan_response_decode(body.p, body.n, &page);
         if (r == 0)
             r = each(k, &page, arg);
         buf_fini(&last);
@@ -155,7 +155,7 @@ int fsck_scan(struct fsck *k, enum fsck_range range, uint64_t inode,
     return r;
 }
 
-static int take_self(struct fsck *k, const struct msg_fsck_scan_answer *page, void *ret)
+static int take_self(struct fsck *k, const struct msg_fsck_scan_response *page, void *ret)
 {
     *(struct rec_fsck_row *)ret = (struct rec_fsck_row){.damage = page->self.damage, .inode = page->self.inode};
     return 0;

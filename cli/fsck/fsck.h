@@ -94,7 +94,7 @@ int fsck_stopped(const struct fsck *k);
 
 /* Call each() for every page of a range. Errors: of each(), of client_ask(), fsck_stopped(). */
 int fsck_scan(struct fsck *k, enum fsck_range range, uint64_t inode,
-              int (*each)(struct fsck *k, const struct msg_fsck_scan_answer *page, void *arg), void *arg);
+              int (*each)(struct fsck *k, const struct msg_fsck_scan_response *page, void *arg), void *arg);
 int fsck_get(struct fsck *k, uint64_t inode, struct rec_fsck_row *ret);
 
 /* ":/a" and "b" as ":/a/b", to be freed. NULL: no memory. */
@@ -112,7 +112,7 @@ int fsck_name_findings(struct fsck *k);
 
 /* Hand the blocks of the files among these names to the thread pool. */
 int fsck_data_check(struct fsck *k, const char *directory, const struct wire_list *rows);
-int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_answer *ret);
+int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_response *ret);
 int fsck_held(struct fsck *k, uint64_t worker, uint64_t first, struct buf *body, struct text *ret);
 
 /* ---- fsck_lost.c: before a pass, for each file whose data it checks, and after it. Errors: of cli/rpc/records.h ---- */

@@ -66,13 +66,13 @@ static bool can_ask(struct fsck *k, unsigned w)
 
 /* ---- on the thread pool ------------------------------------------------------------------------------------------- */
 
-int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_answer *ret)
+int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_response *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_block_inspect ask = {.block = f->block, .flags = flags};
     int r = client_ask_worker(k->cv, f->worker, MSG_block_inspect, msg_block_inspect_desc(), &ask, NULL, 0, BLOCK_MS,
                               &body);
-    return r < 0 ? r : msg_block_inspect_answer_decode(body.p, body.n, ret);
+    return r < 0 ? r : msg_block_inspect_response_decode(body.p, body.n, ret);
 }
 
 /* A file that was cut, moved or deleted meanwhile misses blocks for a good reason. */
@@ -91,10 +91,10 @@ static bool is_same_block(const struct task *t)
     const struct rec_block *b = &t->at.block;
     const struct msg_layout ask = {.head = cli_head(), .inode = b->inode, .first_block = b->index, .count = 1};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_layout_answer a;
+    struct msg_layout_response a;
     struct rec_extent e;
     if (!b->min_epoch || client_ask(t->k->cv, MSG_layout, msg_layout_desc(), &ask, 0, &body) < 0 ||
-        msg_layout_answer_decode(body.p, body.n, &a) < 0 || !a.attr.nlink ||
+        msg_layout_response_decode(body.p, body.n, &a) < 0 || !a.attr.nlink ||
         !wire_list_next(rec_extent_desc(), &a.layout.extents, &e))
         return false;
     bool named = false;
@@ -104,7 +104,7 @@ static bool is_same_block(const struct task *t)
            e.min_epoch == b->min_epoch && e.valid_length == b->valid_length;
 }
 
-static void found_damage(struct task *t, const struct msg_block_inspect_answer *a, struct text address)
+static void found_damage(struct task *t, const struct msg_block_inspect_response *a, struct text address)
 {
     const struct rec_block *b = &t->at.block;
     if (a->damage == DAMAGE_DATA_MISSING && has_changed(t->k, &t->at.row.inode) && !is_same_block(t))
@@ -135,7 +135,7 @@ static void found_no_worker(struct task *t)
 }
 
 /* Errors: -CV_UNREACHABLE the worker is given up; others, which are among the findings. */
-static int inspect(struct task *t, struct msg_block_inspect_answer *a)
+static int inspect(struct task *t, struct msg_block_inspect_response *a)
 {
     struct fsck *k = t->k;
     int r = can_ask(k, t->worker) ? fsck_inspect(k, &t->at, k->inspect, a) : -CV_UNREACHABLE;
@@ -178,13 +178,13 @@ static bool turn_to(struct task *t, uint32_t replica)
 static bool has_written(struct task *t, uint64_t worker, struct rec_block_state *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_block_list_answer a;
+    struct msg_block_list_response a;
     const struct msg_block_list ask = {.inode = t->at.block.inode, .first = t->at.block.index};
     unsigned w = index_of(&t->k->pass.map, worker);
     return w < t->k->pass.map.count && can_ask(t->k, w) &&
            client_ask_worker(t->k->cv, worker, MSG_block_list, msg_block_list_desc(), &ask, NULL, 0, LIST_MS, &body) ==
                0 &&
-           msg_block_list_answer_decode(body.p, body.n, &a) == 0 &&
+           msg_block_list_response_decode(body.p, body.n, &a) == 0 &&
            wire_list_next(rec_block_state_desc(), &a.blocks, ret) && ret->index == ask.first &&
            (ret->flags & (BLOCK_DIRTY | BLOCK_LOST)) == BLOCK_DIRTY && ret->length;
 }
@@ -193,12 +193,12 @@ static bool has_written(struct task *t, uint64_t worker, struct rec_block_state 
 static void offer_stale(struct task *t)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_replica_accept_answer a;
+    struct msg_replica_accept_response a;
     struct rec_block_state s;
     struct fsck_finding f = t->at;
     const struct msg_replica_accept ask = {.head = cli_head(), .inode = f.block.inode, .index = f.block.index};
     if (!f.block.epoch || client_ask(t->k->cv, MSG_replica_accept, msg_replica_accept_desc(), &ask, 0, &body) < 0 ||
-        msg_replica_accept_answer_decode(body.p, body.n, &a) < 0)
+        msg_replica_accept_response_decode(body.p, body.n, &a) < 0)
         return;
     f.row.damage = DAMAGE_REPLICA_STALE;
     for (size_t n = a.stale.n / 8; n-- > 0;) {
@@ -212,7 +212,7 @@ static void offer_stale(struct task *t)
 }
 
 /* r, a: of inspect(). A worker that is up has its data, also when it does not answer us. */
-static bool gives_nothing(const struct task *t, int r, const struct msg_block_inspect_answer *a)
+static bool gives_nothing(const struct task *t, int r, const struct msg_block_inspect_response *a)
 {
     if (r == -CV_UNREACHABLE)
         return !t->k->pass.map.workers[t->worker].up;
@@ -222,7 +222,7 @@ static bool gives_nothing(const struct task *t, int r, const struct msg_block_in
 /* Data is lost only where every replica says so. A worker that has left the cluster is the repair's matter. */
 static void inspect_replicas(struct task *t)
 {
-    struct msg_block_inspect_answer answers[REPLICAS_SEEN] = {0};
+    struct msg_block_inspect_response responses[REPLICAS_SEEN] = {0};
     uint64_t everywhere = UINT64_MAX;
     uint32_t known = 0, reached = 0, useful = 0;
     for (uint32_t i = 0; i < t->replica_count; i++) {
@@ -230,11 +230,11 @@ static void inspect_replicas(struct task *t)
             useful += !useful && !has_left(t);
             continue;
         }
-        int r = inspect(t, &answers[i]);
+        int r = inspect(t, &responses[i]);
         known++;
         reached += r != -CV_UNREACHABLE;
-        useful += !gives_nothing(t, r, &answers[i]);
-        everywhere &= r == 0 && answers[i].damage >= DAMAGE_DATA_CORRUPT ? answers[i].chunks : 0;
+        useful += !gives_nothing(t, r, &responses[i]);
+        everywhere &= r == 0 && responses[i].damage >= DAMAGE_DATA_CORRUPT ? responses[i].chunks : 0;
     }
     if (!useful)
         offer_stale(t);
@@ -243,9 +243,9 @@ static void inspect_replicas(struct task *t)
     if (!reached)
         fsck_found(t->k, t->at, "none of its %u replicas answers", t->replica_count);
     for (uint32_t i = 0; i < t->replica_count; i++) {
-        t->has_spare = !everywhere && answers[i].damage >= DAMAGE_DATA_CORRUPT;
-        if (answers[i].damage && answers[i].chunks && turn_to(t, i))
-            found_damage(t, &answers[i], t->k->pass.map.workers[t->worker].address);
+        t->has_spare = !everywhere && responses[i].damage >= DAMAGE_DATA_CORRUPT;
+        if (responses[i].damage && responses[i].chunks && turn_to(t, i))
+            found_damage(t, &responses[i], t->k->pass.map.workers[t->worker].address);
     }
 }
 
@@ -253,7 +253,7 @@ static void task_run(struct thread_task *task)
 {
     struct task *t cleanup(freep) = container_of(task, struct task, task);
     struct fsck *k = t->k;
-    struct msg_block_inspect_answer a = {0};
+    struct msg_block_inspect_response a = {0};
     if (fsck_stopped(k))
         return;
     if (t->replica_count)
@@ -322,13 +322,13 @@ static void find_holders(struct fsck *k, const struct buf *inodes, bool *holders
     const struct msg_presence ask = {.inodes = {(const char *)inodes->p, (uint32_t)inodes->n}};
     for (unsigned w = 0; inodes->n && w < map->count; w++) {
         struct buf body cleanup(buf_fini) = {0};
-        struct msg_presence_answer a = {0};
+        struct msg_presence_response a = {0};
         size_t i = 0;
         if (!can_ask(k, w))
             continue;
         int r = client_ask_worker(k->cv, map->workers[w].worker, MSG_presence, msg_presence_desc(), &ask, NULL, 0,
                                   LIST_MS, &body);
-        if (r < 0 || (r = msg_presence_answer_decode(body.p, body.n, &a)) < 0)
+        if (r < 0 || (r = msg_presence_response_decode(body.p, body.n, &a)) < 0)
             give_up_worker(k, w, r);
         rec_for_each (presence, p, &a.inodes)
             if (i < inodes->n / sizeof(uint64_t))
@@ -381,10 +381,10 @@ int fsck_data_check(struct fsck *k, const char *directory, const struct wire_lis
 int fsck_held(struct fsck *k, uint64_t worker, uint64_t first, struct buf *body, struct text *ret)
 {
     const struct msg_held_inodes ask = {.first = first};
-    struct msg_held_inodes_answer a;
+    struct msg_held_inodes_response a;
     body->n = 0;
     int r = client_ask_worker(k->cv, worker, MSG_held_inodes, msg_held_inodes_desc(), &ask, NULL, 0, LIST_MS, body);
-    if (r < 0 || (r = msg_held_inodes_answer_decode(body->p, body->n, &a)) < 0)
+    if (r < 0 || (r = msg_held_inodes_response_decode(body->p, body->n, &a)) < 0)
         return r;
     *ret = a.inodes;
     return a.inodes.n % sizeof(uint64_t) ? -CV_BAD_MESSAGE : 0;

@@ -46,14 +46,14 @@ static uint32_t names_due(const struct rec_fsck_inode *i)
     return i->inode == FSCK_ROOT || i->flags & FSCK_DELETED ? 0 : S_ISDIR(i->mode) ? 1 : max(i->nlink, 1u);
 }
 
-static int take_damage(struct fsck *k, const struct msg_fsck_scan_answer *page, void *arg)
+static int take_damage(struct fsck *k, const struct msg_fsck_scan_response *page, void *arg)
 {
     rec_for_each (fsck_row, row, &page->rows)
         fsck_found_row(k, &row, NULL);
     return 0;
 }
 
-static int take_inodes(struct fsck *k, const struct msg_fsck_scan_answer *page, void *arg)
+static int take_inodes(struct fsck *k, const struct msg_fsck_scan_response *page, void *arg)
 {
     int r = take_damage(k, page, NULL);
     rec_for_each (fsck_row, row, &page->rows)
@@ -77,7 +77,7 @@ static int read_stamps(struct fsck *k, struct suspects *s)
     return r;
 }
 
-static int take_names(struct fsck *k, const struct msg_fsck_scan_answer *page, void *suspects)
+static int take_names(struct fsck *k, const struct msg_fsck_scan_response *page, void *suspects)
 {
     uint64_t missing = 0;
     rec_for_each (fsck_row, row, &page->rows) {

@@ -31,7 +31,7 @@ const char *fsck_plan_of(const struct fsck *k, const struct fsck_finding *f)
 static int repair_one(struct fsck *k, const struct fsck_finding *f)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_block_inspect_answer inspected;
+    struct msg_block_inspect_response inspected;
     struct msg_fsck_repair ask = {.head = cli_head(), .row = f->row};
     const struct msg_replica_accept accept = {ask.head, f->block.inode, f->block.index, f->block.epoch, f->worker};
     if (f->row.damage == DAMAGE_REPLICA_STALE)
@@ -55,7 +55,7 @@ static void wait_for_drop(struct fsck *k, const struct fsck_finding *f, uint64_t
 /* The worker has told the leader, which has it mended. */
 static void wait_for_mending(struct fsck *k, const struct fsck_finding *f, uint64_t deadline_ns)
 {
-    struct msg_block_inspect_answer a;
+    struct msg_block_inspect_response a;
     while (clock_ns() < deadline_ns && !fsck_stopped(k) && fsck_inspect(k, f, 0, &a) == 0 && a.damage)
         usleep(POLL_MS * 1000);
 }

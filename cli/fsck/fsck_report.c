@@ -61,12 +61,12 @@ static void warn_of_copies(struct fsck *k)
 /* Ctrl-C only sets a flag, so a read alone would go on waiting. */
 static bool read_yes(void)
 {
-    char answer[16];
+    char response[16];
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
     while (!interrupted() && poll(&input, 1, POLL_MS) <= 0)
         ;
-    return !interrupted() && fgets(answer, sizeof(answer), stdin) &&
-           (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0);
+    return !interrupted() && fgets(response, sizeof(response), stdin) &&
+           (strcasecmp(response, "y\n") == 0 || strcasecmp(response, "yes\n") == 0);
 }
 
 bool fsck_confirm(struct fsck *k)

@@ -18,7 +18,7 @@ struct walk {
     uint64_t top;
     struct buf waiting; /* struct directory */
     /* Each page of the directory `at`. */
-    int (*each)(struct fsck *k, struct walk *w, const struct msg_fsck_scan_answer *page);
+    int (*each)(struct fsck *k, struct walk *w, const struct msg_fsck_scan_response *page);
     struct directory at;
     struct tally {
         uint64_t pages, stamp, entries, directories;
@@ -41,7 +41,7 @@ static bool leads_down(const struct walk *w, const struct rec_fsck_row *row)
     return S_ISDIR(row->inode.mode) && row->inode.parent == row->parent && row->inode.inode != w->top;
 }
 
-static int take_page(struct fsck *k, const struct msg_fsck_scan_answer *page, void *arg)
+static int take_page(struct fsck *k, const struct msg_fsck_scan_response *page, void *arg)
 {
     struct walk *w = arg;
     int r = w->each(k, w, page);
@@ -99,7 +99,7 @@ static void check_counts(struct fsck *k, const struct walk *w, const struct rec_
         fsck_found(k, f, "%" PRIu32 " links instead of %" PRIu32, is->nlink, f.row.inode.nlink);
 }
 
-static int check_page(struct fsck *k, struct walk *w, const struct msg_fsck_scan_answer *page)
+static int check_page(struct fsck *k, struct walk *w, const struct msg_fsck_scan_response *page)
 {
     int r = 0;
     w->tally.unsure |= w->tally.pages++ && w->tally.stamp != page->self.inode.stamp;
@@ -137,9 +137,9 @@ static void expect_all(struct fsck *k)
 {
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_statfs ask = {.head = cli_head()};
-    struct msg_statfs_answer a;
+    struct msg_statfs_response a;
     if (client_ask(k->cv, MSG_statfs, msg_statfs_desc(), &ask, 0, &body) < 0 ||
-        msg_statfs_answer_decode(body.p, body.n, &a) < 0)
+        msg_statfs_response_decode(body.p, body.n, &a) < 0)
         return;
     progress_expect(&k->pass.progress, a.inodes, 0);
     progress_counted(&k->pass.progress);
@@ -174,7 +174,7 @@ static int compare_unnamed(const void *first, const void *second)
     return (a > b) - (a < b);
 }
 
-static int name_page(struct fsck *k, struct walk *w, const struct msg_fsck_scan_answer *page)
+static int name_page(struct fsck *k, struct walk *w, const struct msg_fsck_scan_response *page)
 {
     size_t at = search_first(i, w->unnamed_count, inode_to_name(w->unnamed[i]) >= w->at.inode);
     for (; !page->next.n && at < w->unnamed_count && inode_to_name(w->unnamed[at]) == w->at.inode; at++) {

@@ -15,7 +15,7 @@
 static void say_left_out(struct job_order *o, struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     char path[JOB_PATH_SIZE] = "";
     if (interrupted() || cli_attachment_list(cv, &body, &list) < 0)
         return;

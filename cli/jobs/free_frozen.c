@@ -134,7 +134,7 @@ static int read_paths(struct check *c, char ret_top[JOB_PATH_SIZE])
 static int has_sets(struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     const int r = cli_attachment_list(cv, &body, &list);
     if (r < 0)
         return r;

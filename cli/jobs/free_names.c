@@ -41,9 +41,9 @@ static int forget_files(const struct tree_entry *e, void *arg)
         return 0;
     const struct msg_compare m = {.head = cli_head(), .inode = e->attr.inode, .flags = COMPARE_FORGET | COMPARE_KNOWN};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_compare_answer a;
+    struct msg_compare_response a;
     int r = client_ask(f->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(f->cli, FORGET_MS), &body);
-    if (r < 0 || (r = msg_compare_answer_decode(body.p, body.n, &a)) < 0)
+    if (r < 0 || (r = msg_compare_response_decode(body.p, body.n, &a)) < 0)
         return tree_is_gone(r) ? 0 : r;
     if (a.listed) /* an older master has only compared */
         return -CV_LEVEL_TOO_LOW;

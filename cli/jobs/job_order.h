@@ -30,7 +30,7 @@ struct job_order {
     struct {
         struct curvine *cv; /* NULL: not needed yet */
         struct buf body;
-        struct msg_attachment_list_answer list;
+        struct msg_attachment_list_response list;
         struct buf numbers; /* uint32_t, ascending: of the paths that were given as a model's name */
     } hub;
     struct buf patterns;

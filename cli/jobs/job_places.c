@@ -245,7 +245,7 @@ static bool is_reached(const struct job_order *o, const struct rec_attachment *m
 int job_places_check(struct job_order *o, struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     char from_uri[JOB_PATH_SIZE], to_uri[JOB_PATH_SIZE];
     if (!(o->job.flags & JOB_TWO_ENDS) || o->job.kind == JOB_VERIFY)
         return CLI_OK;

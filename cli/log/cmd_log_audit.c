@@ -33,10 +33,10 @@ static int read_audit(struct cli *cli, struct log_view *v, struct asker *asker, 
                          .desc = msg_audit_log_desc(),
                          .message = &m,
                          .deadline_ns = clock_ns() + cli_timeout_ms(cli, ASK_MS) * NS_PER_MS};
-    struct msg_audit_log_answer a = {0};
+    struct msg_audit_log_response a = {0};
     question_start(asker, &q);
     question_wait(&q);
-    int r = q.result < 0 ? q.result : msg_audit_log_answer_decode(q.body.p, q.body.n, &a);
+    int r = q.result < 0 ? q.result : msg_audit_log_response_decode(q.body.p, q.body.n, &a);
     for (const char *end; a.lines.n && (end = memchr(a.lines.p, '\n', a.lines.n));) {
         uint32_t n = (uint32_t)(end + 1 - a.lines.p);
         json_t *line = json_loadb(a.lines.p, n, 0, NULL);
@@ -86,7 +86,7 @@ int cmd_log_audit(struct cli *cli, int argc, char **argv)
     int status = cluster_view_look(cli, MASTERS_ABSENT_MS, &masters);
     if (status != CLI_OK)
         return status;
-    if (!masters.answers)
+    if (!masters.responses)
         return cli_fail(cli, -CV_UNREACHABLE, cli_start_hint(cli), "no master answers");
     for (const struct master_says *m = masters.list; m < masters.list + masters.count; m++) {
         int r = m->error;

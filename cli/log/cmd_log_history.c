@@ -17,7 +17,7 @@ struct history {
     char path[PATH_MAX]; /* empty: any */
     const char *host;
     uint64_t user;      /* as in an entry; 0: any */
-    struct buf bodies;  /* struct buf: the answers, which the view borrows from */
+    struct buf bodies;  /* struct buf: the responses, which the view borrows from */
     uint64_t oldest_ns; /* of all entries; 0: there are none */
     uint32_t damaged;
 };
@@ -80,7 +80,7 @@ static int read_stream(struct history *h, struct curvine *cv, enum history_strea
 {
     struct msg_slow_log m = {cli_head(), (uint8_t)stream};
     do {
-        struct msg_slow_log_answer a;
+        struct msg_slow_log_response a;
         struct buf body = {0};
         int r = cli_ask(cv, MSG_slow_log, &m, &body, &a) ?: buf_append(&h->bodies, &body, sizeof(body));
         if (r < 0) {

@@ -24,7 +24,7 @@
 static bool is_attached(struct cli *cli, struct curvine *cv, struct attachment *a, int *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     int r = cli_attachment_list(cv, &body, &list);
     if (r < 0) {
         *ret = cli_fail(cli, r, NULL, "list what is attached");
@@ -42,7 +42,7 @@ static bool is_attached(struct cli *cli, struct curvine *cv, struct attachment *
 static bool tell_overlap(struct cli *cli, struct curvine *cv, const struct attachment *a)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     struct text path = text_of(a->path);
     if (cli_attachment_list(cv, &body, &list) < 0)
         return false;
@@ -77,7 +77,7 @@ static void advise_on_directory(struct cli *cli, const char *uri, int r)
 
 /* *ret borrows from body, and also has the reason of a refusal. */
 static int ask_leader(struct cli *cli, struct curvine *cv, const struct attachment *a, struct buf *body,
-                      struct msg_attachment_add_answer *ret)
+                      struct msg_attachment_add_response *ret)
 {
     struct buf params cleanup(buf_fini) = {0};
     struct msg_attachment_add m = {
@@ -90,7 +90,7 @@ static int ask_leader(struct cli *cli, struct curvine *cv, const struct attachme
     };
     struct curvine_text name = {0};
     int r = curvine_resolve_parent(cv, a->path, &m.parent, &name);
-    *ret = (struct msg_attachment_add_answer){0};
+    *ret = (struct msg_attachment_add_response){0};
     body->n = 0;
     if (r == -EBUSY)
         return IS_ROOT;
@@ -109,7 +109,7 @@ static int ask_leader(struct cli *cli, struct curvine *cv, const struct attachme
                        body);
     if (params.n)
         explicit_bzero(params.p, params.n);
-    r = r ?: msg_attachment_add_answer_decode(body->p, body->n, ret);
+    r = r ?: msg_attachment_add_response_decode(body->p, body->n, ret);
     return r ?: -(int)ret->error;
 }
 
@@ -132,7 +132,7 @@ static int choose_for_eviction(struct cli *cli, struct attachment *a)
 static int follow_writer(struct cli *cli, struct curvine *cv, struct attachment *a)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     struct store_name ours, theirs;
     if (a->flags & ATTACHMENT_WRITEBACK || attachment_params_value(&a->params, "attributes") ||
         !store_name_parse(text_of(a->uri), &ours) || text_equal(ours.family, TEXT("file")) ||
@@ -161,7 +161,7 @@ static int follow_writer(struct cli *cli, struct curvine *cv, struct attachment 
 int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_add_answer answer;
+    struct msg_attachment_add_response response;
     int status, r;
     temporary_keys_follow(cli, &a->params);
     if (is_attached(cli, cv, a, &status))
@@ -169,17 +169,17 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
     if ((status = attachment_check_writeback_params(cli, &a->params, a->flags) ?: choose_for_eviction(cli, a) ?: follow_writer(cli, cv, a)) !=
         CLI_OK)
         return status;
-    while ((r = ask_leader(cli, cv, a, &body, &answer)) < 0 &&
-           store_keys_find_way(&a->params, a->uri, r, answer.reason))
-        cli_say(cli, TEXT_FMT "\nretrying with this shell's settings\n", TEXT_ARG(answer.reason));
+    while ((r = ask_leader(cli, cv, a, &body, &response)) < 0 &&
+           store_keys_find_way(&a->params, a->uri, r, response.reason))
+        cli_say(cli, TEXT_FMT "\nretrying with this shell's settings\n", TEXT_ARG(response.reason));
     if (r == IS_ROOT)
         return cli_usage(cli, "':/' itself cannot be an attachment: choose a directory of it, such as :/data");
     if (cli->form == OUT_TABLE)
         attachment_params_tell(&a->params);
-    if (r < 0 && answer.reason.n) { /* the store's words, or the master's: they name the call and the fix */
-        print_text(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(answer.reason),
-                   failure_name(r), attachment_refusal_outcome(answer.reason));
-        attachment_refusal_advise(&a->params, answer.reason);
+    if (r < 0 && response.reason.n) { /* the store's words, or the master's: they name the call and the fix */
+        print_text(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(response.reason),
+                   failure_name(r), attachment_refusal_outcome(response.reason));
+        attachment_refusal_advise(&a->params, response.reason);
         advise_on_directory(cli, a->uri, r);
         return CLI_FAILED;
     }
@@ -188,8 +188,8 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
     if (r < 0)
         return cli_fail(cli, r, attachment_hint_for(r), "attach %s at :%s", a->uri, a->path);
     temporary_keys_warn(cli, &a->params, text_of(a->path));
-    if (answer.reason.n) /* a remark */
-        cli_say(cli, TEXT_FMT "\n", TEXT_ARG(answer.reason));
+    if (response.reason.n) /* a remark */
+        cli_say(cli, TEXT_FMT "\n", TEXT_ARG(response.reason));
     if (cli->form == OUT_TABLE && (a->flags & ATTACHMENT_CHECK))
         print_text(stdout, "%s can be attached at :%s; nothing was changed\n", a->uri, a->path);
     else if (cli->form == OUT_TABLE)

@@ -28,7 +28,7 @@ static bool same_uri(struct text a, struct text b)
 bool attachment_needs_other_path(struct curvine *cv, const char *uri, const char *path, const char *other)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     if (cli_attachment_list(cv, &body, &list) < 0) /* attachment_add() reports that */
         return false;
     rec_for_each (attachment, m, &list.attachments)
@@ -77,21 +77,22 @@ static int check_keys(struct cli *cli, struct curvine *cv, const struct attachme
 {
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_attachment_update q = {.head = cli_head(), .attachment = m->attachment, .flags = ATTACHMENT_CHECK};
-    struct msg_attachment_update_answer answer = {0};
+    struct msg_attachment_update_response response = {0};
     if (client_ask(cv, MSG_attachment_update, msg_attachment_update_desc(), &q, cli_timeout_ms(cli, ATTACHMENT_ASK_MS),
                    &body) < 0 ||
-        msg_attachment_update_answer_decode(body.p, body.n, &answer) < 0)
-        answer = (struct msg_attachment_update_answer){.reason = m->failed, .error = m->failed.n ? CV_UFS_FAILED : 0};
-    if (answer.error == EACCES) {
+        msg_attachment_update_response_decode(body.p, body.n, &response) < 0)
+        response =
+            (struct msg_attachment_update_response){.reason = m->failed, .error = m->failed.n ? CV_UFS_FAILED : 0};
+    if (response.error == EACCES) {
         cli_say(cli,
                 "cv %s: the store refuses the keys that ':%s' has: " TEXT_FMT " (EACCES)\n"
                 "  try: cv mount update :%s, which gives it the keys of this shell; then repeat this command\n",
-                cli->command->name, a->path, TEXT_ARG(answer.reason), SHELL(a->path));
+                cli->command->name, a->path, TEXT_ARG(response.reason), SHELL(a->path));
         return CLI_FAILED;
     }
-    if (answer.error && answer.error != ENOENT) /* it may have become empty */
+    if (response.error && response.error != ENOENT) /* it may have become empty */
         cli_say(cli, "the store of ':%s' fails, so only what is cached can be read: " TEXT_FMT "\n", a->path,
-                TEXT_ARG(answer.reason));
+                TEXT_ARG(response.reason));
     return CLI_OK;
 }
 

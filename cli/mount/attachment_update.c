@@ -45,7 +45,7 @@ int attachment_ack_parse(const char *name, uint8_t *ret)
 int attachment_set_ack(struct cli *cli, struct curvine *cv, const char *path, uint8_t ack)
 {
     struct buf body cleanup(buf_fini) = {0}, none cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     int r = cli_attachment_list(cv, &body, &list);
     if (r < 0)
         return cli_fail(cli, r, NULL, "list what is attached");
@@ -218,7 +218,7 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
                         needs_listing(m, p), TEXT_ARG(m->path));
     struct buf texts cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
     struct msg_attachment_update q = {.head = cli_head(), .attachment = m->attachment, .flags = flags};
-    struct msg_attachment_update_answer answer = {0};
+    struct msg_attachment_update_response response = {0};
     int r = changes_of(m, p, &texts, &q.params);
     if (cli->form == OUT_TABLE)
         attachment_params_tell(p);
@@ -228,13 +228,13 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
     if (texts.p)
         explicit_bzero(texts.p, texts.n); /* secrets */
     if (r == 0 && q.params.count)
-        r = msg_attachment_update_answer_decode(body.p, body.n, &answer);
-    if (r == 0 && answer.error)
-        r = -(int)answer.error;
-    if (r < 0 && answer.reason.n) {
+        r = msg_attachment_update_response_decode(body.p, body.n, &response);
+    if (r == 0 && response.error)
+        r = -(int)response.error;
+    if (r < 0 && response.reason.n) {
         print_text(stderr, "cv %s: " TEXT_FMT ": " TEXT_FMT " (%s)\n  %s\n", cli->command->name, TEXT_ARG(m->uri),
-                   TEXT_ARG(answer.reason), failure_name(r), attachment_refusal_outcome(answer.reason));
-        attachment_refusal_advise(p, answer.reason);
+                   TEXT_ARG(response.reason), failure_name(r), attachment_refusal_outcome(response.reason));
+        attachment_refusal_advise(p, response.reason);
         return CLI_FAILED;
     }
     if (flags & ATTACHMENT_WRITEBACK && (r == -ETXTBSY || r == -CV_DIRTY || r == -EOPNOTSUPP || r == -EDQUOT))
@@ -242,12 +242,12 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
     if (r < 0)
         return cli_fail(cli, r, attachment_hint_for(r), "change the parameters of :" TEXT_FMT, TEXT_ARG(m->path));
     temporary_keys_warn(cli, p, m->path);
-    if (answer.reason.n) /* a remark */
-        cli_say(cli, TEXT_FMT "\n", TEXT_ARG(answer.reason));
+    if (response.reason.n) /* a remark */
+        cli_say(cli, TEXT_FMT "\n", TEXT_ARG(response.reason));
     if (cli->form == OUT_TABLE)
-        tell(m, p, flags, answer.same);
+        tell(m, p, flags, response.same);
     if (ret_changed)
-        *ret_changed = q.params.count && !answer.same;
+        *ret_changed = q.params.count && !response.same;
     return CLI_OK;
 }
 

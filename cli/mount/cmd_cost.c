@@ -50,7 +50,7 @@ static void add_path(struct out *o, struct text path)
     out_text(o, text);
 }
 
-static void add_attachment(struct out *o, const struct msg_costs_answer *a, const struct rec_attachment_cost *m)
+static void add_attachment(struct out *o, const struct msg_costs_response *a, const struct rec_attachment_cost *m)
 {
     const union store_usage u = store_usage_unpack(m->usage);
     char text[32];
@@ -83,7 +83,7 @@ static struct out *verbs_of(const struct rec_attachment_cost *m)
     return o;
 }
 
-static int print_one(struct cli *cli, const struct msg_costs_answer *a, struct text path)
+static int print_one(struct cli *cli, const struct msg_costs_response *a, struct text path)
 {
     while (path.n > 1 && path.p[path.n - 1] == '/')
         path.n--;
@@ -99,7 +99,7 @@ static int print_one(struct cli *cli, const struct msg_costs_answer *a, struct t
                     TEXT_ARG(path));
 }
 
-static int print_all(struct cli *cli, const struct msg_costs_answer *a)
+static int print_all(struct cli *cli, const struct msg_costs_response *a)
 {
     struct out *o = out_table(columns, array_size(columns));
     bool unpriced = false, has_budget = false;
@@ -115,7 +115,7 @@ static int print_all(struct cli *cli, const struct msg_costs_answer *a)
     return status;
 }
 
-static int print_teams(struct cli *cli, struct curvine *cv, const struct msg_costs_answer *a)
+static int print_teams(struct cli *cli, struct curvine *cv, const struct msg_costs_response *a)
 {
     static const struct out_column of_teams[] = {
         {"team", OUT_TEXT}, {"path", OUT_TEXT}, {"fetched", OUT_SIZE}, {"spent", OUT_JSON}, SAVINGS_COLUMNS};
@@ -135,7 +135,7 @@ static int print_teams(struct cli *cli, struct curvine *cv, const struct msg_cos
     return cli_print(cli, take(o));
 }
 
-static bool has_estimate(const struct msg_costs_answer *a)
+static bool has_estimate(const struct msg_costs_response *a)
 {
     rec_for_each (attachment_cost, m, &a->attachments)
         if (m.priced)
@@ -143,7 +143,7 @@ static bool has_estimate(const struct msg_costs_answer *a)
     return false;
 }
 
-static bool has_partial(const struct msg_costs_answer *a)
+static bool has_partial(const struct msg_costs_response *a)
 {
     rec_for_each (attachment_cost, m, &a->attachments)
         if (m.partial)
@@ -157,7 +157,7 @@ int cmd_cost(struct cli *cli, int argc, char **argv)
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_costs question = {cli_flag(cli, "last-month") != NULL, cli_flag(cli, "teams") != NULL, cli_head()};
     const bool sizes = cli_flag(cli, "sizes");
-    struct msg_costs_answer answer;
+    struct msg_costs_response response;
     char path[PATH_MAX] = "";
     if (argc > 1)
         return cli_usage(cli, "expected one path at most");
@@ -168,19 +168,19 @@ int cmd_cost(struct cli *cli, int argc, char **argv)
         status = cli_connect(cli, &cv);
     if (status != CLI_OK || sizes)
         return status != CLI_OK ? status : cost_sizes_show(cli, cv);
-    int r = cli_ask(cv, MSG_costs, &question, &body, &answer);
-    if (r == 0 && question.teams && !answer.has_savings)
+    int r = cli_ask(cv, MSG_costs, &question, &body, &response);
+    if (r == 0 && question.teams && !response.has_savings)
         r = -CV_UNKNOWN_MESSAGE;
     if (r < 0)
         return cli_fail(cli, r, r == -CV_UNKNOWN_MESSAGE ? "the leader is of an older release" : NULL,
                         "ask for the costs");
-    status = question.teams ? print_teams(cli, cv, &answer)
-             : *path        ? print_one(cli, &answer, text_of(path))
-                            : print_all(cli, &answer);
-    if (status == CLI_OK && cli->form < OUT_AS_JSON && has_estimate(&answer))
+    status = question.teams ? print_teams(cli, cv, &response)
+             : *path        ? print_one(cli, &response, text_of(path))
+                            : print_all(cli, &response);
+    if (status == CLI_OK && cli->form < OUT_AS_JSON && has_estimate(&response))
         cli_say(cli, "DIRECT and SAVED are an estimate: a GET for each open and jump, a LIST for 1,000 opens; "
                      "-o wide gives a range\n");
-    if (status == CLI_OK && cli->form < OUT_AS_JSON && has_partial(&answer))
+    if (status == CLI_OK && cli->form < OUT_AS_JSON && has_partial(&response))
         cli_say(cli, "SERVED and DIRECT count only since the upgrade, so SAVED begins with the month after it\n");
     return status;
 }

@@ -48,7 +48,7 @@ static int list_attached(struct cli *cli, struct out *o)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;

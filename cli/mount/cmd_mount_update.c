@@ -99,7 +99,7 @@ static int update(struct cli *cli, const struct wish *w, struct attachment_param
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     struct text path = text_of(w->path);
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)

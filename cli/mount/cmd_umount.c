@@ -271,14 +271,14 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
 {
     struct msg_attachment_remove m = {
         .head = cli_head(), .attachment = attachment->attachment, .flags = force ? ATTACHMENT_FORCE : 0};
-    struct msg_attachment_remove_answer answer = {0};
+    struct msg_attachment_remove_response response = {0};
     struct buf body cleanup(buf_fini) = {0};
     int r =
         client_ask(cv, MSG_attachment_remove, msg_attachment_remove_desc(), &m, cli_timeout_ms(cli, DETACH_MS), &body);
     if (r == 0)
-        r = msg_attachment_remove_answer_decode(body.p, body.n, &answer);
-    if (r == 0 && answer.error)
-        r = -(int)answer.error;
+        r = msg_attachment_remove_response_decode(body.p, body.n, &response);
+    if (r == 0 && response.error)
+        r = -(int)response.error;
     if (r == -CV_DIRTY && ret_unsaved) {
         *ret_unsaved = true;
         return CLI_OK;
@@ -291,8 +291,8 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
                         path);
     if (r == -CV_DIRTY)
         return cli_fail(cli, r, "--force, if that data may be lost", "detach :%s", path);
-    if (r < 0 && answer.reason.n) {
-        print_text(stderr, "cv umount: cannot detach :%s: " TEXT_FMT " (%s)\n", path, TEXT_ARG(answer.reason),
+    if (r < 0 && response.reason.n) {
+        print_text(stderr, "cv umount: cannot detach :%s: " TEXT_FMT " (%s)\n", path, TEXT_ARG(response.reason),
                    failure_name(r));
         return CLI_FAILED;
     }
@@ -336,7 +336,7 @@ static int detach(struct cli *cli, const char *argument, bool force, bool yes, b
     const char *path = argument + 1;
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     size_t n = strlen(path);
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)

@@ -146,10 +146,10 @@ static int set_duty(struct node *n, enum worker_duty duty)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_worker_duty m = {.head = cli_head(), .worker = n->worker.worker, .duty = duty};
-    struct msg_worker_duty_answer a = {0};
+    struct msg_worker_duty_response a = {0};
     int r = client_ask(n->cv, MSG_worker_duty, msg_worker_duty_desc(), &m, 0, &body);
     if (r == 0)
-        r = msg_worker_duty_answer_decode(body.p, body.n, &a);
+        r = msg_worker_duty_response_decode(body.p, body.n, &a);
     n->lease_ms = a.lease_ms;
     return r;
 }

@@ -28,7 +28,7 @@ int cmd_node_evict(struct cli *cli, int argc, char **argv)
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
     struct out *o cleanup(out_free_p) = out_table(columns, array_size(columns));
-    struct msg_clients_answer a = {0};
+    struct msg_clients_response a = {0};
     bool dry_run = cli_flag(cli, "dry-run"), any = false;
     int status = argc == 1 ? cli_connect(cli, &cv) : cli_usage(cli, "which client? cv top mounts lists them");
     if (status != CLI_OK)

@@ -44,7 +44,7 @@ static void count_nodes(const struct node_set *s, struct verdict *v)
         const bool left = remains(n), votes = m && m->voter;
         v->voters += votes;
         v->voters_left += votes && left;
-        v->masters_left += votes && left && m->answered;
+        v->masters_left += votes && left && m->responded;
         v->workers_left += n->role == NODE_WORKER && left;
         v->stops_voter |= votes && n->chosen;
         v->stops_worker |= n->role == NODE_WORKER && n->chosen && n->up;
@@ -95,7 +95,7 @@ static int count_frozen(const struct node_set *s, bool force, struct verdict *v)
 static int count_files(const struct node_set *s, struct verdict *v)
 {
     struct buf stopped cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
-    struct msg_stop_check_answer page = {0};
+    struct msg_stop_check_response page = {0};
     uint64_t last = 0;
     node_set_for_each (n, s) {
         uint8_t id[sizeof(n->id)];
@@ -197,8 +197,8 @@ int cmd_node_maintain(struct cli *cli, int argc, char **argv)
         int status = judge(&s, argv, force, &v);
         if (status != CLI_OK || (!is_ok(&v) && !force))
             return status ?: print_verdict(&s, &v);
-        until_ns = s.view.leader->answer.wall_ns + ms * NS_PER_MS;
-        r = s.view.leader->answer.feature_level < OPERATE_LEVEL ? -CV_LEVEL_TOO_LOW : node_set_store(&s, until_ns);
+        until_ns = s.view.leader->response.wall_ns + ms * NS_PER_MS;
+        r = s.view.leader->response.feature_level < OPERATE_LEVEL ? -CV_LEVEL_TOO_LOW : node_set_store(&s, until_ns);
     }
     if (r == 0 && !is_ok(&v))
         explain(&s, &v);

@@ -35,10 +35,10 @@ static int each_block(struct curvine *cv, uint64_t worker, block_fn *each, void 
         struct buf body cleanup(buf_fini) = {0};
         struct msg_worker_blocks m = {
             .head = cli_head(), .worker = worker, .from = {(char *)cursor.p, (uint32_t)cursor.n}};
-        struct msg_worker_blocks_answer a;
+        struct msg_worker_blocks_response a;
         r = interrupted() ? -CV_CANCELLED : client_ask(cv, MSG_worker_blocks, msg_worker_blocks_desc(), &m, 0, &body);
         if (r == 0)
-            r = msg_worker_blocks_answer_decode(body.p, body.n, &a);
+            r = msg_worker_blocks_response_decode(body.p, body.n, &a);
         if (r < 0)
             return r;
         rec_for_each (drain_block, b, &a.blocks) {
@@ -166,7 +166,7 @@ static void tell(struct drain *d, const struct rec_repair_failure *f, bool is_fi
 static int judge(struct drain *d, uint64_t idle_ms)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_repair_status_answer a;
+    struct msg_repair_status_response a;
     uint32_t open = 0, shown = d->waits_shown;
     int r = cli_repair_status(d->cv, (struct text){(char *)d->asked.p, (uint32_t)d->asked.n}, &body, &a);
     if (r < 0)

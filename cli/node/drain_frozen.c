@@ -48,12 +48,12 @@ static int move_block(const struct block_place *b, void *arg)
     const uint32_t chunks = (b->block.base_length + CHUNK - 1) / CHUNK;
     const struct msg_block_verify ask = {.block = b->block, .count = chunks};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_block_verify_answer a;
+    struct msg_block_verify_response a;
     if (interrupted() || !b->worker || b->worker == m->all->worker)
         return interrupted() ? -CV_CANCELLED : -CV_NO_WORKER;
     int r = client_ask_worker(m->all->search.cv, m->all->worker, MSG_block_verify, msg_block_verify_desc(), &ask, NULL,
                               0, 0, &body);
-    r = r ?: msg_block_verify_answer_decode(body.p, body.n, &a);
+    r = r ?: msg_block_verify_response_decode(body.p, body.n, &a);
     for (uint32_t first = 0, end; r == 0 && first < chunks; first = end + 1) {
         for (end = first; end < chunks && !(a.missing >> end & 1);)
             end++;

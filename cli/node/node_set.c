@@ -30,7 +30,7 @@ void node_set_fini(struct node_set *s)
 
 static uint64_t now_ns(const struct node_set *s)
 {
-    return s->view.leader->answer.wall_ns;
+    return s->view.leader->response.wall_ns;
 }
 
 static void add(struct node_set *s, struct set_node n)
@@ -46,7 +46,7 @@ static void add(struct node_set *s, struct set_node n)
 /* It runs, but some clients cannot count on it. */
 static bool is_useless(const struct node_set *s, uint64_t worker)
 {
-    rec_for_each (node_info, n, &s->view.leader->answer.nodes)
+    rec_for_each (node_info, n, &s->view.leader->response.nodes)
         if (n.node == worker && (text_equal(n.state, TEXT("WORKER_FAILING")) ||
                                  text_equal(n.state, TEXT("WORKER_SLOW")) || text_equal(n.state, TEXT("LINK_TROUBLE"))))
             return true;
@@ -65,7 +65,7 @@ static bool has_slow_master(const struct node_set *s, uint64_t voter)
 static int add_all(struct node_set *s)
 {
     const struct raft_view *v = &s->view.voters;
-    const struct wire_list *listed = &s->view.leader->answer.nodes;
+    const struct wire_list *listed = &s->view.leader->response.nodes;
     if (!(s->nodes = calloc((size_t)v->count + s->map.count + listed->count, sizeof(*s->nodes))))
         return -ENOMEM;
     for (const struct raft_view_member *m = v->members; m < v->members + v->count; m++)
@@ -135,7 +135,7 @@ static bool has_master(const struct node_set *s, const struct set_node *voter, c
         bool named = strcmp(m->address, name) == 0, beside = false;
         if (m->error)
             continue;
-        rec_for_each (node_info, n, &m->answer.nodes) {
+        rec_for_each (node_info, n, &m->response.nodes) {
             beside |= text_equal(n.role, TEXT("journal")) && n.node == voter->id;
             named |= text_equal(n.role, TEXT("master")) &&
                      (text_equal(n.address, text_of(name)) || strcmp(raft_node_text(n.node, id), name) == 0);

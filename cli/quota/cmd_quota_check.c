@@ -53,7 +53,7 @@ static int add(const struct tree_entry *e, void *arg)
 static int compare(const struct quota_command *c, struct rec_quota *quota, struct found *found, enum verdict *ret)
 {
     char where[PATH_MAX + 256], top[PATH_MAX + 2];
-    struct msg_quota_get_answer before, after;
+    struct msg_quota_get_response before, after;
     snprintf(top, sizeof(top), "%s/.", c->path); /* its last name may be a symlink */
     *ret = IN_USE;
     for (int tries = 0; *ret == IN_USE && tries < TRIES; tries++) {

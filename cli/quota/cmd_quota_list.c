@@ -49,11 +49,11 @@ static int want(struct finder *f, uint64_t inode, uint64_t above)
 {
     for (; inode && !find(f, inode); inode = above, above = 0) {
         struct buf body cleanup(buf_fini) = {0};
-        struct msg_parent_answer a = {.attr.inode = above};
+        struct msg_parent_response a = {.attr.inode = above};
         const struct msg_parent m = {cli_head(), inode};
         int r = above || inode == f->c->inode ? 1 : client_ask(f->c->cv, MSG_parent, msg_parent_desc(), &m, 0, &body);
         if (r == 0)
-            r = msg_parent_answer_decode(body.p, body.n, &a);
+            r = msg_parent_response_decode(body.p, body.n, &a);
         if (r < 0 && r != -ESTALE)
             return r;
         struct directory *d = calloc(1, sizeof(*d));
@@ -74,10 +74,10 @@ static int name_those_in(struct finder *f, struct directory *dir)
     struct msg_readdir m = {.head = cli_head(), .inode = dir->link.key};
     m.head.flags = OP_KNOWN;
     dir->listed = true;
-    for (struct msg_readdir_answer a = {0}; !a.end; body.n = 0) {
+    for (struct msg_readdir_response a = {0}; !a.end; body.n = 0) {
         m.after = text_of(after);
         int r = client_ask(f->c->cv, MSG_readdir, msg_readdir_desc(), &m, 0, &body);
-        if (r < 0 || (r = msg_readdir_answer_decode(body.p, body.n, &a)) < 0)
+        if (r < 0 || (r = msg_readdir_response_decode(body.p, body.n, &a)) < 0)
             return r == -ESTALE || r == -EACCES ? 0 : r;
         rec_for_each (dir_entry, e, &a.entries) {
             struct directory *d = e.type == DT_DIR ? find(f, e.inode) : NULL;
@@ -115,9 +115,9 @@ static int load_page(struct finder *f, uint64_t *from, struct quota_list *l)
 {
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_quota_list m = {cli_head(), f->c->inode, *from};
-    struct msg_quota_list_answer a;
+    struct msg_quota_list_response a;
     int r = client_ask(f->c->cv, MSG_quota_list, msg_quota_list_desc(), &m, 0, &body);
-    if (r < 0 || (r = msg_quota_list_answer_decode(body.p, body.n, &a)) < 0)
+    if (r < 0 || (r = msg_quota_list_response_decode(body.p, body.n, &a)) < 0)
         return r;
     struct quota_entry *more = reallocarray(l->all, l->count + a.quotas.count + 1, sizeof(*more));
     if (!more)

@@ -54,12 +54,12 @@ int quota_fail(const struct quota_command *c, int r, const char *what)
     return cli_fail(c->cli, r == -CV_UNKNOWN_MESSAGE ? -CV_LEVEL_TOO_LOW : r, hint, "%s :%s", what, c->path);
 }
 
-int quota_ask(const struct quota_command *c, uint64_t directory, struct msg_quota_get_answer *ret)
+int quota_ask(const struct quota_command *c, uint64_t directory, struct msg_quota_get_response *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_quota_get m = {cli_head(), directory};
     int r = client_ask(c->cv, MSG_quota_get, msg_quota_get_desc(), &m, 0, &body);
-    return r < 0 ? r : msg_quota_get_answer_decode(body.p, body.n, ret);
+    return r < 0 ? r : msg_quota_get_response_decode(body.p, body.n, ret);
 }
 
 int quota_change(const struct quota_command *c, uint32_t flags, uint64_t bytes_limit, uint64_t files_limit)
@@ -70,7 +70,7 @@ int quota_change(const struct quota_command *c, uint32_t flags, uint64_t bytes_l
     return r < 0 ? quota_fail(c, r, flags == QUOTA_REMOVE ? "remove the quota of" : "set the quota of") : CLI_OK;
 }
 
-int quota_wait(const struct quota_command *c, bool all, struct msg_quota_get_answer *ret)
+int quota_wait(const struct quota_command *c, bool all, struct msg_quota_get_response *ret)
 {
     uint64_t say_ns = clock_ns() + NS_PER_S;
     for (unsigned pause_us = 1000;; pause_us = min(2 * pause_us, PAUSE_MAX_US)) {

@@ -120,8 +120,8 @@ static void judge_leaderless(struct findings *f, const struct raft_view *v)
     for (uint32_t i = 0; i < v->count; i++) {
         const struct raft_view_member *m = &v->members[i];
         size_t n = strlen(missing);
-        there += m->voter && m->answered;
-        if (m->voter && !m->answered)
+        there += m->voter && m->responded;
+        if (m->voter && !m->responded)
             snprintf(missing + n, sizeof(missing) - n, "%s%.38s", n ? ", " : "", m->address);
     }
     if (there > voters / 2)
@@ -201,7 +201,7 @@ static void survives(const struct raft_view *v, char *out, size_t size)
 {
     uint32_t voters = raft_view_voters(v, false), there = 0;
     for (uint32_t i = 0; i < v->count; i++)
-        there += v->members[i].voter && (v->leader ? !raft_view_silent(v, &v->members[i]) : v->members[i].answered);
+        there += v->members[i].voter && (v->leader ? !raft_view_silent(v, &v->members[i]) : v->members[i].responded);
     uint32_t left = there > voters / 2 ? there - voters / 2 - 1 : 0;
     if (!v->leader || there <= voters / 2)
         snprintf(out, size, "no loss: no majority is there");

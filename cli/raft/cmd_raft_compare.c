@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * cv raft compare: compares the logs of running journals. Each journal is asked for the digest of a range of its
- * entries (journal/driver/journal_digest.h), piece by piece. Where the answers differ, the first different entry is found
+ * entries (journal/driver/journal_digest.h), piece by piece. Where the responses differ, the first different entry is found
  * by halving. One journal passes all questions on, so journals without a master are asked too.
  */
 #include <errno.h>
@@ -27,7 +27,7 @@ struct copy {
     const struct raft_view_member *member;
     char reason[300];     /* why it is not compared (any more); "" */
     uint64_t first, last; /* entries there that are committed, as far as it knows */
-    bool asked;           /* takes part in this piece; then its answer: */
+    bool asked;           /* takes part in this piece; then its response: */
     uint64_t covered, damaged;
     char digest[20], before[20];
 };
@@ -134,7 +134,7 @@ static bool all_before_same(const struct compare *c)
     return true;
 }
 
-/* from..to are not the same everywhere: which entry is the first? The answers to it alone are left in the copies. */
+/* from..to are not the same everywhere: which entry is the first? The responses to it alone are left in the copies. */
 static void find_first(struct compare *c, uint64_t from, uint64_t to)
 {
     const uint64_t low = from + search_first(i, to - from, (ask_all(c, from, from + i), !all_same(c)));

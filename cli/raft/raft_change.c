@@ -238,7 +238,7 @@ static void add_member(struct out *o, const struct raft_view *v, const struct ra
     out_text(o, *m->client_address ? m->client_address : NULL);
     if (!status)
         return;
-    bool known = m->followed || m->answered;
+    bool known = m->followed || m->responded;
     if (known)
         out_number(o, m->match);
     else

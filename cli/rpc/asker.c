@@ -76,7 +76,7 @@ void asker_free(struct asker *a)
     free(a);
 }
 
-static void on_state(struct rpc_client *c, int error, const struct msg_hello_answer *answer, const char *reason,
+static void on_state(struct rpc_client *c, int error, const struct msg_hello_response *response, const char *reason,
                      void *user)
 {
     struct asker_line *l = user;
@@ -109,7 +109,7 @@ static int find_line(struct asker *a, const char *address, struct asker_line **r
     return 0;
 }
 
-static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct question *q = container_of(call, struct question, call);
     if (result == 0)
@@ -126,7 +126,7 @@ static int begin(void *arg)
     int r = find_line(q->asker, q->address, &q->line);
     if (r < 0)
         return r;
-    q->call.done = on_answer;
+    q->call.done = on_response;
     rpc_client_call(q->line->client, &q->call, q->type, q->desc, q->message, q->deadline_ns);
     return 0;
 }

@@ -26,7 +26,7 @@ struct question {
     int result;       /* as rpc_call.done */
     bool absent;      /* nobody listens there */
     char reason[256]; /* why it cannot be reached, in words; or "" */
-    struct buf body;  /* of the answer; the caller's */
+    struct buf body;  /* of the response; the caller's */
 
     /* Private. */
     struct asker *asker;

@@ -20,7 +20,7 @@ bool master_self(const struct master_says *m, struct rec_node_info *ret)
 {
     if (m->error < 0)
         return false;
-    rec_for_each (node_info, n, &m->answer.nodes)
+    rec_for_each (node_info, n, &m->response.nodes)
         if (text_equal(n.role, TEXT("master"))) {
             *ret = n;
             return true;
@@ -40,10 +40,10 @@ bool cluster_view_any_left(const struct cluster_view *m)
 /* The journal beside it leads, and it is attached to it. */
 static bool says_leads(const struct master_says *m)
 {
-    if (m->error < 0 || !m->answer.leader)
+    if (m->error < 0 || !m->response.leader)
         return false;
-    rec_for_each (node_info, n, &m->answer.nodes)
-        if (n.node == m->answer.leader && text_equal(n.state, TEXT("leader")))
+    rec_for_each (node_info, n, &m->response.nodes)
+        if (n.node == m->response.leader && text_equal(n.state, TEXT("leader")))
             return true;
     return false;
 }
@@ -51,26 +51,27 @@ static bool says_leads(const struct master_says *m)
 /* Of two that lead the one of the later incarnation counts, then that of the later term. */
 static bool is_ahead(const struct master_says *a, const struct master_says *b)
 {
-    return a->answer.incarnation != b->answer.incarnation ? a->answer.incarnation > b->answer.incarnation
-                                                          : a->answer.term > b->answer.term;
+    return a->response.incarnation != b->response.incarnation ? a->response.incarnation > b->response.incarnation
+                                                              : a->response.term > b->response.term;
 }
 
 static void understand(struct cluster_view *m)
 {
-    m->answers = 0;
+    m->responses = 0;
     m->leader = NULL;
     for (uint32_t i = 0; i < m->count; i++) {
         struct master_says *s = &m->list[i];
         if (s->error == 0)
-            s->error = msg_cluster_status_answer_decode(s->body.p, s->body.n, &s->answer);
-        m->answers += s->error == 0;
+            s->error = msg_cluster_status_response_decode(s->body.p, s->body.n, &s->response);
+        m->responses += s->error == 0;
         s->leads = says_leads(s);
         if (s->leads && (!m->leader || is_ahead(s, m->leader)))
             m->leader = s;
     }
     m->given_up = NULL;
     for (uint32_t i = 0; m->leader && i < m->count; i++)
-        if (m->list[i].leads && rpc_incarnation_is_later(m->leader->answer.incarnation, m->list[i].answer.incarnation))
+        if (m->list[i].leads &&
+            rpc_incarnation_is_later(m->leader->response.incarnation, m->list[i].response.incarnation))
             m->given_up = &m->list[i];
 }
 

@@ -24,7 +24,7 @@ struct master_says {
     char reason[160]; /* the same in words, "" when there is nothing to add */
     bool absent;      /* nobody listens there */
     bool leads;
-    struct msg_cluster_status_answer answer; /* error 0; borrows from body */
+    struct msg_cluster_status_response response; /* error 0; borrows from body */
     struct buf body;
     struct journal_says {
         int error;  /* of the last question: 0, or why nobody answered */
@@ -37,7 +37,7 @@ struct master_says {
 /* All zero before the first look. Free with cluster_view_fini() in every case. */
 struct cluster_view {
     struct master_says list[MASTERS_MAX];
-    uint32_t count, answers;          /* the first so many are asked for their own view */
+    uint32_t count, responses;        /* the first so many are asked for their own view */
     uint32_t known;                   /* with those that only voters have named */
     uint64_t took_ns;                 /* all answers were given within so long */
     const struct master_says *leader; /* NULL: nobody says that it leads */
@@ -65,7 +65,7 @@ bool cluster_view_absent(const struct cluster_view *v);
 /* The leader has taken over: its list of workers is complete. */
 bool cluster_view_serves(const struct cluster_view *v);
 
-/* Ask the leader something that needs no session, for a second at most. *body gets the answer. Errors: -CV_NOT_LEADER nobody leads;
+/* Ask the leader something that needs no session, for a second at most. *body gets the response. Errors: -CV_NOT_LEADER nobody leads;
  * those of the message. */
 int cluster_view_ask(struct cluster_view *v, uint16_t type, const void *message, struct buf *body);
 

@@ -39,14 +39,14 @@ static struct question question_of(const struct cluster_view *v, uint32_t master
 }
 
 /* Note what came. *ret_text is the journal's, also when it refuses: with a zero after it. */
-static int answer_of(struct cluster_view *v, uint32_t master, struct question *q, struct buf *ret_text)
+static int take_response(struct cluster_view *v, uint32_t master, struct question *q, struct buf *ret_text)
 {
     struct journal_says *m = &v->list[master].journal;
-    struct msg_raft_admin_answer a = {.node = 0};
+    struct msg_raft_admin_response a = {.node = 0};
     struct buf text cleanup(buf_fini) = {0};
     int r = q->result == -CV_CANCELLED ? -CV_DEADLINE : q->result;
     if (r == 0)
-        r = msg_raft_admin_answer_decode(q->body.p, (uint32_t)q->body.n, &a);
+        r = msg_raft_admin_response_decode(q->body.p, (uint32_t)q->body.n, &a);
     m->there = r == 0;
     m->node = m->there ? a.node : 0;
     snprintf(m->reason, sizeof(m->reason), "%s", q->reason);
@@ -70,7 +70,7 @@ int cluster_view_ask_journal(struct cluster_view *v, uint32_t master, const stru
     struct question q = question_of(v, master, m, deadline_ns);
     question_start(v->asker, &q);
     question_wait(&q);
-    return answer_of(v, master, &q, ret_text);
+    return take_response(v, master, &q, ret_text);
 }
 
 int cluster_view_who_serves(struct cluster_view *v, const char *address, uint64_t deadline_ns, uint64_t *ret_node)
@@ -257,7 +257,7 @@ static void take_all(struct raft_view *v, json_t *const *said, uint32_t n)
         struct raft_view_member *m = said[i] ? find(v, node_of(said[i], "id")) : NULL;
         if (!m)
             continue;
-        m->answered = true;
+        m->responded = true;
         string(said[i], "role", m->role, sizeof(m->role));
         m->term = number(said[i], "term");
         m->commit = number(said[i], "commit");
@@ -280,7 +280,7 @@ static uint32_t ask_some(struct cluster_view *v, uint32_t from, uint32_t to, uin
     struct question questions[MASTERS_MAX];
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("status")};
     bool ended[MASTERS_MAX] = {false};
-    uint32_t answers = 0, left = to - from;
+    uint32_t responses = 0, left = to - from;
     deadline_ns = min(deadline_ns, clock_ns() + ONE_MS * NS_PER_MS);
     uint64_t leave_ns = v->voters.leader ? clock_ns() + GRACE_MS * NS_PER_MS : UINT64_MAX;
     for (uint32_t i = from; i < to; i++) {
@@ -300,14 +300,14 @@ static uint32_t ask_some(struct cluster_view *v, uint32_t from, uint32_t to, uin
                 continue;
             ended[i] = true;
             left--;
-            if (answer_of(v, i, &questions[i], &text) == 0)
+            if (take_response(v, i, &questions[i], &text) == 0)
                 said[i] = json_loads((const char *)text.p, 0, NULL);
-            answers += said[i] != NULL;
+            responses += said[i] != NULL;
             if (said[i] && is_leader(said[i]))
                 leave_ns = min(leave_ns, clock_ns() + GRACE_MS * NS_PER_MS);
         }
     }
-    return answers;
+    return responses;
 }
 
 int cluster_view_look_voters(struct cluster_view *v, uint64_t deadline_ns)
@@ -316,19 +316,19 @@ int cluster_view_look_voters(struct cluster_view *v, uint64_t deadline_ns)
     uint32_t asked = v->known;
     v->voters.looked_ns = clock_ns();
     v->voters.leader = 0;
-    v->voters.answers = ask_some(v, 0, asked, deadline_ns, said);
+    v->voters.responses = ask_some(v, 0, asked, deadline_ns, said);
     take_all(&v->voters, said, asked);
-    for (uint32_t i = 0; i < v->voters.count && v->voters.answers; i++)
-        if (!v->voters.members[i].answered && v->voters.count > 1 && *v->voters.members[i].client_address)
+    for (uint32_t i = 0; i < v->voters.count && v->voters.responses; i++)
+        if (!v->voters.members[i].responded && v->voters.count > 1 && *v->voters.members[i].client_address)
             (void)cluster_view_add(v, v->voters.members[i].client_address);
-    if (v->voters.answers && v->known > asked) {
-        v->voters.answers += ask_some(v, asked, v->known, deadline_ns, said);
+    if (v->voters.responses && v->known > asked) {
+        v->voters.responses += ask_some(v, asked, v->known, deadline_ns, said);
         take_all(&v->voters, said, v->known);
     }
     int error = v->list[0].journal.error;
     for (uint32_t i = 0; i < v->known; i++)
         json_decref(said[i]);
-    return v->voters.answers ? 0 : error < 0 ? error : -CV_BAD_MESSAGE;
+    return v->voters.responses ? 0 : error < 0 ? error : -CV_BAD_MESSAGE;
 }
 
 int cluster_view_fail_voters(struct cli *cli, const struct cluster_view *v, int r)

@@ -30,7 +30,7 @@ struct raft_view_member {
     char error[32];   /* the same by name: "ECONNREFUSED" */
 
     /* As its own journal says, if its master was asked. */
-    bool answered;
+    bool responded;
     char role[16]; /* "leader", "follower", ...; "" not known */
     uint64_t term, commit;
     uint64_t disk_wait_ms; /* the longest wait of a write lately */
@@ -44,7 +44,7 @@ static inline bool raft_view_disk_is_slow(const struct raft_view_member *m)
 
 struct raft_view {
     uint64_t looked_ns; /* when it began, clock_ns() */
-    uint32_t answers;
+    uint32_t responses;
     uint64_t leader;        /* node; 0: nobody says that it leads */
     uint32_t leader_master; /* its place in the list of masters */
     uint64_t term, commit, last, conf_index;

@@ -53,12 +53,12 @@ static int fail_connect(struct cli *cli, int r, const char *named, const struct 
 {
     if (auth_is_refusal(r))
         return cli_fail(cli, r, NULL, "connect to %s", named);
-    if (m->answers && !m->leader && cluster_view_any_left(m))
+    if (m->responses && !m->leader && cluster_view_any_left(m))
         return cli_fail(cli, -CV_WRONG_INCARNATION, "name its present masters: --cluster HOST:PORT",
                         "the cluster continues without the masters at %s", named);
-    if (m->answers && !m->leader)
+    if (m->responses && !m->leader)
         return cli_fail(cli, -CV_UNREACHABLE, cli_leaderless_hint(cli),
-                        "there is no leader, though %u of %u masters answer", m->answers, m->count);
+                        "there is no leader, though %u of %u masters answer", m->responses, m->count);
     if (m->leader) { /* it answers what needs no entry in the log; a session does */
         cli_fail(cli, -CV_DEADLINE, "a full disk of a master does that: cv cluster status",
                  "the leader answers, but takes no clients now");
@@ -200,7 +200,7 @@ static bool begins_in_mount(const char *missing)
 static int path_of_url(struct cli *cli, const char *url, char *out, size_t size)
 {
     static struct buf body;
-    static struct msg_attachment_list_answer list;
+    static struct msg_attachment_list_response list;
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct curvine_place place;
     const int status = body.n ? CLI_OK : cli_connect(cli, &cv);
@@ -267,12 +267,12 @@ struct rec_op_head cli_patient_head(void)
     return head;
 }
 
-int cli_attachment_list(struct curvine *cv, struct buf *body, struct msg_attachment_list_answer *ret)
+int cli_attachment_list(struct curvine *cv, struct buf *body, struct msg_attachment_list_response *ret)
 {
     struct msg_attachment_list m = {.head = cli_head()};
     m.head.flags |= OP_KNOWS_FROZEN;
     int r = client_ask(cv, MSG_attachment_list, msg_attachment_list_desc(), &m, 0, body);
-    return r < 0 ? r : msg_attachment_list_answer_decode(body->p, body->n, ret);
+    return r < 0 ? r : msg_attachment_list_response_decode(body->p, body->n, ret);
 }
 
 int cli_worker_space(struct cli *cli, struct curvine *cv, struct cluster_map *ret)
@@ -284,17 +284,17 @@ int cli_worker_space(struct cli *cli, struct curvine *cv, struct cluster_map *re
     return cluster_map_settle(cv, ret);
 }
 
-int cli_ask(struct curvine *cv, uint16_t type, const void *message, struct buf *body, void *ret_answer)
+int cli_ask(struct curvine *cv, uint16_t type, const void *message, struct buf *body, void *ret_response)
 {
     body->n = 0;
     int r = client_ask(cv, type, message_desc(type), message, 0, body);
-    return r < 0 || !ret_answer ? r : wire_decode(message_desc(type | 0x8000), body->p, body->n, ret_answer);
+    return r < 0 || !ret_response ? r : wire_decode(message_desc(type | 0x8000), body->p, body->n, ret_response);
 }
 
 int cli_path_of(struct curvine *cv, uint64_t inode, char *out, size_t size)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_path_of_answer a = {0};
+    struct msg_path_of_response a = {0};
     int r = cli_ask(cv, MSG_path_of, &(struct msg_path_of){cli_head(), inode}, &body, &a);
     if (r == 0)
         snprintf(out, size, ":" TEXT_FMT, TEXT_ARG(a.path));

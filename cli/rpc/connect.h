@@ -44,14 +44,14 @@ struct rec_op_head cli_head(void);
 #define CLI_STORE_MS 30000
 struct rec_op_head cli_patient_head(void);
 
-/* Send a message to the leader, and decode its answer, which borrows from *body. Errors: of client_ask(). */
-int cli_ask(struct curvine *cv, uint16_t type, const void *message, struct buf *body, void *ret_answer);
+/* Send a message to the leader, and decode its response, which borrows from *body. Errors: of client_ask(). */
+int cli_ask(struct curvine *cv, uint16_t type, const void *message, struct buf *body, void *ret_response);
 
 /* For administrators: ":/path" of an inode. Errors: of MSG path_of. */
 int cli_path_of(struct curvine *cv, uint64_t inode, char *out, size_t size);
 
 /* What is attached; the list borrows from *body. Errors: of client_ask(). */
-int cli_attachment_list(struct curvine *cv, struct buf *body, struct msg_attachment_list_answer *ret);
+int cli_attachment_list(struct curvine *cv, struct buf *body, struct msg_attachment_list_response *ret);
 
 /* The workers, for commands that go by their space: after a change of leader it waits for them, and says so. Errors: of client_ask(). */
 struct cluster_map;

@@ -18,9 +18,9 @@
 struct frozen_directory {
     uint64_t inode;
     bool is_compared;
-    bool names_all; /* the answer names each object that has changed */
+    bool names_all; /* the response names each object that has changed */
     struct buf body;
-    struct msg_compare_answer answer;
+    struct msg_compare_response response;
     unsigned count;
     struct frozen_copy files[PRESENCE_MAX];
 };
@@ -36,11 +36,11 @@ static void compare(struct curvine *cv, struct frozen_directory *d)
     uint64_t named = 0;
     d->is_compared = true;
     if (client_ask(cv, MSG_compare, msg_compare_desc(), &m, COMPARE_MS, &d->body) < 0 ||
-        msg_compare_answer_decode(d->body.p, d->body.n, &d->answer) < 0)
+        msg_compare_response_decode(d->body.p, d->body.n, &d->response) < 0)
         return;
-    rec_for_each (store_change, change, &d->answer.changes)
+    rec_for_each (store_change, change, &d->response.changes)
         named += is_loss(&change);
-    d->names_all = named == d->answer.changed + d->answer.gone;
+    d->names_all = named == d->response.changed + d->response.gone;
 }
 
 bool frozen_copy_is_sole(struct frozen_search *s, const struct frozen_copy *file)
@@ -50,7 +50,7 @@ bool frozen_copy_is_sole(struct frozen_search *s, const struct frozen_copy *file
         compare(s->cv, d);
     if (!d->names_all)
         return true;
-    rec_for_each (store_change, change, &d->answer.changes)
+    rec_for_each (store_change, change, &d->response.changes)
         if (is_loss(&change) && text_equal(change.name, text_of(strrchr(file->path, '/') + 1)))
             return true;
     return false;
@@ -65,17 +65,17 @@ static int ask_worker(struct frozen_search *s, struct frozen_directory *d, const
 {
     uint8_t inodes[PRESENCE_MAX][sizeof(uint64_t)];
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_presence_answer answer;
+    struct msg_presence_response response;
     for (unsigned i = 0; i < d->count; i++)
         put_le64(inodes[i], d->files[i].inode);
     const struct msg_presence m = {{(const char *)inodes, d->count * (uint32_t)sizeof(*inodes)}};
     int r = client_ask_worker(s->cv, w->worker, MSG_presence, msg_presence_desc(), &m, NULL, 0, 0, &body);
-    r = r ?: msg_presence_answer_decode(body.p, body.n, &answer);
-    if (r < 0 || answer.inodes.count != d->count)
+    r = r ?: msg_presence_response_decode(body.p, body.n, &response);
+    if (r < 0 || response.inodes.count != d->count)
         return r ?: -CV_BAD_MESSAGE;
     const bool is_chosen = s->is_chosen(s, w->worker);
     struct frozen_copy *f = d->files;
-    rec_for_each (presence, p, &answer.inodes) {
+    rec_for_each (presence, p, &response.inodes) {
         f->bytes += is_chosen ? p.cached_bytes : 0;
         f->is_pinned |= is_chosen && p.flags & BLOCK_PINNED;
         f->is_elsewhere |= !is_chosen && frozen_is_safe_on(w) && p.cached_bytes >= f->size;
@@ -150,7 +150,7 @@ bool frozen_lacks_versions(const struct rec_attachment *m)
 int frozen_search_run(struct frozen_search *s)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     int r = cli_attachment_list(s->cv, &body, &list);
     if (r < 0)
         return r;

@@ -12,9 +12,9 @@ bool cli_is_saved(struct curvine *cv, uint64_t inode)
 {
     const struct msg_object ask = {.head = cli_head(), .inode = inode};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_object_answer a;
+    struct msg_object_response a;
     return client_ask(cv, MSG_object, msg_object_desc(), &ask, 0, &body) == 0 &&
-           msg_object_answer_decode(body.p, body.n, &a) == 0 && a.saved;
+           msg_object_response_decode(body.p, body.n, &a) == 0 && a.saved;
 }
 
 int cli_lost_add(struct curvine *cv, uint64_t inode, uint32_t block)

@@ -5,21 +5,21 @@
 #include "client/rpc/client_ask.h"
 
 /* of_old_master: the result when the leader does not know the message. */
-static int ask(struct curvine *cv, uint16_t type, const void *message, struct buf *answer, int of_old_master)
+static int ask(struct curvine *cv, uint16_t type, const void *message, struct buf *response, int of_old_master)
 {
-    answer->n = 0;
-    int r = client_ask(cv, type, message_desc(type), message, 0, answer);
+    response->n = 0;
+    int r = client_ask(cv, type, message_desc(type), message, 0, response);
     return r == -CV_UNKNOWN_MESSAGE ? of_old_master : r;
 }
 
 int cli_record_put(struct curvine *cv, struct msg_record_put m, uint64_t *ret_revision)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_record_put_answer a;
+    struct msg_record_put_response a;
     m.head = cli_head();
     int r = ask(cv, MSG_record_put, &m, &body, -CV_LEVEL_TOO_LOW);
     if (r == 0)
-        r = msg_record_put_answer_decode(body.p, body.n, &a);
+        r = msg_record_put_response_decode(body.p, body.n, &a);
     if (r == 0 && ret_revision)
         *ret_revision = a.revision;
     return r;
@@ -35,10 +35,10 @@ int cli_record_delete(struct curvine *cv, struct msg_record_delete m)
 int cli_record_get(struct curvine *cv, enum record_kind kind, struct text key, struct buf *body, struct rec_record *ret)
 {
     const struct msg_record_get m = {.head = cli_head(), .kind = (uint8_t)kind, .key = key};
-    struct msg_record_get_answer a;
+    struct msg_record_get_response a;
     int r = ask(cv, MSG_record_get, &m, body, -ENOENT);
     if (r == 0)
-        r = msg_record_get_answer_decode(body->p, body->n, &a);
+        r = msg_record_get_response_decode(body->p, body->n, &a);
     if (r == 0)
         *ret = a.record;
     return r;
@@ -48,13 +48,13 @@ int cli_record_list(struct curvine *cv, enum record_kind kind, struct buf *body,
 {
     struct buf page cleanup(buf_fini) = {0};
     struct msg_record_list m = {.head = cli_head(), .kind = (uint8_t)kind};
-    struct msg_record_list_answer a;
+    struct msg_record_list_response a;
     uint32_t count = 0;
     body->n = 0;
     do {
         int r = ask(cv, MSG_record_list, &m, &page, 0); /* m is encoded before the page is overwritten */
         if (r == 0)
-            r = msg_record_list_answer_decode(page.p, page.n, &a);
+            r = msg_record_list_response_decode(page.p, page.n, &a);
         if (r == 0)
             r = buf_append(body, a.records.p, a.records.bytes);
         if (r < 0)

@@ -6,18 +6,18 @@
 #include "client/rpc/client_ask.h"
 #include "wire/replica.h"
 
-int cli_repair_status(struct curvine *cv, struct text inodes, struct buf *body, struct msg_repair_status_answer *ret)
+int cli_repair_status(struct curvine *cv, struct text inodes, struct buf *body, struct msg_repair_status_response *ret)
 {
     const struct msg_repair_status m = {.head = cli_head(), .inodes = inodes};
     body->n = 0;
     int r = client_ask(cv, MSG_repair_status, msg_repair_status_desc(), &m, 0, body);
-    return r < 0 ? r : msg_repair_status_answer_decode(body->p, body->n, ret);
+    return r < 0 ? r : msg_repair_status_response_decode(body->p, body->n, ret);
 }
 
 void cli_say_replicas(struct cli *cli, struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_repair_status_answer a;
+    struct msg_repair_status_response a;
     char size[24];
     if (cli_repair_status(cv, TEXT(""), &body, &a) < 0)
         return;
@@ -30,7 +30,7 @@ void cli_say_replicas(struct cli *cli, struct curvine *cv)
 static uint64_t short_blocks(struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_repair_status_answer a;
+    struct msg_repair_status_response a;
     return cli_repair_status(cv, TEXT(""), &body, &a) == 0 ? a.short_blocks : 0;
 }
 
@@ -52,14 +52,14 @@ void cli_say_short_of(struct cli *cli, struct curvine *cv, uint64_t inode)
         [REPAIR_UNREACHABLE] = "reaches none of them",
     };
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_repair_scan_answer page = {.inode = short_blocks(cv) ? inode : 0};
+    struct msg_repair_scan_response page = {.inode = short_blocks(cv) ? inode : 0};
     uint64_t blocks = 0;
     unsigned worst = REPAIR_DUE;
     while (page.inode) {
         const struct msg_repair_scan m = {cli_head(), inode, page.index, .one_file = 1};
         body.n = 0;
         if (client_ask(cv, MSG_repair_scan, msg_repair_scan_desc(), &m, 0, &body) < 0 ||
-            msg_repair_scan_answer_decode(body.p, body.n, &page) < 0)
+            msg_repair_scan_response_decode(body.p, body.n, &page) < 0)
             return;
         rec_for_each (repair_row, row, &page.rows)
             if (row.flags & REPAIR_SHORT && row.state < array_size(states)) {

@@ -25,18 +25,18 @@ static int compare(const void *a, const void *b)
     return order ? order : text_compare(p->name, q->name);
 }
 
-static int ask_page(struct roster *r, struct curvine *cv, uint32_t skip, struct msg_roster_answer *a)
+static int ask_page(struct roster *r, struct curvine *cv, uint32_t skip, struct msg_roster_response *a)
 {
     r->page.n = 0;
     int e = client_ask(cv, MSG_roster, msg_roster_desc(), &(struct msg_roster){.skip = skip}, 0, &r->page);
     if (e == 0)
-        e = msg_roster_answer_decode(r->page.p, r->page.n, a);
+        e = msg_roster_response_decode(r->page.p, r->page.n, a);
     return e < 0 ? e : buf_append(&r->texts, a->processes.p, a->processes.bytes);
 }
 
 int roster_look(struct roster *r, struct curvine *cv)
 {
-    struct msg_roster_answer a = {0};
+    struct msg_roster_response a = {0};
     struct rec_settings settings;
     uint32_t count = 0;
     roster_fini(r);

@@ -12,13 +12,13 @@ void cli_say_unsaved(struct cli *cli, const char *path, const char *advice)
 {
     struct cluster_view view cleanup(cluster_view_fini) = {0};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_writeback_status_answer a = {0};
+    struct msg_writeback_status_response a = {0};
     char size[24];
     bool any = false;
     (void)cluster_view_glance(cli, &view);
     int r = cluster_view_ask(&view, MSG_writeback_status, &(struct msg_writeback_status){cli_head()}, &body);
     if (r == 0)
-        r = msg_writeback_status_answer_decode(body.p, body.n, &a);
+        r = msg_writeback_status_response_decode(body.p, body.n, &a);
     if (r < 0 && r != -CV_UNKNOWN_MESSAGE) /* a leader of version 0.1 writes nothing back */
         cli_say(cli, "no leader answers, so it is unknown whether all changes are in their buckets: cv sync status\n");
     rec_for_each (writeback_attachment, m, &a.attachments) {

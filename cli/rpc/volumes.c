@@ -5,13 +5,13 @@
 #include "base/error.h"
 #include "client/rpc/client_ask.h"
 
-int volumes_ask(struct curvine *cv, const struct rec_worker *w, struct buf *body, struct msg_volume_list_answer *ret)
+int volumes_ask(struct curvine *cv, const struct rec_worker *w, struct buf *body, struct msg_volume_list_response *ret)
 {
     body->n = 0;
     int r = w->up ? client_ask_worker(cv, w->worker, MSG_volume_list, msg_volume_list_desc(),
                                       &(struct msg_volume_list){w->worker}, NULL, 0, 0, body)
                   : -CV_UNREACHABLE;
-    return r ?: msg_volume_list_answer_decode(body->p, body->n, ret);
+    return r ?: msg_volume_list_response_decode(body->p, body->n, ret);
 }
 
 unsigned volumes_tiers(struct curvine *cv, const struct cluster_map *map, unsigned enough, bool *ret_all)
@@ -20,7 +20,7 @@ unsigned volumes_tiers(struct curvine *cv, const struct cluster_map *map, unsign
     unsigned tiers = 0;
     *ret_all = true;
     for (unsigned i = 0; i < map->count && !(tiers & enough); i++) {
-        struct msg_volume_list_answer a = {0};
+        struct msg_volume_list_response a = {0};
         *ret_all &= volumes_ask(cv, &map->workers[i], &body, &a) == 0 || !map->workers[i].up;
         rec_for_each (volume, v, &a.volumes)
             tiers |= v.tier < TIERS && text_equal(v.state, TEXT(VOLUME_STATE_SERVING)) ? 1u << v.tier : 0;
@@ -59,7 +59,7 @@ int volumes_show(struct cli *cli, struct curvine *cv, const struct cluster_map *
     struct buf body cleanup(buf_fini) = {0};
     bool degraded = false;
     for (const struct rec_worker *w = map->workers; w < map->workers + map->count; w++) {
-        struct msg_volume_list_answer a = {0};
+        struct msg_volume_list_response a = {0};
         int r = volumes_ask(cv, w, &body, &a);
         const char *why = r == -CV_UNKNOWN_MESSAGE ? "an earlier release, with one directory"
                           : !w->up                 ? "the worker is down"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv scrub start, status and pause. The order is a record; the leader passes it on in its answers to the workers' heartbeats. */
+/* cv scrub start, status and pause. The order is a record; the leader passes it on in its responses to the workers' heartbeats. */
 #include <errno.h>
 #include <unistd.h>
 
@@ -16,7 +16,7 @@ struct scrub {
     struct cli *cli;
     struct curvine *cv;
     struct buf body;
-    struct msg_repair_status_answer status; /* borrows from body */
+    struct msg_repair_status_response status; /* borrows from body */
 };
 
 static void scrub_fini(struct scrub *s)
@@ -71,7 +71,7 @@ static int print(const struct scrub *s)
                                                 {"repair_bytes", OUT_SIZE},   {"repair_blocks", OUT_NUMBER},
                                                 {"short_blocks", OUT_NUMBER}, {"down_blocks", OUT_NUMBER},
                                                 {"replicas", OUT_NUMBER},     {"hosts", OUT_NUMBER}};
-    const struct msg_repair_status_answer *a = &s->status;
+    const struct msg_repair_status_response *a = &s->status;
     struct out *o = out_record(columns, array_size(columns));
     out_text(o, state_name(s, any_is_busy(s)));
     out_text(o, a->blocks ? "running" : a->counting ? "looking" : "idle");

@@ -125,7 +125,7 @@ static int from_buckets(struct cli *cli, char *unused)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     int status = cli_connect(cli, &cv), r = status == CLI_OK ? cli_attachment_list(cv, &body, &list) : 0;
     if (status != CLI_OK || r < 0)
         return r < 0 ? complain("list the attachments", r) : status;

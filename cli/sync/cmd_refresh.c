@@ -31,7 +31,7 @@ struct refresh {
     struct out *out;
     uint64_t directories, added, changed, gone, unsaved, left_out, unnamed;
     int status;
-    _Atomic bool unanswered; /* by the store */
+    _Atomic bool no_response; /* by the store */
 };
 
 /* A directory to be compared. */
@@ -61,10 +61,10 @@ static void say_failed(struct refresh *s, const struct task *t, int r)
                              "compare ':%s', an attachment of mode fs that does not write back", t->path);
     else
         s->status = cli_fail(s->cli, r, r == -CV_UFS_FAILED ? "cv mount" : NULL, "compare ':%s'", t->path);
-    s->unanswered |= r == -CV_UFS_FAILED;
+    s->no_response |= r == -CV_UFS_FAILED;
 }
 
-static void add_changes(struct refresh *s, const struct task *t, const struct msg_compare_answer *a)
+static void add_changes(struct refresh *s, const struct task *t, const struct msg_compare_response *a)
 {
     uint64_t all = a->added + a->changed + a->gone + a->unsaved + a->left_out;
     char path[2 * PATH_SIZE];
@@ -85,13 +85,13 @@ static void add_changes(struct refresh *s, const struct task *t, const struct ms
     s->unnamed += all - a->changes.count;
 }
 
-static int compare(struct refresh *s, const struct task *t, struct buf *body, struct msg_compare_answer *ret)
+static int compare(struct refresh *s, const struct task *t, struct buf *body, struct msg_compare_response *ret)
 {
     const struct msg_compare m = {.head = cli_patient_head(),
                                   .inode = t->inode,
                                   .flags = (s->take ? COMPARE_TAKE : 0u) | (t->argument ? 0u : COMPARE_KNOWN)};
     int r = client_ask(s->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(s->cli, CLI_STORE_MS), body);
-    return r < 0 ? r : msg_compare_answer_decode(body->p, body->n, ret);
+    return r < 0 ? r : msg_compare_response_decode(body->p, body->n, ret);
 }
 
 static void run_task(struct thread_task *task)
@@ -99,8 +99,8 @@ static void run_task(struct thread_task *task)
     struct task *t = container_of(task, struct task, task);
     struct refresh *s = t->refresh;
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_compare_answer a = {0};
-    int r = interrupted() || s->unanswered ? -ECANCELED : compare(s, t, &body, &a);
+    struct msg_compare_response a = {0};
+    int r = interrupted() || s->no_response ? -ECANCELED : compare(s, t, &body, &a);
     pthread_mutex_lock(&s->lock);
     if (r == 0 && a.listed)
         add_changes(s, t, &a);
@@ -113,7 +113,7 @@ static void run_task(struct thread_task *task)
 static int each(const struct tree_entry *e, void *arg)
 {
     struct refresh *s = arg;
-    if (interrupted() || s->unanswered || out_error(s->out))
+    if (interrupted() || s->no_response || out_error(s->out))
         return -ECANCELED;
     if (!S_ISDIR(e->attr.mode))
         return 0;

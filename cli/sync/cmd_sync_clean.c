@@ -37,20 +37,20 @@ static bool is_directory(const struct rec_listed_object *o)
 
 /* m may borrow from the earlier answer in body. */
 static int ask(struct clean *c, const struct msg_writeback_strays *m, struct buf *body,
-               struct msg_writeback_strays_answer *ret)
+               struct msg_writeback_strays_response *ret)
 {
     struct buf earlier = *body;
     *body = (struct buf){0};
     const uint32_t timeout_ms = cli_timeout_ms(c->view.cli, CLI_STORE_MS);
     int r = client_ask(c->view.cv, MSG_writeback_strays, msg_writeback_strays_desc(), m, timeout_ms, body);
     buf_fini(&earlier);
-    return r ?: msg_writeback_strays_answer_decode(body->p, body->n, ret);
+    return r ?: msg_writeback_strays_response_decode(body->p, body->n, ret);
 }
 
 static int find(struct clean *c, struct strays *s, struct text directory)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_writeback_strays_answer page = {0};
+    struct msg_writeback_strays_response page = {0};
     do {
         const struct msg_writeback_strays m = {cli_head(), s->attachment.attachment, STRAYS_LIST, directory, page.next};
         int r = ask(c, &m, &body, &page);
@@ -91,7 +91,7 @@ static int delete_keys(struct clean *c, const struct strays *s, bool directories
     const struct wire_list keys = wire_list_of(&s->keys, s->count);
     uint32_t left = s->count, count = 0;
     rec_for_each (listed_object, o, &keys) {
-        struct msg_writeback_strays_answer a;
+        struct msg_writeback_strays_response a;
         if (is_directory(&o) == directories && rec_listed_object_append(&batch, &o) == 0)
             count++;
         if ((--left && count < STRAYS_DELETE_KEYS) || !count)

@@ -19,12 +19,12 @@ void sync_view_fini(struct sync_view *v)
 int sync_view_renew(struct sync_view *v)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_writeback_status_answer a = {0};
+    struct msg_writeback_status_response a = {0};
     uint32_t count = 0;
     int r = client_ask(v->cv, MSG_writeback_status, msg_writeback_status_desc(),
                        &(struct msg_writeback_status){cli_head(), v->calls_in}, 0, &body);
     if (r == 0)
-        r = msg_writeback_status_answer_decode(body.p, body.n, &a);
+        r = msg_writeback_status_response_decode(body.p, body.n, &a);
     v->list.n = 0;
     rec_for_each (writeback_attachment, m, &a.attachments)
         if (r == 0 && (path_is_within(m.path, text_of(v->path)) || path_is_within(text_of(v->path), m.path))) {
@@ -100,18 +100,18 @@ static int each_of_page(const char *top, const struct rec_writeback_attachment *
 }
 
 static int list_page(struct sync_view *v, const struct msg_writeback_list *ask, struct buf *body,
-                     struct msg_writeback_list_answer *ret)
+                     struct msg_writeback_list_response *ret)
 {
     body->n = 0;
     return client_ask(v->cv, MSG_writeback_list, msg_writeback_list_desc(), ask, 0, body)
-               ?: msg_writeback_list_answer_decode(body->p, body->n, ret);
+               ?: msg_writeback_list_response_decode(body->p, body->n, ret);
 }
 
 int sync_view_each_of(struct sync_view *v, const struct rec_writeback_attachment *m, bool kept,
                       int (*each)(void *arg, const struct sync_object *o), void *arg)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_writeback_list_answer page = {.next = 1};
+    struct msg_writeback_list_response page = {.next = 1};
     int r = 0;
     while (r == 0 && page.next) {
         const struct msg_writeback_list ask = {cli_head(), m->attachment, page.next, v->reasons, kept};
@@ -154,7 +154,7 @@ int sync_view_cause(struct sync_view *v, const struct sync_object *o,
     int r = c.next ? 0 : each(arg, o);
     for (unsigned n = 0; r == 0 && c.next && n < CAUSES_MAX; n++) {
         const struct msg_writeback_list ask = {cli_head(), o->attachment->attachment, c.next, true};
-        struct msg_writeback_list_answer page;
+        struct msg_writeback_list_response page;
         c.inode = c.next;
         c.next = 0;
         r = list_page(v, &ask, &body, &page) ?: each_of_page("", o->attachment, &page.entries, follow, &c);

@@ -15,7 +15,7 @@
 #include "io/net.h"
 #include "report/reporter.h"
 
-#define ANSWER_MS       5000
+#define RESPONSE_MS     5000
 #define INTERVAL_MAX_MS 3600000
 #define HEADING_EVERY   20 /* lines, on a terminal */
 
@@ -82,7 +82,7 @@ static int find_mount(struct watch *w, const char *path)
 
 static int receive(const struct watch *w, char *buffer)
 {
-    uint32_t ms = cli_timeout_ms(w->cli, ANSWER_MS);
+    uint32_t ms = cli_timeout_ms(w->cli, RESPONSE_MS);
     const struct timeval limit = {ms / 1000, (suseconds_t)(ms % 1000) * 1000};
     struct sockaddr_un a = {.sun_family = AF_UNIX};
     struct net_credentials peer;

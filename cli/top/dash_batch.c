@@ -9,8 +9,8 @@
 #include "cli/rpc/connect.h"
 #include "cli/top/dash.h"
 
-#define FIRST_ANSWER_MS 10000
-#define HEADER_WIDTH    120
+#define FIRST_RESPONSE_MS 10000
+#define HEADER_WIDTH      120
 
 static int print_tables(struct dash *d, int width)
 {
@@ -56,7 +56,7 @@ static bool wait_for_frame(struct dash_live *l, uint64_t deadline_ms)
 static int wait_for_first(struct dash *d)
 {
     struct dash_live *l = d->live;
-    uint64_t deadline_ms = clock_ms() + cli_timeout_ms(d->cli, FIRST_ANSWER_MS);
+    uint64_t deadline_ms = clock_ms() + cli_timeout_ms(d->cli, FIRST_RESPONSE_MS);
     while (wait_for_frame(l, deadline_ms) && (l->news.error || !l->checked)) {
         if (auth_is_refusal(l->news.error))
             return cli_fail(d->cli, l->news.error, NULL, "ask the leader");

@@ -10,8 +10,8 @@
 #include "base/error.h"
 #include "rpc/rpc_leader_call.h"
 
-#define LATE_MS   1900 /* an answer that takes longer counts as silence */
-#define ANSWER_MS 10000
+#define LATE_MS     1900 /* a response that takes longer counts as silence */
+#define RESPONSE_MS 10000
 
 struct dash_feed {
     struct loop *loop;
@@ -24,7 +24,7 @@ struct dash_feed {
     int fd;
 
     pthread_mutex_t lock; /* guards what follows */
-    uint64_t answered_ms;
+    uint64_t responded_ms;
     struct buf rows; /* empty: taken */
     int error;
 };
@@ -34,7 +34,7 @@ static void publish(struct dash_feed *f, int error, const struct rpc_frame *fram
     pthread_mutex_lock(&f->lock);
     f->error = error;
     if (frame) {
-        f->answered_ms = clock_ms();
+        f->responded_ms = clock_ms();
         f->rows.n = 0;
         f->error = frame->header.data_len ? buf_append(&f->rows, frame->data, frame->header.data_len) : -CV_BAD_MESSAGE;
     }
@@ -42,7 +42,7 @@ static void publish(struct dash_feed *f, int error, const struct rpc_frame *fram
     pthread_mutex_unlock(&f->lock);
 }
 
-static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *frame)
+static void on_response(struct rpc_call *call, int result, const struct rpc_frame *frame)
 {
     struct dash_feed *f = container_of(call, struct dash_feed, call);
     if (f->stopping)
@@ -63,8 +63,8 @@ static void on_tick(struct loop_timer *timer)
         publish(f, -CV_UNREACHABLE, NULL);
     } else if (!rpc_call_busy(&f->call)) {
         f->asked_ms = clock_ms();
-        f->call.done = on_answer;
-        rpc_client_call(leader, &f->call, MSG_top, msg_top_desc(), &m, clock_ns() + ANSWER_MS * NS_PER_MS);
+        f->call.done = on_response;
+        rpc_client_call(leader, &f->call, MSG_top, msg_top_desc(), &m, clock_ns() + RESPONSE_MS * NS_PER_MS);
     } else if (clock_ms() - f->asked_ms >= LATE_MS) {
         publish(f, -CV_DEADLINE, NULL);
     }
@@ -118,7 +118,7 @@ int dash_feed_start(const struct option_list *masters, uint32_t interval_ms, str
     pthread_mutex_init(&f->lock, NULL);
     loop_timer_init(&f->tick, on_tick);
     f->interval_ms = interval_ms;
-    f->answered_ms = clock_ms();
+    f->responded_ms = clock_ms();
     f->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     int r = f->fd < 0 ? -EMFILE : loop_new(&(struct loop_options){.name = "feed"}, &f->loop);
     r = r ? r : rpc_leader_new(f->loop, &o, masters->items, masters->n, &f->leader, NULL);
@@ -190,7 +190,7 @@ bool dash_feed_take(struct dash_feed *f, struct dash_news *news)
         f->rows = spare;
     }
     news->error = f->error;
-    news->silence_ms = clock_ms() - f->answered_ms;
+    news->silence_ms = clock_ms() - f->responded_ms;
     pthread_mutex_unlock(&f->lock);
     return any;
 }

@@ -11,7 +11,7 @@ struct dash_feed;
 
 struct dash_news {
     int error;           /* 0: rows are new. Else why nobody answered, and rows are unchanged */
-    uint64_t silence_ms; /* since the last answer */
+    uint64_t silence_ms; /* since the last response */
     struct buf rows;
 };
 

@@ -13,7 +13,7 @@ int dash_parse_time(const char *text, uint64_t *ret_ms);
 /* Take --interval, --count and --once, if they were typed. Returns a status. */
 int dash_read_pace(struct cli *cli, uint32_t max_ms, uint32_t *interval_ms, uint64_t *count);
 
-/* From now on --timeout bounds each wait for an answer, and no longer the whole command. */
+/* From now on --timeout bounds each wait for a response, and no longer the whole command. */
 void dash_run_on(void);
 
 /* Of the terminal on stdout; without one, or with -o wide, enough for everything. */

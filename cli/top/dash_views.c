@@ -31,7 +31,7 @@ static bool is_mounted_here(struct row row)
     return says(row, F_name, host) && mount.n && mount.p[0] == '/';
 }
 
-static bool answers_here(struct row row)
+static bool responds_here(struct row row)
 {
     return is_mounted_here(row) && !is_lost(row);
 }
@@ -119,8 +119,8 @@ const struct dash_view dash_views[VIEWS] = {
                     {F_errors, 12}, {F_route, 8}, {F_open, 16}, {F_queue, 19}, {F_cpu, 14}, {F_loop, 15}, {F_memory, 18},
                     {F_uptime, 20}, {F_age, 2}, {F_state, 0}},
         .actions = {{"why reads are fast or slow", "why :{path}", has_path},
-                    {"time by operation", "profile --total {mount}", answers_here},
-                    {"a line a second", "stats --count 10 {mount}", answers_here},
+                    {"time by operation", "profile --total {mount}", responds_here},
+                    {"a line a second", "stats --count 10 {mount}", responds_here},
                     {"unmount it", "umount {mount}", is_mounted_here, true}},
     },
     [VIEW_WORKERS] = {

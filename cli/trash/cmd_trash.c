@@ -52,7 +52,7 @@ static int purge_page(struct trash *t, uint32_t attachment, const struct trash_e
     char packed[TRASH_PAGE * sizeof(uint64_t)];
     struct buf body cleanup(buf_fini) = {0};
     struct msg_trash_purge m = {t->head, attachment, {packed, 0}};
-    struct msg_trash_purge_answer a = {UINT64_MAX};
+    struct msg_trash_purge_response a = {UINT64_MAX};
     for (size_t i = *at; i < l->count && m.removed.n < sizeof(packed); i++)
         if (trash_is_meant(t, &l->all[i])) {
             put_le64(packed + m.removed.n, l->all[i].removed_ns);
@@ -60,7 +60,7 @@ static int purge_page(struct trash *t, uint32_t attachment, const struct trash_e
         }
     int r = m.removed.n ? client_ask(t->cv, MSG_trash_purge, msg_trash_purge_desc(), &m, 0, &body) : 0;
     if (r == 0 && m.removed.n)
-        r = msg_trash_purge_answer_decode(body.p, body.n, &a);
+        r = msg_trash_purge_response_decode(body.p, body.n, &a);
     for (; r == 0 && *at < l->count && l->all[*at].removed_ns < a.next_ns; ++*at)
         if (p && trash_is_meant(t, &l->all[*at]))
             progress_add(p, !S_ISDIR(l->all[*at].mode), l->all[*at].size);
@@ -94,7 +94,7 @@ void trash_tell_limit(struct cli *cli, const struct rec_attachment *m)
 void trash_tell_limit_at(struct cli *cli, struct curvine *cv, const char *path)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     if (cli_attachment_list(cv, &body, &list) < 0)
         return;
     rec_for_each (attachment, m, &list.attachments)
@@ -162,12 +162,12 @@ static int show_keep(struct trash *t)
     rec_for_each (attachment, attachment, &t->attachments.attachments) {
         struct buf body cleanup(buf_fini) = {0};
         const struct msg_trash_list m = {t->head, attachment.attachment, UINT64_MAX};
-        struct msg_trash_list_answer a;
+        struct msg_trash_list_response a;
         if (!trash_concerns(t, &attachment))
             continue;
         int r = client_ask(t->cv, MSG_trash_list, msg_trash_list_desc(), &m, 0, &body);
         if (r == 0)
-            r = msg_trash_list_answer_decode(body.p, body.n, &a);
+            r = msg_trash_list_response_decode(body.p, body.n, &a);
         if (r != 0)
             return cli_fail(t->cli, r, NULL, "ask for the trash of :" TEXT_FMT, TEXT_ARG(attachment.path));
         out_text_of(o, attachment.path);

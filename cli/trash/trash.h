@@ -22,7 +22,7 @@ struct trash {
     uint32_t groups[TRASH_GROUPS_MAX];
     uint8_t packed_groups[TRASH_GROUPS_MAX * sizeof(uint32_t)];
     struct buf attachments_body;
-    struct msg_attachment_list_answer attachments;
+    struct msg_attachment_list_response attachments;
 
     /* Which entries are meant: those at this path or below it, removed within these times. */
     char path[PATH_MAX]; /* the root is "" */

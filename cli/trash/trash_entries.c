@@ -57,12 +57,12 @@ static int read_directory(struct finder *f, uint64_t inode, uint64_t *ret_parent
 {
     struct buf body cleanup(buf_fini) = {0};
     char after[NAME_MAX + 1] = "";
-    for (struct msg_readdir_answer a = {0}; !a.end; body.n = 0) {
+    for (struct msg_readdir_response a = {0}; !a.end; body.n = 0) {
         const struct msg_readdir m = {
             .head = f->t->head, .inode = inode, .after = text_of(after), .max_entries = ret_parent != NULL};
         int r = client_ask(f->t->cv, MSG_readdir, msg_readdir_desc(), &m, 0, &body);
         if (r == 0)
-            r = msg_readdir_answer_decode(body.p, body.n, &a);
+            r = msg_readdir_response_decode(body.p, body.n, &a);
         if (ret_parent)
             *ret_parent = a.directory.nlink ? a.parent : 0;
         if (r < 0 || ret_parent)
@@ -83,10 +83,10 @@ static int remember_way(struct finder *f)
     struct msg_lookup m = {.head = f->t->head, .parent = f->attachment->inode};
     const char *rest = f->t->path + min(strlen(f->t->path), (size_t)f->attachment->path.n);
     for (; *rest; rest += 1 + m.name.n, body.n = 0) {
-        struct msg_lookup_answer a;
+        struct msg_lookup_response a;
         m.name = (struct text){rest + 1, (uint32_t)strcspn(rest + 1, "/")};
         int r = client_ask(f->t->cv, MSG_lookup, msg_lookup_desc(), &m, 0, &body);
-        if (r < 0 || (r = msg_lookup_answer_decode(body.p, body.n, &a)) < 0 || !S_ISDIR(a.attr.mode))
+        if (r < 0 || (r = msg_lookup_response_decode(body.p, body.n, &a)) < 0 || !S_ISDIR(a.attr.mode))
             return r == -ENOENT ? 0 : r;
         if ((r = remember(f, a.attr.inode, m.parent, m.name)) < 0)
             return r;
@@ -160,10 +160,10 @@ int trash_entries_load(struct trash *t, const struct rec_attachment *attachment,
     struct msg_trash_list m = {t->head, attachment->attachment, max(t->first_ns, (uint64_t)1)};
     int r = link_table_init(&f.directories);
     for (; r == 0 && m.from_ns; body.n = 0) {
-        struct msg_trash_list_answer a = {0};
+        struct msg_trash_list_response a = {0};
         r = client_ask(t->cv, MSG_trash_list, msg_trash_list_desc(), &m, 0, &body);
         if (r == 0)
-            r = msg_trash_list_answer_decode(body.p, body.n, &a);
+            r = msg_trash_list_response_decode(body.p, body.n, &a);
         rec_for_each (trash_entry, e, &a.entries)
             r = r < 0 ? r : add_entry(&f, ret, &e);
         m.from_ns = a.next_ns;

@@ -154,11 +154,11 @@ static void tell_user(struct curvine *cv)
 static void on_session(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct curvine *cv = container_of(call, struct curvine, session_call);
-    struct msg_session_open_answer a;
+    struct msg_session_open_response a;
     if (cv->state == CLIENT_CLOSING)
         return;
     if (result == 0)
-        result = msg_session_open_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_session_open_response_decode(f->body, f->header.body_len, &a);
     if (result == 0 && a.session == 0)
         result = -CV_BAD_MESSAGE;
     if (result < 0 && cv->state == CLIENT_FINDING) { /* of a leader that was lost meanwhile */
@@ -224,11 +224,11 @@ static void on_renew_time(struct loop_timer *timer);
 static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct curvine *cv = container_of(call, struct curvine, renew_call);
-    struct msg_session_renew_answer a;
+    struct msg_session_renew_response a;
     if (cv->state == CLIENT_CLOSING)
         return;
     if (result == 0)
-        result = msg_session_renew_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_session_renew_response_decode(f->body, f->header.body_len, &a);
     if (result == 0) {
         cv->session_heard_ns = cv->renew_sent_ns;
         cv->notices.catalogs = a.catalogs;
@@ -408,7 +408,7 @@ static int find_masters(struct curvine *cv, const char *masters, const struct re
         .found = on_found,
         .lost = on_lost,
         .missed = on_missed,
-        .late = client_late_answer,
+        .late = client_on_late_response,
         .told = client_notices_told,
         .user = cv,
     };
@@ -641,13 +641,13 @@ int client_open_resumable(const struct curvine_options *options, struct resume_s
 int client_can_resume(const struct curvine_options *options, const struct resume_session *state)
 {
     const struct msg_session_resume m = {.head = {.uid = geteuid(), .gid = getegid()}};
-    struct buf answer cleanup(buf_fini) = {0};
+    struct buf response cleanup(buf_fini) = {0};
     struct curvine *cv;
     struct auth_ring *ring = auth_process_ring();
     int r = open_handle(options, options->masters, &ring, &(struct client_resume){0}, state, &cv);
     if (r < 0)
         return r;
-    r = client_ask(cv, MSG_session_resume, msg_session_resume_desc(), &m, 0, &answer);
+    r = client_ask(cv, MSG_session_resume, msg_session_resume_desc(), &m, 0, &response);
     curvine_close(cv);
     return r == -ESRCH ? 0 : r;
 }

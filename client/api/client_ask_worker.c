@@ -7,7 +7,7 @@
 #include "client/api/client_api.h"
 #include "client/content/client_content.h"
 #include "client/rpc/client_questions.h"
-#include "client/rpc/client_read_answer.h"
+#include "client/rpc/client_read_response.h"
 
 #define ASK_AGAIN_MS 20
 
@@ -21,7 +21,7 @@ struct ask {
     struct buf body;
     const void *data;
     uint32_t data_n;
-    struct buf *answer;
+    struct buf *response;
     int result;
     bool cancelled;
 };
@@ -44,11 +44,11 @@ static void ask_end(struct ask *a, int result)
 static int take_read(struct ask *a, const struct rpc_frame *f)
 {
     struct msg_block_read m;
-    struct msg_block_read_answer answer;
+    struct msg_block_read_response response;
     int r = msg_block_read_decode(a->body.p, a->body.n, &m);
     if (r == 0)
-        r = client_read_answer(f, m.offset, m.length, &answer);
-    return r == 0 && answer.length ? buf_append(a->answer, f->data, answer.length) : r;
+        r = client_read_check_response(f, m.offset, m.length, &response);
+    return r == 0 && response.length ? buf_append(a->response, f->data, response.length) : r;
 }
 
 static void on_asked(struct rpc_call *call, int result, const struct rpc_frame *f)
@@ -66,7 +66,7 @@ static void on_asked(struct rpc_call *call, int result, const struct rpc_frame *
     if (f && result == 0 && a->type == MSG_block_read) {
         result = take_read(a, f);
     } else if (f && f->header.body_len) {
-        int r = buf_append(a->answer, f->body, f->header.body_len);
+        int r = buf_append(a->response, f->body, f->header.body_len);
         result = result < 0 ? result : r;
     }
     ask_end(a, result);
@@ -145,13 +145,13 @@ static void ask_all(struct curvine *cv, struct ask *each, unsigned count, uint32
 }
 
 int client_ask_worker(struct curvine *cv, uint64_t worker, uint16_t type, const struct wire_desc *desc,
-                      const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms, struct buf *answer)
+                      const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms, struct buf *response)
 {
-    struct ask a = {.worker = worker, .type = type, .data = data, .data_n = data_n, .answer = answer};
+    struct ask a = {.worker = worker, .type = type, .data = data, .data_n = data_n, .response = response};
     int r = desc ? wire_encode(desc, record, &a.body) : 0;
     if (r < 0)
         return r;
-    a.rpc.answer_bytes = type == MSG_block_read ? ((const struct msg_block_read *)record)->length : 0;
+    a.rpc.response_bytes = type == MSG_block_read ? ((const struct msg_block_read *)record)->length : 0;
     ask_all(cv, &a, 1, timeout_ms);
     buf_fini(&a.body);
     return a.result;
@@ -165,7 +165,7 @@ int client_ask_workers(struct curvine *cv, uint16_t type, struct client_question
         return -ENOMEM;
     int r = 0;
     for (unsigned i = 0; r == 0 && i < count; i++) {
-        each[i] = (struct ask){.worker = questions[i].worker, .type = type, .answer = &questions[i].answer};
+        each[i] = (struct ask){.worker = questions[i].worker, .type = type, .response = &questions[i].response};
         r = wire_encode(message_desc(type), questions[i].record, &each[i].body);
     }
     if (r == 0)

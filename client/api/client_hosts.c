@@ -77,14 +77,14 @@ static int tell_pages(struct curvine *cv, struct msg_readdir *ask, struct text l
                       int (*file)(uint64_t inode, uint64_t size, void *arg), struct range *range)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_readdir_answer page;
+    struct msg_readdir_response page;
     struct rec_layout layout;
     do {
         struct buf before = body; /* ask->after lies in it */
         body = (struct buf){0};
         int r = client_ask(cv, MSG_readdir, msg_readdir_desc(), ask, 0, &body);
         buf_fini(&before);
-        if (r < 0 || (r = msg_readdir_answer_decode(body.p, body.n, &page)) < 0)
+        if (r < 0 || (r = msg_readdir_response_decode(body.p, body.n, &page)) < 0)
             return r;
         rec_for_each (dir_entry, e, &page.entries) {
             ask->after = e.name;

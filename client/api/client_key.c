@@ -10,9 +10,9 @@ int client_key_fetch(struct curvine *cv, struct text id, uint64_t holder, struct
 {
     struct buf body cleanup(auth_buf_wipe) = {0}, clear cleanup(auth_buf_wipe) = {0};
     struct auth_key ours cleanup(auth_key_wipe);
-    struct msg_key_secret_answer a;
+    struct msg_key_secret_response a;
     int r = client_ask(cv, MSG_key_secret, msg_key_secret_desc(), &(struct msg_key_secret){id, holder}, 0, &body);
-    if (r < 0 || (r = msg_key_secret_answer_decode(body.p, body.n, &a)) < 0)
+    if (r < 0 || (r = msg_key_secret_response_decode(body.p, body.n, &a)) < 0)
         return r;
     if (!a.sealed_for.n)
         r = buf_append(&clear, a.secret.p, a.secret.n);
@@ -29,9 +29,9 @@ int client_key_fetch(struct curvine *cv, struct text id, uint64_t holder, struct
 int client_key_subtree(struct curvine *cv, struct text id, struct buf *path)
 {
     struct buf body cleanup(auth_buf_wipe) = {0};
-    struct msg_key_secret_answer a;
+    struct msg_key_secret_response a;
     int r = client_ask(cv, MSG_key_secret, msg_key_secret_desc(), &(struct msg_key_secret){id}, 0, &body);
-    if (r < 0 || (r = msg_key_secret_answer_decode(body.p, body.n, &a)) < 0)
+    if (r < 0 || (r = msg_key_secret_response_decode(body.p, body.n, &a)) < 0)
         return r;
     return a.subtree_path.n ? buf_append(path, a.subtree_path.p, a.subtree_path.n) : 0;
 }

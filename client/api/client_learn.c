@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Puts what an answer says under a lease into the view, and shortens lease_ms to what the kernel may keep. */
+/* Puts what a response says under a lease into the view, and shortens lease_ms to what the kernel may keep. */
 #include <errno.h>
 
 #include "base/clock.h"
@@ -32,7 +32,7 @@ static void learn_page(const struct client_call *call, const struct view_source 
     }
 }
 
-/* Returns false when a notice has overtaken the answer. */
+/* Returns false when a notice has overtaken the response. */
 static bool learn(const struct client_call *call, const struct view_source *from)
 {
     const struct curvine_request *q = call->request;

@@ -216,8 +216,9 @@ static void on_page(struct client_master_call *m, int result)
 {
     struct page_fetch *f = container_of(m, struct page_fetch, call);
     struct client_local_open *o = m->user;
-    struct msg_catalog_page_answer a;
-    if (result == 0 && msg_catalog_page_answer_decode(m->answer.p, m->answer.n, &a) == 0 && is_leased(o, m, a.holder))
+    struct msg_catalog_page_response a;
+    if (result == 0 && msg_catalog_page_response_decode(m->response.p, m->response.n, &a) == 0 &&
+        is_leased(o, m, a.holder))
         client_catalog_put_page(o->catalog, f->inode, &a, call_of(&m->q)->sent_ns);
     else
         o->opens = 0; /* a pause */
@@ -323,8 +324,9 @@ static void renew_next(struct client_local_open *o)
 static void on_renewed(struct client_master_call *m, int result)
 {
     struct client_local_open *o = m->user;
-    struct msg_catalog_renew_answer a;
-    if (result == 0 && msg_catalog_renew_answer_decode(m->answer.p, m->answer.n, &a) == 0 && is_leased(o, m, a.holder))
+    struct msg_catalog_renew_response a;
+    if (result == 0 && msg_catalog_renew_response_decode(m->response.p, m->response.n, &a) == 0 &&
+        is_leased(o, m, a.holder))
         client_catalog_put_renewal(o->catalog, &a, call_of(&m->q)->sent_ns);
     else
         o->due.n = 0;
@@ -343,7 +345,7 @@ bool client_local_open_look(struct curvine *cv, struct curvine_request *q, uint6
 {
     struct client_catalog *c = catalog_of(cv);
     bool renews = false;
-    const bool known = c && client_catalog_answer(c, q, now_ns, cv->notices.until_ns, &renews);
+    const bool known = c && client_catalog_serve(c, q, now_ns, cv->notices.until_ns, &renews);
     if (renews)
         loop_post(cv->loop, &cv->local_open->renew_job);
     return known;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Lookups and opens from the catalog, and the requests that fill it. A handle with the name cache begins one when it
- * has opened some objects. A miss goes to the leader as usual, and its answer starts the fetch of a page.
+ * has opened some objects. A miss goes to the leader as usual, and its response starts the fetch of a page.
  *
  * Only the leader judges permissions. When it has let a caller open a file, that caller may open all files with the
  * same mode, owner, group and ACL, for one lease. On the loop, unless noted.

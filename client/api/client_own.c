@@ -27,7 +27,7 @@
  *  - The number of the last executed change is committed with its effects, and a gap ends the session. Otherwise a failover would double
  *    or skip half a message.
  *  - Any other change of the mount waits until the log before it is committed. Otherwise `ready` could survive a crash that `data` does not.
- *  - The leader repeats its calls, and the mount ignores one that overtakes the answer to its claim. Otherwise the mount would use a
+ *  - The leader repeats its calls, and the mount ignores one that overtakes the response to its claim. Otherwise the mount would use a
  *    directory that it has given back.
  *  - Workers keep the blocks of ids that are not told yet, and a new file's row has their epoch as used. Otherwise a sweep would drop
  *    written data, or the next writer would find it.
@@ -37,7 +37,7 @@
  *  - For 2 s after giving back, the mount hears of changes in the tree. Otherwise its kernel would show old names.
  *  - Detaching, draining, repairs and listing the trash call all directories back. Otherwise they would miss what is not told.
  *
- * fuse/daemon/cvfs_finish.h tells the log of a mount that has ended. test_own_sim.c compares every answer with a second leader's.
+ * fuse/daemon/cvfs_finish.h tells the log of a mount that has ended. test_own_sim.c compares every response with a second leader's.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -60,7 +60,7 @@ struct client_own {
     struct curvine *cv;
     pthread_mutex_t lock; /* guards own, which the loop alone changes */
     struct own *own;
-    struct list waiting; /* calls: for the next answer */
+    struct list waiting; /* calls: for the next response */
     struct loop_timer timer;
     struct client_master_call call;
     uint64_t telling; /* the session whose message is under way; 0: none */
@@ -69,7 +69,7 @@ struct client_own {
     bool claims;      /* otherwise it only gives back what a predecessor had */
     bool holds;       /* those, until the leader knows the files that are open in them */
     bool refused;     /* the last message was: the next one waits for the timer */
-    struct buf answer;
+    struct buf response;
 };
 
 static struct own *lock(struct client_own *c)
@@ -139,10 +139,10 @@ static void wake_waiting(struct client_own *c)
 static void on_told(struct client_master_call *m, int result)
 {
     struct client_own *c = container_of(m, struct client_own, call);
-    struct msg_changes_answer a = {0};
+    struct msg_changes_response a = {0};
     bool current = c->cv->own_ops && c->telling == c->cv->session;
     if (result == 0)
-        result = msg_changes_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_changes_response_decode(m->response.p, m->response.n, &a);
     if (current && !a.ended &&
         (result == 0 || result == -CV_LEVEL_TOO_LOW || result == -CV_UNKNOWN_MESSAGE || result == -EPERM)) {
         own_told(lock(c), result == 0 ? &a : NULL, clock_ns());
@@ -161,25 +161,28 @@ static void on_told(struct client_master_call *m, int result)
 /* ---- what the library calls ---- */
 
 /* The buffer is taken meanwhile, since the end of one call may start another. */
-static void answer(struct client_own *c, struct client_call *call, const struct own_request *q)
+static void deliver_response(struct client_own *c, struct client_call *call, const struct own_request *q)
 {
-    struct buf body = c->answer;
-    c->answer = (struct buf){0};
+    struct buf body = c->response;
+    c->response = (struct buf){0};
     call->sent_ns = q->now_ns;
-    client_call_answer(
+    client_call_on_response(
         call, q->result,
         &(struct rpc_frame){.header = {.index = c->cv->index_seen, .body_len = (uint32_t)body.n}, .body = body.p});
-    buf_fini(&c->answer);
-    c->answer = body;
+    buf_fini(&c->response);
+    c->response = body;
 }
 
 static bool take_call(struct client_call *call)
 {
     struct client_own *c = call->cv->own;
     const struct buf *body = &call->lead.body;
-    struct own_request q = {call->lead.type,      {(const char *)body->p, (uint32_t)body->n},
-                            clock_ns(),           clock_wall_ns(),
-                            .answer = &c->answer, .note = call->record && call->once ? &call->record->logged : NULL};
+    struct own_request q = {call->lead.type,
+                            {(const char *)body->p, (uint32_t)body->n},
+                            clock_ns(),
+                            clock_wall_ns(),
+                            .response = &c->response,
+                            .note = call->record && call->once ? &call->record->logged : NULL};
     enum own_verdict verdict = OWN_PASS;
     /* The log waits for a replay, so a replay must not wait for the log. */
     if (!call->passed && q.type != MSG_changes && q.type != MSG_replay) {
@@ -194,12 +197,12 @@ static bool take_call(struct client_call *call)
     else
         call->after = 0;
     advance(c);
-    if (verdict == OWN_ANSWERED)
-        answer(c, call, &q);
-    return waits || verdict == OWN_ANSWERED;
+    if (verdict == DELEGATION_SERVED)
+        deliver_response(c, call, &q);
+    return waits || verdict == DELEGATION_SERVED;
 }
 
-static void on_answered(struct client_call *call)
+static void on_call_response(struct client_call *call)
 {
     struct curvine_request *q = call->request;
     struct own *own = call->cv->own->own;
@@ -266,7 +269,7 @@ static void on_session(struct curvine *cv)
 }
 
 static const struct client_own_ops ops = {.offer = take_call,
-                                          .answered = on_answered,
+                                          .on_response = on_call_response,
                                           .called = on_called,
                                           .session = on_session,
                                           .reasserted = on_reasserted};
@@ -324,7 +327,7 @@ void client_own_free(struct client_own *c)
     if (!c)
         return;
     pthread_mutex_destroy(&c->lock);
-    buf_fini(&c->answer);
+    buf_fini(&c->response);
     free(c);
 }
 
@@ -350,8 +353,8 @@ bool client_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
     enum own_verdict own = client_own_look(cv, q, now_ns);
     if (own == OWN_PASS && client_local_open_look(cv, q, now_ns))
         return true;
-    if (own != OWN_PASS || !cv->view || !client_view_answer(cv->view, q, now_ns))
-        return own == OWN_ANSWERED;
+    if (own != OWN_PASS || !cv->view || !client_view_serve(cv->view, q, now_ns))
+        return own == DELEGATION_SERVED;
     patch(cv, &q->attr);
     return true;
 }

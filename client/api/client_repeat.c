@@ -35,8 +35,8 @@ static int reopen(struct client_call *call, const struct resume_change *record)
 static int take_attributes(struct client_call *call, int result, const struct rpc_frame *f)
 {
     struct curvine_request *q = call->request;
-    struct msg_getattr_answer a;
-    if (result == 0 && f && (result = msg_getattr_answer_decode(f->body, f->header.body_len, &a)) == 0)
+    struct msg_getattr_response a;
+    if (result == 0 && f && (result = msg_getattr_response_decode(f->body, f->header.body_len, &a)) == 0)
         q->attr = client_attr_of(&a.attr);
     if (result < 0) /* after ESTALE the kernel would ask for the change again */
         return cv_error_errno(result) == ESTALE ? -CV_UNKNOWN_OUTCOME : result;
@@ -53,7 +53,7 @@ static void on_submitted(struct loop_job *job)
     else if (needs_attributes(call->request->op))
         client_call_go(&call->lead);
     else
-        client_call_answer(call, 0, NULL);
+        client_call_on_response(call, 0, NULL);
 }
 
 void client_repeat(struct client_call *call)
@@ -67,6 +67,6 @@ void client_repeat(struct client_call *call)
     call->lead.type = MSG_getattr;
     call->lead.body.n = 0;
     call->result = record->result < 0 ? record->result : msg_getattr_encode(&m, &call->lead.body);
-    call->answered = take_attributes;
+    call->on_response = take_attributes;
     call->job.run = on_submitted;
 }

@@ -118,7 +118,7 @@ static void send_replay(struct curvine *cv)
 }
 
 /* Returns whether another message has to follow. */
-static bool take_answer(struct curvine *cv, int result, const struct msg_replay_answer *a)
+static bool take_response(struct curvine *cv, int result, const struct msg_replay_response *a)
 {
     struct client_provisional *p = &cv->provisional;
     if (result == -CV_DEADLINE || result == -ENOMEM)
@@ -139,16 +139,16 @@ static void on_replayed(struct client_master_call *m, int result)
 {
     struct curvine *cv = m->user;
     struct client_provisional *p = &cv->provisional;
-    struct msg_replay_answer a = {0};
+    struct msg_replay_response a = {0};
     bool current = m->q.offset == p->log->session;
     if (result == 0)
-        result = msg_replay_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_replay_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
     free(m);
     p->replaying = false;
     if (cv->state == CLIENT_CLOSING)
         return;
-    if (current && take_answer(cv, result, &a))
+    if (current && take_response(cv, result, &a))
         send_replay(cv);
     if (!p->replaying && cv->state == CLIENT_OPEN)
         client_calls_send(cv);
@@ -165,12 +165,12 @@ int client_provisional_finish(struct curvine *cv, struct own_log *log)
 {
     struct replay_message r cleanup(replay_message_fini) = {0};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_replay_answer a;
+    struct msg_replay_response a;
     int error = replay_message_init(&r, log);
     if (error == 0)
         error = client_ask(cv, MSG_replay, msg_replay_desc(), &r.m, 0, &body);
     if (error == 0)
-        error = msg_replay_answer_decode(body.p, body.n, &a);
+        error = msg_replay_response_decode(body.p, body.n, &a);
     if (error < 0)
         return error;
     uint32_t lost = report_lost(NULL, log, a.ended ? UINT64_MAX : a.lost);
@@ -180,7 +180,7 @@ int client_provisional_finish(struct curvine *cv, struct own_log *log)
 
 /* ---- asking whether a majority has them ---- */
 
-/* Its answer confirms them like any other. */
+/* Its response confirms them like any other. */
 static void on_synced(struct client_master_call *m, int result)
 {
     struct curvine *cv = m->user;

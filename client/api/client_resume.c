@@ -11,7 +11,7 @@
 #include "client/lock/client_locks.h"
 #include "client/session/client_resume.h"
 
-#define ANSWER_NS (5 * NS_PER_S)
+#define RESPONSE_NS (5 * NS_PER_S)
 
 /* ---- what is noted ---- */
 
@@ -135,14 +135,14 @@ void client_restore_change(struct curvine *cv, struct resume_change *record, boo
 
 /* ---- with the leader ---- */
 
-static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f);
+static void on_response(struct rpc_call *call, int result, const struct rpc_frame *f);
 
 static void ask(struct curvine *cv, uint16_t type, const void *message)
 {
-    cv->session_call.done = on_answer;
+    cv->session_call.done = on_response;
     cv->resume.asked = type;
     rpc_client_call(rpc_leader_client(cv->leader), &cv->session_call, type, message_desc(type), message,
-                    clock_ns() + ANSWER_NS);
+                    clock_ns() + RESPONSE_NS);
 }
 
 /* The log goes first, so that the handles which it opens count as the predecessor's. */
@@ -168,9 +168,9 @@ void client_resume_continue(struct curvine *cv)
 /* Returns 1 when there is more to ask. */
 static int take_changes(struct curvine *cv, int result, const struct rpc_frame *f)
 {
-    struct msg_changes_answer a;
+    struct msg_changes_response a;
     if (result == 0)
-        result = msg_changes_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_changes_response_decode(f->body, f->header.body_len, &a);
     if (result < 0)
         return result;
     uint64_t told = own_log_drop(cv->resume.log, a.done);
@@ -191,7 +191,7 @@ static int take_resume(struct curvine *cv, int result)
     return 1;
 }
 
-static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct curvine *cv = container_of(call, struct curvine, session_call);
     if (cv->state == CLIENT_CLOSING)

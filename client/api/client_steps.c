@@ -189,12 +189,12 @@ static struct curvine_request on_name(const struct path_call *p, enum curvine_op
     return (struct curvine_request){.op = op, .inode = p->attr.inode, .name = {name.p, name.n}};
 }
 
-static void enter(struct path_call *p, const struct curvine_request *answered)
+static void enter(struct path_call *p, const struct curvine_request *completed)
 {
-    if (answered->op != CURVINE_GETATTR)
-        p->at += answered->name.n + 1;
+    if (completed->op != CURVINE_GETATTR)
+        p->at += completed->name.n + 1;
     p->parent = p->attr.inode;
-    p->attr = answered->attr;
+    p->attr = completed->attr;
 }
 
 /* Returns whether there is more to look up. Otherwise found() has run. */

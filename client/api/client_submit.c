@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A request by inode becomes a call to the master or an operation on content, and an answer becomes its results. */
+/* A request by inode becomes a call to the master or an operation on content, and a response becomes its results. */
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -24,8 +24,8 @@ static bool opens(const struct curvine_request *q)
 /* There is no such name: for how long? An older master does not say. */
 static void take_absent(struct client_call *call, const struct rpc_frame *f)
 {
-    struct msg_lookup_answer a;
-    bool said = f && f->header.body_len && msg_lookup_answer_decode(f->body, f->header.body_len, &a) == 0;
+    struct msg_lookup_response a;
+    bool said = f && f->header.body_len && msg_lookup_response_decode(f->body, f->header.body_len, &a) == 0;
     call->request->lease_ms = said ? a.lease_ms : call->cv->lease_ms;
 }
 
@@ -37,7 +37,7 @@ static bool may_free(const struct curvine_request *q)
            (q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE);
 }
 
-static int take_answer(struct client_call *call, int result, const struct rpc_frame *f)
+static int take_response(struct client_call *call, int result, const struct rpc_frame *f)
 {
     struct curvine_request *q = call->request;
     if (result == -ENOENT && q->op == CURVINE_LOOKUP)
@@ -54,9 +54,9 @@ static int take_answer(struct client_call *call, int result, const struct rpc_fr
     if (result == 0)
         client_local_open_learn(call);
     if (result == 0 && call->cv->own_ops)
-        call->cv->own_ops->answered(call);
+        call->cv->own_ops->on_response(call);
     if (result == 0)
-        result = client_answered(call, f->body, f->header.body_len);
+        result = client_on_response(call, f->body, f->header.body_len);
     q->lease_ms = lease_ms;
     if (result == 0)
         result = client_save_name(call->cv, q);
@@ -80,7 +80,7 @@ static void on_submitted(struct loop_job *job)
         client_gather_expect_close(client_inode_find(call->cv, call->request->inode));
     if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_SIZE && call->request->file)
         client_seal_change(call->request->file, false);
-    if (call->result < 0 || durable || client_attr_answer(call))
+    if (call->result < 0 || durable || client_attr_serve(call))
         client_call_finish(call, call->result);
     else if (!client_barrier_hold(call) && !client_seal_holds(call) && !opens_without_leader(call))
         client_call_go(&call->lead);
@@ -144,10 +144,10 @@ static struct client_call *prepare(struct curvine *cv, struct curvine_request *q
     }
     struct client_call *call = client_call_init(cv, q, client_op_of(q->op));
     call->job.run = on_submitted;
-    call->answered = take_answer;
+    call->on_response = take_response;
     call->opens = opens(q);
-    /* Opening changes nothing but by O_TRUNC. A handle that nobody waits for any more is given back when the answer comes; one
-     * whose answer is lost with the connection goes with its session. */
+    /* Opening changes nothing but by O_TRUNC. A handle that nobody waits for any more is given back when the response comes; one
+     * whose response is lost with the connection goes with its session. */
     call->once = call->op && call->op->mutation && (q->op != CURVINE_OPEN || q->flags & O_TRUNC);
     call->result = encode(call, q, head_flags, job);
     if (q->op == CURVINE_SETATTR && q->file && q->file->writes_lost)
@@ -226,8 +226,8 @@ void client_submit_once(struct curvine *cv, struct curvine_request *q, struct re
 
 static int take_parent(struct client_call *call, int result, const struct rpc_frame *f)
 {
-    struct msg_parent_answer a;
-    if (result == 0 && (result = msg_parent_answer_decode(f->body, f->header.body_len, &a)) == 0)
+    struct msg_parent_response a;
+    if (result == 0 && (result = msg_parent_response_decode(f->body, f->header.body_len, &a)) == 0)
         call->request->attr = client_attr_of(&a.attr);
     return result;
 }
@@ -238,7 +238,7 @@ void client_submit_parent(struct curvine *cv, struct curvine_request *q)
     struct client_call *call = client_call_init(cv, q, NULL);
     client_request_begin(q);
     call->lead.type = MSG_parent;
-    call->answered = take_parent;
+    call->on_response = take_parent;
     call->result = msg_parent_encode(&m, &call->lead.body);
     loop_post(cv->loop, &call->job);
 }

@@ -77,8 +77,8 @@ static void on_renewed(struct client_master_call *m, int result)
 {
     struct client_row_renewal *r = container_of(m, struct client_row_renewal, call);
     struct curvine *cv = r->asker->cv;
-    struct msg_catalog_renew_answer a;
-    if (result == 0 && (result = msg_catalog_renew_answer_decode(m->answer.p, m->answer.n, &a)) == 0)
+    struct msg_catalog_renew_response a;
+    if (result == 0 && (result = msg_catalog_renew_response_decode(m->response.p, m->response.n, &a)) == 0)
         put_states(r, &a.states);
     client_master_call_fini(m);
     cv->row_renewal = NULL;

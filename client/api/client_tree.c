@@ -66,13 +66,13 @@ static int check_attachments(struct curvine *cv, uint64_t top)
 {
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_attachment_list ask = {.head = client_thread_head()};
-    struct msg_attachment_list_answer answer;
+    struct msg_attachment_list_response response;
     int r = client_ask(cv, MSG_attachment_list, msg_attachment_list_desc(), &ask, 0, &body);
     if (r == 0)
-        r = msg_attachment_list_answer_decode(body.p, body.n, &answer);
+        r = msg_attachment_list_response_decode(body.p, body.n, &response);
     if (r < 0)
         return r;
-    rec_for_each (attachment, a, &answer.attachments) {
+    rec_for_each (attachment, a, &response.attachments) {
         if (a.inode == top)
             return -EBUSY;
         struct curvine_request above = {.op = CURVINE_WALK, .inode = CURVINE_ROOT, .name = {a.path.p, a.path.n}};

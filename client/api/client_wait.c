@@ -94,7 +94,7 @@ void client_timeout_set(struct curvine *cv, uint32_t timeout_ms)
 }
 
 int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, const void *record, uint32_t timeout_ms,
-               struct buf *answer)
+               struct buf *response)
 {
     struct client_op op = {.name = message_name(type), .type = type};
     struct client_waiter w;
@@ -112,7 +112,7 @@ int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, 
                  type != MSG_compare && type != MSG_catalog_page && type != MSG_object && type != MSG_writeback_room;
     assert(!loop_is_here(cv->loop));
     sem_init(&w.ended, 0, 0);
-    client_submit_encoded(cv, &q, &op, &body, answer, plain, 0);
+    client_submit_encoded(cv, &q, &op, &body, response, plain, 0);
     client_thread_wait(cv->loop, &w.ended, client_cancel_here, &q);
     sem_destroy(&w.ended);
     return q.result;

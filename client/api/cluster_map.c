@@ -21,17 +21,17 @@ int cluster_map_get(struct curvine *cv, struct cluster_map *ret)
     struct msg_workers ask = {0};
     int r = client_ask(cv, MSG_workers, msg_workers_desc(), &ask, 0, &m.body);
     if (r == 0)
-        r = msg_workers_answer_decode(m.body.p, m.body.n, &m.answer);
+        r = msg_workers_response_decode(m.body.p, m.body.n, &m.response);
     if (r == 0) {
-        m.members = calloc(m.answer.workers.count + 1, sizeof(*m.members));
-        m.workers = calloc(m.answer.workers.count + 1, sizeof(*m.workers));
+        m.members = calloc(m.response.workers.count + 1, sizeof(*m.members));
+        m.workers = calloc(m.response.workers.count + 1, sizeof(*m.workers));
         r = m.members && m.workers ? 0 : -ENOMEM;
     }
     if (r < 0) {
         cluster_map_fini(&m);
         return r;
     }
-    rec_for_each (worker, w, &m.answer.workers) {
+    rec_for_each (worker, w, &m.response.workers) {
         m.members[m.count] = (struct place_member){.worker = w.worker, .weight = w.weight, .in = w.in, .up = w.up};
         m.workers[m.count++] = w;
     }
@@ -177,12 +177,12 @@ int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t
     for (uint32_t next = 0;;) {
         struct buf body cleanup(buf_fini) = {0};
         struct msg_layout ask = {.head = client_thread_head(), .inode = inode, .first_block = next};
-        struct msg_layout_answer answer;
+        struct msg_layout_response response;
         int r = client_ask(cv, MSG_layout, msg_layout_desc(), &ask, 0, &body);
-        if (r < 0 || (r = msg_layout_answer_decode(body.p, body.n, &answer)) < 0)
+        if (r < 0 || (r = msg_layout_response_decode(body.p, body.n, &response)) < 0)
             return r;
-        r = cluster_layout_blocks(m, &answer.attr, &answer.layout, each, arg);
-        next = answer.layout.next_block;
+        r = cluster_layout_blocks(m, &response.attr, &response.layout, each, arg);
+        next = response.layout.next_block;
         if (r < 0 || !next)
             return r;
     }
@@ -197,16 +197,16 @@ int cluster_held(struct curvine *cv, const struct cluster_map *m, const uint64_t
     struct msg_presence ask = {.inodes = {(char *)packed, n * 8}};
     for (unsigned w = 0; w < m->count; w++) {
         struct buf body cleanup(buf_fini) = {0};
-        struct msg_presence_answer answer;
+        struct msg_presence_response response;
         if (!m->workers[w].up)
             continue;
         int r = client_ask_worker(cv, m->workers[w].worker, MSG_presence, msg_presence_desc(), &ask, NULL, 0, 0, &body);
         if (r == 0)
-            r = msg_presence_answer_decode(body.p, body.n, &answer);
+            r = msg_presence_response_decode(body.p, body.n, &response);
         if (r < 0)
             return r;
         unsigned i = 0;
-        rec_for_each (presence, p, &answer.inodes) {
+        rec_for_each (presence, p, &response.inodes) {
             if (i == n || p.inode != inodes[i])
                 return -CV_BAD_MESSAGE;
             sums[i].cached += p.cached_bytes;

@@ -79,7 +79,7 @@ struct directory {
     struct link link; /* key: its inode */
     struct list of_all;
     struct freshness files, own;
-    uint64_t told, changed; /* stamps of its last answer and notice */
+    uint64_t told, changed; /* stamps of its last response and notice */
     uint32_t renew_ms;
     uint32_t refs; /* its own entry, and those in it */
 };
@@ -96,7 +96,7 @@ struct client_catalog {
         uint32_t asked, gained; /* directories */
         struct patience patience;
     } renewal;
-    uint64_t outdated[OUTDATED]; /* by inode: the stamp of the last notice, which may overtake an answer */
+    uint64_t outdated[OUTDATED]; /* by inode: the stamp of the last notice, which may overtake a response */
     uint64_t missed[MISSED];     /* by page: the last inode that was missed */
 };
 
@@ -490,7 +490,7 @@ static void trim(struct buf *b)
         *b = (struct buf){p, b->n, b->n};
 }
 
-void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_answer *a,
+void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_response *a,
                              uint64_t asked_ns)
 {
     uint32_t gained = 0;
@@ -575,7 +575,7 @@ static uint64_t use_name(struct client_catalog *c, const struct entry *e, uint64
     return f->until_ns;
 }
 
-static bool answer(struct client_catalog *c, struct curvine_request *q, uint64_t now_ns, uint64_t until_ns)
+static bool serve(struct client_catalog *c, struct curvine_request *q, uint64_t now_ns, uint64_t until_ns)
 {
     const bool by_name = q->op == CURVINE_LOOKUP;
     const uint64_t inode = by_name ? name_find(c, q->inode, (struct text){q->name.p, q->name.n}) : q->inode;
@@ -596,11 +596,11 @@ static bool answer(struct client_catalog *c, struct curvine_request *q, uint64_t
     return true;
 }
 
-bool client_catalog_answer(struct client_catalog *c, struct curvine_request *q, uint64_t now_ns, uint64_t until_ns,
-                           bool *ret_renew)
+bool client_catalog_serve(struct client_catalog *c, struct curvine_request *q, uint64_t now_ns, uint64_t until_ns,
+                          bool *ret_renew)
 {
     pthread_mutex_lock(&c->lock);
-    const bool was_wanted = c->renewal.wanted, known = answer(c, q, now_ns, until_ns);
+    const bool was_wanted = c->renewal.wanted, known = serve(c, q, now_ns, until_ns);
     *ret_renew = c->renewal.wanted && !was_wanted;
     pthread_mutex_unlock(&c->lock);
     return known;
@@ -673,7 +673,7 @@ void client_catalog_begin_renewal(struct client_catalog *c, uint64_t now_ns, str
     pthread_mutex_unlock(&c->lock);
 }
 
-void client_catalog_put_renewal(struct client_catalog *c, const struct msg_catalog_renew_answer *a, uint64_t asked_ns)
+void client_catalog_put_renewal(struct client_catalog *c, const struct msg_catalog_renew_response *a, uint64_t asked_ns)
 {
     pthread_mutex_lock(&c->lock);
     c->renewal.gained += put_directories(c, &a->directories, a->stamp, asked_ns);

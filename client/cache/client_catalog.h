@@ -36,8 +36,8 @@ struct catalog_file {
 
 /* Answer a LOOKUP or a GETATTR: result, attr and lease_ms. The caller has checked permissions. until_ns: the end of the
  * session's lease. *ret_renew is set once when it is time for client_catalog_begin_renewal(). */
-bool client_catalog_answer(struct client_catalog *c, struct curvine_request *q, uint64_t now_ns, uint64_t until_ns,
-                           bool *ret_renew);
+bool client_catalog_serve(struct client_catalog *c, struct curvine_request *q, uint64_t now_ns, uint64_t until_ns,
+                          bool *ret_renew);
 /* For an open, however old its name is. */
 bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_ns, struct catalog_file *ret);
 /* A NOTICE_CATALOG. True: *ret is what the catalog had. */
@@ -49,10 +49,11 @@ void client_catalog_put_atimes(struct client_catalog *c, const struct rec_notice
 int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint32_t flags, uint64_t now_ns);
 /* Afterwards, and also if no page can be fetched now. */
 void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t flags, bool is_open);
-void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_answer *a,
+void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_response *a,
                              uint64_t asked_ns);
 
 /* Append a struct rec_catalog_use, not encoded, for each directory that is old or soon will be. */
 void client_catalog_begin_renewal(struct client_catalog *c, uint64_t now_ns, struct buf *uses);
-void client_catalog_put_renewal(struct client_catalog *c, const struct msg_catalog_renew_answer *a, uint64_t asked_ns);
+void client_catalog_put_renewal(struct client_catalog *c, const struct msg_catalog_renew_response *a,
+                                uint64_t asked_ns);
 void client_catalog_end_renewal(struct client_catalog *c, uint64_t now_ns);

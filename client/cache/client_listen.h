@@ -8,7 +8,7 @@
 enum { LISTEN_NAMES, LISTEN_PAGES, LISTEN_QUEUES };
 
 struct client_listener {
-    /* Another session has changed something that an answer showed us. NOTICE_ALL: notices were missed. Runs on the library's thread
+    /* Another session has changed something that a response showed us. NOTICE_ALL: notices were missed. Runs on the library's thread
      * and must not block. Returns 0, or the number of the work that it has left to another thread. */
     uint64_t (*changed)(struct client_listener *l, const struct rec_notice *n);
     /* `changed` has just left work for this NOTICE_NAME. From when on is the old name unused even without that work?

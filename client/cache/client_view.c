@@ -260,7 +260,7 @@ static bool copy_attr(const struct view_inode *i, uint64_t now_ns, uint64_t unti
     return true;
 }
 
-bool client_view_answer(struct client_view *v, struct curvine_request *q, uint64_t now_ns)
+bool client_view_serve(struct client_view *v, struct curvine_request *q, uint64_t now_ns)
 {
     pthread_mutex_lock(&v->lock);
     uint64_t until_ns = v->until_ns;

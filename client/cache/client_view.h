@@ -3,7 +3,7 @@
  * The name cache. What a handle knows under leases: attributes, names, and directories of which it knows all names. Callers' threads
  * answer from it, without the master and without the library's loop. Answers fill it and notices empty it.
  *
- * The leader stamps both. An answer may arrive after the notice that outdates it, so the view remembers the stamps of notices, by hash,
+ * The leader stamps both. A response may arrive after the notice that outdates it, so the view remembers the stamps of notices, by hash,
  * and takes nothing older. Its tables have a fixed size; what loses its place is asked for again. Any thread. It reads no clock.
  */
 #pragma once
@@ -31,7 +31,7 @@ struct view_source {
     uint64_t stamp, asked_ns, now_ns;
 };
 
-/* Each returns false when a notice has overtaken the answer. written: we have writes to it that the master does not know. */
+/* Each returns false when a notice has overtaken the response. written: we have writes to it that the master does not know. */
 bool client_view_put_attr(struct client_view *v, const struct view_source *from, const struct curvine_attr *attr,
                           bool written);
 /* child 0: there is no such name. */
@@ -43,7 +43,7 @@ void client_view_put_empty(struct client_view *v, uint64_t directory);
 void client_view_written(struct client_view *v, uint64_t inode);
 
 /* Answer a LOOKUP or a GETATTR: result, attr and lease_ms. The caller has checked permissions. False: submit it. */
-bool client_view_answer(struct client_view *v, struct curvine_request *q, uint64_t now_ns);
+bool client_view_serve(struct client_view *v, struct curvine_request *q, uint64_t now_ns);
 /* What the master has of an inode, even of one that we write. */
 bool client_view_attr(struct client_view *v, uint64_t inode, uint64_t now_ns, struct curvine_attr *ret,
                       uint32_t *ret_lease_ms);

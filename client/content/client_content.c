@@ -94,7 +94,7 @@ static void advise(struct client_io *io)
 /* False: the file is promoted. */
 static bool ends_light(struct client_io *io)
 {
-    if (!io->error && client_light_answer(io))
+    if (!io->error && client_light_serve(io))
         return true;
     io->request->result = client_light_promote(io->request->file);
     return io->request->result < 0;
@@ -181,7 +181,7 @@ enum client_light_way client_io_start_light(struct curvine *cv, struct curvine_r
     if (!q->file->is_light)
         return LIGHT_DECLINED;
     struct client_io *io = prepare(cv, q, reads_in_place(q));
-    return client_light_answer(io) ? LIGHT_ENDED : client_light_read(io) ? LIGHT_STARTED : LIGHT_DECLINED;
+    return client_light_serve(io) ? LIGHT_ENDED : client_light_read(io) ? LIGHT_STARTED : LIGHT_DECLINED;
 }
 
 void client_io_collect(struct curvine_request *q)
@@ -235,11 +235,11 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
     if (n->kind == NOTICE_INODE && in) {
         in->layout.noticed_ns = now;
         client_overwrites_noticed(in);
-        if (in->layout.call && cv->notices.listener) /* its answer may be older, and fill the kernel's pages again */
+        if (in->layout.call && cv->notices.listener) /* its response may be older, and fill the kernel's pages again */
             client_layout_set_missed(in, true);
         client_layout_expire(in);
     } else if (n->kind == NOTICE_TURN &&
-               (in = client_inode_get(cv, n->inode))) { /* also of a handle whose answer we lack */
+               (in = client_inode_get(cv, n->inode))) { /* also of a handle whose response we lack */
         client_turn_called(in, n->version == 1);
         client_inode_unref(in);
     }

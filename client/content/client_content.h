@@ -35,8 +35,8 @@ void client_content_fini(struct curvine *cv);
 
 /* ---- client_light_io.c: any thread. The io has not begun, and its file was light a moment ago. ---- */
 
-bool client_light_answer(struct client_io *io); /* true: the request has its result */
-bool client_light_read(struct client_io *io);   /* true: it ends on another thread, or its job comes to the loop */
+bool client_light_serve(struct client_io *io); /* true: the request has its result */
+bool client_light_read(struct client_io *io);  /* true: it ends on another thread, or its job comes to the loop */
 
 /* ---- client_light.c ---- */
 
@@ -74,11 +74,11 @@ struct curvine_file *client_file_of_object(struct curvine *cv, const struct clie
 void client_file_describe(struct curvine_file *f, struct curvine *cv, const struct client_object *o);
 void client_file_adopt(struct client_inode *in, struct curvine_file *f, const struct client_object *o);
 
-/* The answer of an OPEN or CREATE has come. Errors: -ENOMEM, -CV_BAD_MESSAGE. */
+/* The response of an OPEN or CREATE has come. Errors: -ENOMEM, -CV_BAD_MESSAGE. */
 int client_file_new(struct curvine *cv, struct curvine_request *q, const struct rec_layout *layout, uint64_t sent_ns);
 struct curvine_file *client_file_restore(struct curvine *cv, const struct resume_file *row); /* NULL: no memory */
-/* On the loop: an answer for the caller is decoded; open files have their part in it. */
-int client_answered(struct client_call *call, const void *body, uint32_t n);
+/* On the loop: a response for the caller is decoded; open files have their part in it. */
+int client_on_response(struct client_call *call, const void *body, uint32_t n);
 
-/* The answer of an OPEN or CREATE nobody waits for any more: the handle is given back. */
-void client_late_answer(const struct rpc_frame *f, void *cv);
+/* The response of an OPEN or CREATE nobody waits for any more: the handle is given back. */
+void client_on_late_response(const struct rpc_frame *f, void *cv);

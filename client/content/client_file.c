@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Open files. The answers of OPEN and CREATE make them, RELEASE frees them. */
+/* Open files. The responses of OPEN and CREATE make them, RELEASE frees them. */
 #include "client/content/client_content.h"
 #include "client/rpc/client_ask.h"
 
@@ -15,7 +15,7 @@
 
 /* ---- files ---------------------------------------------------------------------------------------------------------- */
 
-/* O_TRUNC: what was written before is gone. Otherwise the answer is as old or as new as that of MSG layout. */
+/* O_TRUNC: what was written before is gone. Otherwise the response is as old or as new as that of MSG layout. */
 static int take_layout(struct client_inode *in, struct curvine_request *q, const struct rec_layout *l, uint64_t sent_ns)
 {
     bool first = list_empty(&in->open_files) && !in->layout.version;
@@ -103,7 +103,7 @@ int client_file_new(struct curvine *cv, struct curvine_request *q, const struct 
 }
 
 /* As if the leader had answered. */
-static void answer_of(const struct curvine *cv, const struct client_object *o, struct curvine_request *ret)
+static void fill_open_result(const struct curvine *cv, const struct client_object *o, struct curvine_request *ret)
 {
     *ret = (struct curvine_request){.op = CURVINE_OPEN, .flags = o->flags, .lease_ms = cv->lease_ms, .attr = o->attr};
     call_of(ret)->uid = o->uid;
@@ -114,7 +114,7 @@ struct curvine_file *client_file_of_object(struct curvine *cv, const struct clie
 {
     struct curvine_request q;
     int r;
-    answer_of(cv, o, &q);
+    fill_open_result(cv, o, &q);
     struct curvine_file *f = file_new(cv, &q, o, &r);
     if (f) {
         f->unsent_open = *unsent_open;
@@ -127,7 +127,7 @@ struct curvine_file *client_file_of_object(struct curvine *cv, const struct clie
 void client_file_adopt(struct client_inode *in, struct curvine_file *f, const struct client_object *o)
 {
     struct curvine_request q;
-    answer_of(in->cv, o, &q);
+    fill_open_result(in->cv, o, &q);
     const bool overtaken = is_overtaken(in, &o->layout, o->opened_ns);
     if ((o->registers || list_empty(&in->open_files)) && take_layout(in, &q, &o->layout, o->opened_ns) < 0)
         client_layout_expire(in); /* the leader will tell it */
@@ -188,8 +188,8 @@ static void set_size(struct client_call *call, const void *body, uint32_t n)
 {
     struct curvine_request *q = call->request;
     struct client_inode *in = client_inode_find(call->cv, q->attr.inode);
-    struct msg_setattr_answer a;
-    if (in && msg_setattr_answer_decode(body, n, &a) == 0) {
+    struct msg_setattr_response a;
+    if (in && msg_setattr_response_decode(body, n, &a) == 0) {
         client_truncated(in, &q->attr, &a.layout);
         in->layout.index = max(in->layout.index, q->index);
         if (in->layout.noticed_ns >= call->sent_ns) /* a later change may have overtaken this answer */
@@ -197,19 +197,19 @@ static void set_size(struct client_call *call, const void *body, uint32_t n)
     }
 }
 
-int client_answered(struct client_call *call, const void *body, uint32_t n)
+int client_on_response(struct client_call *call, const void *body, uint32_t n)
 {
     struct curvine_request *q = call->request;
     struct curvine *cv = call->cv;
     int r = 0;
     if (q->op == CURVINE_OPEN) {
-        struct msg_open_answer a;
-        r = msg_open_answer_decode(body, n, &a);
+        struct msg_open_response a;
+        r = msg_open_response_decode(body, n, &a);
         if (r == 0)
             r = client_file_new(cv, q, &a.layout, call->sent_ns);
     } else if (q->op == CURVINE_CREATE) {
-        struct msg_create_answer a;
-        r = msg_create_answer_decode(body, n, &a);
+        struct msg_create_response a;
+        r = msg_create_response_decode(body, n, &a);
         if (r == 0)
             r = client_file_new(cv, q, &a.layout, call->sent_ns);
     } else if (q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE)
@@ -217,7 +217,7 @@ int client_answered(struct client_call *call, const void *body, uint32_t n)
     if (r < 0 || !cv->content->inodes.count)
         return r;
     if (q->op == CURVINE_SETATTR)
-        client_times_answered(cv, q);
+        client_times_on_setattr(cv, q);
     client_attr_patch(cv, &q->attr, q->index);
     for (uint32_t i = 0; i < q->entry_count; i++)
         client_attr_patch(cv, (struct curvine_attr *)(uintptr_t)&q->entries[i].attr, q->index);
@@ -226,15 +226,16 @@ int client_answered(struct client_call *call, const void *body, uint32_t n)
 
 /* ---- handles nobody has --------------------------------------------------------------------------------------------------------- */
 
-void client_late_answer(const struct rpc_frame *f, void *user)
+void client_on_late_response(const struct rpc_frame *f, void *user)
 {
-    struct msg_open_answer opened;
-    struct msg_create_answer made;
+    struct msg_open_response opened;
+    struct msg_create_response made;
     if (f->header.aux)
         return;
-    if (f->header.type == MSG_open_answer && msg_open_answer_decode(f->body, f->header.body_len, &opened) == 0)
+    if (f->header.type == MSG_open_response && msg_open_response_decode(f->body, f->header.body_len, &opened) == 0)
         client_handle_back(user, opened.attr.inode, opened.handle);
-    else if (f->header.type == MSG_create_answer && msg_create_answer_decode(f->body, f->header.body_len, &made) == 0)
+    else if (f->header.type == MSG_create_response &&
+             msg_create_response_decode(f->body, f->header.body_len, &made) == 0)
         client_handle_back(user, made.attr.inode, made.handle);
 }
 

@@ -45,7 +45,7 @@ static bool is_in_use(const struct curvine_file *f)
     return f->users || f->light->had_locks || f->light->had_setattr;
 }
 
-static int answer(struct curvine_request *q)
+static int serve(struct curvine_request *q)
 {
     switch (q->op) {
     case CURVINE_READ: return use_content(q);
@@ -65,10 +65,10 @@ static int answer(struct curvine_request *q)
     }
 }
 
-bool client_light_answer(struct client_io *io)
+bool client_light_serve(struct client_io *io)
 {
     const uint64_t inode = io->request->file->light->object.attr.inode;
-    const int r = answer(io->request);
+    const int r = serve(io->request);
     if (r >= 0)
         set_result(io, inode, r);
     return r >= 0;

@@ -145,7 +145,7 @@ static void wait_for_store(struct client_call *call, bool progress)
 
 /* ---- answers -------------------------------------------------------------------------------------------------------------- */
 
-void client_call_answer(struct client_call *call, int result, const struct rpc_frame *f)
+void client_call_on_response(struct client_call *call, int result, const struct rpc_frame *f)
 {
     struct curvine_request *q = call->request;
     if (f) {
@@ -154,11 +154,11 @@ void client_call_answer(struct client_call *call, int result, const struct rpc_f
         call->cv->index_seen = max(call->cv->index_seen, q->index);
     }
     if (f && result == 0 && !call->plain)
-        client_provisional_answered(call, f);
-    if (call->answered)
-        result = call->answered(call, result, f);
+        client_provisional_on_response(call, f);
+    if (call->on_response)
+        result = call->on_response(call, result, f);
     else if (result == 0)
-        result = buf_append(call->answer, f->body, f->header.body_len);
+        result = buf_append(call->response, f->body, f->header.body_len);
     client_call_finish(call, result);
 }
 
@@ -181,7 +181,7 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
     struct client_call *call = container_of(lead, struct client_call, lead);
     struct curvine *cv = call->cv;
     if (cv->state == CLIENT_CLOSING) {
-        client_call_answer(call, result, f);
+        client_call_on_response(call, result, f);
         return;
     }
     if (rpc_leader_call_missed(result) || result == -CV_UNKNOWN_OUTCOME) {
@@ -193,13 +193,13 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
     switch (result) {
     case -CV_NO_WORKER:
         if (client_nobody_takes(cv))
-            client_call_answer(call, result, f);
+            client_call_on_response(call, result, f);
         else
             pause_call(call);
         return;
     case -CV_TOO_MUCH_UNSAVED:
         if (!call->opens)
-            return client_call_answer(call, result, f);
+            return client_call_on_response(call, result, f);
         lead->deadline_ns = clock_ns() + cv->options.timeout_ms * NS_PER_MS; /* uploads make progress */
         pause_call(call);
         return;
@@ -207,7 +207,7 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
     case -CV_STORE_FIRST: wait_for_store(call, result == -CV_STORE_WORKS); return;
     case -CV_FILE_CHANGED: /* an open waits for writers to yield */
         if (call->yields++ == YIELD_TRIES)
-            return client_call_answer(call, result, f);
+            return client_call_on_response(call, result, f);
         pause_call(call);
         return;
     case -CV_REPLAY_FIRST:
@@ -230,7 +230,7 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
         else
             rpc_leader_call_wait(lead, &cv->calls.waiting);
         return;
-    default: client_call_answer(call, result, f);
+    default: client_call_on_response(call, result, f);
     }
 }
 
@@ -355,12 +355,12 @@ struct client_call *client_call_init(struct curvine *cv, struct curvine_request 
 }
 
 void client_submit_encoded(struct curvine *cv, struct curvine_request *q, const struct client_op *op, struct buf *body,
-                           struct buf *answer, bool plain, int error)
+                           struct buf *response, bool plain, int error)
 {
     struct client_call *call = client_call_init(cv, q, op);
     call->lead.body = *body;
     *body = (struct buf){0};
-    call->answer = answer;
+    call->response = response;
     call->plain = plain;
     call->once = op->mutation;
     call->result = error;
@@ -385,14 +385,14 @@ void client_master_call(struct curvine *cv, struct client_master_call *m, uint16
     m->q.timeout_ms = deadline_ns == UINT64_MAX ? 0 : (uint32_t)min(left_ms, (uint64_t)UINT32_MAX);
     m->q.done = on_master_call;
     int r = wire_encode(desc, record, &body);
-    client_submit_encoded(cv, &m->q, &m->op, &body, &m->answer, plain, r);
+    client_submit_encoded(cv, &m->q, &m->op, &body, &m->response, plain, r);
     if (is_bound_to_session(call_of(&m->q))) /* it starts in a later job of this loop */
         call_of(&m->q)->session = cv->session;
 }
 
 void client_master_call_fini(struct client_master_call *m)
 {
-    buf_fini(&m->answer);
+    buf_fini(&m->response);
 }
 
 static void on_given_back(struct client_master_call *m, int result)

@@ -101,7 +101,7 @@ struct client_content {
     uint32_t ahead_calls;   /* of all blocks */
     struct client_room {
         bool asking;
-        uint64_t answered_ns, bytes;
+        uint64_t responded_ns, bytes;
         uint64_t ample_until_ns, tight_until_ns; /* by what workers said lately */
         uint64_t no_uploads_until_ns;            /* by what the master said lately */
         uint64_t progress, progress_ns;          /* of the uploads, and when it was new to us */
@@ -142,7 +142,8 @@ struct client_content {
     bool as_self;                                /* the master lets us speak for ourselves only */
     bool tell_done; /* once all handles are reasserted, tell the new leader that no more follow */
 
-    uint64_t noticed_ns[1024]; /* by inode: when its last notice came, which may have overtaken the answer to an open */
+    uint64_t
+        noticed_ns[1024]; /* by inode: when its last notice came, which may have overtaken the response to an open */
 
     struct loop_timer tick;
 };
@@ -235,7 +236,7 @@ struct client_io {
     bool grows;         /* WRITE: each of its pieces ends where the file ends, or beyond */
     bool in_place;      /* WRITE, ALLOCATE: it changes bytes below the size */
     bool unreserved;    /* ALLOCATE: the file will not fit into the cache, so only its size changes */
-    bool gathered;      /* WRITE: its writer has the answer already, and request is NULL */
+    bool gathered;      /* WRITE: its writer has the response already, and request is NULL */
     bool whole;         /* WRITE: it is probably all of the file */
     bool caller_copies; /* READ, WRITE: its large copies are left to whoever gets the result */
     bool doubted;       /* READ: it has met damage, and has asked for the layout again */

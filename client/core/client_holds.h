@@ -10,7 +10,7 @@
  *      block_release order=9, files 12  ──►             "of what calls up to 9 gave me, 12 is closed"
  *
  * order is the newest number up to which every call has ended here. A file that a later call gave stays the client's,
- * however late the release arrives and however often it is sent. When a call ended without an answer, the client does
+ * however late the release arrives and however often it is sent. When a call ended without a response, the client does
  * not know which file it was given. Then the next release names the files that are open, and the worker takes back all
  * others.
  *
@@ -44,7 +44,7 @@ struct client_backing {
 struct client_opening {
     struct list link;
     uint64_t order;
-    struct client_backing *have; /* named in the call: the answer may come without a descriptor */
+    struct client_backing *have; /* named in the call: the response may come without a descriptor */
 };
 
 struct client_holds {
@@ -52,7 +52,7 @@ struct client_holds {
     unsigned open_count, closed; /* closed: the worker is to be told */
     struct list openings;        /* client_opening, by order */
     uint64_t order;              /* of the newest call */
-    uint64_t lost; /* of the newest call that ended without an answer; 0: none since the worker was told */
+    uint64_t lost; /* of the newest call that ended without a response; 0: none since the worker was told */
     bool ordered;  /* the worker looks at the order; those of version 0.1 do not */
     bool telling;  /* a release is in flight */
     uint64_t telling_lost;
@@ -64,9 +64,9 @@ void client_holds_fini(struct client_holds *h); /* closes everything */
 
 /* have: a file to name, or NULL. Errors: -ENOMEM. */
 int client_opening_begin(struct client_holds *h, struct client_opening *o, struct client_backing *have);
-/* It ended: without an answer (lost), or with one that gives no file. */
+/* It ended: without a response (lost), or with one that gives no file. */
 void client_opening_end(struct client_holds *h, struct client_opening *o, bool lost);
-/* Its answer gives a file; *fd is the descriptor that came with it (taken) or -1. ordered: the answer repeats the order. Returns
+/* Its response gives a file; *fd is the descriptor that came with it (taken) or -1. ordered: the response repeats the order. Returns
  * the file, to be given to client_backing_unref(); NULL: there is no descriptor of it, and the worker will be told so. */
 struct client_backing *client_opening_given(struct client_holds *h, struct client_opening *o, uint64_t file, int *fd,
                                             bool ordered);

@@ -79,7 +79,7 @@ struct client_call {
     bool once;         /* a mutation: needs a slot */
     bool sent;         /* at least once, with an outcome we do not know */
     bool plain;        /* the message does not begin with an op_head */
-    bool opens;        /* its answer holds a handle, which must be closed even if nobody waits any more */
+    bool opens;        /* its response holds a handle, which must be closed even if nobody waits any more */
     bool repeats_open; /* it counts in client_resume.opens */
     bool provisional;  /* it asks for a provisional answer, and counts in client_provisional.asking */
     bool passed;       /* no own directory answers it, */
@@ -87,10 +87,10 @@ struct client_call {
     uint32_t retries : 24, yields : 8;
     uint32_t uid, gid;       /* of its caller */
     uint64_t groups;         /* a hash of the supplementary ones */
-    struct lease_mark lease; /* of its answer */
+    struct lease_mark lease; /* of its response */
     int result;              /* ends with this before anything is sent */
-    struct buf *answer;      /* client_ask: where the answer's body goes */
-    int (*answered)(struct client_call *call, int result, const struct rpc_frame *f); /* or who decodes it */
+    struct buf *response;    /* client_ask: where the response's body goes */
+    int (*on_response)(struct client_call *call, int result, const struct rpc_frame *f); /* or who decodes it */
     void (*ending)(struct client_call *call); /* runs before done; may be NULL */
     struct resume_change *record;             /* how far it has come, for a successor; may be NULL */
 };
@@ -116,8 +116,8 @@ struct client_session_ops {
 
 /* What own directories hear of. On the loop. */
 struct client_own_ops {
-    bool (*offer)(struct client_call *call);    /* before it is sent. True: it was answered, or waits */
-    void (*answered)(struct client_call *call); /* with success, and decoded */
+    bool (*offer)(struct client_call *call);       /* before it is sent. True: it was answered, or waits */
+    void (*on_response)(struct client_call *call); /* with success, and decoded */
     void (*called)(struct curvine *cv, uint64_t root);
     void (*session)(struct curvine *cv);    /* has begun or ended */
     void (*reasserted)(struct curvine *cv); /* the leader has taken the open files */
@@ -242,14 +242,14 @@ struct curvine {
 
     uint32_t head_flags; /* of every request: enum op_flag */
 
-    struct rpc_leader_calls calls; /* for the session, or their answer */
+    struct rpc_leader_calls calls; /* for the session, or their response */
     struct list slot_waiting;      /* calls: for a free slot */
     struct list pausing;           /* calls: for their timer */
     unsigned open_clients;         /* while closing */
 
     sem_t opened; /* posted once, when the first session is open */
     bool opened_posted;
-    uint64_t index_seen;                   /* highest log index an answer depended on */
+    uint64_t index_seen;                   /* highest log index a response depended on */
     uint64_t deleted_ns;                   /* when a file was last deleted or cut through us; 0: never */
     uint64_t refused_since_ns, refused_ns; /* the first and the latest of grants in a row that no worker could take */
 
@@ -281,7 +281,7 @@ static inline bool client_is_inherited(const struct curvine *cv)
 
 /* client_provisional.c, on the loop. ask: before a call with an op_head is sent. answered: with success. ended: in any way. */
 void client_provisional_ask(struct client_call *call);
-void client_provisional_answered(struct client_call *call, const struct rpc_frame *f);
+void client_provisional_on_response(struct client_call *call, const struct rpc_frame *f);
 void client_provisional_ended(struct client_call *call);
 void client_provisional_confirm(struct curvine *cv, uint64_t done);
 int client_provisional_reserve(struct client_provisional *p); /* Errors: -ENOMEM */
@@ -303,15 +303,15 @@ static inline struct client_view *client_view_of(const struct curvine *cv)
 void client_call_go(struct rpc_leader_call *lead);
 void client_call_ended(struct rpc_leader_call *lead, int result, const struct rpc_frame *f);
 
-/* client_call.c, any thread: like curvine_submit() for a message that is encoded already; the answer's body is appended to
+/* client_call.c, any thread: like curvine_submit() for a message that is encoded already; the response's body is appended to
  * answer. plain: the message does not begin with an op_head. error: end with it (a negative code) without sending. */
 void client_submit_encoded(struct curvine *cv, struct curvine_request *q, const struct client_op *op, struct buf *body,
-                           struct buf *answer, bool plain, int error);
+                           struct buf *response, bool plain, int error);
 
 /* client_call.c, on the loop. */
 struct client_call *client_call_init(struct curvine *cv, struct curvine_request *q,
                                      const struct client_op *op); /* any thread */
-void client_call_answer(struct client_call *call, int result, const struct rpc_frame *f);
+void client_call_on_response(struct client_call *call, int result, const struct rpc_frame *f);
 void client_call_finish(struct client_call *call, int result);
 /* The master has no worker for what is written. Is it time to say so? One may be coming back, or the master has just begun to lead. */
 bool client_nobody_takes(struct curvine *cv);
@@ -326,8 +326,8 @@ void client_calls_fail(struct curvine *cv, int result);                       /*
 struct client_master_call {
     struct curvine_request q;
     struct client_op op;
-    struct buf answer;
-    void (*done)(struct client_master_call *m, int result); /* on the loop; m->answer: the body */
+    struct buf response;
+    void (*done)(struct client_master_call *m, int result); /* on the loop; m->response: the body */
     void *user;
 };
 
@@ -335,4 +335,4 @@ struct client_master_call {
 void client_master_call(struct curvine *cv, struct client_master_call *m, uint16_t type, bool mutation, bool plain,
                         const struct wire_desc *desc, const void *record, uint64_t deadline_ns,
                         void (*done)(struct client_master_call *m, int result));
-void client_master_call_fini(struct client_master_call *m); /* frees the answer */
+void client_master_call_fini(struct client_master_call *m); /* frees the response */

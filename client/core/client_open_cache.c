@@ -15,9 +15,9 @@ struct cached_open {
     struct link link; /* key: the inode */
     struct list by_age;
     uint64_t handle, version, index, asked_ns, groups;
-    uint32_t uid, gid, flags, answer_bytes;
+    uint32_t uid, gid, flags, response_bytes;
     bool idle; /* no open file has the handle */
-    uint8_t answer[];
+    uint8_t response[];
 };
 
 struct client_open_cache {
@@ -94,9 +94,9 @@ bool client_open_cache_take(struct client_call *call)
             continue;
         o->idle = false;
         call->sent_ns = o->asked_ns; /* its layout is that old */
-        client_call_answer(
+        client_call_on_response(
             call, 0,
-            &(struct rpc_frame){.header = {.index = o->index, .body_len = o->answer_bytes}, .body = o->answer});
+            &(struct rpc_frame){.header = {.index = o->index, .body_len = o->response_bytes}, .body = o->response});
         return true;
     }
     return false;
@@ -125,8 +125,8 @@ void client_open_cache_add(const struct client_call *call, const struct rpc_fram
                               .gid = call->gid,
                               .groups = call->groups,
                               .flags = q->flags,
-                              .answer_bytes = f->header.body_len};
-    memcpy(o->answer, f->body, o->answer_bytes);
+                              .response_bytes = f->header.body_len};
+    memcpy(o->response, f->body, o->response_bytes);
     link_table_add(&k->opens, &o->link, q->inode);
     list_push_back(&k->by_age, &o->by_age);
     if (!loop_timer_running(&k->timer))

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Opens from leases. When a mount opens a file for reading again and again, it keeps the handle and the answer for a moment. The next
+ * Opens from leases. When a mount opens a file for reading again and again, it keeps the handle and the response for a moment. The next
  * open by the same user takes both, as long as the view shows the file unchanged. Any notice about the file ends that. On the loop.
  */
 #pragma once

@@ -29,7 +29,7 @@ static uint64_t record_bytes(const struct client_call *call)
     return call->lead.body.n + RECORD_BYTES;
 }
 
-/* A change that finds no space waits for the journal, and its answer empties the log. */
+/* A change that finds no space waits for the journal, and its response empties the log. */
 static bool has_space(const struct client_provisional *p, const struct client_call *call)
 {
     return call->lead.body.n <= BODY_MAX && p->newest - p->done + p->asking < bound(client_provisional) &&
@@ -86,7 +86,7 @@ static void keep(struct client_call *call, const struct rec_provision *provision
     loop_timer_start(cv->loop, &p->quiet, clock_ns() + QUIET_NS);
 }
 
-void client_provisional_answered(struct client_call *call, const struct rpc_frame *f)
+void client_provisional_on_response(struct client_call *call, const struct rpc_frame *f)
 {
     struct curvine *cv = call->cv;
     const struct client_provisional *p = &cv->provisional;

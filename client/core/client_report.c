@@ -232,8 +232,8 @@ void client_report_received(struct curvine *cv, const struct rec_block *block, u
 
 void client_report_filled(struct curvine *cv, uint64_t inode, uint32_t attachment, const struct rpc_frame *f)
 {
-    struct msg_block_fill_answer a;
-    if (!f || msg_block_fill_answer_decode(f->body, f->header.body_len, &a) < 0)
+    struct msg_block_fill_response a;
+    if (!f || msg_block_fill_response_decode(f->body, f->header.body_len, &a) < 0)
         return;
     count(cv->report, &(struct heat){.inode = inode, .fetch = a.missed});
     count_served(cv, attachment, SERVED_FETCHED_BYTES, a.missed);

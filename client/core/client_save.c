@@ -56,7 +56,7 @@ static void renew_deadline(struct saving *s)
     s->deadline_ns = clock_ns() + timeout_ms * NS_PER_MS;
 }
 
-static void answered(struct client_master_call *call, int result);
+static void on_response(struct client_master_call *call, int result);
 
 static void ask(struct saving *s, uint32_t flags)
 {
@@ -65,15 +65,15 @@ static void ask(struct saving *s, uint32_t flags)
     s->asking = true;
     s->call = (struct client_master_call){0};
     client_master_call(s->cv, &s->call, MSG_writeback_wait, false, true, msg_writeback_wait_desc(), &m, s->deadline_ns,
-                       answered);
+                       on_response);
 }
 
-static void answered(struct client_master_call *call, int result)
+static void on_response(struct client_master_call *call, int result)
 {
     struct saving *s = container_of(call, struct saving, call);
-    struct msg_writeback_wait_answer a = {0};
+    struct msg_writeback_wait_response a = {0};
     if (result == 0)
-        result = msg_writeback_wait_answer_decode(call->answer.p, call->answer.n, &a);
+        result = msg_writeback_wait_response_decode(call->response.p, call->response.n, &a);
     client_master_call_fini(call);
     if (a.error == CV_WRITE_FAILED)
         log_warn(0, "inode %llu is blocked, perhaps by another writer's failure; try: cv sync errors",

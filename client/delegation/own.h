@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Own directories: the mount answers in the leader's place, and logs what it has answered (docs/reference/semantics.md). It takes the
- * leader's own messages and gives the leader's answers, so the rest of the library works as everywhere else.
+ * leader's own messages and gives the leader's responses, so the rest of the library works as everywhere else.
  *
  *      request -> own_ask() -- answered --> log -> own_tell() -> leader -> own_told()
  *                     +------- pass ------> the leader, once it has the log up to `after`
@@ -30,7 +30,7 @@ void own_inherit_log(struct own *o);
 void own_made(struct own *o, uint64_t directory);
 
 enum own_verdict {
-    OWN_ANSWERED,
+    DELEGATION_SERVED,
     OWN_PASS,
     OWN_WAIT, /* ask again after the next own_told() */
 };
@@ -39,14 +39,14 @@ struct own_request {
     uint16_t type;
     struct text body;
     uint64_t now_ns, wall_ns;
-    int result;            /* OWN_ANSWERED, like the next */
-    struct buf *answer;    /* the caller's; gets the answer's body */
+    int result;            /* DELEGATION_SERVED, like the next */
+    struct buf *response;  /* the caller's; gets the response's body */
     uint64_t after;        /* OWN_PASS */
     struct own_note *note; /* gets the change that is logged; may be NULL */
 };
 enum own_verdict own_ask(struct own *o, struct own_request *q);
 
-/* A short way for LOOKUP and GETATTR, like client_view_answer(). OWN_WAIT: it is ours, but has to be submitted. */
+/* A short way for LOOKUP and GETATTR, like client_view_serve(). OWN_WAIT: it is ours, but has to be submitted. */
 enum own_verdict own_look(struct own *o, struct curvine_request *q, uint64_t now_ns);
 /* The leader's attributes of an own directory may be old: replace them. */
 void own_patch(struct own *o, struct curvine_attr *attr);
@@ -65,5 +65,5 @@ struct own_state own_state(const struct own *o);
 
 /* The next message, valid until the next call. One is under way at a time, and may be sent any number of times. Errors: -ENOMEM. */
 int own_tell(struct own *o, uint64_t now_ns, struct msg_changes *ret);
-/* Its answer, unless that says `ended`. NULL: the leader takes no such message. */
-void own_told(struct own *o, const struct msg_changes_answer *a, uint64_t now_ns);
+/* Its response, unless that says `ended`. NULL: the leader takes no such message. */
+void own_told(struct own *o, const struct msg_changes_response *a, uint64_t now_ns);

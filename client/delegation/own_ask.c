@@ -54,8 +54,8 @@ static int run(struct own *o, struct own_request *q, const union message *m, str
         return OWN_CANNOT;
     if (!u.lease_ms)
         return OWN_LATER;
-    q->answer->n = 0;
-    if (buf_reserve(q->answer, OWN_BODY_MAX) < 0)
+    q->response->n = 0;
+    if (buf_reserve(q->response, OWN_BODY_MAX) < 0)
         return OWN_CANNOT;
     note_use(o, node->tree, q->now_ns);
     switch (q->type) {
@@ -84,7 +84,7 @@ static enum own_verdict ask_about(struct own *o, struct own_request *q, const un
         return claim_for(o, q->type, inode);
     q->result = run(o, q, m, node);
     if (q->result <= 0)
-        return OWN_ANSWERED;
+        return DELEGATION_SERVED;
     return q->result == OWN_CANNOT && own_give_back(o, node->tree->root->attr.inode) ? OWN_PASS : OWN_WAIT;
 }
 
@@ -166,7 +166,7 @@ enum own_verdict own_look(struct own *o, struct curvine_request *q, uint64_t now
     q->lease_ms = n ? terms_left_ms(o, now_ns) : 0;
     if (n)
         q->attr = client_attr_of(&n->attr);
-    return OWN_ANSWERED;
+    return DELEGATION_SERVED;
 }
 
 void own_patch(struct own *o, struct curvine_attr *attr)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Budgets of own directories below quotas. Each answer of the leader says what is free in these quotas. We answer a change only if it
+ * Budgets of own directories below quotas. Each response of the leader says what is free in these quotas. We answer a change only if it
  * fits into a share of that, together with all that the leader has not heard of. Otherwise it waits for the log, and then has all
  * the room. What still does not fit goes to the leader, who refuses it.
  */
@@ -81,5 +81,5 @@ uint64_t own_size_limit(const struct own_run *u, uint64_t size)
 int own_op_quota_grow(struct own_run *u, const struct msg_quota_grow *m)
 {
     int r = m->size > INT64_MAX ? OWN_CANNOT : own_budget_check_size(u, m->size);
-    return r ? r : OWN_ANSWER(u, quota_grow, own_size_limit(u, u->node->attr.size));
+    return r ? r : DELEGATION_RESPOND(u, quota_grow, own_size_limit(u, u->node->attr.size));
 }

@@ -20,7 +20,7 @@
 #include "wire/meta_flags.h"
 #include "wire/quota.h"
 
-#define OWN_BODY_MAX       (12u << 10) /* of a request that may be logged, and of its answer */
+#define OWN_BODY_MAX       (12u << 10) /* of a request that may be logged, and of its response */
 #define OWN_REPLICAS_BYTES 32u
 #define OWN_CANDIDATES     4093u
 
@@ -50,7 +50,7 @@ struct own_node {
 
 struct own_budget {
     uint64_t quota;
-    struct quota_room room; /* by the last answer */
+    struct quota_room room; /* by the last response */
     uint32_t trees;         /* that lie in it; 0: this one is unused */
 };
 
@@ -121,7 +121,8 @@ enum { OWN_CANNOT = 1, OWN_LATER = 2 };
 OWN_OPS_(OP)
 #undef OP
 
-#define OWN_ANSWER(u, name, ...) msg_##name##_answer_encode(&(struct msg_##name##_answer){__VA_ARGS__}, (u)->q->answer)
+#define DELEGATION_RESPOND(u, name, ...)                                                                               \
+    msg_##name##_response_encode(&(struct msg_##name##_response){__VA_ARGS__}, (u)->q->response)
 
 static inline struct inode_times own_times(const struct rec_attr *a)
 {
@@ -148,7 +149,7 @@ void own_node_free_unused(struct own *o, struct own_node *n); /* if it has neith
 bool own_node_set_data(struct own *o, struct own_node *n, struct text data);
 struct own_name *own_name_new(struct own *o, struct text name);
 void own_name_free(struct own *o, struct own_name *e);
-bool own_tree_new(struct own *o, const struct msg_changes_answer *a, struct own_budget *budget, uint64_t now_ns);
+bool own_tree_new(struct own *o, const struct msg_changes_response *a, struct own_budget *budget, uint64_t now_ns);
 void own_tree_free(struct own *o, struct own_tree *t);
 
 /* Is the caller allowed this (R_OK, W_OK, X_OK), whatever groups it has? */

@@ -65,7 +65,7 @@ static void content_changed(const struct own_run *u, uint64_t size)
 
 int own_op_getattr(struct own_run *u, const struct msg_getattr *m)
 {
-    return OWN_ANSWER(u, getattr, u->node->attr, u->lease_ms);
+    return DELEGATION_RESPOND(u, getattr, u->node->attr, u->lease_ms);
 }
 
 static bool is_owner(const struct own_run *u)
@@ -125,8 +125,8 @@ int own_op_setattr(struct own_run *u, const struct msg_setattr *m)
 {
     int r = set_attributes(u, m);
     return r ? r
-             : OWN_ANSWER(u, setattr, u->node->attr, u->lease_ms,
-                          m->valid & SETATTR_SIZE ? layout_of(u) : (struct rec_layout){0});
+             : DELEGATION_RESPOND(u, setattr, u->node->attr, u->lease_ms,
+                                  m->valid & SETATTR_SIZE ? layout_of(u) : (struct rec_layout){0});
 }
 
 /* ---- extended attributes: an own inode has none. But ls asks, and cp -a sets modes as ACLs ---- */
@@ -153,7 +153,7 @@ int own_op_getxattr(struct own_run *u, const struct msg_getxattr *m)
 
 int own_op_listxattr(struct own_run *u, const struct msg_listxattr *m)
 {
-    return OWN_ANSWER(u, listxattr, TEXT(""));
+    return DELEGATION_RESPOND(u, listxattr, TEXT(""));
 }
 
 int own_op_removexattr(struct own_run *u, const struct msg_removexattr *m)
@@ -214,7 +214,7 @@ int own_op_open(struct own_run *u, const struct msg_open *m)
         n->writing |= 1ull << number;
     if (mask & W_OK || !n->attr.nlink)
         own_tell_handles(u->o, n);
-    return OWN_ANSWER(u, open, n->attr, own_handle(m->inode, number), u->lease_ms, layout_of(u));
+    return DELEGATION_RESPOND(u, open, n->attr, own_handle(m->inode, number), u->lease_ms, layout_of(u));
 }
 
 static void close_handle(struct own_run *u, uint64_t bit)
@@ -239,12 +239,12 @@ int own_op_layout(struct own_run *u, const struct msg_layout *m)
 {
     if (!S_ISREG(u->node->attr.mode) || m->first_block || m->count)
         return OWN_CANNOT;
-    return OWN_ANSWER(u, layout, u->node->attr, layout_of(u), u->lease_ms);
+    return DELEGATION_RESPOND(u, layout, u->node->attr, layout_of(u), u->lease_ms);
 }
 
 int own_op_write_turn(struct own_run *u, const struct msg_write_turn *m)
 {
-    return OWN_ANSWER(u, write_turn, .granted = m->want);
+    return DELEGATION_RESPOND(u, write_turn, .granted = m->want);
 }
 
 /* Only blocks that follow the last one. A second grant of a block needs a new epoch, or unsettles it. The workers are those of the last terms, which are
@@ -270,7 +270,7 @@ int own_op_write_grant(struct own_run *u, const struct msg_write_grant *m)
     o->bytes += m->count * sizeof(*blocks);
     for (uint32_t k = 0; k < m->count; k++)
         blocks[n->block_count++] = (struct own_block){.replicas = replicas};
-    return OWN_ANSWER(u, write_grant, n->attr, layout_from(u, m->first_block));
+    return DELEGATION_RESPOND(u, write_grant, n->attr, layout_from(u, m->first_block));
 }
 
 static bool may_commit(const struct own_run *u, const struct msg_write_commit *m)
@@ -293,10 +293,10 @@ static bool may_commit(const struct own_run *u, const struct msg_write_commit *m
     return block_0 || !n->data_bytes;
 }
 
-static int answer_commit(struct own_run *u, const struct msg_write_commit *m)
+static int respond_to_commit(struct own_run *u, const struct msg_write_commit *m)
 {
     struct own_node *n = u->node;
-    int r = OWN_ANSWER(u, write_commit, n->attr, u->lease_ms, own_size_limit(u, n->attr.size));
+    int r = DELEGATION_RESPOND(u, write_commit, n->attr, u->lease_ms, own_size_limit(u, n->attr.size));
     if (m->valid & COMMIT_CLOSE)
         close_handle(u, bit_of(n, m->handle));
     return r;
@@ -307,7 +307,7 @@ int own_op_write_commit(struct own_run *u, const struct msg_write_commit *m)
     struct own_node *n = u->node;
     if (m->seal && !(m->valid & ~(uint32_t)COMMIT_CLOSE) && n->writing & bit_of(n, m->handle)) {
         own_log_request(u, (struct rec_change){0});
-        return answer_commit(u, m);
+        return respond_to_commit(u, m);
     }
     if (!may_commit(u, m))
         return OWN_CANNOT;
@@ -326,5 +326,5 @@ int own_op_write_commit(struct own_run *u, const struct msg_write_commit *m)
     n->attr.atime_ns = (uint64_t)t.atime_ns;
     n->attr.mtime_ns = (uint64_t)t.mtime_ns;
     n->attr.ctime_ns = (uint64_t)t.ctime_ns;
-    return answer_commit(u, m);
+    return respond_to_commit(u, m);
 }

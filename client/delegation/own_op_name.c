@@ -47,8 +47,8 @@ int own_op_lookup(struct own_run *u, const struct msg_lookup *m)
     struct own_name *e;
     int r = find(u, u->node, m->name, 0, &e);
     if (r == -ENOENT) /* without a lease: the kernel must not keep that */
-        (void)OWN_ANSWER(u, lookup, .parent = m->parent);
-    return r ? r : OWN_ANSWER(u, lookup, e->node->attr, u->lease_ms, m->parent, u->node->attr.version);
+        (void)DELEGATION_RESPOND(u, lookup, .parent = m->parent);
+    return r ? r : DELEGATION_RESPOND(u, lookup, e->node->attr, u->lease_ms, m->parent, u->node->attr.version);
 }
 
 int own_op_readdir(struct own_run *u, const struct msg_readdir *m)
@@ -70,13 +70,14 @@ int own_op_readdir(struct own_run *u, const struct msg_readdir *m)
         if (r < 0)
             return r;
     }
-    return OWN_ANSWER(u, readdir, .entries = wire_list_of(list, count), .end = !e, .change = dir->attr.version,
-                      .lease_ms = u->lease_ms, .directory = dir->attr);
+    return DELEGATION_RESPOND(u, readdir, .entries = wire_list_of(list, count), .end = !e, .change = dir->attr.version,
+                              .lease_ms = u->lease_ms, .directory = dir->attr);
 }
 
 int own_op_readlink(struct own_run *u, const struct msg_readlink *m)
 {
-    return S_ISLNK(u->node->attr.mode) ? OWN_ANSWER(u, readlink, {u->node->data, u->node->data_bytes}) : -EINVAL;
+    return S_ISLNK(u->node->attr.mode) ? DELEGATION_RESPOND(u, readlink, {u->node->data, u->node->data_bytes})
+                                       : -EINVAL;
 }
 
 /* ---- making ---- */
@@ -148,18 +149,18 @@ int own_op_create(struct own_run *u, const struct msg_create *m)
         return r == -EEXIST && !(m->flags & O_EXCL) ? OWN_CANNOT : r;
     n->open = n->told = 1;
     n->writing = (m->flags & O_ACCMODE) != O_RDONLY;
-    return OWN_ANSWER(u, create, .attr = n->attr, .parent = u->node->attr, .created = 1,
-                      .handle = own_handle(n->attr.inode, 0), .lease_ms = u->lease_ms,
-                      .layout = {.block_shift = n->block_shift,
-                                 .attachment = n->tree->attachment,
-                                 .size_limit = own_size_limit(u, 0)});
+    return DELEGATION_RESPOND(u, create, .attr = n->attr, .parent = u->node->attr, .created = 1,
+                              .handle = own_handle(n->attr.inode, 0), .lease_ms = u->lease_ms,
+                              .layout = {.block_shift = n->block_shift,
+                                         .attachment = n->tree->attachment,
+                                         .size_limit = own_size_limit(u, 0)});
 }
 
 int own_op_mkdir(struct own_run *u, const struct msg_mkdir *m)
 {
     struct own_node *n;
     int r = make(u, m->name, S_IFDIR | (m->mode & ~m->umask & 01777), TEXT(""), &n);
-    return r ? r : OWN_ANSWER(u, mkdir, n->attr, u->node->attr, u->lease_ms);
+    return r ? r : DELEGATION_RESPOND(u, mkdir, n->attr, u->node->attr, u->lease_ms);
 }
 
 int own_op_mknod(struct own_run *u, const struct msg_mknod *m)
@@ -168,7 +169,7 @@ int own_op_mknod(struct own_run *u, const struct msg_mknod *m)
     if (!S_ISREG(m->mode) && !S_ISFIFO(m->mode) && !S_ISSOCK(m->mode))
         return OWN_CANNOT;
     int r = make(u, m->name, (m->mode & S_IFMT) | (m->mode & ~m->umask & 07777), TEXT(""), &n);
-    return r ? r : OWN_ANSWER(u, mknod, n->attr, u->node->attr, u->lease_ms);
+    return r ? r : DELEGATION_RESPOND(u, mknod, n->attr, u->node->attr, u->lease_ms);
 }
 
 int own_op_symlink(struct own_run *u, const struct msg_symlink *m)
@@ -177,7 +178,7 @@ int own_op_symlink(struct own_run *u, const struct msg_symlink *m)
     if (!m->target.n || m->target.n >= PATH_MAX || memchr(m->target.p, 0, m->target.n))
         return OWN_CANNOT;
     int r = make(u, m->name, S_IFLNK | 0777, m->target, &n);
-    return r ? r : OWN_ANSWER(u, symlink, n->attr, u->node->attr, u->lease_ms);
+    return r ? r : DELEGATION_RESPOND(u, symlink, n->attr, u->node->attr, u->lease_ms);
 }
 
 /* A tree is given back whole, so links and moves within it are safe. */
@@ -193,7 +194,7 @@ int own_op_link(struct own_run *u, const struct msg_link *m)
     own_log_request(u, (struct rec_change){0});
     n->attr.nlink++;
     attach(u, dir, e, n);
-    return OWN_ANSWER(u, link, n->attr, dir->attr, u->lease_ms);
+    return DELEGATION_RESPOND(u, link, n->attr, dir->attr, u->lease_ms);
 }
 
 /* ---- removing, renaming ---- */
@@ -237,7 +238,7 @@ static int remove_name(struct own_run *u, struct text name, bool directory)
     own_log_request(u, (struct rec_change){0});
     const struct rec_attr removed = drop_link(u, u->node, e);
     directory_changed(u, u->node);
-    return OWN_ANSWER(u, unlink, removed, u->node->attr);
+    return DELEGATION_RESPOND(u, unlink, removed, u->node->attr);
 }
 
 int own_op_unlink(struct own_run *u, const struct msg_unlink *m)
@@ -289,5 +290,5 @@ int own_op_rename(struct own_run *u, const struct msg_rename *m)
     detach(u->o, from, old);
     directory_changed(u, from);
     attach(u, to, e, moved);
-    return OWN_ANSWER(u, rename, moved->attr, replaced, from->attr, to->attr);
+    return DELEGATION_RESPOND(u, rename, moved->attr, replaced, from->attr, to->attr);
 }

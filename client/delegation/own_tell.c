@@ -101,7 +101,7 @@ static void give_back_unused(struct own *o, uint64_t now_ns)
     }
 }
 
-/* The leader repeats its calls. So we may ignore one that overtakes the answer to its claim, or that the log may answer already. */
+/* The leader repeats its calls. So we may ignore one that overtakes the response to its claim, or that the log may answer already. */
 void own_called(struct own *o, uint64_t root)
 {
     if (!root)
@@ -146,7 +146,7 @@ static void take_terms(struct own *o, const struct rec_own_terms *terms, uint64_
     o->terms_ns = now_ns;
 }
 
-void own_told(struct own *o, const struct msg_changes_answer *a, uint64_t now_ns)
+void own_told(struct own *o, const struct msg_changes_response *a, uint64_t now_ns)
 {
     if (o->sent.claim)
         o->claim = o->candidates[o->sent.claim % OWN_CANDIDATES] = 0;

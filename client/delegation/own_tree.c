@@ -95,7 +95,7 @@ static uint32_t free_entry(struct own *o)
     return o->next_entry;
 }
 
-bool own_tree_new(struct own *o, const struct msg_changes_answer *a, struct own_budget *budget, uint64_t now_ns)
+bool own_tree_new(struct own *o, const struct msg_changes_response *a, struct own_budget *budget, uint64_t now_ns)
 {
     struct own_tree *t = o->tree_count < OWN_ROOTS - 1 && (budget || !a->quota) ? malloc(sizeof(*t)) : NULL;
     if (!t)
@@ -206,7 +206,7 @@ bool own_tell_handles(struct own *o, struct own_node *n)
     return true;
 }
 
-/* Also one that we do not know: the answer to its claim may have been lost. */
+/* Also one that we do not know: the response to its claim may have been lost. */
 bool own_give_back(struct own *o, uint64_t root)
 {
     const struct own_node *n = own_node_find(o, root);

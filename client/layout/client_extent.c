@@ -58,7 +58,7 @@ bool client_extent_reads_from(const struct client_extent *e, uint64_t worker)
     return e->unsettled ? e->replicas[0] == worker : client_extent_has(e, worker);
 }
 
-/* Under one epoch the master's list only shrinks, so the order in which its answers arrive does not matter. */
+/* Under one epoch the master's list only shrinks, so the order in which its responses arrive does not matter. */
 void client_extent_narrow(struct client_extent *e, const struct rec_extent *r)
 {
     uint64_t left[CLIENT_REPLICAS_MAX];
@@ -82,7 +82,7 @@ static bool has_moved(const struct client_extent *e, const struct rec_extent *r)
     return false;
 }
 
-/* Others were granted a block of ours since, so its worker has cut it to what the master knew. An answer without `before` does not say;
+/* Others were granted a block of ours since, so its worker has cut it to what the master knew. A response without `before` does not say;
  * nor does one after our session ended, which gives rows new epochs as well. Other workers have no more than the master knew either. */
 bool client_extent_taken(const struct client_inode *in, const struct client_extent *e, const struct rec_extent *r,
                          bool granted)
@@ -145,7 +145,7 @@ int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool 
     return 0;
 }
 
-/* Those of [first, end) that the answer does not name are gone. */
+/* Those of [first, end) that the response does not name are gone. */
 void client_extents_drop(struct client_inode *in, const struct rec_layout *l, uint32_t first, uint32_t end)
 {
     struct wire_list rest = l->extents; /* by block, as ours are */

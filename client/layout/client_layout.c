@@ -4,7 +4,7 @@
  * have changed them. A layout is used for lease_ms from when it was asked for. While somebody reads, it is renewed
  * before that (the handle's tick), so readers do not wait.
  *
- * An answer may be older than what we know, when it was asked for before a grant, commit or truncation of ours was
+ * A response may be older than what we know, when it was asked for before a grant, commit or truncation of ours was
  * answered. "generation" counts those: a layout that was asked for under another generation is ignored and asked for
  * again.
  */
@@ -39,8 +39,8 @@ static int set_inline(struct client_inode *in, struct text data)
     return 0;
 }
 
-/* The later epoch is that of a grant whose answer is on its way to us: only that says whether what we wrote is content still. */
-static bool answer_tells(const struct client_inode *in, const struct rec_extent *r)
+/* The later epoch is that of a grant whose response is on its way to us: only that says whether what we wrote is content still. */
+static bool awaits_grant_response(const struct client_inode *in, const struct rec_extent *r)
 {
     const struct client_extent *e = client_extent_find(in, r->block);
     return in->pending.grant_call && r->block - in->pending.grant_first < in->pending.grant_count && e && e->ours &&
@@ -68,7 +68,7 @@ int client_layout_apply(struct client_inode *in, const struct rec_layout *l, boo
     if (!converted)
         client_extents_drop(in, l, l->first_block, end);
     rec_for_each (extent, e, &l->extents)
-        if (r == 0 && !answer_tells(in, &e))
+        if (r == 0 && !awaits_grant_response(in, &e))
             r = client_extent_put(in, &e, false);
     if (whole || l->first_block <= in->layout.known_end || !in->layout.next_known) {
         in->layout.next_known = l->next_block != 0;
@@ -146,10 +146,10 @@ static void check_version(struct client_inode *in, const struct curvine_attr *at
 static void on_layout(struct client_master_call *m, int result)
 {
     struct client_inode *in = m->user;
-    struct msg_layout_answer a;
+    struct msg_layout_response a;
     uint64_t sent_ns = m->q.offset;
     if (result == 0)
-        result = msg_layout_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_layout_response_decode(m->response.p, m->response.n, &a);
     if (result == 0)
         client_overwrites_told(in, &a.layout, sent_ns);
     if (result == 0 && in->layout.asked_generation == in->layout.generation) {
@@ -219,7 +219,7 @@ static uint64_t client_blocks(const struct client_inode *in)
     return (bytes + client_size(in) - in->layout.size + 511) / 512;
 }
 
-/* Of an inode that is written here: the master does not know everything yet, or the answer is older than our commit. */
+/* Of an inode that is written here: the master does not know everything yet, or the response is older than our commit. */
 void client_attr_patch(struct curvine *cv, struct curvine_attr *attr, uint64_t index)
 {
     struct client_inode *in = attr->inode && cv->content->inodes.count ? client_inode_find(cv, attr->inode) : NULL;

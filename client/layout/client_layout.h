@@ -13,7 +13,7 @@
 
 /* ---- client_layout.c ---- */
 
-/* The layout in an answer; sent_ns: when it was asked for. whole: everything that is known changes (open, setattr). */
+/* The layout in a response; sent_ns: when it was asked for. whole: everything that is known changes (open, setattr). */
 int client_layout_apply(struct client_inode *in, const struct rec_layout *l, bool whole);
 void client_attr_apply(struct client_inode *in, const struct curvine_attr *attr, uint32_t lease_ms, uint64_t sent_ns);
 void client_attr_patch(struct curvine *cv, struct curvine_attr *attr, uint64_t index);
@@ -104,8 +104,8 @@ void client_times_written(const struct client_io *io);                          
 void client_times_set_here(struct client_inode *in, const struct curvine_request *q); /* a SETATTR for the commit */
 void client_times_told(struct client_inode *in, const struct curvine_attr *attr);     /* the master says */
 void client_times_set(struct client_inode *in, const struct curvine_attr *attr); /* as an operation of ours left them */
-void client_times_answered(struct curvine *cv, const struct curvine_request *q); /* a SETATTR has succeeded */
+void client_times_on_setattr(struct curvine *cv, const struct curvine_request *q); /* a SETATTR has succeeded */
 /* A commit that said mtime_ns was answered with these. */
-void client_times_committed(struct client_inode *in, uint64_t mtime_ns, uint64_t answered_mtime_ns,
-                            uint64_t answered_ctime_ns);
+void client_times_committed(struct client_inode *in, uint64_t mtime_ns, uint64_t response_mtime_ns,
+                            uint64_t response_ctime_ns);
 void client_times_patch(const struct client_inode *in, struct curvine_attr *attr); /* as they are, for the caller */

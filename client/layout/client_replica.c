@@ -25,9 +25,9 @@ static void on_marked(struct client_master_call *m, int result)
 {
     struct mark *k = container_of(m, struct mark, call);
     struct client_inode *in = k->in;
-    struct msg_replica_stale_answer a = {0};
+    struct msg_replica_stale_response a = {0};
     if (result == 0)
-        result = msg_replica_stale_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_replica_stale_response_decode(m->response.p, m->response.n, &a);
     pthread_rwlock_wrlock(&in->lock);
     rec_for_each (extent, r, &a.extents) {
         struct client_extent *e = client_extent_find(in, r.block);

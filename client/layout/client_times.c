@@ -6,7 +6,7 @@
  * Somebody may set mtime between the write and its commit, as tar, cp -p and rsync do. A mount keeps that for the commit
  * (client_attr.c). Otherwise it goes to the master at once, and the later of the two counts:
  *
- *      set by this session    its answer replaces what the write left; the commit then repeats the time that was set
+ *      set by this session    its response replaces what the write left; the commit then repeats the time that was set
  *      set by another one     the commit says which mtime we believed the master to have. Where it has another one, it keeps
  *                             the later of the two changes
  *
@@ -58,7 +58,7 @@ void client_times_set(struct client_inode *in, const struct curvine_attr *attr)
     };
 }
 
-void client_times_answered(struct curvine *cv, const struct curvine_request *q)
+void client_times_on_setattr(struct curvine *cv, const struct curvine_request *q)
 {
     struct client_inode *in = client_inode_find(cv, q->attr.inode);
     if (!in || q->index < in->layout.index)
@@ -70,11 +70,11 @@ void client_times_answered(struct curvine *cv, const struct curvine_request *q)
         client_times_set(in, &q->attr);
 }
 
-void client_times_committed(struct client_inode *in, uint64_t mtime_ns, uint64_t answered_mtime_ns,
-                            uint64_t answered_ctime_ns)
+void client_times_committed(struct client_inode *in, uint64_t mtime_ns, uint64_t response_mtime_ns,
+                            uint64_t response_ctime_ns)
 {
     in->layout.times.told_mtime_ns = mtime_ns;
-    client_times_told(in, &(struct curvine_attr){.mtime_ns = answered_mtime_ns, .ctime_ns = answered_ctime_ns});
+    client_times_told(in, &(struct curvine_attr){.mtime_ns = response_mtime_ns, .ctime_ns = response_ctime_ns});
 }
 
 void client_times_patch(const struct client_inode *in, struct curvine_attr *attr)

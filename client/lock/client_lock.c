@@ -78,7 +78,7 @@ static void turn_leave(struct request *r)
     resume_at(next, 0);
 }
 
-static void answer(struct curvine_request *q, int result)
+static void respond(struct curvine_request *q, int result)
 {
     if (q->op != CURVINE_LOCK)
         return client_io_start(q->file->cv, q);
@@ -91,7 +91,7 @@ static void finish(struct request *r, int result)
     struct client_locks *k = r->locks;
     if (k->self->waiter_count) {
         r->message.action = LOCK_LEAVE;
-        (void)locks_request(&k->copy, k->self, &r->message, &(struct msg_lock_answer){0});
+        (void)locks_request(&k->copy, k->self, &r->message, &(struct msg_lock_response){0});
     }
     turn_leave(r);
     loop_timer_stop(k->cv->loop, &r->timer);
@@ -100,7 +100,7 @@ static void finish(struct request *r, int result)
     k->queued -= r->queued;
     k->used_ns = clock_ns();
     if (r->q)
-        answer(r->q, result);
+        respond(r->q, result);
     free(r);
 }
 
@@ -119,7 +119,7 @@ static void refresh(struct curvine_request *q, uint64_t version)
     client_chunks_drop(in, 0, 0, UINT32_MAX);
 }
 
-static void granted(struct request *r, const struct msg_lock_answer *a)
+static void granted(struct request *r, const struct msg_lock_response *a)
 {
     struct client_locks *k = r->locks;
     int result = r->q ? client_locks_set(k, &r->message.lock, r->q->file) : -CV_CANCELLED;
@@ -131,7 +131,7 @@ static void granted(struct request *r, const struct msg_lock_answer *a)
     finish(r, result);
 }
 
-static void tested(struct request *r, const struct msg_lock_answer *a)
+static void tested(struct request *r, const struct msg_lock_response *a)
 {
     struct curvine_request *q = r->q;
     q->mode = a->outcome == LOCK_REFUSED ? a->other.type : LOCK_NONE;
@@ -162,7 +162,7 @@ static bool close_follows(const struct request *r)
     return false;
 }
 
-static void decided(struct request *r, const struct msg_lock_answer *a)
+static void decided(struct request *r, const struct msg_lock_response *a)
 {
     uint8_t action = r->message.action;
     bool in_time = action == LOCK_QUEUE || clock_ns() + 2 * NS_PER_MS * LATER_MS < r->deadline_ns;
@@ -188,13 +188,13 @@ static void decided(struct request *r, const struct msg_lock_answer *a)
     }
 }
 
-static void on_answer(struct client_master_call *m, int result)
+static void on_response(struct client_master_call *m, int result)
 {
     struct request *r = container_of(m, struct request, call);
     struct client_locks *k = r->locks;
-    struct msg_lock_answer a = {0};
+    struct msg_lock_response a = {0};
     if (result == 0)
-        result = msg_lock_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_lock_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
     if (r->message.round != k->round) /* the new round has undone whatever it did */
         return ask(r);
@@ -278,7 +278,7 @@ static uint64_t question_of(const struct request *r)
 static void ask(struct request *r)
 {
     struct client_locks *k = r->locks;
-    struct msg_lock_answer a = {0};
+    struct msg_lock_response a = {0};
     if (!compose(r) || k->cv->state == CLIENT_CLOSING)
         return finish(r, 0);
     if (r->q && r->q->file->lock_lost && r->message.lock.type != LOCK_NONE)
@@ -303,7 +303,7 @@ static void ask(struct request *r)
     }
     r->call = (struct client_master_call){0};
     client_master_call(k->cv, &r->call, MSG_lock, false, false, msg_lock_desc(), &r->message, r->deadline_ns,
-                       on_answer);
+                       on_response);
 }
 
 /* An error stays with the file, for its next fsync or close. */
@@ -311,7 +311,7 @@ static void on_published(struct curvine_request *q)
 {
     struct request *r = container_of(q, struct request, call.q);
     if (r->cancelled)
-        answer(take(r->q), -CV_CANCELLED);
+        respond(take(r->q), -CV_CANCELLED);
     ask(r);
 }
 
@@ -387,7 +387,7 @@ static void on_submitted(struct loop_job *job)
     struct curvine_request *q = container_of(job, struct submission, job)->q;
     struct client_locks *k = q->file->cv->locks;
     if (client_light_promote(q->file) < 0)
-        return answer(q, -ENOMEM);
+        return respond(q, -ENOMEM);
     q->file->inode->had_locks = true;
     (void)client_seal_begin(q); /* later changes wait from now on */
     struct request *r = calloc(1, sizeof(*r));
@@ -398,7 +398,7 @@ static void on_submitted(struct loop_job *job)
             close_here(k, q);
             client_locks_doubt(k);
         }
-        return answer(q, result);
+        return respond(q, result);
     }
     if (q->op == CURVINE_LOCK && q->mode == LOCK_NONE && q->file->lock_lost) {
         q->file->lock_lost = false;
@@ -446,7 +446,7 @@ bool client_lock_cancel(struct curvine *cv, struct curvine_request *q)
         r->cancelled = r->message.lock.type != LOCK_NONE;
         if (r->cancelled && r->state != PUBLISHING) {
             wake_one(r);
-            answer(take(r->q), -CV_CANCELLED);
+            respond(take(r->q), -CV_CANCELLED);
         }
         return true;
     }

@@ -19,7 +19,7 @@ static void begin(struct client_locks *k)
     loop_timer_start(k->cv->loop, &k->confirm.timer, 0);
 }
 
-/* After an error, the leader repeats its question with the next answer to locks_wait. */
+/* After an error, the leader repeats its question with the next response to locks_wait. */
 static void on_confirmed(struct client_master_call *m, int result)
 {
     struct client_locks *k = container_of(m, struct client_locks, confirm.call);

@@ -41,10 +41,10 @@ static void lose_refused(struct client_locks *k, const struct wire_list *refused
 static void on_told(struct client_master_call *m, int result)
 {
     struct client_locks *k = container_of(m, struct client_locks, tell.call);
-    struct msg_locks_tell_answer a;
+    struct msg_locks_tell_response a;
     bool alone = result == -CV_UNKNOWN_MESSAGE || result == -CV_LEVEL_TOO_LOW;
     if (result == 0)
-        result = msg_locks_tell_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_locks_tell_response_decode(m->response.p, m->response.n, &a);
     if (result == 0)
         lose_refused(k, &a.refused);
     client_master_call_fini(m);
@@ -134,9 +134,9 @@ static void on_tick(struct loop_timer *timer)
 static void on_woken(struct client_master_call *m, int result)
 {
     struct client_locks *k = container_of(m, struct client_locks, wait.call);
-    struct msg_locks_wait_answer a;
+    struct msg_locks_wait_response a;
     if (result == 0)
-        result = msg_locks_wait_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_locks_wait_response_decode(m->response.p, m->response.n, &a);
     if (result == 0 && k->wait.round == k->round) {
         k->seen = a.seen;
         if (a.question)

@@ -7,7 +7,7 @@
  *                                   no: --block_fill--> filled --block_open--> wake
  *
  * After every fill the block is opened again: the file may have been replaced meanwhile (evicted and fetched again),
- * and only the answer of block_open says which chunks of our descriptor may be read. A descriptor stays good for its
+ * and only the response of block_open says which chunks of our descriptor may be read. A descriptor stays good for its
  * version and epoch. When the worker cannot serve us this way, the block is read like one of another host for a second.
  *
  * A worker may reuse the files of an ended session. So a client that has heard of no master for session_timeout_ms reads by message. On tmpfs,
@@ -292,9 +292,9 @@ int client_block_open(struct client_block *b, struct client_local_call *c, uint6
     return 0;
 }
 
-/* b is what the answer says from now on. */
-static int take_answer(struct client_block *b, const struct client_local_call *c, const struct msg_block_open_answer *a,
-                       struct client_backing *backing, int generations_fd)
+/* b is what the response says from now on. */
+static int take_response(struct client_block *b, const struct client_local_call *c,
+                         const struct msg_block_open_response *a, struct client_backing *backing, int generations_fd)
 {
     struct client_inode *in = b->inode;
     bool same = b->map && b->map->backing == backing && b->fd_offset == a->fd_offset && b->length >= a->length;
@@ -333,8 +333,8 @@ int client_block_opened(struct client_block *b, struct client_local_call *c, int
                         bool wanted)
 {
     struct client_holds *h = &c->worker->holds;
-    struct msg_block_open_answer a;
-    int r = result < 0 ? result : msg_block_open_answer_decode(f->body, f->header.body_len, &a);
+    struct msg_block_open_response a;
+    int r = result < 0 ? result : msg_block_open_response_decode(f->body, f->header.body_len, &a);
     if (r < 0) {
         client_opening_end(h, &c->opening, result == 0 || (!f && result != -CV_UNREACHABLE && result != -CV_BUSY));
         return r;
@@ -346,7 +346,7 @@ int client_block_opened(struct client_block *b, struct client_local_call *c, int
         client_opening_given(h, &c->opening, a.file, f->fd_count ? &f->fds[0] : &none, a.order == c->opening.order);
     if (!backing)
         return f->header.flags & FRAME_FDS ? -EMFILE : -CV_BAD_MESSAGE;
-    r = wanted ? take_answer(b, c, &a, backing, f->fd_count > 1 ? f->fds[1] : -1) : 0;
+    r = wanted ? take_response(b, c, &a, backing, f->fd_count > 1 ? f->fds[1] : -1) : 0;
     client_backing_unref(backing);
     return r;
 }

@@ -23,9 +23,9 @@ struct client_worker *client_copy_worker(struct curvine *cv)
 
 enum block_keep client_copy_verdict(struct client_worker *w, int result, const struct rpc_frame *f)
 {
-    struct msg_block_keep_answer a = {KEEP_NOT};
+    struct msg_block_keep_response a = {KEEP_NOT};
     if (result == 0)
-        result = msg_block_keep_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_block_keep_response_decode(f->body, f->header.body_len, &a);
     if (result == -CV_UNKNOWN_MESSAGE || result == -CV_DEADLINE)
         w->keeps_nothing_until_ns = clock_ns() + UNASKED_MS * NS_PER_MS;
     return result == 0 ? a.verdict : KEEP_NOT;

@@ -54,12 +54,12 @@ void client_direct_free(struct client_direct *d)
 }
 
 /* Errors: -ENODATA it is not whole. */
-static int take_answer(struct direct_call *x, int result, const struct rpc_frame *f)
+static int take_response(struct direct_call *x, int result, const struct rpc_frame *f)
 {
     struct client_direct *d = x->io->inode->direct;
     const uint32_t index = x->block.index;
     struct client_backing *b = NULL;
-    int r = client_whole_answer(x->worker, &x->opening, result, f, &b);
+    int r = client_whole_on_response(x->worker, &x->opening, result, f, &b);
     if (r < 0)
         return r;
     if (f->fd_count < 2 || d->backings[index]) { /* an older worker; another thread was faster */
@@ -90,7 +90,7 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
 static void on_opened(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct direct_call *x = container_of(call, struct direct_call, rpc);
-    const int r = take_answer(x, result, f);
+    const int r = take_response(x, result, f);
     if (r != -ENODATA || x->filled)
         return end(x, r == -ENODATA ? -CV_NO_SPACE : r);
     struct rpc_client *conn = client_worker_conn(x->worker, true);

@@ -196,7 +196,7 @@ static void leave_home(struct client_fetch *f)
 /* Errors: -EXDEV the block is crowded. */
 static int take_data(struct client_fetch *f)
 {
-    const struct msg_block_read_answer a = f->transfer.answer.read;
+    const struct msg_block_read_response a = f->transfer.response.read;
     if (a.flags & BLOCK_CROWDED)
         return f->was_crowded ? -CV_BAD_MESSAGE : -EXDEV;
     struct client_block *b = f->home ? NULL : block_of(f);

@@ -14,7 +14,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "client/read/client_read.h"
-#include "client/rpc/client_read_answer.h"
+#include "client/rpc/client_read_response.h"
 
 #define PROBE_EVERY  64u /* inodes */
 #define REFUSALS_MIN 4u  /* of probes, before the others skip; a copy takes back two */
@@ -55,10 +55,10 @@ static void note_probe(const struct client_light_fetch *f, bool keeps)
 
 /* ---- on a data loop ---- */
 
-static void call_ended(struct client_light_fetch *f, const struct rpc_frame *answer)
+static void call_ended(struct client_light_fetch *f, const struct rpc_frame *response)
 {
     loop_timer_stop(f->route.loop, &f->watch);
-    client_link_used(f->route.link, answer);
+    client_link_used(f->route.link, response);
 }
 
 static bool is_shunned(const struct client_worker *w)
@@ -100,10 +100,10 @@ static void leave_home(struct client_light_fetch *f)
 static void on_read(struct rpc_call *rpc, int result, const struct rpc_frame *frame)
 {
     struct client_light_fetch *f = container_of(rpc, struct client_light_fetch, rpc);
-    struct msg_block_read_answer a = {0};
+    struct msg_block_read_response a = {0};
     call_ended(f, frame);
     if (result == 0)
-        result = client_read_answer(frame, f->read.offset, f->read.length, &a);
+        result = client_read_check_response(frame, f->read.offset, f->read.length, &a);
     if (result == 0 && a.length != f->read.length)
         result = -ENODATA;
     client_pace_note(f->route.worker, f->mark, &f->read, result, &a);

@@ -273,7 +273,7 @@ static void read_end(struct client_io *io)
 {
     struct curvine_request *q = io->request;
     bool moved = io->error == -CV_STALE_EPOCH || io->error == -ENODATA; /* the layout is older than the block */
-    /* The block may have been uploaded and evicted, or cut by a truncation of ours whose answer has not come yet. */
+    /* The block may have been uploaded and evicted, or cut by a truncation of ours whose response has not come yet. */
     const bool doubts = io->error == -CV_DATA_DAMAGED && !io->doubted;
     io->doubted |= doubts;
     /* Writers that take turns change the epoch all the time. */

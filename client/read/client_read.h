@@ -39,7 +39,7 @@ void client_block_need(struct client_block *b, struct client_worker *w, uint64_t
                        void (*resume)(struct client_io *));
 /* Send block_open for b to c->worker; done: c->rpc.done. Errors: -CV_NO_WORKER it cannot be asked now; -ENOMEM. */
 int client_block_open(struct client_block *b, struct client_local_call *c, uint64_t deadline_ns);
-/* It ended: its result, or why the answer is of no use. Unless wanted, b stays as it was and the file is closed again. */
+/* It ended: its result, or why the response is of no use. Unless wanted, b stays as it was and the file is closed again. */
 int client_block_opened(struct client_block *b, struct client_local_call *c, int result, const struct rpc_frame *f,
                         bool wanted);
 /* Its file does not have what it should: a bad sector, or it was cut. For a while it is read by message, and the worker compares what
@@ -200,15 +200,15 @@ void client_trust_ask(struct client_block *b, const struct client_worker *w, str
 /* A block_open gave these descriptors. fd: the table's, or -1. Errors: -ENOMEM. */
 int client_trust_meet(struct client_worker *w, int fd, const struct client_map *map, const struct stat *file);
 void client_trust_take(struct client_block *b, const struct client_worker *w,
-                       const struct msg_block_open_answer *a); /* under the lock */
+                       const struct msg_block_open_response *a); /* under the lock */
 
 /* ---- client_whole.c ---- */
 
 void client_whole(struct client_io *io);
 bool client_never_changes(const struct client_inode *in);
 /* A block_open_whole has ended. *ret is held. Errors: -ENODATA it is not whole. */
-int client_whole_answer(struct client_worker *w, struct client_opening *o, int result, const struct rpc_frame *f,
-                        struct client_backing **ret);
+int client_whole_on_response(struct client_worker *w, struct client_opening *o, int result, const struct rpc_frame *f,
+                             struct client_backing **ret);
 
 /* ---- client_direct.c ---- */
 

@@ -96,7 +96,7 @@ int client_trust_meet(struct client_worker *w, int fd, const struct client_map *
     return client_generations_map(w, fd);
 }
 
-void client_trust_take(struct client_block *b, const struct client_worker *w, const struct msg_block_open_answer *a)
+void client_trust_take(struct client_block *b, const struct client_worker *w, const struct msg_block_open_response *a)
 {
     bool known = w->has_generations && a->generation && a->slot < BLOCK_GENERATIONS;
     b->trust.word = known ? &w->generations[a->slot] : NULL;

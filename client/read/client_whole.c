@@ -25,12 +25,12 @@ bool client_never_changes(const struct client_inode *in)
            l->base_bytes == l->size;
 }
 
-int client_whole_answer(struct client_worker *w, struct client_opening *o, int result, const struct rpc_frame *f,
-                        struct client_backing **ret)
+int client_whole_on_response(struct client_worker *w, struct client_opening *o, int result, const struct rpc_frame *f,
+                             struct client_backing **ret)
 {
     struct client_holds *h = &w->holds;
-    struct msg_block_open_whole_answer a;
-    int r = result < 0 ? result : msg_block_open_whole_answer_decode(f->body, f->header.body_len, &a);
+    struct msg_block_open_whole_response a;
+    int r = result < 0 ? result : msg_block_open_whole_response_decode(f->body, f->header.body_len, &a);
     if (r < 0) {
         client_opening_end(h, o, result == 0 || result == -EOPNOTSUPP || !f);
         return r;
@@ -46,12 +46,12 @@ int client_whole_answer(struct client_worker *w, struct client_opening *o, int r
     return a.whole ? 0 : -ENODATA;
 }
 
-static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct whole_call *x = container_of(call, struct whole_call, rpc);
     struct client_io *io = x->io;
     struct client_backing *b = NULL;
-    int r = client_whole_answer(x->worker, &x->opening, result, f, &b);
+    int r = client_whole_on_response(x->worker, &x->opening, result, f, &b);
     if (!io->inode->whole)
         io->inode->whole = b;
     else if (b)
@@ -73,7 +73,7 @@ void client_whole(struct client_io *io)
     }
     x->worker = w;
     x->io = io;
-    x->rpc.done = on_answer;
+    x->rpc.done = on_response;
     struct msg_block_open_whole m = {.order = x->opening.order};
     client_block_desc(in, 0, &m.block);
     rpc_client_call(conn, &x->rpc, MSG_block_open_whole, msg_block_open_whole_desc(), &m,

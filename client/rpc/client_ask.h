@@ -26,11 +26,11 @@ void client_limit_memory(struct curvine *cv, uint64_t write_bytes, uint64_t mapp
 /* The caller has looked into the mapping of this piece, which was the only one of its pin. Any thread. */
 void client_piece_touched(struct curvine *cv, void *pin, const struct curvine_piece *piece);
 
-/* Ask and wait. The answer's body is appended to *answer (decoded texts borrow from it). Retries until the deadline,
+/* Ask and wait. The response's body is appended to *answer (decoded texts borrow from it). Retries until the deadline,
  * and is executed once: attachment_add, attachment_remove, attachment_set, attachment_update and upgrade get a slot of the session. timeout_ms 0: the handle's.
- * Errors: the answer's, -CV_DEADLINE, -ENOMEM. */
+ * Errors: the response's, -CV_DEADLINE, -ENOMEM. */
 int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, const void *record, uint32_t timeout_ms,
-               struct buf *answer);
+               struct buf *response);
 
 /* Does the content of this file come from a store, and is nothing of its beginning at hand? Then the object may have changed since
  * its name was looked up, and the first read would find out: -CV_STALE_IDENTITY. Who opened it by name reads a byte first and on
@@ -88,11 +88,11 @@ void client_file_copies(struct curvine_file *file, struct client_original origin
 /* From now on they are shown as they are known, however old that is, and no store is asked. While no request runs. */
 void client_ask_nobody(struct curvine *cv);
 
-/* The same of a worker by its id (one of the answer of MSG workers), over its unix socket when it is on this host. data:
+/* The same of a worker by its id (one of the response of MSG workers), over its unix socket when it is on this host. data:
  * goes along, may be NULL. Of block_read, *answer gets the data, checked against its checksums.
  * Errors: as client_ask; -CV_NO_WORKER the cluster has no such worker; -CV_UNREACHABLE. */
 int client_ask_worker(struct curvine *cv, uint64_t worker, uint16_t type, const struct wire_desc *desc,
-                      const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms, struct buf *answer);
+                      const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms, struct buf *response);
 
 /* Did the leader say, when the session was opened, that it heeds GROUP_KERNEL_CHECKED from this client? */
 bool client_may_cite_kernel(const struct curvine *cv);

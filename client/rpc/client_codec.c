@@ -47,12 +47,12 @@ static void attr_out(const struct rec_attr *a, struct curvine_attr *ret)
         return msg_##msg##_encode(&m, body);                                                                           \
     }
 
-/* An answer's decoder: m is the decoded answer. */
+/* A response's decoder: m is the decoded answer. */
 #define DECODE(msg, ...)                                                                                               \
     static int decode_##msg(struct curvine_request *q, const void *body, size_t n)                                     \
     {                                                                                                                  \
-        struct msg_##msg##_answer m;                                                                                   \
-        int r = msg_##msg##_answer_decode(body, n, &m);                                                                \
+        struct msg_##msg##_response m;                                                                                 \
+        int r = msg_##msg##_response_decode(body, n, &m);                                                              \
         if (r < 0)                                                                                                     \
             return r;                                                                                                  \
         __VA_ARGS__;                                                                                                   \
@@ -127,8 +127,8 @@ ENCODE(readdir, .inode = q->inode, .after = in(q->name), .max_entries = q->max,
 /* The entries, and after them the tags, live in one allocation that client_call frees after done. */
 static int decode_readdir(struct curvine_request *q, const void *body, size_t n)
 {
-    struct msg_readdir_answer m;
-    int r = msg_readdir_answer_decode(body, n, &m);
+    struct msg_readdir_response m;
+    int r = msg_readdir_response_decode(body, n, &m);
     if (r < 0)
         return r;
     bool with_tags = q->flags & CURVINE_LIST_TAGS;
@@ -191,7 +191,7 @@ static const struct client_op ops[CURVINE_OP_COUNT] = {
     CHANGE(CURVINE_CREATE, create),
     CHANGE(CURVINE_OPEN, open),
     READ_NOTHING(CURVINE_RELEASE, close),
-    READ_NOTHING(CURVINE_FSYNC, sync), /* without a file; the answer is for client_sync.c */
+    READ_NOTHING(CURVINE_FSYNC, sync), /* without a file; the response is for client_sync.c */
 };
 
 const struct client_op *client_op_of(enum curvine_op op)

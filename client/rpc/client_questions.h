@@ -7,7 +7,7 @@
 struct client_question {
     uint64_t worker;
     const void *record;
-    struct buf answer; /* the caller frees it */
+    struct buf response; /* the caller frees it */
     int result;
 };
 

@@ -8,9 +8,9 @@
 
 struct cluster_map {
     struct buf body;
-    struct msg_workers_answer answer; /* borrows from body */
-    struct place_member *members;     /* in the answer's order */
-    struct rec_worker *workers;       /* texts borrow from body */
+    struct msg_workers_response response; /* borrows from body */
+    struct place_member *members;         /* in the response's order */
+    struct rec_worker *workers;           /* texts borrow from body */
     unsigned count;
 };
 

@@ -31,18 +31,18 @@ struct client_link {
 
 /* ---- any connection ---- */
 
-static void on_state(struct rpc_client *c, int error, const struct msg_hello_answer *answer, const char *reason,
+static void on_state(struct rpc_client *c, int error, const struct msg_hello_response *response, const char *reason,
                      void *user)
 {
     struct client_worker *w = user;
     w->lost_since_ns = error == 0 ? 0 : atomic_load(&w->lost_since_ns) ?: clock_ns();
 }
 
-static void on_socket_state(struct rpc_client *c, int error, const struct msg_hello_answer *answer, const char *reason,
-                            void *user)
+static void on_socket_state(struct rpc_client *c, int error, const struct msg_hello_response *response,
+                            const char *reason, void *user)
 {
     struct client_worker *w = user;
-    on_state(c, error, answer, reason, user);
+    on_state(c, error, response, reason, user);
     if (error < 0) {
         w->socket_failed_until_ns = clock_ns() + SOCKET_AGAIN_MS * NS_PER_MS;
         client_shared_leave(w);
@@ -105,7 +105,7 @@ struct rpc_client *client_connect(struct loop *loop, struct client_worker *w, co
     return connect_to(loop, w, address, local, false);
 }
 
-/* The answer, or the end of the connection: either will do. */
+/* The response, or the end of the connection: either will do. */
 static void on_ping(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
 }
@@ -159,10 +159,10 @@ struct rpc_client *client_link_use(struct client_link *l)
     return l->conn;
 }
 
-void client_link_used(struct client_link *l, bool answered)
+void client_link_used(struct client_link *l, bool responded)
 {
     l->calls--;
-    if (answered)
+    if (responded)
         note_heard(l);
 }
 

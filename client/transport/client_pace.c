@@ -18,7 +18,7 @@
 #include "base/log.h"
 #include "client/transport/client_transport.h"
 
-#define ANSWER_BYTES   (64u << 10) /* what a round trip counts for */
+#define RESPONSE_BYTES (64u << 10) /* what a round trip counts for */
 #define SLOW_FACTOR    10u
 #define SLOW_MIN_NS    (20 * NS_PER_MS) /* a seek, or a wait for a processor */
 #define OTHERS_MAX     15u              /* whose median is the measure */
@@ -70,16 +70,16 @@ static bool is_slow(const struct client_worker *w, uint64_t ns, uint32_t cost)
 bool client_pace_is_overdue(struct client_worker *w, struct client_pace_mark mark, uint32_t bytes)
 {
     const uint64_t ns = clock_ns() - mark.sent_ns, delivered = w->pace.delivered - mark.delivered;
-    const uint32_t cost = cost_of(ns, delivered + bytes + ANSWER_BYTES);
+    const uint32_t cost = cost_of(ns, delivered + bytes + RESPONSE_BYTES);
     return is_slow(w, ns, cost) || (!delivered && ns >= FAILING_FOR_NS); /* the others may not have been measured */
 }
 
 static enum client_outcome judge_speed(struct client_worker *w, struct client_pace_mark mark, uint64_t ns,
-                                       const struct msg_block_read_answer *a)
+                                       const struct msg_block_read_response *a)
 {
-    const uint64_t delivered = (w->pace.delivered += a->length + ANSWER_BYTES) - mark.delivered;
+    const uint64_t delivered = (w->pace.delivered += a->length + RESPONSE_BYTES) - mark.delivered;
     if (!(a->flags & BLOCK_AT_HAND))
-        return OUTCOME_ANSWERED;
+        return OUTCOME_RESPONDED;
     const uint64_t cost = cost_of(ns, delivered), before = w->pace.cost;
     w->pace.cost = (uint32_t)(before ? (3 * before + cost) / 4 : cost);
     return is_slow(w, ns, (uint32_t)cost) ? OUTCOME_SLOW : OUTCOME_FAST;
@@ -97,7 +97,7 @@ static enum client_outcome judge_error(const struct msg_block_read *read, int er
     case -CV_DEADLINE: return needs_no_store ? OUTCOME_SLOW : OUTCOME_UNKNOWN;
     case -CV_BUSY:
     case -CV_CANCELLED: return OUTCOME_UNKNOWN;
-    default: return OUTCOME_ANSWERED;
+    default: return OUTCOME_RESPONDED;
     }
 }
 
@@ -121,14 +121,14 @@ static void count(struct client_pace *p, enum client_outcome outcome, uint64_t n
 
 enum client_outcome client_pace_note(struct client_worker *w, struct client_pace_mark mark,
                                      const struct msg_block_read *read, int result,
-                                     const struct msg_block_read_answer *answer)
+                                     const struct msg_block_read_response *response)
 {
     struct client_pace *p = &w->pace;
     const uint64_t now = clock_ns(), ns = now - mark.sent_ns;
     const enum client_outcome outcome =
-        read && result == 0 ? judge_speed(w, mark, ns, answer) : judge_error(read, result);
+        read && result == 0 ? judge_speed(w, mark, ns, response) : judge_error(read, result);
     client_report_waited(w->cv, read ? read->block.inode : 0, w->id, ns,
-                         read && result == 0 && read->block.base_length && !(answer->flags & BLOCK_AT_HAND));
+                         read && result == 0 && read->block.base_length && !(response->flags & BLOCK_AT_HAND));
     if (outcome == OUTCOME_UNKNOWN)
         return outcome;
     pthread_mutex_lock(&p->lock);

@@ -19,7 +19,7 @@ struct client_retest {
 static void on_done(struct client_transfer *t, int result)
 {
     struct client_worker *w = t->worker;
-    if (t->outcome == OUTCOME_FAST || t->outcome == OUTCOME_ANSWERED)
+    if (t->outcome == OUTCOME_FAST || t->outcome == OUTCOME_RESPONDED)
         client_pace_recovered(w);
     w->retest_ns = clock_ns() + PAUSE_NS;
     free(take(w->retest));

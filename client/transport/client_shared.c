@@ -5,7 +5,7 @@
  * slots are taken, and with workers that give none, the content follows the message through the socket.
  *
  * A slot may be used again only when the worker has answered, otherwise the worker could write somebody else's bytes.
- * So after a write that ended without an answer (deadline, cancelled, connection lost) the whole memory is left alone:
+ * So after a write that ended without a response (deadline, cancelled, connection lost) the whole memory is left alone:
  * nothing in it changes any more, it is freed with its last slot, and the next write asks for another.
  */
 #include <errno.h>
@@ -57,8 +57,8 @@ void client_shared_leave(struct client_worker *w)
 
 static int map(const struct rpc_frame *f, uint64_t bytes_max, struct client_shared **ret)
 {
-    struct msg_block_memory_answer a;
-    int r = msg_block_memory_answer_decode(f->body, f->header.body_len, &a);
+    struct msg_block_memory_response a;
+    int r = msg_block_memory_response_decode(f->body, f->header.body_len, &a);
     if (r < 0)
         return r;
     if (!f->fd_count || a.bytes < SLOT_BYTES)
@@ -137,16 +137,16 @@ bool client_shared_shows(const struct client_worker *w, const struct rpc_client 
     return true;
 }
 
-void client_shared_give_back(struct client_shared_slot *slot, bool answered)
+void client_shared_give_back(struct client_shared_slot *slot, bool responded)
 {
     struct client_shared *m = take(slot->memory);
     if (!m)
         return;
     m->free[m->free_count++] = slot->number;
     m->used_ns = clock_ns();
-    if (!answered && !m->left)
+    if (!responded && !m->left)
         m->worker->shared = NULL;
-    m->left |= !answered;
+    m->left |= !responded;
     free_when_unused(m);
 }
 

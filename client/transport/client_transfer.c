@@ -11,38 +11,38 @@
 
 #include "base/error.h"
 #include "base/hash.h"
-#include "client/rpc/client_read_answer.h"
+#include "client/rpc/client_read_response.h"
 #include "client/transport/client_transport.h"
 
 /* ---- on the loop of its connection ---- */
 
-static int take_answer(struct client_transfer *t, const struct rpc_frame *f)
+static int take_response(struct client_transfer *t, const struct rpc_frame *f)
 {
     const struct msg_block_read *m = &t->message.read;
     if (!t->loan.into)
         return f->header.type == (MSG_block_sync | 0x8000)
                    ? 0
-                   : msg_block_write_answer_decode(f->body, f->header.body_len, &t->answer.write);
-    int r = client_read_answer(f, m->offset, m->length, &t->answer.read);
+                   : msg_block_write_response_decode(f->body, f->header.body_len, &t->response.write);
+    int r = client_read_check_response(f, m->offset, m->length, &t->response.read);
     if (r == 0)
-        memset(t->loan.into + t->answer.read.length, 0, m->length - t->answer.read.length);
+        memset(t->loan.into + t->response.read.length, 0, m->length - t->response.read.length);
     return r;
 }
 
-static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct client_transfer *t = container_of(call, struct client_transfer, rpc);
-    t->answered = f != NULL;
+    t->responded = f != NULL;
     const bool has_body =
         f && (result == 0 || (result == -ETIME && !t->loan.into)); /* that one has the worker's clock */
-    t->result = has_body ? take_answer(t, f) ?: result : result;
+    t->result = has_body ? take_response(t, f) ?: result : result;
     if (result == -CV_BUSY && !t->loan.into && f && f->header.body_len) /* see MSG block_write */
         t->result = -CV_STORE_WORKS;
     t->outcome =
-        client_pace_note(t->worker, t->mark, t->loan.into ? &t->message.read : NULL, t->result, &t->answer.read);
+        client_pace_note(t->worker, t->mark, t->loan.into ? &t->message.read : NULL, t->result, &t->response.read);
     if (!t->link)
         return t->done(t, t->result);
-    client_link_used(t->link, t->answered);
+    client_link_used(t->link, t->responded);
     client_task_end(&t->task);
 }
 
@@ -96,12 +96,12 @@ static void run_cancel(struct client_task *task)
 
 /* ---- on the control loop ---- */
 
-/* Who has cancelled it has acted on that, so an answer that was faster does not count. */
+/* Who has cancelled it has acted on that, so a response that was faster does not count. */
 static void came_back(struct client_transfer *t)
 {
     if (--t->away)
         return;
-    t->answered &= !t->cancelled;
+    t->responded &= !t->cancelled;
     if (t->cancelled || t->link)
         return t->done(t, t->cancelled ? -CV_CANCELLED : t->result);
     struct rpc_client *conn = client_worker_conn(t->worker, false);
@@ -125,7 +125,7 @@ static void begin(struct client_transfer *t, struct client_worker *w, uint64_t d
 {
     assert(!client_transfer_busy(t));
     *t = (struct client_transfer){.done = t->done,
-                                  .rpc = {.done = on_answer, .loan = &t->loan},
+                                  .rpc = {.done = on_response, .loan = &t->loan},
                                   .worker = w,
                                   .deadline_ns = deadline_ns,
                                   .outcome = OUTCOME_UNKNOWN,

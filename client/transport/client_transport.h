@@ -29,7 +29,7 @@
 struct client_pace {
     _Atomic bool avoided;       /* it is much slower than the others, or fails */
     _Atomic uint32_t cost;      /* ns for a KiB that it had at hand, lately; 0: not known */
-    _Atomic uint64_t delivered; /* bytes, with a fixed amount for each answer */
+    _Atomic uint64_t delivered; /* bytes, with a fixed amount for each response */
     pthread_mutex_t lock;       /* guards all below */
     struct outcomes outcomes;   /* since the last report */
     unsigned strikes, relapses;
@@ -61,7 +61,7 @@ struct client_worker {
     uint64_t socket_failed_until_ns;         /* TCP till then */
     _Atomic uint64_t keeps_nothing_until_ns; /* it is not asked about host copies till then */
     struct client_link **links;              /* by loop_choice.index, TCP then unix; made with the first */
-    _Atomic uint64_t heard_ns;               /* when a link last had an answer. Any thread, like the next two */
+    _Atomic uint64_t heard_ns;               /* when a link last had a response. Any thread, like the next two */
     _Atomic uint64_t lost_since_ns;          /* since when connections to it fail; 0: the latest did not */
     _Atomic uint64_t silent_ns;              /* when it was last given up for its silence; 0: never */
     struct client_holds holds;               /* its files that are open here */
@@ -123,7 +123,7 @@ unsigned client_worker_map_choose(const struct client_worker_map *m, uint64_t in
 /* ---- client_pace.c: any thread ---- */
 
 enum client_outcome {
-    OUTCOME_ANSWERED, /* it says nothing of the worker's speed */
+    OUTCOME_RESPONDED, /* it says nothing of the worker's speed */
     OUTCOME_FAST,
     OUTCOME_SLOW,
     OUTCOME_FAILED,
@@ -139,7 +139,7 @@ struct client_pace_mark client_pace_mark(const struct client_worker *w);
 /* A request has ended with this result. read: NULL if it was none. answer: of a read that has succeeded. */
 enum client_outcome client_pace_note(struct client_worker *w, struct client_pace_mark mark,
                                      const struct msg_block_read *read, int result,
-                                     const struct msg_block_read_answer *answer);
+                                     const struct msg_block_read_response *response);
 /* Is a read that still waits slow already, if the worker has the data at hand? */
 bool client_pace_is_overdue(struct client_worker *w, struct client_pace_mark mark, uint32_t bytes);
 /* We stop waiting for a request, which is OUTCOME_SLOW or OUTCOME_FAILED. After a read, the worker is avoided from now on. */
@@ -163,7 +163,7 @@ void client_generations_fini(struct client_worker *w);
 struct client_shared_slot {
     struct client_shared *memory;
     uint32_t number;
-    bool unanswered; /* a write from it has ended without an answer */
+    bool no_response; /* a write from it has ended without a response */
 };
 
 /* True: n bytes may go by the slot on this connection. False: they follow the message. */
@@ -174,7 +174,7 @@ uint8_t *client_shared_bytes(const struct client_shared_slot *slot); /* CLIENT_I
 bool client_shared_shows(const struct client_worker *w, const struct rpc_client *conn,
                          const struct client_shared_slot *slot, const uint8_t *data, uint32_t *ret_offset);
 /* The call has ended. answered: by the worker, so nobody reads the slot any more. Does nothing when none was taken. */
-void client_shared_give_back(struct client_shared_slot *slot, bool answered);
+void client_shared_give_back(struct client_shared_slot *slot, bool responded);
 void client_shared_leave(struct client_worker *w); /* the connection is over, or will be */
 bool client_shared_tick(struct curvine *cv);       /* true: idle ones are still to be emptied */
 
@@ -221,7 +221,7 @@ uint64_t client_link_silent_ms(const struct client_link *l); /* any thread, like
 struct loop *client_link_loop(const struct client_link *l);
 /* On its data loop: before and after a call. */
 struct rpc_client *client_link_use(struct client_link *l);
-void client_link_used(struct client_link *l, bool answered);
+void client_link_used(struct client_link *l, bool responded);
 
 /* ---- client_transfer.c ---- */
 
@@ -229,12 +229,12 @@ void client_link_used(struct client_link *l, bool answered);
 struct client_transfer {
     /* Never from inside. result: as of rpc_call.done, or -CV_BAD_CHECKSUM. */
     void (*done)(struct client_transfer *t, int result);
-    bool answered; /* the result is the worker's */
+    bool responded; /* the result is the worker's */
     enum client_outcome outcome;
     union {
-        struct msg_block_read_answer read; /* without crcs */
-        struct msg_block_write_answer write;
-    } answer;
+        struct msg_block_read_response read; /* without crcs */
+        struct msg_block_write_response write;
+    } response;
 
     /* Private. */
     struct rpc_call rpc;

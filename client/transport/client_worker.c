@@ -116,7 +116,7 @@ static int set_address(char **at, struct rpc_client **client, struct text t)
     return 0;
 }
 
-static void take_states(struct curvine *cv, const struct msg_workers_answer *a)
+static void take_states(struct curvine *cv, const struct msg_workers_response *a)
 {
     struct client_content *c = cv->content;
     for (unsigned i = 0; i < c->worker_count; i++)
@@ -136,7 +136,7 @@ static void take_states(struct curvine *cv, const struct msg_workers_answer *a)
 }
 
 /* Call this after take_states(). A new address ends the waiting calls, and they check whether the worker is up. */
-static void take_addresses(struct curvine *cv, const struct msg_workers_answer *a)
+static void take_addresses(struct curvine *cv, const struct msg_workers_response *a)
 {
     rec_for_each (worker, r, &a->workers) {
         struct client_worker *w = client_worker_find(cv, r.worker);
@@ -161,9 +161,9 @@ static void on_map(struct client_master_call *m, int result)
 {
     struct curvine *cv = m->user;
     struct client_content *c = cv->content;
-    struct msg_workers_answer a;
+    struct msg_workers_response a;
     if (result == 0)
-        result = msg_workers_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_workers_response_decode(m->response.p, m->response.n, &a);
     if (result == 0) {
         c->map_has_digests = a.digests.n == sizeof(c->map_digests);
         if (c->map_has_digests)

@@ -54,18 +54,18 @@ void urls_note_outage(struct curvine_urls *u, int error, const char *path, uint6
 
 /* ---- the attachments ---- */
 
-static int ask_list(struct curvine *cv, uint32_t flags, struct buf *body, struct msg_attachment_list_answer *ret)
+static int ask_list(struct curvine *cv, uint32_t flags, struct buf *body, struct msg_attachment_list_response *ret)
 {
     struct msg_attachment_list m = {.head = client_thread_head()};
     m.head.flags |= flags;
     int r = client_ask(cv, MSG_attachment_list, msg_attachment_list_desc(), &m, 0, body);
-    return r < 0 ? r : msg_attachment_list_answer_decode(body->p, body->n, ret);
+    return r < 0 ? r : msg_attachment_list_response_decode(body->p, body->n, ret);
 }
 
 int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const char *url, void *arg), void *arg)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     int r = ask_list(cv, OP_KNOWS_FROZEN, &body, &list);
     if (r < 0)
         return r;
@@ -82,7 +82,7 @@ int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const 
 static int fetch_list(struct curvine_urls *u)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     const uint64_t notices = u->notices;
     int r = ask_list(u->cv, OP_WITH_HIDDEN, &body, &list); /* programs of 0.4 read the saved list, too */
     if (r < 0)
@@ -214,7 +214,7 @@ int curvine_urls_open(const struct curvine_options *options, size_t options_size
         if (*texts[i] && !(*texts[i] = strdup(*texts[i])))
             r = -ENOMEM;
     u->knowledge = urls_saved_init(&u->saved, &u->options, &u->body);
-    if (u->knowledge && msg_attachment_list_answer_decode(u->body.p, u->body.n, &u->list) < 0)
+    if (u->knowledge && msg_attachment_list_response_decode(u->body.p, u->body.n, &u->list) < 0)
         u->knowledge = URLS_NOTHING;
     r = r < 0 ? r : thread_start(&u->watcher, "cv-urls", watch, u);
     if (r < 0) {

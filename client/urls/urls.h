@@ -27,7 +27,7 @@ struct urls_saved {
     int fd;
 };
 
-/* The list is the body of an attachment_list_answer. */
+/* The list is the body of an attachment_list_response. */
 enum urls_knowledge urls_saved_init(struct urls_saved *s, const struct curvine_options *options, struct buf *ret);
 void urls_saved_update(struct urls_saved *s, const struct buf *body);
 void urls_saved_fini(struct urls_saved *s);
@@ -55,7 +55,7 @@ struct curvine_urls {
     bool tried; /* the first attempt has ended */
     enum urls_knowledge knowledge;
     struct buf body; /* list borrows from it */
-    struct msg_attachment_list_answer list;
+    struct msg_attachment_list_response list;
     struct urls_read {
         char path[sizeof(((struct curvine_place *)0)->path)];
         uint64_t offset;
@@ -64,7 +64,7 @@ struct curvine_urls {
 };
 
 bool urls_is_outage(int error);
-/* Neither waiting nor the store is the answer to it. */
+/* Neither waiting nor the store is the response to it. */
 bool urls_is_refusal(int error);
 
 /* The cluster has not answered. path may be "". */

@@ -91,12 +91,12 @@ static int compare(struct curvine_object *o, const struct curvine_attr *attr, bo
     if (!*id->tags && !fresh)
         return -CV_STALE_IDENTITY;
     const struct msg_object m = {client_thread_head(), attr->inode};
-    struct msg_object_answer answer;
+    struct msg_object_response response;
     struct buf body cleanup(buf_fini) = {0};
     int r = client_ask(o->urls->cv, MSG_object, msg_object_desc(), &m, 0, &body);
-    if (r < 0 || (r = msg_object_answer_decode(body.p, body.n, &answer)) < 0)
+    if (r < 0 || (r = msg_object_response_decode(body.p, body.n, &response)) < 0)
         return r;
-    if (*id->tags ? !has_tag(id->tags, answer.etag) : answer.mtime_ns / NS_PER_S != id->mtime_ns / NS_PER_S)
+    if (*id->tags ? !has_tag(id->tags, response.etag) : response.mtime_ns / NS_PER_S != id->mtime_ns / NS_PER_S)
         return -CV_STALE_IDENTITY;
     if (*id->tags || id->mtime_ns + SETTLED_S * NS_PER_S < clock_wall_ns())
         *slot_of(o->urls, hash) = hash;

@@ -26,7 +26,7 @@ static bool stays_here(const struct client_call *call, const struct client_inode
            (!(q->valid & CURVINE_SET_ATIME) || q->atime_ns); /* a commit cannot say the time 0 */
 }
 
-bool client_attr_answer(struct client_call *call)
+bool client_attr_serve(struct client_call *call)
 {
     struct curvine_request *q = call->request;
     struct client_view *view = client_view_of(call->cv);

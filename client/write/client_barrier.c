@@ -30,7 +30,7 @@ static bool gives_privilege(const struct client_call *call)
 bool client_barrier_hold(struct client_call *call)
 {
     struct curvine_request *q = call->request;
-    bool waits = !call->answer && (truncates(q) || gives_privilege(call));
+    bool waits = !call->response && (truncates(q) || gives_privilege(call));
     if (!waits || (!truncates(q) && !client_inode_find(call->cv, q->inode)))
         return false;
     /* The file need not be open yet: another thread may open and write it while the truncation waits at the leader. */

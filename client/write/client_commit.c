@@ -65,7 +65,7 @@ static struct commit *commit_new(struct client_inode *in)
     return c;
 }
 
-static void take_commit(struct commit *c, const struct msg_write_commit_answer *a)
+static void take_commit(struct commit *c, const struct msg_write_commit_response *a)
 {
     struct client_inode *in = c->in;
     pthread_rwlock_wrlock(&in->lock);
@@ -123,7 +123,7 @@ static bool overtaken_by_grant(struct commit *c)
             return false;
         newer |= e->epoch != c->lengths[i].epoch;
     }
-    in->writer->commit_after_grant = !newer && in->pending.grant_call; /* its answer will tell */
+    in->writer->commit_after_grant = !newer && in->pending.grant_call; /* its response will tell */
     return newer || in->writer->commit_after_grant;
 }
 
@@ -194,9 +194,9 @@ static void on_commit(struct client_master_call *m, int result)
 {
     struct commit *c = m->user;
     struct client_inode *in = c->in;
-    struct msg_write_commit_answer a;
+    struct msg_write_commit_response a;
     if (result == 0)
-        result = msg_write_commit_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_write_commit_response_decode(m->response.p, m->response.n, &a);
     in->pending.commit_call = NULL;
     struct curvine_file *sealer = take(in->writer->sealer);
     bool later = client_worker_error(result);                   /* no master: again with the next tick */

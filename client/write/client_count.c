@@ -33,9 +33,9 @@ static void on_count(struct rpc_call *call, int result, const struct rpc_frame *
     struct count *x = container_of(call, struct count, rpc);
     struct client_inode *in = x->in;
     struct client_extent *e = client_extent_find(in, x->block);
-    struct msg_block_holes_answer a;
+    struct msg_block_holes_response a;
     if (result == 0)
-        result = msg_block_holes_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_block_holes_response_decode(f->body, f->header.body_len, &a);
     if (result == 0 && e && e->version == x->version && e->epoch == x->epoch) {
         e->holes = a.holes;
         e->counted = true;

@@ -353,9 +353,9 @@ static void on_durable(struct client_master_call *m, int result)
     struct client_durable *d = m->user;
     struct client_io *io = d->io;
     struct client_inode *in = d->in;
-    struct msg_sync_answer a;
+    struct msg_sync_response a;
     if (result == 0)
-        result = msg_sync_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_sync_response_decode(m->response.p, m->response.n, &a);
     if (result == 0)
         client_acks_told(in->cv, a.early, a.generation, 0);
     if (result == 0 && in->writer->unsure) {

@@ -75,7 +75,7 @@ static void free_memory(struct curvine *cv, struct buffer *b)
 {
     cv->content->gather_bytes -= b->capacity;
     client_bytes_give_back(cv, b->bytes);
-    client_shared_give_back(&b->slot, !b->slot.unanswered);
+    client_shared_give_back(&b->slot, !b->slot.no_response);
     free(b);
 }
 

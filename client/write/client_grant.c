@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asks the master for the right to write blocks, and takes its answer into the layout. One grant of a file is on its way at a time. */
+/* Asks the master for the right to write blocks, and takes its response into the layout. One grant of a file is on its way at a time. */
 #include <stdlib.h>
 
 #include "client/write/client_piece.h"
@@ -15,7 +15,7 @@ static void carry_unsynced(struct client_extent *e, const struct rec_extent *r)
     e->syncing = e->syncing == e->version ? r->version : e->syncing;
 }
 
-int client_grant_take(struct client_inode *in, const struct msg_write_grant_answer *a)
+int client_grant_take(struct client_inode *in, const struct msg_write_grant_response *a)
 {
     int r = 0;
     client_overwrites_told(in, &a->layout, 0);

@@ -6,7 +6,7 @@
  * writes that overlap them. Small files have their content at the master, where nothing is to be allocated.
  *
  * SEEK uses the layout: a block nobody wrote is a hole, one without holes is data. The worker is asked only about a
- * block that has both. When in doubt the answer is "data", so that nobody misses content.
+ * block that has both. When in doubt the response is "data", so that nobody misses content.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -175,9 +175,9 @@ static void on_statfs(struct client_master_call *m, int result)
 {
     struct space_check *x = container_of(m, struct space_check, call);
     struct client_io *io = x->io;
-    struct msg_statfs_answer a = {0};
+    struct msg_statfs_response a = {0};
     if (result == 0)
-        result = msg_statfs_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_statfs_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
     free(x);
     io->outstanding--;
@@ -256,11 +256,11 @@ static void on_holes(struct rpc_call *call, int result, const struct rpc_frame *
     struct seek *x = container_of(call, struct seek, rpc);
     struct client_io *io = x->io;
     uint64_t start = x->start;
-    struct msg_block_holes_answer a;
+    struct msg_block_holes_response a;
     if (result == 0)
-        result = msg_block_holes_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_block_holes_response_decode(f->body, f->header.body_len, &a);
     if (result < 0) /* who cannot be asked may have data there */
-        a = (struct msg_block_holes_answer){.data = (uint32_t)(io->position - start), .hole = x->valid};
+        a = (struct msg_block_holes_response){.data = (uint32_t)(io->position - start), .hole = x->valid};
     free(x);
     io->asked = NULL;
     bool moved = (result == -CV_STALE_EPOCH || result == -ENODATA) && io->turns++ < SEEK_TURNS;

@@ -17,7 +17,7 @@
  * while a piece is on its way, and for good if we die then. That is invisible beyond the committed length. Below it the master has to
  * know first: a grant says that we overwrite, and a commit that it covers a piece that has not ended well.
  *
- * A write that got no answer may still reach its worker, also after it was sent again. That does harm only if the same bytes change
+ * A write that got no response may still reach its worker, also after it was sent again. That does harm only if the same bytes change
  * later. So the next overwrite first commits the block's length, and then waits for a new epoch, under which workers refuse the old write.
  * An overwrite also needs our lease, and workers refuse it when that has ended (wire/write_clock.h).
  *
@@ -103,9 +103,9 @@ static bool grant_awaits_uploads(const struct client_inode *in)
 static void on_grant(struct client_master_call *m, int result)
 {
     struct client_inode *in = m->user;
-    struct msg_write_grant_answer a;
+    struct msg_write_grant_response a;
     if (result == 0)
-        result = msg_write_grant_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_write_grant_response_decode(m->response.p, m->response.n, &a);
     /* Another host has written where gathered bytes belong. A new leader or session does not know that we had lost our turn. */
     if (result == 0 && in->writer->gather.count && a.attr.size > in->layout.size)
         result = -CV_STALE_EPOCH;
@@ -412,7 +412,7 @@ static void settle_arrived(struct client_inode *in)
     }
 }
 
-static void piece_answered(struct client_piece *p)
+static void on_piece_response(struct client_piece *p)
 {
     struct client_inode *in = p->in;
     struct client_content *c = in->cv->content;
@@ -466,7 +466,7 @@ static void send_ended(struct piece_send *s, int result)
     if (result < 0 && (!p->result || result == -CV_STALE_EPOCH || result == -ETIME))
         p->result = result;
     if (--p->outstanding == 0)
-        piece_answered(p);
+        on_piece_response(p);
     else if (result == 0 && p->in->layout.marks)
         loop_timer_start(p->in->cv->loop, &p->timer, clock_ns() + CLIENT_WATCH_MS * NS_PER_MS);
 }
@@ -482,8 +482,8 @@ static void on_sent(struct client_transfer *transfer, int result)
 {
     struct piece_send *s = container_of(transfer, struct piece_send, transfer);
     struct client_piece *p = s->piece;
-    const struct msg_block_write_answer m = transfer->answer.write;
-    if (!transfer->answered && result != -CV_UNREACHABLE && result != -CV_BUSY) /* those were never sent */
+    const struct msg_block_write_response m = transfer->response.write;
+    if (!transfer->responded && result != -CV_UNREACHABLE && result != -CV_BUSY) /* those were never sent */
         note_late(s);
     result = result_of(p, result);
     if (result == -CV_STORE_WORKS)
@@ -493,10 +493,10 @@ static void on_sent(struct client_transfer *transfer, int result)
         t->last_boot = 0;
         result = -CV_BUSY;
     }
-    client_shared_give_back(&s->slot, transfer->answered);
-    if (!transfer->answered && p->io && p->io->slot)
-        p->io->slot->unanswered = true;
-    if (result == -ETIME && transfer->answered)
+    client_shared_give_back(&s->slot, transfer->responded);
+    if (!transfer->responded && p->io && p->io->slot)
+        p->io->slot->no_response = true;
+    if (result == -ETIME && transfer->responded)
         s->worker->clock = (struct write_clock){m.clock, clock_ns()};
     if (result == 0) {
         s->boot = m.boot;

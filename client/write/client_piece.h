@@ -46,7 +46,7 @@ struct client_piece {
 /* Does nothing if it cannot be asked for now. In done(), m->user is the inode, with a reference, and m->q.offset the handle. */
 void client_grant_want(struct client_inode *in, uint32_t block, bool overwrites, uint64_t deadline_ns,
                        void (*done)(struct client_master_call *m, int result));
-int client_grant_take(struct client_inode *in, const struct msg_write_grant_answer *a);
+int client_grant_take(struct client_inode *in, const struct msg_write_grant_response *a);
 
 /* ---- client_stream.c ---- */
 
@@ -56,4 +56,4 @@ bool client_stream_lets_go(const struct client_piece *p,
 bool client_stream_is_current(const struct client_piece *p); /* it was sent in this round */
 bool client_stream_is_given_up(const struct client_piece *p);
 void client_stream_begin_round(struct client_inode *in);
-void client_stream_watch_boot(const struct piece_send *s); /* it has an answer; before client_touch() */
+void client_stream_watch_boot(const struct piece_send *s); /* it has a response; before client_touch() */

@@ -14,7 +14,7 @@ static bool is_allowed(const struct client_inode *in, uint64_t end)
     return !in->layout.size_limit || end < in->layout.size_limit || end <= max(client_size(in), in->pending.size_next);
 }
 
-/* Those who wait go on in their order. The answer holds for them only. */
+/* Those who wait go on in their order. The response holds for them only. */
 static void wake(struct client_inode *in, uint64_t granted, uint64_t refused)
 {
     struct client_quota *q = &in->writer->quota;
@@ -28,12 +28,12 @@ static void wake(struct client_inode *in, uint64_t granted, uint64_t refused)
 }
 
 /* With another error the write goes on, and meets that error itself. */
-static void on_answer(struct client_master_call *m, int result)
+static void on_response(struct client_master_call *m, int result)
 {
     struct client_inode *in = m->user;
     struct client_quota *q = &in->writer->quota;
-    struct msg_quota_grow_answer a;
-    if (result == 0 && msg_quota_grow_answer_decode(m->answer.p, m->answer.n, &a) == 0)
+    struct msg_quota_grow_response a;
+    if (result == 0 && msg_quota_grow_response_decode(m->response.p, m->response.n, &a) == 0)
         in->layout.size_limit = a.size_limit;
     client_master_call_fini(m);
     free(m);
@@ -57,7 +57,7 @@ void client_quota_advance(struct client_inode *in)
     client_inode_ref(in);
     m->user = in;
     q->asking = true;
-    client_master_call(in->cv, m, MSG_quota_grow, false, false, msg_quota_grow_desc(), &ask, UINT64_MAX, on_answer);
+    client_master_call(in->cv, m, MSG_quota_grow, false, false, msg_quota_grow_desc(), &ask, UINT64_MAX, on_response);
 }
 
 bool client_quota_waits(struct client_io *io, uint64_t end)

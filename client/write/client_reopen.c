@@ -89,9 +89,9 @@ static void on_reopened(struct client_master_call *m, int result)
     struct curvine_file *f = o->file;
     struct client_inode *in = f->inode;
     struct curvine *cv = in->cv;
-    struct msg_open_answer a;
+    struct msg_open_response a;
     if (result == 0)
-        result = msg_open_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_open_response_decode(m->response.p, m->response.n, &a);
     if (result == 0) {
         if (f->handle && a.handle != f->handle) /* masters of 0.1.0 may give the same number again */
             close_old(in, f->handle);
@@ -167,11 +167,11 @@ static void on_reasserted(struct client_master_call *m, int result)
 {
     struct reassertion *t = container_of(m, struct reassertion, call);
     struct curvine *cv = t->cv;
-    struct msg_reassert_answer a = {0};
+    struct msg_reassert_response a = {0};
     if (result == -EPERM && !t->as_self)
         cv->content->as_self = true; /* a process without privileges, on a unix socket */
     if (result == 0)
-        result = msg_reassert_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_reassert_response_decode(m->response.p, m->response.n, &a);
     if (result == 0 && a.results.n != 4 * t->count)
         result = -CV_BAD_MESSAGE;
     cv->content->reassertions--;

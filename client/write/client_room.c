@@ -17,15 +17,15 @@
 #define GROWTH       4 /* the oldest entries may lie on other workers than the full one */
 #define MOST_BYTES   (1ull << 50)
 
-static void on_answer(struct client_master_call *m, int result)
+static void on_response(struct client_master_call *m, int result)
 {
     struct curvine *cv = m->user;
     struct client_room *room = &cv->content->room;
-    struct msg_trash_room_answer a;
+    struct msg_trash_room_response a;
     room->asking = false;
-    room->answered_ns = clock_ns();
-    if (result == 0 && msg_trash_room_answer_decode(m->answer.p, m->answer.n, &a) == 0 && a.comes)
-        cv->deleted_ns = room->answered_ns;
+    room->responded_ns = clock_ns();
+    if (result == 0 && msg_trash_room_response_decode(m->response.p, m->response.n, &a) == 0 && a.comes)
+        cv->deleted_ns = room->responded_ns;
     else
         room->bytes = 0;
     client_master_call_fini(m);
@@ -42,13 +42,13 @@ static void ask(struct curvine *cv, bool again)
     room->bytes = again && room->bytes ? min(room->bytes * GROWTH, MOST_BYTES) : FIRST_BYTES;
     const struct msg_trash_room q = {{.uid = geteuid(), .gid = getegid()}, room->bytes};
     m->user = cv;
-    client_master_call(cv, m, MSG_trash_room, false, false, msg_trash_room_desc(), &q, UINT64_MAX, on_answer);
+    client_master_call(cv, m, MSG_trash_room, false, false, msg_trash_room_desc(), &q, UINT64_MAX, on_response);
 }
 
 bool client_room_comes(struct curvine *cv)
 {
     const struct client_room *room = &cv->content->room;
-    uint64_t now = clock_ns(), since_ms = (now - room->answered_ns) / NS_PER_MS;
+    uint64_t now = clock_ns(), since_ms = (now - room->responded_ns) / NS_PER_MS;
     if (!room->asking && since_ms >= ASK_AGAIN_MS)
         ask(cv, since_ms < DELETED_MS);
     return room->asking || (cv->deleted_ns && now - cv->deleted_ns < DELETED_MS * NS_PER_MS);
@@ -62,7 +62,7 @@ bool client_room_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bo
         return false;
     f->since_ns = f->since_ns ?: now;
     f->may_spill = may_spill;
-    return f->answered_ns < refused_ns || f->asking || f->spilling || now < f->hope_ns;
+    return f->responded_ns < refused_ns || f->asking || f->spilling || now < f->hope_ns;
 }
 
 void client_room_seen(struct curvine *cv, uint64_t bytes)

@@ -48,8 +48,8 @@ void client_acks_told(struct curvine *cv, bool early, uint64_t generation, uint6
 int client_sync_decode(struct client_call *call, const void *body, uint32_t n)
 {
     struct curvine *cv = call->cv;
-    struct msg_sync_answer a;
-    int r = msg_sync_answer_decode(body, n, &a);
+    struct msg_sync_response a;
+    int r = msg_sync_response_decode(body, n, &a);
     if (r < 0)
         return r;
     client_acks_told(cv, a.early, a.generation, 0);

@@ -44,9 +44,9 @@ static void take_turn(struct client_inode *in, bool wanted)
 static void on_turn(struct client_master_call *m, int result)
 {
     struct client_inode *in = m->user;
-    struct msg_write_turn_answer a = {0};
+    struct msg_write_turn_response a = {0};
     if (result == 0)
-        result = msg_write_turn_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_write_turn_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
     free(m);
     in->writer->turn.asking = false;

@@ -42,7 +42,7 @@ static void end_spilling(struct client_inode *in)
     client_pieces_send(in);
 }
 
-static void take_outlook(struct client_inode *in, const struct msg_writeback_room_answer *a, uint64_t now)
+static void take_outlook(struct client_inode *in, const struct msg_writeback_room_response *a, uint64_t now)
 {
     struct client_full *f = &in->writer->full;
     struct client_room *room = &in->cv->content->room;
@@ -74,7 +74,7 @@ static void take_outlook(struct client_inode *in, const struct msg_writeback_roo
         f->hope_ns = released_ns + in->cv->options.timeout_ms * NS_PER_MS;
         client_writes_extend(in, released_ns);
     }
-    if (a->outlook == OUTLOOK_OTHERS || (f->answered_ns < f->since_ns && a->progress != f->progress))
+    if (a->outlook == OUTLOOK_OTHERS || (f->responded_ns < f->since_ns && a->progress != f->progress))
         f->settled_ns = now + SETTLE_NS;
     if (comes && a->progress != f->progress)
         client_writes_extend(in, now);
@@ -87,20 +87,20 @@ static bool is_willing(const struct client_full *f)
     return f->may_spill && !f->spilled;
 }
 
-static void on_answer(struct client_master_call *m, int result)
+static void on_response(struct client_master_call *m, int result)
 {
     struct question *x = m->user;
     struct client_inode *in = x->in;
     struct client_full *f = &in->writer->full;
-    struct msg_writeback_room_answer a = {0};
+    struct msg_writeback_room_response a = {0};
     uint64_t now = clock_ns();
     if (result == 0) /* an older master does not know the question */
-        result = msg_writeback_room_answer_decode(m->answer.p, m->answer.n, &a);
+        result = msg_writeback_room_response_decode(m->response.p, m->response.n, &a);
     f->asking = false;
     take_outlook(in, &a, now);
     if (x->premature && a.outlook == OUTLOOK_PAST)
         f->hope_ns = now + GRACE_NS;
-    f->answered_ns = f->asked_ns;
+    f->responded_ns = f->asked_ns;
     bool impatient = a.outlook == OUTLOOK_OTHERS && now > f->since_ns + PATIENCE_NS;
     if (!x->idle && a.outlook == OUTLOOK_MOVE) {
         f->spilling = f->moving = f->since_ns;
@@ -137,7 +137,7 @@ static void ask(struct client_inode *in, enum writeback_asker asker, uint64_t no
     in->writer->full.asked_ns = now;
     client_inode_ref(in);
     client_master_call(in->cv, &x->call, MSG_writeback_room, false, false, msg_writeback_room_desc(), &q, now + ASK_NS,
-                       on_answer);
+                       on_response);
 }
 
 static void spill(struct client_inode *in, uint64_t now)

@@ -147,19 +147,19 @@ void client_write_ended(struct client_io *io)
 }
 
 /* Its bytes are taken, whatever has ended its wait. */
-static void answer_gathered(struct client_io *io)
+static void complete_gathered(struct client_io *io)
 {
     io->error = 0;
     write_end(io);
 }
 
-/* The answer comes first, so the writer goes on while we send. One that is far ahead gets it when a buffer has arrived. */
+/* The response comes first, so the writer goes on while we send. One that is far ahead gets it when a buffer has arrived. */
 static void end_gathered(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     client_inode_ref(in);
     if (in->writer->gather.count > client_gather_depth(in))
-        client_io_wait(io, &in->writer->drain_waiting, answer_gathered);
+        client_io_wait(io, &in->writer->drain_waiting, complete_gathered);
     else
         write_end(io);
     client_gather_send(in);

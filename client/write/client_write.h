@@ -8,7 +8,7 @@
 
 int client_writer_new(struct client_inode *in); /* Errors: -ENOMEM */
 void client_writer_free(struct client_inode *in);
-/* Both before f joins the open files. overtaken: a notice came before the answer to q. */
+/* Both before f joins the open files. overtaken: a notice came before the response to q. */
 void client_writer_open(struct client_inode *in, struct curvine_file *f, struct curvine_request *q,
                         const struct rec_layout *layout, bool overtaken);
 void client_writer_restore(struct client_inode *in, struct curvine_file *f, const struct resume_file *row);
@@ -74,7 +74,7 @@ void client_turn_called(struct client_inode *in, bool by_copy); /* NOTICE_TURN *
 
 /* ---- client_attr.c ---- */
 
-bool client_attr_answer(struct client_call *call); /* true: its results are set, and the master need not be asked */
+bool client_attr_serve(struct client_call *call); /* true: its results are set, and the master need not be asked */
 
 /* ---- client_reopen.c ---- */
 

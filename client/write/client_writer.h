@@ -47,10 +47,10 @@ struct client_gather {
 
 /* Pieces have found no room: client_uploads.c. */
 struct client_full {
-    uint64_t since_ns;              /* 0: they have not, or one has found some since, or none is left */
-    uint64_t hope_ns;               /* they keep trying until then */
-    uint64_t settled_ns;            /* by then the uploads of other files have made their room */
-    uint64_t asked_ns, answered_ns; /* when the last question was asked; and the last one that has its answer */
+    uint64_t since_ns;               /* 0: they have not, or one has found some since, or none is left */
+    uint64_t hope_ns;                /* they keep trying until then */
+    uint64_t settled_ns;             /* by then the uploads of other files have made their room */
+    uint64_t asked_ns, responded_ns; /* when the last question was asked; and the last one that has its response */
     uint64_t progress;
     bool asking;
     bool may_spill;      /* the upload of this file would help them */
@@ -68,7 +68,7 @@ struct client_full {
 /* client_quota.c */
 struct client_quota {
     uint64_t wanted;           /* the size that the first of the waiting asks for; 0: none does */
-    uint64_t granted, refused; /* that size, while the answer wakes them */
+    uint64_t granted, refused; /* that size, while the response wakes them */
     struct list waiting;       /* client_io, in order */
     bool asking;
 };
@@ -76,7 +76,7 @@ struct client_quota {
 /* Why fsync has to reach a worker. The stronger reason counts. */
 enum client_unsynced {
     UNSYNCED_NOTHING,
-    UNSYNCED_PERHAPS, /* the file was opened with more blocks than the answer named */
+    UNSYNCED_PERHAPS, /* the file was opened with more blocks than the response named */
     UNSYNCED_EARLIER, /* it had a block when the file was opened, and the writer may have closed without fsync */
     UNSYNCED_OURS,
 };

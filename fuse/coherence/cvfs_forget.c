@@ -16,8 +16,8 @@
 #define RETRY_NS        (200 * NS_PER_MS) /* a partial drop can meet a page that was locked just then */
 #define READS_NS        NS_PER_S          /* well within a lease */
 
-/* The kernel does not say when it has taken an answer. It has taken one of these, unless as many callers wait at once. */
-#define UNCACHED_ANSWERS 256
+/* The kernel does not say when it has taken a response. It has taken one of these, unless as many callers wait at once. */
+#define UNCACHED_RESPONSES 256
 
 struct work {
     struct list link;
@@ -436,7 +436,7 @@ uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)
 
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)
 {
-    cvfs_node_set_uncached(&fs->nodes, directory, UNCACHED_ANSWERS);
+    cvfs_node_set_uncached(&fs->nodes, directory, UNCACHED_RESPONSES);
     if (forget_inode(fs, cvfs_node_of(fs, directory, false), ATTRIBUTES_ONLY, 0, 0) < 0)
         cvfs_node_set_uncached(&fs->nodes, directory, 0); /* no FORGET would free the entry */
 }

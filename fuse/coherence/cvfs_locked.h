@@ -14,7 +14,7 @@ struct cvfs_range {
     uint64_t offset, end; /* multiples of the page size */
 };
 
-/* A READ or a WRITE begins to wait. is_read: its answer fills these bytes of the page cache with what it finds from now on. */
+/* A READ or a WRITE begins to wait. is_read: its response fills these bytes of the page cache with what it finds from now on. */
 void cvfs_locked_begin(struct cvfs_request *r, uint64_t offset, uint64_t end, bool is_read);
 /* Returns whether a drop has skipped the pages of this READ. */
 bool cvfs_locked_end(struct cvfs_request *r);

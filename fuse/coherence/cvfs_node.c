@@ -294,21 +294,21 @@ uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown)
 }
 
 /* Locked. */
-static void set_uncached(struct cvfs_node_shard *s, struct cvfs_node *node, uint16_t answers)
+static void set_uncached(struct cvfs_node_shard *s, struct cvfs_node *node, uint16_t responses)
 {
-    s->uncached += answers != 0;
+    s->uncached += responses != 0;
     s->uncached -= node->uncached != 0;
-    node->uncached = answers;
-    if (!answers && !node->life && !node->opens)
+    node->uncached = responses;
+    if (!responses && !node->life && !node->opens)
         drop(s, find(s, node->inode));
 }
 
-void cvfs_node_set_uncached(struct cvfs_nodes *n, uint64_t inode, uint16_t answers)
+void cvfs_node_set_uncached(struct cvfs_nodes *n, uint64_t inode, uint16_t responses)
 {
     struct cvfs_node_shard *s = shard_lock(n, inode);
     struct cvfs_node *node = find_or_add(s, inode);
     if (node)
-        set_uncached(s, node, answers);
+        set_uncached(s, node, responses);
     pthread_mutex_unlock(&s->lock);
 }
 

@@ -81,7 +81,7 @@ void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode);
 uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown);
 
 /* The kernel may not cache the attributes of this directory from so many answers (cvfs_notify.h). shown: count one of them. */
-void cvfs_node_set_uncached(struct cvfs_nodes *n, uint64_t inode, uint16_t answers);
+void cvfs_node_set_uncached(struct cvfs_nodes *n, uint64_t inode, uint16_t responses);
 bool cvfs_node_is_uncached(struct cvfs_nodes *n, uint64_t inode, bool shown);
 
 /* The kernel forgot the inode. */

@@ -137,14 +137,14 @@ static int start(struct cvfs_probe *p, char *point)
 
 static int64_t receive(struct cvfs_probe *p, int timeout_ms)
 {
-    struct pollfd answer = {.fd = p->fd, .events = POLLIN};
+    struct pollfd response = {.fd = p->fd, .events = POLLIN};
     int64_t result;
-    p->is_busy = TEMP_FAILURE_RETRY(poll(&answer, 1, timeout_ms)) <= 0;
+    p->is_busy = TEMP_FAILURE_RETRY(poll(&response, 1, timeout_ms)) <= 0;
     if (p->is_busy)
         return -ETIMEDOUT;
     const bool lives = recv(p->fd, &result, sizeof(result), 0) == sizeof(result);
-    p->is_refused = !p->is_own && (lives ? result == -EACCES : !p->has_answered);
-    p->has_answered = true;
+    p->is_refused = !p->is_own && (lives ? result == -EACCES : !p->has_responded);
+    p->has_responded = true;
     if (lives && !p->is_refused)
         return result;
     close_fd(take_fd(p->fd));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A helper process that makes the kernel refresh the attributes of a file in our own mount (coherence/cvfs_size.h).
- * A thread cannot do that: if the daemon were killed, the thread would wait for its answer, and the process would never end.
+ * A thread cannot do that: if the daemon were killed, the thread would wait for its response, and the process would never end.
  * For the same reason a probe would keep the daemon's container from ending. So the supervisor starts it, from its own program.
  * The daemon starts one itself only if the supervisor does not, as one of version 0.5, or if that probe may not enter the mount.
  *
@@ -24,7 +24,7 @@ enum { CVFS_PROBE_SOCKET, CVFS_PROBE_ROOT, CVFS_PROBE_FDS };
 struct cvfs_probe {
     int relay_fd; /* 0: there is no supervisor */
     int fd;       /* -1: it has not started. It ends when this is closed */
-    bool is_own, has_answered;
+    bool is_own, has_responded;
     bool is_refused; /* by the supervisor: the daemon starts the next one */
     bool is_busy;    /* with a question that has timed out */
     uint64_t inode;  /* of that question. The caller sets it */

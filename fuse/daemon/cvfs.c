@@ -126,7 +126,7 @@ static int start_parts(struct cvfs *fs)
 int cvfs_start(struct cvfs *fs)
 {
     fs->notify.root_is_new = true;
-    int r = cvfs_init_answer(fs);
+    int r = cvfs_init_respond(fs);
     if (r == 0)
         r = start_parts(fs);
     return r < 0 ? r : cvfs_channel_start(fs);

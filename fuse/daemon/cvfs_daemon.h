@@ -45,4 +45,4 @@ uint32_t cvfs_background_max(const struct cvfs_options *options, uint32_t write_
 /* What to answer. possible: CVFS_CITES_KERNEL and CVFS_ALLOW_IDMAP, as far as cluster and host allow them. Errors: -EPROTO. */
 int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in *in, uint32_t in_bytes,
                    uint64_t possible, struct cvfs_init_out *out, uint64_t *ret_features);
-int cvfs_init_answer(struct cvfs *fs); /* wait for FUSE_INIT and answer it */
+int cvfs_init_respond(struct cvfs *fs); /* wait for FUSE_INIT and answer it */

@@ -19,12 +19,12 @@ static int tell_some(struct curvine *cv, struct own_log *log, uint64_t *told)
     struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
     struct msg_changes m = {
         .head = {.uid = geteuid(), .gid = getegid()}, .session = log->session, .last = !own_log_used(log)};
-    struct msg_changes_answer a;
+    struct msg_changes_response a;
     int r = own_log_oldest(log, &list, &m.changes);
     if (r == 0)
         r = client_ask(cv, MSG_changes, msg_changes_desc(), &m, 0, &body);
     if (r == 0)
-        r = msg_changes_answer_decode(body.p, body.n, &a);
+        r = msg_changes_response_decode(body.p, body.n, &a);
     if (r < 0)
         return r;
     *told += own_log_drop(log, a.done);

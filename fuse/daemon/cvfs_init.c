@@ -115,7 +115,7 @@ static int read_init(struct cvfs *fs, struct cvfs_request *r, size_t *ret)
     }
 }
 
-static int answer(struct cvfs *fs, uint64_t unique, int error, const struct cvfs_init_out *out)
+static int respond(struct cvfs *fs, uint64_t unique, int error, const struct cvfs_init_out *out)
 {
     struct fuse_out_header head = {.len = sizeof(head) + (out ? sizeof(*out) : 0), .error = error, .unique = unique};
     struct iovec iov[] = {{&head, sizeof(head)}, {(void *)(uintptr_t)out, sizeof(*out)}};
@@ -130,7 +130,7 @@ static uint64_t possible_features(const struct cvfs *fs)
     return CVFS_CITES_KERNEL | (cvfs_groups_see_all() ? CVFS_ALLOW_IDMAP : 0);
 }
 
-int cvfs_init_answer(struct cvfs *fs)
+int cvfs_init_respond(struct cvfs *fs)
 {
     struct cvfs_request *r = &fs->channel.requests[0]; /* nobody uses requests yet */
     struct cvfs_init_out out;
@@ -145,7 +145,7 @@ int cvfs_init_answer(struct cvfs *fs)
         const struct cvfs_init_in *in = (const void *)(head + 1);
         if (n >= sizeof(*head) + 2 * sizeof(uint32_t) && in->major > FUSE_KERNEL_VERSION) {
             out = (struct cvfs_init_out){.major = FUSE_KERNEL_VERSION, .minor = FUSE_KERNEL_MINOR_VERSION};
-            error = answer(fs, head->unique, 0, &out); /* it asks again, in our version */
+            error = respond(fs, head->unique, 0, &out); /* it asks again, in our version */
             if (error < 0)
                 return log_error(error, "answer FUSE_INIT");
             continue;
@@ -153,14 +153,14 @@ int cvfs_init_answer(struct cvfs *fs)
         error =
             cvfs_negotiate(fs->options, in, (uint32_t)(n - sizeof(*head)), possible_features(fs), &out, &fs->features);
         if (error < 0) {
-            answer(fs, head->unique, -EPROTO, NULL);
+            respond(fs, head->unique, -EPROTO, NULL);
             return log_error(error, "the kernel speaks FUSE protocol %u.%u; at least %u.%u is needed", in->major,
                              in->minor, FUSE_KERNEL_VERSION, MINOR_MIN);
         }
         fs->state->write_max = fs->write_max = out.max_write;
         fs->state->features = fs->features;
         log_features(fs, in);
-        error = answer(fs, head->unique, 0, &out);
+        error = respond(fs, head->unique, 0, &out);
         return error < 0 ? log_error(error, "answer FUSE_INIT") : 0;
     }
 }

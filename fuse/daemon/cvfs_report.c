@@ -13,7 +13,7 @@
 #include "fuse/cvfs_metrics.h"
 #include "rpc/rpc_supervisor.h"
 
-#define PAUSE_US 10000 /* after each answer: bounds the time that other users' questions take */
+#define PAUSE_US 10000 /* after each response: bounds the time that other users' questions take */
 
 struct cvfs_report {
     struct client_report_mount mount;
@@ -46,7 +46,7 @@ static void add_cells(const struct client_report_mount *m, struct reporter *r)
     rows_text(&r->rows, F_path, text_of(p->path));
 }
 
-static void answer(const struct cvfs_report *p, int fd)
+static void respond(const struct cvfs_report *p, int fd)
 {
     struct reporter r cleanup(reporter_fini);
     reporter_init(&r, p->started_ns);
@@ -61,7 +61,7 @@ static void *serve(void *arg)
     while (p->serving) {
         int fd = accept4(p->fd, NULL, NULL, SOCK_CLOEXEC);
         if (fd >= 0) {
-            answer(p, fd);
+            respond(p, fd);
             close(fd);
         }
         if (p->serving)

@@ -19,7 +19,7 @@
  * - An append is repeated only if that mark has not changed since it began. Otherwise it lands twice.
  * - A lock is journaled after its grant, and removed before its release. Otherwise the successor drops a held lock, or
  *   revives a released one.
- * - A listing saves the names of its last answer. Otherwise `readdir` skips names during deletion.
+ * - A listing saves the names of its last response. Otherwise `readdir` skips names during deletion.
  * - Sequences, lock rounds and `block_open` orders start at 2^40 times the number of restarts. Otherwise new requests
  *   pass for old ones.
  * - The leader refuses connections of earlier daemons, and ends their grants. Otherwise late commits and writes land.
@@ -41,7 +41,7 @@
 /* ---- requests ---- */
 
 /*
- * Does the kernel still wait for an answer? We refuse an interrupt of the request, whose number is the next one. ENOENT means that the
+ * Does the kernel still wait for a response? We refuse an interrupt of the request, whose number is the next one. ENOENT means that the
  * request is over: it was answered, or the daemon died while it was being copied. If it was interrupted, the kernel says so again.
  */
 static bool is_pending(const struct cvfs *fs, uint64_t unique)

@@ -56,7 +56,7 @@ static void drop_page(struct cvfs_ahead_slot *s)
 }
 
 enum cvfs_ahead_how cvfs_ahead_look(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, struct text name,
-                                    uint64_t changed_ns, struct cvfs_ahead_answer *ret)
+                                    uint64_t changed_ns, struct cvfs_ahead_response *ret)
 {
     struct cvfs_ahead_slot *s = lock_slot(a, directory, thread);
     enum cvfs_ahead_how how = CVFS_AHEAD_ALONE;
@@ -69,13 +69,14 @@ enum cvfs_ahead_how cvfs_ahead_look(struct cvfs_ahead *a, uint64_t directory, ui
     memcpy(s->last, name.p, name.n);
     if (e && e->attr.inode) {
         s->used++;
-        *ret = (struct cvfs_ahead_answer){.attr = e->attr, .asked_ns = s->page.asked_ns, .lease_ms = s->page.lease_ms};
+        *ret =
+            (struct cvfs_ahead_response){.attr = e->attr, .asked_ns = s->page.asked_ns, .lease_ms = s->page.lease_ms};
         how = CVFS_AHEAD_HIT;
     } else {
         drop_page(s);
         s->row = after ? s->row + 1 : min(s->row, 0);
         if (s->row >= ROW) {
-            *ret = (struct cvfs_ahead_answer){.names = (uint32_t)min(s->names, bound(cvfs_ahead_names))};
+            *ret = (struct cvfs_ahead_response){.names = (uint32_t)min(s->names, bound(cvfs_ahead_names))};
             how = CVFS_AHEAD_PAGE;
         }
     }

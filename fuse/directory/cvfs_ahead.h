@@ -5,7 +5,7 @@
  * A page that was hardly used is followed by as many single look-ups as it had names.
  *
  *      cvfs_ahead_look()   ALONE: ask for the name;  PAGE: ask for ret->names names from cvfs_ahead_from() on, then cvfs_ahead_take()
- *                          HIT: *ret is the answer, if it still holds
+ *                          HIT: *ret is the response, if it still holds
  */
 #pragma once
 
@@ -32,7 +32,7 @@ struct cvfs_ahead {
 
 enum cvfs_ahead_how { CVFS_AHEAD_ALONE, CVFS_AHEAD_PAGE, CVFS_AHEAD_HIT };
 
-struct cvfs_ahead_answer {
+struct cvfs_ahead_response {
     uint32_t names;
     struct curvine_attr attr;
     uint64_t asked_ns;
@@ -44,7 +44,7 @@ void cvfs_ahead_fini(struct cvfs_ahead *a);
 
 /* name: at most CVFS_NAME_MAX bytes. changed_ns: a page asked for before that does not hold any more. Any thread, like the next. */
 enum cvfs_ahead_how cvfs_ahead_look(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, struct text name,
-                                    uint64_t changed_ns, struct cvfs_ahead_answer *ret);
+                                    uint64_t changed_ns, struct cvfs_ahead_response *ret);
 void cvfs_ahead_take(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, const struct curvine_request *q,
                      uint64_t asked_ns);
 

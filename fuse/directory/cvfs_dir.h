@@ -57,7 +57,7 @@ struct cvfs_dir {
     } * marks;
     uint32_t mark_count, mark_capacity, since_mark;
     uint64_t last;        /* the highest cookie that was given out */
-    bool finished;        /* an answer has said that nothing follows */
+    bool finished;        /* a response has said that nothing follows */
     size_t log_bytes_max; /* CVFS_DIR_LOG_BYTES */
 };
 
@@ -84,7 +84,7 @@ bool cvfs_dir_take_next(struct cvfs_dir *d, uint32_t flags);
 
 /* ---- for a successor ---- */
 
-/* An answer for cookie begins with this entry of the page. add: false if the name does not fit any more. */
+/* A response for cookie begins with this entry of the page. add: false if the name does not fit any more. */
 void cvfs_dir_place_begin(const struct cvfs_dir *d, uint64_t cookie, uint32_t index, struct cvfs_place *p);
 bool cvfs_dir_place_add(const struct cvfs_dir *d, uint32_t index, struct cvfs_place *p);
 /* A new one knows these cookies. Errors: -ENOMEM. */

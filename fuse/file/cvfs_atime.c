@@ -127,7 +127,7 @@ static int tell_some(struct cvfs_atimes *a, uint32_t *position)
 {
     struct cvfs_atime told[ACCESSED_MAX];
     uint32_t n = 0;
-    struct buf list cleanup(buf_fini) = {0}, answer cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {0}, response cleanup(buf_fini) = {0};
     int r = 0;
     for (; *position < CVFS_ATIMES && n < ACCESSED_MAX; ++*position)
         if (a->table[*position].inode)
@@ -138,7 +138,7 @@ static int tell_some(struct cvfs_atimes *a, uint32_t *position)
     struct msg_accessed m = {.times = wire_list_of(&list, n), .strict = a->strict};
     if (r == 0 && n)
         r = client_ask(a->client, MSG_accessed, msg_accessed_desc(), &m, a->stopping ? TELL_LAST_MS : TELL_TIME_MS,
-                       &answer);
+                       &response);
     pthread_mutex_lock(&a->lock);
     for (uint32_t i = 0; i < n; i++) {
         struct cvfs_atime *t = place(a, told[i].inode);

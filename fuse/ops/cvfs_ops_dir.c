@@ -79,7 +79,7 @@ void cvfs_op_fsyncdir(struct cvfs_request *r)
     cvfs_submit(r, synced);
 }
 
-/* ---- filling an answer ----------------------------------------------------------------------------------------------------- */
+/* ---- filling a response ----------------------------------------------------------------------------------------------------- */
 
 struct listing {
     struct cvfs_request *r;
@@ -126,7 +126,7 @@ static bool add_entry(struct listing *l, const struct cvfs_dir *d, uint32_t i)
     return add(l, name.p, name.n, e->inode, e->type, d->cookie + 1 + i, good ? &out : NULL);
 }
 
-/* The answer in the slot, from what the page has after offset. Returns its bytes: none at the end. */
+/* The response in the slot, from what the page has after offset. Returns its bytes: none at the end. */
 static size_t fill(struct cvfs_request *r, const struct cvfs_dir *d, uint64_t offset, uint32_t index)
 {
     struct listing l = {
@@ -248,7 +248,7 @@ void cvfs_op_readdir(struct cvfs_request *r)
     }
     r->handle = h;
     r->scratch = in->offset;
-    r->q.length = r->answer_bytes = in->size;
+    r->q.length = r->response_bytes = in->size;
     pthread_mutex_lock(&h->dir->lock);
     bool first = !h->dir->busy;
     if (first)

@@ -22,7 +22,7 @@ static void begin(struct cvfs_request *r, enum curvine_op op)
     r->q.inode = cvfs_inode_of(r->fs, r->in->nodeid);
 }
 
-static void answer_error(struct cvfs_request *r)
+static void respond_with_error(struct cvfs_request *r)
 {
     /* Refused writes leave the file shorter. Without a leader, a probe would only keep the mount busy. */
     if (r->q.result == -CV_STALE_EPOCH)
@@ -203,7 +203,7 @@ static bool doubts_size(struct cvfs_request *r)
     return doubts;
 }
 
-/* The answer to an OPEN or CREATE that the kernel does not take (its caller was killed) is followed by a RELEASE from it all
+/* The response to an OPEN or CREATE that the kernel does not take (its caller was killed) is followed by a RELEASE from it all
  * the same: the kernel does that itself. */
 static void reply_opened(struct cvfs_request *r)
 {
@@ -238,9 +238,9 @@ static void looked_again(struct cvfs_request *r)
     give_up(r, r->q.result);
 }
 
-/* A notice that overtook the answer found no reader, so it dropped no pages and raised no size. We then ask for the attributes again, and
+/* A notice that overtook the response found no reader, so it dropped no pages and raised no size. We then ask for the attributes again, and
  * count as a reader meanwhile. */
-static void answer_opened(struct cvfs_request *r)
+static void respond_to_open(struct cvfs_request *r)
 {
     bool keep;
     if (r->q.attr.flags & CURVINE_READ_ONLY || r->scratch & O_TRUNC)
@@ -264,11 +264,11 @@ static void let_kernel_look_again(struct cvfs_request *r)
 }
 
 /* The object behind the name was replaced or removed: ESTALE has the kernel look the name up again, and open what is there now.
- * It does so only once. So we first ask the leader, whose answer follows its notice of the change. Other errors are for who reads. */
+ * It does so only once. So we first ask the leader, whose response follows its notice of the change. Other errors are for who reads. */
 static void seen_first(struct cvfs_request *r)
 {
     if (r->q.result != -CV_STALE_IDENTITY)
-        return answer_opened(r);
+        return respond_to_open(r);
     r->q.op = CURVINE_GETATTR;
     r->q.flags = 0;
     cvfs_submit(r, let_kernel_look_again);
@@ -291,7 +291,7 @@ static void open_ordinarily(struct cvfs_request *r)
     r->q.op = CURVINE_OPEN;
     r->q.flags = 0;
     if (writes((uint32_t)r->scratch) || !r->q.file || !client_file_unseen(r->q.file) || was_checked(r)) {
-        answer_opened(r);
+        respond_to_open(r);
         return;
     }
     r->q.op = CURVINE_READ;
@@ -308,7 +308,7 @@ static void whole_known(struct cvfs_request *r)
     if (r->q.result < 0)
         open_ordinarily(r);
     else
-        answer_opened(r);
+        respond_to_open(r);
 }
 
 /* Passthrough cannot be revoked, so it is for what never changes. Of an inode that is open it has been decided. */
@@ -433,7 +433,7 @@ void cvfs_op_release(struct cvfs_request *r)
     struct cvfs_handle *h = cvfs_file_handle(r, in->fh);
     if (!h)
         return;
-    IO_RECEIVED(); /* the kernel sends it after the last answer to a READ */
+    IO_RECEIVED(); /* the kernel sends it after the last response to a READ */
     begin(r, CURVINE_RELEASE);
     cvfs_node_returned(&r->fs->nodes, h->inode, (uint32_t)in->fh | CVFS_CALLER_HANDLE);
     r->q.flags = CLIENT_RELEASE_UNAWAITED;
@@ -457,7 +457,7 @@ void cvfs_op_flush(struct cvfs_request *r)
     r->q.flags = cvfs_closer_flush(&h->closer, r->in->pid, h->inode);
     r->q.inode2 = ((const struct fuse_flush_in *)r->arg)->lock_owner;
     r->q.file = h->file;
-    cvfs_submit(r, answer_error);
+    cvfs_submit(r, respond_with_error);
 }
 
 void cvfs_op_fsync(struct cvfs_request *r)
@@ -469,7 +469,7 @@ void cvfs_op_fsync(struct cvfs_request *r)
     begin(r, CURVINE_FSYNC);
     r->q.file = h->file;
     r->q.flags = cvfs_closer_sync(&h->closer, r->in->pid) ?: (in->fsync_flags & FUSE_FSYNC_FDATASYNC ? 1 : 0);
-    cvfs_submit(r, answer_error);
+    cvfs_submit(r, respond_with_error);
 }
 
 /* ---- writing --------------------------------------------------------------------------------------------------------------------- */
@@ -560,7 +560,7 @@ static void drop_old_pages(struct cvfs_request *r)
     cvfs_request_end(r);
 }
 
-static void answer_written(struct cvfs_request *r)
+static void respond_to_write(struct cvfs_request *r)
 {
     cvfs_forget_await_unpaused(r, waiting_writer(r), drop_old_pages);
 }
@@ -588,10 +588,10 @@ static void written(struct cvfs_request *r)
         atomic_store_explicit(&r->handle->moves_atime, true, memory_order_relaxed);
     r->scratch = (uint64_t)r->q.result;
     if (!syncs_itself(r))
-        return answer_written(r);
+        return respond_to_write(r);
     r->q.op = CURVINE_FSYNC;
     r->q.flags = 0;
-    cvfs_submit(r, answer_written);
+    cvfs_submit(r, respond_to_write);
 }
 
 static void written_through_pages(struct cvfs_request *r)

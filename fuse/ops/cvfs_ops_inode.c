@@ -14,7 +14,7 @@ static void begin(struct cvfs_request *r, enum curvine_op op)
     r->q.inode = cvfs_inode_of(r->fs, r->in->nodeid);
 }
 
-static void answer_error(struct cvfs_request *r)
+static void respond_with_error(struct cvfs_request *r)
 {
     cvfs_reply_error(r, r->q.result);
 }
@@ -41,7 +41,7 @@ static void got_attr(struct cvfs_request *r)
     cvfs_reply_attr(r, &r->q.attr);
 }
 
-/* A read asks where the file ends. If the kernel is made to ignore the answer, it must get the size from a drop first. */
+/* A read asks where the file ends. If the kernel is made to ignore the response, it must get the size from a drop first. */
 static void got_end(struct cvfs_request *r)
 {
     const struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->q.inode);
@@ -150,7 +150,7 @@ void cvfs_op_access(struct cvfs_request *r)
 {
     begin(r, CURVINE_ACCESS);
     r->q.mode = ((const struct fuse_access_in *)r->arg)->mask;
-    cvfs_submit(r, answer_error);
+    cvfs_submit(r, respond_with_error);
 }
 
 static void got_target(struct cvfs_request *r)
@@ -271,7 +271,7 @@ void cvfs_op_removexattr(struct cvfs_request *r)
     /* The kernel's own removal before a write, perhaps by a descriptor that outlived the permission. For any other it demands CAP_SETFCAP. */
     r->as_root = strcmp(r->a.p, "security.capability") == 0;
     r->q.name = r->a;
-    cvfs_submit(r, answer_error);
+    cvfs_submit(r, respond_with_error);
 }
 
 /* ---- the file system ------------------------------------------------------------------------------------------------------------- */

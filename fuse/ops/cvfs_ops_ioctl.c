@@ -16,7 +16,7 @@ static const struct dialect {
     {FS_IOC_FSGETXATTR, FS_IOC_FSSETXATTR, FS_XFLAG_IMMUTABLE, FS_XFLAG_APPEND},
 };
 
-static void answer(struct cvfs_request *r)
+static void respond(struct cvfs_request *r)
 {
     const struct fuse_ioctl_in *in = r->arg;
     const struct dialect *d = &dialects[r->scratch];
@@ -46,7 +46,7 @@ static void set_flags(struct cvfs_request *r, const struct dialect *d)
     r->q.valid = CURVINE_SET_FLAGS;
     r->q.flags = (value.fsx_xflags & d->immutable ? CURVINE_IMMUTABLE : 0) |
                  (value.fsx_xflags & d->append ? CURVINE_APPEND_ONLY : 0);
-    cvfs_submit(r, answer);
+    cvfs_submit(r, respond);
 }
 
 static void tell_cluster(struct cvfs_request *r)
@@ -67,7 +67,7 @@ void cvfs_op_ioctl(struct cvfs_request *r)
     r->q.inode = cvfs_inode_of(r->fs, r->in->nodeid);
     for (r->scratch = 0; r->scratch < array_size(dialects); r->scratch++) {
         if (in->cmd == dialects[r->scratch].get)
-            return cvfs_submit(r, answer);
+            return cvfs_submit(r, respond);
         if (in->cmd == dialects[r->scratch].set)
             return set_flags(r, &dialects[r->scratch]);
     }

@@ -16,7 +16,7 @@
 #define RANGE_END ((uint64_t)INT64_MAX)
 #define NO_PAGES  UINT64_MAX /* as an offset */
 
-static void answer(struct cvfs_request *r, int result)
+static void respond(struct cvfs_request *r, int result)
 {
     cvfs_waiter_reply(r, result, NULL, 0);
 }
@@ -24,7 +24,7 @@ static void answer(struct cvfs_request *r, int result)
 static void dropped(struct cvfs_request *r)
 {
     r->fs->locks.dropping -= r->q.created;
-    answer(r, 0);
+    respond(r, 0);
 }
 
 /* r has its lock. */
@@ -51,7 +51,7 @@ static void set(struct cvfs_request *r)
     if (r->q.result == 0 && r->q.mode != F_UNLCK && (r->q.created || s->dropping))
         drop_pages(r, r->q.created);
     else
-        answer(r, r->q.result);
+        respond(r, r->q.result);
     pthread_mutex_unlock(&s->lock);
 }
 
@@ -61,7 +61,7 @@ static bool begin(struct cvfs_request *r, uint32_t flags)
     const struct fuse_lk_in *in = r->arg;
     const struct cvfs_handle *h = cvfs_handle_get(&r->fs->handles, in->fh);
     if (!h || !h->file) {
-        answer(r, -EBADF);
+        respond(r, -EBADF);
         return false;
     }
     r->q.op = CURVINE_LOCK;
@@ -105,7 +105,7 @@ void cvfs_locks_wait(struct cvfs_request *w)
     atomic_fetch_add(&w->refs, 1); /* of whoever dispatches it */
     pthread_mutex_lock(&s->lock);
     if (s->stopping) {
-        answer(w, -ENOTCONN);
+        respond(w, -ENOTCONN);
     } else if (w->in->opcode == FUSE_SETLK) { /* a predecessor has taken the lock */
         w->q.inode = cvfs_inode_of(w->fs, w->in->nodeid);
         drop_pages(w, true);

@@ -95,7 +95,7 @@ static void look_up_and_pin(struct cvfs_request *r)
 /* ---- look-ups after a listing ---- */
 
 /* Answer from a page, as a listing would, unless the inode has changed here since. */
-static bool answer_ahead(struct cvfs_request *r, const struct cvfs_ahead_answer *a)
+static bool respond_from_page(struct cvfs_request *r, const struct cvfs_ahead_response *a)
 {
     struct fuse_entry_out out;
     const struct cvfs_options *o = r->fs->options;
@@ -111,7 +111,7 @@ static bool answer_ahead(struct cvfs_request *r, const struct cvfs_ahead_answer 
     return true;
 }
 
-static enum cvfs_ahead_how look_ahead(struct cvfs_request *r, struct cvfs_ahead_answer *ret)
+static enum cvfs_ahead_how look_ahead(struct cvfs_request *r, struct cvfs_ahead_response *ret)
 {
     uint64_t directory = cvfs_inode_of(r->fs, r->in->nodeid);
     return cvfs_ahead_look(&r->fs->ahead, directory, r->in->pid, name_of(r), cvfs_touched_ns(r->fs, directory), ret);
@@ -119,10 +119,10 @@ static enum cvfs_ahead_how look_ahead(struct cvfs_request *r, struct cvfs_ahead_
 
 static void got_ahead(struct cvfs_request *r)
 {
-    struct cvfs_ahead_answer a;
+    struct cvfs_ahead_response a;
     if (r->q.result == 0)
         cvfs_ahead_take(&r->fs->ahead, r->q.inode, r->in->pid, &r->q, r->asked_ns);
-    if (r->q.result != 0 || look_ahead(r, &a) != CVFS_AHEAD_HIT || !answer_ahead(r, &a))
+    if (r->q.result != 0 || look_ahead(r, &a) != CVFS_AHEAD_HIT || !respond_from_page(r, &a))
         look_up(r);
 }
 
@@ -191,7 +191,7 @@ static void look_up_long_name(struct cvfs_request *r)
 
 void cvfs_op_lookup(struct cvfs_request *r)
 {
-    struct cvfs_ahead_answer a;
+    struct cvfs_ahead_response a;
     if (r->a.n > CVFS_NAME_MAX)
         return look_up_long_name(r);
     if (look_up_by_handle(r))
@@ -207,7 +207,7 @@ void cvfs_op_lookup(struct cvfs_request *r)
     enum cvfs_ahead_how how = ahead ? look_ahead(r, &a) : CVFS_AHEAD_ALONE;
     if (how == CVFS_AHEAD_PAGE)
         ask_ahead(r, a.names);
-    else if (how == CVFS_AHEAD_ALONE || !answer_ahead(r, &a))
+    else if (how == CVFS_AHEAD_ALONE || !respond_from_page(r, &a))
         look_up(r);
 }
 
@@ -251,7 +251,7 @@ void cvfs_op_symlink(struct cvfs_request *r)
     cvfs_submit(r, made);
 }
 
-/* The kernel takes an answer that names another inode. */
+/* The kernel takes a response that names another inode. */
 static void linked(struct cvfs_request *r)
 {
     if (r->q.result != -EPERM)

@@ -3,8 +3,8 @@
  * Reading. A READ is answered on the spot when the library has the content at hand: in memory, or in a file of a worker on this
  * host. Otherwise the library reads it into the request's slot or its own cache, and a data loop answers from there.
  *
- * A file is read into the slot first, and the answer is written from there. It could be written from a mapping, but a
- * page of that may turn out to be unreadable (a bad sector, a file that was cut), and by then the kernel has taken the answer
+ * A file is read into the slot first, and the response is written from there. It could be written from a mapping, but a
+ * page of that may turn out to be unreadable (a bad sector, a file that was cut), and by then the kernel has taken the response
  * and ended the request: the application gets EIO though a good copy may exist. Reads of the usual sizes avoid
  * the copy by a pipe: cvfs_splice.h. Only they touch the file's mapping, to look for holes.
  */
@@ -30,14 +30,14 @@ static bool fills_changing_pages(const struct cvfs_request *r)
     return !(in->read_flags & FUSE_READ_LOCKOWNER) && !r->handle->read_only;
 }
 
-/* Would the kernel pad the answer with zeros that a change could uncover? */
+/* Would the kernel pad the response with zeros that a change could uncover? */
 static bool is_padded(const struct cvfs_request *r, uint64_t got)
 {
     const struct fuse_read_in *in = r->arg;
     return got < in->size && fills_changing_pages(r);
 }
 
-static void answer(struct cvfs_request *r, uint32_t got)
+static void respond(struct cvfs_request *r, uint32_t got)
 {
     if (is_padded(r, got))
         cvfs_reply_short_read(r, got);
@@ -45,7 +45,7 @@ static void answer(struct cvfs_request *r, uint32_t got)
         cvfs_reply_data(r, r->slot + CVFS_DATA_AT, got);
 }
 
-static void answer_from(struct cvfs_request *r, const struct iovec *v, unsigned count, uint32_t got)
+static void respond_from(struct cvfs_request *r, const struct iovec *v, unsigned count, uint32_t got)
 {
     if (!is_padded(r, got))
         return cvfs_reply_vector(r, v, count);
@@ -53,14 +53,14 @@ static void answer_from(struct cvfs_request *r, const struct iovec *v, unsigned 
     for (unsigned i = 0; i < count; to += v[i++].iov_len)
         if (v[i].iov_base != to)
             memcpy(to, v[i].iov_base, v[i].iov_len);
-    answer(r, got);
+    respond(r, got);
 }
 
 static void on_delivered(struct curvine_request *q, const struct iovec *v, unsigned count)
 {
     struct cvfs_request *r = container_of(q, struct cvfs_request, q);
     cvfs_add(r->fs, read_bytes, (uint64_t)q->result);
-    answer_from(r, v, count, (uint32_t)q->result);
+    respond_from(r, v, count, (uint32_t)q->result);
 }
 
 static void read_by_library(struct cvfs_request *r);
@@ -147,7 +147,7 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
     bool splices = good && n == 1 && !is_padded(r, (uint64_t)got) && cvfs_splice_fits(pieces);
     if (splices)
         IO_SENDING();
-    *ret_sent = splices && cvfs_splice_answer(r->fs->config.fd, r->in->unique, pieces, stamps[0]);
+    *ret_sent = splices && cvfs_splice_respond(r->fs->config.fd, r->in->unique, pieces, stamps[0]);
     if (splices)
         client_piece_touched(r->fs->client, pin, pieces);
     else if (good && n && !is_padded(r, (uint64_t)got))
@@ -155,7 +155,7 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
     uint8_t *to = r->slot + CVFS_DATA_AT;
     for (unsigned i = 0; good && !*ret_sent && i < n; to += pieces[i++].n)
         good = cvfs_copy(to, &pieces[i]) == 0 && client_stamp_holds(stamps[i]);
-    curvine_pieces_done(file, pin); /* uses only the pin: after an answer the file may be closed */
+    curvine_pieces_done(file, pin); /* uses only the pin: after a response the file may be closed */
     return good ? got : -EAGAIN;
 }
 
@@ -189,7 +189,7 @@ void cvfs_op_read(struct cvfs_request *r)
     /* The end of asynchronous I/O updates the attributes (fuse_aio_complete). */
     if (in->flags & O_DIRECT && !h->read_only)
         cvfs_node_updated(&r->fs->nodes, h->inode);
-    r->answer_bytes = in->size;
+    r->response_bytes = in->size;
     r->then = read_by_library;
     if (repeats_given_up(r))
         return cvfs_reply_error(r, h->given_up.error);
@@ -197,14 +197,14 @@ void cvfs_op_read(struct cvfs_request *r)
         return;
     bool sent = false;
     int64_t got = read_at_once(r, h->file, in->offset, in->size, &sent);
-    r->answer_bytes = sent ? 0 : in->size;
+    r->response_bytes = sent ? 0 : in->size;
     if (got >= 0) {
         cvfs_add(r->fs, read_bytes, (uint64_t)got);
         cvfs_add(r->fs, read_mapped_bytes, (uint64_t)got);
         if (sent)
             cvfs_reply_none(r);
         else
-            answer(r, (uint32_t)got);
+            respond(r, (uint32_t)got);
         return;
     }
     read_by_library(r);

@@ -27,7 +27,7 @@ static bool has_pipe(int device)
     struct stat st;
     if (ends[IN] >= 0 || refused)
         return !refused;
-    /* A socket in the device's place would cut the answer into several messages. */
+    /* A socket in the device's place would cut the response into several messages. */
     refused = fstat(device, &st) < 0 || !S_ISCHR(st.st_mode) || pipe2(ends, O_CLOEXEC | O_NONBLOCK) < 0 ||
               fcntl(ends[IN], F_SETPIPE_SZ, PIPE_BYTES) < 0;
     if (refused)
@@ -40,7 +40,7 @@ bool cvfs_splice_fits(const struct curvine_piece *p)
     return p->n >= PIECE_MIN && p->n <= CVFS_SPLICE_MAX && p->fd >= 0 && p->p;
 }
 
-bool cvfs_splice_answer(int device, uint64_t unique, const struct curvine_piece *p, struct client_stamp stamp)
+bool cvfs_splice_respond(int device, uint64_t unique, const struct curvine_piece *p, struct client_stamp stamp)
 {
     if (!has_pipe(device))
         return false;

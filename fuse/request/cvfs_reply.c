@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Answers: one writev to the descriptor, then the operation drops its reference. When the kernel
- * no longer wants an answer (ENOENT: aborted; ENODEV: unmounted), that is not an error.
+ * no longer wants a response (ENOENT: aborted; ENODEV: unmounted), that is not an error.
  */
 #include <assert.h>
 #include <errno.h>
@@ -94,7 +94,7 @@ int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, u
     assert(count <= CLIENT_VECTOR_MAX);
     cvfs_retry_note_reply(r, error);
     if (r->hops.last_ns > r->start_ns && slow_is(r->hops.last_ns - r->start_ns))
-        note_program(r); /* it may exit as soon as it has the answer */
+        note_program(r); /* it may exit as soon as it has the response */
     for (unsigned i = 0; i < count; i++) {
         iov[1 + i] = v[i];
         n += v[i].iov_len;
@@ -113,7 +113,7 @@ int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, u
                : log_warn(failed, "answer %s with %zu bytes", r->op ? r->op->name : "a request", n);
 }
 
-static int send_answer(struct cvfs_request *r, int error, const void *p, size_t n)
+static int send_response(struct cvfs_request *r, int error, const void *p, size_t n)
 {
     return cvfs_send_vector(r, error, &(struct iovec){(void *)(uintptr_t)p, n}, n > 0);
 }
@@ -141,7 +141,7 @@ void cvfs_reply_error(struct cvfs_request *r, int code)
     int error = code < 0 ? -errno_of(r, code) : 0;
     if (error == -EIO || code == -CV_NO_WORKER)
         say_why(r, code);
-    send_answer(r, error, NULL, 0);
+    send_response(r, error, NULL, 0);
     finish(r, error);
 }
 
@@ -165,7 +165,7 @@ static void reply_short(struct cvfs_request *r)
     const int refusal = e ? cvfs_size_admit_read(r, e) : 0;
     if (refusal && r->fs->sizes.is_leaving)
         return cvfs_node_unlock(&r->fs->nodes, inode);
-    int failed = send_answer(r, refusal, r->slot + CVFS_DATA_AT, refusal ? 0 : n);
+    int failed = send_response(r, refusal, r->slot + CVFS_DATA_AT, refusal ? 0 : n);
     cvfs_node_unlock(&r->fs->nodes, inode);
     if (refusal)
         cvfs_size_lower_soon(r->fs, inode);
@@ -248,7 +248,7 @@ static void fill_statx(struct cvfs *fs, const struct curvine_attr *attr, struct 
     };
 }
 
-/* How long the kernel may believe it: never longer than the lease of the answer. */
+/* How long the kernel may believe it: never longer than the lease of the response. */
 static void set_valid(uint64_t most_ms, uint32_t lease_ms, uint64_t *seconds, uint32_t *ns)
 {
     uint64_t ms = min(most_ms, (uint64_t)lease_ms);

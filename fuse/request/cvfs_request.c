@@ -77,7 +77,7 @@ static bool shrink(struct cvfs_request *r, uint32_t needed)
 void cvfs_request_settle(struct cvfs_request *r, size_t n)
 {
     struct cvfs_channel *c = &r->fs->channel;
-    size_t page = (size_t)getpagesize(), end = max(CVFS_WRITE_AT + n, (size_t)CVFS_DATA_AT + r->answer_bytes);
+    size_t page = (size_t)getpagesize(), end = max(CVFS_WRITE_AT + n, (size_t)CVFS_DATA_AT + r->response_bytes);
     uint32_t needed =
         (uint32_t)(min(max((end + page - 1) / page * page, c->head_bytes), c->slot_bytes) - c->head_bytes);
     r->resident = max(r->resident, needed);
@@ -110,7 +110,7 @@ static void prepare(struct cvfs_request *r)
     r->op = NULL;
     r->handle = NULL;
     r->scratch = 0;
-    r->answer_bytes = 0;
+    r->response_bytes = 0;
     r->as_root = false;
     atomic_store_explicit(&r->cancellable, false, memory_order_relaxed);
     atomic_store_explicit(&r->interrupted, 0, memory_order_relaxed);

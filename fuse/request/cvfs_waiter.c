@@ -75,7 +75,7 @@ struct cvfs_request *cvfs_waiter_new(const struct cvfs_request *r, const union c
     return w;
 }
 
-/* The row stays until the kernel has the answer. */
+/* The row stays until the kernel has the response. */
 void cvfs_waiter_reply(struct cvfs_request *r, int error, const void *p, size_t n)
 {
     struct cvfs *fs = r->fs;

@@ -62,7 +62,7 @@ static void tell(const struct cvfs_child *c, enum supervisor_type type)
         (void)supervisor_send(c->fd, type, 0, NULL, NULL, 0); /* its end shows on the link */
 }
 
-static void answer_asker(struct supervisor *s, int result, const char *text)
+static void respond_to_requester(struct supervisor *s, int result, const char *text)
 {
     if (s->asker_fd >= 0)
         (void)supervisor_send(s->asker_fd, SUPERVISOR_RESTARTED, result, text, NULL, 0);
@@ -72,7 +72,7 @@ static void answer_asker(struct supervisor *s, int result, const char *text)
 static void refuse_restart(struct supervisor *s, int result, const char *why)
 {
     log_warn(0, "no restart: %s", why);
-    answer_asker(s, result, why);
+    respond_to_requester(s, result, why);
     cvfs_child_dismiss(&s->candidate);
 }
 
@@ -100,7 +100,7 @@ static void give_up(struct supervisor *s)
 {
     struct cvfs_child last;
     end_connection(s);
-    answer_asker(s, -ENOTCONN, "the mount has ended");
+    respond_to_requester(s, -ENOTCONN, "the mount has ended");
     cvfs_child_dismiss(&s->candidate);
     if (!s->o->socket || s->stopping)
         s->status = DAEMON_FAILED;
@@ -213,7 +213,7 @@ static void daemon_is_ready(struct supervisor *s)
         s->program_fd = take_fd(s->daemon.program_fd);
     }
     snprintf(pid, sizeof(pid), "%d", (int)s->daemon.pid);
-    answer_asker(s, 0, pid);
+    respond_to_requester(s, 0, pid);
 }
 
 static void hold_mount(struct supervisor *s, struct supervisor_message *m)
@@ -528,7 +528,7 @@ int cvfs_supervise(const struct cvfs_supervisor_options *o)
     }
     run(&s);
     end_connection(&s);
-    answer_asker(&s, -ENOTCONN, "the mount has ended");
+    respond_to_requester(&s, -ENOTCONN, "the mount has ended");
     cvfs_child_dismiss(&s.candidate);
     if (o->socket)
         unlink(o->socket);

@@ -11,7 +11,7 @@
 
 #define REF_TRIES 3 /* the branch may move while its file is read */
 
-int hub_answer_json(struct hub_call *c)
+int hub_respond_json(struct hub_call *c)
 {
     c->x->status = 200;
     exchange_reply(c->x, "Content-Type", "application/json");
@@ -29,7 +29,7 @@ bool hub_wants_field(const struct hub_call *c, const char *name)
     return !chooses;
 }
 
-/* An answer to HEAD has no body, so a header has the message, too. */
+/* A response to HEAD has no body, so a header has the message, too. */
 int hub_refuse(struct hub_call *c, unsigned status, const char *code, const char *format, ...)
 {
     struct exchange *x = c->x;
@@ -48,7 +48,7 @@ int hub_refuse(struct hub_call *c, unsigned status, const char *code, const char
     put(&x->body, "{\"error\":");
     must(json_write_text(&x->body, message));
     put(&x->body, "}");
-    hub_answer_json(c);
+    hub_respond_json(c);
     x->status = status;
     return -ECANCELED;
 }

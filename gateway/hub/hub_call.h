@@ -25,9 +25,9 @@ struct hub_call {
 /* Answers. code: of the header X-Error-Code, by which clients tell errors apart; may be NULL. Returns -ECANCELED. */
 int hub_refuse(struct hub_call *c, unsigned status, const char *code, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-/* Answers with this error, unless there is an answer. */
+/* Answers with this error, unless there is a response. */
 void hub_fail(struct hub_call *c, int r);
-int hub_answer_json(struct hub_call *c);
+int hub_respond_json(struct hub_call *c);
 /* With expand, a client names the fields that it wants. */
 bool hub_wants_field(const struct hub_call *c, const char *name);
 
@@ -48,7 +48,7 @@ int hub_get_tree(struct hub_call *c);
 int hub_get_paths(struct hub_call *c);
 
 /* hub_records.c */
-/* Begins the answer with the record of the commit, and leaves its object open. */
+/* Begins the response with the record of the commit, and leaves its object open. */
 int hub_put_record(struct hub_call *c);
 int hub_get_refs(struct hub_call *c);
 int hub_check_access(struct hub_call *c);

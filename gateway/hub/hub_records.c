@@ -95,7 +95,7 @@ int hub_get_refs(struct hub_call *c)
             "{\"branches\":[{\"name\":\"main\",\"ref\":\"refs/heads/main\",\"targetCommit\":\"%s\"}],\"tags\":[],"
             "\"converts\":[],\"pullRequests\":[]}",
             c->commit);
-    return r < 0 ? r : hub_answer_json(c);
+    return r < 0 ? r : hub_respond_json(c);
 }
 
 int hub_check_access(struct hub_call *c)
@@ -109,7 +109,7 @@ int hub_check_access(struct hub_call *c)
         return hub_refuse(c, 403, text_equal(denial, TEXT("GatedRepo")) ? "GatedRepo" : NULL,
                           "the Hub does not let the attachment read %s: check its parameter token", c->repository.name);
     put(&c->x->body, "{}");
-    return hub_answer_json(c);
+    return hub_respond_json(c);
 }
 
 /* The token is ours, so its user is the key. */
@@ -121,5 +121,5 @@ int hub_get_user(struct hub_call *c)
         "Curvine\",\"orgs\":[],\"auth\":{\"type\":\"access_token\","
         "\"accessToken\":{\"displayName\":\"%s\",\"role\":\"read\"}}}",
         id, id);
-    return hub_answer_json(c);
+    return hub_respond_json(c);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Revisions and directories. An answer has all entries, as far as gateway.document_bytes allows. */
+/* Revisions and directories. A response has all entries, as far as gateway.document_bytes allows. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>
@@ -88,13 +88,13 @@ int hub_get_revision(struct hub_call *c)
         r = put_tree(c, true, true);
     }
     put(&c->x->body, "}");
-    return r < 0 ? r : hub_answer_json(c);
+    return r < 0 ? r : hub_respond_json(c);
 }
 
 int hub_get_tree(struct hub_call *c)
 {
     const int r = put_tree(c, is_true(param_of(c->x, "recursive")), false);
-    return r < 0 ? r : hub_answer_json(c);
+    return r < 0 ? r : hub_respond_json(c);
 }
 
 /* Paths that do not exist are left out. */
@@ -117,5 +117,5 @@ int hub_get_paths(struct hub_call *c)
     }
     put(&c->x->body, "]");
     buf_fini(&w.path);
-    return r < 0 ? r : hub_answer_json(c);
+    return r < 0 ? r : hub_respond_json(c);
 }

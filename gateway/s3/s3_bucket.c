@@ -69,7 +69,7 @@ int s3_list_buckets(struct call *c)
     put(&out, "</Buckets>");
     xml_put(&out, "ContinuationToken", r > 0 ? last : NULL);
     xml_put(&out, "Prefix", *prefix ? prefix : NULL);
-    return r < 0 ? r : call_answer_xml(c, "ListAllMyBucketsResult", &out);
+    return r < 0 ? r : call_respond_xml(c, "ListAllMyBucketsResult", &out);
 }
 
 bool s3_is_name_for_new_bucket(const char *name)
@@ -105,13 +105,13 @@ int s3_create_bucket(struct call *c)
         return r;
     exchange_reply(c->x, "x-amz-bucket-arn", arena_printf(c->arena, "arn:aws:s3:::%s", c->at.bucket));
     exchange_reply(c->x, "Location", arena_printf(c->arena, "/%s", c->at.bucket));
-    return call_answer(c, 200);
+    return call_respond(c, 200);
 }
 
 int s3_head_bucket(struct call *c)
 {
     exchange_reply(c->x, "x-amz-bucket-region", REGION);
-    return call_answer(c, 200);
+    return call_respond(c, 200);
 }
 
 static void show_nothing(struct walk *w, const char *key, const struct curvine_attr *attr, const char *tag)
@@ -172,17 +172,17 @@ int s3_delete_bucket(struct call *c)
                       c->at.bucket_path);
     if (r == 0)
         r = files_sync(c->cv, 0);
-    return r < 0 ? r : call_answer(c, 204);
+    return r < 0 ? r : call_respond(c, 204);
 }
 
 int s3_get_location(struct call *c)
 {
-    return call_answer_xml(c, "LocationConstraint", &(struct buf){0});
+    return call_respond_xml(c, "LocationConstraint", &(struct buf){0});
 }
 
 int s3_get_versioning(struct call *c)
 {
-    return call_answer_xml(c, "VersioningConfiguration", &(struct buf){0});
+    return call_respond_xml(c, "VersioningConfiguration", &(struct buf){0});
 }
 
 /* Everything is private: only keys and file permissions give rights. */
@@ -199,5 +199,5 @@ int s3_get_acl(struct call *c)
         "xsi:type=\"CanonicalUser\">"
         "<ID>%u</ID></Grantee><Permission>FULL_CONTROL</Permission></Grant></AccessControlList>",
         o.attr.uid);
-    return call_answer_xml(c, "AccessControlPolicy", &out);
+    return call_respond_xml(c, "AccessControlPolicy", &out);
 }

@@ -65,7 +65,7 @@ void call_put_owner(struct buf *out, const char *element, uint32_t uid)
 
 /* ---- answers ---- */
 
-int call_answer(struct call *c, unsigned status)
+int call_respond(struct call *c, unsigned status)
 {
     c->x->status = status;
     return 0;
@@ -85,7 +85,7 @@ static void put_element(struct buf *out, const char *name, const struct buf *inn
     put(out, "</%s>", name);
 }
 
-int call_answer_xml(struct call *c, const char *name, const struct buf *inner)
+int call_respond_xml(struct call *c, const char *name, const struct buf *inner)
 {
     begin_xml(c->x, 200);
     put_element(&c->x->body, name, inner);
@@ -164,8 +164,8 @@ static bool produce(struct exchange *x)
 }
 
 /* The work owns the arena while it runs, so the header is set before. */
-int call_answer_patiently(struct call *c, const char *name, bool may_be_slow,
-                          int (*work)(struct call *c, struct buf *out))
+int call_respond_patiently(struct call *c, const char *name, bool may_be_slow,
+                           int (*work)(struct call *c, struct buf *out))
 {
     struct patience *p = c->patience = arena_take(c->arena, sizeof(*p));
     *p = (struct patience){.call = c, .name = name, .work = work};

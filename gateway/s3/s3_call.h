@@ -72,20 +72,20 @@ int call_check_encoding(struct call *c);
 void call_put_owner(struct buf *out, const char *element, uint32_t uid);
 
 /* These answer, and return 0. */
-int call_answer(struct call *c, unsigned status);
+int call_respond(struct call *c, unsigned status);
 /* The body is one element of this name, around `inner`. */
-int call_answer_xml(struct call *c, const char *name, const struct buf *inner);
+int call_respond_xml(struct call *c, const char *name, const struct buf *inner);
 
 /* Answer with the fault, or with that for r. */
 void call_fail(struct call *c, int r);
 void call_put_fault(struct call *c, int r, struct buf *out); /* Code and Message */
 
 /*
- * Answer with an element around what work() appends, as call_answer_xml(). If work that may be slow takes some seconds, the status 200
+ * Answer with an element around what work() appends, as call_respond_xml(). If work that may be slow takes some seconds, the status 200
  * goes ahead, and spaces keep the client waiting. An error then comes in the body. Such work runs on another thread and leaves the
  * exchange's answer alone.
  */
-int call_answer_patiently(struct call *c, const char *name, bool may_be_slow,
-                          int (*work)(struct call *c, struct buf *out));
+int call_respond_patiently(struct call *c, const char *name, bool may_be_slow,
+                           int (*work)(struct call *c, struct buf *out));
 /* Waits for that work. */
 void call_end_patience(struct call *c);

@@ -389,5 +389,5 @@ int s3_complete_upload(struct call *c)
     if (r < 0 || (r = payload_xml(c, "CompleteMultipartUpload", &m->listed)) < 0 || (r = check_list(c, m->listed)) < 0)
         return r;
     m->chosen = arena_take(c->arena, (size_t)r * sizeof(const struct part *));
-    return call_answer_patiently(c, "CompleteMultipartUploadResult", true, complete);
+    return call_respond_patiently(c, "CompleteMultipartUploadResult", true, complete);
 }

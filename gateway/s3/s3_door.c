@@ -254,7 +254,7 @@ static void admit_origin(struct exchange *x)
 }
 
 /* It has no signature. The request that follows needs one, so any method and header may pass. */
-static int answer_preflight(struct call *c)
+static int respond_to_preflight(struct call *c)
 {
     if (!header_of(c->x, "origin") || !header_of(c->x, "access-control-request-method"))
         return refuse(c, BadRequest, "OPTIONS needs Origin and Access-Control-Request-Method");
@@ -263,7 +263,7 @@ static int answer_preflight(struct call *c)
     exchange_reply(c->x, "Access-Control-Allow-Methods", "GET, HEAD, PUT, POST, DELETE");
     exchange_reply(c->x, "Access-Control-Allow-Headers", header_of(c->x, "access-control-request-headers"));
     exchange_reply(c->x, "Access-Control-Max-Age", "600");
-    return call_answer(c, 200);
+    return call_respond(c, 200);
 }
 
 /* ---- the exchange ---- */
@@ -326,7 +326,7 @@ static int begin(struct call *c)
         return refuse(c, InvalidURI, "the target does not begin with a slash, or holds a zero");
     const char *type = header_of(c->x, "content-type");
     if (equals(c->x->method, "OPTIONS"))
-        return answer_preflight(c);
+        return respond_to_preflight(c);
     if (equals(c->x->method, "POST") && !*c->x->raw_query && type && begins(type, "multipart/form-data"))
         return refuse(c, NotImplemented, "forms are not supported: use a presigned PUT");
     int r = read_target(c);

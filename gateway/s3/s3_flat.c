@@ -14,14 +14,14 @@
 static int fetch_page(struct flat *f, const char *after)
 {
     const struct msg_object_list question = {client_thread_head(), f->directory, text_of(f->prefix), text_of(after)};
-    struct msg_object_list_answer answer;
+    struct msg_object_list_response response;
     buf_fini(&f->page);
     int r = client_ask(f->cv, MSG_object_list, message_desc(MSG_object_list), &question, 0, &f->page);
-    if (r < 0 || (r = msg_object_list_answer_decode(f->page.p, f->page.n, &answer)) < 0)
+    if (r < 0 || (r = msg_object_list_response_decode(f->page.p, f->page.n, &response)) < 0)
         return r;
-    f->rest = answer.objects;
-    f->is_last_page = !answer.more;
-    return answer.more && !answer.objects.count ? -EOPNOTSUPP : 0;
+    f->rest = response.objects;
+    f->is_last_page = !response.more;
+    return response.more && !response.objects.count ? -EOPNOTSUPP : 0;
 }
 
 /* If the store's ETags are not of S3's form, an object needs an inode to get one. */

@@ -62,11 +62,11 @@ static int list(struct call *c, struct listing *l, const char *after, struct buf
     return r;
 }
 
-static int answer(struct call *c, const char *name, const struct listing *l, struct buf *out)
+static int respond(struct call *c, const char *name, const struct listing *l, struct buf *out)
 {
     put_text(out, text_in(&l->entries));
     put_text(out, text_in(&l->prefixes));
-    return call_answer_xml(c, name, out);
+    return call_respond_xml(c, name, out);
 }
 
 /* The continuation token is the last key, percent-encoded so that any XML parser takes it. */
@@ -97,7 +97,7 @@ int s3_list_objects(struct call *c)
         call_put_key(c, &out, "Marker", l.walk.after);
         call_put_key(c, &out, "NextMarker", l.walk.truncated ? l.walk.last : NULL);
     }
-    return answer(c, "ListBucketResult", &l, &out);
+    return respond(c, "ListBucketResult", &l, &out);
 }
 
 int s3_list_versions(struct call *c)
@@ -111,5 +111,5 @@ int s3_list_versions(struct call *c)
     xml_put(&out, "VersionIdMarker", call_param(c, "version-id-marker"));
     call_put_key(c, &out, "NextKeyMarker", l.walk.truncated ? l.walk.last : NULL);
     xml_put(&out, "NextVersionIdMarker", l.walk.truncated ? "null" : NULL);
-    return answer(c, "ListVersionsResult", &l, &out);
+    return respond(c, "ListVersionsResult", &l, &out);
 }

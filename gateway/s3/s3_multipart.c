@@ -45,7 +45,7 @@ int s3_create_upload(struct call *c)
     xml_put(&out, "Bucket", c->at.bucket);
     xml_put(&out, "Key", c->at.key);
     xml_put(&out, "UploadId", u.id);
-    return call_answer_xml(c, "InitiateMultipartUploadResult", &out);
+    return call_respond_xml(c, "InitiateMultipartUploadResult", &out);
 }
 
 int s3_abort_upload(struct call *c)
@@ -56,7 +56,7 @@ int s3_abort_upload(struct call *c)
     int r = upload_find(c, &u);
     if (r < 0 || ((r = upload_end(c, &u, true)) < 0 && r != -ENOENT))
         return r;
-    return call_answer(c, 204);
+    return call_respond(c, 204);
 }
 
 /* ---- parts ---- */
@@ -82,7 +82,7 @@ int s3_upload_part(struct call *c)
     if (r < 0)
         return r;
     payload_reply(c);
-    return call_answer(c, 200);
+    return call_respond(c, 200);
 }
 
 static int read_source_range(struct call *c, uint64_t size, uint64_t *ret_offset, uint64_t *ret_length)
@@ -137,14 +137,14 @@ int s3_copy_part(struct call *c)
         return r;
     if (store_may_copy(c, &u, &from, source)) {
         r = part_refer(c, &u, &source->attr, c->source_offset, length);
-        return r < 0 ? r : call_answer_patiently(c, "CopyPartResult", false, put_reference);
+        return r < 0 ? r : call_respond_patiently(c, "CopyPartResult", false, put_reference);
     }
     if ((r = s3_find_source(c, true, &from, &source)) < 0 ||
         (r = read_source_range(c, source->size, &c->source_offset, &length)) < 0)
         return r;
     payload_expect_copy(c, length, u.kind);
     r = part_begin(c, &u, c->part_number);
-    return r < 0 ? r : call_answer_patiently(c, "CopyPartResult", true, copy_part);
+    return r < 0 ? r : call_respond_patiently(c, "CopyPartResult", true, copy_part);
 }
 
 /* ---- listings ---- */
@@ -191,7 +191,7 @@ int s3_list_parts(struct call *c)
     }
     xml_put_number(&out, "NextPartNumberMarker", last);
     xml_put(&out, "IsTruncated", i < parts.count && last ? "true" : "false");
-    return call_answer_xml(c, "ListPartsResult", &out);
+    return call_respond_xml(c, "ListPartsResult", &out);
 }
 
 struct found_upload {
@@ -288,5 +288,5 @@ int s3_list_uploads(struct call *c)
     xml_put_number(&out, "MaxUploads", limit);
     xml_put(&out, "EncodingType", param_of(c->x, "encoding-type"));
     xml_put(&out, "IsTruncated", truncated ? "true" : "false");
-    return call_answer_xml(c, "ListMultipartUploadsResult", &out);
+    return call_respond_xml(c, "ListMultipartUploadsResult", &out);
 }

@@ -363,8 +363,8 @@ static int describe(struct call *c, const struct place *at, struct object *o)
 
 static int ask_bucket(struct call *c, struct object *o, uint16_t type, const void *message)
 {
-    struct buf answer cleanup(buf_fini) = {0};
-    int r = client_ask(c->cv, type, message_desc(type), message, 0, &answer);
+    struct buf response cleanup(buf_fini) = {0};
+    int r = client_ask(c->cv, type, message_desc(type), message, 0, &response);
     if (r < 0)
         return r;
     account_forget_record(c->x->account, o->attr.inode);

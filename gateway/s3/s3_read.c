@@ -111,18 +111,18 @@ static void reply_description(struct call *c, const struct object *o, bool whole
 }
 
 /* Sets status and headers. *ret: what the body is to have. */
-static int answer_head(struct call *c, const struct object *o, struct download_range *ret)
+static int set_response_head(struct call *c, const struct object *o, struct download_range *ret)
 {
     struct download_range range = {.length = o->size};
     const unsigned status = s3_judge_conditions(c, "", o);
     if (status == 412)
         return refuse(c, PreconditionFailed, "the object is not as the condition says");
-    const char *match = header_of(c->x, "if-match"); /* clients compare the answer with that, too */
+    const char *match = header_of(c->x, "if-match"); /* clients compare the response with that, too */
     exchange_reply(c->x, "ETag", arena_printf(c->arena, "\"%s\"", match ? object_etag_in(c, o, match) : o->tag.etag));
     exchange_reply(c->x, "Last-Modified", exchange_date(c->x, o->tag.time_ns));
     *ret = (struct download_range){0};
     if (status == 304)
-        return call_answer(c, 304);
+        return call_respond(c, 304);
     int r = c->part_number ? range_of_part(c, o, &range) : range_of_header(c, o, &range);
     if (r < 0)
         return r;
@@ -133,7 +133,7 @@ static int answer_head(struct call *c, const struct object *o, struct download_r
                                     (unsigned long long)o->size));
     reply_description(c, o, range.length == o->size);
     *ret = range;
-    return call_answer(c, range.partial ? 206 : 200);
+    return call_respond(c, range.partial ? 206 : 200);
 }
 
 /* False: it is not what was found any more. */
@@ -164,11 +164,11 @@ static bool is_frozen(struct call *c)
 {
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_attachment_list ask = {.head = client_thread_head()};
-    struct msg_attachment_list_answer answer;
+    struct msg_attachment_list_response response;
     if (client_ask(c->cv, MSG_attachment_list, msg_attachment_list_desc(), &ask, 0, &body) < 0 ||
-        msg_attachment_list_answer_decode(body.p, body.n, &answer) < 0)
+        msg_attachment_list_response_decode(body.p, body.n, &response) < 0)
         return false;
-    rec_for_each (attachment, a, &answer.attachments)
+    rec_for_each (attachment, a, &response.attachments)
         if (a.path.n < strlen(c->at.path) && memcmp(c->at.path, a.path.p, a.path.n) == 0 && c->at.path[a.path.n] == '/')
             return a.freeze.state == FREEZE_FROZEN;
     return false;
@@ -179,7 +179,7 @@ static int get_object(struct call *c)
     struct object o;
     struct download_range range;
     int r = s3_need_object(c, object_find(c, &c->at, &o));
-    if (r < 0 || (r = answer_head(c, &o, &range)) < 0)
+    if (r < 0 || (r = set_response_head(c, &o, &range)) < 0)
         return r;
     if (equals(c->x->method, "HEAD"))
         c->x->head_length = range.length;
@@ -189,7 +189,7 @@ static int get_object(struct call *c)
     exchange_reset(c->x);
     if ((r = s3_need_object(c, object_open(c, &c->at, &o))) < 0)
         return r;
-    if ((r = answer_head(c, &o, &range)) == 0)
+    if ((r = set_response_head(c, &o, &range)) == 0)
         return S_ISLNK(o.attr.mode) ? read_link(c, &o, range)
                                     : download_init(&c->x->download, o.file, range.offset, range.length, !c->x->secure);
     files_close_p(&o.file);
@@ -237,5 +237,5 @@ int s3_get_attributes(struct call *c)
     if (strstr(wanted, "ObjectSize"))
         xml_put_number(&out, "ObjectSize", o.size);
     exchange_reply(c->x, "Last-Modified", exchange_date(c->x, o.tag.time_ns));
-    return call_answer_xml(c, "GetObjectAttributesResponse", &out);
+    return call_respond_xml(c, "GetObjectAttributesResponse", &out);
 }

@@ -117,7 +117,7 @@ int s3_get_tags(struct call *c)
         put(&out, "</Tag>");
     }
     put(&out, "</TagSet>");
-    return call_answer_xml(c, "Tagging", &out);
+    return call_respond_xml(c, "Tagging", &out);
 }
 
 static int replace_tags(struct call *c, const struct xml *set, unsigned status)
@@ -128,10 +128,10 @@ static int replace_tags(struct call *c, const struct xml *set, unsigned status)
     if (r < 0 || (r = find_and_ask(c, fields_get(&wanted.fields, FIELD_TAGS) ?: "", &o, &asked)) < 0)
         return r;
     if (asked != -ENODATA && asked != -EOPNOTSUPP)
-        return asked < 0 ? asked : call_answer(c, status);
+        return asked < 0 ? asked : call_respond(c, status);
     fields_set(&o.record.fields, c->arena, FIELD_TAGS, fields_get(&wanted.fields, FIELD_TAGS));
     r = object_update(c, &o, &o.record);
-    return r < 0 ? r : call_answer(c, status);
+    return r < 0 ? r : call_respond(c, status);
 }
 
 int s3_put_tags(struct call *c)

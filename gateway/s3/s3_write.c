@@ -135,7 +135,7 @@ int s3_put_object(struct call *c)
             exchange_reply(c->x, f->name, f->value);
     exchange_reply(c->x, "x-amz-checksum-type", c->payload.kind ? "FULL_OBJECT" : NULL);
     exchange_reply(c->x, "x-amz-object-size", arena_printf(c->arena, "%llu", (unsigned long long)c->payload.taken));
-    return call_answer(c, 200);
+    return call_respond(c, 200);
 }
 
 /* ---- copy ---- */
@@ -327,11 +327,11 @@ int s3_copy_object(struct call *c)
         !fields_get(&w->record.fields, FIELD_ENCRYPTION))
         return refuse(c, InvalidRequest, "a copy onto itself needs x-amz-metadata-directive: REPLACE");
     if (same && w->kind == o->tag.kind && !bucket_decides && !S_ISLNK(o->attr.mode))
-        return call_answer_patiently(c, "CopyObjectResult", false, describe_anew);
+        return call_respond_patiently(c, "CopyObjectResult", false, describe_anew);
     if (c->at.directory && o->size)
         return refuse(c, DirectoryObjectContainsData,
                       "a key that ends with a slash is a directory, and has no content");
-    return call_answer_patiently(c, "CopyObjectResult", o->size > QUICK_BYTES, copy);
+    return call_respond_patiently(c, "CopyObjectResult", o->size > QUICK_BYTES, copy);
 }
 
 /* ---- delete ---- */
@@ -391,7 +391,7 @@ int s3_delete_object(struct call *c)
     int r = delete_key(c, &c->at, header_of(c->x, "if-match"));
     if (r == 0)
         r = files_sync(c->cv, 0);
-    return r < 0 ? r : call_answer(c, 204);
+    return r < 0 ? r : call_respond(c, 204);
 }
 
 static int delete_listed(struct call *c, struct buf *out)
@@ -434,5 +434,5 @@ int s3_delete_objects(struct call *c)
         if (++count > DELETES_MAX || !xml_child(e, "Key"))
             return refuse(c, MalformedXML, "a <Delete> has up to 1000 of <Object>, each with a <Key>");
     c->state = (void *)root;
-    return call_answer_patiently(c, "DeleteResult", true, delete_listed);
+    return call_respond_patiently(c, "DeleteResult", true, delete_listed);
 }

@@ -8,23 +8,23 @@
 #include "base/error.h"
 #include "gateway/webhdfs/webhdfs_call.h"
 
-static int answer_path(struct web_call *c, const char *below_home)
+static int respond_with_path(struct web_call *c, const char *below_home)
 {
     const char *user = web_param(c->x, "user.name");
     put(&c->x->body, "{\"Path\":");
     web_put_text(c, arena_printf(&c->x->arena, "/user%s%s%s", user ? "/" : "", user ? user : "", below_home));
     put(&c->x->body, "}");
-    return web_answer(c, 200);
+    return web_respond(c, 200);
 }
 
 static int get_home(struct web_call *c)
 {
-    return answer_path(c, "");
+    return respond_with_path(c, "");
 }
 
 static int get_trash(struct web_call *c)
 {
-    return answer_path(c, "/.Trash");
+    return respond_with_path(c, "/.Trash");
 }
 
 static int get_defaults(struct web_call *c)
@@ -36,13 +36,13 @@ static int get_defaults(struct web_call *c)
         "\"keyProviderUri\":\"\","
         "\"defaultStoragePolicyId\":0}}",
         WEBHDFS_BLOCK);
-    return web_answer(c, 200);
+    return web_respond(c, 200);
 }
 
 /* The attachment decides how many replicas a file has. */
 static int set_replication(struct web_call *c)
 {
-    return web_answer_boolean(c, false);
+    return web_respond_boolean(c, false);
 }
 
 static const struct web_route {
@@ -125,7 +125,7 @@ static void on_end(struct exchange *x)
     struct web_call *c = x->call;
     int r = c->route->run(c);
     if (r == 0 && (r = exchange_confirm(x)) < 0)
-        x->status = 0; /* the answer is taken back */
+        x->status = 0; /* the response is taken back */
     settle(c, r);
 }
 

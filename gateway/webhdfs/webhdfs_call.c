@@ -13,7 +13,7 @@ void web_put_text(struct web_call *c, const char *s)
     must(json_write_text(&c->x->body, s));
 }
 
-int web_answer(struct web_call *c, unsigned status)
+int web_respond(struct web_call *c, unsigned status)
 {
     c->x->status = status;
     if (c->x->body.n)
@@ -21,11 +21,11 @@ int web_answer(struct web_call *c, unsigned status)
     return 0;
 }
 
-int web_answer_boolean(struct web_call *c, bool value)
+int web_respond_boolean(struct web_call *c, bool value)
 {
     int r = value ? files_sync(c->cv, 0) : 0;
     put(&c->x->body, "{\"boolean\":%s}", value ? "true" : "false");
-    return r < 0 ? r : web_answer(c, 200);
+    return r < 0 ? r : web_respond(c, 200);
 }
 
 int web_throw(struct web_call *c, unsigned status, const char *java_class, const char *format, ...)
@@ -40,7 +40,7 @@ int web_throw(struct web_call *c, unsigned status, const char *java_class, const
         strrchr(java_class, '.') + 1, java_class);
     web_put_text(c, message);
     put(&c->x->body, "}}");
-    web_answer(c, status);
+    web_respond(c, status);
     return -ECANCELED;
 }
 

@@ -28,9 +28,9 @@ struct web_call {
 /* These answer. web_throw() returns -ECANCELED, the others 0. */
 int web_throw(struct web_call *c, unsigned status, const char *java_class, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-int web_answer(struct web_call *c, unsigned status); /* with the JSON in the body, if there is any */
-int web_answer_boolean(struct web_call *c, bool value);
-/* With the exception for r, unless there is an answer. */
+int web_respond(struct web_call *c, unsigned status); /* with the JSON in the body, if there is any */
+int web_respond_boolean(struct web_call *c, bool value);
+/* With the exception for r, unless there is a response. */
 void web_fail(struct web_call *c, int r);
 
 /* A parameter, in any case of its name. NULL: it is not there, or empty. */

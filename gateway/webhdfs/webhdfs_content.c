@@ -27,11 +27,11 @@ static int redirect(struct web_call *c)
                                         host, x->raw_path, x->raw_query);
     exchange_reply(x, "Location", location);
     if (!web_flag(c, "noredirect", false))
-        return web_answer(c, 307);
+        return web_respond(c, 307);
     put(&x->body, "{\"Location\":");
     web_put_text(c, location);
     put(&x->body, "}");
-    return web_answer(c, 200);
+    return web_respond(c, 200);
 }
 
 int web_open_file(struct web_call *c)
@@ -47,7 +47,7 @@ int web_open_file(struct web_call *c)
     offset = min(offset, attr.size); /* after an error here, Hadoop's stream would take the whole file for empty */
     r = download_init(&c->x->download, take(c->file), offset, min(length, attr.size - offset), !c->x->secure);
     exchange_reply(c->x, "Content-Type", "application/octet-stream");
-    return r < 0 ? r : web_answer(c, 200);
+    return r < 0 ? r : web_respond(c, 200);
 }
 
 static bool overwrites(const struct web_call *c)
@@ -79,7 +79,7 @@ int web_create_begin(struct web_call *c)
 static int close_written(struct web_call *c, int r, unsigned status)
 {
     int closed = curvine_file_close(take(c->file));
-    return r < 0 ? r : closed < 0 ? closed : web_answer(c, status);
+    return r < 0 ? r : closed < 0 ? closed : web_respond(c, status);
 }
 
 int web_create(struct web_call *c)
@@ -149,7 +149,7 @@ int web_truncate(struct web_call *c)
     if (length > attr.size)
         return web_throw(c, 400, JAVA_ARGUMENT, "newlength must be given, and at most the length of %s", c->name);
     r = files_do(c->cv, .op = CURVINE_SETATTR, .file = c->file, .valid = CURVINE_SET_SIZE, .size = length);
-    return r < 0 || (r = curvine_fsync(c->file)) < 0 ? r : web_answer_boolean(c, true);
+    return r < 0 || (r = curvine_fsync(c->file)) < 0 ? r : web_respond_boolean(c, true);
 }
 
 static int put_location(uint64_t offset, uint64_t n, const char *const *hosts, unsigned count, void *arg)
@@ -185,5 +185,5 @@ int web_locations(struct web_call *c)
     if (!c->offset && offset < attr.size)
         put_location(0, attr.size, NULL, 0, c);
     put(&c->x->body, "]}}");
-    return r < 0 ? r : web_answer(c, 200);
+    return r < 0 ? r : web_respond(c, 200);
 }

@@ -61,7 +61,7 @@ int web_get_status(struct web_call *c)
     put(&c->x->body, "{\"FileStatus\":");
     put_status(c, "", &attr);
     put(&c->x->body, "}");
-    return web_answer(c, 200);
+    return web_respond(c, 200);
 }
 
 /* ---- listings ---- */
@@ -126,7 +126,7 @@ int web_list(struct web_call *c)
         c->x->produce = produce_listing;
     else
         put(&c->x->body, "]}}");
-    return web_answer(c, 200);
+    return web_respond(c, 200);
 }
 
 /* Clients only ask whether any entries remain. */
@@ -138,7 +138,7 @@ int web_list_batch(struct web_call *c)
     put(&c->x->body, "{\"DirectoryListing\":{\"partialListing\":");
     int more = put_first_page(c, &l);
     put(&c->x->body, "]}},\"remainingEntries\":%d}}", more);
-    return more < 0 ? more : web_answer(c, 200);
+    return more < 0 ? more : web_respond(c, 200);
 }
 
 static const char *or_root(const char *path)
@@ -157,7 +157,7 @@ int web_summary(struct web_call *c)
         "\"quota\":-1,\"spaceQuota\":-1}}",
         (unsigned long long)t.directories, (unsigned long long)t.files, (unsigned long long)t.bytes,
         (unsigned long long)t.bytes);
-    return web_answer(c, 200);
+    return web_respond(c, 200);
 }
 
 int web_space(struct web_call *c)
@@ -167,7 +167,7 @@ int web_space(struct web_call *c)
     put(&c->x->body, "{\"FsStatus\":{\"capacity\":%llu,\"remaining\":%llu,\"used\":%llu}}",
         (unsigned long long)q.statfs.total_bytes, (unsigned long long)q.statfs.free_bytes,
         (unsigned long long)(q.statfs.total_bytes - q.statfs.free_bytes));
-    return r < 0 ? r : web_answer(c, 200);
+    return r < 0 ? r : web_respond(c, 200);
 }
 
 int web_check_access(struct web_call *c)
@@ -178,7 +178,7 @@ int web_check_access(struct web_call *c)
     int r = files_do(c->cv, .op = CURVINE_ACCESS, .path = c->path,
                      .mode = (strchr(action, 'r') ? R_OK : 0) | (strchr(action, 'w') ? W_OK : 0) |
                              (strchr(action, 'x') ? X_OK : 0));
-    return r < 0 ? r : web_answer(c, 200);
+    return r < 0 ? r : web_respond(c, 200);
 }
 
 /* ---- names ---- */
@@ -194,7 +194,7 @@ int web_mkdirs(struct web_call *c)
         if (r == 0 || r == -EEXIST)
             r = files_stat(c->cv, c->path, &attr);
     }
-    return r < 0 ? r : S_ISDIR(attr.mode) ? web_answer_boolean(c, true) : -EEXIST;
+    return r < 0 ? r : S_ISDIR(attr.mode) ? web_respond_boolean(c, true) : -EEXIST;
 }
 
 /* Without options, Hadoop's rename moves into a directory that exists, replaces nothing, and says false instead of why. */
@@ -212,8 +212,8 @@ int web_rename(struct web_call *c)
         r = files_do(c->cv, .op = CURVINE_RENAME, .path = c->path, .path2 = to,
                      .flags = options && strcasestr(options, "OVERWRITE") ? 0 : RENAME_NOREPLACE);
     if (options)
-        return r < 0 || (r = files_sync(c->cv, 0)) < 0 ? r : web_answer(c, 200);
-    return r == 0 || r == -ENOENT || r == -EEXIST || r == -EINVAL || r == -ENOTDIR ? web_answer_boolean(c, r == 0) : r;
+        return r < 0 || (r = files_sync(c->cv, 0)) < 0 ? r : web_respond(c, 200);
+    return r == 0 || r == -ENOENT || r == -EEXIST || r == -EINVAL || r == -ENOTDIR ? web_respond_boolean(c, r == 0) : r;
 }
 
 int web_delete(struct web_call *c)
@@ -223,13 +223,13 @@ int web_delete(struct web_call *c)
     int r = web_stat(c, c->path, &attr);
     if (r == 0 && equals(c->path, c->x->gateway->root)) { /* it always stays */
         struct client_listing d cleanup(client_listing_fini) = {.cv = c->cv, .inode = attr.inode, .page_max = 1};
-        return !recursive && client_listing_next(&d) > 0 ? -ENOTEMPTY : web_answer_boolean(c, false);
+        return !recursive && client_listing_next(&d) > 0 ? -ENOTEMPTY : web_respond_boolean(c, false);
     }
     if (r == 0 && S_ISDIR(attr.mode) && recursive)
         r = tree_remove(c->cv, client_thread.caller, c->path, CURVINE_NO_SYMLINKS);
     else if (r == 0)
         r = files_do(c->cv, .op = S_ISDIR(attr.mode) ? CURVINE_RMDIR : CURVINE_UNLINK, .path = c->path);
-    return r == 0 || r == -ENOENT || r == -ELOOP ? web_answer_boolean(c, r == 0) : r;
+    return r == 0 || r == -ENOENT || r == -ELOOP ? web_respond_boolean(c, r == 0) : r;
 }
 
 /* ---- attributes ---- */
@@ -240,7 +240,7 @@ static int set_attributes(struct web_call *c, struct curvine_request *q)
     int r = web_stat(c, c->path, &attr);
     q->op = CURVINE_SETATTR;
     q->inode = r == 0 ? attr.inode : 0;
-    return r < 0 || (r = files_run(c->cv, q)) < 0 || (r = files_sync(c->cv, 0)) < 0 ? r : web_answer(c, 200);
+    return r < 0 || (r = files_run(c->cv, q)) < 0 || (r = files_sync(c->cv, 0)) < 0 ? r : web_respond(c, 200);
 }
 
 static int find_id(struct web_call *c, const char *name, bool is_group, uint32_t *ret)

@@ -26,26 +26,26 @@ static void finish(struct journal_dial *d, int result)
 static void on_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user)
 {
     struct journal_dial *d = user;
-    struct msg_peer_hello_answer answer;
-    int r = f->header.type == MSG_peer_hello_answer && !f->header.data_len
-                ? msg_peer_hello_answer_decode(f->body, f->header.body_len, &answer)
+    struct msg_peer_hello_response response;
+    int r = f->header.type == MSG_peer_hello_response && !f->header.data_len
+                ? msg_peer_hello_response_decode(f->body, f->header.body_len, &response)
                 : -CV_BAD_MESSAGE;
     if (r < 0) {
         rpc_conn_close(c, r);
         return;
     }
     struct text reason;
-    d->later = journal_hello_later(d->self, answer.cluster, answer.incarnation, answer.features);
-    r = journal_hello_accept(d->self, d->to, &answer, &reason);
+    d->later = journal_hello_later(d->self, response.cluster, response.incarnation, response.features);
+    r = journal_hello_accept(d->self, d->to, &response, &reason);
     if (r < 0 || d->stopping) {
-        d->refused = answer.error != 0;
+        d->refused = response.error != 0;
         snprintf(d->reason, sizeof(d->reason), TEXT_FMT, TEXT_ARG(reason));
         rpc_conn_close(c, r < 0 ? r : -CV_STOPPING);
         return;
     }
-    d->node = answer.node;
-    d->features = answer.features;
-    snprintf(d->digest, sizeof(d->digest), TEXT_FMT, TEXT_ARG(answer.digest));
+    d->node = response.node;
+    d->features = response.features;
+    snprintf(d->digest, sizeof(d->digest), TEXT_FMT, TEXT_ARG(response.digest));
     d->conn = c;
     finish(d, 0);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One attempt to reach another journal: look up its name, connect, say hello, read the answer. The result is a
+ * One attempt to reach another journal: look up its name, connect, say hello, read the response. The result is a
  * connection on the wanted channel that both ends have agreed on, or the reason in words.
  *
  *      IDLE --start--> RESOLVE --> CONNECT (each address in turn) --> HELLO --> IDLE + done(0)
@@ -27,7 +27,7 @@ struct journal_dial {
     enum peer_channel channel;
     uint64_t to;                     /* the node that should be there; 0: any */
     char address[RAFT_ADDRESS_SIZE]; /* "host:port" */
-    uint32_t step_ms;                /* for a connect, and for the answer */
+    uint32_t step_ms;                /* for a connect, and for the response */
     uint32_t silent_ms;              /* later: the connection ends when what was sent is not acknowledged for so long */
     struct rpc_conn_limits limits;
     uint64_t from_index, to_index; /* PEER_IDENTIFY: what do these entries come to? 0: not asked */

@@ -32,10 +32,10 @@ void journal_hello_fill(const struct journal_self *self, enum peer_channel chann
     };
 }
 
-void journal_hello_refuse(struct msg_peer_hello_answer *answer, int error, const char *reason)
+void journal_hello_refuse(struct msg_peer_hello_response *response, int error, const char *reason)
 {
-    answer->error = (uint32_t)-error;
-    answer->reason = text_of(reason);
+    response->error = (uint32_t)-error;
+    response->reason = text_of(reason);
 }
 
 static bool same_cluster(const struct journal_self *self, struct text cluster)
@@ -53,9 +53,9 @@ uint32_t journal_hello_later(const struct journal_self *self, struct text cluste
 }
 
 int journal_hello_check(const struct journal_self *self, const struct msg_peer_hello *hello,
-                        struct msg_peer_hello_answer *answer)
+                        struct msg_peer_hello_response *response)
 {
-    *answer = (struct msg_peer_hello_answer){
+    *response = (struct msg_peer_hello_response){
         .version = min(hello->version_max, (uint16_t)PEER_VERSION_MAX),
         .node = self->node,
         .cluster = uuid_bytes(&self->cluster),
@@ -88,28 +88,28 @@ int journal_hello_check(const struct journal_self *self, const struct msg_peer_h
                                            : "malformed hello";
     }
     if (r < 0)
-        journal_hello_refuse(answer, r, reason);
+        journal_hello_refuse(response, r, reason);
     return r;
 }
 
-int journal_hello_accept(const struct journal_self *self, uint64_t to, const struct msg_peer_hello_answer *answer,
+int journal_hello_accept(const struct journal_self *self, uint64_t to, const struct msg_peer_hello_response *response,
                          struct text *ret_reason)
 {
     int r = 0;
     *ret_reason = TEXT("");
-    if (answer->error) {
-        *ret_reason = answer->reason;
-        r = answer->error < INT32_MAX ? -(int)answer->error : -CV_BAD_MESSAGE;
-    } else if (!same_cluster(self, answer->cluster)) {
+    if (response->error) {
+        *ret_reason = response->reason;
+        r = response->error < INT32_MAX ? -(int)response->error : -CV_BAD_MESSAGE;
+    } else if (!same_cluster(self, response->cluster)) {
         *ret_reason = TEXT("a journal of another cluster answers there");
         r = -CV_WRONG_CLUSTER;
-    } else if (answer->incarnation != self->incarnation) {
+    } else if (response->incarnation != self->incarnation) {
         *ret_reason = TEXT("a journal of another incarnation answers there");
         r = -CV_WRONG_INCARNATION;
-    } else if (answer->node == 0 || answer->node == self->node || (to && answer->node != to)) {
+    } else if (response->node == 0 || response->node == self->node || (to && response->node != to)) {
         *ret_reason = TEXT("another node answers there");
         r = -ENXIO;
-    } else if (answer->version < PEER_VERSION_MIN || answer->version > PEER_VERSION_MAX) {
+    } else if (response->version < PEER_VERSION_MIN || response->version > PEER_VERSION_MAX) {
         *ret_reason = TEXT("no version that both speak");
         r = -EPROTONOSUPPORT;
     }

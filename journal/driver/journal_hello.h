@@ -4,7 +4,7 @@
  *
  *      dialer                                   acceptor
  *        peer_hello(channel, who, to whom) ------> journal_hello_check()
- *        journal_hello_accept() <----------------- peer_hello_answer, an error in it ends the connection
+ *        journal_hello_accept() <----------------- peer_hello_response, an error in it ends the connection
  *
  * Between the two lies the handshake of all connections (rpc/rpc_handshake.h), in which both prove the cluster key.
  *
@@ -55,17 +55,17 @@ void journal_hello_fill(const struct journal_self *self, enum peer_channel chann
 /* May the sender of this hello stay? Fills answer in any case (borrows from self; reason is static text). Errors, also
  * in answer->error: -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION, -ENXIO, -EPROTONOSUPPORT, -CV_BAD_MESSAGE. */
 int journal_hello_check(const struct journal_self *self, const struct msg_peer_hello *hello,
-                        struct msg_peer_hello_answer *answer);
+                        struct msg_peer_hello_response *response);
 
-/* What the other end said of itself, in its hello or its answer: is it of a later incarnation of our cluster, which continues
+/* What the other end said of itself, in its hello or its response: is it of a later incarnation of our cluster, which continues
  * without us? Returns its number; 0: no. */
 uint32_t journal_hello_later(const struct journal_self *self, struct text cluster, uint32_t incarnation,
                              uint64_t features);
 
 /* Refuse with other words: membership, bounds. error: negative. */
-void journal_hello_refuse(struct msg_peer_hello_answer *answer, int error, const char *reason);
+void journal_hello_refuse(struct msg_peer_hello_response *response, int error, const char *reason);
 
-/* The dialer's view of an answer; *ret_reason is text for people on errors and borrows from answer or is static. Errors:
+/* The dialer's view of a response; *ret_reason is text for people on errors and borrows from answer or is static. Errors:
  * the acceptor's (-EPERM removed, ...), and those of journal_hello_check() as seen from here. */
-int journal_hello_accept(const struct journal_self *self, uint64_t to, const struct msg_peer_hello_answer *answer,
+int journal_hello_accept(const struct journal_self *self, uint64_t to, const struct msg_peer_hello_response *response,
                          struct text *ret_reason);

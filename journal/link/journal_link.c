@@ -409,7 +409,7 @@ static void app_progress(void *arg)
 
 static void app_read(void *arg, uint64_t context, uint64_t index, int result)
 {
-    link_read_answer(arg, context, index, result);
+    link_read_respond(arg, context, index, result);
 }
 
 const struct journal_app journal_link_app = {

@@ -24,7 +24,7 @@ struct journal_link;
 /* Who moves snapshots; on the loop. */
 struct journal_link_snapshots {
     void (*attached)(void *arg); /* a master, maybe with another directory */
-    void (*ready)(void *arg, const struct msg_link_snapshot_ready *answer);
+    void (*ready)(void *arg, const struct msg_link_snapshot_ready *response);
 };
 
 struct journal_link_options {

@@ -10,7 +10,7 @@
 
 /* ---- reads: the core knows them by a number of ours, which also names the attached master ---- */
 
-void link_read_answer(struct journal_link *l, uint64_t number, uint64_t index, int result)
+void link_read_respond(struct journal_link *l, uint64_t number, uint64_t index, int result)
 {
     uint64_t at = number % LINK_READS_MAX;
     if (l->reads[at].generation != l->generation || !link_has_master(l))
@@ -26,7 +26,7 @@ void link_on_read(struct journal_link *l, uint64_t context)
     l->reads[number % LINK_READS_MAX].generation = l->generation;
     int r = journal_driver_read(l->driver, number);
     if (r < 0)
-        link_read_answer(l, number, 0, r);
+        link_read_respond(l, number, 0, r);
 }
 
 /* ---- administration ---- */
@@ -190,5 +190,5 @@ void link_on_admin(struct journal_link *l, const struct msg_link_admin *m)
             r = commands[i].run(l, m, &out);
     }
     if (r != -EINPROGRESS)
-        link_admin_answer(l, m->context, r, &out);
+        link_admin_respond(l, m->context, r, &out);
 }

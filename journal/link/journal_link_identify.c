@@ -36,10 +36,10 @@ static void forget(struct link_identify *i)
     link_finish_stop(l);
 }
 
-static void answer(struct link_identify *i, int result, const struct buf *text)
+static void respond(struct link_identify *i, int result, const struct buf *text)
 {
     if (i->generation == i->l->generation)
-        link_admin_answer(i->l, i->context, result, text);
+        link_admin_respond(i->l, i->context, result, text);
 }
 
 static void on_closed(struct rpc_conn *c, int reason, void *user)
@@ -72,7 +72,7 @@ static void dialed(struct journal_dial *d, int result)
         (void)buf_printf(&text, "%s", d->digest);
     else
         (void)buf_printf(&text, "{\"node\":\"%s\"}", journal_node_text(d->node, node));
-    answer(i, result, &text);
+    respond(i, result, &text);
     if (!connected) {
         forget(i);
         return;
@@ -89,7 +89,7 @@ static void digested(struct journal_digest_job *job, int result)
         result = journal_digest_write(&job->digest, i->l->options.node, &text);
     else
         (void)buf_printf(&text, "%s", "these entries are not in its log");
-    answer(i, result, &text);
+    respond(i, result, &text);
     forget(i);
 }
 

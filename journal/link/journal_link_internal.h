@@ -169,7 +169,7 @@ void link_drop_master(struct journal_link *l, int reason, const char *what);
 void link_finish_stop(struct journal_link *l);
 
 /* Answer what was asked by link_admin. */
-void link_admin_answer(struct journal_link *l, uint64_t context, int result, const struct buf *text);
+void link_admin_respond(struct journal_link *l, uint64_t context, int result, const struct buf *text);
 
 /* ---- journal_link_propose.c ---- */
 void link_on_propose(struct journal_link *l, const struct msg_link_propose *m, const uint8_t *data, uint32_t n);
@@ -209,7 +209,7 @@ void link_look_at_leases(struct journal_link *l);
 
 /* ---- journal_link_admin.c ---- */
 void link_on_read(struct journal_link *l, uint64_t context);
-void link_read_answer(struct journal_link *l, uint64_t context, uint64_t index, int result);
+void link_read_respond(struct journal_link *l, uint64_t context, uint64_t index, int result);
 void link_on_admin(struct journal_link *l, const struct msg_link_admin *m);
 
 /* ---- journal_link_identify.c ---- */

@@ -114,8 +114,8 @@ static bool lets_go(const struct journal_link *l, const struct msg_link_admin *m
 
 static void refuse(struct journal_link *l, const struct msg_link_admin *m, int error)
 {
-    struct msg_link_admin_answer answer = {.context = m->context, .error = (uint32_t)-error};
-    link_send(l, MSG_link_admin_answer, &answer);
+    struct msg_link_admin_response response = {.context = m->context, .error = (uint32_t)-error};
+    link_send(l, MSG_link_admin_response, &response);
 }
 
 void link_admin_or_wait(struct journal_link *l, const struct msg_link_admin *m)

@@ -27,14 +27,14 @@ void link_drop_master(struct journal_link *l, int reason, const char *what)
     rpc_conn_close(l->master->conn, reason);
 }
 
-void link_admin_answer(struct journal_link *l, uint64_t context, int result, const struct buf *text)
+void link_admin_respond(struct journal_link *l, uint64_t context, int result, const struct buf *text)
 {
-    struct msg_link_admin_answer answer = {
+    struct msg_link_admin_response response = {
         .context = context,
         .error = result < 0 ? (uint32_t)-result : 0,
         .text = {(const char *)text->p, (uint32_t)text->n},
     };
-    link_send(l, MSG_link_admin_answer, &answer);
+    link_send(l, MSG_link_admin_response, &response);
 }
 
 void link_finish_stop(struct journal_link *l)

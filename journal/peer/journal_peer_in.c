@@ -53,7 +53,7 @@ static void note_refused(struct journal_peers *p, uint64_t node, const char *fro
 
 /* Only a leader, or who saw it leave by a committed configuration, can tell that somebody is no member: a follower may
  * lack the very entries that made the caller one (4.1), and must take them from whoever leads. */
-static int check_member(struct journal_peers *p, uint64_t id, struct msg_peer_hello_answer *answer)
+static int check_member(struct journal_peers *p, uint64_t id, struct msg_peer_hello_response *response)
 {
     const struct raft_conf *conf = journal_driver_conf(p->driver);
     struct raft_status s;
@@ -61,21 +61,21 @@ static int check_member(struct journal_peers *p, uint64_t id, struct msg_peer_he
         return 0;
     raft_status(journal_driver_raft(p->driver), &s);
     if (s.conf_committed && peers_was_removed(p, id)) {
-        journal_hello_refuse(answer, -EPERM, "removed from the cluster: to come back, rejoin as a new member");
+        journal_hello_refuse(response, -EPERM, "removed from the cluster: to come back, rejoin as a new member");
         return -EPERM;
     }
     if (s.role == RAFT_LEADER && s.conf_committed) {
-        journal_hello_refuse(answer, -EPERM, "not a member of the cluster: add it first (cv raft add)");
+        journal_hello_refuse(response, -EPERM, "not a member of the cluster: add it first (cv raft add)");
         return -EPERM;
     }
     return 0;
 }
 
-static void send_answer(struct peer_in *in, const struct msg_peer_hello_answer *answer)
+static void send_response(struct peer_in *in, const struct msg_peer_hello_response *response)
 {
     struct frame_header h = {
-        .type = MSG_peer_hello_answer, .flags = FRAME_ONE_WAY, .incarnation = in->p->options.self.incarnation};
-    int r = rpc_conn_send(in->conn, &h, msg_peer_hello_answer_desc(), answer);
+        .type = MSG_peer_hello_response, .flags = FRAME_ONE_WAY, .incarnation = in->p->options.self.incarnation};
+    int r = rpc_conn_send(in->conn, &h, msg_peer_hello_response_desc(), response);
     if (r < 0)
         rpc_conn_close(in->conn, r);
 }
@@ -108,21 +108,21 @@ static void forget_in(struct peer_in *in)
 
 /* ---- what do your entries come to? ---- */
 
-static void answer_question(struct peer_in *in, const struct journal_digest *d, int result)
+static void respond_to_digest_query(struct peer_in *in, const struct journal_digest *d, int result)
 {
     const struct journal_self *self = &in->p->options.self;
     struct buf text cleanup(buf_fini) = {0};
-    struct msg_peer_hello_answer a = {.version = PEER_VERSION_MAX,
-                                      .node = self->node,
-                                      .cluster = uuid_bytes(&self->cluster),
-                                      .incarnation = self->incarnation};
+    struct msg_peer_hello_response a = {.version = PEER_VERSION_MAX,
+                                        .node = self->node,
+                                        .cluster = uuid_bytes(&self->cluster),
+                                        .incarnation = self->incarnation};
     if (result == 0)
         result = journal_digest_write(d, self->node, &text);
     if (result < 0)
         journal_hello_refuse(&a, result,
                              result == -ENOENT ? "these entries are not in its log" : cv_error_text(result));
     a.digest = (struct text){(const char *)text.p, (uint32_t)text.n};
-    send_answer(in, &a);
+    send_response(in, &a);
     rpc_conn_finish(in->conn, -CV_CLOSED);
 }
 
@@ -132,7 +132,7 @@ static void question_done(struct journal_digest_job *job, int result)
     struct journal_peers *p = q->p;
     if (q->in) {
         q->in->question = NULL;
-        answer_question(q->in, &job->digest, result);
+        respond_to_digest_query(q->in, &job->digest, result);
     }
     p->question_count--;
     free(q);
@@ -144,7 +144,7 @@ static void start_question(struct peer_in *in, uint64_t from, uint64_t to)
     struct journal_peers *p = in->p;
     struct peer_question *q = !in->question && p->question_count < PEER_QUESTIONS_MAX ? calloc(1, sizeof(*q)) : NULL;
     if (!q) {
-        answer_question(in, NULL, -CV_BUSY);
+        respond_to_digest_query(in, NULL, -CV_BUSY);
         return;
     }
     q->p = p;
@@ -160,21 +160,21 @@ static void on_hello(struct peer_in *in, const struct rpc_frame *f)
 {
     struct journal_peers *p = in->p;
     struct msg_peer_hello hello;
-    struct msg_peer_hello_answer answer;
+    struct msg_peer_hello_response response;
     int r =
         f->header.type == MSG_peer_hello ? msg_peer_hello_decode(f->body, f->header.body_len, &hello) : -CV_BAD_MESSAGE;
     if (r < 0) {
         rpc_conn_close(in->conn, r);
         return;
     }
-    r = journal_hello_check(&p->options.self, &hello, &answer);
+    r = journal_hello_check(&p->options.self, &hello, &response);
     if (r == -CV_WRONG_CLUSTER)
         auth_refusal_note(&(struct rec_refusal){TEXT("connect"), hello.program, CV_WRONG_CLUSTER, hello.address,
                                                 text_of(rpc_conn_peer(in->conn))});
     uint32_t later = journal_hello_later(&p->options.self, hello.cluster, hello.incarnation, hello.features);
     if (p->later && r != -CV_WRONG_CLUSTER) {
-        answer.incarnation = p->later; /* what we were told they are told, too */
-        journal_hello_refuse(&answer, r = -CV_WRONG_INCARNATION,
+        response.incarnation = p->later; /* what we were told they are told, too */
+        journal_hello_refuse(&response, r = -CV_WRONG_INCARNATION,
                              "the cluster was founded again without this journal: it must rejoin as a new member");
     }
     if (r == 0 && hello.channel == PEER_IDENTIFY && hello.to_index) {
@@ -182,20 +182,20 @@ static void on_hello(struct peer_in *in, const struct rpc_frame *f)
         return;
     }
     if (r == 0 && hello.channel == PEER_IDENTIFY) {
-        send_answer(in, &answer);
+        send_response(in, &response);
         rpc_conn_finish(in->conn, -CV_CLOSED);
         return;
     }
     if (r == 0)
-        r = check_member(p, hello.node, &answer);
+        r = check_member(p, hello.node, &response);
     struct peer *peer = NULL;
     if (r == 0 && hello.channel == PEER_SNAPSHOT && !p->options.snapshot)
-        journal_hello_refuse(&answer, r = -EPROTONOSUPPORT, "no snapshots here");
+        journal_hello_refuse(&response, r = -EPROTONOSUPPORT, "no snapshots here");
     else if (r == 0 && hello.channel != PEER_SNAPSHOT && !(peer = peers_get(p, hello.node)))
-        journal_hello_refuse(&answer, r = -CV_BUSY, "too many nodes connect");
-    send_answer(in, &answer);
+        journal_hello_refuse(&response, r = -CV_BUSY, "too many nodes connect");
+    send_response(in, &response);
     if (r < 0) {
-        note_refused(p, hello.node, rpc_conn_peer(in->conn), r, answer.reason.p);
+        note_refused(p, hello.node, rpc_conn_peer(in->conn), r, response.reason.p);
         rpc_conn_finish(in->conn, r);
         peers_heard(p, later, rpc_conn_peer(in->conn));
     } else if (peer) {

@@ -140,9 +140,9 @@ static void on_attached(void *arg)
     snapshots_sweep(arg);
 }
 
-static void on_ready(void *arg, const struct msg_link_snapshot_ready *answer)
+static void on_ready(void *arg, const struct msg_link_snapshot_ready *response)
 {
-    source_on_ready(arg, answer);
+    source_on_ready(arg, response);
 }
 
 const struct journal_link_snapshots journal_snapshots_link = {.attached = on_attached, .ready = on_ready};

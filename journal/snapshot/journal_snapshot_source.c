@@ -42,7 +42,7 @@ static void send_manifest(struct bulk *b)
 }
 
 /* The source is ready, or result says why not: answer all who wait, each by what it asked for. */
-static void answer_all(struct journal_snapshots *s, int result)
+static void respond_to_all(struct journal_snapshots *s, int result)
 {
     struct source *source = &s->source;
     const struct manifest *m = &source->manifest;
@@ -50,9 +50,9 @@ static void answer_all(struct journal_snapshots *s, int result)
         struct bulk *b = list_entry(e, struct bulk, link);
         if (b->prepare && b->conn) {
             int r = result == 0 && m->index < b->prepare_index ? -EAGAIN : result;
-            struct msg_bulk_prepared answer = {.index = r == 0 ? m->index : 0, .error = (uint32_t)-r};
+            struct msg_bulk_prepared response = {.index = r == 0 ? m->index : 0, .error = (uint32_t)-r};
             b->prepare = false;
-            bulk_send(b, MSG_bulk_prepared, &answer);
+            bulk_send(b, MSG_bulk_prepared, &response);
         }
         if (b->open && b->conn) {
             b->open = false;
@@ -121,7 +121,7 @@ static void completed(struct io_op *op, int result)
         log_info("%s a checkpoint at entry %" PRIu64 " to give: %" PRIu64 " bytes in %u files",
                  source->adopt_index ? "found" : "have", source->manifest.index, manifest_bytes(&source->manifest),
                  source->manifest.file_count);
-    answer_all(s, result);
+    respond_to_all(s, result);
     if (result == 0)
         snapshots_sweep(s);
     snapshots_finish_stop(s);
@@ -138,7 +138,7 @@ static void start_complete(struct journal_snapshots *s, char *path)
 static void failed(struct journal_snapshots *s, int error)
 {
     s->source.state = SOURCE_NONE;
-    answer_all(s, error);
+    respond_to_all(s, error);
 }
 
 /* The master made one. */
@@ -190,7 +190,7 @@ static void provide(struct journal_snapshots *s, uint64_t min_index)
     if (source->state == SOURCE_COMPLETE || (source->state == SOURCE_ASKED && now < source->asked_ns + ASKED_NS))
         return;
     if (source->state == SOURCE_READY && source->manifest.index >= min_index) {
-        answer_all(s, 0);
+        respond_to_all(s, 0);
         return;
     }
     int r = journal_link_checkpoint(s->link, ++source->context, max(min_index, committed_conf_index(s)));
@@ -232,14 +232,14 @@ void source_on_open(struct bulk *b, const struct msg_bulk_open *m)
     if (source->state == SOURCE_COMPLETE || source->state == SOURCE_ASKED)
         return;
     if (source->state == SOURCE_READY && source->manifest.index == m->index) {
-        answer_all(s, 0);
+        respond_to_all(s, 0);
         return;
     }
     char *path;
     if (journal_link_directory(s->link, &directory, &state) < 0 ||
         asprintf(&path, "%s/" CHECKPOINT_PREFIX "%016" PRIx64, directory, m->index) < 0) {
         /* Our master may be on its way back: the asker tries again. */
-        answer_all(s, -ENOENT);
+        respond_to_all(s, -ENOENT);
         return;
     }
     source->adopt_index = m->index;

@@ -87,7 +87,7 @@ void master_applier_end_silence(struct master_applier *s);
 /* Any thread: a read waits for this batch, which may be open and have provisional changes only. */
 void master_applier_hurry(struct master_applier *s, uint64_t batch);
 
-/* Any thread: an answer waits for core.confirmed_ns to pass now, and for its home to be woken then, or when we lead no
+/* Any thread: a response waits for core.confirmed_ns to pass now, and for its home to be woken then, or when we lead no
  * longer. */
 void master_applier_confirm(struct master_applier *s);
 

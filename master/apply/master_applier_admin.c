@@ -15,7 +15,7 @@ static void finish(struct master_admin *a, int result)
 
 /* ---- flush ---------------------------------------------------------------------------------------------------------- */
 
-static void answer_flushed(struct master_admin *a, uint64_t flushed)
+static void respond_flushed(struct master_admin *a, uint64_t flushed)
 {
     (void)buf_printf(&a->text, "{\"flushed\":%" PRIu64 "}", flushed);
     finish(a, 0);
@@ -31,7 +31,7 @@ void applier_admin_flushed(struct master_applier *s)
         if (a->backup)
             applier_backup_flushed(s, a);
         else
-            answer_flushed(a, flushed);
+            respond_flushed(a, flushed);
     }
 }
 
@@ -62,7 +62,7 @@ static int ask_journal(struct master_applier *s, struct master_admin *a)
 }
 
 /* This master has no journal now: it says so, and why. */
-static void answer_alone(struct master_applier *s, struct master_admin *a)
+static void respond_without_journal(struct master_applier *s, struct master_admin *a)
 {
     a->error = CV_UNREACHABLE;
     finish(a, master_link_why(s->link, &a->text));
@@ -80,14 +80,14 @@ static void admin_run(struct loop_job *job)
     if (text_equal(a->message.command, TEXT("snapshot"))) {
         a->flushed_to = s->applied;
         if (master_store_flushed(s->core->store) >= a->flushed_to)
-            answer_flushed(a, master_store_flushed(s->core->store));
+            respond_flushed(a, master_store_flushed(s->core->store));
         else
             applier_schedule(s);
         return;
     }
     int r = ask_journal(s, a);
     if (r == -CV_CLOSED)
-        answer_alone(s, a);
+        respond_without_journal(s, a);
     else if (r < 0)
         finish(a, r);
 }
@@ -99,14 +99,14 @@ void master_applier_admin(struct master_applier *s, struct master_admin *a)
     loop_post(s->loop, &a->job);
 }
 
-void applier_on_admin_response(struct master_applier *s, const struct msg_link_admin_answer *answer)
+void applier_on_admin_response(struct master_applier *s, const struct msg_link_admin_response *response)
 {
     list_for_each_safe (e, &s->admins) {
         struct master_admin *a = list_entry(e, struct master_admin, link);
-        if (a->context != answer->context)
+        if (a->context != response->context)
             continue;
-        a->error = answer->error;
-        int r = buf_append(&a->text, answer->text.p, answer->text.n);
+        a->error = response->error;
+        int r = buf_append(&a->text, response->text.p, response->text.n);
         return finish(a, r);
     }
 }

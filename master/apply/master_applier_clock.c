@@ -30,7 +30,7 @@ static int put_record(struct master_applier *s, struct text value)
     r = r ?: meta_request_decode(&q, MSG_record_put, body.p, body.n);
     r = r ?: meta_execute(core->meta, &q, master_clock_steady_ns(&core->clock));
     r = r ?: q.error;
-    s->clock_revision = r == 0 ? q.answer.record_put.revision : 0;
+    s->clock_revision = r == 0 ? q.response.record_put.revision : 0;
     return r;
 }
 

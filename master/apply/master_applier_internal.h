@@ -102,7 +102,7 @@ struct master_applier {
     uint64_t last_seal_ns, last_expiry_ns;
 
     /* Is it still us who leads: one question at a time (master_applier_role.c). */
-    _Atomic bool confirm_wanted; /* any thread, atomic: an answer waits for a question not asked yet */
+    _Atomic bool confirm_wanted; /* any thread, atomic: a response waits for a question not asked yet */
     _Atomic bool confirm_posted; /* any thread, atomic */
     struct loop_job confirm;
     struct loop_timer confirm_again;
@@ -206,7 +206,7 @@ void applier_inner_fetch(struct master_applier *s); /* after the lock, if applie
 void applier_inner_tick(struct master_applier *s);  /* now and then: sessions that did not renew, orphans */
 
 /* --- master_applier_admin.c, master_applier_backup.c */
-void applier_on_admin_response(struct master_applier *s, const struct msg_link_admin_answer *answer);
+void applier_on_admin_response(struct master_applier *s, const struct msg_link_admin_response *response);
 void applier_admin_flushed(struct master_applier *s);
 bool applier_admin_wants_flush(const struct master_applier *s);
 void applier_admin_fail(struct master_applier *s, int error, bool stopping);

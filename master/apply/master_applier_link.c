@@ -267,9 +267,9 @@ static void on_credit(void *arg, const struct msg_link_credit *credit)
     applier_schedule(s);
 }
 
-static void on_admin(void *arg, const struct msg_link_admin_answer *answer)
+static void on_admin(void *arg, const struct msg_link_admin_response *response)
 {
-    applier_on_admin_response(arg, answer);
+    applier_on_admin_response(arg, response);
 }
 
 static void on_lost(void *arg, int error)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When answers may leave the apply thread, and how they return to their network loop. What an answer rests on must be as safe
+ * When answers may leave the apply thread, and how they return to their network loop. What a response rests on must be as safe
  * as its ack mode asks: applied here, durable here, or committed.
  */
 #include "master/apply/master_applier_internal.h"
@@ -82,7 +82,7 @@ bool applier_release(struct master_applier *s)
     uint64_t safe = local ? max(s->commit_index, s->durable_index) : s->commit_index, committed;
     struct master_chain chain = {0};
     uint64_t last = master_batches_release(&s->batches, safe, s->commit_index, &chain, &committed);
-    if (last > committed) /* before the answers leave */
+    if (last > committed) /* before the responses leave */
         atomic_store(&c->early, max(c->early, last));
     if (last)
         atomic_store(&c->released_index,
@@ -93,9 +93,9 @@ bool applier_release(struct master_applier *s)
     return waited || durable || replicated;
 }
 
-/* Mode "applied": may an answer leave before anything of it is replicated? Not when what is older waits for long: then
+/* Mode "applied": may a response leave before anything of it is replicated? Not when what is older waits for long: then
  * we may be a leader that nobody follows any more, and what we acknowledge is lost. */
-static bool may_answer_early(const struct master_applier *s, uint64_t now)
+static bool may_respond_early(const struct master_applier *s, uint64_t now)
 {
     if (!(s->modes & 1u << ACK_APPLIED) || now >= s->core->lease_until_ns)
         return false;
@@ -106,7 +106,7 @@ static bool may_answer_early(const struct master_applier *s, uint64_t now)
 /* Reads, too, see at once what was executed. [W] */
 void applier_release_early(struct master_applier *s)
 {
-    if (applier_state(s) != APPLIER_LEADING || !may_answer_early(s, loop_now(s->loop)))
+    if (applier_state(s) != APPLIER_LEADING || !may_respond_early(s, loop_now(s->loop)))
         return;
     struct meta_open_batch now = meta_batch_now(s->core->meta);
     safe_up_to(s->core, ACK_APPLIED, now.number - (now.op_count == 0));
@@ -149,7 +149,7 @@ void applier_respond_or_wait(struct master_applier *s, struct master_request *q)
         applier_give_back(s, q);
     } else if (mode == ACK_LOCAL) {
         master_chain_add(&w->mode, q);
-    } else if (mode == ACK_QUORUM || !may_answer_early(s, now)) {
+    } else if (mode == ACK_QUORUM || !may_respond_early(s, now)) {
         master_chain_add(&w->strict, q);
     } else {
         if (changed) {

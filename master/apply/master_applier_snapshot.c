@@ -18,7 +18,7 @@
 
 #define FLUSH_WAIT_NS (10 * NS_PER_S) /* for the delta to reach what was asked for */
 
-static void answer(struct master_applier *s, int result)
+static void respond(struct master_applier *s, int result)
 {
     struct applier_snapshot *n = &s->snapshot;
     char name[64] = "";
@@ -47,7 +47,7 @@ static void made(struct io_op *op, int result)
     struct master_applier *s = container_of(op, struct master_applier, snapshot.op);
     if (result < 0)
         log_error(result, "checkpoint of the metadata in %s", s->o.dir);
-    answer(s, result);
+    respond(s, result);
     applier_schedule(s); /* stopping may wait for us */
 }
 
@@ -61,7 +61,7 @@ void applier_snapshot_step(struct master_applier *s)
         n->state = SNAPSHOT_MAKE;
         io_work(s->loop, &n->op, make, s, made);
     } else if (clock_ns() > n->until_ns || s->stopping) {
-        answer(s, -EAGAIN);
+        respond(s, -EAGAIN);
     }
 }
 

@@ -245,14 +245,14 @@ static bool add_silent(void *arg, const struct meta_attachment_row *row)
 {
     struct silent *s = arg;
     struct master_ufs_slow slow;
-    const uint64_t stale_answers = master_ufs_freshness(s->ufs, row->attachment, &slow);
+    const uint64_t stale_responses = master_ufs_freshness(s->ufs, row->attachment, &slow);
     if (is_too_slow(s, row->attachment, &slow))
         add_slow(s, row, &slow);
     s->why.n = 0;
     if (master_ufs_failing(s->ufs, row->attachment, &s->why) < 0 || !s->why.n)
         return true;
-    if (stale_answers)
-        (void)buf_printf(&s->why, "; requests that got names older than max_staleness: %" PRIu64, stale_answers);
+    if (stale_responses)
+        (void)buf_printf(&s->why, "; requests that got names older than max_staleness: %" PRIu64, stale_responses);
     const struct rec_node_info node = {.node = row->attachment,
                                        .role = TEXT("bucket"),
                                        .state = TEXT("silent"),

@@ -48,7 +48,7 @@ struct attachment {
     uint64_t failed_ns;      /* of the last failure; 0: something has worked since */
     char probe_said[400];
     char failing[400];           /* under the lock */
-    uint64_t stale_answers;      /* under the lock: since it began to fail */
+    uint64_t stale_responses;    /* under the lock: since it began to fail */
     struct master_ufs_slow slow; /* under the lock */
     struct left_out left_out;    /* under the lock */
 };
@@ -65,7 +65,7 @@ struct master_ufs {
     uint32_t closing;   /* under file systems on their way out, and jobs */
     bool refusing, stopping;
     struct ufs_counters closed; /* of those that are gone */
-    uint64_t stale_answers;     /* under the lock */
+    uint64_t stale_responses;   /* under the lock */
 };
 
 int master_ufs_new(uint32_t io_backend, struct master_ufs **ret)
@@ -461,7 +461,7 @@ static void probe(struct master_ufs *u, uint32_t id)
     struct probe *p = m->probing ? NULL : malloc(sizeof(*p));
     if (!p)
         return;
-    *p = (struct probe){{.deadline_ns = m->probed_ns + PROBE_NS, .answer_ms = CHECK_NS / NS_PER_MS},
+    *p = (struct probe){{.deadline_ns = m->probed_ns + PROBE_NS, .response_ms = CHECK_NS / NS_PER_MS},
                         u,
                         id,
                         !(ufs_abilities(ufs) & UFS_CAN_RENAME)};
@@ -624,7 +624,7 @@ static void look_for_changes(struct master_ufs *u)
             renew_or_close(u, list_entry(e, struct attachment, link));
 }
 
-/* The answer to doubted(). */
+/* The response to doubted(). */
 static void renew_run(struct loop_job *job)
 {
     struct attachment *m = container_of(job, struct attachment, renew);
@@ -717,7 +717,7 @@ void master_ufs_note(struct master_ufs *u, uint32_t id, int result, const char *
         m->silent = false;
     }
     pthread_mutex_lock(&u->lock);
-    m->stale_answers = was ? m->stale_answers : 0;
+    m->stale_responses = was ? m->stale_responses : 0;
     snprintf(m->failing, sizeof(m->failing), "%s", result < 0 ? message : "");
     pthread_mutex_unlock(&u->lock);
     if (result < 0 && !was)
@@ -731,8 +731,8 @@ void master_ufs_count_stale(struct master_ufs *u, uint32_t id)
     pthread_mutex_lock(&u->lock);
     struct attachment *m = find(u, id);
     if (m)
-        m->stale_answers++;
-    u->stale_answers++;
+        m->stale_responses++;
+    u->stale_responses++;
     pthread_mutex_unlock(&u->lock);
 }
 
@@ -753,10 +753,10 @@ uint64_t master_ufs_freshness(struct master_ufs *u, uint32_t id, struct master_u
 {
     pthread_mutex_lock(&u->lock);
     const struct attachment *m = find(u, id);
-    const uint64_t stale_answers = m ? m->stale_answers : 0;
+    const uint64_t stale_responses = m ? m->stale_responses : 0;
     *ret = m && clock_ns() < m->slow.until_ns ? m->slow : (struct master_ufs_slow){0};
     pthread_mutex_unlock(&u->lock);
-    return stale_answers;
+    return stale_responses;
 }
 
 int master_ufs_failing(struct master_ufs *u, uint32_t id, struct buf *text)
@@ -795,7 +795,7 @@ void master_ufs_get_stats(struct master_ufs *u, struct master_ufs_stats *ret)
 {
     pthread_mutex_lock(&u->lock);
     struct ufs_counters sum = u->closed;
-    *ret = (struct master_ufs_stats){.stale_answers = u->stale_answers};
+    *ret = (struct master_ufs_stats){.stale_responses = u->stale_responses};
     list_for_each (e, &u->attachments) {
         const struct attachment *m = list_entry(e, struct attachment, link);
         if (m->ufs)

@@ -143,7 +143,7 @@ int master_ufs_left_out(struct master_ufs *u, struct rec_attachment *m, struct b
 
 struct master_ufs_stats {
     uint64_t requests, failures, retries; /* sent to stores by this thread */
-    uint64_t stale_answers;
+    uint64_t stale_responses;
     uint32_t open, failing; /* attachments */
 };
 void master_ufs_get_stats(struct master_ufs *u, struct master_ufs_stats *ret); /* any thread */

@@ -46,8 +46,8 @@ bool master_ack_is_strict(const struct meta_request *q)
     case MSG_close: return m->head.flags & OP_DURABLE;
     case MSG_sync: return true;
     case MSG_setattr: return m->head.flags & OP_DURABLE || m->setattr.valid & SETATTR_SIZE;
-    /* What was there is opened: the answer says where its content is. */
-    case MSG_create: return m->head.flags & OP_DURABLE || !q->changed || !q->answer.create.created;
+    /* What was there is opened: the response says where its content is. */
+    case MSG_create: return m->head.flags & OP_DURABLE || !q->changed || !q->response.create.created;
     default: return true;
     }
 }

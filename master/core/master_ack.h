@@ -17,12 +17,12 @@
 #include "master/core/master_options.h"
 #include "meta/meta.h"
 
-/* After it ran: must its answer wait for a majority in every mode? What was asked for so (OP_DURABLE); what changes or tells
+/* After it ran: must its response wait for a majority in every mode? What was asked for so (OP_DURABLE); what changes or tells
  * who may write where (a grant or a cut that is lost would be given again under the same epoch, while workers
  * have acted on it); sessions and attachments. */
 bool master_ack_is_strict(const struct meta_request *q);
 
-/* After it ran: what its answer waits for. If it touched attachments with modes of their own, the strictest mode counts.
+/* After it ran: what its response waits for. If it touched attachments with modes of their own, the strictest mode counts.
  * If `attachments` is false, modes that are weaker than the cluster's do not count yet. */
 enum ack_mode master_ack_mode(const struct meta_request *q, enum ack_mode cluster, bool attachments);
 

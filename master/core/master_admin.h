@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Administration of the journal through its master (cv raft). Any master takes MSG raft_admin and hands it to the
- * apply thread, whose link carries it to the journal beside it. The answer goes back the same way.
+ * apply thread, whose link carries it to the journal beside it. The response goes back the same way.
  *
  *      cv --raft_admin--> network loop --job--> apply thread --link_admin--> journal
  *         <--answer------              <--job--        <--answer-------

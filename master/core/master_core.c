@@ -84,11 +84,11 @@ static bool is_in_doubt(const struct master_core *c)
     return now >= c->lease_until_ns && asked_ns > c->confirmed_ns && now - asked_ns >= DOUBT_NS;
 }
 
-void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE], struct msg_leader_answer *ret)
+void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE], struct msg_leader_response *ret)
 {
     master_core_read_lock(c);
     memcpy(address, c->leader_address, MASTER_ADDRESS_SIZE);
-    *ret = (struct msg_leader_answer){.node = c->leader, .term = c->leader_term, .address = text_of(address)};
+    *ret = (struct msg_leader_response){.node = c->leader, .term = c->leader_term, .address = text_of(address)};
     master_core_unlock(c);
     ret->serving = master_core_leads(c) && !is_in_doubt(c);
     ret->incarnation = c->incarnation; /* last: it is known before anybody leads */
@@ -188,10 +188,10 @@ int master_core_read(struct master_core *c, struct meta_request *q, uint16_t typ
 void master_core_refuse(struct master_core *c, struct rpc_request *rpc, int error)
 {
     char address[MASTER_ADDRESS_SIZE];
-    struct msg_leader_answer leader;
+    struct msg_leader_response leader;
     uint64_t index = c->released_index;
     if (error != -CV_NOT_LEADER && error != -CV_UNKNOWN_OUTCOME && error != -CV_STOPPING)
-        return rpc_answer(rpc, error, index, NULL, NULL);
+        return rpc_respond(rpc, error, index, NULL, NULL);
     master_core_leader(c, address, &leader);
-    rpc_answer(rpc, error, index, msg_leader_answer_desc(), &leader);
+    rpc_respond(rpc, error, index, msg_leader_response_desc(), &leader);
 }

@@ -93,7 +93,7 @@ static inline void master_core_unlock(struct master_core *c)
 void master_core_set_leader(struct master_core *c, uint64_t leader, uint64_t term, struct text address);
 
 /* Any thread: who leads, as it is told to who asked the wrong master. address: a buffer for the text ret points to. */
-void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE], struct msg_leader_answer *ret);
+void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE], struct msg_leader_response *ret);
 
 /* Any thread: somebody has heard of this incarnation of our cluster. True: it is a later one than ours, and was not known. */
 bool master_core_heard(struct master_core *c, uint32_t incarnation);
@@ -111,7 +111,7 @@ void master_core_adopt_access(const struct master_core *c);
  * another master may be about to lead; then error. */
 int master_core_damaged(struct master_core *c, int error);
 
-/* A thread that may block: run a reading message as root. The answer is in q. Errors: the message's; -CV_NOT_LISTED; of the disk. */
+/* A thread that may block: run a reading message as root. The response is in q. Errors: the message's; -CV_NOT_LISTED; of the disk. */
 int master_core_read(struct master_core *c, struct meta_request *q, uint16_t type, const void *message);
 
 /* Any thread: do we lead, as far as we know? Requests are executed then; what may be answered: master_core_certain(). */

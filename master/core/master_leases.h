@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The table of leases (meta/table/meta_leases.h) between the master's threads. The apply thread queues notices; the network loop with the holder's
- * connection sends them; an acknowledgement wakes the loops whose answers wait. One mutex guards it all. It is taken after the
+ * connection sends them; an acknowledgement wakes the loops whose responses wait. One mutex guards it all. It is taken after the
  * namespace's lock, never before.
  */
 #pragma once
@@ -14,14 +14,14 @@
 struct master_leases {
     pthread_mutex_t lock;
     struct leases table;
-    struct list waiting; /* struct lease_post whose answers wait for holders */
+    struct list waiting; /* struct lease_post whose responses wait for holders */
 };
 
 /* A network loop's part. */
 struct lease_post {
     struct master_leases *leases;
     struct loop *loop;
-    struct loop_job wake; /* the owner's: calls lease_post_woken(), then looks at the answers that wait */
+    struct loop_job wake; /* the owner's: calls lease_post_woken(), then looks at the responses that wait */
     struct list due;      /* struct lease_line with notices to send; under the lock, like the next two */
     struct list of_waiting;
     bool woken;
@@ -47,9 +47,9 @@ void master_leases_end(struct master_leases *l, uint64_t session);
 void lease_post_init(struct lease_post *p, struct master_leases *l, struct loop *loop,
                      void (*wake)(struct loop_job *job));
 void lease_post_woken(struct lease_post *p);
-/* Send what is queued. Call it before the answer to a change or a renewal: notices must not come after those. */
+/* Send what is queued. Call it before the response to a change or a renewal: notices must not come after those. */
 void lease_post_send(struct lease_post *p);
-/* May the answer leave? If not, the next acknowledgement wakes the post, until lease_post_rest(). */
+/* May the response leave? If not, the next acknowledgement wakes the post, until lease_post_rest(). */
 bool lease_post_settled(struct lease_post *p, struct lease_ticket *ticket, uint64_t now_ns);
 void lease_post_rest(struct lease_post *p);
 

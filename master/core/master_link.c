@@ -252,7 +252,7 @@ static int handle_frame(struct master_link *l, const struct rpc_frame *f)
     case MSG_link_truncate: TELL(truncate, e->truncated(e->arg, m.from))
     case MSG_link_credit: TELL(credit, e->credit(e->arg, &m))
     case MSG_link_read_index: TELL(read_index, e->read(e->arg, &m))
-    case MSG_link_admin_answer: TELL(admin_answer, e->admin(e->arg, &m))
+    case MSG_link_admin_response: TELL(admin_response, e->admin(e->arg, &m))
     case MSG_link_snapshot_request: TELL(snapshot_request, e->snapshot_request(e->arg, &m))
     case MSG_link_install: TELL(install, e->install(e->arg, &m))
     case MSG_link_entries:
@@ -281,7 +281,7 @@ static uint64_t next_wait_ns(struct master_link *l)
     uint32_t most = l->reached ? REFUSED_MS : RECONNECT_MS;
     l->wait_ms = min(l->wait_ms ? l->wait_ms * 2 : RECONNECT_FIRST_MS, most);
     if (l->refused == CV_WRONG_CLUSTER || l->refused == CV_LOG_DAMAGED || l->refused == CV_WRONG_INCARNATION)
-        l->wait_ms = REFUSED_MS; /* it takes a person to change the answer */
+        l->wait_ms = REFUSED_MS; /* it takes a person to change the response */
     return l->wait_ms * NS_PER_MS - random_u64() % (l->wait_ms * NS_PER_MS / 4);
 }
 

@@ -42,8 +42,8 @@ struct master_link_events {
     int (*entry)(void *arg, const struct rec_link_entry *entry, struct text payload, bool more);
     void (*truncated)(void *arg, uint64_t from);
     void (*credit)(void *arg, const struct msg_link_credit *credit);
-    void (*admin)(void *arg, const struct msg_link_admin_answer *answer);
-    void (*read)(void *arg, const struct msg_link_read_index *answer);
+    void (*admin)(void *arg, const struct msg_link_admin_response *response);
+    void (*read)(void *arg, const struct msg_link_read_index *response);
     /* A checkpoint is wanted; another state is to be used from now on. */
     void (*snapshot_request)(void *arg, const struct msg_link_snapshot_request *request);
     void (*install)(void *arg, const struct msg_link_install *install);

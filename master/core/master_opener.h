@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A thread that opens the files of the metadata database after the start, so that the first answer does not wait for all of them. It
+ * A thread that opens the files of the metadata database after the start, so that the first response does not wait for all of them. It
  * reports a file that cannot be opened as a failed read does (master_core_damaged()).
  */
 #pragma once

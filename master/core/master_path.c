@@ -12,14 +12,14 @@ int master_path_inode(struct master_core *c, struct meta_request *q, uint64_t in
 {
     int r = master_core_read(c, q, MSG_fsck_scan, &(struct msg_fsck_scan){.range = FSCK_ONE, .inode = inode});
     if (r == 0)
-        *ret = q->answer.fsck_scan.self.inode;
+        *ret = q->response.fsck_scan.self.inode;
     return r;
 }
 
 static int find_name(struct master_core *c, struct meta_request *q, const struct rec_fsck_inode *i,
                      const _Atomic bool *stopping, char name[META_NAME_MAX + 1])
 {
-    const struct msg_fsck_scan_answer *page = &q->answer.fsck_scan;
+    const struct msg_fsck_scan_response *page = &q->response.fsck_scan;
     struct msg_fsck_scan m = {.range = FSCK_DIRECTORY, .inode = i->parent};
     char after[META_KEY_MAX];
     do {

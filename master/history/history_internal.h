@@ -87,4 +87,4 @@ void history_pages_add(struct master_history *h, enum history_stream stream, con
 void history_pages_save(struct master_history *h);
 /* Errors: -ENOMEM. */
 int history_pages_read(struct master_history *h, const struct msg_slow_log *m, struct buf *texts,
-                       struct msg_slow_log_answer *ret);
+                       struct msg_slow_log_response *ret);

@@ -3,12 +3,12 @@
 #include "base/bytes.h"
 #include "master/history/history_internal.h"
 
-#define PAGE_BYTES   8192
-#define PAGE_CHARGE  1024 /* beside its entries, so that small pages cannot fill the table of records */
-#define PAGE_AGES    32   /* a page ends after this part of history_ms, since it expires as a whole */
-#define KEY_BYTES    (1 + sizeof(uint64_t))
-#define ANSWER_BYTES (256u << 10)
-#define TRIM_NS      (10 * NS_PER_S)
+#define PAGE_BYTES     8192
+#define PAGE_CHARGE    1024 /* beside its entries, so that small pages cannot fill the table of records */
+#define PAGE_AGES      32   /* a page ends after this part of history_ms, since it expires as a whole */
+#define KEY_BYTES      (1 + sizeof(uint64_t))
+#define RESPONSE_BYTES (256u << 10)
+#define TRIM_NS        (10 * NS_PER_S)
 
 static const uint8_t eighths[HISTORY_STREAMS] = {
     [HISTORY_SLOW] = 2, [HISTORY_EVENTS] = 1, [HISTORY_LOG_LINES] = 1, [HISTORY_REMOVALS] = 4};
@@ -116,10 +116,10 @@ static bool is_asked_for(const struct master_history *h, const struct msg_slow_l
 }
 
 int history_pages_read(struct master_history *h, const struct msg_slow_log *m, struct buf *texts,
-                       struct msg_slow_log_answer *ret)
+                       struct msg_slow_log_response *ret)
 {
     const struct history_page *newest = &h->pages[m->stream];
-    struct msg_slow_log_answer a = {.streams = HISTORY_STREAMS};
+    struct msg_slow_log_response a = {.streams = HISTORY_STREAMS};
     struct rec_history_page page;
     uint32_t count = m->before ? 0 : newest->count;
     uint64_t left = 0;
@@ -130,7 +130,7 @@ int history_pages_read(struct master_history *h, const struct msg_slow_log *m, s
     for (struct rec_record r = {0}; !error && meta_record_next(h->core->meta, RECORD_HISTORY, r.key, &r);) {
         if (!is_asked_for(h, m, &r))
             continue;
-        if (left > ANSWER_BYTES) {
+        if (left > RESPONSE_BYTES) {
             a.earlier = number_of(&r) + 1;
         } else if (rec_history_page_decode(r.value.p, r.value.n, &page) < 0 || page.format != HISTORY_FORMAT) {
             a.damaged++;

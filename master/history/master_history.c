@@ -88,7 +88,7 @@ static void *run(void *arg)
 }
 
 int master_history_read(struct master_history *h, const struct msg_slow_log *m, struct buf *texts,
-                        struct msg_slow_log_answer *ret)
+                        struct msg_slow_log_response *ret)
 {
     if (m->stream >= HISTORY_STREAMS)
         return -EINVAL;

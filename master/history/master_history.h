@@ -27,6 +27,6 @@ struct master_history *master_history_free(struct master_history *h);
 /* The entry is copied. It takes no lock of the namespace. */
 void master_history_add(struct master_history *h, enum history_stream stream, const struct rec_history_entry *e);
 
-/* The answer has all that has happened so far, and points into texts. It may block. Errors: -EINVAL; -CV_NOT_LEADER; -ENOMEM. */
+/* The response has all that has happened so far, and points into texts. It may block. Errors: -EINVAL; -CV_NOT_LEADER; -ENOMEM. */
 int master_history_read(struct master_history *h, const struct msg_slow_log *m, struct buf *texts,
-                        struct msg_slow_log_answer *ret);
+                        struct msg_slow_log_response *ret);

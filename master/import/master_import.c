@@ -258,7 +258,7 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
     w->began_ns = now;
     w->attachment = d->attachment;
     w->of_listing = false;
-    if (import_freeze_answers(d, w))
+    if (import_freeze_serves(d, w))
         return;
     if (w->forgets)
         return forget_files(d, w);
@@ -472,7 +472,7 @@ static void look_after(struct master_import_wait *w, uint64_t now)
         }
         import_wait_end(w, -CV_STORE_WORKS);
     } else if (!l || l->asking) {
-        const bool has_page = l && l->page_ns; /* a flat listing has none until its answer */
+        const bool has_page = l && l->page_ns; /* a flat listing has none until its response */
         master_ufs_awaited(ufs, w->attachment, has_page ? max(l->moved_ns, l->page_ns) + l->slowest_ns : w->began_ns);
     }
 }

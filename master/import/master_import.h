@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Brings names of under file systems into the namespace. A request that meets a directory with unknown names waits
- * here. The under file system is asked, its answer becomes ordinary batches, and the request is tried again.
+ * here. The under file system is asked, its response becomes ordinary batches, and the request is tried again.
  *
  *      one name    asked for by itself (ufs_stat), until a listing is cheaper (master_import_plan.c)
  *      directory   listed page by page; names go in batches of at most IMPORT_NAMES to the sink, one listing batch at a
@@ -134,8 +134,8 @@ struct master_import_wait {
     struct text prefix; /* the directory's key as the asker knows it; empty: not said */
     uint64_t directory;
     struct text name;             /* of one name; empty: all of them. Stays in place until done */
-    uint64_t oldest_ns;           /* an answer will do that was asked for at this time, or later */
-    uint64_t staleness_ns;        /* how long an answer serves later requests, too */
+    uint64_t oldest_ns;           /* a response will do that was asked for at this time, or later */
+    uint64_t staleness_ns;        /* how long a response serves later requests, too */
     uint64_t term;                /* of our leadership; 0: not said */
     bool known;                   /* there is an old answer */
     bool in_tree, wants_listing;  /* as in struct meta_unlisted */
@@ -179,7 +179,7 @@ struct meta_request;
 struct master_import_wait master_import_wait_of(const struct meta_request *q, uint64_t received_ns);
 /* Any thread: give it away until its job runs. */
 void master_import_want(struct master_import *m, struct master_import_wait *w);
-/* Then, on any thread. 0: run the request again. Otherwise the error is its answer. */
+/* Then, on any thread. 0: run the request again. Otherwise the error is its response. */
 int master_import_outcome(struct master_import *m, const struct master_import_wait *w, struct meta_request *q);
 
 /* Any thread: a request has used a listing that expires soon. Enough of them renew it, so that no request has to wait. */

@@ -289,7 +289,7 @@ static void place_end(struct placing *x, int error)
 {
     struct master_import_place *p = x->place;
     if (error == 0) {
-        const struct msg_origin_answer *a = &x->q.answer.origin;
+        const struct msg_origin_response *a = &x->q.response.origin;
         p->attachment = a->attachment;
         error = buf_append(&x->prefix, a->key.p, a->key.n);
         p->prefix = (struct text){(const char *)x->prefix.p, (uint32_t)x->prefix.n};

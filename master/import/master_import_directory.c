@@ -153,7 +153,7 @@ uint64_t import_as_of_ns(const struct import_directory *d)
 }
 
 /* Before it is frozen, a closed attachment may still have a directory without all its names. */
-bool import_freeze_answers(struct import_directory *d, struct master_import_wait *w)
+bool import_freeze_serves(struct import_directory *d, struct master_import_wait *w)
 {
     const struct rec_freeze f = import_freeze_of(d);
     if (f.versions)

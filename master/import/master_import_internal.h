@@ -28,8 +28,8 @@
 #include "meta/attachment/meta_changes.h"
 #include "wire/freeze.h"
 
-#define IMPORT_BUCKETS   32768u
-#define IMPORT_ANSWER_MS 30000u /* of silence end an attempt */
+#define IMPORT_BUCKETS     32768u
+#define IMPORT_RESPONSE_MS 30000u /* of silence end an attempt */
 
 struct listing {
     struct import_directory *of;
@@ -93,7 +93,7 @@ struct import_look {
     uint64_t asked_ns;
     enum meta_sought sought;
     bool known;     /* somebody has an old answer: if it is gone there, it goes here */
-    bool head_only; /* the answer for the object decides whether we ask for keys below the name */
+    bool head_only; /* the response for the object decides whether we ask for keys below the name */
     bool alone;     /* no directory is expected beside its object */
     bool beside;    /* there is a directory of that name too */
     bool by_list;   /* its HEAD was refused, so op asks a listing */
@@ -207,7 +207,7 @@ struct rec_freeze import_freeze_of(const struct import_directory *d);
 /* For ufs_op.as_of_ns. */
 uint64_t import_as_of_ns(const struct import_directory *d);
 /* Has a freeze answered w? If not, w may now wait for all names: a look-up would show the present object. */
-bool import_freeze_answers(struct import_directory *d, struct master_import_wait *w);
+bool import_freeze_serves(struct import_directory *d, struct master_import_wait *w);
 /* Hadoop's older connectors and EMR mark a directory with an empty object of this suffix. Write-back would not move or
  * delete it with its directory, so it stays a file in writable attachments. */
 #define IMPORT_FOLDER_SUFFIX "_$folder$"

@@ -63,7 +63,7 @@ void import_listing_next(struct master_import *m)
 }
 
 /* Those it was for are answered. Some may want a later one, or to know what it changed after it had begun. */
-static void answer_waits(const struct listing *l, int error)
+static void respond_to_waiters(const struct listing *l, int error)
 {
     list_for_each_safe (e, &l->of->waits) {
         struct master_import_wait *w = list_entry(e, struct master_import_wait, link);
@@ -153,7 +153,7 @@ static void listing_end(struct listing *l)
     }
     if (l->guess)
         release_waits(l, d->account.listed, true);
-    answer_waits(l, error);
+    respond_to_waiters(l, error);
     loop_timer_stop(m->loop, &l->pause);
     list_remove(&l->link);
     m->running -= l->begun;
@@ -391,7 +391,7 @@ static int listing_ask(struct listing *l)
     l->more = l->progress = l->gave_up = false;
     l->page_ns = clock_ns();
     l->op.deadline_ns = l->page_ns + LIST_NS;
-    l->op.answer_ms = IMPORT_ANSWER_MS;
+    l->op.response_ms = IMPORT_RESPONSE_MS;
     l->op.watch = &l->watch;
     l->op.attributes = master_ufs_restores(d->import->ufs, d->attachment);
     ufs_list(u, &l->op, import_prefix_of(d), TEXT(""), PAGE_KEYS, false, listing_each, listing_page_done);

@@ -36,7 +36,7 @@ static struct import_look *look_new(struct import_directory *d, struct text name
     k->asked_ns = clock_ns();
     k->watch.is_awaited = is_awaited;
     k->op = k->below =
-        (struct ufs_op){.deadline_ns = k->asked_ns + LOOK_NS, .answer_ms = IMPORT_ANSWER_MS, .watch = &k->watch};
+        (struct ufs_op){.deadline_ns = k->asked_ns + LOOK_NS, .response_ms = IMPORT_RESPONSE_MS, .watch = &k->watch};
     k->below.seek = UFS_SEEK_DIRECTORY;
     k->below.result = -ENOENT;
     list_init(&k->waits);
@@ -264,7 +264,7 @@ static void preview_keep(struct import_look *k)
 }
 
 /* Like a guess, a preview confirms names and denies none. as_prefix: the key with a final '/'. */
-static bool preview_answers(struct import_look *k, struct text as_prefix, uint64_t oldest_ns)
+static bool preview_decides(struct import_look *k, struct text as_prefix, uint64_t oldest_ns)
 {
     const struct flat_page *p = import_preview_of(k->of, oldest_ns);
     struct ufs_entry found = {.type = UFS_DIRECTORY};
@@ -282,7 +282,7 @@ static bool preview_answers(struct import_look *k, struct text as_prefix, uint64
     return true;
 }
 
-static void preview_answered(struct ufs_op *op)
+static void on_preview_response(struct ufs_op *op)
 {
     struct import_look *k = container_of(op, struct import_look, below);
     struct import_directory *d = k->of;
@@ -308,7 +308,8 @@ void import_look_preview(struct import_directory *d)
         return;
     d->account.previewed_ns = d->previewing->asked_ns;
     preview_begin(d->previewing, prefix);
-    ufs_stat(u, &d->previewing->below, prefix.n ? (struct text){prefix.p, prefix.n - 1} : TEXT(""), preview_answered);
+    ufs_stat(u, &d->previewing->below, prefix.n ? (struct text){prefix.p, prefix.n - 1} : TEXT(""),
+             on_preview_response);
 }
 
 /* ---- one name ---- */
@@ -357,7 +358,7 @@ static void look_below(struct import_look *k)
     ufs_stat(u, &k->below, import_text(&k->key), look_below_statted);
 }
 
-static void look_answered(struct import_look *k);
+static void lookup_on_response(struct import_look *k);
 
 static int take_object(struct ufs_op *op, const struct ufs_entry *e)
 {
@@ -378,7 +379,7 @@ static void object_listed(struct ufs_op *op)
     op->entry.key = (struct text){0};
     if (op->result == -EOPNOTSUPP || (op->result == 0 && !k->found.type))
         op->result = op->result == 0 && is_absent ? -ENOENT : -EACCES;
-    look_answered(k);
+    lookup_on_response(k);
 }
 
 /* A policy may allow listing an object, but not reading it. Its name then shows, as it does in a listing. */
@@ -403,7 +404,7 @@ static bool needs_list(const struct import_look *k)
     return k->op.result == 0 && k->sought == SOUGHT_FILE && !k->alone && !k->op.entry.identity.size;
 }
 
-static void look_answered(struct import_look *k)
+static void lookup_on_response(struct import_look *k)
 {
     struct import_directory *d = k->of;
     if (--k->questions)
@@ -437,12 +438,12 @@ static void look_answered(struct import_look *k)
 
 static void look_statted(struct ufs_op *op)
 {
-    look_answered(container_of(op, struct import_look, op));
+    lookup_on_response(container_of(op, struct import_look, op));
 }
 
 static void look_below_statted(struct ufs_op *op)
 {
-    look_answered(container_of(op, struct import_look, below));
+    lookup_on_response(container_of(op, struct import_look, below));
 }
 
 /* The key a name stands for, after the prefix. Errors: -ENOENT: there can be none. */
@@ -473,7 +474,7 @@ static int look_ask(struct import_look *k, uint64_t oldest_ns, bool by_preview)
         return look_import(k);
     }
     if (by_preview && buf_printf(&as_prefix, TEXT_FMT "/", TEXT_ARG(import_text(&k->key))) == 0) {
-        if (preview_answers(k, import_text(&as_prefix), oldest_ns))
+        if (preview_decides(k, import_text(&as_prefix), oldest_ns))
             return look_import(k);
         preview_begin(k, import_text(&as_prefix));
     }

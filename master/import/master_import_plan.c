@@ -134,7 +134,7 @@ static uint32_t credit_for(const struct import_facts *f, const struct master_imp
     return w->known || is_large(&f->account) ? 1 : 2;
 }
 
-/* Credit lasts as long as the answers that it was paid for. A program that polls for one name has no use for the others.
+/* Credit lasts as long as the responses that it was paid for. A program that polls for one name has no use for the others.
  * Returns whether a new period begins. */
 static bool add_credit(struct import_facts *f, const struct master_import_wait *w, bool burst)
 {

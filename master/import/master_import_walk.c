@@ -91,7 +91,7 @@ static int span_each(struct ufs_op *op, const struct ufs_entry *e)
     return buf_append(&s->key, e->key.p, e->key.n) ?: flat_page_add(s->page, e);
 }
 
-static void span_answered(struct ufs_op *op);
+static void on_span_response(struct ufs_op *op);
 
 static int span_ask(struct span *s)
 {
@@ -106,14 +106,14 @@ static int span_ask(struct span *s)
     s->op.attributes = s->page->restores;
     s->op.cursor = s->page->described ? NULL : &s->cursor;
     if (s->page->described)
-        ufs_list(u, &s->op, import_text(&s->last), TEXT(""), DESCRIBED_KEYS_MAX, false, span_each, span_answered);
+        ufs_list(u, &s->op, import_text(&s->last), TEXT(""), DESCRIBED_KEYS_MAX, false, span_each, on_span_response);
     else
         ufs_list(u, &s->op, parent_of(import_text(&s->last)), import_text(&s->page->after), IMPORT_PAGE_KEYS, true,
-                 span_each, span_answered);
+                 span_each, on_span_response);
     return 0;
 }
 
-static void span_answered(struct ufs_op *op)
+static void on_span_response(struct ufs_op *op)
 {
     struct span *s = container_of(op, struct span, op);
     struct master_import *m = s->import;

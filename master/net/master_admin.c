@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Administration requests on the network loop: checks who may ask, and sends the answer. */
+/* Administration requests on the network loop: checks who may ask, and sends the response. */
 #include "master/core/master_admin.h"
 
 #include <errno.h>
@@ -9,21 +9,21 @@
 #include "base/error.h"
 #include "master/net/master_net.h"
 
-static void answer(struct master_net *n, struct rpc_request *rpc, uint64_t received_ns, int result, uint32_t error,
-                   const struct buf *text)
+static void respond(struct master_net *n, struct rpc_request *rpc, uint64_t received_ns, int result, uint32_t error,
+                    const struct buf *text)
 {
-    struct msg_raft_admin_answer m = {.error = error, .node = n->core->node};
+    struct msg_raft_admin_response m = {.error = error, .node = n->core->node};
     if (text)
         m.text = (struct text){(const char *)text->p, (uint32_t)text->n};
     master_net_count(n, MASTER_OP_raft_admin, received_ns, result, clock_ns());
-    rpc_answer(rpc, result, n->core->released_index, result < 0 ? NULL : msg_raft_admin_answer_desc(),
-               result < 0 ? NULL : &m);
+    rpc_respond(rpc, result, n->core->released_index, result < 0 ? NULL : msg_raft_admin_response_desc(),
+                result < 0 ? NULL : &m);
 }
 
 static void back_run(struct loop_job *job)
 {
     struct master_admin *a = container_of(job, struct master_admin, job);
-    answer(a->net, a->rpc, a->received_ns, a->result, a->error, &a->text);
+    respond(a->net, a->rpc, a->received_ns, a->result, a->error, &a->text);
     buf_fini(&a->text);
     free(a);
 }
@@ -53,7 +53,7 @@ void master_admin_request(struct master_net *n, struct rpc_request *rpc)
         r = may_ask(rpc, &m);
     struct master_admin *a = r == 0 ? calloc(1, sizeof(*a)) : NULL;
     if (!a)
-        return answer(n, rpc, received_ns, r < 0 ? r : -ENOMEM, 0, NULL);
+        return respond(n, rpc, received_ns, r < 0 ? r : -ENOMEM, 0, NULL);
     *a = (struct master_admin){
         .net = n, .rpc = rpc, .message = m, .received_ns = received_ns, .home = n->loop, .back = back_run};
     master_applier_admin(n->applier, a);

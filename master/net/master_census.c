@@ -60,7 +60,7 @@ static bool add_mount(void *arg, uint64_t session, const struct meta_session_row
 static int add_workers(struct census *c, struct master_workers *workers)
 {
     struct buf texts cleanup(buf_fini) = {0};
-    struct msg_workers_answer map;
+    struct msg_workers_response map;
     int r = master_workers_map(workers, &(struct msg_workers){0}, clock_ns(), &map, &texts);
     if (r < 0)
         return r;
@@ -73,7 +73,7 @@ static int add_workers(struct census *c, struct master_workers *workers)
     return 0;
 }
 
-int master_census(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_answer *ret)
+int master_census(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_response *ret)
 {
     struct buf copy cleanup(buf_fini) = {0};
     struct wire_list roster;

@@ -98,7 +98,7 @@ int master_keys_begin_capability(struct master_net *n, struct meta_request *q, s
 
 int master_keys_end_capability(struct master_net *n, struct meta_request *q, struct buf *texts)
 {
-    struct msg_capability_answer *a = &q->answer.capability;
+    struct msg_capability_response *a = &q->response.capability;
     struct auth_principal client;
     int r = client_of(n->core, &q->message.capability, &client);
     if (r < 0 || (r = buf_printf(texts, "%s", client.name)) < 0)
@@ -144,7 +144,7 @@ static int append_subtree_path(struct master_core *core, struct text id, struct 
     return r;
 }
 
-int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, struct msg_key_secret_answer *ret,
+int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, struct msg_key_secret_response *ret,
                        struct buf *texts)
 {
     const struct text asker = text_of(rpc_peer_principal(rpc->peer)->key);
@@ -164,10 +164,10 @@ int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, stru
     const uint32_t n_secret = (uint32_t)texts->n;
     r = r ? r : append_subtree_path(n->core, text_of(wanted.id), texts);
     const char *p = (const char *)texts->p;
-    *ret = (struct msg_key_secret_answer){{p, AUTH_ID_SIZE},
-                                          {p + AUTH_ID_SIZE, n_secret - AUTH_ID_SIZE},
-                                          asker,
-                                          {p + n_secret, (uint32_t)texts->n - n_secret}};
+    *ret = (struct msg_key_secret_response){{p, AUTH_ID_SIZE},
+                                            {p + AUTH_ID_SIZE, n_secret - AUTH_ID_SIZE},
+                                            asker,
+                                            {p + n_secret, (uint32_t)texts->n - n_secret}};
     return r;
 }
 
@@ -179,14 +179,14 @@ static uint32_t level_of(struct master_core *core)
     return level;
 }
 
-int master_keys_status(struct master_net *n, struct msg_auth_status_answer *ret, struct buf *texts)
+int master_keys_status(struct master_net *n, struct msg_auth_status_response *ret, struct buf *texts)
 {
     char buffer[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE];
     (void)auth_ring_refresh(auth_process_ring(), 0);
     uint32_t issuer_n = min(auth_ring_issuers(auth_process_ring(), buffer).n, (uint32_t)AUTH_ISSUER_SIZE);
-    *ret = (struct msg_auth_status_answer){.access = (uint8_t)auth_ring_mode(auth_process_ring()),
-                                           .wall_ns = master_clock_wall_ns(&n->core->clock),
-                                           .feature_level = level_of(n->core)};
+    *ret = (struct msg_auth_status_response){.access = (uint8_t)auth_ring_mode(auth_process_ring()),
+                                             .wall_ns = master_clock_wall_ns(&n->core->clock),
+                                             .feature_level = level_of(n->core)};
     uint32_t count = master_peers_strangers(n->o->peers, texts, &ret->more), bytes = (uint32_t)texts->n;
     int r = issuer_n ? buf_append(texts, buffer, issuer_n) : 0;
     ret->strangers = (struct wire_list){texts->p, bytes, count};

@@ -15,12 +15,12 @@ int master_keys_id_map(struct master_core *core, const struct auth_principal *p,
 
 /* MSG capability: let it run with the rights of the worker's client, which borrow from *id_map. Errors: those of the message. */
 int master_keys_begin_capability(struct master_net *n, struct meta_request *q, struct buf *id_map);
-/* And what its answer says of that client. */
+/* And what its response says of that client. */
 int master_keys_end_capability(struct master_net *n, struct meta_request *q, struct buf *texts);
 
-int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, struct msg_key_secret_answer *ret,
+int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, struct msg_key_secret_response *ret,
                        struct buf *texts);
-int master_keys_status(struct master_net *n, struct msg_auth_status_answer *ret, struct buf *texts);
+int master_keys_status(struct master_net *n, struct msg_auth_status_response *ret, struct buf *texts);
 
 /* What cv auth close or open has last decided. If nothing, the leader's own mode: so a key file that comes later changes nothing. It
  * stores "closed" and "tls", so that backups get them too. */

@@ -20,9 +20,9 @@
 #define CLIENTS_BYTES (128u << 10)
 #define SEARCH_MS     1500u /* within its interval and this, a process has found a new leader */
 
-static int answer(struct master_net *n, struct rpc_request *rpc, const struct wire_desc *desc, const void *record)
+static int respond(struct master_net *n, struct rpc_request *rpc, const struct wire_desc *desc, const void *record)
 {
-    rpc_answer(rpc, 0, n->core->released_index, desc, record);
+    rpc_respond(rpc, 0, n->core->released_index, desc, record);
     return 0;
 }
 
@@ -84,8 +84,8 @@ static int check_in(struct master_net *n, struct rpc_request *rpc)
 {
     struct buf settings cleanup(buf_fini) = {0};
     struct msg_check_in m;
-    struct msg_check_in_answer a = {.next_ms = master_roster_interval_ms(n->o->roster),
-                                    .access = (uint8_t)master_keys_mode(n)};
+    struct msg_check_in_response a = {.next_ms = master_roster_interval_ms(n->o->roster),
+                                      .access = (uint8_t)master_keys_mode(n)};
     const struct auth_principal *who = rpc_peer_principal(rpc->peer);
     int r = msg_check_in_decode(rpc->body, rpc->header.body_len, &m);
     m.self.proved = who->proof == AUTH_BY_CLUSTER_KEY;
@@ -103,7 +103,7 @@ static int check_in(struct master_net *n, struct rpc_request *rpc)
         keep_slow(n, &m);
     if (r == 0)
         r = copy_settings(n->core, m.self.revision, &settings, &a.revision, &a.settings);
-    return r < 0 ? r : answer(n, rpc, msg_check_in_answer_desc(), &a);
+    return r < 0 ? r : respond(n, rpc, msg_check_in_response_desc(), &a);
 }
 
 static int roster(struct master_net *n, struct rpc_request *rpc)
@@ -111,13 +111,13 @@ static int roster(struct master_net *n, struct rpc_request *rpc)
     struct buf settings cleanup(buf_fini) = {0}, page cleanup(buf_fini) = {0};
     uint64_t complete_ns = n->core->led_since_ns + (master_roster_interval_ms(n->o->roster) + SEARCH_MS) * NS_PER_MS;
     struct msg_roster m;
-    struct msg_roster_answer a = {.complete = clock_ns() >= complete_ns};
+    struct msg_roster_response a = {.complete = clock_ns() >= complete_ns};
     int r = msg_roster_decode(rpc->body, rpc->header.body_len, &m);
     if (r == 0)
         r = copy_settings(n->core, 0, &settings, &a.revision, &a.settings);
     if (r == 0)
         r = master_census(n, m.skip, &page, &a);
-    return r < 0 ? r : answer(n, rpc, msg_roster_answer_desc(), &a);
+    return r < 0 ? r : respond(n, rpc, msg_roster_response_desc(), &a);
 }
 
 /* ---- clients ---- */
@@ -154,8 +154,8 @@ static int clients(struct master_net *n, struct rpc_request *rpc)
     master_core_read_lock(n->core);
     meta_sessions(n->core->meta, add_if_meant, &s);
     master_core_unlock(n->core);
-    return answer(n, rpc, msg_clients_answer_desc(),
-                  &(struct msg_clients_answer){wire_list_of(&list, s.count), s.more});
+    return respond(n, rpc, msg_clients_response_desc(),
+                   &(struct msg_clients_response){wire_list_of(&list, s.count), s.more});
 }
 
 /* ---- a path is found on a file thread ---- */
@@ -182,7 +182,7 @@ static void path_done(struct io_op *op, int result)
     if (result < 0)
         master_core_refuse(x->n->core, x->rpc, result);
     else
-        answer(x->n, x->rpc, msg_path_of_answer_desc(), &(struct msg_path_of_answer){text_of(x->path)});
+        respond(x->n, x->rpc, msg_path_of_response_desc(), &(struct msg_path_of_response){text_of(x->path)});
     free(x);
 }
 
@@ -211,18 +211,18 @@ struct reading {
     } m;
     struct buf texts;
     union {
-        struct msg_audit_log_answer audit;
-        struct msg_slow_log_answer history;
-    } answer;
+        struct msg_audit_log_response audit;
+        struct msg_slow_log_response history;
+    } response;
 };
 
 static int read_work(void *arg)
 {
     struct reading *x = arg;
     if (x->rpc->header.type == MSG_slow_log)
-        return master_history_read(x->n->o->history, &x->m.history, &x->texts, &x->answer.history);
+        return master_history_read(x->n->o->history, &x->m.history, &x->texts, &x->response.history);
     return master_audit_tail(x->n->o->audit, x->m.audit.refused ? AUDIT_REFUSED : AUDIT_CHANGES, x->m.audit.count,
-                             &x->texts, &x->answer.audit.lines);
+                             &x->texts, &x->response.audit.lines);
 }
 
 static void read_done(struct io_op *op, int result)
@@ -231,7 +231,7 @@ static void read_done(struct io_op *op, int result)
     if (result < 0)
         master_core_refuse(x->n->core, x->rpc, result);
     else
-        answer(x->n, x->rpc, message_desc(x->rpc->header.type | 0x8000), &x->answer);
+        respond(x->n, x->rpc, message_desc(x->rpc->header.type | 0x8000), &x->response);
     buf_fini(&x->texts);
     free(x);
 }

@@ -17,13 +17,13 @@ bool master_live_request(struct master_net *n, struct rpc_request *rpc);
 void master_live_hear_client(struct master_net *n, struct text report);
 
 /* --- master_census.c: fills in processes and more. They borrow from *texts. Errors: -ENOMEM. */
-int master_census(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_answer *ret);
+int master_census(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_response *ret);
 
 /* --- master_trail.c */
-/* Remember what is gone when the answer leaves: the path of the attachment that the request names, or how it changes a job. */
+/* Remember what is gone when the response leaves: the path of the attachment that the request names, or how it changes a job. */
 void master_trail_note(struct net_request *q);
 /* rpc_server_options.answering */
-void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_desc *desc, const void *answer,
+void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_desc *desc, const void *response,
                         void *net);
 void master_trail_slow(const struct net_request *q, int error);
 /* What a daemon has refused goes into the audit log of the leader. */

@@ -43,7 +43,7 @@ static void look(struct question *q, bool may_park)
 {
     struct master_net *n = q->net;
     struct buf tickets cleanup(buf_fini) = {0};
-    struct msg_locks_wait_answer a = {.seen = q->message.seen};
+    struct msg_locks_wait_response a = {.seen = q->message.seen};
     master_core_read_lock(n->core);
     bool own = meta_session_is_of(n->core->meta, q->message.session, master_peer_rights(rpc_peer_user(q->rpc->peer)));
     int r = own ? meta_locks_woken(n->core->meta, q->message.session, &a.seen, &tickets) : 0;
@@ -56,7 +56,7 @@ static void look(struct question *q, bool may_park)
         return;
     a.tickets = (struct text){(const char *)tickets.p, (uint32_t)tickets.n};
     loop_timer_stop(n->loop, &q->timer);
-    rpc_answer(q->rpc, r, 0, msg_locks_wait_answer_desc(), &a);
+    rpc_respond(q->rpc, r, 0, msg_locks_wait_response_desc(), &a);
     free(q);
 }
 

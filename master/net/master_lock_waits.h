@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * MSG locks_wait: a session whose requests wait for file locks keeps one such question with the leader. The question stays on
- * its network loop until the apply thread wakes one of these requests, or for a moment. The answer is a hint and needs no proof that
+ * its network loop until the apply thread wakes one of these requests, or for a moment. The response is a hint and needs no proof that
  * we lead: the client asks for the lock again. A mount that holds locks waits here too,
  * to hear when it is to confirm them.
  */

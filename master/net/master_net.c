@@ -77,7 +77,7 @@ static int fetch_work(void *arg)
 static void fetch_failed(struct net_request *q, int error, uint64_t now)
 {
     bool damaged = error == -EIO || error == -CV_BAD_CHECKSUM;
-    net_answer(q, damaged ? master_core_damaged(q->net->core, error) : error, now);
+    net_respond(q, damaged ? master_core_damaged(q->net->core, error) : error, now);
 }
 
 static void fetch_done(struct io_op *op, int result)
@@ -103,7 +103,7 @@ static int refuse(const struct net_request *q, uint64_t now)
     return master_peer_missed_failover(rpc_peer_user(q->rpc->peer), q->net->core->led_since_ns) ? -CV_NOT_LEADER : 0;
 }
 
-/* The outcome of a request says what comes next. With 0 or an error, that is its answer. */
+/* The outcome of a request says what comes next. With 0 or an error, that is its response. */
 enum { EXECUTE = 1, FETCH = 2, LIST = 3, OWNED = 4, SILENT = 5 };
 
 static void hear_report(struct net_request *q, uint64_t session, struct text report, bool last)
@@ -205,7 +205,7 @@ static void listed_run(struct loop_job *job)
     struct net_request *q = container_of(container_of(job, struct master_import_wait, job), struct net_request, wait);
     const int r = master_import_outcome(q->net->o->import, &q->wait, &q->base.meta);
     hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
-    r < 0 ? net_answer(q, r, clock_ns()) : net_look_at(q);
+    r < 0 ? net_respond(q, r, clock_ns()) : net_look_at(q);
 }
 
 /* For an operation on a store. Its error tells more than a timeout, so it has to arrive in time. */
@@ -220,7 +220,7 @@ static void list_names(struct net_request *q, uint64_t now)
 {
     struct master_net *n = q->net;
     if (q->asked++ == ASKED_MAX)
-        return net_answer(q, -CV_BUSY, now);
+        return net_respond(q, -CV_BUSY, now);
     COUNT(n, unlisted, 1);
     rpc_request_park(q->rpc);
     q->wait = master_import_wait_of(&q->base.meta, q->received_ns);
@@ -235,7 +235,7 @@ static void list_names(struct net_request *q, uint64_t now)
         const struct master_describe_asker asker = {store_deadline_ns(q), &q->rpc->cancelled, n->loop, &q->wait.job,
                                                     &q->wait.result};
         if (master_describe_start(n->o->ufs, &q->base.meta, asker, &q->describe) < 0)
-            net_answer(q, -ENOMEM, now);
+            net_respond(q, -ENOMEM, now);
         return;
     }
     if (q->op == MASTER_OP_compare) {
@@ -251,7 +251,7 @@ static void look_again(struct loop_timer *timer)
     struct net_request *q = container_of(timer, struct net_request, idle_timer);
     hops_note(&q->hops, HOP_leases, loop_now(q->net->loop));
     if (q->net->stopped)
-        net_answer(q, -CV_STOPPING, clock_ns());
+        net_respond(q, -CV_STOPPING, clock_ns());
     else
         net_look_at(q);
 }
@@ -287,7 +287,7 @@ static void dispatch(struct net_request *q, struct master_chain *to_applier, uin
     } else if (q->outcome == LIST) {
         list_names(q, now);
     } else if (q->outcome < 0 && q->op != MASTER_OP_session_renew) {
-        net_answer_own(q, now);
+        net_respond_locally(q, now);
     } else {
         q->base.executed_ns = now;
         net_settle(q, now);
@@ -323,7 +323,7 @@ static void turn_run(struct loop_hook *hook)
     int r = master_applier_push(n->applier, &to_applier);
     if (r < 0)
         for (struct master_request *q; (q = master_chain_take(&to_applier));)
-            net_answer(container_of(q, struct net_request, base), r, clock_ns());
+            net_respond(container_of(q, struct net_request, base), r, clock_ns());
     if (net_anybody_waits(n))
         net_release_waiting(n, clock_ns());
 }
@@ -332,13 +332,13 @@ static void turn_run(struct loop_hook *hook)
 
 static void refuse_attachment(struct net_request *q, const struct master_ufs_check *c)
 {
-    const struct msg_attachment_add_answer add = {.reason = text_of(c->message), .error = (uint32_t)-c->result};
-    const struct msg_attachment_update_answer update = {.reason = add.reason, .error = add.error};
+    const struct msg_attachment_add_response add = {.reason = text_of(c->message), .error = (uint32_t)-c->result};
+    const struct msg_attachment_update_response update = {.reason = add.reason, .error = add.error};
     bool adds = q->op == MASTER_OP_attachment_add;
-    net_count_answer(q, c->result, clock_ns());
-    rpc_answer(q->rpc, 0, q->net->core->released_index,
-               adds ? msg_attachment_add_answer_desc() : msg_attachment_update_answer_desc(),
-               adds ? (const void *)&add : (const void *)&update);
+    net_count_response(q, c->result, clock_ns());
+    rpc_respond(q->rpc, 0, q->net->core->released_index,
+                adds ? msg_attachment_add_response_desc() : msg_attachment_update_response_desc(),
+                adds ? (const void *)&add : (const void *)&update);
     net_request_drop(q);
 }
 
@@ -349,7 +349,7 @@ static void seal_and_go_on(struct net_request *q)
     int r = master_keys_seal(q->net->core, adds ? 0 : m->attachment_update.attachment,
                              adds ? &m->attachment_add.params : &m->attachment_update.params, &q->sealed);
     if (r < 0)
-        net_answer(q, r, clock_ns());
+        net_respond(q, r, clock_ns());
     else
         net_look_at(q);
 }
@@ -357,7 +357,7 @@ static void seal_and_go_on(struct net_request *q)
 static void checked_run(struct loop_job *job)
 {
     struct net_request *q = container_of(job, struct net_request, back);
-    const struct master_ufs_check *c = q->check; /* its remark goes into the answer */
+    const struct master_ufs_check *c = q->check; /* its remark goes into the response */
     bool emptied =
         q->op == MASTER_OP_attachment_update && c->result == -ENOENT; /* it is attached, so the prefix was right */
     union meta_message *m = &q->base.meta.message;
@@ -369,7 +369,7 @@ static void checked_run(struct loop_job *job)
     if (c->result == 0 || (emptied && m->attachment_update.params.count))
         seal_and_go_on(q);
     else if (c->result == -CV_STOPPING || c->result == -ECANCELED)
-        net_answer(q, -CV_STOPPING, clock_ns());
+        net_respond(q, -CV_STOPPING, clock_ns());
     else
         refuse_attachment(q, c);
 }
@@ -483,7 +483,7 @@ static void scope_done(struct io_op *op, int result)
     if (r == 0)
         return;
     q->outcome = r;
-    net_answer_own(q, clock_ns());
+    net_respond_locally(q, clock_ns());
 }
 
 /* The store is asked before the core runs the request. A key for a subtree must not get that far with another's attachment. */
@@ -579,7 +579,7 @@ static void on_request(struct rpc_request *rpc, void *user)
     struct master_net *n = user;
     int refused = auth_permits(rpc_peer_principal(rpc->peer), rpc->header.type);
     if (refused < 0)
-        return rpc_answer(rpc, refused, 0, NULL, NULL);
+        return rpc_respond(rpc, refused, 0, NULL, NULL);
     if (rpc->header.type == MSG_net_probe)
         return rpc_probe_serve(n->loop, rpc);
     if (master_own_serves(rpc->header.type))
@@ -592,7 +592,7 @@ static void on_request(struct rpc_request *rpc, void *user)
         return top_request(n->o->top, n->loop, rpc, who_asks_for_top(rpc));
     struct net_request *q = net_request_new(n);
     if (!q)
-        return rpc_answer(rpc, -ENOMEM, 0, NULL, NULL);
+        return rpc_respond(rpc, -ENOMEM, 0, NULL, NULL);
     q->rpc = rpc;
     q->op = (uint8_t)master_op_of(rpc->header.type);
     q->received_ns = loop_now(n->loop);
@@ -615,10 +615,11 @@ static void on_request(struct rpc_request *rpc, void *user)
     if (r == 0)
         return;
     q->outcome = r;
-    net_answer_own(q, loop_now(n->loop));
+    net_respond_locally(q, loop_now(n->loop));
 }
 
-static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct msg_hello_answer *answer, void *user)
+static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct msg_hello_response *response,
+                    void *user)
 {
     struct master_net *n = user;
     struct master_peer *p;
@@ -629,7 +630,7 @@ static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct
     if (r < 0)
         return r;
     rpc_peer_set_user(peer, p);
-    answer->incarnation = n->core->incarnation;
+    response->incarnation = n->core->incarnation;
     return 0;
 }
 
@@ -688,7 +689,7 @@ int master_net_init(struct master_net *n, uint32_t number, struct master_core *c
         .one_way = on_one_way,
         .gone = on_gone,
         .forget = forget_peer,
-        .answering = master_trail_audit,
+        .on_respond = master_trail_audit,
         .user = n,
     };
     memcpy(so.self.cluster, o->cluster.b, UUID_SIZE);

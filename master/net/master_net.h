@@ -5,7 +5,7 @@
  *      master_net.c         requests as they come, and where each goes next
  *      master_own.c         requests that the daemon answers itself   master_admin.c  questions for the journal
  *      master_lock_waits.c  sessions that wait for file locks
- *      master_net_answer.c  what answers say, and when they may leave
+ *      master_net_response.c  what answers say, and when they may leave
  *      master_keys.c        keys, capabilities, sealed secrets
  *      master_peer.c        who may ask for what
  *
@@ -42,7 +42,7 @@ struct master_net {
     struct list idle;               /* answers that say "nothing yet" (hold_ms) */
     uint64_t idle_news;             /* core.writeback_news when they were last released */
     struct lease_post post;
-    struct list calling;           /* changes whose answers wait for the holders of leases */
+    struct list calling;           /* changes whose responses wait for the holders of leases */
     struct loop_timer calls_timer; /* they look whether those leases have run out */
     struct list spare;             /* requests for reuse */
     uint32_t spare_count;
@@ -85,20 +85,20 @@ struct net_request {
             counter_add(&(n)->metrics->name, (by));                                                                    \
     } while (0)
 
-/* --- master_net_answer.c */
-/* A request, from those kept for reuse; net_answer() drops it. NULL: no memory. */
+/* --- master_net_response.c */
+/* A request, from those kept for reuse; net_respond() drops it. NULL: no memory. */
 struct net_request *net_request_new(struct master_net *n);
 void net_request_drop(struct net_request *q);
 /* At the end of this turn. */
 void net_look_at(struct net_request *q);
 
 /* Answer now; error 0: with what the core has found. */
-void net_answer(struct net_request *q, int error, uint64_t now);
+void net_respond(struct net_request *q, int error, uint64_t now);
 /* The same for what is not the core's, by q->outcome: a renewal, or a request that does not get so far. */
-void net_answer_own(struct net_request *q, uint64_t now);
-/* The answer is found: it leaves when it may. */
+void net_respond_locally(struct net_request *q, uint64_t now);
+/* The response is found: it leaves when it may. */
 void net_settle(struct net_request *q, uint64_t now);
-void net_count_answer(struct net_request *q, int error, uint64_t now);
+void net_count_response(struct net_request *q, int error, uint64_t now);
 
 /* Let answers go that may by now, and ask to be woken for those that may not. */
 void net_release_waiting(struct master_net *n, uint64_t now);
@@ -115,19 +115,19 @@ struct master_asker {
     uint64_t received_ns;
 };
 
-/* The answer to MSG leader, as master_core_leader(). */
+/* The response to MSG leader, as master_core_leader(). */
 void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc, char address[MASTER_ADDRESS_SIZE],
-                            struct msg_leader_answer *ret);
+                            struct msg_leader_response *ret);
 
 /* Keep the question. -ENOMEM; -CV_STOPPING: answer at once. */
 int master_net_wait_for_leader(struct master_net *n, struct rpc_request *rpc);
-void master_net_answer_askers(struct master_net *n, uint64_t before_ns); /* those that came before */
+void master_net_respond_to_leader_waiters(struct master_net *n, uint64_t before_ns); /* those that came before */
 
 int master_net_init(struct master_net *n, uint32_t number, struct master_core *core, struct master_applier *applier,
                     const struct master_server_options *options);
 void master_net_fini(struct master_net *n);
 
-/* Count an answer. */
+/* Count a response. */
 void master_net_count(struct master_net *n, enum master_op op, uint64_t received_ns, int error, uint64_t now_ns);
 
 /* --- master_peer.c: the state of a connection --- */

@@ -21,29 +21,29 @@
 #include "master/workers/master_workers.h"
 #include "master/writeback/master_writeback.h"
 
-/* One request and its answer. */
+/* One request and its response. */
 struct own {
     struct master_net *n;
     struct rpc_request *rpc;
     struct master_workers *workers;
     uint64_t now_ns;
-    struct buf texts; /* what the answer points to */
+    struct buf texts; /* what the response points to */
     char address[MASTER_ADDRESS_SIZE];
     union {
-        struct msg_leader_answer leader;
-        struct msg_cluster_status_answer status;
-        struct msg_costs_answer costs;
-        struct msg_workers_answer workers;
-        struct msg_worker_register_answer registered;
-        struct msg_worker_heartbeat_answer heartbeat;
-        struct msg_worker_attachments_answer attachments;
-        struct msg_sessions_check_answer sessions;
-        struct msg_key_secret_answer secret;
-        struct msg_auth_status_answer auth;
-        struct msg_seal_params_answer sealed;
-        struct msg_repair_take_answer take;
-        struct msg_repair_status_answer repair;
-    } answer;
+        struct msg_leader_response leader;
+        struct msg_cluster_status_response status;
+        struct msg_costs_response costs;
+        struct msg_workers_response workers;
+        struct msg_worker_register_response registered;
+        struct msg_worker_heartbeat_response heartbeat;
+        struct msg_worker_attachments_response attachments;
+        struct msg_sessions_check_response sessions;
+        struct msg_key_secret_response secret;
+        struct msg_auth_status_response auth;
+        struct msg_seal_params_response sealed;
+        struct msg_repair_take_response take;
+        struct msg_repair_status_response repair;
+    } response;
 };
 
 /* A quota may lie in a directory that the asker cannot enter. */
@@ -78,44 +78,44 @@ static int hide_problems(struct own *o, bool subtree, struct wire_list *nodes)
 static int own_cluster_status(struct own *o)
 {
     struct msg_cluster_status m;
-    struct wire_list *nodes = &o->answer.status.nodes;
+    struct wire_list *nodes = &o->response.status.nodes;
     int r = msg_cluster_status_decode(o->rpc->body, o->rpc->header.body_len, &m);
     if (r < 0)
         return r;
     bool paths =
         m.paths && master_peer_may_administer(rpc_peer_user(o->rpc->peer), &(struct meta_caller){.uid = m.uid});
-    o->n->o->status(o->n->o->arg, &o->answer.status, &o->texts);
+    o->n->o->status(o->n->o->arg, &o->response.status, &o->texts);
     uint32_t lost = master_lost_problems(o->n->core, paths, &o->texts);
     uint32_t unsaved = master_writeback_problems(o->n->o->writeback, paths, &o->texts);
     uint32_t due = master_roster_certificates(o->n->o->roster, false, &o->texts);
     due += master_roster_certificates(o->n->o->roster, true, &o->texts);
     *nodes = wire_list_of(&o->texts, nodes->count + unsaved + lost + due);
-    o->answer.status.access = (uint8_t)auth_ring_mode(auth_process_ring());
+    o->response.status.access = (uint8_t)auth_ring_mode(auth_process_ring());
     const bool subtree = rpc_peer_principal(o->rpc->peer)->subtree;
     return subtree || !paths ? hide_problems(o, subtree, nodes) : 0;
 }
 
 static int own_key_secret(struct own *o)
 {
-    return master_keys_secret(o->n, o->rpc, &o->answer.secret, &o->texts);
+    return master_keys_secret(o->n, o->rpc, &o->response.secret, &o->texts);
 }
 
 static int own_auth_status(struct own *o)
 {
-    return master_keys_status(o->n, &o->answer.auth, &o->texts);
+    return master_keys_status(o->n, &o->response.auth, &o->texts);
 }
 
 static int own_seal_params(struct own *o)
 {
     struct msg_seal_params m;
     int r = msg_seal_params_decode(o->rpc->body, o->rpc->header.body_len, &m);
-    o->answer.sealed.params = m.params;
-    return r < 0 ? r : master_keys_seal(o->n->core, 0, &o->answer.sealed.params, &o->texts);
+    o->response.sealed.params = m.params;
+    return r < 0 ? r : master_keys_seal(o->n->core, 0, &o->response.sealed.params, &o->texts);
 }
 
 static int own_leader(struct own *o)
 {
-    master_net_name_leader(o->n, o->rpc, o->address, &o->answer.leader);
+    master_net_name_leader(o->n, o->rpc, o->address, &o->response.leader);
     return 0;
 }
 
@@ -123,7 +123,7 @@ static int own_workers(struct own *o)
 {
     struct msg_workers m;
     int r = msg_workers_decode(o->rpc->body, o->rpc->header.body_len, &m);
-    return r < 0 ? r : master_workers_map(o->workers, &m, o->now_ns, &o->answer.workers, &o->texts);
+    return r < 0 ? r : master_workers_map(o->workers, &m, o->now_ns, &o->response.workers, &o->texts);
 }
 
 static uint32_t incarnation(const struct own *o)
@@ -157,8 +157,8 @@ static int own_worker_attachments(struct own *o)
     if (r < 0)
         return r;
     master_core_read_lock(o->n->core);
-    o->answer.attachments.attachments_version = master_attachments_version(o->n->core);
-    r = master_attachments_all(o->n->core, &o->texts, &o->answer.attachments.attachments);
+    o->response.attachments.attachments_version = master_attachments_version(o->n->core);
+    r = master_attachments_all(o->n->core, &o->texts, &o->response.attachments.attachments);
     master_core_unlock(o->n->core);
     return r;
 }
@@ -179,7 +179,7 @@ static int own_costs(struct own *o)
     if (r == 0 && m.teams &&
         !master_peer_may_administer(rpc_peer_user(o->rpc->peer), &(struct meta_caller){.uid = m.head.uid}))
         r = -EPERM;
-    return r < 0 ? r : master_costs_answer(o->n->o->costs, &m, &o->answer.costs, &o->texts);
+    return r < 0 ? r : master_costs_fill_response(o->n->o->costs, &m, &o->response.costs, &o->texts);
 }
 
 /* Under the lock, so that no removal comes between the question and the registration. */
@@ -188,7 +188,7 @@ static int register_unless_removed(struct own *o, const struct msg_worker_regist
     master_core_read_lock(o->n->core);
     int r = meta_worker_duty(o->n->core->meta, m->worker) == WORKER_REMOVED
                 ? -CV_WORKER_REMOVED
-                : master_workers_register(o->workers, m, o->now_ns, &o->answer.registered);
+                : master_workers_register(o->workers, m, o->now_ns, &o->response.registered);
     master_core_unlock(o->n->core);
     return r;
 }
@@ -199,10 +199,10 @@ static int own_worker_register(struct own *o)
     int r = msg_worker_register_decode(o->rpc->body, o->rpc->header.body_len, &m);
     if (r == 0)
         r = register_unless_removed(o, &m);
-    o->answer.registered.attachments_version = attachments_version(o);
-    o->answer.registered.incarnation = incarnation(o);
-    o->answer.registered.bundles = has_level(o, META_LEVEL_BUNDLES);
-    o->answer.registered.volumes = has_level(o, META_LEVEL_TIERS);
+    o->response.registered.attachments_version = attachments_version(o);
+    o->response.registered.incarnation = incarnation(o);
+    o->response.registered.bundles = has_level(o, META_LEVEL_BUNDLES);
+    o->response.registered.volumes = has_level(o, META_LEVEL_TIERS);
     if (r == 0)
         master_applier_poke(o->n->applier); /* its row */
     return r;
@@ -213,16 +213,16 @@ static int own_worker_heartbeat(struct own *o)
     struct msg_worker_heartbeat m;
     int r = msg_worker_heartbeat_decode(o->rpc->body, o->rpc->header.body_len, &m);
     if (r == 0)
-        r = master_workers_heartbeat(o->workers, &m, o->now_ns, &o->answer.heartbeat, &o->texts);
-    o->answer.heartbeat.bundles = has_level(o, META_LEVEL_BUNDLES);
-    o->answer.heartbeat.volumes = has_level(o, META_LEVEL_TIERS);
+        r = master_workers_heartbeat(o->workers, &m, o->now_ns, &o->response.heartbeat, &o->texts);
+    o->response.heartbeat.bundles = has_level(o, META_LEVEL_BUNDLES);
+    o->response.heartbeat.volumes = has_level(o, META_LEVEL_TIERS);
     if (r == 0) {
         master_workers_hear_worker(o->workers, m.worker, m.report, o->now_ns);
         top_post(o->n->o->top, ROW_WORKER, m.worker, m.report, false);
         master_lost_hear(o->n->o->lost, &m);
-        master_repair_heartbeat(o->n->o->repair, m.worker, &o->answer.heartbeat);
+        master_repair_heartbeat(o->n->o->repair, m.worker, &o->response.heartbeat);
     }
-    o->answer.heartbeat.attachments_version = attachments_version(o);
+    o->response.heartbeat.attachments_version = attachments_version(o);
     return r;
 }
 
@@ -230,7 +230,7 @@ static int own_repair_take(struct own *o)
 {
     struct msg_repair_take m;
     int r = msg_repair_take_decode(o->rpc->body, o->rpc->header.body_len, &m);
-    return r < 0 ? r : master_repair_take(o->n->o->repair, &m, &o->answer.take, &o->texts);
+    return r < 0 ? r : master_repair_take(o->n->o->repair, &m, &o->response.take, &o->texts);
 }
 
 static int own_repair_status(struct own *o)
@@ -240,8 +240,8 @@ static int own_repair_status(struct own *o)
     if (r == 0 && m.inodes.n &&
         !master_peer_may_administer(rpc_peer_user(o->rpc->peer), &(struct meta_caller){.uid = m.head.uid}))
         r = -EPERM;
-    r = r ?: master_repair_status(o->n->o->repair, m.inodes, &o->answer.repair, &o->texts);
-    o->answer.repair.down_blocks = master_watch_down_blocks(o->n->o->watch);
+    r = r ?: master_repair_status(o->n->o->repair, m.inodes, &o->response.repair, &o->texts);
+    o->response.repair.down_blocks = master_watch_down_blocks(o->n->o->watch);
     return r;
 }
 
@@ -263,7 +263,7 @@ static int own_sessions_check(struct own *o)
         r = buf_append(&o->texts, id, sizeof(id));
     }
     master_core_unlock(o->n->core);
-    o->answer.sessions.ended = (struct text){(const char *)o->texts.p, (uint32_t)o->texts.n};
+    o->response.sessions.ended = (struct text){(const char *)o->texts.p, (uint32_t)o->texts.n};
     return r;
 }
 
@@ -336,7 +336,7 @@ static bool refuses_asker(struct master_net *n, struct rpc_request *rpc)
 static bool may_wait(struct master_net *n, struct rpc_request *rpc)
 {
     struct msg_leader m;
-    struct msg_leader_answer known;
+    struct msg_leader_response known;
     char address[MASTER_ADDRESS_SIZE];
     if (msg_leader_decode(rpc->body, rpc->header.body_len, &m) < 0 || !(m.flags & 1))
         return false;
@@ -371,6 +371,6 @@ void master_own_request(struct master_net *n, struct rpc_request *rpc)
     if (r < 0)
         master_core_refuse(n->core, rpc, r);
     else
-        rpc_answer(rpc, 0, index, message_desc(rpc->header.type + 0x8000), &o.answer);
+        rpc_respond(rpc, 0, index, message_desc(rpc->header.type + 0x8000), &o.response);
     buf_fini(&o.texts);
 }

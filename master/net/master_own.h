@@ -14,5 +14,5 @@ struct rpc_request;
 
 bool master_own_serves(uint16_t type);
 
-/* Answer it. Errors in the answer: -CV_NOT_LEADER; -EPERM only a worker may ask that; -CV_BAD_MESSAGE. */
+/* Answer it. Errors in the response: -CV_NOT_LEADER; -EPERM only a worker may ask that; -CV_BAD_MESSAGE. */
 void master_own_request(struct master_net *n, struct rpc_request *rpc);

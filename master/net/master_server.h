@@ -50,8 +50,8 @@ struct master_server_options {
     struct master_lost *lost;
     struct master_repair *repair;
     struct master_watch *watch;
-    /* Any loop: the answer to cluster_status. Texts it points to go into texts. */
-    void (*status)(void *arg, struct msg_cluster_status_answer *ret, struct buf *texts);
+    /* Any loop: the response to cluster_status. Texts it points to go into texts. */
+    void (*status)(void *arg, struct msg_cluster_status_response *ret, struct buf *texts);
     void *arg;
 };
 

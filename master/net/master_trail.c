@@ -245,12 +245,12 @@ static const char *job_event(const struct meta *m, const struct rec_job *job)
     return job_has_ended(&before) ? "retry" : before.state == JOB_PAUSED ? "resume" : NULL;
 }
 
-/* Only the answer, which lies encoded in n->out, has the id of a new job. */
+/* Only the response, which lies encoded in n->out, has the id of a new job. */
 static void describe_event(const struct master_net *n, const char *event, int error, struct buf *out)
 {
-    struct msg_job_put_answer a;
+    struct msg_job_put_response a;
     (void)buf_printf(out, " %s", event);
-    if (event == job_start && !error && msg_job_put_answer_decode(n->out.p, n->out.n, &a) == 0)
+    if (event == job_start && !error && msg_job_put_response_decode(n->out.p, n->out.n, &a) == 0)
         (void)buf_printf(out, " job=%" PRIu64, a.id);
 }
 
@@ -330,11 +330,11 @@ static bool is_refusal(const struct rpc_request *rpc, int error)
 }
 
 /* Some answers carry their error in a field, beside the reason in words. */
-static int error_in(const struct wire_desc *desc, const void *answer)
+static int error_in(const struct wire_desc *desc, const void *response)
 {
     for (uint16_t i = 0; desc && i < desc->field_count; i++)
         if (strcmp(desc->fields[i].name, "error") == 0)
-            return -(int)number_of(&desc->fields[i], answer);
+            return -(int)number_of(&desc->fields[i], response);
     return 0;
 }
 
@@ -359,7 +359,8 @@ static int write_members(const struct rpc_request *rpc, int error, struct descri
     return buf_printf(line, ",\"uid\":%u,\"pid\":%u", master_peer_uid(peer, d->head.uid), d->head.pid);
 }
 
-void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_desc *desc, const void *answer, void *net)
+void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_desc *desc, const void *response,
+                        void *net)
 {
     bool refused = is_refusal(rpc, error);
     if (!refused && !is_change(rpc))
@@ -367,7 +368,7 @@ void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_de
     char *attachment_path cleanup(freep) = names_attachment(rpc->header.type) ? rpc->user : NULL;
     struct described d cleanup(described_fini) = {0};
     struct buf line cleanup(buf_fini) = {0};
-    error = error ? error : error_in(desc, answer);
+    error = error ? error : error_in(desc, response);
     const char *event = rpc->header.type == MSG_job_put ? rpc->user : NULL;
     if (error == -CV_NOT_LEADER || error == -CV_BUSY || (event && error == -CV_CONFLICT)) /* it is asked again */
         return;
@@ -378,7 +379,7 @@ void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_de
     if (write_members(rpc, error, &d, &line) < 0)
         return;
     struct text members = {(const char *)line.p, (uint32_t)line.n};
-    if (!refused) /* before the answer leaves, so that kill -9 cannot lose it */
+    if (!refused) /* before the response leaves, so that kill -9 cannot lose it */
         log_info("audit: {" TEXT_FMT "}", TEXT_ARG(members));
     master_audit_add(((struct master_net *)net)->o->audit, refused ? AUDIT_REFUSED : AUDIT_CHANGES, members);
 }

@@ -381,16 +381,16 @@ static void add_cost(void *arg, const struct master_cost *cost)
     to->count++;
 }
 
-int master_costs_answer(struct master_costs *c, const struct msg_costs *m, struct msg_costs_answer *ret,
-                        struct buf *texts)
+int master_costs_fill_response(struct master_costs *c, const struct msg_costs *m, struct msg_costs_response *ret,
+                               struct buf *texts)
 {
     struct collected all = {.list = texts, .previous = m->previous, .teams = m->teams};
     uint32_t month = store_month_of(master_clock_wall_ns(&c->core->clock));
     master_costs_each(c, add_cost, &all);
     save(c);
-    *ret = (struct msg_costs_answer){.month = m->previous ? store_month_before(month) : month,
-                                     .attachments = wire_list_of(texts, all.count),
-                                     .has_savings = 1};
+    *ret = (struct msg_costs_response){.month = m->previous ? store_month_before(month) : month,
+                                       .attachments = wire_list_of(texts, all.count),
+                                       .has_savings = 1};
     return all.error;
 }
 

@@ -35,9 +35,9 @@ struct master_cost {
 /* Each attachment that has a store; none unless we lead. It takes the namespace's read lock and holds it while each() runs. */
 void master_costs_each(struct master_costs *c, void (*each)(void *arg, const struct master_cost *cost), void *arg);
 
-/* The answer points into texts. Errors: -ENOMEM. */
-int master_costs_answer(struct master_costs *c, const struct msg_costs *m, struct msg_costs_answer *ret,
-                        struct buf *texts);
+/* The response points into texts. Errors: -ENOMEM. */
+int master_costs_fill_response(struct master_costs *c, const struct msg_costs *m, struct msg_costs_response *ret,
+                               struct buf *texts);
 /* Appends a problem (rec_node_info) for each attachment over its budget. Returns how many. */
 uint32_t master_costs_problems(struct master_costs *c, struct buf *list);
 void master_costs_gauges(struct master_costs *c, struct master_gauges *g);

@@ -104,7 +104,7 @@ static void forget(struct master_lost *l, const struct file *f)
     (void)master_records_delete(&l->records, &m, NULL, NULL);
 }
 
-/* ---- questions to the namespace; each answer lasts until the next question ------------------------------------------ */
+/* ---- questions to the namespace; each response lasts until the next question ------------------------------------------ */
 
 static int ask(struct master_lost *l, uint16_t type, const void *message)
 {
@@ -114,7 +114,7 @@ static int ask(struct master_lost *l, uint16_t type, const void *message)
 /* Errors: -ENODATA no worker has to have this block: it was cut off or uploaded. */
 static int see_extent(struct master_lost *l, uint64_t inode, uint32_t block, struct rec_extent *ret)
 {
-    const struct rec_layout *layout = &l->request.answer.layout.layout;
+    const struct rec_layout *layout = &l->request.response.layout.layout;
     int r = ask(l, MSG_layout, &(struct msg_layout){.inode = inode, .first_block = block, .count = 1});
     if (r < 0)
         return r;
@@ -132,7 +132,7 @@ static bool is_frozen(struct master_lost *l, uint64_t inode)
     if (ask(l, MSG_origin, &(struct msg_origin){inode}) < 0)
         return false;
     master_core_read_lock(l->core);
-    const bool frozen = meta_attachment_find(l->core->meta, l->request.answer.origin.attachment, &row) &&
+    const bool frozen = meta_attachment_find(l->core->meta, l->request.response.origin.attachment, &row) &&
                         row.freeze_state == FREEZE_FROZEN;
     master_core_unlock(l->core);
     return frozen;
@@ -141,7 +141,7 @@ static bool is_frozen(struct master_lost *l, uint64_t inode)
 static bool path_is_true(struct master_lost *l, const struct file *f)
 {
     return f->path[0] && ask(l, MSG_walk, &(struct msg_walk){.start = META_ROOT, .path = text_of(f->path)}) == 0 &&
-           l->request.answer.walk.attr.inode == f->inode;
+           l->request.response.walk.attr.inode == f->inode;
 }
 
 /* ---- the thread ---------------------------------------------------------------------------------------------------- */
@@ -195,7 +195,7 @@ static void take_cut(struct master_lost *l, const struct news *n)
     struct file f;
     if (find_file(l, n->block.inode, &f) &&
         ask(l, MSG_layout, &(struct msg_layout){.inode = f.inode, .count = 1}) == 0 &&
-        n->size <= (uint64_t)f.block << l->request.answer.layout.layout.block_shift)
+        n->size <= (uint64_t)f.block << l->request.response.layout.layout.block_shift)
         forget(l, &f);
 }
 

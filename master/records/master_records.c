@@ -21,7 +21,7 @@ static void take_back(struct loop_job *job)
         struct change *c = container_of(q, struct change, base);
         next = q->next;
         if (c->done)
-            c->done(c->arg, q->meta.error, q->meta.answer.record_put.revision);
+            c->done(c->arg, q->meta.error, q->meta.response.record_put.revision);
         change_free(c);
     }
 }

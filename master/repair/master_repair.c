@@ -124,7 +124,7 @@ static int scan_page(struct master_repair *r, struct rec_block_id *at, bool one_
     const struct msg_repair_scan m = {.inode = at->inode, .index = at->index, .one_file = one_file};
     int e = r->thread.stopping ? -CV_STOPPING : master_core_read(r->core, &r->request, MSG_repair_scan, &m);
     if (e == 0)
-        *at = (struct rec_block_id){r->request.answer.repair_scan.inode, r->request.answer.repair_scan.index};
+        *at = (struct rec_block_id){r->request.response.repair_scan.inode, r->request.response.repair_scan.index};
     return e;
 }
 
@@ -141,7 +141,7 @@ static bool is_lost_and_removed(struct master_repair *r, uint64_t inode)
 
 static void look_at(struct master_repair *r, uint64_t inode)
 {
-    const struct wire_list *page = &r->request.answer.repair_scan.rows;
+    const struct wire_list *page = &r->request.response.repair_scan.rows;
     struct buf rows cleanup(buf_fini) = {0};
     struct rec_block_id at = {inode, 0};
     uint32_t count = 0;
@@ -218,7 +218,7 @@ static void pass_step(struct master_repair *r)
     if (e < 0)
         r->scan_ns = min(r->scan_ns, clock_ns() + AGAIN_NS);
     else
-        rec_for_each (repair_row, row, &r->request.answer.repair_scan.rows)
+        rec_for_each (repair_row, row, &r->request.response.repair_scan.rows)
             pass_take(r, &row);
     p->running = e == 0 && p->at.inode && (p->counts || !r->rest_inode);
     if (!p->running && !r->rest_inode)
@@ -310,7 +310,7 @@ uint32_t master_repair_copies(struct master_repair *r)
     return max(1u, min(wanted, on_hosts(r)));
 }
 
-void master_repair_heartbeat(struct master_repair *r, uint64_t worker, struct msg_worker_heartbeat_answer *a)
+void master_repair_heartbeat(struct master_repair *r, uint64_t worker, struct msg_worker_heartbeat_response *a)
 {
     a->scrub = scrub_order(r);
     pthread_mutex_lock(&r->lock);
@@ -318,7 +318,7 @@ void master_repair_heartbeat(struct master_repair *r, uint64_t worker, struct ms
     pthread_mutex_unlock(&r->lock);
 }
 
-int master_repair_take(struct master_repair *r, const struct msg_repair_take *m, struct msg_repair_take_answer *ret,
+int master_repair_take(struct master_repair *r, const struct msg_repair_take *m, struct msg_repair_take_response *ret,
                        struct buf *texts)
 {
     rec_for_each (repair_failure, f, &m->failed)
@@ -330,9 +330,9 @@ int master_repair_take(struct master_repair *r, const struct msg_repair_take *m,
     return e;
 }
 
-static struct msg_repair_status_answer counts_of(struct master_repair *r)
+static struct msg_repair_status_response counts_of(struct master_repair *r)
 {
-    struct msg_repair_status_answer a = {0};
+    struct msg_repair_status_response a = {0};
     if (!master_core_leads(r->core))
         return a;
     a.replicas = (uint8_t)wishes_of(r).most;
@@ -346,7 +346,7 @@ static struct msg_repair_status_answer counts_of(struct master_repair *r)
     return a;
 }
 
-int master_repair_status(struct master_repair *r, struct text inodes, struct msg_repair_status_answer *ret,
+int master_repair_status(struct master_repair *r, struct text inodes, struct msg_repair_status_response *ret,
                          struct buf *texts)
 {
     struct rec_repair_failure f;
@@ -376,7 +376,7 @@ static uint32_t add_problem(struct buf *list, const char *code, const char *subj
 
 uint32_t master_repair_problems(struct master_repair *r, struct buf *list)
 {
-    const struct msg_repair_status_answer a = counts_of(r);
+    const struct msg_repair_status_response a = counts_of(r);
     char subject[64], action[160], size[24];
     uint32_t n = 0;
     if (a.short_blocks) {
@@ -402,7 +402,7 @@ uint32_t master_repair_problems(struct master_repair *r, struct buf *list)
 
 void master_repair_gauges(struct master_repair *r, struct master_gauges *g)
 {
-    const struct msg_repair_status_answer a = counts_of(r);
+    const struct msg_repair_status_response a = counts_of(r);
     g->replicas_wanted = a.replicas;
     g->replica_hosts = a.hosts;
     g->repair_blocks = (int64_t)a.blocks;

@@ -27,12 +27,12 @@ struct master_repair *master_repair_free(struct master_repair *r);
 /* Replicas that a new block gets where no attachment says otherwise. */
 uint32_t master_repair_copies(struct master_repair *r);
 
-/* Fill in our part of the answer to a heartbeat. */
-void master_repair_heartbeat(struct master_repair *r, uint64_t worker, struct msg_worker_heartbeat_answer *a);
+/* Fill in our part of the response to a heartbeat. */
+void master_repair_heartbeat(struct master_repair *r, uint64_t worker, struct msg_worker_heartbeat_response *a);
 /* The messages. Answers borrow from texts. Errors: -ENOMEM. */
-int master_repair_take(struct master_repair *r, const struct msg_repair_take *m, struct msg_repair_take_answer *ret,
+int master_repair_take(struct master_repair *r, const struct msg_repair_take *m, struct msg_repair_take_response *ret,
                        struct buf *texts);
-int master_repair_status(struct master_repair *r, struct text inodes, struct msg_repair_status_answer *ret,
+int master_repair_status(struct master_repair *r, struct text inodes, struct msg_repair_status_response *ret,
                          struct buf *texts);
 
 /* Append nodes of the role "problem" (MSG cluster_status). Returns how many. */

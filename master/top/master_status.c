@@ -242,7 +242,7 @@ static uint32_t add_nodes(const struct master_status *s, const struct master_app
            master_costs_problems(s->costs, list) + master_repair_problems(s->repair, list) + add_fillers(s, list);
 }
 
-void master_status_answer(void *arg, struct msg_cluster_status_answer *ret, struct buf *texts)
+void master_status_fill_response(void *arg, struct msg_cluster_status_response *ret, struct buf *texts)
 {
     struct master_status *s = arg;
     struct master_applier_status applier;
@@ -255,7 +255,7 @@ void master_status_answer(void *arg, struct msg_cluster_status_answer *ret, stru
     nodes += add_mutes(s, texts);
     nodes += add_own_clock(s, texts);
     nodes += master_watch_nodes(s->watch, texts);
-    *ret = (struct msg_cluster_status_answer){
+    *ret = (struct msg_cluster_status_response){
         .cluster = uuid_bytes(&s->cluster),
         .incarnation = s->core->incarnation,
         .leader = s->core->leader,
@@ -324,7 +324,7 @@ static void ufs_gauges(const struct master_status *s, struct master_gauges *g)
     g->ufs_requests = (int64_t)u.requests;
     g->ufs_failures = (int64_t)u.failures;
     g->ufs_slow_listings = master_attachments_slow(s->core, s->ufs);
-    g->ufs_stale_answers = (int64_t)u.stale_answers;
+    g->ufs_stale_answers = (int64_t)u.stale_responses;
     g->ufs_retries = (int64_t)u.retries;
 }
 

@@ -36,8 +36,8 @@ struct master_status {
     const char *journal; /* its socket */
 };
 
-/* The answer to cluster_status; what it points to goes into texts, which must be empty. */
-void master_status_answer(void *arg, struct msg_cluster_status_answer *ret, struct buf *texts);
+/* The response to cluster_status; what it points to goes into texts, which must be empty. */
+void master_status_fill_response(void *arg, struct msg_cluster_status_response *ret, struct buf *texts);
 
 /* For metrics_set_gauges(). */
 void master_status_gauges(void *arg, void *gauges);

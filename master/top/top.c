@@ -152,7 +152,7 @@ static void on_tick(struct loop_timer *timer)
 /* ---- requests --------------------------------------------------------------------------------------------------- */
 
 /* On its network loop. */
-static void on_answered(struct loop_job *job)
+static void on_response_ready(struct loop_job *job)
 {
     struct asker *a = container_of(job, struct asker, job);
     const struct iovec data = {a->rows.bytes.p, min(a->rows.bytes.n, (size_t)FRAME_DATA_MAX)};
@@ -160,7 +160,7 @@ static void on_answered(struct loop_job *job)
     if (a->result < 0)
         master_core_refuse(a->top->status->core, a->rpc, a->result);
     else
-        rpc_answer_data(a->rpc, 0, 0, NULL, NULL, &data, 1);
+        rpc_respond_data(a->rpc, 0, 0, NULL, NULL, &data, 1);
     rows_fini(&a->rows);
     free(a);
 }
@@ -168,11 +168,11 @@ static void on_answered(struct loop_job *job)
 static void send_back(struct asker *a, int result)
 {
     a->result = result;
-    a->job.run = on_answered;
+    a->job.run = on_response_ready;
     loop_post(a->home, &a->job);
 }
 
-static void answer_all(struct top *t)
+static void respond_to_all(struct top *t)
 {
     loop_timer_stop(t->loop, &t->patience);
     for (struct list *e; (e = list_pop_front(&t->askers));) {
@@ -186,12 +186,12 @@ static void answer_all(struct top *t)
 
 static void on_patience(struct loop_timer *timer)
 {
-    answer_all(container_of(timer, struct top, patience));
+    respond_to_all(container_of(timer, struct top, patience));
 }
 
 static void on_settled(struct top *t)
 {
-    answer_all(t);
+    respond_to_all(t);
     if (t->ending)
         loop_stop(t->loop);
 }
@@ -218,7 +218,7 @@ static void on_asked(struct loop_job *job)
     }
     t->watched_ns = now;
     if (!loop_timer_running(&t->patience))
-        answer_all(t);
+        respond_to_all(t);
 }
 
 void top_request(struct top *t, struct loop *home, struct rpc_request *rpc, int administrator)
@@ -281,7 +281,7 @@ static int stop_here(void *arg)
     t->stopping = true;
     loop_timer_stop(t->loop, &t->tick);
     top_masters_hang_up(t);
-    answer_all(t);
+    respond_to_all(t);
     return 0;
 }
 

@@ -105,7 +105,7 @@ static void write_rates(const union store_usage *u, const struct store_prices *p
         {F_delete, with_verb(u, UFS_DELETE)},
         {F_throttled, with_outcome(u, OUTCOME_THROTTLED)},
         {F_errors,
-         with_outcome(u, OUTCOME_REFUSED) + with_outcome(u, OUTCOME_FAILED) + with_outcome(u, OUTCOME_NO_ANSWER)},
+         with_outcome(u, OUTCOME_REFUSED) + with_outcome(u, OUTCOME_FAILED) + with_outcome(u, OUTCOME_NO_RESPONSE)},
     };
     uint64_t all = with_verb(u, UFS_VERBS);
     rows_clear(w);

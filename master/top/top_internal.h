@@ -3,7 +3,7 @@
  * Inside the thread "top". Each line calls those below it:
  *
  *      top.c           the thread: inbox, tick, requests
- *      top_view.c      the answer: the cluster's row, hot paths with their names
+ *      top_view.c      the response: the cluster's row, hot paths with their names
  *      top_sources.c   sessions, workers, our own report        top_buckets.c   buckets        top_jobs.c   jobs
  *      top_masters.c   the other masters and the journal, asked only while somebody watches
  *      top_nodes.c     one row for each client, worker, master, bucket and job; takes their reports

@@ -82,7 +82,7 @@ static void see_repair(struct top *t, uint64_t now_ns)
 static void see_scrub(struct top *t, uint64_t now_ns)
 {
     struct buf texts cleanup(buf_fini) = {0};
-    struct msg_repair_status_answer a = {0};
+    struct msg_repair_status_response a = {0};
     uint64_t checked = 0, damaged = 0;
     uint32_t running = 0;
     char name[96];

@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "master/top/top_internal.h"
 
-#define ANSWER_MS       3000
+#define RESPONSE_MS     3000
 #define JOURNAL_LOST_MS 3000
 
 static void one_less(void *arg)
@@ -24,7 +24,7 @@ struct top_node *top_masters_self(struct top *t, uint64_t now_ns)
 {
     struct top_node *n = top_nodes_see(&t->nodes, ROW_MASTER, t->status->core->node, now_ns);
     char address[MASTER_ADDRESS_SIZE];
-    struct msg_leader_answer us;
+    struct msg_leader_response us;
     if (n && !n->name[0]) {
         master_core_leader(t->status->core, address, &us);
         bool fixed = us.address.n && t->status->options->port; /* else the journal does not know our port */
@@ -81,7 +81,7 @@ static void ask_peer(struct top *t, struct top_peer *p, uint64_t id, const char 
     p->call.done = on_report;
     t->masters.pending++;
     rpc_client_call(p->client, &p->call, MSG_top_report, msg_top_report_desc(), &(struct msg_top_report){.head.uid = 0},
-                    clock_ns() + ANSWER_MS * NS_PER_MS);
+                    clock_ns() + RESPONSE_MS * NS_PER_MS);
 }
 
 /* ---- the journal: journal/driver/journal_status.c writes what is read here ------------------------------------------ */
@@ -126,7 +126,7 @@ static void describe_other(struct top *t, struct top_node *n, const json_t *memb
     rows_text(w, F_kind, text_of(alone ? "journal" : string_of(member, "role")));
     rows_number(w, F_lag, number_of(progress, "lag"));
     /* Until its master has been asked, the journal's word counts. */
-    if (!*address || (!n->down && now_ns - t->masters.known_ns > ANSWER_MS * NS_PER_MS))
+    if (!*address || (!n->down && now_ns - t->masters.known_ns > RESPONSE_MS * NS_PER_MS))
         n->heard_ns = now_ns - silent_ms * NS_PER_MS;
     if (silent_ms >= JOURNAL_LOST_MS && !n->down)
         top_nodes_set_state(&t->nodes, n, "cut off", LEVEL_WARN, TEXT("its journal does not answer"), now_ns);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The answer to cv top: the rows of all aggregates. */
+/* The response to cv top: the rows of all aggregates. */
 #include <inttypes.h>
 
 #include "base/clock.h"
@@ -96,7 +96,7 @@ static const struct top_path *path_of(struct top *t, uint64_t inode, uint32_t *b
     master_core_read_lock(t->status->core);
     struct text path = meta_path(t->status->core->meta, inode, buffer, sizeof(buffer), budget, &whole);
     master_core_unlock(t->status->core);
-    /* If others used up the budget, the next answer tries again. */
+    /* If others used up the budget, the next response tries again. */
     p->until_ns = whole || *budget || first_try ? now_ns + PATH_CACHE_MS * NS_PER_MS : 0;
     if (p->inode == inode && p->whole && !whole) /* the last known name says more than a number */
         return p;

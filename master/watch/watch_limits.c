@@ -106,7 +106,7 @@ static void name_quota(struct master_watch *w, const struct rec_quota *q, struct
 
 static uint64_t look_at_quotas(struct master_watch *w, struct findings *f)
 {
-    const struct msg_quota_list_answer *page = &w->request.answer.quota_list;
+    const struct msg_quota_list_response *page = &w->request.response.quota_list;
     struct rec_quota fullest[WATCH_NAMED_MAX] = {0};
     uint64_t count = 0;
     for (struct msg_quota_list m = {.inode = META_ROOT, .from = 1};

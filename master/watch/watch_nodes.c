@@ -83,7 +83,7 @@ static void look_at_gateways(struct master_watch *w, const struct wire_list *abs
 
 static void count_some(struct master_watch *w, struct down_count *d)
 {
-    const struct msg_stop_check_answer *page = &w->request.answer.stop_check;
+    const struct msg_stop_check_response *page = &w->request.response.stop_check;
     for (const uint64_t until_ns = clock_ns() + SLICE_NS; clock_ns() >= d->again_ns && clock_ns() < until_ns;) {
         if (master_core_read(w->o.core, &w->request, MSG_stop_check,
                              &(struct msg_stop_check){.inode = d->at.inode, .index = d->at.index}) < 0)

@@ -42,7 +42,7 @@ static void match_records(struct master_watch *w, const struct buf *temporary)
 /* Goes on where it was. Returns 1 if a block names the worker, 0 if none does. Errors: -EAGAIN not known yet. */
 static int search(struct master_watch *w, struct vanished_search *s)
 {
-    const struct msg_worker_blocks_answer *page = &w->request.answer.worker_blocks;
+    const struct msg_worker_blocks_response *page = &w->request.response.worker_blocks;
     for (const uint64_t until_ns = clock_ns() + SLICE_NS; clock_ns() < until_ns;) {
         const struct msg_worker_blocks m = {.worker = s->worker, .from = {s->from, s->from_n}};
         if (master_core_read(w->o.core, &w->request, MSG_worker_blocks, &m) < 0 || page->next.n > sizeof(s->from))

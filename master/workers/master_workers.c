@@ -341,7 +341,7 @@ static int register_one(struct master_workers *w, const struct msg_worker_regist
 }
 
 int master_workers_register(struct master_workers *w, const struct msg_worker_register *m, uint64_t now_ns,
-                            struct msg_worker_register_answer *ret)
+                            struct msg_worker_register_response *ret)
 {
     const struct worker *k = NULL;
     if (!m->worker || !m->address.n || !FITS(k, m, address) || !FITS(k, m, socket) || !FITS(k, m, host) ||
@@ -351,8 +351,8 @@ int master_workers_register(struct master_workers *w, const struct msg_worker_re
     int r = register_one(w, m, now_ns);
     if (r == 0) {
         workers_refresh(w, now_ns);
-        *ret = (struct msg_worker_register_answer){.heartbeat_ms = (uint32_t)w->o->worker_heartbeat_ms,
-                                                   .map_version = w->version};
+        *ret = (struct msg_worker_register_response){.heartbeat_ms = (uint32_t)w->o->worker_heartbeat_ms,
+                                                     .map_version = w->version};
     }
     pthread_mutex_unlock(&w->lock);
     return r;
@@ -494,7 +494,7 @@ static bool expires_files(const struct master_workers *w, const struct worker *k
 }
 
 static int heartbeat_one(struct worker *k, struct master_workers *w, const struct msg_worker_heartbeat *m,
-                         uint64_t now_ns, struct msg_worker_heartbeat_answer *ret, struct buf *texts)
+                         uint64_t now_ns, struct msg_worker_heartbeat_response *ret, struct buf *texts)
 {
     k->heard_ns = now_ns;
     k->needed_ns = 0;
@@ -521,12 +521,12 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
 }
 
 int master_workers_heartbeat(struct master_workers *w, const struct msg_worker_heartbeat *m, uint64_t now_ns,
-                             struct msg_worker_heartbeat_answer *ret, struct buf *texts)
+                             struct msg_worker_heartbeat_response *ret, struct buf *texts)
 {
     pthread_mutex_lock(&w->lock);
     struct worker *k = workers_find(w, m->worker);
-    *ret = (struct msg_worker_heartbeat_answer){.register_again = !k || !k->registered || !k->in ||
-                                                                  (m->started_ns && m->started_ns != k->started_ns)};
+    *ret = (struct msg_worker_heartbeat_response){.register_again = !k || !k->registered || !k->in ||
+                                                                    (m->started_ns && m->started_ns != k->started_ns)};
     int r = k && !ret->register_again ? heartbeat_one(k, w, m, now_ns, ret, texts) : 0;
     workers_refresh(w, now_ns);
     ret->map_version = w->version;

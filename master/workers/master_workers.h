@@ -60,7 +60,7 @@ int master_workers_known(struct master_workers *w, const struct meta_worker_row 
 /* It says who it is. attachments_version is left to the caller.
  * Errors: -EINVAL no id or address, texts too long; -CV_BUSY too many workers; those of the message; -ENOMEM. */
 int master_workers_register(struct master_workers *w, const struct msg_worker_register *m, uint64_t now_ns,
-                            struct msg_worker_register_answer *ret);
+                            struct msg_worker_register_response *ret);
 
 /* Committed: a worker that drains has no room for written data, and a removed one is forgotten. */
 void master_workers_set_duty(struct master_workers *w, uint64_t worker, enum worker_duty duty);
@@ -94,7 +94,7 @@ void master_workers_store_again(struct master_workers *w);
 
 /* It lives. Drops told go into texts. attachments_version is left to the caller. Errors: -ENOMEM. */
 int master_workers_heartbeat(struct master_workers *w, const struct msg_worker_heartbeat *m, uint64_t now_ns,
-                             struct msg_worker_heartbeat_answer *ret, struct buf *texts);
+                             struct msg_worker_heartbeat_response *ret, struct buf *texts);
 
 /* A report (report/reporter.h). peer: the client's, as rpc_conn_peer() gives it. */
 void master_workers_hear_client(struct master_workers *w, const char *peer, struct text report, uint64_t now_ns);
@@ -109,7 +109,7 @@ bool master_workers_checked(struct master_workers *w, uint64_t worker, uint32_t 
 
 /* The map, less what the asker has already. Errors: -ENOMEM. */
 int master_workers_map(struct master_workers *w, const struct msg_workers *known, uint64_t now_ns,
-                       struct msg_workers_answer *ret, struct buf *texts);
+                       struct msg_workers_response *ret, struct buf *texts);
 uint64_t master_workers_version(struct master_workers *w, uint64_t now_ns);
 
 /* Committed: nothing refers to what the inode had after size any more (0: to all of it). */

@@ -61,7 +61,7 @@ static uint64_t compare_digests(struct master_workers *w, struct text theirs)
     return same;
 }
 
-static int tell_map(struct master_workers *w, struct text digests, struct msg_workers_answer *ret, struct buf *texts)
+static int tell_map(struct master_workers *w, struct text digests, struct msg_workers_response *ret, struct buf *texts)
 {
     uint32_t n = 0;
     int r = 0;
@@ -81,11 +81,11 @@ static int tell_map(struct master_workers *w, struct text digests, struct msg_wo
 }
 
 int master_workers_map(struct master_workers *w, const struct msg_workers *known, uint64_t now_ns,
-                       struct msg_workers_answer *ret, struct buf *texts)
+                       struct msg_workers_response *ret, struct buf *texts)
 {
     pthread_mutex_lock(&w->lock);
     workers_refresh(w, now_ns);
-    *ret = (struct msg_workers_answer){.map_version = w->version};
+    *ret = (struct msg_workers_response){.map_version = w->version};
     int r = known->map_version == w->version ? 0 : tell_map(w, known->digests, ret, texts);
     pthread_mutex_unlock(&w->lock);
     return r;

@@ -36,10 +36,10 @@ struct master_describe {
     struct ufs_op op;
     struct ufs_identity identity;
     char version[UFS_VERSION_SIZE];
-    struct buf lines, record;           /* lines: what goes to the store, or comes from it */
-    struct msg_object_list_answer page; /* its objects lie in record */
-    struct buf directories;             /* struct meta_page_directory */
-    struct buf marked;                  /* uint32_t: the indexes of those that wait for a HEAD */
+    struct buf lines, record;             /* lines: what goes to the store, or comes from it */
+    struct msg_object_list_response page; /* its objects lie in record */
+    struct buf directories;               /* struct meta_page_directory */
+    struct buf marked;                    /* uint32_t: the indexes of those that wait for a HEAD */
     struct marker_head *heads;
     uint32_t heads_running;
     int heads_result;
@@ -82,7 +82,7 @@ static void tags_read(struct ufs_op *op)
     finish(d, r ? r : object_record_with_tags(text_in(&plain), text_in(&tagged), &d->record));
 }
 
-/* Some stores do not count the tags in the answer to a HEAD. */
+/* Some stores do not count the tags in the response to a HEAD. */
 static void seen(struct ufs_op *op)
 {
     struct master_describe *d = container_of(op, struct master_describe, op);
@@ -224,7 +224,7 @@ static int take_object(struct ufs_op *op, const struct ufs_entry *e)
 static void listed(struct ufs_op *op)
 {
     struct master_describe *d = container_of(op, struct master_describe, op);
-    d->page = (struct msg_object_list_answer){wire_list_of(&d->record, d->page.objects.count), op->more};
+    d->page = (struct msg_object_list_response){wire_list_of(&d->record, d->page.objects.count), op->more};
     d->request->described.page = &d->page;
     const bool may_lack_keys = op->unordered || (op->more && !(ufs_abilities(op->ufs) & UFS_LISTS_SORTED));
     int r = op->result ?: may_lack_keys ? -EOPNOTSUPP : 0;
@@ -262,7 +262,7 @@ static void ask_staged(struct master_describe *d)
     const struct msg_writeback_strays *msg = &d->request->message.writeback_strays;
     d->staged = (struct master_staged){d->ufs, msg->attachment, staged_done, d->asker.deadline_ns};
     if (msg->command == STRAYS_DELETE)
-        master_staged_delete(&d->staged, &d->request->answer.writeback_strays.strays);
+        master_staged_delete(&d->staged, &d->request->response.writeback_strays.strays);
     else
         master_staged_list(&d->staged, msg->directory, msg->after);
 }

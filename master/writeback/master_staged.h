@@ -12,7 +12,7 @@ struct master_staged {
     uint64_t deadline_ns;                  /* of the user who waits; 0: nobody does */
 
     int result;
-    struct msg_writeback_strays_answer page; /* what was listed or deleted; until the next call */
+    struct msg_writeback_strays_response page; /* what was listed or deleted; until the next call */
 
     /* Private. */
     struct ufs_op op;

@@ -9,10 +9,10 @@
 
 /* ---- on the thread ufs ---- */
 
-static void answered(struct master_staged *staged)
+static void on_response(struct master_staged *staged)
 {
     struct master_strays *s = container_of(staged, struct master_strays, staged);
-    s->answered = true;
+    s->responded = true;
     thread_wake(s->thread);
 }
 
@@ -30,7 +30,7 @@ static void search_begin(struct master_strays *s, struct stray_count *c)
     s->found = s->after.n = 0;
     s->staged.ufs = s->ufs;
     s->staged.attachment = c->attachment;
-    s->staged.done = answered;
+    s->staged.done = on_response;
     s->job.run = list_page;
     loop_post(master_ufs_loop(s->ufs), &s->job);
 }
@@ -42,7 +42,7 @@ static void search_go_on(struct master_strays *s, struct meta_request *q)
     const struct msg_writeback_strays check = {
         .attachment = c->attachment, .command = STRAYS_CHECK, .keys = s->staged.page.strays};
     int r = s->staged.result ?: master_core_read(s->core, q, MSG_writeback_strays, &check);
-    s->found += r == 0 ? q->answer.writeback_strays.strays.count : 0;
+    s->found += r == 0 ? q->response.writeback_strays.strays.count : 0;
     s->after.n = 0;
     if (r == 0 && next.n && (r = buf_append(&s->after, next.p, next.n)) == 0)
         return loop_post(master_ufs_loop(s->ufs), &s->job);
@@ -82,7 +82,7 @@ static void follow(struct master_strays *s, const struct wire_list *attachments)
 
 void master_strays_advance(struct master_strays *s, const struct wire_list *attachments, struct meta_request *q)
 {
-    if (atomic_exchange(&s->answered, false))
+    if (atomic_exchange(&s->responded, false))
         search_go_on(s, q);
     if (s->searched)
         return;

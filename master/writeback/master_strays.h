@@ -25,7 +25,7 @@ struct master_strays {
     struct master_staged staged;
     struct loop_job job;
     struct buf after;
-    _Atomic bool answered, outdated;
+    _Atomic bool responded, outdated;
 };
 
 /* attachments: rec_writeback_attachment; none unless we lead. q: for its questions. Never waits for a store. */

@@ -45,7 +45,7 @@ struct master_writeback {
     uint32_t report_count, attachment_count;
 };
 
-/* The answer is in m->request. */
+/* The response is in m->request. */
 static int ask(struct master_writeback *m, uint16_t type, const void *message)
 {
     return master_core_read(m->core, &m->request, type, message);
@@ -56,7 +56,7 @@ static bool renew_summary(struct master_writeback *m)
 {
     struct wire_list now = {0};
     if (master_core_leads(m->core) && ask(m, MSG_writeback_status, &(struct msg_writeback_status){0}) == 0)
-        now = m->request.answer.writeback_status.attachments;
+        now = m->request.response.writeback_status.attachments;
     if (now.bytes == m->summary.n && (!now.bytes || memcmp(now.p, m->summary.p, now.bytes) == 0))
         return false;
     pthread_mutex_lock(&m->lock);
@@ -74,7 +74,7 @@ static void note_blocked(struct master_writeback *m, struct pass *p, struct text
     pthread_mutex_unlock(&m->lock);
 }
 
-static void pass_page(struct master_writeback *m, struct pass *p, const struct msg_writeback_list_answer *page)
+static void pass_page(struct master_writeback *m, struct pass *p, const struct msg_writeback_list_response *page)
 {
     if (!p->from) {
         p->number = clock_wall_ns();
@@ -105,11 +105,11 @@ static void look_at_attachment(struct master_writeback *m, struct pass *p,
     if (p->attachment != attachment->attachment || !attachment->pending) {
         p->attachment = attachment->attachment;
         p->from = 0;
-        pass_page(m, p, &(struct msg_writeback_list_answer){0});
+        pass_page(m, p, &(struct msg_writeback_list_response){0});
     }
     for (int pages = 0; attachment->pending && pages < PAGES_A_TICK && (p->from || !pages); pages++)
         if (ask(m, MSG_writeback_list, &(struct msg_writeback_list){.attachment = p->attachment, .from = p->from}) == 0)
-            pass_page(m, p, &m->request.answer.writeback_list);
+            pass_page(m, p, &m->request.response.writeback_list);
     if (m->db)
         sync_db_attachment(m->db, attachment, p->oldest_ns);
     m->db_current &= !attachment->pending;

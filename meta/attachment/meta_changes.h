@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The differences between a listing of an under file system and the names here: all are counted, the first
- * COMPARE_NAMED are named. Filled while a listing is imported or only compared; the answer of MSG compare.
+ * COMPARE_NAMED are named. Filled while a listing is imported or only compared; the response of MSG compare.
  */
 #pragma once
 
@@ -15,7 +15,7 @@ struct meta_changes {
     struct buf list; /* rec_store_change */
     uint32_t named;
     uint64_t counts[STORE_CHANGES];
-    uint64_t newest_ns; /* see MSG compare_answer */
+    uint64_t newest_ns; /* see MSG compare_response */
     int error;          /* -ENOMEM: the list is not whole */
 };
 

@@ -35,7 +35,7 @@
 static_assert(CATALOG_GROUP_INODES == 64, "a group has a word of bits");
 
 /* What catalogs may know of an inode. */
-enum standing { NOT_GIVEN, GIVEN, RECALLED, UNANSWERED };
+enum standing { NOT_GIVEN, GIVEN, RECALLED, NO_RESPONSE };
 
 static uint64_t bit_of(uint64_t id)
 {
@@ -110,8 +110,8 @@ static struct catalog_group *advance(const struct run *u, struct leases *t, stru
     struct catalog_recall *r = g->recall;
     if (r && !r->shown_until_ns && leases_settled(t, &r->ticket, now_ns)) {
         buf_fini(&r->ticket.called);
-        r->unanswered = any_has_missed(t, g, now_ns);
-        r->shown_until_ns = now_ns + (r->unanswered ? silence_ns(u) : t->session_ns);
+        r->no_response = any_has_missed(t, g, now_ns);
+        r->shown_until_ns = now_ns + (r->no_response ? silence_ns(u) : t->session_ns);
     }
     if (!r || !r->shown_until_ns || now_ns < r->shown_until_ns)
         return g;
@@ -139,7 +139,7 @@ static enum standing standing_in(const struct run *u, struct leases *t, const st
     const struct catalog_group *g = group_of(u, t, i->attachment, i->id, now_ns);
     if (!g || !(g->given & bit_of(i->id)))
         return NOT_GIVEN;
-    return !g->recall || !g->recall->shown_until_ns ? GIVEN : g->recall->unanswered ? UNANSWERED : RECALLED;
+    return !g->recall || !g->recall->shown_until_ns ? GIVEN : g->recall->no_response ? NO_RESPONSE : RECALLED;
 }
 
 static enum standing standing_of(const struct run *u, const struct meta_inode *i)
@@ -217,7 +217,7 @@ static bool give(const struct run *u, struct leases *t, uint32_t attachment, uin
 }
 
 /* The files of a writable directory stay in catalogs while others are made beside them. */
-void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a)
+void catalog_grant(const struct run *u, struct msg_catalog_page_response *a)
 {
     uint64_t now_ns;
     const bool with_parents = read_only(u, a->attachment);
@@ -361,7 +361,7 @@ bool catalog_readable_add(const struct run *u, uint64_t begun, struct text reade
     return added;
 }
 
-int catalog_readable_answer(const struct run *u, struct text reader, uint64_t inode)
+int catalog_append_readable(const struct run *u, struct text reader, uint64_t inode)
 {
     uint64_t now_ns;
     const struct leases *t = lock(u, &now_ns);
@@ -538,12 +538,12 @@ void catalog_atimes_send(const struct run *u, struct catalog_atimes *a)
 bool catalog_may_be_open(const struct run *u, const struct meta_inode *i)
 {
     const enum standing s = S_ISREG(i->mode) ? standing_of(u, i) : NOT_GIVEN;
-    return s == GIVEN || s == UNANSWERED;
+    return s == GIVEN || s == NO_RESPONSE;
 }
 
 bool catalog_recall_failed(const struct run *u, const struct meta_inode *i)
 {
-    return S_ISREG(i->mode) && standing_of(u, i) == UNANSWERED;
+    return S_ISREG(i->mode) && standing_of(u, i) == NO_RESPONSE;
 }
 
 /* An orphan's ctime says when it lost its name. */

@@ -22,7 +22,7 @@ bool catalog_covers(const struct run *u, uint32_t attachment);
 uint64_t rights_hash(const struct meta_inode *i);
 
 /* Lease the entries of this page: sets holder, stamp and recalled. Without entries, only the first two. */
-void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a);
+void catalog_grant(const struct run *u, struct msg_catalog_page_response *a);
 
 /* Which inodes of this group were in a page? */
 uint64_t catalog_given(const struct run *u, uint32_t attachment, uint64_t inode);
@@ -32,7 +32,7 @@ uint64_t catalog_given(const struct run *u, uint32_t attachment, uint64_t inode)
 uint64_t catalog_readable_begin(const struct run *u);
 bool catalog_readable_add(const struct run *u, uint64_t begun, struct text reader, uint64_t inode);
 /* Append its span to the request's data. Returns 1, or 0 if the inode has no bit. Errors: -ENOMEM. */
-int catalog_readable_answer(const struct run *u, struct text reader, uint64_t inode);
+int catalog_append_readable(const struct run *u, struct text reader, uint64_t inode);
 
 /* The directories that a walk has passed. */
 struct catalog_path {

@@ -63,7 +63,7 @@ static void show_found(const struct run *u, uint64_t directory, struct text name
 void notice_names_shown(const struct run *u)
 {
     const union meta_message *m = &u->q->message;
-    union meta_answer *a = &u->q->answer;
+    union meta_response *a = &u->q->response;
     const struct session *s = u->q->ticket.refused ? session_find(&u->m->sessions, u->q->caller.session) : NULL;
     if (!s || !s->takes_leases)
         return;
@@ -93,7 +93,7 @@ static struct leases *change_begin(const struct run *u, struct lease_change *c, 
 {
     c->ticket = &u->q->ticket;
     c->session =
-        u->q->type == MSG_remove_below ? 0 : u->q->caller.session; /* its answer does not say what has changed */
+        u->q->type == MSG_remove_below ? 0 : u->q->caller.session; /* its response does not say what has changed */
     struct leases *t = lock(u, &c->now_ns);
     if (t)
         leases_changed(t, c, key);

@@ -76,7 +76,7 @@ static int admit(struct run *u, const struct meta_inode *i)
         call_owner(u, s, i->own_root);
         return -CV_OWNED;
     }
-    /* The former owner's kernel may still show it, though no answer of ours gave a lease. */
+    /* The former owner's kernel may still show it, though no response of ours gave a lease. */
     if (s && !owned && !u->dry && u->now_ns < s->gave_back_ns + KERNEL_KEEPS_NS)
         notice_shown_by(u, i, i->own_session);
     return owned;
@@ -121,7 +121,7 @@ bool own_may_refuse(struct run *u, const struct meta_inode *i)
 {
     if (u->logged)
         notice_give_back(u, i->own_root, i->own_session);
-    return !was_answered(u);
+    return !was_acknowledged(u);
 }
 
 /* Blocks may reach a worker and never be told. So the row has their epoch as used, and the next writer gets a later one. */

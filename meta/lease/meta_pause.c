@@ -76,7 +76,7 @@ bool handle_lacks_turn(const struct run *u, const struct handle *own)
     return own->yielded;
 }
 
-/* Repairs raise the version too. So may a commit of the writer whose answer it lacks, but only by one: others can restore its mtime. */
+/* Repairs raise the version too. So may a commit of the writer whose response it lacks, but only by one: others can restore its mtime. */
 static bool has_changed(const struct meta_inode *i, const struct rec_write_base *base)
 {
     const uint64_t mtime_ns = (uint64_t)i->mtime_ns;

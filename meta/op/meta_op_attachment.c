@@ -226,7 +226,7 @@ static void attachment_add_put(struct run *u, struct meta_inode *parent, struct 
 int op_attachment_add(struct run *u)
 {
     const struct msg_attachment_add *msg = &u->q->message.attachment_add;
-    struct msg_attachment_add_answer *a = &u->q->answer.attachment_add;
+    struct msg_attachment_add_response *a = &u->q->response.attachment_add;
     struct meta_inode parent, dir;
     bool exists = false;
     uint8_t params[META_ATTACHMENT_MAX];
@@ -391,8 +391,8 @@ int op_attachment_update(struct run *u)
         r = -EINVAL;
     if (r == 0)
         r = see_inode(u, row.inode, &dir);
-    u->q->answer.attachment_update.same = r == 0 && same_params(&row, &k->attachment);
-    if (r < 0 || u->dry || msg->flags & ATTACHMENT_CHECK || u->q->answer.attachment_update.same)
+    u->q->response.attachment_update.same = r == 0 && same_params(&row, &k->attachment);
+    if (r < 0 || u->dry || msg->flags & ATTACHMENT_CHECK || u->q->response.attachment_update.same)
         return r;
     r = put_reserve(u, 3, META_ATTACHMENT_MAX + PUT_INODE_BYTES + META_TALLY_MAX + 32);
     if (r < 0)
@@ -466,7 +466,7 @@ static int list_hidden(struct buf *to, struct buf *params, const struct meta_att
 
 int op_attachment_list(struct run *u)
 {
-    struct msg_attachment_list_answer *a = &u->q->answer.attachment_list;
+    struct msg_attachment_list_response *a = &u->q->response.attachment_list;
     struct buf params cleanup(buf_fini) = {0};
     const struct registry *k = &u->m->attachments;
     uint32_t n = 0;

@@ -162,9 +162,9 @@ static int add_span(struct run *u, uint64_t inode)
     if (r < 0 || !catalog_has(u, &i) || (r = describe_reader(u, &reader)) < 0)
         return r == -ENOENT ? 0 : r;
     struct survey s = {key_of(reader.p, (uint32_t)reader.n), catalog_readable_begin(u)};
-    r = catalog_readable_answer(u, s.reader, inode);
+    r = catalog_append_readable(u, s.reader, inode);
     if (r == 0 && (r = survey_page(u, &s, i.attachment, inode)) > 0)
-        r = catalog_readable_answer(u, s.reader, inode);
+        r = catalog_append_readable(u, s.reader, inode);
     return min(r, 0);
 }
 
@@ -189,7 +189,7 @@ static bool owns_job(const struct run *u, uint64_t id)
 int op_capability(struct run *u)
 {
     const struct msg_capability *msg = &u->q->message.capability;
-    struct msg_capability_answer *a = &u->q->answer.capability;
+    struct msg_capability_response *a = &u->q->response.capability;
     struct session *s = session_find(&u->m->sessions, msg->client_session);
     int missing = 0;
     if (msg->inodes.n % sizeof(uint64_t) || msg->inodes.n > CAPABILITY_INODES_MAX * sizeof(uint64_t))

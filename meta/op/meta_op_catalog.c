@@ -96,8 +96,8 @@ static int add_directory(struct run *u, struct directories *to, struct rec_catal
     return r;
 }
 
-/* Move them to the end of the answer's data. */
-static int answer_directories(struct run *u, const struct directories *d, struct wire_list *ret)
+/* Move them to the end of the response's data. */
+static int append_directories(struct run *u, const struct directories *d, struct wire_list *ret)
 {
     struct buf *data = &u->q->data;
     int r = d->count ? buf_append(data, d->list.p, d->list.n) : 0;
@@ -168,7 +168,7 @@ static int renew_paths(struct run *u, const struct wire_list *paths, struct wire
 int op_catalog_renew(struct run *u)
 {
     const struct msg_catalog_renew *msg = &u->q->message.catalog_renew;
-    struct msg_catalog_renew_answer *a = &u->q->answer.catalog_renew;
+    struct msg_catalog_renew_response *a = &u->q->response.catalog_renew;
     struct directories fresh cleanup(directories_fini) = {0};
     int missing = 0;
     if (msg->directories.count > CATALOG_RENEW_MAX || msg->paths.count > CATALOG_RENEW_MAX)
@@ -183,8 +183,8 @@ int op_catalog_renew(struct run *u)
         else if (r < 0)
             return r;
     }
-    int r = missing ?: answer_directories(u, &fresh, &a->directories);
-    struct msg_catalog_page_answer lease = {0};
+    int r = missing ?: append_directories(u, &fresh, &a->directories);
+    struct msg_catalog_page_response lease = {0};
     if (r == 0)
         catalog_grant(u, &lease);
     a->holder = lease.holder;
@@ -300,7 +300,7 @@ static int explain(struct run *u, const struct meta_inode *i)
 int op_catalog_page(struct run *u)
 {
     const struct msg_catalog_page *msg = &u->q->message.catalog_page;
-    struct msg_catalog_page_answer *a = &u->q->answer.catalog_page;
+    struct msg_catalog_page_response *a = &u->q->response.catalog_page;
     struct directories fresh cleanup(directories_fini) = {0};
     struct meta_inode wanted;
     int missing = 0, r = see_target(u, msg->inode, &wanted);
@@ -330,7 +330,7 @@ int op_catalog_page(struct run *u)
             return r;
     }
     const size_t entries_n = u->q->data.n;
-    r = missing ?: answer_directories(u, &fresh, &a->directories);
+    r = missing ?: append_directories(u, &fresh, &a->directories);
     if (r < 0)
         return r;
     a->attachment = p.attachment;

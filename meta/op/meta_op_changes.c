@@ -27,15 +27,15 @@
 #define SHIFT_MIN 12
 #define SHIFT_MAX 30
 
-#define WORKERS_BYTES (META_REPLICAS_MAX * sizeof(uint64_t))
-#define ANSWER_BYTES  (WORKERS_BYTES + (OWN_QUOTAS_MAX + 1ul) * OWN_ROOM_BYTES)
+#define WORKERS_BYTES  (META_REPLICAS_MAX * sizeof(uint64_t))
+#define RESPONSE_BYTES (WORKERS_BYTES + (OWN_QUOTAS_MAX + 1ul) * OWN_ROOM_BYTES)
 
 struct telling {
     struct run *u;
     struct msg_changes msg; /* the request's own copy is replaced by each change */
     struct session *session;
     struct meta_slot_row log;
-    struct msg_changes_answer answer;
+    struct msg_changes_response response;
     bool hidden[OWN_QUOTAS_MAX]; /* of msg.quotas: it lies outside the subtree of the key */
 };
 
@@ -194,11 +194,11 @@ static void claim(struct telling *t)
         put_inode_unseen(u, &d);
         t->log.own_count++;
     }
-    attr_fill(u, &t->answer.claimed, &d);
-    t->answer.attachment = d.attachment;
-    t->answer.quota = quota_within(u, &d);
-    t->answer.has_store = has_ufs(u, d.attachment);
-    t->answer.replicas = replicas_are_tracked(u->m) ? (uint8_t)replicas_written(u->m, &d) : 0;
+    attr_fill(u, &t->response.claimed, &d);
+    t->response.attachment = d.attachment;
+    t->response.quota = quota_within(u, &d);
+    t->response.has_store = has_ufs(u, d.attachment);
+    t->response.replicas = replicas_are_tracked(u->m) ? (uint8_t)replicas_written(u->m, &d) : 0;
 }
 
 static void give_ids(struct telling *t)
@@ -210,7 +210,7 @@ static void give_ids(struct telling *t)
     t->log.ids_to = m->next_id += min(bound(meta_own_ids), m->id_limit - m->next_id);
 }
 
-/* The ids make each answer choose other workers. */
+/* The ids make each response choose other workers. */
 static struct text choose_workers(const struct telling *t)
 {
     const struct meta *m = t->u->m;
@@ -272,8 +272,8 @@ static struct text rooms(const struct telling *t)
         const uint64_t quota = get_le64(t->msg.quotas.p + k * sizeof(uint64_t));
         p = room_put(p, quota, t->hidden[k] ? (struct quota_room){0} : quota_room(t->u->m, quota));
     }
-    if (t->answer.quota)
-        p = room_put(p, t->answer.quota, quota_room(t->u->m, t->answer.quota));
+    if (t->response.quota)
+        p = room_put(p, t->response.quota, quota_room(t->u->m, t->response.quota));
     return key_of(first, (uint32_t)(p - first));
 }
 
@@ -289,7 +289,7 @@ static void put_log(struct telling *t, const struct meta_slot_row *before)
     t->log.uid = t->msg.head.uid;
     put_row(t->u, META_TABLE_slot, key_of(key, meta_key_slot(t->msg.session, t->session->slot_count, key)),
             key_of(value, meta_slot_encode(&t->log, value)));
-    put_op(t->u, REDO_changes, t->answer.claimed.inode, t->msg.session, t->log.sequence);
+    put_op(t->u, REDO_changes, t->response.claimed.inode, t->msg.session, t->log.sequence);
 }
 
 static int tell(struct telling *t)
@@ -301,7 +301,7 @@ static int tell(struct telling *t)
     if (u->q->one_user && (before.ids_to ? before.uid != t->msg.head.uid : u->q->opened_session != t->msg.session))
         return -EPERM;
     int r = t->msg.claim ? see_inode(u, t->msg.claim, &claimed) : 0;
-    if (is_passing(r) || (r = see_quotas(t)) < 0 || (r = buf_reserve(&u->q->data, ANSWER_BYTES)) < 0)
+    if (is_passing(r) || (r = see_quotas(t)) < 0 || (r = buf_reserve(&u->q->data, RESPONSE_BYTES)) < 0)
         return r;
     if (!u->dry &&
         ((r = put_reserve(u, 0, 0)) < 0 || (r = session_slot(t->session, t->session->slot_count, &slot)) < 0))
@@ -315,11 +315,11 @@ static int tell(struct telling *t)
     give_ids(t);
     claim(t);
     put_log(t, &before);
-    t->answer.done = t->log.sequence;
-    t->answer.terms = terms(t);
-    t->answer.rooms = rooms(t);
+    t->response.done = t->log.sequence;
+    t->response.terms = terms(t);
+    t->response.rooms = rooms(t);
     if (!is_passing(r) && (r < 0 || t->msg.last) && end_session(u, t->msg.session) == 0)
-        t->answer.ended = r < 0 ? (uint32_t)-r : CV_SESSION_ENDED;
+        t->response.ended = r < 0 ? (uint32_t)-r : CV_SESSION_ENDED;
     return 0;
 }
 
@@ -336,7 +336,7 @@ int op_changes(struct run *u)
     if (t.session)
         see_depend(u, t.session->batch);
     if (!t.session || !t.session->now_open) {
-        q->answer.changes.ended = CV_SESSION_ENDED;
+        q->response.changes.ended = CV_SESSION_ENDED;
         return 0;
     }
     q->ticket.refused = true;
@@ -345,7 +345,7 @@ int op_changes(struct run *u)
     int r = tell(&t);
     q->caller = sender;
     q->message.changes = t.msg;
-    q->answer.changes = t.answer;
+    q->response.changes = t.response;
     q->ticket.deadline_ns = 0; /* nobody else has a lease on what it changed */
     return r;
 }

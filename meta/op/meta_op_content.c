@@ -30,7 +30,7 @@
 int op_layout(struct run *u)
 {
     const struct msg_layout *msg = &u->q->message.layout;
-    struct msg_layout_answer *a = &u->q->answer.layout;
+    struct msg_layout_response *a = &u->q->response.layout;
     struct meta_inode i;
     int r = see_target(u, msg->inode, &i);
     if (r == 0)
@@ -185,7 +185,7 @@ static int grant_place(struct grant *g, const struct msg_write_grant *msg)
         if (g->blocks[k].old)
             continue;
         *row = (struct meta_extent){.valid_length = base_length_of(&g->inode, g->blocks[k].block)};
-        if (was_answered(g->u))
+        if (was_acknowledged(g->u))
             row->replica_count =
                 workers_unpack(g->u->logged ? g->u->logged->replicas : g->u->replayed->replicas, row->replicas);
         else if (g->u->m->place)
@@ -255,7 +255,7 @@ static void grant_put(struct grant *g)
     const bool overwrites = overwrite_by_grant(u, i, &u->q->message.write_grant);
     if (overwrites)
         overwrite_count(u, i);
-    if (g->fresh && !was_answered(u) && !u->provisional) /* such a file has its epoch from birth */
+    if (g->fresh && !was_acknowledged(u) && !u->provisional) /* such a file has its epoch from birth */
         i->epoch = next_epoch(u, i);
     else if (g->fresh && !u->logged)
         assert(is_newborn(u, i));
@@ -273,9 +273,9 @@ static void grant_put(struct grant *g)
     handle_end_grants(&u->m->sessions, i->id, u->q->caller.session);
 }
 
-static int grant_answer(struct grant *g)
+static int grant_fill_response(struct grant *g)
 {
-    struct msg_write_grant_answer *a = &g->u->q->answer.write_grant;
+    struct msg_write_grant_response *a = &g->u->q->response.write_grant;
     struct buf *data = &g->u->q->data;
     layout_head(g->u, &g->inode, true, &a->layout);
     a->layout.first_block = g->u->q->message.write_grant.first_block;
@@ -311,7 +311,7 @@ int op_write_grant(struct run *u)
     if (r < 0)
         return r;
     struct handle *h = write_handle(u, msg->handle, msg->inode);
-    if (!h && !was_answered(u)) /* a log comes to a new leader before its handles */
+    if (!h && !was_acknowledged(u)) /* a log comes to a new leader before its handles */
         return -EBADF;
     if (h && handle_lacks_turn(u, h))
         return -CV_STALE_EPOCH;
@@ -324,7 +324,7 @@ int op_write_grant(struct run *u)
         return r;
     if (r && own_may_refuse(u, &g.inode))
         return -CV_TOO_MUCH_UNSAVED;
-    if (h && !was_answered(u))
+    if (h && !was_acknowledged(u))
         h->session->keeps_grants = !(msg->flags & GRANT_MARKS) || !replicas_are_tracked(u->m);
     uint64_t from = handle_granted(&u->m->sessions, msg->inode, u->q->caller.session);
     for (uint32_t k = 0; k < g.count; k++) {
@@ -347,7 +347,7 @@ int op_write_grant(struct run *u)
     }
     u->result.inode = msg->inode;
     u->result.other = g.inode.epoch;
-    return grant_answer(&g);
+    return grant_fill_response(&g);
 }
 
 /* The same request came again: its rows, unless somebody else was given one of them meanwhile. */
@@ -361,7 +361,7 @@ int write_grant_again(struct run *u)
     for (uint32_t k = 0; k < g.count; k++)
         if (!g.blocks[k].old || g.blocks[k].row.epoch > u->result.other)
             return -CV_STALE_EPOCH;
-    return grant_answer(&g);
+    return grant_fill_response(&g);
 }
 
 /* --- grants of sessions that ended ------------------------------------------------------------------------------------- */
@@ -571,7 +571,7 @@ static void commit_put(struct run *u, struct meta_inode *i, const struct msg_wri
 int op_write_commit(struct run *u)
 {
     const struct msg_write_commit *msg = &u->q->message.write_commit;
-    struct msg_write_commit_answer *a = &u->q->answer.write_commit;
+    struct msg_write_commit_response *a = &u->q->response.write_commit;
     const uint32_t all = COMMIT_SIZE | COMMIT_MTIME | COMMIT_LENGTHS | COMMIT_INLINE;
     struct meta_inode i;
     if (msg->valid & ~(all | COMMIT_CLOSE))
@@ -580,7 +580,7 @@ int op_write_commit(struct run *u)
     if (r < 0)
         return r;
     struct handle *h = write_handle(u, msg->handle, i.id);
-    if (!h && (msg->valid != COMMIT_CLOSE || msg->seal) && !was_answered(u))
+    if (!h && (msg->valid != COMMIT_CLOSE || msg->seal) && !was_acknowledged(u))
         return -EBADF;
     if (msg->valid & all && h && handle_lacks_turn(u, h))
         return -CV_STALE_EPOCH;

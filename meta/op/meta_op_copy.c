@@ -129,7 +129,8 @@ int op_repair_scan(struct run *u)
     if (!is_root(&u->q->caller))
         return -EPERM;
     int r = extents_page(u, &at, msg->one_file, (uint32_t)bound(master_repair_rows), list_if_needy, &count);
-    u->q->answer.repair_scan = (struct msg_repair_scan_answer){wire_list_of(&u->q->data, count), at.inode, at.index};
+    u->q->response.repair_scan =
+        (struct msg_repair_scan_response){wire_list_of(&u->q->data, count), at.inode, at.index};
     return r;
 }
 
@@ -188,7 +189,7 @@ static bool take_turn(struct run *u, uint64_t inode)
     return !active_writer(u, inode, HEARS_NOW) && !deaf_writer(u, inode);
 }
 
-static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_answer *a)
+static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_response *a)
 {
     struct plan p;
     uint8_t sources[8 * META_REPLICAS_MAX];
@@ -217,7 +218,7 @@ static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_answ
 int op_copy_begin(struct run *u)
 {
     const struct wire_list *blocks = &u->q->message.copy_begin.blocks;
-    struct msg_copy_begin_answer *a = &u->q->answer.copy_begin;
+    struct msg_copy_begin_response *a = &u->q->response.copy_begin;
     struct copied c;
     int r = blocks->count > REPLICA_BATCH_MAX ? -EINVAL : 0;
     rec_for_each (block_id, b, blocks)
@@ -301,7 +302,7 @@ static int end_one(struct run *u, struct copied *c, const struct rec_copy_result
     if (r < 0)
         return r;
     extent_note(u, &c->inode, &c->row);
-    u->q->answer.copy_end.done++;
+    u->q->response.copy_end.done++;
     return 0;
 }
 
@@ -362,6 +363,6 @@ int op_replica_accept(struct run *u)
     }
     const struct text stale = workers_pack(c.row.stale, c.row.stale_count, packed);
     r = stale.n ? buf_append(&u->q->data, stale.p, stale.n) : 0;
-    u->q->answer.replica_accept.stale = key_of(u->q->data.p, r == 0 ? stale.n : 0);
+    u->q->response.replica_accept.stale = key_of(u->q->data.p, r == 0 ? stale.n : 0);
     return r;
 }

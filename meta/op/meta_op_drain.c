@@ -51,7 +51,7 @@ int op_worker_duty(struct run *u)
         return r;
     if (msg->duty > WORKER_REMOVED || (msg->duty == WORKER_REMOVED && row.duty == WORKER_SERVING))
         return -EINVAL;
-    u->q->answer.worker_duty.lease_ms = u->m->options.lease_ms;
+    u->q->response.worker_duty.lease_ms = u->m->options.lease_ms;
     if (u->dry || row.duty == msg->duty)
         return 0;
     r = put_reserve(u, 1, META_WORKER_MAX + 16);
@@ -95,9 +95,9 @@ int op_worker_blocks(struct run *u)
     if (r == 0) /* the first row of the next page */
         r = buf_append(data, key.p, key.n);
     scan_fini(&s);
-    u->q->answer.worker_blocks.blocks = (struct wire_list){data->p, list_bytes, count};
+    u->q->response.worker_blocks.blocks = (struct wire_list){data->p, list_bytes, count};
     if (r == 0)
-        u->q->answer.worker_blocks.next = key_of(data->p + list_bytes, key.n);
+        u->q->response.worker_blocks.next = key_of(data->p + list_bytes, key.n);
     return r == -ENODATA ? 0 : r;
 }
 
@@ -113,7 +113,7 @@ static bool is_stopped(struct text stopped, uint64_t worker)
 
 static int check_stop(struct run *u, uint64_t inode, uint32_t index, const struct meta_extent *row, void *arg)
 {
-    struct msg_stop_check_answer *a = arg;
+    struct msg_stop_check_response *a = arg;
     struct meta_inode i;
     uint32_t up = 0, left = 0, down = 0;
     for (uint32_t k = 0; k < row->replica_count; k++) {
@@ -140,12 +140,12 @@ static int check_stop(struct run *u, uint64_t inode, uint32_t index, const struc
 int op_stop_check(struct run *u)
 {
     const struct msg_stop_check *msg = &u->q->message.stop_check;
-    struct msg_stop_check_answer a = {0};
+    struct msg_stop_check_response a = {0};
     struct rec_block_id at = {msg->inode, msg->index};
     int r = is_root(&u->q->caller) ? extents_page(u, &at, false, (uint32_t)bound(master_repair_rows), check_stop, &a)
                                    : -EPERM;
-    u->q->answer.stop_check = (struct msg_stop_check_answer){wire_list_of(&u->q->data, a.unreadable.count),
-                                                             a.down_blocks, at.inode, at.index};
+    u->q->response.stop_check = (struct msg_stop_check_response){wire_list_of(&u->q->data, a.unreadable.count),
+                                                                 a.down_blocks, at.inode, at.index};
     return r;
 }
 
@@ -190,7 +190,7 @@ static bool may_be_written(const struct meta *m, uint64_t inode)
 static int name_writer(struct run *u, const struct move *m)
 {
     int r = writer_describe(u->m, handle_writer(&u->m->sessions, m->inode.id, 0), &m->row, &u->q->data);
-    u->q->answer.move_begin.writer = key_of(u->q->data.p, (uint32_t)u->q->data.n);
+    u->q->response.move_begin.writer = key_of(u->q->data.p, (uint32_t)u->q->data.n);
     return r;
 }
 
@@ -209,7 +209,7 @@ static uint64_t choose_target(const struct meta *meta, const struct move *m)
 int op_move_begin(struct run *u)
 {
     const struct msg_move_begin *msg = &u->q->message.move_begin;
-    struct msg_move_begin_answer *a = &u->q->answer.move_begin;
+    struct msg_move_begin_response *a = &u->q->response.move_begin;
     uint8_t replicas[META_REPLICAS_MAX * 8];
     struct move m;
     int r = move_see(u, msg->inode, msg->index, msg->from, &m);

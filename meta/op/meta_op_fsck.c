@@ -13,7 +13,7 @@ struct page {
     enum meta_table table;
     uint8_t key[META_KEY_MAX]; /* of the row in hand; a copy, since fetched rows move when a need is noted */
     uint32_t key_n;
-    uint32_t count;            /* rows in the answer */
+    uint32_t count;            /* rows in the response */
     struct rec_fsck_row owner; /* the inode in the key of the row before */
     uint32_t in_tree;          /* names of the page that the tree has, too */
     bool tree_differs;
@@ -158,7 +158,7 @@ static int take_page(struct page *p, const struct range *range, struct text from
     return missing ? -CV_NOT_PREPARED : 0;
 }
 
-static int scan_range(struct run *u, const struct msg_fsck_scan *msg, struct msg_fsck_scan_answer *a)
+static int scan_range(struct run *u, const struct msg_fsck_scan *msg, struct msg_fsck_scan_response *a)
 {
     const struct range *range = &ranges[msg->range];
     struct page p = {.u = u, .table = range->table};
@@ -189,7 +189,7 @@ static int scan_range(struct run *u, const struct msg_fsck_scan *msg, struct msg
 int op_fsck_scan(struct run *u)
 {
     const struct msg_fsck_scan *msg = &u->q->message.fsck_scan;
-    struct msg_fsck_scan_answer *a = &u->q->answer.fsck_scan;
+    struct msg_fsck_scan_response *a = &u->q->response.fsck_scan;
     if (!is_root(&u->q->caller))
         return -EPERM;
     if (!msg->range || msg->range >= array_size(ranges) || msg->inode >= META_ID_LIMIT)

@@ -8,7 +8,7 @@
  *      here, another object                 a new inode takes over the name, the old one is treated as unlinked
  *      here, changed or made here           left alone, counted: whose content wins is not decided here
  *      here, and seen there later           left alone: this answer is older than what we know
- *      here as a directory                  left alone by an answer that has only looked for an object
+ *      here as a directory                  left alone by a response that has only looked for an object
  *      here, gone there (meta_sweep)        removed, if it came from there and was not changed here
  *
  * In an attachment of mode fs names are only added, and only until the directory is known wholly. What was removed here stays
@@ -224,7 +224,7 @@ static int import_judge(struct import *m, uint32_t k)
     const bool checks = !m->was_checked[k] && !n->unchecked;
     bool same = !n->gone && same_kind(&i, n) && (n->directory || (i.ufs_at.n && same_object(&i, n)));
     if (seen_later(m, i.id) ? !gives_way(&i, n) && !(checks && same) : n->unchecked && S_ISDIR(i.mode)) {
-        m->children[k] = 0; /* the answer says nothing of it */
+        m->children[k] = 0; /* the response says nothing of it */
         see_release(m->u, mark);
         return 0;
     }

@@ -20,7 +20,7 @@
 int op_session_open(struct run *u)
 {
     const struct msg_session_open *msg = &u->q->message.session_open;
-    struct msg_session_open_answer *a = &u->q->answer.session_open;
+    struct msg_session_open_response *a = &u->q->response.session_open;
     if (msg->host.n > META_NAME_MAX || msg->program.n > META_NAME_MAX || msg->mount_point.n > META_NAME_MAX)
         return -EINVAL;
     if (!u->m->has_root)
@@ -147,7 +147,7 @@ int op_upgrade(struct run *u)
     struct meta *m = u->m;
     if (!is_root(&u->q->caller))
         return -EPERM;
-    u->q->answer.upgrade.level = max(m->level, msg->level);
+    u->q->response.upgrade.level = max(m->level, msg->level);
     if (msg->level > m->options.level_max)
         return -CV_FORMAT_TOO_NEW;
     if (u->dry || msg->level <= m->level)

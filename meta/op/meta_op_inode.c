@@ -13,7 +13,7 @@
 
 int op_getattr(struct run *u)
 {
-    struct msg_getattr_answer *a = &u->q->answer.getattr;
+    struct msg_getattr_response *a = &u->q->response.getattr;
     struct meta_inode i;
     int r = see_target(u, u->q->message.getattr.inode, &i);
     if (r == 0)
@@ -47,12 +47,12 @@ int op_readlink(struct run *u)
     if (r == 0 && !S_ISLNK(i.mode))
         r = -EINVAL;
     if (r == 0)
-        u->q->answer.readlink.target = i.target;
+        u->q->response.readlink.target = i.target;
     return r;
 }
 
 /* statfs(2) cannot say "no limit", and programs refuse to write more than it offers. */
-static int store_statfs(struct run *u, uint64_t inode, struct msg_statfs_answer *a)
+static int store_statfs(struct run *u, uint64_t inode, struct msg_statfs_response *a)
 {
     const uint64_t unlimited_bytes = 1ull << 50;
     struct meta_inode i;
@@ -67,7 +67,7 @@ static int store_statfs(struct run *u, uint64_t inode, struct msg_statfs_answer 
 
 int op_statfs(struct run *u)
 {
-    struct msg_statfs_answer *a = &u->q->answer.statfs;
+    struct msg_statfs_response *a = &u->q->response.statfs;
     a->inodes = u->m->state.inodes;
     a->free_inodes = META_ID_LIMIT - u->m->id_limit;
     a->name_max = META_NAME_MAX;
@@ -165,7 +165,7 @@ static uint32_t changes_of(uint32_t valid, const struct meta_inode *i, uint32_t 
            (valid & SETATTR_MTIME ? WRITEBACK_SET_TIME : 0);
 }
 
-/* What stays of the inline content, for the answer; before the row is changed. */
+/* What stays of the inline content, for the response; before the row is changed. */
 static int keep_inline(struct run *u, const struct cut *c)
 {
     u->q->data.n = 0;
@@ -173,7 +173,7 @@ static int keep_inline(struct run *u, const struct cut *c)
 }
 
 /* Where the end lies now. */
-static int size_answer(struct run *u, const struct meta_inode *i, const struct cut *c, struct rec_layout *l)
+static int fill_size_response(struct run *u, const struct meta_inode *i, const struct cut *c, struct rec_layout *l)
 {
     layout_head(u, i, true, l);
     l->first_block = c->boundary;
@@ -241,7 +241,7 @@ int op_accessed(struct run *u)
 int op_setattr(struct run *u)
 {
     const struct msg_setattr *msg = &u->q->message.setattr;
-    struct msg_setattr_answer *a = &u->q->answer.setattr;
+    struct msg_setattr_response *a = &u->q->response.setattr;
     const struct meta_caller *c = &u->q->caller;
     uint32_t v = msg->valid;
     struct meta_inode i;
@@ -296,5 +296,5 @@ int op_setattr(struct run *u)
     u->result.inode = i.id;
     attr_fill(u, &a->attr, &i);
     a->lease_ms = u->m->options.lease_ms;
-    return v & SETATTR_SIZE ? size_answer(u, &i, &cut, &a->layout) : 0;
+    return v & SETATTR_SIZE ? fill_size_response(u, &i, &cut, &a->layout) : 0;
 }

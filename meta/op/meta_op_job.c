@@ -184,14 +184,14 @@ int op_job_put(struct run *u)
     if (msg->content.n)
         record_write(u, RECORD_JOB, page_key(key, c.job.id, msg->page), msg->content);
     put_op(u, REDO_record_put, 0, RECORD_JOB, value.n + msg->content.n);
-    u->q->answer.job_put.id = u->result.other = c.job.id;
+    u->q->response.job_put.id = u->result.other = c.job.id;
     return 0;
 }
 
 int op_job_list(struct run *u)
 {
     const struct msg_job_list *msg = &u->q->message.job_list;
-    struct msg_job_list_answer *a = &u->q->answer.job_list;
+    struct msg_job_list_response *a = &u->q->response.job_list;
     uint32_t count = 0;
     int r = 0;
     for (struct rec_job j = {.id = msg->after}; r == 0 && meta_job_next(u->m, j.id, &j);) {
@@ -223,7 +223,7 @@ int op_job_page(struct run *u)
         return -EPERM;
     if (!meta_record_find(u->m, RECORD_JOB, page_key(key, msg->id, msg->page), &page))
         return -ENOENT;
-    int r = buf_append(&u->q->data, page.value.p, page.value.n); /* the answer is encoded without the lock */
-    u->q->answer.job_page.content = key_of(u->q->data.p, u->q->data.n);
+    int r = buf_append(&u->q->data, page.value.p, page.value.n); /* the response is encoded without the lock */
+    u->q->response.job_page.content = key_of(u->q->data.p, u->q->data.n);
     return r;
 }

@@ -31,7 +31,7 @@ struct listing {
     uint32_t count, entries_max, bytes_max, used; /* used: bytes the entries so far take */
 };
 
-/* layout_see() works in the answer's data, where the entries are. */
+/* layout_see() works in the response's data, where the entries are. */
 static int see_layout(struct listing *l, const struct meta_inode *i, struct buf *out)
 {
     struct meta_request *q = l->u->q;
@@ -144,7 +144,7 @@ static int list_layers(struct listing *l, const struct meta_inode *dir, struct t
 int op_readdir(struct run *u)
 {
     const struct msg_readdir *msg = &u->q->message.readdir;
-    struct msg_readdir_answer *a = &u->q->answer.readdir;
+    struct msg_readdir_response *a = &u->q->response.readdir;
     struct meta_inode dir;
     struct listing l = {
         .u = u,
@@ -188,7 +188,7 @@ int op_readdir(struct run *u)
 int op_compare(struct run *u)
 {
     const struct msg_compare *msg = &u->q->message.compare;
-    struct msg_compare_answer *a = &u->q->answer.compare;
+    struct msg_compare_response *a = &u->q->response.compare;
     const struct meta_changes *c = u->q->changes;
     struct meta_inode dir;
     int r = see_directory(u, msg->inode, &dir);
@@ -202,7 +202,7 @@ int op_compare(struct run *u)
         r = -EOPNOTSUPP; /* of version 0.1: nothing tells its own changes from those of others */
     if (r == 0)
         r = see_compared(u, &dir, msg->flags & COMPARE_KNOWN);
-    *a = (struct msg_compare_answer){.listed = r != -ENOENT && !(msg->flags & COMPARE_FORGET)};
+    *a = (struct msg_compare_response){.listed = r != -ENOENT && !(msg->flags & COMPARE_FORGET)};
     if (r == -ENOENT)
         return 0;
     if (r < 0 || !c)

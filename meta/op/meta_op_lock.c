@@ -4,12 +4,12 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 
-#define LISTED_MAX 1000u /* entries in an answer */
+#define LISTED_MAX 1000u /* entries in a response */
 
 int op_lock(struct run *u)
 {
     const struct msg_lock *msg = &u->q->message.lock;
-    struct msg_lock_answer *a = &u->q->answer.lock;
+    struct msg_lock_response *a = &u->q->response.lock;
     if (!lock_is_valid(&msg->lock) || msg->action > LOCK_LEAVE)
         return -EINVAL;
     if (msg->lock.type != LOCK_NONE && msg->action != LOCK_LEAVE) {
@@ -84,7 +84,7 @@ int op_locks_tell(struct run *u)
         if (!lock_holder_covers(lock_table_find(&t->table, &k->account, &l), &l))
             refused += rec_lock_append(&u->q->data, &l) == 0;
     }
-    u->q->answer.locks_tell.refused = wire_list_of(&u->q->data, refused);
+    u->q->response.locks_tell.refused = wire_list_of(&u->q->data, refused);
     put_uses_locks(u, !msg->idle);
     return 0;
 }
@@ -102,7 +102,7 @@ int op_locks_confirm(struct run *u)
 
 static void list_one(struct run *u, const struct locker *k, struct rec_lock l, bool waits)
 {
-    struct msg_locks_list_answer *a = &u->q->answer.locks_list;
+    struct msg_locks_list_response *a = &u->q->response.locks_list;
     const struct meta_session_row row = session_row(session_find(&u->m->sessions, k->link.key));
     const struct rec_lock_entry e = {l, waits, k->link.key, row.host, row.mount_point};
     if (a->entries.count < LISTED_MAX && rec_lock_entry_append(&u->q->data, &e) == 0)
@@ -124,7 +124,7 @@ int op_locks_list(struct run *u)
             const struct lock_waiter *w = list_entry(e, struct lock_waiter, of_queue);
             list_one(u, w->locker, w->lock, true);
         }
-    u->q->answer.locks_list.untold = t->untold;
+    u->q->response.locks_list.untold = t->untold;
     return 0;
 }
 

@@ -26,7 +26,7 @@ static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *
 int op_lookup(struct run *u)
 {
     const struct msg_lookup *msg = &u->q->message.lookup;
-    struct msg_lookup_answer *a = &u->q->answer.lookup;
+    struct msg_lookup_response *a = &u->q->response.lookup;
     struct meta_inode dir, i;
     int r = see_directory(u, msg->parent, &dir);
     if (r == 0 && msg->head.flags & OP_ASK_STORE && may(&u->q->caller, &dir, MAY_EXEC) == 0 &&
@@ -63,14 +63,14 @@ int op_parent(struct run *u)
     u->q->ticket.refused |= dir.id == u->q->rights.subtree; /* notices would carry names outside it */
     r = see_target(u, dir.parent, &above);
     if (r == 0)
-        attr_fill(u, &u->q->answer.parent.attr, &above);
+        attr_fill(u, &u->q->response.parent.attr, &above);
     return r;
 }
 
 int op_walk(struct run *u)
 {
     const struct msg_walk *msg = &u->q->message.walk;
-    struct msg_walk_answer *a = &u->q->answer.walk;
+    struct msg_walk_response *a = &u->q->response.walk;
     struct text path = msg->path, name;
     struct meta_inode i, next;
     struct catalog_path passed; /* its steps are not cleared: most walks need none */
@@ -151,7 +151,7 @@ static int make(struct run *u, uint64_t parent, const struct new_node *n, enum r
 int op_mkdir(struct run *u)
 {
     const struct msg_mkdir *msg = &u->q->message.mkdir;
-    struct msg_mkdir_answer *a = &u->q->answer.mkdir;
+    struct msg_mkdir_response *a = &u->q->response.mkdir;
     const struct new_node n = {
         .name = msg->name, .mode = S_IFDIR | (msg->mode & ~msg->umask & 01777), .masked = msg->mode & msg->umask};
     a->lease_ms = u->m->options.lease_ms;
@@ -161,7 +161,7 @@ int op_mkdir(struct run *u)
 int op_mknod(struct run *u)
 {
     const struct msg_mknod *msg = &u->q->message.mknod;
-    struct msg_mknod_answer *a = &u->q->answer.mknod;
+    struct msg_mknod_response *a = &u->q->response.mknod;
     uint32_t type = msg->mode & S_IFMT ? msg->mode & S_IFMT : S_IFREG;
     bool device = type == S_IFCHR || type == S_IFBLK;
     if (type == S_IFDIR)
@@ -190,7 +190,7 @@ int op_mknod(struct run *u)
 int op_symlink(struct run *u)
 {
     const struct msg_symlink *msg = &u->q->message.symlink;
-    struct msg_symlink_answer *a = &u->q->answer.symlink;
+    struct msg_symlink_response *a = &u->q->response.symlink;
     if (msg->target.n == 0 || memchr(msg->target.p, 0, msg->target.n))
         return msg->target.n ? -EINVAL : -ENOENT;
     if (msg->target.n > META_TARGET_MAX)
@@ -209,7 +209,7 @@ static bool is_temporary(struct text name)
 int op_link(struct run *u)
 {
     const struct msg_link *msg = &u->q->message.link;
-    struct msg_link_answer *a = &u->q->answer.link;
+    struct msg_link_response *a = &u->q->response.link;
     struct meta_inode i, dir;
     char key[META_ORIGIN_KEY_MAX];
     int r = see_target(u, msg->inode, &i);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Files as objects (attachment/object_record.h). A listing tells little about an object. So the first gateway that serves one has the bucket
- * asked, and the answer becomes the file's record. It lasts as long as the inode, which an import replaces with its object.
+ * asked, and the response becomes the file's record. It lasts as long as the inode, which an import replaces with its object.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -21,7 +21,7 @@ static_assert(ATTR_UNLISTED == INODE_LISTING_UNKNOWN, "attr_fill() passes it on"
 
 /* --- showing --- */
 
-/* The answer to a PUT does not tell the object's time. */
+/* The response to a PUT does not tell the object's time. */
 static bool lacks_time(const struct run *u, const struct meta_inode *i)
 {
     return !i->ufs_mtime_ns && is_cached(u, i->attachment);
@@ -303,6 +303,6 @@ int op_object_list(struct run *u)
         return r;
     if (!u->q->described.page)
         return ask_bucket(u, &dir);
-    u->q->answer.object_list = *u->q->described.page;
+    u->q->response.object_list = *u->q->described.page;
     return 0;
 }

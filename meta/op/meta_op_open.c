@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Open files. A handle is the leader's word in memory that a session has an inode open; it keeps an unlinked inode alive.
- * Opening is no mutation unless it creates or truncates. The answer says where the content lies.
+ * Opening is no mutation unless it creates or truncates. The response says where the content lies.
  */
 #include <dirent.h>
 #include <fcntl.h>
@@ -117,7 +117,7 @@ static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, st
 int op_open(struct run *u)
 {
     const struct msg_open *msg = &u->q->message.open;
-    struct msg_open_answer *a = &u->q->answer.open;
+    struct msg_open_response *a = &u->q->response.open;
     struct meta_inode i;
     struct cut cut = {0};
     int r = see_target(u, msg->inode, &i);
@@ -145,7 +145,7 @@ int op_open(struct run *u)
 
 static int create_new(struct run *u, const struct msg_create *msg, struct meta_inode *dir, uint64_t credit)
 {
-    struct msg_create_answer *a = &u->q->answer.create;
+    struct msg_create_response *a = &u->q->response.create;
     const struct new_node n = {.name = msg->name,
                                .mode = S_IFREG | (msg->mode & ~msg->umask & 07777),
                                .masked = msg->mode & msg->umask,
@@ -183,7 +183,7 @@ static int see_unnamed(struct run *u, const struct msg_create *msg, struct meta_
 static int see_credit(struct run *u, const struct msg_create *msg, const struct meta_inode *dir, uint64_t *ret)
 {
     struct meta_inode old;
-    if (!msg->replaces || !(msg->flags & OPEN_UNNAMED) || !dir->quota || was_answered(u))
+    if (!msg->replaces || !(msg->flags & OPEN_UNNAMED) || !dir->quota || was_acknowledged(u))
         return 0;
     int r = see_inode(u, msg->replaces, &old);
     if (r == 0 && S_ISREG(old.mode) && old.nlink == 1 && old.parent == dir->id)
@@ -194,7 +194,7 @@ static int see_credit(struct run *u, const struct msg_create *msg, const struct 
 int op_create(struct run *u)
 {
     const struct msg_create *msg = &u->q->message.create;
-    struct msg_create_answer *a = &u->q->answer.create;
+    struct msg_create_response *a = &u->q->response.create;
     struct meta_inode dir, i;
     struct cut cut = {0};
     int r = msg->flags & OPEN_UNNAMED ? see_unnamed(u, msg, &dir) : see_new_name(u, msg->parent, msg->name, &dir);
@@ -345,18 +345,18 @@ int op_reassert(struct run *u)
         session_has_told(&u->m->sessions, s);
         notice_came_back(u);
     }
-    u->q->answer.reassert.results = key_of(results->p, (uint32_t)results->n);
+    u->q->response.reassert.results = key_of(results->p, (uint32_t)results->n);
     return missing;
 }
 
-/* What else the answer waits for is the daemon's to say. */
+/* What else the response waits for is the daemon's to say. */
 int op_sync(struct run *u)
 {
     struct meta_inode i;
     int r = u->q->message.sync.inode ? see_target(u, u->q->message.sync.inode, &i) : 0;
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
     if (r == 0 && u->q->message.sync.inode)
-        attr_fill(u, &u->q->answer.sync.attr, &i);
+        attr_fill(u, &u->q->response.sync.attr, &i);
     if (s && u->q->message.head.flags & OP_KEEPS)
         u->q->provision.done = provisional_state(u, s).sequence;
     return r;

@@ -17,21 +17,21 @@
 #define CHECK_BLOCKS_MAX 2048u
 #define YOUNG_NS         (3600ll * 1000000000)
 
-/* Texts of the answer lie in the request's data. */
-static int find_origin(struct run *u, const struct meta_inode *inode, bool with_twins, struct msg_origin_answer *a)
+/* Texts of the response lie in the request's data. */
+static int find_origin(struct run *u, const struct meta_inode *inode, bool with_twins, struct msg_origin_response *a)
 {
     struct meta_inode i = *inode;
     struct text at;
     char key[META_ORIGIN_KEY_MAX];
     if (!S_ISDIR(i.mode) && (!S_ISREG(i.mode) || !i.base_version)) /* of a directory: what its names' keys begin with */
         return -ENODATA;
-    *a = (struct msg_origin_answer){.attachment = i.attachment,
-                                    .version = i.base_version,
-                                    .base_bytes = i.base_bytes,
-                                    .mtime_ns = i.ufs_mtime_ns,
-                                    .size = i.ufs_length,
-                                    .parent = i.parent,
-                                    .moving = writeback_is_busy(&i)};
+    *a = (struct msg_origin_response){.attachment = i.attachment,
+                                      .version = i.base_version,
+                                      .base_bytes = i.base_bytes,
+                                      .mtime_ns = i.ufs_mtime_ns,
+                                      .size = i.ufs_length,
+                                      .parent = i.parent,
+                                      .moving = writeback_is_busy(&i)};
     const struct text version = object_grows(i.ufs_version) ? i.ufs_version : freeze_version_of(u, &i);
     uint32_t etag = i.ufs_etag.n;
     u->q->data.n = 0;
@@ -62,13 +62,13 @@ int op_origin(struct run *u)
 {
     struct meta_inode i;
     int r = see_inode(u, u->q->message.origin.inode, &i);
-    return r < 0 ? r : find_origin(u, &i, true, &u->q->answer.origin);
+    return r < 0 ? r : find_origin(u, &i, true, &u->q->response.origin);
 }
 
 int op_object(struct run *u)
 {
     struct meta_inode i;
-    struct msg_origin_answer o;
+    struct msg_origin_response o;
     int r = see_inode(u, u->q->message.object.inode, &i);
     if (r == 0)
         r = may(&u->q->caller, &i, MAY_READ);
@@ -81,7 +81,7 @@ int op_object(struct run *u)
     uint64_t at = fresh_at(&u->m->listed, S_ISDIR(i.mode) ? i.id : i.parent), as_of = u->q->as_of_ns;
     if (!S_ISDIR(i.mode))
         at = max(at, fresh_at(&u->m->looked, i.id));
-    u->q->answer.object = (struct msg_object_answer){
+    u->q->response.object = (struct msg_object_response){
         .attachment = o.attachment,
         .key = o.key,
         .etag = o.etag,
@@ -184,6 +184,6 @@ int op_blocks_check(struct run *u)
         if (r < 0 && r != -CV_NOT_PREPARED)
             return r;
     }
-    u->q->answer.blocks_check.verdicts = key_of(data->p, (uint32_t)data->n);
+    u->q->response.blocks_check.verdicts = key_of(data->p, (uint32_t)data->n);
     return missing;
 }

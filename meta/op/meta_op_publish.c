@@ -446,7 +446,7 @@ int publish(struct run *u, const struct msg_publish *msg, struct rec_attr *ret, 
 
 int op_publish(struct run *u)
 {
-    struct msg_publish_answer *a = &u->q->answer.publish;
+    struct msg_publish_response *a = &u->q->response.publish;
     a->lease_ms = u->m->options.lease_ms;
     return publish(u, &u->q->message.publish, &a->attr, &a->parent);
 }

@@ -129,7 +129,7 @@ static int meets_cache(struct run *u, const struct meta_inode *dir)
 
 int op_quota_get(struct run *u)
 {
-    struct msg_quota_get_answer *a = &u->q->answer.quota_get;
+    struct msg_quota_get_response *a = &u->q->response.quota_get;
     struct meta_inode dir;
     int r = see_inode(u, u->q->message.quota_get.inode, &dir); /* an own directory stays with its mount */
     if (r < 0)
@@ -165,7 +165,7 @@ static int list_one(struct run *u, uint64_t id, uint32_t *count)
 
 int op_quota_list(struct run *u)
 {
-    struct msg_quota_list_answer *a = &u->q->answer.quota_list;
+    struct msg_quota_list_response *a = &u->q->response.quota_list;
     const uint32_t page = (uint32_t)bound(meta_quota_page);
     uint8_t from[META_KEY_MAX];
     struct scan s;
@@ -197,7 +197,7 @@ int op_quota_grow(struct run *u)
     if (r == 0)
         r = quota_check_size(u, &i, msg->size);
     if (r == 0)
-        u->q->answer.quota_grow.size_limit = content_size_limit(u->m, &i);
+        u->q->response.quota_grow.size_limit = content_size_limit(u->m, &i);
     return r;
 }
 

@@ -136,7 +136,7 @@ int op_record_put(struct run *u)
         return r;
     record_write(u, msg->kind, msg->key, msg->value);
     put_op(u, REDO_record_put, 0, msg->kind, msg->value.n);
-    u->q->answer.record_put.revision = u->result.other = u->now_ns;
+    u->q->response.record_put.revision = u->result.other = u->now_ns;
     return 0;
 }
 
@@ -160,13 +160,13 @@ int op_record_delete(struct run *u)
 int op_record_get(struct run *u)
 {
     const struct msg_record_get *msg = &u->q->message.record_get;
-    struct rec_record *record = &u->q->answer.record_get.record;
+    struct rec_record *record = &u->q->response.record_get.record;
     int r = check_kind(u, msg->kind);
     if (r < 0)
         return r;
     if (!meta_record_find(u->m, msg->kind, msg->key, record))
         return -ENOENT;
-    r = buf_append(&u->q->data, record->value.p, record->value.n); /* the answer is encoded without the lock */
+    r = buf_append(&u->q->data, record->value.p, record->value.n); /* the response is encoded without the lock */
     record->key = msg->key;
     record->value.p = (const char *)u->q->data.p;
     return r;
@@ -175,7 +175,7 @@ int op_record_get(struct run *u)
 int op_record_list(struct run *u)
 {
     const struct msg_record_list *msg = &u->q->message.record_list;
-    struct msg_record_list_answer *a = &u->q->answer.record_list;
+    struct msg_record_list_response *a = &u->q->response.record_list;
     struct rec_record record = {.key = msg->after};
     uint32_t count = 0;
     int r = check_kind(u, msg->kind);

@@ -132,21 +132,21 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
 int op_unlink(struct run *u)
 {
     const struct msg_unlink *msg = &u->q->message.unlink;
-    struct msg_unlink_answer *a = &u->q->answer.unlink;
+    struct msg_unlink_response *a = &u->q->response.unlink;
     return removing(u, msg->parent, msg->name, false, NULL, &a->attr, &a->parent);
 }
 
 int op_unlink_same(struct run *u)
 {
     const struct msg_unlink_same *msg = &u->q->message.unlink_same;
-    struct msg_unlink_same_answer *a = &u->q->answer.unlink_same;
+    struct msg_unlink_same_response *a = &u->q->response.unlink_same;
     return removing(u, msg->parent, msg->name, false, msg, &a->attr, &a->parent);
 }
 
 int op_rmdir(struct run *u)
 {
     const struct msg_rmdir *msg = &u->q->message.rmdir;
-    struct msg_rmdir_answer *a = &u->q->answer.rmdir;
+    struct msg_rmdir_response *a = &u->q->response.rmdir;
     return removing(u, msg->parent, msg->name, true, NULL, &a->attr, &a->parent);
 }
 
@@ -163,7 +163,7 @@ int op_remove_check(struct run *u)
         !i.attachment) /* whoever removes the directory around a bucket does not mean to empty the bucket */
         r = is_above_attachment(u, i.id);
     if (r == 0)
-        attr_fill(u, &u->q->answer.remove_check.attr, &i);
+        attr_fill(u, &u->q->response.remove_check.attr, &i);
     return r > 0 ? -EBUSY : r;
 }
 
@@ -297,7 +297,7 @@ static int remove_names(struct step *s, uint64_t id, uint32_t attachment, struct
 
 int op_remove_below(struct run *u)
 {
-    struct msg_remove_below_answer *a = &u->q->answer.remove_below;
+    struct msg_remove_below_response *a = &u->q->response.remove_below;
     struct step s = {.u = u};
     struct meta_inode top;
     int r = see_directory(u, u->q->message.remove_below.inode, &top);

@@ -258,7 +258,7 @@ static int rename_put(struct rename *n)
 
 int op_rename(struct run *u)
 {
-    struct msg_rename_answer *a = &u->q->answer.rename;
+    struct msg_rename_response *a = &u->q->response.rename;
     char moved_at[META_ORIGIN_KEY_MAX], other_at[META_ORIGIN_KEY_MAX];
     struct rename n = {.u = u, .msg = &u->q->message.rename, .moved_at = moved_at, .other_at = other_at};
     n.new_parent = &n.new_parent_store;

@@ -202,16 +202,16 @@ int op_replay(struct run *u)
         see_depend(u, t.session->batch);
     if (t.session)
         t.state = provisional_state(u, t.session);
-    q->answer.replay.ended = !t.session || !t.session->now_open;
+    q->response.replay.ended = !t.session || !t.session->now_open;
     if (!t.state.ids_to)
-        return t.msg.changes.count && !q->answer.replay.ended ? -EINVAL : 0;
+        return t.msg.changes.count && !q->response.replay.ended ? -EINVAL : 0;
     if (q->one_user && t.state.uid != sender.uid)
         return -EPERM;
     q->ticket.refused = true;
     int r = run_changes(&t);
     q->caller = sender;
     q->message.replay = t.msg;
-    q->answer.replay = (struct msg_replay_answer){.done = t.state.sequence, .lost = t.state.inode};
+    q->response.replay = (struct msg_replay_response){.done = t.state.sequence, .lost = t.state.inode};
     q->ticket.deadline_ns = 0; /* those who held leases have heard of these changes the first time */
     return r;
 }

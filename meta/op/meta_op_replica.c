@@ -148,7 +148,7 @@ int op_replica_stale(struct run *u)
         notice_repeated(u); /* the first time may still wait for readers */
     }
     (void)mark_rows(&k, MARK_TELL);
-    u->q->answer.replica_stale = (struct msg_replica_stale_answer){k.refused, wire_list_of(&u->q->data, k.told)};
+    u->q->response.replica_stale = (struct msg_replica_stale_response){k.refused, wire_list_of(&u->q->data, k.told)};
     return 0;
 }
 
@@ -334,7 +334,7 @@ int op_replica_list(struct run *u)
     if (!replicas_are_tracked(u->m))
         return -CV_LEVEL_TOO_LOW;
     int r = extents_page(u, &at, false, (uint32_t)bound(master_repair_rows), list_if_held, &l);
-    u->q->answer.replica_list =
-        (struct msg_replica_list_answer){wire_list_of(&u->q->data, l.count), at.inode, at.index};
+    u->q->response.replica_list =
+        (struct msg_replica_list_response){wire_list_of(&u->q->data, l.count), at.inode, at.index};
     return r;
 }

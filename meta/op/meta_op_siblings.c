@@ -61,7 +61,7 @@ int op_siblings(struct run *u)
         return r;
     const struct buf files = {data->p, data->n - last_n};
     const bool listed = !(dir.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
-    u->q->answer.siblings = (struct msg_siblings_answer){
+    u->q->response.siblings = (struct msg_siblings_response){
         .files = wire_list_of(&files, count),
         .last = last_n ? key_of(data->p + files.n, last_n) : TEXT(""),
         .entries = listed ? dir.entries : 0,

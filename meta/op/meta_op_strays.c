@@ -47,8 +47,8 @@ static int see_strays(struct run *u, uint32_t attachment, const struct wire_list
 int op_writeback_strays(struct run *u)
 {
     const struct msg_writeback_strays *msg = &u->q->message.writeback_strays;
-    const struct msg_writeback_strays_answer *staged = u->q->described.staged;
-    struct msg_writeback_strays_answer *a = &u->q->answer.writeback_strays;
+    const struct msg_writeback_strays_response *staged = u->q->described.staged;
+    struct msg_writeback_strays_response *a = &u->q->response.writeback_strays;
     if (!is_root(&u->q->caller))
         return -EPERM;
     if (!writeback_is_on(u, msg->attachment))

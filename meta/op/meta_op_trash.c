@@ -100,7 +100,7 @@ static int page_see_inodes(struct run *u, const struct page *p)
 int op_trash_list(struct run *u)
 {
     const struct msg_trash_list *msg = &u->q->message.trash_list;
-    struct msg_trash_list_answer *a = &u->q->answer.trash_list;
+    struct msg_trash_list_response *a = &u->q->response.trash_list;
     const struct registry_row *attachment = registry_find(&u->m->attachments, msg->attachment);
     struct page p;
     struct meta_inode i;
@@ -244,7 +244,7 @@ int op_trash_purge(struct run *u)
     const struct msg_trash_purge *msg = &u->q->message.trash_purge;
     struct page p = {.attachment = msg->attachment};
     struct meta_inode i;
-    uint64_t before_ns = 0, *next_ns = &u->q->answer.trash_purge.next_ns;
+    uint64_t before_ns = 0, *next_ns = &u->q->response.trash_purge.next_ns;
     int missing = 0;
     if (msg->removed.n % sizeof(uint64_t) || msg->removed.n > TRASH_PAGE * sizeof(uint64_t))
         return -EINVAL;
@@ -288,7 +288,7 @@ int op_trash_room(struct run *u)
         t->wanted_bytes = max(t->wanted_bytes, u->q->message.trash_room.bytes);
         t->room_until_ns = u->now_ns + ROOM_NS;
     }
-    u->q->answer.trash_room.comes =
+    u->q->response.trash_room.comes =
         u->now_ns < t->room_until_ns || eviction_want_room(u, u->q->message.trash_room.bytes);
     return 0;
 }

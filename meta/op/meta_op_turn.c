@@ -57,7 +57,7 @@ static int await_upload(struct run *u, uint64_t inode)
 int op_write_turn(struct run *u)
 {
     const struct msg_write_turn *msg = &u->q->message.write_turn;
-    struct msg_write_turn_answer *a = &u->q->answer.write_turn;
+    struct msg_write_turn_response *a = &u->q->response.write_turn;
     if (u->dry)
         return await_upload(u, msg->inode);
     uint64_t session = u->q->caller.session;
@@ -115,7 +115,7 @@ static bool renew_grants(void *arg, struct session *s)
         if (!h->overwrites || h->yielded)
             continue;
         notice_turn(u, h->by_inode.key, s->link.key, false);
-        u->q->answer.grants_renew.writers++;
+        u->q->response.grants_renew.writers++;
     }
     return true;
 }

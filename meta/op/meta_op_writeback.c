@@ -28,7 +28,7 @@ int op_writeback_take(struct run *u)
     if (worker && !u->dry)
         worker->hint_ns = u->now_ns;
     u->q->hold_ms = META_HOLD_MS;
-    u->q->answer.writeback_take.time_ns = u->now_ns;
+    u->q->response.writeback_take.time_ns = u->now_ns;
     u->q->to_list_count = 0;
     const uint8_t paused = writeback_paused(u, &tally);
     if (paused == WRITEBACK_PAUSED || (paused && !tally.queued))
@@ -64,7 +64,7 @@ static void depend_on_tally(struct run *u, uint32_t attachment)
 
 int op_writeback_status(struct run *u)
 {
-    struct msg_writeback_status_answer *a = &u->q->answer.writeback_status;
+    struct msg_writeback_status_response *a = &u->q->response.writeback_status;
     uint32_t count = 0;
     int r = 0;
     for (uint32_t n = 0; n < u->m->attachments.count && r == 0; n++) {

@@ -104,7 +104,7 @@ static int get_acl(struct run *u, uint64_t id, enum acl_kind kind)
         r = acl_get(&i, kind, &u->q->data);
     if (r == 0)
         acl_to_client(&u->q->rights, &u->q->data);
-    u->q->answer.getxattr.value = key_of(u->q->data.p, (uint32_t)u->q->data.n);
+    u->q->response.getxattr.value = key_of(u->q->data.p, (uint32_t)u->q->data.n);
     return r;
 }
 
@@ -152,7 +152,7 @@ int op_getxattr(struct run *u)
     else if (r == 0)
         r = buf_append(&u->q->data, value.p, value.n);
     if (r == 0)
-        u->q->answer.getxattr.value = key_of(u->q->data.p, (uint32_t)u->q->data.n);
+        u->q->response.getxattr.value = key_of(u->q->data.p, (uint32_t)u->q->data.n);
     return r;
 }
 
@@ -167,7 +167,7 @@ int op_listxattr(struct run *u)
     int r = see_target(u, id, &i);
     if (r == 0)
         r = acl_list(&i, names);
-    u->q->answer.listxattr.names = key_of(names->p, (uint32_t)names->n);
+    u->q->response.listxattr.names = key_of(names->p, (uint32_t)names->n);
     if (r < 0 || !i.xattr_count)
         return r;
     r = scan_init(&s, u, META_TABLE_xattr, key_of(key, meta_key_xattr(id, (struct text){0}, key)), 9, 512, true);
@@ -181,7 +181,7 @@ int op_listxattr(struct run *u)
         }
     }
     scan_fini(&s);
-    u->q->answer.listxattr.names = (struct text){(const char *)names->p, (uint32_t)names->n};
+    u->q->response.listxattr.names = (struct text){(const char *)names->p, (uint32_t)names->n};
     return r == -ENODATA ? 0 : r;
 }
 

@@ -3,12 +3,12 @@
  * Running a request: who asks (session), was it run before (slot), the operation itself, what the slot remembers.
  *
  * Exactly once: a slot remembers its highest sequence and what that request did. The same sequence again is answered from
- * that memory, with attributes as they are now: of what was committed and of what is still in flight (then the answer
+ * that memory, with attributes as they are now: of what was committed and of what is still in flight (then the response
  * depends on the same batch, so it waits for the same commit as the first one). A lower sequence is refused.
  *
  * What changed nothing (an error, an open) has no row; the slot of this leader remembers it all the same. Under a new
  * leader such a request is executed anew if it comes again. That is sound: nothing happened the first time, and the
- * client asks again only because it never saw the answer, so the request takes place at the moment of the second try. It
+ * client asks again only because it never saw the response, so the request takes place at the moment of the second try. It
  * does ask of a client that it closes its connection to the old leader before it asks the new one. Answers that say "not
  * now" no slot remembers: the client does ask again having seen them.
  */
@@ -48,12 +48,12 @@ static int see_layout_or_gone(struct run *u, uint64_t id, struct rec_layout *ret
     return r == -ENOENT ? 0 : r;
 }
 
-/* The answer of a repetition. */
-static int answer_again(struct run *u)
+/* The response of a repetition. */
+static int repeat_response(struct run *u)
 {
     const struct meta_slot_row *s = &u->result;
     const union meta_message *msg = &u->q->message;
-    union meta_answer *a = &u->q->answer;
+    union meta_response *a = &u->q->response;
     struct rec_attr *attr = NULL, *parent = NULL, *replaced = NULL, *new_parent = NULL;
     struct rec_layout *layout = NULL;
     uint64_t parent_id = s->other;
@@ -199,7 +199,7 @@ static int run_once(struct run *u, struct session *s)
     struct slot *slot;
     int r = slot_check(u, s, h);
     if (r == 1)
-        return answer_again(u);
+        return repeat_response(u);
     if (r < 0)
         return r;
     if (!u->dry && ((r = session_slot(s, h->slot, &slot)) < 0 || (r = provisional_begin(u, s)) < 0))
@@ -255,7 +255,7 @@ static void run_begin(struct run *u)
     q->data.n = 0;
     q->provision = (struct rec_provision){0};
     q->ticket = (struct lease_ticket){.called = {q->ticket.called.p, 0, q->ticket.called.capacity}};
-    memset(&q->answer, 0, sizeof(q->answer));
+    memset(&q->response, 0, sizeof(q->response));
 }
 
 /* Every client asks again after CV_BUSY. */

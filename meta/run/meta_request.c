@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests: decoded from a message, the rows they fetch from the base, and their answers. No operation runs here. */
+/* Requests: decoded from a message, the rows they fetch from the base, and their responses. No operation runs here. */
 #include <dirent.h>
 
 #include "meta/meta_core.h"
@@ -99,11 +99,11 @@ void meta_unlisted_asked(struct meta_request *q)
     buf_append(&q->asked, &hash, sizeof(hash)); /* without memory it is asked for once more */
 }
 
-int meta_answer_encode(const struct meta_request *q, struct buf *b)
+int meta_response_encode(const struct meta_request *q, struct buf *b)
 {
     bool has_body = q->error == 0 || (q->error == -ENOENT && q->type == MSG_lookup);
     const struct wire_desc *d = q->type && has_body ? message_desc(q->type + 0x8000) : NULL;
-    return d ? wire_encode(d, &q->answer, b) : 0;
+    return d ? wire_encode(d, &q->response, b) : 0;
 }
 
 /* --- fetching ---------------------------------------------------------------------------------------------------------- */

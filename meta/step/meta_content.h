@@ -20,7 +20,7 @@ void content_count(const struct run *u, struct meta_inode *i);
 void content_recount(struct meta_inode *i, const struct meta_extent *before, const struct meta_extent *after);
 int extent_see(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret); /* -ENOENT */
 void extent_put(struct run *u, uint64_t inode, uint32_t block, const struct meta_extent *e);
-/* Into the answer's data. */
+/* Into the response's data. */
 int extent_append(struct run *u, uint32_t block, const struct meta_extent *e, uint64_t before);
 /* Call each() for up to `most` extent rows from *at on: of all files, or of that one. Then *at is where the next page begins; inode 0:
  * there is none. Where each() says -CV_NOT_PREPARED it goes on, so that all that is missing is fetched at once. */

@@ -239,7 +239,7 @@ void provisional_read(struct run *u)
         return;
     if (q->type == MSG_lookup)
         ours = name_is_ours(u, m->lookup.parent, m->lookup.name) &&
-               (q->error || is_ours(u, key_of_inode(q->answer.lookup.attr.inode)));
+               (q->error || is_ours(u, key_of_inode(q->response.lookup.attr.inode)));
     else if (q->type == MSG_getattr || q->type == MSG_getxattr || q->type == MSG_listxattr)
         ours = is_ours(u, key_of_inode(m->getattr.inode));
     if (ours && (q->error == 0 || q->error == -ENOENT || q->error == -ENODATA))
@@ -287,19 +287,19 @@ static void provide(struct run *u, uint64_t number)
 {
     struct meta_request *q = u->q;
     struct rec_provision *p = &q->provision;
-    struct wire_list extents = q->answer.write_grant.layout.extents;
+    struct wire_list extents = q->response.write_grant.layout.extents;
     struct rec_extent granted;
     *p = (struct rec_provision){.number = number, .time_ns = date_of(u), .inode = u->result.inode};
     if (q->type == MSG_create) {
         p->handle = u->result.handle;
-        p->block_shift = q->answer.create.layout.block_shift;
+        p->block_shift = q->response.create.layout.block_shift;
     } else if (q->type == MSG_write_grant && wire_list_next(rec_extent_desc(), &extents, &granted)) {
         p->replicas = granted.replicas;
     }
     u->m->replays.batch = u->m->open.number;
 }
 
-/* An answer that waits for its batch says that a majority has all provisional changes before it. */
+/* A response that waits for its batch says that a majority has all provisional changes before it. */
 void provisional_end(struct run *u, const struct session *s)
 {
     struct meta_request *q = u->q;

@@ -239,7 +239,7 @@ void quota_put_changed(struct run *u)
 
 /* --- statfs --- */
 
-int quota_statfs(struct run *u, uint64_t inode, struct msg_statfs_answer *a)
+int quota_statfs(struct run *u, uint64_t inode, struct msg_statfs_response *a)
 {
     struct meta_inode i;
     struct quota_room least = {QUOTA_ENDLESS, QUOTA_ENDLESS};

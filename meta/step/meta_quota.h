@@ -40,7 +40,7 @@ int quota_release(struct run *u, const struct meta_inode *i);
 void quota_put_changed(struct run *u);
 
 /* Show the quota with the least room in place of the whole cluster. Errors: of see_inode(). */
-int quota_statfs(struct run *u, uint64_t inode, struct msg_statfs_answer *a);
+int quota_statfs(struct run *u, uint64_t inode, struct msg_statfs_response *a);
 
 /* An unnamed file gets a name. Has it used a credit (content_credit()) that `replaced`, which may be NULL, does not pay back? */
 int quota_check_credit(struct run *u, const struct meta_inode *i, const struct meta_inode *replaced);

@@ -35,7 +35,7 @@ int check_name(struct text name)
     return memchr(name.p, '/', name.n) || memchr(name.p, 0, name.n) ? -EINVAL : 0;
 }
 
-/* How soon the answer may leave goes by the attachments of what it is about: the strictest of them (master_ack.h). */
+/* How soon the response may leave goes by the attachments of what it is about: the strictest of them (master_ack.h). */
 static void about(struct run *u, const struct meta_inode *i)
 {
     const struct registry_row *k = i->attachment ? registry_find(&u->m->attachments, i->attachment) : NULL;
@@ -76,14 +76,14 @@ int see_directory(struct run *u, uint64_t id, struct meta_inode *ret)
 
 /* --- names that an under file system may have, or have otherwise -------------------------------------------------------- */
 
-/* An answer no longer counts when its names were forgotten before the request could use them. */
+/* A response no longer counts when its names were forgotten before the request could use them. */
 static uint64_t question_of(const struct run *u, uint64_t directory)
 {
     const uint64_t count = u->m->forgettings[directory % array_size(u->m->forgettings)];
     return u->q->type == MSG_compare ? directory : directory ^ count << 48;
 }
 
-static bool has_answer(const struct meta_request *q, uint64_t question, struct text name)
+static bool has_response(const struct meta_request *q, uint64_t question, struct text name)
 {
     uint64_t one = hash_bytes(question, name.p, name.n), all = hash_bytes(question, NULL, 0), hash;
     for (size_t at = 0; at < q->asked.n; at += sizeof(hash)) {
@@ -98,7 +98,7 @@ static bool has_answer(const struct meta_request *q, uint64_t question, struct t
 static bool was_asked(const struct run *u, uint64_t directory, struct text name)
 {
     const uint64_t question = question_of(u, directory);
-    return has_answer(u->q, question, name) || has_answer(u->q, ~question, name);
+    return has_response(u->q, question, name) || has_response(u->q, ~question, name);
 }
 
 /* Who asks wants what is here, however old. */
@@ -343,7 +343,7 @@ static int check_file(struct run *u, uint64_t directory, struct text name, uint6
     struct meta_inode dir;
     uint64_t oldest;
     if (!u->q->as_of_ns || shows_known(u) || sought_of(u, name) != SOUGHT_ANY ||
-        has_answer(u->q, question_of(u, directory), name))
+        has_response(u->q, question_of(u, directory), name))
         return 0;
     int r = see_inode(u, directory, &dir);
     if (r < 0 || (writes_back(u, dir.attachment) && is_listed(u, &dir))) /* in mode fs a listing is final */

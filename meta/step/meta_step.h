@@ -30,7 +30,7 @@ static inline bool next_component(struct text *path, struct text *ret)
 }
 
 int check_name(struct text name); /* -ENOENT empty, -EINVAL ".", "..", '/' or zero in it, -ENAMETOOLONG */
-void lease_cover(const struct run *u, const struct meta_inode *i); /* ask for the lease on what the answer shows */
+void lease_cover(const struct run *u, const struct meta_inode *i); /* ask for the lease on what the response shows */
 void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode *i);
 /* See a directory for something in it: -ESTALE there is no such inode, -ENOTDIR. */
 int see_directory(struct run *u, uint64_t id, struct meta_inode *ret);

@@ -30,7 +30,7 @@ struct fresh {
 int fresh_init(struct fresh *f, uint32_t slots);
 void fresh_fini(struct fresh *f);
 
-/* The under file system was asked at asked_ns, and the inode agrees with its answer. */
+/* The under file system was asked at asked_ns, and the inode agrees with its response. */
 void fresh_note(struct fresh *f, uint64_t inode, uint64_t asked_ns);
 /* When that was; 0: not known. */
 uint64_t fresh_at(const struct fresh *f, uint64_t inode);
@@ -38,7 +38,7 @@ uint64_t fresh_at(const struct fresh *f, uint64_t inode);
 void fresh_clear(struct fresh *f);
 void fresh_forget(struct fresh *f, uint64_t inode);
 
-/* Whether an answer of a store may be shown (docs/internals/listings.md). */
+/* Whether a response of a store may be shown (docs/internals/listings.md). */
 struct fresh_facts {
     uint64_t asked_ns;   /* when the store was asked; 0: never */
     uint64_t allowed_ns; /* max_staleness, but not "never" */
@@ -50,7 +50,7 @@ struct fresh_facts {
 struct fresh_verdict {
     bool fresh;
     bool expiring;      /* it is within its margin: uses pay for the next listing */
-    uint64_t oldest_ns; /* an answer will do that was asked for at this time, or later */
+    uint64_t oldest_ns; /* a response will do that was asked for at this time, or later */
     uint64_t left_ns;   /* for so long it is fresh for calls that begin later */
     uint64_t margin_ns; /* the end of allowed_ns, in which the next listing has to begin */
 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A notice may overtake an answer. Both carry the leader's stamp, so the holder keeps no answer that is older than a notice.
+ * A notice may overtake a response. Both carry the leader's stamp, so the holder keeps no response that is older than a notice.
  *
  * Leases are not replicated: under a new leader, changes wait until every holder has reconnected or its lease has run out.
  *
@@ -485,7 +485,7 @@ void leases_seen(struct leases *t, struct lease_holder *h, uint64_t stamp)
 }
 
 /* A holder without leases has nothing to show once its connection is lost: it asks for its files again. */
-static bool has_answered(const struct leases *t, const struct lease_call *call, bool removes, uint64_t now_ns)
+static bool has_responded(const struct leases *t, const struct lease_call *call, bool removes, uint64_t now_ns)
 {
     const struct lease_holder *h = living_holder(t, call->session, now_ns);
     if (h && call->stamp < h->number && now_ns < h->shown_until_ns)
@@ -501,7 +501,7 @@ bool leases_settled(const struct leases *t, struct lease_ticket *ticket, uint64_
         return true;
     for (struct lease_call call; ticket->called.n; ticket->called.n -= sizeof(call)) {
         memcpy(&call, ticket->called.p + ticket->called.n - sizeof(call), sizeof(call));
-        if (!has_answered(t, &call, ticket->removes, now_ns))
+        if (!has_responded(t, &call, ticket->removes, now_ns))
             return false;
     }
     return !ticket->blind && !leases_inheriting(t, now_ns) && !waits_for_kernels(t, ticket, now_ns);

@@ -44,7 +44,7 @@ static inline uint64_t lease_on_files(uint64_t directory)
     return directory * 2 + 1;
 }
 
-/* What one request got from the table, and whom its answer waits for. */
+/* What one request got from the table, and whom its response waits for. */
 struct lease_ticket {
     struct lease_mark mark;
     bool refused;           /* something that it shows has no lease */
@@ -94,14 +94,14 @@ struct catalog_group {
         struct list of_age;
         struct lease_ticket ticket;
         uint64_t changed_ns;
-        uint64_t shown_until_ns; /* holders still hear of changes until then; 0: we wait for their answers */
-        bool unanswered;         /* one was silent, and may have files open */
+        uint64_t shown_until_ns; /* holders still hear of changes until then; 0: we wait for their responses */
+        bool no_response;        /* one was silent, and may have files open */
     } * recall;                  /* may be NULL */
 };
 
 struct leases {
     uint64_t session_ns; /* how long one renewal keeps a holder's leases */
-    /* A holder has notices to be sent. Unless they are urgent, they may leave with its next answer. */
+    /* A holder has notices to be sent. Unless they are urgent, they may leave with its next response. */
     void (*due)(struct lease_holder *h, bool urgent);
 
     uint64_t stamp; /* counts changes */
@@ -150,7 +150,7 @@ void leases_missed(struct leases *t, uint64_t session, uint32_t shown_ms, uint64
 /* Before leases_seen(): removals that concern it wait for so long, because its kernel has names that no notice reaches. */
 void leases_untracked(struct leases *t, struct lease_holder *h, uint32_t untracked_ms, uint64_t now_ns);
 
-/* The answer of a request of this session shows something under the key. */
+/* The response of a request of this session shows something under the key. */
 void leases_grant(struct leases *t, struct lease_ticket *ticket, uint64_t session, uint64_t key, uint64_t now_ns);
 
 /* Why a kernel gets a name. */
@@ -182,5 +182,5 @@ void leases_tell(struct leases *t, struct lease_change *c, uint64_t session);
 void leases_wait_for_all(struct leases *t, struct lease_change *c);
 
 void leases_seen(struct leases *t, struct lease_holder *h, uint64_t stamp);
-/* May the answer leave? */
+/* May the response leave? */
 bool leases_settled(const struct leases *t, struct lease_ticket *ticket, uint64_t now_ns);

@@ -68,7 +68,7 @@ static void wait_begin(const struct run *u, struct hold_wait *w)
 
 static bool may_wait(const struct run *u, const struct meta_inode *i)
 {
-    return !was_answered(u) && !writeback_is_paused(u, i->attachment);
+    return !was_acknowledged(u) && !writeback_is_paused(u, i->attachment);
 }
 
 /* --- rule 5 --------------------------------------------------------------------------------------------------------- */
@@ -340,7 +340,7 @@ void writeback_hold_report(const struct writeback_item *t)
     struct hold_wait *w =
         !u->dry && t->inode.writeback_flags & MARK_HELD ? wait_find(u, t->inode.id, msg->ticket) : NULL;
     if (writeback_is_early(&t->row) && is_finished(t))
-        u->q->answer.writeback_report.wanted_end = t->inode.size; /* attachment/early_upload.h */
+        u->q->response.writeback_report.wanted_end = t->inode.size; /* attachment/early_upload.h */
     if (!w)
         return;
     const uint64_t progress = msg->done_bytes + msg->read_bytes;
@@ -350,8 +350,8 @@ void writeback_hold_report(const struct writeback_item *t)
         w->progress_ns = max(w->progress_ns, u->now_ns - msg->idle_ms * WRITEBACK_MS);
     w->progress = max(w->progress, progress);
     w->copied = (struct block_range){msg->copied_first, msg->copied_end};
-    u->q->answer.writeback_report.wanted_first = w->wanted.first;
-    u->q->answer.writeback_report.wanted_end = w->wanted.end;
+    u->q->response.writeback_report.wanted_first = w->wanted.first;
+    u->q->response.writeback_report.wanted_end = w->wanted.end;
 }
 
 bool writeback_waits_for_close(const struct writeback_item *t)

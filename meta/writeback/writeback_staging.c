@@ -69,7 +69,7 @@ int writeback_list_kept(struct run *u)
         failure = failure ?: min(r, 0);
         listed += r > 0;
     }
-    u->q->answer.writeback_list = (struct msg_writeback_list_answer){wire_list_of(&u->q->data, listed),
-                                                                     count == (int)most ? page[count - 1].b + 1 : 0};
+    u->q->response.writeback_list = (struct msg_writeback_list_response){
+        wire_list_of(&u->q->data, listed), count == (int)most ? page[count - 1].b + 1 : 0};
     return failure;
 }

@@ -24,7 +24,7 @@ enum store_outcome store_outcome_of(int http_status)
     case 503: return OUTCOME_THROTTLED;
     default: break;
     }
-    return http_status < 200   ? OUTCOME_NO_ANSWER
+    return http_status < 200   ? OUTCOME_NO_RESPONSE
            : http_status < 400 ? OUTCOME_OK
            : http_status < 500 ? OUTCOME_REFUSED
                                : OUTCOME_FAILED;

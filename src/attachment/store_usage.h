@@ -13,7 +13,7 @@ enum store_outcome {
     OUTCOME_REFUSED,   /* other 4xx */
     OUTCOME_THROTTLED, /* 429, 503 */
     OUTCOME_FAILED,    /* other 5xx */
-    OUTCOME_NO_ANSWER,
+    OUTCOME_NO_RESPONSE,
     OUTCOMES
 };
 
@@ -29,7 +29,7 @@ union store_usage {
     };
 };
 
-/* status 0: there was no answer. */
+/* status 0: there was no response. */
 enum store_outcome store_outcome_of(int http_status);
 void store_usage_add(union store_usage *to, const union store_usage *u);
 /* UFS_VERBS and OUTCOMES mean all. */

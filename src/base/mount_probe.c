@@ -25,15 +25,15 @@ static int ask_root(const char *point)
 }
 
 /* In the child, which may call async-signal-safe functions only. If it hangs, it must not hold our output open. */
-static void ask(int (*question)(const char *), const char *point, int answer_fd)
+static void ask(int (*question)(const char *), const char *point, int response_fd)
 {
     for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++)
-        if (fd != answer_fd)
+        if (fd != response_fd)
             close(fd);
     int error = question(point) < 0 ? errno : 0;
     if (error == ECONNABORTED) /* the server died while we waited for it */
         error = ENOTCONN;
-    ssize_t n = write(answer_fd, &error, sizeof(error));
+    ssize_t n = write(response_fd, &error, sizeof(error));
     _exit(n == sizeof(error) ? 0 : 1);
 }
 

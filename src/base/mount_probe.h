@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 /* Ask the file system at point for its figures, as df does. May be called while other threads run.
- * Errors: -ENOTCONN its server has died; -ETIMEDOUT no answer within wait_ms; errno: of statfs(2) and fork(2). */
+ * Errors: -ENOTCONN its server has died; -ETIMEDOUT no response within wait_ms; errno: of statfs(2) and fork(2). */
 int mount_probe(const char *point, uint32_t wait_ms);
 /* Ask for the attributes of its top directory. Errors: the same; -ESTALE or -ENOENT that directory is gone. */
 int mount_probe_root(const char *point, uint32_t wait_ms);

@@ -23,7 +23,7 @@ struct http {
     uint16_t port;
 };
 
-static enum MHD_Result answer(struct MHD_Connection *connection, unsigned status, const char *type, struct buf *body)
+static enum MHD_Result respond(struct MHD_Connection *connection, unsigned status, const char *type, struct buf *body)
 {
     struct MHD_Response *response = MHD_create_response_from_buffer(body->n, body->p, MHD_RESPMEM_MUST_FREE);
     if (!response)
@@ -68,20 +68,20 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct buf body cleanup(buf_fini) = {0};
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
         (void)buf_printf(&body, "read-only: GET and HEAD\n");
-        return answer(connection, MHD_HTTP_METHOD_NOT_ALLOWED, TEXT_TYPE, &body);
+        return respond(connection, MHD_HTTP_METHOD_NOT_ALLOWED, TEXT_TYPE, &body);
     }
     for (uint32_t i = 0; i < h->n; i++) {
         if (strcmp(url, h->pages[i].path) != 0)
             continue;
         int r = h->pages[i].write(h->pages[i].arg, &body);
         if (r > 0)
-            return answer(connection, (unsigned)r, h->pages[i].type, &body);
+            return respond(connection, (unsigned)r, h->pages[i].type, &body);
         body.n = 0;
         (void)buf_printf(&body, "%s\n", cv_error_text(r));
-        return answer(connection, MHD_HTTP_INTERNAL_SERVER_ERROR, TEXT_TYPE, &body);
+        return respond(connection, MHD_HTTP_INTERNAL_SERVER_ERROR, TEXT_TYPE, &body);
     }
     (void)list_pages(h, &body);
-    return answer(connection, strcmp(url, "/") == 0 ? MHD_HTTP_OK : MHD_HTTP_NOT_FOUND, TEXT_TYPE, &body);
+    return respond(connection, strcmp(url, "/") == 0 ? MHD_HTTP_OK : MHD_HTTP_NOT_FOUND, TEXT_TYPE, &body);
 }
 
 /* libmicrohttpd would bind itself, but cannot say why it failed. */

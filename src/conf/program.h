@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the other programs of the project (cv-master, cv-journal ...), runs one and reads its answer. */
+/* Finds the other programs of the project (cv-master, cv-journal ...), runs one and reads its response. */
 #pragma once
 
 #include <stddef.h>

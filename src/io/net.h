@@ -28,7 +28,7 @@ struct net_address {
 int net_parse(const char *text, uint16_t default_port, struct net_address *ret);
 
 /* As net_parse, and look names up (getaddrinfo: seconds; call it through io_work). Sets up to limit addresses.
- * Returns how many, at least 1. Errors: those of net_parse; -CV_UNREACHABLE no such name or no answer. */
+ * Returns how many, at least 1. Errors: those of net_parse; -CV_UNREACHABLE no such name or no response. */
 int net_resolve(const char *text, uint16_t default_port, struct net_address *ret, int limit);
 
 /* As net_parse reads it; out has NET_TEXT_MAX bytes. Returns out. */

@@ -188,11 +188,11 @@ static uint32_t stop_tasks(struct job_pass *p, bool keep)
     uint32_t running = 0;
     for (unsigned i = 0; i < p->map.count; i++) {
         struct buf body cleanup(buf_fini) = {0};
-        struct msg_copy_stop_answer a;
+        struct msg_copy_stop_response a;
         if (p->map.members[i].up &&
             client_ask_worker(p->cv, p->map.members[i].worker, MSG_copy_stop, msg_copy_stop_desc(), &m, NULL, 0,
                               STOP_ASK_MS, &body) == 0 &&
-            msg_copy_stop_answer_decode(body.p, body.n, &a) == 0)
+            msg_copy_stop_response_decode(body.p, body.n, &a) == 0)
             running += a.running;
     }
     return running;
@@ -221,7 +221,7 @@ void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_j
 
 struct task {
     struct msg_copy_task ask;
-    struct msg_copy_task_answer answer;
+    struct msg_copy_task_response response;
     struct job_call call;
     uint64_t worker;
     uint64_t paid, counted; /* bytes: charged to the limit; shown as done */
@@ -250,7 +250,7 @@ static int allow(struct job_pass *p, struct task *t, uint64_t wanted, uint32_t w
 
 static void hear(struct job_pass *p, struct job_item *item, struct task *t)
 {
-    const struct msg_copy_task_answer *a = &t->answer;
+    const struct msg_copy_task_response *a = &t->response;
     const uint64_t bytes = max(t->counted, min(a->bytes, t->ask.from.size));
     job_run_count(p->run, item, &(struct rec_job_tally){.bytes = bytes - t->counted});
     t->counted = bytes;
@@ -264,7 +264,7 @@ static void hear(struct job_pass *p, struct job_item *item, struct task *t)
 static int task_follow(struct job_pass *p, struct job_item *item, struct task *t)
 {
     const uint64_t key = t->ask.from.inode ? t->ask.from.inode : hash_bytes(0, t->ask.name.p, t->ask.name.n);
-    const struct msg_copy_task_answer *a = &t->answer;
+    const struct msg_copy_task_response *a = &t->response;
     t->paid = 0;
     int r = allow(p, t, min(t->ask.from.size, (uint64_t)FIRST_BYTES), UINT32_MAX);
     while (r == 0) {
@@ -280,7 +280,7 @@ static int task_follow(struct job_pass *p, struct job_item *item, struct task *t
         }
     }
     if (r < 0) {
-        t->answer = (struct msg_copy_task_answer){.reason = TEXT("")};
+        t->response = (struct msg_copy_task_response){.reason = TEXT("")};
         return r;
     }
     job_run_refund(p->run, t->paid - min(t->paid, a->wanted));
@@ -329,19 +329,19 @@ static int task_run(struct job_pass *p, struct job_item *item, const struct file
                 .tag = tag_of(item, e),
                 .from = {e->inode, item->bytes, text_of(e->identity.etag), e->identity.mtime_ns, e->mtime_ns, e->mode,
                          e->uid, e->gid}},
-        .call = {MSG_copy_task, &t.ask, &t.answer},
+        .call = {MSG_copy_task, &t.ask, &t.response},
     };
     char why[JOB_WHY_SIZE];
     upload_find(p, &t.ask, t.upload);
     int r = task_follow(p, item, &t);
     for (unsigned i = 1; is_worth_another_try(r) && i < TRIES && !job_run_wait(p->run, PACE_MS); i++)
         r = task_follow(p, item, &t);
-    snprintf(why, sizeof(why), TEXT_FMT, TEXT_ARG(t.answer.reason));
+    snprintf(why, sizeof(why), TEXT_FMT, TEXT_ARG(t.response.reason));
     if (is_hopeless(p, r))
         job_run_stop(p->run, r, why);
     else if (r < 0 || (*why && is_new_remark(p, why)))
         job_run_note(p->run, item, r, "%s", why);
-    *ret_unchanged = t.answer.unchanged;
+    *ret_unchanged = t.response.unchanged;
     job_call_fini(&t.call);
     return r;
 }

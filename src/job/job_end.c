@@ -117,7 +117,7 @@ static int call(const struct job_end *e, struct call *c, char *why)
 {
     struct job_watch watch;
     c->op.watch = job_watch_init(&watch, e);
-    c->op.answer_ms = watch.deadline_ms;
+    c->op.response_ms = watch.deadline_ms;
     c->ufs = e->ufs;
     c->job.run = call_start;
     c->op.deadline_ns = clock_ns() + watch.deadline_ms * NS_PER_MS;

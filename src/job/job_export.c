@@ -11,9 +11,9 @@ static int export_begin(void *pass, struct job_item *item)
     struct msg_writeback_wait m = {.head = client_thread_head(), .inode = item->inode, .flags = WRITEBACK_HURRY};
     for (; !*client_thread.give_up; m.flags = 0) {
         struct buf body cleanup(buf_fini) = {0};
-        struct msg_writeback_wait_answer a;
+        struct msg_writeback_wait_response a;
         int r = client_ask(p->cv, MSG_writeback_wait, msg_writeback_wait_desc(), &m, 0, &body);
-        r = r ? r : msg_writeback_wait_answer_decode(body.p, body.n, &a);
+        r = r ? r : msg_writeback_wait_response_decode(body.p, body.n, &a);
         if (r == -ENODATA)
             return job_run_note(p->run, item, r, "its attachment does not write to a bucket: name one with --to URI");
         if (r < 0 || a.done)

@@ -5,9 +5,9 @@
 
 #define BATCH_MS 120000
 
-static void add_freed(uint64_t worker, const void *answer, void *arg)
+static void add_freed(uint64_t worker, const void *response, void *arg)
 {
-    const struct msg_free_answer *a = answer;
+    const struct msg_free_response *a = response;
     struct rec_job_tally *sum = arg;
     sum->bytes += a->freed_bytes;
     sum->unsaved_bytes += a->dirty_bytes;
@@ -15,9 +15,9 @@ static void add_freed(uint64_t worker, const void *answer, void *arg)
     sum->busy += a->busy;
 }
 
-static void add_unpinned(uint64_t worker, const void *answer, void *arg)
+static void add_unpinned(uint64_t worker, const void *response, void *arg)
 {
-    const struct msg_unpin_answer *a = answer;
+    const struct msg_unpin_response *a = response;
     struct rec_job_tally *sum = arg;
     sum->bytes += a->bytes;
 }
@@ -31,8 +31,8 @@ static int free_batch(void *pass, struct job_item **items, unsigned n)
         put_le64(packed[i], items[i]->inode);
     const struct text inodes = {(char *)packed, n * (uint32_t)sizeof(packed[0])};
     struct job_call c cleanup(job_call_fini) =
-        unpin ? (struct job_call){MSG_unpin, &(struct msg_unpin){inodes}, &(struct msg_unpin_answer){0}}
-              : (struct job_call){MSG_free, &(struct msg_free){inodes}, &(struct msg_free_answer){0}};
+        unpin ? (struct job_call){MSG_unpin, &(struct msg_unpin){inodes}, &(struct msg_unpin_response){0}}
+              : (struct job_call){MSG_free, &(struct msg_free){inodes}, &(struct msg_free_response){0}};
     struct rec_job_tally sum = {0};
     c.timeout_ms = BATCH_MS;
     int r = job_workers_ask_all(p, &c, unpin ? add_unpinned : add_freed, &sum);

@@ -19,9 +19,9 @@ static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
 {
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_catalog_page ask = {.head = client_thread_head(), .inode = inode};
-    struct msg_catalog_page_answer a;
+    struct msg_catalog_page_response a;
     if (client_ask(cv, MSG_catalog_page, msg_catalog_page_desc(), &ask, 0, &body) < 0 ||
-        msg_catalog_page_answer_decode(body.p, body.n, &a) < 0)
+        msg_catalog_page_response_decode(body.p, body.n, &a) < 0)
         return;
     rec_for_each (catalog_entry, e, &a.entries)
         if (e.attr.inode / CATALOG_PAGE_INODES == l->page && e.layout_flags & LAYOUT_READ_ONLY)

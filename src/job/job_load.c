@@ -173,7 +173,7 @@ static int fill_patiently(struct job_pass *p, const struct part *part, const str
 {
     uint64_t moved_ms = part->error ? part->asked_ms : clock_ms();
     for (unsigned failures = 0, attempt = 0;; attempt++) {
-        struct msg_block_fill_answer a = {0};
+        struct msg_block_fill_response a = {0};
         struct job_call c cleanup(job_call_fini) = {MSG_block_fill, m, &a};
         const int r = !attempt && part->error ? part->error : fill_in_lane(p, part, &c);
         *fetched += part->worker ? a.missed : a.filled; /* many wait for one fetch */
@@ -226,13 +226,13 @@ static int load_part(void *pass, struct job_item *item, uint32_t number)
 }
 
 /* After an error the item keeps its part. A lost or a full worker is then asked again without counting this attempt. */
-static void take_answer(struct job_pass *p, struct job_item *item, const struct client_question *q)
+static void take_response(struct job_pass *p, struct job_item *item, const struct client_question *q)
 {
     struct part *part = item->data;
-    struct msg_block_fill_answer a = {0};
+    struct msg_block_fill_response a = {0};
     int r = q->result;
     if (r == 0 || r == -CV_STORE_WORKS)
-        r = msg_block_fill_answer_decode(q->answer.p, q->answer.n, &a) ?: q->result;
+        r = msg_block_fill_response_decode(q->response.p, q->response.n, &a) ?: q->result;
     job_run_count(p->run, item, &(struct rec_job_tally){.moved_bytes = a.filled});
     part->error = job_workers_is_loss(r) || r == -CV_NO_SPACE ? 0 : r;
     item->parts = r < 0;
@@ -260,8 +260,8 @@ static int load_group(void *pass, struct job_item **items, unsigned n)
     }
     const int r = count ? client_ask_workers(p->cv, MSG_block_fill, questions, count, BLOCK_MS) : 0;
     for (unsigned i = 0; r == 0 && i < count; i++) {
-        take_answer(p, asked[i], &questions[i]);
-        buf_fini(&questions[i].answer);
+        take_response(p, asked[i], &questions[i]);
+        buf_fini(&questions[i].response);
     }
     return r;
 }
@@ -275,7 +275,7 @@ static int admit_pin(struct job_pass *p, struct job_item *item)
         if (part.begin == part.end)
             continue;
         const struct msg_block_verify m = {.block = part.place.block, .count = chunks_of(0, part.end)};
-        struct msg_block_verify_answer a;
+        struct msg_block_verify_response a;
         struct job_call c cleanup(job_call_fini) = {MSG_block_verify, &m, &a};
         int r = ask_holder(p, &part, &c);
         if (r < 0)
@@ -332,7 +332,7 @@ static int verify_part(void *pass, struct job_item *item, uint32_t number)
                                        .first = part->begin / CHUNK,
                                        .count = chunks_of(part->begin, part->end),
                                        .deep = p->began.job.kind == JOB_VERIFY && !(p->began.job.flags & JOB_QUICK)};
-    struct msg_block_verify_answer a;
+    struct msg_block_verify_response a;
     struct job_call c cleanup(job_call_fini) = {MSG_block_verify, &m, &a};
     int r = m.deep ? job_run_pace(p->run, part->end - part->begin, UINT32_MAX) : 0;
     r = r ? r : ask_holder(p, part, &c);

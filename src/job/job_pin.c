@@ -19,9 +19,9 @@ struct pin_count {
     uint8_t inodes[JOB_BATCH_MAX][sizeof(uint64_t)];
 };
 
-static void add_pinned(uint64_t worker, const void *answer, void *arg)
+static void add_pinned(uint64_t worker, const void *response, void *arg)
 {
-    const struct msg_presence_answer *a = answer;
+    const struct msg_presence_response *a = response;
     struct pin_count *c = arg;
     rec_for_each (presence, file, &a->inodes)
         c->bytes += file.flags & BLOCK_PINNED ? file.cached_bytes - file.dirty_bytes : 0;
@@ -30,8 +30,8 @@ static void add_pinned(uint64_t worker, const void *answer, void *arg)
 static int count_batch(struct pin_count *c)
 {
     const struct msg_presence m = {{(const char *)c->inodes, c->count * (uint32_t)sizeof(*c->inodes)}};
-    struct msg_presence_answer answer;
-    struct job_call call cleanup(job_call_fini) = {MSG_presence, &m, &answer};
+    struct msg_presence_response response;
+    struct job_call call cleanup(job_call_fini) = {MSG_presence, &m, &response};
     c->count = 0;
     return m.inodes.n ? job_workers_ask_all(c->pass, &call, add_pinned, c) : 0;
 }

@@ -27,17 +27,17 @@ int job_record_set(struct job_record *r, const struct rec_job *job)
     return rec_job_decode(body.p, body.n, &r->job);
 }
 
-static int list(struct curvine *cv, uint64_t after, uint32_t max, struct buf *body, struct msg_job_list_answer *ret)
+static int list(struct curvine *cv, uint64_t after, uint32_t max, struct buf *body, struct msg_job_list_response *ret)
 {
     struct msg_job_list m = {.head = client_thread_head(), .after = after, .max = max};
     int r = client_ask(cv, MSG_job_list, msg_job_list_desc(), &m, ASK_MS, body);
-    return r < 0 ? r : msg_job_list_answer_decode(body->p, body->n, ret);
+    return r < 0 ? r : msg_job_list_response_decode(body->p, body->n, ret);
 }
 
 int job_record_get(struct curvine *cv, uint64_t id, struct job_record *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_job_list_answer a;
+    struct msg_job_list_response a;
     int r = list(cv, id - 1, 1, &body, &a);
     if (r < 0)
         return r;
@@ -49,7 +49,7 @@ int job_record_get(struct curvine *cv, uint64_t id, struct job_record *ret)
 
 int job_record_each(struct curvine *cv, int (*each)(const struct rec_job *job, void *arg), void *arg)
 {
-    struct msg_job_list_answer a = {.more = 1};
+    struct msg_job_list_response a = {.more = 1};
     for (uint64_t after = 0; a.more;) {
         struct buf body cleanup(buf_fini) = {0};
         int r = list(cv, after, 0, &body, &a);
@@ -69,10 +69,10 @@ int job_record_put(struct curvine *cv, struct rec_job *job, uint32_t page, struc
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_job_put m = {.head = client_thread_head(), .job = *job, .page = page, .content = content};
-    struct msg_job_put_answer a;
+    struct msg_job_put_response a;
     m.job.version++;
     int r = client_ask(cv, MSG_job_put, msg_job_put_desc(), &m, ASK_MS, &body);
-    r = r ? r : msg_job_put_answer_decode(body.p, body.n, &a);
+    r = r ? r : msg_job_put_response_decode(body.p, body.n, &a);
     if (r < 0)
         return r;
     job->id = a.id;
@@ -83,11 +83,11 @@ int job_record_put(struct curvine *cv, struct rec_job *job, uint32_t page, struc
 /* The parameters borrow from *body afterwards. An older master stores them as they are. */
 static int seal(struct curvine *cv, struct wire_list *params, struct buf *body)
 {
-    struct msg_seal_params_answer a;
+    struct msg_seal_params_response a;
     if (!params->count)
         return 0;
     int r = client_ask(cv, MSG_seal_params, msg_seal_params_desc(), &(struct msg_seal_params){*params}, ASK_MS, body);
-    r = r ? r : msg_seal_params_answer_decode(body->p, body->n, &a);
+    r = r ? r : msg_seal_params_response_decode(body->p, body->n, &a);
     if (r == 0)
         *params = a.params;
     return r == -CV_UNKNOWN_MESSAGE ? 0 : r;
@@ -127,9 +127,9 @@ static int append_page(struct curvine *cv, uint64_t id, uint32_t page, struct bu
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_job_page m = {.head = client_thread_head(), .id = id, .page = page};
-    struct msg_job_page_answer a;
+    struct msg_job_page_response a;
     int r = client_ask(cv, MSG_job_page, msg_job_page_desc(), &m, ASK_MS, &body);
-    r = r ? r : msg_job_page_answer_decode(body.p, body.n, &a);
+    r = r ? r : msg_job_page_response_decode(body.p, body.n, &a);
     return r ? r : buf_append(out, a.content.p, a.content.n);
 }
 

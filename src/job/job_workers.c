@@ -8,11 +8,11 @@
 #include "client/rpc/client_ask.h"
 #include "job/job_pass.h"
 
-#define MAP_MS     1000 /* an older map is fetched again */
-#define AGAIN_MS   200
-#define LOST_MS    120000 /* for a worker that the master hears and we do not reach */
-#define OWNERS_MAX 16
-#define ANSWER_BIT 0x8000
+#define MAP_MS       1000 /* an older map is fetched again */
+#define AGAIN_MS     200
+#define LOST_MS      120000 /* for a worker that the master hears and we do not reach */
+#define OWNERS_MAX   16
+#define RESPONSE_BIT 0x8000
 
 int job_workers_refresh(struct job_pass *p)
 {
@@ -87,9 +87,9 @@ int job_workers_ask(struct job_pass *p, uint64_t worker, struct job_call *c)
         int r = client_ask_worker(p->cv, worker, c->type, message_desc(c->type), c->message, NULL, 0, c->timeout_ms,
                                   &c->body);
         if (r == -CV_STORE_WORKS)
-            return wire_decode(message_desc(c->type | ANSWER_BIT), c->body.p, c->body.n, c->answer) ?: r;
+            return wire_decode(message_desc(c->type | RESPONSE_BIT), c->body.p, c->body.n, c->response) ?: r;
         if (!job_workers_is_loss(r))
-            return r ? r : wire_decode(message_desc(c->type | ANSWER_BIT), c->body.p, c->body.n, c->answer);
+            return r ? r : wire_decode(message_desc(c->type | RESPONSE_BIT), c->body.p, c->body.n, c->response);
         r = bear_loss(p, worker, &since_ms);
         if (r < 0)
             return r;
@@ -130,7 +130,7 @@ static uint64_t worker_after(struct job_pass *p, uint64_t after)
 }
 
 int job_workers_ask_all(struct job_pass *p, struct job_call *c,
-                        void (*each)(uint64_t worker, const void *answer, void *arg), void *arg)
+                        void (*each)(uint64_t worker, const void *response, void *arg), void *arg)
 {
     for (uint64_t since_ms = 0;;) {
         bool any = false;
@@ -139,7 +139,7 @@ int job_workers_ask_all(struct job_pass *p, struct job_call *c,
             if (r < 0 && r != -CV_NO_WORKER)
                 return r;
             if (r == 0)
-                each(worker, c->answer, arg);
+                each(worker, c->response, arg);
             any |= r == 0;
         }
         int r = any ? 0 : bear_loss(p, 0, &since_ms);
@@ -148,9 +148,9 @@ int job_workers_ask_all(struct job_pass *p, struct job_call *c,
     }
 }
 
-static void add_look(uint64_t worker, const void *answer, void *arg)
+static void add_look(uint64_t worker, const void *response, void *arg)
 {
-    const struct msg_cache_look_answer *a = answer;
+    const struct msg_cache_look_response *a = response;
     struct job_cache_look *sum = arg;
     sum->members += hash_u64(worker ^ a->life);
     sum->evictions += a->evicted_bytes;
@@ -161,7 +161,7 @@ static void add_look(uint64_t worker, const void *answer, void *arg)
 int job_workers_look(struct job_pass *p, bool pins, struct job_cache_look *ret)
 {
     struct job_cache_look sum = {.evictions = 1};
-    struct msg_cache_look_answer a;
+    struct msg_cache_look_response a;
     struct job_call c cleanup(job_call_fini) = {MSG_cache_look, &(struct msg_cache_look){.pins = pins}, &a};
     int r = job_workers_ask_all(p, &c, add_look, &sum);
     if (r < 0 && r != -CV_UNKNOWN_MESSAGE) /* an older worker: the map is all we know */

@@ -171,7 +171,7 @@ static bool is_in_doubt(struct locks *t, struct locker *holder, uint64_t *questi
 
 /* w: the request has waited before. */
 static int acquire(struct locks *t, struct locker *k, const struct msg_lock *msg, struct lock_waiter *w,
-                   struct msg_lock_answer *ret)
+                   struct msg_lock_response *ret)
 {
     const struct rec_lock *l = &msg->lock;
     const struct lock_holder *blocker = lock_table_blocker(&t->table, &k->account, l, &ret->other);
@@ -200,7 +200,7 @@ static int acquire(struct locks *t, struct locker *k, const struct msg_lock *msg
     return 0;
 }
 
-int locks_request(struct locks *t, struct locker *k, const struct msg_lock *msg, struct msg_lock_answer *ret)
+int locks_request(struct locks *t, struct locker *k, const struct msg_lock *msg, struct msg_lock_response *ret)
 {
     const struct rec_lock *l = &msg->lock;
     struct lock_waiter *w = waiter_find(t, k, msg);

@@ -73,4 +73,4 @@ static inline struct locker *locker_of(const struct lock_holder *h)
 struct lock_queue *lock_queue_find(const struct locks *t, uint64_t inode);
 
 /* Carry out a valid MSG lock of the current round. Errors: -EDEADLK, -ENOLCK, -ENOMEM. */
-int locks_request(struct locks *t, struct locker *k, const struct msg_lock *msg, struct msg_lock_answer *ret);
+int locks_request(struct locks *t, struct locker *k, const struct msg_lock *msg, struct msg_lock_response *ret);

@@ -18,7 +18,7 @@
 #define REPORT_BYTES_MAX 65536 /* the leader ignores longer ones */
 
 /* Where an operation's time is measured. */
-#define LAYER_MOUNT   "mount"   /* cv-fuse: from the kernel's request to the answer */
+#define LAYER_MOUNT   "mount"   /* cv-fuse: from the kernel's request to the response */
 #define LAYER_LIBRARY "library" /* libcurvine: content that was not at hand */
 #define LAYER_CALL    "call"    /* libcurvine: a request to the master, with network and retries */
 #define LAYER_MASTER  "master"

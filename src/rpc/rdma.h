@@ -7,11 +7,11 @@
  *                 <-- HELLO: its provider --
  *                 -- rdma_offer: address, window -->   writes a token into the window
  *                 <-- rdma_verdict --
- *                 -- request with a window -->         reads the request's data from it, or writes the answer's data into it
+ *                 -- request with a window -->         reads the request's data from it, or writes the response's data into it
  *                 <-- answer --
  *
  * Only the server starts transfers, so it exposes no memory. A window is a slot of the client's pool, never a caller's buffer. The client
- * uses a slot again only after its answer, so the server also answers cancelled requests. A call whose transfer fails is sent again
+ * uses a slot again only after its response, so the server also answers cancelled requests. A call whose transfer fails is sent again
  * without a window, and the connection then rests from RDMA.
  *
  * Slots are locked in memory. They take up to half of worker.buffer_bytes, or a quarter of a client's memory_bytes.
@@ -29,7 +29,7 @@
 #define RDMA_BYTES_MAX  (1u << 20)
 #define RDMA_REASON_MAX 160
 
-/* On the wire, as the lowest bits of hello_answer.features. */
+/* On the wire, as the lowest bits of hello_response.features. */
 enum rdma_provider { RDMA_OFF, RDMA_VERBS, RDMA_EFA, RDMA_TCP };
 #define RDMA_FEATURE_PROVIDER 15u
 #define RDMA_FEATURE_WITHHELD 16u /* this connection has TLS, and nothing may leave in clear */

@@ -281,8 +281,8 @@ static void post(struct endpoint *e, struct slot *s)
     const struct fi_rma_iov there = {w->address, w->length, w->key};
     void *desc = fi_mr_desc(s->mr);
     const struct fi_msg_rma m = {&here, &desc, 1, s->path->peer->entry, &there, 1, &s->context};
-    const ssize_t r = w->for_answer ? fi_writemsg(e->ep, &m, FI_COMPLETION | FI_DELIVERY_COMPLETE)
-                                    : fi_readmsg(e->ep, &m, FI_COMPLETION);
+    const ssize_t r = w->for_response ? fi_writemsg(e->ep, &m, FI_COMPLETION | FI_DELIVERY_COMPLETE)
+                                      : fi_readmsg(e->ep, &m, FI_COMPLETION);
     if (r == 0) {
         list_remove(&s->link);
         list_push_back(&e->posted, &s->link);

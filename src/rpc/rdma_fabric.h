@@ -42,7 +42,7 @@ void rdma_slot_give_back(struct rdma_slot *s); /* NULL is fine */
 void rdma_slot_abandon(struct rdma_slot *s);
 const char *rdma_slot_failure(int error);
 
-/* Read s->window, or write it if it is for an answer. done() runs once, later. After an error the slot is gone. */
+/* Read s->window, or write it if it is for a response. done() runs once, later. After an error the slot is gone. */
 void rdma_slot_transfer(struct rdma_slot *s, void (*done)(void *arg, int result), void *arg);
 
 /* For rdma_last_failure(). */

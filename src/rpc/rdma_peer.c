@@ -129,7 +129,7 @@ struct rdma_transfer *rdma_transfer_free(struct rdma_transfer *t)
         return NULL;
     rdma_slot_give_back(t->slot);
     rdma_path_unref(t->path);
-    buf_fini(&t->answer);
+    buf_fini(&t->response);
     free(t);
     return NULL;
 }

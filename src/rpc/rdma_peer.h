@@ -20,7 +20,7 @@ struct rdma_transfer {
     struct rdma_slot *slot;
     void (*done)(void *arg, int result); /* once, later. -EAGAIN: the window was not touched */
     void *arg;
-    struct buf answer; /* its body, while the data is on its way */
+    struct buf response; /* its body, while the data is on its way */
     uint64_t index;
 
     /* Private. */

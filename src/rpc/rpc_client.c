@@ -40,7 +40,7 @@ struct place {
     struct rpc_call *call; /* NULL: free */
     uint32_t generation;   /* counts its uses */
     uint32_t next_free;
-    bool late;              /* call is gone, its answer is awaited */
+    bool late;              /* call is gone, its response is awaited */
     struct rdma_slot *slot; /* the server may use it until it answers, also if the call is gone */
 };
 
@@ -195,7 +195,7 @@ static uint64_t request_id(const struct rpc_client *c, uint32_t place)
     return (uint64_t)c->places[place].generation << 32 | place;
 }
 
-/* The call is given up: tell the server, or wait for what it says. An answer under way finds another generation in the place. */
+/* The call is given up: tell the server, or wait for what it says. A response under way finds another generation in the place. */
 static void abandon_place(struct rpc_call *call)
 {
     struct rpc_client *c = call->client;
@@ -356,9 +356,9 @@ static void send_kept(struct rpc_client *c, struct rpc_call *call)
     free(take(call->body));
 }
 
-static uint32_t answer_bytes(const struct rpc_call *call)
+static uint32_t response_bytes(const struct rpc_call *call)
 {
-    return receives(call) ? call->loan->into_n : call->answer_bytes;
+    return receives(call) ? call->loan->into_n : call->response_bytes;
 }
 
 /* Its message is kept. */
@@ -372,7 +372,7 @@ static void send_window(struct rpc_client *c, struct rpc_call *call, uint64_t in
         return fail_later(call, r);
     }
     c->places[call->place].slot = slot;
-    slot->window.for_answer = !call->data_n;
+    slot->window.for_response = !call->data_n;
     if (call->data_n)
         memcpy(slot->bytes, data, call->data_n);
     struct frame_header header = header_of(c, call, index);
@@ -389,7 +389,7 @@ void rpc_client_call_body(struct rpc_client *c, struct rpc_call *call, uint16_t 
     if (c->closing)
         return fail_later(call, -CV_UNREACHABLE);
     struct rdma_slot *slot =
-        call->late || c->state != CLIENT_READY ? NULL : rdma_caller_slot(&c->rdma, data_n ?: answer_bytes(call));
+        call->late || c->state != CLIENT_READY ? NULL : rdma_caller_slot(&c->rdma, data_n ?: response_bytes(call));
     if (c->state == CLIENT_READY && !slot)
         return send_body(c, call, index, body, n, data, data_n);
     if (!keep_message(call, index, body, n, data, data_n))
@@ -403,7 +403,7 @@ void rpc_client_call_body(struct rpc_client *c, struct rpc_call *call, uint16_t 
 void rpc_client_call(struct rpc_client *c, struct rpc_call *call, uint16_t type, const struct wire_desc *desc,
                      const void *record, uint64_t deadline_ns)
 {
-    if (c->state == CLIENT_READY && (c->rdma.state == RDMA_UNUSED || answer_bytes(call) < RDMA_BYTES_MIN)) {
+    if (c->state == CLIENT_READY && (c->rdma.state == RDMA_UNUSED || response_bytes(call) < RDMA_BYTES_MIN)) {
         begin(c, call, type, deadline_ns);
         int r = place_take(c, call);
         if (r < 0) {
@@ -456,31 +456,31 @@ static void send_waiting(struct rpc_client *c)
         send_kept(c, list_entry(e, struct rpc_call, link));
 }
 
-static void report(struct rpc_client *c, int error, const struct msg_hello_answer *answer)
+static void report(struct rpc_client *c, int error, const struct msg_hello_response *response)
 {
     if (c->options.state)
-        c->options.state(c, error, answer, c->reason, c->options.user);
+        c->options.state(c, error, response, c->reason, c->options.user);
 }
 
 /* The other end's HELLO. */
 static void on_greeted(struct rpc_client *c, const struct rpc_frame *f)
 {
-    struct msg_hello_answer answer;
-    int r = f->header.type != MSG_hello_answer ? -CV_BAD_MESSAGE
-                                               : msg_hello_answer_decode(f->body, f->header.body_len, &answer);
+    struct msg_hello_response response;
+    int r = f->header.type != MSG_hello_response ? -CV_BAD_MESSAGE
+                                                 : msg_hello_response_decode(f->body, f->header.body_len, &response);
     if (r == 0 && f->header.aux) {
         r = -(int)f->header.aux;
-        snprintf(c->reason, sizeof(c->reason), TEXT_FMT, TEXT_ARG(answer.reason));
+        snprintf(c->reason, sizeof(c->reason), TEXT_FMT, TEXT_ARG(response.reason));
     }
     if (r == 0)
-        r = rpc_hello_accept(&c->options.self, &answer);
+        r = rpc_hello_accept(&c->options.self, &response);
     if (r == -CV_WRONG_CLUSTER && c->options.node) {
         r = -CV_UNREACHABLE;
         snprintf(c->reason, sizeof(c->reason), "a node of another cluster answers there");
     }
-    if (r == 0 && c->options.node && answer.node && answer.node != c->options.node) {
+    if (r == 0 && c->options.node && response.node && response.node != c->options.node) {
         r = -CV_UNREACHABLE;
-        snprintf(c->reason, sizeof(c->reason), "node %016llx answers there", (unsigned long long)answer.node);
+        snprintf(c->reason, sizeof(c->reason), "node %016llx answers there", (unsigned long long)response.node);
     }
     if (r < 0) {
         rpc_conn_close(c->conn, r);
@@ -491,13 +491,13 @@ static void on_greeted(struct rpc_client *c, const struct rpc_frame *f)
         loop_timer_start(c->loop, &c->timer, loop_now(c->loop) + descriptors_idle_ns(0));
     c->state = CLIENT_READY;
     c->reason[0] = '\0';
-    rdma_caller_init(&c->rdma, c->loop, c->conn, c->options.rdma, answer.features);
-    report(c, 0, &answer);
+    rdma_caller_init(&c->rdma, c->loop, c->conn, c->options.rdma, response.features);
+    report(c, 0, &response);
     if (c->state == CLIENT_READY)
         send_waiting(c);
 }
 
-static void take_answer(struct rpc_client *c, uint32_t i, const struct rpc_frame *f)
+static void take_response(struct rpc_client *c, uint32_t i, const struct rpc_frame *f)
 {
     if (c->places[i].late) {
         place_release(c, i);
@@ -519,7 +519,7 @@ static void take_answer(struct rpc_client *c, uint32_t i, const struct rpc_frame
     call_end(call, r, f);
 }
 
-static void take_window_answer(struct rpc_client *c, uint32_t i, struct rpc_frame f)
+static void take_window_response(struct rpc_client *c, uint32_t i, struct rpc_frame f)
 {
     struct rpc_call *call = c->places[i].call;
     struct rdma_slot *slot = c->places[i].slot;
@@ -534,7 +534,7 @@ static void take_window_answer(struct rpc_client *c, uint32_t i, struct rpc_fram
     if (error && error != -EAGAIN)
         rdma_caller_fail(&c->rdma, take(slot), error);
     if (call && !error)
-        take_answer(c, i, &f);
+        take_response(c, i, &f);
     else
         place_release(c, i);
     if (call && error) {
@@ -544,15 +544,15 @@ static void take_window_answer(struct rpc_client *c, uint32_t i, struct rpc_fram
     rdma_slot_give_back(slot);
 }
 
-static void on_answer(struct rpc_client *c, const struct rpc_frame *f)
+static void on_response(struct rpc_client *c, const struct rpc_frame *f)
 {
     uint32_t i = (uint32_t)f->header.request_id;
     if (i >= c->place_count || c->places[i].generation != f->header.request_id >> 32)
         return; /* given up meanwhile */
     if (c->places[i].slot)
-        take_window_answer(c, i, *f);
+        take_window_response(c, i, *f);
     else
-        take_answer(c, i, f);
+        take_response(c, i, f);
 }
 
 static uint8_t *on_place(struct rpc_conn *conn, const struct frame_header *header, void *user, struct rpc_release **ret)
@@ -560,7 +560,7 @@ static uint8_t *on_place(struct rpc_conn *conn, const struct frame_header *heade
     const struct rpc_client *c = user;
     const uint32_t i = (uint32_t)header->request_id;
     struct rpc_call *call = i < c->place_count && request_id(c, i) == header->request_id ? c->places[i].call : NULL;
-    if (!call || !receives(call) || header->data_len > call->loan->into_n || !(header->flags & FRAME_ANSWER))
+    if (!call || !receives(call) || header->data_len > call->loan->into_n || !(header->flags & FRAME_RESPONSE))
         return NULL;
     call->loan->call = call;
     *ret = &call->loan->release;
@@ -575,8 +575,8 @@ static void on_frame(struct rpc_conn *conn, const struct rpc_frame *f, void *use
     c->heard_ns = loop_now(c->loop);
     if (c->state == CLIENT_GREETING)
         on_greeted(c, f);
-    else if (f->header.flags & FRAME_ANSWER)
-        on_answer(c, f);
+    else if (f->header.flags & FRAME_RESPONSE)
+        on_response(c, f);
     else if (f->header.type == MSG_rdma_verdict)
         rdma_caller_take_verdict(&c->rdma, f);
     else if (f->header.flags & FRAME_ONE_WAY && c->options.one_way)

@@ -16,7 +16,7 @@ struct rpc_client;
 
 /* Memory that a call uses in place until its done(), however it ends. */
 struct rpc_loan {
-    uint8_t *into;   /* for the data of the answer. NULL: the data of rpc_client_call_body() is lent instead */
+    uint8_t *into;   /* for the data of the response. NULL: the data of rpc_client_call_body() is lent instead */
     uint32_t into_n; /* more are -CV_BAD_MESSAGE */
 
     /* Private. */
@@ -31,11 +31,11 @@ struct rpc_call {
      *   -CV_UNREACHABLE  never sent: no connection          -CV_CLOSED    sent, the connection broke: outcome unknown
      *   -CV_DEADLINE     sent or not; outcome unknown       -CV_CANCELLED by rpc_client_cancel(); outcome unknown
      *   -CV_BUSY         never sent: 65536 calls in flight, or 32 MiB the server has not taken
-     * f: the answer; NULL when there was none. The call may be reused or freed in it. */
+     * f: the response; NULL when there was none. The call may be reused or freed in it. */
     void (*done)(struct rpc_call *call, int result, const struct rpc_frame *f);
     struct rpc_loan *loan; /* may be NULL */
-    bool late; /* given up when it was sent: the server is not told, and its answer goes to options.late() */
-    uint32_t answer_bytes; /* without a loan: the data that the answer may have, so that it can come by RDMA */
+    bool late; /* given up when it was sent: the server is not told, and its response goes to options.late() */
+    uint32_t response_bytes; /* without a loan: the data that the response may have, so that it can come by RDMA */
 
     /* Private. */
     int result;
@@ -85,9 +85,9 @@ struct rpc_client_options {
 
     /* The connection is there (error 0; answer of the other end) or lost or could not be made (a code; reason: the other
      * end's words, or ""). May be NULL. */
-    void (*state)(struct rpc_client *c, int error, const struct msg_hello_answer *answer, const char *reason,
+    void (*state)(struct rpc_client *c, int error, const struct msg_hello_response *response, const char *reason,
                   void *user);
-    /* The answer of a call with `late` that was given up meanwhile. None comes when the connection is lost. NULL: ignored. */
+    /* The response of a call with `late` that was given up meanwhile. None comes when the connection is lost. NULL: ignored. */
     void (*late)(struct rpc_client *c, const struct rpc_frame *f, void *user);
     /* A one-way frame from the other end. NULL: ignored. */
     void (*one_way)(struct rpc_client *c, const struct rpc_frame *f, void *user);
@@ -131,6 +131,6 @@ int rpc_client_tell(struct rpc_client *c, uint16_t type, const struct wire_desc 
 /* done runs soon with -CV_CANCELLED, unless it was faster. The server is told. */
 void rpc_client_cancel(struct rpc_call *call);
 
-/* From done(): keep body and data of this answer. Returns what to give to rpc_buffer_free() in the end, or NULL: the answer
+/* From done(): keep body and data of this answer. Returns what to give to rpc_buffer_free() in the end, or NULL: the response
  * is too small to have a buffer of its own, copy it. */
 uint8_t *rpc_client_take_buffer(struct rpc_client *c);

@@ -19,7 +19,7 @@
 #define BY_CLIENT "handshake, client"
 #define BY_SERVER "handshake, server"
 
-enum step { AWAIT_GREETING, AWAIT_CHALLENGE, AWAIT_TLS, AWAIT_PROOF, AWAIT_VERDICT, AWAIT_ANSWER, DONE };
+enum step { AWAIT_GREETING, AWAIT_CHALLENGE, AWAIT_TLS, AWAIT_PROOF, AWAIT_VERDICT, AWAIT_RESPONSE, DONE };
 
 struct handshake {
     struct rpc_guard guard;
@@ -192,13 +192,15 @@ static void refuse_older(struct handshake *h)
 {
     const struct text why = needs_tls(h) ? TEXT("the cluster requires TLS and a key: upgrade this program")
                                          : TEXT("the cluster is closed: upgrade this program, and give it a key");
-    const struct frame_header header = {
-        .type = MSG_hello_answer, .flags = FRAME_ANSWER, .request_id = h->greeting.request_id, .aux = CV_AUTH_FAILED};
+    const struct frame_header header = {.type = MSG_hello_response,
+                                        .flags = FRAME_RESPONSE,
+                                        .request_id = h->greeting.request_id,
+                                        .aux = CV_AUTH_FAILED};
     if (h->o.greeting == MSG_hello)
-        (void)rpc_conn_send(h->conn, &header, msg_hello_answer_desc(), &(struct msg_hello_answer){.reason = why});
+        (void)rpc_conn_send(h->conn, &header, msg_hello_response_desc(), &(struct msg_hello_response){.reason = why});
     else
-        (void)send_step(h, MSG_peer_hello_answer,
-                        &(struct msg_peer_hello_answer){.error = CV_AUTH_FAILED, .reason = why});
+        (void)send_step(h, MSG_peer_hello_response,
+                        &(struct msg_peer_hello_response){.error = CV_AUTH_FAILED, .reason = why});
     audit(h, needs_tls(h) ? -CV_TLS_NEEDED : -CV_KEY_NEEDED, TEXT(""));
     rpc_conn_finish(h->conn, -CV_AUTH_FAILED);
 }
@@ -334,7 +336,7 @@ static bool find_detour(struct handshake *h, struct text socket)
     return h->detour[0];
 }
 
-static int on_answer(struct handshake *h, const struct rpc_frame *f)
+static int on_response(struct handshake *h, const struct rpc_frame *f)
 {
     if (needs_proof(h) && !has_proved(h))
         return -CV_PEER_UNPROVEN;
@@ -348,7 +350,7 @@ static int on_challenge(struct handshake *h, const struct rpc_frame *f)
 {
     struct msg_auth_challenge m;
     if (f->header.type != MSG_auth_challenge)
-        return on_answer(h, f);
+        return on_response(h, f);
     int r = decode(f, MSG_auth_challenge, &m);
     r = r ? r : note(h, f->body, f->header.body_len);
     if (r < 0)
@@ -367,7 +369,7 @@ static int on_verdict(struct handshake *h, const struct rpc_frame *f)
     int r = decode(f, MSG_auth_verdict, &m);
     if (r < 0 || m.error)
         return r == 0 && m.error <= INT16_MAX ? -(int)m.error : -CV_BAD_MESSAGE;
-    h->step = AWAIT_ANSWER;
+    h->step = AWAIT_RESPONSE;
     if (!h->key.id[0])
         return 0;
     r = note(h, &m.access, 1);
@@ -389,7 +391,7 @@ static void on_frame(struct rpc_guard *guard, const struct rpc_frame *f)
     case AWAIT_CHALLENGE: r = on_challenge(h, f); break;
     case AWAIT_PROOF: r = on_proof(h, f); break;
     case AWAIT_VERDICT: r = on_verdict(h, f); break;
-    case AWAIT_ANSWER: r = on_answer(h, f); break;
+    case AWAIT_RESPONSE: r = on_response(h, f); break;
     default: break;
     }
     if (r < 0)

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The handshake of every connection between clients, masters, workers and journals. It stands between the greeting (hello, or peer_hello
- * of a journal) and its answer, and ends with a principal. The owner of the connection sees only the greeting and the answer.
+ * of a journal) and its response, and ends with a principal. The owner of the connection sees only the greeting and the response.
  *
  *      who connects                                    who accepts
- *        greeting, with a nonce ---------------------->    nothing to prove, or an older program: the answer at once
+ *        greeting, with a nonce ---------------------->    nothing to prove, or an older program: the response at once
  *        <---------------------- auth_challenge: a nonce
  *        <========== TLS 1.3 begins, if the challenge says so ==========>
  *        auth_proof: id of a key, HMAC --------------->    checks it, and asks its owner about a client key
  *        <---------------------- auth_verdict: HMAC
- *        <---------------------- the answer to the greeting
+ *        <---------------------- the response to the greeting
  *
  * This is mutual authentication in three passes (ISO/IEC 9798-4). Both proofs cover the greeting, the challenge and the binding of the TLS
  * session (RFC 9266). So a proof is of no use on another connection, and nobody in between can take TLS away.
@@ -38,7 +38,7 @@ struct rpc_accept {
  * to refuse. Errors: -ENOMEM. */
 int rpc_handshake_accept(struct loop *loop, struct rpc_conn *c, const struct rpc_accept *options);
 
-/* Send the greeting on a new connection; its field nonce is filled in. The first frame that comes is the answer. address: as it was dialed.
+/* Send the greeting on a new connection; its field nonce is filled in. The first frame that comes is the response. address: as it was dialed.
  * Errors: those of rpc_conn_send(). */
 int rpc_handshake_connect(struct loop *loop, struct rpc_conn *c, struct auth_ring *ring, const char *address,
                           const struct frame_header *header, const void *greeting);

@@ -24,9 +24,9 @@ static bool cluster_fits(const struct rpc_self *self, struct text other)
     return other.n == 0 || !cluster_known(self->cluster) || (other.n == 16 && memcmp(other.p, self->cluster, 16) == 0);
 }
 
-int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, struct msg_hello_answer *answer)
+int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, struct msg_hello_response *response)
 {
-    *answer = (struct msg_hello_answer){
+    *response = (struct msg_hello_response){
         .version = min(hello->version_max, (uint16_t)RPC_VERSION_MAX),
         .role = (uint8_t)self->role,
         .node = self->node,
@@ -35,28 +35,29 @@ int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, 
         .program = text_of(self->program),
     };
     if (hello->version_min > RPC_VERSION_MAX || hello->version_max < RPC_VERSION_MIN) {
-        answer->reason = hello->version_min > RPC_VERSION_MAX ? TEXT("your protocol is newer: upgrade the server first")
-                                                              : TEXT("your protocol is too old: upgrade the client");
+        response->reason = hello->version_min > RPC_VERSION_MAX
+                               ? TEXT("your protocol is newer: upgrade the server first")
+                               : TEXT("your protocol is too old: upgrade the client");
         return -EPROTONOSUPPORT;
     }
     if (!cluster_fits(self, hello->cluster)) {
-        answer->reason = TEXT("you belong to another cluster: check the address");
+        response->reason = TEXT("you belong to another cluster: check the address");
         return -CV_WRONG_CLUSTER;
     }
     if (hello->incarnation && self->incarnation && hello->incarnation != self->incarnation) {
-        answer->reason = TEXT("the cluster was restored since: restart to join its new incarnation");
+        response->reason = TEXT("the cluster was restored since: restart to join its new incarnation");
         return -CV_WRONG_INCARNATION;
     }
     return 0;
 }
 
-int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_answer *answer)
+int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_response *response)
 {
-    if (answer->version < RPC_VERSION_MIN || answer->version > RPC_VERSION_MAX)
+    if (response->version < RPC_VERSION_MIN || response->version > RPC_VERSION_MAX)
         return -EPROTONOSUPPORT;
-    if (!cluster_fits(self, answer->cluster))
+    if (!cluster_fits(self, response->cluster))
         return -CV_WRONG_CLUSTER;
-    if (self->incarnation && answer->incarnation && self->incarnation != answer->incarnation)
+    if (self->incarnation && response->incarnation && self->incarnation != response->incarnation)
         return -CV_WRONG_INCARNATION;
     return 0;
 }

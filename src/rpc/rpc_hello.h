@@ -29,10 +29,10 @@ struct rpc_self {
 
 /* Does what a client said fit? Returns 0 with the version to speak in answer->version, or the code to refuse with, and
  * answer->reason (static text). -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION, -EPROTONOSUPPORT. */
-int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, struct msg_hello_answer *answer);
+int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, struct msg_hello_response *response);
 
-/* The client's view of an answer. Errors as above. */
-int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_answer *answer);
+/* The client's view of a response. Errors as above. */
+int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_response *response);
 
 void rpc_hello_fill(const struct rpc_self *self, struct msg_hello *ret);
 

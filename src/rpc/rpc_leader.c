@@ -161,11 +161,11 @@ static void on_asked(struct rpc_call *call, int result, const struct rpc_frame *
 {
     struct seat *s = container_of(call, struct seat, ask);
     struct rpc_leader *l = s->leader;
-    struct msg_leader_answer a = {0};
+    struct msg_leader_response a = {0};
     if (l->state == CLOSING)
         return;
     if (result == 0)
-        result = msg_leader_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_leader_response_decode(f->body, f->header.body_len, &a);
     s->met = true;
     s->doublings = result == -CV_DEADLINE ? min(s->doublings + 1, DOUBLINGS_MAX) : 0;
     if (result == 0 && is_foreign(l, s))
@@ -280,14 +280,14 @@ static void look(struct rpc_leader *l)
     }
 }
 
-static void on_state(struct rpc_client *c, int error, const struct msg_hello_answer *answer, const char *reason,
+static void on_state(struct rpc_client *c, int error, const struct msg_hello_response *response, const char *reason,
                      void *user)
 {
     struct seat *s = user;
     struct rpc_leader *l = s->leader;
     if (error == 0) {
-        s->incarnation = answer->incarnation;
-        s->cluster = uuid_from_bytes(answer->cluster);
+        s->incarnation = response->incarnation;
+        s->cluster = uuid_from_bytes(response->cluster);
         return;
     }
     if (l->state == CLOSING)

@@ -17,7 +17,7 @@ static void on_timer(struct loop_timer *timer)
         call->calls->ended(call, -CV_DEADLINE, NULL);
 }
 
-static void on_answer(struct rpc_call *rpc, int result, const struct rpc_frame *f)
+static void on_response(struct rpc_call *rpc, int result, const struct rpc_frame *f)
 {
     struct rpc_leader_call *call = container_of(rpc, struct rpc_leader_call, rpc);
     call->calls->ended(call, result, f);
@@ -42,7 +42,7 @@ void rpc_leader_call_send(struct rpc_leader_call *call, uint64_t index)
     assert(rpc_leader_client(c->leader) && !rpc_call_busy(&call->rpc));
     rpc_leader_call_leave(call);
     list_push_back(&c->in_flight, &call->link);
-    call->rpc.done = on_answer;
+    call->rpc.done = on_response;
     rpc_client_call_body(rpc_leader_client(c->leader), &call->rpc, call->type, index, call->body.p,
                          (uint32_t)call->body.n, NULL, 0, call->deadline_ns);
 }

@@ -53,7 +53,7 @@ void rpc_leader_call_wait(struct rpc_leader_call *call, struct list *where);
 /* Wait in a list for so long, then go. */
 void rpc_leader_call_pause(struct rpc_leader_call *call, struct list *where, uint32_t pause_ms);
 
-/* Whether a call ended because of its leader, and not with an answer. */
+/* Whether a call ended because of its leader, and not with a response. */
 bool rpc_leader_call_missed(int result);
 
 /* Such a call goes at once when another one leads by now and calls may go out (open), else it waits. True: its

@@ -60,7 +60,7 @@ static int transfer(struct probe *p, short direction, size_t n)
     return 0;
 }
 
-/* The body is in p->frame after the header. The answer's comes to its start. Returns its length. */
+/* The body is in p->frame after the header. The response's comes to its start. Returns its length. */
 static int call(struct probe *p, uint16_t type, uint32_t n)
 {
     struct frame_header h = {
@@ -105,13 +105,13 @@ static int greet(struct probe *p)
 {
     static const struct rpc_self self = {.role = RPC_PROBE, .program = "cv doctor"};
     struct msg_hello hello;
-    struct msg_hello_answer answer;
+    struct msg_hello_response response;
     rpc_hello_fill(&self, &hello);
     wire_put(msg_hello_desc(), &hello, p->frame + FRAME_HEADER_SIZE);
     int r = call(p, MSG_hello, (uint32_t)wire_size(msg_hello_desc(), &hello));
-    if (r < 0 || (r = msg_hello_answer_decode(p->frame, (size_t)r, &answer)) < 0)
+    if (r < 0 || (r = msg_hello_response_decode(p->frame, (size_t)r, &response)) < 0)
         return r;
-    p->result.node = answer.node;
+    p->result.node = response.node;
     for (unsigned i = 0; r >= 0 && i < PINGS; i++) {
         uint64_t began_ns = clock_ns();
         r = call(p, MSG_ping, PING_BYTES);
@@ -150,7 +150,7 @@ static void *probe_main(void *arg)
     return NULL;
 }
 
-int rpc_probe(const struct msg_net_probe *m, struct buf *answer)
+int rpc_probe(const struct msg_net_probe *m, struct buf *response)
 {
     if (m->targets.count > PROBE_TARGETS_MAX)
         return -EINVAL;
@@ -174,7 +174,8 @@ int rpc_probe(const struct msg_net_probe *m, struct buf *answer)
         if (!p->runs || rec_probe_result_append(&results, &p->result) < 0)
             r = -ENOMEM;
     }
-    return r < 0 ? r : msg_net_probe_answer_encode(&(struct msg_net_probe_answer){wire_list_of(&results, n)}, answer);
+    return r < 0 ? r
+                 : msg_net_probe_response_encode(&(struct msg_net_probe_response){wire_list_of(&results, n)}, response);
 }
 
 /* ---- in a daemon -------------------------------------------------------------------------------------------------- */
@@ -183,27 +184,27 @@ static struct {
     atomic_bool busy; /* whoever sets it owns the rest */
     struct io_op op;
     struct rpc_request *request;
-    struct buf answer;
+    struct buf response;
 } served;
 
 static int serve_work(void *arg)
 {
     struct msg_net_probe m;
     int r = msg_net_probe_decode(served.request->body, served.request->header.body_len, &m);
-    return r < 0 ? r : rpc_probe(&m, &served.answer);
+    return r < 0 ? r : rpc_probe(&m, &served.response);
 }
 
 static void serve_done(struct io_op *op, int result)
 {
-    rpc_answer_body(served.request, result, 0, served.answer.p, (uint32_t)served.answer.n);
-    buf_fini(&served.answer);
+    rpc_respond_body(served.request, result, 0, served.response.p, (uint32_t)served.response.n);
+    buf_fini(&served.response);
     served.busy = false;
 }
 
 void rpc_probe_serve(struct loop *loop, struct rpc_request *q)
 {
     if (atomic_exchange(&served.busy, true))
-        return rpc_answer(q, -CV_BUSY, 0, NULL, NULL);
+        return rpc_respond(q, -CV_BUSY, 0, NULL, NULL);
     served.request = q;
     io_work(loop, &served.op, serve_work, NULL, serve_done);
 }

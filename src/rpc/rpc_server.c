@@ -51,7 +51,7 @@ static void greet(struct rpc_peer *p, const struct rpc_frame *f)
 {
     struct rpc_server *s = p->server;
     struct msg_hello hello;
-    struct msg_hello_answer answer;
+    struct msg_hello_response response;
     int r = f->header.type != MSG_hello ? -CV_BAD_MESSAGE : msg_hello_decode(f->body, f->header.body_len, &hello);
     if (r < 0) {
         log_warn(r, "%s: '%s' before HELLO", rpc_conn_peer(p->conn), message_name(f->header.type));
@@ -59,26 +59,26 @@ static void greet(struct rpc_peer *p, const struct rpc_frame *f)
         rpc_conn_close(p->conn, r);
         return;
     }
-    r = rpc_hello_check(&s->options.self, &hello, &answer);
+    r = rpc_hello_check(&s->options.self, &hello, &response);
     if (r == -CV_WRONG_CLUSTER)
         auth_refusal_note(&(struct rec_refusal){TEXT("connect"), hello.program, CV_WRONG_CLUSTER, hello.host,
                                                 text_of(rpc_conn_peer(p->conn)), hello.pid});
-    answer.features = rdma_features(s->options.rdma, p->conn);
+    response.features = rdma_features(s->options.rdma, p->conn);
     p->principal = *rpc_handshake_principal(p->conn);
     if (r == 0 && s->stopping)
         r = -CV_STOPPING;
     if (r == 0 && !only_pings(p))
         r = rpc_peer_join_share(p, hello.role);
     if (r == 0 && s->options.hello)
-        r = s->options.hello(p, &hello, &answer, s->options.user);
+        r = s->options.hello(p, &hello, &response, s->options.user);
     struct frame_header header = {
-        .type = MSG_hello_answer,
-        .flags = FRAME_ANSWER,
+        .type = MSG_hello_response,
+        .flags = FRAME_RESPONSE,
         .request_id = f->header.request_id,
         .aux = (uint32_t)-r,
         .incarnation = s->options.self.incarnation,
     };
-    rpc_conn_send(p->conn, &header, msg_hello_answer_desc(), &answer);
+    rpc_conn_send(p->conn, &header, msg_hello_response_desc(), &response);
     if (r < 0) {
         log_warn(r, "%s (" TEXT_FMT " on " TEXT_FMT ") refused", rpc_conn_peer(p->conn), TEXT_ARG(hello.program),
                  TEXT_ARG(hello.host));
@@ -106,9 +106,10 @@ static void cancel(struct rpc_peer *p, uint64_t request_id)
     }
 }
 
-static void answer_ping(struct rpc_peer *p, const struct rpc_frame *f)
+static void respond_to_ping(struct rpc_peer *p, const struct rpc_frame *f)
 {
-    struct frame_header header = {.type = MSG_ping_answer, .flags = FRAME_ANSWER, .request_id = f->header.request_id};
+    struct frame_header header = {
+        .type = MSG_ping_response, .flags = FRAME_RESPONSE, .request_id = f->header.request_id};
     rpc_conn_send_body(p->conn, &header, f->body, min(f->header.body_len, 64u));
 }
 
@@ -145,7 +146,7 @@ static void on_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user)
         return;
     }
     if (f->header.type == MSG_ping) {
-        answer_ping(p, f);
+        respond_to_ping(p, f);
         return;
     }
     rpc_request_begin(p, f);

@@ -2,10 +2,10 @@
 /*
  * The answering end of calls, on one loop: listeners, connections, requests in flight.
  *
- * After the handshake and HELLO every request frame becomes a struct rpc_request and is given to request(). One rpc_answer*() call
+ * After the handshake and HELLO every request frame becomes a struct rpc_request and is given to request(). One rpc_respond*() call
  * answers it, now or later, in any order; body and data stay with the request until then. Any thread may work on a
  * request, but taking and answering it happens on the loop: come back with loop_post() of the job inside the request.
- * Every request is answered, also when nobody waits any more (the answer is dropped).
+ * Every request is answered, also when nobody waits any more (the response is dropped).
  *
  * The owner asks auth_permits() whether the principal may send a request.
  *
@@ -32,7 +32,7 @@ struct rpc_request {
     struct frame_header header; /* as received */
     const uint8_t *body;        /* header.body_len bytes */
     const uint8_t *data;        /* header.data_len bytes */
-    uint64_t deadline_ns;       /* by clock_ns(); UINT64_MAX: none. An answer after it is of no use */
+    uint64_t deadline_ns;       /* by clock_ns(); UINT64_MAX: none. A response after it is of no use */
     _Atomic bool cancelled;     /* any thread: nobody waits any more; stopping early is fine, answering is still due */
     struct rpc_peer *peer;
     struct loop_job job; /* the handler's, to come back to the loop */
@@ -55,17 +55,17 @@ struct rpc_server_options {
     uint32_t in_flight_max;                   /* requests of one connection; 0: 4096 */
     uint32_t hello_ms;                        /* for a new connection to say HELLO; 0: 5000 */
     struct rpc_conn_limits limits;
-    struct rdma_service *rdma; /* may be NULL. Requests whose answers have large data must be fine to repeat */
+    struct rdma_service *rdma; /* may be NULL. Requests whose responses have large data must be fine to repeat */
 
     /* As rpc_accept.admit. */
     int (*admit)(struct auth_principal *p, void *user);
     /* One request. */
     void (*request)(struct rpc_request *q, void *user);
-    /* After a HELLO that fits, before its answer: may refuse (a negative code; reason in answer->reason) and may fill in
+    /* After a HELLO that fits, before its response: may refuse (a negative code; reason in answer->reason) and may fill in
      * more. May be NULL. */
-    int (*hello)(struct rpc_peer *peer, const struct msg_hello *hello, struct msg_hello_answer *answer, void *user);
-    /* rpc_answer() or rpc_answer_body() is about to answer. desc is NULL when the answer is empty or encoded already. May be NULL. */
-    void (*answering)(struct rpc_request *q, int error, const struct wire_desc *desc, const void *record, void *user);
+    int (*hello)(struct rpc_peer *peer, const struct msg_hello *hello, struct msg_hello_response *response, void *user);
+    /* rpc_respond() or rpc_respond_body() is about to answer. desc is NULL when the response is empty or encoded already. May be NULL. */
+    void (*on_respond)(struct rpc_request *q, int error, const struct wire_desc *desc, const void *record, void *user);
     /* A one-way frame. NULL: they close the connection. */
     void (*one_way)(struct rpc_peer *peer, const struct rpc_frame *f, void *user);
     /* A peer that had said HELLO is gone; its requests are marked cancelled. May be NULL. */
@@ -105,22 +105,22 @@ uint32_t rpc_server_in_flight(const struct rpc_server *s);   /* any thread, appr
  * read, and what ends the wait or keeps the session alive comes on it. */
 void rpc_request_park(struct rpc_request *q);
 
-/* --- answering, on the loop; q is gone afterwards. error: 0 or a negative code. index: what the answer depends on. --- */
-void rpc_answer(struct rpc_request *q, int error, uint64_t index, const struct wire_desc *desc, const void *record);
-void rpc_answer_body(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n);
-void rpc_answer_body_data(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n,
-                          const void *data, uint32_t data_n);
-void rpc_answer_data(struct rpc_request *q, int error, uint64_t index, const struct wire_desc *desc, const void *record,
-                     const struct iovec *data, unsigned count);
+/* --- answering, on the loop; q is gone afterwards. error: 0 or a negative code. index: what the response depends on. --- */
+void rpc_respond(struct rpc_request *q, int error, uint64_t index, const struct wire_desc *desc, const void *record);
+void rpc_respond_body(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n);
+void rpc_respond_body_data(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n,
+                           const void *data, uint32_t data_n);
+void rpc_respond_data(struct rpc_request *q, int error, uint64_t index, const struct wire_desc *desc,
+                      const void *record, const struct iovec *data, unsigned count);
 /* release runs when the data is no longer used, in every case. */
-void rpc_answer_lent(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
-                     const void *data, uint32_t n, struct rpc_release *release);
-void rpc_answer_file(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record, int fd,
-                     uint64_t offset, uint32_t n, struct rpc_release *release);
+void rpc_respond_lent(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
+                      const void *data, uint32_t n, struct rpc_release *release);
+void rpc_respond_file(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record, int fd,
+                      uint64_t offset, uint32_t n, struct rpc_release *release);
 
 /* unix sockets: with n descriptors lent until release runs. To TCP peers: an error, -ENOTSUP. */
-void rpc_answer_fds(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
-                    const int *fds, unsigned n, struct rpc_release *release);
+void rpc_respond_fds(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
+                     const int *fds, unsigned n, struct rpc_release *release);
 
 /* --- peers --- */
 struct rpc_conn *rpc_peer_conn(const struct rpc_peer *p);

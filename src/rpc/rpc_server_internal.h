@@ -3,7 +3,7 @@
  * The files of a server, from the top down. Owner: the server's loop.
  *
  *      rpc_server.c           listens, greets, and dispatches frames
- *      rpc_server_request.c   requests and their answers
+ *      rpc_server_request.c   requests and their responses
  *      rpc_server_peer.c      when a connection is read, and when its peer is freed
  */
 #pragma once

@@ -44,7 +44,7 @@ void rpc_peer_free_when_quiet(struct rpc_peer *p)
     rpc_server_end_when_quiet(s);
 }
 
-/* A server that stops keeps a connection until its last answer is out. */
+/* A server that stops keeps a connection until its last response is out. */
 void rpc_peer_finish_if_stopping(struct rpc_peer *p)
 {
     if (p->server->stopping && p->in_flight == 0 && p->conn)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A request of a server, from its frame to its answer. */
+/* A request of a server, from its frame to its response. */
 #include <assert.h>
 
 #include "base/bound.h"
@@ -27,7 +27,7 @@ static void request_release(struct rpc_server *s, struct rpc_request *q)
     }
 }
 
-/* Where body and data live until the answer: small ones are copied, large frames bring their buffer along. */
+/* Where body and data live until the response: small ones are copied, large frames bring their buffer along. */
 static int request_keep(struct rpc_request *q, struct rpc_conn *c, const struct rpc_frame *f)
 {
     uint32_t n = f->header.body_len + f->header.data_len;
@@ -62,7 +62,7 @@ static int request_new(struct rpc_peer *p, const struct rpc_frame *f, struct rpc
     int r = request_keep(q, p->conn, f);
     if (r == 0 && f->header.flags & FRAME_RDMA && (r = rdma_transfer_new(p->rdma, f, &q->rdma)) == 0) {
         q->rdma->arg = q;
-        q->header.data_len = q->rdma->window.for_answer ? 0 : q->rdma->window.length;
+        q->header.data_len = q->rdma->window.for_response ? 0 : q->rdma->window.length;
         q->bytes_held += q->header.data_len;
     }
     if (r < 0)
@@ -73,13 +73,13 @@ static int request_new(struct rpc_peer *p, const struct rpc_frame *f, struct rpc
 }
 
 /* The connection to answer on, or NULL when nobody waits any more. A client always waits for its window. */
-static struct rpc_conn *answer_conn(struct rpc_request *q, int error, uint64_t index, struct frame_header *header)
+static struct rpc_conn *response_conn(struct rpc_request *q, int error, uint64_t index, struct frame_header *header)
 {
     struct rpc_peer *p = q->peer;
     assert_on_loop(p->server->loop);
     *header = (struct frame_header){
         .type = q->header.type | 0x8000,
-        .flags = FRAME_ANSWER,
+        .flags = FRAME_RESPONSE,
         .request_id = q->header.request_id,
         .aux = (uint32_t)-error,
         .incarnation = p->server->options.self.incarnation,
@@ -88,7 +88,7 @@ static struct rpc_conn *answer_conn(struct rpc_request *q, int error, uint64_t i
     return q->rdma || !atomic_load_explicit(&q->cancelled, memory_order_relaxed) ? p->conn : NULL;
 }
 
-static void answered(struct rpc_request *q)
+static void on_response(struct rpc_request *q)
 {
     struct rpc_peer *p = q->peer;
     struct rpc_server *s = p->server;
@@ -110,7 +110,7 @@ static void answered(struct rpc_request *q)
     rpc_peer_free_when_quiet(p);
 }
 
-/* An answer that does not fit becomes an error: the caller must not wait for ever. */
+/* A response that does not fit becomes an error: the caller must not wait for ever. */
 static void check_sent(struct rpc_conn *c, struct frame_header *header, int r)
 {
     if (r != -CV_FRAME_TOO_BIG && r != -ENOMEM && r != -ENOTSUP)
@@ -121,12 +121,12 @@ static void check_sent(struct rpc_conn *c, struct frame_header *header, int r)
 
 /* ---- data by RDMA ---- */
 
-static void answer_window(void *request, int result)
+static void respond_by_window(void *request, int result)
 {
     struct rpc_request *q = request;
     struct rpc_metrics *metrics = q->peer->server->options.limits.metrics;
     struct frame_header header;
-    struct rpc_conn *c = answer_conn(q, result, q->rdma->index, &header);
+    struct rpc_conn *c = response_conn(q, result, q->rdma->index, &header);
     uint8_t length[4];
     put_le32(length, q->rdma->window.length);
     header.flags |= FRAME_RDMA;
@@ -134,21 +134,21 @@ static void answer_window(void *request, int result)
     RPC_COUNT(metrics, rdma_failures, result < 0 && result != -EAGAIN);
     if (c)
         check_sent(c, &header,
-                   rpc_conn_send_body_data(c, &header, q->rdma->answer.p, (uint32_t)q->rdma->answer.n, length,
+                   rpc_conn_send_body_data(c, &header, q->rdma->response.p, (uint32_t)q->rdma->response.n, length,
                                            sizeof(length)));
-    answered(q);
+    on_response(q);
 }
 
-/* True: the caller fills the slot with the n bytes of the answer, and starts the transfer. */
-static bool answers_by_rdma(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
-                            uint32_t n)
+/* True: the caller fills the slot with the n bytes of the response, and starts the transfer. */
+static bool responds_by_rdma(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
+                             uint32_t n)
 {
     struct rdma_transfer *t = q->rdma;
-    if (!t || !t->window.for_answer || !q->peer->conn)
+    if (!t || !t->window.for_response || !q->peer->conn)
         return false;
     t->index = index;
-    t->done = answer_window;
-    return (!desc || wire_encode(desc, record, &t->answer) == 0) && rdma_transfer_reserve(t, n);
+    t->done = respond_by_window;
+    return (!desc || wire_encode(desc, record, &t->response) == 0) && rdma_transfer_reserve(t, n);
 }
 
 static void on_pulled(void *request, int result)
@@ -156,7 +156,7 @@ static void on_pulled(void *request, int result)
     struct rpc_request *q = request;
     const struct rpc_server_options *o = &q->peer->server->options;
     if (result < 0 || q->cancelled)
-        return answer_window(q, result ?: -EAGAIN);
+        return respond_by_window(q, result ?: -EAGAIN);
     RPC_COUNT(o->limits.metrics, rdma_bytes_in, q->header.data_len);
     q->data = q->rdma->slot->bytes;
     o->request(q, o->user);
@@ -168,98 +168,98 @@ static void pull_data(struct rpc_request *q)
     if (rdma_transfer_reserve(q->rdma, q->header.data_len))
         rdma_transfer_start(q->rdma);
     else
-        answer_window(q, -EAGAIN);
+        respond_by_window(q, -EAGAIN);
 }
 
 /* ---- answers ---- */
 
-static void tell_answer(struct rpc_request *q, int error, const struct wire_desc *desc, const void *record)
+static void notify_of_response(struct rpc_request *q, int error, const struct wire_desc *desc, const void *record)
 {
     const struct rpc_server_options *o = &q->peer->server->options;
-    if (o->answering)
-        o->answering(q, error, desc, record, o->user);
+    if (o->on_respond)
+        o->on_respond(q, error, desc, record, o->user);
 }
 
-void rpc_answer(struct rpc_request *q, int error, uint64_t index, const struct wire_desc *desc, const void *record)
+void rpc_respond(struct rpc_request *q, int error, uint64_t index, const struct wire_desc *desc, const void *record)
 {
     struct frame_header header;
-    struct rpc_conn *c = answer_conn(q, error, index, &header);
-    tell_answer(q, error, desc, record);
+    struct rpc_conn *c = response_conn(q, error, index, &header);
+    notify_of_response(q, error, desc, record);
     if (c)
         check_sent(c, &header, rpc_conn_send(c, &header, desc, record));
-    answered(q);
+    on_response(q);
 }
 
-void rpc_answer_body(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n)
+void rpc_respond_body(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n)
 {
-    rpc_answer_body_data(q, error, index, body, n, NULL, 0);
+    rpc_respond_body_data(q, error, index, body, n, NULL, 0);
 }
 
-void rpc_answer_body_data(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n,
-                          const void *data, uint32_t data_n)
+void rpc_respond_body_data(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n,
+                           const void *data, uint32_t data_n)
 {
     struct frame_header header;
-    struct rpc_conn *c = answer_conn(q, error, index, &header);
-    tell_answer(q, error, NULL, NULL);
+    struct rpc_conn *c = response_conn(q, error, index, &header);
+    notify_of_response(q, error, NULL, NULL);
     if (c)
         check_sent(c, &header, rpc_conn_send_body_data(c, &header, body, n, data, data_n));
-    answered(q);
+    on_response(q);
 }
 
-void rpc_answer_data(struct rpc_request *q, int error, uint64_t index, const struct wire_desc *desc, const void *record,
-                     const struct iovec *data, unsigned count)
+void rpc_respond_data(struct rpc_request *q, int error, uint64_t index, const struct wire_desc *desc,
+                      const void *record, const struct iovec *data, unsigned count)
 {
     struct frame_header header;
-    struct rpc_conn *c = answer_conn(q, error, index, &header);
+    struct rpc_conn *c = response_conn(q, error, index, &header);
     if (c)
         check_sent(c, &header, rpc_conn_send_data(c, &header, desc, record, data, count));
-    answered(q);
+    on_response(q);
 }
 
-void rpc_answer_lent(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
-                     const void *data, uint32_t n, struct rpc_release *release)
+void rpc_respond_lent(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
+                      const void *data, uint32_t n, struct rpc_release *release)
 {
-    if (answers_by_rdma(q, index, desc, record, n)) {
+    if (responds_by_rdma(q, index, desc, record, n)) {
         memcpy(q->rdma->slot->bytes, data, n);
         release->run(release);
         return rdma_transfer_start(q->rdma);
     }
     struct frame_header header;
-    struct rpc_conn *c = answer_conn(q, 0, index, &header);
+    struct rpc_conn *c = response_conn(q, 0, index, &header);
     int r = c ? rpc_conn_send_lent(c, &header, desc, record, data, n, release) : -CV_CLOSED;
     if (r < 0)
         release->run(release);
     if (c)
         check_sent(c, &header, r);
-    answered(q);
+    on_response(q);
 }
 
-void rpc_answer_file(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record, int fd,
-                     uint64_t offset, uint32_t n, struct rpc_release *release)
+void rpc_respond_file(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record, int fd,
+                      uint64_t offset, uint32_t n, struct rpc_release *release)
 {
-    if (answers_by_rdma(q, index, desc, record, n))
+    if (responds_by_rdma(q, index, desc, record, n))
         return rdma_transfer_start_from(q->rdma, fd, offset, release);
     struct frame_header header;
-    struct rpc_conn *c = answer_conn(q, 0, index, &header);
+    struct rpc_conn *c = response_conn(q, 0, index, &header);
     int r = c ? rpc_conn_send_file(c, &header, desc, record, fd, offset, n, release) : -CV_CLOSED;
     if (r < 0)
         release->run(release);
     if (c)
         check_sent(c, &header, r);
-    answered(q);
+    on_response(q);
 }
 
-void rpc_answer_fds(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
-                    const int *fds, unsigned n, struct rpc_release *release)
+void rpc_respond_fds(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
+                     const int *fds, unsigned n, struct rpc_release *release)
 {
     struct frame_header header;
-    struct rpc_conn *c = answer_conn(q, 0, index, &header);
+    struct rpc_conn *c = response_conn(q, 0, index, &header);
     int r = c ? rpc_conn_send_fds(c, &header, desc, record, fds, n, release) : -CV_CLOSED;
     if (r < 0)
         release->run(release);
     if (c)
         check_sent(c, &header, r);
-    answered(q);
+    on_response(q);
 }
 
 /* ---- a new request ---- */
@@ -268,7 +268,7 @@ static void refuse(struct rpc_peer *p, const struct rpc_frame *f, int error)
 {
     struct frame_header header = {
         .type = f->header.type | 0x8000,
-        .flags = FRAME_ANSWER,
+        .flags = FRAME_RESPONSE,
         .request_id = f->header.request_id,
         .aux = (uint32_t)-error,
         .incarnation = p->server->options.self.incarnation,

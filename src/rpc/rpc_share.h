@@ -45,7 +45,7 @@ void rpc_share_end(struct rpc_shares *all, struct rpc_share *s, uint32_t bytes);
 
 /* Whether a connection of s that has so many requests in work must wait. */
 bool rpc_share_is_full(const struct rpc_shares *all, const struct rpc_share *s, uint32_t of_connection);
-/* The same for a connection that has so many bytes to send. One whose answers are read goes on. */
+/* The same for a connection that has so many bytes to send. One whose responses are read goes on. */
 bool rpc_share_is_congested(const struct rpc_share *s, uint64_t of_connection);
 /* Count a frame in this turn; true: the others come first now. */
 bool rpc_share_spends_turn(struct rpc_share *s, uint64_t turn);

@@ -32,7 +32,7 @@ enum supervisor_type {
     /* To a daemon that serves. */
     SUPERVISOR_STOP = 20, /* unmount and end */
     SUPERVISOR_RELOAD = 21,
-    SUPERVISOR_LEAVE = 22, /* commit and exit for a successor. The answer is LEAVING or STAYS */
+    SUPERVISOR_LEAVE = 22, /* commit and exit for a successor. The response is LEAVING or STAYS */
 
     /* From a daemon. */
     SUPERVISOR_MOUNTED = 30,  /* descriptors as for RESUME */

@@ -20,7 +20,7 @@
 #include "rpc/rpc_client.h"
 #include "wire/live.h"
 
-#define ANSWER_MS    2000
+#define RESPONSE_MS  2000
 #define REFUSED_MS   10000u /* the pause after a master has refused us: it logs each attempt */
 #define NEXT_MAX_MS  600000u
 #define ADDRESS_SIZE 272
@@ -64,9 +64,9 @@ static void hang_up(struct check_in *c)
 
 static void take_hint(struct check_in *c, const struct rpc_frame *f)
 {
-    struct msg_leader_answer a;
+    struct msg_leader_response a;
     if (strncmp(c->masters.items[0], "unix:", strlen("unix:")) != 0 &&
-        msg_leader_answer_decode(f->body, f->header.body_len, &a) == 0 && a.address.n)
+        msg_leader_response_decode(f->body, f->header.body_len, &a) == 0 && a.address.n)
         snprintf(c->hint, sizeof(c->hint), TEXT_FMT, TEXT_ARG(a.address));
 }
 
@@ -97,15 +97,15 @@ static void obey(struct check_in *c, enum access_mode mode)
     auth_ring_obey(auth_process_ring(), mode);
 }
 
-static void answered(struct rpc_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct check_in *c = container_of(call, struct check_in, call);
-    struct msg_check_in_answer a;
+    struct msg_check_in_response a;
     if (c->closing)
         return;
     if (result == -CV_NOT_LEADER)
         take_hint(c, f);
-    if (result != 0 || msg_check_in_answer_decode(f->body, f->header.body_len, &a) < 0) {
+    if (result != 0 || msg_check_in_response_decode(f->body, f->header.body_len, &a) < 0) {
         c->refused |= result == -EPERM;
         return hang_up(c);
     }
@@ -148,8 +148,8 @@ static void take_slow(struct check_in *c)
     }
 }
 
-static void on_state(struct rpc_client *client, int error, const struct msg_hello_answer *answer, const char *reason,
-                     void *user)
+static void on_state(struct rpc_client *client, int error, const struct msg_hello_response *response,
+                     const char *reason, void *user)
 {
     struct check_in *c = user;
     c->refused |= error == -CV_WRONG_CLUSTER;
@@ -205,8 +205,8 @@ static void ask(struct loop_timer *timer)
     };
     const struct msg_check_in m = {self, wire_list_of(&c->slow, c->slow_count),
                                    wire_list_of(&c->refusals, c->refusal_count), clock_wall_ns()};
-    c->call.done = answered;
-    rpc_client_call(c->client, &c->call, MSG_check_in, msg_check_in_desc(), &m, clock_ns() + ANSWER_MS * NS_PER_MS);
+    c->call.done = on_response;
+    rpc_client_call(c->client, &c->call, MSG_check_in, msg_check_in_desc(), &m, clock_ns() + RESPONSE_MS * NS_PER_MS);
 }
 
 /* ---- life ---------------------------------------------------------------------------------------------------------- */

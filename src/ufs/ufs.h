@@ -108,11 +108,11 @@ struct ufs_op {
     struct ufs *ufs;
     void (*done)(struct ufs_op *op);
     uint64_t deadline_ns; /* by clock_ns(), set by the caller before starting; 0: none */
-    uint32_t answer_ms;   /* a request that was sent outlasts the deadline until it is silent for so long: for what is
+    uint32_t response_ms; /* a request that was sent outlasts the deadline until it is silent for so long: for what is
                            * kept for whoever asks next. 0: it ends with the deadline */
     bool attributes; /* a listing also gives xattrs, and in a bucket modes, owners, times and symlinks: a HEAD each */
     bool describes;  /* a stat in a bucket also gives entry.description */
-    bool one_page;   /* a listing of a bucket ends after the first answer that has entries */
+    bool one_page;   /* a listing of a bucket ends after the first response that has entries */
     bool plain;      /* a listing of a bucket sends no HEADs, whatever the parameter times says */
     uint32_t heads_max, heads; /* not 0: it sends HEADs for metadata only until `heads` has grown to this */
     uint64_t

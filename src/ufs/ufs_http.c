@@ -44,7 +44,7 @@
 #define FAILURES_MAX    16u  /* in a row; then retries take turns */
 #define TURN_NS         (200 * NS_PER_MS)
 #define ROUNDING_NS     (2 * NS_PER_MS) /* libcurl counts a timeout in whole milliseconds */
-#define DEAD_NS         (3 * NS_PER_S)  /* without an answer, at least; then the connection may be dead */
+#define DEAD_NS         (3 * NS_PER_S)  /* without a response, at least; then the connection may be dead */
 #define IDLE_S          118L            /* libcurl's own limit for reusing an idle connection */
 #define SAMPLE_NS       NS_PER_S        /* between looks at what a request has sent */
 #define LARGE_TRANSFERS 16u             /* of one loop; with more, small pieces save memory */
@@ -146,7 +146,7 @@ static void note_progress(const struct ufs_http_request *q, uint64_t moved)
 static void note_health(struct ufs_http_request *q, const struct ufs_transfer *t)
 {
     struct ufs_http *h = q->http;
-    if (t->code == CURLE_OPERATION_TIMEDOUT && !t->answered_ns && clock_ns() >= t->began_ns + DEAD_NS)
+    if (t->code == CURLE_OPERATION_TIMEDOUT && !t->responded_ns && clock_ns() >= t->began_ns + DEAD_NS)
         h->suspect_ns = clock_ns();
     if (q->result == -CV_UNREACHABLE || q->result == -CV_DEADLINE || q->status == 429 || q->status >= 500) {
         h->failures++;
@@ -166,7 +166,7 @@ static void end_request(struct ufs_http_request *q)
     q->ending = true;
     q->result = q->result ?: result_of(q, t);
     q->sent = t->sent;
-    q->unanswered =
+    q->no_response =
         t->sendings > 1 || (t->sendings && t->code != CURLE_OK && t->sent == t->send_bytes && t->status < 300);
     q->location = take(t->location);
     q->text = t->text;
@@ -181,7 +181,7 @@ static void end_request(struct ufs_http_request *q)
     else if (q->result == 0 && q->status < 500)
         ufs_line_done(&h->line, t->began_ns, q->sent + q->received, !list_empty(&h->waiting), clock_ns());
     if (q->result == 0)
-        ufs_line_received(&h->line, q->received, clock_ns() - t->answered_ns);
+        ufs_line_received(&h->line, q->received, clock_ns() - t->responded_ns);
     drop(h, t);
     h->urgent -= q->was_urgent;
     if (q->reading)
@@ -250,7 +250,7 @@ static void take_head(struct ufs_http_request *q, const struct ufs_transfer *t)
     q->status = (int)t->status;
     if (q->trial_ns && t->began_ns >= q->trial_ns)
         q->http->suspect_ns = clock_ns();
-    ufs_line_answered(&q->http->line, q->kind, t->answered_ns - t->began_ns);
+    ufs_line_note_response(&q->http->line, q->kind, t->responded_ns - t->began_ns);
     ufs_http_head_read(q, &t->head);
     q->http->is_cluster |= q->of_gateway;
 }
@@ -289,7 +289,7 @@ static void heard(struct ufs_transfer *t, struct transfer_news *news)
     assert(t == q->transfer);
     if (news->ended && retry_with_all_certificates(q))
         return;
-    if (!q->connected && t->answered_ns && (news->ended || !list_empty(&news->pieces)))
+    if (!q->connected && t->responded_ns && (news->ended || !list_empty(&news->pieces)))
         take_head(q, t);
     while (!q->ending && !list_empty(&news->pieces))
         give_piece(q, list_entry(list_pop_front(&news->pieces), struct ufs_piece, link));
@@ -309,7 +309,7 @@ static enum ufs_priority priority_of(const struct ufs_http_request *q)
 static long time_left(const struct ufs_http_request *q)
 {
     uint64_t now = clock_ns(), left_ns = q->deadline_ns > now ? q->deadline_ns - now : 0;
-    return (long)min(max(left_ns / NS_PER_MS + 1, (uint64_t)q->answer_ms), (uint64_t)1 << 30);
+    return (long)min(max(left_ns / NS_PER_MS + 1, (uint64_t)q->response_ms), (uint64_t)1 << 30);
 }
 
 static bool add_header(struct ufs_transfer *t, const char *line)
@@ -410,9 +410,9 @@ static bool set_up(struct ufs_transfer *t, struct ufs_http_request *q)
     curl_easy_setopt(e, CURLOPT_HTTPHEADER, t->headers);
     choose_connection(e, q);
     curl_easy_setopt(e, CURLOPT_LOW_SPEED_LIMIT, 1L);
-    const long silence_s = q->answer_ms ? min((time_left(q) + 999) / 1000, SILENCE_S) : SILENCE_S;
+    const long silence_s = q->response_ms ? min((time_left(q) + 999) / 1000, SILENCE_S) : SILENCE_S;
     curl_easy_setopt(e, CURLOPT_LOW_SPEED_TIME, q->slow ? SLOW_SILENCE_S : silence_s);
-    if (q->deadline_ns && !q->answer_ms)
+    if (q->deadline_ns && !q->response_ms)
         curl_easy_setopt(e, CURLOPT_TIMEOUT_MS, time_left(q));
     if (strcmp(q->method, "GET") == 0)
         curl_easy_setopt(e, CURLOPT_BUFFERSIZE, RECEIVE_BYTES);
@@ -454,8 +454,8 @@ static void look_at_late(struct loop_timer *timer)
     struct ufs_http *h = q->http;
     const uint64_t now = clock_ns(), late_ns = ufs_line_late_ns(&h->line, q->kind);
     assert(q->transfer && !q->transfer->send_bytes && !q->ending);
-    if (q->transfer->answered_ns || (q->second && q->second->answered_ns) ||
-        (q->deadline_ns && q->deadline_ns < now + late_ns && !q->answer_ms))
+    if (q->transfer->responded_ns || (q->second && q->second->responded_ns) ||
+        (q->deadline_ns && q->deadline_ns < now + late_ns && !q->response_ms))
         return;
     if (now < q->began_ns + late_ns) /* all answers have become slower */
         return loop_timer_start(h->loop, timer, q->began_ns + late_ns);
@@ -538,7 +538,7 @@ static void fail_unsent(struct ufs_http_request *q)
 /* Requests often share a deadline, so one that times out frees its connection just before the timers of the others fire. */
 static bool has_waited_too_long(const struct ufs_http_request *q)
 {
-    return q->has_waited && q->deadline_ns && !q->answer_ms && clock_ns() + ROUNDING_NS >= q->deadline_ns;
+    return q->has_waited && q->deadline_ns && !q->response_ms && clock_ns() + ROUNDING_NS >= q->deadline_ns;
 }
 
 static void send_waiting(struct ufs_http *h)
@@ -574,7 +574,7 @@ static void look_at_waiting(struct loop_timer *timer)
     const uint64_t now = clock_ns();
     if (q->op && q->op->watch && !q->is_retry && now < q->op->ufs->heard_ns + SAMPLE_NS) {
         q->op->watch->progress_ns = now;
-        q->deadline_ns = q->deadline_ns ? max(q->deadline_ns, now + q->answer_ms * NS_PER_MS) : 0;
+        q->deadline_ns = q->deadline_ns ? max(q->deadline_ns, now + q->response_ms * NS_PER_MS) : 0;
     }
     if (!q->deadline_ns || now < q->deadline_ns)
         return look_soon(q);

@@ -60,31 +60,31 @@ struct ufs_http_request {
         deadline_ns; /* by clock_ns(), waiting for a connection included; 0: only connecting and stalling are bounded
                            * (10 s, 30 s) */
     uint32_t
-        answer_ms; /* not 0: once it has a connection, it outlasts the deadline until it has been silent for so long */
+        response_ms; /* not 0: once it has a connection, it outlasts the deadline until it has been silent for so long */
     const struct ufs_op *op; /* it hears of progress (ufs_progress()); may be NULL */
     bool is_retry;           /* it waits for its turn while the store fails all requests */
     uint64_t moved_before;   /* an earlier attempt has moved so many bytes, so those are no progress */
     bool once;               /* libcurl must not repeat it, as it does when a reused connection is dead */
     bool slow;               /* the server may work for minutes before it answers */
-    enum line_kind kind;     /* unless LINE_ONCE: if its answer is late, it is sent on another connection, too */
+    enum line_kind kind;     /* unless LINE_ONCE: if its response is late, it is sent on another connection, too */
     const enum ufs_priority *priority; /* it may change while the request waits. NULL: urgent */
     struct ufs_body *body;             /* of PUT and POST; NULL: an empty one */
     struct text before, after;         /* sent around the body */
     /* Does this text of a throttling answer concern one name, and not the store's load? May be NULL. */
     bool (*limits_one_name)(struct text refusal);
-    /* Each header of the answer; may be NULL. */
+    /* Each header of the response; may be NULL. */
     void (*header)(struct ufs_http_request *q, struct text name, struct text value);
     /* A piece of the body of a successful (2xx) answer; a negative result ends the request with it. */
     int (*piece)(struct ufs_http_request *q, const void *p, size_t n);
     void (*done)(struct ufs_http_request *q); /* once, on the loop, not from inside ufs_http_start */
 
     /* Results. */
-    int result;        /* 0: there was an answer (any status); -ECANCELED; what piece() returned; -CV_UNREACHABLE */
+    int result;        /* 0: there was a response (any status); -ECANCELED; what piece() returned; -CV_UNREACHABLE */
     int status;        /* HTTP status */
     bool connected;    /* the server was reached */
     bool of_gateway;   /* it is a gateway of Curvine */
     unsigned resent;   /* so often it was sent again, for a late answer */
-    bool unanswered;   /* the server may have got all of a request other than GET or HEAD, and gave no whole answer */
+    bool no_response;  /* the server may have got all of a request other than GET or HEAD, and gave no whole answer */
     char error[160];   /* result != 0: what went wrong */
     char etag[72];     /* without quotes */
     bool weak_etag;    /* the body may be another form of the content, such as an unpacked one */
@@ -99,7 +99,7 @@ struct ufs_http_request {
     int64_t date_s;       /* Date: the server's clock; 0: none */
     bool untrusted;       /* its certificate was refused, and not for its name */
     const char *location; /* where a redirect leads, until done returns; NULL: nowhere */
-    struct buf text;      /* start of the body of an answer that is no success; freed after done */
+    struct buf text;      /* start of the body of a response that is no success; freed after done */
 
     /* Private. */
     struct ufs_http *http;
@@ -108,7 +108,7 @@ struct ufs_http_request {
     bool is_held, is_fresh;  /* it waits for its turn; its next transfer gets a new connection */
     uint64_t trial_ns;       /* when it began to test the pool with a new connection; or 0 */
     uint64_t sampled;        /* one more than it had sent at the last look; 0: there was none */
-    struct loop_timer timer; /* while it waits for a connection, or for the answer */
+    struct loop_timer timer; /* while it waits for a connection, or for the response */
     struct loop_job job;
     struct list link;
 };

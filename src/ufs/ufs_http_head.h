@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the header lines of an answer. Only for ufs_http.c. */
+/* Reads the header lines of a response. Only for ufs_http.c. */
 #pragma once
 
 #include "ufs/ufs_http.h"

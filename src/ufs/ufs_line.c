@@ -4,15 +4,15 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 
-#define LIMIT_FIRST     32u
-#define LIMIT_MOST      256u
-#define LIMIT_LEAST     4u /* after SlowDown: a stalled request must not stop all others */
-#define RECOVER_ANSWERS 8u /* for one more connection */
-#define REST_ROUNDS     16u
-#define BRIEF_ROUNDS    4u /* of a trial with small requests: opening connections, or one hiccup, spoils such a round */
-#define GAIN_LEAST      1.25
-#define REQUEST_BYTES   (256u << 10)   /* a request counts as so many bytes */
-#define SLOW_NS         (2 * NS_PER_S) /* longer requests could miss their deadlines in a trial */
+#define LIMIT_FIRST       32u
+#define LIMIT_MOST        256u
+#define LIMIT_LEAST       4u /* after SlowDown: a stalled request must not stop all others */
+#define RECOVER_RESPONSES 8u /* for one more connection */
+#define REST_ROUNDS       16u
+#define BRIEF_ROUNDS      4u /* of a trial with small requests: opening connections, or one hiccup, spoils such a round */
+#define GAIN_LEAST        1.25
+#define REQUEST_BYTES     (256u << 10)   /* a request counts as so many bytes */
+#define SLOW_NS           (2 * NS_PER_S) /* longer requests could miss their deadlines in a trial */
 
 #define MIB        (UINT64_C(1) << 20)
 #define PART_LEAST (MIB / 8)
@@ -44,14 +44,14 @@ static void judge_round(struct ufs_line *l, bool crowded)
     const double rate = (double)l->limit * (double)l->round.bytes / (double)(l->round.spent_ns + 1);
     const unsigned before = l->before;
     const bool fails = before && rate < l->rate_before * GAIN_LEAST;
-    if (fails && l->round.bytes / l->round.answers / 2 < REQUEST_BYTES &&
-        l->round.spent_ns / l->round.answers <= SLOW_NS && ++l->failed_rounds < BRIEF_ROUNDS)
+    if (fails && l->round.bytes / l->round.responses / 2 < REQUEST_BYTES &&
+        l->round.spent_ns / l->round.responses <= SLOW_NS && ++l->failed_rounds < BRIEF_ROUNDS)
         return;
     l->before = l->failed_rounds = 0;
     if (fails) {
         l->limit = before;
         l->rest = REST_ROUNDS;
-    } else if (l->round.spent_ns / l->round.answers > SLOW_NS) {
+    } else if (l->round.spent_ns / l->round.responses > SLOW_NS) {
         l->limit = max(l->limit / 2, l->first);
     } else if (l->rest) {
         l->rest--;
@@ -67,13 +67,13 @@ void ufs_line_done(struct ufs_line *l, uint64_t began_ns, uint64_t bytes, bool c
     const bool recovers = l->limit < l->first;
     if (began_ns < l->round.began_ns || !(crowded || recovers || l->before))
         return;
-    l->round.answers++;
+    l->round.responses++;
     l->round.bytes += bytes + REQUEST_BYTES;
     l->round.spent_ns += now - began_ns;
-    if (recovers && l->round.answers == RECOVER_ANSWERS) {
+    if (recovers && l->round.responses == RECOVER_RESPONSES) {
         l->limit++;
         begin_round(l, l->round.began_ns);
-    } else if (!recovers && l->round.answers >= l->limit / 2) {
+    } else if (!recovers && l->round.responses >= l->limit / 2) {
         judge_round(l, crowded);
         begin_round(l, now);
     }
@@ -93,7 +93,7 @@ void ufs_line_slow_down(struct ufs_line *l, uint64_t began_ns, unsigned in_fligh
 
 /* ---- late answers: the estimate of RFC 6298 ---- */
 
-void ufs_line_answered(struct ufs_line *l, enum line_kind kind, uint64_t delay_ns)
+void ufs_line_note_response(struct ufs_line *l, enum line_kind kind, uint64_t delay_ns)
 {
     struct line_delay *d = &l->delays[kind];
     if (kind == LINE_ONCE)

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What we have learned of the line to a store: how many requests it rewards, and when an answer is late. Pure: times are arguments.
+ * What we have learned of the line to a store: how many requests it rewards, and when a response is late. Pure: times are arguments.
  *
  * While requests wait for a connection, the limit doubles for a round. It stays doubled if the line then carries a quarter more
  * (by Little's law: the limit times the speed of one request). Otherwise it goes back, and rests. SlowDown halves it, once for all requests
  * that were in flight; then it grows by an eighth for each limit's worth of answers.
  *
- * Requests whose answer is late may be sent again, one in twenty at most (Dean and Barroso, "The Tail at Scale", 2013).
+ * Requests whose response is late may be sent again, one in twenty at most (Dean and Barroso, "The Tail at Scale", 2013).
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Requests that may be sent again, by how long their answers take. */
+/* Requests that may be sent again, by how long their responses take. */
 enum line_kind { LINE_ONCE, LINE_OBJECT, LINE_LISTING, LINE_KINDS };
 
 struct ufs_line {
@@ -26,7 +26,7 @@ struct ufs_line {
     uint64_t cut_ns;
     struct {
         uint64_t began_ns, bytes, spent_ns;
-        unsigned answers;
+        unsigned responses;
     } round;
     struct line_delay {
         uint64_t mean_ns, deviation_ns;
@@ -43,13 +43,13 @@ void ufs_line_init(struct ufs_line *l, unsigned connections);
 void ufs_line_done(struct ufs_line *l, uint64_t began_ns, uint64_t bytes, bool crowded, uint64_t now);
 void ufs_line_slow_down(struct ufs_line *l, uint64_t began_ns, unsigned in_flight, uint64_t now);
 
-/* An answer has begun, so long after its request. */
-void ufs_line_answered(struct ufs_line *l, enum line_kind kind, uint64_t delay_ns);
+/* A response has begun, so long after its request. */
+void ufs_line_note_response(struct ufs_line *l, enum line_kind kind, uint64_t delay_ns);
 uint64_t ufs_line_late_ns(const struct ufs_line *l, enum line_kind kind); /* 0: never */
 bool ufs_line_take_resend(struct ufs_line *l);
-bool ufs_line_is_distant(const struct ufs_line *l); /* false before the first answer */
+bool ufs_line_is_distant(const struct ufs_line *l); /* false before the first response */
 
-/* The body of an answer has taken so long. */
+/* The body of a response has taken so long. */
 void ufs_line_received(struct ufs_line *l, uint64_t bytes, uint64_t spent_ns);
 /* What one connection carries in a quarter of a round trip: smaller requests are hardly faster. UINT32_MAX: not known. */
 uint32_t ufs_line_part_bytes(const struct ufs_line *l);

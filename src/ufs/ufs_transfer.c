@@ -59,8 +59,8 @@ static size_t on_header(char *line, size_t size, size_t count, void *user)
         return n;
     if (n > 5 && strncasecmp(line, "HTTP/", 5) == 0) { /* forget the 100 Continue before it */
         t->head.n = 0;
-        if (!t->answered_ns)
-            t->answered_ns = clock_ns();
+        if (!t->responded_ns)
+            t->responded_ns = clock_ns();
     }
     return t->head.n + n <= HEAD_MAX && buf_append(&t->head, line, n) == 0 ? n : 0;
 }

@@ -41,10 +41,10 @@ struct ufs_transfer {
 
     struct ufs_flow flow;
     uint64_t began_ns;
-    _Atomic uint64_t answered_ns; /* 0: no answer has begun */
+    _Atomic uint64_t responded_ns; /* 0: no response has begun */
 
     /* Valid from the first piece on, or at the end. */
-    struct buf head; /* the header lines of the last answer */
+    struct buf head; /* the header lines of the last response */
     long status;
 
     _Atomic uint64_t sent;
@@ -52,7 +52,7 @@ struct ufs_transfer {
 
     /* Valid at the end. */
     CURLcode code;
-    struct buf text; /* start of the body of an answer that is no success */
+    struct buf text; /* start of the body of a response that is no success */
     char *location;
     char detail[CURL_ERROR_SIZE];
 
@@ -76,7 +76,7 @@ struct ufs_transfer {
         struct ufs_piece *piece;
         struct loop_timer flush;
         uint64_t received;
-        curl_off_t left; /* of the answer's body; below 0: not known */
+        curl_off_t left; /* of the response's body; below 0: not known */
         bool added, has_body, asked;
     } there;
 };

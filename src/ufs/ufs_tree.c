@@ -183,7 +183,7 @@ static void enter(struct walk *w, struct text directory)
     l->keeps_marker = w->flat && l->up;
     l->count_max = w->op->cursor && w->op->cursor->by_levels ? w->op->cursor->level_max : 0;
     w->read.deadline_ns = w->patience_ns ? clock_ns() + w->patience_ns : w->op->deadline_ns;
-    w->read.answer_ms = w->op->answer_ms;
+    w->read.response_ms = w->op->response_ms;
     w->read.watch = w->op->watch;
     w->read.attributes = w->op->attributes;
     w->read.as_of_ns = w->op->as_of_ns;

@@ -103,7 +103,7 @@ enum ufs_write_kind {
 enum ufs_part_check {
     UFS_PART_MD5,
     UFS_PART_CRC,       /* if it is known to check it, else by MD5. At COMPLETE: parts may have had one */
-    UFS_PART_WRONG_CRC, /* the test: its answer sets UFS_CHECKS_CRC, or clears UFS_MAY_CHECK_CRC */
+    UFS_PART_WRONG_CRC, /* the test: its response sets UFS_CHECKS_CRC, or clears UFS_MAY_CHECK_CRC */
 };
 
 /* An object to copy or rename. -CV_SOURCE_CHANGED: it is gone or another one. */

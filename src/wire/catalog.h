@@ -23,7 +23,7 @@ enum catalog_page_flag {
 #define CATALOG_INLINE_INODES 128u
 #define CATALOG_INLINE_BYTES  (512u << 10) /* of one page, which must fit into a message */
 
-/* catalog_page_answer.left_out. Values are retired, never reused. */
+/* catalog_page_response.left_out. Values are retired, never reused. */
 enum catalog_left_out {
     CATALOG_NOT_SAID = 0, /* an older leader */
     CATALOG_HAS_IT = 1,
@@ -43,7 +43,7 @@ enum catalog_left_out {
 /* A change recalls a group of inodes, so that the removal of a tree does not wait for each file. */
 #define CATALOG_GROUP_INODES 64u
 
-/* In catalog_page_answer.recalled. */
+/* In catalog_page_response.recalled. */
 static inline uint32_t catalog_group_bit(uint64_t inode)
 {
     return 1u << inode % CATALOG_PAGE_INODES / CATALOG_GROUP_INODES;

@@ -72,7 +72,7 @@ enum inspect_flag {
     INSPECT_REPAIR = 4,    /* drop bad cached chunks, refuse reads of bad written ones, report a changed object */
 };
 
-/* block_history_answer.cause */
+/* block_history_response.cause */
 enum fetch_cause { FETCH_READ = 1, FETCH_AHEAD, FETCH_LOAD, FETCH_PIN, FETCH_WRITE, FETCH_CAUSES };
 
 /* probe_result.reached */

@@ -20,7 +20,7 @@ enum block_request_flag {
      * gives -EAGAIN: send such a read. */
     BLOCK_RANDOM = 1 << 9,
     BLOCK_HOST_COPY = 1 << 12,     /* read, fill: get it through its owner. -CV_NO_SPACE if it cannot be kept */
-    BLOCK_ASKS_SIZE = 1 << 13,     /* open, only from 0.5: the asker heeds the padding in the answer */
+    BLOCK_ASKS_SIZE = 1 << 13,     /* open, only from 0.5: the asker heeds the padding in the response */
     BLOCK_FOLLOWS_MOVES = 1 << 14, /* open: the asker looks at the table of generations before each read */
     BLOCK_OPEN_AGAIN = 1 << 15,    /* open: the asker has the block open, so this is no new use of it */
     BLOCK_PATIENT = 1 << 24,       /* read, fill: -CV_STORE_WORKS if a long fetch advances: ask again */
@@ -42,7 +42,7 @@ enum block_release_flag {
 };
 
 /* answers: flags */
-enum block_answer_flag {
+enum block_response_flag {
     BLOCK_CRC_UNITS = 1, /* read: crcs of units instead of one of the data */
     BLOCK_SEGMENT = 2,   /* open: of a file many blocks share */
     BLOCK_WHOLE = 4,     /* open: every byte of the block is readable */
@@ -56,7 +56,7 @@ enum block_keep { KEEP_NOT = 0, KEEP_IF_CROWDED = 1, KEEP_NOW = 2 };
 /* So many others are asked for a clean block before its under file system: the first ones in its order. */
 #define BLOCK_PEERS_ASKED 3u
 
-#define TWINS_MAX 4u /* in an origin_answer */
+#define TWINS_MAX 4u /* in an origin_response */
 
 /* blocks_check: verdicts. GIVEN_UP: written under a grant of an earlier incarnation that the master's state knows nothing of
  * (cv-journal force-new-cluster lost it): kept, but it answers that it is damaged. SAVED: the file was uploaded since: it may be evicted. */

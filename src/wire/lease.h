@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 
-/* A lease ends this long after the last answer that came with it, or earlier when its session stops renewing. */
+/* A lease ends this long after the last response that came with it, or earlier when its session stops renewing. */
 #define LEASE_TERM_MS 30000u
 
 /* session_renew.listens */
@@ -30,10 +30,10 @@ enum notice_kind {
     NOTICE_CATALOG_ATIMES = 9, /* name: pairs of an inode and its new access time */
 };
 
-/* The lease of an answer. */
+/* The lease of a response. */
 struct lease_mark {
-    uint64_t stamp; /* the answer shows all changes up to this one; 0: it has no lease */
-    bool of_store;  /* a store may change these names unnoticed: they are good for the answer's lease_ms only */
+    uint64_t stamp; /* the response shows all changes up to this one; 0: it has no lease */
+    bool of_store;  /* a store may change these names unnoticed: they are good for the response's lease_ms only */
 };
 
 #define LEASE_MARK_SIZE 9

@@ -19,7 +19,7 @@ enum op_flag {
 
 /* The first of op_head.groups, and no valid group: a kernel has checked the caller's permissions for this request, with the
  * capabilities and id maps that only it knows. The master heeds that from a client which could also speak for root, and says so by
- * session_open_answer.heeds_kernel. */
+ * session_open_response.heeds_kernel. */
 #define GROUP_KERNEL_CHECKED 0xffffffffu
 
 /* With OP_FRESH: if these bits hold n > 0, names will do that are 2^(n - 1) ms old. */

@@ -24,7 +24,7 @@ struct quota_room {
 };
 #define QUOTA_ENDLESS UINT64_MAX
 
-/* Quotas in which one mount has own directories. Each takes three u64 in changes_answer.rooms: its id and its room. */
+/* Quotas in which one mount has own directories. Each takes three u64 in changes_response.rooms: its id and its room. */
 #define OWN_QUOTAS_MAX 256u
 #define OWN_ROOM_BYTES 24u
 

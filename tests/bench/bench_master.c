@@ -182,13 +182,13 @@ static void lane_done(struct rpc_call *c, int result, const struct rpc_frame *f)
     struct lane *l = container_of(c, struct lane, call);
     if (result < 0)
         die(result, message_name(f ? f->header.type : 0));
-    struct msg_mknod_answer mknod;
-    struct msg_mkdir_answer mkdir;
-    struct msg_create_answer create;
-    struct msg_open_answer opened;
+    struct msg_mknod_response mknod;
+    struct msg_mkdir_response mkdir;
+    struct msg_create_response create;
+    struct msg_open_response opened;
     switch (f->header.type) {
-    case MSG_mkdir_answer:
-        msg_mkdir_answer_decode(f->body, f->header.body_len, &mkdir);
+    case MSG_mkdir_response:
+        msg_mkdir_response_decode(f->body, f->header.body_len, &mkdir);
         if (l->file != UINT64_MAX) {
             keep(l->file, mkdir.attr.inode);
             break;
@@ -197,18 +197,18 @@ static void lane_done(struct rpc_call *c, int result, const struct rpc_frame *f)
         b.dir_files = 0;
         b.want_dir = false;
         return next_op(l);
-    case MSG_mknod_answer:
-        msg_mknod_answer_decode(f->body, f->header.body_len, &mknod);
+    case MSG_mknod_response:
+        msg_mknod_response_decode(f->body, f->header.body_len, &mknod);
         keep(l->file, mknod.attr.inode);
         break;
-    case MSG_create_answer: {
-        msg_create_answer_decode(f->body, f->header.body_len, &create);
+    case MSG_create_response: {
+        msg_create_response_decode(f->body, f->header.body_len, &create);
         keep(l->file, create.attr.inode);
         struct msg_close m = {.head = head(l, false), .inode = create.attr.inode, .handle = create.handle};
         return call(l, MSG_close, &m);
     }
-    case MSG_open_answer: {
-        msg_open_answer_decode(f->body, f->header.body_len, &opened);
+    case MSG_open_response: {
+        msg_open_response_decode(f->body, f->header.body_len, &opened);
         struct msg_close m = {.head = head(l, false), .inode = opened.attr.inode, .handle = opened.handle};
         return call(l, MSG_close, &m);
     }
@@ -433,10 +433,10 @@ static int setup_error;
 
 static void setup_done(struct rpc_call *c, int result, const struct rpc_frame *f)
 {
-    struct msg_session_open_answer session;
+    struct msg_session_open_response session;
     setup_error = result;
-    if (result == 0 && f->header.type == MSG_session_open_answer) {
-        msg_session_open_answer_decode(f->body, f->header.body_len, &session);
+    if (result == 0 && f->header.type == MSG_session_open_response) {
+        msg_session_open_response_decode(f->body, f->header.body_len, &session);
         b.session = session.session;
     }
     loop_stop(b.loop);

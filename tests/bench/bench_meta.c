@@ -108,7 +108,7 @@ static uint64_t make_dir(uint64_t parent, const char *name)
 {
     request(0, MSG_mkdir, &(struct msg_mkdir){.parent = parent, .name = text_of(name), .mode = 0755});
     execute(0);
-    return q[0].answer.mkdir.attr.inode;
+    return q[0].response.mkdir.attr.inode;
 }
 
 /* --- figures --------------------------------------------------------------------------------------------------------------- */
@@ -144,7 +144,7 @@ static void bench_create(void)
                 execute(i);
             ns += clock_thread_cpu_ns() - t2;
             for (unsigned i = 0; i < BATCH; i++)
-                ids[done++] = q[i].answer.mknod.attr.inode;
+                ids[done++] = q[i].response.mknod.attr.inode;
             commit();
         }
         execute_ns[round] = (double)ns / (double)n;
@@ -266,7 +266,7 @@ int main(int argc, char **argv)
     inner(META_OP_format, 1);
     request(0, MSG_session_open, &(struct msg_session_open){.slots = 64});
     execute(0);
-    session = q[0].answer.session_open.session;
+    session = q[0].response.session_open.session;
     commit();
     memset(ids, 0xff, (file_count + BATCH) * sizeof(*ids));
     memset(dirs, 0xff, dir_count * sizeof(*dirs));

@@ -41,15 +41,15 @@ static void on_request(struct rpc_request *q, void *user)
         struct msg_getattr m;
         int r = msg_getattr_decode(q->body, q->header.body_len, &m);
         assert(r == 0);
-        struct msg_getattr_answer a = {.lease_ms = 1};
+        struct msg_getattr_response a = {.lease_ms = 1};
         uint64_t offset = m.inode * file_piece % FILE_BYTES;
-        rpc_answer_file(q, 0, msg_getattr_answer_desc(), &a, file_fd, offset, file_piece, &release);
+        rpc_respond_file(q, 0, msg_getattr_response_desc(), &a, file_fd, offset, file_piece, &release);
         return;
     }
     struct msg_lookup m;
     int r = msg_lookup_decode(q->body, q->header.body_len, &m);
-    struct msg_lookup_answer a = {.attr = {.inode = m.parent + 1, .mode = 0100644, .nlink = 1}, .lease_ms = 1000};
-    rpc_answer(q, r, 42, msg_lookup_answer_desc(), &a);
+    struct msg_lookup_response a = {.attr = {.inode = m.parent + 1, .mode = 0100644, .nlink = 1}, .lease_ms = 1000};
+    rpc_respond(q, r, 42, msg_lookup_response_desc(), &a);
 }
 
 /* ---- the caller --------------------------------------------------------------------------------------------------- */
@@ -80,8 +80,8 @@ static void on_answer(struct rpc_call *call, int result, const struct rpc_frame 
     calls++;
     bytes += f->header.data_len;
     if (!bulk) {
-        struct msg_lookup_answer a;
-        int r = msg_lookup_answer_decode(f->body, f->header.body_len, &a);
+        struct msg_lookup_response a;
+        int r = msg_lookup_response_decode(f->body, f->header.body_len, &a);
         assert(r == 0);
     }
     if (now < until_ns)
@@ -105,7 +105,7 @@ static void call_next(struct one *o)
 
 static uint64_t caller_cpu_ns, caller_enters, server_cpu_ns;
 
-static void on_state(struct rpc_client *c, int error, const struct msg_hello_answer *answer, const char *reason,
+static void on_state(struct rpc_client *c, int error, const struct msg_hello_response *answer, const char *reason,
                      void *user)
 {
     if (error) {

@@ -52,7 +52,7 @@ static void on_request(struct rpc_request *q, void *user)
         return;
     }
     struct iovec echo = {(void *)(uintptr_t)q->data, q->header.data_len};
-    rpc_answer_data(q, r, 1, r == 0 ? desc : NULL, record, &echo, 1);
+    rpc_respond_data(q, r, 1, r == 0 ? desc : NULL, record, &echo, 1);
 }
 
 static void on_one_way(struct rpc_peer *p, const struct rpc_frame *f, void *user)
@@ -73,7 +73,7 @@ static void stop_when_gone(struct loop_timer *timer)
         return;
     }
     while (rig.held_count)
-        rpc_answer(rig.held[--rig.held_count], 0, 0, NULL, NULL);
+        rpc_respond(rig.held[--rig.held_count], 0, 0, NULL, NULL);
     rpc_server_stop(rig.server, 1000, on_stopped, NULL);
 }
 

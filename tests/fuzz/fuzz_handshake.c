@@ -62,8 +62,8 @@ static void put_message(struct buf *out, uint16_t type, const void *message)
 /* Returns what it used of the input; 0 at the end. */
 static size_t step(struct buf *out, bool accepts, const uint8_t *p, size_t n)
 {
-    static const uint16_t kinds[] = {MSG_hello,        MSG_hello_answer, MSG_auth_challenge,   MSG_auth_proof,
-                                     MSG_auth_verdict, MSG_peer_hello,   MSG_peer_hello_answer};
+    static const uint16_t kinds[] = {MSG_hello,        MSG_hello_response, MSG_auth_challenge,     MSG_auth_proof,
+                                     MSG_auth_verdict, MSG_peer_hello,     MSG_peer_hello_response};
     struct buf offer cleanup(buf_fini) = {0};
     if (n < 3 || out->n > INPUT_MAX)
         return 0;

@@ -42,14 +42,14 @@ static void check_message(const struct rpc_frame *f)
 static void check_hello(const uint8_t *p, size_t n)
 {
     struct msg_peer_hello hello;
-    struct msg_peer_hello_answer answer;
+    struct msg_peer_hello_response answer;
     struct text reason;
     if (msg_peer_hello_decode(p, n, &hello) == 0) {
         int r = journal_hello_check(&self, &hello, &answer);
         CHECK(r <= 0 && answer.error == (uint32_t)-r && (r == 0 || answer.reason.n));
         CHECK(r < 0 || (hello.node && hello.node != SELF && hello.channel && hello.channel < PEER_CHANNELS));
     }
-    if (msg_peer_hello_answer_decode(p, n, &answer) == 0) {
+    if (msg_peer_hello_response_decode(p, n, &answer) == 0) {
         int r = journal_hello_accept(&self, FROM, &answer, &reason);
         CHECK(r < 0 || answer.node == FROM);
     }

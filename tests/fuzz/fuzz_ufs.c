@@ -66,7 +66,7 @@ static void try_answer(struct text document)
         (void)google_check_credentials(object, why, sizeof(why));
     try_description(document, object);
     (void)ufs_keys_of_json(document, &keys, why, sizeof(why));
-    if (keys_of_token_answer(document.n % 2 ? 200 : 400, document, &keys, why, sizeof(why)) == 0)
+    if (keys_of_token_response(document.n % 2 ? 200 : 400, document, &keys, why, sizeof(why)) == 0)
         assert(ufs_is_word(keys.session_token));
 }
 

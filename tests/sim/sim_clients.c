@@ -117,7 +117,7 @@ void client_answer(struct node *from, const struct answer *a)
 {
     struct world *w = from->world;
     uint64_t us = net_delay_anywhere(w);
-    w->counters.answers++;
+    w->counters.responses++;
     trace(w, "n%u answers client %u request %llu: %s version %llu", from->slot, a->client, (unsigned long long)a->seq,
           a->result ? cv_error_name(a->result) : "ok", (unsigned long long)a->version);
     /* A promise counts from when it leaves. */

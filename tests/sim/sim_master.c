@@ -194,14 +194,14 @@ static bool lease_holds(const struct node *n)
 static void finish(struct node *n, struct waiter *w)
 {
     w->used = false;
-    w->answer.slot = (uint8_t)n->slot;
-    client_answer(n, &w->answer);
+    w->response.slot = (uint8_t)n->slot;
+    client_answer(n, &w->response);
 }
 
 static void refuse(struct node *n, struct waiter *w, int result)
 {
-    w->answer.result = result;
-    w->answer.hint = n->master.leader_hint;
+    w->response.result = result;
+    w->response.hint = n->master.leader_hint;
     finish(n, w);
 }
 
@@ -220,10 +220,10 @@ static bool may_leave(const struct master *m, const struct waiter *w)
 {
     if (w->batch == 0 || is_committed(m, w->batch))
         return true;
-    if (w->answer.mode == ACK_APPLIED)
+    if (w->response.mode == ACK_APPLIED)
         return true;
     const struct batch *b = &m->batches[w->batch % MASTER_BATCHES];
-    return w->answer.mode == ACK_LOCAL && b->index && (b->index <= m->durable || SIM_MUTANT(local_ack_early)) &&
+    return w->response.mode == ACK_LOCAL && b->index && (b->index <= m->durable || SIM_MUTANT(local_ack_early)) &&
            b->term == m->term;
 }
 
@@ -233,10 +233,10 @@ static void try_answer(struct node *n, struct waiter *w)
     if (w->at_follower) {
         if (!w->confirmed || m->state.applied < w->read_index)
             return;
-        w->answer.version = m->state.rows[w->request.key];
+        w->response.version = m->state.rows[w->request.key];
         uint64_t depends;
         if (m->space && batches_waiting(m) == 0)
-            space_expect(m->space, w->request.key, w->answer.version, false, &depends);
+            space_expect(m->space, w->request.key, w->response.version, false, &depends);
         finish(n, w);
         return;
     }
@@ -286,8 +286,8 @@ static void execute(struct node *n, struct waiter *w)
     uint64_t before = r->type == OP_ID ? 0 : view_row(m, r->key, &row_batch);
     bool negative = (r->type == OP_SWAP && before != r->expected) || (r->type == OP_REMOVE && !version_exists(before));
     if (r->type == OP_GET || negative) {
-        w->answer.result = negative ? -EEXIST : 0;
-        w->answer.version = before;
+        w->response.result = negative ? -EEXIST : 0;
+        w->response.version = before;
         w->batch = row_batch;
         w->needs_leader = true;
         if (m->space) {
@@ -333,7 +333,7 @@ static void execute(struct node *n, struct waiter *w)
     overlay_execute(m, b, &op);
     if (SIM_MUTANT(effect_before_commit) && op.type == OP_REMOVE)
         check_effect(n, &op);
-    w->answer.version = op.after;
+    w->response.version = op.after;
     w->batch = m->space ? rests_on(n, b->number, depends) : b->number;
     close_when_due(n);
     try_answer(n, w);
@@ -350,7 +350,7 @@ void master_on_request(struct node *n, const struct request *r)
     *w = (struct waiter){
         .used = true,
         .request = *r,
-        .answer = {.client = r->client, .seq = r->seq, .mode = r->mode, .type = r->type},
+        .response = {.client = r->client, .seq = r->seq, .mode = r->mode, .type = r->type},
     };
     if (r->type == OP_GET && r->follower && m->attached) {
         w->at_follower = true;
@@ -373,7 +373,7 @@ void master_on_request(struct node *n, const struct request *r)
     }
     if (r->type != OP_GET && r->seq == slot->seq) {
         /* A retry joins the original. */
-        w->answer.version = slot->result;
+        w->response.version = slot->result;
         w->batch = slot_batch;
         if (m->space) {
             const struct op op = {.client = r->client,

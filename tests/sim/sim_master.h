@@ -74,7 +74,7 @@ enum { MASTER_BATCHES = 32 };
 struct waiter {
     bool used;
     struct request request;
-    struct answer answer;
+    struct answer response;
     uint64_t batch; /* depends on this one; 0: on nothing uncommitted */
     uint64_t since_us;
     bool needs_leader; /* rests on reading: leadership must be confirmed after it was evaluated */

@@ -136,7 +136,7 @@ static struct text name_of(char text[8], char kind, uint32_t number)
 static int look(struct space *s, struct text name, struct rec_attr *ret)
 {
     int r = SEND(s, lookup, .parent = META_ROOT, .name = name);
-    *ret = s->q.answer.lookup.attr;
+    *ret = s->q.response.lookup.attr;
     return r < 0 ? r : s->q.error;
 }
 
@@ -177,7 +177,7 @@ static int make(struct change *c, struct text name, uint64_t size)
     int r = STEP(c, mknod, .parent = META_ROOT, .name = name, .mode = S_IFREG | 0644);
     if (r < 0)
         return r;
-    uint64_t inode = c->s->q.answer.mknod.attr.inode;
+    uint64_t inode = c->s->q.response.mknod.attr.inode;
     if (!c->again)
         space_check_id(c->s->world, c->s->slot, inode);
     return size ? STEP(c, setattr, .inode = inode, .valid = SETATTR_SIZE, .size = size) : 0;
@@ -288,7 +288,7 @@ bool space_prepare(struct space *s, uint32_t client, uint64_t *ret_session)
     }
     if (SEND(s, session_open, .host = TEXT("sim"), .program = TEXT("sim")) == -CV_BUSY)
         return space_inner(s);
-    *ret_session = s->q.answer.session_open.session;
+    *ret_session = s->q.response.session_open.session;
     space_check_id(s->world, s->slot, *ret_session);
     return true;
 }
@@ -403,7 +403,7 @@ uint64_t space_dump(struct space *s)
         int r = SEND(s, readdir, .inode = META_ROOT, .after = from, .max_entries = 5, .flags = READDIR_ATTR);
         if (r < 0 || s->q.error < 0)
             fail_harm(s->world, "space", "n%u: no listing: %s", s->slot, cv_error_name(r ? r : s->q.error));
-        const struct msg_readdir_answer *a = &s->q.answer.readdir;
+        const struct msg_readdir_response *a = &s->q.response.readdir;
         end = a->end;
         rec_for_each (dir_entry, e, &a->entries) {
             hash += entry_hash(&e);
@@ -413,7 +413,7 @@ uint64_t space_dump(struct space *s)
     }
     struct rec_attr root;
     SEND(s, getattr, .inode = META_ROOT);
-    root = s->q.answer.getattr.attr;
+    root = s->q.response.getattr.attr;
     const uint64_t fields[] = {root.nlink, root.size, root.mtime_ns, root.ctime_ns};
     return hash_bytes(hash, fields, sizeof(fields));
 }

@@ -29,7 +29,7 @@ struct twin;
 struct twin_master {
     bool attached;
     uint64_t told, sequence, credit_bytes;
-    uint32_t credit_entries, unanswered;
+    uint32_t credit_entries, no_response;
     uint64_t role_term, start_index, lease_ns;
     uint32_t admin_answers;
     uint8_t role;

@@ -79,7 +79,7 @@ static void on_durable(struct node *n, const struct twin_master *t, const struct
 static void on_role(struct twin_master *t, const struct msg_link_role *m)
 {
     if (m->role != t->role || m->term != t->role_term)
-        t->unanswered++;
+        t->no_response++;
     t->role = m->role;
     t->role_term = m->term;
     t->start_index = m->start_index;
@@ -119,7 +119,7 @@ void twin_master_frame(struct node *n, const struct link_message *m)
         ON(committed, on_committed(n, t, &in))
         ON(durable, on_durable(n, t, &in))
         ON(proposed, on_proposed(n, t, &in))
-        ON(admin_answer, t->admin_answers += in.context == 1)
+        ON(admin_response, t->admin_answers += in.context == 1)
         ON(truncate, on_truncate(n, t, &in))
     default: break;
     }
@@ -129,7 +129,7 @@ void twin_master_frame(struct node *n, const struct link_message *m)
 void twin_master_answers_roles(struct node *n)
 {
     struct twin_master *t = twin_master_of(n);
-    for (; t && t->attached && t->unanswered; t->unanswered--) {
+    for (; t && t->attached && t->no_response; t->no_response--) {
         struct link_message m = {.type = TO_JOURNAL_FRAME, .number = MSG_link_role_seen, .term = t->role_term};
         link_send_journal(n, &m);
     }

@@ -104,7 +104,7 @@ struct failure {
 };
 
 struct counters {
-    uint64_t events, steps, messages, delivered, writes, crashes, elections, commits, requests, answers, reads;
+    uint64_t events, steps, messages, delivered, writes, crashes, elections, commits, requests, responses, reads;
     uint64_t lost_acks; /* of mode "applied", gone with a change of leadership */
     uint64_t snapshots, compactions, conf_changes, transfers, truncations;
 };

@@ -15,7 +15,7 @@
  *
  * Threads: every function may be called from any thread. Those marked BLOCKING do disk I/O (or wait for a thread
  * that does) and belong on an I/O thread. The others take one short lock, never wait for the disk, and answer
- * -CV_NOT_PREPARED when the answer is not in memory: call the blocking function named beside them, then try again.
+ * -CV_NOT_PREPARED when the response is not in memory: call the blocking function named beside them, then try again.
  * The store has no threads of its own: block_store_maintain() is to be called about once a second, block_store_flow() may be.
  *
  * Errors every function may return: -CV_BAD_CHECKSUM the index is damaged (block_store_open() heals it: close and

@@ -32,7 +32,7 @@ struct worker_attachments {
     struct loop *loop;
     struct worker_master *master;
     struct worker_metrics *metrics;
-    struct list attachments, waiting; /* waiting: for the master's answer */
+    struct list attachments, waiting; /* waiting: for the master's response */
     struct worker_call call;
     struct worker_usage usage;
     struct loop_timer tick;
@@ -194,7 +194,7 @@ static void tell_no_news(struct worker_attachments *m)
     }
 }
 
-static void install(struct worker_attachments *m, const struct msg_worker_attachments_answer *a)
+static void install(struct worker_attachments *m, const struct msg_worker_attachments_response *a)
 {
     if (m->listed)
         m->listed(m->listed_arg, &a->attachments);
@@ -224,13 +224,13 @@ static void install(struct worker_attachments *m, const struct msg_worker_attach
     }
 }
 
-static void answered(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct worker_attachments *m = container_of(call, struct worker_attachments, call);
-    struct msg_worker_attachments_answer a;
+    struct msg_worker_attachments_response a;
     m->asking = false;
     if (result == 0)
-        result = msg_worker_attachments_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_worker_attachments_response_decode(f->body, f->header.body_len, &a);
     if (result == 0 && !m->stopping)
         install(m, &a);
     else if (!m->stopping && !m->outdated)
@@ -255,7 +255,7 @@ void worker_attachments_refresh(struct worker_attachments *m)
     }
     m->asking = true;
     m->ask_again = false;
-    m->call.done = answered;
+    m->call.done = on_response;
     struct msg_worker_attachments q = {0};
     worker_master_call(m->master, &m->call, MSG_worker_attachments, msg_worker_attachments_desc(), &q,
                        clock_ns() + ASK_MS * NS_PER_MS);

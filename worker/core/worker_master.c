@@ -250,7 +250,7 @@ static void refused(struct worker_master *m, int error)
 static void on_registered(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct worker_master *m = container_of(call, struct worker_master, own);
-    struct msg_worker_register_answer a;
+    struct msg_worker_register_response a;
     if (m->state == STOPPING)
         return;
     if (rpc_call_client(call) != leader(m)) { /* of a leader that was lost meanwhile */
@@ -259,7 +259,7 @@ static void on_registered(struct rpc_call *call, int result, const struct rpc_fr
         return;
     }
     if (result == 0)
-        result = msg_worker_register_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_worker_register_response_decode(f->body, f->header.body_len, &a);
     if (result < 0) {
         refused(m, result);
         return;
@@ -385,7 +385,7 @@ static void take_drops(struct worker_master *m, const struct wire_list *list)
 static void on_beat(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct worker_master *m = container_of(call, struct worker_master, own);
-    struct msg_worker_heartbeat_answer a;
+    struct msg_worker_heartbeat_response a;
     if (m->state == STOPPING)
         return;
     if (m->state != KNOWN || rpc_call_client(call) != leader(m)) { /* lost meanwhile; another one may be known */
@@ -394,7 +394,7 @@ static void on_beat(struct rpc_call *call, int result, const struct rpc_frame *f
         return;
     }
     if (result == 0)
-        result = msg_worker_heartbeat_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_worker_heartbeat_response_decode(f->body, f->header.body_len, &a);
     if (result < 0) {
         lose(m, result);
         return;

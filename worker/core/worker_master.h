@@ -25,7 +25,7 @@ struct worker_master_options {
     /* The attachments changed, or a leader was found: both versions as it says. */
     void (*attachments_changed)(void *arg, uint64_t attachments_version);
     void (*registered)(void *arg, uint64_t map_version); /* with a master that leads */
-    void (*beaten)(void *arg, const struct msg_worker_heartbeat_answer *a);
+    void (*beaten)(void *arg, const struct msg_worker_heartbeat_response *a);
     struct rec_scrub_state (*scrub)(void *arg); /* for the next heartbeat */
     void *arg;
 };

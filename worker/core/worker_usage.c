@@ -23,7 +23,7 @@ static void add_directory(void *arg, const struct rec_directory_usage *usage)
         u->directory_count += rec_directory_usage_append(&u->directories, usage) == 0;
 }
 
-static void on_answer(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct worker_usage *u = container_of(call, struct worker_usage, call);
     u->sending = false;
@@ -44,7 +44,7 @@ void worker_usage_report(struct worker_usage *u, struct worker_master *master)
                                             .stores = wire_list_of(&u->stores, u->count),
                                             .directories = wire_list_of(&u->directories, u->directory_count)};
     u->sending = true;
-    u->call.done = on_answer;
+    u->call.done = on_response;
     worker_master_call(master, &u->call, MSG_usage_report, msg_usage_report_desc(), &report,
                        clock_ns() + REPORT_MS * NS_PER_MS);
 }

@@ -7,7 +7,7 @@
 /* All zero at first. */
 struct worker_usage {
     struct worker_call call;
-    struct buf stores, directories; /* the report that has no answer yet */
+    struct buf stores, directories; /* the report that has no response yet */
     uint32_t count, directory_count;
     uint64_t id;
     bool sending;

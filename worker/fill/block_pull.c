@@ -3,14 +3,14 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/rpc/client_read_answer.h"
+#include "client/rpc/client_read_response.h"
 
 /* On a store loop. */
 static int receive(struct peer_call *call, const struct rpc_frame *f)
 {
     struct pull_call *c = container_of(call, struct pull_call, call);
-    struct msg_block_read_answer a;
-    int r = client_read_answer(f, c->message.offset, c->message.length, &a);
+    struct msg_block_read_response a;
+    int r = client_read_check_response(f, c->message.offset, c->message.length, &a);
     if (r < 0 || a.length != c->message.length)
         return r ?: -CV_BAD_MESSAGE;
     c->piece->n = a.length;
@@ -32,7 +32,7 @@ static void ask(struct block_pull *p, struct pull_call *c)
     p->open += p->result == 0;
 }
 
-static void answered(struct peer_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct peer_call *call, int result, const struct rpc_frame *f)
 {
     struct pull_call *c = container_of(call, struct pull_call, call);
     struct block_pull *p = take(c->pull);
@@ -62,7 +62,7 @@ static void ask_next(struct block_pull *p, struct pull_call *c)
                                      [SOURCE_PARENT] = BLOCK_HOST_COPY | BLOCK_PATIENT,
                                      [SOURCE_OWNER] = BLOCK_PATIENT};
     const uint32_t offset = (uint32_t)__builtin_ctzll(p->left) * BLOCK_CHUNK_BYTES;
-    *c = (struct pull_call){{.done = answered, .receive = receive}};
+    *c = (struct pull_call){{.done = on_response, .receive = receive}};
     c->message = (struct msg_block_read){.block = block_source_block(&p->source, p->block),
                                          .offset = offset,
                                          .length = min(p->bytes - min(offset, p->bytes), BLOCK_CHUNK_BYTES),

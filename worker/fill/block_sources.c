@@ -46,7 +46,7 @@ static void ask(struct block_sources *s, struct block_source source, uint16_t ty
     s->open++;
 }
 
-static void end_when_answered(struct block_sources *s)
+static void end_when_all_responded(struct block_sources *s)
 {
     if (s->open)
         return;
@@ -62,18 +62,18 @@ static void tell_when_found(struct block_sources *s)
 
 /* ---- who has it ---- */
 
-static void holder_answered(struct peer_call *call, int result, const struct rpc_frame *f)
+static void on_holder_response(struct peer_call *call, int result, const struct rpc_frame *f)
 {
     const struct source_question *q = container_of(call, struct source_question, call);
     struct block_sources *s = q->all;
-    struct msg_block_verify_answer a;
-    if (result == 0 && msg_block_verify_answer_decode(f->body, f->header.body_len, &a) == 0)
+    struct msg_block_verify_response a;
+    if (result == 0 && msg_block_verify_response_decode(f->body, f->header.body_len, &a) == 0)
         s->list[q - s->questions].chunks = all_chunks(s) & ~a.missing;
     else
         s->is_unsure |= s->search == SEARCH_RUNS;
     if (!--s->open && s->search == SEARCH_RUNS)
         search_on(s);
-    end_when_answered(s);
+    end_when_all_responded(s);
     tell_when_found(s);
 }
 
@@ -93,9 +93,9 @@ static void ask_holders(struct block_sources *s)
     unsigned held = saved_blocks_holders(s->core->saved, &key, holders);
     unsigned n = holders_of(s, b, array_size(order), order);
     for (unsigned i = 0; i < n && s->count < BLOCK_PEERS_ASKED; i++)
-        ask(s, (struct block_source){SOURCE_HOLDER, order[i]}, MSG_block_verify, &m, holder_answered);
+        ask(s, (struct block_source){SOURCE_HOLDER, order[i]}, MSG_block_verify, &m, on_holder_response);
     for (unsigned i = 0; i < held; i++)
-        ask(s, (struct block_source){SOURCE_HOLDER, holders[i]}, MSG_block_verify, &m, holder_answered);
+        ask(s, (struct block_source){SOURCE_HOLDER, holders[i]}, MSG_block_verify, &m, on_holder_response);
 }
 
 struct rec_block block_source_block(const struct block_source *source, const struct rec_block *b)
@@ -124,10 +124,10 @@ void block_sources_find_twins(struct block_sources *s, const struct rec_twin *tw
         unsigned n = holders_of(s, &m.block, TWIN_HOLDERS, order);
         for (unsigned i = 0; i < n; i++) {
             source.worker = order[i];
-            ask(s, source, MSG_block_verify, &m, holder_answered);
+            ask(s, source, MSG_block_verify, &m, on_holder_response);
         }
     }
-    end_when_answered(s);
+    end_when_all_responded(s);
 }
 
 /* Workers that have nothing new leave the list, and the next ones of the map take their places. */
@@ -145,7 +145,7 @@ static void search_on(struct block_sources *s)
     while (found != all_chunks(s) && s->count < SOURCES_MAX && (worker = fill_peers_at(s->core->peers, s->searched))) {
         const struct block_source source = {SOURCE_HOLDER, worker};
         s->searched++;
-        ask(s, source, MSG_block_verify, &m, holder_answered);
+        ask(s, source, MSG_block_verify, &m, on_holder_response);
         s->is_unsure |= worker != s->core->worker && !is_listed(s, source);
     }
     s->search = s->open ? SEARCH_RUNS : SEARCH_DONE;
@@ -166,7 +166,7 @@ void block_sources_search(struct block_sources *s)
         s->asked_twins = false;
         ask_holders(s);
     }
-    end_when_answered(s);
+    end_when_all_responded(s);
 }
 
 /* ---- the tree ---- */
@@ -178,14 +178,14 @@ static void give_up_owner(struct block_sources *s, uint64_t owner)
     s->count = 0;
 }
 
-static void owner_answered(struct peer_call *call, int result, const struct rpc_frame *f)
+static void on_owner_response(struct peer_call *call, int result, const struct rpc_frame *f)
 {
     struct block_sources *s = container_of(call, struct source_question, call)->all;
-    struct msg_block_feed_answer a = {0};
+    struct msg_block_feed_response a = {0};
     const struct block_source owner = {SOURCE_OWNER, s->list[0].worker, all_chunks(s)};
     s->open = s->count = 0;
     if (result == 0)
-        result = msg_block_feed_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_block_feed_response_decode(f->body, f->header.body_len, &a);
     if (result < 0 && result != -CV_UNKNOWN_MESSAGE) { /* an older owner feeds everybody itself */
         give_up_owner(s, owner.worker);
         go(s);
@@ -193,7 +193,7 @@ static void owner_answered(struct peer_call *call, int result, const struct rpc_
         if (a.parent && a.parent != s->core->worker)
             s->list[s->count++] = (struct block_source){SOURCE_PARENT, a.parent, owner.chunks};
         s->list[s->count++] = owner;
-        end_when_answered(s);
+        end_when_all_responded(s);
     }
     tell_when_found(s);
 }
@@ -206,7 +206,7 @@ static void ask_owner(struct block_sources *s)
     unsigned n = fill_peers_order(s->core->peers, m.block.inode, m.block.index, PEERS_OWNING, OWNERS_TRIED, order);
     unsigned at = n && s->failed_count && order[0] == s->failed_owners[0];
     if (at < n)
-        ask(s, (struct block_source){SOURCE_OWNER, order[at]}, MSG_block_feed, &m, owner_answered);
+        ask(s, (struct block_source){SOURCE_OWNER, order[at]}, MSG_block_feed, &m, on_owner_response);
 }
 
 /* ---- both ---- */
@@ -217,7 +217,7 @@ static void go(struct block_sources *s)
         ask_owner(s);
     if (!s->open)
         ask_holders(s);
-    end_when_answered(s);
+    end_when_all_responded(s);
 }
 
 static void map_came(struct peers_wait *w)

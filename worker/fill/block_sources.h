@@ -45,7 +45,7 @@ struct block_sources {
     enum { SOURCES_UNKNOWN, SOURCES_FINDING, SOURCES_FOUND } state;
 
     enum { SEARCH_NONE, SEARCH_WANTED, SEARCH_RUNS, SEARCH_DONE } search; /* of every worker. The owner sets WANTED */
-    bool is_unsure;                                                       /* a worker gave no answer in it */
+    bool is_unsure;                                                       /* a worker gave no response in it */
     bool has_skipped;                                                     /* slow workers were not asked */
     bool store_failed; /* so they are to be asked. The owner sets it */
 

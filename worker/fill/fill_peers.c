@@ -61,7 +61,7 @@ static struct fill_peer *find(const struct fill_peers *p, uint64_t worker)
     return l ? container_of(l, struct fill_peer, link) : NULL;
 }
 
-static bool answers(const struct fill_peer *peer)
+static bool is_responsive(const struct fill_peer *peer)
 {
     return peer && peer->up && loop_now(peer->all->loop) >= peer->left_out_until_ns;
 }
@@ -123,7 +123,7 @@ static void call_done(struct peer_call *call, int result, const struct rpc_frame
     note_outcome(call, result);
     if (result == 0)
         peer->failures = 0;
-    else if (failed && answers(peer) && clock_ns() > call->sent_ns + IN_VAIN_MS * NS_PER_MS)
+    else if (failed && is_responsive(peer) && clock_ns() > call->sent_ns + IN_VAIN_MS * NS_PER_MS)
         leave_out(peer, result);
     call->done(call, result, f);
 }
@@ -133,7 +133,7 @@ int fill_peers_call(struct fill_peers *p, uint64_t worker, struct peer_call *cal
 {
     struct fill_peer *peer = find(p, worker);
     assert_on_loop(p->loop);
-    if (!answers(peer))
+    if (!is_responsive(peer))
         return -CV_NO_WORKER;
     const struct loop_choice choice = call->receive ? loop_group_take(p->loop) : (struct loop_choice){p->loop};
     struct peer_link **link = &peer->links[choice.index];
@@ -195,7 +195,7 @@ double fill_peers_own_fraction(const struct fill_peers *p)
     return own ? (double)own / (double)all : 0;
 }
 
-static int take_map(struct fill_peers *p, const struct msg_workers_answer *a)
+static int take_map(struct fill_peers *p, const struct msg_workers_response *a)
 {
     int r = 0;
     for (unsigned kind = 0; kind < array_size(p->members); kind++) {
@@ -233,12 +233,12 @@ static int take_map(struct fill_peers *p, const struct msg_workers_answer *a)
 }
 
 /* After a failure the next heartbeat asks again. */
-static void map_answered(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_map_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct fill_peers *p = container_of(call, struct fill_peers, map_call);
-    struct msg_workers_answer a;
+    struct msg_workers_response a;
     p->asking = false;
-    if (result == 0 && !p->stopping && msg_workers_answer_decode(f->body, f->header.body_len, &a) == 0 &&
+    if (result == 0 && !p->stopping && msg_workers_response_decode(f->body, f->header.body_len, &a) == 0 &&
         take_map(p, &a) == 0)
         p->map_version = a.map_version;
     for (struct list *e; (e = list_pop_front(&p->waits));) {
@@ -254,7 +254,7 @@ void fill_peers_see(struct fill_peers *p, uint64_t map_version)
         return;
     const struct msg_workers m = {.digests = {p->digests, p->has_digests ? sizeof(p->digests) : 0}};
     p->asking = true;
-    p->map_call = (struct worker_call){.done = map_answered, .patient = true};
+    p->map_call = (struct worker_call){.done = on_map_response, .patient = true};
     worker_master_call(p->master, &p->map_call, MSG_workers, msg_workers_desc(), &m, clock_ns() + MAP_MS * NS_PER_MS);
 }
 
@@ -282,7 +282,7 @@ unsigned fill_peers_order(const struct fill_peers *p, uint64_t inode, uint32_t i
     const bool asks = kind != PEERS_HOLDING || !count || order[0] == p->core->worker || !is_shunned(find(p, order[0]));
     for (unsigned i = 0; i < count && n < max; i++)
         if (order[i] == p->core->worker ||
-            (asks && answers(find(p, order[i])) && (kind == PEERS_ALL || !find(p, order[i])->sick)))
+            (asks && is_responsive(find(p, order[i])) && (kind == PEERS_ALL || !find(p, order[i])->sick)))
             ret[n++] = order[i];
     return n;
 }

@@ -59,7 +59,7 @@ struct directory {
     uint32_t wanted, unread; /* of the window: files to be guessed; guessed */
     bool large;              /* its large files are read, too */
     bool asking, ended, wrapped;
-    struct buf files; /* struct rec_sibling: ours of the last answer */
+    struct buf files; /* struct rec_sibling: ours of the last response */
     size_t next;      /* of these */
     char after[NAME_MAX + 1];
     struct worker_call call;
@@ -215,8 +215,8 @@ static bool is_ours(const struct fill_prefetch *p, uint64_t inode)
 
 static int take_files(struct directory *d, const struct rpc_frame *f)
 {
-    struct msg_siblings_answer a;
-    int r = msg_siblings_answer_decode(f->body, f->header.body_len, &a);
+    struct msg_siblings_response a;
+    int r = msg_siblings_response_decode(f->body, f->header.body_len, &a);
     if (r < 0)
         return r;
     rec_for_each (sibling, file, &a.files) {
@@ -231,7 +231,7 @@ static int take_files(struct directory *d, const struct rpc_frame *f)
 }
 
 /* The master refuses where guesses are not allowed, and an older one does not know the question. */
-static void answered(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct directory *d = container_of(call, struct directory, call);
     struct fill_prefetch *p = d->prefetch;
@@ -251,7 +251,7 @@ static void ask(struct directory *d)
     assert(!d->asking);
     d->asking = true;
     d->files.n = d->next = d->misses = 0;
-    d->call = (struct worker_call){.done = answered};
+    d->call = (struct worker_call){.done = on_response};
     p->busy++;
     worker_master_call(p->o.worker.master, &d->call, MSG_siblings, msg_siblings_desc(), &m, clock_ns() + CALL_NS);
 }

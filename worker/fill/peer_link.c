@@ -79,7 +79,7 @@ static void post_end(struct peer_call *call, int result)
     loop_post(call->link->core->back, &call->job);
 }
 
-static void answered(struct rpc_call *rpc, int result, const struct rpc_frame *f)
+static void on_response(struct rpc_call *rpc, int result, const struct rpc_frame *f)
 {
     struct peer_call *call = container_of(rpc, struct peer_call, rpc);
     call->link->calls--;
@@ -98,7 +98,7 @@ static void send_call(struct loop_job *job)
     l->calls++;
     if (!loop_timer_running(&l->watch))
         loop_timer_start(l->loop, &l->watch, clock_ns() + WATCH_MS * NS_PER_MS);
-    call->rpc.done = answered;
+    call->rpc.done = on_response;
     rpc_client_call(l->conn, &call->rpc, call->type, message_desc(call->type), call->message, call->deadline_ns);
 }
 

@@ -10,10 +10,10 @@ struct peer_link;
 /* All zero before its first use. */
 struct peer_call {
     void (*done)(struct peer_call *call, int result, const struct rpc_frame *f); /* as rpc_call.done */
-    /* For an answer with data; else NULL. It takes the answer on a store loop, and done() gets its result and no frame. The message must
+    /* For a response with data; else NULL. It takes the response on a store loop, and done() gets its result and no frame. The message must
      * stay until then. */
     int (*receive)(struct peer_call *call, const struct rpc_frame *f);
-    bool prompt; /* the answer waits for no fetch: a peer that misses the deadline is at fault */
+    bool prompt; /* the response waits for no fetch: a peer that misses the deadline is at fault */
 
     /* fill_peers.c */
     void (*ended)(struct peer_call *call, int result, const struct rpc_frame *f);

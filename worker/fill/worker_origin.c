@@ -64,10 +64,10 @@ static void make_room(struct worker_origins *o)
     }
 }
 
-static int take_answer(struct entry *e, const struct rpc_frame *f)
+static int take_response(struct entry *e, const struct rpc_frame *f)
 {
-    struct msg_origin_answer a;
-    int r = msg_origin_answer_decode(f->body, f->header.body_len, &a);
+    struct msg_origin_response a;
+    int r = msg_origin_response_decode(f->body, f->header.body_len, &a);
     if (r < 0)
         return r;
     struct origin *o = &e->origin;
@@ -95,12 +95,12 @@ static int take_answer(struct entry *e, const struct rpc_frame *f)
     return 0;
 }
 
-static void answered(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct entry *e = container_of(call, struct entry, call);
     struct worker_origins *o = e->all;
     if (result == 0)
-        result = take_answer(e, f);
+        result = take_response(e, f);
     struct list waiting = LIST_INIT(waiting);
     list_append_all(&waiting, &e->waiting);
     for (struct list *l; (l = list_pop_front(&waiting));) {
@@ -148,7 +148,7 @@ void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t versi
     if (e->asking)
         return;
     e->asking = true;
-    e->call = (struct worker_call){.done = answered};
+    e->call = (struct worker_call){.done = on_response};
     WORKER_COUNT(o->metrics, origins, 1);
     struct msg_origin q = {.inode = inode};
     uint64_t latest = clock_ns() + 60 * NS_PER_S;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where the clean content of an inode comes from. The master knows; its answers are cached (the most recently used), and
+ * Where the clean content of an inode comes from. The master knows; its responses are cached (the most recently used), and
  * each question is asked once, however many requests wait for it. Owner: the back loop.
  */
 #pragma once

@@ -23,8 +23,8 @@
 
 /* A range that was asked for late, because others were before it, is not given up before it can be here: who wanted it asks
  * again, and would find a slow store at its beginning each time. Half of the time a reader has. */
-#define ANSWER_MS 15000
-#define PULL_MS   2000 /* at least */
+#define RESPONSE_MS 15000
+#define PULL_MS     2000 /* at least */
 
 static void go_on(struct run *r);
 
@@ -43,7 +43,7 @@ uint64_t run_progress_ns(const struct run *r)
 /* A range that has come in part is resumed, even after its deadline. A new one would begin its chunk again. */
 static bool advances(struct ufs_watch *watch)
 {
-    return watch->progress_ns && clock_ns() < watch->progress_ns + ANSWER_MS * NS_PER_MS * 2;
+    return watch->progress_ns && clock_ns() < watch->progress_ns + RESPONSE_MS * NS_PER_MS * 2;
 }
 
 /* The first error counts; what has come in whole by then is kept. */
@@ -371,7 +371,7 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
     if (!list_empty(&f->waits) && list_entry(f->waits.next, struct fill_wait, link)->guess)
         fill_prefetch_charge(f->fill->prefetch, &f->block);
     WORKER_COUNT(f->fill->o.metrics, fill_gets, 1);
-    r->op = (struct ufs_op){.deadline_ns = r->deadline_ns, .answer_ms = ANSWER_MS, .priority = r->fetch.priority};
+    r->op = (struct ufs_op){.deadline_ns = r->deadline_ns, .response_ms = RESPONSE_MS, .priority = r->fetch.priority};
     r->op.watch = &r->watch;
     r->op.version = f->origin.object_version;
     r->asked_ns = clock_ns();

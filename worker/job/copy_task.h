@@ -25,7 +25,7 @@ struct copy_task {
     struct job_entry from;
     uint64_t tag;
 
-    /* Any thread. The counters are those of copy_task and its answer. */
+    /* Any thread. The counters are those of copy_task and its response. */
     _Atomic bool cancelled;
     const _Atomic bool *out_of_time; /* even to tidy up: the worker stops */
     _Atomic uint64_t allowed, wanted, bytes, moved_bytes, server_bytes;

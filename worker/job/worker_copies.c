@@ -14,11 +14,11 @@
 #include "worker/job/copy_task.h"
 #include "worker/job/job_session.h"
 
-#define TICK_MS   50
-#define ANSWER_MS 400                /* a driver hears of a task's progress this often */
-#define ORPHAN_MS (4 * JOB_LEASE_MS) /* a task that nobody has asked about for so long is cancelled */
-#define TIDY_MS   2000               /* then a worker that stops leaves its temporary files to the next worker */
-#define IDLE_MS   5000               /* then the ends of a job without tasks are closed */
+#define TICK_MS     50
+#define RESPONSE_MS 400                /* a driver hears of a task's progress this often */
+#define ORPHAN_MS   (4 * JOB_LEASE_MS) /* a task that nobody has asked about for so long is cancelled */
+#define TIDY_MS     2000               /* then a worker that stops leaves its temporary files to the next worker */
+#define IDLE_MS     5000               /* then the ends of a job without tasks are closed */
 
 struct worker_copies {
     const char *masters;
@@ -81,7 +81,7 @@ static struct copy_use use_of_key(const struct copy_job *j)
 
 static void slot_free(struct slot *s)
 {
-    assert(s->ended && !s->asker.answer && s->job->all->slot_count);
+    assert(s->ended && !s->asker.respond && s->job->all->slot_count);
     s->job->all->slot_count--;
     s->job->use.slots--;
     s->job->used_ms = clock_ms();
@@ -90,10 +90,10 @@ static void slot_free(struct slot *s)
 }
 
 /* Frees a slot whose end has been told. */
-static void slot_answer(struct slot *s)
+static void slot_respond(struct slot *s)
 {
     const struct copy_task *t = &s->task;
-    const struct msg_copy_task_answer a = {
+    const struct msg_copy_task_response a = {
         .ended = s->ended,
         .error = (uint32_t)-s->result,
         .reason = text_of(s->ended ? t->why : ""),
@@ -104,10 +104,10 @@ static void slot_answer(struct slot *s)
         .wanted = t->wanted,
         .upload = text_of(t->upload),
     };
-    if (!s->asker.answer)
+    if (!s->asker.respond)
         return;
     s->upload_told |= a.upload.n && !t->cancelled;
-    take(s->asker.answer)(s->asker.arg, t->cancelled ? -CV_STOPPING : 0, &a);
+    take(s->asker.respond)(s->asker.arg, t->cancelled ? -CV_STOPPING : 0, &a);
     if (s->ended)
         slot_free(s);
 }
@@ -120,7 +120,7 @@ static void slot_cancel(struct slot *s, bool abort)
     if (s->ended)
         slot_free(s);
     else
-        slot_answer(s);
+        slot_respond(s);
 }
 
 static int slot_work(struct slot *s)
@@ -172,7 +172,7 @@ static void slot_run(struct slot *s)
     if (s->task.cancelled)
         slot_free(s);
     else
-        slot_answer(s);
+        slot_respond(s);
 }
 
 static void task_run(struct thread_task *task)
@@ -263,8 +263,8 @@ static void job_tick(struct copy_job *j)
         const uint64_t ms = clock_ms() - s->asked_ms;
         if (ms > ORPHAN_MS || j->all->stopping)
             slot_cancel(s, false);
-        else if (ms > ANSWER_MS || s->task.wanted > s->task.allowed || (s->task.upload[0] && !s->upload_told))
-            slot_answer(s);
+        else if (ms > RESPONSE_MS || s->task.wanted > s->task.allowed || (s->task.upload[0] && !s->upload_told))
+            slot_respond(s);
     }
 }
 
@@ -334,21 +334,21 @@ void worker_copies_ask(struct worker_copies *c, const struct msg_copy_task *m, s
 {
     struct slot *s = NULL;
     if (!m->name.n || m->name.n >= JOB_PATH_SIZE || m->action < JOB_ACTION_COPY || m->action > JOB_ACTION_DELETE)
-        return asker.answer(asker.arg, -EINVAL, NULL);
+        return asker.respond(asker.arg, -EINVAL, NULL);
     pthread_mutex_lock(&c->mutex);
     struct copy_job *j = c->stopping ? NULL : job_get(c, m->id);
     const int r = j ? slot_get(j, m, &s) : c->stopping ? -CV_STOPPING : -CV_BUSY;
     if (s) {
         if (!s->ended)
-            slot_answer(s); /* an earlier driver */
-        assert(!s->asker.answer);
+            slot_respond(s); /* an earlier driver */
+        assert(!s->asker.respond);
         s->asker = asker;
         s->asked_ms = clock_ms();
         s->task.allowed = m->allowed;
         if (s->ended)
-            slot_answer(s);
+            slot_respond(s);
     } else {
-        asker.answer(asker.arg, r, NULL);
+        asker.respond(asker.arg, r, NULL);
     }
     pthread_mutex_unlock(&c->mutex);
 }

@@ -19,7 +19,7 @@ struct worker_copies *worker_copies_free(struct worker_copies *c);
 
 /* answer() runs once, on any thread, perhaps inside this call, and must not wait. Its errors: -CV_BUSY; -CV_STOPPING; -EINVAL. */
 struct copy_asker {
-    void (*answer)(void *arg, int error, const struct msg_copy_task_answer *a);
+    void (*respond)(void *arg, int error, const struct msg_copy_task_response *a);
     void *arg;
 };
 void worker_copies_ask(struct worker_copies *c, const struct msg_copy_task *m, struct copy_asker asker);

@@ -33,7 +33,7 @@ struct space {
     bool freed;                /* these victims have given room */
     uint64_t walk_ns, rest_ns; /* how long the walk for them took; no other begins before this time */
     bool asked;                /* the next two are known */
-    uint64_t used, wanted;     /* of the last answer */
+    uint64_t used, wanted;     /* of the last response */
     uint64_t owed;             /* bytes that writers still wait for */
     uint64_t oversized_ns;     /* when the files that are too large to stay will be deleted; 0: none is known */
     uint64_t swept, sweep_ns;  /* the signature of the workers at the last whole sweep; none begins before this time */
@@ -115,10 +115,10 @@ static int delete_oversized(struct worker_eviction *e, struct space *s, uint64_t
 static int make_room(struct worker_eviction *e, struct space *s)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_quota_get_answer a;
+    struct msg_quota_get_response a;
     const struct msg_quota_get q = {.head.flags = OP_IF_UNUSED, .inode = s->inode};
     int r = client_ask(e->cv, MSG_quota_get, msg_quota_get_desc(), &q, CALL_MS, &body);
-    if (r < 0 || (r = msg_quota_get_answer_decode(body.p, body.n, &a)) < 0)
+    if (r < 0 || (r = msg_quota_get_response_decode(body.p, body.n, &a)) < 0)
         return r;
     const uint64_t used = a.quota.bytes_used, before = s->used;
     s->owed = min(used, s->owed + (s->asked ? a.wanted - (a.wanted < s->wanted ? 0 : s->wanted) : 0));
@@ -175,7 +175,7 @@ static int delete_damaged(struct worker_eviction *e, struct space *s)
 {
     struct victims lost cleanup(victims_fini) = {0};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_record_list_answer page = {.more = 1};
+    struct msg_record_list_response page = {.more = 1};
     struct rec_lost_file file;
     char after[sizeof(uint64_t)] = {0};
     const size_t n = strlen(s->path);
@@ -184,7 +184,7 @@ static int delete_damaged(struct worker_eviction *e, struct space *s)
         const struct msg_record_list q = {.kind = RECORD_LOST, .after = {after, sizeof(after)}};
         body.n = 0;
         r = client_ask(e->cv, MSG_record_list, msg_record_list_desc(), &q, CALL_MS, &body);
-        if (r < 0 || (r = msg_record_list_answer_decode(body.p, body.n, &page)) < 0)
+        if (r < 0 || (r = msg_record_list_response_decode(body.p, body.n, &page)) < 0)
             break;
         rec_for_each (record, one, &page.records) {
             if (r < 0 || one.key.n != sizeof(after) || rec_lost_file_decode(one.value.p, one.value.n, &file) < 0)

@@ -218,14 +218,14 @@ static void fill_places(struct worker_jobs *j, const struct wire_list *jobs)
 static void on_listed(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct worker_jobs *j = container_of(call, struct worker_jobs, call);
-    struct msg_job_list_answer a = {0};
+    struct msg_job_list_response a = {0};
     struct buf sightings = {0};
     assert(j->listing);
     j->listing = false;
     if (j->stopping)
         return;
     if (result == 0)
-        (void)msg_job_list_answer_decode(f->body, f->header.body_len, &a);
+        (void)msg_job_list_response_decode(f->body, f->header.body_len, &a);
     reap(j);
     rec_for_each (job, job, &a.jobs) {
         const struct sighting s = sighting_of(j, &job);

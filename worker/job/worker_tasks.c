@@ -23,22 +23,22 @@ static int look_work(struct worker_request *q)
     struct block_info blocks[LIST_BLOCKS];
     struct msg_cache_look m;
     worker_volumes_status(volumes, &status);
-    struct msg_cache_look_answer a = {
+    struct msg_cache_look_response a = {
         .life = q->net->core->life, .evicted_bytes = status.evicted_bytes, .subtree = q->subtree};
     int r = msg_cache_look_decode(q->rpc->body, q->rpc->header.body_len, &m);
     while (m.pins && (r = worker_volumes_list(volumes, &cursor, blocks, LIST_BLOCKS)) > 0)
         for (int i = 0; i < r; i++)
             a.pinned_bytes += blocks[i].pinned && !blocks[i].dirty ? blocks[i].length : 0;
-    return r < 0 ? r : msg_cache_look_answer_encode(&a, &q->out);
+    return r < 0 ? r : msg_cache_look_response_encode(&a, &q->out);
 }
 
 void worker_cache_look_begin(struct worker_request *q)
 {
-    worker_request_work(q, look_work, worker_request_answer_out);
+    worker_request_work(q, look_work, worker_request_respond_out);
 }
 
 /* Read the sealed ones of these chunks from the disk. */
-static int verify_chunks(struct worker_request *q, uint64_t chunks, bool deep, struct msg_block_verify_answer *a)
+static int verify_chunks(struct worker_request *q, uint64_t chunks, bool deep, struct msg_block_verify_response *a)
 {
     struct block_store *store = q->store;
     const struct block_key key = worker_block_key(&q->block);
@@ -66,7 +66,7 @@ static int verify_work(struct worker_request *q)
 {
     const uint32_t most = BLOCK_BYTES_MAX / BLOCK_CHUNK_BYTES;
     struct msg_block_verify m;
-    struct msg_block_verify_answer a = {0};
+    struct msg_block_verify_response a = {0};
     int r = msg_block_verify_decode(q->rpc->body, q->rpc->header.body_len, &m);
     q->block = m.block;
     r = r ? r : worker_block_check(q);
@@ -80,28 +80,28 @@ static int verify_work(struct worker_request *q)
     r = r ? r : worker_block_resolve(q, min((m.first + m.count) * BLOCK_CHUNK_BYTES, q->content));
     r = r || !chunks ? r : worker_block_missing_prepared(q->store, &q->block, chunks, &a.missing);
     r = r ? r : verify_chunks(q, chunks, m.deep, &a);
-    return r ? r : msg_block_verify_answer_encode(&a, &q->out);
+    return r ? r : msg_block_verify_response_encode(&a, &q->out);
 }
 
 void worker_verify_begin(struct worker_request *q)
 {
-    worker_request_work(q, verify_work, worker_request_answer_out);
+    worker_request_work(q, verify_work, worker_request_respond_out);
 }
 
 /* ---- copies ------------------------------------------------------------------------------------------------------------------------------ */
 
-static void task_answer_here(struct loop_job *job)
+static void task_respond_here(struct loop_job *job)
 {
     struct worker_request *q = container_of(job, struct rpc_request, job)->user;
-    worker_request_answer_out(q, q->wait.result);
+    worker_request_respond_out(q, q->wait.result);
 }
 
-static void task_answer(void *arg, int error, const struct msg_copy_task_answer *a)
+static void task_respond(void *arg, int error, const struct msg_copy_task_response *a)
 {
     struct worker_request *q = arg;
-    q->wait.result = error ? error : msg_copy_task_answer_encode(a, &q->out);
+    q->wait.result = error ? error : msg_copy_task_response_encode(a, &q->out);
     q->rpc->user = q;
-    q->rpc->job = (struct loop_job){.run = task_answer_here};
+    q->rpc->job = (struct loop_job){.run = task_respond_here};
     loop_post(q->net->loop, &q->rpc->job);
 }
 
@@ -111,15 +111,15 @@ void worker_copy_task_begin(struct worker_request *q)
     int r = msg_copy_task_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r < 0)
         return worker_request_end(q, r, NULL, NULL);
-    worker_copies_ask(worker_jobs_copies(q->net->core->jobs), &m, (struct copy_asker){task_answer, q});
+    worker_copies_ask(worker_jobs_copies(q->net->core->jobs), &m, (struct copy_asker){task_respond, q});
 }
 
 void worker_copy_stop_begin(struct worker_request *q)
 {
     struct msg_copy_stop m;
-    struct msg_copy_stop_answer a = {0};
+    struct msg_copy_stop_response a = {0};
     int r = msg_copy_stop_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0)
         a.running = worker_copies_cancel(worker_jobs_copies(q->net->core->jobs), &m);
-    worker_request_end(q, r, msg_copy_stop_answer_desc(), &a);
+    worker_request_end(q, r, msg_copy_stop_response_desc(), &a);
 }

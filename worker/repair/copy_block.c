@@ -36,7 +36,7 @@ struct copy {
     uint32_t sources, count, chunks;
     bool broken, whole;         /* a source has failed half way; each chunk has a source */
     struct rec_lineage lineage; /* that all sources share */
-    struct buf answer, data;
+    struct buf response, data;
 };
 
 static int fail(struct copy *c, struct part *p, int error)
@@ -52,19 +52,19 @@ static int fail(struct copy *c, struct part *p, int error)
 
 static int ask(struct copy *c, struct part *p, uint16_t type, const void *message, const void *data, uint32_t n)
 {
-    c->answer.n = 0;
-    return c->peers->ask(c->peers->arg, p->worker, type, message, data, n, &c->answer);
+    c->response.n = 0;
+    return c->peers->ask(c->peers->arg, p->worker, type, message, data, n, &c->response);
 }
 
 /* ---- what each has ------------------------------------------------------------------------------------------------------ */
 
 static void ask_sums(struct copy *c, struct part *p)
 {
-    struct msg_block_sums_answer a = {0};
+    struct msg_block_sums_response a = {0};
     int r = ask(c, p, MSG_block_sums, &(struct msg_block_sums){p->block, p == c->target}, NULL, 0);
     p->blind = r == -CV_UNKNOWN_MESSAGE;
     if (r == 0)
-        r = msg_block_sums_answer_decode(c->answer.p, c->answer.n, &a);
+        r = msg_block_sums_response_decode(c->response.p, c->response.n, &a);
     if (r == 0 && !a.missing && a.sums.n != 8 * c->chunks)
         r = -CV_BAD_MESSAGE;
     p->lineage = a.lineage;
@@ -135,10 +135,10 @@ static int change(struct copy *c, struct part *p, uint16_t type, const void *mes
                   uint32_t end)
 {
     assert(p->ok && p->block.version == c->plan->block.version && end <= c->plan->block.valid_length);
-    struct msg_block_write_answer a;
+    struct msg_block_write_response a;
     int r = ask(c, p, type, message, data, n);
     if (r == 0)
-        r = msg_block_write_answer_decode(c->answer.p, c->answer.n, &a);
+        r = msg_block_write_response_decode(c->response.p, c->response.n, &a);
     if (r < 0)
         return fail(c, p, r);
     p->boot = p->written ? p->boot : a.boot;
@@ -216,17 +216,17 @@ static int copy_gap(struct copy *c, const struct part *source, uint32_t at, uint
 }
 
 /* The next range of data, [data, hole), at or after an offset. A small block is not worth the question. */
-static int find_data(struct copy *c, struct part *source, uint32_t at, struct msg_block_holes_answer *ret)
+static int find_data(struct copy *c, struct part *source, uint32_t at, struct msg_block_holes_response *ret)
 {
     const struct msg_block_holes m = {.block = source->block, .offset = at};
     bool dense = m.block.base_length || (!c->plan->holes && m.block.valid_length <= CHUNK_BYTES);
     int r = dense ? -EOPNOTSUPP : ask(c, source, MSG_block_holes, &m, NULL, 0);
     if (r == -EOPNOTSUPP) {
-        *ret = (struct msg_block_holes_answer){.data = at, .hole = m.block.valid_length};
+        *ret = (struct msg_block_holes_response){.data = at, .hole = m.block.valid_length};
         return 0;
     }
     if (r == 0)
-        r = msg_block_holes_answer_decode(c->answer.p, c->answer.n, ret);
+        r = msg_block_holes_response_decode(c->response.p, c->response.n, ret);
     if (r == 0 && (ret->hole <= at || ret->data > ret->hole || ret->hole > m.block.valid_length))
         r = -CV_BAD_MESSAGE;
     return r < 0 ? fail(c, source, r) : 0;
@@ -236,7 +236,7 @@ static int find_data(struct copy *c, struct part *source, uint32_t at, struct ms
 static void copy_whole(struct copy *c)
 {
     assert(c->whole && !c->broken && c->target->missing && !c->target->written);
-    struct msg_block_holes_answer next = {0};
+    struct msg_block_holes_response next = {0};
     struct part *source = source_of(c, 0);
     int r = source ? 0 : -CV_DATA_DAMAGED;
     c->target->block.valid_length = 0;
@@ -254,7 +254,7 @@ static void copy_whole(struct copy *c)
 /* ---- all of it ----------------------------------------------------------------------------------------------------------- */
 
 /* Damage is final only if every replica in sync has answered. */
-static bool all_have_answered(const struct copy *c)
+static bool all_have_responded(const struct copy *c)
 {
     for (const struct part *p = c->parts; p < c->parts + c->sources; p++)
         if (!p->ok && !p->missing)
@@ -326,7 +326,7 @@ void copy_block_sync(struct copy *c)
         sync_parts(c);
     if (c->whole && c->chunks && c->target && c->target->ok)
         (void)tell_lineage(c, c->target);
-    o->lost = !c->broken && !c->whole && all_have_answered(c);
+    o->lost = !c->broken && !c->whole && all_have_responded(c);
     if (!c->whole && (!o->error || o->lost)) {
         o->error = -CV_DATA_DAMAGED;
         o->worker = c->parts[0].worker;
@@ -337,6 +337,6 @@ void copy_block_sync(struct copy *c)
             put_le64(o->equal + o->equal_bytes, p->worker);
             o->equal_bytes += 8;
         }
-    buf_fini(&c->answer);
+    buf_fini(&c->response);
     free(c);
 }

@@ -19,7 +19,7 @@
 struct copy_peers {
     /* As client_ask_worker(). */
     int (*ask)(void *arg, uint64_t worker, uint16_t type, const void *message, const void *data, uint32_t n,
-               struct buf *answer);
+               struct buf *response);
     void *arg;
 };
 

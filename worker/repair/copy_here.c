@@ -6,7 +6,7 @@
 #include "worker/request/worker_request.h"
 
 static bool write_whole(struct worker_core *c, const struct msg_block_write *m, const void *data, uint32_t n,
-                        struct buf *answer)
+                        struct buf *response)
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
     struct block_whole whole = {worker_block_grant(&m->block), data, n};
@@ -17,8 +17,8 @@ static bool write_whole(struct worker_core *c, const struct msg_block_write *m, 
     if (whole.result < 0)
         return false;
     c->written_bytes += n;
-    return msg_block_write_answer_encode(&(struct msg_block_write_answer){.boot = worker_route_wrote(route, n)},
-                                         answer) == 0;
+    return msg_block_write_response_encode(&(struct msg_block_write_response){.boot = worker_route_wrote(route, n)},
+                                           response) == 0;
 }
 
 static bool put_lineage(struct worker_core *c, const struct msg_block_lineage *m)
@@ -30,12 +30,12 @@ static bool put_lineage(struct worker_core *c, const struct msg_block_lineage *m
 }
 
 bool copy_here(struct worker_core *c, uint16_t type, const void *message, const void *data, uint32_t n,
-               struct buf *answer)
+               struct buf *response)
 {
     if (!worker_volumes_lone(c->volumes)) /* a disk may hang while others work, and only a request has a deadline */
         return false;
     if (type == MSG_block_write)
-        return write_whole(c, message, data, n, answer);
+        return write_whole(c, message, data, n, response);
     if (type == MSG_block_lineage)
         return put_lineage(c, message);
     if (type == MSG_block_sync) {
@@ -45,5 +45,5 @@ bool copy_here(struct worker_core *c, uint16_t type, const void *message, const 
     }
     const struct msg_block_sums *m = type == MSG_block_sums ? message : NULL;
     return m && m->target && copy_target_is_empty(c->volumes, &m->block) &&
-           msg_block_sums_answer_encode(&(struct msg_block_sums_answer){.missing = 1}, answer) == 0;
+           msg_block_sums_response_encode(&(struct msg_block_sums_response){.missing = 1}, response) == 0;
 }

@@ -6,4 +6,4 @@
 
 /* As copy_peers.ask, for this worker. Returns false for all but plain success: then send the request. BLOCKING. */
 bool copy_here(struct worker_core *c, uint16_t type, const void *message, const void *data, uint32_t n,
-               struct buf *answer);
+               struct buf *response);

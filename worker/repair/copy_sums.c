@@ -94,9 +94,9 @@ static int sums_work(struct worker_request *q)
 
 static void summed(struct worker_request *q, int r)
 {
-    const struct msg_block_sums_answer a = {
+    const struct msg_block_sums_response a = {
         {(const char *)q->out.p, r == 0 ? (uint32_t)q->out.n : 0}, r == -ENOENT, q->lineage};
-    worker_request_end(q, a.missing ? 0 : r, msg_block_sums_answer_desc(), &a);
+    worker_request_end(q, a.missing ? 0 : r, msg_block_sums_response_desc(), &a);
 }
 
 /* ---- small files share their syncs ---- */

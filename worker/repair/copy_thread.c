@@ -25,16 +25,16 @@ struct question {
     struct worker_call call;
     uint16_t type;
     const void *message;
-    struct buf *answer;
+    struct buf *response;
     int result;
     sem_t ended;
 };
 
-static void on_answer(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct question *q = container_of(call, struct question, call);
-    q->result =
-        result == 0 && q->answer && f->header.body_len ? buf_append(q->answer, f->body, f->header.body_len) : result;
+    q->result = result == 0 && q->response && f->header.body_len ? buf_append(q->response, f->body, f->header.body_len)
+                                                                 : result;
     sem_post(&q->ended); /* q is gone */
 }
 
@@ -44,18 +44,18 @@ static void on_question(struct loop_job *job)
     worker_master_call(q->thread->master, &q->call, q->type, message_desc(q->type), q->message, clock_ns() + ASK_NS);
 }
 
-int copy_thread_ask(struct copy_thread *t, uint16_t type, const void *message, struct buf *answer)
+int copy_thread_ask(struct copy_thread *t, uint16_t type, const void *message, struct buf *response)
 {
     struct question q = {.thread = t,
                          .job.run = on_question,
-                         .call = {.done = on_answer, .patient = true},
+                         .call = {.done = on_response, .patient = true},
                          .type = type,
                          .message = message,
-                         .answer = answer};
+                         .response = response};
     if (t->base.stopping)
         return -CV_STOPPING;
-    if (answer)
-        answer->n = 0;
+    if (response)
+        response->n = 0;
     sem_init(&q.ended, 0, 0);
     loop_post(t->loop, &q.job);
     while (sem_wait(&q.ended) < 0)

@@ -93,14 +93,14 @@ static int is_missing(struct worker_audit *a, const struct rec_block *b)
 
 static int audit_page(struct worker_audit *a)
 {
-    struct buf answer cleanup(buf_fini) = {0};
+    struct buf response cleanup(buf_fini) = {0};
     struct rec_lost_block missing[REPLICA_BATCH_MAX];
-    struct msg_replica_list_answer page;
+    struct msg_replica_list_response page;
     uint32_t n = 0;
     int r = copy_thread_ask(&a->thread, MSG_replica_list,
-                            &(struct msg_replica_list){a->core->worker, a->at.inode, a->at.index}, &answer);
+                            &(struct msg_replica_list){a->core->worker, a->at.inode, a->at.index}, &response);
     a->running = r != -CV_LEVEL_TOO_LOW && r != -CV_UNKNOWN_MESSAGE;
-    if (r < 0 || (r = msg_replica_list_answer_decode(answer.p, answer.n, &page)) < 0)
+    if (r < 0 || (r = msg_replica_list_response_decode(response.p, response.n, &page)) < 0)
         return a->running ? r : 0;
     rec_for_each (block, b, &page.blocks) {
         const bool awaited = worker_volumes_await_disk(a->core->volumes); /* it may return during the look */

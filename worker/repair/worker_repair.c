@@ -48,14 +48,14 @@ struct batch {
 /* ---- copying ------------------------------------------------------------------------------------------------------------ */
 
 static int ask_peer(void *arg, uint64_t worker, uint16_t type, const void *message, const void *data, uint32_t n,
-                    struct buf *answer)
+                    struct buf *response)
 {
     struct batch *b = arg;
     if (b->repair->thread.base.stopping || worker == b->gone)
         return worker == b->gone ? -CV_UNREACHABLE : -CV_STOPPING;
-    if (worker == b->repair->core->worker && copy_here(b->repair->core, type, message, data, n, answer))
+    if (worker == b->repair->core->worker && copy_here(b->repair->core, type, message, data, n, response))
         return 0;
-    int r = client_ask_worker(b->repair->cv, worker, type, message_desc(type), message, data, n, 0, answer);
+    int r = client_ask_worker(b->repair->cv, worker, type, message_desc(type), message, data, n, 0, response);
     if (r == -CV_UNREACHABLE || r == -CV_CLOSED)
         b->gone = worker;
     return r;
@@ -108,14 +108,14 @@ static void note_failure(struct worker_repair *r, const struct rec_block *block,
     r->core->repair_failures++;
 }
 
-static int begin(struct batch *b, const struct wire_list *blocks, struct buf *answer)
+static int begin(struct batch *b, const struct wire_list *blocks, struct buf *response)
 {
     struct copy_thread *t = &b->repair->thread;
-    struct msg_copy_begin_answer a;
+    struct msg_copy_begin_response a;
     uint64_t until_ns = clock_ns() + TURN_NS;
     do {
-        int r = copy_thread_ask(t, MSG_copy_begin, &(struct msg_copy_begin){*blocks}, answer);
-        if (r < 0 || (r = msg_copy_begin_answer_decode(answer->p, answer->n, &a)) < 0)
+        int r = copy_thread_ask(t, MSG_copy_begin, &(struct msg_copy_begin){*blocks}, response);
+        if (r < 0 || (r = msg_copy_begin_response_decode(response->p, response->n, &a)) < 0)
             return r;
     } while (!a.plans.count && a.waiting && clock_ns() < until_ns &&
              thread_sleep(&t->base, clock_ns() + TURN_AGAIN_NS));
@@ -128,11 +128,11 @@ static int begin(struct batch *b, const struct wire_list *blocks, struct buf *an
 /* Returns 1 if the leader's row is still that of the plan, else 0. */
 static int is_current(struct worker_repair *r, const struct rec_block *block)
 {
-    struct buf answer cleanup(buf_fini) = {0};
-    struct msg_layout_answer a;
+    struct buf response cleanup(buf_fini) = {0};
+    struct msg_layout_response a;
     const struct msg_layout m = {.inode = block->inode, .first_block = block->index, .count = 1};
-    int e = copy_thread_ask(&r->thread, MSG_layout, &m, &answer);
-    if (e < 0 || (e = msg_layout_answer_decode(answer.p, answer.n, &a)) < 0)
+    int e = copy_thread_ask(&r->thread, MSG_layout, &m, &response);
+    if (e < 0 || (e = msg_layout_response_decode(response.p, response.n, &a)) < 0)
         return e == -ESTALE ? 0 : e;
     rec_for_each (extent, row, &a.layout.extents)
         if (row.block == block->index && row.epoch == block->epoch)
@@ -162,8 +162,8 @@ static void confirm_damage(struct batch *b)
 static int end(struct batch *b)
 {
     struct worker_repair *r = b->repair;
-    struct buf results cleanup(buf_fini) = {0}, answer cleanup(buf_fini) = {0};
-    struct msg_copy_end_answer a;
+    struct buf results cleanup(buf_fini) = {0}, response cleanup(buf_fini) = {0};
+    struct msg_copy_end_response a;
     uint32_t count = 0;
     for (uint32_t i = 0; i < b->count; i++) {
         const struct rec_block *block = &b->plans[i].block;
@@ -176,8 +176,8 @@ static int end(struct batch *b)
         if (o->error)
             note_failure(r, block, o);
     }
-    int e = copy_thread_ask(&r->thread, MSG_copy_end, &(struct msg_copy_end){wire_list_of(&results, count)}, &answer);
-    if (e == 0 && (e = msg_copy_end_answer_decode(answer.p, answer.n, &a)) == 0)
+    int e = copy_thread_ask(&r->thread, MSG_copy_end, &(struct msg_copy_end){wire_list_of(&results, count)}, &response);
+    if (e == 0 && (e = msg_copy_end_response_decode(response.p, response.n, &a)) == 0)
         r->core->repaired_blocks += a.done;
     return e;
 }
@@ -214,13 +214,13 @@ static int run_batch(struct worker_repair *r, const struct wire_list *blocks)
 /* Returns the number of blocks that it was given. */
 static int take_and_run(struct worker_repair *r)
 {
-    struct buf answer cleanup(buf_fini) = {0};
-    struct msg_repair_take_answer a;
+    struct buf response cleanup(buf_fini) = {0};
+    struct msg_repair_take_response a;
     const struct msg_repair_take m = {r->core->worker, wire_list_of(&r->failures, r->failure_count)};
-    int e = copy_thread_ask(&r->thread, MSG_repair_take, &m, &answer);
+    int e = copy_thread_ask(&r->thread, MSG_repair_take, &m, &response);
     r->failures.n = r->failure_count = 0;
     if (e == 0)
-        e = msg_repair_take_answer_decode(answer.p, answer.n, &a);
+        e = msg_repair_take_response_decode(response.p, response.n, &a);
     if (e == 0 && a.blocks.count)
         e = run_batch(r, &a.blocks);
     return e < 0 ? e : (int)a.blocks.count;

@@ -62,7 +62,7 @@ struct question {
     struct worker_call call;
     int result;
     struct buf body;
-    struct msg_capability_answer answer;
+    struct msg_capability_response response;
     uint64_t job;
     uint32_t bytes;
     char inodes[];
@@ -134,7 +134,7 @@ static const struct span *span_of(const struct worker_gate *g, uint64_t inode)
 
 static void remember(struct worker_gate *g, const struct question *q)
 {
-    const struct msg_capability_answer *a = &q->answer;
+    const struct msg_capability_response *a = &q->response;
     g->known = true;
     g->until_ns = clock_ns() + a->valid_ms * NS_PER_MS;
     g->grace_until_ns = 0;
@@ -167,7 +167,7 @@ static void refuse(const struct worker_gate *g, struct rpc_request *rpc, int err
         auth_refusal_note(&(struct rec_refusal){text_of(message_name(rpc->header.type)), text_of(about),
                                                 (uint32_t)-error, text_of(g->host), text_of(c ? rpc_conn_peer(c) : ""),
                                                 g->pid, text_of(g->who.name)});
-    rpc_answer(rpc, error, 0, NULL, NULL);
+    rpc_respond(rpc, error, 0, NULL, NULL);
 }
 
 static void free_when_quiet(struct worker_gate *g)
@@ -182,26 +182,26 @@ static void free_when_quiet(struct worker_gate *g)
     free(g);
 }
 
-static int read_answer(const struct worker_gate *g, struct question *q)
+static int decode_response(const struct worker_gate *g, struct question *q)
 {
     if (q->result == -CV_UNKNOWN_MESSAGE && auth_is_plain_user(&g->who)) { /* an older leader has no such rules */
-        q->answer = (struct msg_capability_answer){
+        q->response = (struct msg_capability_response){
             .role = AUTH_READ_WRITE, .name = TEXT(""), .every_file = true, .owns_job = true, .valid_ms = GRACE_MS};
         return 0;
     }
-    int r = q->result ? q->result : msg_capability_answer_decode(q->body.p, q->body.n, &q->answer);
-    return r == 0 && q->answer.rights.n != q->bytes / ID_BYTES ? -CV_BAD_MESSAGE : r;
+    int r = q->result ? q->result : msg_capability_response_decode(q->body.p, q->body.n, &q->response);
+    return r == 0 && q->response.rights.n != q->bytes / ID_BYTES ? -CV_BAD_MESSAGE : r;
 }
 
-static void answered_here(struct loop_job *job)
+static void process_response(struct loop_job *job)
 {
     struct question *q = container_of(job, struct question, hop);
     struct worker_gate *g = q->gate;
-    int r = read_answer(g, q);
-    bool unanswered = r == -CV_DEADLINE || r == -CV_BUSY;
+    int r = decode_response(g, q);
+    bool no_response = r == -CV_DEADLINE || r == -CV_BUSY;
     if (r == 0)
         remember(g, q);
-    else if (unanswered)
+    else if (no_response)
         g->grace_until_ns = clock_ns() + GRACE_MS * NS_PER_MS;
     else if (auth_is_refusal(r))
         g->known = false;
@@ -210,7 +210,7 @@ static void answered_here(struct loop_job *job)
         struct rpc_request *rpc = list_entry(e, struct rpc_request, link);
         if (atomic_load(&rpc->cancelled) || rpc->deadline_ns < clock_ns())
             refuse(g, rpc, -CV_DEADLINE, 0);
-        else if (r == 0 || unanswered)
+        else if (r == 0 || no_response)
             judge(g, rpc, r == 0 ? q : NULL);
         else
             refuse(g, rpc, r, 0);
@@ -221,11 +221,11 @@ static void answered_here(struct loop_job *job)
 }
 
 /* On the back loop, like the next one. They read only what a gate never changes. */
-static void answered(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct question *q = container_of(call, struct question, call);
     q->result = result ? result : buf_append(&q->body, f->body, f->header.body_len);
-    q->hop = (struct loop_job){.run = answered_here};
+    q->hop = (struct loop_job){.run = process_response};
     loop_post(q->gate->o.loop, &q->hop);
 }
 
@@ -244,7 +244,7 @@ static void send_question(struct loop_job *job)
                        clock_ns() + ASK_MS * NS_PER_MS);
 }
 
-/* The request waits for the answer. Those that have the same question share it, and keep their order. */
+/* The request waits for the response. Those that have the same question share it, and keep their order. */
 static void ask(struct worker_gate *g, struct rpc_request *rpc, struct text inodes, uint64_t job)
 {
     inodes.n = min(inodes.n, CAPABILITY_INODES_MAX * ID_BYTES);
@@ -258,7 +258,7 @@ static void ask(struct worker_gate *g, struct rpc_request *rpc, struct text inod
         return refuse(g, rpc, -ENOMEM, 0);
     *q = (struct question){.gate = g,
                            .hop.run = send_question,
-                           .call = {.done = answered, .patient = true},
+                           .call = {.done = on_response, .patient = true},
                            .job = job,
                            .bytes = inodes.n};
     if (inodes.n)
@@ -319,11 +319,11 @@ static int may_use(const struct worker_gate *g, uint64_t inode, enum auth_need n
         return 1;
     for (uint32_t at = 0; fresh && at < fresh->bytes; at += ID_BYTES)
         if (get_le64(fresh->inodes + at) == inode)
-            return (fresh->answer.rights.p[at / ID_BYTES] & need) != 0;
+            return (fresh->response.rights.p[at / ID_BYTES] & need) != 0;
     return -EAGAIN;
 }
 
-/* Reads of a data set miss together. Each first waits for an answer that is on its way, and will likely cover it. */
+/* Reads of a data set miss together. Each first waits for a response that is on its way, and will likely cover it. */
 static void ask_or_join(struct worker_gate *g, struct rpc_request *rpc, struct text inodes, uint64_t job,
                         const struct question *fresh)
 {
@@ -371,7 +371,7 @@ static void judge_files(struct worker_gate *g, struct rpc_request *rpc, struct t
     serve(g, rpc);
 }
 
-/* fresh: the answer that it has waited for. */
+/* fresh: the response that it has waited for. */
 static void judge(struct worker_gate *g, struct rpc_request *rpc, const struct question *fresh)
 {
     enum auth_need need = auth_need_of(rpc->header.type);

@@ -27,10 +27,10 @@ static int space_work(struct worker_request *q)
 
 static void space_changed(struct worker_request *q, int r)
 {
-    struct msg_block_space_answer a = {0};
+    struct msg_block_space_response a = {0};
     if (r == 0)
         a.boot = worker_route_wrote(q->route, q->flags == BLOCK_PUNCH ? 0 : q->length);
-    worker_request_end(q, r, msg_block_space_answer_desc(), &a);
+    worker_request_end(q, r, msg_block_space_response_desc(), &a);
 }
 
 void worker_space_begin(struct worker_request *q)
@@ -59,7 +59,7 @@ void worker_space_begin(struct worker_request *q)
 
 static int holes_work(struct worker_request *q)
 {
-    struct msg_block_holes_answer a = {0};
+    struct msg_block_holes_response a = {0};
     int r = worker_block_resolve(q, q->content);
     struct block_key key = worker_block_key(&q->block);
     if (r == 0 && !q->block.epoch)
@@ -67,15 +67,15 @@ static int holes_work(struct worker_request *q)
     if (r == 0)
         r = block_space_find(q->store, &key, q->block.valid_length, q->offset, &a.data, &a.hole,
                              q->count ? &a.holes : NULL);
-    return r < 0 ? r : msg_block_holes_answer_encode(&a, &q->out);
+    return r < 0 ? r : msg_block_holes_response_encode(&a, &q->out);
 }
 
 static void holes_found(struct worker_request *q, int r)
 {
-    struct msg_block_holes_answer a;
+    struct msg_block_holes_response a;
     if (r == 0)
-        r = msg_block_holes_answer_decode(q->out.p, (uint32_t)q->out.n, &a);
-    worker_request_end(q, r, msg_block_holes_answer_desc(), &a);
+        r = msg_block_holes_response_decode(q->out.p, (uint32_t)q->out.n, &a);
+    worker_request_end(q, r, msg_block_holes_response_desc(), &a);
 }
 
 void worker_holes_begin(struct worker_request *q)

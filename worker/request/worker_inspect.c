@@ -25,7 +25,7 @@
 /* Keep the worst damage and its chunks. */
 static void note(struct worker_request *q, enum fsck_damage damage, uint64_t chunks)
 {
-    struct msg_block_inspect_answer *a = &q->inspected;
+    struct msg_block_inspect_response *a = &q->inspected;
     if (!chunks || damage < a->damage)
         return;
     a->chunks = damage == a->damage ? a->chunks | chunks : chunks;
@@ -155,7 +155,7 @@ static void fetch_next(struct worker_request *q, int result)
         worker_lost_suspect(&q->net->core->lost,
                             (struct rec_lost_block){q->block.inode, q->block.index, q->block.version});
     if (result < 0 || !q->missing)
-        return worker_request_end(q, result, msg_block_inspect_answer_desc(), &q->inspected);
+        return worker_request_end(q, result, msg_block_inspect_response_desc(), &q->inspected);
     uint32_t first = (uint32_t)__builtin_ctzll(q->missing), count = 1;
     while (count < FETCH_CHUNKS && q->missing >> first >> count & 1)
         count++;
@@ -205,8 +205,8 @@ static int held_work(struct worker_request *q)
 
 static void held_done(struct worker_request *q, int result)
 {
-    const struct msg_held_inodes_answer a = {.inodes = {(const char *)q->out.p, (uint32_t)q->out.n}};
-    worker_request_end(q, result, msg_held_inodes_answer_desc(), &a);
+    const struct msg_held_inodes_response a = {.inodes = {(const char *)q->out.p, (uint32_t)q->out.n}};
+    worker_request_end(q, result, msg_held_inodes_response_desc(), &a);
 }
 
 void worker_held_begin(struct worker_request *q)
@@ -218,8 +218,8 @@ void worker_held_begin(struct worker_request *q)
 
 static void store_checked(struct fill_wait *w)
 {
-    const struct msg_store_check_answer a = {.error = (uint32_t)-w->result, .reason = text_of((const char *)w->into)};
-    worker_request_end(container_of(w, struct worker_request, wait), 0, msg_store_check_answer_desc(), &a);
+    const struct msg_store_check_response a = {.error = (uint32_t)-w->result, .reason = text_of((const char *)w->into)};
+    worker_request_end(container_of(w, struct worker_request, wait), 0, msg_store_check_response_desc(), &a);
 }
 
 void worker_store_check_begin(struct worker_request *q)
@@ -249,10 +249,10 @@ void worker_history_begin(struct worker_request *q)
     const struct history_entry e = worker_history_find(q->net->core->history, &key);
     uint64_t holders[REPLICAS_MAX];
     unsigned held = saved_blocks_holders(q->net->core->saved, &key, holders);
-    const struct msg_block_history_answer a = {.cause = e.cause,
-                                               .ago_ms = (clock_ns() - e.at_ns) / NS_PER_MS,
-                                               .client = text_of(e.client),
-                                               .peer = e.peer,
-                                               .holder = held ? holders[0] : 0};
-    worker_request_end(q, r, msg_block_history_answer_desc(), &a);
+    const struct msg_block_history_response a = {.cause = e.cause,
+                                                 .ago_ms = (clock_ns() - e.at_ns) / NS_PER_MS,
+                                                 .client = text_of(e.client),
+                                                 .peer = e.peer,
+                                                 .holder = held ? holders[0] : 0};
+    worker_request_end(q, r, msg_block_history_response_desc(), &a);
 }

@@ -75,7 +75,7 @@ static int presence_of(struct worker_volumes *v, uint64_t inode, struct rec_pres
 static int presence_work(struct worker_request *q)
 {
     struct msg_presence m;
-    struct msg_presence_answer a = {0};
+    struct msg_presence_response a = {0};
     struct buf list = {0};
     int r = msg_presence_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0 && (m.inodes.n % 8 || m.inodes.n / 8 > INODES_MAX))
@@ -89,20 +89,20 @@ static int presence_work(struct worker_request *q)
     a.inodes = wire_list_of(&list, m.inodes.n / 8);
     q->out.n = 0;
     if (r == 0)
-        r = msg_presence_answer_encode(&a, &q->out);
+        r = msg_presence_response_encode(&a, &q->out);
     buf_fini(&list);
     return r;
 }
 
 void worker_presence_begin(struct worker_request *q)
 {
-    worker_request_work(q, presence_work, worker_request_answer_out);
+    worker_request_work(q, presence_work, worker_request_respond_out);
 }
 
 static int list_work(struct worker_request *q)
 {
     struct msg_block_list m;
-    struct msg_block_list_answer a = {0};
+    struct msg_block_list_response a = {0};
     struct buf list = {0};
     struct block_info info;
     struct block_presence p;
@@ -130,14 +130,14 @@ static int list_work(struct worker_request *q)
     a.blocks = wire_list_of(&list, n);
     q->out.n = 0;
     if (r >= 0)
-        r = msg_block_list_answer_encode(&a, &q->out);
+        r = msg_block_list_response_encode(&a, &q->out);
     buf_fini(&list);
     return r;
 }
 
 void worker_list_begin(struct worker_request *q)
 {
-    worker_request_work(q, list_work, worker_request_answer_out);
+    worker_request_work(q, list_work, worker_request_respond_out);
 }
 
 static uint64_t pinned_bytes(const struct rec_presence *p)
@@ -148,7 +148,7 @@ static uint64_t pinned_bytes(const struct rec_presence *p)
 static int unpin_work(struct worker_request *q)
 {
     struct msg_unpin m;
-    struct msg_unpin_answer a = {0};
+    struct msg_unpin_response a = {0};
     int r = msg_unpin_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0 && (m.inodes.n % 8 || m.inodes.n / 8 > INODES_MAX))
         r = -EINVAL;
@@ -159,18 +159,18 @@ static int unpin_work(struct worker_request *q)
             r = worker_volumes_pin(q->net->core->volumes, held.inode, false);
         a.bytes += pinned_bytes(&held);
     }
-    return r < 0 ? r : msg_unpin_answer_encode(&a, &q->out);
+    return r < 0 ? r : msg_unpin_response_encode(&a, &q->out);
 }
 
 void worker_unpin_begin(struct worker_request *q)
 {
-    worker_request_work(q, unpin_work, worker_request_answer_out);
+    worker_request_work(q, unpin_work, worker_request_respond_out);
 }
 
 static int free_work(struct worker_request *q)
 {
     struct msg_free m;
-    struct msg_free_answer a = {0};
+    struct msg_free_response a = {0};
     struct worker_volumes *v = q->net->core->volumes;
     int r = msg_free_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0 && (m.inodes.n % 8 || m.inodes.n / 8 > INODES_MAX))
@@ -192,12 +192,12 @@ static int free_work(struct worker_request *q)
         a.pinned_bytes += pinned_bytes(&after);
     }
     q->out.n = 0;
-    return r < 0 ? r : msg_free_answer_encode(&a, &q->out);
+    return r < 0 ? r : msg_free_response_encode(&a, &q->out);
 }
 
 void worker_free_begin(struct worker_request *q)
 {
-    worker_request_work(q, free_work, worker_request_answer_out);
+    worker_request_work(q, free_work, worker_request_respond_out);
 }
 
 struct volume_list {
@@ -233,8 +233,8 @@ void worker_volume_list_begin(struct worker_request *q)
         r = -ESTALE;
     if (r == 0)
         worker_volumes_describe(q->net->core->volumes, add_volume, &l);
-    struct msg_volume_list_answer a = {wire_list_of(&l.list, l.count)};
+    struct msg_volume_list_response a = {wire_list_of(&l.list, l.count)};
     r = r ?: describe_curve(q->net->core->volumes, &points, &a.curve);
-    worker_request_end(q, r ?: l.error, msg_volume_list_answer_desc(), &a);
+    worker_request_end(q, r ?: l.error, msg_volume_list_response_desc(), &a);
     buf_fini(&l.list);
 }

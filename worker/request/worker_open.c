@@ -15,20 +15,20 @@
 #define VERIFY_NOW_MAX (4u << 20)
 
 static void describe(const struct worker_request *q, uint64_t file, uint64_t fd_offset, bool segment,
-                     struct msg_block_open_answer *ret)
+                     struct msg_block_open_response *ret)
 {
     const struct block_presence *p = &q->presence;
     uint32_t length = min(p->length, q->content);
     uint64_t readable = worker_block_readable(q, p);
-    *ret = (struct msg_block_open_answer){.file = file,
-                                          .fd_offset = fd_offset,
-                                          .length = length,
-                                          .readable = readable,
-                                          .order = q->order,
-                                          .watch = p->watch,
-                                          .slot = p->slot,
-                                          .generation = p->generation,
-                                          .flags = segment ? BLOCK_SEGMENT : 0};
+    *ret = (struct msg_block_open_response){.file = file,
+                                            .fd_offset = fd_offset,
+                                            .length = length,
+                                            .readable = readable,
+                                            .order = q->order,
+                                            .watch = p->watch,
+                                            .slot = p->slot,
+                                            .generation = p->generation,
+                                            .flags = segment ? BLOCK_SEGMENT : 0};
     uint64_t all = worker_chunks(0, q->content);
     if (p->length >= q->content && (readable & all) == all)
         ret->flags |= BLOCK_WHOLE;
@@ -134,7 +134,7 @@ static int open_work(struct worker_request *q)
         return r;
     if (fill_prefetch_has_charge(worker_fill_prefetch(q->net->core->fill), &q->block)) {
         block_read_end(q->store, &q->read);
-        return -ENODATA; /* the client then sends block_fill, whose answer says what was fetched */
+        return -ENODATA; /* the client then sends block_fill, whose response says what was fetched */
     }
     uint64_t fd_offset = q->read.fd_offset; /* in a segment the block is one chunk, and the read begins with it */
     r = q->confined && q->presence.packed ? -EOPNOTSUPP : export_file(q); /* a segment holds the data of others, too */
@@ -144,7 +144,7 @@ static int open_work(struct worker_request *q)
     if (r < 0)
         return r;
     count_use(q);
-    struct msg_block_open_answer a;
+    struct msg_block_open_response a;
     describe(q, q->export.file_id, q->export.segment ? fd_offset : natural_offset(q), q->export.segment, &a);
     q->out.n = 0;
     return buf_append(&q->out, &a, sizeof(a));
@@ -174,17 +174,17 @@ static void opened(struct worker_request *q, int r)
         q->export.fd = close_fd(q->export.fd);
         return worker_request_end(q, r, NULL, NULL);
     }
-    struct msg_block_open_answer a;
+    struct msg_block_open_response a;
     memcpy(&a, q->out.p, sizeof(a));
     const int fds[] = {q->export.fd, block_store_generations(q->store)};
     bool both = q->flags & BLOCK_GENERATIONS_WANTED;
     if (q->have && q->have == a.file && !both) { /* it has one already */
         q->export.fd = close_fd(q->export.fd);
-        return worker_request_end(q, 0, msg_block_open_answer_desc(), &a);
+        return worker_request_end(q, 0, msg_block_open_response_desc(), &a);
     }
     WORKER_COUNT(q->net->metrics, opens, 1);
     q->release.run = worker_open_sent;
-    rpc_answer_fds(q->rpc, 0, msg_block_open_answer_desc(), &a, fds, both ? 2 : 1, &q->release);
+    rpc_respond_fds(q->rpc, 0, msg_block_open_response_desc(), &a, fds, both ? 2 : 1, &q->release);
 }
 
 static bool is_open_already(struct worker_request *q)
@@ -223,10 +223,10 @@ void worker_open_begin(struct worker_request *q)
     if (r < 0)
         return worker_request_end(q, r, NULL, NULL);
     if (is_open_already(q)) { /* nothing to send and nothing to record: on the loop */
-        struct msg_block_open_answer a;
+        struct msg_block_open_response a;
         count_use(q);
         describe(q, q->have, natural_offset(q), false, &a);
-        return worker_request_end(q, 0, msg_block_open_answer_desc(), &a);
+        return worker_request_end(q, 0, msg_block_open_response_desc(), &a);
     }
     worker_request_work(q, open_work, opened);
 }

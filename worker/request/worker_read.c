@@ -2,7 +2,7 @@
 /*
  * block_read. On the loop: find the stretch; whole units go out by sendfile with the checksums the index has of them (the
  * reader checks), anything else is copied, with a checksum of the piece, from verified chunks (block_trust.c). Whatever
- * needs the disk goes through its queue before the answer is queued, so no other answer waits for it. What is not here
+ * needs the disk goes through its queue before the response is queued, so no other answer waits for it. What is not here
  * is fetched; what cannot be cached for want of space is fetched for this one answer.
  *
  * A response is shorter than asked only at the end of the block's content. Holes are zeros, also beyond the end of the file on disk. If the
@@ -24,7 +24,7 @@
 
 static void read_on(struct worker_request *q);
 
-/* May the answer carry checksums of units? Then the reader checks. */
+/* May the response carry checksums of units? Then the reader checks. */
 static bool by_units(const struct worker_request *q)
 {
     return !q->plain && q->length >= BLOCK_UNIT_BYTES;
@@ -74,22 +74,22 @@ static uint32_t at_hand(const struct worker_request *q)
 }
 
 /* q->buffer has it all. */
-static void answer_buffer(struct worker_request *q)
+static void respond_from_buffer(struct worker_request *q)
 {
-    struct msg_block_read_answer a = {
+    struct msg_block_read_response a = {
         .length = q->length, .flags = at_hand(q), .crc = q->buffer_crc, .missed = worker_request_missed(q)};
     count_sent(q, q->length, false);
     q->release.run = buffer_sent;
-    rpc_answer_lent(q->rpc, 0, msg_block_read_answer_desc(), &a, q->buffer, q->length, &q->release);
+    rpc_respond_lent(q->rpc, 0, msg_block_read_response_desc(), &a, q->buffer, q->length, &q->release);
 }
 
-static void answer_small(struct worker_request *q, const void *p, uint32_t crc)
+static void respond_small(struct worker_request *q, const void *p, uint32_t crc)
 {
-    struct msg_block_read_answer a = {
+    struct msg_block_read_response a = {
         .length = q->length, .flags = at_hand(q), .crc = crc, .missed = worker_request_missed(q)};
     struct iovec v = {(void *)(uintptr_t)p, q->length};
     count_sent(q, q->length, false);
-    rpc_answer_data(q->rpc, 0, 0, msg_block_read_answer_desc(), &a, &v, 1);
+    rpc_respond_data(q->rpc, 0, 0, msg_block_read_response_desc(), &a, &v, 1);
     worker_request_done(q, 0);
 }
 
@@ -119,16 +119,17 @@ static int gather_crcs(const struct worker_request *q, uint32_t offset, uint32_t
     return 0;
 }
 
-static void answer_file(struct worker_request *q, const uint8_t *crcs, uint32_t n)
+static void respond_from_file(struct worker_request *q, const uint8_t *crcs, uint32_t n)
 {
-    struct msg_block_read_answer a = {.length = q->length,
-                                      .flags = BLOCK_CRC_UNITS | at_hand(q),
-                                      .crcs = {(const char *)crcs, 4 * n},
-                                      .missed = worker_request_missed(q)};
+    struct msg_block_read_response a = {.length = q->length,
+                                        .flags = BLOCK_CRC_UNITS | at_hand(q),
+                                        .crcs = {(const char *)crcs, 4 * n},
+                                        .missed = worker_request_missed(q)};
     count_sent(q, q->length, true);
     q->release =
         (struct rpc_release){.run = file_sent, .or_zeros = true}; /* the reader finds them, and has us verify */
-    rpc_answer_file(q->rpc, 0, msg_block_read_answer_desc(), &a, q->read.fd, q->read.fd_offset, q->length, &q->release);
+    rpc_respond_file(q->rpc, 0, msg_block_read_response_desc(), &a, q->read.fd, q->read.fd_offset, q->length,
+                     &q->release);
 }
 
 static bool file_reaches(const struct worker_request *q)
@@ -171,7 +172,7 @@ static void copied(struct worker_request *q, int r)
     } else if (r < 0) {
         fail(q, r == -EIO ? -CV_DATA_DAMAGED : r);
     } else {
-        answer_buffer(q);
+        respond_from_buffer(q);
     }
 }
 
@@ -189,7 +190,7 @@ static void copy(struct worker_request *q)
     if (!read_into_scratch(q) || !block_read_looks_uncut(q->store, &q->read))
         return worker_request_work(q, copy_work, copied);
     end_read(q);
-    answer_small(q, q->net->scratch, crc32c(0, q->net->scratch, q->length));
+    respond_small(q, q->net->scratch, crc32c(0, q->net->scratch, q->length));
 }
 
 /* ---- units from the disk ---- */
@@ -219,7 +220,7 @@ static int load_work(struct worker_request *q)
 static void loaded(struct worker_request *q, int r)
 {
     if (r == 0) {
-        answer_file(q, q->out.p, (uint32_t)q->out.n / 4);
+        respond_from_file(q, q->out.p, (uint32_t)q->out.n / 4);
     } else if (r == -ENODATA) {
         end_read(q);
         q->plain = true;
@@ -235,7 +236,7 @@ static void send_units(struct worker_request *q)
     uint32_t n;
     const int r = check_in_memory(q) ?: gather_crcs(q, q->offset, q->length, false, crcs, &n);
     if (r == 0)
-        answer_file(q, crcs, n);
+        respond_from_file(q, crcs, n);
     else if (r == -CV_NOT_PREPARED)
         worker_request_work(q, load_work, loaded);
     else
@@ -310,7 +311,7 @@ static void filled(struct worker_request *q, int r)
         rpc_buffer_free(q->buffer);
         q->buffer = take(q->wait.copy);
         q->buffer_crc = crc32c(0, q->buffer, q->length);
-        return answer_buffer(q);
+        return respond_from_buffer(q);
     }
     if (r == -CV_NO_SPACE) /* a peer may have the bytes, and a random fetch asks none */
         q->flags &= ~(uint32_t)BLOCK_RANDOM;
@@ -343,7 +344,7 @@ static bool copy_from_units(struct worker_request *q, uint32_t start)
     return true;
 }
 
-/* Then the checksum of the answer is that of the index, so one pass reads and verifies it. */
+/* Then the checksum of the response is that of the index, so one pass reads and verifies it. */
 static bool is_whole_small_block(const struct worker_request *q)
 {
     return q->length == q->content && q->length < BLOCK_UNIT_BYTES;
@@ -358,7 +359,7 @@ static bool begin_unchecked(struct worker_request *q, const struct block_key *ke
 }
 
 /* On the loop. False: it needs the disk, or it is damaged. */
-static bool answer_whole_small_block(struct worker_request *q, const struct block_key *key)
+static bool respond_with_small_block(struct worker_request *q, const struct block_key *key)
 {
     uint8_t crc[4];
     uint32_t count;
@@ -371,7 +372,7 @@ static bool answer_whole_small_block(struct worker_request *q, const struct bloc
         block_read_matched(q->store, &q->read);
     end_read(q);
     if (is_good)
-        answer_small(q, q->net->scratch, get_le32(crc));
+        respond_small(q, q->net->scratch, get_le32(crc));
     return is_good;
 }
 
@@ -405,7 +406,7 @@ static bool load_units(struct worker_request *q, const struct block_key *key)
 
 enum { FOUND_IN_BUFFER = 1, FOUND_LOADED };
 
-/* On a disk thread: resolve, load, verify; then what is still missing. Returns 0, or how the answer is ready. */
+/* On a disk thread: resolve, load, verify; then what is still missing. Returns 0, or how the response is ready. */
 static int find_work(struct worker_request *q)
 {
     int r = worker_block_resolve(q, q->offset + q->length);
@@ -432,7 +433,7 @@ static void go_on(struct worker_request *q, int r)
     if (r < 0)
         fail(q, r);
     else if (r == FOUND_IN_BUFFER)
-        answer_buffer(q);
+        respond_from_buffer(q);
     else if (r == FOUND_LOADED)
         loaded(q, 0);
     else if (!q->missing)
@@ -462,7 +463,7 @@ static void read_on(struct worker_request *q)
         return find(q);
     int r = block_read_begin(q->store, &key, q->offset, q->length,
                              (units ? BLOCK_READ_UNCHECKED : 0) | (q->counted ? BLOCK_READ_UNCOUNTED : 0), &q->read);
-    if (r == -CV_NOT_PREPARED && answer_whole_small_block(q, &key))
+    if (r == -CV_NOT_PREPARED && respond_with_small_block(q, &key))
         return;
     if (r == -CV_NOT_PREPARED && worker_request_misses(q))
         return go_on(q, 0);
@@ -505,14 +506,14 @@ void worker_read_begin(struct worker_request *q)
     q->flags = m.flags;
     q->length = m.offset < q->content ? min(m.length, q->content - m.offset) : 0;
     if (q->length == 0) {
-        struct msg_block_read_answer a = {0};
-        return worker_request_end(q, 0, msg_block_read_answer_desc(), &a);
+        struct msg_block_read_response a = {0};
+        return worker_request_end(q, 0, msg_block_read_response_desc(), &a);
     }
     if (m.home &&
         reader_trees_read(q->net->core->trees, &m.block, m.home, worker_chunks(q->offset, q->length), q->started_ns)) {
-        const struct msg_block_read_answer a = {.flags = BLOCK_CROWDED};
+        const struct msg_block_read_response a = {.flags = BLOCK_CROWDED};
         WORKER_COUNT(q->net->metrics, crowded_reads, 1);
-        return worker_request_end(q, 0, msg_block_read_answer_desc(), &a);
+        return worker_request_end(q, 0, msg_block_read_response_desc(), &a);
     }
     bool end = q->offset + q->length == q->content;
     q->plain = q->flags & BLOCK_VERIFY || q->offset % BLOCK_UNIT_BYTES || (q->length % BLOCK_UNIT_BYTES && !end);

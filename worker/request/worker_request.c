@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The steps that all requests share: creation, a disk thread, the back loop for missing content, the answer. */
+/* The steps that all requests share: creation, a disk thread, the back loop for missing content, the response. */
 #include <assert.h>
 #include <stdlib.h>
 
@@ -116,13 +116,13 @@ void worker_request_done(struct worker_request *q, int error)
 
 void worker_request_end(struct worker_request *q, int error, const struct wire_desc *desc, const void *record)
 {
-    rpc_answer(q->rpc, error, 0, error < 0 ? NULL : desc, error < 0 ? NULL : record);
+    rpc_respond(q->rpc, error, 0, error < 0 ? NULL : desc, error < 0 ? NULL : record);
     worker_request_done(q, error);
 }
 
-void worker_request_answer_out(struct worker_request *q, int r)
+void worker_request_respond_out(struct worker_request *q, int r)
 {
-    rpc_answer_body(q->rpc, r, 0, q->out.p, r < 0 ? 0 : (uint32_t)q->out.n);
+    rpc_respond_body(q->rpc, r, 0, q->out.p, r < 0 ? 0 : (uint32_t)q->out.n);
     worker_request_done(q, r);
 }
 
@@ -173,7 +173,7 @@ static void work_again(struct loop_timer *timer)
     submit(container_of(timer, struct worker_request, again));
 }
 
-/* A write has no flags. Its answer means no more than "ask again" to an older client. */
+/* A write has no flags. Its response means no more than "ask again" to an older client. */
 static bool is_patient(const struct worker_request *q)
 {
     if (q->op == WORKER_OP_block_fill || q->op == WORKER_OP_block_read)

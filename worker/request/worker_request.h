@@ -25,7 +25,7 @@
 #include "worker/volume/volume_queue.h"
 
 #define WORKER_READ_MAX  FRAME_DATA_MAX
-#define WORKER_SMALL_MAX BLOCK_UNIT_BYTES /* up to this, content is copied into the answer */
+#define WORKER_SMALL_MAX BLOCK_UNIT_BYTES /* up to this, content is copied into the response */
 #define WORKER_TRIES_MAX 64               /* rounds of a request that keeps losing what it fetched */
 
 #define WORKER_BATCH_MAX BLOCK_WHOLES_MAX
@@ -115,7 +115,7 @@ struct worker_request {
     struct block_read read;
     struct block_export export;
     struct block_presence presence;
-    struct msg_block_inspect_answer inspected;
+    struct msg_block_inspect_response inspected;
     struct rec_lineage lineage;
     struct fill_wait wait;
     uint64_t fetched, missed;
@@ -129,7 +129,7 @@ struct worker_request {
     bool direct; /* open_whole: as in the message */
     int direct_fd;
     struct rpc_release release;
-    struct buf out; /* an answer encoded on a disk thread */
+    struct buf out; /* a response encoded on a disk thread */
 };
 
 /* ---- worker_request.c ---- */
@@ -155,14 +155,14 @@ void worker_request_work(struct worker_request *q, int (*work)(struct worker_req
 
 /* Have q->missing fetched, then back on the loop with the result. */
 void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(struct worker_request *, int));
-/* For its answer, once: bytes that came from the under file system for it, or for a guess that it is the first to read. */
+/* For its response, once: bytes that came from the under file system for it, or for a guess that it is the first to read. */
 uint64_t worker_request_missed(const struct worker_request *q);
 
 /* Answer, count, forget. desc NULL or error < 0: no body. */
 void worker_request_end(struct worker_request *q, int error, const struct wire_desc *desc, const void *record);
 
 /* The same with the body in q->out. */
-void worker_request_answer_out(struct worker_request *q, int r);
+void worker_request_respond_out(struct worker_request *q, int r);
 
 /* For answers given by other functions of rpc_server.h: counts, and forgets q, whose rpc is gone. */
 void worker_request_done(struct worker_request *q, int error);

@@ -12,9 +12,9 @@ static int keep_work(struct worker_request *q)
     const struct msg_block_keep m = {q->block, q->offset, (uint8_t)q->flags};
     saved_blocks_adopt(q->net->core->saved, q->store, &key);
     int r = worker_block_missing_prepared(q->store, &q->block, worker_chunks(q->offset, 1), &q->missing);
-    const struct msg_block_keep_answer a = {r < 0 ? KEEP_NOT
-                                                  : host_copies_judge(q->net->core->host_copies, &m, !q->missing)};
-    return msg_block_keep_answer_encode(&a, &q->out);
+    const struct msg_block_keep_response a = {r < 0 ? KEEP_NOT
+                                                    : host_copies_judge(q->net->core->host_copies, &m, !q->missing)};
+    return msg_block_keep_response_encode(&a, &q->out);
 }
 
 void worker_keep_begin(struct worker_request *q)
@@ -28,19 +28,19 @@ void worker_keep_begin(struct worker_request *q)
     if (r < 0 || m.block.epoch || m.offset >= q->content)
         return worker_request_end(q, r ?: -EINVAL, NULL, NULL);
     host_copies_skip(q->net->core->host_copies, m.skipped);
-    worker_request_work(q, keep_work, worker_request_answer_out);
+    worker_request_work(q, keep_work, worker_request_respond_out);
 }
 
 void worker_feed_begin(struct worker_request *q)
 {
     struct msg_block_feed m;
-    struct msg_block_feed_answer a = {0};
+    struct msg_block_feed_response a = {0};
     int r = msg_block_feed_decode(q->rpc->body, q->rpc->header.body_len, &m);
     q->block = m.block;
     r = r ?: m.worker ? worker_block_check(q) : -EINVAL;
     if (r == 0)
         a.parent = reader_trees_join(q->net->core->trees, &m.block, m.worker, q->started_ns);
-    worker_request_end(q, r, msg_block_feed_answer_desc(), &a);
+    worker_request_end(q, r, msg_block_feed_response_desc(), &a);
 }
 
 /* q->out has the clean keys of the blocks that this worker holds. */

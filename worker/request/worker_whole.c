@@ -86,16 +86,16 @@ static void sent(struct rpc_release *release)
     worker_open_sent(release);
 }
 
-static void answer(struct worker_request *q, int r)
+static void respond(struct worker_request *q, int r)
 {
     if (r < 0) {
         q->export.fd = close_fd(q->export.fd);
         return worker_request_end(q, r, NULL, NULL);
     }
-    const struct msg_block_open_whole_answer a = {.file = q->export.file_id, .whole = q->flags == BLOCK_WHOLE};
+    const struct msg_block_open_whole_response a = {.file = q->export.file_id, .whole = q->flags == BLOCK_WHOLE};
     const int fds[] = {q->export.fd, q->direct_fd};
     q->release.run = sent;
-    rpc_answer_fds(q->rpc, 0, msg_block_open_whole_answer_desc(), &a, fds, q->direct_fd < 0 ? 1 : 2, &q->release);
+    rpc_respond_fds(q->rpc, 0, msg_block_open_whole_response_desc(), &a, fds, q->direct_fd < 0 ? 1 : 2, &q->release);
 }
 
 void worker_whole_begin(struct worker_request *q)
@@ -116,5 +116,5 @@ void worker_whole_begin(struct worker_request *q)
         r = -CV_LEVEL_TOO_LOW;
     if (r < 0)
         return worker_request_end(q, r, NULL, NULL);
-    worker_request_work(q, whole_work, answer);
+    worker_request_work(q, whole_work, respond);
 }

@@ -99,8 +99,8 @@ static int change_work(struct worker_request *q)
 /* This counts as no error. With -ETIME each writer learns our clock, and with -CV_BUSY that the old content is on its way. */
 static void refuse_for_now(struct worker_request *q, int r)
 {
-    const struct msg_block_write_answer a = {.clock = worker_fences_clock(q->net->core->fences)};
-    rpc_answer(q->rpc, r == -ETIME ? r : -CV_BUSY, 0, msg_block_write_answer_desc(), &a);
+    const struct msg_block_write_response a = {.clock = worker_fences_clock(q->net->core->fences)};
+    rpc_respond(q->rpc, r == -ETIME ? r : -CV_BUSY, 0, msg_block_write_response_desc(), &a);
     worker_request_done(q, 0);
 }
 
@@ -180,9 +180,9 @@ static void written(struct worker_request *q, int r)
         return end(q, r);
     q->net->core->written_bytes += q->length;
     WORKER_COUNT(q->net->metrics, write_bytes, q->length);
-    struct msg_block_write_answer a = {.boot = worker_route_wrote(q->route, q->length),
-                                       .room = worker_volumes_room(q->net->core->volumes)};
-    worker_request_end(q, 0, msg_block_write_answer_desc(), &a);
+    struct msg_block_write_response a = {.boot = worker_route_wrote(q->route, q->length),
+                                         .room = worker_volumes_room(q->net->core->volumes)};
+    worker_request_end(q, 0, msg_block_write_response_desc(), &a);
 }
 
 static void bundle_work(struct worker_request *const *requests, unsigned count, int *results)
@@ -279,9 +279,9 @@ void worker_memory_begin(struct worker_request *q)
         return end(q, r);
     worker_memory_unref(peer->memory);
     peer->memory = memory;
-    struct msg_block_memory_answer a = {.bytes = memory->bytes};
+    struct msg_block_memory_response a = {.bytes = memory->bytes};
     q->release.run = memory_sent;
-    rpc_answer_fds(q->rpc, 0, msg_block_memory_answer_desc(), &a, &q->export.fd, 1, &q->release);
+    rpc_respond_fds(q->rpc, 0, msg_block_memory_response_desc(), &a, &q->export.fd, 1, &q->release);
 }
 
 /* ---- to the disk ------------------------------------------------------------------------------------------------ */
@@ -350,11 +350,11 @@ static int fill_work(struct worker_request *q)
     return r;
 }
 
-static void answer_fill(struct worker_request *q)
+static void respond_to_fill(struct worker_request *q)
 {
     struct block_presence p = {0};
     int r = block_presence(q->store, q->block.inode, q->block.index, &p);
-    struct msg_block_fill_answer a = {.filled = q->fetched, .missed = worker_request_missed(q)};
+    struct msg_block_fill_response a = {.filled = q->fetched, .missed = worker_request_missed(q)};
     if (r == 0 && p.version == q->block.version) {
         a.readable = worker_block_readable(q, &p);
         a.length = min(p.length, q->content);
@@ -366,7 +366,7 @@ static void answer_fill(struct worker_request *q)
         WORKER_COUNT(q->net->metrics, prefetch_bytes, q->missed);
         fill_prefetch_guessed(worker_fill_prefetch(q->net->core->fill), &q->block, (uint32_t)q->missed);
     }
-    worker_request_end(q, 0, msg_block_fill_answer_desc(), &a);
+    worker_request_end(q, 0, msg_block_fill_response_desc(), &a);
 }
 
 static void fill_looked(struct worker_request *q, int r)
@@ -379,14 +379,14 @@ static void fill_looked(struct worker_request *q, int r)
     else if (q->missing)
         worker_request_fetch(q, q->flags & BLOCK_AHEAD, fill_filled);
     else
-        answer_fill(q);
+        respond_to_fill(q);
 }
 
 /* A job counts what was fetched so far. */
-static void answer_progress(struct worker_request *q, int r)
+static void respond_with_progress(struct worker_request *q, int r)
 {
-    const struct msg_block_fill_answer a = {.filled = q->fetched, .missed = q->missed};
-    rpc_answer(q->rpc, r, 0, msg_block_fill_answer_desc(), &a);
+    const struct msg_block_fill_response a = {.filled = q->fetched, .missed = q->missed};
+    rpc_respond(q->rpc, r, 0, msg_block_fill_response_desc(), &a);
     worker_request_done(q, 0);
 }
 
@@ -403,11 +403,11 @@ static bool is_filled(struct worker_request *q)
 static void fill_filled(struct worker_request *q, int r)
 {
     if (r == -CV_STORE_WORKS || r == -EINPROGRESS)
-        answer_progress(q, r);
+        respond_with_progress(q, r);
     else if (r < 0)
         end(q, r);
     else if (is_filled(q))
-        answer_fill(q);
+        respond_to_fill(q);
     else
         worker_request_work(q, fill_work, fill_looked);
 }

@@ -240,7 +240,7 @@ void volume_probe_stop(struct volume *vol); /* fine if it does not run */
 bool volume_hangs(const struct volume *vol);
 
 /* Does the disk of a failed volume answer within two seconds, be it with an error? BLOCKING. */
-bool volume_answers(struct volume *vol);
+bool volume_is_responsive(struct volume *vol);
 
 /* ---- volume_balance.c; the service thread or one of its helpers, vol held, BLOCKING ---- */
 
@@ -421,7 +421,7 @@ bool volume_may_have_lost(struct worker_volumes *v, const struct rec_block *b);
 /* Returns false if the attachment is not known; *ret is the default then. */
 bool volume_policy_of(struct worker_volumes *v, uint32_t attachment, struct volume_policy *ret);
 
-/* Ask for the policy of an unknown attachment. Returns true for a second, while the answer may still come. */
+/* Ask for the policy of an unknown attachment. Returns true for a second, while the response may still come. */
 bool volume_policy_awaited(struct worker_volumes *v, uint32_t attachment);
 
 /* ---- volume_maintenance.c ---- */

@@ -479,7 +479,7 @@ static int open_due(struct worker_volumes *v)
         volume_for_each (vol, v) {
             if (vol->state != VOLUME_FAILED || vol->stuck || vol->store || (vol->id == 0) != fresh ||
                 (vol->named && clock_ns() < vol->retry_ns) || waits_for_erasing(vol) ||
-                (vol->id && !volume_answers(vol)))
+                (vol->id && !volume_is_responsive(vol)))
                 continue;
             int r = try_open(vol);
             if (r == -CV_LOCKED && !v->running)

@@ -197,7 +197,7 @@ static bool is_better(const struct copy *a, const struct copy *b)
     /* Nobody waits for memory that has failed: the copy that was arriving on a disk has been written to since. */
     if (x->written && (a->volume->tier == TIER_MEM) != (b->volume->tier == TIER_MEM))
         return b->volume->tier == TIER_MEM;
-    /* A write without an answer was made again while the first volume was away, and the writer went on there. */
+    /* A write without a response was made again while the first volume was away, and the writer went on there. */
     if (x->written && x->length != y->length)
         return x->length > y->length;
     if (x->written && x->bundled != y->bundled)

@@ -104,15 +104,15 @@ bool volume_hangs(const struct volume *vol)
     return vol->state == VOLUME_FAILED && (vol->probe_steps % 2 || vol->stuck);
 }
 
-static int answer_work(struct volume *vol, void *arg)
+static int probe_disk_work(struct volume *vol, void *arg)
 {
     int fd cleanup(closep) = -1;
     return read_identity(vol) ?: vol->all->running ? write_page(vol, &fd) : 0;
 }
 
-bool volume_answers(struct volume *vol)
+bool volume_is_responsive(struct volume *vol)
 {
-    return volume_work(vol, answer_work, NULL, 0) != -CV_STOPPING;
+    return volume_work(vol, probe_disk_work, NULL, 0) != -CV_STOPPING;
 }
 
 /* Memory does not hang, and says nothing about a controller. */

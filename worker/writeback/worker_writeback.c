@@ -34,7 +34,7 @@ struct taker {
     struct worker_call call;
     struct loop_timer pause;
     uint64_t asked_ns, retry_ns;
-    uint64_t answered_ns; /* by the leader's clock */
+    uint64_t responded_ns; /* by the leader's clock */
     struct io_op clean_op;
     struct buf saved, cleaning; /* struct rec_saved_block: waiting, and with a file thread */
     bool asking, detached;
@@ -93,7 +93,7 @@ static void take_saved(struct taker *k, const struct wire_list *blocks)
     saved_blocks_tell(core->saved, core->peers, blocks);
     rec_for_each (saved_block, b, blocks) {
         (void)saved_blocks_note(core->saved, &b);
-        b.holders = TEXT(""); /* it borrows from the answer */
+        b.holders = TEXT(""); /* it borrows from the response */
         if (k->saved.n / sizeof(b) < bound(worker_saved_blocks))
             (void)buf_append(&k->saved, &b, sizeof(b));
     }
@@ -101,13 +101,13 @@ static void take_saved(struct taker *k, const struct wire_list *blocks)
 
 /* ---- asking -------------------------------------------------------------------------------------------------------- */
 
-static void answered(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct taker *k = container_of(call, struct taker, call);
-    struct msg_writeback_take_answer a = {0};
+    struct msg_writeback_take_response a = {0};
     if (result == 0)
-        result = msg_writeback_take_answer_decode(f->body, f->header.body_len, &a);
-    k->answered_ns = max(k->answered_ns, a.time_ns);
+        result = msg_writeback_take_response_decode(f->body, f->header.body_len, &a);
+    k->responded_ns = max(k->responded_ns, a.time_ns);
     k->detached = result == -ENOENT;
     if (result < 0)
         k->retry_ns = clock_ns() + PAUSE_NS;
@@ -134,12 +134,12 @@ static void ask(struct taker *k)
         .attachment = k->tasks.attachment,
         .slots = free_slots(k),
         .slots_large = (uint32_t)bound(worker_sync_large) - k->tasks.large,
-        .answered_ns = k->answered_ns,
+        .responded_ns = k->responded_ns,
         .early = true,
     };
     k->asking = true;
     k->asked_ns = clock_ns();
-    k->call = (struct worker_call){.done = answered};
+    k->call = (struct worker_call){.done = on_response};
     worker_master_call(o->master, &k->call, MSG_writeback_take, msg_writeback_take_desc(), &m, k->asked_ns + ASK_NS);
 }
 

@@ -18,7 +18,7 @@
 #define REPORT_NS      (60 * NS_PER_S)
 #define RENEW_MAX_MS   2000u
 #define REQUEST_NS     (30 * NS_PER_S)
-#define ANSWER_MS      30000u /* of silence end an attempt; a copy may take minutes */
+#define RESPONSE_MS    30000u /* of silence end an attempt; a copy may take minutes */
 #define WATCH_NS       (100 * NS_PER_MS)
 #define WATCH_BUSY_NS  (20 * NS_PER_MS) /* while changes come */
 #define PARTS_A_REPORT 256u
@@ -31,7 +31,8 @@ static void got_store(struct attachment_wait *w, int result, struct ufs *u, bool
     t->cancelled |= clock_ns() >= t->lease_until_ns;
     if (result < 0 || t->cancelled)
         return task_fail(t, result, "the worker cannot open the store: see its log");
-    t->op = (struct ufs_op){.deadline_ns = clock_ns() + REQUEST_NS, .answer_ms = ANSWER_MS, .watch = &t->store_watch};
+    t->op =
+        (struct ufs_op){.deadline_ns = clock_ns() + REQUEST_NS, .response_ms = RESPONSE_MS, .watch = &t->store_watch};
     t->upload.watch = &t->store_watch;
     t->in_op = true;
     t->next(t, u);
@@ -155,9 +156,9 @@ static void lease_from(struct task *t, uint64_t asked_ns)
 static void renewed(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct task *t = container_of(call, struct task, renewal);
-    struct msg_writeback_report_answer a;
+    struct msg_writeback_report_response a;
     t->renewing = false;
-    t->awaited = result == 0 && msg_writeback_report_answer_decode(f->body, f->header.body_len, &a) == 0 && a.awaited;
+    t->awaited = result == 0 && msg_writeback_report_response_decode(f->body, f->header.body_len, &a) == 0 && a.awaited;
     if (t->reporting)
         free_when_quiet(t);
     else if (result == 0)
@@ -308,12 +309,12 @@ static void ask_size(struct task *t)
 static void watched(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct task *t = container_of(call, struct task, watch);
-    struct msg_writeback_report_answer a = {0};
+    struct msg_writeback_report_response a = {0};
     t->watching = false;
     if (t->ending)
         return free_when_quiet(t);
     if (result == 0)
-        result = msg_writeback_report_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_writeback_report_response_decode(f->body, f->header.body_len, &a);
     const bool holds = t->what.flags & WRITEBACK_HELD;
     loop_timer_start(t->tasks->o->loop, &t->watch_timer,
                      clock_ns() + (holds && a.wanted_end ? WATCH_BUSY_NS : WATCH_NS));
@@ -360,11 +361,11 @@ static void read_checked(struct worker_call *call, int result, const struct rpc_
     struct reading *x = container_of(call, struct reading, call);
     struct task *t = x->task;
     struct ufs_read *rd = x->rd;
-    struct msg_writeback_report_answer a = {0};
+    struct msg_writeback_report_response a = {0};
     int got = x->result;
     free(x);
     if (result == 0)
-        result = msg_writeback_report_answer_decode(f->body, f->header.body_len, &a);
+        result = msg_writeback_report_response_decode(f->body, f->header.body_len, &a);
     t->changed |= a.changed || got == -ESTALE;
     if (result == 0)
         result = t->changed ? -ECANCELED : got;

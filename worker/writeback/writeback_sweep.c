@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Aborts the multipart uploads that a step leaves open, since their parts cost money. Besides the recorded one there may be *strays*:
- * a worker died before it told the id, or the answer with the id was lost.
+ * a worker died before it told the id, or the response with the id was lost.
  *
  * A bucket does not say who began an upload, and other programs have some, too. So a stray is only an upload to the step's own key
  * that began between the step and its last attempt. The step ends after the sweep, so a new leader or worker repeats it.
@@ -19,7 +19,7 @@
 static void go_on(struct task *t);
 
 /* A store that refuses will refuse again, so only other failures keep the step open. */
-static void answered(struct ufs_op *op)
+static void on_response(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
     int r = op->result;
@@ -47,13 +47,13 @@ static void list_uploads(struct task *t, struct ufs *u)
 {
     const struct ufs_write w = {UFS_WRITE_LIST_UPLOADS, text_of(t->key), .each_upload = upload_listed};
     t->may_have_strays = false;
-    ufs_write(u, &t->op, &w, answered);
+    ufs_write(u, &t->op, &w, on_response);
 }
 
 static void abort_stray(struct task *t, struct ufs *u)
 {
     const struct ufs_write w = {UFS_WRITE_ABORT, text_of(t->key), .upload_id = text_of(t->stray_id)};
-    ufs_write(u, &t->op, &w, answered);
+    ufs_write(u, &t->op, &w, on_response);
     t->stray_id[0] = '\0';
 }
 

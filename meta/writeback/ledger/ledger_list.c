@@ -128,8 +128,8 @@ int ledger_list(struct run *u)
             list_item(&s, t);
         failure = failure ?: l->error;
     }
-    u->q->answer.writeback_list =
-        (struct msg_writeback_list_answer){wire_list_of(&u->q->data, s.count), end == UINT64_MAX ? 0 : end};
+    u->q->response.writeback_list =
+        (struct msg_writeback_list_response){wire_list_of(&u->q->data, s.count), end == UINT64_MAX ? 0 : end};
     return failure;
 }
 

@@ -246,7 +246,7 @@ static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
     if (!t || !t->row.step || t->row.ticket != msg->ticket)
         return l->error ?: -ESTALE;
     struct ledger_entry *e = ledger_item_entry(l, t);
-    l->u->q->answer.writeback_report.changed = is_cancelled(l, t, e);
+    l->u->q->response.writeback_report.changed = is_cancelled(l, t, e);
     writeback_hold_report(t);
     if (msg->outcome == WRITEBACK_READ)
         return l->error;

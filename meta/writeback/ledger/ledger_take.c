@@ -109,15 +109,15 @@ static void release_lost_deletions(struct taking *k, uint32_t generation)
     const struct msg_writeback_take *msg = l->offer->msg;
     struct ledger_ref ids[LEDGER_PAGE];
     uint64_t due_ns[LEDGER_PAGE];
-    if (!msg->answered_ns || msg->answered_ns >= l->u->m->inherited_ns)
+    if (!msg->responded_ns || msg->responded_ns >= l->u->m->inherited_ns)
         return;
-    const uint32_t count = ledger_due_see(l, generation, msg->answered_ns + 2 * ledger_fence_ns(l), ids, due_ns);
+    const uint32_t count = ledger_due_see(l, generation, msg->responded_ns + 2 * ledger_fence_ns(l), ids, due_ns);
     for (uint32_t n = 0; note_result(k, l->error), n < count; n++) {
         struct ledger_entry *e = ledger_entry(l, ids[n]);
         if (!e || !ledger_is(e, KINDS_DELETION | KIND(SWEEP)))
             continue;
         struct meta_ledger_key *key = &ledger_key(l, e->row.key, e->row.flags & ENTRY_DIRECTORY)->row;
-        if (key->worker != msg->worker || key->ticket <= msg->answered_ns || key->ticket > l->u->m->inherited_ns)
+        if (key->worker != msg->worker || key->ticket <= msg->responded_ns || key->ticket > l->u->m->inherited_ns)
             continue;
         key->ticket = key->fence_until_ns = 0;
         e->row.due_ns = l->u->now_ns;
@@ -179,8 +179,8 @@ int ledger_take(struct run *u)
         return l ? l->error : -ENOMEM;
     l->offer = &offer;
     take_all(&k);
-    writeback_offer_answer(&offer);
-    u->q->answer.writeback_take.time_ns = u->now_ns; /* it has moved on, and no ticket may be later */
+    writeback_offer_respond(&offer);
+    u->q->response.writeback_take.time_ns = u->now_ns; /* it has moved on, and no ticket may be later */
     if (u->dry) /* with half of the rows that a request may read, the first turns have theirs */
         return writeback_has_open_needs(u) && (writeback_may_read_ahead(u) || u->q->prepares) ? -CV_NOT_PREPARED : 0;
     return k.failure;

@@ -19,7 +19,7 @@ void rounds_queued(struct run *u, const struct meta_inode *i)
 void writeback_reopened(struct run *u, struct meta_inode *i)
 {
     if (!writeback_has_rounds(u, i->attachment) || !writeback_is_lacking(i) || !i->writeback_bytes ||
-        i->writeback_flags & MARK_REOPENED || was_answered(u) || u->provisional)
+        i->writeback_flags & MARK_REOPENED || was_acknowledged(u) || u->provisional)
         return;
     if (put_reserve(u, 1, PUT_INODE_BYTES) < 0)
         return;

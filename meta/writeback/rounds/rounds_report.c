@@ -105,7 +105,7 @@ int rounds_report(struct writeback_item *t)
         return wakes;
     const bool sends_copy =
         !writeback_is_early(&t->row) && writeback_member_sends_copy(t) && t->row.stamp == t->row.round_stamp;
-    u->q->answer.writeback_report.changed = !sends_copy && writeback_step_is_cancelled(t);
+    u->q->response.writeback_report.changed = !sends_copy && writeback_step_is_cancelled(t);
     int r = writeback_outcome_put(t, step_ended);
     if (r == 0 && wakes && !u->dry)
         writeback_wake(u, &above, 0);

@@ -60,6 +60,6 @@ static uint64_t step_ended(struct writeback_item *t, const struct msg_writeback_
 
 int rw_report(struct writeback_item *t)
 {
-    t->u->q->answer.writeback_report.changed = writeback_step_is_cancelled(t);
+    t->u->q->response.writeback_report.changed = writeback_step_is_cancelled(t);
     return writeback_outcome_put(t, step_ended);
 }

@@ -188,7 +188,7 @@ int rw_take(struct run *u)
     const bool spreading = writeback_tally(u, msg->attachment).spreading;
     if (u->dry && writeback_has_open_needs(u)) /* that the apply thread has found */
         return -CV_NOT_PREPARED;
-    if (spreading && (!msg->answered_ns || hash_u64(msg->answered_ns) & 1))
+    if (spreading && (!msg->responded_ns || hash_u64(msg->responded_ns) & 1))
         return writeback_spread(u, msg->attachment);
     int r = writeback_pass_run(&(struct writeback_pass){.offer = {u, msg}, .turn = take_one});
     if (spreading)

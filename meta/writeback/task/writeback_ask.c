@@ -74,7 +74,7 @@ static void call_writer(const struct writeback_item *t)
 int op_writeback_wait(struct run *u)
 {
     const struct msg_writeback_wait *msg = &u->q->message.writeback_wait;
-    struct msg_writeback_wait_answer *a = &u->q->answer.writeback_wait;
+    struct msg_writeback_wait_response *a = &u->q->response.writeback_wait;
     struct writeback_item t;
     int r = see_inode(u, msg->inode, &t.inode);
     a->done = r == -ENOENT;

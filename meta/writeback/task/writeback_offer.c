@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The answer to a worker that asks for tasks, whichever planner chooses them. */
+/* The response to a worker that asks for tasks, whichever planner chooses them. */
 #include "base/log.h"
 #include "meta/lease/meta_pause.h"
 #include "meta/step/meta_content.h"
 #include "meta/writeback/task/writeback_task.h"
 
-#define YIELD_MS     100u /* at most between looks at writers that have not yielded */
-#define ANSWER_BYTES (256u << 10)
-#define ASKING_NS    (3000 * WRITEBACK_MS) /* a worker that asked since then will take its own files */
+#define YIELD_MS       100u /* at most between looks at writers that have not yielded */
+#define RESPONSE_BYTES (256u << 10)
+#define ASKING_NS      (3000 * WRITEBACK_MS) /* a worker that asked since then will take its own files */
 
 bool writeback_offer_is_full(const struct writeback_offer *o)
 {
-    return o->u->q->data.n + o->saved.n > ANSWER_BYTES;
+    return o->u->q->data.n + o->saved.n > RESPONSE_BYTES;
 }
 
 /* Early uploads leave a slot to the files that are closed. */
@@ -91,14 +91,14 @@ void writeback_offer_given(struct writeback_offer *o, const struct writeback_ite
 void writeback_offer_clean(struct writeback_offer *o, struct writeback_item *t, const struct buf *blocks,
                            uint32_t count)
 {
-    if (count && blocks->n < ANSWER_BYTES && buf_append(&o->saved, blocks->p, blocks->n) == 0)
+    if (count && blocks->n < RESPONSE_BYTES && buf_append(&o->saved, blocks->p, blocks->n) == 0)
         o->saved_count += count;
     writeback_clean_put(t, wire_list_of(blocks, count));
 }
 
-void writeback_offer_answer(struct writeback_offer *o)
+void writeback_offer_respond(struct writeback_offer *o)
 {
-    struct msg_writeback_take_answer *a = &o->u->q->answer.writeback_take;
+    struct msg_writeback_take_response *a = &o->u->q->response.writeback_take;
     struct buf *data = &o->u->q->data;
     size_t at = data->n;
     if (o->saved.n && buf_append(data, o->saved.p, o->saved.n) == 0)
@@ -124,8 +124,8 @@ static int release_if_lost(struct writeback_item *t, struct run *u, uint64_t ino
     int r = writeback_item_see(t, u, inode);
     if (r < 0 || !put)
         return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
-    bool unanswered = t->row.ticket > msg->answered_ns;
-    if (!t->row.step || !t->row.running || t->row.worker != msg->worker || !unanswered ||
+    bool no_response = t->row.ticket > msg->responded_ns;
+    if (!t->row.step || !t->row.running || t->row.worker != msg->worker || !no_response ||
         t->row.ticket > u->m->inherited_ns)
         return 0;
     r = writeback_item_reserve(u, 0);
@@ -146,10 +146,10 @@ int writeback_release_lost(struct run *u)
     const struct msg_writeback_take *msg = &u->q->message.writeback_take;
     const struct meta *m = u->m;
     uint64_t fence = registry_find(&m->attachments, msg->attachment)->writeback.fence_ms * WRITEBACK_MS;
-    if (!msg->answered_ns || msg->answered_ns >= m->inherited_ns)
+    if (!msg->responded_ns || msg->responded_ns >= m->inherited_ns)
         return 0;
     struct writeback_item t;
-    struct writeback_place due[WRITEBACK_WINDOW], from = {msg->answered_ns + fence, 0};
+    struct writeback_place due[WRITEBACK_WINDOW], from = {msg->responded_ns + fence, 0};
     int count = writeback_lane_see(u, msg->attachment, LANE_DUE, from, WRITEBACK_WINDOW, due), missing = min(count, 0);
     for (int put = 0; put <= !u->dry && !missing; put++)
         for (int n = 0; n < count && due[n].a <= m->inherited_ns + fence; n++) {

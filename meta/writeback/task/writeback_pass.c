@@ -156,7 +156,7 @@ int writeback_pass_run(struct writeback_pass *p)
         return r;
     r = give_turns(p, &w, true);
     registry_find(&u->m->tallies, p->offer.msg->attachment)->hint_ns = p->left_ns;
-    writeback_offer_answer(&p->offer);
+    writeback_offer_respond(&p->offer);
     for (int n = 0; n < w.count && !u->q->changed; n++)
         if (w.due[n].a > u->now_ns)
             u->q->hold_ms = (uint32_t)min((uint64_t)u->q->hold_ms, (w.due[n].a - u->now_ns) / WRITEBACK_MS + 1);
@@ -204,7 +204,7 @@ int writeback_pass_sweep(struct run *u)
     if (!failure)
         tally->sweep_ns = u->now_ns + (more ? SWEEP_MS : SWEEPS_MS) * WRITEBACK_MS;
     u->q->hold_ms = more ? SWEEP_MS : u->q->hold_ms;
-    writeback_offer_answer(&p.offer);
+    writeback_offer_respond(&p.offer);
     return failure;
 }
 
@@ -232,7 +232,7 @@ static int list_one(struct run *u, uint64_t inode, writeback_describe_fn *descri
 int writeback_list_queue(struct run *u, writeback_describe_fn *describe, void *arg)
 {
     const struct msg_writeback_list *msg = &u->q->message.writeback_list;
-    struct msg_writeback_list_answer *a = &u->q->answer.writeback_list;
+    struct msg_writeback_list_response *a = &u->q->response.writeback_list;
     struct writeback_place page[WRITEBACK_WINDOW];
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW), listed = 0;
     struct run timed = *u; /* the rules need a time, which only the apply thread has */

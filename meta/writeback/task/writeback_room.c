@@ -25,7 +25,7 @@
 
 static int see_others(struct run *u, uint64_t inode, struct writeback_backlog *sum)
 {
-    struct msg_writeback_room_answer *a = &u->q->answer.writeback_room;
+    struct msg_writeback_room_response *a = &u->q->response.writeback_room;
     a->outlook = OUTLOOK_NONE;
     a->progress = 0;
     for (uint32_t n = 0; n < u->m->attachments.count; n++) {
@@ -97,7 +97,7 @@ static int make_clean(struct writeback_item *t, struct wire_list blocks)
         return r;
     writeback_clean_put(t, blocks);
     writeback_item_put(t, t->inode.writeback_due_ns, false);
-    t->u->q->answer.writeback_room.outlook = OUTLOOK_SPILLED;
+    t->u->q->response.writeback_room.outlook = OUTLOOK_SPILLED;
     return 0;
 }
 
@@ -114,9 +114,9 @@ static int spill(struct run *u, uint64_t inode, bool idle)
     bool saved = !t.row.step && t.at.key.n && t.row.saved_stamp == writeback_stamp(&t.inode);
     if (!saved && t.inode.writeback_flags & MARK_FAILED && !writeback_may_stage(&t))
         return 0;
-    u->q->answer.writeback_room.outlook = OUTLOOK_OWN;
+    u->q->response.writeback_room.outlook = OUTLOOK_OWN;
     if (!u->dry && writeback_is_fenced(&t)) /* a fence outlasts the writer's deadline */
-        u->q->answer.writeback_room.progress += u->now_ns;
+        u->q->response.writeback_room.progress += u->now_ns;
     int n = idle && saved ? writeback_clean_see(&t, &blocks) : 0;
     if (n < 0 || !idle || u->dry)
         return min(n, 0);
@@ -223,7 +223,7 @@ int op_writeback_room(struct run *u)
     if (r == 0)
         r = see_others(u, i.id, &others);
     if (r == 0 && (r = move_ask(u, &i, msg)) > 0)
-        u->q->answer.writeback_room.outlook = (uint8_t)r;
+        u->q->response.writeback_room.outlook = (uint8_t)r;
     if (r != 0 || msg->asker == ASKER_MOVES)
         return min(r, 0);
     if (msg->asker == ASKER_IDLE)
@@ -233,7 +233,7 @@ int op_writeback_room(struct run *u)
     struct staged seen = {.asker = i.id};
     r = spill_staged(u, &seen);
     if (seen.spilling || seen.pending)
-        u->q->answer.writeback_room.outlook = OUTLOOK_OTHERS;
+        u->q->response.writeback_room.outlook = OUTLOOK_OTHERS;
     if (r == 0 && !seen.spilling && msg->asker == ASKER_WILLING && may_spill(u, &i))
         r = spill(u, i.id, false);
     if (r == 0 && !u->dry) /* the next question does what this leaves */

@@ -89,7 +89,7 @@ void writeback_report_progress(struct writeback_item *t, struct meta_writeback_t
         k->hint_ns = t->u->now_ns;
     /* A step that keeps failing while others advance meets no outage. Its error has to come out. */
     const bool fails_alone = msg->idle_ms > ALONE_MS && t->u->now_ns < k->hint_ns + ALONE_MS / 2 * WRITEBACK_MS;
-    t->u->q->answer.writeback_report.awaited = t->u->now_ns < k->awaited_ns + AWAITED_NS && !fails_alone;
+    t->u->q->response.writeback_report.awaited = t->u->now_ns < k->awaited_ns + AWAITED_NS && !fails_alone;
     t->row.progress += advances; /* for a change of names that waits */
     tally->sent_bytes += msg->sent_bytes - min(msg->sent_bytes, t->row.sent_bytes);
     t->row.sent_bytes = max(msg->sent_bytes, t->row.sent_bytes);

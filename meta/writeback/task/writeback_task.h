@@ -63,7 +63,7 @@ struct writeback_version {
 };
 
 /* --- writeback_offer.c --- */
-/* The answer to a worker that asks for tasks. They lie in the request's data. */
+/* The response to a worker that asks for tasks. They lie in the request's data. */
 struct writeback_offer {
     struct run *u;
     const struct msg_writeback_take *msg;
@@ -90,7 +90,7 @@ void writeback_offer_given(struct writeback_offer *o, const struct writeback_ite
 /* writeback_clean_put(), and the worker hears of it. */
 void writeback_offer_clean(struct writeback_offer *o, struct writeback_item *t, const struct buf *blocks,
                            uint32_t count);
-void writeback_offer_answer(struct writeback_offer *o);
+void writeback_offer_respond(struct writeback_offer *o);
 int writeback_release_lost(struct run *u);
 bool writeback_has_open_needs(const struct run *u); /* rows that the apply thread has asked for */
 

@@ -136,7 +136,7 @@ static void judge_folder(struct bucket_job *j)
     j->is_folder &= !marker || j->op->seek == UFS_SEEK_DIRECTORY;
 }
 
-static bool answered(struct bucket_job *j)
+static bool on_response(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
     if (q->text.n)
@@ -227,7 +227,7 @@ const struct bucket_dialect azure_dialect = {
     .open = azure_open,
     .build = azure_build,
     .header = header,
-    .answered = answered,
+    .on_response = on_response,
     .read_page = azure_read_page,
     .codes = codes,
     .permission = permission,

@@ -48,7 +48,7 @@ static inline bool azure_is_of_access(const char *line)
     return ufs_begins(line, AZURE_ACL) || ufs_begins(line, AZURE_OWNER) || ufs_begins(line, AZURE_GROUP);
 }
 
-/* Does this query get or set an ACL? Its answer describes no blob. */
+/* Does this query get or set an ACL? Its response describes no blob. */
 static inline bool azure_is_action(const char *query)
 {
     return ufs_begins(query, "action=");
@@ -69,7 +69,7 @@ bool azure_follows_up(struct bucket_write *x);
 void azure_rights_record(struct bucket_write *x);
 /* After a HEAD of an unfinished blob: x->description gets its metadata, and those recorded rights that it lacks. */
 void azure_rights_recall(struct bucket_write *x);
-/* Ask for the ACL of the folder above; and after the answer, print the one that a new folder gets there. */
+/* Ask for the ACL of the folder above; and after the response, print the one that a new folder gets there. */
 void azure_rights_ask_parent(struct bucket_write *x);
 void azure_rights_of_child(const struct bucket_write *x, struct buf *acl);
 bool azure_rights_are_due(const struct bucket_write *x);

@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "ufs/azure/azure.h"
 
-/* An operation that waits for the answer. */
+/* An operation that waits for the response. */
 struct question {
     struct ufs_op *op, ask;
     struct bucket_call call;
@@ -62,7 +62,7 @@ static void cancel(struct ufs_op *op)
     bucket_cancel(&q->ask);
 }
 
-/* NULL: the answer is known. */
+/* NULL: the response is known. */
 static struct question *ask_first(struct ufs_op *op, struct text key, void (*resume)(const struct question *q))
 {
     if (((const struct azure *)op->ufs->impl)->knows_folders)
@@ -74,7 +74,7 @@ static struct question *ask_first(struct ufs_op *op, struct text key, void (*res
         .op = op,
         .ask.deadline_ns = op->deadline_ns,
         .ask.watch = op->watch,
-        .call = {.kind = {"GET", UFS_HEAD}, .key = "", .answered = on_account, .release = release},
+        .call = {.kind = {"GET", UFS_HEAD}, .key = "", .on_response = on_account, .release = release},
         .resume = resume,
     };
     ufs_print(&q->key, TEXT_FMT, (int)key.n, key.p ?: "");

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* List Blobs: the query and the answer. */
+/* List Blobs: the query and the response. */
 #include <stdio.h>
 #include <time.h>
 

@@ -184,7 +184,7 @@ static int give_blocks(struct bucket_write *x)
     if (!b)
         return -ENOMEM;
     b->w = x->w;
-    int r = xml_walk(ufs_text(&x->job->answer), "BlockList", take_block, b);
+    int r = xml_walk(ufs_text(&x->job->response), "BlockList", take_block, b);
     for (uint32_t number = 1; r >= 0 && number <= UFS_PARTS_MAX; number++)
         if (b->parts[number].size && !b->repeated[number])
             r = x->w->each_part(x->job->op, &b->parts[number]);
@@ -240,7 +240,7 @@ static int count_block(void *arg, const struct xml_end *e)
 static void tell_leftovers(struct bucket_write *x)
 {
     struct leftovers l = {x->w->upload_id.p};
-    (void)xml_walk(ufs_text(&x->job->answer), "BlockList", count_block, &l);
+    (void)xml_walk(ufs_text(&x->job->response), "BlockList", count_block, &l);
     if (!l.bytes)
         return;
     struct ufs_op *op = x->job->op;
@@ -261,7 +261,7 @@ static int abort_written(struct bucket_write *x, int result)
     if (result < 0 || x->step == DROP_BLOCKS) /* an append blob has no list of blocks */
         return result == -CV_STALE_IDENTITY || (x->step == COUNT_BLOCKS && result != -ECANCELED) ? BUCKET_DONE : result;
     if (x->step == LOOK_AT_BLOCKS &&
-        xml_walk(ufs_text(&x->job->answer), "BlockList", refuse_foreign_block, x->w) >= 0) {
+        xml_walk(ufs_text(&x->job->response), "BlockList", refuse_foreign_block, x->w) >= 0) {
         x->step = DROP_BLOCKS;
         return BUCKET_SEND;
     }

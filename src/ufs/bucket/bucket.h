@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What all object stores share. An operation is one job: it sends a request, looks at the answer, and then ends, retries after a pause, or
+ * What all object stores share. An operation is one job: it sends a request, looks at the response, and then ends, retries after a pause, or
  * sends the next request. A *dialect* puts these requests into the words of one API: see the folders s3, oss, azure and google.
  *
  *      bucket.c             opens a bucket; operations begin and are cancelled
@@ -41,7 +41,7 @@ struct bucket {
     bool append_only; /* its parameter */
     bool unpacks; /* objects that are stored with gzip, unless a request accepts it; and a HEAD need not show that */
     bool canned_acls; /* see bucket_protection_note_canned_acl() */
-    /* Known, or learned from its answers. */
+    /* Known, or learned from its responses. */
     bool has_folders;   /* a directory is an object without a final '/', so listings are not in the order of keys */
     bool any_order;     /* order=any */
     bool saw_order;     /* a page had more sorted keys in a row than chance explains */
@@ -72,10 +72,10 @@ struct bucket_dialect {
 
     /* Fill j->url and j->headers, and sign. j->http has method and body. Errors: -ENOMEM. */
     int (*build)(struct bucket_job *j);
-    /* A header of the answer: what it says of the object goes to j->seen. */
+    /* A header of the response: what it says of the object goes to j->seen. */
     void (*header)(struct bucket_job *j, struct text name, struct text value);
     /* The request has ended: set j->code and j->said, and make j->http say what S3's answer would. true: it has been sent again. */
-    bool (*answered)(struct bucket_job *j);
+    bool (*on_response)(struct bucket_job *j);
     /* Fill and sort a page. Errors: -CV_BAD_MESSAGE it is no listing; -ENOMEM. */
     int (*read_page)(struct bucket_job *j, struct text document, struct bucket_page *page);
     const struct bucket_code *codes;
@@ -83,7 +83,7 @@ struct bucket_dialect {
 
     /* Both return an enum bucket_next (bucket_write.h) or an error. Fill x->call for the next request of a write; */
     int (*request)(struct bucket_write *x);
-    /* and take its answer. */
+    /* and take its response. */
     int (*written)(struct bucket_write *x, int result);
     /* A HEAD has found the key as the write leaves it. true: further requests are due. May be NULL. */
     bool (*follows_up)(struct bucket_write *x);

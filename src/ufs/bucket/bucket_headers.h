@@ -19,7 +19,7 @@
 struct bucket_headers {
     struct buf lines;
     unsigned count;
-    bool incomplete; /* of an answer: the object has metadata that is not here */
+    bool incomplete; /* of a response: the object has metadata that is not here */
 };
 
 void bucket_headers_add(struct bucket_headers *h, const char *format, ...) __attribute__((format(printf, 2, 3)));

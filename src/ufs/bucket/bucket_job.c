@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "attachment/object_growth.h"
 
-#define ANSWER_MAX        (32u << 20) /* a page with the longest keys and the most metadata fits */
+#define RESPONSE_MAX      (32u << 20) /* a page with the longest keys and the most metadata fits */
 #define OPTIONAL_ATTEMPTS 3
 
 /* ---- ending ---- */
@@ -24,7 +24,7 @@ static void job_free(struct bucket_job *j)
     buf_fini(&j->seen.lines);
     buf_fini(&j->url);
     ufs_wipe(&j->secret_url);
-    buf_fini(&j->answer);
+    buf_fini(&j->response);
     free(j->key);
     free(j->from);
     free(j->after);
@@ -213,7 +213,7 @@ static int on_piece(struct ufs_http_request *q, const void *p, size_t n)
     if (j->kind == BUCKET_STAT_RANGE)
         return q->status == 206 ? 0 : -CV_CANCELLED; /* all of it comes: its headers are enough */
     if (j->kind != BUCKET_GET)
-        return j->answer.n + n > ANSWER_MAX ? -CV_BAD_MESSAGE : buf_append(&j->answer, p, n);
+        return j->response.n + n > RESPONSE_MAX ? -CV_BAD_MESSAGE : buf_append(&j->response, p, n);
     int r = j->range_seen ? 0 : check_fit(j);
     if (r < 0)
         return r;
@@ -233,12 +233,12 @@ static void on_header(struct ufs_http_request *q, struct text name, struct text 
     j->dialect->header(j, name, value);
 }
 
-static void on_answer(struct ufs_http_request *q);
+static void on_response(struct ufs_http_request *q);
 
 static int build(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
-    *q = (struct ufs_http_request){.method = bucket_kind_of(j)->method, .piece = on_piece, .done = on_answer};
+    *q = (struct ufs_http_request){.method = bucket_kind_of(j)->method, .piece = on_piece, .done = on_response};
     if (j->call) {
         q->before = ufs_text(&j->call->before);
         q->body = j->call->body;
@@ -256,11 +256,11 @@ static int build(struct bucket_job *j)
     return r;
 }
 
-static void forget_answer(struct bucket_job *j)
+static void forget_response(struct bucket_job *j)
 {
     bucket_page_fini(&j->page);
     bucket_headers_clear(&j->seen);
-    j->answer.n = 0;
+    j->response.n = 0;
     j->code[0] = j->said[0] = j->generation[0] = '\0';
     j->growth = (struct bucket_growth){0};
     j->timed = j->is_folder = j->range_seen = j->misfit = j->lacks_result = false;
@@ -295,13 +295,13 @@ void bucket_job_send(struct bucket_job *j)
     if (keyring_wait(&bucket_of(j)->keys, &j->keys))
         return;
     const uint64_t moved = web_moved(&j->http, j->attempts);
-    forget_answer(j);
+    forget_response(j);
     int r = build(j);
     if (r < 0)
         return bucket_job_end_later(j, r);
     struct ufs_http_request *q = &j->http;
     q->deadline_ns = j->op->deadline_ns;
-    q->answer_ms = j->op->answer_ms;
+    q->response_ms = j->op->response_ms;
     q->op = j->op;
     q->is_retry = j->attempts;
     q->moved_before = moved;
@@ -313,7 +313,7 @@ void bucket_job_send(struct bucket_job *j)
     ufs_http_start(bucket_of(j)->http, q);
 }
 
-/* ---- what an answer means ---- */
+/* ---- what a response means ---- */
 
 struct ufs_entry bucket_job_entry(const struct bucket_job *j, int64_t size)
 {
@@ -353,7 +353,7 @@ static int found_nothing(struct bucket_job *j)
     return -ENOENT;
 }
 
-/* HEAD did not say how long the object is (Content-Length is optional in its answers): a range of it does. */
+/* HEAD did not say how long the object is (Content-Length is optional in its responses): a range of it does. */
 static int range_behind_stat(struct bucket_job *j)
 {
     j->op->entry = bucket_job_entry(j, 0);
@@ -406,7 +406,7 @@ static void resume(struct bucket_job *j);
 
 static int read_page(struct bucket_job *j)
 {
-    int r = j->dialect->read_page(j, ufs_text(&j->answer), &j->page);
+    int r = j->dialect->read_page(j, ufs_text(&j->response), &j->page);
     if (r == -CV_BAD_MESSAGE)
         snprintf(j->op->message, sizeof(j->op->message), "GET %.180s: the answer is no listing of keys", bucket_url(j));
     return r;
@@ -498,14 +498,14 @@ static void check_whole(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
     if (j->call && j->call->last_tag && q->result == 0 && q->status / 100 == 2 &&
-        !xml_has(ufs_text(&j->answer), j->call->last_tag)) {
+        !xml_has(ufs_text(&j->response), j->call->last_tag)) {
         q->result = -CV_UNREACHABLE;
         j->lacks_result = true;
         snprintf(q->error, sizeof(q->error), "the answer is not complete");
     }
 }
 
-static void on_answer(struct ufs_http_request *q)
+static void on_response(struct ufs_http_request *q)
 {
     struct bucket_job *j = container_of(q, struct bucket_job, http);
     j->in_flight = false;
@@ -513,7 +513,7 @@ static void on_answer(struct ufs_http_request *q)
     web_note_doubt(j->op, q);
     if (j->cancelled)
         return bucket_job_end(j, -ECANCELED);
-    if (j->dialect->answered(j))
+    if (j->dialect->on_response(j))
         return;
     q->text = (struct buf){0};
     identify(j);
@@ -532,12 +532,12 @@ static void on_answer(struct ufs_http_request *q)
     if (!ok && worth_retrying(j) && bucket_job_retry(j))
         return bucket_keep_refusal(j);
     if (!ok && doubts_keys(j)) {
-        bucket_explain(j); /* the answer is gone when it is known that there are no other keys */
+        bucket_explain(j); /* the response is gone when it is known that there are no other keys */
         if (keyring_refused(&bucket_of(j)->keys, &j->keys))
             return;
     }
     if (j->call) {
-        j->call->answered(j);
+        j->call->on_response(j);
         return;
     }
     if (!ok && bucket_list_otherwise(j)) {

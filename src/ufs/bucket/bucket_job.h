@@ -34,7 +34,7 @@ enum bucket_need {
     BUCKET_TEST,     /* few attempts, whatever the failure */
 };
 
-/* A request of a write. The job signs, sends and retries it, and leaves the meaning of its answer to the write. */
+/* A request of a write. The job signs, sends and retries it, and leaves the meaning of its response to the write. */
 struct bucket_call {
     struct bucket_kind_row kind;
     const char *bucket, *key; /* NULL: the job's. key "": the bucket itself */
@@ -49,11 +49,11 @@ struct bucket_call {
     bool copies;                         /* the service reads the write's source */
     const char *last_tag;                /* a whole answer has it; NULL: it has no document */
     void (*again)(struct bucket_job *j); /* sends in place of a plain retry; may be NULL */
-    void (*answered)(struct bucket_job *j);
+    void (*on_response)(struct bucket_job *j);
     void (*release)(struct bucket_call *call); /* the job ends */
 };
 
-/* What an answer says of an object that may only grow. */
+/* What a response says of an object that may only grow. */
 struct bucket_growth {
     bool appendable;
     uint64_t created_ns;
@@ -74,8 +74,8 @@ struct bucket_job {
     bool redirected;     /* to another region, once */
     bool asks_why;       /* a HEAD was refused without a reason: a GET of one byte is answered with one */
     int64_t object_size; /* GET: of the object that is meant; -1: any */
-    bool range_seen;     /* the answer's range was compared with what was asked for */
-    bool accepts_gzip;   /* an answer did not fit the object: the service may have unpacked it */
+    bool range_seen;     /* the response's range was compared with what was asked for */
+    bool accepts_gzip;   /* a response did not fit the object: the service may have unpacked it */
     bool misfit;         /* the running one does not */
     bool lacks_result;   /* "200 OK" came without the call's last tag */
     unsigned attempts;
@@ -85,13 +85,13 @@ struct bucket_job {
     struct loop_job failure; /* ends an operation that could not start, on a later turn */
     struct ufs_http_request http;
     struct buf url, secret_url; /* as messages show it; as it is sent, if that differs */
-    struct buf answer;          /* its body, unless that is the object's */
+    struct buf response;        /* its body, unless that is the object's */
     char code[64], said[256];   /* of a refusal */
     char generation[24];
-    bool is_folder;       /* the answer describes a directory */
+    bool is_folder;       /* the response describes a directory */
     bool asks_folder;     /* the marker "a/" stands for the folder "a", although the bucket has markers */
     uint64_t patience_ns; /* from its start to its deadline */
-    struct bucket_headers headers, seen; /* sent; what the answer says of the object */
+    struct bucket_headers headers, seen; /* sent; what the response says of the object */
     struct bucket_call *call;
     /* get */
     char if_match[80];     /* etag the object must have; "" any */
@@ -137,10 +137,10 @@ void bucket_job_end_later(struct bucket_job *j, int result);
 
 /* Send it again after a pause. false: its attempts or its time are used up. */
 bool bucket_job_retry(struct bucket_job *j);
-/* Does the last answer say that the service cannot or will not execute such a request? Throttling, a broken connection,
+/* Does the last response say that the service cannot or will not execute such a request? Throttling, a broken connection,
  * expired keys and the state of an object do not count. */
 bool bucket_job_is_declined(const struct bucket_job *j);
-/* The object that the last answer describes. */
+/* The object that the last response describes. */
 struct ufs_entry bucket_job_entry(const struct bucket_job *j, int64_t size);
 
 /* A page of a listing has come in whole. Returns 1 when the next one is to be asked for. Errors: -CV_BAD_MESSAGE the

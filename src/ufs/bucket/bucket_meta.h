@@ -15,7 +15,7 @@
 #include "ufs/bucket/bucket_headers.h"
 #include "ufs/ufs_impl.h"
 
-/* Keep a header of an answer if it describes the object. Its name is one of S3's. */
+/* Keep a header of a response if it describes the object. Its name is one of S3's. */
 void bucket_meta_note(struct bucket_headers *seen, struct text name, struct text value);
 
 /* The same for an entry of metadata, in a store that keeps the case of their names. */

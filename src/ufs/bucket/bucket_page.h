@@ -14,7 +14,7 @@ struct bucket_page_entry {
     bool indirect;          /* a symlink of OSS: it reads as its target, whose identity only a HEAD gives */
     bool unproved;          /* a prefix among versions: all keys below it may be deleted */
     bool latest;            /* of its key's versions */
-    uint32_t number;        /* in the order of the answer */
+    uint32_t number;        /* in the order of the response */
 };
 
 /* All zero is an empty one. */
@@ -24,7 +24,7 @@ struct bucket_page {
     bool more;          /* further pages follow */
     struct buf token;   /* asks for the next one; a zero follows it */
     struct buf marker;  /* or: they begin after this key */
-    bool first_version; /* this is an answer of the first version of S3's API */
+    bool first_version; /* this is a response of the first version of S3's API */
     bool unordered;     /* its objects, or its prefixes, had to be sorted */
     size_t longest_run; /* of objects or prefixes that came in ascending order */
     bool needs_order;   /* only the order of pages tells an old version from the newest */

@@ -6,7 +6,7 @@
  *      the next marker       start-after; marker, in the first version of the API
  *      neither               the same, with the last key
  *
- * A service that knows only the first version ignores what it does not know ("list-type=2") and shows it in its answer, or
+ * A service that knows only the first version ignores what it does not know ("list-type=2") and shows it in its response, or
  * refuses it. It is remembered, so that this costs one request. Pages without keys may come between others. What never gets
  * on ends with an error.
  *

@@ -32,7 +32,7 @@ const char *bucket_translate(const struct bucket_name *names, const char *name);
 /* Check the parameters. Errors: -EINVAL with a message; -ENOMEM. */
 int bucket_protection_check(const struct ufs *u, const struct bucket_names *names, char *message, size_t size);
 
-/* Add what the answer to GetObjectTagging or GetObjectAcl says to `old`, as the headers of a write. False: it is no such document. */
+/* Add what the response to GetObjectTagging or GetObjectAcl says to `old`, as the headers of a write. False: it is no such document. */
 bool bucket_protection_note_tags(struct bucket_headers *old, struct text document);
 bool bucket_protection_note_acl(struct bucket_headers *old, struct text document);
 /* For OSS, which has only canned ACLs, and gives an object without one that of its bucket. */

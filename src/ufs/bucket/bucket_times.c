@@ -176,7 +176,7 @@ static void target_read(struct ufs_op *op)
     head_end(container_of(op, struct bucket_times_head, op), op->result);
 }
 
-static void answered(struct ufs_op *op)
+static void on_response(struct ufs_op *op)
 {
     struct bucket_times_head *h = container_of(op, struct bucket_times_head, op);
     struct bucket_page_entry *e = entry_of(op);
@@ -222,11 +222,11 @@ static void ask_head(struct bucket_times_head *h, struct ufs *u)
                             .attributes = listing->attributes,
                             .seek = UFS_SEEK_OBJECT,
                             .version = e->entry.version};
-    ufs_begin(u, &h->op, answered);
+    ufs_begin(u, &h->op, on_response);
     u->ops->stat(u, &h->op, key_of(u, e));
 }
 
-static void proof_answered(struct ufs_op *op)
+static void on_proof_response(struct ufs_op *op)
 {
     struct bucket_times_head *h = container_of(op, struct bucket_times_head, op);
     struct bucket_page_entry *e = entry_of(op);
@@ -253,7 +253,7 @@ static void ask_proof(struct bucket_times_head *h, struct ufs *u)
                             .seek = UFS_SEEK_DIRECTORY,
                             .as_of_ns = listing->as_of_ns,
                             .watch = listing->watch};
-    ufs_begin(u, &h->op, proof_answered);
+    ufs_begin(u, &h->op, on_proof_response);
     u->ops->stat(u, &h->op, (struct text){key.p, key.n - 1});
 }
 

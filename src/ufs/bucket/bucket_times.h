@@ -2,7 +2,7 @@
 /*
  * Times of objects as rclone and s3fs keep them (x-amz-meta-mtime). S3's listings lack them, so each object is asked for once by HEAD,
  * some at a time, before its page is given on. An object that did not change since is not asked for again.
- * With op->attributes the answers also give modes, owners and xattrs, and a symlink costs a GET for its target. Owner: the loop of the ufs.
+ * With op->attributes the responses also give modes, owners and xattrs, and a symlink costs a GET for its target. Owner: the loop of the ufs.
  */
 #pragma once
 

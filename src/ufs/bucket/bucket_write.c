@@ -85,15 +85,15 @@ static void end(struct bucket_write *x, int result)
 
 /* ---- requests ---- */
 
-static void call_reset(struct bucket_write *x, struct bucket_kind_row kind, void (*answered)(struct bucket_job *))
+static void call_reset(struct bucket_write *x, struct bucket_kind_row kind, void (*on_response)(struct bucket_job *))
 {
     call_fini(&x->call);
-    x->call = (struct bucket_call){.kind = kind, .answered = answered, .release = release};
+    x->call = (struct bucket_call){.kind = kind, .on_response = on_response, .release = release};
 }
 
-static void head(struct bucket_write *x, bool of_source, void (*answered)(struct bucket_job *))
+static void head(struct bucket_write *x, bool of_source, void (*on_response)(struct bucket_job *))
 {
-    call_reset(x, (struct bucket_kind_row){"HEAD", UFS_HEAD}, answered);
+    call_reset(x, (struct bucket_kind_row){"HEAD", UFS_HEAD}, on_response);
     x->call.bucket = of_source ? x->from_bucket : NULL;
     x->call.key = of_source ? x->from_key : NULL;
     bucket_job_send(x->job);
@@ -175,7 +175,7 @@ static int result_of(const struct bucket_job *j)
     }
 }
 
-/* Does the ETag of the last answer show other bytes than ours? */
+/* Does the ETag of the last response show other bytes than ours? */
 static bool etag_differs(const struct bucket_write *x)
 {
     const struct bucket_job *j = x->job;
@@ -188,7 +188,7 @@ static bool etag_differs(const struct bucket_write *x)
            strcasecmp(etag, md5) != 0;
 }
 
-/* What a HEAD has found. Its answer need not tell the size. */
+/* What a HEAD has found. Its response need not tell the size. */
 static struct ufs_entry found(const struct bucket_job *j, uint64_t likely_size)
 {
     return bucket_job_entry(j, j->http.length < 0 ? (int64_t)likely_size : j->http.length);
@@ -305,7 +305,7 @@ static bool is_firm(const struct bucket_job *j)
     return j->http.result == 0 && !web_is_passing(&j->http) && !(bucket_code_of(j)->flags & BUCKET_PASSES);
 }
 
-/* An answer that repeats a right CRC would prove nothing. If the service is busy or silent, the next upload tests again. */
+/* A response that repeats a right CRC would prove nothing. If the service is busy or silent, the next upload tests again. */
 static void on_crc_tested(struct bucket_write *x, int r)
 {
     struct bucket_job *j = x->job;
@@ -421,7 +421,7 @@ static void on_seen_before(struct bucket_job *j)
         end(x, -CV_STALE_IDENTITY);
 }
 
-/* A server that refuses a condition may hang up while we still send the body, and its answer is lost each time. So after a broken
+/* A server that refuses a condition may hang up while we still send the body, and its response is lost each time. So after a broken
  * connection we look at the object ourselves. */
 static void attempt(struct bucket_job *j)
 {
@@ -457,9 +457,9 @@ static void on_inherited(struct bucket_write *x)
     }
 }
 
-static void get_document(struct bucket_write *x, const char *query, void (*answered)(struct bucket_job *))
+static void get_document(struct bucket_write *x, const char *query, void (*on_response)(struct bucket_job *))
 {
-    call_reset(x, (struct bucket_kind_row){"GET", UFS_GET}, answered);
+    call_reset(x, (struct bucket_kind_row){"GET", UFS_GET}, on_response);
     x->call.bucket = x->from_bucket;
     x->call.key = x->from_key;
     ufs_print(&x->call.query, "%s", query);
@@ -473,7 +473,7 @@ static bool take_document(struct bucket_write *x, bool needed, bool (*note)(stru
 {
     struct bucket_job *j = x->job;
     int r = result_of(j);
-    if (r == 0 && note(&x->inherited, ufs_text(&j->answer)))
+    if (r == 0 && note(&x->inherited, ufs_text(&j->response)))
         return true;
     bool lacks = r == 0 || r == -CV_BAD_MESSAGE || r == -EOPNOTSUPP || j->http.status == 405 ||
                  (j->http.status == 400 && r == -CV_UFS_FAILED && !web_is_passing(&j->http));

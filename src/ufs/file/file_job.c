@@ -27,7 +27,7 @@ void file_request_end(const struct ufs *u, struct ufs_metered *request, int resu
     case ENOENT: request->outcome = OUTCOME_MISSING; break;
     case CV_STALE_IDENTITY: request->outcome = OUTCOME_CONFLICT; break;
     case EACCES: request->outcome = OUTCOME_REFUSED; break;
-    case ECANCELED: request->outcome = OUTCOME_NO_ANSWER; break;
+    case ECANCELED: request->outcome = OUTCOME_NO_RESPONSE; break;
     default: request->outcome = OUTCOME_FAILED; break;
     }
     ufs_meter_count(u->uri, request);

@@ -127,7 +127,7 @@ int file_copy_range(struct file_write *x, int from, uint64_t offset, uint64_t n)
     return 0;
 }
 
-/* An NFS server that lost its answer to a link refuses the repetition. x->st: the file that was linked. */
+/* An NFS server that lost its response to a link refuses the repetition. x->st: the file that was linked. */
 static bool is_linked(const struct file_write *x)
 {
     struct stat st;

@@ -119,9 +119,9 @@ static void header(struct bucket_job *j, struct text name, struct text value)
 static void read_error(struct bucket_job *j)
 {
     const struct text text = ufs_text(&j->http.text);
-    json_t *answer cleanup(json_decrefp) = json_loadb(text.p, text.n, 0, NULL);
-    const json_t *error = json_object_get(answer, "error");
-    const struct text said = answer ? text_of(keys_member(error, "message")) : text;
+    json_t *response cleanup(json_decrefp) = json_loadb(text.p, text.n, 0, NULL);
+    const json_t *error = json_object_get(response, "error");
+    const struct text said = response ? text_of(keys_member(error, "message")) : text;
     const char *code = keys_member(json_array_get(json_object_get(error, "errors"), 0), "reason");
     snprintf(j->said, sizeof(j->said), TEXT_FMT, TEXT_ARG(said));
     j->said[strcspn(j->said, "<\r\n\x1b")] = '\0';
@@ -148,8 +148,8 @@ static void remove_usual_grants(const json_t *object)
 static void read_object(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
-    json_t *answer cleanup(json_decrefp) = json_loadb(ufs_string(&j->answer), j->answer.n, 0, NULL);
-    const json_t *object = json_object_get(answer, "resource") ?: answer;
+    json_t *response cleanup(json_decrefp) = json_loadb(ufs_string(&j->response), j->response.n, 0, NULL);
+    const json_t *object = json_object_get(response, "resource") ?: response;
     const struct ufs_entry e = google_entry(object);
     snprintf(j->generation, sizeof(j->generation), "%s", keys_member(object, "generation"));
     q->length = (int64_t)e.identity.size;
@@ -157,13 +157,13 @@ static void read_object(struct bucket_job *j)
     if (j->call && j->op->change->w.kind == UFS_WRITE_DESCRIBE)
         remove_usual_grants(object);
     google_describe(object, &j->seen);
-    if (q->length < 0 || (!*j->generation && !*keys_member(answer, "rewriteToken"))) {
+    if (q->length < 0 || (!*j->generation && !*keys_member(response, "rewriteToken"))) {
         q->result = -CV_UNREACHABLE;
         snprintf(q->error, sizeof(q->error), "the answer describes no object");
     }
 }
 
-static bool answered(struct bucket_job *j)
+static bool on_response(struct bucket_job *j)
 {
     const enum ufs_verb verb = bucket_kind_of(j)->verb;
     if (j->http.result == 0 && j->http.status / 100 != 2)
@@ -205,7 +205,7 @@ const struct bucket_dialect google_dialect = {
     .open = google_open,
     .build = build,
     .header = header,
-    .answered = answered,
+    .on_response = on_response,
     .read_page = google_read_page,
     .codes = codes,
     .permission = permission,

@@ -359,7 +359,7 @@ static int take_token(struct bucket_write *x, const char *token)
 
 static int take_page(struct bucket_write *x)
 {
-    json_t *listing cleanup(json_decrefp) = google_parse_listing(ufs_text(&x->job->answer));
+    json_t *listing cleanup(json_decrefp) = google_parse_listing(ufs_text(&x->job->response));
     const json_t *items = json_object_get(listing, "items");
     struct buf prefix cleanup(buf_fini) = {0};
     print_parts_prefix(x, &prefix);
@@ -396,7 +396,7 @@ static int check_size(const struct bucket_write *x)
     return (uint64_t)x->job->http.length == x->w->size ? BUCKET_DONE : -CV_BAD_CHECKSUM;
 }
 
-/* Sources that are gone may have been joined by an attempt whose answer was lost. If not, the last Compose fails. */
+/* Sources that are gone may have been joined by an attempt whose response was lost. If not, the last Compose fails. */
 static int composed(struct bucket_write *x, int r)
 {
     if (!group_of(x).last && (r == 0 || r == -ENOENT)) {
@@ -413,8 +413,8 @@ static int composed(struct bucket_write *x, int r)
 /* A copy to another class, place or key takes several requests. */
 static int rewritten(struct bucket_write *x)
 {
-    json_t *answer cleanup(json_decrefp) = json_loadb(ufs_string(&x->job->answer), x->job->answer.n, 0, NULL);
-    return *x->job->generation ? check_size(x) : take_token(x, keys_member(answer, "rewriteToken")) ?: -CV_BAD_MESSAGE;
+    json_t *response cleanup(json_decrefp) = json_loadb(ufs_string(&x->job->response), x->job->response.n, 0, NULL);
+    return *x->job->generation ? check_size(x) : take_token(x, keys_member(response, "rewriteToken")) ?: -CV_BAD_MESSAGE;
 }
 
 int google_written(struct bucket_write *x, int result)

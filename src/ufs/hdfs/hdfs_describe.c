@@ -14,9 +14,9 @@ static int add_bytes(struct buf *out, const char *hex)
     return r;
 }
 
-int hdfs_describe(const json_t *answer, struct ufs_entry *e, struct buf *texts)
+int hdfs_describe(const json_t *response, struct ufs_entry *e, struct buf *texts)
 {
-    const json_t *list = json_object_get(answer, "XAttrs");
+    const json_t *list = json_object_get(response, "XAttrs");
     struct buf value cleanup(buf_fini) = {0};
     for (size_t i = 0; i < json_array_size(list); i++) {
         const struct text name = text_of(hdfs_text(json_array_get(list, i), "name"));
@@ -59,7 +59,7 @@ struct survey {
 static void ask_next(struct asker *a);
 
 /* As in a bucket: what may not be read shows without its attributes. */
-static void on_answer(struct hdfs_job *j, int r)
+static void on_response(struct hdfs_job *j, int r)
 {
     const struct asker *a = container_of(j->web.op, struct asker, op);
     struct ufs_entry *listed = &a->survey->listing->level->entries[a->index], e = *listed;
@@ -98,7 +98,7 @@ static void ask_next(struct asker *a)
         ufs_begin(u, &a->op, on_asked);
         struct hdfs_job *j = hdfs_job_new(&a->op, listing->level->entries[a->index].key, sizeof(*j));
         hdfs_argument(j, "encoding", "hex");
-        hdfs_call(j, "GETXATTRS", j->key, on_answer);
+        hdfs_call(j, "GETXATTRS", j->key, on_response);
     } else if (--s->running == 0) {
         int r = s->result;
         free(s);

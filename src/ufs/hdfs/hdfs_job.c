@@ -132,7 +132,7 @@ static void look_again(struct web_job *web)
 static int parse_statuses(void *arg)
 {
     struct hdfs_job *j = arg;
-    j->json = json_loads((char *)j->web.answer.p, 0, NULL);
+    j->json = json_loads((char *)j->web.response.p, 0, NULL);
     return hdfs_take_statuses(j);
 }
 
@@ -143,7 +143,7 @@ static void on_parsed(struct io_op *io, int result)
         web_job_explain(&j->web, "", "this is no whole answer of WebHDFS");
     if (j->web.cancelled)
         web_job_end(&j->web, -ECANCELED);
-    else if (result != -CV_BAD_MESSAGE || j->web.answer.p[0] != '{' || !try_again(j))
+    else if (result != -CV_BAD_MESSAGE || j->web.response.p[0] != '{' || !try_again(j))
         call_end(j, result);
 }
 
@@ -153,10 +153,10 @@ static bool has_bad_token(const struct hdfs_job *j)
     const struct ufs_http_request *q = &j->web.http;
     if (!*hdfs_of(j)->keys.now.session_token || (q->once && q->sent))
         return false;
-    return q->status == 401 || (q->status >= 400 && strstr((char *)j->web.answer.p, "InvalidToken"));
+    return q->status == 401 || (q->status >= 400 && strstr((char *)j->web.response.p, "InvalidToken"));
 }
 
-static void answered(struct web_job *web)
+static void on_response(struct web_job *web)
 {
     struct hdfs_job *j = job_of(web);
     struct ufs_http_request *q = &web->http;
@@ -166,8 +166,8 @@ static void answered(struct web_job *web)
         io_work(web->op->ufs->loop, &j->io, parse_statuses, j, on_parsed);
         return;
     }
-    j->json = json_loads((char *)web->answer.p, 0, NULL);
-    if (!j->json && web->answer.p[0] == '{' && (ok || web->answer.n < HTTP_ERROR_TEXT_MAX) && q->result == 0) {
+    j->json = json_loads((char *)web->response.p, 0, NULL);
+    if (!j->json && web->response.p[0] == '{' && (ok || web->response.n < HTTP_ERROR_TEXT_MAX) && q->result == 0) {
         q->result = -CV_UNREACHABLE; /* cut short */
         ok = false;
     }
@@ -176,7 +176,9 @@ static void answered(struct web_job *web)
         return;
     }
     const json_t *remote = json_object_get(j->json, "RemoteException");
-    const char *name = j->json ? hdfs_text(remote, "exception") : web->answer.p[0] == '{' ? (char *)web->answer.p : "";
+    const char *name = j->json                     ? hdfs_text(remote, "exception")
+                       : web->response.p[0] == '{' ? (char *)web->response.p
+                                                   : "";
     struct exception e = meaning_of(q, name, hdfs_text(remote, "message"));
     bool unexplained = q->result < 0 || !*name; /* HttpFS says 500 for every exception */
     if ((e.result == -EAGAIN || (unexplained && web_is_passing(q))) && try_again(j))
@@ -200,7 +202,7 @@ static void release(struct web_job *web)
 
 void *hdfs_job_new(struct ufs_op *op, struct text key, size_t size)
 {
-    static const struct web_kind kind = {build, redirected, answered, release};
+    static const struct web_kind kind = {build, redirected, on_response, release};
     struct hdfs_job *j = calloc(1, size);
     if (!j || !(j->key = strndup(key.n ? key.p : "", key.n - (key.n && key.p[key.n - 1] == '/'))))
         log_fatal(-ENOMEM, "ask %s", op->ufs->uri);

@@ -45,7 +45,7 @@ struct hdfs_job {
     bool guarded;
     const char *operation;
     unsigned node, nodes_tried, guarded_attempts;
-    /* Its answer, parsed on a file thread: looking up an owner may block. */
+    /* Its response, parsed on a file thread: looking up an owner may block. */
     struct io_op io;
     json_t *json;
     struct ufs_entry entry;  /* of GETFILESTATUS */
@@ -61,8 +61,8 @@ keys_fetch_fn hdfs_fetch_token;
 
 void hdfs_write(struct ufs *u, struct ufs_op *op);
 
-/* Give e the xattrs or the target in an answer to GETXATTRS. They borrow from texts, which is empty before. Errors: -ENOMEM. */
-int hdfs_describe(const json_t *answer, struct ufs_entry *e, struct buf *texts);
+/* Give e the xattrs or the target in a response to GETXATTRS. They borrow from texts, which is empty before. Errors: -ENOMEM. */
+int hdfs_describe(const json_t *response, struct ufs_entry *e, struct buf *texts);
 /* The same for each entry of the listing's level. Then the listing ends. */
 void hdfs_describe_level(struct hdfs_job *listing);
 
@@ -76,8 +76,8 @@ void hdfs_call(struct hdfs_job *j, const char *operation, const char *path, void
 void hdfs_call_guarded(struct hdfs_job *j, const char *operation, const char *path,
                        void (*then)(struct hdfs_job *, int));
 
-/* The array of FileStatus in a listing; NULL: the answer is none. */
-json_t *hdfs_statuses(const json_t *answer);
+/* The array of FileStatus in a listing; NULL: the response is none. */
+json_t *hdfs_statuses(const json_t *response);
 /* "" and 0: there is no such member. */
 const char *hdfs_text(const json_t *object, const char *name);
 uint64_t hdfs_number(const json_t *object, const char *name);
@@ -85,7 +85,7 @@ uint64_t hdfs_number(const json_t *object, const char *name);
 int hdfs_take_statuses(struct hdfs_job *j);
 /* This host's names of the owners, or their numbers. Blocks. */
 void hdfs_owner_names(const struct ufs_attributes *a, char user[HDFS_NAME_BYTES], char group[HDFS_NAME_BYTES]);
-/* From the answer to GETXATTRS; "": it is not there. */
-void hdfs_xattr(const json_t *answer, const char *name, char *out, size_t size);
+/* From the response to GETXATTRS; "": it is not there. */
+void hdfs_xattr(const json_t *response, const char *name, char *out, size_t size);
 /* From the same. A tag counts as long as the file has the identity that its write left. */
-uint64_t hdfs_tag(const json_t *answer, const struct ufs_identity *identity);
+uint64_t hdfs_tag(const json_t *response, const struct ufs_identity *identity);

@@ -20,9 +20,9 @@ static int call(struct keys_fetch *f, const char *method, const struct buf *url,
                          .ca_file = ufs_param(f->u, "ca_file"),
                          .negotiates = true,
                          .stop = &f->stop};
-    struct buf answer cleanup(ufs_wipe) = {0};
+    struct buf response cleanup(ufs_wipe) = {0};
     int status = 0, r = web_parse_flag(f->u, "insecure", &q.insecure, f->why, sizeof(f->why));
-    r = r < 0 ? r : keys_ask(&q, &status, &answer, f->why, sizeof(f->why));
+    r = r < 0 ? r : keys_ask(&q, &status, &response, f->why, sizeof(f->why));
     if (r == -ENOKEY)
         return keys_of_whom(r,
                             "check KRB5_CLIENT_KTNAME or KRB5CCNAME where this program runs, and name the NameNode as "
@@ -30,10 +30,10 @@ static int call(struct keys_fetch *f, const char *method, const struct buf *url,
                             f->why, sizeof(f->why));
     if (r < 0)
         return r;
-    *ret = json_loads(ufs_string(&answer), 0, NULL);
+    *ret = json_loads(ufs_string(&response), 0, NULL);
     if (status == 200)
         return 0;
-    const char *said = hdfs_text(json_object_get(*ret, "RemoteException"), "message"), *all = ufs_string(&answer);
+    const char *said = hdfs_text(json_object_get(*ret, "RemoteException"), "message"), *all = ufs_string(&response);
     keys_refuse(f, "%.*s: %d %.*s", (int)strcspn(q.url, "?"), q.url, status, (int)strcspn(said, "\r\n\x1b"), said);
     return strstr(all, "Standby") || strstr(all, "Retriable") || strstr(all, "SafeMode") || status == 503 ? -EAGAIN
                                                                                                           : -EACCES;
@@ -43,24 +43,24 @@ static int call(struct keys_fetch *f, const char *method, const struct buf *url,
 static int64_t expiry_of(struct keys_fetch *f, const char *node, const char *token)
 {
     struct buf url cleanup(ufs_wipe) = {0};
-    json_t *answer cleanup(json_decrefp) = NULL;
+    json_t *response cleanup(json_decrefp) = NULL;
     ufs_print(&url, "%s/webhdfs/v1/?op=RENEWDELEGATIONTOKEN", node);
     ufs_print_field(&url, "doas", ufs_param(f->u, "user"));
     ufs_print_field(&url, "token", token);
-    const int64_t at_s = call(f, "PUT", &url, &answer) == 0 ? (int64_t)(hdfs_number(answer, "long") / 1000) : 0;
+    const int64_t at_s = call(f, "PUT", &url, &response) == 0 ? (int64_t)(hdfs_number(response, "long") / 1000) : 0;
     return at_s > keys_now_s() ? at_s : keys_now_s() + USUAL_LIFE_S;
 }
 
 static int fetch_from(struct keys_fetch *f, const char *node, struct ufs_keys *ret)
 {
     struct buf url cleanup(buf_fini) = {0};
-    json_t *answer cleanup(json_decrefp) = NULL;
+    json_t *response cleanup(json_decrefp) = NULL;
     ufs_print(&url, "%s/webhdfs/v1/?op=GETDELEGATIONTOKEN", node);
     ufs_print_field(&url, "doas", ufs_param(f->u, "user"));
-    int r = call(f, "GET", &url, &answer);
+    int r = call(f, "GET", &url, &response);
     if (r < 0)
         return r;
-    const char *token = hdfs_text(json_object_get(answer, "Token"), "urlString");
+    const char *token = hdfs_text(json_object_get(response, "Token"), "urlString");
     if (!*token || strlen(token) >= KEYS_TOKEN_MAX)
         return keys_refuse(f, "%s gives no delegation token: without Kerberos, give user and no credentials", node);
     *ret = (struct ufs_keys){.expires_s = expiry_of(f, node, token)};

@@ -278,7 +278,7 @@ static void delete_key(struct hdfs_job *j, int r)
         hdfs_call(j, "DELETE", j->key, on_key_deleted);
 }
 
-/* The rename has failed, or its answer was lost. HttpFS replaces nothing: there the old file goes first. */
+/* The rename has failed, or its response was lost. HttpFS replaces nothing: there the old file goes first. */
 static void on_key_after(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);

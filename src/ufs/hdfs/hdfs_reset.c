@@ -44,7 +44,7 @@ static bool has_acl(const struct hdfs_job *j)
     return json_is_true(json_object_get(json_object_get(j->json, "FileStatus"), "aclBit"));
 }
 
-/* hdfs_inherit_acl() sets these. As in the answers of HDFS, the access entries leave out what the mode says. */
+/* hdfs_inherit_acl() sets these. As in the responses of HDFS, the access entries leave out what the mode says. */
 static void on_parents_acl(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);

@@ -82,10 +82,10 @@ static struct ufs_entry entry_of(const json_t *status, struct owner last[2])
     return e;
 }
 
-json_t *hdfs_statuses(const json_t *answer)
+json_t *hdfs_statuses(const json_t *response)
 {
-    const json_t *batch = json_object_get(json_object_get(answer, "DirectoryListing"), "partialListing");
-    json_t *list = json_object_get(json_object_get(batch ? batch : answer, "FileStatuses"), "FileStatus");
+    const json_t *batch = json_object_get(json_object_get(response, "DirectoryListing"), "partialListing");
+    json_t *list = json_object_get(json_object_get(batch ? batch : response, "FileStatuses"), "FileStatus");
     return json_is_array(list) ? list : NULL;
 }
 
@@ -106,9 +106,9 @@ int hdfs_take_statuses(struct hdfs_job *j)
     return r;
 }
 
-void hdfs_xattr(const json_t *answer, const char *name, char *out, size_t size)
+void hdfs_xattr(const json_t *response, const char *name, char *out, size_t size)
 {
-    const json_t *list = json_object_get(answer, "XAttrs");
+    const json_t *list = json_object_get(response, "XAttrs");
     size_t n = 0;
     for (size_t i = 0; i < json_array_size(list); i++) {
         const char *hex = hdfs_text(json_array_get(list, i), "value");
@@ -120,10 +120,10 @@ void hdfs_xattr(const json_t *answer, const char *name, char *out, size_t size)
     out[n] = '\0';
 }
 
-uint64_t hdfs_tag(const json_t *answer, const struct ufs_identity *identity)
+uint64_t hdfs_tag(const json_t *response, const struct ufs_identity *identity)
 {
     char value[HDFS_NAME_BYTES], *rest;
-    hdfs_xattr(answer, UFS_TAG_XATTR, value, sizeof(value));
+    hdfs_xattr(response, UFS_TAG_XATTR, value, sizeof(value));
     uint64_t tag = strtoull(value, &rest, 16);
     return *rest && strcmp(rest + 1, identity->etag) == 0 ? tag : 0;
 }

@@ -31,7 +31,7 @@ struct hdfs_write {
     struct ufs_memory_source memory;
     struct ufs_entry made; /* file as we last saw it */
     json_t *previous, *acl,
-        *xattrs;        /* of the previous file: FileStatus, entries, the answer to GETXATTRS; NULL: none */
+        *xattrs;        /* of the previous file: FileStatus, entries, the response to GETXATTRS; NULL: none */
     bool in_place;      /* that file is the one that gets the attributes */
     bool foreign_write; /* and it has other content than expected */
     bool key_exists;

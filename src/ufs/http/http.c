@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * http:// and https://: the files of a web server, read-only. Names come from index pages or a manifest, sizes from one HEAD a
- * file. A get compares ETag, time and size of its answer before the first byte, since If-Match fails on weak ETags.
+ * file. A get compares ETag, time and size of its response before the first byte, since If-Match fails on weak ETags.
  */
 #include <stdio.h>
 
@@ -93,7 +93,7 @@ static int result_of(const struct ufs_http_request *q)
     }
 }
 
-static void answered(struct web_job *web)
+static void on_response(struct web_job *web)
 {
     struct http_job *j = job_of(web);
     int r = result_of(&web->http);
@@ -116,7 +116,7 @@ static void release(struct web_job *web)
 
 static struct http_job *job_new(struct ufs_op *op, struct text key)
 {
-    static const struct web_kind kind = {build, set_headers, answered, release};
+    static const struct web_kind kind = {build, set_headers, on_response, release};
     struct http_job *j = calloc(1, sizeof(*j) + key.n + sizeof("/"));
     if (!j)
         log_fatal(-ENOMEM, "ask %s", op->ufs->uri);
@@ -145,7 +145,7 @@ static int complain(struct http_job *j, int result, const char *why)
 
 /* ---- files ---- */
 
-/* The size is UINT64_MAX when the answer does not tell it. */
+/* The size is UINT64_MAX when the response does not tell it. */
 static struct ufs_identity identity_of(const struct ufs_http_request *q)
 {
     struct ufs_identity id = {.mtime_ns = q->mtime_ns,
@@ -154,7 +154,7 @@ static struct ufs_identity identity_of(const struct ufs_http_request *q)
     return id;
 }
 
-static int check_answer(struct http_job *j)
+static int check_response(struct http_job *j)
 {
     const struct ufs_http_request *q = &j->web.http;
     struct ufs_identity now = identity_of(q);
@@ -172,7 +172,7 @@ static int check_answer(struct http_job *j)
 static int on_piece(struct web_job *web, const void *p, size_t n)
 {
     struct http_job *j = job_of(web);
-    int r = j->checked ? 0 : check_answer(j);
+    int r = j->checked ? 0 : check_response(j);
     return r < 0 ? r : web_range_give(&j->range, web->op, p, n);
 }
 
@@ -282,7 +282,7 @@ static int add_name(void *arg, struct text name, bool directory)
 static int read_names(struct http_job *j)
 {
     const struct http_names out = {add_name, j};
-    char *document = (char *)j->web.answer.p;
+    char *document = (char *)j->web.response.p;
     if (!*manifest_of(j))
         return http_index_names(document, j->web.http.url, &out);
     int r = http_manifest_names(document, j->key, &out);

@@ -45,7 +45,7 @@ struct hub_job {
     void (*then)(struct hub_job *j, int result); /* the request has ended for good */
     struct buf url;                              /* of the next request */
     enum hub_limit limit;
-    /* From the headers of the answer. */
+    /* From the headers of the response. */
     char error_code[32], error_message[200];
     struct buf next_query; /* of the next page; empty: there is none */
     bool other_content;    /* than the key stands for */
@@ -62,7 +62,7 @@ struct hub_job {
     struct web_range range;
     uint64_t size; /* UINT64_MAX: not known */
     bool by_link, checked;
-    bool wants_range;                 /* the answer began far before it */
+    bool wants_range;                 /* the response began far before it */
     char etag[HUB_SHA256_DIGITS + 1]; /* hub_records.c: that a get expects; "": any */
     struct list link;                 /* in hub.resolving or hub.listing, or among the waiters of a job in it */
     struct list waiters;              /* for its link or page */

@@ -58,7 +58,7 @@ static void remember_link(struct hub *h, const char *key, const char *url)
 
 /* ---- content ---- */
 
-static int check_answer(struct hub_job *j)
+static int check_response(struct hub_job *j)
 {
     const struct ufs_http_request *q = &j->web.http;
     const int64_t size = q->status == 200 ? q->length : q->range_total;
@@ -76,7 +76,7 @@ static int check_answer(struct hub_job *j)
 static int on_piece(struct web_job *web, const void *p, size_t n)
 {
     struct hub_job *j = container_of(web, struct hub_job, web);
-    const int r = j->checked ? 0 : check_answer(j);
+    const int r = j->checked ? 0 : check_response(j);
     return r < 0 ? r : web_range_give(&j->range, web->op, p, n);
 }
 

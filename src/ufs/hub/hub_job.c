@@ -37,7 +37,7 @@ static bool is_at_hub(const struct hub *h, const struct buf *url)
     return strncmp(ufs_string(url), ufs_string(&h->base), h->origin_n) == 0;
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
 static void pause_for(struct hub_job *j, uint64_t ms)
 {
@@ -115,7 +115,7 @@ static const char *advice_for(const struct hub_job *j, int result)
     return result == -EACCES ? "give or check the parameter token" : "";
 }
 
-static void answered(struct web_job *web)
+static void on_response(struct web_job *web)
 {
     struct hub_job *j = job_of(web);
     const int r = result_of(j);
@@ -234,7 +234,7 @@ static void go_on(struct web_job *web)
 
 struct hub_job *hub_job_start(struct ufs_op *op, struct text key, void (*first)(struct hub_job *))
 {
-    static const struct web_kind kind = {build, set_headers, answered, release};
+    static const struct web_kind kind = {build, set_headers, on_response, release};
     struct hub_job *j = calloc(1, sizeof(*j) + key.n + 1);
     if (!j)
         log_fatal(-ENOMEM, "ask %s", op->ufs->uri);

@@ -23,7 +23,7 @@ static bool retries(struct hub_job *j)
 
 static json_t *document_of(const struct hub_job *j)
 {
-    return json_loadb(ufs_string(&j->web.answer), j->web.answer.n, 0, NULL);
+    return json_loadb(ufs_string(&j->web.response), j->web.response.n, 0, NULL);
 }
 
 static struct text member(const json_t *object, const char *name)
@@ -78,8 +78,8 @@ bool hub_take_commit(struct hub_job *j, int r)
 {
     if (retries(j))
         return false;
-    json_t *answer cleanup(json_decrefp) = r == 0 ? document_of(j) : NULL;
-    const struct text commit = member(answer, "sha");
+    json_t *response cleanup(json_decrefp) = r == 0 ? document_of(j) : NULL;
+    const struct text commit = member(response, "sha");
     if (r < 0)
         web_job_end(&j->web, r);
     else if (!hub_is_digest(commit, HUB_COMMIT_DIGITS))
@@ -89,7 +89,7 @@ bool hub_take_commit(struct hub_job *j, int r)
     else {
         memcpy(j->commit, commit.p, commit.n);
         hub_tree_make(hub_of(j), &j->key.repository, commit);
-        j->gated = member(answer, "gated").n || json_is_true(json_object_get(answer, "gated"));
+        j->gated = member(response, "gated").n || json_is_true(json_object_get(response, "gated"));
         return true;
     }
     return false;
@@ -219,7 +219,7 @@ static void on_tree_page(struct hub_job *j, int r)
 }
 
 /* Git has no empty directories. So a tree that shows one is not from a recursive listing. */
-static void answer_from_tree(struct hub_job *j, const struct hub_tree *t)
+static void respond_from_tree(struct hub_job *j, const struct hub_tree *t)
 {
     struct hub_entry *const *entries;
     const size_t n = hub_tree_directory(t, directory_of(j), &entries);
@@ -261,7 +261,7 @@ static void follow_tree(struct hub_job *j)
     const uint32_t pages = t ? t->pages : 0;
     j->step = follow_tree;
     if (t && t->state == HUB_TREE_WHOLE)
-        return answer_from_tree(j, t);
+        return respond_from_tree(j, t);
     if (!j->has_begun)
         j->last_page = pages + max(t ? t->run : 0, RUN_MIN);
     else if (pages > j->pages_seen)

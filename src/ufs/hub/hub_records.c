@@ -43,9 +43,9 @@ static void drop_largest(json_t *record)
 }
 
 /* The content of the file. The gateway lists the files of a commit itself. Errors: -CV_BAD_MESSAGE; -ENOMEM. */
-static int take_answer(const struct hub_job *j, struct buf *ret)
+static int take_response(const struct hub_job *j, struct buf *ret)
 {
-    json_t *record cleanup(json_decrefp) = json_loadb(ufs_string(&j->web.answer), j->web.answer.n, 0, NULL);
+    json_t *record cleanup(json_decrefp) = json_loadb(ufs_string(&j->web.response), j->web.response.n, 0, NULL);
     if (!json_is_object(record))
         return -CV_BAD_MESSAGE;
     json_object_del(record, "siblings");
@@ -70,7 +70,7 @@ static bool take_content(struct hub_job *j, int r, struct buf *ret)
         return false;
     if (is_denial(j))
         r = r == -EACCES ? buf_printf(ret, "%s", j->error_code[0] ? j->error_code : "Denied") : r == -ENOENT ? 0 : r;
-    else if (r == 0 && (r = take_answer(j, ret)) == -CV_BAD_MESSAGE)
+    else if (r == 0 && (r = take_response(j, ret)) == -CV_BAD_MESSAGE)
         web_job_explain(&j->web, "", "the answer is not that of a Hub");
     if (r < 0)
         web_job_end(&j->web, r == -CV_BAD_MESSAGE || (is_of_commit(j) && r != -ENOMEM) ? -CV_UFS_FAILED : r);

@@ -39,7 +39,7 @@ int keyring_fetch_by(struct keyring *k, keys_fetch_fn *fetch)
 void keyring_fini(struct keyring *k)
 {
     ufs_keys_fini(&k->now);
-    ufs_keys_fini(&k->answer);
+    ufs_keys_fini(&k->response);
     keys_share_unref(take(k->source));
 }
 
@@ -53,7 +53,7 @@ static int64_t left_s(const struct keyring *k)
 static int ask_work(void *arg)
 {
     struct keyring *k = arg;
-    return keys_share_fetch(k->source, &k->fetch, &k->now, &k->answer);
+    return keys_share_fetch(k->source, &k->fetch, &k->now, &k->response);
 }
 
 static void refuse(struct keyring_waiter *w)
@@ -85,20 +85,20 @@ static void ask_done(struct io_op *io, int result)
     struct ufs *u = k->u;
     k->asking = false;
     k->failed = result;
-    if (result == 0 && k->answer.expires_s && k->answer.expires_s <= (int64_t)(clock_wall_ns() / NS_PER_S)) {
+    if (result == 0 && k->response.expires_s && k->response.expires_s <= (int64_t)(clock_wall_ns() / NS_PER_S)) {
         snprintf(k->fetch.why, sizeof(k->fetch.why), "those that came have expired already: is the clock right?");
         k->failed = -EACCES;
     }
     if (k->failed == 0) {
-        k->vain = ufs_keys_equal(&k->answer, &k->now) ? min(k->vain + 1, VAIN_MAX) : 0;
-        k->now = k->answer;
+        k->vain = ufs_keys_equal(&k->response, &k->now) ? min(k->vain + 1, VAIN_MAX) : 0;
+        k->now = k->response;
         k->generation++;
         k->early_s = (uint64_t)min(max(left_s(k) / 4, (int64_t)1), (int64_t)EARLY_MAX_S);
     } else if (!u->closing) {
         snprintf(k->why, sizeof(k->why), "%s", k->fetch.why);
         log_warn(k->failed, "keys for %s: %s", u->uri, k->why);
     }
-    ufs_keys_fini(&k->answer);
+    ufs_keys_fini(&k->response);
     tell(k);
     ufs_idle(u);
 }

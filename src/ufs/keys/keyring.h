@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The keys that requests to a store are signed with. Given ones stay; those of a source are fetched at the first
- * request, again before they expire, and again when the service refuses them. One question serves all who wait for its answer.
+ * request, again before they expire, and again when the service refuses them. One question serves all who wait for its response.
  * Owner: the loop of the ufs.
  */
 #pragma once
@@ -33,13 +33,13 @@ struct keyring {
     uint64_t generation;       /* of now: counts answers */
     uint64_t asked_ns, early_s;
     uint32_t vain; /* answers in a row that were no news */
-    int failed;    /* the last answer: 0, or why there was none, with */
+    int failed;    /* the last response: 0, or why there was none, with */
     char why[360];
     bool asking;
     struct list waiting; /* struct keyring_waiter.link */
     struct io_op work;
     struct keys_fetch fetch; /* these two are the file thread's while asking */
-    struct ufs_keys answer;
+    struct ufs_keys response;
 };
 
 void keyring_init(struct keyring *k, struct ufs *u);
@@ -60,5 +60,5 @@ void keyring_news(struct keyring *k);
 /* w, which waits, is not told any more. */
 void keyring_leave(struct keyring_waiter *w);
 
-/* The ufs closes: do not wait for an answer that is on its way longer than needed. */
+/* The ufs closes: do not wait for a response that is on its way longer than needed. */
 void keyring_stop(struct keyring *k);

@@ -47,19 +47,19 @@ int ufs_keys_of_json(struct text document, struct ufs_keys *ret, char *why, size
 {
     char code[64] = "", text[200] = "", expires[64] = "";
     *ret = (struct ufs_keys){0};
-    json_t *answer cleanup(json_decrefp) =
+    json_t *response cleanup(json_decrefp) =
         json_loadb(document.p, document.n, JSON_DISABLE_EOF_CHECK | JSON_DECODE_INT_AS_REAL, NULL);
-    if (!json_is_object(answer)) {
+    if (!json_is_object(response)) {
         snprintf(why, size, "the answer is no JSON object");
         return -EINVAL;
     }
-    take_member(answer, "Code", code, sizeof(code));
+    take_member(response, "Code", code, sizeof(code));
     if (*code && strcmp(code, "Success") != 0) {
-        take_member(answer, "Message", text, sizeof(text));
+        take_member(response, "Message", text, sizeof(text));
         snprintf(why, size, "%s%s%s", code, *text ? ": " : "", text);
         return -EINVAL;
     }
-    const json_t *keys = json_object_get(answer, "Credentials") ?: answer;
+    const json_t *keys = json_object_get(response, "Credentials") ?: response;
     bool fits = take_member(keys, "AccessKeyId", ret->access_key, sizeof(ret->access_key));
     fits &= take_member(keys, "SecretAccessKey", ret->secret_key, sizeof(ret->secret_key));
     fits &= take_member(keys, "AccessKeySecret", ret->secret_key, sizeof(ret->secret_key));

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "ufs/ufs_http.h"
 
-#define ANSWER_MAX   (64u << 10)
+#define RESPONSE_MAX (64u << 10)
 #define REASON_BYTES 200
 #define CONNECT_MS   2000L
 #define TIMEOUT_MS   10000L
@@ -18,7 +18,7 @@ static size_t on_body(char *p, size_t size, size_t count, void *user)
 {
     struct buf *b = user;
     size_t n = size * count;
-    return b->n + n > ANSWER_MAX || buf_append(b, p, n) < 0 ? 0 : n;
+    return b->n + n > RESPONSE_MAX || buf_append(b, p, n) < 0 ? 0 : n;
 }
 
 static int on_progress(void *user, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
@@ -47,7 +47,7 @@ static void negotiate(CURL *e, char reason[REASON_BYTES])
     curl_easy_setopt(e, CURLOPT_VERBOSE, 1L);
 }
 
-static void set_up(CURL *e, const struct keys_ask *q, struct curl_slist *headers, struct buf *answer)
+static void set_up(CURL *e, const struct keys_ask *q, struct curl_slist *headers, struct buf *response)
 {
     curl_easy_setopt(e, CURLOPT_URL, q->url);
     curl_easy_setopt(e, CURLOPT_HTTPHEADER, headers);
@@ -55,7 +55,7 @@ static void set_up(CURL *e, const struct keys_ask *q, struct curl_slist *headers
     curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, CONNECT_MS);
     curl_easy_setopt(e, CURLOPT_TIMEOUT_MS, TIMEOUT_MS);
     curl_easy_setopt(e, CURLOPT_WRITEFUNCTION, on_body);
-    curl_easy_setopt(e, CURLOPT_WRITEDATA, answer);
+    curl_easy_setopt(e, CURLOPT_WRITEDATA, response);
     curl_easy_setopt(e, CURLOPT_NOPROGRESS, 0L);
     curl_easy_setopt(e, CURLOPT_XFERINFOFUNCTION, on_progress);
     curl_easy_setopt(e, CURLOPT_XFERINFODATA, q->stop);
@@ -79,7 +79,7 @@ static void set_up(CURL *e, const struct keys_ask *q, struct curl_slist *headers
 int keys_ask(const struct keys_ask *q, int *ret_status, struct buf *ret, char *why, size_t size)
 {
     struct curl_slist *headers = NULL;
-    struct buf answer = {0};
+    struct buf response = {0};
     long status = 0;
     char reason[REASON_BYTES] = "";
     const int shown = (int)min(strcspn(q->url, "?"), (size_t)200); /* a query may be a secret */
@@ -94,7 +94,7 @@ int keys_ask(const struct keys_ask *q, int *ret_status, struct buf *ret, char *w
     for (int i = 0; i < KEYS_ASK_HEADERS; i++)
         if (q->headers[i])
             headers = curl_slist_append(headers, q->headers[i]);
-    set_up(e, q, headers, &answer);
+    set_up(e, q, headers, &response);
     if (q->negotiates)
         negotiate(e, reason);
     CURLcode code = curl_easy_perform(e);
@@ -102,19 +102,19 @@ int keys_ask(const struct keys_ask *q, int *ret_status, struct buf *ret, char *w
     curl_easy_cleanup(e);
     curl_slist_free_all(headers);
     if (*reason && status / 100 != 2) {
-        buf_fini(&answer);
+        buf_fini(&response);
         snprintf(why, size, "%s", reason);
         return -ENOKEY;
     }
-    if (code == CURLE_OK && buf_append(&answer, "", 1) == 0) {
-        answer.n--;
+    if (code == CURLE_OK && buf_append(&response, "", 1) == 0) {
+        response.n--;
         *ret_status = (int)status;
-        *ret = answer;
+        *ret = response;
         return 0;
     }
-    if (answer.p)
-        explicit_bzero(answer.p, answer.n);
-    buf_fini(&answer);
+    if (response.p)
+        explicit_bzero(response.p, response.n);
+    buf_fini(&response);
     snprintf(why, size, "%s %.*s: %s", q->method, shown, q->url, curl_easy_strerror(code));
     return code == CURLE_ABORTED_BY_CALLBACK ? -ECANCELED : -CV_UNREACHABLE;
 }

@@ -146,41 +146,42 @@ static int64_t number_of(const json_t *object, const char *name)
     return json_is_string(value) ? strtoll(json_string_value(value), NULL, 10) : json_integer_value(value);
 }
 
-static int64_t expiry_of(const json_t *answer)
+static int64_t expiry_of(const json_t *response)
 {
-    int64_t life_s = number_of(answer, "expires_in"), at_s = number_of(answer, "expires_on");
-    if (life_s <= 0 && (at_s > 0 || ufs_time_parse(keys_member(answer, "expireTime"), &at_s) == 0))
+    int64_t life_s = number_of(response, "expires_in"), at_s = number_of(response, "expires_on");
+    if (life_s <= 0 && (at_s > 0 || ufs_time_parse(keys_member(response, "expireTime"), &at_s) == 0))
         return min(at_s, keys_now_s() + LIFE_MAX_S);
     return keys_now_s() + (life_s > 0 ? min(life_s, (int64_t)LIFE_MAX_S) : USUAL_LIFE_S);
 }
 
-int keys_of_token_answer(int status, struct text document, struct ufs_keys *ret, char *why, size_t size)
+int keys_of_token_response(int status, struct text document, struct ufs_keys *ret, char *why, size_t size)
 {
-    json_t *answer cleanup(json_decrefp) = json_loadb(document.p, document.n, 0, NULL);
-    const char *token = keys_member(answer, json_object_get(answer, "accessToken") ? "accessToken" : "access_token");
+    json_t *response cleanup(json_decrefp) = json_loadb(document.p, document.n, 0, NULL);
+    const char *token =
+        keys_member(response, json_object_get(response, "accessToken") ? "accessToken" : "access_token");
     if (status / 100 != 2) {
-        const char *said = keys_member(answer, "error_description");
-        said = *said ? said : keys_member(json_object_get(answer, "error"), "message");
-        snprintf(why, size, "%d %.40s%s%.*s", status, keys_member(answer, "error"), *said ? ": " : "",
+        const char *said = keys_member(response, "error_description");
+        said = *said ? said : keys_member(json_object_get(response, "error"), "message");
+        snprintf(why, size, "%d %.40s%s%.*s", status, keys_member(response, "error"), *said ? ": " : "",
                  (int)min(strcspn(said, "\r\n\x1b"), (size_t)200), said);
         return -EACCES;
     }
     if (!*token || !ufs_is_word(token) || strlen(token) >= KEYS_TOKEN_MAX)
         return ufs_refuse(why, size, "the answer has no usable access_token");
-    *ret = (struct ufs_keys){.expires_s = expiry_of(answer)};
+    *ret = (struct ufs_keys){.expires_s = expiry_of(response)};
     memcpy(ret->session_token, token, strlen(token));
     return 0;
 }
 
 int keys_fetch_token(struct keys_fetch *f, struct keys_ask q, struct ufs_keys *ret)
 {
-    struct buf answer cleanup(ufs_wipe) = {0};
+    struct buf response cleanup(ufs_wipe) = {0};
     char who[100];
-    int status, r = keys_fetch_ask(f, q, &status, &answer);
+    int status, r = keys_fetch_ask(f, q, &status, &response);
     if (r < 0)
         return r;
     snprintf(who, sizeof(who), "%.*s", (int)strcspn(q.url, "?"), q.url);
-    return keys_of_whom(keys_of_token_answer(status, ufs_text(&answer), ret, f->why, sizeof(f->why)), who, f->why,
+    return keys_of_whom(keys_of_token_response(status, ufs_text(&response), ret, f->why, sizeof(f->why)), who, f->why,
                         sizeof(f->why));
 }
 
@@ -249,21 +250,21 @@ static int refuse_status(int status, const char *url, const char *advice, char *
 /* A token for the questions that follow; older services know none (404, 405), and then need none. */
 static int begin_session(const struct keys_instance *in, struct buf *header, char *why, size_t size)
 {
-    struct buf answer cleanup(ufs_wipe) = {0};
+    struct buf response cleanup(ufs_wipe) = {0};
     char url[512], life[80];
     snprintf(url, sizeof(url), "%s/latest/api/token", in->base);
     snprintf(life, sizeof(life), "%s-metadata-token-ttl-seconds: 300", in->vendor);
-    int status, r = keys_ask(&(struct keys_ask){"PUT", url, {life}, .direct = true, .stop = in->stop}, &status, &answer,
-                             why, size);
+    int status, r = keys_ask(&(struct keys_ask){"PUT", url, {life}, .direct = true, .stop = in->stop}, &status,
+                             &response, why, size);
     if (r < 0 || status == 404 || status == 405)
         return r;
-    ufs_print(header, "%s-metadata-token: %.400s", in->vendor, ufs_string(&answer));
+    ufs_print(header, "%s-metadata-token: %.400s", in->vendor, ufs_string(&response));
     return status / 100 == 2 ? 0 : refuse_status(status, url, "", why, size);
 }
 
 int keys_of_instance(const struct keys_instance *in, struct ufs_keys *ret, char *why, size_t size)
 {
-    struct buf header cleanup(ufs_wipe) = {0}, role cleanup(buf_fini) = {0}, answer cleanup(ufs_wipe) = {0};
+    struct buf header cleanup(ufs_wipe) = {0}, role cleanup(buf_fini) = {0}, response cleanup(ufs_wipe) = {0};
     char url[768];
     int status, r = begin_session(in, &header, why, size);
     const struct keys_ask q = {"GET", url, {(char *)header.p}, .direct = true, .stop = in->stop};
@@ -273,9 +274,9 @@ int keys_of_instance(const struct keys_instance *in, struct ufs_keys *ret, char 
     if (status / 100 != 2 || role.n == 0)
         return refuse_status(status, url, ": this instance has no role", why, size);
     snprintf(url + n, sizeof(url) - (size_t)n, "%.*s", (int)strcspn(ufs_string(&role), "\r\n"), ufs_string(&role));
-    if ((r = keys_ask(&q, &status, &answer, why, size)) < 0)
+    if ((r = keys_ask(&q, &status, &response, why, size)) < 0)
         return r;
     if (status / 100 != 2)
         return refuse_status(status, url, "", why, size);
-    return keys_of_whom(ufs_keys_of_json(ufs_text(&answer), ret, why, size), url, why, size);
+    return keys_of_whom(ufs_keys_of_json(ufs_text(&response), ret, why, size), url, why, size);
 }

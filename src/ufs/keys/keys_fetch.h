@@ -40,7 +40,7 @@ bool keys_is_private(const char *url);
 int keys_fetch_ask(struct keys_fetch *f, struct keys_ask q, int *ret_status, struct buf *ret);
 /* Ask for a token of OAuth 2.0 (RFC 6749, sections 5.1 and 5.2). */
 int keys_fetch_token(struct keys_fetch *f, struct keys_ask q, struct ufs_keys *ret);
-int keys_of_token_answer(int status, struct text document, struct ufs_keys *ret, char *why, size_t size);
+int keys_of_token_response(int status, struct text document, struct ufs_keys *ret, char *why, size_t size);
 
 /* Append a JSON Web Token that is signed with RS256 (RFC 7519). Takes header and claims. Errors: -EINVAL pem has no such key. */
 int keys_sign_jwt(json_t *header, json_t *claims, const char *pem, struct buf *out);

@@ -193,7 +193,7 @@ static void header(struct bucket_job *j, struct text name, struct text value)
 }
 
 /* On its own domains OSS adds a Content-Disposition that the object does not have. */
-static bool answered(struct bucket_job *j)
+static bool on_response(struct bucket_job *j)
 {
     if (*bucket_headers_value(&j->seen, ALIBABA "force-download") &&
         strcmp(bucket_headers_value(&j->seen, "content-disposition"), "attachment") == 0)
@@ -265,7 +265,7 @@ const struct bucket_dialect oss_dialect = {
     .open = oss_open,
     .build = build,
     .header = header,
-    .answered = answered,
+    .on_response = on_response,
     .read_page = read_page,
     .codes = s3_codes,
     .permission = permission,

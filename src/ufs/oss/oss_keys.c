@@ -7,10 +7,10 @@
 
 static int ask_for_keys(struct keys_fetch *f, struct keys_ask q, struct ufs_keys *ret)
 {
-    struct buf answer cleanup(ufs_wipe) = {0};
-    int status, r = keys_fetch_ask(f, q, &status, &answer);
+    struct buf response cleanup(ufs_wipe) = {0};
+    int status, r = keys_fetch_ask(f, q, &status, &response);
     return r < 0 ? r
-                 : keys_of_whom(ufs_keys_of_json(ufs_text(&answer), ret, f->why, sizeof(f->why)), "the RAM role",
+                 : keys_of_whom(ufs_keys_of_json(ufs_text(&response), ret, f->why, sizeof(f->why)), "the RAM role",
                                 f->why, sizeof(f->why));
 }
 

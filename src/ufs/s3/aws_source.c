@@ -71,7 +71,7 @@ static void build_form(const struct role *role, const char *token, struct buf *f
 static int ask_for_role(const struct aws_source *s, const struct role *role, struct ufs_keys *ret, char *why,
                         size_t size)
 {
-    struct buf token = {0}, form = {0}, headers = {0}, answer = {0};
+    struct buf token = {0}, form = {0}, headers = {0}, response = {0};
     char url[512];
     int status = 0;
     token_service(s, role->first, url, sizeof(url));
@@ -87,9 +87,9 @@ static int ask_for_role(const struct aws_source *s, const struct role *role, str
                          .stop = s->stop};
     if (r == 0 && role->keys)
         r = sign(s, role->keys, &q, &headers);
-    r = r < 0 ? r : keys_ask(&q, &status, &answer, why, size);
+    r = r < 0 ? r : keys_ask(&q, &status, &response, why, size);
     if (r == 0)
-        r = keys_of_whom(ufs_keys_of_xml(ufs_text(&answer), ret, why, size), url, why, size);
+        r = keys_of_whom(ufs_keys_of_xml(ufs_text(&response), ret, why, size), url, why, size);
     if (r == 0 && status / 100 != 2) {
         snprintf(why, size, "%s: status %d", url, status);
         r = -EACCES;
@@ -97,7 +97,7 @@ static int ask_for_role(const struct aws_source *s, const struct role *role, str
     ufs_wipe(&token);
     ufs_wipe(&form);
     ufs_wipe(&headers);
-    ufs_wipe(&answer);
+    ufs_wipe(&response);
     return r;
 }
 
@@ -114,7 +114,7 @@ static int ask_web_identity(const struct aws_source *s, struct ufs_keys *ret, ch
 
 /* ---- an instance, a container ----------------------------------------------------------------------------------------------------- */
 
-/* Which status an answer without keys has, and what it means. */
+/* Which status a response without keys has, and what it means. */
 static int refuse(int status, const char *url, const char *advice, char *why, size_t size)
 {
     snprintf(why, size, "GET %.200s: status %d%s", url, status, advice);
@@ -145,7 +145,7 @@ static int ask_container(const struct aws_source *s, const char *url, struct ufs
 {
     const char *file = keys_environment("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
                *token = keys_environment("AWS_CONTAINER_AUTHORIZATION_TOKEN");
-    struct buf secret = {0}, header = {0}, answer = {0};
+    struct buf secret = {0}, header = {0}, response = {0};
     int status = 0, r = 0;
     if (!is_near(url)) {
         snprintf(why, size, "the role of the container: '%.200s' is neither https nor on this host", url);
@@ -157,14 +157,14 @@ static int ask_container(const struct aws_source *s, const char *url, struct ufs
         r = buf_printf(&header, "authorization: %s", *file ? (const char *)secret.p : token);
     if (r == 0 && header.n)
         r = buf_append(&header, "", 1);
-    r = r < 0 ? r : get(s, url, (const char *)header.p, &status, &answer, why, size);
+    r = r < 0 ? r : get(s, url, (const char *)header.p, &status, &response, why, size);
     if (r == 0 && status / 100 != 2)
         r = refuse(status, url, "", why, size);
     if (r == 0)
-        r = keys_of_whom(ufs_keys_of_json(ufs_text(&answer), ret, why, size), url, why, size);
+        r = keys_of_whom(ufs_keys_of_json(ufs_text(&response), ret, why, size), url, why, size);
     ufs_wipe(&secret);
     ufs_wipe(&header);
-    ufs_wipe(&answer);
+    ufs_wipe(&response);
     return r;
 }
 
@@ -197,11 +197,11 @@ static int ask_here(const struct aws_source *s, struct ufs_keys *ret, char *why,
 
 static int run_process(const struct aws_source *s, const char *command, struct ufs_keys *ret, char *why, size_t size)
 {
-    struct buf answer = {0};
-    int r = aws_process_run(command, PROCESS_MS, s->stop, &answer, why, size);
+    struct buf response = {0};
+    int r = aws_process_run(command, PROCESS_MS, s->stop, &response, why, size);
     if (r == 0)
-        r = ufs_keys_of_json(ufs_text(&answer), ret, why, size);
-    ufs_wipe(&answer);
+        r = ufs_keys_of_json(ufs_text(&response), ret, why, size);
+    ufs_wipe(&response);
     return keys_of_whom(r, "credential_process", why, size);
 }
 

@@ -80,7 +80,7 @@ static const char *permission(const struct bucket_job *j)
     }
 }
 
-/* The service says that the bucket is in another region. Only the region is taken from its answer, never an address. */
+/* The service says that the bucket is in another region. Only the region is taken from its response, never an address. */
 static bool go_to_region(struct bucket_job *j, const char *region)
 {
     struct ufs *u = j->op->ufs;
@@ -126,9 +126,9 @@ bool s3_read_error(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
     struct text error = ufs_text(&q->text);
-    if (j->call && j->call->last_tag && q->result == 0 && xml_has(ufs_text(&j->answer), "<Error>")) {
+    if (j->call && j->call->last_tag && q->result == 0 && xml_has(ufs_text(&j->response), "<Error>")) {
         q->status = 400;
-        error = ufs_text(&j->answer);
+        error = ufs_text(&j->response);
     }
     xml_error(error, j->code, sizeof(j->code), j->said, sizeof(j->said));
     if (j->call && j->op->change->w.kind == UFS_WRITE_COMPLETE && strcmp(j->code, "ConditionalRequestConflict") == 0)
@@ -136,7 +136,7 @@ bool s3_read_error(struct bucket_job *j)
     return false;
 }
 
-static bool answered(struct bucket_job *j)
+static bool on_response(struct bucket_job *j)
 {
     char region[48];
     s3_read_error(j);
@@ -259,7 +259,7 @@ const struct bucket_dialect s3_dialect = {
     .open = s3_open,
     .build = s3_build,
     .header = header,
-    .answered = answered,
+    .on_response = on_response,
     .read_page = s3_read_page,
     .codes = s3_codes,
     .permission = permission,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ListObjects, first and second version: the query and the answer. */
+/* ListObjects, first and second version: the query and the response. */
 #include <stdio.h>
 
 #include "ufs/s3/s3.h"

@@ -14,7 +14,7 @@
  *
  * Habits of any service:
  *
- *  - It unpacks objects that are stored with gzip: we ask again for the stored bytes. An answer without the object's size is an error.
+ *  - It unpacks objects that are stored with gzip: we ask again for the stored bytes. A response without the object's size is an error.
  *  - It wants If-Match without quotes (Ceph): we send it so, after the first refusal of a condition that holds.
  *  - It answers 409 at the end of an upload in parts: we begin a new upload.
  *  - It declines a CRC, a copy or a listing of parts, or answers one without a result: we send the bytes, with an MD5.

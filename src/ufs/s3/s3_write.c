@@ -183,27 +183,27 @@ int s3_request(struct bucket_write *x)
     return s3_parts_document(x->w, &c->before) ?: BUCKET_SEND;
 }
 
-static int take_page(struct bucket_write *x, struct text answer)
+static int take_page(struct bucket_write *x, struct text response)
 {
     int r = x->token.n ? 0 : buf_append(&x->token, &first_page, sizeof(first_page));
-    r = r < 0 ? r : s3_parts_take_page(x->job->op, answer, (void *)x->token.p);
+    r = r < 0 ? r : s3_parts_take_page(x->job->op, response, (void *)x->token.p);
     return r > 0 ? BUCKET_SEND : r;
 }
 
 int s3_written(struct bucket_write *x, int result)
 {
-    const struct text answer = ufs_text(&x->job->answer);
+    const struct text response = ufs_text(&x->job->response);
     struct ufs_identity *identity = &x->job->op->entry.identity;
     if (result < 0)
         return result;
     if (x->call.last_tag)
-        s3_parts_etag(answer, identity->etag, sizeof(identity->etag));
+        s3_parts_etag(response, identity->etag, sizeof(identity->etag));
     switch (x->w->kind) {
     case UFS_WRITE_COPY:
     case UFS_WRITE_COMPLETE: return BUCKET_VERIFY;
-    case UFS_WRITE_BEGIN: xml_element(answer, "UploadId", x->w->ret_upload_id, UFS_UPLOAD_ID_MAX); return BUCKET_DONE;
+    case UFS_WRITE_BEGIN: xml_element(response, "UploadId", x->w->ret_upload_id, UFS_UPLOAD_ID_MAX); return BUCKET_DONE;
     case UFS_WRITE_LIST_PARTS:
-    case UFS_WRITE_LIST_UPLOADS: return take_page(x, answer);
+    case UFS_WRITE_LIST_UPLOADS: return take_page(x, response);
     default: return BUCKET_DONE;
     }
 }

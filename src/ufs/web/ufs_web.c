@@ -19,7 +19,7 @@
 #define RETRY_NEEDS_MS 100 /* with less time left a retry only turns the cause into a timeout */
 #define PROXY_MAX      1000
 #define REDIRECTS_MAX  8
-#define ANSWER_MAX     (64u << 20)
+#define RESPONSE_MAX   (64u << 20)
 
 int web_parse_flag(const struct ufs *u, const char *name, bool *ret, char *message, size_t size)
 {
@@ -75,7 +75,7 @@ void web_count(struct ufs *u, enum ufs_verb verb, const char *key, const struct 
     u->counters.requests[verb] += q->resent;
     u->counters.retries += q->resent;
     for (unsigned i = 0; i < q->resent; i++)
-        ufs_meter_count(u->uri, &(struct ufs_metered){verb, OUTCOME_NO_ANSWER, .began_ns = clock_ns(), key});
+        ufs_meter_count(u->uri, &(struct ufs_metered){verb, OUTCOME_NO_RESPONSE, .began_ns = clock_ns(), key});
     if (q->began_ns)
         ufs_meter_count(
             u->uri, &(struct ufs_metered){verb, store_outcome_of(q->status), q->received, q->sent, q->began_ns, key});
@@ -93,7 +93,7 @@ static bool is_vague(const struct ufs_http_request *q)
 void web_note_doubt(const struct ufs_op *op, const struct ufs_http_request *q)
 {
     if (op->change && op->change->w.in_doubt && strcmp(q->method, "GET") != 0 && strcmp(q->method, "HEAD") != 0)
-        *op->change->w.in_doubt |= q->unanswered || is_vague(q);
+        *op->change->w.in_doubt |= q->no_response || is_vague(q);
 }
 
 bool web_is_passing(const struct ufs_http_request *q)
@@ -177,7 +177,7 @@ void web_job_end(struct web_job *j, int result)
 {
     struct ufs_op *op = j->op;
     buf_fini(&j->url);
-    buf_fini(&j->answer);
+    buf_fini(&j->response);
     j->kind->release(j);
     if (result == 0)
         op->message[0] = '\0';
@@ -206,13 +206,13 @@ static int on_piece(struct ufs_http_request *q, const void *p, size_t n)
     j->op->ufs->counters.bytes_in += n;
     if (j->piece)
         return j->piece(j, p, n);
-    return j->answer.n + n > ANSWER_MAX ? -EFBIG : buf_append(&j->answer, p, n);
+    return j->response.n + n > RESPONSE_MAX ? -EFBIG : buf_append(&j->response, p, n);
 }
 
 static void start(struct web_job *j, struct ufs_http *pool)
 {
     j->http.url = (const char *)j->url.p;
-    j->answer.n = 0;
+    j->response.n = 0;
     j->in_flight = true;
     j->op->ufs->counters.requests[j->verb]++;
     ufs_http_start(pool, &j->http);
@@ -227,7 +227,7 @@ static bool may_follow(const struct web_job *j)
     return strncasecmp(to, "https://", strlen("https://")) == 0 || strncasecmp(to, j->http.url, strlen("http://")) == 0;
 }
 
-static void on_answer(struct ufs_http_request *q)
+static void on_response(struct ufs_http_request *q)
 {
     struct web_job *j = container_of(q, struct web_job, http);
     j->in_flight = false;
@@ -242,8 +242,8 @@ static void on_answer(struct ufs_http_request *q)
         j->kind->redirected(j);
         start(j, q->http);
     } else {
-        append(&j->answer, q->text.p, q->text.n);
-        j->kind->answered(j);
+        append(&j->response, q->text.p, q->text.n);
+        j->kind->on_response(j);
     }
 }
 
@@ -257,13 +257,13 @@ void web_job_send(struct web_job *j)
     j->keys.generation = keyring ? keyring->generation : 0;
     j->url.n = j->redirects = 0;
     j->http = (struct ufs_http_request){.deadline_ns = j->op->deadline_ns,
-                                        .answer_ms = j->op->answer_ms,
+                                        .response_ms = j->op->response_ms,
                                         .op = j->op,
                                         .is_retry = j->attempts,
                                         .moved_before = web_moved(&j->http, j->attempts),
                                         .priority = &j->op->priority,
                                         .piece = on_piece,
-                                        .done = on_answer};
+                                        .done = on_response};
     start(j, j->kind->build(j));
 }
 

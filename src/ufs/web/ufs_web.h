@@ -31,8 +31,8 @@ struct web_kind {
     struct ufs_http *(*build)(struct web_job *j);
     /* The request is about to follow a redirect to j->url. */
     void (*redirected)(struct web_job *j);
-    /* The request has ended. j->answer is its body, unless j->piece took it. */
-    void (*answered)(struct web_job *j);
+    /* The request has ended. j->response is its body, unless j->piece took it. */
+    void (*on_response)(struct web_job *j);
     void (*release)(struct web_job *j); /* frees what embeds j */
 };
 
@@ -45,7 +45,7 @@ struct web_job {
     int (*piece)(struct web_job *j, const void *p, size_t n);
     void (*again)(struct web_job *j); /* runs in place of a plain retry; may be NULL */
     struct ufs_http_request http;
-    struct buf url, answer; /* a zero follows each */
+    struct buf url, response; /* a zero follows each */
     unsigned attempts, redirects;
     uint64_t patience_ns; /* from its start to its deadline */
     bool cancelled, in_flight;
@@ -76,9 +76,9 @@ struct web_range {
 
 /* Before each request: fills header. */
 void web_range_ask(struct web_range *range);
-/* Before the first piece of an answer. Errors: -CV_BAD_MESSAGE it begins too late. */
+/* Before the first piece of a response. Errors: -CV_BAD_MESSAGE it begins too late. */
 int web_range_begin(struct web_range *range, const struct ufs_http_request *q);
-/* Give op what it wants of a piece. Errors: those of op->piece; -CV_CANCELLED it has all, and the answer goes on. */
+/* Give op what it wants of a piece. Errors: those of op->piece; -CV_CANCELLED it has all, and the response goes on. */
 int web_range_give(struct web_range *range, struct ufs_op *op, const void *p, size_t n);
 
 /* A parameter that is "yes" or "no", in the usual words. Errors: -EINVAL with a message. */

@@ -222,15 +222,15 @@ static void next_step(struct member *m)
 /* ---- answers ---- */
 
 union answer {
-    struct msg_session_open_answer session;
-    struct msg_session_renew_answer renew;
-    struct msg_reassert_answer reassert;
-    struct msg_workers_answer map;
-    struct msg_lookup_answer lookup;
-    struct msg_open_answer open;
-    struct msg_check_in_answer check_in;
-    struct msg_worker_register_answer registered;
-    struct msg_worker_heartbeat_answer beat;
+    struct msg_session_open_response session;
+    struct msg_session_renew_response renew;
+    struct msg_reassert_response reassert;
+    struct msg_workers_response map;
+    struct msg_lookup_response lookup;
+    struct msg_open_response open;
+    struct msg_check_in_response check_in;
+    struct msg_worker_register_response registered;
+    struct msg_worker_heartbeat_response beat;
 };
 
 static void beat_done(struct member *m)

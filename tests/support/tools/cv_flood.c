@@ -28,7 +28,7 @@ struct request {
 struct connection {
     struct rpc_client *client;
     struct rpc_call session_call; /* opens it, then renews it */
-    uint64_t session, answers;
+    uint64_t session, responses;
     struct request *requests;
 };
 
@@ -54,7 +54,7 @@ static void ask(struct request *q)
 static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct request *q = container_of(call, struct request, call);
-    q->connection->answers += result == 0;
+    q->connection->responses += result == 0;
     if (result && !errors++)
         warnx("the first error: %s", cv_error_text(result));
     ask(q);
@@ -69,8 +69,8 @@ static void finish_if_decided(void)
 {
     uint64_t sum = 0, least = UINT64_MAX;
     for (const struct connection *c = all; c < all + count; c++) {
-        sum += c->answers;
-        least = min(least, c->answers);
+        sum += c->responses;
+        least = min(least, c->responses);
     }
     if (!least && !errors && sum < count * depth)
         return;
@@ -91,8 +91,8 @@ static void on_tick(struct loop_timer *timer)
 
 static void on_opened(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
-    struct msg_session_open_answer a;
-    if (result < 0 || (result = msg_session_open_answer_decode(f->body, f->header.body_len, &a)) < 0)
+    struct msg_session_open_response a;
+    if (result < 0 || (result = msg_session_open_response_decode(f->body, f->header.body_len, &a)) < 0)
         errx(1, "open a session: %s", cv_error_text(result));
     if (writes && a.slots < depth)
         errx(2, "a session has only %u slots", a.slots);

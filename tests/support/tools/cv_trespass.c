@@ -41,11 +41,11 @@ static int save_answer(const char *path, uint16_t type, const void *message)
 static int use_block(bool writes)
 {
     uint8_t saved[4096];
-    struct msg_layout_answer a;
+    struct msg_layout_response a;
     struct rec_extent e;
     int fd cleanup(closep) = open("LAYOUT", O_RDONLY | O_CLOEXEC);
     ssize_t n = read(fd, saved, sizeof(saved));
-    if (n <= 0 || msg_layout_answer_decode(saved, (size_t)n, &a) < 0 ||
+    if (n <= 0 || msg_layout_response_decode(saved, (size_t)n, &a) < 0 ||
         !wire_list_next(rec_extent_desc(), &a.layout.extents, &e))
         return -EINVAL;
     const struct rec_block b = {a.attr.inode,

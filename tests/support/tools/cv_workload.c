@@ -55,7 +55,7 @@ struct request {
     const void *data;
     uint32_t data_n;
     int result;
-    uint8_t *answer; /* data of the answer */
+    uint8_t *response; /* data of the answer */
     uint32_t answer_n;
     sem_t done;
 };
@@ -66,8 +66,8 @@ static void on_done(struct rpc_call *call, int result, const struct rpc_frame *f
     q->result = result;
     if (result == 0 && f->header.data_len) {
         q->answer_n = f->header.data_len;
-        q->answer = malloc(q->answer_n);
-        memcpy(q->answer, f->data, q->answer_n);
+        q->response = malloc(q->answer_n);
+        memcpy(q->response, f->data, q->answer_n);
     }
     sem_post(&q->done);
 }
@@ -165,7 +165,7 @@ static int check_block(uint32_t file, uint32_t block)
         wrong("shorter than acknowledged", file, block, q.answer_n / PAGE, 0);
     for (uint32_t i = 0; r == 0 && i < b->length / PAGE; i++) {
         struct page *p = &b->pages[i];
-        const uint8_t *at = q.answer + (size_t)i * PAGE;
+        const uint8_t *at = q.response + (size_t)i * PAGE;
         if (p->maybe && page_is(at, file, i, p->maybe))
             p->value = p->maybe;
         else if (!page_is(at, file, i, p->value))
@@ -173,7 +173,7 @@ static int check_block(uint32_t file, uint32_t block)
         p->maybe = 0;
     }
     reads += r == 0;
-    free(q.answer);
+    free(q.response);
     return r;
 }
 

@@ -67,7 +67,7 @@ static inline int rig_stop_here(void *arg)
 {
     struct rig *g = arg;
     while (g->deaf_count)
-        rpc_answer(g->deaf[--g->deaf_count], -CV_STOPPING, 0, NULL, NULL);
+        rpc_respond(g->deaf[--g->deaf_count], -CV_STOPPING, 0, NULL, NULL);
     rpc_server_stop(g->master, 100, rig_stopped, g);
     return 0;
 }

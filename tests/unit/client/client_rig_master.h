@@ -60,12 +60,12 @@ static inline void rig_grant(struct rig *g, struct rpc_request *q)
     ck_assert_int_eq(msg_write_grant_decode(q->body, q->header.body_len, &m), 0);
     struct rig_file *f = rig_file(g, m.inode);
     if (!rig_knows(g, m.handle)) {
-        rpc_answer(q, -EBADF, 0, NULL, NULL);
+        rpc_respond(q, -EBADF, 0, NULL, NULL);
         return;
     }
     if (g->refuse_grants > 0) {
         g->refuse_grants--;
-        rpc_answer(q, -CV_NO_WORKER, 0, NULL, NULL);
+        rpc_respond(q, -CV_NO_WORKER, 0, NULL, NULL);
         return;
     }
     struct place_member members[RIG_WORKERS];
@@ -103,9 +103,9 @@ static inline void rig_grant(struct rig *g, struct rpc_request *q)
     }
     struct buf list = {0};
     uint8_t replicas[RIG_BLOCKS][16];
-    struct msg_write_grant_answer a = {.attr = rig_attr(g, m.inode),
-                                       .layout = rig_layout(g, f, m.first_block, m.count, &list, replicas)};
-    rpc_answer(q, 0, ++g->log_index, msg_write_grant_answer_desc(), &a);
+    struct msg_write_grant_response a = {.attr = rig_attr(g, m.inode),
+                                         .layout = rig_layout(g, f, m.first_block, m.count, &list, replicas)};
+    rpc_respond(q, 0, ++g->log_index, msg_write_grant_response_desc(), &a);
     buf_fini(&list);
 }
 
@@ -166,8 +166,8 @@ static inline void rig_commit(struct rig *g, struct rpc_request *q, int error)
     struct msg_write_commit m;
     ck_assert_int_eq(msg_write_commit_decode(q->body, q->header.body_len, &m), 0);
     int r = error ? error : rig_commit_apply(g, &m);
-    struct msg_write_commit_answer a = {.attr = rig_attr(g, m.inode), .lease_ms = 1000};
-    rpc_answer(q, r, ++g->log_index, r ? NULL : msg_write_commit_answer_desc(), r ? NULL : &a);
+    struct msg_write_commit_response a = {.attr = rig_attr(g, m.inode), .lease_ms = 1000};
+    rpc_respond(q, r, ++g->log_index, r ? NULL : msg_write_commit_response_desc(), r ? NULL : &a);
 }
 
 /* By loop_call(): the commit that is held goes on. */
@@ -190,7 +190,7 @@ static inline void rig_mark(struct rig *g, struct rpc_request *q)
     struct rig_file *f = rig_file(g, m.inode);
     typeof(f->rows[0]) *row = &f->rows[named.index];
     const bool first = get_le64(m.workers.p) == row->replicas[0];
-    struct msg_replica_stale_answer a = {.refused = g->refuses_marks || m.workers.n != 8 || (row->lone && first)};
+    struct msg_replica_stale_response a = {.refused = g->refuses_marks || m.workers.n != 8 || (row->lone && first)};
     a.refused |= m.flags & STALE_REBOOTED && named.version != row->version;
     g->mark_flags = m.flags;
     if (!a.refused && !row->lone) {
@@ -199,7 +199,7 @@ static inline void rig_mark(struct rig *g, struct rpc_request *q)
         row->unsettled = false;
     }
     a.extents = rig_layout(g, f, named.index, 1, &list, replicas).extents;
-    rpc_answer(q, 0, ++g->log_index, msg_replica_stale_answer_desc(), &a);
+    rpc_respond(q, 0, ++g->log_index, msg_replica_stale_response_desc(), &a);
     buf_fini(&list);
 }
 
@@ -229,7 +229,7 @@ static inline void rig_setattr(struct rig *g, struct rpc_request *q)
     struct rig_file *f = rig_file(g, m.inode);
     struct buf list = {0};
     uint8_t replicas[RIG_BLOCKS][16];
-    struct msg_setattr_answer a = {.lease_ms = 1000};
+    struct msg_setattr_response a = {.lease_ms = 1000};
     if (m.valid & SETATTR_SIZE) {
         rig_truncate(g, f, m.size);
         a.layout = rig_layout(g, f, (uint32_t)(m.size >> RIG_SHIFT), RIG_BLOCKS, &list, replicas);
@@ -238,7 +238,7 @@ static inline void rig_setattr(struct rig *g, struct rpc_request *q)
     if (m.valid & SETATTR_MTIME)
         f->mtime_ns = m.mtime_ns;
     a.attr = rig_attr(g, m.inode);
-    rpc_answer(q, 0, ++g->log_index, msg_setattr_answer_desc(), &a);
+    rpc_respond(q, 0, ++g->log_index, msg_setattr_response_desc(), &a);
     buf_fini(&list);
 }
 
@@ -250,11 +250,11 @@ static inline void rig_layout_request(struct rig *g, struct rpc_request *q)
         struct msg_layout m;
         ck_assert_int_eq(msg_layout_decode(q->body, q->header.body_len, &m), 0);
         struct rig_file *f = rig_file(g, m.inode); /* while it is inline, granted blocks do not count */
-        struct msg_layout_answer a = {
+        struct msg_layout_response a = {
             .attr = rig_attr(g, m.inode),
             .lease_ms = 1000,
             .layout = rig_layout(g, f, m.first_block, f->inline_n ? 0 : RIG_BLOCKS, &list, replicas)};
-        rpc_answer(q, 0, g->log_index, msg_layout_answer_desc(), &a);
+        rpc_respond(q, 0, g->log_index, msg_layout_response_desc(), &a);
     } else {
         struct msg_open m;
         ck_assert_int_eq(msg_open_decode(q->body, q->header.body_len, &m), 0);
@@ -262,12 +262,12 @@ static inline void rig_layout_request(struct rig *g, struct rpc_request *q)
         if (m.flags & O_TRUNC)
             rig_truncate(g, f, 0);
         f->opens++;
-        struct msg_open_answer a = {.attr = rig_attr(g, m.inode),
-                                    .lease_ms = 1000,
-                                    .handle = ++g->handles,
-                                    .layout = rig_layout(g, f, 0, g->open_blocks ?: RIG_BLOCKS, &list, replicas)};
+        struct msg_open_response a = {.attr = rig_attr(g, m.inode),
+                                      .lease_ms = 1000,
+                                      .handle = ++g->handles,
+                                      .layout = rig_layout(g, f, 0, g->open_blocks ?: RIG_BLOCKS, &list, replicas)};
         a.layout.next_block = g->open_blocks;
-        rpc_answer(q, 0, ++g->log_index, msg_open_answer_desc(), &a);
+        rpc_respond(q, 0, ++g->log_index, msg_open_response_desc(), &a);
     }
     buf_fini(&list);
 }
@@ -284,8 +284,8 @@ static inline void rig_workers(struct rig *g, struct rpc_request *q)
         r.boot = text_of(w->local ? g->boot : "other");
         ck_assert_int_eq(rec_worker_append(&list, &r), 0);
     }
-    struct msg_workers_answer a = {.map_version = g->map_version, .workers = wire_list_of(&list, g->worker_count)};
-    rpc_answer(q, 0, g->log_index, msg_workers_answer_desc(), &a);
+    struct msg_workers_response a = {.map_version = g->map_version, .workers = wire_list_of(&list, g->worker_count)};
+    rpc_respond(q, 0, g->log_index, msg_workers_response_desc(), &a);
     buf_fini(&list);
 }
 
@@ -305,8 +305,8 @@ static inline void rig_reassert(struct rig *g, struct rpc_request *q)
         }
         ck_assert_int_eq(buf_append(&results, code, sizeof(code)), 0);
     }
-    struct msg_reassert_answer a = {.results = {(const char *)results.p, (uint32_t)results.n}};
-    rpc_answer(q, 0, 0, msg_reassert_answer_desc(), &a);
+    struct msg_reassert_response a = {.results = {(const char *)results.p, (uint32_t)results.n}};
+    rpc_respond(q, 0, 0, msg_reassert_response_desc(), &a);
     buf_fini(&results);
 }
 
@@ -318,18 +318,18 @@ static inline void rig_master_request(struct rpc_request *q, void *user)
         return;
     switch (q->header.type) {
     case MSG_leader: {
-        const struct msg_leader_answer a = {.serving = 1};
-        rpc_answer(q, 0, 0, msg_leader_answer_desc(), &a);
+        const struct msg_leader_response a = {.serving = 1};
+        rpc_respond(q, 0, 0, msg_leader_response_desc(), &a);
         return;
     }
     case MSG_session_open: {
-        struct msg_session_open_answer a = {.session = ++g->sessions,
-                                            .timeout_ms = g->session_timeout_ms,
-                                            .slots = 64,
-                                            .lease_ms = 3000,
-                                            .acks_early = g->acks_early,
-                                            .generation = g->generation};
-        rpc_answer(q, 0, 0, msg_session_open_answer_desc(), &a);
+        struct msg_session_open_response a = {.session = ++g->sessions,
+                                              .timeout_ms = g->session_timeout_ms,
+                                              .slots = 64,
+                                              .lease_ms = 3000,
+                                              .acks_early = g->acks_early,
+                                              .generation = g->generation};
+        rpc_respond(q, 0, 0, msg_session_open_response_desc(), &a);
         return;
     }
     case MSG_session_renew: {
@@ -338,12 +338,12 @@ static inline void rig_master_request(struct rpc_request *q, void *user)
             return;
         }
         if (atomic_exchange(&g->end_session, false)) {
-            rpc_answer(q, -CV_SESSION_ENDED, 0, NULL, NULL);
+            rpc_respond(q, -CV_SESSION_ENDED, 0, NULL, NULL);
             return;
         }
-        struct msg_session_renew_answer a = {
+        struct msg_session_renew_response a = {
             .lease_ms = 3000, .map_version = g->map_version, .acks_early = g->acks_early, .generation = g->generation};
-        rpc_answer(q, 0, 0, msg_session_renew_answer_desc(), &a);
+        rpc_respond(q, 0, 0, msg_session_renew_response_desc(), &a);
         return;
     }
     case MSG_layout:
@@ -366,31 +366,31 @@ static inline void rig_master_request(struct rpc_request *q, void *user)
     case MSG_getattr: {
         struct msg_getattr m;
         ck_assert_int_eq(msg_getattr_decode(q->body, q->header.body_len, &m), 0);
-        struct msg_getattr_answer a = {.attr = rig_attr(g, m.inode), .lease_ms = 1000};
-        rpc_answer(q, 0, g->log_index, msg_getattr_answer_desc(), &a);
+        struct msg_getattr_response a = {.attr = rig_attr(g, m.inode), .lease_ms = 1000};
+        rpc_respond(q, 0, g->log_index, msg_getattr_response_desc(), &a);
         return;
     }
     case MSG_sync: {
         struct msg_sync m;
         ck_assert_int_eq(msg_sync_decode(q->body, q->header.body_len, &m), 0);
-        struct msg_sync_answer a = {.generation = g->generation, .early = g->acks_early};
+        struct msg_sync_response a = {.generation = g->generation, .early = g->acks_early};
         if (m.inode >= RIG_FIRST_INODE)
             a.attr = rig_attr(g, m.inode);
         g->durable_asked++;
-        rpc_answer(q, 0, g->log_index, msg_sync_answer_desc(), &a);
+        rpc_respond(q, 0, g->log_index, msg_sync_response_desc(), &a);
         return;
     }
-    case MSG_replay: rpc_answer(q, -EINVAL, 0, NULL, NULL); return;
+    case MSG_replay: rpc_respond(q, -EINVAL, 0, NULL, NULL); return;
     case MSG_reassert: rig_reassert(g, q); return;
     case MSG_close: {
         struct msg_close m;
         ck_assert_int_eq(msg_close_decode(q->body, q->header.body_len, &m), 0);
         if (rig_knows(g, m.handle))
             rig_file(g, m.inode)->opens--;
-        rpc_answer(q, 0, 0, NULL, NULL);
+        rpc_respond(q, 0, 0, NULL, NULL);
         return;
     }
-    default: rpc_answer(q, 0, 0, NULL, NULL);
+    default: rpc_respond(q, 0, 0, NULL, NULL);
     }
 }
 

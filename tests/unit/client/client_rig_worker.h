@@ -73,7 +73,7 @@ static inline void rig_read(struct rig_worker *w, struct rpc_request *q)
     ck_assert_int_eq(msg_block_read_decode(q->body, q->header.body_len, &m), 0);
     int r = rig_contact(w, &m.block);
     if (r < 0) {
-        rpc_answer(q, r, 0, NULL, NULL);
+        rpc_respond(q, r, 0, NULL, NULL);
         return;
     }
     uint32_t end = max(m.block.valid_length, 0u);
@@ -84,7 +84,8 @@ static inline void rig_read(struct rig_worker *w, struct rpc_request *q)
     ssize_t got = pread(w->fds[m.block.inode - RIG_FIRST_INODE], bytes, n,
                         (off_t)((uint64_t)m.block.index * RIG_BLOCK + m.offset));
     ck_assert_int_eq(got, n);
-    struct msg_block_read_answer a = {.length = n, .flags = w->fetches ? 0 : BLOCK_AT_HAND, .crc = crc32c(0, bytes, n)};
+    struct msg_block_read_response a = {
+        .length = n, .flags = w->fetches ? 0 : BLOCK_AT_HAND, .crc = crc32c(0, bytes, n)};
     w->retests += !!(m.flags & BLOCK_NO_FILL);
     if (w->delay_ms)
         usleep(w->delay_ms * 1000);
@@ -92,7 +93,7 @@ static inline void rig_read(struct rig_worker *w, struct rpc_request *q)
         atomic_fetch_sub(&w->trouble[0], 1);
         bytes[0] ^= 1;
     }
-    rpc_answer_data(q, 0, 0, msg_block_read_answer_desc(), &a, &(struct iovec){bytes, n}, 1);
+    rpc_respond_data(q, 0, 0, msg_block_read_response_desc(), &a, &(struct iovec){bytes, n}, 1);
 }
 
 /* Before the first block_open. */
@@ -117,10 +118,10 @@ static inline void rig_open(struct rig_worker *w, struct rpc_request *q)
     if (r == 0 && !b->readable)
         r = -ENODATA;
     if (r < 0) {
-        rpc_answer(q, r, 0, NULL, NULL);
+        rpc_respond(q, r, 0, NULL, NULL);
         return;
     }
-    struct msg_block_open_answer a = {
+    struct msg_block_open_response a = {
         .file = m.block.inode,
         .fd_offset = (uint64_t)m.block.index * RIG_BLOCK,
         .length = m.block.valid_length,
@@ -133,9 +134,9 @@ static inline void rig_open(struct rig_worker *w, struct rpc_request *q)
         a.watch = b->readable;
     }
     if (m.have == a.file && !both)
-        rpc_answer(q, 0, 0, msg_block_open_answer_desc(), &a);
+        rpc_respond(q, 0, 0, msg_block_open_response_desc(), &a);
     else
-        rpc_answer_fds(q, 0, msg_block_open_answer_desc(), &a, fds, both ? 2 : 1, NULL);
+        rpc_respond_fds(q, 0, msg_block_open_response_desc(), &a, fds, both ? 2 : 1, NULL);
 }
 
 static inline void rig_memory(struct rig_worker *w, struct rpc_request *q)
@@ -143,7 +144,7 @@ static inline void rig_memory(struct rig_worker *w, struct rpc_request *q)
     struct msg_block_memory m;
     ck_assert_int_eq(msg_block_memory_decode(q->body, q->header.body_len, &m), 0);
     if (!w->lends || w->memories == RIG_MEMORIES) {
-        rpc_answer(q, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL); /* as an older one does */
+        rpc_respond(q, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL); /* as an older one does */
         return;
     }
     static int fd;
@@ -152,8 +153,8 @@ static inline void rig_memory(struct rig_worker *w, struct rpc_request *q)
     w->memory[w->memories] = mmap(NULL, m.bytes, PROT_READ, MAP_SHARED, fd, 0);
     ck_assert_ptr_ne(w->memory[w->memories], MAP_FAILED);
     w->memories++;
-    struct msg_block_memory_answer a = {.bytes = m.bytes};
-    rpc_answer_fds(q, 0, msg_block_memory_answer_desc(), &a, &fd, 1, NULL);
+    struct msg_block_memory_response a = {.bytes = m.bytes};
+    rpc_respond_fds(q, 0, msg_block_memory_response_desc(), &a, &fd, 1, NULL);
 }
 
 static inline void rig_write_from(struct rig_worker *w, struct rpc_request *q, const uint8_t *memory)
@@ -173,8 +174,8 @@ static inline void rig_write_from(struct rig_worker *w, struct rpc_request *q, c
         ck_assert_int_eq(pwrite(w->fds[m.block.inode - RIG_FIRST_INODE], data, n,
                                 (off_t)((uint64_t)m.block.index * RIG_BLOCK + m.offset)),
                          n);
-    struct msg_block_write_answer a = {.boot = atomic_load(&w->boot), .room = w->room};
-    rpc_answer(q, r, 0, r < 0 ? NULL : msg_block_write_answer_desc(), r < 0 ? NULL : &a);
+    struct msg_block_write_response a = {.boot = atomic_load(&w->boot), .room = w->room};
+    rpc_respond(q, r, 0, r < 0 ? NULL : msg_block_write_response_desc(), r < 0 ? NULL : &a);
 }
 
 static inline void rig_write(struct rig_worker *w, struct rpc_request *q)
@@ -206,8 +207,8 @@ static inline void rig_sync(struct rig_worker *w, struct rpc_request *q)
     ck_assert_int_eq(msg_block_sync_decode(q->body, q->header.body_len, &m), 0);
     rec_for_each (synced_block, b, &m.blocks)
         if (w->blocks[m.inode - RIG_FIRST_INODE][b.index].version < b.version)
-            return rpc_answer(q, -ENODATA, 0, NULL, NULL);
-    rpc_answer(q, m.boot && m.boot != atomic_load(&w->boot) ? -CV_WRITES_LOST : 0, 0, NULL, NULL);
+            return rpc_respond(q, -ENODATA, 0, NULL, NULL);
+    rpc_respond(q, m.boot && m.boot != atomic_load(&w->boot) ? -CV_WRITES_LOST : 0, 0, NULL, NULL);
 }
 
 static inline int rig_sync_go(void *arg)
@@ -225,8 +226,8 @@ static inline void rig_fill_request(struct rig_worker *w, struct rpc_request *q)
     for (unsigned c = m.first; r == 0 && c < m.first + m.count && c < RIG_BLOCK / RIG_FILL; c++)
         if (!(rig_block(w, &m.block)->readable & 1ull << c))
             rig_fill(w, &m.block, c);
-    struct msg_block_fill_answer a = {.readable = rig_block(w, &m.block)->readable};
-    rpc_answer(q, r, 0, r < 0 ? NULL : msg_block_fill_answer_desc(), r < 0 ? NULL : &a);
+    struct msg_block_fill_response a = {.readable = rig_block(w, &m.block)->readable};
+    rpc_respond(q, r, 0, r < 0 ? NULL : msg_block_fill_response_desc(), r < 0 ? NULL : &a);
 }
 
 static inline void rig_space(struct rig_worker *w, struct rpc_request *q)
@@ -246,10 +247,10 @@ static inline void rig_space(struct rig_worker *w, struct rpc_request *q)
     if (r == 0 && (uint64_t)st.st_size < end)
         ck_assert_int_eq(ftruncate(w->fds[m.block.inode - RIG_FIRST_INODE], (off_t)end), 0);
     if (m.how == BLOCK_ALLOCATE && w->full_from && m.block.index >= w->full_from)
-        return rpc_answer(q, -CV_NO_SPACE, 0, NULL, NULL);
+        return rpc_respond(q, -CV_NO_SPACE, 0, NULL, NULL);
     atomic_fetch_add(&w->spaces[m.how], 1);
-    struct msg_block_space_answer a = {.boot = atomic_load(&w->boot)};
-    rpc_answer(q, r, 0, r < 0 ? NULL : msg_block_space_answer_desc(), r < 0 ? NULL : &a);
+    struct msg_block_space_response a = {.boot = atomic_load(&w->boot)};
+    rpc_respond(q, r, 0, r < 0 ? NULL : msg_block_space_response_desc(), r < 0 ? NULL : &a);
 }
 
 static inline void rig_holes(struct rig_worker *w, struct rpc_request *q)
@@ -260,9 +261,9 @@ static inline void rig_holes(struct rig_worker *w, struct rpc_request *q)
         return;
     }
     ck_assert_int_eq(msg_block_holes_decode(q->body, q->header.body_len, &m), 0);
-    struct msg_block_holes_answer a = {
+    struct msg_block_holes_response a = {
         .holes = w->holes, .data = max(m.offset, w->holes), .hole = m.block.valid_length};
-    rpc_answer(q, 0, 0, msg_block_holes_answer_desc(), &a);
+    rpc_respond(q, 0, 0, msg_block_holes_response_desc(), &a);
 }
 
 static inline int rig_holes_go(void *arg)
@@ -282,7 +283,7 @@ static inline void rig_worker_request(struct rpc_request *q, void *user)
         int error = w->dead ? -CV_CLOSED : atomic_load(&w->error[type]);
         if (error == -CV_CLOSED)
             rpc_conn_close(rpc_peer_conn(q->peer), -CV_CLOSED);
-        rpc_answer(q, error, 0, NULL, NULL);
+        rpc_respond(q, error, 0, NULL, NULL);
         return;
     }
     switch (q->header.type) {
@@ -294,12 +295,12 @@ static inline void rig_worker_request(struct rpc_request *q, void *user)
     case MSG_block_memory: rig_memory(w, q); return;
     case MSG_block_space: rig_space(w, q); return;
     case MSG_block_holes: rig_holes(w, q); return;
-    default: rpc_answer(q, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL);
+    default: rpc_respond(q, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL);
     }
 }
 
 static inline int rig_worker_hello(struct rpc_peer *peer, const struct msg_hello *hello,
-                                   struct msg_hello_answer *answer, void *user)
+                                   struct msg_hello_response *answer, void *user)
 {
     rpc_peer_set_user(peer, (void *)(uintptr_t)hello->session); /* NOLINT(performance-no-int-to-ptr) */
     return 0;

@@ -16,7 +16,7 @@ struct mount {
     struct own *own;
     struct own_log *log;
     uint64_t session[SIDES];
-    struct buf message, older, answer; /* encoded; `older` may arrive again at any time */
+    struct buf message, older, response; /* encoded; `older` may arrive again at any time */
 };
 
 struct world {
@@ -75,7 +75,7 @@ static uint64_t make_top(struct rig *g, uint64_t kind)
         m.uri = TEXT("s3://b");
     }
     ck_ok(rig_send(g, MSG_attachment_add, &m));
-    struct meta_import listing = {.directory = g->q.answer.attachment_add.attr.inode, .complete = true};
+    struct meta_import listing = {.directory = g->q.response.attachment_add.attr.inode, .complete = true};
     if (kind == 2) {
         meta_request_reset(&g->q);
         meta_request_import(&g->q, &listing);
@@ -115,7 +115,7 @@ static void world_fini(struct world *w)
         free(m->log);
         buf_fini(&m->message);
         buf_fini(&m->older);
-        buf_fini(&m->answer);
+        buf_fini(&m->response);
     }
     for (enum side s = REAL; s < SIDES; s++)
         rig_fini(&w->rigs[s]);
@@ -128,28 +128,28 @@ static void execute_changes(struct world *w, const struct buf *message)
     struct msg_changes m;
     ck_ok(msg_changes_decode(message->p, message->n, &m));
     ck_ok(rig_send(&w->rigs[REAL], MSG_changes, &m));
-    require(w, !w->rigs[REAL].q.answer.changes.ended, "the leader executes all that was answered");
+    require(w, !w->rigs[REAL].q.response.changes.ended, "the leader executes all that was answered");
 }
 
 /* The mount's message goes one step: it is made, executed, or answered. */
 static void move_message(struct world *w, struct mount *m)
 {
     struct msg_changes changes;
-    struct msg_changes_answer a;
+    struct msg_changes_response a;
     if (!m->message.n) {
         ck_ok(own_tell(m->own, w->now_ns, &changes));
         ck_ok(msg_changes_encode(&changes, &m->message));
-    } else if (!m->answer.n) {
+    } else if (!m->response.n) {
         execute_changes(w, &m->message);
-        ck_ok(meta_answer_encode(&w->rigs[REAL].q, &m->answer));
+        ck_ok(meta_response_encode(&w->rigs[REAL].q, &m->response));
     } else {
         rig_commit(&w->rigs[REAL]);
-        ck_ok(msg_changes_answer_decode(m->answer.p, m->answer.n, &a));
+        ck_ok(msg_changes_response_decode(m->response.p, m->response.n, &a));
         own_told(m->own, &a, w->now_ns);
         buf_fini(&m->older);
         m->older = m->message;
         m->message = (struct buf){0};
-        m->answer.n = 0;
+        m->response.n = 0;
     }
 }
 
@@ -170,13 +170,13 @@ static void fail_over(struct world *w)
     rig_close(g);
     rig_crash(g, roll(w, 2) ? g->committed : g->log_count);
     for (struct mount *m = w->mounts; m < w->mounts + MOUNTS; m++)
-        m->answer.n = 0;
+        m->response.n = 0;
     connect_mounts(w);
 }
 
 /* The mount's answer, if it gives one, is decoded into *ret and lies in q->answer. */
 static enum own_verdict ask_mount(struct world *w, struct mount *m, struct own_request *q, const void *message,
-                                  union meta_answer *ret)
+                                  union meta_response *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
     ck_ok(wire_encode(message_desc(q->type), message, &body));
@@ -184,7 +184,7 @@ static enum own_verdict ask_mount(struct world *w, struct mount *m, struct own_r
     q->now_ns = q->wall_ns = w->now_ns;
     enum own_verdict verdict = own_ask(m->own, q);
     const struct wire_desc *d = message_desc(q->type + 0x8000);
-    if (verdict == OWN_ANSWERED && q->result == 0 && d)
-        ck_ok(wire_decode(d, q->answer->p, q->answer->n, ret));
+    if (verdict == DELEGATION_SERVED && q->result == 0 && d)
+        ck_ok(wire_decode(d, q->response->p, q->response->n, ret));
     return verdict;
 }

@@ -45,7 +45,7 @@ static void put_page(struct client_catalog *c, uint64_t page, uint64_t stamp, ui
         if (rec_catalog_entry_append(&entries, &e) < 0)
             ck_abort();
     }
-    const struct msg_catalog_page_answer a = {
+    const struct msg_catalog_page_response a = {
         .stamp = stamp, .entries = wire_list_of(&entries, PAGE), .directories = fresh_for_a_minute(&directories)};
     client_catalog_put_page(c, page * PAGE, &a, now_ns);
 }
@@ -57,7 +57,7 @@ static bool knows(struct client_catalog *c, uint64_t i, uint64_t now_ns)
     const struct text name = name_of(i);
     struct curvine_request q = {.op = CURVINE_LOOKUP, .inode = DIRECTORY, .name = {name.p, name.n}};
     bool renew;
-    const bool known = client_catalog_answer(c, &q, now_ns, UINT64_MAX, &renew);
+    const bool known = client_catalog_serve(c, &q, now_ns, UINT64_MAX, &renew);
     renewals += renew;
     if (known && (q.attr.inode != i || q.attr.uid != i % 3 || q.attr.size != i * 512 || q.attr.blocks != i ||
                   q.attr.atime_ns != i - 1 || q.attr.ctime_ns != i + 1))
@@ -119,7 +119,7 @@ TEST(names_end_with_their_directory_unless_one_renewal_prolongs_all)
     ck_assert_uint_eq(count_known(c, 1, SECOND(60)), 0);
     client_catalog_begin_renewal(c, SECOND(60), &uses);
     ck_assert_uint_eq(uses.n, sizeof(struct rec_catalog_use));
-    client_catalog_put_renewal(c, &(struct msg_catalog_renew_answer){1, 1, fresh_for_a_minute(&list)}, SECOND(60));
+    client_catalog_put_renewal(c, &(struct msg_catalog_renew_response){1, 1, fresh_for_a_minute(&list)}, SECOND(60));
     client_catalog_end_renewal(c, SECOND(60));
     ck_assert(count_known(c, 1, SECOND(100)) == PAGE && renewals == 1);
     client_catalog_free(c);
@@ -146,7 +146,7 @@ TEST(a_page_that_brings_nothing_is_fetched_ever_more_rarely)
     unsigned fetches = 0;
     for (unsigned i = 0; i < 10000; i++)
         if (client_catalog_missed(c, PAGE, 0, 0) == 1) {
-            client_catalog_put_page(c, PAGE, &(struct msg_catalog_page_answer){0}, 0);
+            client_catalog_put_page(c, PAGE, &(struct msg_catalog_page_response){0}, 0);
             client_catalog_learn(c, PAGE, 0, true);
             fetches++;
         }
@@ -161,10 +161,10 @@ static void put_entry(struct client_catalog *c, struct rec_catalog_entry e, uint
     e.name = name_of(e.attr.inode);
     e.attr.mode = S_IFREG;
     ck_assert_int_eq(rec_catalog_entry_append(&entries, &e), 0);
-    const struct msg_catalog_page_answer a = {.stamp = stamp,
-                                              .attachment = attachment,
-                                              .entries = wire_list_of(&entries, 1),
-                                              .directories = fresh_for_a_minute(&directories)};
+    const struct msg_catalog_page_response a = {.stamp = stamp,
+                                                .attachment = attachment,
+                                                .entries = wire_list_of(&entries, 1),
+                                                .directories = fresh_for_a_minute(&directories)};
     client_catalog_put_page(c, e.attr.inode, &a, 0);
 }
 
@@ -206,14 +206,14 @@ TEST(a_name_that_a_head_has_found_serves_only_those_who_open_it)
     put_entry(c, (struct rec_catalog_entry){.attr = {.inode = PAGE, .flags = ATTR_UNCHECKED}}, 1, 1);
     const struct text name = name_of(PAGE);
     struct curvine_request q = {.op = CURVINE_LOOKUP, .inode = DIRECTORY, .name = {name.p, name.n}};
-    ck_assert(!client_catalog_answer(c, &q, 1, UINT64_MAX, &(bool){0}));
+    ck_assert(!client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}));
     q.flags = CATALOG_LOOK_FOR_FILE;
-    ck_assert(client_catalog_answer(c, &q, 1, UINT64_MAX, &(bool){0}));
+    ck_assert(client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}));
     q.flags = 0;
     client_catalog_learn(c, PAGE, ATTR_UNCHECKED, true);
-    ck_assert(!client_catalog_answer(c, &q, 1, UINT64_MAX, &(bool){0}));
+    ck_assert(!client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}));
     client_catalog_learn(c, PAGE, 0, false);
-    ck_assert(client_catalog_answer(c, &q, 1, UINT64_MAX, &(bool){0}) && !q.attr.flags);
+    ck_assert(client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}) && !q.attr.flags);
     client_catalog_free(c);
 }
 

@@ -70,40 +70,40 @@ static void on_mkdir(struct master *m, struct rpc_request *q)
     if (trouble != NONE)
         atomic_fetch_sub(&m->times, 1);
     if (in.head.session != atomic_load(&m->session)) {
-        rpc_answer(q, -CV_SESSION_ENDED, 0, NULL, NULL);
+        rpc_respond(q, -CV_SESSION_ENDED, 0, NULL, NULL);
         return;
     }
     switch (trouble) {
-    case NOT_LEADER: rpc_answer(q, -CV_NOT_LEADER, 0, NULL, NULL); return;
-    case BUSY: rpc_answer(q, -CV_BUSY, 0, NULL, NULL); return;
+    case NOT_LEADER: rpc_respond(q, -CV_NOT_LEADER, 0, NULL, NULL); return;
+    case BUSY: rpc_respond(q, -CV_BUSY, 0, NULL, NULL); return;
     case BREAK_AFTER: execute(m, &in.head); /* fallthrough */
     case BREAK_BEFORE:
         rpc_conn_close(rpc_peer_conn(q->peer), -CV_CLOSED);
-        rpc_answer(q, 0, 0, NULL, NULL);
+        rpc_respond(q, 0, 0, NULL, NULL);
         return;
     case END_SESSION:
         atomic_store(&m->session, 0);
-        rpc_answer(q, -CV_SESSION_ENDED, 0, NULL, NULL);
+        rpc_respond(q, -CV_SESSION_ENDED, 0, NULL, NULL);
         return;
     case SILENT: m->held = q; return;
     default: break;
     }
     execute(m, &in.head);
-    struct msg_mkdir_answer a = {
+    struct msg_mkdir_response a = {
         .attr = {.inode = 100, .mode = S_IFDIR | 0755}, .parent = {.inode = in.parent}, .lease_ms = 5};
-    rpc_answer(q, 0, 42, msg_mkdir_answer_desc(), &a);
+    rpc_respond(q, 0, 42, msg_mkdir_response_desc(), &a);
 }
 
 static void answer_open(struct master *m, struct rpc_request *q)
 {
     uint64_t handle = 1000 + (uint64_t)atomic_fetch_add(&m->handles, 1);
     struct rec_attr attr = {.inode = 100, .mode = S_IFREG | 0644, .nlink = 1};
-    struct msg_open_answer opened = {.attr = attr, .handle = handle, .layout = {.block_shift = 26}};
-    struct msg_create_answer made = {.attr = attr, .handle = handle, .created = 1, .layout = {.block_shift = 26}};
+    struct msg_open_response opened = {.attr = attr, .handle = handle, .layout = {.block_shift = 26}};
+    struct msg_create_response made = {.attr = attr, .handle = handle, .created = 1, .layout = {.block_shift = 26}};
     if (q->header.type == MSG_open)
-        rpc_answer(q, 0, 0, msg_open_answer_desc(), &opened);
+        rpc_respond(q, 0, 0, msg_open_response_desc(), &opened);
     else
-        rpc_answer(q, 0, 0, msg_create_answer_desc(), &made);
+        rpc_respond(q, 0, 0, msg_create_response_desc(), &made);
 }
 
 static void on_open(struct master *m, struct rpc_request *q)
@@ -138,8 +138,8 @@ static void on_readdir(struct rpc_request *q)
         struct rec_dir_entry e = {.inode = 10 + i, .name = text_of(name), .attr = {.inode = 10 + i, .mode = S_IFREG}};
         ck_assert_int_eq(rec_dir_entry_append(&b, &e), 0);
     }
-    struct msg_readdir_answer a = {.entries = wire_list_of(&b, 3), .end = second};
-    rpc_answer(q, 0, 0, msg_readdir_answer_desc(), &a);
+    struct msg_readdir_response a = {.entries = wire_list_of(&b, 3), .end = second};
+    rpc_respond(q, 0, 0, msg_readdir_response_desc(), &a);
     buf_fini(&b);
 }
 
@@ -157,7 +157,7 @@ static void on_walk(struct master *m, struct rpc_request *q)
         {"l", "d", 12, S_IFLNK},       {"abs", "/d/f", 13, S_IFLNK}, {"loop", "loop", 14, S_IFLNK},
         {"d/up", "../d", 15, S_IFLNK},
     };
-    struct msg_walk_answer a = {0};
+    struct msg_walk_response a = {0};
     int r = -ENOENT;
     for (size_t i = 0; i < array_size(nodes); i++) {
         struct text p = text_of(nodes[i].path);
@@ -173,38 +173,38 @@ static void on_walk(struct master *m, struct rpc_request *q)
         if (middle)
             a.rest = (struct text){in.path.p + p.n + 1, in.path.n - p.n - 1};
     }
-    rpc_answer(q, r, 0, msg_walk_answer_desc(), &a);
+    rpc_respond(q, r, 0, msg_walk_response_desc(), &a);
 }
 
 static void on_request(struct rpc_request *q, void *user)
 {
     struct master *m = user;
-    struct msg_session_open_answer opened = {
+    struct msg_session_open_response opened = {
         .session = 1000 + (uint64_t)atomic_load(&m->sessions), .slots = 4, .lease_ms = 3000};
-    const struct msg_leader_answer leader = {.serving = !atomic_load(&m->follows)};
+    const struct msg_leader_response leader = {.serving = !atomic_load(&m->follows)};
     const uint16_t type = q->header.type;
     if (m->replacements && (type == MSG_mkdir || type == MSG_open || type == MSG_create || type == MSG_readdir)) {
         m->replaced += m->replacements > 0;
         m->replacements -= m->replacements > 0;
-        return rpc_answer(q, -ESTALE, 0, NULL, NULL);
+        return rpc_respond(q, -ESTALE, 0, NULL, NULL);
     }
     switch (type) {
-    case MSG_leader: rpc_answer(q, 0, 0, msg_leader_answer_desc(), &leader); return;
+    case MSG_leader: rpc_respond(q, 0, 0, msg_leader_response_desc(), &leader); return;
     case MSG_session_open:
         atomic_fetch_add(&m->sessions, 1);
         atomic_store(&m->session, opened.session);
-        rpc_answer(q, 0, 0, msg_session_open_answer_desc(), &opened);
+        rpc_respond(q, 0, 0, msg_session_open_response_desc(), &opened);
         return;
     case MSG_mkdir: on_mkdir(m, q); return;
     case MSG_open:
     case MSG_create: on_open(m, q); return;
     case MSG_close:
         atomic_fetch_sub(&m->handles, 1);
-        rpc_answer(q, 0, 0, NULL, NULL);
+        rpc_respond(q, 0, 0, NULL, NULL);
         return;
     case MSG_readdir: on_readdir(q); return;
     case MSG_walk: on_walk(m, q); return;
-    default: rpc_answer(q, 0, 0, NULL, NULL);
+    default: rpc_respond(q, 0, 0, NULL, NULL);
     }
 }
 
@@ -233,7 +233,7 @@ static int stop_here(void *arg)
 {
     struct master *m = arg;
     if (m->held)
-        rpc_answer(m->held, 0, 0, NULL, NULL);
+        rpc_respond(m->held, 0, 0, NULL, NULL);
     m->held = NULL;
     rpc_server_stop(m->server, 100, on_stopped, m);
     return 0;

@@ -148,7 +148,7 @@ TEST(a_slow_worker_loses_its_reader_until_it_has_recovered)
 TEST(reads_that_were_sent_together_and_end_one_by_one_show_a_slow_worker)
 {
     const struct msg_block_read read = {0};
-    const struct msg_block_read_answer answer = {.flags = BLOCK_AT_HAND};
+    const struct msg_block_read_response answer = {.flags = BLOCK_AT_HAND};
     rig_start(&rig, 3, 1, false);
     open_file();
     measure_others();
@@ -196,8 +196,8 @@ static void answer_new_workers(struct rpc_request *q)
                                      .address = text_of(rig.workers[0].tcp)};
         ck_ok(rec_worker_append(&list, &r));
     }
-    const struct msg_workers_answer a = {.map_version = 100 + now, .workers = wire_list_of(&list, PER_MAP)};
-    rpc_answer(q, 0, 0, msg_workers_answer_desc(), &a);
+    const struct msg_workers_response a = {.map_version = 100 + now, .workers = wire_list_of(&list, PER_MAP)};
+    rpc_respond(q, 0, 0, msg_workers_response_desc(), &a);
 }
 
 static int use_new_workers(void *arg)

@@ -696,7 +696,7 @@ static bool awaits_upload(struct rpc_request *q)
 {
     const bool waits = q->header.type == MSG_rmdir;
     if (waits)
-        rpc_answer(q, rig.asked[MSG_write_commit & 0xff] >= 2 ? -ENOTEMPTY : -CV_STORE_FIRST, 0, NULL, NULL);
+        rpc_respond(q, rig.asked[MSG_write_commit & 0xff] >= 2 ? -ENOTEMPTY : -CV_STORE_FIRST, 0, NULL, NULL);
     return waits;
 }
 
@@ -738,7 +738,7 @@ static bool awaits_flag(struct rpc_request *q)
 {
     const bool waits = q->header.type == MSG_rmdir;
     if (waits)
-        rpc_answer(q, is_uploaded ? -ENOTEMPTY : -CV_STORE_FIRST, 0, NULL, NULL);
+        rpc_respond(q, is_uploaded ? -ENOTEMPTY : -CV_STORE_FIRST, 0, NULL, NULL);
     return waits;
 }
 
@@ -782,7 +782,7 @@ static bool delays_truncation(struct rpc_request *q)
     const bool waits = q->header.type == MSG_open && msg_open_decode(q->body, q->header.body_len, &m) == 0 &&
                        m.flags & O_TRUNC && !is_uploaded;
     if (waits)
-        rpc_answer(q, -CV_STORE_FIRST, 0, NULL, NULL);
+        rpc_respond(q, -CV_STORE_FIRST, 0, NULL, NULL);
     return waits;
 }
 

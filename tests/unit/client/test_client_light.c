@@ -152,7 +152,7 @@ static int read_and_cancel(struct curvine_queue *queue, struct curvine_file *f, 
 
 static int answer_held_read(void *arg)
 {
-    rpc_answer(atomic_exchange(&rig.held_read, NULL), -EIO, 0, NULL, NULL);
+    rpc_respond(atomic_exchange(&rig.held_read, NULL), -EIO, 0, NULL, NULL);
     return 0;
 }
 

@@ -240,7 +240,7 @@ static int note_failure(void *id)
 
 static int end_held_read(void *arg)
 {
-    rpc_answer(atomic_exchange(&rig.held_read, NULL), -CV_STOPPING, 0, NULL, NULL);
+    rpc_respond(atomic_exchange(&rig.held_read, NULL), -CV_STOPPING, 0, NULL, NULL);
     return 0;
 }
 
@@ -310,7 +310,7 @@ static int lose_what_came_early(void *arg)
 
 static int refuse_held_write(void *error)
 {
-    rpc_answer(atomic_exchange(&worker->held_write, NULL), *(int *)error, 0, NULL, NULL);
+    rpc_respond(atomic_exchange(&worker->held_write, NULL), *(int *)error, 0, NULL, NULL);
     return 0;
 }
 

@@ -10,7 +10,7 @@ static void answer_map(struct rpc_request *q)
     struct msg_workers m;
     ck_ok(msg_workers_decode(q->body, q->header.body_len, &m));
     table_answer(&m, &body);
-    rpc_answer_body(q, 0, 0, body.p, (uint32_t)body.n);
+    rpc_respond_body(q, 0, 0, body.p, (uint32_t)body.n);
 }
 
 static int use_table(void *arg)

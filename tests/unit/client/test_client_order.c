@@ -143,7 +143,7 @@ TEST(or_on_the_worker)
 static int refuse_held_grant(void *arg)
 {
     if (rig.held_grant)
-        rpc_answer(atomic_exchange(&rig.held_grant, NULL), -EIO, 0, NULL, NULL);
+        rpc_respond(atomic_exchange(&rig.held_grant, NULL), -EIO, 0, NULL, NULL);
     return 0;
 }
 
@@ -176,8 +176,8 @@ static int store_held(void *arg)
 
 static int answer_held(void *arg)
 {
-    rpc_answer(atomic_exchange(&rig.workers[0].held_write, NULL), 0, 0, msg_block_write_answer_desc(),
-               &(struct msg_block_write_answer){0});
+    rpc_respond(atomic_exchange(&rig.workers[0].held_write, NULL), 0, 0, msg_block_write_response_desc(),
+                &(struct msg_block_write_response){0});
     return 0;
 }
 

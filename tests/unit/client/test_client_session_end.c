@@ -92,9 +92,9 @@ static bool intercept(struct rpc_request *q)
 {
     const int refusal = refusal_of(q);
     if (refusal)
-        rpc_answer(q, refusal, 0, NULL, NULL);
+        rpc_respond(q, refusal, 0, NULL, NULL);
     else if (q->header.type == MSG_lock)
-        rpc_answer(q, 0, 0, msg_lock_answer_desc(), &(struct msg_lock_answer){.outcome = LOCK_DONE});
+        rpc_respond(q, 0, 0, msg_lock_response_desc(), &(struct msg_lock_response){.outcome = LOCK_DONE});
     else if (q->header.type == MSG_open && atomic_exchange(&holds_open, false))
         held_open = q;
     else

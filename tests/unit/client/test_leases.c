@@ -28,7 +28,7 @@ enum mutant {
 };
 
 struct name {
-    uint64_t child, answered; /* ids grow; the child whose change was answered last */
+    uint64_t child, responded; /* ids grow; the child whose change was answered last */
 };
 
 struct frame {
@@ -52,7 +52,7 @@ struct request {
     uintptr_t line;
     bool changes;
     struct lease_ticket ticket;
-    struct frame answer;
+    struct frame response;
 };
 
 static struct world {
@@ -173,12 +173,12 @@ static void execute(struct host *h, uint64_t directory, unsigned name, bool chan
         leases_grant(&w.table, &q->ticket, session_of(h), lease_on_names(directory), w.now_ns);
         leases_grant(&w.table, &q->ticket, session_of(h), lease_on_files(directory), w.now_ns);
     }
-    q->answer = (struct frame){.kind = ANSWER,
-                               .asked_ns = w.now_ns,
-                               .stamp = q->ticket.mark.stamp,
-                               .directory = directory,
-                               .name = name,
-                               .child = w.names[directory][name].child};
+    q->response = (struct frame){.kind = ANSWER,
+                                 .asked_ns = w.now_ns,
+                                 .stamp = q->ticket.mark.stamp,
+                                 .directory = directory,
+                                 .name = name,
+                                 .child = w.names[directory][name].child};
 }
 
 static void forget(struct request *q)
@@ -191,11 +191,11 @@ static void answer(struct request *q)
 {
     if (!q->host || (w.mutant != ANSWER_WITHOUT_WAITING && !leases_settled(&w.table, &q->ticket, w.now_ns)))
         return;
-    struct name *n = &w.names[q->answer.directory][q->answer.name];
+    struct name *n = &w.names[q->response.directory][q->response.name];
     if (q->changes)
-        n->answered = max(n->answered, q->answer.child);
+        n->responded = max(n->responded, q->response.child);
     else if (!q->ticket.refused)
-        send_frame(q->host, q->line, &q->answer);
+        send_frame(q->host, q->line, &q->response);
     forget(q);
 }
 
@@ -214,9 +214,9 @@ static void change_leader(void)
 static bool look(const struct host *h, uint64_t directory, unsigned name)
 {
     struct curvine_request q = {.op = CURVINE_LOOKUP, .inode = directory, .name = {text_of_name(name).p, 1}};
-    bool hit = client_view_answer(h->view, &q, w.now_ns);
+    bool hit = client_view_serve(h->view, &q, w.now_ns);
     w.hits += hit;
-    w.stale += hit && q.attr.inode < w.names[directory][name].answered;
+    w.stale += hit && q.attr.inode < w.names[directory][name].responded;
     return hit;
 }
 
@@ -342,10 +342,10 @@ TEST(a_directory_is_complete_until_one_of_its_names_loses_its_place)
     client_view_put_attr(v, &from, &(struct curvine_attr){.inode = 7}, false);
     client_view_put_empty(v, 7);
     for (unsigned i = 0; i < 5; i++) {
-        ck_assert(client_view_answer(v, &q, 2) && q.result == -ENOENT);
+        ck_assert(client_view_serve(v, &q, 2) && q.result == -ENOENT);
         client_view_put_name(v, &from, 7, (struct text){&"abcde"[i], 1}, FIRST_FILE + i, LEASE_TERM_MS);
     }
-    ck_assert(!client_view_answer(v, &q, 2));
+    ck_assert(!client_view_serve(v, &q, 2));
     client_view_free(v);
 }
 

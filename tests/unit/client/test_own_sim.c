@@ -192,7 +192,7 @@ static bool same_names(struct wire_list a, const struct wire_list *b)
 }
 
 /* Most answers begin with attributes. */
-static bool same_answer(uint16_t type, const union meta_answer *a, const union meta_answer *b)
+static bool same_answer(uint16_t type, const union meta_response *a, const union meta_response *b)
 {
     switch (type) {
     case MSG_close:
@@ -217,10 +217,10 @@ static void sweep(struct sim *s, const struct file *f)
         .inode = f->thing->inode[REAL], .index = f->block, .version = f->epoch[REAL], .epoch = f->epoch[REAL]};
     ck_ok(rec_held_block_append(&list, &b));
     ck_ok(SEND(g, blocks_check, .blocks = wire_list_of(&list, 1)));
-    require(&s->w, g->q.answer.blocks_check.verdicts.p[0] == BLOCK_KEEP, "a sweep keeps what is not told yet");
+    require(&s->w, g->q.response.blocks_check.verdicts.p[0] == BLOCK_KEEP, "a sweep keeps what is not told yet");
 }
 
-static void learn(struct sim *s, struct user *u, const union meta_answer *const answers[SIDES])
+static void learn(struct sim *s, struct user *u, const union meta_response *const answers[SIDES])
 {
     bool made = u->type == MSG_create || u->type == MSG_mkdir || u->type == MSG_mknod || u->type == MSG_symlink;
     struct thing *t = made ? &s->things[s->count++] : u->a;
@@ -228,7 +228,7 @@ static void learn(struct sim *s, struct user *u, const union meta_answer *const 
     if (u->type == MSG_create || u->type == MSG_open)
         *f = (struct file){t, .flags = open_flags(u)};
     for (enum side side = REAL; side < SIDES; side++) {
-        const union meta_answer *a = answers[side];
+        const union meta_response *a = answers[side];
         if (made) {
             t->inode[side] = a->getattr.attr.inode;
             t->maker = u;
@@ -276,7 +276,8 @@ static bool is_usable(struct sim *s, const struct user *u, const struct thing *t
     struct rig *g = &s->w.rigs[WITNESS];
     if (t->maker != u && SEND(&s->w.rigs[REAL], getattr, .inode = t->inode[REAL]) == -ESTALE)
         return false;
-    return t == u->file->thing || (SEND(g, getattr, .inode = t->inode[WITNESS]) == 0 && g->q.answer.getattr.attr.nlink);
+    return t == u->file->thing ||
+           (SEND(g, getattr, .inode = t->inode[WITNESS]) == 0 && g->q.response.getattr.attr.nlink);
 }
 
 static void move_request(struct sim *s, struct mount *m, struct user *u)
@@ -288,8 +289,8 @@ static void move_request(struct sim *s, struct mount *m, struct user *u)
     union meta_message messages[SIDES] = {message_of(u, REAL, &real), message_of(u, WITNESS, &witness)};
     messages[REAL].head = messages[WITNESS].head =
         (struct rec_op_head){.uid = u->uid, .gid = u->uid, .flags = OP_SEALS};
-    struct own_request q = {.type = u->type, .answer = &body, .after = u->after};
-    union meta_answer early = {0};
+    struct own_request q = {.type = u->type, .response = &body, .after = u->after};
+    union meta_response early = {0};
     if (!u->passed)
         u->logged_before = own_state(m->own).logged;
     enum own_verdict verdict = u->passed ? OWN_PASS : ask_mount(w, m, &q, &messages[REAL], &early);
@@ -299,7 +300,7 @@ static void move_request(struct sim *s, struct mount *m, struct user *u)
         return;
     if (u->passed && (q.result = send_to(s, REAL, m, u->type, messages[REAL])) == -CV_OWNED)
         return;
-    union meta_answer *answer = u->passed ? &w->rigs[REAL].q.answer : &early;
+    union meta_response *answer = u->passed ? &w->rigs[REAL].q.response : &early;
     const struct own_node *newer = u->type == MSG_lookup ? own_node_find(m->own, answer->lookup.attr.inode) : NULL;
     if (newer) /* as own_patch() does */
         answer->lookup.attr = newer->attr;
@@ -313,12 +314,12 @@ static void move_request(struct sim *s, struct mount *m, struct user *u)
         printf("mount %td, user %u, %s: %s of %llu: %d, the witness %d\n", m - w->mounts, u->uid,
                u->passed ? "leader" : "early", message_name(u->type), (unsigned long long)u->a->inode[REAL], q.result,
                expected);
-    require(w, q.result == expected && (expected || same_answer(u->type, answer, &w->rigs[WITNESS].q.answer)),
+    require(w, q.result == expected && (expected || same_answer(u->type, answer, &w->rigs[WITNESS].q.response)),
             message_name(u->type));
     if (!w->broken && !expected && u->type == MSG_mkdir && u->passed)
         own_made(m->own, answer->mkdir.attr.inode);
     if (!w->broken && !expected)
-        learn(s, u, (const union meta_answer *const[]){answer, &w->rigs[WITNESS].q.answer});
+        learn(s, u, (const union meta_response *const[]){answer, &w->rigs[WITNESS].q.response});
     u->type = 0;
 }
 
@@ -353,7 +354,7 @@ static void compare_with_leader(struct sim *s, struct mount *m)
     drain(&s->w, m);
     for (const struct thing *t = s->things; t < s->things + s->count; t++) {
         const struct own_node *n = own_node_find(m->own, t->inode[REAL]);
-        const struct rec_attr *a = &s->w.rigs[REAL].q.answer.getattr.attr;
+        const struct rec_attr *a = &s->w.rigs[REAL].q.response.getattr.attr;
         if (n)
             require(&s->w,
                     send_to(s, REAL, m, MSG_getattr, (union meta_message){.getattr.inode = t->inode[REAL]}) == 0 &&
@@ -372,7 +373,7 @@ static void make_trouble(struct sim *s, struct mount *m)
         for (int k = 0; k < MOUNTS; k++)
             reassert_files(s, &w->mounts[k], &s->users[k]);
         break;
-    case 1: m->answer.n = 0; break;
+    case 1: m->response.n = 0; break;
     case 2:
         if (m->older.n)
             execute_changes(w, &m->older);
@@ -392,13 +393,13 @@ static void end_badly(struct sim *s, struct mount *m)
     struct msg_changes changes;
     for (const struct thing *t = s->things; t < s->things + s->count; t++) {
         struct curvine_request q = {.op = CURVINE_GETATTR, .inode = t->inode[REAL]};
-        require(w, own_look(m->own, &q, w->now_ns + 2 * NS_PER_S) != OWN_ANSWERED, "no answer without a leader");
+        require(w, own_look(m->own, &q, w->now_ns + 2 * NS_PER_S) != DELEGATION_SERVED, "no answer without a leader");
     }
     m->own->logged++;
     own_give_back(m->own, META_ROOT);
     ck_ok(own_tell(m->own, w->now_ns, &changes));
     ck_ok(rig_send(&w->rigs[REAL], MSG_changes, &changes));
-    require(w, w->rigs[REAL].q.answer.changes.ended == CV_SLOT_BAD, "a gap ends the session");
+    require(w, w->rigs[REAL].q.response.changes.ended == CV_SLOT_BAD, "a gap ends the session");
 }
 
 /* Returns the rule that broke, or NULL. */
@@ -432,16 +433,16 @@ static const char *simulate(uint64_t seed)
     }
     for (const struct thing *t = s->things; t < s->things + s->count; t++)
         if (SEND(&w->rigs[WITNESS], getattr, .inode = t->inode[WITNESS]) == 0 &&
-            w->rigs[WITNESS].q.answer.getattr.attr.nlink)
+            w->rigs[WITNESS].q.response.getattr.attr.nlink)
             require(w,
                     SEND(&w->rigs[REAL], getattr, .inode = t->inode[REAL]) == 0 &&
-                        same_answer(MSG_getattr, &w->rigs[REAL].q.answer, &w->rigs[WITNESS].q.answer),
+                        same_answer(MSG_getattr, &w->rigs[REAL].q.response, &w->rigs[WITNESS].q.response),
                     "both end alike");
     if (seed % 2 && SEND(&w->rigs[REAL], quota_get, .inode = w->top[REAL]) == 0 &&
         SEND(&w->rigs[WITNESS], quota_get, .inode = w->top[WITNESS]) == 0)
         require(w,
-                w->rigs[REAL].q.answer.quota_get.quota.directories ==
-                    w->rigs[WITNESS].q.answer.quota_get.quota.directories,
+                w->rigs[REAL].q.response.quota_get.quota.directories ==
+                    w->rigs[WITNESS].q.response.quota_get.quota.directories,
                 "both count alike");
     world_fini(w);
     return w->broken;

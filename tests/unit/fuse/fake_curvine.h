@@ -29,7 +29,7 @@ static struct fake_curvine {
     struct curvine_request *waiting[FAKE_WAITING_MAX];
     _Atomic unsigned count, submitted, cancelled, pins; /* written under the lock, or alone; read by tests without it */
     /* Fill the results and return true to answer at once. */
-    bool (*answer)(struct curvine_request *q);
+    bool (*response)(struct curvine_request *q);
     int64_t (*pieces)(uint64_t offset, uint32_t length, struct curvine_piece *pieces, unsigned *ret_count);
     _Atomic uint32_t generation; /* pieces are stamped with 0 */
     _Atomic bool misses_cancel;  /* the next cancellation comes between two steps */
@@ -40,7 +40,7 @@ static struct fake_curvine {
 
 void curvine_submit(struct curvine *cv, struct curvine_request *q)
 {
-    if (fake.answer && fake.answer(q)) {
+    if (fake.response && fake.response(q)) {
         q->done(q);
         return;
     }
@@ -133,8 +133,8 @@ bool client_file_had_locks(const struct curvine_file *file)
 int curvine_run(struct curvine *cv, struct curvine_request *q)
 {
     q->result = 0;
-    if (fake.answer)
-        fake.answer(q);
+    if (fake.response)
+        fake.response(q);
     return q->result;
 }
 

@@ -51,7 +51,7 @@ static bool says_enoent(struct curvine_request *q)
 
 TEST(unknown_operations_are_answered_enosys)
 {
-    fake.answer = says_enoent;
+    fake.response = says_enoent;
     start_rig();
     static const uint32_t opcodes[] = {0, 7, FUSE_BMAP, FUSE_POLL, FUSE_COPY_FILE_RANGE, 53, 4096, UINT32_MAX};
     for (size_t i = 0; i < array_size(opcodes); i++) {
@@ -66,7 +66,7 @@ TEST(unknown_operations_are_answered_enosys)
 /* Every operation, cut at every length and with wrong lengths: an answer or silence, never a crash. */
 TEST_TIMEOUT(truncated_requests_are_refused, 60)
 {
-    fake.answer = says_enoent;
+    fake.response = says_enoent;
     start_rig();
     for (uint32_t opcode = 1; opcode < 54; opcode++) {
         if (opcode == FUSE_FORGET || opcode == FUSE_BATCH_FORGET || opcode == FUSE_INTERRUPT || opcode == FUSE_OPENDIR)
@@ -94,7 +94,7 @@ TEST_TIMEOUT(truncated_requests_are_refused, 60)
 
 TEST(names_without_an_end_are_refused)
 {
-    fake.answer = says_enoent;
+    fake.response = says_enoent;
     start_rig();
     ask(FUSE_LOOKUP, 1, "name", 4, NULL, 0);
     next_reply();

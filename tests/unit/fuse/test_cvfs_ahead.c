@@ -43,7 +43,7 @@ static void look(uint32_t i)
 {
     char text[16], from[CVFS_NAME_MAX];
     struct text name = name_of(i, text);
-    struct cvfs_ahead_answer a;
+    struct cvfs_ahead_response a;
     enum cvfs_ahead_how how = cvfs_ahead_look(&ahead, directory, THREAD, name, changed_ns, &a);
     if (how == CVFS_AHEAD_PAGE) {
         list((struct text){from, cvfs_ahead_from(name, from)}, a.names);
@@ -96,7 +96,7 @@ TEST(a_page_that_may_not_be_believed_is_not_asked_for_again_and_again)
 
 TEST(after_a_change_of_the_directory_a_page_answers_nothing)
 {
-    struct cvfs_ahead_answer a;
+    struct cvfs_ahead_response a;
     char text[16];
     begin(60000);
     for (uint32_t i = 0; i < 10; i++)

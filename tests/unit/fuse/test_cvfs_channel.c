@@ -10,7 +10,7 @@
 
 TEST(callers_are_held_back_when_all_slots_are_taken)
 {
-    fake.answer = NULL;
+    fake.response = NULL;
     start_rig();
     enum { ASKED = 20 };
     for (int i = 0; i < ASKED; i++)
@@ -40,7 +40,7 @@ TEST(locks_that_wait_for_dropped_pages_leave_their_slots)
     const unsigned locks = 2 * options.requests_max;
     int relay[2];
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, relay), 0);
-    fake.answer = grants_locks_of_a_changed_file;
+    fake.response = grants_locks_of_a_changed_file;
     start_rig();
     rig.fs->config.relay_fds[rig.fs->notify.queues[LISTEN_PAGES].threads - rig.fs->notify.threads] = relay[0];
     const struct fuse_lk_in in = {.fh = open_file(O_RDWR), .lk = {.type = F_RDLCK}};
@@ -71,7 +71,7 @@ static bool reads_beside_waiting_writes(struct curvine_request *q)
 
 TEST(a_read_of_pages_waits_for_a_write_to_them)
 {
-    fake.answer = reads_beside_waiting_writes;
+    fake.response = reads_beside_waiting_writes;
     start_rig();
     const struct fuse_write_in w = {.fh = open_file(O_RDWR), .offset = 10, .size = 3};
     ask(FUSE_WRITE, 1234, &w, sizeof(w), "new", 3);
@@ -105,7 +105,7 @@ TEST(stuck_writes_take_no_more_than_their_budget_and_hold_up_others_only_then)
     static uint8_t data[65536];
     options.requests_max = 64;
     options.memory_bytes = 2 << 20;
-    fake.answer = keeps_writes_waiting;
+    fake.response = keeps_writes_waiting;
     start_rig();
     const struct cvfs_channel *c = &rig.fs->channel;
     const uint64_t budget = cvfs_budget(&options).request_bytes, fit = budget / (c->slot_bytes - c->head_bytes);
@@ -249,14 +249,14 @@ static bool counts_releases(struct curvine_request *q)
 
 TEST(stopping_cancels_what_hangs_and_releases_what_is_open)
 {
-    fake.answer = counts_releases;
+    fake.response = counts_releases;
     start_rig();
     open_file(O_RDWR);
     open_file(O_RDONLY);
-    fake.answer = NULL;
+    fake.response = NULL;
     ask(FUSE_STATFS, 1, NULL, 0, NULL, 0);
     fake_next();
-    fake.answer = counts_releases;
+    fake.response = counts_releases;
     stop_rig();
     ck_assert_uint_eq(fake.cancelled, 1);
     ck_assert_int_eq(releases, 2);

@@ -22,7 +22,7 @@ static bool answer_sync(struct curvine_request *q)
 TEST(cvfs_syncs_a_directory)
 {
     start_rig();
-    fake.answer = answer_sync;
+    fake.response = answer_sync;
     const struct fuse_fsync_in in = {.fh = 5};
     ask(FUSE_FSYNCDIR, 1, &in, sizeof(in), NULL, 0);
     next_reply();
@@ -33,7 +33,7 @@ TEST(cvfs_syncs_a_directory)
 
 TEST(looking_up_keeps_to_the_lease_and_knows_the_root)
 {
-    fake.answer = knows_file;
+    fake.response = knows_file;
     start_rig();
     ask(FUSE_LOOKUP, 1, "f", 2, NULL, 0);
     ck_assert_uint_eq(next_reply(), sizeof(struct fuse_entry_out));
@@ -72,7 +72,7 @@ TEST(times_before_1970_and_after_2262)
         {-20000000000, 3, -9223372037, 145224192},
         {INT64_MAX, 0, 9223372036, 854775807},
     };
-    fake.answer = answer_times;
+    fake.response = answer_times;
     start_rig();
     for (size_t i = 0; i < array_size(times); i++) {
         struct fuse_setattr_in in = {.valid = FATTR_ATIME | FATTR_MTIME,
@@ -107,7 +107,7 @@ static bool found_something(struct curvine_request *q)
 TEST(creating_over_what_is_no_file_has_the_kernel_look_again)
 {
     static const struct fuse_create_in in = {.flags = O_CREAT | O_RDWR, .mode = S_IFREG | 0644};
-    fake.answer = found_something;
+    fake.response = found_something;
     start_rig();
     create_error = -ELOOP;
     for (unsigned i = 0; i < 2; i++) {
@@ -156,7 +156,7 @@ static void ask_xattr(const char *name, int asked)
 TEST(a_file_without_extended_attributes_is_not_asked_for_its_capabilities)
 {
     struct fuse_setxattr_in set = {0};
-    fake.answer = counts_xattr;
+    fake.response = counts_xattr;
     options.attr_timeout_ms = 60000;
     start_rig();
     ask_xattr("security.capability", 1); /* nothing is known of it */
@@ -180,7 +180,7 @@ TEST(a_file_without_extended_attributes_is_not_asked_for_its_capabilities)
 
 TEST(pages_are_kept_while_the_version_is_the_same)
 {
-    fake.answer = knows_file;
+    fake.response = knows_file;
     start_rig();
     uint64_t fh = open_file(O_RDONLY);
     ck_assert(!(reply.open.open_flags & CVFS_FOPEN_KEEP_CACHE));
@@ -231,7 +231,7 @@ static bool opens_beside_write(struct curvine_request *q)
 
 TEST(an_open_counts_a_write_that_has_ended_since_the_library_took_the_size)
 {
-    fake.answer = opens_beside_write;
+    fake.response = opens_beside_write;
     fake.file_size = 5000;
     start_rig();
     open_file(O_RDONLY);
@@ -245,7 +245,7 @@ TEST(reads_are_answered_from_mapped_pieces)
 {
     mapped = malloc(100);
     memset(mapped, 9, 100);
-    fake.answer = reads_sevens;
+    fake.response = reads_sevens;
     fake.pieces = give_pieces;
     fake.file_size = 60100;
     start_rig();
@@ -267,7 +267,7 @@ TEST(reads_are_answered_from_mapped_pieces)
 TEST(warm_reads_go_on_while_the_lock_of_the_channel_is_held)
 {
     mapped = calloc(1, 100);
-    fake.answer = reads_sevens;
+    fake.response = reads_sevens;
     fake.pieces = give_pieces;
     fake.file_size = 60100;
     options.threads = 1;
@@ -287,7 +287,7 @@ TEST(warm_reads_go_on_while_the_lock_of_the_channel_is_held)
 TEST(pieces_whose_generation_has_changed_are_read_elsewhere)
 {
     mapped = calloc(1, 100);
-    fake.answer = reads_sevens;
+    fake.response = reads_sevens;
     fake.pieces = give_pieces;
     fake.file_size = 60100;
     fake.generation = 2;
@@ -314,7 +314,7 @@ TEST(a_mapped_file_that_is_cut_is_read_elsewhere)
     uint8_t nines[100];
     memset(nines, 9, sizeof(nines));
     mapped = mmap(NULL, 4096, PROT_READ, MAP_SHARED, mapped_fd, 0);
-    fake.answer = reads_sevens;
+    fake.response = reads_sevens;
     fake.pieces = give_pieces;
     fake.file_size = 60100;
     start_rig();
@@ -359,7 +359,7 @@ static bool takes_writes(struct curvine_request *q)
 TEST(writes_come_whole_and_clear_set_id_bits_once)
 {
     static uint8_t data[65536];
-    fake.answer = takes_writes;
+    fake.response = takes_writes;
     start_rig();
     for (size_t i = 0; i < sizeof(data); i++)
         data[i] = (uint8_t)(i * 7);
@@ -394,7 +394,7 @@ static bool mode_changed(struct curvine_request *q)
 
 TEST(clearing_set_id_bits_gives_back_nothing_that_was_taken_away_meanwhile)
 {
-    fake.answer = mode_changed;
+    fake.response = mode_changed;
     start_rig();
     struct fuse_write_in in = {.fh = open_file(O_RDWR), .size = 1, .write_flags = CVFS_WRITE_KILL_SUIDGID};
     mode_there = 04700; /* 06775 when it was opened */
@@ -430,7 +430,7 @@ TEST(writes_go_to_the_end_when_their_caller_appends_and_pages_where_they_are_fro
         {O_RDWR | O_APPEND, 0, CVFS_WRITE_CACHE, CURVINE_WRITE_AT_OFFSET},
         {O_RDWR | O_APPEND, O_RDWR | O_APPEND, CVFS_WRITE_CACHE, CURVINE_WRITE_AT_OFFSET},
     };
-    fake.answer = tells_where;
+    fake.response = tells_where;
     start_rig();
     for (size_t i = 0; i < array_size(writes); i++) {
         struct fuse_write_in in = {.fh = open_file(writes[i].opened),
@@ -475,7 +475,7 @@ TEST(a_synchronous_write_around_the_page_cache_is_synced_before_it_is_answered)
         {O_RDWR | O_SYNC, O_RDWR | O_SYNC, 0, 0},
         {O_RDWR | O_DIRECT | O_SYNC, O_SYNC, CVFS_WRITE_CACHE, 0}, /* pages of a mapping */
     };
-    fake.answer = counts_syncs;
+    fake.response = counts_syncs;
     start_rig();
     struct fuse_write_in in = {.size = 5};
     for (size_t i = 0; i < array_size(writes); i++) {
@@ -505,7 +505,7 @@ TEST(an_append_whose_sync_failed_is_not_written_again_without_an_error)
         int sync_result, error, syncs;
     } appends[] = {{-EIO, -EIO, 1}, {0, -EIO, 0}, {0, 0, 1}};
     const uint32_t flags = O_WRONLY | O_APPEND | O_DSYNC;
-    fake.answer = counts_syncs;
+    fake.response = counts_syncs;
     start_rig();
     struct fuse_write_in in = {.size = 5, .fh = open_file(flags), .flags = flags};
     for (size_t i = 0; i < array_size(appends); i++) {
@@ -524,7 +524,7 @@ TEST(on_a_mount_with_sync_every_write_around_the_page_cache_is_synced)
 {
     static char first[] = "async", last[] = "sync", *items[] = {first, last};
     options.mount_options = (struct option_list){.items = items, .n = 2};
-    fake.answer = counts_syncs;
+    fake.response = counts_syncs;
     start_rig();
     struct fuse_write_in in = {.size = 5, .fh = open_file(O_RDWR | O_DIRECT), .flags = O_RDWR | O_DIRECT};
     syncs = 0;

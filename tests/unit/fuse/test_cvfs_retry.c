@@ -35,7 +35,7 @@ static bool play_master(struct curvine_request *q)
 static void begin(uint32_t file_type)
 {
     type = file_type;
-    fake.answer = play_master;
+    fake.response = play_master;
     start_rig();
 }
 

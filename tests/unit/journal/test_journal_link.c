@@ -413,9 +413,9 @@ TEST(reads_and_administration_are_answered)
         ck_assert_int_eq(link_client_send(&c, MSG_link_admin, &m, NULL, 0), 0);
         do
             ck_assert_int_eq(link_client_receive(&c, WAIT_MS, &f), 0);
-        while (f.header.type != MSG_link_admin_answer);
-        struct msg_link_admin_answer answer;
-        ck_assert_int_eq(msg_link_admin_answer_decode(f.body, f.header.body_len, &answer), 0);
+        while (f.header.type != MSG_link_admin_response);
+        struct msg_link_admin_response answer;
+        ck_assert_int_eq(msg_link_admin_response_decode(f.body, f.header.body_len, &answer), 0);
         ck_assert_uint_eq(answer.context, i);
         ck_assert_uint_eq(answer.error, cases[i].error);
         ck_assert(memmem(answer.text.p, answer.text.n, cases[i].text, strlen(cases[i].text)) != NULL ||

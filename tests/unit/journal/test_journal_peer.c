@@ -214,9 +214,9 @@ static int raw_hello(int fd, const struct msg_peer_hello *hello, char reason[200
     raw_send(fd, MSG_peer_hello, body.p, body.n, NULL, 0);
     if (!raw_frame(fd, &h, in, sizeof(in), ENDS_MS))
         return -1;
-    struct msg_peer_hello_answer answer;
-    ck_assert_int_eq(h.type, MSG_peer_hello_answer);
-    ck_assert_int_eq(msg_peer_hello_answer_decode(in, h.body_len, &answer), 0);
+    struct msg_peer_hello_response answer;
+    ck_assert_int_eq(h.type, MSG_peer_hello_response);
+    ck_assert_int_eq(msg_peer_hello_response_decode(in, h.body_len, &answer), 0);
     snprintf(reason, 200, TEXT_FMT, TEXT_ARG(answer.reason));
     /* Who is refused is let go, who is not stays. */
     ck_assert_int_eq(raw_receive(fd, in, sizeof(in), answer.error ? ENDS_MS : STAYS_MS), answer.error ? 0 : -1);
@@ -551,7 +551,7 @@ TEST(answers_that_do_not_fit_are_refused_by_the_dialer)
     struct journal_self self = {.cluster = test_cluster, .node = 5, .incarnation = 3, .address = "x:1"};
     struct journal_self there = {.cluster = test_cluster, .node = 6, .incarnation = 3, .address = "x:2"};
     struct msg_peer_hello hello;
-    struct msg_peer_hello_answer answer, bad;
+    struct msg_peer_hello_response answer, bad;
     struct text why;
     journal_hello_fill(&self, PEER_CONTROL, 6, &hello);
     ck_assert_int_eq(journal_hello_check(&there, &hello, &answer), 0);

@@ -177,7 +177,7 @@ static void deliver(struct loop_timer *timer)
     struct ufs_transfer *t = x->t;
     struct transfer_news news = {.ended = t->news.ended = true};
     list_init(&news.pieces);
-    t->answered_ns = t->code == CURLE_OK ? sim.now : 0;
+    t->responded_ns = t->code == CURLE_OK ? sim.now : 0;
     t->status = t->code == CURLE_OK ? t->status : 0;
     if (t->status == 200 && x->body.n) {
         struct ufs_piece *piece = ufs_piece_new((uint32_t)x->body.n);
@@ -201,7 +201,7 @@ static void arrive(struct loop_timer *timer)
     if (bucket.outage == IS_SILENT) {
         const uint64_t left_ms = (q->deadline_ns - min(q->deadline_ns, sim.now)) / NS_PER_MS;
         x->t->code = CURLE_OPERATION_TIMEDOUT;
-        x->ms = (uint32_t)min(max(left_ms, (uint64_t)q->answer_ms), (uint64_t)30000);
+        x->ms = (uint32_t)min(max(left_ms, (uint64_t)q->response_ms), (uint64_t)30000);
     } else if (bucket.outage == REFUSES_CONNECTIONS) {
         x->t->code = CURLE_COULDNT_CONNECT;
         x->ms = 1;

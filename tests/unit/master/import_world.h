@@ -63,7 +63,7 @@ static struct {
     struct program programs[PROGRAMS_MAX];
     uint64_t top, staleness_ns, timeout_ns, job_ns;
     uint64_t outage_ns, outage_end_ns; /* the last one; its end is UINT64_MAX while it lasts */
-    uint64_t stale_answers, waits, errors;
+    uint64_t stale_responses, waits, errors;
     char violation[300];
 } world;
 
@@ -214,7 +214,7 @@ static void begin_call(struct program *p);
 
 static void take_answer(struct program *p, int r)
 {
-    const union meta_answer *a = &p->q.answer;
+    const union meta_response *a = &p->q.response;
     if (r == 0 && !p->directory) {
         p->directory = a->lookup.attr.inode;
         return begin_call(p);
@@ -276,7 +276,7 @@ static void wait_ended(struct loop_job *job)
         p->deadline_ns = sim.now + world.timeout_ns;
     if (r == 0 && p->wait.result < 0 && p->wait.result != -ENOENT) {
         p->stale = true;
-        world.stale_answers++;
+        world.stale_responses++;
     }
     if (r == 0)
         run_request(p, p->timer.at_ns);
@@ -426,7 +426,7 @@ static void world_begin(struct setting s)
     ck_ok(SEND(&world.rig, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
                .uri = TEXT("s3://data"), .mode = s.is_fs ? ATTACHMENT_FS : ATTACHMENT_CACHE,
                .flags = s.is_fs ? ATTACHMENT_WRITEBACK : 0, .params = wire_list_of(&params, count)));
-    world.top = world.rig.q.answer.attachment_add.attr.inode;
+    world.top = world.rig.q.response.attachment_add.attr.inode;
     rig_commit(&world.rig);
     world.core.base = world.rig.base;
     pthread_rwlock_init(&world.core.lock, NULL);
@@ -444,7 +444,7 @@ static const char *world_end(void)
 {
     struct master_ufs_stats stats;
     master_ufs_get_stats(world.ufs, &stats);
-    expect(stats.stale_answers == world.stale_answers, "old answers were not counted");
+    expect(stats.stale_responses == world.stale_responses, "old answers were not counted");
     for (struct program *p = world.programs; p < world.programs + PROGRAMS_MAX; p++)
         p->then = NULL;
     end_import();

@@ -144,8 +144,8 @@ static void open_session(struct caller *c)
     struct msg_session_open m = {.host = TEXT("here"), .program = TEXT("test")};
     struct asked *a = ask(c, MSG_session_open, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    struct msg_session_open_answer answer;
-    ck_assert_int_eq(msg_session_open_answer_decode(a->body, a->n, &answer), 0);
+    struct msg_session_open_response answer;
+    ck_assert_int_eq(msg_session_open_response_decode(a->body, a->n, &answer), 0);
     ck_assert_uint_ne(answer.session, 0);
     ck_assert_uint_ne(answer.timeout_ms, 0);
     c->session = answer.session;

@@ -67,7 +67,7 @@ static const char *outage(enum outage kind)
     const uint64_t began_ns = sim.now;
     begin_act(world.programs, STAT, key_find("known/f00001"));
     sim_pass(6000);
-    expect(!world.programs->busy && world.stale_answers, "a known name waits for a store that is down");
+    expect(!world.programs->busy && world.stale_responses, "a known name waits for a store that is down");
     for (uint32_t i = 1; i < PROGRAMS_MAX; i++)
         begin_act(&world.programs[i], i % 8 ? STAT : SCAN, key_find("new/f00000") + i);
     sim_pass(10000);

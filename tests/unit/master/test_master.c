@@ -25,8 +25,8 @@ TEST(master_serves_a_name_space)
     ck_assert_int_eq(create(k.c, "b"), 0);
     struct asked *a = ask_lookup(k.c, "a");
     ck_assert_int_eq(asked_wait(a), 0);
-    struct msg_lookup_answer answer;
-    ck_assert_int_eq(msg_lookup_answer_decode(a->body, a->n, &answer), 0);
+    struct msg_lookup_response answer;
+    ck_assert_int_eq(msg_lookup_response_decode(a->body, a->n, &answer), 0);
     ck_assert(S_ISREG(answer.attr.mode));
     ck_assert_uint_ge(a->index, 3); /* no-op, root, session, the two */
     asked_free(a);
@@ -112,10 +112,10 @@ TEST(master_takes_back_what_a_lost_link_leaves_unknown)
 static uint64_t inodes(struct caller *c)
 {
     struct msg_cluster_status m = {0};
-    struct msg_cluster_status_answer s;
+    struct msg_cluster_status_response s;
     struct asked *a = ask(c, MSG_cluster_status, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_cluster_status_answer_decode(a->body, a->n, &s), 0);
+    ck_assert_int_eq(msg_cluster_status_response_decode(a->body, a->n, &s), 0);
     asked_free(a);
     return s.inodes;
 }
@@ -137,8 +137,8 @@ TEST(master_executes_once_what_a_lost_link_held_back)
     ck_assert_int_eq(r, 0);
     a = ask_create_with(k.c, "x", head);
     ck_assert_int_eq(asked_wait(a), 0);
-    struct msg_create_answer answer;
-    ck_assert_int_eq(msg_create_answer_decode(a->body, a->n, &answer), 0);
+    struct msg_create_response answer;
+    ck_assert_int_eq(msg_create_response_decode(a->body, a->n, &answer), 0);
     ck_assert_uint_eq(answer.created, 1);
     asked_free(a);
     until(inodes(k.c) == 2); /* nothing was executed again */
@@ -278,8 +278,8 @@ TEST(master_ends_sessions_that_do_not_renew)
         struct msg_session_renew m = {.session = k.c->session, .lease_epoch = 5};
         struct asked *a = ask(k.c, MSG_session_renew, &m);
         ck_assert_int_eq(asked_wait(a), 0);
-        struct msg_session_renew_answer answer;
-        ck_assert_int_eq(msg_session_renew_answer_decode(a->body, a->n, &answer), 0);
+        struct msg_session_renew_response answer;
+        ck_assert_int_eq(msg_session_renew_response_decode(a->body, a->n, &answer), 0);
         ck_assert_uint_eq(answer.lease_epoch, 5);
         ck_assert_uint_ne(answer.lease_ms, 0);
         asked_free(a);
@@ -524,8 +524,8 @@ TEST(master_says_how_it_is)
     struct msg_cluster_status m = {0};
     struct asked *a = ask(k.c, MSG_cluster_status, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    struct msg_cluster_status_answer s;
-    ck_assert_int_eq(msg_cluster_status_answer_decode(a->body, a->n, &s), 0);
+    struct msg_cluster_status_response s;
+    ck_assert_int_eq(msg_cluster_status_response_decode(a->body, a->n, &s), 0);
     ck_assert(uuid_equal(uuid_from_bytes(s.cluster), CLUSTER));
     ck_assert_uint_eq(s.inodes, 2);
     ck_assert_uint_eq(s.sessions, 1);

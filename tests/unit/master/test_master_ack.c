@@ -238,10 +238,10 @@ static struct space attach(struct cluster *k, const char *name, enum attachment_
                                    .path = text_of(name),
                                    .mode = ATTACHMENT_SCRATCH,
                                    .ack_mode = (uint8_t)ack};
-    struct msg_attachment_add_answer answer;
+    struct msg_attachment_add_response answer;
     struct asked *a = ask(k->c, MSG_attachment_add, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_attachment_add_answer_decode(a->body, a->n, &answer), 0);
+    ck_assert_int_eq(msg_attachment_add_response_decode(a->body, a->n, &answer), 0);
     struct space s = {answer.attr.inode, answer.attachment};
     asked_free(a);
     return s;
@@ -295,9 +295,9 @@ static struct asked *ask_sync(struct cluster *k, uint64_t inode)
 static struct synced finish_sync(struct asked *a)
 {
     struct synced s = {.result = asked_wait(a)};
-    struct msg_sync_answer answer;
+    struct msg_sync_response answer;
     if (s.result == 0) {
-        ck_assert_int_eq(msg_sync_answer_decode(a->body, a->n, &answer), 0);
+        ck_assert_int_eq(msg_sync_response_decode(a->body, a->n, &answer), 0);
         s.generation = answer.generation;
         s.early = answer.early;
     }

@@ -30,22 +30,23 @@ static int register_worker(struct caller *c, uint64_t id)
 }
 
 /* Free the answer with asked_free(). */
-static struct asked *heartbeat(struct caller *c, uint64_t id, uint64_t dropped, struct msg_worker_heartbeat_answer *ret)
+static struct asked *heartbeat(struct caller *c, uint64_t id, uint64_t dropped,
+                               struct msg_worker_heartbeat_response *ret)
 {
     struct msg_worker_heartbeat m = {.worker = id, .dropped = dropped};
     struct asked *a = ask(c, MSG_worker_heartbeat, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_worker_heartbeat_answer_decode(a->body, a->n, ret), 0);
+    ck_assert_int_eq(msg_worker_heartbeat_response_decode(a->body, a->n, ret), 0);
     return a;
 }
 
 static uint64_t renewed_map_version(struct caller *c)
 {
     struct msg_session_renew m = {.session = c->session};
-    struct msg_session_renew_answer answer;
+    struct msg_session_renew_response answer;
     struct asked *a = ask(c, MSG_session_renew, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_session_renew_answer_decode(a->body, a->n, &answer), 0);
+    ck_assert_int_eq(msg_session_renew_response_decode(a->body, a->n, &answer), 0);
     asked_free(a);
     return answer.map_version;
 }
@@ -62,10 +63,10 @@ TEST(master_knows_its_workers_and_tells_clients)
     ck_assert_uint_gt(renewed_map_version(k.c), before);
 
     struct msg_workers m = {0};
-    struct msg_workers_answer map;
+    struct msg_workers_response map;
     struct asked *a = ask(k.c, MSG_workers, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_workers_answer_decode(a->body, a->n, &map), 0);
+    ck_assert_int_eq(msg_workers_response_decode(a->body, a->n, &map), 0);
     ck_assert_uint_eq(map.map_version, renewed_map_version(k.c));
     ck_assert_uint_eq(map.workers.count, 1);
     rec_for_each (worker, w, &map.workers) {
@@ -74,10 +75,10 @@ TEST(master_knows_its_workers_and_tells_clients)
     asked_free(a);
 
     struct msg_cluster_status sm = {0};
-    struct msg_cluster_status_answer s;
+    struct msg_cluster_status_response s;
     a = ask(k.c, MSG_cluster_status, &sm);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_cluster_status_answer_decode(a->body, a->n, &s), 0);
+    ck_assert_int_eq(msg_cluster_status_response_decode(a->body, a->n, &s), 0);
     const char *roles[] = {"master", "journal", "worker"};
     unsigned i = 0;
     ck_assert_uint_eq(s.nodes.count, 3);
@@ -86,10 +87,10 @@ TEST(master_knows_its_workers_and_tells_clients)
     asked_free(a);
 
     struct msg_statfs fm = {.head = {.session = k.c->session}, .inode = META_ROOT};
-    struct msg_statfs_answer f;
+    struct msg_statfs_response f;
     a = ask(k.c, MSG_statfs, &fm);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_statfs_answer_decode(a->body, a->n, &f), 0);
+    ck_assert_int_eq(msg_statfs_response_decode(a->body, a->n, &f), 0);
     ck_assert_uint_eq(f.total_bytes, (10ull << 30) / 16 * 15); /* the rest is kept for reading */
     ck_assert_uint_eq(f.free_bytes, f.total_bytes);
     asked_free(a);
@@ -100,11 +101,11 @@ TEST(master_knows_its_workers_and_tells_clients)
 static struct rec_worker map_row(struct caller *c, uint64_t id)
 {
     struct msg_workers m = {0};
-    struct msg_workers_answer map;
+    struct msg_workers_response map;
     struct rec_worker found = {0};
     struct asked *a = ask(c, MSG_workers, &m);
     if (asked_wait(a) == 0) {
-        ck_assert_int_eq(msg_workers_answer_decode(a->body, a->n, &map), 0);
+        ck_assert_int_eq(msg_workers_response_decode(a->body, a->n, &map), 0);
         rec_for_each (worker, w, &map.workers)
             found = w.worker == id ? w : found;
     }
@@ -135,7 +136,7 @@ TEST(master_that_leads_anew_asks_workers_to_register_again)
     cluster_init(&k);
     cluster_start(&k);
     struct caller *worker = caller_new_as(k.socket, RPC_WORKER);
-    struct msg_worker_heartbeat_answer b;
+    struct msg_worker_heartbeat_response b;
     register_and_store(&k, worker);
     uint64_t before = renewed_map_version(k.c);
     asked_free(heartbeat(worker, 77, 0, &b));
@@ -213,11 +214,11 @@ TEST(master_stores_a_worker_again_when_its_batch_was_refused)
 static int grant(struct caller *c, uint64_t inode, uint64_t handle, uint64_t *replica)
 {
     struct msg_write_grant m = {.head = head_of(c, 1), .inode = inode, .handle = handle, .count = 2, .near = 77};
-    struct msg_write_grant_answer answer;
+    struct msg_write_grant_response answer;
     struct asked *a = ask(c, MSG_write_grant, &m);
     int r = asked_wait(a);
     if (r == 0) {
-        ck_assert_int_eq(msg_write_grant_answer_decode(a->body, a->n, &answer), 0);
+        ck_assert_int_eq(msg_write_grant_response_decode(a->body, a->n, &answer), 0);
         ck_assert_uint_eq(answer.layout.extents.count, 2);
         rec_for_each (extent, e, &answer.layout.extents) {
             ck_assert_uint_eq(e.replicas.n, 8);
@@ -237,9 +238,9 @@ TEST(master_grants_what_is_asked_again_under_the_same_number_once_a_worker_is_th
     cluster_start(&k);
     struct caller *worker = caller_new_as(k.socket, RPC_WORKER);
     struct asked *a = ask_create(k.c, "f", 0);
-    struct msg_create_answer created;
+    struct msg_create_response created;
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_create_answer_decode(a->body, a->n, &created), 0);
+    ck_assert_int_eq(msg_create_response_decode(a->body, a->n, &created), 0);
     struct msg_write_grant m = {
         .head = head_of(k.c, 1), .inode = created.attr.inode, .handle = created.handle, .count = 1};
     for (int i = 0; i < 3; i++)
@@ -260,10 +261,10 @@ TEST(master_places_new_blocks_and_tells_what_to_drop)
     cluster_start(&k);
     struct caller *worker = caller_new_as(k.socket, RPC_WORKER);
     struct asked *a = ask_create(k.c, "f", 0);
-    struct msg_create_answer created;
+    struct msg_create_response created;
     uint64_t replica = 0;
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_create_answer_decode(a->body, a->n, &created), 0);
+    ck_assert_int_eq(msg_create_response_decode(a->body, a->n, &created), 0);
     ck_assert_int_eq(grant(k.c, created.attr.inode, created.handle, &replica), -CV_NO_WORKER);
     ck_assert_int_eq(register_worker(worker, 76), 0);
     ck_assert_int_eq(register_worker(worker, 77), 0);
@@ -272,7 +273,7 @@ TEST(master_places_new_blocks_and_tells_what_to_drop)
     struct msg_close close = {.head = head_of(k.c, 0), .inode = created.attr.inode, .handle = created.handle};
     ck_assert_int_eq(finish(ask(k.c, MSG_close, &close)), 0);
     ck_assert_int_eq(unlink_name(k.c, "f"), 0);
-    struct msg_worker_heartbeat_answer b = {0};
+    struct msg_worker_heartbeat_response b = {0};
     uint64_t sequence = 0;
     for (uint64_t until_ns = unit_deadline_ns(20); !sequence && clock_ns() < until_ns; usleep(1000)) {
         struct asked *h = heartbeat(worker, 77, 0, &b);
@@ -301,7 +302,7 @@ TEST(master_says_which_sessions_have_ended)
     struct msg_session_close close = {.session = other->session};
     ck_assert_int_eq(finish(ask(other, MSG_session_close, &close)), 0);
     struct msg_sessions_check m = {.sessions = {(const char *)sessions, sizeof(sessions)}};
-    struct msg_sessions_check_answer answer;
+    struct msg_sessions_check_response answer;
     struct asked *a = NULL;
     /* Answered is committed, and a moment later this reads it. */
     for (uint64_t until_ns = unit_deadline_ns(20); !a || (answer.ended.n < 16 && clock_ns() < until_ns); usleep(1000)) {
@@ -309,7 +310,7 @@ TEST(master_says_which_sessions_have_ended)
             asked_free(a);
         a = ask(worker, MSG_sessions_check, &m);
         ck_assert_int_eq(asked_wait(a), 0);
-        ck_assert_int_eq(msg_sessions_check_answer_decode(a->body, a->n, &answer), 0);
+        ck_assert_int_eq(msg_sessions_check_response_decode(a->body, a->n, &answer), 0);
     }
     ck_assert_uint_eq(answer.ended.n, 16);
     ck_assert(!memcmp(answer.ended.p, &sessions[1], 16));
@@ -334,7 +335,7 @@ static struct attached attach_on(struct caller *c, const char *name, const char 
 {
     struct buf params = {0};
     struct attached ret = {0};
-    struct msg_attachment_add_answer answer;
+    struct msg_attachment_add_response answer;
     if (!strncmp(uri, "s3:", 3)) {
         const struct rec_attachment_param secret = {.name = TEXT("secret_key"), .value = TEXT("xyzzy")};
         const struct rec_attachment_param open = {.name = TEXT("endpoint"), .value = TEXT("http://127.0.0.1:1")};
@@ -354,7 +355,7 @@ static struct attached attach_on(struct caller *c, const char *name, const char 
     struct asked *a = ask(c, MSG_attachment_add, &m);
     ret.result = asked_wait(a);
     if (ret.result == 0) {
-        ck_assert_int_eq(msg_attachment_add_answer_decode(a->body, a->n, &answer), 0);
+        ck_assert_int_eq(msg_attachment_add_response_decode(a->body, a->n, &answer), 0);
         ret.attachment = answer.attachment;
         ret.error = answer.error;
         ret.inode = answer.attr.inode;
@@ -374,10 +375,10 @@ static char *file_uri(char *uri, size_t size)
 static uint32_t attachment_count(struct caller *c)
 {
     struct msg_attachment_list m = {.head = {.session = c->session}};
-    struct msg_attachment_list_answer answer;
+    struct msg_attachment_list_response answer;
     struct asked *a = ask(c, MSG_attachment_list, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_attachment_list_answer_decode(a->body, a->n, &answer), 0);
+    ck_assert_int_eq(msg_attachment_list_response_decode(a->body, a->n, &answer), 0);
     asked_free(a);
     return answer.attachments.count;
 }
@@ -430,7 +431,7 @@ TEST(master_tells_workers_where_data_comes_from_and_clients_no_secrets)
     cluster_init(&k);
     cluster_start(&k);
     struct caller *worker = caller_new_as(k.socket, RPC_WORKER);
-    struct msg_worker_heartbeat_answer b;
+    struct msg_worker_heartbeat_response b;
     ck_assert_int_eq(register_worker(worker, 77), 0);
     asked_free(heartbeat(worker, 77, 0, &b));
     uint64_t version = b.attachments_version;
@@ -449,11 +450,11 @@ TEST(master_tells_workers_where_data_comes_from_and_clients_no_secrets)
     until((asked_free(heartbeat(worker, 77, 0, &b)), told = b.attachments_version, told > version));
 
     struct msg_worker_attachments m = {0};
-    struct msg_worker_attachments_answer answer;
+    struct msg_worker_attachments_response answer;
     ck_assert_int_eq(finish(ask(k.c, MSG_worker_attachments, &m)), -EPERM);
     struct asked *a = ask(worker, MSG_worker_attachments, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_worker_attachments_answer_decode(a->body, a->n, &answer), 0);
+    ck_assert_int_eq(msg_worker_attachments_response_decode(a->body, a->n, &answer), 0);
     ck_assert_uint_eq(answer.attachments_version, b.attachments_version);
     ck_assert_uint_eq(answer.attachments.count, 1);
     rec_for_each (attachment, told_of, &answer.attachments)
@@ -500,7 +501,7 @@ static int silent_service(char *url, size_t size)
     return s;
 }
 
-TEST(master_stops_while_an_under_file_system_does_not_answer)
+TEST(master_stops_while_an_under_file_system_does_not_response)
 {
     struct cluster k;
     cluster_init(&k);
@@ -557,11 +558,11 @@ static struct attached attach_dir(struct caller *c, struct ufs_dir *u, uint32_t 
 static int lookup_in(struct caller *c, uint64_t parent, const char *name, struct rec_attr *ret)
 {
     struct msg_lookup m = {.head = {.session = c->session}, .parent = parent, .name = text_of(name)};
-    struct msg_lookup_answer answer;
+    struct msg_lookup_response answer;
     struct asked *a = ask(c, MSG_lookup, &m);
     int r = asked_wait(a);
     if (r == 0) {
-        ck_assert_int_eq(msg_lookup_answer_decode(a->body, a->n, &answer), 0);
+        ck_assert_int_eq(msg_lookup_response_decode(a->body, a->n, &answer), 0);
         *ret = answer.attr;
     }
     asked_free(a);
@@ -575,7 +576,7 @@ static int readdir_count(struct caller *c, uint64_t inode)
     int n = 0;
     for (bool end = false; !end;) {
         struct msg_readdir m = {.head = {.session = c->session}, .inode = inode, .after = text_of(after)};
-        struct msg_readdir_answer answer;
+        struct msg_readdir_response answer;
         m.max_bytes = 60000;
         struct asked *a = ask(c, MSG_readdir, &m);
         int r = asked_wait(a);
@@ -583,7 +584,7 @@ static int readdir_count(struct caller *c, uint64_t inode)
             asked_free(a);
             return r;
         }
-        ck_assert_int_eq(msg_readdir_answer_decode(a->body, a->n, &answer), 0);
+        ck_assert_int_eq(msg_readdir_response_decode(a->body, a->n, &answer), 0);
         end = answer.end;
         rec_for_each (dir_entry, e, &answer.entries) {
             snprintf(after, sizeof(after), TEXT_FMT, TEXT_ARG(e.name));
@@ -597,11 +598,11 @@ static int readdir_count(struct caller *c, uint64_t inode)
 static int walk_to(struct caller *c, const char *path, struct rec_attr *ret)
 {
     struct msg_walk m = {.head = {.session = c->session}, .start = META_ROOT, .path = text_of(path)};
-    struct msg_walk_answer answer;
+    struct msg_walk_response answer;
     struct asked *a = ask(c, MSG_walk, &m);
     int r = asked_wait(a);
     if (r == 0) {
-        ck_assert_int_eq(msg_walk_answer_decode(a->body, a->n, &answer), 0);
+        ck_assert_int_eq(msg_walk_response_decode(a->body, a->n, &answer), 0);
         *ret = answer.attr;
     }
     asked_free(a);
@@ -611,11 +612,11 @@ static int walk_to(struct caller *c, const char *path, struct rec_attr *ret)
 static struct rec_attachment only_attachment(struct caller *c, char *failed, size_t size)
 {
     struct msg_attachment_list m = {.head = {.session = c->session}};
-    struct msg_attachment_list_answer answer;
+    struct msg_attachment_list_response answer;
     struct rec_attachment ret = {0};
     struct asked *a = ask(c, MSG_attachment_list, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_attachment_list_answer_decode(a->body, a->n, &answer), 0);
+    ck_assert_int_eq(msg_attachment_list_response_decode(a->body, a->n, &answer), 0);
     rec_for_each (attachment, e, &answer.attachments)
         ret = e;
     snprintf(failed, size, TEXT_FMT, TEXT_ARG(ret.failed));
@@ -658,11 +659,11 @@ TEST(master_finds_names_of_an_under_file_system)
     struct caller *worker = caller_new_as(k.socket, RPC_WORKER);
     ck_assert_int_eq(walk_to(k.c, "m/d/e/f", &attr), 0);
     struct msg_origin om = {.inode = attr.inode};
-    struct msg_origin_answer origin;
+    struct msg_origin_response origin;
     ck_assert_int_eq(finish(ask(k.c, MSG_origin, &om)), -EPERM);
     struct asked *a = ask(worker, MSG_origin, &om);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_origin_answer_decode(a->body, a->n, &origin), 0);
+    ck_assert_int_eq(msg_origin_response_decode(a->body, a->n, &origin), 0);
     ck_assert(origin.attachment == m.attachment && text_equal(origin.key, TEXT("d/e/f")) && origin.size == 7);
     ck_assert(origin.base_bytes == 7 && origin.version != 0 && origin.etag.n > 0);
     asked_free(a);
@@ -670,7 +671,7 @@ TEST(master_finds_names_of_an_under_file_system)
     om.inode = attr.inode;
     a = ask(worker, MSG_origin, &om);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_origin_answer_decode(a->body, a->n, &origin), 0);
+    ck_assert_int_eq(msg_origin_response_decode(a->body, a->n, &origin), 0);
     ck_assert(text_equal(origin.key, TEXT("%~x")));
     asked_free(a);
     caller_free(worker);
@@ -690,10 +691,10 @@ TEST(master_looks_anew_when_an_object_is_another_one)
     make_path(&u, "d/%~f", "old");
     ck_assert_int_eq(walk_to(k.c, "m/d/%~%%~f", &attr), 0);
     struct msg_origin om = {.inode = attr.inode};
-    struct msg_origin_answer origin;
+    struct msg_origin_response origin;
     struct asked *a = ask(worker, MSG_origin, &om);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_origin_answer_decode(a->body, a->n, &origin), 0);
+    ck_assert_int_eq(msg_origin_response_decode(a->body, a->n, &origin), 0);
     asked_free(a);
     char path[300];
     snprintf(path, sizeof(path), "%s/d/%%~f", u.dir);

@@ -40,10 +40,10 @@ static struct rec_op_head head(void)
 
 static uint64_t make_directory(uint64_t parent, const char *name)
 {
-    struct msg_mkdir_answer made;
+    struct msg_mkdir_response made;
     struct asked *a = ask(k.c, MSG_mkdir, &(struct msg_mkdir){head(), parent, text_of(name), 0777});
     ck_ok(asked_wait(a));
-    ck_ok(msg_mkdir_answer_decode(a->body, a->n, &made));
+    ck_ok(msg_mkdir_response_decode(a->body, a->n, &made));
     asked_free(a);
     return made.attr.inode;
 }
@@ -72,11 +72,11 @@ static const char *removals(uint64_t *ret_names)
 {
     static char lines[1 << 16];
     static struct rec_history_entry entries[1024];
-    struct msg_slow_log_answer answer;
+    struct msg_slow_log_response answer;
     struct asked *a = ask(k.c, MSG_slow_log, &(struct msg_slow_log){.stream = HISTORY_REMOVALS});
     size_t count = 0, n = 0;
     ck_ok(asked_wait(a));
-    ck_ok(msg_slow_log_answer_decode(a->body, a->n, &answer));
+    ck_ok(msg_slow_log_response_decode(a->body, a->n, &answer));
     ck_assert_uint_lt(answer.entries.count, array_size(entries));
     rec_for_each (history_entry, e, &answer.entries)
         entries[count++] = e;
@@ -95,10 +95,10 @@ static const char *removals(uint64_t *ret_names)
 
 static struct wire_list pages(struct asked **ret_asked)
 {
-    struct msg_record_list_answer answer;
+    struct msg_record_list_response answer;
     *ret_asked = ask(k.c, MSG_record_list, &(struct msg_record_list){.kind = RECORD_HISTORY});
     ck_ok(asked_wait(*ret_asked));
-    ck_ok(msg_record_list_answer_decode((*ret_asked)->body, (*ret_asked)->n, &answer));
+    ck_ok(msg_record_list_response_decode((*ret_asked)->body, (*ret_asked)->n, &answer));
     return answer.records;
 }
 

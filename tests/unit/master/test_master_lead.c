@@ -3,10 +3,10 @@
 #include "tests/unit/master/master_test.h"
 
 /* The body of an answer that says who leads. */
-static struct msg_leader_answer leader_in(struct asked *a)
+static struct msg_leader_response leader_in(struct asked *a)
 {
-    struct msg_leader_answer answer;
-    ck_assert_int_eq(msg_leader_answer_decode(a->body, a->n, &answer), 0);
+    struct msg_leader_response answer;
+    ck_assert_int_eq(msg_leader_response_decode(a->body, a->n, &answer), 0);
     return answer;
 }
 
@@ -31,7 +31,7 @@ TEST(lead_is_told_to_who_asks_the_wrong_master)
     wrong[2] = ask(k.c, MSG_session_renew, &(struct msg_session_renew){.session = k.c->session}); /* the master's own */
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(asked_wait(wrong[i]), -CV_NOT_LEADER);
-        struct msg_leader_answer l = leader_in(wrong[i]);
+        struct msg_leader_response l = leader_in(wrong[i]);
         ck_assert(text_equal(l.address, TEXT("there:2")));
         ck_assert_uint_eq(l.node, 2);
         ck_assert_uint_eq(l.term, 2);

@@ -41,19 +41,19 @@ static void add(struct master_workers *w, uint64_t id, const char *address, uint
                                     .host = TEXT("h"),
                                     .version = TEXT("1"),
                                     .dirs = one_dir(&dirs, capacity, 0, "")};
-    struct msg_worker_register_answer a;
+    struct msg_worker_register_response a;
     ck_assert_int_eq(master_workers_register(w, &m, now_ns, &a), 0);
     ck_assert_uint_eq(a.heartbeat_ms, 1000);
     buf_fini(&dirs);
 }
 
-static struct msg_worker_heartbeat_answer beat(struct master_workers *w, uint64_t id, uint64_t dropped, uint64_t dirty,
-                                               uint64_t now_ns, struct buf *texts)
+static struct msg_worker_heartbeat_response beat(struct master_workers *w, uint64_t id, uint64_t dropped,
+                                                 uint64_t dirty, uint64_t now_ns, struct buf *texts)
 {
     struct buf dirs = {0};
     struct msg_worker_heartbeat m = {
         .worker = id, .dirs = one_dir(&dirs, 100 * GIB, 10 * GIB, ""), .dropped = dropped, .dirty_bytes = dirty};
-    struct msg_worker_heartbeat_answer a;
+    struct msg_worker_heartbeat_response a;
     texts->n = 0;
     ck_assert_int_eq(master_workers_heartbeat(w, &m, now_ns, &a, texts), 0);
     buf_fini(&dirs);
@@ -62,7 +62,7 @@ static struct msg_worker_heartbeat_answer beat(struct master_workers *w, uint64_
 
 static struct rec_worker row_of(struct master_workers *w, uint64_t id, uint64_t now_ns, struct buf *texts)
 {
-    struct msg_workers_answer a;
+    struct msg_workers_response a;
     texts->n = 0;
     ck_assert_int_eq(master_workers_map(w, &(struct msg_workers){0}, now_ns, &a, texts), 0);
     rec_for_each (worker, e, &a.workers)
@@ -75,7 +75,7 @@ TEST(workers_register_live_and_fall_silent)
 {
     struct master_workers *w = workers_new();
     struct buf texts = {0};
-    struct msg_worker_heartbeat_answer b = beat(w, 5, 0, 0, SECOND, &texts);
+    struct msg_worker_heartbeat_response b = beat(w, 5, 0, 0, SECOND, &texts);
     ck_assert_uint_eq(b.register_again, 1); /* nobody knows it */
     add(w, 5, "a:1", 100 * GIB, SECOND);
     add(w, 5, "a:2", 100 * GIB, SECOND); /* it moved */
@@ -105,7 +105,7 @@ TEST(workers_map_is_only_told_to_who_has_another)
 {
     struct master_workers *w = workers_new();
     struct buf texts = {0};
-    struct msg_workers_answer a;
+    struct msg_workers_response a;
     for (uint64_t id = 9; id > 0; id--)
         add(w, id, "a:1", GIB, SECOND);
     uint64_t version = master_workers_version(w, SECOND);
@@ -162,7 +162,7 @@ TEST(workers_of_a_new_leader_keep_their_place_until_found_silent)
     master_workers_free(w);
 }
 
-static uint64_t nth_sequence(const struct msg_worker_heartbeat_answer *b, uint32_t n)
+static uint64_t nth_sequence(const struct msg_worker_heartbeat_response *b, uint32_t n)
 {
     rec_for_each (worker_drop, d, &b->drops)
         if (n-- == 0)
@@ -174,7 +174,7 @@ static uint32_t workers_sent(struct master_workers *w, uint8_t *digests, uint64_
 {
     struct buf texts cleanup(buf_fini) = {0};
     const struct msg_workers known = {.digests = {(char *)digests, WORKER_MAP_DIGEST_BYTES}};
-    struct msg_workers_answer a;
+    struct msg_workers_response a;
     ck_assert_int_eq(master_workers_map(w, &known, now_ns, &a, &texts), 0);
     rec_for_each (worker, e, &a.workers)
         ck_assert(!(a.omitted >> worker_map_part(e.worker) & 1));
@@ -214,7 +214,7 @@ TEST(workers_are_told_what_to_drop_until_they_did)
     add(w, 5, "a:1", GIB, SECOND);
     for (uint64_t i = 0; i < 200; i++)
         master_workers_drop(w, 1000 + i, i, 2 * i);
-    struct msg_worker_heartbeat_answer b = beat(w, 5, 0, 0, SECOND, &texts);
+    struct msg_worker_heartbeat_response b = beat(w, 5, 0, 0, SECOND, &texts);
     ck_assert_uint_eq(b.drops.count, 200);
     uint64_t first = nth_sequence(&b, 0), i = 0;
     rec_for_each (worker_drop, d, &b.drops) {
@@ -246,7 +246,7 @@ TEST(workers_queue_of_drops_is_bounded)
     master_workers_get_stats(w, SECOND, &s);
     ck_assert_uint_eq(s.drops_waiting, bound(master_drops));
     ck_assert_uint_eq(s.drops_lost, 100);
-    struct msg_worker_heartbeat_answer b = beat(w, 5, 0, 0, SECOND, &texts);
+    struct msg_worker_heartbeat_response b = beat(w, 5, 0, 0, SECOND, &texts);
     ck_assert_uint_eq(b.drops.count, MASTER_DROPS_TOLD);
     struct wire_list rest = b.drops;
     struct rec_worker_drop first;
@@ -292,7 +292,7 @@ TEST(a_nearly_full_worker_is_the_last_choice_for_blocks_and_repairs)
     master_workers_free(w);
 }
 
-TEST(workers_are_chosen_near_first_and_only_when_they_answer)
+TEST(workers_are_chosen_near_first_and_only_when_they_response)
 {
     struct master_workers *w = workers_new();
     struct buf texts = {0};
@@ -330,7 +330,7 @@ TEST(workers_refuse_what_cannot_be_a_registration)
     struct master_workers *w = workers_new();
     char large[400];
     memset(large, 'x', sizeof(large));
-    struct msg_worker_register_answer a;
+    struct msg_worker_register_response a;
     struct msg_worker_register m = {.worker = 1};
     ck_assert_int_eq(master_workers_register(w, &m, SECOND, &a), -EINVAL);
     m = (struct msg_worker_register){.worker = 0, .address = TEXT("a:1")};
@@ -381,7 +381,7 @@ TEST(a_worker_whose_clock_is_ahead_does_not_delete_expired_files)
 {
     struct master_workers *w = workers_new();
     struct buf texts = {0}, dirs = {0};
-    struct msg_worker_heartbeat_answer a;
+    struct msg_worker_heartbeat_response a;
     add(w, 1, "a:1", 100 * GIB, SECOND);
     add(w, 2, "b:1", 100 * GIB, SECOND);
     ck_assert(beat(w, 1, 0, 0, 2 * SECOND, &texts).expires);
@@ -400,7 +400,7 @@ TEST(workers_that_have_not_asked_about_what_they_hold_are_waited_for_unless_they
 {
     struct master_workers *w = workers_new();
     struct buf texts = {0}, dirs = {0};
-    struct msg_worker_heartbeat_answer a;
+    struct msg_worker_heartbeat_response a;
     add(w, 1, "a:1", 100 * GIB, SECOND);
     ck_assert(!master_workers_checked(w, 1, 2));
     ck_assert(master_workers_checked(w, 2, 2)); /* not known */

@@ -160,7 +160,7 @@ static void do_make(struct play *p)
     uint64_t parent = any_dir(p), rdev = 0;
     const char *name = any_name(p), *target = NULL;
     uint32_t kind = below(p, 8), mode = any_mode(p);
-    const union meta_answer *a = &p->g.q.answer;
+    const union meta_response *a = &p->g.q.response;
     const struct rec_attr *attr, *dir;
     int r, e;
     if (kind < 3) {
@@ -197,7 +197,7 @@ static void do_link(struct play *p)
     int r = SEND(&p->g, link, .inode = id, .parent = parent, .name = text_of(name));
     same(p, "link", r, m_link(&p->now, &p->caller, id, parent, name));
     if (r == 0)
-        attr_equals(p, &p->g.q.answer.link.attr, id);
+        attr_equals(p, &p->g.q.response.link.attr, id);
 }
 
 static void do_remove(struct play *p)
@@ -205,7 +205,7 @@ static void do_remove(struct play *p)
     uint64_t parent = any_dir(p);
     const char *name = any_name(p);
     bool dir = below(p, 2);
-    const union meta_answer *a = &p->g.q.answer;
+    const union meta_response *a = &p->g.q.response;
     int r = dir ? SEND(&p->g, rmdir, .parent = parent, .name = text_of(name))
                 : SEND(&p->g, unlink, .parent = parent, .name = text_of(name));
     same(p, dir ? "rmdir" : "unlink", r, m_remove(&p->now, &p->caller, parent, name, dir, is_held, p));
@@ -223,7 +223,7 @@ static void do_rename(struct play *p)
     strcpy(name, any_name(p)); /* any_name() gives static storage */
     const char *new_name = any_name(p);
     uint32_t flags = below(p, 4) ? 0 : below(p, 4);
-    const struct msg_rename_answer *a = &p->g.q.answer.rename;
+    const struct msg_rename_response *a = &p->g.q.response.rename;
     int r = SEND(&p->g, rename, .parent = parent, .name = text_of(name), .new_parent = new_parent,
                  .new_name = text_of(new_name), .flags = flags);
     same(p, "rename", r, m_rename(&p->now, &p->caller, parent, name, new_parent, new_name, flags, is_held, p));
@@ -263,7 +263,7 @@ static void do_setattr(struct play *p)
         by_handle |= writable && p->held[i].handle == handle;
     same(p, "setattr", r, m_setattr(&p->now, &p->caller, id, valid, mode, uid, gid, size, by_handle));
     if (r == 0)
-        attr_equals(p, &p->g.q.answer.setattr.attr, id);
+        attr_equals(p, &p->g.q.response.setattr.attr, id);
 }
 
 static void do_xattr(struct play *p)
@@ -303,15 +303,15 @@ static void do_open(struct play *p)
         int r = SEND(&p->g, open, .inode = id, .flags = flags);
         same(p, "open", r, m_open(&p->now, &p->caller, id, flags, false));
         if (r == 0) {
-            attr_equals(p, &p->g.q.answer.open.attr, id);
-            hold(p, p->g.q.answer.open.handle, id, flags);
+            attr_equals(p, &p->g.q.response.open.attr, id);
+            hold(p, p->g.q.response.open.handle, id, flags);
         }
         return;
     }
     uint64_t parent = any_dir(p), id = 0;
     const char *name = any_name(p);
     uint32_t mode = any_mode(p);
-    const struct msg_create_answer *a = &p->g.q.answer.create;
+    const struct msg_create_response *a = &p->g.q.response.create;
     if (below(p, 3) == 0)
         flags |= O_EXCL;
     int r = SEND(&p->g, create, .parent = parent, .name = text_of(name), .mode = mode, .umask = 022, .flags = flags);
@@ -359,7 +359,7 @@ static void do_grant(struct play *p, const struct held *h)
     same(p, "write_grant", r, still_writes(p, h) ? 0 : -EBADF);
     if (r < 0)
         return;
-    const struct rec_layout *l = &p->g.q.answer.write_grant.layout;
+    const struct rec_layout *l = &p->g.q.response.write_grant.layout;
     uint64_t top = 0;
     for (int i = 0; i < M_BLOCKS; i++)
         top = max(top, n->blocks[i].epoch);
@@ -447,7 +447,7 @@ static void do_content(struct play *p)
 static void compare_layout(struct play *p, struct rig *g, struct m_node *n)
 {
     same(p, "layout", SEND(g, layout, .inode = n->id), 0);
-    const struct rec_layout *l = &g->q.answer.layout.layout;
+    const struct rec_layout *l = &g->q.response.layout.layout;
     uint32_t seen = 0, there = 0;
     EXPECT(p, l->inline_data.n == n->inlined && (!n->inlined || l->inline_data.p[n->inlined - 1] == n->fill),
            "inline data of %lu\n", (unsigned long)n->id);
@@ -469,7 +469,7 @@ static void do_look(struct play *p)
     int r = look(&p->g, parent, name);
     same(p, "lookup", r, m_lookup(&p->now, &p->caller, parent, name, &id));
     if (r == 0)
-        attr_equals(p, &p->g.q.answer.lookup.attr, id);
+        attr_equals(p, &p->g.q.response.lookup.attr, id);
 }
 
 /* The same request again: the same outcome, and nothing happens. */
@@ -502,12 +502,12 @@ static void compare_xattrs(struct play *p, struct rig *g, struct m_node *n)
     uint32_t bytes = 0;
     for (int i = 0; i < n->xattr_count; i++)
         bytes += (uint32_t)strlen(n->xattrs[i].name) + 1;
-    EXPECT(p, g->q.answer.listxattr.names.n == bytes, "xattr names of %lu: %u bytes, should be %u\n",
-           (unsigned long)n->id, g->q.answer.listxattr.names.n, bytes);
+    EXPECT(p, g->q.response.listxattr.names.n == bytes, "xattr names of %lu: %u bytes, should be %u\n",
+           (unsigned long)n->id, g->q.response.listxattr.names.n, bytes);
     for (int i = 0; i < n->xattr_count; i++) {
         const struct m_xattr *x = &n->xattrs[i];
         same(p, "getxattr", SEND(g, getxattr, .inode = n->id, .name = text_of(x->name)), 0);
-        struct text v = g->q.answer.getxattr.value;
+        struct text v = g->q.response.getxattr.value;
         EXPECT(p, v.n == x->value_n && (v.n == 0 || memcmp(v.p, x->value, v.n) == 0), "value of %s\n", x->name);
     }
 }
@@ -524,7 +524,7 @@ static void compare_directory(struct play *p, struct rig *g, struct m_node *n)
              SEND(g, readdir, .inode = n->id, .after = text_of(after), .max_entries = page,
                   .flags = below(p, 4) ? READDIR_ATTR : 0),
              0);
-        const struct msg_readdir_answer *a = &g->q.answer.readdir;
+        const struct msg_readdir_response *a = &g->q.response.readdir;
         end = a->end;
         rec_for_each (dir_entry, e, &a->entries) {
             EXPECT(p,
@@ -551,12 +551,12 @@ static void compare_all(struct play *p, struct rig *g)
         if (n->nlink == 0 && !is_held(p, n->id))
             continue; /* purged or not */
         same(p, "getattr", SEND(g, getattr, .inode = n->id), 0);
-        attr_equals(p, &g->q.answer.getattr.attr, n->id);
+        attr_equals(p, &g->q.response.getattr.attr, n->id);
         if (S_ISDIR(n->mode))
             compare_directory(p, g, n);
         if (S_ISLNK(n->mode)) {
             same(p, "readlink", SEND(g, readlink, .inode = n->id), 0);
-            EXPECT(p, text_equal(g->q.answer.readlink.target, text_of(n->target)), "target\n");
+            EXPECT(p, text_equal(g->q.response.readlink.target, text_of(n->target)), "target\n");
         }
         if (S_ISREG(n->mode))
             compare_layout(p, g, n);

@@ -331,7 +331,7 @@ static void UNUSED rig_flush(struct rig *g)
 static void rig_open_session(struct rig *g, uint32_t slots)
 {
     ck_assert_int_eq(SEND(g, session_open, .host = TEXT("host"), .program = TEXT("test"), .slots = slots), 0);
-    g->head = (struct rec_op_head){.session = g->q.answer.session_open.session};
+    g->head = (struct rec_op_head){.session = g->q.response.session_open.session};
     g->sequence = 1;
     rig_commit(g);
 }
@@ -415,14 +415,14 @@ static void rig_fini(struct rig *g)
 static uint64_t UNUSED make_dir(struct rig *g, uint64_t parent, const char *name)
 {
     ck_assert_int_eq(SEND(g, mkdir, .parent = parent, .name = text_of(name), .mode = 0755), 0);
-    return g->q.answer.mkdir.attr.inode;
+    return g->q.response.mkdir.attr.inode;
 }
 
 /* Created and closed. */
 static uint64_t UNUSED make_file(struct rig *g, uint64_t parent, const char *name)
 {
     ck_assert_int_eq(SEND(g, mknod, .parent = parent, .name = text_of(name), .mode = S_IFREG | 0644), 0);
-    return g->q.answer.mknod.attr.inode;
+    return g->q.response.mknod.attr.inode;
 }
 
 static int UNUSED look(struct rig *g, uint64_t parent, const char *name)

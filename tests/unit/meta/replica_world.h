@@ -204,7 +204,7 @@ static struct meta_extent row_of(struct world *w, uint32_t k)
 {
     struct meta_extent row = {0};
     ck_ok(SEND(&w->rig, layout, .inode = w->inode));
-    rec_for_each (extent, e, &w->rig.q.answer.layout.layout.extents) {
+    rec_for_each (extent, e, &w->rig.q.response.layout.layout.extents) {
         if (e.block != k)
             continue;
         row = (struct meta_extent){.version = e.version,
@@ -309,7 +309,7 @@ static int answer_sums(struct world *w, uint64_t id, const struct msg_block_sums
     worker_sync(w, id, 0, false);
     put_le64(sum, i->torn || i->length < m->block.valid_length ? SUM_DAMAGED
                                                                : hash_bytes(0, i->bytes, m->block.valid_length));
-    return msg_block_sums_answer_encode(&(struct msg_block_sums_answer){{(char *)sum, r ? 0 : 8}, r < 0}, answer);
+    return msg_block_sums_response_encode(&(struct msg_block_sums_response){{(char *)sum, r ? 0 : 8}, r < 0}, answer);
 }
 
 /* What a copy asks. Its reads and writes cover the whole block. */
@@ -331,7 +331,7 @@ static int worker_answer(struct world *w, uint64_t id, uint16_t type, const void
     ck_assert_uint_eq(type, MSG_block_write);
     *i = (struct image){.version = i->version, .length = max(i->length, n)};
     memcpy(i->bytes, data, n);
-    return msg_block_write_answer_encode(&(struct msg_block_write_answer){.boot = k->boot}, answer);
+    return msg_block_write_response_encode(&(struct msg_block_write_response){.boot = k->boot}, answer);
 }
 
 static void report(struct world *w, uint64_t id, uint32_t block, enum replica_cause cause)

@@ -20,8 +20,8 @@ static int attachment_at(uint64_t parent, const char *name, uint8_t mode, uint32
 static uint64_t attached(const char *name, uint8_t mode, uint32_t flags, uint32_t *attachment)
 {
     ck_assert_int_eq(attachment_at(META_ROOT, name, mode, flags), 0);
-    *attachment = g.q.answer.attachment_add.attachment;
-    return g.q.answer.attachment_add.attr.inode;
+    *attachment = g.q.response.attachment_add.attachment;
+    return g.q.response.attachment_add.attr.inode;
 }
 
 /* As if it had been listed. */
@@ -85,10 +85,10 @@ TEST(meta_attachment_row_stands_in_every_list_once_it_is_committed)
     rig_init(&g, NULL);
     uint64_t before = meta_attachments_version(g.m);
     uint64_t dir = attached("m", ATTACHMENT_CACHE, ATTACHMENT_WRITABLE, &id);
-    ck_assert_uint_eq(g.q.answer.attachment_add.attr.flags & INODE_LISTING_UNKNOWN, INODE_LISTING_UNKNOWN);
+    ck_assert_uint_eq(g.q.response.attachment_add.attr.flags & INODE_LISTING_UNKNOWN, INODE_LISTING_UNKNOWN);
     ck_assert_int_eq(SEND(&g, attachment_list, .head = {0}), 0);
-    ck_assert(g.q.answer.attachment_list.attachments.count == 1 && g.q.depends > 0);
-    rec_for_each (attachment, m, &g.q.answer.attachment_list.attachments) {
+    ck_assert(g.q.response.attachment_list.attachments.count == 1 && g.q.depends > 0);
+    rec_for_each (attachment, m, &g.q.response.attachment_list.attachments) {
         ck_assert(m.attachment == id && m.inode == dir && m.params.count == 2 && text_equal(m.path, TEXT("/m")));
         rec_for_each (attachment_param, p, &m.params)
             ck_assert(p.name.n == 8 || text_equal(p.value, TEXT("s")));
@@ -112,10 +112,10 @@ TEST(meta_attachment_row_stands_in_every_list_once_it_is_committed)
     ck_assert_uint_gt(second, id);
     uint64_t number = meta_batch_now(g.m).number;
     ck_assert_int_eq(SEND(&g, attachment_list, .head = {0}), 0);
-    ck_assert_uint_eq(g.q.answer.attachment_list.attachments.count, 2);
+    ck_assert_uint_eq(g.q.response.attachment_list.attachments.count, 2);
     meta_batch_undo(g.m, number);
     ck_assert_int_eq(SEND(&g, attachment_list, .head = {0}), 0);
-    ck_assert_uint_eq(g.q.answer.attachment_list.attachments.count, 1);
+    ck_assert_uint_eq(g.q.response.attachment_list.attachments.count, 1);
     rig_fini(&g);
 }
 
@@ -125,10 +125,10 @@ TEST(meta_attachment_point_that_is_made_belongs_to_whom_the_directory_does)
     uint64_t d = make_dir(&g, META_ROOT, "d");
     ck_assert_int_eq(SEND(&g, setattr, .inode = d, .valid = SETATTR_UID | SETATTR_GID, .uid = 7, .gid = 8), 0);
     ck_assert_int_eq(attachment_at(d, "m", ATTACHMENT_SCRATCH, 0), 0);
-    const struct rec_attr *attr = &g.q.answer.attachment_add.attr;
+    const struct rec_attr *attr = &g.q.response.attachment_add.attr;
     ck_assert(attr->uid == 7 && attr->gid == 8);
     ck_assert_int_eq(SEND(&g, getattr, .inode = attr->inode), 0);
-    ck_assert(g.q.answer.getattr.attr.uid == 7 && g.q.answer.getattr.attr.gid == 8);
+    ck_assert(g.q.response.getattr.attr.uid == 7 && g.q.response.getattr.attr.gid == 8);
     rig_fini(&g);
 }
 
@@ -168,8 +168,8 @@ TEST(meta_attachment_bounds_renames_and_links)
     rig_init(&g, NULL);
     uint64_t up = make_dir(&g, META_ROOT, "up");
     ck_assert_int_eq(attachment_at(up, "a", ATTACHMENT_SCRATCH, 0), 0);
-    a = g.q.answer.attachment_add.attachment;
-    uint64_t at_a = g.q.answer.attachment_add.attr.inode, at_b = attached("b", ATTACHMENT_SCRATCH, 0, &b);
+    a = g.q.response.attachment_add.attachment;
+    uint64_t at_a = g.q.response.attachment_add.attr.inode, at_b = attached("b", ATTACHMENT_SCRATCH, 0, &b);
     ck_assert_uint_ne(a, b);
     uint64_t f = make_file(&g, at_a, "f"), d = make_dir(&g, at_a, "d");
 #define MOVE(p, n, np, nn)                                                                                             \
@@ -221,14 +221,14 @@ TEST(meta_attachment_read_only_refuses_content_and_names)
     ck_assert_int_eq(SEND(&g, create, .parent = dir, .name = TEXT("n"), .flags = O_RDONLY), e);
     ck_assert_int_eq(SEND(&g, create, .parent = dir, .name = TEXT("f"), .flags = O_RDWR), e);
     ck_assert_int_eq(SEND(&g, create, .parent = dir, .name = TEXT("f"), .flags = O_RDONLY), 0);
-    uint64_t handle = g.q.answer.create.handle;
-    ck_assert_uint_eq(g.q.answer.create.layout.flags & LAYOUT_READ_ONLY, LAYOUT_READ_ONLY);
+    uint64_t handle = g.q.response.create.handle;
+    ck_assert_uint_eq(g.q.response.create.layout.flags & LAYOUT_READ_ONLY, LAYOUT_READ_ONLY);
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_WRONLY), e);
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDONLY | O_TRUNC), e);
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDONLY), 0);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 1), e);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_MODE, .mode = 0600), 0);
-    ck_assert_uint_eq(g.q.answer.setattr.attr.flags & INODE_LOCAL_ATTRS, INODE_LOCAL_ATTRS);
+    ck_assert_uint_eq(g.q.response.setattr.attr.flags & INODE_LOCAL_ATTRS, INODE_LOCAL_ATTRS);
     ck_assert_int_eq(SEND(&g, access, .inode = f, .mask = 2), e);
     ck_assert_int_eq(SEND(&g, access, .inode = f, .mask = 4), 0);
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f, .handle = handle, .count = 1), e);
@@ -289,11 +289,11 @@ TEST(meta_attachment_written_to_needs_force_to_go)
     rig_commit(&g);
     uint64_t number = meta_batch_now(g.m).number;
     ck_assert_int_eq(SEND(&g, create, .parent = dir, .name = TEXT("f"), .mode = 0644, .flags = O_RDWR), 0);
-    uint64_t f = g.q.answer.create.attr.inode, h = g.q.answer.create.handle;
+    uint64_t f = g.q.response.create.attr.inode, h = g.q.response.create.handle;
     ck_assert_int_eq(SEND(&g, write_commit, .inode = f, .handle = h, .valid = COMMIT_INLINE | COMMIT_CLOSE,
                           .inline_data = TEXT("x")),
                      0);
-    ck_assert_uint_eq(g.q.answer.write_commit.attr.flags & INODE_DIRTY, INODE_DIRTY);
+    ck_assert_uint_eq(g.q.response.write_commit.attr.flags & INODE_DIRTY, INODE_DIRTY);
     ck_assert_int_eq(SEND(&g, attachment_remove, .attachment = id), -CV_DIRTY);
     meta_batch_undo(g.m, number);
     ck_assert_int_eq(SEND(&g, attachment_remove, .attachment = id, ), 0); /* never written */
@@ -363,7 +363,7 @@ TEST(meta_attachment_detached_goes_with_all_that_is_below_in_steps)
         make_file(&g, deep, "x");
     }
     ck_assert_int_eq(SEND(&g, create, .parent = deep, .name = TEXT("open"), .mode = 0644, .flags = O_RDWR), 0);
-    uint64_t f = g.q.answer.create.attr.inode, h = g.q.answer.create.handle;
+    uint64_t f = g.q.response.create.attr.inode, h = g.q.response.create.handle;
     ck_assert_int_eq(SEND(&g, link, .inode = f, .parent = dir, .name = TEXT("second")), 0);
     rig_commit(&g);
     rig_flush(&g);

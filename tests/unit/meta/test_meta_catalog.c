@@ -36,7 +36,7 @@ static void begin_in_mode(uint8_t mode)
     ck_assert_int_eq(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
                           .uri = TEXT("s3://b"), .mode = mode),
                      0);
-    top = g.q.answer.attachment_add.attr.inode;
+    top = g.q.response.attachment_add.attr.inode;
     rig_commit(&g);
     g.as_of_ns = 1000 * NS_PER_S;
     ck_assert_int_eq(leases_init(&table, 3000, due), 0);
@@ -68,7 +68,7 @@ static uint64_t list_all(uint64_t directory, struct meta_import_name *names, uin
     ck_assert_int_eq(rig_run(&g, &g.q), 0);
     rig_commit(&g);
     ck_assert_int_eq(SEND(&g, lookup, .parent = directory, .name = names->name), 0);
-    return g.q.answer.lookup.attr.inode;
+    return g.q.response.lookup.attr.inode;
 }
 
 static uint64_t list(uint64_t directory, struct meta_import_name name)
@@ -85,8 +85,8 @@ static uint32_t entries_in_page(uint64_t inode)
 {
     const uint64_t holder = renew_session();
     ck_assert_int_eq(SEND(&g, catalog_page, .inode = inode), 0);
-    ck_assert_uint_eq(g.q.answer.catalog_page.holder, holder);
-    return g.q.answer.catalog_page.entries.count;
+    ck_assert_uint_eq(g.q.response.catalog_page.holder, holder);
+    return g.q.response.catalog_page.entries.count;
 }
 
 /* Returns the first. */
@@ -152,9 +152,9 @@ static void renew_crowd(void)
     for (unsigned i = 0; i < ASKERS; i++, crowd.requests++) {
         g.head.session = crowd.sessions[i];
         ck_assert_int_eq(SEND(&g, catalog_renew, .directories = wire_list_of(&uses, count)), 0);
-        ck_assert_uint_eq(g.q.answer.catalog_renew.holder, crowd.holders[i]);
+        ck_assert_uint_eq(g.q.response.catalog_renew.holder, crowd.holders[i]);
     }
-    client_catalog_put_renewal(crowd.catalog, &g.q.answer.catalog_renew, g.as_of_ns);
+    client_catalog_put_renewal(crowd.catalog, &g.q.response.catalog_renew, g.as_of_ns);
     client_catalog_end_renewal(crowd.catalog, g.as_of_ns);
     if (g.q.catalog_uses.n)
         list_crowd_again();
@@ -177,7 +177,7 @@ static uint64_t read_in_crowd(unsigned files_a_second)
         for (uint64_t page = top / CATALOG_PAGE_INODES; i < ASKERS && page <= last / CATALOG_PAGE_INODES; page++) {
             const uint64_t inode = max(top, page * CATALOG_PAGE_INODES);
             entries_in_page(inode);
-            client_catalog_put_page(crowd.catalog, inode, &g.q.answer.catalog_page, g.as_of_ns);
+            client_catalog_put_page(crowd.catalog, inode, &g.q.response.catalog_page, g.as_of_ns);
         }
     }
     for (unsigned n = 0; n < 120 * files_a_second; n++, g.as_of_ns += NS_PER_S / files_a_second) {
@@ -185,7 +185,7 @@ static uint64_t read_in_crowd(unsigned files_a_second)
         bool renews;
         for (unsigned i = 0; n % files_a_second == 0 && i < MOUNTS; i++)
             lost += leases_renew(&table, crowd.sessions[i], LISTENS_LEASES, &table, g.as_of_ns) != crowd.holders[i];
-        misses += !client_catalog_answer(crowd.catalog, &q, g.as_of_ns, UINT64_MAX, &renews);
+        misses += !client_catalog_serve(crowd.catalog, &q, g.as_of_ns, UINT64_MAX, &renews);
         if (renews)
             renew_crowd();
     }
@@ -211,7 +211,7 @@ TEST(a_page_from_the_database_has_only_names_that_the_caller_may_list)
     rig_crash(&g, g.committed);
     meta_on_leases(g.m, &(struct meta_lease_lock){lock, unlock});
     ck_assert_uint_eq(entries_in_page(file), 2);
-    ck_assert_uint_eq(g.q.answer.catalog_page.directories.count, 0); /* a new leader has listed nothing */
+    ck_assert_uint_eq(g.q.response.catalog_page.directories.count, 0); /* a new leader has listed nothing */
     g.head.uid = g.head.gid = 1234;
     ck_assert_uint_eq(entries_in_page(file), 1);
     ck_assert_int_eq(SEND(&g, catalog_page, .inode = META_ROOT), -EINVAL);
@@ -228,7 +228,7 @@ TEST(a_replaced_file_stays_for_its_readers_as_long_as_a_silent_session)
     ck_assert_int_eq(SEND(&g, open, .inode = file), -ESTALE);
     g.head.flags = OP_WAS_OPEN;
     ck_assert_int_eq(SEND(&g, open, .inode = file), 0);
-    const uint64_t handle = g.q.answer.open.handle;
+    const uint64_t handle = g.q.response.open.handle;
     ck_assert_int_eq(SEND(&g, close, .inode = file, .handle = handle), 0);
     for (unsigned minutes = 1; minutes <= 2; minutes++) {
         g.wall_ns += 60 * NS_PER_S;
@@ -245,7 +245,7 @@ static uint64_t begin_removal(void)
     begin_in_mode(ATTACHMENT_FS);
     const uint64_t file = list_file(top, 1);
     ck_assert_uint_eq(entries_in_page(file), 1);
-    ck_assert_uint_eq(g.q.answer.catalog_page.recalled, 0);
+    ck_assert_uint_eq(g.q.response.catalog_page.recalled, 0);
     g.head.flags = OP_NO_TRASH;
     ck_assert_int_eq(SEND(&g, unlink, .parent = top, .name = TEXT("f")), -CV_OWNED);
     return file;
@@ -282,10 +282,10 @@ TEST(a_recalled_group_comes_back_after_a_rest)
     const uint64_t file = begin_removal();
     answer_recall();
     entries_in_page(file);
-    ck_assert_uint_eq(g.q.answer.catalog_page.recalled, catalog_group_bit(file));
+    ck_assert_uint_eq(g.q.response.catalog_page.recalled, catalog_group_bit(file));
     g.as_of_ns += LEASE_TERM_MS * NS_PER_MS;
     entries_in_page(file);
-    ck_assert_uint_eq(g.q.answer.catalog_page.recalled, 0);
+    ck_assert_uint_eq(g.q.response.catalog_page.recalled, 0);
     ck_assert(list_empty(&table.recalls));
     end();
 }
@@ -305,7 +305,7 @@ static bool covers(uint32_t uid, uint32_t group, uint64_t subtree, uint64_t aske
     g.q.rights = (struct meta_rights){.holder = HOLDER_USER(uid), .subtree = subtree};
     g.q.caller = (struct meta_caller){.uid = uid, .gid = uid, .groups = groups, .group_count = 1};
     ck_assert_int_eq(rig_run(&g, &g.q), 0);
-    const struct text bits = g.q.answer.capability.readable;
+    const struct text bits = g.q.response.capability.readable;
     return bits.n && (uint8_t)bits.p[other % CAPABILITY_SPAN / 8] >> other % 8 & 1;
 }
 
@@ -357,7 +357,7 @@ TEST(a_full_table_of_rights_starts_again_once_and_then_names_its_option)
     entries_in_page(file);
     for (uint32_t uid = 1; uid < 9; uid++) {
         ck_assert_int_eq(covers(uid, uid, 0, file, file), uid != 3 && uid < 6);
-        ck_assert(g.q.answer.capability.rights.p[0] & FILE_READ);
+        ck_assert(g.q.response.capability.rights.p[0] & FILE_READ);
         ck_assert_uint_eq(warnings, uid >= 6);
     }
     end();
@@ -371,7 +371,7 @@ static struct catalog_state state_of(const char *path)
     g.head.flags = OP_FOR_TICKET;
     ck_assert_int_eq(SEND(&g, walk, .start = META_ROOT, .path = text_of(path)), 0);
     g.head.flags = 0;
-    const struct catalog_state s = catalog_state_decode(g.q.answer.walk.target.p, g.q.answer.walk.target.n);
+    const struct catalog_state s = catalog_state_decode(g.q.response.walk.target.p, g.q.response.walk.target.n);
     ck_assert(s.attachment_state && s.directory_state);
     return s;
 }
@@ -406,7 +406,7 @@ static struct catalog_state renewed(const char *path)
     renew_session();
     ck_assert_int_eq(SEND(&g, catalog_renew, .paths = wire_list_of(&paths, 2)), 0);
     struct catalog_state s = {0};
-    rec_for_each (catalog_path_state, e, &g.q.answer.catalog_renew.states) {
+    rec_for_each (catalog_path_state, e, &g.q.response.catalog_renew.states) {
         ck_assert_uint_eq(e.index, 1);
         s = catalog_state_decode(e.state.p, e.state.n);
     }
@@ -454,7 +454,7 @@ TEST(a_listing_that_only_finds_and_confirms_names_outdates_no_entry)
     import_alone((struct meta_import_name){.name = TEXT("f"), .size = 1, .unchecked = true});
     ck_assert_uint_eq(entries_in_page(top), 0);
     ck_assert_int_eq(SEND(&g, catalog_page, .inode = top, .flags = CATALOG_UNCHECKED), 0);
-    ck_assert_uint_eq(g.q.answer.catalog_page.entries.count, 1);
+    ck_assert_uint_eq(g.q.response.catalog_page.entries.count, 1);
     ck_assert_uint_eq(import_alone((struct meta_import_name){.name = TEXT("e"), .size = 1}), 0);
     ck_assert_uint_eq(import_alone((struct meta_import_name){.name = TEXT("f"), .size = 1}), 0);
     ck_assert_uint_eq(entries_in_page(top), 2);

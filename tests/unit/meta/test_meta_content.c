@@ -58,13 +58,13 @@ struct file {
 static struct file create(const char *name)
 {
     ck_assert_int_eq(SEND(&g, create, .parent = META_ROOT, .name = text_of(name), .mode = 0644, .flags = O_RDWR), 0);
-    return (struct file){g.q.answer.create.attr.inode, g.q.answer.create.handle};
+    return (struct file){g.q.response.create.attr.inode, g.q.response.create.handle};
 }
 
 static uint64_t reopen(uint64_t inode, uint32_t flags)
 {
     ck_assert_int_eq(SEND(&g, open, .inode = inode, .flags = flags), 0);
-    return g.q.answer.open.handle;
+    return g.q.response.open.handle;
 }
 
 static struct rec_extent nth(const struct wire_list *list, uint32_t n)
@@ -78,8 +78,8 @@ static struct rec_extent nth(const struct wire_list *list, uint32_t n)
 static struct rec_extent granted(struct file f, uint32_t block)
 {
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f.inode, .handle = f.handle, .first_block = block, .count = 1), 0);
-    ck_assert_uint_eq(g.q.answer.write_grant.layout.extents.count, 1);
-    struct rec_extent e = nth(&g.q.answer.write_grant.layout.extents, 0);
+    ck_assert_uint_eq(g.q.response.write_grant.layout.extents.count, 1);
+    struct rec_extent e = nth(&g.q.response.write_grant.layout.extents, 0);
     ck_assert_uint_eq(e.block, block);
     return e;
 }
@@ -102,7 +102,7 @@ static int commit(struct file f, const struct rec_extent *e, uint32_t length, ui
 static const struct rec_layout *layout(uint64_t inode, uint32_t first, uint32_t count)
 {
     ck_assert_int_eq(SEND(&g, layout, .inode = inode, .first_block = first, .count = count), 0);
-    return &g.q.answer.layout.layout;
+    return &g.q.response.layout.layout;
 }
 
 static int truncate_to(struct file f, uint64_t size)
@@ -122,10 +122,10 @@ TEST(meta_content_grant_makes_rows_that_a_layout_shows)
 {
     start();
     struct file f = create("f");
-    ck_assert_uint_eq(g.q.answer.create.layout.block_shift, 12);
-    ck_assert_uint_eq(g.q.answer.create.layout.replicas, 2);
+    ck_assert_uint_eq(g.q.response.create.layout.block_shift, 12);
+    ck_assert_uint_eq(g.q.response.create.layout.replicas, 2);
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f.inode, .handle = f.handle, .count = 3, .near = 77), 0);
-    const struct rec_layout *l = &g.q.answer.write_grant.layout;
+    const struct rec_layout *l = &g.q.response.write_grant.layout;
     ck_assert_uint_eq(l->extents.count, 3);
     for (uint32_t i = 0; i < 3; i++) {
         struct rec_extent e = nth(&l->extents, i);
@@ -134,14 +134,14 @@ TEST(meta_content_grant_makes_rows_that_a_layout_shows)
     }
     struct rec_extent e = nth(&l->extents, 1);
     ck_assert_int_eq(commit(f, &e, 100, BLOCK + 100), 0);
-    ck_assert_uint_eq(g.q.answer.write_commit.attr.size, BLOCK + 100);
+    ck_assert_uint_eq(g.q.response.write_commit.attr.size, BLOCK + 100);
     settle();
     l = layout(f.inode, 0, 0);
     ck_assert(l->extents.count == 3 && l->next_block == 0 && nth(&l->extents, 1).valid_length == 100);
     l = layout(f.inode, 1, 1);
     ck_assert(l->extents.count == 1 && l->next_block == 2 && nth(&l->extents, 0).block == 1);
     ck_assert_int_eq(SEND(&g, open, .inode = f.inode, .flags = O_RDONLY), 0);
-    ck_assert_uint_eq(g.q.answer.open.layout.extents.count, 3);
+    ck_assert_uint_eq(g.q.response.open.layout.extents.count, 3);
     rig_fini(&g);
 }
 
@@ -203,7 +203,7 @@ static struct rec_extent granted_avoiding(struct file f, uint32_t block, uint64_
 {
     ck_ok(SEND(&g, write_grant, .inode = f.inode, .handle = f.handle, .first_block = block, .count = 1, .near = worker,
                .avoid = worker));
-    return nth(&g.q.answer.write_grant.layout.extents, 0);
+    return nth(&g.q.response.write_grant.layout.extents, 0);
 }
 
 static bool is_held_by(struct rec_extent e, uint64_t first, uint64_t second)
@@ -222,7 +222,7 @@ TEST(meta_content_grant_moves_a_block_only_while_it_is_empty_and_others_take_it)
     ck_assert_uint_eq(granted_avoiding(f, 0, 902).epoch, old.epoch);
     places = 3;
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f.inode, .handle = f.handle, .count = 1, .avoid = 901), 0);
-    struct rec_extent moved = nth(&g.q.answer.write_grant.layout.extents, 0);
+    struct rec_extent moved = nth(&g.q.response.write_grant.layout.extents, 0);
     ck_assert(is_held_by(moved, 902, 903) && moved.epoch > old.epoch && moved.before == old.epoch);
     ck_assert_int_eq(commit(f, &old, 100, 100), -CV_STALE_EPOCH);
     ck_assert_int_eq(commit(f, &moved, 100, 100), 0);
@@ -237,20 +237,20 @@ TEST(meta_content_grant_to_another_session_makes_a_new_epoch_and_carries_over)
     start();
     struct file f = create("f");
     struct rec_extent a = granted(f, 0);
-    ck_assert_uint_eq(g.q.answer.write_grant.layout.flags & LAYOUT_SHARED, 0);
+    ck_assert_uint_eq(g.q.response.write_grant.layout.flags & LAYOUT_SHARED, 0);
     ck_assert_int_eq(commit(f, &a, 500, 500), 0);
     swap();
     struct file h = {f.inode, reopen(f.inode, O_RDWR)};
-    ck_assert_uint_eq(g.q.answer.open.layout.flags & LAYOUT_SHARED, LAYOUT_SHARED);
+    ck_assert_uint_eq(g.q.response.open.layout.flags & LAYOUT_SHARED, LAYOUT_SHARED);
     struct rec_extent b = granted(h, 0);
     ck_assert(a.before == 0 && b.before == a.epoch);
     ck_assert(b.epoch == 2 && b.version == 2 && b.valid_length == 500 && text_equal(b.replicas, b.replicas));
-    ck_assert_uint_eq(g.q.answer.write_grant.layout.flags & LAYOUT_SHARED, LAYOUT_SHARED);
+    ck_assert_uint_eq(g.q.response.write_grant.layout.flags & LAYOUT_SHARED, LAYOUT_SHARED);
     swap();
     ck_assert_int_eq(commit(f, &a, 600, 600), -CV_STALE_EPOCH);
     ck_assert_int_eq(commit(f, &a, 500, 500), 0); /* written over what is still there */
     ck_assert_int_eq(SEND(&g, getattr, .inode = f.inode), 0);
-    ck_assert_uint_eq(g.q.answer.getattr.attr.size, 500);
+    ck_assert_uint_eq(g.q.response.getattr.attr.size, 500);
     struct rec_extent c = granted(f, 0); /* and back */
     ck_assert(c.epoch == 3 && c.before == b.epoch);
     ck_assert_int_eq(commit(f, &c, 600, 600), 0);
@@ -290,8 +290,8 @@ TEST(meta_content_a_repeated_grant_is_answered_with_its_rows_unless_they_moved_o
     m.head.sequence = ++g.sequence;
     ck_assert_int_eq(rig_send(&g, MSG_write_grant, &m), 0);
     ck_assert_int_eq(rig_send(&g, MSG_write_grant, &m), 0);
-    ck_assert(g.q.replayed && g.q.answer.write_grant.layout.extents.count == 2);
-    ck_assert_uint_eq(nth(&g.q.answer.write_grant.layout.extents, 1).epoch, 1);
+    ck_assert(g.q.replayed && g.q.response.write_grant.layout.extents.count == 2);
+    ck_assert_uint_eq(nth(&g.q.response.write_grant.layout.extents, 1).epoch, 1);
     swap();
     granted((struct file){f.inode, reopen(f.inode, O_RDWR)}, 1);
     swap();
@@ -326,23 +326,23 @@ TEST(meta_content_small_files_are_inline_in_one_request)
     ck_assert_int_eq(SEND(&g, write_commit, .inode = f.inode, .handle = f.handle, .valid = COMMIT_INLINE | COMMIT_CLOSE,
                           .inline_data = TEXT("hello")),
                      0);
-    ck_assert_uint_eq(g.q.answer.write_commit.attr.size, 5);
+    ck_assert_uint_eq(g.q.response.write_commit.attr.size, 5);
     struct meta_stats s;
     meta_stats(g.m, &s);
     ck_assert_uint_eq(s.handles, 0);
     settle();
     f.handle = reopen(f.inode, O_RDWR);
-    ck_assert(text_equal(g.q.answer.open.layout.inline_data, TEXT("hello")));
+    ck_assert(text_equal(g.q.response.open.layout.inline_data, TEXT("hello")));
     ck_assert_int_eq(truncate_to(f, 3), 0); /* its answer says what is left: the client goes by it */
-    ck_assert(text_equal(g.q.answer.setattr.layout.inline_data, TEXT("hel")));
+    ck_assert(text_equal(g.q.response.setattr.layout.inline_data, TEXT("hel")));
     ck_assert(text_equal(layout(f.inode, 0, 0)->inline_data, TEXT("hel")));
     ck_assert_int_eq(truncate_to(f, 10), 0);
-    ck_assert(text_equal(g.q.answer.setattr.layout.inline_data, TEXT("hel")));
+    ck_assert(text_equal(g.q.response.setattr.layout.inline_data, TEXT("hel")));
     ck_assert(text_equal(layout(f.inode, 0, 0)->inline_data, TEXT("hel")));
-    ck_assert_uint_eq(g.q.answer.layout.attr.size, 10);
+    ck_assert_uint_eq(g.q.response.layout.attr.size, 10);
     ck_assert_int_eq(truncate_to(f, 0), 0);
     ck_assert_uint_eq(layout(f.inode, 0, 0)->inline_data.n, 0);
-    ck_assert_uint_eq(g.q.answer.layout.attr.flags & INODE_HAS_INLINE, 0);
+    ck_assert_uint_eq(g.q.response.layout.attr.flags & INODE_HAS_INLINE, 0);
     static char big[INLINE_MAX + 1];
     ck_assert_int_eq(SEND(&g, write_commit, .inode = f.inode, .handle = f.handle, .valid = COMMIT_INLINE,
                           .inline_data = {big, sizeof(big)}),
@@ -377,7 +377,7 @@ TEST(meta_content_a_grant_that_was_never_used_leaves_a_small_file_writable)
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f.inode, .handle = f.handle, .count = 1), 0);
     swap();
     ck_assert_int_eq(SEND(&g, open, .inode = f.inode, .flags = O_RDWR), 0);
-    const struct file later = {f.inode, g.q.answer.open.handle};
+    const struct file later = {f.inode, g.q.response.open.handle};
     ck_assert_int_eq(commit_inline(later, TEXT("two")), -CV_STALE_EPOCH); /* the first may still commit its block */
     swap();
     ck_assert_int_eq(SEND(&g, close, .inode = f.inode, .handle = f.handle), 0);
@@ -396,14 +396,14 @@ TEST(meta_content_grown_file_takes_its_inline_bytes_to_block_0)
                      0);
     /* a block further on brings block 0 with it */
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f.inode, .handle = f.handle, .first_block = 2, .count = 1), 0);
-    const struct rec_layout *l = &g.q.answer.write_grant.layout;
+    const struct rec_layout *l = &g.q.response.write_grant.layout;
     ck_assert_uint_eq(l->extents.count, 2);
     ck_assert(text_equal(l->inline_data, TEXT("hello")));
     struct rec_extent e0 = nth(&l->extents, 0), e2 = nth(&l->extents, 1);
     ck_assert(e0.block == 0 && e2.block == 2);
     /* readers still see what was */
     ck_assert(text_equal(layout(f.inode, 0, 0)->inline_data, TEXT("hello")));
-    ck_assert_uint_eq(g.q.answer.layout.layout.extents.count, 0);
+    ck_assert_uint_eq(g.q.response.layout.layout.extents.count, 0);
     ck_assert_int_eq(commit(f, &e2, 10, 2 * BLOCK + 10), -EINVAL);
     ck_assert_int_eq(commit(f, &e0, 5, 5), 0);
     ck_assert_int_eq(commit_inline(f, TEXT("late")), -CV_STALE_EPOCH);
@@ -431,18 +431,18 @@ TEST(meta_content_commit_takes_only_what_was_granted)
     ck_assert_int_eq(commit(f, &e, 1, 1ull << 63), -EFBIG);
     ck_assert_int_eq(commit(f, &e, 100, 100), 0);
     ck_assert_int_eq(commit(f, &e, 50, 50), 0); /* nothing shrinks */
-    ck_assert_uint_eq(g.q.answer.write_commit.attr.size, 100);
+    ck_assert_uint_eq(g.q.response.write_commit.attr.size, 100);
     ck_assert_uint_eq(nth(&layout(f.inode, 0, 0)->extents, 0).valid_length, 100);
     ck_assert_int_eq(SEND(&g, write_commit, .inode = f.inode, .handle = f.handle, .valid = 32), -EINVAL);
     ck_assert_int_eq(SEND(&g, write_commit, .inode = f.inode, .handle = f.handle, .valid = COMMIT_MTIME, .mtime_ns = 7),
                      0);
-    ck_assert_uint_eq(g.q.answer.write_commit.attr.mtime_ns, 7);
+    ck_assert_uint_eq(g.q.response.write_commit.attr.mtime_ns, 7);
     /* written over what was there: nothing grew, and yet the content is another, for a client that has cached it */
-    uint64_t version = g.q.answer.write_commit.attr.version;
+    uint64_t version = g.q.response.write_commit.attr.version;
     ck_assert_int_eq(SEND(&g, write_commit, .inode = f.inode, .handle = f.handle, .valid = COMMIT_SIZE | COMMIT_MTIME,
                           .size = 100, .mtime_ns = 8),
                      0);
-    ck_assert_uint_eq(g.q.answer.write_commit.attr.version, version + 1);
+    ck_assert_uint_eq(g.q.response.write_commit.attr.version, version + 1);
     /* closing twice is fine */
     for (int i = 0; i < 2; i++)
         ck_assert_int_eq(SEND(&g, write_commit, .inode = f.inode, .handle = f.handle, .valid = COMMIT_CLOSE), 0);
@@ -456,25 +456,25 @@ static int64_t commit_time(struct file f, uint64_t mtime_ns, uint64_t known_ns)
     ck_assert_int_eq(SEND(&g, write_commit, .inode = f.inode, .handle = f.handle, .valid = COMMIT_MTIME,
                           .mtime_ns = mtime_ns, .known_mtime_ns = known_ns, .ctime_ns = 1),
                      0);
-    return (int64_t)g.q.answer.write_commit.attr.mtime_ns;
+    return (int64_t)g.q.response.write_commit.attr.mtime_ns;
 }
 
 static struct rec_attr set_mtime(struct file f, int64_t ns)
 {
     ck_assert_int_eq(SEND(&g, setattr, .inode = f.inode, .valid = SETATTR_MTIME, .mtime_ns = (uint64_t)ns), 0);
-    return g.q.answer.setattr.attr;
+    return g.q.response.setattr.attr;
 }
 
 TEST(meta_content_of_a_write_and_a_time_that_was_set_the_later_one_counts)
 {
     start();
     struct file f = create("f");
-    uint64_t made = g.q.answer.create.attr.mtime_ns;
+    uint64_t made = g.q.response.create.attr.mtime_ns;
     static const int64_t given[] = {1000, -1000, INT64_MAX / 2}; /* long ago, before 1970, in the future */
     for (size_t i = 0; i < array_size(given); i++) {
         struct rec_attr a = set_mtime(f, given[i]);
         ck_assert_int_eq(commit_time(f, a.ctime_ns - 1, made), given[i]); /* written before, told later */
-        ck_assert_uint_eq(g.q.answer.write_commit.attr.ctime_ns, a.ctime_ns);
+        ck_assert_uint_eq(g.q.response.write_commit.attr.ctime_ns, a.ctime_ns);
         ck_assert_int_eq(commit_time(f, (uint64_t)given[i], (uint64_t)given[i]), given[i]); /* the writer set it */
         a = set_mtime(f, 5);
         ck_assert_int_eq(commit_time(f, (uint64_t)given[i], (uint64_t)given[i]), 5); /* and then somebody else did */
@@ -512,7 +512,7 @@ TEST(meta_content_new_size_takes_rows_behind_it_and_ends_every_grant)
     }
     settle();
     ck_assert_int_eq(truncate_to(f, BLOCK + 10), 0);
-    const struct rec_layout *l = &g.q.answer.setattr.layout;
+    const struct rec_layout *l = &g.q.response.setattr.layout;
     ck_assert(l->first_block == 1 && l->extents.count == 1);
     struct rec_extent b = nth(&l->extents, 0);
     ck_assert(b.block == 1 && b.epoch == 5 && b.version == 2 && b.valid_length == 10);
@@ -530,9 +530,9 @@ TEST(meta_content_new_size_takes_rows_behind_it_and_ends_every_grant)
     ck_assert_uint_eq(layout(f.inode, 0, 0)->extents.count, 2);
     ck_assert_uint_eq(nth(&layout(f.inode, 0, 0)->extents, 1).valid_length, 10);
     ck_assert_int_eq(SEND(&g, open, .inode = f.inode, .flags = O_WRONLY | O_TRUNC), 0);
-    l = &g.q.answer.open.layout;
-    ck_assert(l->extents.count == 0 && g.q.answer.open.attr.size == 0);
-    ck_assert_uint_eq(g.q.answer.open.attr.flags & INODE_HAS_EXTENTS, 0);
+    l = &g.q.response.open.layout;
+    ck_assert(l->extents.count == 0 && g.q.response.open.attr.size == 0);
+    ck_assert_uint_eq(g.q.response.open.attr.flags & INODE_HAS_EXTENTS, 0);
     ck_assert_uint_eq(layout(f.inode, 0, 0)->extents.count, 0);
     ck_assert_uint_gt(granted(f, 0).epoch, 7);
     settle();
@@ -569,7 +569,7 @@ TEST(meta_content_survives_a_crash_and_a_retry_under_the_next_leader)
     meta_on_place(g.m, place, NULL);
     ck_assert_int_eq(meta_reassert(g.m, g.head.session, f.inode, f.handle, O_RDWR), 0);
     ck_assert_int_eq(rig_send(&g, MSG_write_commit, &m), 0);
-    ck_assert(g.q.replayed && g.q.answer.write_commit.attr.size == 4);
+    ck_assert(g.q.replayed && g.q.response.write_commit.attr.size == 4);
     struct meta_stats s;
     meta_stats(g.m, &s);
     ck_assert_uint_eq(s.handles, 0); /* closed here too */
@@ -620,7 +620,7 @@ TEST(meta_content_commit_asks_for_rows_that_left_memory_before_it_judges)
                           .inline_data = TEXT("hello")),
                      0);
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f.inode, .handle = f.handle, .first_block = 2, .count = 1), 0);
-    struct rec_extent e2 = nth(&g.q.answer.write_grant.layout.extents, 1), wrong = e2;
+    struct rec_extent e2 = nth(&g.q.response.write_grant.layout.extents, 1), wrong = e2;
     wrong.epoch = 99;
     settle();
     ck_assert_int_eq(commit(f, &wrong, 10, 10), -CV_STALE_EPOCH);
@@ -667,7 +667,7 @@ TEST(meta_content_an_ended_session_loses_its_grants_by_an_epoch)
 static uint64_t bytes_of(uint64_t inode)
 {
     ck_assert_int_eq(SEND(&g, getattr, .inode = inode), 0);
-    return g.q.answer.getattr.attr.blocks * 512;
+    return g.q.response.getattr.attr.blocks * 512;
 }
 
 TEST(meta_content_holes_take_no_space)
@@ -708,7 +708,7 @@ TEST(meta_content_what_is_allocated_behind_the_end_takes_space)
     ck_assert_int_eq(commit(f, &b, BLOCK, 100), 0);
     settle();
     ck_assert_uint_eq(bytes_of(f.inode), 2 * BLOCK);
-    ck_assert_uint_eq(g.q.answer.getattr.attr.size, 100);
+    ck_assert_uint_eq(g.q.response.getattr.attr.size, 100);
     ck_assert_int_eq(truncate_to(f, 512), 0); /* as on a local file system, it goes with the next new size */
     ck_assert_uint_eq(bytes_of(f.inode), 512);
     rig_fini(&g);

@@ -32,7 +32,7 @@ static void put_worker(uint64_t id, uint32_t weight)
 static uint64_t open_to_write(void)
 {
     ck_assert_int_eq(SEND(&g, open, .inode = inode, .flags = O_RDWR), 0);
-    return g.q.answer.open.handle;
+    return g.q.response.open.handle;
 }
 
 static void write_and_close(void)
@@ -56,8 +56,8 @@ static void start(uint32_t level)
 static struct rec_block begin(void)
 {
     ck_assert_int_eq(SEND(&g, move_begin, .inode = inode, .from = OLD), 0);
-    ck_assert_uint_eq(g.q.answer.move_begin.to, NEW);
-    return g.q.answer.move_begin.block;
+    ck_assert_uint_eq(g.q.response.move_begin.to, NEW);
+    return g.q.response.move_begin.block;
 }
 
 static int end(struct rec_block copy)
@@ -68,7 +68,7 @@ static int end(struct rec_block copy)
 static uint32_t blocks_of(uint64_t worker)
 {
     ck_assert_int_eq(SEND(&g, worker_blocks, .worker = worker), 0);
-    return g.q.answer.worker_blocks.blocks.count;
+    return g.q.response.worker_blocks.blocks.count;
 }
 
 TEST(whatever_may_have_changed_the_block_makes_the_copy_void)
@@ -126,7 +126,7 @@ static struct rec_extent first_extent(void)
 {
     struct rec_extent e;
     ck_ok(SEND(&g, layout, .inode = inode));
-    ck_assert(wire_list_next(rec_extent_desc(), &g.q.answer.layout.layout.extents, &e));
+    ck_assert(wire_list_next(rec_extent_desc(), &g.q.response.layout.layout.extents, &e));
     return e;
 }
 

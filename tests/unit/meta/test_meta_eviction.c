@@ -24,7 +24,7 @@ static uint64_t begin(void)
 {
     rig_init(&g, NULL);
     ck_ok(attach("kv", "", "1MiB"));
-    return g.q.answer.attachment_add.attr.inode;
+    return g.q.response.attachment_add.attr.inode;
 }
 
 static int make(uint64_t dir, const char *name)
@@ -43,7 +43,7 @@ TEST(eviction_and_the_hub_need_their_level_and_only_new_scratch_space_evicts)
     ck_assert_int_eq(SEND(&g, quota_set, .inode = top, .flags = QUOTA_REMOVE), -EBUSY);
     ck_assert_int_eq(attach("a", "hf://", "1MiB"), -EINVAL);
     ck_ok(attach("a", "", NULL));
-    const uint32_t kept = g.q.answer.attachment_add.attachment;
+    const uint32_t kept = g.q.response.attachment_add.attachment;
     ck_ok(rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("evict"), TEXT("1MiB")}));
     ck_assert_int_eq(SEND(&g, attachment_update, .attachment = kept, .params = wire_list_of(&params, 1)), -EINVAL);
     rig_fini(&g);
@@ -73,7 +73,7 @@ static uint64_t counted(uint64_t top)
     g.head.flags |= OP_IF_UNUSED;
     ck_ok(SEND(&g, quota_get, .inode = top));
     g.head.flags &= ~(uint32_t)OP_IF_UNUSED;
-    return g.q.answer.quota_get.quota.bytes_used;
+    return g.q.response.quota_get.quota.bytes_used;
 }
 
 TEST(a_large_file_counts_little_while_it_is_written_and_fully_when_it_is_closed)
@@ -82,12 +82,12 @@ TEST(a_large_file_counts_little_while_it_is_written_and_fully_when_it_is_closed)
         {LIMIT / 8, LIMIT / 8}, {LIMIT, LIMIT / 4}, {2ull * LIMIT, 0}, {1, 1}, {3ull * LIMIT, 0}};
     const uint64_t top = begin(), file = make_file(&g, top, "large");
     ck_ok(SEND(&g, open, .inode = file, .flags = O_WRONLY));
-    const uint64_t handle = g.q.answer.open.handle;
+    const uint64_t handle = g.q.response.open.handle;
     for (size_t i = 0; i < array_size(sizes); i++) {
         ck_ok(SEND(&g, setattr, .inode = file, .valid = SETATTR_SIZE, .size = sizes[i][0]));
         ck_assert_uint_eq(counted(top), sizes[i][1]);
         ck_ok(SEND(&g, quota_get, .inode = top));
-        ck_assert_uint_eq(g.q.answer.quota_get.quota.bytes_used, sizes[i][0]);
+        ck_assert_uint_eq(g.q.response.quota_get.quota.bytes_used, sizes[i][0]);
     }
     ck_ok(make(top, "meanwhile"));
     ck_ok(SEND(&g, close, .inode = file, .handle = handle));
@@ -103,7 +103,7 @@ TEST(an_open_moves_atime_only_where_files_are_evicted)
     for (int i = 0; i < 2; i++) {
         ck_ok(SEND(&g, open, .inode = files[i], .flags = O_RDONLY));
         ck_assert_int_eq(g.q.changed, i == 0);
-        ck_assert_int_eq(g.q.answer.open.attr.atime_ns >= g.q.answer.open.attr.btime_ns + SECOND_NS, i == 0);
+        ck_assert_int_eq(g.q.response.open.attr.atime_ns >= g.q.response.open.attr.btime_ns + SECOND_NS, i == 0);
         ck_ok(SEND(&g, open, .inode = files[i], .flags = O_RDONLY));
         ck_assert(!g.q.changed);
     }
@@ -115,10 +115,10 @@ TEST(a_refused_writer_waits_for_room_and_the_deleter_hears_of_it)
     const uint64_t top = begin();
     for (int i = 0; i < 3; i++, g.wall_ns += 3 * SECOND_NS) {
         ck_ok(SEND(&g, trash_room, .bytes = 100));
-        ck_assert_int_eq(g.q.answer.trash_room.comes, i < 2);
+        ck_assert_int_eq(g.q.response.trash_room.comes, i < 2);
     }
     ck_ok(SEND(&g, quota_get, .inode = top));
-    ck_assert_uint_eq(g.q.answer.quota_get.wanted, 300);
+    ck_assert_uint_eq(g.q.response.quota_get.wanted, 300);
     rig_fini(&g);
 }
 

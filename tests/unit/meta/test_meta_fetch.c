@@ -16,7 +16,7 @@ TEST(a_cold_name_and_its_inode_come_in_one_trip)
     ck_ok(SEND(&g, getattr, .inode = dir));
 
     ck_ok(SEND(&g, lookup, .parent = dir, .name = TEXT("a")));
-    ck_assert_uint_eq(g.q.answer.lookup.attr.inode, a);
+    ck_assert_uint_eq(g.q.response.lookup.attr.inode, a);
     ck_assert_uint_eq(g.rounds, 1);
     ck_ok(SEND(&g, walk, .start = dir, .path = TEXT("b")));
     ck_assert_uint_eq(g.rounds, 1);
@@ -37,7 +37,7 @@ TEST(the_inode_that_comes_along_does_not_hide_a_newer_one)
     g.store.cold = true;
     for (int i = 0; i < 2; i++) {
         ck_ok(SEND(&g, lookup, .parent = dir, .name = TEXT("a")));
-        ck_assert_uint_eq(g.q.answer.lookup.attr.nlink, 2);
+        ck_assert_uint_eq(g.q.response.lookup.attr.nlink, 2);
         ck_assert_uint_eq(g.rounds > 0, i == 0);
     }
     rig_fini(&g);

@@ -14,8 +14,8 @@ static void start(void)
     ck_assert_int_eq(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
                           .uri = TEXT("s3://b"), .mode = ATTACHMENT_CACHE),
                      0);
-    attachment = g.q.answer.attachment_add.attachment;
-    top = g.q.answer.attachment_add.attr.inode;
+    attachment = g.q.response.attachment_add.attachment;
+    top = g.q.response.attachment_add.attr.inode;
 }
 
 static int step(uint8_t state, uint64_t token)
@@ -48,12 +48,12 @@ static int import_file(const char *etag, const char *version, struct meta_change
 static bool is_read_as(const char *etag, const char *version)
 {
     ck_assert_int_eq(look(&g, top, "f"), 0);
-    const struct msg_origin m = {g.q.answer.lookup.attr.inode};
+    const struct msg_origin m = {g.q.response.lookup.attr.inode};
     struct buf body cleanup(buf_fini) = {0};
     meta_request_reset(&g.q);
     ck_assert_int_eq(msg_origin_encode(&m, &body) ?: meta_request_decode(&g.q, MSG_origin, body.p, body.n), 0);
     ck_assert_int_eq(rig_run(&g, &g.q), 0);
-    const struct msg_origin_answer *a = &g.q.answer.origin;
+    const struct msg_origin_response *a = &g.q.response.origin;
     return text_equal(a->key, TEXT("f")) && text_equal(a->etag, text_of(etag)) &&
            text_equal(a->object_version, text_of(version));
 }
@@ -62,7 +62,7 @@ static bool is_listed_as(uint32_t flags, const char *uri)
 {
     g.head.flags = flags;
     ck_assert_int_eq(SEND(&g, attachment_list), 0);
-    rec_for_each (attachment, a, &g.q.answer.attachment_list.attachments)
+    rec_for_each (attachment, a, &g.q.response.attachment_list.attachments)
         if (a.attachment == attachment)
             return text_equal(a.uri, text_of(uri));
     return false;

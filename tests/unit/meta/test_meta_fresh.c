@@ -214,7 +214,7 @@ static void look_up(struct world *w)
         snprintf(path + n, sizeof(path) - (size_t)n, "/x%u", below - 1);
     w->g.as_of_ns = w->now_ns;
     int r = finish(w, SEND(&w->g, walk, .start = META_ROOT, .path = text_of(path)));
-    const struct msg_walk_answer *a = &w->g.q.answer.walk;
+    const struct msg_walk_response *a = &w->g.q.response.walk;
     if (r == -ENOTDIR || r == -ENOENT)
         expect(w, path_of(top, below), NOTHING, w->g.as_of_ns, 0);
     else
@@ -227,7 +227,7 @@ static void list_top(struct world *w)
     bool seen[TOP] = {0};
     w->g.as_of_ns = w->now_ns;
     ck_assert_int_eq(finish(w, SEND(&w->g, readdir, .inode = w->top, .flags = READDIR_ATTR)), 0);
-    const struct msg_readdir_answer *a = &w->g.q.answer.readdir;
+    const struct msg_readdir_response *a = &w->g.q.response.readdir;
     rec_for_each (dir_entry, e, &a->entries) {
         seen[number_of(e.name)] = true;
         expect(w, path_of(number_of(e.name), 0), state_seen(&e.attr), w->g.as_of_ns, a->lease_ms);
@@ -247,7 +247,7 @@ static void play(uint64_t seed, const char *staleness, uint64_t ms, uint32_t slo
     ck_assert_int_eq(SEND(&w.g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
                           .uri = TEXT("s3://b"), .mode = ATTACHMENT_CACHE, .params = wire_list_of(&params, 1)),
                      0);
-    w.top = w.g.q.answer.attachment_add.attr.inode;
+    w.top = w.g.q.response.attachment_add.attr.inode;
     rig_commit(&w.g);
     for (uint32_t i = 0; i < PATHS; i++)
         set_state(&w, i, NOTHING);
@@ -299,7 +299,7 @@ static uint64_t attached(const char *staleness)
     int r = SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"), .uri = TEXT("s3://b"),
                  .mode = ATTACHMENT_CACHE, .params = wire_list_of(&params, 1));
     buf_fini(&params);
-    return r < 0 ? 0 : g.q.answer.attachment_add.attr.inode;
+    return r < 0 ? 0 : g.q.response.attachment_add.attr.inode;
 }
 
 static struct meta_import import(uint64_t directory, uint64_t asked_ns, struct meta_import_name name, bool complete)
@@ -323,12 +323,12 @@ TEST(meta_fresh_keeps_what_did_not_change_and_removes_what_is_gone)
     import(top, 1000 * MS, f, true);
     g.as_of_ns = 2000 * MS;
     ck_assert_int_eq(look(&g, top, "f"), 0);
-    uint64_t inode = g.q.answer.lookup.attr.inode;
-    ck_assert_uint_eq(g.q.answer.lookup.lease_ms, 1000);
+    uint64_t inode = g.q.response.lookup.attr.inode;
+    ck_assert_uint_eq(g.q.response.lookup.lease_ms, 1000);
     ck_assert_int_eq(look(&g, top, "no"), -ENOENT);
     g.as_of_ns = 60600 * MS; /* 400 ms are left */
     ck_assert_int_eq(look(&g, top, "f"), 0);
-    ck_assert_uint_eq(g.q.answer.lookup.lease_ms, 400);
+    ck_assert_uint_eq(g.q.response.lookup.lease_ms, 400);
     g.as_of_ns = 61001 * MS;
     ck_assert_int_eq(look(&g, top, "f"), -CV_NOT_LISTED);
     ck_assert(g.q.unlisted.known && g.q.unlisted.oldest_ns == 1001 * MS);
@@ -338,7 +338,7 @@ TEST(meta_fresh_keeps_what_did_not_change_and_removes_what_is_gone)
     import(top, 61000 * MS, f, false);
     ck_assert(!g.q.changed);
     ck_assert_int_eq(look(&g, top, "f"), 0);
-    ck_assert_uint_eq(g.q.answer.lookup.attr.inode, inode);
+    ck_assert_uint_eq(g.q.response.lookup.attr.inode, inode);
     ck_assert_int_eq(look(&g, top, "no"), -CV_NOT_LISTED); /* only f was looked at */
     g.as_of_ns = 0;
     ck_assert_int_eq(look(&g, top, "no"), -ENOENT); /* the store does not answer */
@@ -366,12 +366,12 @@ TEST(meta_fresh_lets_only_readers_use_an_unchecked_file)
     ck_assert(look_for_file(top, "f") == -CV_NOT_LISTED && g.q.unlisted.sought == SOUGHT_FILE);
     import(top, 1000 * MS, unchecked, false);
     ck_assert_int_eq(look_for_file(top, "f"), 0);
-    const uint64_t inode = g.q.answer.lookup.attr.inode;
+    const uint64_t inode = g.q.response.lookup.attr.inode;
     ck_assert(look(&g, top, "f") == -CV_NOT_LISTED && g.q.unlisted.sought == SOUGHT_ANY);
     import(top, 900 * MS, (struct meta_import_name){.name = TEXT("f"), .size = 5, .etag = TEXT("e")}, false);
-    ck_assert(look(&g, top, "f") == 0 && g.q.answer.lookup.attr.inode == inode);
+    ck_assert(look(&g, top, "f") == 0 && g.q.response.lookup.attr.inode == inode);
     import(top, 3000 * MS, (struct meta_import_name){.name = TEXT("f"), .size = 6, .unchecked = true}, false);
-    ck_assert(look(&g, top, "f") == 0 && g.q.answer.lookup.attr.size == 6); /* the name stays checked */
+    ck_assert(look(&g, top, "f") == 0 && g.q.response.lookup.attr.size == 6); /* the name stays checked */
     rig_fini(&g);
 }
 
@@ -384,7 +384,7 @@ TEST(meta_fresh_gives_the_name_to_a_directory_in_any_order_of_answers)
         import(top, 1000 * MS, (struct meta_import_name){.name = TEXT("f"), .directory = true}, false);
         if (!head_first)
             import(top, 2000 * MS, unchecked, false);
-        ck_assert(look(&g, top, "f") == 0 && S_ISDIR(g.q.answer.lookup.attr.mode));
+        ck_assert(look(&g, top, "f") == 0 && S_ISDIR(g.q.response.lookup.attr.mode));
         rig_fini(&g);
     }
 }
@@ -394,7 +394,7 @@ TEST(meta_fresh_checks_a_witness_that_the_path_passes_through)
     const uint64_t top = attached("1m");
     import(top, 1000 * MS, (struct meta_import_name){.name = TEXT("d"), .directory = true}, false);
     ck_assert_int_eq(look(&g, top, "d"), 0);
-    const uint64_t d = g.q.answer.lookup.attr.inode;
+    const uint64_t d = g.q.response.lookup.attr.inode;
     import(d, 1000 * MS, unchecked, false);
     g.as_of_ns = 70000 * MS;
     g.head.flags |= OP_WANTS_FILE;

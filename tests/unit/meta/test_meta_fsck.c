@@ -11,7 +11,7 @@ static struct rig g;
 static struct rec_fsck_row scan(enum fsck_range range, uint64_t inode)
 {
     ck_assert_int_eq(SEND(&g, fsck_scan, .range = range, .inode = inode), 0);
-    return g.q.answer.fsck_scan.self;
+    return g.q.response.fsck_scan.self;
 }
 
 static void repair_memory(enum fsck_range range, uint64_t inode)

@@ -85,20 +85,20 @@ static uint8_t at_workers(uint64_t inode)
     uint8_t bytes[8];
     put_le64(bytes, inode);
     ck_ok(AS(0, capability, .inodes = key_of(bytes, sizeof(bytes))));
-    return (uint8_t)g.q.answer.capability.rights.p[0];
+    return (uint8_t)g.q.response.capability.rights.p[0];
 }
 
 TEST(callers_are_mapped_in_and_owners_out)
 {
     begin();
     ck_ok(AS(0, mkdir, .parent = top, .name = TEXT("root's"), .mode = 0755));
-    assert_owner(g.q.answer.mkdir.attr, 0, 0);
-    assert_owner(g.q.answer.mkdir.parent, ID_UNKNOWN, ID_UNKNOWN);
+    assert_owner(g.q.response.mkdir.attr, 0, 0);
+    assert_owner(g.q.response.mkdir.parent, ID_UNKNOWN, ID_UNKNOWN);
     ck_ok(look(&g, top, "root's"));
-    assert_owner(g.q.answer.lookup.attr, USERS, GROUPS);
+    assert_owner(g.q.response.lookup.attr, USERS, GROUPS);
     ck_ok(AS(1000, mkdir, .parent = top, .name = TEXT("unmapped"), .mode = 0755));
     ck_ok(look(&g, top, "unmapped"));
-    assert_owner(g.q.answer.lookup.attr, ANONYMOUS, ANONYMOUS);
+    assert_owner(g.q.response.lookup.attr, ANONYMOUS, ANONYMOUS);
     ck_assert_int_eq(AS(0, mkdir, .parent = META_ROOT, .name = TEXT("x")), -EACCES);
     ck_assert_int_eq(AS(USERS, access, .inode = file_of("private", USERS, 0, 0600), .mask = MAY_READ), -EACCES);
     end();
@@ -113,11 +113,11 @@ TEST(supplementary_groups_count_only_through_the_map)
     ck_assert_int_eq(IN(50, 7, access, .inode = theirs, .mask = MAY_READ), -EACCES);
     uint64_t f = file_of("f", USERS + 7, GROUPS + 7, 0600);
     ck_ok(IN(50, 7, setattr, .inode = f, .valid = SETATTR_UID | SETATTR_GID, .uid = 7, .gid = 50));
-    assert_owner(g.q.answer.setattr.attr, 7, 50);
+    assert_owner(g.q.response.setattr.attr, 7, 50);
     ck_assert_int_eq(IN(1000, 7, setattr, .inode = f, .valid = SETATTR_GID, .gid = 1000), -EINVAL);
     ck_assert_int_eq(AS(7, setattr, .inode = f, .valid = SETATTR_UID, .uid = USERS + 7), -EINVAL);
     ck_ok(look(&g, top, "f"));
-    assert_owner(g.q.answer.lookup.attr, USERS + 7, GROUPS + 50);
+    assert_owner(g.q.response.lookup.attr, USERS + 7, GROUPS + 50);
     end();
 }
 
@@ -127,12 +127,12 @@ TEST(acls_are_mapped_both_ways)
     uint64_t f = file_of("f", USERS + 7, GROUPS + 7, 0600);
     ck_ok(AS(7, setxattr, .inode = f, .name = ACL_NAME, .value = acl_of(8, 9)));
     ck_ok(SEND(&g, getxattr, .inode = f, .name = ACL_NAME));
-    ck_assert(text_equal(g.q.answer.getxattr.value, acl_of(USERS + 8, GROUPS + 9)));
+    ck_assert(text_equal(g.q.response.getxattr.value, acl_of(USERS + 8, GROUPS + 9)));
     ck_ok(AS(8, access, .inode = f, .mask = MAY_WRITE));
     ck_assert_int_eq(AS(7, setxattr, .inode = f, .name = ACL_NAME, .value = acl_of(8, 1000)), -EINVAL);
     ck_ok(SEND(&g, setxattr, .inode = f, .name = ACL_NAME, .value = acl_of(FOREIGN, GROUPS + 9)));
     ck_ok(AS(7, getxattr, .inode = f, .name = ACL_NAME));
-    ck_assert(text_equal(g.q.answer.getxattr.value, acl_of(ID_UNKNOWN, 9)));
+    ck_assert(text_equal(g.q.response.getxattr.value, acl_of(ID_UNKNOWN, 9)));
     ck_ok(id_map_parse(&map, ID_USER, "65534:300000:1"));
     ck_assert_int_eq(AS(7, setxattr, .inode = f, .name = ACL_NAME, .value = acl_of(ID_UNKNOWN, 9)), -EINVAL);
     end();

@@ -19,8 +19,8 @@ static uint64_t start(uint32_t flags)
     ck_assert_int_eq(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
                           .uri = TEXT("s3://b"), .mode = ATTACHMENT_CACHE, .flags = flags),
                      0);
-    attachment = g.q.answer.attachment_add.attachment;
-    uint64_t inode = g.q.answer.attachment_add.attr.inode;
+    attachment = g.q.response.attachment_add.attachment;
+    uint64_t inode = g.q.response.attachment_add.attr.inode;
     rig_commit(&g);
     return inode;
 }
@@ -54,7 +54,7 @@ static int import_one(uint64_t d, struct meta_import_name n)
 static uint64_t inode_of(uint64_t parent, const char *name)
 {
     ck_assert_int_eq(look(&g, parent, name), 0);
-    return g.q.answer.lookup.attr.inode;
+    return g.q.response.lookup.attr.inode;
 }
 
 static bool in_list(void *arg, struct text name)
@@ -117,19 +117,19 @@ TEST(meta_import_names_that_are_not_listed_are_asked_for)
     expect_unlisted(d, "d/", "x");
     ck_assert_int_eq(import_one(d, file("x", 5, "e")), 0);
     ck_assert_int_eq(SEND(&g, walk, .start = META_ROOT, .path = TEXT("m/d/x")), 0);
-    ck_assert_uint_eq(g.q.answer.walk.attr.size, 5);
+    ck_assert_uint_eq(g.q.response.walk.attr.size, 5);
     ck_assert_int_eq(SEND(&g, readdir, .inode = d), -CV_NOT_LISTED);
     expect_unlisted(d, "d/", "");
     asked();
     ck_assert_int_eq(again(), 0); /* what there is */
-    ck_assert_uint_eq(g.q.answer.readdir.entries.count, 1);
+    ck_assert_uint_eq(g.q.response.readdir.entries.count, 1);
     ck_assert_int_eq(import(d, NULL, 0, true), 0);
     ck_assert_int_eq(SEND(&g, readdir, .inode = d), 0);
     ck_assert_int_eq(look(&g, d, "y"), -ENOENT);
     ck_assert_int_eq(SEND(&g, getattr, .inode = d), 0);
-    ck_assert_uint_eq(g.q.answer.getattr.attr.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN), 0);
+    ck_assert_uint_eq(g.q.response.getattr.attr.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN), 0);
     ck_assert_int_eq(SEND(&g, getattr, .inode = top), 0);
-    ck_assert_uint_eq(g.q.answer.getattr.attr.flags & INODE_LISTING_PARTIAL, INODE_LISTING_PARTIAL);
+    ck_assert_uint_eq(g.q.response.getattr.attr.flags & INODE_LISTING_PARTIAL, INODE_LISTING_PARTIAL);
     rig_fini(&g);
 }
 
@@ -145,19 +145,19 @@ TEST(meta_import_takes_over_sizes_times_and_identities)
     rig_flush(&g);
     rig_crash(&g, g.log_count);
     ck_assert_int_eq(look(&g, top, "f"), 0);
-    const struct rec_attr *a = &g.q.answer.lookup.attr;
+    const struct rec_attr *a = &g.q.response.lookup.attr;
     ck_assert(a->mode == (S_IFREG | 0644) && a->size == 1ull << 33 && a->mtime_ns == 1000 + (1ull << 33));
     uint64_t f = a->inode;
     ck_assert_int_eq(look(&g, top, "own"), 0);
     ck_assert(a->mode == (S_IFREG | 0640) && a->uid == 7 && a->gid == 8);
     uint64_t own = a->inode;
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDONLY), 0);
-    const struct rec_layout *l = &g.q.answer.open.layout;
+    const struct rec_layout *l = &g.q.response.open.layout;
     ck_assert(l->base_version == 1 && l->base_bytes == 1ull << 33 && l->attachment == attachment &&
               l->block_shift == 26);
     ck_assert_uint_eq(l->flags & LAYOUT_READ_ONLY, LAYOUT_READ_ONLY);
     ck_assert_int_eq(SEND(&g, origin, .inode = f), 0);
-    const struct msg_origin_answer *o = &g.q.answer.origin;
+    const struct msg_origin_response *o = &g.q.response.origin;
     ck_assert(o->attachment == attachment && text_equal(o->key, TEXT("f")) && text_equal(o->etag, TEXT("\"tag\"")));
     ck_assert(o->version == 1 && o->base_bytes == 1ull << 33 && o->size == 1ull << 33);
     ck_assert_int_eq(SEND(&g, origin, .inode = own), 0);
@@ -186,9 +186,9 @@ TEST(meta_import_again_changes_nothing_and_skips_what_is_no_name)
     ck_assert_int_eq(import(top, bad, 5, false), 0);
     ck_assert(last.skipped == 3 && last.created == 1);
     ck_assert_int_eq(SEND(&g, getattr, .inode = top), 0);
-    ck_assert_uint_eq(g.q.answer.getattr.attr.nlink, 3);
+    ck_assert_uint_eq(g.q.response.getattr.attr.nlink, 3);
     ck_assert_int_eq(SEND(&g, readdir, .inode = top), 0);
-    ck_assert_uint_eq(g.q.answer.readdir.entries.count, 4);
+    ck_assert_uint_eq(g.q.response.readdir.entries.count, 4);
     ck_assert_int_eq(import(META_ROOT, names, 1, false), -ESTALE);
     ck_assert_int_eq(import(f, names, 1, false), -ENOTDIR);
     rig_fini(&g);
@@ -201,16 +201,16 @@ TEST(meta_import_of_another_object_gives_the_name_a_new_inode)
     ck_assert_int_eq(import_one(top, file("g", 10, "a")), 0);
     uint64_t f = inode_of(top, "f"), other = inode_of(top, "g");
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDONLY), 0);
-    uint64_t h = g.q.answer.open.handle;
+    uint64_t h = g.q.response.open.handle;
     rig_commit(&g);
     ck_assert_int_eq(import_one(top, file("f", 20, "b")), 0);
     ck_assert_uint_eq(last.replaced, 1);
     ck_assert_int_eq(import_one(top, file("g", 30, "")), 0); /* no etag any more: by time and length */
     ck_assert_uint_eq(last.replaced, 1);
     ck_assert_uint_ne(inode_of(top, "f"), f);
-    ck_assert_uint_eq(g.q.answer.lookup.attr.size, 20);
+    ck_assert_uint_eq(g.q.response.lookup.attr.size, 20);
     ck_assert_int_eq(SEND(&g, getattr, .inode = f), 0); /* the old one as long as it is open */
-    ck_assert(g.q.answer.getattr.attr.nlink == 0 && g.q.answer.getattr.attr.size == 10);
+    ck_assert(g.q.response.getattr.attr.nlink == 0 && g.q.response.getattr.attr.size == 10);
     ck_assert_int_eq(SEND(&g, getattr, .inode = other), -ESTALE);
     /* a file becomes a directory, and back */
     ck_assert_int_eq(import_one(top, dir("f")), 0);
@@ -219,7 +219,7 @@ TEST(meta_import_of_another_object_gives_the_name_a_new_inode)
     ck_assert_int_eq(import_one(top, file("f", 3, "c")), 0);
     ck_assert_uint_eq(last.replaced, 1);
     ck_assert_int_eq(SEND(&g, getattr, .inode = top), 0);
-    ck_assert_uint_eq(g.q.answer.getattr.attr.nlink, 2);
+    ck_assert_uint_eq(g.q.response.getattr.attr.nlink, 2);
     ck_assert_int_eq(SEND(&g, close, .inode = f, .handle = h), 0);
     meta_allow_purge(g.m);
     while (meta_next_inner(g.m, &g.q))
@@ -290,13 +290,13 @@ TEST(meta_import_sweep_removes_what_the_listing_did_not_have)
     uint32_t listed = 0;
     do {
         ck_assert_int_eq(SEND(&g, readdir, .inode = top, .after = text_of(after)), 0);
-        listed += g.q.answer.readdir.entries.count;
-        rec_for_each (dir_entry, e, &g.q.answer.readdir.entries)
+        listed += g.q.response.readdir.entries.count;
+        rec_for_each (dir_entry, e, &g.q.response.readdir.entries)
             snprintf(after, sizeof(after), "%.*s", TEXT_ARG(e.name));
-    } while (!g.q.answer.readdir.end);
+    } while (!g.q.response.readdir.end);
     ck_assert_uint_eq(listed, 4);
     ck_assert_int_eq(SEND(&g, getattr, .inode = top), 0);
-    ck_assert_uint_eq(g.q.answer.getattr.attr.nlink, 3);
+    ck_assert_uint_eq(g.q.response.getattr.attr.nlink, 3);
     meta_allow_purge(g.m);
     while (meta_next_inner(g.m, &g.q))
         ck_assert_int_eq(rig_run(&g, &g.q), 0);
@@ -365,7 +365,7 @@ TEST(meta_import_tells_what_is_otherwise_there_and_may_leave_it_so)
     uint64_t mine = inode_of(top, "mine"), other = inode_of(top, "other");
     ck_assert_int_eq(SEND(&g, open, .inode = mine, .flags = O_RDWR), 0);
     ck_assert_int_eq(
-        SEND(&g, write_grant, .inode = mine, .handle = g.q.answer.open.handle, .first_block = 0, .count = 1), 0);
+        SEND(&g, write_grant, .inode = mine, .handle = g.q.response.open.handle, .first_block = 0, .count = 1), 0);
     struct meta_import_name after[] = {file("same", 1, "e"), file("other", 2, "f"), file("mine", 5, "f"),
                                        file("new", 6, "e")};
     list_all(top, after, 4, &c, true);
@@ -422,7 +422,7 @@ TEST(meta_import_changes_of_unseen_names_are_asked_for_first)
 TEST(meta_import_tells_whoever_may_read_a_file_which_object_it_is)
 {
     uint64_t top = start(0);
-    const struct msg_object_answer *o = &g.q.answer.object;
+    const struct msg_object_response *o = &g.q.response.object;
     const struct meta_import_name names[] = {
         file("f", 7, "tag"), {.name = TEXT("own"), .mode = 0600, .uid = 7, .gid = 8, .size = 3, .mtime_ns = 5}};
     last = (struct meta_import){
@@ -463,7 +463,7 @@ TEST(meta_import_origin_of_what_was_moved_here_stays_where_it_was)
     rig_commit(&g);
     rig_flush(&g);
     g.evict_chance = 2;
-    const struct msg_origin_answer *o = &g.q.answer.origin;
+    const struct msg_origin_response *o = &g.q.response.origin;
     ck_assert_int_eq(SEND(&g, origin, .inode = f), 0);
     ck_assert(text_equal(o->key, TEXT("a/sub/f")));
     /* the same directory: its name there stays */
@@ -478,7 +478,7 @@ TEST(meta_import_origin_of_what_was_moved_here_stays_where_it_was)
     ck_assert_int_eq(SEND(&g, origin, .inode = f), 0);
     ck_assert(text_equal(o->key, TEXT("a/sub/f")));
     ck_assert_int_eq(SEND(&g, create, .parent = top, .name = TEXT("new"), .flags = O_RDWR), 0);
-    ck_assert_int_eq(SEND(&g, origin, .inode = g.q.answer.create.attr.inode), -ENODATA);
+    ck_assert_int_eq(SEND(&g, origin, .inode = g.q.response.create.attr.inode), -ENODATA);
     rig_fini(&g);
 }
 
@@ -488,8 +488,8 @@ TEST(meta_import_adds_to_a_writeback_attachment_until_a_directory_is_known_and_n
     ck_assert_int_eq(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
                           .uri = TEXT("s3://b"), .mode = ATTACHMENT_FS),
                      0);
-    attachment = g.q.answer.attachment_add.attachment;
-    uint64_t top = g.q.answer.attachment_add.attr.inode;
+    attachment = g.q.response.attachment_add.attachment;
+    uint64_t top = g.q.response.attachment_add.attr.inode;
     const struct meta_import_name names[] = {file("f", 10, "a"), file("g", 10, "a"), dir("d")};
     ck_assert_int_eq(look(&g, top, "f"), -CV_NOT_LISTED);
     expect_unlisted(top, "", ""); /* all of it, not one name */
@@ -578,7 +578,7 @@ static void look_in_bucket(struct bucket *b, uint64_t top)
     if (o->there) {
         ck_assert_int_eq(import_one(top, name_of(o)), 0);
         ck_assert_int_eq(look(&g, top, o->name), 0);
-        ck_assert_uint_eq(g.q.answer.lookup.attr.size, o->directory ? 0 : o->size);
+        ck_assert_uint_eq(g.q.response.lookup.attr.size, o->directory ? 0 : o->size);
     } else {
         asked();
         ck_assert_int_eq(again(), -ENOENT);
@@ -591,21 +591,21 @@ static void compare_bucket(struct bucket *b, uint64_t top)
     char after[8] = "";
     do {
         ck_assert_int_eq(SEND(&g, readdir, .inode = top, .after = text_of(after), .flags = READDIR_ATTR), 0);
-        rec_for_each (dir_entry, e, &g.q.answer.readdir.entries) {
+        rec_for_each (dir_entry, e, &g.q.response.readdir.entries) {
             const struct object *o = &b->objects[atoi(e.name.p + 1)];
             here++;
             ck_assert(o->there && text_equal(e.name, text_of(o->name)) && S_ISDIR(e.attr.mode) == o->directory &&
                       e.attr.size == (o->directory ? 0 : o->size));
             snprintf(after, sizeof(after), "%.*s", TEXT_ARG(e.name));
         }
-    } while (!g.q.answer.readdir.end);
+    } while (!g.q.response.readdir.end);
     for (int i = 0; i < STORE; i++) {
         there += b->objects[i].there;
         directories += b->objects[i].there && b->objects[i].directory;
     }
     ck_assert_uint_eq(here, there);
     ck_assert_int_eq(SEND(&g, getattr, .inode = top), 0);
-    ck_assert_uint_eq(g.q.answer.getattr.attr.nlink, directories);
+    ck_assert_uint_eq(g.q.response.getattr.attr.nlink, directories);
 }
 
 static void play(uint64_t seed)
@@ -673,8 +673,8 @@ static uint8_t verdict(uint64_t worker, uint64_t inode, uint32_t block, uint64_t
     const struct rec_held_block h = {inode, block, version, epoch};
     ck_assert_int_eq(rec_held_block_append(&b, &h), 0);
     ck_assert_int_eq(SEND(&g, blocks_check, .worker = worker, .blocks = wire_list_of(&b, 1)), 0);
-    ck_assert_uint_eq(g.q.answer.blocks_check.verdicts.n, 1);
-    return (uint8_t)g.q.answer.blocks_check.verdicts.p[0];
+    ck_assert_uint_eq(g.q.response.blocks_check.verdicts.n, 1);
+    return (uint8_t)g.q.response.blocks_check.verdicts.p[0];
 }
 
 TEST(meta_import_blocks_are_dropped_only_when_they_are_nobodys)
@@ -685,9 +685,9 @@ TEST(meta_import_blocks_are_dropped_only_when_they_are_nobodys)
     ck_assert_int_eq(import_one(top, file("gone", 1, "e")), 0);
     uint64_t f = inode_of(top, "f"), gone = inode_of(top, "gone");
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDWR), 0);
-    uint64_t h = g.q.answer.open.handle;
+    uint64_t h = g.q.response.open.handle;
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f, .handle = h, .first_block = 1, .count = 1), 0);
-    rec_for_each (extent, e, &g.q.answer.write_grant.layout.extents)
+    rec_for_each (extent, e, &g.q.response.write_grant.layout.extents)
         ck_assert(e.version == 2 && e.valid_length == 36u << 20); /* what the base has of it */
     ck_assert_int_eq(SEND(&g, unlink, .parent = top, .name = TEXT("gone")), 0);
     ck_assert_uint_eq(verdict(901, f, 5, 9, 1), BLOCK_KEEP); /* young */
@@ -715,7 +715,7 @@ TEST(meta_import_blocks_of_grants_that_were_given_up_are_told_at_once)
     ck_assert_int_eq(import_one(top, file("f", 100u << 20, "e")), 0);
     uint64_t f = inode_of(top, "f");
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDWR), 0);
-    uint64_t h = g.q.answer.open.handle;
+    uint64_t h = g.q.response.open.handle;
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f, .handle = h, .first_block = 1, .count = 1), 0);
     rig_commit(&g);
     ck_assert_uint_eq(verdict(901, f, 1, 7, 7), BLOCK_KEEP); /* newer than we know: it may be on its way */
@@ -748,7 +748,7 @@ TEST(meta_import_what_was_given_up_is_known_until_workers_have_asked)
     ck_assert_int_eq(import_one(top, file("f", 100u << 20, "e")), 0);
     uint64_t f = inode_of(top, "f");
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDWR), 0);
-    uint64_t h = g.q.answer.open.handle;
+    uint64_t h = g.q.response.open.handle;
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f, .handle = h, .first_block = 1, .count = 1), 0);
     rig_commit(&g); /* nobody has to ask in the first incarnation */
     ck_assert_int_eq(rig_inner(&g, META_OP_incarnation, 2), 0);
@@ -765,7 +765,7 @@ TEST(meta_import_what_was_given_up_is_known_until_workers_have_asked)
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f, .handle = h, .first_block = 0, .count = 1), 0);
     all_checked = true;
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f, .handle = h, .first_block = 1, .count = 1), 0);
-    rec_for_each (extent, e, &g.q.answer.write_grant.layout.extents)
+    rec_for_each (extent, e, &g.q.response.write_grant.layout.extents)
         ck_assert_uint_gt(e.version, INCARNATION_STEP);
     rig_commit(&g);
     all_checked = false; /* of our time now: nothing has to be asked */

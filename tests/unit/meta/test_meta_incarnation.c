@@ -9,7 +9,7 @@ static struct rig g;
 static uint64_t make(const char *name)
 {
     ck_assert_int_eq(SEND(&g, mkdir, .parent = META_ROOT, .name = text_of(name), .mode = 0755), 0);
-    return g.q.answer.mkdir.attr.inode;
+    return g.q.response.mkdir.attr.inode;
 }
 
 TEST(a_later_incarnation_jumps_with_ids_when_it_is_committed_and_not_before)
@@ -70,15 +70,15 @@ TEST(block_versions_and_epochs_of_a_later_incarnation_are_above_all_of_an_earlie
     const struct meta_options o = {.block_shift = 12, .replicas = 1};
     rig_init(&g, &o);
     ck_assert_int_eq(SEND(&g, create, .parent = META_ROOT, .name = TEXT("f"), .mode = 0644, .flags = O_RDWR), 0);
-    uint64_t inode = g.q.answer.create.attr.inode, handle = g.q.answer.create.handle;
+    uint64_t inode = g.q.response.create.attr.inode, handle = g.q.response.create.handle;
     ck_assert_int_eq(SEND(&g, write_grant, .inode = inode, .handle = handle, .count = 1), 0);
-    rec_for_each (extent, e, &g.q.answer.write_grant.layout.extents)
+    rec_for_each (extent, e, &g.q.response.write_grant.layout.extents)
         ck_assert_uint_eq(e.epoch, 1);
     rig_commit(&g);
     ck_assert_int_eq(rig_inner(&g, META_OP_incarnation, 3), 0);
     rig_commit(&g);
     ck_assert_int_eq(SEND(&g, write_grant, .inode = inode, .handle = handle, .first_block = 1, .count = 1), 0);
-    rec_for_each (extent, x, &g.q.answer.write_grant.layout.extents) {
+    rec_for_each (extent, x, &g.q.response.write_grant.layout.extents) {
         ck_assert_uint_gt(x.epoch, 2 * INCARNATION_STEP);
         ck_assert_uint_eq(x.version, x.epoch);
     }

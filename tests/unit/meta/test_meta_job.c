@@ -11,7 +11,7 @@ static struct rig g;
 static int create(uint8_t state)
 {
     int r = SEND(&g, job_put, .job = {.state = state, .uid = g.head.uid, .gid = g.head.gid}, .content = TEXT("keys"));
-    return r < 0 ? r : (int)g.q.answer.job_put.id;
+    return r < 0 ? r : (int)g.q.response.job_put.id;
 }
 
 TEST(meta_job_takes_only_the_next_version_and_survives_a_crash)
@@ -27,10 +27,10 @@ TEST(meta_job_takes_only_the_next_version_and_survives_a_crash)
     rig_commit(&g);
     rig_crash(&g, g.log_count);
     ck_ok(SEND(&g, job_page, .id = 1));
-    ck_assert(text_equal(g.q.answer.job_page.content, TEXT("keys")));
+    ck_assert(text_equal(g.q.response.job_page.content, TEXT("keys")));
     ck_error(SEND(&g, job_page, .id = 2), -ENOENT);
     ck_ok(SEND(&g, job_list, .active = 1));
-    ck_assert_uint_eq(g.q.answer.job_list.jobs.count, 1);
+    ck_assert_uint_eq(g.q.response.job_list.jobs.count, 1);
     rig_fini(&g);
 }
 
@@ -43,7 +43,7 @@ TEST(meta_job_forgets_the_oldest_ended_ones_and_bounds_the_others)
         rig_commit(&g);
     }
     ck_ok(SEND(&g, record_list, .kind = RECORD_JOB));
-    ck_assert_uint_eq(g.q.answer.record_list.records.count, 6); /* three jobs and their pages */
+    ck_assert_uint_eq(g.q.response.record_list.records.count, 6); /* three jobs and their pages */
     ck_ok(SEND(&g, job_page, .id = 1));
     ck_assert_int_eq(create(JOB_WAITING), 31);
     ck_error(create(JOB_WAITING), -CV_TABLE_FULL);

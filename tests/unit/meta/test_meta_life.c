@@ -28,7 +28,7 @@ TEST(meta_life_a_cold_start_fetches_what_a_request_needs_and_keeps_it)
     rig_crash(&g, g.log_count);
     uint64_t gets = g.store.gets;
     ck_assert_int_eq(SEND(&g, walk, .start = META_ROOT, .path = TEXT("a/b/f")), 0);
-    ck_assert_uint_eq(g.q.answer.walk.attr.inode, f);
+    ck_assert_uint_eq(g.q.response.walk.attr.inode, f);
     ck_assert_uint_eq(g.store.gets - gets, 6); /* three names, three inodes; the root is here */
     ck_assert_uint_eq(g.rounds, 3);            /* each inode comes with its name */
     ck_assert_int_eq(SEND(&g, walk, .start = META_ROOT, .path = TEXT("a/b/f")), 0);
@@ -57,11 +57,11 @@ TEST(meta_life_a_small_directory_is_held_whole_after_a_listing)
     cold();
     rig_crash(&g, g.log_count);
     ck_assert_int_eq(SEND(&g, readdir, .inode = d, .flags = READDIR_ATTR), 0);
-    ck_assert_uint_eq(g.q.answer.readdir.entries.count, 300);
+    ck_assert_uint_eq(g.q.response.readdir.entries.count, 300);
     ck_assert_uint_le(g.rounds, 3);
     uint64_t asked = g.store.gets + g.store.scans;
     ck_assert_int_eq(SEND(&g, readdir, .inode = d, .flags = READDIR_ATTR), 0);
-    ck_assert_uint_eq(g.q.answer.readdir.entries.count, 300);
+    ck_assert_uint_eq(g.q.response.readdir.entries.count, 300);
     ck_assert_int_eq(look(&g, d, "no such name"), -ENOENT);
     ck_assert_int_eq(look(&g, d, "f77"), 0);
     make_file(&g, d, "new");
@@ -69,7 +69,7 @@ TEST(meta_life_a_small_directory_is_held_whole_after_a_listing)
     ck_assert_int_eq(look(&g, d, "f5"), -ENOENT);
     ck_assert_uint_eq(g.store.gets + g.store.scans, asked); /* all from memory */
     ck_assert_int_eq(SEND(&g, readdir, .inode = d), 0);
-    ck_assert_uint_eq(g.q.answer.readdir.entries.count, 300);
+    ck_assert_uint_eq(g.q.response.readdir.entries.count, 300);
     rig_fini(&g);
 }
 
@@ -112,7 +112,7 @@ TEST(meta_life_an_execution_without_its_rows_goes_back_and_changes_nothing)
     meta_stats(g.m, &s);
     ck_assert_uint_eq(s.prepare_again, 2);
     ck_assert_int_eq(rig_run(&g, &g.q), 0); /* it goes the way again */
-    ck_assert_uint_eq(g.q.answer.unlink.attr.nlink, 0);
+    ck_assert_uint_eq(g.q.response.unlink.attr.nlink, 0);
     ck_assert_int_eq(look(&g, d, "f"), -ENOENT);
     meta_request_fini(&other);
     buf_fini(&body);
@@ -174,21 +174,21 @@ TEST(meta_life_ids_come_from_committed_grants_only)
         snprintf(name, sizeof(name), "f%d", made);
         r = SEND(&g, mknod, .parent = META_ROOT, .name = text_of(name), .mode = S_IFREG);
         if (r == 0)
-            highest = g.q.answer.mknod.attr.inode;
+            highest = g.q.response.mknod.attr.inode;
     }
     ck_assert_int_eq(r, -CV_BUSY);
     ck_assert_int_lt(made, 18);
     ck_assert_uint_lt(highest, g.m->id_limit);
     rig_commit(&g); /* the next grant was in the batch */
     ck_assert_int_eq(rig_run(&g, &g.q), 0);
-    ck_assert_uint_gt(g.q.answer.mknod.attr.inode, highest);
-    highest = g.q.answer.mknod.attr.inode;
+    ck_assert_uint_gt(g.q.response.mknod.attr.inode, highest);
+    highest = g.q.response.mknod.attr.inode;
     for (int i = 0; i < 20; i++) {
         rig_close(&g);
         rig_crash(&g, g.committed); /* what was not committed is lost, its ids are not given again */
         ck_assert_int_eq(SEND(&g, mknod, .parent = META_ROOT, .name = TEXT("x"), .mode = S_IFREG), 0);
-        ck_assert_uint_gt(g.q.answer.mknod.attr.inode, highest);
-        highest = g.q.answer.mknod.attr.inode;
+        ck_assert_uint_gt(g.q.response.mknod.attr.inode, highest);
+        highest = g.q.response.mknod.attr.inode;
     }
     rig_fini(&g);
 }
@@ -257,7 +257,7 @@ TEST(meta_life_side_effects_are_told_at_commit_and_not_before)
     uint64_t f = make_file(&g, META_ROOT, "f");
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 12), 0);
     ck_assert_int_eq(SEND(&g, create, .parent = META_ROOT, .name = TEXT("o"), .flags = O_RDWR), 0);
-    uint64_t o = g.q.answer.create.attr.inode, handle = g.q.answer.create.handle;
+    uint64_t o = g.q.response.create.attr.inode, handle = g.q.response.create.handle;
     rig_close(&g);
     ck_assert_int_eq(SEND(&g, unlink, .parent = META_ROOT, .name = TEXT("o")), 0);
     ck_assert_int_eq(
@@ -358,7 +358,7 @@ TEST(meta_life_a_demoted_leader_undoes_what_was_cut_off_and_follows)
     ck_assert_int_eq(look(&g, META_ROOT, "lost too"), -ENOENT);
     ck_assert_int_eq(look(&g, d, "stay"), 0);
     ck_assert_int_eq(SEND(&g, readdir, .inode = d), 0);
-    ck_assert_uint_eq(g.q.answer.readdir.entries.count, 1);
+    ck_assert_uint_eq(g.q.response.readdir.entries.count, 1);
     ck_assert_uint_eq(meta_digest(g.m), meta_digest(other.m));
     rig_fini(&other);
     rig_fini(&g);

@@ -23,7 +23,7 @@ static uint32_t tell(int who, const struct rec_lock *held, bool idle)
     g.head.session = sessions[who];
     ck_ok(SEND(&g, locks_tell, .round = ++rounds[who], .locks = wire_list_of(&list, held != NULL), .idle = idle));
     rig_commit(&g);
-    return g.q.answer.locks_tell.refused.count;
+    return g.q.response.locks_tell.refused.count;
 }
 
 static void begin(void)
@@ -41,7 +41,7 @@ static int ask(int who, uint8_t action, uint64_t at, uint8_t type)
 {
     g.head.session = sessions[who];
     int r = SEND(&g, lock, .round = rounds[who], .lock = byte(at, type), .action = action, .ticket = at + 1);
-    return r < 0 ? r : g.q.answer.lock.outcome;
+    return r < 0 ? r : g.q.response.lock.outcome;
 }
 #define expect(who, action, at, type, outcome) ck_assert_int_eq(ask(who, LOCK_##action, at, LOCK_##type), outcome)
 
@@ -78,8 +78,8 @@ static int try_asking(uint64_t *question)
 {
     g.head.session = sessions[B];
     ck_ok(SEND(&g, lock, .round = rounds[B], .lock = byte(0, LOCK_EXCLUSIVE), .question = *question));
-    *question = g.q.answer.lock.question;
-    return g.q.answer.lock.outcome;
+    *question = g.q.response.lock.question;
+    return g.q.response.lock.outcome;
 }
 
 static void confirm(uint64_t round, uint64_t question)

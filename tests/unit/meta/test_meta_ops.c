@@ -21,9 +21,9 @@ static struct place place_init(void)
     at.e = make_dir(&g, at.dir, "e");
     at.x = make_file(&g, at.e, "x");
     ck_assert_int_eq(SEND(&g, symlink, .parent = at.dir, .name = TEXT("s"), .target = TEXT("e/x")), 0);
-    at.s = g.q.answer.symlink.attr.inode;
+    at.s = g.q.response.symlink.attr.inode;
     ck_assert_int_eq(SEND(&g, mknod, .parent = at.dir, .name = TEXT("p"), .mode = S_IFIFO | 0644), 0);
-    at.p = g.q.answer.mknod.attr.inode;
+    at.p = g.q.response.mknod.attr.inode;
     ck_assert_int_eq(SEND(&g, setattr, .inode = at.dir, .valid = SETATTR_UID, .uid = 1), 0);
     rig_commit(&g);
     return at;
@@ -32,7 +32,7 @@ static struct place place_init(void)
 static struct rec_attr attr_of(uint64_t inode)
 {
     ck_assert_int_eq(SEND(&g, getattr, .inode = inode), 0);
-    return g.q.answer.getattr.attr;
+    return g.q.response.getattr.attr;
 }
 
 static void as(uint32_t uid, uint32_t gid)
@@ -56,8 +56,8 @@ TEST(meta_ops_fill_all_attributes)
     a = attr_of(at.f);
     ck_assert(a.size == 1000 && a.blocks == 0 && a.version == 2 && a.mtime_ns > a.btime_ns && a.ctime_ns == a.mtime_ns);
     ck_assert_int_eq(SEND(&g, mknod, .parent = at.dir, .name = TEXT("dev"), .mode = S_IFBLK | 0600, .rdev = 0x801), 0);
-    ck_assert_uint_eq(g.q.answer.mknod.attr.rdev, 0x801);
-    ck_assert_uint_eq(g.q.answer.mknod.parent.inode, at.dir);
+    ck_assert_uint_eq(g.q.response.mknod.attr.rdev, 0x801);
+    ck_assert_uint_eq(g.q.response.mknod.parent.inode, at.dir);
     rig_fini(&g);
 }
 
@@ -68,8 +68,8 @@ TEST(meta_ops_times_never_repeat_or_go_back)
     for (int i = 0; i < 100; i++) {
         g.wall_ns -= 1000; /* the clock runs backwards */
         ck_assert_int_eq(SEND(&g, setattr, .inode = at.f, .valid = SETATTR_SIZE, .size = 1), 0);
-        ck_assert_uint_gt(g.q.answer.setattr.attr.mtime_ns, last);
-        last = g.q.answer.setattr.attr.mtime_ns;
+        ck_assert_uint_gt(g.q.response.setattr.attr.mtime_ns, last);
+        last = g.q.response.setattr.attr.mtime_ns;
     }
     rig_fini(&g);
 }
@@ -145,22 +145,22 @@ TEST(meta_ops_make_and_remove)
     ck_assert_int_eq(SEND(&g, mknod, .parent = at.dir, .name = TEXT("n"), .mode = S_IFDIR), -EPERM);
     ck_assert_int_eq(SEND(&g, mknod, .parent = at.dir, .name = TEXT("n"), .mode = S_IFLNK), -EINVAL);
     ck_assert_int_eq(SEND(&g, mknod, .parent = at.dir, .name = TEXT("n"), .mode = 0644), 0); /* no type: a file */
-    ck_assert(S_ISREG(g.q.answer.mknod.attr.mode));
+    ck_assert(S_ISREG(g.q.response.mknod.attr.mode));
     ck_assert_int_eq(SEND(&g, symlink, .parent = at.dir, .name = TEXT("t")), -ENOENT);
     static char target[META_TARGET_MAX + 1];
     memset(target, 't', sizeof(target));
     ck_assert_int_eq(SEND(&g, symlink, .parent = at.dir, .name = TEXT("t"), .target = {target, META_TARGET_MAX + 1}),
                      -ENAMETOOLONG);
     ck_assert_int_eq(SEND(&g, symlink, .parent = at.dir, .name = TEXT("t"), .target = {target, META_TARGET_MAX}), 0);
-    ck_assert_int_eq(SEND(&g, readlink, .inode = g.q.answer.symlink.attr.inode), 0);
-    ck_assert(text_equal(g.q.answer.readlink.target, (struct text){target, META_TARGET_MAX}));
+    ck_assert_int_eq(SEND(&g, readlink, .inode = g.q.response.symlink.attr.inode), 0);
+    ck_assert(text_equal(g.q.response.readlink.target, (struct text){target, META_TARGET_MAX}));
     ck_assert_int_eq(SEND(&g, rmdir, .parent = at.dir, .name = TEXT("e")), -ENOTEMPTY);
     ck_assert_int_eq(SEND(&g, rmdir, .parent = at.dir, .name = TEXT("f")), -ENOTDIR);
     ck_assert_int_eq(SEND(&g, rmdir, .parent = at.dir, .name = TEXT("no")), -ENOENT);
     ck_assert_int_eq(SEND(&g, unlink, .parent = at.dir, .name = TEXT("e")), -EISDIR);
     ck_assert_int_eq(SEND(&g, unlink, .parent = at.dir, .name = TEXT("no")), -ENOENT);
     ck_assert_int_eq(SEND(&g, unlink, .parent = at.e, .name = TEXT("x")), 0);
-    ck_assert_uint_eq(g.q.answer.unlink.attr.nlink, 0);
+    ck_assert_uint_eq(g.q.response.unlink.attr.nlink, 0);
     ck_assert_int_eq(SEND(&g, getattr, .inode = at.x), -ESTALE);
     ck_assert_int_eq(SEND(&g, rmdir, .parent = at.dir, .name = TEXT("e")), 0);
     ck_assert_int_eq(SEND(&g, lookup, .parent = at.dir, .name = TEXT("e")), -ENOENT);
@@ -175,9 +175,9 @@ TEST(meta_ops_link_up_to_the_limit)
     ck_assert_int_eq(SEND(&g, link, .inode = at.e, .parent = at.dir, .name = TEXT("l")), -EPERM);
     ck_assert_int_eq(SEND(&g, link, .inode = at.f, .parent = at.dir, .name = TEXT("e")), -EEXIST);
     ck_assert_int_eq(SEND(&g, link, .inode = at.f, .parent = at.dir, .name = TEXT("l")), 0);
-    ck_assert_uint_eq(g.q.answer.link.attr.nlink, 2);
+    ck_assert_uint_eq(g.q.response.link.attr.nlink, 2);
     ck_assert_int_eq(SEND(&g, unlink, .parent = at.dir, .name = TEXT("f")), 0);
-    ck_assert_uint_eq(g.q.answer.unlink.attr.nlink, 1);
+    ck_assert_uint_eq(g.q.response.unlink.attr.nlink, 1);
     ck_assert_int_eq(SEND(&g, getattr, .inode = at.f), 0);
     rig_commit(&g);
     rig_flush(&g);
@@ -265,13 +265,14 @@ TEST(meta_ops_groups_are_inherited_from_setgid_directories)
     ck_assert_int_eq(SEND(&g, setattr, .inode = d, .valid = SETATTR_GID | SETATTR_MODE, .gid = 50, .mode = 02777), 0);
     as(1, 1);
     ck_assert_int_eq(SEND(&g, mkdir, .parent = d, .name = TEXT("s"), .mode = 0755), 0);
-    ck_assert(g.q.answer.mkdir.attr.gid == 50 && g.q.answer.mkdir.attr.mode == (S_IFDIR | 02755));
+    ck_assert(g.q.response.mkdir.attr.gid == 50 && g.q.response.mkdir.attr.mode == (S_IFDIR | 02755));
     ck_assert_int_eq(SEND(&g, create, .parent = d, .name = TEXT("f"), .mode = 02775), 0);
-    ck_assert(g.q.answer.create.attr.gid == 50 && g.q.answer.create.attr.mode == (S_IFREG | 0775));
+    ck_assert(g.q.response.create.attr.gid == 50 && g.q.response.create.attr.mode == (S_IFREG | 0775));
     ck_assert_int_eq(SEND(&g, create, .parent = d, .name = TEXT("h"), .mode = 02764), 0);
-    ck_assert_uint_eq(g.q.answer.create.attr.mode, S_IFREG | 02764); /* not executable by the group: it means locking */
+    ck_assert_uint_eq(g.q.response.create.attr.mode,
+                      S_IFREG | 02764); /* not executable by the group: it means locking */
     ck_assert_int_eq(SEND(&g, mkdir, .parent = d, .name = TEXT("u"), .mode = 07777, .umask = 027), 0);
-    ck_assert_uint_eq(g.q.answer.mkdir.attr.mode, S_IFDIR | 03750);
+    ck_assert_uint_eq(g.q.response.mkdir.attr.mode, S_IFDIR | 03750);
     rig_fini(&g);
 }
 
@@ -291,12 +292,12 @@ TEST(meta_ops_owners_change_their_own_things_only)
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_GID, .gid = 6), -EPERM);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_GID, .gid = 5), 0);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_MODE, .mode = 06755), 0);
-    ck_assert_uint_eq(g.q.answer.setattr.attr.mode & 07777, 06755);
+    ck_assert_uint_eq(g.q.response.setattr.attr.mode & 07777, 06755);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_GID, .gid = 1), 0); /* set-id bits go */
-    ck_assert_uint_eq(g.q.answer.setattr.attr.mode & 07777, 0755);
+    ck_assert_uint_eq(g.q.response.setattr.attr.mode & 07777, 0755);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_MODE, .mode = 06755), 0);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 5), 0);
-    ck_assert_uint_eq(g.q.answer.setattr.attr.mode & 07777, 0755);
+    ck_assert_uint_eq(g.q.response.setattr.attr.mode & 07777, 0755);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_MODE, .mode = 0666), 0);
     as(2, 2);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_MODE, .mode = 0), -EPERM);
@@ -354,7 +355,7 @@ TEST(meta_ops_rename_in_all_pairs_of_kinds)
                         case LINK:
                             ck_assert_int_eq(SEND(&g, symlink, .parent = p, .name = text_of(name), .target = TEXT("t")),
                                              0);
-                            ids[side] = g.q.answer.symlink.attr.inode;
+                            ids[side] = g.q.response.symlink.attr.inode;
                             break;
                         default: break;
                         }
@@ -371,8 +372,8 @@ TEST(meta_ops_rename_in_all_pairs_of_kinds)
                     ck_assert_msg(r == want, "from %d to %d flags %u: %s, not %s", from, to, flags, cv_error_name(r),
                                   cv_error_name(want));
                     uint64_t now[2];
-                    now[0] = look(&g, d, "from") == 0 ? g.q.answer.lookup.attr.inode : 0;
-                    now[1] = look(&g, e, "to") == 0 ? g.q.answer.lookup.attr.inode : 0;
+                    now[0] = look(&g, d, "from") == 0 ? g.q.response.lookup.attr.inode : 0;
+                    now[1] = look(&g, e, "to") == 0 ? g.q.response.lookup.attr.inode : 0;
                     if (r < 0)
                         ck_assert(now[0] == ids[0] && now[1] == ids[1]);
                     else if (flags == 2)
@@ -417,7 +418,7 @@ TEST(meta_ops_rename_makes_no_loops)
     ck_assert_int_eq(SEND(&g, rename, .parent = META_ROOT, .name = TEXT("a"), .new_parent = c, .new_name = TEXT("a")),
                      0);
     ck_assert_int_eq(SEND(&g, walk, .start = META_ROOT, .path = TEXT("c/a/b")), 0);
-    ck_assert_uint_eq(g.q.answer.walk.attr.inode, b);
+    ck_assert_uint_eq(g.q.response.walk.attr.inode, b);
     rig_fini(&g);
 }
 
@@ -438,7 +439,7 @@ TEST(meta_ops_rename_of_two_names_of_one_inode_does_nothing)
 TEST(meta_ops_walk_to_the_end_or_to_a_symlink)
 {
     struct place at = place_init();
-    const struct msg_walk_answer *a = &g.q.answer.walk;
+    const struct msg_walk_response *a = &g.q.response.walk;
     ck_assert_int_eq(SEND(&g, walk, .start = META_ROOT, .path = TEXT("dir/e/x")), 0);
     ck_assert(a->attr.inode == at.x && a->parent == at.e && a->rest.n == 0);
     ck_assert_int_eq(SEND(&g, walk, .start = META_ROOT, .path = TEXT("//dir///e/")), 0);
@@ -485,10 +486,10 @@ static void list_while_changing(uint32_t n, uint32_t page, bool flush)
     for (uint32_t pages = 0, end = 0; !end; pages++) {
         ck_assert_int_eq(
             SEND(&g, readdir, .inode = d, .after = text_of(after), .max_entries = page, .flags = READDIR_ATTR), 0);
-        end = g.q.answer.readdir.end;
-        ck_assert_uint_le(g.q.answer.readdir.entries.count, page);
-        ck_assert(end || g.q.answer.readdir.entries.count > 0);
-        rec_for_each (dir_entry, e, &g.q.answer.readdir.entries) {
+        end = g.q.response.readdir.end;
+        ck_assert_uint_le(g.q.response.readdir.entries.count, page);
+        ck_assert(end || g.q.response.readdir.entries.count > 0);
+        rec_for_each (dir_entry, e, &g.q.response.readdir.entries) {
             ck_assert_int_gt(text_compare(e.name, text_of(after)), 0);
             memcpy(after, e.name.p, e.name.n);
             after[e.name.n] = 0;
@@ -542,8 +543,8 @@ TEST(meta_ops_list_past_pages_of_the_base_that_are_all_removed)
     int next = 150;
     for (bool end = false; !end;) {
         ck_assert_int_eq(SEND(&g, readdir, .inode = d, .after = text_of(after), .max_entries = 7), 0);
-        end = g.q.answer.readdir.end;
-        rec_for_each (dir_entry, e, &g.q.answer.readdir.entries) {
+        end = g.q.response.readdir.end;
+        rec_for_each (dir_entry, e, &g.q.response.readdir.entries) {
             snprintf(name, sizeof(name), "f%03d", next);
             ck_assert(text_equal(e.name, text_of(name)));
             next = next == 199 ? 290 : next + 1;
@@ -559,16 +560,16 @@ TEST(meta_ops_list_within_the_bytes_asked_for)
 {
     struct place at = place_init();
     ck_assert_int_eq(SEND(&g, readdir, .inode = at.dir, .max_bytes = 512), 0);
-    ck_assert(!g.q.answer.readdir.end || g.q.answer.readdir.entries.bytes <= 512);
-    ck_assert_uint_le(g.q.answer.readdir.entries.bytes, 512);
+    ck_assert(!g.q.response.readdir.end || g.q.response.readdir.entries.bytes <= 512);
+    ck_assert_uint_le(g.q.response.readdir.entries.bytes, 512);
     ck_assert_int_eq(SEND(&g, readdir, .inode = at.dir, .max_bytes = 10), -EINVAL);
     ck_assert_int_eq(SEND(&g, readdir, .inode = at.dir), 0);
-    ck_assert(g.q.answer.readdir.end && g.q.answer.readdir.entries.count == 4 &&
-              g.q.answer.readdir.parent == META_ROOT);
+    ck_assert(g.q.response.readdir.end && g.q.response.readdir.entries.count == 4 &&
+              g.q.response.readdir.parent == META_ROOT);
     struct buf b = {0};
-    ck_assert_int_eq(meta_answer_encode(&g.q, &b), 0);
-    struct msg_readdir_answer back;
-    ck_assert_int_eq(msg_readdir_answer_decode(b.p, b.n, &back), 0);
+    ck_assert_int_eq(meta_response_encode(&g.q, &b), 0);
+    struct msg_readdir_response back;
+    ck_assert_int_eq(msg_readdir_response_decode(b.p, b.n, &back), 0);
     ck_assert_uint_eq(back.entries.count, 4);
     buf_fini(&b);
     rig_fini(&g);
@@ -599,7 +600,7 @@ TEST(meta_ops_xattrs_as_in_the_manual)
     ck_assert_int_eq(SEND(&g, setxattr, .inode = at.f, .name = {name, 256}), -ERANGE);
     ck_assert_int_eq(SEND(&g, setxattr, .inode = at.f, .name = {name, 255}), 0);
     ck_assert_int_eq(SEND(&g, getxattr, .inode = at.f, .name = {name, 255}), 0); /* an empty value */
-    ck_assert_uint_eq(g.q.answer.getxattr.value.n, 0);
+    ck_assert_uint_eq(g.q.response.getxattr.value.n, 0);
     char *big cleanup(freep) = calloc(1, META_XATTR_MAX + 1);
     memset(big, 'b', META_XATTR_MAX);
     ck_assert_int_eq(SEND(&g, setxattr, .inode = at.f, .name = TEXT("user.big"), .value = {big, META_XATTR_MAX + 1}),
@@ -608,7 +609,7 @@ TEST(meta_ops_xattrs_as_in_the_manual)
     rig_commit(&g);
     rig_flush(&g);
     ck_assert_int_eq(SEND(&g, getxattr, .inode = at.f, .name = TEXT("user.big")), 0);
-    ck_assert(text_equal(g.q.answer.getxattr.value, (struct text){big, META_XATTR_MAX}));
+    ck_assert(text_equal(g.q.response.getxattr.value, (struct text){big, META_XATTR_MAX}));
     ck_assert_int_eq(SEND(&g, setxattr, .inode = at.f, .name = TEXT("user.a"), .flags = 1), -EEXIST);
     ck_assert_int_eq(SEND(&g, setxattr, .inode = at.f, .name = TEXT("user.b"), .flags = 2), -ENODATA);
     ck_assert_int_eq(SEND(&g, setxattr, .inode = at.f, .name = TEXT("user.b"), .flags = 4), -EINVAL);
@@ -625,10 +626,10 @@ TEST(meta_ops_xattrs_as_in_the_manual)
     ck_assert_int_eq(SEND(&g, setxattr, .inode = at.f, .name = TEXT("security.z")), -EPERM);
     ck_assert_int_eq(SEND(&g, getxattr, .inode = at.f, .name = TEXT("trusted.a")), -ENODATA);
     ck_assert_int_eq(SEND(&g, listxattr, .inode = at.f), 0); /* without trusted. */
-    ck_assert_uint_eq(g.q.answer.listxattr.names.n, sizeof("security.a") + sizeof("user.big") + 256);
+    ck_assert_uint_eq(g.q.response.listxattr.names.n, sizeof("security.a") + sizeof("user.big") + 256);
     as(0, 0);
     ck_assert_int_eq(SEND(&g, listxattr, .inode = at.f), 0);
-    ck_assert_uint_eq(g.q.answer.listxattr.names.n,
+    ck_assert_uint_eq(g.q.response.listxattr.names.n,
                       sizeof("security.a") + sizeof("user.big") + 256 + sizeof("trusted.a"));
     rig_fini(&g);
 }
@@ -649,7 +650,7 @@ TEST(meta_ops_xattr_names_must_fit_one_list)
     snprintf(name, sizeof(name), "user.%0250u", 3);
     ck_assert_int_eq(SEND(&g, setxattr, .inode = at.f, .name = {name, 255}, .value = TEXT("over")), 0);
     ck_assert_int_eq(SEND(&g, listxattr, .inode = at.f), 0);
-    ck_assert_uint_eq(g.q.answer.listxattr.names.n, META_XATTR_MAX);
+    ck_assert_uint_eq(g.q.response.listxattr.names.n, META_XATTR_MAX);
     rig_fini(&g);
 }
 
@@ -658,7 +659,7 @@ TEST(meta_ops_xattr_names_must_fit_one_list)
 TEST(meta_ops_open_and_create)
 {
     struct place at = place_init();
-    const struct msg_create_answer *a = &g.q.answer.create;
+    const struct msg_create_response *a = &g.q.response.create;
     ck_assert_int_eq(
         SEND(&g, create, .parent = at.dir, .name = TEXT("n"), .mode = 0666, .umask = 022, .flags = O_RDWR | O_EXCL), 0);
     ck_assert(a->created && a->handle && a->attr.mode == (S_IFREG | 0644) && a->parent.inode == at.dir);
@@ -670,7 +671,7 @@ TEST(meta_ops_open_and_create)
     ck_assert_int_eq(SEND(&g, create, .parent = at.dir, .name = TEXT("s"), .flags = O_RDONLY), -ELOOP);
     ck_assert_int_eq(SEND(&g, setattr, .inode = n, .valid = SETATTR_SIZE, .size = 100), 0);
     ck_assert_int_eq(SEND(&g, open, .inode = n, .flags = O_WRONLY | O_TRUNC), 0);
-    ck_assert(g.q.answer.open.attr.size == 0 && g.q.changed);
+    ck_assert(g.q.response.open.attr.size == 0 && g.q.changed);
     ck_assert_int_eq(SEND(&g, open, .inode = n, .flags = O_RDONLY), 0);
     ck_assert(!g.q.changed);
     ck_assert_int_eq(SEND(&g, open, .inode = at.e, .flags = O_RDONLY | O_DIRECTORY), 0);
@@ -692,11 +693,11 @@ TEST(meta_ops_numbers_of_handles_come_round_without_being_given_twice)
     rig_init(&g, NULL);
     uint64_t f = make_file(&g, META_ROOT, "f"), e = make_file(&g, META_ROOT, "e"), handles[4];
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDWR), 0);
-    uint64_t first = g.q.answer.open.handle;
+    uint64_t first = g.q.response.open.handle;
     g.m->sessions.next_handle = (uint32_t)first - 3; /* 2^32 - 3 later */
     for (int i = 0; i < 4; i++) {
         ck_assert_int_eq(SEND(&g, open, .inode = e, .flags = O_RDWR), 0);
-        handles[i] = g.q.answer.open.handle;
+        handles[i] = g.q.response.open.handle;
         ck_assert_uint_ne(handles[i], first);
     }
     ck_assert_uint_eq(handles[1], first - 1);
@@ -709,9 +710,9 @@ TEST(meta_ops_a_program_is_opened_by_who_may_execute_it)
 {
     struct place at = place_init();
     ck_assert_int_eq(SEND(&g, create, .parent = at.dir, .name = TEXT("x"), .mode = 0711, .flags = O_RDWR), 0);
-    uint64_t x = g.q.answer.create.attr.inode;
+    uint64_t x = g.q.response.create.attr.inode;
     ck_assert_int_eq(SEND(&g, create, .parent = at.dir, .name = TEXT("r"), .mode = 0644, .flags = O_RDWR), 0);
-    uint64_t r = g.q.answer.create.attr.inode;
+    uint64_t r = g.q.response.create.attr.inode;
     as(7, 7);
     ck_assert_int_eq(SEND(&g, open, .inode = x, .flags = O_RDONLY), -EACCES);
     ck_assert_int_eq(SEND(&g, open, .inode = x, .flags = O_RDONLY | OPEN_EXEC), 0);
@@ -727,14 +728,14 @@ TEST(meta_ops_truncate_by_a_handle_that_was_opened_for_writing)
     ck_assert_int_eq(SEND(&g, setattr, .inode = d, .valid = SETATTR_MODE, .mode = 0777), 0);
     as(1, 1);
     ck_assert_int_eq(SEND(&g, create, .parent = d, .name = TEXT("f"), .mode = 0444, .flags = O_RDWR), 0);
-    uint64_t f = g.q.answer.create.attr.inode, handle = g.q.answer.create.handle;
+    uint64_t f = g.q.response.create.attr.inode, handle = g.q.response.create.handle;
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 7), -EACCES);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 7, .handle = handle + 1), -EACCES);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 7, .handle = handle), 0);
     ck_assert_int_eq(SEND(&g, statfs, .inode = f), 0);
     rig_commit(&g);
     ck_assert_int_eq(SEND(&g, statfs, .inode = f), 0);
-    ck_assert(g.q.answer.statfs.inodes == 3 && g.q.answer.statfs.name_max == 255);
+    ck_assert(g.q.response.statfs.inodes == 3 && g.q.response.statfs.name_max == 255);
     rig_fini(&g);
 }
 
@@ -756,7 +757,7 @@ TEST(meta_ops_reading_moves_atime_as_relatime_has_it)
     g.wall_ns += 10 * day;
     ck_assert_uint_eq(read_at(d, made - 1, false), made);
     ck_assert_uint_eq(read_at(d, made + 5, false), made + 5);
-    ck_assert_uint_eq(g.q.answer.getattr.attr.ctime_ns, made);
+    ck_assert_uint_eq(g.q.response.getattr.attr.ctime_ns, made);
     ck_assert_uint_eq(read_at(d, made + 6, false), made + 5);
     ck_assert_uint_eq(read_at(d, made + 6, true), made + 6);
     ck_assert_uint_eq(read_at(d, made + 5 + day, false), made + 6);

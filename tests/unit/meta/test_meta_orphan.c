@@ -18,16 +18,16 @@ TEST(meta_orphan_an_open_file_outlives_its_name)
     rig_init(&g, NULL);
     meta_allow_purge(g.m);
     ck_assert_int_eq(SEND(&g, create, .parent = META_ROOT, .name = TEXT("f"), .flags = O_RDWR), 0);
-    uint64_t f = g.q.answer.create.attr.inode, handle = g.q.answer.create.handle;
+    uint64_t f = g.q.response.create.attr.inode, handle = g.q.response.create.handle;
     ck_assert_int_eq(SEND(&g, unlink, .parent = META_ROOT, .name = TEXT("f")), 0);
-    ck_assert_uint_eq(g.q.answer.unlink.attr.nlink, 0);
+    ck_assert_uint_eq(g.q.response.unlink.attr.nlink, 0);
     ck_assert_uint_eq(orphans(), 1);
     rig_purge_all(&g);
     ck_assert_int_eq(SEND(&g, getattr, .inode = f), 0);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 3, .handle = handle), 0);
     ck_assert_int_eq(SEND(&g, link, .inode = f, .parent = META_ROOT, .name = TEXT("back")), -ENOENT);
     ck_assert_int_eq(SEND(&g, open, .inode = f), 0); /* by another way, /proc/self/fd */
-    uint64_t handle2 = g.q.answer.open.handle;
+    uint64_t handle2 = g.q.response.open.handle;
     ck_assert_int_eq(rig_inner(&g, META_OP_purge, f), -EBUSY);
     ck_assert_int_eq(SEND(&g, close, .inode = f, .handle = handle), 0);
     rig_purge_all(&g);
@@ -49,7 +49,7 @@ TEST(meta_orphan_a_removed_directory_that_is_open_takes_no_names)
     meta_allow_purge(g.m);
     uint64_t d = make_dir(&g, META_ROOT, "d");
     ck_assert_int_eq(SEND(&g, open, .inode = d, .flags = O_RDONLY | O_DIRECTORY), 0);
-    uint64_t handle = g.q.answer.open.handle;
+    uint64_t handle = g.q.response.open.handle;
     ck_assert_int_eq(SEND(&g, rmdir, .parent = META_ROOT, .name = TEXT("d")), 0);
     ck_assert_int_eq(SEND(&g, getattr, .inode = d), 0);
     ck_assert_int_eq(SEND(&g, mkdir, .parent = d, .name = TEXT("e")), -ENOENT);
@@ -57,7 +57,7 @@ TEST(meta_orphan_a_removed_directory_that_is_open_takes_no_names)
     ck_assert_int_eq(SEND(&g, rename, .parent = META_ROOT, .name = TEXT("f"), .new_parent = d, .new_name = TEXT("f")),
                      -ENOENT);
     ck_assert_int_eq(SEND(&g, readdir, .inode = d), 0);
-    ck_assert_uint_eq(g.q.answer.readdir.entries.count, 0);
+    ck_assert_uint_eq(g.q.response.readdir.entries.count, 0);
     ck_assert_int_eq(SEND(&g, close, .inode = d, .handle = handle), 0);
     rig_purge_all(&g);
     ck_assert_int_eq(SEND(&g, getattr, .inode = d), -ESTALE);
@@ -71,8 +71,8 @@ TEST(meta_orphan_a_new_leader_purges_only_after_its_clients_had_their_say)
     const char *names[] = {"a", "b", "c"};
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(SEND(&g, create, .parent = META_ROOT, .name = text_of(names[i]), .flags = O_RDWR), 0);
-        f[i] = g.q.answer.create.attr.inode;
-        handle[i] = g.q.answer.create.handle;
+        f[i] = g.q.response.create.attr.inode;
+        handle[i] = g.q.response.create.handle;
         ck_assert_int_eq(SEND(&g, unlink, .parent = META_ROOT, .name = text_of(names[i])), 0);
     }
     rig_commit(&g);
@@ -103,15 +103,15 @@ static int reassert_one(uint64_t inode, uint64_t handle, uint32_t flags)
     ck_assert_int_eq(rec_held_handle_append(&list, &h), 0);
     ck_assert_int_eq(SEND(&g, reassert, .handles = wire_list_of(&list, 1)), 0);
     buf_fini(&list);
-    ck_assert_uint_eq(g.q.answer.reassert.results.n, 4);
-    return -(int)get_le32((const uint8_t *)g.q.answer.reassert.results.p);
+    ck_assert_uint_eq(g.q.response.reassert.results.n, 4);
+    return -(int)get_le32((const uint8_t *)g.q.response.reassert.results.p);
 }
 
 TEST(meta_orphan_what_loses_its_name_before_its_holder_had_a_say_is_retained_for_him)
 {
     rig_init(&g, NULL);
     ck_assert_int_eq(SEND(&g, create, .parent = META_ROOT, .name = TEXT("f"), .flags = O_RDWR), 0);
-    uint64_t f = g.q.answer.create.attr.inode, handle = g.q.answer.create.handle;
+    uint64_t f = g.q.response.create.attr.inode, handle = g.q.response.create.handle;
     rig_commit(&g);
     rig_flush(&g);
     rig_crash(&g, g.log_count);
@@ -129,8 +129,8 @@ TEST(meta_orphan_what_loses_its_name_before_its_holder_had_a_say_is_retained_for
     meta_allow_purge(g.m);
     rig_purge_all(&g);
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDONLY), 0);
-    ck_assert(text_equal(g.q.answer.open.layout.inline_data, TEXT("abc")));
-    ck_assert_int_eq(SEND(&g, close, .inode = f, .handle = g.q.answer.open.handle), 0);
+    ck_assert(text_equal(g.q.response.open.layout.inline_data, TEXT("abc")));
+    ck_assert_int_eq(SEND(&g, close, .inode = f, .handle = g.q.response.open.handle), 0);
     ck_assert_int_eq(SEND(&g, close, .inode = f, .handle = handle), 0);
     rig_purge_all(&g);
     ck_assert_int_eq(SEND(&g, getattr, .inode = f), -ESTALE);
@@ -165,11 +165,11 @@ TEST(meta_orphan_a_repeated_opening_holds_its_file_under_a_new_leader)
 {
     rig_init(&g, NULL);
     open_across_leaders(MSG_create, &(struct msg_create){.parent = META_ROOT, .name = TEXT("f"), .flags = O_RDWR});
-    expect_held_until_closed(g.q.answer.create.attr.inode, g.q.answer.create.handle);
+    expect_held_until_closed(g.q.response.create.attr.inode, g.q.response.create.handle);
 
     uint64_t f = make_file(&g, META_ROOT, "f");
     open_across_leaders(MSG_open, &(struct msg_open){.inode = f, .flags = O_RDWR | O_TRUNC});
-    expect_held_until_closed(f, g.q.answer.open.handle);
+    expect_held_until_closed(f, g.q.response.open.handle);
     rig_fini(&g);
 }
 
@@ -210,7 +210,7 @@ TEST(meta_orphan_handles_are_taken_from_who_may_have_had_them)
 {
     rig_init(&g, NULL);
     ck_assert_int_eq(SEND(&g, create, .parent = META_ROOT, .name = TEXT("f"), .mode = 0600, .flags = O_RDWR), 0);
-    uint64_t f = g.q.answer.create.attr.inode, handle = g.q.answer.create.handle, first = g.head.session;
+    uint64_t f = g.q.response.create.attr.inode, handle = g.q.response.create.handle, first = g.head.session;
     ck_assert_int_eq(SEND(&g, close, .inode = f, .handle = handle), 0);
     ck_assert_int_eq(reassert_one(f, handle, O_RDWR), -EBADF); /* this leader's own, and closed */
     rig_commit(&g);
@@ -266,13 +266,13 @@ TEST(meta_orphan_the_feature_level_is_raised_by_a_committed_batch)
     g.head.uid = 0;
     ck_assert_int_eq(SEND(&g, upgrade, .level = META_FEATURE_LEVEL + 1), -CV_FORMAT_TOO_NEW);
     ck_assert_int_eq(SEND(&g, upgrade, .level = 1), 0);
-    ck_assert_uint_eq(g.q.answer.upgrade.level, 1);
+    ck_assert_uint_eq(g.q.response.upgrade.level, 1);
     ck_assert_int_eq(SEND(&g, upgrade, .level = 2), 0);
     ck_assert_uint_eq(meta_level(g.m), 2);
     meta_batch_undo(g.m, meta_batch_now(g.m).number);
     ck_assert_uint_eq(meta_level(g.m), 1);
     ck_assert_int_eq(SEND(&g, upgrade, .level = 2), 0);
-    ck_assert_uint_eq(g.q.answer.upgrade.level, 2);
+    ck_assert_uint_eq(g.q.response.upgrade.level, 2);
     ck_assert_int_eq(SEND(&g, upgrade, .level = 2), 0);
     ck_assert(!g.q.changed);
     struct meta_stats stats;
@@ -293,7 +293,7 @@ TEST(meta_orphan_the_end_of_a_session_closes_its_files_when_it_is_committed)
     meta_allow_purge(g.m);
     uint64_t first = g.head.session;
     ck_assert_int_eq(SEND(&g, create, .parent = META_ROOT, .name = TEXT("f"), .flags = O_RDWR), 0);
-    uint64_t f = g.q.answer.create.attr.inode;
+    uint64_t f = g.q.response.create.attr.inode;
     ck_assert_int_eq(SEND(&g, unlink, .parent = META_ROOT, .name = TEXT("f")), 0);
     rig_open_session(&g, 0);
     ck_assert_int_eq(rig_inner(&g, META_OP_end_session, first), 0);

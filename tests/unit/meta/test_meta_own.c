@@ -6,7 +6,7 @@
 #define USER 7
 
 static struct rig rig, *g = &rig;
-static const struct msg_changes_answer *answer = &rig.q.answer.changes;
+static const struct msg_changes_response *answer = &rig.q.response.changes;
 static uint64_t subtree; /* of the key that sends the log */
 
 /* As a process without privileges on the unix socket, whose connection has opened that session. */
@@ -148,11 +148,11 @@ TEST(a_repair_waits_until_the_directory_is_given_back)
     meta_on_replicas(g->m, &(struct meta_replicas){.wanted = two_replicas, .spread = spread_further});
     ck_ok(rec_block_id_append(&blocks, &(struct rec_block_id){file, 0}));
     ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
-    ck_assert(g->q.answer.copy_begin.waiting == 1 && !g->q.answer.copy_begin.plans.count);
+    ck_assert(g->q.response.copy_begin.waiting == 1 && !g->q.response.copy_begin.plans.count);
     ck_assert_int_eq(meta_session_owns(g->m, owner), META_OWNS_AWAITED);
     ck_ok(rig_inner(g, META_OP_end_session, owner));
     ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
-    ck_assert_uint_eq(g->q.answer.copy_begin.plans.count, 1);
+    ck_assert_uint_eq(g->q.response.copy_begin.plans.count, 1);
     rig_fini(g);
 }
 
@@ -177,9 +177,9 @@ static void report(uint64_t worker, enum replica_cause cause, struct rec_lost_bl
 static uint32_t blocks_expected_at(uint64_t worker)
 {
     ck_ok(SEND(g, replica_list, worker));
-    rec_for_each (block, b, &g->q.answer.replica_list.blocks)
+    rec_for_each (block, b, &g->q.response.replica_list.blocks)
         ck_assert(b.valid_length && !b.unsettled);
-    return g->q.answer.replica_list.blocks.count;
+    return g->q.response.replica_list.blocks.count;
 }
 
 /* Returns the first block of the first file, which the leader does not know yet. */
@@ -228,11 +228,11 @@ TEST(a_report_about_an_own_directory_calls_it_back_for_the_repair_and_marks_noth
         report(902, cause, b);
         ck_assert(notes == 1 && blocks_expected_at(902) == 1);
         ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
-        ck_assert(g->q.answer.copy_begin.waiting == 1 && !g->q.answer.copy_begin.plans.count);
+        ck_assert(g->q.response.copy_begin.waiting == 1 && !g->q.response.copy_begin.plans.count);
         ck_assert_int_eq(meta_session_owns(g->m, owner), META_OWNS_AWAITED);
         ck_ok(rig_inner(g, META_OP_end_session, owner));
         ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
-        ck_assert_uint_eq(g->q.answer.copy_begin.plans.count, 1);
+        ck_assert_uint_eq(g->q.response.copy_begin.plans.count, 1);
         report(902, cause, b);
         ck_assert_uint_eq(blocks_expected_at(902), cause != REPLICA_MISSING);
         rig_fini(g);
@@ -295,7 +295,7 @@ TEST(a_key_for_a_subtree_changes_a_linked_file_whose_first_directory_is_gone)
     log_next(MSG_setattr, &(struct msg_setattr){head, .inode = file, .valid = SETATTR_MODE, .mode = 0600}, 0);
     subtree = 0;
     ck_ok(look(g, own, "second"));
-    ck_assert_uint_eq(g->q.answer.lookup.attr.mode, S_IFREG | 0600);
+    ck_assert_uint_eq(g->q.response.lookup.attr.mode, S_IFREG | 0600);
     rig_fini(g);
 }
 

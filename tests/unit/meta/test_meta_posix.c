@@ -47,8 +47,8 @@ TEST(meta_posix_the_master_enforces_the_longest_inherited_acl_after_a_restart)
     ck_error(SEND(&g, setxattr, .inode = META_ROOT, .name = DEFAULT, .value = acl_of(251)), -E2BIG);
     ck_ok(SEND(&g, setxattr, .inode = META_ROOT, .name = DEFAULT, .value = acl_of(250)));
     ck_ok(SEND(&g, mkdir, .parent = META_ROOT, .name = TEXT("d"), .mode = 0777, .umask = 077));
-    uint64_t d = g.q.answer.mkdir.attr.inode;
-    ck_assert_uint_eq(g.q.answer.mkdir.attr.flags, INODE_ACL | INODE_DEFAULT_ACL);
+    uint64_t d = g.q.response.mkdir.attr.inode;
+    ck_assert_uint_eq(g.q.response.mkdir.attr.flags, INODE_ACL | INODE_DEFAULT_ACL);
     rig_commit(&g);
     rig_flush(&g);
     rig_crash(&g, g.log_count);
@@ -66,7 +66,7 @@ TEST(meta_posix_a_tree_with_long_acls_is_purged)
     rig_init(&g, NULL);
     ck_ok(SEND(&g, setxattr, .inode = META_ROOT, .name = DEFAULT, .value = acl_of(250)));
     ck_ok(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .mode = ATTACHMENT_SCRATCH));
-    const struct msg_attachment_add_answer m = g.q.answer.attachment_add;
+    const struct msg_attachment_add_response m = g.q.response.attachment_add;
     for (int i = 0; i < 300; i++) {
         char name[16];
         snprintf(name, sizeof(name), "%d", i);
@@ -109,9 +109,9 @@ TEST(meta_posix_an_unnamed_file_is_linked_under_a_new_leader_or_purged)
     const uint32_t flags = O_RDWR | OPEN_UNNAMED;
     rig_init(&g, NULL);
     ck_ok(SEND(&g, create, .parent = META_ROOT, .flags = flags | O_EXCL));
-    ck_error(SEND(&g, link, .inode = g.q.answer.create.attr.inode, .parent = META_ROOT, .name = TEXT("f")), -ENOENT);
+    ck_error(SEND(&g, link, .inode = g.q.response.create.attr.inode, .parent = META_ROOT, .name = TEXT("f")), -ENOENT);
     ck_ok(SEND(&g, create, .parent = META_ROOT, .flags = flags));
-    const struct msg_create_answer f = g.q.answer.create;
+    const struct msg_create_response f = g.q.response.create;
     rig_commit(&g);
     rig_crash(&g, g.log_count);
     ck_ok(meta_reassert(g.m, g.head.session, f.attr.inode, f.handle, flags));

@@ -9,7 +9,7 @@
 #define USER   7
 
 static struct rig rig, *g = &rig;
-static const struct msg_replay_answer *answer = &rig.q.answer.replay;
+static const struct msg_replay_response *answer = &rig.q.response.replay;
 
 /* What a client keeps. */
 static struct buf kept;
@@ -109,10 +109,10 @@ static struct file replace_old(void)
     ck_assert(keep());
     ck_ok(create(META_ROOT, "old"));
     ck_assert(keep());
-    struct file f = {g->q.answer.create.attr.inode, g->q.answer.create.handle};
+    struct file f = {g->q.response.create.attr.inode, g->q.response.create.handle};
     ck_ok(SEND(g, write_grant, .inode = f.inode, .handle = f.handle, .count = 1));
     ck_assert(keep());
-    rec_for_each (extent, e, &g->q.answer.write_grant.layout.extents)
+    rec_for_each (extent, e, &g->q.response.write_grant.layout.extents)
         f.epoch = e.epoch;
     ck_ok(SEND(g, setattr, .inode = f.inode, .valid = SETATTR_MODE | SETATTR_UID, .mode = 0644, .uid = USER));
     ck_assert(keep());
@@ -134,14 +134,14 @@ TEST(a_replay_makes_the_same_file_whatever_part_of_it_the_log_has)
         struct file f = replace_old();
         ck_ok(commit(f));
         ck_assert(keep());
-        const struct rec_attr before = g->q.answer.write_commit.attr;
+        const struct rec_attr before = g->q.response.write_commit.attr;
         if (logged)
             rig_commit(g);
         fail_over();
         ck_error(look(g, META_ROOT, "old"), -CV_REPLAY_FIRST);
         ck_assert_uint_eq(replay(), 0);
         ck_ok(look(g, META_ROOT, "old"));
-        const struct rec_attr *after = &g->q.answer.lookup.attr;
+        const struct rec_attr *after = &g->q.response.lookup.attr;
         ck_assert(after->inode == before.inode && after->mode == before.mode && after->uid == USER);
         ck_assert(after->size == 9000 && after->version == before.version && after->blocks == before.blocks);
         ck_assert(after->ctime_ns == before.ctime_ns && after->btime_ns == before.btime_ns);
@@ -169,12 +169,12 @@ TEST(a_request_that_was_replayed_is_not_executed_again_under_its_slot)
     struct msg_create m = {.parent = META_ROOT, .name = TEXT("f"), .flags = O_WRONLY | O_EXCL};
     ck_ok(rig_send(g, MSG_create, &m));
     ck_assert(keep());
-    const struct msg_create_answer first = g->q.answer.create;
+    const struct msg_create_response first = g->q.response.create;
     fail_over();
     replay();
     ck_ok(rig_send(g, MSG_create, &m));
     ck_assert(g->q.replayed && !keep());
-    ck_assert(g->q.answer.create.attr.inode == first.attr.inode && g->q.answer.create.handle == first.handle);
+    ck_assert(g->q.response.create.attr.inode == first.attr.inode && g->q.response.create.handle == first.handle);
     end();
 }
 
@@ -201,7 +201,7 @@ TEST(others_wait_for_a_replay_but_not_for_long_and_a_late_one_takes_nothing_from
     }
     ck_assert_uint_eq(replay(), 4);
     ck_ok(look(g, META_ROOT, "old"));
-    ck_assert_uint_eq(g->q.answer.lookup.attr.inode, theirs);
+    ck_assert_uint_eq(g->q.response.lookup.attr.inode, theirs);
     end();
 }
 
@@ -209,7 +209,7 @@ TEST(writers_of_other_sessions_wait_for_a_replay)
 {
     begin(NULL);
     ck_ok(look(g, META_ROOT, "old"));
-    uint64_t old = g->q.answer.lookup.attr.inode;
+    uint64_t old = g->q.response.lookup.attr.inode;
     replace_old();
     fail_over();
     rig_open_session(g, 0);
@@ -227,7 +227,7 @@ TEST(a_late_replay_leaves_a_file_that_another_host_has_rewritten)
         begin(NULL);
         const struct rec_op_head ours = g->head;
         ck_ok(look(g, META_ROOT, "old"));
-        uint64_t old = g->q.answer.lookup.attr.inode;
+        uint64_t old = g->q.response.lookup.attr.inode;
         if (removes)
             ck_ok(SEND(g, unlink, .parent = META_ROOT, .name = TEXT("old")));
         else
@@ -237,15 +237,15 @@ TEST(a_late_replay_leaves_a_file_that_another_host_has_rewritten)
         rig_open_session(g, 0);
         g->as_of_ns += NOW_NS;
         ck_ok(SEND(g, open, .inode = old, .flags = O_WRONLY | O_TRUNC));
-        uint64_t handle = g->q.answer.open.handle;
+        uint64_t handle = g->q.response.open.handle;
         ck_ok(SEND(g, write_commit, .inode = old, .handle = handle, .valid = COMMIT_INLINE | COMMIT_CLOSE,
                    .inline_data = TEXT("new")));
         rig_commit(g);
         g->head = ours;
         ck_assert_uint_eq(replay(), 1);
         ck_ok(look(g, META_ROOT, "old"));
-        ck_assert_uint_eq(g->q.answer.lookup.attr.size, 3);
-        ck_assert_uint_ne(g->q.answer.lookup.attr.mtime_ns, 1);
+        ck_assert_uint_eq(g->q.response.lookup.attr.size, 3);
+        ck_assert_uint_ne(g->q.response.lookup.attr.mtime_ns, 1);
         end();
     }
 }
@@ -271,26 +271,26 @@ TEST(neither_an_id_nor_an_epoch_is_given_twice_when_nobody_replays)
 {
     begin(NULL);
     ck_ok(create(META_ROOT, "kept"));
-    struct file f = {g->q.answer.create.attr.inode, g->q.answer.create.handle};
+    struct file f = {g->q.response.create.attr.inode, g->q.response.create.handle};
     rig_commit(g);
     ck_ok(SEND(g, write_grant, .inode = f.inode, .handle = f.handle, .count = 1));
     ck_assert(keep());
-    rec_for_each (extent, e, &g->q.answer.write_grant.layout.extents)
+    rec_for_each (extent, e, &g->q.response.write_grant.layout.extents)
         f.epoch = e.epoch;
     ck_ok(create(META_ROOT, "lost"));
-    uint64_t lost = g->q.answer.create.attr.inode;
+    uint64_t lost = g->q.response.create.attr.inode;
     fail_over();
     forget();
     replay();
     for (int i = 0; i < 3; i++) {
         ck_ok(create(META_ROOT, (char[]){(char)('a' + i), 0}));
-        ck_assert_uint_gt(g->q.answer.create.attr.inode, lost);
+        ck_assert_uint_gt(g->q.response.create.attr.inode, lost);
         rig_commit(g);
     }
     ck_ok(SEND(g, open, .inode = f.inode, .flags = O_WRONLY));
-    ck_ok(SEND(g, write_grant, .inode = f.inode, .handle = g->q.answer.open.handle, .count = 1));
+    ck_ok(SEND(g, write_grant, .inode = f.inode, .handle = g->q.response.open.handle, .count = 1));
     ck_assert(!keep());
-    rec_for_each (extent, e, &g->q.answer.write_grant.layout.extents)
+    rec_for_each (extent, e, &g->q.response.write_grant.layout.extents)
         ck_assert_uint_gt(e.epoch, f.epoch);
     end();
 }
@@ -304,11 +304,11 @@ TEST(workers_keep_the_blocks_of_a_file_until_it_is_replayed)
         rec_held_block_append(&list, &(struct rec_held_block){.inode = f.inode, .version = f.epoch, .epoch = f.epoch}));
     fail_over();
     ck_ok(SEND(g, blocks_check, .worker = 901, .blocks = wire_list_of(&list, 1)));
-    ck_assert_int_eq(g->q.answer.blocks_check.verdicts.p[0], BLOCK_KEEP);
+    ck_assert_int_eq(g->q.response.blocks_check.verdicts.p[0], BLOCK_KEEP);
     forget();
     replay();
     ck_ok(SEND(g, blocks_check, .worker = 901, .blocks = wire_list_of(&list, 1)));
-    ck_assert_int_eq(g->q.answer.blocks_check.verdicts.p[0], BLOCK_DROP);
+    ck_assert_int_eq(g->q.response.blocks_check.verdicts.p[0], BLOCK_DROP);
     end();
 }
 
@@ -340,7 +340,7 @@ TEST(rights_sizes_directories_and_lower_levels_wait)
 {
     begin(NULL);
     ck_ok(look(g, META_ROOT, "old"));
-    uint64_t old = g->q.answer.lookup.attr.inode;
+    uint64_t old = g->q.response.lookup.attr.inode;
     const struct msg_setattr waiting[] = {{.inode = old, .valid = SETATTR_MODE, .mode = 0600},
                                           {.inode = old, .valid = SETATTR_UID, .uid = USER},
                                           {.inode = old, .valid = SETATTR_SIZE, .size = 5}};

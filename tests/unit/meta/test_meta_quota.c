@@ -32,7 +32,7 @@ static uint64_t limited(uint64_t parent, const char *name, uint64_t bytes, uint6
 static struct rec_quota get(uint64_t dir)
 {
     ck_ok(SEND(&g, quota_get, .inode = dir));
-    return g.q.answer.quota_get.quota;
+    return g.q.response.quota_get.quota;
 }
 
 #define assert_used(dir, bytes, files)                                                                                 \
@@ -68,18 +68,18 @@ TEST(the_tightest_of_nested_quotas_refuses_and_statfs_shows_it)
     ck_assert_int_eq(SEND(&g, mkdir, .parent = sub, .name = TEXT("x")), -EDQUOT);
     ck_assert_int_eq(SEND(&g, create, .parent = sub, .flags = O_RDWR | OPEN_UNNAMED), -EDQUOT);
     ck_ok(SEND(&g, create, .parent = inner, .name = TEXT("f"), .flags = O_RDWR)); /* it is there */
-    ck_assert_uint_eq(g.q.answer.create.layout.size_limit, 100 + 500 / QUOTA_SHARE + 1);
+    ck_assert_uint_eq(g.q.response.create.layout.size_limit, 100 + 500 / QUOTA_SHARE + 1);
     ck_ok(SEND(&g, statfs, .inode = sub));
-    ck_assert(g.q.answer.statfs.total_bytes == 600 && g.q.answer.statfs.free_bytes == 500);
-    ck_assert(g.q.answer.statfs.inodes == 2 && g.q.answer.statfs.free_inodes == 0);
+    ck_assert(g.q.response.statfs.total_bytes == 600 && g.q.response.statfs.free_bytes == 500);
+    ck_assert(g.q.response.statfs.inodes == 2 && g.q.response.statfs.free_inodes == 0);
     sized(outer, "g", 800);
     ck_ok(SEND(&g, statfs, .inode = f));
-    ck_assert(g.q.answer.statfs.total_bytes == 1000 && g.q.answer.statfs.free_bytes == 100);
+    ck_assert(g.q.response.statfs.total_bytes == 1000 && g.q.response.statfs.free_bytes == 100);
     ck_ok(SEND(&g, quota_grow, .inode = f, .size = 200));
     ck_assert_int_eq(SEND(&g, quota_grow, .inode = f, .size = 201), -EDQUOT);
     assert_used(outer, 900, 4);
     ck_ok(SEND(&g, statfs, .inode = META_ROOT));
-    ck_assert_uint_eq(g.q.answer.statfs.total_bytes, 0);
+    ck_assert_uint_eq(g.q.response.statfs.total_bytes, 0);
     rig_fini(&g);
 }
 
@@ -88,7 +88,7 @@ TEST(a_commit_is_never_refused_and_a_writer_that_does_not_ask_gets_no_block_beyo
     begin();
     uint64_t dir = limited(META_ROOT, "d", 1000, 0);
     ck_ok(SEND(&g, create, .parent = dir, .name = TEXT("f"), .flags = O_RDWR));
-    uint64_t f = g.q.answer.create.attr.inode, handle = g.q.answer.create.handle;
+    uint64_t f = g.q.response.create.attr.inode, handle = g.q.response.create.handle;
     ck_ok(SEND(&g, write_grant, .inode = f, .handle = handle, .count = 1));
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f, .handle = handle, .first_block = 1, .count = 1), -EDQUOT);
     ck_ok(SEND(&g, write_grant, .inode = f, .handle = handle, .first_block = 1, .count = 1, .flags = GRANT_QUOTAS));
@@ -96,7 +96,7 @@ TEST(a_commit_is_never_refused_and_a_writer_that_does_not_ask_gets_no_block_beyo
         SEND(&g, write_grant, .inode = f, .handle = handle, .first_block = 17, .count = 1, .flags = GRANT_QUOTAS),
         -EDQUOT);
     ck_ok(SEND(&g, write_commit, .inode = f, .handle = handle, .valid = COMMIT_SIZE, .size = 5000));
-    ck_assert_uint_eq(g.q.answer.write_commit.size_limit, 5001);
+    ck_assert_uint_eq(g.q.response.write_commit.size_limit, 5001);
     assert_used(dir, 5000, 1);
     ck_assert_int_eq(SEND(&g, create, .parent = dir, .name = TEXT("g"), .flags = O_RDWR), -EDQUOT);
     ck_ok(SEND(&g, write_grant, .inode = f, .handle = handle, .count = 1)); /* it may overwrite */
@@ -132,20 +132,20 @@ TEST(a_removal_frees_at_once_also_in_the_trash_but_not_while_the_file_is_written
 {
     begin();
     ck_ok(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .mode = ATTACHMENT_SCRATCH));
-    uint64_t top = g.q.answer.attachment_add.attr.inode, removed_ns = 0;
-    uint32_t attachment = g.q.answer.attachment_add.attachment;
+    uint64_t top = g.q.response.attachment_add.attr.inode, removed_ns = 0;
+    uint32_t attachment = g.q.response.attachment_add.attachment;
     set(top, 100, 0);
     sized(top, "f", 70);
     ck_ok(SEND(&g, unlink, .parent = top, .name = TEXT("f")));
     assert_used(top, 0, 0);
     ck_ok(SEND(&g, create, .parent = top, .name = TEXT("open"), .flags = O_RDWR));
-    uint64_t f = g.q.answer.create.attr.inode, handle = g.q.answer.create.handle;
+    uint64_t f = g.q.response.create.attr.inode, handle = g.q.response.create.handle;
     ck_ok(SEND(&g, unlink, .parent = top, .name = TEXT("open")));
     ck_ok(SEND(&g, write_commit, .inode = f, .handle = handle, .valid = COMMIT_SIZE, .size = 40));
     rig_purge_all(&g);
     assert_used(top, 40, 1);
     ck_ok(SEND(&g, trash_list, .attachment = attachment));
-    rec_for_each (trash_entry, e, &g.q.answer.trash_list.entries)
+    rec_for_each (trash_entry, e, &g.q.response.trash_list.entries)
         removed_ns = removed_ns ?: e.removed_ns;
     struct msg_trash_restore restore = {
         .attachment = attachment, .removed_ns = removed_ns, .parent = top, .name = TEXT("f")};
@@ -163,10 +163,10 @@ TEST(the_next_leader_frees_a_file_in_the_trash_whose_writer_is_gone)
 {
     begin();
     ck_ok(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .mode = ATTACHMENT_SCRATCH));
-    uint64_t top = g.q.answer.attachment_add.attr.inode, f = 0;
+    uint64_t top = g.q.response.attachment_add.attr.inode, f = 0;
     set(top, 100, 0);
     ck_ok(SEND(&g, create, .parent = top, .name = TEXT("open"), .flags = O_RDWR));
-    ck_ok(resize(f = g.q.answer.create.attr.inode, 40));
+    ck_ok(resize(f = g.q.response.create.attr.inode, 40));
     ck_ok(SEND(&g, unlink, .parent = top, .name = TEXT("open")));
     rig_commit(&g);
     assert_used(top, 40, 1);
@@ -184,7 +184,7 @@ static uint64_t attach_and_import(uint64_t parent, const char *name, uint8_t mod
                                              {.name = TEXT("prefix"), .directory = true}};
     ck_ok(SEND(&g, attachment_add, .parent = parent, .name = text_of(name), .mode = mode, .uri = TEXT("s3://b")));
     struct meta_import what = {
-        .directory = g.q.answer.attachment_add.attr.inode, .names = names, .count = 2, .complete = true, .total = 2};
+        .directory = g.q.response.attachment_add.attr.inode, .names = names, .count = 2, .complete = true, .total = 2};
     meta_request_reset(&g.q);
     meta_request_import(&g.q, &what);
     ck_ok(rig_run(&g, &g.q));
@@ -195,15 +195,15 @@ TEST(names_of_a_writable_store_count_and_are_never_refused_and_those_of_a_read_o
 {
     begin();
     uint64_t dir = limited(META_ROOT, "d", 100, 0), other = make_dir(&g, META_ROOT, "other");
-    ck_assert(get(dir).id && g.q.answer.quota_get.whole);
+    ck_assert(get(dir).id && g.q.response.quota_get.whole);
     attach_and_import(dir, "fs", ATTACHMENT_FS);
     assert_used(dir, 500, 3);
-    ck_assert(!g.q.answer.quota_get.whole);
+    ck_assert(!g.q.response.quota_get.whole);
     uint64_t cached = attach_and_import(other, "cache", ATTACHMENT_CACHE);
     set(other, 0, 0);
     rig_purge_all(&g);
     assert_used(other, 0, 1);
-    ck_assert(g.q.answer.quota_get.settled && !g.q.answer.quota_get.whole);
+    ck_assert(g.q.response.quota_get.settled && !g.q.response.quota_get.whole);
     ck_assert_int_eq(SEND(&g, quota_set, .inode = cached), -CV_READ_ONLY_MOUNT);
     rig_fini(&g);
 }
@@ -248,9 +248,9 @@ TEST_TIMEOUT(a_change_below_one_of_many_quotas_writes_only_its_own_rows, 60)
     make_file(&g, last, "f");
     ck_assert_uint_eq(g.m->overlay_rows_of[META_TABLE_quota], 2);
     assert_used(top, 0, MANY + 1);
-    for (uint64_t from = 1; from; from = g.q.answer.quota_list.next) {
+    for (uint64_t from = 1; from; from = g.q.response.quota_list.next) {
         ck_ok(SEND(&g, quota_list, .inode = top, .from = from));
-        listed += g.q.answer.quota_list.quotas.count;
+        listed += g.q.response.quota_list.quotas.count;
     }
     ck_assert_uint_eq(listed, MANY + 1);
     rig_fini(&g);
@@ -310,7 +310,7 @@ static struct text any_name(void)
 static int made(int r, bool directory)
 {
     if (r == 0) /* all these answers begin with attributes */
-        sim.things[sim.count++] = (struct thing){g.q.answer.getattr.attr.inode, directory};
+        sim.things[sim.count++] = (struct thing){g.q.response.getattr.attr.inode, directory};
     return r;
 }
 
@@ -321,8 +321,8 @@ static int hold_or_close(void)
     if (handle)
         return SEND(&g, close, .inode = sim.held.inode, .handle = handle);
     int r = made(SEND(&g, create, .parent = pick(true)->id, .name = any_name(), .flags = O_RDWR | O_EXCL), false);
-    sim.held.inode = g.q.answer.create.attr.inode;
-    sim.held.handle = g.q.answer.create.handle;
+    sim.held.inode = g.q.response.create.attr.inode;
+    sim.held.handle = g.q.response.create.handle;
     return r;
 }
 

@@ -26,7 +26,7 @@ static int delete_key(const char *key, uint64_t if_revision)
 static bool has(const char *key, const char *value)
 {
     int r = SEND(&g, record_get, .kind = RECORD_MUTE, .key = text_of(key));
-    return value ? r == 0 && text_equal(g.q.answer.record_get.record.value, text_of(value)) : r == -ENOENT;
+    return value ? r == 0 && text_equal(g.q.response.record_get.record.value, text_of(value)) : r == -ENOENT;
 }
 
 TEST(meta_record_is_shown_once_committed_and_survives_a_crash)
@@ -52,10 +52,10 @@ TEST(meta_record_conditions_see_changes_in_flight_and_forget_undone_ones)
 {
     rig_init(&g, NULL);
     ck_ok(put("k", "1", RECORD_ABSENT));
-    uint64_t first = g.q.answer.record_put.revision;
+    uint64_t first = g.q.response.record_put.revision;
     g.sequence--; /* a retry */
     ck_ok(put("k", "1", RECORD_ABSENT));
-    ck_assert(g.q.replayed && g.q.answer.record_put.revision == first);
+    ck_assert(g.q.replayed && g.q.response.record_put.revision == first);
     ck_error(put("k", "2", RECORD_ABSENT), -CV_CONFLICT);
     ck_assert_uint_gt(g.q.depends, 0);
     rig_commit(&g);
@@ -78,10 +78,10 @@ TEST(meta_record_list_comes_in_pages_in_the_order_of_keys)
     rig_commit(&g);
     do {
         ck_ok(SEND(&g, record_list, .kind = RECORD_MUTE, .after = text_of(n ? seen + n - 1 : "")));
-        rec_for_each (record, r, &g.q.answer.record_list.records)
+        rec_for_each (record, r, &g.q.response.record_list.records)
             seen[n++] = r.key.p[0];
         pages++;
-    } while (g.q.answer.record_list.more);
+    } while (g.q.response.record_list.more);
     ck_assert_str_eq(seen, "abcde");
     ck_assert_uint_eq(pages, 3);
     rig_fini(&g);

@@ -43,9 +43,9 @@ static void restart(void)
 static int step(uint64_t dir)
 {
     int r = SEND(&g, remove_below, .inode = dir);
-    removed += r == 0 ? g.q.answer.remove_below.removed : 0;
+    removed += r == 0 ? g.q.response.remove_below.removed : 0;
     ck_assert_uint_lt(++steps, 10000);
-    return r < 0 ? r : g.q.answer.remove_below.end;
+    return r < 0 ? r : g.q.response.remove_below.end;
 }
 
 static int remove_all(uint64_t dir)
@@ -77,7 +77,7 @@ TEST(meta_remove_a_tree_goes_whole_among_evictions_undone_batches_and_crashes)
     }
     ck_ok(SEND(&g, rmdir, .parent = META_ROOT, .name = TEXT("top")));
     ck_ok(SEND(&g, getattr, .inode = outside));
-    ck_assert_uint_eq(g.q.answer.getattr.attr.nlink, 1);
+    ck_assert_uint_eq(g.q.response.getattr.attr.nlink, 1);
     rig_commit(&g);
     rig_purge_all(&g);
     ck_assert_uint_eq(g.m->now.inodes, 2);
@@ -105,7 +105,7 @@ TEST(meta_remove_a_detached_tree_is_purged_without_reading_its_names_again)
     enum { FILES = 10000 };
     rig_init(&g, &(struct meta_options){0});
     ck_ok(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .mode = ATTACHMENT_SCRATCH));
-    const struct msg_attachment_add_answer m = g.q.answer.attachment_add;
+    const struct msg_attachment_add_response m = g.q.response.attachment_add;
     make_files(m.attr.inode, FILES);
     restart();
     ck_ok(SEND(&g, attachment_remove, .attachment = m.attachment, .flags = ATTACHMENT_FORCE));
@@ -123,7 +123,7 @@ TEST(meta_remove_a_tree_that_is_detached_half_removed_is_purged)
     bounds_lower("meta_remove_names=2");
     rig_init(&g, &(struct meta_options){0});
     ck_ok(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .mode = ATTACHMENT_SCRATCH));
-    const struct msg_attachment_add_answer m = g.q.answer.attachment_add;
+    const struct msg_attachment_add_response m = g.q.response.attachment_add;
     memset(name, 'd', META_NAME_MAX);
     make_files(make_dir(&g, m.attr.inode, name), 10);
     restart();
@@ -156,7 +156,7 @@ TEST(meta_remove_stops_at_what_the_caller_may_not_remove)
     ck_ok(SEND(&g, setattr, .inode = inner, .valid = SETATTR_FLAGS));
 
     ck_ok(SEND(&g, attachment_add, .parent = top, .name = TEXT("bucket"), .mode = ATTACHMENT_SCRATCH));
-    const uint64_t attached = g.q.answer.attachment_add.attr.inode;
+    const uint64_t attached = g.q.response.attachment_add.attr.inode;
     make_file(&g, attached, "kept");
     ck_error(remove_all(top), -EBUSY);
     ck_error(look(&g, top, "b"), -ENOENT);
@@ -182,11 +182,11 @@ TEST(meta_remove_each_name_gets_its_entry_in_the_trash)
 {
     rig_init(&g, &(struct meta_options){.trash_ms = 1000000});
     ck_ok(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .mode = ATTACHMENT_SCRATCH));
-    const struct msg_attachment_add_answer m = g.q.answer.attachment_add;
+    const struct msg_attachment_add_response m = g.q.response.attachment_add;
     const uint64_t names = make_tree(m.attr.inode, 3);
     ck_assert_int_eq(remove_all(m.attr.inode), 1);
     ck_ok(SEND(&g, trash_list, .attachment = m.attachment, .from_ns = 1));
-    ck_assert_uint_eq(g.q.answer.trash_list.entries.count, names);
+    ck_assert_uint_eq(g.q.response.trash_list.entries.count, names);
     rig_fini(&g);
 }
 

@@ -19,11 +19,11 @@ TEST(meta_session_a_repetition_is_answered_not_executed)
 {
     rig_init(&g, NULL);
     ck_assert_int_eq(ONCE(1, 1, mkdir, .parent = META_ROOT, .name = TEXT("d"), .mode = 0755), 0);
-    uint64_t d = g.q.answer.mkdir.attr.inode, batch = g.q.depends;
+    uint64_t d = g.q.response.mkdir.attr.inode, batch = g.q.depends;
     ck_assert(g.q.changed && !g.q.replayed && batch);
     ck_assert_int_eq(ONCE(1, 1, mkdir, .parent = META_ROOT, .name = TEXT("d"), .mode = 0755), 0);
-    ck_assert(!g.q.changed && g.q.replayed && g.q.answer.mkdir.attr.inode == d &&
-              g.q.answer.mkdir.parent.inode == META_ROOT);
+    ck_assert(!g.q.changed && g.q.replayed && g.q.response.mkdir.attr.inode == d &&
+              g.q.response.mkdir.parent.inode == META_ROOT);
     ck_assert_uint_eq(g.q.depends, batch); /* it waits for the same commit */
     rig_commit(&g);
     ck_assert_int_eq(ONCE(1, 1, mkdir, .parent = META_ROOT, .name = TEXT("d"), .mode = 0755), 0);
@@ -32,7 +32,7 @@ TEST(meta_session_a_repetition_is_answered_not_executed)
     ck_assert_int_eq(ONCE(1, 5, rmdir, .parent = META_ROOT, .name = TEXT("d")), 0);
     ck_assert_int_eq(ONCE(1, 1, mkdir, .parent = META_ROOT, .name = TEXT("d")), -CV_SLOT_BAD); /* from long ago */
     ck_assert_int_eq(ONCE(1, 5, rmdir, .parent = META_ROOT, .name = TEXT("d")), 0);
-    ck_assert(g.q.replayed && g.q.answer.rmdir.attr.inode == d && g.q.answer.rmdir.attr.nlink == 0);
+    ck_assert(g.q.replayed && g.q.response.rmdir.attr.inode == d && g.q.response.rmdir.attr.nlink == 0);
     ck_assert_int_eq(ONCE(64, 1, rmdir, .parent = META_ROOT, .name = TEXT("d")), -CV_SLOT_BAD); /* no such slot */
     ck_assert_int_eq(ONCE(2, 0, rmdir, .parent = META_ROOT, .name = TEXT("d")), -CV_SLOT_BAD);
     rig_fini(&g);
@@ -46,26 +46,26 @@ TEST(meta_session_repetitions_of_every_mutation_bring_the_same_inodes)
         ck_assert_int_eq(ONCE(1, 1, create, .parent = d, .name = TEXT("c"), .flags = O_RDWR | O_EXCL), 0);
         static uint64_t handle, inode;
         if (again)
-            ck_assert(g.q.answer.create.handle == handle && g.q.answer.create.attr.inode == inode &&
-                      g.q.answer.create.created);
-        handle = g.q.answer.create.handle;
-        inode = g.q.answer.create.attr.inode;
+            ck_assert(g.q.response.create.handle == handle && g.q.response.create.attr.inode == inode &&
+                      g.q.response.create.created);
+        handle = g.q.response.create.handle;
+        inode = g.q.response.create.attr.inode;
         ck_assert_int_eq(ONCE(2, 1, symlink, .parent = d, .name = TEXT("s"), .target = TEXT("t")), 0);
         ck_assert_int_eq(ONCE(3, 1, link, .inode = f, .parent = d, .name = TEXT("l")), 0);
-        ck_assert(g.q.answer.link.attr.nlink == 2 && g.q.answer.link.parent.inode == d);
+        ck_assert(g.q.response.link.attr.nlink == 2 && g.q.response.link.parent.inode == d);
         ck_assert_int_eq(ONCE(4, 1, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 9), 0);
-        ck_assert_uint_eq(g.q.answer.setattr.attr.size, 9);
+        ck_assert_uint_eq(g.q.response.setattr.attr.size, 9);
         ck_assert_int_eq(ONCE(5, 1, setxattr, .inode = f, .name = TEXT("user.a"), .flags = 1), 0);
         ck_assert_int_eq(ONCE(6, 1, mknod, .parent = d, .name = TEXT("n"), .mode = S_IFREG), 0);
         ck_assert_int_eq(
             ONCE(7, 1, rename, .parent = d, .name = TEXT("n"), .new_parent = META_ROOT, .new_name = TEXT("m")), 0);
-        ck_assert(g.q.answer.rename.parent.inode == d && g.q.answer.rename.new_parent.inode == META_ROOT);
+        ck_assert(g.q.response.rename.parent.inode == d && g.q.response.rename.new_parent.inode == META_ROOT);
         ck_assert_int_eq(ONCE(8, 1, unlink, .parent = META_ROOT, .name = TEXT("m")), 0);
         ck_assert_int_eq(ONCE(9, 1, open, .inode = f, .flags = O_RDONLY), 0);
         static uint64_t opened;
         if (again)
-            ck_assert_uint_eq(g.q.answer.open.handle, opened);
-        opened = g.q.answer.open.handle;
+            ck_assert_uint_eq(g.q.response.open.handle, opened);
+        opened = g.q.response.open.handle;
         ck_assert_int_eq(ONCE(10, 1, removexattr, .inode = f, .name = TEXT("user.a")), again ? 0 : 0);
         ck_assert(g.q.replayed == (again == 1));
         rig_commit(&g);
@@ -111,26 +111,26 @@ TEST(meta_session_slots_outlive_the_process_and_go_back_with_their_batch)
 {
     rig_init(&g, NULL);
     ck_assert_int_eq(ONCE(1, 1, mkdir, .parent = META_ROOT, .name = TEXT("one")), 0);
-    uint64_t one = g.q.answer.mkdir.attr.inode;
+    uint64_t one = g.q.response.mkdir.attr.inode;
     rig_commit(&g);
     rig_flush(&g);
     rig_crash(&g, g.log_count); /* from the base */
     ck_assert_int_eq(ONCE(1, 1, mkdir, .parent = META_ROOT, .name = TEXT("one")), 0);
-    ck_assert(g.q.replayed && g.q.answer.mkdir.attr.inode == one);
+    ck_assert(g.q.replayed && g.q.response.mkdir.attr.inode == one);
     ck_assert_int_eq(ONCE(1, 2, mkdir, .parent = META_ROOT, .name = TEXT("two")), 0);
-    uint64_t two = g.q.answer.mkdir.attr.inode;
+    uint64_t two = g.q.response.mkdir.attr.inode;
     rig_commit(&g);
     rig_crash(&g, g.log_count); /* from the log */
     ck_assert_int_eq(ONCE(1, 2, mkdir, .parent = META_ROOT, .name = TEXT("two")), 0);
-    ck_assert(g.q.replayed && g.q.answer.mkdir.attr.inode == two);
+    ck_assert(g.q.replayed && g.q.response.mkdir.attr.inode == two);
     ck_assert_int_eq(ONCE(1, 3, mkdir, .parent = META_ROOT, .name = TEXT("three")), 0);
-    uint64_t three = g.q.answer.mkdir.attr.inode;
+    uint64_t three = g.q.response.mkdir.attr.inode;
     meta_batch_undo(g.m, g.q.depends);
     ck_assert_int_eq(ONCE(1, 2, mkdir, .parent = META_ROOT, .name = TEXT("two")), 0); /* the slot is back at that */
     ck_assert(g.q.replayed);
     ck_assert_int_eq(look(&g, META_ROOT, "three"), -ENOENT);
     ck_assert_int_eq(ONCE(1, 3, mkdir, .parent = META_ROOT, .name = TEXT("three")), 0);
-    ck_assert(!g.q.replayed && g.q.answer.mkdir.attr.inode != three); /* ids are not used twice */
+    ck_assert(!g.q.replayed && g.q.response.mkdir.attr.inode != three); /* ids are not used twice */
     rig_fini(&g);
 }
 
@@ -141,8 +141,8 @@ TEST(meta_session_sessions_begin_and_end_by_committed_records)
     rig_init(&g, NULL);
     uint64_t first = g.head.session;
     ck_assert_int_eq(SEND(&g, session_open, .host = TEXT("h"), .slots = 1000), 0);
-    uint64_t second = g.q.answer.session_open.session;
-    ck_assert(second != first && g.q.answer.session_open.slots == 64 && g.q.depends &&
+    uint64_t second = g.q.response.session_open.session;
+    ck_assert(second != first && g.q.response.session_open.slots == 64 && g.q.depends &&
               meta_session_exists(g.m, second));
     meta_batch_undo(g.m, g.q.depends);
     ck_assert(!meta_session_exists(g.m, second));
@@ -222,7 +222,7 @@ static uint64_t mount_begins(void)
     ck_ok(leases_init(&leases, 3000, NULL));
     meta_on_leases(g.m, &(struct meta_lease_lock){lock_leases, unlock_leases});
     ck_ok(SEND(&g, session_open, .mount_point = TEXT("/m")));
-    const uint64_t mount = g.q.answer.session_open.session;
+    const uint64_t mount = g.q.response.session_open.session;
     rig_commit(&g);
     renews_at(1000, mount);
     return mount;

@@ -104,7 +104,7 @@ static void *reader(void *arg)
         read_all_the_way(&q);
         ck_assert_int_eq(q.error, 0);
         int halves[NAMES] = {0};
-        rec_for_each (dir_entry, e, &q.answer.readdir.entries) {
+        rec_for_each (dir_entry, e, &q.response.readdir.entries) {
             ck_assert_uint_eq(e.attr.inode, e.inode);
             halves[atoi(e.name.p)]++;
         }

@@ -18,8 +18,8 @@ static struct rec_trash_entry oldest;
 static void attach(const char *name)
 {
     ck_ok(SEND(&g, attachment_add, .parent = META_ROOT, .name = text_of(name), .mode = ATTACHMENT_SCRATCH));
-    attachment = g.q.answer.attachment_add.attachment;
-    top = g.q.answer.attachment_add.attr.inode;
+    attachment = g.q.response.attachment_add.attachment;
+    top = g.q.response.attachment_add.attr.inode;
 }
 
 static void begin(uint32_t level)
@@ -32,9 +32,9 @@ static void begin(uint32_t level)
 static uint32_t listed(void)
 {
     uint32_t count = 0;
-    for (uint64_t from = 1; from; from = g.q.answer.trash_list.next_ns) {
+    for (uint64_t from = 1; from; from = g.q.response.trash_list.next_ns) {
         ck_ok(SEND(&g, trash_list, .attachment = attachment, .from_ns = from));
-        rec_for_each (trash_entry, e, &g.q.answer.trash_list.entries)
+        rec_for_each (trash_entry, e, &g.q.response.trash_list.entries)
             oldest = count++ ? oldest : e;
     }
     return count;
@@ -45,10 +45,10 @@ static uint64_t discard(uint32_t bytes)
 {
     struct buf lengths cleanup(buf_fini) = {0};
     ck_ok(SEND(&g, create, .parent = top, .name = TEXT("f"), .flags = O_RDWR));
-    uint64_t f = g.q.answer.create.attr.inode, handle = g.q.answer.create.handle;
+    uint64_t f = g.q.response.create.attr.inode, handle = g.q.response.create.handle;
     if (bytes) {
         ck_ok(SEND(&g, write_grant, .inode = f, .handle = handle, .count = 1));
-        rec_for_each (extent, e, &g.q.answer.write_grant.layout.extents)
+        rec_for_each (extent, e, &g.q.response.write_grant.layout.extents)
             ck_ok(rec_written_length_append(&lengths, &(struct rec_written_length){0, e.version, e.epoch, bytes}));
         ck_ok(SEND(&g, write_commit, .inode = f, .handle = handle, .valid = COMMIT_SIZE | COMMIT_LENGTHS, .size = bytes,
                    .lengths = wire_list_of(&lengths, 1)));
@@ -110,11 +110,11 @@ TEST(meta_trash_a_full_cache_takes_the_oldest_with_blocks_and_no_more)
     pass(NS_PER_S, 10001); /* the workers have not reported yet */
     ck_assert_uint_eq(listed(), 2);
     ck_ok(SEND(&g, trash_room, .bytes = 1 << 20));
-    ck_assert(g.q.answer.trash_room.comes);
+    ck_assert(g.q.response.trash_room.comes);
     pass(0, 0);
     pass(5 * NS_PER_S, 0);
     ck_ok(SEND(&g, trash_room, .bytes = 1 << 20));
-    ck_assert(!g.q.answer.trash_room.comes);
+    ck_assert(!g.q.response.trash_room.comes);
     ck_assert(listed() == 1 && oldest.attr.inode == small);
     rig_fini(&g);
 }
@@ -158,7 +158,7 @@ TEST(meta_trash_is_closed_to_strangers_and_restores_once)
     ck_ok(SEND(&g, trash_purge, .attachment = attachment, .removed = key_of(packed, 8)));
     pass(2 * KEEP_NS, UINT64_MAX);
     ck_ok(SEND(&g, layout, .inode = f));
-    ck_assert(g.q.answer.layout.attr.nlink == 1 && g.q.answer.layout.layout.extents.count == 1);
+    ck_assert(g.q.response.layout.attr.nlink == 1 && g.q.response.layout.layout.extents.count == 1);
     rig_fini(&g);
 }
 
@@ -166,7 +166,7 @@ TEST(meta_trash_an_open_file_outlives_it_and_an_old_level_has_none)
 {
     begin(0);
     ck_ok(SEND(&g, create, .parent = top, .name = TEXT("f"), .flags = O_RDWR));
-    const struct msg_create_answer f = g.q.answer.create;
+    const struct msg_create_response f = g.q.response.create;
     ck_ok(SEND(&g, unlink, .parent = top, .name = TEXT("f")));
     pass(2 * KEEP_NS, 0);
     ck_ok(SEND(&g, getattr, .inode = f.attr.inode));
@@ -215,7 +215,7 @@ TEST(meta_trash_keeps_its_time_after_a_clock_was_ahead)
     pass(10 * KEEP_NS, 0);
     discard(0);
     ck_ok(SEND(&g, getattr, .inode = top));
-    ck_assert_uint_lt(g.q.answer.getattr.attr.mtime_ns, date_ns + KEEP_NS);
+    ck_assert_uint_lt(g.q.response.getattr.attr.mtime_ns, date_ns + KEEP_NS);
     pass(KEEP_NS / 2, 0);
     ck_assert_uint_eq(listed(), 2);
     pass(KEEP_NS, 0);

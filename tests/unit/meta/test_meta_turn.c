@@ -47,7 +47,7 @@ static void pass(uint64_t ns)
 static void opens(struct client *c, uint32_t flags)
 {
     ck_ok(AS(c, open, .inode = file, .flags = flags));
-    c->handle = g.q.answer.open.handle;
+    c->handle = g.q.response.open.handle;
 }
 
 /* Inline bytes have no epoch, so only the turn can refuse them. */
@@ -70,7 +70,7 @@ static void yields(const struct client *c)
 static bool gets_turn(const struct client *c)
 {
     ck_ok(AS(c, write_turn, .inode = file, .want = 1));
-    return g.q.answer.write_turn.granted;
+    return g.q.response.write_turn.granted;
 }
 
 /* Since the last look. */
@@ -88,7 +88,7 @@ static bool was_called(const struct client *c)
 static uint64_t file_size(void)
 {
     ck_ok(AS(cutter, getattr, .inode = file));
-    return g.q.answer.getattr.attr.size;
+    return g.q.response.getattr.attr.size;
 }
 
 /* The holder is the sole writer of a file of three bytes. */
@@ -215,7 +215,7 @@ TEST(a_handle_opened_beside_a_writer_delays_no_truncation_until_it_has_the_turn)
 {
     begin();
     opens(third, O_WRONLY);
-    ck_assert(g.q.answer.open.layout.flags & LAYOUT_SHARED);
+    ck_assert(g.q.response.open.layout.flags & LAYOUT_SHARED);
     yields(holder);
     ck_ok(truncates(cutter));
     ck_assert(!was_called(third));
@@ -268,7 +268,7 @@ TEST(a_writer_that_opens_again_does_not_starve_a_truncation)
     ck_assert_int_eq(truncates(cutter), -CV_BUSY);
     ck_ok(AS(holder, close, .inode = file, .handle = holder->handle));
     opens(holder, O_WRONLY);
-    ck_assert(g.q.answer.open.layout.flags & LAYOUT_SHARED);
+    ck_assert(g.q.response.open.layout.flags & LAYOUT_SHARED);
     ck_ok(truncates(cutter));
     end();
 }
@@ -278,7 +278,7 @@ TEST(a_writer_that_has_lost_its_handle_keeps_its_turn_unless_another_has_had_it)
     enum { NOTHING, OWN_COMMIT, OTHER_OPENS, OTHER_COMMITS };
     for (int meanwhile = NOTHING; meanwhile <= OTHER_COMMITS; meanwhile++) {
         begin();
-        const struct rec_attr *attr = &g.q.answer.write_commit.attr;
+        const struct rec_attr *attr = &g.q.response.write_commit.attr;
         struct rec_write_base base = {attr->version + 1, attr->ctime_ns};
         pass(NS_PER_S);
         if (meanwhile == OWN_COMMIT) {
@@ -293,7 +293,7 @@ TEST(a_writer_that_has_lost_its_handle_keeps_its_turn_unless_another_has_had_it)
             yields(third);
         }
         ck_ok(AS(holder, open, .inode = file, .flags = O_WRONLY, .base = base));
-        holder->handle = g.q.answer.open.handle;
+        holder->handle = g.q.response.open.handle;
         ck_assert_int_eq(commits(holder, "abcde"), meanwhile >= OTHER_OPENS ? -CV_STALE_EPOCH : 0);
         end();
     }
@@ -319,7 +319,7 @@ static void reasserts(const struct client *c, struct rec_write_base base)
 TEST(an_unanswered_commit_hides_no_later_write_that_has_restored_its_mtime)
 {
     begin();
-    const struct rec_attr *attr = &g.q.answer.write_commit.attr;
+    const struct rec_attr *attr = &g.q.response.write_commit.attr;
     struct rec_write_base base = {attr->version + 1, attr->ctime_ns};
     pass(NS_PER_S);
     ck_ok(commits(holder, "abcd"));
@@ -355,7 +355,7 @@ TEST(a_session_that_has_lost_its_turn_cannot_commit_through_a_new_handle_until_i
 TEST(of_two_writers_that_bring_uncommitted_writes_to_a_new_leader_only_one_keeps_the_turn)
 {
     begin();
-    const struct rec_attr attr = g.q.answer.write_commit.attr;
+    const struct rec_attr attr = g.q.response.write_commit.attr;
     const struct rec_write_base base = {attr.version + 1, attr.ctime_ns};
     opens(third, O_WRONLY);
     holder->silent = true;

@@ -63,7 +63,7 @@ static enum mutant {
 static void writer_open(struct world *w)
 {
     ck_ok(SEND(&w->rig, open, .inode = w->inode, .flags = O_RDWR));
-    w->writer = (struct writer){.handle = w->rig.q.answer.open.handle, .has_turn = true};
+    w->writer = (struct writer){.handle = w->rig.q.response.open.handle, .has_turn = true};
 }
 
 /* A new leader refuses the handle until it has heard of it. */
@@ -118,7 +118,7 @@ static bool writer_grant(struct world *w, uint32_t k, bool overwrites)
                       (renews ? GRANT_RENEW : 0)) < 0)
         return false;
     bool carries = false;
-    rec_for_each (extent, e, &w->rig.q.answer.write_grant.layout.extents)
+    rec_for_each (extent, e, &w->rig.q.response.write_grant.layout.extents)
         carries |= e.block == k && e.before && e.before == g->block.epoch;
     const struct meta_extent row = row_of(w, k);
     if (carries && g->unsynced == g->block.version)
@@ -151,7 +151,7 @@ static bool mark(struct world *w, unsigned failed, const uint64_t named[BLOCKS],
         count += named[k] && rec_stale_block_append(&blocks, &(struct rec_stale_block){k, named[k]}) == 0;
     ck_ok(SEND(&w->rig, replica_stale, .inode = w->inode, .workers = workers_pack(ids, n, packed),
                .blocks = wire_list_of(&blocks, count), .flags = flags));
-    bool refused = w->rig.q.answer.replica_stale.refused;
+    bool refused = w->rig.q.response.replica_stale.refused;
     for (uint32_t k = 0; !refused && k < BLOCKS; k++)
         for (uint32_t i = 0; named[k] && i < n; i++)
             workers_remove(w->writer.blocks[k].replicas, &w->writer.blocks[k].count, ids[i]);
@@ -283,7 +283,7 @@ static void writer_change_descriptor(struct world *w)
 {
     const uint64_t first = w->writer.handle;
     ck_ok(SEND(&w->rig, open, .inode = w->inode, .flags = O_RDWR));
-    w->writer.handle = w->rig.q.answer.open.handle;
+    w->writer.handle = w->rig.q.response.open.handle;
     ck_ok(SEND(&w->rig, close, .inode = w->inode, .handle = first));
 }
 
@@ -313,7 +313,7 @@ static void writer_step(struct world *w)
         writer_close(w);
     } else if (!w->writer.has_turn) {
         ck_ok(SEND(&w->rig, write_turn, .inode = w->inode, .want = 1));
-        w->writer.has_turn = w->rig.q.answer.write_turn.granted;
+        w->writer.has_turn = w->rig.q.response.write_turn.granted;
     } else if (what == 1) {
         writer_write(w, true);
         writer_close(w);
@@ -352,7 +352,7 @@ static unsigned scan(struct world *w)
 {
     unsigned needy = 0;
     ck_ok(SEND(&w->rig, repair_scan, .inode = w->inode, .one_file = 1));
-    rec_for_each (repair_row, row, &w->rig.q.answer.repair_scan.rows)
+    rec_for_each (repair_row, row, &w->rig.q.response.repair_scan.rows)
         needy |= (unsigned)(row.state != REPAIR_UNREACHABLE) << row.index;
     return needy;
 }
@@ -365,7 +365,7 @@ static void copy_one(struct world *w, uint32_t k)
     const uint32_t replicas = row_of(w, k).replica_count;
     ck_ok(rec_block_id_append(&list, &(struct rec_block_id){w->inode, k}));
     ck_ok(SEND(&w->rig, copy_begin, .blocks = wire_list_of(&list, 1)));
-    struct wire_list answer = w->rig.q.answer.copy_begin.plans;
+    struct wire_list answer = w->rig.q.response.copy_begin.plans;
     if (!answer.count)
         return;
     ck_ok(buf_append(&plans, answer.p, answer.bytes));
@@ -380,7 +380,7 @@ static void copy_one(struct world *w, uint32_t k)
     list.n = 0;
     ck_ok(rec_copy_result_append(&list, &result));
     ck_ok(SEND(&w->rig, copy_end, .results = wire_list_of(&list, 1)));
-    if (w->rig.q.answer.copy_end.done) {
+    if (w->rig.q.response.copy_end.done) {
         copies_done++;
         check_copied(w, k);
     }
@@ -528,10 +528,10 @@ TEST(another_first_replica_of_an_unsettled_row_is_a_change_of_the_file)
         const bool unsettled = i & 1, first = i & 2;
         struct world world, *w = &world;
         const struct meta_extent row = written_row(w, unsettled);
-        const uint64_t named[BLOCKS] = {row.version}, version = w->rig.q.answer.layout.attr.version;
+        const uint64_t named[BLOCKS] = {row.version}, version = w->rig.q.response.layout.attr.version;
         ck_assert(mark(w, 1u << row.replicas[!first], named, 0));
         ck_assert_uint_eq(row_of(w, 0).replica_count, 1);
-        ck_assert_uint_eq(w->rig.q.answer.layout.attr.version, version + (unsettled && first));
+        ck_assert_uint_eq(w->rig.q.response.layout.attr.version, version + (unsettled && first));
         world_fini(w);
     }
 }
@@ -575,7 +575,7 @@ static uint8_t verdict(struct world *w, uint64_t worker, uint64_t epoch)
     struct buf list cleanup(buf_fini) = {0};
     ck_ok(rec_held_block_append(&list, &(struct rec_held_block){w->inode, 0, epoch, epoch}));
     ck_ok(SEND(&w->rig, blocks_check, .worker = worker, .blocks = wire_list_of(&list, 1)));
-    return (uint8_t)w->rig.q.answer.blocks_check.verdicts.p[0];
+    return (uint8_t)w->rig.q.response.blocks_check.verdicts.p[0];
 }
 
 TEST(a_sweep_keeps_a_stale_replica_and_the_target_of_a_copy)

@@ -158,7 +158,7 @@ static bool opens(struct world *w, struct client *c, uint32_t flags)
     }
     if (!went(w, r))
         return false;
-    const struct msg_create_answer *a = &ANSWER(w, create);
+    const struct msg_create_response *a = &ANSWER(w, create);
     scene.inode = a->attr.inode;
     c->handle = a->handle;
     c->yielded = a->layout.flags & LAYOUT_SHARED;
@@ -261,7 +261,7 @@ static bool reports(struct world *w)
 
 static void copies(struct world *w)
 {
-    const struct msg_writeback_report_answer *a = &ANSWER(w, writeback_report);
+    const struct msg_writeback_report_response *a = &ANSWER(w, writeback_report);
     if (!uploading(w) || !reports(w) || scene.no_room)
         return;
     for (uint64_t b = a->wanted_first; b < a->wanted_end; b++) {

@@ -223,7 +223,7 @@ static void overwrite(struct world *w, const char *name)
 {
     bool published = false;
     DO(w, create, .parent = w->root, .mode = 0644, .flags = O_RDWR | OPEN_UNNAMED);
-    const struct msg_create_answer draft = ANSWER(w, create);
+    const struct msg_create_response draft = ANSWER(w, create);
     const struct msg_publish publish = {.inode = draft.attr.inode,
                                         .parent = w->root,
                                         .name = text_of(name),
@@ -348,7 +348,7 @@ STORY(tags_wait_for_a_step_if_the_headers_of_the_object_are_not_known)
 static void publish_in(struct world *w, uint64_t dir)
 {
     DO(w, create, .parent = dir, .mode = 0644, .flags = O_RDWR | OPEN_UNNAMED);
-    const struct msg_create_answer draft = ANSWER(w, create);
+    const struct msg_create_response draft = ANSWER(w, create);
     file = draft.attr.inode;
     DO(w, publish, .inode = file, .parent = dir, .name = TEXT("f"), .condition = KEY_ANY, .flags = PUBLISH_KEEPS);
     user_close(w, &(struct thing){.inode = file, .handle = draft.handle});

@@ -58,7 +58,7 @@ static void label_objects(struct world *w)
 static struct thing *draft_new(struct world *w)
 {
     DO(w, create, .parent = w->root, .mode = 0644, .flags = O_RDWR | OPEN_UNNAMED);
-    const struct msg_create_answer *a = &ANSWER(w, create);
+    const struct msg_create_response *a = &ANSWER(w, create);
     TRACE("draft %" PRIu64, a->attr.inode);
     return add(w->names,
                &(struct thing){.mode = S_IFREG | 0644, .inode = a->attr.inode, .handle = a->handle, .is_draft = true});

@@ -64,7 +64,7 @@ struct world {
     struct rig rig;
     struct prng prng;
     uint32_t attachment, next_block, next_lineage;
-    uint64_t root, answered_ns;
+    uint64_t root, responded_ns;
     struct thing bucket[THINGS], names[THINGS];
     struct thing removed[1024]; /* the latest first: a round may still upload them */
     struct task tasks[TASKS], old_reports[TASKS];
@@ -189,7 +189,7 @@ static int ask(struct world *w, uint16_t type, void *message)
 }
 #define ASK(w, name, ...) ask(w, MSG_##name, &(struct msg_##name){__VA_ARGS__})
 #define DO(w, name, ...)  EXPECT(w, ASK(w, name, __VA_ARGS__) == 0, #name ": %s", cv_error_name((w)->rig.q.error))
-#define ANSWER(w, name)   ((w)->rig.q.answer.name)
+#define ANSWER(w, name)   ((w)->rig.q.response.name)
 
 static struct meta_writeback_tally tally(const struct world *w)
 {
@@ -488,8 +488,8 @@ static void worker_take(struct world *w, uint32_t slots)
     each_of (t, w->tasks)
         unused += t->phase == FREE;
     DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .slots = min(slots, unused), .slots_large = 2,
-       .early = true, .answered_ns = w->answered_ns);
-    w->answered_ns = max(w->answered_ns, ANSWER(w, writeback_take).time_ns);
+       .early = true, .responded_ns = w->responded_ns);
+    w->responded_ns = max(w->responded_ns, ANSWER(w, writeback_take).time_ns);
     struct task *t = w->tasks;
     rec_for_each (writeback_task, given, &ANSWER(w, writeback_take).tasks) {
         while (t->phase != FREE)
@@ -754,7 +754,7 @@ static inline void check_readable(struct world *w, const struct thing *t)
     if ((here[0] && here[1]) || (!t->handle && row_of(w, t->inode).doomed))
         return;
     DO(w, origin, t->inode);
-    const struct msg_origin_answer *a = &ANSWER(w, origin);
+    const struct msg_origin_response *a = &ANSWER(w, origin);
     const struct thing *o = find(w->bucket, string(key, a->key));
     if (!o && a->moving && w->renames) /* readers wait for the end of the step */
         return;

@@ -47,7 +47,7 @@ TEST(only_the_share_of_a_leaving_member_moves)
     }
 }
 
-TEST(the_order_of_the_map_does_not_matter_and_nobody_is_an_answer)
+TEST(the_order_of_the_map_does_not_matter_and_nobody_is_an_response)
 {
     struct place_member m[MEMBERS], turned[MEMBERS];
     make(m);

@@ -47,11 +47,11 @@ static void on_request(struct rpc_request *q, void *user)
     snprintf(s.last_name, sizeof(s.last_name), "%s", rpc_peer_principal(q->peer)->name);
     s.requests++;
     if (m.offset == 0)
-        rpc_answer_body_data(q, 0, 0, NULL, 0, q->data, q->header.data_len);
+        rpc_respond_body_data(q, 0, 0, NULL, 0, q->data, q->header.data_len);
     else if (m.offset == 1)
-        rpc_answer_lent(q, 0, NULL, NULL, s.content, m.length, &strict);
+        rpc_respond_lent(q, 0, NULL, NULL, s.content, m.length, &strict);
     else
-        rpc_answer_file(q, 0, NULL, NULL, s.file, 0, m.length, &lenient);
+        rpc_respond_file(q, 0, NULL, NULL, s.file, 0, m.length, &lenient);
 }
 
 static int admit(struct auth_principal *p, void *user)
@@ -150,7 +150,7 @@ static void on_done(struct rpc_call *call, int result, const struct rpc_frame *f
     c->done = true;
 }
 
-static void on_state(struct rpc_client *rpc, int error, const struct msg_hello_answer *a, const char *reason,
+static void on_state(struct rpc_client *rpc, int error, const struct msg_hello_response *a, const char *reason,
                      void *user)
 {
     ((struct client *)user)->lost += error < 0;

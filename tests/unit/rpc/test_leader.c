@@ -51,7 +51,7 @@ static struct {
 static void on_request(struct rpc_request *q, void *user)
 {
     struct master *m = user;
-    const struct msg_leader_answer a = {
+    const struct msg_leader_response a = {
         .serving = m->serves, .term = m->term, .address = text_of(m->names ? m->names : ""), .incarnation = m->learned};
     struct msg_leader asked;
     if (q->header.type == MSG_leader)
@@ -64,7 +64,7 @@ static void on_request(struct rpc_request *q, void *user)
     if (m->silent || q->header.type == MSG_session_renew)
         list_push_back(&m->held, &q->link);
     else
-        rpc_answer(q, 0, 0, msg_leader_answer_desc(), &a);
+        rpc_respond(q, 0, 0, msg_leader_response_desc(), &a);
 }
 
 static int start_master(void *arg)
@@ -93,7 +93,7 @@ static int stop_master(void *arg)
 {
     struct master *m = arg;
     for (struct list *e; (e = list_pop_front(&m->held));)
-        rpc_answer(list_entry(e, struct rpc_request, link), -CV_CLOSED, 0, NULL, NULL);
+        rpc_respond(list_entry(e, struct rpc_request, link), -CV_CLOSED, 0, NULL, NULL);
     rpc_server_stop(m->server, 0, master_stopped, m);
     return 0;
 }

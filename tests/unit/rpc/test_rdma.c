@@ -64,9 +64,9 @@ static int answer(void *request)
     static struct rpc_release release = {ignore, true};
     struct rpc_request *q = request;
     if (*q->body == READ_FILE)
-        rpc_answer_file(q, 0, NULL, NULL, file, q->header.index, MIB, &release);
+        rpc_respond_file(q, 0, NULL, NULL, file, q->header.index, MIB, &release);
     else
-        rpc_answer_lent(q, 0, NULL, NULL, content + q->header.index, MIB, &release);
+        rpc_respond_lent(q, 0, NULL, NULL, content + q->header.index, MIB, &release);
     return 0;
 }
 
@@ -74,8 +74,8 @@ static void on_request(struct rpc_request *q, void *user)
 {
     writes += *q->body == WRITE;
     if (*q->body == WRITE)
-        rpc_answer(q, q->header.data_len == MIB && !memcmp(q->data, content + q->header.index, MIB) ? 0 : -EIO, 0, NULL,
-                   NULL);
+        rpc_respond(q, q->header.data_len == MIB && !memcmp(q->data, content + q->header.index, MIB) ? 0 : -EIO, 0,
+                    NULL, NULL);
     else if (*q->body == READ_HELD)
         held = q;
     else

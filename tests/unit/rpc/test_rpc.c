@@ -77,8 +77,8 @@ static void on_request(struct rpc_request *q, void *user)
     if (q->header.type == MSG_session_renew) {
         struct msg_session_renew m;
         int r = msg_session_renew_decode(q->body, q->header.body_len, &m);
-        struct msg_session_renew_answer a = {.lease_epoch = m.lease_epoch};
-        rpc_answer(q, r ? r : m.session == 7 ? -ENOENT : 0, 99, msg_session_renew_answer_desc(), &a);
+        struct msg_session_renew_response a = {.lease_epoch = m.lease_epoch};
+        rpc_respond(q, r ? r : m.session == 7 ? -ENOENT : 0, 99, msg_session_renew_response_desc(), &a);
     } else if (q->header.type == MSG_readlink) {
         if (s->parks)
             rpc_request_park(q);
@@ -87,17 +87,17 @@ static void on_request(struct rpc_request *q, void *user)
     } else if (q->header.type == MSG_getattr) {
         struct file_release *f = malloc(sizeof(*f));
         *f = (struct file_release){.release = {close_file, s->or_zeros}, .fd = dup(s->file)};
-        struct msg_getattr_answer a = {.lease_ms = 1};
-        rpc_answer_file(q, 0, msg_getattr_answer_desc(), &a, f->fd, 100, 300000, &f->release);
+        struct msg_getattr_response a = {.lease_ms = 1};
+        rpc_respond_file(q, 0, msg_getattr_response_desc(), &a, f->fd, 100, 300000, &f->release);
     } else if (q->header.type == MSG_listxattr) { /* the file itself */
         static struct rpc_release nothing = {release_nothing};
         int fd = s->file;
-        rpc_answer_fds(q, 0, NULL, NULL, &fd, 1, &nothing);
+        rpc_respond_fds(q, 0, NULL, NULL, &fd, 1, &nothing);
     } else if (q->header.type == MSG_setxattr) { /* echo the data part */
         struct iovec v = {(void *)(uintptr_t)q->data, q->header.data_len};
-        rpc_answer_data(q, 0, 0, NULL, NULL, &v, 1);
+        rpc_respond_data(q, 0, 0, NULL, NULL, &v, 1);
     } else {
-        rpc_answer(q, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL);
+        rpc_respond(q, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL);
     }
 }
 
@@ -147,8 +147,8 @@ static int answer_held(void *arg)
         struct rpc_request *q = list_entry(e, struct rpc_request, link);
         if (atomic_load(&q->cancelled))
             atomic_fetch_add(&s->cancelled_seen, 1);
-        struct msg_readlink_answer a = {.target = TEXT("there")};
-        rpc_answer(q, 0, 0, msg_readlink_answer_desc(), &a);
+        struct msg_readlink_response a = {.target = TEXT("there")};
+        rpc_respond(q, 0, 0, msg_readlink_response_desc(), &a);
     }
     return 0;
 }
@@ -199,7 +199,7 @@ struct one {
     uint64_t number;
 };
 
-static void on_state(struct rpc_client *client, int error, const struct msg_hello_answer *a, const char *reason,
+static void on_state(struct rpc_client *client, int error, const struct msg_hello_response *a, const char *reason,
                      void *user)
 {
     struct caller *c = user;
@@ -277,11 +277,11 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
 {
     struct one *o = container_of(call, struct one, call);
     struct caller *c = o->caller;
-    struct msg_session_renew_answer a;
+    struct msg_session_renew_response a;
     c->done++;
     c->last = result;
     if (result == 0) {
-        ck_assert_int_eq(msg_session_renew_answer_decode(f->body, f->header.body_len, &a), 0);
+        ck_assert_int_eq(msg_session_renew_response_decode(f->body, f->header.body_len, &a), 0);
         ck_assert_uint_eq(a.lease_epoch, o->number);
         ck_assert_uint_eq(f->header.index, 99);
         c->ok++;

@@ -36,10 +36,10 @@ static void on_request(struct rpc_request *q, void *user)
 {
     static struct rpc_release release = {nothing};
     if (q->header.type == ANSWERED)
-        return rpc_answer(q, 0, 0, NULL, NULL);
+        return rpc_respond(q, 0, 0, NULL, NULL);
     taken[q->header.type == LARGE]++;
     if (q->header.type == LARGE)
-        return rpc_answer_lent(q, 0, NULL, NULL, zeros, sizeof(zeros), &release);
+        return rpc_respond_lent(q, 0, NULL, NULL, zeros, sizeof(zeros), &release);
     rpc_request_park(q);
     list_push_back(&parked, &q->link);
 }
@@ -70,7 +70,7 @@ static int stop(void *arg)
 {
     rpc_server_stop(server, 0, on_stopped, NULL);
     for (struct list *e; (e = list_pop_front(&parked));)
-        rpc_answer(list_entry(e, struct rpc_request, link), 0, 0, NULL, NULL);
+        rpc_respond(list_entry(e, struct rpc_request, link), 0, 0, NULL, NULL);
     return 0;
 }
 

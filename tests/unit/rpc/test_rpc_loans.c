@@ -52,7 +52,7 @@ static void answer(const struct buf *body, uint32_t data_n)
         ck_assert(raw_frame(peer, &h, got, sizeof(got), ENDS_MS));
     while (h.flags & FRAME_CANCEL);
     h = (struct frame_header){.type = h.type | 0x8000,
-                              .flags = FRAME_ANSWER,
+                              .flags = FRAME_RESPONSE,
                               .request_id = h.request_id,
                               .body_len = (uint32_t)body->n,
                               .body_crc = crc32c(0, body->p, body->n),
@@ -68,7 +68,7 @@ static void begin(struct loop *loop, void *lends)
     char text[160];
     struct net_address address;
     struct msg_hello hello;
-    struct msg_hello_answer welcome = {0};
+    struct msg_hello_response welcome = {0};
     struct buf body cleanup(buf_fini) = {0};
     const struct rpc_self self = {.role = RPC_CLIENT, .program = "test"};
     int listener cleanup(closep) = -1;
@@ -86,7 +86,7 @@ static void begin(struct loop *loop, void *lends)
     until((peer = accept4(listener, NULL, NULL, SOCK_CLOEXEC)) >= 0);
     rpc_hello_fill(&self, &hello);
     ck_ok(rpc_hello_check(&self, &hello, &welcome));
-    ck_ok(msg_hello_answer_encode(&welcome, &body));
+    ck_ok(msg_hello_response_encode(&welcome, &body));
     answer(&body, 0);
 }
 
@@ -133,7 +133,7 @@ static void end(struct loop *loop)
     ck_ok(loop_join(loop));
 }
 
-LOOP_TEST(a_cancelled_call_gives_its_memory_back_in_the_middle_of_its_answer)
+LOOP_TEST(a_cancelled_call_gives_its_memory_back_in_the_middle_of_its_response)
 {
     begin(loop, NULL);
     answer(&(struct buf){0}, BYTES / 2);

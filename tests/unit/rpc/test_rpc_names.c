@@ -21,7 +21,7 @@ static int resolve_late(const char *text, uint16_t default_port, struct net_addr
 #define net_resolve resolve_late
 #include "rpc/rpc_client.c" // NOLINT(bugprone-suspicious-include)
 
-static void note_state(struct rpc_client *c, int error, const struct msg_hello_answer *a, const char *why, void *user)
+static void note_state(struct rpc_client *c, int error, const struct msg_hello_response *a, const char *why, void *user)
 {
     ended = error;
 }

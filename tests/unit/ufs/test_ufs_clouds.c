@@ -166,7 +166,7 @@ static unsigned fetches;
 static int fetch(struct keys_fetch *f, struct ufs_keys *ret)
 {
     snprintf(said, sizeof(said), "{\"access_token\":\"t%u\",\"expires_in\":\"3599\"}", ++fetches);
-    return keys_of_token_answer(200, text_of(said), ret, f->why, sizeof(f->why));
+    return keys_of_token_response(200, text_of(said), ret, f->why, sizeof(f->why));
 }
 
 TEST(stores_of_one_process_share_a_token_until_it_is_refused)

@@ -315,7 +315,7 @@ static void begin_race(unsigned connections, int fds[2])
 {
     begin(2, connections);
     for (int i = 0; i < 20; i++)
-        ufs_line_answered((struct ufs_line *)(uintptr_t)ufs_http_line(http), LINE_OBJECT, 300 * NS_PER_MS);
+        ufs_line_note_response((struct ufs_line *)(uintptr_t)ufs_http_line(http), LINE_OBJECT, 300 * NS_PER_MS);
     calls[0].q.kind = LINE_OBJECT;
     start(&calls[0]);
     fds[0] = take_request();

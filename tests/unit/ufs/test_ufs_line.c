@@ -75,8 +75,8 @@ TEST(one_read_in_twenty_may_be_sent_again_and_no_write)
     unsigned resent = 0;
     ufs_line_init(&l, 0);
     for (int i = 0; i < 1000; i++) {
-        ufs_line_answered(&l, LINE_OBJECT, 100 * NS_PER_MS);
-        ufs_line_answered(&l, LINE_ONCE, 100 * NS_PER_MS);
+        ufs_line_note_response(&l, LINE_OBJECT, 100 * NS_PER_MS);
+        ufs_line_note_response(&l, LINE_ONCE, 100 * NS_PER_MS);
         resent += ufs_line_take_resend(&l);
     }
     ck_assert_uint_eq(resent, 50);
@@ -94,7 +94,7 @@ TEST(a_read_is_split_only_where_a_connection_is_slow_beside_the_round_trip)
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct ufs_line l;
         ufs_line_init(&l, 0);
-        ufs_line_answered(&l, LINE_OBJECT, rows[i].delay_ms * NS_PER_MS);
+        ufs_line_note_response(&l, LINE_OBJECT, rows[i].delay_ms * NS_PER_MS);
         ufs_line_received(&l, 1 << 20, rows[i].mib_ms * NS_PER_MS);
         ck_assert_uint_eq(ufs_line_part_bytes(&l), rows[i].part_bytes);
     }

@@ -146,7 +146,7 @@ TEST(message_types_of_answers_are_the_requests_with_the_high_bit)
             const struct wire_desc *request = message_desc(d->type & 0x7fff);
             ck_assert_ptr_nonnull(request);
             char expected[64];
-            snprintf(expected, sizeof(expected), "%s_answer", request->name);
+            snprintf(expected, sizeof(expected), "%s_response", request->name);
             ck_assert_str_eq(d->name, expected);
         }
 }

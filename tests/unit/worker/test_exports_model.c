@@ -44,7 +44,7 @@ struct call {
     int (*work)(struct worker_request *q);
     void (*back)(struct worker_request *q, int result);
     int result, fd;
-    struct msg_block_open_answer answer;
+    struct msg_block_open_response response;
     struct rpc_request rpc; /* has an open end */
 };
 
@@ -189,15 +189,15 @@ void worker_request_end(struct worker_request *q, int error, const struct wire_d
     c->place = ANSWERED;
     c->result = error;
     if (error == 0 && desc)
-        c->answer = *(const struct msg_block_open_answer *)record;
+        c->response = *(const struct msg_block_open_response *)record;
 }
 
 void worker_request_done(struct worker_request *q, int error)
 {
 }
 
-void rpc_answer_fds(struct rpc_request *rpc, uint64_t index, const struct wire_desc *desc, const void *record,
-                    const int *fds, unsigned n, struct rpc_release *release)
+void rpc_respond_fds(struct rpc_request *rpc, uint64_t index, const struct wire_desc *desc, const void *record,
+                     const int *fds, unsigned n, struct rpc_release *release)
 {
     struct call *c = call_of_rpc(rpc);
     worker_request_end(&c->q, 0, desc, record);
@@ -285,11 +285,11 @@ static void end_call(struct call *call, bool answered)
         client_opening_end(&c->holds, &call->opening, !answered);
         return;
     }
-    struct client_backing *b = client_opening_given(&c->holds, &call->opening, call->answer.file, &call->fd, true);
+    struct client_backing *b = client_opening_given(&c->holds, &call->opening, call->response.file, &call->fd, true);
     m.opened += b != NULL;
-    if (b && call->version == m.versions[call->inode] && call->answer.readable & 1) {
+    if (b && call->version == m.versions[call->inode] && call->response.readable & 1) {
         let_go(v);
-        *v = (struct view){b, call->version, call->answer.fd_offset, UINT64_MAX};
+        *v = (struct view){b, call->version, call->response.fd_offset, UINT64_MAX};
     } else if (b) {
         client_backing_unref(b);
     }

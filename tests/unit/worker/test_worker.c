@@ -98,10 +98,10 @@ TEST(worker_sends_units_with_their_checksums)
 static uint64_t put_and_boot(struct peer *p, const struct rec_block *b)
 {
     struct msg_block_write q = {.block = *b, .crc = crc32c(0, "x", 1)};
-    struct msg_block_write_answer m;
+    struct msg_block_write_response m;
     struct answer a = ask(p, MSG_block_write, msg_block_write_desc(), &q, "x", 1);
     ck_ok(a.result);
-    ck_ok(msg_block_write_answer_decode(a.body, a.body_n, &m));
+    ck_ok(msg_block_write_response_decode(a.body, a.body_n, &m));
     answer_free(&a);
     ck_assert_uint_ne(m.boot, 0);
     return m.boot;

@@ -81,7 +81,7 @@ static void end(void)
 
 static void cache(uint32_t blocks, struct rec_block *ret)
 {
-    struct msg_block_fill_answer a;
+    struct msg_block_fill_response a;
     ufs_file(&g, 1, BASE, (uint64_t)blocks * TEST_BLOCK);
     for (uint32_t i = 0; i < blocks; i++) {
         ret[i] = clean_block(1, i, (uint64_t)blocks * TEST_BLOCK);
@@ -280,11 +280,11 @@ static bool opens_whole(const struct rec_block *b)
 {
     static uint64_t order;
     static uint8_t content[3 * TEST_BLOCK];
-    struct msg_block_open_whole_answer m;
+    struct msg_block_open_whole_response m;
     struct answer a = ask(&p, MSG_block_open_whole, msg_block_open_whole_desc(),
                           &(struct msg_block_open_whole){.block = *b, .order = ++order}, NULL, 0);
     ck_ok(a.result);
-    ck_ok(msg_block_open_whole_answer_decode(a.body, a.body_n, &m));
+    ck_ok(msg_block_open_whole_response_decode(a.body, a.body_n, &m));
     if (m.whole) {
         ck_assert_int_eq(pread(a.fd, content, sizeof(content), 0), sizeof(content));
         ck_pattern(1, BASE, 0, content, sizeof(content));
@@ -310,7 +310,7 @@ TEST(a_missed_small_file_is_found_absent_without_a_disk_thread)
     for (uint64_t inode = 10; inode < 110; inode++) {
         const struct rec_block b = clean_block(inode, 0, 16 * KIB);
         ufs_file(&g, inode, BASE, 16 * KIB);
-        ck_ok(fill(&p, &b, 0, 1, BLOCK_LOAD, &(struct msg_block_fill_answer){0}));
+        ck_ok(fill(&p, &b, 0, 1, BLOCK_LOAD, &(struct msg_block_fill_response){0}));
     }
     ck_assert(rig_metric(&g, "works_total") == 1);
     end();

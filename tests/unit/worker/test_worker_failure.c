@@ -94,7 +94,7 @@ TEST_TIMEOUT(worker_serves_readers_on_a_full_disk, 60)
 {
     struct rig g;
     struct peer p;
-    struct msg_block_fill_answer f;
+    struct msg_block_fill_response f;
     rig_begin(&g, "64MiB", "");
     peer_begin(&p, g.socket, SESSION);
     int r = 0;
@@ -173,7 +173,7 @@ TEST(worker_fetches_damaged_clean_data_again)
 {
     struct rig g;
     struct peer p;
-    struct msg_block_fill_answer f;
+    struct msg_block_fill_response f;
     uint8_t *data = NULL;
     rig_begin(&g, "256MiB", "");
     peer_begin(&p, g.socket, SESSION);
@@ -193,9 +193,9 @@ TEST(worker_fetches_damaged_clean_data_again)
     flip(&g, 70000, 3 * MIB);
     struct msg_block_read q = {.block = b, .length = MIB};
     struct answer a = ask(&p, MSG_block_read, msg_block_read_desc(), &q, NULL, 0);
-    struct msg_block_read_answer m;
+    struct msg_block_read_response m;
     ck_ok(a.result);
-    ck_ok(msg_block_read_answer_decode(a.body, a.body_n, &m));
+    ck_ok(msg_block_read_response_decode(a.body, a.body_n, &m));
     ck_assert_uint_ne(get_le32(m.crcs.p + 4), crc32c(0, a.data + 65536, 65536));
     answer_free(&a);
     ck_assert_int_eq(get(&p, &b, 0, MIB, BLOCK_VERIFY, &data, NULL), MIB);

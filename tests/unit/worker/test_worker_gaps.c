@@ -154,14 +154,14 @@ static void begin_sums(struct pending *call, struct rec_block b)
 TEST(a_replica_is_not_missing_if_its_volume_returns_during_the_search)
 {
     struct pending call;
-    struct msg_block_sums_answer sums;
+    struct msg_block_sums_response sums;
     begin_sums(&call, synced_on_absent_volume());
     until(has_returned());
     first->full_until_ns = UINT64_MAX; /* or it would be found as the best place for a new block */
     hang_end();
     struct answer a = ask_end(&call);
     ck_ok(a.result);
-    ck_ok(msg_block_sums_answer_decode(a.body, a.body_n, &sums));
+    ck_ok(msg_block_sums_response_decode(a.body, a.body_n, &sums));
     ck_assert(!sums.missing);
     answer_free(&a);
     end();
@@ -217,7 +217,7 @@ static int answer_as_source(uint16_t type, const void *message, struct buf *answ
 {
     static const char sums[16] = "two good chunks";
     if (type == MSG_block_sums)
-        return msg_block_sums_answer_encode(&(struct msg_block_sums_answer){{sums, sizeof(sums)}}, answer);
+        return msg_block_sums_response_encode(&(struct msg_block_sums_response){{sums, sizeof(sums)}}, answer);
     if (type != MSG_block_read)
         return -EOPNOTSUPP;
     const struct msg_block_read *m = message;

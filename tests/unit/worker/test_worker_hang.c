@@ -62,7 +62,7 @@ static void end(void)
 static struct rec_block cache(uint64_t inode, enum tier tier)
 {
     const struct rec_block b = clean_block(inode, 0, 2 * MIB);
-    struct msg_block_fill_answer a;
+    struct msg_block_fill_response a;
     ufs_file(&g, inode, BASE, 2 * MIB);
     ck_ok(fill(&p, &b, 0, 2, BLOCK_LOAD | 1u << tier << BLOCK_TIERS_SHIFT, &a));
     until(!first[0].routes && !first[1].routes); /* the fill has ended */
@@ -110,7 +110,7 @@ TEST(a_truncation_that_was_given_up_spares_what_was_cached_since)
     until(hang.has);
     hang_take_out(first);
     until(g.master.dropped == 1);
-    struct msg_block_fill_answer a;
+    struct msg_block_fill_response a;
     const struct rec_block b = clean_block(1, 0, 2 * MIB);
     ck_ok(fill(&p, &b, 0, 2, BLOCK_PIN, &a));
     until(!first[1].routes);
@@ -231,7 +231,7 @@ static bool is_recorded(const char *dir, uint64_t file)
 TEST(descriptors_are_given_out_and_recorded_beside_a_stuck_record)
 {
     struct pending stuck;
-    struct msg_block_open_answer late;
+    struct msg_block_open_response late;
     begin();
     const struct rec_block a = cache(1, TIER_HDD), b = cache(2, TIER_HDD), c = cache(3, TIER_HDD);
     const uint64_t before = open_file(&a);
@@ -249,7 +249,7 @@ TEST(descriptors_are_given_out_and_recorded_beside_a_stuck_record)
     hang_end();
     struct answer answer = ask_end(&stuck);
     ck_ok(answer.result);
-    ck_ok(msg_block_open_answer_decode(answer.body, answer.body_n, &late));
+    ck_ok(msg_block_open_response_decode(answer.body, answer.body_n, &late));
     ck_assert(is_recorded(first[1].path, late.file));
     answer_free(&answer);
     end();

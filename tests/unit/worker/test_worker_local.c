@@ -13,7 +13,7 @@ TEST(worker_gives_descriptors_to_local_clients)
 {
     struct rig g;
     struct peer p, far;
-    struct msg_block_fill_answer f;
+    struct msg_block_fill_response f;
     uint8_t data[8192];
     rig_begin(&g, "256MiB", "");
     peer_begin(&p, g.socket, SESSION);
@@ -78,7 +78,7 @@ TEST(worker_gives_descriptors_of_segments)
 {
     struct rig g;
     struct peer p;
-    struct msg_block_fill_answer f;
+    struct msg_block_fill_response f;
     uint8_t data[8192];
     rig_begin(&g, "256MiB", "");
     peer_begin(&p, g.socket, SESSION);
@@ -104,7 +104,7 @@ TEST_TIMEOUT(worker_charges_removed_files_until_their_sessions_are_over, 60)
 {
     struct rig g;
     struct peer p;
-    struct msg_block_fill_answer f;
+    struct msg_block_fill_response f;
     uint8_t data[4096];
     rig_begin(&g, "256MiB", "");
     peer_begin(&p, g.socket, SESSION);
@@ -158,7 +158,7 @@ TEST(worker_lists_and_frees_what_is_clean)
 {
     struct rig g;
     struct peer p;
-    struct msg_block_fill_answer f;
+    struct msg_block_fill_response f;
     uint8_t ids[16];
     rig_begin(&g, "256MiB", "");
     peer_begin(&p, g.address, 0);
@@ -171,9 +171,9 @@ TEST(worker_lists_and_frees_what_is_clean)
     ck_ok(put(&p, &w, 0, 5000, 1));
     struct msg_block_list l = {.inode = 5, .first = 1};
     struct answer a = ask(&p, MSG_block_list, msg_block_list_desc(), &l, NULL, 0);
-    struct msg_block_list_answer la;
+    struct msg_block_list_response la;
     ck_ok(a.result);
-    ck_ok(msg_block_list_answer_decode(a.body, a.body_n, &la));
+    ck_ok(msg_block_list_response_decode(a.body, a.body_n, &la));
     ck_assert_uint_eq(la.blocks.count, 1);
     ck_assert_uint_eq(la.next, 0);
     rec_for_each (block_state, s, &la.blocks) {
@@ -186,10 +186,10 @@ TEST(worker_lists_and_frees_what_is_clean)
     put_le64(ids, 5);
     put_le64(ids + 8, 7);
     struct msg_free fr = {.inodes = {(const char *)ids, 16}};
-    struct msg_free_answer fa;
+    struct msg_free_response fa;
     a = ask(&p, MSG_free, msg_free_desc(), &fr, NULL, 0);
     ck_ok(a.result);
-    ck_ok(msg_free_answer_decode(a.body, a.body_n, &fa));
+    ck_ok(msg_free_response_decode(a.body, a.body_n, &fa));
     ck_assert_uint_eq(fa.freed_bytes, 6 * MIB);
     ck_assert_uint_eq(fa.dirty_bytes, 5000);
     ck_assert_uint_eq(fa.busy, 0);

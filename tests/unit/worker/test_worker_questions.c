@@ -15,10 +15,10 @@ static void stand_still(struct loop_job *job)
 static void check_has(struct peer *p, const struct rec_block *b, bool has)
 {
     const struct msg_block_verify q = {.block = *b, .count = 1};
-    struct msg_block_verify_answer m;
+    struct msg_block_verify_response m;
     struct answer a = ask(p, MSG_block_verify, msg_block_verify_desc(), &q, NULL, 0);
     ck_ok(a.result);
-    ck_ok(msg_block_verify_answer_decode(a.body, a.body_n, &m));
+    ck_ok(msg_block_verify_response_decode(a.body, a.body_n, &m));
     ck_assert_uint_eq(m.missing, !has);
     answer_free(&a);
     ck_assert_int_eq(get(p, b, 0, MIB, BLOCK_NO_FILL, NULL, NULL), has ? (int)MIB : -ENODATA);

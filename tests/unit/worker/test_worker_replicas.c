@@ -55,10 +55,10 @@ static void sums_begin(struct pending *call, struct rec_block b)
 static bool sums_end(struct pending *call, uint64_t inode)
 {
     uint8_t data[SMALL];
-    struct msg_block_sums_answer m;
+    struct msg_block_sums_response m;
     struct answer a = ask_end(call);
     ck_ok(a.result);
-    ck_ok(msg_block_sums_answer_decode(a.body, a.body_n, &m));
+    ck_ok(msg_block_sums_response_decode(a.body, a.body_n, &m));
     pattern(inode, 1, 0, data, SMALL);
     ck_assert(m.missing || (m.sums.n == 8 && get_le64(m.sums.p) == hash_bytes(0, data, SMALL)));
     answer_free(&a);

@@ -70,7 +70,7 @@ TEST(no_kind_of_read_under_a_new_epoch_cuts_off_uncommitted_bytes)
     const struct rec_block b = block(21, PART);
     begin();
     ck_assert_int_eq(read_part(b, 0), PART);
-    ck_ok(fill(&p, &b, 0, 1, 0, &(struct msg_block_fill_answer){0}));
+    ck_ok(fill(&p, &b, 0, 1, 0, &(struct msg_block_fill_response){0}));
     const struct opened o = open_block(&p, &b, 0);
     ck_ok(o.result);
     close(o.fd);
@@ -175,11 +175,11 @@ TEST(a_write_that_has_expired_changes_nothing_and_learns_the_clock)
 {
     struct write_clock known = {0};
     struct msg_block_write m = {.block = block(20, 2 * PART), .crc = crc32c(0, "xyz", 3)};
-    struct msg_block_write_answer said;
+    struct msg_block_write_response said;
     begin();
     m.expires = write_clock_at(&known, clock_ns());
     struct answer a = ask(&p, MSG_block_write, msg_block_write_desc(), &m, "xyz", 3);
-    ck_ok(msg_block_write_answer_decode(a.body, a.body_n, &said));
+    ck_ok(msg_block_write_response_decode(a.body, a.body_n, &said));
     ck_assert_int_eq(result_of(a), -ETIME);
     known = (struct write_clock){said.clock, clock_ns()};
     m.expires = write_clock_at(&known, clock_ns());

@@ -62,16 +62,16 @@ static inline void master_origin(struct fake_master *m, struct rpc_request *q)
     ck_ok(msg_origin_decode(q->body, q->header.body_len, &o));
     m->origins++;
     if (atomic_exchange(&m->steps_down, false))
-        return rpc_answer(q, -CV_UNKNOWN_OUTCOME, 0, NULL, NULL);
+        return rpc_respond(q, -CV_UNKNOWN_OUTCOME, 0, NULL, NULL);
     snprintf(key, sizeof(key), "f%llu", (unsigned long long)o.inode);
     snprintf(path, sizeof(path), "%s/%s", m->uri + strlen("file://"), key);
     if (stat(path, &st) < 0) {
-        rpc_answer(q, -ENODATA, 0, NULL, NULL);
+        rpc_respond(q, -ENODATA, 0, NULL, NULL);
         return;
     }
     snprintf(etag, sizeof(etag), "%llx-%llx", (unsigned long long)st.st_ino,
              (unsigned long long)st.st_mtim.tv_sec * 1000000000ull + (unsigned long long)st.st_mtim.tv_nsec);
-    struct msg_origin_answer a = {
+    struct msg_origin_response a = {
         .attachment = 1,
         .key = text_of(key),
         .version = BASE + m->truncated_base,
@@ -80,15 +80,15 @@ static inline void master_origin(struct fake_master *m, struct rpc_request *q)
         .mtime_ns = (uint64_t)st.st_mtim.tv_sec * NS_PER_S + (uint64_t)st.st_mtim.tv_nsec,
         .size = (uint64_t)st.st_size,
     };
-    rpc_answer(q, 0, 0, msg_origin_answer_desc(), &a);
+    rpc_respond(q, 0, 0, msg_origin_response_desc(), &a);
 }
 
 static inline void master_beat(struct fake_master *m, struct rpc_request *q)
 {
     struct msg_worker_heartbeat h;
-    struct msg_worker_heartbeat_answer a = {.attachments_version = m->attachments_version,
-                                            .register_again = atomic_exchange(&m->register_again, false),
-                                            .bundles = m->bundles};
+    struct msg_worker_heartbeat_response a = {.attachments_version = m->attachments_version,
+                                              .register_again = atomic_exchange(&m->register_again, false),
+                                              .bundles = m->bundles};
     struct buf drops = {0};
     ck_ok(msg_worker_heartbeat_decode(q->body, q->header.body_len, &h));
     m->beats++;
@@ -98,19 +98,19 @@ static inline void master_beat(struct fake_master *m, struct rpc_request *q)
         rec_worker_drop_append(&drops, &m->drop);
         a.drops = wire_list_of(&drops, 1);
     }
-    rpc_answer(q, 0, 0, msg_worker_heartbeat_answer_desc(), &a);
+    rpc_respond(q, 0, 0, msg_worker_heartbeat_response_desc(), &a);
     buf_fini(&drops);
 }
 
 static inline void master_attachments(struct fake_master *m, struct rpc_request *q)
 {
     struct rec_attachment one = {.attachment = 1, .inode = 1, .path = text_of("/"), .uri = text_of(m->uri)};
-    struct msg_worker_attachments_answer a = {.attachments_version = m->attachments_version};
+    struct msg_worker_attachments_response a = {.attachments_version = m->attachments_version};
     struct buf list = {0};
     m->attachments_asked++;
     rec_attachment_append(&list, &one);
     a.attachments = wire_list_of(&list, 1);
-    rpc_answer(q, 0, 0, msg_worker_attachments_answer_desc(), &a);
+    rpc_respond(q, 0, 0, msg_worker_attachments_response_desc(), &a);
     buf_fini(&list);
 }
 
@@ -124,31 +124,31 @@ static inline void master_blocks(struct fake_master *m, struct rpc_request *q)
     rec_for_each (held_block, b, &c.blocks) {
         verdicts[n++] = b.inode == m->given_up ? BLOCK_GIVEN_UP : b.inode == m->orphan ? BLOCK_DROP : BLOCK_KEEP;
     }
-    struct msg_blocks_check_answer a = {.verdicts = {(const char *)verdicts, n}};
+    struct msg_blocks_check_response a = {.verdicts = {(const char *)verdicts, n}};
     m->sweeps++;
-    rpc_answer(q, 0, 0, msg_blocks_check_answer_desc(), &a);
+    rpc_respond(q, 0, 0, msg_blocks_check_response_desc(), &a);
 }
 
 static inline void master_request(struct rpc_request *q, void *user)
 {
     struct fake_master *m = user;
     if (q->header.type == MSG_leader) {
-        const struct msg_leader_answer a = {.serving = !m->refuse, .incarnation = m->leads_in};
-        rpc_answer(q, 0, 0, msg_leader_answer_desc(), &a);
+        const struct msg_leader_response a = {.serving = !m->refuse, .incarnation = m->leads_in};
+        rpc_respond(q, 0, 0, msg_leader_response_desc(), &a);
         return;
     }
     if (m->refuse) {
-        rpc_answer(q, m->refuse, 0, NULL, NULL);
+        rpc_respond(q, m->refuse, 0, NULL, NULL);
         return;
     }
     switch (q->header.type) {
     case MSG_worker_register: {
-        struct msg_worker_register_answer a = {.heartbeat_ms = 20,
-                                               .attachments_version = m->attachments_version,
-                                               .incarnation = m->incarnation,
-                                               .bundles = m->bundles};
+        struct msg_worker_register_response a = {.heartbeat_ms = 20,
+                                                 .attachments_version = m->attachments_version,
+                                                 .incarnation = m->incarnation,
+                                                 .bundles = m->bundles};
         m->registered++;
-        rpc_answer(q, 0, 0, msg_worker_register_answer_desc(), &a);
+        rpc_respond(q, 0, 0, msg_worker_register_response_desc(), &a);
         break;
     }
     case MSG_worker_heartbeat: master_beat(m, q); break;
@@ -156,20 +156,20 @@ static inline void master_request(struct rpc_request *q, void *user)
     case MSG_origin: master_origin(m, q); break;
     case MSG_origin_changed:
         m->changed++;
-        rpc_answer(q, 0, 0, NULL, NULL);
+        rpc_respond(q, 0, 0, NULL, NULL);
         break;
     case MSG_sessions_check: {
         uint8_t ended[8];
-        struct msg_sessions_check_answer a = {0};
+        struct msg_sessions_check_response a = {0};
         put_le64(ended, m->session_ended);
         m->sessions_asked++;
         if (m->session_ended)
             a.ended = (struct text){(const char *)ended, 8};
-        rpc_answer(q, 0, 0, msg_sessions_check_answer_desc(), &a);
+        rpc_respond(q, 0, 0, msg_sessions_check_response_desc(), &a);
         break;
     }
     case MSG_blocks_check: master_blocks(m, q); break;
-    default: rpc_answer(q, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL);
+    default: rpc_respond(q, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL);
     }
 }
 
@@ -431,7 +431,7 @@ struct pending {
     struct rpc_call call;
     struct loop_job job;
     struct peer *peer;
-    struct answer answer;
+    struct answer response;
     uint16_t type;
     struct buf body;
     const void *data;
@@ -442,14 +442,14 @@ struct pending {
 static inline void pending_done(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct pending *p = container_of(call, struct pending, call);
-    p->answer = (struct answer){.result = result, .fd = -1};
+    p->response = (struct answer){.result = result, .fd = -1};
     if (f) {
-        p->answer.body_n = f->header.body_len;
-        p->answer.body = memcpy(malloc(f->header.body_len + 1), f->body, f->header.body_len);
-        p->answer.data_n = f->header.data_len;
-        p->answer.data = memcpy(malloc(f->header.data_len + 1), f->data, f->header.data_len);
+        p->response.body_n = f->header.body_len;
+        p->response.body = memcpy(malloc(f->header.body_len + 1), f->body, f->header.body_len);
+        p->response.data_n = f->header.data_len;
+        p->response.data = memcpy(malloc(f->header.data_len + 1), f->data, f->header.data_len);
         if (f->fd_count)
-            p->answer.fd = take_fd(f->fds[0]);
+            p->response.fd = take_fd(f->fds[0]);
     }
     sem_post(&p->done);
 }
@@ -476,7 +476,7 @@ static inline struct answer ask_end(struct pending *p)
     while (sem_wait(&p->done) < 0)
         ;
     buf_fini(&p->body);
-    return p->answer;
+    return p->response;
 }
 
 static inline struct answer ask(struct peer *peer, uint16_t type, const struct wire_desc *desc, const void *record,
@@ -496,7 +496,7 @@ static inline void answer_free(struct answer *a)
 }
 
 /* Hold the data against its checksums. */
-static inline void ck_checksums(const struct msg_block_read_answer *m, uint32_t offset, const struct answer *a)
+static inline void ck_checksums(const struct msg_block_read_response *m, uint32_t offset, const struct answer *a)
 {
     ck_assert_uint_eq(m->length, a->data_n);
     if (!(m->flags & BLOCK_CRC_UNITS)) {
@@ -516,9 +516,9 @@ static inline int get(struct peer *p, const struct rec_block *b, uint32_t offset
 {
     struct msg_block_read q = {.block = *b, .offset = offset, .length = length, .flags = flags};
     struct answer a = ask(p, MSG_block_read, msg_block_read_desc(), &q, NULL, 0);
-    struct msg_block_read_answer m = {0};
+    struct msg_block_read_response m = {0};
     if (a.result == 0) {
-        ck_ok(msg_block_read_answer_decode(a.body, a.body_n, &m));
+        ck_ok(msg_block_read_response_decode(a.body, a.body_n, &m));
         ck_checksums(&m, offset, &a);
     }
     int r = a.result < 0 ? a.result : (int)m.length;
@@ -555,7 +555,7 @@ static inline int put(struct peer *p, const struct rec_block *b, uint32_t offset
 
 struct opened {
     int result, fd;
-    struct msg_block_open_answer m;
+    struct msg_block_open_response m;
 };
 
 static inline struct opened open_block(struct peer *p, const struct rec_block *b, uint64_t have)
@@ -564,7 +564,7 @@ static inline struct opened open_block(struct peer *p, const struct rec_block *b
     struct answer a = ask(p, MSG_block_open, msg_block_open_desc(), &q, NULL, 0);
     struct opened o = {.result = a.result, .fd = take_fd(a.fd)};
     if (a.result == 0)
-        ck_ok(msg_block_open_answer_decode(a.body, a.body_n, &o.m));
+        ck_ok(msg_block_open_response_decode(a.body, a.body_n, &o.m));
     answer_free(&a);
     return o;
 }
@@ -581,12 +581,12 @@ static inline int release_file(struct peer *p, uint64_t file)
 
 /* Fill; returns the error, or 0 with the answer. */
 static inline int fill(struct peer *p, const struct rec_block *b, uint32_t first, uint32_t count, uint32_t flags,
-                       struct msg_block_fill_answer *ret)
+                       struct msg_block_fill_response *ret)
 {
     struct msg_block_fill q = {.block = *b, .first = first, .count = count, .flags = flags};
     struct answer a = ask(p, MSG_block_fill, msg_block_fill_desc(), &q, NULL, 0);
     if (a.result == 0)
-        ck_ok(msg_block_fill_answer_decode(a.body, a.body_n, ret));
+        ck_ok(msg_block_fill_response_decode(a.body, a.body_n, ret));
     answer_free(&a);
     return a.result;
 }
@@ -597,10 +597,10 @@ static inline struct rec_presence presence(struct peer *p, uint64_t inode)
     put_le64(id, inode);
     struct msg_presence q = {.inodes = {(const char *)id, 8}};
     struct answer a = ask(p, MSG_presence, msg_presence_desc(), &q, NULL, 0);
-    struct msg_presence_answer m;
+    struct msg_presence_response m;
     struct rec_presence ret = {0};
     ck_ok(a.result);
-    ck_ok(msg_presence_answer_decode(a.body, a.body_n, &m));
+    ck_ok(msg_presence_response_decode(a.body, a.body_n, &m));
     rec_for_each (presence, one, &m.inodes) {
         ret = one;
     }

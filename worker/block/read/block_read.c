@@ -164,7 +164,7 @@ static int find(struct block_store *s, const struct block_key *key, uint32_t off
     return 0;
 }
 
-/* A reader with checksums of its own needs no answer. It still brings in pages that others would trust, and one look for each chunk
+/* A reader with checksums of its own needs no response. It still brings in pages that others would trust, and one look for each chunk
  * that it enters is enough for that. Lock held, but not all the time. */
 static bool is_still_good(struct block_store *s, struct block *b, uint32_t offset, uint32_t n, unsigned flags)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Answers of a network loop: what they say, and when they may leave. An answer from our memory waits until it is
+ * Answers of a network loop: what they say, and when they may leave. A response from our memory waits until it is
  * certain that we still led when it was found, and until what it rests on is as safe as its ack mode asks. A question
  * for the leader waits a moment, in case this master is elected.
  */
@@ -95,14 +95,14 @@ void master_net_count(struct master_net *n, enum master_op op, uint64_t received
     }
 }
 
-void net_count_answer(struct net_request *q, int error, uint64_t now)
+void net_count_response(struct net_request *q, int error, uint64_t now)
 {
     if (slow_is(now - q->received_ns))
         master_trail_slow(q, error);
     master_net_count(q->net, (enum master_op)q->op, q->received_ns, error, now);
 }
 
-static int mask_attachments(const struct net_request *q, struct msg_attachment_list_answer *a, struct buf *texts)
+static int mask_attachments(const struct net_request *q, struct msg_attachment_list_response *a, struct buf *texts)
 {
     struct wire_list masked;
     int r = master_attachments_mask(q->net->o->ufs, &a->attachments, texts, &masked);
@@ -111,9 +111,9 @@ static int mask_attachments(const struct net_request *q, struct msg_attachment_l
 }
 
 /* What the core leaves to the daemon. Texts go into texts. */
-static int complete_answer(struct net_request *q, struct buf *texts)
+static int complete_response(struct net_request *q, struct buf *texts)
 {
-    union meta_answer *a = &q->base.meta.answer;
+    union meta_response *a = &q->base.meta.response;
     const struct master_server_options *o = q->net->o;
     struct master_workers_stats w;
     uint32_t copies;
@@ -188,7 +188,7 @@ static bool install(struct net_request *q)
 }
 
 /* With the lease, if everything that it shows has one, and with what it says of provisional changes. */
-static void send_answer(struct net_request *q, int error, uint64_t index)
+static void send_response(struct net_request *q, int error, uint64_t index)
 {
     const struct lease_ticket *ticket = &q->base.meta.ticket;
     const struct rec_provision *provision = &q->base.meta.provision;
@@ -198,10 +198,10 @@ static void send_answer(struct net_request *q, int error, uint64_t index)
     uint8_t mark[LEASE_MARK_SIZE];
     lease_mark_encode(leased ? ticket->mark : (struct lease_mark){0}, mark);
     if (!provides)
-        return rpc_answer_body_data(q->rpc, error, index, out->p, body_n, mark, leased ? sizeof(mark) : 0);
+        return rpc_respond_body_data(q->rpc, error, index, out->p, body_n, mark, leased ? sizeof(mark) : 0);
     if (buf_append(out, mark, sizeof(mark)) < 0 || wire_encode(rec_provision_desc(), provision, out) < 0)
         return master_core_refuse(q->net->core, q->rpc, -CV_UNKNOWN_OUTCOME); /* its repetition waits for the commit */
-    rpc_answer_body_data(q->rpc, 0, index, out->p, body_n, out->p + body_n, (uint32_t)out->n - body_n);
+    rpc_respond_body_data(q->rpc, 0, index, out->p, body_n, out->p + body_n, (uint32_t)out->n - body_n);
 }
 
 static bool look_anew(struct net_request *q);
@@ -209,7 +209,7 @@ static bool look_anew(struct net_request *q);
 /* Did write-back replace the object that a worker misses? */
 static bool is_moved_by_us(const struct net_request *q)
 {
-    const struct msg_origin_answer *a = &q->base.meta.answer.origin;
+    const struct msg_origin_response *a = &q->base.meta.response.origin;
     struct msg_origin_changed m;
     return msg_origin_changed_decode(q->rpc->body, q->rpc->header.body_len, &m) == 0 && m.key.n &&
            (a->moving || !text_equal(m.key, a->key) || !text_equal(m.etag, a->etag) || m.mtime_ns != a->mtime_ns ||
@@ -223,7 +223,7 @@ static void idle_ended(struct loop_timer *timer)
     list_remove(&q->link);
     q->base.meta.hold_ms = 0;
     q->received_ns = clock_ns(); /* the wait was wanted: it is no latency */
-    net_answer(q, 0, q->received_ns);
+    net_respond(q, 0, q->received_ns);
 }
 
 /* Its sender will ask again at once, so it waits here until that is worth it. */
@@ -250,7 +250,7 @@ static bool follows_notices(const struct net_request *q)
            (q->op == MASTER_OP_walk && q->base.meta.message.head.flags & OP_FOR_TICKET);
 }
 
-void net_answer(struct net_request *q, int error, uint64_t now)
+void net_respond(struct net_request *q, int error, uint64_t now)
 {
     struct master_net *n = q->net;
     if (!error && q->base.meta.hold_ms && q->news == n->core->writeback_news)
@@ -265,47 +265,47 @@ void net_answer(struct net_request *q, int error, uint64_t now)
     struct buf texts = {0};
     n->out.n = 0;
     if (!error)
-        error = complete_answer(q, &texts);
+        error = complete_response(q, &texts);
     else if (error == -CV_NO_SPACE && q->op == MASTER_OP_write_grant)
         error = grant_error(q);
     if (!error && q->op != MASTER_OP_origin_changed)
-        error = meta_answer_encode(&q->base.meta, &n->out);
+        error = meta_response_encode(&q->base.meta, &n->out);
     else if (error == -ENOENT && q->op == MASTER_OP_lookup && q->base.meta.error == error)
-        (void)meta_answer_encode(&q->base.meta, &n->out);
+        (void)meta_response_encode(&q->base.meta, &n->out);
     buf_fini(&texts);
-    net_count_answer(q, error, now);
+    net_count_response(q, error, now);
     if (follows_notices(q))
         lease_post_send(&n->post);
     if (error && !n->out.n)
         master_core_refuse(n->core, q->rpc, error);
     else
-        send_answer(q, error, index);
+        send_response(q, error, index);
     if (!q->fetched || q->base.meta.op_class != META_READ || !install(q))
         net_request_drop(q);
 }
 
-void net_answer_own(struct net_request *q, uint64_t now)
+void net_respond_locally(struct net_request *q, uint64_t now)
 {
     struct master_net *n = q->net;
     if (q->outcome == 0 && q->op == MASTER_OP_session_renew) {
         struct msg_session_renew m;
         msg_session_renew_decode(q->rpc->body, q->rpc->header.body_len, &m);
         const struct meta_rights *rights = master_peer_rights(rpc_peer_user(q->rpc->peer));
-        struct msg_session_renew_answer a = {(uint32_t)n->o->options->lease_ms,
-                                             m.lease_epoch,
-                                             master_workers_version(n->o->workers, now),
-                                             n->core->acks_early,
-                                             n->core->generation,
-                                             q->holder,
-                                             .catalogs = 1,
-                                             .squash = (uint8_t)rights->squash,
-                                             .uid = rights->uid,
-                                             .gid = rights->gid};
+        struct msg_session_renew_response a = {(uint32_t)n->o->options->lease_ms,
+                                               m.lease_epoch,
+                                               master_workers_version(n->o->workers, now),
+                                               n->core->acks_early,
+                                               n->core->generation,
+                                               q->holder,
+                                               .catalogs = 1,
+                                               .squash = (uint8_t)rights->squash,
+                                               .uid = rights->uid,
+                                               .gid = rights->gid};
         lease_post_send(&n->post);
-        net_count_answer(q, 0, now);
-        rpc_answer(q->rpc, 0, n->core->released_index, msg_session_renew_answer_desc(), &a);
+        net_count_response(q, 0, now);
+        rpc_respond(q->rpc, 0, n->core->released_index, msg_session_renew_response_desc(), &a);
     } else {
-        net_count_answer(q, q->outcome, now);
+        net_count_response(q, q->outcome, now);
         master_core_refuse(n->core, q->rpc, q->outcome);
     }
     net_request_drop(q);
@@ -317,14 +317,14 @@ static void looked_anew_run(struct loop_job *job)
     hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
     buf_fini(&q->name);
     q->name = (struct buf){0};
-    net_answer(q, q->wait.result == -ENOENT ? 0 : q->wait.result, clock_ns());
+    net_respond(q, q->wait.result == -ENOENT ? 0 : q->wait.result, clock_ns());
 }
 
 /* A worker met another object than the one we named: import what is there now under that name, once. Returns whether it is
  * on its way. */
 static bool look_anew(struct net_request *q)
 {
-    const struct msg_origin_answer *a = &q->base.meta.answer.origin;
+    const struct msg_origin_response *a = &q->base.meta.response.origin;
     struct msg_origin_changed m;
     const char *slash = a->key.n ? memrchr(a->key.p, '/', a->key.n) : NULL;
     uint32_t before = slash ? (uint32_t)(slash + 1 - a->key.p) : 0;
@@ -351,12 +351,12 @@ static bool look_anew(struct net_request *q)
 
 /* ---- answers that wait for the holders of leases ------------------------------------------------------------------ */
 
-static void answer_after_holders(struct net_request *q, uint64_t now)
+static void respond_after_holders(struct net_request *q, uint64_t now)
 {
     struct master_net *n = q->net;
     struct meta_request *m = &q->base.meta;
     if (m->error || lease_post_settled(&n->post, &m->ticket, now))
-        return net_answer(q, m->error, now);
+        return net_respond(q, m->error, now);
     COUNT(n, lease_waits, 1);
     rpc_request_park(q->rpc);
     list_push_back(&n->calling, &q->link);
@@ -365,7 +365,7 @@ static void answer_after_holders(struct net_request *q, uint64_t now)
 }
 
 /* A master that stops does not wait: the client asks the next leader, which does. */
-static void answer_settled(struct master_net *n)
+static void respond_to_settled(struct master_net *n)
 {
     uint64_t now = clock_ns();
     list_for_each_safe (e, &n->calling) {
@@ -376,7 +376,7 @@ static void answer_settled(struct master_net *n)
         hops_note(&q->hops, HOP_leases, now);
         COUNT(n, leases_run_out, settled && q->base.meta.ticket.called.n);
         list_remove(&q->link);
-        net_answer(q, settled ? 0 : -CV_UNKNOWN_OUTCOME, now);
+        net_respond(q, settled ? 0 : -CV_UNKNOWN_OUTCOME, now);
     }
     if (!list_empty(&n->calling))
         return loop_timer_start(n->loop, &n->calls_timer, now + CALLS_MS * NS_PER_MS);
@@ -388,12 +388,12 @@ void net_calls_run(struct loop_job *job)
 {
     struct master_net *n = container_of(job, struct master_net, post.wake);
     lease_post_woken(&n->post);
-    answer_settled(n);
+    respond_to_settled(n);
 }
 
 void net_calls_fired(struct loop_timer *timer)
 {
-    answer_settled(container_of(timer, struct master_net, calls_timer));
+    respond_to_settled(container_of(timer, struct master_net, calls_timer));
 }
 
 /* ---- answers that wait: do we lead, and does what they rest on stay? ------------------------------------------ */
@@ -419,19 +419,19 @@ static void settle_certain(struct net_request *q, uint64_t now)
     const struct master_core *c = q->net->core;
     struct meta_request *m = &q->base.meta;
     if (q->op == MASTER_OP_session_renew)
-        return net_answer_own(q, now);
+        return net_respond_locally(q, now);
     if (!is_read(q))
-        return answer_after_holders(q, now);
+        return respond_after_holders(q, now);
     if (q->op == MASTER_OP_sync)
         m->depends = max(m->depends, atomic_load(&c->early));
     enum ack_mode mode = master_ack_mode(m, q->net->o->options->ack_mode, now >= c->attachment_acks_ns);
     if (m->depends > atomic_load(&c->safe[ACK_QUORUM]) && m->depends > atomic_load(&c->safe[mode]))
         wait_in(&q->net->waiting[mode], q);
     else
-        answer_after_holders(q, now); /* of the reads, only a refresh has any */
+        respond_after_holders(q, now); /* of the reads, only a refresh has any */
 }
 
-/* The answer is found. Returns false when it has to wait for a majority to confirm that we lead. */
+/* The response is found. Returns false when it has to wait for a majority to confirm that we lead. */
 static bool settle_now(struct net_request *q, uint64_t now)
 {
     struct master_request *b = &q->base;
@@ -442,9 +442,9 @@ static bool settle_now(struct net_request *q, uint64_t now)
         settle_certain(q, now);
     } else if (q->op == MASTER_OP_session_renew) {
         q->outcome = r;
-        net_answer_own(q, now);
+        net_respond_locally(q, now);
     } else {
-        net_answer(q, r, now);
+        net_respond(q, r, now);
     }
     return true;
 }
@@ -485,7 +485,7 @@ static void release_some(const struct list *waiting, uint64_t released, uint64_t
         list_remove(&q->link);
         hops_note(&q->hops, HOP_journal, now);
         if (safe)
-            answer_after_holders(q, now);
+            respond_after_holders(q, now);
         else
             net_look_at(q);
     }
@@ -519,7 +519,7 @@ bool net_anybody_waits(const struct master_net *n)
 /* ---- who leads? ----------------------------------------------------------------------------------------------- */
 
 void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc, char address[MASTER_ADDRESS_SIZE],
-                            struct msg_leader_answer *ret)
+                            struct msg_leader_response *ret)
 {
     uint64_t led_since_ns = n->core->led_since_ns; /* first: one that is too old only costs another question */
     master_core_leader(n->core, address, ret);
@@ -530,12 +530,12 @@ void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc,
         master_applier_confirm(n->applier);
 }
 
-void master_net_answer_askers(struct master_net *n, uint64_t before_ns)
+void master_net_respond_to_leader_waiters(struct master_net *n, uint64_t before_ns)
 {
     while (!list_empty(&n->askers)) {
         struct master_asker *a = list_entry(n->askers.next, struct master_asker, link);
         char address[MASTER_ADDRESS_SIZE];
-        struct msg_leader_answer m;
+        struct msg_leader_response m;
         if (a->received_ns >= before_ns) {
             loop_timer_start(n->loop, &n->askers_timer, a->received_ns + ASKERS_MS * NS_PER_MS);
             return;
@@ -543,7 +543,7 @@ void master_net_answer_askers(struct master_net *n, uint64_t before_ns)
         list_remove(&a->link);
         master_net_name_leader(n, a->rpc, address, &m);
         master_net_count(n, MASTER_OP_leader, a->received_ns, 0, clock_ns());
-        rpc_answer(a->rpc, 0, n->core->released_index, msg_leader_answer_desc(), &m);
+        rpc_respond(a->rpc, 0, n->core->released_index, msg_leader_response_desc(), &m);
         free(a);
     }
     loop_timer_stop(n->loop, &n->askers_timer);
@@ -552,7 +552,7 @@ void master_net_answer_askers(struct master_net *n, uint64_t before_ns)
 void net_askers_fired(struct loop_timer *timer)
 {
     struct master_net *n = container_of(timer, struct master_net, askers_timer);
-    master_net_answer_askers(n, clock_ns() - ASKERS_MS * NS_PER_MS + 1);
+    master_net_respond_to_leader_waiters(n, clock_ns() - ASKERS_MS * NS_PER_MS + 1);
 }
 
 int master_net_wait_for_leader(struct master_net *n, struct rpc_request *rpc)
@@ -575,7 +575,7 @@ void net_release_waiting(struct master_net *n, uint64_t now)
     do {
         before = standing_of(n->core);
         if (before.leading)
-            master_net_answer_askers(n, UINT64_MAX);
+            master_net_respond_to_leader_waiters(n, UINT64_MAX);
         confirm_some(n, now);
         release_idle(n);
         for (int mode = 0; mode < ACK_MODES; mode++)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "client/rpc/client_read_answer.h"
+#include "client/rpc/client_read_response.h"
 
 #include "base/bytes.h"
 #include "base/error.h"
@@ -8,8 +8,8 @@
 
 #define UNIT_BYTES (1u << 16)
 
-/* The answer's checksums: one for all of the data, or one for each unit of the block that it touches. */
-static bool checksums_match(uint32_t offset, const struct msg_block_read_answer *a, const uint8_t *p)
+/* The response's checksums: one for all of the data, or one for each unit of the block that it touches. */
+static bool checksums_match(uint32_t offset, const struct msg_block_read_response *a, const uint8_t *p)
 {
     if (!(a->flags & BLOCK_CRC_UNITS))
         return crc32c(0, p, a->length) == a->crc;
@@ -24,9 +24,10 @@ static bool checksums_match(uint32_t offset, const struct msg_block_read_answer 
     return true;
 }
 
-int client_read_answer(const struct rpc_frame *frame, uint32_t offset, uint32_t n, struct msg_block_read_answer *ret)
+int client_read_check_response(const struct rpc_frame *frame, uint32_t offset, uint32_t n,
+                               struct msg_block_read_response *ret)
 {
-    int r = msg_block_read_answer_decode(frame->body, frame->header.body_len, ret);
+    int r = msg_block_read_response_decode(frame->body, frame->header.body_len, ret);
     if (r < 0)
         return r;
     if (ret->length != frame->header.data_len || ret->length > n)
