@@ -9,6 +9,6 @@ int main(int argc, char **argv)
 {
     crash_report_init("cv");
     descriptors_raise_limit(DESCRIPTORS_OF_CV);
-    page_cache_ask_under_filter();
+    page_cache_query_under_filter();
     return cli_main(argc, argv, curvine_sections);
 }

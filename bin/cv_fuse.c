@@ -36,7 +36,7 @@
 #include "bin/healthy.h"
 #include "bin/sections.h"
 #include "client/cache/client_stamp.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/session/client_resume.h"
 #include "conf/daemon.h"
 #include "fuse/coherence/cvfs_probe.h"
@@ -181,7 +181,7 @@ static void say_unsaved(struct curvine *cv, const char *path)
     const struct msg_writeback_status m = {.head = {.uid = geteuid(), .gid = getegid()}};
     struct buf body cleanup(buf_fini) = {0};
     struct msg_writeback_status_response a;
-    if (client_ask(cv, MSG_writeback_status, msg_writeback_status_desc(), &m, UNSAVED_WAIT_MS, &body) < 0 ||
+    if (client_query(cv, MSG_writeback_status, msg_writeback_status_desc(), &m, UNSAVED_WAIT_MS, &body) < 0 ||
         msg_writeback_status_response_decode(body.p, body.n, &a) < 0)
         return;
     rec_for_each (writeback_attachment, one, &a.attachments)
@@ -474,7 +474,7 @@ int main(int argc, char **argv)
         _exit(cvfs_probe_main(argv[1]));
     crash_report_init("cv-fuse");
     descriptors_raise_limit(DESCRIPTORS_OF_MOUNT);
-    page_cache_ask_under_filter();
+    page_cache_query_under_filter();
     heap_limit_arenas();
     heap_keep_free(4u << 20); /* the contents of samples */
     if (argc > 0 && strcmp(argv[0], SUPERVISOR_DAEMON) == 0)

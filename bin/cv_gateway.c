@@ -70,7 +70,7 @@ int main(int argc, char **argv)
 {
     crash_report_init("cv-gateway");
     descriptors_raise_limit(DESCRIPTORS_OF_GATEWAY);
-    page_cache_ask_under_filter();
+    page_cache_query_under_filter();
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);
     if (!d)

@@ -27,7 +27,7 @@
 #include "bin/healthy.h"
 #include "bin/keys.h"
 #include "bin/sections.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "conf/daemon.h"
 #include "conf/data_dirs.h"
 #include "meta/format/meta_format.h"

@@ -33,10 +33,10 @@ static int run(struct cli *cli, int count, char **words)
     }
     cli->command = cli_find_meant(words, &n);
     if (!cli->command && cli_is_family(words[0])) {
-        bool asked = words[1] && (strcmp(words[1], "--help") == 0 || strcmp(words[1], "-h") == 0);
-        if (asked || !words[1]) {
-            cli_help_family(words[0], asked ? stdout : stderr);
-            return asked ? CLI_OK : CLI_USAGE;
+        bool wants_help = words[1] && (strcmp(words[1], "--help") == 0 || strcmp(words[1], "-h") == 0);
+        if (wants_help || !words[1]) {
+            cli_help_family(words[0], wants_help ? stdout : stderr);
+            return wants_help ? CLI_OK : CLI_USAGE;
         }
     }
     if (!cli->command)

@@ -114,7 +114,7 @@ struct cvfs_request {
     } locked;         /* cvfs_locked.c */
     uint8_t first;    /* byte of a file that is being opened */
     uint64_t scratch; /* the handler's: flags of an OPEN, offset of a READDIR, ... */
-    uint64_t asked_ns;
+    uint64_t requested_ns;
     bool as_root; /* what the kernel would do for the caller, whatever he may do himself */
 
     struct curvine_caller caller;
@@ -177,7 +177,7 @@ struct cvfs_locks {
 
 /* daemon/cvfs_closes.c */
 struct cvfs_closes {
-    struct client_closes asked;
+    struct client_closes requested;
     enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place; /* where it looks now */
     uint32_t passes, background;
     uint32_t turns[CVFS_THREADS_MAX], served[CVFS_THREADS_MAX]; /* when the kernel's queue was empty */
@@ -329,12 +329,12 @@ void cvfs_reply_attr(struct cvfs_request *r, const struct curvine_attr *attr);
 void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr);
 
 /* If these attributes, asked for at that time, say that the inode has no extended ones, remember it. */
-void cvfs_note_plain(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns, uint32_t lease_ms);
+void cvfs_note_plain(struct cvfs *fs, const struct curvine_attr *attr, uint64_t requested_ns, uint32_t lease_ms);
 
 void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fuse_attr *out);
 /* For a name in the request's directory. The kernel does not cache an empty one. */
 void cvfs_fill_entry(struct cvfs_request *r, struct curvine_text name, const struct curvine_attr *attr,
-                     uint64_t asked_ns, uint32_t lease_ms, struct fuse_entry_out *out);
+                     uint64_t requested_ns, uint32_t lease_ms, struct fuse_entry_out *out);
 
 /* ---- cvfs_activity.c ----------------------------------------------------------------------------------------------- */
 

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/own_cluster.h"
 #include "base/thread.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_key.h"
 #include "client/rpc/cluster_map.h"
 #include "wire/objects.h"
@@ -71,12 +71,12 @@ uint32_t accounts_count(struct accounts *all)
 /* ---- housekeeping ---- */
 
 /* Any question would do. With the digests, the response names only workers that have changed. */
-static int ask_leader(struct accounts *all, struct curvine *cv)
+static int query_leader(struct accounts *all, struct curvine *cv)
 {
     const struct msg_workers m = {.digests = {(const char *)all->map_digests, sizeof(all->map_digests)}};
     struct buf body cleanup(buf_fini) = {0};
     struct msg_workers_response a;
-    int r = client_ask(cv, MSG_workers, msg_workers_desc(), &m, REACH_MS, &body);
+    int r = client_query(cv, MSG_workers, msg_workers_desc(), &m, REACH_MS, &body);
     if (r == 0 && msg_workers_response_decode(body.p, body.n, &a) == 0 && a.digests.n == m.digests.n)
         memcpy(all->map_digests, a.digests.p, a.digests.n);
     return r;
@@ -94,7 +94,7 @@ int accounts_reach(struct accounts *all)
     if (!all->own)
         client_timeout_set(cv, FETCH_MS);
     all->own = cv;
-    r = ask_leader(all, cv);
+    r = query_leader(all, cv);
     if (r < 0 || all->may_fetch)
         return r;
     r = client_key_fetch(cv, TEXT(""), 0, &none); /* nobody holds this one */
@@ -294,8 +294,8 @@ bool account_upload_is_old(struct account *a, uint64_t date_ns)
     struct buf body cleanup(buf_fini) = {0};
     struct msg_cluster_status_response status;
     return due_ns < clock_wall_ns() &&
-           client_ask(a->cv, MSG_cluster_status, msg_cluster_status_desc(), &(struct msg_cluster_status){0}, 0,
-                      &body) >= 0 &&
+           client_query(a->cv, MSG_cluster_status, msg_cluster_status_desc(), &(struct msg_cluster_status){0}, 0,
+                        &body) >= 0 &&
            msg_cluster_status_response_decode(body.p, body.n, &status) == 0 && due_ns < status.wall_ns;
 }
 

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/own_cluster.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define PARAM_BYTES 16u    /* that a parameter counts beside its text: it takes memory, also if it is empty */
 #define FREE_BYTES  16384u /* of documents: as much as a connection has anyway */

@@ -268,7 +268,7 @@ struct meta_unlisted {
     bool in_tree;        /* as in meta_expiring */
     struct text version; /* of the object at key, as in MSG origin; valid as long as key */
     bool wants_listing;  /* it takes all names, unless they come too slowly: then `name` will do */
-    uint64_t question;   /* private: stands for the directory in meta_unlisted_asked() */
+    uint64_t question;   /* private: stands for the directory in meta_unlisted_requested() */
 };
 
 /* What the store has said of the object at unlisted.key, for MSG object_describe and object_tag. The daemon owns the texts. */
@@ -362,8 +362,8 @@ struct meta_request {
     const struct meta_worker_row *worker; /* of META_OP_worker */
     struct meta_import *import;           /* of META_OP_import and META_OP_sweep */
     struct meta_fence fence;              /* of META_OP_fence */
-    struct buf asked;                     /* u64 each: hashes of the names that were asked for (meta_unlisted_asked) */
-    uint64_t generation;                  /* of the base, that the fetched rows belong to */
+    struct buf requested; /* u64 each: hashes of the names that were asked for (meta_unlisted_requested) */
+    uint64_t generation;  /* of the base, that the fetched rows belong to */
     struct meta_need *needs;
     uint32_t need_count, need_capacity;
     struct buf store; /* keys and values of needs */
@@ -392,13 +392,13 @@ void meta_request_worker(struct meta_request *q, const struct meta_worker_row *r
  * A directory below an attachment with an under file system is listed completely, or partly, or not at all. What is not found in
  * one of the last two kinds makes meta_read(), meta_prepare() and meta_execute() return -CV_NOT_LISTED, with q->unlisted
  * saying what to ask. So does what was last compared with the under file system longer ago than the attachment allows
- * (q->as_of_ns). The daemon asks, takes the response in (META_OP_import), calls meta_unlisted_asked(), and runs the request
+ * (q->as_of_ns). The daemon asks, takes the response in (META_OP_import), calls meta_unlisted_requested(), and runs the request
  * again from meta_read() or meta_prepare() on. When the under file system cannot be asked, it shows what is here if that is
  * only old (unlisted.known; as_of_ns = 0), and otherwise answers the request with the reason.
  * Attachments that take changes are listed whole, never asked for one name: what was removed here may still be there. */
 
 /* q->unlisted was asked for: what is here now is the response, until meta_request_reset(). [-] */
-void meta_unlisted_asked(struct meta_request *q);
+void meta_unlisted_requested(struct meta_request *q);
 
 #define META_IMPORT_NAMES 1000u
 
@@ -422,7 +422,7 @@ struct meta_import_name {
 struct meta_import {
     uint64_t directory;
     uint64_t
-        asked_ns; /* when the under file system was asked for these names, or, with complete, for the first of all */
+        requested_ns; /* when the under file system was asked for these names, or, with complete, for the first of all */
 
     const struct meta_import_name *names; /* import */
     uint32_t count;                       /* at most META_IMPORT_NAMES; names that cannot be stored are skipped */

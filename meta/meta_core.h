@@ -115,7 +115,7 @@ struct block_range {
 struct hold_wait {
     uint64_t inode, ticket; /* ticket 0: the upload has not begun */
     struct block_range wanted, copied;
-    uint64_t since_ns, asked_ns;              /* the first and the last question of a change; since_ns 0: none waits */
+    uint64_t since_ns, requested_ns;          /* the first and the last question of a change; since_ns 0: none waits */
     uint64_t heard_ns, progress_ns, progress; /* of the worker */
 };
 
@@ -166,7 +166,8 @@ struct meta {
     bool has_root, root_committed;
     uint32_t incarnation, level; /* level: of features, as executed */
 
-    uint64_t next_id, id_limit, id_asked; /* ids from next_id to id_limit are ours to give; asked for up to id_asked */
+    uint64_t next_id, id_limit,
+        id_requested; /* ids from next_id to id_limit are ours to give; asked for up to id_requested */
     struct session_table sessions;
     struct locks locks;
     struct registry attachments, workers, tallies;
@@ -211,7 +212,7 @@ struct meta {
         unsigned reasons;
     } pauses[PAUSES_MAX]; /* files whose writers get no turn: meta_pause.h */
     struct block_move {
-        uint64_t inode, worker, session, asked_ns;
+        uint64_t inode, worker, session, requested_ns;
         uint64_t idle_epoch; /* the writer holds still while the file has this epoch */
         uint32_t block;
     } moves[MOVES_MAX]; /* blocks that leave a full worker: meta_move.h */

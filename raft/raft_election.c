@@ -74,7 +74,7 @@ void raft_campaign(struct raft *r, bool transfer)
     }
 }
 
-static void ask_first(struct raft *r)
+static void start_prevote(struct raft *r)
 {
     r->role = RAFT_PRECANDIDATE;
     r->leader = 0;
@@ -127,7 +127,7 @@ void raft_election_tick(struct raft *r)
         return;
     }
     /* One voter is its own majority: nobody else can hold a lease that a vote of ours would break. */
-    ask_first(r);
+    start_prevote(r);
 }
 
 bool raft_has_won(const struct raft *r)

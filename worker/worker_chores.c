@@ -22,7 +22,7 @@
 #define SHORT_SHARE    16
 #define ROOM_REST      4 /* times as long as a sweep for room took */
 #define PAGE           ((int)REPLICAS_FOUND_MAX)
-#define ASK_MS         10000
+#define REQUEST_MS     10000
 
 struct worker_chores {
     struct loop *loop;
@@ -35,7 +35,7 @@ struct worker_chores {
     struct io_op sessions_op;
     uint64_t sessions[SESSIONS_MAX], after;
     uint32_t session_count;
-    bool asking_sessions;
+    bool requesting_sessions;
 
     struct worker_call blocks_call;
     struct io_op blocks_op;
@@ -45,7 +45,7 @@ struct worker_chores {
     uint8_t verdicts[PAGE];
     int found;
     uint32_t dropped, given_up;
-    bool sweeping, asking_blocks;
+    bool sweeping, requesting_blocks;
     uint32_t sweeping_in;           /* incarnation the sweep began in */
     uint32_t page_in;               /* and this page: the verdicts of a later one would lack the lineages */
     bool hurries;                   /* it looks for deleted files, whose space writers may need */
@@ -60,7 +60,7 @@ struct worker_chores {
 
 static void stopped_when_quiet(struct worker_chores *c)
 {
-    if (!c->stopped || c->asking_sessions || c->asking_blocks)
+    if (!c->stopped || c->requesting_sessions || c->requesting_blocks)
         return;
     void (*stopped)(void *) = take(c->stopped);
     stopped(c->stopped_arg);
@@ -79,7 +79,7 @@ static int release_work(void *arg)
 
 static void sessions_over(struct worker_chores *c)
 {
-    c->asking_sessions = false;
+    c->requesting_sessions = false;
     stopped_when_quiet(c);
 }
 
@@ -108,7 +108,7 @@ static void on_sessions_response(struct worker_call *call, int result, const str
     io_work(c->loop, &c->sessions_op, release_work, c, released);
 }
 
-static void ask_sessions(struct worker_chores *c)
+static void query_sessions(struct worker_chores *c)
 {
     uint8_t ids[8 * SESSIONS_MAX];
     uint32_t n = worker_exports_sessions(c->core->exports, c->after, c->sessions, SESSIONS_MAX);
@@ -118,10 +118,10 @@ static void ask_sessions(struct worker_chores *c)
     for (uint32_t i = 0; i < n; i++)
         put_le64(ids + 8 * (size_t)i, c->sessions[i]);
     struct msg_sessions_check q = {.sessions = {(const char *)ids, 8 * n}};
-    c->asking_sessions = true;
+    c->requesting_sessions = true;
     c->sessions_call.done = on_sessions_response;
     worker_master_call(c->master, &c->sessions_call, MSG_sessions_check, msg_sessions_check_desc(), &q,
-                       clock_ns() + ASK_MS * NS_PER_MS);
+                       clock_ns() + REQUEST_MS * NS_PER_MS);
 }
 
 static int left_work(void *arg)
@@ -135,7 +135,7 @@ static void free_left_files(struct worker_chores *c)
     worker_volumes_status(c->core->volumes, &status);
     if (!status.left_bytes)
         return;
-    c->asking_sessions = true;
+    c->requesting_sessions = true;
     io_work(c->loop, &c->sessions_op, left_work, c, released);
 }
 
@@ -180,7 +180,7 @@ static void begin_sweep_for_room(struct worker_chores *c)
 
 static void page_over(struct worker_chores *c, bool go_on)
 {
-    c->asking_blocks = false;
+    c->requesting_blocks = false;
     if (!go_on) {
         c->sweeping = false;
         if (c->for_room)
@@ -349,7 +349,7 @@ static int page_work(void *arg)
     return n;
 }
 
-static void ask_verdicts(struct worker_chores *c)
+static void request_verdicts(struct worker_chores *c)
 {
     struct msg_blocks_check q = {.worker = c->core->worker};
     struct buf list = {0};
@@ -362,7 +362,7 @@ static void ask_verdicts(struct worker_chores *c)
     q.blocks = wire_list_of(&list, n);
     c->blocks_call.done = on_blocks_response;
     worker_master_call(c->master, &c->blocks_call, MSG_blocks_check, msg_blocks_check_desc(), &q,
-                       clock_ns() + ASK_MS * NS_PER_MS);
+                       clock_ns() + REQUEST_MS * NS_PER_MS);
     buf_fini(&list);
 }
 
@@ -372,7 +372,7 @@ static void on_offer_response(struct worker_call *call, int result, const struct
     if (c->stopped || (result < 0 && result != -CV_UNKNOWN_MESSAGE))
         page_over(c, false);
     else
-        ask_verdicts(c);
+        request_verdicts(c);
 }
 
 /* Restored masters learn first which blocks were only repaired since the backup. They would give those up otherwise. */
@@ -390,11 +390,11 @@ static void offer_repaired(struct worker_chores *c)
         n++;
     }
     if (!n)
-        return ask_verdicts(c);
+        return request_verdicts(c);
     const struct msg_replica_found q = {c->core->worker, wire_list_of(&list, n)};
     c->blocks_call.done = on_offer_response;
     worker_master_call(c->master, &c->blocks_call, MSG_replica_found, msg_replica_found_desc(), &q,
-                       clock_ns() + ASK_MS * NS_PER_MS);
+                       clock_ns() + REQUEST_MS * NS_PER_MS);
 }
 
 static void page_done(struct io_op *op, int result)
@@ -412,7 +412,7 @@ static void page_done(struct io_op *op, int result)
 static void next_page(struct worker_chores *c)
 {
     c->page_in = c->core->incarnation;
-    c->asking_blocks = true;
+    c->requesting_blocks = true;
     io_work(c->loop, &c->blocks_op, page_work, c, page_done);
 }
 
@@ -422,9 +422,9 @@ void worker_chores_beat(struct worker_chores *c)
 {
     if (c->stopped)
         return;
-    if (c->beats++ % SESSIONS_EVERY == 0 && !c->asking_sessions)
-        ask_sessions(c);
-    else if (c->beats % SESSIONS_EVERY == 0 && !c->asking_sessions)
+    if (c->beats++ % SESSIONS_EVERY == 0 && !c->requesting_sessions)
+        query_sessions(c);
+    else if (c->beats % SESSIONS_EVERY == 0 && !c->requesting_sessions)
         free_left_files(c);
     if (!c->sweeping && (c->rest == 0 || --c->rest == 0 || is_urgent(c) || c->core->drops_missed))
         begin_sweep(c);
@@ -433,7 +433,7 @@ void worker_chores_beat(struct worker_chores *c)
             begin_sweep_for_room(c);
         c->hurries = true;
     }
-    if (c->sweeping && !c->asking_blocks)
+    if (c->sweeping && !c->requesting_blocks)
         next_page(c);
 }
 

@@ -283,7 +283,7 @@ static void registered(void *arg, uint64_t map_version)
     fill_peers_see(w->core.peers, map_version);
     if (w->core.incarnation > 1 &&
         w->core.checked < w->core.incarnation) /* restored rows may name blocks that have moved away */
-        worker_audit_ask(w->audit);
+        worker_audit_request(w->audit);
     worker_chores_registered(w->chores);
     thread_wake(&worker_audit_thread(w->audit)->base);
 }

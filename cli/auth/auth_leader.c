@@ -2,7 +2,7 @@
 #include "cli/auth/auth_leader.h"
 
 #include "base/error.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define KEYS_LEVEL 7 /* META_LEVEL_KEYS */
 
@@ -23,7 +23,7 @@ int auth_leader_look(struct cli *cli, struct auth_leader *l)
     if (status != CLI_OK)
         return status;
     l->body.n = 0;
-    int r = client_ask(l->cv, MSG_auth_status, msg_auth_status_desc(), &(struct msg_auth_status){0}, 0, &l->body);
+    int r = client_query(l->cv, MSG_auth_status, msg_auth_status_desc(), &(struct msg_auth_status){0}, 0, &l->body);
     r = r ? r : msg_auth_status_response_decode(l->body.p, l->body.n, &l->status);
     if (r == -CV_UNKNOWN_MESSAGE || (r == 0 && l->status.feature_level < KEYS_LEVEL))
         return cli_fail(cli, -CV_LEVEL_TOO_LOW, "cv upgrade status", "use keys");

@@ -13,7 +13,7 @@
 #include "cli/rpc/cluster_view.h"
 #include "cli/rpc/records.h"
 #include "cli/rpc/roster.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define NOTICE_MS 5000 /* by then a program has found a new key file, and connected again */
 #define OBEY_MS   15000
@@ -201,7 +201,7 @@ static int seal_attachments(struct cli *cli, struct curvine *cv)
         if (!has_secret(&a))
             continue;
         body.n = 0;
-        r = client_ask(cv, MSG_attachment_update, msg_attachment_update_desc(), &m, 0, &body);
+        r = client_query(cv, MSG_attachment_update, msg_attachment_update_desc(), &m, 0, &body);
         r = r ? r : msg_attachment_update_response_decode(body.p, body.n, &response);
         if (r == 0 && !response.error)
             continue;

@@ -268,7 +268,7 @@ static int find_last_job(struct cli *cli, struct curvine *cv, uint64_t *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
     for (struct msg_job_list_response page = {.more = 1}; page.more;) {
-        int r = cli_ask(cv, MSG_job_list, &(struct msg_job_list){.head = cli_head(), .after = *ret}, &body, &page);
+        int r = cli_query(cv, MSG_job_list, &(struct msg_job_list){.head = cli_head(), .after = *ret}, &body, &page);
         if (r < 0)
             return cli_fail(cli, r, NULL, "list the jobs");
         rec_for_each (job, j, &page.jobs)

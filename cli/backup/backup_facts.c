@@ -21,7 +21,8 @@ int backup_facts_read(const char *dir, struct backup_facts *ret)
     char *text cleanup(freep) = malloc(SAID_BYTES);
     json_int_t entry = 0, inodes = 0;
     int access = 0,
-        r = text ? program_ask((const char *[]){"cv-master", "describe", dir, NULL}, "/", text, SAID_BYTES) : -ENOMEM;
+        r = text ? program_capture((const char *[]){"cv-master", "describe", dir, NULL}, "/", text, SAID_BYTES)
+                 : -ENOMEM;
     if (r < 0)
         return r;
     ret->said = r == 0 ? json_loads(text, 0, NULL) : NULL;
@@ -34,13 +35,13 @@ int backup_facts_read(const char *dir, struct backup_facts *ret)
     return 0;
 }
 
-int backup_facts_ask(struct curvine *cv, struct backup_facts *ret)
+int backup_facts_query(struct curvine *cv, struct backup_facts *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_cluster_status_response status = {0};
     struct wire_list records = {0};
     struct rec_key k;
-    int r = cli_ask(cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &body, &status)
+    int r = cli_query(cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &body, &status)
                 ?: cli_record_list(cv, RECORD_KEY, &body, &records);
     if (r < 0)
         return r;

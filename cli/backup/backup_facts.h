@@ -15,9 +15,9 @@ struct backup_facts {
 };
 void backup_facts_fini(struct backup_facts *f);
 
-/* This opens the backup's database. Errors: -CV_BAD_FORMAT; of program_ask(). */
+/* This opens the backup's database. Errors: -CV_BAD_FORMAT; of program_capture(). */
 int backup_facts_read(const char *dir, struct backup_facts *ret);
-int backup_facts_ask(struct curvine *cv, struct backup_facts *ret);
+int backup_facts_query(struct curvine *cv, struct backup_facts *ret);
 
 /* Append what will not work with the cluster keys in this file. Returns whether there is any such thing. */
 bool backup_facts_lack_keys(const struct backup_facts *f, const char *key_file, struct buf *why);

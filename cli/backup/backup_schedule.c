@@ -25,7 +25,7 @@ static void standing_fini(struct standing *s)
 static int look(struct curvine *cv, struct standing *s)
 {
     *s = (struct standing){s->body};
-    int r = cli_ask(cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &s->body, &s->status);
+    int r = cli_query(cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &s->body, &s->status);
     rec_for_each (node_info, n, &s->status.nodes)
         if (text_equal(n.role, TEXT("backup")))
             s->backup = n;

@@ -53,21 +53,21 @@ struct checkpoint {
     char host[256], directory[4300];
 };
 
-static int ask(struct checkpoint *c, const char *command, struct buf *text)
+static int send_to_journal(struct checkpoint *c, const char *command, struct buf *text)
 {
     struct msg_raft_admin m = {.head = cli_head(),
                                .command = text_of(command),
                                .node = c->id,
                                .address = text_of(c->host),
                                .to = c->view.voters.leader ? c->view.voters.commit : 0};
-    return cluster_view_ask_journal(&c->view, c->master, &m, clock_ns() + BACKUP_MS * NS_PER_MS, text);
+    return cluster_view_query_journal(&c->view, c->master, &m, clock_ns() + BACKUP_MS * NS_PER_MS, text);
 }
 
 static void checkpoint_end(struct checkpoint *c)
 {
     struct buf text cleanup(buf_fini) = {0};
     if (c->directory[0])
-        (void)ask(c, "backup-end", &text);
+        (void)send_to_journal(c, "backup-end", &text);
     cluster_view_fini(&c->view);
 }
 
@@ -76,11 +76,11 @@ static int try_master(struct checkpoint *c, uint32_t master, struct buf *why)
 {
     struct buf text cleanup(buf_fini) = {0};
     c->master = master;
-    int r = ask(c, "backup", &text);
+    int r = send_to_journal(c, "backup", &text);
     for (uint64_t until_ms = clock_ms() + CATCH_UP_MS; r == -EAGAIN && clock_ms() < until_ms;) {
         usleep(AGAIN_US);
         text.n = 0;
-        r = ask(c, "backup", &text);
+        r = send_to_journal(c, "backup", &text);
     }
     json_t *said = r == 0 ? json_loads((const char *)text.p, 0, NULL) : NULL;
     const char *directory = json_string_value(json_object_get(said, "directory"));
@@ -120,7 +120,7 @@ static void renew_grants(struct cli *cli, struct cluster_view *view)
     struct buf body cleanup(buf_fini) = {0};
     if (cluster_view_look(cli, MASTERS_ABSENT_MS, view) != CLI_OK)
         return;
-    int r = cluster_view_ask(view, MSG_grants_renew, &(struct msg_grants_renew){cli_head()}, &body);
+    int r = cluster_view_query(view, MSG_grants_renew, &(struct msg_grants_renew){cli_head()}, &body);
     if (r < 0 && r != -CV_NOT_LEADER && r != -CV_UNKNOWN_MESSAGE)
         fprintf(stderr,
                 "cv backup: the leader did not hear of this backup: %s\n"

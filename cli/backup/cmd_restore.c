@@ -69,7 +69,7 @@ static int look_for_survivors(struct restore *x)
                               "a master that survived has newer names than the backup: see 'Quorum is gone' in "
                               "operations.md. To go back all the same, stop all masters and journals first",
                               "restore under the same id while the master %s runs", s->address);
-        else if (s == view.leader && cli_connect(x->cli, &cv) == CLI_OK && backup_facts_ask(cv, &x->later) == 0)
+        else if (s == view.leader && cli_connect(x->cli, &cv) == CLI_OK && backup_facts_query(cv, &x->later) == 0)
             x->later_name = "the running cluster";
     }
     return status;

@@ -29,14 +29,14 @@ static void schedule_fini(struct schedule *s)
     curvine_closep(&s->cv);
 }
 
-static int ask_schedule(struct restore *x, struct schedule *s)
+static int query_schedule(struct restore *x, struct schedule *s)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_cluster_status_response a = {0};
     int status = cli_connect(x->cli, &s->cv) ?: backup_place_of_schedule(x->cli, s->cv, &x->place, &s->revision);
     if (status != CLI_OK)
         return status;
-    int r = cli_ask(s->cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &body, &a);
+    int r = cli_query(s->cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &body, &a);
     if (r < 0 || a.cluster.n != UUID_SIZE)
         return cli_fail(x->cli, r ?: -CV_BAD_MESSAGE, NULL, "ask the leader");
     s->began_ns = a.wall_ns;
@@ -121,7 +121,7 @@ int restore_drill(struct restore *x, const char *argument)
     char backup[BACKUP_PATH_SIZE];
     if (cli_config(x->cli, &config) < 0)
         return CLI_USAGE;
-    int status = argument ? backup_place_read(x->cli, &x->place, argument) : ask_schedule(x, &s);
+    int status = argument ? backup_place_read(x->cli, &x->place, argument) : query_schedule(x, &s);
     status = status ?: restore_find(x);
     x->like = NULL;
     status = status ?: make_room(x);

@@ -3,7 +3,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/bench/bench_layers.h"
-#include "cli/rpc/asker.h"
+#include "cli/rpc/query_client.h"
 #include "client/rpc/cluster_map.h"
 
 struct placed {
@@ -11,11 +11,11 @@ struct placed {
     char address[256];
 };
 
-static int ask(const struct bench_network *n, struct asker *asker, const struct placed *at, uint16_t type,
-               const void *message, struct buf *ret)
+static int query_node(const struct bench_network *n, struct query_client *query_client, const struct placed *at,
+                      uint16_t type, const void *message, struct buf *ret)
 {
     struct question q = {at->address, type, message_desc(type), message, clock_ns() + n->timeout_ms * NS_PER_MS};
-    question_start(asker, &q);
+    question_start(query_client, &q);
     question_wait(&q);
     *ret = q.body;
     return q.result;
@@ -23,15 +23,15 @@ static int ask(const struct bench_network *n, struct asker *asker, const struct 
 
 static int network_open(struct bench_target *t, const char *name, int flags, union bench_file *ret)
 {
-    struct asker *asker = NULL;
-    int r = asker_new(&asker);
-    ret->p = asker;
+    struct query_client *query_client = NULL;
+    int r = query_client_new(&query_client);
+    ret->p = query_client;
     return r;
 }
 
 static int network_close(struct bench_target *t, union bench_file f)
 {
-    asker_free(f.p);
+    query_client_free(f.p);
     return 0;
 }
 
@@ -46,7 +46,7 @@ static int64_t network_read(struct bench_target *t, union bench_file f, void *p,
         return 0;
     const struct placed *at = &blocks[offset / block_bytes];
     const struct msg_block_read m = {at->block, within, min((uint32_t)bytes, block_bytes - within)};
-    int r = ask(n, f.p, at, MSG_block_read, &m, &body);
+    int r = query_node(n, f.p, at, MSG_block_read, &m, &body);
     return r < 0 || (r = msg_block_read_response_decode(body.p, body.n, &a)) < 0 ? r : (int64_t)a.length;
 }
 
@@ -54,7 +54,7 @@ static int network_ping(struct bench_target *t, const char *name)
 {
     const struct bench_network *n = container_of(t, struct bench_network, target);
     struct buf body cleanup(buf_fini) = {0};
-    return ask(n, n->asker, (const struct placed *)n->blocks.p, MSG_ping, &(struct msg_ping){0}, &body);
+    return query_node(n, n->query_client, (const struct placed *)n->blocks.p, MSG_ping, &(struct msg_ping){0}, &body);
 }
 
 struct finding {
@@ -81,12 +81,12 @@ int bench_network_init(struct bench_network *n, struct curvine *cv, uint64_t ino
         r = cluster_each_block(cv, &f.map, inode, note_block, &f);
     cluster_map_fini(&f.map);
     if (r == 0)
-        r = n->blocks.n ? asker_new(&n->asker) : -ENODATA;
+        r = n->blocks.n ? query_client_new(&n->query_client) : -ENODATA;
     return r < 0 ? r : network_ping(&n->target, NULL); /* connects */
 }
 
 void bench_network_fini(struct bench_network *n)
 {
-    asker_free(n->asker);
+    query_client_free(n->query_client);
     buf_fini(&n->blocks);
 }

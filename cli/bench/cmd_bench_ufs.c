@@ -18,7 +18,7 @@
 #include "cli/host/mounts.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
 #define REQUEST_MS     60000
@@ -68,7 +68,7 @@ static int read_pages(struct layers *l, const char *test, struct bench_target *t
                                                  BENCH_RANDOM_MS, name});
 }
 
-static int ask_often(struct layers *l, const char *test, struct bench_target *t, uint64_t times)
+static int repeat_request(struct layers *l, const char *test, struct bench_target *t, uint64_t times)
 {
     return bench_run(&l->b, &(struct bench_test){test, &bench_stat, t, 1, times, .limit_ms = BENCH_RANDOM_MS});
 }
@@ -89,7 +89,7 @@ static int write_object(struct layers *l)
 static int measure_store(struct layers *l)
 {
     struct bench_target *t = &l->store.target;
-    int r = ask_often(l, "store stat", t, STORE_REQUESTS);
+    int r = repeat_request(l, "store stat", t, STORE_REQUESTS);
     r = r < 0 ? r : read_all(l, "store read", t, l->store.key, min(RANGE_BYTES, l->b.o.big_bytes));
     return r < 0 ? r : read_pages(l, "store random", t, l->store.key, STORE_REQUESTS);
 }
@@ -117,7 +117,7 @@ static int measure_network(struct layers *l, const char *path)
     uint64_t inode;
     int r = curvine_resolve(l->cv, path, 0, &inode, NULL);
     r = r < 0 ? r : bench_network_init(&n, l->cv, inode, l->store.timeout_ms);
-    r = r < 0 ? r : ask_often(l, "network ping", &n.target, PINGS);
+    r = r < 0 ? r : repeat_request(l, "network ping", &n.target, PINGS);
     return r < 0 ? r : read_all(l, "network read", &n.target, path, l->b.o.block_bytes);
 }
 
@@ -164,8 +164,8 @@ static int detach(struct layers *l)
         return r;
     rec_for_each (attachment, m, &list.attachments)
         if (text_equal(m.path, text_of(l->path)))
-            r = client_ask(l->cv, MSG_attachment_remove, msg_attachment_remove_desc(),
-                           &(struct msg_attachment_remove){cli_head(), m.attachment}, 0, &none);
+            r = client_query(l->cv, MSG_attachment_remove, msg_attachment_remove_desc(),
+                             &(struct msg_attachment_remove){cli_head(), m.attachment}, 0, &none);
     return r;
 }
 

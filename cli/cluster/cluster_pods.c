@@ -71,7 +71,7 @@ void cluster_pods_advise(struct cluster_look *l)
     struct release r;
     if (!l->problem_count || !release_find(l->cli, &r) || !r.masters)
         return;
-    if (cluster_view_ask(&l->view, MSG_workers, &(struct msg_workers){0}, &body) == 0)
+    if (cluster_view_query(&l->view, MSG_workers, &(struct msg_workers){0}, &body) == 0)
         (void)msg_workers_response_decode(body.p, body.n, &map);
     for (struct cluster_problem *p = l->problems; p < l->problems + l->problem_count; p++) {
         if (!strstr(p->action, "systemctl") && p->code != HEALTH_MASTER_NOT_MEMBER)

@@ -15,7 +15,7 @@
 #include "cli/rpc/cluster_view.h"
 #include "cli/rpc/connect.h"
 #include "cli/rpc/roster.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define PATIENCE_MS  2000
 #define LOOK_MS      10000
@@ -305,7 +305,7 @@ static int raise_level(struct upgrade *u)
     struct buf body cleanup(buf_fini) = {0};
     struct msg_upgrade m = {.head = cli_head(), .level = u->newest};
     struct msg_upgrade_response response;
-    int r = client_ask(u->cv, MSG_upgrade, msg_upgrade_desc(), &m, cli_timeout_ms(u->cli, FINISH_MS), &body);
+    int r = client_query(u->cv, MSG_upgrade, msg_upgrade_desc(), &m, cli_timeout_ms(u->cli, FINISH_MS), &body);
     if (r == 0)
         r = msg_upgrade_response_decode(body.p, body.n, &response);
     if (r < 0)

@@ -153,7 +153,7 @@ static struct wire_list read_settings(struct cli *cli, struct buf *body)
     struct msg_roster_response a;
     struct rec_settings settings = {0};
     (void)cluster_view_glance(cli, &view);
-    int r = cluster_view_ask(&view, MSG_roster, &(struct msg_roster){.skip = UINT32_MAX}, body);
+    int r = cluster_view_query(&view, MSG_roster, &(struct msg_roster){.skip = UINT32_MAX}, body);
     if (r == 0)
         r = msg_roster_response_decode(body->p, body->n, &a);
     if (r == 0)

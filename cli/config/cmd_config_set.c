@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "cli/rpc/records.h"
 #include "cli/rpc/roster.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define CHANGES_MAX 64
 #define WAIT_MS     30000
@@ -135,7 +135,7 @@ static int check_cache_size(const struct change *c)
     char size[16];
     if (!s || parse_size(s->value.p, &bytes) < 0 || !bytes)
         return CLI_OK;
-    int r = client_ask(c->cv, MSG_workers, msg_workers_desc(), &(struct msg_workers){0}, 0, &body);
+    int r = client_query(c->cv, MSG_workers, msg_workers_desc(), &(struct msg_workers){0}, 0, &body);
     if (r < 0 || (r = msg_workers_response_decode(body.p, body.n, &map)) < 0)
         return fail(c->cli, r, "ask for the workers");
     rec_for_each (worker, w, &map.workers) {

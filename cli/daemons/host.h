@@ -45,7 +45,7 @@ const struct passwd *host_user(void);
 
 /* Have the daemons of this host listen on address from their next start on. asked: by name; else only where curvine.yaml does
  * not say it. Says on stderr what that means. Returns a status. */
-int host_listen(struct cli *cli, const char *address, bool asked);
+int host_listen(struct cli *cli, const char *address, bool requested);
 
 /* Whether an address ("127.0.0.1:8995", "unix:/path") is reached from this host only. */
 bool host_is_loopback(const char *address);

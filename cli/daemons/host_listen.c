@@ -73,7 +73,7 @@ static int write_file(const char *path, const char *address, const char *master_
     return r ?: file_replace(AT_FDCWD, path, &(struct file_content){b.p, b.n, 0644, .ignore_umask = true});
 }
 
-int host_listen(struct cli *cli, const char *address, bool asked)
+int host_listen(struct cli *cli, const char *address, bool requested)
 {
     char path[4096], port[OPTION_WRITTEN_MAX];
     const struct config *config;
@@ -83,7 +83,7 @@ int host_listen(struct cli *cli, const char *address, bool asked)
     if (r < 0)
         return cli_fail(cli, r, NULL, "configuration");
     const char *elsewhere = set_elsewhere(config, path, address);
-    if (elsewhere && asked)
+    if (elsewhere && requested)
         return cli_usage(cli, "--listen %s: %s says where to listen and overrides this: change it there", address,
                          elsewhere);
     if (elsewhere)

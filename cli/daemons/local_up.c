@@ -116,7 +116,7 @@ static int check_installed(struct cli *cli)
     static const char *const programs[] = {"cv-journal", "cv-master", "cv-worker"};
     char version[256];
     for (size_t i = 0; i < array_size(programs); i++)
-        if (program_ask((const char *const[]){programs[i], "--version", NULL}, "/", version, sizeof(version)) ==
+        if (program_capture((const char *const[]){programs[i], "--version", NULL}, "/", version, sizeof(version)) ==
             -ENOENT)
             return cli_fail(cli, -ENOENT, "install the packages curvine-journal, curvine-master and curvine-worker",
                             "run %s", programs[i]);

@@ -26,7 +26,7 @@ void doctor_say(struct doctor *d, enum doctor_state state, const char *action, c
     (void)n; /* nobody reads: we are about to be ended */
 }
 
-void doctor_not_asked(struct doctor *d, const char *node, int error)
+void doctor_node_unreachable(struct doctor *d, const char *node, int error)
 {
     const char *action = error == -CV_UNKNOWN_MESSAGE ? "upgrade it: cv upgrade status"
                          : error == -EPERM            ? "sudo cv doctor"

@@ -59,7 +59,7 @@ void doctor_say(struct doctor *d, enum doctor_state state, const char *action, c
     __attribute__((format(printf, 4, 5)));
 
 /* Report that a node could not be asked to try something. */
-void doctor_not_asked(struct doctor *d, const char *node, int error);
+void doctor_node_unreachable(struct doctor *d, const char *node, int error);
 
 /* The configuration; NULL: it is wrong, and the finding says so. */
 const struct config *doctor_config(struct doctor *d);

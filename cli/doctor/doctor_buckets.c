@@ -24,7 +24,8 @@ struct trial {
     struct question question;
 };
 
-static void start(struct asker *asker, struct trial *t, uint16_t type, struct text address, uint64_t deadline_ns)
+static void start(struct query_client *query_client, struct trial *t, uint16_t type, struct text address,
+                  uint64_t deadline_ns)
 {
     snprintf(t->name, sizeof(t->name), "%s " TEXT_FMT, type == MSG_store_check ? "worker" : "master",
              TEXT_ARG(address));
@@ -33,7 +34,7 @@ static void start(struct asker *asker, struct trial *t, uint16_t type, struct te
                                     .desc = message_desc(type),
                                     .message = &t->message,
                                     .deadline_ns = deadline_ns};
-    question_start(asker, &t->question);
+    question_start(query_client, &t->question);
 }
 
 /* Returns how many: the same for each attachment. */
@@ -43,7 +44,7 @@ static uint32_t start_all(const struct cluster_view *v, const struct rec_attachm
     uint32_t n = 1;
     trials->message.leader =
         (struct msg_attachment_update){.head = cli_head(), .attachment = m->attachment, .flags = ATTACHMENT_CHECK};
-    start(v->asker, trials, MSG_attachment_update, text_of(v->leader->address), deadline_ns);
+    start(v->query_client, trials, MSG_attachment_update, text_of(v->leader->address), deadline_ns);
     rec_for_each (node_info, w, &v->leader->response.nodes)
         if (text_equal(w.role, TEXT("worker")) && !text_equal(w.state, TEXT("down")) &&
             !text_equal(w.state, TEXT("out"))) {
@@ -51,7 +52,7 @@ static uint32_t start_all(const struct cluster_view *v, const struct rec_attachm
                 (struct msg_store_check){.attachment = m->attachment,
                                          .writes = m->flags & ATTACHMENT_WRITEBACK &&
                                                    (m->mode != ATTACHMENT_CACHE || m->flags & ATTACHMENT_WRITABLE)};
-            start(v->asker, &trials[n++], MSG_store_check, w.address, deadline_ns);
+            start(v->query_client, &trials[n++], MSG_store_check, w.address, deadline_ns);
         }
     return n;
 }
@@ -84,7 +85,7 @@ static void report(struct doctor *d, const struct rec_attachment *m, struct tria
         bool emptied = a.error == ENOENT && !directory; /* a prefix without objects */
         struct text said = a.reason.n ? a.reason : text_of(cv_error_text(-(int)a.error));
         if (r < 0 && !d->seen)
-            doctor_not_asked(d, t->name, r);
+            doctor_node_unreachable(d, t->name, r);
         else if (r == 0 && (!a.error || emptied))
             good++;
         else if (r == 0 && (!bad++ || a.error != ETIMEDOUT))
@@ -128,8 +129,8 @@ static void try_all(struct doctor *d, const struct cluster_look *l, const struct
 void doctor_check_buckets(struct doctor *d)
 {
     struct cluster_look l cleanup(cluster_look_end) = {0};
-    struct msg_attachment_list ask = {.head = cli_head()};
-    ask.head.flags |= OP_KNOWS_FROZEN;
+    struct msg_attachment_list request = {.head = cli_head()};
+    request.head.flags |= OP_KNOWS_FROZEN;
     struct msg_attachment_list_response list;
     if (!doctor_config(d))
         return;
@@ -138,13 +139,13 @@ void doctor_check_buckets(struct doctor *d)
     struct question q = {.address = l.view.leader->address,
                          .type = MSG_attachment_list,
                          .desc = msg_attachment_list_desc(),
-                         .message = &ask,
+                         .message = &request,
                          .deadline_ns = clock_ns() + doctor_left_ms(d) * NS_PER_MS};
-    question_start(l.view.asker, &q);
+    question_start(l.view.query_client, &q);
     question_wait(&q);
     int r = q.result < 0 ? q.result : msg_attachment_list_response_decode(q.body.p, q.body.n, &list);
     if (r < 0)
-        doctor_not_asked(d, "the leader", r);
+        doctor_node_unreachable(d, "the leader", r);
     else
         try_all(d, &l, &list.attachments);
     buf_fini(&q.body);

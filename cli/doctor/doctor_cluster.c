@@ -23,7 +23,7 @@ static uint64_t measure_us(struct cluster_view *v, const char *address)
                          .desc = msg_cluster_status_desc(),
                          .message = &message,
                          .deadline_ns = from + NS_PER_S};
-    question_start(v->asker, &q);
+    question_start(v->query_client, &q);
     question_wait(&q);
     buf_fini(&q.body);
     return q.result < 0 ? 0 : (clock_ns() - from) / 1000 + 1;
@@ -67,7 +67,7 @@ static void check_program(struct doctor *d, const char *program)
     program_path(program, path, sizeof(path));
     if (path[0] != '/')
         return; /* not installed */
-    int r = program_ask(argv, "/", said, sizeof(said));
+    int r = program_capture(argv, "/", said, sizeof(said));
     said[strcspn(said, "\n")] = '\0';
     snprintf(expected, sizeof(expected), "%s " CV_VERSION, program);
     if (r != 0)

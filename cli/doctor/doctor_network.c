@@ -51,7 +51,7 @@ struct node {
     uint64_t id;        /* 0: not known */
     char address[256];  /* where others reach it; "": nowhere */
     char name[280];
-    const char *ask_at; /* NULL: it probes nobody */
+    const char *probe_at; /* NULL: it probes nobody */
 
     /* As one that probes. */
     struct node *targets[PROBE_TARGETS_MAX];
@@ -111,7 +111,7 @@ static int list_nodes(const struct cluster_look *l, struct network *net)
         bool up = master_self(m, &self);
         struct text address =
             up && host_is_loopback(m->address) ? cluster_look_address(l, m, self.address) : text_of(m->address);
-        add_node(net, RPC_MASTER, "master", self.node, address)->ask_at = up ? m->address : NULL;
+        add_node(net, RPC_MASTER, "master", self.node, address)->probe_at = up ? m->address : NULL;
     }
     for (uint32_t i = 0; l->view.voters.count > 1 && i < l->view.voters.count; i++)
         add_node(net, RPC_JOURNAL, "journal", 0, text_of(l->view.voters.members[i].address));
@@ -121,7 +121,7 @@ static int list_nodes(const struct cluster_look *l, struct network *net)
     rec_for_each (node_info, w, &v->leader->response.nodes)
         if (text_equal(w.role, TEXT("worker"))) {
             struct node *n = add_node(net, RPC_WORKER, "worker", w.node, w.address);
-            n->ask_at = n->address;
+            n->probe_at = n->address;
         }
     return 0;
 }
@@ -152,40 +152,40 @@ static void aim_all(struct network *net, uint32_t from)
 
 /* ---- probing ------------------------------------------------------------------------------------------------------ */
 
-static void ask(struct asker *asker, struct node *n, uint64_t deadline_ns)
+static void request_probe(struct query_client *query_client, struct node *n, uint64_t deadline_ns)
 {
-    n->question = (struct question){.address = n->ask_at,
+    n->question = (struct question){.address = n->probe_at,
                                     .type = MSG_net_probe,
                                     .desc = msg_net_probe_desc(),
                                     .message = &n->message,
                                     .deadline_ns = deadline_ns};
-    question_start(asker, &n->question);
+    question_start(query_client, &n->question);
 }
 
 /* Several hosts may run cv doctor at once. */
-static void wait_for(struct asker *asker, struct node *n, uint64_t deadline_ns)
+static void wait_for(struct query_client *query_client, struct node *n, uint64_t deadline_ns)
 {
     for (question_wait(&n->question); n->question.result == -CV_BUSY && clock_ns() < deadline_ns;
          question_wait(&n->question)) {
         usleep(AGAIN_MS * 1000);
-        ask(asker, n, deadline_ns);
+        request_probe(query_client, n, deadline_ns);
     }
 }
 
-static void probe_all(struct network *net, struct asker *asker, uint32_t left_ms)
+static void probe_all(struct network *net, struct query_client *query_client, uint32_t left_ms)
 {
     uint64_t deadline_ns = clock_ns() + left_ms * NS_PER_MS;
     for (uint32_t i = 0; i < net->count; i++) {
         aim_all(net, i);
         net->nodes[i].message.timeout_ms = left_ms / 2;
-        if (net->nodes[i].ask_at)
-            ask(asker, &net->nodes[i], deadline_ns);
+        if (net->nodes[i].probe_at)
+            request_probe(query_client, &net->nodes[i], deadline_ns);
     }
     net->nodes->question.result = rpc_probe(&net->nodes->message, &net->nodes->question.body);
     for (struct node *n = net->nodes; n < net->nodes + net->count; n++) {
         struct msg_net_probe_response a = {0};
-        if (n->ask_at)
-            wait_for(asker, n, deadline_ns);
+        if (n->probe_at)
+            wait_for(query_client, n, deadline_ns);
         if (n->question.body.n)
             n->question.result = msg_net_probe_response_decode(n->question.body.p, n->question.body.n, &a);
         rec_for_each (probe_result, result, &a.results)
@@ -248,7 +248,7 @@ static void report(struct doctor *d, const struct node *n)
                        faults[i].found, s->detail);
     }
     if (n->question.result < 0 && !n->faulty)
-        doctor_not_asked(d, n->name, n->question.result);
+        doctor_node_unreachable(d, n->name, n->question.result);
 }
 
 static void check_rdma(struct doctor *d, const struct node *host)
@@ -258,7 +258,7 @@ static void check_rdma(struct doctor *d, const struct node *host)
     for (uint32_t i = 0; i < host->result_count; i++)
         if (host->targets[i]->role == RPC_WORKER && host->results[i].reached == PROBE_ALL)
             memcpy(trials[count++].address, host->targets[i]->address, sizeof(trials->address));
-    asker_try_rdma(trials, count, clock_ns() + doctor_left_ms(d) * NS_PER_MS);
+    query_client_try_rdma(trials, count, clock_ns() + doctor_left_ms(d) * NS_PER_MS);
     for (const struct rdma_trial *t = trials; t < trials + count; t++) {
         good += t->result == 1;
         if (*t->reason)
@@ -278,7 +278,7 @@ void doctor_check_network(struct doctor *d)
     doctor_look(d, &l);
     if (list_nodes(&l, &net) < 0)
         return;
-    probe_all(&net, l.view.asker, doctor_left_ms(d));
+    probe_all(&net, l.view.query_client, doctor_left_ms(d));
     for (const struct node *n = net.nodes; n < net.nodes + net.count; n++)
         for (uint32_t i = 0; i < n->result_count; i++)
             judge(&net, n, n->targets[i], &n->results[i]);

@@ -5,7 +5,7 @@
 #include "base/thread_pool.h"
 #include "cli/freeze/freeze.h"
 #include "cli/progress/interrupt.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 #include "client/tree/client_listing.h"
 #include "client/tree/tree_walk.h"
@@ -82,7 +82,7 @@ static int compare(const struct task *t)
         .head = cli_patient_head(), .inode = t->inode, .flags = t->pass->comparison->takes ? COMPARE_TAKE : 0u};
     struct buf body cleanup(buf_fini) = {0};
     struct msg_compare_response a;
-    int r = client_ask(s->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(s->cli, CLI_STORE_MS), &body);
+    int r = client_query(s->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(s->cli, CLI_STORE_MS), &body);
     r = r ?: msg_compare_response_decode(body.p, body.n, &a);
     return r ?: take_changes(t, &a);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/error.h"
 #include "cli/freeze/freeze.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 /* The leader asks the store up to four times, and reports no progress in between. */
 #define STEP_MS (3 * CLI_STORE_MS)
@@ -33,8 +33,8 @@ int freeze_set_step(struct freeze_set *s, const struct rec_freeze *to)
         .head = cli_head(), .attachment = s->attachment.attachment, .freezes = 1, .freeze = *to};
     struct msg_attachment_update_response response;
     struct buf body cleanup(buf_fini) = {0};
-    int r = client_ask(s->cv, MSG_attachment_update, msg_attachment_update_desc(), &m, cli_timeout_ms(s->cli, STEP_MS),
-                       &body);
+    int r = client_query(s->cv, MSG_attachment_update, msg_attachment_update_desc(), &m,
+                         cli_timeout_ms(s->cli, STEP_MS), &body);
     if (r < 0 || (r = msg_attachment_update_response_decode(body.p, body.n, &response)) < 0)
         return r;
     if (to->state == FREEZE_LISTING)
@@ -46,7 +46,7 @@ void freeze_set_detach(struct freeze_set *s)
 {
     const struct msg_attachment_remove m = {cli_head(), s->attachment.attachment};
     struct buf none cleanup(buf_fini) = {0};
-    const int r = client_ask(s->cv, MSG_attachment_remove, msg_attachment_remove_desc(), &m, 0, &none);
+    const int r = client_query(s->cv, MSG_attachment_remove, msg_attachment_remove_desc(), &m, 0, &none);
     cli_say(s->cli, r < 0 ? "':%s' stays attached, and is not frozen\n" : "':%s' is detached again\n", s->path);
 }
 

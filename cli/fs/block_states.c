@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 int block_states_init(struct block_states *s, struct curvine *cv, const struct cluster_map *map, uint64_t inode)
 {
@@ -32,10 +32,10 @@ int block_states_find(struct block_states *s, unsigned w, uint32_t index, struct
         return -CV_UNREACHABLE;
     struct msg_block_list_response *a = &s->responses[w];
     while (s->errors[w] == 0 && (s->bodies[w].n == 0 || (a->next && a->next <= index))) {
-        struct msg_block_list ask = {.inode = s->inode, .first = s->bodies[w].n ? a->next : 0};
+        struct msg_block_list request = {.inode = s->inode, .first = s->bodies[w].n ? a->next : 0};
         s->bodies[w].n = 0;
-        int r = client_ask_worker(s->cv, s->map->workers[w].worker, MSG_block_list, msg_block_list_desc(), &ask, NULL,
-                                  0, 0, &s->bodies[w]);
+        int r = client_query_worker(s->cv, s->map->workers[w].worker, MSG_block_list, msg_block_list_desc(), &request,
+                                    NULL, 0, 0, &s->bodies[w]);
         s->errors[w] = r ? r : msg_block_list_response_decode(s->bodies[w].p, s->bodies[w].n, a);
     }
     if (s->errors[w] < 0)

@@ -2,7 +2,7 @@
 #include "cli/fs/block_story.h"
 
 #include "cli/out/out.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/check.h"
 #include "wire/data_flags.h"
 
@@ -12,12 +12,12 @@ static const char *const causes[FETCH_CAUSES] = {
 };
 
 /* All zero if it does not say. It borrows from body. */
-static struct msg_block_history_response ask_history(struct curvine *cv, uint64_t worker, const struct rec_block *b,
-                                                     struct buf *body)
+static struct msg_block_history_response query_history(struct curvine *cv, uint64_t worker, const struct rec_block *b,
+                                                       struct buf *body)
 {
-    const struct msg_block_history ask = {.inode = b->inode, .index = b->index, .version = b->version};
+    const struct msg_block_history request = {.inode = b->inode, .index = b->index, .version = b->version};
     struct msg_block_history_response a;
-    int r = client_ask_worker(cv, worker, MSG_block_history, msg_block_history_desc(), &ask, NULL, 0, 0, body);
+    int r = client_query_worker(cv, worker, MSG_block_history, msg_block_history_desc(), &request, NULL, 0, 0, body);
     return r == 0 && msg_block_history_response_decode(body->p, body->n, &a) == 0
                ? a
                : (struct msg_block_history_response){0};
@@ -26,14 +26,14 @@ static struct msg_block_history_response ask_history(struct curvine *cv, uint64_
 uint64_t block_story_holder(struct curvine *cv, uint64_t worker, const struct rec_block *b)
 {
     struct buf body cleanup(buf_fini) = {0};
-    return ask_history(cv, worker, b, &body).holder;
+    return query_history(cv, worker, b, &body).holder;
 }
 
 void block_story(struct curvine *cv, uint64_t worker, const struct rec_block *b, const struct rec_block_state *s,
                  char out[BLOCK_STORY_MAX])
 {
     struct buf body cleanup(buf_fini) = {0};
-    const struct msg_block_history_response a = ask_history(cv, worker, b, &body);
+    const struct msg_block_history_response a = query_history(cv, worker, b, &body);
     const char *since = !s ? "; evicted or freed since" : s->flags & BLOCK_PINNED ? "; pinned" : "";
     char ago[32], how[48] = "fetched";
     if (a.peer)

@@ -3,7 +3,7 @@
 #include <limits.h>
 
 #include "cli/rpc/connect.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "lock/lock_table.h"
 
 static const struct out_column columns[] = {
@@ -44,7 +44,7 @@ int cmd_fs_locks(struct cli *cli, int argc, char **argv)
         return status;
     int r = curvine_resolve(cv, path, CURVINE_FOLLOW, &m.inode, NULL);
     if (r == 0)
-        r = client_ask(cv, MSG_locks_list, msg_locks_list_desc(), &m, 0, &body);
+        r = client_query(cv, MSG_locks_list, msg_locks_list_desc(), &m, 0, &body);
     if (r == 0)
         r = msg_locks_list_response_decode(body.p, body.n, &a);
     if (r != 0)

@@ -12,7 +12,7 @@
 #include "cli/rpc/connect.h"
 #include "cli/rpc/repair.h"
 #include "cli/rpc/volumes.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/tree/tree_walk.h"
 #include "wire/data_flags.h"
 
@@ -120,7 +120,7 @@ struct usage {
 };
 
 /* What the workers hold of the files that wait for that. */
-static int ask_held(struct usage *u)
+static int query_held(struct usage *u)
 {
     struct held sums[PRESENCE_MAX];
     int r = u->n ? cluster_held(u->cv, u->map, u->inodes, u->n, sums) : 0;
@@ -167,7 +167,7 @@ static int add_file(struct usage *u, unsigned level, const struct curvine_attr *
     s->space += attr->blocks * 512;
     if (!u->map)
         return 0;
-    int r = level != u->level || u->n == PRESENCE_MAX ? ask_held(u) : 0;
+    int r = level != u->level || u->n == PRESENCE_MAX ? query_held(u) : 0;
     u->level = level;
     u->inodes[u->n++] = attr->inode;
     return r;
@@ -181,7 +181,7 @@ static int add_usage(const struct tree_entry *e, void *arg)
     struct sums *s = &u->below[level];
     int r = directory ? (s->directories++, 0) : add_file(u, level, &e->attr);
     if (r == 0 && shown && u->map)
-        r = ask_held(u);
+        r = query_held(u);
     if (r < 0 || !shown || !u->out)
         return r;
     show_sums(u, e->path, s);
@@ -200,7 +200,7 @@ static bool show_from_quota(struct usage *u, const char *path)
     if (curvine_stat(u->cv, path, 0, &attr) < 0 || !S_ISDIR(attr.mode))
         return false;
     const struct msg_quota_get m = {cli_head(), attr.inode};
-    if (client_ask(u->cv, MSG_quota_get, msg_quota_get_desc(), &m, 0, &body) < 0 ||
+    if (client_query(u->cv, MSG_quota_get, msg_quota_get_desc(), &m, 0, &body) < 0 ||
         msg_quota_get_response_decode(body.p, body.n, &a) < 0 || !a.whole)
         return false;
     const struct rec_quota *q = &a.quota;

@@ -26,7 +26,7 @@
 #include "cli/rpc/lost.h"
 #include "cli/rpc/records.h"
 #include "cli/rpc/repair.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/tree/tree_walk.h"
 #include "wire/catalog.h"
 #include "wire/data_flags.h"
@@ -175,7 +175,8 @@ static int state_at(struct why *y, const struct block_place *b, unsigned w, stru
 
 /* What the worker says that is asked for a block. One that does not answer is not asked again, and of what a store has the next one
  * is asked, as a reader does. members[].up stays what the master says. */
-static int ask(struct why *y, const struct block_place *b, unsigned *ret_worker, struct rec_block_state *ret)
+static int query_block_state(struct why *y, const struct block_place *b, unsigned *ret_worker,
+                             struct rec_block_state *ret)
 {
     for (;;) {
         unsigned w = *ret_worker = worker_of(y, b);
@@ -189,8 +190,8 @@ static int ask(struct why *y, const struct block_place *b, unsigned *ret_worker,
 }
 
 /* A reader goes on to another replica when one has lost the block. Changes the arguments only if it finds one. */
-static int ask_others(struct why *y, const struct block_place *b, int r, unsigned *worker,
-                      struct rec_block_state *state)
+static int query_other_replicas(struct why *y, const struct block_place *b, int r, unsigned *worker,
+                                struct rec_block_state *state)
 {
     const uint32_t bad = BLOCK_LOST | BLOCK_DAMAGED;
     for (unsigned w = 0; (r < 0 || state->flags & bad) && w < y->map.count; w++) {
@@ -274,11 +275,11 @@ static unsigned host_copy_of(struct why *y, const struct block_place *b, unsigne
 static unsigned peer_of(struct why *y, const struct block_place *b, unsigned owner, uint64_t length,
                         struct rec_block_state *ret)
 {
-    uint64_t order[BLOCK_PEERS_ASKED + 2];
+    uint64_t order[BLOCK_PEERS_QUERIED + 2];
     if (owner == y->map.count || y->map.count == 1)
         return y->map.count;
     unsigned n =
-        place_order(y->map.members, y->map.count, b->block.inode, b->block.index, BLOCK_PEERS_ASKED + 1, order);
+        place_order(y->map.members, y->map.count, b->block.inode, b->block.index, BLOCK_PEERS_QUERIED + 1, order);
     if (b->block.base_version > 1) /* it was uploaded */
         order[n++] = block_story_holder(y->cv, y->map.workers[owner].worker, &b->block);
     for (unsigned i = 0; i < n; i++)
@@ -306,11 +307,11 @@ static int add_block(const struct block_place *b, void *arg)
     if (!length) /* granted ahead of a writer */
         return 0;
     unsigned w;
-    int r = ask(y, b, &w, &s);
+    int r = query_block_state(y, b, &w, &s);
     y->seen += length;
     if (b->written) {
         y->has_written = true;
-        r = ask_others(y, b, r, &w, &s);
+        r = query_other_replicas(y, b, r, &w, &s);
         enum way way = way_of_written(y, w, r, &s);
         way = way >= WAY_DOWN && cli_is_saved(y->cv, b->block.inode) ? WAY_SAVED : way;
         count(y, w, way, length);
@@ -503,7 +504,7 @@ static struct rdma_trial *try_rdma(const struct why *y)
                 snprintf(trials[w].address, sizeof(trials->address), TEXT_FMT, TEXT_ARG(y->map.workers[w].address));
                 count = w + 1;
             }
-    asker_try_rdma(trials, count, clock_ns() + RDMA_TRIAL_NS);
+    query_client_try_rdma(trials, count, clock_ns() + RDMA_TRIAL_NS);
     return trials;
 }
 
@@ -627,10 +628,10 @@ static const char *catalog_of(const struct why *y, const struct curvine_attr *at
         [CATALOG_NOT_LISTED] =
             "not now: its directory was not listed within max_staleness, so each lookup asks the master",
     };
-    const struct msg_catalog_page ask = {.head = cli_head(), .inode = attr->inode, .flags = CATALOG_EXPLAIN};
+    const struct msg_catalog_page request = {.head = cli_head(), .inode = attr->inode, .flags = CATALOG_EXPLAIN};
     struct buf body cleanup(buf_fini) = {0};
     struct msg_catalog_page_response a;
-    if (S_ISDIR(attr->mode) || client_ask(y->cv, MSG_catalog_page, msg_catalog_page_desc(), &ask, 0, &body) < 0 ||
+    if (S_ISDIR(attr->mode) || client_query(y->cv, MSG_catalog_page, msg_catalog_page_desc(), &request, 0, &body) < 0 ||
         msg_catalog_page_response_decode(body.p, body.n, &a) < 0 || a.left_out >= array_size(texts))
         return NULL;
     if (a.left_out == CATALOG_HAS_IT && attr->size > bound(client_sample_bytes))
@@ -662,12 +663,12 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
     };
     struct buf attachments cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
     struct msg_attachment_list_response list;
-    struct msg_object ask = {.head = cli_head(), .inode = attr->inode};
+    struct msg_object request = {.head = cli_head(), .inode = attr->inode};
     struct msg_object_response object = {0};
     struct rec_attachment attachment, *m = NULL;
     char text[PATH_SIZE + 100];
     find_trouble(y);
-    int r = client_ask(y->cv, MSG_object, msg_object_desc(), &ask, 0, &body);
+    int r = client_query(y->cv, MSG_object, msg_object_desc(), &request, 0, &body);
     if (r == 0)
         r = msg_object_response_decode(body.p, body.n, &object);
     uint32_t id = r == 0 ? object.attachment : directory ? 0 : y->attachment;

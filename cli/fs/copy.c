@@ -17,7 +17,7 @@
 #include "base/random.h"
 #include "base/thread_pool.h"
 #include "cli/progress/interrupt.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define HOLE 4096 /* zeros of at least this, aligned, become a hole of a local file */
 

@@ -39,7 +39,7 @@ static uint64_t requests_within(const struct teams *t, struct text path)
     return requests;
 }
 
-static int ask_traffic(const struct teams *t, uint64_t subtree, struct rec_traffic *ret)
+static int query_traffic(const struct teams *t, uint64_t subtree, struct rec_traffic *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct rec_record record = {0};
@@ -58,9 +58,9 @@ static int add_team(const struct teams *t, const struct rec_key *keys, uint32_t 
     int r = cli_path_of(t->cv, keys->subtree, path, sizeof(path));
     if (r < 0)
         return r == -ENOENT ? 0 : r;
-    r = cli_ask(t->cv, MSG_quota_get, &(struct msg_quota_get){cli_head(), keys->subtree}, &body, &quota);
+    r = cli_query(t->cv, MSG_quota_get, &(struct msg_quota_get){cli_head(), keys->subtree}, &body, &quota);
     if (r == 0 || r == -CV_NO_QUOTA)
-        r = ask_traffic(t, keys->subtree, &traffic) ?: t->add_up(t->arg, path + 1, &space);
+        r = query_traffic(t, keys->subtree, &traffic) ?: t->add_up(t->arg, path + 1, &space);
     for (uint32_t i = 0; r == 0 && i < count; i++)
         r = buf_printf(&names, "%s" TEXT_FMT, i ? "," : "", TEXT_ARG(keys[i].name));
     if (r < 0)
@@ -91,7 +91,7 @@ int teams_show(struct cli *cli, struct curvine *cv, int (*add_up)(void *arg, con
     struct wire_list records = {0};
     uint32_t count = 0;
     int r = cli_record_list(cv, RECORD_KEY, &body, &records)
-                ?: cli_ask(cv, MSG_costs, &(struct msg_costs){0}, &costs, &t.costs);
+                ?: cli_query(cv, MSG_costs, &(struct msg_costs){0}, &costs, &t.costs);
     struct rec_key *keys cleanup(freep) = r < 0 ? NULL : calloc(records.count + 1ul, sizeof(*keys));
     if (!keys)
         return cli_fail(cli, r ?: -ENOMEM, NULL, "list the teams");

@@ -12,7 +12,7 @@
 #include "cli/fsck/fsck.h"
 #include "cli/rpc/connect.h"
 #include "cli/rpc/repair.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define PATH_SIZE    4400
 #define JOBS_DEFAULT 8
@@ -132,7 +132,7 @@ int cmd_fsck(struct cli *cli, int argc, char **argv)
         return status;
     for (size_t n = strlen(path); n > strlen(":/") && path[n - 1] == '/'; n--)
         path[n - 1] = '\0';
-    client_ask_nobody(k.cv);
+    client_disable_store_queries(k.cv);
     status = run(&k);
     pass_fini(&k.pass);
     fsck_findings_fini(&k.repaired);

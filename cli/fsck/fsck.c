@@ -8,7 +8,7 @@
 #include "base/bound.h"
 #include "cli/progress/interrupt.h"
 #include "cli/rpc/connect.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 const struct fsck_kind fsck_kinds[DAMAGE_KINDS] = {
     [DAMAGE_NONE] = {"NOT_CHECKED", FSCK_UNCHECKED, "could not be checked", NULL},
@@ -136,22 +136,22 @@ int fsck_scan(struct fsck *k, enum fsck_range range, uint64_t inode,
               int (*each)(struct fsck *k, const struct msg_fsck_scan_response *page, void *arg), void *arg)
 {
     struct buf last cleanup(buf_fini) = {0};
-    struct msg_fsck_scan ask = {.head = cli_head(), .range = (uint8_t)range, .inode = inode};
+    struct msg_fsck_scan request = {.head = cli_head(), .range = (uint8_t)range, .inode = inode};
     int r;
     do {
         struct buf body = {0};
         struct msg_fsck_scan_response page = {0};
         r = fsck_stopped(k);
         if (r == 0)
-            r = client_ask(k->cv, MSG_fsck_scan, msg_fsck_scan_desc(), &ask, 0, &body);
+            r = client_query(k->cv, MSG_fsck_scan, msg_fsck_scan_desc(), &request, 0, &body);
         if (r == 0)
             r = msg_fsck_scan_response_decode(body.p, body.n, &page);
         if (r == 0)
             r = each(k, &page, arg);
         buf_fini(&last);
         last = body;
-        ask.after = page.next;
-    } while (r == 0 && ask.after.n);
+        request.after = page.next;
+    } while (r == 0 && request.after.n);
     return r;
 }
 

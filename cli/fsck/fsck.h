@@ -92,7 +92,7 @@ void fsck_findings_fini(struct fsck_findings *f);
 /* 0, or why the pass ends: -ECANCELED Ctrl-C. */
 int fsck_stopped(const struct fsck *k);
 
-/* Call each() for every page of a range. Errors: of each(), of client_ask(), fsck_stopped(). */
+/* Call each() for every page of a range. Errors: of each(), of client_query(), fsck_stopped(). */
 int fsck_scan(struct fsck *k, enum fsck_range range, uint64_t inode,
               int (*each)(struct fsck *k, const struct msg_fsck_scan_response *page, void *arg), void *arg);
 int fsck_get(struct fsck *k, uint64_t inode, struct rec_fsck_row *ret);

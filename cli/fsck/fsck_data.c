@@ -13,7 +13,7 @@
 #include "cli/fs/block_states.h"
 #include "cli/fsck/fsck.h"
 #include "cli/rpc/connect.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/tree/tree_walk.h"
 #include "wire/data_flags.h"
 
@@ -55,7 +55,7 @@ static void give_up_worker(struct fsck *k, unsigned w, int error)
 }
 
 /* A new leader lists every stored worker as up. After a restore, one that has not registered may respond, but serve the old cluster. */
-static bool can_ask(struct fsck *k, unsigned w)
+static bool can_query(struct fsck *k, unsigned w)
 {
     const struct rec_worker *worker = &k->pass.map.workers[w];
     const bool registered = worker->up && worker->in && !worker->awaited;
@@ -69,9 +69,9 @@ static bool can_ask(struct fsck *k, unsigned w)
 int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_response *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
-    const struct msg_block_inspect ask = {.block = f->block, .flags = flags};
-    int r = client_ask_worker(k->cv, f->worker, MSG_block_inspect, msg_block_inspect_desc(), &ask, NULL, 0, BLOCK_MS,
-                              &body);
+    const struct msg_block_inspect request = {.block = f->block, .flags = flags};
+    int r = client_query_worker(k->cv, f->worker, MSG_block_inspect, msg_block_inspect_desc(), &request, NULL, 0,
+                                BLOCK_MS, &body);
     return r < 0 ? r : msg_block_inspect_response_decode(body.p, body.n, ret);
 }
 
@@ -89,11 +89,11 @@ static bool has_changed(struct fsck *k, const struct rec_fsck_inode *i)
 static bool is_same_block(const struct task *t)
 {
     const struct rec_block *b = &t->at.block;
-    const struct msg_layout ask = {.head = cli_head(), .inode = b->inode, .first_block = b->index, .count = 1};
+    const struct msg_layout request = {.head = cli_head(), .inode = b->inode, .first_block = b->index, .count = 1};
     struct buf body cleanup(buf_fini) = {0};
     struct msg_layout_response a;
     struct rec_extent e;
-    if (!b->min_epoch || client_ask(t->k->cv, MSG_layout, msg_layout_desc(), &ask, 0, &body) < 0 ||
+    if (!b->min_epoch || client_query(t->k->cv, MSG_layout, msg_layout_desc(), &request, 0, &body) < 0 ||
         msg_layout_response_decode(body.p, body.n, &a) < 0 || !a.attr.nlink ||
         !wire_list_next(rec_extent_desc(), &a.layout.extents, &e))
         return false;
@@ -138,7 +138,7 @@ static void found_no_worker(struct task *t)
 static int inspect(struct task *t, struct msg_block_inspect_response *a)
 {
     struct fsck *k = t->k;
-    int r = can_ask(k, t->worker) ? fsck_inspect(k, &t->at, k->inspect, a) : -CV_UNREACHABLE;
+    int r = can_query(k, t->worker) ? fsck_inspect(k, &t->at, k->inspect, a) : -CV_UNREACHABLE;
     if (r == -CV_UNREACHABLE || r == -CV_NO_WORKER || r == -CV_DEADLINE || r == -CV_UNKNOWN_MESSAGE) {
         give_up_worker(k, t->worker, r);
         return -CV_UNREACHABLE;
@@ -179,13 +179,13 @@ static bool has_written(struct task *t, uint64_t worker, struct rec_block_state 
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_block_list_response a;
-    const struct msg_block_list ask = {.inode = t->at.block.inode, .first = t->at.block.index};
+    const struct msg_block_list request = {.inode = t->at.block.inode, .first = t->at.block.index};
     unsigned w = index_of(&t->k->pass.map, worker);
-    return w < t->k->pass.map.count && can_ask(t->k, w) &&
-           client_ask_worker(t->k->cv, worker, MSG_block_list, msg_block_list_desc(), &ask, NULL, 0, LIST_MS, &body) ==
-               0 &&
+    return w < t->k->pass.map.count && can_query(t->k, w) &&
+           client_query_worker(t->k->cv, worker, MSG_block_list, msg_block_list_desc(), &request, NULL, 0, LIST_MS,
+                               &body) == 0 &&
            msg_block_list_response_decode(body.p, body.n, &a) == 0 &&
-           wire_list_next(rec_block_state_desc(), &a.blocks, ret) && ret->index == ask.first &&
+           wire_list_next(rec_block_state_desc(), &a.blocks, ret) && ret->index == request.first &&
            (ret->flags & (BLOCK_DIRTY | BLOCK_LOST)) == BLOCK_DIRTY && ret->length;
 }
 
@@ -196,8 +196,9 @@ static void offer_stale(struct task *t)
     struct msg_replica_accept_response a;
     struct rec_block_state s;
     struct fsck_finding f = t->at;
-    const struct msg_replica_accept ask = {.head = cli_head(), .inode = f.block.inode, .index = f.block.index};
-    if (!f.block.epoch || client_ask(t->k->cv, MSG_replica_accept, msg_replica_accept_desc(), &ask, 0, &body) < 0 ||
+    const struct msg_replica_accept request = {.head = cli_head(), .inode = f.block.inode, .index = f.block.index};
+    if (!f.block.epoch ||
+        client_query(t->k->cv, MSG_replica_accept, msg_replica_accept_desc(), &request, 0, &body) < 0 ||
         msg_replica_accept_response_decode(body.p, body.n, &a) < 0)
         return;
     f.row.damage = DAMAGE_REPLICA_STALE;
@@ -319,15 +320,15 @@ static bool may_be_cached(const struct fsck *k, const struct rec_fsck_row *row)
 static void find_holders(struct fsck *k, const struct buf *inodes, bool *holders)
 {
     const struct cluster_map *map = &k->pass.map;
-    const struct msg_presence ask = {.inodes = {(const char *)inodes->p, (uint32_t)inodes->n}};
+    const struct msg_presence request = {.inodes = {(const char *)inodes->p, (uint32_t)inodes->n}};
     for (unsigned w = 0; inodes->n && w < map->count; w++) {
         struct buf body cleanup(buf_fini) = {0};
         struct msg_presence_response a = {0};
         size_t i = 0;
-        if (!can_ask(k, w))
+        if (!can_query(k, w))
             continue;
-        int r = client_ask_worker(k->cv, map->workers[w].worker, MSG_presence, msg_presence_desc(), &ask, NULL, 0,
-                                  LIST_MS, &body);
+        int r = client_query_worker(k->cv, map->workers[w].worker, MSG_presence, msg_presence_desc(), &request, NULL, 0,
+                                    LIST_MS, &body);
         if (r < 0 || (r = msg_presence_response_decode(body.p, body.n, &a)) < 0)
             give_up_worker(k, w, r);
         rec_for_each (presence, p, &a.inodes)
@@ -380,10 +381,11 @@ int fsck_data_check(struct fsck *k, const char *directory, const struct wire_lis
 
 int fsck_held(struct fsck *k, uint64_t worker, uint64_t first, struct buf *body, struct text *ret)
 {
-    const struct msg_held_inodes ask = {.first = first};
+    const struct msg_held_inodes request = {.first = first};
     struct msg_held_inodes_response a;
     body->n = 0;
-    int r = client_ask_worker(k->cv, worker, MSG_held_inodes, msg_held_inodes_desc(), &ask, NULL, 0, LIST_MS, body);
+    int r =
+        client_query_worker(k->cv, worker, MSG_held_inodes, msg_held_inodes_desc(), &request, NULL, 0, LIST_MS, body);
     if (r < 0 || (r = msg_held_inodes_response_decode(body->p, body->n, &a)) < 0)
         return r;
     *ret = a.inodes;
@@ -409,7 +411,7 @@ int fsck_stray_blocks(struct fsck *k)
     int r = 0;
     for (unsigned w = 0; k->pass.whole && w < k->pass.map.count; w++) {
         const struct rec_worker *worker = &k->pass.map.workers[w];
-        for (uint64_t last = 0; r == 0 && can_ask(k, w);) {
+        for (uint64_t last = 0; r == 0 && can_query(k, w);) {
             struct text inodes;
             int error = fsck_held(k, worker->worker, last + 1, &body, &inodes);
             if (error < 0)

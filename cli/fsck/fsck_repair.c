@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "cli/fsck/fsck.h"
 #include "cli/rpc/connect.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define DROPS_MS 10000 /* workers hear of deleted files with their next heartbeat */
 #define POLL_MS  100
@@ -32,13 +32,13 @@ static int repair_one(struct fsck *k, const struct fsck_finding *f)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_block_inspect_response inspected;
-    struct msg_fsck_repair ask = {.head = cli_head(), .row = f->row};
-    const struct msg_replica_accept accept = {ask.head, f->block.inode, f->block.index, f->block.epoch, f->worker};
+    struct msg_fsck_repair request = {.head = cli_head(), .row = f->row};
+    const struct msg_replica_accept accept = {request.head, f->block.inode, f->block.index, f->block.epoch, f->worker};
     if (f->row.damage == DAMAGE_REPLICA_STALE)
-        return client_ask(k->cv, MSG_replica_accept, msg_replica_accept_desc(), &accept, 0, &body);
+        return client_query(k->cv, MSG_replica_accept, msg_replica_accept_desc(), &accept, 0, &body);
     if (f->block.inode && (fsck_kinds[f->row.damage].severity != FSCK_LOST || stays(k, f)))
         return fsck_inspect(k, f, k->inspect | INSPECT_REPAIR, &inspected);
-    return client_ask(k->cv, MSG_fsck_repair, msg_fsck_repair_desc(), &ask, 0, &body);
+    return client_query(k->cv, MSG_fsck_repair, msg_fsck_repair_desc(), &request, 0, &body);
 }
 
 /* Otherwise the next pass would find the blocks of what this one has deleted. */

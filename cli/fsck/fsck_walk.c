@@ -7,7 +7,7 @@
 #include "base/search.h"
 #include "cli/fsck/fsck.h"
 #include "cli/rpc/connect.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 struct directory {
     uint64_t inode;
@@ -136,9 +136,9 @@ static int check_one_file(struct fsck *k, uint64_t inode)
 static void expect_all(struct fsck *k)
 {
     struct buf body cleanup(buf_fini) = {0};
-    const struct msg_statfs ask = {.head = cli_head()};
+    const struct msg_statfs request = {.head = cli_head()};
     struct msg_statfs_response a;
-    if (client_ask(k->cv, MSG_statfs, msg_statfs_desc(), &ask, 0, &body) < 0 ||
+    if (client_query(k->cv, MSG_statfs, msg_statfs_desc(), &request, 0, &body) < 0 ||
         msg_statfs_response_decode(body.p, body.n, &a) < 0)
         return;
     progress_expect(&k->pass.progress, a.inodes, 0);

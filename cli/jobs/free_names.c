@@ -6,7 +6,7 @@
 #include "cli/jobs/job_order.h"
 #include "cli/progress/interrupt.h"
 #include "cli/rpc/connect.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/tree/tree_walk.h"
 #include "wire/meta_flags.h"
 
@@ -42,7 +42,7 @@ static int forget_files(const struct tree_entry *e, void *arg)
     const struct msg_compare m = {.head = cli_head(), .inode = e->attr.inode, .flags = COMPARE_FORGET | COMPARE_KNOWN};
     struct buf body cleanup(buf_fini) = {0};
     struct msg_compare_response a;
-    int r = client_ask(f->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(f->cli, FORGET_MS), &body);
+    int r = client_query(f->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(f->cli, FORGET_MS), &body);
     if (r < 0 || (r = msg_compare_response_decode(body.p, body.n, &a)) < 0)
         return tree_is_gone(r) ? 0 : r;
     if (a.listed) /* an older master has only compared */
@@ -58,7 +58,7 @@ int free_names(struct job_order *o, struct curvine *cv)
     int r = 0;
     if (o->pinned_bytes)
         return cli_fail(o->cli, -EBUSY, "cv unpin -r PATH", "forget names, since some of the files are pinned");
-    client_ask_nobody(cv);
+    client_disable_store_queries(cv);
     for (struct text paths = o->spec.paths; r == 0 && job_paths_next(&paths, path) > 0;)
         r = tree_walk(cv, path, TREE_BEFORE, UINT32_MAX, forget_files, &f, where, sizeof(where));
     if (o->cli->form < OUT_AS_JSON)

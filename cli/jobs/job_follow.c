@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "cli/progress/interrupt.h"
 #include "cli/progress/progress.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "conf/json.h"
 #include "job/job_drive.h"
 
@@ -40,8 +40,8 @@ static void wake_worker(struct curvine *cv, uint64_t id)
     for (unsigned i = 0; i < map.count; i++) {
         const struct rec_worker *w = &map.workers[(id + i) % map.count];
         if (w->up) {
-            (void)client_ask_worker(cv, w->worker, MSG_job_wake, msg_job_wake_desc(), &(struct msg_job_wake){id}, NULL,
-                                    0, WAKE_MS, &none);
+            (void)client_query_worker(cv, w->worker, MSG_job_wake, msg_job_wake_desc(), &(struct msg_job_wake){id},
+                                      NULL, 0, WAKE_MS, &none);
             return;
         }
     }

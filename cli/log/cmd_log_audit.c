@@ -8,9 +8,9 @@
 #include "cli/log/log_view.h"
 #include "cli/rpc/cluster_view.h"
 #include "cli/rpc/roster.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
-#define ASK_MS 10000
+#define REQUEST_MS 10000
 
 static const char *member(const json_t *line, const char *name)
 {
@@ -25,16 +25,17 @@ static uint64_t time_of(const json_t *line)
     return fraction ? (uint64_t)timegm(&tm) * NS_PER_S + strtoull(fraction, NULL, 10) : 0;
 }
 
-static int read_audit(struct cli *cli, struct log_view *v, struct asker *asker, const char *master, bool refused)
+static int read_audit(struct cli *cli, struct log_view *v, struct query_client *query_client, const char *master,
+                      bool refused)
 {
     const struct msg_audit_log m = {.head = cli_head(), .refused = refused, .count = (uint32_t)v->lines};
     struct question q = {.address = master,
                          .type = MSG_audit_log,
                          .desc = msg_audit_log_desc(),
                          .message = &m,
-                         .deadline_ns = clock_ns() + cli_timeout_ms(cli, ASK_MS) * NS_PER_MS};
+                         .deadline_ns = clock_ns() + cli_timeout_ms(cli, REQUEST_MS) * NS_PER_MS};
     struct msg_audit_log_response a = {0};
-    question_start(asker, &q);
+    question_start(query_client, &q);
     question_wait(&q);
     int r = q.result < 0 ? q.result : msg_audit_log_response_decode(q.body.p, q.body.n, &a);
     for (const char *end; a.lines.n && (end = memchr(a.lines.p, '\n', a.lines.n));) {
@@ -91,9 +92,9 @@ int cmd_log_audit(struct cli *cli, int argc, char **argv)
     for (const struct master_says *m = masters.list; m < masters.list + masters.count; m++) {
         int r = m->error;
         if (r == 0 && (changes || !refused))
-            r = read_audit(cli, &v, masters.asker, m->address, false);
+            r = read_audit(cli, &v, masters.query_client, m->address, false);
         if (r == 0 && (refused || !changes))
-            r = read_audit(cli, &v, masters.asker, m->address, true);
+            r = read_audit(cli, &v, masters.query_client, m->address, true);
         if (r == -EPERM)
             return cli_fail(cli, r, AS_ADMINISTRATOR, "read the audit log");
         if (r < 0)

@@ -82,7 +82,7 @@ static int read_stream(struct history *h, struct curvine *cv, enum history_strea
     do {
         struct msg_slow_log_response a;
         struct buf body = {0};
-        int r = cli_ask(cv, MSG_slow_log, &m, &body, &a) ?: buf_append(&h->bodies, &body, sizeof(body));
+        int r = cli_query(cv, MSG_slow_log, &m, &body, &a) ?: buf_append(&h->bodies, &body, sizeof(body));
         if (r < 0) {
             buf_fini(&body);
             return r;

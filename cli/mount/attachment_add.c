@@ -15,7 +15,7 @@
 #include "cli/rpc/connect.h"
 #include "cli/rpc/paths.h"
 #include "cli/trash/trash.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
 #define IS_ROOT 1
@@ -76,8 +76,8 @@ static void advise_on_directory(struct cli *cli, const char *uri, int r)
 }
 
 /* *ret borrows from body, and also has the reason of a refusal. */
-static int ask_leader(struct cli *cli, struct curvine *cv, const struct attachment *a, struct buf *body,
-                      struct msg_attachment_add_response *ret)
+static int query_leader(struct cli *cli, struct curvine *cv, const struct attachment *a, struct buf *body,
+                        struct msg_attachment_add_response *ret)
 {
     struct buf params cleanup(buf_fini) = {0};
     struct msg_attachment_add m = {
@@ -105,8 +105,8 @@ static int ask_leader(struct cli *cli, struct curvine *cv, const struct attachme
     }
     m.params = wire_list_of(&params, n);
     if (r == 0)
-        r = client_ask(cv, MSG_attachment_add, msg_attachment_add_desc(), &m, cli_timeout_ms(cli, ATTACHMENT_ASK_MS),
-                       body);
+        r = client_query(cv, MSG_attachment_add, msg_attachment_add_desc(), &m,
+                         cli_timeout_ms(cli, ATTACHMENT_REQUEST_MS), body);
     if (params.n)
         explicit_bzero(params.p, params.n);
     r = r ?: msg_attachment_add_response_decode(body->p, body->n, ret);
@@ -169,7 +169,7 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
     if ((status = attachment_check_writeback_params(cli, &a->params, a->flags) ?: choose_for_eviction(cli, a) ?: follow_writer(cli, cv, a)) !=
         CLI_OK)
         return status;
-    while ((r = ask_leader(cli, cv, a, &body, &response)) < 0 &&
+    while ((r = query_leader(cli, cv, a, &body, &response)) < 0 &&
            store_keys_find_way(&a->params, a->uri, r, response.reason))
         cli_say(cli, TEXT_FMT "\nretrying with this shell's settings\n", TEXT_ARG(response.reason));
     if (r == IS_ROOT)

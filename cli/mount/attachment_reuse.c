@@ -11,7 +11,7 @@
 #include "base/printable.h"
 #include "cli/mount/mount.h"
 #include "cli/rpc/connect.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
 
@@ -78,8 +78,8 @@ static int check_keys(struct cli *cli, struct curvine *cv, const struct attachme
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_attachment_update q = {.head = cli_head(), .attachment = m->attachment, .flags = ATTACHMENT_CHECK};
     struct msg_attachment_update_response response = {0};
-    if (client_ask(cv, MSG_attachment_update, msg_attachment_update_desc(), &q, cli_timeout_ms(cli, ATTACHMENT_ASK_MS),
-                   &body) < 0 ||
+    if (client_query(cv, MSG_attachment_update, msg_attachment_update_desc(), &q,
+                     cli_timeout_ms(cli, ATTACHMENT_REQUEST_MS), &body) < 0 ||
         msg_attachment_update_response_decode(body.p, body.n, &response) < 0)
         response =
             (struct msg_attachment_update_response){.reason = m->failed, .error = m->failed.n ? CV_UFS_FAILED : 0};

@@ -11,7 +11,7 @@
 #include "cli/mount/mount.h"
 #include "cli/mount/temporary_keys.h"
 #include "cli/rpc/connect.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
 #define SET_MS 10000
@@ -53,7 +53,7 @@ int attachment_set_ack(struct cli *cli, struct curvine *cv, const char *path, ui
         if (!text_equal(m.path, text_of(path)))
             continue;
         struct msg_attachment_set set = {.head = cli_head(), .attachment = m.attachment, .ack_mode = ack};
-        r = client_ask(cv, MSG_attachment_set, msg_attachment_set_desc(), &set, cli_timeout_ms(cli, SET_MS), &none);
+        r = client_query(cv, MSG_attachment_set, msg_attachment_set_desc(), &set, cli_timeout_ms(cli, SET_MS), &none);
         if (r < 0)
             return cli_fail(cli, r, attachment_hint_for(r), "set the ack mode of :%s", path);
         if (cli->form == OUT_TABLE)
@@ -223,8 +223,8 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
     if (cli->form == OUT_TABLE)
         attachment_params_tell(p);
     if (r == 0 && q.params.count)
-        r = client_ask(cv, MSG_attachment_update, msg_attachment_update_desc(), &q,
-                       cli_timeout_ms(cli, ATTACHMENT_ASK_MS), &body);
+        r = client_query(cv, MSG_attachment_update, msg_attachment_update_desc(), &q,
+                         cli_timeout_ms(cli, ATTACHMENT_REQUEST_MS), &body);
     if (texts.p)
         explicit_bzero(texts.p, texts.n); /* secrets */
     if (r == 0 && q.params.count)

@@ -168,7 +168,7 @@ int cmd_cost(struct cli *cli, int argc, char **argv)
         status = cli_connect(cli, &cv);
     if (status != CLI_OK || sizes)
         return status != CLI_OK ? status : cost_sizes_show(cli, cv);
-    int r = cli_ask(cv, MSG_costs, &question, &body, &response);
+    int r = cli_query(cv, MSG_costs, &question, &body, &response);
     if (r == 0 && question.teams && !response.has_savings)
         r = -CV_UNKNOWN_MESSAGE;
     if (r < 0)

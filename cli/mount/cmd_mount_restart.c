@@ -26,7 +26,7 @@ struct restarting {
 };
 
 /* Errors: -ECONNREFUSED it has no supervisor; -CV_DEADLINE; -CV_CLOSED; errno. */
-static int ask_once(pid_t pid, const char *program, uint64_t until_ms, struct supervisor_message *ret)
+static int request_once(pid_t pid, const char *program, uint64_t until_ms, struct supervisor_message *ret)
 {
     char name[64];
     struct net_credentials peer;
@@ -45,11 +45,11 @@ static int ask_once(pid_t pid, const char *program, uint64_t until_ms, struct su
     return r;
 }
 
-static int ask(const struct restarting *t, pid_t pid, struct supervisor_message *ret)
+static int request_restart(const struct restarting *t, pid_t pid, struct supervisor_message *ret)
 {
     uint64_t until_ms = clock_ms() + cli_timeout_ms(t->cli, RESTART_MS);
     for (;;) {
-        int r = ask_once(pid, t->program, until_ms, ret);
+        int r = request_once(pid, t->program, until_ms, ret);
         if (r < 0 || ret->value != -CV_BUSY || clock_ms() + AGAIN_MS >= until_ms)
             return r;
         nanosleep(&(struct timespec){.tv_nsec = AGAIN_MS * NS_PER_MS}, NULL);
@@ -62,7 +62,7 @@ static int restart(struct restarting *t, const char *point)
     pid_t pid = mounts_server(point, NULL, NULL, 0);
     if (!pid)
         return cli_fail(t->cli, -ENOTCONN, "the same cv mount brings it back", "no cv-fuse serves '%s'", point);
-    int r = ask(t, pid, &m);
+    int r = request_restart(t, pid, &m);
     if (r == -ECONNREFUSED) {
         cli_say(t->cli,
                 "cv mount restart: the cv-fuse of '%s' (pid %d) has no supervisor here: it is of an earlier release,\n"

@@ -20,7 +20,7 @@
 #include "cli/rpc/unsaved.h"
 #include "cli/sync/sync.h"
 #include "cli/trash/trash.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
 #define SAVES_MAX  5u /* then a program keeps writing */
@@ -220,7 +220,7 @@ static int unmount_directory(struct cli *cli, const char *directory, enum unmoun
 struct detaching {
     struct cli *cli;
     struct text path;
-    bool asks;
+    bool prompts;
 };
 
 /* It sees only the mounts of this host. */
@@ -235,12 +235,12 @@ static int tell_mounted(const struct host_mount *m, void *arg)
     if (inside && mount_shares_config(d->cli, config))
         cli_say(d->cli, "warning: detaching ends the mount of %s at %s\n  afterwards: cv umount %s\n", served, m->point,
                 SHELL(m->point));
-    else if (d->asks && (inside || strcmp(served, ":/") == 0))
+    else if (d->prompts && (inside || strcmp(served, ":/") == 0))
         print_text(stderr, "It is mounted here: %s shows %s.\n", m->point, served);
     return 0;
 }
 
-static int ask_user(const char *path, struct text uri)
+static int confirm_with_user(const char *path, struct text uri)
 {
     print_text(stderr,
                "Detach :%s (" TEXT_FMT ")? Its names disappear on all hosts. Nothing is deleted in the bucket or\n"
@@ -273,8 +273,8 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
         .head = cli_head(), .attachment = attachment->attachment, .flags = force ? ATTACHMENT_FORCE : 0};
     struct msg_attachment_remove_response response = {0};
     struct buf body cleanup(buf_fini) = {0};
-    int r =
-        client_ask(cv, MSG_attachment_remove, msg_attachment_remove_desc(), &m, cli_timeout_ms(cli, DETACH_MS), &body);
+    int r = client_query(cv, MSG_attachment_remove, msg_attachment_remove_desc(), &m, cli_timeout_ms(cli, DETACH_MS),
+                         &body);
     if (r == 0)
         r = msg_attachment_remove_response_decode(body.p, body.n, &response);
     if (r == 0 && response.error)
@@ -307,7 +307,7 @@ static int save_all(struct cli *cli, struct curvine *cv, const struct rec_attach
     /* No attachment has the id 0, so this only checks the caller's rights. */
     const struct msg_attachment_remove none = {.head = cli_head()};
     struct buf body cleanup(buf_fini) = {0};
-    int r = client_ask(cv, MSG_attachment_remove, msg_attachment_remove_desc(), &none, 0, &body);
+    int r = client_query(cv, MSG_attachment_remove, msg_attachment_remove_desc(), &none, 0, &body);
     if (r < 0 && r != -ENOENT && r != -CV_OUTSIDE_SUBTREE)
         return cli_fail(cli, r, NULL, "detach %s", argument);
     int status = sync_flush(cli, argument, FLUSH_OPEN_FILES);
@@ -349,9 +349,9 @@ static int detach(struct cli *cli, const char *argument, bool force, bool yes, b
     rec_for_each (attachment, m, &list.attachments) {
         if (!text_equal(m.path, (struct text){path, (uint32_t)n}))
             continue;
-        const bool asks = !yes && isatty(STDIN_FILENO);
-        mounts_each(tell_mounted, &(struct detaching){cli, m.path, asks});
-        if (asks && !ask_user(path, m.uri)) {
+        const bool prompts = !yes && isatty(STDIN_FILENO);
+        mounts_each(tell_mounted, &(struct detaching){cli, m.path, prompts});
+        if (prompts && !confirm_with_user(path, m.uri)) {
             fprintf(stderr, "nothing was changed\n");
             return CLI_FAILED;
         }

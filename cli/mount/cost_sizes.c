@@ -35,7 +35,7 @@ static unsigned add_up(struct cli *cli, struct curvine *cv, const struct cluster
     unsigned missing = 0;
     for (const struct rec_worker *w = map->workers; w < map->workers + map->count; w++) {
         struct msg_volume_list_response a = {0};
-        const int r = volumes_ask(cv, w, &body, &a);
+        const int r = volumes_query(cv, w, &body, &a);
         if (!a.curve.points.count && (w->up || w->in)) {
             cli_say(cli, "cv cost: the curve leaves out the worker " TEXT_FMT ": %s\n", TEXT_ARG(w->address),
                     r == 0 || r == -CV_UNKNOWN_MESSAGE ? "it is of an older release" : cv_error_text(r));

@@ -41,16 +41,16 @@ static unsigned count_stopped(unsigned *ret_all)
     return stopped;
 }
 
-bool first_cluster_is_wanted(struct cli *cli, bool asked_for)
+bool first_cluster_is_wanted(struct cli *cli, bool requested)
 {
     unsigned all;
-    if (!asked_for && !(isatty(STDIN_FILENO) && isatty(STDERR_FILENO)))
+    if (!requested && !(isatty(STDIN_FILENO) && isatty(STDERR_FILENO)))
         return false;
     if (!find_dir(cli))
         return false;
     const unsigned stopped = count_stopped(&all);
-    if (asked_for || stopped < all)
-        return asked_for && stopped;
+    if (requested || stopped < all)
+        return requested && stopped;
     if (config_local_is_set_up(dir))
         print_text(stderr, "The cluster in %s is stopped. Start it? [y/N] ", dir);
     else

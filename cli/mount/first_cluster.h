@@ -6,7 +6,7 @@
 
 /* Shall the command bring up the local cluster? Only if no other cluster is named or installed. Unless the user has asked for it, this
  * asks on a terminal, and only if no daemon of it runs. */
-bool first_cluster_is_wanted(struct cli *cli, bool asked_for);
+bool first_cluster_is_wanted(struct cli *cli, bool requested);
 
 /* Bring it up, and say how to stop it. Returns a status. */
 int first_cluster_start(struct cli *cli);

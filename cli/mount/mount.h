@@ -11,7 +11,7 @@
 #include "client/curvine.h"
 #include "wire/message.h"
 
-#define ATTACHMENT_ASK_MS 60000 /* the leader asks the store, perhaps more than once */
+#define ATTACHMENT_REQUEST_MS 60000 /* the leader asks the store, perhaps more than once */
 
 struct attachment {
     const char *uri;   /* "": none, a scratch attachment */

@@ -16,7 +16,7 @@
 #include "cli/release.h"
 #include "cli/rpc/connect.h"
 #include "cli/rpc/records.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/cluster_map.h"
 #include "wire/meta_flags.h"
 #include "wire/operate.h"
@@ -147,7 +147,7 @@ static int set_duty(struct node *n, enum worker_duty duty)
     struct buf body cleanup(buf_fini) = {0};
     struct msg_worker_duty m = {.head = cli_head(), .worker = n->worker.worker, .duty = duty};
     struct msg_worker_duty_response a = {0};
-    int r = client_ask(n->cv, MSG_worker_duty, msg_worker_duty_desc(), &m, 0, &body);
+    int r = client_query(n->cv, MSG_worker_duty, msg_worker_duty_desc(), &m, 0, &body);
     if (r == 0)
         r = msg_worker_duty_response_decode(body.p, body.n, &a);
     n->lease_ms = a.lease_ms;

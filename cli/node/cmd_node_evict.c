@@ -16,7 +16,7 @@ static int evict(struct curvine *cv, const struct rec_client_info *c)
     struct buf none cleanup(buf_fini) = {0};
     char name[300];
     snprintf(name, sizeof(name), TEXT_FMT ":%u", TEXT_ARG(c->host), c->pid);
-    int r = cli_ask(cv, MSG_evict, &(struct msg_evict){cli_head(), c->session, text_of(name)}, &none, NULL);
+    int r = cli_query(cv, MSG_evict, &(struct msg_evict){cli_head(), c->session, text_of(name)}, &none, NULL);
     return r == -ENOENT ? 0 : r;
 }
 
@@ -33,7 +33,7 @@ int cmd_node_evict(struct cli *cli, int argc, char **argv)
     int status = argc == 1 ? cli_connect(cli, &cv) : cli_usage(cli, "which client? cv top mounts lists them");
     if (status != CLI_OK)
         return status;
-    int r = cli_ask(cv, MSG_clients, &(struct msg_clients){cli_head(), text_of(argv[0])}, &body, &a);
+    int r = cli_query(cv, MSG_clients, &(struct msg_clients){cli_head(), text_of(argv[0])}, &body, &a);
     rec_for_each (client_info, c, &a.clients) {
         if (r < 0 || is_this_command(&c))
             continue;

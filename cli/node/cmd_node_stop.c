@@ -105,7 +105,7 @@ static int count_files(const struct node_set *s, struct verdict *v)
     }
     do {
         const struct msg_stop_check m = {cli_head(), {(char *)stopped.p, (uint32_t)stopped.n}, page.inode, page.index};
-        int r = cli_ask(s->cv, MSG_stop_check, &m, &body, &page);
+        int r = cli_query(s->cv, MSG_stop_check, &m, &body, &page);
         if (r < 0)
             return r;
         rec_for_each (drain_block, b, &page.unreadable) {

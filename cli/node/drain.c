@@ -15,14 +15,14 @@
 #include "cli/rpc/connect.h"
 #include "cli/rpc/lost.h"
 #include "cli/rpc/repair.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
-#define PAUSE_MS    250ull /* between two looks */
-#define STEP_MS     50
-#define RETRY_MS    3000ull   /* a full or dead target leaves the master's choice within seconds */
-#define STALL_MS    120000ull /* when nothing moves, and the leader knows no reason */
-#define ASKED_MAX   100u      /* files */
-#define WAITS_SHOWN 10
+#define PAUSE_MS      250ull /* between two looks */
+#define STEP_MS       50
+#define RETRY_MS      3000ull   /* a full or dead target leaves the master's choice within seconds */
+#define STALL_MS      120000ull /* when nothing moves, and the leader knows no reason */
+#define REQUESTED_MAX 100u      /* files */
+#define WAITS_SHOWN   10
 
 typedef int block_fn(void *arg, const struct rec_drain_block *b, bool first_of_file);
 
@@ -36,7 +36,7 @@ static int each_block(struct curvine *cv, uint64_t worker, block_fn *each, void 
         struct msg_worker_blocks m = {
             .head = cli_head(), .worker = worker, .from = {(char *)cursor.p, (uint32_t)cursor.n}};
         struct msg_worker_blocks_response a;
-        r = interrupted() ? -CV_CANCELLED : client_ask(cv, MSG_worker_blocks, msg_worker_blocks_desc(), &m, 0, &body);
+        r = interrupted() ? -CV_CANCELLED : client_query(cv, MSG_worker_blocks, msg_worker_blocks_desc(), &m, 0, &body);
         if (r == 0)
             r = msg_worker_blocks_response_decode(body.p, body.n, &a);
         if (r < 0)
@@ -99,8 +99,8 @@ struct drain {
     const struct drain_options *o;
     struct progress progress;
     struct drain_count left, done;
-    struct buf asked; /* packed: the first of the files that are left, and can be read */
-    uint64_t inode;   /* the last of them */
+    struct buf requested; /* packed: the first of the files that are left, and can be read */
+    uint64_t inode;       /* the last of them */
     unsigned waits_shown;
 };
 
@@ -114,10 +114,10 @@ static int see_block(void *arg, const struct rec_drain_block *b, bool first_of_f
     struct drain *d = arg;
     uint8_t id[8];
     count_block(&d->left, b, first_of_file);
-    if (!is_readable(d, b) || b->inode == d->inode || d->asked.n == sizeof(id) * ASKED_MAX)
+    if (!is_readable(d, b) || b->inode == d->inode || d->requested.n == sizeof(id) * REQUESTED_MAX)
         return 0;
     put_le64(id, d->inode = b->inode);
-    return buf_append(&d->asked, id, sizeof(id));
+    return buf_append(&d->requested, id, sizeof(id));
 }
 
 /* Returns 1 if something has moved. */
@@ -125,7 +125,7 @@ static int look(struct drain *d, const struct drain_count *expected)
 {
     const struct drain_count before = d->left;
     d->left = (struct drain_count){0};
-    d->asked.n = d->inode = 0;
+    d->requested.n = d->inode = 0;
     int r = each_block(d->cv, d->o->worker, see_block, d);
     if (r < 0)
         return r;
@@ -168,12 +168,12 @@ static int judge(struct drain *d, uint64_t idle_ms)
     struct buf body cleanup(buf_fini) = {0};
     struct msg_repair_status_response a;
     uint32_t open = 0, shown = d->waits_shown;
-    int r = cli_repair_status(d->cv, (struct text){(char *)d->asked.p, (uint32_t)d->asked.n}, &body, &a);
+    int r = cli_repair_status(d->cv, (struct text){(char *)d->requested.p, (uint32_t)d->requested.n}, &body, &a);
     if (r < 0)
         return r;
     rec_for_each (repair_failure, f, &a.files)
         open += f.error == ETXTBSY || f.error == CV_STALE_EPOCH; /* its writer has overtaken the copy */
-    bool all_held_up = a.files.count == d->asked.n / sizeof(uint64_t);
+    bool all_held_up = a.files.count == d->requested.n / sizeof(uint64_t);
     bool is_final =
         all_held_up ? idle_ms >= (open ? d->o->wait_ms : RETRY_MS) : idle_ms >= max(d->o->wait_ms, STALL_MS);
     rec_for_each (repair_failure, f, &a.files)
@@ -188,7 +188,7 @@ static int watch(struct drain *d, const struct drain_count *expected)
     for (uint64_t moved_ms = clock_ms();;) {
         uint64_t began_ms = clock_ms();
         int r = look(d, expected);
-        if (r < 0 || !d->asked.n)
+        if (r < 0 || !d->requested.n)
             return r;
         moved_ms = r ? clock_ms() : moved_ms;
         if (!r && (r = judge(d, clock_ms() - moved_ms)) != 0)
@@ -211,7 +211,7 @@ int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o
     if (r >= 0 && !o->up && d.left.sole_bytes)
         r = each_block(cv, o->worker, fail_if_unreadable, &d);
     progress_end(&d.progress);
-    buf_fini(&d.asked);
+    buf_fini(&d.requested);
     *ret_left = d.left;
     return min(r, 0);
 }

@@ -6,7 +6,7 @@
 #include "cli/progress/interrupt.h"
 #include "cli/progress/progress.h"
 #include "cli/rpc/frozen_copies.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/data_flags.h"
 
 #define MOVE_THREADS 16
@@ -36,9 +36,9 @@ static bool is_draining(struct frozen_search *s, uint64_t worker)
 static int fill(const struct move *m, const struct block_place *b, uint32_t first, uint32_t count)
 {
     struct buf body cleanup(buf_fini) = {0};
-    const struct msg_block_fill ask = {b->block, first, count, BLOCK_LOAD | (m->file->is_pinned ? BLOCK_PIN : 0)};
-    return client_ask_worker(m->all->search.cv, b->worker, MSG_block_fill, msg_block_fill_desc(), &ask, NULL, 0,
-                             BLOCK_MS, &body);
+    const struct msg_block_fill request = {b->block, first, count, BLOCK_LOAD | (m->file->is_pinned ? BLOCK_PIN : 0)};
+    return client_query_worker(m->all->search.cv, b->worker, MSG_block_fill, msg_block_fill_desc(), &request, NULL, 0,
+                               BLOCK_MS, &body);
 }
 
 /* The worker may have only some chunks of a block. The others may be lost already. */
@@ -46,13 +46,13 @@ static int move_block(const struct block_place *b, void *arg)
 {
     const struct move *m = arg;
     const uint32_t chunks = (b->block.base_length + CHUNK - 1) / CHUNK;
-    const struct msg_block_verify ask = {.block = b->block, .count = chunks};
+    const struct msg_block_verify request = {.block = b->block, .count = chunks};
     struct buf body cleanup(buf_fini) = {0};
     struct msg_block_verify_response a;
     if (interrupted() || !b->worker || b->worker == m->all->worker)
         return interrupted() ? -CV_CANCELLED : -CV_NO_WORKER;
-    int r = client_ask_worker(m->all->search.cv, m->all->worker, MSG_block_verify, msg_block_verify_desc(), &ask, NULL,
-                              0, 0, &body);
+    int r = client_query_worker(m->all->search.cv, m->all->worker, MSG_block_verify, msg_block_verify_desc(), &request,
+                                NULL, 0, 0, &body);
     r = r ?: msg_block_verify_response_decode(body.p, body.n, &a);
     for (uint32_t first = 0, end; r == 0 && first < chunks; first = end + 1) {
         for (end = first; end < chunks && !(a.missing >> end & 1);)

@@ -7,7 +7,7 @@
 static int show(const struct quota_command *c, bool wait)
 {
     struct msg_quota_get_response a = {0};
-    int r = wait ? 0 : quota_ask(c, c->inode, &a);
+    int r = wait ? 0 : quota_query(c, c->inode, &a);
     int status = r < 0 ? quota_fail(c, r, "get the quota of") : wait ? quota_wait(c, false, &a) : CLI_OK;
     if (status != CLI_OK)
         return status;

@@ -65,7 +65,7 @@ static int compare(const struct quota_command *c, struct rec_quota *quota, struc
         tdestroy(found->linked, free);
         if (r < 0)
             return cli_fail_path(c->cli, r, "add up", where);
-        if ((r = quota_ask(c, c->inode, &after)) < 0)
+        if ((r = quota_query(c, c->inode, &after)) < 0)
             return quota_fail(c, r, "get the quota of");
         *quota = after.quota;
         if (found->files == quota->files_used && found->bytes == quota->sizes)

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/link_table.h"
 #include "cli/quota/quota.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
 #define DEPTH_MAX (PATH_MAX / 2)
@@ -51,7 +51,7 @@ static int want(struct finder *f, uint64_t inode, uint64_t above)
         struct buf body cleanup(buf_fini) = {0};
         struct msg_parent_response a = {.attr.inode = above};
         const struct msg_parent m = {cli_head(), inode};
-        int r = above || inode == f->c->inode ? 1 : client_ask(f->c->cv, MSG_parent, msg_parent_desc(), &m, 0, &body);
+        int r = above || inode == f->c->inode ? 1 : client_query(f->c->cv, MSG_parent, msg_parent_desc(), &m, 0, &body);
         if (r == 0)
             r = msg_parent_response_decode(body.p, body.n, &a);
         if (r < 0 && r != -ESTALE)
@@ -76,7 +76,7 @@ static int name_those_in(struct finder *f, struct directory *dir)
     dir->listed = true;
     for (struct msg_readdir_response a = {0}; !a.end; body.n = 0) {
         m.after = text_of(after);
-        int r = client_ask(f->c->cv, MSG_readdir, msg_readdir_desc(), &m, 0, &body);
+        int r = client_query(f->c->cv, MSG_readdir, msg_readdir_desc(), &m, 0, &body);
         if (r < 0 || (r = msg_readdir_response_decode(body.p, body.n, &a)) < 0)
             return r == -ESTALE || r == -EACCES ? 0 : r;
         rec_for_each (dir_entry, e, &a.entries) {
@@ -116,7 +116,7 @@ static int load_page(struct finder *f, uint64_t *from, struct quota_list *l)
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_quota_list m = {cli_head(), f->c->inode, *from};
     struct msg_quota_list_response a;
-    int r = client_ask(f->c->cv, MSG_quota_list, msg_quota_list_desc(), &m, 0, &body);
+    int r = client_query(f->c->cv, MSG_quota_list, msg_quota_list_desc(), &m, 0, &body);
     if (r < 0 || (r = msg_quota_list_response_decode(body.p, body.n, &a)) < 0)
         return r;
     struct quota_entry *more = reallocarray(l->all, l->count + a.quotas.count + 1, sizeof(*more));

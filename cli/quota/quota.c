@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define PAUSE_MAX_US 200000u
 #define SAY_EVERY_NS (5 * NS_PER_S)
@@ -54,11 +54,11 @@ int quota_fail(const struct quota_command *c, int r, const char *what)
     return cli_fail(c->cli, r == -CV_UNKNOWN_MESSAGE ? -CV_LEVEL_TOO_LOW : r, hint, "%s :%s", what, c->path);
 }
 
-int quota_ask(const struct quota_command *c, uint64_t directory, struct msg_quota_get_response *ret)
+int quota_query(const struct quota_command *c, uint64_t directory, struct msg_quota_get_response *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_quota_get m = {cli_head(), directory};
-    int r = client_ask(c->cv, MSG_quota_get, msg_quota_get_desc(), &m, 0, &body);
+    int r = client_query(c->cv, MSG_quota_get, msg_quota_get_desc(), &m, 0, &body);
     return r < 0 ? r : msg_quota_get_response_decode(body.p, body.n, ret);
 }
 
@@ -66,7 +66,7 @@ int quota_change(const struct quota_command *c, uint32_t flags, uint64_t bytes_l
 {
     struct buf body cleanup(buf_fini) = {0};
     const struct msg_quota_set m = {cli_head(), c->inode, flags, bytes_limit, files_limit, text_of(c->path)};
-    int r = client_ask(c->cv, MSG_quota_set, msg_quota_set_desc(), &m, 0, &body);
+    int r = client_query(c->cv, MSG_quota_set, msg_quota_set_desc(), &m, 0, &body);
     return r < 0 ? quota_fail(c, r, flags == QUOTA_REMOVE ? "remove the quota of" : "set the quota of") : CLI_OK;
 }
 
@@ -74,7 +74,7 @@ int quota_wait(const struct quota_command *c, bool all, struct msg_quota_get_res
 {
     uint64_t say_ns = clock_ns() + NS_PER_S;
     for (unsigned pause_us = 1000;; pause_us = min(2 * pause_us, PAUSE_MAX_US)) {
-        int r = quota_ask(c, c->inode, ret);
+        int r = quota_query(c, c->inode, ret);
         if (r < 0)
             return quota_fail(c, r, "get the quota of");
         if (all ? ret->settled : !ret->quota.counting)

@@ -24,8 +24,8 @@ struct quota_command {
 int quota_open(struct quota_command *c, const char *argument);
 void quota_fini(struct quota_command *c);
 
-int quota_ask(const struct quota_command *c, uint64_t directory,
-              struct msg_quota_get_response *ret); /* 0 or an error */
+int quota_query(const struct quota_command *c, uint64_t directory,
+                struct msg_quota_get_response *ret); /* 0 or an error */
 int quota_change(const struct quota_command *c, uint32_t flags, uint64_t bytes_limit, uint64_t files_limit);
 /* Ask until the tree is counted; with `all`, until all trees are. */
 int quota_wait(const struct quota_command *c, bool all, struct msg_quota_get_response *ret);

@@ -354,7 +354,7 @@ int cmd_raft_snapshot(struct cli *cli, int argc, char **argv)
             continue;
         struct buf text cleanup(buf_fini) = {0};
         if (r == 0)
-            r = cluster_view_ask_journal(&c.view, i, &m, c.deadline_ns, &text);
+            r = cluster_view_query_journal(&c.view, i, &m, c.deadline_ns, &text);
         json_t *said = r == 0 ? json_loads((const char *)text.p, 0, NULL) : NULL;
         char line[200];
         if (said)

@@ -81,8 +81,8 @@ static int identify(struct wanted *w, const char *address, uint64_t *ret)
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("identify"), .address = text_of(address)};
     uint64_t until = min(c->deadline_ns, clock_ns() + STARTING_MS * NS_PER_MS);
     int r;
-    while ((r = cluster_view_ask_journal(&c->view, c->view.voters.leader_master, &m, clock_ns() + 10 * NS_PER_S,
-                                         &text)) < 0 &&
+    while ((r = cluster_view_query_journal(&c->view, c->view.voters.leader_master, &m, clock_ns() + 10 * NS_PER_S,
+                                           &text)) < 0 &&
            (r == -ECONNREFUSED || r == -CV_CLOSED) && clock_ns() < until) {
         buf_fini(&text);
         text = (struct buf){0};

@@ -27,7 +27,7 @@ struct copy {
     const struct raft_view_member *member;
     char reason[300];     /* why it is not compared (any more); "" */
     uint64_t first, last; /* entries there that are committed, as far as it knows */
-    bool asked;           /* takes part in this piece; then its response: */
+    bool takes_part;      /* takes part in this piece; then its response: */
     uint64_t covered, damaged;
     char digest[20], before[20];
 };
@@ -58,13 +58,13 @@ static uint64_t number(const json_t *o, const char *key)
 }
 
 /* What from..to comes to in this log; from 0: where the log stands. -ENOENT: it has been cut meanwhile. */
-static int ask(struct compare *c, struct copy *k, uint64_t from, uint64_t to)
+static int request_digest(struct compare *c, struct copy *k, uint64_t from, uint64_t to)
 {
     struct buf text cleanup(buf_fini) = {0};
     struct msg_raft_admin m = {
         .head = cli_head(), .command = TEXT("digest"), .node = k->member->id, .from = from, .to = max(to, (uint64_t)1)};
     uint64_t deadline_ns = min(c->deadline_ns, clock_ns() + ONE_MS * NS_PER_MS);
-    int r = cluster_view_ask_journal(&c->view, c->view.voters.leader_master, &m, deadline_ns, &text);
+    int r = cluster_view_query_journal(&c->view, c->view.voters.leader_master, &m, deadline_ns, &text);
     json_t *said = r == 0 ? json_loads((const char *)text.p, 0, NULL) : NULL;
     if (r == 0 && !said)
         r = -CV_BAD_MESSAGE;
@@ -88,15 +88,15 @@ static bool has(const struct copy *k, uint64_t index)
 }
 
 /* All that have these entries. Returns how many answered. */
-static uint32_t ask_all(struct compare *c, uint64_t from, uint64_t to)
+static uint32_t query_all(struct compare *c, uint64_t from, uint64_t to)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < c->count; i++) {
         struct copy *k = &c->copies[i];
-        k->asked = has(k, from) && has(k, to) && ask(c, k, from, to) == 0;
-        if (!k->asked && *k->reason && k->first > from)
+        k->takes_part = has(k, from) && has(k, to) && request_digest(c, k, from, to) == 0;
+        if (!k->takes_part && *k->reason && k->first > from)
             k->reason[0] = '\0'; /* cut meanwhile: it continues after that */
-        n += k->asked;
+        n += k->takes_part;
     }
     return n;
 }
@@ -108,28 +108,28 @@ static bool same(const struct copy *a, const struct copy *b)
     return a->damaged == 0 && b->damaged == 0 && a->covered == b->covered && strcmp(a->digest, b->digest) == 0;
 }
 
-static const struct copy *first_asked(const struct compare *c)
+static const struct copy *first_participant(const struct compare *c)
 {
     for (uint32_t i = 0; i < c->count; i++)
-        if (c->copies[i].asked)
+        if (c->copies[i].takes_part)
             return &c->copies[i];
     return NULL;
 }
 
 static bool all_same(const struct compare *c)
 {
-    const struct copy *one = first_asked(c);
+    const struct copy *one = first_participant(c);
     for (uint32_t i = 0; i < c->count; i++)
-        if (c->copies[i].asked && !same(one, &c->copies[i]))
+        if (c->copies[i].takes_part && !same(one, &c->copies[i]))
             return false;
     return true;
 }
 
 static bool all_before_same(const struct compare *c)
 {
-    const struct copy *one = first_asked(c);
+    const struct copy *one = first_participant(c);
     for (uint32_t i = 0; i < c->count; i++)
-        if (c->copies[i].asked && strcmp(one->before, c->copies[i].before) != 0)
+        if (c->copies[i].takes_part && strcmp(one->before, c->copies[i].before) != 0)
             return false;
     return true;
 }
@@ -137,9 +137,9 @@ static bool all_before_same(const struct compare *c)
 /* from..to are not the same everywhere: which entry is the first? The responses to it alone are left in the copies. */
 static void find_first(struct compare *c, uint64_t from, uint64_t to)
 {
-    const uint64_t low = from + search_first(i, to - from, (ask_all(c, from, from + i), !all_same(c)));
+    const uint64_t low = from + search_first(i, to - from, (query_all(c, from, from + i), !all_same(c)));
     c->difference = low;
-    ask_all(c, low, low);
+    query_all(c, low, low);
 }
 
 /* The end of the piece that begins at from: as far as all go that have its beginning. 0: fewer than two have it. *ret_next:
@@ -168,7 +168,7 @@ static void compare_all(struct compare *c)
         end = piece(c, at, &next);
         if (!end && next > c->to)
             return;
-        if (!end || ask_all(c, at, end) < 2)
+        if (!end || query_all(c, at, end) < 2)
             continue;
         c->low = c->low ? c->low : at;
         if (!all_same(c)) {
@@ -197,15 +197,15 @@ static uint32_t companions(const struct compare *c, const struct copy *k)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < c->count; i++)
-        n += &c->copies[i] == k || (c->copies[i].asked && agrees(c, k, &c->copies[i]));
+        n += &c->copies[i] == k || (c->copies[i].takes_part && agrees(c, k, &c->copies[i]));
     return n;
 }
 
-static uint32_t asked(const struct compare *c)
+static uint32_t count_participants(const struct compare *c)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < c->count; i++)
-        n += c->copies[i].asked;
+        n += c->copies[i].takes_part;
     return n;
 }
 
@@ -216,11 +216,11 @@ static const char *verdict(const struct compare *c, const struct copy *k)
         return "not compared";
     if (!c->difference)
         return k->last < c->low || k->first > c->high ? "nothing in common" : "same";
-    if (!k->asked)
+    if (!k->takes_part)
         return "does not have it";
     if (k->damaged)
         return "DAMAGED";
-    return 2 * companions(c, k) > asked(c) ? "as most" : "DIFFERS";
+    return 2 * companions(c, k) > count_participants(c) ? "as most" : "DIFFERS";
 }
 
 static struct out *nodes_table(const struct compare *c)
@@ -246,7 +246,7 @@ static struct out *nodes_table(const struct compare *c)
         }
         out_text(o, word);
         out_colour(o, bad ? OUT_BAD : *k->reason ? OUT_WARN : OUT_GOOD);
-        out_text(o, c->difference && k->asked && !k->damaged ? k->digest : NULL);
+        out_text(o, c->difference && k->takes_part && !k->damaged ? k->digest : NULL);
         out_text(o, *k->reason ? k->reason : NULL);
     }
     return o;
@@ -351,7 +351,7 @@ int cmd_raft_compare(struct cli *cli, int argc, char **argv)
         return cluster_view_fail_voters(cli, &c.view, r);
     for (uint32_t i = 0; i < c.view.voters.count; i++) {
         c.copies[i].member = &c.view.voters.members[i];
-        (void)ask(&c, &c.copies[i], 0, 0);
+        (void)request_digest(&c, &c.copies[i], 0, 0);
     }
     c.count = c.view.voters.count;
     compare_all(&c);

@@ -114,7 +114,7 @@ static void say_progress(struct raft_change *c, const struct raft_step *s, struc
 }
 
 /* Ask for it. 0: taken, or not now (look again). Errors: what will not go away. */
-static int ask(struct raft_change *c, const struct raft_step *s, struct attempt *a, struct buf *text)
+static int send_to_journal(struct raft_change *c, const struct raft_step *s, struct attempt *a, struct buf *text)
 {
     struct msg_raft_admin m = {
         .head = cli_head(),
@@ -124,8 +124,8 @@ static int ask(struct raft_change *c, const struct raft_step *s, struct attempt 
         .client_address = text_of(s->client_address),
         .flags = s->flags,
     };
-    int r = cluster_view_ask_journal(&c->view, c->view.voters.leader_master, &m,
-                                     min(c->deadline_ns, clock_ns() + 5 * NS_PER_S), text);
+    int r = cluster_view_query_journal(&c->view, c->view.voters.leader_master, &m,
+                                       min(c->deadline_ns, clock_ns() + 5 * NS_PER_S), text);
     const char *words = text->n > 1 && r < 0 ? (const char *)text->p : cv_error_text(r);
     uint64_t now = clock_ns();
     if (r < 0)
@@ -182,7 +182,7 @@ static int take_step(struct raft_change *c, struct raft_step *s, bool *changed)
             say_progress(c, s, &a);
         } else if (led && !is_done(&c->view.voters, s) && !(c->view.voters.transfer_to && s->kind >= STEP_HAND_OVER)) {
             struct buf text cleanup(buf_fini) = {0};
-            r = ask(c, s, &a, &text);
+            r = send_to_journal(c, s, &a, &text);
             if (r < 0)
                 return give_up(c, s, &a, r);
             *changed = true;

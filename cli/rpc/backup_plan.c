@@ -19,7 +19,7 @@ int backup_plan_put(struct curvine *cv, struct rec_backup_plan plan, uint64_t if
 {
     struct buf body cleanup(auth_buf_wipe) = {0}, value cleanup(auth_buf_wipe) = {0};
     struct msg_seal_params_response sealed = {0};
-    int r = cli_ask(cv, MSG_seal_params, &(struct msg_seal_params){plan.params}, &body, &sealed);
+    int r = cli_query(cv, MSG_seal_params, &(struct msg_seal_params){plan.params}, &body, &sealed);
     plan.params = sealed.params;
     r = r ?: rec_backup_plan_encode(&plan, &value);
     return r

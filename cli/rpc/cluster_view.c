@@ -75,7 +75,7 @@ static void understand(struct cluster_view *m)
             m->given_up = &m->list[i];
 }
 
-static void ask_once(struct cluster_view *v, uint32_t timeout_ms)
+static void query_once(struct cluster_view *v, uint32_t timeout_ms)
 {
     const struct msg_cluster_status message = {.paths = true, .uid = geteuid()};
     struct question questions[MASTERS_MAX];
@@ -86,7 +86,7 @@ static void ask_once(struct cluster_view *v, uint32_t timeout_ms)
                                          .desc = msg_cluster_status_desc(),
                                          .message = &message,
                                          .deadline_ns = clock_ns() + timeout_ms * NS_PER_MS};
-        question_start(v->asker, &questions[i]);
+        question_start(v->query_client, &questions[i]);
     }
     for (uint32_t i = 0; i < v->count; i++) {
         struct question *q = &questions[i];
@@ -115,7 +115,7 @@ uint32_t cluster_view_add(struct cluster_view *v, const char *address)
 int cluster_view_open(struct cli *cli, struct cluster_view *v)
 {
     const struct config *config;
-    if (v->asker)
+    if (v->query_client)
         return CLI_OK;
     if (cli_config(cli, &config) < 0)
         return CLI_USAGE;
@@ -123,7 +123,7 @@ int cluster_view_open(struct cli *cli, struct cluster_view *v)
     for (uint32_t i = 0; i < o->masters.n && v->known < MASTERS_MAX; i++)
         v->list[cluster_view_add(v, o->masters.items[i])].configured = true;
     v->count = v->known;
-    int r = asker_new(&v->asker);
+    int r = query_client_new(&v->query_client);
     return r < 0 ? cli_fail(cli, r, NULL, "ask the masters") : CLI_OK;
 }
 
@@ -131,7 +131,7 @@ int cluster_view_glance(struct cli *cli, struct cluster_view *v)
 {
     int status = cluster_view_open(cli, v);
     if (status == CLI_OK)
-        ask_once(v, GLANCE_MS);
+        query_once(v, GLANCE_MS);
     return status;
 }
 
@@ -160,7 +160,7 @@ int cluster_view_look(struct cli *cli, uint32_t patience_ms, struct cluster_view
     uint32_t timeout_ms = cli_timeout_ms(cli, patience_ms);
     uint64_t end = clock_ns() + timeout_ms * NS_PER_MS, absent_ns = clock_ns() + MASTERS_ABSENT_MS * NS_PER_MS;
     for (;;) {
-        ask_once(v, min(timeout_ms, (uint32_t)ONE_MS));
+        query_once(v, min(timeout_ms, (uint32_t)ONE_MS));
         if (all_refuse(v))
             return cli_fail(cli, v->list[0].error, NULL, "connect to %s", v->list[0].address);
         bool stopped = cluster_view_absent(v) && (is_here(v) || clock_ns() >= absent_ns);
@@ -175,7 +175,7 @@ void cluster_view_widen(struct cli *cli, struct cluster_view *v)
     if (v->count == v->known)
         return;
     v->count = v->known;
-    ask_once(v, min(cli_timeout_ms(cli, ONE_MS), (uint32_t)ONE_MS));
+    query_once(v, min(cli_timeout_ms(cli, ONE_MS), (uint32_t)ONE_MS));
 }
 
 bool cluster_view_serves(const struct cluster_view *v)
@@ -184,7 +184,7 @@ bool cluster_view_serves(const struct cluster_view *v)
     return v->leader && master_self(v->leader, &self) && (text_equal(self.state, TEXT("leading")) || self.detail.n);
 }
 
-int cluster_view_ask(struct cluster_view *v, uint16_t type, const void *message, struct buf *body)
+int cluster_view_query(struct cluster_view *v, uint16_t type, const void *message, struct buf *body)
 {
     if (!v->leader)
         return -CV_NOT_LEADER;
@@ -193,7 +193,7 @@ int cluster_view_ask(struct cluster_view *v, uint16_t type, const void *message,
                          .desc = message_desc(type),
                          .message = message,
                          .deadline_ns = clock_ns() + NS_PER_S};
-    question_start(v->asker, &q);
+    question_start(v->query_client, &q);
     question_wait(&q);
     buf_fini(body);
     *body = q.body;
@@ -212,6 +212,6 @@ void cluster_view_fini(struct cluster_view *v)
 {
     for (uint32_t i = 0; i < v->count; i++)
         buf_fini(&v->list[i].body);
-    asker_free(v->asker);
+    query_client_free(v->query_client);
     *v = (struct cluster_view){.count = 0};
 }

@@ -9,7 +9,7 @@
 #pragma once
 
 #include "cli/cli.h"
-#include "cli/rpc/asker.h"
+#include "cli/rpc/query_client.h"
 #include "cli/rpc/cluster_voters.h"
 #include "wire/message.h"
 
@@ -43,8 +43,8 @@ struct cluster_view {
     const struct master_says *leader; /* NULL: nobody says that it leads */
     /* Leads, too, in an incarnation of the cluster that was given up for the leader's; NULL: nobody does. */
     const struct master_says *given_up;
-    struct raft_view voters; /* as of the last cluster_view_look_voters() */
-    struct asker *asker;     /* NULL: nobody was asked yet */
+    struct raft_view voters;           /* as of the last cluster_view_look_voters() */
+    struct query_client *query_client; /* NULL: nobody was asked yet */
 };
 
 /* Take the masters from the configuration, unless that is done. Returns CLI_OK, or reports what is wrong. */
@@ -67,7 +67,7 @@ bool cluster_view_serves(const struct cluster_view *v);
 
 /* Ask the leader something that needs no session, for a second at most. *body gets the response. Errors: -CV_NOT_LEADER nobody leads;
  * those of the message. */
-int cluster_view_ask(struct cluster_view *v, uint16_t type, const void *message, struct buf *body);
+int cluster_view_query(struct cluster_view *v, uint16_t type, const void *message, struct buf *body);
 
 /* Whether one of them belongs to an earlier incarnation of the cluster. */
 bool cluster_view_any_left(const struct cluster_view *v);
@@ -88,8 +88,8 @@ int cluster_view_fail_voters(struct cli *cli, const struct cluster_view *v, int 
 
 /* Ask the journal beside one master. *ret_text: JSON, or the reason in words (zero-terminated). Errors: the journal's
  * (-CV_NOT_LEADER, ...), or why the master could not be asked. */
-int cluster_view_ask_journal(struct cluster_view *v, uint32_t master, const struct msg_raft_admin *m,
-                             uint64_t deadline_ns, struct buf *ret_text);
+int cluster_view_query_journal(struct cluster_view *v, uint32_t master, const struct msg_raft_admin *m,
+                               uint64_t deadline_ns, struct buf *ret_text);
 
 /* Whose journal is beside the master that serves clients at an address: the node. Errors: why nobody says. */
 int cluster_view_who_serves(struct cluster_view *v, const char *address, uint64_t deadline_ns, uint64_t *ret_node);

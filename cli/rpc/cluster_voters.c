@@ -64,11 +64,11 @@ static int take_response(struct cluster_view *v, uint32_t master, struct questio
     return r;
 }
 
-int cluster_view_ask_journal(struct cluster_view *v, uint32_t master, const struct msg_raft_admin *m,
-                             uint64_t deadline_ns, struct buf *ret_text)
+int cluster_view_query_journal(struct cluster_view *v, uint32_t master, const struct msg_raft_admin *m,
+                               uint64_t deadline_ns, struct buf *ret_text)
 {
     struct question q = question_of(v, master, m, deadline_ns);
-    question_start(v->asker, &q);
+    question_start(v->query_client, &q);
     question_wait(&q);
     return take_response(v, master, &q, ret_text);
 }
@@ -80,7 +80,7 @@ int cluster_view_who_serves(struct cluster_view *v, const char *address, uint64_
     uint32_t i = cluster_view_add(v, address);
     if (i == MASTERS_MAX)
         return -ENOSPC;
-    int r = cluster_view_ask_journal(v, i, &m, min(deadline_ns, clock_ns() + ONE_MS * NS_PER_MS), &text);
+    int r = cluster_view_query_journal(v, i, &m, min(deadline_ns, clock_ns() + ONE_MS * NS_PER_MS), &text);
     *ret_node = v->list[i].journal.node;
     return r;
 }
@@ -275,7 +275,7 @@ static bool is_leader(const json_t *status)
 
 /* Ask masters from..to at the same time. What the leader says is enough: who has not answered soon after it is not waited for
  * (a process that is stopped keeps its connections, and says nothing). */
-static uint32_t ask_some(struct cluster_view *v, uint32_t from, uint32_t to, uint64_t deadline_ns, json_t **said)
+static uint32_t query_some(struct cluster_view *v, uint32_t from, uint32_t to, uint64_t deadline_ns, json_t **said)
 {
     struct question questions[MASTERS_MAX];
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("status")};
@@ -285,7 +285,7 @@ static uint32_t ask_some(struct cluster_view *v, uint32_t from, uint32_t to, uin
     uint64_t leave_ns = v->voters.leader ? clock_ns() + GRACE_MS * NS_PER_MS : UINT64_MAX;
     for (uint32_t i = from; i < to; i++) {
         questions[i] = question_of(v, i, &m, deadline_ns);
-        question_start(v->asker, &questions[i]);
+        question_start(v->query_client, &questions[i]);
     }
     for (bool cancelled = false; left; usleep(left ? LOOK_US : 0)) {
         if (!cancelled && clock_ns() > leave_ns) {
@@ -313,16 +313,16 @@ static uint32_t ask_some(struct cluster_view *v, uint32_t from, uint32_t to, uin
 int cluster_view_look_voters(struct cluster_view *v, uint64_t deadline_ns)
 {
     json_t *said[MASTERS_MAX] = {NULL};
-    uint32_t asked = v->known;
+    uint32_t requested = v->known;
     v->voters.looked_ns = clock_ns();
     v->voters.leader = 0;
-    v->voters.responses = ask_some(v, 0, asked, deadline_ns, said);
-    take_all(&v->voters, said, asked);
+    v->voters.responses = query_some(v, 0, requested, deadline_ns, said);
+    take_all(&v->voters, said, requested);
     for (uint32_t i = 0; i < v->voters.count && v->voters.responses; i++)
         if (!v->voters.members[i].responded && v->voters.count > 1 && *v->voters.members[i].client_address)
             (void)cluster_view_add(v, v->voters.members[i].client_address);
-    if (v->voters.responses && v->known > asked) {
-        v->voters.responses += ask_some(v, asked, v->known, deadline_ns, said);
+    if (v->voters.responses && v->known > requested) {
+        v->voters.responses += query_some(v, requested, v->known, deadline_ns, said);
         take_all(&v->voters, said, v->known);
     }
     int error = v->list[0].journal.error;

@@ -15,7 +15,7 @@
 #include "cli/release.h"
 #include "cli/rpc/cluster_view.h"
 #include "client/client_options.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/cluster_map.h"
 #include "client/urls/url_route.h"
 #include "conf/common_options.h"
@@ -271,7 +271,7 @@ int cli_attachment_list(struct curvine *cv, struct buf *body, struct msg_attachm
 {
     struct msg_attachment_list m = {.head = cli_head()};
     m.head.flags |= OP_KNOWS_FROZEN;
-    int r = client_ask(cv, MSG_attachment_list, msg_attachment_list_desc(), &m, 0, body);
+    int r = client_query(cv, MSG_attachment_list, msg_attachment_list_desc(), &m, 0, body);
     return r < 0 ? r : msg_attachment_list_response_decode(body->p, body->n, ret);
 }
 
@@ -284,10 +284,10 @@ int cli_worker_space(struct cli *cli, struct curvine *cv, struct cluster_map *re
     return cluster_map_settle(cv, ret);
 }
 
-int cli_ask(struct curvine *cv, uint16_t type, const void *message, struct buf *body, void *ret_response)
+int cli_query(struct curvine *cv, uint16_t type, const void *message, struct buf *body, void *ret_response)
 {
     body->n = 0;
-    int r = client_ask(cv, type, message_desc(type), message, 0, body);
+    int r = client_query(cv, type, message_desc(type), message, 0, body);
     return r < 0 || !ret_response ? r : wire_decode(message_desc(type | 0x8000), body->p, body->n, ret_response);
 }
 
@@ -295,7 +295,7 @@ int cli_path_of(struct curvine *cv, uint64_t inode, char *out, size_t size)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_path_of_response a = {0};
-    int r = cli_ask(cv, MSG_path_of, &(struct msg_path_of){cli_head(), inode}, &body, &a);
+    int r = cli_query(cv, MSG_path_of, &(struct msg_path_of){cli_head(), inode}, &body, &a);
     if (r == 0)
         snprintf(out, size, ":" TEXT_FMT, TEXT_ARG(a.path));
     return r;

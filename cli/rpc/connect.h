@@ -37,22 +37,22 @@ int cli_connect_paths(struct cli *cli, char **argv, char ***ret_paths, struct cu
 /* Report a failed operation on a path. Returns the status. */
 int cli_fail_path(struct cli *cli, int r, const char *what, const char *path);
 
-/* Who asks, for messages of client_ask() that go by permissions: this process's effective ids. */
+/* Who asks, for messages of client_query() that go by permissions: this process's effective ids. */
 struct rec_op_head cli_head(void);
 
 /* For calls that wait for a store. With this head, their deadline counts from its last progress. */
 #define CLI_STORE_MS 30000
 struct rec_op_head cli_patient_head(void);
 
-/* Send a message to the leader, and decode its response, which borrows from *body. Errors: of client_ask(). */
-int cli_ask(struct curvine *cv, uint16_t type, const void *message, struct buf *body, void *ret_response);
+/* Send a message to the leader, and decode its response, which borrows from *body. Errors: of client_query(). */
+int cli_query(struct curvine *cv, uint16_t type, const void *message, struct buf *body, void *ret_response);
 
 /* For administrators: ":/path" of an inode. Errors: of MSG path_of. */
 int cli_path_of(struct curvine *cv, uint64_t inode, char *out, size_t size);
 
-/* What is attached; the list borrows from *body. Errors: of client_ask(). */
+/* What is attached; the list borrows from *body. Errors: of client_query(). */
 int cli_attachment_list(struct curvine *cv, struct buf *body, struct msg_attachment_list_response *ret);
 
-/* The workers, for commands that go by their space: after a change of leader it waits for them, and says so. Errors: of client_ask(). */
+/* The workers, for commands that go by their space: after a change of leader it waits for them, and says so. Errors: of client_query(). */
 struct cluster_map;
 int cli_worker_space(struct cli *cli, struct curvine *cv, struct cluster_map *ret);

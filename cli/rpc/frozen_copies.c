@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "cli/progress/interrupt.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/tree/client_listing.h"
 #include "wire/data_flags.h"
 #include "wire/freeze.h"
@@ -35,7 +35,7 @@ static void compare(struct curvine *cv, struct frozen_directory *d)
     const struct msg_compare m = {.head = cli_head(), .inode = d->inode};
     uint64_t named = 0;
     d->is_compared = true;
-    if (client_ask(cv, MSG_compare, msg_compare_desc(), &m, COMPARE_MS, &d->body) < 0 ||
+    if (client_query(cv, MSG_compare, msg_compare_desc(), &m, COMPARE_MS, &d->body) < 0 ||
         msg_compare_response_decode(d->body.p, d->body.n, &d->response) < 0)
         return;
     rec_for_each (store_change, change, &d->response.changes)
@@ -61,7 +61,7 @@ bool frozen_is_safe_on(const struct rec_worker *w)
     return w->up && !w->draining && !w->avoid;
 }
 
-static int ask_worker(struct frozen_search *s, struct frozen_directory *d, const struct rec_worker *w)
+static int query_worker(struct frozen_search *s, struct frozen_directory *d, const struct rec_worker *w)
 {
     uint8_t inodes[PRESENCE_MAX][sizeof(uint64_t)];
     struct buf body cleanup(buf_fini) = {0};
@@ -69,7 +69,7 @@ static int ask_worker(struct frozen_search *s, struct frozen_directory *d, const
     for (unsigned i = 0; i < d->count; i++)
         put_le64(inodes[i], d->files[i].inode);
     const struct msg_presence m = {{(const char *)inodes, d->count * (uint32_t)sizeof(*inodes)}};
-    int r = client_ask_worker(s->cv, w->worker, MSG_presence, msg_presence_desc(), &m, NULL, 0, 0, &body);
+    int r = client_query_worker(s->cv, w->worker, MSG_presence, msg_presence_desc(), &m, NULL, 0, 0, &body);
     r = r ?: msg_presence_response_decode(body.p, body.n, &response);
     if (r < 0 || response.inodes.count != d->count)
         return r ?: -CV_BAD_MESSAGE;
@@ -89,7 +89,7 @@ static int hand_over(struct frozen_search *s, struct frozen_directory *d, int r)
 {
     unsigned held = 0;
     for (unsigned w = 0; r == 0 && d->count && w < s->map->count; w++)
-        r = s->map->workers[w].up ? ask_worker(s, d, &s->map->workers[w]) : 0;
+        r = s->map->workers[w].up ? query_worker(s, d, &s->map->workers[w]) : 0;
     for (unsigned i = 0; i < d->count; i++)
         if (d->files[i].bytes)
             d->files[held++] = d->files[i];

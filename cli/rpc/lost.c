@@ -6,14 +6,14 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "cli/rpc/connect.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 bool cli_is_saved(struct curvine *cv, uint64_t inode)
 {
-    const struct msg_object ask = {.head = cli_head(), .inode = inode};
+    const struct msg_object request = {.head = cli_head(), .inode = inode};
     struct buf body cleanup(buf_fini) = {0};
     struct msg_object_response a;
-    return client_ask(cv, MSG_object, msg_object_desc(), &ask, 0, &body) == 0 &&
+    return client_query(cv, MSG_object, msg_object_desc(), &request, 0, &body) == 0 &&
            msg_object_response_decode(body.p, body.n, &a) == 0 && a.saved;
 }
 

@@ -3,14 +3,14 @@
 
 #include <inttypes.h>
 
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/replica.h"
 
 int cli_repair_status(struct curvine *cv, struct text inodes, struct buf *body, struct msg_repair_status_response *ret)
 {
     const struct msg_repair_status m = {.head = cli_head(), .inodes = inodes};
     body->n = 0;
-    int r = client_ask(cv, MSG_repair_status, msg_repair_status_desc(), &m, 0, body);
+    int r = client_query(cv, MSG_repair_status, msg_repair_status_desc(), &m, 0, body);
     return r < 0 ? r : msg_repair_status_response_decode(body->p, body->n, ret);
 }
 
@@ -58,7 +58,7 @@ void cli_say_short_of(struct cli *cli, struct curvine *cv, uint64_t inode)
     while (page.inode) {
         const struct msg_repair_scan m = {cli_head(), inode, page.index, .one_file = 1};
         body.n = 0;
-        if (client_ask(cv, MSG_repair_scan, msg_repair_scan_desc(), &m, 0, &body) < 0 ||
+        if (client_query(cv, MSG_repair_scan, msg_repair_scan_desc(), &m, 0, &body) < 0 ||
             msg_repair_scan_response_decode(body.p, body.n, &page) < 0)
             return;
         rec_for_each (repair_row, row, &page.rows)

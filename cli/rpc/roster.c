@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define AGAIN_US   100000
 #define UNHEARD_MS (3 * CHECK_IN_MS)
@@ -25,10 +25,10 @@ static int compare(const void *a, const void *b)
     return order ? order : text_compare(p->name, q->name);
 }
 
-static int ask_page(struct roster *r, struct curvine *cv, uint32_t skip, struct msg_roster_response *a)
+static int request_page(struct roster *r, struct curvine *cv, uint32_t skip, struct msg_roster_response *a)
 {
     r->page.n = 0;
-    int e = client_ask(cv, MSG_roster, msg_roster_desc(), &(struct msg_roster){.skip = skip}, 0, &r->page);
+    int e = client_query(cv, MSG_roster, msg_roster_desc(), &(struct msg_roster){.skip = skip}, 0, &r->page);
     if (e == 0)
         e = msg_roster_response_decode(r->page.p, r->page.n, a);
     return e < 0 ? e : buf_append(&r->texts, a->processes.p, a->processes.bytes);
@@ -41,7 +41,7 @@ int roster_look(struct roster *r, struct curvine *cv)
     uint32_t count = 0;
     roster_fini(r);
     do {
-        int e = ask_page(r, cv, count, &a);
+        int e = request_page(r, cv, count, &a);
         if (e < 0)
             return e;
         count += a.processes.count;

@@ -18,7 +18,7 @@ struct roster {
 
 void roster_fini(struct roster *r);
 
-/* Errors: -CV_UNKNOWN_MESSAGE the leader is of an earlier release; those of client_ask(). */
+/* Errors: -CV_UNKNOWN_MESSAGE the leader is of an earlier release; those of client_query(). */
 int roster_look(struct roster *r, struct curvine *cv);
 
 /* Look until awaited() (may be NULL) is false for every process that is present, or until deadline_ns. Those that have

@@ -16,7 +16,7 @@ void cli_say_unsaved(struct cli *cli, const char *path, const char *advice)
     char size[24];
     bool any = false;
     (void)cluster_view_glance(cli, &view);
-    int r = cluster_view_ask(&view, MSG_writeback_status, &(struct msg_writeback_status){cli_head()}, &body);
+    int r = cluster_view_query(&view, MSG_writeback_status, &(struct msg_writeback_status){cli_head()}, &body);
     if (r == 0)
         r = msg_writeback_status_response_decode(body.p, body.n, &a);
     if (r < 0 && r != -CV_UNKNOWN_MESSAGE) /* a leader of version 0.1 writes nothing back */

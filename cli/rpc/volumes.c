@@ -3,13 +3,14 @@
 
 #include "attachment/tier.h"
 #include "base/error.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
-int volumes_ask(struct curvine *cv, const struct rec_worker *w, struct buf *body, struct msg_volume_list_response *ret)
+int volumes_query(struct curvine *cv, const struct rec_worker *w, struct buf *body,
+                  struct msg_volume_list_response *ret)
 {
     body->n = 0;
-    int r = w->up ? client_ask_worker(cv, w->worker, MSG_volume_list, msg_volume_list_desc(),
-                                      &(struct msg_volume_list){w->worker}, NULL, 0, 0, body)
+    int r = w->up ? client_query_worker(cv, w->worker, MSG_volume_list, msg_volume_list_desc(),
+                                        &(struct msg_volume_list){w->worker}, NULL, 0, 0, body)
                   : -CV_UNREACHABLE;
     return r ?: msg_volume_list_response_decode(body->p, body->n, ret);
 }
@@ -21,7 +22,7 @@ unsigned volumes_tiers(struct curvine *cv, const struct cluster_map *map, unsign
     *ret_all = true;
     for (unsigned i = 0; i < map->count && !(tiers & enough); i++) {
         struct msg_volume_list_response a = {0};
-        *ret_all &= volumes_ask(cv, &map->workers[i], &body, &a) == 0 || !map->workers[i].up;
+        *ret_all &= volumes_query(cv, &map->workers[i], &body, &a) == 0 || !map->workers[i].up;
         rec_for_each (volume, v, &a.volumes)
             tiers |= v.tier < TIERS && text_equal(v.state, TEXT(VOLUME_STATE_SERVING)) ? 1u << v.tier : 0;
     }
@@ -60,7 +61,7 @@ int volumes_show(struct cli *cli, struct curvine *cv, const struct cluster_map *
     bool degraded = false;
     for (const struct rec_worker *w = map->workers; w < map->workers + map->count; w++) {
         struct msg_volume_list_response a = {0};
-        int r = volumes_ask(cv, w, &body, &a);
+        int r = volumes_query(cv, w, &body, &a);
         const char *why = r == -CV_UNKNOWN_MESSAGE ? "an earlier release, with one directory"
                           : !w->up                 ? "the worker is down"
                                                    : cv_error_text(r);

@@ -5,8 +5,9 @@
 #include "cli/rpc/connect.h"
 #include "client/rpc/cluster_map.h"
 
-/* The response borrows from *body. Errors: -CV_UNREACHABLE the worker is down; of client_ask_worker(). */
-int volumes_ask(struct curvine *cv, const struct rec_worker *w, struct buf *body, struct msg_volume_list_response *ret);
+/* The response borrows from *body. Errors: -CV_UNREACHABLE the worker is down; of client_query_worker(). */
+int volumes_query(struct curvine *cv, const struct rec_worker *w, struct buf *body,
+                  struct msg_volume_list_response *ret);
 
 /* cv fs df --volumes. Returns the exit status. */
 int volumes_show(struct cli *cli, struct curvine *cv, const struct cluster_map *map);

@@ -32,7 +32,7 @@ static int look(struct scrub *s)
 
 static bool is_busy(const struct scrub *s, const struct rec_scrub_worker *w)
 {
-    return w->up && (w->state.running || w->state.asked_ns < s->status.scrub.asked_ns);
+    return w->up && (w->state.running || w->state.requested_ns < s->status.scrub.requested_ns);
 }
 
 static bool any_is_busy(const struct scrub *s)
@@ -91,9 +91,9 @@ static int print(const struct scrub *s)
 static int give_order(struct scrub *s, bool paused)
 {
     struct buf value cleanup(buf_fini) = {0};
-    struct rec_scrub_order order = {s->status.scrub.asked_ns, paused};
+    struct rec_scrub_order order = {s->status.scrub.requested_ns, paused};
     if (!paused && !(s->status.scrub.paused && any_is_busy(s)))
-        order.asked_ns = max(clock_wall_ns(), order.asked_ns + 1);
+        order.requested_ns = max(clock_wall_ns(), order.requested_ns + 1);
     int r = rec_scrub_order_encode(&order, &value);
     if (r == 0)
         r = cli_record_put(s->cv,

@@ -93,12 +93,12 @@ static int get_by_tls(int fd, const char *address)
     struct auth_tls tls cleanup(auth_tls_fini) = {0};
     char piece[16384];
     SSL *s = auth_tls_session(&tls, "");
-    bool asked = s && SSL_set_fd(s, fd) == 1 && SSL_write(s, GET_METRICS, (int)strlen(GET_METRICS)) > 0;
+    bool sent = s && SSL_set_fd(s, fd) == 1 && SSL_write(s, GET_METRICS, (int)strlen(GET_METRICS)) > 0;
     int n;
-    for (size_t sum = 0; asked && sum < 2ul * SUPPORT_PART_BYTES && (n = SSL_read(s, piece, sizeof(piece))) > 0;)
+    for (size_t sum = 0; sent && sum < 2ul * SUPPORT_PART_BYTES && (n = SSL_read(s, piece, sizeof(piece))) > 0;)
         sum += fwrite(piece, 1, (size_t)n, stdout);
     SSL_free(s);
-    return asked ? CLI_OK : complain(address, -CV_TLS_FAILED);
+    return sent ? CLI_OK : complain(address, -CV_TLS_FAILED);
 }
 
 static int from_metrics(struct cli *cli, char *section)

@@ -15,7 +15,7 @@
 #include "base/thread_pool.h"
 #include "cli/progress/interrupt.h"
 #include "cli/rpc/connect.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/tree/tree_walk.h"
 #include "wire/meta_flags.h"
 
@@ -90,7 +90,7 @@ static int compare(struct refresh *s, const struct task *t, struct buf *body, st
     const struct msg_compare m = {.head = cli_patient_head(),
                                   .inode = t->inode,
                                   .flags = (s->take ? COMPARE_TAKE : 0u) | (t->argument ? 0u : COMPARE_KNOWN)};
-    int r = client_ask(s->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(s->cli, CLI_STORE_MS), body);
+    int r = client_query(s->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(s->cli, CLI_STORE_MS), body);
     return r < 0 ? r : msg_compare_response_decode(body->p, body->n, ret);
 }
 
@@ -168,7 +168,7 @@ static int refresh_all(struct refresh *s, char **arguments)
         if (status != CLI_OK)
             return status;
     }
-    client_ask_nobody(s->cv);
+    client_disable_store_queries(s->cv);
     int r = thread_pool_init(&s->pool, "compare", COMPARE_THREADS, 0);
     if (r < 0)
         return cli_fail(s->cli, r, NULL, "start threads");

@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 #include "cli/sync/sync.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 /* The strays of one attachment: rec_listed_object. A directory follows its segments. */
 struct strays {
@@ -36,13 +36,13 @@ static bool is_directory(const struct rec_listed_object *o)
 }
 
 /* m may borrow from the earlier answer in body. */
-static int ask(struct clean *c, const struct msg_writeback_strays *m, struct buf *body,
-               struct msg_writeback_strays_response *ret)
+static int send_command(struct clean *c, const struct msg_writeback_strays *m, struct buf *body,
+                        struct msg_writeback_strays_response *ret)
 {
     struct buf earlier = *body;
     *body = (struct buf){0};
     const uint32_t timeout_ms = cli_timeout_ms(c->view.cli, CLI_STORE_MS);
-    int r = client_ask(c->view.cv, MSG_writeback_strays, msg_writeback_strays_desc(), m, timeout_ms, body);
+    int r = client_query(c->view.cv, MSG_writeback_strays, msg_writeback_strays_desc(), m, timeout_ms, body);
     buf_fini(&earlier);
     return r ?: msg_writeback_strays_response_decode(body->p, body->n, ret);
 }
@@ -53,7 +53,7 @@ static int find(struct clean *c, struct strays *s, struct text directory)
     struct msg_writeback_strays_response page = {0};
     do {
         const struct msg_writeback_strays m = {cli_head(), s->attachment.attachment, STRAYS_LIST, directory, page.next};
-        int r = ask(c, &m, &body, &page);
+        int r = send_command(c, &m, &body, &page);
         if (r < 0)
             return r;
         rec_for_each (listed_object, o, &page.strays) {
@@ -98,7 +98,7 @@ static int delete_keys(struct clean *c, const struct strays *s, bool directories
             continue;
         const struct msg_writeback_strays m = {cli_head(), s->attachment.attachment, STRAYS_DELETE,
                                                .keys = wire_list_of(&batch, count)};
-        int r = ask(c, &m, &body, &a);
+        int r = send_command(c, &m, &body, &a);
         if (r < 0)
             return r;
         c->deleted += a.strays.count;

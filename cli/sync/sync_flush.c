@@ -150,7 +150,7 @@ static int wait_for_all(struct flush *f)
 }
 
 /* An older master refuses a flush, and a key for reading may not ask for one. Then it only takes longer. */
-static void ask_for_flush(struct sync_view *v, const struct rec_writeback_attachment *m)
+static void request_flush(struct sync_view *v, const struct rec_writeback_attachment *m)
 {
     if (sync_view_is_whole(v, m) || sync_control(v, m->attachment, WRITEBACK_FLUSH_PART, 0) == -EINVAL)
         (void)sync_control(v, m->attachment, WRITEBACK_FLUSH, 0);
@@ -166,7 +166,7 @@ int sync_flush(struct cli *cli, const char *argument, unsigned flags)
     v.calls_in = false;
     rec_for_each (writeback_attachment, m, &v.attachments)
         if (m.pending && !m.paused)
-            ask_for_flush(&v, &m);
+            request_flush(&v, &m);
     r = sync_view_renew(&v); /* the ledger's state is not newer than this */
     if (r < 0)
         return cli_fail(cli, r, NULL, "ask what is unsaved");

@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "cli/rpc/paths.h"
 #include "cli/sync/sync.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define CAUSES_MAX 16u /* in one chain of waits */
 
@@ -21,8 +21,8 @@ int sync_view_renew(struct sync_view *v)
     struct buf body cleanup(buf_fini) = {0};
     struct msg_writeback_status_response a = {0};
     uint32_t count = 0;
-    int r = client_ask(v->cv, MSG_writeback_status, msg_writeback_status_desc(),
-                       &(struct msg_writeback_status){cli_head(), v->calls_in}, 0, &body);
+    int r = client_query(v->cv, MSG_writeback_status, msg_writeback_status_desc(),
+                         &(struct msg_writeback_status){cli_head(), v->calls_in}, 0, &body);
     if (r == 0)
         r = msg_writeback_status_response_decode(body.p, body.n, &a);
     v->list.n = 0;
@@ -99,11 +99,11 @@ static int each_of_page(const char *top, const struct rec_writeback_attachment *
     return 0;
 }
 
-static int list_page(struct sync_view *v, const struct msg_writeback_list *ask, struct buf *body,
+static int list_page(struct sync_view *v, const struct msg_writeback_list *request, struct buf *body,
                      struct msg_writeback_list_response *ret)
 {
     body->n = 0;
-    return client_ask(v->cv, MSG_writeback_list, msg_writeback_list_desc(), ask, 0, body)
+    return client_query(v->cv, MSG_writeback_list, msg_writeback_list_desc(), request, 0, body)
                ?: msg_writeback_list_response_decode(body->p, body->n, ret);
 }
 
@@ -114,8 +114,8 @@ int sync_view_each_of(struct sync_view *v, const struct rec_writeback_attachment
     struct msg_writeback_list_response page = {.next = 1};
     int r = 0;
     while (r == 0 && page.next) {
-        const struct msg_writeback_list ask = {cli_head(), m->attachment, page.next, v->reasons, kept};
-        r = list_page(v, &ask, &body, &page) ?: each_of_page(v->path, m, &page.entries, each, arg);
+        const struct msg_writeback_list request = {cli_head(), m->attachment, page.next, v->reasons, kept};
+        r = list_page(v, &request, &body, &page) ?: each_of_page(v->path, m, &page.entries, each, arg);
     }
     return r;
 }
@@ -153,11 +153,11 @@ int sync_view_cause(struct sync_view *v, const struct sync_object *o,
     struct cause c = {.next = o->entry.awaited, .each = each, .arg = arg};
     int r = c.next ? 0 : each(arg, o);
     for (unsigned n = 0; r == 0 && c.next && n < CAUSES_MAX; n++) {
-        const struct msg_writeback_list ask = {cli_head(), o->attachment->attachment, c.next, true};
+        const struct msg_writeback_list request = {cli_head(), o->attachment->attachment, c.next, true};
         struct msg_writeback_list_response page;
         c.inode = c.next;
         c.next = 0;
-        r = list_page(v, &ask, &body, &page) ?: each_of_page("", o->attachment, &page.entries, follow, &c);
+        r = list_page(v, &request, &body, &page) ?: each_of_page("", o->attachment, &page.entries, follow, &c);
     }
     return r;
 }
@@ -171,7 +171,7 @@ int sync_control(struct sync_view *v, uint32_t attachment, enum writeback_comman
 {
     struct buf none cleanup(buf_fini) = {0};
     const struct msg_writeback_control m = {cli_head(), attachment, (uint8_t)command, inode};
-    return client_ask(v->cv, MSG_writeback_control, msg_writeback_control_desc(), &m, 0, &none);
+    return client_query(v->cv, MSG_writeback_control, msg_writeback_control_desc(), &m, 0, &none);
 }
 
 const char *sync_hint(uint32_t error)

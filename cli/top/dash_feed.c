@@ -18,7 +18,7 @@ struct dash_feed {
     struct rpc_leader *leader;
     struct loop_timer tick;
     struct rpc_call call;
-    uint64_t asked_ms;
+    uint64_t requested_ms;
     bool running, stopping;
     _Atomic uint32_t interval_ms; /* any thread */
     int fd;
@@ -62,10 +62,10 @@ static void on_tick(struct loop_timer *timer)
     if (!leader) {
         publish(f, -CV_UNREACHABLE, NULL);
     } else if (!rpc_call_busy(&f->call)) {
-        f->asked_ms = clock_ms();
+        f->requested_ms = clock_ms();
         f->call.done = on_response;
         rpc_client_call(leader, &f->call, MSG_top, msg_top_desc(), &m, clock_ns() + RESPONSE_MS * NS_PER_MS);
-    } else if (clock_ms() - f->asked_ms >= LATE_MS) {
+    } else if (clock_ms() - f->requested_ms >= LATE_MS) {
         publish(f, -CV_DEADLINE, NULL);
     }
 }
@@ -74,7 +74,7 @@ static void on_tick(struct loop_timer *timer)
 static void on_found(struct rpc_client *c, void *user)
 {
     struct dash_feed *f = user;
-    loop_timer_start(f->loop, &f->tick, (f->asked_ms + f->interval_ms) * NS_PER_MS);
+    loop_timer_start(f->loop, &f->tick, (f->requested_ms + f->interval_ms) * NS_PER_MS);
 }
 
 static void on_lost(int error, void *user)

@@ -61,7 +61,7 @@ static void choose_action(struct dash *d, const struct dash_action *a, struct ro
         run_action(d);
 }
 
-static void ask_why(struct dash *d, struct row row)
+static void show_why(struct dash *d, struct row row)
 {
     const struct dash_action *a = dash_view_action(d->table->view, row, 0);
     if (a && strncmp(a->command, "why ", 4) == 0)
@@ -263,7 +263,7 @@ static bool table_key(struct dash *d, int key)
     case TERM_ENTER: dash_open_detail(d); break;
     case 'w':
         if (t->count)
-            ask_why(d, t->lines[t->cursor].row);
+            show_why(d, t->lines[t->cursor].row);
         break;
     case 'q': d->quit = true; break;
     default: return false;
@@ -281,7 +281,7 @@ static bool page_key(struct dash *d, int key)
     else if (has_row && key >= '1' && key <= '9')
         choose_action(d, dash_view_action(d->table->view, row, key - '1'), row);
     else if (has_row && key == 'w')
-        ask_why(d, row);
+        show_why(d, row);
     else
         return false;
     return true;

@@ -9,7 +9,7 @@
 #include "cli/progress/interrupt.h"
 #include "cli/progress/progress.h"
 #include "cli/trash/trash.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 #include "wire/writeback_flags.h"
 
@@ -58,7 +58,7 @@ static int purge_page(struct trash *t, uint32_t attachment, const struct trash_e
             put_le64(packed + m.removed.n, l->all[i].removed_ns);
             m.removed.n += sizeof(uint64_t);
         }
-    int r = m.removed.n ? client_ask(t->cv, MSG_trash_purge, msg_trash_purge_desc(), &m, 0, &body) : 0;
+    int r = m.removed.n ? client_query(t->cv, MSG_trash_purge, msg_trash_purge_desc(), &m, 0, &body) : 0;
     if (r == 0 && m.removed.n)
         r = msg_trash_purge_response_decode(body.p, body.n, &a);
     for (; r == 0 && *at < l->count && l->all[*at].removed_ns < a.next_ns; ++*at)
@@ -147,7 +147,7 @@ static int set_keep(struct trash *t, uint64_t keep_ms)
     if (!text_equal(attachment.path, text_of(t->path)))
         return cli_usage(t->cli, "this counts for a whole attachment: name :" TEXT_FMT, TEXT_ARG(attachment.path));
     const struct msg_trash_keep m = {t->head, attachment.attachment, keep_ms};
-    int r = client_ask(t->cv, MSG_trash_keep, msg_trash_keep_desc(), &m, 0, &body);
+    int r = client_query(t->cv, MSG_trash_keep, msg_trash_keep_desc(), &m, 0, &body);
     if (r == 0 && keep_ms && attachment.flags & ATTACHMENT_TRASH_IN_CACHE)
         cli_say(t->cli, "the store now keeps removed files as " WRITEBACK_STAGING
                         "*: programs that read its whole prefix may take those for data\n");
@@ -165,7 +165,7 @@ static int show_keep(struct trash *t)
         struct msg_trash_list_response a;
         if (!trash_concerns(t, &attachment))
             continue;
-        int r = client_ask(t->cv, MSG_trash_list, msg_trash_list_desc(), &m, 0, &body);
+        int r = client_query(t->cv, MSG_trash_list, msg_trash_list_desc(), &m, 0, &body);
         if (r == 0)
             r = msg_trash_list_response_decode(body.p, body.n, &a);
         if (r != 0)

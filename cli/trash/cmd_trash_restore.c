@@ -13,7 +13,7 @@
 #include "cli/progress/progress.h"
 #include "cli/rpc/paths.h"
 #include "cli/trash/trash.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define THREADS 32
 
@@ -90,7 +90,7 @@ static void task_run(struct thread_task *task)
     struct task *k cleanup(freep) = container_of(task, struct task, task);
     struct restore *x = k->restore;
     struct buf body cleanup(buf_fini) = {0};
-    int r = client_ask(x->t->cv, MSG_trash_restore, msg_trash_restore_desc(), &k->message, 0, &body);
+    int r = client_query(x->t->cv, MSG_trash_restore, msg_trash_restore_desc(), &k->message, 0, &body);
     bool directory = S_ISDIR(k->entry->mode);
     if (r == 0)
         progress_add(&x->progress, !directory, k->entry->size);

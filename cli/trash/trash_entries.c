@@ -10,7 +10,7 @@
 #include "base/link_table.h"
 #include "cli/rpc/paths.h"
 #include "cli/trash/trash.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define DEPTH_MAX 2048 /* renames while we look could lead in a circle */
 
@@ -60,7 +60,7 @@ static int read_directory(struct finder *f, uint64_t inode, uint64_t *ret_parent
     for (struct msg_readdir_response a = {0}; !a.end; body.n = 0) {
         const struct msg_readdir m = {
             .head = f->t->head, .inode = inode, .after = text_of(after), .max_entries = ret_parent != NULL};
-        int r = client_ask(f->t->cv, MSG_readdir, msg_readdir_desc(), &m, 0, &body);
+        int r = client_query(f->t->cv, MSG_readdir, msg_readdir_desc(), &m, 0, &body);
         if (r == 0)
             r = msg_readdir_response_decode(body.p, body.n, &a);
         if (ret_parent)
@@ -85,7 +85,7 @@ static int remember_way(struct finder *f)
     for (; *rest; rest += 1 + m.name.n, body.n = 0) {
         struct msg_lookup_response a;
         m.name = (struct text){rest + 1, (uint32_t)strcspn(rest + 1, "/")};
-        int r = client_ask(f->t->cv, MSG_lookup, msg_lookup_desc(), &m, 0, &body);
+        int r = client_query(f->t->cv, MSG_lookup, msg_lookup_desc(), &m, 0, &body);
         if (r < 0 || (r = msg_lookup_response_decode(body.p, body.n, &a)) < 0 || !S_ISDIR(a.attr.mode))
             return r == -ENOENT ? 0 : r;
         if ((r = remember(f, a.attr.inode, m.parent, m.name)) < 0)
@@ -161,7 +161,7 @@ int trash_entries_load(struct trash *t, const struct rec_attachment *attachment,
     int r = link_table_init(&f.directories);
     for (; r == 0 && m.from_ns; body.n = 0) {
         struct msg_trash_list_response a = {0};
-        r = client_ask(t->cv, MSG_trash_list, msg_trash_list_desc(), &m, 0, &body);
+        r = client_query(t->cv, MSG_trash_list, msg_trash_list_desc(), &m, 0, &body);
         if (r == 0)
             r = msg_trash_list_response_decode(body.p, body.n, &a);
         rec_for_each (trash_entry, e, &a.entries)

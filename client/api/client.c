@@ -27,7 +27,7 @@
 #include "client/content/client_content.h"
 #include "client/core/client_open_cache.h"
 #include "client/lock/client_locks.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/session/client_resume.h"
 
 #define DEFAULT_TIMEOUT_MS 30000
@@ -647,7 +647,7 @@ int client_can_resume(const struct curvine_options *options, const struct resume
     int r = open_handle(options, options->masters, &ring, &(struct client_resume){0}, state, &cv);
     if (r < 0)
         return r;
-    r = client_ask(cv, MSG_session_resume, msg_session_resume_desc(), &m, 0, &response);
+    r = client_query(cv, MSG_session_resume, msg_session_resume_desc(), &m, 0, &response);
     curvine_close(cv);
     return r == -ESRCH ? 0 : r;
 }

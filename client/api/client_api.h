@@ -6,7 +6,7 @@
  *      client_features.c   what options turn on                client_find.c    the addresses of the masters
  *      client_tree.c       whole trees                         client_hosts.c   the hosts of a range
  *      client_file_wait.c  calls on open files that wait       client_pread.c   reads of what is at hand
- *      client_path.c       calls by path that wait             client_ask_worker.c
+ *      client_path.c       calls by path that wait             client_query_worker.c
  *      client_wait.c       curvine_run()
  *      client_request.c    curvine_submit()                    client_queue.c   completion queues
  *      client_by_path.c    requests by path: client_steps.h    client_walk.c    ".", ".." and symlinks

@@ -12,7 +12,7 @@
 #include "client/api/client_steps.h"
 #include "client/api/client_ticket_row.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 
@@ -34,7 +34,7 @@ static bool restarts(struct path_call *p, int result)
     if (result != -ESTALE || inodes == p->stale_inodes)
         return false;
     p->stale_inodes = inodes;
-    p->asks = true;
+    p->bypasses_cache = true;
     restart(p);
     return true;
 }
@@ -55,7 +55,7 @@ static void on_done(struct path_call *p, int result)
         path_end_as_step(p, result);
 }
 
-static void ask(struct path_call *p, struct curvine_text name, struct curvine_text value)
+static void submit_step(struct path_call *p, struct curvine_text name, struct curvine_text value)
 {
     struct curvine_request step = {0};
     memcpy(&step, p->request, offsetof(struct curvine_request, handle));
@@ -78,12 +78,12 @@ static void stat_found(struct path_call *p, int result)
 
 static void inode_found(struct path_call *p, int result)
 {
-    result < 0 ? fail(p, result) : ask(p, p->name, p->value);
+    result < 0 ? fail(p, result) : submit_step(p, p->name, p->value);
 }
 
 static void parent_found(struct path_call *p, int result)
 {
-    result < 0 ? fail(p, result) : ask(p, p->last, p->request->op == CURVINE_RENAME ? p->last2 : p->value);
+    result < 0 ? fail(p, result) : submit_step(p, p->last, p->request->op == CURVINE_RENAME ? p->last2 : p->value);
 }
 
 static void start_stat(struct path_call *p)
@@ -141,7 +141,7 @@ static void end_or_look_again(struct path_call *p, int result)
 {
     if (result >= 0 || cv_error_errno(result) != ESTALE || ++p->looks == LOOKS_MAX)
         return path_end(p, result);
-    p->asks = true;
+    p->bypasses_cache = true;
     p->insists = false;
     open_existing(p);
 }

@@ -9,7 +9,7 @@
 #include "client/api/client_api.h"
 #include "client/content/client_content.h"
 #include "client/curvine_urls.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/cluster_map.h"
 #include "wire/listed_layout.h"
 #include "wire/meta_flags.h"
@@ -73,7 +73,7 @@ int curvine_hosts(struct curvine_file *file, uint64_t offset, uint64_t n,
     return range.passed ? 0 : r;
 }
 
-static int tell_pages(struct curvine *cv, struct msg_readdir *ask, struct text last,
+static int tell_pages(struct curvine *cv, struct msg_readdir *request, struct text last,
                       int (*file)(uint64_t inode, uint64_t size, void *arg), struct range *range)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -82,12 +82,12 @@ static int tell_pages(struct curvine *cv, struct msg_readdir *ask, struct text l
     do {
         struct buf before = body; /* ask->after lies in it */
         body = (struct buf){0};
-        int r = client_ask(cv, MSG_readdir, msg_readdir_desc(), ask, 0, &body);
+        int r = client_query(cv, MSG_readdir, msg_readdir_desc(), request, 0, &body);
         buf_fini(&before);
         if (r < 0 || (r = msg_readdir_response_decode(body.p, body.n, &page)) < 0)
             return r;
         rec_for_each (dir_entry, e, &page.entries) {
-            ask->after = e.name;
+            request->after = e.name;
             if (!e.tag.n || text_compare(e.name, last) > 0)
                 continue;
             if ((r = wire_decode(rec_layout_desc(), e.tag.p, e.tag.n, &layout)) < 0 ||
@@ -95,7 +95,7 @@ static int tell_pages(struct curvine *cv, struct msg_readdir *ask, struct text l
                 (r = cluster_layout_blocks(range->map, &e.attr, &layout, tell_block, range)) < 0)
                 return r;
         }
-    } while (!page.end && page.entries.count && text_compare(ask->after, last) < 0);
+    } while (!page.end && page.entries.count && text_compare(request->after, last) < 0);
     return 0;
 }
 
@@ -111,10 +111,10 @@ int curvine_list_hosts(struct curvine *cv, const struct curvine_caller *caller, 
     const struct client_thread before = client_thread;
     client_thread = (struct client_thread){.caller = caller, .head_flags = OP_KNOWN};
     int r = curvine_stat(cv, directory, CURVINE_FOLLOW, &attr) ?: cluster_map_get(cv, &map);
-    struct msg_readdir ask = {
+    struct msg_readdir request = {
         client_thread_head(), attr.inode, {after.p, after.n}, .flags = READDIR_ATTR | READDIR_LAYOUTS};
     if (r == 0)
-        r = tell_pages(cv, &ask, (struct text){last.p, last.n}, file, &range);
+        r = tell_pages(cv, &request, (struct text){last.p, last.n}, file, &range);
     client_thread = before;
     return r;
 }

@@ -4,14 +4,14 @@
 #include "auth/auth_ring.h"
 #include "base/error.h"
 #include "client/api/client_api.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 int client_key_fetch(struct curvine *cv, struct text id, uint64_t holder, struct auth_key *ret)
 {
     struct buf body cleanup(auth_buf_wipe) = {0}, clear cleanup(auth_buf_wipe) = {0};
     struct auth_key ours cleanup(auth_key_wipe);
     struct msg_key_secret_response a;
-    int r = client_ask(cv, MSG_key_secret, msg_key_secret_desc(), &(struct msg_key_secret){id, holder}, 0, &body);
+    int r = client_query(cv, MSG_key_secret, msg_key_secret_desc(), &(struct msg_key_secret){id, holder}, 0, &body);
     if (r < 0 || (r = msg_key_secret_response_decode(body.p, body.n, &a)) < 0)
         return r;
     if (!a.sealed_for.n)
@@ -30,7 +30,7 @@ int client_key_subtree(struct curvine *cv, struct text id, struct buf *path)
 {
     struct buf body cleanup(auth_buf_wipe) = {0};
     struct msg_key_secret_response a;
-    int r = client_ask(cv, MSG_key_secret, msg_key_secret_desc(), &(struct msg_key_secret){id}, 0, &body);
+    int r = client_query(cv, MSG_key_secret, msg_key_secret_desc(), &(struct msg_key_secret){id}, 0, &body);
     if (r < 0 || (r = msg_key_secret_response_decode(body.p, body.n, &a)) < 0)
         return r;
     return a.subtree_path.n ? buf_append(path, a.subtree_path.p, a.subtree_path.n) : 0;

@@ -12,12 +12,12 @@
 struct listing_pages {
     struct curvine_request current, coming;
     uint32_t taken; /* entries of current */
-    bool asked;     /* coming is in flight */
+    bool requested; /* coming is in flight */
     struct client_waiter waiter;
     char after[CLIENT_NAME_SIZE]; /* the name after which coming begins */
 };
 
-static void ask(struct client_listing *l, struct curvine_text after, uint32_t max)
+static void request_page(struct client_listing *l, struct curvine_text after, uint32_t max)
 {
     struct listing_pages *p = l->pages;
     uint32_t n = min(after.n, (uint32_t)sizeof(p->after));
@@ -28,7 +28,7 @@ static void ask(struct client_listing *l, struct curvine_text after, uint32_t ma
                                          .name = {p->after, n},
                                          .max = max,
                                          .flags = CURVINE_LIST_ATTRS | l->flags};
-    p->asked = true;
+    p->requested = true;
     client_run_start(l->cv, &p->coming, &p->waiter);
 }
 
@@ -37,7 +37,7 @@ void client_listing_fini(struct client_listing *l)
     struct listing_pages *p = take(l->pages);
     if (!p)
         return;
-    if (p->asked) {
+    if (p->requested) {
         (void)client_run_wait(&p->coming, &p->waiter);
         curvine_request_free(&p->coming);
     }
@@ -48,10 +48,10 @@ void client_listing_fini(struct client_listing *l)
 static int turn_page(struct client_listing *l)
 {
     struct listing_pages *p = l->pages;
-    if (!p->asked)
-        ask(l, (struct curvine_text){l->name, (uint32_t)strlen(l->name)}, l->page_max);
+    if (!p->requested)
+        request_page(l, (struct curvine_text){l->name, (uint32_t)strlen(l->name)}, l->page_max);
     int r = client_run_wait(&p->coming, &p->waiter);
-    p->asked = false;
+    p->requested = false;
     if (r < 0) {
         curvine_request_free(&p->coming);
         return r;
@@ -60,7 +60,7 @@ static int turn_page(struct client_listing *l)
     p->current = p->coming;
     p->taken = 0;
     if (!l->page_max && !p->current.end && p->current.entry_count)
-        ask(l, p->current.entries[p->current.entry_count - 1].name, 0);
+        request_page(l, p->current.entries[p->current.entry_count - 1].name, 0);
     return 0;
 }
 
@@ -68,7 +68,7 @@ void client_listing_begin(struct client_listing *l, uint32_t max)
 {
     assert(!l->pages && !*l->name);
     if ((l->pages = calloc(1, sizeof(*l->pages))))
-        ask(l, (struct curvine_text){"", 0}, min(max, l->page_max ?: max));
+        request_page(l, (struct curvine_text){"", 0}, min(max, l->page_max ?: max));
 }
 
 uint32_t client_listing_at_hand(const struct client_listing *l)

@@ -36,7 +36,7 @@ struct page_fetch {
 
 /* The loop writes, any thread reads. */
 struct permit {
-    _Atomic uint64_t key, asked_ns;
+    _Atomic uint64_t key, requested_ns;
     _Atomic bool renewing;
 };
 
@@ -47,7 +47,7 @@ struct client_local_open {
     _Atomic uint64_t since_ns; /* what was asked for earlier does not count */
     _Atomic uint64_t opened_ns;
     uint64_t opens, warned_ns;
-    struct buf asker; /* the last request for an object: we ask as its caller */
+    struct buf requester; /* the last request for an object: we ask as its caller */
     struct page_fetch fetches[FETCHES];
     struct permit permits[PERMITS];
     struct loop_job renew_job;
@@ -60,16 +60,16 @@ static struct client_catalog *catalog_of(const struct curvine *cv)
     return cv->local_open ? cv->local_open->catalog : NULL;
 }
 
-static bool may_ask(const struct client_local_open *o)
+static bool may_request(const struct client_local_open *o)
 {
     return o->cv->state == CLIENT_OPEN && o->cv->notices.catalogs && o->cv->notices.holder;
 }
 
 /* Lookups and opens begin like a getattr. */
-static bool head_of_asker(const struct client_local_open *o, struct rec_op_head *ret)
+static bool head_of_requester(const struct client_local_open *o, struct rec_op_head *ret)
 {
     struct msg_getattr m;
-    if (!o->asker.n || msg_getattr_decode(o->asker.p, o->asker.n, &m) < 0)
+    if (!o->requester.n || msg_getattr_decode(o->requester.p, o->requester.n, &m) < 0)
         return false;
     *ret = (struct rec_op_head){.uid = m.head.uid, .gid = m.head.gid, .groups = m.head.groups, .pid = m.head.pid};
     return true;
@@ -96,7 +96,7 @@ static struct permit *permit_for(struct client_local_open *o, uint64_t key)
         struct permit *p = &o->permits[(key + way) % PERMITS];
         if (p->key == key)
             return p;
-        oldest = p->asked_ns < oldest->asked_ns ? p : oldest;
+        oldest = p->requested_ns < oldest->requested_ns ? p : oldest;
     }
     return oldest;
 }
@@ -105,10 +105,10 @@ static struct permit *permit_for(struct client_local_open *o, uint64_t key)
 static bool is_permitted(struct client_local_open *o, uint64_t key, uint64_t now_ns, bool on_loop)
 {
     struct permit *p = permit_for(o, key);
-    const uint64_t asked_ns = p->key == key ? p->asked_ns : 0;
-    if (p->key != key || asked_ns <= o->since_ns || now_ns >= asked_ns + PERMIT_NS)
+    const uint64_t requested_ns = p->key == key ? p->requested_ns : 0;
+    if (p->key != key || requested_ns <= o->since_ns || now_ns >= requested_ns + PERMIT_NS)
         return false;
-    if (p->renewing || now_ns < asked_ns + PERMIT_NS / 5 * 4)
+    if (p->renewing || now_ns < requested_ns + PERMIT_NS / 5 * 4)
         return true;
     if (on_loop)
         p->renewing = true;
@@ -124,9 +124,9 @@ static void learn_permit(struct client_local_open *o, const struct client_call *
     const uint64_t key = permit_key(call, &file);
     struct permit *p = permit_for(o, key);
     if (p->key != key)
-        p->asked_ns = 0; /* the old time must never show with the new key */
+        p->requested_ns = 0; /* the old time must never show with the new key */
     p->key = key;
-    p->asked_ns = call->sent_ns;
+    p->requested_ns = call->sent_ns;
     p->renewing = false;
 }
 
@@ -257,7 +257,7 @@ static void fetch_page(struct client_local_open *o, uint64_t inode, uint32_t fla
         f == o->fetches + FETCHES || fetch_of(o, inode) ? 0 : client_catalog_missed(o->catalog, inode, flags, now_ns);
     if (r == -ENOSPC)
         warn_of_bound(o, now_ns);
-    if (r <= 0 || !head_of_asker(o, &m.head))
+    if (r <= 0 || !head_of_requester(o, &m.head))
         return;
     *f = (struct page_fetch){.call.user = o, .inode = inode};
     list_init(&f->waiting);
@@ -276,7 +276,7 @@ void client_local_open_learn(const struct client_call *call)
     struct client_local_open *o = call->cv->local_open;
     const struct curvine_request *q = call->request;
     const bool opens = q->op == CURVINE_OPEN && S_ISREG(q->attr.mode) && !(q->flags & (O_ACCMODE | O_TRUNC));
-    if (!o || !(opens || q->op == CURVINE_LOOKUP) || !may_be_in_page(&q->attr) || !may_ask(o))
+    if (!o || !(opens || q->op == CURVINE_LOOKUP) || !may_be_in_page(&q->attr) || !may_request(o))
         return;
     const uint64_t now_ns = clock_ns();
     o->opens += opens;
@@ -286,8 +286,8 @@ void client_local_open_learn(const struct client_call *call)
         o->catalog = client_catalog_new(o->bytes_max);
     if (!catalog_of(o->cv))
         return;
-    o->asker.n = 0;
-    (void)buf_append(&o->asker, call->lead.body.p, call->lead.body.n);
+    o->requester.n = 0;
+    (void)buf_append(&o->requester, call->lead.body.p, call->lead.body.n);
     if (opens) {
         o->opened_ns = now_ns;
         learn_permit(o, call);
@@ -311,7 +311,7 @@ static void renew_next(struct client_local_open *o)
         memcpy(&use, o->due.p + o->due.n, sizeof(use));
         count += rec_catalog_use_append(&list, &use) == 0;
     }
-    if (!count || !may_ask(o) || !head_of_asker(o, &m.head)) {
+    if (!count || !may_request(o) || !head_of_requester(o, &m.head)) {
         buf_fini(&o->due);
         return client_catalog_end_renewal(o->catalog, clock_ns());
     }
@@ -409,7 +409,7 @@ void client_local_open_fini(struct curvine *cv)
     if (!o)
         return;
     client_catalog_free(o->catalog);
-    buf_fini(&o->asker);
+    buf_fini(&o->requester);
     buf_fini(&o->due);
     free(o);
 }

@@ -186,7 +186,7 @@ static bool take_call(struct client_call *call)
     enum own_verdict verdict = OWN_PASS;
     /* The log waits for a replay, so a replay must not wait for the log. */
     if (!call->passed && q.type != MSG_changes && q.type != MSG_replay) {
-        verdict = own_ask(lock(c), &q);
+        verdict = delegation_handle_request(lock(c), &q);
         unlock(c);
         call->passed = verdict == OWN_PASS;
         call->after = q.after;

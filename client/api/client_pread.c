@@ -12,7 +12,7 @@
 #include "client/api/client_api.h"
 #include "client/cache/client_stamp.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define COPY_MAX (64u << 20) /* of one curvine_read_pieces() */
 

@@ -12,7 +12,7 @@
 #include "base/log.h"
 #include "client/api/client_api.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 /* ---- the message ---- */
 
@@ -168,7 +168,7 @@ int client_provisional_finish(struct curvine *cv, struct own_log *log)
     struct msg_replay_response a;
     int error = replay_message_init(&r, log);
     if (error == 0)
-        error = client_ask(cv, MSG_replay, msg_replay_desc(), &r.m, 0, &body);
+        error = client_query(cv, MSG_replay, msg_replay_desc(), &r.m, 0, &body);
     if (error == 0)
         error = msg_replay_response_decode(body.p, body.n, &a);
     if (error < 0)

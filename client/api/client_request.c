@@ -5,7 +5,7 @@
 #include "base/error.h"
 #include "client/api/client_steps.h"
 #include "client/lock/client_locks.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 static bool is_by_path(const struct curvine_request *q)
 {

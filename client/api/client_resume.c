@@ -137,10 +137,10 @@ void client_restore_change(struct curvine *cv, struct resume_change *record, boo
 
 static void on_response(struct rpc_call *call, int result, const struct rpc_frame *f);
 
-static void ask(struct curvine *cv, uint16_t type, const void *message)
+static void call_leader(struct curvine *cv, uint16_t type, const void *message)
 {
     cv->session_call.done = on_response;
-    cv->resume.asked = type;
+    cv->resume.requested = type;
     rpc_client_call(rpc_leader_client(cv->leader), &cv->session_call, type, message_desc(type), message,
                     clock_ns() + RESPONSE_NS);
 }
@@ -157,12 +157,12 @@ void client_resume_continue(struct curvine *cv)
         return;
     cv->state = CLIENT_OPENING;
     if (!r->takes_over || (!own_log_used(r->log) && !r->refused))
-        return ask(cv, MSG_session_resume,
-                   &(struct msg_session_resume){head, cv->session, r->state->restarts, r->takes_over,
-                                                (uint32_t)((max(r->shown_until_ns, now) - now) / NS_PER_MS)});
+        return call_leader(cv, MSG_session_resume,
+                           &(struct msg_session_resume){head, cv->session, r->state->restarts, r->takes_over,
+                                                        (uint32_t)((max(r->shown_until_ns, now) - now) / NS_PER_MS)});
     if (own_log_oldest(r->log, &list, &changes.changes) < 0)
         return cv->session_ops->resumed(cv, -CV_BUSY);
-    ask(cv, MSG_changes, &changes);
+    call_leader(cv, MSG_changes, &changes);
 }
 
 /* Returns 1 when there is more to ask. */
@@ -196,7 +196,7 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
     struct curvine *cv = container_of(call, struct curvine, session_call);
     if (cv->state == CLIENT_CLOSING)
         return;
-    result = cv->resume.asked == MSG_changes ? take_changes(cv, result, f) : take_resume(cv, result);
+    result = cv->resume.requested == MSG_changes ? take_changes(cv, result, f) : take_resume(cv, result);
     if (!rpc_leader_client(cv->leader))
         return; /* the next leader is asked */
     if (result == 1 || cv->state == CLIENT_FINDING)

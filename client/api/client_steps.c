@@ -169,8 +169,8 @@ static bool is_cached(struct path_call *p, struct curvine_request *q)
         return false;
     bool of_name = q->op == CURVINE_LOOKUP;
     q->flags = of_name && wants_file(p, q) ? CATALOG_LOOK_FOR_FILE : 0;
-    bool hit =
-        !p->asks && (!of_name || client_may_search(p->cv, &p->caller, &p->attr)) && client_look(p->cv, q, clock_ns());
+    bool hit = !p->bypasses_cache && (!of_name || client_may_search(p->cv, &p->caller, &p->attr)) &&
+               client_look(p->cv, q, clock_ns());
     if (hit && q->result == 0 && q->attr.flags & ATTR_UNCHECKED)
         hit = wants_file(p, q);
     if (of_name)
@@ -223,24 +223,24 @@ static void on_made(struct path_call *p, int result)
 }
 
 /* A catalog or a manifest may name a file that another program has only just written to the bucket. */
-static bool asks_store(const struct path_call *p)
+static bool must_query_store(const struct path_call *p)
 {
     return p->request->op == CURVINE_GET || (p->request->op == CURVINE_OPEN && !(p->request->flags & O_CREAT));
 }
 
-static void on_asked(struct path_call *p, int result)
+static void on_query_done(struct path_call *p, int result)
 {
-    p->head_flags &= ~OP_ASK_STORE;
+    p->head_flags &= ~OP_QUERY_STORE;
     result < 0 ? p->found(p, result) : on_looked(p, 0);
 }
 
 static void on_missing(struct path_call *p)
 {
-    if (asks_store(p) && p->attr.inode &&
+    if (must_query_store(p) && p->attr.inode &&
         (p->attr.flags & (CURVINE_BUCKET_FIRST | ATTR_STAGED)) == CURVINE_BUCKET_FIRST) {
         const struct curvine_request look = on_name(p, CURVINE_LOOKUP);
-        p->head_flags |= OP_ASK_STORE;
-        return path_step(p, &look, on_asked);
+        p->head_flags |= OP_QUERY_STORE;
+        return path_step(p, &look, on_query_done);
     }
     if (!(p->walk.flags & CURVINE_PARENTS) || !p->attr.inode || !client_walk_is_given(&p->walk, unwalked(p)))
         return p->found(p, -ENOENT);
@@ -269,7 +269,7 @@ static void on_target(struct path_call *p, int result)
 
 static void on_walked(struct path_call *p, int result)
 {
-    p->head_flags &= asks_store(p) ? ~OP_ASK_STORE : ~0u;
+    p->head_flags &= must_query_store(p) ? ~OP_QUERY_STORE : ~0u;
     if (result == -ENOENT && p->walk.flags & CURVINE_PARENTS) { /* find out which name is missing */
         p->by_names = true;
         return walk_on(p);
@@ -283,7 +283,7 @@ static void walk_on(struct path_call *p)
 {
     if (!p->by_names) {
         const struct curvine_text path = {(const char *)p->walk.done.p, (uint32_t)p->walk.done.n};
-        p->head_flags |= asks_store(p) ? OP_ASK_STORE : 0;
+        p->head_flags |= must_query_store(p) ? OP_QUERY_STORE : 0;
         return path_step(p, &(struct curvine_request){.op = CURVINE_WALK, .inode = CURVINE_ROOT, .name = path},
                          on_walked);
     }

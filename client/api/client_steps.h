@@ -38,7 +38,7 @@ struct path_call {
     uint64_t parent;          /* by names: where it stood before */
     uint32_t at;              /* bytes of walk.done that lead there */
     bool by_names;            /* one LOOKUP for each component, instead of one WALK */
-    bool asks;                /* the name cache does not count */
+    bool bypasses_cache;      /* the name cache does not count */
 
     /* The operation's. */
     struct curvine_text last, last2; /* names at the end of path and path2 */

@@ -13,7 +13,7 @@
 #include "client/content/client_content.h"
 #include "client/core/client_open_cache.h"
 #include "client/lock/client_locks.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/session/client_resume.h"
 
 static bool opens(const struct curvine_request *q)
@@ -86,7 +86,7 @@ static void on_submitted(struct loop_job *job)
         client_call_go(&call->lead);
 }
 
-void client_ask_nobody(struct curvine *cv)
+void client_disable_store_queries(struct curvine *cv)
 {
     cv->head_flags |= OP_KNOWN;
 }

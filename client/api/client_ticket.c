@@ -97,19 +97,20 @@ static struct client_path_lease *lease_for(struct curvine *cv, uint64_t state)
     for (struct client_path_lease *l = cv->path_leases; l < cv->path_leases + array_size(cv->path_leases); l++) {
         if (l->state == state)
             return l;
-        oldest = l->asked_ns < oldest->asked_ns ? l : oldest;
+        oldest = l->requested_ns < oldest->requested_ns ? l : oldest;
     }
     return oldest;
 }
 
 static bool is_live(const struct curvine *cv, const struct client_path_lease *l, uint64_t now_ns)
 {
-    return l->asked_ns > cv->notices.heard_ns && now_ns < cv->notices.until_ns && now_ns - l->asked_ns < TERM_NS;
+    return l->requested_ns > cv->notices.heard_ns && now_ns < cv->notices.until_ns &&
+           now_ns - l->requested_ns < TERM_NS;
 }
 
 static bool needs_renewal(const struct client_path_lease *l, uint64_t now_ns)
 {
-    return now_ns - l->asked_ns > TERM_NS / 5 * 4 && !l->renewing;
+    return now_ns - l->requested_ns > TERM_NS / 5 * 4 && !l->renewing;
 }
 
 static void put_lease(struct curvine *cv, struct client_path_lease *l, struct client_path_lease value)
@@ -133,7 +134,7 @@ static uint64_t left_ns(const struct curvine *cv, const struct client_path_lease
 {
     if (l->state != d->attachment_state || !is_live(cv, l, now_ns))
         return 0;
-    return d->until_ns - min(l->leader_ns + (now_ns - l->asked_ns), d->until_ns);
+    return d->until_ns - min(l->leader_ns + (now_ns - l->requested_ns), d->until_ns);
 }
 
 /* Another process may have seen a state whose notices are still on their way to us. They come before our next states.
@@ -150,7 +151,7 @@ enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine
     if (!valid_ns)
         return has_any_lease(cv, now_ns) ? TICKET_OLD : TICKET_UNLEASED;
     if (needs_renewal(l, now_ns)) { /* this read renews it, while the others go on */
-        put_lease(cv, l, (struct client_path_lease){l->state, l->asked_ns, l->leader_ns, true});
+        put_lease(cv, l, (struct client_path_lease){l->state, l->requested_ns, l->leader_ns, true});
         return TICKET_UNLEASED;
     }
     *ret_state = (struct catalog_state){.directory_state = d.directory_state, .directory = d.directory};
@@ -175,7 +176,7 @@ bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *direc
 }
 
 struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struct curvine_ticket *former,
-                                                 const struct catalog_state *s, uint64_t asked_ns, uint64_t salt)
+                                                 const struct catalog_state *s, uint64_t requested_ns, uint64_t salt)
 {
     struct ticket old, d = {.directory_state = s->directory_state};
     const bool goes_on = unseal(cv, salt, former, &old) && old.directory_state == d.directory_state;
@@ -185,7 +186,7 @@ struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struc
     d.directory = s->directory;
     d.renew_ms = s->renew_ms;
     put_lease(cv, lease_for(cv, s->attachment_state),
-              (struct client_path_lease){s->attachment_state, asked_ns, s->now_ns});
+              (struct client_path_lease){s->attachment_state, requested_ns, s->now_ns});
     return seal(cv, salt, &d);
 }
 

@@ -32,9 +32,9 @@ enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine
 /* Is it not valid, or near its end? */
 bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *directory, uint64_t salt,
                           uint32_t *ret_uses);
-/* A request that was sent at asked_ns has brought states with a lease. Returns the ticket of its directory. */
+/* A request that was sent at requested_ns has brought states with a lease. Returns the ticket of its directory. */
 struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struct curvine_ticket *former,
-                                                 const struct catalog_state *s, uint64_t asked_ns, uint64_t salt);
+                                                 const struct catalog_state *s, uint64_t requested_ns, uint64_t salt);
 /* A walk has found this file. False: the ticket is not of it as it is now. */
 bool client_ticket_renew(struct curvine *cv, struct curvine_ticket *ticket, uint64_t salt,
                          const struct curvine_attr *found, uint64_t directory_state);

@@ -16,26 +16,26 @@
 static_assert(CURVINE_ROW_MAX <= CATALOG_RENEW_MAX, "a row fits into one request");
 
 /* Of path_call.renewals. */
-enum { ASKED_FOR_LEASE = 1, ASKED_FOR_ROW = 2 };
+enum { REQUESTED_LEASE = 1, REQUESTED_ROW = 2 };
 
 /* The row's own ticket. Processes may lose each other's counts, which only shifts the next request. */
 struct __attribute__((packed, may_alias)) pace {
-    uint64_t asked_ns, hits, misses; /* of the last request, and reads since then */
-    uint32_t asked, gained;          /* its directories */
-    uint32_t doublings;              /* of the misses before the next one, while requests do not pay */
+    uint64_t requested_ns, hits, misses; /* of the last request, and reads since then */
+    uint32_t requested, gained;          /* its directories */
+    uint32_t doublings;                  /* of the misses before the next one, while requests do not pay */
 };
 static_assert(sizeof(struct pace) <= sizeof(struct curvine_ticket), "it fits");
 
 struct client_row_renewal {
     struct client_master_call call;
-    struct path_call *asker; /* it waits too, so its row stays in memory */
+    struct path_call *requester; /* it waits too, so its row stays in memory */
     struct list waiting;
     bool whole;
     uint32_t count;
     struct {
         struct curvine_ticket *ticket;
         uint64_t salt;
-    } asked[CURVINE_ROW_MAX];
+    } requested[CURVINE_ROW_MAX];
 };
 
 static struct curvine_ticket *row_of(const struct curvine_request *q)
@@ -50,14 +50,14 @@ static struct pace *pace_of(const struct curvine_request *q)
 
 static bool has_paid(const struct pace *pace)
 {
-    return min(pace->hits, (uint64_t)pace->gained) > pace->asked / PATHS_A_READ;
+    return min(pace->hits, (uint64_t)pace->gained) > pace->requested / PATHS_A_READ;
 }
 
 /* ---- the request ---- */
 
 static void put_states(struct client_row_renewal *r, const struct wire_list *states)
 {
-    struct curvine *cv = r->asker->cv;
+    struct curvine *cv = r->requester->cv;
     uint32_t gained = 0;
     rec_for_each (catalog_path_state, e, states) {
         struct catalog_state s = catalog_state_decode(e.state.p, e.state.n);
@@ -65,18 +65,18 @@ static void put_states(struct client_row_renewal *r, const struct wire_list *sta
             continue;
         s.renew_ms = e.renew_ms;
         const struct curvine_ticket ticket = client_ticket_of_directory(
-            cv, r->asked[e.index].ticket, &s, call_of(&r->call.q)->sent_ns, r->asked[e.index].salt);
-        memcpy(r->asked[e.index].ticket, &ticket, sizeof(ticket));
+            cv, r->requested[e.index].ticket, &s, call_of(&r->call.q)->sent_ns, r->requested[e.index].salt);
+        memcpy(r->requested[e.index].ticket, &ticket, sizeof(ticket));
         gained += s.until_ns > s.now_ns;
     }
     if (r->whole)
-        pace_of(r->asker->request)->gained = gained;
+        pace_of(r->requester->request)->gained = gained;
 }
 
 static void on_renewed(struct client_master_call *m, int result)
 {
     struct client_row_renewal *r = container_of(m, struct client_row_renewal, call);
-    struct curvine *cv = r->asker->cv;
+    struct curvine *cv = r->requester->cv;
     struct msg_catalog_renew_response a;
     if (result == 0 && (result = msg_catalog_renew_response_decode(m->response.p, m->response.n, &a)) == 0)
         put_states(r, &a.states);
@@ -84,7 +84,7 @@ static void on_renewed(struct client_master_call *m, int result)
     cv->row_renewal = NULL;
     for (struct list *e; (e = list_pop_front(&r->waiting));) {
         struct path_call *p = list_entry(e, struct path_call, of_renewal);
-        p->renewals |= result < 0 ? ASKED_FOR_LEASE | ASKED_FOR_ROW : 0;
+        p->renewals |= result < 0 ? REQUESTED_LEASE | REQUESTED_ROW : 0;
         if (p->cancelled || cv->state == CLIENT_CLOSING)
             path_end(p, -CV_CANCELLED);
         else
@@ -96,7 +96,7 @@ static void on_renewed(struct client_master_call *m, int result)
 /* The asker's directory, and for a whole row those that are old or soon will be. */
 static void choose_paths(struct client_row_renewal *r, struct buf *list)
 {
-    const struct path_call *p = r->asker;
+    const struct path_call *p = r->requester;
     const char *path = p->request->path2;
     for (uint32_t i = 0; *path && i < CURVINE_ROW_MAX; i++, path += strlen(path) + 1) {
         const bool is_own = i == p->request->size;
@@ -107,8 +107,8 @@ static void choose_paths(struct client_row_renewal *r, struct buf *list)
         const uint64_t salt = client_ticket_salt(&p->caller, path);
         if ((client_ticket_is_due(p->cv, ticket, salt, &use.uses) || is_own) &&
             rec_catalog_path_append(list, &use) == 0) {
-            r->asked[r->count].ticket = ticket;
-            r->asked[r->count++].salt = salt;
+            r->requested[r->count].ticket = ticket;
+            r->requested[r->count++].salt = salt;
         }
     }
 }
@@ -121,14 +121,14 @@ static void renew(struct path_call *p, bool whole)
     struct client_row_renewal *r = p->cv->row_renewal = malloc(sizeof(*r));
     if (!r)
         return;
-    *r = (struct client_row_renewal){.asker = p, .whole = whole};
+    *r = (struct client_row_renewal){.requester = p, .whole = whole};
     list_init(&r->waiting);
     choose_paths(r, &list);
     if (whole)
-        *pace = (struct pace){.asked_ns = clock_ns(),
-                              .asked = r->count,
+        *pace = (struct pace){.requested_ns = clock_ns(),
+                              .requested = r->count,
                               .doublings = has_paid(pace) ? 1 : min(pace->doublings + 1, DOUBLINGS_MAX)};
-    p->renewals |= whole ? ASKED_FOR_LEASE | ASKED_FOR_ROW : ASKED_FOR_LEASE;
+    p->renewals |= whole ? REQUESTED_LEASE | REQUESTED_ROW : REQUESTED_LEASE;
     const struct msg_catalog_renew m = {client_head_of(&p->caller, groups), .paths = wire_list_of(&list, r->count)};
     const uint32_t timeout_ms = min(p->request->timeout_ms ?: p->cv->options.timeout_ms, CALL_MS);
     client_master_call(p->cv, &r->call, MSG_catalog_renew, false, false, msg_catalog_renew_desc(), &m,
@@ -142,7 +142,7 @@ static bool renews_early(struct path_call *p)
 {
     struct pace *pace = pace_of(p->request);
     const uint64_t turn_ns = p->state.renew_ms * NS_PER_MS / RENEWAL_TURNS;
-    return ++pace->hits > pace->asked / PATHS_A_READ && turn_ns && clock_ns() - pace->asked_ns >= turn_ns;
+    return ++pace->hits > pace->requested / PATHS_A_READ && turn_ns && clock_ns() - pace->requested_ns >= turn_ns;
 }
 
 static bool is_worth_a_row(struct pace *pace)
@@ -157,7 +157,7 @@ bool client_ticket_row_takes(struct path_call *p, enum ticket_verdict verdict)
     if (!(p->request->flags & CURVINE_IN_ROW) || !cv->view || !cv->notices.catalogs ||
         clock_ns() >= cv->notices.until_ns)
         return false;
-    if ((goes_on && (!renews_early(p) || cv->row_renewal)) || p->renewals & (whole ? ASKED_FOR_ROW : ASKED_FOR_LEASE))
+    if ((goes_on && (!renews_early(p) || cv->row_renewal)) || p->renewals & (whole ? REQUESTED_ROW : REQUESTED_LEASE))
         return false;
     if (!cv->row_renewal && (verdict != TICKET_OLD || is_worth_a_row(pace_of(p->request))))
         renew(p, whole);

@@ -8,7 +8,7 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "client/api/client_api.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/tree/tree_walk.h"
 
 static int count(const struct tree_entry *entry, void *arg)
@@ -65,9 +65,9 @@ static int remove_name(const struct tree_entry *entry, void *arg)
 static int check_attachments(struct curvine *cv, uint64_t top)
 {
     struct buf body cleanup(buf_fini) = {0};
-    const struct msg_attachment_list ask = {.head = client_thread_head()};
+    const struct msg_attachment_list request = {.head = client_thread_head()};
     struct msg_attachment_list_response response;
-    int r = client_ask(cv, MSG_attachment_list, msg_attachment_list_desc(), &ask, 0, &body);
+    int r = client_query(cv, MSG_attachment_list, msg_attachment_list_desc(), &request, 0, &body);
     if (r == 0)
         r = msg_attachment_list_response_decode(body.p, body.n, &response);
     if (r < 0)

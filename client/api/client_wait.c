@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* curvine_run() and client_ask(): wait for a request. */
+/* curvine_run() and client_query(): wait for a request. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "client/api/client_api.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 static void on_done(struct curvine_request *q)
 {
@@ -77,7 +77,7 @@ int curvine_run(struct curvine *cv, struct curvine_request *q)
     return r;
 }
 
-static void on_asked(struct curvine_request *q)
+static void on_query_done(struct curvine_request *q)
 {
     struct client_waiter *w = q->user;
     sem_post(&w->ended);
@@ -93,12 +93,12 @@ void client_timeout_set(struct curvine *cv, uint32_t timeout_ms)
     cv->options.timeout_ms = timeout_ms;
 }
 
-int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, const void *record, uint32_t timeout_ms,
-               struct buf *response)
+int client_query(struct curvine *cv, uint16_t type, const struct wire_desc *desc, const void *record,
+                 uint32_t timeout_ms, struct buf *response)
 {
     struct client_op op = {.name = message_name(type), .type = type};
     struct client_waiter w;
-    struct curvine_request q = {.timeout_ms = timeout_ms, .done = on_asked, .user = &w};
+    struct curvine_request q = {.timeout_ms = timeout_ms, .done = on_query_done, .user = &w};
     struct buf body cleanup(buf_fini) = {0};
     int r = client_is_inherited(cv) ? -CV_FORKED : wire_encode(desc, record, &body);
     if (r < 0)

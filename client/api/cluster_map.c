@@ -9,7 +9,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 
 #define SETTLE_MS 15000 /* more than the default of master.worker_down_ms */
@@ -18,8 +18,8 @@
 int cluster_map_get(struct curvine *cv, struct cluster_map *ret)
 {
     struct cluster_map m = {0};
-    struct msg_workers ask = {0};
-    int r = client_ask(cv, MSG_workers, msg_workers_desc(), &ask, 0, &m.body);
+    struct msg_workers request = {0};
+    int r = client_query(cv, MSG_workers, msg_workers_desc(), &request, 0, &m.body);
     if (r == 0)
         r = msg_workers_response_decode(m.body.p, m.body.n, &m.response);
     if (r == 0) {
@@ -176,9 +176,9 @@ int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t
 {
     for (uint32_t next = 0;;) {
         struct buf body cleanup(buf_fini) = {0};
-        struct msg_layout ask = {.head = client_thread_head(), .inode = inode, .first_block = next};
+        struct msg_layout request = {.head = client_thread_head(), .inode = inode, .first_block = next};
         struct msg_layout_response response;
-        int r = client_ask(cv, MSG_layout, msg_layout_desc(), &ask, 0, &body);
+        int r = client_query(cv, MSG_layout, msg_layout_desc(), &request, 0, &body);
         if (r < 0 || (r = msg_layout_response_decode(body.p, body.n, &response)) < 0)
             return r;
         r = cluster_layout_blocks(m, &response.attr, &response.layout, each, arg);
@@ -194,13 +194,14 @@ int cluster_held(struct curvine *cv, const struct cluster_map *m, const uint64_t
     memset(sums, 0, n * sizeof(*sums));
     for (unsigned i = 0; i < n; i++)
         put_le64(packed + 8 * i, inodes[i]);
-    struct msg_presence ask = {.inodes = {(char *)packed, n * 8}};
+    struct msg_presence request = {.inodes = {(char *)packed, n * 8}};
     for (unsigned w = 0; w < m->count; w++) {
         struct buf body cleanup(buf_fini) = {0};
         struct msg_presence_response response;
         if (!m->workers[w].up)
             continue;
-        int r = client_ask_worker(cv, m->workers[w].worker, MSG_presence, msg_presence_desc(), &ask, NULL, 0, 0, &body);
+        int r = client_query_worker(cv, m->workers[w].worker, MSG_presence, msg_presence_desc(), &request, NULL, 0, 0,
+                                    &body);
         if (r == 0)
             r = msg_presence_response_decode(body.p, body.n, &response);
         if (r < 0)

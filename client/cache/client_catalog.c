@@ -93,7 +93,7 @@ struct client_catalog {
     struct {
         bool wanted;
         uint64_t ended_ns;
-        uint32_t asked, gained; /* directories */
+        uint32_t requested, gained; /* directories */
         struct patience patience;
     } renewal;
     uint64_t outdated[OUTDATED]; /* by inode: the stamp of the last notice, which may overtake a response */
@@ -165,18 +165,18 @@ static bool has_due(const struct directory *d, uint64_t now_ns)
 
 /* Returns how many are fresh for a while now. */
 static uint32_t put_directories(struct client_catalog *c, const struct wire_list *list, uint64_t stamp,
-                                uint64_t asked_ns)
+                                uint64_t requested_ns)
 {
     uint32_t gained = 0;
     rec_for_each (catalog_directory, fresh, list) {
         struct directory *d = directory_find(c, fresh.inode);
         if (!d || stamp < c->outdated[fresh.inode % OUTDATED])
             continue;
-        d->files.until_ns = fresh.files_ms ? asked_ns + fresh.files_ms * NS_PER_MS : 0;
-        d->own.until_ns = fresh.own_ms ? asked_ns + fresh.own_ms * NS_PER_MS : 0;
+        d->files.until_ns = fresh.files_ms ? requested_ns + fresh.files_ms * NS_PER_MS : 0;
+        d->own.until_ns = fresh.own_ms ? requested_ns + fresh.own_ms * NS_PER_MS : 0;
         d->told = stamp;
         d->renew_ms = fresh.renew_ms;
-        gained += !has_due(d, asked_ns);
+        gained += !has_due(d, requested_ns);
     }
     return gained;
 }
@@ -491,7 +491,7 @@ static void trim(struct buf *b)
 }
 
 void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_response *a,
-                             uint64_t asked_ns)
+                             uint64_t requested_ns)
 {
     uint32_t gained = 0;
     pthread_mutex_lock(&c->lock);
@@ -505,12 +505,12 @@ void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const str
         trim(&p->kinds);
         c->bytes += page_bytes(p);
         patience_restart(&p->patience, gained >= PATIENCE_MIN);
-        if (gained && asked_ns >= p->fetched_ns + HURRIES_NS)
+        if (gained && requested_ns >= p->fetched_ns + HURRIES_NS)
             p->hurry.doublings = 0;
         p->hurry.misses = 0;
-        p->fetched_ns = asked_ns;
-        page_use(c, p, asked_ns);
-        put_directories(c, &a->directories, a->stamp, asked_ns);
+        p->fetched_ns = requested_ns;
+        page_use(c, p, requested_ns);
+        put_directories(c, &a->directories, a->stamp, requested_ns);
     }
     pthread_mutex_unlock(&c->lock);
 }
@@ -567,7 +567,7 @@ static uint64_t use_name(struct client_catalog *c, const struct entry *e, uint64
     if (d->told < parent->changed)
         f->until_ns = 0;
     if (now_ns >= f->until_ns) {
-        c->renewal.wanted |= runs_out(&c->renewal.patience, c->renewal.asked / 64);
+        c->renewal.wanted |= runs_out(&c->renewal.patience, c->renewal.requested / 64);
     } else if (is_due(d, f, now_ns)) {
         f->uses++;
         c->renewal.wanted |= now_ns >= c->renewal.ended_ns + d->renew_ms * NS_PER_MS / RENEWAL_TURNS;
@@ -663,20 +663,21 @@ void client_catalog_begin_renewal(struct client_catalog *c, uint64_t now_ns, str
 {
     pthread_mutex_lock(&c->lock);
     drop_idle(c, now_ns);
-    c->renewal.asked = c->renewal.gained = 0;
+    c->renewal.requested = c->renewal.gained = 0;
     list_for_each (l, &c->all_directories) {
         struct directory *d = list_entry(l, struct directory, of_all);
         const struct rec_catalog_use use = {d->link.key, d->files.uses, d->own.uses};
         d->files.uses = d->own.uses = 0;
-        c->renewal.asked += has_due(d, now_ns) && buf_append(uses, &use, sizeof(use)) == 0;
+        c->renewal.requested += has_due(d, now_ns) && buf_append(uses, &use, sizeof(use)) == 0;
     }
     pthread_mutex_unlock(&c->lock);
 }
 
-void client_catalog_put_renewal(struct client_catalog *c, const struct msg_catalog_renew_response *a, uint64_t asked_ns)
+void client_catalog_put_renewal(struct client_catalog *c, const struct msg_catalog_renew_response *a,
+                                uint64_t requested_ns)
 {
     pthread_mutex_lock(&c->lock);
-    c->renewal.gained += put_directories(c, &a->directories, a->stamp, asked_ns);
+    c->renewal.gained += put_directories(c, &a->directories, a->stamp, requested_ns);
     pthread_mutex_unlock(&c->lock);
 }
 

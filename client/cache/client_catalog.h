@@ -50,10 +50,10 @@ int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint32_t fla
 /* Afterwards, and also if no page can be fetched now. */
 void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t flags, bool is_open);
 void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_response *a,
-                             uint64_t asked_ns);
+                             uint64_t requested_ns);
 
 /* Append a struct rec_catalog_use, not encoded, for each directory that is old or soon will be. */
 void client_catalog_begin_renewal(struct client_catalog *c, uint64_t now_ns, struct buf *uses);
 void client_catalog_put_renewal(struct client_catalog *c, const struct msg_catalog_renew_response *a,
-                                uint64_t asked_ns);
+                                uint64_t requested_ns);
 void client_catalog_end_renewal(struct client_catalog *c, uint64_t now_ns);

@@ -16,13 +16,13 @@
 
 struct view_inode {
     struct curvine_attr attr;
-    uint64_t asked_ns;
+    uint64_t requested_ns;
     bool outdated, written;
     bool complete; /* a directory: names that the view lacks do not exist */
 };
 
 struct view_name {
-    uint64_t hash, directory, child, asked_ns, until_ns;
+    uint64_t hash, directory, child, requested_ns, until_ns;
     uint64_t used; /* the view's count of uses at its last one */
     uint32_t n;
     char name[];
@@ -68,13 +68,13 @@ struct client_view *client_view_free(struct client_view *v)
 
 static uint64_t lease_end(const struct view_inode *i)
 {
-    return i->asked_ns + LEASE_TERM_MS * NS_PER_MS;
+    return i->requested_ns + LEASE_TERM_MS * NS_PER_MS;
 }
 
 static struct view_inode *inode_find(const struct client_view *v, uint64_t inode)
 {
     struct view_inode *i = &v->inodes[inode % v->inode_count];
-    return i->attr.inode == inode && i->asked_ns > v->since_ns ? i : NULL;
+    return i->attr.inode == inode && i->requested_ns > v->since_ns ? i : NULL;
 }
 
 static bool is_complete(const struct client_view *v, uint64_t directory, uint64_t now_ns)
@@ -125,7 +125,7 @@ static struct view_name *name_add(struct client_view *v, uint64_t hash, uint64_t
 
 static bool is_current(const struct client_view *v, const struct view_source *from, uint64_t hash)
 {
-    return from->asked_ns > v->since_ns && from->stamp >= v->outdated[hash % OUTDATED];
+    return from->requested_ns > v->since_ns && from->stamp >= v->outdated[hash % OUTDATED];
 }
 
 /* ---- forgetting ---- */
@@ -195,8 +195,8 @@ bool client_view_put_attr(struct client_view *v, const struct view_source *from,
     /* A directory stays complete if this answer prolongs its lease without a gap. */
     bool complete = is_complete(v, attr->inode, from->now_ns);
     if (current)
-        v->inodes[attr->inode % v->inode_count] =
-            (struct view_inode){.attr = *attr, .asked_ns = from->asked_ns, .written = written, .complete = complete};
+        v->inodes[attr->inode % v->inode_count] = (struct view_inode){
+            .attr = *attr, .requested_ns = from->requested_ns, .written = written, .complete = complete};
     pthread_mutex_unlock(&v->lock);
     return current;
 }
@@ -212,8 +212,8 @@ bool client_view_put_name(struct client_view *v, const struct view_source *from,
         e = name_add(v, hash, directory, name);
     if (e) {
         e->child = child;
-        e->asked_ns = from->asked_ns;
-        e->until_ns = from->asked_ns + good_ms * NS_PER_MS;
+        e->requested_ns = from->requested_ns;
+        e->until_ns = from->requested_ns + good_ms * NS_PER_MS;
     }
     pthread_mutex_unlock(&v->lock);
     return current;
@@ -247,7 +247,7 @@ static uint64_t child_of(struct client_view *v, const struct curvine_request *q,
     if (!e)
         return is_complete(v, q->inode, now_ns) ? 0 : UNKNOWN;
     *until_ns = min(*until_ns, e->until_ns);
-    return e->asked_ns > v->since_ns ? e->child : UNKNOWN;
+    return e->requested_ns > v->since_ns ? e->child : UNKNOWN;
 }
 
 static bool copy_attr(const struct view_inode *i, uint64_t now_ns, uint64_t until_ns, struct curvine_attr *ret,

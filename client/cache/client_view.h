@@ -28,7 +28,7 @@ void client_view_forget(struct client_view *v, uint64_t directory, struct text n
 
 /* Where a fact comes from. */
 struct view_source {
-    uint64_t stamp, asked_ns, now_ns;
+    uint64_t stamp, requested_ns, now_ns;
 };
 
 /* Each returns false when a notice has overtaken the response. written: we have writes to it that the master does not know. */

@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "client/cache/client_stamp.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define DEFAULT_MEMORY  (128ull << 20)
 #define TICK_INODES     10000u      /* each so many lengthen the pause between ticks */

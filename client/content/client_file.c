@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Open files. The responses of OPEN and CREATE make them, RELEASE frees them. */
 #include "client/content/client_content.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #include <errno.h>
 #include <fcntl.h>

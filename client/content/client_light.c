@@ -19,7 +19,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/catalog.h"
 
 #define SHARDS 32u

@@ -5,7 +5,7 @@
 
 #include "base/error.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 struct light_read {
     struct client_light_fetch fetch;

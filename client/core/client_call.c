@@ -298,7 +298,7 @@ static void start(struct client_call *call)
     if (!call->plain) {
         client_head_patch(&call->lead.body, cv->session, call->once ? call->slot : 0, call->sequence);
         client_head_set_age(&call->lead.body, clock_ns() - call->began_ns);
-        client_provisional_ask(call);
+        client_provisional_prepare(call);
     }
     call->lead.rpc.late = call->opens;
     call->sent_ns = clock_ns();

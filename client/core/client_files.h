@@ -100,7 +100,7 @@ struct client_content {
     } readers;              /* open files that are read ahead from other hosts: client_ahead.c */
     uint32_t ahead_calls;   /* of all blocks */
     struct client_room {
-        bool asking;
+        bool requesting;
         uint64_t responded_ns, bytes;
         uint64_t ample_until_ns, tight_until_ns; /* by what workers said lately */
         uint64_t no_uploads_until_ns;            /* by what the master said lately */
@@ -117,7 +117,7 @@ struct client_content {
         uint32_t spent;
         uint64_t refilled_ns;
     } retries; /* client_fetch.c */
-    uint64_t map_version, map_asked_ns;
+    uint64_t map_version, map_requested_ns;
     uint64_t map_of_ns; /* when the map that we have was asked for; 0: none */
     uint8_t map_digests[WORKER_MAP_DIGEST_BYTES];
     bool map_known, map_stale, map_has_digests;
@@ -250,7 +250,7 @@ struct client_io {
     struct client_delivery *delivery;       /* READ: bytes that are not in its buffer yet */
     struct client_light_fetch *light_fetch; /* READ: data loops have it, and the control loop has not begun */
     struct client_fill *fill;               /* WRITE: its bytes are not gathered yet */
-    struct rpc_call *asked;                 /* SEEK waits for it */
+    struct rpc_call *requested;             /* SEEK waits for it */
     struct client_sync *sync;               /* FSYNC waits for it */
     struct client_durable *durable;         /* or for this */
 };

@@ -14,7 +14,7 @@
 #include "client/core/client_holds.h"
 #include "client/core/client_save.h"
 #include "client/core/client_seal.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "report/served.h"
 
 #define CLIENT_REPLICAS_MAX 4
@@ -60,7 +60,7 @@ struct client_copy {
     uint64_t version;
     uint64_t fetched; /* bytes from other hosts since then */
     uint8_t verdict;  /* enum block_keep */
-    bool asking;
+    bool requesting;
 };
 
 /* A block that a worker on this host has, or was asked about. */
@@ -139,7 +139,7 @@ struct client_layout {
     uint64_t generation;              /* of the layout: answers to what was asked earlier are not applied */
     uint64_t index;                   /* log index of what we know */
     struct client_master_call *call;
-    uint64_t asked_generation;
+    uint64_t requested_generation;
     uint64_t noticed_ns; /* when a notice last said that it has changed */
     bool missed;         /* notices were missed: the listener hears if it has changed */
     struct list waiting;
@@ -150,9 +150,9 @@ struct client_overwrites {
     _Atomic uint64_t told;     /* the highest rec_layout.overwrites */
     _Atomic uint64_t here;     /* those of this client that the master counts only afterwards */
     _Atomic uint64_t until_ns; /* so long a notice comes before `told` is outdated */
-    uint64_t asked_ns;         /* `told` was true at this time or later */
+    uint64_t requested_ns;     /* `told` was true at this time or later */
     uint64_t noticed_ns;
-    enum { OVERWRITE_NO, OVERWRITE_WANTED, OVERWRITE_ASKED, OVERWRITE_ALLOWED } ours;
+    enum { OVERWRITE_NO, OVERWRITE_WANTED, OVERWRITE_REQUESTED, OVERWRITE_ALLOWED } ours;
     bool sealed;  /* in an own directory, whose layouts have no count: we announce overwrites all the same */
     bool inlined; /* we have overwritten inline content, and not committed it */
 };
@@ -270,7 +270,7 @@ struct client_object {
     bool registers; /* the leader is told if it stays open; false: it was opened by a ticket */
 };
 
-enum client_light_copy { COPY_UNASKED, COPY_ASKING, COPY_KEPT, COPY_REFUSED };
+enum client_light_copy { COPY_UNREQUESTED, COPY_REQUESTING, COPY_KEPT, COPY_REFUSED };
 
 /*
  * A light file is a small object that is open for reading, without a client_inode. Any thread opens, reads and closes it. For all else

@@ -89,7 +89,7 @@ struct client_call {
     uint64_t groups;         /* a hash of the supplementary ones */
     struct lease_mark lease; /* of its response */
     int result;              /* ends with this before anything is sent */
-    struct buf *response;    /* client_ask: where the response's body goes */
+    struct buf *response;    /* client_query: where the response's body goes */
     int (*on_response)(struct client_call *call, int result, const struct rpc_frame *f); /* or who decodes it */
     void (*ending)(struct client_call *call); /* runs before done; may be NULL */
     struct resume_change *record;             /* how far it has come, for a successor; may be NULL */
@@ -156,8 +156,8 @@ struct client_notices {
 
 /* client_ticket.c: the catalog's lease for the paths of one attachment (wire/catalog.h). */
 struct client_path_lease {
-    uint64_t state, asked_ns;
-    uint64_t leader_ns; /* the leader's clock showed no more than this at asked_ns */
+    uint64_t state, requested_ns;
+    uint64_t leader_ns; /* the leader's clock showed no more than this at requested_ns */
     bool renewing;
 };
 
@@ -168,7 +168,7 @@ struct client_resume {
     uint64_t base;           /* where this process begins to count whatever it numbers; 0: it has no predecessor */
     _Atomic bool takes_over; /* no leader knows of this process yet. Any thread */
     bool refused;
-    uint16_t asked;
+    uint16_t requested;
     uint32_t opens; /* of the predecessor, not repeated yet: the leader must keep their handles */
     uint64_t shown_until_ns;
 };
@@ -179,9 +179,9 @@ struct client_provisional {
     enum provisional_use use;
     uint64_t newest, done;   /* numbers of changes: the highest that was answered; a majority has all up to this one */
     uint64_t newest_of[256]; /* by inode */
-    uint64_t asking, asking_bytes; /* calls that the log has to have space for */
-    bool replaying, syncing;       /* such a message is on its way */
-    bool lost;                     /* some change may be */
+    uint64_t requesting, requesting_bytes; /* calls that the log has to have space for */
+    bool replaying, syncing;               /* such a message is on its way */
+    bool lost;                             /* some change may be */
     struct loop_timer quiet;
     struct buf record;
 };
@@ -280,7 +280,7 @@ static inline bool client_is_inherited(const struct curvine *cv)
 }
 
 /* client_provisional.c, on the loop. ask: before a call with an op_head is sent. answered: with success. ended: in any way. */
-void client_provisional_ask(struct client_call *call);
+void client_provisional_prepare(struct client_call *call);
 void client_provisional_on_response(struct client_call *call, const struct rpc_frame *f);
 void client_provisional_ended(struct client_call *call);
 void client_provisional_confirm(struct curvine *cv, uint64_t done);

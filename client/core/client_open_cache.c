@@ -14,7 +14,7 @@
 struct cached_open {
     struct link link; /* key: the inode */
     struct list by_age;
-    uint64_t handle, version, index, asked_ns, groups;
+    uint64_t handle, version, index, requested_ns, groups;
     uint32_t uid, gid, flags, response_bytes;
     bool idle; /* no open file has the handle */
     uint8_t response[];
@@ -43,7 +43,7 @@ static void drop_older(struct client_open_cache *k, uint64_t now_ns)
 {
     list_for_each_safe (e, &k->by_age) {
         struct cached_open *o = list_entry(e, struct cached_open, by_age);
-        if (now_ns < o->asked_ns + KEEP_NS)
+        if (now_ns < o->requested_ns + KEEP_NS)
             break;
         drop(k, o);
     }
@@ -93,7 +93,7 @@ bool client_open_cache_take(struct client_call *call)
         if (!o->idle || !same_caller || o->flags != q->flags || !is_current(call->cv, q->inode, o->version))
             continue;
         o->idle = false;
-        call->sent_ns = o->asked_ns; /* its layout is that old */
+        call->sent_ns = o->requested_ns; /* its layout is that old */
         client_call_on_response(
             call, 0,
             &(struct rpc_frame){.header = {.index = o->index, .body_len = o->response_bytes}, .body = o->response});
@@ -120,7 +120,7 @@ void client_open_cache_add(const struct client_call *call, const struct rpc_fram
     *o = (struct cached_open){.handle = q->handle,
                               .version = q->attr.version,
                               .index = q->index,
-                              .asked_ns = call->sent_ns,
+                              .requested_ns = call->sent_ns,
                               .uid = call->uid,
                               .gid = call->gid,
                               .groups = call->groups,

@@ -32,19 +32,19 @@ static uint64_t record_bytes(const struct client_call *call)
 /* A change that finds no space waits for the journal, and its response empties the log. */
 static bool has_space(const struct client_provisional *p, const struct client_call *call)
 {
-    return call->lead.body.n <= BODY_MAX && p->newest - p->done + p->asking < bound(client_provisional) &&
-           own_log_used(p->log) + p->asking_bytes + record_bytes(call) <= p->log->capacity;
+    return call->lead.body.n <= BODY_MAX && p->newest - p->done + p->requesting < bound(client_provisional) &&
+           own_log_used(p->log) + p->requesting_bytes + record_bytes(call) <= p->log->capacity;
 }
 
-void client_provisional_ask(struct client_call *call)
+void client_provisional_prepare(struct client_call *call)
 {
     struct client_provisional *p = &call->cv->provisional;
     if (!p->log)
         return;
     if (!call->provisional && call->once && may_be_provisional(p, call->lead.type) && has_space(p, call)) {
         call->provisional = true;
-        p->asking++;
-        p->asking_bytes += record_bytes(call);
+        p->requesting++;
+        p->requesting_bytes += record_bytes(call);
     }
     if (call->provisional)
         p->log->session = call->cv->session;
@@ -58,8 +58,8 @@ void client_provisional_ended(struct client_call *call)
     if (!call->provisional)
         return;
     call->provisional = false;
-    p->asking--;
-    p->asking_bytes -= record_bytes(call);
+    p->requesting--;
+    p->requesting_bytes -= record_bytes(call);
 }
 
 void client_provisional_confirm(struct curvine *cv, uint64_t done)

@@ -11,7 +11,7 @@
 #include "base/slow.h"
 #include "client/core/client_inode.h"
 #include "client/core/client_internal.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "report/heat.h"
 #include "report/served.h"
 #include "wire/writeback_flags.h"
@@ -47,7 +47,7 @@ struct client_report {
     pthread_mutex_t waits_lock; /* guards what follows */
     struct long_wait {
         uint64_t inode, worker, ns, ended_ns;
-        bool asked_store;
+        bool queried_store;
     } waits[WAITS];
     uint64_t wait_count;
     struct rows slow; /* for the next report */
@@ -160,7 +160,7 @@ static void keep_slow(struct curvine *cv, struct rec_history_entry e, enum hop h
     struct client_report *p = cv->report;
     struct buf hops cleanup(buf_fini) = {0}, entry cleanup(buf_fini) = {0};
     char host[64] = "";
-    bool asked_store = false;
+    bool queried_store = false;
     if (rec_hop_append(&hops, &(struct rec_hop){text_of(hop_names[hop]), clock_ns() - began_ns}) < 0)
         return;
     gethostname(host, sizeof(host) - 1);
@@ -170,8 +170,8 @@ static void keep_slow(struct curvine *cv, struct rec_history_entry e, enum hop h
     e.program = text_of(cv->program);
     e.user = geteuid() + 1ull;
     e.hops = wire_list_of(&hops, 1);
-    e.worker_id = hop == HOP_data ? client_waited_for(cv, e.inode, began_ns, &asked_store) : 0;
-    e.asked_store = asked_store;
+    e.worker_id = hop == HOP_data ? client_waited_for(cv, e.inode, began_ns, &queried_store) : 0;
+    e.queried_store = queried_store;
     pthread_mutex_lock(&p->waits_lock);
     e.skipped = p->slow_skipped++;
     if (p->slow_count++ < SLOW_PER_SECOND && rec_history_entry_encode(&e, &entry) == 0) {
@@ -259,17 +259,17 @@ void client_report_served(struct curvine_file *f, uint64_t offset, uint64_t end)
     count_served(f->cv, f->attachment, SERVED_JUMPS, jumped);
 }
 
-void client_report_waited(struct curvine *cv, uint64_t inode, uint64_t worker, uint64_t ns, bool asked_store)
+void client_report_waited(struct curvine *cv, uint64_t inode, uint64_t worker, uint64_t ns, bool queried_store)
 {
     struct client_report *p = cv->report;
     if (!p || !slow_is(ns * WAIT_PARTS))
         return;
     pthread_mutex_lock(&p->waits_lock);
-    p->waits[p->wait_count++ % WAITS] = (struct long_wait){inode, worker, ns, clock_ns(), asked_store};
+    p->waits[p->wait_count++ % WAITS] = (struct long_wait){inode, worker, ns, clock_ns(), queried_store};
     pthread_mutex_unlock(&p->waits_lock);
 }
 
-uint64_t client_waited_for(struct curvine *cv, uint64_t inode, uint64_t since_ns, bool *ret_asked_store)
+uint64_t client_waited_for(struct curvine *cv, uint64_t inode, uint64_t since_ns, bool *ret_queried_store)
 {
     struct client_report *p = cv->report;
     struct long_wait longest = {0};
@@ -280,7 +280,7 @@ uint64_t client_waited_for(struct curvine *cv, uint64_t inode, uint64_t since_ns
         if (w->ended_ns >= since_ns && (!w->inode || w->inode == inode) && w->ns > longest.ns)
             longest = *w;
     pthread_mutex_unlock(&p->waits_lock);
-    *ret_asked_store = longest.asked_store;
+    *ret_queried_store = longest.queried_store;
     return longest.worker;
 }
 

@@ -19,7 +19,7 @@ struct saving {
     void (*done)(struct curvine_request *);
     void *user;
     uint64_t inode, handle, progress, hurried_ns, deadline_ns;
-    bool asking, cancelled;
+    bool requesting, cancelled;
 };
 
 static bool changes_name(const struct curvine_request *q)
@@ -35,7 +35,7 @@ static void finish(struct saving *s, int result)
     q->done = s->done;
     q->user = s->user;
     /* Such a change has happened in both places. The wait only let write-back tidy up. */
-    q->result = s->asking && changes_name(q) && q->parent.flags & ATTR_STORE_FIRST ? 0 : result;
+    q->result = s->requesting && changes_name(q) && q->parent.flags & ATTR_STORE_FIRST ? 0 : result;
     free(s);
     client_request_end(q);
 }
@@ -58,11 +58,11 @@ static void renew_deadline(struct saving *s)
 
 static void on_response(struct client_master_call *call, int result);
 
-static void ask(struct saving *s, uint32_t flags)
+static void request_wait(struct saving *s, uint32_t flags)
 {
     const struct msg_writeback_wait m = {
         {.uid = geteuid(), .gid = getegid()}, s->inode, flags | WRITEBACK_PATIENT, s->hurried_ns, s->handle};
-    s->asking = true;
+    s->requesting = true;
     s->call = (struct client_master_call){0};
     client_master_call(s->cv, &s->call, MSG_writeback_wait, false, true, msg_writeback_wait_desc(), &m, s->deadline_ns,
                        on_response);
@@ -88,7 +88,7 @@ static void on_response(struct client_master_call *call, int result)
     s->hurried_ns = a.hurried_ns;
     if (clock_ns() >= s->deadline_ns)
         return finish(s, -CV_DEADLINE);
-    ask(s, 0);
+    request_wait(s, 0);
 }
 
 static void changed(struct curvine_request *q)
@@ -97,7 +97,7 @@ static void changed(struct curvine_request *q)
     if (q->result < 0)
         return finish(s, q->result);
     renew_deadline(s);
-    ask(s, WRITEBACK_HURRY);
+    request_wait(s, WRITEBACK_HURRY);
 }
 
 bool client_saves_note(struct client_saves *s, const struct curvine_request *q)
@@ -105,7 +105,7 @@ bool client_saves_note(struct client_saves *s, const struct curvine_request *q)
     const enum curvine_op op = q->op;
     const bool commits = op == CURVINE_FSYNC && q->flags == CLIENT_FSYNC_OF_NFS;
     bool closes = op == CURVINE_FLUSH ? s->written : (op == CURVINE_RELEASE || commits) && (s->written || s->emptied);
-    closes = closes && client_seal_is_asked(q);
+    closes = closes && client_finalize_is_requested(q);
     s->written |= op == CURVINE_WRITE || op == CURVINE_ALLOCATE;
     if (closes)
         s->written = s->emptied = false;
@@ -135,5 +135,5 @@ bool client_save_cancel(struct curvine_request *q)
     struct saving *s = q->done == changed ? q->user : NULL;
     if (s)
         s->cancelled = true;
-    return s && s->asking;
+    return s && s->requesting;
 }

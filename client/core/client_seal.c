@@ -2,7 +2,7 @@
 #include "client/core/client_seal.h"
 
 #include "client/core/client_files.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
 #define HOLD_MS 5000 /* at most: the RELEASE may wait for the room that a held removal makes */
@@ -16,7 +16,7 @@ void client_seal_change(struct curvine_file *f, bool writes)
         f->seal.last_write = f->seal.changes;
 }
 
-bool client_seal_is_asked(const struct curvine_request *q)
+bool client_finalize_is_requested(const struct curvine_request *q)
 {
     const uint32_t saves = q->file->saves.flags;
     switch (q->op) {
@@ -31,7 +31,7 @@ bool client_seal_is_asked(const struct curvine_request *q)
 uint64_t client_seal_begin(const struct curvine_request *q)
 {
     struct client_seal *s = &q->file->seal;
-    if (!client_seal_is_asked(q) || (q->op == CURVINE_FLUSH ? s->last_write : s->changes) <= s->told)
+    if (!client_finalize_is_requested(q) || (q->op == CURVINE_FLUSH ? s->last_write : s->changes) <= s->told)
         return 0;
     if (q->op == CURVINE_RELEASE && q->flags == CLIENT_RELEASE_UNAWAITED && !s->holds) {
         s->holds = true;

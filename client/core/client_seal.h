@@ -35,7 +35,7 @@ struct client_seal_order {
 
 void client_seal_change(struct curvine_file *f, bool writes);
 /* Would this FLUSH, FSYNC or RELEASE seal a written file? */
-bool client_seal_is_asked(const struct curvine_request *q);
+bool client_finalize_is_requested(const struct curvine_request *q);
 /* The last change that it seals; 0: none. Give that to client_seal_finish() when the workers have all earlier writes. */
 uint64_t client_seal_begin(const struct curvine_request *q);
 void client_seal_finish(struct curvine_file *f, uint64_t change);

@@ -3,7 +3,7 @@
  * Own directories: the mount answers in the leader's place, and logs what it has answered (docs/reference/semantics.md). It takes the
  * leader's own messages and gives the leader's responses, so the rest of the library works as everywhere else.
  *
- *      request -> own_ask() -- answered --> log -> own_tell() -> leader -> own_told()
+ *      request -> delegation_handle_request() -- answered --> log -> own_tell() -> leader -> own_told()
  *                     +------- pass ------> the leader, once it has the log up to `after`
  *
  * It answers only plain cases. For anything else it gives the directory back and lets the request pass. A pure state machine: no I/O,
@@ -44,7 +44,7 @@ struct own_request {
     uint64_t after;        /* OWN_PASS */
     struct own_note *note; /* gets the change that is logged; may be NULL */
 };
-enum own_verdict own_ask(struct own *o, struct own_request *q);
+enum own_verdict delegation_handle_request(struct own *o, struct own_request *q);
 
 /* A short way for LOOKUP and GETATTR, like client_view_serve(). OWN_WAIT: it is ours, but has to be submitted. */
 enum own_verdict own_look(struct own *o, struct curvine_request *q, uint64_t now_ns);

@@ -2,7 +2,7 @@
 /*
  * Inside own directories. Each line calls those below it:
  *
- *      own_ask.c       which request goes where             own_tell.c      messages, claims, terms
+ *      delegation_dispatch.c       which request goes where             own_tell.c      messages, claims, terms
  *      own_op_name.c   names                                own_op_file.c   attributes, handles, content
  *      own_budget.c    what quotas allow
  *      own_tree.c      inodes in memory, logging, giving back
@@ -155,7 +155,7 @@ void own_tree_free(struct own *o, struct own_tree *t);
 /* Is the caller allowed this (R_OK, W_OK, X_OK), whatever groups it has? */
 bool own_may(const struct own_run *u, const struct own_node *n, uint32_t mask);
 
-/* Log the request, with what we chose for it; or another message in its place. own_ask() has checked that it fits. */
+/* Log the request, with what we chose for it; or another message in its place. delegation_handle_request() has checked that it fits. */
 void own_log_request(struct own_run *u, struct rec_change chosen);
 void own_log_message(struct own *o, uint16_t type, const void *message, uint64_t time_ns);
 void own_log_note(const struct own_run *u, uint64_t inode); /* the next change is the request's */

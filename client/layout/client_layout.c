@@ -115,7 +115,7 @@ void client_overwrites_told(struct client_inode *in, const struct rec_layout *l,
 {
     struct client_overwrites *o = &in->overwrites;
     o->told = max((uint64_t)o->told, l->overwrites);
-    o->asked_ns = max(o->asked_ns, sent_ns);
+    o->requested_ns = max(o->requested_ns, sent_ns);
     /* A leader sends notices only for the handles that it knows. */
     if (sent_ns > o->noticed_ns && in->cv->notices.holder && !in->pending.reopening)
         o->until_ns = sent_ns + in->cv->lease_ms * NS_PER_MS;
@@ -152,7 +152,7 @@ static void on_layout(struct client_master_call *m, int result)
         result = msg_layout_response_decode(m->response.p, m->response.n, &a);
     if (result == 0)
         client_overwrites_told(in, &a.layout, sent_ns);
-    if (result == 0 && in->layout.asked_generation == in->layout.generation) {
+    if (result == 0 && in->layout.requested_generation == in->layout.generation) {
         struct curvine_attr attr = {
             .size = a.attr.size,
             .blocks = a.attr.blocks,
@@ -197,7 +197,7 @@ void client_layout_want(struct client_inode *in, uint32_t block, uint64_t deadli
     m->user = in;
     in->layout.call = m;
     client_inode_ref(in);
-    in->layout.asked_generation = in->layout.generation;
+    in->layout.requested_generation = in->layout.generation;
     bool more = in->layout.next_known && block >= in->layout.known_end && clock_ns() < in->layout.until_ns;
     struct msg_layout q = {.inode = in->inode, .first_block = more ? in->layout.known_end : 0};
     client_head(in, &q.head);

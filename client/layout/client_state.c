@@ -42,7 +42,7 @@ static void confirm(struct client_io *io)
     const int result = io->error ?: io->request->result, r = client_state_check(io->request->file);
     if (r == -CV_FILE_CHANGED)
         return client_io_finish(io, r);
-    if (r == 0 || io->error || in->overwrites.asked_ns > io->read_ns)
+    if (r == 0 || io->error || in->overwrites.requested_ns > io->read_ns)
         return client_io_finish(io, result);
     client_layout_want(in, 0, io->deadline_ns);
     client_io_wait(io, &in->layout.waiting, confirm);

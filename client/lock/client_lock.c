@@ -18,13 +18,13 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/lock/client_locks.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 #define PATIENCE_MS 3000 /* a waiting request asks again unwoken: the one before it may have died */
 #define LATER_MS    50   /* the longest pause after LOCK_LATER */
 #define CONFIRM_MS  5000 /* the lock of a holder that is silent for so long counts as held */
 
-enum request_state { BEHIND, PUBLISHING, UNTOLD, ASKING, SLEEPING };
+enum request_state { BEHIND, PUBLISHING, UNTOLD, REQUESTING, SLEEPING };
 
 struct request {
     struct client_locks *locks;
@@ -47,7 +47,7 @@ struct submission {
     struct curvine_request *q;
 };
 
-static void ask(struct request *r);
+static void send_request(struct request *r);
 
 static bool closes(const struct request *r)
 {
@@ -167,7 +167,7 @@ static void decided(struct request *r, const struct msg_lock_response *a)
     uint8_t action = r->message.action;
     bool in_time = action == LOCK_QUEUE || clock_ns() + 2 * NS_PER_MS * LATER_MS < r->deadline_ns;
     if (closes(r)) {
-        ask(r);
+        send_request(r);
     } else if (action == LOCK_LEAVE || r->message.lock.type == LOCK_NONE) {
         finish(r, 0);
     } else if (a->outcome == LOCK_DONE && action != LOCK_TEST) {
@@ -197,13 +197,13 @@ static void on_response(struct client_master_call *m, int result)
         result = msg_lock_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
     if (r->message.round != k->round) /* the new round has undone whatever it did */
-        return ask(r);
+        return send_request(r);
     if (result == 0 && a.outcome != LOCK_UNTOLD)
         return decided(r, &a);
     if (result != -EDEADLK && result != -ENOLCK)
         client_locks_doubt(k);
     if (result == 0 || closes(r))
-        ask(r);
+        send_request(r);
     else
         finish(r, r->message.lock.type == LOCK_NONE ? 0 : result);
 }
@@ -275,7 +275,7 @@ static uint64_t question_of(const struct request *r)
     return r->message.round == r->locks->round ? r->message.question : LOCK_NEW_QUESTION;
 }
 
-static void ask(struct request *r)
+static void send_request(struct request *r)
 {
     struct client_locks *k = r->locks;
     struct msg_lock_response a = {0};
@@ -290,7 +290,7 @@ static void ask(struct request *r)
         resume_at(r, r->deadline_ns);
         return client_locks_tell(k);
     }
-    r->state = ASKING;
+    r->state = REQUESTING;
     r->woken = false;
     r->message.question = question_of(r);
     r->message.round = k->round;
@@ -312,7 +312,7 @@ static void on_published(struct curvine_request *q)
     struct request *r = container_of(q, struct request, call.q);
     if (r->cancelled)
         respond(take(r->q), -CV_CANCELLED);
-    ask(r);
+    send_request(r);
 }
 
 /* Before a release, so that the next holder sees our writes. Before a new lock, so that the size can follow the master's. */
@@ -320,7 +320,7 @@ static void publish(struct request *r)
 {
     struct client_inode *in = r->q && r->message.action != LOCK_TEST && compose(r) ? r->q->file->inode : NULL;
     if (!in || (!client_inode_dirty(in) && list_empty(&in->pending.writes)))
-        return ask(r);
+        return send_request(r);
     r->state = PUBLISHING;
     r->call.q = (struct curvine_request){
         .op = CURVINE_LOCK, .file = r->q->file, .timeout_ms = r->q->timeout_ms, .done = on_published};

@@ -153,7 +153,7 @@ static bool is_current(const struct client_block *b)
              : b->inode->layout.base_version == b->version && b->epoch == 0;
 }
 
-static bool is_asked_for(const struct ahead_call *a)
+static bool is_requested(const struct ahead_call *a)
 {
     const struct client_block *b = a->block;
     return is_current(b) && b->version == a->call.version && b->epoch == a->call.epoch;
@@ -163,7 +163,7 @@ static void on_opened(struct rpc_call *call, int result, const struct rpc_frame 
 {
     struct ahead_call *a = container_of(call, struct ahead_call, call.rpc);
     struct client_block *b = a->block;
-    (void)client_block_opened(b, &a->call, result, f, !b->busy && is_asked_for(a));
+    (void)client_block_opened(b, &a->call, result, f, !b->busy && is_requested(a));
     call_end(a);
 }
 
@@ -175,14 +175,14 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
     client_report_filled(b->inode->cv, b->inode->inode, b->inode->layout.attachment, f);
     b->inode->guess_refused |= a->guess && result < 0;
     a->call.rpc.done = on_opened;
-    if (result < 0 || b->busy || !is_asked_for(a) ||
+    if (result < 0 || b->busy || !is_requested(a) ||
         client_block_open(b, &a->call, clock_ns() + OPEN_MS * NS_PER_MS) < 0)
         call_end(a); /* who opens it next sees what is there */
 }
 
 /* Ask for chunks of a block. Returns false: not now. */
-static bool ask(struct client_inode *in, struct client_worker *w, uint32_t index, uint32_t first, uint32_t count,
-                bool guess)
+static bool request_chunks(struct client_inode *in, struct client_worker *w, uint32_t index, uint32_t first,
+                           uint32_t count, bool guess)
 {
     struct client_block *b = client_block_get(in, index);
     struct rpc_client *conn = b ? client_worker_conn(w, w->local) : NULL;
@@ -258,7 +258,7 @@ static uint64_t ahead_at_worker(struct client_inode *in, struct client_worker *w
                                 bool guess)
 {
     uint32_t first = s->offset / CLIENT_FILL_BYTES, last = (s->offset + s->n - 1) / CLIENT_FILL_BYTES;
-    return ask(in, w, s->block, first, last - first + 1, guess)
+    return request_chunks(in, w, s->block, first, last - first + 1, guess)
                ? min((uint64_t)(last + 1) * CLIENT_FILL_BYTES - s->offset, (uint64_t)s->n)
                : 0;
 }
@@ -312,7 +312,7 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
                 set(&f->ahead_due, at - share + min(share / 4, (uint64_t)REFILL_BYTES));
                 return ahead_at_owners(f, at, min(end, from + remote_window(f->cv)));
             }
-            if (!w && client_copy_ask(in, s.block, s.offset))
+            if (!w && client_copy_request(in, s.block, s.offset))
                 return; /* the next read goes on here */
             n = w ? ahead_at_worker(in, w, &s, false) : ahead_in_memory(in, &s, min(window, share));
         }
@@ -385,9 +385,9 @@ static struct client_block *fetch_range(struct client_inode *in, uint64_t from, 
          at += n) {
         struct client_seg s = client_plan(in, at, min((uint64_t)RANGE_MAX, end - at));
         struct client_worker *w = s.kind == SEG_MISS ? client_block_local(in, s.block) : NULL;
-        struct client_block *asked = !w && s.kind == SEG_MISS ? client_copy_ask(in, s.block, s.offset) : NULL;
-        if (asked)
-            return asked;
+        struct client_block *requested = !w && s.kind == SEG_MISS ? client_copy_request(in, s.block, s.offset) : NULL;
+        if (requested)
+            return requested;
         n = s.n;
         if (w)
             n = ahead_at_worker(in, w, &s, false);
@@ -418,8 +418,8 @@ void client_advise(struct client_io *io)
         return client_io_wait(io, &in->layout.waiting, client_advise);
     }
     uint64_t n = min(in->layout.size - from, bound(client_ahead_local));
-    struct client_block *asked = fetch_range(in, from, from + (q->size ? min(q->size, n) : n));
-    if (asked)
-        return client_io_wait(io, &asked->waiting, client_advise);
+    struct client_block *requested = fetch_range(in, from, from + (q->size ? min(q->size, n) : n));
+    if (requested)
+        return client_io_wait(io, &requested->waiting, client_advise);
     client_io_finish(io, 0);
 }

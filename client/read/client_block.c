@@ -27,7 +27,7 @@
 #include "base/log.h"
 #include "base/search.h"
 #include "client/read/client_read.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
 #define REMOTE_MS   1000
@@ -284,7 +284,7 @@ int client_block_open(struct client_block *b, struct client_local_call *c, uint6
         return r;
     struct msg_block_open m = {.have = have ? have->file : 0, .order = c->opening.order};
     client_block_desc(b->inode, b->index, &m.block);
-    client_trust_ask(b, c->worker, &m);
+    client_trust_request(b, c->worker, &m);
     c->version = m.block.version;
     c->epoch = m.block.epoch;
     c->valid = m.block.valid_length;

@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "client/read/client_read.h"
 
-#define UNASKED_MS 10000 /* a worker that is older, or too slow */
+#define UNREQUESTED_MS 10000 /* a worker that is older, or too slow */
 
 struct client_worker *client_copy_worker(struct curvine *cv)
 {
@@ -27,7 +27,7 @@ enum block_keep client_copy_verdict(struct client_worker *w, int result, const s
     if (result == 0)
         result = msg_block_keep_response_decode(f->body, f->header.body_len, &a);
     if (result == -CV_UNKNOWN_MESSAGE || result == -CV_DEADLINE)
-        w->keeps_nothing_until_ns = clock_ns() + UNASKED_MS * NS_PER_MS;
+        w->keeps_nothing_until_ns = clock_ns() + UNREQUESTED_MS * NS_PER_MS;
     return result == 0 ? a.verdict : KEEP_NOT;
 }
 
@@ -36,7 +36,7 @@ static void on_verdict(struct rpc_call *call, int result, const struct rpc_frame
     struct client_block *b = container_of(call, struct client_block, call.rpc);
     struct client_inode *in = b->inode;
     b->copy.verdict = (uint8_t)client_copy_verdict(b->copy.worker, result, f);
-    b->copy.asking = b->busy = false;
+    b->copy.requesting = b->busy = false;
     b->need = 0;
     client_io_wake(&b->waiting);
     client_inode_unref(in);
@@ -50,23 +50,23 @@ static bool is_owned_here(struct client_inode *in, uint32_t index)
     return !w || w->local;
 }
 
-struct client_block *client_copy_ask(struct client_inode *in, uint32_t index, uint32_t offset)
+struct client_block *client_copy_request(struct client_inode *in, uint32_t index, uint32_t offset)
 {
     struct client_block *b = client_block_find(in, index);
-    bool asked = b && b->copy.worker && b->copy.version == in->layout.base_version;
-    if (b && (b->busy || (asked && b->copy.fetched < client_base_length(in, index))))
-        return b->copy.asking ? b : NULL;
+    bool requested = b && b->copy.worker && b->copy.version == in->layout.base_version;
+    if (b && (b->busy || (requested && b->copy.fetched < client_base_length(in, index))))
+        return b->copy.requesting ? b : NULL;
     struct client_worker *w = client_extent_find(in, index) ? NULL : client_copy_worker(in->cv);
     struct rpc_client *conn = w && !is_owned_here(in, index) ? client_worker_conn(w, true) : NULL;
     if (!conn || !(b = client_block_get(in, index)))
         return NULL;
-    struct msg_block_keep m = {.offset = offset, .again = asked};
+    struct msg_block_keep m = {.offset = offset, .again = requested};
     client_block_desc(in, index, &m.block);
-    b->copy = (struct client_copy){.worker = w, .version = m.block.version, .asking = true};
+    b->copy = (struct client_copy){.worker = w, .version = m.block.version, .requesting = true};
     b->busy = true;
     client_inode_ref(in);
     b->call.rpc.done = on_verdict;
     rpc_client_call(conn, &b->call.rpc, MSG_block_keep, msg_block_keep_desc(), &m,
-                    clock_ns() + CLIENT_COPY_ASK_MS * NS_PER_MS);
+                    clock_ns() + CLIENT_COPY_REQUEST_MS * NS_PER_MS);
     return b;
 }

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/read/client_read.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 struct direct_call {
     struct rpc_call rpc;

@@ -142,7 +142,7 @@ static bool leaves_first(struct client_fetch *f, int error)
 static void next_owner(struct client_fetch *f, int error)
 {
     f->error = error;
-    f->asked_again = false;
+    f->requested_again = false;
     f->owner_unreachable |= client_worker_error(error);
     if (++f->at < f->owner_count) {
         attempt(f);
@@ -189,7 +189,7 @@ static void leave_home(struct client_fetch *f)
     if (b)
         b->copy.verdict = KEEP_NOT;
     f->home = NULL;
-    f->asked_again = false;
+    f->requested_again = false;
     attempt(f);
 }
 
@@ -240,13 +240,13 @@ static void on_read(struct client_transfer *t, int result)
     settle_retry(f, result);
     f->retried = f->left_slow || (!f->home && another_may_fetch(f, result));
     f->left_slow = false;
-    const uint32_t asked = t->message.read.length;
-    f->got += result == 0 ? asked : 0;
+    const uint32_t requested = t->message.read.length;
+    f->got += result == 0 ? requested : 0;
     if (result == -CV_STORE_WORKS || (result == 0 && f->got < f->n))
-        return go_on(f, result == 0 ? 2 * asked : asked / 2);
+        return go_on(f, result == 0 ? 2 * requested : requested / 2);
     if (result == -CV_BAD_CHECKSUM &&
-        !f->asked_again) { /* damaged on the way, or where it lies: then it is fetched anew */
-        f->asked_again = true;
+        !f->requested_again) { /* damaged on the way, or where it lies: then it is fetched anew */
+        f->requested_again = true;
         f->flags |= BLOCK_VERIFY;
         attempt(f);
         return;

@@ -137,26 +137,26 @@ static void on_verdict(struct rpc_call *rpc, int result, const struct rpc_frame 
     send_read(f, BLOCK_HOST_COPY);
 }
 
-static void ask_home(struct client_light_fetch *f)
+static void request_from_home(struct client_light_fetch *f)
 {
     const struct msg_block_keep m = {.block = f->read.block,
                                      .offset = f->read.offset,
                                      .skipped = atomic_exchange(&f->cv->content->routes.skipped_bytes, 0)};
     f->rpc = (struct rpc_call){.done = on_verdict};
-    call(f, MSG_block_keep, &m, clock_ns() + CLIENT_COPY_ASK_MS * NS_PER_MS);
+    call(f, MSG_block_keep, &m, clock_ns() + CLIENT_COPY_REQUEST_MS * NS_PER_MS);
 }
 
 /* The worker takes a second question for a second use. So one read of an open file asks, and others take what is there meanwhile. */
 static void on_arrived(struct loop_job *job)
 {
     struct client_light_fetch *f = container_of(job, struct client_light_fetch, route.job);
-    enum client_light_copy was = COPY_UNASKED;
+    enum client_light_copy was = COPY_UNREQUESTED;
     if (!f->route.is_home) {
-        if (f->route.has_home && *f->copy == COPY_UNASKED)
+        if (f->route.has_home && *f->copy == COPY_UNREQUESTED)
             f->cv->content->routes.skipped_bytes += f->read.length;
         send_read(f, 0);
-    } else if (atomic_compare_exchange_strong(f->copy, &was, COPY_ASKING)) {
-        ask_home(f);
+    } else if (atomic_compare_exchange_strong(f->copy, &was, COPY_REQUESTING)) {
+        request_from_home(f);
     } else {
         send_read(f, was == COPY_KEPT ? BLOCK_HOST_COPY : BLOCK_NO_FILL);
     }
@@ -190,6 +190,6 @@ static void send_on(struct client_light_fetch *f)
 void client_light_fetch_start(struct client_light_fetch *f)
 {
     loop_timer_init(&f->watch, on_watch);
-    f->tries_home = *f->copy == COPY_UNASKED ? !skips(f) : *f->copy != COPY_REFUSED;
+    f->tries_home = *f->copy == COPY_UNREQUESTED ? !skips(f) : *f->copy != COPY_REFUSED;
     send_on(f);
 }

@@ -220,9 +220,9 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
     struct client_inode *in = io->inode;
     struct curvine_file *f = io->request->file;
     struct client_worker *w = client_block_local(in, s->block);
-    struct client_block *asked = w ? NULL : client_copy_ask(in, s->block, s->offset);
-    if (asked) {
-        client_io_wait(io, &asked->waiting, read_go);
+    struct client_block *requested = w ? NULL : client_copy_request(in, s->block, s->offset);
+    if (requested) {
+        client_io_wait(io, &requested->waiting, read_go);
         return true;
     }
     struct client_chunk *whole = whole_small_file(io, w);

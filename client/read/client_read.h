@@ -82,14 +82,14 @@ void client_map_unref(struct client_map *m);
 
 /* ---- client_copy.c ---- */
 
-#define CLIENT_COPY_ASK_MS 500
+#define CLIENT_COPY_REQUEST_MS 500
 
 /* A block_keep has ended. Any thread. */
 enum block_keep client_copy_verdict(struct client_worker *w, int result, const struct rpc_frame *f);
 struct client_worker *client_copy_worker(struct curvine *cv); /* that keeps them; NULL: none */
 /* The block is about to be read from another host, from offset on. Returns it while our worker is being asked whether it keeps a copy:
  * wait on its list. May free blocks like client_block_get(). */
-struct client_block *client_copy_ask(struct client_inode *in, uint32_t index, uint32_t offset);
+struct client_block *client_copy_request(struct client_inode *in, uint32_t index, uint32_t offset);
 
 /* ---- client_fetch.c ---- */
 
@@ -109,7 +109,7 @@ struct client_fetch {
     uint32_t got, step; /* of n; bytes that one call asks for, 0: all */
     uint8_t *buffer;
     uint64_t deadline_ns;
-    bool asked_again, cancelled, was_crowded;
+    bool requested_again, cancelled, was_crowded;
     bool left_slow, retried; /* this attempt is cancelled for its slowness; it is on the budget for second requests */
     bool owner_unreachable; /* an owner in this round could not be asked: it may have the block, so try another round */
     int error;
@@ -196,7 +196,7 @@ bool client_trust_stayed(const struct client_seg *s, uint64_t now_ns);
 void client_trust_lose(const struct client_seg *s); /* they have: the worker has to verify them */
 /* Must this SEG_FILE be copied by its descriptor? Only such a read finds a hole on tmpfs, and leaves it a hole. Under the lock. */
 bool client_trust_needs_copy(const struct client_seg *s);
-void client_trust_ask(struct client_block *b, const struct client_worker *w, struct msg_block_open *m);
+void client_trust_request(struct client_block *b, const struct client_worker *w, struct msg_block_open *m);
 /* A block_open gave these descriptors. fd: the table's, or -1. Errors: -ENOMEM. */
 int client_trust_meet(struct client_worker *w, int fd, const struct client_map *map, const struct stat *file);
 void client_trust_take(struct client_block *b, const struct client_worker *w,

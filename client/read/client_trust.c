@@ -79,7 +79,7 @@ void client_trust_lose(const struct client_seg *s)
 }
 
 /* If the call is lost, the next read finds the same again. */
-void client_trust_ask(struct client_block *b, const struct client_worker *w, struct msg_block_open *m)
+void client_trust_request(struct client_block *b, const struct client_worker *w, struct msg_block_open *m)
 {
     m->flags |= (w->shows_pages ? BLOCK_WATCHES : 0) | (w->has_generations ? 0 : BLOCK_GENERATIONS_WANTED);
     m->flags |= BLOCK_FOLLOWS_MOVES | (b->open ? BLOCK_OPEN_AGAIN : 0);
@@ -92,7 +92,7 @@ int client_trust_meet(struct client_worker *w, int fd, const struct client_map *
     unsigned char there;
     if (fd < 0 || w->has_generations)
         return 0;
-    w->shows_pages = page_cache_may_ask(file->st_uid) && map->start && mincore(map->start, 1, &there) == 0;
+    w->shows_pages = page_cache_may_query(file->st_uid) && map->start && mincore(map->start, 1, &there) == 0;
     return client_generations_map(w, fd);
 }
 

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/read/client_read.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/data_flags.h"
 
 #define WAIT_MS 50 /* an open waits for it */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Several calls of client_ask_worker() at once. They share the thread's wake-up, and their packets. */
+/* Several calls of client_query_worker() at once. They share the thread's wake-up, and their packets. */
 #pragma once
 
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 struct client_question {
     uint64_t worker;
@@ -12,5 +12,5 @@ struct client_question {
 };
 
 /* Waits until each has its result. Not for block_read. Errors: -ENOMEM none was asked. */
-int client_ask_workers(struct curvine *cv, uint16_t type, struct client_question *questions, unsigned count,
-                       uint32_t timeout_ms);
+int client_query_workers(struct curvine *cv, uint16_t type, struct client_question *questions, unsigned count,
+                         uint32_t timeout_ms);

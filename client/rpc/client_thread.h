@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Settings for the waiting calls of one thread (curvine_run(), calls by path, client_ask(), client_ask_worker()). With them a
+ * Settings for the waiting calls of one thread (curvine_run(), calls by path, client_query(), client_query_worker()). With them a
  * daemon works for several users through one handle, and stops without waiting for deadlines. Not part of the public library.
  */
 #pragma once
@@ -30,7 +30,7 @@ struct client_job {
     uint32_t names;
 };
 
-/* Who asks, for messages of client_ask() that go by permissions. */
+/* Who asks, for messages of client_query() that go by permissions. */
 struct rec_op_head client_thread_head(void);
 
 /* Wait until the loop posts `ended`. If the thread gives up first, cancel(arg) runs on the loop, perhaps several times. */

@@ -22,5 +22,5 @@ int client_provisional_start(struct curvine *cv, struct own_log *log, enum provi
 /* Wait until a majority has them all, at most so long. If some are left, curvine_close() leaves the session open. */
 void client_provisional_settle(struct curvine *cv, uint32_t timeout_ms);
 
-/* Send what another handle has left in its log, and take out what the leader confirms. Errors: as client_ask(); -CV_CHANGES_LOST. */
+/* Send what another handle has left in its log, and take out what the leader confirms. Errors: as client_query(); -CV_CHANGES_LOST. */
 int client_provisional_finish(struct curvine *cv, struct own_log *log);

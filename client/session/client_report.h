@@ -30,7 +30,7 @@ void client_report_opened(struct curvine *cv, uint32_t attachment, uint64_t size
 void client_report_served(struct curvine_file *f, uint64_t offset, uint64_t end);
 
 /* Any thread, for client_waited_for(): a call to a worker has ended after so long. inode 0: not known. */
-void client_report_waited(struct curvine *cv, uint64_t inode, uint64_t worker, uint64_t ns, bool asked_store);
+void client_report_waited(struct curvine *cv, uint64_t inode, uint64_t worker, uint64_t ns, bool queried_store);
 
 /* On the loop: the next report for the leader; valid until the next call. Empty if it is too early and not the last.
  * first() adds the rows that it begins with. */

@@ -94,7 +94,7 @@ static void on_memory(struct rpc_call *call, int result, const struct rpc_frame 
                  (unsigned long long)w->id);
 }
 
-static void ask(struct client_worker *w, struct rpc_client *conn)
+static void request_memory(struct client_worker *w, struct rpc_client *conn)
 {
     if (rpc_call_busy(&w->memory_call) || clock_ns() < w->memory_again_ns)
         return;
@@ -110,7 +110,7 @@ bool client_shared_take(struct client_worker *w, struct rpc_client *conn, uint32
         return false;
     struct client_shared *m = w->shared;
     if (!m)
-        ask(w, conn);
+        request_memory(w, conn);
     if (!m || !m->free_count)
         return false;
     *ret = (struct client_shared_slot){.memory = m, .number = m->free[--m->free_count]};

@@ -172,8 +172,8 @@ void client_transfer_write(struct client_transfer *t, struct client_worker *w, s
     client_task_start(w->cv, &t->task);
 }
 
-void client_transfer_ask(struct client_transfer *t, struct client_worker *w, struct rpc_client *conn, uint16_t type,
-                         const struct wire_desc *desc, const void *record, uint64_t deadline_ns)
+void client_transfer_call(struct client_transfer *t, struct client_worker *w, struct rpc_client *conn, uint16_t type,
+                          const struct wire_desc *desc, const void *record, uint64_t deadline_ns)
 {
     begin(t, w, deadline_ns);
     rpc_client_call(conn, &t->rpc, type, desc, record, deadline_ns);

@@ -266,8 +266,8 @@ void client_transfer_read(struct client_transfer *t, struct client_worker *w, st
 void client_transfer_write(struct client_transfer *t, struct client_worker *w, struct rpc_client *conn,
                            const struct msg_block_write *m, struct client_payload payload, uint64_t deadline_ns);
 /* A message without data in the place of a write. */
-void client_transfer_ask(struct client_transfer *t, struct client_worker *w, struct rpc_client *conn, uint16_t type,
-                         const struct wire_desc *desc, const void *record, uint64_t deadline_ns);
+void client_transfer_call(struct client_transfer *t, struct client_worker *w, struct rpc_client *conn, uint16_t type,
+                          const struct wire_desc *desc, const void *record, uint64_t deadline_ns);
 bool client_transfer_busy(const struct client_transfer *t);
 void client_transfer_cancel(struct client_transfer *t); /* an idle one is fine */
 bool client_transfer_is_silent(struct client_transfer *t, uint64_t sent_ns,

@@ -175,7 +175,7 @@ static void on_map(struct client_master_call *m, int result)
     }
     if (result == 0) {
         c->map_version = a.map_version;
-        c->map_of_ns = c->map_asked_ns;
+        c->map_of_ns = c->map_requested_ns;
         c->map_known = true;
         c->map_stale = false;
     }
@@ -185,7 +185,7 @@ static void on_map(struct client_master_call *m, int result)
     client_io_wake(&c->map_waiting);
 }
 
-static void ask_map(struct curvine *cv)
+static void request_map(struct curvine *cv)
 {
     struct client_content *c = cv->content;
     if (c->map_call || cv->state == CLIENT_CLOSING)
@@ -195,7 +195,7 @@ static void ask_map(struct curvine *cv)
         return;
     m->user = cv;
     c->map_call = m;
-    c->map_asked_ns = clock_ns();
+    c->map_requested_ns = clock_ns();
     struct msg_workers q = {.digests = {(const char *)c->map_digests, c->map_has_digests ? sizeof(c->map_digests) : 0}};
     client_master_call(cv, m, MSG_workers, false, true, msg_workers_desc(), &q,
                        clock_ns() + MAP_DEADLINE_MS * NS_PER_MS, on_map);
@@ -204,7 +204,7 @@ static void ask_map(struct curvine *cv)
 bool client_map_ready(struct curvine *cv)
 {
     if (!cv->content->map_known || cv->content->map_stale)
-        ask_map(cv);
+        request_map(cv);
     return cv->content->map_known;
 }
 
@@ -212,8 +212,8 @@ void client_map_refresh(struct curvine *cv)
 {
     struct client_content *c = cv->content;
     c->map_stale = true;
-    if (clock_ns() > c->map_asked_ns + MAP_AGAIN_MS * NS_PER_MS)
-        ask_map(cv);
+    if (clock_ns() > c->map_requested_ns + MAP_AGAIN_MS * NS_PER_MS)
+        request_map(cv);
 }
 
 /* ---- connections ------------------------------------------------------------------------------------------------------- */

@@ -33,13 +33,13 @@ static bool has_mode_fs(const struct rec_attachment *a)
 }
 
 /* A URL, and its form for the attachments that the key does not reach. That is made when the first needs it. */
-struct asked {
+struct parsed_url {
     const char *text;
     struct store_name plain, hidden;
     struct buf hidden_text;
 };
 
-static void asked_fini(struct asked *u)
+static void parsed_url_fini(struct parsed_url *u)
 {
     buf_fini(&u->hidden_text);
 }
@@ -53,7 +53,7 @@ static bool parse(struct text url, const char *endpoint, struct store_name *ret)
 }
 
 /* A hidden attachment does not tell its endpoint. NULL: no memory. */
-static const struct store_name *form_for(struct asked *u, const struct rec_attachment *a)
+static const struct store_name *form_for(struct parsed_url *u, const struct rec_attachment *a)
 {
     if (a->path.n)
         return &u->plain;
@@ -105,12 +105,12 @@ static void consider(struct choice *c, const struct rec_attachment *a, const str
 
 int url_route(const struct wire_list *attachments, const char *endpoint, const char *url, struct curvine_place *ret)
 {
-    struct asked asked cleanup(asked_fini) = {url};
+    struct parsed_url parsed cleanup(parsed_url_fini) = {url};
     struct choice c = {CURVINE_ROUTE_STORE};
-    if (!parse(text_of(url), endpoint, &asked.plain))
+    if (!parse(text_of(url), endpoint, &parsed.plain))
         return c.route;
     rec_for_each (attachment, a, attachments) {
-        const struct store_name *u = form_for(&asked, &a);
+        const struct store_name *u = form_for(&parsed, &a);
         if (!u)
             return -ENOMEM;
         consider(&c, &a, u);
@@ -121,7 +121,7 @@ int url_route(const struct wire_list *attachments, const char *endpoint, const c
         return -CV_WHICH_STORE;
     if (c.route == CURVINE_ROUTE_STORE)
         return c.route;
-    const struct text rest = rest_of(asked.plain.key, c.top.key.n);
+    const struct text rest = rest_of(parsed.plain.key, c.top.key.n);
     if (!is_path(rest) || (size_t)c.directory.n + 1 + rest.n >= sizeof(ret->path))
         return c.route == CURVINE_ROUTE_PATH ? -EINVAL : CURVINE_ROUTE_STORE;
     snprintf(ret->path, sizeof(ret->path), TEXT_FMT "%s" TEXT_FMT, TEXT_ARG(c.directory), rest.n ? "/" : "",
@@ -132,12 +132,12 @@ int url_route(const struct wire_list *attachments, const char *endpoint, const c
 
 int url_below(const struct wire_list *attachments, const char *endpoint, const char *url, struct buf *names)
 {
-    struct asked asked cleanup(asked_fini) = {url};
+    struct parsed_url parsed cleanup(parsed_url_fini) = {url};
     struct store_name top;
-    if (!parse(text_of(url), endpoint, &asked.plain))
+    if (!parse(text_of(url), endpoint, &parsed.plain))
         return 0;
     rec_for_each (attachment, a, attachments) {
-        const struct store_name *u = form_for(&asked, &a);
+        const struct store_name *u = form_for(&parsed, &a);
         if (!u)
             return -ENOMEM;
         if (!has_mode_fs(&a) || !store_name_of(a.uri, &a.params, &top) || top.key.n == u->key.n ||

@@ -11,7 +11,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "client/api/client_api.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 #include "client/urls/url_route.h"
 #include "wire/freeze.h"
@@ -54,11 +54,11 @@ void urls_note_outage(struct curvine_urls *u, int error, const char *path, uint6
 
 /* ---- the attachments ---- */
 
-static int ask_list(struct curvine *cv, uint32_t flags, struct buf *body, struct msg_attachment_list_response *ret)
+static int request_list(struct curvine *cv, uint32_t flags, struct buf *body, struct msg_attachment_list_response *ret)
 {
     struct msg_attachment_list m = {.head = client_thread_head()};
     m.head.flags |= flags;
-    int r = client_ask(cv, MSG_attachment_list, msg_attachment_list_desc(), &m, 0, body);
+    int r = client_query(cv, MSG_attachment_list, msg_attachment_list_desc(), &m, 0, body);
     return r < 0 ? r : msg_attachment_list_response_decode(body->p, body->n, ret);
 }
 
@@ -66,7 +66,7 @@ int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const 
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_response list;
-    int r = ask_list(cv, OP_KNOWS_FROZEN, &body, &list);
+    int r = request_list(cv, OP_KNOWS_FROZEN, &body, &list);
     if (r < 0)
         return r;
     rec_for_each (attachment, a, &list.attachments) {
@@ -84,7 +84,7 @@ static int fetch_list(struct curvine_urls *u)
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_response list;
     const uint64_t notices = u->notices;
-    int r = ask_list(u->cv, OP_WITH_HIDDEN, &body, &list); /* programs of 0.4 read the saved list, too */
+    int r = request_list(u->cv, OP_WITH_HIDDEN, &body, &list); /* programs of 0.4 read the saved list, too */
     if (r < 0)
         return r;
     urls_saved_update(&u->saved, &body);

@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "client/api/client_api.h"
 #include "client/api/client_ticket.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 #include "client/urls/urls.h"
 #include "wire/meta_flags.h"
@@ -93,7 +93,7 @@ static int compare(struct curvine_object *o, const struct curvine_attr *attr, bo
     const struct msg_object m = {client_thread_head(), attr->inode};
     struct msg_object_response response;
     struct buf body cleanup(buf_fini) = {0};
-    int r = client_ask(o->urls->cv, MSG_object, msg_object_desc(), &m, 0, &body);
+    int r = client_query(o->urls->cv, MSG_object, msg_object_desc(), &m, 0, &body);
     if (r < 0 || (r = msg_object_response_decode(body.p, body.n, &response)) < 0)
         return r;
     if (*id->tags ? !has_tag(id->tags, response.etag) : response.mtime_ns / NS_PER_S != id->mtime_ns / NS_PER_S)

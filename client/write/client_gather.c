@@ -24,7 +24,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/write/client_writer.h"
 
 #define BUFFER_BYTES CLIENT_IO_MAX

@@ -74,7 +74,7 @@ static bool is_on_its_way(const struct client_inode *in, uint32_t block)
 
 /* A writer that continues where the last grant ended gets more at a time, but no block that it is writing already: a new epoch would
  * start from the committed length. */
-static uint32_t blocks_to_ask_for(const struct client_inode *in, uint32_t block)
+static uint32_t blocks_to_request(const struct client_inode *in, uint32_t block)
 {
     uint32_t most =
         block && block == in->writer->grant_next ? min(in->pending.grant_count * 2, (uint32_t)GRANT_AHEAD) : 1;
@@ -106,7 +106,7 @@ void client_grant_want(struct client_inode *in, uint32_t block, bool overwrites,
     m->user = in;
     in->pending.grant_call = m;
     client_inode_ref(in);
-    in->pending.grant_count = blocks_to_ask_for(in, block);
+    in->pending.grant_count = blocks_to_request(in, block);
     in->pending.grant_first = block;
     in->writer->grant_renews = e && e->renews;
     struct msg_write_grant q = {
@@ -121,7 +121,7 @@ void client_grant_want(struct client_inode *in, uint32_t block, bool overwrites,
                  (in->writer->grant_renews ? GRANT_RENEW : 0),
     };
     if (in->overwrites.ours == OVERWRITE_WANTED) {
-        in->overwrites.ours = OVERWRITE_ASKED;
+        in->overwrites.ours = OVERWRITE_REQUESTED;
         q.flags |= GRANT_IN_PLACE;
     }
     m->q.offset = in->writer->grant_handle;

@@ -262,7 +262,7 @@ static void on_holes(struct rpc_call *call, int result, const struct rpc_frame *
     if (result < 0) /* who cannot be asked may have data there */
         a = (struct msg_block_holes_response){.data = (uint32_t)(io->position - start), .hole = x->valid};
     free(x);
-    io->asked = NULL;
+    io->requested = NULL;
     bool moved = (result == -CV_STALE_EPOCH || result == -ENODATA) && io->turns++ < SEEK_TURNS;
     if (moved) /* the layout is older than the block */
         client_layout_expire(io->inode);
@@ -274,7 +274,7 @@ static void on_holes(struct rpc_call *call, int result, const struct rpc_frame *
 }
 
 /* False: nobody can be asked. */
-static bool ask_worker(struct client_io *io, const struct client_extent *e)
+static bool query_worker(struct client_io *io, const struct client_extent *e)
 {
     struct client_inode *in = io->inode;
     struct client_worker *w = e->replica_count ? client_worker_find(io->cv, e->replicas[0]) : NULL;
@@ -286,7 +286,7 @@ static bool ask_worker(struct client_io *io, const struct client_extent *e)
     x->start = (uint64_t)e->block << in->layout.shift;
     x->valid = e->valid;
     x->rpc.done = on_holes;
-    io->asked = &x->rpc;
+    io->requested = &x->rpc;
     struct msg_block_holes m = {.offset = (uint32_t)(io->position - x->start)};
     client_block_desc(in, e->block, &m.block);
     rpc_client_call(conn, &x->rpc, MSG_block_holes, msg_block_holes_desc(), &m, io->deadline_ns);
@@ -308,7 +308,7 @@ static bool seek_look(struct client_io *io)
         bool dense = base || (in->layout.flags & LAYOUT_COUNTED && !e->holes && !e->recount);
         if (at - start >= e->valid)
             return seek_found(io, false, next);
-        return (!dense && ask_worker(io, e)) || seek_found(io, true, start + e->valid);
+        return (!dense && query_worker(io, e)) || seek_found(io, true, start + e->valid);
     }
     if (at - start < base)
         return seek_found(io, true, start + base);
@@ -353,6 +353,6 @@ void client_seek(struct client_io *io)
 
 void client_seek_cancel(struct client_io *io)
 {
-    if (io->asked)
-        rpc_client_cancel(io->asked); /* its end comes then */
+    if (io->requested)
+        rpc_client_cancel(io->requested); /* its end comes then */
 }

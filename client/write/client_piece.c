@@ -113,7 +113,7 @@ static void on_grant(struct client_master_call *m, int result)
         result = client_grant_take(in, &a);
     if (result == 0)
         client_attr_learn_from(m, &a.attr);
-    if (in->overwrites.ours == OVERWRITE_ASKED)
+    if (in->overwrites.ours == OVERWRITE_REQUESTED)
         in->overwrites.ours = result == 0 ? OVERWRITE_ALLOWED : OVERWRITE_NO;
     struct client_extent *renewed = client_extent_find(in, in->pending.grant_first);
     if (result == 0 && renewed && in->writer->grant_renews) { /* an older master keeps the epoch */
@@ -552,14 +552,14 @@ static int send_to(struct client_piece *p, struct piece_send *s, struct client_w
             return -ENOMEM;
         const struct msg_block_sync sync = {.inode = p->in->inode, .boot = s->boot, .blocks = wire_list_of(&named, 1)};
         p->outstanding++;
-        client_transfer_ask(&s->transfer, w, conn, MSG_block_sync, msg_block_sync_desc(), &sync, deadline_ns);
+        client_transfer_call(&s->transfer, w, conn, MSG_block_sync, msg_block_sync_desc(), &sync, deadline_ns);
         return 0;
     }
     if (p->how) { /* answered as a write is */
         const struct msg_block_space space = {
             .block = m.block, .offset = p->offset, .length = p->n, .how = p->how, .expires = m.expires};
         p->outstanding++;
-        client_transfer_ask(&s->transfer, w, conn, MSG_block_space, msg_block_space_desc(), &space, deadline_ns);
+        client_transfer_call(&s->transfer, w, conn, MSG_block_space, msg_block_space_desc(), &space, deadline_ns);
         return 0;
     }
     struct client_payload data = {.p = p->data, .n = p->n, .summed = p->io && p->io->crc_bytes == p->n};

@@ -37,7 +37,7 @@ static void on_response(struct client_master_call *m, int result)
         in->layout.size_limit = a.size_limit;
     client_master_call_fini(m);
     free(m);
-    q->asking = false;
+    q->requesting = false;
     wake(in, result == -EDQUOT ? 0 : q->wanted, result == -EDQUOT ? q->wanted : 0);
     client_inode_unref(in);
 }
@@ -45,19 +45,20 @@ static void on_response(struct client_master_call *m, int result)
 void client_quota_advance(struct client_inode *in)
 {
     struct client_quota *q = &in->writer->quota;
-    if (!q->wanted || q->asking || in->pending.commit_call || in->cv->state == CLIENT_CLOSING)
+    if (!q->wanted || q->requesting || in->pending.commit_call || in->cv->state == CLIENT_CLOSING)
         return;
     if (list_empty(&q->waiting) || is_allowed(in, q->wanted))
         return wake(in, 0, 0);
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)
         return; /* the next tick */
-    struct msg_quota_grow ask = {.inode = in->inode, .size = q->wanted};
-    client_head(in, &ask.head);
+    struct msg_quota_grow request = {.inode = in->inode, .size = q->wanted};
+    client_head(in, &request.head);
     client_inode_ref(in);
     m->user = in;
-    q->asking = true;
-    client_master_call(in->cv, m, MSG_quota_grow, false, false, msg_quota_grow_desc(), &ask, UINT64_MAX, on_response);
+    q->requesting = true;
+    client_master_call(in->cv, m, MSG_quota_grow, false, false, msg_quota_grow_desc(), &request, UINT64_MAX,
+                       on_response);
 }
 
 bool client_quota_waits(struct client_io *io, uint64_t end)

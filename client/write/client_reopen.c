@@ -213,7 +213,7 @@ static void reassert(struct reassertion *t)
 }
 
 /* Writes that still wait, as for the layout, have no base. So the leader cannot refuse them if another host has the turn by now. */
-static void make_waiting_writes_ask(struct client_inode *in)
+static void make_waiting_writes_request_lease(struct client_inode *in)
 {
     if (!in->cv->notices.offered || client_writer_has_base(in))
         return;
@@ -228,7 +228,7 @@ static void make_waiting_writes_ask(struct client_inode *in)
 static bool tell(struct curvine *cv, struct curvine_file *f, struct reassertion **t)
 {
     struct client_content *c = cv->content;
-    make_waiting_writes_ask(f->inode);
+    make_waiting_writes_request_lease(f->inode);
     if (!*t && !f->refused && c->reassertions < bound(client_reasserts) && (*t = malloc(sizeof(**t)))) {
         memset(&(*t)->call, 0, sizeof((*t)->call));
         (*t)->cv = cv;

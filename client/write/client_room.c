@@ -10,19 +10,19 @@
 #include "base/clock.h"
 #include "client/write/client_writer.h"
 
-#define BELIEVED_NS  (10 * NS_PER_S)
-#define DELETED_MS   3000 /* until workers have heard of it and given the space back; they ask every second */
-#define ASK_AGAIN_MS 1500
-#define FIRST_BYTES  (16ull << 20)
-#define GROWTH       4 /* the oldest entries may lie on other workers than the full one */
-#define MOST_BYTES   (1ull << 50)
+#define BELIEVED_NS      (10 * NS_PER_S)
+#define DELETED_MS       3000 /* until workers have heard of it and given the space back; they ask every second */
+#define REQUEST_AGAIN_MS 1500
+#define FIRST_BYTES      (16ull << 20)
+#define GROWTH           4 /* the oldest entries may lie on other workers than the full one */
+#define MOST_BYTES       (1ull << 50)
 
 static void on_response(struct client_master_call *m, int result)
 {
     struct curvine *cv = m->user;
     struct client_room *room = &cv->content->room;
     struct msg_trash_room_response a;
-    room->asking = false;
+    room->requesting = false;
     room->responded_ns = clock_ns();
     if (result == 0 && msg_trash_room_response_decode(m->response.p, m->response.n, &a) == 0 && a.comes)
         cv->deleted_ns = room->responded_ns;
@@ -32,13 +32,13 @@ static void on_response(struct client_master_call *m, int result)
     free(m);
 }
 
-static void ask(struct curvine *cv, bool again)
+static void request_trash_purge(struct curvine *cv, bool again)
 {
     struct client_room *room = &cv->content->room;
     struct client_master_call *m = cv->state == CLIENT_CLOSING ? NULL : calloc(1, sizeof(*m));
     if (!m)
         return;
-    room->asking = true;
+    room->requesting = true;
     room->bytes = again && room->bytes ? min(room->bytes * GROWTH, MOST_BYTES) : FIRST_BYTES;
     const struct msg_trash_room q = {{.uid = geteuid(), .gid = getegid()}, room->bytes};
     m->user = cv;
@@ -49,9 +49,9 @@ bool client_room_comes(struct curvine *cv)
 {
     const struct client_room *room = &cv->content->room;
     uint64_t now = clock_ns(), since_ms = (now - room->responded_ns) / NS_PER_MS;
-    if (!room->asking && since_ms >= ASK_AGAIN_MS)
-        ask(cv, since_ms < DELETED_MS);
-    return room->asking || (cv->deleted_ns && now - cv->deleted_ns < DELETED_MS * NS_PER_MS);
+    if (!room->requesting && since_ms >= REQUEST_AGAIN_MS)
+        request_trash_purge(cv, since_ms < DELETED_MS);
+    return room->requesting || (cv->deleted_ns && now - cv->deleted_ns < DELETED_MS * NS_PER_MS);
 }
 
 bool client_room_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bool may_spill)
@@ -62,7 +62,7 @@ bool client_room_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bo
         return false;
     f->since_ns = f->since_ns ?: now;
     f->may_spill = may_spill;
-    return f->responded_ns < refused_ns || f->asking || f->spilling || now < f->hope_ns;
+    return f->responded_ns < refused_ns || f->requesting || f->spilling || now < f->hope_ns;
 }
 
 void client_room_seen(struct curvine *cv, uint64_t bytes)

@@ -49,7 +49,7 @@ static void on_turn(struct client_master_call *m, int result)
         result = msg_write_turn_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
     free(m);
-    in->writer->turn.asking = false;
+    in->writer->turn.requesting = false;
     if (!a.granted) /* the handle of an open in flight may have yielded too, and its response may outlive this inode */
         *client_noticed_ns(in->cv, in->inode) = clock_ns();
     if (a.granted || result == -CV_UNKNOWN_MESSAGE) /* an older master leads */
@@ -63,7 +63,7 @@ static void on_turn(struct client_master_call *m, int result)
 void client_turn_advance(struct client_inode *in)
 {
     struct client_turn *turn = &in->writer->turn;
-    if (!turn->due || turn->asking || in->pending.reopening || !client_write_idle(in, turn->end) ||
+    if (!turn->due || turn->requesting || in->pending.reopening || !client_write_idle(in, turn->end) ||
         in->cv->state == CLIENT_CLOSING)
         return;
     if (client_inode_dirty(in))
@@ -83,7 +83,7 @@ void client_turn_advance(struct client_inode *in)
     client_inode_ref(in);
     m->user = in;
     in->overwrites.ours = OVERWRITE_NO;
-    turn->asking = true;
+    turn->requesting = true;
     turn->due = turn->sync_due = false;
     turn->sync_until_ns = 0;
     client_master_call(in->cv, m, MSG_write_turn, false, false, msg_write_turn_desc(), &q, UINT64_MAX, on_turn);
@@ -104,7 +104,7 @@ void client_turn_called(struct client_inode *in, bool by_copy)
 void client_turn_tick(struct client_inode *in)
 {
     struct client_turn *turn = &in->writer->turn;
-    turn->due |= !list_empty(&turn->waiting) && !turn->asking;
+    turn->due |= !list_empty(&turn->waiting) && !turn->requesting;
     client_turn_advance(in);
 }
 

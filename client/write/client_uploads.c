@@ -15,15 +15,15 @@
 #include "client/write/client_writer.h"
 #include "wire/writeback_flags.h"
 
-#define ASK_APART_NS  (200 * NS_PER_MS)
-#define ASK_NS        (10 * NS_PER_S)
-#define GRACE_NS      (5 * NS_PER_S)     /* from the end of an upload until all workers have heard of it */
-#define SETTLE_NS     (2500 * NS_PER_MS) /* and as a rule: a file does not spill sooner */
-#define NONE_NS       NS_PER_S           /* for so long "nothing is ever uploaded" holds for all files */
-#define MOVE_NS       (10 * NS_PER_S)    /* a move that takes longer has failed */
-#define MOVE_AGAIN_NS (30 * NS_PER_S)
-#define MOVES_IN_VAIN 3               /* workers can have room for a block, but not for its growth */
-#define PATIENCE_NS   (60 * NS_PER_S) /* the uploads of others may never make room on our worker */
+#define REQUEST_INTERVAL_NS (200 * NS_PER_MS)
+#define REQUEST_NS          (10 * NS_PER_S)
+#define GRACE_NS            (5 * NS_PER_S)     /* from the end of an upload until all workers have heard of it */
+#define SETTLE_NS           (2500 * NS_PER_MS) /* and as a rule: a file does not spill sooner */
+#define NONE_NS             NS_PER_S           /* for so long "nothing is ever uploaded" holds for all files */
+#define MOVE_NS             (10 * NS_PER_S)    /* a move that takes longer has failed */
+#define MOVE_AGAIN_NS       (30 * NS_PER_S)
+#define MOVES_IN_VAIN       3               /* workers can have room for a block, but not for its growth */
+#define PATIENCE_NS         (60 * NS_PER_S) /* the uploads of others may never make room on our worker */
 
 struct question {
     struct client_master_call call;
@@ -96,11 +96,11 @@ static void on_response(struct client_master_call *m, int result)
     uint64_t now = clock_ns();
     if (result == 0) /* an older master does not know the question */
         result = msg_writeback_room_response_decode(m->response.p, m->response.n, &a);
-    f->asking = false;
+    f->requesting = false;
     take_outlook(in, &a, now);
     if (x->premature && a.outlook == OUTLOOK_PAST)
         f->hope_ns = now + GRACE_NS;
-    f->responded_ns = f->asked_ns;
+    f->responded_ns = f->requested_ns;
     bool impatient = a.outlook == OUTLOOK_OTHERS && now > f->since_ns + PATIENCE_NS;
     if (!x->idle && a.outlook == OUTLOOK_MOVE) {
         f->spilling = f->moving = f->since_ns;
@@ -120,24 +120,25 @@ static bool may_move(const struct client_full *f, uint64_t now)
     return f->spilling ? f->moving && now < f->move_ns + MOVE_NS : !f->move_ns || now > f->move_ns + MOVE_AGAIN_NS;
 }
 
-static void ask(struct client_inode *in, enum writeback_asker asker, uint64_t now)
+static void request_outlook(struct client_inode *in, enum writeback_requester requester, uint64_t now)
 {
-    struct question *x = now >= in->writer->full.asked_ns + ASK_APART_NS ? calloc(1, sizeof(*x)) : NULL;
+    struct question *x = now >= in->writer->full.requested_ns + REQUEST_INTERVAL_NS ? calloc(1, sizeof(*x)) : NULL;
     if (!x)
         return;
-    struct msg_writeback_room q = {.inode = in->inode, .handle = in->writer->grant_handle, .asker = (uint8_t)asker};
+    struct msg_writeback_room q = {
+        .inode = in->inode, .handle = in->writer->grant_handle, .requester = (uint8_t)requester};
     q.worker = may_move(&in->writer->full, now) ? in->writer->full.worker : 0;
     q.block = in->writer->full.block;
     client_head(in, &q.head);
     x->call.user = x;
     x->in = in;
-    x->idle = asker >= ASKER_IDLE;
-    x->premature = asker == ASKER_WILLING && in->layout.fresh_bytes && in->layout.size >= WRITEBACK_LARGE_BYTES;
-    in->writer->full.asking = true;
-    in->writer->full.asked_ns = now;
+    x->idle = requester >= REQUESTER_IDLE;
+    x->premature = requester == REQUESTER_WILLING && in->layout.fresh_bytes && in->layout.size >= WRITEBACK_LARGE_BYTES;
+    in->writer->full.requesting = true;
+    in->writer->full.requested_ns = now;
     client_inode_ref(in);
-    client_master_call(in->cv, &x->call, MSG_writeback_room, false, false, msg_writeback_room_desc(), &q, now + ASK_NS,
-                       on_response);
+    client_master_call(in->cv, &x->call, MSG_writeback_room, false, false, msg_writeback_room_desc(), &q,
+                       now + REQUEST_NS, on_response);
 }
 
 static void spill(struct client_inode *in, uint64_t now)
@@ -154,10 +155,10 @@ static void spill(struct client_inode *in, uint64_t now)
         return;
     client_extents_end_grants(in);
     if (w->full.moving)
-        return ask(in, ASKER_MOVES, now);
+        return request_outlook(in, REQUESTER_MOVES, now);
     client_size_rewind(in);      /* the upload ends at the size */
     client_blocks_let_go_of(in); /* a worker frees nothing of a file that is open here */
-    ask(in, ASKER_IDLE, now);
+    request_outlook(in, REQUESTER_IDLE, now);
 }
 
 /* A grant waits for an upload that reads its block. Its deadline moves while that makes progress, and the writes follow. */
@@ -174,7 +175,7 @@ void client_uploads_tick(struct client_inode *in, uint64_t now)
 {
     struct client_full *f = &in->writer->full;
     follow_grant(in, now);
-    if (f->asking)
+    if (f->requesting)
         return;
     if (f->spilling && list_empty(&in->writer->pieces))
         end_spilling(in);
@@ -183,5 +184,5 @@ void client_uploads_tick(struct client_inode *in, uint64_t now)
     else if (list_empty(&in->writer->pieces))
         f->since_ns = 0;
     else if (f->since_ns)
-        ask(in, is_willing(f) ? ASKER_WILLING : ASKER_WAITS, now);
+        request_outlook(in, is_willing(f) ? REQUESTER_WILLING : REQUESTER_WAITS, now);
 }

@@ -28,7 +28,7 @@
 struct client_turn {
     uint64_t end;           /* writes with a lower sequence may go; UINT64_MAX: all */
     struct list waiting;    /* client_io: the others */
-    bool due, asking;       /* a write_turn is to be sent; one is in flight */
+    bool due, requesting;   /* a write_turn is to be sent; one is in flight */
     bool sync_due;          /* a copy has called, and no sync has begun since */
     uint64_t sync_until_ns; /* the write_turn waits so long for that sync; 0: no copy has called */
 };
@@ -47,12 +47,12 @@ struct client_gather {
 
 /* Pieces have found no room: client_uploads.c. */
 struct client_full {
-    uint64_t since_ns;               /* 0: they have not, or one has found some since, or none is left */
-    uint64_t hope_ns;                /* they keep trying until then */
-    uint64_t settled_ns;             /* by then the uploads of other files have made their room */
-    uint64_t asked_ns, responded_ns; /* when the last question was asked; and the last one that has its response */
+    uint64_t since_ns;                   /* 0: they have not, or one has found some since, or none is left */
+    uint64_t hope_ns;                    /* they keep trying until then */
+    uint64_t settled_ns;                 /* by then the uploads of other files have made their room */
+    uint64_t requested_ns, responded_ns; /* when the last question was asked; and the last one that has its response */
     uint64_t progress;
-    bool asking;
+    bool requesting;
     bool may_spill;      /* the upload of this file would help them */
     bool spilling;       /* nothing is sent, and the tick commits nothing */
     bool committing;     /* spilling, and no piece is on its way any more */
@@ -70,7 +70,7 @@ struct client_quota {
     uint64_t wanted;           /* the size that the first of the waiting asks for; 0: none does */
     uint64_t granted, refused; /* that size, while the response wakes them */
     struct list waiting;       /* client_io, in order */
-    bool asking;
+    bool requesting;
 };
 
 /* Why fsync has to reach a worker. The stronger reason counts. */

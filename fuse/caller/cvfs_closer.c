@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 
 /* False if we cannot tell: a thread is outside our pid namespace, or the earlier one has ended. */
 static bool is_other_process(uint32_t thread, uint32_t earlier)

@@ -47,13 +47,13 @@ void cvfs_entries_inherit(struct cvfs_entries *t, uint64_t timeout_ms, uint64_t 
 
 /* We note the entry before we look for changes, and a change does the reverse. So one of us sees the other. */
 uint64_t cvfs_entries_give(struct cvfs_entries *t, struct cvfs_name n, bool is_writable, uint64_t timeout_ms,
-                           uint64_t asked_ns, uint64_t now_ns)
+                           uint64_t requested_ns, uint64_t now_ns)
 {
     const struct cvfs_entry_directory *d = directory_of(t, n.directory);
     if (now_ns < d->uncached_until_ns || (is_writable && now_ns < t->uncached_until_ns))
         return 0;
     prolong(t, n, end_of(timeout_ms, now_ns));
-    return d->moves || asked_ns <= d->outdated_ns || asked_ns <= t->missed_ns ? 0 : timeout_ms;
+    return d->moves || requested_ns <= d->outdated_ns || requested_ns <= t->missed_ns ? 0 : timeout_ms;
 }
 
 uint64_t cvfs_entries_expire_ns(struct cvfs_entries *t, struct cvfs_name n)

@@ -46,9 +46,9 @@ struct cvfs_entries {
 /* Before other threads use the table: a predecessor has given the kernel entries with up to this timeout. */
 void cvfs_entries_inherit(struct cvfs_entries *t, uint64_t timeout_ms, uint64_t now_ns);
 
-/* The kernel is about to get a name that was current at asked_ns. Returns its timeout: timeout_ms, or 0. */
+/* The kernel is about to get a name that was current at requested_ns. Returns its timeout: timeout_ms, or 0. */
 uint64_t cvfs_entries_give(struct cvfs_entries *t, struct cvfs_name n, bool is_writable, uint64_t timeout_ms,
-                           uint64_t asked_ns, uint64_t now_ns);
+                           uint64_t requested_ns, uint64_t now_ns);
 /* From then on, the kernel asks before it uses this name. */
 uint64_t cvfs_entries_expire_ns(struct cvfs_entries *t, struct cvfs_name n);
 /* We may have missed changes of any name. Returns when all entries from before have expired. */

@@ -132,15 +132,15 @@ void cvfs_eof_found(struct cvfs_eof *e, uint64_t size)
     e->size_max = max(e->size_max, size);
 }
 
-int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint32_t got, uint64_t now_ns)
+int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t requested, uint32_t got, uint64_t now_ns)
 {
     const uint64_t end = offset + got, page = (uint32_t)getpagesize();
-    assert(got < asked);
+    assert(got < requested);
     /* Read-ahead stays below the kernel's size. A single page need not: before Linux 5.16, a read at the end requests the next one. */
-    if (asked > page && now_ns < e->old_reads_until_ns && offset + asked >= e->size_max + page)
+    if (requested > page && now_ns < e->old_reads_until_ns && offset + requested >= e->size_max + page)
         return -EINTR;
-    if (asked > page)
-        e->size_max = max(e->size_max, offset + asked - page + 1);
+    if (requested > page)
+        e->size_max = max(e->size_max, offset + requested - page + 1);
     if (end < e->size_max)
         return -EINTR;
     e->padded = min(e->padded, end);

@@ -95,7 +95,7 @@ bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 void cvfs_eof_found(struct cvfs_eof *e, uint64_t size);
 
 /* A READ of pages has found fewer bytes than it asked for. Returns 0: respond before unlocking. Errors: -EINTR: refuse it so. */
-int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint32_t got, uint64_t now_ns);
+int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t requested, uint32_t got, uint64_t now_ns);
 
 /* ---- without a probe ---- */
 

@@ -30,13 +30,13 @@ static bool is_new_root(const struct cvfs *fs, uint64_t inode)
     return inode == fs->root && fs->notify.root_is_new;
 }
 
-bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns)
+bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uint64_t requested_ns)
 {
     if (!S_ISDIR(attr->mode))
         return true;
     if (is_new_root(fs, attr->inode) || cvfs_node_is_uncached(&fs->nodes, attr->inode, true))
         return false;
-    return !cvfs_notify_heard_since(fs, attr->inode, asked_ns); /* it may have been uncached then */
+    return !cvfs_notify_heard_since(fs, attr->inode, requested_ns); /* it may have been uncached then */
 }
 
 static uint64_t on_names_outdated(struct client_listener *l, const struct rec_notice *n)

@@ -32,4 +32,4 @@ bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr);
 bool cvfs_notify_heard_since(struct cvfs *fs, uint64_t inode, uint64_t since_ns);
 
 /* The kernel gets these attributes, which were asked for at that time. May it cache them? */
-bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns);
+bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uint64_t requested_ns);

@@ -156,7 +156,7 @@ bool cvfs_probe_is_busy(struct cvfs_probe *p)
     return p->is_busy && receive(p, 0) == -ETIMEDOUT;
 }
 
-static int64_t ask(struct cvfs_probe *p, char *point, const struct cvfs_probe_question *q)
+static int64_t query_probe(struct cvfs_probe *p, char *point, const struct cvfs_probe_question *q)
 {
     const int r = p->fd < 0 ? start(p, point) : 0;
     if (r < 0)
@@ -166,10 +166,10 @@ static int64_t ask(struct cvfs_probe *p, char *point, const struct cvfs_probe_qu
     return receive(p, WAIT_MS);
 }
 
-int64_t cvfs_probe_ask(struct cvfs_probe *p, char *point, const struct cvfs_probe_question *q)
+int64_t cvfs_probe_query(struct cvfs_probe *p, char *point, const struct cvfs_probe_question *q)
 {
     if (cvfs_probe_is_busy(p))
         return -EBUSY;
-    const int64_t size = ask(p, point, q);
-    return size == -ECHILD && p->is_refused ? ask(p, point, q) : size;
+    const int64_t size = query_probe(p, point, q);
+    return size == -ECHILD && p->is_refused ? query_probe(p, point, q) : size;
 }

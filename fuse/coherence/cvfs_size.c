@@ -77,7 +77,7 @@ static bool is_paused(struct cvfs_size_thread *t)
     return paused;
 }
 
-static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
+static int64_t probe_size(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
 {
     struct cvfs_probe_question q = {.refreshes = refreshes};
     int64_t size = -EBUSY;
@@ -91,7 +91,7 @@ static int64_t ask(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool r
         pthread_mutex_unlock(&t->fs->sizes.lock);
         if (is_paused(t))
             break;
-        size = cvfs_probe_ask(&probes[i], t->fs->state->point, &q);
+        size = cvfs_probe_query(&probes[i], t->fs->state->point, &q);
         if (size == -ETIMEDOUT)
             probes[i].inode = t->inode;
     }
@@ -152,7 +152,7 @@ static bool has_slow_request(struct cvfs *fs, uint64_t inode)
 static int64_t probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
 {
     struct cvfs_sizes *s = &t->fs->sizes;
-    const int64_t size = has_path(t->fs) ? ask(t, probes, refreshes) : -EXDEV;
+    const int64_t size = has_path(t->fs) ? probe_size(t, probes, refreshes) : -EXDEV;
     const bool is_late = size == -ETIMEDOUT || size == -EBUSY || size == -EINTR;
     if (!is_late || !refreshes)
         s->has_failed = size < 0;

@@ -90,31 +90,31 @@ static bool continue_pass(struct cvfs *fs)
     return s->place == CLOSES_IN_SLOTS && !count_requests(&fs->channel, may_delay_unlock);
 }
 
-static bool are_served(struct client_closes *asked)
+static bool are_served(struct client_closes *requested)
 {
-    struct cvfs *fs = container_of(asked, struct cvfs, closes.asked);
+    struct cvfs *fs = container_of(requested, struct cvfs, closes.requested);
     struct cvfs_closes *s = &fs->closes;
     for (; s->passes < PASSES && fs->channel.serving && continue_pass(fs); s->passes++)
         s->place = CLOSES_IN_KERNEL;
     return s->passes == PASSES;
 }
 
-static void begin(struct client_closes *asked)
+static void begin(struct client_closes *requested)
 {
-    struct cvfs_closes *s = container_of(asked, struct cvfs_closes, asked);
+    struct cvfs_closes *s = container_of(requested, struct cvfs_closes, requested);
     s->place = CLOSES_IN_KERNEL;
     s->passes = 0;
 }
 
 void cvfs_closes_start(struct cvfs *fs)
 {
-    fs->closes.asked = (struct client_closes){begin, are_served};
-    client_closes_set(fs->client, &fs->closes.asked);
+    fs->closes.requested = (struct client_closes){begin, are_served};
+    client_closes_set(fs->client, &fs->closes.requested);
 }
 
 void cvfs_closes_stop(struct cvfs *fs)
 {
-    if (fs->closes.asked.begin)
+    if (fs->closes.requested.begin)
         client_closes_set(fs->client, NULL);
-    fs->closes.asked = (struct client_closes){0};
+    fs->closes.requested = (struct client_closes){0};
 }

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "conf/config.h"
 
 #define TRY_MS 1000
@@ -22,7 +22,7 @@ static int tell_some(struct curvine *cv, struct own_log *log, uint64_t *told)
     struct msg_changes_response a;
     int r = own_log_oldest(log, &list, &m.changes);
     if (r == 0)
-        r = client_ask(cv, MSG_changes, msg_changes_desc(), &m, 0, &body);
+        r = client_query(cv, MSG_changes, msg_changes_desc(), &m, 0, &body);
     if (r == 0)
         r = msg_changes_response_decode(body.p, body.n, &a);
     if (r < 0)

@@ -13,7 +13,7 @@
 #include "base/error.h"
 #include "base/host.h"
 #include "base/log.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "fuse/daemon/cvfs_daemon.h"
 #include "fuse/ops/cvfs_splice.h"
 

@@ -62,15 +62,16 @@ enum cvfs_ahead_how cvfs_ahead_look(struct cvfs_ahead *a, uint64_t directory, ui
     enum cvfs_ahead_how how = CVFS_AHEAD_ALONE;
     if (s->directory != directory || s->thread != thread)
         begin(s, directory, thread);
-    bool young = s->page.asked_ns > changed_ns && (clock_ns() - s->page.asked_ns) / NS_PER_MS < s->page.lease_ms;
+    bool young =
+        s->page.requested_ns > changed_ns && (clock_ns() - s->page.requested_ns) / NS_PER_MS < s->page.lease_ms;
     const struct cvfs_page_entry *e = young ? cvfs_page_find(&s->page, name) : NULL;
     bool after = text_compare(name, (struct text){s->last, s->last_n}) > 0;
     s->last_n = name.n;
     memcpy(s->last, name.p, name.n);
     if (e && e->attr.inode) {
         s->used++;
-        *ret =
-            (struct cvfs_ahead_response){.attr = e->attr, .asked_ns = s->page.asked_ns, .lease_ms = s->page.lease_ms};
+        *ret = (struct cvfs_ahead_response){
+            .attr = e->attr, .requested_ns = s->page.requested_ns, .lease_ms = s->page.lease_ms};
         how = CVFS_AHEAD_HIT;
     } else {
         drop_page(s);
@@ -85,10 +86,10 @@ enum cvfs_ahead_how cvfs_ahead_look(struct cvfs_ahead *a, uint64_t directory, ui
 }
 
 void cvfs_ahead_take(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, const struct curvine_request *q,
-                     uint64_t asked_ns)
+                     uint64_t requested_ns)
 {
     struct cvfs_ahead_slot *s = lock_slot(a, directory, thread);
-    if (s->directory == directory && s->thread == thread && cvfs_page_take(&s->page, q, asked_ns) < 0)
+    if (s->directory == directory && s->thread == thread && cvfs_page_take(&s->page, q, requested_ns) < 0)
         cvfs_page_fini(&s->page);
     s->used = 0;
     pthread_mutex_unlock(&s->lock);

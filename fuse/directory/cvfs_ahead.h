@@ -35,7 +35,7 @@ enum cvfs_ahead_how { CVFS_AHEAD_ALONE, CVFS_AHEAD_PAGE, CVFS_AHEAD_HIT };
 struct cvfs_ahead_response {
     uint32_t names;
     struct curvine_attr attr;
-    uint64_t asked_ns;
+    uint64_t requested_ns;
     uint32_t lease_ms;
 };
 
@@ -46,7 +46,7 @@ void cvfs_ahead_fini(struct cvfs_ahead *a);
 enum cvfs_ahead_how cvfs_ahead_look(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, struct text name,
                                     uint64_t changed_ns, struct cvfs_ahead_response *ret);
 void cvfs_ahead_take(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, const struct curvine_request *q,
-                     uint64_t asked_ns);
+                     uint64_t requested_ns);
 
 /* A text right before name, as names are ordered: a listing after it begins with name. out: CVFS_NAME_MAX bytes. */
 uint32_t cvfs_ahead_from(struct text name, char *out);

@@ -176,11 +176,11 @@ static int number_page(struct cvfs_dir *d, uint64_t cookie)
     return 0;
 }
 
-int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_request *q, uint64_t asked_ns)
+int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_request *q, uint64_t requested_ns)
 {
     d->valid = false;
     d->end = q->end;
-    int r = cvfs_page_take(&d->page, q, asked_ns);
+    int r = cvfs_page_take(&d->page, q, requested_ns);
     return r < 0 ? r : number_page(d, cookie);
 }
 
@@ -272,7 +272,7 @@ void cvfs_dirs_adopt(struct cvfs_dirs *s, uint64_t inode, uint64_t cookie, struc
     memcpy(was, (char *)d + from, n);
     memcpy((char *)d + from, (char *)old + from, n);
     memcpy((char *)old + from, was, n);
-    d->valid &= clock_ns() - d->page.asked_ns < NS_PER_S; /* a later request fetches anew */
+    d->valid &= clock_ns() - d->page.requested_ns < NS_PER_S; /* a later request fetches anew */
     cvfs_dir_free(old);
 }
 

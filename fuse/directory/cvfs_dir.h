@@ -77,7 +77,7 @@ int64_t cvfs_dir_find(const struct cvfs_dir *d, uint64_t cookie);
 struct curvine_text cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie);
 
 /* The page that was fetched for cookie is q's result. Errors: -ENOMEM. */
-int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_request *q, uint64_t asked_ns);
+int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_request *q, uint64_t requested_ns);
 
 /* Take the page after this one from the lister. False: fetch it. */
 bool cvfs_dir_take_next(struct cvfs_dir *d, uint32_t flags);

@@ -27,7 +27,7 @@ struct cvfs_lister {
     pthread_mutex_t lock; /* guards the rest */
     struct list pages;
     uint32_t count, taken;
-    bool asking, ended, freed;
+    bool requesting, ended, freed;
     struct cvfs_request *waiting;
     uint32_t after_n;
     char after[CVFS_NAME_MAX];
@@ -60,17 +60,17 @@ static void note_last_name(struct cvfs_lister *l, const struct curvine_request *
 static void on_page(struct curvine_request *q);
 
 /* Ask for the next page if it is time. Releases the lock. */
-static void ask_and_unlock(struct cvfs_lister *l)
+static void request_page_and_unlock(struct cvfs_lister *l)
 {
-    bool due =
-        !l->asking && !l->ended && l->count <= min(l->taken, AHEAD_MAX) && l->fs->pages_ahead < bound(cvfs_pages_ahead);
+    bool due = !l->requesting && !l->ended && l->count <= min(l->taken, AHEAD_MAX) &&
+               l->fs->pages_ahead < bound(cvfs_pages_ahead);
     struct page *p = due ? calloc(1, sizeof(*p)) : NULL;
-    l->asking |= p != NULL;
+    l->requesting |= p != NULL;
     pthread_mutex_unlock(&l->lock);
     if (!p)
         return;
     l->fs->pages_ahead++;
-    p->names.asked_ns = clock_ns();
+    p->names.requested_ns = clock_ns();
     p->q = (struct curvine_request){
         .op = CURVINE_READDIR,
         .inode = l->inode,
@@ -91,18 +91,18 @@ static void on_page(struct curvine_request *q)
     struct cvfs_lister *l = q->user;
     struct page *p = container_of(q, struct page, q);
     if (q->result == 0)
-        q->result = cvfs_page_take(&p->names, q, p->names.asked_ns);
+        q->result = cvfs_page_take(&p->names, q, p->names.requested_ns);
     pthread_mutex_lock(&l->lock);
     struct cvfs_request *r = take(l->waiting);
     list_push_back(&l->pages, &p->link);
     l->count++;
-    l->asking = false;
+    l->requesting = false;
     if (l->freed) {
         pthread_mutex_unlock(&l->lock);
         return free_now(l);
     }
     note_last_name(l, q);
-    ask_and_unlock(l);
+    request_page_and_unlock(l);
     if (r)
         r->then(r);
 }
@@ -123,7 +123,7 @@ struct cvfs_lister *cvfs_lister_new(const struct cvfs_request *r)
     note_last_name(l, &r->q);
     pthread_mutex_init(&l->lock, NULL);
     pthread_mutex_lock(&l->lock);
-    ask_and_unlock(l);
+    request_page_and_unlock(l);
     return l;
 }
 
@@ -132,9 +132,9 @@ struct cvfs_lister *cvfs_lister_free(struct cvfs_lister *l)
     if (!l)
         return NULL;
     pthread_mutex_lock(&l->lock);
-    bool asking = l->freed = l->asking;
+    bool requesting = l->freed = l->requesting;
     pthread_mutex_unlock(&l->lock);
-    if (!asking)
+    if (!requesting)
         free_now(l);
     return NULL;
 }
@@ -142,7 +142,7 @@ struct cvfs_lister *cvfs_lister_free(struct cvfs_lister *l)
 bool cvfs_lister_waits(struct cvfs_lister *l, struct cvfs_request *r, void (*again)(struct cvfs_request *r))
 {
     pthread_mutex_lock(&l->lock);
-    bool waits = !l->count && l->asking;
+    bool waits = !l->count && l->requesting;
     r->then = again;
     l->waiting = waits ? r : NULL;
     pthread_mutex_unlock(&l->lock);
@@ -153,7 +153,7 @@ bool cvfs_lister_take(struct cvfs_lister *l, uint32_t flags, struct cvfs_page *r
 {
     pthread_mutex_lock(&l->lock);
     struct page *p = l->count ? list_entry(l->pages.next, struct page, link) : NULL;
-    if (!p || p->q.result < 0 || flags != l->flags || clock_ns() - p->names.asked_ns > FRESH_NS) {
+    if (!p || p->q.result < 0 || flags != l->flags || clock_ns() - p->names.requested_ns > FRESH_NS) {
         pthread_mutex_unlock(&l->lock);
         return false;
     }
@@ -165,7 +165,7 @@ bool cvfs_lister_take(struct cvfs_lister *l, uint32_t flags, struct cvfs_page *r
     page_free(l->fs, p);
     l->count--;
     l->taken++;
-    ask_and_unlock(l);
+    request_page_and_unlock(l);
     return true;
 }
 

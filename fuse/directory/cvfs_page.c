@@ -18,7 +18,7 @@ static int take_entry(struct cvfs_page *p, const struct curvine_dirent *e)
     return buf_append(&p->names, e->name.p, e->name.n);
 }
 
-int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_t asked_ns)
+int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_t requested_ns)
 {
     if (q->entry_count > p->capacity) {
         struct cvfs_page_entry *entries = realloc(p->entries, q->entry_count * sizeof(*entries));
@@ -29,7 +29,7 @@ int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_
     }
     p->count = 0;
     p->names.n = 0;
-    p->asked_ns = asked_ns;
+    p->requested_ns = requested_ns;
     p->lease_ms = q->lease_ms;
     int r = 0;
     for (uint32_t i = 0; r == 0 && i < q->entry_count; i++)

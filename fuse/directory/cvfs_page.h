@@ -15,12 +15,12 @@ struct cvfs_page {
     } * entries;
     struct buf names;
     uint32_t count, capacity;
-    uint64_t asked_ns; /* clock_ns() before it was asked for */
+    uint64_t requested_ns; /* clock_ns() before it was asked for */
     uint32_t lease_ms;
 };
 
 /* Take what q has brought, in place of what was there. Errors: -ENOMEM. */
-int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_t asked_ns);
+int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_t requested_ns);
 void cvfs_page_fini(struct cvfs_page *p);
 
 struct text cvfs_page_name(const struct cvfs_page *p, uint32_t i);

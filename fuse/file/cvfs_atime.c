@@ -12,7 +12,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "wire/message.h"
 #include "wire/meta_flags.h"
 
@@ -137,8 +137,8 @@ static int tell_some(struct cvfs_atimes *a, uint32_t *position)
         r = rec_access_time_append(&list, &(struct rec_access_time){told[i].inode, told[i].atime_ns});
     struct msg_accessed m = {.times = wire_list_of(&list, n), .strict = a->strict};
     if (r == 0 && n)
-        r = client_ask(a->client, MSG_accessed, msg_accessed_desc(), &m, a->stopping ? TELL_LAST_MS : TELL_TIME_MS,
-                       &response);
+        r = client_query(a->client, MSG_accessed, msg_accessed_desc(), &m, a->stopping ? TELL_LAST_MS : TELL_TIME_MS,
+                         &response);
     pthread_mutex_lock(&a->lock);
     for (uint32_t i = 0; i < n; i++) {
         struct cvfs_atime *t = place(a, told[i].inode);

@@ -113,15 +113,15 @@ static bool add_entry(struct listing *l, const struct cvfs_dir *d, uint32_t i)
     const struct cvfs_page_entry *e = &d->page.entries[i];
     struct cvfs *fs = l->r->fs;
     struct fuse_entry_out out;
-    uint64_t age_ms = (l->now - d->page.asked_ns) / NS_PER_MS;
+    uint64_t age_ms = (l->now - d->page.requested_ns) / NS_PER_MS;
     const struct curvine_text name = {(const char *)d->page.names.p + e->name_at, e->name_bytes};
     bool tells = !d->end && i + 1 == d->page.count;
     bool good = l->plus && !tells && e->attr.inode && age_ms < d->page.lease_ms &&
-                cvfs_touched_ns(fs, l->r->handle->inode) < d->page.asked_ns &&
-                cvfs_touched_ns(fs, e->inode) < d->page.asked_ns;
+                cvfs_touched_ns(fs, l->r->handle->inode) < d->page.requested_ns &&
+                cvfs_touched_ns(fs, e->inode) < d->page.requested_ns;
     if (good) {
-        cvfs_note_plain(fs, &e->attr, d->page.asked_ns, d->page.lease_ms);
-        cvfs_fill_entry(l->r, name, &e->attr, d->page.asked_ns, d->page.lease_ms - (uint32_t)age_ms, &out);
+        cvfs_note_plain(fs, &e->attr, d->page.requested_ns, d->page.lease_ms);
+        cvfs_fill_entry(l->r, name, &e->attr, d->page.requested_ns, d->page.lease_ms - (uint32_t)age_ms, &out);
     }
     return add(l, name.p, name.n, e->inode, e->type, d->cookie + 1 + i, good ? &out : NULL);
 }
@@ -176,7 +176,7 @@ static void fetch(struct cvfs_request *r, struct cvfs_dir *d)
     r->q.flags = page_flags(r);
     d->lister = cvfs_lister_free(d->lister);
     cvfs_listed(r->fs, r->q.inode);
-    r->asked_ns = clock_ns();
+    r->requested_ns = clock_ns();
     cvfs_submit(r, got_page);
 }
 
@@ -227,7 +227,7 @@ static void got_page(struct cvfs_request *r)
     struct cvfs_dir *d = r->handle->dir;
     int error = r->q.result;
     if (error == 0)
-        error = cvfs_dir_take(d, r->scratch, &r->q, r->asked_ns);
+        error = cvfs_dir_take(d, r->scratch, &r->q, r->requested_ns);
     if (error == 0)
         note_access(r);
     if (error == 0 && !d->end && r->scratch >= d->last &&

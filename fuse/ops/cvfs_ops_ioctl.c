@@ -5,7 +5,7 @@
 #include <linux/fs.h>
 
 #include "base/own_cluster.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "fuse/ops/cvfs_ops.h"
 
 /* There are two pairs of calls. The argument of each begins with 32 bits of flags, in a numbering of its own. */

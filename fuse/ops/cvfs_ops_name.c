@@ -101,11 +101,11 @@ static bool respond_from_page(struct cvfs_request *r, const struct cvfs_ahead_re
     const struct cvfs_options *o = r->fs->options;
     /* Who mounts with a timeout of 0 wants to be told by the master each time. */
     uint64_t most_ms = min(min(o->entry_timeout_ms, o->attr_timeout_ms), (uint64_t)a->lease_ms);
-    uint64_t age_ms = (clock_ns() - a->asked_ns) / NS_PER_MS;
-    if (age_ms >= most_ms || cvfs_touched_ns(r->fs, a->attr.inode) >= a->asked_ns)
+    uint64_t age_ms = (clock_ns() - a->requested_ns) / NS_PER_MS;
+    if (age_ms >= most_ms || cvfs_touched_ns(r->fs, a->attr.inode) >= a->requested_ns)
         return false;
-    cvfs_note_plain(r->fs, &a->attr, a->asked_ns, a->lease_ms);
-    cvfs_fill_entry(r, r->a, &a->attr, a->asked_ns, (uint32_t)(most_ms - age_ms), &out);
+    cvfs_note_plain(r->fs, &a->attr, a->requested_ns, a->lease_ms);
+    cvfs_fill_entry(r, r->a, &a->attr, a->requested_ns, (uint32_t)(most_ms - age_ms), &out);
     cvfs_add(r->fs, lookups_ahead, 1);
     cvfs_reply_data(r, &out, sizeof(out));
     return true;
@@ -121,13 +121,13 @@ static void got_ahead(struct cvfs_request *r)
 {
     struct cvfs_ahead_response a;
     if (r->q.result == 0)
-        cvfs_ahead_take(&r->fs->ahead, r->q.inode, r->in->pid, &r->q, r->asked_ns);
+        cvfs_ahead_take(&r->fs->ahead, r->q.inode, r->in->pid, &r->q, r->requested_ns);
     if (r->q.result != 0 || look_ahead(r, &a) != CVFS_AHEAD_HIT || !respond_from_page(r, &a))
         look_up(r);
 }
 
 /* The kernel has checked that the caller may look up names here. */
-static void ask_ahead(struct cvfs_request *r, uint32_t names)
+static void prefetch_page(struct cvfs_request *r, uint32_t names)
 {
     char from[CVFS_NAME_MAX];
     r->as_root = true;
@@ -137,7 +137,7 @@ static void ask_ahead(struct cvfs_request *r, uint32_t names)
     r->q.max = names;
     r->q.size = names * 300;
     r->q.flags = 1;
-    r->asked_ns = clock_ns();
+    r->requested_ns = clock_ns();
     cvfs_submit(r, got_ahead);
 }
 
@@ -206,7 +206,7 @@ void cvfs_op_lookup(struct cvfs_request *r)
                  client_own_look(r->fs->client, &r->q, r->start_ns) == OWN_PASS;
     enum cvfs_ahead_how how = ahead ? look_ahead(r, &a) : CVFS_AHEAD_ALONE;
     if (how == CVFS_AHEAD_PAGE)
-        ask_ahead(r, a.names);
+        prefetch_page(r, a.names);
     else if (how == CVFS_AHEAD_ALONE || !respond_from_page(r, &a))
         look_up(r);
 }

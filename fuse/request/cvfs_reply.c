@@ -16,7 +16,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "client/cache/client_stamp.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "fuse/cvfs_internal.h"
 #include "wire/meta_flags.h"
 
@@ -57,7 +57,7 @@ static void log_slow(struct cvfs_request *r, int error)
         if (names_a_file(r))
             snprintf(s.name, sizeof(s.name), TEXT_FMT, TEXT_ARG(r->a));
         if (r->hops.ns[HOP_data] > r->hops.ns[HOP_master])
-            s.worker = client_waited_for(r->fs->client, r->q.inode, r->start_ns, &s.asked_store);
+            s.worker = client_waited_for(r->fs->client, r->q.inode, r->start_ns, &s.queried_store);
         slow_log(r->op->name, error, &r->hops, &s, "inode=%llu uid=%u pid=%u", (unsigned long long)r->q.inode,
                  r->in->uid, r->in->pid);
     }
@@ -256,13 +256,13 @@ static void set_valid(uint64_t most_ms, uint32_t lease_ms, uint64_t *seconds, ui
     *ns = (uint32_t)(ms % 1000 * NS_PER_MS);
 }
 
-static uint64_t attr_timeout_ms(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns)
+static uint64_t attr_timeout_ms(struct cvfs *fs, const struct curvine_attr *attr, uint64_t requested_ns)
 {
-    return cvfs_notify_may_cache(fs, attr, asked_ns) ? fs->options->attr_timeout_ms : 0;
+    return cvfs_notify_may_cache(fs, attr, requested_ns) ? fs->options->attr_timeout_ms : 0;
 }
 
 static uint64_t entry_timeout_ms(struct cvfs *fs, struct cvfs_name n, const struct curvine_attr *attr,
-                                 uint64_t asked_ns, uint64_t lease_ms)
+                                 uint64_t requested_ns, uint64_t lease_ms)
 {
     const bool is_writable = !(attr->flags & CURVINE_READ_ONLY);
     uint64_t ms = min(fs->options->entry_timeout_ms, lease_ms);
@@ -270,26 +270,27 @@ static uint64_t entry_timeout_ms(struct cvfs *fs, struct cvfs_name n, const stru
         return 0;    /* or the kernel would give the name to callers whom the master refuses */
     if (is_writable) /* a change may have to wait until the entry expires */
         ms = min(ms, fs->options->deadline_ms / 2);
-    return cvfs_entries_give(&fs->entries, n, is_writable, ms, asked_ns, clock_ns());
+    return cvfs_entries_give(&fs->entries, n, is_writable, ms, requested_ns, clock_ns());
 }
 
 void cvfs_fill_entry(struct cvfs_request *r, struct curvine_text name, const struct curvine_attr *attr,
-                     uint64_t asked_ns, uint32_t lease_ms, struct fuse_entry_out *out)
+                     uint64_t requested_ns, uint32_t lease_ms, struct fuse_entry_out *out)
 {
     struct cvfs *fs = r->fs;
     const struct cvfs_name n = {cvfs_inode_of(fs, r->in->nodeid), {name.p, name.n}};
     *out = (struct fuse_entry_out){.nodeid = cvfs_node_of(fs, attr->inode, true)};
-    set_valid(entry_timeout_ms(fs, n, attr, asked_ns, lease_ms), lease_ms, &out->entry_valid, &out->entry_valid_nsec);
-    set_valid(attr_timeout_ms(fs, attr, asked_ns), lease_ms, &out->attr_valid, &out->attr_valid_nsec);
+    set_valid(entry_timeout_ms(fs, n, attr, requested_ns, lease_ms), lease_ms, &out->entry_valid,
+              &out->entry_valid_nsec);
+    set_valid(attr_timeout_ms(fs, attr, requested_ns), lease_ms, &out->attr_valid, &out->attr_valid_nsec);
     cvfs_fill_attr(fs, attr, &out->attr);
     cvfs_last_attrs_put(&fs->last_attrs, attr);
 }
 
-void cvfs_note_plain(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns, uint32_t lease_ms)
+void cvfs_note_plain(struct cvfs *fs, const struct curvine_attr *attr, uint64_t requested_ns, uint32_t lease_ms)
 {
     uint64_t ms = min(fs->options->attr_timeout_ms, (uint64_t)lease_ms);
-    if (cvfs_touched_ns(fs, attr->inode) < asked_ns)
-        cvfs_plain_note(&fs->plain, attr->inode, attr->flags, asked_ns + ms * NS_PER_MS);
+    if (cvfs_touched_ns(fs, attr->inode) < requested_ns)
+        cvfs_plain_note(&fs->plain, attr->inode, attr->flags, requested_ns + ms * NS_PER_MS);
 }
 
 void cvfs_reply_entry(struct cvfs_request *r, const struct curvine_attr *attr)

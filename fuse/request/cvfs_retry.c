@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "fuse/cvfs_internal.h"
 
 /* A retry may wait for the locks of several changes, and each of those for an entry to expire. */

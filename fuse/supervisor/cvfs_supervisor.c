@@ -43,8 +43,8 @@ struct supervisor {
     struct cvfs_child daemon, candidate;
     struct cvfs_sentry *sentry;
     int signal_fd, listen_fd, report_fd;
-    int visitor_fd, asker_fd; /* has not said what it wants; waits for a restart */
-    int program_fd;           /* of the last daemon that served */
+    int visitor_fd, requester_fd; /* has not said what it wants; waits for a restart */
+    int program_fd;               /* of the last daemon that served */
     char program[PATH_MAX];
     unsigned absent_s, visitor_s, crashes;
     uint64_t crashes_since_ms;
@@ -64,9 +64,9 @@ static void tell(const struct cvfs_child *c, enum supervisor_type type)
 
 static void respond_to_requester(struct supervisor *s, int result, const char *text)
 {
-    if (s->asker_fd >= 0)
-        (void)supervisor_send(s->asker_fd, SUPERVISOR_RESTARTED, result, text, NULL, 0);
-    s->asker_fd = close_fd(s->asker_fd);
+    if (s->requester_fd >= 0)
+        (void)supervisor_send(s->requester_fd, SUPERVISOR_RESTARTED, result, text, NULL, 0);
+    s->requester_fd = close_fd(s->requester_fd);
 }
 
 static void refuse_restart(struct supervisor *s, int result, const char *why)
@@ -196,7 +196,7 @@ static void daemon_has_ended(struct supervisor *s)
         s->candidate = CVFS_NO_CHILD;
         return;
     }
-    if (s->candidate.fd >= 0 || s->asker_fd >= 0)
+    if (s->candidate.fd >= 0 || s->requester_fd >= 0)
         refuse_restart(s, -ECHILD, "a daemon has crashed meanwhile, and the former program serves on; see its log");
     if (!s->o->socket)
         start_daemon(s);
@@ -288,21 +288,21 @@ static void hear_candidate(struct supervisor *s)
 static bool may_restart(const struct supervisor *s)
 {
     return s->daemon.ready && !s->daemon.stopping && !s->stopping && !s->leave_sent && s->candidate.fd < 0 &&
-           s->asker_fd < 0;
+           s->requester_fd < 0;
 }
 
-static void restart(struct supervisor *s, int asker_fd, const char *program)
+static void restart(struct supervisor *s, int requester_fd, const char *program)
 {
     char why[PATH_MAX + 64];
     struct cvfs_child c;
     if (s->o->socket || !may_restart(s)) {
         (void)supervisor_send(
-            asker_fd, SUPERVISOR_RESTARTED, s->o->socket ? -EOPNOTSUPP : -CV_BUSY,
+            requester_fd, SUPERVISOR_RESTARTED, s->o->socket ? -EOPNOTSUPP : -CV_BUSY,
             s->o->socket ? "its daemons are started by somebody else" : "a daemon is starting or ending", NULL, 0);
-        close(asker_fd);
+        close(requester_fd);
         return;
     }
-    s->asker_fd = asker_fd;
+    s->requester_fd = requester_fd;
     int fd cleanup(closep) = open(program, O_PATH | O_CLOEXEC);
     int r = fd < 0 ? -errno : cvfs_child_start(fd, s->o->argv, s->report_fd, &c);
     if (r == 0)
@@ -516,7 +516,7 @@ int cvfs_supervise(const struct cvfs_supervisor_options *o)
                            .listen_fd = -1,
                            .report_fd = -1,
                            .visitor_fd = -1,
-                           .asker_fd = -1,
+                           .requester_fd = -1,
                            .program_fd = -1};
     if (open_descriptors(&s) < 0)
         return DAEMON_FAILED;

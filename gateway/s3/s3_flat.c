@@ -8,7 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 
 static int fetch_page(struct flat *f, const char *after)
@@ -16,7 +16,7 @@ static int fetch_page(struct flat *f, const char *after)
     const struct msg_object_list question = {client_thread_head(), f->directory, text_of(f->prefix), text_of(after)};
     struct msg_object_list_response response;
     buf_fini(&f->page);
-    int r = client_ask(f->cv, MSG_object_list, message_desc(MSG_object_list), &question, 0, &f->page);
+    int r = client_query(f->cv, MSG_object_list, message_desc(MSG_object_list), &question, 0, &f->page);
     if (r < 0 || (r = msg_object_list_response_decode(f->page.p, f->page.n, &response)) < 0)
         return r;
     f->rest = response.objects;

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/object_header.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 #include "gateway/s3/s3_peer.h"
 #include "ufs/s3/s3_sign.h"
@@ -320,7 +320,7 @@ bool place_refresh(struct call *c, const struct place *at)
         const uint64_t directory = found.inode;
         if (rest && look_up_as(c, OP_MAY_BE_OLD, directory, name, &found) == 0 && S_ISDIR(found.mode))
             continue;
-        if (look_up_as(c, OP_MAY_BE_OLD | OP_ASK_STORE, directory, name, &found) < 0)
+        if (look_up_as(c, OP_MAY_BE_OLD | OP_QUERY_STORE, directory, name, &found) < 0)
             return false;
     }
     return true;
@@ -361,10 +361,10 @@ static int describe(struct call *c, const struct place *at, struct object *o)
     return 0;
 }
 
-static int ask_bucket(struct call *c, struct object *o, uint16_t type, const void *message)
+static int query_bucket(struct call *c, struct object *o, uint16_t type, const void *message)
 {
     struct buf response cleanup(buf_fini) = {0};
-    int r = client_ask(c->cv, type, message_desc(type), message, 0, &response);
+    int r = client_query(c->cv, type, message_desc(type), message, 0, &response);
     if (r < 0)
         return r;
     account_forget_record(c->x->account, o->attr.inode);
@@ -376,10 +376,10 @@ int object_sync_tags(struct call *c, struct object *o, const char *tags)
     const bool may_inherit = S_ISREG(o->attr.mode) && o->attr.flags & ATTR_IN_BUCKET && !*o->record.tag;
     if (!o->tag.saved && !may_inherit)
         return -ENODATA;
-    int r = tags ? ask_bucket(c, o, MSG_object_tag,
-                              &(struct msg_object_tag){client_thread_head(), o->attr.inode, text_of(tags)})
-                 : ask_bucket(c, o, MSG_object_describe,
-                              &(struct msg_object_describe){client_thread_head(), o->attr.inode, true});
+    int r = tags ? query_bucket(c, o, MSG_object_tag,
+                                &(struct msg_object_tag){client_thread_head(), o->attr.inode, text_of(tags)})
+                 : query_bucket(c, o, MSG_object_describe,
+                                &(struct msg_object_describe){client_thread_head(), o->attr.inode, true});
     return r == -CV_DIRTY || (r == -CV_DEADLINE && !o->tag.saved) ? object_refuse_unsaved(c) : r;
 }
 
@@ -390,7 +390,7 @@ static int complete_record(struct call *c, const struct place *at, struct object
     _Atomic uint64_t *until_ms = &g->undescribed_until_ms[at->bucket_attr.inode % array_size(g->undescribed_until_ms)];
     if (!o->tag.undescribed || clock_ms() < *until_ms)
         return 0;
-    int r = ask_bucket(c, o, MSG_object_describe, &(struct msg_object_describe){client_thread_head(), o->attr.inode});
+    int r = query_bucket(c, o, MSG_object_describe, &(struct msg_object_describe){client_thread_head(), o->attr.inode});
     if (r == -CV_DEADLINE || r == -CV_UNREACHABLE || r == -CV_UFS_FAILED)
         *until_ms = clock_ms() + UNDESCRIBED_MS;
     if (r == -CV_STALE_IDENTITY && first)

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 #include "gateway/s3/s3_operations.h"
 #include "gateway/s3/s3_peer.h"
@@ -163,9 +163,9 @@ static int read_link(struct call *c, const struct object *o, struct download_ran
 static bool is_frozen(struct call *c)
 {
     struct buf body cleanup(buf_fini) = {0};
-    const struct msg_attachment_list ask = {.head = client_thread_head()};
+    const struct msg_attachment_list request = {.head = client_thread_head()};
     struct msg_attachment_list_response response;
-    if (client_ask(c->cv, MSG_attachment_list, msg_attachment_list_desc(), &ask, 0, &body) < 0 ||
+    if (client_query(c->cv, MSG_attachment_list, msg_attachment_list_desc(), &request, 0, &body) < 0 ||
         msg_attachment_list_response_decode(body.p, body.n, &response) < 0)
         return false;
     rec_for_each (attachment, a, &response.attachments)

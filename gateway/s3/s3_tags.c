@@ -6,7 +6,7 @@
 #include "gateway/s3/s3_operations.h"
 #include "gateway/s3/s3_payload.h"
 
-#define ASKS_MAX        3 /* about an object that others keep replacing */
+#define ATTEMPTS_MAX    3 /* about an object that others keep replacing */
 #define OBJECT_TAGS_MAX 10u
 #define BUCKET_TAGS_MAX 50u
 #define TAG_KEY_MAX     128u /* characters */
@@ -80,17 +80,17 @@ static int find_tagged(struct call *c, struct object *ret)
     return record_get(c->x->account, &ret->attr, c->arena, &ret->record);
 }
 
-/* Finds the object, and asks its bucket. *ret_asked: the result of object_sync_tags(). */
-static int find_and_ask(struct call *c, const char *tags, struct object *ret, int *ret_asked)
+/* Finds the object, and asks its bucket. *ret_query_result: the result of object_sync_tags(). */
+static int find_and_query(struct call *c, const char *tags, struct object *ret, int *ret_query_result)
 {
     for (int tries = 0;; tries++) {
         int r = find_tagged(c, ret);
         if (r < 0)
             return r;
-        *ret_asked = object_sync_tags(c, ret, tags);
-        if (*ret_asked == -S3_REFUSED)
+        *ret_query_result = object_sync_tags(c, ret, tags);
+        if (*ret_query_result == -S3_REFUSED)
             return -S3_REFUSED;
-        if ((*ret_asked != -CV_STALE_IDENTITY && *ret_asked != -ESTALE) || tries == ASKS_MAX ||
+        if ((*ret_query_result != -CV_STALE_IDENTITY && *ret_query_result != -ESTALE) || tries == ATTEMPTS_MAX ||
             !(ret->attr.flags & CURVINE_BUCKET_FIRST))
             return 0;
         place_refresh(c, &c->at);
@@ -102,7 +102,7 @@ int s3_get_tags(struct call *c)
     struct buf out cleanup(buf_fini) = {0};
     struct fields tags = {0};
     struct object o;
-    int r = find_and_ask(c, NULL, &o, &(int){0}); /* no listing shows that others have changed them */
+    int r = find_and_query(c, NULL, &o, &(int){0}); /* no listing shows that others have changed them */
     if (r < 0)
         return r;
     const char *text = fields_get(&o.record.fields, FIELD_TAGS);
@@ -124,11 +124,11 @@ static int replace_tags(struct call *c, const struct xml *set, unsigned status)
 {
     struct record wanted = {0};
     struct object o;
-    int asked = 0, r = s3_tags_of_xml(c, set, &wanted);
-    if (r < 0 || (r = find_and_ask(c, fields_get(&wanted.fields, FIELD_TAGS) ?: "", &o, &asked)) < 0)
+    int requested = 0, r = s3_tags_of_xml(c, set, &wanted);
+    if (r < 0 || (r = find_and_query(c, fields_get(&wanted.fields, FIELD_TAGS) ?: "", &o, &requested)) < 0)
         return r;
-    if (asked != -ENODATA && asked != -EOPNOTSUPP)
-        return asked < 0 ? asked : call_respond(c, status);
+    if (requested != -ENODATA && requested != -EOPNOTSUPP)
+        return requested < 0 ? requested : call_respond(c, status);
     fields_set(&o.record.fields, c->arena, FIELD_TAGS, fields_get(&wanted.fields, FIELD_TAGS));
     r = object_update(c, &o, &o.record);
     return r < 0 ? r : call_respond(c, status);

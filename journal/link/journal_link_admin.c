@@ -149,8 +149,8 @@ static int admin_identify(struct journal_link *l, const struct msg_link_admin *m
     char node[17];
     if (self && text_equal(m->address, text_of(self->raft_address)))
         return buf_printf(out, "{\"node\":\"%s\"}", journal_node_text(self->id, node));
-    struct msg_link_admin ask = {.context = m->context, .address = m->address};
-    int r = link_identify(l, &ask);
+    struct msg_link_admin request = {.context = m->context, .address = m->address};
+    int r = link_identify(l, &request);
     return r < 0 ? r : -EINPROGRESS;
 }
 
@@ -165,9 +165,9 @@ static int admin_digest(struct journal_link *l, const struct msg_link_admin *m, 
         explain(-ENOENT, RAFT_UPDATE, out);
         return -ENOENT;
     }
-    struct msg_link_admin ask = *m;
-    ask.address = text_of(there->raft_address);
-    int r = link_identify(l, &ask);
+    struct msg_link_admin request = *m;
+    request.address = text_of(there->raft_address);
+    int r = link_identify(l, &request);
     return r < 0 ? r : -EINPROGRESS;
 }
 

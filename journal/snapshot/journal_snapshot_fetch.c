@@ -58,8 +58,8 @@ static void reset(struct fetch *f)
 {
     assert(!f->working);
     free_files(f);
-    f->ask_file = f->asked = f->synced = 0;
-    f->ask_offset = 0;
+    f->next_file = f->requested = f->synced = 0;
+    f->next_offset = 0;
     f->bulk = NULL;
 }
 
@@ -111,7 +111,7 @@ static bool self_is_log_only(struct journal_snapshots *s)
 
 /* ---- the connection ---- */
 
-static void ask_for_manifest(struct journal_snapshots *s, struct bulk *b)
+static void request_manifest(struct journal_snapshots *s, struct bulk *b)
 {
     struct fetch *f = &s->fetch;
     struct msg_bulk_open m = {.index = f->offer.index, .term = f->offer.term};
@@ -127,7 +127,7 @@ static void dialed(struct journal_dial *d, int result)
     if (s->stopping || s->fetch.state != FETCH_DIAL)
         return;
     if (b && !s->fetch.again) {
-        ask_for_manifest(s, b);
+        request_manifest(s, b);
         return;
     }
     if (result < 0)
@@ -140,7 +140,7 @@ static void connect_source(struct journal_snapshots *s)
     struct fetch *f = &s->fetch;
     struct bulk *b = bulk_find(s, f->offer.source);
     if (b) {
-        ask_for_manifest(s, b);
+        request_manifest(s, b);
         return;
     }
     f->dial.done = dialed;
@@ -159,7 +159,7 @@ void fetch_bulk_closed(struct bulk *b)
     if (f->bulk != b || s->stopping)
         return;
     f->bulk = NULL;
-    f->asked = 0;
+    f->requested = 0;
     f->none_ns = 0;
     if (f->state == FETCH_OPEN || f->state == FETCH_RUN || f->state == FETCH_RESUME) {
         log_info("the connection for the snapshot broke after %" PRIu64 " bytes of %" PRIu64 ": retrying",
@@ -276,16 +276,16 @@ static void piece_written(struct io_op *op, int result)
 /* The next bytes that are neither there nor asked for. Returns false when there are none. */
 static bool next_need(struct fetch *f, struct msg_bulk_need *ret)
 {
-    for (; f->ask_file < f->manifest.file_count; f->ask_file++, f->ask_offset = 0) {
-        const struct manifest_file *file = &f->manifest.files[f->ask_file];
-        uint64_t from = max(f->ask_offset, f->have[f->ask_file]);
+    for (; f->next_file < f->manifest.file_count; f->next_file++, f->next_offset = 0) {
+        const struct manifest_file *file = &f->manifest.files[f->next_file];
+        uint64_t from = max(f->next_offset, f->have[f->next_file]);
         if (from >= file->size)
             continue;
         *ret = (struct msg_bulk_need){.id = f->manifest.id,
-                                      .file = f->ask_file,
+                                      .file = f->next_file,
                                       .offset = from,
                                       .length = (uint32_t)min(file->size - from, (uint64_t)BULK_PIECE)};
-        f->ask_offset = from + ret->length;
+        f->next_offset = from + ret->length;
         return true;
     }
     return false;
@@ -299,8 +299,8 @@ static void run(struct journal_snapshots *s)
     uint32_t waiting = 0;
     list_for_each (e, &f->pieces)
         waiting++;
-    while (f->asked + waiting < bound(journal_pieces) && f->bulk && next_need(f, &need)) {
-        f->asked++;
+    while (f->requested + waiting < bound(journal_pieces) && f->bulk && next_need(f, &need)) {
+        f->requested++;
         bulk_send(f->bulk, MSG_bulk_need, &need);
     }
     if (f->working)
@@ -309,7 +309,7 @@ static void run(struct journal_snapshots *s)
         f->writing = list_entry(list_pop_front(&f->pieces), struct piece, link);
         f->working = true;
         io_work(s->options.loop, &f->op, write_piece, s, piece_written);
-    } else if (f->asked == 0 && f->ask_file == f->manifest.file_count) {
+    } else if (f->requested == 0 && f->next_file == f->manifest.file_count) {
         if (io_op_busy(&s->sweep))
             return; /* it must not see the new directory, which nothing refers to yet: fetch_swept() */
         f->state = FETCH_VERIFY;
@@ -331,12 +331,12 @@ int fetch_on_data(struct bulk *b, const struct msg_bulk_data *m, const struct rp
     if (f->bulk != b || f->state != FETCH_RUN || m->id != f->manifest.id)
         return 0;   /* asked for before something changed */
     if (m->error) { /* the source has another one now */
-        f->asked = 0;
+        f->requested = 0;
         wait_and_retry(s);
         return 0;
     }
     uint32_t n = frame->header.data_len;
-    if (f->asked == 0 || m->file >= f->manifest.file_count || n == 0 || n > BULK_PIECE ||
+    if (f->requested == 0 || m->file >= f->manifest.file_count || n == 0 || n > BULK_PIECE ||
         m->offset > f->manifest.files[m->file].size || n > f->manifest.files[m->file].size - m->offset)
         return -CV_BAD_MESSAGE;
     if (crc32c(0, frame->data, n) != frame->header.aux)
@@ -350,7 +350,7 @@ int fetch_on_data(struct bulk *b, const struct msg_bulk_data *m, const struct rp
     memcpy(bytes, frame->data, n);
     *p = (struct piece){.file = m->file, .n = n, .offset = m->offset, .p = bytes};
     list_push_back(&f->pieces, &p->link);
-    f->asked--;
+    f->requested--;
     f->received += n;
     s->fetched += n;
     f->progress_ns = clock_ns();

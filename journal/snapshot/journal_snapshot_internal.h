@@ -47,7 +47,7 @@ struct bulk {
     uint32_t piece_crc;
 };
 
-enum source_state { SOURCE_NONE, SOURCE_ASKED, SOURCE_COMPLETE, SOURCE_READY };
+enum source_state { SOURCE_NONE, SOURCE_REQUESTED, SOURCE_COMPLETE, SOURCE_READY };
 
 struct journal_snapshots;
 
@@ -55,7 +55,7 @@ struct journal_snapshots;
 struct source {
     enum source_state state;
     uint64_t context; /* ASKED: of the request */
-    uint64_t asked_ns;
+    uint64_t requested_ns;
     uint64_t adopt_index; /* COMPLETE: one that an earlier life left; 0: a new one */
     struct io_op op;
     char *path; /* of its directory */
@@ -72,7 +72,7 @@ struct want {
     bool self; /* followers were tried */
 };
 
-enum want_state { WANT_IDLE, WANT_SELF, WANT_DIAL, WANT_ASKED, WANT_REACH };
+enum want_state { WANT_IDLE, WANT_SELF, WANT_DIAL, WANT_REQUESTED, WANT_REACH };
 
 struct wants {
     struct want queue[RAFT_MEMBERS_MAX];
@@ -117,10 +117,10 @@ struct fetch {
     bool log_only;
     struct manifest manifest;
     struct raft_conf conf;
-    uint64_t *have;    /* of each file: bytes that are there */
-    uint32_t ask_file; /* next to ask for */
-    uint64_t ask_offset;
-    uint32_t asked;     /* pieces under way */
+    uint64_t *have;     /* of each file: bytes that are there */
+    uint32_t next_file; /* next to ask for */
+    uint64_t next_offset;
+    uint32_t requested; /* pieces under way */
     uint32_t synced;    /* files below are complete and synced */
     struct list pieces; /* to be written */
     struct piece *writing;

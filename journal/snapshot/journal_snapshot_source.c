@@ -15,7 +15,7 @@
 #include "base/log.h"
 #include "journal/snapshot/journal_snapshot_internal.h"
 
-#define ASKED_NS (60 * NS_PER_S) /* a master that does not answer for so long is asked again */
+#define REQUEST_AGAIN_NS (60 * NS_PER_S) /* a master that does not answer for so long is asked again */
 
 void source_fini(struct source *source)
 {
@@ -146,7 +146,7 @@ void source_on_ready(struct journal_snapshots *s, const struct msg_link_snapshot
 {
     struct source *source = &s->source;
     const char *directory, *state;
-    if (source->state != SOURCE_ASKED || m->context != source->context || s->stopping)
+    if (source->state != SOURCE_REQUESTED || m->context != source->context || s->stopping)
         return;
     char *path;
     if (m->error || journal_link_directory(s->link, &directory, &state) < 0) {
@@ -187,7 +187,8 @@ static void provide(struct journal_snapshots *s, uint64_t min_index)
     struct source *source = &s->source;
     uint64_t now = clock_ns();
     source->used_ns = now;
-    if (source->state == SOURCE_COMPLETE || (source->state == SOURCE_ASKED && now < source->asked_ns + ASKED_NS))
+    if (source->state == SOURCE_COMPLETE ||
+        (source->state == SOURCE_REQUESTED && now < source->requested_ns + REQUEST_AGAIN_NS))
         return;
     if (source->state == SOURCE_READY && source->manifest.index >= min_index) {
         respond_to_all(s, 0);
@@ -198,8 +199,8 @@ static void provide(struct journal_snapshots *s, uint64_t min_index)
         failed(s, r);
         return;
     }
-    source->state = SOURCE_ASKED;
-    source->asked_ns = now;
+    source->state = SOURCE_REQUESTED;
+    source->requested_ns = now;
 }
 
 void source_want(struct journal_snapshots *s, uint64_t min_index,
@@ -229,7 +230,7 @@ void source_on_open(struct bulk *b, const struct msg_bulk_open *m)
     b->open_index = m->index;
     b->open_term = m->term;
     b->count = 0; /* what was asked before is of no use */
-    if (source->state == SOURCE_COMPLETE || source->state == SOURCE_ASKED)
+    if (source->state == SOURCE_COMPLETE || source->state == SOURCE_REQUESTED)
         return;
     if (source->state == SOURCE_READY && source->manifest.index == m->index) {
         respond_to_all(s, 0);
@@ -352,7 +353,7 @@ void source_look(struct journal_snapshots *s)
 {
     struct source *source = &s->source;
     uint64_t now = clock_ns();
-    if (source->state == SOURCE_ASKED && now > source->asked_ns + ASKED_NS) {
+    if (source->state == SOURCE_REQUESTED && now > source->requested_ns + REQUEST_AGAIN_NS) {
         log_warn(0, "the master has not made the checkpoint in time");
         failed(s, -CV_DEADLINE);
     }

@@ -106,10 +106,10 @@ static void on_source(struct journal_snapshots *s, int result, uint64_t index)
 
 /* ---- a follower ---- */
 
-static void ask(struct journal_snapshots *s, struct bulk *b)
+static void request_snapshot(struct journal_snapshots *s, struct bulk *b)
 {
     struct msg_bulk_prepare m = {.min_index = s->wants.queue[0].min_index};
-    s->wants.state = WANT_ASKED;
+    s->wants.state = WANT_REQUESTED;
     loop_timer_start(s->options.loop, &s->wants.late, clock_ns() + PREPARE_NS);
     bulk_send(b, MSG_bulk_prepare, &m);
 }
@@ -121,7 +121,7 @@ static void dialed(struct journal_dial *d, int result)
     if (s->stopping || s->wants.state != WANT_DIAL)
         return;
     if (b)
-        ask(s, b);
+        request_snapshot(s, b);
     else
         first_failed(s, result < 0 ? result : -CV_BUSY);
 }
@@ -129,7 +129,7 @@ static void dialed(struct journal_dial *d, int result)
 static void late(struct loop_timer *timer)
 {
     struct journal_snapshots *s = container_of(timer, struct journal_snapshots, wants.late);
-    if (s->wants.state == WANT_ASKED)
+    if (s->wants.state == WANT_REQUESTED)
         first_failed(s, -CV_DEADLINE);
 }
 
@@ -137,7 +137,7 @@ void wants_on_prepared(struct bulk *b, const struct msg_bulk_prepared *m)
 {
     struct journal_snapshots *s = b->s;
     struct wants *w = &s->wants;
-    if (w->state != WANT_ASKED || b->node != w->source)
+    if (w->state != WANT_REQUESTED || b->node != w->source)
         return;
     loop_timer_stop(s->options.loop, &w->late);
     if (m->error || m->index < w->queue[0].min_index) {
@@ -151,7 +151,7 @@ void wants_on_prepared(struct bulk *b, const struct msg_bulk_prepared *m)
 void wants_bulk_closed(struct bulk *b)
 {
     struct wants *w = &b->s->wants;
-    if (w->state == WANT_ASKED && b->node == w->source && !b->s->stopping)
+    if (w->state == WANT_REQUESTED && b->node == w->source && !b->s->stopping)
         first_failed(b->s, -CV_CLOSED);
 }
 
@@ -206,7 +206,7 @@ void wants_step(struct journal_snapshots *s)
     }
     struct bulk *b = bulk_find(s, w->source);
     if (b) {
-        ask(s, b);
+        request_snapshot(s, b);
         return;
     }
     w->dial.done = dialed;

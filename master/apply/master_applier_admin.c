@@ -46,19 +46,19 @@ bool applier_admin_wants_flush(const struct master_applier *s)
 
 /* ---- questions for the journal ---------------------------------------------------------------------------------------- */
 
-static int ask_journal(struct master_applier *s, struct master_admin *a)
+static int forward_to_journal(struct master_applier *s, struct master_admin *a)
 {
     const struct msg_raft_admin *m = &a->message;
     a->context = ++s->admin_context;
-    struct msg_link_admin ask = {.context = a->context,
-                                 .command = m->command,
-                                 .node = m->node,
-                                 .address = m->address,
-                                 .client_address = m->client_address,
-                                 .flags = m->flags,
-                                 .from = m->from,
-                                 .to = m->to};
-    return master_link_admin(s->link, &ask);
+    struct msg_link_admin request = {.context = a->context,
+                                     .command = m->command,
+                                     .node = m->node,
+                                     .address = m->address,
+                                     .client_address = m->client_address,
+                                     .flags = m->flags,
+                                     .from = m->from,
+                                     .to = m->to};
+    return master_link_admin(s->link, &request);
 }
 
 /* This master has no journal now: it says so, and why. */
@@ -85,7 +85,7 @@ static void admin_run(struct loop_job *job)
             applier_schedule(s);
         return;
     }
-    int r = ask_journal(s, a);
+    int r = forward_to_journal(s, a);
     if (r == -CV_CLOSED)
         respond_without_journal(s, a);
     else if (r < 0)

@@ -109,7 +109,7 @@ struct master_applier {
     _Atomic bool leave_posted; /* any thread, atomic */
     struct loop_job leave;
     bool confirming;
-    uint64_t confirm_context, confirm_asked_ns;
+    uint64_t confirm_context, confirm_requested_ns;
 
     /* What the master asks of itself: one at a time. */
     struct meta_request inner;

@@ -43,7 +43,7 @@ static void confirm(struct master_applier *s)
 {
     if (s->confirming || applier_state(s) != APPLIER_LEADING || !atomic_exchange(&s->confirm_wanted, false))
         return;
-    s->core->asked_ns = s->confirm_asked_ns = clock_ns();
+    s->core->requested_ns = s->confirm_requested_ns = clock_ns();
     s->confirming = master_link_read(s->link, ++s->confirm_context) == 0;
     if (s->confirming)
         COUNT(s, confirmations, 1);
@@ -61,7 +61,7 @@ void applier_on_read_index(void *arg, const struct msg_link_read_index *m)
         confirm_later(s);
         return;
     }
-    s->core->confirmed_ns = s->confirm_asked_ns;
+    s->core->confirmed_ns = s->confirm_requested_ns;
     confirm(s);
     applier_post(s, true);
 }
@@ -179,7 +179,7 @@ void applier_lead(struct master_applier *s)
     s->purge_allowed = s->inner_failed = s->stalled = false;
     s->confirming = false;
     s->confirm_wanted = false;
-    s->core->asked_ns = 0;
+    s->core->requested_ns = 0;
     s->core->confirmed_ns = 0;
     s->expired_count = 0;
     s->last_expiry_ns = 0;

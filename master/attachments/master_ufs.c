@@ -352,7 +352,7 @@ static void check_done(struct ufs_op *op)
     snprintf(c->message, sizeof(c->message), "%s", op->message);
     bool empty = op->result == -ENOENT && !(ufs_abilities(c->ufs) & UFS_CAN_RENAME); /* a real directory must exist */
     if (c->freeze && op->result == 0)
-        return master_versions_ask(c, c->u->loop, check_end);
+        return master_versions_query(c, c->u->loop, check_end);
     if (!c->writes || (op->result < 0 && !empty))
         return check_end(c, op->result);
     if (empty)

@@ -87,8 +87,8 @@ static void versioning_seen(struct ufs_op *op)
     ufs_list(c->ufs, op, TEXT(""), TEXT(""), 1, true, take_first, listed);
 }
 
-void master_versions_ask(struct master_ufs_check *c, struct loop *loop,
-                         void (*done)(struct master_ufs_check *c, int result))
+void master_versions_query(struct master_ufs_check *c, struct loop *loop,
+                           void (*done)(struct master_ufs_check *c, int result))
 {
     c->versions_done = done;
     c->versions_loop = loop;

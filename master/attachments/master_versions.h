@@ -6,5 +6,5 @@
 
 /* Completes c->freeze. Without versions, c->message says why, or is empty if the store keeps none. Errors: the store gave no
  * answer; -EINVAL it cannot show the time that was asked for. */
-void master_versions_ask(struct master_ufs_check *c, struct loop *loop,
-                         void (*done)(struct master_ufs_check *c, int result));
+void master_versions_query(struct master_ufs_check *c, struct loop *loop,
+                           void (*done)(struct master_ufs_check *c, int result));

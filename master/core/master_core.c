@@ -80,8 +80,8 @@ void master_core_set_leader(struct master_core *c, uint64_t leader, uint64_t ter
 /* Our lease is over and the journal does not confirm us. It may be frozen, and then it cannot tell us that another master leads. */
 static bool is_in_doubt(const struct master_core *c)
 {
-    uint64_t asked_ns = c->asked_ns, now = clock_ns();
-    return now >= c->lease_until_ns && asked_ns > c->confirmed_ns && now - asked_ns >= DOUBT_NS;
+    uint64_t requested_ns = c->requested_ns, now = clock_ns();
+    return now >= c->lease_until_ns && requested_ns > c->confirmed_ns && now - requested_ns >= DOUBT_NS;
 }
 
 void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE], struct msg_leader_response *ret)

@@ -37,7 +37,7 @@ struct master_core {
     _Atomic uint64_t leading;        /* the term we lead and serve in; 0: ask somebody else */
     _Atomic uint64_t lease_until_ns; /* we lead at least until then (CLOCK_BOOTTIME) */
     _Atomic uint64_t confirmed_ns;   /* a majority confirmed that we led in this term at this time, or later */
-    _Atomic uint64_t asked_ns;       /* when a majority was asked for that the last time */
+    _Atomic uint64_t requested_ns;   /* when a majority was asked for that the last time */
     /* By ack mode: answers that depend on batches up to this may leave. [ACK_QUORUM]: those that are committed. */
     _Atomic uint64_t safe[ACK_MODES];
     _Atomic uint64_t early; /* what was answered before a majority had it rests on batches up to this: see MSG sync */

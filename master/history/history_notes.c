@@ -355,7 +355,7 @@ void history_add_slow(struct master_history *h, struct rec_history_entry e)
     master_core_unlock(h->core);
     e.path = e.inode ? finish_path(h, &path, e.path, &text) : TEXT("");
     master_core_read_lock(h->core);
-    if (e.asked_store && meta_path_inode(m, e.inode, &i) && meta_attachment_find(m, i.attachment, &attachment))
+    if (e.queried_store && meta_path_inode(m, e.inode, &i) && meta_attachment_find(m, i.attachment, &attachment))
         copy_text(store, sizeof(store), attachment.uri);
     master_core_unlock(h->core);
     e.worker = text_of(worker.address);

@@ -107,7 +107,7 @@ void history_pages_save(struct master_history *h)
             save(h, stream);
 }
 
-static bool is_asked_for(const struct master_history *h, const struct msg_slow_log *m, const struct rec_record *r)
+static bool matches_query(const struct master_history *h, const struct msg_slow_log *m, const struct rec_record *r)
 {
     const struct history_page *newest = &h->pages[m->stream];
     if (stream_of(r) != m->stream)
@@ -126,9 +126,9 @@ int history_pages_read(struct master_history *h, const struct msg_slow_log *m, s
     int error = count ? buf_append(texts, newest->entries.p, newest->entries.n) : 0;
     master_core_read_lock(h->core);
     for (struct rec_record r = {0}; meta_record_next(h->core->meta, RECORD_HISTORY, r.key, &r);)
-        left += is_asked_for(h, m, &r) ? r.value.n : 0;
+        left += matches_query(h, m, &r) ? r.value.n : 0;
     for (struct rec_record r = {0}; !error && meta_record_next(h->core->meta, RECORD_HISTORY, r.key, &r);) {
-        if (!is_asked_for(h, m, &r))
+        if (!matches_query(h, m, &r))
             continue;
         if (left > RESPONSE_BYTES) {
             a.earlier = number_of(&r) + 1;

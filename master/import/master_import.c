@@ -136,9 +136,9 @@ static struct import_facts facts_of(const struct import_directory *d, const stru
         .account = d->account,
         .lists = l,
         .guesses = l && l->guess,
-        .listing_ns = l ? l->asked_ns : 0,
+        .listing_ns = l ? l->requested_ns : 0,
         .previewing = d->previewing,
-        .preview_ns = p ? p->asked_ns : 0,
+        .preview_ns = p ? p->requested_ns : 0,
         .preview_names = p && p->last ? flat_page_count(p) : IMPORT_PAGE_KEYS,
         .has_preview = p && import_preview_of(d, w->oldest_ns),
         .has_page = !l && import_flat_page_of(d, w->oldest_ns),
@@ -330,9 +330,9 @@ static bool may_have_moved(const struct import_directory *d, const struct master
     return w->prefix.n && !text_equal(w->prefix, import_prefix_of(d));
 }
 
-static void ask_run(struct loop_job *job)
+static void request_run(struct loop_job *job)
 {
-    struct master_import_wait *w = container_of(job, struct master_import_wait, ask);
+    struct master_import_wait *w = container_of(job, struct master_import_wait, request_job);
     struct master_import *m = w->import;
     uint64_t now = clock_ns();
     int r;
@@ -374,9 +374,9 @@ static void ask_run(struct loop_job *job)
 void master_import_want(struct master_import *m, struct master_import_wait *w)
 {
     w->import = m;
-    w->ask = (struct loop_job){.run = ask_run};
+    w->request_job = (struct loop_job){.run = request_run};
     atomic_fetch_add(&m->waiting, 1);
-    loop_post(m->loop, &w->ask);
+    loop_post(m->loop, &w->request_job);
 }
 
 /* Threads may lose each other's counts. That only delays the renewal. */
@@ -441,7 +441,7 @@ static void watch_pace(struct listing *l, bool is_down)
 {
     const uint64_t progress_ns = l->watch.progress_ns, before_ns = max(l->moved_ns, l->page_ns);
     l->was_down |= is_down;
-    if (l->asking && progress_ns > before_ns)
+    if (l->requesting && progress_ns > before_ns)
         l->slowest_ns = min(max(l->slowest_ns, progress_ns - before_ns), PROGRESS_NS);
     l->moved_ns = progress_ns;
 }
@@ -471,7 +471,7 @@ static void look_after(struct master_import_wait *w, uint64_t now)
             l->owed = (typeof(l->owed)){w->session, w->oldest_ns, now + RETURN_NS};
         }
         import_wait_end(w, -CV_STORE_WORKS);
-    } else if (!l || l->asking) {
+    } else if (!l || l->requesting) {
         const bool has_page = l && l->page_ns; /* a flat listing has none until its response */
         master_ufs_awaited(ufs, w->attachment, has_page ? max(l->moved_ns, l->page_ns) + l->slowest_ns : w->began_ns);
     }

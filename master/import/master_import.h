@@ -52,9 +52,9 @@ struct import_look;
 
 struct master_import_batch {
     uint64_t directory;
-    uint64_t asked_ns; /* when the store was asked for them; with complete: when the listing began */
-    bool complete;     /* after these the directory has no other names: it has `total` */
-    bool guess;        /* nobody has asked for its listing */
+    uint64_t requested_ns; /* when the store was asked for them; with complete: when the listing began */
+    bool complete;         /* after these the directory has no other names: it has `total` */
+    bool guess;            /* nobody has asked for its listing */
     uint64_t total;
     uint64_t took_ns;             /* with complete: how long the listing took; 0: not known */
     bool more_here;               /* result, with complete: there are others here, to be swept */
@@ -78,7 +78,7 @@ struct master_import_batch {
 /* Take away names that a listing did not have. */
 struct master_import_sweep {
     uint64_t directory;
-    uint64_t asked_ns;                           /* when the listing began */
+    uint64_t requested_ns;                       /* when the listing began */
     bool (*listed)(void *arg, struct text name); /* under the namespace's lock, on any thread */
     void *arg;
     struct meta_changes *changes; /* as in a batch */
@@ -161,7 +161,7 @@ struct master_import_wait {
     /* Private. */
     struct list link, all;
     struct master_import *import;
-    struct loop_job ask;
+    struct loop_job request_job;
     uint32_t attachment;
     uint64_t began_ns;  /* when its place was known; 0: not yet */
     uint64_t failed_ns; /* when its request failed: it waits to hear whether the store is down. Or 0 */

@@ -10,10 +10,10 @@
 
 static bool may_resume(const struct listing *l, uint64_t age_ns)
 {
-    if (l->tells || age_ns >= l->asked_ns)
+    if (l->tells || age_ns >= l->requested_ns)
         return false;
     list_for_each (e, &l->of->waits)
-        if (list_entry(e, struct master_import_wait, link)->oldest_ns > l->asked_ns - age_ns)
+        if (list_entry(e, struct master_import_wait, link)->oldest_ns > l->requested_ns - age_ns)
             return false;
     return true;
 }
@@ -27,7 +27,7 @@ void import_bookmark_resume(struct listing *l)
         return;
     uint64_t age_ns = clock_wall_ns() - b.began_ns;
     if (may_resume(l, age_ns)) {
-        l->asked_ns -= age_ns;
+        l->requested_ns -= age_ns;
         l->names_before = b.names;
     } else {
         l->cursor.last.n = 0;
@@ -54,7 +54,7 @@ void import_bookmark_save(struct listing *l, bool complete)
         sink->mark(sink->arg, &b);
     if (complete || !l->mark_key.n || l->seen.count < l->mark_names + l->ready_names)
         return;
-    b.began_ns = clock_wall_ns() - (clock_ns() - l->asked_ns);
+    b.began_ns = clock_wall_ns() - (clock_ns() - l->requested_ns);
     b.names = l->names_before + l->mark_names;
     b.key = (struct text){(const char *)l->mark_key.p, (uint32_t)l->mark_key.n};
     sink->mark(sink->arg, &b);

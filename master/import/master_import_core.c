@@ -173,7 +173,7 @@ static void take_names(struct importing *x, const struct master_import_batch *b)
         };
     }
     x->what = (struct meta_import){.directory = b->directory,
-                                   .asked_ns = b->asked_ns,
+                                   .requested_ns = b->requested_ns,
                                    .names = x->names,
                                    .count = b->count,
                                    .complete = b->complete,
@@ -217,7 +217,7 @@ static void sweep_run(struct loop_job *job)
         return master_import_swept(s, -ENOMEM);
     x->sweep = s;
     x->what = (struct meta_import){.directory = s->directory,
-                                   .asked_ns = s->asked_ns,
+                                   .requested_ns = s->requested_ns,
                                    .listed = s->listed,
                                    .arg = s->arg,
                                    .changes = s->changes,

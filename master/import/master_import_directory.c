@@ -226,12 +226,15 @@ const struct flat_page *import_preview_of(const struct import_directory *d, uint
 
 /* ---- batches -------------------------------------------------------------------------------------------------- */
 
-struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t capacity, uint64_t asked_ns)
+struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t capacity, uint64_t requested_ns)
 {
     struct master_import_batch *b = malloc(sizeof(*b) + capacity * sizeof(b->names[0]));
     if (b)
-        *b = (struct master_import_batch){
-            .directory = d->inode, .asked_ns = asked_ns, .look_only = d->look_only, .of = d, .capacity = capacity};
+        *b = (struct master_import_batch){.directory = d->inode,
+                                          .requested_ns = requested_ns,
+                                          .look_only = d->look_only,
+                                          .of = d,
+                                          .capacity = capacity};
     return b;
 }
 

@@ -226,13 +226,13 @@ void import_flat_keep(struct import_flat *f, struct flat_page *p)
 
 void import_flat_expire(struct import_flat *f, uint64_t now)
 {
-    while (f->page_count && list_entry(f->pages.prev, struct flat_page, link)->asked_ns + KEEP_NS <= now)
+    while (f->page_count && list_entry(f->pages.prev, struct flat_page, link)->requested_ns + KEEP_NS <= now)
         drop_oldest(f);
 }
 
 static bool is_usable(const struct flat_page *p, uint32_t attachment, uint64_t oldest_ns, uint64_t now)
 {
-    return p->attachment == attachment && p->asked_ns >= oldest_ns && p->asked_ns + KEEP_NS > now;
+    return p->attachment == attachment && p->requested_ns >= oldest_ns && p->requested_ns + KEEP_NS > now;
 }
 
 const struct flat_page *import_flat_find(const struct import_flat *f, uint32_t attachment, struct text prefix,

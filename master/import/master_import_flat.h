@@ -36,7 +36,7 @@ int import_key_before(struct text prefix, struct buf *key);
 struct flat_page {
     struct list link;
     uint32_t attachment;
-    uint64_t asked_ns;
+    uint64_t requested_ns;
     struct buf after; /* it has the keys after this one */
     uint32_t tree_n;  /* that share so many bytes with it */
     bool from_top;    /* `after` is that tree, and the page begins with the tree's first key */

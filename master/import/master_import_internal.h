@@ -35,24 +35,24 @@ struct listing {
     struct import_directory *of;
     struct list link; /* queued, until it may begin; or in awaiting; or waiting for a renewal */
     struct ufs_op op;
-    uint64_t asked_ns, page_ns;          /* when the first and the last page were asked for; 0: not yet */
-    bool begun, asking, more, importing; /* importing: a batch is with the sink, or the sweep */
-    bool progress;                       /* this page has brought something */
-    bool guess;                          /* nobody needs all names: it goes on while its directory has credit */
-    uint32_t page_price;                 /* what a guess takes from that credit for each page */
-    struct ufs_watch watch;              /* imports and the sweep count as its progress, too */
-    uint64_t begun_ns;                   /* by the clock; asked_ns may be that of an older page or bookmark */
-    uint64_t moved_ns, slowest_ns;       /* its progress at the last tick; the longest it has needed for some */
-    bool was_down;                       /* the store was meanwhile, so its duration says nothing */
-    bool gave_up;                        /* it may have stopped retrying, so those who wait stay for the next one */
-    struct flat_page *flat;              /* to be asked for first */
-    bool given;                          /* its keys came with it: see import_listing_give() */
-    bool awaits_tree;                    /* see import_tree_await() */
-    uint32_t tree_pages;                 /* for which it has waited */
-    bool from_flat;                      /* a flat page may have its keys */
-    bool in_flat_tree;                   /* one had them, and those of its subdirectories */
-    uint64_t oldest_ns;                  /* such a page must not be older */
-    bool forgets;                        /* it has no pages, and only sweeps */
+    uint64_t requested_ns, page_ns;          /* when the first and the last page were asked for; 0: not yet */
+    bool begun, requesting, more, importing; /* importing: a batch is with the sink, or the sweep */
+    bool progress;                           /* this page has brought something */
+    bool guess;                              /* nobody needs all names: it goes on while its directory has credit */
+    uint32_t page_price;                     /* what a guess takes from that credit for each page */
+    struct ufs_watch watch;                  /* imports and the sweep count as its progress, too */
+    uint64_t begun_ns;                       /* by the clock; requested_ns may be that of an older page or bookmark */
+    uint64_t moved_ns, slowest_ns;           /* its progress at the last tick; the longest it has needed for some */
+    bool was_down;                           /* the store was meanwhile, so its duration says nothing */
+    bool gave_up;                            /* it may have stopped retrying, so those who wait stay for the next one */
+    struct flat_page *flat;                  /* to be asked for first */
+    bool given;                              /* its keys came with it: see import_listing_give() */
+    bool awaits_tree;                        /* see import_tree_await() */
+    uint32_t tree_pages;                     /* for which it has waited */
+    bool from_flat;                          /* a flat page may have its keys */
+    bool in_flat_tree;                       /* one had them, and those of its subdirectories */
+    uint64_t oldest_ns;                      /* such a page must not be older */
+    bool forgets;                            /* it has no pages, and only sweeps */
     bool failed;
     int error;
     struct ufs_cursor cursor;
@@ -90,7 +90,7 @@ struct import_look {
     struct ufs_op below;  /* in a bucket, beside op: do keys lie below the name? */
     uint32_t questions;   /* of these two: still running */
     struct buf name, key; /* key: below the attachment's URI */
-    uint64_t asked_ns;
+    uint64_t requested_ns;
     enum meta_sought sought;
     bool known;     /* somebody has an old answer: if it is gone there, it goes here */
     bool head_only; /* the response for the object decides whether we ask for keys below the name */
@@ -240,7 +240,7 @@ int import_said(int result);
 int import_result_of(const struct master_import *m, int result);
 
 /* Names to be imported: filled (errors: -ENOMEM), sealed, given to the sink, which answers by master_import_done(). */
-struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t capacity, uint64_t asked_ns);
+struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t capacity, uint64_t requested_ns);
 void import_batch_free(struct master_import_batch *b);
 int import_batch_add(struct master_import_batch *b, struct text name, struct text key, const struct ufs_entry *e);
 int import_batch_add_gone(struct master_import_batch *b, struct text name);

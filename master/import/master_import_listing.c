@@ -53,7 +53,7 @@ void import_listing_next(struct master_import *m)
     while (m->running < bound(master_listings) && !list_empty(&m->queued)) {
         struct listing *l = list_entry(list_pop_front(&m->queued), struct listing, link);
         l->begun = true;
-        l->asked_ns = l->begun_ns = clock_ns();
+        l->requested_ns = l->begun_ns = clock_ns();
         list_for_each (e, &l->of->waits)
             l->tells |= list_entry(e, struct master_import_wait, link)->changes != NULL;
         import_bookmark_resume(l);
@@ -69,7 +69,7 @@ static void respond_to_waiters(const struct listing *l, int error)
         struct master_import_wait *w = list_entry(e, struct master_import_wait, link);
         if (error == -CV_UFS_FAILED && l->gave_up)
             continue;
-        if (error == 0 && (w->oldest_ns > l->asked_ns || (w->changes && !l->tells) || w->forgets != l->forgets))
+        if (error == 0 && (w->oldest_ns > l->requested_ns || (w->changes && !l->tells) || w->forgets != l->forgets))
             continue;
         if (w->changes) {
             meta_changes_append(w->changes, &l->changes);
@@ -114,7 +114,7 @@ static void release_waits(struct listing *l, bool whole, bool ends)
         const bool is_job = import_waits_for_all(w);
         if (is_job && !ends)
             continue;
-        if (!whole || !import_seen_has(&l->seen, w->name) || (is_job && w->oldest_ns > l->asked_ns))
+        if (!whole || !import_seen_has(&l->seen, w->name) || (is_job && w->oldest_ns > l->requested_ns))
             import_look_instead(l->of, w);
     }
 }
@@ -178,7 +178,7 @@ void import_listing_fail(struct listing *l, int error)
     if (!l->failed)
         l->error = error;
     l->failed = true;
-    if (l->asking)
+    if (l->requesting)
         ufs_cancel(&l->op);
     else if (!l->importing)
         listing_end(l);
@@ -256,7 +256,7 @@ static int listing_last(struct listing *l)
     if (r < 0)
         return r;
     l->filling->complete = true;
-    l->filling->asked_ns = l->asked_ns;
+    l->filling->requested_ns = l->requested_ns;
     l->filling->took_ns = duration_of(l);
     l->filling->total = l->names_before + l->seen.count;
     listing_seal(l);
@@ -279,7 +279,7 @@ static void listing_start_over(struct listing *l)
     }
     l->cursor.last.n = l->cursor.token.n = l->after.n = l->children.n = l->child_count = 0;
     l->mark_key.n = l->names_before = l->mark_names = 0;
-    l->asked_ns = clock_ns();
+    l->requested_ns = clock_ns();
     l->more = true;
     listing_pump(l);
 }
@@ -288,7 +288,7 @@ static void listing_page_done(struct ufs_op *op)
 {
     struct listing *l = container_of(op, struct listing, op);
     struct import_directory *d = l->of;
-    l->asking = false;
+    l->requesting = false;
     if (op->result == -E2BIG) { /* a guess has spent its credit */
         d->account.names = max(d->account.names, l->cursor.level_max);
         d->account.credit = 0;
@@ -323,10 +323,10 @@ static int flat_each(struct ufs_op *op, const struct ufs_entry *e)
 static void flat_done(struct ufs_op *op)
 {
     struct listing *l = container_of(op, struct listing, op);
-    l->asking = false;
+    l->requesting = false;
     l->flat->last = !op->more;
     l->from_flat = op->result == 0 && !op->unordered;
-    l->oldest_ns = l->flat->asked_ns;
+    l->oldest_ns = l->flat->requested_ns;
     if (l->from_flat)
         import_flat_keep(&l->of->import->flat, take(l->flat));
     l->flat = flat_page_free(l->flat);
@@ -336,11 +336,11 @@ static void flat_done(struct ufs_op *op)
     listing_pump(l);
 }
 
-static void flat_ask(struct listing *l, struct ufs *u)
+static void flat_request_page(struct listing *l, struct ufs *u)
 {
     const struct text after = import_text(&l->flat->after);
-    l->flat->asked_ns = clock_ns();
-    l->op = (struct ufs_op){.deadline_ns = l->flat->asked_ns + FLAT_NS, .one_page = true};
+    l->flat->requested_ns = clock_ns();
+    l->op = (struct ufs_op){.deadline_ns = l->flat->requested_ns + FLAT_NS, .one_page = true};
     l->op.attributes = l->flat->restores = master_ufs_restores(l->of->import->ufs, l->of->attachment);
     ufs_list(u, &l->op, (struct text){after.p, l->flat->tree_n}, l->flat->from_top ? TEXT("") : after, IMPORT_PAGE_KEYS,
              true, flat_each, flat_done);
@@ -354,7 +354,7 @@ static int flat_take(struct listing *l, const struct flat_page *p)
         return 0;
     l->more = false;
     l->in_flat_tree = !p->described && !p->preview;
-    l->asked_ns = l->page_ns = p->asked_ns;
+    l->requested_ns = l->page_ns = p->requested_ns;
     int r = flat_page_list(p, import_prefix_of(l->of), &l->op, listing_each);
     return r < 0 ? r : listing_last(l);
 }
@@ -370,16 +370,16 @@ static bool is_awaited(struct ufs_watch *watch)
     return awaited;
 }
 
-static int listing_ask(struct listing *l)
+static int listing_request_page(struct listing *l)
 {
     struct import_directory *d = l->of;
     struct ufs *u;
     int r = master_ufs_of(d->import->ufs, d->attachment, &u);
     if (r < 0)
         return r;
-    l->asking = true;
+    l->requesting = true;
     if (l->flat) {
-        flat_ask(l, u);
+        flat_request_page(l, u);
         return 0;
     }
     l->op.cursor = &l->cursor;
@@ -409,16 +409,16 @@ static const struct flat_page *page_of(const struct listing *l)
 static void listing_pump(struct listing *l)
 {
     struct list *e;
-    const bool may_ask = !l->guess || l->flat || l->of->account.credit >= l->page_price;
-    const bool follows_buyer = !l->guess && import_listing_brings(l->of) && l->of->import->buyer->asking;
+    const bool may_request = !l->guess || l->flat || l->of->account.credit >= l->page_price;
+    const bool follows_buyer = !l->guess && import_listing_brings(l->of) && l->of->import->buyer->requesting;
     if (l->from_flat && !page_of(l) && (import_walk_brings(l->of, l->oldest_ns) || follows_buyer))
         return list_push_back(&l->of->import->awaiting, &l->link);
     int r = l->from_flat ? flat_take(l, page_of(l)) : 0;
-    if (r == 0 && may_ask && l->more && !l->asking && l->ready_names <= READY_LOW)
-        r = listing_ask(l);
+    if (r == 0 && may_request && l->more && !l->requesting && l->ready_names <= READY_LOW)
+        r = listing_request_page(l);
     if (r < 0)
         return import_listing_fail(l, r);
-    if (!may_ask && l->more && !l->asking && !l->importing && list_empty(&l->ready))
+    if (!may_request && l->more && !l->requesting && !l->importing && list_empty(&l->ready))
         return listing_end(l);
     if (l->importing || loop_timer_running(&l->pause) || !(e = list_pop_front(&l->ready)))
         return;
@@ -455,7 +455,7 @@ static void listing_sweep(struct listing *l)
     struct import_directory *d = l->of;
     l->importing = true;
     l->sweep = (struct master_import_sweep){.directory = d->inode,
-                                            .asked_ns = l->asked_ns,
+                                            .requested_ns = l->requested_ns,
                                             .listed = was_listed,
                                             .arg = l,
                                             .changes = l->tells ? &l->changes : NULL,

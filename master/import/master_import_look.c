@@ -33,10 +33,10 @@ static struct import_look *look_new(struct import_directory *d, struct text name
         return NULL;
     }
     k->of = d;
-    k->asked_ns = clock_ns();
+    k->requested_ns = clock_ns();
     k->watch.is_awaited = is_awaited;
-    k->op = k->below =
-        (struct ufs_op){.deadline_ns = k->asked_ns + LOOK_NS, .response_ms = IMPORT_RESPONSE_MS, .watch = &k->watch};
+    k->op = k->below = (struct ufs_op){
+        .deadline_ns = k->requested_ns + LOOK_NS, .response_ms = IMPORT_RESPONSE_MS, .watch = &k->watch};
     k->below.seek = UFS_SEEK_DIRECTORY;
     k->below.result = -ENOENT;
     list_init(&k->waits);
@@ -81,7 +81,7 @@ static int look_import(struct import_look *k)
     static const struct ufs_entry directory = {.type = UFS_DIRECTORY};
     uint32_t prefix = (uint32_t)k->of->prefix.n;
     struct text component = {(const char *)k->key.p + prefix, (uint32_t)k->key.n - prefix};
-    struct master_import_batch *b = import_batch_new(k->of, 3, k->asked_ns);
+    struct master_import_batch *b = import_batch_new(k->of, 3, k->requested_ns);
     if (!b)
         return -ENOMEM;
     b->look = k;
@@ -107,7 +107,7 @@ static int look_import(struct import_look *k)
 /* The name is here, and is not there any more. */
 static int look_remove(struct import_look *k)
 {
-    struct master_import_batch *b = import_batch_new(k->of, 1, k->asked_ns);
+    struct master_import_batch *b = import_batch_new(k->of, 1, k->requested_ns);
     if (!b)
         return -ENOMEM;
     int r = import_batch_add_gone(b, name_of(k));
@@ -251,7 +251,7 @@ static void preview_begin(struct import_look *k, struct text prefix)
     if (!k->preview)
         return;
     k->preview->preview = true;
-    k->preview->asked_ns = k->asked_ns;
+    k->preview->requested_ns = k->requested_ns;
     k->below.each = preview_add;
 }
 
@@ -278,7 +278,7 @@ static bool preview_decides(struct import_look *k, struct text as_prefix, uint64
     k->head_only = false;
     k->found = found;
     k->beside = object && directory;
-    k->asked_ns = p->asked_ns;
+    k->requested_ns = p->requested_ns;
     return true;
 }
 
@@ -306,7 +306,7 @@ void import_look_preview(struct import_directory *d)
     assert(prefix.n != 1 && !d->previewing);
     if (master_ufs_of(d->import->ufs, d->attachment, &u) < 0 || !(d->previewing = look_new(d, TEXT(""))))
         return;
-    d->account.previewed_ns = d->previewing->asked_ns;
+    d->account.previewed_ns = d->previewing->requested_ns;
     preview_begin(d->previewing, prefix);
     ufs_stat(u, &d->previewing->below, prefix.n ? (struct text){prefix.p, prefix.n - 1} : TEXT(""),
              on_preview_response);
@@ -456,7 +456,7 @@ static int look_key(struct import_look *k)
     return r == -EINVAL ? -ENOENT : r;
 }
 
-static int look_ask(struct import_look *k, uint64_t oldest_ns, bool by_preview)
+static int lookup_send(struct import_look *k, uint64_t oldest_ns, bool by_preview)
 {
     struct buf as_prefix cleanup(buf_fini) = {0};
     struct import_directory *d = k->of;
@@ -496,7 +496,7 @@ static struct import_look *look_find(const struct import_directory *d, struct te
 {
     list_for_each (e, &d->looks) {
         struct import_look *k = list_entry(e, struct import_look, link);
-        if (k->asked_ns >= oldest_ns && !k->op.transient && !k->below.transient && text_equal(name_of(k), name))
+        if (k->requested_ns >= oldest_ns && !k->op.transient && !k->below.transient && text_equal(name_of(k), name))
             return k;
     }
     return NULL;
@@ -523,7 +523,7 @@ void import_look_for(struct import_directory *d, struct master_import_wait *w, b
     k->alone = import_has_unique_names(d);
     list_push_back(&k->waits, &w->link);
     atomic_fetch_add(&d->import->looks, 1);
-    int r = look_ask(k, w->oldest_ns, by_preview);
+    int r = lookup_send(k, w->oldest_ns, by_preview);
     if (r < 0)
         look_end(k, r);
 }

@@ -35,7 +35,7 @@ struct master_import_wait master_import_wait_of(const struct meta_request *q, ui
 int master_import_outcome(struct master_import *m, const struct master_import_wait *w, struct meta_request *q)
 {
     if (w->result == 0 || w->result == -ENOENT) {
-        meta_unlisted_asked(q);
+        meta_unlisted_requested(q);
         return 0;
     }
     if (!w->known || !w->store_is_down)

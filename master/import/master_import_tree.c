@@ -65,7 +65,7 @@ struct renewal {
     uint64_t heads; /* its credit */
     struct ufs_op op;
     struct ufs_cursor cursor;
-    bool asking;
+    bool requesting;
     struct list open, closed; /* levels: the deepest first; those that wait for their import */
     uint32_t closed_count;
 };
@@ -103,7 +103,7 @@ static int level_open(struct renewal *t, struct text prefix)
     v->room = listed ? ENTRIES_MAX : IMPORT_NAMES;
     const bool is_wanted = v->inode && (listed || t->plain) && begins_before(t, prefix);
     if (is_wanted && (v->page = malloc(sizeof(*v->page))))
-        *v->page = (struct flat_page){.asked_ns = t->gap_ns, .restores = t->restores};
+        *v->page = (struct flat_page){.requested_ns = t->gap_ns, .restores = t->restores};
     return buf_append(&v->prefix, prefix.p, prefix.n);
 }
 
@@ -145,13 +145,13 @@ static int take_key(struct ufs_op *op, const struct ufs_entry *e)
 static void level_import(struct renewal *t, const struct level *v)
 {
     struct master_import *m = t->import;
-    if (!v->page || v->page->asked_ns < import_outdated_ns(m, t->attachment) ||
+    if (!v->page || v->page->requested_ns < import_outdated_ns(m, t->attachment) ||
         t->restores != master_ufs_restores(m->ufs, t->attachment))
         return;
     struct import_directory *d = import_find_at(m, v->inode, t->attachment, import_text(&v->prefix));
     if (!d)
         return;
-    if ((!d->listing || d->listing->awaits_tree) && v->page->asked_ns > d->removed_ns)
+    if ((!d->listing || d->listing->awaits_tree) && v->page->requested_ns > d->removed_ns)
         import_listing_give(d, v->page);
     else
         import_idle(d);
@@ -216,7 +216,7 @@ static void page_done(struct ufs_op *op)
 {
     struct renewal *t = container_of(op, struct renewal, op);
     struct master_import *m = t->import;
-    t->asking = false;
+    t->requesting = false;
     t->heads -= min(t->heads, (uint64_t)op->heads);
     if (op->result < 0 || op->unordered || skip_unvisited(t) < 0) {
         fail(t);
@@ -233,14 +233,14 @@ static void page_done(struct ufs_op *op)
     atomic_fetch_sub(&m->active, 1);
 }
 
-static void page_ask(struct renewal *t)
+static void request_page(struct renewal *t)
 {
     struct master_import *m = t->import;
     struct ufs *u;
     if (master_ufs_of(m->ufs, t->attachment, &u) < 0 || master_ufs_guess(m->ufs, t->attachment) == GUESS_NOTHING)
         return fail(t);
     t->heads -= IMPORT_PAGE_HEADS;
-    t->asking = true;
+    t->requesting = true;
     t->page_ns = clock_ns();
     if (!t->cursor.token.n) /* a token may name the key that was next when it was made, as Azure's does */
         t->gap_ns = t->page_ns;
@@ -251,16 +251,16 @@ static void page_ask(struct renewal *t)
     ufs_list(u, &t->op, import_text(&t->tree), TEXT(""), IMPORT_PAGE_KEYS, true, take_key, page_done);
 }
 
-static bool may_ask(const struct renewal *t)
+static bool may_request(const struct renewal *t)
 {
-    return t->state == LISTING && !t->asking && t->heads >= IMPORT_PAGE_HEADS;
+    return t->state == LISTING && !t->requesting && t->heads >= IMPORT_PAGE_HEADS;
 }
 
 /* ---- credit ---- */
 
 static void renewal_free(struct renewal *t)
 {
-    assert(!t->asking);
+    assert(!t->requesting);
     fail(t);
     list_remove(&t->link);
     ufs_cursor_fini(&t->cursor);
@@ -276,7 +276,7 @@ static uint32_t drop_old(struct master_import *m, uint64_t now)
     list_for_each_safe (e, &m->renewals) {
         struct renewal *t = list_entry(e, struct renewal, link);
         const uint64_t kept_ns = t->state == GATHERING || t->state == LISTING ? t->staleness_ns / 2 : t->staleness_ns;
-        if (!t->asking && now > max(t->began_ns, t->page_ns) + (t->from.n ? min(kept_ns, BRANCH_NS) : kept_ns))
+        if (!t->requesting && now > max(t->began_ns, t->page_ns) + (t->from.n ? min(kept_ns, BRANCH_NS) : kept_ns))
             renewal_free(t);
         else
             left += !t->from.n;
@@ -379,7 +379,7 @@ static struct renewal *branch_new(const struct renewal *t, struct import_directo
 /* Look-ups pay faster than one page can follow the other. Returns the renewal that has the credit now. */
 static struct renewal *branch_if_behind(struct renewal *t, struct import_directory *d, uint64_t now)
 {
-    const bool is_behind = t->asking && t->heads >= BEHIND_PAGES * IMPORT_PAGE_HEADS && !has_arrived(t, d);
+    const bool is_behind = t->requesting && t->heads >= BEHIND_PAGES * IMPORT_PAGE_HEADS && !has_arrived(t, d);
     struct renewal *b = is_behind && count_branches(d->import) < BRANCHES_MAX / 2 ? branch_new(t, d, now) : NULL;
     if (!b)
         return t;
@@ -417,9 +417,9 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
         gather(paid, d, now);
     else if (w->name.n && paid->plain)
         paid = branch_if_behind(paid, d, now);
-    if (may_ask(paid))
+    if (may_request(paid))
         loop_timer_start(m->loop, &m->renewals_timer, now);
-    return paid->asking || may_ask(paid);
+    return paid->requesting || may_request(paid);
 }
 
 /* A tenth of the page is left for new keys. */
@@ -495,7 +495,7 @@ static struct renewal *choose_page(struct listing *l, uint64_t now)
     if (l->tree_pages == WAITED_PAGES_MAX || !import_tree_brings(d, now))
         return NULL;
     struct renewal *t = nearest_to(d);
-    if (!t || ++l->tree_pages == 1 || (l->tree_pages < WAITED_PAGES_MAX && (t->asking || may_ask(t))))
+    if (!t || ++l->tree_pages == 1 || (l->tree_pages < WAITED_PAGES_MAX && (t->requesting || may_request(t))))
         return t;
     l->tree_pages = WAITED_PAGES_MAX;
     return has_arrived(t, d) ? t : branch_new(t, d, now);
@@ -509,7 +509,7 @@ static void decide(struct listing *l, uint64_t now)
         return level_end(t, v);
     if (!(t = choose_page(l, now)))
         return import_tree_leave(l);
-    if (!t->asking)
+    if (!t->requesting)
         t->heads = max(t->heads, (uint64_t)IMPORT_PAGE_HEADS);
     list_remove(&l->link);
     list_push_back(&t->waiting, &l->link);
@@ -527,8 +527,8 @@ static void go_on(struct loop_timer *timer)
         struct renewal *t = list_entry(e, struct renewal, link);
         while (t->closed_count && m->given_count < IMPORTS_MAX)
             level_end(t, list_entry(t->closed.next, struct level, link));
-        if (may_ask(t) && (t->closed_count <= IMPORT_PAGE_KEYS || !list_empty(&t->waiting)))
-            page_ask(t);
+        if (may_request(t) && (t->closed_count <= IMPORT_PAGE_KEYS || !list_empty(&t->waiting)))
+            request_page(t);
     }
 }
 

@@ -93,14 +93,14 @@ static int span_each(struct ufs_op *op, const struct ufs_entry *e)
 
 static void on_span_response(struct ufs_op *op);
 
-static int span_ask(struct span *s)
+static int span_request_page(struct span *s)
 {
     struct ufs *u;
     int r = s->import->stopping ? -ECANCELED : master_ufs_of(s->import->ufs, s->page->attachment, &u);
     if (r < 0)
         return r;
     s->pages_left--;
-    s->op = (struct ufs_op){.deadline_ns = s->page->asked_ns + SPAN_NS, .one_page = true};
+    s->op = (struct ufs_op){.deadline_ns = s->page->requested_ns + SPAN_NS, .one_page = true};
     if (!s->key.n)
         s->page->restores = master_ufs_restores(s->import->ufs, s->page->attachment);
     s->op.attributes = s->page->restores;
@@ -118,7 +118,7 @@ static void on_span_response(struct ufs_op *op)
     struct span *s = container_of(op, struct span, op);
     struct master_import *m = s->import;
     const bool good = op->result == 0 && !op->unordered && clock_ns() < op->deadline_ns; /* or times may be missing */
-    if (good && op->more && s->key.n && !is_past(s, import_text(&s->key)) && s->pages_left && span_ask(s) == 0)
+    if (good && op->more && s->key.n && !is_past(s, import_text(&s->key)) && s->pages_left && span_request_page(s) == 0)
         return;
     struct import_walk *w = walk_of(m, s->page->attachment, parent_of(import_text(&s->last)));
     if (w && (!good || op->more))
@@ -147,11 +147,11 @@ static void span_start(struct master_import *m, const struct import_walk *w, str
     s->page = flat_page_new(w->attachment, first, parent_of(first).n);
     if (!s->page)
         return span_free(s);
-    s->page->asked_ns = clock_ns();
+    s->page->requested_ns = clock_ns();
     s->page->described = needs_heads(m, w);
     if (s->page->described)
         s->pages_left = 1;
-    if (buf_append(&s->last, last.p, last.n) < 0 || span_ask(s) < 0)
+    if (buf_append(&s->last, last.p, last.n) < 0 || span_request_page(s) < 0)
         return span_free(s);
     list_push_back(&m->spans, &s->link);
     m->span_count++;
@@ -162,7 +162,7 @@ bool import_walk_brings(const struct import_directory *d, uint64_t oldest_ns)
 {
     list_for_each (e, &d->import->spans) {
         const struct span *s = list_entry(e, struct span, link);
-        if (s->page->attachment == d->attachment && s->page->asked_ns >= oldest_ns && d->prefix.n &&
+        if (s->page->attachment == d->attachment && s->page->requested_ns >= oldest_ns && d->prefix.n &&
             text_compare(import_prefix_of(d), import_text(&s->page->after)) > 0 && !is_past(s, import_prefix_of(d)))
             return true;
     }

@@ -29,7 +29,7 @@ static void back_run(struct loop_job *job)
 }
 
 /* Everybody may look; changing is for administrators. */
-static int may_ask(const struct rpc_request *rpc, const struct msg_raft_admin *m)
+static int authorize(const struct rpc_request *rpc, const struct msg_raft_admin *m)
 {
     struct meta_caller caller = {
         .uid = m->head.uid,
@@ -50,7 +50,7 @@ void master_admin_request(struct master_net *n, struct rpc_request *rpc)
     struct msg_raft_admin m;
     int r = msg_raft_admin_decode(rpc->body, rpc->header.body_len, &m);
     if (r == 0)
-        r = may_ask(rpc, &m);
+        r = authorize(rpc, &m);
     struct master_admin *a = r == 0 ? calloc(1, sizeof(*a)) : NULL;
     if (!a)
         return respond(n, rpc, received_ns, r < 0 ? r : -ENOMEM, 0, NULL);

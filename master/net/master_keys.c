@@ -115,15 +115,15 @@ int master_keys_end_capability(struct master_net *n, struct meta_request *q, str
 
 static int find_wanted(struct master_net *n, const struct rpc_request *rpc, struct auth_key *ret)
 {
-    const struct auth_principal *asker = rpc_peer_principal(rpc->peer);
+    const struct auth_principal *requester = rpc_peer_principal(rpc->peer);
     struct auth_principal wanted;
     struct msg_key_secret m;
     int r = msg_key_secret_decode(rpc->body, rpc->header.body_len, &m);
-    if (r == 0 && asker->proof == AUTH_BY_NOTHING)
+    if (r == 0 && requester->proof == AUTH_BY_NOTHING)
         r = -CV_KEY_NEEDED;
     if (r < 0 || (r = principal_of(n->core, m.id, m.holder, &wanted)) < 0)
         return r;
-    if (asker->role == AUTH_GATEWAY && wanted.role != AUTH_READ_ONLY && wanted.role != AUTH_READ_WRITE)
+    if (requester->role == AUTH_GATEWAY && wanted.role != AUTH_READ_ONLY && wanted.role != AUTH_READ_WRITE)
         return -CV_KEY_TOO_WEAK;
     bool found = auth_ring_find(auth_process_ring(), text_of(wanted.key), ret);
     return found && !auth_id_is_cluster(text_of(wanted.key)) ? 0 : -CV_NO_CLUSTER_KEY;
@@ -147,18 +147,18 @@ static int append_subtree_path(struct master_core *core, struct text id, struct 
 int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, struct msg_key_secret_response *ret,
                        struct buf *texts)
 {
-    const struct text asker = text_of(rpc_peer_principal(rpc->peer)->key);
-    struct auth_key wanted cleanup(auth_key_wipe), of_asker cleanup(auth_key_wipe);
+    const struct text requester = text_of(rpc_peer_principal(rpc->peer)->key);
+    struct auth_key wanted cleanup(auth_key_wipe), of_requester cleanup(auth_key_wipe);
     const struct text secret = {(const char *)wanted.secret, sizeof(wanted.secret)};
     int r = find_wanted(n, rpc, &wanted);
     if (r == 0) /* so that no copy of the secret is left behind */
         r = buf_reserve(texts, 2 * META_PATH_MAX);
     if (r < 0 || (r = buf_append(texts, wanted.id, AUTH_ID_SIZE)) < 0)
         return r;
-    if (!asker.n)
+    if (!requester.n)
         r = buf_append(texts, secret.p, secret.n);
-    else if (auth_ring_find(auth_process_ring(), asker, &of_asker))
-        r = auth_key_seal(&of_asker, text_of(wanted.id), secret, texts);
+    else if (auth_ring_find(auth_process_ring(), requester, &of_requester))
+        r = auth_key_seal(&of_requester, text_of(wanted.id), secret, texts);
     else
         r = -CV_NO_CLUSTER_KEY;
     const uint32_t n_secret = (uint32_t)texts->n;
@@ -166,7 +166,7 @@ int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, stru
     const char *p = (const char *)texts->p;
     *ret = (struct msg_key_secret_response){{p, AUTH_ID_SIZE},
                                             {p + AUTH_ID_SIZE, n_secret - AUTH_ID_SIZE},
-                                            asker,
+                                            requester,
                                             {p + n_secret, (uint32_t)texts->n - n_secret}};
     return r;
 }

@@ -36,9 +36,9 @@
 #include "wire/meta_flags.h"
 #include "wire/writeback_flags.h"
 
-#define GROUP_MAX  64   /* looked at under one lock: bounds how long the apply thread waits */
-#define ROUNDS_MAX 16   /* a request that finds its rows in the database's memory this often goes to a thread */
-#define ASKED_MAX  4096 /* names one request asks under file systems for: a path has no more */
+#define GROUP_MAX     64   /* looked at under one lock: bounds how long the apply thread waits */
+#define ROUNDS_MAX    16   /* a request that finds its rows in the database's memory this often goes to a thread */
+#define REQUESTED_MAX 4096 /* names one request asks under file systems for: a path has no more */
 
 #define AGAIN_MIN_NS (NS_PER_MS / 2) /* between looks at a request that is OWNED or SILENT */
 #define AGAIN_MAX_NS (100 * NS_PER_MS)
@@ -219,7 +219,7 @@ static uint64_t store_deadline_ns(const struct net_request *q)
 static void list_names(struct net_request *q, uint64_t now)
 {
     struct master_net *n = q->net;
-    if (q->asked++ == ASKED_MAX)
+    if (q->requested++ == REQUESTED_MAX)
         return net_respond(q, -CV_BUSY, now);
     COUNT(n, unlisted, 1);
     rpc_request_park(q->rpc);
@@ -232,9 +232,9 @@ static void list_names(struct net_request *q, uint64_t now)
     if (q->op == MASTER_OP_object_describe || q->op == MASTER_OP_object_tag || q->op == MASTER_OP_object_list ||
         q->op == MASTER_OP_writeback_strays) {
         assert(!q->describe);
-        const struct master_describe_asker asker = {store_deadline_ns(q), &q->rpc->cancelled, n->loop, &q->wait.job,
-                                                    &q->wait.result};
-        if (master_describe_start(n->o->ufs, &q->base.meta, asker, &q->describe) < 0)
+        const struct master_describe_requester requester = {store_deadline_ns(q), &q->rpc->cancelled, n->loop,
+                                                            &q->wait.job, &q->wait.result};
+        if (master_describe_start(n->o->ufs, &q->base.meta, requester, &q->describe) < 0)
             net_respond(q, -ENOMEM, now);
         return;
     }
@@ -563,7 +563,7 @@ static int begin(struct net_request *q)
 }
 
 /* Returns 1 for an administrator, 0 for others. Both messages begin alike. */
-static int who_asks_for_top(const struct rpc_request *rpc)
+static int top_requester_is_admin(const struct rpc_request *rpc)
 {
     const struct master_peer *peer = rpc_peer_user(rpc->peer);
     struct msg_top m;
@@ -589,7 +589,7 @@ static void on_request(struct rpc_request *rpc, void *user)
     if (master_live_request(n, rpc))
         return;
     if (rpc->header.type == MSG_top || rpc->header.type == MSG_top_report)
-        return top_request(n->o->top, n->loop, rpc, who_asks_for_top(rpc));
+        return top_request(n->o->top, n->loop, rpc, top_requester_is_admin(rpc));
     struct net_request *q = net_request_new(n);
     if (!q)
         return rpc_respond(rpc, -ENOMEM, 0, NULL, NULL);
@@ -598,7 +598,7 @@ static void on_request(struct rpc_request *rpc, void *user)
     q->received_ns = loop_now(n->loop);
     q->hops = (struct hops){.last_ns = q->received_ns};
     q->rounds = 0;
-    q->asked = 0;
+    q->requested = 0;
     q->news = atomic_load_explicit(&n->core->writeback_news, memory_order_relaxed);
     q->called = q->fetched = q->base.install = false;
     int r = 0;
@@ -663,9 +663,9 @@ int master_net_init(struct master_net *n, uint32_t number, struct master_core *c
     for (int mode = 0; mode < ACK_MODES; mode++)
         list_init(&n->waiting[mode]);
     list_init(&n->uncertain);
-    list_init(&n->askers);
+    list_init(&n->leader_waiters);
     list_init(&n->idle);
-    loop_timer_init(&n->askers_timer, net_askers_fired);
+    loop_timer_init(&n->leader_waiters_timer, net_leader_waiters_fired);
     list_init(&n->calling);
     loop_timer_init(&n->calls_timer, net_calls_fired);
     list_init(&n->spare);

@@ -36,11 +36,11 @@ struct master_net {
     struct loop_hook turn;
     struct list arrived;            /* to be looked at at the end of the turn */
     struct list waiting[ACK_MODES]; /* reads that are done but rest on a batch that is not safe; ascending by it */
-    struct list askers;             /* struct master_asker: who leads? oldest first */
-    struct loop_timer askers_timer; /* of the oldest */
-    struct list uncertain;          /* done, but do we lead? in order of executed_ns */
-    struct list idle;               /* answers that say "nothing yet" (hold_ms) */
-    uint64_t idle_news;             /* core.writeback_news when they were last released */
+    struct list leader_waiters;     /* struct master_leader_waiter: who leads? oldest first */
+    struct loop_timer leader_waiters_timer; /* of the oldest */
+    struct list uncertain;                  /* done, but do we lead? in order of executed_ns */
+    struct list idle;                       /* answers that say "nothing yet" (hold_ms) */
+    uint64_t idle_news;                     /* core.writeback_news when they were last released */
     struct lease_post post;
     struct list calling;           /* changes whose responses wait for the holders of leases */
     struct loop_timer calls_timer; /* they look whether those leases have run out */
@@ -74,7 +74,7 @@ struct net_request {
     uint64_t news; /* core.writeback_news when it came */
     struct master_import_wait wait;
     struct meta_changes changes; /* of MSG compare */
-    uint32_t asked;              /* how often names were asked for */
+    uint32_t requested;          /* how often names were asked for */
     struct buf name;             /* of an object that is another one by now */
     int outcome;                 /* of this round of looking at it */
 };
@@ -103,13 +103,13 @@ void net_count_response(struct net_request *q, int error, uint64_t now);
 /* Let answers go that may by now, and ask to be woken for those that may not. */
 void net_release_waiting(struct master_net *n, uint64_t now);
 bool net_anybody_waits(const struct master_net *n);
-void net_askers_fired(struct loop_timer *timer);
+void net_leader_waiters_fired(struct loop_timer *timer);
 void net_calls_run(struct loop_job *job);
 void net_calls_fired(struct loop_timer *timer);
 void net_wake_run(struct loop_job *job);
 
 /* Who leads: told when we do, or after a moment. */
-struct master_asker {
+struct master_leader_waiter {
     struct list link;
     struct rpc_request *rpc;
     uint64_t received_ns;

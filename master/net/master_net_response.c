@@ -24,9 +24,9 @@
 #include "master/writeback/master_writeback.h"
 #include "wire/catalog.h"
 
-#define ASKERS_MS   100 /* who asks for a leader waits for us to be it */
-#define CALLS_MS    10  /* between looks at answers that wait for holders */
-#define SPARE_BYTES (128u << 10)
+#define LEADER_WAIT_MS 100 /* who asks for a leader waits for us to be it */
+#define CALLS_MS       10  /* between looks at answers that wait for holders */
+#define SPARE_BYTES    (128u << 10)
 
 /* ---- requests ------------------------------------------------------------------------------------------------- */
 
@@ -328,7 +328,7 @@ static bool look_anew(struct net_request *q)
     struct msg_origin_changed m;
     const char *slash = a->key.n ? memrchr(a->key.p, '/', a->key.n) : NULL;
     uint32_t before = slash ? (uint32_t)(slash + 1 - a->key.p) : 0;
-    if (q->asked++ || msg_origin_changed_decode(q->rpc->body, q->rpc->header.body_len, &m) < 0 ||
+    if (q->requested++ || msg_origin_changed_decode(q->rpc->body, q->rpc->header.body_len, &m) < 0 ||
         m.version != a->version)
         return false;
     if (import_name_of((struct text){a->key.p + before, a->key.n - before}, false, &q->name) < 0)
@@ -470,7 +470,7 @@ static void confirm_some(struct master_net *n, uint64_t now)
     }
     /* A question that was asked after the last of them was found is enough for all. */
     if (!list_empty(&n->uncertain) &&
-        list_entry(n->uncertain.prev, struct net_request, link)->base.executed_ns > n->core->asked_ns)
+        list_entry(n->uncertain.prev, struct net_request, link)->base.executed_ns > n->core->requested_ns)
         master_applier_confirm(n->applier);
 }
 
@@ -513,7 +513,7 @@ bool net_anybody_waits(const struct master_net *n)
     for (int mode = 0; mode < ACK_MODES; mode++)
         if (!list_empty(&n->waiting[mode]))
             return true;
-    return !list_empty(&n->uncertain) || !list_empty(&n->askers) || !list_empty(&n->idle);
+    return !list_empty(&n->uncertain) || !list_empty(&n->leader_waiters) || !list_empty(&n->idle);
 }
 
 /* ---- who leads? ----------------------------------------------------------------------------------------------- */
@@ -532,12 +532,12 @@ void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc,
 
 void master_net_respond_to_leader_waiters(struct master_net *n, uint64_t before_ns)
 {
-    while (!list_empty(&n->askers)) {
-        struct master_asker *a = list_entry(n->askers.next, struct master_asker, link);
+    while (!list_empty(&n->leader_waiters)) {
+        struct master_leader_waiter *a = list_entry(n->leader_waiters.next, struct master_leader_waiter, link);
         char address[MASTER_ADDRESS_SIZE];
         struct msg_leader_response m;
         if (a->received_ns >= before_ns) {
-            loop_timer_start(n->loop, &n->askers_timer, a->received_ns + ASKERS_MS * NS_PER_MS);
+            loop_timer_start(n->loop, &n->leader_waiters_timer, a->received_ns + LEADER_WAIT_MS * NS_PER_MS);
             return;
         }
         list_remove(&a->link);
@@ -546,25 +546,25 @@ void master_net_respond_to_leader_waiters(struct master_net *n, uint64_t before_
         rpc_respond(a->rpc, 0, n->core->released_index, msg_leader_response_desc(), &m);
         free(a);
     }
-    loop_timer_stop(n->loop, &n->askers_timer);
+    loop_timer_stop(n->loop, &n->leader_waiters_timer);
 }
 
-void net_askers_fired(struct loop_timer *timer)
+void net_leader_waiters_fired(struct loop_timer *timer)
 {
-    struct master_net *n = container_of(timer, struct master_net, askers_timer);
-    master_net_respond_to_leader_waiters(n, clock_ns() - ASKERS_MS * NS_PER_MS + 1);
+    struct master_net *n = container_of(timer, struct master_net, leader_waiters_timer);
+    master_net_respond_to_leader_waiters(n, clock_ns() - LEADER_WAIT_MS * NS_PER_MS + 1);
 }
 
 int master_net_wait_for_leader(struct master_net *n, struct rpc_request *rpc)
 {
-    struct master_asker *a = n->stopped ? NULL : malloc(sizeof(*a));
+    struct master_leader_waiter *a = n->stopped ? NULL : malloc(sizeof(*a));
     if (!a)
         return n->stopped ? -CV_STOPPING : -ENOMEM;
-    *a = (struct master_asker){.rpc = rpc, .received_ns = clock_ns()};
+    *a = (struct master_leader_waiter){.rpc = rpc, .received_ns = clock_ns()};
     list_init(&a->link);
-    list_push_back(&n->askers, &a->link);
-    if (!loop_timer_running(&n->askers_timer))
-        loop_timer_start(n->loop, &n->askers_timer, a->received_ns + ASKERS_MS * NS_PER_MS);
+    list_push_back(&n->leader_waiters, &a->link);
+    if (!loop_timer_running(&n->leader_waiters_timer))
+        loop_timer_start(n->loop, &n->leader_waiters_timer, a->received_ns + LEADER_WAIT_MS * NS_PER_MS);
     net_release_waiting(n, a->received_ns); /* it may serve by now; and wants to be woken */
     return 0;
 }

@@ -320,7 +320,7 @@ static void hear(struct master_net *n, const struct rpc_request *rpc)
  * Has this client known the leader of another cluster? Its caches and grants name that cluster's workers, and a restored cluster even
  * has its session. A client of 0.5 does not notice the change. Without a term, it has only read the id from a file. cv top keeps nothing.
  */
-static bool refuses_asker(struct master_net *n, struct rpc_request *rpc)
+static bool refuses_requester(struct master_net *n, struct rpc_request *rpc)
 {
     struct master_peer *p = rpc_peer_user(rpc->peer);
     struct msg_leader m;
@@ -350,7 +350,7 @@ void master_own_request(struct master_net *n, struct rpc_request *rpc)
     const struct own_op *op = find(rpc->header.type);
     if (!op->run)
         return master_admin_request(n, rpc);
-    if (rpc->header.type == MSG_leader && refuses_asker(n, rpc))
+    if (rpc->header.type == MSG_leader && refuses_requester(n, rpc))
         return master_core_refuse(n->core, rpc, -CV_WRONG_CLUSTER);
     if (rpc->header.type == MSG_leader)
         hear(n, rpc);

@@ -216,7 +216,7 @@ void master_trail_slow(const struct net_request *q, int error)
     describe(q->rpc, &d);
     snprintf(d.subject.program, sizeof(d.subject.program), "%.*s", SLOW_PROGRAM_SIZE - 1, master_peer_program(peer));
     d.subject.user = d.has_head ? master_peer_uid(peer, d.head.uid) + 1ull : 0;
-    d.subject.asked_store = q->hops.ns[HOP_bucket] != 0;
+    d.subject.queried_store = q->hops.ns[HOP_bucket] != 0;
     slow_log(master_op_names[q->op], error, &q->hops, &d.subject, "from=%s %s", master_peer_host(peer), about(&d));
 }
 

@@ -106,7 +106,7 @@ static void forget(struct master_lost *l, const struct file *f)
 
 /* ---- questions to the namespace; each response lasts until the next question ------------------------------------------ */
 
-static int ask(struct master_lost *l, uint16_t type, const void *message)
+static int query_core(struct master_lost *l, uint16_t type, const void *message)
 {
     return l->thread.stopping ? -CV_STOPPING : master_core_read(l->core, &l->request, type, message);
 }
@@ -115,7 +115,7 @@ static int ask(struct master_lost *l, uint16_t type, const void *message)
 static int see_extent(struct master_lost *l, uint64_t inode, uint32_t block, struct rec_extent *ret)
 {
     const struct rec_layout *layout = &l->request.response.layout.layout;
-    int r = ask(l, MSG_layout, &(struct msg_layout){.inode = inode, .first_block = block, .count = 1});
+    int r = query_core(l, MSG_layout, &(struct msg_layout){.inode = inode, .first_block = block, .count = 1});
     if (r < 0)
         return r;
     rec_for_each (extent, e, &layout->extents)
@@ -129,7 +129,7 @@ static int see_extent(struct master_lost *l, uint64_t inode, uint32_t block, str
 static bool is_frozen(struct master_lost *l, uint64_t inode)
 {
     struct meta_attachment_row row;
-    if (ask(l, MSG_origin, &(struct msg_origin){inode}) < 0)
+    if (query_core(l, MSG_origin, &(struct msg_origin){inode}) < 0)
         return false;
     master_core_read_lock(l->core);
     const bool frozen = meta_attachment_find(l->core->meta, l->request.response.origin.attachment, &row) &&
@@ -140,7 +140,8 @@ static bool is_frozen(struct master_lost *l, uint64_t inode)
 
 static bool path_is_true(struct master_lost *l, const struct file *f)
 {
-    return f->path[0] && ask(l, MSG_walk, &(struct msg_walk){.start = META_ROOT, .path = text_of(f->path)}) == 0 &&
+    return f->path[0] &&
+           query_core(l, MSG_walk, &(struct msg_walk){.start = META_ROOT, .path = text_of(f->path)}) == 0 &&
            l->request.response.walk.attr.inode == f->inode;
 }
 
@@ -194,7 +195,7 @@ static void take_cut(struct master_lost *l, const struct news *n)
 {
     struct file f;
     if (find_file(l, n->block.inode, &f) &&
-        ask(l, MSG_layout, &(struct msg_layout){.inode = f.inode, .count = 1}) == 0 &&
+        query_core(l, MSG_layout, &(struct msg_layout){.inode = f.inode, .count = 1}) == 0 &&
         n->size <= (uint64_t)f.block << l->request.response.layout.layout.block_shift)
         forget(l, &f);
 }

@@ -24,7 +24,7 @@ struct letter {
 };
 
 /* A request on its way to this thread and back. */
-struct asker {
+struct requester {
     struct loop_job job;
     struct list link;
     struct top *top;
@@ -144,7 +144,7 @@ static void on_tick(struct loop_timer *timer)
         t->trend[t->ticks++ % TREND_SECONDS] = top_view_load(t, now);
     }
     if (is_watched(t, now))
-        top_masters_ask(t);
+        top_masters_query(t);
     else
         top_masters_hang_up(t);
 }
@@ -154,9 +154,9 @@ static void on_tick(struct loop_timer *timer)
 /* On its network loop. */
 static void on_response_ready(struct loop_job *job)
 {
-    struct asker *a = container_of(job, struct asker, job);
+    struct requester *a = container_of(job, struct requester, job);
     const struct iovec data = {a->rows.bytes.p, min(a->rows.bytes.n, (size_t)FRAME_DATA_MAX)};
-    a->top->asker_count--;
+    a->top->requester_count--;
     if (a->result < 0)
         master_core_refuse(a->top->status->core, a->rpc, a->result);
     else
@@ -165,7 +165,7 @@ static void on_response_ready(struct loop_job *job)
     free(a);
 }
 
-static void send_back(struct asker *a, int result)
+static void send_back(struct requester *a, int result)
 {
     a->result = result;
     a->job.run = on_response_ready;
@@ -175,8 +175,8 @@ static void send_back(struct asker *a, int result)
 static void respond_to_all(struct top *t)
 {
     loop_timer_stop(t->loop, &t->patience);
-    for (struct list *e; (e = list_pop_front(&t->askers));) {
-        struct asker *a = list_entry(e, struct asker, link);
+    for (struct list *e; (e = list_pop_front(&t->requesters));) {
+        struct requester *a = list_entry(e, struct requester, link);
         int r = t->stopping ? -CV_STOPPING : t->term ? 0 : -CV_NOT_LEADER;
         if (r == 0)
             top_view_write(t, a->administrator, clock_ns(), &a->rows);
@@ -196,9 +196,9 @@ static void on_settled(struct top *t)
         loop_stop(t->loop);
 }
 
-static void on_asked(struct loop_job *job)
+static void on_request(struct loop_job *job)
 {
-    struct asker *a = container_of(job, struct asker, job);
+    struct requester *a = container_of(job, struct requester, job);
     struct top *t = a->top;
     uint64_t now = clock_ns();
     if (t->stopping)
@@ -211,9 +211,9 @@ static void on_asked(struct loop_job *job)
         empty_inbox(t); /* the tick finds who came and went */
     else if (!catch_up(t, now))
         return send_back(a, -CV_NOT_LEADER);
-    list_push_back(&t->askers, &a->link);
+    list_push_back(&t->requesters, &a->link);
     if (!is_watched(t, now)) {
-        top_masters_ask(t);
+        top_masters_query(t);
         loop_timer_start(t->loop, &t->patience, now + PATIENCE_NS);
     }
     t->watched_ns = now;
@@ -223,13 +223,13 @@ static void on_asked(struct loop_job *job)
 
 void top_request(struct top *t, struct loop *home, struct rpc_request *rpc, int administrator)
 {
-    int r = t->asker_count >= bound(top_askers) ? -CV_BUSY : administrator;
-    struct asker *a = r < 0 ? NULL : malloc(sizeof(*a));
+    int r = t->requester_count >= bound(top_askers) ? -CV_BUSY : administrator;
+    struct requester *a = r < 0 ? NULL : malloc(sizeof(*a));
     if (!a)
         return master_core_refuse(t->status->core, rpc, r < 0 ? r : -ENOMEM);
-    *a = (struct asker){.job.run = on_asked, .top = t, .home = home, .rpc = rpc, .administrator = r};
+    *a = (struct requester){.job.run = on_request, .top = t, .home = home, .rpc = rpc, .administrator = r};
     list_init(&a->link);
-    t->asker_count++;
+    t->requester_count++;
     loop_post(t->loop, &a->job);
 }
 
@@ -244,7 +244,7 @@ int top_new(struct master_status *status, struct metrics *metrics, uint32_t io_b
     t->metrics = metrics;
     t->masters.settled = on_settled;
     pthread_mutex_init(&t->lock, NULL);
-    list_init(&t->askers);
+    list_init(&t->requesters);
     loop_timer_init(&t->tick, on_tick);
     loop_timer_init(&t->patience, on_patience);
     top_nodes_init(&t->nodes, clock_ns());

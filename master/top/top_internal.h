@@ -33,7 +33,7 @@ struct top_peer {
 struct top_masters {
     struct master_admin journal;
     struct top_peer peers[RPC_LEADER_MAX];
-    bool asking_journal;
+    bool querying_journal;
     uint32_t pending;               /* questions and closing connections */
     uint64_t known_ns;              /* when the journal last answered */
     void (*settled)(struct top *t); /* pending has become 0 */
@@ -47,8 +47,8 @@ struct top {
 
     pthread_mutex_t lock; /* guards inbox */
     struct buf inbox, taken;
-    _Atomic uint32_t asker_count; /* any thread */
-    struct list askers;
+    _Atomic uint32_t requester_count; /* any thread */
+    struct list requesters;
     struct loop_timer tick, patience;
     uint64_t watched_ns; /* when cv top last asked */
 
@@ -91,5 +91,5 @@ struct text top_sources_own_report(struct top *t);
 
 /* top_masters.c */
 struct top_node *top_masters_self(struct top *t, uint64_t now_ns); /* NULL: no memory */
-void top_masters_ask(struct top *t);
+void top_masters_query(struct top *t);
 void top_masters_hang_up(struct top *t);

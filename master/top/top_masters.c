@@ -64,7 +64,7 @@ void top_masters_hang_up(struct top *t)
         hang_up(&t->masters.peers[i]);
 }
 
-static void ask_peer(struct top *t, struct top_peer *p, uint64_t id, const char *address)
+static void query_peer(struct top *t, struct top_peer *p, uint64_t id, const char *address)
 {
     struct rpc_client_options o = {
         .address = address,
@@ -147,7 +147,7 @@ static void take_members(struct top *t, const json_t *status, uint64_t now_ns)
         } else if (n) {
             describe_other(t, n, member, progress_of(status, member), now_ns);
             if (*string_of(member, "client_address"))
-                ask_peer(t, &t->masters.peers[i], id, string_of(member, "client_address"));
+                query_peer(t, &t->masters.peers[i], id, string_of(member, "client_address"));
         }
     }
     top_nodes_sweep(&t->nodes, ROW_MASTER, now_ns);
@@ -163,16 +163,16 @@ static void on_journal(struct loop_job *job)
         take_members(t, status, clock_ns());
     json_decref(status);
     buf_fini(&a->text);
-    t->masters.asking_journal = false;
+    t->masters.querying_journal = false;
     one_less(t);
 }
 
-void top_masters_ask(struct top *t)
+void top_masters_query(struct top *t)
 {
     struct top_masters *m = &t->masters;
-    if (m->asking_journal)
+    if (m->querying_journal)
         return;
-    m->asking_journal = true;
+    m->querying_journal = true;
     m->pending++;
     m->journal = (struct master_admin){.home = t->loop, .back = on_journal, .message.command = TEXT("status")};
     master_applier_admin(t->status->applier, &m->journal);

@@ -11,8 +11,8 @@
 
 /* Another process that asks for the worker's id. */
 struct master_rival {
-    uint64_t started_ns;           /* as it says */
-    uint64_t asked_ns, refused_ns; /* first, and last */
+    uint64_t started_ns;               /* as it says */
+    uint64_t requested_ns, refused_ns; /* first, and last */
     char address[256];
 };
 

@@ -279,12 +279,12 @@ static int check_clone(const struct master_workers *w, struct worker *k, const s
          now_ns >= k->heard_ns + silent_ms * NS_PER_MS))
         return 0;
     if (!m->cloned && rival->started_ns != m->started_ns &&
-        now_ns >= rival->asked_ns + w->o->worker_down_ms * NS_PER_MS) {
+        now_ns >= rival->requested_ns + w->o->worker_down_ms * NS_PER_MS) {
         rival->started_ns = m->started_ns;
-        rival->asked_ns = now_ns;
+        rival->requested_ns = now_ns;
     }
     const bool proven = m->cloned || (rival->started_ns == m->started_ns &&
-                                      k->heard_ns > rival->asked_ns + w->o->worker_heartbeat_ms * NS_PER_MS);
+                                      k->heard_ns > rival->requested_ns + w->o->worker_heartbeat_ms * NS_PER_MS);
     if (proven || (m->foreign && !k->up)) {
         rival->refused_ns = now_ns;
         SET(rival, m, address);

@@ -29,7 +29,7 @@ struct marker_head {
 struct master_describe {
     struct master_ufs *ufs;
     struct meta_request *request;
-    struct master_describe_asker asker;
+    struct master_describe_requester requester;
     struct loop_job job;
     struct loop_timer tick;
     uint64_t began_ns;
@@ -56,16 +56,16 @@ static void finish(struct master_describe *d, int r)
 {
     if (r == 0)
         d->request->described.record = text_in(&d->record);
-    *d->asker.result = r == -ENOENT ? -CV_STALE_IDENTITY : r == -ECANCELED ? -CV_UFS_FAILED : r;
+    *d->requester.result = r == -ENOENT ? -CV_STALE_IDENTITY : r == -ECANCELED ? -CV_UFS_FAILED : r;
     loop_timer_stop(master_ufs_loop(d->ufs), &d->tick);
-    loop_post(d->asker.loop, d->asker.back);
+    loop_post(d->requester.loop, d->requester.back);
 }
 
 /* NULL: it has finished. */
 static struct ufs *next_step(struct master_describe *d, int r)
 {
     struct ufs *u = NULL;
-    d->op = (struct ufs_op){.deadline_ns = d->asker.deadline_ns, .describes = true, .seek = UFS_SEEK_OBJECT};
+    d->op = (struct ufs_op){.deadline_ns = d->requester.deadline_ns, .describes = true, .seek = UFS_SEEK_OBJECT};
     if (r == 0 && (r = master_ufs_of(d->ufs, d->request->unlisted.attachment, &u)) == 0)
         return u;
     finish(d, r);
@@ -146,7 +146,7 @@ static int add_directories(struct master_describe *d, struct text before, struct
 
 static void marker_seen(struct ufs_op *op);
 
-static void ask_next_marker(struct marker_head *h)
+static void request_next_marker(struct marker_head *h)
 {
     struct master_describe *d = h->of;
     const struct meta_unlisted *top = &d->request->unlisted;
@@ -161,7 +161,7 @@ static void ask_next_marker(struct marker_head *h)
     d->heads_result = key_below(top->key, h->directory->path, &key) ?: master_ufs_of(d->ufs, top->attachment, &u);
     if (d->heads_result < 0)
         return;
-    h->op = (struct ufs_op){.deadline_ns = d->asker.deadline_ns, .seek = UFS_SEEK_OBJECT};
+    h->op = (struct ufs_op){.deadline_ns = d->requester.deadline_ns, .seek = UFS_SEEK_OBJECT};
     d->heads_running++;
     ufs_stat(u, &h->op, text_in(&key), marker_seen);
 }
@@ -177,12 +177,12 @@ static void marker_seen(struct ufs_op *op)
     } else if (op->result != -ENOENT) {
         d->heads_result = op->result;
     }
-    ask_next_marker(h);
+    request_next_marker(h);
     if (--d->heads_running == 0)
         finish(d, d->heads_result);
 }
 
-static void ask_markers(struct master_describe *d)
+static void request_markers(struct master_describe *d)
 {
     const struct msg_object_list *msg = &d->request->message.object_list;
     struct text before = text_compare(msg->after, msg->prefix) > 0 ? msg->after : msg->prefix;
@@ -196,7 +196,7 @@ static void ask_markers(struct master_describe *d)
         return finish(d, r ?: -ENOMEM);
     for (uint32_t n = 0; n < HEADS_MAX; n++) {
         d->heads[n].of = d;
-        ask_next_marker(&d->heads[n]);
+        request_next_marker(&d->heads[n]);
     }
     if (!d->heads_running)
         finish(d, d->heads_result);
@@ -228,7 +228,7 @@ static void listed(struct ufs_op *op)
     d->request->described.page = &d->page;
     const bool may_lack_keys = op->unordered || (op->more && !(ufs_abilities(op->ufs) & UFS_LISTS_SORTED));
     int r = op->result ?: may_lack_keys ? -EOPNOTSUPP : 0;
-    r < 0 || d->request->caller.uid == 0 ? finish(d, r) : ask_markers(d);
+    r < 0 || d->request->caller.uid == 0 ? finish(d, r) : request_markers(d);
 }
 
 /* An import that needs no HEADs lists flat by itself, and keeps the names. */
@@ -257,10 +257,10 @@ static void staged_done(struct master_staged *s)
     finish(d, s->result);
 }
 
-static void ask_staged(struct master_describe *d)
+static void request_staged(struct master_describe *d)
 {
     const struct msg_writeback_strays *msg = &d->request->message.writeback_strays;
-    d->staged = (struct master_staged){d->ufs, msg->attachment, staged_done, d->asker.deadline_ns};
+    d->staged = (struct master_staged){d->ufs, msg->attachment, staged_done, d->requester.deadline_ns};
     if (msg->command == STRAYS_DELETE)
         master_staged_delete(&d->staged, &d->request->response.writeback_strays.strays);
     else
@@ -277,7 +277,7 @@ static void on_tick(struct loop_timer *timer)
     const bool is_optional =
         q->type == MSG_object_list || (q->type == MSG_object_describe && !q->message.object_describe.tags);
     loop_timer_start(master_ufs_loop(d->ufs), timer, clock_ns() + TICK_NS);
-    if (!*d->asker.cancelled && !(is_optional && master_ufs_is_down(d->ufs, q->unlisted.attachment)))
+    if (!*d->requester.cancelled && !(is_optional && master_ufs_is_down(d->ufs, q->unlisted.attachment)))
         return master_ufs_awaited(d->ufs, q->unlisted.attachment, d->began_ns);
     ufs_cancel(&d->op);
     for (uint32_t n = 0; d->heads && n < HEADS_MAX; n++)
@@ -290,7 +290,7 @@ static void begin(struct loop_job *job)
     const struct meta_request *q = d->request;
     loop_timer_init(&d->tick, on_tick);
     if (q->type == MSG_writeback_strays)
-        return ask_staged(d);
+        return request_staged(d);
     d->began_ns = clock_ns();
     loop_timer_start(master_ufs_loop(d->ufs), &d->tick, d->began_ns + TICK_NS);
     if (q->type == MSG_object_list)
@@ -305,13 +305,13 @@ static void begin(struct loop_job *job)
                   look);
 }
 
-int master_describe_start(struct master_ufs *ufs, struct meta_request *q, struct master_describe_asker asker,
+int master_describe_start(struct master_ufs *ufs, struct meta_request *q, struct master_describe_requester requester,
                           struct master_describe **ret)
 {
     struct master_describe *d = malloc(sizeof(*d));
     if (!d)
         return -ENOMEM;
-    *d = (struct master_describe){.ufs = ufs, .request = q, .asker = asker, .job.run = begin};
+    *d = (struct master_describe){.ufs = ufs, .request = q, .requester = requester, .job.run = begin};
     *ret = d;
     loop_post(master_ufs_loop(ufs), &d->job);
     return 0;

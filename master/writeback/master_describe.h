@@ -8,7 +8,7 @@
 
 struct master_describe;
 
-struct master_describe_asker {
+struct master_describe_requester {
     uint64_t deadline_ns; /* as in struct ufs_op */
     const _Atomic bool *cancelled;
     struct loop *loop;
@@ -18,6 +18,6 @@ struct master_describe_asker {
 
 /* For a request that has returned -CV_NOT_LISTED. Then *result is set, with 0 also q->described, and `back` is posted to `loop`.
  * Free *ret when the request has ended. Errors: -ENOMEM. */
-int master_describe_start(struct master_ufs *ufs, struct meta_request *q, struct master_describe_asker asker,
+int master_describe_start(struct master_ufs *ufs, struct meta_request *q, struct master_describe_requester requester,
                           struct master_describe **ret);
 struct master_describe *master_describe_free(struct master_describe *d);

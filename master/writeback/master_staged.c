@@ -8,8 +8,8 @@
 #include "ufs/ufs_write.h"
 #include "wire/writeback_flags.h"
 
-#define ASK_NS (10 * NS_PER_S)
-#define ENOUGH (-ENODATA) /* ends a listing */
+#define REQUEST_NS (10 * NS_PER_S)
+#define ENOUGH     (-ENODATA) /* ends a listing */
 
 struct staged_deletion {
     struct ufs_op op;
@@ -73,7 +73,7 @@ static void list(struct master_staged *s)
     int r = begin(s, &u);
     if (r < 0)
         return finish(s, r);
-    s->op = (struct ufs_op){.deadline_ns = s->deadline_ns ?: clock_ns() + ASK_NS, .cursor = &s->cursor};
+    s->op = (struct ufs_op){.deadline_ns = s->deadline_ns ?: clock_ns() + REQUEST_NS, .cursor = &s->cursor};
     ufs_list(u, &s->op, s->directory, s->after, 0, false, take_entry, listed);
 }
 
@@ -112,7 +112,7 @@ void master_staged_delete(struct master_staged *s, const struct wire_list *keys)
         struct staged_deletion *d = &s->deletions[s->running++];
         struct ufs_identity listed_as = {.size = o.size, .mtime_ns = o.mtime_ns};
         snprintf(listed_as.etag, sizeof(listed_as.etag), TEXT_FMT, TEXT_ARG(o.etag));
-        *d = (struct staged_deletion){{.deadline_ns = s->deadline_ns ?: clock_ns() + ASK_NS}, s, o};
+        *d = (struct staged_deletion){{.deadline_ns = s->deadline_ns ?: clock_ns() + REQUEST_NS}, s, o};
         const struct ufs_write w = {UFS_WRITE_DELETE, o.key, o.key.p[o.key.n - 1] == '/' ? NULL : &listed_as};
         ufs_write(u, &d->op, &w, deleted);
     }

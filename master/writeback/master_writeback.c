@@ -46,7 +46,7 @@ struct master_writeback {
 };
 
 /* The response is in m->request. */
-static int ask(struct master_writeback *m, uint16_t type, const void *message)
+static int query_core(struct master_writeback *m, uint16_t type, const void *message)
 {
     return master_core_read(m->core, &m->request, type, message);
 }
@@ -55,7 +55,7 @@ static int ask(struct master_writeback *m, uint16_t type, const void *message)
 static bool renew_summary(struct master_writeback *m)
 {
     struct wire_list now = {0};
-    if (master_core_leads(m->core) && ask(m, MSG_writeback_status, &(struct msg_writeback_status){0}) == 0)
+    if (master_core_leads(m->core) && query_core(m, MSG_writeback_status, &(struct msg_writeback_status){0}) == 0)
         now = m->request.response.writeback_status.attachments;
     if (now.bytes == m->summary.n && (!now.bytes || memcmp(now.p, m->summary.p, now.bytes) == 0))
         return false;
@@ -108,7 +108,8 @@ static void look_at_attachment(struct master_writeback *m, struct pass *p,
         pass_page(m, p, &(struct msg_writeback_list_response){0});
     }
     for (int pages = 0; attachment->pending && pages < PAGES_A_TICK && (p->from || !pages); pages++)
-        if (ask(m, MSG_writeback_list, &(struct msg_writeback_list){.attachment = p->attachment, .from = p->from}) == 0)
+        if (query_core(m, MSG_writeback_list,
+                       &(struct msg_writeback_list){.attachment = p->attachment, .from = p->from}) == 0)
             pass_page(m, p, &m->request.response.writeback_list);
     if (m->db)
         sync_db_attachment(m->db, attachment, p->oldest_ns);

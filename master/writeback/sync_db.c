@@ -114,7 +114,7 @@ static void run(struct sync_db *db, enum statement which, const struct value *v)
 
 /* ---- opening ------------------------------------------------------------------------------------------------------- */
 
-static int ask_number(struct sync_db *db, const char *sql)
+static int query_number(struct sync_db *db, const char *sql)
 {
     sqlite3_stmt *s = NULL;
     bool has = check(db, sqlite3_prepare_v2(db->sql, sql, -1, &s, NULL)) == 0 && check(db, sqlite3_step(s)) == 0;
@@ -125,10 +125,10 @@ static int ask_number(struct sync_db *db, const char *sql)
 
 static int migrate(struct sync_db *db, const char *const *migrations)
 {
-    int newest = 0, version = ask_number(db, "PRAGMA user_version");
+    int newest = 0, version = query_number(db, "PRAGMA user_version");
     while (migrations[newest])
         newest++;
-    if (version < 0 || version > newest || !ask_number(db, "SELECT quick_check = 'ok' FROM pragma_quick_check"))
+    if (version < 0 || version > newest || !query_number(db, "SELECT quick_check = 'ok' FROM pragma_quick_check"))
         return check(db, SQLITE_CORRUPT);
     for (; version < newest; version++) {
         char end[64];

@@ -302,13 +302,13 @@ void put_grant(struct run *u)
 {
     struct meta *m = u->m;
     uint8_t key[4], value[16];
-    if (m->id_asked < META_FIRST_ID)
-        m->id_asked = META_FIRST_ID;
-    m->id_asked = max(m->id_asked, m->next_id) + m->options.id_grant;
-    assert(m->id_asked < META_ID_LIMIT);
+    if (m->id_requested < META_FIRST_ID)
+        m->id_requested = META_FIRST_ID;
+    m->id_requested = max(m->id_requested, m->next_id) + m->options.id_grant;
+    assert(m->id_requested < META_ID_LIMIT);
     put_row(u, META_TABLE_grant, key_of(key, meta_key_grant(0, key)),
-            key_of(value, meta_limit_encode(m->id_asked, value)));
-    put_op(u, REDO_grant, 0, 0, m->id_asked);
+            key_of(value, meta_limit_encode(m->id_requested, value)));
+    put_op(u, REDO_grant, 0, 0, m->id_requested);
 }
 
 void put_session(struct run *u, uint64_t id, const struct meta_session_row *row)

@@ -197,7 +197,7 @@ void row_now(struct meta *m, const struct row *r, const struct row *top)
         if (r->key[1])
             m->attachment_next = (uint32_t)limit;
         else
-            m->id_asked = limit;
+            m->id_requested = limit;
         break;
     case META_TABLE_attachment:
     case META_TABLE_tally:

@@ -93,7 +93,7 @@ void handle_returns(struct run *u, const struct meta_inode *i, uint64_t handle, 
     bool is_late = base->lost || has_changed(i, base);
     handle_for_each (h, &u->m->sessions, i->id)
         is_late |= h->session != own->session && h->got_turn && !h->yielded;
-    own->asks_first = false;
+    own->needs_write_lease = false;
     own->got_turn = !is_late;
     if (!is_late)
         return;
@@ -110,7 +110,7 @@ int pause_for_truncation(struct run *u, uint64_t inode)
         return -CV_STORE_FIRST;
     handle_for_each (h, &u->m->sessions, inode) {
         const uint64_t session = h->session->link.key;
-        if (!handle_writes(h) || h->yielded || h->asks_first || session == u->q->caller.session)
+        if (!handle_writes(h) || h->yielded || h->needs_write_lease || session == u->q->caller.session)
             continue;
         const enum hearing hearing = notice_hearing(u, session);
         if (hearing == HEARS_NEVER)

@@ -97,10 +97,10 @@ static bool gives_way(const struct meta_inode *i, const struct meta_import_name 
 static bool may_go(const struct import *m, const struct meta_inode *i, const struct meta_import_name *n)
 {
     const bool is_truth = m->truth && !(n && gives_way(i, n));
-    if (!i->ufs_at.n || i->flags & INODE_DIRTY || is_truth || !writeback_is_settled(m->u, i, m->what->asked_ns))
+    if (!i->ufs_at.n || i->flags & INODE_DIRTY || is_truth || !writeback_is_settled(m->u, i, m->what->requested_ns))
         return false;
     return !S_ISDIR(i->mode) || !i->entries || !m->written ||
-           (m->what->changes && writeback_is_idle(m->u, i->attachment, m->what->asked_ns));
+           (m->what->changes && writeback_is_idle(m->u, i->attachment, m->what->requested_ns));
 }
 
 static int import_see_dir(struct import *m, uint64_t id)
@@ -151,7 +151,7 @@ static int import_see_names(struct import *m)
 /* Was this name seen there after what is being taken in was asked for? */
 static bool seen_later(const struct import *m, uint64_t child)
 {
-    return fresh_at(&m->u->m->looked, child) > m->what->asked_ns;
+    return fresh_at(&m->u->m->looked, child) > m->what->requested_ns;
 }
 
 /* Owner, permissions and time, if the attachment or the store says them; else *i keeps its own. Returns whether *i was changed. */
@@ -176,7 +176,7 @@ static bool has_new_facts(const struct import *m, const struct meta_import_name 
 {
     return m->u->m->level >= META_LEVEL_PUBLISH && S_ISREG(i->mode) &&
            (i->ufs_flags != n->storage_class || (i->xattr_count && !i->ufs_mtime_ns && n->mtime_ns)) &&
-           writeback_is_settled(m->u, i, m->what->asked_ns);
+           writeback_is_settled(m->u, i, m->what->requested_ns);
 }
 
 /* The ufs_etag of a directory tells whether it has an object. One with a mode is a file system's, and the gateway does not list it. */
@@ -194,7 +194,7 @@ static bool has_new_marker(const struct import *m, const struct meta_import_name
 {
     return S_ISDIR(i->mode) && i->ufs_at.n && !m->truth &&
            text_equal(i->ufs_etag, TEXT(TAG_MARKED)) != text_equal(marker_of(m, n), TEXT(TAG_MARKED)) &&
-           writeback_is_settled(m->u, i, m->what->asked_ns);
+           writeback_is_settled(m->u, i, m->what->requested_ns);
 }
 
 /* The version for inode i; NULL: for a new one. Mounts may believe that an older inode never changes. */
@@ -233,7 +233,7 @@ static int import_judge(struct import *m, uint32_t k)
     same &= !other_version || !version.n || !(freeze_is_closed(m->u, i.attachment) || is_change_stamp(version));
     if (!same)
         m->actions[k] = KEEP;
-    else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && writeback_is_settled(m->u, &i, m->what->asked_ns) &&
+    else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && writeback_is_settled(m->u, &i, m->what->requested_ns) &&
              take_owner(m, n, &i))
         m->actions[k] = OWN;
     if (same && m->actions[k] == LEAVE && (other_version || has_new_facts(m, n, &i) || has_new_marker(m, n, &i)))
@@ -259,7 +259,7 @@ static int import_see(struct import *m)
     for (uint32_t k = 0; k < m->what->count; k++) {
         r = m->children[k] ? import_judge(m, k) : 0;
         bool is_news = r == 0 && (m->actions[k] == CREATE || (m->actions[k] == KEEP && m->what->changes));
-        if (is_news && (r = writeback_hides(m->u, &m->dir, &m->what->names[k], m->what->asked_ns)) > 0)
+        if (is_news && (r = writeback_hides(m->u, &m->dir, &m->what->names[k], m->what->requested_ns)) > 0)
             m->actions[k] = LEAVE;
         if (r == -CV_NOT_PREPARED)
             missing = r;
@@ -334,7 +334,7 @@ static void import_make(struct import *m, const struct meta_import_name *n, bool
         i.ufs_flags = text_equal(n->etag, TEXT(FINAL_ETAG)) ? UFS_FLAG_FINAL : 0;
     }
     put_inode(u, &i);
-    fresh_note(&u->m->looked, i.id, m->what->asked_ns);
+    fresh_note(&u->m->looked, i.id, m->what->requested_ns);
     if (directory)
         tree_set_complete(&u->m->tree, i.id, true);
     put_name(u, m->dir.id, n->name, i.id, directory ? DT_DIR : link ? DT_LNK : DT_REG);
@@ -443,15 +443,15 @@ static void note_guess(const struct import *m)
     const uint64_t before_ns = fresh_at(&m->u->m->listed, w->directory);
     if (!w->guess)
         fresh_forget(&m->u->m->guessed, w->directory);
-    else if (!before_ns || w->asked_ns - before_ns > max_staleness_ns(m->u, m->dir.attachment))
-        fresh_note(&m->u->m->guessed, w->directory, m->was_unlisted ? UINT64_MAX : w->asked_ns);
+    else if (!before_ns || w->requested_ns - before_ns > max_staleness_ns(m->u, m->dir.attachment))
+        fresh_note(&m->u->m->guessed, w->directory, m->was_unlisted ? UINT64_MAX : w->requested_ns);
 }
 
 /* From three quarters on, the table displaces many. */
 static void note_listed(struct meta *m, const struct meta_import *w)
 {
     const uint32_t crowded = m->listed.sets_max * FRESH_WAYS / 4 * 3, before = m->listed.count;
-    fresh_note(&m->listed, w->directory, w->asked_ns);
+    fresh_note(&m->listed, w->directory, w->requested_ns);
     if (before < crowded && m->listed.count >= crowded)
         log_warn(0,
                  "the leader remembers the listings of about %u directories. If more are in use, it lists them more "
@@ -467,7 +467,7 @@ static void note_parents(const struct import *m)
     if (!w->count || w->names[0].gone || !origin_is_plain(m->u, m->dir.attachment))
         return;
     for (struct meta_inode i = m->dir; i.attachment == m->dir.attachment;) {
-        fresh_note(&meta->looked, i.id, w->asked_ns);
+        fresh_note(&meta->looked, i.id, w->requested_ns);
         if (i.id == META_ROOT || !meta_path_inode(meta, i.parent, &i))
             return;
     }
@@ -479,7 +479,7 @@ static void import_note(const struct import *m)
     const struct meta_import *w = m->what;
     for (uint32_t k = 0; k < w->count; k++)
         if (m->children[k] && (m->actions[k] <= KEEP || m->actions[k] >= GROW) && !w->names[k].gone)
-            fresh_note(&m->u->m->looked, m->children[k], w->asked_ns);
+            fresh_note(&m->u->m->looked, m->children[k], w->requested_ns);
     note_parents(m);
     if (w->complete)
         note_guess(m);
@@ -542,7 +542,7 @@ static bool takes_names(const struct import *m)
     if (writeback_goes_first(m->u, dir.attachment) && dir.ufs_at.n && !dir.writeback_moved_ns &&
         !(dir.writeback_flags & ~harmless))
         dir.writeback_due_ns = 0;
-    return writeback_is_settled(m->u, &dir, m->what->asked_ns);
+    return writeback_is_settled(m->u, &dir, m->what->requested_ns);
 }
 
 int inner_import(struct run *u)
@@ -555,7 +555,7 @@ int inner_import(struct run *u)
     w->created = w->replaced = w->removed = 0;
     int r = import_see_dir(&m, w->directory);
     bool late =
-        fresh_at(&u->m->listed, w->directory) > w->asked_ns; /* a listing that was asked for later was quicker */
+        fresh_at(&u->m->listed, w->directory) > w->requested_ns; /* a listing that was asked for later was quicker */
     w->more_here = false;
     if (r == 0 && (late || ((m.truth || !takes_names(&m)) && !(m.dir.flags & unlisted)))) {
         w->unsaved = w->count;
@@ -677,7 +677,7 @@ int inner_sweep(struct run *u)
         return -EINVAL;
     w->removed = 0;
     int r = import_see_dir(&m, w->directory);
-    if (r == 0 && fresh_at(&u->m->listed, w->directory) > w->asked_ns) {
+    if (r == 0 && fresh_at(&u->m->listed, w->directory) > w->requested_ns) {
         w->end = true; /* another listing was quicker */
         return 0;
     }

@@ -111,7 +111,7 @@ int inner_format(struct run *u)
     tree_set_complete(&m->tree, META_ROOT, true);
     put_op(u, REDO_format, META_ROOT, u->q->arg, 0);
     /* Of a later incarnation: an earlier one may have had a namespace that this log knows nothing of. */
-    m->next_id = m->id_asked = max(max(m->id_asked, m->next_id), incarnation_base((uint32_t)u->q->arg));
+    m->next_id = m->id_requested = max(max(m->id_requested, m->next_id), incarnation_base((uint32_t)u->q->arg));
     put_grant(u);
     m->now = (struct totals){.inodes = 1, .directories = 1};
     m->incarnation = (uint32_t)u->q->arg;
@@ -133,7 +133,7 @@ int inner_incarnation(struct run *u)
         return r;
     uint64_t steps = u->q->arg - m->incarnation;
     m->incarnation = (uint32_t)u->q->arg;
-    m->next_id = max(m->id_asked, m->next_id) + steps * INCARNATION_STEP;
+    m->next_id = max(m->id_requested, m->next_id) + steps * INCARNATION_STEP;
     put_grant(u);
     put_row(u, META_TABLE_grant, key_of(key, meta_key_grant(1, key)),
             key_of(value, meta_limit_encode(m->attachment_next + (steps << 16), value)));
@@ -164,7 +164,7 @@ int op_upgrade(struct run *u)
 int inner_grant(struct run *u)
 {
     struct meta *m = u->m;
-    if (u->dry || !m->leading || m->id_asked - m->next_id >= m->options.id_grant / 2)
+    if (u->dry || !m->leading || m->id_requested - m->next_id >= m->options.id_grant / 2)
         return 0;
     int r = put_reserve(u, 1, 64);
     if (r == 0)

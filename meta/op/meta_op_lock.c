@@ -93,7 +93,7 @@ int op_locks_confirm(struct run *u)
 {
     const struct msg_locks_confirm *msg = &u->q->message.locks_confirm;
     struct locker *k = u->dry ? NULL : locker_find(&u->m->locks, u->q->caller.session);
-    if (k && k->round == msg->round && msg->question <= k->asked)
+    if (k && k->round == msg->round && msg->question <= k->requested)
         k->confirmed = max(k->confirmed, msg->question);
     return 0;
 }
@@ -139,7 +139,7 @@ void meta_on_lock_wake(struct meta *m, void (*wake)(void *arg, uint64_t session,
 uint64_t meta_locks_question(const struct meta *m, uint64_t session)
 {
     const struct locker *k = locker_find(&m->locks, session);
-    return k ? k->asked : 0;
+    return k ? k->requested : 0;
 }
 
 int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, struct buf *tickets)

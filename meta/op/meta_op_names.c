@@ -29,7 +29,7 @@ int op_lookup(struct run *u)
     struct msg_lookup_response *a = &u->q->response.lookup;
     struct meta_inode dir, i;
     int r = see_directory(u, msg->parent, &dir);
-    if (r == 0 && msg->head.flags & OP_ASK_STORE && may(&u->q->caller, &dir, MAY_EXEC) == 0 &&
+    if (r == 0 && msg->head.flags & OP_QUERY_STORE && may(&u->q->caller, &dir, MAY_EXEC) == 0 &&
         check_name(msg->name) == 0)
         r = see_afresh(u, &dir, msg->name);
     if (r < 0)
@@ -93,7 +93,7 @@ int op_walk(struct run *u)
         r = subtree_check_step(u, i.id, name);
         if (r == 0)
             r = see_old_name(u, &i, name, &next);
-        if (r == -ENOENT && msg->head.flags & OP_ASK_STORE && !(i.flags & INODE_STAGED))
+        if (r == -ENOENT && msg->head.flags & OP_QUERY_STORE && !(i.flags & INODE_STAGED))
             r = see_afresh(u, &i, name) ?: r;
         if (r == 0) {
             a->parent = i.id;

@@ -142,7 +142,7 @@ static bool wants_tags(const struct meta_request *q)
     return q->type == MSG_object_tag || q->message.object_describe.tags;
 }
 
-static int ask_bucket(struct run *u, const struct meta_inode *i)
+static int query_bucket(struct run *u, const struct meta_inode *i)
 {
     char bytes[META_ORIGIN_KEY_MAX];
     struct text key;
@@ -212,7 +212,7 @@ static int describe(struct run *u, uint64_t inode, int mask)
     if (old.n && !wants_tags(u->q) && !lacks_time(u, &i) && (!has_old_xattrs(old) || writeback_xattr_is_unsaved(&i)))
         return 0;
     if (!u->q->described.record.n)
-        return ask_bucket(u, &i);
+        return query_bucket(u, &i);
     if (!text_equal(u->q->described.etag, i.ufs_etag))
         return -CV_STALE_IDENTITY;
     const bool had = i.xattr_count && see_row(u, META_TABLE_xattr,
@@ -302,7 +302,7 @@ int op_object_list(struct run *u)
     if (!is_root(&u->q->caller) && (r = may_see_page(u, &dir)) < 0)
         return r;
     if (!u->q->described.page)
-        return ask_bucket(u, &dir);
+        return query_bucket(u, &dir);
     u->q->response.object_list = *u->q->described.page;
     return 0;
 }

@@ -108,8 +108,8 @@ static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, st
         layout_head(u, i, (flags & O_ACCMODE) != O_RDONLY, layout);
     }
     if (h && handle_writes(h) && !u->logged && !h->inherited) {
-        h->asks_first = layout->flags & LAYOUT_SHARED;
-        h->got_turn = !h->asks_first;
+        h->needs_write_lease = layout->flags & LAYOUT_SHARED;
+        h->got_turn = !h->needs_write_lease;
     }
     return r;
 }

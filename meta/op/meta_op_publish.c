@@ -370,7 +370,7 @@ static int see_all(struct publishing *p)
 }
 
 /* Returns 0 once the bucket has the file. */
-static int ask_bucket(struct publishing *p)
+static int query_bucket(struct publishing *p)
 {
     struct text rest = p->rest;
     struct writeback_draft d = {.inode = &p->draft,
@@ -415,7 +415,7 @@ static int name_draft(struct publishing *p)
                                      bytes + 12 * PUT_INODE_BYTES + PUT_RECORD_BYTES(p->msg->record))) < 0))
         return r;
     if (goes_first(p))
-        r = ask_bucket(p);
+        r = query_bucket(p);
     else if (!u->dry)
         complete_draft(p);
     if (r == 0 && !u->dry)

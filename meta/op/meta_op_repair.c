@@ -22,7 +22,7 @@
 
 struct repair {
     struct run *u;
-    const struct rec_fsck_row *asked;
+    const struct rec_fsck_row *requested;
     struct rec_fsck_row now;         /* the same as it is now */
     struct meta_inode inode, parent; /* mode 0: there is none */
 };
@@ -90,7 +90,7 @@ static void make_directory(struct repair *p)
                              .quota = quota_within(p->u, &p->parent)};
     i->mtime_ns = i->atime_ns = i->btime_ns = (int64_t)date_of(p->u);
     if (has_ufs(p->u, i->attachment))
-        i->ufs_at = p->asked->name;
+        i->ufs_at = p->requested->name;
     if (is_copy(p->u, i))
         i->flags = INODE_LISTING_PARTIAL;
     forget_in_tree(&p->u->m->tree, i->id);
@@ -99,8 +99,8 @@ static void make_directory(struct repair *p)
 
 static void remove_name(struct repair *p)
 {
-    put_name(p->u, p->asked->parent, p->asked->name, 0, 0);
-    put_op(p->u, REDO_unlink, p->inode.id, p->asked->parent, LINK_LEFT);
+    put_name(p->u, p->requested->parent, p->requested->name, 0, 0);
+    put_op(p->u, REDO_unlink, p->inode.id, p->requested->parent, LINK_LEFT);
     if (!S_ISDIR(p->parent.mode))
         return;
     p->parent.entries -= p->parent.entries > 0;
@@ -124,7 +124,7 @@ static void delete_file(struct repair *p)
 
 static void set_type(struct repair *p)
 {
-    put_name(p->u, p->parent.id, p->asked->name, p->inode.id, (uint8_t)IFTODT(p->inode.mode));
+    put_name(p->u, p->parent.id, p->requested->name, p->inode.id, (uint8_t)IFTODT(p->inode.mode));
     put_changed(p->u, &p->parent);
 }
 
@@ -132,9 +132,9 @@ static void set_type(struct repair *p)
 static void set_counts(struct repair *p)
 {
     uint8_t key[META_KEY_MAX];
-    p->inode.nlink = p->asked->inode.nlink;
-    p->inode.entries = p->asked->inode.entries;
-    p->inode.parent = p->asked->inode.parent;
+    p->inode.nlink = p->requested->inode.nlink;
+    p->inode.entries = p->requested->inode.entries;
+    p->inode.parent = p->requested->inode.parent;
     if (p->inode.flags & INODE_ORPHAN) { /* it has a name after all */
         p->inode.flags &= ~(uint32_t)INODE_ORPHAN;
         p->inode.trashed_ns = 0;
@@ -281,12 +281,12 @@ static int see_named(struct repair *p)
     uint8_t key[META_KEY_MAX];
     struct rec_fsck_row parent;
     struct text value;
-    int r = fsck_see_inode(p->u, p->asked->parent, &parent);
+    int r = fsck_see_inode(p->u, p->requested->parent, &parent);
     if (r == 0 && parent.inode.mode)
-        r = see_inode(p->u, p->asked->parent, &p->parent);
+        r = see_inode(p->u, p->requested->parent, &p->parent);
     if (r == 0)
-        r = see_row(p->u, META_TABLE_dentry, key_of(key, meta_key_dentry(p->asked->parent, p->asked->name, key)),
-                    &value);
+        r = see_row(p->u, META_TABLE_dentry,
+                    key_of(key, meta_key_dentry(p->requested->parent, p->requested->name, key)), &value);
     if (r == 0)
         r = fsck_judge_name(p->u, value, &p->now);
     if (r == 0 && !parent.damage && !S_ISDIR(parent.inode.mode))
@@ -296,11 +296,11 @@ static int see_named(struct repair *p)
 
 static int see_all(struct repair *p)
 {
-    int r = p->asked->name.n ? see_named(p) : fsck_see_inode(p->u, p->asked->inode.inode, &p->now);
+    int r = p->requested->name.n ? see_named(p) : fsck_see_inode(p->u, p->requested->inode.inode, &p->now);
     p->inode.id = p->now.inode.inode;
     if (r == 0 && p->now.inode.mode)
         r = see_inode(p->u, p->inode.id, &p->inode);
-    if (r == 0 && (p->inode.id != p->asked->inode.inode || p->now.damage == DAMAGE_MEMORY_DIFFERS))
+    if (r == 0 && (p->inode.id != p->requested->inode.inode || p->now.damage == DAMAGE_MEMORY_DIFFERS))
         return -ESTALE;
     return r == -ENOENT ? -ESTALE : r;
 }
@@ -315,10 +315,10 @@ static int put_if(struct repair *p, bool holds, void (*put)(struct repair *p))
 
 static int repair(struct repair *p)
 {
-    bool there = p->now.damage == p->asked->damage, named = S_ISDIR(p->parent.mode);
-    bool same = p->inode.mode && p->now.inode.stamp == p->asked->inode.stamp;
+    bool there = p->now.damage == p->requested->damage, named = S_ISDIR(p->parent.mode);
+    bool same = p->inode.mode && p->now.inode.stamp == p->requested->inode.stamp;
     bool absent = !p->inode.mode && !p->now.damage && p->inode.id && p->inode.id < p->u->m->next_id;
-    switch (p->asked->damage) {
+    switch (p->requested->damage) {
     case DAMAGE_INODE_UNREADABLE: return put_if(p, there, purge);
     case DAMAGE_BLOCKS_STRAY: return put_if(p, absent, purge);
     case DAMAGE_DIRECTORY_MISSING: return put_if(p, there || absent, make_directory);
@@ -327,7 +327,7 @@ static int repair(struct repair *p)
     case DAMAGE_NAME_EXTRA: return put_if(p, same && named && S_ISDIR(p->inode.mode), remove_name);
     case DAMAGE_ENTRY_COUNT:
     case DAMAGE_LINK_COUNT:
-    case DAMAGE_PARENT_WRONG: return put_if(p, same && p->asked->inode.nlink, set_counts);
+    case DAMAGE_PARENT_WRONG: return put_if(p, same && p->requested->inode.nlink, set_counts);
     case DAMAGE_ORPHAN_FORGOTTEN: return put_if(p, there && !named, list_orphan);
     case DAMAGE_ROWS_STRAY: return remove_rows(p);
     case DAMAGE_SYNC_FORGOTTEN: return there ? writeback_fsck_requeue(p->u, &p->inode) : -ESTALE;
@@ -345,17 +345,18 @@ static int repair(struct repair *p)
 
 int op_fsck_repair(struct run *u)
 {
-    struct repair p = {.u = u, .asked = &u->q->message.fsck_repair.row};
+    struct repair p = {.u = u, .requested = &u->q->message.fsck_repair.row};
     if (!is_root(&u->q->caller))
         return -EPERM;
-    const struct fsck_keyed *keyed = fsck_keyed_by_damage(p.asked->damage);
+    const struct fsck_keyed *keyed = fsck_keyed_by_damage(p.requested->damage);
     if (keyed)
-        return repair_keyed(u, keyed, p.asked->name);
-    if (p.asked->name.n > META_NAME_MAX || p.asked->inode.inode >= META_ID_LIMIT || p.asked->parent >= META_ID_LIMIT)
+        return repair_keyed(u, keyed, p.requested->name);
+    if (p.requested->name.n > META_NAME_MAX || p.requested->inode.inode >= META_ID_LIMIT ||
+        p.requested->parent >= META_ID_LIMIT)
         return -EINVAL;
-    if (p.asked->damage == DAMAGE_MEMORY_DIFFERS) {
+    if (p.requested->damage == DAMAGE_MEMORY_DIFFERS) {
         if (!u->dry)
-            forget_in_tree(&u->m->tree, p.asked->inode.inode);
+            forget_in_tree(&u->m->tree, p.requested->inode.inode);
         return 0;
     }
     int r = see_all(&p);

@@ -89,7 +89,7 @@ int op_write_turn(struct run *u)
         struct handle *h = container_of(l, struct handle, by_inode);
         if (h->session->link.key != session)
             continue;
-        h->yielded = h->asks_first = false;
+        h->yielded = h->needs_write_lease = false;
         h->got_turn = handle_writes(h);
         h->turn_ticket = 0;
     }

@@ -325,7 +325,7 @@ int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns)
             notice_all(&u);
         if (q->type == MSG_attachment_add && q->message.attachment_add.mode == ATTACHMENT_FS)
             notice_all(&u); /* jobs that read its URLs must stop using the store */
-        if (m->leading && m->id_asked - m->next_id < m->options.id_grant / 2)
+        if (m->leading && m->id_requested - m->next_id < m->options.id_grant / 2)
             put_grant(&u);
     }
     return 0;

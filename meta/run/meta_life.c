@@ -236,7 +236,7 @@ void meta_lead(struct meta *m, uint32_t epoch)
     m->quotas.walk_from = 0;
     session_forget_told(&m->sessions);
     session_each(&m->sessions, expect_locks, &m->locks);
-    m->inherited_ids = m->next_id = m->id_asked = max(m->id_limit, (uint64_t)META_FIRST_ID);
+    m->inherited_ids = m->next_id = m->id_requested = max(m->id_limit, (uint64_t)META_FIRST_ID);
     m->id_limit = max(m->id_limit, m->next_id);
 }
 
@@ -288,7 +288,7 @@ bool meta_next_inner(struct meta *m, struct meta_request *q)
 {
     if (!m->leading || !m->has_root)
         return false;
-    if (m->id_asked - m->next_id < m->options.id_grant / 2) {
+    if (m->id_requested - m->next_id < m->options.id_grant / 2) {
         meta_request_inner(q, META_OP_grant, 0);
         return true;
     }

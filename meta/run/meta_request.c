@@ -17,7 +17,7 @@ void meta_request_reset(struct meta_request *q)
     q->need_capacity = old.need_capacity;
     q->store = (struct buf){old.store.p, 0, old.store.capacity};
     q->data = (struct buf){old.data.p, 0, old.data.capacity};
-    q->asked = (struct buf){old.asked.p, 0, old.asked.capacity};
+    q->requested = (struct buf){old.requested.p, 0, old.requested.capacity};
     q->catalog_uses = (struct buf){old.catalog_uses.p, 0, old.catalog_uses.capacity};
     q->ticket.called = (struct buf){old.ticket.called.p, 0, old.ticket.called.capacity};
     q->texts = old.texts;
@@ -29,7 +29,7 @@ void meta_request_fini(struct meta_request *q)
     free(q->texts);
     buf_fini(&q->store);
     buf_fini(&q->data);
-    buf_fini(&q->asked);
+    buf_fini(&q->requested);
     buf_fini(&q->catalog_uses);
     buf_fini(&q->ticket.called);
     memset(q, 0, sizeof(*q));
@@ -93,10 +93,10 @@ void meta_request_sweep(struct meta_request *q, struct meta_import *what)
     q->import = what;
 }
 
-void meta_unlisted_asked(struct meta_request *q)
+void meta_unlisted_requested(struct meta_request *q)
 {
     uint64_t hash = hash_bytes(q->unlisted.question, q->unlisted.name.p, q->unlisted.name.n);
-    buf_append(&q->asked, &hash, sizeof(hash)); /* without memory it is asked for once more */
+    buf_append(&q->requested, &hash, sizeof(hash)); /* without memory it is asked for once more */
 }
 
 int meta_response_encode(const struct meta_request *q, struct buf *b)

@@ -48,12 +48,12 @@ static struct block_move *find_or_reuse(struct run *u, uint64_t inode)
 {
     uint32_t n = index_of(u->m, inode);
     for (uint32_t other = 0; n == MOVES_MAX && other < MOVES_MAX; other++)
-        if (u->m->moves[other].asked_ns + FORGOTTEN_NS < u->now_ns)
+        if (u->m->moves[other].requested_ns + FORGOTTEN_NS < u->now_ns)
             n = other;
     return n < MOVES_MAX ? &u->m->moves[n] : NULL;
 }
 
-int move_ask(struct run *u, const struct meta_inode *i, const struct msg_writeback_room *msg)
+int move_request(struct run *u, const struct meta_inode *i, const struct msg_writeback_room *msg)
 {
     struct meta *m = u->m;
     struct meta_extent row;
@@ -70,7 +70,7 @@ int move_ask(struct run *u, const struct meta_inode *i, const struct msg_writeba
             *move = (struct block_move){0};
         return extent_held_by(&row, msg->worker) ? 0 : OUTLOOK_MOVED;
     }
-    if (!move || msg->asker != ASKER_MOVES)
+    if (!move || msg->requester != REQUESTER_MOVES)
         return OUTLOOK_MOVE;
     /* A question that arrives late finds a grant. So only the next one shows that the writer is idle. */
     if (handle_granted(&m->sessions, i->id, session)) {

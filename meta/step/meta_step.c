@@ -86,8 +86,8 @@ static uint64_t question_of(const struct run *u, uint64_t directory)
 static bool has_response(const struct meta_request *q, uint64_t question, struct text name)
 {
     uint64_t one = hash_bytes(question, name.p, name.n), all = hash_bytes(question, NULL, 0), hash;
-    for (size_t at = 0; at < q->asked.n; at += sizeof(hash)) {
-        memcpy(&hash, q->asked.p + at, sizeof(hash));
+    for (size_t at = 0; at < q->requested.n; at += sizeof(hash)) {
+        memcpy(&hash, q->requested.p + at, sizeof(hash));
         if (hash == one || hash == all)
             return true;
     }
@@ -95,7 +95,7 @@ static bool has_response(const struct meta_request *q, uint64_t question, struct
 }
 
 /* The complement of a question stands for the same one without a LIST. */
-static bool was_asked(const struct run *u, uint64_t directory, struct text name)
+static bool was_requested(const struct run *u, uint64_t directory, struct text name)
 {
     const uint64_t question = question_of(u, directory);
     return has_response(u->q, question, name) || has_response(u->q, ~question, name);
@@ -189,7 +189,7 @@ static enum meta_sought sought_of(const struct run *u, struct text name)
     return flags & OP_AS_OBJECT ? SOUGHT_OBJECT : SOUGHT_FILE;
 }
 
-/* Narrow the question that ask() has put, unless that is for all names. */
+/* Narrow the question that request_from_store() has put, unless that is for all names. */
 static void seek_only(struct meta_unlisted *unlisted, enum meta_sought sought)
 {
     if (!unlisted->name.n || sought == SOUGHT_ANY)
@@ -200,7 +200,7 @@ static void seek_only(struct meta_unlisted *unlisted, enum meta_sought sought)
 
 /* A removed name stays in the store for a while, and writeback_hides() is sure of it only in a directory that was listed before. So
  * see_old_name() lists a writable directory before its first change. Leaders of level 12 do not. One page renews a small directory. */
-static bool may_ask_alone(const struct run *u, const struct meta_inode *dir)
+static bool may_request_one_name(const struct run *u, const struct meta_inode *dir)
 {
     if (!writeback_is_on(u, dir->attachment))
         return !listed_whole(u, dir->attachment);
@@ -216,10 +216,11 @@ static bool is_large_and_known(const struct run *u, const struct meta_inode *dir
 }
 
 /* The under file system has to be asked first: -CV_NOT_LISTED. -ENOENT: it cannot have the directory. */
-static int ask(struct run *u, const struct meta_inode *dir, struct text name, uint64_t oldest, bool known)
+static int request_from_store(struct run *u, const struct meta_inode *dir, struct text name, uint64_t oldest,
+                              bool known)
 {
     struct meta_request *q = u->q;
-    const bool alone = may_ask_alone(u, dir), wants_listing = !alone && name.n && is_large_and_known(u, dir);
+    const bool alone = may_request_one_name(u, dir), wants_listing = !alone && name.n && is_large_and_known(u, dir);
     if (!alone && !wants_listing)
         name.n = 0;
     char key[META_ORIGIN_KEY_MAX];
@@ -262,11 +263,11 @@ static int not_here(struct run *u, const struct meta_inode *dir, struct text nam
         u->lease_cut_ms = u->m->options.lease_ms;
     }
     const enum meta_sought sought = origin_is_bucket(u, dir->attachment) ? sought_of(u, name) : SOUGHT_ANY;
-    if (was_asked(u, dir->id, name)) {
+    if (was_requested(u, dir->id, name)) {
         u->q->ticket.refused |= sought == SOUGHT_OBJECT; /* a directory may have the name */
         return -ENOENT;
     }
-    const int r = ask(u, dir, name, oldest, is_listed(u, dir));
+    const int r = request_from_store(u, dir, name, oldest, is_listed(u, dir));
     if (r == -CV_NOT_LISTED)
         seek_only(&u->q->unlisted, sought);
     return r;
@@ -280,18 +281,18 @@ bool is_dated(const struct run *u, const struct meta_inode *i)
 }
 
 /* The directory is read again: a walk has released its texts, and seeing a child has overwritten them. */
-static int ask_again(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
+static int request_again(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
 {
     struct meta_inode dir;
-    return was_asked(u, directory, name) ? -ENOENT : see_inode(u, directory, &dir) ?: ask(u, &dir, name, oldest, true);
+    return was_requested(u, directory, name) ? -ENOENT : see_inode(u, directory, &dir) ?: request_from_store(u, &dir, name, oldest, true);
 }
 
-static int ask_for_object(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
+static int request_object(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
 {
     struct meta_request *q = u->q;
     char copy[META_NAME_MAX]; /* a witness lies in the tree, which seeing may change */
     name.p = memcpy(copy, name.p, name.n);
-    const int r = ask_again(u, directory, name, oldest);
+    const int r = request_again(u, directory, name, oldest);
     if (r != -CV_NOT_LISTED)
         return r;
     if (buf_append(&q->data, name.p, name.n) < 0)
@@ -304,7 +305,8 @@ static int ask_for_object(struct run *u, uint64_t directory, struct text name, u
 
 /* A LIST costs as much as 12 HEADs. So a HEAD confirms a file, and a directory by a file below it, its witness.
  * Errors: -ENOENT it takes a whole look-up. */
-static int ask_cheaply(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child, uint64_t oldest)
+static int request_head_or_list(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child,
+                                uint64_t oldest)
 {
     struct meta_inode i;
     const bool plain = origin_is_plain(u, dir->attachment);
@@ -314,26 +316,26 @@ static int ask_cheaply(struct run *u, const struct meta_inode *dir, struct text 
     if (r < 0 || i.attachment != dir->attachment || (!plain && !(i.flags & INODE_UNCHECKED)))
         return r ?: -ENOENT;
     if (!S_ISDIR(i.mode))
-        return walks_through(u, name) ? -ENOENT : ask_for_object(u, dir->id, name, oldest);
+        return walks_through(u, name) ? -ENOENT : request_object(u, dir->id, name, oldest);
     if (job_age_ns(u))
         return -ENOENT;
     for (bool on_way = u->q->type == MSG_lookup; on_way; on_way = meta_path_only_directory(u->m, &i))
         if (is_dated(u, &i)) /* all known paths lead to it, so it is listed next anyway */
-            return ask_again(u, i.id, TEXT(""), oldest);
+            return request_again(u, i.id, TEXT(""), oldest);
     const struct text witness =
-        u->q->asked.n < WITNESSES_MAX * sizeof(uint64_t) ? meta_path_any_file(u->m, &i) : TEXT("");
-    return witness.n ? ask_for_object(u, i.id, witness, oldest) : -ENOENT;
+        u->q->requested.n < WITNESSES_MAX * sizeof(uint64_t) ? meta_path_any_file(u->m, &i) : TEXT("");
+    return witness.n ? request_object(u, i.id, witness, oldest) : -ENOENT;
 }
 
 /* A name is among our rows: 0, or -CV_NOT_LISTED if it may be gone by now, or another object. */
 static int still_here(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child)
 {
     uint64_t oldest;
-    if (!dir->attachment || !is_old(u, dir, child, &oldest) || was_asked(u, dir->id, name))
+    if (!dir->attachment || !is_old(u, dir, child, &oldest) || was_requested(u, dir->id, name))
         return 0;
-    int r = ask_cheaply(u, dir, name, child, oldest);
+    int r = request_head_or_list(u, dir, name, child, oldest);
     if (r == -ENOENT)
-        r = ask_again(u, dir->id, name, oldest);
+        r = request_again(u, dir->id, name, oldest);
     return r == -ENOENT ? 0 : r;
 }
 
@@ -349,7 +351,7 @@ static int check_file(struct run *u, uint64_t directory, struct text name, uint6
     if (r < 0 || (writes_back(u, dir.attachment) && is_listed(u, &dir))) /* in mode fs a listing is final */
         return r;
     is_old(u, &dir, child, &oldest);
-    r = ask(u, &dir, name, oldest, true);
+    r = request_from_store(u, &dir, name, oldest, true);
     return r == -ENOENT ? 0 : r;
 }
 
@@ -359,9 +361,9 @@ static int see_all_names(struct run *u, const struct meta_inode *dir, bool first
     if (!dir->nlink || !has_ufs(u, dir->attachment))
         return 0;
     const bool doubtful = is_old(u, dir, 0, &oldest) || (!guess_will_do && is_guessed(u, dir));
-    if ((!(doubtful && first) && is_listed(u, dir)) || was_asked(u, dir->id, (struct text){NULL, 0}))
+    if ((!(doubtful && first) && is_listed(u, dir)) || was_requested(u, dir->id, (struct text){NULL, 0}))
         return 0;
-    int r = ask(u, dir, (struct text){NULL, 0}, oldest, is_listed(u, dir));
+    int r = request_from_store(u, dir, (struct text){NULL, 0}, oldest, is_listed(u, dir));
     return r == -ENOENT ? 0 : r;
 }
 
@@ -372,9 +374,9 @@ int see_listed(struct run *u, const struct meta_inode *dir, bool first)
 
 int see_afresh(struct run *u, const struct meta_inode *dir, struct text name)
 {
-    if (!u->q->as_of_ns || !dir->nlink || !writeback_goes_first(u, dir->attachment) || was_asked(u, dir->id, name))
+    if (!u->q->as_of_ns || !dir->nlink || !writeback_goes_first(u, dir->attachment) || was_requested(u, dir->id, name))
         return 0;
-    int r = ask(u, dir, name, began_ns(u), is_listed(u, dir));
+    int r = request_from_store(u, dir, name, began_ns(u), is_listed(u, dir));
     if (r == -CV_NOT_LISTED && is_listed(u, dir)) { /* writeback_hides() knows what we are removing */
         u->q->unlisted.name = name;
         u->q->unlisted.wants_listing = false;
@@ -402,7 +404,9 @@ int see_compared(struct run *u, const struct meta_inode *dir, bool known_only)
         return -ENODATA;
     if (known_only && dir->flags & INODE_LISTING_UNKNOWN)
         return -ENOENT;
-    return was_asked(u, dir->id, (struct text){NULL, 0}) ? 0 : ask(u, dir, (struct text){NULL, 0}, began_ns(u), false);
+    return was_requested(u, dir->id, (struct text){NULL, 0})
+               ? 0
+               : request_from_store(u, dir, (struct text){NULL, 0}, began_ns(u), false);
 }
 
 /* --- names that are there, and that are to be made --------------------------------------------------------------------------- */

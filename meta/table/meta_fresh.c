@@ -65,21 +65,21 @@ static struct fresh_slot *find(const struct fresh *f, uint64_t inode)
     return NULL;
 }
 
-static void put(struct fresh *f, uint64_t inode, uint64_t asked_ns)
+static void put(struct fresh *f, uint64_t inode, uint64_t requested_ns)
 {
     const uint64_t hash = hash_u64(inode);
     struct fresh_slot *oldest = slot_at(f, hash, 0);
     for (uint32_t i = 0; i < 2 * FRESH_WAYS; i++) {
         struct fresh_slot *slot = slot_at(f, hash, i);
         if (slot->inode == inode) {
-            slot->asked_ns = max(slot->asked_ns, asked_ns);
+            slot->requested_ns = max(slot->requested_ns, requested_ns);
             return;
         }
-        if (slot->asked_ns < oldest->asked_ns)
+        if (slot->requested_ns < oldest->requested_ns)
             oldest = slot;
     }
     f->count += !oldest->inode;
-    *oldest = (struct fresh_slot){inode, asked_ns};
+    *oldest = (struct fresh_slot){inode, requested_ns};
 }
 
 /* Without memory it stays as it is. */
@@ -90,23 +90,23 @@ static void grow(struct fresh *f)
         return;
     for (size_t i = 0; i < (size_t)f->sets * FRESH_WAYS; i++)
         if (f->slots[i].inode)
-            put(&larger, f->slots[i].inode, f->slots[i].asked_ns);
+            put(&larger, f->slots[i].inode, f->slots[i].requested_ns);
     free(f->slots);
     *f = larger;
 }
 
 /* In a table that is five eighths full, an inode hardly ever finds both sets full. */
-void fresh_note(struct fresh *f, uint64_t inode, uint64_t asked_ns)
+void fresh_note(struct fresh *f, uint64_t inode, uint64_t requested_ns)
 {
     if (f->sets < f->sets_max && f->count >= f->sets * FRESH_WAYS / 8 * 5)
         grow(f);
-    put(f, inode, asked_ns);
+    put(f, inode, requested_ns);
 }
 
 uint64_t fresh_at(const struct fresh *f, uint64_t inode)
 {
     const struct fresh_slot *slot = find(f, inode);
-    return slot ? slot->asked_ns : 0;
+    return slot ? slot->requested_ns : 0;
 }
 
 void fresh_forget(struct fresh *f, uint64_t inode)
@@ -130,8 +130,8 @@ struct fresh_verdict fresh_judge(struct fresh_facts f)
     const uint64_t began_ns = f.now_ns - min(f.age_ns, f.now_ns), half_ns = f.allowed_ns / 2;
     struct fresh_verdict v = {.oldest_ns = began_ns - min(f.allowed_ns, began_ns)};
     v.margin_ns = max(f.allowed_ns / 5, f.took_ns < half_ns ? min(f.took_ns / 2 * 3, half_ns) : 0);
-    v.fresh = f.asked_ns && f.asked_ns >= v.oldest_ns;
-    const uint64_t old_ns = f.now_ns - min(f.asked_ns, f.now_ns);
+    v.fresh = f.requested_ns && f.requested_ns >= v.oldest_ns;
+    const uint64_t old_ns = f.now_ns - min(f.requested_ns, f.now_ns);
     if (!v.fresh || old_ns > f.allowed_ns)
         return v;
     v.left_ns = f.allowed_ns - old_ns;

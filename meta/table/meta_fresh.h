@@ -17,7 +17,7 @@
 #define FRESH_WAYS 8u
 
 struct fresh_slot {
-    uint64_t inode, asked_ns;
+    uint64_t inode, requested_ns;
 };
 
 struct fresh {
@@ -30,8 +30,8 @@ struct fresh {
 int fresh_init(struct fresh *f, uint32_t slots);
 void fresh_fini(struct fresh *f);
 
-/* The under file system was asked at asked_ns, and the inode agrees with its response. */
-void fresh_note(struct fresh *f, uint64_t inode, uint64_t asked_ns);
+/* The under file system was asked at requested_ns, and the inode agrees with its response. */
+void fresh_note(struct fresh *f, uint64_t inode, uint64_t requested_ns);
 /* When that was; 0: not known. */
 uint64_t fresh_at(const struct fresh *f, uint64_t inode);
 /* Nothing is known any more: what was compared was taken back. */
@@ -40,8 +40,8 @@ void fresh_forget(struct fresh *f, uint64_t inode);
 
 /* Whether a response of a store may be shown (docs/internals/listings.md). */
 struct fresh_facts {
-    uint64_t asked_ns;   /* when the store was asked; 0: never */
-    uint64_t allowed_ns; /* max_staleness, but not "never" */
+    uint64_t requested_ns; /* when the store was asked; 0: never */
+    uint64_t allowed_ns;   /* max_staleness, but not "never" */
     uint64_t now_ns;
     uint64_t age_ns;  /* of the call */
     uint64_t took_ns; /* what a listing of the directory takes; 0: little, or not known */

@@ -121,13 +121,14 @@ bool writeback_has_fences(const struct run *u, uint32_t attachment); /* a reques
 /* May removed files have staging keys that a new leader has yet to delete? They do not count as pending. */
 bool writeback_may_keep_copies(const struct run *u, uint32_t attachment);
 
-/* Listings of the store, asked for at asked_ns, may be behind us. May such a listing replace or remove this inode, or change the names
+/* Listings of the store, asked for at requested_ns, may be behind us. May such a listing replace or remove this inode, or change the names
  * of this directory? */
-bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint64_t asked_ns);
+bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint64_t requested_ns);
 /* Has the store had all of the attachment since then? */
-bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t asked_ns);
+bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t requested_ns);
 /* Does it show a name that is write-back's own work, such as one that was removed here? 1 or 0. */
-int writeback_hides(struct run *u, const struct meta_inode *dir, const struct meta_import_name *n, uint64_t asked_ns);
+int writeback_hides(struct run *u, const struct meta_inode *dir, const struct meta_import_name *n,
+                    uint64_t requested_ns);
 /* May a file of this cluster use this staging key, or segment of one? 1 or 0. */
 int writeback_owns_staging(struct run *u, struct text key);
 int writeback_list_kept(struct run *u); /* answers writeback_list */

@@ -40,7 +40,7 @@
 static struct hold_wait *wait_find(const struct run *u, uint64_t inode, uint64_t ticket)
 {
     for (struct hold_wait *w = u->m->hold_waits; w < u->m->hold_waits + HOLD_WAITS_MAX; w++)
-        if (w->inode == inode && w->ticket == ticket && u->now_ns < w->asked_ns + SILENCE_NS)
+        if (w->inode == inode && w->ticket == ticket && u->now_ns < w->requested_ns + SILENCE_NS)
             return w;
     return NULL;
 }
@@ -51,12 +51,12 @@ static struct hold_wait *wait_get(const struct run *u, uint64_t inode, uint64_t 
     struct hold_wait *w = wait_find(u, inode, ticket);
     const uint64_t most = min(bound(writeback_hold_waits), (uint64_t)HOLD_WAITS_MAX);
     for (struct hold_wait *old = u->m->hold_waits; !w && old < u->m->hold_waits + most; old++)
-        if (!old->inode || old->inode == inode || u->now_ns >= old->asked_ns + SILENCE_NS) {
+        if (!old->inode || old->inode == inode || u->now_ns >= old->requested_ns + SILENCE_NS) {
             w = old;
             *w = (struct hold_wait){.inode = inode, .ticket = ticket};
         }
     if (w)
-        w->asked_ns = u->now_ns;
+        w->requested_ns = u->now_ns;
     return w;
 }
 

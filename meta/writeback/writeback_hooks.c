@@ -590,24 +590,24 @@ bool writeback_is_busy(const struct meta_inode *i)
 
 /* --- listings ------------------------------------------------------------------------------------------------------- */
 
-bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint64_t asked_ns)
+bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint64_t requested_ns)
 {
     if (!writeback_has_place(u, i))
         return true;
-    return !i->writeback_due_ns && *writeback_changed_at(u, writeback_object_of(i).key) <= asked_ns;
+    return !i->writeback_due_ns && *writeback_changed_at(u, writeback_object_of(i).key) <= requested_ns;
 }
 
-bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t asked_ns)
+bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t requested_ns)
 {
     return writeback_is_on(u, attachment) && !writeback_tally(u, attachment).queued &&
-           !writeback_has_pending(u, attachment) && u->m->writeback_heard_ns <= asked_ns;
+           !writeback_has_pending(u, attachment) && u->m->writeback_heard_ns <= requested_ns;
 }
 
 /* A bucket shows a directory as long as any key lies below it. Is one of ours there, or was it when the listing began? 1 or 0. */
-static int has_ours_below(struct run *u, uint32_t attachment, struct text key, uint64_t asked_ns)
+static int has_ours_below(struct run *u, uint32_t attachment, struct text key, uint64_t requested_ns)
 {
     uint64_t coming;
-    if (*writeback_changed_below(u, key) > asked_ns)
+    if (*writeback_changed_below(u, key) > requested_ns)
         return 1;
     int r = writeback_target_see(u, attachment, key, &coming);
     return r < 0 ? r : coming ? 1 : writeback_any_below(u, attachment, LANE_BELOW, key, NULL);
@@ -626,7 +626,8 @@ static int is_target(struct run *u, uint32_t attachment, struct text key)
     return r == 0 ? S_ISREG(i.mode) && !(i.writeback_flags & MARK_BLOCKED) : r == -ENOENT ? 0 : r;
 }
 
-int writeback_hides(struct run *u, const struct meta_inode *dir, const struct meta_import_name *n, uint64_t asked_ns)
+int writeback_hides(struct run *u, const struct meta_inode *dir, const struct meta_import_name *n,
+                    uint64_t requested_ns)
 {
     char prefix_bytes[META_ORIGIN_KEY_MAX], bytes[META_ORIGIN_KEY_MAX + META_NAME_MAX + 1];
     const struct text name = n->key.n ? n->key : n->name;
@@ -653,9 +654,9 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
     bool claims_missing = writeback_tally(u, dir->attachment).spreading;
     const bool is_detour =
         writeback_key_begins(name, TEXT(WRITEBACK_DETOUR)) && writeback_has_pending(u, dir->attachment);
-    if (listed_before && (claims_missing || is_detour || *writeback_changed_at(u, key) > asked_ns))
+    if (listed_before && (claims_missing || is_detour || *writeback_changed_at(u, key) > requested_ns))
         return 1;
-    if (listed_before && n->directory && (r = has_ours_below(u, dir->attachment, key, asked_ns)) != 0)
+    if (listed_before && n->directory && (r = has_ours_below(u, dir->attachment, key, requested_ns)) != 0)
         return r;
     struct meta_ledger_key row = {0};
     r = writeback_key_row_see(u, dir->attachment, key, n->directory, &row);

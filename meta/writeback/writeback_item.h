@@ -6,7 +6,7 @@
  *    in task/:
  *      writeback_pass.c     the queue without a ledger  writeback_outcome.c its reports
  *      writeback_first.c    changes of names that go to the store first                 writeback_room.c    writers in a full cache
- *      writeback_offer.c    the response to a worker      writeback_ask.c     users' questions
+ *      writeback_offer.c    the response to a worker      writeback_commands.c     users' questions
  *      writeback_step.c     a step and its report       writeback_early.c   uploads that begin before the close
  *      writeback_spread.c   renamed directories         writeback_tree.c    looks below a directory with an intent
  *      writeback_content.c  what a task reads; written blocks become clean

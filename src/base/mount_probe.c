@@ -12,20 +12,20 @@
 
 #include "base/cleanup.h"
 
-static int ask_figures(const char *point)
+static int query_figures(const char *point)
 {
     struct statfs st;
     return statfs(point, &st);
 }
 
-static int ask_root(const char *point)
+static int query_root(const char *point)
 {
     struct statx st;
     return statx(AT_FDCWD, point, AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st);
 }
 
 /* In the child, which may call async-signal-safe functions only. If it hangs, it must not hold our output open. */
-static void ask(int (*question)(const char *), const char *point, int response_fd)
+static void run_in_child(int (*question)(const char *), const char *point, int response_fd)
 {
     for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++)
         if (fd != response_fd)
@@ -44,7 +44,7 @@ static int probe(int (*question)(const char *), const char *point, uint32_t wait
         return -errno;
     pid_t pid = fork();
     if (pid == 0)
-        ask(question, point, pair[1]);
+        run_in_child(question, point, pair[1]);
     close(pair[1]);
     struct pollfd p = {.fd = pair[0], .events = POLLIN};
     if (pid < 0)
@@ -62,10 +62,10 @@ static int probe(int (*question)(const char *), const char *point, uint32_t wait
 
 int mount_probe(const char *point, uint32_t wait_ms)
 {
-    return probe(ask_figures, point, wait_ms);
+    return probe(query_figures, point, wait_ms);
 }
 
 int mount_probe_root(const char *point, uint32_t wait_ms)
 {
-    return probe(ask_root, point, wait_ms);
+    return probe(query_root, point, wait_ms);
 }

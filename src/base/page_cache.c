@@ -20,12 +20,12 @@
 #define SYS_cachestat 451
 #endif
 
-static bool asks_under_filter;
+static bool queries_under_filter;
 static atomic_bool cachestat_works; /* it has found pages, and has not been refused since */
 
-void page_cache_ask_under_filter(void)
+void page_cache_query_under_filter(void)
 {
-    asks_under_filter = true;
+    queries_under_filter = true;
 }
 
 static bool acts_as_any_owner(void)
@@ -35,9 +35,9 @@ static bool acts_as_any_owner(void)
     return syscall(SYS_capget, &header, sets) == 0 && sets[0].effective & 1u << CAP_FOWNER;
 }
 
-bool page_cache_may_ask(uid_t owner)
+bool page_cache_may_query(uid_t owner)
 {
-    if (!asks_under_filter && prctl(PR_GET_SECCOMP) > 0)
+    if (!queries_under_filter && prctl(PR_GET_SECCOMP) > 0)
         return false;
     return geteuid() == owner || (owner != UID_UNMAPPED && acts_as_any_owner());
 }
@@ -89,7 +89,7 @@ static bool mincore_has(const void *mapped, size_t n)
     return true;
 }
 
-static bool map_and_ask(int fd, uint64_t offset, size_t n)
+static bool map_and_query(int fd, uint64_t offset, size_t n)
 {
     const char *view = file_view_get(fd, offset + n);
     if (view)
@@ -106,11 +106,11 @@ static bool map_and_ask(int fd, uint64_t offset, size_t n)
 bool page_cache_has(int fd, uint64_t offset, size_t n, const void *mapped)
 {
     struct stat st;
-    if (!n || cachestat_has(fd, offset, n) || (mapped ? mincore_has(mapped, n) : map_and_ask(fd, offset, n)))
+    if (!n || cachestat_has(fd, offset, n) || (mapped ? mincore_has(mapped, n) : map_and_query(fd, offset, n)))
         return true;
     if (fstat(fd, &st) < 0 || (uint64_t)st.st_size >= offset + n)
         return false;
-    return (uint64_t)st.st_size <= offset || map_and_ask(fd, offset, (uint64_t)st.st_size - offset);
+    return (uint64_t)st.st_size <= offset || map_and_query(fd, offset, (uint64_t)st.st_size - offset);
 }
 
 bool page_cache_surely_has(int fd, uint64_t offset, size_t n)

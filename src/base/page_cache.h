@@ -11,11 +11,11 @@
 #include <sys/types.h>
 
 /* May this process ask about a file of this owner, and does it get the truth? Not under a filter of system calls, which may kill it for
- * the question (systemd's @system-service does), unless the program has called page_cache_ask_under_filter(). */
-bool page_cache_may_ask(uid_t owner);
+ * the question (systemd's @system-service does), unless the program has called page_cache_query_under_filter(). */
+bool page_cache_may_query(uid_t owner);
 
 /* For our own programs, whose units allow the calls or answer EPERM. Call before threads start. */
-void page_cache_ask_under_filter(void);
+void page_cache_query_under_filter(void);
 
 /* Are all their pages in the page cache? Bytes after the end of the file count as there. False also when the kernel refuses to say.
  * mapped: where the caller has mapped these bytes, or NULL. */

@@ -46,7 +46,7 @@ struct slow_subject {
     char program[SLOW_PROGRAM_SIZE];
     uint64_t user; /* the uid + 1 */
     uint64_t worker;
-    bool asked_store;
+    bool queried_store;
 };
 
 struct slow_op {

@@ -78,7 +78,7 @@ int data_dir_cluster(const struct data_dir *d, struct uuid *ret)
     int empty = data_dir_is_empty(d->path);
     if (empty)
         return empty < 0 ? empty : -CV_NOT_FORMATTED;
-    int r = program_ask(argv, d->path, id, sizeof(id));
+    int r = program_capture(argv, d->path, id, sizeof(id));
     if (r < 0)
         return r;
     id[strcspn(id, "\n")] = '\0';

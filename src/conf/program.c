@@ -51,7 +51,7 @@ static int become_owner(const char *dir)
     return setgroups(0, NULL) < 0 || setgid(st.st_gid) < 0 || setuid(st.st_uid) < 0 ? -errno : 0;
 }
 
-int program_ask(const char *const *argv, const char *dir, char *ret, size_t size)
+int program_capture(const char *const *argv, const char *dir, char *ret, size_t size)
 {
     char path[4096];
     int out[2];

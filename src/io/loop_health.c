@@ -15,7 +15,7 @@ static struct list running = LIST_INIT(running);
 static void has_run(struct loop_job *job)
 {
     struct loop_health *h = container_of(job, struct loop_health, job);
-    atomic_store(&h->asked_ns, 0);
+    atomic_store(&h->requested_ns, 0);
 }
 
 void loop_health_begin(struct loop *loop)
@@ -41,11 +41,11 @@ int loops_healthy(uint32_t patience_ms, char *which, size_t size)
     fork_lock();
     for (struct list *e = running.next; e != &running; e = e->next) {
         struct loop *loop = list_entry(e, struct loop, health.link);
-        uint64_t asked_ns = atomic_load(&loop->health.asked_ns);
-        if (!asked_ns) {
-            atomic_store(&loop->health.asked_ns, now);
+        uint64_t requested_ns = atomic_load(&loop->health.requested_ns);
+        if (!requested_ns) {
+            atomic_store(&loop->health.requested_ns, now);
             loop_post(loop, &loop->health.job);
-        } else if (now > asked_ns + patience_ms * NS_PER_MS) {
+        } else if (now > requested_ns + patience_ms * NS_PER_MS) {
             snprintf(which, size, "%s", loop->name);
             r = -ETIMEDOUT;
         }

@@ -63,9 +63,9 @@ struct loop_vtable {
 struct loop_health {
     struct list link;
     struct loop_job job;
-    _Atomic(uint64_t) asked_ns;  /* any thread, atomic: when the job was posted; 0: it has run */
-    _Atomic(clockid_t) clock;    /* any thread, atomic: the processor time of its thread; 0: not known yet */
-    _Atomic(uint64_t) helped_ns; /* any thread, atomic: time that other threads have spent in its place */
+    _Atomic(uint64_t) requested_ns; /* any thread, atomic: when the job was posted; 0: it has run */
+    _Atomic(clockid_t) clock;       /* any thread, atomic: the processor time of its thread; 0: not known yet */
+    _Atomic(uint64_t) helped_ns;    /* any thread, atomic: time that other threads have spent in its place */
 };
 
 struct loop {

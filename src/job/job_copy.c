@@ -10,19 +10,19 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "job/job_pass.h"
 #include "job/job_walk.h"
 #include "job/job_why.h"
 
-#define FIRST_BYTES   (16ull << 20) /* what a task may read under a limit before it asks for more */
-#define PACE_MS       1000
-#define LOST_IN_A_ROW 32
-#define TRIES         3
-#define UPLOADS_BYTES (48u << 10) /* of the job's record; further uploads cannot be resumed */
-#define STOP_ASK_MS   1000
-#define STOP_WAIT_MS  3000
-#define STOP_AGAIN_US 20000
+#define FIRST_BYTES     (16ull << 20) /* what a task may read under a limit before it asks for more */
+#define PACE_MS         1000
+#define LOST_IN_A_ROW   32
+#define TRIES           3
+#define UPLOADS_BYTES   (48u << 10) /* of the job's record; further uploads cannot be resumed */
+#define STOP_REQUEST_MS 1000
+#define STOP_WAIT_MS    3000
+#define STOP_AGAIN_US   20000
 
 enum { UNCHANGED = JOB_ACTION_DELETE + 1, LEFT_OUT }; /* actions that need no worker */
 
@@ -190,8 +190,8 @@ static uint32_t stop_tasks(struct job_pass *p, bool keep)
         struct buf body cleanup(buf_fini) = {0};
         struct msg_copy_stop_response a;
         if (p->map.members[i].up &&
-            client_ask_worker(p->cv, p->map.members[i].worker, MSG_copy_stop, msg_copy_stop_desc(), &m, NULL, 0,
-                              STOP_ASK_MS, &body) == 0 &&
+            client_query_worker(p->cv, p->map.members[i].worker, MSG_copy_stop, msg_copy_stop_desc(), &m, NULL, 0,
+                                STOP_REQUEST_MS, &body) == 0 &&
             msg_copy_stop_response_decode(body.p, body.n, &a) == 0)
             running += a.running;
     }
@@ -220,7 +220,7 @@ void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_j
 /* ---- one file ------------------------------------------------------------------------------------------------------------------------- */
 
 struct task {
-    struct msg_copy_task ask;
+    struct msg_copy_task request;
     struct msg_copy_task_response response;
     struct job_call call;
     uint64_t worker;
@@ -244,32 +244,33 @@ static int allow(struct job_pass *p, struct task *t, uint64_t wanted, uint32_t w
     int r = limited && wanted > t->paid ? job_run_pace(p->run, wanted - t->paid, wait_ms) : 0;
     if (r == 0)
         t->paid = max(t->paid, wanted);
-    t->ask.allowed = limited ? t->paid : UINT64_MAX;
+    t->request.allowed = limited ? t->paid : UINT64_MAX;
     return r == -EAGAIN ? 0 : r;
 }
 
 static void hear(struct job_pass *p, struct job_item *item, struct task *t)
 {
     const struct msg_copy_task_response *a = &t->response;
-    const uint64_t bytes = max(t->counted, min(a->bytes, t->ask.from.size));
+    const uint64_t bytes = max(t->counted, min(a->bytes, t->request.from.size));
     job_run_count(p->run, item, &(struct rec_job_tally){.bytes = bytes - t->counted});
     t->counted = bytes;
     if (!text_equal(a->upload, text_of(t->upload))) {
         snprintf(t->upload, sizeof(t->upload), TEXT_FMT, TEXT_ARG(a->upload));
-        upload_note(p, &(struct rec_job_upload){t->ask.name, t->ask.tag, a->upload});
+        upload_note(p, &(struct rec_job_upload){t->request.name, t->request.tag, a->upload});
     }
 }
 
 /* A file of the namespace goes to the worker that caches its first block. A new driver picks the same worker, and adopts the task. */
 static int task_follow(struct job_pass *p, struct job_item *item, struct task *t)
 {
-    const uint64_t key = t->ask.from.inode ? t->ask.from.inode : hash_bytes(0, t->ask.name.p, t->ask.name.n);
+    const uint64_t key =
+        t->request.from.inode ? t->request.from.inode : hash_bytes(0, t->request.name.p, t->request.name.n);
     const struct msg_copy_task_response *a = &t->response;
     t->paid = 0;
-    int r = allow(p, t, min(t->ask.from.size, (uint64_t)FIRST_BYTES), UINT32_MAX);
+    int r = allow(p, t, min(t->request.from.size, (uint64_t)FIRST_BYTES), UINT32_MAX);
     while (r == 0) {
-        t->ask.upload = text_of(t->upload);
-        r = *client_thread.give_up ? -ECANCELED : job_workers_ask_owner(p, key, 0, &t->worker, &t->call);
+        t->request.upload = text_of(t->upload);
+        r = *client_thread.give_up ? -ECANCELED : job_workers_call_owner(p, key, 0, &t->worker, &t->call);
         if (r == -CV_BUSY) { /* the worker runs as many tasks as it will */
             r = 0;
         } else if (r == 0) {
@@ -323,16 +324,16 @@ static int task_run(struct job_pass *p, struct job_item *item, const struct file
 {
     const struct job_entry *e = &f->from;
     struct task t = {
-        .ask = {.id = p->began.job.id,
-                .name = text_of(f->name),
-                .action = f->action,
-                .tag = tag_of(item, e),
-                .from = {e->inode, item->bytes, text_of(e->identity.etag), e->identity.mtime_ns, e->mtime_ns, e->mode,
-                         e->uid, e->gid}},
-        .call = {MSG_copy_task, &t.ask, &t.response},
+        .request = {.id = p->began.job.id,
+                    .name = text_of(f->name),
+                    .action = f->action,
+                    .tag = tag_of(item, e),
+                    .from = {e->inode, item->bytes, text_of(e->identity.etag), e->identity.mtime_ns, e->mtime_ns,
+                             e->mode, e->uid, e->gid}},
+        .call = {MSG_copy_task, &t.request, &t.response},
     };
     char why[JOB_WHY_SIZE];
-    upload_find(p, &t.ask, t.upload);
+    upload_find(p, &t.request, t.upload);
     int r = task_follow(p, item, &t);
     for (unsigned i = 1; is_worth_another_try(r) && i < TRIES && !job_run_wait(p->run, PACE_MS); i++)
         r = task_follow(p, item, &t);

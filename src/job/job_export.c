@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Export to an attachment's own bucket. Write-back uploads: this job moves each file to the front of its queue, and waits for it. */
 #include "base/error.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "job/job_pass.h"
 #include "wire/writeback_flags.h"
 
@@ -12,7 +12,7 @@ static int export_begin(void *pass, struct job_item *item)
     for (; !*client_thread.give_up; m.flags = 0) {
         struct buf body cleanup(buf_fini) = {0};
         struct msg_writeback_wait_response a;
-        int r = client_ask(p->cv, MSG_writeback_wait, msg_writeback_wait_desc(), &m, 0, &body);
+        int r = client_query(p->cv, MSG_writeback_wait, msg_writeback_wait_desc(), &m, 0, &body);
         r = r ? r : msg_writeback_wait_response_decode(body.p, body.n, &a);
         if (r == -ENODATA)
             return job_run_note(p->run, item, r, "its attachment does not write to a bucket: name one with --to URI");

@@ -35,7 +35,7 @@ static int free_batch(void *pass, struct job_item **items, unsigned n)
               : (struct job_call){MSG_free, &(struct msg_free){inodes}, &(struct msg_free_response){0}};
     struct rec_job_tally sum = {0};
     c.timeout_ms = BATCH_MS;
-    int r = job_workers_ask_all(p, &c, unpin ? add_unpinned : add_freed, &sum);
+    int r = job_workers_call_all(p, &c, unpin ? add_unpinned : add_freed, &sum);
     job_run_count(p->run, items[0], &sum);
     return r;
 }

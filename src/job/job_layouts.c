@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A page of the leader's catalog saves a request for each of its files. A read-only file's layout never changes, so it needs no lease. */
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "job/job_pass.h"
 #include "wire/catalog.h"
 #include "wire/meta_flags.h"
@@ -18,9 +18,9 @@ struct layouts {
 static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
 {
     struct buf body cleanup(buf_fini) = {0};
-    const struct msg_catalog_page ask = {.head = client_thread_head(), .inode = inode};
+    const struct msg_catalog_page request = {.head = client_thread_head(), .inode = inode};
     struct msg_catalog_page_response a;
-    if (client_ask(cv, MSG_catalog_page, msg_catalog_page_desc(), &ask, 0, &body) < 0 ||
+    if (client_query(cv, MSG_catalog_page, msg_catalog_page_desc(), &request, 0, &body) < 0 ||
         msg_catalog_page_response_decode(body.p, body.n, &a) < 0)
         return;
     rec_for_each (catalog_entry, e, &a.entries)

@@ -22,7 +22,7 @@
 struct batch {
     const struct job_end *from, *to;
     struct client_thread as;
-    bool ask_if_unknown; /* the pass goes by known names, but a path that the user has typed may be new */
+    bool query_if_unknown; /* the pass goes by known names, but a path that the user has typed may be new */
     unsigned count;
     _Atomic unsigned taken;
     struct job_listed paths[BATCH_PATHS];
@@ -76,7 +76,7 @@ static void *look_up_some(void *arg)
         struct job_listed *l = &b->paths[i];
         client_thread.job_names = b->names[i];
         l->from.error = job_end_stat(b->from, l->path, &l->from.entry, l->from.why);
-        if (l->from.error == -ENOENT && b->ask_if_unknown) {
+        if (l->from.error == -ENOENT && b->query_if_unknown) {
             client_thread.head_flags = 0;
             l->from.error = job_end_stat(b->from, l->path, &l->from.entry, l->from.why);
             client_thread.head_flags = b->as.head_flags;
@@ -110,7 +110,7 @@ int job_listed_each(struct job_pass *p, struct text paths, const struct job_end 
     b->from = from;
     b->to = to;
     b->as = client_thread;
-    b->ask_if_unknown = job->kind == JOB_FREE && job->pass == JOB_PASS_WORK;
+    b->query_if_unknown = job->kind == JOB_FREE && job->pass == JOB_PASS_WORK;
     struct directories directories cleanup(directories_fini) = {0};
     if (!to && b->as.fresh_ms && !(job->flags & JOB_RECURSIVE)) { /* only files will do, and a HEAD finds those */
         b->as.head_flags |= OP_WANTS_FILE;

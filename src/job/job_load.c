@@ -28,8 +28,8 @@ struct part {
     uint32_t begin, end;
     uint64_t worker; /* that is to have it; 0: its owner, or a replica */
     bool counts;     /* its bytes are the file's */
-    int error;       /* of an attempt in a group, which began at asked_ms; 0: none counts */
-    uint64_t asked_ms;
+    int error;       /* of an attempt in a group, which began at requested_ms; 0: none counts */
+    uint64_t requested_ms;
 };
 
 static uint32_t workers_of(const struct job_pass *p)
@@ -62,13 +62,13 @@ static bool is_passing(int r)
 }
 
 /* The owner stands in for a worker that has gone down since the pass began. */
-static int ask_holder(struct job_pass *p, const struct part *part, struct job_call *c)
+static int request_from_holder(struct job_pass *p, const struct part *part, struct job_call *c)
 {
     const struct block_place *place = &part->place;
     uint64_t owner = part->worker;
     c->timeout_ms = BLOCK_MS;
-    return place->written ? job_workers_ask(p, place->worker, c)
-                          : job_workers_ask_owner(p, place->block.inode, place->block.index, &owner, c);
+    return place->written ? job_workers_call(p, place->worker, c)
+                          : job_workers_call_owner(p, place->block.inode, place->block.index, &owner, c);
 }
 
 /* ---- the parts of a file ---------------------------------------------------------------------------------------------------------- */
@@ -149,7 +149,7 @@ static int fill_in_lane(struct job_pass *p, const struct part *part, struct job_
         p->lanes_used++;
         p->large_lanes -= large;
         pthread_mutex_unlock(&p->mutex);
-        r = *client_thread.give_up ? -ECANCELED : ask_holder(p, part, c);
+        r = *client_thread.give_up ? -ECANCELED : request_from_holder(p, part, c);
         pthread_mutex_lock(&p->mutex);
         p->lanes_used--;
         p->large_lanes += large;
@@ -171,7 +171,7 @@ static int fill_in_lane(struct job_pass *p, const struct part *part, struct job_
 static int fill_patiently(struct job_pass *p, const struct part *part, const struct msg_block_fill *m,
                           uint64_t *fetched)
 {
-    uint64_t moved_ms = part->error ? part->asked_ms : clock_ms();
+    uint64_t moved_ms = part->error ? part->requested_ms : clock_ms();
     for (unsigned failures = 0, attempt = 0;; attempt++) {
         struct msg_block_fill_response a = {0};
         struct job_call c cleanup(job_call_fini) = {MSG_block_fill, m, &a};
@@ -242,7 +242,7 @@ static void take_response(struct job_pass *p, struct job_item *item, const struc
 static int load_group(void *pass, struct job_item **items, unsigned n)
 {
     struct job_pass *p = pass;
-    struct job_item *asked[JOB_GROUP_MAX];
+    struct job_item *requested[JOB_GROUP_MAX];
     struct msg_block_fill requests[JOB_GROUP_MAX];
     struct client_question questions[JOB_GROUP_MAX];
     unsigned count = 0;
@@ -252,15 +252,15 @@ static int load_group(void *pass, struct job_item **items, unsigned n)
         struct part *part = cut_file(p, items[i]) == 0 && items[i]->parts == 1 ? items[i]->data : NULL;
         if (!part || part->place.written || part->place.block.file_bytes > JOB_SMALL_BYTES)
             continue;
-        part->asked_ms = clock_ms();
-        asked[count] = items[i];
+        part->requested_ms = clock_ms();
+        requested[count] = items[i];
         requests[count] = request_of(p, part, part->begin, part->end);
         questions[count] = (struct client_question){job_workers_owner(p, items[i]->inode, 0), &requests[count]};
         count += questions[count].worker != 0;
     }
-    const int r = count ? client_ask_workers(p->cv, MSG_block_fill, questions, count, BLOCK_MS) : 0;
+    const int r = count ? client_query_workers(p->cv, MSG_block_fill, questions, count, BLOCK_MS) : 0;
     for (unsigned i = 0; r == 0 && i < count; i++) {
-        take_response(p, asked[i], &questions[i]);
+        take_response(p, requested[i], &questions[i]);
         buf_fini(&questions[i].response);
     }
     return r;
@@ -277,7 +277,7 @@ static int admit_pin(struct job_pass *p, struct job_item *item)
         const struct msg_block_verify m = {.block = part.place.block, .count = chunks_of(0, part.end)};
         struct msg_block_verify_response a;
         struct job_call c cleanup(job_call_fini) = {MSG_block_verify, &m, &a};
-        int r = ask_holder(p, &part, &c);
+        int r = request_from_holder(p, &part, &c);
         if (r < 0)
             return r;
         more += a.pinned ? 0 : part.end;
@@ -335,7 +335,7 @@ static int verify_part(void *pass, struct job_item *item, uint32_t number)
     struct msg_block_verify_response a;
     struct job_call c cleanup(job_call_fini) = {MSG_block_verify, &m, &a};
     int r = m.deep ? job_run_pace(p->run, part->end - part->begin, UINT32_MAX) : 0;
-    r = r ? r : ask_holder(p, part, &c);
+    r = r ? r : request_from_holder(p, part, &c);
     if (r == -CV_NO_WORKER)
         return job_run_note(p->run, item, r, "block %u is on worker %016llx, which is down", m.block.index,
                             (unsigned long long)part->place.worker);

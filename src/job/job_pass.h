@@ -116,15 +116,15 @@ static inline void job_call_fini(struct job_call *c)
 }
 
 /* Ask this worker. If it is lost, wait until it is back or down. Errors: -CV_NO_WORKER it is down; -ECANCELED; the response's. */
-int job_workers_ask(struct job_pass *p, uint64_t worker, struct job_call *c);
+int job_workers_call(struct job_pass *p, uint64_t worker, struct job_call *c);
 
 /* Ask the worker that a reader of this block would ask: its first owner that is up. *worker: the one to prefer while it is up, or 0;
  * it becomes the one that answered. */
-int job_workers_ask_owner(struct job_pass *p, uint64_t inode, uint32_t index, uint64_t *worker, struct job_call *c);
+int job_workers_call_owner(struct job_pass *p, uint64_t inode, uint32_t index, uint64_t *worker, struct job_call *c);
 
 /* Ask every worker that is up, and call each() after every response. */
-int job_workers_ask_all(struct job_pass *p, struct job_call *c,
-                        void (*each)(uint64_t worker, const void *response, void *arg), void *arg);
+int job_workers_call_all(struct job_pass *p, struct job_call *c,
+                         void (*each)(uint64_t worker, const void *response, void *arg), void *arg);
 
 /* If members and evictions are the same at two times, the cache has lost nothing in between. Neither is ever 0. */
 struct job_cache_look {

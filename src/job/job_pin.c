@@ -33,7 +33,7 @@ static int count_batch(struct pin_count *c)
     struct msg_presence_response response;
     struct job_call call cleanup(job_call_fini) = {MSG_presence, &m, &response};
     c->count = 0;
-    return m.inodes.n ? job_workers_ask_all(c->pass, &call, add_pinned, c) : 0;
+    return m.inodes.n ? job_workers_call_all(c->pass, &call, add_pinned, c) : 0;
 }
 
 static int count_file(const struct tree_entry *e, void *arg)

@@ -5,10 +5,10 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/random.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 
-#define ASK_MS 10000
+#define REQUEST_MS 10000
 
 void job_record_fini(struct job_record *r)
 {
@@ -30,7 +30,7 @@ int job_record_set(struct job_record *r, const struct rec_job *job)
 static int list(struct curvine *cv, uint64_t after, uint32_t max, struct buf *body, struct msg_job_list_response *ret)
 {
     struct msg_job_list m = {.head = client_thread_head(), .after = after, .max = max};
-    int r = client_ask(cv, MSG_job_list, msg_job_list_desc(), &m, ASK_MS, body);
+    int r = client_query(cv, MSG_job_list, msg_job_list_desc(), &m, REQUEST_MS, body);
     return r < 0 ? r : msg_job_list_response_decode(body->p, body->n, ret);
 }
 
@@ -71,7 +71,7 @@ int job_record_put(struct curvine *cv, struct rec_job *job, uint32_t page, struc
     struct msg_job_put m = {.head = client_thread_head(), .job = *job, .page = page, .content = content};
     struct msg_job_put_response a;
     m.job.version++;
-    int r = client_ask(cv, MSG_job_put, msg_job_put_desc(), &m, ASK_MS, &body);
+    int r = client_query(cv, MSG_job_put, msg_job_put_desc(), &m, REQUEST_MS, &body);
     r = r ? r : msg_job_put_response_decode(body.p, body.n, &a);
     if (r < 0)
         return r;
@@ -86,7 +86,8 @@ static int seal(struct curvine *cv, struct wire_list *params, struct buf *body)
     struct msg_seal_params_response a;
     if (!params->count)
         return 0;
-    int r = client_ask(cv, MSG_seal_params, msg_seal_params_desc(), &(struct msg_seal_params){*params}, ASK_MS, body);
+    int r =
+        client_query(cv, MSG_seal_params, msg_seal_params_desc(), &(struct msg_seal_params){*params}, REQUEST_MS, body);
     r = r ? r : msg_seal_params_response_decode(body->p, body->n, &a);
     if (r == 0)
         *params = a.params;
@@ -128,7 +129,7 @@ static int append_page(struct curvine *cv, uint64_t id, uint32_t page, struct bu
     struct buf body cleanup(buf_fini) = {0};
     struct msg_job_page m = {.head = client_thread_head(), .id = id, .page = page};
     struct msg_job_page_response a;
-    int r = client_ask(cv, MSG_job_page, msg_job_page_desc(), &m, ASK_MS, &body);
+    int r = client_query(cv, MSG_job_page, msg_job_page_desc(), &m, REQUEST_MS, &body);
     r = r ? r : msg_job_page_response_decode(body.p, body.n, &a);
     return r ? r : buf_append(out, a.content.p, a.content.n);
 }

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "job/job_pass.h"
 
 #define MAP_MS       1000 /* an older map is fetched again */
@@ -75,7 +75,7 @@ bool job_workers_is_loss(int error)
     return error == -CV_UNREACHABLE || error == -CV_CLOSED || error == -CV_STOPPING || error == -CV_NO_WORKER;
 }
 
-int job_workers_ask(struct job_pass *p, uint64_t worker, struct job_call *c)
+int job_workers_call(struct job_pass *p, uint64_t worker, struct job_call *c)
 {
     for (uint64_t since_ms = 0;;) {
         lock_map(p);
@@ -84,8 +84,8 @@ int job_workers_ask(struct job_pass *p, uint64_t worker, struct job_call *c)
         if (!up)
             return -CV_NO_WORKER;
         c->body.n = 0;
-        int r = client_ask_worker(p->cv, worker, c->type, message_desc(c->type), c->message, NULL, 0, c->timeout_ms,
-                                  &c->body);
+        int r = client_query_worker(p->cv, worker, c->type, message_desc(c->type), c->message, NULL, 0, c->timeout_ms,
+                                    &c->body);
         if (r == -CV_STORE_WORKS)
             return wire_decode(message_desc(c->type | RESPONSE_BIT), c->body.p, c->body.n, c->response) ?: r;
         if (!job_workers_is_loss(r))
@@ -107,11 +107,11 @@ uint64_t job_workers_owner(struct job_pass *p, uint64_t inode, uint32_t index)
     return owner;
 }
 
-int job_workers_ask_owner(struct job_pass *p, uint64_t inode, uint32_t index, uint64_t *worker, struct job_call *c)
+int job_workers_call_owner(struct job_pass *p, uint64_t inode, uint32_t index, uint64_t *worker, struct job_call *c)
 {
     for (uint64_t since_ms = 0;; *worker = 0) {
         *worker = *worker ? *worker : job_workers_owner(p, inode, index);
-        int r = *worker ? job_workers_ask(p, *worker, c) : bear_loss(p, 0, &since_ms);
+        int r = *worker ? job_workers_call(p, *worker, c) : bear_loss(p, 0, &since_ms);
         if (*worker ? r != -CV_NO_WORKER : r < 0)
             return r;
     }
@@ -129,13 +129,13 @@ static uint64_t worker_after(struct job_pass *p, uint64_t after)
     return next;
 }
 
-int job_workers_ask_all(struct job_pass *p, struct job_call *c,
-                        void (*each)(uint64_t worker, const void *response, void *arg), void *arg)
+int job_workers_call_all(struct job_pass *p, struct job_call *c,
+                         void (*each)(uint64_t worker, const void *response, void *arg), void *arg)
 {
     for (uint64_t since_ms = 0;;) {
         bool any = false;
         for (uint64_t worker = 0; (worker = worker_after(p, worker));) {
-            int r = job_workers_ask(p, worker, c);
+            int r = job_workers_call(p, worker, c);
             if (r < 0 && r != -CV_NO_WORKER)
                 return r;
             if (r == 0)
@@ -163,7 +163,7 @@ int job_workers_look(struct job_pass *p, bool pins, struct job_cache_look *ret)
     struct job_cache_look sum = {.evictions = 1};
     struct msg_cache_look_response a;
     struct job_call c cleanup(job_call_fini) = {MSG_cache_look, &(struct msg_cache_look){.pins = pins}, &a};
-    int r = job_workers_ask_all(p, &c, add_look, &sum);
+    int r = job_workers_call_all(p, &c, add_look, &sum);
     if (r < 0 && r != -CV_UNKNOWN_MESSAGE) /* an older worker: the map is all we know */
         return r;
     pthread_mutex_lock(&p->mutex);

@@ -159,13 +159,13 @@ static bool is_in_doubt(struct locks *t, struct locker *holder, uint64_t *questi
         return false;
     if (*question > t->questions)
         *question = ++t->questions;
-    if (holder->asked < *question) {
-        holder->asked = t->questions;
+    if (holder->requested < *question) {
+        holder->requested = t->questions;
         holder->wakes++;
         if (t->wake)
             t->wake(t->wake_arg, holder->link.key, 0);
     }
-    assert(holder->confirmed <= holder->asked);
+    assert(holder->confirmed <= holder->requested);
     return holder->confirmed < *question;
 }
 
@@ -259,7 +259,7 @@ void locker_reset(struct locks *t, struct locker *k, uint64_t round)
     }
     t->untold -= !k->round;
     k->round = round;
-    k->wakes = k->asked = k->confirmed = 0;
+    k->wakes = k->requested = k->confirmed = 0;
 }
 
 void locker_end(struct locks *t, uint64_t session)

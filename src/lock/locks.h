@@ -24,7 +24,7 @@ struct locker {
     uint64_t round; /* of its last locks_tell; 0: it has not told this leader */
     uint64_t wakes; /* counts its requests that were woken in this round, and questions to it */
     bool confirms;
-    uint64_t asked, confirmed; /* questions */
+    uint64_t requested, confirmed; /* questions */
     struct list waiters;
     uint32_t waiter_count;
 };

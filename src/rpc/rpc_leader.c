@@ -13,7 +13,7 @@
 #include "base/log.h"
 #include "rpc/rpc_heard.h"
 
-#define ASK_MS        1000 /* for one answer; then the question is asked again, with twice the time */
+#define REQUEST_MS    1000 /* for one answer; then the question is asked again, with twice the time */
 #define DOUBLINGS_MAX 3u
 #define AGAIN_MIN_MS  10 /* between questions while looking */
 #define AGAIN_MAX_MS  50
@@ -32,8 +32,8 @@ enum state { IDLE, LOOKING, KNOWN, CLOSING };
 struct seat {
     struct rpc_leader *leader;
     struct rpc_client *client;
-    struct rpc_call ask;
-    unsigned doublings;   /* of ASK_MS: an overloaded leader would otherwise never be found */
+    struct rpc_call query;
+    unsigned doublings;   /* of REQUEST_MS: an overloaded leader would otherwise never be found */
     uint32_t incarnation; /* that it said last; 0: not known */
     uint64_t term;        /* in which it last said that it serves */
     struct uuid cluster;
@@ -63,7 +63,7 @@ struct rpc_leader {
 /* ---- incarnations ----------------------------------------------------------------------------------------------------- */
 
 static void look(struct rpc_leader *l);
-static void ask_one(struct seat *s);
+static void query_one(struct seat *s);
 
 static bool is_left(const struct rpc_leader *l, const struct seat *s)
 {
@@ -89,7 +89,7 @@ static void hear(struct rpc_leader *l, const struct seat *s)
         if (is_left(l, &l->seats[i])) {
             log_warn(-CV_WRONG_INCARNATION, "ignoring the master at %s: the cluster continues as incarnation %u",
                      rpc_client_address(l->seats[i].client), l->heard.incarnation);
-            ask_one(&l->seats[i]); /* so it is told */
+            query_one(&l->seats[i]); /* so it is told */
         }
     if (current && is_left(l, current)) {
         look(l);
@@ -157,9 +157,9 @@ static bool is_deposed_by(const struct seat *s, const struct seat *other)
            s->term < other->term;
 }
 
-static void on_asked(struct rpc_call *call, int result, const struct rpc_frame *f)
+static void on_query_done(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
-    struct seat *s = container_of(call, struct seat, ask);
+    struct seat *s = container_of(call, struct seat, query);
     struct rpc_leader *l = s->leader;
     struct msg_leader_response a = {0};
     if (l->state == CLOSING)
@@ -212,7 +212,7 @@ static void on_asked(struct rpc_call *call, int result, const struct rpc_frame *
     choose(l);
 }
 
-static void ask_one(struct seat *s)
+static void query_one(struct seat *s)
 {
     const struct rpc_leader *l = s->leader;
     /* While we look, who does not serve answers when it does, unless it knows more than we. */
@@ -222,25 +222,25 @@ static void ask_one(struct seat *s)
         .incarnation = l->heard.incarnation,
         .cluster = uuid_bytes(&l->heard.cluster),
     };
-    if (rpc_call_busy(&s->ask))
+    if (rpc_call_busy(&s->query))
         return;
-    s->ask.done = on_asked;
-    const uint64_t deadline_ns = clock_ns() + (ASK_MS * NS_PER_MS << s->doublings);
-    rpc_client_call(s->client, &s->ask, MSG_leader, msg_leader_desc(), &m, deadline_ns);
+    s->query.done = on_query_done;
+    const uint64_t deadline_ns = clock_ns() + (REQUEST_MS * NS_PER_MS << s->doublings);
+    rpc_client_call(s->client, &s->query, MSG_leader, msg_leader_desc(), &m, deadline_ns);
 }
 
-static void ask(struct rpc_leader *l, const struct seat *but)
+static void query_masters(struct rpc_leader *l, const struct seat *but)
 {
     for (unsigned i = 0; i < l->count; i++)
         if (&l->seats[i] != but)
-            ask_one(&l->seats[i]);
+            query_one(&l->seats[i]);
 }
 
-static void ask_again(struct rpc_leader *l)
+static void query_again(struct rpc_leader *l)
 {
     uint64_t now = clock_ns();
     uint32_t longest = now - l->since_ns > LONG_MS * NS_PER_MS ? LONG_MAX_MS : AGAIN_MAX_MS;
-    ask(l, NULL);
+    query_masters(l, NULL);
     loop_timer_start(l->loop, &l->timer, now + l->again_ms * NS_PER_MS);
     l->again_ms = min(l->again_ms * 2, longest);
 }
@@ -251,15 +251,15 @@ static void on_timer(struct loop_timer *timer)
     if (l->state == LOOKING) {
         choose(l);
         if (l->state == LOOKING)
-            ask_again(l);
+            query_again(l);
     } else if (l->state == KNOWN) {
         if (rpc_client_silent_ms(l->current->client) >= SILENT_MS ||
             clock_ns() - l->met_ns >= l->o.meet_ms * NS_PER_MS) {
             l->met_ns = clock_ns();
-            ask(l, l->current);
+            query_masters(l, l->current);
         }
         if (l->o.watch)
-            ask_one(l->current);
+            query_one(l->current);
         loop_timer_start(l->loop, &l->timer, clock_ns() + WATCH_MS * NS_PER_MS);
     }
 }
@@ -273,7 +273,7 @@ static void look(struct rpc_leader *l)
     l->state = LOOKING;
     l->since_ns = now;
     if (calm) {
-        ask_again(l);
+        query_again(l);
     } else { /* it has just said that it serves: not at once again */
         loop_timer_start(l->loop, &l->timer, now + l->again_ms * NS_PER_MS);
         l->again_ms = min(l->again_ms * 2, (uint32_t)AGAIN_MAX_MS);

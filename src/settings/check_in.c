@@ -142,7 +142,7 @@ static void take_slow(struct check_in *c)
             .path = text_of(s.subject.name),
             .inode = s.subject.inode,
             .worker_id = s.subject.worker,
-            .asked_store = s.subject.asked_store,
+            .queried_store = s.subject.queried_store,
         };
         c->slow_count += rec_history_entry_append(&c->slow, &op) == 0;
     }
@@ -180,7 +180,7 @@ static uint64_t first_certificate_due(const struct check_in *c)
     return one && other ? min(one, other) : max(one, other);
 }
 
-static void ask(struct loop_timer *timer)
+static void send_check_in(struct loop_timer *timer)
 {
     struct check_in *c = container_of(timer, struct check_in, timer);
     struct buf unapplied cleanup(buf_fini) = {0};
@@ -237,7 +237,7 @@ static int start(struct check_in *c)
     int r = loop_new(&(struct loop_options){.name = "check-in", .backend = LOOP_EPOLL, .file_threads = 1}, &c->loop);
     if (r < 0)
         return r;
-    loop_timer_init(&c->timer, ask);
+    loop_timer_init(&c->timer, send_check_in);
     go_on(c, 0);
     return loop_start(c->loop);
 }

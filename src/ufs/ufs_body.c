@@ -90,7 +90,7 @@ static void on_read(struct ufs_read *rd, int result)
 }
 
 /* On a turn of its own: libcurl asks for a window inside a callback, where a source could not begin a request. */
-static void ask_source(struct loop_job *job)
+static void read_source(struct loop_job *job)
 {
     struct ufs_body *b = container_of(job, struct ufs_body, job);
     if (b->cancelled)
@@ -118,7 +118,7 @@ void ufs_body_load(struct ufs_body *b, uint64_t at, void (*loaded)(void *arg, in
         b->read.before = at;
         b->read.after = b->size - at - b->read.n;
     }
-    b->job.run = ask_source;
+    b->job.run = read_source;
     loop_post(b->loop, &b->job);
 }
 

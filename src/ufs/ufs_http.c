@@ -34,20 +34,20 @@
 #include "ufs/ufs_text.h"
 #include "ufs/ufs_transfer.h"
 
-#define RECEIVE_BYTES   (128L << 10)
-#define SEND_BYTES      (512L << 10)
-#define ASK_FIRST_BYTES (1u << 20) /* a larger body waits for "100 Continue" */
-#define SILENCE_S       30L
-#define SLOW_SILENCE_S  300L
-#define NAME_PAUSE_MS   1000u
-#define TRUST_S         600L /* for so long the parsed certificates are reused */
-#define FAILURES_MAX    16u  /* in a row; then retries take turns */
-#define TURN_NS         (200 * NS_PER_MS)
-#define ROUNDING_NS     (2 * NS_PER_MS) /* libcurl counts a timeout in whole milliseconds */
-#define DEAD_NS         (3 * NS_PER_S)  /* without a response, at least; then the connection may be dead */
-#define IDLE_S          118L            /* libcurl's own limit for reusing an idle connection */
-#define SAMPLE_NS       NS_PER_S        /* between looks at what a request has sent */
-#define LARGE_TRANSFERS 16u             /* of one loop; with more, small pieces save memory */
+#define RECEIVE_BYTES         (128L << 10)
+#define SEND_BYTES            (512L << 10)
+#define EXPECT_CONTINUE_BYTES (1u << 20) /* a larger body waits for "100 Continue" */
+#define SILENCE_S             30L
+#define SLOW_SILENCE_S        300L
+#define NAME_PAUSE_MS         1000u
+#define TRUST_S               600L /* for so long the parsed certificates are reused */
+#define FAILURES_MAX          16u  /* in a row; then retries take turns */
+#define TURN_NS               (200 * NS_PER_MS)
+#define ROUNDING_NS           (2 * NS_PER_MS) /* libcurl counts a timeout in whole milliseconds */
+#define DEAD_NS               (3 * NS_PER_S)  /* without a response, at least; then the connection may be dead */
+#define IDLE_S                118L            /* libcurl's own limit for reusing an idle connection */
+#define SAMPLE_NS             NS_PER_S        /* between looks at what a request has sent */
+#define LARGE_TRANSFERS       16u             /* of one loop; with more, small pieces save memory */
 
 struct ufs_http {
     struct loop *loop;
@@ -337,7 +337,7 @@ static bool set_up_body(struct ufs_transfer *t, const struct ufs_http_request *q
     ufs_transfer_feed(t, window_at(q, 0));
     curl_easy_setopt(t->easy, CURLOPT_UPLOAD, 1L);
     curl_easy_setopt(t->easy, CURLOPT_INFILESIZE_LARGE, (curl_off_t)t->send_bytes);
-    if (t->send_bytes <= ASK_FIRST_BYTES)
+    if (t->send_bytes <= EXPECT_CONTINUE_BYTES)
         return add_header(t, "Expect:");
     curl_easy_setopt(t->easy, CURLOPT_UPLOAD_BUFFERSIZE, SEND_BYTES);
     return true;

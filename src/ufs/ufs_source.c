@@ -68,7 +68,7 @@ struct ufs_source *ufs_fd_source_init(struct ufs_fd_source *s, struct loop *loop
 struct object_read {
     struct ufs_op op;
     struct ufs_read *rd;
-    size_t got, asked;
+    size_t got, requested;
     const struct ufs_object_source *segments; /* it takes a request for each */
 };
 
@@ -83,12 +83,13 @@ static int object_piece(struct ufs_op *op, const void *p, size_t n)
 
 static void object_got(struct ufs_op *op);
 
-static void object_ask(struct object_read *o, struct ufs *u, struct text key, const struct ufs_identity *identity)
+static void object_request_range(struct object_read *o, struct ufs *u, struct text key,
+                                 const struct ufs_identity *identity)
 {
     const uint64_t at = o->rd->offset + o->got, left = o->rd->n - o->got;
     const uint64_t segment_bytes = o->segments ? ufs_segment_bytes(key, identity) : 0;
     const uint64_t n = segment_bytes ? min(left, segment_bytes - at % segment_bytes) : left;
-    o->asked += n;
+    o->requested += n;
     o->op = (struct ufs_op){.watch = o->rd->watch};
     ufs_get(u, &o->op, key, identity, at, n, object_piece, object_got);
 }
@@ -98,10 +99,10 @@ static void object_got(struct ufs_op *op)
     struct object_read *o = container_of(op, struct object_read, op);
     struct ufs_read *rd = o->rd;
     int r = op->result;
-    if (r == 0 && o->got == o->asked && o->got < rd->n) {
+    if (r == 0 && o->got == o->requested && o->got < rd->n) {
         struct ufs *u = ufs_newest(o->segments->ufs);
         if (!u->closing)
-            return object_ask(o, u, o->segments->key, &o->segments->identity);
+            return object_request_range(o, u, o->segments->key, &o->segments->identity);
         r = -ECANCELED;
     }
     if (r == -CV_STALE_IDENTITY || r == -ENOENT || (r == 0 && o->got < rd->n))
@@ -129,7 +130,7 @@ static void object_start(struct ufs *u, struct text key, const struct ufs_identi
     rd->state = &o->op;
     rd->cancel = object_cancel;
     o->segments = segments;
-    object_ask(o, u, key, identity);
+    object_request_range(o, u, key, identity);
 }
 
 void ufs_object_read(struct ufs *u, struct text key, const struct ufs_identity *identity, struct ufs_read *rd)

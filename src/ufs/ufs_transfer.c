@@ -146,8 +146,8 @@ static size_t on_send(char *p, size_t size, size_t count, void *user)
         t->sent += n;
         return n;
     }
-    if (!t->there.asked) {
-        t->there.asked = true;
+    if (!t->there.requested) {
+        t->there.requested = true;
         w->n = 0;
         pthread_mutex_lock(&t->lock);
         t->news.wants = true;
@@ -219,7 +219,7 @@ static void obey(struct loop_job *job)
     t->order_posted = false;
     if (t->fed.n) {
         t->there.window = t->fed;
-        t->there.asked = false;
+        t->there.requested = false;
         t->fed.n = 0;
     }
     pthread_mutex_unlock(&t->lock);

@@ -77,7 +77,7 @@ struct ufs_transfer {
         struct loop_timer flush;
         uint64_t received;
         curl_off_t left; /* of the response's body; below 0: not known */
-        bool added, has_body, asked;
+        bool added, has_body, requested;
     } there;
 };
 

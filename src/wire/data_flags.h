@@ -20,7 +20,7 @@ enum block_request_flag {
      * gives -EAGAIN: send such a read. */
     BLOCK_RANDOM = 1 << 9,
     BLOCK_HOST_COPY = 1 << 12,     /* read, fill: get it through its owner. -CV_NO_SPACE if it cannot be kept */
-    BLOCK_ASKS_SIZE = 1 << 13,     /* open, only from 0.5: the asker heeds the padding in the response */
+    BLOCK_WANTS_SIZE = 1 << 13,    /* open, only from 0.5: the asker heeds the padding in the response */
     BLOCK_FOLLOWS_MOVES = 1 << 14, /* open: the asker looks at the table of generations before each read */
     BLOCK_OPEN_AGAIN = 1 << 15,    /* open: the asker has the block open, so this is no new use of it */
     BLOCK_PATIENT = 1 << 24,       /* read, fill: -CV_STORE_WORKS if a long fetch advances: ask again */
@@ -54,7 +54,7 @@ enum block_response_flag {
 enum block_keep { KEEP_NOT = 0, KEEP_IF_CROWDED = 1, KEEP_NOW = 2 };
 
 /* So many others are asked for a clean block before its under file system: the first ones in its order. */
-#define BLOCK_PEERS_ASKED 3u
+#define BLOCK_PEERS_QUERIED 3u
 
 #define TWINS_MAX 4u /* in an origin_response */
 

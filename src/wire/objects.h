@@ -38,8 +38,8 @@
 #define ATTR_IN_BUCKET 0x02000000u /* and its store has objects with headers, and no real directories */
 
 /* op_head.flags. An older master ignores them. */
-#define OP_MAY_BE_OLD (1u << 25) /* the bucket will judge what follows, so a listing of any age will do */
-#define OP_ASK_STORE  (1u << 26) /* lookup with --rw: as the store has this one name now */
+#define OP_MAY_BE_OLD  (1u << 25) /* the bucket will judge what follows, so a listing of any age will do */
+#define OP_QUERY_STORE (1u << 26) /* lookup with --rw: as the store has this one name now */
 /* As S3 does: an unlink deletes whatever the key holds, and neither it nor a mkdir makes an object for a directory. A publish takes
  * escaped names (ufs/ufs_escape.h). */
 #define OP_AS_OBJECT (1u << 27)

@@ -52,11 +52,11 @@ enum writeback_wait_flag {
     WRITEBACK_PATIENT = 2, /* the caller has a deadline, and would rather wait than hear of a transient failure */
 };
 
-enum writeback_asker {
-    ASKER_WAITS,   /* for other files only */
-    ASKER_WILLING, /* the upload of its own file would help it */
-    ASKER_IDLE,    /* and may begin: all that it wrote is committed, and it writes no more without a new grant */
-    ASKER_MOVES,   /* as idle as that, but for the move of its block */
+enum writeback_requester {
+    REQUESTER_WAITS,   /* for other files only */
+    REQUESTER_WILLING, /* the upload of its own file would help it */
+    REQUESTER_IDLE,    /* and may begin: all that it wrote is committed, and it writes no more without a new grant */
+    REQUESTER_MOVES,   /* as idle as that, but for the move of its block */
 };
 
 enum writeback_outlook {

@@ -36,7 +36,7 @@ static void read_all_the_way(struct meta *m, uint16_t type, const void *msg)
     assert(r == 0);
     for (int i = 0; (r = meta_read(m, &q)) < 0 && i < 1000; i++) {
         if (r == -CV_NOT_LISTED)
-            meta_unlisted_asked(&q);
+            meta_unlisted_requested(&q);
         r = meta_fetch(&base, &q, true);
         assert(r == 0);
     }

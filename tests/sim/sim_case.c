@@ -188,5 +188,5 @@ void ask(struct world *w, uint32_t client, uint32_t slot, struct request r)
     c->target = slot;
     if (!r.mode)
         r.mode = ACK_QUORUM;
-    client_ask(w, c, r);
+    client_query(w, c, r);
 }

@@ -45,7 +45,7 @@ static void send(struct world *w, struct client *c)
     timer(w, c, (uint64_t)w->params.election_ms * SIM_MS / 2);
 }
 
-void client_ask(struct world *w, struct client *c, struct request request)
+void client_query(struct world *w, struct client *c, struct request request)
 {
     c->busy = true;
     c->attempts = 0;
@@ -80,7 +80,7 @@ static void ask_something(struct world *w, struct client *c)
                                                      : ACK_QUORUM;
         r.expected = chance(random, 700) ? c->known[r.key] : w->check->state.rows[r.key];
     }
-    client_ask(w, c, r);
+    client_query(w, c, r);
 }
 
 static void done(struct world *w, struct client *c)

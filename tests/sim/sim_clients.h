@@ -32,7 +32,7 @@ void client_on_timer(struct world *w, struct client *c, uint32_t timer);
 void client_on_answer(struct world *w, const struct answer *a);
 
 /* Scripted: ask this now (the client fills in sequence and version). */
-void client_ask(struct world *w, struct client *c, struct request request);
+void client_query(struct world *w, struct client *c, struct request request);
 
 /* A master answers. */
 void client_answer(struct node *from, const struct answer *a);

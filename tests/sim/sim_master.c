@@ -208,7 +208,7 @@ static void refuse(struct node *n, struct waiter *w, int result)
 static void ask_read_index(struct node *n, struct waiter *w)
 {
     struct master *m = &n->master;
-    w->asked = true;
+    w->requested = true;
     struct link_message r = {.type = TO_JOURNAL_READ,
                              .number = (uint64_t)++m->read_number << 8 | (uint64_t)(w - m->waiters)};
     w->read_number = m->read_number;
@@ -244,7 +244,7 @@ static void try_answer(struct node *n, struct waiter *w)
         return;
     /* What was only read must still have been the newest: leadership is looked at last, just before the answer. */
     if (w->needs_leader && !w->confirmed && !(m->leading && lease_holds(n))) {
-        if (!w->asked)
+        if (!w->requested)
             ask_read_index(n, w);
         return;
     }

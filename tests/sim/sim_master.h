@@ -79,7 +79,7 @@ struct waiter {
     uint64_t since_us;
     bool needs_leader; /* rests on reading: leadership must be confirmed after it was evaluated */
     bool confirmed;
-    bool asked;           /* a read index is under way */
+    bool requested;       /* a read index is under way */
     uint32_t read_number; /* the question's */
     bool at_follower;     /* read the committed state once applied >= read_index */
     uint64_t read_index;

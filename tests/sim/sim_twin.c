@@ -59,7 +59,7 @@ struct twin {
     struct journal_record *const *records;
     uint64_t first; /* the index it got; 0: none */
     int result;
-    bool asked;
+    bool requested;
 };
 
 #define twin_of_loop(l_)   container_of(l_, struct twin, loop)
@@ -428,7 +428,7 @@ int journal_driver_propose(struct journal_driver *d, uint64_t term, struct journ
     if (count != 1 || own->size != e->size || own->type != e->type || term != in->propose.term ||
         (e->size && memcmp(own->data, e->data, e->size) != 0))
         fail_harm(n->world, "link_propose", "n%u: the link proposes something else than the master", n->slot);
-    t->asked = true;
+    t->requested = true;
     t->records = records;
     t->first = 0;
     t->result = node_step(n, in);
@@ -723,12 +723,12 @@ int twin_propose(struct node *n, const struct link_message *p, struct raft_input
         return node_step(n, in);
     t->depth++;
     t->in = in;
-    t->asked = false;
+    t->requested = false;
     if (t->link->session.pending_count == 0)
         send_proposal(t, p->term, p->entry_type, p->data, p->size);
     t->loop.timer->fire(t->loop.timer);
-    int r = t->asked ? t->result : 0;
-    bool asked = t->asked;
+    int r = t->requested ? t->result : 0;
+    bool asked = t->requested;
     t->in = NULL;
     leave(t);
     if (asked)

@@ -13,7 +13,7 @@
 #include "wire/freeze.h"
 
 #define PARAMS_MAX 32
-#define ASK_MS     10000
+#define REQUEST_MS 10000
 #define TICK_MS    1000
 
 struct worker_attachment {
@@ -36,7 +36,7 @@ struct worker_attachments {
     struct worker_call call;
     struct worker_usage usage;
     struct loop_timer tick;
-    bool asking, ask_again, stopping;
+    bool requesting, request_again, stopping;
     bool outdated; /* the last question has failed */
     unsigned closing;
     void (*written_back)(void *arg, uint32_t attachment);
@@ -49,7 +49,7 @@ struct worker_attachments {
 
 static void stopped_when_quiet(struct worker_attachments *m)
 {
-    if (m->stopping && !m->asking && m->closing == 0 && m->stopped) {
+    if (m->stopping && !m->requesting && m->closing == 0 && m->stopped) {
         void (*stopped)(void *) = take(m->stopped);
         stopped(m->stopped_arg);
     }
@@ -228,7 +228,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
 {
     struct worker_attachments *m = container_of(call, struct worker_attachments, call);
     struct msg_worker_attachments_response a;
-    m->asking = false;
+    m->requesting = false;
     if (result == 0)
         result = msg_worker_attachments_response_decode(f->body, f->header.body_len, &a);
     if (result == 0 && !m->stopping)
@@ -240,7 +240,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
     list_append_all(&waiting, &m->waiting);
     for (struct list *e; (e = list_pop_front(&waiting));)
         give(m, list_entry(e, struct attachment_wait, link), m->stopping ? -CV_STOPPING : result);
-    if (m->ask_again && !m->stopping)
+    if (m->request_again && !m->stopping)
         worker_attachments_refresh(m);
     else if (!m->stopping)
         tell_no_news(m);
@@ -249,16 +249,16 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
 
 void worker_attachments_refresh(struct worker_attachments *m)
 {
-    if (m->stopping || m->asking) {
-        m->ask_again = true; /* what is on its way may be older than what we heard of */
+    if (m->stopping || m->requesting) {
+        m->request_again = true; /* what is on its way may be older than what we heard of */
         return;
     }
-    m->asking = true;
-    m->ask_again = false;
+    m->requesting = true;
+    m->request_again = false;
     m->call.done = on_response;
     struct msg_worker_attachments q = {0};
     worker_master_call(m->master, &m->call, MSG_worker_attachments, msg_worker_attachments_desc(), &q,
-                       clock_ns() + ASK_MS * NS_PER_MS);
+                       clock_ns() + REQUEST_MS * NS_PER_MS);
 }
 
 void worker_attachments_on_writeback(struct worker_attachments *m, void (*seen)(void *arg, uint32_t attachment),
@@ -284,7 +284,7 @@ void worker_attachments_get(struct worker_attachments *m, uint32_t attachment, s
         return;
     }
     list_push_back(&m->waiting, &w->link);
-    if (!m->asking)
+    if (!m->requesting)
         worker_attachments_refresh(m);
 }
 
@@ -303,7 +303,7 @@ static void on_tick(struct loop_timer *timer)
     list_for_each (e, &m->attachments)
         count(m, list_entry(e, struct worker_attachment, link));
     worker_usage_report(&m->usage, m->master);
-    if (m->outdated && !m->asking) /* a change is announced only once, and may have taken a TTL away */
+    if (m->outdated && !m->requesting) /* a change is announced only once, and may have taken a TTL away */
         worker_attachments_refresh(m);
     loop_timer_start(m->loop, &m->tick, loop_now(m->loop) + TICK_MS * NS_PER_MS);
 }

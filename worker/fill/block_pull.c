@@ -18,7 +18,7 @@ static int receive(struct peer_call *call, const struct rpc_frame *f)
     return 0;
 }
 
-static void ask(struct block_pull *p, struct pull_call *c)
+static void request_range(struct block_pull *p, struct pull_call *c)
 {
     c->pull = p;
     c->piece = c->piece ?: ufs_piece_new(c->message.length);
@@ -40,14 +40,14 @@ static void on_response(struct peer_call *call, int result, const struct rpc_fra
     loop_at_turn_end(p->loop, &p->step);
     if (result == -CV_BAD_CHECKSUM && !(c->message.flags & BLOCK_VERIFY) && p->result == 0) {
         c->message.flags |= BLOCK_VERIFY; /* then the source drops what is damaged */
-        return ask(p, c);
+        return request_range(p, c);
     }
     if (result == 0 || result == -CV_STORE_WORKS) {
         p->progress_ns = clock_ns();
         p->deadline_ns = p->source.kind == SOURCE_HOLDER ? p->deadline_ns : p->progress_ns + p->patience_ns;
     }
     if (result == -CV_STORE_WORKS && p->result == 0)
-        return ask(p, c);
+        return request_range(p, c);
     p->result = p->result ?: result;
     if (result < 0 || p->result == -ECANCELED)
         return ufs_piece_free(c->piece);
@@ -56,7 +56,7 @@ static void on_response(struct peer_call *call, int result, const struct rpc_fra
     p->arrived(p, c->piece, c->missed);
 }
 
-static void ask_next(struct block_pull *p, struct pull_call *c)
+static void request_next(struct block_pull *p, struct pull_call *c)
 {
     static const uint32_t flags[] = {[SOURCE_HOLDER] = BLOCK_NO_FILL,
                                      [SOURCE_PARENT] = BLOCK_HOST_COPY | BLOCK_PATIENT,
@@ -68,7 +68,7 @@ static void ask_next(struct block_pull *p, struct pull_call *c)
                                          .length = min(p->bytes - min(offset, p->bytes), BLOCK_CHUNK_BYTES),
                                          .flags = p->flags | flags[p->source.kind]};
     p->left &= p->left - 1;
-    ask(p, c);
+    request_range(p, c);
 }
 
 static void step(struct loop_hook *hook)
@@ -76,7 +76,7 @@ static void step(struct loop_hook *hook)
     struct block_pull *p = container_of(hook, struct block_pull, step);
     for (struct pull_call *c = p->calls; c < p->calls + PULL_CALLS; c++)
         if (!c->pull && p->left && p->result == 0 && p->open + p->flow.count < PULL_CALLS)
-            ask_next(p, c);
+            request_next(p, c);
     if (p->open || (p->left && p->result == 0))
         return;
     ufs_flow_fini(&p->flow);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An owner that lacks a block asks the next BLOCK_PEERS_ASKED workers that the hash ranks for it. If more new workers rank
+ * An owner that lacks a block asks the next BLOCK_PEERS_QUERIED workers that the hash ranks for it. If more new workers rank
  * before the old owner, the block comes from the store again. A worker learns of a new one with its next heartbeat.
  * Until then both may fetch the same data.
  */
@@ -29,8 +29,8 @@ static uint64_t all_chunks(const struct block_sources *s)
     return bits_touched(0, s->block->base_length, BLOCK_CHUNK_BYTES);
 }
 
-static void ask(struct block_sources *s, struct block_source source, uint16_t type, const void *message,
-                void (*done)(struct peer_call *, int, const struct rpc_frame *))
+static void query_source(struct block_sources *s, struct block_source source, uint16_t type, const void *message,
+                         void (*done)(struct peer_call *, int, const struct rpc_frame *))
 {
     s->questions = s->questions ?: calloc(SOURCES_MAX, sizeof(*s->questions));
     if (!s->questions || (source.worker == s->core->worker && !source.twin.inode) || is_listed(s, source))
@@ -84,37 +84,37 @@ static unsigned holders_of(struct block_sources *s, const struct rec_block *b, u
     return fill_peers_order(s->core->peers, b->inode, b->index, skips ? PEERS_HOLDING : PEERS_ALL, max, ret);
 }
 
-static void ask_holders(struct block_sources *s)
+static void query_holders(struct block_sources *s)
 {
     const struct rec_block *b = s->block;
     const struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
     const struct msg_block_verify m = {.block = *b, .count = b->block_bytes / BLOCK_CHUNK_BYTES};
-    uint64_t holders[REPLICAS_MAX], order[BLOCK_PEERS_ASKED + 1];
+    uint64_t holders[REPLICAS_MAX], order[BLOCK_PEERS_QUERIED + 1];
     unsigned held = saved_blocks_holders(s->core->saved, &key, holders);
     unsigned n = holders_of(s, b, array_size(order), order);
-    for (unsigned i = 0; i < n && s->count < BLOCK_PEERS_ASKED; i++)
-        ask(s, (struct block_source){SOURCE_HOLDER, order[i]}, MSG_block_verify, &m, on_holder_response);
+    for (unsigned i = 0; i < n && s->count < BLOCK_PEERS_QUERIED; i++)
+        query_source(s, (struct block_source){SOURCE_HOLDER, order[i]}, MSG_block_verify, &m, on_holder_response);
     for (unsigned i = 0; i < held; i++)
-        ask(s, (struct block_source){SOURCE_HOLDER, holders[i]}, MSG_block_verify, &m, on_holder_response);
+        query_source(s, (struct block_source){SOURCE_HOLDER, holders[i]}, MSG_block_verify, &m, on_holder_response);
 }
 
 struct rec_block block_source_block(const struct block_source *source, const struct rec_block *b)
 {
-    struct rec_block asked = *b;
+    struct rec_block requested = *b;
     if (source->twin.inode) {
-        asked.inode = source->twin.inode;
-        asked.version = asked.base_version = source->twin.version;
-        asked.attachment = source->twin.attachment;
+        requested.inode = source->twin.inode;
+        requested.version = requested.base_version = source->twin.version;
+        requested.attachment = source->twin.attachment;
     }
-    return asked;
+    return requested;
 }
 
 void block_sources_find_twins(struct block_sources *s, const struct rec_twin *twins, uint32_t count)
 {
     assert(s->state == SOURCES_FOUND && count <= TWINS_MAX);
-    if (!count || s->asked_twins || s->block->epoch || block_sources_may_wait(s))
+    if (!count || s->queried_twins || s->block->epoch || block_sources_may_wait(s))
         return;
-    s->asked_twins = true;
+    s->queried_twins = true;
     s->state = SOURCES_FINDING;
     for (const struct rec_twin *t = twins; t < twins + count; t++) {
         struct block_source source = {SOURCE_HOLDER, .twin = *t};
@@ -124,7 +124,7 @@ void block_sources_find_twins(struct block_sources *s, const struct rec_twin *tw
         unsigned n = holders_of(s, &m.block, TWIN_HOLDERS, order);
         for (unsigned i = 0; i < n; i++) {
             source.worker = order[i];
-            ask(s, source, MSG_block_verify, &m, on_holder_response);
+            query_source(s, source, MSG_block_verify, &m, on_holder_response);
         }
     }
     end_when_all_responded(s);
@@ -145,7 +145,7 @@ static void search_on(struct block_sources *s)
     while (found != all_chunks(s) && s->count < SOURCES_MAX && (worker = fill_peers_at(s->core->peers, s->searched))) {
         const struct block_source source = {SOURCE_HOLDER, worker};
         s->searched++;
-        ask(s, source, MSG_block_verify, &m, on_holder_response);
+        query_source(s, source, MSG_block_verify, &m, on_holder_response);
         s->is_unsure |= worker != s->core->worker && !is_listed(s, source);
     }
     s->search = s->open ? SEARCH_RUNS : SEARCH_DONE;
@@ -163,8 +163,8 @@ void block_sources_search(struct block_sources *s)
         search_on(s);
     } else {
         s->count = 0;
-        s->asked_twins = false;
-        ask_holders(s);
+        s->queried_twins = false;
+        query_holders(s);
     }
     end_when_all_responded(s);
 }
@@ -199,14 +199,14 @@ static void on_owner_response(struct peer_call *call, int result, const struct r
 }
 
 /* The next in the order stands in for an owner that has failed, as it does for clients. */
-static void ask_owner(struct block_sources *s)
+static void query_owner(struct block_sources *s)
 {
     const struct msg_block_feed m = {*s->block, s->core->worker};
     uint64_t order[OWNERS_TRIED];
     unsigned n = fill_peers_order(s->core->peers, m.block.inode, m.block.index, PEERS_OWNING, OWNERS_TRIED, order);
     unsigned at = n && s->failed_count && order[0] == s->failed_owners[0];
     if (at < n)
-        ask(s, (struct block_source){SOURCE_OWNER, order[at]}, MSG_block_feed, &m, on_owner_response);
+        query_source(s, (struct block_source){SOURCE_OWNER, order[at]}, MSG_block_feed, &m, on_owner_response);
 }
 
 /* ---- both ---- */
@@ -214,9 +214,9 @@ static void ask_owner(struct block_sources *s)
 static void go(struct block_sources *s)
 {
     if (s->host_copy && s->failed_count < OWNERS_TRIED)
-        ask_owner(s);
+        query_owner(s);
     if (!s->open)
-        ask_holders(s);
+        query_holders(s);
     end_when_all_responded(s);
 }
 

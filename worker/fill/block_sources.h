@@ -16,7 +16,7 @@
 #include "worker/fill/saved_blocks.h"
 
 #define TWIN_HOLDERS 2u
-#define SOURCES_MAX  (BLOCK_PEERS_ASKED + REPLICAS_MAX + TWINS_MAX * TWIN_HOLDERS)
+#define SOURCES_MAX  (BLOCK_PEERS_QUERIED + REPLICAS_MAX + TWINS_MAX * TWIN_HOLDERS)
 #define OWNERS_TRIED 2u
 
 enum source_kind { SOURCE_STORE, SOURCE_HOLDER, SOURCE_PARENT, SOURCE_OWNER };
@@ -56,7 +56,7 @@ struct block_sources {
         struct block_sources *all;
     } * questions; /* one for each of the list, while they are asked */
     unsigned count, open, failed_count, searched;
-    bool asked_twins;
+    bool queried_twins;
     uint64_t failed_owners[OWNERS_TRIED];
     struct peers_wait map_wait;
 };

@@ -49,7 +49,7 @@ struct fill_peers {
     bool has_digests;
     struct worker_call map_call;
     struct list waits;
-    bool asking, stopping;
+    bool requesting, stopping;
     unsigned closing;
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -70,7 +70,7 @@ static bool is_responsive(const struct fill_peer *peer)
 
 static void stopped_when_quiet(struct fill_peers *p)
 {
-    if (!p->stopped || p->closing || p->asking)
+    if (!p->stopped || p->closing || p->requesting)
         return;
     void (*stopped)(void *) = take(p->stopped);
     stopped(p->stopped_arg);
@@ -237,7 +237,7 @@ static void on_map_response(struct worker_call *call, int result, const struct r
 {
     struct fill_peers *p = container_of(call, struct fill_peers, map_call);
     struct msg_workers_response a;
-    p->asking = false;
+    p->requesting = false;
     if (result == 0 && !p->stopping && msg_workers_response_decode(f->body, f->header.body_len, &a) == 0 &&
         take_map(p, &a) == 0)
         p->map_version = a.map_version;
@@ -250,17 +250,17 @@ static void on_map_response(struct worker_call *call, int result, const struct r
 
 void fill_peers_see(struct fill_peers *p, uint64_t map_version)
 {
-    if (p->asking || p->stopping || map_version == p->map_version)
+    if (p->requesting || p->stopping || map_version == p->map_version)
         return;
     const struct msg_workers m = {.digests = {p->digests, p->has_digests ? sizeof(p->digests) : 0}};
-    p->asking = true;
+    p->requesting = true;
     p->map_call = (struct worker_call){.done = on_map_response, .patient = true};
     worker_master_call(p->master, &p->map_call, MSG_workers, msg_workers_desc(), &m, clock_ns() + MAP_MS * NS_PER_MS);
 }
 
 bool fill_peers_wait(struct fill_peers *p, struct peers_wait *w)
 {
-    bool waits = p->asking && !p->member_count;
+    bool waits = p->requesting && !p->member_count;
     if (waits)
         list_push_back(&p->waits, &w->link);
     return waits;
@@ -279,17 +279,18 @@ unsigned fill_peers_order(const struct fill_peers *p, uint64_t inode, uint32_t i
     uint64_t order[ORDER_MAX];
     const struct place_member *members = p->members[kind == PEERS_ALL ? PEERS_HOLDING : kind];
     unsigned count = place_order(members, p->member_count, inode, index, ORDER_MAX, order), n = 0;
-    const bool asks = kind != PEERS_HOLDING || !count || order[0] == p->core->worker || !is_shunned(find(p, order[0]));
+    const bool may_query =
+        kind != PEERS_HOLDING || !count || order[0] == p->core->worker || !is_shunned(find(p, order[0]));
     for (unsigned i = 0; i < count && n < max; i++)
         if (order[i] == p->core->worker ||
-            (asks && is_responsive(find(p, order[i])) && (kind == PEERS_ALL || !find(p, order[i])->sick)))
+            (may_query && is_responsive(find(p, order[i])) && (kind == PEERS_ALL || !find(p, order[i])->sick)))
             ret[n++] = order[i];
     return n;
 }
 
 bool fill_peers_are_skipped(const struct fill_peers *p, const struct rec_block *b)
 {
-    uint64_t order[BLOCK_PEERS_ASKED + 1];
+    uint64_t order[BLOCK_PEERS_QUERIED + 1];
     if (b->epoch || clock_ns() < p->doubted_until_ns[b->attachment % array_size(p->doubted_until_ns)])
         return false;
     const unsigned n = fill_peers_order(p, b->inode, b->index, PEERS_ALL, array_size(order), order);

@@ -21,21 +21,21 @@
 #include "worker/fill/fill_peers.h"
 #include "worker/core/worker_history.h"
 
-#define SMALL_BYTES  BLOCK_CHUNK_BYTES /* any read of such a file fetches all of it */
-#define FIRST_READS  16u               /* chunks of an attachment, before its first guess */
-#define ASK_MISSES   16u               /* out of order, between two questions for a directory's next files */
-#define NEAR_FILES   4u                /* a reader in order may skip fewer */
-#define WINDOW_FILES 64u
-#define FLYING_MAX   64u
-#define WINDOW_BYTES (256u << 20) /* of a directory, and of all guesses in flight */
-#define DENSE_READS  3u
-#define DENSE_PART   16u
-#define ROOM_PERCENT 75u /* a fuller cache has no free room for guesses */
-#define UNREAD_PART  64u /* of such a cache may be unread guesses: far less than its cold part */
-#define FILE_PART    16u /* of such a cache may be a file whose rest is guessed */
-#define GUESS_NS     (120 * NS_PER_S)
-#define FORGET_NS    (60 * NS_PER_S)
-#define CALL_NS      (30 * NS_PER_S)
+#define SMALL_BYTES        BLOCK_CHUNK_BYTES /* any read of such a file fetches all of it */
+#define FIRST_READS        16u               /* chunks of an attachment, before its first guess */
+#define MISSES_PER_REQUEST 16u               /* out of order, between two questions for a directory's next files */
+#define NEAR_FILES         4u                /* a reader in order may skip fewer */
+#define WINDOW_FILES       64u
+#define FLYING_MAX         64u
+#define WINDOW_BYTES       (256u << 20) /* of a directory, and of all guesses in flight */
+#define DENSE_READS        3u
+#define DENSE_PART         16u
+#define ROOM_PERCENT       75u /* a fuller cache has no free room for guesses */
+#define UNREAD_PART        64u /* of such a cache may be unread guesses: far less than its cold part */
+#define FILE_PART          16u /* of such a cache may be a file whose rest is guessed */
+#define GUESS_NS           (120 * NS_PER_S)
+#define FORGET_NS          (60 * NS_PER_S)
+#define CALL_NS            (30 * NS_PER_S)
 
 /* Of an attachment. */
 struct account {
@@ -58,7 +58,7 @@ struct directory {
     uint32_t misses;         /* since the last question */
     uint32_t wanted, unread; /* of the window: files to be guessed; guessed */
     bool large;              /* its large files are read, too */
-    bool asking, ended, wrapped;
+    bool requesting, ended, wrapped;
     struct buf files; /* struct rec_sibling: ours of the last response */
     size_t next;      /* of these */
     char after[NAME_MAX + 1];
@@ -149,7 +149,7 @@ static struct directory *directory_get(struct fill_prefetch *p, uint64_t inode, 
     struct directory **place = place_of(p, inode), *d = *place;
     if (d && d->inode == inode && d->used_ns + FORGET_NS > loop_now(p->o.loop))
         return d;
-    if (d && d->asking)
+    if (d && d->requesting)
         return NULL;
     directory_free(d);
     *place = d = malloc(sizeof(*d));
@@ -235,7 +235,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
 {
     struct directory *d = container_of(call, struct directory, call);
     struct fill_prefetch *p = d->prefetch;
-    d->asking = false;
+    d->requesting = false;
     if (result < 0 || take_files(d, f) < 0) {
         account_of(p, d->attachment)->refused_ns = loop_now(p->o.loop);
         d->ended = d->wrapped = true;
@@ -244,12 +244,12 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
     step_ended(p);
 }
 
-static void ask(struct directory *d)
+static void request_siblings(struct directory *d)
 {
     struct fill_prefetch *p = d->prefetch;
     const struct msg_siblings m = {d->inode, text_of(d->after), d->large ? UINT32_MAX : SMALL_BYTES};
-    assert(!d->asking);
-    d->asking = true;
+    assert(!d->requesting);
+    d->requesting = true;
     d->files.n = d->next = d->misses = 0;
     d->call = (struct worker_call){.done = on_response};
     p->busy++;
@@ -341,7 +341,7 @@ static bool feed_directory(struct directory *d, const struct block_store_status 
 {
     struct fill_prefetch *p = d->prefetch;
     struct account *a = account_of(p, d->attachment);
-    while (!d->asking && d->entries && d->used_ns + FORGET_NS > loop_now(p->o.loop)) {
+    while (!d->requesting && d->entries && d->used_ns + FORGET_NS > loop_now(p->o.loop)) {
         const struct rec_sibling *file = file_at(d, d->next);
         const uint64_t bytes = file ? file->bytes : 0;
         const bool has_room = has_free_room(cache, p->flying_bytes + bytes), all = has_room && is_dense(d);
@@ -355,11 +355,11 @@ static bool feed_directory(struct directory *d, const struct block_store_status 
             d->next++;
             guess(d, a, file);
         } else if (!d->ended) {
-            ask(d);
+            request_siblings(d);
         } else if (all && !d->wrapped) {
             d->wrapped = true;
             d->after[0] = '\0';
-            ask(d);
+            request_siblings(d);
         } else {
             return false;
         }
@@ -408,7 +408,7 @@ static void note_miss(struct fill_prefetch *p, const struct rec_block *b, uint64
     struct directory *d = note_read(p, a, directory, b->base_length);
     a->credit_files++;
     a->credit_bytes += b->base_length;
-    if (d && !d->large && !d->asking && b->file_bytes > SMALL_BYTES) { /* the files that we know are too few */
+    if (d && !d->large && !d->requesting && b->file_bytes > SMALL_BYTES) { /* the files that we know are too few */
         d->large = true;
         d->wrapped = false;
         d->entries = 0;
@@ -416,18 +416,18 @@ static void note_miss(struct fill_prefetch *p, const struct rec_block *b, uint64
     }
     a->unread_bytes -=
         min(a->unread_bytes, (uint64_t)b->base_length / UNREAD_PART); /* wasted guesses leave the cache in time */
-    if (!d || d->asking || a->reads < FIRST_READS || (a->refused_ns && a->refused_ns + FORGET_NS > a->used_ns))
+    if (!d || d->requesting || a->reads < FIRST_READS || (a->refused_ns && a->refused_ns + FORGET_NS > a->used_ns))
         return;
     const bool trusted =
         a->hits >= FIRST_READS && 4 * a->hits >= 3 * a->guesses; /* then a new directory needs no proof */
     if (skip_to(d, b->inode)) {
         d->wanted = min(d->wanted + NEAR_FILES, WINDOW_FILES);
-    } else if (d->entries ? ++d->misses >= ASK_MISSES && !(is_dense(d) && !list_empty(&d->link))
+    } else if (d->entries ? ++d->misses >= MISSES_PER_REQUEST && !(is_dense(d) && !list_empty(&d->link))
                           : trusted || d->reads > 1) {
         snprintf(d->after, sizeof(d->after), "%s", name);
         d->wanted = trusted && !d->entries ? WINDOW_FILES / 2 : 0;
         d->unread = 0;
-        ask(d);
+        request_siblings(d);
     }
     make_hungry(d);
     feed(p);

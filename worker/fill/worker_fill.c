@@ -30,7 +30,8 @@ static struct flight **place(struct worker_fill *f, const struct rec_block *b)
 
 static void flight_free_when_idle(struct flight *f)
 {
-    if (!list_empty(&f->waits) || f->taken || f->asking || f->going || f->holds || f->sources.state == SOURCES_FINDING)
+    if (!list_empty(&f->waits) || f->taken || f->requesting || f->going || f->holds ||
+        f->sources.state == SOURCES_FINDING)
         return;
     assert(!f->active && list_empty(&f->runs));
     loop_timer_stop(f->fill->loop, &f->trial);
@@ -97,7 +98,7 @@ static bool may_pass(struct flight *f, const struct fill_wait *w)
         return false;
     list_for_each (e, &f->runs) {
         struct run *r = list_entry(e, struct run, of_flight);
-        const bool arrives = r->asked_ns && clock_ns() > r->asked_ns + line->least_delay_ns &&
+        const bool arrives = r->requested_ns && clock_ns() > r->requested_ns + line->least_delay_ns &&
                              (uint32_t)__builtin_ctzll(w->left) <= r->at / BLOCK_CHUNK_BYTES;
         if (bits_run(r->first, r->count) & w->left && (arrives || ++r->passed > PASSED_MAX))
             return false;
@@ -123,9 +124,9 @@ static struct scattered *scattered_of(struct worker_fill *f, const struct rec_bl
 /* With prefetch=no a chunk is cached when a third of it was read. So readers pay at most four times their bytes. */
 static bool is_too_dear(struct flight *f, const struct fill_wait *w)
 {
-    const uint64_t unasked = w->left & ~f->taken & ~block_sources_chunks(&f->sources);
-    const struct scattered *s = unasked ? scattered_of(f->fill, &w->block) : NULL;
-    return s && s->bytes[__builtin_ctzll(unasked)] <= BLOCK_CHUNK_BYTES / 3;
+    const uint64_t unrequested = w->left & ~f->taken & ~block_sources_chunks(&f->sources);
+    const struct scattered *s = unrequested ? scattered_of(f->fill, &w->block) : NULL;
+    return s && s->bytes[__builtin_ctzll(unrequested)] <= BLOCK_CHUNK_BYTES / 3;
 }
 
 /* The chunks are still cached, as read-ahead, unless they are too dear. */
@@ -147,7 +148,7 @@ static void let_readers_pass(struct flight *f)
 /* ---- the steps of a flight ---- */
 
 /* Only if no worker has all that is wanted. So copies are made while no master answers, too. */
-static void ask_origin(struct flight *f)
+static void request_origin(struct flight *f)
 {
     uint64_t wanted = 0, deadline_ns = 0;
     list_for_each (e, &f->waits) {
@@ -155,9 +156,9 @@ static void ask_origin(struct flight *f)
         wanted |= w->left;
         deadline_ns = max(deadline_ns, w->deadline_ns);
     }
-    if (f->known || f->asking || !(wanted & ~f->taken & ~block_sources_chunks(&f->sources)))
+    if (f->known || f->requesting || !(wanted & ~f->taken & ~block_sources_chunks(&f->sources)))
         return;
-    f->asking = true;
+    f->requesting = true;
     f->holds++;
     worker_origins_get(f->fill->origins, f->block.inode, f->block.base_version, deadline_ns, &f->origin_wait);
     f->holds--;
@@ -171,7 +172,7 @@ static void flight_go(struct flight *f)
     if (f->sources.state == SOURCES_UNKNOWN)
         block_sources_find(&f->sources);
     if (f->sources.state == SOURCES_FOUND)
-        ask_origin(f);
+        request_origin(f);
     if (f->sources.state == SOURCES_FOUND && f->known)
         block_sources_find_twins(&f->sources, f->origin.twins, f->origin.twin_count);
     if (f->sources.state == SOURCES_FOUND)
@@ -246,7 +247,7 @@ static bool began_with_reader(const struct flight *f)
 static void with_origin(struct origin_wait *w, int result, const struct origin *o)
 {
     struct flight *f = container_of(w, struct flight, origin_wait);
-    f->asking = false;
+    f->requesting = false;
     if (result == 0) {
         free(f->origin.key);
         f->origin = *o;

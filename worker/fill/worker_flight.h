@@ -35,14 +35,14 @@ struct flight {
     struct flight *hash_next;
     struct worker_fill *fill;
     struct rec_block block;
-    struct list waits;    /* fill_wait.link */
-    struct list runs;     /* run.of_flight */
-    uint64_t taken;       /* their chunks */
-    uint64_t progress_ns; /* of runs that have left */
-    uint32_t active;      /* those that have started */
-    bool asking, known;   /* the origin */
-    bool going;           /* go is posted */
-    uint32_t holds;       /* callers that go on using it */
+    struct list waits;      /* fill_wait.link */
+    struct list runs;       /* run.of_flight */
+    uint64_t taken;         /* their chunks */
+    uint64_t progress_ns;   /* of runs that have left */
+    uint32_t active;        /* those that have started */
+    bool requesting, known; /* the origin */
+    bool going;             /* go is posted */
+    uint32_t holds;         /* callers that go on using it */
     struct block_sources sources;
     struct loop_timer trial; /* of the store, while peers are skipped */
     struct loop_job go;
@@ -82,13 +82,13 @@ struct run {
     /* The source. */
     bool getting; /* or the master is told that its object changed */
     bool source_failed;
-    bool is_trial;        /* peers were skipped before this run began */
-    bool follows_search;  /* every worker was asked for the block before this run began */
-    uint64_t asked_ns;    /* 0: not yet */
-    uint32_t at, until;   /* of the get under way */
-    uint64_t got, sealed; /* chunks of which all bytes have come; that are readable */
-    uint64_t missed;      /* as the peer says, since chunks were last sealed */
-    struct list pieces;   /* that wait for the disk */
+    bool is_trial;         /* peers were skipped before this run began */
+    bool follows_search;   /* every worker was asked for the block before this run began */
+    uint64_t requested_ns; /* 0: not yet */
+    uint32_t at, until;    /* of the get under way */
+    uint64_t got, sealed;  /* chunks of which all bytes have come; that are readable */
+    uint64_t missed;       /* as the peer says, since chunks were last sealed */
+    struct list pieces;    /* that wait for the disk */
     struct block_pull pull;
     struct attachment_wait attachment_wait;
     struct ufs_op op;

@@ -25,7 +25,7 @@ struct entry {
     struct list waiting;
     struct worker_call call;
     struct worker_origins *all;
-    bool asking;
+    bool requesting;
 };
 
 struct worker_origins {
@@ -59,7 +59,7 @@ static void make_room(struct worker_origins *o)
         if (o->count < bound(worker_origins))
             return;
         struct entry *e = list_entry(l, struct entry, lru);
-        if (!e->asking)
+        if (!e->requesting)
             forget(o, e);
     }
 }
@@ -108,7 +108,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
         int r = result == 0 && w->version != e->origin.version ? -CV_STALE_EPOCH : result;
         w->done(w, r, &e->origin); /* may ask anew: then it waits in e->waiting, which asking prevents being sent */
     }
-    e->asking = false;
+    e->requesting = false;
     for (struct list *l; (l = list_pop_front(&e->waiting));) { /* those that came from inside done() */
         struct origin_wait *w = list_entry(l, struct origin_wait, link);
         w->done(w, -CV_BUSY, NULL);
@@ -123,7 +123,7 @@ void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t versi
     struct entry *e = *place(o, inode);
     w->version = version;
     list_init(&w->link);
-    if (e && !e->asking && e->origin.version == version) {
+    if (e && !e->requesting && e->origin.version == version) {
         list_remove(&e->lru);
         list_push_back(&o->lru, &e->lru);
         w->done(w, 0, &e->origin);
@@ -145,9 +145,9 @@ void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t versi
         o->count++;
     }
     list_push_back(&e->waiting, &w->link);
-    if (e->asking)
+    if (e->requesting)
         return;
-    e->asking = true;
+    e->requesting = true;
     e->call = (struct worker_call){.done = on_response};
     WORKER_COUNT(o->metrics, origins, 1);
     struct msg_origin q = {.inode = inode};
@@ -167,7 +167,7 @@ static void master_looked(struct worker_call *call, int result, const struct rpc
 void worker_origins_changed(struct worker_origins *o, const struct origin *was, struct origin_tell *t)
 {
     struct entry *e = *place(o, was->inode);
-    if (e && !e->asking && e->origin.version == was->version)
+    if (e && !e->requesting && e->origin.version == was->version)
         forget(o, e);
     t->all = o;
     t->result = t->end > was->identity.size ? -CV_STALE_EPOCH : -CV_STALE_IDENTITY;

@@ -35,7 +35,7 @@ static uint64_t run_chunks(const struct run *r)
 
 uint64_t run_progress_ns(const struct run *r)
 {
-    const bool is_queued = !r->asked_ns && !r->source.worker;
+    const bool is_queued = !r->requested_ns && !r->source.worker;
     const struct ufs *u = is_queued ? worker_attachments_peek(r->all->o.attachments, r->block.attachment) : NULL;
     return u ? ufs_heard_ns(u) : max((uint64_t)r->watch.progress_ns, r->pull.progress_ns);
 }
@@ -374,7 +374,7 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
     r->op = (struct ufs_op){.deadline_ns = r->deadline_ns, .response_ms = RESPONSE_MS, .priority = r->fetch.priority};
     r->op.watch = &r->watch;
     r->op.version = f->origin.object_version;
-    r->asked_ns = clock_ns();
+    r->requested_ns = clock_ns();
     uint64_t from = (uint64_t)f->block.index * f->block.block_bytes + r->at;
     store_get_begin(r->all->o.core->outcomes, &r->get, f->origin.attachment, r->fetch.priority == UFS_URGENT);
     ufs_get(u, &r->op, text_of(f->origin.key), &f->origin.identity, from, r->until - r->at, on_piece, got);

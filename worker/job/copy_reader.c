@@ -136,7 +136,7 @@ static int piece_cancel(void *arg)
 
 static struct copy_piece *piece_take(struct copy_reader *r)
 {
-    assert(r->taken < r->asked && r->asked - r->taken <= COPY_PIECES);
+    assert(r->taken < r->requested && r->requested - r->taken <= COPY_PIECES);
     struct copy_piece *p = &r->pieces[r->taken++ % COPY_PIECES];
     client_thread_wait(r->end->loop, &p->ended, piece_cancel, p);
     sem_destroy(&p->ended);
@@ -146,9 +146,9 @@ static struct copy_piece *piece_take(struct copy_reader *r)
 int copy_reader_next(struct copy_reader *r, const void **ret)
 {
     const uint64_t size = r->entry.identity.size;
-    for (; r->asked < r->taken + COPY_PIECES && r->asked * COPY_PIECE_BYTES < size; r->asked++) {
-        struct copy_piece *p = &r->pieces[r->asked % COPY_PIECES];
-        const uint64_t offset = r->asked * COPY_PIECE_BYTES, n = min(size - offset, (uint64_t)COPY_PIECE_BYTES);
+    for (; r->requested < r->taken + COPY_PIECES && r->requested * COPY_PIECE_BYTES < size; r->requested++) {
+        struct copy_piece *p = &r->pieces[r->requested % COPY_PIECES];
+        const uint64_t offset = r->requested * COPY_PIECE_BYTES, n = min(size - offset, (uint64_t)COPY_PIECE_BYTES);
         void *memory = p->read.p ? p->read.p : malloc(n); /* no later piece is larger */
         if (!memory)
             return -ENOMEM;
@@ -157,7 +157,7 @@ int copy_reader_next(struct copy_reader *r, const void **ret)
         sem_init(&p->ended, 0, 0);
         loop_post(r->end->loop, &p->job);
     }
-    if (r->taken == r->asked)
+    if (r->taken == r->requested)
         return 0;
     const struct copy_piece *p = piece_take(r);
     if (p->result < 0) {
@@ -197,9 +197,9 @@ int copy_file_close(const struct copy_task *task, struct curvine_file *file)
 
 void copy_reader_close(struct copy_reader *r)
 {
-    for (uint64_t i = r->taken; i < r->asked; i++)
+    for (uint64_t i = r->taken; i < r->requested; i++)
         loop_call(r->end->loop, piece_cancel, &r->pieces[i % COPY_PIECES]);
-    while (r->taken < r->asked)
+    while (r->taken < r->requested)
         piece_take(r);
     for (unsigned i = 0; i < COPY_PIECES; i++)
         free(r->pieces[i].read.p);

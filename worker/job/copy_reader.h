@@ -25,7 +25,7 @@ struct copy_reader {
         sem_t ended;
         int result;
     } pieces[COPY_PIECES];
-    uint64_t asked, taken; /* pieces */
+    uint64_t requested, taken; /* pieces */
 };
 
 /* All zero before. copy_reader_close() is due in every case. */

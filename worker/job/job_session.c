@@ -2,7 +2,7 @@
 #include "worker/job/job_session.h"
 
 #include "base/cleanup.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_key.h"
 #include "client/rpc/client_thread.h"
 #include "worker/core/worker_core.h"

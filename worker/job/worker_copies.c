@@ -54,8 +54,8 @@ struct slot {
     struct list link;
     struct thread_task run;
     struct copy_job *job;
-    struct copy_asker asker; /* answer NULL: nobody waits */
-    uint64_t asked_ms;
+    struct copy_requester requester; /* answer NULL: nobody waits */
+    uint64_t requested_ms;
     bool upload_told; /* a driver knows the upload, and will continue or abort it */
     bool abort, ended;
     int result;
@@ -81,7 +81,7 @@ static struct copy_use use_of_key(const struct copy_job *j)
 
 static void slot_free(struct slot *s)
 {
-    assert(s->ended && !s->asker.respond && s->job->all->slot_count);
+    assert(s->ended && !s->requester.respond && s->job->all->slot_count);
     s->job->all->slot_count--;
     s->job->use.slots--;
     s->job->used_ms = clock_ms();
@@ -104,10 +104,10 @@ static void slot_respond(struct slot *s)
         .wanted = t->wanted,
         .upload = text_of(t->upload),
     };
-    if (!s->asker.respond)
+    if (!s->requester.respond)
         return;
     s->upload_told |= a.upload.n && !t->cancelled;
-    take(s->asker.respond)(s->asker.arg, t->cancelled ? -CV_STOPPING : 0, &a);
+    take(s->requester.respond)(s->requester.arg, t->cancelled ? -CV_STOPPING : 0, &a);
     if (s->ended)
         slot_free(s);
 }
@@ -260,7 +260,7 @@ static void job_tick(struct copy_job *j)
 {
     list_for_each_safe (e, &j->slots) {
         struct slot *s = list_entry(e, struct slot, link);
-        const uint64_t ms = clock_ms() - s->asked_ms;
+        const uint64_t ms = clock_ms() - s->requested_ms;
         if (ms > ORPHAN_MS || j->all->stopping)
             slot_cancel(s, false);
         else if (ms > RESPONSE_MS || s->task.wanted > s->task.allowed || (s->task.upload[0] && !s->upload_told))
@@ -330,25 +330,25 @@ static struct copy_job *job_get(struct worker_copies *c, uint64_t id)
 
 /* ---- all of them -------------------------------------------------------------------------------------------------------------------------- */
 
-void worker_copies_ask(struct worker_copies *c, const struct msg_copy_task *m, struct copy_asker asker)
+void worker_copies_submit(struct worker_copies *c, const struct msg_copy_task *m, struct copy_requester requester)
 {
     struct slot *s = NULL;
     if (!m->name.n || m->name.n >= JOB_PATH_SIZE || m->action < JOB_ACTION_COPY || m->action > JOB_ACTION_DELETE)
-        return asker.respond(asker.arg, -EINVAL, NULL);
+        return requester.respond(requester.arg, -EINVAL, NULL);
     pthread_mutex_lock(&c->mutex);
     struct copy_job *j = c->stopping ? NULL : job_get(c, m->id);
     const int r = j ? slot_get(j, m, &s) : c->stopping ? -CV_STOPPING : -CV_BUSY;
     if (s) {
         if (!s->ended)
             slot_respond(s); /* an earlier driver */
-        assert(!s->asker.respond);
-        s->asker = asker;
-        s->asked_ms = clock_ms();
+        assert(!s->requester.respond);
+        s->requester = requester;
+        s->requested_ms = clock_ms();
         s->task.allowed = m->allowed;
         if (s->ended)
             slot_respond(s);
     } else {
-        asker.respond(asker.arg, r, NULL);
+        requester.respond(requester.arg, r, NULL);
     }
     pthread_mutex_unlock(&c->mutex);
 }

@@ -18,11 +18,11 @@ void worker_copies_stop(struct worker_copies *c);
 struct worker_copies *worker_copies_free(struct worker_copies *c);
 
 /* answer() runs once, on any thread, perhaps inside this call, and must not wait. Its errors: -CV_BUSY; -CV_STOPPING; -EINVAL. */
-struct copy_asker {
+struct copy_requester {
     void (*respond)(void *arg, int error, const struct msg_copy_task_response *a);
     void *arg;
 };
-void worker_copies_ask(struct worker_copies *c, const struct msg_copy_task *m, struct copy_asker asker);
+void worker_copies_submit(struct worker_copies *c, const struct msg_copy_task *m, struct copy_requester requester);
 
 /* Returns how many of the job's tasks still run. */
 uint32_t worker_copies_cancel(struct worker_copies *c, const struct msg_copy_stop *m);

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
@@ -32,7 +32,7 @@ struct space {
     struct victims victims;
     bool freed;                /* these victims have given room */
     uint64_t walk_ns, rest_ns; /* how long the walk for them took; no other begins before this time */
-    bool asked;                /* the next two are known */
+    bool requested;            /* the next two are known */
     uint64_t used, wanted;     /* of the last response */
     uint64_t owed;             /* bytes that writers still wait for */
     uint64_t oversized_ns;     /* when the files that are too large to stay will be deleted; 0: none is known */
@@ -117,12 +117,12 @@ static int make_room(struct worker_eviction *e, struct space *s)
     struct buf body cleanup(buf_fini) = {0};
     struct msg_quota_get_response a;
     const struct msg_quota_get q = {.head.flags = OP_IF_UNUSED, .inode = s->inode};
-    int r = client_ask(e->cv, MSG_quota_get, msg_quota_get_desc(), &q, CALL_MS, &body);
+    int r = client_query(e->cv, MSG_quota_get, msg_quota_get_desc(), &q, CALL_MS, &body);
     if (r < 0 || (r = msg_quota_get_response_decode(body.p, body.n, &a)) < 0)
         return r;
     const uint64_t used = a.quota.bytes_used, before = s->used;
-    s->owed = min(used, s->owed + (s->asked ? a.wanted - (a.wanted < s->wanted ? 0 : s->wanted) : 0));
-    s->asked = true;
+    s->owed = min(used, s->owed + (s->requested ? a.wanted - (a.wanted < s->wanted ? 0 : s->wanted) : 0));
+    s->requested = true;
     s->wanted = a.wanted;
     s->used = used;
     if ((r = delete_oversized(e, s, before)) != 0)
@@ -183,7 +183,7 @@ static int delete_damaged(struct worker_eviction *e, struct space *s)
     while (r == 0 && page.more) {
         const struct msg_record_list q = {.kind = RECORD_LOST, .after = {after, sizeof(after)}};
         body.n = 0;
-        r = client_ask(e->cv, MSG_record_list, msg_record_list_desc(), &q, CALL_MS, &body);
+        r = client_query(e->cv, MSG_record_list, msg_record_list_desc(), &q, CALL_MS, &body);
         if (r < 0 || (r = msg_record_list_response_decode(body.p, body.n, &page)) < 0)
             break;
         rec_for_each (record, one, &page.records) {

@@ -111,7 +111,7 @@ void worker_copy_task_begin(struct worker_request *q)
     int r = msg_copy_task_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r < 0)
         return worker_request_end(q, r, NULL, NULL);
-    worker_copies_ask(worker_jobs_copies(q->net->core->jobs), &m, (struct copy_asker){task_respond, q});
+    worker_copies_submit(worker_jobs_copies(q->net->core->jobs), &m, (struct copy_requester){task_respond, q});
 }
 
 void worker_copy_stop_begin(struct worker_request *q)

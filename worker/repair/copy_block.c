@@ -50,18 +50,18 @@ static int fail(struct copy *c, struct part *p, int error)
     return error;
 }
 
-static int ask(struct copy *c, struct part *p, uint16_t type, const void *message, const void *data, uint32_t n)
+static int call_peer(struct copy *c, struct part *p, uint16_t type, const void *message, const void *data, uint32_t n)
 {
     c->response.n = 0;
-    return c->peers->ask(c->peers->arg, p->worker, type, message, data, n, &c->response);
+    return c->peers->call(c->peers->arg, p->worker, type, message, data, n, &c->response);
 }
 
 /* ---- what each has ------------------------------------------------------------------------------------------------------ */
 
-static void ask_sums(struct copy *c, struct part *p)
+static void request_sums(struct copy *c, struct part *p)
 {
     struct msg_block_sums_response a = {0};
-    int r = ask(c, p, MSG_block_sums, &(struct msg_block_sums){p->block, p == c->target}, NULL, 0);
+    int r = call_peer(c, p, MSG_block_sums, &(struct msg_block_sums){p->block, p == c->target}, NULL, 0);
     p->blind = r == -CV_UNKNOWN_MESSAGE;
     if (r == 0)
         r = msg_block_sums_response_decode(c->response.p, c->response.n, &a);
@@ -94,7 +94,7 @@ static int tell_lineage(struct copy *c, struct part *p)
     if (c->lineage.since == (p->lineage.since ?: c->plan->block.version))
         return 0;
     p->lineage = c->lineage;
-    int r = ask(c, p, MSG_block_lineage, &(struct msg_block_lineage){p->block, c->lineage}, NULL, 0);
+    int r = call_peer(c, p, MSG_block_lineage, &(struct msg_block_lineage){p->block, c->lineage}, NULL, 0);
     return r < 0 && r != -CV_UNKNOWN_MESSAGE ? fail(c, p, r) : 0;
 }
 
@@ -125,7 +125,7 @@ static int read_piece(struct copy *c, uint32_t at, uint32_t n)
         return -CV_DATA_DAMAGED;
     const struct msg_block_read read = {.block = p->block, .offset = at, .length = n};
     c->data.n = 0;
-    int r = c->peers->ask(c->peers->arg, p->worker, MSG_block_read, &read, NULL, 0, &c->data);
+    int r = c->peers->call(c->peers->arg, p->worker, MSG_block_read, &read, NULL, 0, &c->data);
     return r < 0 || c->data.n != n ? fail(c, p, r < 0 ? r : -CV_DATA_DAMAGED) : 0;
 }
 
@@ -136,7 +136,7 @@ static int change(struct copy *c, struct part *p, uint16_t type, const void *mes
 {
     assert(p->ok && p->block.version == c->plan->block.version && end <= c->plan->block.valid_length);
     struct msg_block_write_response a;
-    int r = ask(c, p, type, message, data, n);
+    int r = call_peer(c, p, type, message, data, n);
     if (r == 0)
         r = msg_block_write_response_decode(c->response.p, c->response.n, &a);
     if (r < 0)
@@ -220,7 +220,7 @@ static int find_data(struct copy *c, struct part *source, uint32_t at, struct ms
 {
     const struct msg_block_holes m = {.block = source->block, .offset = at};
     bool dense = m.block.base_length || (!c->plan->holes && m.block.valid_length <= CHUNK_BYTES);
-    int r = dense ? -EOPNOTSUPP : ask(c, source, MSG_block_holes, &m, NULL, 0);
+    int r = dense ? -EOPNOTSUPP : call_peer(c, source, MSG_block_holes, &m, NULL, 0);
     if (r == -EOPNOTSUPP) {
         *ret = (struct msg_block_holes_response){.data = at, .hole = m.block.valid_length};
         return 0;
@@ -266,7 +266,7 @@ static bool all_have_responded(const struct copy *c)
 static void make_equal(struct copy *c)
 {
     for (struct part *p = c->parts; p < c->parts + c->count; p++)
-        ask_sums(c, p);
+        request_sums(c, p);
     share_lineage(c);
     for (uint32_t k = 0; k < c->chunks && !c->broken; k++) {
         int r = mend_chunk(c, k);
@@ -311,7 +311,7 @@ static void sync_parts(struct copy *c)
 {
     for (struct part *p = c->parts; p < c->parts + c->count; p++) {
         const struct msg_block_sync sync = {.inode = p->block.inode, .boot = p->boot};
-        int r = p->ok && p->written ? ask(c, p, MSG_block_sync, &sync, NULL, 0) : 0;
+        int r = p->ok && p->written ? call_peer(c, p, MSG_block_sync, &sync, NULL, 0) : 0;
         if (r < 0)
             fail(c, p, r);
     }

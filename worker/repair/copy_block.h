@@ -17,9 +17,9 @@
 #define COPY_WORKERS_MAX 9 /* the replicas of a row, and a target */
 
 struct copy_peers {
-    /* As client_ask_worker(). */
-    int (*ask)(void *arg, uint64_t worker, uint16_t type, const void *message, const void *data, uint32_t n,
-               struct buf *response);
+    /* As client_query_worker(). */
+    int (*call)(void *arg, uint64_t worker, uint16_t type, const void *message, const void *data, uint32_t n,
+                struct buf *response);
     void *arg;
 };
 

@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "base/rate.h"
 
-#define ASK_NS (10 * NS_PER_S)
+#define REQUEST_NS (10 * NS_PER_S)
 
 void copy_thread_pace(struct copy_thread *t, uint64_t began_ns, uint64_t bytes, uint64_t (*rate)(void *arg), void *arg)
 {
@@ -41,10 +41,11 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
 static void on_question(struct loop_job *job)
 {
     struct question *q = container_of(job, struct question, job);
-    worker_master_call(q->thread->master, &q->call, q->type, message_desc(q->type), q->message, clock_ns() + ASK_NS);
+    worker_master_call(q->thread->master, &q->call, q->type, message_desc(q->type), q->message,
+                       clock_ns() + REQUEST_NS);
 }
 
-int copy_thread_ask(struct copy_thread *t, uint16_t type, const void *message, struct buf *response)
+int copy_thread_call(struct copy_thread *t, uint16_t type, const void *message, struct buf *response)
 {
     struct question q = {.thread = t,
                          .job.run = on_question,

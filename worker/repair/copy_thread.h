@@ -14,4 +14,4 @@ struct copy_thread {
 /* So many bytes were moved since began_ns. Rest until that is no more than *rate a second, which may change meanwhile; 0: no limit. */
 void copy_thread_pace(struct copy_thread *t, uint64_t began_ns, uint64_t bytes, uint64_t (*rate)(void *arg), void *arg);
 /* The response's body replaces *answer, which may be NULL. Errors: the message's; -CV_DEADLINE; -CV_STOPPING. */
-int copy_thread_ask(struct copy_thread *t, uint16_t type, const void *message, struct buf *response);
+int copy_thread_call(struct copy_thread *t, uint16_t type, const void *message, struct buf *response);

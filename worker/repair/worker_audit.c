@@ -10,7 +10,7 @@
 struct worker_audit {
     struct copy_thread thread;
     struct worker_core *core;
-    _Atomic bool asked;
+    _Atomic bool requested;
     bool running;
     struct rec_block_id at;
     uint64_t losses, missing; /* of the volumes, when the audit began; blocks that it has found */
@@ -25,7 +25,7 @@ static int report(struct worker_audit *a, enum replica_cause cause, const struct
         r = rec_lost_block_append(&list, &blocks[i]);
     const struct msg_replica_report m = {a->core->worker, cause, wire_list_of(&list, count)};
     if (r == 0 && count)
-        r = copy_thread_ask(&a->thread, MSG_replica_report, &m, NULL);
+        r = copy_thread_call(&a->thread, MSG_replica_report, &m, NULL);
     return r == -CV_LEVEL_TOO_LOW || r == -CV_UNKNOWN_MESSAGE ? 0 : r;
 }
 
@@ -97,8 +97,8 @@ static int audit_page(struct worker_audit *a)
     struct rec_lost_block missing[REPLICA_BATCH_MAX];
     struct msg_replica_list_response page;
     uint32_t n = 0;
-    int r = copy_thread_ask(&a->thread, MSG_replica_list,
-                            &(struct msg_replica_list){a->core->worker, a->at.inode, a->at.index}, &response);
+    int r = copy_thread_call(&a->thread, MSG_replica_list,
+                             &(struct msg_replica_list){a->core->worker, a->at.inode, a->at.index}, &response);
     a->running = r != -CV_LEVEL_TOO_LOW && r != -CV_UNKNOWN_MESSAGE;
     if (r < 0 || (r = msg_replica_list_response_decode(response.p, response.n, &page)) < 0)
         return a->running ? r : 0;
@@ -137,7 +137,7 @@ static void *run(void *arg)
     struct worker_audit *a = arg;
     for (uint64_t until_ns = UINT64_MAX; thread_rest(&a->thread.base, until_ns);) {
         uint64_t began_ns = clock_ns(), losses = losses_of(a);
-        if (atomic_exchange(&a->asked, false) || losses != a->losses) {
+        if (atomic_exchange(&a->requested, false) || losses != a->losses) {
             a->running = true;
             a->at = (struct rec_block_id){0};
             a->losses = losses;
@@ -162,7 +162,7 @@ int worker_audit_new(struct loop *back, struct worker_master *master, struct wor
         return -ENOMEM;
     a->thread = (struct copy_thread){.loop = back, .master = master};
     a->core = core;
-    a->asked = true;
+    a->requested = true;
     *ret = a;
     return 0;
 }
@@ -177,9 +177,9 @@ struct copy_thread *worker_audit_thread(struct worker_audit *a)
     return &a->thread;
 }
 
-void worker_audit_ask(struct worker_audit *a)
+void worker_audit_request(struct worker_audit *a)
 {
-    a->asked = true;
+    a->requested = true;
     thread_wake(&a->thread.base);
 }
 

@@ -22,4 +22,4 @@ struct copy_thread *worker_audit_thread(struct worker_audit *a);
 struct worker_audit *worker_audit_free(struct worker_audit *a);
 
 /* Any thread. */
-void worker_audit_ask(struct worker_audit *a);
+void worker_audit_request(struct worker_audit *a);

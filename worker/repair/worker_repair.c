@@ -10,7 +10,7 @@
 #include "base/error_text.h"
 #include "base/log.h"
 #include "base/thread_pool.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 #include "wire/replica.h"
 #include "worker/job/job_session.h"
@@ -47,15 +47,15 @@ struct batch {
 
 /* ---- copying ------------------------------------------------------------------------------------------------------------ */
 
-static int ask_peer(void *arg, uint64_t worker, uint16_t type, const void *message, const void *data, uint32_t n,
-                    struct buf *response)
+static int call_worker(void *arg, uint64_t worker, uint16_t type, const void *message, const void *data, uint32_t n,
+                       struct buf *response)
 {
     struct batch *b = arg;
     if (b->repair->thread.base.stopping || worker == b->gone)
         return worker == b->gone ? -CV_UNREACHABLE : -CV_STOPPING;
     if (worker == b->repair->core->worker && copy_here(b->repair->core, type, message, data, n, response))
         return 0;
-    int r = client_ask_worker(b->repair->cv, worker, type, message_desc(type), message, data, n, 0, response);
+    int r = client_query_worker(b->repair->cv, worker, type, message_desc(type), message, data, n, 0, response);
     if (r == -CV_UNREACHABLE || r == -CV_CLOSED)
         b->gone = worker;
     return r;
@@ -89,7 +89,7 @@ static void run_threads(struct batch *b, void *(*run)(void *), uint32_t threads)
 /* Small files share a bundle, so the first sync serves them all. */
 static void copy_all(struct batch *b)
 {
-    b->peers = (struct copy_peers){ask_peer, b};
+    b->peers = (struct copy_peers){call_worker, b};
     run_threads(b, write_some, THREADS);
     run_threads(b, sync_some, SYNC_THREADS);
 }
@@ -114,7 +114,7 @@ static int begin(struct batch *b, const struct wire_list *blocks, struct buf *re
     struct msg_copy_begin_response a;
     uint64_t until_ns = clock_ns() + TURN_NS;
     do {
-        int r = copy_thread_ask(t, MSG_copy_begin, &(struct msg_copy_begin){*blocks}, response);
+        int r = copy_thread_call(t, MSG_copy_begin, &(struct msg_copy_begin){*blocks}, response);
         if (r < 0 || (r = msg_copy_begin_response_decode(response->p, response->n, &a)) < 0)
             return r;
     } while (!a.plans.count && a.waiting && clock_ns() < until_ns &&
@@ -131,7 +131,7 @@ static int is_current(struct worker_repair *r, const struct rec_block *block)
     struct buf response cleanup(buf_fini) = {0};
     struct msg_layout_response a;
     const struct msg_layout m = {.inode = block->inode, .first_block = block->index, .count = 1};
-    int e = copy_thread_ask(&r->thread, MSG_layout, &m, &response);
+    int e = copy_thread_call(&r->thread, MSG_layout, &m, &response);
     if (e < 0 || (e = msg_layout_response_decode(response.p, response.n, &a)) < 0)
         return e == -ESTALE ? 0 : e;
     rec_for_each (extent, row, &a.layout.extents)
@@ -176,7 +176,8 @@ static int end(struct batch *b)
         if (o->error)
             note_failure(r, block, o);
     }
-    int e = copy_thread_ask(&r->thread, MSG_copy_end, &(struct msg_copy_end){wire_list_of(&results, count)}, &response);
+    int e =
+        copy_thread_call(&r->thread, MSG_copy_end, &(struct msg_copy_end){wire_list_of(&results, count)}, &response);
     if (e == 0 && (e = msg_copy_end_response_decode(response.p, response.n, &a)) == 0)
         r->core->repaired_blocks += a.done;
     return e;
@@ -217,7 +218,7 @@ static int take_and_run(struct worker_repair *r)
     struct buf response cleanup(buf_fini) = {0};
     struct msg_repair_take_response a;
     const struct msg_repair_take m = {r->core->worker, wire_list_of(&r->failures, r->failure_count)};
-    int e = copy_thread_ask(&r->thread, MSG_repair_take, &m, &response);
+    int e = copy_thread_call(&r->thread, MSG_repair_take, &m, &response);
     r->failures.n = r->failure_count = 0;
     if (e == 0)
         e = msg_repair_take_response_decode(response.p, response.n, &a);

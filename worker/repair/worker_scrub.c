@@ -69,9 +69,9 @@ static void save(struct worker_scrub *s)
 {
     char line[256];
     const struct rec_scrub_state *t = &s->state;
-    int n = snprintf(line, sizeof(line),
-                     "%d %u %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu32 "\n", FORMAT,
-                     t->running, t->asked_ns, t->checked, t->damaged, t->finished_ns, s->cursor.inode, s->cursor.index);
+    int n = snprintf(
+        line, sizeof(line), "%d %u %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu32 "\n", FORMAT,
+        t->running, t->requested_ns, t->checked, t->damaged, t->finished_ns, s->cursor.inode, s->cursor.index);
     s->saved_ns = clock_ns();
     (void)worker_volumes_write_home(s->core->volumes, "scrub", line, (size_t)n);
 }
@@ -133,17 +133,18 @@ static bool follow_order(struct worker_scrub *s)
     uint64_t interval_ns = s->core->options->scrub_interval_ms * NS_PER_MS;
     pthread_mutex_lock(&s->lock);
     bool stoppable = worker_volumes_all_allowed(s->core->volumes); /* below that feature level no pause can be stored */
-    bool may = stoppable && s->ordered && !s->order.paused, asked = s->order.asked_ns > s->state.asked_ns;
-    bool begins = may && (asked || (!s->state.running && interval_ns && clock_wall_ns() > s->since_ns + interval_ns));
+    bool may = stoppable && s->ordered && !s->order.paused, requested = s->order.requested_ns > s->state.requested_ns;
+    bool begins =
+        may && (requested || (!s->state.running && interval_ns && clock_wall_ns() > s->since_ns + interval_ns));
     if (begins) {
         s->state = (struct rec_scrub_state){.running = true,
-                                            .asked_ns = max(s->order.asked_ns, s->state.asked_ns),
+                                            .requested_ns = max(s->order.requested_ns, s->state.requested_ns),
                                             .finished_ns = s->state.finished_ns};
         s->cursor = (struct block_cursor){0};
     }
     pthread_mutex_unlock(&s->lock);
     if (begins)
-        worker_audit_ask(s->audit);
+        worker_audit_request(s->audit);
     return may && s->state.running;
 }
 

@@ -26,7 +26,7 @@ int worker_block_check(struct worker_request *q)
               (b->block_bytes & (b->block_bytes - 1)) == 0 && b->base_length <= b->block_bytes &&
               b->valid_length <= b->block_bytes && (b->base_length == 0 || b->base_version) &&
               (b->epoch == 0 || b->version > b->base_version) && (b->epoch || b->version == b->base_version);
-    q->asked = *b;
+    q->requested = *b;
     q->content = b->epoch ? b->valid_length : b->base_length;
     if (ok && (q->op == WORKER_OP_block_read || q->op == WORKER_OP_block_open || q->op == WORKER_OP_block_open_whole))
         fill_prefetch_used(worker_fill_prefetch(q->net->core->fill), b);
@@ -76,7 +76,7 @@ int worker_block_resolve(struct worker_request *q, uint32_t needed)
 {
     struct rec_block *b = &q->block;
     struct worker_held held = {0};
-    *b = q->asked;
+    *b = q->requested;
     int r = note_upload(q->store, b);
     if (r < 0 || !b->epoch)
         return r;

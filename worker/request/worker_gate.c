@@ -14,7 +14,7 @@
 #include "base/log.h"
 #include "worker/core/worker_master.h"
 
-#define ASK_MS       1000
+#define REQUEST_MS   1000
 #define GRACE_MS     10000 /* after a question that no leader answered */
 #define GROUPS_MAX   1024
 #define MESSAGE_MAX  512 /* bytes of a decoded message */
@@ -241,11 +241,11 @@ static void send_question(struct loop_job *job)
                                      .inodes = {q->inodes, q->bytes},
                                      .job = q->job};
     worker_master_call(g->o.master, &q->call, MSG_capability, msg_capability_desc(), &m,
-                       clock_ns() + ASK_MS * NS_PER_MS);
+                       clock_ns() + REQUEST_MS * NS_PER_MS);
 }
 
 /* The request waits for the response. Those that have the same question share it, and keep their order. */
-static void ask(struct worker_gate *g, struct rpc_request *rpc, struct text inodes, uint64_t job)
+static void request_capability(struct worker_gate *g, struct rpc_request *rpc, struct text inodes, uint64_t job)
 {
     inodes.n = min(inodes.n, CAPABILITY_INODES_MAX * ID_BYTES);
     list_for_each (e, &g->questions) {
@@ -324,18 +324,18 @@ static int may_use(const struct worker_gate *g, uint64_t inode, enum auth_need n
 }
 
 /* Reads of a data set miss together. Each first waits for a response that is on its way, and will likely cover it. */
-static void ask_or_join(struct worker_gate *g, struct rpc_request *rpc, struct text inodes, uint64_t job,
-                        const struct question *fresh)
+static void request_or_join(struct worker_gate *g, struct rpc_request *rpc, struct text inodes, uint64_t job,
+                            const struct question *fresh)
 {
     const bool reads_one = inodes.n == ID_BYTES && auth_need_of(rpc->header.type) == NEED_READ;
     const struct span *s = reads_one && !fresh ? span_of(g, get_le64(inodes.p)) : NULL;
-    if (s && loop_now(g->o.loop) < s->until_ns + ASK_MS * NS_PER_MS)
+    if (s && loop_now(g->o.loop) < s->until_ns + REQUEST_MS * NS_PER_MS)
         list_for_each (e, &g->questions) {
             struct question *q = list_entry(e, struct question, link);
             if (q->bytes == ID_BYTES && get_le64(q->inodes) / CAPABILITY_SPAN == s->number)
                 return list_push_back(&q->waiters, &rpc->link);
         }
-    ask(g, rpc, inodes, job);
+    request_capability(g, rpc, inodes, job);
 }
 
 static void serve(const struct worker_gate *g, struct rpc_request *rpc)
@@ -351,7 +351,7 @@ static void judge_job(struct worker_gate *g, struct rpc_request *rpc, uint64_t j
     else if (fresh && fresh->job == job)
         refuse(g, rpc, -EPERM, 0);
     else
-        ask(g, rpc, TEXT(""), job);
+        request_capability(g, rpc, TEXT(""), job);
 }
 
 static void judge_files(struct worker_gate *g, struct rpc_request *rpc, struct text inodes, enum auth_need need,
@@ -362,7 +362,7 @@ static void judge_files(struct worker_gate *g, struct rpc_request *rpc, struct t
         int r = may_use(g, inode, need, fresh);
         rpc->user = (void *)(uintptr_t)at; /* NOLINT(performance-no-int-to-ptr) */
         if (r == -EAGAIN)
-            return ask_or_join(g, rpc, (struct text){inodes.p + at, inodes.n - at}, 0, fresh);
+            return request_or_join(g, rpc, (struct text){inodes.p + at, inodes.n - at}, 0, fresh);
         if (r == 0)
             return refuse(g, rpc,
                           g->who.subtree && may_use(g, inode, NEED_LOOK, fresh) < 1 ? -CV_OUTSIDE_SUBTREE : -EACCES,
@@ -383,7 +383,7 @@ static void judge(struct worker_gate *g, struct rpc_request *rpc, const struct q
     if (r < 0)
         refuse(g, rpc, r, 0);
     else if (!valid)
-        ask_or_join(g, rpc, s.inodes, s.job, NULL);
+        request_or_join(g, rpc, s.inodes, s.job, NULL);
     else if (by_role)
         serve(g, rpc);
     else if (need == NEED_JOB)

@@ -126,7 +126,7 @@ static int open_work(struct worker_request *q)
 {
     q->export.fd = close_fd(q->export.fd);
     int r = may_give(q) ? worker_block_resolve(q, 0) : -EOPNOTSUPP;
-    if (r == 0 && q->asked.epoch && !q->block.epoch) /* the first write may put the block into another file */
+    if (r == 0 && q->requested.epoch && !q->block.epoch) /* the first write may put the block into another file */
         r = -EOPNOTSUPP;
     if (r == 0)
         r = hold_verified_file(q);

@@ -468,7 +468,7 @@ static void read_on(struct worker_request *q)
     if (r == -CV_NOT_PREPARED && worker_request_misses(q))
         return go_on(q, 0);
     q->counted |= r == 0;
-    if (r == -ENODATA && q->asked.epoch == 0) { /* the common miss */
+    if (r == -ENODATA && q->requested.epoch == 0) { /* the common miss */
         r = worker_block_missing(q->store, &q->block, worker_chunks(q->offset, q->length), &q->missing);
         if (r == 0 && q->missing)
             return go_on(q, 0);

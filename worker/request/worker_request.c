@@ -61,7 +61,7 @@ void worker_request_release_route(struct worker_request *q)
 
 bool worker_request_misses(struct worker_request *q)
 {
-    if (q->asked.epoch || !q->content || max(q->block.file_bytes, (uint64_t)q->content) > BLOCK_PACKED_MAX ||
+    if (q->requested.epoch || !q->content || max(q->block.file_bytes, (uint64_t)q->content) > BLOCK_PACKED_MAX ||
         q->flags & BLOCK_NO_FILL || worker_request_route(q, false) < 0 ||
         !block_prepare_absent(q->store, q->block.inode, q->block.index))
         return false;
@@ -88,7 +88,7 @@ static void request_drop(struct worker_request *q)
 static void log_slow(const struct worker_request *q, int error, uint64_t took_ns)
 {
     struct slow_subject s = {
-        .inode = q->block.inode, .worker = q->net->core->worker, .asked_store = q->hops.ns[HOP_bucket] > took_ns / 4};
+        .inode = q->block.inode, .worker = q->net->core->worker, .queried_store = q->hops.ns[HOP_bucket] > took_ns / 4};
     memcpy(s.program, q->program, sizeof(s.program));
     slow_log(worker_op_names[q->op], error, &q->hops, &s, "inode=%llu block=%u session=%llx",
              (unsigned long long)q->block.inode, q->block.index, (unsigned long long)q->session);
@@ -100,8 +100,8 @@ void worker_request_done(struct worker_request *q, int error)
     uint64_t took_ns = clock_ns() - q->started_ns;
     if (slow_is(took_ns))
         log_slow(q, error, took_ns);
-    if (error == -CV_DATA_DAMAGED && q->asked.epoch) {
-        const struct rec_lost_block block = {q->asked.inode, q->asked.index, q->asked.version};
+    if (error == -CV_DATA_DAMAGED && q->requested.epoch) {
+        const struct rec_lost_block block = {q->requested.inode, q->requested.index, q->requested.version};
         worker_lost_suspect(&n->core->lost, block);
         if (!q->lacked_disk && !worker_volumes_await_disk(n->core->volumes))
             worker_lost_tell(&n->core->lost, block);
@@ -287,7 +287,7 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
             q->op == WORKER_OP_block_read && !(q->flags & BLOCK_HOST_COPY) && rpc_peer_role(q->rpc->peer) == RPC_WORKER,
         .check_only = q->flags & BLOCK_CHECK_ONLY && q->op == WORKER_OP_block_fill,
         .patient = is_patient(q),
-        .takes_copy = q->op == WORKER_OP_block_read && !q->asked.epoch && q->length == q->content &&
+        .takes_copy = q->op == WORKER_OP_block_read && !q->requested.epoch && q->length == q->content &&
                       !(q->flags & BLOCK_HOST_COPY),
         .purpose = purpose_of(q),
         .tiers = (uint8_t)worker_request_tiers(q),

@@ -92,7 +92,7 @@ struct worker_request {
     uint32_t tries, pauses;
 
     /* From the message. */
-    struct rec_block asked;
+    struct rec_block requested;
     struct rec_block block; /* the same, or after worker_block_resolve() the version that is read for it */
     uint32_t content;       /* bytes of the block that are content */
     uint32_t offset, length, flags;

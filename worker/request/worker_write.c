@@ -68,7 +68,7 @@ static bool is_fenced(const struct worker_request *q)
 /* A volume has failed since the write set out. Only the writer knows whether the gap before it is a hole. */
 static bool may_hide_loss(const struct worker_request *q)
 {
-    return q->boot && q->offset > q->asked.valid_length &&
+    return q->boot && q->offset > q->requested.valid_length &&
            q->boot != worker_volumes_boot(q->net->core->volumes, q->block.inode);
 }
 
@@ -394,7 +394,7 @@ static void respond_with_progress(struct worker_request *q, int r)
 static bool is_filled(struct worker_request *q)
 {
     struct block_presence p;
-    return !q->asked.epoch && !(q->flags & BLOCK_PIN) && !worker_request_tiers(q) &&
+    return !q->requested.epoch && !(q->flags & BLOCK_PIN) && !worker_request_tiers(q) &&
            worker_request_route(q, false) == 0 && !worker_route_failed(q->route) &&
            block_presence(q->store, q->block.inode, q->block.index, &p) == 0 && p.version == q->block.version &&
            p.length >= q->content && !(fill_chunks(q) & ~(p.readable & p.checked));

@@ -174,8 +174,8 @@ struct worker_volumes {
     uint32_t lost_all;   /* the last failure whose losses are not all in that list: it counts for every inode */
     struct buf policies; /* struct volume_policy, by attachment */
     double fraction;     /* worker_volumes_set_fraction(); 0: not known */
-    uint32_t asked_attachment;
-    uint64_t asked_ns;
+    uint32_t requested_attachment;
+    uint64_t requested_ns;
     struct buf next_dirs;             /* struct worker_dir: what worker_volumes_set_dirs() has left for the thread */
     struct block_store_status closed; /* counters of stores that were closed */
     struct buf gathers;               /* struct rec_block: the next block of each file to be gathered */

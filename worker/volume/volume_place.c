@@ -224,7 +224,7 @@ static int settle(const struct copy *copies, unsigned count, const struct copy *
     return 0;
 }
 
-static int ask(struct copy *c, uint64_t inode, uint32_t index)
+static int find_copy(struct copy *c, uint64_t inode, uint32_t index)
 {
     int r = block_move_find(c->volume->store, inode, index, &c->found);
     if (block_io_lost(r))
@@ -248,7 +248,7 @@ int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool t
             continue;
         struct copy *c = &copies[count++];
         *c = (struct copy){.volume = vol};
-        r = ask(c, inode, index);
+        r = find_copy(c, inode, index);
         if (r == 0 && counts(c) && (!best || is_better(c, best)))
             best = c;
     }

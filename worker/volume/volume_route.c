@@ -19,7 +19,7 @@
 #define IDLE_MIN     65536u
 
 /* One call of worker_route_take_in(). */
-struct asker {
+struct requester {
     struct worker_volumes *v;
     const struct rec_block *block;
     enum route_use use;
@@ -62,7 +62,7 @@ static void unlist(struct route_shard *s, struct route *r)
         free(r);
 }
 
-static struct route *route_new(struct route_shard *s, const struct asker *a)
+static struct route *route_new(struct route_shard *s, const struct requester *a)
 {
     struct route *r = malloc(sizeof(*r));
     if (!r)
@@ -78,7 +78,7 @@ static struct route *route_new(struct route_shard *s, const struct asker *a)
 }
 
 /* The first user brings a hold of the volume. */
-static struct worker_route *join(struct route_shard *s, struct route *r, const struct asker *a)
+static struct worker_route *join(struct route_shard *s, struct route *r, const struct requester *a)
 {
     bool writes = a->use == ROUTE_WRITE || a->use == ROUTE_COPY;
     s->idle_count -= !list_empty(&r->idle);
@@ -120,7 +120,7 @@ static uint64_t in_ms(uint32_t ms)
 
 /* ---- taking a route ---- */
 
-static const struct volume_wish *wish_of(struct asker *a)
+static const struct volume_wish *wish_of(struct requester *a)
 {
     if (!a->has_policy)
         a->known = volume_policy_of(a->v, a->block->attachment, &a->wish.policy);
@@ -129,7 +129,7 @@ static const struct volume_wish *wish_of(struct asker *a)
 }
 
 /* Written data stays where it is; clean data may lie where nothing is to be written. */
-static bool suits(struct asker *a, struct route *r)
+static bool suits(struct requester *a, struct route *r)
 {
     struct block_presence p;
     if (!a->wish.written || r->written || a->v->plain)
@@ -139,7 +139,7 @@ static bool suits(struct asker *a, struct route *r)
 }
 
 /* Does an idle route still lead to the block? Then its volume is held. */
-static bool revive(const struct asker *a, struct route *r)
+static bool revive(const struct requester *a, struct route *r)
 {
     struct block_presence p;
     if (r->generation != a->v->generation || !volume_hold(r->volume))
@@ -154,7 +154,7 @@ static bool revive(const struct asker *a, struct route *r)
 }
 
 /* A copy that has moved away from the volume must not come to life again. */
-static int clear_leftover(struct volume *vol, const struct asker *a)
+static int clear_leftover(struct volume *vol, const struct requester *a)
 {
     struct block_found found;
     int r = block_move_find(vol->store, a->block->inode, a->block->index, &found);
@@ -164,7 +164,7 @@ static int clear_leftover(struct volume *vol, const struct asker *a)
 }
 
 /* The volume that has the block, if it will do, or else a new one; held. BLOCKING. */
-static int find_or_place(struct asker *a, struct volume **ret, bool *ret_written)
+static int find_or_place(struct requester *a, struct volume **ret, bool *ret_written)
 {
     struct volume *has cleanup(volume_unholdp) = NULL;
     struct block_found found;
@@ -191,7 +191,7 @@ static int find_or_place(struct asker *a, struct volume **ret, bool *ret_written
 }
 
 /* Make the route of a block that has none. The lock is released meanwhile. */
-static int find_route(struct route_shard *s, struct asker *a, struct worker_route **ret)
+static int find_route(struct route_shard *s, struct requester *a, struct worker_route **ret)
 {
     struct route *r = route_new(s, a);
     if (!r)
@@ -216,7 +216,7 @@ static int find_route(struct route_shard *s, struct asker *a, struct worker_rout
 }
 
 /* The set of volumes has changed since the users of r came: a volume that returned may have a better copy. The lock is released meanwhile. */
-static int review(struct route_shard *s, struct route *r, const struct asker *a)
+static int review(struct route_shard *s, struct route *r, const struct requester *a)
 {
     struct volume *has cleanup(volume_unholdp) = NULL;
     struct block_found found;
@@ -237,7 +237,7 @@ static int review(struct route_shard *s, struct route *r, const struct asker *a)
 }
 
 /* With one volume and no unfinished move there is nothing to look for. */
-static bool take_lone(struct route_shard *s, const struct asker *a, struct worker_route **ret)
+static bool take_lone(struct route_shard *s, const struct requester *a, struct worker_route **ret)
 {
     uint32_t generation = a->v->generation; /* first: a route to the lone volume is reviewed when another has joined */
     struct volume *vol = a->v->lone;
@@ -255,7 +255,7 @@ static bool take_lone(struct route_shard *s, const struct asker *a, struct worke
 }
 
 /* Returns 0; -EAGAIN look again; -EINPROGRESS wait for a change; or an error. */
-static int try_take(struct route_shard *s, struct asker *a, bool may_block, struct worker_route **ret)
+static int try_take(struct route_shard *s, struct requester *a, bool may_block, struct worker_route **ret)
 {
     struct route *r = route_find(s, a->block->inode, a->block->index);
     if (!r)
@@ -284,7 +284,7 @@ static int try_take(struct route_shard *s, struct asker *a, bool may_block, stru
 }
 
 /* Rather an error than the bucket's older bytes, or zeros. */
-static int check_not_lost(const struct asker *a, const struct worker_route *route, bool may_block)
+static int check_not_lost(const struct requester *a, const struct worker_route *route, bool may_block)
 {
     const struct rec_block *b = a->block;
     struct block_store *store = route->route->volume->store;
@@ -301,13 +301,13 @@ static int check_not_lost(const struct asker *a, const struct worker_route *rout
 int worker_route_take_in(struct worker_volumes *v, const struct rec_block *b, enum route_use use, unsigned tiers,
                          bool may_block, struct worker_route **ret)
 {
-    struct asker a = {v,
-                      b,
-                      use,
-                      {.inode = b->inode,
-                       .index = b->index,
-                       .tiers = (uint8_t)tiers,
-                       .written = use == ROUTE_READ ? b->epoch != 0 : use != ROUTE_LOOK}};
+    struct requester a = {v,
+                          b,
+                          use,
+                          {.inode = b->inode,
+                           .index = b->index,
+                           .tiers = (uint8_t)tiers,
+                           .written = use == ROUTE_READ ? b->epoch != 0 : use != ROUTE_LOOK}};
     struct route_shard *s = shard_of(v, b->inode, b->index);
     struct worker_route *route = NULL;
     const uint32_t generation = v->generation;

@@ -294,14 +294,14 @@ bool volume_policy_awaited(struct worker_volumes *v, uint32_t attachment)
     if (!v->running || !v->o.unknown)
         return false;
     pthread_mutex_lock(&v->lock);
-    bool asks = attachment > v->asked_attachment;
-    if (asks) {
-        v->asked_attachment = attachment;
-        v->asked_ns = clock_ns();
+    bool is_new = attachment > v->requested_attachment;
+    if (is_new) {
+        v->requested_attachment = attachment;
+        v->requested_ns = clock_ns();
     }
-    bool awaited = attachment && v->asked_ns && clock_ns() < v->asked_ns + POLICY_WAIT_NS;
+    bool awaited = attachment && v->requested_ns && clock_ns() < v->requested_ns + POLICY_WAIT_NS;
     pthread_mutex_unlock(&v->lock);
-    if (asks)
+    if (is_new)
         v->o.unknown(v->o.arg);
     return awaited;
 }

@@ -12,11 +12,11 @@
 #include "worker/fill/saved_blocks.h"
 #include "worker/writeback/writeback_task.h"
 
-#define ASK_NS    (20 * NS_PER_S) /* the leader may have to list a directory first */
-#define PAUSE_NS  (500 * NS_PER_MS)
-#define GATHER_NS (100 * NS_PER_MS)
-#define HEAVY_MAX 32u
-#define STOP_NS   (1500 * NS_PER_MS)
+#define REQUEST_NS (20 * NS_PER_S) /* the leader may have to list a directory first */
+#define PAUSE_NS   (500 * NS_PER_MS)
+#define GATHER_NS  (100 * NS_PER_MS)
+#define HEAVY_MAX  32u
+#define STOP_NS    (1500 * NS_PER_MS)
 
 struct worker_writeback {
     struct worker_writeback_options o;
@@ -33,11 +33,11 @@ struct taker {
     struct writeback_tasks tasks;
     struct worker_call call;
     struct loop_timer pause;
-    uint64_t asked_ns, retry_ns;
+    uint64_t requested_ns, retry_ns;
     uint64_t responded_ns; /* by the leader's clock */
     struct io_op clean_op;
     struct buf saved, cleaning; /* struct rec_saved_block: waiting, and with a file thread */
-    bool asking, detached;
+    bool requesting, detached;
 };
 
 static void go_on(struct taker *k);
@@ -113,9 +113,9 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
         k->retry_ns = clock_ns() + PAUSE_NS;
     take_saved(k, &a.saved);
     rec_for_each (writeback_task, task, &a.tasks)
-        if (writeback_task_start(&k->tasks, &task, k->writeback->stopping ? 0 : k->asked_ns) < 0)
+        if (writeback_task_start(&k->tasks, &task, k->writeback->stopping ? 0 : k->requested_ns) < 0)
             log_warn(-ENOMEM, "begin to save inode %llu, retrying later", (unsigned long long)task.inode);
-    k->asking = false;
+    k->requesting = false;
     go_on(k);
 }
 
@@ -125,9 +125,9 @@ static uint32_t free_slots(const struct taker *k)
     return min((uint32_t)bound(worker_sync_tasks) - k->tasks.count, HEAVY_MAX - k->tasks.heavy);
 }
 
-static void ask(struct taker *k)
+static void request_tasks(struct taker *k)
 {
-    assert(!k->asking && !k->detached);
+    assert(!k->requesting && !k->detached);
     const struct worker_writeback_options *o = &k->writeback->o;
     const struct msg_writeback_take m = {
         .worker = o->core->worker,
@@ -137,21 +137,22 @@ static void ask(struct taker *k)
         .responded_ns = k->responded_ns,
         .early = true,
     };
-    k->asking = true;
-    k->asked_ns = clock_ns();
+    k->requesting = true;
+    k->requested_ns = clock_ns();
     k->call = (struct worker_call){.done = on_response};
-    worker_master_call(o->master, &k->call, MSG_writeback_take, msg_writeback_take_desc(), &m, k->asked_ns + ASK_NS);
+    worker_master_call(o->master, &k->call, MSG_writeback_take, msg_writeback_take_desc(), &m,
+                       k->requested_ns + REQUEST_NS);
 }
 
 /* Each question costs the leader a scan of the queue and a log entry. So a busy worker waits until it has several free slots. */
-static void ask_when_due(struct taker *k)
+static void request_when_due(struct taker *k)
 {
     const uint64_t most = min(bound(worker_sync_tasks), (uint64_t)HEAVY_MAX);
-    const uint64_t due_ns = max(k->retry_ns, free_slots(k) < most / 4 ? k->asked_ns + GATHER_NS : 0);
+    const uint64_t due_ns = max(k->retry_ns, free_slots(k) < most / 4 ? k->requested_ns + GATHER_NS : 0);
     if (clock_ns() < due_ns)
         return loop_timer_start(k->writeback->o.loop, &k->pause, due_ns);
     loop_timer_stop(k->writeback->o.loop, &k->pause);
-    ask(k);
+    request_tasks(k);
 }
 
 static void go_on(struct taker *k)
@@ -159,9 +160,9 @@ static void go_on(struct taker *k)
     if (!k->detached && !k->writeback->stopping) {
         if (k->saved.n && !k->cleaning.n)
             clean_some(k);
-        if (!k->asking)
-            ask_when_due(k);
-    } else if (!k->asking && !k->cleaning.n && list_empty(&k->tasks.all)) {
+        if (!k->requesting)
+            request_when_due(k);
+    } else if (!k->requesting && !k->cleaning.n && list_empty(&k->tasks.all)) {
         loop_timer_stop(k->writeback->o.loop, &k->pause);
         assert(!k->tasks.count && !k->tasks.large);
         list_remove(&k->link);

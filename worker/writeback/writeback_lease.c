@@ -145,12 +145,12 @@ static void lease_ended(struct loop_timer *timer)
     task_cancel(container_of(timer, struct task, lease_timer));
 }
 
-static void lease_from(struct task *t, uint64_t asked_ns)
+static void lease_from(struct task *t, uint64_t requested_ns)
 {
     struct loop *loop = t->tasks->o->loop;
-    t->lease_until_ns = asked_ns + t->what.lease_ms * NS_PER_MS;
+    t->lease_until_ns = requested_ns + t->what.lease_ms * NS_PER_MS;
     loop_timer_start(loop, &t->lease_timer, t->lease_until_ns);
-    loop_timer_start(loop, &t->renew_timer, asked_ns + min(t->what.lease_ms / 4, RENEW_MAX_MS) * NS_PER_MS);
+    loop_timer_start(loop, &t->renew_timer, requested_ns + min(t->what.lease_ms / 4, RENEW_MAX_MS) * NS_PER_MS);
 }
 
 static void renewed(struct worker_call *call, int result, const struct rpc_frame *f)
@@ -232,7 +232,7 @@ void task_end(struct task *t, enum writeback_outcome outcome)
     t->outcome = (uint8_t)outcome;
     t->ending = true;
     loop_timer_stop(t->tasks->o->loop, &t->watch_timer);
-    if (t->asks_size)
+    if (t->refreshes_size)
         writeback_reader_cancel(&t->file_request);
     else
         writeback_shadow_stop(&t->shadow, close_file);
@@ -292,16 +292,16 @@ static void follow_growth(struct task *t)
 static void size_known(struct writeback_request *q)
 {
     struct task *t = container_of(q, struct task, file_request);
-    t->asks_size = false;
+    t->refreshes_size = false;
     t->ending ? writeback_shadow_stop(&t->shadow, close_file) : follow_growth(t);
 }
 
 /* The library learns a new size only with a read, and all parts may be in memory. */
-static void ask_size(struct task *t)
+static void refresh_size(struct task *t)
 {
-    if (t->asks_size)
+    if (t->refreshes_size)
         return;
-    t->asks_size = true;
+    t->refreshes_size = true;
     t->file_request = (struct writeback_request){{.op = CURVINE_READ, .file = t->file}, size_known};
     writeback_reader_submit(t->tasks->reader, &t->file_request);
 }
@@ -324,7 +324,7 @@ static void watched(struct worker_call *call, int result, const struct rpc_frame
         return writeback_shadow_want(&t->shadow, a.wanted_first, a.wanted_end);
     t->closed_size = a.wanted_end;
     if (!a.changed)
-        ask_size(t);
+        refresh_size(t);
     else if (*t->upload.upload_id) /* without its id, the upload would stay open */
         task_cancel(t);
 }
@@ -468,12 +468,12 @@ static bool is_awaited(struct ufs_watch *watch)
     return container_of(watch, struct task, store_watch)->awaited;
 }
 
-void task_lease_start(struct task *t, uint64_t asked_ns)
+void task_lease_start(struct task *t, uint64_t requested_ns)
 {
     t->awaited = true; /* until the first renewal tells */
     t->store_watch.is_awaited = is_awaited;
     loop_timer_init(&t->watch_timer, watch);
     loop_timer_init(&t->renew_timer, renew_fired);
     loop_timer_init(&t->lease_timer, lease_ended);
-    lease_from(t, asked_ns);
+    lease_from(t, requested_ns);
 }

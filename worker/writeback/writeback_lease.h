@@ -39,12 +39,12 @@ struct task {
     struct loop_timer renew_timer, lease_timer, watch_timer;
     uint64_t began_ns, renewal_ns, lease_until_ns;
     bool in_op, in_upload, renewing, watching, cancelled, ending, reporting, reported, large, heavy;
-    bool copies_parts; /* the store takes unchanged parts from the base */
-    bool looked;       /* at the key, just now */
-    bool moves;        /* the store renames the previous object, or changes it in place: no byte is copied */
-    bool read_failed;  /* then the last request was not sent, unless it was the only one and has read before */
-    bool began_early;  /* parts of its upload may differ from the file */
-    bool asks_size;    /* with file_request */
+    bool copies_parts;   /* the store takes unchanged parts from the base */
+    bool looked;         /* at the key, just now */
+    bool moves;          /* the store renames the previous object, or changes it in place: no byte is copied */
+    bool read_failed;    /* then the last request was not sent, unless it was the only one and has read before */
+    bool began_early;    /* parts of its upload may differ from the file */
+    bool refreshes_size; /* with file_request */
     bool read_some, changed;
     struct buf parts;  /* struct ufs_part: those that are done */
     struct buf known;  /* likewise, of the early attempt before this one */
@@ -79,7 +79,7 @@ void task_source_start(struct task *t);
 /* Has the base object these bytes? */
 bool task_is_unchanged(struct ufs_upload *up, uint64_t offset, uint64_t n);
 
-void task_lease_start(struct task *t, uint64_t asked_ns);
+void task_lease_start(struct task *t, uint64_t requested_ns);
 void task_renew(struct task *t);
 void task_cancel(struct task *t);
 /* For the report. A cancellation, or a file that has changed, is no error. */

@@ -685,7 +685,7 @@ static void begin(struct task *t, struct ufs *u)
         proceed(t);
 }
 
-int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeback_task *what, uint64_t asked_ns)
+int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeback_task *what, uint64_t requested_ns)
 {
     struct task *t = calloc(1, sizeof(*t) + what->xattrs.count * sizeof(t->xattrs[0]));
     int r = t ? rec_writeback_task_encode(what, &t->bytes) : -ENOMEM;
@@ -710,7 +710,7 @@ int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeba
     tasks->large += t->large;
     t->heavy = what->size > TASK_HEAVY_BYTES;
     tasks->heavy += t->heavy;
-    task_lease_start(t, asked_ns);
+    task_lease_start(t, requested_ns);
     task_with_store(t, begin);
     return 0;
 }

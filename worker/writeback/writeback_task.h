@@ -24,7 +24,7 @@ struct writeback_tasks {
     void (*ended)(struct writeback_tasks *tasks); /* after each one has left `all` */
 };
 
-/* Copies the task. asked_ns: its lease counts from then. Errors: -ENOMEM; the leader then waits for the lease to end. */
-int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeback_task *what, uint64_t asked_ns);
+/* Copies the task. requested_ns: its lease counts from then. Errors: -ENOMEM; the leader then waits for the lease to end. */
+int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeback_task *what, uint64_t requested_ns);
 void writeback_tasks_cancel(struct writeback_tasks *tasks);
 void writeback_tasks_fini(struct writeback_tasks *tasks); /* none runs */

@@ -18,7 +18,7 @@ static int stall_rename(struct ledger *l, struct ledger_entry *e, uint32_t error
     e->row.kind = KIND_RENAME_STALLED;
     e->row.error = error;
     e->row.message = message;
-    e->row.asked_ns = 0;
+    e->row.requested_ns = 0;
     l->news = true;
     return entry_again(l, e, writeback_retry_ns(l->u, ++e->row.attempts));
 }
@@ -29,8 +29,8 @@ static int await_listing(struct ledger *l, struct ledger_entry *e, const struct 
 {
     struct meta_request *q = l->u->q;
     const uint64_t now = l->u->now_ns;
-    const bool asked = e->row.asked_ns > l->u->m->inherited_ns, stalled = e->row.kind == KIND_RENAME_STALLED;
-    const bool is_late = asked && now >= e->row.asked_ns + LISTING_NS;
+    const bool requested = e->row.requested_ns > l->u->m->inherited_ns, stalled = e->row.kind == KIND_RENAME_STALLED;
+    const bool is_late = requested && now >= e->row.requested_ns + LISTING_NS;
     const bool advances = is_late && e->row.size != dir->entries;
     if (advances && !l->u->dry) /* for the deadlines of programs that wait */
         registry_find(&l->u->m->attachments, l->attachment)->hint_ns = now;
@@ -42,10 +42,10 @@ static int await_listing(struct ledger *l, struct ledger_entry *e, const struct 
         return stall_rename(l, e, CV_UFS_FAILED,
                             TEXT("the store does not list this renamed directory: allow that, or rename it back"));
     q->hold_ms = stalled ? q->hold_ms : min(q->hold_ms, LISTED_MS);
-    if (x->listings++ >= array_size(q->to_list) || (asked && !is_late && !stalled))
+    if (x->listings++ >= array_size(q->to_list) || (requested && !is_late && !stalled))
         return LEDGER_PASSED;
-    if (!asked || is_late) {
-        e->row.asked_ns = now;
+    if (!requested || is_late) {
+        e->row.requested_ns = now;
         e->row.size = dir->entries;
         if (ledger_reserve(l, 0, 0))
             q->to_list[q->to_list_count++] = dir->id;

@@ -77,32 +77,32 @@ static int see_claimant(const struct writeback_item *t, struct text row, struct 
 
 /* Returns whether to wait for it. A blocked file that has a name may need its old object. The trash has given up moving an object that
  * is not queued. */
-static bool ask_to_go(const struct meta_inode *i, struct writeback_below *b)
+static bool request_removal(const struct meta_inode *i, struct writeback_below *b)
 {
     const bool blocked = i->writeback_flags & MARK_BLOCKED;
     if (i->trashed_ns && !i->writeback_due_ns)
         return false;
     if (!(i->writeback_flags & MARK_CLASHES) && !(blocked && i->nlink))
-        b->unasked[b->unasked_count++] = i->id;
+        b->unrequested[b->unrequested_count++] = i->id;
     b->blocked |= blocked;
     return !blocked;
 }
 
-static bool goes_unasked(const struct run *u, const struct meta_inode *i)
+static bool leaves_by_itself(const struct run *u, const struct meta_inode *i)
 {
     return i->writeback_due_ns && !(i->writeback_flags & MARK_BLOCKED) && !writeback_has_writers(u, i);
 }
 
 /* *ret: the first inode to wait for, or 0. It stops at a stale row. */
-static int see_page_below(const struct writeback_item *t, struct text key, bool asks, struct writeback_below *b,
-                          uint64_t *ret)
+static int see_page_below(const struct writeback_item *t, struct text key, bool requests_removal,
+                          struct writeback_below *b, uint64_t *ret)
 {
     struct scan s;
     struct text row, value;
     const uint32_t mark = see_mark(t->u);
     uint32_t left = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_BELOW_MAX);
     int missing = 0, r = writeback_index_scan(&s, t->u, t->inode.attachment, key);
-    for (*ret = 0; r == 0 && left && (asks || !*ret) && (r = scan_next(&s, &row, &value)) == 0;) {
+    for (*ret = 0; r == 0 && left && (requests_removal || !*ret) && (r = scan_next(&s, &row, &value)) == 0;) {
         struct meta_inode i = {0};
         memcpy(b->stale, row.p, row.n); /* the next need may move the row */
         r = see_claimant(t, row, &i);
@@ -110,7 +110,7 @@ static int see_page_below(const struct writeback_item *t, struct text key, bool 
         if (r == 0 && i.id == t->inode.id)
             continue;
         left--;
-        if (r == 0 && (asks ? ask_to_go(&i, b) : goes_unasked(t->u, &i)))
+        if (r == 0 && (requests_removal ? request_removal(&i, b) : leaves_by_itself(t->u, &i)))
             *ret = *ret ?: i.id;
         if (r == -ENOENT)
             b->stale_n = row.n;
@@ -123,7 +123,8 @@ static int see_page_below(const struct writeback_item *t, struct text key, bool 
     return r < 0 && r != -ENODATA && r != -ENOENT ? r : missing;
 }
 
-int writeback_clash_see_below(const struct writeback_item *t, struct text key, bool asks, struct writeback_plan *p)
+int writeback_clash_see_below(const struct writeback_item *t, struct text key, bool requests_removal,
+                              struct writeback_plan *p)
 {
     uint64_t first;
     if (!writeback_has_index(t->u, t->inode.attachment))
@@ -132,11 +133,11 @@ int writeback_clash_see_below(const struct writeback_item *t, struct text key, b
         p->action = ACTION_INDEX;
         return 1;
     }
-    int r = see_page_below(t, key, asks, &p->below, &first);
-    if (r < 0 || !(first || p->below.stale_n || p->below.unasked_count))
+    int r = see_page_below(t, key, requests_removal, &p->below, &first);
+    if (r < 0 || !(first || p->below.stale_n || p->below.unrequested_count))
         return r;
     p->action = p->below.stale_n ? ACTION_UNINDEX : ACTION_WAIT;
-    p->clashes = asks && first;
+    p->clashes = requests_removal && first;
     r = p->clashes ? see_inode(t->u, first, &p->holder) : 0;
     return r < 0 ? r : 1;
 }

@@ -40,8 +40,8 @@ enum writeback_action {
 #define WRITEBACK_BELOW_MAX 64u
 /* What the first claims below a key have shown. */
 struct writeback_below {
-    uint64_t unasked[WRITEBACK_BELOW_MAX]; /* inodes that do not know yet that they are in the way */
-    uint32_t unasked_count, stale_n;
+    uint64_t unrequested[WRITEBACK_BELOW_MAX]; /* inodes that do not know yet that they are in the way */
+    uint32_t unrequested_count, stale_n;
     uint8_t stale[META_KEY_MAX]; /* the row for ACTION_UNINDEX */
     bool blocked;                /* an inode there has an error */
 };
@@ -92,7 +92,8 @@ void writeback_order_note(const struct writeback_item *t, const struct writeback
 int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p);
 /* Does another inode, which is not blocked, still claim a key below this one? Sets the action, too. asks: those keys have to go now.
  * Otherwise only those count that will go by themselves, without a close. */
-int writeback_clash_see_below(const struct writeback_item *t, struct text key, bool asks, struct writeback_plan *p);
+int writeback_clash_see_below(const struct writeback_item *t, struct text key, bool requests_removal,
+                              struct writeback_plan *p);
 
 /* Mark and put an inode. It is due at once, unless it has a step or an error. */
 void writeback_wake(struct run *u, struct meta_inode *i, uint32_t marks);

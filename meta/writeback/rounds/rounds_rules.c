@@ -228,8 +228,8 @@ static int wait_or_make_way(struct writeback_item *t, struct writeback_plan *p, 
 {
     if (abandons_key(t, p))
         return act(p, t->row.spare_key.n ? ACTION_SHED : ACTION_DISCARD);
-    bool asked = (t->inode.writeback_flags & MARK_IN_THE_WAY || p->steps_aside) && !S_ISDIR(t->inode.mode);
-    if (!asked || !t->at.key.n || (text_equal(t->at.key, t->wanted) && !p->yields) || writeback_is_staged(t))
+    bool is_in_the_way = (t->inode.writeback_flags & MARK_IN_THE_WAY || p->steps_aside) && !S_ISDIR(t->inode.mode);
+    if (!is_in_the_way || !t->at.key.n || (text_equal(t->at.key, t->wanted) && !p->yields) || writeback_is_staged(t))
         return act(p, waiting);
     if (t->row.spare_key.n) { /* it can have only one */
         const bool needed = text_equal(t->row.spare_key, t->wanted) && !p->yields;
@@ -715,7 +715,7 @@ int writeback_decide(struct writeback_item *t, const struct writeback_order *ord
     const uint64_t now = t->u->now_ns;
     *ret = (struct writeback_plan){.due_ns = writeback_look_again_ns(t)};
     int r = t->row.predecessor || t->row.successor ? decide_in_chain(t, order, ret) : decide(t, order, ret);
-    if (ret->below.unasked_count && !S_ISDIR(t->inode.mode)) /* the deletes wake only a directory */
+    if (ret->below.unrequested_count && !S_ISDIR(t->inode.mode)) /* the deletes wake only a directory */
         ret->due_ns = now + WRITEBACK_WAIT_MIN_NS;
     if (r == 0 && ret->action == ACTION_WAIT && writeback_is_member(&t->inode))
         r = follow_awaited(t, ret);

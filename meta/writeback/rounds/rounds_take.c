@@ -236,12 +236,12 @@ static int unchain(struct take *k)
 }
 
 /* The next search finds those that this leaves out. */
-static void ask_below(struct take *k)
+static void request_removals_below(struct take *k)
 {
     const struct writeback_below *b = &k->plan.below;
-    for (uint32_t n = 0, mark = see_mark(k->u); n < b->unasked_count; n++) {
+    for (uint32_t n = 0, mark = see_mark(k->u); n < b->unrequested_count; n++) {
         struct meta_inode i;
-        if (see_inode(k->u, b->unasked[n], &i) == 0 && put_reserve(k->u, 1, PUT_INODE_BYTES) == 0)
+        if (see_inode(k->u, b->unrequested[n], &i) == 0 && put_reserve(k->u, 1, PUT_INODE_BYTES) == 0)
             writeback_wake(k->u, &i, writeback_clash_marks(&i));
         see_release(k->u, mark);
     }
@@ -339,7 +339,7 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
     if (!k->pass.offer.put)
         return TURN_HANDLED;
     postpone(k);
-    ask_below(k);
+    request_removals_below(k);
     if (k->item.inode.writeback_due_ns) /* it may be at the head of the queue again */
         pass->left_ns = min(pass->left_ns, k->item.inode.writeback_due_ns);
     return TURN_HANDLED;

@@ -31,8 +31,9 @@ static int plan_step(struct rw_plan *p, enum writeback_step step, struct text ke
 /* It cannot go where it belongs yet. If it is in another inode's way, it steps aside. */
 static int plan_wait(struct writeback_item *t, struct rw_plan *p, enum rw_action waiting)
 {
-    const bool asked = t->inode.writeback_flags & MARK_IN_THE_WAY && !S_ISDIR(t->inode.mode);
-    if (!asked || !t->at.key.n || text_equal(t->at.key, t->wanted) || writeback_is_staged(t) || t->row.spare_key.n)
+    const bool is_in_the_way = t->inode.writeback_flags & MARK_IN_THE_WAY && !S_ISDIR(t->inode.mode);
+    if (!is_in_the_way || !t->at.key.n || text_equal(t->at.key, t->wanted) || writeback_is_staged(t) ||
+        t->row.spare_key.n)
         return plan_action(p, waiting);
     return plan_step(p, S_ISLNK(t->inode.mode) ? WRITEBACK_UPLOAD : WRITEBACK_COPY, writeback_item_staging(t));
 }

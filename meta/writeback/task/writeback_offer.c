@@ -5,9 +5,9 @@
 #include "meta/step/meta_content.h"
 #include "meta/writeback/task/writeback_task.h"
 
-#define YIELD_MS       100u /* at most between looks at writers that have not yielded */
-#define RESPONSE_BYTES (256u << 10)
-#define ASKING_NS      (3000 * WRITEBACK_MS) /* a worker that asked since then will take its own files */
+#define YIELD_MS         100u /* at most between looks at writers that have not yielded */
+#define RESPONSE_BYTES   (256u << 10)
+#define ACTIVE_WORKER_NS (3000 * WRITEBACK_MS) /* a worker that asked since then will take its own files */
 
 bool writeback_offer_is_full(const struct writeback_offer *o)
 {
@@ -29,7 +29,7 @@ int writeback_offer_is_anothers(const struct writeback_offer *o, struct writebac
     if (r < 0 || !e.replica_count || e.replicas[0] == o->msg->worker)
         return r == -ENOENT ? 0 : r;
     const struct registry_row *w = registry_find(&o->u->m->workers, e.replicas[0]);
-    return w && w->hint_ns + ASKING_NS > o->u->now_ns && !o->u->dry;
+    return w && w->hint_ns + ACTIVE_WORKER_NS > o->u->now_ns && !o->u->dry;
 }
 
 int writeback_offer_passes_large(const struct writeback_offer *o, struct writeback_item *t)

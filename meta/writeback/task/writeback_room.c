@@ -72,7 +72,7 @@ bool writeback_has_spilled_all(struct writeback_item *t)
            writeback_is_stranded(t->u, &t->inode) && writeback_is_staged(t) && !writeback_is_unsaved(t);
 }
 
-static int ask_for_upload(struct writeback_item *t)
+static int request_upload(struct writeback_item *t)
 {
     if ((t->row.step && !writeback_is_early(&t->row)) || t->inode.writeback_flags & MARK_FULL)
         return 0;
@@ -123,13 +123,13 @@ static int spill(struct run *u, uint64_t inode, bool idle)
     /* Its next write changes the stamp from now on. So a question that arrives late finds the file unsaved, or a grant. */
     bool granted = handle_granted(&u->m->sessions, inode, u->q->caller.session);
     handle_end_grants(&u->m->sessions, inode, 0);
-    return !saved ? ask_for_upload(&t) : granted ? 0 : make_clean(&t, wire_list_of(&blocks, (uint32_t)n));
+    return !saved ? request_upload(&t) : granted ? 0 : make_clean(&t, wire_list_of(&blocks, (uint32_t)n));
 }
 
 /* --- closed files of others --- */
 
 struct staged {
-    uint64_t asker;
+    uint64_t requester;
     bool put;
     uint32_t spilling, pending; /* closed files; those that will make room in another way */
 };
@@ -150,7 +150,7 @@ static int spill_staged_file(struct run *u, uint32_t attachment, struct writebac
         s->pending++; /* its room is about to be free, or other rows follow */
         return 0;
     }
-    if (i.id == s->asker || i.writeback_flags & MARK_BLOCKED)
+    if (i.id == s->requester || i.writeback_flags & MARK_BLOCKED)
         return 0;
     if (writeback_has_writers(u, &i) || writeback_has_intent(&i)) {
         s->pending++;
@@ -158,7 +158,7 @@ static int spill_staged_file(struct run *u, uint32_t attachment, struct writebac
     }
     r = writeback_item_see_any(&t, u, i.id);
     s->spilling++;
-    return r == 0 && s->put && writeback_is_unsaved(&t) ? ask_for_upload(&t) : r;
+    return r == 0 && s->put && writeback_is_unsaved(&t) ? request_upload(&t) : r;
 }
 
 static int spill_incomplete_file(struct run *u, uint64_t inode, struct staged *s)
@@ -166,13 +166,14 @@ static int spill_incomplete_file(struct run *u, uint64_t inode, struct staged *s
     struct writeback_item t;
     struct meta_inode i;
     int r = see_inode(u, inode, &i);
-    if (r < 0 || i.id == s->asker || !writeback_is_stranded(u, &i) || (r = writeback_item_see_any(&t, u, inode)) < 0)
+    if (r < 0 || i.id == s->requester || !writeback_is_stranded(u, &i) ||
+        (r = writeback_item_see_any(&t, u, inode)) < 0)
         return r == -ENOENT ? 0 : r;
     const bool is_blocked = t.row.error == CV_WRITE_FAILED;
     if ((!is_blocked && (t.row.error || !(i.writeback_flags & MARK_SPILLS))) || !writeback_may_stage(&t))
         return 0;
     s->spilling++;
-    return s->put && is_blocked && writeback_is_unsaved(&t) ? ask_for_upload(&t) : 0;
+    return s->put && is_blocked && writeback_is_unsaved(&t) ? request_upload(&t) : 0;
 }
 
 /* No upload is coming, so the queue is short. */
@@ -222,21 +223,21 @@ int op_writeback_room(struct run *u)
     int r = see_target(u, msg->inode, &i);
     if (r == 0)
         r = see_others(u, i.id, &others);
-    if (r == 0 && (r = move_ask(u, &i, msg)) > 0)
+    if (r == 0 && (r = move_request(u, &i, msg)) > 0)
         u->q->response.writeback_room.outlook = (uint8_t)r;
-    if (r != 0 || msg->asker == ASKER_MOVES)
+    if (r != 0 || msg->requester == REQUESTER_MOVES)
         return min(r, 0);
-    if (msg->asker == ASKER_IDLE)
+    if (msg->requester == REQUESTER_IDLE)
         return may_spill(u, &i) ? spill(u, i.id, true) : 0;
     if (others.coming > i.size / LITTLE_SHARE)
         return 0;
-    struct staged seen = {.asker = i.id};
+    struct staged seen = {.requester = i.id};
     r = spill_staged(u, &seen);
     if (seen.spilling || seen.pending)
         u->q->response.writeback_room.outlook = OUTLOOK_OTHERS;
-    if (r == 0 && !seen.spilling && msg->asker == ASKER_WILLING && may_spill(u, &i))
+    if (r == 0 && !seen.spilling && msg->requester == REQUESTER_WILLING && may_spill(u, &i))
         r = spill(u, i.id, false);
     if (r == 0 && !u->dry) /* the next question does what this leaves */
-        (void)spill_staged(u, &(struct staged){.asker = i.id, .put = true});
+        (void)spill_staged(u, &(struct staged){.requester = i.id, .put = true});
     return r;
 }

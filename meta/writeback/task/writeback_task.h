@@ -32,7 +32,7 @@ void writeback_early_adopt(struct writeback_item *t); /* puts no row */
 bool writeback_is_stranded(const struct run *u, const struct meta_inode *i);
 bool writeback_has_spilled_all(struct writeback_item *t); /* such a file. Its blocks can become cache */
 
-/* --- writeback_ask.c --- */
+/* --- writeback_commands.c --- */
 /* With all its texts, whoever asks. */
 struct rec_writeback_entry writeback_item_shown(const struct writeback_item *t, bool open);
 struct text writeback_key_to_show(const struct writeback_item *t);

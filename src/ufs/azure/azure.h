@@ -39,7 +39,7 @@ static inline struct azure *azure_of(const struct bucket_job *j)
 /* Does this key stand for a folder, which is the blob without the final '/'? */
 static inline bool azure_is_folder_key(const struct bucket_job *j, const char *key)
 {
-    return (bucket_of(j)->has_folders || j->asks_folder) && *key && key[strlen(key) - 1] == '/';
+    return (bucket_of(j)->has_folders || j->requests_folder) && *key && key[strlen(key) - 1] == '/';
 }
 
 /* Is this header one of the rights that a hierarchical namespace keeps? */
@@ -70,7 +70,7 @@ void azure_rights_record(struct bucket_write *x);
 /* After a HEAD of an unfinished blob: x->description gets its metadata, and those recorded rights that it lacks. */
 void azure_rights_recall(struct bucket_write *x);
 /* Ask for the ACL of the folder above; and after the response, print the one that a new folder gets there. */
-void azure_rights_ask_parent(struct bucket_write *x);
+void azure_rights_fetch_parent(struct bucket_write *x);
 void azure_rights_of_child(const struct bucket_write *x, struct buf *acl);
 bool azure_rights_are_due(const struct bucket_write *x);
 void azure_rights_request(struct bucket_write *x);

@@ -11,7 +11,7 @@
 
 /* An operation that waits for the response. */
 struct question {
-    struct ufs_op *op, ask;
+    struct ufs_op *op, request;
     struct bucket_call call;
     void (*resume)(const struct question *q);
     struct buf key, after;
@@ -36,18 +36,18 @@ static void on_account(struct bucket_job *j)
     bucket_job_end(j, 0);
 }
 
-static void on_asked(struct ufs_op *ask)
+static void on_query_done(struct ufs_op *request)
 {
-    struct question *q = container_of(ask, struct question, ask);
+    struct question *q = container_of(request, struct question, request);
     struct ufs_op *op = q->op;
     ufs_catch_up(op);
     op->cancel = bucket_cancel;
-    if (ask->result == -EACCES && ufs_keys_exist(&((struct bucket *)op->ufs->impl)->keys.now)) {
+    if (request->result == -EACCES && ufs_keys_exist(&((struct bucket *)op->ufs->impl)->keys.now)) {
         ((struct azure *)op->ufs->impl)->knows_folders = true;
-        ask->result = 0;
+        request->result = 0;
     }
-    if (q->cancelled || ask->result < 0)
-        ufs_fail(op, q->cancelled ? -ECANCELED : ask->result, "%s", ask->message);
+    if (q->cancelled || request->result < 0)
+        ufs_fail(op, q->cancelled ? -ECANCELED : request->result, "%s", request->message);
     else
         q->resume(q);
     buf_fini(&q->key);
@@ -59,11 +59,11 @@ static void cancel(struct ufs_op *op)
 {
     struct question *q = op->state;
     q->cancelled = true;
-    bucket_cancel(&q->ask);
+    bucket_cancel(&q->request);
 }
 
 /* NULL: the response is known. */
-static struct question *ask_first(struct ufs_op *op, struct text key, void (*resume)(const struct question *q))
+static struct question *new_account_query(struct ufs_op *op, struct text key, void (*resume)(const struct question *q))
 {
     if (((const struct azure *)op->ufs->impl)->knows_folders)
         return NULL;
@@ -72,8 +72,8 @@ static struct question *ask_first(struct ufs_op *op, struct text key, void (*res
         log_fatal(-ENOMEM, "ask %s", op->ufs->uri);
     *q = (struct question){
         .op = op,
-        .ask.deadline_ns = op->deadline_ns,
-        .ask.watch = op->watch,
+        .request.deadline_ns = op->deadline_ns,
+        .request.watch = op->watch,
         .call = {.kind = {"GET", UFS_HEAD}, .key = "", .on_response = on_account, .release = release},
         .resume = resume,
     };
@@ -81,8 +81,8 @@ static struct question *ask_first(struct ufs_op *op, struct text key, void (*res
     ufs_print(&q->call.query, "comp=properties&restype=account");
     op->state = q;
     op->cancel = cancel;
-    ufs_begin(op->ufs, &q->ask, on_asked);
-    struct bucket_job *j = bucket_job_new(&q->ask, BUCKET_CALL, TEXT(""));
+    ufs_begin(op->ufs, &q->request, on_query_done);
+    struct bucket_job *j = bucket_job_new(&q->request, BUCKET_CALL, TEXT(""));
     j->call = &q->call;
     bucket_job_send(j);
     return q;
@@ -100,7 +100,7 @@ static void resume_stat(const struct question *q)
 
 void azure_stat(struct ufs *u, struct ufs_op *op, struct text key)
 {
-    if (!(is_marker(key) || op->seek == UFS_SEEK_DIRECTORY) || !ask_first(op, key, resume_stat))
+    if (!(is_marker(key) || op->seek == UFS_SEEK_DIRECTORY) || !new_account_query(op, key, resume_stat))
         bucket_stat(u, op, key);
 }
 
@@ -112,7 +112,7 @@ static void resume_list(const struct question *q)
 /* Who wants only the first name, or one flat page (and heeds op->unordered), needs no more than one request. */
 void azure_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct text after, uint32_t max, bool recursive)
 {
-    struct question *q = ask_first(op, prefix, resume_list);
+    struct question *q = new_account_query(op, prefix, resume_list);
     const bool one_request = recursive ? op->one_page : max == 1 && !after.n;
     if (q) {
         ufs_print(&q->after, TEXT_FMT, (int)after.n, after.p ?: "");
@@ -132,6 +132,6 @@ static void resume_write(const struct question *q)
 
 void azure_write(struct ufs *u, struct ufs_op *op)
 {
-    if (!is_marker(op->change->w.key) || !ask_first(op, TEXT(""), resume_write))
+    if (!is_marker(op->change->w.key) || !new_account_query(op, TEXT(""), resume_write))
         bucket_write(u, op);
 }

@@ -65,7 +65,7 @@ static int sign_in(struct keys_fetch *f, const struct principal *p, struct ufs_k
     ufs_print_field(&form, "client_assertion_type",
                     assertion.n ? "urn:ietf:params:oauth:client-assertion-type:jwt-bearer" : NULL);
     ufs_print_field(&form, "client_assertion", ufs_string(&assertion));
-    return keys_fetch_token(f, (struct keys_ask){"POST", ufs_string(&url), .form = ufs_string(&form)}, ret);
+    return keys_fetch_token(f, (struct keys_request){"POST", ufs_string(&url), .form = ufs_string(&form)}, ret);
 }
 
 static int fetch_by_parameters(struct keys_fetch *f, struct ufs_keys *ret)
@@ -122,7 +122,7 @@ static int fetch_managed_identity(struct keys_fetch *f, struct ufs_keys *ret)
     ufs_print_field(&url, "resource", RESOURCE);
     ufs_print_field(&url, "client_id", parameter_or(f, "client_id", "AZURE_CLIENT_ID"));
     return keys_fetch_token(
-        f, (struct keys_ask){"GET", ufs_string(&url), {"Metadata: true", (char *)header.p}, .direct = true}, ret);
+        f, (struct keys_request){"GET", ufs_string(&url), {"Metadata: true", (char *)header.p}, .direct = true}, ret);
 }
 
 /* ---- parameters ---- */

@@ -85,7 +85,7 @@ int azure_rights_written(struct bucket_write *x, int result)
 
 /* ---- what a new folder inherits ("Access control lists in Azure Data Lake Storage") ---- */
 
-void azure_rights_ask_parent(struct bucket_write *x)
+void azure_rights_fetch_parent(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
     const char *key = x->job->key, *slash = memrchr(key, '/', x->job->key_n - 1);

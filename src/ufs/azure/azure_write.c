@@ -288,7 +288,7 @@ static void request_folder(struct bucket_write *x)
         return;
     }
     if (x->step == LOOK_AT_PARENT)
-        return azure_rights_ask_parent(x);
+        return azure_rights_fetch_parent(x);
     if (x->step == CHANGE_FOLDER)
         bucket_headers_add(&c->headers, "if-match: \"%s\"", x->job->op->entry.identity.etag);
     if (x->w->kind == UFS_WRITE_DELETE) {
@@ -429,7 +429,7 @@ bool azure_follows_up(struct bucket_write *x)
 {
     struct bucket_job *j = x->job;
     if (x->w->kind == UFS_WRITE_DELETE && j->key[j->key_n - 1] == '/' && !is_of_folder(x)) {
-        j->asks_folder = true;
+        j->requests_folder = true;
         x->w->expect = NULL;
         return true;
     }

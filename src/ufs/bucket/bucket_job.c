@@ -194,7 +194,7 @@ static int check_fit(struct bucket_job *j)
 }
 
 /* Ask once more, for the object as it is stored. Accepting gzip at once would let proxies compress other objects. */
-static bool ask_as_stored(struct bucket_job *j)
+static bool request_as_stored(struct bucket_job *j)
 {
     const struct ufs_http_request *q = &j->http;
     bool describes = j->kind == BUCKET_STAT_RANGE || bucket_kind_of(j)->verb == UFS_HEAD;
@@ -425,7 +425,7 @@ static int on_success(struct bucket_job *j)
         int r = j->timed ? 0 : read_page(j);
         if (r < 0)
             return r;
-        if (j->kind == BUCKET_LIST && bucket_times_ask(j, resume))
+        if (j->kind == BUCKET_LIST && bucket_times_request(j, resume))
             return 1;
         r = bucket_take_page(j);
         if (r == 1) {
@@ -519,7 +519,7 @@ static void on_response(struct ufs_http_request *q)
     identify(j);
     check_whole(j);
     web_note_doubt(j->op, q); /* the body of a "200 OK" may have changed its meaning */
-    if (ask_as_stored(j))
+    if (request_as_stored(j))
         return;
     if (j->kind == BUCKET_GET && q->etag[0] && !j->if_match[0]) /* what is left must be of the same object */
         snprintf(j->if_match, sizeof(j->if_match), "%s", q->etag);

@@ -72,7 +72,7 @@ struct bucket_job {
     bool cancelled, in_flight, waiting;
     bool wants_names;    /* check: something must be below the prefix */
     bool redirected;     /* to another region, once */
-    bool asks_why;       /* a HEAD was refused without a reason: a GET of one byte is answered with one */
+    bool probes_reason;  /* a HEAD was refused without a reason: a GET of one byte is answered with one */
     int64_t object_size; /* GET: of the object that is meant; -1: any */
     bool range_seen;     /* the response's range was compared with what was asked for */
     bool accepts_gzip;   /* a response did not fit the object: the service may have unpacked it */
@@ -89,7 +89,7 @@ struct bucket_job {
     char code[64], said[256];   /* of a refusal */
     char generation[24];
     bool is_folder;       /* the response describes a directory */
-    bool asks_folder;     /* the marker "a/" stands for the folder "a", although the bucket has markers */
+    bool requests_folder; /* the marker "a/" stands for the folder "a", although the bucket has markers */
     uint64_t patience_ns; /* from its start to its deadline */
     struct bucket_headers headers, seen; /* sent; what the response says of the object */
     struct bucket_call *call;

@@ -23,7 +23,7 @@
 #define IDLE_PAGES_MAX 1000
 #define ORDERED_RUN    12 /* shuffled keys are sorted once in 12! = 479 million times */
 
-static bool asks_first_version(const struct bucket_job *j)
+static bool requests_first_version(const struct bucket_job *j)
 {
     return j->first_version || bucket_of(j)->first_version;
 }
@@ -41,7 +41,7 @@ bool bucket_list_otherwise(struct bucket_job *j)
         (status == 400 && (strcmp(j->code, "InvalidArgument") == 0 || strcmp(j->code, "InvalidRequest") == 0 ||
                            strcmp(j->code, "NotImplemented") == 0));
     if (bucket_kind_of(j)->verb != UFS_LIST || !refused || !bucket_of(j)->dialect->has_first_version ||
-        j->op->as_of_ns || asks_first_version(j))
+        j->op->as_of_ns || requests_first_version(j))
         return false;
     j->first_version = true;
     return true;
@@ -82,7 +82,7 @@ static int go_behind(struct bucket_job *j, const char *token, struct text last)
     struct text next = *token || !j->page.marker.n ? last : ufs_text(&j->page.marker);
     const bool later = is_later(j, next);
     j->idle_pages = next.n ? 0 : j->idle_pages + 1;
-    if (!*token && !later && !asks_first_version(j)) {
+    if (!*token && !later && !requests_first_version(j)) {
         j->first_version = true; /* it did not heed start-after */
         return 1;
     }
@@ -219,7 +219,7 @@ static int after_last_page(struct bucket_job *j)
         return 0;
     if (!(bucket_of(j)->has_folders || bucket_of(j)->saw_folders) || j->op->seek != UFS_SEEK_DIRECTORY || !j->key_n)
         return -ENOENT;
-    j->asks_folder = true;
+    j->requests_folder = true;
     j->kind = BUCKET_STAT; /* an empty folder is not below itself */
     return 1;
 }
@@ -233,7 +233,7 @@ int bucket_take_page(struct bucket_job *j)
     j->old_token = false;
     if (page->error < 0) /* a HEAD has failed, and has said why */
         return page->error;
-    bool knew = asks_first_version(j), by_key = j->after && !(j->token && *j->token);
+    bool knew = requests_first_version(j), by_key = j->after && !(j->token && *j->token);
     bucket_of(j)->first_version |= page->first_version || j->first_version;
     if (j->kind == BUCKET_CHECK)
         return count || page->more || !j->wants_names || !j->key_n ? 0 : look_for_object(j);

@@ -213,7 +213,7 @@ static bool needs_head(const struct bucket_job *j, const struct bucket_page_entr
     return e->entry.type == UFS_FILE ? e->indirect || bucket_times_are_wanted(j) : e->entry.type && j->op->attributes;
 }
 
-static void ask_head(struct bucket_times_head *h, struct ufs *u)
+static void request_head(struct bucket_times_head *h, struct ufs *u)
 {
     const struct bucket_page_entry *e = entry_of(&h->op);
     const struct ufs_op *listing = h->run->job->op;
@@ -236,7 +236,7 @@ static void on_proof_response(struct ufs_op *op)
     bucket_job_progress(j);
     j->op->newest_ns = max(j->op->newest_ns, op->newest_ns);
     if (r == 0 && needs_head(j, e))
-        return ask_head(h, u);
+        return request_head(h, u);
     if (r == -ENOENT)
         e->entry.type = 0;
     else if (r < 0)
@@ -245,7 +245,7 @@ static void on_proof_response(struct ufs_op *op)
 }
 
 /* Did the prefix have a key at the listing's time? */
-static void ask_proof(struct bucket_times_head *h, struct ufs *u)
+static void request_proof(struct bucket_times_head *h, struct ufs *u)
 {
     const struct ufs_op *listing = h->run->job->op;
     const struct text key = key_of(u, entry_of(&h->op));
@@ -257,7 +257,7 @@ static void ask_proof(struct bucket_times_head *h, struct ufs *u)
     u->ops->stat(u, &h->op, (struct text){key.p, key.n - 1});
 }
 
-static void ask(struct bucket_times_run *run, struct ufs *u, size_t entry)
+static void request_entry_time(struct bucket_times_run *run, struct ufs *u, size_t entry)
 {
     struct bucket_page_entry *e = &run->job->page.entries[entry];
     struct ufs_op *listing = run->job->op;
@@ -270,11 +270,11 @@ static void ask(struct bucket_times_run *run, struct ufs *u, size_t entry)
         h++;
     *h = (struct bucket_times_head){.run = run, .entry = entry, .busy = true};
     run->running++;
-    e->unproved ? ask_proof(h, u) : ask_head(h, u);
+    e->unproved ? request_proof(h, u) : request_head(h, u);
 }
 
 /* Returns whether somebody was, or is still, asked. */
-static bool ask_some(struct bucket_times_run *run)
+static bool query_some(struct bucket_times_run *run)
 {
     struct ufs *u = ufs_newest(run->job->op->ufs);
     for (; run->next < run->count && run->running < HEADS_MAX && !u->closing; run->next++) {
@@ -287,7 +287,7 @@ static bool ask_some(struct bucket_times_run *run)
         else if (t && !e->indirect && !e->unproved)
             show(run, run->next, t->metadata);
         else if (e->key_n > strlen(u->prefix))
-            ask(run, u, run->next);
+            request_entry_time(run, u, run->next);
     }
     if (u->closing && (run->job->op->attributes || run->job->op->as_of_ns))
         run->job->page.error = -ECANCELED;
@@ -298,7 +298,7 @@ static void go_on(struct bucket_times_run *run)
 {
     struct bucket_job *j = run->job;
     void (*done)(struct bucket_job *) = run->done;
-    if (ask_some(run))
+    if (query_some(run))
         return;
     j->times = NULL;
     free(run);
@@ -318,7 +318,7 @@ static bool has_questions(const struct bucket_page *p)
     return false;
 }
 
-bool bucket_times_ask(struct bucket_job *j, void (*done)(struct bucket_job *j))
+bool bucket_times_request(struct bucket_job *j, void (*done)(struct bucket_job *j))
 {
     if (!(bucket_times_are_wanted(j) || has_questions(&j->page)) || j->timed)
         return false;
@@ -333,7 +333,7 @@ bool bucket_times_ask(struct bucket_job *j, void (*done)(struct bucket_job *j))
     run->done = done;
     j->timed = true;
     j->times = run;
-    if (ask_some(run))
+    if (query_some(run))
         return true;
     j->times = NULL;
     free(run);

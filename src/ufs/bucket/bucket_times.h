@@ -23,6 +23,6 @@ void bucket_times_fini(struct bucket_times *t);
 
 bool bucket_times_are_wanted(const struct bucket_job *j);
 /* Are times missing for the page of j? Then they are asked for, and done() is called later. */
-bool bucket_times_ask(struct bucket_job *j, void (*done)(struct bucket_job *j));
+bool bucket_times_request(struct bucket_job *j, void (*done)(struct bucket_job *j));
 /* Ask for no more: j is called soon. */
 void bucket_times_cancel(struct bucket_job *j);

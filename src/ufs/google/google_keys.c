@@ -13,7 +13,7 @@
 
 static int post_form(struct keys_fetch *f, const char *url, const struct buf *form, struct ufs_keys *ret)
 {
-    return keys_fetch_token(f, (struct keys_ask){"POST", *url ? url : TOKEN_URL, .form = ufs_string(form)}, ret);
+    return keys_fetch_token(f, (struct keys_request){"POST", *url ? url : TOKEN_URL, .form = ufs_string(form)}, ret);
 }
 
 static int of_service_account(struct keys_fetch *f, const json_t *c, const char *scope, struct ufs_keys *ret)
@@ -42,10 +42,10 @@ static int of_user(struct keys_fetch *f, const json_t *c, const char *scope, str
     return post_form(f, keys_member(c, "token_uri"), &form, ret);
 }
 
-static int ask_for_subject(struct keys_fetch *f, const json_t *source, struct buf *ret)
+static int fetch_subject(struct keys_fetch *f, const json_t *source, struct buf *ret)
 {
-    struct keys_ask q = {"GET", keys_member(source, "url"),
-                         .direct = !ufs_begins(keys_member(source, "url"), "https:")};
+    struct keys_request q = {"GET", keys_member(source, "url"),
+                             .direct = !ufs_begins(keys_member(source, "url"), "https:")};
     struct bucket_headers headers = {0};
     const char *name;
     json_t *value;
@@ -53,9 +53,9 @@ static int ask_for_subject(struct keys_fetch *f, const json_t *source, struct bu
     json_object_foreach (json_object_get(source, "headers"), name, value) {
         bucket_headers_add(&headers, "%s: %s", name, json_string_value(value) ?: "");
     }
-    for (unsigned i = 0; i < min(headers.count, (unsigned)KEYS_ASK_HEADERS); i++)
+    for (unsigned i = 0; i < min(headers.count, (unsigned)KEYS_REQUEST_HEADERS); i++)
         q.headers[i] = bucket_headers_next(&headers, i ? q.headers[i - 1] : NULL);
-    int r = keys_fetch_ask(f, q, &status, ret);
+    int r = keys_fetch_http(f, q, &status, ret);
     ufs_wipe(&headers.lines);
     return r < 0 || status == 200 ? r : keys_refuse(f, "the url of credential_source answers with status %d", status);
 }
@@ -70,7 +70,7 @@ static int of_external_account(struct keys_fetch *f, const json_t *c, const char
     if (*keys_member(source, "environment_id") || (!*file && !*keys_member(source, "url")))
         return keys_refuse(f, "credential_source must be a file or a url with a token: AWS, executables and "
                               "certificates are not supported");
-    int r = *file ? keys_read_token(file, &subject, f->why, sizeof(f->why)) : ask_for_subject(f, source, &subject);
+    int r = *file ? keys_read_token(file, &subject, f->why, sizeof(f->why)) : fetch_subject(f, source, &subject);
     if (r < 0)
         return r;
     json_t *wrapped cleanup(json_decrefp) = *field ? json_loads(ufs_string(&subject), 0, NULL) : NULL;
@@ -141,7 +141,8 @@ static int impersonate(struct keys_fetch *f, const json_t *c, const char *url, s
     struct buf header cleanup(ufs_wipe) = {0};
     ufs_print(&header, "authorization: Bearer %s", keys->session_token);
     return body ? keys_fetch_token(
-                      f, (struct keys_ask){"POST", url, {ufs_string(&header), "content-type: application/json"}, body},
+                      f,
+                      (struct keys_request){"POST", url, {ufs_string(&header), "content-type: application/json"}, body},
                       keys)
                 : -ENOMEM;
 }
@@ -184,7 +185,8 @@ static int fetch_of_instance(struct keys_fetch *f, struct ufs_keys *ret)
     ufs_print(&url, "/computeMetadata/v1/instance/service-accounts/default/token");
     return r < 0 ? r
                  : keys_fetch_token(
-                       f, (struct keys_ask){"GET", ufs_string(&url), {"Metadata-Flavor: Google"}, .direct = true}, ret);
+                       f, (struct keys_request){"GET", ufs_string(&url), {"Metadata-Flavor: Google"}, .direct = true},
+                       ret);
 }
 
 /* Whoever attaches a bucket must not make the daemons read a file of his choice and send it away. */

@@ -4,7 +4,7 @@
 #include "base/xattr_list.h"
 #include "ufs/hdfs/hdfs_job.h"
 
-#define ASKERS 16
+#define FETCHERS 16
 
 static int add_bytes(struct buf *out, const char *hex)
 {
@@ -49,19 +49,19 @@ struct survey {
     size_t next;
     unsigned running;
     int result;
-    struct asker {
+    struct fetcher {
         struct ufs_op op;
         struct survey *survey;
         size_t index;
-    } askers[ASKERS];
+    } requesters[FETCHERS];
 };
 
-static void ask_next(struct asker *a);
+static void request_next(struct fetcher *a);
 
 /* As in a bucket: what may not be read shows without its attributes. */
 static void on_response(struct hdfs_job *j, int r)
 {
-    const struct asker *a = container_of(j->web.op, struct asker, op);
+    const struct fetcher *a = container_of(j->web.op, struct fetcher, op);
     struct ufs_entry *listed = &a->survey->listing->level->entries[a->index], e = *listed;
     struct buf texts cleanup(buf_fini) = {0};
     bool refused = r < 0 && j->web.http.result == 0 && j->web.http.status / 100 == 4;
@@ -72,19 +72,19 @@ static void on_response(struct hdfs_job *j, int r)
     web_job_end(&j->web, refused || r == -ENOENT || r == -EACCES ? 0 : r);
 }
 
-static void on_asked(struct ufs_op *op)
+static void on_query_done(struct ufs_op *op)
 {
-    struct asker *a = container_of(op, struct asker, op);
+    struct fetcher *a = container_of(op, struct fetcher, op);
     struct survey *s = a->survey;
     if (op->result < 0 && s->result == 0) {
         s->result = op->result;
         memcpy(s->listing->web.op->message, op->message, sizeof(op->message));
     }
     web_job_progress(&s->listing->web);
-    ask_next(a);
+    request_next(a);
 }
 
-static void ask_next(struct asker *a)
+static void request_next(struct fetcher *a)
 {
     struct survey *s = a->survey;
     struct hdfs_job *listing = s->listing;
@@ -95,7 +95,7 @@ static void ask_next(struct asker *a)
         a->index = s->next++;
         a->op.deadline_ns = listing->web.op->deadline_ns;
         a->op.watch = listing->web.op->watch;
-        ufs_begin(u, &a->op, on_asked);
+        ufs_begin(u, &a->op, on_query_done);
         struct hdfs_job *j = hdfs_job_new(&a->op, listing->level->entries[a->index].key, sizeof(*j));
         hdfs_argument(j, "encoding", "hex");
         hdfs_call(j, "GETXATTRS", j->key, on_response);
@@ -112,9 +112,9 @@ void hdfs_describe_level(struct hdfs_job *listing)
     if (!s)
         return web_job_end(&listing->web, -ENOMEM);
     s->listing = listing;
-    s->running = ASKERS;
-    for (unsigned i = 0; i < ASKERS; i++) { /* s may be gone after the last */
-        s->askers[i].survey = s;
-        ask_next(&s->askers[i]);
+    s->running = FETCHERS;
+    for (unsigned i = 0; i < FETCHERS; i++) { /* s may be gone after the last */
+        s->requesters[i].survey = s;
+        request_next(&s->requesters[i]);
     }
 }

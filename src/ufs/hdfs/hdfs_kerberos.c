@@ -13,16 +13,16 @@
 /* Errors: -EAGAIN this NameNode is not active. */
 static int call(struct keys_fetch *f, const char *method, const struct buf *url, json_t **ret)
 {
-    struct keys_ask q = {method,
-                         ufs_string(url),
-                         {"x-xsrf-header: curvine", "content-length: 0"},
-                         .proxy = ufs_proxy_of(f->u),
-                         .ca_file = ufs_param(f->u, "ca_file"),
-                         .negotiates = true,
-                         .stop = &f->stop};
+    struct keys_request q = {method,
+                             ufs_string(url),
+                             {"x-xsrf-header: curvine", "content-length: 0"},
+                             .proxy = ufs_proxy_of(f->u),
+                             .ca_file = ufs_param(f->u, "ca_file"),
+                             .negotiates = true,
+                             .stop = &f->stop};
     struct buf response cleanup(ufs_wipe) = {0};
     int status = 0, r = web_parse_flag(f->u, "insecure", &q.insecure, f->why, sizeof(f->why));
-    r = r < 0 ? r : keys_ask(&q, &status, &response, f->why, sizeof(f->why));
+    r = r < 0 ? r : keys_http(&q, &status, &response, f->why, sizeof(f->why));
     if (r == -ENOKEY)
         return keys_of_whom(r,
                             "check KRB5_CLIENT_KTNAME or KRB5CCNAME where this program runs, and name the NameNode as "

@@ -73,7 +73,7 @@ static struct ufs_http *build(struct web_job *web)
     const struct http_store *s = web->op->ufs->impl;
     web_job_url(web, (char *)s->base.p, web->verb == UFS_LIST && *manifest_of(j) ? manifest_of(j) : j->key);
     web->http.method = web->verb == UFS_HEAD ? "HEAD" : "GET";
-    web_range_ask(&j->range);
+    web_range_prepare(&j->range);
     j->checked = false;
     set_headers(web);
     return s->pool;
@@ -129,7 +129,7 @@ static struct http_job *job_new(struct ufs_op *op, struct text key)
 
 static int on_piece(struct web_job *web, const void *p, size_t n);
 
-static void ask(struct http_job *j, enum ufs_verb verb, void (*then)(struct http_job *, int))
+static void send_request(struct http_job *j, enum ufs_verb verb, void (*then)(struct http_job *, int))
 {
     j->web.verb = verb;
     j->web.piece = verb == UFS_GET ? on_piece : NULL;
@@ -190,7 +190,7 @@ static void http_get(struct ufs *u, struct ufs_op *op, struct text key, const st
     j->identity = id ? *id : ufs_absent;
     j->identified = id;
     j->range = (struct web_range){offset, n};
-    ask(j, n ? UFS_GET : UFS_HEAD, on_got);
+    send_request(j, n ? UFS_GET : UFS_HEAD, on_got);
 }
 
 static void on_index(struct http_job *j, int r);
@@ -209,9 +209,9 @@ static void on_stat(struct http_job *j, int r)
     if (r == -ENOENT || q->url[strcspn(q->url, "?") - 1] == '/' ||
         (q->status == 403 && j->web.verb == UFS_GET && *manifest_of(j))) {
         j->key[strlen(j->key)] = '/';
-        ask(j, UFS_LIST, on_index);
+        send_request(j, UFS_LIST, on_index);
     } else if (j->web.verb == UFS_HEAD && (sizeless || q->status == 403 || q->status == 405 || q->status == 501)) {
-        ask(j, UFS_GET, on_stat);
+        send_request(j, UFS_GET, on_stat);
     } else {
         web_job_end(&j->web, sizeless ? complain(j, -ENODATA, "the server does not say how long the file is") : r);
     }
@@ -219,12 +219,12 @@ static void on_stat(struct http_job *j, int r)
 
 static void http_stat(struct ufs *u, struct ufs_op *op, struct text key)
 {
-    ask(job_new(op, key), key.n ? UFS_HEAD : UFS_LIST, key.n ? on_stat : on_index);
+    send_request(job_new(op, key), key.n ? UFS_HEAD : UFS_LIST, key.n ? on_stat : on_index);
 }
 
 /* ---- directories ---- */
 
-static void ask_heads(struct http_job *j);
+static void request_heads(struct http_job *j);
 
 static void on_head(struct ufs_op *op)
 {
@@ -246,10 +246,10 @@ static void on_head(struct ufs_op *op)
         memcpy(j->web.op->message, op->message, sizeof(op->message));
     }
     web_job_progress(&j->web);
-    ask_heads(j);
+    request_heads(j);
 }
 
-static void ask_heads(struct http_job *j)
+static void request_heads(struct http_job *j)
 {
     struct ufs *u = ufs_newest(j->web.op->ufs);
     for (; j->next < j->level->count && j->running < HEADS_MAX && j->result == 0 && !j->web.cancelled; j->next++) {
@@ -306,14 +306,14 @@ static void on_index(struct http_job *j, int r)
         return;
     }
     ufs_level_sort(j->level);
-    ask_heads(j);
+    request_heads(j);
 }
 
 static void http_read_level(struct ufs *u, struct ufs_op *op, struct ufs_level *l)
 {
     struct http_job *j = job_new(op, text_of(l->directory));
     j->level = l;
-    ask(j, UFS_LIST, on_index);
+    send_request(j, UFS_LIST, on_index);
 }
 
 static void on_checked(struct http_job *j, int r)
@@ -329,7 +329,7 @@ static void on_checked(struct http_job *j, int r)
 
 static void http_check(struct ufs *u, struct ufs_op *op)
 {
-    ask(job_new(op, TEXT("")), UFS_LIST, on_checked);
+    send_request(job_new(op, TEXT("")), UFS_LIST, on_checked);
 }
 
 /* ---- life ---- */

@@ -86,7 +86,7 @@ void hub_stat(struct ufs *u, struct ufs_op *op, struct text key);
 void hub_read_level(struct ufs *u, struct ufs_op *op, struct ufs_level *l);
 enum ufs_directory hub_directory(const struct ufs *u, struct text prefix);
 /* Ask for the commit of the key's revision. */
-void hub_ask_ref(struct hub_job *j, void (*then)(struct hub_job *j, int result));
+void hub_resolve_ref(struct hub_job *j, void (*then)(struct hub_job *j, int result));
 /* In then(): put it into j->commit. False: the job retries, or has ended. */
 bool hub_take_commit(struct hub_job *j, int result);
 /* Does the URI name a branch, which nobody has fixed to a commit? Then the job has ended. */
@@ -139,7 +139,7 @@ void hub_job_send(struct hub_job *j, enum ufs_verb verb, void (*then)(struct hub
 /* Run j->step again at this time. */
 void hub_job_wake(struct hub_job *j, uint64_t at_ns);
 /* Run j->step again when that job has its link or page, or after a moment. false: j has no time to wait. */
-bool hub_job_wait_for(struct hub_job *j, struct hub_job *asker);
+bool hub_job_wait_for(struct hub_job *j, struct hub_job *requester);
 /* Those who wait for it go on. */
 void hub_job_release_waiters(struct hub_job *j);
 /* End it with a reason in words, after the URL of its request. */

@@ -110,9 +110,9 @@ static void on_got(struct hub_job *j, int r)
 static bool wait_for_link(struct hub_job *j)
 {
     list_for_each (e, &hub_of(j)->resolving) {
-        struct hub_job *asker = list_entry(e, struct hub_job, link);
-        if (strcmp(asker->text, j->text) == 0)
-            return hub_job_wait_for(j, asker);
+        struct hub_job *requester = list_entry(e, struct hub_job, link);
+        if (strcmp(requester->text, j->text) == 0)
+            return hub_job_wait_for(j, requester);
     }
     return false;
 }
@@ -137,7 +137,7 @@ static void get_content(struct hub_job *j)
     j->by_link = l;
     j->checked = j->wants_range = false;
     j->web.piece = on_piece;
-    web_range_ask(&j->range);
+    web_range_prepare(&j->range);
     hub_job_send(j, UFS_GET, on_got);
 }
 
@@ -163,7 +163,7 @@ static void get_key(struct hub_job *j)
     if (j->key.part == HUB_RECORD)
         hub_get_record(j);
     else if (j->key.part == HUB_REF)
-        *j->commit ? give_commit(j) : hub_ask_ref(j, on_ref);
+        *j->commit ? give_commit(j) : hub_resolve_ref(j, on_ref);
     else if (j->key.part != HUB_CONTENT || !j->key.path.n)
         web_job_end(&j->web, -ENOENT);
     else

@@ -190,12 +190,12 @@ void hub_job_wake(struct hub_job *j, uint64_t at_ns)
     loop_timer_start(j->web.op->ufs->loop, &j->web.timer, at_ns);
 }
 
-bool hub_job_wait_for(struct hub_job *j, struct hub_job *asker)
+bool hub_job_wait_for(struct hub_job *j, struct hub_job *requester)
 {
     const uint64_t until_ns = clock_ns() + WAIT_NS;
     if (until_ns >= (j->web.op->deadline_ns ?: UINT64_MAX))
         return false;
-    list_push_back(&asker->waiters, &j->link);
+    list_push_back(&requester->waiters, &j->link);
     hub_job_wake(j, until_ns);
     return true;
 }

@@ -57,7 +57,7 @@ bool hub_job_lacks_commit(struct hub_job *j)
 /* ---- revisions ---- */
 
 /* revision "": the default branch. expand leaves out the names of all files. */
-static void ask_revision(struct hub_job *j, struct text revision, void (*then)(struct hub_job *, int))
+static void request_revision(struct hub_job *j, struct text revision, void (*then)(struct hub_job *, int))
 {
     struct buf name cleanup(buf_fini) = {0};
     ufs_print(&name, TEXT_FMT, TEXT_ARG(revision));
@@ -69,9 +69,9 @@ static void ask_revision(struct hub_job *j, struct text revision, void (*then)(s
     hub_job_send(j, UFS_HEAD, then);
 }
 
-void hub_ask_ref(struct hub_job *j, void (*then)(struct hub_job *, int))
+void hub_resolve_ref(struct hub_job *j, void (*then)(struct hub_job *, int))
 {
-    ask_revision(j, j->key.revision, then);
+    request_revision(j, j->key.revision, then);
 }
 
 bool hub_take_commit(struct hub_job *j, int r)
@@ -167,10 +167,10 @@ static void on_page(struct hub_job *j, int r)
     web_job_end(&j->web, j->level ? 0 : -ENOENT);
 }
 
-static void ask_page(struct hub_job *j)
+static void request_page(struct hub_job *j)
 {
     const struct text in = directory_of(j);
-    j->step = ask_page;
+    j->step = request_page;
     hub_job_address(j, HUB_API);
     ufs_print(&j->url, "/tree/" TEXT_FMT "%s", TEXT_ARG(j->key.revision), in.n ? "/" : "");
     if (url_encode(in, false, &j->url) < 0)
@@ -211,7 +211,7 @@ static void on_tree_page(struct hub_job *j, int r)
     if (r == 0 && !t && !j->pages_seen)
         t = hub_tree_make(hub_of(j), &j->key.repository, j->key.revision);
     if (!t) {
-        j->step = ask_page;
+        j->step = request_page;
     } else if (t->state == HUB_TREE_PARTIAL && t->pages == j->pages_seen) { /* else it was forgotten meanwhile */
         add_page(t, page) < 0 ? hub_tree_give_up(t) : hub_tree_end_page(hub_of(j), t, ufs_text(&j->next_query));
     }
@@ -225,7 +225,7 @@ static void respond_from_tree(struct hub_job *j, const struct hub_tree *t)
     const size_t n = hub_tree_directory(t, directory_of(j), &entries);
     int r = 0;
     if (!n && directory_of(j).n)
-        return ask_page(j);
+        return request_page(j);
     for (size_t i = 0; r == 0 && i < n; i++) {
         struct ufs_entry e =
             *entries[i]->id ? (struct ufs_entry){.type = UFS_FILE, .identity.size = entries[i]->size} : final;
@@ -273,7 +273,7 @@ static void follow_tree(struct hub_job *j)
         t->run = min(2 * max(t->run, RUN_MIN), RUN_MAX);
     if (was_forgotten || pages >= j->last_page || (t && t->state == HUB_TREE_GIVEN_UP) ||
         (lister && !hub_job_wait_for(j, lister)))
-        return ask_page(j);
+        return request_page(j);
     if (lister)
         return;
     list_push_back(&hub_of(j)->listing, &j->link);
@@ -311,7 +311,7 @@ static void stat_key(struct hub_job *j)
         return follow_tree(j);
     if (j->key.part == HUB_CONTENT && hub_tree_find(hub_of(j), &j->key.repository, j->key.revision))
         return end_with(j, &final);
-    hub_ask_ref(j, on_revision);
+    hub_resolve_ref(j, on_revision);
 }
 
 void hub_stat(struct ufs *u, struct ufs_op *op, struct text key)
@@ -346,7 +346,7 @@ static void on_access(struct hub_job *j, int r)
 }
 
 /* Anybody may list a gated repository. */
-static void ask_access(struct hub_job *j)
+static void request_access(struct hub_job *j)
 {
     hub_job_address(j, HUB_API);
     ufs_print(&j->url, "/auth-check");
@@ -358,7 +358,7 @@ static void on_checked_revision(struct hub_job *j, int r)
     if (!hub_take_commit(j, r))
         return;
     memcpy(j->web.op->entry.identity.etag, j->commit, sizeof(j->commit));
-    j->step = ask_access;
+    j->step = request_access;
     j->gated ? hub_job_wake(j, 0) : web_job_end(&j->web, 0);
 }
 
@@ -374,7 +374,7 @@ static void check(struct hub_job *j)
 {
     const struct hub *h = hub_of(j);
     if (j->key.part == HUB_CONTENT)
-        return ask_revision(j, j->key.revision.n ? j->key.revision : ufs_text(&h->revision), on_checked_revision);
+        return request_revision(j, j->key.revision.n ? j->key.revision : ufs_text(&h->revision), on_checked_revision);
     j->url.n = 0;
     ufs_print(&j->url, "%sapi/whoami-v2", ufs_string(&h->base));
     hub_job_send(j, UFS_HEAD, on_whoami);

@@ -77,7 +77,7 @@ static bool take_content(struct hub_job *j, int r, struct buf *ret)
     return r >= 0;
 }
 
-static void ask(struct hub_job *j, void (*then)(struct hub_job *, int))
+static void request_record(struct hub_job *j, void (*then)(struct hub_job *, int))
 {
     hub_job_address(j, HUB_API);
     if (is_of_commit(j))
@@ -102,7 +102,7 @@ static void on_stat(struct hub_job *j, int r)
 void hub_stat_record(struct hub_job *j)
 {
     if (!is_of_commit(j))
-        return ask(j, on_stat);
+        return request_record(j, on_stat);
     j->web.op->entry = entry_of(j, NULL);
     web_job_end(&j->web, 0);
 }
@@ -121,5 +121,5 @@ static void on_got(struct hub_job *j, int r)
 
 void hub_get_record(struct hub_job *j)
 {
-    ask(j, on_got);
+    request_record(j, on_got);
 }

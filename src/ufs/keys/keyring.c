@@ -50,7 +50,7 @@ static int64_t left_s(const struct keyring *k)
     return k->now.expires_s ? k->now.expires_s - (int64_t)(clock_wall_ns() / NS_PER_S) : INT64_MAX;
 }
 
-static int ask_work(void *arg)
+static int fetch_work(void *arg)
 {
     struct keyring *k = arg;
     return keys_share_fetch(k->source, &k->fetch, &k->now, &k->response);
@@ -79,11 +79,11 @@ static void tell(struct keyring *k)
     }
 }
 
-static void ask_done(struct io_op *io, int result)
+static void fetch_done(struct io_op *io, int result)
 {
     struct keyring *k = container_of(io, struct keyring, work);
     struct ufs *u = k->u;
-    k->asking = false;
+    k->requesting = false;
     k->failed = result;
     if (result == 0 && k->response.expires_s && k->response.expires_s <= (int64_t)(clock_wall_ns() / NS_PER_S)) {
         snprintf(k->fetch.why, sizeof(k->fetch.why), "those that came have expired already: is the clock right?");
@@ -103,14 +103,14 @@ static void ask_done(struct io_op *io, int result)
     ufs_idle(u);
 }
 
-static void ask(struct keyring *k)
+static void fetch_keys(struct keyring *k)
 {
-    if (k->asking)
+    if (k->requesting)
         return;
-    k->asking = true;
-    k->asked_ns = clock_ns();
+    k->requesting = true;
+    k->requested_ns = clock_ns();
     ufs_busy(k->u);
-    io_work(k->u->loop, &k->work, ask_work, k, ask_done);
+    io_work(k->u->loop, &k->work, fetch_work, k, fetch_done);
 }
 
 static void on_late(struct loop_timer *timer)
@@ -143,12 +143,12 @@ bool keyring_wait(struct keyring *k, struct keyring_waiter *w)
     if (!k->source)
         return false;
     int64_t left = ufs_keys_exist(&k->now) ? left_s(k) : 0;
-    bool soon = k->failed && clock_ns() < k->asked_ns + AGAIN_NS; /* it has just said no */
+    bool soon = k->failed && clock_ns() < k->requested_ns + AGAIN_NS; /* it has just said no */
     if (left <= (int64_t)k->early_s && !soon)
-        ask(k);
+        fetch_keys(k);
     if (left > 0)
         return false;
-    if (k->asking) {
+    if (k->requesting) {
         queue(k, w);
         return true;
     }
@@ -159,12 +159,12 @@ bool keyring_wait(struct keyring *k, struct keyring_waiter *w)
 }
 
 /* Given keys are replaced by whoever gave them. */
-static bool ask_for_news(struct keyring *k, struct keyring_waiter *w)
+static bool request_newer_keys(struct keyring *k, struct keyring_waiter *w)
 {
     bool first = list_empty(&k->waiting);
     if (!k->u->doubted)
         return false;
-    w->asked = first;
+    w->requested = first;
     queue(k, w);
     if (first)
         k->u->doubted(k->u->doubted_arg);
@@ -179,7 +179,7 @@ void keyring_news(struct keyring *k)
     list_append_all(&waiting, &k->waiting);
     while (!list_empty(&waiting)) {
         struct keyring_waiter *w = list_entry(waiting.next, struct keyring_waiter, link);
-        bool late = !k->u->next && !w->asked; /* what came may be older than its refusal */
+        bool late = !k->u->next && !w->requested; /* what came may be older than its refusal */
         keyring_leave(w);
         if (late)
             queue(k, w);
@@ -187,7 +187,7 @@ void keyring_news(struct keyring *k)
             w->done(w, k->u->next ? 0 : -EACCES, "");
     }
     list_for_each (e, &k->waiting)
-        list_entry(e, struct keyring_waiter, link)->asked = true;
+        list_entry(e, struct keyring_waiter, link)->requested = true;
     if (!list_empty(&k->waiting))
         k->u->doubted(k->u->doubted_arg);
 }
@@ -201,17 +201,17 @@ bool keyring_refused(struct keyring *k, struct keyring_waiter *w)
     if (k->u->closing)
         return false;
     if (!k->source)
-        return ask_for_news(k, w);
+        return request_newer_keys(k, w);
     if (++w->refusals > REFUSALS_MAX) {
         k->vain = max(k->vain, 1u);
         return false;
     }
     bool others = w->generation != k->generation;
-    if (!others && !k->asking && (k->vain || k->failed) && clock_ns() < k->asked_ns + (AGAIN_NS << k->vain))
+    if (!others && !k->requesting && (k->vain || k->failed) && clock_ns() < k->requested_ns + (AGAIN_NS << k->vain))
         return false;
     if (!others)
-        ask(k);
-    if (k->asking)
+        fetch_keys(k);
+    if (k->requesting)
         queue(k, w);
     else
         w->done(w, 0, "");

@@ -19,7 +19,7 @@ struct keyring_waiter {
     bool waits;
     unsigned refusals; /* in a row: its owner resets it when the store takes the keys */
     /* Private. */
-    bool asked; /* the question for newer parameters was put after it began to wait */
+    bool requested; /* the question for newer parameters was put after it began to wait */
     struct keyring *keys;
     struct list link;
     struct loop_timer late;
@@ -31,11 +31,11 @@ struct keyring {
     struct keys_share *source; /* NULL: the keys are given */
     struct ufs_keys now;       /* empty: unsigned, or none yet */
     uint64_t generation;       /* of now: counts answers */
-    uint64_t asked_ns, early_s;
+    uint64_t requested_ns, early_s;
     uint32_t vain; /* answers in a row that were no news */
     int failed;    /* the last response: 0, or why there was none, with */
     char why[360];
-    bool asking;
+    bool requesting;
     struct list waiting; /* struct keyring_waiter.link */
     struct io_op work;
     struct keys_fetch fetch; /* these two are the file thread's while asking */

@@ -122,7 +122,7 @@ void keys_print_base(struct buf *url, const char *scheme, const char *given)
     ufs_print(url, "%s%.*s", strstr(given, "://") ? "" : scheme, (int)n, given);
 }
 
-int keys_fetch_ask(struct keys_fetch *f, struct keys_ask q, int *ret_status, struct buf *ret)
+int keys_fetch_http(struct keys_fetch *f, struct keys_request q, int *ret_status, struct buf *ret)
 {
     if (q.form && !keys_is_private(q.url))
         return keys_refuse(f, "'%.200s' is neither https nor on this host", q.url);
@@ -130,7 +130,7 @@ int keys_fetch_ask(struct keys_fetch *f, struct keys_ask q, int *ret_status, str
     q.ca_file = ufs_param(f->u, "ca_file");
     q.stop = &f->stop;
     for (unsigned attempt = 1;; attempt++) {
-        int r = keys_ask(&q, ret_status, ret, f->why, sizeof(f->why));
+        int r = keys_http(&q, ret_status, ret, f->why, sizeof(f->why));
         const bool busy = r == 0 && (*ret_status == 429 || *ret_status == 410 || *ret_status >= 500);
         if (!busy || attempt == ATTEMPTS || f->stop)
             return r;
@@ -173,11 +173,11 @@ int keys_of_token_response(int status, struct text document, struct ufs_keys *re
     return 0;
 }
 
-int keys_fetch_token(struct keys_fetch *f, struct keys_ask q, struct ufs_keys *ret)
+int keys_fetch_token(struct keys_fetch *f, struct keys_request q, struct ufs_keys *ret)
 {
     struct buf response cleanup(ufs_wipe) = {0};
     char who[100];
-    int status, r = keys_fetch_ask(f, q, &status, &response);
+    int status, r = keys_fetch_http(f, q, &status, &response);
     if (r < 0)
         return r;
     snprintf(who, sizeof(who), "%.*s", (int)strcspn(q.url, "?"), q.url);
@@ -254,8 +254,8 @@ static int begin_session(const struct keys_instance *in, struct buf *header, cha
     char url[512], life[80];
     snprintf(url, sizeof(url), "%s/latest/api/token", in->base);
     snprintf(life, sizeof(life), "%s-metadata-token-ttl-seconds: 300", in->vendor);
-    int status, r = keys_ask(&(struct keys_ask){"PUT", url, {life}, .direct = true, .stop = in->stop}, &status,
-                             &response, why, size);
+    int status, r = keys_http(&(struct keys_request){"PUT", url, {life}, .direct = true, .stop = in->stop}, &status,
+                              &response, why, size);
     if (r < 0 || status == 404 || status == 405)
         return r;
     ufs_print(header, "%s-metadata-token: %.400s", in->vendor, ufs_string(&response));
@@ -267,14 +267,14 @@ int keys_of_instance(const struct keys_instance *in, struct ufs_keys *ret, char 
     struct buf header cleanup(ufs_wipe) = {0}, role cleanup(buf_fini) = {0}, response cleanup(ufs_wipe) = {0};
     char url[768];
     int status, r = begin_session(in, &header, why, size);
-    const struct keys_ask q = {"GET", url, {(char *)header.p}, .direct = true, .stop = in->stop};
+    const struct keys_request q = {"GET", url, {(char *)header.p}, .direct = true, .stop = in->stop};
     const int n = snprintf(url, sizeof(url), "%.400s/latest/meta-data/%s/security-credentials/", in->base, in->roles);
-    if (r < 0 || (r = keys_ask(&q, &status, &role, why, size)) < 0)
+    if (r < 0 || (r = keys_http(&q, &status, &role, why, size)) < 0)
         return r;
     if (status / 100 != 2 || role.n == 0)
         return refuse_status(status, url, ": this instance has no role", why, size);
     snprintf(url + n, sizeof(url) - (size_t)n, "%.*s", (int)strcspn(ufs_string(&role), "\r\n"), ufs_string(&role));
-    if ((r = keys_ask(&q, &status, &response, why, size)) < 0)
+    if ((r = keys_http(&q, &status, &response, why, size)) < 0)
         return r;
     if (status / 100 != 2)
         return refuse_status(status, url, "", why, size);

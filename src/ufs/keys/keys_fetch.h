@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "ufs/keys/keys.h"
-#include "ufs/keys/keys_ask.h"
+#include "ufs/keys/keys_http.h"
 #include "ufs/ufs_text.h"
 
 struct ufs;
@@ -36,10 +36,10 @@ const char *keys_member(const json_t *object, const char *name); /* "": it is no
 /* Whoever reads a bearer token or a password can use it. So they travel only with TLS, or within this host. */
 bool keys_is_private(const char *url);
 
-/* keys_ask() with the store's ca_file, and with retries while the service is busy. */
-int keys_fetch_ask(struct keys_fetch *f, struct keys_ask q, int *ret_status, struct buf *ret);
+/* keys_request() with the store's ca_file, and with retries while the service is busy. */
+int keys_fetch_http(struct keys_fetch *f, struct keys_request q, int *ret_status, struct buf *ret);
 /* Ask for a token of OAuth 2.0 (RFC 6749, sections 5.1 and 5.2). */
-int keys_fetch_token(struct keys_fetch *f, struct keys_ask q, struct ufs_keys *ret);
+int keys_fetch_token(struct keys_fetch *f, struct keys_request q, struct ufs_keys *ret);
 int keys_of_token_response(int status, struct text document, struct ufs_keys *ret, char *why, size_t size);
 
 /* Append a JSON Web Token that is signed with RS256 (RFC 7519). Takes header and claims. Errors: -EINVAL pem has no such key. */

@@ -5,10 +5,10 @@
 
 #include "ufs/oss/oss.h"
 
-static int ask_for_keys(struct keys_fetch *f, struct keys_ask q, struct ufs_keys *ret)
+static int fetch_keys(struct keys_fetch *f, struct keys_request q, struct ufs_keys *ret)
 {
     struct buf response cleanup(ufs_wipe) = {0};
-    int status, r = keys_fetch_ask(f, q, &status, &response);
+    int status, r = keys_fetch_http(f, q, &status, &response);
     return r < 0 ? r
                  : keys_of_whom(ufs_keys_of_json(ufs_text(&response), ret, f->why, sizeof(f->why)), "the RAM role",
                                 f->why, sizeof(f->why));
@@ -48,7 +48,7 @@ static int fetch_for_pod(struct keys_fetch *f, struct ufs_keys *ret)
     ufs_print_field(&form, "RoleSessionName", *session ? session : "curvine");
     ufs_print_field(&form, "DurationSeconds", "3600");
     ufs_print_field(&form, "OIDCToken", ufs_string(&token));
-    return ask_for_keys(f, (struct keys_ask){"POST", ufs_string(&url), .form = ufs_string(&form)}, ret);
+    return fetch_keys(f, (struct keys_request){"POST", ufs_string(&url), .form = ufs_string(&form)}, ret);
 }
 
 int oss_fetch_keys(struct keys_fetch *f, struct ufs_keys *ret)
@@ -58,7 +58,7 @@ int oss_fetch_keys(struct keys_fetch *f, struct ufs_keys *ret)
     if (strcmp(ufs_param(f->u, "credentials"), "web-identity") == 0)
         return fetch_for_pod(f, ret);
     if (*uri && !*ufs_param(f->u, "metadata_endpoint"))
-        return ask_for_keys(f, (struct keys_ask){"GET", uri, .direct = true}, ret);
+        return fetch_keys(f, (struct keys_request){"GET", uri, .direct = true}, ret);
     int r = keys_metadata_address(f, NULL, &base);
     return r < 0 ? r
                  : keys_of_instance(&(struct keys_instance){ufs_string(&base), "x-aliyun-ecs", "ram", &f->stop}, ret,

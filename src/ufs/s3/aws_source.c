@@ -31,7 +31,7 @@ static void token_service(const struct aws_source *s, const struct aws_profile *
 }
 
 /* The headers of q point into `lines`. */
-static int sign(const struct aws_source *s, const struct ufs_keys *keys, struct keys_ask *q, struct buf *lines)
+static int sign(const struct aws_source *s, const struct ufs_keys *keys, struct keys_request *q, struct buf *lines)
 {
     char host[300], hash[65], date[17], authorization[S3_AUTHORIZATION_MAX];
     const char *scheme_end = strstr(q->url, "://"), *authority = scheme_end ? scheme_end + strlen("://") : q->url;
@@ -68,8 +68,8 @@ static void build_form(const struct role *role, const char *token, struct buf *f
     ufs_print_field(form, "WebIdentityToken", token);
 }
 
-static int ask_for_role(const struct aws_source *s, const struct role *role, struct ufs_keys *ret, char *why,
-                        size_t size)
+static int assume_role(const struct aws_source *s, const struct role *role, struct ufs_keys *ret, char *why,
+                       size_t size)
 {
     struct buf token = {0}, form = {0}, headers = {0}, response = {0};
     char url[512];
@@ -78,16 +78,16 @@ static int ask_for_role(const struct aws_source *s, const struct role *role, str
     int r = role->keys ? 0 : keys_read_token(role->token_file, &token, why, size);
     if (r == 0)
         build_form(role, (const char *)token.p, &form);
-    struct keys_ask q = {.method = "POST",
-                         .url = url,
-                         .headers = {"content-type: application/x-www-form-urlencoded"},
-                         .form = (const char *)form.p,
-                         .proxy = s->proxy,
-                         .ca_file = s->ca_file,
-                         .stop = s->stop};
+    struct keys_request q = {.method = "POST",
+                             .url = url,
+                             .headers = {"content-type: application/x-www-form-urlencoded"},
+                             .form = (const char *)form.p,
+                             .proxy = s->proxy,
+                             .ca_file = s->ca_file,
+                             .stop = s->stop};
     if (r == 0 && role->keys)
         r = sign(s, role->keys, &q, &headers);
-    r = r < 0 ? r : keys_ask(&q, &status, &response, why, size);
+    r = r < 0 ? r : keys_http(&q, &status, &response, why, size);
     if (r == 0)
         r = keys_of_whom(ufs_keys_of_xml(ufs_text(&response), ret, why, size), url, why, size);
     if (r == 0 && status / 100 != 2) {
@@ -101,12 +101,12 @@ static int ask_for_role(const struct aws_source *s, const struct role *role, str
     return r;
 }
 
-static int ask_web_identity(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size)
+static int fetch_by_web_identity(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size)
 {
     const struct role role = {keys_environment("AWS_ROLE_ARN"), keys_environment("AWS_ROLE_SESSION_NAME"),
                               .token_file = keys_environment("AWS_WEB_IDENTITY_TOKEN_FILE")};
     if (*role.arn && *role.token_file)
-        return ask_for_role(s, &role, ret, why, size);
+        return assume_role(s, &role, ret, why, size);
     snprintf(why, size, "credentials=web-identity: %s is not set where this program runs",
              *role.arn ? "AWS_WEB_IDENTITY_TOKEN_FILE" : "AWS_ROLE_ARN");
     return -EINVAL;
@@ -124,8 +124,8 @@ static int refuse(int status, const char *url, const char *advice, char *why, si
 static int get(const struct aws_source *s, const char *url, const char *header, int *ret_status, struct buf *ret,
                char *why, size_t size)
 {
-    const struct keys_ask q = {.method = "GET", .url = url, .headers = {header}, .direct = true, .stop = s->stop};
-    return keys_ask(&q, ret_status, ret, why, size);
+    const struct keys_request q = {.method = "GET", .url = url, .headers = {header}, .direct = true, .stop = s->stop};
+    return keys_http(&q, ret_status, ret, why, size);
 }
 
 /* Over http only to where no network is between: whoever changes the variable must not get the token sent elsewhere. */
@@ -141,7 +141,8 @@ static bool is_near(const char *url)
     return strncmp(url, "https://", 8) == 0;
 }
 
-static int ask_container(const struct aws_source *s, const char *url, struct ufs_keys *ret, char *why, size_t size)
+static int fetch_from_container(const struct aws_source *s, const char *url, struct ufs_keys *ret, char *why,
+                                size_t size)
 {
     const char *file = keys_environment("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
                *token = keys_environment("AWS_CONTAINER_AUTHORIZATION_TOKEN");
@@ -169,14 +170,14 @@ static int ask_container(const struct aws_source *s, const char *url, struct ufs
 }
 
 /* Nobody is asked whose address was not given: it would be whoever answers there. */
-static int ask_here(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size)
+static int fetch_from_host(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size)
 {
     const char *address = *s->metadata ? s->metadata : keys_environment("AWS_EC2_METADATA_SERVICE_ENDPOINT"),
                *path = keys_environment("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
                *container = keys_environment("AWS_CONTAINER_CREDENTIALS_FULL_URI");
     char base[300], url[600];
     if (!*s->metadata && *container)
-        return ask_container(s, container, ret, why, size);
+        return fetch_from_container(s, container, ret, why, size);
     if (!*s->metadata && strcasecmp(keys_environment("AWS_EC2_METADATA_DISABLED"), "true") == 0) {
         snprintf(why, size, "AWS_EC2_METADATA_DISABLED is set where this program runs");
         return -EINVAL;
@@ -189,7 +190,7 @@ static int ask_here(const struct aws_source *s, struct ufs_keys *ret, char *why,
     for (size_t n = strlen(base); n && base[n - 1] == '/'; n--)
         base[n - 1] = '\0';
     snprintf(url, sizeof(url), "%s%s", base, path);
-    return *path ? ask_container(s, url, ret, why, size)
+    return *path ? fetch_from_container(s, url, ret, why, size)
                  : keys_of_instance(&(struct keys_instance){base, "x-aws-ec2", "iam", s->stop}, ret, why, size);
 }
 
@@ -214,8 +215,8 @@ static int take_keys(const char *access, const char *secret, const char *token, 
     return 0;
 }
 
-static int ask_credential_source(const struct aws_source *s, const char *name, struct ufs_keys *ret, char *why,
-                                 size_t size)
+static int fetch_from_credential_source(const struct aws_source *s, const char *name, struct ufs_keys *ret, char *why,
+                                        size_t size)
 {
     const char *access = keys_environment("AWS_ACCESS_KEY_ID"), *secret = keys_environment("AWS_SECRET_ACCESS_KEY");
     bool in_container = *keys_environment("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") ||
@@ -223,7 +224,7 @@ static int ask_credential_source(const struct aws_source *s, const char *name, s
     if (strcasecmp(name, "Environment") == 0 && *access && *secret)
         return take_keys(access, secret, keys_environment("AWS_SESSION_TOKEN"), ret);
     if (strcasecmp(name, in_container ? "EcsContainer" : "Ec2InstanceMetadata") == 0)
-        return keys_of_whom(ask_here(s, ret, why, size), name, why, size);
+        return keys_of_whom(fetch_from_host(s, ret, why, size), name, why, size);
     snprintf(why, size, "credential_source '%.60s' gives no keys where this program runs", name);
     return -EINVAL;
 }
@@ -272,20 +273,20 @@ static int chain_step(const struct aws_source *s, const struct chain *c, unsigne
     case AWS_WAY_PROCESS: return run_process(s, v[AWS_SETTING_PROCESS], keys, why, size);
     case AWS_WAY_WEB_IDENTITY:
         role.token_file = v[AWS_SETTING_TOKEN_FILE];
-        return ask_for_role(s, &role, keys, why, size);
+        return assume_role(s, &role, keys, why, size);
     default: break;
     }
     int r = v[AWS_SETTING_CREDENTIAL_SOURCE]
-                ? ask_credential_source(s, v[AWS_SETTING_CREDENTIAL_SOURCE], keys, why, size)
+                ? fetch_from_credential_source(s, v[AWS_SETTING_CREDENTIAL_SOURCE], keys, why, size)
                 : 0;
-    struct ufs_keys asking cleanup(ufs_keys_fini) = *keys;
-    role.keys = &asking;
+    struct ufs_keys source_keys cleanup(ufs_keys_fini) = *keys;
+    role.keys = &source_keys;
     role.external_id = v[AWS_SETTING_EXTERNAL_ID];
     role.seconds = v[AWS_SETTING_DURATION];
-    return r < 0 ? r : ask_for_role(s, &role, keys, why, size);
+    return r < 0 ? r : assume_role(s, &role, keys, why, size);
 }
 
-static int ask_profile(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size)
+static int fetch_from_profile(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size)
 {
     struct chain c = {0};
     struct ufs_keys keys cleanup(ufs_keys_fini) = {0};
@@ -302,13 +303,13 @@ static int ask_profile(const struct aws_source *s, struct ufs_keys *ret, char *w
     return keys_of_whom(r, who, why, size);
 }
 
-int aws_source_ask(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size)
+int aws_source_fetch(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size)
 {
     snprintf(why, size, "out of memory");
     switch (s->kind) {
-    case AWS_SOURCE_PROFILE: return ask_profile(s, ret, why, size);
-    case AWS_SOURCE_WEB_IDENTITY: return ask_web_identity(s, ret, why, size);
-    case AWS_SOURCE_INSTANCE: return ask_here(s, ret, why, size);
+    case AWS_SOURCE_PROFILE: return fetch_from_profile(s, ret, why, size);
+    case AWS_SOURCE_WEB_IDENTITY: return fetch_by_web_identity(s, ret, why, size);
+    case AWS_SOURCE_INSTANCE: return fetch_from_host(s, ret, why, size);
     }
     return -EINVAL;
 }

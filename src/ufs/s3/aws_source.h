@@ -31,4 +31,4 @@ struct aws_source {
 };
 
 /* Errors: -EINVAL, -CV_UNREACHABLE, -EACCES, -ETIMEDOUT, -ECANCELED ...; why says who was asked and what to do. */
-int aws_source_ask(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size);
+int aws_source_fetch(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size);

@@ -89,8 +89,8 @@ static bool go_to_region(struct bucket_job *j, const char *region)
     int status = j->http.status;
     if (*j->http.region)
         region = j->http.region;
-    if (j->kind == BUCKET_STAT && status == 400 && !*region && !j->asks_why) {
-        j->asks_why = true;
+    if (j->kind == BUCKET_STAT && status == 400 && !*region && !j->probes_reason) {
+        j->probes_reason = true;
         j->kind = BUCKET_STAT_RANGE;
         bucket_job_send(j);
         return true;
@@ -100,7 +100,7 @@ static bool go_to_region(struct bucket_job *j, const char *region)
         strspn(region, "abcdefghijklmnopqrstuvwxyz0123456789-") != strlen(region))
         return false;
     j->redirected = true;
-    if (j->asks_why)
+    if (j->probes_reason)
         j->kind = BUCKET_STAT;
     if (strcmp(region, s->region) != 0) { /* else another request has just found out */
         if (s->bucket.place.aws && bucket_place_set(&s->bucket.place, "", region, s->bucket.name,
@@ -167,7 +167,7 @@ static int fetch_from_amazon(struct keys_fetch *f, struct ufs_keys *ret)
         .ca_file = ufs_param(f->u, "ca_file"),
         .stop = &f->stop,
     };
-    return aws_source_ask(&source, ret, f->why, sizeof(f->why));
+    return aws_source_fetch(&source, ret, f->why, sizeof(f->why));
 }
 
 int s3_open_keys(struct ufs *u, struct s3 *s, keys_fetch_fn *fetch, char *message, size_t size)

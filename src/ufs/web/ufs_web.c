@@ -130,7 +130,7 @@ uint64_t web_moved(const struct ufs_http_request *q, unsigned attempts)
 
 /* ---- a range ---- */
 
-void web_range_ask(struct web_range *range)
+void web_range_prepare(struct web_range *range)
 {
     snprintf(range->header, sizeof(range->header), "range: bytes=%" PRIu64 "-%" PRIu64, range->offset,
              range->offset + max(range->left, (uint64_t)1) - 1);

@@ -75,7 +75,7 @@ struct web_range {
 };
 
 /* Before each request: fills header. */
-void web_range_ask(struct web_range *range);
+void web_range_prepare(struct web_range *range);
 /* Before the first piece of a response. Errors: -CV_BAD_MESSAGE it begins too late. */
 int web_range_begin(struct web_range *range, const struct ufs_http_request *q);
 /* Give op what it wants of a piece. Errors: those of op->piece; -CV_CANCELLED it has all, and the response goes on. */

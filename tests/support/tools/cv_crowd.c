@@ -39,7 +39,7 @@ struct member {
     struct rpc_leader *leader;
     struct rpc_call call;
     struct loop_timer timer;
-    uint16_t asked;
+    uint16_t requested;
     bool served;  /* by the leader that it knows */
     bool greeted; /* that one has had its renewal or registration */
     bool mapped, map_stale;
@@ -131,7 +131,7 @@ static void on_answer(struct rpc_call *call, int result, const struct rpc_frame 
 
 static void ask(struct member *m, uint16_t type, const void *message)
 {
-    m->asked = type;
+    m->requested = type;
     m->call.done = on_answer;
     rpc_client_call(rpc_leader_client(m->leader), &m->call, type, message_desc(type), message, UINT64_MAX);
 }
@@ -242,7 +242,7 @@ static void beat_done(struct member *m)
 
 static void take_answer(struct member *m, const union answer *a)
 {
-    switch (m->asked) {
+    switch (m->requested) {
     case MSG_session_open: m->session = a->session.session; break;
     case MSG_session_renew:
         beat_done(m);
@@ -296,12 +296,12 @@ static void on_answer(struct rpc_call *call, int result, const struct rpc_frame 
     union answer a = {{0}};
     if (result == -CV_BUSY)
         return loop_timer_start(loop, &m->timer, clock_ns() + BUSY_MS * NS_PER_MS);
-    if (result == 0 && m->asked != MSG_close)
+    if (result == 0 && m->requested != MSG_close)
         result = wire_decode(message_desc(f->header.type), f->body, f->header.body_len, &a);
     if (result == 0) {
         take_answer(m, &a);
     } else if (!rpc_leader_call_missed(result)) {
-        errx(1, "%s: %s", message_name(m->asked), cv_error_text(result));
+        errx(1, "%s: %s", message_name(m->requested), cv_error_text(result));
     } else if (rpc_call_client(call) == rpc_leader_client(m->leader)) {
         on_lost(result, m);
         rpc_leader_lost(m->leader, result);

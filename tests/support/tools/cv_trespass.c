@@ -20,7 +20,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "client/api/client_api.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/rpc/client_key.h"
 
 static struct curvine *cv;
@@ -28,7 +28,7 @@ static struct buf body;
 
 static int ask(uint16_t type, const void *message)
 {
-    return client_ask(cv, type, message_desc(type), message, 0, &body);
+    return client_query(cv, type, message_desc(type), message, 0, &body);
 }
 
 static int save_answer(const char *path, uint16_t type, const void *message)
@@ -57,10 +57,10 @@ static int use_block(bool writes)
                                 .file_bytes = a.attr.size};
     uint64_t worker = get_le64(e.replicas.p);
     if (writes)
-        return client_ask_worker(cv, worker, MSG_block_write, msg_block_write_desc(),
-                                 &(struct msg_block_write){b, 0, crc32c(0, "x", 1)}, "x", 1, 0, &body);
-    return client_ask_worker(cv, worker, MSG_block_read, msg_block_read_desc(), &(struct msg_block_read){b, 0, 100},
-                             NULL, 0, 0, &body);
+        return client_query_worker(cv, worker, MSG_block_write, msg_block_write_desc(),
+                                   &(struct msg_block_write){b, 0, crc32c(0, "x", 1)}, "x", 1, 0, &body);
+    return client_query_worker(cv, worker, MSG_block_read, msg_block_read_desc(), &(struct msg_block_read){b, 0, 100},
+                               NULL, 0, 0, &body);
 }
 
 static int peek(uint64_t worker, char **inodes)
@@ -69,7 +69,7 @@ static int peek(uint64_t worker, char **inodes)
     for (; r == 0 && *inodes; inodes++) {
         const struct msg_block_read m = {
             {strtoull(*inodes, NULL, 10), .version = 1, .base_version = 1, .block_bytes = 64 << 20}};
-        r = client_ask_worker(cv, worker, MSG_block_read, msg_block_read_desc(), &m, NULL, 0, 0, &body);
+        r = client_query_worker(cv, worker, MSG_block_read, msg_block_read_desc(), &m, NULL, 0, 0, &body);
     }
     return r;
 }
@@ -103,8 +103,8 @@ static int run(const char *what, char **arguments)
     if (strcmp(what, "peek") == 0 && arguments[0])
         return peek(strtoull(arguments[0], NULL, 16), arguments + 1);
     if (strcmp(what, "close") == 0)
-        return client_ask(cv, MSG_session_close, msg_session_close_desc(), &(struct msg_session_close){number}, 1000,
-                          &body);
+        return client_query(cv, MSG_session_close, msg_session_close_desc(), &(struct msg_session_close){number}, 1000,
+                            &body);
     if (strcmp(what, "buckets") == 0)
         return ask(MSG_worker_attachments, &(struct msg_worker_attachments){0});
     if (strcmp(what, "gateway") == 0 && arguments[0] && arguments[1])

@@ -313,7 +313,7 @@ static inline void rig_reassert(struct rig *g, struct rpc_request *q)
 static inline void rig_master_request(struct rpc_request *q, void *user)
 {
     struct rig *g = user;
-    atomic_fetch_add(&g->asked[q->header.type & 0xff], 1);
+    atomic_fetch_add(&g->requested[q->header.type & 0xff], 1);
     if (g->intercepts && g->intercepts(q))
         return;
     switch (q->header.type) {

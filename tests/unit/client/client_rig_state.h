@@ -22,7 +22,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "client/curvine.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "place/place.h"
 #include "rpc/rpc_server.h"
 #include "wire/data_flags.h"
@@ -121,7 +121,7 @@ struct rig {
     _Atomic bool told[64];      /* handles of another leader that we were told of */
     _Atomic bool takes_handles; /* of the leader before, when they are told */
     _Atomic uint64_t log_index;
-    _Atomic int asked[0x100]; /* of the master, by the low byte */
+    _Atomic int requested[0x100]; /* of the master, by the low byte */
     _Atomic int refuse_commit;
     _Atomic int refuse_grants;  /* so many of the next ones find no worker */
     _Atomic bool moves_unasked; /* a grant moves an empty block, as after a request that its client had given up */

@@ -182,7 +182,7 @@ static enum own_verdict ask_mount(struct world *w, struct mount *m, struct own_r
     ck_ok(wire_encode(message_desc(q->type), message, &body));
     q->body = (struct text){(const char *)body.p, (uint32_t)body.n};
     q->now_ns = q->wall_ns = w->now_ns;
-    enum own_verdict verdict = own_ask(m->own, q);
+    enum own_verdict verdict = delegation_handle_request(m->own, q);
     const struct wire_desc *d = message_desc(q->type + 0x8000);
     if (verdict == DELEGATION_SERVED && q->result == 0 && d)
         ck_ok(wire_decode(d, q->response->p, q->response->n, ret));

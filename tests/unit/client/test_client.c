@@ -25,7 +25,7 @@ struct master {
     struct rpc_server *server;
     char address[160];
     _Atomic int trouble, times; /* do this to the next mutations, so many times */
-    _Atomic int sessions, executed, asked;
+    _Atomic int sessions, executed, requested;
     _Atomic bool follows; /* does not lead */
     _Atomic uint64_t session;
     struct {
@@ -64,7 +64,7 @@ static void on_mkdir(struct master *m, struct rpc_request *q)
 {
     struct msg_mkdir in;
     ck_assert_int_eq(msg_mkdir_decode(q->body, q->header.body_len, &in), 0);
-    atomic_fetch_add(&m->asked, 1);
+    atomic_fetch_add(&m->requested, 1);
     ck_assert_uint_gt(in.head.sequence, 0);
     int trouble = atomic_load(&m->times) > 0 ? atomic_load(&m->trouble) : NONE;
     if (trouble != NONE)
@@ -284,7 +284,7 @@ static void with_trouble(enum trouble trouble, int times, int executed)
         ck_assert_int_eq(make("x"), 0);
     ck_assert_int_eq(master.executed, executed);
     ck_assert_int_eq(master.sessions, 1);
-    ck_assert_int_eq(master.asked, 10 + times);
+    ck_assert_int_eq(master.requested, 10 + times);
     close_both();
 }
 

@@ -63,8 +63,8 @@ TEST(handles_are_told_to_a_new_leader)
     ck_assert_int_eq(curvine_fsync(f), 0);
     ck_assert_int_eq(curvine_file_close(g), 0);
     ck_assert_int_eq(curvine_file_close(f), 0);
-    ck_assert_int_eq(rig.asked[MSG_open & 0xff], 2);
-    ck_assert_int_ge(rig.asked[MSG_reassert & 0xff], 1);
+    ck_assert_int_eq(rig.requested[MSG_open & 0xff], 2);
+    ck_assert_int_ge(rig.requested[MSG_reassert & 0xff], 1);
     ck_assert_int_eq(rig.files[0].opens, 0);
     ck_assert_int_eq(rig.files[1].opens, 0);
     curvine_close(cv);
@@ -183,7 +183,7 @@ TEST(a_commit_that_a_grant_overtakes_goes_again)
     rig.workers[0].error[MSG_block_write & 0x3f] = -CV_BUSY; /* so that it asks for a grant */
     rig.workers[0].trouble[MSG_block_write & 0x3f] = 1;
     ck_assert_int_eq(curvine_pwrite(f, bytes, 100, 0), 100);
-    ck_assert_uint_eq(rig.asked[MSG_write_grant & 0xff], 2);
+    ck_assert_uint_eq(rig.requested[MSG_write_grant & 0xff], 2);
     loop_call(rig.loop, rig_commit_go, &rig);
     ck_assert_int_eq(flush_end(&a), 0);
     ck_assert_int_eq(curvine_fsync(f), 0);
@@ -262,8 +262,9 @@ TEST(a_layout_that_comes_while_inline_content_moves_to_a_block_takes_nothing_awa
     rig.workers[0].hold_write = true;
     grow_begin(&w, cv, f, RIG_BLOCK);
     until(rig.workers[0].held_write);
-    int asked = rig.asked[MSG_layout & 0xff];
-    until(curvine_pread(f, &c, 1, 0) == 1 && rig.asked[MSG_layout & 0xff] >= asked + 2); /* the first was answered */
+    int asked = rig.requested[MSG_layout & 0xff];
+    until(curvine_pread(f, &c, 1, 0) == 1 &&
+          rig.requested[MSG_layout & 0xff] >= asked + 2); /* the first was answered */
     loop_call(rig.loop, rig_write_go, &rig.workers[0]);
     ck_assert_int_eq(flush_end(&w), sizeof(large));
     expect_grown(cv, f, RIG_BLOCK);
@@ -284,9 +285,9 @@ TEST(a_layout_between_a_grant_and_its_answer_takes_nothing_away)
     rig.hold_grant = true;
     sem_init(&w.done, 0, 0);
     curvine_submit(cv, &w.q);
-    int asked = rig.asked[MSG_layout & 0xff];
+    int asked = rig.requested[MSG_layout & 0xff];
     uint64_t until = unit_deadline_ns(20);
-    while (!atomic_load(&rig.held_grant) || rig.asked[MSG_layout & 0xff] < asked + 2) { /* the first was answered */
+    while (!atomic_load(&rig.held_grant) || rig.requested[MSG_layout & 0xff] < asked + 2) { /* the first was answered */
         ck_assert_uint_lt(clock_ns(), until);
         ck_assert_int_eq(curvine_pread(f, got, sizeof(got), 0), sizeof(got)); /* who reads renews the lease */
         usleep(10000);
@@ -685,7 +686,7 @@ TEST(the_size_reaches_the_master_while_a_file_is_written)
     char bytes[8192] = {1};
     ck_assert_int_eq(curvine_pwrite(f, bytes, sizeof(bytes), 0), sizeof(bytes));
     uint64_t until = unit_deadline_ns(20);
-    while (atomic_load(&rig.asked[MSG_write_commit & 0xff]) == 0) {
+    while (atomic_load(&rig.requested[MSG_write_commit & 0xff]) == 0) {
         ck_assert_uint_lt(clock_ns(), until);
         usleep(10000);
     }
@@ -696,7 +697,7 @@ static bool awaits_upload(struct rpc_request *q)
 {
     const bool waits = q->header.type == MSG_rmdir;
     if (waits)
-        rpc_respond(q, rig.asked[MSG_write_commit & 0xff] >= 2 ? -ENOTEMPTY : -CV_STORE_FIRST, 0, NULL, NULL);
+        rpc_respond(q, rig.requested[MSG_write_commit & 0xff] >= 2 ? -ENOTEMPTY : -CV_STORE_FIRST, 0, NULL, NULL);
     return waits;
 }
 
@@ -803,7 +804,7 @@ TEST(a_write_waits_for_a_truncation_that_began_before_its_file_was_open)
     curvine_submit(cv, &writing.q);
     rig_size(cv, 1);
     rig_size(cv, 1); /* a grant would have been asked for by now */
-    ck_assert_int_eq(rig.asked[MSG_write_grant & 0xff], 0);
+    ck_assert_int_eq(rig.requested[MSG_write_grant & 0xff], 0);
     is_uploaded = true;
     ck_ok(flush_end(&truncation));
     ck_assert_int_eq(flush_end(&writing), sizeof(bytes));

@@ -109,10 +109,10 @@ TEST(a_small_file_costs_one_message_at_close)
     char back[20];
     ck_assert_int_eq(curvine_pread(f, back, sizeof(back), 985), 15);
     ck_assert_int_eq(memcmp(back, "567890123456789", 15), 0);
-    ck_assert_int_eq(rig.asked[MSG_write_commit & 0xff], 0);
+    ck_assert_int_eq(rig.requested[MSG_write_commit & 0xff], 0);
     ck_assert_int_eq(curvine_file_close(f), 0);
-    ck_assert_int_eq(rig.asked[MSG_write_commit & 0xff], 1);
-    ck_assert_int_eq(rig.asked[MSG_close & 0xff], 0);
+    ck_assert_int_eq(rig.requested[MSG_write_commit & 0xff], 1);
+    ck_assert_int_eq(rig.requested[MSG_close & 0xff], 0);
     ck_assert_uint_eq(rig.files[0].inline_n, 1000);
     ck_assert_int_eq(rig.files[0].opens, 0);
     curvine_close(cv);

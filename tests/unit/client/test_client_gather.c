@@ -3,7 +3,7 @@
 #include "base/bound.h"
 #include "base/log.h"
 #include "base/random.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/content/client_content.h"
 #include "tests/unit/client/client_data.h"
 #include "tests/unit/client/client_tick.h"
@@ -109,12 +109,12 @@ TEST(a_writer_may_go_on_after_it_has_set_the_mtime)
 TEST(the_master_hears_of_no_byte_that_the_worker_lacks)
 {
     struct curvine_file *f = begin(O_RDWR, UINT32_MAX);
-    int commits = rig.asked[MSG_write_commit & 0xff];
+    int commits = rig.requested[MSG_write_commit & 0xff];
     worker->hold_write = true;
     ck_ok(put(f, 0, 10000));
     wait_held_by(&worker->held_write); /* the tick sends it */
     ck_ok(put(f, 10000, MIB));
-    while (rig.asked[MSG_write_commit & 0xff] == commits)
+    while (rig.requested[MSG_write_commit & 0xff] == commits)
         usleep(1000);
     ck_assert_uint_eq(rig_size(cv, 0), MIB + 10000);
     ck_assert_uint_eq(rig.files[0].size, 0);

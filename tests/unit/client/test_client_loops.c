@@ -326,9 +326,9 @@ static void expect_stream(int writes)
 TEST(a_stream_has_eight_pieces_in_flight_and_a_commit_names_none_after_a_gap)
 {
     hold_a_stream();
-    const int commits = rig.asked[MSG_write_commit & 0xff];
+    const int commits = rig.requested[MSG_write_commit & 0xff];
     loop_call(cv->loop, start_tick, cv);
-    until(rig.asked[MSG_write_commit & 0xff] > commits);
+    until(rig.requested[MSG_write_commit & 0xff] > commits);
     ck_assert_int_eq(loop_call(rig.loop, committed_length, NULL), MIB);
     ck_assert_uint_eq(rig.files[0].size, MIB);
     loop_call(rig.loop, rig_write_go, worker);

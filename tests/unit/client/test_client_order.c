@@ -228,7 +228,7 @@ TEST(grants_end_with_the_last_writer_though_a_reader_stays)
     ck_ok(curvine_file_close(f));
     f = rig_open_file(cv, 0, O_RDWR);
     ck_assert_int_eq(curvine_pwrite(f, part, PART, PART), PART);
-    ck_assert_int_eq(rig.asked[MSG_write_grant & 0xff], 2);
+    ck_assert_int_eq(rig.requested[MSG_write_grant & 0xff], 2);
     ck_ok(curvine_file_close(reader));
     end_file(cv, f);
 }

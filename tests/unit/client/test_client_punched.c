@@ -12,12 +12,12 @@ static struct rig_worker *first, *second;
 static void (*_Atomic meanwhile)(void);
 
 /* These take the place of base/page_cache.c. A reader asks about the page cache last of all before it reads. */
-bool page_cache_may_ask(uid_t owner)
+bool page_cache_may_query(uid_t owner)
 {
     return true;
 }
 
-void page_cache_ask_under_filter(void)
+void page_cache_query_under_filter(void)
 {
 }
 

@@ -236,8 +236,8 @@ TEST(a_failover_opens_no_file_again_whose_handle_the_leader_takes)
     ck_ok(curvine_file_close(newer));
     ck_ok(curvine_file_close(reader));
     ck_assert_uint_eq(rig.files[0].size, 200);
-    ck_assert_int_eq(rig.asked[MSG_open & 0xff], 3);
-    ck_assert_int_eq(rig.asked[MSG_reassert & 0xff], 1);
+    ck_assert_int_eq(rig.requested[MSG_open & 0xff], 3);
+    ck_assert_int_eq(rig.requested[MSG_reassert & 0xff], 1);
     end_file(cv, f);
 }
 

@@ -216,16 +216,16 @@ TEST_TIMEOUT(a_write_outlives_a_layout_that_nobody_answers, 30)
     rig.refuse_commit = 1;
     ck_assert_int_eq(curvine_fsync(f), -CV_STALE_EPOCH); /* what is known of the layout is void now */
     rig.deaf_layout = true;
-    int asked = rig.asked[MSG_layout & 0xff];
+    int asked = rig.requested[MSG_layout & 0xff];
     struct flush w = {.q = {.op = CURVINE_WRITE, .file = f, .value = {bytes, 100}, .done = on_flushed}};
     sem_init(&w.done, 0, 0);
     curvine_submit(cv, &w.q);
     uint64_t until = unit_deadline_ns(20);
-    while (atomic_load(&rig.asked[MSG_layout & 0xff]) < asked + 2 && sem_trywait(&w.done) < 0) {
+    while (atomic_load(&rig.requested[MSG_layout & 0xff]) < asked + 2 && sem_trywait(&w.done) < 0) {
         ck_assert_uint_lt(clock_ns(), until);
         usleep(1000);
     }
-    ck_assert_int_ge(rig.asked[MSG_layout & 0xff], asked + 2); /* the first was given up, not the write */
+    ck_assert_int_ge(rig.requested[MSG_layout & 0xff], asked + 2); /* the first was given up, not the write */
     rig.deaf_layout = false;
     ck_assert_int_eq(flush_end(&w), 100);
     end_file(cv, f);

@@ -34,7 +34,7 @@ struct name {
 struct frame {
     enum { NOTICE, ANSWER, RENEWED } kind;
     struct rec_notice notice;
-    uint64_t holder, asked_ns, stamp, directory, child;
+    uint64_t holder, requested_ns, stamp, directory, child;
     unsigned name;
 };
 
@@ -130,13 +130,13 @@ static void receive(struct host *h)
     if (f->kind != ANSWER)
         h->holder = f->holder;
     if (f->kind == RENEWED) {
-        client_view_renewed(h->view, f->asked_ns + LEASE_MS * NS_PER_MS);
+        client_view_renewed(h->view, f->requested_ns + LEASE_MS * NS_PER_MS);
     } else if (f->kind == NOTICE) {
         client_view_notice(h->view, &f->notice, w.now_ns);
         if (holder_of(h))
             leases_seen(&w.table, holder_of(h), f->notice.stamp);
     } else {
-        const struct view_source from = {w.mutant == ANSWER_WITHOUT_STAMP ? UINT64_MAX : f->stamp, f->asked_ns,
+        const struct view_source from = {w.mutant == ANSWER_WITHOUT_STAMP ? UINT64_MAX : f->stamp, f->requested_ns,
                                          w.now_ns};
         client_view_put_attr(h->view, &from, &(struct curvine_attr){.inode = f->child}, false);
         client_view_put_name(h->view, &from, f->directory, text_of_name(f->name), f->child, LEASE_TERM_MS);
@@ -154,7 +154,7 @@ static void renew(struct host *h)
     leases_came_back(&w.table, session_of(h));
     if (w.mutant != RENEWAL_BEFORE_NOTICES)
         send_notices(h);
-    send_frame(h, line, &(struct frame){.kind = RENEWED, .holder = holder, .asked_ns = w.now_ns});
+    send_frame(h, line, &(struct frame){.kind = RENEWED, .holder = holder, .requested_ns = w.now_ns});
 }
 
 static void execute(struct host *h, uint64_t directory, unsigned name, bool changes)
@@ -174,7 +174,7 @@ static void execute(struct host *h, uint64_t directory, unsigned name, bool chan
         leases_grant(&w.table, &q->ticket, session_of(h), lease_on_files(directory), w.now_ns);
     }
     q->response = (struct frame){.kind = ANSWER,
-                                 .asked_ns = w.now_ns,
+                                 .requested_ns = w.now_ns,
                                  .stamp = q->ticket.mark.stamp,
                                  .directory = directory,
                                  .name = name,

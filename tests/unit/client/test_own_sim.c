@@ -20,7 +20,7 @@ static enum mutant {
 } mutant;
 #define OWN_MUTANT(name) (mutant == (name))
 // NOLINTBEGIN(bugprone-suspicious-include)
-#include "mutated/client/delegation/own_ask.c"
+#include "mutated/client/delegation/delegation_dispatch.c"
 #include "mutated/client/delegation/own_tell.c"
 #include "mutated/client/delegation/own_tree.c"
 #include "mutated/meta/op/meta_op_changes.c"
@@ -254,7 +254,7 @@ static void learn(struct sim *s, struct user *u, const union meta_response *cons
 static bool have_no_turn(void *arg, struct session *session)
 {
     list_for_each (e, &session->handles)
-        list_entry(e, struct handle, of_session)->asks_first = true;
+        list_entry(e, struct handle, of_session)->needs_write_lease = true;
     return true;
 }
 

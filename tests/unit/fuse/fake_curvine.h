@@ -15,7 +15,7 @@
 #include "client/cache/client_listen.h"
 #include "client/cache/client_stamp.h"
 #include "client/curvine.h"
-#include "client/rpc/client_ask.h"
+#include "client/rpc/client_query.h"
 #include "client/session/client_closes.h"
 #include "client/session/client_provisional.h"
 #include "client/session/client_resume.h"
@@ -138,8 +138,8 @@ int curvine_run(struct curvine *cv, struct curvine_request *q)
     return q->result;
 }
 
-int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, const void *record, uint32_t timeout_ms,
-               struct buf *answer)
+int client_query(struct curvine *cv, uint16_t type, const struct wire_desc *desc, const void *record,
+                 uint32_t timeout_ms, struct buf *answer)
 {
     const struct msg_accessed *m = record;
     ck_assert(type == MSG_accessed && m->times.count <= ACCESSED_MAX);

@@ -15,7 +15,7 @@ static struct flat_page *buy(struct import_flat *f, const char *prefix)
         ck_assert_ptr_null(import_flat_visit(f, 1, TEXT("other/"), true, NOW));
     struct flat_page *p = import_flat_visit(f, 1, text_of(prefix), false, NOW);
     ck_assert_ptr_nonnull(p);
-    p->asked_ns = NOW;
+    p->requested_ns = NOW;
     return p;
 }
 

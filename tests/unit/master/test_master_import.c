@@ -379,7 +379,7 @@ TEST(import_removes_a_known_name_that_is_gone)
     rig_fini(&k);
 }
 
-TEST(import_asks_again_for_who_wants_a_later_response)
+TEST(import_requests_again_for_who_wants_a_later_response)
 {
     struct rig k;
     rig_init(&k);

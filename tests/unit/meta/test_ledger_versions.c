@@ -200,7 +200,7 @@ SCHEDULE(a_closed_file_whose_write_has_failed_spills_for_the_next_writer)
     fills(w, "f", 2), closes(w, "f", FAILS), writes(w, "next", APPENDS);
     run_for(w, 3);
     const struct thing *f = find(w->names, "f"), *next = find(w->names, "next");
-    DO(w, writeback_room, .inode = next->inode, .handle = next->handle, .asker = ASKER_WILLING);
+    DO(w, writeback_room, .inode = next->inode, .handle = next->handle, .requester = REQUESTER_WILLING);
     EXPECT(w, ANSWER(w, writeback_room).outlook == OUTLOOK_OTHERS, "the writer gets ENOSPC");
     run_for(w, 3);
     DO(w, layout, .inode = f->inode);

@@ -58,7 +58,7 @@ static void end(void)
 static uint64_t list_all(uint64_t directory, struct meta_import_name *names, uint32_t count)
 {
     struct meta_import what = {.directory = directory,
-                               .asked_ns = ++g.as_of_ns,
+                               .requested_ns = ++g.as_of_ns,
                                .names = names,
                                .count = count,
                                .complete = true,
@@ -433,7 +433,7 @@ TEST(a_renewal_gives_the_states_of_a_walk_while_the_path_is_fresh_and_the_caller
 /* Returns the notices about inodes that our session gets. */
 static unsigned import_alone(struct meta_import_name name)
 {
-    struct meta_import what = {.directory = top, .asked_ns = ++g.as_of_ns, .names = &name, .count = 1};
+    struct meta_import what = {.directory = top, .requested_ns = ++g.as_of_ns, .names = &name, .count = 1};
     const uint64_t before = table.stamp;
     meta_request_reset(&g.q);
     meta_request_import(&g.q, &what);

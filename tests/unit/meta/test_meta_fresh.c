@@ -105,7 +105,7 @@ static void ask_store(struct world *w, const struct meta_unlisted *u, struct lat
 {
     bool inside = u->key.n > 0;
     uint32_t top = inside ? number_of(u->key) : 0, count = inside ? BELOW : TOP;
-    *l = (struct late){.what = {.directory = u->directory, .asked_ns = w->now_ns}, .listing = u->name.n == 0};
+    *l = (struct late){.what = {.directory = u->directory, .requested_ns = w->now_ns}, .listing = u->name.n == 0};
     for (uint32_t i = 0; i < count; i++) {
         int state = state_of(w, inside ? path_of(top, i + 1) : path_of(i, 0));
         if (!l->listing && number_of(u->name) != i)
@@ -153,7 +153,7 @@ static void take_in(struct world *w, struct late *l)
     ck_assert(r == 0 || r == -ESTALE || r == -ENOTDIR);
     if (r == 0 && l->listing && l->what.more_here) {
         struct meta_import sweep = {
-            .directory = l->what.directory, .asked_ns = l->what.asked_ns, .listed = had_listed, .arg = l};
+            .directory = l->what.directory, .requested_ns = l->what.requested_ns, .listed = had_listed, .arg = l};
         meta_request_reset(&q);
         meta_request_sweep(&q, &sweep);
         ck_assert_int_eq(rig_run(&w->g, &q), 0);
@@ -179,7 +179,7 @@ static int finish(struct world *w, int r)
             pass(w);
         }
         take_in(w, &l);
-        meta_unlisted_asked(&w->g.q);
+        meta_unlisted_requested(&w->g.q);
         r = rig_run(&w->g, &w->g.q);
     }
     return r;
@@ -305,7 +305,7 @@ static uint64_t attached(const char *staleness)
 static struct meta_import import(uint64_t directory, uint64_t asked_ns, struct meta_import_name name, bool complete)
 {
     struct meta_import what = {.directory = directory,
-                               .asked_ns = asked_ns,
+                               .requested_ns = asked_ns,
                                .names = &name,
                                .count = 1,
                                .complete = complete,
@@ -400,8 +400,8 @@ TEST(meta_fresh_checks_a_witness_that_the_path_passes_through)
     g.head.flags |= OP_WANTS_FILE;
     ck_assert_int_eq(SEND(&g, walk, .start = top, .path = TEXT("d/f/below")), -CV_NOT_LISTED);
     ck_assert(g.q.unlisted.directory == d && g.q.unlisted.sought == SOUGHT_KNOWN_FILE);
-    meta_unlisted_asked(&g.q);
-    struct meta_import what = {.directory = d, .asked_ns = g.as_of_ns, .names = &unchecked, .count = 1};
+    meta_unlisted_requested(&g.q);
+    struct meta_import what = {.directory = d, .requested_ns = g.as_of_ns, .names = &unchecked, .count = 1};
     struct meta_request other;
     meta_request_init(&other);
     meta_request_import(&other, &what);

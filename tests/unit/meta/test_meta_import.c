@@ -88,7 +88,7 @@ static int again(void)
 
 static void asked(void)
 {
-    meta_unlisted_asked(&g.q);
+    meta_unlisted_requested(&g.q);
 }
 
 static void expect_unlisted(uint64_t directory, const char *key, const char *name)
@@ -426,7 +426,7 @@ TEST(meta_import_tells_whoever_may_read_a_file_which_object_it_is)
     const struct meta_import_name names[] = {
         file("f", 7, "tag"), {.name = TEXT("own"), .mode = 0600, .uid = 7, .gid = 8, .size = 3, .mtime_ns = 5}};
     last = (struct meta_import){
-        .directory = top, .names = names, .count = 2, .complete = true, .total = 2, .asked_ns = HOUR};
+        .directory = top, .names = names, .count = 2, .complete = true, .total = 2, .requested_ns = HOUR};
     meta_request_reset(&g.q);
     meta_request_import(&g.q, &last);
     ck_assert_int_eq(rig_run(&g, &g.q), 0);

@@ -304,7 +304,7 @@ ROUND_SCHEDULE(a_spilled_draft_that_gets_a_name_after_the_cut_is_no_member, draf
     rotate(w, 1);
     rotate(w, 2);
     struct thing *draft = draft_with(w, LARGE);
-    DO(w, writeback_room, .inode = draft->inode, .handle = draft->handle, .asker = ASKER_IDLE);
+    DO(w, writeback_room, .inode = draft->inode, .handle = draft->handle, .requester = REQUESTER_IDLE);
     pass_time(w, 1500);
     worker_take(w, TASKS);
     EXPECT(w, tally(w).round_state == ROUND_CUTTING, "the search has ended");
@@ -324,7 +324,7 @@ ROUND_SCHEDULE(a_staged_file_that_spills_is_no_member, staged_joins)
     struct thing part = {.mode = S_IFREG, .inode = ANSWER(w, create).attr.inode, .handle = ANSWER(w, create).handle};
     user_write(w, &part, 0);
     user_write(w, &part, 1);
-    DO(w, writeback_room, .inode = part.inode, .handle = part.handle, .asker = ASKER_IDLE);
+    DO(w, writeback_room, .inode = part.inode, .handle = part.handle, .requester = REQUESTER_IDLE);
     user_close(w, &part);
     rotate(w, 2);
     pass_time(w, 1500);

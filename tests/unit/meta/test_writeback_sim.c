@@ -653,7 +653,7 @@ static void write_fails(struct world *w, const struct thing *t)
 
 static bool spills(struct world *w, const struct thing *t)
 {
-    DO(w, writeback_room, .inode = t->inode, .handle = t->handle, .asker = ASKER_IDLE);
+    DO(w, writeback_room, .inode = t->inode, .handle = t->handle, .requester = REQUESTER_IDLE);
     return ANSWER(w, writeback_room).outlook == OUTLOOK_OWN;
 }
 

@@ -181,7 +181,7 @@ static int ask(struct world *w, uint16_t type, void *message)
     int r = rig_send(g, type, message);
     while (r == -CV_NOT_LISTED) {
         list(w, w->bucket, g->q.unlisted.directory, string(prefix, g->q.unlisted.key), g->wall_ns);
-        meta_unlisted_asked(&g->q);
+        meta_unlisted_requested(&g->q);
         r = rig_run(g, &g->q);
     }
     rig_commit(g);

@@ -134,7 +134,7 @@ struct client {
     struct auth_ring *ring;
     struct rpc_client *rpc;
     struct rpc_call call;
-    struct msg_block_read ask;
+    struct msg_block_read request;
     struct text data;
     struct buf got;
     _Atomic int done, result, lost;
@@ -190,7 +190,7 @@ static int call_here(void *arg)
 {
     struct client *c = arg;
     struct buf body cleanup(buf_fini) = {0};
-    ck_ok(msg_block_read_encode(&c->ask, &body));
+    ck_ok(msg_block_read_encode(&c->request, &body));
     rpc_client_call_body(c->rpc, &c->call, MSG_block_read, 0, body.p, (uint32_t)body.n, c->data.p, c->data.n,
                          UINT64_MAX);
     return 0;
@@ -198,7 +198,7 @@ static int call_here(void *arg)
 
 static int call(struct client *c, uint32_t how, struct text data, uint32_t length)
 {
-    c->ask = (struct msg_block_read){.offset = how, .length = length};
+    c->request = (struct msg_block_read){.offset = how, .length = length};
     c->data = data;
     c->done = false;
     loop_call(s.loop, call_here, c);

@@ -24,7 +24,7 @@ struct master {
     _Atomic bool stopped;
     _Atomic bool serves, silent; /* silent: answers nothing, like a stopped process */
     uint32_t delay_ms;           /* of each answer */
-    _Atomic int asked;
+    _Atomic int requested;
     _Atomic uint64_t term;
     const char *names;             /* whom it names as the leader; NULL: nobody */
     uint32_t incarnation, learned; /* in its HELLO; in its answers */
@@ -55,7 +55,7 @@ static void on_request(struct rpc_request *q, void *user)
         .serving = m->serves, .term = m->term, .address = text_of(m->names ? m->names : ""), .incarnation = m->learned};
     struct msg_leader asked;
     if (q->header.type == MSG_leader)
-        m->asked++;
+        m->requested++;
     if (q->header.type == MSG_leader && msg_leader_decode(q->body, q->header.body_len, &asked) == 0 &&
         uuid_equal(uuid_from_bytes(asked.cluster), cluster))
         m->heard = asked.incarnation;
@@ -276,8 +276,8 @@ TEST(a_master_that_leads_no_more_is_left_for_the_one_that_does)
 {
     begin(0);
     ck_assert(comes_true(is_found, 0));
-    int asked = t.masters[1].asked;
-    until(t.masters[1].asked >= asked + 2); /* no question of the first search is under way any more */
+    int asked = t.masters[1].requested;
+    until(t.masters[1].requested >= asked + 2); /* no question of the first search is under way any more */
     lead(-1);
     loop_call(t.own, lost_here, NULL);
     lead(1);
@@ -304,8 +304,8 @@ TEST(a_master_of_an_earlier_term_is_not_believed)
     begin(1);
     ck_assert(comes_true(is_found, 1));
     t.masters[0].serves = true;
-    int asked = t.masters[0].asked;
-    until(t.masters[0].asked >= asked + 2);
+    int asked = t.masters[0].requested;
+    until(t.masters[0].requested >= asked + 2);
     ck_assert_int_eq(t.losts, 0);
     end();
 }
@@ -363,10 +363,10 @@ TEST(a_silent_master_is_kept_when_no_other_serves)
     begin(0);
     ck_assert(comes_true(is_found, 0));
     loop_call(t.own, call_here, NULL); /* answered by nobody */
-    int before = t.masters[1].asked;
-    for (int i = 0; i < 2000 && t.masters[1].asked < before + 2; i++)
+    int before = t.masters[1].requested;
+    for (int i = 0; i < 2000 && t.masters[1].requested < before + 2; i++)
         usleep(5000);
-    ck_assert_int_ge(t.masters[1].asked, before + 2);
+    ck_assert_int_ge(t.masters[1].requested, before + 2);
     ck_assert_int_eq(t.losts, 0);
     ck_assert_int_eq(t.ended, 0);
     end();
@@ -376,14 +376,14 @@ TEST(a_master_that_serves_and_refuses_by_turns_is_not_asked_in_a_busy_loop)
 {
     begin(0);
     ck_assert(comes_true(is_found, 0));
-    int before = t.masters[0].asked;
+    int before = t.masters[0].requested;
     uint64_t stop = clock_ns() + NS_PER_S;
     for (int n = 0; clock_ns() < stop; n = t.founds) {
         loop_call(t.own, lost_here, NULL);
         while (t.founds == n && clock_ns() < stop)
             usleep(100);
     }
-    ck_assert_int_lt(t.masters[0].asked - before, 60);
+    ck_assert_int_lt(t.masters[0].requested - before, 60);
     end();
 }
 
@@ -410,7 +410,7 @@ static bool is_told(int i)
 
 static bool has_asked(int n)
 {
-    return t.masters[0].asked >= n;
+    return t.masters[0].requested >= n;
 }
 
 static void of_incarnations(uint32_t first, uint32_t second, uint32_t third)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ufs/keys/keys_ask.h"
+#include "ufs/keys/keys_http.h"
 
 #include <curl/curl.h>
 #include <errno.h>
@@ -47,7 +47,7 @@ static void negotiate(CURL *e, char reason[REASON_BYTES])
     curl_easy_setopt(e, CURLOPT_VERBOSE, 1L);
 }
 
-static void set_up(CURL *e, const struct keys_ask *q, struct curl_slist *headers, struct buf *response)
+static void set_up(CURL *e, const struct keys_request *q, struct curl_slist *headers, struct buf *response)
 {
     curl_easy_setopt(e, CURLOPT_URL, q->url);
     curl_easy_setopt(e, CURLOPT_HTTPHEADER, headers);
@@ -76,7 +76,7 @@ static void set_up(CURL *e, const struct keys_ask *q, struct curl_slist *headers
         curl_easy_setopt(e, CURLOPT_CUSTOMREQUEST, q->method);
 }
 
-int keys_ask(const struct keys_ask *q, int *ret_status, struct buf *ret, char *why, size_t size)
+int keys_http(const struct keys_request *q, int *ret_status, struct buf *ret, char *why, size_t size)
 {
     struct curl_slist *headers = NULL;
     struct buf response = {0};
@@ -91,7 +91,7 @@ int keys_ask(const struct keys_ask *q, int *ret_status, struct buf *ret, char *w
     CURL *e = curl_easy_init();
     if (!e)
         return -ENOMEM;
-    for (int i = 0; i < KEYS_ASK_HEADERS; i++)
+    for (int i = 0; i < KEYS_REQUEST_HEADERS; i++)
         if (q->headers[i])
             headers = curl_slist_append(headers, q->headers[i]);
     set_up(e, q, headers, &response);

@@ -8,13 +8,13 @@
 #include "base/text.h"
 #include "ufs/ufs_http.h"
 
-#define KEYS_ASK_HEADERS 6
+#define KEYS_REQUEST_HEADERS 6
 
-struct keys_ask {
-    const char *method, *url;              /* "GET", "PUT", "POST" */
-    const char *headers[KEYS_ASK_HEADERS]; /* "name: value"; NULL: none */
-    const char *form;                      /* POST: the body */
-    const char *ca_file;                   /* NULL, "": the system's */
+struct keys_request {
+    const char *method, *url;                  /* "GET", "PUT", "POST" */
+    const char *headers[KEYS_REQUEST_HEADERS]; /* "name: value"; NULL: none */
+    const char *form;                          /* POST: the body */
+    const char *ca_file;                       /* NULL, "": the system's */
     struct ufs_proxy proxy;
     bool direct;              /* never by a proxy: what answers is on this host or its next neighbour */
     bool insecure;            /* do not verify the server's certificate */
@@ -23,4 +23,4 @@ struct keys_ask {
 };
 
 /* Answers of any status are a success. Errors: -CV_UNREACHABLE, -ENOKEY of Kerberos, -EINVAL, -ECANCELED, -ENOMEM, with the reason in why. */
-int keys_ask(const struct keys_ask *q, int *ret_status, struct buf *ret, char *why, size_t size);
+int keys_http(const struct keys_request *q, int *ret_status, struct buf *ret, char *why, size_t size);

@@ -9,11 +9,11 @@
 #include "client/rpc/client_questions.h"
 #include "client/rpc/client_read_response.h"
 
-#define ASK_AGAIN_MS 20
+#define REQUEST_AGAIN_MS 20
 
-struct ask {
+struct worker_query {
     struct rpc_call rpc;
-    struct asks *all;
+    struct worker_queries *all;
     struct loop_timer timer;
     struct curvine *cv;
     uint64_t worker, deadline_ns, lost_since_ns;
@@ -27,21 +27,21 @@ struct ask {
 };
 
 /* What one thread waits for. */
-struct asks {
+struct worker_queries {
     struct loop_job job;
-    struct ask *each;
+    struct worker_query *each;
     unsigned count, open;
     sem_t ended;
 };
 
-static void ask_end(struct ask *a, int result)
+static void query_end(struct worker_query *a, int result)
 {
     a->result = result;
     if (--a->all->open == 0)
         sem_post(&a->all->ended); /* a is gone */
 }
 
-static int take_read(struct ask *a, const struct rpc_frame *f)
+static int take_read(struct worker_query *a, const struct rpc_frame *f)
 {
     struct msg_block_read m;
     struct msg_block_read_response response;
@@ -51,16 +51,16 @@ static int take_read(struct ask *a, const struct rpc_frame *f)
     return r == 0 && response.length ? buf_append(a->response, f->data, response.length) : r;
 }
 
-static void on_asked(struct rpc_call *call, int result, const struct rpc_frame *f)
+static void on_query_done(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
-    struct ask *a = container_of(call, struct ask, rpc);
+    struct worker_query *a = container_of(call, struct worker_query, rpc);
     uint64_t now = clock_ns();
     bool lost = result == -CV_UNREACHABLE || result == -CV_CLOSED;
     a->lost_since_ns = !lost ? 0 : a->lost_since_ns ? a->lost_since_ns : now;
     bool again = (lost ? now - a->lost_since_ns < CLIENT_RESTART_MS * NS_PER_MS : result == -CV_BUSY) &&
-                 now + 2 * ASK_AGAIN_MS * NS_PER_MS < a->deadline_ns;
+                 now + 2 * REQUEST_AGAIN_MS * NS_PER_MS < a->deadline_ns;
     if (again) {
-        loop_timer_start(a->cv->loop, &a->timer, clock_ns() + ASK_AGAIN_MS * NS_PER_MS);
+        loop_timer_start(a->cv->loop, &a->timer, clock_ns() + REQUEST_AGAIN_MS * NS_PER_MS);
         return;
     }
     if (f && result == 0 && a->type == MSG_block_read) {
@@ -69,56 +69,56 @@ static void on_asked(struct rpc_call *call, int result, const struct rpc_frame *
         int r = buf_append(a->response, f->body, f->header.body_len);
         result = result < 0 ? result : r;
     }
-    ask_end(a, result);
+    query_end(a, result);
 }
 
-static void ask_go(struct ask *a)
+static void query_send(struct worker_query *a)
 {
     struct curvine *cv = a->cv;
     struct client_worker *w = client_worker_find(cv, a->worker);
     bool late = clock_ns() >= a->deadline_ns;
     if (cv->state == CLIENT_CLOSING || a->cancelled || (late && !w)) {
-        ask_end(a, late ? -CV_DEADLINE : -CV_CANCELLED);
+        query_end(a, late ? -CV_DEADLINE : -CV_CANCELLED);
         return;
     }
     if (!w && cv->content->map_known && !cv->content->map_stale) {
-        ask_end(a, -CV_NO_WORKER);
+        query_end(a, -CV_NO_WORKER);
         return;
     }
     struct rpc_client *conn = w ? client_worker_conn(w, false) : NULL;
     if (!conn) {
         if (late || (w && !*w->address && !w->local)) {
-            ask_end(a, -CV_UNREACHABLE);
+            query_end(a, -CV_UNREACHABLE);
             return;
         }
         client_map_ready(cv);
-        loop_timer_start(cv->loop, &a->timer, clock_ns() + ASK_AGAIN_MS * NS_PER_MS);
+        loop_timer_start(cv->loop, &a->timer, clock_ns() + REQUEST_AGAIN_MS * NS_PER_MS);
         return;
     }
-    a->rpc.done = on_asked;
+    a->rpc.done = on_query_done;
     rpc_client_call_body(conn, &a->rpc, a->type, 0, a->body.p, (uint32_t)a->body.n, a->data, a->data_n, a->deadline_ns);
 }
 
-static void on_ask_timer(struct loop_timer *timer)
+static void on_query_timer(struct loop_timer *timer)
 {
-    ask_go(container_of(timer, struct ask, timer));
+    query_send(container_of(timer, struct worker_query, timer));
 }
 
 /* `all` is gone as soon as its last question ends. */
-static void on_ask_job(struct loop_job *job)
+static void on_query_job(struct loop_job *job)
 {
-    const struct asks *all = container_of(job, struct asks, job);
-    for (struct ask *a = all->each, *end = a + all->count; a < end; a++) {
+    const struct worker_queries *all = container_of(job, struct worker_queries, job);
+    for (struct worker_query *a = all->each, *end = a + all->count; a < end; a++) {
         if (!client_worker_find(a->cv, a->worker)) /* perhaps a new one */
             a->cv->content->map_stale = true;
-        ask_go(a);
+        query_send(a);
     }
 }
 
-static int ask_cancel(void *arg)
+static int query_cancel(void *arg)
 {
-    const struct asks *all = arg;
-    for (struct ask *a = all->each; a < all->each + all->count; a++) {
+    const struct worker_queries *all = arg;
+    for (struct worker_query *a = all->each; a < all->each + all->count; a++) {
         a->cancelled = true;
         if (rpc_call_busy(&a->rpc))
             rpc_client_cancel(&a->rpc);
@@ -126,50 +126,52 @@ static int ask_cancel(void *arg)
     return 0;
 }
 
-static void ask_all(struct curvine *cv, struct ask *each, unsigned count, uint32_t timeout_ms)
+static void query_all(struct curvine *cv, struct worker_query *each, unsigned count, uint32_t timeout_ms)
 {
-    struct asks all = {{.run = on_ask_job}, each, count, count};
+    struct worker_queries all = {{.run = on_query_job}, each, count, count};
     assert(count && !loop_is_here(cv->loop));
-    for (struct ask *a = each; a < each + count; a++) {
+    for (struct worker_query *a = each; a < each + count; a++) {
         a->all = &all;
         a->cv = cv;
         a->deadline_ns = clock_ns() + (timeout_ms ? timeout_ms : cv->options.timeout_ms) * NS_PER_MS;
-        loop_timer_init(&a->timer, on_ask_timer);
+        loop_timer_init(&a->timer, on_query_timer);
     }
     sem_init(&all.ended, 0, 0);
     loop_post(cv->loop, &all.job);
-    client_thread_wait(cv->loop, &all.ended, ask_cancel, &all);
+    client_thread_wait(cv->loop, &all.ended, query_cancel, &all);
     sem_destroy(&all.ended);
     for (unsigned i = 0; i < count; i++)
         each[i].all = NULL;
 }
 
-int client_ask_worker(struct curvine *cv, uint64_t worker, uint16_t type, const struct wire_desc *desc,
-                      const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms, struct buf *response)
+int client_query_worker(struct curvine *cv, uint64_t worker, uint16_t type, const struct wire_desc *desc,
+                        const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms,
+                        struct buf *response)
 {
-    struct ask a = {.worker = worker, .type = type, .data = data, .data_n = data_n, .response = response};
+    struct worker_query a = {.worker = worker, .type = type, .data = data, .data_n = data_n, .response = response};
     int r = desc ? wire_encode(desc, record, &a.body) : 0;
     if (r < 0)
         return r;
     a.rpc.response_bytes = type == MSG_block_read ? ((const struct msg_block_read *)record)->length : 0;
-    ask_all(cv, &a, 1, timeout_ms);
+    query_all(cv, &a, 1, timeout_ms);
     buf_fini(&a.body);
     return a.result;
 }
 
-int client_ask_workers(struct curvine *cv, uint16_t type, struct client_question *questions, unsigned count,
-                       uint32_t timeout_ms)
+int client_query_workers(struct curvine *cv, uint16_t type, struct client_question *questions, unsigned count,
+                         uint32_t timeout_ms)
 {
-    struct ask *each cleanup(freep) = calloc(count, sizeof(*each));
+    struct worker_query *each cleanup(freep) = calloc(count, sizeof(*each));
     if (!each)
         return -ENOMEM;
     int r = 0;
     for (unsigned i = 0; r == 0 && i < count; i++) {
-        each[i] = (struct ask){.worker = questions[i].worker, .type = type, .response = &questions[i].response};
+        each[i] =
+            (struct worker_query){.worker = questions[i].worker, .type = type, .response = &questions[i].response};
         r = wire_encode(message_desc(type), questions[i].record, &each[i].body);
     }
     if (r == 0)
-        ask_all(cv, each, count, timeout_ms);
+        query_all(cv, each, count, timeout_ms);
     for (unsigned i = 0; i < count; i++) {
         questions[i].result = each[i].result;
         buf_fini(&each[i].body);

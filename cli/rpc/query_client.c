@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/rpc/asker.h"
+#include "cli/rpc/query_client.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -10,23 +10,23 @@
 #include "io/loop.h"
 
 /* The connection to one master. */
-struct asker_line {
+struct query_client_line {
     struct list link;
     struct rpc_client *client;
     bool absent;
     char reason[256];
 };
 
-struct asker {
+struct query_client {
     struct loop *loop;
     struct list lines; /* the loop's */
     struct rdma_budget *rdma;
     sem_t closed;
 };
 
-int asker_new(struct asker **ret)
+int query_client_new(struct query_client **ret)
 {
-    struct asker *a = calloc(1, sizeof(*a));
+    struct query_client *a = calloc(1, sizeof(*a));
     if (!a)
         return -ENOMEM;
     list_init(&a->lines);
@@ -45,22 +45,22 @@ int asker_new(struct asker **ret)
 
 static void line_closed(void *arg)
 {
-    struct asker *a = arg;
+    struct query_client *a = arg;
     sem_post(&a->closed);
 }
 
 static int close_lines(void *arg)
 {
-    struct asker *a = arg;
+    struct query_client *a = arg;
     int n = 0;
     list_for_each (e, &a->lines) {
-        rpc_client_close(list_entry(e, struct asker_line, link)->client, line_closed, a);
+        rpc_client_close(list_entry(e, struct query_client_line, link)->client, line_closed, a);
         n++;
     }
     return n;
 }
 
-void asker_free(struct asker *a)
+void query_client_free(struct query_client *a)
 {
     if (!a)
         return;
@@ -71,7 +71,7 @@ void asker_free(struct asker *a)
     loop_join(a->loop);
     loop_free(a->loop);
     for (struct list *e; (e = list_pop_front(&a->lines));)
-        free(list_entry(e, struct asker_line, link));
+        free(list_entry(e, struct query_client_line, link));
     sem_destroy(&a->closed);
     free(a);
 }
@@ -79,19 +79,19 @@ void asker_free(struct asker *a)
 static void on_state(struct rpc_client *c, int error, const struct msg_hello_response *response, const char *reason,
                      void *user)
 {
-    struct asker_line *l = user;
+    struct query_client_line *l = user;
     snprintf(l->reason, sizeof(l->reason), "%s", error < 0 && reason ? reason : "");
     l->absent = error == -ECONNREFUSED || error == -ENOENT;
 }
 
-static int find_line(struct asker *a, const char *address, struct asker_line **ret)
+static int find_line(struct query_client *a, const char *address, struct query_client_line **ret)
 {
     list_for_each (e, &a->lines) {
-        *ret = list_entry(e, struct asker_line, link);
+        *ret = list_entry(e, struct query_client_line, link);
         if (strcmp(rpc_client_address((*ret)->client), address) == 0)
             return 0;
     }
-    struct asker_line *l = calloc(1, sizeof(*l));
+    struct query_client_line *l = calloc(1, sizeof(*l));
     const struct rpc_client_options options = {.address = address,
                                                .default_port = MASTER_PORT,
                                                .self = {.role = RPC_CLIENT, .program = "cv " CV_VERSION},
@@ -123,7 +123,7 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
 static int begin(void *arg)
 {
     struct question *q = arg;
-    int r = find_line(q->asker, q->address, &q->line);
+    int r = find_line(q->query_client, q->address, &q->line);
     if (r < 0)
         return r;
     q->call.done = on_response;
@@ -131,9 +131,9 @@ static int begin(void *arg)
     return 0;
 }
 
-void question_start(struct asker *a, struct question *q)
+void question_start(struct query_client *a, struct question *q)
 {
-    q->asker = a;
+    q->query_client = a;
     sem_init(&q->over, 0, 0);
     int r = loop_call(a->loop, begin, q);
     if (r == 0)
@@ -168,13 +168,13 @@ static int cancel(void *arg)
 
 void question_cancel(struct question *q)
 {
-    (void)loop_call(q->asker->loop, cancel, q);
+    (void)loop_call(q->query_client->loop, cancel, q);
 }
 
 /* ---- RDMA ---- */
 
 struct trials {
-    struct asker *asker;
+    struct query_client *query_client;
     struct rdma_trial *first, *end;
 };
 
@@ -182,10 +182,10 @@ struct trials {
 static int advance_trials(void *arg)
 {
     const struct trials *all = arg;
-    struct asker_line *l;
+    struct query_client_line *l;
     int left = 0;
     for (struct rdma_trial *t = all->first; t < all->end; t++) {
-        if (t->result != -EINPROGRESS || !*t->address || find_line(all->asker, t->address, &l) < 0 || *l->reason)
+        if (t->result != -EINPROGRESS || !*t->address || find_line(all->query_client, t->address, &l) < 0 || *l->reason)
             continue;
         rpc_client_connect(l->client);
         if (rpc_client_connected(l->client))
@@ -197,16 +197,16 @@ static int advance_trials(void *arg)
     return left;
 }
 
-void asker_try_rdma(struct rdma_trial *trials, unsigned count, uint64_t deadline_ns)
+void query_client_try_rdma(struct rdma_trial *trials, unsigned count, uint64_t deadline_ns)
 {
     struct rdma_budget budget = {strcmp(getenv("CURVINE_RDMA") ?: "", "off") == 0 ? 0 : UINT64_MAX};
     struct trials all = {NULL, trials, trials + count};
     for (unsigned i = 0; i < count; i++)
         trials[i].result = -EINPROGRESS;
-    if (!count || asker_new(&all.asker) < 0)
+    if (!count || query_client_new(&all.query_client) < 0)
         return;
-    all.asker->rdma = &budget;
-    while (loop_call(all.asker->loop, advance_trials, &all) && clock_ns() < deadline_ns)
+    all.query_client->rdma = &budget;
+    while (loop_call(all.query_client->loop, advance_trials, &all) && clock_ns() < deadline_ns)
         usleep(2000);
-    asker_free(all.asker);
+    query_client_free(all.query_client);
 }

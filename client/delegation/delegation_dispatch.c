@@ -77,7 +77,7 @@ static enum own_verdict claim_for(struct own *o, uint16_t type, uint64_t directo
     return OWN_WAIT;
 }
 
-static enum own_verdict ask_about(struct own *o, struct own_request *q, const union message *m, uint64_t inode)
+static enum own_verdict handle_for_inode(struct own *o, struct own_request *q, const union message *m, uint64_t inode)
 {
     struct own_node *node = own_node_find(o, inode);
     if (!node)
@@ -136,12 +136,12 @@ static enum own_verdict decide(struct own *o, struct own_request *q, const union
     switch (q->type) {
     case MSG_reassert: return see_handles(o, &m->reassert);
     case MSG_accessed: return see_reads(o, &m->accessed);
-    case MSG_lock: return ask_about(o, q, m, m->lock.lock.inode);
-    default: return ask_about(o, q, m, m->getattr.inode);
+    case MSG_lock: return handle_for_inode(o, q, m, m->lock.lock.inode);
+    default: return handle_for_inode(o, q, m, m->getattr.inode);
     }
 }
 
-enum own_verdict own_ask(struct own *o, struct own_request *q)
+enum own_verdict delegation_handle_request(struct own *o, struct own_request *q)
 {
     union message m;
     bool known = concerns_us(q->type) && wire_decode(message_desc(q->type), q->body.p, q->body.n, &m) == 0;

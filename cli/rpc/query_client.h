@@ -9,11 +9,11 @@
 
 #include "rpc/rpc_client.h"
 
-struct asker; /* opaque; of one thread */
+struct query_client; /* opaque; of one thread */
 
 /* Errors: those of loop_new(). */
-int asker_new(struct asker **ret);
-void asker_free(struct asker *a); /* no question may be under way; NULL is fine */
+int query_client_new(struct query_client **ret);
+void query_client_free(struct query_client *a); /* no question may be under way; NULL is fine */
 
 struct question {
     const char *address; /* of the master; stays the caller's to the end, like message */
@@ -29,14 +29,14 @@ struct question {
     struct buf body;  /* of the response; the caller's */
 
     /* Private. */
-    struct asker *asker;
-    struct asker_line *line;
+    struct query_client *query_client;
+    struct query_client_line *line;
     struct rpc_call call;
     sem_t over;
     bool ended;
 };
 
-void question_start(struct asker *a, struct question *q);
+void question_start(struct query_client *a, struct question *q);
 bool question_ended(struct question *q); /* does not wait */
 void question_wait(struct question *q);
 void question_cancel(struct question *q); /* it ends soon, with -CV_CANCELLED unless it was faster */
@@ -47,4 +47,4 @@ struct rdma_trial {
     int result; /* as rpc_client_try_rdma(); -EINPROGRESS: the worker did not answer in time */
     char reason[RDMA_REASON_MAX];
 };
-void asker_try_rdma(struct rdma_trial *trials, unsigned count, uint64_t deadline_ns);
+void query_client_try_rdma(struct rdma_trial *trials, unsigned count, uint64_t deadline_ns);

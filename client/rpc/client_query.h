@@ -29,8 +29,8 @@ void client_piece_touched(struct curvine *cv, void *pin, const struct curvine_pi
 /* Ask and wait. The response's body is appended to *answer (decoded texts borrow from it). Retries until the deadline,
  * and is executed once: attachment_add, attachment_remove, attachment_set, attachment_update and upgrade get a slot of the session. timeout_ms 0: the handle's.
  * Errors: the response's, -CV_DEADLINE, -ENOMEM. */
-int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, const void *record, uint32_t timeout_ms,
-               struct buf *response);
+int client_query(struct curvine *cv, uint16_t type, const struct wire_desc *desc, const void *record,
+                 uint32_t timeout_ms, struct buf *response);
 
 /* Does the content of this file come from a store, and is nothing of its beginning at hand? Then the object may have changed since
  * its name was looked up, and the first read would find out: -CV_STALE_IDENTITY. Who opened it by name reads a byte first and on
@@ -52,8 +52,8 @@ struct client_light_counts {
 struct client_light_counts client_light_counts(const struct curvine *cv);
 
 /* For the slow log: the worker whose call about this inode took longest, of those that have ended since then. 0: none took long.
- * *ret_asked_store: the worker had to fetch. Any thread. */
-uint64_t client_waited_for(struct curvine *cv, uint64_t inode, uint64_t since_ns, bool *ret_asked_store);
+ * *ret_queried_store: the worker had to fetch. Any thread. */
+uint64_t client_waited_for(struct curvine *cv, uint64_t inode, uint64_t since_ns, bool *ret_queried_store);
 
 /* As curvine_submit() of a GETATTR, but attr becomes that of the directory above inode, without a lease. Errors: see MSG parent. */
 void client_submit_parent(struct curvine *cv, struct curvine_request *q);
@@ -86,13 +86,14 @@ struct client_original {
 void client_file_copies(struct curvine_file *file, struct client_original original);
 
 /* From now on they are shown as they are known, however old that is, and no store is asked. While no request runs. */
-void client_ask_nobody(struct curvine *cv);
+void client_disable_store_queries(struct curvine *cv);
 
 /* The same of a worker by its id (one of the response of MSG workers), over its unix socket when it is on this host. data:
  * goes along, may be NULL. Of block_read, *answer gets the data, checked against its checksums.
- * Errors: as client_ask; -CV_NO_WORKER the cluster has no such worker; -CV_UNREACHABLE. */
-int client_ask_worker(struct curvine *cv, uint64_t worker, uint16_t type, const struct wire_desc *desc,
-                      const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms, struct buf *response);
+ * Errors: as client_query; -CV_NO_WORKER the cluster has no such worker; -CV_UNREACHABLE. */
+int client_query_worker(struct curvine *cv, uint64_t worker, uint16_t type, const struct wire_desc *desc,
+                        const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms,
+                        struct buf *response);
 
 /* Did the leader say, when the session was opened, that it heeds GROUP_KERNEL_CHECKED from this client? */
 bool client_may_cite_kernel(const struct curvine *cv);
