@@ -62,7 +62,7 @@ int exchange_connect(struct exchange *x)
 {
     int r = account_connect(x->account);
     if (r == 0)
-        x->losses = client_losses_told(x->account->cv);
+        x->losses = client_losses_reported(x->account->cv);
     return r;
 }
 
@@ -97,7 +97,7 @@ int exchange_confirm(struct exchange *x)
 {
     if (equals(x->method, "GET") || equals(x->method, "HEAD"))
         return exchange_hold(x, x->body.n);
-    return client_losses_told(x->account->cv) == x->losses ? 0 : -CV_ACK_LOST;
+    return client_losses_reported(x->account->cv) == x->losses ? 0 : -CV_ACK_LOST;
 }
 
 void exchange_reply(struct exchange *x, const char *name, const char *value)

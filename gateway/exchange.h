@@ -34,7 +34,7 @@ struct exchange {
 
     enum gateway_op op;
     struct account *account; /* a reference, or NULL */
-    uint64_t losses;         /* client_losses_told() before the request's first change */
+    uint64_t losses;         /* client_losses_reported() before the request's first change */
     uint64_t held_bytes;
     void *call; /* the protocol's */
     void (*receive)(struct exchange *x, const uint8_t *p, size_t n);

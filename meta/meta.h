@@ -527,12 +527,12 @@ void meta_set_cache_bytes(struct meta *m, uint64_t bytes);
 void meta_allow_purge(struct meta *m);
 
 /* Has every session of before told us its handles (MSG reassert)? Then that period is over. [R] */
-bool meta_all_told(const struct meta *m);
+bool meta_all_reported(const struct meta *m);
 /* All sessions that live have had time to name their open files. If the cache is short of room, removed files go without waiting for the
  * others. Those get ESTALE for such a file if they come back. [W] */
 void meta_trash_stop_waiting(struct meta *m);
 /* The same of one session; also true when the leader has stopped waiting. [R] */
-bool meta_session_has_told(const struct meta *m, uint64_t session);
+bool meta_session_has_reported(const struct meta *m, uint64_t session);
 
 /* A client of the leader before us still holds this handle (flags: as it was opened): what MSG reassert does for each of
  * its handles. Whether the inode exists is not checked. [W] Errors: -CV_SESSION_ENDED; -EEXIST: the handle is known; -ENFILE;

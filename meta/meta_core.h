@@ -232,7 +232,7 @@ struct meta {
 /* May a session have this inode open, and not have told this leader? Only until silent sessions time out. */
 static inline bool may_be_open_unseen(const struct meta *m, uint64_t inode)
 {
-    return m->leading && !m->purge_allowed && m->sessions.untold && inode < m->inherited_ids;
+    return m->leading && !m->purge_allowed && m->sessions.unreported && inode < m->inherited_ids;
 }
 
 static inline bool is_kept_for_silent(const struct meta *m, uint64_t inode)
@@ -274,7 +274,7 @@ static inline uint64_t date_of(const struct run *u)
 }
 
 /* Staged files never had a name that users know. */
-static inline void tell_removal(const struct run *u, const struct meta_inode *i, struct meta_removal r)
+static inline void notify_removal(const struct run *u, const struct meta_inode *i, struct meta_removal r)
 {
     r.directory = S_ISDIR(i->mode) ? i->id : 0;
     r.date_ns = date_of(u);

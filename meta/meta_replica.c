@@ -168,7 +168,7 @@ bool replicas_may_be_found(const struct meta *m)
 bool extent_has_unseen_writer(const struct meta *m, uint64_t inode, const struct meta_extent *row)
 {
     const struct session *s = session_find(&m->sessions, row->writer);
-    return may_be_open_unseen(m, inode) && (!row->writer || (s && !s->told));
+    return may_be_open_unseen(m, inode) && (!row->writer || (s && !s->reported));
 }
 
 /* --- repair ----------------------------------------------------------------------------------------------------------------- */

@@ -43,7 +43,7 @@ static int read_params(struct cli *cli, struct backup_place *p)
                                         &(struct rec_attachment_param){text_of(all.name[i]), text_of(all.value[i])});
     p->params = wire_list_of(&p->texts, all.n);
     if (r == 0 && cli->form == OUT_TABLE)
-        attachment_params_tell(&all);
+        attachment_params_print_sources(&all);
     return r < 0 ? cli_usage(cli, "%s", why) : CLI_OK;
 }
 

@@ -15,7 +15,7 @@
 
 #define STEP_BITS 6u
 #define BUCKETS   (36u << STEP_BITS) /* up to 2^41 ns, half an hour */
-#define TELL_NS   (20 * NS_PER_MS)
+#define REPORT_NS (20 * NS_PER_MS)
 
 struct race {
     pthread_rwlock_t gate; /* held for writing until all threads are there */
@@ -53,7 +53,7 @@ static uint64_t percentile(const struct runner *sum, uint64_t percent)
 static int run_steps(struct runner *x)
 {
     const struct bench_test *test = x->t.test;
-    uint64_t before = clock_ns(), told_ns = before, told = 0;
+    uint64_t before = clock_ns(), reported_ns = before, reported = 0;
     uint64_t until = test->limit_ms ? before + test->limit_ms * NS_PER_MS : UINT64_MAX;
     while (x->ops < x->t.count && before < until && !atomic_load_explicit(&x->race->error, memory_order_relaxed)) {
         int r = bench_stopped() ? -ECANCELED : test->steps->step(&x->t, x->t.first + x->ops);
@@ -64,10 +64,10 @@ static int run_steps(struct runner *x)
         x->max_ns = max(x->max_ns, now - before);
         x->ops++;
         before = now;
-        if (now - told_ns >= TELL_NS) {
-            bench_watch_did(x->ops - told);
-            told = x->ops;
-            told_ns = now;
+        if (now - reported_ns >= REPORT_NS) {
+            bench_watch_did(x->ops - reported);
+            reported = x->ops;
+            reported_ns = now;
         }
     }
     return 0;

@@ -128,7 +128,7 @@ static int read_params(const struct order *o, struct attachment_params *ret)
     return r < 0 ? cli_usage(o->set.cli, "%s", why) : CLI_OK;
 }
 
-static void tell_interrupted(void *arg)
+static void print_interrupted(void *arg)
 {
     const struct freeze_set *s = arg;
     cli_say(s->cli, "interrupted: ':%s' may be attached, and is not frozen\n", s->path);
@@ -144,11 +144,11 @@ static int attach(struct order *o)
     const int r = !parent ? -ENOMEM : o->wish.detaches ? curvine_mkdirs(s->cv, parent, 0755) : 0;
     if (r < 0)
         status = cli_fail(s->cli, r, NULL, "make the directory above ':%s'", s->path);
-    interrupt_catch(tell_interrupted, s); /* the freeze then fails, and detaches it */
+    interrupt_catch(print_interrupted, s); /* the freeze then fails, and detaches it */
     interrupt_hold(true);
     if (status == CLI_OK)
         status = attachment_add(s->cli, s->cv, &a);
-    interrupt_told();
+    interrupt_clear_message();
     attachment_params_fini(&a.params);
     return status;
 }

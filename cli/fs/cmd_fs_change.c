@@ -113,7 +113,7 @@ static void show_progress(struct rm *rm)
     fprintf(stderr, "\r%llu removed\033[K", (unsigned long long)rm->removed);
 }
 
-static void tell_removed(void *arg)
+static void print_removed(void *arg)
 {
     const struct rm *rm = arg;
     fprintf(stderr, "%scv fs rm: interrupted: %llu names were removed, the others are still there\n",
@@ -234,9 +234,9 @@ int cmd_fs_rm(struct cli *cli, int argc, char **argv)
     if (argc == 0)
         return cli_usage(cli, "remove what?");
     rm.unchecked = argv;
-    interrupt_catch(tell_removed, &rm);
+    interrupt_catch(print_removed, &rm);
     int status = each_path(cli, argv, rm_one, &rm);
-    interrupt_told();
+    interrupt_clear_message();
     return status;
 }
 

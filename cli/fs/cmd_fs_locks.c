@@ -55,8 +55,8 @@ int cmd_fs_locks(struct cli *cli, int argc, char **argv)
     status = cli_print(cli, o);
     if (a.more)
         cli_say(cli, "%llu more are not shown\n", (unsigned long long)a.more);
-    if (a.untold)
+    if (a.unreported)
         cli_say(cli, "the leader is new and grants no lock yet; clients that must tell theirs or time out: %u\n",
-                a.untold);
+                a.unreported);
     return status;
 }

@@ -151,7 +151,7 @@ static int read_store(struct job_order *o, struct job_order_end *e, const char *
         r = store_keys_find(&p, scheme, uri, why, sizeof(why));
     if (r < 0)
         return cli_usage(o->cli, "%s", why);
-    o->cli->form == OUT_TABLE ? attachment_params_tell(&p) : attachment_params_tell_twice(&p);
+    o->cli->form == OUT_TABLE ? attachment_params_print_sources(&p) : attachment_params_warn_duplicates(&p);
     for (uint32_t i = 0; r == 0 && i < p.n; i++)
         r = rec_attachment_param_append(&e->params,
                                         &(struct rec_attachment_param){text_of(p.name[i]), text_of(p.value[i])});

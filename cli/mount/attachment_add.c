@@ -39,7 +39,7 @@ static bool is_attached(struct cli *cli, struct curvine *cv, struct attachment *
 }
 
 /* Which attachment is in the way; false: none that is known. */
-static bool tell_overlap(struct cli *cli, struct curvine *cv, const struct attachment *a)
+static bool print_overlap(struct cli *cli, struct curvine *cv, const struct attachment *a)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_response list;
@@ -175,7 +175,7 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
     if (r == IS_ROOT)
         return cli_usage(cli, "':/' itself cannot be an attachment: choose a directory of it, such as :/data");
     if (cli->form == OUT_TABLE)
-        attachment_params_tell(&a->params);
+        attachment_params_print_sources(&a->params);
     if (r < 0 && response.reason.n) { /* the store's words, or the master's: they name the call and the fix */
         print_text(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(response.reason),
                    failure_name(r), attachment_refusal_outcome(response.reason));
@@ -183,7 +183,7 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
         advise_on_directory(cli, a->uri, r);
         return CLI_FAILED;
     }
-    if (r == -EBUSY && tell_overlap(cli, cv, a))
+    if (r == -EBUSY && print_overlap(cli, cv, a))
         return CLI_FAILED;
     if (r < 0)
         return cli_fail(cli, r, attachment_hint_for(r), "attach %s at :%s", a->uri, a->path);
@@ -202,6 +202,6 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
                    : a->mode == ATTACHMENT_CACHE ? ", writable"
                                                  : "");
     if (a->mode == ATTACHMENT_FS)
-        trash_tell_limit_at(cli, cv, a->path);
+        trash_print_limit_at(cli, cv, a->path);
     return CLI_OK;
 }

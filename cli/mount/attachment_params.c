@@ -241,15 +241,15 @@ int attachment_params_find(struct attachment_params *p, const char *name, const 
     return r;
 }
 
-void attachment_params_tell_twice(const struct attachment_params *p)
+void attachment_params_warn_duplicates(const struct attachment_params *p)
 {
     if (*p->twice)
         print_text(stderr, "%s is given twice: the first value counts\n", p->twice);
 }
 
-void attachment_params_tell(const struct attachment_params *p)
+void attachment_params_print_sources(const struct attachment_params *p)
 {
-    attachment_params_tell_twice(p);
+    attachment_params_warn_duplicates(p);
     for (uint32_t i = 0; i < p->n; i++)
         if (p->found[i] && (strcmp(p->name[i], "endpoint") == 0 || strcmp(p->name[i], "ca_file") == 0) &&
             !strpbrk(p->value[i], "@?"))

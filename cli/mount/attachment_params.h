@@ -52,8 +52,8 @@ bool attachment_params_have_keys(const struct attachment_params *p);
 const char *attachment_store_of(const char *scheme);
 
 /* Say of those that were found where they are from. */
-void attachment_params_tell(const struct attachment_params *p);
-void attachment_params_tell_twice(const struct attachment_params *p); /* only that a name was given twice */
+void attachment_params_print_sources(const struct attachment_params *p);
+void attachment_params_warn_duplicates(const struct attachment_params *p); /* only that a name was given twice */
 
 /* Add what was found for a name of ufs/ufs_params.def, or take one back. Errors: -E2BIG, -ENOMEM. */
 int attachment_params_find(struct attachment_params *p, const char *name, const char *value, const char *from);

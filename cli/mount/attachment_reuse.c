@@ -97,7 +97,7 @@ static int check_keys(struct cli *cli, struct curvine *cv, const struct attachme
 }
 
 /* What the attachment is, and the command did not ask for. */
-static void tell_surplus(struct cli *cli, const struct attachment *a, const struct rec_attachment *m)
+static void print_surplus(struct cli *cli, const struct attachment *a, const struct rec_attachment *m)
 {
     static const char *const deleting[] = {"ttl", ATTACHMENT_EVICT};
     const struct text endpoint = attachment_stored_value(m, "endpoint");
@@ -145,7 +145,7 @@ int attachment_reuse(struct cli *cli, struct curvine *cv, struct attachment *a, 
         print_text(stderr, "it keeps its keys; to give it those of this shell: cv mount update :%s\n", SHELL(a->path));
     if (status != CLI_OK)
         return status;
-    tell_surplus(cli, a, m);
+    print_surplus(cli, a, m);
     a->mode = m->mode;
     return a->ack_given && !(a->flags & ATTACHMENT_CHECK) ? attachment_set_ack(cli, cv, a->path, a->ack_mode) : CLI_OK;
 }

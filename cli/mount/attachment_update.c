@@ -172,7 +172,7 @@ static int refuse_access(struct cli *cli, const struct rec_attachment *m, uint32
     return CLI_FAILED;
 }
 
-static void tell(const struct rec_attachment *m, const struct attachment_params *p, uint32_t flags, bool same)
+static void print_update(const struct rec_attachment *m, const struct attachment_params *p, uint32_t flags, bool same)
 {
     if (flags & ATTACHMENT_WRITEBACK) {
         print_text(stdout, ":" TEXT_FMT " %s %s, with attributes=%s; %s\n", TEXT_ARG(m->path),
@@ -221,7 +221,7 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
     struct msg_attachment_update_response response = {0};
     int r = changes_of(m, p, &texts, &q.params);
     if (cli->form == OUT_TABLE)
-        attachment_params_tell(p);
+        attachment_params_print_sources(p);
     if (r == 0 && q.params.count)
         r = client_query(cv, MSG_attachment_update, msg_attachment_update_desc(), &q,
                          cli_timeout_ms(cli, ATTACHMENT_REQUEST_MS), &body);
@@ -245,7 +245,7 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
     if (response.reason.n) /* a remark */
         cli_say(cli, TEXT_FMT "\n", TEXT_ARG(response.reason));
     if (cli->form == OUT_TABLE)
-        tell(m, p, flags, response.same);
+        print_update(m, p, flags, response.same);
     if (ret_changed)
         *ret_changed = q.params.count && !response.same;
     return CLI_OK;

@@ -61,7 +61,7 @@ struct leaving {
     pid_t pid;
 };
 
-static void tell_leaving(void *arg)
+static void print_leaving(void *arg)
 {
     const struct leaving *l = arg;
     print_text(
@@ -92,9 +92,9 @@ static int wait_for_server(struct cli *cli, const char *point, const struct host
                            enum unmount_how how, uint64_t until)
 {
     struct leaving l = {.point = point, .pid = pid};
-    interrupt_catch(tell_leaving, &l);
+    interrupt_catch(print_leaving, &l);
     int status = wait_leaving(cli, point, m, pid, how, until);
-    interrupt_told();
+    interrupt_clear_message();
     return status;
 }
 
@@ -224,7 +224,7 @@ struct detaching {
 };
 
 /* It sees only the mounts of this host. */
-static int tell_mounted(const struct host_mount *m, void *arg)
+static int print_mounted(const struct host_mount *m, void *arg)
 {
     const struct detaching *d = arg;
     const size_t n = d->path.n;
@@ -250,7 +250,7 @@ static int confirm_with_user(const char *path, struct text uri)
 }
 
 /* The keys are gone with the attachment, so no worker can abort its uploads. */
-static void tell_of_parts(struct cli *cli, struct text uri)
+static void warn_of_parts(struct cli *cli, struct text uri)
 {
     static const char *const remedies[][2] = {
         {"s3", "abort the incomplete multipart uploads"},  {"oss", "abort the incomplete multipart uploads"},
@@ -297,7 +297,7 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
         return CLI_FAILED;
     }
     if (r == 0 && force && attachment->flags & ATTACHMENT_WRITEBACK)
-        tell_of_parts(cli, attachment->uri);
+        warn_of_parts(cli, attachment->uri);
     return r < 0 ? cli_fail(cli, r, NULL, "detach :%s", path) : CLI_OK;
 }
 
@@ -350,7 +350,7 @@ static int detach(struct cli *cli, const char *argument, bool force, bool yes, b
         if (!text_equal(m.path, (struct text){path, (uint32_t)n}))
             continue;
         const bool prompts = !yes && isatty(STDIN_FILENO);
-        mounts_each(tell_mounted, &(struct detaching){cli, m.path, prompts});
+        mounts_each(print_mounted, &(struct detaching){cli, m.path, prompts});
         if (prompts && !confirm_with_user(path, m.uri)) {
             fprintf(stderr, "nothing was changed\n");
             return CLI_FAILED;

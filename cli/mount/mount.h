@@ -76,7 +76,7 @@ int mount_await_cluster(struct cli *cli, const struct host_mounting *m, const ch
 int mount_here(struct cli *cli, const struct host_mounting *m, const char *point);
 
 /* Mount again what the local cluster in dir remembers; or only say what is missing. Returns a status. */
-int mounts_restore(struct cli *cli, const char *dir, bool only_tells);
+int mounts_restore(struct cli *cli, const char *dir, bool only_prints);
 
 /* Change the kernel's options of what is mounted there (mount -o remount). Returns a status. */
 int mount_change(struct cli *cli, const struct host_mounting *m);

@@ -326,7 +326,7 @@ int mount_here(struct cli *cli, const struct host_mounting *m, const char *point
 
 struct restoring {
     struct cli *cli;
-    bool only_tells;
+    bool only_prints;
     int status;
 };
 
@@ -340,9 +340,9 @@ static void restore(const struct buf *launch, void *arg)
     const bool is_taken = point && mounts_find(point, &there) == 0;
     if (is_taken && there.ours && mounts_server(point, NULL, NULL, 0))
         return;
-    if (x->only_tells && point)
+    if (x->only_prints && point)
         cli_say(x->cli, "%s is not mounted: cv local up --mounts brings it back, cv umount forgets it\n", point);
-    if (x->only_tells)
+    if (x->only_prints)
         return;
     const int r = !point ? -CV_BAD_FORMAT : is_taken && !there.ours ? -EBUSY : launch_set_variables(launch);
     const int status = r < 0 ? cli_fail(x->cli, r, NULL, "bring back the mount %s",
@@ -351,16 +351,16 @@ static void restore(const struct buf *launch, void *arg)
     x->status = x->status ?: status;
 }
 
-int mounts_restore(struct cli *cli, const char *dir, bool only_tells)
+int mounts_restore(struct cli *cli, const char *dir, bool only_prints)
 {
-    struct restoring x = {cli, only_tells};
+    struct restoring x = {cli, only_prints};
     struct buf own cleanup(buf_fini) = {0};
     int r = launch_make((const char *const[]){NULL}, &own);
     if (r == 0) {
         const int restored = launch_each(dir, restore, &x);
         r = launch_set_variables(&own) ?: restored;
     }
-    return r < 0 && !only_tells ? cli_fail(cli, r, NULL, "read the mounts in %s/mounts", dir) : x.status;
+    return r < 0 && !only_prints ? cli_fail(cli, r, NULL, "read the mounts in %s/mounts", dir) : x.status;
 }
 
 int mount_change(struct cli *cli, const struct host_mounting *m)

@@ -150,7 +150,7 @@ static int fail_if_unreadable(void *arg, const struct rec_drain_block *b, bool f
     return 0;
 }
 
-static void tell(struct drain *d, const struct rec_repair_failure *f, bool is_final)
+static void report_failure(struct drain *d, const struct rec_repair_failure *f, bool is_final)
 {
     char why[32 + ERROR_TEXT_SIZE]; /* a worker's id, and its error */
     snprintf(why, sizeof(why), TEXT_FMT, TEXT_ARG(f->why));
@@ -178,7 +178,7 @@ static int judge(struct drain *d, uint64_t idle_ms)
         all_held_up ? idle_ms >= (open ? d->o->wait_ms : RETRY_MS) : idle_ms >= max(d->o->wait_ms, STALL_MS);
     rec_for_each (repair_failure, f, &a.files)
         if (is_final || !shown)
-            tell(d, &f, is_final);
+            report_failure(d, &f, is_final);
     return is_final;
 }
 

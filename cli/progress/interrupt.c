@@ -17,8 +17,8 @@ static _Atomic bool held;
 static volatile sig_atomic_t caught;
 static int wake_fd = -1;
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* guards what follows; held while something is told */
-static void (*told_by)(void *arg);
-static void *told_arg;
+static void (*interrupt_handler)(void *arg);
+static void *interrupt_arg;
 
 static void on_signal(int signal_number)
 {
@@ -37,17 +37,17 @@ static void *watch(void *arg)
     for (unsigned i = 0; held && i < HELD_TIMES; i++)
         usleep(PATIENCE_US);
     pthread_mutex_lock(&mutex); /* for good: nobody else says anything any more */
-    if (told_by)
-        told_by(told_arg);
+    if (interrupt_handler)
+        interrupt_handler(interrupt_arg);
     fflush(stdout);
     _exit(failure_report(CLI_FAILED));
 }
 
-void interrupt_catch(void (*tell)(void *arg), void *arg)
+void interrupt_catch(void (*on_interrupt)(void *arg), void *arg)
 {
     pthread_mutex_lock(&mutex);
-    told_by = tell;
-    told_arg = arg;
+    interrupt_handler = on_interrupt;
+    interrupt_arg = arg;
     pthread_mutex_unlock(&mutex);
     if (wake_fd >= 0)
         return;
@@ -59,10 +59,10 @@ void interrupt_catch(void (*tell)(void *arg), void *arg)
     sigaction(SIGTERM, &a, NULL);
 }
 
-void interrupt_told(void)
+void interrupt_clear_message(void)
 {
     pthread_mutex_lock(&mutex);
-    told_by = NULL;
+    interrupt_handler = NULL;
     pthread_mutex_unlock(&mutex);
 }
 

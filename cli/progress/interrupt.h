@@ -9,10 +9,10 @@
 #include <stdbool.h>
 
 /* From now on. tell(arg) says how far the command got, from a thread of its own; the latest counts. */
-void interrupt_catch(void (*tell)(void *arg), void *arg);
+void interrupt_catch(void (*on_interrupt)(void *arg), void *arg);
 
 /* What tell() would say has been said, or is no longer true. */
-void interrupt_told(void);
+void interrupt_clear_message(void);
 
 /* While this is set the command gets three more seconds to end: it has something to cancel in the cluster. */
 void interrupt_hold(bool hold);

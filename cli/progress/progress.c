@@ -230,7 +230,7 @@ static void summary(struct progress *p)
 }
 
 /* Something does not let the command end by itself. */
-static void tell_interrupted(void *arg)
+static void print_interrupted(void *arg)
 {
     struct progress *p = arg;
     pthread_mutex_lock(&p->mutex); /* for good */
@@ -258,12 +258,12 @@ void progress_start(struct progress *p, struct cli *cli, const char *verb, FILE 
     pthread_mutex_init(&p->mutex, NULL);
     p->thread = (struct thread){0};
     (void)thread_start(&p->thread, "progress", ticker, p); /* without it, nothing is shown until the end */
-    interrupt_catch(tell_interrupted, p);
+    interrupt_catch(print_interrupted, p);
 }
 
 void progress_stop(struct progress *p)
 {
-    interrupt_told();
+    interrupt_clear_message();
     thread_join(&p->thread);
     clear_line(p);
     fflush(p->to);

@@ -303,7 +303,7 @@ static struct out *steps_table(const struct raft_change *c, const bool *changed)
     return o;
 }
 
-static void tell_change(void *arg)
+static void print_change(void *arg)
 {
     const struct raft_change *c = arg;
     cli_say(
@@ -318,7 +318,7 @@ int raft_change_run(struct raft_change *c)
     bool changed[RAFT_STEPS_MAX] = {false}, any = false;
     int status = CLI_OK;
     struct out *before cleanup(out_free_p) = raft_members_table(&c->view.voters, false);
-    interrupt_catch(tell_change, c);
+    interrupt_catch(print_change, c);
     for (uint32_t i = 0; i < c->count && status == CLI_OK; i++) {
         if (c->dry_run)
             changed[i] = !is_done(&c->view.voters, &c->steps[i]);
@@ -326,7 +326,7 @@ int raft_change_run(struct raft_change *c)
             status = take_step(c, &c->steps[i], &changed[i]);
         any |= changed[i];
     }
-    interrupt_told();
+    interrupt_clear_message();
     if (status != CLI_OK)
         return status;
     struct out *o = out_record(columns, array_size(columns));

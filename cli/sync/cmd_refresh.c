@@ -145,7 +145,7 @@ static void summary(const struct refresh *s, uint64_t began_ns)
 }
 
 /* Interrupted, and the store still keeps us waiting. */
-static void tell(void *arg)
+static void print_interrupted(void *arg)
 {
     const struct refresh *s = arg;
     cli_say(s->cli, "interrupted: %llu directories were compared\n", (unsigned long long)s->directories);
@@ -181,7 +181,7 @@ static int refresh_all(struct refresh *s, char **arguments)
     if (r < 0 && r != -ECANCELED)
         s->status = cli_fail_path(s->cli, r, "look through", where);
     int status = cli_print(s->cli, s->out);
-    interrupt_told();
+    interrupt_clear_message();
     if (s->cli->form < OUT_AS_JSON && s->directories)
         summary(s, began_ns);
     return s->status != CLI_OK ? s->status : interrupted() ? CLI_FAILED : status;
@@ -199,7 +199,7 @@ static int run(struct cli *cli, int argc, char **argv, bool diff, bool *differs)
     if (status != CLI_OK)
         return status;
     s.cv = cv;
-    interrupt_catch(tell, &s);
+    interrupt_catch(print_interrupted, &s);
     status = refresh_all(&s, argv);
     *differs = s.added || s.changed || s.gone || s.unsaved;
     return status;

@@ -86,7 +86,7 @@ static int count_one(void *arg, const struct sync_object *o)
     return r ?: interrupted() ? -ECANCELED : 0;
 }
 
-static int tell_blocked(void *arg, const struct sync_object *o)
+static int print_blocked(void *arg, const struct sync_object *o)
 {
     struct flush *f = arg;
     if (!is_skipped(f, o) && o->entry.error)
@@ -179,7 +179,7 @@ int sync_flush(struct cli *cli, const char *argument, unsigned flags)
     progress_start(&f.progress, cli, "save", NULL);
     r = wait_for_all(&f);
     if (r == -CV_DIRTY)
-        (void)sync_view_each(&v, tell_blocked, &f);
+        (void)sync_view_each(&v, print_blocked, &f);
     status = progress_end(&f.progress);
     if (f.left.open)
         cli_say(cli, "files left out because they are open for writing: %" PRIu64 "\n  try: cv sync flush --open\n",

@@ -79,7 +79,7 @@ static int purge_attachment(struct trash *t, const struct rec_attachment *m, str
     return r;
 }
 
-void trash_tell_limit(struct cli *cli, const struct rec_attachment *m)
+void trash_print_limit(struct cli *cli, const struct rec_attachment *m)
 {
     char path[PATH_MAX + 1];
     snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(m->path));
@@ -91,7 +91,7 @@ void trash_tell_limit(struct cli *cli, const struct rec_attachment *m)
                 path, SHELL(path));
 }
 
-void trash_tell_limit_at(struct cli *cli, struct curvine *cv, const char *path)
+void trash_print_limit_at(struct cli *cli, struct curvine *cv, const char *path)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_response list;
@@ -99,7 +99,7 @@ void trash_tell_limit_at(struct cli *cli, struct curvine *cv, const char *path)
         return;
     rec_for_each (attachment, m, &list.attachments)
         if (text_equal(m.path, text_of(path)))
-            trash_tell_limit(cli, &m);
+            trash_print_limit(cli, &m);
 }
 
 int trash_empty(struct cli *cli, const char *argument)

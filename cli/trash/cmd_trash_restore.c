@@ -156,7 +156,7 @@ static int restore(struct restore *x)
     int r = trash_entries_load(t, &x->attachment, &l);
     if (r < 0)
         return cli_fail_path(t->cli, r, "list the trash of", t->path);
-    trash_tell_limit(t->cli, &x->attachment);
+    trash_print_limit(t->cli, &x->attachment);
     if (!choose(t, &l))
         return cli_fail(t->cli, -ENOENT, "cv trash list shows what you can restore", "find :%s in the trash", t->path);
     if (!t->dry_run)

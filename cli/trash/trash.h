@@ -47,8 +47,8 @@ struct trash_entries {
 int trash_empty(struct cli *cli, const char *argument);
 
 /* Says so if the trash of this attachment keeps no saved files. */
-void trash_tell_limit(struct cli *cli, const struct rec_attachment *m);
-void trash_tell_limit_at(struct cli *cli, struct curvine *cv, const char *path);
+void trash_print_limit(struct cli *cli, const struct rec_attachment *m);
+void trash_print_limit_at(struct cli *cli, struct curvine *cv, const char *path);
 
 /* ---- trash_entries.c ---- */
 

@@ -136,19 +136,19 @@ static bool leadership_error(int r)
            r == -CV_UNKNOWN_OUTCOME || r == -CV_BUSY || r == -CV_DEADLINE;
 }
 
-static void on_user_told(struct client_master_call *m, int result)
+static void on_user_reported(struct client_master_call *m, int result)
 {
     client_master_call_fini(m);
     free(m);
 }
 
 /* The leader learns from the first message of a log which user may continue the session. */
-static void tell_user(struct curvine *cv)
+static void report_user(struct curvine *cv)
 {
     const struct msg_changes none = {.head = {.uid = geteuid(), .gid = getegid()}, .session = cv->session};
     struct client_master_call *m = cv->resume.state && cv->own_dir_ms && geteuid() ? calloc(1, sizeof(*m)) : NULL;
     if (m)
-        client_master_call(cv, m, MSG_changes, false, true, msg_changes_desc(), &none, UINT64_MAX, on_user_told);
+        client_master_call(cv, m, MSG_changes, false, true, msg_changes_desc(), &none, UINT64_MAX, on_user_reported);
 }
 
 static void on_session(struct rpc_call *call, int result, const struct rpc_frame *f)
@@ -180,10 +180,10 @@ static void on_session(struct rpc_call *call, int result, const struct rpc_frame
     cv->session_heard_ns = cv->session_sent_ns;
     client_workers_let_go(cv); /* their connections speak for the session that was */
     cv->lease_ms = max(a.lease_ms, 30u);
-    client_acks_told(cv, a.acks_early, a.generation, cv->session_sent_ns);
+    client_acks_update(cv, a.acks_early, a.generation, cv->session_sent_ns);
     reset_slots(cv, a.slots);
     client_resume_note_session(cv);
-    tell_user(cv);
+    report_user(cv);
     if (cv->own_ops)
         cv->own_ops->session(cv);
     ready(cv);
@@ -239,9 +239,9 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
             client_notices_renewed(cv, a.holder, cv->renew_sent_ns + a.lease_ms * NS_PER_MS);
         if (a.generation != cv->generation) /* it may have undone provisional changes */
             client_replay(cv);
-        client_acks_told(cv, a.acks_early, a.generation, cv->renew_sent_ns);
+        client_acks_update(cv, a.acks_early, a.generation, cv->renew_sent_ns);
         client_resume_note_session(cv);
-        if (cv->content->tell_done)
+        if (cv->content->report_done)
             client_reopen_some(cv);
         if (a.map_version && a.map_version != cv->content->map_version && cv->content->map_known)
             client_map_refresh(cv); /* a restarted master counts anew */
@@ -409,7 +409,7 @@ static int find_masters(struct curvine *cv, const char *masters, const struct re
         .lost = on_lost,
         .missed = on_missed,
         .late = client_on_late_response,
-        .told = client_notices_told,
+        .on_notice = client_notices_receive,
         .user = cv,
     };
     cv->one_master = count == 1;

@@ -53,7 +53,7 @@ void client_own_free(struct client_own *c);
 
 /* client_notices.c, on the loop. */
 void client_notices_init(struct curvine *cv);
-void client_notices_told(const struct rpc_frame *f, void *cv);
+void client_notices_receive(const struct rpc_frame *f, void *cv);
 void client_notices_renewed(struct curvine *cv, uint64_t holder, uint64_t until_ns);
 void client_notices_lost(struct curvine *cv); /* the connection or the session is gone */
 

@@ -43,7 +43,7 @@ static void add_host(struct hosts *h, const struct cluster_map *map, uint64_t wo
     }
 }
 
-static int tell_block(const struct block_place *b, void *arg)
+static int emit_block(const struct block_place *b, void *arg)
 {
     struct range *range = arg;
     uint64_t start = (uint64_t)b->block.index * b->block.block_bytes;
@@ -69,11 +69,11 @@ int curvine_hosts(struct curvine_file *file, uint64_t offset, uint64_t n,
     struct range range = {&map, offset, n && n < UINT64_MAX - offset ? offset + n : UINT64_MAX, each, arg};
     int r = cluster_map_get(file->cv, &map);
     if (r == 0)
-        r = cluster_each_block(file->cv, &map, curvine_file_inode(file), tell_block, &range);
+        r = cluster_each_block(file->cv, &map, curvine_file_inode(file), emit_block, &range);
     return range.passed ? 0 : r;
 }
 
-static int tell_pages(struct curvine *cv, struct msg_readdir *request, struct text last,
+static int emit_pages(struct curvine *cv, struct msg_readdir *request, struct text last,
                       int (*file)(uint64_t inode, uint64_t size, void *arg), struct range *range)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -92,7 +92,7 @@ static int tell_pages(struct curvine *cv, struct msg_readdir *request, struct te
                 continue;
             if ((r = wire_decode(rec_layout_desc(), e.tag.p, e.tag.n, &layout)) < 0 ||
                 (r = file(e.inode, e.attr.size, range->arg)) < 0 ||
-                (r = cluster_layout_blocks(range->map, &e.attr, &layout, tell_block, range)) < 0)
+                (r = cluster_layout_blocks(range->map, &e.attr, &layout, emit_block, range)) < 0)
                 return r;
         }
     } while (!page.end && page.entries.count && text_compare(request->after, last) < 0);
@@ -114,7 +114,7 @@ int curvine_list_hosts(struct curvine *cv, const struct curvine_caller *caller, 
     struct msg_readdir request = {
         client_thread_head(), attr.inode, {after.p, after.n}, .flags = READDIR_ATTR | READDIR_LAYOUTS};
     if (r == 0)
-        r = tell_pages(cv, &request, (struct text){last.p, last.n}, file, &range);
+        r = emit_pages(cv, &request, (struct text){last.p, last.n}, file, &range);
     client_thread = before;
     return r;
 }

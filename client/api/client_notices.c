@@ -27,7 +27,7 @@ static void acknowledge(struct curvine *cv, uint64_t stamp)
     const struct msg_notices_seen m = {stamp, (uint32_t)((left_ns + NS_PER_MS - 1) / NS_PER_MS)};
     struct rpc_client *leader = cv->leader ? rpc_leader_client(cv->leader) : NULL;
     if (leader)
-        (void)rpc_client_tell(leader, MSG_notices_seen, msg_notices_seen_desc(), &m);
+        (void)rpc_client_notify(leader, MSG_notices_seen, msg_notices_seen_desc(), &m);
 }
 
 static bool waits_for_listener(struct curvine *cv, const struct client_unseen *u, uint64_t now)
@@ -174,7 +174,7 @@ void client_notices_renewed(struct curvine *cv, uint64_t holder, uint64_t until_
         client_view_renewed(client_view_of(cv), cv->notices.until_ns);
 }
 
-void client_notices_told(const struct rpc_frame *f, void *user)
+void client_notices_receive(const struct rpc_frame *f, void *user)
 {
     struct curvine *cv = user;
     struct msg_notices m;

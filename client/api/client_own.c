@@ -63,12 +63,12 @@ struct client_own {
     struct list waiting; /* calls: for the next response */
     struct loop_timer timer;
     struct client_master_call call;
-    uint64_t telling; /* the session whose message is under way; 0: none */
-    uint64_t told_ns; /* when the last message with changes was sent */
-    uint64_t wanted;  /* somebody waits for the changes up to this one */
-    bool claims;      /* otherwise it only gives back what a predecessor had */
-    bool holds;       /* those, until the leader knows the files that are open in them */
-    bool refused;     /* the last message was: the next one waits for the timer */
+    uint64_t reporting; /* the session whose message is under way; 0: none */
+    uint64_t sent_ns;   /* when the last message with changes was sent */
+    uint64_t wanted;    /* somebody waits for the changes up to this one */
+    bool claims;        /* otherwise it only gives back what a predecessor had */
+    bool holds;         /* those, until the leader knows the files that are open in them */
+    bool refused;       /* the last message was: the next one waits for the timer */
     struct buf response;
 };
 
@@ -85,18 +85,18 @@ static void unlock(struct client_own *c)
 
 /* ---- the log ---- */
 
-static void on_told(struct client_master_call *m, int result);
+static void on_report_done(struct client_master_call *m, int result);
 
-static void tell(struct client_own *c)
+static void send_changes(struct client_own *c)
 {
     struct msg_changes m;
-    if (c->telling || !c->cv->session || own_tell(c->own, clock_ns(), &m) < 0)
+    if (c->reporting || !c->cv->session || delegation_next_message(c->own, clock_ns(), &m) < 0)
         return;
-    c->telling = m.session;
+    c->reporting = m.session;
     if (m.changes.count)
-        c->told_ns = clock_ns();
+        c->sent_ns = clock_ns();
     c->call = (struct client_master_call){0};
-    client_master_call(c->cv, &c->call, MSG_changes, false, true, msg_changes_desc(), &m, UINT64_MAX, on_told);
+    client_master_call(c->cv, &c->call, MSG_changes, false, true, msg_changes_desc(), &m, UINT64_MAX, on_report_done);
 }
 
 /* After anything has happened. */
@@ -106,13 +106,13 @@ static void advance(struct client_own *c)
     const struct own_state s = own_state(c->own);
     cv->has_log = s.logged > s.committed;
     cv->owns = cv->has_log || s.directories;
-    if (c->telling || !cv->own_ops || cv->state == CLIENT_CLOSING)
+    if (c->reporting || !cv->own_ops || cv->state == CLIENT_CLOSING)
         return;
     if (!c->refused && (!list_empty(&c->waiting) || c->wanted > s.committed || s.logged - s.committed >= CHANGES_MAX))
-        tell(c);
+        send_changes(c);
     uint64_t now = clock_ns();
-    uint64_t at_ns = cv->has_log && !c->refused ? max(now + GATHER_NS, c->told_ns + APART_NS) : now + TICK_NS;
-    if (cv->owns && !c->telling && (!loop_timer_running(&c->timer) || at_ns < c->timer.at_ns))
+    uint64_t at_ns = cv->has_log && !c->refused ? max(now + GATHER_NS, c->sent_ns + APART_NS) : now + TICK_NS;
+    if (cv->owns && !c->reporting && (!loop_timer_running(&c->timer) || at_ns < c->timer.at_ns))
         loop_timer_start(cv->loop, &c->timer, at_ns);
 }
 
@@ -124,7 +124,7 @@ static void on_timer(struct loop_timer *timer)
     unlock(c);
     c->refused = false;
     if (renew || c->cv->has_log)
-        tell(c);
+        send_changes(c);
     advance(c);
 }
 
@@ -136,16 +136,16 @@ static void wake_waiting(struct client_own *c)
         client_call_go(list_entry(e, struct rpc_leader_call, link));
 }
 
-static void on_told(struct client_master_call *m, int result)
+static void on_report_done(struct client_master_call *m, int result)
 {
     struct client_own *c = container_of(m, struct client_own, call);
     struct msg_changes_response a = {0};
-    bool current = c->cv->own_ops && c->telling == c->cv->session;
+    bool current = c->cv->own_ops && c->reporting == c->cv->session;
     if (result == 0)
         result = msg_changes_response_decode(m->response.p, m->response.n, &a);
     if (current && !a.ended &&
         (result == 0 || result == -CV_LEVEL_TOO_LOW || result == -CV_UNKNOWN_MESSAGE || result == -EPERM)) {
-        own_told(lock(c), result == 0 ? &a : NULL, clock_ns());
+        delegation_on_response(lock(c), result == 0 ? &a : NULL, clock_ns());
         unlock(c);
     }
     client_master_call_fini(m);
@@ -153,7 +153,7 @@ static void on_told(struct client_master_call *m, int result)
         c->cv->session_ops->lost_session(c->cv);
     c->refused = result < 0 && c->own && own_state(c->own).directories + c->cv->has_log;
     wake_waiting(c);
-    c->telling = 0;
+    c->reporting = 0;
     if (c->own)
         advance(c);
 }
@@ -264,7 +264,7 @@ static void on_session(struct curvine *cv)
     }
     restart_waiting(c);
     if (cv->own_dir_ms && geteuid() != 0)
-        tell(c);
+        send_changes(c);
     advance(c);
 }
 

@@ -173,9 +173,9 @@ static int take_changes(struct curvine *cv, int result, const struct rpc_frame *
         result = msg_changes_response_decode(f->body, f->header.body_len, &a);
     if (result < 0)
         return result;
-    uint64_t told = own_log_drop(cv->resume.log, a.done);
-    if (told)
-        log_info("the last daemon has left %llu changes: the cluster has them now", (unsigned long long)told);
+    uint64_t sent = own_log_drop(cv->resume.log, a.done);
+    if (sent)
+        log_info("the last daemon has left %llu changes: the cluster has them now", (unsigned long long)sent);
     return a.ended ? -CV_SESSION_ENDED : 1;
 }
 

@@ -33,7 +33,8 @@ struct client_small {
 static bool find_state(const struct curvine_file *f, const struct curvine_request *q, struct state *ret)
 {
     const struct client_object *o = client_object_of(f);
-    *ret = (struct state){q->attr.size, q->attr.version, q->attr.ctime_ns, o ? o->layout.overwrites : f->state.told};
+    *ret =
+        (struct state){q->attr.size, q->attr.version, q->attr.ctime_ns, o ? o->layout.overwrites : f->state.reported};
     if (!(q->flags & CURVINE_KEEP_SMALL) || ret->size > SMALL_BYTES)
         return false;
     if (o)

@@ -54,7 +54,7 @@ static void cut_path(struct tree_walker *w, size_t n)
     w->path.p[n] = '\0';
 }
 
-static int tell(const struct tree_walker *w, struct tree_entry e)
+static int emit_entry(const struct tree_walker *w, struct tree_entry e)
 {
     e.path = (const char *)w->path.p;
     e.name.p = e.path + w->path.n - e.name.n;
@@ -96,7 +96,7 @@ static int visit(struct tree_walker *w, struct tree_entry e)
 {
     const struct tree_walk *how = &w->how;
     const bool descends = S_ISDIR(e.attr.mode) && e.depth < how->depth_max;
-    int r = how->order != TREE_AFTER || !descends ? tell(w, e) : 0;
+    int r = how->order != TREE_AFTER || !descends ? emit_entry(w, e) : 0;
     if (r != 0 || !descends)
         return r == TREE_SKIP ? 0 : r;
     struct tree_level *l = malloc(sizeof(*l));
@@ -175,7 +175,7 @@ int tree_walker_step(struct tree_walker *w)
         return w->how.order == TREE_BY_PATH && S_ISDIR(e->attr.mode) ? hold(l, e) : visit_name(w, e->name, &e->attr);
     const struct tree_entry self = l->self;
     tree_walker_leave(w);
-    return w->how.order == TREE_AFTER ? tell(w, self) : 0;
+    return w->how.order == TREE_AFTER ? emit_entry(w, self) : 0;
 }
 
 int tree_walker_start(struct tree_walker *w, const struct tree_walk *how, const char *path)

@@ -79,7 +79,7 @@ struct directory {
     struct link link; /* key: its inode */
     struct list of_all;
     struct freshness files, own;
-    uint64_t told, changed; /* stamps of its last response and notice */
+    uint64_t responded, changed; /* stamps of its last response and notice */
     uint32_t renew_ms;
     uint32_t refs; /* its own entry, and those in it */
 };
@@ -174,7 +174,7 @@ static uint32_t put_directories(struct client_catalog *c, const struct wire_list
             continue;
         d->files.until_ns = fresh.files_ms ? requested_ns + fresh.files_ms * NS_PER_MS : 0;
         d->own.until_ns = fresh.own_ms ? requested_ns + fresh.own_ms * NS_PER_MS : 0;
-        d->told = stamp;
+        d->responded = stamp;
         d->renew_ms = fresh.renew_ms;
         gained += !has_due(d, requested_ns);
     }
@@ -564,7 +564,7 @@ static uint64_t use_name(struct client_catalog *c, const struct entry *e, uint64
 {
     struct directory *parent = directory_of(c, e->parent), *d = e->is_directory ? directory_of(c, inode) : parent;
     struct freshness *f = e->is_directory ? &d->own : &d->files;
-    if (d->told < parent->changed)
+    if (d->responded < parent->changed)
         f->until_ns = 0;
     if (now_ns >= f->until_ns) {
         c->renewal.wanted |= runs_out(&c->renewal.patience, c->renewal.requested / 64);

@@ -70,7 +70,7 @@ static void join(struct client_inode *in, struct curvine_file *f, struct curvine
 static bool is_overtaken(struct client_inode *in, const struct rec_layout *layout, uint64_t sent_ns)
 {
     const bool overtaken = *client_noticed_ns(in->cv, in->inode) >= sent_ns;
-    client_overwrites_told(in, layout, overtaken ? 0 : sent_ns);
+    client_overwrites_update(in, layout, overtaken ? 0 : sent_ns);
     return overtaken;
 }
 
@@ -166,7 +166,7 @@ struct curvine_file *client_file_restore(struct curvine *cv, const struct resume
 bool client_file_only_grew(const struct curvine_file *f)
 {
     const struct client_object *o = client_object_of(f);
-    return o ? o->layout.overwrites == 1 : f->state.told == 1 && !f->state.here;
+    return o ? o->layout.overwrites == 1 : f->state.reported == 1 && !f->state.here;
 }
 
 bool client_file_unseen(const struct curvine_file *f)

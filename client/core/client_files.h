@@ -140,7 +140,7 @@ struct client_content {
 
     unsigned stale_files, reopens, reassertions; /* handles a new leader does not know; being opened again; messages */
     bool as_self;                                /* the master lets us speak for ourselves only */
-    bool tell_done; /* once all handles are reasserted, tell the new leader that no more follow */
+    bool report_done; /* once all handles are reasserted, tell the new leader that no more follow */
 
     uint64_t
         noticed_ns[1024]; /* by inode: when its last notice came, which may have overtaken the response to an open */

@@ -151,7 +151,7 @@ struct client_backing *client_opening_given(struct client_holds *h, struct clien
     h->ordered = ordered;
     if (b) {
         b->order = max(b->order, o->order);
-        b->telling = false; /* what is being said of it is older than this call */
+        b->reporting = false; /* what is being said of it is older than this call */
         if (b->fd < 0 && *fd >= 0) {
             struct statfs fs;
             b->on_tmpfs = fstatfs(*fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
@@ -176,23 +176,23 @@ static bool put_id(struct client_holds *h, size_t limit, uint64_t file)
     return h->text.n < limit && buf_append(&h->text, id, sizeof(id)) == 0;
 }
 
-bool client_holds_tell(struct client_holds *h, struct msg_block_release *ret)
+bool client_holds_next_release(struct client_holds *h, struct msg_block_release *ret)
 {
     bool quiet = list_empty(&h->openings);
-    if (h->telling || !client_holds_untold(h) || (!quiet && !h->ordered))
+    if (h->reporting || !client_holds_unreported(h) || (!quiet && !h->ordered))
         return false;
     uint64_t order = quiet ? h->order : list_entry(h->openings.next, struct client_opening, link)->order - 1;
     struct client_backing *b;
     h->text.n = 0;
-    for_each_file(h, b) b->telling =
+    for_each_file(h, b) b->reporting =
         b->fd < 0 && b->order <= order && put_id(h, 8 * bound(client_release_files), b->file);
     size_t files = h->text.n;
     bool others = h->lost && h->lost <= order;
     for_each_file(h, b) if (others && b->fd >= 0) others = put_id(h, ALL_MAX, b->file);
     if (!files && !others)
         return false;
-    h->telling = true;
-    h->telling_lost = others ? h->lost : 0;
+    h->reporting = true;
+    h->reporting_lost = others ? h->lost : 0;
     *ret = (struct msg_block_release){.files = {(const char *)h->text.p, (uint32_t)files}, .order = order};
     if (others) {
         ret->flags = BLOCK_RELEASE_OTHERS;
@@ -201,17 +201,17 @@ bool client_holds_tell(struct client_holds *h, struct msg_block_release *ret)
     return true;
 }
 
-void client_holds_told(struct client_holds *h, int error)
+void client_holds_release_done(struct client_holds *h, int error)
 {
     struct client_backing *b;
-    h->telling = false;
+    h->reporting = false;
     for_each_file(h, b)
     {
-        if (b->telling && error == 0)
+        if (b->reporting && error == 0)
             drop(h, b);
         else
-            b->telling = false;
+            b->reporting = false;
     }
-    if (error == 0 && h->lost == h->telling_lost)
+    if (error == 0 && h->lost == h->reporting_lost)
         h->lost = 0;
 }

@@ -32,7 +32,7 @@
 struct client_backing {
     _Atomic uint32_t refs; /* one is the table's */
     int fd;                /* -1: closed, and the worker was not told yet */
-    bool telling;          /* closed: the release in flight names it */
+    bool reporting;        /* closed: the release in flight names it */
     bool on_tmpfs;         /* where a hole becomes a page of zeros if it is touched in a mapping */
     uint64_t file;         /* its id at the worker */
     uint64_t order;        /* of the newest call that gave it */
@@ -52,10 +52,10 @@ struct client_holds {
     unsigned open_count, closed; /* closed: the worker is to be told */
     struct list openings;        /* client_opening, by order */
     uint64_t order;              /* of the newest call */
-    uint64_t lost; /* of the newest call that ended without a response; 0: none since the worker was told */
-    bool ordered;  /* the worker looks at the order; those of version 0.1 do not */
-    bool telling;  /* a release is in flight */
-    uint64_t telling_lost;
+    uint64_t lost;  /* of the newest call that ended without a response; 0: none since the worker was told */
+    bool ordered;   /* the worker looks at the order; those of version 0.1 do not */
+    bool reporting; /* a release is in flight */
+    uint64_t reporting_lost;
     struct buf text; /* of the release */
 };
 
@@ -85,11 +85,11 @@ static inline void client_holds_inherit(struct client_holds *h, uint64_t order)
 }
 
 /* Is there something that the worker does not know yet? */
-static inline bool client_holds_untold(const struct client_holds *h)
+static inline bool client_holds_unreported(const struct client_holds *h)
 {
     return h->closed || h->lost;
 }
-/* What to say now; false: nothing, or not now. ret borrows from h until client_holds_told(). */
-bool client_holds_tell(struct client_holds *h, struct msg_block_release *ret);
+/* What to say now; false: nothing, or not now. ret borrows from h until client_holds_release_done(). */
+bool client_holds_next_release(struct client_holds *h, struct msg_block_release *ret);
 /* The release was answered; error: perhaps it never arrived. */
-void client_holds_told(struct client_holds *h, int error);
+void client_holds_release_done(struct client_holds *h, int error);

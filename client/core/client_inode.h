@@ -119,11 +119,11 @@ struct client_layout {
     struct client_times {
         uint64_t mtime_ns, ctime_ns; /* as they are */
         uint64_t atime_ns;           /* set here and not committed; 0: not so */
-        uint64_t told_mtime_ns;      /* as the master knows it */
+        uint64_t reported_mtime_ns;  /* as the master knows it */
     } times;
     uint64_t version, base_version, base_bytes;
     /* What it takes of the cache: as the master said; written since; of that, in the commit on its way. */
-    uint64_t allocated_bytes, fresh_bytes, told_bytes;
+    uint64_t allocated_bytes, fresh_bytes, reported_bytes;
     uint64_t size_limit; /* by its quota; 0: none */
     uint32_t attachment, lease_ms;
     _Atomic uint32_t flags; /* readers look at it without the lock */
@@ -147,7 +147,7 @@ struct client_layout {
 
 /* client_state.c. Any thread reads the atomic fields. */
 struct client_overwrites {
-    _Atomic uint64_t told;     /* the highest rec_layout.overwrites */
+    _Atomic uint64_t reported; /* the highest rec_layout.overwrites */
     _Atomic uint64_t here;     /* those of this client that the master counts only afterwards */
     _Atomic uint64_t until_ns; /* so long a notice comes before `told` is outdated */
     uint64_t requested_ns;     /* `told` was true at this time or later */
@@ -166,9 +166,9 @@ struct client_pending {
     struct client_master_call *grant_call, *commit_call;
     uint32_t grant_first, grant_count; /* the blocks of grant_call */
     bool inline_dirty;
-    bool inline_told;   /* the master may have inline content, and somebody may have fsynced it */
-    bool converting;    /* the inline content is on its way to block 0 */
-    unsigned reopening; /* files whose handle is not good now */
+    bool inline_reported; /* the master may have inline content, and somebody may have fsynced it */
+    bool converting;      /* the inline content is on its way to block 0 */
+    unsigned reopening;   /* files whose handle is not good now */
 };
 
 /* How lower files reach upper ones. client_content.c fills it in. */
@@ -244,7 +244,7 @@ struct curvine_file {
     bool released;                            /* its RELEASE has begun */
     bool closing;                    /* its handle is being closed: not opened again, the file may be freed any time */
     bool closes_later;               /* RELEASE does not wait until the master has closed its handle */
-    uint32_t errors_told;            /* of inode.error_count */
+    uint32_t errors_reported;        /* of inode.error_count */
     uint32_t errors_closed;          /* the same, with those that only a close on a mount has reported */
     int gather_error;                /* why gathered writes were lost: later ones would leave zeros in their place */
     struct client_original original; /* of a copy; zeros: it is none */
@@ -252,7 +252,7 @@ struct curvine_file {
     struct client_seal seal;
     struct client_opened {
         bool checked; /* CURVINE_ONE_STATE, of a file that can change */
-        uint64_t told, here, size;
+        uint64_t reported, here, size;
     } state;                      /* at the open */
     _Atomic int users;            /* operations in flight, but for RELEASE. That subtracts 1, and goes on at -1 */
     struct loop_job *release_job; /* NULL: it has not subtracted yet */

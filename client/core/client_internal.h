@@ -204,7 +204,7 @@ struct curvine {
 
     uint64_t session; /* 0: none */
     uint32_t lease_ms;
-    struct rpc_call session_call, renew_call, told_call;
+    struct rpc_call session_call, renew_call, report_call;
     uint64_t session_sent_ns, renew_sent_ns;
     uint32_t session_timeout_ms; /* silence after which the master ends it; 0: not known */
     uint32_t own_dir_ms;         /* the same while it has own directories; 0: the master knows none */
@@ -219,11 +219,11 @@ struct curvine {
     /* client_sync.c: what is answered may not be replicated yet */
     _Atomic bool may_cite_kernel;
     bool acks_early;
-    _Atomic uint64_t losses_told; /* by a directory's fsync */
-    uint64_t acks_known_until_ns; /* until then acks_early false is true */
-    uint64_t generation;          /* of the master's early answers, 0: not known */
-    uint64_t changes, synced;     /* answered so far; of these known to be there to stay */
-    bool lost;                    /* some of them may be lost, and nobody was told */
+    _Atomic uint64_t losses_reported; /* by a directory's fsync */
+    uint64_t acks_known_until_ns;     /* until then acks_early false is true */
+    uint64_t generation;              /* of the master's early answers, 0: not known */
+    uint64_t changes, synced;         /* answered so far; of these known to be there to stay */
+    bool lost;                        /* some of them may be lost, and nobody was told */
 
     struct client_provisional provisional;
     struct client_resume resume;

@@ -16,14 +16,14 @@
 #include "report/served.h"
 #include "wire/writeback_flags.h"
 
-#define SHARDS      64 /* threads that read at once seldom share one, so its lock is free and its memory is theirs */
-#define SHARD_SLOTS 64
-#define HOT_TOLD    16    /* inodes in one report */
-#define SPAN_MIN_MS 500   /* rates over less would be spikes */
-#define WAITS       128   /* long calls to workers that are remembered */
-#define WAIT_PARTS  8     /* a call is long if so many of them would make an operation slow */
-#define SLOW_NAME   1024u /* bytes of a path in a slow operation */
-#define CALL_TYPES  127   /* a hash table, with a slot for every message that a client sends */
+#define SHARDS       64 /* threads that read at once seldom share one, so its lock is free and its memory is theirs */
+#define SHARD_SLOTS  64
+#define HOT_REPORTED 16    /* inodes in one report */
+#define SPAN_MIN_MS  500   /* rates over less would be spikes */
+#define WAITS        128   /* long calls to workers that are remembered */
+#define WAIT_PARTS   8     /* a call is long if so many of them would make an operation slow */
+#define SLOW_NAME    1024u /* bytes of a path in a slow operation */
+#define CALL_TYPES   127   /* a hash table, with a slot for every message that a client sends */
 
 struct shard {
     pthread_mutex_t lock; /* guards all */
@@ -299,7 +299,7 @@ static void add_hot(struct client_report *p, struct rows *w)
         pthread_mutex_unlock(&s->lock);
     }
     uint32_t n = heat_sort(all, array_size(all));
-    for (uint32_t i = 0; i < n && i < HOT_TOLD; i++)
+    for (uint32_t i = 0; i < n && i < HOT_REPORTED; i++)
         heat_pack(&all[i], w);
 }
 

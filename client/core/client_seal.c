@@ -31,7 +31,7 @@ bool client_finalize_is_requested(const struct curvine_request *q)
 uint64_t client_seal_begin(const struct curvine_request *q)
 {
     struct client_seal *s = &q->file->seal;
-    if (!client_finalize_is_requested(q) || (q->op == CURVINE_FLUSH ? s->last_write : s->changes) <= s->told)
+    if (!client_finalize_is_requested(q) || (q->op == CURVINE_FLUSH ? s->last_write : s->changes) <= s->reported)
         return 0;
     if (q->op == CURVINE_RELEASE && q->flags == CLIENT_RELEASE_UNAWAITED && !s->holds) {
         s->holds = true;
@@ -50,7 +50,7 @@ void client_seal_finish(struct curvine_file *f, uint64_t change)
 
 bool client_seal_is_due(const struct curvine_file *f)
 {
-    return f->seal.told < f->seal.finished;
+    return f->seal.reported < f->seal.finished;
 }
 
 struct curvine_file *client_seal_next(const struct client_inode *in)

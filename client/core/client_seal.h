@@ -21,7 +21,7 @@ struct client_seal {
     bool wanted; /* it is open for writing, and may be in an attachment */
     uint64_t changes, last_write;
     uint64_t finished; /* the next commit seals these */
-    uint64_t told;
+    uint64_t reported;
     bool holds; /* later changes of the mount wait until its seal is sent */
 };
 

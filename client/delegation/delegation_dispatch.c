@@ -95,7 +95,7 @@ static enum own_verdict see_handles(struct own *o, const struct msg_reassert *m)
 {
     rec_for_each (held_handle, h, &m->handles) {
         struct own_node *n = own_node_find(o, h.inode);
-        if (n && !own_tell_handles(o, n))
+        if (n && !delegation_log_handles(o, n))
             return OWN_WAIT;
     }
     return OWN_PASS;

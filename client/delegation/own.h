@@ -3,7 +3,7 @@
  * Own directories: the mount answers in the leader's place, and logs what it has answered (docs/reference/semantics.md). It takes the
  * leader's own messages and gives the leader's responses, so the rest of the library works as everywhere else.
  *
- *      request -> delegation_handle_request() -- answered --> log -> own_tell() -> leader -> own_told()
+ *      request -> delegation_handle_request() -- answered --> log -> delegation_next_message() -> leader -> delegation_on_response()
  *                     +------- pass ------> the leader, once it has the log up to `after`
  *
  * It answers only plain cases. For anything else it gives the directory back and lets the request pass. A pure state machine: no I/O,
@@ -32,7 +32,7 @@ void own_made(struct own *o, uint64_t directory);
 enum own_verdict {
     DELEGATION_SERVED,
     OWN_PASS,
-    OWN_WAIT, /* ask again after the next own_told() */
+    OWN_WAIT, /* ask again after the next delegation_on_response() */
 };
 
 struct own_request {
@@ -64,6 +64,6 @@ struct own_state {
 struct own_state own_state(const struct own *o);
 
 /* The next message, valid until the next call. One is under way at a time, and may be sent any number of times. Errors: -ENOMEM. */
-int own_tell(struct own *o, uint64_t now_ns, struct msg_changes *ret);
+int delegation_next_message(struct own *o, uint64_t now_ns, struct msg_changes *ret);
 /* Its response, unless that says `ended`. NULL: the leader takes no such message. */
-void own_told(struct own *o, const struct msg_changes_response *a, uint64_t now_ns);
+void delegation_on_response(struct own *o, const struct msg_changes_response *a, uint64_t now_ns);

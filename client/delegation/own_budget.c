@@ -41,15 +41,15 @@ void own_budgets_take(struct own *o, struct text rooms)
             b->room = (struct quota_room){get_le64(rooms.p + at + 8), get_le64(rooms.p + at + 16)};
     }
     if (o->committed == o->logged)
-        o->untold = (struct quota_room){0};
+        o->unreported = (struct quota_room){0};
 }
 
 int own_budget_check(const struct own_run *u, struct quota_room wanted)
 {
     const struct own *o = u->o;
     const struct own_budget *b = u->node->tree->budget;
-    if (!b || (o->untold.bytes + wanted.bytes <= b->room.bytes / QUOTA_SHARE &&
-               o->untold.files + wanted.files <= b->room.files / QUOTA_SHARE))
+    if (!b || (o->unreported.bytes + wanted.bytes <= b->room.bytes / QUOTA_SHARE &&
+               o->unreported.files + wanted.files <= b->room.files / QUOTA_SHARE))
         return 0;
     if (o->logged > o->committed)
         return OWN_LATER;
@@ -66,8 +66,8 @@ void own_budget_spend(const struct own_run *u, struct quota_room spent)
 {
     if (!u->node->tree->budget)
         return;
-    u->o->untold.bytes += spent.bytes;
-    u->o->untold.files += spent.files;
+    u->o->unreported.bytes += spent.bytes;
+    u->o->unreported.files += spent.files;
 }
 
 uint64_t own_size_limit(const struct own_run *u, uint64_t size)
@@ -75,7 +75,7 @@ uint64_t own_size_limit(const struct own_run *u, uint64_t size)
     const struct own_budget *b = u->node->tree->budget;
     if (!b || b->room.bytes == QUOTA_ENDLESS)
         return 0;
-    return quota_size_limit(size, b->room.bytes - min(b->room.bytes, u->o->untold.bytes));
+    return quota_size_limit(size, b->room.bytes - min(b->room.bytes, u->o->unreported.bytes));
 }
 
 int own_op_quota_grow(struct own_run *u, const struct msg_quota_grow *m)

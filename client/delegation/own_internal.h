@@ -2,7 +2,7 @@
 /*
  * Inside own directories. Each line calls those below it:
  *
- *      delegation_dispatch.c       which request goes where             own_tell.c      messages, claims, terms
+ *      delegation_dispatch.c       which request goes where             delegation_exchange.c      messages, claims, terms
  *      own_op_name.c   names                                own_op_file.c   attributes, handles, content
  *      own_budget.c    what quotas allow
  *      own_tree.c      inodes in memory, logging, giving back
@@ -45,7 +45,7 @@ struct own_node {
     struct own_block *blocks; /* from block 0 on, without gaps */
     uint32_t data_bytes;
     uint8_t block_count, block_shift;
-    uint64_t open, writing, told; /* a bit for each handle; told: it is in the log */
+    uint64_t open, writing, reported; /* a bit for each handle; told: it is in the log */
 };
 
 struct own_budget {
@@ -90,7 +90,7 @@ struct own {
 
     struct own_budget budgets[OWN_QUOTAS_MAX];
     char budget_list[OWN_QUOTAS_MAX * sizeof(uint64_t)];
-    struct quota_room untold; /* what the log adds to quotas, at most */
+    struct quota_room unreported; /* what the log adds to quotas, at most */
 
     struct buf record, body, list, message; /* for encoding */
 };
@@ -161,5 +161,5 @@ void own_log_message(struct own *o, uint16_t type, const void *message, uint64_t
 void own_log_note(const struct own_run *u, uint64_t inode); /* the next change is the request's */
 
 /* These return false when the log is full: try again later. */
-bool own_tell_handles(struct own *o, struct own_node *n);
+bool delegation_log_handles(struct own *o, struct own_node *n);
 bool own_give_back(struct own *o, uint64_t root);

@@ -213,7 +213,7 @@ int own_op_open(struct own_run *u, const struct msg_open *m)
     if (mask & W_OK)
         n->writing |= 1ull << number;
     if (mask & W_OK || !n->attr.nlink)
-        own_tell_handles(u->o, n);
+        delegation_log_handles(u->o, n);
     return DELEGATION_RESPOND(u, open, n->attr, own_handle(m->inode, number), u->lease_ms, layout_of(u));
 }
 
@@ -221,13 +221,13 @@ static void close_handle(struct own_run *u, uint64_t bit)
 {
     u->node->open &= ~bit;
     u->node->writing &= ~bit;
-    u->node->told &= ~bit;
+    u->node->reported &= ~bit;
     own_node_free_unused(u->o, u->node);
 }
 
 int own_op_close(struct own_run *u, const struct msg_close *m)
 {
-    if (u->node->told & bit_of(u->node, m->handle))
+    if (u->node->reported & bit_of(u->node, m->handle))
         own_log_request(u, (struct rec_change){0});
     close_handle(u, bit_of(u->node, m->handle));
     return 0;

@@ -147,7 +147,7 @@ int own_op_create(struct own_run *u, const struct msg_create *m)
         m->flags & OPEN_UNNAMED ? OWN_CANNOT : make(u, m->name, S_IFREG | (m->mode & ~m->umask & 07777), TEXT(""), &n);
     if (r)
         return r == -EEXIST && !(m->flags & O_EXCL) ? OWN_CANNOT : r;
-    n->open = n->told = 1;
+    n->open = n->reported = 1;
     n->writing = (m->flags & O_ACCMODE) != O_RDONLY;
     return DELEGATION_RESPOND(u, create, .attr = n->attr, .parent = u->node->attr, .created = 1,
                               .handle = own_handle(n->attr.inode, 0), .lease_ms = u->lease_ms,
@@ -211,7 +211,7 @@ static int prepare_removal(struct own_run *u, struct own_node *n, bool directory
 {
     if (S_ISDIR(n->attr.mode) != directory)
         return OWN_CANNOT;
-    return n->names ? -ENOTEMPTY : own_tell_handles(u->o, n) ? 0 : OWN_LATER;
+    return n->names ? -ENOTEMPTY : delegation_log_handles(u->o, n) ? 0 : OWN_LATER;
 }
 
 /* Returns the inode's last attributes. */

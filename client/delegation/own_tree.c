@@ -183,10 +183,10 @@ static bool log_has_space(const struct own *o)
     return own_log_used(o->log) + OWN_BODY_MAX <= o->log->capacity;
 }
 
-bool own_tell_handles(struct own *o, struct own_node *n)
+bool delegation_log_handles(struct own *o, struct own_node *n)
 {
     uint32_t count = 0;
-    if (n->told == n->open)
+    if (n->reported == n->open)
         return true;
     if (!log_has_space(o))
         return false;
@@ -194,7 +194,7 @@ bool own_tell_handles(struct own *o, struct own_node *n)
     for (unsigned k = 0; k < OWN_HANDLES; k++) {
         const struct rec_held_handle h = {own_handle(n->attr.inode, k), n->attr.inode,
                                           n->writing >> k & 1 ? O_RDWR : O_RDONLY};
-        if ((n->open & ~n->told) >> k & 1)
+        if ((n->open & ~n->reported) >> k & 1)
             count += rec_held_handle_append(&o->list, &h) == 0;
     }
     struct msg_reassert m = {.handles = wire_list_of(&o->list, count)};
@@ -202,7 +202,7 @@ bool own_tell_handles(struct own *o, struct own_node *n)
         m.head = o->self;
     m.head.flags = OP_SEALS;
     own_log_message(o, MSG_reassert, &m, 0);
-    n->told = n->open;
+    n->reported = n->open;
     return true;
 }
 
@@ -212,7 +212,7 @@ bool own_give_back(struct own *o, uint64_t root)
     const struct own_node *n = own_node_find(o, root);
     if (n)
         list_for_each (e, &n->tree->nodes)
-            if (!own_tell_handles(o, list_entry(e, struct own_node, of_tree)))
+            if (!delegation_log_handles(o, list_entry(e, struct own_node, of_tree)))
                 return false;
     if (!log_has_space(o))
         return false;

@@ -24,7 +24,7 @@
 
 static int set_inline(struct client_inode *in, struct text data)
 {
-    in->pending.inline_told |= data.n > 0;
+    in->pending.inline_reported |= data.n > 0;
     if (in->pending.inline_dirty) /* ours is newer */
         return 0;
     struct client_bytes *b = NULL;
@@ -99,7 +99,7 @@ void client_attr_apply(struct client_inode *in, const struct curvine_attr *attr,
     if (in->layout.version && attr->version != in->layout.version) /* written blocks may have been written again */
         client_chunks_drop(in, 0, 0, UINT32_MAX);
     in->layout.version = attr->version;
-    client_times_told(in, attr);
+    client_times_update(in, attr);
     pthread_rwlock_wrlock(&in->lock);
     if (!client_inode_dirty(in)) {
         in->layout.size = attr->size;
@@ -111,10 +111,10 @@ void client_attr_apply(struct client_inode *in, const struct curvine_attr *attr,
     pthread_rwlock_unlock(&in->lock);
 }
 
-void client_overwrites_told(struct client_inode *in, const struct rec_layout *l, uint64_t sent_ns)
+void client_overwrites_update(struct client_inode *in, const struct rec_layout *l, uint64_t sent_ns)
 {
     struct client_overwrites *o = &in->overwrites;
-    o->told = max((uint64_t)o->told, l->overwrites);
+    o->reported = max((uint64_t)o->reported, l->overwrites);
     o->requested_ns = max(o->requested_ns, sent_ns);
     /* A leader sends notices only for the handles that it knows. */
     if (sent_ns > o->noticed_ns && in->cv->notices.holder && !in->pending.reopening)
@@ -151,7 +151,7 @@ static void on_layout(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_layout_response_decode(m->response.p, m->response.n, &a);
     if (result == 0)
-        client_overwrites_told(in, &a.layout, sent_ns);
+        client_overwrites_update(in, &a.layout, sent_ns);
     if (result == 0 && in->layout.requested_generation == in->layout.generation) {
         struct curvine_attr attr = {
             .size = a.attr.size,
@@ -227,7 +227,7 @@ void client_attr_patch(struct curvine *cv, struct curvine_attr *attr, uint64_t i
         return;
     bool older = index && index < in->layout.index;
     if (!older)
-        client_times_told(in, attr);
+        client_times_update(in, attr);
     if (client_inode_dirty(in) || older) {
         attr->size = client_size(in);
         attr->blocks = client_blocks(in);

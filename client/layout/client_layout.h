@@ -32,7 +32,7 @@ static inline void client_layout_expire(struct client_inode *in)
 }
 
 /* Before the layout is used. sent_ns: when it was asked for; 0: it brings no lease. */
-void client_overwrites_told(struct client_inode *in, const struct rec_layout *l, uint64_t sent_ns);
+void client_overwrites_update(struct client_inode *in, const struct rec_layout *l, uint64_t sent_ns);
 void client_overwrites_noticed(struct client_inode *in);
 /* Put attributes of the call's answer into the view. False: they have no lease, or are outdated. */
 bool client_attr_learn(const struct client_call *call, const struct curvine_attr *attr);
@@ -102,7 +102,7 @@ void client_state_finish(struct client_io *io, int result); /* client_io_finish(
 
 void client_times_written(const struct client_io *io);                                /* content changed here, now */
 void client_times_set_here(struct client_inode *in, const struct curvine_request *q); /* a SETATTR for the commit */
-void client_times_told(struct client_inode *in, const struct curvine_attr *attr);     /* the master says */
+void client_times_update(struct client_inode *in, const struct curvine_attr *attr);   /* the master says */
 void client_times_set(struct client_inode *in, const struct curvine_attr *attr); /* as an operation of ours left them */
 void client_times_on_setattr(struct curvine *cv, const struct curvine_request *q); /* a SETATTR has succeeded */
 /* A commit that said mtime_ns was answered with these. */

@@ -19,7 +19,7 @@ void client_state_open(struct curvine_file *f, const struct rec_layout *l)
 {
     const bool wanted = f->flags & CURVINE_ONE_STATE && (f->flags & O_ACCMODE) == O_RDONLY;
     f->state = (struct client_opened){.checked = wanted && l->overwrites && !(l->flags & LAYOUT_READ_ONLY),
-                                      .told = l->overwrites,
+                                      .reported = l->overwrites,
                                       .here = f->inode->overwrites.here,
                                       .size = client_size(f->inode)};
 }
@@ -31,7 +31,7 @@ int client_state_check(const struct curvine_file *f)
     const struct client_overwrites *o = &f->inode->overwrites;
     const uint64_t now = clock_ns();
     const bool leased = now < f->cv->notices.until_ns && now < o->until_ns; /* first: a new lease follows its count */
-    if (o->told != f->state.told || o->here != f->state.here)
+    if (o->reported != f->state.reported || o->here != f->state.here)
         return -CV_FILE_CHANGED;
     return leased ? 0 : -EAGAIN;
 }

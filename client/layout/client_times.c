@@ -38,14 +38,14 @@ void client_times_set_here(struct client_inode *in, const struct curvine_request
         t->atime_ns = q->valid & CURVINE_SET_ATIME_NOW ? t->ctime_ns : q->atime_ns;
 }
 
-void client_times_told(struct client_inode *in, const struct curvine_attr *attr)
+void client_times_update(struct client_inode *in, const struct curvine_attr *attr)
 {
     struct client_times *t = &in->layout.times;
-    bool changed = attr->mtime_ns != t->told_mtime_ns;
+    bool changed = attr->mtime_ns != t->reported_mtime_ns;
     if (!client_inode_dirty(in) || (changed && (int64_t)attr->ctime_ns > (int64_t)t->ctime_ns))
         t->mtime_ns = attr->mtime_ns;
     t->ctime_ns = client_inode_dirty(in) ? later(t->ctime_ns, attr->ctime_ns) : attr->ctime_ns;
-    t->told_mtime_ns = attr->mtime_ns;
+    t->reported_mtime_ns = attr->mtime_ns;
 }
 
 void client_times_set(struct client_inode *in, const struct curvine_attr *attr)
@@ -54,7 +54,7 @@ void client_times_set(struct client_inode *in, const struct curvine_attr *attr)
         .atime_ns = in->layout.times.atime_ns,
         .mtime_ns = attr->mtime_ns,
         .ctime_ns = later(in->layout.times.ctime_ns, attr->ctime_ns),
-        .told_mtime_ns = attr->mtime_ns,
+        .reported_mtime_ns = attr->mtime_ns,
     };
 }
 
@@ -73,8 +73,8 @@ void client_times_on_setattr(struct curvine *cv, const struct curvine_request *q
 void client_times_committed(struct client_inode *in, uint64_t mtime_ns, uint64_t response_mtime_ns,
                             uint64_t response_ctime_ns)
 {
-    in->layout.times.told_mtime_ns = mtime_ns;
-    client_times_told(in, &(struct curvine_attr){.mtime_ns = response_mtime_ns, .ctime_ns = response_ctime_ns});
+    in->layout.times.reported_mtime_ns = mtime_ns;
+    client_times_update(in, &(struct curvine_attr){.mtime_ns = response_mtime_ns, .ctime_ns = response_ctime_ns});
 }
 
 void client_times_patch(const struct client_inode *in, struct curvine_attr *attr)

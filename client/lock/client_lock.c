@@ -24,7 +24,7 @@
 #define LATER_MS    50   /* the longest pause after LOCK_LATER */
 #define CONFIRM_MS  5000 /* the lock of a holder that is silent for so long counts as held */
 
-enum request_state { BEHIND, PUBLISHING, UNTOLD, REQUESTING, SLEEPING };
+enum request_state { BEHIND, PUBLISHING, UNREPORTED, REQUESTING, SLEEPING };
 
 struct request {
     struct client_locks *locks;
@@ -198,7 +198,7 @@ static void on_response(struct client_master_call *m, int result)
     client_master_call_fini(m);
     if (r->message.round != k->round) /* the new round has undone whatever it did */
         return send_request(r);
-    if (result == 0 && a.outcome != LOCK_UNTOLD)
+    if (result == 0 && a.outcome != LOCK_UNREPORTED)
         return decided(r, &a);
     if (result != -EDEADLK && result != -ENOLCK)
         client_locks_doubt(k);
@@ -285,10 +285,10 @@ static void send_request(struct request *r)
         return finish(r, -CV_LOCK_LOST);
     if (clock_ns() >= r->deadline_ns)
         return give_up(r);
-    if (!k->told) {
-        r->state = UNTOLD;
+    if (!k->reported) {
+        r->state = UNREPORTED;
         resume_at(r, r->deadline_ns);
-        return client_locks_tell(k);
+        return client_locks_report(k);
     }
     r->state = REQUESTING;
     r->woken = false;
@@ -351,7 +351,7 @@ static void on_timer(struct loop_timer *timer)
 static void wake_one(struct request *r)
 {
     r->woken = true;
-    if (r->state == SLEEPING || r->state == UNTOLD)
+    if (r->state == SLEEPING || r->state == UNREPORTED)
         resume_at(r, 0);
 }
 

@@ -5,7 +5,7 @@
  * the leader has: we note a lock after it was granted, and forget it before we release it.
  *
  *      client_lock.c          one request, from its turn on the file to its end
- *      client_lock_tell.c     rounds; locks that are lost; which waiting requests should try again
+ *      client_lock_report.c     rounds; locks that are lost; which waiting requests should try again
  *      client_lock_confirm.c  answers the leader's question whether our locks are still held
  *      client_lock_copy.c     changes of the copy, and their journal for a successor
  *
@@ -22,9 +22,9 @@ struct client_locks {
     struct locks copy;
     struct locker *self; /* in the copy. lock_holder.user is the file that the owner last locked through */
     uint64_t round;
-    bool told;   /* the leader knows this round: requests may go */
-    bool listed; /* our session's row may say that it uses locks */
-    bool alone;  /* the cluster's feature level has no locks: the copy decides */
+    bool reported; /* the leader knows this round: requests may go */
+    bool listed;   /* our session's row may say that it uses locks */
+    bool alone;    /* the cluster's feature level has no locks: the copy decides */
     uint64_t generation, used_ns;
     struct loop_timer tick;
 
@@ -32,8 +32,8 @@ struct client_locks {
         struct client_master_call call;
         uint64_t round;
         bool busy;
-    } tell, wait;
-    bool telling_idle;
+    } report, wait;
+    bool reporting_idle;
     uint64_t seen; /* of MSG locks_wait */
 
     struct client_closes *closes; /* NULL: we hear of each close in time */
@@ -62,11 +62,11 @@ void client_locks_fini(struct curvine *cv);
 bool client_lock_submit(struct curvine *cv, struct curvine_request *q);
 bool client_lock_cancel(struct curvine *cv, struct curvine_request *q);
 
-/* ---- client_lock_tell.c ---- */
+/* ---- client_lock_report.c ---- */
 
 void client_locks_start(struct client_locks *k);
 /* Have this round told, if it is not. wake() says when it is. */
-void client_locks_tell(struct client_locks *k);
+void client_locks_report(struct client_locks *k);
 /* The leader may have something else than we: begin a new round. */
 void client_locks_doubt(struct client_locks *k);
 /* The session has ended, and its locks with it. */

@@ -38,24 +38,24 @@ static void open_block(struct client_block *b);
 
 /* ---- descriptors and mappings -------------------------------------------------------------------------------------- */
 
-static void tell_worker(struct client_worker *w);
+static void notify_worker(struct client_worker *w);
 
-static void on_told(struct rpc_call *call, int result, const struct rpc_frame *f)
+static void on_report_done(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct client_worker *w = container_of(call, struct client_worker, release);
-    client_holds_told(&w->holds, result);
+    client_holds_release_done(&w->holds, result);
     if (result == 0)
-        tell_worker(w); /* otherwise the next sweep does */
+        notify_worker(w); /* otherwise the next sweep does */
 }
 
 /* What was evicted takes space at the worker until it hears that we have closed it. */
-static void tell_worker(struct client_worker *w)
+static void notify_worker(struct client_worker *w)
 {
     struct msg_block_release m;
-    struct rpc_client *conn = client_holds_untold(&w->holds) ? client_worker_conn(w, true) : NULL;
-    if (!conn || rpc_call_busy(&w->release) || !client_holds_tell(&w->holds, &m))
+    struct rpc_client *conn = client_holds_unreported(&w->holds) ? client_worker_conn(w, true) : NULL;
+    if (!conn || rpc_call_busy(&w->release) || !client_holds_next_release(&w->holds, &m))
         return;
-    w->release.done = on_told;
+    w->release.done = on_report_done;
     rpc_client_call(conn, &w->release, MSG_block_release, msg_block_release_desc(), &m,
                     clock_ns() + RELEASE_MS * NS_PER_MS);
 }
@@ -66,8 +66,8 @@ bool client_backings_sweep(struct curvine *cv)
     for (unsigned i = 0; i < cv->content->worker_count; i++) {
         struct client_worker *w = cv->content->workers[i];
         client_holds_sweep(&w->holds);
-        tell_worker(w);
-        some |= w->holds.open_count || client_holds_untold(&w->holds);
+        notify_worker(w);
+        some |= w->holds.open_count || client_holds_unreported(&w->holds);
     }
     return some;
 }

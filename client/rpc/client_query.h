@@ -99,4 +99,4 @@ int client_query_worker(struct curvine *cv, uint64_t worker, uint16_t type, cons
 bool client_may_cite_kernel(const struct curvine *cv);
 
 /* How often the fsync of a directory has said -CV_ACK_LOST. It tells only one of those who share the handle. Any thread. */
-uint64_t client_losses_told(const struct curvine *cv);
+uint64_t client_losses_reported(const struct curvine *cv);

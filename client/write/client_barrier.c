@@ -92,7 +92,7 @@ void client_truncated(struct client_inode *in, const struct curvine_attr *attr, 
         in->layout.extents[i].committed = in->layout.extents[i].valid;
     }
     in->layout.allocated_bytes = attr->blocks * 512;
-    in->layout.fresh_bytes = in->layout.told_bytes = 0;
+    in->layout.fresh_bytes = in->layout.reported_bytes = 0;
     in->writer->grant_next = 0;
     in->layout.size = attr->size;
     in->pending.size_next = attr->size;

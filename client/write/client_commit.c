@@ -31,7 +31,7 @@ struct commit {
 
 /* The master compares epochs: so it hears of all that was written, also where no block has become longer. Otherwise what was written after
  * somebody truncated the file would be lost without a word. */
-static bool is_told(const struct client_inode *in, const struct client_extent *e)
+static bool is_reported(const struct client_inode *in, const struct client_extent *e)
 {
     return e->valid > e->committed || e->counted || e->written > in->pending.committed_generation;
 }
@@ -41,7 +41,7 @@ static struct commit *commit_new(struct client_inode *in)
     uint32_t n = 0;
     bool recount = false;
     for (uint32_t i = 0; i < in->layout.extent_count && n < COMMIT_LENGTHS_MAX; i++) {
-        n += is_told(in, &in->layout.extents[i]);
+        n += is_reported(in, &in->layout.extents[i]);
         recount |= in->layout.extents[i].recount;
     }
     struct commit *c = calloc(1, sizeof(*c) + n * sizeof(c->lengths[0]));
@@ -52,7 +52,7 @@ static struct commit *commit_new(struct client_inode *in)
     uint32_t i = 0;
     for (; i < in->layout.extent_count && c->count < n; i++) {
         const struct client_extent *e = &in->layout.extents[i];
-        if (is_told(in, e))
+        if (is_reported(in, e))
             c->lengths[c->count++] = (struct rec_written_length){.block = e->block,
                                                                  .version = e->version,
                                                                  .epoch = e->epoch,
@@ -82,7 +82,7 @@ static void take_commit(struct commit *c, const struct msg_write_commit_response
         }
     }
     in->layout.allocated_bytes = a->attr.blocks * 512;
-    in->layout.fresh_bytes -= in->layout.told_bytes;
+    in->layout.fresh_bytes -= in->layout.reported_bytes;
     pthread_rwlock_unlock(&in->lock);
     in->coherent_version += in->coherent_version + 1 == a->attr.version; /* nobody wrote in between */
     in->layout.version = a->attr.version;
@@ -152,7 +152,7 @@ static void commit_refused(struct commit *c, int result)
 static void wake_committed(struct client_inode *in, int error, bool refused)
 {
     struct list waiting = LIST_INIT(waiting);
-    uint64_t told = in->writer->commit_generation;
+    uint64_t reported = in->writer->commit_generation;
     bool all = refused || in->cv->state == CLIENT_CLOSING;
     list_append_all(&waiting, &in->writer->commit_waiting);
     for (struct list *e; (e = list_pop_front(&waiting));) {
@@ -165,12 +165,12 @@ static void wake_committed(struct client_inode *in, int error, bool refused)
         if (failed)
             io->error = error;
         if (failed && io->request->op != CURVINE_LOCK) { /* programs do not look at what an unlock returns */
-            client_error_told(io->request);
-            told = max(told, io->generation);
+            client_error_reported(io->request);
+            reported = max(reported, io->generation);
         }
         io->resume(io);
     }
-    if (refused && told < in->pending.dirty_generation)
+    if (refused && reported < in->pending.dirty_generation)
         client_error(in, error); /* also to those who were told, and wrote since */
     if (!list_empty(&in->writer->commit_waiting))
         client_commit_start(in, 0);
@@ -186,7 +186,7 @@ static void announce_next_overwrite(struct client_inode *in, uint64_t handle)
 /* The master has answered. A seal that it has refused is not repeated. */
 static void seal_ended(struct commit *c, struct curvine_file *sealer)
 {
-    sealer->seal.told = c->sealed;
+    sealer->seal.reported = c->sealed;
     announce_next_overwrite(c->in, c->handle); /* a grant may have overtaken the commit */
 }
 
@@ -296,7 +296,7 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
     const uint64_t size = client_size_to_commit(in);
     if (c->recount || in->writer->gather.count || size < in->layout.size)
         client_dirty(in); /* another commit follows */
-    in->layout.told_bytes = in->layout.fresh_bytes;
+    in->layout.reported_bytes = in->layout.fresh_bytes;
     c->closing = c->all && in->pending.writes.next == &in->pending.writes ? closing : 0;
     struct msg_write_commit q = {
         .inode = in->inode,
@@ -305,7 +305,7 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
         .size = size,
         .mtime_ns = in->layout.times.mtime_ns,
         .atime_ns = in->layout.times.atime_ns,
-        .known_mtime_ns = in->layout.times.told_mtime_ns,
+        .known_mtime_ns = in->layout.times.reported_mtime_ns,
         .ctime_ns = in->layout.times.ctime_ns,
         .failure = in->writer->failure,
         .lengths = wire_list_of(&list, c->count),
@@ -316,7 +316,7 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
     if (c->count)
         q.valid |= COMMIT_LENGTHS;
     if (in->pending.inline_dirty && in->layout.inline_data) {
-        c->inlined = in->pending.inline_told = true;
+        c->inlined = in->pending.inline_reported = true;
         q.valid |= COMMIT_INLINE;
         q.inline_data = (struct text){(const char *)in->layout.inline_data->p, in->layout.inline_data->n};
     }

@@ -357,7 +357,7 @@ static void on_durable(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_sync_response_decode(m->response.p, m->response.n, &a);
     if (result == 0)
-        client_acks_told(in->cv, a.early, a.generation, 0);
+        client_acks_update(in->cv, a.early, a.generation, 0);
     if (result == 0 && in->writer->unsure) {
         result = -CV_ACK_LOST;
         in->writer->unsure = false;
@@ -459,12 +459,12 @@ static void flush_end(struct client_io *io)
     bool writer = (f->flags & O_ACCMODE) != O_RDONLY;
     int result = io->error;
     if ((writer && io->request->op != CURVINE_LOCK) || io->request->op == CURVINE_FSYNC) {
-        const uint32_t told = io->request->op == CURVINE_FSYNC ? f->errors_told : f->errors_closed;
-        if (!result && told != in->writer->error_count)
+        const uint32_t reported = io->request->op == CURVINE_FSYNC ? f->errors_reported : f->errors_closed;
+        if (!result && reported != in->writer->error_count)
             result = in->writer->error;
         if (!result)
             result = f->writes_lost ? -CV_DAEMON_CRASHED : f->gather_error;
-        client_error_told(io->request);
+        client_error_reported(io->request);
     }
     client_inode_ref(in);
     if (io->request->op == CURVINE_RELEASE) {

@@ -18,7 +18,7 @@ static void carry_unsynced(struct client_extent *e, const struct rec_extent *r)
 int client_grant_take(struct client_inode *in, const struct msg_write_grant_response *a)
 {
     int r = 0;
-    client_overwrites_told(in, &a->layout, 0);
+    client_overwrites_update(in, &a->layout, 0);
     pthread_rwlock_wrlock(&in->lock);
     if (a->layout.block_shift && in->layout.extent_count == 0)
         in->layout.shift = a->layout.block_shift;

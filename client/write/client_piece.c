@@ -170,7 +170,7 @@ static void converted(struct client_piece *p, int result)
         struct client_bytes *old = take(in->layout.inline_data);
         pthread_rwlock_unlock(&in->lock);
         client_bytes_unref(old);
-        in->pending.inline_dirty = in->pending.inline_told = false;
+        in->pending.inline_dirty = in->pending.inline_reported = false;
         client_dirty(in);
     } else {
         const bool is_lost = in->pending.inline_dirty && result == -CV_STALE_EPOCH;
@@ -365,7 +365,7 @@ static void piece_settle(struct client_piece *p)
     bool same = e && e->version == p->version && e->epoch == p->epoch;
     if (p->result == 0 && e && !same)
         p->result = -CV_STALE_EPOCH;
-    p->syncing = p->result == 0 && !p->io && !p->syncing && in->pending.inline_told;
+    p->syncing = p->result == 0 && !p->io && !p->syncing && in->pending.inline_reported;
     if (p->result == -ETIME || p->result == -CV_STORE_WORKS) {
         send_again(p);
     } else if (p->syncing || (p->result == 0 && p->early && !client_stream_is_current(p)) ||
@@ -523,7 +523,7 @@ static void on_synced(struct client_transfer *transfer, int result)
 static bool is_in_place(const struct client_piece *p)
 {
     const struct client_inode *in = p->in;
-    return (in->overwrites.told || in->overwrites.sealed) &&
+    return (in->overwrites.reported || in->overwrites.sealed) &&
            (p->io ? p->io->in_place : in->overwrites.inlined && in->pending.inline_dirty);
 }
 

@@ -69,13 +69,13 @@ static void recall_ended(struct curvine_file *f)
 }
 
 /* The leader has taken the file. It checks the base only for a handle that writes. */
-static void note_base_told(const struct curvine_file *f)
+static void note_base_reported(const struct curvine_file *f)
 {
-    f->inode->writer->base_untold &= (f->flags & O_ACCMODE) == O_RDONLY;
+    f->inode->writer->base_unreported &= (f->flags & O_ACCMODE) == O_RDONLY;
 }
 
 /* It still counts in pending.reopening. refused: it needs a new handle. */
-static void tell_again(struct curvine_file *f, bool refused)
+static void report_again(struct curvine_file *f, bool refused)
 {
     f->stale = true;
     f->refused = refused;
@@ -98,7 +98,7 @@ static void on_reopened(struct client_master_call *m, int result)
         if (f->handle && in->writer->grant_handle == f->handle)
             in->writer->grant_handle = a.handle;
         f->handle = a.handle;
-        note_base_told(f);
+        note_base_reported(f);
         client_file_note(f);
     } /* otherwise what needs the handle says that it is bad */
     client_master_call_fini(m);
@@ -106,7 +106,7 @@ static void on_reopened(struct client_master_call *m, int result)
     f->reopening = false;
     cv->content->reopens--;
     if (result == -CV_SESSION_ENDED) {
-        tell_again(f, true);
+        report_again(f, true);
     } else {
         recall_ended(f);
         reopening_ended(in);
@@ -157,9 +157,9 @@ static void reasserted(struct curvine_file *f, int error, bool again)
 {
     f->reopening = false;
     if (error)
-        return tell_again(f, !again);
+        return report_again(f, !again);
     if (f->handle == f->inode->writer->base_handle)
-        note_base_told(f);
+        note_base_reported(f);
     reopening_ended(f->inode);
 }
 
@@ -225,7 +225,7 @@ static void make_waiting_writes_request_lease(struct client_inode *in)
 }
 
 /* The file's turn, in *t with others or alone. Returns false when enough is under way. */
-static bool tell(struct curvine *cv, struct curvine_file *f, struct reassertion **t)
+static bool reassert_or_reopen(struct curvine *cv, struct curvine_file *f, struct reassertion **t)
 {
     struct client_content *c = cv->content;
     make_waiting_writes_request_lease(f->inode);
@@ -251,29 +251,29 @@ static bool tell(struct curvine *cv, struct curvine_file *f, struct reassertion 
     return true;
 }
 
-static void tell_done(struct curvine *cv);
+static void report_done(struct curvine *cv);
 
 /* The leader holds up other work until it has this message. After any other error, the next leader is told. */
-static void on_told(struct rpc_call *call, int result, const struct rpc_frame *f)
+static void on_report_done(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
-    struct curvine *cv = container_of(call, struct curvine, told_call);
+    struct curvine *cv = container_of(call, struct curvine, report_call);
     if (result == -CV_DEADLINE || result == -CV_BUSY || result == -CV_REPLAY_FIRST)
-        cv->content->tell_done = true; /* with the next renewal */
+        cv->content->report_done = true; /* with the next renewal */
     else
-        tell_done(cv);
+        report_done(cv);
 }
 
 /* The master may forget what has no name and is not among those. At once: what is sent next comes after it. */
-static void tell_done(struct curvine *cv)
+static void report_done(struct curvine *cv)
 {
     struct client_content *c = cv->content;
-    if (!c->tell_done || c->stale_files || c->reassertions || c->reopens || cv->resume.opens ||
-        cv->state != CLIENT_OPEN || rpc_call_busy(&cv->told_call))
+    if (!c->report_done || c->stale_files || c->reassertions || c->reopens || cv->resume.opens ||
+        cv->state != CLIENT_OPEN || rpc_call_busy(&cv->report_call))
         return;
-    c->tell_done = false;
+    c->report_done = false;
     struct msg_reassert q = {.head = {.session = cv->session, .uid = geteuid(), .gid = getegid()}, .done = 1};
-    cv->told_call.done = on_told;
-    rpc_client_call(rpc_leader_client(cv->leader), &cv->told_call, MSG_reassert, msg_reassert_desc(), &q,
+    cv->report_call.done = on_report_done;
+    rpc_client_call(rpc_leader_client(cv->leader), &cv->report_call, MSG_reassert, msg_reassert_desc(), &q,
                     clock_ns() + 5 * NS_PER_S);
 }
 
@@ -283,14 +283,14 @@ void client_reopen_some(struct curvine *cv)
     struct reassertion *t = NULL;
     if (cv->state == CLIENT_CLOSING)
         return;
-    tell_done(cv);
+    report_done(cv);
     bool more = true;
     list_for_each (e, &c->all_inodes) {
         if (!more || !c->stale_files)
             break;
         list_for_each (k, &list_entry(e, struct client_inode, of_all)->open_files) {
             struct curvine_file *f = list_entry(k, struct curvine_file, link);
-            more = more && (!f->stale || f->reopening || tell(cv, f, &t));
+            more = more && (!f->stale || f->reopening || reassert_or_reopen(cv, f, &t));
         }
     }
     if (t)
@@ -305,7 +305,7 @@ void client_reopen_one(struct curvine_file *f)
         return;
     f->stale = true;
     /* The leader checks no base for a handle that it knows, and this one may be newer than the writes. */
-    f->refused = !f->handle || f->inode->writer->base_untold;
+    f->refused = !f->handle || f->inode->writer->base_unreported;
     f->inode->pending.reopening++;
     f->cv->content->stale_files++;
 }
@@ -351,11 +351,11 @@ static uint64_t oldest_write_handle(const struct client_inode *in)
 
 static void mark(struct client_inode *in)
 {
-    if (!in->writer->base_untold) /* a newer one may be of this leader, which then takes it without a check */
+    if (!in->writer->base_unreported) /* a newer one may be of this leader, which then takes it without a check */
         in->writer->base_handle = oldest_write_handle(in);
     list_for_each (e, &in->open_files)
         client_reopen_one(list_entry(e, struct curvine_file, link));
-    in->writer->base_untold = client_writer_has_base(in);
+    in->writer->base_unreported = client_writer_has_base(in);
 }
 
 void client_reopen_all(struct curvine *cv)
@@ -363,7 +363,7 @@ void client_reopen_all(struct curvine *cv)
     struct client_content *c = cv->content;
     client_inode_for_each (in, cv)
         mark(in);
-    c->tell_done = true;
+    c->report_done = true;
     client_reopen_some(cv);
 }
 

@@ -31,7 +31,7 @@ void client_changes_lost(struct curvine *cv)
         cv->resume.state->changes_lost |= cv->lost;
 }
 
-void client_acks_told(struct curvine *cv, bool early, uint64_t generation, uint64_t sent_ns)
+void client_acks_update(struct curvine *cv, bool early, uint64_t generation, uint64_t sent_ns)
 {
     bool another = cv->generation && generation && generation != cv->generation;
     if (another && (cv->acks_early || early)) {
@@ -52,16 +52,16 @@ int client_sync_decode(struct client_call *call, const void *body, uint32_t n)
     int r = msg_sync_response_decode(body, n, &a);
     if (r < 0)
         return r;
-    client_acks_told(cv, a.early, a.generation, 0);
+    client_acks_update(cv, a.early, a.generation, 0);
     cv->synced = max(cv->synced, call->changes);
     if (!cv->lost)
         return 0;
     cv->lost = false;
-    cv->losses_told++;
+    cv->losses_reported++;
     return -CV_ACK_LOST;
 }
 
-uint64_t client_losses_told(const struct curvine *cv)
+uint64_t client_losses_reported(const struct curvine *cv)
 {
-    return cv->losses_told;
+    return cv->losses_reported;
 }

@@ -39,7 +39,9 @@ void client_file_note(struct curvine_file *f)
     if (!row)
         return;
     row->handle = f->handle;
-    row->error = f->errors_told != in->writer->error_count ? in->writer->error : in->writer->unsure ? -CV_ACK_LOST : 0;
+    row->error = f->errors_reported != in->writer->error_count ? in->writer->error
+                 : in->writer->unsure                          ? -CV_ACK_LOST
+                                                               : 0;
     row->gather_error = f->gather_error;
     row->writes_lost = f->writes_lost;
     row->lock_lost = f->lock_lost;

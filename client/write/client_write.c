@@ -118,7 +118,7 @@ bool client_write_waits(struct client_io *io)
     if (!client_writer_has_base(in)) {
         in->writer->base = (struct rec_write_base){in->layout.version + 1, in->layout.times.ctime_ns};
         in->writer->base_session = io->cv->session;
-        in->writer->base_untold = false;
+        in->writer->base_unreported = false;
     }
     return false;
 }

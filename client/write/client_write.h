@@ -89,5 +89,5 @@ void client_reopen_tick(struct client_inode *in, uint64_t now); /* get handles f
 bool client_acks_early(const struct curvine *cv); /* may be: then fsync has to ask */
 void client_changes_lost(struct curvine *cv);     /* the next fsync says so */
 /* A master told, by what was sent at sent_ns. */
-void client_acks_told(struct curvine *cv, bool early, uint64_t generation, uint64_t sent_ns);
+void client_acks_update(struct curvine *cv, bool early, uint64_t generation, uint64_t sent_ns);
 int client_sync_decode(struct client_call *call, const void *body, uint32_t n); /* of a directory */

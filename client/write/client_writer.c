@@ -55,7 +55,7 @@ void client_error(struct client_inode *in, int error)
 {
     in->writer->error = error;
     in->writer->error_count++;
-    in->writer->error_told = false;
+    in->writer->error_reported = false;
     client_files_note(in);
 }
 
@@ -81,17 +81,17 @@ void client_note_written(struct client_inode *in, uint64_t from, uint64_t to, in
 
 /* On a mount, exec(2), exit(2) and dup2(2) close descriptors too, and drop the result. So a close leaves the error for the next fsync.
  * The close of a process that has only inherited the descriptor leaves it for the next close as well. */
-void client_error_told(const struct curvine_request *q)
+void client_error_reported(const struct curvine_request *q)
 {
     struct curvine_file *f = q->file;
     struct client_writer *w = f->inode->writer;
     const uint32_t closer = q->op == CURVINE_FLUSH ? q->flags : 0;
     if (closer == CLIENT_FLUSH_BY_OTHER)
         return;
-    w->error_told |= f->errors_closed != w->error_count;
+    w->error_reported |= f->errors_closed != w->error_count;
     f->errors_closed = w->error_count;
     if (closer != CLIENT_FLUSH_BY_OPENER && closer != CLIENT_FLUSH_BY_WRITER)
-        f->errors_told = w->error_count;
+        f->errors_reported = w->error_count;
 }
 
 struct client_touched *client_touched_find(struct client_inode *in, uint64_t worker)

@@ -120,17 +120,17 @@ struct client_writer {
     bool noted_dirty;           /* in the rows of its files: client_track.c */
     struct rec_write_base base; /* of the writes that are not committed */
     uint64_t base_session;
-    bool base_untold;     /* the leader may not have checked it: client_reopen_handle() */
+    bool base_unreported; /* the leader may not have checked it: client_reopen_handle() */
     uint64_t base_handle; /* the one whose reassertion counts as that check */
     uint64_t commit_generation, dirty_since_ns;
     struct curvine_file *sealer; /* the commit in flight has its seal; may be NULL */
-    bool loss_untold;            /* a restored file may have to send COMMIT_LOST */
+    bool loss_unreported;        /* a restored file may have to send COMMIT_LOST */
     uint64_t closed_handle;      /* by the commit in flight */
     unsigned counting;           /* workers are asked for holes: a commit comes then */
     uint32_t count_next;         /* the first block not asked about */
     int error;                   /* the newest, of what was written by whomever: see client_error() */
     uint32_t error_count;        /* how many there were */
-    bool error_told;             /* somebody was told the newest */
+    bool error_reported;         /* somebody was told the newest */
     bool unsynced, unsure;       /* commits were answered that may not be replicated; and then another master led */
 
     unsigned reopen_tries; /* since a grant or a commit last succeeded */
@@ -140,8 +140,8 @@ struct client_writer {
 
 /* A write of [from, to) has ended with this result. A file is not uploaded while one has failed and was not made again. */
 void client_note_written(struct client_inode *in, uint64_t from, uint64_t to, int result);
-void client_error_told(const struct curvine_request *q); /* its file learns, or learned, of the newest */
-void client_extents_end_grants(struct client_inode *in); /* the next write of each block asks the master */
+void client_error_reported(const struct curvine_request *q); /* its file learns, or learned, of the newest */
+void client_extents_end_grants(struct client_inode *in);     /* the next write of each block asks the master */
 bool client_fits_inline(const struct client_inode *in, uint64_t end);
 /* Inline content is another copy each time: readers may be looking at the old one. data NULL: zeros. */
 int client_write_inline(struct client_io *io, uint64_t at, const void *data, uint32_t n);
@@ -275,5 +275,5 @@ void client_reopen_forget(struct curvine_file *f); /* it is being closed */
  * a handle that was opened meanwhile has a turn that does not cover them. */
 static inline uint64_t client_reopen_handle(const struct client_inode *in, uint64_t handle)
 {
-    return in->writer->base_untold ? 0 : handle;
+    return in->writer->base_unreported ? 0 : handle;
 }

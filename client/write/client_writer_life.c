@@ -63,7 +63,7 @@ void client_writer_open(struct client_inode *in, struct curvine_file *f, struct 
     if ((q->flags & O_ACCMODE) != O_RDONLY && !has_writer(in)) /* the master forgets them with the last writer */
         client_extents_end_grants(in);
     if (finds_unguarded_writes(in, q)) {
-        in->writer->base_untold = true;
+        in->writer->base_unreported = true;
         in->writer->base_handle = 0;
         in->writer->grant_handle = q->handle;
     }
@@ -73,7 +73,8 @@ void client_writer_open(struct client_inode *in, struct curvine_file *f, struct 
         in->writer->turn.end = min(in->writer->turn.end, in->writer->sequence);
     if (in->writer->closed_handle == q->handle) /* own files use their numbers again */
         in->writer->closed_handle = 0;
-    f->errors_told = f->errors_closed = in->writer->error_count - (in->writer->error_count && !in->writer->error_told);
+    f->errors_reported = f->errors_closed =
+        in->writer->error_count - (in->writer->error_count && !in->writer->error_reported);
 }
 
 /* Its layout has run out, it has no turn to write, and any worker may have unsynced data. */
@@ -83,7 +84,7 @@ void client_writer_restore(struct client_inode *in, struct curvine_file *f, cons
     if (list_empty(&in->open_files)) {
         w->turn.end = 0;
         w->error_count = 1;
-        w->error_told = true;
+        w->error_reported = true;
         w->touched_unknown = true;
         in->coherent_version = 1;
     }
@@ -99,13 +100,13 @@ void client_writer_restore(struct client_inode *in, struct curvine_file *f, cons
     if ((row->flags & O_ACCMODE) != O_RDONLY) {
         w->grant_handle = row->handle;
         w->unsynced = true;
-        w->loss_untold |= row->writes_lost || row->dirty;
+        w->loss_unreported |= row->writes_lost || row->dirty;
     }
     int error = row->dirty ? -CV_DAEMON_CRASHED : row->error;
-    f->errors_told = f->errors_closed = in->writer->error_count - (error != 0);
+    f->errors_reported = f->errors_closed = in->writer->error_count - (error != 0);
     if (error) {
         in->writer->error = error;
-        in->writer->error_told &= (row->flags & O_ACCMODE) == O_RDONLY;
+        in->writer->error_reported &= (row->flags & O_ACCMODE) == O_RDONLY;
     }
 }
 
@@ -143,7 +144,7 @@ void client_writer_tick(struct client_inode *in, uint64_t now)
     client_turn_tick(in);
     client_quota_advance(in);
     client_uploads_tick(in, now);
-    if (in->writer->loss_untold && (in->writer->loss_untold = client_seal_next(in) != NULL))
+    if (in->writer->loss_unreported && (in->writer->loss_unreported = client_seal_next(in) != NULL))
         client_commit_start(in, 0);
     if (client_inode_dirty(in) && !in->writer->full.spilling &&
         now >= in->writer->dirty_since_ns + COMMIT_AFTER_MS * NS_PER_MS) {

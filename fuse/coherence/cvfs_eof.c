@@ -29,7 +29,7 @@ void cvfs_eof_may_reach(struct cvfs_eof *e, uint64_t size)
     e->probe_max = max(e->probe_max, size);
 }
 
-bool cvfs_eof_tell(struct cvfs_eof *e, uint64_t size)
+bool cvfs_eof_report_size(struct cvfs_eof *e, uint64_t size)
 {
     if (size > min(e->padded, e->padded_before_drop) || size < e->raising)
         return false;

@@ -67,7 +67,7 @@ struct cvfs_eof {
 void cvfs_eof_init(struct cvfs_eof *e, uint64_t size, bool keeps_pages);
 
 /* The kernel is about to get attributes with this size. Returns false if they would uncover padding. */
-bool cvfs_eof_tell(struct cvfs_eof *e, uint64_t size);
+bool cvfs_eof_report_size(struct cvfs_eof *e, uint64_t size);
 
 /* The kernel's size may rise to this. */
 void cvfs_eof_may_reach(struct cvfs_eof *e, uint64_t size);

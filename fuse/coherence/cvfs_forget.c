@@ -44,8 +44,8 @@ static int relay(int fd, const struct iovec *iov, size_t count)
 }
 
 /* ENOENT: the kernel does not have it. */
-static int tell_kernel(const struct cvfs *fs, int code, void *what, size_t n, char *name, size_t name_bytes,
-                       int relay_fd)
+static int notify_kernel(const struct cvfs *fs, int code, void *what, size_t n, char *name, size_t name_bytes,
+                         int relay_fd)
 {
     struct fuse_out_header head = {.len = (uint32_t)(sizeof(head) + n + name_bytes), .error = code};
     const struct iovec iov[] = {{&head, sizeof(head)}, {what, n}, {name, name_bytes}};
@@ -63,10 +63,10 @@ static int tell_kernel(const struct cvfs *fs, int code, void *what, size_t n, ch
 static int forget_inode(struct cvfs *fs, uint64_t node, int64_t offset, uint64_t length, int relay_fd)
 {
     struct fuse_notify_inval_inode_out out = {.ino = node, .off = offset, .len = (int64_t)length};
-    return tell_kernel(fs, FUSE_NOTIFY_INVAL_INODE, &out, sizeof(out), NULL, 0, relay_fd);
+    return notify_kernel(fs, FUSE_NOTIFY_INVAL_INODE, &out, sizeof(out), NULL, 0, relay_fd);
 }
 
-static void tell_size(const struct cvfs *fs, uint64_t inode, uint64_t size, int relay_fd)
+static void notify_size(const struct cvfs *fs, uint64_t inode, uint64_t size, int relay_fd)
 {
     struct {
         struct fuse_out_header head;
@@ -99,7 +99,7 @@ static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
     cvfs_node_unlock(&fs->nodes, inode);
     if (!size)
         return false;
-    tell_size(fs, inode, size, *t->relay_fd);
+    notify_size(fs, inode, size, *t->relay_fd);
     cvfs_node_raise_end(&fs->nodes, inode);
     return true;
 }
@@ -141,7 +141,7 @@ static void drop_name(struct cvfs_forget_thread *t, struct work *w)
 {
     struct cvfs *fs = t->fs;
     struct fuse_notify_inval_entry_out out = {.parent = cvfs_node_of(fs, w->inode, false), .namelen = w->name_bytes};
-    tell_kernel(fs, FUSE_NOTIFY_INVAL_ENTRY, &out, sizeof(out), w->name, w->name_bytes + 1, *t->relay_fd);
+    notify_kernel(fs, FUSE_NOTIFY_INVAL_ENTRY, &out, sizeof(out), w->name, w->name_bytes + 1, *t->relay_fd);
     cvfs_entries_dropped(&fs->entries, w->inode, w->queued_ns, clock_ns());
 }
 
@@ -206,7 +206,7 @@ static bool is_harmless(const struct work *w, uint64_t now)
 }
 
 /* Locked. */
-static void tell_progress(struct cvfs_notify *s, const struct cvfs_forget_queue *q)
+static void report_progress(struct cvfs_notify *s, const struct cvfs_forget_queue *q)
 {
     const struct list *e = q->work.next;
     const uint64_t now = clock_ns();
@@ -232,7 +232,7 @@ static struct work *next_work(struct cvfs_forget_thread *t, struct work *done)
         if (!done || done->inode != w->inode) /* or nothing has become free, and the queue may be long */
             call_thread(q);
     }
-    tell_progress(&t->fs->notify, q);
+    report_progress(&t->fs->notify, q);
     pthread_mutex_unlock(&q->lock);
     free(done);
     return w;
@@ -321,7 +321,7 @@ static void *run_partial(void *arg)
             const bool passed = drop_partially(t, inode, is_urgent);
             pthread_mutex_lock(&q->lock);
             note_partial(q, inode, passed ? queued : 0, now + LOOK_NS);
-            tell_progress(&t->fs->notify, q);
+            report_progress(&t->fs->notify, q);
         }
         t->is_parked = list_empty(&q->work) && until_ns != UINT64_MAX;
         until_ns = t->is_parked ? UINT64_MAX : now + rest_ns;
@@ -465,7 +465,7 @@ void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
         e->size_due = size;
     if (e && e->size_due && !e->truncating && cvfs_node_opens(&fs->nodes, inode) == 1) {
         cvfs_eof_may_reach(e, e->size_due);
-        tell_size(fs, inode, e->size_due, 0);
+        notify_size(fs, inode, e->size_due, 0);
         e->size_min = e->size_due;
         e->size_due = 0;
     } else if (e && e->size_due) {
@@ -485,11 +485,11 @@ uint64_t cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr)
         return size;
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, attr->inode);
     if (!e) {
-        cvfs_node_tell(&fs->nodes, attr->inode, size);
-    } else if (!cvfs_eof_tell(e, size)) {
+        cvfs_node_report_size(&fs->nodes, attr->inode, size);
+    } else if (!cvfs_eof_report_size(e, size)) {
         if (!invalidate_attributes(fs, attr->inode, e)) {
             size = min(e->size_sent, min(e->padded, e->padded_before_drop));
-            cvfs_eof_tell(e, size);
+            cvfs_eof_report_size(e, size);
         }
         if (!e->drop_queued && e->padded != CVFS_EOF_NONE)
             e->drop_queued = queue(fs, &(struct work){.inode = attr->inode, .offset = e->padded}, TEXT(""));

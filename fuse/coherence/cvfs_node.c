@@ -337,12 +337,12 @@ void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode)
 void cvfs_node_doubt_size(struct cvfs_nodes *n, uint64_t inode)
 {
     if (!cvfs_node_lock(n, inode))
-        cvfs_node_tell(n, inode, CVFS_EOF_UNKNOWN);
+        cvfs_node_report_size(n, inode, CVFS_EOF_UNKNOWN);
     cvfs_node_unlock(n, inode);
 }
 
 /* The kernel may ignore a lower size, so the bound only rises here. */
-void cvfs_node_tell(struct cvfs_nodes *n, uint64_t inode, uint64_t size)
+void cvfs_node_report_size(struct cvfs_nodes *n, uint64_t inode, uint64_t size)
 {
     uint64_t *size_max = size_max_of(n, inode);
     *size_max = max(*size_max, size);
@@ -381,7 +381,7 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, u
         node->eof->size_due = size;
     /* The kernel adds each append to its own size, so any excess grows with the file. */
     if (node && node->opens && !node->readers && version && size < *size_max_of(n, inode))
-        cvfs_node_tell(n, inode, CVFS_EOF_UNKNOWN);
+        cvfs_node_report_size(n, inode, CVFS_EOF_UNKNOWN);
     pthread_mutex_unlock(&s->lock);
     return outdated;
 }
@@ -433,7 +433,7 @@ void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end, struct 
         cvfs_eof_wrote(e, end);
         cvfs_eof_updated(e, call, clock_ns());
     } else {
-        cvfs_node_tell(n, inode, end);
+        cvfs_node_report_size(n, inode, end);
     }
     cvfs_node_unlock(n, inode);
 }

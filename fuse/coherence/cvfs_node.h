@@ -115,7 +115,7 @@ void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
 /* Call the next five between those two. */
 uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);
 /* The kernel gets this size of a file that has no reader. */
-void cvfs_node_tell(struct cvfs_nodes *n, uint64_t inode, uint64_t size);
+void cvfs_node_report_size(struct cvfs_nodes *n, uint64_t inode, uint64_t size);
 /* By when the kernel has followed this host's last truncation, in the fault model. 0: it has for certain. */
 uint64_t cvfs_node_truncated_by_ns(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_truncation_followed(struct cvfs_nodes *n, uint64_t inode);

@@ -14,7 +14,7 @@
 #define DAY_MS (24ull * 3600 * 1000)
 
 /* Returns 1 when the session has ended. */
-static int tell_some(struct curvine *cv, struct own_log *log, uint64_t *told)
+static int send_some(struct curvine *cv, struct own_log *log, uint64_t *sent)
 {
     struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
     struct msg_changes m = {
@@ -27,12 +27,12 @@ static int tell_some(struct curvine *cv, struct own_log *log, uint64_t *told)
         r = msg_changes_response_decode(body.p, body.n, &a);
     if (r < 0)
         return r;
-    *told += own_log_drop(log, a.done);
+    *sent += own_log_drop(log, a.done);
     return a.ended != 0;
 }
 
 /* Without changes to tell, one try is enough: the session also ends by itself. */
-static uint64_t tell_all(struct cvfs_state *state)
+static uint64_t send_all(struct cvfs_state *state)
 {
     struct own_log *log = cvfs_state_log(state), *provisional = cvfs_state_provisional(state);
     const char *config = state->config;
@@ -42,12 +42,12 @@ static uint64_t tell_all(struct cvfs_state *state)
                                             .program = "cv-fuse finish",
                                             .config = strcmp(config, "/") == 0 ? config_default_path() : config};
     struct curvine *cv = NULL;
-    uint64_t told = 0, until_ms = clock_ms() + DAY_MS;
+    uint64_t sent = 0, until_ms = clock_ms() + DAY_MS;
     for (int r = 0; r != 1;) {
         if (!cv)
             r = curvine_open(&options, &cv);
         else
-            r = own_log_used(provisional) ? client_provisional_finish(cv, provisional) : tell_some(cv, log, &told);
+            r = own_log_used(provisional) ? client_provisional_finish(cv, provisional) : send_some(cv, log, &sent);
         bool has_changes = own_log_used(log) || own_log_used(provisional);
         if (r < 0 && (!has_changes || clock_ms() > until_ms || access(config, F_OK) < 0))
             break;
@@ -55,7 +55,7 @@ static uint64_t tell_all(struct cvfs_state *state)
             sleep(1);
     }
     curvine_close(cv);
-    return told;
+    return sent;
 }
 
 int cvfs_finish(struct cvfs_state *state)
@@ -64,11 +64,11 @@ int cvfs_finish(struct cvfs_state *state)
     if (!state->session.session)
         return 0;
     own_log_recover(log, state->session.session);
-    uint64_t told = tell_all(state);
+    uint64_t sent = send_all(state);
     uint64_t lost = own_log_drop(log, UINT64_MAX) + own_log_drop(cvfs_state_provisional(state), UINT64_MAX);
     if (lost)
         return log_error(-CV_CHANGES_LOST, "cv-fuse has left %llu changes", (unsigned long long)lost);
-    if (told)
-        log_info("cv-fuse has left %llu changes: the cluster has them now", (unsigned long long)told);
+    if (sent)
+        log_info("cv-fuse has left %llu changes: the cluster has them now", (unsigned long long)sent);
     return 0;
 }

@@ -16,10 +16,10 @@
 #include "wire/message.h"
 #include "wire/meta_flags.h"
 
-#define TELL_AFTER_MS 3000
-#define TELL_TIME_MS  5000
-#define TELL_LAST_MS  1000 /* nobody ends later because of these */
-#define DAY_NS        (24 * 3600 * (int64_t)NS_PER_S)
+#define REPORT_AFTER_MS 3000
+#define REPORT_TIME_MS  5000
+#define REPORT_LAST_MS  1000 /* nobody ends later because of these */
+#define DAY_NS          (24 * 3600 * (int64_t)NS_PER_S)
 
 /* ---- which reads count --------------------------------------------------------------------------------------------- */
 
@@ -123,26 +123,26 @@ uint64_t cvfs_atime_of(struct cvfs_atimes *a, const struct curvine_attr *attr)
 /* ---- telling ----------------------------------------------------------------------------------------------------------- */
 
 /* Locked, left meanwhile: one message, of inodes from *position on. They stay in the table until it is answered. */
-static int tell_some(struct cvfs_atimes *a, uint32_t *position)
+static int send_some(struct cvfs_atimes *a, uint32_t *position)
 {
-    struct cvfs_atime told[ACCESSED_MAX];
+    struct cvfs_atime batch[ACCESSED_MAX];
     uint32_t n = 0;
     struct buf list cleanup(buf_fini) = {0}, response cleanup(buf_fini) = {0};
     int r = 0;
     for (; *position < CVFS_ATIMES && n < ACCESSED_MAX; ++*position)
         if (a->table[*position].inode)
-            told[n++] = a->table[*position];
+            batch[n++] = a->table[*position];
     pthread_mutex_unlock(&a->lock);
     for (uint32_t i = 0; i < n && r == 0; i++)
-        r = rec_access_time_append(&list, &(struct rec_access_time){told[i].inode, told[i].atime_ns});
+        r = rec_access_time_append(&list, &(struct rec_access_time){batch[i].inode, batch[i].atime_ns});
     struct msg_accessed m = {.times = wire_list_of(&list, n), .strict = a->strict};
     if (r == 0 && n)
-        r = client_query(a->client, MSG_accessed, msg_accessed_desc(), &m, a->stopping ? TELL_LAST_MS : TELL_TIME_MS,
-                         &response);
+        r = client_query(a->client, MSG_accessed, msg_accessed_desc(), &m,
+                         a->stopping ? REPORT_LAST_MS : REPORT_TIME_MS, &response);
     pthread_mutex_lock(&a->lock);
     for (uint32_t i = 0; i < n; i++) {
-        struct cvfs_atime *t = place(a, told[i].inode);
-        if (t->inode && t->atime_ns == told[i].atime_ns)
+        struct cvfs_atime *t = place(a, batch[i].inode);
+        if (t->inode && t->atime_ns == batch[i].atime_ns)
             clear(a, t);
     }
     return r;
@@ -157,12 +157,12 @@ static void *atimes_main(void *arg)
             pthread_cond_wait(&a->changed, &a->lock);
             continue;
         }
-        uint64_t until_ns = clock_ns() + TELL_AFTER_MS * NS_PER_MS;
+        uint64_t until_ns = clock_ns() + REPORT_AFTER_MS * NS_PER_MS;
         while (!a->stopping && !is_many(a) && thread_cond_wait(&a->changed, &a->lock, until_ns))
             ;
         int r = 0;
         for (uint32_t position = 0; r == 0 && position < CVFS_ATIMES;)
-            r = tell_some(a, &position);
+            r = send_some(a, &position);
         if (r < 0)
             log_debug("access times could not be told: %s", cv_error_text(r));
         if (r < 0 && a->stopping)

@@ -115,8 +115,8 @@ static bool add_entry(struct listing *l, const struct cvfs_dir *d, uint32_t i)
     struct fuse_entry_out out;
     uint64_t age_ms = (l->now - d->page.requested_ns) / NS_PER_MS;
     const struct curvine_text name = {(const char *)d->page.names.p + e->name_at, e->name_bytes};
-    bool tells = !d->end && i + 1 == d->page.count;
-    bool good = l->plus && !tells && e->attr.inode && age_ms < d->page.lease_ms &&
+    bool ends_page = !d->end && i + 1 == d->page.count;
+    bool good = l->plus && !ends_page && e->attr.inode && age_ms < d->page.lease_ms &&
                 cvfs_touched_ns(fs, l->r->handle->inode) < d->page.requested_ns &&
                 cvfs_touched_ns(fs, e->inode) < d->page.requested_ns;
     if (good) {

@@ -49,7 +49,7 @@ static void set_flags(struct cvfs_request *r, const struct dialect *d)
     cvfs_submit(r, respond);
 }
 
-static void tell_cluster(struct cvfs_request *r)
+static void respond_with_cluster(struct cvfs_request *r)
 {
     const struct {
         struct fuse_ioctl_out head;
@@ -62,7 +62,7 @@ void cvfs_op_ioctl(struct cvfs_request *r)
 {
     const struct fuse_ioctl_in *in = r->arg;
     if (in->cmd == CLUSTER_IOCTL)
-        return tell_cluster(r);
+        return respond_with_cluster(r);
     r->q.op = CURVINE_GETATTR;
     r->q.inode = cvfs_inode_of(r->fs, r->in->nodeid);
     for (r->scratch = 0; r->scratch < array_size(dialects); r->scratch++) {

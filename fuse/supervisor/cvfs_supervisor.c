@@ -56,7 +56,7 @@ static bool has_mount(const struct supervisor *s)
     return s->fds[SUPERVISOR_DEVICE] >= 0;
 }
 
-static void tell(const struct cvfs_child *c, enum supervisor_type type)
+static void notify_child(const struct cvfs_child *c, enum supervisor_type type)
 {
     if (c->fd >= 0)
         (void)supervisor_send(c->fd, type, 0, NULL, NULL, 0); /* its end shows on the link */
@@ -128,9 +128,9 @@ static void set_to_work(struct supervisor *s, struct cvfs_child c)
     else if (s->given_fd >= 0)
         (void)supervisor_send(c.fd, SUPERVISOR_MOUNT, 0, NULL, &s->given_fd, 1);
     else
-        tell(&c, SUPERVISOR_MOUNT);
+        notify_child(&c, SUPERVISOR_MOUNT);
     if (s->stopping)
-        tell(&c, SUPERVISOR_STOP);
+        notify_child(&c, SUPERVISOR_STOP);
 }
 
 /* Without memory or processes, the next tick tries again. */
@@ -282,7 +282,7 @@ static void hear_candidate(struct supervisor *s)
     if (m.value < 0)
         return refuse_restart(s, m.value, m.text);
     s->candidate.approved = s->leave_sent = true;
-    tell(&s->daemon, SUPERVISOR_LEAVE);
+    notify_child(&s->daemon, SUPERVISOR_LEAVE);
 }
 
 static bool may_restart(const struct supervisor *s)
@@ -360,7 +360,7 @@ static void hear_signal(struct supervisor *s)
     if (read(s->signal_fd, &info, sizeof(info)) != sizeof(info))
         return;
     if (info.ssi_signo == SIGHUP)
-        return tell(&s->daemon, SUPERVISOR_RELOAD);
+        return notify_child(&s->daemon, SUPERVISOR_RELOAD);
     bool again = s->stopping;
     s->stopping = true;
     if (again || s->daemon.fd < 0) { /* a second signal ends a drain that hangs */
@@ -371,7 +371,7 @@ static void hear_signal(struct supervisor *s)
         return;
     }
     log_info("stopping: signal %s", sigabbrev_np((int)info.ssi_signo));
-    tell(&s->daemon, SUPERVISOR_STOP);
+    notify_child(&s->daemon, SUPERVISOR_STOP);
 }
 
 /* Process 1 of a container inherits the sentry of each mount, and the probes of each daemon. */

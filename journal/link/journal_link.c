@@ -175,8 +175,8 @@ static void on_attach(struct link_peer *p, const struct msg_link_attach *m)
     l->master = p;
     l->session = (struct link_session){
         .master = m->master,
-        .told = m->applied,
-        .told_committed = m->applied,
+        .sent = m->applied,
+        .sent_committed = m->applied,
         .applied = m->applied,
         .flushed = min(m->flushed, m->applied),
         .can_lead = m->can_lead,
@@ -188,9 +188,9 @@ static void on_attach(struct link_peer *p, const struct msg_link_attach *m)
     counter_add(&journal_driver_metrics(l->driver)->attaches, 1);
     journal_driver_attached(l->driver, true);
     send_welcome(p, 0, &why);
-    link_tell_role(l);
-    link_tell_credit(l);
-    link_tell(l);
+    link_send_role(l);
+    link_send_credit(l);
+    link_notify(l);
     if (l->options.snapshots)
         l->options.snapshots->attached(l->options.snapshots_arg);
 }
@@ -289,7 +289,7 @@ static void conn_drained(struct rpc_conn *c, void *user)
 {
     struct link_peer *p = user;
     if (p == p->l->master && !p->l->stopping)
-        link_tell(p->l);
+        link_notify(p->l);
 }
 
 /* ---- accepting ---- */
@@ -354,7 +354,7 @@ static void look_at_health(struct journal_link *l, uint64_t passed_ns)
         return; /* with one voter nobody could take over */
     s->silent = silent;
     log_warn(0, silent ? "the master does not respond: handing over leadership" : "the master responds again");
-    (void)link_tell_app(l);
+    (void)link_notify_app(l);
 }
 
 static void look(struct loop_timer *timer)
@@ -374,7 +374,7 @@ static void look(struct loop_timer *timer)
         link_look_at_leases(l);
     if (link_has_master(l)) {
         look_at_health(l, passed_ns);
-        link_tell_credit(l);
+        link_send_credit(l);
         link_propose_pending(l);
     }
 }
@@ -385,14 +385,14 @@ static void app_role(void *arg)
 {
     struct journal_link *l = arg;
     if (link_has_master(l))
-        link_tell_role(l);
+        link_send_role(l);
 }
 
 static void app_truncated(void *arg, uint64_t from)
 {
     struct journal_link *l = arg;
     if (link_has_master(l))
-        link_tell_truncated(l, from);
+        link_send_truncated(l, from);
 }
 
 static void app_progress(void *arg)
@@ -400,9 +400,9 @@ static void app_progress(void *arg)
     struct journal_link *l = arg;
     if (!link_has_master(l) || l->stopping)
         return;
-    link_tell_role(l); /* the lease may have changed */
-    link_tell_credit(l);
-    link_tell(l);
+    link_send_role(l); /* the lease may have changed */
+    link_send_credit(l);
+    link_notify(l);
     if (l->session.pending_count && !l->proposing)
         loop_at_turn_end(l->options.loop, &l->propose);
 }
@@ -478,7 +478,7 @@ int journal_link_checkpoint(struct journal_link *l, uint64_t context, uint64_t i
 void journal_link_installed(struct journal_link *l)
 {
     if (link_has_master(l))
-        link_tell(l);
+        link_notify(l);
 }
 
 int journal_link_start(struct journal_link *l, struct journal_driver *driver)

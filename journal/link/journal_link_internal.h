@@ -3,7 +3,7 @@
  * Link: what its sources share. Each line calls those below it:
  *
  *      journal_link.c           connections, attaching
- *      journal_link_tell.c      entries and watermarks to the master
+ *      journal_link_notify.c      entries and watermarks to the master
  *      journal_link_lease.c     the role and its lease, and how leases end
  *      journal_link_propose.c   proposals into the log     journal_link_admin.c     administration, reads
  *                                                          journal_link_identify.c  questions to other journals
@@ -23,7 +23,7 @@ enum {
     LINK_FRAMES_MAX = 256, /* entries messages not yet acknowledged by link_applied */
     LINK_RANGES_MAX = 64,
     LINK_READS_MAX = 1024,
-    LINK_TELL_BYTES = 1 << 20,  /* of one entries message, about */
+    LINK_SEND_BYTES = 1 << 20,  /* of one entries message, about */
     LINK_HAND_OVER_MS = 3000,   /* for another voter to take the lead before clients hear that the disk is full */
     LINK_BEHIND_ENTRIES = 4096, /* seconds of work for a master, if the batches are full */
 };
@@ -55,7 +55,7 @@ struct link_session {
     char leader_address[RAFT_ADDRESS_SIZE];
     uint8_t role;
     bool credited;         /* link_credit was sent */
-    uint8_t disk_told;     /* and what it said of disks: enum link_disk_flag */
+    uint8_t disk_reported; /* and what it said of disks: enum link_disk_flag */
     uint32_t roles_unseen; /* link_role sent and not answered */
 
     /* Proposals: taken, not yet in the log. */
@@ -75,9 +75,9 @@ struct link_session {
     uint64_t inflight_bytes; /* pending ones too */
 
     /* Told. */
-    uint64_t told; /* entries up to here */
-    uint64_t told_durable;
-    uint64_t told_committed;
+    uint64_t sent; /* entries up to here */
+    uint64_t sent_durable;
+    uint64_t sent_committed;
     struct {
         uint64_t last;
         uint32_t bytes;
@@ -85,10 +85,10 @@ struct link_session {
     uint32_t frame_head, frame_count;
     uint64_t window; /* bytes of them */
     uint64_t applied, flushed;
-    bool can_lead;      /* says the master */
-    uint8_t unfit;      /* and why it cannot: enum link_unfit */
-    bool core_can_lead; /* and should, as the core was told: false only when no lease is left */
-    bool install_told;  /* that it has to use another state, see journal_link_installed() */
+    bool can_lead;         /* says the master */
+    uint8_t unfit;         /* and why it cannot: enum link_unfit */
+    bool core_can_lead;    /* and should, as the core was told: false only when no lease is left */
+    bool install_reported; /* that it has to use another state, see journal_link_installed() */
 };
 
 /* Something a person asked for that would end our leadership: it waits until no lease is left. */
@@ -135,8 +135,8 @@ struct journal_link {
     uint64_t read_next;
 
     /* journal_link_lease.c */
-    uint64_t lease_told_ns;   /* the latest that any master was told */
-    uint64_t lease_over_term; /* no leases any more in this term */
+    uint64_t lease_reported_ns; /* the latest that any master was told */
+    uint64_t lease_over_term;   /* no leases any more in this term */
     struct link_wish wish;
     uint64_t low_since_ns; /* since when we lead with a disk that is nearly full; 0: we do not */
     bool letting_go;       /* the master is gone: the core learns of it when no lease is left */
@@ -179,17 +179,17 @@ void link_drop_pending(struct journal_link *l);
 /* All that wait were executed under a role we no longer have. */
 void link_refuse_pending(struct journal_link *l);
 void link_propose_hook(struct loop_hook *hook);
-void link_tell_credit(struct journal_link *l);
+void link_send_credit(struct journal_link *l);
 
-/* ---- journal_link_tell.c ---- */
-void link_tell_truncated(struct journal_link *l, uint64_t from);
-void link_tell(struct journal_link *l);
+/* ---- journal_link_notify.c ---- */
+void link_send_truncated(struct journal_link *l, uint64_t from);
+void link_notify(struct journal_link *l);
 void link_on_applied(struct journal_link *l, const struct msg_link_applied *m);
 
 /* ---- journal_link_lease.c ---- */
 
 /* Role, leader and lease, if any of them is another than it was told last. */
-void link_tell_role(struct journal_link *l);
+void link_send_role(struct journal_link *l);
 
 /* Leases are over in this term. Returns whether none is left that the master could use: only then may the core hear of
  * what ends this leadership; otherwise ask again (link_look_at_leases). */
@@ -200,7 +200,7 @@ void link_admin_or_wait(struct journal_link *l, const struct msg_link_admin *m);
 
 /* The watermarks to the core, and that the master cannot lead if so and no lease is left. Errors: of
  * journal_driver_applied(). */
-int link_tell_app(struct journal_link *l);
+int link_notify_app(struct journal_link *l);
 
 /* The master is gone. dead: by its own end. */
 void link_lease_gone(struct journal_link *l, bool dead);

@@ -41,11 +41,11 @@ static uint64_t lease(struct journal_link *l)
         return 0;
     uint64_t lease_ns = longest_lease(l);
     if (lease_ns != UINT64_MAX)
-        l->lease_told_ns = max(l->lease_told_ns, lease_ns);
+        l->lease_reported_ns = max(l->lease_reported_ns, lease_ns);
     return lease_ns;
 }
 
-void link_tell_role(struct journal_link *l)
+void link_send_role(struct journal_link *l)
 {
     struct link_session *s = &l->session;
     const struct journal_view *v = journal_driver_view(l->driver);
@@ -86,16 +86,16 @@ bool link_lease_end(struct journal_link *l)
     if (l->lease_over_term != v->term) {
         l->lease_over_term = v->term;
         if (link_has_master(l))
-            link_tell_role(l);
+            link_send_role(l);
     }
-    return loop_now(l->options.loop) > l->lease_told_ns;
+    return loop_now(l->options.loop) > l->lease_reported_ns;
 }
 
 /* The master stops: it has ended its lease by itself, so nobody has to wait for that. */
 void link_lease_back(struct journal_link *l)
 {
     l->lease_over_term = journal_driver_view(l->driver)->term;
-    l->lease_told_ns = 0;
+    l->lease_reported_ns = 0;
 }
 
 bool journal_link_let_go(struct journal_link *l)
@@ -185,7 +185,7 @@ static bool should_lead(const struct journal_link *l)
     return is_able(l) && !(reluctant && journal_driver_view(l->driver)->voters > 1);
 }
 
-int link_tell_app(struct journal_link *l)
+int link_notify_app(struct journal_link *l)
 {
     struct link_session *s = &l->session;
     bool fit = should_lead(l);
@@ -200,7 +200,7 @@ int link_tell_app(struct journal_link *l)
 void link_lease_gone(struct journal_link *l, bool dead)
 {
     if (dead)
-        l->lease_told_ns = 0;
+        l->lease_reported_ns = 0;
     l->letting_go = !link_lease_end(l);
     if (!l->letting_go)
         journal_driver_attached(l->driver, false);
@@ -211,7 +211,7 @@ void link_look_at_leases(struct journal_link *l)
     struct link_session *s = &l->session;
     look_at_wish(l);
     if (link_has_master(l) && s->core_can_lead != should_lead(l) && (!s->core_can_lead || link_lease_end(l)))
-        (void)link_tell_app(l);
+        (void)link_notify_app(l);
     if (l->letting_go && (l->master || link_lease_end(l))) {
         l->letting_go = false;
         if (!l->master)

@@ -208,14 +208,14 @@ static uint8_t disk_flags(struct journal_link *l)
 }
 
 /* Once, and when disks get full or are so no longer. */
-void link_tell_credit(struct journal_link *l)
+void link_send_credit(struct journal_link *l)
 {
     struct link_session *s = &l->session;
     uint8_t flags = disk_flags(l);
-    if (s->credited && s->disk_told == flags)
+    if (s->credited && s->disk_reported == flags)
         return;
     s->credited = true;
-    s->disk_told = flags;
+    s->disk_reported = flags;
     struct msg_link_credit m = {.bytes = l->options.credit_bytes, .entries = LINK_CREDIT_ENTRIES, .disk_low = flags};
     link_send(l, MSG_link_credit, &m);
 }

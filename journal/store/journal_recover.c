@@ -239,12 +239,12 @@ static int rejoin_locked(const char *dir, int dir_fd, struct uuid *cluster, uint
         return -CV_NOT_FORMATTED;
     }
     *ret_old = 0;
-    bool told = incarnation != 0;
+    bool is_given = incarnation != 0;
     r = read_old(dir, why, cluster, ret_old, &incarnation);
     if (r < 0)
         return r;
     struct rpc_heard heard = rpc_heard_read(dir);
-    if (!told && rpc_heard_is_left(&heard, *cluster, incarnation))
+    if (!is_given && rpc_heard_is_left(&heard, *cluster, incarnation))
         incarnation = heard.incarnation;
     char fresh[4200];
     if (snprintf(fresh, sizeof(fresh), "%s/" NEW, dir) >= (int)sizeof(fresh))

@@ -56,7 +56,7 @@ static void on_written(void *arg, struct meta_delta *delta)
     master_core_write_lock(s->core);
     meta_delta_written(s->core->meta, delta);
     master_core_unlock(s->core);
-    if (s->applied_untold)
+    if (s->applied_unreported)
         applier_report_applied(s);
     applier_schedule(s);
 }
@@ -135,9 +135,9 @@ static void turn_run(struct loop_hook *hook)
     applier_post(s, held || s->serves_anew || news != s->core->writeback_news);
     s->serves_anew = false;
     s->in_flight = s->batches.count;
-    if (s->disk_untold)
+    if (s->disk_unreported)
         applier_report_applied(s);
-    s->disk_untold = false;
+    s->disk_unreported = false;
     applier_snapshot_step(s);
     if (more)
         applier_schedule(s);

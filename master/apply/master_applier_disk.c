@@ -32,7 +32,7 @@ static void look_at_speed(struct master_applier *s)
     if (speed != LINK_FIT && s->disk_speed == LINK_FIT)
         log_warn(0, "the disk of the metadata database in %s is slow or hangs: another master should lead",
                  s->options->dir);
-    s->disk_untold |= speed != s->disk_speed;
+    s->disk_unreported |= speed != s->disk_speed;
     s->disk_speed = speed;
 }
 
@@ -45,15 +45,15 @@ void applier_check_disk(struct master_applier *s)
     if (statvfs(s->options->dir, &fs) < 0)
         return;
     bool was = c->disks_low & MASTER_DISK_OWN, held = c->disk_held;
-    s->disk_untold |= c->damaged_ns && !s->damage_told;
-    s->damage_told = c->damaged_ns;
+    s->disk_unreported |= c->damaged_ns && !s->damage_reported;
+    s->damage_reported = c->damaged_ns;
     c->disk_free = (uint64_t)fs.f_bavail * fs.f_frsize;
     bool low = c->disk_free < reserve + (was ? reserve / 8 : 0);
     c->disk_held = c->disk_free < min(reserve / 4, (uint64_t)HELD_BYTES);
     master_core_note_disk(c, MASTER_DISK_OWN, low);
     if (c->disk_held && !held)
         log_warn(-ENOSPC, "the file system of this master is full: its database is not written until there is room");
-    s->disk_untold |= low != was;
+    s->disk_unreported |= low != was;
 }
 
 bool applier_may_write(const struct master_applier *s)

@@ -194,7 +194,7 @@ void applier_inner_tick(struct master_applier *s)
     trash_tick(s, now);
     s->checks_silence = true;
     bool late = now - s->core->led_since_ns > timeout_ns;
-    if (!s->purge_allowed && (late || meta_all_told(s->core->meta))) {
+    if (!s->purge_allowed && (late || meta_all_reported(s->core->meta))) {
         s->purge_allowed = true;
         master_core_write_lock(s->core);
         meta_allow_purge(s->core->meta);

@@ -73,11 +73,11 @@ struct master_applier {
     struct master_chain waiting;
     int attach_error; /* why the last attach did not last, as it was logged; 0: it did */
     uint8_t role;
-    uint64_t start_index;                /* of our leadership: execute only on top of it */
-    uint64_t elected_ns, elected_behind; /* when the role came, and how many entries were missing then */
-    bool applied_untold;                 /* the journal waits for link_applied: see applier_report_applied() */
-    uint64_t applied_told;               /* what it was told last */
-    bool disk_untold, damage_told;       /* what the disk is like has to be told; that it is damaged was noticed */
+    uint64_t start_index;                  /* of our leadership: execute only on top of it */
+    uint64_t elected_ns, elected_behind;   /* when the role came, and how many entries were missing then */
+    bool applied_unreported;               /* the journal waits for link_applied: see applier_report_applied() */
+    uint64_t applied_reported;             /* what it was told last */
+    bool disk_unreported, damage_reported; /* what the disk is like has to be told; that it is damaged was noticed */
     struct master_probe probe;
     enum link_unfit disk_speed;           /* LINK_FIT, _SLOW or _HUNG */
     int broken;                           /* the writer gave up with this: we are about to be made anew */
@@ -221,7 +221,7 @@ bool applier_snapshot_wants_flush(const struct master_applier *s);
 void applier_snapshot_step(struct master_applier *s);
 
 /* --- master_applier_disk.c */
-/* How full and how fast is it? disk_untold: the journal has to hear of it. */
+/* How full and how fast is it? disk_unreported: the journal has to hear of it. */
 void applier_check_disk(struct master_applier *s);
 /* May the writer be given something, and checkpoints be made? */
 bool applier_may_write(const struct master_applier *s);

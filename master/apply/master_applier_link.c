@@ -47,8 +47,8 @@ static int on_attached(void *arg, const struct msg_link_welcome *w)
     assert(s->batches.count == 0);
     s->state = APPLIER_FOLLOWING;
     s->role = 0;
-    s->applied_untold = false;
-    s->applied_told = s->applied;
+    s->applied_unreported = false;
+    s->applied_reported = s->applied;
     s->term = s->commit_index = s->durable_index = 0;
     s->batches.credit_bytes = s->batches.credit_entries = 0;
     s->core->incarnation = w->incarnation;
@@ -95,7 +95,7 @@ static void on_role(void *arg, const struct msg_link_role *m)
     s->elected_behind = m->start_index > s->applied ? m->start_index - s->applied : 0;
     s->sequence = 0;
     master_link_role_seen(s->link, m->term);
-    if (s->applied_untold)
+    if (s->applied_unreported)
         applier_report_applied(s);
     lead_if_caught_up(s);
 }
@@ -149,11 +149,11 @@ static void on_committed(void *arg, uint64_t index, uint64_t term)
 void applier_report_applied(struct master_applier *s)
 {
     bool late = meta_delta_load(s->core->meta).bytes > APPLIER_DELTA_STALL * s->options->flush_bytes;
-    s->applied_untold = late && s->role != LINK_LEADER && !s->stopping;
-    if (!s->applied_untold)
-        s->applied_told = s->applied;
-    uint64_t flushed = min(master_store_flushed(s->core->store), s->applied_told);
-    master_link_applied(s->link, s->applied_told, flushed, applier_unfit(s));
+    s->applied_unreported = late && s->role != LINK_LEADER && !s->stopping;
+    if (!s->applied_unreported)
+        s->applied_reported = s->applied;
+    uint64_t flushed = min(master_store_flushed(s->core->store), s->applied_reported);
+    master_link_applied(s->link, s->applied_reported, flushed, applier_unfit(s));
 }
 
 /* Who has another state than the leader had must not lead, nor answer, nor be copied: it stops, for good. */

@@ -174,7 +174,7 @@ struct meta_clock master_clock_state(struct master_clock *c, uint64_t now_ns)
     return state;
 }
 
-struct rec_cluster_time master_clock_tell(struct master_clock *c, uint64_t now_ns)
+struct rec_cluster_time master_clock_report(struct master_clock *c, uint64_t now_ns)
 {
     pthread_mutex_lock(&c->lock);
     const uint64_t doubt_ns = doubt_of(c, now_ns);

@@ -57,7 +57,7 @@ uint32_t master_clock_save(struct master_clock *c, uint64_t longest_ttl_ns, uint
                            uint8_t out[CLOCK_JUMPS_BYTES]);
 
 struct meta_clock master_clock_state(struct master_clock *c, uint64_t now_ns);
-struct rec_cluster_time master_clock_tell(struct master_clock *c, uint64_t now_ns);
+struct rec_cluster_time master_clock_report(struct master_clock *c, uint64_t now_ns);
 
 /* The wall time, for monthly sums. It is on trial until the vote, and for an hour if it differs by days from the last sure time. */
 struct clock_date {

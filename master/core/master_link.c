@@ -226,7 +226,7 @@ static int handle_welcome(struct master_link *l, const uint8_t *body, size_t n)
 }
 
 /* Decode the body as message name and tell event with what follows. */
-#define TELL(name, ...)                                                                                                \
+#define DISPATCH(name, ...)                                                                                            \
     {                                                                                                                  \
         struct msg_link_##name m;                                                                                      \
         int r = msg_link_##name##_decode(body, h->body_len, &m);                                                       \
@@ -244,17 +244,17 @@ static int handle_frame(struct master_link *l, const struct rpc_frame *f)
     if (l->state == LINK_ATTACHING)
         return h->type == MSG_link_welcome ? handle_welcome(l, body, h->body_len) : -CV_BAD_MESSAGE;
     switch (h->type) {
-    case MSG_link_role: TELL(role, e->role(e->arg, &m))
-    case MSG_link_proposed: TELL(proposed, e->proposed(e->arg, &m))
-    case MSG_link_rejected: TELL(rejected, e->rejected(e->arg, &m))
-    case MSG_link_durable: TELL(durable, e->durable(e->arg, m.index, m.term))
-    case MSG_link_committed: TELL(committed, e->committed(e->arg, m.index, m.term))
-    case MSG_link_truncate: TELL(truncate, e->truncated(e->arg, m.from))
-    case MSG_link_credit: TELL(credit, e->credit(e->arg, &m))
-    case MSG_link_read_index: TELL(read_index, e->read(e->arg, &m))
-    case MSG_link_admin_response: TELL(admin_response, e->admin(e->arg, &m))
-    case MSG_link_snapshot_request: TELL(snapshot_request, e->snapshot_request(e->arg, &m))
-    case MSG_link_install: TELL(install, e->install(e->arg, &m))
+    case MSG_link_role: DISPATCH(role, e->role(e->arg, &m))
+    case MSG_link_proposed: DISPATCH(proposed, e->proposed(e->arg, &m))
+    case MSG_link_rejected: DISPATCH(rejected, e->rejected(e->arg, &m))
+    case MSG_link_durable: DISPATCH(durable, e->durable(e->arg, m.index, m.term))
+    case MSG_link_committed: DISPATCH(committed, e->committed(e->arg, m.index, m.term))
+    case MSG_link_truncate: DISPATCH(truncate, e->truncated(e->arg, m.from))
+    case MSG_link_credit: DISPATCH(credit, e->credit(e->arg, &m))
+    case MSG_link_read_index: DISPATCH(read_index, e->read(e->arg, &m))
+    case MSG_link_admin_response: DISPATCH(admin_response, e->admin(e->arg, &m))
+    case MSG_link_snapshot_request: DISPATCH(snapshot_request, e->snapshot_request(e->arg, &m))
+    case MSG_link_install: DISPATCH(install, e->install(e->arg, &m))
     case MSG_link_entries:
         return handle_entries(l, body, h->body_len, (struct text){(const char *)f->data, h->data_len});
     default: return 0; /* of a newer journal: nothing we rely on */

@@ -153,17 +153,17 @@ static struct import_plan plan_for(struct import_directory *d, const struct mast
 {
     for (struct import_facts f = facts_of(d, w, now);;) {
         const struct import_plan p = import_plan(f, w);
-        if (p.action == PLAN_TELL_TREE || p.tree_heads)
+        if (p.action == PLAN_QUERY_TREE || p.tree_heads)
             f.tree = import_tree_pay(d, w, p.tree_heads, now) ? SAYS_YES : SAYS_NO;
-        if (p.action == PLAN_TELL_WALK) {
+        if (p.action == PLAN_QUERY_WALK) {
             import_walk_visit(d, w->for_job, w->oldest_ns, now);
             f.walk =
                 import_walk_brings(d, w->oldest_ns) || (w->for_job && import_listing_brings(d)) ? SAYS_YES : SAYS_NO;
-        } else if (p.action == PLAN_TELL_FLAT) {
+        } else if (p.action == PLAN_QUERY_FLAT) {
             *ret_page =
                 import_flat_visit(&d->import->flat, d->attachment, import_prefix_of(d), p.source == FROM_PAGE, now);
             f.flat = *ret_page ? SAYS_YES : SAYS_NO;
-        } else if (p.action != PLAN_TELL_TREE) {
+        } else if (p.action != PLAN_QUERY_TREE) {
             if (p.source == FROM_TREE_PAGE)
                 *ret_page = flat_page_of_tree(d->attachment, import_prefix_of(d));
             d->account = p.account;
@@ -467,7 +467,7 @@ static void look_after(struct master_import_wait *w, uint64_t now)
             import_tree_leave(l);
     } else if (l && has_news(w, l, now)) {
         if (w->changes) {
-            l->tells |= !l->begun;
+            l->reports_changes |= !l->begun;
             l->owed = (typeof(l->owed)){w->session, w->oldest_ns, now + RETURN_NS};
         }
         import_wait_end(w, -CV_STORE_WORKS);

@@ -10,7 +10,7 @@
 
 static bool may_resume(const struct listing *l, uint64_t age_ns)
 {
-    if (l->tells || age_ns >= l->requested_ns)
+    if (l->reports_changes || age_ns >= l->requested_ns)
         return false;
     list_for_each (e, &l->of->waits)
         if (list_entry(e, struct master_import_wait, link)->oldest_ns > l->requested_ns - age_ns)

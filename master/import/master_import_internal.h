@@ -65,7 +65,7 @@ struct listing {
     struct master_import_sweep sweep;
     struct meta_changes changes;  /* if somebody wants to know; the sink's while a batch or the sweep is with it */
     struct meta_changes left_out; /* names that cannot be shown */
-    bool tells;                   /* somebody wants to know */
+    bool reports_changes;         /* somebody wants to know */
     struct {                      /* a caller that got -CV_STORE_WORKS and will ask again for the changes */
         uint64_t session, oldest_ns, until_ns;
     } owed;

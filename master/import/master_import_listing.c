@@ -55,7 +55,7 @@ void import_listing_next(struct master_import *m)
         l->begun = true;
         l->requested_ns = l->begun_ns = clock_ns();
         list_for_each (e, &l->of->waits)
-            l->tells |= list_entry(e, struct master_import_wait, link)->changes != NULL;
+            l->reports_changes |= list_entry(e, struct master_import_wait, link)->changes != NULL;
         import_bookmark_resume(l);
         m->running++;
         l->forgets ? listing_sweep(l) : listing_pump(l);
@@ -69,7 +69,8 @@ static void respond_to_waiters(const struct listing *l, int error)
         struct master_import_wait *w = list_entry(e, struct master_import_wait, link);
         if (error == -CV_UFS_FAILED && l->gave_up)
             continue;
-        if (error == 0 && (w->oldest_ns > l->requested_ns || (w->changes && !l->tells) || w->forgets != l->forgets))
+        if (error == 0 &&
+            (w->oldest_ns > l->requested_ns || (w->changes && !l->reports_changes) || w->forgets != l->forgets))
             continue;
         if (w->changes) {
             meta_changes_append(w->changes, &l->changes);
@@ -424,7 +425,7 @@ static void listing_pump(struct listing *l)
         return;
     struct master_import_batch *b = list_entry(e, struct master_import_batch, link);
     b->guess = l->guess;
-    b->changes = l->tells ? &l->changes : NULL;
+    b->changes = l->reports_changes ? &l->changes : NULL;
     l->importing = true;
     import_batch_give(b);
 }
@@ -458,7 +459,7 @@ static void listing_sweep(struct listing *l)
                                             .requested_ns = l->requested_ns,
                                             .listed = was_listed,
                                             .arg = l,
-                                            .changes = l->tells ? &l->changes : NULL,
+                                            .changes = l->reports_changes ? &l->changes : NULL,
                                             .look_only = d->look_only,
                                             .forgets = l->forgets,
                                             .of = d};

@@ -418,8 +418,8 @@ static void lookup_on_response(struct import_look *k)
     const bool needs_both = import_name_is_beside(name_of(k));
     preview_keep(k);
     const bool in_bucket = k->op.seek == UFS_SEEK_OBJECT;
-    const struct ufs_op *telling = in_bucket && k->op.result == -ENOENT ? &k->below : &k->op;
-    master_ufs_note(d->import->ufs, d->attachment, telling->result, telling->message);
+    const struct ufs_op *deciding = in_bucket && k->op.result == -ENOENT ? &k->below : &k->op;
+    master_ufs_note(d->import->ufs, d->attachment, deciding->result, deciding->message);
     k->found = k->op.entry;
     int r = in_bucket ? look_join(k) : import_said(k->op.result);
     if (r == 0 && !k->beside && import_marked_folder(d, name_of(k), &k->found).n)

@@ -231,14 +231,15 @@ static enum import_action begin(struct import_facts *f, const struct master_impo
         p->source = FROM_RENEWAL;
         return PLAN_LIST;
     }
-    if (needs_all && f->walk == NOT_TOLD)
-        return PLAN_TELL_WALK;
+    if (needs_all && f->walk == NOT_KNOWN)
+        return PLAN_QUERY_WALK;
     if ((is_small || needs_all) && (f->has_page || f->walk == SAYS_YES))
         p->source = FROM_PAGE;
     else if (f->is_plain && f->tree_is_small)
         p->source = FROM_TREE_PAGE;
-    if (p->source != FROM_TREE_PAGE && f->guess == GUESS_ALL && arrives && is_small && !was_file && f->flat == NOT_TOLD)
-        return PLAN_TELL_FLAT;
+    if (p->source != FROM_TREE_PAGE && f->guess == GUESS_ALL && arrives && is_small && !was_file &&
+        f->flat == NOT_KNOWN)
+        return PLAN_QUERY_FLAT;
     if (f->flat == SAYS_YES)
         p->source = FROM_BOUGHT_PAGE;
     if ((w->in_tree || is_on_path(f, w)) && !w->uses && p->source != FROM_PAGE)
@@ -273,9 +274,9 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
         return without_guesses(f, w, burst);
     if (w->job_names >= IMPORT_PAGE_HEADS || (w->job_names && a->job_ns >= w->oldest_ns))
         return for_job(f, w, p);
-    if (w->listed_ns && f->tree == NOT_TOLD) {
+    if (w->listed_ns && f->tree == NOT_KNOWN) {
         p->tree_heads = worth_in_heads(w);
-        return PLAN_TELL_TREE;
+        return PLAN_QUERY_TREE;
     }
     /* In the last tenth of its time, a directory no longer waits for its tree. */
     if (w->listed_ns &&

@@ -26,7 +26,7 @@ struct import_account {
     bool had_name;         /* somebody has asked for a new name in it */
 };
 
-enum import_reply { NOT_TOLD, SAYS_NO, SAYS_YES };
+enum import_reply { NOT_KNOWN, SAYS_NO, SAYS_YES };
 
 struct import_facts {
     uint64_t now;
@@ -58,9 +58,9 @@ struct import_plan {
         PLAN_GUESS_FOR_JOB,  /* begin a guess, and wait for all of it */
         PLAN_GUESS_AND_LOOK, /* begin a guess, and do not wait for it */
         /* Tell a prefetcher of the visit, and plan again with its reply. */
-        PLAN_TELL_TREE, /* is a renewal of the tree under way? */
-        PLAN_TELL_WALK, /* does a span bring the directory? */
-        PLAN_TELL_FLAT, /* does it buy a flat page? */
+        PLAN_QUERY_TREE, /* is a renewal of the tree under way? */
+        PLAN_QUERY_WALK, /* does a span bring the directory? */
+        PLAN_QUERY_FLAT, /* does it buy a flat page? */
     } action;
     /* Where a new listing gets its keys. */
     enum import_source { FROM_STORE, FROM_PAGE, FROM_BOUGHT_PAGE, FROM_TREE_PAGE, FROM_RENEWAL } source;

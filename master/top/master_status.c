@@ -123,7 +123,7 @@ static bool see_silent(void *arg, uint64_t session, const struct meta_session_ro
     enum { NAMED_MAX = 10 };
     struct silent *s = arg;
     char who[160], action[400];
-    if (meta_session_has_told(s->meta, session) || ++s->count > NAMED_MAX || !s->list)
+    if (meta_session_has_reported(s->meta, session) || ++s->count > NAMED_MAX || !s->list)
         return true;
     snprintf(who, sizeof(who), TEXT_FMT " (pid %u) on " TEXT_FMT, TEXT_ARG(row->program), row->pid,
              TEXT_ARG(row->host));
@@ -144,7 +144,7 @@ static struct silent find_silent(const struct master_status *s, struct buf *list
     struct silent silent = {.list = list};
     master_core_read_lock(s->core);
     silent.meta = s->core->meta;
-    if (!meta_all_told(silent.meta) && clock_ns() > s->core->led_since_ns + 2 * s->options->lease_ms * NS_PER_MS)
+    if (!meta_all_reported(silent.meta) && clock_ns() > s->core->led_since_ns + 2 * s->options->lease_ms * NS_PER_MS)
         meta_sessions(silent.meta, see_silent, &silent);
     master_core_unlock(s->core);
     return silent;

@@ -92,8 +92,8 @@ struct rows *top_node_describe(struct top_node *n, struct text name)
     return &n->about;
 }
 
-static void tell(struct top_nodes *t, const struct top_node *n, enum row_level level, const char *code,
-                 const char *what, uint64_t now_ns)
+static void add_event(struct top_nodes *t, const struct top_node *n, enum row_level level, const char *code,
+                      const char *what, uint64_t now_ns)
 {
     static const char *const nouns[] = {[ROW_CLIENT] = "client",
                                         [ROW_WORKER] = "worker",
@@ -114,7 +114,7 @@ void top_nodes_set_state(struct top_nodes *t, struct top_node *n, const char *st
         (level || n->level || (n->kind == ROW_JOB && now_ns != t->began_ns))) {
         snprintf(what, sizeof(what), "%s %s%s" TEXT_FMT, strcmp(state, "failed") == 0 ? "has" : "is", state,
                  why.n ? ": " : "", (int)why.n, why.n ? why.p : "");
-        tell(t, n, level, "STATE", what, now_ns);
+        add_event(t, n, level, "STATE", what, now_ns);
     }
     snprintf(n->state, sizeof(n->state), "%s", state);
     n->level = level;
@@ -140,19 +140,19 @@ static void sweep_one(struct top_nodes *t, struct top_node *n, uint64_t now_ns)
 {
     if (!n->seen) {
         if (n->kind == ROW_CLIENT && !n->closed && quiet_for(n, SILENT_PERIODS, now_ns))
-            tell(t, n, LEVEL_WARN, "EXPIRED", "lost its session", now_ns);
+            add_event(t, n, LEVEL_WARN, "EXPIRED", "lost its session", now_ns);
         else if (is_notable(n))
-            tell(t, n, LEVEL_OK, "LEFT", "left", now_ns);
+            add_event(t, n, LEVEL_OK, "LEFT", "left", now_ns);
         return drop(t, n);
     }
     if (!n->announced && is_notable(n))
-        tell(t, n, LEVEL_OK, "JOINED", "joined", now_ns);
+        add_event(t, n, LEVEL_OK, "JOINED", "joined", now_ns);
     /* master.worker_down_ms decides about workers, as it does for their health code. */
     bool lost = n->kind == ROW_WORKER ? n->down : quiet_for(n, LOST_PERIODS, now_ns);
     if (lost && !n->lost)
-        tell(t, n, LEVEL_BAD, "LOST", "does not answer", now_ns);
+        add_event(t, n, LEVEL_BAD, "LOST", "does not answer", now_ns);
     else if (!lost && n->lost)
-        tell(t, n, LEVEL_OK, "BACK", "is back", now_ns);
+        add_event(t, n, LEVEL_OK, "BACK", "is back", now_ns);
     n->lost = lost;
     n->announced = true;
     n->seen = false;

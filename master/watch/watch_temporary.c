@@ -69,8 +69,8 @@ void watch_temporary(struct master_watch *w, struct findings *f)
     const bool may = meta_level(w->o.core->meta) >= OPERATE_LEVEL;
     bool has_pins = meta_record_next(w->o.core->meta, RECORD_PIN, TEXT(""), &pin);
     /* A client may yet bring grants that the last leader did not store. */
-    const bool settled =
-        meta_all_told(w->o.core->meta) || clock_ns() > w->o.core->led_since_ns + 2 * w->o.options->lease_ms * NS_PER_MS;
+    const bool settled = meta_all_reported(w->o.core->meta) ||
+                         clock_ns() > w->o.core->led_since_ns + 2 * w->o.options->lease_ms * NS_PER_MS;
     if (may && master_workers_temporary(w->o.workers, &temporary) == 0)
         match_records(w, &temporary);
     if (temporary.n)

@@ -40,11 +40,11 @@ void master_drops_acknowledge(const struct master_drops *d, struct master_drops_
         p->done = dropped;
 }
 
-int master_drops_tell(const struct master_drops *d, const struct master_drops_place *p, struct buf *texts,
+int master_drops_next(const struct master_drops *d, const struct master_drops_place *p, struct buf *texts,
                       struct wire_list *ret)
 {
     assert(d->last - p->done <= d->capacity);
-    const uint32_t n = (uint32_t)min(d->last - p->done, (uint64_t)MASTER_DROPS_TOLD);
+    const uint32_t n = (uint32_t)min(d->last - p->done, (uint64_t)MASTER_DROPS_PER_RESPONSE);
     for (uint32_t i = 1; i <= n; i++) {
         int r = rec_worker_drop_append(texts, &d->ring[(p->done + i) % d->capacity]);
         if (r < 0)

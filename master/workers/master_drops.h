@@ -8,7 +8,7 @@
 #include "base/text.h"
 #include "wire/message.h"
 
-#define MASTER_DROPS_TOLD 8192 /* in one answer */
+#define MASTER_DROPS_PER_RESPONSE 8192 /* in one answer */
 
 struct master_drops {
     struct rec_worker_drop *ring; /* a drop lies at its sequence modulo capacity */
@@ -35,5 +35,5 @@ uint64_t master_drops_skip_lost(const struct master_drops *d, struct master_drop
 void master_drops_acknowledge(const struct master_drops *d, struct master_drops_place *p, uint64_t dropped);
 
 /* The next ones after a place that has skipped what is lost. *ret borrows from texts. Errors: -ENOMEM. */
-int master_drops_tell(const struct master_drops *d, const struct master_drops_place *p, struct buf *texts,
+int master_drops_next(const struct master_drops *d, const struct master_drops_place *p, struct buf *texts,
                       struct wire_list *ret);

@@ -509,7 +509,7 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
     k->lost_blocks = m->lost_blocks;
     master_symptoms_hear(&k->symptoms, m, now_ns, w->clock ? master_clock_wall_ns(w->clock) : clock_wall_ns());
     if (w->clock)
-        ret->time = master_clock_tell(w->clock, now_ns);
+        ret->time = master_clock_report(w->clock, now_ns);
     k->checked = m->checked;
     k->scrub = m->scrub;
     master_drops_acknowledge(&w->drops, &k->drops, m->dropped);
@@ -517,7 +517,7 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
     ret->expires = expires_files(w, k);
     ret->forgot = k->drops.forgot;
     k->drops.forgot = false;
-    return master_drops_tell(&w->drops, &k->drops, texts, &ret->drops);
+    return master_drops_next(&w->drops, &k->drops, texts, &ret->drops);
 }
 
 int master_workers_heartbeat(struct master_workers *w, const struct msg_worker_heartbeat *m, uint64_t now_ns,

@@ -61,7 +61,7 @@ static uint64_t compare_digests(struct master_workers *w, struct text theirs)
     return same;
 }
 
-static int tell_map(struct master_workers *w, struct text digests, struct msg_workers_response *ret, struct buf *texts)
+static int fill_map(struct master_workers *w, struct text digests, struct msg_workers_response *ret, struct buf *texts)
 {
     uint32_t n = 0;
     int r = 0;
@@ -86,7 +86,7 @@ int master_workers_map(struct master_workers *w, const struct msg_workers *known
     pthread_mutex_lock(&w->lock);
     workers_refresh(w, now_ns);
     *ret = (struct msg_workers_response){.map_version = w->version};
-    int r = known->map_version == w->version ? 0 : tell_map(w, known->digests, ret, texts);
+    int r = known->map_version == w->version ? 0 : fill_map(w, known->digests, ret, texts);
     pthread_mutex_unlock(&w->lock);
     return r;
 }

@@ -144,7 +144,7 @@ static void check_quiet(const struct meta *m)
 
 /* --- committing ----------------------------------------------------------------------------------------------------------- */
 
-static void effects_tell(struct meta *m, const struct batch *b)
+static void effects_notify(struct meta *m, const struct batch *b)
 {
     struct redo_reader r;
     struct redo_op op;
@@ -215,7 +215,7 @@ void meta_batch_committed(struct meta *m, uint64_t upto, uint64_t index)
         }
         m->batch_committed = b->payload->batch;
         batch_absorb(m, b, index);
-        effects_tell(m, b);
+        effects_notify(m, b);
     }
     check_quiet(m);
 }

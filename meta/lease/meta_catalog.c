@@ -71,13 +71,13 @@ static uint64_t silence_ns(const struct run *u)
 }
 
 /* Holders of paths get an ordinary notice, which clients of all releases know. */
-static void tell_holders(struct leases *t, struct lease_change *c, uint64_t attachments)
+static void notify_holders(struct leases *t, struct lease_change *c, uint64_t attachments)
 {
     leases_changed(t, c, 0);
     list_for_each (e, &t->all_holders) {
         const struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
         if ((c->notice.kind == NOTICE_INODE ? h->paths : h->catalogs) & attachments)
-            leases_tell(t, c, h->link.key);
+            leases_notify(t, c, h->link.key);
     }
 }
 
@@ -413,7 +413,7 @@ static void begin_recall(const struct run *u, struct leases *t, struct catalog_g
         .notice = {.kind = NOTICE_CATALOG_RECALL, .inode = g->link.key * CATALOG_GROUP_INODES, .version = g->given},
         .ticket = &g->recall->ticket,
         .now_ns = now_ns};
-    tell_holders(t, &c, bit_of(g->attachment));
+    notify_holders(t, &c, bit_of(g->attachment));
 }
 
 int catalog_recall(const struct run *u, const struct meta_inode *i)
@@ -501,14 +501,14 @@ void catalog_inode_changed(const struct run *u, struct leases *t, const struct l
     outdate_rights(u, t, i);
     if ((is_covered || S_ISDIR(i->mode)) && outdate_paths(u, t, cause, i)) {
         c.notice = (struct rec_notice){.kind = NOTICE_INODE, .inode = META_ROOT};
-        tell_holders(t, &c, is_covered ? bit_of(i->attachment) : UINT64_MAX);
+        notify_holders(t, &c, is_covered ? bit_of(i->attachment) : UINT64_MAX);
     }
     struct catalog_group *g = is_covered ? group_of(u, t, i->attachment, i->id, cause->now_ns) : NULL;
     if (!g || !(g->given & bit_of(i->id)))
         return;
     c = *cause;
     c.notice.kind = may_lose_name(u->q, i) ? NOTICE_CATALOG_NAME : NOTICE_CATALOG;
-    tell_holders(t, &c, bit_of(i->attachment));
+    notify_holders(t, &c, bit_of(i->attachment));
 }
 
 void catalog_atimes_add(const struct run *u, struct catalog_atimes *a, const struct meta_inode *i)
@@ -527,7 +527,7 @@ void catalog_atimes_send(const struct run *u, struct catalog_atimes *a)
         .ticket = &u->q->ticket};
     struct leases *t = a->attachments ? lock(u, &c.now_ns) : NULL;
     if (t) {
-        tell_holders(t, &c, a->attachments);
+        notify_holders(t, &c, a->attachments);
         unlock(u);
     }
     buf_fini(&a->times);

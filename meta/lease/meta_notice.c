@@ -100,12 +100,12 @@ static struct leases *change_begin(const struct run *u, struct lease_change *c, 
     return t;
 }
 
-static void tell_one(const struct run *u, struct lease_change *c, uint64_t session)
+static void notify_one(const struct run *u, struct lease_change *c, uint64_t session)
 {
     struct leases *t = change_begin(u, c, 0);
     if (!t)
         return;
-    leases_tell(t, c, session);
+    leases_notify(t, c, session);
     unlock(u);
 }
 
@@ -123,7 +123,7 @@ void notice_inode(const struct run *u, const struct meta_inode *i)
     if (i->id >= u->first_id || i->id == u->new_id || u->logged)
         return;
     if (u->q->type == MSG_accessed) /* or a thousand readers of one data set would all call each other */
-        return tell_one(u, &c, u->q->caller.session);
+        return notify_one(u, &c, u->q->caller.session);
     if (S_ISDIR(i->mode) && changes_permissions(u->q))
         c.notice.name = TEXT("."); /* the mount must make sure that the kernel takes them: cvfs_notify.h */
     struct leases *t = change_begin(u, &c, lease_key(i));
@@ -132,7 +132,7 @@ void notice_inode(const struct run *u, const struct meta_inode *i)
     for (struct link *l = link_table_find(&u->m->sessions.inodes, i->id); l; l = link_table_next(l)) {
         uint64_t opener = container_of(l, struct handle, by_inode)->session->link.key;
         if (opener != c.session)
-            leases_tell(t, &c, opener);
+            leases_notify(t, &c, opener);
     }
     catalog_inode_changed(u, t, &c, i);
     unlock(u);
@@ -193,12 +193,13 @@ void notice_repeated(const struct run *u)
 
 void notice_turn(const struct run *u, uint64_t inode, uint64_t session, bool for_copy)
 {
-    tell_one(u, &(struct lease_change){.notice = {.kind = NOTICE_TURN, .inode = inode, .version = for_copy}}, session);
+    notify_one(u, &(struct lease_change){.notice = {.kind = NOTICE_TURN, .inode = inode, .version = for_copy}},
+               session);
 }
 
 void notice_give_back(const struct run *u, uint64_t root, uint64_t session)
 {
-    tell_one(u, &(struct lease_change){.notice = {.kind = NOTICE_GIVE_BACK, .inode = root}}, session);
+    notify_one(u, &(struct lease_change){.notice = {.kind = NOTICE_GIVE_BACK, .inode = root}}, session);
 }
 
 void notice_shown_by(const struct run *u, const struct meta_inode *i, uint64_t session)
@@ -248,7 +249,7 @@ void notice_came_back(const struct run *u)
 bool notice_inheriting(const struct run *u)
 {
     uint64_t now;
-    const struct leases *t = u->m->sessions.untold ? lock(u, &now) : NULL;
+    const struct leases *t = u->m->sessions.unreported ? lock(u, &now) : NULL;
     if (!t)
         return false;
     bool inheriting = leases_inheriting(t, now);

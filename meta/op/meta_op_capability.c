@@ -12,7 +12,7 @@
 #define NO_ID      UINT32_MAX
 
 /* Its files in own directories have blocks before they have rows. */
-static bool is_untold(struct run *u, uint64_t inode)
+static bool is_unreported(struct run *u, uint64_t inode)
 {
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
     if (!s || !s->now_open)
@@ -80,7 +80,7 @@ static int see_rights(struct run *u, uint64_t inode, uint8_t *ret)
     int r = subtree_check_inode(u, inode);
     if (r == 0)
         r = see_inode(u, inode, &i);
-    *ret = r == 0 ? rights_to(u, &i) : r != -ENOENT ? 0 : is_untold(u, inode) ? ALL_RIGHTS : FILE_LOOK;
+    *ret = r == 0 ? rights_to(u, &i) : r != -ENOENT ? 0 : is_unreported(u, inode) ? ALL_RIGHTS : FILE_LOOK;
     return r == -ESTALE || r == -ENOENT ? 0 : r;
 }
 

@@ -30,7 +30,7 @@
 #define WORKERS_BYTES  (META_REPLICAS_MAX * sizeof(uint64_t))
 #define RESPONSE_BYTES (WORKERS_BYTES + (OWN_QUOTAS_MAX + 1ul) * OWN_ROOM_BYTES)
 
-struct telling {
+struct changes_run {
     struct run *u;
     struct msg_changes msg; /* the request's own copy is replaced by each change */
     struct session *session;
@@ -46,7 +46,7 @@ static bool is_passing(int r)
 
 /* --- one change --- */
 
-static int give_back(struct telling *t, struct run *u)
+static int give_back(struct changes_run *t, struct run *u)
 {
     struct meta_inode root;
     struct msg_give_back msg;
@@ -82,7 +82,7 @@ static const struct change_kind {
 };
 
 /* NULL: no log may have this change. */
-static const struct change_kind *kind_of(const struct telling *t, const struct rec_change *c)
+static const struct change_kind *kind_of(const struct changes_run *t, const struct rec_change *c)
 {
     bool next_inode = c->inode == t->log.ids_from && c->inode < t->log.ids_to && c->block_shift >= SHIFT_MIN &&
                       c->block_shift <= SHIFT_MAX;
@@ -93,7 +93,7 @@ static const struct change_kind *kind_of(const struct telling *t, const struct r
 }
 
 /* Supplementary groups do not count: the client answers nothing that depends on them. */
-static int run_as_request(struct telling *t, struct run *u)
+static int run_as_request(struct changes_run *t, struct run *u)
 {
     struct meta_request *q = u->q;
     const struct rec_change *c = u->logged;
@@ -116,7 +116,7 @@ static int run_as_request(struct telling *t, struct run *u)
     return r == -ESTALE && kind->how == BY_INODE ? 0 : r;
 }
 
-static int run_change(struct telling *t, const struct rec_change *c)
+static int run_change(struct changes_run *t, const struct rec_change *c)
 {
     struct run u = {.m = t->u->m, .q = t->u->q, .dry = t->u->dry, .now_ns = t->u->now_ns + 1, .logged = c};
     see_release(&u, 0);
@@ -132,7 +132,7 @@ static int run_change(struct telling *t, const struct rec_change *c)
 
 /* The first change needs the database, so those after it are likely to. Without their rows, each would take a message
  * of its own. They may depend on each other, so only their needs count. */
-static int find_later_needs(struct telling *t, uint64_t first, int result)
+static int find_later_needs(struct changes_run *t, uint64_t first, int result)
 {
     rec_for_each (change, c, &t->msg.changes) {
         if (t->u->q->need_count >= META_NEEDS_MAX / 2)
@@ -144,7 +144,7 @@ static int find_later_needs(struct telling *t, uint64_t first, int result)
     return result;
 }
 
-static int run_changes(struct telling *t)
+static int run_changes(struct changes_run *t)
 {
     rec_for_each (change, c, &t->msg.changes) {
         if (c.number <= t->log.sequence)
@@ -166,7 +166,7 @@ static bool is_plain_and_empty(const struct meta_inode *d)
            !d->default_acl.n && !(d->flags & ~(uint32_t)ATTR_OF_CONTENT);
 }
 
-static bool may_claim(const struct telling *t, const struct meta_inode *d)
+static bool may_claim(const struct changes_run *t, const struct meta_inode *d)
 {
     const struct run *u = t->u;
     const struct meta *m = u->m;
@@ -179,7 +179,7 @@ static bool may_claim(const struct telling *t, const struct meta_inode *d)
 }
 
 /* A claim that comes again gets the same answer, unless the directory was given back. */
-static void claim(struct telling *t)
+static void claim(struct changes_run *t)
 {
     struct run *u = t->u;
     struct meta_inode d;
@@ -201,7 +201,7 @@ static void claim(struct telling *t)
     t->response.replicas = replicas_are_tracked(u->m) ? (uint8_t)replicas_written(u->m, &d) : 0;
 }
 
-static void give_ids(struct telling *t)
+static void give_ids(struct changes_run *t)
 {
     struct meta *m = t->u->m;
     if (t->log.ids_from < t->log.ids_to || m->next_id >= m->id_limit)
@@ -211,7 +211,7 @@ static void give_ids(struct telling *t)
 }
 
 /* The ids make each response choose other workers. */
-static struct text choose_workers(const struct telling *t)
+static struct text choose_workers(const struct changes_run *t)
 {
     const struct meta *m = t->u->m;
     struct buf *data = &t->u->q->data;
@@ -226,7 +226,7 @@ static struct text choose_workers(const struct telling *t)
     return workers_pack(s.workers, s.count, data->p);
 }
 
-static struct rec_own_terms terms(const struct telling *t)
+static struct rec_own_terms terms(const struct changes_run *t)
 {
     const struct run *u = t->u;
     return (struct rec_own_terms){
@@ -244,7 +244,7 @@ static struct rec_own_terms terms(const struct telling *t)
 
 /* --- budgets --- */
 
-static int see_quotas(struct telling *t)
+static int see_quotas(struct changes_run *t)
 {
     for (uint32_t k = 0; t->u->q->rights.subtree && k < t->msg.quotas.n / sizeof(uint64_t); k++) {
         const struct quota *q = quota_find(t->u->m, get_le64(t->msg.quotas.p + k * sizeof(uint64_t)));
@@ -265,7 +265,7 @@ static uint8_t *room_put(uint8_t *p, uint64_t quota, struct quota_room room)
 }
 
 /* They follow the workers of the terms in the request's data. */
-static struct text rooms(const struct telling *t)
+static struct text rooms(const struct changes_run *t)
 {
     uint8_t *first = t->u->q->data.p + WORKERS_BYTES, *p = first;
     for (uint32_t k = 0; k < t->msg.quotas.n / sizeof(uint64_t); k++) {
@@ -280,7 +280,7 @@ static struct text rooms(const struct telling *t)
 /* --- the message --- */
 
 /* Every put_reserve() also reserves a slot. */
-static void put_log(struct telling *t, const struct meta_slot_row *before)
+static void put_log(struct changes_run *t, const struct meta_slot_row *before)
 {
     uint8_t key[META_KEY_MAX], value[META_SLOT_MAX];
     if (!t->u->q->changed && t->log.sequence == before->sequence && t->log.ids_to == before->ids_to)
@@ -292,7 +292,7 @@ static void put_log(struct telling *t, const struct meta_slot_row *before)
     put_op(t->u, REDO_changes, t->response.claimed.inode, t->msg.session, t->log.sequence);
 }
 
-static int tell(struct telling *t)
+static int execute_logged_changes(struct changes_run *t)
 {
     struct run *u = t->u;
     struct meta_inode claimed;
@@ -326,7 +326,7 @@ static int tell(struct telling *t)
 int op_changes(struct run *u)
 {
     struct meta_request *q = u->q;
-    struct telling t = {.u = u, .msg = q->message.changes};
+    struct changes_run t = {.u = u, .msg = q->message.changes};
     const struct meta_caller sender = q->caller;
     if (u->m->level < META_LEVEL_OWN)
         return -CV_LEVEL_TOO_LOW;
@@ -342,7 +342,7 @@ int op_changes(struct run *u)
     q->ticket.refused = true;
     q->as_of_ns = 0; /* no store is asked */
     q->caller.session = t.msg.session;
-    int r = tell(&t);
+    int r = execute_logged_changes(&t);
     q->caller = sender;
     q->message.changes = t.msg;
     q->response.changes = t.response;

@@ -184,7 +184,7 @@ static int move_put(struct run *u, struct move *m)
 /* A new leader knows the open files only when all sessions have told it. */
 static bool may_be_written(const struct meta *m, uint64_t inode)
 {
-    return m->sessions.untold || handle_writer(&m->sessions, inode, 0);
+    return m->sessions.unreported || handle_writer(&m->sessions, inode, 0);
 }
 
 static int name_writer(struct run *u, const struct move *m)

@@ -492,7 +492,7 @@ static void import_note(const struct import *m)
 }
 
 /* For who wants to know what is otherwise there. */
-static void import_tell(const struct import *m)
+static void import_report(const struct import *m)
 {
     static const enum store_change says[] = {[KEEP] = STORE_UNSAVED,
                                              [CREATE] = STORE_ADDED,
@@ -575,14 +575,14 @@ int inner_import(struct run *u)
     w->unsaved = m.unsaved;
     w->skipped = m.skipped;
     if (w->look_only) {
-        import_tell(&m);
+        import_report(&m);
         w->more_here = w->complete && m.dir.entries;
         return 0;
     }
     if (!m.made && flags == m.dir.flags) {
         w->more_here = needs_sweep(&m);
         import_note(&m);
-        import_tell(&m);
+        import_report(&m);
         return 0;
     }
     r = ids_left(u, m.made);
@@ -592,7 +592,7 @@ int inner_import(struct run *u)
         r = put_reserve_ops(u, m.made + 1);
     if (r < 0)
         return r;
-    import_tell(&m);
+    import_report(&m);
     import_put(&m);
     put_directory(&m, flags);
     put_op(u, REDO_import, m.dir.id, w->created, w->replaced);
@@ -659,7 +659,7 @@ static void sweep_note(const struct run *u)
         note_listed(u->m, w);
 }
 
-static void sweep_tell(const struct import *m, uint8_t (*names)[META_NAME_MAX], const uint8_t *lengths)
+static void sweep_report(const struct import *m, uint8_t (*names)[META_NAME_MAX], const uint8_t *lengths)
 {
     for (uint32_t k = 0; m->what->changes && k < m->made; k++)
         meta_changes_add(m->what->changes, STORE_GONE, m->actions[k], key_of(names[k], lengths[k]));
@@ -686,7 +686,7 @@ int inner_sweep(struct run *u)
     if (r < 0 || u->dry)
         return r;
     if (w->look_only)
-        sweep_tell(&m, names, lengths);
+        sweep_report(&m, names, lengths);
     if (!m.made || w->look_only) {
         if (!w->look_only)
             sweep_note(u);
@@ -697,7 +697,7 @@ int inner_sweep(struct run *u)
         r = put_reserve_ops(u, m.made + 1);
     if (r < 0)
         return r;
-    sweep_tell(&m, names, lengths);
+    sweep_report(&m, names, lengths);
     for (uint32_t k = 0; k < m.made; k++)
         import_drop(&m, key_of(names[k], lengths[k]), m.children[k]);
     w->removed = m.made;

@@ -25,7 +25,7 @@ int op_lock(struct run *u)
     struct locker *k = locker_find(&u->m->locks, u->q->caller.session);
     if (k && k->round && k->round == msg->round)
         return locks_request(&u->m->locks, k, msg, a);
-    a->outcome = LOCK_UNTOLD;
+    a->outcome = LOCK_UNREPORTED;
     return 0;
 }
 
@@ -39,7 +39,7 @@ static void put_uses_locks(struct run *u, bool uses)
     put_op(u, REDO_locks_tell, session, 0, uses);
 }
 
-static int check_told(const struct run *u, const struct msg_locks_tell *msg)
+static int check_reported(const struct run *u, const struct msg_locks_tell *msg)
 {
     const struct locker *k = locker_find(&u->m->locks, u->q->caller.session);
     if (u->m->level < META_LEVEL_POSIX)
@@ -56,7 +56,7 @@ int op_locks_tell(struct run *u)
 {
     const struct msg_locks_tell *msg = &u->q->message.locks_tell;
     struct locks *t = &u->m->locks;
-    int r = check_told(u, msg);
+    int r = check_reported(u, msg);
     rec_for_each (lock, l, &msg->locks)
         if (r == 0 && (r = subtree_check_inode(u, l.inode)) == -ESTALE)
             r = 0; /* it is refused below */
@@ -124,7 +124,7 @@ int op_locks_list(struct run *u)
             const struct lock_waiter *w = list_entry(e, struct lock_waiter, of_queue);
             list_one(u, w->locker, w->lock, true);
         }
-    u->q->response.locks_list.untold = t->untold;
+    u->q->response.locks_list.unreported = t->unreported;
     return 0;
 }
 

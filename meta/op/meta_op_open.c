@@ -310,7 +310,7 @@ static int reassert_one(struct run *u, const struct rec_held_handle *h)
     if (h->handle >> 32 >= u->m->epoch &&
         !numbered_by_client) { /* of this term: it was closed, or a former leader gave it */
         struct session *s = session_find(&u->m->sessions, u->q->caller.session);
-        s->opens_again = !s->told;
+        s->opens_again = !s->reported;
         return -EBADF;
     }
     r = meta_reassert(u->m, u->q->caller.session, h->inode, h->handle, h->flags);
@@ -342,7 +342,7 @@ int op_reassert(struct run *u)
     if (msg->done && !missing && !u->dry) {
         struct session *s = session_find(&u->m->sessions, u->q->caller.session);
         close_unclaimed(u, s);
-        session_has_told(&u->m->sessions, s);
+        session_mark_reported(&u->m->sessions, s);
         notice_came_back(u);
     }
     u->q->response.reassert.results = key_of(results->p, (uint32_t)results->n);

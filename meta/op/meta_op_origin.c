@@ -120,7 +120,8 @@ static bool is_cut_off(const struct meta *m, const struct rec_held_block *h, con
     return max(h->version, h->epoch) < i->epoch && !given_up(m, h->epoch, 0);
 }
 
-static int judge(struct run *u, uint64_t worker, const struct buf *untold, const struct rec_held_block *h, uint8_t *ret)
+static int judge(struct run *u, uint64_t worker, const struct buf *unreported, const struct rec_held_block *h,
+                 uint8_t *ret)
 {
     const struct meta *m = u->m;
     struct meta_inode i;
@@ -131,7 +132,7 @@ static int judge(struct run *u, uint64_t worker, const struct buf *untold, const
         return 0;
     int r = see_inode(u, h->inode, &i);
     see_release(u, mark);
-    if (r == -ENOENT && own_is_untold(untold, h->inode))
+    if (r == -ENOENT && own_is_untold(unreported, h->inode))
         return 0;
     if (r == -ENOENT || (r == 0 && !S_ISREG(i.mode))) {
         *ret = BLOCK_DROP;
@@ -172,12 +173,12 @@ int op_blocks_check(struct run *u)
     int missing = 0;
     if (msg->blocks.count > CHECK_BLOCKS_MAX)
         return -E2BIG;
-    struct buf untold cleanup(buf_fini) = {0};
-    if (own_untold_ids(u, &untold) < 0)
+    struct buf unreported cleanup(buf_fini) = {0};
+    if (own_untold_ids(u, &unreported) < 0)
         return -ENOMEM;
     rec_for_each (held_block, h, &msg->blocks) {
         uint8_t verdict;
-        int r = judge(u, msg->worker, &untold, &h, &verdict);
+        int r = judge(u, msg->worker, &unreported, &h, &verdict);
         missing = r == -CV_NOT_PREPARED ? r : missing;
         if (r == 0)
             r = buf_append(data, &verdict, 1);

@@ -292,7 +292,7 @@ static void put_published(struct publishing *p)
     if (p->replaced.id) {
         writeback_left(u, &p->replaced, TEXT(""));
         writeback_name_taken(&p->replaced);
-        tell_removal(u, &p->replaced, (struct meta_removal){META_REPLACED, p->dir.id, .name = p->rest});
+        notify_removal(u, &p->replaced, (struct meta_removal){META_REPLACED, p->dir.id, .name = p->rest});
         const int left = trash_drop_replaced(u, &p->replaced, p->dir.id, p->rest);
         put_op(u, REDO_unlink, p->replaced.id, p->dir.id, (uint64_t)left);
     }

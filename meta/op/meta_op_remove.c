@@ -41,7 +41,7 @@ static int put_removal(struct run *u, struct meta_inode *dir, struct text name, 
     else if (!text_equal(i->ufs_etag, TEXT(TAG_IMPLICIT)))
         fresh_forget(&u->m->listed, dir->id); /* the bucket may have an object for it after all */
     const bool is_implied = is_dir && u->q->message.head.flags & OP_IF_IMPLICIT;
-    tell_removal(u, i, (struct meta_removal){is_implied ? META_IMPLIED : META_REMOVED, dir->id, .name = name});
+    notify_removal(u, i, (struct meta_removal){is_implied ? META_IMPLIED : META_REMOVED, dir->id, .name = name});
     int left = trash_drop_link(u, i, dir->id, name);
     put_op(u, is_dir ? REDO_rmdir : REDO_unlink, i->id, dir->id, (uint64_t)left);
     return 0;

@@ -202,14 +202,14 @@ static int rename_put(struct rename *n)
     bool is_dir = S_ISDIR(n->moved.mode), other_dir = n->has_other && S_ISDIR(n->other.mode);
     uint64_t replaced = n->has_other && !n->exchange ? n->other.id : 0;
     int left = LINK_LEFT;
-    tell_removal(u, &n->moved,
-                 (struct meta_removal){replaced ? META_REPLACED : META_RENAMED, n->parent.id, n->new_parent->id,
-                                       msg->name, msg->new_name});
+    notify_removal(u, &n->moved,
+                   (struct meta_removal){replaced ? META_REPLACED : META_RENAMED, n->parent.id, n->new_parent->id,
+                                         msg->name, msg->new_name});
     if (n->exchange)
-        tell_removal(u, &n->other,
-                     (struct meta_removal){META_RENAMED, n->new_parent->id, n->parent.id, msg->new_name, msg->name});
+        notify_removal(u, &n->other,
+                       (struct meta_removal){META_RENAMED, n->new_parent->id, n->parent.id, msg->new_name, msg->name});
     else if (replaced && (other_dir || leaves_staging(n))) /* the first does not tell of this inode, or was not told */
-        tell_removal(
+        notify_removal(
             u, &n->other,
             (struct meta_removal){other_dir ? META_IMPLIED : META_REPLACED, n->new_parent->id, .name = msg->new_name});
     if (leaves_staging(n)) {

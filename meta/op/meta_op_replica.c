@@ -26,7 +26,7 @@ struct marking {
     struct run *u;
     const struct msg_replica_stale *msg;
     struct meta_inode inode;
-    uint32_t changed, told;
+    uint32_t changed, reported;
     bool refused, first_has_changed;
 };
 
@@ -73,7 +73,7 @@ static bool mark_row(struct marking *k, const struct rec_stale_block *named, str
     return true;
 }
 
-enum mark_pass { MARK_SEE, MARK_PUT, MARK_TELL };
+enum mark_pass { MARK_SEE, MARK_PUT, MARK_NOTIFY };
 
 static int mark_rows(struct marking *k, enum mark_pass pass)
 {
@@ -94,9 +94,9 @@ static int mark_rows(struct marking *k, enum mark_pass pass)
         bool is_named = more && named.index == index;
         if ((!is_named && !all) || (r = meta_extent_decode(value, &row)) < 0)
             continue;
-        if (pass == MARK_TELL && is_named && k->told < STALE_ROWS_TOLD) {
-            k->told += extent_append(k->u, index, &row, 0) == 0;
-        } else if (pass != MARK_TELL && mark_row(k, is_named ? &named : NULL, &row)) {
+        if (pass == MARK_NOTIFY && is_named && k->reported < STALE_ROWS_PER_MESSAGE) {
+            k->reported += extent_append(k->u, index, &row, 0) == 0;
+        } else if (pass != MARK_NOTIFY && mark_row(k, is_named ? &named : NULL, &row)) {
             k->changed += pass == MARK_SEE;
             if (pass == MARK_PUT)
                 extent_put(k->u, k->inode.id, index, &row);
@@ -147,8 +147,9 @@ int op_replica_stale(struct run *u)
     } else {
         notice_repeated(u); /* the first time may still wait for readers */
     }
-    (void)mark_rows(&k, MARK_TELL);
-    u->q->response.replica_stale = (struct msg_replica_stale_response){k.refused, wire_list_of(&u->q->data, k.told)};
+    (void)mark_rows(&k, MARK_NOTIFY);
+    u->q->response.replica_stale =
+        (struct msg_replica_stale_response){k.refused, wire_list_of(&u->q->data, k.reported)};
     return 0;
 }
 

@@ -234,7 +234,7 @@ void meta_lead(struct meta *m, uint32_t epoch)
     m->inherited_ns = m->time_ns;
     m->quotas.walking = m->quotas.all.count > 0;
     m->quotas.walk_from = 0;
-    session_forget_told(&m->sessions);
+    session_forget_reported(&m->sessions);
     session_each(&m->sessions, expect_locks, &m->locks);
     m->inherited_ids = m->next_id = m->id_requested = max(m->id_limit, (uint64_t)META_FIRST_ID);
     m->id_limit = max(m->id_limit, m->next_id);
@@ -252,21 +252,21 @@ void meta_allow_purge(struct meta *m)
     m->trash.spared = false;
 }
 
-bool meta_all_told(const struct meta *m)
+bool meta_all_reported(const struct meta *m)
 {
-    return m->sessions.untold == 0;
+    return m->sessions.unreported == 0;
 }
 
-bool meta_session_has_told(const struct meta *m, uint64_t session)
+bool meta_session_has_reported(const struct meta *m, uint64_t session)
 {
     const struct session *s = session_find(&m->sessions, session);
-    return !s || s->told || !m->leading || m->purge_allowed;
+    return !s || s->reported || !m->leading || m->purge_allowed;
 }
 
 /* While sessions are silent, only files that were made under this leader are purged. The walk finds the others later. */
 static bool next_purge(struct meta *m, struct meta_request *q)
 {
-    if (!m->purge_allowed && !m->sessions.untold)
+    if (!m->purge_allowed && !m->sessions.unreported)
         return false;
     while (m->purge_count) {
         uint64_t inode = m->purge_ring[m->purge_first++ % PURGE_RING];
@@ -395,7 +395,7 @@ struct sessions_walk {
     void *arg;
 };
 
-static bool sessions_tell(void *arg, struct session *s)
+static bool notify_session(void *arg, struct session *s)
 {
     struct sessions_walk *w = arg;
     const struct meta_session_row row = session_row(s);
@@ -407,7 +407,7 @@ void meta_sessions(const struct meta *m,
                    void *arg)
 {
     struct sessions_walk w = {each, arg};
-    session_each(&m->sessions, sessions_tell, &w);
+    session_each(&m->sessions, notify_session, &w);
 }
 
 void meta_on_effect(struct meta *m, void (*effect)(void *arg, const struct meta_effect *e), void *arg)

@@ -53,7 +53,7 @@ static bool is_gone(const struct run *u, const struct meta_inode *i)
     if (!opens_anew && catalog_may_be_open(u, i))
         return false;
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
-    return s && s->told && !writeback_may_open_removed(s, i);
+    return s && s->reported && !writeback_may_open_removed(s, i);
 }
 
 int see_target(struct run *u, uint64_t id, struct meta_inode *ret)

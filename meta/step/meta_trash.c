@@ -43,7 +43,7 @@ int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct
     if (for_good || i->flags & INODE_STAGED || !trash_keep_ns(u, i->attachment) ||
         (i->nlink > 1 && !S_ISDIR(i->mode)) || is_only_in_store(u, i))
         return drop_link(u, i);
-    bool may_be_open = handle_any(&u->m->sessions, i->id) || u->m->sessions.untold;
+    bool may_be_open = handle_any(&u->m->sessions, i->id) || u->m->sessions.unreported;
     const struct meta_trash_row row = {
         .inode = i->id,
         .parent = parent,

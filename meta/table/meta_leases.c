@@ -97,7 +97,7 @@ uint64_t leases_renew(struct leases *t, uint64_t session, enum listens listens, 
         bool checks =
             listens == LISTENS_LEASES && now_ns >= h->shown_until_ns && (h->inherited || now_ns < h->until_ns);
         h->lost = h->awaited;
-        h->number = h->told = ++t->stamp;
+        h->number = h->notified = ++t->stamp;
         h->seen = checks ? h->seen : h->number;
         h->queue.n = h->queued = 0;
         h->line = line;
@@ -357,12 +357,12 @@ static void wait_for(struct lease_ticket *ticket, struct lease_holder *h, uint64
         ticket->blind = true;
 }
 
-void leases_tell(struct leases *t, struct lease_change *c, uint64_t session)
+void leases_notify(struct leases *t, struct lease_change *c, uint64_t session)
 {
     struct lease_holder *h = living_holder(t, session, c->now_ns);
-    if (!h || h->told == c->notice.stamp)
+    if (!h || h->notified == c->notice.stamp)
         return;
-    h->told = c->notice.stamp;
+    h->notified = c->notice.stamp;
     c->notice.own = session == c->session && c->notice.kind != NOTICE_GIVE_BACK && c->notice.kind != NOTICE_TURN;
     if (h->line)
         enqueue(t, h, &c->notice);
@@ -376,10 +376,10 @@ static void take_stamp(struct leases *t, struct lease_change *c)
     c->ticket->mark.stamp = c->notice.stamp = ++t->stamp;
 }
 
-static void tell_grants(struct leases *t, struct lease_change *c, const struct lease *l)
+static void notify_grants(struct leases *t, struct lease_change *c, const struct lease *l)
 {
     for (uint32_t i = 0; i < l->count; i++)
-        leases_tell(t, c, l->grants[i].session);
+        leases_notify(t, c, l->grants[i].session);
 }
 
 /* Each change would call too many: call them one last time. Their kernels keep the names for a while. */
@@ -388,7 +388,7 @@ static void make_hot(struct leases *t, const struct lease_change *cause, struct 
     struct lease_change last = *cause;
     last.notice = (struct rec_notice){.kind = NOTICE_ALL, .version = 1};
     take_stamp(t, &last);
-    tell_grants(t, &last, l);
+    notify_grants(t, &last, l);
     l->hot_stamp = t->stamp;
     lease_prolong(t, l, cause->now_ns);
     const uint64_t directory = l->link.key / 2;
@@ -412,10 +412,10 @@ void leases_changed(struct leases *t, struct lease_change *c, uint64_t key)
         make_hot(t, c, l);
     take_stamp(t, c);
     if (l)
-        tell_grants(t, c, l);
+        notify_grants(t, c, l);
     if (c->notice.kind == NOTICE_ALL)
         list_for_each (e, &t->all_holders)
-            leases_tell(t, c, list_entry(e, struct lease_holder, of_all)->link.key);
+            leases_notify(t, c, list_entry(e, struct lease_holder, of_all)->link.key);
     if (c->notice.kind == NOTICE_ALL && c->notice.attachment)
         t->writable_until_ns = t->unleased_until_ns;
     c->ticket->session = c->session;
@@ -431,11 +431,11 @@ static void wait_until(struct leases *t, struct lease_ticket *ticket, uint64_t u
 }
 
 /* If thousands of them each remove a name, it is cheaper to wait once than to tell all about all. */
-static void tell_former_holders(struct leases *t, struct lease_change *c, struct lease *all)
+static void notify_former_holders(struct leases *t, struct lease_change *c, struct lease *all)
 {
     all->notices += all->count;
     if (all->notices <= bound(meta_hot_notices))
-        return tell_grants(t, c, all);
+        return notify_grants(t, c, all);
     wait_until(t, c->ticket, all->until_ns);
 }
 
@@ -446,7 +446,7 @@ static void end_name_lease(struct leases *t, struct lease_change *c, struct leas
         struct grant *g = &l->grants[i];
         struct lease_holder *h = leases_holder(t, g->session);
         if (g->until_ns)
-            leases_tell(t, c, g->session);
+            leases_notify(t, c, g->session);
         else if (g->session != c->session)
             wait_for(c->ticket, h, h->awaited);
         g->until_ns = 0;
@@ -462,7 +462,7 @@ void leases_name_removed(struct leases *t, struct lease_change *c)
     if (c->now_ns < t->writable_until_ns)
         wait_until(t, c->ticket, t->writable_until_ns);
     if (all && !(one && one->since > all->since))
-        tell_former_holders(t, c, all);
+        notify_former_holders(t, c, all);
     if (one)
         end_name_lease(t, c, one);
 }
@@ -480,7 +480,7 @@ void leases_wait_for_all(struct leases *t, struct lease_change *c)
 
 void leases_seen(struct leases *t, struct lease_holder *h, uint64_t stamp)
 {
-    h->seen = max(h->seen, min(stamp, h->told));
+    h->seen = max(h->seen, min(stamp, h->notified));
     end_inheritance(h);
 }
 

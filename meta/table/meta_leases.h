@@ -67,17 +67,17 @@ struct lease_absent {
 struct lease_holder {
     struct link link; /* key: the session */
     struct list of_all;
-    uint64_t number;                /* the stamp at which its stream of notices began; 0: it has none */
-    uint64_t until_ns;              /* unless it renews */
-    uint64_t shown_until_ns;        /* its kernel may show what notices before `number` have outdated */
-    uint64_t untracked_until_ns;    /* its kernel may have names that no notice reaches */
-    uint64_t told, awaited, seen;   /* stamps of the last notice queued, waited for, and acknowledged */
-    uint64_t lost;                  /* notices up to this stamp may never arrive */
-    uint64_t catalogs, paths;       /* meta_catalog.h: a bit for each attachment of which it got pages; paths */
-    uint8_t listens;                /* enum listens */
-    struct lease_absent *inherited; /* it may hold leases of the leader before, and counts there */
-    bool came_back;                 /* and has told us its open files */
-    struct buf queue;               /* rec_notice */
+    uint64_t number;                  /* the stamp at which its stream of notices began; 0: it has none */
+    uint64_t until_ns;                /* unless it renews */
+    uint64_t shown_until_ns;          /* its kernel may show what notices before `number` have outdated */
+    uint64_t untracked_until_ns;      /* its kernel may have names that no notice reaches */
+    uint64_t notified, awaited, seen; /* stamps of the last notice queued, waited for, and acknowledged */
+    uint64_t lost;                    /* notices up to this stamp may never arrive */
+    uint64_t catalogs, paths;         /* meta_catalog.h: a bit for each attachment of which it got pages; paths */
+    uint8_t listens;                  /* enum listens */
+    struct lease_absent *inherited;   /* it may hold leases of the leader before, and counts there */
+    bool came_back;                   /* and has told us its open files */
+    struct buf queue;                 /* rec_notice */
     uint32_t queued;
     void *line; /* the owner's name for its connection; NULL: lost */
 };
@@ -177,7 +177,7 @@ void leases_changed(struct leases *t, struct lease_change *c, uint64_t key);
 /* After leases_changed(): the name of this NOTICE_NAME no longer leads to its inode. Tell the holders of name leases. */
 void leases_name_removed(struct leases *t, struct lease_change *c);
 /* Tell one more session, unless it was told. */
-void leases_tell(struct leases *t, struct lease_change *c, uint64_t session);
+void leases_notify(struct leases *t, struct lease_change *c, uint64_t session);
 /* Wait for everybody whom an earlier change waits for. */
 void leases_wait_for_all(struct leases *t, struct lease_change *c);
 

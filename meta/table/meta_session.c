@@ -74,7 +74,7 @@ int session_add(struct session_table *t, uint64_t id, struct text row, struct se
     s->row_n = row.n;
     s->slot_count = decoded.slots;
     s->holder = decoded.holder;
-    s->told = true;
+    s->reported = true;
     s->takes_leases = decoded.mount_point.n || decoded.caches;
     list_init(&s->handles);
     link_table_add(&t->sessions, &s->link, id);
@@ -87,7 +87,7 @@ void session_settle(struct session_table *t, struct session *s)
     if (s->now_open || s->committed_open)
         return;
     assert(list_empty(&s->handles));
-    session_has_told(t, s);
+    session_mark_reported(t, s);
     session_set_replays(t, s, false);
     link_table_remove(&t->sessions, &s->link);
     session_free(s);
@@ -103,10 +103,10 @@ struct meta_session_row session_row(const struct session *s)
     return row;
 }
 
-void session_has_told(struct session_table *t, struct session *s)
+void session_mark_reported(struct session_table *t, struct session *s)
 {
-    t->untold -= !s->told;
-    s->told = true;
+    t->unreported -= !s->reported;
+    s->reported = true;
     s->opens_again = false;
 }
 
@@ -116,16 +116,16 @@ void session_set_replays(struct session_table *t, struct session *s, bool replay
     s->replays = replays;
 }
 
-static bool forget_told(void *arg, struct session *s)
+static bool forget_reported(void *arg, struct session *s)
 {
-    s->told = false;
+    s->reported = false;
     return true;
 }
 
-void session_forget_told(struct session_table *t)
+void session_forget_reported(struct session_table *t)
 {
-    session_each(t, forget_told, NULL);
-    t->untold = t->sessions.count;
+    session_each(t, forget_reported, NULL);
+    t->unreported = t->sessions.count;
 }
 
 void session_each(const struct session_table *t, bool (*each)(void *arg, struct session *s), void *arg)

@@ -32,7 +32,7 @@ struct session {
     bool uses_locks;   /* as committed */
     bool takes_leases; /* it is a mount, or has a name cache */
     bool replays;      /* it may have provisional changes that were undone, and has not sent them again yet */
-    bool told;         /* this leader knows all its handles */
+    bool reported;     /* this leader knows all its handles */
     bool seals;        /* OP_SEALS, as of its last open or reassert */
     bool keeps_grants; /* an older client, which uses its grants again after it has yielded */
     bool opens_again;  /* until it has told, its opens replace handles of an earlier process of this term */
@@ -91,8 +91,8 @@ struct session_table {
     struct pool handle_pool;
     uint32_t next_handle;
     uint64_t open_sessions;
-    uint32_t untold;    /* sessions that may have handles the leader does not know */
-    uint32_t replaying; /* sessions with `replays` */
+    uint32_t unreported; /* sessions that may have handles the leader does not know */
+    uint32_t replaying;  /* sessions with `replays` */
 };
 
 int session_table_init(struct session_table *t); /* -ENOMEM */
@@ -104,8 +104,8 @@ struct session *session_find(const struct session_table *t, uint64_t id);
 int session_add(struct session_table *t, uint64_t id, struct text row, struct session **ret);
 struct meta_session_row session_row(const struct session *s); /* as executed */
 /* The leader before may have given any of them handles; this one is known to have told all it has. */
-void session_forget_told(struct session_table *t);
-void session_has_told(struct session_table *t, struct session *s);
+void session_forget_reported(struct session_table *t);
+void session_mark_reported(struct session_table *t, struct session *s);
 void session_set_replays(struct session_table *t, struct session *s, bool replays);
 
 /* Free it when it is neither open now nor committed. Its handles must be gone. */

@@ -57,7 +57,7 @@ void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
 }
 
 /* New data leaves at once, so the workers hear of it. */
-void writeback_tell_ledger(struct run *u, struct meta_inode *i, bool reorders)
+void writeback_notify_ledger(struct run *u, struct meta_inode *i, bool reorders)
 {
     const struct meta_inode before = *i;
     if (!i->ledger_flags)
@@ -118,7 +118,7 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
         i->writeback_since_ns = u->now_ns; /* a draft may have been queued at a cut, when another file had this name */
     writeback_account(u, &before, i);
     if (!S_ISREG(i->mode))
-        writeback_tell_ledger(u, i, true);
+        writeback_notify_ledger(u, i, true);
     else if (i->ledger_flags)
         i->ledger_flags |= LEDGER_UNSEALED | LEDGER_NEW |
                            (u->q->type == MSG_create && !(u->q->message.head.flags & OP_SEALS) ? LEDGER_OLD_WRITER : 0);
@@ -164,7 +164,7 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
     if (writeback_has_new_rights(u, i) && writeback_goes_first(u, i->attachment)) /* calls below it wait for that */
         writeback_bring_forward(u, i, u->now_ns);
     if (!(i->ledger_flags & LEDGER_UNSEALED)) /* or they go with the next seal */
-        writeback_tell_ledger(u, i, false);
+        writeback_notify_ledger(u, i, false);
 }
 
 static bool has_no_object(const struct meta_inode *dir)
@@ -175,7 +175,7 @@ static bool has_no_object(const struct meta_inode *dir)
 static void needs_object(struct run *u, struct meta_inode *dir)
 {
     writeback_mark(u, dir, MARK_EMPTIED);
-    writeback_tell_ledger(u, dir, false);
+    writeback_notify_ledger(u, dir, false);
 }
 
 /* A directory that is queued gets its marker object anyway. One that was queued before has it, and records its whole key since. */
@@ -195,7 +195,7 @@ void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns)
     i->writeback_flags &= ~(uint32_t)MARK_OVERWRITE; /* that was allowed for the old key */
     i->writeback_moved_ns = max(i->writeback_moved_ns, moved_ns);
     writeback_account(u, &before, i);
-    writeback_tell_ledger(u, i, true);
+    writeback_notify_ledger(u, i, true);
     if (i->ledger_flags)
         i->ledger_flags |= LEDGER_MOVED | (i->ufs_at.n ? LEDGER_CLAIMS : 0);
     if (i->ufs_at.n)

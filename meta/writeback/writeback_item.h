@@ -390,7 +390,7 @@ void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_b
 bool writeback_has_place(const struct run *u, const struct meta_inode *i);
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);
 /* In a ledger, after writeback_mark(): the inode enters the inbox. */
-void writeback_tell_ledger(struct run *u, struct meta_inode *i, bool reorders);
+void writeback_notify_ledger(struct run *u, struct meta_inode *i, bool reorders);
 /* Before put_inode(): a queued inode without a step is due by then, and the workers hear of it. */
 void writeback_bring_forward(struct run *u, struct meta_inode *i, uint64_t due_ns);
 /* Its path has changed at this time. Its ufs_at is a whole key, or empty. */

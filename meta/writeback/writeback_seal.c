@@ -110,7 +110,7 @@ static bool seal_in_ledger(struct run *u, struct meta_inode *i, enum sealer by, 
         i->ledger_flags |= LEDGER_AWAITS_SEAL;
     else
         return false;
-    by == SEALER_USER ? writeback_inbox_add(u, i, true) : writeback_tell_ledger(u, i, true);
+    by == SEALER_USER ? writeback_inbox_add(u, i, true) : writeback_notify_ledger(u, i, true);
     return true;
 }
 

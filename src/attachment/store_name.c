@@ -332,7 +332,7 @@ bool store_name_is_within(const struct store_name *s, const struct store_name *t
 /* ---- comparing ---- */
 
 /* Whoever gives aliases gives all of them. */
-static enum store_match unless_told(const struct store_name *a, const struct store_name *b)
+static enum store_match match_by_aliases(const struct store_name *a, const struct store_name *b)
 {
     return a->aliases.n || b->aliases.n ? STORE_OTHER : STORE_UNSURE;
 }
@@ -348,7 +348,7 @@ static enum store_match compare_hosts(const struct store_name *a, const struct s
         if (lists(a->bucket, host, any_port) || lists(a->namenodes, host, false) || lists(a->aliases, host, false))
             return STORE_SAME;
         if (lists(a->bucket, host, true))
-            match = unless_told(a, b);
+            match = match_by_aliases(a, b);
     }
     return match;
 }
@@ -367,7 +367,7 @@ static bool names_other_namenodes(const struct store_name *job, const struct sto
 static enum store_match compare_clusters(const struct store_name *a, const struct store_name *b)
 {
     const enum store_match match = max(compare_hosts(a, b), compare_hosts(b, a));
-    return match == STORE_SAME && (names_other_namenodes(a, b) || names_other_namenodes(b, a)) ? unless_told(a, b)
+    return match == STORE_SAME && (names_other_namenodes(a, b) || names_other_namenodes(b, a)) ? match_by_aliases(a, b)
                                                                                                : match;
 }
 
@@ -409,10 +409,10 @@ static enum store_match compare_services(const struct store_name *a, const struc
         (y.is_any && !y.account.n))
         return STORE_SAME;
     if (x.is_any || y.is_any)
-        return x.account.n && y.account.n && !differ(x.realm, y.realm) ? STORE_SAME : unless_told(a, b);
+        return x.account.n && y.account.n && !differ(x.realm, y.realm) ? STORE_SAME : match_by_aliases(a, b);
     if (x.cloud && y.cloud)
-        return of_one_maker(&x, &y) ? unless_told(a, b) : STORE_OTHER;
-    return x.endpoint.n || y.endpoint.n || differ(x.realm, y.realm) ? unless_told(a, b) : STORE_SAME;
+        return of_one_maker(&x, &y) ? match_by_aliases(a, b) : STORE_OTHER;
+    return x.endpoint.n || y.endpoint.n || differ(x.realm, y.realm) ? match_by_aliases(a, b) : STORE_SAME;
 }
 
 enum store_match store_compare(const struct store_name *a, const struct store_name *b)

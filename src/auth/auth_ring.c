@@ -34,7 +34,7 @@ struct auth_ring {
     enum access_mode stored; /* in access_path; of the thread that obeys */
     int store_error;
     pthread_mutex_t lock; /* guards what follows */
-    bool told;            /* the mode no longer follows the key files */
+    bool mode_is_set;     /* the mode no longer follows the key files */
     struct source sources[SOURCES_MAX];
     struct auth_file *files; /* of the sources: a mapping of its own */
     unsigned count;
@@ -49,7 +49,7 @@ static struct auth_ring *process_ring;
 static void follow_file(struct auth_ring *r, const struct auth_file *f)
 {
     enum access_mode mode = auth_id_is_cluster(text_of(f->keys[0].id)) ? f->mode : ACCESS_CLOSED;
-    if (!r->told && mode > r->mode)
+    if (!r->mode_is_set && mode > r->mode)
         r->mode = mode;
 }
 
@@ -165,7 +165,7 @@ static int open_daemon(struct auth_ring *r, const struct auth_ring_options *o)
     r->daemon = true;
     int e = copy_path(path, &r->access_path);
     r->stored = read_stored(path);
-    r->told = r->stored != ACCESS_UNSET;
+    r->mode_is_set = r->stored != ACCESS_UNSET;
     r->mode = max(r->stored, (enum access_mode)ACCESS_OPEN);
     e = e ? e : auth_cluster_key_path(o->config, o->config_path, path, sizeof(path));
     e = e ? e : add_source(r, path);
@@ -301,7 +301,7 @@ enum access_mode auth_ring_mode(const struct auth_ring *r)
 static void set_mode(struct auth_ring *r, enum access_mode mode)
 {
     pthread_mutex_lock(&r->lock);
-    r->told = true;
+    r->mode_is_set = true;
     r->mode = min(mode, (enum access_mode)ACCESS_TLS);
     pthread_mutex_unlock(&r->lock);
 }

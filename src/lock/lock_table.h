@@ -32,9 +32,9 @@ enum lock_action {
 /* MSG lock: outcome */
 enum lock_outcome {
     LOCK_DONE,
-    LOCK_REFUSED, /* another lock is in the way */
-    LOCK_UNTOLD,  /* this leader does not know the round: send locks_tell */
-    LOCK_LATER,   /* a new leader waits for other sessions to tell their locks, or a holder has yet to confirm */
+    LOCK_REFUSED,    /* another lock is in the way */
+    LOCK_UNREPORTED, /* this leader does not know the round: send locks_tell */
+    LOCK_LATER,      /* a new leader waits for other sessions to tell their locks, or a holder has yet to confirm */
 };
 
 struct lock_range {

@@ -175,7 +175,7 @@ static int acquire(struct locks *t, struct locker *k, const struct msg_lock *msg
 {
     const struct rec_lock *l = &msg->lock;
     const struct lock_holder *blocker = lock_table_blocker(&t->table, &k->account, l, &ret->other);
-    ret->outcome = blocker ? LOCK_REFUSED : t->untold ? LOCK_LATER : LOCK_DONE;
+    ret->outcome = blocker ? LOCK_REFUSED : t->unreported ? LOCK_LATER : LOCK_DONE;
     ret->session = blocker ? locker_of(blocker)->link.key : 0;
     ret->question = msg->question;
     if (blocker && msg->action != LOCK_QUEUE && is_in_doubt(t, locker_of(blocker), &ret->question))
@@ -239,7 +239,7 @@ struct locker *locker_get(struct locks *t, uint64_t session)
     list_init(&k->account.holders);
     list_init(&k->waiters);
     link_table_add(&t->lockers, &k->link, session);
-    t->untold++;
+    t->unreported++;
     return k;
 }
 
@@ -257,7 +257,7 @@ void locker_reset(struct locks *t, struct locker *k, uint64_t round)
         lock_table_drop(&t->table, h);
         queue_advance(t, inode);
     }
-    t->untold -= !k->round;
+    t->unreported -= !k->round;
     k->round = round;
     k->wakes = k->requested = k->confirmed = 0;
 }

@@ -49,7 +49,7 @@ struct lock_waiter {
 struct locks {
     struct lock_table table;
     struct link_table lockers, queues, waiters;
-    uint32_t untold; /* lockers with round 0 */
+    uint32_t unreported; /* lockers with round 0 */
     uint64_t searches, questions;
     void (*wake)(void *arg, uint64_t session, uint64_t ticket); /* may be NULL */
     void *wake_arg;

@@ -10,7 +10,7 @@ struct served_attachment {
         _Alignas(64) struct counter counts[SERVED_COUNTS];
     } stripes[STRIPES];
     uint32_t attachment;
-    uint64_t told[SERVED_COUNTS];
+    uint64_t reported[SERVED_COUNTS];
 };
 
 static const enum field fields[SERVED_COUNTS] = {[SERVED_OPENS] = F_open,
@@ -78,15 +78,15 @@ static void pack(struct served_attachment *a, struct rows *w)
         uint64_t sum = 0;
         for (unsigned i = 0; i < STRIPES; i++)
             sum += counter_get(&a->stripes[i].counts[c]);
-        if (sum == a->told[c])
+        if (sum == a->reported[c])
             continue;
         if (!has_row) {
             rows_add(w, ROW_SERVED);
             rows_number(w, F_id, a->attachment);
         }
         has_row = true;
-        rows_number(w, fields[c], sum - a->told[c]);
-        a->told[c] = sum;
+        rows_number(w, fields[c], sum - a->reported[c]);
+        a->reported[c] = sum;
     }
 }
 

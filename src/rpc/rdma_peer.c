@@ -65,11 +65,11 @@ static void on_opened(void *arg, const char *failure)
     rdma_slot_transfer(p->trial, on_tried, p);
 }
 
-static void note_failure(const struct rpc_conn *conn, struct text told)
+static void note_failure(const struct rpc_conn *conn, struct text peer_reason)
 {
     char reason[RDMA_REASON_MAX] = "";
-    for (uint32_t i = 0; i < told.n && i + 1 < sizeof(reason); i++)
-        reason[i] = (char)(told.p[i] >= ' ' && told.p[i] <= '~' ? told.p[i] : '?');
+    for (uint32_t i = 0; i < peer_reason.n && i + 1 < sizeof(reason); i++)
+        reason[i] = (char)(peer_reason.p[i] >= ' ' && peer_reason.p[i] <= '~' ? peer_reason.p[i] : '?');
     log_warn(0, "no RDMA with %s, using TCP: %s", rpc_conn_peer(conn), reason);
     rdma_note_failure(conn, reason);
 }

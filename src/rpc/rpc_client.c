@@ -424,7 +424,7 @@ void rpc_client_call(struct rpc_client *c, struct rpc_call *call, uint16_t type,
     rpc_client_call_body(c, call, type, 0, body.p, (uint32_t)body.n, NULL, 0, deadline_ns);
 }
 
-int rpc_client_tell(struct rpc_client *c, uint16_t type, const struct wire_desc *desc, const void *record)
+int rpc_client_notify(struct rpc_client *c, uint16_t type, const struct wire_desc *desc, const void *record)
 {
     const struct frame_header header = {.type = type, .flags = FRAME_ONE_WAY};
     return c->state == CLIENT_READY ? rpc_conn_send(c->conn, &header, desc, record) : -CV_UNREACHABLE;

@@ -126,7 +126,7 @@ void rpc_client_call_body(struct rpc_client *c, struct rpc_call *call, uint16_t 
                           uint32_t n, const void *data, uint32_t data_n, uint64_t deadline_ns);
 
 /* Send a one-way message. Errors: -CV_UNREACHABLE there is no connection; those of rpc_conn_send(). */
-int rpc_client_tell(struct rpc_client *c, uint16_t type, const struct wire_desc *desc, const void *record);
+int rpc_client_notify(struct rpc_client *c, uint16_t type, const struct wire_desc *desc, const void *record);
 
 /* done runs soon with -CV_CANCELLED, unless it was faster. The server is told. */
 void rpc_client_cancel(struct rpc_call *call);

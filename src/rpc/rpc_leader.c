@@ -342,8 +342,8 @@ static void on_late(struct rpc_client *c, const struct rpc_frame *f, void *user)
 static void on_one_way(struct rpc_client *c, const struct rpc_frame *f, void *user)
 {
     struct rpc_leader *l = ((struct seat *)user)->leader;
-    if (l->o.told && c == rpc_leader_client(l))
-        l->o.told(f, l->o.user);
+    if (l->o.on_notice && c == rpc_leader_client(l))
+        l->o.on_notice(f, l->o.user);
 }
 
 static int add_seat(struct rpc_leader *l, const char *address)

@@ -56,7 +56,7 @@ struct rpc_leader_options {
     /* As rpc_client_options.late. May be NULL. */
     void (*late)(const struct rpc_frame *f, void *user);
     /* A one-way frame from the leader. May be NULL. */
-    void (*told)(const struct rpc_frame *f, void *user);
+    void (*on_notice)(const struct rpc_frame *f, void *user);
     void *user;
 };
 

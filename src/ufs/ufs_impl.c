@@ -267,7 +267,7 @@ void ufs_change_drop(struct ufs_change *c, const char *line)
         memcpy(c->dropped + sizeof(c->dropped) - sizeof("..."), "...", sizeof("..."));
 }
 
-static void tell_dropped(struct ufs_op *op)
+static void notify_dropped(struct ufs_op *op)
 {
     struct ufs_change *c = op->change;
     char xattrs[48];
@@ -297,7 +297,7 @@ void ufs_finish(struct ufs_op *op, int result)
             snprintf(op->message, sizeof(op->message), "%s: %s", u->uri, cv_error_text(result));
     }
     if (result == 0 && op->change)
-        tell_dropped(op);
+        notify_dropped(op);
     bool last = u->closing && u->busy == 0 && list_empty(&u->running);
     char *target = op->target;
     struct ufs_change *change = op->change;

@@ -4,10 +4,10 @@
 
 #include <stdbool.h>
 
-#define REPLICAS_MAX       3u /* that a user may ask for */
-#define REPLICA_BATCH_MAX  256u
-#define REPLICAS_FOUND_MAX 512u
-#define STALE_ROWS_TOLD    1024u
+#define REPLICAS_MAX           3u /* that a user may ask for */
+#define REPLICA_BATCH_MAX      256u
+#define REPLICAS_FOUND_MAX     512u
+#define STALE_ROWS_PER_MESSAGE 1024u
 
 /* write_grant.flags */
 enum grant_flag {

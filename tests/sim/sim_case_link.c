@@ -22,7 +22,7 @@ static uint64_t told(struct world *w, uint32_t slot)
 {
     const struct twin_master *t = twin_master_of(w->nodes[slot]);
     expect(w, t && t->attached, "n%u: no master is attached", slot);
-    return t->told;
+    return t->reported;
 }
 
 CASE_WITH(link_told_early, 3, with_link, "durable and not committed: the link says committed")

@@ -42,7 +42,7 @@ void link_send_journal(struct node *n, const struct link_message *m)
 static void journal_reset(struct link_state *l)
 {
     l->attached = false;
-    l->told_durable = l->told_apply_to = l->told_lease = 0;
+    l->sent_durable = l->told_apply_to = l->told_lease = 0;
     l->proposals = NULL;
     l->proposals_end = &l->proposals;
     l->proposing = NULL;
@@ -125,7 +125,7 @@ static struct link_message status(const struct node *n, enum to_master type)
 static void tell(struct node *n, enum to_master type)
 {
     struct link_message m = status(n, type);
-    n->link.told_durable = m.durable;
+    n->link.sent_durable = m.durable;
     n->link.told_apply_to = m.apply_to;
     n->link.told_lease = m.lease_ms;
     link_send_master(n, &m);
@@ -164,7 +164,7 @@ void link_after_step(struct node *n, const struct raft_output *before, const str
         struct link_message m = {.type = TO_MASTER_TRUNCATE, .index = out->write.truncate_from};
         link_send_master(n, &m);
     }
-    if (out->durable != l->told_durable || out->apply_to != l->told_apply_to ||
+    if (out->durable != l->sent_durable || out->apply_to != l->told_apply_to ||
         (l->can_lead ? out->lease_until_ms : 0) != l->told_lease)
         tell(n, TO_MASTER_STATUS);
 }

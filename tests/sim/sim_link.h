@@ -50,7 +50,7 @@ struct link_state {
 
     /* The journal's side. */
     bool attached;
-    uint64_t told_durable, told_apply_to, told_lease;
+    uint64_t sent_durable, told_apply_to, told_lease;
     struct link_message *proposals, **proposals_end; /* in order; a busy core makes them wait */
     struct link_message *proposing;                  /* in the core at this moment */
     uint64_t applied, flushed;                       /* the master's last word */

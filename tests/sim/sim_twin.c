@@ -579,9 +579,9 @@ void twin_after_step(struct node *n, const struct raft_output *before, const str
     if (nested || n->twin != t || !link_has_master(t->link))
         return;
     const struct link_session *s = &t->link->session;
-    if (s->told < out->apply_to && s->frame_count < LINK_FRAMES_MAX)
+    if (s->sent < out->apply_to && s->frame_count < LINK_FRAMES_MAX)
         fail_harm(n->world, "link_late", "n%u: the link has told %llu, the model %llu", n->slot,
-                  (unsigned long long)s->told, (unsigned long long)out->apply_to);
+                  (unsigned long long)s->sent, (unsigned long long)out->apply_to);
 }
 
 /* ---- What the model's master says ---- */
@@ -600,7 +600,7 @@ void twin_on_attach(struct node *n, const struct link_message *m)
     t->depth++;
     finish(take(t->loop.accept), 0);
     leave(t);
-    t->master = (struct twin_master){.told = m->index};
+    t->master = (struct twin_master){.reported = m->index};
     struct msg_link_attach in = {
         .master = n->link.number,
         .applied = m->index - (SIM_MUTANT(link_resends_wrong) && m->index),
@@ -690,7 +690,7 @@ void twin_on_applied(struct node *n, const struct link_message *m)
     if (!attached(t))
         return;
     const struct link_session *s = &t->link->session;
-    uint64_t applied = s->frame_count == LINK_FRAMES_MAX ? min(m->index, s->told) : m->index;
+    uint64_t applied = s->frame_count == LINK_FRAMES_MAX ? min(m->index, s->sent) : m->index;
     struct msg_link_applied in = {.applied = applied, .flushed = min(m->durable, applied), .can_lead = m->flag};
     deliver(t, MSG_link_applied, &in, NULL, 0);
 }

@@ -28,7 +28,7 @@ struct twin;
 /* What the master's end knows: of one connection. */
 struct twin_master {
     bool attached;
-    uint64_t told, sequence, credit_bytes;
+    uint64_t reported, sequence, credit_bytes;
     uint32_t credit_entries, no_response;
     uint64_t role_term, start_index, lease_ns;
     uint32_t admin_answers;

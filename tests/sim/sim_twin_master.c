@@ -20,40 +20,40 @@ static const struct sim_entry *committed_entry(struct node *n, uint64_t index)
 
 static bool next_is_own(const struct twin_master *t)
 {
-    return t->own_count && t->own[t->own_head % LINK_OWN_MAX] == t->told + 1;
+    return t->own_count && t->own[t->own_head % LINK_OWN_MAX] == t->reported + 1;
 }
 
 static void on_entries(struct node *n, struct twin_master *t, const struct msg_link_entries *m, const uint8_t *data)
 {
     rec_for_each (link_entry, e, &m->entries) {
-        if (e.index != t->told + 1 || next_is_own(t))
+        if (e.index != t->reported + 1 || next_is_own(t))
             fail_harm(n->world, "link_order", "n%u: the link tells entry %llu, expected %llu%s", n->slot, (ull)e.index,
-                      (ull)t->told + 1, next_is_own(t) ? " as a watermark" : "");
+                      (ull)t->reported + 1, next_is_own(t) ? " as a watermark" : "");
         const struct sim_entry *want = committed_entry(n, e.index);
         if (e.term != want->term || e.type != want->type || e.length != want->size ||
             e.crc != crc32c(0, data, e.length) || (e.length && memcmp(data, want->data, e.length) != 0))
             fail_harm(n->world, "link_entry", "n%u: the link tells another entry %llu than is committed", n->slot,
                       (ull)e.index);
         data += e.length;
-        t->told++;
+        t->reported++;
     }
 }
 
 static void on_committed(struct node *n, struct twin_master *t, const struct msg_link_committed *m)
 {
     const struct sim_entry *last = committed_entry(n, m->index);
-    if (m->index <= t->told || m->term != last->term)
+    if (m->index <= t->reported || m->term != last->term)
         fail_harm(n->world, "link_order", "n%u: the link tells %llu as committed after %llu", n->slot, (ull)m->index,
-                  (ull)t->told);
-    for (; t->told < m->index; t->told++, t->own_head++, t->own_count--)
+                  (ull)t->reported);
+    for (; t->reported < m->index; t->reported++, t->own_head++, t->own_count--)
         if (!next_is_own(t))
             fail_harm(n->world, "link_order", "n%u: the link tells %llu as committed, and not entry %llu before it",
-                      n->slot, (ull)m->index, (ull)t->told + 1);
+                      n->slot, (ull)m->index, (ull)t->reported + 1);
 }
 
 static void on_proposed(struct node *n, struct twin_master *t, const struct msg_link_proposed *m)
 {
-    uint64_t before = t->own_count ? t->own[(t->own_head + t->own_count - 1) % LINK_OWN_MAX] : t->told;
+    uint64_t before = t->own_count ? t->own[(t->own_head + t->own_count - 1) % LINK_OWN_MAX] : t->reported;
     if (m->term != t->role_term || m->first_index <= before || m->first_index <= t->start_index)
         fail_harm(n->world, "link_proposed", "n%u: a proposal gets index %llu behind %llu", n->slot,
                   (ull)m->first_index, (ull)before);
@@ -63,7 +63,7 @@ static void on_proposed(struct node *n, struct twin_master *t, const struct msg_
 
 static void on_truncate(struct node *n, struct twin_master *t, const struct msg_link_truncate *m)
 {
-    if (m->from <= t->told)
+    if (m->from <= t->reported)
         fail_harm(n->world, "link_truncate", "n%u: the link takes back what it told, from %llu", n->slot, (ull)m->from);
     while (t->own_count && t->own[(t->own_head + t->own_count - 1) % LINK_OWN_MAX] >= m->from)
         t->own_count--;
@@ -72,7 +72,7 @@ static void on_truncate(struct node *n, struct twin_master *t, const struct msg_
 /* It may fall without a word when others' entries behind our own ones are gone: it speaks of our own. */
 static void on_durable(struct node *n, const struct twin_master *t, const struct msg_link_durable *m)
 {
-    if (m->index <= t->told || !t->own_count || m->index < t->own[t->own_head % LINK_OWN_MAX])
+    if (m->index <= t->reported || !t->own_count || m->index < t->own[t->own_head % LINK_OWN_MAX])
         fail_harm(n->world, "link_durable", "n%u: the link tells %llu as durable out of place", n->slot, (ull)m->index);
 }
 
@@ -88,9 +88,9 @@ static void on_role(struct twin_master *t, const struct msg_link_role *m)
 
 static void on_welcome(struct node *n, struct twin_master *t, const struct msg_link_welcome *m)
 {
-    if (m->error && m->first <= t->told + 1)
+    if (m->error && m->first <= t->reported + 1)
         fail_harm(n->world, "link_welcome", "n%u: a master at entry %llu of %llu..%llu is refused", n->slot,
-                  (ull)t->told, (ull)m->first, (ull)m->last);
+                  (ull)t->reported, (ull)m->first, (ull)m->last);
     t->attached = !m->error;
 }
 

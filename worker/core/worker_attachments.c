@@ -185,7 +185,7 @@ static void replace(struct worker_attachments *m, struct worker_attachment *old,
 }
 
 /* Who doubts its keys knows that these are the newest. */
-static void tell_no_news(struct worker_attachments *m)
+static void notify_unchanged(struct worker_attachments *m)
 {
     list_for_each_safe (e, &m->attachments) {
         struct worker_attachment *x = list_entry(e, struct worker_attachment, link);
@@ -243,7 +243,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
     if (m->request_again && !m->stopping)
         worker_attachments_refresh(m);
     else if (!m->stopping)
-        tell_no_news(m);
+        notify_unchanged(m);
     stopped_when_quiet(m);
 }
 

@@ -10,7 +10,7 @@
 
 struct entry {
     struct rec_lost_block block;
-    uint32_t told;
+    uint32_t reported;
 };
 
 void worker_lost_init(struct worker_lost *l)
@@ -51,11 +51,11 @@ uint32_t worker_lost_take_suspects(struct worker_lost *l, struct rec_lost_block 
 
 void worker_lost_note(struct worker_lost *l, struct rec_lost_block block)
 {
-    worker_lost_tell(l, block);
+    worker_lost_report(l, block);
     worker_lost_suspect(l, block);
 }
 
-void worker_lost_tell(struct worker_lost *l, struct rec_lost_block block)
+void worker_lost_report(struct worker_lost *l, struct rec_lost_block block)
 {
     const struct entry new = {block};
     pthread_mutex_lock(&l->lock);
@@ -78,7 +78,7 @@ struct wire_list worker_lost_next(struct worker_lost *l, struct buf *texts)
     struct entry *all = (void *)l->entries.p;
     for (size_t i = 0; i < l->entries.n / sizeof(*all); i++) {
         listed += rec_lost_block_append(texts, &all[i].block) == 0;
-        if (++all[i].told < HEARTBEATS)
+        if (++all[i].reported < HEARTBEATS)
             all[left++] = all[i];
     }
     l->entries.n = left * sizeof(*all);

@@ -20,7 +20,7 @@ void worker_lost_fini(struct worker_lost *l);
 /* Both of the next two. */
 void worker_lost_note(struct worker_lost *l, struct rec_lost_block block);
 /* For the heartbeats: the file is lost if this was its only replica. Of the blocks of one file the first counts. */
-void worker_lost_tell(struct worker_lost *l, struct rec_lost_block block);
+void worker_lost_report(struct worker_lost *l, struct rec_lost_block block);
 /* For the repair (worker/repair/worker_audit.h): another replica may mend it. */
 void worker_lost_suspect(struct worker_lost *l, struct rec_lost_block block);
 uint32_t worker_lost_take_suspects(struct worker_lost *l, struct rec_lost_block *out, uint32_t max);

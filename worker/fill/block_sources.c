@@ -54,7 +54,7 @@ static void end_when_all_responded(struct block_sources *s)
     s->state = SOURCES_FOUND;
 }
 
-static void tell_when_found(struct block_sources *s)
+static void notify_when_found(struct block_sources *s)
 {
     if (s->state == SOURCES_FOUND)
         s->found(s);
@@ -74,7 +74,7 @@ static void on_holder_response(struct peer_call *call, int result, const struct 
     if (!--s->open && s->search == SEARCH_RUNS)
         search_on(s);
     end_when_all_responded(s);
-    tell_when_found(s);
+    notify_when_found(s);
 }
 
 static unsigned holders_of(struct block_sources *s, const struct rec_block *b, unsigned max, uint64_t *ret)
@@ -195,7 +195,7 @@ static void on_owner_response(struct peer_call *call, int result, const struct r
         s->list[s->count++] = owner;
         end_when_all_responded(s);
     }
-    tell_when_found(s);
+    notify_when_found(s);
 }
 
 /* The next in the order stands in for an owner that has failed, as it does for clients. */
@@ -224,7 +224,7 @@ static void map_came(struct peers_wait *w)
 {
     struct block_sources *s = container_of(w, struct block_sources, map_wait);
     go(s);
-    tell_when_found(s);
+    notify_when_found(s);
 }
 
 void block_sources_find(struct block_sources *s)

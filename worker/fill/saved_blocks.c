@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "worker/fill/recent_blocks.h"
 
-#define TELL_NS (60 * NS_PER_S)
+#define REPORT_NS (60 * NS_PER_S)
 
 struct saved {
     struct recent_block block;
@@ -131,7 +131,7 @@ static void add_to_letter(struct list *letters, uint64_t worker, const struct re
         l->count += rec_saved_block_append(&l->blocks, b) == 0;
 }
 
-void saved_blocks_tell(struct saved_blocks *s, struct fill_peers *peers, const struct wire_list *blocks)
+void saved_blocks_announce(struct saved_blocks *s, struct fill_peers *peers, const struct wire_list *blocks)
 {
     struct list letters = LIST_INIT(letters);
     rec_for_each (saved_block, b, blocks) {
@@ -147,7 +147,7 @@ void saved_blocks_tell(struct saved_blocks *s, struct fill_peers *peers, const s
         struct letter *l = list_entry(e, struct letter, link);
         const struct msg_blocks_saved m = {wire_list_of(&l->blocks, l->count)};
         l->call.done = delivered;
-        int r = fill_peers_call(peers, l->worker, &l->call, MSG_blocks_saved, &m, clock_ns() + TELL_NS);
+        int r = fill_peers_call(peers, l->worker, &l->call, MSG_blocks_saved, &m, clock_ns() + REPORT_NS);
         buf_fini(&l->blocks);
         if (r < 0)
             free(l);

@@ -27,4 +27,4 @@ void saved_blocks_rebase(struct saved_blocks *s, struct block_store *store, cons
 void saved_blocks_adopt(struct saved_blocks *s, struct block_store *store, const struct block_key *key);
 
 /* Send MSG blocks_saved to whom it concerns. On the back loop. */
-void saved_blocks_tell(struct saved_blocks *s, struct fill_peers *peers, const struct wire_list *blocks);
+void saved_blocks_announce(struct saved_blocks *s, struct fill_peers *peers, const struct wire_list *blocks);

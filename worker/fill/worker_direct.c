@@ -33,7 +33,7 @@ struct direct {
     struct ufs_op op;
     struct ufs_watch watch;
     struct store_get get;
-    struct origin_tell tell;
+    struct origin_notice notice;
     struct block_sources holders;
     struct block_pull pull;
     uint32_t first, got;         /* its part of the wait has fetch.bytes from here on */
@@ -109,9 +109,9 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
     return 0;
 }
 
-static void told_changed(struct origin_tell *t)
+static void on_change_reported(struct origin_notice *t)
 {
-    direct_end(container_of(t, struct direct, tell), t->result);
+    direct_end(container_of(t, struct direct, notice), t->result);
 }
 
 /* In the object. */
@@ -124,9 +124,9 @@ static void end_as_changed(struct direct *d)
 {
     if (d->fill->stopping || d->wait->look_only)
         return direct_end(d, -CV_STALE_IDENTITY);
-    d->tell.told = told_changed;
-    d->tell.end = offset_of(d) + d->fetch.bytes;
-    worker_origins_changed(d->fill->origins, &d->origin, &d->tell);
+    d->notice.done = on_change_reported;
+    d->notice.end = offset_of(d) + d->fetch.bytes;
+    worker_origins_changed(d->fill->origins, &d->origin, &d->notice);
 }
 
 static void pull_next(struct block_sources *holders);

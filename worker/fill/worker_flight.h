@@ -94,7 +94,7 @@ struct run {
     struct ufs_op op;
     struct ufs_watch watch;
     struct store_get get;
-    struct origin_tell tell;
+    struct origin_notice notice;
 
     /* The disk. While it works, the task owns the fields after it. */
     bool working, lost_volume;

@@ -15,8 +15,8 @@
 #include "base/hash.h"
 #include "base/log.h"
 
-#define BUCKETS 4096
-#define TELL_MS 10000
+#define BUCKETS   4096
+#define REPORT_MS 10000
 
 struct entry {
     struct entry *hash_next;
@@ -157,14 +157,14 @@ void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t versi
 
 static void master_looked(struct worker_call *call, int result, const struct rpc_frame *f)
 {
-    struct origin_tell *t = container_of(call, struct origin_tell, call);
+    struct origin_notice *t = container_of(call, struct origin_notice, call);
     t->result = result == -EAGAIN ? -CV_BUSY : t->result;
     if (result < 0 && result != -EAGAIN)
         log_warn(result, "the master could not check a changed object");
-    t->told(t);
+    t->done(t);
 }
 
-void worker_origins_changed(struct worker_origins *o, const struct origin *was, struct origin_tell *t)
+void worker_origins_changed(struct worker_origins *o, const struct origin *was, struct origin_notice *t)
 {
     struct entry *e = *place(o, was->inode);
     if (e && !e->requesting && e->origin.version == was->version)
@@ -179,7 +179,7 @@ void worker_origins_changed(struct worker_origins *o, const struct origin *was, 
                                    was->identity.mtime_ns,
                                    text_of(was->object_version)};
     worker_master_call(o->master, &t->call, MSG_origin_changed, msg_origin_changed_desc(), &q,
-                       clock_ns() + TELL_MS * NS_PER_MS);
+                       clock_ns() + REPORT_MS * NS_PER_MS);
 }
 
 int worker_origins_new(struct worker_master *master, struct worker_metrics *metrics, struct worker_origins **ret)

@@ -40,8 +40,8 @@ void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t versi
 
 /* The object is another one now: forget it, and have the master look at its name again. told() runs when it has (or cannot, within
  * 10 s): only then whoever reads may hear of the change, since who looks the name up next shall find what is there now. */
-struct origin_tell {
-    void (*told)(struct origin_tell *t);
+struct origin_notice {
+    void (*done)(struct origin_notice *t);
     /* For the reader: -CV_STALE_IDENTITY; -CV_BUSY write-back has only moved the content; -CV_STALE_EPOCH the file was
      * truncated and uploaded after the reader got its layout. */
     int result;
@@ -50,4 +50,4 @@ struct origin_tell {
     struct worker_call call;
     struct worker_origins *all;
 };
-void worker_origins_changed(struct worker_origins *o, const struct origin *was, struct origin_tell *t);
+void worker_origins_changed(struct worker_origins *o, const struct origin *was, struct origin_notice *t);

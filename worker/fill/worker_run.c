@@ -272,9 +272,9 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
     return 0;
 }
 
-static void told_changed(struct origin_tell *t)
+static void on_change_reported(struct origin_notice *t)
 {
-    struct run *r = container_of(t, struct run, tell);
+    struct run *r = container_of(t, struct run, notice);
     r->getting = false;
     run_fail(r, t->result);
     go_on(r);
@@ -287,7 +287,7 @@ static bool searches_elsewhere(struct run *r)
     if (f->fill->stopping || !worker_attachments_is_frozen(r->all->o.attachments, f->origin.attachment))
         return false;
     if (r->follows_search && !f->sources.is_unsure)
-        worker_lost_tell(&r->all->o.core->lost, (struct rec_lost_block){f->block.inode, f->block.index});
+        worker_lost_report(&r->all->o.core->lost, (struct rec_lost_block){f->block.inode, f->block.index});
     if (f->sources.search == SEARCH_NONE)
         f->sources.search = SEARCH_WANTED;
     return r->source_failed = !r->follows_search;
@@ -335,9 +335,9 @@ static void got(struct ufs_op *op)
         WORKER_COUNT(f->fill->o.metrics, identity_changes, 1);
         if (!f->fill->stopping) {
             r->getting = true;
-            r->tell.told = told_changed;
-            r->tell.end = (uint64_t)f->block.index * f->block.block_bytes + r->until;
-            worker_origins_changed(f->fill->origins, &f->origin, &r->tell);
+            r->notice.done = on_change_reported;
+            r->notice.end = (uint64_t)f->block.index * f->block.block_bytes + r->until;
+            worker_origins_changed(f->fill->origins, &f->origin, &r->notice);
             return;
         }
         e = -CV_STALE_IDENTITY;

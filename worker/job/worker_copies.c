@@ -56,7 +56,7 @@ struct slot {
     struct copy_job *job;
     struct copy_requester requester; /* answer NULL: nobody waits */
     uint64_t requested_ms;
-    bool upload_told; /* a driver knows the upload, and will continue or abort it */
+    bool upload_reported; /* a driver knows the upload, and will continue or abort it */
     bool abort, ended;
     int result;
     struct copy_task task;
@@ -106,7 +106,7 @@ static void slot_respond(struct slot *s)
     };
     if (!s->requester.respond)
         return;
-    s->upload_told |= a.upload.n && !t->cancelled;
+    s->upload_reported |= a.upload.n && !t->cancelled;
     take(s->requester.respond)(s->requester.arg, t->cancelled ? -CV_STOPPING : 0, &a);
     if (s->ended)
         slot_free(s);
@@ -132,7 +132,7 @@ static int slot_work(struct slot *s)
     t->flags = s->job->flags;
     int r = copy_task_run(t);
     pthread_mutex_lock(t->mutex);
-    const bool abort = t->upload[0] && t->cancelled && (s->abort || !s->upload_told);
+    const bool abort = t->upload[0] && t->cancelled && (s->abort || !s->upload_reported);
     pthread_mutex_unlock(t->mutex);
     client_thread.give_up = &s->job->all->stopping;
     if (abort && t->ends->to.ufs)
@@ -194,7 +194,7 @@ static int slot_new(struct copy_job *j, const struct msg_copy_task *m, struct sl
         return -ENOMEM;
     *s = (struct slot){
         .job = j,
-        .upload_told = m->upload.n,
+        .upload_reported = m->upload.n,
         .task = {.ends = &j->ends,
                  .action = m->action,
                  .tag = m->tag,
@@ -263,7 +263,7 @@ static void job_tick(struct copy_job *j)
         const uint64_t ms = clock_ms() - s->requested_ms;
         if (ms > ORPHAN_MS || j->all->stopping)
             slot_cancel(s, false);
-        else if (ms > RESPONSE_MS || s->task.wanted > s->task.allowed || (s->task.upload[0] && !s->upload_told))
+        else if (ms > RESPONSE_MS || s->task.wanted > s->task.allowed || (s->task.upload[0] && !s->upload_reported))
             slot_respond(s);
     }
 }

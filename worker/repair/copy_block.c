@@ -89,7 +89,7 @@ static void share_lineage(struct copy *c)
     }
 }
 
-static int tell_lineage(struct copy *c, struct part *p)
+static int send_lineage(struct copy *c, struct part *p)
 {
     if (c->lineage.since == (p->lineage.since ?: c->plan->block.version))
         return 0;
@@ -175,7 +175,7 @@ static int mend_chunk(struct copy *c, uint32_t chunk)
         if (!is_read && read_piece(c, at, min(CHUNK_BYTES, c->plan->block.valid_length - at)) < 0)
             return -EIO;
         is_read = true;
-        if (p != c->target && tell_lineage(c, p) < 0) /* it may get younger bytes than it had */
+        if (p != c->target && send_lineage(c, p) < 0) /* it may get younger bytes than it had */
             continue;
         if (write_piece(c, p, at) == 0)
             p->sums[chunk] = source->sums[chunk];
@@ -325,7 +325,7 @@ void copy_block_sync(struct copy *c)
     if (!c->broken)
         sync_parts(c);
     if (c->whole && c->chunks && c->target && c->target->ok)
-        (void)tell_lineage(c, c->target);
+        (void)send_lineage(c, c->target);
     o->lost = !c->broken && !c->whole && all_have_responded(c);
     if (!c->whole && (!o->error || o->lost)) {
         o->error = -CV_DATA_DAMAGED;

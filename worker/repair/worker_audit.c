@@ -108,7 +108,7 @@ static int audit_page(struct worker_audit *a)
             continue;
         missing[n] = (struct rec_lost_block){b.inode, b.index, b.version};
         if (!awaited && !worker_volumes_await_disk(a->core->volumes))
-            worker_lost_tell(&a->core->lost, missing[n]); /* if it was the only one */
+            worker_lost_report(&a->core->lost, missing[n]); /* if it was the only one */
         n++;
         a->missing++;
         r = n == REPLICA_BATCH_MAX ? report(a, REPLICA_MISSING, missing, n) : 0;

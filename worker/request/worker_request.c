@@ -104,7 +104,7 @@ void worker_request_done(struct worker_request *q, int error)
         const struct rec_lost_block block = {q->requested.inode, q->requested.index, q->requested.version};
         worker_lost_suspect(&n->core->lost, block);
         if (!q->lacked_disk && !worker_volumes_await_disk(n->core->volumes))
-            worker_lost_tell(&n->core->lost, block);
+            worker_lost_report(&n->core->lost, block);
     }
     if (n->metrics) {
         histogram_add(&n->metrics->op_ns[q->op], took_ns);

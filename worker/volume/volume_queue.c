@@ -15,19 +15,19 @@ static void run(struct io_task *queued)
     t->result = t->work(t);
 }
 
-static void tell_done(struct loop_job *job)
+static void notify_done(struct loop_job *job)
 {
     struct disk_task *t = container_of(job, struct disk_task, done_job);
     t->done(t, t->result);
 }
 
-static void tell_stuck(struct loop_job *job)
+static void notify_stuck(struct loop_job *job)
 {
     struct disk_task *t = container_of(job, struct disk_task, stuck_job);
     t->stuck(t);
 }
 
-static void tell(const struct disk_task *t, struct loop_job *job)
+static void notify_owner(const struct disk_task *t, struct loop_job *job)
 {
     if (t->home)
         loop_post(t->home, job);
@@ -42,15 +42,15 @@ static void finish(struct io_task *queued)
         return volume_queue_push(t, t->all, t->next);
     if (t->next)
         t->result = -CV_STOPPING;
-    tell(t, &t->done_job);
+    notify_owner(t, &t->done_job);
 }
 
 void volume_queue_push(struct disk_task *t, struct worker_volumes *v, struct volume *vol)
 {
     struct io_queue *q = vol ? &vol->queue : &v->shared_queue;
     assert(v->has_queues);
-    t->done_job.run = tell_done;
-    t->stuck_job.run = tell_stuck;
+    t->done_job.run = notify_done;
+    t->stuck_job.run = notify_stuck;
     t->all = v;
     t->volume = vol;
     t->next = NULL;
@@ -101,7 +101,7 @@ static bool judge(struct io_task *queued, void *arg)
         t->began_ns = r->now_ns;
     t->doubted_ns = is_doubted ? t->doubted_ns ?: r->now_ns : 0;
     if (is_doubted && r->now_ns >= t->doubted_ns + r->patience_ns && t->stuck && !atomic_exchange(&t->is_stuck, true))
-        tell(t, &t->stuck_job);
+        notify_owner(t, &t->stuck_job);
     r->is_stalled |= t->is_brief && queued->begun && !is_doubted && r->now_ns >= t->began_ns + r->timeout_ns;
     return (is_doubted || r->is_troubled) && r->now_ns >= t->began_ns + r->patience_ns;
 }

@@ -90,7 +90,7 @@ static void clean_some(struct taker *k)
 static void take_saved(struct taker *k, const struct wire_list *blocks)
 {
     const struct worker_core *core = k->writeback->o.core;
-    saved_blocks_tell(core->saved, core->peers, blocks);
+    saved_blocks_announce(core->saved, core->peers, blocks);
     rec_for_each (saved_block, b, blocks) {
         (void)saved_blocks_note(core->saved, &b);
         b.holders = TEXT(""); /* it borrows from the response */

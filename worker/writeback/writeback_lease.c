@@ -68,15 +68,15 @@ static struct wire_list next_parts(struct task *t, struct buf *list)
     size_t all = t->parts.n / sizeof(*parts);
     uint32_t count = 0;
     for (size_t n = 0; n < all && n < PARTS_A_REPORT; n++) {
-        t->parts_told %= all;
-        const struct ufs_part *p = &parts[t->parts_told++];
+        t->parts_reported %= all;
+        const struct ufs_part *p = &parts[t->parts_reported++];
         count +=
             rec_writeback_part_append(list, &(struct rec_writeback_part){p->number, p->size, text_of(p->etag)}) == 0;
     }
     return wire_list_of(list, count);
 }
 
-static void tell(struct task *t, struct worker_call *call, uint8_t outcome)
+static void send_report(struct task *t, struct worker_call *call, uint8_t outcome)
 {
     const struct ufs_upload *up = &t->upload;
     /* A client's part may take minutes, and whoever waits needs to see progress. A part can be read twice. */
@@ -174,7 +174,7 @@ void task_renew(struct task *t)
     t->renewing = true;
     t->renewal_ns = clock_ns();
     t->renewal = (struct worker_call){.done = renewed};
-    tell(t, &t->renewal, WRITEBACK_RUNNING);
+    send_report(t, &t->renewal, WRITEBACK_RUNNING);
 }
 
 static void renew_fired(struct loop_timer *timer)
@@ -204,7 +204,7 @@ static void report(struct writeback_request *q)
     if (t->error && !(t->what.flags & WRITEBACK_AGAIN) && t->message[0])
         log_warn(t->error, "write back inode %llu: %s", (unsigned long long)t->what.inode, t->message);
     t->report.done = reported;
-    tell(t, &t->report, t->outcome);
+    send_report(t, &t->report, t->outcome);
 }
 
 void task_note(struct task *t, int error, const char *message)
@@ -336,7 +336,7 @@ static void watch(struct loop_timer *timer)
         return;
     t->watching = true;
     t->watch = (struct worker_call){.done = watched};
-    tell(t, &t->watch, WRITEBACK_READ);
+    send_report(t, &t->watch, WRITEBACK_READ);
 }
 
 static void blocks_copied(struct writeback_shadow *s)
@@ -389,7 +389,7 @@ static void read_done(struct shadow_read *read, int result)
     }
     x->result = result;
     x->call.done = read_checked;
-    tell(x->task, &x->call, WRITEBACK_READ);
+    send_report(x->task, &x->call, WRITEBACK_READ);
 }
 
 static void read_now(struct writeback_turn *turn)

@@ -46,9 +46,9 @@ struct task {
     bool began_early;    /* parts of its upload may differ from the file */
     bool refreshes_size; /* with file_request */
     bool read_some, changed;
-    struct buf parts;  /* struct ufs_part: those that are done */
-    struct buf known;  /* likewise, of the early attempt before this one */
-    size_t parts_told; /* reports go round and round them, so that a new leader learns all */
+    struct buf parts;      /* struct ufs_part: those that are done */
+    struct buf known;      /* likewise, of the early attempt before this one */
+    size_t parts_reported; /* reports go round and round them, so that a new leader learns all */
     uint64_t part_bytes;
     uint64_t closed_size; /* for an early attempt; 0: the file is open */
     struct task_segments {

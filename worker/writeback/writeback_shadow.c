@@ -101,7 +101,7 @@ static void copy_failed(struct writeback_shadow *s, int error)
 }
 
 /* The leader hears of the neighbours, too, so that their changes need not ask. */
-static void tell_copied(struct writeback_shadow *s)
+static void report_copied(struct writeback_shadow *s)
 {
     const uint64_t count = block_count(s);
     uint64_t first = s->wanted_first, end = first;
@@ -127,7 +127,7 @@ static void copy_next(struct writeback_shadow *s)
             break;
     }
     if (s->at >= end)
-        return tell_copied(s);
+        return report_copied(s);
     if (!s->file)
         return submit(
             s, &(struct curvine_request){

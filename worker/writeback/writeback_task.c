@@ -151,7 +151,7 @@ static void uploaded(struct ufs_upload *up)
 static void upload_begun(struct ufs_upload *up)
 {
     struct task *t = container_of(up, struct task, upload);
-    t->parts.n = t->parts_told = 0;
+    t->parts.n = t->parts_reported = 0;
     t->may_have_strays = true; /* libcurl repeats a request by itself if a used connection breaks */
     t->strays_until_ns = clock_wall_ns();
     task_renew(t);

@@ -237,7 +237,7 @@ static int count_block(void *arg, const struct xml_end *e)
     return 0;
 }
 
-static void tell_leftovers(struct bucket_write *x)
+static void report_leftovers(struct bucket_write *x)
 {
     struct leftovers l = {x->w->upload_id.p};
     (void)xml_walk(ufs_text(&x->job->response), "BlockList", count_block, &l);
@@ -265,7 +265,7 @@ static int abort_written(struct bucket_write *x, int result)
         x->step = DROP_BLOCKS;
         return BUCKET_SEND;
     }
-    tell_leftovers(x);
+    report_leftovers(x);
     return BUCKET_DONE;
 }
 

@@ -65,7 +65,7 @@ static void refuse(struct keyring_waiter *w)
 }
 
 /* All who waited continue with what there is, or end. */
-static void tell(struct keyring *k)
+static void notify_waiters(struct keyring *k)
 {
     struct list waiting = LIST_INIT(waiting);
     list_append_all(&waiting, &k->waiting);
@@ -99,7 +99,7 @@ static void fetch_done(struct io_op *io, int result)
         log_warn(k->failed, "keys for %s: %s", u->uri, k->why);
     }
     ufs_keys_fini(&k->response);
-    tell(k);
+    notify_waiters(k);
     ufs_idle(u);
 }
 

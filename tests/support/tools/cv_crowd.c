@@ -323,7 +323,7 @@ static void on_told(const struct rpc_frame *f, void *user)
         return;
     rec_for_each (notice, n, &told.notices)
         seen.stamp = n.stamp;
-    (void)rpc_client_tell(rpc_leader_client(m->leader), MSG_notices_seen, msg_notices_seen_desc(), &seen);
+    (void)rpc_client_notify(rpc_leader_client(m->leader), MSG_notices_seen, msg_notices_seen_desc(), &seen);
 }
 
 /* ---- life ---- */
@@ -366,7 +366,7 @@ static void start_members(char *masters)
             .watch = are_workers,
             .found = on_found,
             .lost = on_lost,
-            .told = on_told,
+            .on_notice = on_told,
             .user = &members[i]};
         if (rpc_leader_new(loop, &o, addresses, n, &members[i].leader, NULL) < 0)
             errx(2, "the masters are HOST:PORT or unix:PATH, separated by commas");

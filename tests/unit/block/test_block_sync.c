@@ -22,7 +22,7 @@ static int write_one(struct block_store *s, uint64_t inode)
 static struct {
     int fd;
     ino_t ino;
-    _Atomic int told; /* -1: nobody yet; else by the nth sync */
+    _Atomic int reported; /* -1: nobody yet; else by the nth sync */
     _Atomic int syncs;
     _Atomic bool second_is_done;
 } failed;
@@ -34,9 +34,9 @@ static int kernel(enum block_io_op op)
     if (op != BLOCK_IO_SYNC)
         return 0;
     failed.syncs++;
-    if (failed.told >= 0 || fstat(failed.fd, &st) < 0 || st.st_ino != failed.ino)
+    if (failed.reported >= 0 || fstat(failed.fd, &st) < 0 || st.st_ino != failed.ino)
         return 0;
-    failed.told = failed.syncs;
+    failed.reported = failed.syncs;
     return -EIO;
 }
 
@@ -52,14 +52,14 @@ TEST(a_descriptor_that_could_tell_of_a_failed_write_is_not_closed_before_it_is_a
     failed.fd = block_find(s, 1, 0)->file->fd;
     ck_assert_int_eq(fstat(failed.fd, &st), 0);
     failed.ino = st.st_ino;
-    failed.told = -1;
+    failed.reported = -1;
     block_io_hook = kernel;
     int r = 0;
     for (uint64_t i = 2; r == 0 && i < 8; i++)
         r = write_one(s, i);
     ck_assert_int_ne(block_write_sync(s, 1), 0);
     block_io_hook = NULL;
-    ck_assert_int_ge(failed.told, 0);
+    ck_assert_int_ge(failed.reported, 0);
     block_store_free(s);
 }
 

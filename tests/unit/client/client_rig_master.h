@@ -301,7 +301,7 @@ static inline void rig_reassert(struct rig *g, struct rpc_request *q)
         put_le32(code, known || g->takes_handles ? 0 : EBADF);
         if (!known && g->takes_handles) {
             rig_file(g, h.inode)->opens++;
-            g->told[h.handle % 64] = true;
+            g->reported[h.handle % 64] = true;
         }
         ck_assert_int_eq(buf_append(&results, code, sizeof(code)), 0);
     }

@@ -118,7 +118,7 @@ struct rig {
     _Atomic bool acks_early;
     _Atomic int durable_asked; /* sync: waits for a majority */
     _Atomic uint64_t generation;
-    _Atomic bool told[64];      /* handles of another leader that we were told of */
+    _Atomic bool reported[64];  /* handles of another leader that we were told of */
     _Atomic bool takes_handles; /* of the leader before, when they are told */
     _Atomic uint64_t log_index;
     _Atomic int requested[0x100]; /* of the master, by the low byte */
@@ -151,7 +151,7 @@ struct rig {
 
 static inline bool rig_knows(const struct rig *g, uint64_t handle)
 {
-    return handle >= g->handles_from || g->told[handle % 64];
+    return handle >= g->handles_from || g->reported[handle % 64];
 }
 
 /* The content of the under file system. */

@@ -137,7 +137,7 @@ static void move_message(struct world *w, struct mount *m)
     struct msg_changes changes;
     struct msg_changes_response a;
     if (!m->message.n) {
-        ck_ok(own_tell(m->own, w->now_ns, &changes));
+        ck_ok(delegation_next_message(m->own, w->now_ns, &changes));
         ck_ok(msg_changes_encode(&changes, &m->message));
     } else if (!m->response.n) {
         execute_changes(w, &m->message);
@@ -145,7 +145,7 @@ static void move_message(struct world *w, struct mount *m)
     } else {
         rig_commit(&w->rigs[REAL]);
         ck_ok(msg_changes_response_decode(m->response.p, m->response.n, &a));
-        own_told(m->own, &a, w->now_ns);
+        delegation_on_response(m->own, &a, w->now_ns);
         buf_fini(&m->older);
         m->older = m->message;
         m->message = (struct buf){0};

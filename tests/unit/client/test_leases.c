@@ -321,7 +321,7 @@ TEST(a_change_waits_until_a_mount_that_missed_its_notice_has_checked_its_open_fi
         else
             leases_renew(&t, 1, LISTENS_LEASES, &lines[0], 1);
         leases_changed(&t, &c, 0);
-        leases_tell(&t, &c, 1);
+        leases_notify(&t, &c, 1);
         uint64_t number = leases_renew(&t, 1, LISTENS_LEASES, &lines[1], 2);
         leases_came_back(&t, 1);
         ck_assert(!leases_settled(&t, &ticket, 2));
@@ -421,7 +421,7 @@ static unsigned acknowledge_all(void)
         struct lease_holder *h = leases_holder(&w.table, s);
         count += h->queued;
         h->queue.n = h->queued = 0;
-        leases_seen(&w.table, h, h->told);
+        leases_seen(&w.table, h, h->notified);
     }
     return count;
 }

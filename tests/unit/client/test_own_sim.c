@@ -21,7 +21,7 @@ static enum mutant {
 #define OWN_MUTANT(name) (mutant == (name))
 // NOLINTBEGIN(bugprone-suspicious-include)
 #include "mutated/client/delegation/delegation_dispatch.c"
-#include "mutated/client/delegation/own_tell.c"
+#include "mutated/client/delegation/delegation_exchange.c"
 #include "mutated/client/delegation/own_tree.c"
 #include "mutated/meta/op/meta_op_changes.c"
 #include "mutated/meta/lease/meta_own.c"
@@ -397,7 +397,7 @@ static void end_badly(struct sim *s, struct mount *m)
     }
     m->own->logged++;
     own_give_back(m->own, META_ROOT);
-    ck_ok(own_tell(m->own, w->now_ns, &changes));
+    ck_ok(delegation_next_message(m->own, w->now_ns, &changes));
     ck_ok(rig_send(&w->rigs[REAL], MSG_changes, &changes));
     require(w, w->rigs[REAL].q.response.changes.ended == CV_SLOT_BAD, "a gap ends the session");
 }

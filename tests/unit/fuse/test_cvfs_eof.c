@@ -31,7 +31,7 @@ TEST(a_read_of_the_end_that_the_kernel_knows_is_always_answered)
 TEST(attributes_do_not_prove_that_the_kernel_has_lowered_its_size)
 {
     cvfs_eof_init(&e, MIB, false);
-    ck_assert(cvfs_eof_tell(&e, 5));
+    ck_assert(cvfs_eof_report_size(&e, 5));
     ck_assert_int_eq(cvfs_eof_short_read(&e, 0, PAGE, 5, 1), -EINTR);
     ck_assert_int_eq(cvfs_eof_short_read(&e, 0, MIB, 5, 1), -EINTR);
 }
@@ -40,14 +40,14 @@ TEST(the_size_does_not_pass_padding_until_that_is_dropped_or_written)
 {
     cvfs_eof_init(&e, 5, false);
     ck_assert(is_answered(0, PAGE, 5));
-    ck_assert(cvfs_eof_tell(&e, 5));
-    ck_assert(!cvfs_eof_tell(&e, 6));
+    ck_assert(cvfs_eof_report_size(&e, 5));
+    ck_assert(!cvfs_eof_report_size(&e, 6));
     cvfs_eof_wrote(&e, 6);
-    ck_assert(cvfs_eof_tell(&e, 6));
+    ck_assert(cvfs_eof_report_size(&e, 6));
     cvfs_eof_drop_begin(&e, 0, 1);
-    ck_assert(!cvfs_eof_tell(&e, 7));
+    ck_assert(!cvfs_eof_report_size(&e, 7));
     cvfs_eof_drop_end(&e);
-    ck_assert(cvfs_eof_tell(&e, 7));
+    ck_assert(cvfs_eof_report_size(&e, 7));
 }
 
 TEST(a_raise_passes_no_padding_and_admits_none)
@@ -59,7 +59,7 @@ TEST(a_raise_passes_no_padding_and_admits_none)
     cvfs_eof_drop_end(&e);
     ck_assert_uint_eq(cvfs_eof_raise_begin(&e, 1), 9);
     ck_assert(!is_answered(0, PAGE, 5));
-    ck_assert(!cvfs_eof_tell(&e, 5));
+    ck_assert(!cvfs_eof_report_size(&e, 5));
     cvfs_eof_raise_end(&e);
     ck_assert(is_answered(0, PAGE, 9));
 }
@@ -82,7 +82,7 @@ TEST(after_a_probe_no_change_makes_us_refuse_the_last_page)
 {
     cvfs_eof_init(&e, MIB, false);
     cvfs_eof_probe_begin(&e);
-    ck_assert(cvfs_eof_tell(&e, 5));
+    ck_assert(cvfs_eof_report_size(&e, 5));
     ck_assert(cvfs_eof_probe_end(&e, 5, 1));
     cvfs_eof_drop_begin(&e, 0, 1);
     ck_ok(cvfs_eof_short_read(&e, 0, PAGE, 5, 1));
@@ -92,7 +92,7 @@ TEST(a_probe_that_the_kernel_has_ignored_is_repeated)
 {
     cvfs_eof_init(&e, MIB, false);
     cvfs_eof_probe_begin(&e);
-    ck_assert(cvfs_eof_tell(&e, 5));
+    ck_assert(cvfs_eof_report_size(&e, 5));
     ck_assert(!cvfs_eof_probe_end(&e, MIB, 1));
     ck_assert_uint_eq(e.size_max, MIB);
 }
@@ -207,7 +207,7 @@ static struct cvfs_nodes table;
 static void send_size(uint64_t size)
 {
     cvfs_node_lock(&table, 7);
-    cvfs_node_tell(&table, 7, size);
+    cvfs_node_report_size(&table, 7, size);
     cvfs_node_unlock(&table, 7);
 }
 

@@ -37,7 +37,7 @@ struct fake_journal {
     struct fake_entry *log;  /* log[i - 1] is index i */
     _Atomic uint64_t last, commit;
     uint64_t capacity;
-    uint64_t told; /* entries up to here were told to the master that is attached */
+    uint64_t reported; /* entries up to here were told to the master that is attached */
     uint64_t term;
     uint8_t role;
     uint64_t sequence; /* of the last proposal taken */
@@ -93,16 +93,16 @@ static void fj_tell_entry(struct fake_journal *j, uint64_t index)
 /* In order of index: entries that are not the master's own, committed for those that are. */
 static void fj_tell(struct fake_journal *j)
 {
-    while (j->master && j->told < j->commit) {
-        uint64_t next = j->told + 1;
+    while (j->master && j->reported < j->commit) {
+        uint64_t next = j->reported + 1;
         if (j->log[next - 1].connection != j->attaches) {
             fj_tell_entry(j, next);
-            j->told = next;
+            j->reported = next;
             continue;
         }
         while (next < j->commit && j->log[next].connection == j->attaches)
             next++;
-        j->told = next;
+        j->reported = next;
         struct msg_link_committed m = {.index = next, .term = j->log[next - 1].term};
         fj_send(j, MSG_link_committed, &m);
     }
@@ -138,7 +138,7 @@ static void fj_attach(struct fake_journal *j, struct rpc_conn *c, const struct m
     j->attaches++;
     j->applied = a->applied;
     j->flushed = a->flushed;
-    j->told = a->applied;
+    j->reported = a->applied;
     struct msg_link_welcome w = {.node = 1,
                                  .term = j->term,
                                  .role = j->role,

@@ -36,7 +36,7 @@ static void vote(int64_t first, int64_t second, int64_t third)
 
 static uint64_t wall(void)
 {
-    return master_clock_tell(&c, now).wall_ns;
+    return master_clock_report(&c, now).wall_ns;
 }
 
 static uint64_t steady(void)
@@ -109,8 +109,8 @@ TEST(workers_hear_that_an_outvoted_leader_has_dated_files_back)
     run_for(10, -(int64_t)DAY);
     vote(-(int64_t)DAY, 0, 0);
     run_for(3, -(int64_t)DAY);
-    ck_assert_uint_eq(master_clock_tell(&c, now).doubt_ns, DAY);
-    ck_assert_uint_eq(master_clock_tell(&c, now).doubt_age_ns, 2 * S);
+    ck_assert_uint_eq(master_clock_report(&c, now).doubt_ns, DAY);
+    ck_assert_uint_eq(master_clock_report(&c, now).doubt_age_ns, 2 * S);
 }
 
 TEST(a_far_date_is_on_trial_for_an_hour_and_a_near_one_until_the_vote)
@@ -142,7 +142,7 @@ static uint64_t restart(int64_t error_ns)
     c = (struct master_clock){.lock = PTHREAD_MUTEX_INITIALIZER};
     master_clock_lead(&c, stored_ns, &saved, TRUE + now + (uint64_t)error_ns, now);
     run_for(10, error_ns);
-    return master_clock_tell(&c, now).doubt_ns;
+    return master_clock_report(&c, now).doubt_ns;
 }
 
 /* Each start has a clock that is right, behind or ahead. A leader whose clock has jumped forward may die before it stores that. */
@@ -177,7 +177,7 @@ TEST(later_leaders_know_that_one_host_has_dated_files_back)
             restart(0);
             vote(0, 0, 0);
             run_for(2, 0);
-            ck_assert_uint_lt(wall() - master_clock_tell(&c, now).doubt_ns, dated_ns + 3600 * S);
+            ck_assert_uint_lt(wall() - master_clock_report(&c, now).doubt_ns, dated_ns + 3600 * S);
         }
     }
 }

@@ -247,7 +247,7 @@ TEST(workers_queue_of_drops_is_bounded)
     ck_assert_uint_eq(s.drops_waiting, bound(master_drops));
     ck_assert_uint_eq(s.drops_lost, 100);
     struct msg_worker_heartbeat_response b = beat(w, 5, 0, 0, SECOND, &texts);
-    ck_assert_uint_eq(b.drops.count, MASTER_DROPS_TOLD);
+    ck_assert_uint_eq(b.drops.count, MASTER_DROPS_PER_RESPONSE);
     struct wire_list rest = b.drops;
     struct rec_worker_drop first;
     ck_assert(wire_list_next(rec_worker_drop_desc(), &rest, &first));

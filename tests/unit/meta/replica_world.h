@@ -64,7 +64,7 @@ struct world {
     uint64_t inode;
     uint32_t wanted, values, copying;
     bool may_be[BLOCKS][BYTES][256]; /* the last value that was acknowledged, and all that have failed since */
-    bool forfeit[BLOCKS], noted, untold, calm;
+    bool forfeit[BLOCKS], noted, unreported, calm;
     uint64_t fenced_from, fenced_to; /* the last fence that the workers got */
     bool wide;                       /* WIDE_SEEDS */
     const char *broken;
@@ -178,7 +178,7 @@ static void failover(struct world *w)
     rig_commit(&w->rig);
     rig_crash(&w->rig, w->rig.log_count);
     lead(w);
-    w->untold = w->writer.outlived_leader = true;
+    w->unreported = w->writer.outlived_leader = true;
 }
 
 static void world_init(struct world *w, uint64_t seed)

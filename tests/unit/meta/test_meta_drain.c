@@ -179,7 +179,7 @@ TEST(a_silent_session_keeps_only_files_that_are_older_than_the_leader)
     write_and_close();
     ck_ok(SEND(&g, unlink, .parent = META_ROOT, .name = TEXT("new")));
     rig_commit(&g);
-    ck_assert(!meta_all_told(g.m));
+    ck_assert(!meta_all_reported(g.m));
     ck_assert_uint_eq(purged_next(), inode);
     ck_assert_uint_eq(purged_next(), 0);
     rig_fini(&g);
@@ -199,7 +199,7 @@ TEST(a_silent_session_keeps_no_removed_file_when_the_cache_is_short)
             ck_ok(rig_run(&g, &g.q));
             rig_commit(&g);
         }
-        ck_assert(!meta_all_told(g.m));
+        ck_assert(!meta_all_reported(g.m));
         ck_assert_int_eq(SEND(&g, getattr, .inode = inode) < 0, wanted_bytes);
     }
     rig_fini(&g);

@@ -129,7 +129,7 @@ TEST(a_new_leader_keeps_no_evicted_file_for_a_silent_session)
         ck_ok(SEND(&g, setxattr, .inode = make_file(&g, dirs[i], "f"), .name = TEXT("user.a")));
     rig_commit(&g);
     rig_crash(&g, g.log_count);
-    ck_assert(!meta_all_told(g.m));
+    ck_assert(!meta_all_reported(g.m));
     for (int i = 0; i < 2; i++) {
         g.head.flags |= OP_NO_TRASH;
         ck_ok(SEND(&g, unlink, .parent = dirs[i], .name = TEXT("f")));

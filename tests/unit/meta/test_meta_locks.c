@@ -157,7 +157,7 @@ TEST(meta_locks_a_new_leader_waits_only_for_sessions_that_use_locks)
     tell(C, NULL, true);
     rig_flush(&g);
     rig_crash(&g, g.log_count);
-    expect(B, TRY, 0, SHARED, LOCK_UNTOLD);
+    expect(B, TRY, 0, SHARED, LOCK_UNREPORTED);
     tell(B, NULL, false);
     expect(B, TRY, 0, SHARED, LOCK_LATER);
     ck_assert_uint_eq(tell(A, &held, false), 0);
@@ -183,7 +183,7 @@ TEST(meta_locks_late_messages_change_nothing)
     ck_ok(SEND(&g, locks_tell, .round = rounds[A]));
     rounds[A]--;
     ck_error(SEND(&g, locks_tell, .round = rounds[A]), -ESTALE);
-    expect(A, TRY, 0, NONE, LOCK_UNTOLD);
+    expect(A, TRY, 0, NONE, LOCK_UNREPORTED);
     expect(B, TRY, 0, SHARED, LOCK_REFUSED);
     expect(B, TRY, 1, SHARED, LOCK_DONE);
     rig_fini(&g);

@@ -120,9 +120,9 @@ TEST(meta_orphan_what_loses_its_name_before_its_holder_had_a_say_is_retained_for
     rig_purge_all(&g);
     ck_assert_int_eq(reassert_one(f, handle, O_RDWR), 0);
     ck_assert_int_eq(reassert_one(f, handle, O_RDWR), 0); /* again: it is known */
-    ck_assert(!meta_all_told(g.m));
+    ck_assert(!meta_all_reported(g.m));
     ck_assert_int_eq(SEND(&g, reassert, .done = 1), 0);
-    ck_assert(meta_all_told(g.m));
+    ck_assert(meta_all_reported(g.m));
     ck_assert_int_eq(SEND(&g, write_commit, .inode = f, .handle = handle, .valid = COMMIT_SIZE | COMMIT_INLINE,
                           .size = 3, .inline_data = TEXT("abc")),
                      0);
@@ -187,12 +187,12 @@ TEST(meta_orphan_what_is_retained_for_others_is_gone_for_who_told_all)
     ck_assert_int_eq(SEND(&g, unlink, .parent = META_ROOT, .name = TEXT("f")), 0);
     ck_assert_int_eq(SEND(&g, getattr, .inode = f), -ESTALE);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 3), -ESTALE);
-    ck_assert(!meta_all_told(g.m));
+    ck_assert(!meta_all_reported(g.m));
     g.head.session = first;
     ck_assert_int_eq(SEND(&g, getattr, .inode = f), 0); /* it may have it open */
     ck_assert_int_eq(rig_inner(&g, META_OP_end_session, first), 0);
     rig_commit(&g);
-    ck_assert(meta_all_told(g.m)); /* who ended has nothing to tell */
+    ck_assert(meta_all_reported(g.m)); /* who ended has nothing to tell */
     g.head.session = second;
     ck_assert_int_eq(SEND(&g, unlink, .parent = META_ROOT, .name = TEXT("e")), 0);
     rig_open_session(&g, 0);

@@ -70,7 +70,7 @@ static void writer_open(struct world *w)
 static void writer_reassert(struct world *w)
 {
     struct buf list cleanup(buf_fini) = {0};
-    if (!w->untold)
+    if (!w->unreported)
         return;
     if (w->writer.handle)
         ck_ok(rec_held_handle_append(&list, &(struct rec_held_handle){w->writer.handle, w->inode, O_RDWR}));
@@ -78,7 +78,7 @@ static void writer_reassert(struct world *w)
     leases_renew(&w->leases, w->rig.head.session, LISTENS_FILES, w, 1);
     if (w->writer.handle && !w->writer.has_turn)
         ck_ok(SEND(&w->rig, write_turn, .inode = w->inode));
-    w->untold = false;
+    w->unreported = false;
 }
 
 static void writer_commit(struct world *w)

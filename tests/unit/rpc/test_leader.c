@@ -40,7 +40,7 @@ static struct {
     bool tcp, watch;
     struct rpc_heard before;
     _Atomic uint32_t heard;
-    int told; /* how many of the masters we are told of; 0: all */
+    int reported; /* how many of the masters we are told of; 0: all */
     _Atomic(struct rpc_client *) found;
     _Atomic int founds, losts, missed, ended, result;
     struct rpc_call call;
@@ -135,7 +135,7 @@ static int begin_here(void *arg)
                                          .missed = on_missed};
     for (int i = 0; i < MASTERS; i++)
         addresses[i] = t.masters[i].address;
-    int r = rpc_leader_new(t.own, &o, addresses, t.told ? (unsigned)t.told : MASTERS, &t.leader, NULL);
+    int r = rpc_leader_new(t.own, &o, addresses, t.reported ? (unsigned)t.reported : MASTERS, &t.leader, NULL);
     if (r == 0)
         rpc_leader_find(t.leader);
     return r;
@@ -152,7 +152,7 @@ static void begin(int serving)
             snprintf(m->address, sizeof(m->address), "127.0.0.1:0");
         else
             snprintf(m->address, sizeof(m->address), "unix:%s/m%d", unit_tempdir(), i);
-        m->names = t.told ? t.masters[MASTERS - 1].address : NULL;
+        m->names = t.reported ? t.masters[MASTERS - 1].address : NULL;
         list_init(&m->held);
         m->serves = i == serving;
         ck_assert_int_eq(loop_call(t.loop, start_master, m), 0);
@@ -335,7 +335,7 @@ TEST(a_master_that_is_gone_is_left_for_another)
 TEST(a_leader_nobody_told_us_of_is_named_by_those_who_follow)
 {
     t.tcp = true;
-    t.told = 1;
+    t.reported = 1;
     begin(2);
     ck_assert(comes_true(is_found, 2));
     lead(0); /* and still knows those it was told of */

@@ -254,7 +254,7 @@ static int deafen(void *request)
 
 static int ping(void *arg)
 {
-    return rpc_client_tell(client, MSG_ping, NULL, NULL);
+    return rpc_client_notify(client, MSG_ping, NULL, NULL);
 }
 
 /* The server does not notice that the first connection has ended. The second one shares both endpoints with it. */

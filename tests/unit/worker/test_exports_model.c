@@ -264,7 +264,7 @@ static void tell(struct client *c)
 {
     struct msg_block_release q;
     client_holds_sweep(&c->holds);
-    if (!client_holds_tell(&c->holds, &q))
+    if (!client_holds_next_release(&c->holds, &q))
         return;
     ck_ok(msg_block_release_encode(&q, &send_call(c, MSG_block_release)->body));
 }
@@ -278,7 +278,7 @@ static void end_call(struct call *call, bool answered)
         return;
     call->given_up = true;
     if (call->type == MSG_block_release) {
-        client_holds_told(&c->holds, answered ? call->result : -CV_CLOSED);
+        client_holds_release_done(&c->holds, answered ? call->result : -CV_CLOSED);
         return;
     }
     if (!answered || call->result < 0) {
@@ -533,7 +533,7 @@ static void settle(void)
             let_go_of_all(c);
             tell(c);
             check_sessions();
-            busy |= m.call_count || client_holds_untold(&c->holds);
+            busy |= m.call_count || client_holds_unreported(&c->holds);
         }
     }
 }

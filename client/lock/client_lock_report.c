@@ -38,9 +38,9 @@ static void lose_refused(struct client_locks *k, const struct wire_list *refused
 
 /* ---- rounds ---- */
 
-static void on_told(struct client_master_call *m, int result)
+static void on_report_done(struct client_master_call *m, int result)
 {
-    struct client_locks *k = container_of(m, struct client_locks, tell.call);
+    struct client_locks *k = container_of(m, struct client_locks, report.call);
     struct msg_locks_tell_response a;
     bool alone = result == -CV_UNKNOWN_MESSAGE || result == -CV_LEVEL_TOO_LOW;
     if (result == 0)
@@ -48,15 +48,15 @@ static void on_told(struct client_master_call *m, int result)
     if (result == 0)
         lose_refused(k, &a.refused);
     client_master_call_fini(m);
-    k->tell.busy = false;
+    k->report.busy = false;
     if (k->cv->state == CLIENT_CLOSING || (result < 0 && !alone))
         return; /* the tick tries again */
     if (alone && !k->alone)
         log_warn(-CV_LEVEL_TOO_LOW, "file locks count on this host only");
     k->alone = alone;
-    if (k->tell.round != k->round)
-        return client_locks_tell(k);
-    k->told = k->listed = !k->telling_idle;
+    if (k->report.round != k->round)
+        return client_locks_report(k);
+    k->reported = k->listed = !k->reporting_idle;
     k->seen = 0;
     k->wake(k, 0);
     client_locks_listen(k);
@@ -80,10 +80,10 @@ static bool is_idle(const struct client_locks *k)
     return !k->self->account.ranges && list_empty(&k->requests) && clock_ns() - k->used_ns > IDLE_MS * NS_PER_MS;
 }
 
-void client_locks_tell(struct client_locks *k)
+void client_locks_report(struct client_locks *k)
 {
     struct buf list cleanup(buf_fini) = {0};
-    if (k->told || k->tell.busy || k->cv->state == CLIENT_CLOSING)
+    if (k->reported || k->report.busy || k->cv->state == CLIENT_CLOSING)
         return;
     k->listed = true;
     if (k->cv->resume.state)
@@ -91,22 +91,22 @@ void client_locks_tell(struct client_locks *k)
     loop_timer_start(k->cv->loop, &k->tick, clock_ns() + TICK_MS * NS_PER_MS);
     if (list_locks(k, &list) < 0)
         return;
-    k->tell = (struct client_locks_call){.round = ++k->round, .busy = true};
-    k->telling_idle = is_idle(k);
+    k->report = (struct client_locks_call){.round = ++k->round, .busy = true};
+    k->reporting_idle = is_idle(k);
     k->generation = k->cv->generation;
     struct msg_locks_tell m = {client_locks_head(), k->round, wire_list_of(&list, k->self->account.ranges),
-                               k->telling_idle, k->closes != NULL};
+                               k->reporting_idle, k->closes != NULL};
     m.head.flags = OP_DURABLE;
-    client_master_call(k->cv, &k->tell.call, MSG_locks_tell, false, false, msg_locks_tell_desc(), &m, UINT64_MAX,
-                       on_told);
+    client_master_call(k->cv, &k->report.call, MSG_locks_tell, false, false, msg_locks_tell_desc(), &m, UINT64_MAX,
+                       on_report_done);
 }
 
 void client_locks_doubt(struct client_locks *k)
 {
-    k->told = false;
+    k->reported = false;
     k->round++;
     if (k->listed)
-        client_locks_tell(k);
+        client_locks_report(k);
 }
 
 void client_locks_lost(struct client_locks *k)
@@ -124,7 +124,7 @@ static void on_tick(struct loop_timer *timer)
     if (!k->listed)
         return;
     loop_timer_start(k->cv->loop, timer, clock_ns() + TICK_MS * NS_PER_MS);
-    if (!k->tell.busy && (!k->told || k->alone || k->generation != k->cv->generation || is_idle(k)))
+    if (!k->report.busy && (!k->reported || k->alone || k->generation != k->cv->generation || is_idle(k)))
         client_locks_doubt(k);
     client_locks_listen(k);
 }
@@ -153,7 +153,7 @@ static void on_woken(struct client_master_call *m, int result)
 void client_locks_listen(struct client_locks *k)
 {
     const bool needed = k->queued || (k->closes && k->self->account.ranges);
-    if (!needed || !k->told || k->alone || k->wait.busy || k->cv->state == CLIENT_CLOSING)
+    if (!needed || !k->reported || k->alone || k->wait.busy || k->cv->state == CLIENT_CLOSING)
         return;
     const struct msg_locks_wait m = {k->cv->session, k->seen};
     k->wait = (struct client_locks_call){.round = k->round, .busy = true};

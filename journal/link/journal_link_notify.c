@@ -27,7 +27,7 @@ static void release_own(struct journal_link *l, uint64_t first, uint64_t last, b
     }
 }
 
-void link_tell_truncated(struct journal_link *l, uint64_t from)
+void link_send_truncated(struct journal_link *l, uint64_t from)
 {
     struct link_session *s = &l->session;
     bool gone = false;
@@ -41,22 +41,22 @@ void link_tell_truncated(struct journal_link *l, uint64_t from)
         else
             range->last = from - 1;
     }
-    s->told_durable = min(s->told_durable, from - 1);
+    s->sent_durable = min(s->sent_durable, from - 1);
     struct msg_link_truncate m = {.from = from};
     if (gone)
         link_send(l, MSG_link_truncate, &m);
 }
 
 /* Committed own entries at the head of what is to be told. Returns whether there were any. */
-static bool tell_own(struct journal_link *l, uint64_t limit)
+static bool send_proposed_entries(struct journal_link *l, uint64_t limit)
 {
     struct link_session *s = &l->session;
     struct link_range *range = &s->ranges[0];
-    if (!s->range_count || s->told + 1 < range->first)
+    if (!s->range_count || s->sent + 1 < range->first)
         return false;
     uint64_t last = min(range->last, limit);
-    release_own(l, s->told + 1, last, true);
-    s->told = last;
+    release_own(l, s->sent + 1, last, true);
+    s->sent = last;
     range->first = last + 1;
     if (range->first > range->last) {
         s->range_count--;
@@ -96,7 +96,7 @@ static void send_entries(struct journal_link *l, const struct journal_entry *con
         link_drop_master(l, r, "entries cannot be sent");
         return;
     }
-    s->told = s->told_committed = last;
+    s->sent = s->sent_committed = last;
     s->frames[(s->frame_head + s->frame_count++) % LINK_FRAMES_MAX].last = last;
     s->frames[(s->frame_head + s->frame_count - 1) % LINK_FRAMES_MAX].bytes = bytes;
     s->window += bytes;
@@ -107,7 +107,7 @@ static int read_disk(void *arg)
 {
     struct journal_link *l = arg;
     l->disk.result =
-        journal_store_read(journal_driver_store(l->driver), l->disk.from, l->disk.to, LINK_TELL_BYTES, &l->disk.read);
+        journal_store_read(journal_driver_store(l->driver), l->disk.from, l->disk.to, LINK_SEND_BYTES, &l->disk.read);
     return 0;
 }
 
@@ -121,7 +121,7 @@ static void disk_done(struct io_op *op, int result)
         if (l->stopping)
             link_finish_stop(l);
         else
-            link_tell(l); /* another master may wait for its own */
+            link_notify(l); /* another master may wait for its own */
         return;
     }
     if (r < 0) {
@@ -132,14 +132,14 @@ static void disk_done(struct io_op *op, int result)
             entries[i] = &l->disk.read.entries[i];
         send_entries(l, entries, l->disk.read.count);
     }
-    bool more = link_has_master(l) && !journal_ring_find(journal_driver_ring(l->driver), l->session.told + 1);
+    bool more = link_has_master(l) && !journal_ring_find(journal_driver_ring(l->driver), l->session.sent + 1);
     if (!more)
         journal_read_fini(&l->disk.read);
-    link_tell(l);
+    link_notify(l);
 }
 
 /* Entries from..to, as far as one message goes. Returns false when it must be continued later. */
-static bool tell_others(struct journal_link *l, uint64_t from, uint64_t to)
+static bool send_foreign_entries(struct journal_link *l, uint64_t from, uint64_t to)
 {
     struct link_session *s = &l->session;
     if (s->window >= bound(journal_link_bytes) || s->frame_count == LINK_FRAMES_MAX ||
@@ -148,7 +148,7 @@ static bool tell_others(struct journal_link *l, uint64_t from, uint64_t to)
     const struct journal_entry *entries[RAFT_APPEND_ENTRIES_MAX];
     uint32_t count = 0;
     uint64_t bytes = 0;
-    while (from + count <= to && count < RAFT_APPEND_ENTRIES_MAX && bytes < LINK_TELL_BYTES) {
+    while (from + count <= to && count < RAFT_APPEND_ENTRIES_MAX && bytes < LINK_SEND_BYTES) {
         struct journal_record *record = journal_ring_find(journal_driver_ring(l->driver), from + count);
         if (!record)
             break;
@@ -170,66 +170,66 @@ static bool tell_others(struct journal_link *l, uint64_t from, uint64_t to)
 
 /* ---- all together ---- */
 
-static void tell_committed(struct journal_link *l)
+static void send_committed(struct journal_link *l)
 {
     struct link_session *s = &l->session;
-    if (s->told <= s->told_committed)
+    if (s->sent <= s->sent_committed)
         return;
-    struct msg_link_committed m = {.index = s->told};
-    (void)journal_driver_term(l->driver, s->told, &m.term);
-    s->told_committed = s->told;
+    struct msg_link_committed m = {.index = s->sent};
+    (void)journal_driver_term(l->driver, s->sent, &m.term);
+    s->sent_committed = s->sent;
     link_send(l, MSG_link_committed, &m);
 }
 
 /* Own entries that are on our disk and not committed. */
-static void tell_durable(struct journal_link *l)
+static void send_durable(struct journal_link *l)
 {
     struct link_session *s = &l->session;
     uint64_t durable = journal_driver_view(l->driver)->durable;
-    if (!s->range_count || durable < s->ranges[0].first || durable <= max(s->told_durable, s->told))
+    if (!s->range_count || durable < s->ranges[0].first || durable <= max(s->sent_durable, s->sent))
         return;
     struct msg_link_durable m = {.index = durable};
     (void)journal_driver_term(l->driver, durable, &m.term);
-    s->told_durable = durable;
+    s->sent_durable = durable;
     link_send(l, MSG_link_durable, &m);
 }
 
 /* What the master has to be told first is not in the log any more: a state from another master is in its place, or soon
  * will be. */
-static void tell_install(struct journal_link *l)
+static void send_install(struct journal_link *l)
 {
     struct link_session *s = &l->session;
     const char *directory;
     uint64_t index = journal_driver_installed(l->driver, &directory);
-    if (s->install_told || index + 1 < journal_driver_view(l->driver)->first)
+    if (s->install_reported || index + 1 < journal_driver_view(l->driver)->first)
         return;
     struct msg_link_install m = {.index = index, .directory = text_of(directory)};
     (void)journal_driver_term(l->driver, index, &m.term);
-    s->install_told = true;
+    s->install_reported = true;
     link_send(l, MSG_link_install, &m);
 }
 
-void link_tell(struct journal_link *l)
+void link_notify(struct journal_link *l)
 {
     struct link_session *s = &l->session;
-    if (link_has_master(l) && s->told + 1 < journal_driver_view(l->driver)->first) {
-        tell_install(l);
+    if (link_has_master(l) && s->sent + 1 < journal_driver_view(l->driver)->first) {
+        send_install(l);
         return;
     }
-    while (link_has_master(l) && !l->disk.busy && s->told < journal_driver_view(l->driver)->apply_to) {
+    while (link_has_master(l) && !l->disk.busy && s->sent < journal_driver_view(l->driver)->apply_to) {
         uint64_t limit = journal_driver_view(l->driver)->apply_to;
-        if (tell_own(l, limit))
+        if (send_proposed_entries(l, limit))
             continue;
-        tell_committed(l);
+        send_committed(l);
         if (s->range_count)
             limit = min(limit, s->ranges[0].first - 1);
-        if (!link_has_master(l) || !tell_others(l, s->told + 1, limit))
+        if (!link_has_master(l) || !send_foreign_entries(l, s->sent + 1, limit))
             break;
     }
     if (!link_has_master(l))
         return;
-    tell_committed(l);
-    tell_durable(l);
+    send_committed(l);
+    send_durable(l);
 }
 
 static void note_unfit(struct journal_link *l, uint8_t unfit)
@@ -247,7 +247,7 @@ static void note_unfit(struct journal_link *l, uint8_t unfit)
 void link_on_applied(struct journal_link *l, const struct msg_link_applied *m)
 {
     struct link_session *s = &l->session;
-    if (m->applied > s->told || m->applied < s->applied || m->flushed > m->applied) {
+    if (m->applied > s->sent || m->applied < s->applied || m->flushed > m->applied) {
         link_drop_master(l, -CV_BAD_MESSAGE, "applied entries it was not sent");
         return;
     }
@@ -262,11 +262,11 @@ void link_on_applied(struct journal_link *l, const struct msg_link_applied *m)
         s->frame_head++;
         s->frame_count--;
     }
-    int r = link_tell_app(l);
+    int r = link_notify_app(l);
     if (r < 0 && r != -CV_STOPPING)
         link_drop_master(l, r, "applied entries that are not in the log");
     if (r < 0 || !link_has_master(l))
         return;
-    link_tell_credit(l);
-    link_tell(l);
+    link_send_credit(l);
+    link_notify(l);
 }

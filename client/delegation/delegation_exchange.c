@@ -54,7 +54,7 @@ uint64_t own_reset(struct own *o, uint64_t session)
     memset(o->candidates, 0, sizeof(o->candidates));
     o->logged = o->committed = o->last_give_back = o->claim = o->next_id = 0;
     o->terms = (struct rec_own_terms){0};
-    o->untold = (struct quota_room){0};
+    o->unreported = (struct quota_room){0};
     return lost;
 }
 
@@ -118,7 +118,7 @@ bool own_tick(struct own *o, uint64_t now_ns)
 
 /* ---- messages ---- */
 
-int own_tell(struct own *o, uint64_t now_ns, struct msg_changes *ret)
+int delegation_next_message(struct own *o, uint64_t now_ns, struct msg_changes *ret)
 {
     o->sent = (struct own_sent){now_ns, o->claim, o->near};
     if (o->claim)
@@ -146,7 +146,7 @@ static void take_terms(struct own *o, const struct rec_own_terms *terms, uint64_
     o->terms_ns = now_ns;
 }
 
-void own_told(struct own *o, const struct msg_changes_response *a, uint64_t now_ns)
+void delegation_on_response(struct own *o, const struct msg_changes_response *a, uint64_t now_ns)
 {
     if (o->sent.claim)
         o->claim = o->candidates[o->sent.claim % OWN_CANDIDATES] = 0;
