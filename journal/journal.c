@@ -19,7 +19,7 @@
 #include "journal/link/journal_link.h"
 #include "journal/peer/journal_peer.h"
 #include "journal/snapshot/journal_snapshot.h"
-#include "rpc/rpc_heard.h"
+#include "rpc/rpc_incarnation.h"
 
 enum { SILENT_MS = 1000, CREDIT_PART = 8 /* of the cache */ };
 
@@ -63,8 +63,8 @@ static void leave(void *arg, uint32_t later, const char *who)
         return;
     bool first = !j->later;
     j->later = later;
-    const struct rpc_heard heard = {journal_store_state(j->store)->cluster, later};
-    int r = rpc_heard_write(j->config.options->dir, &heard);
+    const struct rpc_incarnation latest = {journal_store_state(j->store)->cluster, later};
+    int r = rpc_incarnation_write(j->config.options->dir, &latest);
     if (r < 0)
         log_error(r, "note in %s that the cluster continues as incarnation %u", j->config.options->dir, later);
     const char *reason = explain_later(j, later) < 0 ? "left behind" : (const char *)j->reason.p;
@@ -85,10 +85,10 @@ static int keep_lock(struct journal *j)
 static int check_left(struct journal *j)
 {
     const struct journal_state *t = journal_store_state(j->store);
-    const struct rpc_heard heard = rpc_heard_read(j->config.options->dir);
-    if (!rpc_heard_is_left(&heard, t->cluster, t->incarnation))
+    const struct rpc_incarnation latest = rpc_incarnation_read(j->config.options->dir);
+    if (!rpc_incarnation_is_left(&latest, t->cluster, t->incarnation))
         return 0;
-    j->later = heard.incarnation;
+    j->later = latest.incarnation;
     j->store = journal_store_free(j->store);
     int r = explain_later(j, j->later);
     if (r < 0)

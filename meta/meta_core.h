@@ -115,8 +115,8 @@ struct block_range {
 struct hold_wait {
     uint64_t inode, ticket; /* ticket 0: the upload has not begun */
     struct block_range wanted, copied;
-    uint64_t since_ns, requested_ns;          /* the first and the last question of a change; since_ns 0: none waits */
-    uint64_t heard_ns, progress_ns, progress; /* of the worker */
+    uint64_t since_ns, requested_ns; /* the first and the last question of a change; since_ns 0: none waits */
+    uint64_t last_contact_ns, progress_ns, progress; /* of the worker */
 };
 
 #define HOLD_WAITS_MAX          1024
@@ -173,7 +173,7 @@ struct meta {
     struct registry attachments, workers, tallies;
     struct quotas quotas;
     _Atomic uint64_t cache_bytes; /* meta_set_cache_bytes() */
-    uint64_t writeback_heard_ns,
+    uint64_t writeback_contact_ns,
         writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
     uint64_t writeback_removed_ns[WRITEBACK_CHANGED_SLOTS], writeback_removed_anywhere_ns; /* rounds_past.c */
     struct record_set records[RECORD_KINDS_MAX];
@@ -438,8 +438,8 @@ void notice_missed(const struct run *u, uint64_t session, uint32_t shown_ms); /*
 void notice_came_back(const struct run *u);  /* the caller has told this leader its handles */
 bool notice_inheriting(const struct run *u); /* some holder of leases has not */
 
-enum hearing { HEARS_NEVER, HEARS_NOW, HEARS_NO_MORE };
-enum hearing notice_hearing(const struct run *u, uint64_t session);
+enum reachability { REACHABLE_NEVER, REACHABLE_NOW, REACHABLE_NO_MORE };
+enum reachability notice_reachability(const struct run *u, uint64_t session);
 
 /* --- operations ------------------------------------------------------------------------------------------------ */
 

@@ -461,11 +461,11 @@ enum raft_progress_state { RAFT_PROBE = 1, RAFT_REPLICATE, RAFT_SNAPSHOT };
 struct raft_peer_status {
     uint64_t id;
     enum raft_progress_state state;
-    uint64_t match, next;    /* acknowledged; next to send */
-    uint64_t flushed;        /* the peer application's */
-    uint64_t heard_ms;       /* when it last answered in this term; 0 never */
-    uint64_t snapshot_index; /* SNAPSHOT: offered, 0 while wanted */
-    uint64_t disk_wait_ms;   /* as raft_status.disk_wait_ms, by its responses to heartbeats */
+    uint64_t match, next;     /* acknowledged; next to send */
+    uint64_t flushed;         /* the peer application's */
+    uint64_t last_contact_ms; /* when it last answered in this term; 0 never */
+    uint64_t snapshot_index;  /* SNAPSHOT: offered, 0 while wanted */
+    uint64_t disk_wait_ms;    /* as raft_status.disk_wait_ms, by its responses to heartbeats */
     bool can_lead, caught_up;
 };
 

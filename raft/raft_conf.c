@@ -184,11 +184,11 @@ int raft_on_conf(struct raft *r, enum raft_conf_op op, const struct raft_member 
     /* A new voter must be near, or the cluster stalls until it is (4.2.1). */
     if (op == RAFT_PROMOTE) {
         const struct raft_peer *p = raft_peer_find(r, member->id);
-        if (!p || !p->caught_up || !raft_peer_heard(r, p))
+        if (!p || !p->caught_up || !raft_peer_is_active(r, p))
             return -EAGAIN;
     }
     /* The change itself has to be committed by the new majority: is it there? */
-    if (!raft_quorum_heard(r, &conf, false))
+    if (!raft_quorum_is_active(r, &conf, false))
         return -CV_UNREACHABLE;
     size_t size = raft_conf_encode(&conf, r->made_data);
     raft_append_made(r, RAFT_CONF, (uint32_t)size);

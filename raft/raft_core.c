@@ -273,7 +273,7 @@ struct raft_message *raft_send_new(struct raft *r, enum raft_message_type type, 
 /* ---- Messages ---- */
 
 /* The sender leads our term. */
-static void heard_leader(struct raft *r, uint64_t leader)
+static void note_leader(struct raft *r, uint64_t leader)
 {
     if (r->role == RAFT_LEADER || (r->leader && r->leader != leader)) {
         raft_alarm_raise(r, RAFT_ALARM_TWO_LEADERS);
@@ -308,7 +308,7 @@ static void dispatch_leaders_peer(struct raft *r, const struct raft_message *m)
     struct raft_peer *p = r->role == RAFT_LEADER ? raft_peer_find(r, m->from) : NULL;
     if (!p)
         return; /* a response to what we no longer are, or from who no longer belongs to us */
-    p->heard_ms = r->now_ms;
+    p->last_contact_ms = r->now_ms;
     switch (m->type) {
     case RAFT_MSG_APPEND_REPLY: raft_on_append_reply(r, p, m); break;
     case RAFT_MSG_HEARTBEAT_REPLY: raft_on_heartbeat_reply(r, p, m); break;
@@ -347,7 +347,7 @@ static int on_message(struct raft *r, const struct raft_message *m)
     case RAFT_MSG_HEARTBEAT:
     case RAFT_MSG_SNAPSHOT:
     case RAFT_MSG_TIMEOUT_NOW:
-        heard_leader(r, m->from);
+        note_leader(r, m->from);
         if (r->alarm)
             return 0;
         break;
@@ -603,7 +603,7 @@ void raft_status(const struct raft *r, struct raft_status *ret)
             .match = p->match,
             .next = p->next,
             .flushed = p->flushed,
-            .heard_ms = p->heard_ms,
+            .last_contact_ms = p->last_contact_ms,
             .snapshot_index = p->snapshot_index,
             .disk_wait_ms = raft_disk_wait_ms(r, &p->waits),
             .can_lead = p->can_lead,

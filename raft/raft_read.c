@@ -67,30 +67,30 @@ uint64_t raft_lease_until(const struct raft *r)
     return sent_ms + (uint64_t)r->options.election_ms * (100 - r->options.drift_percent) / 100;
 }
 
-bool raft_quorum_heard(const struct raft *r, const struct raft_conf *conf, bool grace)
+bool raft_quorum_is_active(const struct raft *r, const struct raft_conf *conf, bool grace)
 {
-    uint32_t voters = 0, heard = 0;
+    uint32_t voters = 0, in_contact = 0;
     for (uint32_t i = 0; i < conf->count; i++) {
         if (!raft_votes(&conf->members[i]))
             continue;
         voters++;
         if (conf->members[i].id == r->options.id) {
-            heard++;
+            in_contact++;
             continue;
         }
         const struct raft_peer *p = peer_of(r, conf->members[i].id);
-        uint64_t at = p ? p->heard_ms : 0;
+        uint64_t at = p ? p->last_contact_ms : 0;
         if (grace)
             at = max(at, r->start_ms);
-        heard += at && r->now_ms - at < r->options.election_ms;
+        in_contact += at && r->now_ms - at < r->options.election_ms;
     }
-    return 2 * heard > voters;
+    return 2 * in_contact > voters;
 }
 
 void raft_leader_tick(struct raft *r)
 {
     /* A leader cut off from its majority must not keep clients waiting, nor refuse votes for ever (6.2). */
-    if (!raft_quorum_heard(r, raft_conf_current(r), true)) {
+    if (!raft_quorum_is_active(r, raft_conf_current(r), true)) {
         raft_follow(r, 0);
         return;
     }

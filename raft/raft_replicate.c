@@ -29,9 +29,9 @@ struct raft_peer *raft_peer_find(struct raft *r, uint64_t id)
     return NULL;
 }
 
-bool raft_peer_heard(const struct raft *r, const struct raft_peer *p)
+bool raft_peer_is_active(const struct raft *r, const struct raft_peer *p)
 {
-    return p->heard_ms && r->now_ms - p->heard_ms < r->options.election_ms;
+    return p->last_contact_ms && r->now_ms - p->last_contact_ms < r->options.election_ms;
 }
 
 void raft_peer_init(struct raft *r, struct raft_peer *p, uint64_t id)

@@ -20,7 +20,7 @@
 void raft_snapshot_want(struct raft *r, struct raft_peer *p)
 {
     /* Not for somebody silent: the log would be kept for nothing. */
-    if (r->now_ms < p->want_after_ms || !raft_peer_heard(r, p))
+    if (r->now_ms < p->want_after_ms || !raft_peer_is_active(r, p))
         return;
     p->state = RAFT_SNAPSHOT;
     p->snapshot_index = p->snapshot_source = 0;
@@ -169,8 +169,8 @@ void raft_compact_floor(struct raft *r)
             floor = min(floor, r->flushed);
             continue;
         }
-        uint64_t heard = max(p->heard_ms, r->start_ms);
-        if (log_full && r->now_ms - heard >= r->options.silent_ms)
+        uint64_t contact_ms = max(p->last_contact_ms, r->start_ms);
+        if (log_full && r->now_ms - contact_ms >= r->options.silent_ms)
             r->left_behind = true;
         else
             floor = min(floor, p->flushed);

@@ -66,8 +66,8 @@ struct raft_peer {
     uint32_t window;   /* REPLICATE: entries sent and not acknowledged, at most */
     bool probing;      /* PROBE: its one message is under way */
     bool can_lead, reluctant, slow, log_full;
-    uint64_t heard_ms;    /* last response in this term, 0 never */
-    uint64_t acked_round; /* newest heartbeat round it answered */
+    uint64_t last_contact_ms; /* last response in this term, 0 never */
+    uint64_t acked_round;     /* newest heartbeat round it answered */
     uint64_t flushed;
     uint64_t timed_index, timed_ms; /* it had this entry in its log then; the wait ends when it is durable */
     struct raft_waits waits;
@@ -257,7 +257,7 @@ int raft_on_campaign(struct raft *r, bool force);
 struct raft_peer *raft_peer_find(struct raft *r, uint64_t id);
 
 /* Did it answer within T_min? */
-bool raft_peer_heard(const struct raft *r, const struct raft_peer *p);
+bool raft_peer_is_active(const struct raft *r, const struct raft_peer *p);
 
 /* Start over with a peer whose log we do not know. */
 void raft_peer_init(struct raft *r, struct raft_peer *p, uint64_t id);
@@ -296,7 +296,7 @@ void raft_round_begin(struct raft *r);
 uint64_t raft_round_confirmed(const struct raft *r);
 
 /* Did a majority of the voters of conf answer within T_min? Ourselves included. */
-bool raft_quorum_heard(const struct raft *r, const struct raft_conf *conf, bool grace);
+bool raft_quorum_is_active(const struct raft *r, const struct raft_conf *conf, bool grace);
 uint64_t raft_lease_until(const struct raft *r);
 void raft_leader_tick(struct raft *r);
 void raft_leader_reads(struct raft *r);

@@ -38,7 +38,7 @@ static struct raft_peer *best_successor(struct raft *r, enum fitness least)
     for (uint32_t i = 0; i < conf->count; i++) {
         const struct raft_member *m = &conf->members[i];
         struct raft_peer *p = raft_peer_find(r, m->id);
-        if (!p || !raft_votes(m) || m->journal_only || !raft_peer_heard(r, p))
+        if (!p || !raft_votes(m) || m->journal_only || !raft_peer_is_active(r, p))
             continue;
         enum fitness fit = fitness(p->can_lead, p->reluctant, p->slow);
         if (fit < least)
@@ -80,7 +80,7 @@ int raft_on_transfer(struct raft *r, uint64_t to)
         p = raft_peer_find(r, to);
         if (!p || !m || !raft_votes(m) || m->journal_only)
             return -ENOENT;
-        if (!raft_peer_heard(r, p))
+        if (!raft_peer_is_active(r, p))
             return -CV_UNREACHABLE;
     } else {
         p = best_successor(r, UNABLE);

@@ -150,7 +150,7 @@ static bool lags(const struct rec_process *p, void *mode)
 static bool is_any_reconnecting(const struct roster *roster)
 {
     for (const struct rec_process *p = roster->processes; p < roster->processes + roster->count; p++)
-        if (is_daemon(p) && p->state == PROCESS_UNHEARD)
+        if (is_daemon(p) && p->state == PROCESS_NO_CHECK_IN)
             return true;
     return false;
 }

@@ -17,7 +17,7 @@
 #include "conf/common_options.h"
 #include "conf/data_dirs.h"
 #include "manifest/manifest.h"
-#include "rpc/rpc_heard.h"
+#include "rpc/rpc_incarnation.h"
 
 static int check_dirs(struct restore *x, const struct config *config)
 {
@@ -46,9 +46,9 @@ static uint32_t known_incarnation(const struct config *config, const struct mani
     struct data_dir dirs[DATA_DIRS];
     uint32_t latest = max(m->incarnation, 1u);
     for (size_t i = 0, n = data_dirs_find(config, dirs) == 0 ? DATA_DIRS : 0; i < n; i++) {
-        const struct rpc_heard heard = rpc_heard_read(dirs[i].path);
-        if (rpc_heard_is_left(&heard, m->cluster, latest))
-            latest = heard.incarnation;
+        const struct rpc_incarnation latest_known = rpc_incarnation_read(dirs[i].path);
+        if (rpc_incarnation_is_left(&latest_known, m->cluster, latest))
+            latest = latest_known.incarnation;
     }
     return latest;
 }

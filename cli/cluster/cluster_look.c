@@ -282,7 +282,8 @@ static void add_master(struct cluster_look *l, const struct master_says *m)
 static void add_journal(struct cluster_look *l, const struct raft_view_member *m)
 {
     const struct raft_view *v = &l->view.voters;
-    bool leads = m->id == v->leader, silent = m->followed && (m->heard_ago_ms < 0 || m->heard_ago_ms > SILENT_MS);
+    bool leads = m->id == v->leader,
+         silent = m->followed && (m->last_contact_ago_ms < 0 || m->last_contact_ago_ms > SILENT_MS);
     bool known = m->responded || m->followed;
     char detail[256];
     struct rec_node_info n = {.node = m->id,

@@ -111,7 +111,7 @@ static const char *lack_of(const struct upgrade *u, const struct rec_process *p)
     return p->feature_level < u->newest || compare_version(p->version, u->version) < 0 ? "has an older version" : NULL;
 }
 
-static bool journal_is_heard(const struct upgrade *u, const struct raft_view_member *m)
+static bool journal_is_in_contact(const struct upgrade *u, const struct raft_view_member *m)
 {
     for (uint32_t i = 0; i < u->roster.count; i++)
         if (u->roster.processes[i].role == RPC_JOURNAL && u->roster.processes[i].id == m->id)
@@ -125,7 +125,7 @@ static int look_at_journals(struct upgrade *u, uint64_t deadline_ns)
     char words[400];
     for (const struct raft_view_member *m = u->view.voters.members; m < u->view.voters.members + u->view.voters.count;
          m++) {
-        while (!journal_is_heard(u, m) && !u->roster.complete && clock_ns() < deadline_ns) {
+        while (!journal_is_in_contact(u, m) && !u->roster.complete && clock_ns() < deadline_ns) {
             usleep(AGAIN_US);
             int r = roster_look(&u->roster, u->cv);
             if (r < 0)
@@ -133,7 +133,7 @@ static int look_at_journals(struct upgrade *u, uint64_t deadline_ns)
         }
         snprintf(words, sizeof(words),
                  "the journal at %s does not check in (older version, down, or no cluster.masters)", m->address);
-        if (!journal_is_heard(u, m))
+        if (!journal_is_in_contact(u, m))
             note_left(u, host_of(m->address), words);
     }
     return 0;

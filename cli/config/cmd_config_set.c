@@ -248,8 +248,8 @@ static enum verdict verdict_of(const struct change *c, const struct rec_process 
 {
     enum verdict verdict = IN_EFFECT;
     if (p->revision != c->after.revision) {
-        *why = p->state == PROCESS_UNHEARD ? TEXT("it does not check in: an older version, or dead")
-                                           : TEXT("it gets the change when it is back");
+        *why = p->state == PROCESS_NO_CHECK_IN ? TEXT("it does not check in: an older version, or dead")
+                                               : TEXT("it gets the change when it is back");
         return NOT_REACHED;
     }
     for (uint32_t i = 0; !c->host.n && i < c->count; i++)

@@ -80,8 +80,8 @@ static void judge_silent(struct findings *f, const struct raft_view_member *m)
 {
     char node[17], action[400], since[60] = "has not answered this leader";
     advise_silent(m, action, sizeof(action));
-    if (m->heard_ago_ms >= 0)
-        snprintf(since, sizeof(since), "is silent for %" PRId64 " s", m->heard_ago_ms / 1000);
+    if (m->last_contact_ago_ms >= 0)
+        snprintf(since, sizeof(since), "is silent for %" PRId64 " s", m->last_contact_ago_ms / 1000);
     bool refuses = strcmp(m->error, "ENXIO") == 0 || strncmp(m->error, "CV_WRONG", 8) == 0;
     found(f, action, "%s (%s) %s%s%s%s", raft_node_text(m->id, node), m->address, since, *m->reason ? ": " : "",
           refuses ? "it answers: " : "", m->reason);
@@ -177,7 +177,7 @@ static bool is_settling(const struct raft_view *v)
     for (uint32_t i = 0; i < v->count; i++) {
         const struct raft_view_member *m = &v->members[i];
         if (m->followed && m->id != v->leader &&
-            (m->heard_ago_ms < 0 || (m->voter && !m->caught_up && !m->snapshot_index) ||
+            (m->last_contact_ago_ms < 0 || (m->voter && !m->caught_up && !m->snapshot_index) ||
              (m->voter && !m->journal_only && !m->can_lead)))
             return true;
     }

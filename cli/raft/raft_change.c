@@ -29,10 +29,10 @@ struct raft_step *raft_change_step(struct raft_change *c, enum raft_step_kind ki
 /* ---- where things stand ------------------------------------------------------------------------------------------------- */
 
 /* Who died a moment ago still has every entry, for all the leader knows: only a word from after the question counts. */
-static bool is_heard(const struct raft_view *v, const struct raft_step *s, const struct raft_view_member *m)
+static bool is_in_contact(const struct raft_view *v, const struct raft_step *s, const struct raft_view_member *m)
 {
     uint64_t since_ms = s->begun_ns ? (v->looked_ns - min(s->begun_ns, v->looked_ns)) / NS_PER_MS : NOW_MS;
-    return m->id == v->leader || (m->heard_ago_ms >= 0 && (uint64_t)m->heard_ago_ms < since_ms);
+    return m->id == v->leader || (m->last_contact_ago_ms >= 0 && (uint64_t)m->last_contact_ago_ms < since_ms);
 }
 
 static bool is_done(const struct raft_view *v, const struct raft_step *s)
@@ -41,7 +41,7 @@ static bool is_done(const struct raft_view *v, const struct raft_step *s)
     switch (s->kind) {
     case STEP_ADD: return m != NULL;
     case STEP_CATCH_UP:
-        return m && m->followed && m->caught_up && (m->can_lead || m->journal_only) && is_heard(v, s, m);
+        return m && m->followed && m->caught_up && (m->can_lead || m->journal_only) && is_in_contact(v, s, m);
     case STEP_PROMOTE: return m && m->voter;
     case STEP_DEMOTE: return m && !m->voter;
     case STEP_REMOVE: return !m;
@@ -98,7 +98,7 @@ static void say_progress(struct raft_change *c, const struct raft_step *s, struc
     uint64_t now = clock_ns();
     if (!m)
         return;
-    if (m->heard_ago_ms < 0 || m->heard_ago_ms > NOW_MS)
+    if (m->last_contact_ago_ms < 0 || m->last_contact_ago_ms > NOW_MS)
         snprintf(a->last, sizeof(a->last), "it does not answer the leader%s%s", *m->reason ? ": " : "", m->reason);
     else if (m->snapshot_index)
         snprintf(a->last, sizeof(a->last), "it fetches a snapshot of the state at entry %" PRIu64, m->snapshot_index);
@@ -250,8 +250,8 @@ static void add_member(struct out *o, const struct raft_view *v, const struct ra
         out_text(o, NULL);
         out_text(o, NULL);
     }
-    if (m->followed && m->heard_ago_ms >= 0)
-        out_number(o, (uint64_t)m->heard_ago_ms);
+    if (m->followed && m->last_contact_ago_ms >= 0)
+        out_number(o, (uint64_t)m->last_contact_ago_ms);
     else
         out_text(o, NULL);
     if (m->snapshot_index)

@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "cli/rpc/connect.h"
 #include "conf/common_options.h"
-#include "rpc/rpc_heard.h"
+#include "rpc/rpc_incarnation.h"
 
 #define ONE_MS    2000 /* for one answer */
 #define GLANCE_MS 500

@@ -119,7 +119,7 @@ const struct raft_view_member *raft_view_find(const struct raft_view *v, uint64_
 
 bool raft_view_silent(const struct raft_view *v, const struct raft_view_member *m)
 {
-    return v->leader && m->id != v->leader && (m->heard_ago_ms < 0 || m->heard_ago_ms > SILENT_MS);
+    return v->leader && m->id != v->leader && (m->last_contact_ago_ms < 0 || m->last_contact_ago_ms > SILENT_MS);
 }
 
 static struct raft_view_member *find(struct raft_view *v, uint64_t id)
@@ -147,7 +147,7 @@ static void take_members(struct raft_view *v, const json_t *status)
         if (v->count == RAFT_VIEW_MEMBERS)
             break;
         struct raft_view_member *to = &v->members[v->count++];
-        *to = (struct raft_view_member){.id = node_of(m, "id"), .heard_ago_ms = -1};
+        *to = (struct raft_view_member){.id = node_of(m, "id"), .last_contact_ago_ms = -1};
         const char *role = json_string_value(json_object_get(m, "role"));
         to->voter = role && strcmp(role, "voter") == 0;
         to->journal_only = truth(m, "journal_only");
@@ -165,13 +165,13 @@ static void take_peers(struct raft_view *v, const json_t *status)
         struct raft_view_member *to = find(v, node_of(p, "id"));
         if (!to)
             continue;
-        json_t *heard = json_object_get(p, "heard_ago_ms");
+        json_t *contact = json_object_get(p, "heard_ago_ms");
         to->followed = true;
         string(p, "state", to->progress, sizeof(to->progress));
         to->match = number(p, "match");
         to->flushed = number(p, "flushed");
         to->lag = v->last > to->match ? v->last - to->match : 0;
-        to->heard_ago_ms = json_is_integer(heard) ? json_integer_value(heard) : -1;
+        to->last_contact_ago_ms = json_is_integer(contact) ? json_integer_value(contact) : -1;
         to->snapshot_index = number(p, "snapshot_index");
         to->caught_up = truth(p, "caught_up");
         to->can_lead = truth(p, "can_lead");
@@ -200,7 +200,7 @@ static void take_leader(struct raft_view *v, const json_t *status)
     self->followed = self->caught_up = true;
     self->match = v->last;
     self->flushed = number(status, "flushed");
-    self->heard_ago_ms = 0;
+    self->last_contact_ago_ms = 0;
     self->can_lead = !self->journal_only;
 }
 

@@ -19,12 +19,12 @@ struct raft_view_member {
     char address[RAFT_VIEW_ADDRESS], client_address[RAFT_VIEW_ADDRESS];
 
     /* As the leader sees it; of the leader itself: its own end. */
-    bool followed;           /* the leader says something of it */
-    char progress[16];       /* "probe", "replicate", "snapshot"; "" of the leader */
-    uint64_t match, flushed; /* entries it has acknowledged; its master's state on disk */
-    uint64_t lag;            /* entries behind the leader's last */
-    int64_t heard_ago_ms;    /* -1: never in this term; the leader: 0 */
-    uint64_t snapshot_index; /* being fetched; 0: none */
+    bool followed;               /* the leader says something of it */
+    char progress[16];           /* "probe", "replicate", "snapshot"; "" of the leader */
+    uint64_t match, flushed;     /* entries it has acknowledged; its master's state on disk */
+    uint64_t lag;                /* entries behind the leader's last */
+    int64_t last_contact_ago_ms; /* -1: never in this term; the leader: 0 */
+    uint64_t snapshot_index;     /* being fetched; 0: none */
     bool caught_up, can_lead;
     char reason[200]; /* why the leader does not reach it; "" */
     char error[32];   /* the same by name: "ECONNREFUSED" */

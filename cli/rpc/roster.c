@@ -7,8 +7,8 @@
 #include "base/error.h"
 #include "client/rpc/client_query.h"
 
-#define AGAIN_US   100000
-#define UNHEARD_MS (3 * CHECK_IN_MS)
+#define AGAIN_US          100000
+#define FIRST_CHECK_IN_MS (3 * CHECK_IN_MS)
 
 void roster_fini(struct roster *r)
 {
@@ -63,15 +63,15 @@ int roster_look(struct roster *r, struct curvine *cv)
 int roster_wait(struct roster *r, struct curvine *cv, uint64_t deadline_ns,
                 bool (*awaited)(const struct rec_process *p, void *arg), void *arg)
 {
-    uint64_t unheard_until_ns = clock_ns() + UNHEARD_MS * NS_PER_MS;
+    uint64_t first_check_in_ns = clock_ns() + FIRST_CHECK_IN_MS * NS_PER_MS;
     for (;; usleep(AGAIN_US)) {
         int e = roster_look(r, cv);
         if (e < 0)
             return e;
         bool wait = awaited && !r->complete;
         for (const struct rec_process *p = r->processes; p < r->processes + r->count; p++)
-            if (p->state == PROCESS_UNHEARD)
-                wait |= !r->complete || clock_ns() < unheard_until_ns;
+            if (p->state == PROCESS_NO_CHECK_IN)
+                wait |= !r->complete || clock_ns() < first_check_in_ns;
             else if (p->state == PROCESS_PRESENT && awaited)
                 wait |= awaited(p, arg);
         if (!wait || clock_ns() >= deadline_ns)

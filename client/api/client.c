@@ -97,11 +97,11 @@ static void on_missed(const char *address, int error, const char *reason, void *
 }
 
 /* For clients that start later. Who may not write there does without. */
-static void on_heard(const struct rpc_heard *heard, void *user)
+static void on_incarnation(const struct rpc_incarnation *latest, void *user)
 {
     const struct curvine *cv = user;
     if (cv->sockets[0])
-        (void)rpc_heard_write(cv->sockets, heard);
+        (void)rpc_incarnation_write(cv->sockets, latest);
 }
 
 static void client_lost_leader(struct curvine *cv, int error)
@@ -177,7 +177,7 @@ static void on_session(struct rpc_call *call, int result, const struct rpc_frame
     cv->session_timeout_ms = a.timeout_ms;
     cv->own_dir_ms = a.own_dir_ms;
     cv->may_cite_kernel = a.heeds_kernel;
-    cv->session_heard_ns = cv->session_sent_ns;
+    cv->session_contact_ns = cv->session_sent_ns;
     client_workers_let_go(cv); /* their connections speak for the session that was */
     cv->lease_ms = max(a.lease_ms, 30u);
     client_acks_update(cv, a.acks_early, a.generation, cv->session_sent_ns);
@@ -230,7 +230,7 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
     if (result == 0)
         result = msg_session_renew_response_decode(f->body, f->header.body_len, &a);
     if (result == 0) {
-        cv->session_heard_ns = cv->renew_sent_ns;
+        cv->session_contact_ns = cv->renew_sent_ns;
         cv->notices.catalogs = a.catalogs;
         cv->key_user.uid = a.uid;
         cv->key_user.gid = a.gid;
@@ -354,7 +354,7 @@ static int cluster_here(void *arg)
 {
     struct cluster_call *c = arg;
     if (c->cv->leader)
-        c->id = rpc_leader_heard(c->cv->leader).cluster;
+        c->id = rpc_leader_incarnation(c->cv->leader).cluster;
     return 0;
 }
 
@@ -401,8 +401,8 @@ static int find_masters(struct curvine *cv, const char *masters, const struct re
                  addresses[0] + 5);
     struct rpc_leader_options o = {
         .default_port = MASTER_PORT,
-        .before = cv->sockets[0] ? rpc_heard_read(cv->sockets) : (struct rpc_heard){.incarnation = 0},
-        .heard = on_heard,
+        .before = cv->sockets[0] ? rpc_incarnation_read(cv->sockets) : (struct rpc_incarnation){.incarnation = 0},
+        .on_incarnation = on_incarnation,
         .keeps_cluster = true, /* another one has other files under the same numbers */
         .self = {.role = RPC_CLIENT, .program = cv->program, .ring = cv->ring},
         .found = on_found,

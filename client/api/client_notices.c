@@ -68,7 +68,7 @@ static void acknowledge_later(struct client_notices *s, uint64_t stamp, uint64_t
 static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
 {
     struct client_notices *s = &cv->notices;
-    s->heard_ns = now;
+    s->last_notice_ns = now;
     if (n->kind == NOTICE_GIVE_BACK) {
         if (cv->own_ops)
             cv->own_ops->called(cv, n->inode);
@@ -135,7 +135,7 @@ void client_notices_lost(struct curvine *cv)
     client_local_open_forget(cv, 0);
     s->catalogs &= cv->state == CLIENT_OPEN; /* the next leader may be older */
     s->missed |= s->holder != 0;
-    s->heard_ns = clock_ns();
+    s->last_notice_ns = clock_ns();
     s->holder = 0;
     s->until_ns = 0;
     cv->ticket_seed = 0;

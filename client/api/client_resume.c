@@ -20,17 +20,17 @@ void client_resume_note_session(struct curvine *cv)
     struct resume_session *s = cv->resume.state;
     if (!s)
         return;
-    const struct rpc_heard heard = rpc_leader_heard(cv->leader);
+    const struct rpc_incarnation latest = rpc_leader_incarnation(cv->leader);
     s->slots = cv->slot_count;
     s->lease_ms = cv->lease_ms;
     s->timeout_ms = cv->session_timeout_ms;
     s->own_dir_ms = cv->own_dir_ms;
-    s->heard_ns = cv->session_heard_ns;
+    s->last_contact_ns = cv->session_contact_ns;
     s->generation = cv->generation;
     s->acks_early = cv->acks_early;
     s->changes_lost = cv->lost;
-    s->incarnation = heard.incarnation;
-    memcpy(s->cluster, heard.cluster.b, sizeof(s->cluster));
+    s->incarnation = latest.incarnation;
+    memcpy(s->cluster, latest.cluster.b, sizeof(s->cluster));
     s->session = cv->session ? cv->session : s->session;
 }
 
@@ -46,7 +46,7 @@ void client_resume_init(struct curvine *cv)
     cv->lease_ms = s->lease_ms;
     cv->session_timeout_ms = s->timeout_ms;
     cv->own_dir_ms = s->own_dir_ms;
-    cv->session_heard_ns = s->heard_ns;
+    cv->session_contact_ns = s->last_contact_ns;
     cv->generation = s->generation;
     cv->acks_early = s->acks_early;
     cv->lost = s->changes_lost;

@@ -40,8 +40,8 @@ uint64_t client_ticket_salt(const struct curvine_caller *c, const char *path)
 static uint64_t seed_of(struct curvine *cv)
 {
     if (loop_is_here(cv->loop) && cv->leader) {
-        const struct rpc_heard heard = rpc_leader_heard(cv->leader);
-        cv->ticket_seed = hash_bytes(heard.incarnation, &heard.cluster, sizeof(heard.cluster));
+        const struct rpc_incarnation latest = rpc_leader_incarnation(cv->leader);
+        cv->ticket_seed = hash_bytes(latest.incarnation, &latest.cluster, sizeof(latest.cluster));
     }
     return cv->ticket_seed;
 }
@@ -104,7 +104,7 @@ static struct client_path_lease *lease_for(struct curvine *cv, uint64_t state)
 
 static bool is_live(const struct curvine *cv, const struct client_path_lease *l, uint64_t now_ns)
 {
-    return l->requested_ns > cv->notices.heard_ns && now_ns < cv->notices.until_ns &&
+    return l->requested_ns > cv->notices.last_notice_ns && now_ns < cv->notices.until_ns &&
            now_ns - l->requested_ns < TERM_NS;
 }
 

@@ -150,7 +150,7 @@ struct client_notices {
     uint32_t recalled;    /* open files that need a handle before we acknowledge */
     uint64_t checks_work; /* what the listener has to finish for those that had changed */
     struct client_unseen older, newer;
-    _Atomic uint64_t heard_ns; /* when the last came, or some were lost. Any thread */
+    _Atomic uint64_t last_notice_ns; /* when the last came, or some were lost. Any thread */
     struct loop_timer timer;
 };
 
@@ -208,7 +208,7 @@ struct curvine {
     uint64_t session_sent_ns, renew_sent_ns;
     uint32_t session_timeout_ms; /* silence after which the master ends it; 0: not known */
     uint32_t own_dir_ms;         /* the same while it has own directories; 0: the master knows none */
-    uint64_t session_heard_ns;   /* the master has heard of it after this time */
+    uint64_t session_contact_ns; /* the master has heard of it after this time */
 
     const struct client_own_ops *own_ops; /* NULL: it has no own directories */
     struct client_own *own;
@@ -264,13 +264,13 @@ struct curvine {
 /* The master keeps the session's locks until then. */
 static inline uint64_t client_locks_until_ns(const struct curvine *cv)
 {
-    return cv->session_timeout_ms ? cv->session_heard_ns + cv->session_timeout_ms * NS_PER_MS : UINT64_MAX;
+    return cv->session_timeout_ms ? cv->session_contact_ns + cv->session_timeout_ms * NS_PER_MS : UINT64_MAX;
 }
 
 /* And it does not end the session before then. */
 static inline uint64_t client_session_until_ns(const struct curvine *cv)
 {
-    return min(client_locks_until_ns(cv), cv->owns ? cv->session_heard_ns + cv->own_dir_ms * NS_PER_MS : UINT64_MAX);
+    return min(client_locks_until_ns(cv), cv->owns ? cv->session_contact_ns + cv->own_dir_ms * NS_PER_MS : UINT64_MAX);
 }
 
 /* In a forked child. Then nothing else of the handle may be touched: its threads are gone, and may have held locks. Any thread. */

@@ -8,11 +8,11 @@
 
 static void begin(struct client_locks *k)
 {
-    const struct msg_locks_confirm *heard = &k->confirm.heard, *begun = &k->confirm.begun;
+    const struct msg_locks_confirm *received = &k->confirm.received, *begun = &k->confirm.begun;
     if (k->confirm.busy || !k->closes || k->cv->state == CLIENT_CLOSING ||
-        (heard->round == begun->round && heard->question == begun->question))
+        (received->round == begun->round && received->question == begun->question))
         return;
-    k->confirm.begun = *heard;
+    k->confirm.begun = *received;
     k->confirm.busy = true;
     k->confirm.looks = 0;
     k->closes->begin(k->closes);
@@ -47,7 +47,7 @@ static void look(struct loop_timer *timer)
 
 void client_locks_confirm(struct client_locks *k, const struct msg_locks_confirm *m)
 {
-    k->confirm.heard = *m;
+    k->confirm.received = *m;
     begin(k);
 }
 

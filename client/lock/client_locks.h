@@ -38,7 +38,7 @@ struct client_locks {
 
     struct client_closes *closes; /* NULL: we hear of each close in time */
     struct {
-        struct msg_locks_confirm heard, begun; /* the last question; the last that we began to answer */
+        struct msg_locks_confirm received, begun; /* the last question; the last that we began to answer */
         bool busy;
         uint32_t looks;
         struct loop_timer timer;

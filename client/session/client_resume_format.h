@@ -60,7 +60,7 @@ struct resume_session {
     _Atomic uint64_t session;
     uint32_t restarts, pid;
     uint32_t slots, lease_ms, timeout_ms, own_dir_ms;
-    uint64_t heard_ns, generation;
+    uint64_t last_contact_ns, generation;
     uint8_t cluster[16];
     uint32_t incarnation;
     uint8_t acks_early, changes_lost, uses_locks, unused;

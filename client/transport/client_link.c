@@ -91,7 +91,7 @@ static struct rpc_client *connect_to(struct loop *loop, struct client_worker *w,
         .user = w,
     };
     if (w->cv->leader) /* a cluster that was restored under a new id still lists the workers of the old one */
-        memcpy(o.self.cluster, rpc_leader_heard(w->cv->leader).cluster.b, sizeof(o.self.cluster));
+        memcpy(o.self.cluster, rpc_leader_incarnation(w->cv->leader).cluster.b, sizeof(o.self.cluster));
     struct rpc_client *c;
     int r = rpc_client_new(loop, &o, &c);
     if (r == 0)
@@ -125,10 +125,10 @@ void client_probe(const struct client_worker *w, struct rpc_client *conn, struct
 
 /* ---- on the data loop ---- */
 
-static void note_heard(struct client_link *l)
+static void note_contact(struct client_link *l)
 {
     l->silent_ns = 0;
-    l->worker->heard_ns = loop_now(l->loop);
+    l->worker->last_contact_ns = loop_now(l->loop);
     if (l->worker->lost_since_ns)
         l->worker->lost_since_ns = 0;
 }
@@ -136,7 +136,7 @@ static void note_heard(struct client_link *l)
 static void on_link_ping(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     if (f)
-        note_heard(container_of(call, struct client_link, ping));
+        note_contact(container_of(call, struct client_link, ping));
 }
 
 static void on_watch(struct loop_timer *timer)
@@ -163,7 +163,7 @@ void client_link_used(struct client_link *l, bool responded)
 {
     l->calls--;
     if (responded)
-        note_heard(l);
+        note_contact(l);
 }
 
 static void on_closed(void *link)
@@ -222,6 +222,6 @@ struct loop *client_link_loop(const struct client_link *l)
 /* A worker that answers on another link is not silent. If only this connection is dead, its probe ends it. */
 uint64_t client_link_silent_ms(const struct client_link *l)
 {
-    const uint64_t silent_ns = l->silent_ns, since_ns = max(silent_ns, (uint64_t)l->worker->heard_ns);
+    const uint64_t silent_ns = l->silent_ns, since_ns = max(silent_ns, (uint64_t)l->worker->last_contact_ns);
     return silent_ns ? (max(clock_ns(), since_ns) - since_ns) / NS_PER_MS : 0;
 }

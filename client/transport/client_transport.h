@@ -61,7 +61,7 @@ struct client_worker {
     uint64_t socket_failed_until_ns;         /* TCP till then */
     _Atomic uint64_t keeps_nothing_until_ns; /* it is not asked about host copies till then */
     struct client_link **links;              /* by loop_choice.index, TCP then unix; made with the first */
-    _Atomic uint64_t heard_ns;               /* when a link last had a response. Any thread, like the next two */
+    _Atomic uint64_t last_contact_ns;        /* when a link last had a response. Any thread, like the next two */
     _Atomic uint64_t lost_since_ns;          /* since when connections to it fail; 0: the latest did not */
     _Atomic uint64_t silent_ns;              /* when it was last given up for its silence; 0: never */
     struct client_holds holds;               /* its files that are open here */

@@ -78,7 +78,7 @@ void cvfs_entries_own_change(struct cvfs_entries *t, uint64_t directory, uint64_
 {
     struct cvfs_entry_directory *d = directory_of(t, directory);
     d->locked_ns = now_ns;
-    if (now_ns < d->heard_ns + SAME_TIME_NS)
+    if (now_ns < d->notified_ns + SAME_TIME_NS)
         d->uncached_until_ns = now_ns + UNCACHED_DIRECTORY_NS;
 }
 
@@ -86,14 +86,14 @@ void cvfs_entries_other_change(struct cvfs_entries *t, uint64_t directory, uint6
 {
     struct cvfs_entry_directory *d = directory_of(t, directory);
     advance(&d->outdated_ns, now_ns);
-    d->heard_ns = now_ns;
+    d->notified_ns = now_ns;
     if (now_ns < d->locked_ns + SAME_TIME_NS)
         d->uncached_until_ns = now_ns + UNCACHED_DIRECTORY_NS;
 }
 
-void cvfs_entries_dropped(struct cvfs_entries *t, uint64_t directory, uint64_t heard_ns, uint64_t now_ns)
+void cvfs_entries_dropped(struct cvfs_entries *t, uint64_t directory, uint64_t notified_ns, uint64_t now_ns)
 {
-    if (now_ns > heard_ns + LONG_WAIT_NS && heard_ns < directory_of(t, directory)->locked_ns + SAME_TIME_NS)
+    if (now_ns > notified_ns + LONG_WAIT_NS && notified_ns < directory_of(t, directory)->locked_ns + SAME_TIME_NS)
         t->uncached_until_ns = now_ns + UNCACHED_MOUNT_NS;
 }
 

@@ -36,7 +36,7 @@ struct cvfs_entries {
     _Atomic uint64_t expires_ns[CVFS_ENTRIES];        /* the empty name stands for all entries of its directory */
     struct cvfs_entry_directory {
         _Atomic uint64_t locked_ns;   /* when our last change began */
-        _Atomic uint64_t heard_ns;    /* of another host's last change */
+        _Atomic uint64_t notified_ns; /* of another host's last change */
         _Atomic uint64_t outdated_ns; /* names that were asked for until then may be old */
         _Atomic uint64_t uncached_until_ns;
         _Atomic uint32_t moves; /* under way */
@@ -60,8 +60,8 @@ uint64_t cvfs_entries_doubtful_until_ns(struct cvfs_entries *t, struct cvfs_name
 void cvfs_entries_own_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns);
 /* Another host has changed one. Call it before cvfs_entries_expire_ns(). */
 void cvfs_entries_other_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns);
-/* The kernel has dropped an entry that another host changed at heard_ns. */
-void cvfs_entries_dropped(struct cvfs_entries *t, uint64_t directory, uint64_t heard_ns, uint64_t now_ns);
+/* The kernel has dropped an entry that another host changed at notified_ns. */
+void cvfs_entries_dropped(struct cvfs_entries *t, uint64_t directory, uint64_t notified_ns, uint64_t now_ns);
 
 /* Around a rename of ours, after which the kernel moves the entry with its timeout. */
 void cvfs_entries_move_begin(struct cvfs_entries *t, struct cvfs_name from, struct cvfs_name to);

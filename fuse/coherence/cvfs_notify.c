@@ -20,9 +20,9 @@ bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr)
     return has_changed;
 }
 
-bool cvfs_notify_heard_since(struct cvfs *fs, uint64_t inode, uint64_t since_ns)
+bool cvfs_notify_received_since(struct cvfs *fs, uint64_t inode, uint64_t since_ns)
 {
-    return fs->notify.heard_ns >= since_ns && cvfs_touched_ns(fs, inode) >= since_ns;
+    return fs->notify.notified_ns >= since_ns && cvfs_touched_ns(fs, inode) >= since_ns;
 }
 
 static bool is_new_root(const struct cvfs *fs, uint64_t inode)
@@ -36,7 +36,7 @@ bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uin
         return true;
     if (is_new_root(fs, attr->inode) || cvfs_node_is_uncached(&fs->nodes, attr->inode, true))
         return false;
-    return !cvfs_notify_heard_since(fs, attr->inode, requested_ns); /* it may have been uncached then */
+    return !cvfs_notify_received_since(fs, attr->inode, requested_ns); /* it may have been uncached then */
 }
 
 static uint64_t on_names_outdated(struct client_listener *l, const struct rec_notice *n)
@@ -58,7 +58,7 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
         cvfs_entries_other_change(&fs->entries, n->inode, clock_ns());
         return cvfs_forget_name(fs, n->inode, n->name, on_names_outdated(l, n));
     }
-    fs->notify.heard_ns = clock_ns();
+    fs->notify.notified_ns = clock_ns();
     cvfs_plain_set(&fs->plain, n->inode, 0);
     if (is_new_root(fs, n->inode))
         return 0;

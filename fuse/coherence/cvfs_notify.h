@@ -16,8 +16,8 @@ struct cvfs_notify {
     struct cvfs_forget_queue queues[LISTEN_QUEUES];
     struct cvfs_forget_thread threads[CVFS_RELAYS];
     bool started;
-    atomic_bool root_is_new;   /* no program has entered it, so the kernel may still have mode 0 */
-    _Atomic uint64_t heard_ns; /* of the last change of any inode */
+    atomic_bool root_is_new;      /* no program has entered it, so the kernel may still have mode 0 */
+    _Atomic uint64_t notified_ns; /* of the last change of any inode */
 };
 
 int cvfs_notify_start(struct cvfs *fs);
@@ -29,7 +29,7 @@ void cvfs_notify_fini(struct cvfs *fs);
 bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr);
 
 /* May another host's change of this inode have been announced since then? */
-bool cvfs_notify_heard_since(struct cvfs *fs, uint64_t inode, uint64_t since_ns);
+bool cvfs_notify_received_since(struct cvfs *fs, uint64_t inode, uint64_t since_ns);
 
 /* The kernel gets these attributes, which were asked for at that time. May it cache them? */
 bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uint64_t requested_ns);

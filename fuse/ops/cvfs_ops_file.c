@@ -246,10 +246,10 @@ static void respond_to_open(struct cvfs_request *r)
     if (r->q.attr.flags & CURVINE_READ_ONLY || r->scratch & O_TRUNC)
         return reply_opened(r);
     /* A notice may have made the kernel ignore the attributes that it has requested for this open. */
-    if (cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns - CVFS_STALL_NS) && r->q.file &&
+    if (cvfs_notify_received_since(r->fs, r->q.inode, r->start_ns - CVFS_STALL_NS) && r->q.file &&
         !client_file_only_grew(r->q.file))
         cvfs_node_doubt_size(&r->fs->nodes, r->q.inode);
-    if ((r->scratch & O_ACCMODE) == O_WRONLY || !cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns))
+    if ((r->scratch & O_ACCMODE) == O_WRONLY || !cvfs_notify_received_since(r->fs, r->q.inode, r->start_ns))
         return reply_opened(r);
     if (cvfs_node_open(&r->fs->nodes, &r->q.attr, O_RDONLY, &keep) < 0)
         return give_up(r, -ENOMEM);

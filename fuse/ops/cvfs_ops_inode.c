@@ -85,7 +85,7 @@ static void changed_attr(struct cvfs_request *r)
 {
     if (r->q.valid & CURVINE_SET_SIZE)
         cvfs_node_truncated(&r->fs->nodes, r->q.inode, r->in->pid, r->q.result < 0 ? NULL : &r->q.attr);
-    if (cvfs_notify_heard_since(r->fs, r->q.inode, r->start_ns)) /* the kernel takes this answer even if it is old */
+    if (cvfs_notify_received_since(r->fs, r->q.inode, r->start_ns)) /* the kernel takes this answer even if it is old */
         r->q.lease_ms = 0;
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);

@@ -43,8 +43,8 @@ static uint64_t ending_signals(uint32_t tid)
     if (r < 0)
         return r == -ENOMEM ? 0 : SIGNAL_BIT(SIGKILL); /* it is gone already */
     const uint64_t pending = mask_of(&status, "\nSigPnd:") | mask_of(&status, "\nShdPnd:");
-    const uint64_t unheard = mask_of(&status, "\nSigBlk:") | mask_of(&status, "\nSigIgn:");
-    return pending & ~unheard & (ENDING | ~(HARMLESS | mask_of(&status, "\nSigCgt:")));
+    const uint64_t masked = mask_of(&status, "\nSigBlk:") | mask_of(&status, "\nSigIgn:");
+    return pending & ~masked & (ENDING | ~(HARMLESS | mask_of(&status, "\nSigCgt:")));
 }
 
 static void cancel_one(struct cvfs_request *r)

@@ -27,13 +27,13 @@ static bool read_field(int fd, void *p, size_t n, size_t offset)
 uint64_t cvfs_expire_due_ms(int state_fd)
 {
     uint32_t layout = 0, lease_ms = 0;
-    uint64_t heard_ns = 0;
+    uint64_t notified_ns = 0;
     const bool known =
         read_field(state_fd, &layout, sizeof(layout), offsetof(struct cvfs_state, layout)) &&
         layout == CVFS_STATE_LAYOUT &&
         read_field(state_fd, &lease_ms, sizeof(lease_ms), offsetof(struct cvfs_state, session.lease_ms)) &&
-        read_field(state_fd, &heard_ns, sizeof(heard_ns), offsetof(struct cvfs_state, session.heard_ns));
-    return known && heard_ns ? heard_ns / NS_PER_MS + lease_ms - lease_ms / 10 : UINT64_MAX;
+        read_field(state_fd, &notified_ns, sizeof(notified_ns), offsetof(struct cvfs_state, session.last_contact_ns));
+    return known && notified_ns ? notified_ns / NS_PER_MS + lease_ms - lease_ms / 10 : UINT64_MAX;
 }
 
 static bool may_become_old(const struct cvfs_handle_row *row)

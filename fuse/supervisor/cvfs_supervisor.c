@@ -229,7 +229,7 @@ static void hold_mount(struct supervisor *s, struct supervisor_message *m)
         log_warn(r, "start cv-sentry, ignoring; if the mount hangs after cv-fuse was killed, use umount -f");
 }
 
-static void hear_daemon(struct supervisor *s)
+static void receive_from_daemon(struct supervisor *s)
 {
     struct supervisor_message m cleanup(supervisor_message_fini);
     int r = supervisor_receive(s->daemon.fd, &m);
@@ -272,7 +272,7 @@ static void check(struct supervisor *s, struct cvfs_child c)
 }
 
 /* If it ends after its approval, the daemon may leave all the same. Then the former program continues. */
-static void hear_candidate(struct supervisor *s)
+static void receive_from_candidate(struct supervisor *s)
 {
     struct supervisor_message m cleanup(supervisor_message_fini);
     if (supervisor_receive(s->candidate.fd, &m) < 0)
@@ -324,7 +324,7 @@ static void welcome(struct supervisor *s, int fd)
     close(fd);
 }
 
-static void hear_visitor(struct supervisor *s)
+static void receive_from_visitor(struct supervisor *s)
 {
     struct supervisor_message m cleanup(supervisor_message_fini);
     int fd = take_fd(s->visitor_fd);
@@ -354,7 +354,7 @@ static void accept_visitor(struct supervisor *s)
 
 /* ---- signals and time ---- */
 
-static void hear_signal(struct supervisor *s)
+static void receive_signal(struct supervisor *s)
 {
     struct signalfd_siginfo info;
     if (read(s->signal_fd, &info, sizeof(info)) != sizeof(info))
@@ -428,8 +428,8 @@ static void run(struct supervisor *s)
     uint64_t watchdog_us = 0, tick_ms = clock_ms() + TICK_MS;
     bool watched = sd_watchdog_enabled(0, &watchdog_us) > 0;
     while (s->status == STILL_RUNNING) {
-        static void (*const hear[])(struct supervisor *) = {hear_signal, hear_daemon, hear_candidate, hear_visitor,
-                                                            accept_visitor};
+        static void (*const handlers[])(struct supervisor *) = {
+            receive_signal, receive_from_daemon, receive_from_candidate, receive_from_visitor, accept_visitor};
         struct pollfd fds[] = {{s->signal_fd, POLLIN},
                                {s->daemon.fd, POLLIN},
                                {s->candidate.fd, POLLIN},
@@ -449,7 +449,7 @@ static void run(struct supervisor *s)
             continue;
         while (!fds[i].revents)
             i++;
-        hear[i](s);
+        handlers[i](s);
     }
 }
 

@@ -5,7 +5,7 @@
 
 #include "base/cleanup.h"
 #include "base/error.h"
-#include "rpc/rpc_heard.h"
+#include "rpc/rpc_incarnation.h"
 
 #define PROGRAM "cv-journal"
 

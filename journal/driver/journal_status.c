@@ -77,7 +77,7 @@ int journal_status_write(const struct raft *raft, uint64_t now_ms, struct buf *o
                        ",\"can_lead\":%s,\"caught_up\":%s,\"disk_wait_ms\":%" PRIu64 "}",
                        i ? "," : "", journal_node_text(p->id, node), states[p->state <= RAFT_SNAPSHOT ? p->state : 0],
                        p->match, p->next, s.last > p->match ? s.last - p->match : 0, p->flushed,
-                       p->heard_ms ? (int64_t)(now_ms - p->heard_ms) : -1, p->snapshot_index,
+                       p->last_contact_ms ? (int64_t)(now_ms - p->last_contact_ms) : -1, p->snapshot_index,
                        p->can_lead ? "true" : "false", p->caught_up ? "true" : "false", p->disk_wait_ms);
     }
     return r < 0 ? r : buf_printf(out, "]");

@@ -15,7 +15,7 @@
 #include "base/log.h"
 #include "io/net.h"
 #include "journal/link/journal_link_internal.h"
-#include "rpc/rpc_heard.h"
+#include "rpc/rpc_incarnation.h"
 
 static_assert((int)LINK_LEADER == (int)RAFT_LEADER && (int)LINK_FOLLOWER == (int)RAFT_FOLLOWER &&
                   (int)LINK_CANDIDATE == (int)RAFT_CANDIDATE,

@@ -197,7 +197,7 @@ static void on_hello(struct peer_in *in, const struct rpc_frame *f)
     if (r < 0) {
         note_refused(p, hello.node, rpc_conn_peer(in->conn), r, response.reason.p);
         rpc_conn_finish(in->conn, r);
-        peers_heard(p, later, rpc_conn_peer(in->conn));
+        peers_note_incarnation(p, later, rpc_conn_peer(in->conn));
     } else if (peer) {
         settle(in, peer, (enum peer_channel)hello.channel);
     } else {

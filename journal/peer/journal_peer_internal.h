@@ -108,7 +108,7 @@ struct journal_peers {
 };
 
 /* What journal_hello_later() said of the node at address. */
-static inline void peers_heard(const struct journal_peers *p, uint32_t later, const char *address)
+static inline void peers_note_incarnation(const struct journal_peers *p, uint32_t later, const char *address)
 {
     if (later && p->options.later)
         p->options.later(p->options.later_arg, later, address);

@@ -106,7 +106,7 @@ static void dial_done(struct journal_dial *d, int result)
     }
     plan_dial(o);
     if (!p->stopping)
-        peers_heard(p, d->later, peer->address);
+        peers_note_incarnation(p, d->later, peer->address);
     peers_finish_stop(p);
 }
 

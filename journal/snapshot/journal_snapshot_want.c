@@ -18,7 +18,7 @@
 #include "journal/snapshot/journal_snapshot_internal.h"
 
 #define PREPARE_NS (60 * NS_PER_S)
-#define HEARD_MS   2000
+#define CONTACT_MS 2000
 #define WARN_NS    (30 * NS_PER_S)
 
 static void drop_first(struct wants *w)
@@ -165,8 +165,8 @@ static uint64_t find_follower(struct journal_snapshots *s, const struct want *wa
     for (uint32_t i = 0; i < status.peer_count; i++) {
         const struct raft_peer_status *p = &status.peers[i];
         const struct raft_member *m = conf ? raft_conf_find(conf, p->id) : NULL;
-        bool heard = p->heard_ms && clock_ms() - p->heard_ms < HEARD_MS;
-        if (p->id == want->peer || !m || m->journal_only || p->state != RAFT_REPLICATE || !heard || !p->can_lead ||
+        bool in_contact = p->last_contact_ms && clock_ms() - p->last_contact_ms < CONTACT_MS;
+        if (p->id == want->peer || !m || m->journal_only || p->state != RAFT_REPLICATE || !in_contact || !p->can_lead ||
             p->flushed < want->min_index || p->flushed < best_flushed)
             continue;
         best = p->id;

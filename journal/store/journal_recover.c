@@ -17,7 +17,7 @@
 #include "journal/store/journal_mark.h"
 #include "journal/store/journal_store_internal.h"
 #include "rocks/rocks_error.h"
-#include "rpc/rpc_heard.h"
+#include "rpc/rpc_incarnation.h"
 
 /* ---- compare ---- */
 
@@ -125,9 +125,9 @@ uint32_t journal_next_incarnation(const struct journal_store *s)
 {
     char dir[4200];
     snprintf(dir, sizeof(dir), "%s/..", s->log_dir);
-    struct rpc_heard heard = rpc_heard_read(dir);
-    return (rpc_heard_is_left(&heard, s->state.cluster, s->state.incarnation) ? heard.incarnation
-                                                                              : s->state.incarnation) +
+    struct rpc_incarnation latest = rpc_incarnation_read(dir);
+    return (rpc_incarnation_is_left(&latest, s->state.cluster, s->state.incarnation) ? latest.incarnation
+                                                                                     : s->state.incarnation) +
            1;
 }
 
@@ -243,9 +243,9 @@ static int rejoin_locked(const char *dir, int dir_fd, struct uuid *cluster, uint
     r = read_old(dir, why, cluster, ret_old, &incarnation);
     if (r < 0)
         return r;
-    struct rpc_heard heard = rpc_heard_read(dir);
-    if (!is_given && rpc_heard_is_left(&heard, *cluster, incarnation))
-        incarnation = heard.incarnation;
+    struct rpc_incarnation latest = rpc_incarnation_read(dir);
+    if (!is_given && rpc_incarnation_is_left(&latest, *cluster, incarnation))
+        incarnation = latest.incarnation;
     char fresh[4200];
     if (snprintf(fresh, sizeof(fresh), "%s/" NEW, dir) >= (int)sizeof(fresh))
         return -ENAMETOOLONG;

@@ -141,7 +141,7 @@ static void note_changes(struct master_applier *s, const struct meta_request *q)
     const struct msg_changes_response *a = &q->response.changes;
     uint64_t session = q->message.changes.session;
     if (!a->ended && s->o.sessions) {
-        master_sessions_heard(s->o.sessions, session, clock_ns());
+        master_sessions_note_contact(s->o.sessions, session, clock_ns());
         spare_session(s, session);
     } else if (a->ended && a->ended != CV_SESSION_ENDED) {
         log_error(-(int)a->ended, "ended session %llx: cannot execute change %llu of its log",
@@ -181,7 +181,7 @@ static bool execute_one(struct master_applier *s, struct master_request *q, uint
     if (q->meta.changed && (q->meta.type == MSG_attachment_add || q->meta.type == MSG_attachment_set))
         applier_check_ack_modes(s, true);
     if (q->meta.type == MSG_session_open && !q->meta.error && s->o.sessions)
-        master_sessions_heard(s->o.sessions, q->meta.response.session_open.session, clock_ns());
+        master_sessions_note_contact(s->o.sessions, q->meta.response.session_open.session, clock_ns());
     if (q->meta.type == MSG_changes && !q->meta.error)
         note_changes(s, &q->meta);
     if (q->meta.provision.number)

@@ -151,8 +151,9 @@ static bool look_at_session(void *arg, uint64_t session, const struct meta_sessi
 {
     struct expiry *e = arg;
     struct master_applier *s = e->s;
-    uint64_t heard = max(master_sessions_last(s->o.sessions, session), (uint64_t)s->core->led_since_ns);
-    if (heard + timeout_ms_of(s, session) * NS_PER_MS < e->now_ns || meta_holder_is_revoked(s->core->meta, row->holder))
+    uint64_t last_contact_ns = max(master_sessions_last(s->o.sessions, session), (uint64_t)s->core->led_since_ns);
+    if (last_contact_ns + timeout_ms_of(s, session) * NS_PER_MS < e->now_ns ||
+        meta_holder_is_revoked(s->core->meta, row->holder))
         s->expired[s->expired_count++] = session;
     return s->expired_count < APPLIER_EXPIRE_MAX;
 }

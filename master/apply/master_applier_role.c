@@ -24,7 +24,7 @@
 #include "master/apply/master_applier_internal.h"
 #include "master/attachments/master_ufs.h"
 #include "meta/meta_record.h"
-#include "rpc/rpc_heard.h"
+#include "rpc/rpc_incarnation.h"
 
 #define CONFIRM_AGAIN_MS 10
 

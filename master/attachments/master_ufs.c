@@ -443,7 +443,7 @@ static void probe_ended(struct ufs_op *op)
 static void on_verdict(struct loop_timer *timer)
 {
     struct attachment *m = container_of(timer, struct attachment, verdict);
-    if (m->ufs && ufs_heard_ns(m->ufs) >= m->probed_ns)
+    if (m->ufs && ufs_last_contact_ns(m->ufs) >= m->probed_ns)
         m->up_ns = clock_ns();
     else
         set_down(m, true);
@@ -481,7 +481,7 @@ bool master_ufs_is_down(struct master_ufs *u, uint32_t id)
 {
     assert_on_loop(u->loop);
     const struct attachment *m = find(u, id);
-    if (m && m->silent && m->ufs && ufs_heard_ns(m->ufs) > m->down_ns)
+    if (m && m->silent && m->ufs && ufs_last_contact_ns(m->ufs) > m->down_ns)
         master_ufs_note(u, id, 0, "");
     return m && m->down_ns;
 }
@@ -489,7 +489,7 @@ bool master_ufs_is_down(struct master_ufs *u, uint32_t id)
 void master_ufs_awaited(struct master_ufs *u, uint32_t id, uint64_t since_ns)
 {
     const struct attachment *m = find(u, id);
-    if (m && m->ufs && !m->down_ns && clock_ns() >= max(since_ns, ufs_heard_ns(m->ufs)) + SILENT_NS)
+    if (m && m->ufs && !m->down_ns && clock_ns() >= max(since_ns, ufs_last_contact_ns(m->ufs)) + SILENT_NS)
         probe(u, id);
 }
 

@@ -12,7 +12,7 @@
 #include "rpc/rpc_server.h"
 #include "base/log.h"
 #include "meta/meta_record.h"
-#include "rpc/rpc_heard.h"
+#include "rpc/rpc_incarnation.h"
 
 /* A while longer than the journal takes to find another one, LINK_HAND_OVER_MS there. */
 #define HAND_OVER_NS (5 * NS_PER_S)
@@ -94,7 +94,7 @@ void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE]
     ret->incarnation = c->incarnation; /* last: it is known before anybody leads */
 }
 
-bool master_core_heard(struct master_core *c, uint32_t incarnation)
+bool master_core_note_incarnation(struct master_core *c, uint32_t incarnation)
 {
     uint32_t known = c->later;
     if (!rpc_incarnation_is_later(incarnation, c->incarnation))

@@ -96,7 +96,7 @@ void master_core_set_leader(struct master_core *c, uint64_t leader, uint64_t ter
 void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE], struct msg_leader_response *ret);
 
 /* Any thread: somebody has heard of this incarnation of our cluster. True: it is a later one than ours, and was not known. */
-bool master_core_heard(struct master_core *c, uint32_t incarnation);
+bool master_core_note_incarnation(struct master_core *c, uint32_t incarnation);
 
 /* The apply thread: note whether a disk is nearly full; whether new names are refused for it. Said when it changes. */
 void master_core_note_disk(struct master_core *c, enum master_disk disk, bool low);

@@ -17,7 +17,7 @@
 
 struct slot {
     uint64_t session; /* 0: empty */
-    uint64_t heard_ns;
+    uint64_t last_contact_ns;
 };
 
 struct master_sessions {
@@ -86,7 +86,7 @@ void master_sessions_reset(struct master_sessions *s)
     pthread_mutex_unlock(&s->lock);
 }
 
-static int heard(struct master_sessions *s, uint64_t session, uint64_t now_ns)
+static int note_contact(struct master_sessions *s, uint64_t session, uint64_t now_ns)
 {
     struct slot *at = find(s, session);
     if (!at->session) {
@@ -101,14 +101,14 @@ static int heard(struct master_sessions *s, uint64_t session, uint64_t now_ns)
         at->session = session;
         s->count++;
     }
-    at->heard_ns = now_ns;
+    at->last_contact_ns = now_ns;
     return 0;
 }
 
-int master_sessions_heard(struct master_sessions *s, uint64_t session, uint64_t now_ns)
+int master_sessions_note_contact(struct master_sessions *s, uint64_t session, uint64_t now_ns)
 {
     pthread_mutex_lock(&s->lock);
-    int r = heard(s, session, now_ns);
+    int r = note_contact(s, session, now_ns);
     pthread_mutex_unlock(&s->lock);
     return r;
 }
@@ -117,7 +117,7 @@ uint64_t master_sessions_last(struct master_sessions *s, uint64_t session)
 {
     pthread_mutex_lock(&s->lock);
     const struct slot *at = find(s, session);
-    uint64_t ns = at->session ? at->heard_ns : 0;
+    uint64_t ns = at->session ? at->last_contact_ns : 0;
     pthread_mutex_unlock(&s->lock);
     return ns;
 }

@@ -23,7 +23,7 @@ DEFINE_CLEANUP(struct master_sessions *, master_sessions_free)
 void master_sessions_reset(struct master_sessions *s);
 
 /* It renewed. Errors: -CV_BUSY the table is full (then it counts as heard of when we began to lead). */
-int master_sessions_heard(struct master_sessions *s, uint64_t session, uint64_t now_ns);
+int master_sessions_note_contact(struct master_sessions *s, uint64_t session, uint64_t now_ns);
 
 /* When it was last heard of; 0: not since the reset. */
 uint64_t master_sessions_last(struct master_sessions *s, uint64_t session);

@@ -51,7 +51,7 @@ static bool add_mount(void *arg, uint64_t session, const struct meta_session_row
 {
     struct census *c = arg;
     const struct rec_process p = {
-        .role = RPC_FUSE, .host = row->host, .name = row->mount_point, .pid = row->pid, .state = PROCESS_UNHEARD};
+        .role = RPC_FUSE, .host = row->host, .name = row->mount_point, .pid = row->pid, .state = PROCESS_NO_CHECK_IN};
     if (text_equal(row->program, TEXT("cv-fuse")))
         add_if_missing(c, &p);
     return !c->more;
@@ -65,7 +65,7 @@ static int add_workers(struct census *c, struct master_workers *workers)
     if (r < 0)
         return r;
     rec_for_each (worker, w, &map.workers) {
-        enum process_state state = w.up ? PROCESS_UNHEARD : w.in ? PROCESS_SILENT : PROCESS_OUT;
+        enum process_state state = w.up ? PROCESS_NO_CHECK_IN : w.in ? PROCESS_SILENT : PROCESS_OUT;
         add_if_missing(
             c, &(struct rec_process){
                    .role = RPC_WORKER, .host = w.host, .name = w.address, .id = w.worker, .state = (uint8_t)state});

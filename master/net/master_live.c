@@ -54,7 +54,7 @@ static void add_slow(struct master_net *n, struct rec_history_entry op, uint8_t 
 }
 
 /* Programs get no settings, so log.slow_ms is applied here. */
-void master_live_hear_client(struct master_net *n, struct text report)
+void master_membership_receive_report(struct master_net *n, struct text report)
 {
     unsigned count = 0;
     for (struct row row; count < SLOW_PER_SECOND && row_next(&report, &row);) {

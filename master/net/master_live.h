@@ -14,7 +14,7 @@
 /* --- master_live.c: answers the request if it is one of its own. */
 bool master_live_request(struct master_net *n, struct rpc_request *rpc);
 /* Take the slow operations of a client's report into the history. */
-void master_live_hear_client(struct master_net *n, struct text report);
+void master_membership_receive_report(struct master_net *n, struct text report);
 
 /* --- master_census.c: fills in processes and more. They borrow from *texts. Errors: -ENOMEM. */
 int master_census(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_response *ret);

@@ -106,15 +106,15 @@ static int refuse(const struct net_request *q, uint64_t now)
 /* The outcome of a request says what comes next. With 0 or an error, that is its response. */
 enum { EXECUTE = 1, FETCH = 2, LIST = 3, OWNED = 4, SILENT = 5 };
 
-static void hear_report(struct net_request *q, uint64_t session, struct text report, bool last)
+static void receive_report(struct net_request *q, uint64_t session, struct text report, bool last)
 {
     const struct master_server_options *o = q->net->o;
     const uint64_t subtree = rpc_peer_principal(q->rpc->peer)->subtree;
-    master_workers_hear_client(o->workers, rpc_conn_peer(rpc_peer_conn(q->rpc->peer)), report, clock_ns());
+    master_workers_receive_client_report(o->workers, rpc_conn_peer(rpc_peer_conn(q->rpc->peer)), report, clock_ns());
     top_post(o->top, ROW_CLIENT, session, report, last);
     master_watch_traffic(o->watch, subtree, report);
-    master_costs_hear_client(o->costs, subtree, report);
-    master_live_hear_client(q->net, report);
+    master_costs_receive_report(o->costs, subtree, report);
+    master_membership_receive_report(q->net, report);
 }
 
 /* [R] */
@@ -126,12 +126,12 @@ static int renew_session(struct net_request *q, uint64_t now)
         return r;
     if (!meta_session_is_of(q->net->core->meta, m.session, master_peer_rights(rpc_peer_user(q->rpc->peer))))
         return -CV_SESSION_ENDED;
-    master_sessions_heard(q->net->o->sessions, m.session, now);
+    master_sessions_note_contact(q->net->o->sessions, m.session, now);
     struct rpc_peer *peer = q->rpc->peer;
     q->holder = m.listens ? lease_line_renew(master_peer_line(rpc_peer_user(peer)), &q->net->post, peer, &m) : 0;
     if (q->holder && meta_session_is_silent(q->net->core->meta, m.session))
         return SILENT;
-    hear_report(q, m.session, m.report, false);
+    receive_report(q, m.session, m.report, false);
     return 0;
 }
 
@@ -540,7 +540,7 @@ static int begin(struct net_request *q)
         break;
     }
     case MASTER_OP_session_close:
-        hear_report(q, q->base.meta.message.session_close.session, q->base.meta.message.session_close.report, true);
+        receive_report(q, q->base.meta.message.session_close.session, q->base.meta.message.session_close.report, true);
         break;
     case MASTER_OP_origin:
     case MASTER_OP_origin_changed:

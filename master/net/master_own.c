@@ -217,9 +217,9 @@ static int own_worker_heartbeat(struct own *o)
     o->response.heartbeat.bundles = has_level(o, META_LEVEL_BUNDLES);
     o->response.heartbeat.volumes = has_level(o, META_LEVEL_TIERS);
     if (r == 0) {
-        master_workers_hear_worker(o->workers, m.worker, m.report, o->now_ns);
+        master_workers_receive_worker_report(o->workers, m.worker, m.report, o->now_ns);
         top_post(o->n->o->top, ROW_WORKER, m.worker, m.report, false);
-        master_lost_hear(o->n->o->lost, &m);
+        master_lost_receive(o->n->o->lost, &m);
         master_repair_heartbeat(o->n->o->repair, m.worker, &o->response.heartbeat);
     }
     o->response.heartbeat.attachments_version = attachments_version(o);
@@ -308,11 +308,11 @@ bool master_own_serves(uint16_t type)
 }
 
 /* Who asks may know that the cluster continues without us. */
-static void hear(struct master_net *n, const struct rpc_request *rpc)
+static void note_incarnation(struct master_net *n, const struct rpc_request *rpc)
 {
     struct msg_leader m;
     if (msg_leader_decode(rpc->body, rpc->header.body_len, &m) == 0 && m.cluster.n == UUID_SIZE &&
-        uuid_equal(uuid_from_bytes(m.cluster), n->o->cluster) && master_core_heard(n->core, m.incarnation))
+        uuid_equal(uuid_from_bytes(m.cluster), n->o->cluster) && master_core_note_incarnation(n->core, m.incarnation))
         master_applier_leave(n->applier);
 }
 
@@ -353,7 +353,7 @@ void master_own_request(struct master_net *n, struct rpc_request *rpc)
     if (rpc->header.type == MSG_leader && refuses_requester(n, rpc))
         return master_core_refuse(n->core, rpc, -CV_WRONG_CLUSTER);
     if (rpc->header.type == MSG_leader)
-        hear(n, rpc);
+        note_incarnation(n, rpc);
     if (rpc->header.type == MSG_leader && may_wait(n, rpc) && master_net_wait_for_leader(n, rpc) == 0)
         return;
     uint64_t received_ns = loop_now(n->loop), index = n->core->released_index;

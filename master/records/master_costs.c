@@ -16,10 +16,10 @@
 #include "report/served.h"
 #include "ufs/ufs_meter.h"
 
-#define SAVE_NS     (30 * NS_PER_S)
-#define REPORTS_MAX 4096       /* ids, to know a repeated report */
-#define TEAMS_MAX   500        /* of one attachment, so that they fit its record: further ones count for no team */
-#define HEARD_BYTES (2u << 20) /* that wait for the next call: cv top makes one each second */
+#define SAVE_NS        (30 * NS_PER_S)
+#define REPORTS_MAX    4096       /* ids, to know a repeated report */
+#define TEAMS_MAX      500        /* of one attachment, so that they fit its record: further ones count for no team */
+#define RECEIVED_BYTES (2u << 20) /* that wait for the next call: cv top makes one each second */
 
 struct account {
     struct list link;
@@ -37,10 +37,10 @@ struct master_costs {
     struct master_records records;
     struct loop *loop;
     struct loop_timer timer;
-    pthread_mutex_t heard_lock; /* of heard; taken last */
-    struct buf heard;           /* struct rec_served */
-    pthread_mutex_t lock;       /* of all below; taken before the namespace's */
-    uint64_t term;              /* the accounts are of this one; 0: we do not lead */
+    pthread_mutex_t received_lock; /* of heard; taken last */
+    struct buf received;           /* struct rec_served */
+    pthread_mutex_t lock;          /* of all below; taken before the namespace's */
+    uint64_t term;                 /* the accounts are of this one; 0: we do not lead */
     uint32_t month;
     bool on_trial;        /* the date of that month is (master_clock.h) */
     struct list accounts; /* one for each attachment at most */
@@ -180,14 +180,14 @@ static void book(void *arg, struct text uri, const union store_usage *usage)
         store_usage_add(&a->months.usage, usage);
 }
 
-static void book_heard(struct master_costs *c)
+static void book_received(struct master_costs *c)
 {
     struct meta_attachment_row row;
-    pthread_mutex_lock(&c->heard_lock);
-    struct buf heard cleanup(buf_fini) = c->heard;
-    c->heard = (struct buf){0};
-    pthread_mutex_unlock(&c->heard_lock);
-    served_for_each (s, &heard) {
+    pthread_mutex_lock(&c->received_lock);
+    struct buf received cleanup(buf_fini) = c->received;
+    c->received = (struct buf){0};
+    pthread_mutex_unlock(&c->received_lock);
+    served_for_each (s, &received) {
         const bool has_store = c->term && meta_attachment_find(c->core->meta, s->attachment, &row) && row.uri.n;
         struct account *a = has_store ? account_of(c, &row) : NULL;
         if (a)
@@ -207,7 +207,7 @@ static void enter(struct master_costs *c)
     c->month = store_month_of(date.wall_ns);
     c->on_trial = date.on_trial;
     ufs_meter_drain(book, c);
-    book_heard(c);
+    book_received(c);
 }
 
 static void leave(struct master_costs *c)
@@ -232,7 +232,7 @@ void master_costs_report(struct master_costs *c, const struct msg_usage_report *
     leave(c);
 }
 
-void master_costs_hear_client(struct master_costs *c, uint64_t subtree, struct text report)
+void master_costs_receive_report(struct master_costs *c, uint64_t subtree, struct text report)
 {
     for (struct row row; row_next(&report, &row);) {
         if (row.kind != ROW_SERVED)
@@ -244,10 +244,10 @@ void master_costs_hear_client(struct master_costs *c, uint64_t subtree, struct t
                                      .read_bytes = served_count_of(row, SERVED_READ_BYTES),
                                      .jumps = served_count_of(row, SERVED_JUMPS),
                                      .fetched_bytes = served_count_of(row, SERVED_FETCHED_BYTES)};
-        pthread_mutex_lock(&c->heard_lock);
-        if (c->heard.n < HEARD_BYTES)
-            (void)buf_append(&c->heard, &s, sizeof(s));
-        pthread_mutex_unlock(&c->heard_lock);
+        pthread_mutex_lock(&c->received_lock);
+        if (c->received.n < RECEIVED_BYTES)
+            (void)buf_append(&c->received, &s, sizeof(s));
+        pthread_mutex_unlock(&c->received_lock);
     }
 }
 
@@ -460,7 +460,7 @@ int master_costs_new(struct master_core *core, struct master_applier *applier, s
         return r;
     c->core = core;
     c->loop = loop;
-    pthread_mutex_init(&c->heard_lock, NULL);
+    pthread_mutex_init(&c->received_lock, NULL);
     pthread_mutex_init(&c->lock, NULL);
     list_init(&c->accounts);
     loop_timer_init(&c->timer, on_timer);
@@ -487,8 +487,8 @@ struct master_costs *master_costs_free(struct master_costs *c)
     if (!c)
         return NULL;
     drop_accounts(c);
-    buf_fini(&c->heard);
-    pthread_mutex_destroy(&c->heard_lock);
+    buf_fini(&c->received);
+    pthread_mutex_destroy(&c->received_lock);
     pthread_mutex_destroy(&c->lock);
     free(c);
     return NULL;

@@ -21,7 +21,7 @@ struct master_costs *master_costs_free(struct master_costs *c);
 
 void master_costs_report(struct master_costs *c, const struct msg_usage_report *report);
 /* A client's report (report/served.h), and the subtree of its key. It takes no lock of the namespace. */
-void master_costs_hear_client(struct master_costs *c, uint64_t subtree, struct text report);
+void master_costs_receive_report(struct master_costs *c, uint64_t subtree, struct text report);
 
 struct master_cost {
     uint32_t attachment;

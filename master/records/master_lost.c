@@ -239,7 +239,7 @@ static void post(struct master_lost *l, const struct news *n)
     pthread_mutex_unlock(&l->lock);
 }
 
-void master_lost_hear(struct master_lost *l, const struct msg_worker_heartbeat *m)
+void master_lost_receive(struct master_lost *l, const struct msg_worker_heartbeat *m)
 {
     rec_for_each (lost_block, b, &m->lost)
         post(l, &(struct news){.worker = m->worker, .block = b});

@@ -29,7 +29,7 @@ void master_lost_stop(struct master_lost *l);
 struct master_lost *master_lost_free(struct master_lost *l);
 
 /* From a heartbeat. */
-void master_lost_hear(struct master_lost *l, const struct msg_worker_heartbeat *m);
+void master_lost_receive(struct master_lost *l, const struct msg_worker_heartbeat *m);
 /* A repair has found no replica with all of this block. */
 void master_lost_found(struct master_lost *l, uint64_t inode, uint32_t block);
 /* For the apply thread: the inode was cut to this size. */

@@ -95,7 +95,7 @@ static void begin_term(struct top *t, uint64_t term, uint64_t now_ns)
     /* cv top keeps the events of earlier leaders. The term does not tell them apart: a restarted master may keep it. */
     t->leadership = (uint32_t)hash_u64(term + now_ns);
     t->nodes.events.serial = (uint64_t)t->leadership << 32;
-    t->nodes.events.heard = keep_event;
+    t->nodes.events.on_event = keep_event;
     t->nodes.events.arg = t->status;
     t->ticks = t->watched_ns = t->masters.known_ns = 0;
     const struct top_node *self = term ? top_masters_self(t, now_ns) : NULL;

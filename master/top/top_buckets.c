@@ -71,7 +71,7 @@ static bool see_attachment(void *arg, const struct meta_attachment_row *row)
         rows_number(w, F_failed, b->blocked);
     }
     set_state(l, n, b, failure);
-    n->heard_ns = l->now_ns;
+    n->last_contact_ns = l->now_ns;
     return true;
 }
 

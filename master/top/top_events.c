@@ -69,8 +69,8 @@ static struct stored_event *place_for(struct top_events *e, uint64_t like)
 void top_events_add(struct top_events *e, const struct top_event *event)
 {
     struct stored_event *k = place_for(e, likeness(event));
-    if (e->heard)
-        e->heard(e->arg, event);
+    if (e->on_event)
+        e->on_event(e->arg, event);
     if (!k)
         return;
     k->at_ns = event->at_ns;

@@ -19,7 +19,7 @@ struct top_events {
     struct stored_event *stored;
     uint32_t count;
     uint64_t serial;
-    void (*heard)(void *arg, const struct top_event *event); /* of each, also a repeated one. May be NULL */
+    void (*on_event)(void *arg, const struct top_event *event); /* of each, also a repeated one. May be NULL */
     void *arg;
 };
 

@@ -42,7 +42,7 @@ static void see_job(struct top *t, const struct rec_job *j, uint64_t now_ns)
     char id[24];
     if (!n || (n->version == j->version && j->state == JOB_RUNNING))
         return;
-    n->heard_ns = now_ns;
+    n->last_contact_ns = now_ns;
     if (n->version == j->version && n->state[0])
         return;
     n->version = j->version;
@@ -68,7 +68,7 @@ static void see_repair(struct top *t, uint64_t now_ns)
     struct top_node *n = g.repair_blocks ? top_nodes_see(&t->nodes, ROW_JOB, UINT64_MAX, now_ns) : NULL;
     if (!n)
         return;
-    n->heard_ns = now_ns;
+    n->last_contact_ns = now_ns;
     n->period_ms = CHECKPOINT_MS;
     snprintf(name, sizeof(name), "%s left; blocks: %" PRId64, format_size((uint64_t)g.repair_bytes, size, sizeof(size)),
              g.repair_blocks);
@@ -98,7 +98,7 @@ static void see_scrub(struct top *t, uint64_t now_ns)
     struct top_node *n = running ? top_nodes_see(&t->nodes, ROW_JOB, UINT64_MAX - 1, now_ns) : NULL;
     if (!n)
         return;
-    n->heard_ns = now_ns;
+    n->last_contact_ns = now_ns;
     n->period_ms = CHECKPOINT_MS;
     snprintf(name, sizeof(name), "workers: %" PRIu32 "; damaged chunks: %" PRIu64, running, damaged);
     struct rows *w = top_node_describe(n, text_of(name));

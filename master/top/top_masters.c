@@ -127,7 +127,7 @@ static void describe_other(struct top *t, struct top_node *n, const json_t *memb
     rows_number(w, F_lag, number_of(progress, "lag"));
     /* Until its master has been asked, the journal's word counts. */
     if (!*address || (!n->down && now_ns - t->masters.known_ns > RESPONSE_MS * NS_PER_MS))
-        n->heard_ns = now_ns - silent_ms * NS_PER_MS;
+        n->last_contact_ns = now_ns - silent_ms * NS_PER_MS;
     if (silent_ms >= JOURNAL_LOST_MS && !n->down)
         top_nodes_set_state(&t->nodes, n, "cut off", LEVEL_WARN, TEXT("its journal does not answer"), now_ns);
     else if (strcmp(string_of(progress, "state"), "snapshot") == 0)

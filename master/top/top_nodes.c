@@ -74,7 +74,7 @@ struct top_node *top_nodes_see(struct top_nodes *t, enum row_kind kind, uint64_t
             return NULL;
         /* Those that a new leader finds are no news. It finds the masters only when somebody watches. */
         bool old = now_ns == t->began_ns || kind == ROW_MASTER;
-        *n = (struct top_node){.next = *bucket, .kind = kind, .id = id, .heard_ns = now_ns, .announced = old};
+        *n = (struct top_node){.next = *bucket, .kind = kind, .id = id, .last_contact_ns = now_ns, .announced = old};
         *bucket = n;
         list_init(&n->link);
         list_push_back(&t->all, &n->link);
@@ -122,7 +122,7 @@ void top_nodes_set_state(struct top_nodes *t, struct top_node *n, const char *st
 
 static uint64_t age_ms(const struct top_node *n, uint64_t now_ns)
 {
-    return (now_ns - min(n->heard_ns, now_ns)) / NS_PER_MS;
+    return (now_ns - min(n->last_contact_ns, now_ns)) / NS_PER_MS;
 }
 
 static bool quiet_for(const struct top_node *n, uint64_t periods, uint64_t now_ns)
@@ -248,7 +248,7 @@ void top_nodes_report(struct top_nodes *t, enum row_kind kind, uint64_t id, stru
     struct top_node *n = top_nodes_find(t, kind, id);
     uint32_t events = 0;
     if (n) {
-        n->heard_ns = at_ns;
+        n->last_contact_ns = at_ns;
         n->closed = last;
     }
     for (struct row row; row_next(&report, &row);)
@@ -284,7 +284,7 @@ static void tick_others(struct top_nodes *t, uint64_t now_ns)
     if (!any)
         return drop(t, n);
     rows_text(top_node_describe(n, TEXT("(others)")), F_text, TEXT("programs that ended, and clients without a row"));
-    n->heard_ns = now_ns;
+    n->last_contact_ns = now_ns;
     take_figures(n, top_half(&amounts));
 }
 

@@ -39,7 +39,7 @@ struct top_node {
     void *past;        /* what its source remembers; freed with the node */
 
     /* From its reports. */
-    uint64_t heard_ns;
+    uint64_t last_contact_ns;
     bool lost, closed, announced;
     struct rows figures;
     struct top_load load;

@@ -52,7 +52,7 @@ struct down_count {
 
 /* A pass over all extent rows, for the blocks of a temporary worker that has vanished. */
 struct vanished_search {
-    uint64_t worker, heard_ns;
+    uint64_t worker, last_contact_ns;
     char from[16];
     uint32_t from_n;
 };

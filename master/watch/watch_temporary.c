@@ -78,8 +78,8 @@ void watch_temporary(struct master_watch *w, struct findings *f)
     master_core_unlock(w->o.core);
     for (const uint64_t until_ns = clock_ns() + SLICE_NS; settled && clock_ns() < until_ns;) {
         const struct master_vanished v = master_workers_next_vanished(w->o.workers, w->vanished.worker, clock_ns());
-        if (v.worker != w->vanished.worker || v.heard_ns != w->vanished.heard_ns)
-            w->vanished = (struct vanished_search){v.worker, v.heard_ns};
+        if (v.worker != w->vanished.worker || v.last_contact_ns != w->vanished.last_contact_ns)
+            w->vanished = (struct vanished_search){v.worker, v.last_contact_ns};
         /* Pinned blocks are spread over all workers, and nobody records where. */
         const int needed = !v.worker ? -ENOENT : !may || (has_pins && v.in) ? 1 : search(w, &w->vanished);
         if (needed < 0)

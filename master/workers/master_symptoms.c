@@ -12,8 +12,8 @@
 #define CLONE_FOR_NS  (3 * NS_PER_S) /* a clone asks every second */
 #define ERRORS_FOR_NS (3600 * NS_PER_S)
 
-void master_symptoms_hear(struct master_symptoms *s, const struct msg_worker_heartbeat *m, uint64_t now_ns,
-                          uint64_t wall_ns)
+void master_symptoms_receive(struct master_symptoms *s, const struct msg_worker_heartbeat *m, uint64_t now_ns,
+                             uint64_t wall_ns)
 {
     uint64_t errors = m->damaged_chunks + m->lost_blocks;
     if (errors != s->errors)

@@ -32,8 +32,8 @@ struct master_symptom_counts {
 };
 
 /* wall_ns: the cluster's time. */
-void master_symptoms_hear(struct master_symptoms *s, const struct msg_worker_heartbeat *m, uint64_t now_ns,
-                          uint64_t wall_ns);
+void master_symptoms_receive(struct master_symptoms *s, const struct msg_worker_heartbeat *m, uint64_t now_ns,
+                             uint64_t wall_ns);
 
 /* By any of the last heartbeats: a delay cannot make it look so. */
 bool master_symptoms_clock_is_ahead(const struct master_symptoms *s);

@@ -139,7 +139,7 @@ void workers_refresh(struct master_workers *w, uint64_t now_ns)
     for (uint32_t i = 0; i < w->count; i++) {
         struct worker *k = w->list[i];
         judge_service(w, k, now_ns);
-        uint64_t silent_ns = now_ns > k->heard_ns ? now_ns - k->heard_ns : 0;
+        uint64_t silent_ns = now_ns > k->last_contact_ns ? now_ns - k->last_contact_ns : 0;
         bool up = silent_ns < w->o->worker_down_ms * NS_PER_MS;
         bool out = k->in && !k->absent && silent_ns >= w->o->worker_out_ms * NS_PER_MS;
         if (up == k->up && !out)
@@ -231,7 +231,7 @@ int master_workers_known(struct master_workers *w, const struct meta_worker_row 
         k->up = true; /* until it is found silent */
         k->weight = row->weight;
         k->stored = true;
-        k->heard_ns = now_ns;
+        k->last_contact_ns = now_ns;
         changed(w);
     }
     pthread_mutex_unlock(&w->lock);
@@ -276,7 +276,7 @@ static int check_clone(const struct master_workers *w, struct worker *k, const s
     const uint64_t silent_ms = same_host ? REBOOT_BEATS * w->o->worker_heartbeat_ms : w->o->worker_down_ms;
     if (!m->cloned && !m->foreign &&
         (!k->registered || m->started_ns == k->started_ns || restarted ||
-         now_ns >= k->heard_ns + silent_ms * NS_PER_MS))
+         now_ns >= k->last_contact_ns + silent_ms * NS_PER_MS))
         return 0;
     if (!m->cloned && rival->started_ns != m->started_ns &&
         now_ns >= rival->requested_ns + w->o->worker_down_ms * NS_PER_MS) {
@@ -284,7 +284,7 @@ static int check_clone(const struct master_workers *w, struct worker *k, const s
         rival->requested_ns = now_ns;
     }
     const bool proven = m->cloned || (rival->started_ns == m->started_ns &&
-                                      k->heard_ns > rival->requested_ns + w->o->worker_heartbeat_ms * NS_PER_MS);
+                                      k->last_contact_ns > rival->requested_ns + w->o->worker_heartbeat_ms * NS_PER_MS);
     if (proven || (m->foreign && !k->up)) {
         rival->refused_ns = now_ns;
         SET(rival, m, address);
@@ -336,7 +336,7 @@ static int register_one(struct master_workers *w, const struct msg_worker_regist
     if (k->started_ns != m->started_ns)
         k->service = (struct master_service){0};
     k->started_ns = m->started_ns;
-    k->heard_ns = now_ns;
+    k->last_contact_ns = now_ns;
     return 0;
 }
 
@@ -496,7 +496,7 @@ static bool expires_files(const struct master_workers *w, const struct worker *k
 static int heartbeat_one(struct worker *k, struct master_workers *w, const struct msg_worker_heartbeat *m,
                          uint64_t now_ns, struct msg_worker_heartbeat_response *ret, struct buf *texts)
 {
-    k->heard_ns = now_ns;
+    k->last_contact_ns = now_ns;
     k->needed_ns = 0;
     if (!k->up)
         w->fresh_until_ns = 0;
@@ -507,7 +507,7 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
     k->fullest = m->fullest;
     k->damaged_chunks = m->damaged_chunks;
     k->lost_blocks = m->lost_blocks;
-    master_symptoms_hear(&k->symptoms, m, now_ns, w->clock ? master_clock_wall_ns(w->clock) : clock_wall_ns());
+    master_symptoms_receive(&k->symptoms, m, now_ns, w->clock ? master_clock_wall_ns(w->clock) : clock_wall_ns());
     if (w->clock)
         ret->time = master_clock_report(w->clock, now_ns);
     k->checked = m->checked;

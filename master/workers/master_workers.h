@@ -73,7 +73,7 @@ bool master_workers_recall_temporary(struct master_workers *w, uint64_t worker);
 
 struct master_vanished {
     uint64_t worker; /* 0: none */
-    uint64_t heard_ns;
+    uint64_t last_contact_ns;
     bool in;
 };
 /* One that is down, and whose blocks are to be looked for. The last workers of a cluster are never forgotten. */
@@ -97,8 +97,10 @@ int master_workers_heartbeat(struct master_workers *w, const struct msg_worker_h
                              struct msg_worker_heartbeat_response *ret, struct buf *texts);
 
 /* A report (report/reporter.h). peer: the client's, as rpc_conn_peer() gives it. */
-void master_workers_hear_client(struct master_workers *w, const char *peer, struct text report, uint64_t now_ns);
-void master_workers_hear_worker(struct master_workers *w, uint64_t worker, struct text report, uint64_t now_ns);
+void master_workers_receive_client_report(struct master_workers *w, const char *peer, struct text report,
+                                          uint64_t now_ns);
+void master_workers_receive_worker_report(struct master_workers *w, uint64_t worker, struct text report,
+                                          uint64_t now_ns);
 
 /* Do workers fail to read from this attachment's store, while none succeeds? Then out says how, and what to do. */
 bool master_workers_store_fails(struct master_workers *w, uint32_t attachment, char *out, size_t size);

@@ -37,7 +37,7 @@ struct worker {
     uint32_t fullest; /* the attachment with the most of it */
     uint32_t weight;
     uint32_t checked; /* incarnation in which it has asked about all it holds; 0: none */
-    uint64_t heard_ns;
+    uint64_t last_contact_ns;
     uint64_t started_ns; /* wall clock, its own */
     uint64_t capacity, used, dirty, damaged_chunks, lost_blocks;
     uint64_t disk_capacity, disk_dirty; /* without the memory tier, which takes written data only on request */

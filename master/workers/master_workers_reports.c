@@ -10,11 +10,13 @@
 /* Whoever cannot reach a worker that has died or is restarting says nothing new. */
 static bool is_beating(const struct master_workers *w, const struct worker *k, uint64_t now_ns)
 {
-    return k->up && k->registered && now_ns < k->heard_ns + 2 * w->o->worker_heartbeat_ms * NS_PER_MS + NS_PER_S / 2;
+    return k->up && k->registered &&
+           now_ns < k->last_contact_ns + 2 * w->o->worker_heartbeat_ms * NS_PER_MS + NS_PER_S / 2;
 }
 
 /* sender: NULL for a client. */
-static void hear(struct master_workers *w, struct worker *sender, struct text name, struct text report, uint64_t now_ns)
+static void receive_report(struct master_workers *w, struct worker *sender, struct text name, struct text report,
+                           uint64_t now_ns)
 {
     unsigned rows = 0;
     for (struct row row; report.n <= REPORT_BYTES_MAX && rows++ < ROWS_MAX && row_next(&report, &row);) {
@@ -41,22 +43,24 @@ static struct text witness_of(const char *peer)
     return (struct text){peer, (uint32_t)(port ? (size_t)(port - peer) : strlen(peer))};
 }
 
-void master_workers_hear_client(struct master_workers *w, const char *peer, struct text report, uint64_t now_ns)
+void master_workers_receive_client_report(struct master_workers *w, const char *peer, struct text report,
+                                          uint64_t now_ns)
 {
     struct text rest = report;
     struct row first;
     if (!row_next(&rest, &first) || first.kind != ROW_FROM_WORKER) /* they come first */
         return;
     pthread_mutex_lock(&w->lock);
-    hear(w, NULL, witness_of(peer), report, now_ns);
+    receive_report(w, NULL, witness_of(peer), report, now_ns);
     pthread_mutex_unlock(&w->lock);
 }
 
-void master_workers_hear_worker(struct master_workers *w, uint64_t worker, struct text report, uint64_t now_ns)
+void master_workers_receive_worker_report(struct master_workers *w, uint64_t worker, struct text report,
+                                          uint64_t now_ns)
 {
     pthread_mutex_lock(&w->lock);
     struct worker *k = workers_find(w, worker);
     if (k)
-        hear(w, k, text_of(k->address), report, now_ns);
+        receive_report(w, k, text_of(k->address), report, now_ns);
     pthread_mutex_unlock(&w->lock);
 }

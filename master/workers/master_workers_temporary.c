@@ -45,7 +45,7 @@ struct master_vanished master_workers_next_vanished(struct master_workers *w, ui
         const struct worker *k = w->list[i];
         if (k->temporary && !k->up && !k->forgotten && (!k->needed_ns || now_ns >= k->needed_ns + AGAIN_NS) &&
             (!v.worker || k->id == preferred) && workers_may_forget(w, k))
-            v = (struct master_vanished){k->id, k->heard_ns, k->in};
+            v = (struct master_vanished){k->id, k->last_contact_ns, k->in};
     }
     pthread_mutex_unlock(&w->lock);
     return v;
@@ -55,9 +55,9 @@ void master_workers_judge_vanished(struct master_workers *w, struct master_vanis
 {
     pthread_mutex_lock(&w->lock);
     struct worker *k = workers_find(w, v.worker);
-    if (k && k->heard_ns == v.heard_ns && needed) {
+    if (k && k->last_contact_ns == v.last_contact_ns && needed) {
         k->needed_ns = now_ns;
-    } else if (k && k->heard_ns == v.heard_ns) {
+    } else if (k && k->last_contact_ns == v.last_contact_ns) {
         log_info("the temporary worker %s has gone, and had only cached data: it is forgotten", k->address);
         k->forgotten = true;
         w->to_store = true;

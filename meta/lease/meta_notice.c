@@ -257,14 +257,16 @@ bool notice_inheriting(const struct run *u)
     return inheriting;
 }
 
-enum hearing notice_hearing(const struct run *u, uint64_t session)
+enum reachability notice_reachability(const struct run *u, uint64_t session)
 {
     uint64_t now;
     const struct leases *t = lock(u, &now);
     if (!t)
-        return HEARS_NEVER;
+        return REACHABLE_NEVER;
     const struct lease_holder *h = leases_holder(t, session);
-    enum hearing hearing = !h || !h->number ? HEARS_NEVER : now < h->until_ns ? HEARS_NOW : HEARS_NO_MORE;
+    enum reachability reachability = !h || !h->number    ? REACHABLE_NEVER
+                                     : now < h->until_ns ? REACHABLE_NOW
+                                                         : REACHABLE_NO_MORE;
     unlock(u);
-    return hearing;
+    return reachability;
 }

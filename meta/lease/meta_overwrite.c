@@ -46,7 +46,7 @@ bool overwrite_renew(const struct run *u, const struct meta_inode *i, uint64_t b
     bool any = false;
     handle_for_each (h, &u->m->sessions, i->id) {
         const uint64_t session = h->session->link.key;
-        if (!h->overwrites || h->yielded || session == but_session || notice_hearing(u, session) != HEARS_NOW)
+        if (!h->overwrites || h->yielded || session == but_session || notice_reachability(u, session) != REACHABLE_NOW)
             continue;
         notice_turn(u, i->id, session, false);
         any = true;

@@ -27,10 +27,10 @@ uint64_t pause_age_ns(const struct run *u, uint64_t inode)
     return u->now_ns - min(u->now_ns, p->until_ns - PAUSE_NS);
 }
 
-const struct handle *active_writer(const struct run *u, uint64_t inode, enum hearing hearing)
+const struct handle *active_writer(const struct run *u, uint64_t inode, enum reachability reachability)
 {
     handle_for_each (h, &u->m->sessions, inode)
-        if (handle_writes(h) && !h->yielded && notice_hearing(u, h->session->link.key) == hearing)
+        if (handle_writes(h) && !h->yielded && notice_reachability(u, h->session->link.key) == reachability)
             return h;
     return NULL;
 }
@@ -112,11 +112,11 @@ int pause_for_truncation(struct run *u, uint64_t inode)
         const uint64_t session = h->session->link.key;
         if (!handle_writes(h) || h->yielded || h->needs_write_lease || session == u->q->caller.session)
             continue;
-        const enum hearing hearing = notice_hearing(u, session);
-        if (hearing == HEARS_NEVER)
+        const enum reachability reachability = notice_reachability(u, session);
+        if (reachability == REACHABLE_NEVER)
             continue;
         h->called_ns = h->called_ns ?: u->now_ns;
-        if (hearing == HEARS_NO_MORE || u->now_ns >= h->called_ns + YIELD_NS)
+        if (reachability == REACHABLE_NO_MORE || u->now_ns >= h->called_ns + YIELD_NS)
             handle_lose_turn(h);
         else if (pause_begin(u, inode, PAUSE_TRUNCATE))
             u->paused = inode;

@@ -39,4 +39,4 @@ bool handle_lacks_turn(const struct run *u, const struct handle *own);
 void handle_returns(struct run *u, const struct meta_inode *i, uint64_t handle, const struct rec_write_base *base);
 
 /* A handle that may write without asking for the turn, and whose session hears notices in this way. NULL: there is none. */
-const struct handle *active_writer(const struct run *u, uint64_t inode, enum hearing hearing);
+const struct handle *active_writer(const struct run *u, uint64_t inode, enum reachability reachability);

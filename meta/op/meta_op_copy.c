@@ -32,7 +32,7 @@ struct plan {
 /* A writer that cannot be asked to yield. */
 static const struct handle *deaf_writer(const struct run *u, uint64_t inode)
 {
-    return active_writer(u, inode, HEARS_NEVER) ?: active_writer(u, inode, HEARS_NO_MORE);
+    return active_writer(u, inode, REACHABLE_NEVER) ?: active_writer(u, inode, REACHABLE_NO_MORE);
 }
 
 static uint64_t choose_target(const struct meta *m, uint64_t inode, uint32_t index, const struct meta_extent *row,
@@ -186,7 +186,7 @@ static bool take_turn(struct run *u, uint64_t inode)
 {
     if (!pause_begin(u, inode, PAUSE_COPY))
         return false;
-    return !active_writer(u, inode, HEARS_NOW) && !deaf_writer(u, inode);
+    return !active_writer(u, inode, REACHABLE_NOW) && !deaf_writer(u, inode);
 }
 
 static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_response *a)

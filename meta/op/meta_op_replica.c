@@ -52,12 +52,13 @@ static bool mark_row(struct marking *k, const struct rec_stale_block *named, str
     const struct meta *m = k->u->m;
     const struct meta_extent before = *row;
     /* The sender has heard from the others only in what it has written. A worker that is down may never come back. */
-    const bool heard = named && !(k->msg->flags & STALE_READ);
+    const bool in_contact = named && !(k->msg->flags & STALE_READ);
     uint32_t failed = 0, left = 0;
     for (uint32_t w = 0; w < before.replica_count; w++) {
         failed += has_failed(k, before.replicas[w]);
-        left += !has_failed(k, before.replicas[w]) &&
-                (heard ? replica_state(m, before.replicas[w]) & META_WORKER_IN : replica_counts(m, before.replicas[w]));
+        left +=
+            !has_failed(k, before.replicas[w]) && (in_contact ? replica_state(m, before.replicas[w]) & META_WORKER_IN
+                                                              : replica_counts(m, before.replicas[w]));
     }
     if (named && k->msg->flags & STALE_REBOOTED && named->version != row->version)
         k->refused = true;

@@ -25,10 +25,10 @@ struct queue {
 
 static void see_other(const struct run *u, struct handle *h, struct queue *queue)
 {
-    enum hearing hearing = notice_hearing(u, h->session->link.key);
-    if (hearing == HEARS_NO_MORE)
+    enum reachability reachability = notice_reachability(u, h->session->link.key);
+    if (reachability == REACHABLE_NO_MORE)
         handle_lose_turn(h);
-    if (hearing != HEARS_NOW)
+    if (reachability != REACHABLE_NOW)
         return;
     if (!h->yielded && u->q->message.write_turn.want)
         notice_turn(u, h->by_inode.key, h->session->link.key, false);
@@ -83,7 +83,7 @@ int op_write_turn(struct run *u)
     int r = msg->want ? await_upload(u, msg->inode) : 0;
     if (r < 0)
         return r == -CV_STORE_WORKS ? 0 : r;
-    a->granted = msg->want && notice_hearing(u, session) == HEARS_NOW;
+    a->granted = msg->want && notice_reachability(u, session) == REACHABLE_NOW;
     a->wanted = queue.first != NULL;
     for (struct link *l = handles; l && a->granted; l = link_table_next(l)) {
         struct handle *h = container_of(l, struct handle, by_inode);

@@ -47,7 +47,7 @@ int op_writeback_report(struct run *u)
         msg->object.etag.n > META_ETAG_MAX || msg->upload_id.n > META_UPLOAD_ID_MAX)
         return -EINVAL;
     if (!u->dry)
-        u->m->writeback_heard_ns = max(u->m->writeback_heard_ns, u->q->as_of_ns);
+        u->m->writeback_contact_ns = max(u->m->writeback_contact_ns, u->q->as_of_ns);
     if (writeback_has_ledger(u, msg->attachment))
         return ledger_report(u);
     struct writeback_item t;

@@ -109,10 +109,10 @@ int writeback_key_row_see(struct run *u, uint32_t attachment, struct text key, b
 
 void writeback_note_changed(const struct run *u, struct text key)
 {
-    *writeback_changed_at(u, key) = u->m->writeback_heard_ns;
+    *writeback_changed_at(u, key) = u->m->writeback_contact_ns;
     for (uint32_t at = 0; at < key.n; at++)
         if (key.p[at] == '/')
-            *writeback_changed_below(u, (struct text){key.p, at}) = u->m->writeback_heard_ns;
+            *writeback_changed_below(u, (struct text){key.p, at}) = u->m->writeback_contact_ns;
 }
 
 void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text key)

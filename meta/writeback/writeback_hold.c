@@ -63,7 +63,7 @@ static struct hold_wait *wait_get(const struct run *u, uint64_t inode, uint64_t 
 static void wait_begin(const struct run *u, struct hold_wait *w)
 {
     if (!w->since_ns)
-        w->since_ns = w->heard_ns = w->progress_ns = u->now_ns;
+        w->since_ns = w->last_contact_ns = w->progress_ns = u->now_ns;
 }
 
 static bool may_wait(const struct run *u, const struct meta_inode *i)
@@ -202,12 +202,12 @@ enum writeback_writers writeback_writers_see(const struct writeback_item *t)
     const struct meta_inode *i = &t->inode;
     if (!(i->flags & INODE_HAS_EXTENTS) || writeback_fits_task(i))
         return WRITERS_STILL;
-    if (notice_inheriting(u) || active_writer(u, i->id, HEARS_NO_MORE))
+    if (notice_inheriting(u) || active_writer(u, i->id, REACHABLE_NO_MORE))
         return WRITERS_SILENT;
     /* A writer that spills cannot yield before its write has found room. It has given up its grants instead. */
     const bool repeats = i->writeback_flags & MARK_SPILLS && t->row.step && writeback_is_staging_key(t->row.key);
     bool spills = (i->writeback_flags & MARK_FULL || repeats) && !handle_others_granted(&u->m->sessions, i->id, 0);
-    return spills || !active_writer(u, i->id, HEARS_NOW) ? WRITERS_STILL : WRITERS_ACTIVE;
+    return spills || !active_writer(u, i->id, REACHABLE_NOW) ? WRITERS_STILL : WRITERS_ACTIVE;
 }
 
 void writeback_hold_begin(struct writeback_item *t, bool needed)
@@ -217,7 +217,7 @@ void writeback_hold_begin(struct writeback_item *t, bool needed)
     struct hold_wait *truncation = needed ? wait_find(t->u, i->id, 0) : NULL;
     if (truncation)
         *truncation = (struct hold_wait){0};
-    bool deaf = i->flags & INODE_HAS_EXTENTS && active_writer(t->u, i->id, HEARS_NEVER);
+    bool deaf = i->flags & INODE_HAS_EXTENTS && active_writer(t->u, i->id, REACHABLE_NEVER);
     t->row.unchecked = writeback_fits_task(i);
     bool held = t->row.unchecked || (needed && !deaf);
     i->writeback_flags = (i->writeback_flags & ~(uint32_t)MARK_HELD) | (held ? MARK_HELD : 0);
@@ -256,7 +256,8 @@ static bool covers(struct block_range outer, struct block_range inner)
 
 static bool has_hope(const struct run *u, const struct hold_wait *w, bool patient)
 {
-    return u->now_ns < w->heard_ns + SILENCE_NS && u->now_ns < (patient ? w->progress_ns : w->since_ns) + PATIENCE_NS;
+    return u->now_ns < w->last_contact_ns + SILENCE_NS &&
+           u->now_ns < (patient ? w->progress_ns : w->since_ns) + PATIENCE_NS;
 }
 
 /* The row of an upload that reads the file. Returns 1 if there is one. */
@@ -344,7 +345,7 @@ void writeback_hold_report(const struct writeback_item *t)
     if (!w)
         return;
     const uint64_t progress = msg->done_bytes + msg->read_bytes;
-    w->heard_ns = u->now_ns;
+    w->last_contact_ns = u->now_ns;
     w->progress_ns = progress > w->progress ? u->now_ns : w->progress_ns;
     if (msg->idle_ms)
         w->progress_ns = max(w->progress_ns, u->now_ns - msg->idle_ms * WRITEBACK_MS);

@@ -545,7 +545,7 @@ int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags)
     if ((flags & O_ACCMODE) == O_RDONLY || !writeback_may_delay(u, attachment))
         return 0;
     int r = u->logged ? 0 : writeback_backlog_see(u, attachment, 0, &b);
-    if (r < 0 || u->dry || notice_hearing(u, u->q->caller.session) == HEARS_NEVER)
+    if (r < 0 || u->dry || notice_reachability(u, u->q->caller.session) == REACHABLE_NEVER)
         return r;
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);
     uint64_t all = writeback_tally(u, attachment).pending_bytes;
@@ -600,7 +600,7 @@ bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint6
 bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t requested_ns)
 {
     return writeback_is_on(u, attachment) && !writeback_tally(u, attachment).queued &&
-           !writeback_has_pending(u, attachment) && u->m->writeback_heard_ns <= requested_ns;
+           !writeback_has_pending(u, attachment) && u->m->writeback_contact_ns <= requested_ns;
 }
 
 /* A bucket shows a directory as long as any key lies below it. Is one of ours there, or was it when the listing began? 1 or 0. */

@@ -315,7 +315,7 @@ void auth_ring_adopt(struct auth_ring *r, enum access_mode mode)
     set_mode(r, mode);
 }
 
-void auth_ring_hear(struct auth_ring *r, enum access_mode mode)
+void auth_ring_receive_mode(struct auth_ring *r, enum access_mode mode)
 {
     if (r && !r->daemon && mode)
         set_mode(r, mode);

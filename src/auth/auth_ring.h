@@ -50,7 +50,7 @@ enum access_mode auth_ring_mode(const struct auth_ring *r); /* never ACCESS_UNSE
 /* A master that is about to serve has found this in its namespace. Any thread; the next auth_ring_obey() stores it. */
 void auth_ring_adopt(struct auth_ring *r, enum access_mode mode);
 /* A server that has proved itself says this. Daemons ignore it. */
-void auth_ring_hear(struct auth_ring *r, enum access_mode mode);
+void auth_ring_receive_mode(struct auth_ring *r, enum access_mode mode);
 /* The leader says this, or ACCESS_UNSET. A daemon stores its mode, so this may wait for the disk. Clients ignore it. */
 void auth_ring_obey(struct auth_ring *r, enum access_mode mode);
 

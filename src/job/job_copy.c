@@ -248,7 +248,7 @@ static int allow(struct job_pass *p, struct task *t, uint64_t wanted, uint32_t w
     return r == -EAGAIN ? 0 : r;
 }
 
-static void hear(struct job_pass *p, struct job_item *item, struct task *t)
+static void receive_progress(struct job_pass *p, struct job_item *item, struct task *t)
 {
     const struct msg_copy_task_response *a = &t->response;
     const uint64_t bytes = max(t->counted, min(a->bytes, t->request.from.size));
@@ -274,7 +274,7 @@ static int task_follow(struct job_pass *p, struct job_item *item, struct task *t
         if (r == -CV_BUSY) { /* the worker runs as many tasks as it will */
             r = 0;
         } else if (r == 0) {
-            hear(p, item, t);
+            receive_progress(p, item, t);
             if (a->ended)
                 break;
             r = allow(p, t, a->wanted, PACE_MS);

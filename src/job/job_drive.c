@@ -47,7 +47,7 @@ void job_claim(struct rec_job *job, const char *name)
 /* ---- checkpoints ---------------------------------------------------------------------------------------------------------------- */
 
 /* cv jobs has changed the state or the limit since our last checkpoint: take that over. */
-static int hear_user(struct drive *d)
+static int apply_user_changes(struct drive *d)
 {
     struct job_record stored cleanup(job_record_fini) = {0};
     struct rec_job *before = &d->record->job, *now = &d->now.job;
@@ -69,7 +69,7 @@ static int put(struct drive *d, struct rec_job *job, uint32_t page, struct text 
         int r = job_record_put(d->driver->cv, job, page, content);
         if (r != -CV_CONFLICT)
             return r;
-        r = hear_user(d);
+        r = apply_user_changes(d);
         if (r < 0)
             return r;
     }

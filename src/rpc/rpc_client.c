@@ -64,8 +64,8 @@ struct rpc_client {
     struct list waiting, sent; /* calls */
     struct place *places;
     uint32_t place_count, free_place, late_count;
-    uint64_t heard_ns;   /* a frame came */
-    bool has_descriptor; /* it counts as DESCRIPTORS_WORKERS */
+    uint64_t last_contact_ns; /* a frame came */
+    bool has_descriptor;      /* it counts as DESCRIPTORS_WORKERS */
     bool closing;
     void (*closed)(void *arg);
     void *closed_arg;
@@ -102,7 +102,7 @@ static void close_if_idle(struct rpc_client *c)
     const uint64_t now = loop_now(c->loop);
     if (c->options.is_needed && c->options.is_needed(c->options.user))
         return release_descriptor(c); /* otherwise such connections could keep all others waiting */
-    if (!list_empty(&c->sent) || now < c->heard_ns + descriptors_idle_ns(idle_space()))
+    if (!list_empty(&c->sent) || now < c->last_contact_ns + descriptors_idle_ns(idle_space()))
         return loop_timer_start(c->loop, &c->timer, now + descriptors_idle_ns(0));
     c->state = CLIENT_CLOSING_IDLE;
     rpc_conn_close(c->conn, -CV_CLOSED);
@@ -287,7 +287,7 @@ static void sent(struct rpc_client *c, struct rpc_call *call, int r)
         return;
     }
     if (list_empty(&c->sent))
-        c->heard_ns = loop_now(c->loop); /* silence counts from here */
+        c->last_contact_ns = loop_now(c->loop); /* silence counts from here */
     call->state = CALL_SENT;
     call->sent = true;
     list_push_back(&c->sent, &call->link);
@@ -572,7 +572,7 @@ static uint8_t *on_place(struct rpc_conn *conn, const struct frame_header *heade
 static void on_frame(struct rpc_conn *conn, const struct rpc_frame *f, void *user)
 {
     struct rpc_client *c = user;
-    c->heard_ns = loop_now(c->loop);
+    c->last_contact_ns = loop_now(c->loop);
     if (c->state == CLIENT_GREETING)
         on_greeted(c, f);
     else if (f->header.flags & FRAME_RESPONSE)
@@ -832,5 +832,5 @@ int rpc_client_try_rdma(struct rpc_client *c, char reason[RDMA_REASON_MAX])
 
 uint64_t rpc_client_silent_ms(const struct rpc_client *c)
 {
-    return list_empty(&c->sent) ? 0 : (clock_ns() - c->heard_ns) / NS_PER_MS;
+    return list_empty(&c->sent) ? 0 : (clock_ns() - c->last_contact_ns) / NS_PER_MS;
 }

@@ -376,7 +376,7 @@ static int on_verdict(struct handshake *h, const struct rpc_frame *f)
     if (r < 0 || !auth_key_check(&h->key, BY_SERVER, text_in(&h->transcript), m.proof))
         return r < 0 ? r : -CV_PEER_UNPROVEN;
     take_key(h);
-    auth_ring_hear(h->o.ring, m.access);
+    auth_ring_receive_mode(h->o.ring, m.access);
     return 0;
 }
 

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "rpc/rpc_heard.h"
+#include "rpc/rpc_incarnation.h"
 
 #define REQUEST_MS    1000 /* for one answer; then the question is asked again, with twice the time */
 #define DOUBLINGS_MAX 3u
@@ -50,9 +50,9 @@ struct rpc_leader {
     struct loop_timer timer; /* LOOKING: ask again. KNOWN: is it silent? */
     uint64_t since_ns;       /* of this state */
     uint32_t again_ms;
-    uint64_t term;          /* the latest anybody named */
-    struct rpc_heard heard; /* the latest incarnation that somebody leads in */
-    struct seat *candidate; /* serves; until all were met */
+    uint64_t term;                 /* the latest anybody named */
+    struct rpc_incarnation latest; /* the latest incarnation that somebody leads in */
+    struct seat *candidate;        /* serves; until all were met */
     bool all_met;
     bool is_bound;   /* to the cluster in `heard` */
     uint64_t met_ns; /* all were asked */
@@ -67,28 +67,28 @@ static void query_one(struct seat *s);
 
 static bool is_left(const struct rpc_leader *l, const struct seat *s)
 {
-    return rpc_heard_is_left(&l->heard, s->cluster, s->incarnation);
+    return rpc_incarnation_is_left(&l->latest, s->cluster, s->incarnation);
 }
 
 static bool is_foreign(const struct rpc_leader *l, const struct seat *s)
 {
-    return l->is_bound && !uuid_equal(l->heard.cluster, s->cluster);
+    return l->is_bound && !uuid_equal(l->latest.cluster, s->cluster);
 }
 
 /* Somebody leads in the incarnation of this master. */
-static void hear(struct rpc_leader *l, const struct seat *s)
+static void note_incarnation(struct rpc_leader *l, const struct seat *s)
 {
-    bool first = !uuid_equal(l->heard.cluster, s->cluster) || !l->heard.incarnation;
-    if (!s->incarnation || (!first && !rpc_incarnation_is_later(s->incarnation, l->heard.incarnation)))
+    bool first = !uuid_equal(l->latest.cluster, s->cluster) || !l->latest.incarnation;
+    if (!s->incarnation || (!first && !rpc_incarnation_is_later(s->incarnation, l->latest.incarnation)))
         return;
-    l->heard = (struct rpc_heard){s->cluster, s->incarnation};
-    if (s->incarnation > 1 && l->o.heard)
-        l->o.heard(&l->heard, l->o.user);
+    l->latest = (struct rpc_incarnation){s->cluster, s->incarnation};
+    if (s->incarnation > 1 && l->o.on_incarnation)
+        l->o.on_incarnation(&l->latest, l->o.user);
     struct seat *current = l->state == KNOWN ? l->current : NULL;
     for (unsigned i = 0; i < l->count; i++)
         if (is_left(l, &l->seats[i])) {
             log_warn(-CV_WRONG_INCARNATION, "ignoring the master at %s: the cluster continues as incarnation %u",
-                     rpc_client_address(l->seats[i].client), l->heard.incarnation);
+                     rpc_client_address(l->seats[i].client), l->latest.incarnation);
             query_one(&l->seats[i]); /* so it is told */
         }
     if (current && is_left(l, current)) {
@@ -106,7 +106,7 @@ static void known(struct rpc_leader *l, struct seat *s)
     l->current = s;
     l->candidate = NULL;
     l->all_met = true;
-    l->is_bound |= l->o.keeps_cluster && l->heard.incarnation && uuid_equal(l->heard.cluster, s->cluster);
+    l->is_bound |= l->o.keeps_cluster && l->latest.incarnation && uuid_equal(l->latest.cluster, s->cluster);
     l->since_ns = l->met_ns = clock_ns();
     loop_timer_stop(l->loop, &l->timer);
     if (l->count > 1)
@@ -173,7 +173,7 @@ static void on_query_done(struct rpc_call *call, int result, const struct rpc_fr
     if (result == 0 && a.incarnation)
         s->incarnation = a.incarnation;
     if (result == 0 && (a.node || a.serving)) {
-        hear(l, s);
+        note_incarnation(l, s);
         if (!is_left(l, s))
             l->term = max(l->term, a.term);
     }
@@ -219,8 +219,8 @@ static void query_one(struct seat *s)
     const struct msg_leader m = {
         .flags = l->state == LOOKING,
         .known_term = l->term,
-        .incarnation = l->heard.incarnation,
-        .cluster = uuid_bytes(&l->heard.cluster),
+        .incarnation = l->latest.incarnation,
+        .cluster = uuid_bytes(&l->latest.cluster),
     };
     if (rpc_call_busy(&s->query))
         return;
@@ -320,9 +320,9 @@ void rpc_leader_lost(struct rpc_leader *l, int error)
         look(l);
 }
 
-struct rpc_heard rpc_leader_heard(const struct rpc_leader *l)
+struct rpc_incarnation rpc_leader_incarnation(const struct rpc_leader *l)
 {
-    return l->heard;
+    return l->latest;
 }
 
 struct rpc_client *rpc_leader_client(const struct rpc_leader *l)
@@ -392,7 +392,7 @@ int rpc_leader_new(struct loop *loop, const struct rpc_leader_options *options, 
     l->loop = loop;
     l->o = *options;
     l->again_ms = AGAIN_MIN_MS;
-    l->heard = options->before;
+    l->latest = options->before;
     if (!l->o.meet_ms)
         l->o.meet_ms = MEET_AGAIN_MS;
     loop_timer_init(&l->timer, on_timer);

@@ -16,7 +16,7 @@
  * itself would try for half a minute, at twice the pause each time. So after a network was cut for a minute, it would
  * not notice for another minute that the network works again.
  *
- * After cv-journal force-new-cluster two clusters may serve, of two incarnations (rpc_heard.h). The later one counts: a
+ * After cv-journal force-new-cluster two clusters may serve, of two incarnations (rpc_incarnation.h). The later one counts: a
  * master of an earlier one is not used, is left if it was in use, and is told. So a search waits a moment until every
  * master has answered or cannot be reached, and asks all of them again now and then. While nobody can be reached who
  * has heard of a later incarnation, it cannot be known.
@@ -29,7 +29,7 @@
 #pragma once
 
 #include "rpc/rpc_client.h"
-#include "rpc/rpc_heard.h"
+#include "rpc/rpc_incarnation.h"
 
 #define RPC_LEADER_MAX 16 /* masters */
 
@@ -41,10 +41,10 @@ struct rpc_leader_options {
     bool watch; /* ask the leader four times a second whether it still serves: for callers that ask it little else */
     bool keeps_cluster; /* after the first leader, masters of other clusters are missed, with -CV_WRONG_CLUSTER */
 
-    uint32_t meet_ms;        /* how often all are asked while one is known; 0: 10 s */
-    struct rpc_heard before; /* what was heard of incarnations earlier; all zero: nothing */
+    uint32_t meet_ms;              /* how often all are asked while one is known; 0: 10 s */
+    struct rpc_incarnation before; /* what was heard of incarnations earlier; all zero: nothing */
     /* A later one was heard of, to be remembered. May be NULL. */
-    void (*heard)(const struct rpc_heard *heard, void *user);
+    void (*on_incarnation)(const struct rpc_incarnation *latest, void *user);
 
     /* This one leads. Also when it is the same as before: it may know handles no more. */
     void (*found)(struct rpc_client *c, void *user);
@@ -79,4 +79,4 @@ void rpc_leader_lost(struct rpc_leader *l, int error);
 struct rpc_client *rpc_leader_client(const struct rpc_leader *l);
 
 /* The cluster, and its latest incarnation that was heard of. */
-struct rpc_heard rpc_leader_heard(const struct rpc_leader *l);
+struct rpc_incarnation rpc_leader_incarnation(const struct rpc_leader *l);

@@ -23,9 +23,9 @@ const struct ufs_line *ufs_line_of(const struct ufs *u)
     return u->pool ? ufs_http_line(u->pool) : NULL;
 }
 
-uint64_t ufs_heard_ns(const struct ufs *u)
+uint64_t ufs_last_contact_ns(const struct ufs *u)
 {
-    return u->heard_ns;
+    return u->last_contact_ns;
 }
 
 const char *ufs_variables(const struct ufs *u)

@@ -206,7 +206,7 @@ struct ufs_counters {
 const struct ufs_counters *ufs_counters(const struct ufs *u);
 const struct ufs_line *ufs_line_of(const struct ufs *u); /* ufs_line.h; NULL: the store is not reached by HTTP */
 bool ufs_may_prefetch(const struct ufs *u);              /* its parameter */
-uint64_t ufs_heard_ns(const struct ufs *u);              /* when the store last did what it was asked; 0: never */
+uint64_t ufs_last_contact_ns(const struct ufs *u);       /* when the store last did what it was asked; 0: never */
 const char *ufs_verb_name(enum ufs_verb verb);
 
 /* From now on this process opens file:// stores only in these directories; with none, anywhere. Call it before the first ufs_open().

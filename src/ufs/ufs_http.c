@@ -281,7 +281,7 @@ static bool retry_with_all_certificates(struct ufs_http_request *q)
     return true;
 }
 
-static void heard(struct ufs_transfer *t, struct transfer_news *news)
+static void on_news(struct ufs_transfer *t, struct transfer_news *news)
 {
     struct ufs_http_request *q = t->user;
     if (q->second && !decide_race(q, t, news))
@@ -392,7 +392,7 @@ static bool set_up(struct ufs_transfer *t, struct ufs_http_request *q)
 {
     const struct ufs_http *h = q->http;
     CURL *e = t->easy;
-    t->heard = heard;
+    t->on_news = on_news;
     t->user = q;
     t->piece_bytes =
         h->transfers <= LARGE_TRANSFERS * h->connections.loop_count ? UFS_PIECE_BYTES : UFS_SMALL_PIECE_BYTES;
@@ -572,7 +572,7 @@ static void look_at_waiting(struct loop_timer *timer)
 {
     struct ufs_http_request *q = container_of(timer, struct ufs_http_request, timer);
     const uint64_t now = clock_ns();
-    if (q->op && q->op->watch && !q->is_retry && now < q->op->ufs->heard_ns + SAMPLE_NS) {
+    if (q->op && q->op->watch && !q->is_retry && now < q->op->ufs->last_contact_ns + SAMPLE_NS) {
         q->op->watch->progress_ns = now;
         q->deadline_ns = q->deadline_ns ? max(q->deadline_ns, now + q->response_ms * NS_PER_MS) : 0;
     }

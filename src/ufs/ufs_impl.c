@@ -217,7 +217,7 @@ void ufs_idle(struct ufs *u)
 void ufs_progress(const struct ufs_op *op)
 {
     const uint64_t now = clock_ns();
-    op->ufs->heard_ns = now;
+    op->ufs->last_contact_ns = now;
     if (op->watch)
         op->watch->progress_ns = now;
 }

@@ -77,9 +77,9 @@ struct ufs {
     void (*keyring_news)(struct keyring *k); /* both come with it: see keyring.h */
     void (*keyring_stop)(struct keyring *k);
     struct ufs_counters counters;
-    _Atomic uint64_t heard_ns; /* see ufs_heard_ns() */
-    struct list running;       /* struct ufs_op.link */
-    unsigned busy;             /* see ufs_busy() */
+    _Atomic uint64_t last_contact_ns; /* see ufs_last_contact_ns() */
+    struct list running;              /* struct ufs_op.link */
+    unsigned busy;                    /* see ufs_busy() */
     bool closing;
     struct ufs *next, *previous; /* see ufs_replace() */
     void (*doubted)(void *arg);

@@ -241,7 +241,7 @@ static void order_and_unlock(struct ufs_transfer *t)
         loop_post(t->curl->loop, &t->order_job);
 }
 
-static void hear(struct loop_job *job)
+static void deliver_news(struct loop_job *job)
 {
     struct ufs_transfer *t = container_of(job, struct ufs_transfer, news_job);
     pthread_mutex_lock(&t->lock);
@@ -251,7 +251,7 @@ static void hear(struct loop_job *job)
     t->news.wants = t->news_posted = false;
     pthread_mutex_unlock(&t->lock);
     if (!t->dropped)
-        t->heard(t, &news);
+        t->on_news(t, &news);
     ufs_pieces_free(&news.pieces);
     unref(t);
 }
@@ -276,7 +276,7 @@ struct ufs_transfer *ufs_transfer_new(void)
     if (!e)
         return NULL;
     *t = (struct ufs_transfer){
-        .easy = e, .refs = 1, .order_job.run = obey, .news_job.run = hear, .lock = PTHREAD_MUTEX_INITIALIZER};
+        .easy = e, .refs = 1, .order_job.run = obey, .news_job.run = deliver_news, .lock = PTHREAD_MUTEX_INITIALIZER};
     list_init(&t->news.pieces);
     loop_timer_init(&t->there.flush, flush);
     ufs_flow_init(&t->flow, piece_freed);

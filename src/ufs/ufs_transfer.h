@@ -35,7 +35,7 @@ struct ufs_transfer {
     uint64_t send_bytes;
     uint32_t piece_bytes;
     bool begins_small; /* the first piece of a large body does not wait until it is full */
-    void (*heard)(struct ufs_transfer *t, struct transfer_news *news);
+    void (*on_news)(struct ufs_transfer *t, struct transfer_news *news);
     void *user;
     bool reuses_certificates; /* for the user */
 

@@ -9,9 +9,10 @@
 
 enum process_state {
     PROCESS_PRESENT = 1,
-    PROCESS_SILENT = 2,  /* it has stopped checking in, or is a worker that is down */
-    PROCESS_UNHEARD = 3, /* it has not checked in: it has an older version, has just started, or is a mount that died */
-    PROCESS_OUT = 4,     /* a worker that was down for so long that others took its share */
+    PROCESS_SILENT = 2, /* it has stopped checking in, or is a worker that is down */
+    PROCESS_NO_CHECK_IN =
+        3,           /* it has not checked in: it has an older version, has just started, or is a mount that died */
+    PROCESS_OUT = 4, /* a worker that was down for so long that others took its share */
 };
 
 /* The cluster's history (cv log). The numbers and words are stored. */

@@ -56,7 +56,7 @@ struct worker_master {
     struct rpc_leader_calls calls;
     char host[65], boot[UUID_STRING];
     struct reporter reporter;
-    _Atomic uint32_t heard; /* the incarnation to be noted; a file thread reads it */
+    _Atomic uint32_t latest_incarnation; /* the incarnation to be noted; a file thread reads it */
 
     /* Removals being carried out: one lot at a time. */
     struct io_op drop_op;
@@ -128,25 +128,25 @@ static void on_missed(const char *address, int error, const char *reason, void *
         complain(m, error, address);
 }
 
-static int note_heard(void *arg)
+static int save_incarnation(void *arg)
 {
     const struct worker_master *m = arg;
     char home[WORKER_PATH_MAX];
     worker_volumes_home(m->o.core->volumes, home);
-    return rpc_heard_write(home, &(struct rpc_heard){m->o.core->cluster, m->heard});
+    return rpc_incarnation_write(home, &(struct rpc_incarnation){m->o.core->cluster, m->latest_incarnation});
 }
 
 /* Kept beside the data: a worker that starts anew, and meets the masters that were given up first, knows better.
  * It has to be on the disk before we register, so the loop waits; for a disk that hangs only until that leaves service. */
-static void on_heard(const struct rpc_heard *heard, void *user)
+static void on_incarnation(const struct rpc_incarnation *latest, void *user)
 {
     struct worker_master *m = user;
     char home[WORKER_PATH_MAX];
     worker_volumes_home(m->o.core->volumes, home);
-    m->heard = heard->incarnation;
-    int r = worker_volumes_work_at_home(m->o.core->volumes, note_heard, m);
+    m->latest_incarnation = latest->incarnation;
+    int r = worker_volumes_work_at_home(m->o.core->volumes, save_incarnation, m);
     if (r < 0)
-        log_warn(r, "note in '%s' that the cluster continues as incarnation %u", home, heard->incarnation);
+        log_warn(r, "note in '%s' that the cluster continues as incarnation %u", home, latest->incarnation);
 }
 
 struct dir_list {
@@ -529,8 +529,8 @@ int worker_master_new(struct loop *loop, const struct worker_master_options *o, 
         .found = on_found,
         .lost = on_lost,
         .missed = on_missed,
-        .before = rpc_heard_read(home),
-        .heard = on_heard,
+        .before = rpc_incarnation_read(home),
+        .on_incarnation = on_incarnation,
         .user = m,
     };
     const char *bad;

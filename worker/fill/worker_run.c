@@ -37,7 +37,7 @@ uint64_t run_progress_ns(const struct run *r)
 {
     const bool is_queued = !r->requested_ns && !r->source.worker;
     const struct ufs *u = is_queued ? worker_attachments_peek(r->all->o.attachments, r->block.attachment) : NULL;
-    return u ? ufs_heard_ns(u) : max((uint64_t)r->watch.progress_ns, r->pull.progress_ns);
+    return u ? ufs_last_contact_ns(u) : max((uint64_t)r->watch.progress_ns, r->pull.progress_ns);
 }
 
 /* A range that has come in part is resumed, even after its deadline. A new one would begin its chunk again. */

@@ -188,7 +188,7 @@ static void pause_work(struct worker_request *q)
     loop_timer_start(q->net->loop, &q->again, loop_now(q->net->loop) + pause_ms * NS_PER_MS);
 }
 
-static void progress_heard(struct fill_wait *w)
+static void on_progress(struct fill_wait *w)
 {
     struct worker_request *q = container_of(w, struct worker_request, wait);
     w->result == -CV_STORE_WORKS ? q->back(q, w->result) : pause_work(q);
@@ -200,7 +200,7 @@ static void await_way(struct worker_request *q, uint64_t now)
     if (!q->change || !is_patient(q) || now < q->started_ns + min(time_ns / 2, PROGRESS_MS * NS_PER_MS))
         return pause_work(q);
     q->wait =
-        (struct fill_wait){.block = q->block, .since_ns = q->started_ns, .home = q->net->loop, .done = progress_heard};
+        (struct fill_wait){.block = q->block, .since_ns = q->started_ns, .home = q->net->loop, .done = on_progress};
     worker_fill_want(q->net->core->fill, &q->wait);
 }
 

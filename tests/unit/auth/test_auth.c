@@ -233,7 +233,7 @@ TEST(a_daemon_stays_closed_without_its_key_file_and_without_a_leader)
     ck_assert_int_eq(auth_ring_mode(r), ACCESS_OPEN);
     auth_ring_obey(r, ACCESS_TLS);
     auth_ring_obey(r, ACCESS_UNSET);
-    auth_ring_hear(r, ACCESS_OPEN);
+    auth_ring_receive_mode(r, ACCESS_OPEN);
     ck_ok(unlink(path_of(AUTH_CLUSTER_FILE)));
     ck_assert_uint_eq(auth_ring_refresh(r, 0), before + 1);
     ck_assert(auth_ring_has_key(r));

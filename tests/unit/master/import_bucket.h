@@ -186,7 +186,7 @@ static void deliver(struct loop_timer *timer)
         t->pieces_out++;
     }
     x->delivering = true;
-    t->heard(t, &news);
+    t->on_news(t, &news);
     ufs_pieces_free(&news.pieces);
     ck_assert(x->dropped);
     exchange_free(x);

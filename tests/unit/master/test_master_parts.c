@@ -194,7 +194,7 @@ TEST(sessions_table_agrees_with_a_plain_one)
     for (uint64_t step = 1; step < 200000; step++) {
         uint64_t id = prng_below(&p, IDS - 1) + 1;
         if (prng_below(&p, 3)) {
-            int r = master_sessions_heard(s, id, step);
+            int r = master_sessions_note_contact(s, id, step);
             ck_assert_int_eq(r, model[id] || count < 4000 ? 0 : -CV_BUSY);
             count += r == 0 && !model[id];
             if (r == 0)

@@ -446,9 +446,9 @@ static void report(struct master_workers *w, const char *peer, uint64_t from, in
     outcomes_add(&o, error, false, 1000);
     outcomes_pack(&o, peer ? ROW_FROM_WORKER : ROW_FROM_STORE, 1, &rows);
     if (peer)
-        master_workers_hear_client(w, peer, rows_bytes(&rows), now_ns);
+        master_workers_receive_client_report(w, peer, rows_bytes(&rows), now_ns);
     else
-        master_workers_hear_worker(w, from, rows_bytes(&rows), now_ns);
+        master_workers_receive_worker_report(w, from, rows_bytes(&rows), now_ns);
 }
 
 static struct master_workers_stats stats_at(struct master_workers *w, uint64_t now_ns)
@@ -505,9 +505,9 @@ TEST(a_worker_stays_blamed_while_a_client_confirms_it_but_not_for_ever)
         all_beat(w, now += SECOND);
         if (second > 6 && (second < 120 || second > 130))
             ck_assert_uint_eq(stats_at(w, now).verdicts[second < 120 ? SERVICE_SLOW : SERVICE_BAD_LINK], 1);
-        master_workers_hear_client(w, "10.0.0.1:1", rows_bytes(&rows), now);
+        master_workers_receive_client_report(w, "10.0.0.1:1", rows_bytes(&rows), now);
         if (second < 6)
-            master_workers_hear_worker(w, 2, rows_bytes(&rows), now);
+            master_workers_receive_worker_report(w, 2, rows_bytes(&rows), now);
     }
 }
 
@@ -539,7 +539,7 @@ TEST(readers_leave_the_only_worker_that_waits_for_a_store)
     for (unsigned second = 0; second < 20; second++) {
         all_beat(w, now += SECOND);
         for (uint64_t id = 1; id <= 1 + second / 10; id++)
-            master_workers_hear_worker(w, id, rows_bytes(&rows), now);
+            master_workers_receive_worker_report(w, id, rows_bytes(&rows), now);
         if (second == 2 || second == 9 || second == 19) {
             ck_assert_uint_eq(row_of(w, 1, now, &texts).avoid, second == 9 ? WORKER_AVOID_SICK : 0);
             ck_assert_uint_eq(row_of(w, 2, now, &texts).avoid, 0);

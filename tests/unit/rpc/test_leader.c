@@ -28,7 +28,7 @@ struct master {
     _Atomic uint64_t term;
     const char *names;             /* whom it names as the leader; NULL: nobody */
     uint32_t incarnation, learned; /* in its HELLO; in its answers */
-    _Atomic uint32_t heard;        /* the latest incarnation that who asked had heard of */
+    _Atomic uint32_t received;     /* the latest incarnation that who asked had heard of */
     struct list held;
 };
 
@@ -38,8 +38,8 @@ static struct {
     struct loop *own;
     struct rpc_leader *leader;
     bool tcp, watch;
-    struct rpc_heard before;
-    _Atomic uint32_t heard;
+    struct rpc_incarnation before;
+    _Atomic uint32_t received;
     int reported; /* how many of the masters we are told of; 0: all */
     _Atomic(struct rpc_client *) found;
     _Atomic int founds, losts, missed, ended, result;
@@ -58,7 +58,7 @@ static void on_request(struct rpc_request *q, void *user)
         m->requested++;
     if (q->header.type == MSG_leader && msg_leader_decode(q->body, q->header.body_len, &asked) == 0 &&
         uuid_equal(uuid_from_bytes(asked.cluster), cluster))
-        m->heard = asked.incarnation;
+        m->received = asked.incarnation;
     if (m->delay_ms)
         usleep(m->delay_ms * 1000);
     if (m->silent || q->header.type == MSG_session_renew)
@@ -117,9 +117,9 @@ static void on_missed(const char *address, int error, const char *reason, void *
     t.missed++;
 }
 
-static void on_heard(const struct rpc_heard *heard, void *user)
+static void on_heard(const struct rpc_incarnation *heard, void *user)
 {
-    t.heard = heard->incarnation;
+    t.received = heard->incarnation;
 }
 
 static int begin_here(void *arg)
@@ -129,7 +129,7 @@ static int begin_here(void *arg)
                                          .watch = t.watch,
                                          .meet_ms = 300,
                                          .before = t.before,
-                                         .heard = on_heard,
+                                         .on_incarnation = on_heard,
                                          .found = on_found,
                                          .lost = on_lost,
                                          .missed = on_missed};
@@ -405,7 +405,7 @@ TEST(without_addresses_there_is_nobody_to_look_for)
 
 static bool is_told(int i)
 {
-    return t.masters[i].heard == 2;
+    return t.masters[i].received == 2;
 }
 
 static bool has_asked(int n)
@@ -429,7 +429,7 @@ TEST(of_two_that_serve_the_later_incarnation_is_taken_and_the_other_is_told)
         t.masters[2].serves = true;
         int later = order ? 0 : 2;
         ck_assert(comes_true(is_found, later));
-        ck_assert_uint_eq(t.heard, 2);
+        ck_assert_uint_eq(t.received, 2);
         ck_assert(comes_true(is_told, 2 - later));
         ck_assert(comes_true(is_told, 1));
         end();
@@ -442,7 +442,7 @@ TEST(a_master_may_learn_its_incarnation_after_its_hello)
     t.masters[0].learned = 2;
     begin(0);
     ck_assert(comes_true(is_found, 0));
-    ck_assert_uint_eq(t.heard, 2);
+    ck_assert_uint_eq(t.received, 2);
     end();
 }
 
@@ -461,7 +461,7 @@ TEST(a_master_is_left_when_a_later_incarnation_serves_elsewhere)
 
 TEST(who_has_heard_of_a_later_incarnation_takes_none_of_an_earlier_one)
 {
-    t.before = (struct rpc_heard){cluster, 2};
+    t.before = (struct rpc_incarnation){cluster, 2};
     of_incarnations(1, 1, 2);
     begin(0); /* the only one that serves */
     ck_assert(comes_true(has_asked, 5));
@@ -475,7 +475,7 @@ TEST(who_has_heard_of_a_later_incarnation_takes_none_of_an_earlier_one)
 
 TEST(what_was_heard_of_another_cluster_counts_for_nothing)
 {
-    t.before = (struct rpc_heard){{{8}}, 5};
+    t.before = (struct rpc_incarnation){{{8}}, 5};
     of_incarnations(1, 1, 1);
     begin(1);
     ck_assert(comes_true(is_found, 1));
@@ -494,18 +494,18 @@ TEST(a_number_far_ahead_is_no_later_incarnation)
 TEST(what_was_heard_is_kept_in_a_directory)
 {
     const char *dir = unit_tempdir();
-    struct rpc_heard heard = rpc_heard_read(dir);
+    struct rpc_incarnation heard = rpc_incarnation_read(dir);
     ck_assert_uint_eq(heard.incarnation, 0);
-    ck_ok(rpc_heard_write(dir, &(struct rpc_heard){cluster, 3}));
-    ck_ok(rpc_heard_write(dir, &(struct rpc_heard){cluster, 12}));
-    heard = rpc_heard_read(dir);
+    ck_ok(rpc_incarnation_write(dir, &(struct rpc_incarnation){cluster, 3}));
+    ck_ok(rpc_incarnation_write(dir, &(struct rpc_incarnation){cluster, 12}));
+    heard = rpc_incarnation_read(dir);
     ck_assert_uint_eq(heard.incarnation, 12);
     ck_assert(uuid_equal(heard.cluster, cluster));
-    ck_error(rpc_heard_write("/nowhere", &heard), -ENOENT);
+    ck_error(rpc_incarnation_write("/nowhere", &heard), -ENOENT);
     char path[300];
     snprintf(path, sizeof(path), "%s/incarnation", dir);
     ck_assert_int_eq(truncate(path, 20), 0);
-    ck_assert_uint_eq(rpc_heard_read(dir).incarnation, 0);
+    ck_assert_uint_eq(rpc_incarnation_read(dir).incarnation, 0);
 }
 
 TEST(no_flipped_bit_makes_another_incarnation_and_a_note_without_checksum_counts)
@@ -513,18 +513,18 @@ TEST(no_flipped_bit_makes_another_incarnation_and_a_note_without_checksum_counts
     const char *dir = unit_tempdir();
     char path[300], text[100];
     log_set_level(LOG_LEVEL_ERROR);
-    ck_ok(rpc_heard_write(dir, &(struct rpc_heard){cluster, 2}));
+    ck_ok(rpc_incarnation_write(dir, &(struct rpc_incarnation){cluster, 2}));
     snprintf(path, sizeof(path), "%s/incarnation", dir);
     int fd cleanup(closep) = open(path, O_RDWR);
     const ssize_t n = read(fd, text, sizeof(text));
     for (ssize_t bit = 0; bit < 8 * n; bit++) {
         const char flipped = (char)(text[bit / 8] ^ 1 << bit % 8);
         ck_assert_int_eq(pwrite(fd, &flipped, 1, bit / 8), 1);
-        ck_assert_uint_eq(rpc_heard_read(dir).incarnation, 0);
+        ck_assert_uint_eq(rpc_incarnation_read(dir).incarnation, 0);
         ck_assert_int_eq(pwrite(fd, text, (size_t)n, 0), n);
     }
     ck_ok(ftruncate(fd, UUID_STRING + 2));
-    ck_assert_uint_eq(rpc_heard_read(dir).incarnation, 2);
+    ck_assert_uint_eq(rpc_incarnation_read(dir).incarnation, 2);
 }
 
 TEST(an_overloaded_leader_is_found_although_each_answer_takes_more_than_a_second)

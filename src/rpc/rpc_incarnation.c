@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "rpc/rpc_heard.h"
+#include "rpc/rpc_incarnation.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,42 +19,42 @@
 
 /* "0f8fad5b-d9cb-469f-a165-70867728950e 2", and the CRC32C of that line in a second one. Format 1 has only the first, and its readers
  * look no further. Returns the length. */
-static int format(const struct rpc_heard *heard, char text[TEXT_BYTES])
+static int format(const struct rpc_incarnation *latest, char text[TEXT_BYTES])
 {
     char id[UUID_STRING];
-    int n = snprintf(text, TEXT_BYTES, "%s %u\n", uuid_format(heard->cluster, id), heard->incarnation);
+    int n = snprintf(text, TEXT_BYTES, "%s %u\n", uuid_format(latest->cluster, id), latest->incarnation);
     return n + snprintf(text + n, TEXT_BYTES - (size_t)n, "%08x\n", crc32c(0, text, (size_t)n));
 }
 
-static bool parse(const char text[TEXT_BYTES], ssize_t n, struct rpc_heard *heard)
+static bool parse(const char text[TEXT_BYTES], ssize_t n, struct rpc_incarnation *latest)
 {
     char id[UUID_STRING] = "", intact[TEXT_BYTES];
     memcpy(id, text, UUID_STRING - 1);
-    if (uuid_parse(id, &heard->cluster) < 0)
+    if (uuid_parse(id, &latest->cluster) < 0)
         return false;
-    heard->incarnation = (uint32_t)strtoul(text + UUID_STRING, NULL, 10);
-    const int all = format(heard, intact);
+    latest->incarnation = (uint32_t)strtoul(text + UUID_STRING, NULL, 10);
+    const int all = format(latest, intact);
     return (n == all || n == all - CRC_BYTES) && memcmp(text, intact, (size_t)n) == 0;
 }
 
 /* A number that damage has raised would stop every master that is told of it. */
-struct rpc_heard rpc_heard_read(const char *dir)
+struct rpc_incarnation rpc_incarnation_read(const char *dir)
 {
-    struct rpc_heard none = {.incarnation = 0}, heard;
+    struct rpc_incarnation none = {.incarnation = 0}, latest;
     char text[TEXT_BYTES] = "";
     int dir_fd cleanup(closep) = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int fd cleanup(closep) = dir_fd < 0 ? -1 : openat(dir_fd, NAME, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return none;
-    if (parse(text, read(fd, text, sizeof(text) - 1), &heard))
-        return heard;
+    if (parse(text, read(fd, text, sizeof(text) - 1), &latest))
+        return latest;
     log_warn(0, "ignoring '%s/" NAME "': it is damaged", dir);
     return none;
 }
 
-int rpc_heard_write(const char *dir, const struct rpc_heard *heard)
+int rpc_incarnation_write(const char *dir, const struct rpc_incarnation *latest)
 {
     char text[TEXT_BYTES];
-    size_t n = (size_t)format(heard, text);
+    size_t n = (size_t)format(latest, text);
     return file_replace_in(dir, NAME, &(struct file_content){text, n, 0644});
 }

@@ -25,19 +25,20 @@ static inline bool rpc_incarnation_is_later(uint32_t theirs, uint32_t own)
     return own && theirs > own && theirs - own <= INCARNATIONS_AHEAD_MAX;
 }
 
-struct rpc_heard {
+struct rpc_incarnation {
     struct uuid cluster;
     uint32_t incarnation; /* the latest of this cluster; 0: nothing was heard */
 };
 
 /* What is noted in dir; all zero: nothing. */
-struct rpc_heard rpc_heard_read(const char *dir);
+struct rpc_incarnation rpc_incarnation_read(const char *dir);
 
 /* Note it, so that it survives a power cut. Errors: errno. */
-int rpc_heard_write(const char *dir, const struct rpc_heard *heard);
+int rpc_incarnation_write(const char *dir, const struct rpc_incarnation *latest);
 
 /* Does this cluster and incarnation belong to one that was given up, by what was heard? */
-static inline bool rpc_heard_is_left(const struct rpc_heard *heard, struct uuid cluster, uint32_t incarnation)
+static inline bool rpc_incarnation_is_left(const struct rpc_incarnation *latest, struct uuid cluster,
+                                           uint32_t incarnation)
 {
-    return uuid_equal(heard->cluster, cluster) && rpc_incarnation_is_later(heard->incarnation, incarnation);
+    return uuid_equal(latest->cluster, cluster) && rpc_incarnation_is_later(latest->incarnation, incarnation);
 }
