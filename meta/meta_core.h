@@ -21,7 +21,7 @@
  *      format/           rows and log entries as bytes
  *
  * An operation is one function (op/meta_op_*.c) that runs twice: dry, under the shared lock, on whatever thread has the
- * request, to find what is not in memory; then on the apply thread, for good. It first sees all it needs (see_*), checks, and
+ * request, to find what is not in memory; then on the apply thread, for good. It first sees all it needs (read_*), checks, and
  * returns what is wrong; after `if (u->dry) return 0` it only puts (put_*), which cannot fail.
  */
 #pragma once
@@ -230,14 +230,14 @@ struct meta {
 };
 
 /* May a session have this inode open, and not have told this leader? Only until silent sessions time out. */
-static inline bool may_be_open_unseen(const struct meta *m, uint64_t inode)
+static inline bool may_be_open_unreported(const struct meta *m, uint64_t inode)
 {
     return m->leading && !m->purge_allowed && m->sessions.unreported && inode < m->inherited_ids;
 }
 
 static inline bool is_kept_for_silent(const struct meta *m, uint64_t inode)
 {
-    return may_be_open_unseen(m, inode) && !m->room_first;
+    return may_be_open_unreported(m, inode) && !m->room_first;
 }
 
 /* A request being run. */
@@ -305,19 +305,19 @@ static inline struct inode_times times_of(const struct meta_inode *i)
  * -CV_NOT_PREPARED: noted in the request; -CV_BAD_FORMAT, -CV_FORMAT_TOO_NEW: a row of the base; -ENOMEM. All raise
  * q->depends to the batch of what they saw, also of an absence. --------------------------------------------------- */
 
-int see_inode(struct run *u, uint64_t id, struct meta_inode *ret);
+int read_inode(struct run *u, uint64_t id, struct meta_inode *ret);
 /* The row of the directory must have been seen: its batch is that of the last change of any of its names. */
-int see_name(struct run *u, uint64_t parent, struct text name, struct meta_dentry *ret);
+int read_name(struct run *u, uint64_t parent, struct text name, struct meta_dentry *ret);
 /* Any row; its value stays until the request is run again. */
-int see_row(struct run *u, enum meta_table table, struct text key, struct text *ret);
-void see_depend(struct run *u, uint32_t batch);
+int read_row(struct run *u, enum meta_table table, struct text key, struct text *ret);
+void depend_on_batch(struct run *u, uint32_t batch);
 
 /* Loops over many inodes release the memory of their texts. */
-static inline uint32_t see_mark(const struct run *u)
+static inline uint32_t texts_mark(const struct run *u)
 {
     return u->q->texts_used;
 }
-static inline void see_release(struct run *u, uint32_t mark)
+static inline void texts_release(struct run *u, uint32_t mark)
 {
     u->q->texts_used = mark;
 }
@@ -374,7 +374,7 @@ static inline uint32_t inode_text_bytes(const struct meta_inode *i)
            i->default_acl.n;
 }
 void put_inode(struct run *u, const struct meta_inode *i);
-void put_inode_unseen(struct run *u, const struct meta_inode *i); /* nothing that clients cache has changed */
+void put_inode_without_notice(struct run *u, const struct meta_inode *i); /* nothing that clients cache has changed */
 void put_session(struct run *u, uint64_t id, const struct meta_session_row *row);
 void put_no_inode(struct run *u, const struct meta_inode *i);
 void put_name(struct run *u, uint64_t parent, struct text name, uint64_t child, uint8_t type); /* child 0: remove */
@@ -518,7 +518,7 @@ bool origin_is_bucket(const struct run *u, uint32_t attachment);
 /* A read-only bucket whose directories have no attributes. Any key below a directory confirms it. */
 bool origin_is_plain(const struct run *u, uint32_t attachment);
 /* The stored record of a file or directory (attachment/object_record.h); empty if it has none, or one that has lapsed. */
-int origin_record_see(struct run *u, const struct meta_inode *i, struct text *ret);
+int origin_record_read(struct run *u, const struct meta_inode *i, struct text *ret);
 /* It will have another place here: ufs_at becomes its whole key (in `key`, which must stay). */
 int origin_pin(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
 
@@ -568,7 +568,7 @@ enum {
 /* Set-id bits and capabilities do not survive a change of content or owner by others than root: the mode after it. */
 uint32_t mode_after_write(const struct meta_caller *c, const struct meta_inode *i);
 /* Remove the xattr security.capability if there is one: see it first (0, -ENOENT, ...), then put. */
-int see_capability(struct run *u, const struct meta_inode *i);
+int read_capability(struct run *u, const struct meta_inode *i);
 void put_no_capability(struct run *u, struct meta_inode *i);
 
 /* --- content -------------------------------------------------------------------------------------------------------- */

@@ -35,10 +35,10 @@ struct record_set {
 int records_commit(struct meta *m, const struct row *r);
 void records_fini(struct meta *m);
 
-/* meta_op_record.c, for operations that check rights and limits themselves. record_see() gives the newest version, committed or not,
+/* meta_op_record.c, for operations that check rights and limits themselves. record_read() gives the newest version, committed or not,
  * or the revision RECORD_ABSENT. Reserve for all records of a change first; that uses the request's data. */
 struct run;
-struct rec_record record_see(struct run *u, uint8_t kind, struct text key);
+struct rec_record record_read(struct run *u, uint8_t kind, struct text key);
 int record_reserve(struct run *u, uint32_t count, uint64_t value_bytes);
 void record_write(struct run *u, uint8_t kind, struct text key, struct text value);
 void record_erase(struct run *u, uint8_t kind, struct text key);

@@ -165,10 +165,10 @@ bool replicas_may_be_found(const struct meta *m)
     return m->incarnation > 1 && m->checked && !m->checked(m->place_arg, 0);
 }
 
-bool extent_has_unseen_writer(const struct meta *m, uint64_t inode, const struct meta_extent *row)
+bool extent_has_unreported_writer(const struct meta *m, uint64_t inode, const struct meta_extent *row)
 {
     const struct session *s = session_find(&m->sessions, row->writer);
-    return may_be_open_unseen(m, inode) && (!row->writer || (s && !s->reported));
+    return may_be_open_unreported(m, inode) && (!row->writer || (s && !s->reported));
 }
 
 /* --- repair ----------------------------------------------------------------------------------------------------------------- */

@@ -57,7 +57,7 @@ bool extent_is_unchecked(const struct meta *m, const struct meta_extent *row);
 bool replicas_may_be_found(const struct meta *m);
 
 /* May a session that this leader has not heard from have written to the block, and not committed that? */
-bool extent_has_unseen_writer(const struct meta *m, uint64_t inode, const struct meta_extent *row);
+bool extent_has_unreported_writer(const struct meta *m, uint64_t inode, const struct meta_extent *row);
 
 /* What is to be done about a row. */
 struct repair_need {

@@ -262,7 +262,7 @@ static void attachments_changed(void *arg, uint64_t attachments_version)
 static void beaten(void *arg, const struct msg_worker_heartbeat_response *a)
 {
     struct worker *w = arg;
-    fill_peers_see(w->core.peers, a->map_version);
+    fill_peers_note_version(w->core.peers, a->map_version);
     worker_volumes_set_fraction(w->core.volumes, fill_peers_own_fraction(w->core.peers));
     worker_chores_beat(w->chores);
     worker_jobs_wake(w->core.jobs);
@@ -280,7 +280,7 @@ static struct rec_scrub_state scrub_state(void *arg)
 static void registered(void *arg, uint64_t map_version)
 {
     struct worker *w = arg;
-    fill_peers_see(w->core.peers, map_version);
+    fill_peers_note_version(w->core.peers, map_version);
     if (w->core.incarnation > 1 &&
         w->core.checked < w->core.incarnation) /* restored rows may name blocks that have moved away */
         worker_audit_request(w->audit);

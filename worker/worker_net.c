@@ -32,7 +32,7 @@ static void serve(struct rpc_request *rpc, void *user)
     q->op = op;
     q->session = peer->session;
     memcpy(q->program, peer->program, sizeof(q->program));
-    q->confined = !worker_gate_sees_all(peer->gate);
+    q->confined = !worker_auth_cache_allows_all(peer->gate);
     q->subtree = worker_gate_subtree(peer->gate);
     switch (op) {
     case WORKER_OP_block_read: return worker_read_begin(q);

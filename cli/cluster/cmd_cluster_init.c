@@ -206,7 +206,7 @@ static void say_next(const struct host_daemon daemons[HOST_DAEMONS], bool restar
 }
 
 /* A new cluster of this host alone is closed. Another one is if the host has a key that says so. */
-static int see_to_key(struct cli *cli, bool founds_alone)
+static int ensure_key(struct cli *cli, bool founds_alone)
 {
     char path[PATH_MAX];
     int status = cluster_key_path(cli, path);
@@ -246,7 +246,7 @@ static int init(struct cli *cli, struct plan *p)
     status = choose_id(cli, p, daemons, found);
     bool alone = daemons[0].state == HOST_UNFORMATTED && p->single;
     if (status == CLI_OK)
-        status = see_to_key(cli, alone && !has_data(found));
+        status = ensure_key(cli, alone && !has_data(found));
     if (status == CLI_OK && (p->listen || alone))
         status = host_listen(cli, p->listen ? p->listen : "127.0.0.1", p->listen);
     for (size_t i = 0; status == CLI_OK && i < HOST_DAEMONS; i++) {

@@ -291,7 +291,7 @@ static int if_serves(pid_t pid, const char *const *argv, void *arg)
     return false;
 }
 
-pid_t local_unseen_mount(const char *dir, char *point, size_t size)
+pid_t local_hidden_mount(const char *dir, char *point, size_t size)
 {
     struct serving s = {.point = point, .size = size};
     char config[LOCAL_DIR_MAX + 32];

@@ -78,4 +78,4 @@ int local_stop_leftovers(struct cli *cli, const char *dir, uint64_t deadline_ns,
 int local_each_mount(const char *dir, int (*each)(const struct host_mount *m, pid_t pid, void *arg), void *arg);
 
 /* A cv-fuse of this cluster whose mount is not seen here: another mount namespace has it. 0: none; else where it was mounted. */
-pid_t local_unseen_mount(const char *dir, char *point, size_t size);
+pid_t local_hidden_mount(const char *dir, char *point, size_t size);

@@ -81,7 +81,7 @@ static int unmount_all(struct cli *cli, const char *dir, enum unmount_how how)
     pid_t pid;
     while (local_each_mount(dir, unmount_one, &l) == 1)
         ;
-    while (l.status == CLI_OK && (pid = local_unseen_mount(dir, point, sizeof(point))))
+    while (l.status == CLI_OK && (pid = local_hidden_mount(dir, point, sizeof(point))))
         l.status = unmount_elsewhere(cli, point, pid, how);
     if (l.status != CLI_OK)
         cli_say(

@@ -100,7 +100,7 @@ struct listing {
 static void *probe_mounted(void *arg)
 {
     struct mounted *m = arg;
-    m->trouble = (m->pid ? mount_trouble : mount_trouble_unseen)(m->mount.point, m->wait_ms);
+    m->trouble = (m->pid ? mount_trouble : mount_trouble_without_daemon)(m->mount.point, m->wait_ms);
     return NULL;
 }
 

@@ -22,7 +22,7 @@ uint32_t mount_patience_ms(const struct cli *cli)
     return min(cli_timeout_ms(cli, PROBE_MS), (uint32_t)PROBE_MS);
 }
 
-const char *mount_trouble_unseen(const char *point, uint32_t wait_ms)
+const char *mount_trouble_without_daemon(const char *point, uint32_t wait_ms)
 {
     const int r = mount_probe_root(point, wait_ms);
     return r == 0 ? NULL : r == -ETIMEDOUT ? "no answer" : "dead: cv-fuse ended; the same cv mount brings it back";

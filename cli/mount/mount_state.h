@@ -13,4 +13,4 @@ uint32_t mount_patience_ms(const struct cli *cli);
 /* Asks the mount. Any thread. NULL: it works, or this user may not ask. */
 const char *mount_trouble(const char *point, uint32_t wait_ms);
 /* The same if no cv-fuse is to be seen. It may run outside of this container. */
-const char *mount_trouble_unseen(const char *point, uint32_t wait_ms);
+const char *mount_trouble_without_daemon(const char *point, uint32_t wait_ms);

@@ -109,7 +109,7 @@ static bool is_readable(const struct drain *d, const struct rec_drain_block *b)
     return d->o->up || b->copies > 1 || !b->length;
 }
 
-static int see_block(void *arg, const struct rec_drain_block *b, bool first_of_file)
+static int visit_block(void *arg, const struct rec_drain_block *b, bool first_of_file)
 {
     struct drain *d = arg;
     uint8_t id[8];
@@ -126,7 +126,7 @@ static int look(struct drain *d, const struct drain_count *expected)
     const struct drain_count before = d->left;
     d->left = (struct drain_count){0};
     d->requested.n = d->inode = 0;
-    int r = each_block(d->cv, d->o->worker, see_block, d);
+    int r = each_block(d->cv, d->o->worker, visit_block, d);
     if (r < 0)
         return r;
     uint64_t files = max(expected->files - min(d->left.files, expected->files), d->done.files);

@@ -232,7 +232,7 @@ static void on_opened(struct path_call *p, int result)
         return close_with(p, S_ISDIR(q->attr.mode) ? -EISDIR : -ENOTSUP);
     if (q->op == CURVINE_GET)
         return get_opened(p);
-    if ((q->flags & O_ACCMODE) != O_RDONLY || !client_file_unseen(p->file))
+    if ((q->flags & O_ACCMODE) != O_RDONLY || !client_file_needs_store(p->file))
         return hand_over(p);
     read.flags = CLIENT_READ_FIRST;
     read.length = 1;

@@ -114,7 +114,7 @@ static void on_target(struct path_call *p, int result)
     result < 0 ? path_end(p, result) : path_step(p, &make, path_end_as_step);
 }
 
-static void on_seen(struct path_call *p, int result)
+static void on_stat(struct path_call *p, int result)
 {
     const struct curvine_attr a = p->step.attr;
     if (result < 0 || !(a.flags & ATTR_PUBLISHES) || a.flags & (CURVINE_IMMUTABLE | CURVINE_APPEND_ONLY) ||
@@ -132,5 +132,5 @@ static void on_seen(struct path_call *p, int result)
 
 void path_link_copy(struct path_call *p)
 {
-    path_step(p, &(struct curvine_request){.op = CURVINE_GETATTR, .inode = p->inode2}, on_seen);
+    path_step(p, &(struct curvine_request){.op = CURVINE_GETATTR, .inode = p->inode2}, on_stat);
 }

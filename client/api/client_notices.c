@@ -30,7 +30,7 @@ static void acknowledge(struct curvine *cv, uint64_t stamp)
         (void)rpc_client_notify(leader, MSG_notices_seen, msg_notices_seen_desc(), &m);
 }
 
-static bool waits_for_listener(struct curvine *cv, const struct client_unseen *u, uint64_t now)
+static bool waits_for_listener(struct curvine *cv, const struct client_unacked_notices *u, uint64_t now)
 {
     const struct client_notices *s = &cv->notices;
     uint64_t waited_ms = (now - u->since_ns) / NS_PER_MS;
@@ -49,7 +49,7 @@ static void acknowledge_finished(struct loop_timer *timer)
     for (uint64_t now = clock_ns(); s->older.stamp || s->newer.stamp; s->older.stamp = 0) {
         if (!s->older.stamp) {
             s->older = s->newer;
-            s->newer = (struct client_unseen){0};
+            s->newer = (struct client_unacked_notices){0};
         }
         uint64_t waited = now - s->older.since_ns;
         if ((s->recalled && waited < PATIENCE_RECALL_MS * NS_PER_MS) ||
@@ -140,7 +140,7 @@ void client_notices_lost(struct curvine *cv)
     s->until_ns = 0;
     cv->ticket_seed = 0;
     client_lights_all_changed(cv); /* the next leader must hear of them */
-    s->older = s->newer = (struct client_unseen){0};
+    s->older = s->newer = (struct client_unacked_notices){0};
     loop_timer_stop(cv->loop, &s->timer);
 }
 
@@ -160,7 +160,7 @@ static void become_holder(struct curvine *cv, uint64_t holder)
     if (!cv->notices.missed && !cv->notices.listener)
         return;
     /* A holder's number is the stamp at which its notices begin. Earlier changes wait for this acknowledgement. */
-    cv->notices.newer = (struct client_unseen){.stamp = holder, .since_ns = clock_ns()};
+    cv->notices.newer = (struct client_unacked_notices){.stamp = holder, .since_ns = clock_ns()};
     acknowledge_finished(&cv->notices.timer);
 }
 

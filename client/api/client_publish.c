@@ -66,7 +66,7 @@ static void on_temporary_linked(struct path_call *p, int result)
 }
 
 /* The rename decides. This look spares most of those that would fail, after which the file could get no other name. */
-static void on_replaced_seen(struct path_call *p, int result)
+static void on_replaced_stat(struct path_call *p, int result)
 {
     const struct curvine_request *q = p->request;
     const struct curvine_attr *there = &p->step.attr;
@@ -88,7 +88,7 @@ static void on_replaced_seen(struct path_call *p, int result)
 static void replace(struct path_call *p)
 {
     path_step(p, &(struct curvine_request){.op = CURVINE_LOOKUP, .inode = p->attr.inode, .name = p->last},
-              on_replaced_seen);
+              on_replaced_stat);
 }
 
 static void on_linked(struct path_call *p, int result)

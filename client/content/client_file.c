@@ -169,7 +169,7 @@ bool client_file_only_grew(const struct curvine_file *f)
     return o ? o->layout.overwrites == 1 : f->state.reported == 1 && !f->state.here;
 }
 
-bool client_file_unseen(const struct curvine_file *f)
+bool client_file_needs_store(const struct curvine_file *f)
 {
     if (client_object_of(f))
         return f->light->object.layout.base_bytes;

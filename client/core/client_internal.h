@@ -124,7 +124,7 @@ struct client_own_ops {
 };
 
 /* Notices that are not acknowledged yet. */
-struct client_unseen {
+struct client_unacked_notices {
     uint64_t stamp;               /* of the last; 0: there are none */
     uint64_t since_ns;            /* when the first came */
     uint64_t work[LISTEN_QUEUES]; /* what the listener has to finish */
@@ -149,7 +149,7 @@ struct client_notices {
     uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
     uint32_t recalled;    /* open files that need a handle before we acknowledge */
     uint64_t checks_work; /* what the listener has to finish for those that had changed */
-    struct client_unseen older, newer;
+    struct client_unacked_notices older, newer;
     _Atomic uint64_t last_notice_ns; /* when the last came, or some were lost. Any thread */
     struct loop_timer timer;
 };

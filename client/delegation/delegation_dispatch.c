@@ -91,7 +91,7 @@ static enum own_verdict handle_for_inode(struct own *o, struct own_request *q, c
 /* ---- requests that the leader takes without a call ---- */
 
 /* Their closing has to be logged from now on. */
-static enum own_verdict see_handles(struct own *o, const struct msg_reassert *m)
+static enum own_verdict note_handles(struct own *o, const struct msg_reassert *m)
 {
     rec_for_each (held_handle, h, &m->handles) {
         struct own_node *n = own_node_find(o, h.inode);
@@ -101,7 +101,7 @@ static enum own_verdict see_handles(struct own *o, const struct msg_reassert *m)
     return OWN_PASS;
 }
 
-static enum own_verdict see_reads(struct own *o, const struct msg_accessed *m)
+static enum own_verdict note_access_times(struct own *o, const struct msg_accessed *m)
 {
     rec_for_each (access_time, t, &m->times) {
         struct own_node *n = own_node_find(o, t.inode);
@@ -134,8 +134,8 @@ static enum own_verdict decide(struct own *o, struct own_request *q, const union
         if (!own_give_back(o, list_entry(o->trees.next, struct own_tree, by_use)->root->attr.inode))
             break;
     switch (q->type) {
-    case MSG_reassert: return see_handles(o, &m->reassert);
-    case MSG_accessed: return see_reads(o, &m->accessed);
+    case MSG_reassert: return note_handles(o, &m->reassert);
+    case MSG_accessed: return note_access_times(o, &m->accessed);
     case MSG_lock: return handle_for_inode(o, q, m, m->lock.lock.inode);
     default: return handle_for_inode(o, q, m, m->getattr.inode);
     }

@@ -35,7 +35,7 @@ int client_query(struct curvine *cv, uint16_t type, const struct wire_desc *desc
 /* Does the content of this file come from a store, and is nothing of its beginning at hand? Then the object may have changed since
  * its name was looked up, and the first read would find out: -CV_STALE_IDENTITY. Who opened it by name reads a byte first and on
  * that looks the name up again. In done of CURVINE_OPEN. */
-bool client_file_unseen(const struct curvine_file *file);
+bool client_file_needs_store(const struct curvine_file *file);
 /* Flags of that CURVINE_READ. It brings all of a small file, so the reads that follow need no request. */
 #define CLIENT_READ_FIRST 0x1305a7c1u
 

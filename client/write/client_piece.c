@@ -505,7 +505,7 @@ static void on_sent(struct client_transfer *transfer, int result)
         result = client_touch(p->in, s->worker->id, m.boot, UNSYNCED_OURS);
     }
     if (result == -CV_NO_SPACE || (result == 0 && !p->how))
-        client_room_seen(p->in->cv, m.room);
+        client_space_update(p->in->cv, m.room);
     if (result == -CV_NO_SPACE ? may_find_room_elsewhere(p) : client_worker_error(result) && result != -CV_BUSY)
         p->avoid = s->worker->id;
     else if (result == -CV_NO_SPACE && !client_stream_follows(p) && awaits_room(p, s->worker->id))

@@ -65,7 +65,7 @@ bool client_room_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bo
     return f->responded_ns < refused_ns || f->requesting || f->spilling || now < f->hope_ns;
 }
 
-void client_room_seen(struct curvine *cv, uint64_t bytes)
+void client_space_update(struct curvine *cv, uint64_t bytes)
 {
     struct client_room *room = &cv->content->room;
     *(bytes >= 2 * client_gather_window(cv) ? &room->ample_until_ns : &room->tight_until_ns) =

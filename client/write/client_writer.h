@@ -166,7 +166,7 @@ void client_files_note(struct client_inode *in);
 bool client_room_comes(struct curvine *cv);
 /* A piece has found no room, first at refused_ns. Is it to try again, since uploads may make some? may_spill: struct client_full. */
 bool client_room_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bool may_spill);
-void client_room_seen(struct curvine *cv, uint64_t bytes); /* a worker has so much */
+void client_space_update(struct curvine *cv, uint64_t bytes); /* a worker has so much */
 bool client_room_is_ample(const struct curvine *cv);
 
 /* ---- client_count.c ---- */

@@ -93,7 +93,7 @@ uint32_t cvfs_groups_of(struct cvfs_groups *g, uint32_t pid, uint32_t *uid, uint
     return n;
 }
 
-bool cvfs_groups_see_all(void)
+bool cvfs_groups_all_visible(void)
 {
     struct stat st;
     return stat("/proc/self/ns/pid", &st) == 0 && st.st_ino == FIRST_PID_NAMESPACE && stat("/proc/1/status", &st) == 0;

@@ -33,7 +33,7 @@ void cvfs_groups_fini(struct cvfs_groups *g);
 uint32_t cvfs_groups_of(struct cvfs_groups *g, uint32_t pid, uint32_t *uid, uint32_t *gid, bool anew, uint32_t *out);
 
 /* Are all processes of the host in our /proc, under the numbers that the kernel tells us? */
-bool cvfs_groups_see_all(void);
+bool cvfs_groups_all_visible(void);
 
 /* The ids in the "Groups:" line of a /proc/PID/status. */
 uint32_t cvfs_groups_parse(const char *status, uint32_t *out, uint32_t max);

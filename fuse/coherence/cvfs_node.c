@@ -175,9 +175,9 @@ int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32
     if (first_reader && !(node->eof = malloc(sizeof(*node->eof))))
         node = NULL;
     if (node) {
-        bool changed_unseen = node->both && !both(flags) && attr->blocks < attr->size / 512;
+        bool changed_unnoticed = node->both && !both(flags) && attr->blocks < attr->size / 512;
         node->has_older_pages |= node->version != attr->version && !(attr->flags & CURVINE_READ_ONLY);
-        *ret_keep = node->version && node->version == attr->version && !changed_unseen && !node->has_older_pages;
+        *ret_keep = node->version && node->version == attr->version && !changed_unnoticed && !node->has_older_pages;
         if (first_reader)
             cvfs_eof_init(node->eof, attr->size, *ret_keep);
         if (first_reader && !(flags & O_CREAT)) /* the kernel always takes the attributes of a CREATE */
@@ -397,7 +397,7 @@ bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode)
     return is_read;
 }
 
-void cvfs_node_see(struct cvfs_nodes *n, const struct curvine_attr *attr)
+void cvfs_node_note_mode(struct cvfs_nodes *n, const struct curvine_attr *attr)
 {
     struct cvfs_node_shard *s = shard_lock(n, attr->inode);
     struct cvfs_node *node = *find(s, attr->inode);

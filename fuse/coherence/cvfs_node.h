@@ -103,7 +103,7 @@ void cvfs_node_returned(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);
 bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode);
 
 /* The mode of an inode was changed. */
-void cvfs_node_see(struct cvfs_nodes *n, const struct curvine_attr *attr);
+void cvfs_node_note_mode(struct cvfs_nodes *n, const struct curvine_attr *attr);
 
 /* The mode as last seen of an open inode; 0: not open. */
 uint32_t cvfs_node_mode(struct cvfs_nodes *n, uint64_t inode);

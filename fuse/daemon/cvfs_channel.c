@@ -82,7 +82,7 @@ static bool serve(struct cvfs_thread *t)
     if (n > BULK_BYTES) {
         cvfs_readers_call(readers, clock_ns());
     } else if (fs->channel.thread_count > 2) { /* of two cores, the callers need one */
-        cvfs_readers_see_caller(readers, ((const struct fuse_in_header *)(void *)(r->slot + CVFS_WRITE_AT))->pid);
+        cvfs_readers_note_caller(readers, ((const struct fuse_in_header *)(void *)(r->slot + CVFS_WRITE_AT))->pid);
     }
     loop_help_begin();
     dispatch(r, (size_t)n);

@@ -127,7 +127,7 @@ static uint64_t possible_features(const struct cvfs *fs)
 {
     if (!client_may_cite_kernel(fs->config.client))
         return 0;
-    return CVFS_CITES_KERNEL | (cvfs_groups_see_all() ? CVFS_ALLOW_IDMAP : 0);
+    return CVFS_CITES_KERNEL | (cvfs_groups_all_visible() ? CVFS_ALLOW_IDMAP : 0);
 }
 
 int cvfs_init_respond(struct cvfs *fs)

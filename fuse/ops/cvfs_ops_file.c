@@ -265,7 +265,7 @@ static void let_kernel_look_again(struct cvfs_request *r)
 
 /* The object behind the name was replaced or removed: ESTALE has the kernel look the name up again, and open what is there now.
  * It does so only once. So we first ask the leader, whose response follows its notice of the change. Other errors are for who reads. */
-static void seen_first(struct cvfs_request *r)
+static void on_first_read(struct cvfs_request *r)
 {
     if (r->q.result != -CV_STALE_IDENTITY)
         return respond_to_open(r);
@@ -290,7 +290,7 @@ static void open_ordinarily(struct cvfs_request *r)
 {
     r->q.op = CURVINE_OPEN;
     r->q.flags = 0;
-    if (writes((uint32_t)r->scratch) || !r->q.file || !client_file_unseen(r->q.file) || was_checked(r)) {
+    if (writes((uint32_t)r->scratch) || !r->q.file || !client_file_needs_store(r->q.file) || was_checked(r)) {
         respond_to_open(r);
         return;
     }
@@ -300,7 +300,7 @@ static void open_ordinarily(struct cvfs_request *r)
     r->q.offset = 0;
     r->q.length = 1;
     r->q.buffer = &r->first;
-    cvfs_submit(r, seen_first);
+    cvfs_submit(r, on_first_read);
 }
 
 static void whole_known(struct cvfs_request *r)
@@ -633,7 +633,7 @@ static void bits_cleared(struct cvfs_request *r)
         cvfs_reply_error(r, r->q.result);
         return;
     }
-    cvfs_node_see(&r->fs->nodes, &r->q.attr);
+    cvfs_node_note_mode(&r->fs->nodes, &r->q.attr);
     cvfs_forget_attributes(r->fs, r->q.inode); /* after a write, the kernel forgets only the size and the times */
     write_now(r);
 }
@@ -646,7 +646,7 @@ static void mode_known(struct cvfs_request *r)
         return;
     }
     uint32_t mode = r->q.attr.mode;
-    cvfs_node_see(&r->fs->nodes, &r->q.attr);
+    cvfs_node_note_mode(&r->fs->nodes, &r->q.attr);
     if (mode == cvfs_without_setid(mode)) {
         write_now(r);
         return;

@@ -37,7 +37,7 @@ static void got_attr(struct cvfs_request *r)
         cvfs_reply_error(r, r->q.result);
         return;
     }
-    cvfs_node_see(&r->fs->nodes, &r->q.attr);
+    cvfs_node_note_mode(&r->fs->nodes, &r->q.attr);
     cvfs_reply_attr(r, &r->q.attr);
 }
 
@@ -68,7 +68,7 @@ static void got_statx(struct cvfs_request *r)
         cvfs_reply_error(r, r->q.result);
         return;
     }
-    cvfs_node_see(&r->fs->nodes, &r->q.attr);
+    cvfs_node_note_mode(&r->fs->nodes, &r->q.attr);
     cvfs_reply_statx(r, &r->q.attr);
 }
 

@@ -43,7 +43,7 @@ void cvfs_readers_call(struct cvfs_readers *c, uint64_t now_ns)
     wake_all(c);
 }
 
-void cvfs_readers_see_caller(struct cvfs_readers *c, uint32_t pid)
+void cvfs_readers_note_caller(struct cvfs_readers *c, uint32_t pid)
 {
     if (pid && atomic_exchange_explicit(&c->last_pid, pid, memory_order_relaxed) != pid)
         cvfs_readers_call(c, clock_ns());

@@ -27,5 +27,5 @@ bool cvfs_readers_may_rest(const struct cvfs_readers *c);
 /* This thread is about to copy much, or may wait for a disk: all threads read for a while. */
 void cvfs_readers_call(struct cvfs_readers *c, uint64_t now_ns);
 /* The same if requests come from several threads. pid 0: the kernel itself. */
-void cvfs_readers_see_caller(struct cvfs_readers *c, uint32_t pid);
+void cvfs_readers_note_caller(struct cvfs_readers *c, uint32_t pid);
 void cvfs_readers_stop(struct cvfs_readers *c);

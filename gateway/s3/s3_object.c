@@ -351,7 +351,7 @@ static int describe(struct call *c, const struct place *at, struct object *o)
         return -ENOENT;
     o->record = (struct record){.tag = "", .shown = ""};
     int r = S_ISLNK(o->attr.mode) ? 0 : record_get(c->x->account, &o->attr, c->arena, &o->record);
-    if (r == 0 && at->directory && !peer_sees_directory(c, &o->attr, o->record.tag) &&
+    if (r == 0 && at->directory && !peer_shows_directory(c, &o->attr, o->record.tag) &&
         (r = directory_is_object(c->cv, o->attr.inode, o->record.tag)) == 0)
         return -ENOENT;
     if (r < 0)

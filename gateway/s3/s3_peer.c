@@ -40,7 +40,7 @@ bool peer_is_file(const struct call *c, uint32_t mode)
     return S_ISREG(mode) || (S_ISLNK(mode) && c->x->of_peer);
 }
 
-bool peer_sees_directory(const struct call *c, const struct curvine_attr *attr, const char *tag)
+bool peer_shows_directory(const struct call *c, const struct curvine_attr *attr, const char *tag)
 {
     const bool is_implicit = *tag ? equals(tag, TAG_IMPLICIT) : attr->flags & (ATTR_IN_BUCKET | CURVINE_READ_ONLY);
     return c->x->of_peer && (!is_implicit || (attr->mode & ALLPERMS) != usual_permissions(c, attr->mode));

@@ -13,7 +13,7 @@
 /* Is an inode of this type an object with content? */
 bool peer_is_file(const struct call *c, uint32_t mode);
 /* Is this directory an object, though keys lie below it? Else the peer would not learn its rights. */
-bool peer_sees_directory(const struct call *c, const struct curvine_attr *attr, const char *tag);
+bool peer_shows_directory(const struct call *c, const struct curvine_attr *attr, const char *tag);
 
 /* The fields below are those of a record. */
 void peer_reply(struct call *c, const struct curvine_attr *attr, const struct fields *fields);

@@ -226,7 +226,7 @@ static int walk_names(struct walk *w, const struct curvine_attr *attr, const cha
                                                             .page_max = max(w->limit - w->count + 2, 16u)};
     const char *start = strlen(w->prefix) > at ? w->prefix + at : "";
     bool may_be_object = at && !*start && strcmp(w->key, w->after) > 0;
-    const bool is_object = (*tag && !equals(tag, TAG_IMPLICIT)) || peer_sees_directory(w->call, attr, tag);
+    const bool is_object = (*tag && !equals(tag, TAG_IMPLICIT)) || peer_shows_directory(w->call, attr, tag);
     int r = may_be_object && is_object ? show(w, attr, tag) : 0, more = 0;
     if (r == 0 && (r = find_start(&l, start, d.name)) == ENOUGH)
         return 0;

@@ -54,9 +54,9 @@ struct link_session {
     uint64_t role_term, role_leader, lease_until_ns, start_index;
     char leader_address[RAFT_ADDRESS_SIZE];
     uint8_t role;
-    bool credited;         /* link_credit was sent */
-    uint8_t disk_reported; /* and what it said of disks: enum link_disk_flag */
-    uint32_t roles_unseen; /* link_role sent and not answered */
+    bool credited;          /* link_credit was sent */
+    uint8_t disk_reported;  /* and what it said of disks: enum link_disk_flag */
+    uint32_t roles_unacked; /* link_role sent and not answered */
 
     /* Proposals: taken, not yet in the log. */
     uint64_t next_sequence;

@@ -60,7 +60,7 @@ void link_send_role(struct journal_link *l)
     if (another) {
         link_refuse_pending(l);
         s->start_index = v->role == RAFT_LEADER ? v->last : 0;
-        s->roles_unseen++;
+        s->roles_unacked++;
     }
     s->role = (uint8_t)v->role;
     s->role_term = v->term;

@@ -28,7 +28,7 @@ static struct journal_metrics *metrics(struct journal_link *l)
 static bool may_propose(const struct journal_link *l, uint64_t term)
 {
     const struct journal_view *v = journal_driver_view(l->driver);
-    return l->session.roles_unseen == 0 && v->role == RAFT_LEADER && v->term == term;
+    return l->session.roles_unacked == 0 && v->role == RAFT_LEADER && v->term == term;
 }
 
 static void refuse(struct journal_link *l, uint64_t term, uint64_t from_sequence)
@@ -69,11 +69,11 @@ void link_refuse_pending(struct journal_link *l)
 void link_on_role_seen(struct journal_link *l)
 {
     struct link_session *s = &l->session;
-    if (s->roles_unseen == 0) {
+    if (s->roles_unacked == 0) {
         link_drop_master(l, -CV_BAD_MESSAGE, "answered a role it was not told");
         return;
     }
-    s->roles_unseen--;
+    s->roles_unacked--;
     s->next_sequence = 1;
     s->refused = false;
     assert(s->pending_count == 0); /* the change of role refused them */

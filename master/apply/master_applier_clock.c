@@ -7,7 +7,7 @@
 
 #define DOUBT_MIN_MS 86400000u /* for the history, and for a TTL that is set later */
 
-static bool see_ttl(void *arg, const struct meta_attachment_row *row)
+static bool visit_ttl(void *arg, const struct meta_attachment_row *row)
 {
     uint64_t *longest_ms = arg;
     struct attachment_cache cache = {0};
@@ -55,7 +55,7 @@ void applier_save_clock(struct master_applier *s)
         return;
     uint64_t longest_ms = DOUBT_MIN_MS;
     uint8_t value[CLOCK_JUMPS_BYTES];
-    meta_attachments(core->meta, see_ttl, &longest_ms);
+    meta_attachments(core->meta, visit_ttl, &longest_ms);
     const uint32_t n = master_clock_save(&core->clock, longest_ms * NS_PER_MS, clock_ns(), value);
     s->owes_clock = false;
     const int r = put_record(s, (struct text){(const char *)value, n});

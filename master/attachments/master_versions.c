@@ -52,7 +52,7 @@ static void conclude(struct master_ufs_check *c, int r)
 }
 
 /* Only a refusal counts: the object may be archived, or gone by now. */
-static void version_seen(struct ufs_op *op)
+static void on_version_stat(struct ufs_op *op)
 {
     const bool counts = op->result == -EACCES || op->result == -ECANCELED;
     conclude(container_of(op, struct master_ufs_check, op), counts ? op->result : 0);
@@ -72,10 +72,10 @@ static void listed(struct ufs_op *op)
         return conclude(c, op->result ?: -EOPNOTSUPP);
     c->versions_right = "read versions (s3:GetObjectVersion)";
     *op = (struct ufs_op){.deadline_ns = c->deadline_ns, .seek = UFS_SEEK_OBJECT, .version = c->first_version};
-    ufs_stat(c->ufs, op, (struct text){(const char *)c->first_key.p, (uint32_t)c->first_key.n}, version_seen);
+    ufs_stat(c->ufs, op, (struct text){(const char *)c->first_key.p, (uint32_t)c->first_key.n}, on_version_stat);
 }
 
-static void versioning_seen(struct ufs_op *op)
+static void on_versioning_response(struct ufs_op *op)
 {
     struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
     if (op->result < 0)
@@ -97,5 +97,5 @@ void master_versions_query(struct master_ufs_check *c, struct loop *loop,
         return conclude(c, 0);
     c->versions_right = "ask whether the bucket keeps versions (s3:GetBucketVersioning; storage.buckets.get at Google)";
     c->op = (struct ufs_op){.deadline_ns = c->deadline_ns};
-    ufs_check_versions(c->ufs, &c->op, versioning_seen);
+    ufs_check_versions(c->ufs, &c->op, on_versioning_response);
 }

@@ -163,7 +163,7 @@ uint64_t lease_line_renew(struct lease_line *line, struct lease_post *p, struct 
     return number;
 }
 
-void lease_line_seen(struct lease_line *line, const struct msg_notices_seen *m)
+void lease_line_acknowledge(struct lease_line *line, const struct msg_notices_seen *m)
 {
     if (!line->post)
         return;
@@ -173,7 +173,7 @@ void lease_line_seen(struct lease_line *line, const struct msg_notices_seen *m)
     if (h && m->untracked_ms)
         leases_untracked(&l->table, h, m->untracked_ms, clock_ns());
     if (h)
-        leases_seen(&l->table, h, m->stamp);
+        leases_acknowledge(&l->table, h, m->stamp);
     wake_waiting(l);
     pthread_mutex_unlock(&l->lock);
 }

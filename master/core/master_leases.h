@@ -56,5 +56,5 @@ void lease_post_rest(struct lease_post *p);
 /* Returns the number of the holder. */
 uint64_t lease_line_renew(struct lease_line *line, struct lease_post *p, struct rpc_peer *peer,
                           const struct msg_session_renew *m);
-void lease_line_seen(struct lease_line *line, const struct msg_notices_seen *m);
+void lease_line_acknowledge(struct lease_line *line, const struct msg_notices_seen *m);
 void lease_line_lost(struct lease_line *line);

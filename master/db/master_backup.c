@@ -28,7 +28,7 @@ static int note_sealed(json_t *all, struct text value, const char *owner)
                : 0;
 }
 
-static int see_attachment(json_t *all, struct text key, struct text value)
+static int visit_attachment(json_t *all, struct text key, struct text value)
 {
     struct meta_attachment_row row;
     char path[256];
@@ -41,7 +41,7 @@ static int see_attachment(json_t *all, struct text key, struct text value)
     return r;
 }
 
-static int see_record(json_t *all, struct text key, struct text value)
+static int visit_record(json_t *all, struct text key, struct text value)
 {
     struct meta_record_row row;
     struct rec_backup_plan plan;
@@ -64,14 +64,14 @@ static int see_record(json_t *all, struct text key, struct text value)
 }
 
 /* key: any key of the table. */
-static int see_table(struct master_store *s, const uint8_t *key,
-                     int (*see)(json_t *all, struct text key, struct text value), json_t *all)
+static int visit_table(struct master_store *s, const uint8_t *key,
+                       int (*visit)(json_t *all, struct text key, struct text value), json_t *all)
 {
     struct master_iter *it cleanup(master_iter_free_p) = NULL;
     const struct text prefix = {(const char *)key, 1};
     int r = master_iter_new(s, META_FAMILY_small, prefix, false, &it);
     for (bool more = r == 0 && master_iter_seek(it, prefix); r == 0 && more; more = master_iter_next(it))
-        r = see(all, master_iter_key(it), master_iter_value(it));
+        r = visit(all, master_iter_key(it), master_iter_value(it));
     return r ?: master_iter_error(it);
 }
 
@@ -88,7 +88,7 @@ int master_backup_describe(const char *dir, json_t **ret)
                             (json_int_t)state.inodes, "access", ACCESS_UNSET, "keys", "sealed");
     meta_key_attachment(0, attachments);
     meta_key_record(RECORD_ACCESS, TEXT(ACCESS_KEY), records);
-    r = !all ? -ENOMEM : see_table(s, attachments, see_attachment, all) ?: see_table(s, records, see_record, all);
+    r = !all ? -ENOMEM : visit_table(s, attachments, visit_attachment, all) ?: visit_table(s, records, visit_record, all);
     if (r < 0)
         json_decref(all);
     else

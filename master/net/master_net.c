@@ -638,7 +638,7 @@ static void on_one_way(struct rpc_peer *peer, const struct rpc_frame *f, void *u
 {
     struct msg_notices_seen m;
     if (f->header.type == MSG_notices_seen && msg_notices_seen_decode(f->body, f->header.body_len, &m) == 0)
-        lease_line_seen(master_peer_line(rpc_peer_user(peer)), &m);
+        lease_line_acknowledge(master_peer_line(rpc_peer_user(peer)), &m);
     else
         rpc_conn_close(rpc_peer_conn(peer), -CV_BAD_MESSAGE);
 }

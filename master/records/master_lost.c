@@ -112,7 +112,7 @@ static int query_core(struct master_lost *l, uint16_t type, const void *message)
 }
 
 /* Errors: -ENODATA no worker has to have this block: it was cut off or uploaded. */
-static int see_extent(struct master_lost *l, uint64_t inode, uint32_t block, struct rec_extent *ret)
+static int read_extent(struct master_lost *l, uint64_t inode, uint32_t block, struct rec_extent *ret)
 {
     const struct rec_layout *layout = &l->request.response.layout.layout;
     int r = query_core(l, MSG_layout, &(struct msg_layout){.inode = inode, .first_block = block, .count = 1});
@@ -157,7 +157,7 @@ static void review(struct master_lost *l, const struct file *was, bool reported)
         return;
     f.removed = !i.nlink;
     if (!i.mode || i.flags & FSCK_SAVED ||
-        (!f.removed && see_extent(l, f.inode, f.block, &e) == -ENODATA && !is_frozen(l, f.inode)))
+        (!f.removed && read_extent(l, f.inode, f.block, &e) == -ENODATA && !is_frozen(l, f.inode)))
         return forget(l, &f);
     if (!f.removed && !path_is_true(l, &f) &&
         master_path_find(l->core, &l->request, f.inode, &l->thread.stopping, f.path) == -ENOENT)
@@ -173,7 +173,7 @@ static void review(struct master_lost *l, const struct file *was, bool reported)
 static bool counts(struct master_lost *l, const struct news *n)
 {
     struct rec_extent e;
-    const int r = see_extent(l, n->block.inode, n->block.index, &e);
+    const int r = read_extent(l, n->block.inode, n->block.index, &e);
     if (r < 0)
         return r == -ENODATA && !n->block.version && is_frozen(l, n->block.inode);
     return n->worker == ALL_WORKERS ||
@@ -269,7 +269,7 @@ static bool is_below(const struct file *f, const struct meta_attachment_row *row
     return strncmp(f->path, row->path.p, row->path.n) == 0 && f->path[row->path.n] == '/';
 }
 
-static bool see_attachment(void *arg, const struct meta_attachment_row *row)
+static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
 {
     struct file *f = arg;
     if (!is_below(f, row))
@@ -287,7 +287,7 @@ static uint32_t list_files(struct master_core *core, uint32_t most, struct buf *
     master_core_read_lock(core);
     for (struct file f = {0}; master_core_leads(core) && file_after(core->meta, f.inode, &f);) {
         if (!f.removed)
-            meta_attachments(core->meta, see_attachment, &f);
+            meta_attachments(core->meta, visit_attachment, &f);
         if (f.removed || count++ >= most)
             continue;
         if (f.path[0])

@@ -95,7 +95,7 @@ struct wishes {
     uint64_t hash;
 };
 
-static bool see_attachment(void *arg, const struct meta_attachment_row *row)
+static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
 {
     struct wishes *w = arg;
     struct attachment_replicas wish = {0};
@@ -112,7 +112,7 @@ static struct wishes wishes_of(struct master_repair *r)
     struct wishes w = {.cluster = on_wanted(r)};
     w.most = w.cluster;
     w.hash = hash_u64((uint64_t)meta_level(r->core->meta) << 8 | w.cluster);
-    meta_attachments(r->core->meta, see_attachment, &w);
+    meta_attachments(r->core->meta, visit_attachment, &w);
     master_core_unlock(r->core);
     return w;
 }
@@ -235,7 +235,7 @@ static bool is_up(void *arg, uint64_t worker)
 }
 
 /* With one worker there is nothing to copy. */
-static void see_changes(struct master_repair *r, uint64_t now)
+static void note_changes(struct master_repair *r, uint64_t now)
 {
     const struct master_hosts hosts = master_workers_hosts(r->workers);
     uint64_t term = r->core->leading, signature = term ? hash_u64(hosts.signature + term) ^ wishes_of(r).hash : 0;
@@ -262,7 +262,7 @@ static void see_changes(struct master_repair *r, uint64_t now)
 /* Returns whether there is more to do at once. */
 static bool step(struct master_repair *r, uint64_t now)
 {
-    see_changes(r, now);
+    note_changes(r, now);
     if (!r->signature)
         return false;
     pthread_mutex_lock(&r->lock);

@@ -118,7 +118,7 @@ struct silent {
     uint32_t count, named;
 };
 
-static bool see_silent(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
+static bool visit_silent(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
 {
     enum { NAMED_MAX = 10 };
     struct silent *s = arg;
@@ -145,7 +145,7 @@ static struct silent find_silent(const struct master_status *s, struct buf *list
     master_core_read_lock(s->core);
     silent.meta = s->core->meta;
     if (!meta_all_reported(silent.meta) && clock_ns() > s->core->led_since_ns + 2 * s->options->lease_ms * NS_PER_MS)
-        meta_sessions(silent.meta, see_silent, &silent);
+        meta_sessions(silent.meta, visit_silent, &silent);
     master_core_unlock(s->core);
     return silent;
 }
@@ -189,7 +189,7 @@ struct failing_reads {
 };
 
 /* BUCKET_SILENT says more, if the master fails too. */
-static bool see_reads(void *arg, const struct meta_attachment_row *row)
+static bool visit_reads(void *arg, const struct meta_attachment_row *row)
 {
     struct failing_reads *f = arg;
     struct buf silent cleanup(buf_fini) = {0}, path cleanup(buf_fini) = {0};
@@ -213,7 +213,7 @@ static uint32_t add_failing_reads(const struct master_status *s, struct buf *lis
     if (!workers.failing_reads)
         return 0;
     master_core_read_lock(s->core);
-    meta_attachments(s->core->meta, see_reads, &f);
+    meta_attachments(s->core->meta, visit_reads, &f);
     master_core_unlock(s->core);
     return f.count;
 }

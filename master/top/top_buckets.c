@@ -19,7 +19,7 @@ struct bucket {
     uint64_t pending, pending_bytes, blocked, waited_ms;
 };
 
-static void see_writeback(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms)
+static void visit_writeback(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms)
 {
     const struct top_look *l = arg;
     const struct top_node *n = top_nodes_find(&l->top->nodes, ROW_BUCKET, attachment->attachment);
@@ -47,10 +47,10 @@ static void set_state(const struct top_look *l, struct top_node *n, const struct
         top_nodes_set_state(nodes, n, "ok", LEVEL_OK, TEXT(""), l->now_ns);
 }
 
-static bool see_attachment(void *arg, const struct meta_attachment_row *row)
+static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
 {
     const struct top_look *l = arg;
-    struct top_node *n = row->uri.n ? top_nodes_see(&l->top->nodes, ROW_BUCKET, row->attachment, l->now_ns) : NULL;
+    struct top_node *n = row->uri.n ? top_nodes_get(&l->top->nodes, ROW_BUCKET, row->attachment, l->now_ns) : NULL;
     struct buf why cleanup(buf_fini) = {0};
     if (!n || (!n->past && !(n->past = calloc(1, sizeof(struct bucket)))))
         return true;
@@ -78,9 +78,9 @@ static bool see_attachment(void *arg, const struct meta_attachment_row *row)
 void top_buckets_look(struct top *t, uint64_t now_ns)
 {
     struct top_look l = {t, now_ns};
-    master_writeback_each(t->status->writeback, see_writeback, &l);
+    master_writeback_each(t->status->writeback, visit_writeback, &l);
     master_core_read_lock(t->status->core);
-    meta_attachments(t->status->core->meta, see_attachment, &l);
+    meta_attachments(t->status->core->meta, visit_attachment, &l);
     master_core_unlock(t->status->core);
 }
 
@@ -119,7 +119,7 @@ static void write_rates(const union store_usage *u, const struct store_prices *p
                     field_rate(F_cost, store_cost(prices, u) * S_PER_HOUR, span_ns) / (MONEY_UNIT / THOUSANDTHS));
 }
 
-static void see_cost(void *arg, const struct master_cost *cost)
+static void visit_cost(void *arg, const struct master_cost *cost)
 {
     const struct top_look *l = arg;
     struct top_node *n = top_nodes_find(&l->top->nodes, ROW_BUCKET, cost->attachment);
@@ -140,7 +140,7 @@ static void see_cost(void *arg, const struct master_cost *cost)
 
 void top_buckets_tick(struct top *t, uint64_t now_ns)
 {
-    master_costs_each(t->status->costs, see_cost, &(struct top_look){t, now_ns});
+    master_costs_each(t->status->costs, visit_cost, &(struct top_look){t, now_ns});
 }
 
 void top_buckets_write_sums(const struct top *t, struct rows *w)

@@ -36,9 +36,9 @@ static void write_speed(const struct rec_job *j, struct rows *w)
         rows_number(w, F_eta, left / j->rate * 1000);
 }
 
-static void see_job(struct top *t, const struct rec_job *j, uint64_t now_ns)
+static void visit_job(struct top *t, const struct rec_job *j, uint64_t now_ns)
 {
-    struct top_node *n = top_nodes_see(&t->nodes, ROW_JOB, j->id, now_ns);
+    struct top_node *n = top_nodes_get(&t->nodes, ROW_JOB, j->id, now_ns);
     char id[24];
     if (!n || (n->version == j->version && j->state == JOB_RUNNING))
         return;
@@ -59,13 +59,13 @@ static void see_job(struct top *t, const struct rec_job *j, uint64_t now_ns)
 }
 
 /* The repair of replicas is no job, but people look for it here. */
-static void see_repair(struct top *t, uint64_t now_ns)
+static void add_repair_row(struct top *t, uint64_t now_ns)
 {
     struct master_gauges g = {0};
     char name[64], size[24];
     if (t->status->repair)
         master_repair_gauges(t->status->repair, &g);
-    struct top_node *n = g.repair_blocks ? top_nodes_see(&t->nodes, ROW_JOB, UINT64_MAX, now_ns) : NULL;
+    struct top_node *n = g.repair_blocks ? top_nodes_get(&t->nodes, ROW_JOB, UINT64_MAX, now_ns) : NULL;
     if (!n)
         return;
     n->last_contact_ns = now_ns;
@@ -79,7 +79,7 @@ static void see_repair(struct top *t, uint64_t now_ns)
 }
 
 /* Nor is the scrub. It has a row while some worker is within a pass. */
-static void see_scrub(struct top *t, uint64_t now_ns)
+static void add_scrub_row(struct top *t, uint64_t now_ns)
 {
     struct buf texts cleanup(buf_fini) = {0};
     struct msg_repair_status_response a = {0};
@@ -95,7 +95,7 @@ static void see_scrub(struct top *t, uint64_t now_ns)
         checked += k.state.checked;
         damaged += k.state.damaged;
     }
-    struct top_node *n = running ? top_nodes_see(&t->nodes, ROW_JOB, UINT64_MAX - 1, now_ns) : NULL;
+    struct top_node *n = running ? top_nodes_get(&t->nodes, ROW_JOB, UINT64_MAX - 1, now_ns) : NULL;
     if (!n)
         return;
     n->last_contact_ns = now_ns;
@@ -116,8 +116,8 @@ void top_jobs_look(struct top *t, uint64_t now_ns)
     master_core_read_lock(core);
     for (struct rec_job j = {0}; meta_job_next(core->meta, j.id, &j);)
         if (!job_has_ended(&j) || j.ended_ns + ENDED_SHOWN_NS > wall_ns)
-            see_job(t, &j, now_ns);
+            visit_job(t, &j, now_ns);
     master_core_unlock(core);
-    see_repair(t, now_ns);
-    see_scrub(t, now_ns);
+    add_repair_row(t, now_ns);
+    add_scrub_row(t, now_ns);
 }

@@ -22,7 +22,7 @@ static void one_less(void *arg)
 
 struct top_node *top_masters_self(struct top *t, uint64_t now_ns)
 {
-    struct top_node *n = top_nodes_see(&t->nodes, ROW_MASTER, t->status->core->node, now_ns);
+    struct top_node *n = top_nodes_get(&t->nodes, ROW_MASTER, t->status->core->node, now_ns);
     char address[MASTER_ADDRESS_SIZE];
     struct msg_leader_response us;
     if (n && !n->name[0]) {
@@ -141,7 +141,7 @@ static void take_members(struct top *t, const json_t *status, uint64_t now_ns)
     const json_t *members = json_object_get(status, "members"), *member;
     for (size_t i = 0; i < RPC_LEADER_MAX && (member = json_array_get(members, i)); i++) {
         uint64_t id = strtoull(string_of(member, "id"), NULL, 16);
-        struct top_node *n = top_nodes_see(&t->nodes, ROW_MASTER, id, now_ns);
+        struct top_node *n = top_nodes_get(&t->nodes, ROW_MASTER, id, now_ns);
         if (n && id == t->status->core->node) {
             describe_self(n, status);
         } else if (n) {

@@ -65,7 +65,7 @@ struct top_node *top_nodes_find(const struct top_nodes *t, enum row_kind kind, u
     return n;
 }
 
-struct top_node *top_nodes_see(struct top_nodes *t, enum row_kind kind, uint64_t id, uint64_t now_ns)
+struct top_node *top_nodes_get(struct top_nodes *t, enum row_kind kind, uint64_t id, uint64_t now_ns)
 {
     struct top_node *n = top_nodes_find(t, kind, id), **bucket = &t->buckets[bucket_of(id)];
     bool counts = kind == ROW_CLIENT && id != OTHERS;
@@ -269,7 +269,7 @@ void top_nodes_report(struct top_nodes *t, enum row_kind kind, uint64_t id, stru
 static void tick_others(struct top_nodes *t, uint64_t now_ns)
 {
     struct rows amounts cleanup(rows_fini) = {.cells_at = 0};
-    struct top_node *n = top_nodes_see(t, ROW_CLIENT, OTHERS, now_ns);
+    struct top_node *n = top_nodes_get(t, ROW_CLIENT, OTHERS, now_ns);
     bool any = false;
     if (!n)
         return;

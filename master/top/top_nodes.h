@@ -61,7 +61,7 @@ void top_nodes_fini(struct top_nodes *t);
 
 struct top_node *top_nodes_find(const struct top_nodes *t, enum row_kind kind, uint64_t id);
 /* It exists: find or make it. NULL: the limit of nodes is reached. */
-struct top_node *top_nodes_see(struct top_nodes *t, enum row_kind kind, uint64_t id, uint64_t now_ns);
+struct top_node *top_nodes_get(struct top_nodes *t, enum row_kind kind, uint64_t id, uint64_t now_ns);
 /* Begin the leader's half again; returns where its cells go. */
 struct rows *top_node_describe(struct top_node *n, struct text name);
 /* A change to a bad state, or back, is an event; so is each change of a job's. */

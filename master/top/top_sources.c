@@ -8,10 +8,10 @@
 
 #define RENEWALS_PER_LEASE 3
 
-static bool see_session(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
+static bool visit_session(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
 {
     const struct top_look *l = arg;
-    struct top_node *n = top_nodes_see(&l->top->nodes, ROW_CLIENT, session, l->now_ns);
+    struct top_node *n = top_nodes_get(&l->top->nodes, ROW_CLIENT, session, l->now_ns);
     char program[TOP_NAME_BYTES];
     if (!n)
         return true;
@@ -45,11 +45,11 @@ static const char *state_of_service(struct wire_list rest, uint64_t worker, stru
     return NULL;
 }
 
-static void see_worker(struct top *t, const struct rec_node_info *info, struct wire_list rest, uint64_t now_ns)
+static void visit_worker(struct top *t, const struct rec_node_info *info, struct wire_list rest, uint64_t now_ns)
 {
     struct text why = info->detail;
     const char *service = state_of_service(rest, info->node, &why);
-    struct top_node *n = top_nodes_see(&t->nodes, ROW_WORKER, info->node, now_ns);
+    struct top_node *n = top_nodes_get(&t->nodes, ROW_WORKER, info->node, now_ns);
     if (!n)
         return;
     struct rows *w = top_node_describe(n, info->address);
@@ -73,7 +73,7 @@ static void see_worker(struct top *t, const struct rec_node_info *info, struct w
 void top_sources_sessions(struct top *t, uint64_t now_ns)
 {
     master_core_read_lock(t->status->core);
-    meta_sessions(t->status->core->meta, see_session, &(struct top_look){t, now_ns});
+    meta_sessions(t->status->core->meta, visit_session, &(struct top_look){t, now_ns});
     master_core_unlock(t->status->core);
 }
 
@@ -84,7 +84,7 @@ void top_sources_workers(struct top *t, uint64_t now_ns)
     struct wire_list rest = wire_list_of(&packed, count);
     for (struct rec_node_info info; wire_list_next(rec_node_info_desc(), &rest, &info);)
         if (text_equal(info.role, TEXT("worker")))
-            see_worker(t, &info, rest, now_ns);
+            visit_worker(t, &info, rest, now_ns);
 }
 
 /* Renewals, heartbeats and polls would hide that a cluster is idle, and requests that wait on purpose would hide its latency. */

@@ -55,7 +55,7 @@ static int search(struct master_watch *w, struct vanished_search *s)
 }
 
 /* The cache may have the only copy of a frozen file. */
-static bool see_frozen(void *has_pins, const struct meta_attachment_row *row)
+static bool visit_frozen(void *has_pins, const struct meta_attachment_row *row)
 {
     *(bool *)has_pins |= row->freeze_state == FREEZE_FROZEN;
     return true;
@@ -74,7 +74,7 @@ void watch_temporary(struct master_watch *w, struct findings *f)
     if (may && master_workers_temporary(w->o.workers, &temporary) == 0)
         match_records(w, &temporary);
     if (temporary.n)
-        meta_attachments(w->o.core->meta, see_frozen, &has_pins);
+        meta_attachments(w->o.core->meta, visit_frozen, &has_pins);
     master_core_unlock(w->o.core);
     for (const uint64_t until_ns = clock_ns() + SLICE_NS; settled && clock_ns() < until_ns;) {
         const struct master_vanished v = master_workers_next_vanished(w->o.workers, w->vanished.worker, clock_ns());

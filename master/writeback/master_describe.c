@@ -83,7 +83,7 @@ static void tags_read(struct ufs_op *op)
 }
 
 /* Some stores do not count the tags in the response to a HEAD. */
-static void seen(struct ufs_op *op)
+static void on_stat(struct ufs_op *op)
 {
     struct master_describe *d = container_of(op, struct master_describe, op);
     struct meta_request *q = d->request;
@@ -111,7 +111,7 @@ static void look(struct ufs_op *op)
         return;
     snprintf(d->version, sizeof(d->version), TEXT_FMT, TEXT_ARG(d->request->unlisted.version));
     op->version = d->version;
-    ufs_stat(u, op, d->request->unlisted.key, seen);
+    ufs_stat(u, op, d->request->unlisted.key, on_stat);
 }
 
 /* ---- the permissions of a page's directories ---- */
@@ -144,7 +144,7 @@ static int add_directories(struct master_describe *d, struct text before, struct
     return r;
 }
 
-static void marker_seen(struct ufs_op *op);
+static void on_marker_stat(struct ufs_op *op);
 
 static void request_next_marker(struct marker_head *h)
 {
@@ -163,10 +163,10 @@ static void request_next_marker(struct marker_head *h)
         return;
     h->op = (struct ufs_op){.deadline_ns = d->requester.deadline_ns, .seek = UFS_SEEK_OBJECT};
     d->heads_running++;
-    ufs_stat(u, &h->op, text_in(&key), marker_seen);
+    ufs_stat(u, &h->op, text_in(&key), on_marker_stat);
 }
 
-static void marker_seen(struct ufs_op *op)
+static void on_marker_stat(struct ufs_op *op)
 {
     struct marker_head *h = container_of(op, struct marker_head, op);
     struct master_describe *d = h->of;

@@ -93,13 +93,13 @@ static struct text capability_name(void)
     return TEXT("security.capability");
 }
 
-int see_capability(struct run *u, const struct meta_inode *i)
+int read_capability(struct run *u, const struct meta_inode *i)
 {
     uint8_t key[META_KEY_MAX];
     struct text value;
     if (!i->xattr_count || !S_ISREG(i->mode))
         return -ENOENT;
-    return see_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, capability_name(), key)), &value);
+    return read_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, capability_name(), key)), &value);
 }
 
 void put_no_capability(struct run *u, struct meta_inode *i)

@@ -14,15 +14,15 @@ static int holds(struct run *u, const struct meta_inode *dir, uint64_t reserved,
     struct meta_inode i;
     if (so_far != 0 && so_far != -CV_NOT_PREPARED)
         return so_far;
-    const uint32_t mark = see_mark(u);
-    int r = see_inode(u, reserved, &i);
+    const uint32_t mark = texts_mark(u);
+    int r = read_inode(u, reserved, &i);
     if (r == 0 && i.nlink && i.attachment == dir->attachment)
         r = is_above(u, dir->id, &i);
-    see_release(u, mark);
+    texts_release(u, mark);
     return r == 0 || r == -ENOENT || r == -ESTALE ? so_far : r;
 }
 
-int reserved_see(struct run *u, const struct meta_inode *dir)
+int reserved_check(struct run *u, const struct meta_inode *dir)
 {
     const struct link_table *quotas = &u->m->quotas.all;
     const bool has_directories = dir->nlink > 2;

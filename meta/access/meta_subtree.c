@@ -41,12 +41,12 @@ int subtree_check_sessions(const struct run *u)
 static int climb(struct run *u, uint64_t id, uint64_t top)
 {
     struct meta_inode i;
-    uint32_t mark = see_mark(u);
+    uint32_t mark = texts_mark(u);
     for (uint32_t depth = 0; id != top; depth++, id = i.parent) {
         if (id == META_ROOT || depth == DEPTH_MAX)
             return OUTSIDE;
-        int r = see_inode(u, id, &i);
-        see_release(u, mark);
+        int r = read_inode(u, id, &i);
+        texts_release(u, mark);
         if (r < 0)
             return r == -ENOENT ? UNSURE : r;
     }
@@ -87,9 +87,9 @@ static bool was_reached(const struct run *u, uint64_t inode)
 static int place_of(struct run *u, uint64_t id)
 {
     struct meta_inode i;
-    uint32_t mark = see_mark(u);
-    int r = see_inode(u, id, &i);
-    see_release(u, mark);
+    uint32_t mark = texts_mark(u);
+    int r = read_inode(u, id, &i);
+    texts_release(u, mark);
     if (r < 0)
         return r == -ENOENT ? NOWHERE : r;
     if (S_ISDIR(i.mode))
@@ -127,7 +127,7 @@ int subtree_check_inode(struct run *u, uint64_t inode)
 static int check_way(struct run *u, uint64_t directory, struct text name)
 {
     struct meta_dentry d;
-    int r = name.n && name.n <= META_NAME_MAX ? see_name(u, directory, name, &d) : -ENOENT;
+    int r = name.n && name.n <= META_NAME_MAX ? read_name(u, directory, name, &d) : -ENOENT;
     if (r == 0)
         r = climb(u, u->q->rights.subtree, d.child);
     return r == -ENOENT || r > INSIDE ? -CV_OUTSIDE_SUBTREE : r;

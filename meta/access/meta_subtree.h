@@ -6,7 +6,7 @@
  * that leads on. A file with several names has only one parent, which may be elsewhere or gone. So the leader remembers which such files
  * were reached by a name in the subtree. When it has forgotten, it answers -ESTALE, and the client looks the name up again.
  *
- * Errors of all functions: those of see_inode().
+ * Errors of all functions: those of read_inode().
  */
 #pragma once
 

@@ -72,14 +72,14 @@ void attachment_written(struct run *u, uint32_t attachment)
 int is_above(struct run *u, uint64_t ancestor, const struct meta_inode *below)
 {
     struct meta_inode i = *below;
-    uint32_t mark = see_mark(u);
+    uint32_t mark = texts_mark(u);
     for (;;) {
         if (i.id == ancestor)
             return 1;
         if (i.id == META_ROOT || i.nlink == 0)
             return 0;
-        int r = see_inode(u, i.parent, &i);
-        see_release(u, mark);
+        int r = read_inode(u, i.parent, &i);
+        texts_release(u, mark);
         if (r < 0)
             return r == -ENOENT ? -CV_BAD_FORMAT : r;
     }
@@ -90,13 +90,13 @@ int is_above_attachment(struct run *u, uint64_t directory)
     const struct registry *k = &u->m->attachments;
     struct meta_inode i;
     for (uint32_t n = 0; n < k->count; n++) {
-        uint32_t mark = see_mark(u);
+        uint32_t mark = texts_mark(u);
         if (!k->rows[n]->now)
             continue;
-        int r = see_inode(u, k->rows[n]->attachment.inode, &i);
+        int r = read_inode(u, k->rows[n]->attachment.inode, &i);
         if (r == 0)
             r = is_above(u, directory, &i);
-        see_release(u, mark);
+        texts_release(u, mark);
         if (r != 0 && r != -ENOENT)
             return r;
     }

@@ -31,7 +31,7 @@ static bool is_whole(struct text at)
 int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_KEY_MAX], struct text *ret)
 {
     const struct registry_row *attachment = registry_find(&u->m->attachments, i->attachment);
-    uint32_t at = KEY_BYTES_MAX, mark = see_mark(u);
+    uint32_t at = KEY_BYTES_MAX, mark = texts_mark(u);
     struct meta_inode n = *i;
     if (!has_ufs(u, i->attachment))
         return -ENOENT;
@@ -46,8 +46,8 @@ int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_K
             return -ENAMETOOLONG;
         if (whole)
             break;
-        int r = see_inode(u, n.parent, &n);
-        see_release(u, mark);
+        int r = read_inode(u, n.parent, &n);
+        texts_release(u, mark);
         if (r < 0)
             return r == -ENOENT ? -ENODATA : r;
     }
@@ -84,14 +84,14 @@ bool origin_is_plain(const struct run *u, uint32_t attachment)
 }
 
 /* The row has a version, and the inode's `change` at the time. */
-int origin_record_see(struct run *u, const struct meta_inode *i, struct text *ret)
+int origin_record_read(struct run *u, const struct meta_inode *i, struct text *ret)
 {
     const uint32_t head = 1 + sizeof(uint64_t);
     uint8_t key[META_KEY_MAX];
     struct text value;
     *ret = TEXT("");
     int r = i->xattr_count
-                ? see_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, TEXT(OBJECT_XATTR), key)), &value)
+                ? read_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, TEXT(OBJECT_XATTR), key)), &value)
                 : -ENOENT;
     if (r < 0 || value.n < head || value.p[0] != META_ROW_VERSION)
         return r == -ENOENT ? 0 : r < 0 ? r : -CV_BAD_FORMAT;

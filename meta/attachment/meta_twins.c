@@ -29,12 +29,12 @@ static struct text take_until(struct text *rest, char separator)
 /* Follow so many names of the path, or all that it has. */
 static int descend(struct run *u, uint64_t from, struct text *path, uint32_t names, struct meta_inode *ret)
 {
-    const uint32_t mark = see_mark(u);
-    int r = see_inode(u, from, ret);
+    const uint32_t mark = texts_mark(u);
+    int r = read_inode(u, from, ret);
     for (struct meta_dentry d; r == 0 && names && path->n; names--) {
-        see_release(u, mark);
-        r = S_ISDIR(ret->mode) ? see_name(u, ret->id, take_until(path, '/'), &d) : -ENOENT;
-        r = r ?: see_inode(u, d.child, ret);
+        texts_release(u, mark);
+        r = S_ISDIR(ret->mode) ? read_name(u, ret->id, take_until(path, '/'), &d) : -ENOENT;
+        r = r ?: read_inode(u, d.child, ret);
     }
     return r;
 }
@@ -47,7 +47,7 @@ static bool are_twins(const struct meta_inode *a, const struct meta_inode *b)
 
 static void search_commit(struct search *s, uint64_t directory)
 {
-    const uint32_t mark = see_mark(s->u);
+    const uint32_t mark = texts_mark(s->u);
     struct text path = s->path;
     struct meta_inode other;
     struct rec_twin *oldest = s->found;
@@ -58,7 +58,7 @@ static void search_commit(struct search *s, uint64_t directory)
         *oldest = (struct rec_twin){other.id, other.base_version, other.attachment};
     else if (r < 0 && r != -ENOENT)
         s->error = r;
-    see_release(s->u, mark);
+    texts_release(s->u, mark);
 }
 
 /* hf:// has the other commits beside this one. */

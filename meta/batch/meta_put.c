@@ -218,7 +218,7 @@ static const struct meta_inode *book(struct run *u, const struct meta_inode *i, 
     return copy;
 }
 
-void put_inode_unseen(struct run *u, const struct meta_inode *i)
+void put_inode_without_notice(struct run *u, const struct meta_inode *i)
 {
     note_inode(u, i);
     uint8_t key[META_KEY_MAX], value[META_INODE_MAX];
@@ -232,7 +232,7 @@ void put_inode_unseen(struct run *u, const struct meta_inode *i)
 void put_inode(struct run *u, const struct meta_inode *i)
 {
     notice_inode(u, i); /* it compares with the old row */
-    put_inode_unseen(u, i);
+    put_inode_without_notice(u, i);
 }
 
 void put_no_inode(struct run *u, const struct meta_inode *i)

@@ -164,7 +164,7 @@ int scan_next(struct scan *s, struct text *key, struct text *value)
             base_pass(s, base_key, base_value);
         if (from_base)
             return 0;
-        see_depend(s->u, best->batch);
+        depend_on_batch(s->u, best->batch);
         if (!best->deleted)
             return 0;
     }

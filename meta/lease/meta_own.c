@@ -20,7 +20,7 @@ struct meta_slot_row own_log_of(struct run *u, const struct session *s)
 {
     const struct slot *slot = session_slot_peek(s, s->slot_count);
     if (slot)
-        see_depend(u, slot->batch);
+        depend_on_batch(u, slot->batch);
     return log_of(s);
 }
 
@@ -44,14 +44,14 @@ static void call_owner(struct run *u, struct session *s, uint64_t root)
 static int is_owned(struct run *u, const struct meta_inode *i, const struct session *s)
 {
     struct meta_inode root;
-    see_depend(u, s->batch);
+    depend_on_batch(u, s->batch);
     if (!s->now_open || !i->own_root)
         return 0;
     if (i->own_root == i->id)
         return 1;
-    uint32_t mark = see_mark(u);
-    int r = see_inode(u, i->own_root, &root);
-    see_release(u, mark);
+    uint32_t mark = texts_mark(u);
+    int r = read_inode(u, i->own_root, &root);
+    texts_release(u, mark);
     return r == 0 ? root.own_root != 0 : r == -ENOENT ? 0 : r;
 }
 
@@ -82,7 +82,7 @@ static int admit(struct run *u, const struct meta_inode *i)
     return owned;
 }
 
-int own_see(struct run *u, const struct meta_inode *i)
+int delegation_check(struct run *u, const struct meta_inode *i)
 {
     int r = admit(u, i);
     return min(r, 0);

@@ -13,9 +13,9 @@
 /* The state of the session's log, as executed. */
 struct meta_slot_row own_log_of(struct run *u, const struct session *s);
 
-/* The request is about this inode. Errors: -CV_OWNED; -EPERM a logged change leaves its own directories; those of see_inode(). */
-int own_see(struct run *u, const struct meta_inode *i);
-/* Only ask for the rows that own_see() needs. */
+/* The request is about this inode. Errors: -CV_OWNED; -EPERM a logged change leaves its own directories; those of read_inode(). */
+int delegation_check(struct run *u, const struct meta_inode *i);
+/* Only ask for the rows that delegation_check() needs. */
 int own_prepare(struct run *u, const struct meta_inode *i);
 /* The same, for a request that may look into it. */
 int own_enter(struct run *u, const struct meta_inode *i);

@@ -5,7 +5,7 @@
 #include "meta/meta_handlers.h"
 
 /* The tag of its OBJECT_XATTR (wire/objects.h), copied to `tag`. *ret stays as it is if there is none. */
-int see_object_tag(struct run *u, const struct meta_inode *i, char tag[META_ETAG_MAX], struct text *ret);
+int read_object_tag(struct run *u, const struct meta_inode *i, char tag[META_ETAG_MAX], struct text *ret);
 
 /* meta_op_object.c. The record as clients see it, appended to out. Errors: -ENODATA. */
 int object_record_show(struct run *u, const struct meta_inode *i, struct buf *out);

@@ -11,7 +11,7 @@
 static int refuse_within(struct run *u, uint64_t inode, uint32_t attachment, int refusal)
 {
     struct meta_inode i;
-    int r = see_inode(u, inode, &i);
+    int r = read_inode(u, inode, &i);
     return r == -ENOENT ? 0 : r < 0 ? r : i.attachment == attachment ? refusal : 0;
 }
 
@@ -34,7 +34,7 @@ static int check_quotas(struct run *u, const struct meta_attachment_row *row)
 {
     const struct link_table *quotas = &u->m->quotas.all;
     struct meta_inode top;
-    int r = see_inode(u, row->inode, &top);
+    int r = read_inode(u, row->inode, &top);
     if (r == 0 && quota_find(u->m, top.quota))
         r = -EDQUOT;
     for (uint32_t at = 0; r == 0 && at <= quotas->mask; at++)

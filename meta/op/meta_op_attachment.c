@@ -26,17 +26,17 @@
 /* --- attaching ------------------------------------------------------------------------------------------------------------ */
 
 /* The directory: *exists, or the name is free. */
-static int see_attachment_root(struct run *u, const struct msg_attachment_add *msg, struct meta_inode *parent,
-                               struct meta_inode *dir, bool *exists)
+static int read_attachment_root(struct run *u, const struct msg_attachment_add *msg, struct meta_inode *parent,
+                                struct meta_inode *dir, bool *exists)
 {
-    int r = see_directory(u, msg->parent, parent);
+    int r = read_directory(u, msg->parent, parent);
     if (r == 0 && !is_root(&u->q->caller))
         r = -EPERM;
     if (r == 0 && parent->attachment)
         r = -EBUSY;
     if (r < 0)
         return r;
-    r = see_old_name(u, parent, msg->name, dir);
+    r = read_old_name(u, parent, msg->name, dir);
     *exists = r == 0;
     if (r == -ENOENT)
         return msg->name.n && parent->nlink ? 0 : r;
@@ -233,7 +233,7 @@ int op_attachment_add(struct run *u)
     struct meta_attachment_row row = {
         .mode = msg->mode, .flags = msg->flags, .name = msg->name, .path = msg->path, .uri = msg->uri};
     meta_attachment_set_ack(&row, msg->ack_mode & 3);
-    int r = see_attachment_root(u, msg, &parent, &dir, &exists);
+    int r = read_attachment_root(u, msg, &parent, &dir, &exists);
     if (r == 0)
         r = check_attachment(u, msg);
     if (r == 0)
@@ -274,7 +274,7 @@ int op_attachment_remove(struct run *u)
     if (msg->flags & ~(uint32_t)ATTACHMENT_FORCE)
         return -EINVAL;
     if (k)
-        see_depend(u, k->batch);
+        depend_on_batch(u, k->batch);
     if (!k || !k->now)
         return -ENOENT;
     bool unsaved =
@@ -284,13 +284,14 @@ int op_attachment_remove(struct run *u)
     if ((writeback_has_fences(u, msg->attachment) || writeback_may_keep_copies(u, msg->attachment)) &&
         !(msg->flags & ATTACHMENT_FORCE))
         return -CV_STORE_WORKS; /* the next attachment would not know of them */
-    int r =
-        writeback_is_on(u, msg->attachment) && !(msg->flags & ATTACHMENT_FORCE) ? trash_see_any(u, msg->attachment) : 0;
+    int r = writeback_is_on(u, msg->attachment) && !(msg->flags & ATTACHMENT_FORCE)
+                ? trash_has_entries(u, msg->attachment)
+                : 0;
     if (r != 0) /* the bucket would keep the objects of removed files for ever */
         return r < 0 ? r : -ENOTEMPTY;
-    r = see_inode(u, k->attachment.inode, &dir);
+    r = read_inode(u, k->attachment.inode, &dir);
     if (r == 0)
-        r = see_inode(u, dir.parent, &parent);
+        r = read_inode(u, dir.parent, &parent);
     if (r < 0)
         return r == -ENOENT ? -CV_BAD_FORMAT : r;
     if (u->dry)
@@ -320,7 +321,7 @@ int op_attachment_set(struct run *u)
     if (!is_root(&u->q->caller))
         return -EPERM;
     if (k)
-        see_depend(u, k->batch);
+        depend_on_batch(u, k->batch);
     if (!k || !k->now)
         return -ENOENT;
     int r = check_ack(u, msg->ack_mode);
@@ -379,7 +380,7 @@ int op_attachment_update(struct run *u)
     if (!is_root(&u->q->caller))
         return -EPERM;
     if (k)
-        see_depend(u, k->batch);
+        depend_on_batch(u, k->batch);
     if (!k || !k->now)
         return -ENOENT;
     if (msg->freezes)
@@ -390,7 +391,7 @@ int op_attachment_update(struct run *u)
     if (r == 0 && eviction_limit_of(&row) && !eviction_limit_of(&k->attachment)) /* its files were written to stay */
         r = -EINVAL;
     if (r == 0)
-        r = see_inode(u, row.inode, &dir);
+        r = read_inode(u, row.inode, &dir);
     u->q->response.attachment_update.same = r == 0 && same_params(&row, &k->attachment);
     if (r < 0 || u->dry || msg->flags & ATTACHMENT_CHECK || u->q->response.attachment_update.same)
         return r;
@@ -472,7 +473,7 @@ int op_attachment_list(struct run *u)
     uint32_t n = 0;
     int r = 0;
     for (uint32_t i = 0; i < k->count && r == 0; i++) {
-        see_depend(u, k->rows[i]->batch);
+        depend_on_batch(u, k->rows[i]->batch);
         int shown = k->rows[i]->now ? subtree_meets(u, k->rows[i]->attachment.inode) : 0;
         r = min(shown, 0);
         const struct meta_attachment_row *row = &k->rows[i]->attachment;
@@ -495,7 +496,7 @@ static int forget_worker(struct run *u, const struct registry_row *k, uint64_t w
     uint8_t key[META_KEY_MAX];
     if (!k || !k->now)
         return 0;
-    see_depend(u, k->batch);
+    depend_on_batch(u, k->batch);
     int r = u->dry ? 0 : put_reserve(u, 1, META_WORKER_MAX + 16);
     if (r < 0 || u->dry)
         return r;
@@ -520,7 +521,7 @@ int inner_worker(struct run *u)
     row.duty = meta_worker_duty(u->m, w->worker); /* only an administrator changes it */
     uint32_t n = meta_worker_encode(&row, value);
     if (k)
-        see_depend(u, k->batch);
+        depend_on_batch(u, k->batch);
     if (u->dry || (k && k->now && k->now_n == n && memcmp(k->now, value, n) == 0))
         return 0;
     int r = put_reserve(u, 1, META_WORKER_MAX + 16);

@@ -73,13 +73,13 @@ static uint8_t rights_to(const struct run *u, const struct meta_inode *i)
     return rights | (handle_of(t, i->id, session, false) ? FILE_READ : 0);
 }
 
-static int see_rights(struct run *u, uint64_t inode, uint8_t *ret)
+static int read_rights(struct run *u, uint64_t inode, uint8_t *ret)
 {
     struct meta_inode i;
-    see_release(u, 0);
+    texts_release(u, 0);
     int r = subtree_check_inode(u, inode);
     if (r == 0)
-        r = see_inode(u, inode, &i);
+        r = read_inode(u, inode, &i);
     *ret = r == 0 ? rights_to(u, &i) : r != -ENOENT ? 0 : is_unreported(u, inode) ? ALL_RIGHTS : FILE_LOOK;
     return r == -ESTALE || r == -ENOENT ? 0 : r;
 }
@@ -112,8 +112,8 @@ static int note_way(struct run *u, const struct survey *s, uint64_t directory)
     int r = subtree_holds(u, directory);
     while (r > 0 && top && directory != top) {
         struct meta_inode d;
-        see_release(u, 0);
-        if ((r = see_inode(u, directory, &d)) < 0)
+        texts_release(u, 0);
+        if ((r = read_inode(u, directory, &d)) < 0)
             return r;
         r = !own_may_be_owned(u, &d) && catalog_readable_add(u, s->begun, READABLE_WAYS, directory);
         directory = d.parent;
@@ -125,8 +125,8 @@ static int note_way(struct run *u, const struct survey *s, uint64_t directory)
 static int judge_file(struct run *u, struct survey *s, uint64_t inode)
 {
     struct meta_inode i;
-    see_release(u, 0);
-    int r = see_inode(u, inode, &i);
+    texts_release(u, 0);
+    int r = read_inode(u, inode, &i);
     if (r < 0 || !S_ISREG(i.mode) || !i.nlink || own_may_be_owned(u, &i) || !(rights_by_mode(u, &i) & FILE_READ))
         return r;
     if (i.parent != s->parent)
@@ -158,7 +158,7 @@ static int add_span(struct run *u, uint64_t inode)
 {
     struct buf reader cleanup(buf_fini) = {0};
     struct meta_inode i;
-    int r = see_inode(u, inode, &i);
+    int r = read_inode(u, inode, &i);
     if (r < 0 || !catalog_has(u, &i) || (r = describe_reader(u, &reader)) < 0)
         return r == -ENOENT ? 0 : r;
     struct survey s = {key_of(reader.p, (uint32_t)reader.n), catalog_readable_begin(u)};
@@ -197,7 +197,7 @@ int op_capability(struct run *u)
     u->q->caller.session = s && session_is_of(s, &u->q->rights) ? msg->client_session : 0;
     for (uint32_t at = 0; at < msg->inodes.n; at += sizeof(uint64_t)) {
         uint8_t rights;
-        int r = see_rights(u, get_le64(msg->inodes.p + at), &rights);
+        int r = read_rights(u, get_le64(msg->inodes.p + at), &rights);
         if (r == -CV_NOT_PREPARED)
             missing = r;
         else if (r < 0 || (r = buf_append(&u->q->data, &rights, 1)) < 0)

@@ -36,9 +36,9 @@ static void directories_fini(struct directories *d)
 /* ---- directories ---- */
 
 /* Returns 1 if the caller may have its names. */
-static int see_readable(struct run *u, uint64_t id, struct meta_inode *ret)
+static int read_readable(struct run *u, uint64_t id, struct meta_inode *ret)
 {
-    int r = see_inode(u, id, ret);
+    int r = read_inode(u, id, ret);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     if (!S_ISDIR(ret->mode) || !ret->nlink || !catalog_covers(u, ret->attachment) ||
@@ -66,7 +66,7 @@ static uint32_t use_listing(struct run *u, const struct meta_inode *dir, uint64_
 static int add_if_fresh(struct run *u, struct directories *to, const struct meta_inode *dir, struct rec_catalog_use use)
 {
     struct meta_inode parent;
-    const int has_name = see_readable(u, dir->parent, &parent);
+    const int has_name = read_readable(u, dir->parent, &parent);
     if (has_name < 0)
         return has_name;
     const bool dated = is_dated(u, dir);
@@ -84,15 +84,15 @@ static int add_if_fresh(struct run *u, struct directories *to, const struct meta
     return rec_catalog_directory_append(&to->list, &d);
 }
 
-/* Returns as see_readable(). */
+/* Returns as read_readable(). */
 static int add_directory(struct run *u, struct directories *to, struct rec_catalog_use use)
 {
     struct meta_inode dir;
-    const uint32_t mark = see_mark(u);
-    int r = see_readable(u, use.directory, &dir);
+    const uint32_t mark = texts_mark(u);
+    int r = read_readable(u, use.directory, &dir);
     if (r > 0)
         r = add_if_fresh(u, to, &dir, use) ?: 1;
-    see_release(u, mark);
+    texts_release(u, mark);
     return r;
 }
 
@@ -115,13 +115,13 @@ static int follow(struct run *u, struct rec_catalog_path use, struct catalog_pat
     while (next.child) {
         struct meta_inode dir;
         struct text name;
-        see_release(u, 0);
-        int r = see_directory(u, next.child, &dir) ?: may(&u->q->caller, &dir, MAY_EXEC);
+        texts_release(u, 0);
+        int r = read_directory(u, next.child, &dir) ?: may(&u->q->caller, &dir, MAY_EXEC);
         if (r < 0)
             return r;
         next.child = 0;
         if (next_component(&use.path, &name))
-            r = check_name(name) ?: subtree_check_step(u, dir.id, name) ?: see_name(u, dir.id, name, &next);
+            r = check_name(name) ?: subtree_check_step(u, dir.id, name) ?: read_name(u, dir.id, name, &next);
         else
             r = subtree_holds(u, dir.id) ?: -CV_OUTSIDE_SUBTREE;
         catalog_path_add(u, p, &dir, max_staleness_in(u, &dir));
@@ -199,7 +199,7 @@ struct page {
     uint32_t attachment, count;
     uint32_t flags, inline_bytes; /* of the request; the bytes that are left */
     uint64_t parent;              /* of the last inode */
-    int readable;                 /* as see_readable() said of it */
+    int readable;                 /* as read_readable() said of it */
 };
 
 /* An inode does not know its name, but its key in the store nearly always ends with that. */
@@ -241,7 +241,7 @@ static int add_entry(struct run *u, struct page *p, const struct meta_inode *i)
 {
     struct text data;
     p->inline_bytes -= is_inline(i) ? (uint32_t)i->size : 0; /* first: only so many rows are fetched */
-    int r = inline_see(u, i, &data);
+    int r = inline_read(u, i, &data);
     if (r < 0 || (is_inline(i) && data.n != i->size))
         return r == -CV_NOT_PREPARED ? r : 0; /* its open says what is wrong */
     struct rec_layout layout = {0};
@@ -265,8 +265,8 @@ static int add_inode(struct run *u, struct page *p, uint64_t id)
 {
     struct meta_inode i;
     struct meta_dentry d;
-    see_release(u, 0);
-    int r = see_inode(u, id, &i);
+    texts_release(u, 0);
+    int r = read_inode(u, id, &i);
     if (r < 0 || i.attachment != p->attachment || judge(u, &i) != CATALOG_HAS_IT || !is_wanted(u, p, &i))
         return r;
     if (i.parent != p->parent)
@@ -274,7 +274,7 @@ static int add_inode(struct run *u, struct page *p, uint64_t id)
     p->parent = i.parent;
     if (p->readable <= 0)
         return p->readable;
-    r = see_name(u, i.parent, name_by_key(&i), &d);
+    r = read_name(u, i.parent, name_by_key(&i), &d);
     return r < 0 || d.child != id ? r : add_entry(u, p, &i);
 }
 
@@ -286,10 +286,10 @@ static int explain(struct run *u, const struct meta_inode *i)
     const enum catalog_left_out verdict = catalog_covers(u, i->attachment) ? judge(u, i) : CATALOG_NO_STORE;
     if (verdict != CATALOG_HAS_IT)
         return (int)verdict;
-    int r = see_readable(u, i->parent, &dir);
+    int r = read_readable(u, i->parent, &dir);
     if (r <= 0)
         return r ?: CATALOG_UNREADABLE;
-    r = see_name(u, i->parent, name_by_key(i), &d);
+    r = read_name(u, i->parent, name_by_key(i), &d);
     if (r < 0 || d.child != i->id)
         return r < 0 && r != -ENOENT ? r : CATALOG_OTHER_NAME;
     if (catalog_is_recalled(u, i))
@@ -303,7 +303,7 @@ int op_catalog_page(struct run *u)
     struct msg_catalog_page_response *a = &u->q->response.catalog_page;
     struct directories fresh cleanup(directories_fini) = {0};
     struct meta_inode wanted;
-    int missing = 0, r = see_target(u, msg->inode, &wanted);
+    int missing = 0, r = read_target(u, msg->inode, &wanted);
     if (r == 0 && msg->flags & CATALOG_EXPLAIN) {
         r = explain(u, &wanted);
         a->left_out = (uint8_t)max(r, 0);

@@ -52,7 +52,7 @@ static int give_back(struct changes_run *t, struct run *u)
     struct msg_give_back msg;
     int r = msg_give_back_decode(u->logged->body.p, u->logged->body.n, &msg);
     if (r == 0)
-        r = see_inode(u, msg.inode, &root);
+        r = read_inode(u, msg.inode, &root);
     if (r < 0 || u->dry || root.own_root != root.id || root.own_session != t->msg.session)
         return r == -ENOENT ? 0 : r;
     r = put_reserve(u, 1, PUT_INODE_BYTES);
@@ -119,7 +119,7 @@ static int run_as_request(struct changes_run *t, struct run *u)
 static int run_change(struct changes_run *t, const struct rec_change *c)
 {
     struct run u = {.m = t->u->m, .q = t->u->q, .dry = t->u->dry, .now_ns = t->u->now_ns + 1, .logged = c};
-    see_release(&u, 0);
+    texts_release(&u, 0);
     if (c->number != t->log.sequence + 1)
         return -CV_SLOT_BAD;
     int r = c->type == MSG_give_back ? give_back(t, &u) : run_as_request(t, &u);
@@ -183,7 +183,7 @@ static void claim(struct changes_run *t)
 {
     struct run *u = t->u;
     struct meta_inode d;
-    if (!t->msg.claim || u->q->restarts < t->session->restarts || see_inode(u, t->msg.claim, &d) < 0)
+    if (!t->msg.claim || u->q->restarts < t->session->restarts || read_inode(u, t->msg.claim, &d) < 0)
         return;
     if (d.own_root != d.id || d.own_session != t->msg.session) {
         if (!may_claim(t, &d) || put_reserve(u, 1, PUT_INODE_BYTES) < 0)
@@ -191,7 +191,7 @@ static void claim(struct changes_run *t)
         d.own_session = t->msg.session;
         d.own_root = d.id;
         writeback_attributes(u, &d, 0); /* so write-back is not finished before the directory is given back */
-        put_inode_unseen(u, &d);
+        put_inode_without_notice(u, &d);
         t->log.own_count++;
     }
     attr_fill(u, &t->response.claimed, &d);
@@ -244,7 +244,7 @@ static struct rec_own_terms terms(const struct changes_run *t)
 
 /* --- budgets --- */
 
-static int see_quotas(struct changes_run *t)
+static int read_quotas(struct changes_run *t)
 {
     for (uint32_t k = 0; t->u->q->rights.subtree && k < t->msg.quotas.n / sizeof(uint64_t); k++) {
         const struct quota *q = quota_find(t->u->m, get_le64(t->msg.quotas.p + k * sizeof(uint64_t)));
@@ -300,8 +300,8 @@ static int execute_logged_changes(struct changes_run *t)
     const struct meta_slot_row before = t->log = own_log_of(u, t->session);
     if (u->q->one_user && (before.ids_to ? before.uid != t->msg.head.uid : u->q->opened_session != t->msg.session))
         return -EPERM;
-    int r = t->msg.claim ? see_inode(u, t->msg.claim, &claimed) : 0;
-    if (is_passing(r) || (r = see_quotas(t)) < 0 || (r = buf_reserve(&u->q->data, RESPONSE_BYTES)) < 0)
+    int r = t->msg.claim ? read_inode(u, t->msg.claim, &claimed) : 0;
+    if (is_passing(r) || (r = read_quotas(t)) < 0 || (r = buf_reserve(&u->q->data, RESPONSE_BYTES)) < 0)
         return r;
     if (!u->dry &&
         ((r = put_reserve(u, 0, 0)) < 0 || (r = session_slot(t->session, t->session->slot_count, &slot)) < 0))
@@ -334,7 +334,7 @@ int op_changes(struct run *u)
         return -EINVAL;
     t.session = session_find(&u->m->sessions, t.msg.session);
     if (t.session)
-        see_depend(u, t.session->batch);
+        depend_on_batch(u, t.session->batch);
     if (!t.session || !t.session->now_open) {
         q->response.changes.ended = CV_SESSION_ENDED;
         return 0;

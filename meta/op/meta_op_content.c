@@ -32,10 +32,10 @@ int op_layout(struct run *u)
     const struct msg_layout *msg = &u->q->message.layout;
     struct msg_layout_response *a = &u->q->response.layout;
     struct meta_inode i;
-    int r = see_target(u, msg->inode, &i);
+    int r = read_target(u, msg->inode, &i);
     if (r == 0)
-        r = layout_see(u, &i, msg->first_block, msg->count ? min(msg->count, EXTENTS_PAGE) : EXTENTS_PAGE, true,
-                       &a->layout);
+        r = layout_read(u, &i, msg->first_block, msg->count ? min(msg->count, EXTENTS_PAGE) : EXTENTS_PAGE, true,
+                        &a->layout);
     if (r < 0)
         return r;
     attr_fill(u, &a->attr, &i);
@@ -58,23 +58,23 @@ struct grant {
     uint32_t count, fresh; /* fresh: those whose row changes */
 };
 
-static int grant_see_block(struct grant *g, uint32_t block)
+static int grant_read_block(struct grant *g, uint32_t block)
 {
     uint32_t n = g->count++;
     g->blocks[n].block = block;
     g->blocks[n].ours = false;
     g->blocks[n].before = 0;
-    int r = g->inode.flags & INODE_HAS_EXTENTS ? extent_see(g->u, g->inode.id, block, &g->blocks[n].row) : -ENOENT;
+    int r = g->inode.flags & INODE_HAS_EXTENTS ? extent_read(g->u, g->inode.id, block, &g->blocks[n].row) : -ENOENT;
     g->blocks[n].old = r == 0;
     return r == -ENOENT ? 0 : r;
 }
 
-static int grant_see(struct grant *g, struct run *u, const struct msg_write_grant *msg)
+static int grant_read(struct grant *g, struct run *u, const struct msg_write_grant *msg)
 {
     g->u = u;
     g->count = g->fresh = 0;
     g->inlined = (struct text){NULL, 0};
-    int r = see_target(u, msg->inode, &g->inode), missing = 0;
+    int r = read_target(u, msg->inode, &g->inode), missing = 0;
     if (r < 0)
         return r;
     if (!S_ISREG(g->inode.mode))
@@ -83,13 +83,13 @@ static int grant_see(struct grant *g, struct run *u, const struct msg_write_gran
         return -EINVAL;
     if (read_only(u, g->inode.attachment))
         return -CV_READ_ONLY_MOUNT;
-    r = inline_see(u, &g->inode, &g->inlined);
+    r = inline_read(u, &g->inode, &g->inlined);
     if (r < 0)
         return r;
     if (g->inlined.n && msg->first_block) /* what is inline is to be written there */
-        missing = grant_see_block(g, 0);
+        missing = grant_read_block(g, 0);
     for (uint32_t k = 0; k < msg->count; k++) {
-        r = grant_see_block(g, msg->first_block + k);
+        r = grant_read_block(g, msg->first_block + k);
         if (r < 0 && r != -CV_NOT_PREPARED)
             return r;
         missing = r < 0 ? r : missing; /* ask for all at once */
@@ -307,7 +307,7 @@ int op_write_grant(struct run *u)
 {
     const struct msg_write_grant *msg = &u->q->message.write_grant;
     struct grant g; /* large: only what is used is set */
-    int r = grant_see(&g, u, msg);
+    int r = grant_read(&g, u, msg);
     if (r < 0)
         return r;
     struct handle *h = write_handle(u, msg->handle, msg->inode);
@@ -355,7 +355,7 @@ int write_grant_again(struct run *u)
 {
     const struct msg_write_grant *msg = &u->q->message.write_grant;
     struct grant g; /* large: only what is used is set */
-    int r = grant_see(&g, u, msg);
+    int r = grant_read(&g, u, msg);
     if (r < 0)
         return r == -ESTALE ? -CV_STALE_EPOCH : r;
     for (uint32_t k = 0; k < g.count; k++)
@@ -397,7 +397,7 @@ int inner_fence(struct run *u)
 {
     struct meta_inode i;
     uint32_t rows;
-    int r = see_inode(u, u->q->fence.inode, &i);
+    int r = read_inode(u, u->q->fence.inode, &i);
     if (r == -ENOENT || (r == 0 && !(i.flags & INODE_HAS_EXTENTS)))
         return 0;
     if (r == 0)
@@ -420,7 +420,7 @@ int inner_fence(struct run *u)
 /* --- commits -------------------------------------------------------------------------------------------------------------- */
 
 /* All rows there, with the versions and epochs they were written under. */
-static int lengths_see(struct run *u, const struct meta_inode *i, const struct msg_write_commit *msg)
+static int lengths_read(struct run *u, const struct meta_inode *i, const struct msg_write_commit *msg)
 {
     bool block_0 = false;
     int missing = 0;
@@ -431,7 +431,7 @@ static int lengths_see(struct run *u, const struct meta_inode *i, const struct m
         block_0 |= w.block == 0;
         if (w.valid_length > 1u << block_shift_of(i))
             return -EINVAL;
-        int r = i->flags & INODE_HAS_EXTENTS ? extent_see(u, i->id, w.block, &row) : -ENOENT;
+        int r = i->flags & INODE_HAS_EXTENTS ? extent_read(u, i->id, w.block, &row) : -ENOENT;
         if (r == -CV_NOT_PREPARED) {
             missing = r;
             continue;
@@ -454,7 +454,7 @@ static bool has_blocks(const struct run *u, const struct meta_inode *i)
     return !(i->flags & INODE_HAS_INLINE) || handle_others_granted(&u->m->sessions, i->id, u->q->caller.session);
 }
 
-static int commit_see(struct run *u, const struct meta_inode *i, const struct msg_write_commit *msg)
+static int commit_read(struct run *u, const struct meta_inode *i, const struct msg_write_commit *msg)
 {
     uint32_t v = msg->valid;
     if (v & COMMIT_SIZE && msg->size > FILE_BYTES_MAX)
@@ -465,7 +465,7 @@ static int commit_see(struct run *u, const struct meta_inode *i, const struct ms
         if (has_blocks(u, i))
             return -CV_STALE_EPOCH;
     }
-    return v & COMMIT_LENGTHS ? lengths_see(u, i, msg) : 0;
+    return v & COMMIT_LENGTHS ? lengths_read(u, i, msg) : 0;
 }
 
 /* After another grant the row may name workers that never saw the writer's version. */
@@ -482,7 +482,7 @@ static void lengths_put(struct run *u, struct meta_inode *i, const struct msg_wr
 {
     rec_for_each (written_length, w, &msg->lengths) {
         struct meta_extent row, before;
-        int r = extent_see(u, i->id, w.block, &before); /* again: one block may be named twice */
+        int r = extent_read(u, i->id, w.block, &before); /* again: one block may be named twice */
         assert(r == 0);
         row = before;
         row.valid_length = max(row.valid_length, w.valid_length);
@@ -576,7 +576,7 @@ int op_write_commit(struct run *u)
     struct meta_inode i;
     if (msg->valid & ~(all | COMMIT_CLOSE))
         return -EINVAL;
-    int r = see_target(u, msg->inode, &i);
+    int r = read_target(u, msg->inode, &i);
     if (r < 0)
         return r;
     struct handle *h = write_handle(u, msg->handle, i.id);
@@ -587,15 +587,15 @@ int op_write_commit(struct run *u)
     if (msg->valid & all && read_only(u, i.attachment))
         return -CV_READ_ONLY_MOUNT;
     struct text inlined = {0};
-    r = commit_see(u, &i, msg);
+    r = commit_read(u, &i, msg);
     if (r == 0 && msg->valid & COMMIT_INLINE)
-        r = inline_see(u, &i, &inlined);
+        r = inline_read(u, &i, &inlined);
     if (r == 0)
         r = writeback_admit_commit(u, &i, msg);
     if (r < 0)
         return r;
     const bool overwrites = msg->valid & COMMIT_INLINE && overwrite_by_inline(&i, inlined, msg->inline_data);
-    int capability = msg->valid & all ? see_capability(u, &i) : -ENOENT;
+    int capability = msg->valid & all ? read_capability(u, &i) : -ENOENT;
     if (capability < 0 && capability != -ENOENT)
         return capability;
     if (u->dry)

@@ -70,7 +70,7 @@ static enum repair_state state_of(const struct run *u, const struct meta_inode *
     bool lacks = p->target && (n->flags & REPAIR_SHORT || replicas_written(u->m, i) > row->replica_count);
     bool urgent = lacks || (n->drops && (p->target || !n->copies)) || row->flags & EXTENT_SUSPECT;
     bool can_pause = !deaf_writer(u, i->id) || move_has_idle_writer(u->m, i);
-    return urgent && !extent_has_unseen_writer(u->m, i->id, row) && can_pause ? REPAIR_DUE : REPAIR_WRITER;
+    return urgent && !extent_has_unreported_writer(u->m, i->id, row) && can_pause ? REPAIR_DUE : REPAIR_WRITER;
 }
 
 /* Returns whether there is something to do, or to say. */
@@ -81,7 +81,7 @@ static bool plan_row(const struct run *u, const struct meta_inode *i, uint32_t i
     if (!extent_needs_repair(m, i, row, move_leaves(m, i->id, index), &p->need) &&
         (p->need.source_count || !row->valid_length))
         return false;
-    if (extent_has_unseen_writer(m, i->id, row) || handle_writer(&m->sessions, i->id, 0))
+    if (extent_has_unreported_writer(m, i->id, row) || handle_writer(&m->sessions, i->id, 0))
         p->need.flags |= REPAIR_OPEN;
     p->target = p->need.copies ? choose_target(m, i->id, index, row, &p->need) : 0;
     p->state = state_of(u, i, row, p);
@@ -105,7 +105,7 @@ static int list_if_needy(struct run *u, uint64_t inode, uint32_t index, const st
     struct buf writer cleanup(buf_fini) = {0};
     struct meta_inode i;
     struct plan p;
-    int r = see_inode(u, inode, &i);
+    int r = read_inode(u, inode, &i);
     if (r < 0 || !plan_row(u, &i, index, row, &p))
         return r == -ENOENT ? 0 : r;
     if (p.state == REPAIR_WRITER)
@@ -143,21 +143,21 @@ struct copied {
 };
 
 /* Errors: -ENOENT it is gone. */
-static int copied_see(struct run *u, uint64_t inode, uint32_t index, struct copied *c)
+static int copied_read(struct run *u, uint64_t inode, uint32_t index, struct copied *c)
 {
-    see_release(u, 0);
+    texts_release(u, 0);
     c->index = index;
-    int missing = extent_see(u, inode, index, &c->row);
-    int r = missing == 0 || missing == -CV_NOT_PREPARED ? see_inode(u, inode, &c->inode) : missing;
+    int missing = extent_read(u, inode, index, &c->row);
+    int r = missing == 0 || missing == -CV_NOT_PREPARED ? read_inode(u, inode, &c->inode) : missing;
     if (r == 0)
-        r = writeback_restamp_see(u, &c->inode);
+        r = writeback_restamp_read(u, &c->inode);
     if (r == 0)
         r = own_prepare(u, &c->inode);
     return r < 0 ? r : missing;
 }
 
 /* All at once, so that one trip to the disk brings what is missing. */
-static int see_more(int r, int so_far)
+static int combine_read_errors(int r, int so_far)
 {
     return so_far < 0 && so_far != -CV_NOT_PREPARED ? so_far : r == 0 || r == -ENOENT ? so_far : r;
 }
@@ -195,7 +195,7 @@ static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_resp
     uint8_t sources[8 * META_REPLICAS_MAX];
     if (!plan_row(u, &c->inode, c->index, &c->row, &p) || p.state != REPAIR_DUE)
         return 0;
-    if (own_see(u, &c->inode) < 0 ||
+    if (delegation_check(u, &c->inode) < 0 ||
         (p.need.flags & REPAIR_OPEN && !move_has_idle_writer(u->m, &c->inode) && !take_turn(u, c->inode.id))) {
         a->waiting++;
         return 0;
@@ -222,11 +222,11 @@ int op_copy_begin(struct run *u)
     struct copied c;
     int r = blocks->count > REPLICA_BATCH_MAX ? -EINVAL : 0;
     rec_for_each (block_id, b, blocks)
-        r = r == -EINVAL ? r : see_more(copied_see(u, b.inode, b.index, &c), r);
+        r = r == -EINVAL ? r : combine_read_errors(copied_read(u, b.inode, b.index, &c), r);
     if (r < 0 || u->dry)
         return r;
     rec_for_each (block_id, b, blocks)
-        if (r == 0 && copied_see(u, b.inode, b.index, &c) == 0)
+        if (r == 0 && copied_read(u, b.inode, b.index, &c) == 0)
             r = begin_one(u, &c, a);
     a->plans = wire_list_of(&u->q->data, a->plans.count);
     return u->q->changed ? 0 : r;
@@ -312,12 +312,12 @@ int op_copy_end(struct run *u)
     struct copied c;
     int r = results->count > REPLICA_BATCH_MAX ? -EINVAL : 0;
     rec_for_each (copy_result, b, results)
-        r = r == -EINVAL ? r : see_more(copied_see(u, b.inode, b.index, &c), r);
+        r = r == -EINVAL ? r : combine_read_errors(copied_read(u, b.inode, b.index, &c), r);
     if (r < 0 || u->dry)
         return r;
     rec_for_each (copy_result, b, results) {
         pause_end(u, b.inode, PAUSE_COPY);
-        if (r == 0 && copied_see(u, b.inode, b.index, &c) == 0)
+        if (r == 0 && copied_read(u, b.inode, b.index, &c) == 0)
             r = end_one(u, &c, &b);
     }
     return u->q->changed ? 0 : r;
@@ -354,7 +354,7 @@ int op_replica_accept(struct run *u)
     const struct msg_replica_accept *msg = &u->q->message.replica_accept;
     uint8_t packed[8 * META_REPLICAS_MAX];
     struct copied c;
-    int r = is_root(&u->q->caller) ? copied_see(u, msg->inode, msg->index, &c) : -EPERM;
+    int r = is_root(&u->q->caller) ? copied_read(u, msg->inode, msg->index, &c) : -EPERM;
     if (r < 0 || u->dry)
         return r == -ENOENT ? -ESTALE : r;
     if (msg->worker) {

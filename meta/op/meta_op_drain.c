@@ -30,12 +30,12 @@ static int may_drain(const struct run *u)
     return !is_root(&u->q->caller) ? -EPERM : u->m->level < META_LEVEL_DRAIN ? -CV_LEVEL_TOO_LOW : 0;
 }
 
-static int worker_see(struct run *u, uint64_t worker, struct meta_worker_row *ret)
+static int read_worker_row(struct run *u, uint64_t worker, struct meta_worker_row *ret)
 {
     const struct registry_row *k = registry_find(&u->m->workers, worker);
     if (!k || !k->now)
         return -ENOENT;
-    see_depend(u, k->batch);
+    depend_on_batch(u, k->batch);
     return meta_worker_decode(worker, key_of(k->now, k->now_n), ret);
 }
 
@@ -46,7 +46,7 @@ int op_worker_duty(struct run *u)
     struct meta_worker_row row;
     int r = may_drain(u);
     if (r == 0)
-        r = worker_see(u, msg->worker, &row);
+        r = read_worker_row(u, msg->worker, &row);
     if (r < 0)
         return r;
     if (msg->duty > WORKER_REMOVED || (msg->duty == WORKER_REMOVED && row.duty == WORKER_SERVING))
@@ -126,7 +126,7 @@ static int check_stop(struct run *u, uint64_t inode, uint32_t index, const struc
     }
     if (!up || (left && !down) || (!row->valid_length && !handle_writer(&u->m->sessions, inode, 0)))
         return 0;
-    int r = see_inode(u, inode, &i);
+    int r = read_inode(u, inode, &i);
     if (r < 0 || row->version < i.base_version || (!i.nlink && !handle_any(&u->m->sessions, inode)) ||
         eviction_limit(u->m, i.attachment))
         return r == -ENOENT ? 0 : r;
@@ -157,14 +157,14 @@ struct move {
     struct meta_extent row;
 };
 
-static int move_see(struct run *u, uint64_t inode, uint32_t index, uint64_t from, struct move *ret)
+static int move_read(struct run *u, uint64_t inode, uint32_t index, uint64_t from, struct move *ret)
 {
     ret->index = index;
     int r = may_drain(u);
     if (r == 0)
-        r = see_inode(u, inode, &ret->inode);
+        r = read_inode(u, inode, &ret->inode);
     if (r == 0)
-        r = extent_see(u, inode, index, &ret->row);
+        r = extent_read(u, inode, index, &ret->row);
     return r < 0 ? r : extent_held_by(&ret->row, from) ? 0 : -ENOENT;
 }
 
@@ -212,7 +212,7 @@ int op_move_begin(struct run *u)
     struct msg_move_begin_response *a = &u->q->response.move_begin;
     uint8_t replicas[META_REPLICAS_MAX * 8];
     struct move m;
-    int r = move_see(u, msg->inode, msg->index, msg->from, &m);
+    int r = move_read(u, msg->inode, msg->index, msg->from, &m);
     if (r < 0 || u->dry)
         return r;
     if (may_be_written(u->m, msg->inode))
@@ -237,13 +237,13 @@ int op_move_end(struct run *u)
     const struct rec_block *copy = &msg->block;
     struct meta_worker_row target;
     struct move m;
-    int r = move_see(u, copy->inode, copy->index, msg->from, &m);
+    int r = move_read(u, copy->inode, copy->index, msg->from, &m);
     if (r < 0 || u->dry)
         return r;
     bool same =
         m.row.version == copy->version && m.row.epoch == copy->epoch && m.row.valid_length == copy->valid_length;
     bool takes_it =
-        worker_see(u, msg->to, &target) == 0 && target.duty == WORKER_SERVING && !extent_held_by(&m.row, msg->to);
+        read_worker_row(u, msg->to, &target) == 0 && target.duty == WORKER_SERVING && !extent_held_by(&m.row, msg->to);
     if (!same || !takes_it || may_be_written(u->m, copy->inode))
         return -CV_STALE_EPOCH;
     for (uint32_t k = 0; k < m.row.replica_count; k++)

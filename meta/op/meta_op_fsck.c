@@ -74,7 +74,7 @@ static int take_name(struct page *p, struct text value)
     struct meta_dentry d;
     if (meta_dentry_decode(value, &d) == 0)
         row.inode = (struct rec_fsck_inode){.inode = d.child, .mode = DTTOIF(d.type)};
-    int r = p->owner.inode.inode == row.parent ? 0 : fsck_see_inode(p->u, row.parent, &p->owner);
+    int r = p->owner.inode.inode == row.parent ? 0 : fsck_read_inode(p->u, row.parent, &p->owner);
     if (!p->owner.damage && !S_ISDIR(p->owner.inode.mode))
         row.damage =
             p->owner.inode.mode || row.parent >= p->u->m->next_id ? DAMAGE_NAME_DANGLING : DAMAGE_DIRECTORY_MISSING;
@@ -93,7 +93,7 @@ static int take_owned(struct page *p, struct text value)
     uint64_t id = get_be64(p->key + (p->table != META_TABLE_extent));
     if (p->owner.inode.inode == id)
         return 0;
-    int r = fsck_see_inode(p->u, id, &p->owner);
+    int r = fsck_read_inode(p->u, id, &p->owner);
     if (r < 0 || !fsck_is_stray(p->table, &p->owner))
         return r;
     return add(p, &(struct rec_fsck_row){.damage = DAMAGE_ROWS_STRAY, .inode = p->owner.inode});
@@ -194,6 +194,6 @@ int op_fsck_scan(struct run *u)
         return -EPERM;
     if (!msg->range || msg->range >= array_size(ranges) || msg->inode >= META_ID_LIMIT)
         return -EINVAL;
-    int r = msg->range <= FSCK_DIRECTORY ? fsck_see_inode(u, msg->inode, &a->self) : 0;
+    int r = msg->range <= FSCK_DIRECTORY ? fsck_read_inode(u, msg->inode, &a->self) : 0;
     return r < 0 || msg->range == FSCK_ONE ? r : scan_range(u, msg, a);
 }

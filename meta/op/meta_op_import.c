@@ -103,9 +103,9 @@ static bool may_go(const struct import *m, const struct meta_inode *i, const str
            (m->what->changes && writeback_is_idle(m->u, i->attachment, m->what->requested_ns));
 }
 
-static int import_see_dir(struct import *m, uint64_t id)
+static int import_read_dir(struct import *m, uint64_t id)
 {
-    int r = see_directory(m->u, id, &m->dir);
+    int r = read_directory(m->u, id, &m->dir);
     if (r < 0)
         return r;
     const struct registry_row *k = registry_find(&m->u->m->attachments, m->dir.attachment);
@@ -121,7 +121,7 @@ static int import_see_dir(struct import *m, uint64_t id)
 }
 
 /* Which names are here: first all of them, then their inodes, each in one order. */
-static int import_see_names(struct import *m)
+static int import_read_names(struct import *m)
 {
     const struct meta_import *w = m->what;
     struct meta_dentry d;
@@ -135,7 +135,7 @@ static int import_see_names(struct import *m)
             m->skipped++;
             continue;
         }
-        int r = m->dir.entries ? see_name(m->u, m->dir.id, n->name, &d) : -ENOENT;
+        int r = m->dir.entries ? read_name(m->u, m->dir.id, n->name, &d) : -ENOENT;
         if (r == -CV_NOT_PREPARED)
             missing = r;
         else if (r == 0)
@@ -216,8 +216,8 @@ static int import_judge(struct import *m, uint32_t k)
 {
     const struct meta_import_name *n = &m->what->names[k];
     struct meta_inode i;
-    uint32_t mark = see_mark(m->u);
-    int r = see_inode(m->u, m->children[k], &i);
+    uint32_t mark = texts_mark(m->u);
+    int r = read_inode(m->u, m->children[k], &i);
     if (r < 0)
         return r == -ENOENT ? -CV_BAD_FORMAT : r;
     m->was_checked[k] = !(i.flags & INODE_UNCHECKED);
@@ -225,7 +225,7 @@ static int import_judge(struct import *m, uint32_t k)
     bool same = !n->gone && same_kind(&i, n) && (n->directory || (i.ufs_at.n && same_object(&i, n)));
     if (seen_later(m, i.id) ? !gives_way(&i, n) && !(checks && same) : n->unchecked && S_ISDIR(i.mode)) {
         m->children[k] = 0; /* the response says nothing of it */
-        see_release(m->u, mark);
+        texts_release(m->u, mark);
         return 0;
     }
     const struct text version = version_for(m, n, &i);
@@ -241,19 +241,19 @@ static int import_judge(struct import *m, uint32_t k)
     if (checks && m->actions[k] == LEAVE)
         m->actions[k] = CHECK;
     m->bytes += m->actions[k] >= OWN ? inode_text_bytes(&i) : 0;
-    r = !same && may_go(m, &i, n) ? reserved_see(m->u, &i) : 1;
+    r = !same && may_go(m, &i, n) ? reserved_check(m->u, &i) : 1;
     if (r == 0) {
         m->actions[k] = n->gone ? REMOVE : has_grown(m, n, &i) ? GROW : REPLACE;
         m->bytes += 512 + inode_text_bytes(&i);
     }
     m->unsaved += m->actions[k] == KEEP;
-    see_release(m->u, mark);
+    texts_release(m->u, mark);
     return min(r, 0);
 }
 
-static int import_see(struct import *m)
+static int import_read(struct import *m)
 {
-    int missing = 0, r = import_see_names(m);
+    int missing = 0, r = import_read_names(m);
     if (r < 0)
         return r;
     for (uint32_t k = 0; k < m->what->count; k++) {
@@ -350,8 +350,8 @@ static void import_drop(struct import *m, struct text name, uint64_t child)
 {
     struct run *u = m->u;
     struct meta_inode i;
-    uint32_t mark = see_mark(u);
-    int r = see_inode(u, child, &i);
+    uint32_t mark = texts_mark(u);
+    int r = read_inode(u, child, &i);
     assert(r == 0);
     bool directory = S_ISDIR(i.mode);
     put_name(u, m->dir.id, name, 0, 0);
@@ -360,7 +360,7 @@ static void import_drop(struct import *m, struct text name, uint64_t child)
     put_op(u, directory ? REDO_rmdir : REDO_unlink, i.id, m->dir.id, (uint64_t)left);
     m->dir.entries--;
     m->dir.nlink -= directory;
-    see_release(u, mark);
+    texts_release(u, mark);
 }
 
 static void take_length(struct run *u, const struct meta_import_name *n, struct meta_inode *i)
@@ -378,15 +378,15 @@ static void take_length(struct run *u, const struct meta_import_name *n, struct 
 static void import_own(struct import *m, const struct meta_import_name *n, uint64_t child, enum action action)
 {
     struct meta_inode i;
-    uint32_t mark = see_mark(m->u);
-    int r = see_inode(m->u, child, &i);
+    uint32_t mark = texts_mark(m->u);
+    int r = read_inode(m->u, child, &i);
     assert(r == 0);
     i.ufs_version = version_for(m, n, &i);
     if (!n->unchecked)
         i.flags &= ~(uint32_t)INODE_UNCHECKED;
     if (action == CHECK) {
-        put_inode_unseen(m->u, &i);
-        return see_release(m->u, mark);
+        put_inode_without_notice(m->u, &i);
+        return texts_release(m->u, mark);
     }
     if (action == GROW)
         take_length(m->u, n, &i);
@@ -400,13 +400,13 @@ static void import_own(struct import *m, const struct meta_import_name *n, uint6
         take_owner(m, n, &i);
     i.ctime_ns = (int64_t)date_of(m->u);
     put_inode(m->u, &i);
-    see_release(m->u, mark);
+    texts_release(m->u, mark);
 }
 
 static bool is_here(struct import *m, struct text name)
 {
     struct meta_dentry d;
-    return see_name(m->u, m->dir.id, name, &d) == 0;
+    return read_name(m->u, m->dir.id, name, &d) == 0;
 }
 
 static void import_put(struct import *m)
@@ -422,7 +422,7 @@ static void import_put(struct import *m)
         }
         if (m->actions[k] == REPLACE || m->actions[k] == REMOVE) {
             struct meta_dentry d;
-            int r = see_name(m->u, m->dir.id, n->name, &d);
+            int r = read_name(m->u, m->dir.id, n->name, &d);
             assert(r == 0);
             if (d.child != m->children[k])
                 continue;
@@ -527,7 +527,7 @@ static void put_directory(struct import *m, uint32_t flags)
     if (w->replaced || w->removed || (w->created && !m->was_unlisted))
         date_directory(m);
     else if (flags == m->dir.flags)
-        return put_inode_unseen(m->u, &m->dir);
+        return put_inode_without_notice(m->u, &m->dir);
     m->dir.change += m->made || m->dir.flags & INODE_LISTING_PARTIAL; /* also for the names of earlier batches */
     m->dir.flags = flags;
     put_inode(m->u, &m->dir);
@@ -553,7 +553,7 @@ int inner_import(struct run *u)
         return -EINVAL;
     const uint32_t unlisted = INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN;
     w->created = w->replaced = w->removed = 0;
-    int r = import_see_dir(&m, w->directory);
+    int r = import_read_dir(&m, w->directory);
     bool late =
         fresh_at(&u->m->listed, w->directory) > w->requested_ns; /* a listing that was asked for later was quicker */
     w->more_here = false;
@@ -564,7 +564,7 @@ int inner_import(struct run *u)
         return 0;
     }
     if (r == 0)
-        r = import_see(&m);
+        r = import_read(&m);
     if (r < 0 || u->dry)
         return r;
     uint32_t flags = m.dir.flags;
@@ -612,7 +612,7 @@ static bool may_sweep(const struct import *m, const struct meta_inode *i)
 }
 
 /* One page of names: those the listing did not have and that may go. */
-static int sweep_see(struct import *m, uint8_t (*names)[META_NAME_MAX], uint8_t *lengths)
+static int sweep_read(struct import *m, uint8_t (*names)[META_NAME_MAX], uint8_t *lengths)
 {
     struct run *u = m->u;
     struct meta_import *w = m->what;
@@ -627,22 +627,22 @@ static int sweep_see(struct import *m, uint8_t (*names)[META_NAME_MAX], uint8_t 
         key[n++] = 0;
     int r = scan_init(&s, u, META_TABLE_dentry, key_of(key, n), 8, META_IMPORT_NAMES, false);
     while (r == 0 && seen < META_IMPORT_NAMES && (r = scan_next(&s, &k, &value)) == 0) {
-        uint32_t mark = see_mark(u);
+        uint32_t mark = texts_mark(u);
         r = meta_dentry_decode(value, &d);
         seen++;
         w->next_n = (uint8_t)(k.n - 8);
         memcpy(w->next, k.p + 8, w->next_n);
         if (r < 0 || w->listed(w->arg, key_of(w->next, w->next_n)))
             continue;
-        r = see_inode(u, d.child, &i);
-        if (r == 0 && may_sweep(m, &i) && (r = reserved_see(u, &i)) == 0) {
+        r = read_inode(u, d.child, &i);
+        if (r == 0 && may_sweep(m, &i) && (r = reserved_check(u, &i)) == 0) {
             lengths[m->made] = w->next_n;
             memcpy(names[m->made], w->next, w->next_n);
             m->actions[m->made] = d.type == DT_DIR;
             m->children[m->made++] = d.child;
             m->bytes += 512ull + 2 * META_NAME_MAX + inode_text_bytes(&i);
         }
-        see_release(u, mark);
+        texts_release(u, mark);
         missing = r == -CV_NOT_PREPARED ? r : missing;
         r = r == -CV_NOT_PREPARED ? 0 : min(r, 0);
     }
@@ -676,13 +676,13 @@ int inner_sweep(struct run *u)
     if (!w || !w->listed)
         return -EINVAL;
     w->removed = 0;
-    int r = import_see_dir(&m, w->directory);
+    int r = import_read_dir(&m, w->directory);
     if (r == 0 && fresh_at(&u->m->listed, w->directory) > w->requested_ns) {
         w->end = true; /* another listing was quicker */
         return 0;
     }
     if (r == 0)
-        r = sweep_see(&m, names, lengths);
+        r = sweep_read(&m, names, lengths);
     if (r < 0 || u->dry)
         return r;
     if (w->look_only)

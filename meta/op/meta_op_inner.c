@@ -57,7 +57,7 @@ int end_session(struct run *u, uint64_t id)
     uint8_t key[META_KEY_MAX];
     struct session *s = session_find(&m->sessions, id);
     if (s)
-        see_depend(u, s->batch);
+        depend_on_batch(u, s->batch);
     if (!s || !s->now_open)
         return id && id < max(m->next_id, m->id_limit) ? -CV_SESSION_ENDED : -CV_SESSION_UNKNOWN;
     if (u->dry)
@@ -282,12 +282,12 @@ static int purge_names(struct run *u, const struct meta_inode *dir, bool remove,
     const uint32_t from_n = meta_key_dentry(dir->id, from, key);
     int r = scan_init(&s, u, META_TABLE_dentry, key_of(key, from_n), 8, PURGE_NAMES + 1, false);
     while (r == 0 && step->names < PURGE_NAMES && (r = scan_next(&s, &k, &value)) == 0) {
-        uint32_t mark = see_mark(u);
+        uint32_t mark = texts_mark(u);
         r = meta_dentry_decode(value, &d);
         step->last_n = k.n - 8;
         memcpy(step->last, k.p + 8, step->last_n);
         if (r == 0)
-            r = see_inode(u, d.child, &child);
+            r = read_inode(u, d.child, &child);
         if (r == -CV_NOT_PREPARED)
             missing = r;
         if (r == -ENOENT)
@@ -298,7 +298,7 @@ static int purge_names(struct run *u, const struct meta_inode *dir, bool remove,
             purge_name(u, dir, (struct text){step->last, step->last_n}, &child);
         step->names++;
         step->bytes += 512ull + 2 * META_NAME_MAX + (missing ? 0 : inode_text_bytes(&child));
-        see_release(u, mark);
+        texts_release(u, mark);
     }
     scan_fini(&s);
     if (r == -ENODATA)
@@ -319,8 +319,9 @@ static int purge_directory(struct run *u, struct meta_inode *dir)
         return r;
     r = purge_names(u, dir, true, &step);
     assert(r == 0);
-    const bool at_end = step.names < PURGE_NAMES, saw_all = at_end && !bookmark_get(&u->m->bookmarks, dir->id).n;
-    dir->entries = saw_all ? 0 : dir->entries - min(dir->entries, (uint64_t)step.names);
+    const bool at_end = step.names < PURGE_NAMES,
+               read_everything = at_end && !bookmark_get(&u->m->bookmarks, dir->id).n;
+    dir->entries = read_everything ? 0 : dir->entries - min(dir->entries, (uint64_t)step.names);
     bookmark_set(&u->m->bookmarks, dir->id, (struct text){step.last, at_end || !dir->entries ? 0 : step.last_n});
     dir->change++;
     put_inode(u, dir);
@@ -336,7 +337,7 @@ int inner_purge(struct run *u)
     uint32_t left;
     if (!u->q->arg)
         return purge_walk(u);
-    int r = see_inode(u, u->q->arg, &i);
+    int r = read_inode(u, u->q->arg, &i);
     if (r == -ENOENT || (r == 0 && (!(i.flags & INODE_ORPHAN) || eviction_leaves_to_silent(m, &i))))
         return 0;
     if (r == 0 && i.trashed_ns)

@@ -15,9 +15,9 @@ int op_getattr(struct run *u)
 {
     struct msg_getattr_response *a = &u->q->response.getattr;
     struct meta_inode i;
-    int r = see_target(u, u->q->message.getattr.inode, &i);
+    int r = read_target(u, u->q->message.getattr.inode, &i);
     if (r == 0)
-        r = see_dated(u, &i);
+        r = require_times(u, &i);
     if (r < 0)
         return r;
     attr_fill(u, &a->attr, &i);
@@ -31,7 +31,7 @@ int op_access(struct run *u)
     struct meta_inode i;
     if (msg->mask & ~7u)
         return -EINVAL;
-    int r = see_target(u, msg->inode, &i);
+    int r = read_target(u, msg->inode, &i);
     if (r < 0)
         return r;
     bool special = !S_ISREG(i.mode) && !S_ISDIR(i.mode) && !S_ISLNK(i.mode);
@@ -43,7 +43,7 @@ int op_access(struct run *u)
 int op_readlink(struct run *u)
 {
     struct meta_inode i;
-    int r = see_target(u, u->q->message.readlink.inode, &i);
+    int r = read_target(u, u->q->message.readlink.inode, &i);
     if (r == 0 && !S_ISLNK(i.mode))
         r = -EINVAL;
     if (r == 0)
@@ -57,7 +57,7 @@ static int store_statfs(struct run *u, uint64_t inode, struct msg_statfs_respons
     const uint64_t unlimited_bytes = 1ull << 50;
     struct meta_inode i;
     uint64_t unsaved;
-    int r = inode && u->m->tallies.count ? see_inode(u, inode, &i) : -ENOENT;
+    int r = inode && u->m->tallies.count ? read_inode(u, inode, &i) : -ENOENT;
     if (r < 0 || !writeback_makes_room(u, i.attachment, &unsaved))
         return r == -ENOENT ? 0 : r;
     a->total_bytes = unlimited_bytes;
@@ -194,28 +194,28 @@ static bool atime_moves(const struct run *u, const struct meta_inode *i, int64_t
 }
 
 /* A read-only key moves no time. */
-static int see_accessed(struct run *u, uint64_t inode, struct meta_inode *ret)
+static int read_accessed(struct run *u, uint64_t inode, struct meta_inode *ret)
 {
     int r = u->q->rights.read_only ? -ESTALE : subtree_check_inode(u, inode);
-    return r < 0 ? r : see_target(u, inode, ret);
+    return r < 0 ? r : read_target(u, inode, ret);
 }
 
 int op_accessed(struct run *u)
 {
     const struct msg_accessed *msg = &u->q->message.accessed;
     struct meta_inode i;
-    uint32_t count = 0, mark = see_mark(u);
+    uint32_t count = 0, mark = texts_mark(u);
     int missing = 0;
     if (msg->times.count > ACCESSED_MAX)
         return -E2BIG;
     rec_for_each (access_time, t, &msg->times) {
-        int r = see_accessed(u, t.inode, &i);
+        int r = read_accessed(u, t.inode, &i);
         if (r == -CV_NOT_PREPARED)
             missing = r;
         else if (r < 0 && r != -ESTALE)
             return r;
         count += r == 0 && atime_moves(u, &i, (int64_t)min(t.atime_ns, date_of(u)), msg->strict);
-        see_release(u, mark);
+        texts_release(u, mark);
     }
     if (missing || u->dry || !count)
         return missing;
@@ -226,13 +226,13 @@ int op_accessed(struct run *u)
     struct catalog_atimes news = {0};
     rec_for_each (access_time, t, &msg->times) {
         int64_t atime_ns = (int64_t)min(t.atime_ns, date_of(u));
-        if (see_accessed(u, t.inode, &i) == 0 && atime_moves(u, &i, atime_ns, msg->strict)) {
+        if (read_accessed(u, t.inode, &i) == 0 && atime_moves(u, &i, atime_ns, msg->strict)) {
             i.atime_ns = atime_ns;
             put_inode(u, &i);
             put_op(u, REDO_setattr, i.id, SETATTR_ATIME, 0);
             catalog_atimes_add(u, &news, &i);
         }
-        see_release(u, mark);
+        texts_release(u, mark);
     }
     catalog_atimes_send(u, &news);
     return 0;
@@ -248,7 +248,7 @@ int op_setattr(struct run *u)
     struct cut cut = {0};
     if (v & ~(uint32_t)SETATTR_ALL)
         return -EINVAL;
-    int r = see_target(u, msg->inode, &i);
+    int r = read_target(u, msg->inode, &i);
     if (r == 0 && v & SETATTR_SIZE)
         r = check_size(u, msg, &i);
     if (r == 0)
@@ -263,7 +263,7 @@ int op_setattr(struct run *u)
         r = cut_see(u, &i, msg->size, &cut);
     if (r < 0)
         return r;
-    int capability = cut.capability ? 0 : v & (SETATTR_UID | SETATTR_GID) ? see_capability(u, &i) : -ENOENT;
+    int capability = cut.capability ? 0 : v & (SETATTR_UID | SETATTR_GID) ? read_capability(u, &i) : -ENOENT;
     if (capability < 0 && capability != -ENOENT)
         return capability;
     if (u->dry)

@@ -32,10 +32,10 @@ bool meta_job_next(const struct meta *m, uint64_t after, struct rec_job *ret)
 }
 
 /* The newest version, committed or not. */
-static int see_job(struct run *u, uint64_t id, struct rec_job *ret)
+static int read_job(struct run *u, uint64_t id, struct rec_job *ret)
 {
     uint8_t key[PAGE_KEY_BYTES];
-    const struct rec_record now = record_see(u, RECORD_JOB, job_key(key, id));
+    const struct rec_record now = record_read(u, RECORD_JOB, job_key(key, id));
     return now.revision == RECORD_ABSENT ? -ENOENT : rec_job_decode(now.value.p, now.value.n, ret);
 }
 
@@ -102,11 +102,11 @@ static int check_new(struct run *u, struct change *c)
         open += !job_has_ended(&j);
         own += !job_has_ended(&j) && is_owner(u, &j);
     }
-    for (c->job.id = last + 1; see_job(u, c->job.id, &newest) != -ENOENT; c->job.id++, own++)
+    for (c->job.id = last + 1; read_job(u, c->job.id, &newest) != -ENOENT; c->job.id++, own++)
         open++;
     for (struct rec_job j = {0};
          c->forget_count < FORGET_MAX && (crowded || ended >= bound(meta_jobs_ended)) && meta_job_next(u->m, j.id, &j);)
-        if (job_has_ended(&j) && see_job(u, j.id, &newest) == 0 && job_has_ended(&newest)) {
+        if (job_has_ended(&j) && read_job(u, j.id, &newest) == 0 && job_has_ended(&newest)) {
             c->forget[c->forget_count++] = j.id;
             ended--;
         }
@@ -119,7 +119,7 @@ static int check_new(struct run *u, struct change *c)
 static int check_next(struct run *u, struct rec_job *job)
 {
     struct rec_job before;
-    int r = see_job(u, job->id, &before);
+    int r = read_job(u, job->id, &before);
     if (r < 0)
         return r;
     if (job->uid != before.uid || job->gid != before.gid || !is_owner(u, &before))

@@ -31,15 +31,15 @@ struct listing {
     uint32_t count, entries_max, bytes_max, used; /* used: bytes the entries so far take */
 };
 
-/* layout_see() works in the response's data, where the entries are. */
-static int see_layout(struct listing *l, const struct meta_inode *i, struct buf *out)
+/* layout_read() works in the response's data, where the entries are. */
+static int read_layout(struct listing *l, const struct meta_inode *i, struct buf *out)
 {
     struct meta_request *q = l->u->q;
     const struct buf entries = q->data;
     struct rec_layout layout = {0};
     q->data = (struct buf){0};
     l->scans += (i->flags & INODE_HAS_EXTENTS) != 0;
-    int r = layout_see(l->u, i, 0, EXTENTS_MAX, false, &layout);
+    int r = layout_read(l->u, i, 0, EXTENTS_MAX, false, &layout);
     if (r == 0 && !layout.next_block && !layout.inline_data.n)
         r = wire_encode(rec_layout_desc(), &layout, out);
     buf_fini(&q->data);
@@ -66,22 +66,22 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
         struct buf layout cleanup(buf_fini) = {0};
         memcpy(copy, name.p, name.n);
         e.name.p = copy;
-        int r = see_inode(l->u, child, &i);
+        int r = read_inode(l->u, child, &i);
         if (r == 0)
             own_listed(l->u, &i);
         if (r == 0)
             subtree_reached(l->u, l->u->q->message.readdir.inode, &i);
         if (r == 0 && l->tags && l->u->q->message.readdir.flags & READDIR_OBJECTS)
-            r = see_object_tag(l->u, &i, tag, &e.tag);
+            r = read_object_tag(l->u, &i, tag, &e.tag);
         else if (r == 0 && l->tags && S_ISREG(i.mode) && !(i.flags & INODE_DIRTY) && i.ufs_etag.n)
             e.tag = (struct text){memcpy(tag, i.ufs_etag.p, i.ufs_etag.n), i.ufs_etag.n};
         if (r == 0 && l->layouts && S_ISREG(i.mode) && i.size >= LISTED_LAYOUT_FILE_BYTES)
-            r = see_layout(l, &i, &layout);
+            r = read_layout(l, &i, &layout);
         if (layout.n && l->used + layout.n <= BYTES_MAX)
             e.tag = key_of(layout.p, (uint32_t)layout.n);
         l->used += e.tag.n;
         const bool lacks_version = r == 0 && l->tags && freeze_lacks_version(l->u, &i);
-        see_release(l->u, 0);
+        texts_release(l->u, 0);
         if (r == -CV_NOT_PREPARED) {
             l->missing = true;
             return 0;
@@ -154,17 +154,17 @@ int op_readdir(struct run *u)
         .entries_max = msg->max_entries ? min(msg->max_entries, ENTRIES_MAX) : ENTRIES_PAGE,
         .bytes_max = msg->max_bytes ? min(msg->max_bytes, BYTES_MAX) : BYTES_PAGE,
     };
-    int r = see_directory(u, msg->inode, &dir);
+    int r = read_directory(u, msg->inode, &dir);
     if (r == 0)
         r = may(&u->q->caller, &dir, MAY_READ);
     if (r == 0 && (msg->after.n > META_NAME_MAX || l.bytes_max < (l.tags ? 1024u : 512u)))
         r = -EINVAL;
     if (r < 0)
         return r;
-    r = see_listed(u, &dir, !msg->after.n);
+    r = require_listing(u, &dir, !msg->after.n);
     if (r < 0)
         return r;
-    see_release(u, 0);
+    texts_release(u, 0);
     const struct node *d = tree_node(&u->m->tree, msg->inode);
     if (d && d->flags & NODE_COMPLETE && ((const struct directory *)d)->names <= u->m->options.whole_dir_names)
         r = list_tree(&l, d, msg->after);
@@ -191,7 +191,7 @@ int op_compare(struct run *u)
     struct msg_compare_response *a = &u->q->response.compare;
     const struct meta_changes *c = u->q->changes;
     struct meta_inode dir;
-    int r = see_directory(u, msg->inode, &dir);
+    int r = read_directory(u, msg->inode, &dir);
     if (r == 0)
         r = may(&u->q->caller, &dir, MAY_READ);
     if (r == 0 && msg->flags & COMPARE_FORGET)
@@ -201,7 +201,7 @@ int op_compare(struct run *u)
     if (r == 0 && writes_back(u, dir.attachment) && !writeback_is_on(u, dir.attachment))
         r = -EOPNOTSUPP; /* of version 0.1: nothing tells its own changes from those of others */
     if (r == 0)
-        r = see_compared(u, &dir, msg->flags & COMPARE_KNOWN);
+        r = require_comparison(u, &dir, msg->flags & COMPARE_KNOWN);
     *a = (struct msg_compare_response){.listed = r != -ENOENT && !(msg->flags & COMPARE_FORGET)};
     if (r == -ENOENT)
         return 0;

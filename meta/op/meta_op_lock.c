@@ -14,7 +14,7 @@ int op_lock(struct run *u)
         return -EINVAL;
     if (msg->lock.type != LOCK_NONE && msg->action != LOCK_LEAVE) {
         struct meta_inode i;
-        int r = see_inode(u, msg->lock.inode, &i);
+        int r = read_inode(u, msg->lock.inode, &i);
         if (r == 0)
             attr_fill(u, &a->attr, &i);
         else if (r != -ENOENT) /* a file that is open somewhere can be locked, whatever became of it */

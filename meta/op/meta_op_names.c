@@ -28,15 +28,15 @@ int op_lookup(struct run *u)
     const struct msg_lookup *msg = &u->q->message.lookup;
     struct msg_lookup_response *a = &u->q->response.lookup;
     struct meta_inode dir, i;
-    int r = see_directory(u, msg->parent, &dir);
+    int r = read_directory(u, msg->parent, &dir);
     if (r == 0 && msg->head.flags & OP_QUERY_STORE && may(&u->q->caller, &dir, MAY_EXEC) == 0 &&
         check_name(msg->name) == 0)
-        r = see_afresh(u, &dir, msg->name);
+        r = read_fresh_name(u, &dir, msg->name);
     if (r < 0)
         return r;
-    r = see_old_name(u, &dir, msg->name, &i);
+    r = read_old_name(u, &dir, msg->name, &i);
     if (r == 0)
-        r = see_dated(u, &i);
+        r = require_times(u, &i);
     if (r == 0 || r == -ENOENT)
         lease_cover(u, &dir);
     a->parent = msg->parent;
@@ -53,7 +53,7 @@ int op_lookup(struct run *u)
 int op_parent(struct run *u)
 {
     struct meta_inode dir, above;
-    int r = see_target(u, u->q->message.parent.inode, &dir);
+    int r = read_target(u, u->q->message.parent.inode, &dir);
     if (r < 0)
         return r;
     if (!S_ISDIR(dir.mode))
@@ -61,7 +61,7 @@ int op_parent(struct run *u)
     if (dir.id == META_ROOT || !dir.nlink || dir.flags & INODE_ORPHAN)
         return -ESTALE;
     u->q->ticket.refused |= dir.id == u->q->rights.subtree; /* notices would carry names outside it */
-    r = see_target(u, dir.parent, &above);
+    r = read_target(u, dir.parent, &above);
     if (r == 0)
         attr_fill(u, &u->q->response.parent.attr, &above);
     return r;
@@ -78,7 +78,7 @@ int op_walk(struct run *u)
     passed.count = 0;
     if (path.n > 4096)
         return -ENAMETOOLONG;
-    int r = see_target(u, msg->start, &i);
+    int r = read_target(u, msg->start, &i);
     while (r == 0 && next_component(&path, &name)) {
         if (S_ISLNK(i.mode)) { /* in the middle: the client continues from where it points */
             path = (struct text){name.p, path.n + (uint32_t)(path.p - name.p)};
@@ -88,13 +88,13 @@ int op_walk(struct run *u)
             return -ENOTDIR;
         if (!passed.refused)
             catalog_path_add(u, &passed, &i, max_staleness_in(u, &i));
-        see_release(u, 0);
+        texts_release(u, 0);
         u->q->acks = 0; /* of the last directory, and what is there */
         r = subtree_check_step(u, i.id, name);
         if (r == 0)
-            r = see_old_name(u, &i, name, &next);
+            r = read_old_name(u, &i, name, &next);
         if (r == -ENOENT && msg->head.flags & OP_QUERY_STORE && !(i.flags & INODE_STAGED))
-            r = see_afresh(u, &i, name) ?: r;
+            r = read_fresh_name(u, &i, name) ?: r;
         if (r == 0) {
             a->parent = i.id;
             i = next;
@@ -125,7 +125,7 @@ static int make(struct run *u, uint64_t parent, const struct new_node *n, enum r
                 struct rec_attr *parent_attr)
 {
     struct meta_inode dir, i;
-    int r = see_new_name(u, parent, n->name, &dir);
+    int r = read_new_name(u, parent, n->name, &dir);
     if (r == 0 && S_ISDIR(n->mode) && dir.nlink >= META_NLINK_MAX)
         r = -EMLINK;
     if (r == 0)
@@ -169,11 +169,11 @@ int op_mknod(struct run *u)
     bool whiteout = type == S_IFCHR && !msg->rdev; /* anybody may make one */
     struct meta_inode dir;
     if (device && !whiteout && !is_privileged(&u->q->caller)) {
-        int r = see_new_name(u, msg->parent, msg->name, &dir);
+        int r = read_new_name(u, msg->parent, msg->name, &dir);
         return r < 0 ? r : -EPERM;
     }
     if (whiteout && u->m->level >= META_LEVEL_LEDGER) { /* with --rw, no flush would report that the store lacks it */
-        int r = see_new_name(u, msg->parent, msg->name, &dir);
+        int r = read_new_name(u, msg->parent, msg->name, &dir);
         if (r < 0 || writeback_goes_first(u, dir.attachment))
             return r < 0 ? r : -EOPNOTSUPP;
     }
@@ -212,14 +212,14 @@ int op_link(struct run *u)
     struct msg_link_response *a = &u->q->response.link;
     struct meta_inode i, dir;
     char key[META_ORIGIN_KEY_MAX];
-    int r = see_target(u, msg->inode, &i);
+    int r = read_target(u, msg->inode, &i);
     if (r == 0 && !i.nlink && S_ISREG(i.mode) && !(i.flags & INODE_STAGED) && writeback_judges(u, i.attachment) &&
         check_name(msg->name) == 0 && !is_temporary(msg->name)) {
         const struct msg_publish same = {msg->head, msg->inode, msg->parent, msg->name, KEY_NOT_FOUND};
         a->lease_ms = u->m->options.lease_ms;
         return publish(u, &same, &a->attr, &a->parent);
     }
-    int e = see_new_name(u, msg->parent, msg->name, &dir);
+    int e = read_new_name(u, msg->parent, msg->name, &dir);
     if (r < 0 || e < 0)
         return r < 0 ? r : e;
     if (S_ISDIR(i.mode) || is_protected(&i))

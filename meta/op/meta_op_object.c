@@ -42,11 +42,11 @@ static void format_facts(struct run *u, const struct meta_inode *i, bool saved, 
 }
 
 /* A saved file without a record shows the ETag of its object. */
-static int see_shown(struct run *u, const struct meta_inode *i, struct text *tag, char facts[FACTS_SIZE],
-                     struct text *rest)
+static int read_shown(struct run *u, const struct meta_inode *i, struct text *tag, char facts[FACTS_SIZE],
+                      struct text *rest)
 {
     struct text record;
-    int r = origin_record_see(u, i, &record), saved = writeback_is_saved(u, i);
+    int r = origin_record_read(u, i, &record), saved = writeback_is_saved(u, i);
     if (r < 0 || saved < 0)
         return r < 0 ? r : saved;
     const char *end = memchr(record.p, '\n', record.n);
@@ -61,17 +61,17 @@ int object_record_show(struct run *u, const struct meta_inode *i, struct buf *ou
 {
     char facts[FACTS_SIZE];
     struct text tag, rest;
-    int r = see_shown(u, i, &tag, facts, &rest);
+    int r = read_shown(u, i, &tag, facts, &rest);
     r = r ? r : buf_append(out, tag.p, tag.n);
     r = r ? r : buf_append(out, facts, strlen(facts));
     return r ? r : buf_append(out, rest.p, rest.n);
 }
 
-int see_object_tag(struct run *u, const struct meta_inode *i, char tag[META_ETAG_MAX], struct text *ret)
+int read_object_tag(struct run *u, const struct meta_inode *i, char tag[META_ETAG_MAX], struct text *ret)
 {
     char facts[FACTS_SIZE];
     struct text first, rest;
-    int r = see_shown(u, i, &first, facts, &rest);
+    int r = read_shown(u, i, &first, facts, &rest);
     if (r < 0)
         return r == -ENODATA ? 0 : r;
     const size_t n = strlen(facts);
@@ -102,7 +102,7 @@ static int inherits_headers(struct run *u, const struct meta_inode *i)
     struct meta_writeback_row row = {0};
     if (!S_ISREG(i->mode) || !i->nlink || !writeback_has_place(u, i) || !origin_is_bucket(u, i->attachment))
         return 0;
-    int r = i->writeback_due_ns ? writeback_row_see(u, i, &row) : 0;
+    int r = i->writeback_due_ns ? writeback_row_read(u, i, &row) : 0;
     return r < 0 ? r : i->ufs_at.n || row.predecessor || row.headers;
 }
 
@@ -115,7 +115,7 @@ int object_record_check(struct run *u, const struct meta_inode *i, struct text r
 {
     struct text old;
     int r = writeback_overwrite_check_record(u, i) ?: inherits_headers(u, i);
-    if (r <= 0 || (r = origin_record_see(u, i, &old)) < 0)
+    if (r <= 0 || (r = origin_record_read(u, i, &old)) < 0)
         return r;
     if (!old.n || (has_tag(old) && !has_tag(record)) || has_old_xattrs(old) != has_old_xattrs(record))
         return -CV_DIRTY;
@@ -129,7 +129,7 @@ int object_record_outdate(struct run *u, const struct meta_inode *i, struct buf 
     struct text old;
     if (!S_ISREG(i->mode) || !writeback_has_place(u, i) || !origin_is_bucket(u, i->attachment))
         return 0;
-    int r = origin_record_see(u, i, &old);
+    int r = origin_record_read(u, i, &old);
     if (r < 0 || !old.n || has_old_xattrs(old))
         return r;
     return object_record_with_xattrs(old, old, true, out) ?: out->n > OBJECT_RECORD_MAX ? -ENOSPC : 0;
@@ -196,8 +196,8 @@ static int describe(struct run *u, uint64_t inode, int mask)
     uint8_t key[META_KEY_MAX];
     struct meta_inode i;
     struct text old, row;
-    int r = see_target(u, inode, &i);
-    if (r < 0 || (r = may(&u->q->caller, &i, mask)) < 0 || (r = origin_record_see(u, &i, &old)) < 0 ||
+    int r = read_target(u, inode, &i);
+    if (r < 0 || (r = may(&u->q->caller, &i, mask)) < 0 || (r = origin_record_read(u, &i, &old)) < 0 ||
         (r = writeback_is_saved(u, &i)) < 0)
         return r;
     const bool saved = r && origin_is_bucket(u, i.attachment);
@@ -215,8 +215,8 @@ static int describe(struct run *u, uint64_t inode, int mask)
         return query_bucket(u, &i);
     if (!text_equal(u->q->described.etag, i.ufs_etag))
         return -CV_STALE_IDENTITY;
-    const bool had = i.xattr_count && see_row(u, META_TABLE_xattr,
-                                              key_of(key, meta_key_xattr(i.id, TEXT(OBJECT_XATTR), key)), &row) == 0;
+    const bool had = i.xattr_count && read_row(u, META_TABLE_xattr,
+                                               key_of(key, meta_key_xattr(i.id, TEXT(OBJECT_XATTR), key)), &row) == 0;
     return u->dry ? 0 : take_description(u, &i, old, had);
 }
 
@@ -242,16 +242,16 @@ struct page_level {
 };
 
 /* The directory as it is here, or else as an import would make it. */
-static int see_page_directory(struct run *u, const struct attachment_owner *o, const struct page_level *parent,
-                              const struct meta_page_directory *d, struct meta_inode *ret)
+static int read_page_directory(struct run *u, const struct attachment_owner *o, const struct page_level *parent,
+                               const struct meta_page_directory *d, struct meta_inode *ret)
 {
     const struct text name = {d->path.p + d->name_at, d->path.n - d->name_at - 1};
     struct meta_dentry found;
     if (check_name(name) < 0 || writeback_key_begins(name, TEXT("%~"))) /* it may be here under an escaped name */
         return -EOPNOTSUPP;
-    int r = parent->inode ? see_name(u, parent->inode, name, &found) : -ENOENT;
+    int r = parent->inode ? read_name(u, parent->inode, name, &found) : -ENOENT;
     if (r != -ENOENT)
-        return r < 0 ? r : see_inode(u, found.child, ret);
+        return r < 0 ? r : read_inode(u, found.child, ret);
     *ret = (struct meta_inode){.mode = S_IFDIR | attachment_owner_mode(o, d->mode, true),
                                .uid = o->has_uid ? o->uid
                                       : d->mode  ? d->uid
@@ -263,7 +263,7 @@ static int see_page_directory(struct run *u, const struct attachment_owner *o, c
 }
 
 /* A caller gets a page only if it may read all its directories. It keeps going without a row, so that all are fetched at once. */
-static int may_see_page(struct run *u, const struct meta_inode *top)
+static int may_read_page(struct run *u, const struct meta_inode *top)
 {
     const struct meta_described *page = &u->q->described;
     const struct attachment_owner *owner = &registry_find(&u->m->attachments, top->attachment)->owner;
@@ -271,16 +271,16 @@ static int may_see_page(struct run *u, const struct meta_inode *top)
     int missing = 0;
     if (may(&u->q->caller, top, MAY_READ | MAY_EXEC) < 0)
         return -EOPNOTSUPP;
-    for (uint32_t n = 0, mark = see_mark(u); n < page->directory_count; n++) {
+    for (uint32_t n = 0, mark = texts_mark(u); n < page->directory_count; n++) {
         const struct meta_page_directory *d = &page->directories[n];
         struct meta_inode i = {0};
-        int r = d->depth < PAGE_DEPTH_MAX ? see_page_directory(u, owner, &levels[d->depth - 1], d, &i) : -EOPNOTSUPP;
+        int r = d->depth < PAGE_DEPTH_MAX ? read_page_directory(u, owner, &levels[d->depth - 1], d, &i) : -EOPNOTSUPP;
         if (r == -CV_NOT_PREPARED)
             missing = r;
         else if (r < 0 || (!missing && (!S_ISDIR(i.mode) || may(&u->q->caller, &i, MAY_READ | MAY_EXEC) < 0)))
             return -EOPNOTSUPP;
         levels[d->depth] = (struct page_level){r < 0 ? 0 : i.id, i.uid, i.gid};
-        see_release(u, mark);
+        texts_release(u, mark);
     }
     if (missing)
         return missing;
@@ -292,14 +292,14 @@ int op_object_list(struct run *u)
 {
     struct meta_inode dir;
     const struct msg_object_list *msg = &u->q->message.object_list;
-    int r = max(msg->prefix.n, msg->after.n) < META_UFS_AT_MAX ? see_directory(u, msg->inode, &dir) : -ENAMETOOLONG;
+    int r = max(msg->prefix.n, msg->after.n) < META_UFS_AT_MAX ? read_directory(u, msg->inode, &dir) : -ENAMETOOLONG;
     if (r < 0)
         return r;
     if (!dir.nlink || !writeback_judges(u, dir.attachment) || !origin_is_bucket(u, dir.attachment) ||
         writeback_keeps_parents(u, dir.attachment) || writeback_has_intent(&dir) ||
         writeback_tally(u, dir.attachment).spreading)
         return -EOPNOTSUPP;
-    if (!is_root(&u->q->caller) && (r = may_see_page(u, &dir)) < 0)
+    if (!is_root(&u->q->caller) && (r = may_read_page(u, &dir)) < 0)
         return r;
     if (!u->q->described.page)
         return query_bucket(u, &dir);

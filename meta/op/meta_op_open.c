@@ -52,14 +52,14 @@ static int check_open(const struct run *u, const struct meta_inode *i, uint32_t 
 }
 
 /* What opening changes: with O_TRUNC the content, otherwise nothing. */
-static int see_opening(struct run *u, struct meta_inode *i, uint32_t flags, struct cut *cut, struct rec_layout *layout)
+static int read_opening(struct run *u, struct meta_inode *i, uint32_t flags, struct cut *cut, struct rec_layout *layout)
 {
-    int r = S_ISREG(i->mode) ? writeback_see_opening(u, i, !(flags & (O_ACCMODE | O_TRUNC))) : 0;
+    int r = S_ISREG(i->mode) ? writeback_read_opening(u, i, !(flags & (O_ACCMODE | O_TRUNC))) : 0;
     if (r < 0)
         return r;
     if (flags & O_TRUNC && S_ISREG(i->mode))
         return cut_see(u, i, 0, cut);
-    return layout_see(u, i, 0, EXTENTS_OPEN, (flags & O_ACCMODE) != O_RDONLY, layout);
+    return layout_read(u, i, 0, EXTENTS_OPEN, (flags & O_ACCMODE) != O_RDONLY, layout);
 }
 
 static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags, uint64_t *ret)
@@ -120,11 +120,11 @@ int op_open(struct run *u)
     struct msg_open_response *a = &u->q->response.open;
     struct meta_inode i;
     struct cut cut = {0};
-    int r = see_target(u, msg->inode, &i);
+    int r = read_target(u, msg->inode, &i);
     if (r == 0)
         r = check_open(u, &i, msg->flags & ~(uint32_t)O_CREAT);
     if (r == 0)
-        r = see_opening(u, &i, msg->flags, &cut, &a->layout);
+        r = read_opening(u, &i, msg->flags, &cut, &a->layout);
     if (r == 0 && !msg->base.next_version) /* without a handle, uncommitted writes would be lost */
         r = writeback_delays_open(u, i.attachment, msg->flags);
     if (r != 0 || u->dry)
@@ -172,20 +172,20 @@ static int create_new(struct run *u, const struct msg_create *msg, struct meta_i
 }
 
 /* The directory of an O_TMPFILE. */
-static int see_unnamed(struct run *u, const struct msg_create *msg, struct meta_inode *dir)
+static int read_unnamed(struct run *u, const struct msg_create *msg, struct meta_inode *dir)
 {
-    int r = msg->name.n || (msg->flags & O_ACCMODE) == O_RDONLY ? -EINVAL : see_directory(u, msg->parent, dir);
+    int r = msg->name.n || (msg->flags & O_ACCMODE) == O_RDONLY ? -EINVAL : read_directory(u, msg->parent, dir);
     if (r < 0)
         return r;
     return read_only(u, dir->attachment) ? -CV_READ_ONLY_MOUNT : may(&u->q->caller, dir, MAY_WRITE | MAY_EXEC);
 }
 
-static int see_credit(struct run *u, const struct msg_create *msg, const struct meta_inode *dir, uint64_t *ret)
+static int read_credit(struct run *u, const struct msg_create *msg, const struct meta_inode *dir, uint64_t *ret)
 {
     struct meta_inode old;
     if (!msg->replaces || !(msg->flags & OPEN_UNNAMED) || !dir->quota || was_acknowledged(u))
         return 0;
-    int r = see_inode(u, msg->replaces, &old);
+    int r = read_inode(u, msg->replaces, &old);
     if (r == 0 && S_ISREG(old.mode) && old.nlink == 1 && old.parent == dir->id)
         *ret = usage_bytes(&old);
     return r == -ENOENT ? 0 : r;
@@ -197,17 +197,17 @@ int op_create(struct run *u)
     struct msg_create_response *a = &u->q->response.create;
     struct meta_inode dir, i;
     struct cut cut = {0};
-    int r = msg->flags & OPEN_UNNAMED ? see_unnamed(u, msg, &dir) : see_new_name(u, msg->parent, msg->name, &dir);
+    int r = msg->flags & OPEN_UNNAMED ? read_unnamed(u, msg, &dir) : read_new_name(u, msg->parent, msg->name, &dir);
     bool exists = r == -EEXIST && !(msg->flags & O_EXCL) && !u->logged;
     if (exists)
-        r = see_old_name(u, &dir, msg->name, &i);
+        r = read_old_name(u, &dir, msg->name, &i);
     if (r == 0 && exists)
         r = check_open(u, &i, msg->flags | O_CREAT);
     if (r == 0 && exists)
-        r = see_opening(u, &i, msg->flags, &cut, &a->layout);
+        r = read_opening(u, &i, msg->flags, &cut, &a->layout);
     uint64_t credit = 0;
     if (r == 0 && !exists)
-        r = msg->name.n ? writeback_first_admit_name(u, &dir, msg->name) : see_credit(u, msg, &dir, &credit);
+        r = msg->name.n ? writeback_first_admit_name(u, &dir, msg->name) : read_credit(u, msg, &dir, &credit);
     if (r == 0 && !exists && !credit)
         r = quota_check_new(u, &dir);
     if (r == 0)
@@ -232,7 +232,7 @@ int op_create(struct run *u)
 static int seal_released(struct run *u, const struct handle *h)
 {
     struct meta_inode i;
-    int r = see_inode(u, h->by_inode.key, &i);
+    int r = read_inode(u, h->by_inode.key, &i);
     if (r < 0 || u->dry || !i.writeback_due_ns || put_reserve(u, 1, PUT_INODE_BYTES) < 0)
         return r == -CV_NOT_PREPARED ? r : 0;
     if (writeback_sealed(u, &i, SEALER_RELEASE, h->by_id.key))
@@ -288,11 +288,11 @@ static int check_held(const struct run *u, const struct meta_inode *i, uint32_t 
 static int reassert_one(struct run *u, const struct rec_held_handle *h)
 {
     struct meta_inode i;
-    uint32_t mark = see_mark(u);
+    uint32_t mark = texts_mark(u);
     int r = subtree_check_inode(u, h->inode);
     if (r == 0)
-        r = see_target(u, h->inode, &i);
-    see_release(u, mark);
+        r = read_target(u, h->inode, &i);
+    texts_release(u, mark);
     if (r == 0 && u->q->rights.read_only && mask_of(h->flags) & MAY_WRITE)
         r = -CV_KEY_READ_ONLY;
     if (r == 0)
@@ -353,7 +353,7 @@ int op_reassert(struct run *u)
 int op_sync(struct run *u)
 {
     struct meta_inode i;
-    int r = u->q->message.sync.inode ? see_target(u, u->q->message.sync.inode, &i) : 0;
+    int r = u->q->message.sync.inode ? read_target(u, u->q->message.sync.inode, &i) : 0;
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
     if (r == 0 && u->q->message.sync.inode)
         attr_fill(u, &u->q->response.sync.attr, &i);

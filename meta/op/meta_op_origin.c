@@ -61,7 +61,7 @@ static int find_origin(struct run *u, const struct meta_inode *inode, bool with_
 int op_origin(struct run *u)
 {
     struct meta_inode i;
-    int r = see_inode(u, u->q->message.origin.inode, &i);
+    int r = read_inode(u, u->q->message.origin.inode, &i);
     return r < 0 ? r : find_origin(u, &i, true, &u->q->response.origin);
 }
 
@@ -69,7 +69,7 @@ int op_object(struct run *u)
 {
     struct meta_inode i;
     struct msg_origin_response o;
-    int r = see_inode(u, u->q->message.object.inode, &i);
+    int r = read_inode(u, u->q->message.object.inode, &i);
     if (r == 0)
         r = may(&u->q->caller, &i, MAY_READ);
     const int saved = r ?: writeback_has_spare_blocks(u, &i);
@@ -126,12 +126,12 @@ static int judge(struct run *u, uint64_t worker, const struct buf *unreported, c
     const struct meta *m = u->m;
     struct meta_inode i;
     struct meta_extent row;
-    uint32_t mark = see_mark(u);
+    uint32_t mark = texts_mark(u);
     *ret = BLOCK_KEEP;
     if (h->inode >= max(m->next_id, m->id_limit)) /* of a time that was undone: not ours to judge */
         return 0;
-    int r = see_inode(u, h->inode, &i);
-    see_release(u, mark);
+    int r = read_inode(u, h->inode, &i);
+    texts_release(u, mark);
     if (r == -ENOENT && own_is_untold(unreported, h->inode))
         return 0;
     if (r == -ENOENT || (r == 0 && !S_ISREG(i.mode))) {
@@ -156,7 +156,7 @@ static int judge(struct run *u, uint64_t worker, const struct buf *unreported, c
         return 0;
     bool drains =
         meta_worker_duty(m, worker) == WORKER_DRAINING; /* readers may still look here for a block that has moved */
-    r = i.flags & INODE_HAS_EXTENTS ? extent_see(u, h->inode, h->index, &row) : -ENOENT;
+    r = i.flags & INODE_HAS_EXTENTS ? extent_read(u, h->inode, h->index, &row) : -ENOENT;
     if (r == -ENOENT)
         *ret = young && !is_cut_off(m, h, &i) && !given_up(m, h->epoch, i.epoch) ? BLOCK_KEEP : BLOCK_DROP;
     else if (r == 0 && is_given_up(m, h, &row))

@@ -63,12 +63,12 @@ static struct text component_of(const struct publishing *p, struct text name)
 
 /* --- seeing --- */
 
-static int see_draft(struct publishing *p)
+static int read_draft(struct publishing *p)
 {
     struct run *u = p->u;
     const struct meta_inode *i = &p->draft;
     struct meta_dentry d;
-    int r = see_target(u, p->msg->inode, &p->draft);
+    int r = read_target(u, p->msg->inode, &p->draft);
     if (r < 0 || !S_ISREG(i->mode) || is_protected(i))
         return r < 0 ? r : -EPERM;
     if (!i->nlink)
@@ -77,7 +77,7 @@ static int see_draft(struct publishing *p)
         return 0;
     if (!(i->flags & INODE_STAGED) || i->nlink > 1 || check_name(p->msg->old_name) < 0)
         return -EINVAL;
-    if ((r = see_directory(u, i->parent, &p->staging)) < 0 || (r = see_name(u, i->parent, p->msg->old_name, &d)) < 0)
+    if ((r = read_directory(u, i->parent, &p->staging)) < 0 || (r = read_name(u, i->parent, p->msg->old_name, &d)) < 0)
         return r;
     return d.child == i->id ? may_delete(&u->q->caller, &p->staging, i, false) : -ENOENT;
 }
@@ -99,15 +99,15 @@ static int check_path(const struct publishing *p)
     return depth > (makes ? 1 + PUBLISH_DEPTH_MAX : 1) ? -EINVAL : 0;
 }
 
-static int see_place(struct publishing *p)
+static int read_place(struct publishing *p)
 {
-    int r = see_directory(p->u, p->msg->parent, &p->dir);
+    int r = read_directory(p->u, p->msg->parent, &p->dir);
     if (r < 0 || (r = check_path(p)) < 0)
         return r;
     for (struct text rest = p->msg->name;;) {
         struct meta_inode found;
         p->rest = rest;
-        r = see_old_name(p->u, &p->dir, take_name(&rest), &found);
+        r = read_old_name(p->u, &p->dir, take_name(&rest), &found);
         if (r == 0 && !rest.n)
             p->replaced = found;
         if (r < 0 || !rest.n) {
@@ -156,7 +156,7 @@ static int check_place(struct publishing *p)
         r = quota_check_credit(u, i, replaced);
     if (r == -EDQUOT && writeback_has_intent(&p->draft)) /* the bucket may have it already */
         r = 0;
-    return r < 0 ? r : writeback_see_doomed(u, &p->dir);
+    return r < 0 ? r : writeback_read_doomed(u, &p->dir);
 }
 
 /* --- what a replaced file keeps --- */
@@ -345,28 +345,28 @@ static int check_link(struct publishing *p)
     if (!(p->msg->flags & PUBLISH_LIKE) || !p->source.id || p->source.parent == p->dir.id ||
         !writeback_is_on(p->u, p->dir.attachment))
         return 0;
-    int r = writeback_item_see_any(&dir, p->u, p->dir.id);
+    int r = writeback_item_read_any(&dir, p->u, p->dir.id);
     return r == 0 && special_name_is(SPECIAL_NO_LINKS, dir.path) ? -EPERM : r;
 }
 
-static int see_all(struct publishing *p)
+static int read_all(struct publishing *p)
 {
     struct run *u = p->u;
     const struct msg_publish *msg = p->msg;
-    int r = msg->inode ? see_draft(p) : 0;
-    if (r == 0 && msg->source && (r = see_target(u, msg->source, &p->source)) == -ESTALE) {
+    int r = msg->inode ? read_draft(p) : 0;
+    if (r == 0 && msg->source && (r = read_target(u, msg->source, &p->source)) == -ESTALE) {
         p->source = (struct meta_inode){0};
         r = 0;
     }
-    if (r < 0 || (r = see_place(p)) < 0 || (r = check_link(p)) < 0)
+    if (r < 0 || (r = read_place(p)) < 0 || (r = check_link(p)) < 0)
         return r;
     if (writeback_is_on(u, p->dir.attachment) && u->m->level < META_LEVEL_PUBLISH)
         return -CV_LEVEL_TOO_LOW;
     if (!msg->inode && goes_first(p))
-        r = writeback_first_see_copy(u, &p->dir, key_below(p), &p->draft);
+        r = writeback_first_read_copy(u, &p->dir, key_below(p), &p->draft);
     if (r == 0 && !p->draft.id)
         r = check_source(p);
-    return r < 0 || !p->replaced.id ? r : writeback_see_leaving(u, &p->replaced, p->replaced_at);
+    return r < 0 || !p->replaced.id ? r : writeback_read_leaving(u, &p->replaced, p->replaced_at);
 }
 
 /* Returns 0 once the bucket has the file. */
@@ -398,16 +398,16 @@ static int name_draft(struct publishing *p)
     uint64_t bytes = 0;
     int r = check_place(p);
     if (r == 0 && p->msg->flags & PUBLISH_KEEPS)
-        r = writeback_overwrite_see(u, &p->replaced, &p->draft);
+        r = writeback_overwrite_read(u, &p->replaced, &p->draft);
     p->inherits_later = r > 0;
-    r = r < 0 ? r : writeback_record_draft_see(u, &p->draft);
+    r = r < 0 ? r : writeback_record_draft_read(u, &p->draft);
     p->owes_headers = r > 0;
     r = min(r, 0);
     const int xattrs = r < 0 ? r : copy_xattrs(p, model_of(p), &bytes, false);
     if (xattrs < 0)
         return xattrs;
     if (model_of(p) == &p->replaced && !p->draft.xattr_count && p->msg->inode &&
-        (r = writeback_xattr_heir_see(u, &p->replaced, bytes < XATTRS_BYTES, &p->xattr_changes)) < 0)
+        (r = writeback_xattr_heir_read(u, &p->replaced, bytes < XATTRS_BYTES, &p->xattr_changes)) < 0)
         return r;
     bytes += PUT_NAME_BYTES + p->xattr_changes.row.n;
     if (!u->dry && ((r = ids_left(u, p->missing + 1)) < 0 || (r = put_reserve_ops(u, 4 * PUBLISH_DEPTH_MAX)) < 0 ||
@@ -429,7 +429,7 @@ int publish(struct run *u, const struct msg_publish *msg, struct rec_attr *ret, 
     if (!msg->condition || msg->condition > KEY_NOT_FOUND || msg->flags > PUBLISH_LIKE ||
         msg->record.n > OBJECT_RECORD_MAX)
         return -EINVAL;
-    int r = see_all(&p);
+    int r = read_all(&p);
     if (r == 0 && (!p.draft.nlink || p.staging.id))
         r = name_draft(&p);
     else if (r == 0) /* it has a name: perhaps this one */

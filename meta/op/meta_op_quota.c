@@ -50,7 +50,7 @@ static void replace(struct run *u, const struct msg_quota_set *msg, struct meta_
     uint64_t quota = msg->flags == QUOTA_REMOVE ? row.parent : quota_id(quota_add(u->m, id_take(u), &row));
     if (quota)
         quota_assign(u->m, dir, quota);
-    put_inode_unseen(u, dir);
+    put_inode_without_notice(u, dir);
 }
 
 int op_quota_set(struct run *u)
@@ -59,7 +59,7 @@ int op_quota_set(struct run *u)
     struct meta_inode dir;
     int r = check_set(u, msg);
     if (r == 0)
-        r = see_directory(u, msg->inode, &dir);
+        r = read_directory(u, msg->inode, &dir);
     if (r != 0)
         return r;
     struct quota *q = quota_on(u->m, &dir);
@@ -93,7 +93,7 @@ int op_quota_set(struct run *u)
 static struct rec_quota shown(struct run *u, const struct quota *q, const struct meta_inode *dir)
 {
     const struct meta_quota_row *row = &q->now;
-    see_depend(u, q->batch);
+    depend_on_batch(u, q->batch);
     return (struct rec_quota){.id = quota_id(q),
                               .directory = dir->id,
                               .above = dir->parent,
@@ -114,13 +114,13 @@ static int meets_cache(struct run *u, const struct meta_inode *dir)
     struct meta_inode top;
     if (dir->attachment)
         return is_cached(u, dir->attachment);
-    for (uint32_t n = 0, mark = see_mark(u); n < k->count; n++) {
+    for (uint32_t n = 0, mark = texts_mark(u); n < k->count; n++) {
         if (!is_cached(u, (uint32_t)k->rows[n]->id))
             continue;
-        int r = see_inode(u, k->rows[n]->attachment.inode, &top);
+        int r = read_inode(u, k->rows[n]->attachment.inode, &top);
         if (r == 0)
             r = is_above(u, dir->id, &top);
-        see_release(u, mark);
+        texts_release(u, mark);
         if (r != 0 && r != -ENOENT)
             return r;
     }
@@ -131,7 +131,7 @@ int op_quota_get(struct run *u)
 {
     struct msg_quota_get_response *a = &u->q->response.quota_get;
     struct meta_inode dir;
-    int r = see_inode(u, u->q->message.quota_get.inode, &dir); /* an own directory stays with its mount */
+    int r = read_inode(u, u->q->message.quota_get.inode, &dir); /* an own directory stays with its mount */
     if (r < 0)
         return r == -ENOENT ? -ESTALE : r;
     const struct quota *q = quota_on(u->m, &dir);
@@ -152,10 +152,10 @@ static int list_one(struct run *u, uint64_t id, uint32_t *count)
 {
     const struct quota *q = quota_find(u->m, id);
     struct meta_inode dir;
-    int r = q ? see_inode(u, q->now.directory, &dir) : -ENOENT;
+    int r = q ? read_inode(u, q->now.directory, &dir) : -ENOENT;
     if (r == 0)
         r = is_above(u, u->q->message.quota_list.inode, &dir);
-    see_release(u, 0);
+    texts_release(u, 0);
     if (r <= 0)
         return r == -ENOENT ? 0 : r;
     const struct rec_quota rec = shown(u, q, &dir);
@@ -193,7 +193,7 @@ int op_quota_grow(struct run *u)
 {
     const struct msg_quota_grow *msg = &u->q->message.quota_grow;
     struct meta_inode i;
-    int r = see_target(u, msg->inode, &i);
+    int r = read_target(u, msg->inode, &i);
     if (r == 0)
         r = quota_check_size(u, &i, msg->size);
     if (r == 0)
@@ -214,7 +214,7 @@ struct walk {
 };
 
 /* The next directory that waits. -ENODATA: there is none from walk_from on. */
-static int see_next(struct walk *w, uint64_t *ret)
+static int read_next(struct walk *w, uint64_t *ret)
 {
     uint8_t from[META_KEY_MAX];
     struct scan s;
@@ -240,7 +240,7 @@ static bool is_damage(int r)
     return r == -ENOENT || r == -CV_BAD_FORMAT || r == -CV_FORMAT_TOO_NEW;
 }
 
-static int see_names(struct walk *w)
+static int read_names(struct walk *w)
 {
     const uint32_t page = (uint32_t)min(bound(meta_quota_page), (uint64_t)WALK_NAMES_MAX);
     uint8_t from[META_KEY_MAX];
@@ -267,11 +267,11 @@ static int visit(struct walk *w, bool put)
     struct run *u = w->u;
     struct meta_inode i;
     int missing = 0;
-    for (uint32_t k = 0, mark = see_mark(u); k < w->count; k++, see_release(u, mark)) {
-        int r = see_inode(u, w->children[k], &i);
+    for (uint32_t k = 0, mark = texts_mark(u); k < w->count; k++, texts_release(u, mark)) {
+        int r = read_inode(u, w->children[k], &i);
         if (r == 0 && put && (r = put_reserve(u, 2, 2 * PUT_INODE_BYTES + PUT_NAME_BYTES)) == 0 &&
             quota_follow(u, &i, &w->dir)) {
-            put_inode_unseen(u, &i);
+            put_inode_without_notice(u, &i);
             if (i.own_root == i.id) /* its mount has no budget in this quota */
                 notice_give_back(u, i.id, i.own_session);
         }
@@ -293,7 +293,7 @@ static void put_progress(struct walk *w, uint64_t id)
     put_no_row(w->u, META_TABLE_quota_walk, k);
     w->dir.quota_flags &= (uint8_t)~QUOTA_PENDING;
     if (w->dir.mode)
-        put_inode_unseen(w->u, &w->dir);
+        put_inode_without_notice(w->u, &w->dir);
 }
 
 int inner_quota_walk(struct run *u)
@@ -301,22 +301,22 @@ int inner_quota_walk(struct run *u)
     struct quotas *t = &u->m->quotas;
     struct walk w = {.u = u, .end = true};
     uint64_t id = 0;
-    int r = see_next(&w, &id);
+    int r = read_next(&w, &id);
     if (r == -ENODATA && !u->dry) {
         t->walking = t->walk_from != 0;
         t->walk_from = 0;
     }
     if (r < 0)
         return r == -ENODATA ? 0 : r;
-    r = see_inode(u, id, &w.dir);
+    r = read_inode(u, id, &w.dir);
     if (is_damage(r))
         w.dir = (struct meta_inode){0};
     else if (r < 0)
         return r;
-    r = quota_on(u->m, &w.dir) && id != META_ROOT ? see_inode(u, w.dir.parent, &w.above) : -ENOENT;
+    r = quota_on(u->m, &w.dir) && id != META_ROOT ? read_inode(u, w.dir.parent, &w.above) : -ENOENT;
     const bool has_above = r == 0;
     if (r == 0 || is_damage(r))
-        r = w.dir.entries && !read_only(u, w.dir.attachment) ? see_names(&w) : 0;
+        r = w.dir.entries && !read_only(u, w.dir.attachment) ? read_names(&w) : 0;
     if (r == 0)
         r = visit(&w, false);
     if (r < 0 || u->dry || (r = put_reserve(u, 2, PUT_INODE_BYTES + 2 * PUT_NAME_BYTES)) < 0)

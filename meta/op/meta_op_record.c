@@ -37,12 +37,12 @@ static struct rec_record newest_record(const struct meta *m, uint8_t kind, struc
     return now;
 }
 
-struct rec_record record_see(struct run *u, uint8_t kind, struct text key)
+struct rec_record record_read(struct run *u, uint8_t kind, struct text key)
 {
     const struct row *changed;
     struct rec_record now = newest_record(u->m, kind, key, &changed);
     if (changed)
-        see_depend(u, changed->batch);
+        depend_on_batch(u, changed->batch);
     return now;
 }
 
@@ -79,14 +79,14 @@ struct target {
     uint32_t value_bytes;
 };
 
-static int see_record(struct run *u, uint8_t kind, struct text key, uint64_t if_revision, struct target *t)
+static int read_record(struct run *u, uint8_t kind, struct text key, uint64_t if_revision, struct target *t)
 {
     int r = check_kind(u, kind);
     if (r < 0)
         return r;
     if (!key.n || key.n > RECORD_KEY_MAX)
         return -EINVAL;
-    const struct rec_record now = record_see(u, kind, key);
+    const struct rec_record now = record_read(u, kind, key);
     t->revision = now.revision;
     t->value_bytes = now.value.n;
     return if_revision == RECORD_ANY || if_revision == t->revision ? 0 : -CV_CONFLICT;
@@ -122,7 +122,7 @@ int op_record_put(struct run *u)
 {
     const struct msg_record_put *msg = &u->q->message.record_put;
     struct target t;
-    int r = see_record(u, msg->kind, msg->key, msg->if_revision, &t);
+    int r = read_record(u, msg->kind, msg->key, msg->if_revision, &t);
     if (r < 0 || u->dry)
         return r;
     if (u->m->level < level_of_kind(msg->kind))
@@ -144,7 +144,7 @@ int op_record_delete(struct run *u)
 {
     const struct msg_record_delete *msg = &u->q->message.record_delete;
     struct target t;
-    int r = see_record(u, msg->kind, msg->key, msg->if_revision, &t);
+    int r = read_record(u, msg->kind, msg->key, msg->if_revision, &t);
     if (r < 0 || u->dry)
         return r;
     if (t.revision == RECORD_ABSENT)

@@ -60,7 +60,7 @@ static int check_implicit(struct run *u, const struct meta_inode *i)
 {
     char bytes[META_ETAG_MAX];
     struct text tag = {0};
-    int r = see_object_tag(u, i, bytes, &tag);
+    int r = read_object_tag(u, i, bytes, &tag);
     const bool is_going = writeback_is_kept_parent(u, i) && writeback_has_intent(i);
     const bool implicit = tag.n ? text_equal(tag, TEXT(TAG_IMPLICIT)) : is_going || writeback_is_implied(u, i);
     if (r < 0 || !implicit || is_managed(u, i))
@@ -72,18 +72,18 @@ static int check_implicit(struct run *u, const struct meta_inode *i)
 /* Nobody has asked for this removal. */
 static int check_tidying(struct run *u, const struct meta_inode *i)
 {
-    int r = S_ISDIR(i->mode) ? reserved_see(u, i) : handle_any(&u->m->sessions, i->id);
+    int r = S_ISDIR(i->mode) ? reserved_check(u, i) : handle_any(&u->m->sessions, i->id);
     return r > 0 ? -CV_CONFLICT : r;
 }
 
-static int see_name_to_remove(struct run *u, uint64_t parent, struct text name, struct meta_inode *dir,
-                              struct meta_inode *i)
+static int read_name_to_remove(struct run *u, uint64_t parent, struct text name, struct meta_inode *dir,
+                               struct meta_inode *i)
 {
-    int r = see_directory(u, parent, dir);
+    int r = read_directory(u, parent, dir);
     if (r == 0 && read_only(u, dir->attachment))
         r = -CV_READ_ONLY_MOUNT;
     if (r == 0)
-        r = see_old_name(u, dir, name, i);
+        r = read_old_name(u, dir, name, i);
     return r == 0 && i->attachment != dir->attachment ? -EBUSY : r; /* an attachment begins there */
 }
 
@@ -93,7 +93,7 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
 {
     struct meta_inode dir, i;
     char key[META_ORIGIN_KEY_MAX];
-    int r = see_name_to_remove(u, parent, name, &dir, &i);
+    int r = read_name_to_remove(u, parent, name, &dir, &i);
     if (r == 0 && same) /* the caller has named the inode, so it knows its type */
         is_dir = S_ISDIR(i.mode);
     if (r == 0)
@@ -107,12 +107,12 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
     if (r == 0 && is_dir && u->q->message.head.flags & OP_IF_IMPLICIT)
         r = check_implicit(u, &i);
     if (r == 0 && is_dir) /* it may have names there */
-        r = see_listed(u, &i, true);
+        r = require_listing(u, &i, true);
     const uint32_t flags = u->q->message.head.flags;
     const bool only_here =
         r == 0 && is_dir && flags & OP_IF_IMPLICIT && writeback_is_implied(u, &i) && !writeback_is_kept_parent(u, &i);
     if (r == 0)
-        r = writeback_see_leaving(u, &i, key);
+        r = writeback_read_leaving(u, &i, key);
     if (r == 0 && !only_here && writeback_goes_first(u, dir.attachment))
         r = writeback_first_remove(u, &i, same ? KEY_SAME : flags & OP_AS_OBJECT && !is_dir ? KEY_ANY : KEY_AS_KNOWN);
     if (r < 0 || u->dry)
@@ -154,7 +154,7 @@ int op_remove_check(struct run *u)
 {
     const struct msg_remove_check *msg = &u->q->message.remove_check;
     struct meta_inode dir, i;
-    int r = see_name_to_remove(u, msg->parent, msg->name, &dir, &i);
+    int r = read_name_to_remove(u, msg->parent, msg->name, &dir, &i);
     if (r == 0)
         r = may_delete(&u->q->caller, &dir, &i, S_ISDIR(i.mode));
     if (r == 0 && i.entries)
@@ -172,7 +172,7 @@ int op_remove_check(struct run *u)
 #define DEPTH_MAX        128
 #define STEP_BYTES       (256u << 10) /* of the batch: a step ends when it has more */
 #define STEP_NEEDS       2048         /* with more, a step asks only for what its first name needs */
-#define UNSEEN_DIR_NAMES 8            /* a guess, until its row is fetched */
+#define UNREAD_DIR_NAMES 8            /* a guess, until its row is fetched */
 #define STEP_FULL        (-EAGAIN)
 
 /* One request. Its dry run walks the same way, and goes on where a row is missing, so that all are fetched at once. Each removal is
@@ -206,18 +206,18 @@ static int remove_child(struct step *s, uint64_t parent, struct text name, uint6
     struct run *u = s->u;
     struct meta_inode dir, i;
     char key[META_ORIGIN_KEY_MAX];
-    see_release(u, 0);
-    int r = see_inode(u, parent, &dir);
+    texts_release(u, 0);
+    int r = read_inode(u, parent, &dir);
     if (r == 0)
-        r = see_inode(u, child, &i);
+        r = read_inode(u, child, &i);
     if (r == 0)
-        r = own_see(u, &i) ?: catalog_recall(u, &i);
+        r = delegation_check(u, &i) ?: catalog_recall(u, &i);
     if (r == 0)
         r = may_delete(&u->q->caller, &dir, &i, S_ISDIR(i.mode));
     if (r == 0 && i.entries && !u->dry)
         r = -ENOTEMPTY;
     if (r == 0)
-        r = writeback_see_leaving(u, &i, key);
+        r = writeback_read_leaving(u, &i, key);
     if (r == 0 && !u->dry) {
         u->now_ns++; /* write-back orders removals by their time */
         r = put_removal(u, &dir, name, &i, false);
@@ -227,19 +227,19 @@ static int remove_child(struct step *s, uint64_t parent, struct text name, uint6
 }
 
 /* Returns how many names the directory has. resumed: an earlier step has listed it. */
-static int64_t see_removable_names(struct run *u, uint64_t id, uint32_t attachment, bool resumed)
+static int64_t read_removable_names(struct run *u, uint64_t id, uint32_t attachment, bool resumed)
 {
     struct meta_inode dir;
-    see_release(u, 0);
-    int r = see_inode(u, id, &dir);
+    texts_release(u, 0);
+    int r = read_inode(u, id, &dir);
     if (r == 0 && dir.attachment != attachment)
         r = -EBUSY; /* an attachment begins there */
     if (r == 0)
-        r = own_see(u, &dir) ?: catalog_recall(u, &dir);
+        r = delegation_check(u, &dir) ?: catalog_recall(u, &dir);
     if (r == 0)
         r = may(&u->q->caller, &dir, MAY_READ);
     if (r == 0)
-        r = see_listed(u, &dir, !resumed);
+        r = require_listing(u, &dir, !resumed);
     if (r == 0 && dir.entries)
         r = may(&u->q->caller, &dir, MAY_EXEC);
     return r < 0 ? r : (int64_t)dir.entries;
@@ -274,9 +274,9 @@ static int remove_names(struct step *s, uint64_t id, uint32_t attachment, struct
     struct meta_dentry d;
     uint8_t key[META_KEY_MAX];
     const struct text first = first_name(&from);
-    const int64_t count = depth < DEPTH_MAX ? see_removable_names(s->u, id, attachment, first.n) : -ELOOP;
+    const int64_t count = depth < DEPTH_MAX ? read_removable_names(s->u, id, attachment, first.n) : -ELOOP;
     if (count <= 0)
-        return count == -CV_NOT_PREPARED ? note_missing(s, UNSEEN_DIR_NAMES) : (int)count;
+        return count == -CV_NOT_PREPARED ? note_missing(s, UNREAD_DIR_NAMES) : (int)count;
     int64_t met = 0;
     int e = 0, r = scan_init(&names, s->u, META_TABLE_dentry, key_of(key, meta_key_dentry(id, first, key)), 8,
                              (uint32_t)bound(meta_remove_names) + 1, false);
@@ -300,7 +300,7 @@ int op_remove_below(struct run *u)
     struct msg_remove_below_response *a = &u->q->response.remove_below;
     struct step s = {.u = u};
     struct meta_inode top;
-    int r = see_directory(u, u->q->message.remove_below.inode, &top);
+    int r = read_directory(u, u->q->message.remove_below.inode, &top);
     if (r == 0 && read_only(u, top.attachment))
         r = -CV_READ_ONLY_MOUNT;
     if (r == 0 && writeback_attr_flags(u, top.attachment) & (ATTR_CLOSE_SAVES | ATTR_STORE_FIRST))
@@ -311,7 +311,7 @@ int op_remove_below(struct run *u)
     r = remove_names(&s, top.id, top.attachment, from, 0);
     if (u->dry)
         return s.missing ? -CV_NOT_PREPARED : s.names ? 0 : r;
-    if (r == 0 && (r = see_inode(u, top.id, &top)) == 0 && top.entries)
+    if (r == 0 && (r = read_inode(u, top.id, &top)) == 0 && top.entries)
         r = -ENOTEMPTY;
     const bool passed_over = r == -ENOTEMPTY && from.n; /* names have come in before the bookmark */
     if (r == 0 || r == -ENOTEMPTY || s.names)

@@ -32,23 +32,23 @@ static bool bucket_decides(const struct rename *n)
            S_ISREG(n->other.mode) && n->moved.id != n->other.id;
 }
 
-static int see_names(struct rename *n)
+static int read_names(struct rename *n)
 {
     struct run *u = n->u;
     const struct msg_rename *msg = n->msg;
-    int r = see_directory(u, msg->parent, &n->parent), e = 0;
+    int r = read_directory(u, msg->parent, &n->parent), e = 0;
     if (msg->new_parent == msg->parent)
         n->new_parent = &n->parent;
     else
-        e = see_directory(u, msg->new_parent, &n->new_parent_store);
+        e = read_directory(u, msg->new_parent, &n->new_parent_store);
     if (r < 0 || e < 0)
         return r < 0 ? r : e;
     if (n->parent.attachment != n->new_parent->attachment)
         return -EXDEV;
     if (read_only(u, n->parent.attachment))
         return -CV_READ_ONLY_MOUNT;
-    r = see_old_name(u, &n->parent, msg->name, &n->moved);
-    e = see_old_name(u, n->new_parent, msg->new_name, &n->other);
+    r = read_old_name(u, &n->parent, msg->name, &n->moved);
+    e = read_old_name(u, n->new_parent, msg->new_name, &n->other);
     n->has_other = e == 0;
     if (r < 0)
         return r;
@@ -146,7 +146,7 @@ static int check_target(struct rename *n)
     bool is_dir = S_ISDIR(n->moved.mode), other_dir = n->has_other && S_ISDIR(n->other.mode);
     if (!n->exchange && other_dir && n->other.entries)
         return writeback_first_not_empty(n->u, &n->other);
-    int r = !n->exchange && other_dir ? see_listed(n->u, &n->other, true) : 0;
+    int r = !n->exchange && other_dir ? require_listing(n->u, &n->other, true) : 0;
     if (r < 0)
         return r;
     if (n->new_parent == &n->parent)
@@ -167,9 +167,9 @@ static int check_quotas(struct rename *n)
 /* Under another parent, ufs_at must say all of the key. */
 static int pin_origins(struct rename *n)
 {
-    int r = writeback_see_leaving(n->u, &n->moved, n->moved_at);
+    int r = writeback_read_leaving(n->u, &n->moved, n->moved_at);
     if (r == 0 && n->has_other)
-        r = writeback_see_leaving(n->u, &n->other, n->other_at);
+        r = writeback_read_leaving(n->u, &n->other, n->other_at);
     if (r < 0 || n->new_parent == &n->parent)
         return r;
     r = origin_pin(n->u, &n->moved, n->moved_at);
@@ -266,7 +266,7 @@ int op_rename(struct run *u)
     bool known = n.msg->flags == RENAME_IF_SAME || !(n.msg->flags & ~(uint32_t)(NOREPLACE | EXCHANGE | WHITEOUT));
     if (!known || (n.exchange && n.msg->flags != EXCHANGE))
         return -EINVAL;
-    int r = see_names(&n);
+    int r = read_names(&n);
     if (r == 0)
         r = check_condition(&n);
     if (r == 0)

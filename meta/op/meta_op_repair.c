@@ -207,7 +207,7 @@ static int repair_keyed(struct run *u, const struct fsck_keyed *keyed, struct te
     uint64_t inode = 0;
     if (!meta_key_fits(keyed->table, key))
         return -EINVAL;
-    int r = see_row(u, keyed->table, key, &value);
+    int r = read_row(u, keyed->table, key, &value);
     r = r < 0 ? r : keyed->is_damaged(u, key, value, &inode);
     if (r <= 0)
         return r == 0 || r == -ENOENT ? -ESTALE : r;
@@ -229,7 +229,7 @@ static int has_home(struct repair *p)
     struct rec_fsck_row above;
     uint64_t id = p->inode.parent;
     for (uint32_t depth = 0; id != META_ROOT; depth++, id = above.inode.parent) {
-        int r = fsck_see_inode(p->u, id, &above);
+        int r = fsck_read_inode(p->u, id, &above);
         if (r < 0 || depth == DEPTH_MAX || id == p->inode.id || !S_ISDIR(above.inode.mode) ||
             above.inode.flags & FSCK_DELETED)
             return r;
@@ -247,12 +247,12 @@ static int adopt(struct repair *p)
     const struct registry_row *attachment = i->attachment ? registry_find(&u->m->attachments, i->attachment) : NULL;
     bool is_top = attachment && attachment->now && attachment->attachment.inode == i->id;
     uint64_t top = attachment && attachment->now && !is_top ? attachment->attachment.inode : META_ROOT;
-    int home = has_home(p), r = home < 0 ? home : see_directory(u, home ? i->parent : top, &p->parent);
+    int home = has_home(p), r = home < 0 ? home : read_directory(u, home ? i->parent : top, &p->parent);
     if (r < 0)
         return r;
     if (is_top && home)
         name = attachment->attachment.name;
-    if ((r = see_name(u, p->parent.id, name, &taken)) != -ENOENT)
+    if ((r = read_name(u, p->parent.id, name, &taken)) != -ENOENT)
         return r < 0 ? r : -EEXIST;
     if ((r = begin(u)) <= 0)
         return r;
@@ -276,17 +276,17 @@ static int adopt(struct repair *p)
 
 /* --- the request ---------------------------------------------------------------------------------------------------------- */
 
-static int see_named(struct repair *p)
+static int read_named(struct repair *p)
 {
     uint8_t key[META_KEY_MAX];
     struct rec_fsck_row parent;
     struct text value;
-    int r = fsck_see_inode(p->u, p->requested->parent, &parent);
+    int r = fsck_read_inode(p->u, p->requested->parent, &parent);
     if (r == 0 && parent.inode.mode)
-        r = see_inode(p->u, p->requested->parent, &p->parent);
+        r = read_inode(p->u, p->requested->parent, &p->parent);
     if (r == 0)
-        r = see_row(p->u, META_TABLE_dentry,
-                    key_of(key, meta_key_dentry(p->requested->parent, p->requested->name, key)), &value);
+        r = read_row(p->u, META_TABLE_dentry,
+                     key_of(key, meta_key_dentry(p->requested->parent, p->requested->name, key)), &value);
     if (r == 0)
         r = fsck_judge_name(p->u, value, &p->now);
     if (r == 0 && !parent.damage && !S_ISDIR(parent.inode.mode))
@@ -294,12 +294,12 @@ static int see_named(struct repair *p)
     return r;
 }
 
-static int see_all(struct repair *p)
+static int read_all(struct repair *p)
 {
-    int r = p->requested->name.n ? see_named(p) : fsck_see_inode(p->u, p->requested->inode.inode, &p->now);
+    int r = p->requested->name.n ? read_named(p) : fsck_read_inode(p->u, p->requested->inode.inode, &p->now);
     p->inode.id = p->now.inode.inode;
     if (r == 0 && p->now.inode.mode)
-        r = see_inode(p->u, p->inode.id, &p->inode);
+        r = read_inode(p->u, p->inode.id, &p->inode);
     if (r == 0 && (p->inode.id != p->requested->inode.inode || p->now.damage == DAMAGE_MEMORY_DIFFERS))
         return -ESTALE;
     return r == -ENOENT ? -ESTALE : r;
@@ -359,6 +359,6 @@ int op_fsck_repair(struct run *u)
             forget_in_tree(&u->m->tree, p.requested->inode.inode);
         return 0;
     }
-    int r = see_all(&p);
+    int r = read_all(&p);
     return r < 0 ? r : repair(&p);
 }

@@ -77,7 +77,7 @@ static bool has_workers(const struct meta *m, struct text packed)
     return count > 0;
 }
 
-/* Will it do what it did the first time? Errors: -CV_CONFLICT; those of see_inode(). */
+/* Will it do what it did the first time? Errors: -CV_CONFLICT; those of read_inode(). */
 static int check_same(const struct replay *t, struct run *u, uint16_t type)
 {
     const struct rec_provision *p = u->replayed;
@@ -154,7 +154,7 @@ static int run_change(struct replay *t, const struct rec_provisional *c)
                     .first_id = t->u->first_id,
                     .may_provide = true,
                     .replayed = &c->provision};
-    see_release(&u, 0);
+    texts_release(&u, 0);
     int r = u.dry ? 0 : put_reserve(&u, 0, 0);
     if (r == 0 && !u.dry)
         r = put_reserve_ops(&u, 4);
@@ -199,7 +199,7 @@ int op_replay(struct run *u)
         return -EINVAL;
     t.session = session_find(&u->m->sessions, t.msg.session);
     if (t.session)
-        see_depend(u, t.session->batch);
+        depend_on_batch(u, t.session->batch);
     if (t.session)
         t.state = provisional_state(u, t.session);
     q->response.replay.ended = !t.session || !t.session->now_open;

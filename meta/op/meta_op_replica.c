@@ -74,7 +74,7 @@ static bool mark_row(struct marking *k, const struct rec_stale_block *named, str
     return true;
 }
 
-enum mark_pass { MARK_SEE, MARK_PUT, MARK_NOTIFY };
+enum mark_pass { MARK_READ, MARK_PUT, MARK_NOTIFY };
 
 static int mark_rows(struct marking *k, enum mark_pass pass)
 {
@@ -98,7 +98,7 @@ static int mark_rows(struct marking *k, enum mark_pass pass)
         if (pass == MARK_NOTIFY && is_named && k->reported < STALE_ROWS_PER_MESSAGE) {
             k->reported += extent_append(k->u, index, &row, 0) == 0;
         } else if (pass != MARK_NOTIFY && mark_row(k, is_named ? &named : NULL, &row)) {
-            k->changed += pass == MARK_SEE;
+            k->changed += pass == MARK_READ;
             if (pass == MARK_PUT)
                 extent_put(k->u, k->inode.id, index, &row);
         }
@@ -130,11 +130,11 @@ int op_replica_stale(struct run *u)
         return -CV_LEVEL_TOO_LOW;
     if (!k.msg->workers.n || k.msg->workers.n % 8 || k.msg->workers.n > 8 * META_WORKERS_MAX)
         return -EINVAL;
-    int r = see_target(u, k.msg->inode, &k.inode);
+    int r = read_target(u, k.msg->inode, &k.inode);
     if (r == 0)
         r = may_mark(u, &k.inode);
     if (r == 0)
-        r = mark_rows(&k, MARK_SEE);
+        r = mark_rows(&k, MARK_READ);
     if (r < 0 || u->dry)
         return r;
     if (k.changed && !k.refused) {
@@ -171,10 +171,10 @@ static int take_report(struct run *u, const struct rec_lost_block *b, bool put)
     const struct msg_replica_report *msg = &u->q->message.replica_report;
     struct meta_inode i;
     struct meta_extent row;
-    int r = extent_see(u, b->inode, b->index, &row);
+    int r = extent_read(u, b->inode, b->index, &row);
     if (r < 0 || !extent_held_by(&row, msg->worker) || row.replica_count == 1 || !row.valid_length)
         return r == -ENOENT ? 0 : r;
-    r = see_inode(u, b->inode, &i);
+    r = read_inode(u, b->inode, &i);
     if (r < 0 || !put || (msg->cause != REPLICA_INTERRUPTED && b->version < row.min_epoch))
         return r == -ENOENT ? 0 : r;
     bool useless = msg->cause == REPLICA_INTERRUPTED ? extent_is_unsettled(u->m, &row)
@@ -201,9 +201,9 @@ static int take_reports(struct run *u, bool put)
 {
     int missing = 0;
     rec_for_each (lost_block, b, &u->q->message.replica_report.blocks) {
-        uint32_t mark = see_mark(u);
+        uint32_t mark = texts_mark(u);
         int r = take_report(u, &b, put);
-        see_release(u, mark);
+        texts_release(u, mark);
         if (r < 0 && r != -CV_NOT_PREPARED)
             return r;
         missing = r < 0 ? r : missing;
@@ -268,10 +268,10 @@ static int take_found(struct run *u, const struct rec_found_replica *f, bool put
     const uint64_t worker = u->q->message.replica_found.worker;
     struct meta_inode i;
     struct meta_extent row;
-    int r = extent_see(u, f->inode, f->index, &row);
+    int r = extent_read(u, f->inode, f->index, &row);
     if (r < 0 || !adopt(u->m, worker, f, &row))
         return r == -ENOENT ? 0 : r;
-    r = see_inode(u, f->inode, &i);
+    r = read_inode(u, f->inode, &i);
     if (r < 0 || !put)
         return r == -ENOENT ? 0 : r;
     notice_inode(u, &i);
@@ -285,7 +285,7 @@ static int take_all_found(struct run *u, bool put)
 {
     int missing = 0;
     rec_for_each (found_replica, f, &u->q->message.replica_found.replicas) {
-        see_release(u, 0);
+        texts_release(u, 0);
         int r = take_found(u, &f, put);
         if (r < 0 && r != -CV_NOT_PREPARED)
             return r;
@@ -320,7 +320,7 @@ static int list_if_held(struct run *u, uint64_t inode, uint32_t index, const str
     struct meta_inode i;
     if (!row->valid_length || !extent_held_by(row, u->q->message.replica_list.worker))
         return 0;
-    int r = see_inode(u, inode, &i);
+    int r = read_inode(u, inode, &i);
     if (r < 0 || i.flags & INODE_HAS_INLINE) /* then its blocks do not count */
         return r == -ENOENT ? 0 : r;
     const struct rec_block b = extent_block(u->m, &i, index, row);

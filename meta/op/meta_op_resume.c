@@ -37,7 +37,7 @@ int op_session_resume(struct run *u)
     if (u->q->caller.session)
         return -EINVAL;
     if (s)
-        see_depend(u, s->batch);
+        depend_on_batch(u, s->batch);
     if (!s || !s->now_open || msg->restarts < s->restarts)
         return msg->session ? -CV_SESSION_ENDED : -ESRCH;
     if (!may_resume(u, s))

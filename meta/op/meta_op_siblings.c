@@ -15,15 +15,15 @@ static int add_file(struct run *u, struct text dentry)
     int r = meta_dentry_decode(dentry, &d);
     if (r < 0 || d.type != DT_REG)
         return r;
-    uint32_t mark = see_mark(u);
-    r = see_inode(u, d.child, &i);
+    uint32_t mark = texts_mark(u);
+    r = read_inode(u, d.child, &i);
     const bool clean = r == 0 && i.base_bytes && !(i.flags & (INODE_DIRTY | INODE_HAS_EXTENTS | INODE_HAS_INLINE));
     if (clean && min(i.base_bytes, (uint64_t)UINT32_MAX) <= u->q->message.siblings.max_bytes) {
         const struct rec_sibling file = {i.id, i.base_version, base_length_of(&i, 0), 1u << block_shift_of(&i),
                                          i.base_bytes};
         r = rec_sibling_append(&u->q->data, &file) ?: 1;
     }
-    see_release(u, mark);
+    texts_release(u, mark);
     return r;
 }
 
@@ -32,7 +32,7 @@ int op_siblings(struct run *u)
     const struct msg_siblings *m = &u->q->message.siblings;
     struct buf *data = &u->q->data;
     struct meta_inode dir;
-    int missing = 0, r = m->after.n > META_NAME_MAX ? -EINVAL : see_inode(u, m->directory, &dir);
+    int missing = 0, r = m->after.n > META_NAME_MAX ? -EINVAL : read_inode(u, m->directory, &dir);
     if (r < 0)
         return r;
     if (!S_ISDIR(dir.mode) || !allows_prefetch(u, dir.attachment))

@@ -18,7 +18,7 @@ static int is_stray(struct run *u, uint64_t top, struct text key)
 {
     const struct text name = staging_name(key);
     struct meta_dentry d;
-    int r = name.n && name.n <= META_NAME_MAX ? see_name(u, top, name, &d) : 0;
+    int r = name.n && name.n <= META_NAME_MAX ? read_name(u, top, name, &d) : 0;
     if (r != -ENOENT)
         return r;
     r = writeback_owns_staging(u, name);
@@ -26,14 +26,14 @@ static int is_stray(struct run *u, uint64_t top, struct text key)
 }
 
 /* It keeps going without a row, so that all are fetched at once. */
-static int see_strays(struct run *u, uint32_t attachment, const struct wire_list *keys, struct wire_list *ret)
+static int read_strays(struct run *u, uint32_t attachment, const struct wire_list *keys, struct wire_list *ret)
 {
     const uint64_t top = registry_find(&u->m->attachments, attachment)->attachment.inode;
-    uint32_t count = 0, mark = see_mark(u);
+    uint32_t count = 0, mark = texts_mark(u);
     int missing = 0;
     rec_for_each (listed_object, o, keys) {
         int r = is_stray(u, top, o.key);
-        see_release(u, mark);
+        texts_release(u, mark);
         count += r > 0;
         r = r > 0 ? rec_listed_object_append(&u->q->data, &o) : r;
         if (r < 0 && r != -CV_NOT_PREPARED)
@@ -58,7 +58,7 @@ int op_writeback_strays(struct run *u)
         max(msg->directory.n, msg->after.n) >= META_UFS_AT_MAX ||
         (msg->directory.n && (!staging_name(msg->directory).n || msg->directory.p[msg->directory.n - 1] != '/')))
         return -EINVAL;
-    int r = see_strays(u, msg->attachment, staged ? &staged->strays : &msg->keys, &a->strays);
+    int r = read_strays(u, msg->attachment, staged ? &staged->strays : &msg->keys, &a->strays);
     a->next = staged ? staged->next : TEXT("");
     if (r < 0 || staged || msg->command == STRAYS_CHECK)
         return r;

@@ -35,11 +35,11 @@ static int entry_decode(uint64_t removed_ns, struct text value, struct entry *re
     return 0;
 }
 
-static int entry_see(struct run *u, uint32_t attachment, uint64_t removed_ns, struct entry *ret)
+static int entry_read(struct run *u, uint32_t attachment, uint64_t removed_ns, struct entry *ret)
 {
     uint8_t key[TRASH_KEY_BYTES];
     struct text value;
-    int r = attachment ? see_row(u, META_TABLE_trash, trash_key(attachment, removed_ns, key), &value) : -ENOENT;
+    int r = attachment ? read_row(u, META_TABLE_trash, trash_key(attachment, removed_ns, key), &value) : -ENOENT;
     if (r < 0 || (r = entry_decode(removed_ns, value, ret)) < 0)
         return r;
     r = subtree_holds(u, ret->row.parent);
@@ -49,8 +49,8 @@ static int entry_see(struct run *u, uint32_t attachment, uint64_t removed_ns, st
 /* -ENOENT: the entry is left over from damage. Nobody sees it, and it expires like the others. */
 static int entry_inode(struct run *u, const struct entry *e, struct meta_inode *ret)
 {
-    see_release(u, 0);
-    int r = see_inode(u, e->row.inode, ret);
+    texts_release(u, 0);
+    int r = read_inode(u, e->row.inode, ret);
     return r == -ENOENT || (r == 0 && ret->trashed_ns != e->removed_ns) ? -ENOENT : r;
 }
 
@@ -61,7 +61,7 @@ static bool is_callers(const struct run *u, const struct entry *e, const struct 
 }
 
 /* or_later: if this attachment has no more, the next that has some. */
-static int page_see(struct run *u, uint32_t attachment, uint64_t from_ns, bool or_later, struct page *p)
+static int page_read(struct run *u, uint32_t attachment, uint64_t from_ns, bool or_later, struct page *p)
 {
     uint8_t from[TRASH_KEY_BYTES];
     struct scan s;
@@ -81,7 +81,7 @@ static int page_see(struct run *u, uint32_t attachment, uint64_t from_ns, bool o
 }
 
 /* Ask for all its inodes at once. */
-static int page_see_inodes(struct run *u, const struct page *p)
+static int page_read_inodes(struct run *u, const struct page *p)
 {
     struct meta_inode i;
     int missing = 0;
@@ -106,9 +106,9 @@ int op_trash_list(struct run *u)
     struct meta_inode i;
     if (!attachment || !attachment->now)
         return -ENOENT;
-    int r = page_see(u, msg->attachment, msg->from_ns, false, &p);
+    int r = page_read(u, msg->attachment, msg->from_ns, false, &p);
     if (r == 0)
-        r = page_see_inodes(u, &p);
+        r = page_read_inodes(u, &p);
     for (uint32_t k = 0; r == 0 && k < p.count; k++) {
         const struct entry *e = &p.entries[k];
         struct rec_trash_entry shown = {
@@ -150,11 +150,11 @@ int op_trash_restore(struct run *u)
     struct entry e;
     struct meta_inode i, dir;
     char key[META_ORIGIN_KEY_MAX];
-    int r = entry_see(u, msg->attachment, msg->removed_ns, &e);
+    int r = entry_read(u, msg->attachment, msg->removed_ns, &e);
     if (r == 0)
         r = entry_inode(u, &e, &i);
     if (r == 0)
-        r = is_callers(u, &e, &i) ? see_new_name(u, msg->parent, msg->name, &dir) : -EPERM;
+        r = is_callers(u, &e, &i) ? read_new_name(u, msg->parent, msg->name, &dir) : -EPERM;
     if (r == 0)
         r = dir.attachment != i.attachment ? -EXDEV : S_ISDIR(i.mode) && dir.nlink >= META_NLINK_MAX ? -EMLINK : 0;
     if (r == 0)
@@ -219,7 +219,7 @@ static int release(struct run *u, const struct entry *e, struct meta_inode *i)
 static int page_release(struct run *u, const struct page *p, uint64_t *bytes, uint64_t *from_ns)
 {
     struct meta_inode i;
-    int r = page_see_inodes(u, p);
+    int r = page_read_inodes(u, p);
     for (uint32_t k = 0; r == 0 && !u->dry && k < p->count && (!bytes || *bytes); k++) {
         const struct entry *e = &p->entries[k];
         r = entry_inode(u, e, &i);
@@ -251,7 +251,7 @@ int op_trash_purge(struct run *u)
     for (uint32_t at = 0; at < msg->removed.n; at += sizeof(uint64_t)) {
         struct entry *e = &p.entries[p.count];
         uint64_t removed_ns = get_le64(msg->removed.p + at);
-        int r = removed_ns > before_ns ? entry_see(u, msg->attachment, removed_ns, e) : -EINVAL;
+        int r = removed_ns > before_ns ? entry_read(u, msg->attachment, removed_ns, e) : -EINVAL;
         if (r == 0)
             r = entry_inode(u, e, &i);
         if (r == 0 && !is_callers(u, e, &i))
@@ -271,7 +271,7 @@ static int make_room(struct run *u)
 {
     struct trash_state *t = &u->m->trash;
     struct page p;
-    int r = page_see(u, TRASH_WITH_BLOCKS, t->blocks_from_ns, false, &p);
+    int r = page_read(u, TRASH_WITH_BLOCKS, t->blocks_from_ns, false, &p);
     if (r == 0 && !p.count && !u->dry)
         t->wanted_bytes = 0;
     return r < 0 ? r : page_release(u, &p, &t->wanted_bytes, &t->blocks_from_ns);
@@ -281,7 +281,7 @@ int op_trash_room(struct run *u)
 {
     struct trash_state *t = &u->m->trash;
     struct page p;
-    int r = page_see(u, TRASH_WITH_BLOCKS, t->blocks_from_ns, false, &p);
+    int r = page_read(u, TRASH_WITH_BLOCKS, t->blocks_from_ns, false, &p);
     if (r < 0 || u->dry)
         return r;
     if (p.count || t->spared) {
@@ -308,7 +308,7 @@ static int expire(struct run *u)
 {
     struct trash_state *t = &u->m->trash;
     struct page p;
-    int r = page_see(u, t->attachment, t->from_ns, true, &p);
+    int r = page_read(u, t->attachment, t->from_ns, true, &p);
     if (r < 0)
         return r;
     uint32_t found = p.count;

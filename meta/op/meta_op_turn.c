@@ -23,7 +23,7 @@ struct queue {
     uint64_t ticket;            /* the caller's place; UINT64_MAX: none */
 };
 
-static void see_other(const struct run *u, struct handle *h, struct queue *queue)
+static void note_other_writer(const struct run *u, struct handle *h, struct queue *queue)
 {
     enum reachability reachability = notice_reachability(u, h->session->link.key);
     if (reachability == REACHABLE_NO_MORE)
@@ -43,13 +43,13 @@ static int await_upload(struct run *u, uint64_t inode)
     struct meta_inode i;
     if (!session_find(&u->m->sessions, u->q->caller.session)->keeps_grants)
         return 0;
-    int r = see_inode(u, inode, &i);
+    int r = read_inode(u, inode, &i);
     if (r == 0)
         r = writeback_admit_blocks(u, &i, (struct block_range){0, UINT64_MAX}, false);
     if (r <= 0 || (r = put_reserve(u, 1, PUT_INODE_BYTES)) < 0)
         return r == -ENOENT ? 0 : r;
     i.epoch = next_epoch(u, &i); /* spoils the upload */
-    put_inode_unseen(u, &i);
+    put_inode_without_notice(u, &i);
     put_op(u, REDO_writeback, i.id, 0, 0);
     return 0;
 }
@@ -66,7 +66,7 @@ int op_write_turn(struct run *u)
     for (struct link *l = handles; l; l = link_table_next(l)) {
         struct handle *h = container_of(l, struct handle, by_inode);
         if (handle_writes(h) && h->session->link.key != session) {
-            see_other(u, h, &queue);
+            note_other_writer(u, h, &queue);
         } else if (handle_writes(h)) {
             handle_yield(h, !msg->want ? 0 : h->turn_ticket ? h->turn_ticket : ++u->m->turn_tickets);
             queue.ticket = min(queue.ticket, h->turn_ticket);

@@ -51,7 +51,7 @@ int op_writeback_report(struct run *u)
     if (writeback_has_ledger(u, msg->attachment))
         return ledger_report(u);
     struct writeback_item t;
-    int r = writeback_outcome_see(&t, u);
+    int r = writeback_outcome_read(&t, u);
     return r < 0 ? r : writeback_goes_first(u, t.inode.attachment) ? rw_report(&t) : rounds_report(&t);
 }
 
@@ -59,7 +59,7 @@ static void depend_on_tally(struct run *u, uint32_t attachment)
 {
     const struct registry_row *k = registry_find(&u->m->tallies, attachment);
     if (k)
-        see_depend(u, k->batch);
+        depend_on_batch(u, k->batch);
 }
 
 int op_writeback_status(struct run *u)

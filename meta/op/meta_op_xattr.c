@@ -70,12 +70,12 @@ static bool drops_capability(const struct run *u, const struct meta_inode *i, st
            !is_protected(i) && (c->uid == i->uid || may(c, i, MAY_WRITE) == 0);
 }
 
-static int see_value(struct run *u, const struct meta_inode *i, struct text name, struct text *value)
+static int read_value(struct run *u, const struct meta_inode *i, struct text name, struct text *value)
 {
     uint8_t key[META_KEY_MAX];
     if (!i->xattr_count)
         return -ENODATA;
-    int r = see_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, name, key)), value);
+    int r = read_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, name, key)), value);
     if (r < 0)
         return r == -ENOENT ? -ENODATA : r;
     if (value->n == 0 || (uint8_t)value->p[0] != META_ROW_VERSION)
@@ -85,21 +85,22 @@ static int see_value(struct run *u, const struct meta_inode *i, struct text name
 }
 
 /* The inode and the attribute, if there is one (-ENODATA). */
-static int see_xattr(struct run *u, uint64_t id, struct text name, bool write, struct meta_inode *i, struct text *value)
+static int read_xattr(struct run *u, uint64_t id, struct text name, bool write, struct meta_inode *i,
+                      struct text *value)
 {
     enum name_space space = SPACE_USER;
-    int r = see_target(u, id, i);
+    int r = read_target(u, id, i);
     if (r == 0 && !is_object(name))
         r = space_of(name, &space);
     if (r == 0 && !drops_capability(u, i, name))
         r = may_xattr(&u->q->caller, i, space, write);
-    return r < 0 ? r : see_value(u, i, name, value);
+    return r < 0 ? r : read_value(u, i, name, value);
 }
 
 static int get_acl(struct run *u, uint64_t id, enum acl_kind kind)
 {
     struct meta_inode i;
-    int r = see_target(u, id, &i);
+    int r = read_target(u, id, &i);
     if (r == 0)
         r = acl_get(&i, kind, &u->q->data);
     if (r == 0)
@@ -112,7 +113,7 @@ static int get_acl(struct run *u, uint64_t id, enum acl_kind kind)
 static int set_acl(struct run *u, uint64_t id, enum acl_kind kind, struct text value)
 {
     struct meta_inode old;
-    int r = see_target(u, id, &old);
+    int r = read_target(u, id, &old);
     if (r == 0 && value.n && u->q->rights.squash == SQUASH_UNMAPPED) {
         r = buf_append(&u->q->data, value.p, value.n);
         r = r ? r : acl_to_cluster(&u->q->rights, &u->q->data);
@@ -146,7 +147,7 @@ int op_getxattr(struct run *u)
     struct text value;
     if (acl_kind_of(msg->name))
         return get_acl(u, msg->inode, acl_kind_of(msg->name));
-    int r = see_xattr(u, msg->inode, msg->name, false, &i, &value);
+    int r = read_xattr(u, msg->inode, msg->name, false, &i, &value);
     if (is_object(msg->name) && (r == 0 || r == -ENODATA))
         r = object_record_show(u, &i, &u->q->data);
     else if (r == 0)
@@ -164,7 +165,7 @@ int op_listxattr(struct run *u)
     uint8_t key[META_KEY_MAX];
     struct buf *names = &u->q->data;
     uint64_t id = u->q->message.listxattr.inode;
-    int r = see_target(u, id, &i);
+    int r = read_target(u, id, &i);
     if (r == 0)
         r = acl_list(&i, names);
     u->q->response.listxattr.names = key_of(names->p, (uint32_t)names->n);
@@ -197,10 +198,10 @@ static void change_fini(struct change *c)
     buf_fini(&c->record);
 }
 
-static int change_see(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
-                      const struct text *value, struct change *c)
+static int change_read(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
+                       const struct text *value, struct change *c)
 {
-    return writeback_xattr_change_see(u, i, name, old, value, &c->names) ?: object_record_outdate(u, i, &c->record);
+    return writeback_xattr_change_read(u, i, name, old, value, &c->names) ?: object_record_outdate(u, i, &c->record);
 }
 
 static uint64_t change_bytes(const struct change *c)
@@ -229,7 +230,7 @@ int op_setxattr(struct run *u)
         return -E2BIG;
     if (acl_kind_of(msg->name))
         return set_acl(u, msg->inode, acl_kind_of(msg->name), msg->value);
-    int r = see_xattr(u, msg->inode, msg->name, true, &i, &old);
+    int r = read_xattr(u, msg->inode, msg->name, true, &i, &old);
     bool has = r == 0;
     if (r < 0 && r != -ENODATA)
         return r;
@@ -239,7 +240,7 @@ int op_setxattr(struct run *u)
         return -CV_LEVEL_TOO_LOW;
     if (object && msg->value.n > OBJECT_RECORD_MAX)
         return -E2BIG;
-    if (object && S_ISDIR(i.mode) && (r = writeback_see_doomed(u, &i)) < 0) /* its tag has let the removal begin */
+    if (object && S_ISDIR(i.mode) && (r = writeback_read_doomed(u, &i)) < 0) /* its tag has let the removal begin */
         return r;
     if (shown && msg->flags & CREATE)
         return -EEXIST;
@@ -249,7 +250,7 @@ int op_setxattr(struct run *u)
         return -ENOSPC;
     struct change change cleanup(change_fini) = {0};
     r = object ? object_record_check(u, &i, msg->value)
-               : change_see(u, &i, msg->name, has ? &old : NULL, &msg->value, &change);
+               : change_read(u, &i, msg->name, has ? &old : NULL, &msg->value, &change);
     if (r < 0 || u->dry)
         return r;
     r = put_reserve(u, 4,
@@ -287,10 +288,10 @@ int op_removexattr(struct run *u)
     uint8_t key[META_KEY_MAX];
     if (acl_kind_of(msg->name))
         return set_acl(u, msg->inode, acl_kind_of(msg->name), (struct text){0});
-    int r = see_xattr(u, msg->inode, msg->name, true, &i, &old);
+    int r = read_xattr(u, msg->inode, msg->name, true, &i, &old);
     struct change change cleanup(change_fini) = {0};
     if (r == 0 && !is_object(msg->name))
-        r = change_see(u, &i, msg->name, &old, NULL, &change);
+        r = change_read(u, &i, msg->name, &old, NULL, &change);
     if (r < 0 || u->dry)
         return r;
     r = put_reserve(u, 4, PUT_INODE_BYTES + 2 * PUT_NAME_BYTES + change_bytes(&change));

@@ -23,12 +23,12 @@
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
-static int see_attr_or_gone(struct run *u, uint64_t id, struct rec_attr *ret)
+static int read_attr_or_gone(struct run *u, uint64_t id, struct rec_attr *ret)
 {
     struct meta_inode i;
-    uint32_t mark = see_mark(u);
-    int r = id ? see_inode(u, id, &i) : 0;
-    see_release(u, mark);
+    uint32_t mark = texts_mark(u);
+    int r = id ? read_inode(u, id, &i) : 0;
+    texts_release(u, mark);
     if (!id)
         return 0;
     if (r == 0)
@@ -39,12 +39,12 @@ static int see_attr_or_gone(struct run *u, uint64_t id, struct rec_attr *ret)
 }
 
 /* Where the content is by now. */
-static int see_layout_or_gone(struct run *u, uint64_t id, struct rec_layout *ret)
+static int read_layout_or_gone(struct run *u, uint64_t id, struct rec_layout *ret)
 {
     struct meta_inode i;
-    int r = see_inode(u, id, &i);
+    int r = read_inode(u, id, &i);
     if (r == 0)
-        r = layout_see(u, &i, 0, EXTENTS_OPEN, true, ret);
+        r = layout_read(u, &i, 0, EXTENTS_OPEN, true, ret);
     return r == -ENOENT ? 0 : r;
 }
 
@@ -99,14 +99,14 @@ static int repeat_response(struct run *u)
         break;
     default: break;
     }
-    int r = attr ? see_attr_or_gone(u, s->inode, attr) : 0, e;
-    if (layout && (e = see_layout_or_gone(u, s->inode, layout)) < 0)
+    int r = attr ? read_attr_or_gone(u, s->inode, attr) : 0, e;
+    if (layout && (e = read_layout_or_gone(u, s->inode, layout)) < 0)
         r = e;
-    if (parent && (e = see_attr_or_gone(u, parent_id, parent)) < 0)
+    if (parent && (e = read_attr_or_gone(u, parent_id, parent)) < 0)
         r = e;
-    if (replaced && (e = see_attr_or_gone(u, s->other, replaced)) < 0)
+    if (replaced && (e = read_attr_or_gone(u, s->other, replaced)) < 0)
         r = e;
-    if (new_parent && (e = see_attr_or_gone(u, msg->rename.new_parent, new_parent)) < 0)
+    if (new_parent && (e = read_attr_or_gone(u, msg->rename.new_parent, new_parent)) < 0)
         r = e;
     if (r == 0 && s->handle && attr && attr->mode)
         r = open_again(u, s->type == MSG_create ? msg->create.flags : msg->open.flags);
@@ -115,12 +115,12 @@ static int repeat_response(struct run *u)
 
 /* --- session and slot --------------------------------------------------------------------------------------------------- */
 
-static int see_session(struct run *u, uint64_t id, struct session **ret)
+static int read_session(struct run *u, uint64_t id, struct session **ret)
 {
     struct meta *m = u->m;
     struct session *s = session_find(&m->sessions, id);
     if (s) {
-        see_depend(u, s->batch);
+        depend_on_batch(u, s->batch);
         *ret = s;
         return s->now_open && u->q->restarts >= s->restarts ? 0 : -CV_SESSION_ENDED;
     }
@@ -137,7 +137,7 @@ static int slot_check(struct run *u, const struct session *s, const struct rec_o
         return 0;
     if (h->sequence < slot->now.sequence || slot->now.type != u->q->type)
         return -CV_SLOT_BAD;
-    see_depend(u, slot->batch);
+    depend_on_batch(u, slot->batch);
     u->result = slot->now;
     u->q->replayed = true;
     return slot->error ? slot->error : 1;
@@ -232,7 +232,7 @@ static int run_request(struct run *u)
     if (q->op->once == META_ONCE_ADMIN && !q->caller.session)
         return q->op->run(u);
     if (q->caller.session || q->op_class == META_APPLIER) {
-        int r = see_session(u, q->caller.session, &s);
+        int r = read_session(u, q->caller.session, &s);
         if (r < 0)
             return r;
     }

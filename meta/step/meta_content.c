@@ -107,11 +107,11 @@ void content_recount(struct meta_inode *i, const struct meta_extent *before, con
 
 /* --- rows ----------------------------------------------------------------------------------------------------------------- */
 
-int extent_see(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret)
+int extent_read(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret)
 {
     uint8_t key[META_KEY_MAX];
     struct text value;
-    int r = see_row(u, META_TABLE_extent, key_of(key, meta_key_extent(inode, block, key)), &value);
+    int r = read_row(u, META_TABLE_extent, key_of(key, meta_key_extent(inode, block, key)), &value);
     return r < 0 ? r : meta_extent_decode(value, ret);
 }
 
@@ -164,12 +164,12 @@ int extents_page(struct run *u, struct rec_block_id *at, bool one_file, uint32_t
     struct meta_extent row;
     int missing = 0, r = scan_init(&s, u, META_TABLE_extent, from, one_file ? 8 : 0, most + 1, false);
     for (uint32_t seen = 0; r == 0 && (r = scan_next(&s, &key, &value)) == 0; seen++) {
-        uint32_t mark = see_mark(u);
+        uint32_t mark = texts_mark(u);
         *at = (struct rec_block_id){get_be64(key.p), get_be32(key.p + 8)};
         if (seen == most || (r = meta_extent_decode(value, &row)) < 0)
             break;
         r = each(u, at->inode, at->index, &row, arg);
-        see_release(u, mark);
+        texts_release(u, mark);
         if (r == -CV_NOT_PREPARED) {
             missing = r;
             r = 0;
@@ -181,13 +181,13 @@ int extents_page(struct run *u, struct rec_block_id *at, bool one_file, uint32_t
     return r < 0 && r != -ENODATA ? r : missing;
 }
 
-int inline_see(struct run *u, const struct meta_inode *i, struct text *ret)
+int inline_read(struct run *u, const struct meta_inode *i, struct text *ret)
 {
     uint8_t key[META_KEY_MAX];
     *ret = (struct text){NULL, 0};
     if (!(i->flags & INODE_HAS_INLINE))
         return 0;
-    int r = see_row(u, META_TABLE_inline, key_of(key, meta_key_id(META_TABLE_inline, i->id, key)), ret);
+    int r = read_row(u, META_TABLE_inline, key_of(key, meta_key_id(META_TABLE_inline, i->id, key)), ret);
     if (r < 0)
         return r == -ENOENT ? -CV_BAD_FORMAT : r;
     if (ret->n == 0 || (uint8_t)ret->p[0] != META_ROW_VERSION)
@@ -203,7 +203,7 @@ void inline_drop(struct run *u, struct meta_inode *i)
     i->flags &= ~(uint32_t)INODE_HAS_INLINE;
 }
 
-static int extents_see(struct run *u, uint64_t inode, uint32_t first, uint32_t most, struct rec_layout *ret)
+static int extents_read(struct run *u, uint64_t inode, uint32_t first, uint32_t most, struct rec_layout *ret)
 {
     struct scan s;
     uint8_t key[META_KEY_MAX];
@@ -227,8 +227,8 @@ static int extents_see(struct run *u, uint64_t inode, uint32_t first, uint32_t m
     return r == -ENODATA ? 0 : r;
 }
 
-int layout_see(struct run *u, const struct meta_inode *i, uint32_t first, uint32_t most, bool writer,
-               struct rec_layout *ret)
+int layout_read(struct run *u, const struct meta_inode *i, uint32_t first, uint32_t most, bool writer,
+                struct rec_layout *ret)
 {
     struct text data;
     layout_head(u, i, writer, ret);
@@ -236,13 +236,13 @@ int layout_see(struct run *u, const struct meta_inode *i, uint32_t first, uint32
     u->q->data.n = 0;
     if (!S_ISREG(i->mode))
         return 0;
-    int r = inline_see(u, i, &data);
+    int r = inline_read(u, i, &data);
     if (r == 0 && data.n) /* blocks that are granted do not count yet */
         r = buf_append(&u->q->data, data.p, data.n);
     if (r < 0)
         return r;
     ret->inline_data = key_of(u->q->data.p, data.n);
-    return !data.n && i->flags & INODE_HAS_EXTENTS ? extents_see(u, i->id, first, most, ret) : 0;
+    return !data.n && i->flags & INODE_HAS_EXTENTS ? extents_read(u, i->id, first, most, ret) : 0;
 }
 
 /* --- a new size ----------------------------------------------------------------------------------------------------------- */
@@ -287,11 +287,11 @@ int cut_see(struct run *u, struct meta_inode *i, uint64_t size, struct cut *ret)
     int r = writeback_admit_cut(u, i, size);
     if (r < 0 || (r = pause_for_truncation(u, i->id)) < 0)
         return r;
-    r = see_capability(u, i);
+    r = read_capability(u, i);
     ret->capability = r == 0;
     if (r < 0 && r != -ENOENT)
         return r;
-    r = inline_see(u, i, &ret->inlined);
+    r = inline_read(u, i, &ret->inlined);
     return r == 0 && i->flags & INODE_HAS_EXTENTS ? cut_rows(u, i, ret, false) : r;
 }
 
@@ -427,6 +427,6 @@ bool release_seals(const struct run *u, const struct handle *h)
 
 void seal_put(struct run *u, struct meta_inode *i)
 {
-    put_inode_unseen(u, i);
+    put_inode_without_notice(u, i);
     put_op(u, REDO_writeback, i->id, 0, true);
 }

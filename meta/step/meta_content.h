@@ -9,8 +9,8 @@ uint32_t base_length_of(const struct meta_inode *i, uint32_t block);
 /* All of a layout but extents and inline data. writer: it goes to the caller's session for writing. */
 void layout_head(const struct run *u, const struct meta_inode *i, bool writer, struct rec_layout *ret);
 /* The layout from a block on, with at most `most` extents; looks at rows, so it may be -CV_NOT_PREPARED. */
-int layout_see(struct run *u, const struct meta_inode *i, uint32_t first, uint32_t most, bool writer,
-               struct rec_layout *ret);
+int layout_read(struct run *u, const struct meta_inode *i, uint32_t first, uint32_t most, bool writer,
+                struct rec_layout *ret);
 /* An unnamed file that will replace another may exceed its quotas by that one's bytes. The second: how much it may still grow then. */
 uint64_t content_credit(const struct meta *m, const struct meta_inode *i);
 uint64_t content_room_on_credit(const struct meta *m, const struct meta_inode *i);
@@ -18,7 +18,7 @@ uint64_t content_size_limit(const struct meta *m, const struct meta_inode *i); /
 /* The inode gets its first extent row; one of its rows takes more or less space. */
 void content_count(const struct run *u, struct meta_inode *i);
 void content_recount(struct meta_inode *i, const struct meta_extent *before, const struct meta_extent *after);
-int extent_see(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret); /* -ENOENT */
+int extent_read(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret); /* -ENOENT */
 void extent_put(struct run *u, uint64_t inode, uint32_t block, const struct meta_extent *e);
 /* Into the response's data. */
 int extent_append(struct run *u, uint32_t block, const struct meta_extent *e, uint64_t before);
@@ -31,7 +31,7 @@ int extents_page(struct run *u, struct rec_block_id *at, bool one_file, uint32_t
 struct rec_block extent_block(const struct meta *m, const struct meta_inode *i, uint32_t block,
                               const struct meta_extent *e);
 /* The inline row's bytes; empty when there are none. */
-int inline_see(struct run *u, const struct meta_inode *i, struct text *ret);
+int inline_read(struct run *u, const struct meta_inode *i, struct text *ret);
 void inline_drop(struct run *u, struct meta_inode *i);
 /* Content is not what the under file system has; the version counts up, set-id bits go, times are set. */
 void content_changed(struct run *u, struct meta_inode *i);

@@ -28,13 +28,13 @@ bool eviction_leaves_to_silent(const struct meta *m, const struct meta_inode *i)
 void eviction_attach(struct run *u, uint64_t directory)
 {
     struct meta_inode dir;
-    const int r = see_inode(u, directory, &dir);
+    const int r = read_inode(u, directory, &dir);
     assert(r == 0);
     if (quota_on(u->m, &dir))
         return;
     const struct meta_quota_row row = {.directory = dir.id, .parent = quota_id(quota_find(u->m, dir.quota))};
     quota_assign(u->m, &dir, quota_id(quota_add(u->m, id_take(u), &row)));
-    put_inode_unseen(u, &dir);
+    put_inode_without_notice(u, &dir);
 }
 
 void eviction_resized(struct run *u, const struct meta_inode *i)
@@ -95,7 +95,7 @@ void eviction_opened(struct run *u, struct meta_inode *i)
         put_reserve(u, 1, PUT_INODE_BYTES) < 0)
         return;
     i->atime_ns = now_ns;
-    put_inode_unseen(u, i);
+    put_inode_without_notice(u, i);
     put_op(u, REDO_setattr, i->id, SETATTR_ATIME, 0);
 }
 

@@ -37,12 +37,12 @@ static int judge_own_rows(struct run *u, const struct meta_inode *i, uint8_t *re
     }
     if (i->flags & INODE_ORPHAN) {
         int r = i->trashed_ns
-                    ? see_row(u, META_TABLE_trash, trash_key(i->attachment, i->trashed_ns, key), &value)
-                    : see_row(u, META_TABLE_orphan, key_of(key, meta_key_id(META_TABLE_orphan, i->id, key)), &value);
+                    ? read_row(u, META_TABLE_trash, trash_key(i->attachment, i->trashed_ns, key), &value)
+                    : read_row(u, META_TABLE_orphan, key_of(key, meta_key_id(META_TABLE_orphan, i->id, key)), &value);
         *ret = r == -ENOENT ? DAMAGE_ORPHAN_FORGOTTEN : DAMAGE_NONE;
         return r == -ENOENT ? 0 : r;
     }
-    int r = inline_see(u, i, &value);
+    int r = inline_read(u, i, &value);
     *ret = r == -CV_BAD_FORMAT || r == -CV_FORMAT_TOO_NEW ? DAMAGE_DATA_MISSING : DAMAGE_NONE;
     return *ret ? 0 : r;
 }
@@ -73,11 +73,11 @@ int fsck_judge_inode(struct run *u, uint64_t id, struct text value, struct rec_f
     return saved < 0 ? saved : judge_own_rows(u, &i, &ret->damage);
 }
 
-int fsck_see_inode(struct run *u, uint64_t id, struct rec_fsck_row *ret)
+int fsck_read_inode(struct run *u, uint64_t id, struct rec_fsck_row *ret)
 {
     uint8_t key[META_KEY_MAX];
     struct text value;
-    int r = see_row(u, META_TABLE_inode, key_of(key, meta_key_inode(id, key)), &value);
+    int r = read_row(u, META_TABLE_inode, key_of(key, meta_key_inode(id, key)), &value);
     if (r == 0)
         return fsck_judge_inode(u, id, value, ret);
     ret->inode = (struct rec_fsck_inode){.inode = id};
@@ -93,7 +93,7 @@ int fsck_judge_name(struct run *u, struct text value, struct rec_fsck_row *ret)
         ret->damage = DAMAGE_NAME_DANGLING;
         return 0;
     }
-    int r = fsck_see_inode(u, d.child, ret);
+    int r = fsck_read_inode(u, d.child, ret);
     if (r < 0 || ret->damage)
         return r;
     if (!ret->inode.mode) /* an id that was never given out cannot be brought back: it will be another inode's */
@@ -119,7 +119,7 @@ static int trash_is_stray(struct run *u, struct text key, struct text value, uin
     if (meta_trash_decode(value, &row) < 0 || row.inode >= META_ID_LIMIT)
         return 1;
     *ret_inode = row.inode;
-    int r = see_row(u, META_TABLE_inode, key_of(inode_key, meta_key_inode(row.inode, inode_key)), &value);
+    int r = read_row(u, META_TABLE_inode, key_of(inode_key, meta_key_inode(row.inode, inode_key)), &value);
     if (r < 0)
         return r == -ENOENT ? 1 : r;
     return meta_inode_decode(row.inode, value, &i) == 0 && i.trashed_ns != get_be64(key.p + TRASH_ATTACHMENT_BYTES);
@@ -135,7 +135,7 @@ static int job_is_stray(struct run *u, struct text key, struct text value, uint6
         return 0;
     const uint64_t id = get_be64(key.p + RECORD_PREFIX + 1);
     const uint32_t n = meta_key_record(RECORD_JOB, job_key((uint8_t[JOB_KEY_BYTES]){0}, id), own);
-    int r = see_row(u, META_TABLE_record, key_of(own, n), &value);
+    int r = read_row(u, META_TABLE_record, key_of(own, n), &value);
     if (r < 0)
         return r == -ENOENT ? 1 : r;
     return meta_record_decode(value, &row) < 0 || rec_job_decode(row.content.p, row.content.n, &job) < 0 ||

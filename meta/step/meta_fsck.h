@@ -3,7 +3,7 @@
  * What cv fsck asks of the namespace: meta_op_fsck.c finds damage, meta_op_repair.c repairs it. Both judge single rows with the
  * functions below, which read the rows themselves and compare the tree with them. A judgement holds for the moment of its
  * request, so changes that go on meanwhile cause no false alarm. cv counts what needs many requests (cli/fsck/fsck_links.c).
- * Errors: those of see_row(). Damage is no error.
+ * Errors: those of read_row(). Damage is no error.
  */
 #pragma once
 
@@ -11,7 +11,7 @@
 #include "wire/check.h"
 
 /* Set ret->inode and ret->damage. An inode that does not exist, or cannot be decoded, has mode 0. */
-int fsck_see_inode(struct run *u, uint64_t id, struct rec_fsck_row *ret);
+int fsck_read_inode(struct run *u, uint64_t id, struct rec_fsck_row *ret);
 /* The same of a row that the caller has at hand. */
 int fsck_judge_inode(struct run *u, uint64_t id, struct text value, struct rec_fsck_row *ret);
 

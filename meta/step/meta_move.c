@@ -61,7 +61,7 @@ int move_request(struct run *u, const struct meta_inode *i, const struct msg_wri
     if (!msg->worker || !m->replicas.spread || !m->replicas.noted || !replicas_are_tracked(m) ||
         !write_handle(u, msg->handle, i->id) || handle_shared(&m->sessions, i->id, session))
         return 0;
-    int r = extent_see(u, i->id, msg->block, &row);
+    int r = extent_read(u, i->id, msg->block, &row);
     if (r < 0 || u->dry)
         return r == -ENOENT ? 0 : r;
     struct block_move *move = find_or_reuse(u, i->id);

@@ -25,7 +25,7 @@ struct meta_slot_row provisional_state(struct run *u, const struct session *s)
 {
     const struct slot *slot = session_slot_peek(s, session_provisional_slot(s));
     if (slot)
-        see_depend(u, slot->batch);
+        depend_on_batch(u, slot->batch);
     return slot && s->now_open ? slot->now : (struct meta_slot_row){0};
 }
 
@@ -180,7 +180,7 @@ struct subject {
     uint64_t inode; /* 0: it is to be made */
 };
 
-static int see_subject(struct run *u, uint16_t type, struct subject *ret)
+static int read_subject(struct run *u, uint16_t type, struct subject *ret)
 {
     const union meta_message *m = &u->q->message;
     bool by_name = type == MSG_create || type == MSG_unlink;
@@ -189,7 +189,7 @@ static int see_subject(struct run *u, uint16_t type, struct subject *ret)
     if (!by_name && type != MSG_setattr && type != MSG_setxattr && type != MSG_write_grant && type != MSG_write_commit)
         return 0;
     *ret = (struct subject){.name = by_name ? m->lookup.name : TEXT("")}; /* all begin like a lookup or a getattr */
-    int r = see_inode(u, m->getattr.inode, &ret->at);
+    int r = read_inode(u, m->getattr.inode, &ret->at);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     if (!by_name) {
@@ -198,20 +198,20 @@ static int see_subject(struct run *u, uint16_t type, struct subject *ret)
     }
     if (!S_ISDIR(ret->at.mode) || !ret->name.n || ret->name.n > META_NAME_MAX)
         return 0;
-    r = see_name(u, ret->at.id, ret->name, &d);
+    r = read_name(u, ret->at.id, ret->name, &d);
     if (type == MSG_create)
         return r == -ENOENT ? (m->create.flags & O_ACCMODE) != O_RDONLY : min(r, 0);
     if (r == 0)
-        r = see_inode(u, ret->inode = d.child, &i);
+        r = read_inode(u, ret->inode = d.child, &i);
     return r == 0 ? fits_inode(u, type, &i) : r == -ENOENT ? 0 : r;
 }
 
 int provisional_fits(struct run *u, uint16_t type, uint64_t *ret_inode)
 {
     struct subject s = {0};
-    uint32_t mark = see_mark(u);
-    int r = see_subject(u, type, &s);
-    see_release(u, mark);
+    uint32_t mark = texts_mark(u);
+    int r = read_subject(u, type, &s);
+    texts_release(u, mark);
     *ret_inode = s.inode;
     return r;
 }
@@ -265,16 +265,16 @@ int provisional_begin(struct run *u, struct session *s)
 {
     struct subject subject;
     struct slot *slot;
-    uint32_t mark = see_mark(u);
+    uint32_t mark = texts_mark(u);
     if ((head_flags(u) & (OP_KEEPS | OP_PROVISIONAL | OP_DURABLE)) != (OP_KEEPS | OP_PROVISIONAL) ||
         u->m->level < META_LEVEL_PROVISIONAL)
         return 0;
     int r = session_slot(s, session_provisional_slot(s), &slot);
     if (r < 0)
         return r;
-    u->may_provide = see_subject(u, u->q->type, &subject) == 1 && waits_for_majority(u, subject.at.attachment) &&
+    u->may_provide = read_subject(u, u->q->type, &subject) == 1 && waits_for_majority(u, subject.at.attachment) &&
                      attachment_allows_early(u, subject.at.attachment);
-    see_release(u, mark);
+    texts_release(u, mark);
     u->provisional = u->may_provide && range_is_committed(u, slot) &&
                      (!subject.name.n || name_is_ours(u, subject.at.id, subject.name)) &&
                      (!subject.inode || is_ours(u, key_of_inode(subject.inode)));

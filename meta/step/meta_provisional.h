@@ -30,7 +30,7 @@ void provisional_end(struct run *u, const struct session *s);
 void provisional_read(struct run *u);
 
 /* Is the change of this type, in u->q->message, one that can be executed again to the same effect? 1 or 0, and its inode, unless it makes
- * one. Errors: those of see_inode(). */
+ * one. Errors: those of read_inode(). */
 int provisional_fits(struct run *u, uint16_t type, uint64_t *ret_inode);
 
 /* May a change below this attachment be answered before a majority has it? */

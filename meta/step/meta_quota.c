@@ -20,7 +20,7 @@ static bool fits(struct run *u, const struct quota *q, struct quota_room wanted)
     const struct quota_room room = quota_own_room(q);
     if (wanted.bytes <= room.bytes && wanted.files <= room.files)
         return true;
-    see_depend(u, q->batch);
+    depend_on_batch(u, q->batch);
     return false;
 }
 
@@ -60,12 +60,12 @@ int quota_check_grant(struct run *u, const struct meta_inode *i, const struct ms
 }
 
 /* The quota that a directory will have when the walk has ended. */
-static int see_home(struct run *u, uint64_t id, uint64_t *ret)
+static int read_home(struct run *u, uint64_t id, uint64_t *ret)
 {
     struct meta_inode dir;
-    for (uint32_t mark = see_mark(u);; id = dir.parent) {
-        int r = see_inode(u, id, &dir);
-        see_release(u, mark);
+    for (uint32_t mark = texts_mark(u);; id = dir.parent) {
+        int r = read_inode(u, id, &dir);
+        texts_release(u, mark);
         if (r < 0)
             return r;
         *ret = quota_id(quota_on(u->m, &dir));
@@ -82,9 +82,9 @@ static int is_at_home(struct run *u, uint64_t quota, uint64_t parent, const stru
         return 1;
     if (!u->m->quotas.walking)
         return 0;
-    int r = see_home(u, parent, &here);
+    int r = read_home(u, parent, &here);
     if (r == 0)
-        r = see_home(u, dir->id, &there);
+        r = read_home(u, dir->id, &there);
     return r == 0 ? here == there : r == -ENOENT ? 0 : r;
 }
 
@@ -206,7 +206,7 @@ int quota_release(struct run *u, const struct meta_inode *i)
     int r = put_reserve(u, 2, PUT_INODE_BYTES + META_KEY_MAX);
     if (r < 0)
         return r;
-    put_inode_unseen(u, i);
+    put_inode_without_notice(u, i);
     if (i->trashed_ns)
         quota_await_no_more(u, i);
     put_op(u, REDO_quota, i->id, i->quota, 0);
@@ -243,7 +243,7 @@ int quota_statfs(struct run *u, uint64_t inode, struct msg_statfs_response *a)
 {
     struct meta_inode i;
     struct quota_room least = {QUOTA_ENDLESS, QUOTA_ENDLESS};
-    int r = inode && u->m->quotas.all.count ? see_inode(u, inode, &i) : -ENOENT;
+    int r = inode && u->m->quotas.all.count ? read_inode(u, inode, &i) : -ENOENT;
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     quota_for_each_up (q, u->m, i.quota) {

@@ -7,7 +7,7 @@
  * (op/meta_op_quota.c). Since they are rows, neither a failover nor a rename makes it miss anything.
  *
  * Nothing is refused that a client has answered already (u->logged), and nothing that a store brings. Checks return 0, -EDQUOT,
- * -EXDEV, or an error of see_inode(). Without quotas they look at nothing.
+ * -EXDEV, or an error of read_inode(). Without quotas they look at nothing.
  */
 #pragma once
 
@@ -39,7 +39,7 @@ int quota_release(struct run *u, const struct meta_inode *i);
 /* Put the rows that the operation has changed. It needs no reserve. */
 void quota_put_changed(struct run *u);
 
-/* Show the quota with the least room in place of the whole cluster. Errors: of see_inode(). */
+/* Show the quota with the least room in place of the whole cluster. Errors: of read_inode(). */
 int quota_statfs(struct run *u, uint64_t inode, struct msg_statfs_response *a);
 
 /* An unnamed file gets a name. Has it used a credit (content_credit()) that `replaced`, which may be NULL, does not pay back? */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Steps that operations share: finding and checking what a message names, in Linux's order, and creating and removing
- * inodes with their names. They call what is below them (see_*, put_*, attachments, origins, content), never an operation.
+ * inodes with their names. They call what is below them (read_*, put_*, attachments, origins, content), never an operation.
  */
 #include <dirent.h>
 
@@ -56,9 +56,9 @@ static bool is_gone(const struct run *u, const struct meta_inode *i)
     return s && s->reported && !writeback_may_open_removed(s, i);
 }
 
-int see_target(struct run *u, uint64_t id, struct meta_inode *ret)
+int read_target(struct run *u, uint64_t id, struct meta_inode *ret)
 {
-    int r = see_inode(u, id, ret);
+    int r = read_inode(u, id, ret);
     if (r == 0)
         about(u, ret);
     if (r == 0)
@@ -68,9 +68,9 @@ int see_target(struct run *u, uint64_t id, struct meta_inode *ret)
     return r == -ENOENT ? -ESTALE : r;
 }
 
-int see_directory(struct run *u, uint64_t id, struct meta_inode *ret)
+int read_directory(struct run *u, uint64_t id, struct meta_inode *ret)
 {
-    int r = see_target(u, id, ret);
+    int r = read_target(u, id, ret);
     return r == 0 && !S_ISDIR(ret->mode) ? -ENOTDIR : r;
 }
 
@@ -199,7 +199,7 @@ static void seek_only(struct meta_unlisted *unlisted, enum meta_sought sought)
 }
 
 /* A removed name stays in the store for a while, and writeback_hides() is sure of it only in a directory that was listed before. So
- * see_old_name() lists a writable directory before its first change. Leaders of level 12 do not. One page renews a small directory. */
+ * read_old_name() lists a writable directory before its first change. Leaders of level 12 do not. One page renews a small directory. */
 static bool may_request_one_name(const struct run *u, const struct meta_inode *dir)
 {
     if (!writeback_is_on(u, dir->attachment))
@@ -284,7 +284,7 @@ bool is_dated(const struct run *u, const struct meta_inode *i)
 static int request_again(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
 {
     struct meta_inode dir;
-    return was_requested(u, directory, name) ? -ENOENT : see_inode(u, directory, &dir) ?: request_from_store(u, &dir, name, oldest, true);
+    return was_requested(u, directory, name) ? -ENOENT : read_inode(u, directory, &dir) ?: request_from_store(u, &dir, name, oldest, true);
 }
 
 static int request_object(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
@@ -312,7 +312,7 @@ static int request_head_or_list(struct run *u, const struct meta_inode *dir, str
     const bool plain = origin_is_plain(u, dir->attachment);
     if ((job_age_ns(u) || !plain) && sought_of(u, name) == SOUGHT_ANY)
         return -ENOENT;
-    const int r = see_inode(u, child, &i);
+    const int r = read_inode(u, child, &i);
     if (r < 0 || i.attachment != dir->attachment || (!plain && !(i.flags & INODE_UNCHECKED)))
         return r ?: -ENOENT;
     if (!S_ISDIR(i.mode))
@@ -347,7 +347,7 @@ static int check_file(struct run *u, uint64_t directory, struct text name, uint6
     if (!u->q->as_of_ns || shows_known(u) || sought_of(u, name) != SOUGHT_ANY ||
         has_response(u->q, question_of(u, directory), name))
         return 0;
-    int r = see_inode(u, directory, &dir);
+    int r = read_inode(u, directory, &dir);
     if (r < 0 || (writes_back(u, dir.attachment) && is_listed(u, &dir))) /* in mode fs a listing is final */
         return r;
     is_old(u, &dir, child, &oldest);
@@ -355,7 +355,7 @@ static int check_file(struct run *u, uint64_t directory, struct text name, uint6
     return r == -ENOENT ? 0 : r;
 }
 
-static int see_all_names(struct run *u, const struct meta_inode *dir, bool first, bool guess_will_do)
+static int require_all_names(struct run *u, const struct meta_inode *dir, bool first, bool guess_will_do)
 {
     uint64_t oldest = 0;
     if (!dir->nlink || !has_ufs(u, dir->attachment))
@@ -367,12 +367,12 @@ static int see_all_names(struct run *u, const struct meta_inode *dir, bool first
     return r == -ENOENT ? 0 : r;
 }
 
-int see_listed(struct run *u, const struct meta_inode *dir, bool first)
+int require_listing(struct run *u, const struct meta_inode *dir, bool first)
 {
-    return see_all_names(u, dir, first, false);
+    return require_all_names(u, dir, first, false);
 }
 
-int see_afresh(struct run *u, const struct meta_inode *dir, struct text name)
+int read_fresh_name(struct run *u, const struct meta_inode *dir, struct text name)
 {
     if (!u->q->as_of_ns || !dir->nlink || !writeback_goes_first(u, dir->attachment) || was_requested(u, dir->id, name))
         return 0;
@@ -384,9 +384,9 @@ int see_afresh(struct run *u, const struct meta_inode *dir, struct text name)
     return r == -ENOENT ? 0 : r;
 }
 
-int see_dated(struct run *u, const struct meta_inode *i)
+int require_times(struct run *u, const struct meta_inode *i)
 {
-    return is_dated(u, i) ? see_all_names(u, i, true, true) : 0;
+    return is_dated(u, i) ? require_all_names(u, i, true, true) : 0;
 }
 
 uint64_t fresh_left_ns(struct run *u, const struct meta_inode *dir, uint64_t child)
@@ -398,7 +398,7 @@ uint64_t fresh_left_ns(struct run *u, const struct meta_inode *dir, uint64_t chi
     return !u->q->as_of_ns || is_old(u, dir, child, &oldest) ? 0 : judge_names(u, dir->id, child, allowed_ns).left_ns;
 }
 
-int see_compared(struct run *u, const struct meta_inode *dir, bool known_only)
+int require_comparison(struct run *u, const struct meta_inode *dir, bool known_only)
 {
     if (!dir->nlink || !has_ufs(u, dir->attachment))
         return -ENODATA;
@@ -411,45 +411,45 @@ int see_compared(struct run *u, const struct meta_inode *dir, bool known_only)
 
 /* --- names that are there, and that are to be made --------------------------------------------------------------------------- */
 
-int see_old_name(struct run *u, const struct meta_inode *parent, struct text name, struct meta_inode *ret)
+int read_old_name(struct run *u, const struct meta_inode *parent, struct text name, struct meta_inode *ret)
 {
     struct meta_dentry d;
     int r = may(&u->q->caller, parent, MAY_EXEC);
     if (r == 0)
         r = check_name(name);
     if (r == 0 && !only_looks(u) && !is_listed(u, parent) && writeback_is_on(u, parent->attachment))
-        r = see_listed(u, parent, false);
+        r = require_listing(u, parent, false);
     if (r == 0)
-        r = see_name(u, parent->id, name, &d);
+        r = read_name(u, parent->id, name, &d);
     else
         return r;
     if (r < 0)
         return r == -ENOENT ? not_here(u, parent, name) : r;
     r = still_here(u, parent, name, d.child);
     if (r == 0)
-        r = see_inode(u, d.child, ret);
+        r = read_inode(u, d.child, ret);
     if (r == 0 && ret->flags & INODE_UNCHECKED)
-        r = check_file(u, parent->id, name, d.child) ?: see_inode(u, d.child, ret);
+        r = check_file(u, parent->id, name, d.child) ?: read_inode(u, d.child, ret);
     if (r == 0)
         about(u, ret);
     if (r == 0)
         subtree_reached(u, parent->id, ret);
     if (r == 0)
-        r = own_see(u, ret) ?: catalog_recall(u, ret);
+        r = delegation_check(u, ret) ?: catalog_recall(u, ret);
     return r == -ENOENT ? -CV_BAD_FORMAT : r; /* a name without an inode is damage */
 }
 
-int see_new_name(struct run *u, uint64_t parent, struct text name, struct meta_inode *ret)
+int read_new_name(struct run *u, uint64_t parent, struct text name, struct meta_inode *ret)
 {
     struct meta_dentry d;
-    int r = see_directory(u, parent, ret);
+    int r = read_directory(u, parent, ret);
     if (r == 0)
         r = may(&u->q->caller, ret, MAY_EXEC);
     if (r == 0)
         r = check_name(name);
     if (r < 0)
         return r;
-    r = see_name(u, parent, name, &d);
+    r = read_name(u, parent, name, &d);
     if (r == -ENOENT)
         r = not_here(u, ret, name);
     if (r != -ENOENT)
@@ -459,7 +459,7 @@ int see_new_name(struct run *u, uint64_t parent, struct text name, struct meta_i
     if (read_only(u, ret->attachment))
         return -CV_READ_ONLY_MOUNT;
     r = may(&u->q->caller, ret, MAY_WRITE | MAY_EXEC);
-    return r < 0 ? r : writeback_see_doomed(u, ret);
+    return r < 0 ? r : writeback_read_doomed(u, ret);
 }
 
 /* --- putting ------------------------------------------------------------------------------------------------------------ */

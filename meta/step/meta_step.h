@@ -33,26 +33,26 @@ int check_name(struct text name); /* -ENOENT empty, -EINVAL ".", "..", '/' or ze
 void lease_cover(const struct run *u, const struct meta_inode *i); /* ask for the lease on what the response shows */
 void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode *i);
 /* See a directory for something in it: -ESTALE there is no such inode, -ENOTDIR. */
-int see_directory(struct run *u, uint64_t id, struct meta_inode *ret);
+int read_directory(struct run *u, uint64_t id, struct meta_inode *ret);
 /* See an inode a message names: -ESTALE there is none. */
-int see_target(struct run *u, uint64_t id, struct meta_inode *ret);
+int read_target(struct run *u, uint64_t id, struct meta_inode *ret);
 /* A name about to be made: the directory, searched and writable, without it. -EEXIST, -EACCES ... in Linux's order. */
-int see_new_name(struct run *u, uint64_t parent, struct text name, struct meta_inode *ret);
+int read_new_name(struct run *u, uint64_t parent, struct text name, struct meta_inode *ret);
 /* A name that is there, with its inode: -ENOENT. Only searching the directory is checked. */
-int see_old_name(struct run *u, const struct meta_inode *parent, struct text name, struct meta_inode *ret);
+int read_old_name(struct run *u, const struct meta_inode *parent, struct text name, struct meta_inode *ret);
 /* Before names of a directory are shown: -CV_NOT_LISTED it may have others than are here. first: it is a new listing, not the
  * next page of one. */
-int see_listed(struct run *u, const struct meta_inode *dir, bool first);
+int require_listing(struct run *u, const struct meta_inode *dir, bool first);
 /* -CV_NOT_LISTED until the store has been asked for this one name since the request came. */
-int see_afresh(struct run *u, const struct meta_inode *dir, struct text name);
+int read_fresh_name(struct run *u, const struct meta_inode *dir, struct text name);
 /* Its times are to be shown. Those of a directory follow its names, so one that was listed is listed again, if one request does it. */
-int see_dated(struct run *u, const struct meta_inode *i);
+int require_times(struct run *u, const struct meta_inode *i);
 bool is_dated(const struct run *u, const struct meta_inode *i); /* is it such a directory? */
 /* For how long the name of child in dir may be shown; child 0: all its names. It sets `expiring`, as a lookup does. */
 uint64_t fresh_left_ns(struct run *u, const struct meta_inode *dir, uint64_t child);
 /* 0 once the whole directory has been asked for, -CV_NOT_LISTED before. -ENODATA: it has no under file system; -ENOENT: it has no place
  * there, or, with known_only, was never listed. */
-int see_compared(struct run *u, const struct meta_inode *dir, bool known_only);
+int require_comparison(struct run *u, const struct meta_inode *dir, bool known_only);
 /* A directory lost or gained a name. */
 void directory_changed(struct run *u, struct meta_inode *d, int entries, int links);
 

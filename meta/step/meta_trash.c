@@ -74,7 +74,7 @@ void trash_take_out(struct run *u, struct meta_inode *i, bool has_blocks)
     i->trashed_ns = 0;
 }
 
-int trash_see_any(struct run *u, uint32_t attachment)
+int trash_has_entries(struct run *u, uint32_t attachment)
 {
     uint8_t from[TRASH_KEY_BYTES];
     struct scan s;

@@ -34,7 +34,7 @@ int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct
 void trash_take_out(struct run *u, struct meta_inode *i, bool has_blocks);
 
 /* Has the attachment any entry? 1 or 0. */
-int trash_see_any(struct run *u, uint32_t attachment);
+int trash_has_entries(struct run *u, uint32_t attachment);
 
 /* As trash_drop_link(), for a file whose name another one takes. */
 int trash_drop_replaced(struct run *u, struct meta_inode *i, uint64_t parent, struct text name);

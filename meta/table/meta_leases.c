@@ -478,7 +478,7 @@ void leases_wait_for_all(struct leases *t, struct lease_change *c)
     }
 }
 
-void leases_seen(struct leases *t, struct lease_holder *h, uint64_t stamp)
+void leases_acknowledge(struct leases *t, struct lease_holder *h, uint64_t stamp)
 {
     h->seen = max(h->seen, min(stamp, h->notified));
     end_inheritance(h);

@@ -4,7 +4,7 @@
  * answer. Pure: time comes as an argument, notices leave through a queue. The owner does the locking. See docs/reference/semantics.md.
  *
  *      answer shows X  -> leases_grant(key of X)
- *      X changes       -> leases_changed(key of X) -> queue of each holder -> leases_seen() -> leases_settled(): answer
+ *      X changes       -> leases_changed(key of X) -> queue of each holder -> leases_acknowledge() -> leases_settled(): answer
  *
  * A lease covers a directory's names or the attributes of the files in it. So a million files cost two entries a holder and directory.
  * A notice says exactly what changed, and the lease goes on.
@@ -147,7 +147,7 @@ uint64_t leases_renew(struct leases *t, uint64_t session, enum listens listens, 
 void leases_end(struct leases *t, uint64_t session);
 /* Its daemon was replaced. Changes whose notices nobody took wait until its kernel has dropped what it had. */
 void leases_missed(struct leases *t, uint64_t session, uint32_t shown_ms, uint64_t now_ns);
-/* Before leases_seen(): removals that concern it wait for so long, because its kernel has names that no notice reaches. */
+/* Before leases_acknowledge(): removals that concern it wait for so long, because its kernel has names that no notice reaches. */
 void leases_untracked(struct leases *t, struct lease_holder *h, uint32_t untracked_ms, uint64_t now_ns);
 
 /* The response of a request of this session shows something under the key. */
@@ -181,6 +181,6 @@ void leases_notify(struct leases *t, struct lease_change *c, uint64_t session);
 /* Wait for everybody whom an earlier change waits for. */
 void leases_wait_for_all(struct leases *t, struct lease_change *c);
 
-void leases_seen(struct leases *t, struct lease_holder *h, uint64_t stamp);
+void leases_acknowledge(struct leases *t, struct lease_holder *h, uint64_t stamp);
 /* May the response leave? */
 bool leases_settled(const struct leases *t, struct lease_ticket *ticket, uint64_t now_ns);

@@ -26,7 +26,7 @@ void writeback_failed(struct run *u, struct meta_inode *i, bool failed); /* afte
 void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed); /* enum writeback_change */
 void writeback_emptied(struct run *u, struct meta_inode *dir); /* a name has left it, perhaps the last */
 /* It loses its name, and gets new_name unless that is empty. See first; key must stay until the inode is put. */
-int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
+int writeback_read_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name);
 /* `i` has the name of `other` now. `other` is as it was before it left. */
 void writeback_replaces(struct meta_inode *i, const struct meta_inode *other);
@@ -43,8 +43,8 @@ static inline int key_condition_error(enum key_condition c)
 }
 bool writeback_has_intent(const struct meta_inode *i);
 /* Errors: -CV_STORE_FIRST such a change is about to remove it, so nobody may open it or make a name in it. */
-int writeback_see_doomed(struct run *u, const struct meta_inode *i);
-int writeback_see_opening(struct run *u, const struct meta_inode *i, bool only_reads);
+int writeback_read_doomed(struct run *u, const struct meta_inode *i);
+int writeback_read_opening(struct run *u, const struct meta_inode *i, bool only_reads);
 
 /* Does a bucket show this directory because of the keys below it, without an object that we know of? */
 bool writeback_is_implied(const struct run *u, const struct meta_inode *dir);
@@ -62,7 +62,7 @@ bool writeback_record_is_unsaved(const struct meta_inode *i);
 bool writeback_is_paused(const struct run *u, uint32_t attachment);
 
 /* An upload may be reading the file (writeback_hold.c). Call these before a change of content, also in the dry run. They may change *i,
- * which the caller puts with its change. Errors: -CV_STORE_WORKS ask again; those of see_*. */
+ * which the caller puts with its change. Errors: -CV_STORE_WORKS ask again; those of read_*. */
 int writeback_admit_cut(struct run *u, struct meta_inode *i, uint64_t size);
 int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg);
 /* patient: the client waits while there is progress. Returns 1 if the change spoils an upload. */
@@ -100,7 +100,7 @@ bool writeback_is_cutting(const struct run *u, uint32_t attachment);
 uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX]);
 
 /* Is too much unsaved? While uploads make progress, opening for writing waits as long as it takes. Otherwise the first write waits,
- * until its deadline. Files that are open for writing do not count: no waiting saves them. 1 or 0; errors of see_*, so call them
+ * until its deadline. Files that are open for writing do not count: no waiting saves them. 1 or 0; errors of read_*, so call them
  * in the dry run, too. */
 int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags);
 int writeback_pushes_back(struct run *u, const struct meta_inode *i);
@@ -111,7 +111,7 @@ bool writeback_makes_room(const struct run *u, uint32_t attachment, uint64_t *re
 /* May a step be changing its object now? */
 bool writeback_is_busy(const struct meta_inode *i);
 /* Its epoch has risen and its content is the same: an upload that runs or has ended still counts. See first; reserve a writeback row. */
-int writeback_restamp_see(struct run *u, const struct meta_inode *i);
+int writeback_restamp_read(struct run *u, const struct meta_inode *i);
 void writeback_restamp(struct run *u, const struct meta_inode *before, const struct meta_inode *after);
 
 void writeback_attached(struct run *u, uint32_t attachment);

@@ -66,7 +66,7 @@ int writeback_any_below(struct run *u, uint32_t attachment, enum writeback_lane 
     return writeback_each_below(u, attachment, lane, key, take_first, ret);
 }
 
-int writeback_target_see(struct run *u, uint32_t attachment, struct text key, uint64_t *ret)
+int writeback_target_read(struct run *u, uint32_t attachment, struct text key, uint64_t *ret)
 {
     uint8_t bytes[META_KEY_MAX];
     *ret = 0;
@@ -97,13 +97,13 @@ uint64_t *writeback_changed_below(const struct run *u, struct text key)
     return &u->m->writeback_changed_ns[hash_bytes('/', key.p, key.n) % array_size(u->m->writeback_changed_ns)];
 }
 
-int writeback_key_row_see(struct run *u, uint32_t attachment, struct text key, bool directory,
-                          struct meta_ledger_key *ret)
+int writeback_key_row_read(struct run *u, uint32_t attachment, struct text key, bool directory,
+                           struct meta_ledger_key *ret)
 {
     struct text value;
     if (!writeback_has_ledger(u, attachment))
         return 0;
-    int r = writeback_value_see(u, attachment, LANE_KEY, writeback_claim_place(key, directory), &value);
+    int r = writeback_value_read(u, attachment, LANE_KEY, writeback_claim_place(key, directory), &value);
     return r == -ENOENT ? 0 : r ?: meta_ledger_key_decode(value, ret) ?: 1;
 }
 

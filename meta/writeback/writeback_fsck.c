@@ -6,11 +6,11 @@
 #define COUNTED_MAX 128
 
 /* For its numbers only: its texts are released. An inode that is gone or unreadable has mode 0. */
-static int see_owner(struct run *u, uint64_t id, struct meta_inode *ret)
+static int read_owner(struct run *u, uint64_t id, struct meta_inode *ret)
 {
-    const uint32_t mark = see_mark(u);
-    int r = id && id < META_ID_LIMIT ? see_inode(u, id, ret) : -ENOENT;
-    see_release(u, mark);
+    const uint32_t mark = texts_mark(u);
+    int r = id && id < META_ID_LIMIT ? read_inode(u, id, ret) : -ENOENT;
+    texts_release(u, mark);
     if (r != -ENOENT && r != -CV_BAD_FORMAT && r != -CV_FORMAT_TOO_NEW)
         return r;
     *ret = (struct meta_inode){0};
@@ -20,7 +20,7 @@ static int see_owner(struct run *u, uint64_t id, struct meta_inode *ret)
 /* --- from an inode to its rows -------------------------------------------------------------------------------------- */
 
 /* Returns a bit for each lane in which its row is missing or unreadable. */
-static int see_missing(struct run *u, const struct meta_inode *i)
+static int read_missing(struct run *u, const struct meta_inode *i)
 {
     const enum writeback_lane last = i->writeback_flags & MARK_SPREADING ? LANE_MOVE : LANE_DUE;
     int missing = 0;
@@ -28,7 +28,7 @@ static int see_missing(struct run *u, const struct meta_inode *i)
         const struct writeback_place place = {lane == LANE_DUE ? i->writeback_due_ns : 0, i->id};
         struct meta_writeback_row row;
         struct text value;
-        int r = writeback_value_see(u, i->attachment, lane, place, &value);
+        int r = writeback_value_read(u, i->attachment, lane, place, &value);
         if (r < 0 && r != -ENOENT)
             return r;
         if (r < 0 || (lane == LANE_ITEM && meta_writeback_decode(value, &row) < 0))
@@ -39,14 +39,14 @@ static int see_missing(struct run *u, const struct meta_inode *i)
 
 int writeback_fsck_is_forgotten(struct run *u, const struct meta_inode *i)
 {
-    int missing = i->writeback_due_ns && writeback_is_on(u, i->attachment) ? see_missing(u, i) : 0;
+    int missing = i->writeback_due_ns && writeback_is_on(u, i->attachment) ? read_missing(u, i) : 0;
     return min(missing, 1);
 }
 
 int writeback_fsck_requeue(struct run *u, struct meta_inode *i)
 {
     const struct meta_inode before = *i;
-    int missing = see_missing(u, i), r = min(missing, 0);
+    int missing = read_missing(u, i), r = min(missing, 0);
     if (r < 0 || u->dry || (r = writeback_item_reserve(u, 0)) < 0)
         return r;
     if (missing & 1 << LANE_ITEM) {
@@ -57,7 +57,7 @@ int writeback_fsck_requeue(struct run *u, struct meta_inode *i)
         writeback_move_begin(u, i);
     i->writeback_due_ns++; /* a new place in the queue gets a new row */
     writeback_account(u, &before, i);
-    put_inode_unseen(u, i);
+    put_inode_without_notice(u, i);
     put_op(u, REDO_writeback, i->id, 0, 0);
     return 0;
 }
@@ -74,7 +74,7 @@ int writeback_fsck_is_stray(struct run *u, struct text key, struct text value, u
     *ret_inode = get_be64(key.p + WRITEBACK_LANE_PREFIX + 8);
     if ((lane == LANE_CLAIM || lane >= LANE_BELOW) && meta_limit_decode(value, ret_inode) < 0)
         *ret_inode = 0;
-    int r = see_owner(u, *ret_inode, &i);
+    int r = read_owner(u, *ret_inode, &i);
     if (r < 0 || i.attachment != attachment)
         return r < 0 ? r : 1;
     switch (lane) {
@@ -95,10 +95,10 @@ static uint32_t attachment_of_tally(struct text key)
 }
 
 /* The tally as it should be; as it is, if the queue is too long. It notes the needs of all inodes before it gives up. */
-static int see_counts(struct run *u, uint32_t attachment, struct meta_writeback_tally *ret)
+static int read_counts(struct run *u, uint32_t attachment, struct meta_writeback_tally *ret)
 {
     struct writeback_place items[COUNTED_MAX + 1];
-    int count = writeback_lane_see(u, attachment, LANE_ITEM, (struct writeback_place){0}, COUNTED_MAX + 1, items),
+    int count = writeback_lane_read(u, attachment, LANE_ITEM, (struct writeback_place){0}, COUNTED_MAX + 1, items),
         failure = 0;
     *ret = writeback_tally(u, attachment);
     if (count < 0 || count > COUNTED_MAX)
@@ -106,7 +106,7 @@ static int see_counts(struct run *u, uint32_t attachment, struct meta_writeback_
     ret->queued = ret->pending = ret->pending_bytes = ret->blocked = ret->moving = ret->spreading = ret->unrecorded = 0;
     for (int k = 0; k < count; k++) {
         struct meta_inode i;
-        int r = see_owner(u, items[k].b, &i);
+        int r = read_owner(u, items[k].b, &i);
         if (r == 0 && i.attachment == attachment)
             writeback_tally_count(ret, &i, 1);
         failure = failure ? failure : r;
@@ -123,7 +123,7 @@ int writeback_fsck_is_miscounted(struct run *u, struct text key, struct text val
     if (!writeback_is_on(u, attachment))
         return 0;
     *ret_inode = registry_find(&u->m->attachments, attachment)->attachment.inode;
-    int r = see_counts(u, attachment, &counted);
+    int r = read_counts(u, attachment, &counted);
     if (r < 0)
         return r;
     return !text_equal(key_of(a, meta_writeback_tally_encode(&stored, a)),
@@ -133,7 +133,7 @@ int writeback_fsck_is_miscounted(struct run *u, struct text key, struct text val
 int writeback_fsck_recount(struct run *u, struct text key)
 {
     struct meta_writeback_tally counted;
-    int r = see_counts(u, attachment_of_tally(key), &counted);
+    int r = read_counts(u, attachment_of_tally(key), &counted);
     if (r == 0)
         writeback_tally_put(u, attachment_of_tally(key), &counted);
     return r;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * cv fsck compares the write-back rows with the inodes that they belong to (meta/step/meta_fsck.h). Each question returns 1 for damage, 0,
- * or an error of see_row(). Rows of a detached attachment are no damage: they are purged with its orphans.
+ * or an error of read_row(). Rows of a detached attachment are no damage: they are purged with its orphans.
  */
 #pragma once
 

@@ -178,7 +178,7 @@ static int admit_emptying(struct run *u, const struct meta_inode *i)
     bool awaited = i->writeback_flags & MARK_URGENT || wait_find(u, i->id, 0);
     if (!awaited || !i->nlink || i->writeback_flags & MARK_BLOCKED || !may_wait(u, i))
         return 0;
-    int r = writeback_item_see(&t, u, i->id);
+    int r = writeback_item_read(&t, u, i->id);
     if (r < 0 || u->dry)
         return r == -CV_NOT_PREPARED ? r : 0;
     struct hold_wait *w = writeback_is_unsaved(&t) && !writeback_is_rewritten(&t) ? wait_get(u, i->id, 0) : NULL;
@@ -196,7 +196,7 @@ bool writeback_state_is_needed(const struct writeback_item *t)
            writeback_is_overdue(t);
 }
 
-enum writeback_writers writeback_writers_see(const struct writeback_item *t)
+enum writeback_writers writeback_writers_read(const struct writeback_item *t)
 {
     const struct run *u = t->u;
     const struct meta_inode *i = &t->inode;
@@ -261,11 +261,11 @@ static bool has_hope(const struct run *u, const struct hold_wait *w, bool patien
 }
 
 /* The row of an upload that reads the file. Returns 1 if there is one. */
-static int reading_upload_see(struct run *u, const struct meta_inode *i, struct meta_writeback_row *row)
+static int reading_upload_read(struct run *u, const struct meta_inode *i, struct meta_writeback_row *row)
 {
     if (!writeback_is_busy(i) || !writeback_is_on(u, i->attachment))
         return 0;
-    int r = writeback_row_see(u, i, row);
+    int r = writeback_row_read(u, i, row);
     if (r < 0)
         return r == -CV_BAD_FORMAT ? 0 : r; /* then no report of the upload is accepted */
     return row->step == WRITEBACK_UPLOAD && !row->unchecked && !writeback_is_early(row);
@@ -276,7 +276,7 @@ int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_ran
     struct meta_writeback_row row;
     /* The held state has no blocks after the end, or the cut that removed them has waited for their copy. */
     blocks.end = min(blocks.end, i->size ? ((i->size - 1) >> block_shift_of(i)) + 1 : 0);
-    int r = blocks.first < blocks.end ? reading_upload_see(u, i, &row) : 0;
+    int r = blocks.first < blocks.end ? reading_upload_read(u, i, &row) : 0;
     if (r <= 0 || u->dry)
         return min(r, 0);
     struct hold_wait *w = is_held(u, i, &row) && row.running ? wait_get(u, i->id, row.ticket) : NULL;
@@ -299,7 +299,7 @@ int writeback_admit_cut(struct run *u, struct meta_inode *i, uint64_t size)
     if (size >= i->size || !i->writeback_due_ns || !writeback_is_on(u, i->attachment))
         return 0;
     struct meta_writeback_row row = {0};
-    int r = reading_upload_see(u, i, &row);
+    int r = reading_upload_read(u, i, &row);
     if (r < 0)
         return r;
     if (!writeback_is_busy(i) || writeback_is_early(&row))
@@ -315,7 +315,7 @@ int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg
     if (i->writeback_flags & MARK_TRUNCATED && !u->dry && (msg->lengths.count || msg->valid & COMMIT_INLINE))
         handle_for_each (h, &u->m->sessions, i->id)
             h->joined |= h->emptied_ns && h->session->link.key != u->q->caller.session;
-    int r = i->writeback_flags & MARK_HELD ? reading_upload_see(u, i, &row) : 0;
+    int r = i->writeback_flags & MARK_HELD ? reading_upload_read(u, i, &row) : 0;
     if (r <= 0)
         return r;
     rec_for_each (written_length, w, &msg->lengths)

@@ -204,11 +204,11 @@ void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns)
         writeback_move_begin(u, i);
 }
 
-int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX])
+int writeback_read_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX])
 {
     if (!writeback_has_place(u, i))
         return 0;
-    return rounds_see_leaving(u, i) ?: origin_pin(u, i, key);
+    return rounds_read_leaving(u, i) ?: origin_pin(u, i, key);
 }
 
 /* The ledger waits for quiet after this. If the file was new, the next ones may be temporary, too. */
@@ -278,12 +278,12 @@ bool writeback_has_intent(const struct meta_inode *i)
 }
 
 /* A reader does not wait for a long upload. It gets ESTALE if the object goes, as after another program's write. */
-int writeback_see_opening(struct run *u, const struct meta_inode *i, bool only_reads)
+int writeback_read_opening(struct run *u, const struct meta_inode *i, bool only_reads)
 {
     struct meta_writeback_row row;
     if (!(i->writeback_flags & MARK_INTENT) || !writeback_is_on(u, i->attachment))
         return 0;
-    int r = writeback_row_see(u, i, &row);
+    int r = writeback_row_read(u, i, &row);
     if (r < 0 || !row.doomed || u->dry) /* only the apply thread knows the time */
         return r;
     if (only_reads && row.publishes && u->now_ns > i->writeback_moved_ns + READER_WAITS_NS)
@@ -292,9 +292,9 @@ int writeback_see_opening(struct run *u, const struct meta_inode *i, bool only_r
     return is_filled || !writeback_intent_is_over(u, &row) ? -CV_STORE_FIRST : 0;
 }
 
-int writeback_see_doomed(struct run *u, const struct meta_inode *i)
+int writeback_read_doomed(struct run *u, const struct meta_inode *i)
 {
-    return writeback_see_opening(u, i, false);
+    return writeback_read_opening(u, i, false);
 }
 
 /* --- objects -------------------------------------------------------------------------------------------------------- */
@@ -337,7 +337,7 @@ int writeback_is_saved(struct run *u, const struct meta_inode *i)
         return 0;
     if (!(i->flags & INODE_DIRTY) || !i->writeback_due_ns || !writeback_is_on(u, i->attachment))
         return !(i->flags & INODE_DIRTY);
-    int r = writeback_row_see(u, i, &row);
+    int r = writeback_row_read(u, i, &row);
     return r < 0 ? (r == -CV_BAD_FORMAT ? 0 : r) : row.saved_stamp == writeback_stamp(i);
 }
 
@@ -394,7 +394,7 @@ static int look_soon(struct run *u, struct meta_inode *i)
         return 1;
     i->writeback_due_ns = u->now_ns;
     writeback_account(u, &before, i);
-    put_inode_unseen(u, i);
+    put_inode_without_notice(u, i);
     put_op(u, REDO_writeback, i->id, 0, 0);
     return 1;
 }
@@ -408,7 +408,7 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
         return look_soon(u, i);
     /* Only what a user removed has a claim. A listing drops inodes, too, and must not delete anything by that. */
     struct writeback_place claim = writeback_claim_place(writeback_object_of(i).key, S_ISDIR(i->mode));
-    int r = writeback_number_see(u, i->attachment, LANE_CLAIM, claim, &holder);
+    int r = writeback_number_read(u, i->attachment, LANE_CLAIM, claim, &holder);
     const bool is_staged =
         writeback_is_staging_key(writeback_object_of(i).key) && writeback_has_ledger(u, i->attachment);
     if (r < 0 || (holder != i->id && !is_staged))
@@ -419,7 +419,7 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
     if (r < 0)
         return r;
     writeback_displace(u, i, u->now_ns);
-    put_inode_unseen(u, i);
+    put_inode_without_notice(u, i);
     put_op(u, REDO_writeback, i->id, 0, 0);
     return 1;
 }
@@ -484,9 +484,9 @@ static int backlog_count(struct run *u, uint64_t inode, bool counts, struct writ
 {
     struct meta_inode i;
     struct meta_writeback_row row = {0};
-    int r = see_inode(u, inode, &i);
+    int r = read_inode(u, inode, &i);
     if (r == 0 && writeback_is_busy(&i))
-        r = writeback_row_see(u, &i, &row);
+        r = writeback_row_read(u, &i, &row);
     if (r < 0)
         return r;
     b->done_bytes += row.done_bytes;
@@ -501,24 +501,24 @@ static int backlog_count(struct run *u, uint64_t inode, bool counts, struct writ
     return 0;
 }
 
-int writeback_backlog_see(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret)
+int writeback_backlog_read(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret)
 {
     struct writeback_backlog b = {.coming = writeback_tally(u, attachment).pending_bytes};
     struct writeback_place due[BACKLOG_MAX];
     struct meta_inode i = {0};
-    uint32_t mark = see_mark(u);
-    int r = but ? see_inode(u, but, &i) : 0;
+    uint32_t mark = texts_mark(u);
+    int r = but ? read_inode(u, but, &i) : 0;
     if (r == 0 && i.attachment == attachment && !(i.writeback_flags & MARK_SAVED))
         b.coming -= min(b.coming, i.writeback_bytes);
     const struct writeback_place from = {writeback_scan_start(registry_find(&u->m->tallies, attachment)->hint_ns), 0};
-    int count = writeback_lane_see(u, attachment, LANE_DUE, from, BACKLOG_MAX, due);
+    int count = writeback_lane_read(u, attachment, LANE_DUE, from, BACKLOG_MAX, due);
     int missing = count < 0 ? count : r == -CV_NOT_PREPARED ? r : 0;
     for (int n = 0; n < count; n++) { /* a damaged inode counts as coming */
-        see_release(u, mark);
+        texts_release(u, mark);
         if (backlog_count(u, due[n].b, due[n].b != but, &b) == -CV_NOT_PREPARED)
             missing = -CV_NOT_PREPARED;
     }
-    see_release(u, mark);
+    texts_release(u, mark);
     *ret = b;
     return missing;
 }
@@ -544,7 +544,7 @@ int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags)
     struct writeback_backlog b;
     if ((flags & O_ACCMODE) == O_RDONLY || !writeback_may_delay(u, attachment))
         return 0;
-    int r = u->logged ? 0 : writeback_backlog_see(u, attachment, 0, &b);
+    int r = u->logged ? 0 : writeback_backlog_read(u, attachment, 0, &b);
     if (r < 0 || u->dry || notice_reachability(u, u->q->caller.session) == REACHABLE_NEVER)
         return r;
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);
@@ -563,7 +563,7 @@ int writeback_pushes_back(struct run *u, const struct meta_inode *i)
     all -= min(all, i->writeback_bytes);
     if (all < k->writeback.max_dirty_bytes || (!u->dry && is_uploading(u, k)))
         return 0;
-    int r = u->logged ? 0 : writeback_backlog_see(u, i->attachment, i->id, &b);
+    int r = u->logged ? 0 : writeback_backlog_read(u, i->attachment, i->id, &b);
     return r < 0 || u->dry ? r : all - min(all, b.open) >= k->writeback.max_dirty_bytes;
 }
 
@@ -609,7 +609,7 @@ static int has_ours_below(struct run *u, uint32_t attachment, struct text key, u
     uint64_t coming;
     if (*writeback_changed_below(u, key) > requested_ns)
         return 1;
-    int r = writeback_target_see(u, attachment, key, &coming);
+    int r = writeback_target_read(u, attachment, key, &coming);
     return r < 0 ? r : coming ? 1 : writeback_any_below(u, attachment, LANE_BELOW, key, NULL);
 }
 
@@ -617,12 +617,12 @@ static int has_ours_below(struct run *u, uint32_t attachment, struct text key, u
 static int is_target(struct run *u, uint32_t attachment, struct text key)
 {
     struct meta_inode i;
-    const uint32_t mark = see_mark(u);
-    int r = writeback_target_see(u, attachment, key, &i.id);
+    const uint32_t mark = texts_mark(u);
+    int r = writeback_target_read(u, attachment, key, &i.id);
     if (r < 0 || !i.id)
         return r;
-    r = see_inode(u, i.id, &i);
-    see_release(u, mark);
+    r = read_inode(u, i.id, &i);
+    texts_release(u, mark);
     return r == 0 ? S_ISREG(i.mode) && !(i.writeback_flags & MARK_BLOCKED) : r == -ENOENT ? 0 : r;
 }
 
@@ -659,11 +659,11 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
     if (listed_before && n->directory && (r = has_ours_below(u, dir->attachment, key, requested_ns)) != 0)
         return r;
     struct meta_ledger_key row = {0};
-    r = writeback_key_row_see(u, dir->attachment, key, n->directory, &row);
+    r = writeback_key_row_read(u, dir->attachment, key, n->directory, &row);
     if (r < 0 || (r > 0 && (listed_before || row.has_object))) /* a renamed directory still lists its old prefix */
         return r;
     if (!n->directory && (r = is_target(u, dir->attachment, key)) != 0)
         return r;
-    r = writeback_number_see(u, dir->attachment, LANE_CLAIM, writeback_claim_place(key, n->directory), &holder);
+    r = writeback_number_read(u, dir->attachment, LANE_CLAIM, writeback_claim_place(key, n->directory), &holder);
     return r < 0 ? r : holder != 0;
 }

@@ -65,7 +65,7 @@ static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
     if (!partner)
         return;
     writeback_mark(t->u, partner, S_ISDIR(i->mode) ? MARK_ATTRIBUTES : 0);
-    put_inode_unseen(t->u, partner);
+    put_inode_without_notice(t->u, partner);
 }
 
 /* The copy for its readers becomes the spare. */

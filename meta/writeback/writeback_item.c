@@ -13,23 +13,23 @@
 
 /* --- keys ----------------------------------------------------------------------------------------------------------- */
 
-static int see_row_bytes(struct run *u, const struct meta_inode *i, struct text *ret)
+static int read_row_bytes(struct run *u, const struct meta_inode *i, struct text *ret)
 {
-    int r = writeback_value_see(u, i->attachment, LANE_ITEM, (struct writeback_place){0, i->id}, ret);
+    int r = writeback_value_read(u, i->attachment, LANE_ITEM, (struct writeback_place){0, i->id}, ret);
     return r == -ENOENT || (r == 0 && ret->n > META_WRITEBACK_MAX) ? -CV_BAD_FORMAT : r;
 }
 
-int writeback_row_see(struct run *u, const struct meta_inode *i, struct meta_writeback_row *ret)
+int writeback_row_read(struct run *u, const struct meta_inode *i, struct meta_writeback_row *ret)
 {
     struct text value;
-    int r = see_row_bytes(u, i, &value);
+    int r = read_row_bytes(u, i, &value);
     return r < 0 ? r : meta_writeback_decode(value, ret);
 }
 
-int writeback_restamp_see(struct run *u, const struct meta_inode *i)
+int writeback_restamp_read(struct run *u, const struct meta_inode *i)
 {
     struct meta_writeback_row row;
-    int r = i->writeback_due_ns ? writeback_row_see(u, i, &row) : 0;
+    int r = i->writeback_due_ns ? writeback_row_read(u, i, &row) : 0;
     return r == -CV_BAD_FORMAT ? 0 : r; /* cv fsck names that; its blocks can be repaired all the same */
 }
 
@@ -37,7 +37,7 @@ void writeback_restamp(struct run *u, const struct meta_inode *before, const str
 {
     struct meta_writeback_row row;
     uint64_t was = writeback_stamp(before);
-    if (!after->writeback_due_ns || writeback_row_see(u, after, &row) < 0 ||
+    if (!after->writeback_due_ns || writeback_row_read(u, after, &row) < 0 ||
         (row.stamp != was && row.saved_stamp != was && row.round_stamp != was))
         return;
     row.round_stamp = row.round_stamp == was ? writeback_stamp(after) : row.round_stamp;
@@ -62,7 +62,7 @@ int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, str
 {
     struct meta_inode n = t->inode;
     struct meta_writeback_row above = {0};
-    uint32_t end = META_UFS_AT_MAX - 1, at = end, mark = see_mark(t->u);
+    uint32_t end = META_UFS_AT_MAX - 1, at = end, mark = texts_mark(t->u);
     *ret = (struct text){0};
     for (bool slash = false; n.id != t->attachment->attachment.inode; slash = true) {
         int r = amend ? amend(t->u, &n) : 0;
@@ -77,12 +77,12 @@ int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, str
         at -= name.n;
         if (name.n)
             memcpy(bytes + at, name.p, name.n);
-        see_release(t->u, mark);
+        texts_release(t->u, mark);
         if (above.intent == INTENT_MOVE)
             break;
-        r = see_inode(t->u, n.parent, &n);
+        r = read_inode(t->u, n.parent, &n);
         if (r == 0 && n.writeback_flags & MARK_INTENT)
-            r = writeback_row_see(t->u, &n, &above);
+            r = writeback_row_read(t->u, &n, &above);
         if (r < 0)
             return r == -ENOENT ? -CV_BAD_FORMAT : r;
         t->below_intent = above.intent;
@@ -103,17 +103,17 @@ struct text writeback_item_staging(struct writeback_item *t)
 
 /* --- an item -------------------------------------------------------------------------------------------------------- */
 
-static int see_item_row(struct writeback_item *t)
+static int read_item_row(struct writeback_item *t)
 {
     struct text value;
-    int r = see_row_bytes(t->u, &t->inode, &value);
+    int r = read_row_bytes(t->u, &t->inode, &value);
     if (r < 0)
         return r;
     memcpy(t->row_bytes, value.p, value.n);
     return meta_writeback_decode(key_of(t->row_bytes, value.n), &t->row);
 }
 
-static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, bool queued_only)
+static int read_item(struct writeback_item *t, struct run *u, uint64_t inode, bool queued_only)
 {
     t->u = u;
     t->wanted = t->path = (struct text){0};
@@ -121,14 +121,14 @@ static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, boo
     t->below_intent = t->below_exclusive = t->below_queued = t->below_spreading = t->below_new_rights = false;
     t->guard = 0;
     t->at = (struct rec_writeback_object){0};
-    int r = see_inode(u, inode, &t->inode);
+    int r = read_inode(u, inode, &t->inode);
     if (r < 0)
         return r;
     t->attachment = registry_find(&u->m->attachments, t->inode.attachment);
     if ((queued_only && !t->inode.writeback_due_ns) || !t->attachment || !t->attachment->now)
         return -ENOENT;
     t->before = t->inode;
-    r = t->inode.writeback_due_ns ? see_item_row(t) : 0;
+    r = t->inode.writeback_due_ns ? read_item_row(t) : 0;
     t->stage_before = t->row.round_stage;
     t->doubtful_before = t->row.round_doubtful;
     if (r == 0)
@@ -142,14 +142,14 @@ static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, boo
     return r;
 }
 
-int writeback_item_see(struct writeback_item *t, struct run *u, uint64_t inode)
+int writeback_item_read(struct writeback_item *t, struct run *u, uint64_t inode)
 {
-    return see_item(t, u, inode, true);
+    return read_item(t, u, inode, true);
 }
 
-int writeback_item_see_any(struct writeback_item *t, struct run *u, uint64_t inode)
+int writeback_item_read_any(struct writeback_item *t, struct run *u, uint64_t inode)
 {
-    return see_item(t, u, inode, false);
+    return read_item(t, u, inode, false);
 }
 
 int writeback_item_reserve_bytes(struct run *u, uint32_t rows, uint64_t bytes)
@@ -182,7 +182,7 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
     if (due_ns)
         writeback_row_put(t->u, i, &t->row);
     t->before = *i;
-    put_inode_unseen(t->u, i);
+    put_inode_without_notice(t->u, i);
     put_op(t->u, REDO_writeback, i->id, t->row.step, news);
 }
 
@@ -274,7 +274,7 @@ void writeback_item_put_gate(struct writeback_item *t)
 /* A new leader does not know the open files yet. After a client has died, that lasts until its session ends. */
 bool writeback_handles_unknown(const struct writeback_item *t)
 {
-    return !S_ISDIR(t->inode.mode) && may_be_open_unseen(t->u->m, t->inode.id);
+    return !S_ISDIR(t->inode.mode) && may_be_open_unreported(t->u->m, t->inode.id);
 }
 
 /* Can somebody still read the object of this inode without a name? */
@@ -286,7 +286,7 @@ bool writeback_is_read(const struct run *u, const struct meta_inode *i)
 
 bool writeback_may_be_read(const struct run *u, const struct meta_inode *i)
 {
-    return writeback_is_read(u, i) || (i->base_bytes && may_be_open_unseen(u->m, i->id));
+    return writeback_is_read(u, i) || (i->base_bytes && may_be_open_unreported(u->m, i->id));
 }
 
 bool writeback_is_staged(struct writeback_item *t)

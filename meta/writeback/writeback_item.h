@@ -124,7 +124,7 @@ enum writeback_intent {
     INTENT_YIELD,    /* nothing: its partner will overwrite new_key */
 };
 
-/* A queued inode with its row. Texts borrow from the item and from the request (see_mark). */
+/* A queued inode with its row. Texts borrow from the item and from the request (texts_mark). */
 struct writeback_item {
     struct run *u;
     const struct registry_row *attachment;
@@ -145,15 +145,15 @@ struct writeback_item {
     char at_bytes[META_ORIGIN_KEY_MAX], path_bytes[META_UFS_AT_MAX], new_at[META_UFS_AT_MAX], staging[64];
 };
 
-/* Errors: -ENOENT it is not queued; those of see_*. */
-int writeback_item_see(struct writeback_item *t, struct run *u, uint64_t inode);
+/* Errors: -ENOENT it is not queued; those of read_*. */
+int writeback_item_read(struct writeback_item *t, struct run *u, uint64_t inode);
 /* The same for one that need not be queued. */
-int writeback_item_see_any(struct writeback_item *t, struct run *u, uint64_t inode);
+int writeback_item_read_any(struct writeback_item *t, struct run *u, uint64_t inode);
 /* The key that its path stands for. amend (may be NULL) can give each inode on the way another name and parent. */
 int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, struct meta_inode *),
                         char bytes[META_UFS_AT_MAX], struct text *ret);
-int writeback_row_see(struct run *u, const struct meta_inode *i,
-                      struct meta_writeback_row *ret); /* texts last until the next see_* */
+int writeback_row_read(struct run *u, const struct meta_inode *i,
+                       struct meta_writeback_row *ret); /* texts last until the next read_* */
 /* Reserve memory for one item, its claims, one other inode, and `rows` more removals. */
 int writeback_item_reserve(struct run *u, uint32_t rows);
 int writeback_item_reserve_bytes(struct run *u, uint32_t rows, uint64_t bytes);
@@ -317,10 +317,10 @@ struct writeback_place {
 struct text writeback_key(uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
                           uint8_t out[META_KEY_MAX]);
 /* The first rows of a lane from a place on. Returns how many. */
-int writeback_lane_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place from,
-                       uint32_t most, struct writeback_place *ret);
+int writeback_lane_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place from,
+                        uint32_t most, struct writeback_place *ret);
 /* The same of the orphans of all attachments. */
-int writeback_orphans_see(struct run *u, uint64_t from, uint32_t most, struct writeback_place *ret);
+int writeback_orphans_read(struct run *u, uint64_t from, uint32_t most, struct writeback_place *ret);
 /* The head of the queue. */
 struct writeback_window {
     struct writeback_place due[WRITEBACK_WINDOW];
@@ -328,15 +328,15 @@ struct writeback_window {
     uint64_t end_ns; /* it has all inodes that are due before this */
 };
 /* It may leave out what is due after until_ns. */
-int writeback_window_see(struct run *u, uint32_t attachment, uint64_t until_ns, struct writeback_window *ret);
-int writeback_value_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
-                        struct text *ret);
+int writeback_window_read(struct run *u, uint32_t attachment, uint64_t until_ns, struct writeback_window *ret);
+int writeback_value_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+                         struct text *ret);
 /* An empty value removes the row. */
 void writeback_value_put(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
                          struct text value);
 /* The number in a row of LANE_CLAIM or LANE_GATE; 0 if there is no row. */
-int writeback_number_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
-                         uint64_t *ret);
+int writeback_number_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+                          uint64_t *ret);
 int writeback_number_at(struct run *u, struct text key, uint64_t *ret);
 /* A directory's key has no final '/' here, and differs from a file's of the same name. */
 struct writeback_place writeback_claim_place(struct text key, bool directory);
@@ -358,7 +358,7 @@ void writeback_account(struct run *u, const struct meta_inode *before, const str
 void writeback_claim(struct run *u, const struct meta_inode *i, struct text key);
 void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text key);
 /* LANE_TARGET. Inode 0: no row. */
-int writeback_target_see(struct run *u, uint32_t attachment, struct text key, uint64_t *ret);
+int writeback_target_read(struct run *u, uint32_t attachment, struct text key, uint64_t *ret);
 void writeback_target_put(struct run *u, uint32_t attachment, struct text key, uint64_t inode);
 /* Call each() for the inodes in the rows of a lane with path keys below this directory's key, until it returns something else than 0. */
 int writeback_each_below(struct run *u, uint32_t attachment, enum writeback_lane lane, struct text key,
@@ -370,8 +370,8 @@ uint64_t *writeback_changed_at(const struct run *u, struct text key);
 uint64_t *writeback_changed_below(const struct run *u, struct text key);
 void writeback_note_changed(const struct run *u, struct text key); /* sets both */
 /* The row of a key in the ledger. Returns 1, or 0 if it has none. */
-int writeback_key_row_see(struct run *u, uint32_t attachment, struct text key, bool directory,
-                          struct meta_ledger_key *ret);
+int writeback_key_row_read(struct run *u, uint32_t attachment, struct text key, bool directory,
+                           struct meta_ledger_key *ret);
 
 /* --- writeback_hooks.c --- */
 /* Unsaved bytes of an attachment, but for one inode. Only the head of the queue is looked at: the rest counts as coming. */
@@ -382,7 +382,7 @@ struct writeback_backlog {
     uint64_t waste;      /* files, not bytes: writeback_is_waste() */
     uint64_t done_bytes; /* by the steps that run, that of the one inode too */
 };
-int writeback_backlog_see(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret);
+int writeback_backlog_read(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret);
 /* Is it a removed file with written blocks that no program and no round can read any more? */
 bool writeback_is_waste(const struct run *u, const struct meta_inode *i);
 /* Add or remove its row in LANE_STAGED, if it is a staged file that could spill. */
@@ -413,7 +413,7 @@ enum writeback_writers {
     WRITERS_ACTIVE, /* they have to be paused first */
     WRITERS_SILENT, /* one may be writing, and does not answer */
 };
-enum writeback_writers writeback_writers_see(const struct writeback_item *t);
+enum writeback_writers writeback_writers_read(const struct writeback_item *t);
 /* Is an upload that begins now worth holding? Otherwise the next change spoils it, which costs the writer nothing. */
 bool writeback_state_is_needed(const struct writeback_item *t);
 /* An attempt to upload a regular file begins. Puts no row. */

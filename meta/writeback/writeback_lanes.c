@@ -49,7 +49,7 @@ struct text writeback_key(uint32_t attachment, enum writeback_lane lane, struct 
     return key_of(out, WRITEBACK_LANE_PREFIX + 16);
 }
 
-static int places_see(struct run *u, struct text from, uint32_t prefix_n, uint32_t most, struct writeback_place *ret)
+static int places_read(struct run *u, struct text from, uint32_t prefix_n, uint32_t most, struct writeback_place *ret)
 {
     struct scan s;
     struct text k, value;
@@ -62,33 +62,33 @@ static int places_see(struct run *u, struct text from, uint32_t prefix_n, uint32
     return r < 0 && r != -ENODATA ? r : (int)n;
 }
 
-int writeback_lane_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place from,
-                       uint32_t most, struct writeback_place *ret)
+int writeback_lane_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place from,
+                        uint32_t most, struct writeback_place *ret)
 {
     uint8_t key[META_KEY_MAX];
-    return places_see(u, writeback_key(attachment, lane, from, key), WRITEBACK_LANE_PREFIX, most, ret);
+    return places_read(u, writeback_key(attachment, lane, from, key), WRITEBACK_LANE_PREFIX, most, ret);
 }
 
 /* The scan begins at the hint, and not among the many removed rows before it. Each step also leaves a removed row at
  * the end of its lease. So if it can, the scan keeps to the 4.3 s whose times begin with the same four bytes. */
-int writeback_window_see(struct run *u, uint32_t attachment, uint64_t until_ns, struct writeback_window *ret)
+int writeback_window_read(struct run *u, uint32_t attachment, uint64_t until_ns, struct writeback_window *ret)
 {
     uint8_t key[META_KEY_MAX];
     const uint64_t hint_ns = registry_find(&u->m->tallies, attachment)->hint_ns, near_ns = hint_ns | UINT32_MAX;
     const bool is_near = until_ns < near_ns;
     const struct writeback_place from = {writeback_scan_start(hint_ns), 0};
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW);
-    ret->count = places_see(u, writeback_key(attachment, LANE_DUE, from, key),
-                            WRITEBACK_LANE_PREFIX + (is_near ? 4 : 0), most, ret->due);
+    ret->count = places_read(u, writeback_key(attachment, LANE_DUE, from, key),
+                             WRITEBACK_LANE_PREFIX + (is_near ? 4 : 0), most, ret->due);
     ret->end_ns = ret->count == (int)most ? ret->due[most - 1].a : is_near ? near_ns : UINT64_MAX;
     return min(ret->count, 0);
 }
 
-int writeback_value_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
-                        struct text *ret)
+int writeback_value_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+                         struct text *ret)
 {
     uint8_t key[META_KEY_MAX];
-    return see_row(u, META_TABLE_writeback, writeback_key(attachment, lane, p, key), ret);
+    return read_row(u, META_TABLE_writeback, writeback_key(attachment, lane, p, key), ret);
 }
 
 void writeback_value_put(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
@@ -103,12 +103,12 @@ int writeback_number_at(struct run *u, struct text key, uint64_t *ret)
 {
     struct text value;
     *ret = 0;
-    int r = see_row(u, META_TABLE_writeback, key, &value);
+    int r = read_row(u, META_TABLE_writeback, key, &value);
     return r == 0 ? meta_limit_decode(value, ret) : r == -ENOENT ? 0 : r;
 }
 
-int writeback_number_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
-                         uint64_t *ret)
+int writeback_number_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+                          uint64_t *ret)
 {
     uint8_t key[META_KEY_MAX];
     return writeback_number_at(u, writeback_key(attachment, lane, p, key), ret);

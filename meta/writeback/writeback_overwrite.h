@@ -18,7 +18,7 @@
 #include "meta/writeback/writeback_item.h"
 
 /* Has the draft something to inherit from the file that it replaces? 1 or 0. */
-int writeback_overwrite_see(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft);
+int writeback_overwrite_read(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft);
 /* If so, once both are queued. Reserve two writeback rows. */
 void writeback_overwrite_put(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft);
 /* -CV_DIRTY: the file has returned from the trash, and its successor would inherit a new record. */
@@ -29,9 +29,9 @@ struct writeback_successor {
     bool is_member, is_open;
     bool inherits_now; /* a worker may be looking at the original */
 };
-int writeback_successor_see(struct run *u, uint64_t inode, uint64_t successor, struct writeback_successor *ret);
+int writeback_successor_read(struct run *u, uint64_t inode, uint64_t successor, struct writeback_successor *ret);
 /* Has it one other than itself? 1 or 0. */
-int writeback_predecessor_see(const struct writeback_item *t, struct writeback_item *ret);
+int writeback_predecessor_read(const struct writeback_item *t, struct writeback_item *ret);
 
 static inline bool writeback_spare_is_original(const struct writeback_item *t)
 {

@@ -13,12 +13,12 @@ static struct text record_key(const struct meta_inode *i, uint8_t key[META_KEY_M
 }
 
 /* Also one that has lapsed. Returns whether there is a row. */
-static int see_any_record(struct run *u, const struct meta_inode *i, struct text *ret)
+static int read_any_record(struct run *u, const struct meta_inode *i, struct text *ret)
 {
     uint8_t key[META_KEY_MAX];
     struct text row;
     *ret = TEXT("");
-    int r = i->xattr_count ? see_row(u, META_TABLE_xattr, record_key(i, key), &row) : -ENOENT;
+    int r = i->xattr_count ? read_row(u, META_TABLE_xattr, record_key(i, key), &row) : -ENOENT;
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     if (row.n < sizeof(lapsed_head) || row.p[0] != META_ROW_VERSION)
@@ -32,14 +32,14 @@ static bool may_owe(const struct run *u, const struct meta_inode *i)
     return origin_is_bucket(u, i->attachment) && writeback_is_ordered(u, i->attachment);
 }
 
-int writeback_record_draft_see(struct run *u, const struct meta_inode *draft)
+int writeback_record_draft_read(struct run *u, const struct meta_inode *draft)
 {
     struct meta_writeback_row row;
     struct text record;
     if (!may_owe(u, draft))
         return 0;
-    int r = draft->writeback_due_ns ? writeback_row_see(u, draft, &row) : 0;
-    if (r < 0 || (r = origin_record_see(u, draft, &record)) < 0)
+    int r = draft->writeback_due_ns ? writeback_row_read(u, draft, &row) : 0;
+    if (r < 0 || (r = origin_record_read(u, draft, &record)) < 0)
         return r;
     return record.n > 0;
 }
@@ -47,18 +47,18 @@ int writeback_record_draft_see(struct run *u, const struct meta_inode *draft)
 void writeback_record_owe(struct run *u, const struct meta_inode *i)
 {
     struct meta_writeback_row row;
-    if (!may_owe(u, i) || !i->writeback_due_ns || writeback_row_see(u, i, &row) < 0)
+    if (!may_owe(u, i) || !i->writeback_due_ns || writeback_row_read(u, i, &row) < 0)
         return;
     row.headers = HEADERS_OWED;
     writeback_row_put(u, i, &row);
 }
 
 /* The worker takes bytes that it copies for those that the encoding was given with. What has spilled may be all new. */
-int writeback_record_headers_see(const struct writeback_item *t, struct buf *out)
+int writeback_record_headers_read(const struct writeback_item *t, struct buf *out)
 {
     struct text record = {0};
     const bool spilled = t->inode.writeback_flags & MARK_SPILLS && writeback_is_staging_key(t->at.key);
-    int r = t->row.headers ? see_any_record(t->u, &t->inode, &record) : 0;
+    int r = t->row.headers ? read_any_record(t->u, &t->inode, &record) : 0;
     return r < 0 || !record.n ? min(r, 0) : object_record_inherit(record, !spilled, out);
 }
 
@@ -80,8 +80,8 @@ int writeback_record_pass(const struct writeback_item *from, struct writeback_it
     struct buf row cleanup(buf_fini) = {0};
     uint8_t key[META_KEY_MAX];
     struct text record;
-    const int had = see_any_record(u, &to->inode, &record);
-    int r = had < 0 ? had : see_any_record(u, &from->inode, &record);
+    const int had = read_any_record(u, &to->inode, &record);
+    int r = had < 0 ? had : read_any_record(u, &from->inode, &record);
     if (r < 0 || !put)
         return min(r, 0);
     r = buf_append(&row, lapsed_head, sizeof(lapsed_head)) ?: buf_append(&row, record.p, record.n);
@@ -93,7 +93,7 @@ int writeback_record_pass(const struct writeback_item *from, struct writeback_it
     to->inode.ufs_flags = from->inode.ufs_flags;
     to->row.headers = HEADERS_OWED;
     writeback_row_put(u, &to->inode, &to->row);
-    put_inode_unseen(u, &to->inode);
+    put_inode_without_notice(u, &to->inode);
     put_op(u, REDO_writeback, to->inode.id, 0, 0);
     return 0;
 }

@@ -15,12 +15,12 @@ enum writeback_headers {
 };
 
 /* Will this draft owe headers once it has a name? 1 or 0. */
-int writeback_record_draft_see(struct run *u, const struct meta_inode *draft);
+int writeback_record_draft_read(struct run *u, const struct meta_inode *draft);
 /* A queued file has got a record. See its writeback row first, and reserve one. */
 void writeback_record_owe(struct run *u, const struct meta_inode *i);
 
 /* What a task carries in place of a record that describes other content. Appends nothing if no headers are owed. */
-int writeback_record_headers_see(const struct writeback_item *t, struct buf *out);
+int writeback_record_headers_read(const struct writeback_item *t, struct buf *out);
 /* In the item only. lasts: the file's later objects will inherit from the one that this step writes. */
 void writeback_record_step_begin(struct writeback_item *t, bool lasts);
 void writeback_record_step_done(struct writeback_item *t);

@@ -6,7 +6,7 @@
 
 void rounds_attached(struct run *u, uint32_t attachment);
 void rounds_queued(struct run *u, const struct meta_inode *i);
-int rounds_see_leaving(struct run *u, const struct meta_inode *i);
+int rounds_read_leaving(struct run *u, const struct meta_inode *i);
 void rounds_left(struct run *u, const struct meta_inode *i, bool removed);
 void rounds_item_put(struct writeback_item *t);
 /* Puts or removes at most WRITEBACK_INDEX_ROWS rows. */

@@ -43,7 +43,7 @@ static bool has_writer_at_work(const struct run *u, const struct meta_inode *i)
 
 bool writeback_is_abandoned(const struct run *u, const struct meta_inode *i)
 {
-    if (i->ledger_flags & LEDGER_OLD_WRITER || (i->ledger_flags && may_be_open_unseen(u->m, i->id)))
+    if (i->ledger_flags & LEDGER_OLD_WRITER || (i->ledger_flags && may_be_open_unreported(u->m, i->id)))
         return false;
     return is_unsealed(u, i) && !has_writer_at_work(u, i);
 }

@@ -18,19 +18,19 @@ int writeback_owns_staging(struct run *u, struct text key)
         const struct registry_row *k = u->m->attachments.rows[n];
         const struct text whole = {name, (uint32_t)strcspn(name, "/")};
         const int has_row = k->now && k->attachment.created_ns == created_ns
-                                ? writeback_key_row_see(u, (uint32_t)k->id, whole, false, &(struct meta_ledger_key){0})
+                                ? writeback_key_row_read(u, (uint32_t)k->id, whole, false, &(struct meta_ledger_key){0})
                                 : 0;
         if (has_row)
             return has_row;
     }
-    int r = inode && inode < META_ID_LIMIT ? see_inode(u, inode, &i) : -ENOENT;
+    int r = inode && inode < META_ID_LIMIT ? read_inode(u, inode, &i) : -ENOENT;
     if (r < 0 || !writeback_is_on(u, i.attachment))
         return r == -ENOENT ? 0 : r;
     return registry_find(&u->m->attachments, i.attachment)->attachment.created_ns == created_ns &&
            (i.writeback_due_ns || writeback_is_staging_key(writeback_object_of(&i).key));
 }
 
-int writeback_orphans_see(struct run *u, uint64_t from, uint32_t most, struct writeback_place *ret)
+int writeback_orphans_read(struct run *u, uint64_t from, uint32_t most, struct writeback_place *ret)
 {
     struct scan s;
     uint8_t key[META_KEY_MAX];
@@ -48,8 +48,8 @@ int writeback_orphans_see(struct run *u, uint64_t from, uint32_t most, struct wr
 static int list_if_kept(struct run *u, uint64_t inode)
 {
     struct meta_inode i;
-    see_release(u, 0);
-    int r = see_inode(u, inode, &i);
+    texts_release(u, 0);
+    int r = read_inode(u, inode, &i);
     if (r < 0 || i.attachment != u->q->message.writeback_list.attachment || i.trashed_ns || !i.ufs_at.n)
         return r == -ENOENT ? 0 : r;
     const struct rec_writeback_entry e = {inode, writeback_object_of(&i).key,
@@ -62,7 +62,7 @@ int writeback_list_kept(struct run *u)
 {
     struct writeback_place page[WRITEBACK_WINDOW];
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW), listed = 0;
-    const int count = writeback_orphans_see(u, u->q->message.writeback_list.from, most, page);
+    const int count = writeback_orphans_read(u, u->q->message.writeback_list.from, most, page);
     int failure = min(count, 0);
     for (int n = 0; n < count; n++) {
         const int r = list_if_kept(u, page[n].b);

@@ -75,12 +75,12 @@ static int changes_encode(const struct changes *c, struct buf *row)
 }
 
 /* A row can outlast the inode's marks, and then it does not count. */
-static int changes_see(struct run *u, const struct meta_inode *i, struct changes *c)
+static int changes_read(struct run *u, const struct meta_inode *i, struct changes *c)
 {
     uint8_t key[META_KEY_MAX];
     struct text row;
     int r = i->xattr_count
-                ? see_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, TEXT(XATTR_CHANGES), key)), &row)
+                ? read_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, TEXT(XATTR_CHANGES), key)), &row)
                 : -ENOENT;
     if (r != -ENOENT && (r < 0 || (r = changes_decode(row, c)) < 0))
         return r;
@@ -163,7 +163,7 @@ static struct rec_writeback_xattr *xattrs_find(const struct xattrs *all, struct 
     return all->found.n ? bsearch(&name, all->found.p, all->found.n / size, size, compare_name) : NULL;
 }
 
-static int xattrs_see(struct run *u, const struct meta_inode *i, struct xattrs *all)
+static int xattrs_read(struct run *u, const struct meta_inode *i, struct xattrs *all)
 {
     struct scan s;
     uint8_t key[META_KEY_MAX];
@@ -223,10 +223,10 @@ static int add_name(struct buf *names, struct text name)
     return buf_append(names, name.p, name.n) ?: buf_append(names, "", 1);
 }
 
-static int see_running_step(struct run *u, const struct meta_inode *i, struct changes *c)
+static int read_running_step(struct run *u, const struct meta_inode *i, struct changes *c)
 {
     struct meta_writeback_row row = {0};
-    int r = i->writeback_flags & MARK_BUSY ? writeback_row_see(u, i, &row) : 0;
+    int r = i->writeback_flags & MARK_BUSY ? writeback_row_read(u, i, &row) : 0;
     if (r == 0 && row.step && row.begun_ns != c->step_ns) {
         c->step_ns = row.begun_ns;
         c->sent_bytes = c->counts || !(i->writeback_flags & MARK_ATTRIBUTES) ? c->names.n : 0;
@@ -272,8 +272,8 @@ static bool enlarges_task(struct text waiting, struct text name, const struct te
     return value && (!old || value->n > old->n || !xattr_changes_have(waiting, name));
 }
 
-int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
-                               const struct text *value, struct writeback_xattr_change *change)
+int writeback_xattr_change_read(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
+                                const struct text *value, struct writeback_xattr_change *change)
 {
     struct xattrs all cleanup(xattrs_fini) = {0};
     struct buf names cleanup(buf_fini) = {0};
@@ -283,9 +283,9 @@ int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct
     if (value && u->m->level >= META_LEVEL_LEDGER && is_cached(u, i->attachment) && is_missed(name))
         return -EOPNOTSUPP;
     const bool of_user = name.n > USER.n && memcmp(name.p, USER.p, USER.n) == 0;
-    int r = changes_see(u, i, &c);
+    int r = changes_read(u, i, &c);
     if (r == 0 && (!c.digest || (of_user && enlarges_task(c.names, name, old, value)))) {
-        r = xattrs_see(u, i, &all);
+        r = xattrs_read(u, i, &all);
         if (r == 0 && of_user && !has_room(&all, c.names, name, old, value))
             return -ENOSPC;
     }
@@ -295,7 +295,7 @@ int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct
         S_ISREG(i->mode) && i->writeback_due_ns && !i->ufs_at.n && !(i->writeback_flags & MARK_BUSY);
     if (is_new_file && !c.has_row && value && all.bytes <= CHANGED_BYTES) /* its first upload sets all */
         return 0;
-    if ((r = see_running_step(u, i, &c)) < 0)
+    if ((r = read_running_step(u, i, &c)) < 0)
         return r;
     c.digest = c.counts ? c.digest : xattrs_digest(&all);
     if (of_user) {
@@ -319,12 +319,12 @@ static int object_has_others(struct run *u, const struct meta_inode *i)
     struct meta_writeback_row row;
     if (!i->ufs_at.n || is_stored(i) || !i->writeback_due_ns)
         return is_stored(i);
-    int r = writeback_row_see(u, i, &row);
+    int r = writeback_row_read(u, i, &row);
     return r < 0 ? r : !row.predecessor && (row.spare_key.n || !(i->writeback_flags & MARK_SPILLS));
 }
 
-int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, bool gets_all,
-                             struct writeback_xattr_change *change)
+int writeback_xattr_heir_read(struct run *u, const struct meta_inode *replaced, bool gets_all,
+                              struct writeback_xattr_change *change)
 {
     struct changes c;
     if (!writeback_has_place(u, replaced))
@@ -334,7 +334,7 @@ int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, b
     if (!replaced->xattr_count)
         return 0;
     const int has_others = object_has_others(u, replaced);
-    int r = has_others < 0 ? has_others : changes_see(u, replaced, &c);
+    int r = has_others < 0 ? has_others : changes_read(u, replaced, &c);
     if (r < 0 || !(has_others || c.inherited))
         return r;
     return changes_encode(&(struct changes){.names = c.names, .inherited = true}, &change->row);
@@ -342,13 +342,13 @@ int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, b
 
 /* An inode can return to its previous object from a staging key, and while it has an intent. With a new record, each step begins
  * from the attributes in that. */
-int writeback_xattr_saved_see(const struct writeback_item *t, struct writeback_xattr_change *change)
+int writeback_xattr_saved_read(const struct writeback_item *t, struct writeback_xattr_change *change)
 {
     struct changes c;
     if (t->row.step == WRITEBACK_DELETE || t->row.intent || writeback_is_staging_key(t->row.key) ||
         t->inode.writeback_flags & MARK_DESCRIBED)
         return 0;
-    int r = changes_see(t->u, &t->inode, &c);
+    int r = changes_read(t->u, &t->inode, &c);
     if (r < 0)
         return r;
     change->had_row = c.has_row;
@@ -430,15 +430,15 @@ static bool builds_on_previous(const struct writeback_item *t, const struct rec_
     return c->inherited || text_equal(task->previous.key, t->at.key);
 }
 
-int writeback_xattr_task_see(const struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
+int writeback_xattr_task_read(const struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
 {
     struct packing p cleanup(packing_fini) = {.list = list, .knows_names = t->u->q->message.writeback_take.early};
     struct xattrs all cleanup(xattrs_fini) = {0};
     struct changes c;
     struct meta_inode i = t->inode;
     i.writeback_flags |= MARK_BUSY; /* as it will be put */
-    int r = changes_see(t->u, &i, &c);
-    if (r < 0 || (r = xattrs_see(t->u, &i, &all)) < 0)
+    int r = changes_read(t->u, &i, &c);
+    if (r < 0 || (r = xattrs_read(t->u, &i, &all)) < 0)
         return r;
     const bool removes = task->changed & WRITEBACK_REMOVED_XATTR;
     const bool is_put = removes && !task->record.n && !text_equal(task->previous.key, t->at.key);

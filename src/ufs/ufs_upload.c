@@ -254,7 +254,7 @@ static bool base_needs_a_look(const struct ufs_upload_run *run)
     return !up->expect || !text_equal(up->key, run->base.key) || strcmp(run->base.ufs->root, run->op.ufs->root) != 0;
 }
 
-static void on_base_seen(struct ufs_op *op)
+static void on_base_stat(struct ufs_op *op)
 {
     struct ufs_upload_run *run = run_of(op);
     int r = op->result;
@@ -428,7 +428,7 @@ static void send_parts(struct ufs_upload_run *run)
     if (run->up->share_bytes)
         ufs_finish(&run->op, 0);
     else if (base_needs_a_look(run))
-        look(run, run->base.ufs, run->base.key, on_base_seen);
+        look(run, run->base.ufs, run->base.key, on_base_stat);
     else
         lane_send(run->lanes, UFS_WRITE_COMPLETE, on_completed);
 }
@@ -514,7 +514,7 @@ static void on_begun(struct ufs_op *op)
     test_and_send_parts(run);
 }
 
-static void on_key_seen(struct ufs_op *op)
+static void on_key_stat(struct ufs_op *op)
 {
     struct ufs_upload_run *run = run_of(op);
     struct ufs_upload *up = run->up;
@@ -535,7 +535,7 @@ static void on_key_seen(struct ufs_op *op)
 static void begin(struct ufs_upload_run *run)
 {
     if (run->up->expect)
-        look(run, run->op.ufs, run->up->key, on_key_seen);
+        look(run, run->op.ufs, run->up->key, on_key_stat);
     else
         lane_send(run->lanes, UFS_WRITE_BEGIN, on_begun);
 }

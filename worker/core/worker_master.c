@@ -191,7 +191,7 @@ static void on_timer(struct loop_timer *timer)
         beat(m);
 }
 
-static void see_attachments(struct worker_master *m, uint64_t version, bool always)
+static void note_attachments_version(struct worker_master *m, uint64_t version, bool always)
 {
     if (version == m->attachments_version && !always)
         return;
@@ -280,7 +280,7 @@ static void on_registered(struct rpc_call *call, int result, const struct rpc_fr
     WORKER_COUNT(m->o.metrics, registrations, 1);
     log_info("registered with the master at %s", rpc_client_address(leader(m)));
     loop_timer_start(m->loop, &m->timer, loop_now(m->loop) + m->heartbeat_ms * NS_PER_MS);
-    see_attachments(m, a.attachments_version, true);
+    note_attachments_version(m, a.attachments_version, true);
     rpc_leader_calls_go(&m->calls);
     if (m->o.registered)
         m->o.registered(m->o.arg, a.map_version);
@@ -412,7 +412,7 @@ static void on_beat(struct rpc_call *call, int result, const struct rpc_frame *f
         seek(m);
         return;
     }
-    see_attachments(m, a.attachments_version, false);
+    note_attachments_version(m, a.attachments_version, false);
     take_drops(m, &a.drops);
     if (a.forgot)
         m->o.core->drops_missed = true;

@@ -248,7 +248,7 @@ static void on_map_response(struct worker_call *call, int result, const struct r
     stopped_when_quiet(p);
 }
 
-void fill_peers_see(struct fill_peers *p, uint64_t map_version)
+void fill_peers_note_version(struct fill_peers *p, uint64_t map_version)
 {
     if (p->requesting || p->stopping || map_version == p->map_version)
         return;

@@ -17,7 +17,7 @@ void fill_peers_stop(struct fill_peers *p, void (*stopped)(void *arg), void *arg
 struct fill_peers *fill_peers_free(struct fill_peers *p);
 
 /* The leader has this version of the map. */
-void fill_peers_see(struct fill_peers *p, uint64_t map_version);
+void fill_peers_note_version(struct fill_peers *p, uint64_t map_version);
 
 /* Returns true if the first map is on its way. Then done() runs when it has come, or has not. */
 struct peers_wait {

@@ -397,7 +397,7 @@ void worker_gate_request(struct worker_gate *g, struct rpc_request *rpc)
     judge(g, rpc, NULL);
 }
 
-bool worker_gate_sees_all(const struct worker_gate *g)
+bool worker_auth_cache_allows_all(const struct worker_gate *g)
 {
     return !g || g->every_file;
 }

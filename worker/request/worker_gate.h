@@ -40,6 +40,6 @@ void worker_gate_end(struct worker_gate *g);
 void worker_gate_request(struct worker_gate *g, struct rpc_request *rpc);
 
 /* May it read every file? True of NULL. */
-bool worker_gate_sees_all(const struct worker_gate *g);
+bool worker_auth_cache_allows_all(const struct worker_gate *g);
 /* The subtree of its key, or 0. */
 uint64_t worker_gate_subtree(const struct worker_gate *g);

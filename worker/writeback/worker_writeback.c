@@ -183,7 +183,7 @@ static void task_ended(struct writeback_tasks *tasks)
     go_on(container_of(tasks, struct taker, tasks));
 }
 
-static void attachment_seen(void *arg, uint32_t attachment)
+static void on_attachment(void *arg, uint32_t attachment)
 {
     struct worker_writeback *m = arg;
     list_for_each (e, &m->takers)
@@ -215,7 +215,7 @@ int worker_writeback_new(const struct worker_writeback_options *o, struct worker
     list_init(&m->takers);
     writeback_pace_init(&m->pace, o->loop, o->core->options);
     writeback_reader_init(&m->reader, o->loop, o->cluster);
-    worker_attachments_on_writeback(o->attachments, attachment_seen, m);
+    worker_attachments_on_writeback(o->attachments, on_attachment, m);
     *ret = m;
     return 0;
 }

@@ -368,7 +368,7 @@ static void abandon_segments(struct task *t, struct ufs *u)
     task_segments_delete(t, u, conflict);
 }
 
-static void base_seen(struct ufs_op *op)
+static void on_base_stat(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
     if (op->result < 0 && op->result != -ENOENT)
@@ -381,11 +381,11 @@ static void base_seen(struct ufs_op *op)
 
 static void look_at_base(struct task *t, struct ufs *u)
 {
-    ufs_stat(u, &t->op, t->what.base.key, base_seen);
+    ufs_stat(u, &t->op, t->what.base.key, on_base_stat);
 }
 
 /* Another program's object under the file's old name lends it nothing, least of all its ACL. */
-static void old_key_seen(struct ufs_op *op)
+static void on_old_key_stat(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
     const struct ufs_identity *found = &op->entry.identity;
@@ -399,7 +399,7 @@ static void old_key_seen(struct ufs_op *op)
 
 static void look_at_old_key(struct task *t, struct ufs *u)
 {
-    ufs_stat(u, &t->op, t->what.previous.key, old_key_seen);
+    ufs_stat(u, &t->op, t->what.previous.key, on_old_key_stat);
 }
 
 /* The write itself checks its key and its base. */
@@ -426,7 +426,7 @@ static void proceed(struct task *t)
 }
 
 /* A store that ignores case shows one file under both keys. To delete the previous key would then delete the only copy. */
-static void previous_seen(struct ufs_op *op)
+static void on_previous_stat(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
     if (op->result < 0 && op->result != -ENOENT && !is_impossible(op->result))
@@ -444,7 +444,7 @@ static void previous_seen(struct ufs_op *op)
 
 static void look_at_previous(struct task *t, struct ufs *u)
 {
-    ufs_stat(u, &t->op, t->what.previous.key, previous_seen);
+    ufs_stat(u, &t->op, t->what.previous.key, on_previous_stat);
 }
 
 static bool is_our_work(const struct task *t, const struct ufs_entry *e)
@@ -470,7 +470,7 @@ static void finish(struct task *t, struct ufs *u)
     task_change(t, u, &w, finished);
 }
 
-static void key_seen(struct ufs_op *op)
+static void on_key_stat(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
     bool there = op->result == 0 && op->entry.type != UFS_DIRECTORY;
@@ -504,7 +504,7 @@ static void key_seen(struct ufs_op *op)
 static void look(struct task *t, struct ufs *u)
 {
     t->op.seek = UFS_SEEK_OBJECT;
-    ufs_stat(u, &t->op, text_of(t->key), key_seen);
+    ufs_stat(u, &t->op, text_of(t->key), on_key_stat);
 }
 
 static int marker_listed(struct ufs_op *op, const struct ufs_entry *e)
@@ -513,7 +513,7 @@ static int marker_listed(struct ufs_op *op, const struct ufs_entry *e)
 }
 
 /* An object "dir/" that has content is a file, and stays as it is. */
-static void marker_seen(struct ufs_op *op)
+static void on_marker_stat(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
     if (op->result == -EEXIST)
@@ -524,7 +524,7 @@ static void marker_seen(struct ufs_op *op)
         proceed(t);
 }
 
-static void directory_seen(struct ufs_op *op)
+static void on_directory_stat(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
     op->seek = UFS_SEEK_ANY;
@@ -540,7 +540,7 @@ static void directory_seen(struct ufs_op *op)
 static void look_at_directory(struct task *t, struct ufs *u)
 {
     t->op.seek = ufs_abilities(u) & UFS_HAS_TREE ? UFS_SEEK_ANY : UFS_SEEK_OBJECT;
-    ufs_stat(u, &t->op, text_of(t->key), directory_seen);
+    ufs_stat(u, &t->op, text_of(t->key), on_directory_stat);
 }
 
 static bool is_utf8(const char *s)
@@ -674,7 +674,7 @@ static void begin(struct task *t, struct ufs *u)
     if (!bad && directory && t->what.flags & WRITEBACK_IF_MISSING)
         return look_at_directory(t, u);
     if (!bad && directory && bucket)
-        return ufs_list(u, &t->op, text_of(t->key), TEXT(""), 1, false, marker_listed, marker_seen);
+        return ufs_list(u, &t->op, text_of(t->key), TEXT(""), 1, false, marker_listed, on_marker_stat);
     if (!bad && !directory && !deletes &&
         t->what.flags & (WRITEBACK_AGAIN | WRITEBACK_OVERWRITE | WRITEBACK_IF_MISSING))
         return look(t, u); /* the other steps leave no tag, and are simply repeated */

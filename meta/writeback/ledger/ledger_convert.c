@@ -33,7 +33,7 @@ static int convert_inode(struct ledger *l, enum writeback_lane lane, struct writ
     uint64_t inode = place.b;
     ledger_begin(l);
     if (lane == LANE_CLAIM)
-        ledger_ok(l, writeback_number_see(l->u, l->attachment, lane, place, &inode));
+        ledger_ok(l, writeback_number_read(l->u, l->attachment, lane, place, &inode));
     struct writeback_item *t = inode ? ledger_item(l, inode) : NULL;
     if (l->error == -CV_BAD_FORMAT)
         ledger_begin(l), t = NULL;
@@ -57,7 +57,7 @@ static int convert_inodes(struct ledger *l, enum writeback_lane lane)
 {
     struct writeback_place page[LEDGER_PAGE], from = {0};
     *(lane == LANE_CLAIM ? &from.a : &from.b) = l->tally.convert_from;
-    const uint32_t count = ledger_lane_see(l, lane, from, page);
+    const uint32_t count = ledger_lane_read(l, lane, from, page);
     int failure = l->error;
     for (uint32_t n = 0; n < count && (!failure || writeback_may_read_ahead(l->u)); n++) {
         int r = convert_inode(l, lane, page[n], !failure);

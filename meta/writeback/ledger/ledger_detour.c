@@ -35,7 +35,7 @@ static struct text real_key(const struct writeback_item *dir, char out[META_UFS_
     return (struct text){out, above + name.n};
 }
 
-static int rename_unseen(struct run *u, struct meta_inode *dir, struct text name, uint64_t since_ns)
+static int rename_without_notice(struct run *u, struct meta_inode *dir, struct text name, uint64_t since_ns)
 {
     char key[META_ORIGIN_KEY_MAX];
     int r = origin_pin(u, dir, key);
@@ -45,7 +45,7 @@ static int rename_unseen(struct run *u, struct meta_inode *dir, struct text name
     writeback_displace(u, dir, u->now_ns);
     dir->ledger_flags ^= LEDGER_DETOUR;
     dir->writeback_since_ns = min(dir->writeback_since_ns, since_ns);
-    put_inode_unseen(u, dir);
+    put_inode_without_notice(u, dir);
     put_op(u, REDO_writeback, dir->id, 0, true);
     return 0;
 }
@@ -79,7 +79,7 @@ static bool spare_serves_marker(struct ledger *l, struct text directory)
     struct ledger_key k;
     if (!ledger_has_marker(l, directory, UINT32_MAX))
         return false;
-    for (uint32_t n = ledger_order_see(l, &range, LEDGER_PAGE, ids); n--;)
+    for (uint32_t n = ledger_order_read(l, &range, LEDGER_PAGE, ids); n--;)
         if (ledger_entry_peek(l, ids[n], &found) && lies_in_detour(found.row.key, directory) &&
             !(found.row.flags & ENTRY_CLASHES) && !found.row.attempts && ledger_key_peek(l, found.row.key, false, &k) &&
             k.row.has_object && !k.row.ticket && k.row.first_entry == found.id.number &&
@@ -105,14 +105,14 @@ int ledger_detour_begin(struct ledger *l, uint64_t directory, uint64_t since_ns)
 {
     char name[META_NAME_MAX + 1];
     struct meta_inode dir;
-    int r = see_inode(l->u, directory, &dir);
+    int r = read_inode(l->u, directory, &dir);
     if (r < 0 || !dir.nlink || dir.ledger_flags & LEDGER_DETOUR)
         return r;
     const struct text real = writeback_name_of(&dir), prefix = detour_prefix(directory, name);
     if (prefix.n + real.n > META_NAME_MAX || text_equal(real, TEXT("/")))
         return 0;
     memcpy(name + prefix.n, real.p, real.n);
-    r = rename_unseen(l->u, &dir, (struct text){name, prefix.n + real.n}, since_ns);
+    r = rename_without_notice(l->u, &dir, (struct text){name, prefix.n + real.n}, since_ns);
     return r == -ENAMETOOLONG ? 0 : r;
 }
 
@@ -142,7 +142,7 @@ static bool has_arrived(struct ledger *l, const struct writeback_item *dir)
         return false;
     for (const struct ledger_generation *g = l->generations; g < l->generations + l->generation_count; g++) {
         const struct ledger_range range = {(uint32_t)g->number, KIND_MARKER, path, .only_here = true};
-        for (uint32_t n = g->counts[KIND_MARKER] ? ledger_order_see(l, &range, LEDGER_PAGE, ids) : 0; n--;)
+        for (uint32_t n = g->counts[KIND_MARKER] ? ledger_order_read(l, &range, LEDGER_PAGE, ids) : 0; n--;)
             if (!ledger_entry_peek(l, ids[n], &found) || !ledger_key_peek(l, found.row.key, false, &k) ||
                 !k.row.has_object)
                 return false;
@@ -176,5 +176,5 @@ int ledger_detour_turn(struct ledger *l, struct writeback_item *dir, struct ledg
         return r;
     const struct text real = real_name(&dir->inode);
     memcpy(name, real.p, real.n);
-    return rename_unseen(l->u, &dir->inode, (struct text){name, real.n}, e->row.since_ns);
+    return rename_without_notice(l->u, &dir->inode, (struct text){name, real.n}, e->row.since_ns);
 }

@@ -117,7 +117,7 @@ static int make_clean(struct ledger *l, struct writeback_item *t, uint64_t due_n
     int r = writeback_offer_is_anothers(l->offer, t);
     if (r != 0)
         return r < 0 ? r : LEDGER_PASSED;
-    const int n = writeback_clean_see(t, &blocks);
+    const int n = writeback_clean_read(t, &blocks);
     if (ledger_ok(l, n) && ledger_reserve(l, (uint32_t)n, 16ull * (uint32_t)n))
         writeback_offer_clean(l->offer, t, &blocks, (uint32_t)n);
     l->news = true;
@@ -167,7 +167,7 @@ static int finish_removed(struct ledger *l, struct writeback_item *t, bool has_s
     if (has_spilled && (i->flags & (INODE_DIRTY | INODE_HAS_INLINE)) == INODE_DIRTY)
         return may_be_written(l, t) ? look_again(l, t, u->now_ns + WRITEBACK_DELAY_NS) : make_clean(l, t, u->now_ns);
     if (i->writeback_flags & (MARK_SPILLS | MARK_FAILED) && !i->trashed_ns &&
-        ((is_draft && is_open) || may_be_open_unseen(u->m, i->id))) /* it may get a name */
+        ((is_draft && is_open) || may_be_open_unreported(u->m, i->id))) /* it may get a name */
         return look_again(l, t, u->now_ns + WRITEBACK_DELAY_NS);
     if (writeback_is_staging_key(t->at.key) && !writeback_may_be_read(u, i))
         ledger_forget_object(l, t);
@@ -209,7 +209,7 @@ static int finish(struct ledger *l, struct writeback_item *t)
     if (i->writeback_flags & MARK_SPREADING || (named && i->ledger_flags & LEDGER_DETOUR))
         return look_again(l, t, ledger_look_again_ns(l, i->writeback_since_ns));
     writeback_item_forget_errors(t);
-    ledger_ok(l, writeback_successor_see(l->u, i->id, t->row.successor, &next));
+    ledger_ok(l, writeback_successor_read(l->u, i->id, t->row.successor, &next));
     return named ? finish_named(l, t, next.id) : finish_removed(l, t, next.id);
 }
 
@@ -221,7 +221,7 @@ static uint64_t owned_until(struct ledger *l, const struct meta_inode *i)
     const uint64_t now = l->u->now_ns, until_ns = i->writeback_since_ns + WRITEBACK_DELAY_NS;
     if (now < until_ns && own_may_be_owned(l->u, i) && !(i->writeback_flags & (MARK_URGENT | MARK_FULL)))
         return until_ns;
-    int r = own_see(l->u, i);
+    int r = delegation_check(l->u, i);
     return r == -CV_OWNED || !ledger_ok(l, r) ? max(now + GIVE_BACK_NS, ledger_look_again_ns(l, until_ns)) : 0;
 }
 

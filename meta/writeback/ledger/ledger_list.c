@@ -17,12 +17,12 @@ struct listing {
 static int visibility(struct ledger *l, uint64_t inode, uint32_t uid)
 {
     struct meta_inode i;
-    const uint32_t mark = see_mark(l->u);
+    const uint32_t mark = texts_mark(l->u);
     int r = subtree_check_inode(l->u, inode);
     if (r == 0)
         return is_root(&l->u->q->caller) || l->u->q->caller.uid == uid;
-    r = r == -ESTALE ? see_inode(l->u, inode, &i) : r;
-    see_release(l->u, mark);
+    r = r == -ESTALE ? read_inode(l->u, inode, &i) : r;
+    texts_release(l->u, mark);
     return r != -ENOENT && ledger_ok(l, r) && i.nlink ? -ESTALE : 0;
 }
 
@@ -117,7 +117,7 @@ int ledger_list(struct run *u)
     if (!l)
         return -ENOMEM;
     l->horizon_ns = UINT64_MAX;
-    const uint32_t count = ledger_lane_see(l, LANE_ITEM, (struct writeback_place){0, msg->from}, page);
+    const uint32_t count = ledger_lane_read(l, LANE_ITEM, (struct writeback_place){0, msg->from}, page);
     uint64_t end = count == ledger_page() ? page[count - 1].b + 1 : UINT64_MAX;
     int failure =
         l->error ?: ledger_each_entry(l, KINDS_NO_INODE, max(msg->from, (uint64_t)1), &end, list_entry_row, &s);

@@ -135,7 +135,7 @@ static bool is_exchanged(struct ledger *l, const struct ledger_entry *moved, str
     for (uint32_t n = 0; n < CHAIN_MAX && !text_equal(moved->row.key, start); moved = &chain[n++ % 2]) {
         if (!ledger_key_peek(l, moved->row.key, false, &k) || !k.row.has_object || k.row.inode == moved->id.inode)
             return false;
-        int r = writeback_row_see(l->u, &(struct meta_inode){.id = k.row.inode, .attachment = l->attachment}, &row);
+        int r = writeback_row_read(l->u, &(struct meta_inode){.id = k.row.inode, .attachment = l->attachment}, &row);
         if (r == -CV_BAD_FORMAT || !ledger_ok(l, r) ||
             !ledger_entry_peek(l, (struct ledger_ref){k.row.inode, row.first_entry}, &chain[n % 2]))
             return false;
@@ -162,7 +162,7 @@ bool ledger_needs_old_marker(struct ledger *l, const struct ledger_entry *e, con
     for (const struct ledger_generation *g = l->generations; g < l->generations + l->generation_count; g++) {
         const struct ledger_range range = {(uint32_t)g->number, KIND_MARKER, beside};
         const bool counts = g->counts[KIND_MARKER] && g->number <= e->row.generation;
-        for (uint32_t n = counts ? ledger_order_see(l, &range, LEDGER_COVERING_MAX, ids) : 0; n--;)
+        for (uint32_t n = counts ? ledger_order_read(l, &range, LEDGER_COVERING_MAX, ids) : 0; n--;)
             if (ledger_entry_peek(l, ids[n], &other) && brings_checkpoint(l, &other, scope))
                 return true;
     }

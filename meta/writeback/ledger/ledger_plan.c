@@ -153,7 +153,7 @@ int ledger_block(struct ledger *l, struct writeback_item *t, uint32_t error)
 static struct writeback_successor successor_of(struct ledger *l, const struct writeback_item *t)
 {
     struct writeback_successor next;
-    ledger_ok(l, writeback_successor_see(l->u, t->inode.id, t->row.successor, &next));
+    ledger_ok(l, writeback_successor_read(l->u, t->inode.id, t->row.successor, &next));
     return next;
 }
 
@@ -173,7 +173,7 @@ static int await_predecessor(struct turn n)
         return wait_for_entry(n, first);
     if (has_original && !writeback_record_must_pass(before, n.t))
         return GOES_ON;
-    see_release(l->u, 0);
+    texts_release(l->u, 0);
     return l->error ?: writeback_leave_chain(l->u, before->inode.id, !l->u->dry) ?: LEDGER_PASSED;
 }
 
@@ -261,7 +261,7 @@ static bool note_clashes_in(struct ledger *l, const struct ledger_entry *dir, co
     struct ledger_ref ids[LEDGER_PAGE];
     struct ledger_entry found;
     uint32_t noted = 0;
-    for (uint32_t n = 0, count = ledger_order_see(l, range, LEDGER_PAGE, ids); n < count && noted < CLASHES_MAX; n++) {
+    for (uint32_t n = 0, count = ledger_order_read(l, range, LEDGER_PAGE, ids); n < count && noted < CLASHES_MAX; n++) {
         if (!ledger_entry_peek(l, ids[n], &found))
             noted++; /* it is being fetched */
         else if (found.row.flags & ENTRY_CLASHES && range->only_here)
@@ -408,7 +408,7 @@ static int await_old_files(struct turn n, const struct ledger_key *k)
         for (const struct ledger_generation *g = l->generations; g < l->generations + l->generation_count; g++) {
             const struct ledger_range range = {(uint32_t)g->number, kind, path};
             struct ledger_ref id;
-            if (!g->counts[kind] || g->number > n.e->row.generation || !ledger_order_see(l, &range, 1, &id) ||
+            if (!g->counts[kind] || g->number > n.e->row.generation || !ledger_order_read(l, &range, 1, &id) ||
                 !ledger_entry_peek(l, id, &found) || !lies_below(found.row.key, &dir))
                 continue;
             if (n.e->row.flags & ENTRY_REMOVED && k->row.has_object)

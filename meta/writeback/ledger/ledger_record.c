@@ -282,7 +282,7 @@ struct writeback_item *ledger_item(struct ledger *l, uint64_t inode)
         if (t->inode.id == inode)
             return t;
     assert(l->item_count < array_size(l->items));
-    int r = writeback_item_see_any(t, l->u, inode);
+    int r = writeback_item_read_any(t, l->u, inode);
     if (r == -ENOENT || !ledger_ok(l, r) || t->inode.attachment != l->attachment)
         return NULL;
     l->items_changed[l->item_count++] = false;
@@ -310,7 +310,7 @@ struct scratch {
 /* Nothing is ever written to this key. It lies where markers and deletions look for the files that they wait for. */
 static struct text start_of_long_path(struct ledger *l, const struct writeback_item *t, char out[META_UFS_AT_MAX])
 {
-    const uint32_t mark = see_mark(l->u);
+    const uint32_t mark = texts_mark(l->u);
     uint32_t n = 0;
     for (struct meta_inode i = t->inode; i.id != t->attachment->attachment.inode;) {
         const struct text name = writeback_name_of(&i);
@@ -320,8 +320,8 @@ static struct text start_of_long_path(struct ledger *l, const struct writeback_i
         memcpy(out, length ? name.p : "", length);
         out[length] = '/';
         n += length + 1;
-        see_release(l->u, mark);
-        if (!ledger_ok(l, see_inode(l->u, i.parent, &i)))
+        texts_release(l->u, mark);
+        if (!ledger_ok(l, read_inode(l->u, i.parent, &i)))
             break;
     }
     return (struct text){out, n + (uint32_t)snprintf(out + n, META_UFS_AT_MAX - n, "...%" PRIu64, t->inode.id)};
@@ -335,7 +335,7 @@ static void record_version(struct ledger *l, const struct meta_inode *i, struct 
     e->row.size = writeback_sealed_size(i);
     e->row.overwrites = intact ? i->overwrites + 1 : 0;
     if (e->row.kind != KIND_MARKER || !intact || !writeback_fits_task(i) ||
-        !ledger_ok(l, inline_see(l->u, i, &inlined)))
+        !ledger_ok(l, inline_read(l->u, i, &inlined)))
         return;
     memset(content, 0, INLINE_MAX);
     memcpy(content, inlined.n ? inlined.p : "", inlined.n);
@@ -419,7 +419,7 @@ static void doubt_marker(struct ledger *l, const struct ledger_entry *removed, u
                                        .only_here = true};
     struct ledger_ref id;
     struct ledger_key k;
-    if (!range.path.depth || !ledger_count(l, KIND(MARKER), UINT32_MAX) || !ledger_order_see(l, &range, 1, &id))
+    if (!range.path.depth || !ledger_count(l, KIND(MARKER), UINT32_MAX) || !ledger_order_read(l, &range, 1, &id))
         return;
     struct ledger_entry *marker = ledger_entry(l, id);
     if (!marker || marker->row.order_ns <= removed->row.order_ns || marker->row.changed_ns > removed_ns ||
@@ -491,25 +491,25 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
 static bool is_left_behind(struct ledger *l, uint64_t directory)
 {
     struct writeback_item t;
-    return ledger_ok(l, writeback_item_see_any(&t, l->u, directory)) && !(t.inode.ledger_flags & LEDGER_MOVED) &&
+    return ledger_ok(l, writeback_item_read_any(&t, l->u, directory)) && !(t.inode.ledger_flags & LEDGER_MOVED) &&
            t.path.n && !text_equal(t.row.in_ledger ? t.row.known_key : t.at.key, t.path);
 }
 
 /* The outermost directory on the item's path that the ledger does not know there, or the item itself. */
 static uint64_t first_to_record(struct ledger *l, const struct writeback_item *t, bool *ret_left_behind)
 {
-    const uint32_t mark = see_mark(l->u);
+    const uint32_t mark = texts_mark(l->u);
     uint64_t first = t->inode.id;
     *ret_left_behind = false;
     for (struct meta_inode i = t->inode; t->path.n && t->below_queued && i.parent != t->attachment->attachment.inode;) {
         const uint64_t child = S_ISDIR(i.mode) ? i.id : 0;
-        if (!ledger_ok(l, see_inode(l->u, i.parent, &i)))
+        if (!ledger_ok(l, read_inode(l->u, i.parent, &i)))
             break;
         if (i.unrecorded_ns || (child && i.writeback_flags & MARK_SPREADING && is_left_behind(l, child))) {
             first = i.unrecorded_ns ? i.id : child;
             *ret_left_behind = !i.unrecorded_ns;
         }
-        see_release(l->u, mark);
+        texts_release(l->u, mark);
     }
     return first;
 }
@@ -554,7 +554,7 @@ int ledger_record(struct ledger *l)
 {
     struct writeback_place page[LEDGER_PAGE];
     const struct writeback_place from = {writeback_scan_start(l->tally.recorded_ns), 0};
-    const uint32_t count = l->tally.unrecorded ? ledger_lane_see(l, LANE_INBOX, from, page) : 0;
+    const uint32_t count = l->tally.unrecorded ? ledger_lane_read(l, LANE_INBOX, from, page) : 0;
     uint32_t recorded = 0;
     int failure = l->error;
     if (failure)

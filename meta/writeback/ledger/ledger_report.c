@@ -251,7 +251,7 @@ static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
     if (msg->outcome == WRITEBACK_READ)
         return l->error;
     if (msg->outcome == WRITEBACK_DONE && !t->row.step_is_done)
-        ledger_ok(l, writeback_xattr_saved_see(t, &xattrs));
+        ledger_ok(l, writeback_xattr_saved_read(t, &xattrs));
     writeback_report_progress(t, &l->tally);
     l->news = msg->outcome != WRITEBACK_RUNNING;
     ledger_item_put(l, t, l->news ? step_ended(l, t, msg) : l->u->now_ns + ledger_fence_ns(l));

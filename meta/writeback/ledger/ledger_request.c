@@ -108,7 +108,7 @@ int ledger_give_step(struct ledger *l, struct writeback_item *t, struct ledger_s
     int r = l->error ?: large ? writeback_offer_passes_large(l->offer, t) : 0;
     if (r != 0)
         return r < 0 ? r : LEDGER_PASSED;
-    const enum writeback_writers writers = takes_state && !u->dry ? writeback_writers_see(t) : WRITERS_STILL;
+    const enum writeback_writers writers = takes_state && !u->dry ? writeback_writers_read(t) : WRITERS_STILL;
     if (writers != WRITERS_STILL && writeback_offer_awaits_writers(l->offer, t, writers, large))
         return LEDGER_PASSED;
     if (writers != WRITERS_STILL) {

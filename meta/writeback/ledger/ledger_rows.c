@@ -108,8 +108,8 @@ uint32_t ledger_page(void)
     return (uint32_t)min(bound(writeback_page), (uint64_t)LEDGER_PAGE);
 }
 
-static uint32_t index_see(struct ledger *l, struct text from, uint32_t prefix_n, uint32_t most, struct ledger_ref *ret,
-                          uint64_t *ret_order, uint32_t skips)
+static uint32_t index_read(struct ledger *l, struct text from, uint32_t prefix_n, uint32_t most, struct ledger_ref *ret,
+                           uint64_t *ret_order, uint32_t skips)
 {
     const uint64_t passable = ~ledger_entry_order(&(struct meta_ledger_entry){.order_ns = LEDGER_PASSABLE});
     struct scan s;
@@ -131,7 +131,7 @@ static uint32_t index_see(struct ledger *l, struct text from, uint32_t prefix_n,
     return n;
 }
 
-uint32_t ledger_order_see(struct ledger *l, const struct ledger_range *range, uint32_t most, struct ledger_ref *ret)
+uint32_t ledger_order_read(struct ledger *l, const struct ledger_range *range, uint32_t most, struct ledger_ref *ret)
 {
     uint8_t key[META_KEY_MAX];
     uint32_t prefix_n = order_prefix(l, range, key), n = prefix_n;
@@ -141,21 +141,21 @@ uint32_t ledger_order_see(struct ledger *l, const struct ledger_range *range, ui
     } else if (range->only_clashes) {
         key[n++] = 0x80; /* ledger_entry_order(), inverted */
     }
-    return index_see(l, key_of(key, n), prefix_n, most, ret, NULL, range->skips_passable ? SCAN_PAGE : 0);
+    return index_read(l, key_of(key, n), prefix_n, most, ret, NULL, range->skips_passable ? SCAN_PAGE : 0);
 }
 
-uint32_t ledger_due_see(struct ledger *l, uint32_t generation, uint64_t from_ns, struct ledger_ref ret[LEDGER_PAGE],
-                        uint64_t ret_due_ns[LEDGER_PAGE])
+uint32_t ledger_due_read(struct ledger *l, uint32_t generation, uint64_t from_ns, struct ledger_ref ret[LEDGER_PAGE],
+                         uint64_t ret_due_ns[LEDGER_PAGE])
 {
     uint8_t key[META_KEY_MAX];
     put_be64(key + index_prefix(l, LANE_ENTRY_DUE, generation, key), from_ns);
-    return index_see(l, key_of(key, DUE_AT + 8), DUE_AT, ledger_page(), ret, ret_due_ns, 0);
+    return index_read(l, key_of(key, DUE_AT + 8), DUE_AT, ledger_page(), ret, ret_due_ns, 0);
 }
 
-uint32_t ledger_lane_see(struct ledger *l, enum writeback_lane lane, struct writeback_place from,
-                         struct writeback_place ret[LEDGER_PAGE])
+uint32_t ledger_lane_read(struct ledger *l, enum writeback_lane lane, struct writeback_place from,
+                          struct writeback_place ret[LEDGER_PAGE])
 {
-    const int n = writeback_lane_see(l->u, l->attachment, lane, from, ledger_page(), ret);
+    const int n = writeback_lane_read(l->u, l->attachment, lane, from, ledger_page(), ret);
     return ledger_ok(l, n) ? (uint32_t)n : 0;
 }
 
@@ -175,7 +175,7 @@ static uint32_t load(struct ledger *l, enum writeback_lane lane, struct writebac
                      size_t size)
 {
     struct text value;
-    int r = writeback_value_see(l->u, l->attachment, lane, place, &value);
+    int r = writeback_value_read(l->u, l->attachment, lane, place, &value);
     if (r == -ENOENT || !ledger_ok(l, r == 0 && value.n > size ? -CV_BAD_FORMAT : r))
         return 0;
     memcpy(out, value.p, value.n);
@@ -186,7 +186,7 @@ void ledger_begin(struct ledger *l)
 {
     uint8_t bytes[META_LEDGER_COUNTS_MAX];
     struct meta_ledger_counts counts;
-    see_release(l->u, 0);
+    texts_release(l->u, 0);
     l->error = 0;
     l->reserved = l->news = false;
     l->detour = 0;
@@ -292,9 +292,9 @@ void ledger_item_put(struct ledger *l, struct writeback_item *t, uint64_t due_ns
 
 void ledger_wake_inode(struct ledger *l, uint64_t inode)
 {
-    const uint32_t mark = see_mark(l->u);
-    int r = see_inode(l->u, inode, &(struct meta_inode){0});
-    see_release(l->u, mark);
+    const uint32_t mark = texts_mark(l->u);
+    int r = read_inode(l->u, inode, &(struct meta_inode){0});
+    texts_release(l->u, mark);
     if (r != -ENOENT && r != -CV_BAD_FORMAT && ledger_ok(l, r) && l->wake_count < array_size(l->wakes))
         l->wakes[l->wake_count++] = inode;
 }
@@ -416,15 +416,15 @@ static void commit_item(struct ledger *l, struct writeback_item *t)
 static void commit_wake(struct ledger *l, uint64_t inode)
 {
     struct meta_inode i;
-    const uint32_t mark = see_mark(l->u);
-    if (see_inode(l->u, inode, &i) == 0 && i.writeback_due_ns > l->u->now_ns &&
+    const uint32_t mark = texts_mark(l->u);
+    if (read_inode(l->u, inode, &i) == 0 && i.writeback_due_ns > l->u->now_ns &&
         !(i.writeback_flags & (MARK_BUSY | MARK_BLOCKED))) {
         const struct meta_inode before = i;
         i.writeback_due_ns = max(registry_find(&l->u->m->tallies, l->attachment)->hint_ns, (uint64_t)1);
         writeback_account(l->u, &before, &i);
-        put_inode_unseen(l->u, &i);
+        put_inode_without_notice(l->u, &i);
     }
-    see_release(l->u, mark);
+    texts_release(l->u, mark);
 }
 
 static uint32_t rows_at_most(const struct ledger *l)
@@ -472,7 +472,7 @@ int ledger_each_entry(struct ledger *l, uint32_t kinds, uint64_t from, uint64_t 
     int failure = 0;
     for (uint32_t count = ledger_page(); count == ledger_page() && next.a < *end && l->tally.entries;) {
         ledger_begin(l);
-        count = ledger_lane_see(l, LANE_ENTRY, next, page);
+        count = ledger_lane_read(l, LANE_ENTRY, next, page);
         failure = failure ?: l->error;
         for (uint32_t n = 0; n < count && page[n].a < *end; n++) {
             ledger_begin(l);

@@ -257,12 +257,12 @@ struct ledger_range {
     const struct ledger_entry *after; /* one in the directory itself; NULL: from the start */
 };
 /* The entries in the directory come first, the latest first. These three return how many they found. */
-uint32_t ledger_order_see(struct ledger *l, const struct ledger_range *range, uint32_t most, struct ledger_ref *ret);
+uint32_t ledger_order_read(struct ledger *l, const struct ledger_range *range, uint32_t most, struct ledger_ref *ret);
 /* The deletions of a generation, by their due time. Generation 0 has all other entries but writes. */
-uint32_t ledger_due_see(struct ledger *l, uint32_t generation, uint64_t from_ns, struct ledger_ref ret[LEDGER_PAGE],
-                        uint64_t ret_due_ns[LEDGER_PAGE]);
-uint32_t ledger_lane_see(struct ledger *l, enum writeback_lane lane, struct writeback_place from,
-                         struct writeback_place ret[LEDGER_PAGE]);
+uint32_t ledger_due_read(struct ledger *l, uint32_t generation, uint64_t from_ns, struct ledger_ref ret[LEDGER_PAGE],
+                         uint64_t ret_due_ns[LEDGER_PAGE]);
+uint32_t ledger_lane_read(struct ledger *l, enum writeback_lane lane, struct writeback_place from,
+                          struct writeback_place ret[LEDGER_PAGE]);
 uint32_t ledger_page(void);
 
 /* --- ledger_wait.c --- */

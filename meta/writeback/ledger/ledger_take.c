@@ -74,7 +74,7 @@ static void take_entries(struct taking *k, const struct ledger_generation *g)
     struct ledger *l = k->l;
     struct ledger_ref ids[LEDGER_PAGE];
     uint64_t due_ns[LEDGER_PAGE];
-    const uint32_t count = ledger_due_see(l, (uint32_t)g->number, writeback_scan_start(g->due_from_ns), ids, due_ns);
+    const uint32_t count = ledger_due_read(l, (uint32_t)g->number, writeback_scan_start(g->due_from_ns), ids, due_ns);
     uint32_t slots = l->tally.pending ? (l->offer->msg->slots + 1) / 2 : l->offer->msg->slots;
     if (!note_result(k, l->error) || !count || !is_due(l->u, due_ns[0]))
         return;
@@ -111,7 +111,7 @@ static void release_lost_deletions(struct taking *k, uint32_t generation)
     uint64_t due_ns[LEDGER_PAGE];
     if (!msg->responded_ns || msg->responded_ns >= l->u->m->inherited_ns)
         return;
-    const uint32_t count = ledger_due_see(l, generation, msg->responded_ns + 2 * ledger_fence_ns(l), ids, due_ns);
+    const uint32_t count = ledger_due_read(l, generation, msg->responded_ns + 2 * ledger_fence_ns(l), ids, due_ns);
     for (uint32_t n = 0; note_result(k, l->error), n < count; n++) {
         struct ledger_entry *e = ledger_entry(l, ids[n]);
         if (!e || !ledger_is(e, KINDS_DELETION | KIND(SWEEP)))
@@ -134,7 +134,7 @@ static void take_inodes(struct taking *k)
     struct registry_row *hints = registry_find(&u->m->tallies, k->l->attachment);
     struct writeback_window w;
     int n = 0;
-    if (!note_result(k, writeback_window_see(u, k->l->attachment, u->now_ns, &w)))
+    if (!note_result(k, writeback_window_read(u, k->l->attachment, u->now_ns, &w)))
         return;
     (void)is_due(u, w.end_ns); /* the next inode may lie just after the window */
     if (!u->dry)

@@ -83,7 +83,7 @@ static bool search(struct ledger *l, const struct ledger_entry *e, uint32_t kind
             range.generation = (uint32_t)g->number;
             range.kind = kind;
             range.after = among_peers ? e : NULL;
-            if (ledger_order_see(l, &range, 1, &id) && is_lower(l, e, id, ret))
+            if (ledger_order_read(l, &range, 1, &id) && is_lower(l, e, id, ret))
                 return true;
         }
     return false;
@@ -134,7 +134,7 @@ static bool next_page(struct ledger *l, struct ledger_covering *c)
     path.depth = --c->depths;
     const struct ledger_range range = {(uint32_t)l->generations[c->generation_at].number, c->kind, path,
                                        .only_here = true};
-    c->count = ledger_order_see(l, &range, LEDGER_COVERING_MAX, c->ids);
+    c->count = ledger_order_read(l, &range, LEDGER_COVERING_MAX, c->ids);
     c->at = 0;
     c->is_partial |= c->count == LEDGER_COVERING_MAX;
     return true;
@@ -242,7 +242,7 @@ static bool waits_for_new_name(struct ledger *l, const struct ledger_entry *e, u
     struct meta_writeback_row row;
     if (!inode || !ledger_count(l, KIND(SPARSE), e->row.generation))
         return false;
-    int r = writeback_row_see(l->u, &(struct meta_inode){.id = inode, .attachment = l->attachment}, &row);
+    int r = writeback_row_read(l->u, &(struct meta_inode){.id = inode, .attachment = l->attachment}, &row);
     return r != -CV_BAD_FORMAT && ledger_ok(l, r) && is_lower(l, e, (struct ledger_ref){inode, row.first_entry}, ret);
 }
 
@@ -317,7 +317,7 @@ static bool marker_may_name(struct ledger *l, const struct ledger_entry *e, cons
     struct ledger_ref ids[MARKERS_MAX];
     struct ledger_entry marker;
     struct ledger_key k;
-    const uint32_t count = ledger_order_see(l, range, MARKERS_MAX, ids);
+    const uint32_t count = ledger_order_read(l, range, MARKERS_MAX, ids);
     for (uint32_t n = 0; n < count; n++)
         if (ledger_entry_peek(l, ids[n], &marker) && ledger_key_peek(l, marker.row.key, false, &k) &&
             (k.row.has_object || k.row.writer || marker.row.generation < e->row.generation))

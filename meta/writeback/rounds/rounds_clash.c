@@ -10,26 +10,26 @@
 #include "meta/writeback/rounds/rounds_plan.h"
 #include "meta/writeback/rounds/rounds_index.h"
 
-static int see_claim(const struct writeback_item *t, struct text key, bool directory, uint64_t *ret)
+static int read_claim(const struct writeback_item *t, struct text key, bool directory, uint64_t *ret)
 {
-    return writeback_number_see(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(key, directory), ret);
+    return writeback_number_read(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(key, directory), ret);
 }
 
 /* --- the wanted key ------------------------------------------------------------------------------------------------- */
 
 /* Some buckets do have "x" and "x/". An inode that is to keep such a key is in nobody's way. */
-static int see_rival(struct writeback_item *t, struct text key, bool directory, struct writeback_plan *p)
+static int read_rival(struct writeback_item *t, struct text key, bool directory, struct writeback_plan *p)
 {
     struct writeback_item rival;
     uint64_t holder;
-    int r = see_claim(t, key, directory, &holder);
+    int r = read_claim(t, key, directory, &holder);
     if (r < 0 || !holder)
         return r;
     if (holder != t->inode.id) {
-        r = writeback_item_see_any(&rival, t->u, holder);
+        r = writeback_item_read_any(&rival, t->u, holder);
         if (r == 0 && text_equal(rival.wanted, key))
             return 0;
-        r = r < 0 ? r : see_inode(t->u, holder, &p->holder);
+        r = r < 0 ? r : read_inode(t->u, holder, &p->holder);
         if (r < 0)
             return r == -ENOENT ? 0 : r;
     }
@@ -45,14 +45,14 @@ static bool is_below_itself(const struct writeback_item *t)
     return !S_ISDIR(t->inode.mode) && at.n > key.n && at.p[key.n] == '/' && memcmp(at.p, key.p, key.n) == 0;
 }
 
-int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p)
+int writeback_clash_read(struct writeback_item *t, struct writeback_plan *p)
 {
     const struct text key = t->wanted;
     int missing = 0;
     for (uint32_t end = t->below_queued ? 1 : key.n; end <= key.n; end++) {
         if (end < key.n && key.p[end] != '/')
             continue;
-        int r = see_rival(t, (struct text){key.p, end}, end == key.n && !S_ISDIR(t->inode.mode), p);
+        int r = read_rival(t, (struct text){key.p, end}, end == key.n && !S_ISDIR(t->inode.mode), p);
         if (r != 0 && r != -CV_NOT_PREPARED)
             return missing ? missing : r;
         missing = r < 0 ? r : missing;
@@ -66,12 +66,12 @@ int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p)
 /* --- below a directory that has to go ------------------------------------------------------------------------------- */
 
 /* -ENOENT: the row is stale. */
-static int see_claimant(const struct writeback_item *t, struct text row, struct meta_inode *ret)
+static int read_claimant(const struct writeback_item *t, struct text row, struct meta_inode *ret)
 {
     uint64_t holder;
-    int r = writeback_number_see(t->u, t->inode.attachment, LANE_CLAIM, writeback_index_claim(row), &holder);
+    int r = writeback_number_read(t->u, t->inode.attachment, LANE_CLAIM, writeback_index_claim(row), &holder);
     if (r == 0)
-        r = holder ? see_inode(t->u, holder, ret) : -ENOENT;
+        r = holder ? read_inode(t->u, holder, ret) : -ENOENT;
     return r == -CV_BAD_FORMAT || (r == 0 && ret->nlink && !ret->writeback_due_ns) ? -ENOENT : r;
 }
 
@@ -94,19 +94,19 @@ static bool leaves_by_itself(const struct run *u, const struct meta_inode *i)
 }
 
 /* *ret: the first inode to wait for, or 0. It stops at a stale row. */
-static int see_page_below(const struct writeback_item *t, struct text key, bool requests_removal,
-                          struct writeback_below *b, uint64_t *ret)
+static int read_page_below(const struct writeback_item *t, struct text key, bool requests_removal,
+                           struct writeback_below *b, uint64_t *ret)
 {
     struct scan s;
     struct text row, value;
-    const uint32_t mark = see_mark(t->u);
+    const uint32_t mark = texts_mark(t->u);
     uint32_t left = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_BELOW_MAX);
     int missing = 0, r = writeback_index_scan(&s, t->u, t->inode.attachment, key);
     for (*ret = 0; r == 0 && left && (requests_removal || !*ret) && (r = scan_next(&s, &row, &value)) == 0;) {
         struct meta_inode i = {0};
         memcpy(b->stale, row.p, row.n); /* the next need may move the row */
-        r = see_claimant(t, row, &i);
-        see_release(t->u, mark);
+        r = read_claimant(t, row, &i);
+        texts_release(t->u, mark);
         if (r == 0 && i.id == t->inode.id)
             continue;
         left--;
@@ -123,8 +123,8 @@ static int see_page_below(const struct writeback_item *t, struct text key, bool 
     return r < 0 && r != -ENODATA && r != -ENOENT ? r : missing;
 }
 
-int writeback_clash_see_below(const struct writeback_item *t, struct text key, bool requests_removal,
-                              struct writeback_plan *p)
+int writeback_clash_read_below(const struct writeback_item *t, struct text key, bool requests_removal,
+                               struct writeback_plan *p)
 {
     uint64_t first;
     if (!writeback_has_index(t->u, t->inode.attachment))
@@ -133,12 +133,12 @@ int writeback_clash_see_below(const struct writeback_item *t, struct text key, b
         p->action = ACTION_INDEX;
         return 1;
     }
-    int r = see_page_below(t, key, requests_removal, &p->below, &first);
+    int r = read_page_below(t, key, requests_removal, &p->below, &first);
     if (r < 0 || !(first || p->below.stale_n || p->below.unrequested_count))
         return r;
     p->action = p->below.stale_n ? ACTION_UNINDEX : ACTION_WAIT;
     p->clashes = requests_removal && first;
-    r = p->clashes ? see_inode(t->u, first, &p->holder) : 0;
+    r = p->clashes ? read_inode(t->u, first, &p->holder) : 0;
     return r < 0 ? r : 1;
 }
 
@@ -149,5 +149,5 @@ void writeback_wake(struct run *u, struct meta_inode *i, uint32_t marks)
     if (!(i->writeback_flags & (MARK_BUSY | MARK_BLOCKED)))
         i->writeback_due_ns = min(i->writeback_due_ns, u->now_ns);
     writeback_account(u, &before, i);
-    put_inode_unseen(u, i);
+    put_inode_without_notice(u, i);
 }

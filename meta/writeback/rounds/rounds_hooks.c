@@ -24,11 +24,11 @@ void writeback_reopened(struct run *u, struct meta_inode *i)
     if (put_reserve(u, 1, PUT_INODE_BYTES) < 0)
         return;
     i->writeback_flags |= MARK_REOPENED;
-    put_inode_unseen(u, i);
+    put_inode_without_notice(u, i);
     put_op(u, REDO_writeback, i->id, 0, 0);
 }
 
-int rounds_see_leaving(struct run *u, const struct meta_inode *i)
+int rounds_read_leaving(struct run *u, const struct meta_inode *i)
 {
     return writeback_has_rounds(u, i->attachment) ? writeback_past_prepare(u, i) : 0;
 }

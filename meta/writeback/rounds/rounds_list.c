@@ -9,8 +9,8 @@ struct reasons {
 };
 
 /* The older inode that it waits for. The key is borrowed from `awaited`. */
-static int see_awaited(struct writeback_item *t, const struct writeback_order *order, struct writeback_item *awaited,
-                       struct rec_writeback_entry *e)
+static int read_awaited(struct writeback_item *t, const struct writeback_order *order, struct writeback_item *awaited,
+                        struct rec_writeback_entry *e)
 {
     struct writeback_plan plan;
     if (e->state != WRITEBACK_WAITING || t->row.step || is_cached(t->u, t->inode.attachment))
@@ -18,7 +18,7 @@ static int see_awaited(struct writeback_item *t, const struct writeback_order *o
     int r = writeback_decide(t, order, &plan);
     if (r < 0 || !plan.awaited)
         return r == -CV_NOT_PREPARED ? r : 0;
-    r = writeback_item_see(awaited, t->u, plan.awaited);
+    r = writeback_item_read(awaited, t->u, plan.awaited);
     e->awaited = plan.awaited;
     r = r ?: subtree_check_inode(t->u, plan.awaited);
     e->awaited_key = r == 0 && writeback_is_callers(awaited) ? writeback_key_to_show(awaited) : TEXT("");
@@ -32,7 +32,7 @@ static int describe(void *reasons, struct writeback_item *t, struct rec_writebac
     if (open < 0)
         return open;
     *ret = writeback_item_shown(t, open);
-    return s ? see_awaited(t, &s->order, &s->awaited, ret) : 0;
+    return s ? read_awaited(t, &s->order, &s->awaited, ret) : 0;
 }
 
 int rounds_list(struct run *u)
@@ -40,8 +40,8 @@ int rounds_list(struct run *u)
     const struct msg_writeback_list *msg = &u->q->message.writeback_list;
     struct writeback_window window;
     struct reasons s;
-    int r = msg->reasons ? writeback_window_see(u, msg->attachment, UINT64_MAX, &window) : 0;
+    int r = msg->reasons ? writeback_window_read(u, msg->attachment, UINT64_MAX, &window) : 0;
     if (r == 0 && msg->reasons)
-        r = writeback_order_see(u, msg->attachment, &window, &s.order);
+        r = writeback_order_read(u, msg->attachment, &window, &s.order);
     return r < 0 ? r : writeback_list_queue(u, describe, msg->reasons ? &s : NULL);
 }

@@ -172,11 +172,11 @@ static struct text copy_key(const struct writeback_item *t, uint8_t key[META_KEY
     return writeback_key(t->inode.attachment, LANE_COPY, (struct writeback_place){0, t->inode.id}, key);
 }
 
-int writeback_member_copy_see(const struct writeback_item *t, struct text *ret)
+int writeback_member_copy_read(const struct writeback_item *t, struct text *ret)
 {
     uint8_t key[META_KEY_MAX];
     struct text value;
-    int r = see_row(t->u, META_TABLE_writeback, copy_key(t, key), &value);
+    int r = read_row(t->u, META_TABLE_writeback, copy_key(t, key), &value);
     if (r < 0 || !value.n)
         return r < 0 ? r : -CV_BAD_FORMAT;
     *ret = (struct text){value.p + 1, value.n - 1};
@@ -194,7 +194,7 @@ void writeback_member_copy_put(struct writeback_item *t, struct text bytes)
 }
 
 /* A member is in the way at the same key, and as a file also at a key above it. */
-int writeback_member_see_rival(const struct writeback_item *t, uint64_t *ret)
+int writeback_member_read_rival(const struct writeback_item *t, uint64_t *ret)
 {
     const struct text key = t->wanted;
     const uint32_t attachment = t->inode.attachment;
@@ -205,11 +205,11 @@ int writeback_member_see_rival(const struct writeback_item *t, uint64_t *ret)
     for (uint32_t end = 1; end <= key.n && !*ret; end++) {
         if (end < key.n && key.p[end] != '/')
             continue;
-        int r = writeback_number_see(t->u, attachment, LANE_RESERVED,
-                                     writeback_claim_place((struct text){key.p, end}, false), ret);
+        int r = writeback_number_read(t->u, attachment, LANE_RESERVED,
+                                      writeback_claim_place((struct text){key.p, end}, false), ret);
         failure = failure ? failure : r;
     }
-    int r = *ret ? 0 : writeback_number_see(t->u, attachment, LANE_RESERVED, writeback_claim_place(key, true), ret);
+    int r = *ret ? 0 : writeback_number_read(t->u, attachment, LANE_RESERVED, writeback_claim_place(key, true), ret);
     return failure ? failure : r;
 }
 

@@ -55,10 +55,10 @@ static int hold_above(struct run *u, struct writeback_order *o, const struct met
     uint64_t top = registry_find(&u->m->attachments, large->attachment)->attachment.inode;
     struct meta_inode dir = {.parent = large->parent};
     int r = 0;
-    for (uint32_t mark = see_mark(u);
+    for (uint32_t mark = texts_mark(u);
          r == 0 && hold(o, (struct writeback_hold){dir.parent, since_ns, large->id}) && dir.parent != top;) {
-        r = see_inode(u, dir.parent, &dir);
-        see_release(u, mark);
+        r = read_inode(u, dir.parent, &dir);
+        texts_release(u, mark);
     }
     return r;
 }
@@ -68,63 +68,63 @@ int writeback_gate_is_early(struct run *u, const struct meta_inode *i)
     struct meta_writeback_row row;
     if (!writeback_has_writers(u, i))
         return 0;
-    int r = writeback_row_see(u, i, &row);
+    int r = writeback_row_read(u, i, &row);
     return r == -CV_BAD_FORMAT ? 0 : r < 0 ? r : writeback_is_early(&row);
 }
 
-static int see_gate(struct run *u, uint32_t attachment, struct writeback_place gate, struct writeback_order *o)
+static int read_gate(struct run *u, uint32_t attachment, struct writeback_place gate, struct writeback_order *o)
 {
     struct meta_inode i;
     uint64_t attempts;
-    int r = see_inode(u, gate.b, &i);
+    int r = read_inode(u, gate.b, &i);
     if (r == 0)
-        r = writeback_number_see(u, attachment, LANE_GATE, gate, &attempts);
+        r = writeback_number_read(u, attachment, LANE_GATE, gate, &attempts);
     if (r == 0)
         r = writeback_gate_is_early(u, &i);
     return r != 0 || !writeback_has_name(&i) || attempts >= WRITEBACK_GATE_ATTEMPTS ? r : hold_above(u, o, &i, gate.a);
 }
 
 /* A large marker waits for the small files, so they do not wait for it. */
-static int see_unbegun(struct run *u, uint64_t inode, struct writeback_order *o)
+static int read_unbegun(struct run *u, uint64_t inode, struct writeback_order *o)
 {
     struct meta_inode i;
-    int r = see_inode(u, inode, &i);
+    int r = read_inode(u, inode, &i);
     if (r < 0 || i.writeback_bytes < WRITEBACK_LARGE_BYTES || !i.nlink || i.writeback_flags & MARK_BLOCKED ||
         writeback_has_writers(u, &i))
         return r;
     struct meta_writeback_row row;
     uint64_t scope;
     if (writeback_is_member(&i)) { /* its name of the cut counts */
-        r = writeback_row_see(u, &i, &row);
+        r = writeback_row_read(u, &i, &row);
         if (r < 0 ||
             attachment_key_is_marker(&registry_find(&u->m->attachments, i.attachment)->writeback, row.round_key, NULL))
             return r;
     }
-    r = writeback_scope_see(u, &i, &scope);
+    r = writeback_scope_read(u, &i, &scope);
     return r < 0 || scope ? r : hold_above(u, o, &i, i.writeback_since_ns);
 }
 
 /* A large upload that has begun has a gate. One that has not is due within WRITEBACK_DELAY_NS of the file's last change. */
-int writeback_order_see(struct run *u, uint32_t attachment, const struct writeback_window *w,
-                        struct writeback_order *ret)
+int writeback_order_read(struct run *u, uint32_t attachment, const struct writeback_window *w,
+                         struct writeback_order *ret)
 {
     struct writeback_place gates[GATES_MAX];
-    uint32_t mark = see_mark(u);
+    uint32_t mark = texts_mark(u);
     *ret = (struct writeback_order){.end_ns = UINT64_MAX};
     if (is_cached(u, attachment) || writeback_tally(u, attachment).pending_bytes < WRITEBACK_LARGE_BYTES)
         return 0;
     ret->end_ns = w->end_ns;
-    int count = writeback_lane_see(u, attachment, LANE_GATE, (struct writeback_place){0}, GATES_MAX, gates),
+    int count = writeback_lane_read(u, attachment, LANE_GATE, (struct writeback_place){0}, GATES_MAX, gates),
         r = min(count, 0);
     for (int n = 0; n < count; n++) {
-        r = worse(r, see_gate(u, attachment, gates[n], ret));
-        see_release(u, mark);
+        r = worse(r, read_gate(u, attachment, gates[n], ret));
+        texts_release(u, mark);
     }
     if (count == GATES_MAX)
         hold(ret, (struct writeback_hold){0, gates[count - 1].a, gates[count - 1].b});
     for (int n = 0; n < w->count; n++) {
-        r = worse(r, see_unbegun(u, w->due[n].b, ret));
-        see_release(u, mark);
+        r = worse(r, read_unbegun(u, w->due[n].b, ret));
+        texts_release(u, mark);
     }
     return r;
 }
@@ -142,7 +142,7 @@ static int small_waits(const struct writeback_item *t, const struct writeback_or
     for (size_t k = 0; k < array_size(both); k++)
         if (both[k]->inode && both[k]->inode != i->id && both[k]->since_ns <= written_ns) {
             struct meta_inode large;
-            int r = see_inode(t->u, both[k]->inode, &large);
+            int r = read_inode(t->u, both[k]->inode, &large);
             if (r < 0 && r != -ENOENT)
                 return r;
             if (r < 0 || (writeback_is_member(i) && !writeback_is_member(&large) && !writeback_is_busy(&large)))
@@ -204,7 +204,7 @@ static int is_awaited(const struct writeback_item *t, const struct meta_inode *s
     if (writeback_is_unfinished(t->u, i) && t->u->now_ns >= marker.changed_ns + WRITEBACK_DELAY_NS)
         return 0;
     int r = i->parent == scope->id ? 1 : is_above(t->u, scope->id, i);
-    if (r <= 0 || (r = writeback_scope_see(t->u, i, &its_scope)) < 0)
+    if (r <= 0 || (r = writeback_scope_read(t->u, i, &its_scope)) < 0)
         return r;
     return its_scope == scope->id ? is_older(queue_age_of(i), marker) : its_scope != scope->parent;
 }
@@ -218,7 +218,7 @@ static int is_awaited_in_round(const struct writeback_item *t, const struct meta
     struct text scope, its_scope;
     if (!writeback_is_member(i) || unsaved_since_ns(i) > marker.changed_ns)
         return 0;
-    int r = writeback_row_see(t->u, i, &row);
+    int r = writeback_row_read(t->u, i, &row);
     if (r < 0 || !attachment_key_is_marker(params, t->wanted, &scope) ||
         (row.round_key.n && !writeback_key_begins(row.round_key, scope)))
         return r;
@@ -228,7 +228,7 @@ static int is_awaited_in_round(const struct writeback_item *t, const struct meta
 }
 
 /* All names of a directory that has at most PAGE_MAX. Returns how many. */
-static int see_children(struct run *u, uint64_t directory, struct writeback_place *ret)
+static int read_children(struct run *u, uint64_t directory, struct writeback_place *ret)
 {
     struct scan s;
     uint8_t key[META_KEY_MAX];
@@ -251,10 +251,10 @@ static int marker_waits(const struct writeback_item *t, struct writeback_plan *p
     struct meta_inode dir = {0}, i;
     const bool member = writeback_is_member(&t->inode);
     const struct writeback_place from = {0, fresh_at(&u->m->markers, search_key(t))};
-    uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX), mark = see_mark(u);
-    int r = writeback_member_has_moved(t) ? 0 : writeback_scope_see(u, &t->inode, &dir.id);
+    uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX), mark = texts_mark(u);
+    int r = writeback_member_has_moved(t) ? 0 : writeback_scope_read(u, &t->inode, &dir.id);
     if (r == 0 && dir.id)
-        r = see_inode(u, dir.id, &dir);
+        r = read_inode(u, dir.id, &dir);
     if (r < 0)
         return r;
     const struct meta_writeback_tally tally = writeback_tally(u, t->inode.attachment);
@@ -265,12 +265,12 @@ static int marker_waits(const struct writeback_item *t, struct writeback_plan *p
     }
     bool by_name = dir.nlink == 2 && dir.entries <= most &&
                    (!member || (dir.id == t->row.round_parent && (uint64_t)dir.ctime_ns <= tally.round_cut_ns));
-    int count = by_name ? see_children(u, dir.id, page)
-                        : writeback_lane_see(u, t->inode.attachment, LANE_ITEM, from, most, page);
+    int count = by_name ? read_children(u, dir.id, page)
+                        : writeback_lane_read(u, t->inode.attachment, LANE_ITEM, from, most, page);
     r = min(count, 0);
     for (int n = 0; n < count && !p->awaited; n++) {
-        see_release(u, mark);
-        int awaited = see_inode(u, page[n].b, &i);
+        texts_release(u, mark);
+        int awaited = read_inode(u, page[n].b, &i);
         if (awaited == 0)
             awaited = member ? is_awaited_in_round(t, &i) : is_awaited(t, &dir, &i);
         r = worse(r, awaited);

@@ -6,10 +6,10 @@
  */
 #include "meta/writeback/rounds/rounds_round.h"
 
-int writeback_scope_see(struct run *u, const struct meta_inode *i, uint64_t *ret)
+int writeback_scope_read(struct run *u, const struct meta_inode *i, uint64_t *ret)
 {
     const struct registry_row *k = registry_find(&u->m->attachments, i->attachment);
-    const uint32_t mark = see_mark(u);
+    const uint32_t mark = texts_mark(u);
     char bytes[MARKER_NAMES_MAX * (META_NAME_MAX + 1)], *at = bytes + sizeof(bytes);
     uint64_t parents[MARKER_NAMES_MAX] = {0};
     struct meta_inode n = *i;
@@ -21,10 +21,10 @@ int writeback_scope_see(struct run *u, const struct meta_inode *i, uint64_t *ret
         if (name.n && name.n <= META_NAME_MAX && name.p[0] != '/')
             memcpy(at -= name.n, name.p, name.n);
         parents[count++] = n.parent;
-        see_release(u, mark);
+        texts_release(u, mark);
         if (count == MARKER_NAMES_MAX || n.parent == k->attachment.inode)
             break;
-        int r = see_inode(u, n.parent, &n);
+        int r = read_inode(u, n.parent, &n);
         if (r == -ENOENT && count > 1)
             break;
         if (r < 0)
@@ -54,7 +54,7 @@ bool writeback_past_is_doubtful(const struct run *u, uint64_t scope, uint64_t wr
     return removed_ns(u, scope, TEXT("")) > written_ns;
 }
 
-int writeback_past_see_doubt(struct run *u, uint32_t attachment, uint64_t scope, uint64_t written_ns)
+int writeback_past_read_doubt(struct run *u, uint32_t attachment, uint64_t scope, uint64_t written_ns)
 {
     uint64_t stored_ns;
     const bool seems = writeback_past_is_doubtful(u, scope, written_ns);
@@ -62,7 +62,7 @@ int writeback_past_see_doubt(struct run *u, uint32_t attachment, uint64_t scope,
         return seems;
     if (*slot_of(u, scope, TEXT("")) > written_ns || u->m->writeback_removed_anywhere_ns > written_ns)
         return 1;
-    int r = writeback_number_see(u, attachment, LANE_DOUBT, (struct writeback_place){0, scope}, &stored_ns);
+    int r = writeback_number_read(u, attachment, LANE_DOUBT, (struct writeback_place){0, scope}, &stored_ns);
     return r < 0 ? r : stored_ns > written_ns;
 }
 
@@ -94,8 +94,8 @@ int writeback_past_prepare(struct run *u, const struct meta_inode *i)
     int r = 0;
     if (S_ISDIR(i->mode) || !casts_doubt(u, i))
         return 0;
-    for (uint32_t mark = see_mark(u); r == 0 && dir.id != top && dir.id != META_ROOT; see_release(u, mark))
-        r = see_inode(u, dir.parent, &dir);
+    for (uint32_t mark = texts_mark(u); r == 0 && dir.id != top && dir.id != META_ROOT; texts_release(u, mark))
+        r = read_inode(u, dir.parent, &dir);
     return r == -CV_NOT_PREPARED ? r : 0;
 }
 
@@ -105,14 +105,14 @@ static void note_removal(struct run *u, const struct meta_inode *i)
     const uint64_t top = registry_find(&u->m->attachments, i->attachment)->attachment.inode;
     struct meta_inode dir = *i;
     uint64_t scope;
-    int r = writeback_scope_see(u, i, &scope);
+    int r = writeback_scope_read(u, i, &scope);
     if (r == 0 && scope)
         *slot_of(u, i->parent, writeback_name_of(i)) = u->now_ns;
     const bool lacking = casts_doubt(u, i);
-    for (uint32_t mark = see_mark(u), depth = 0; r == 0 && lacking && dir.id != top && dir.id != META_ROOT;
-         see_release(u, mark)) {
+    for (uint32_t mark = texts_mark(u), depth = 0; r == 0 && lacking && dir.id != top && dir.id != META_ROOT;
+         texts_release(u, mark)) {
         doubt(u, i->attachment, dir.parent, depth++);
-        r = see_inode(u, dir.parent, &dir);
+        r = read_inode(u, dir.parent, &dir);
     }
     if (r < 0)
         u->m->writeback_removed_anywhere_ns = u->now_ns;
@@ -150,14 +150,14 @@ void writeback_past_note(struct run *u, const struct meta_inode *i, bool removed
     }
 }
 
-int writeback_past_see(struct run *u, struct meta_inode *i)
+int writeback_past_read(struct run *u, struct meta_inode *i)
 {
     uint8_t key[META_KEY_MAX];
     struct meta_writeback_past_row row;
     struct text value;
     if (!i->writeback_moved_ns || i->writeback_moved_ns <= writeback_tally(u, i->attachment).round_cut_ns)
         return 0;
-    int r = see_row(u, META_TABLE_writeback, past_key(i, key), &value);
+    int r = read_row(u, META_TABLE_writeback, past_key(i, key), &value);
     if (r == 0)
         r = meta_writeback_past_decode(value, &row);
     if (r < 0)

@@ -77,8 +77,8 @@ struct writeback_order {
     uint32_t count;
     uint64_t end_ns; /* of the window */
 };
-int writeback_order_see(struct run *u, uint32_t attachment, const struct writeback_window *w,
-                        struct writeback_order *ret);
+int writeback_order_read(struct run *u, uint32_t attachment, const struct writeback_window *w,
+                         struct writeback_order *ret);
 /* Does a small file or a marker wait for older files? 1 or 0. Sets awaited, searched, and perhaps an earlier due_ns. */
 int writeback_order_holds(const struct writeback_item *t, const struct writeback_order *order, bool unsaved,
                           struct writeback_plan *p);
@@ -89,11 +89,11 @@ void writeback_order_note(const struct writeback_item *t, const struct writeback
 
 /* --- rounds_clash.c: the first two return 1 and fill the plan if the item has to wait, or 0 --- */
 /* Is the wanted key a directory's, if the item is a file? Is it, or a key above it, a file's, if a directory is needed there? */
-int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p);
+int writeback_clash_read(struct writeback_item *t, struct writeback_plan *p);
 /* Does another inode, which is not blocked, still claim a key below this one? Sets the action, too. asks: those keys have to go now.
  * Otherwise only those count that will go by themselves, without a close. */
-int writeback_clash_see_below(const struct writeback_item *t, struct text key, bool requests_removal,
-                              struct writeback_plan *p);
+int writeback_clash_read_below(const struct writeback_item *t, struct text key, bool requests_removal,
+                               struct writeback_plan *p);
 
 /* Mark and put an inode. It is due at once, unless it has a step or an error. */
 void writeback_wake(struct run *u, struct meta_inode *i, uint32_t marks);

@@ -14,7 +14,7 @@ static int enter_key(struct run *u, const struct meta_inode *i, struct text key,
     uint64_t holder;
     if (!key.n || !memchr(key.p, '/', key.n))
         return 0;
-    int r = writeback_number_see(u, i->attachment, LANE_CLAIM, writeback_claim_place(key, S_ISDIR(i->mode)), &holder);
+    int r = writeback_number_read(u, i->attachment, LANE_CLAIM, writeback_claim_place(key, S_ISDIR(i->mode)), &holder);
     if (r < 0 || !holder || !put || (r = writeback_item_reserve(u, 0)) < 0)
         return r;
     rounds_index_put(u, i, key, true);
@@ -27,13 +27,13 @@ static int enter_inode(struct run *u, uint32_t attachment, uint64_t inode, bool 
 {
     struct meta_inode i;
     struct meta_writeback_row row = {0};
-    int r = see_inode(u, inode, &i);
+    int r = read_inode(u, inode, &i);
     if (r < 0 || i.attachment != attachment)
         return r;
     if (i.ufs_at.n && i.ufs_at.p[0] == '/')
         r = enter_key(u, &i, writeback_object_of(&i).key, put);
     if (r == 0 && i.writeback_due_ns)
-        r = writeback_row_see(u, &i, &row);
+        r = writeback_row_read(u, &i, &row);
     if (r == 0)
         r = enter_key(u, &i, row.spare_key, put);
     return r == 0 && row.step ? enter_key(u, &i, row.key, put) : r;
@@ -44,14 +44,14 @@ int writeback_reindex(struct run *u, uint32_t attachment, bool put)
     struct writeback_place page[PAGE_MAX];
     struct registry_row *tally = registry_find(&u->m->tallies, attachment);
     const uint64_t orphans = tally->indexed & INDEXED_QUEUE, from = tally->indexed - orphans;
-    const uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX), mark = see_mark(u);
-    const int count = orphans
-                          ? writeback_orphans_see(u, from, most, page)
-                          : writeback_lane_see(u, attachment, LANE_ITEM, (struct writeback_place){0, from}, most, page);
+    const uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX), mark = texts_mark(u);
+    const int count =
+        orphans ? writeback_orphans_read(u, from, most, page)
+                : writeback_lane_read(u, attachment, LANE_ITEM, (struct writeback_place){0, from}, most, page);
     int missing = min(count, 0);
     for (int n = 0; n < count; n++) {
         int r = enter_inode(u, attachment, page[n].b, put);
-        see_release(u, mark);
+        texts_release(u, mark);
         if (r == -CV_NOT_PREPARED)
             missing = r;
         else if (r < 0 && r != -ENOENT && r != -CV_BAD_FORMAT)

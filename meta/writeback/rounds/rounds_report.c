@@ -79,7 +79,7 @@ static uint64_t step_ended(struct writeback_item *t, const struct msg_writeback_
 }
 
 /* Does the directory above the deleted key wait to be empty, for a clash? 1 or 0. */
-static int see_emptied(const struct writeback_item *t, struct meta_inode *ret)
+static int read_emptied(const struct writeback_item *t, struct meta_inode *ret)
 {
     const struct text key = t->row.key;
     const bool clashes = t->row.step == WRITEBACK_DELETE && t->inode.writeback_flags & MARK_CLASHES;
@@ -88,9 +88,9 @@ static int see_emptied(const struct writeback_item *t, struct meta_inode *ret)
     if (!slash)
         return 0;
     const struct text above = {key.p, (uint32_t)(slash - key.p)};
-    int r = writeback_number_see(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(above, true), &holder);
+    int r = writeback_number_read(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(above, true), &holder);
     if (r == 0)
-        r = holder && holder != t->inode.id ? see_inode(t->u, holder, ret) : -ENOENT;
+        r = holder && holder != t->inode.id ? read_inode(t->u, holder, ret) : -ENOENT;
     if (r < 0)
         return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
     return ret->writeback_flags & MARK_CLASHES && ret->writeback_due_ns > t->u->now_ns;
@@ -100,7 +100,7 @@ int rounds_report(struct writeback_item *t)
 {
     struct run *u = t->u;
     struct meta_inode above;
-    const int wakes = u->q->message.writeback_report.outcome == WRITEBACK_DONE ? see_emptied(t, &above) : 0;
+    const int wakes = u->q->message.writeback_report.outcome == WRITEBACK_DONE ? read_emptied(t, &above) : 0;
     if (wakes < 0)
         return wakes;
     const bool sends_copy =

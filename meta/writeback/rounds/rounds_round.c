@@ -24,10 +24,10 @@ struct page {
     bool last, put;
 };
 
-static int page_see(struct page *p, enum writeback_lane lane, struct writeback_place from)
+static int page_read(struct page *p, enum writeback_lane lane, struct writeback_place from)
 {
     const uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX);
-    p->count = writeback_lane_see(p->u, p->attachment, lane, from, most, p->places);
+    p->count = writeback_lane_read(p->u, p->attachment, lane, from, most, p->places);
     p->last = p->count < (int)most;
     return min(p->count, 0);
 }
@@ -41,8 +41,8 @@ static int page_visit(struct page *p, int (*each)(struct page *, struct writebac
     for (int put = 0; put < 2 && !missing; put++)
         for (int n = 0; n < p->count && each; n++) {
             p->put = put;
-            see_release(p->u, 0);
-            int r = writeback_item_see(&t, p->u, p->places[n].b);
+            texts_release(p->u, 0);
+            int r = writeback_item_read(&t, p->u, p->places[n].b);
             if (r == 0 && put)
                 r = writeback_item_reserve(p->u, INLINE_MAX / 16);
             if (r == 0)
@@ -123,16 +123,16 @@ static int join_if_removed_marker(struct page *p, struct writeback_item *t, bool
  * Rule 9. The version of this marker that the store has may name all that is older. A directory that was renamed soon after it got its
  * marker is a new checkpoint, and what is older than that directory may be the previous one.
  */
-static int see_named(struct writeback_item *t, uint64_t scope)
+static int read_named(struct writeback_item *t, uint64_t scope)
 {
     const struct meta_inode *i = &t->inode;
     struct meta_inode other = {0};
     if (t->u->m->level < META_LEVEL_OLD_KEYS || !attachment_has_directories(t->attachment->attachment.uri))
         return 0;
-    int r = writeback_number_see(t->u, i->attachment, LANE_CLAIM, writeback_claim_place(t->wanted, false), &other.id);
+    int r = writeback_number_read(t->u, i->attachment, LANE_CLAIM, writeback_claim_place(t->wanted, false), &other.id);
     const bool placed = text_equal(t->at.key, t->wanted), replaces = placed || (other.id && other.id != i->id);
     if (r == 0 && !placed)
-        r = see_inode(t->u, replaces ? other.id : scope, &other);
+        r = read_inode(t->u, replaces ? other.id : scope, &other);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     const uint64_t version_ns = placed ? i->ufs_mtime_ns : other.ufs_mtime_ns;
@@ -152,15 +152,15 @@ static int join_as_marker(struct page *p, struct writeback_item *t, const struct
     struct text scope, bytes;
     attachment_key_is_marker(&t->attachment->writeback, t->wanted, &scope);
     const bool higher = memchr(t->wanted.p + scope.n, '/', t->wanted.n - scope.n);
-    int r = higher ? see_inode(p->u, then->parent, &dir) : 0;
+    int r = higher ? read_inode(p->u, then->parent, &dir) : 0;
     if (r == 0)
-        r = writeback_past_see(p->u, &dir);
+        r = writeback_past_read(p->u, &dir);
     if (r == 0)
-        r = see_named(t, higher ? dir.parent : then->parent);
+        r = read_named(t, higher ? dir.parent : then->parent);
     if (r == 0)
-        r = inline_see(p->u, i, &bytes);
+        r = inline_read(p->u, i, &bytes);
     if (r == 0)
-        r = writeback_past_see_doubt(p->u, p->attachment, higher ? dir.parent : then->parent, t->row.round_changed_ns);
+        r = writeback_past_read_doubt(p->u, p->attachment, higher ? dir.parent : then->parent, t->row.round_changed_ns);
     if (r < 0 || !p->put)
         return min(r, 0);
     if (r)
@@ -186,13 +186,13 @@ static int join(struct page *p, struct writeback_item *t)
     if (staged || t->row.round_stage || i->writeback_flags & MARK_SAVED ||
         i->writeback_since_ns > writeback_tally(p->u, p->attachment).round_cut_ns)
         return 0;
-    int r = own_see(p->u, i);
+    int r = delegation_check(p->u, i);
     if (r == -CV_OWNED && p->put)
         writeback_round_spoil(p->u, p->attachment);
     if (r == 0)
-        r = writeback_past_see(p->u, &then);
+        r = writeback_past_read(p->u, &then);
     if (r == 0 && then.nlink)
-        r = writeback_item_path(t, writeback_past_see, key, &t->wanted);
+        r = writeback_item_path(t, writeback_past_read, key, &t->wanted);
     if (r < 0)
         return r == -CV_OWNED ? 0 : r;
     const bool leaves_key = t->row.step && t->row.step != WRITEBACK_DELETE && !text_equal(t->row.key, t->wanted);
@@ -217,7 +217,7 @@ static int join(struct page *p, struct writeback_item *t)
 
 static int cut_page(struct page *p)
 {
-    int r = page_see(p, LANE_ITEM, (struct writeback_place){0, writeback_tally(p->u, p->attachment).round_from});
+    int r = page_read(p, LANE_ITEM, (struct writeback_place){0, writeback_tally(p->u, p->attachment).round_from});
     if (r < 0 || (r = page_visit(p, join)) < 0)
         return r;
     struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
@@ -236,7 +236,7 @@ static int cut_page(struct page *p)
 static int is_stray(struct run *u, struct writeback_place place)
 {
     struct writeback_item t;
-    int r = writeback_item_see(&t, u, place.b);
+    int r = writeback_item_read(&t, u, place.b);
     return r == 0 ? t.row.round_stage != place.a >> STAGE_SHIFT : r == -ENOENT || r == -CV_BAD_FORMAT ? 1 : r;
 }
 
@@ -244,7 +244,7 @@ static int is_stray(struct run *u, struct writeback_place place)
 static int follow_members(struct page *p)
 {
     struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
-    int r = page_see(p, LANE_MEMBER, (struct writeback_place){tally.round_from, 0});
+    int r = page_read(p, LANE_MEMBER, (struct writeback_place){tally.round_from, 0});
     const struct writeback_place first = p->count > 0 ? p->places[0] : (struct writeback_place){0};
     if (r < 0 || (first.b && (r = is_stray(p->u, first)) < 0))
         return r;
@@ -283,9 +283,9 @@ static int forget_doubts(struct page *p)
 {
     struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
     uint64_t removed_ns[PAGE_MAX];
-    int r = page_see(p, LANE_DOUBT, (struct writeback_place){0, tally.round_from});
+    int r = page_read(p, LANE_DOUBT, (struct writeback_place){0, tally.round_from});
     for (int n = 0; n < p->count; n++) {
-        int e = writeback_number_see(p->u, p->attachment, LANE_DOUBT, p->places[n], &removed_ns[n]);
+        int e = writeback_number_read(p->u, p->attachment, LANE_DOUBT, p->places[n], &removed_ns[n]);
         r = r || e == -CV_BAD_FORMAT ? r : e;
     }
     if (r < 0 || (r = page_visit(p, NULL)) < 0)
@@ -304,7 +304,7 @@ static int end_page(struct page *p)
 {
     int r = 0;
     for (enum writeback_lane lane = LANE_MEMBER; lane <= LANE_PAST; lane++) {
-        r = page_see(p, lane, (struct writeback_place){0});
+        r = page_read(p, lane, (struct writeback_place){0});
         if (r < 0 || (r = page_visit(p, lane == LANE_MEMBER ? dismiss : NULL)) < 0)
             return r;
         for (int n = 0; n < p->count; n++)
@@ -336,11 +336,11 @@ int writeback_round_advance(struct run *u, uint32_t attachment)
     struct meta_writeback_tally tally = writeback_tally(u, attachment);
     if (u->dry) /* only the apply thread knows the time */
         return tally.round_state == ROUND_SENDING
-                   ? page_see(&p, LANE_MEMBER, (struct writeback_place){tally.round_from, 0})
+                   ? page_read(&p, LANE_MEMBER, (struct writeback_place){tally.round_from, 0})
                    : tally.round_state != ROUND_IDLE;
     for (size_t state = tally.round_state; state < array_size(steps) && state == tally.round_state; state++) {
         int r = steps[state](&p);
-        see_release(u, 0);
+        texts_release(u, 0);
         if (r < 0)
             return r;
         tally = writeback_tally(u, attachment);

@@ -62,10 +62,10 @@ bool writeback_member_is_outdated(const struct writeback_item *t);
 /* Rule 2: does it upload its bytes of the cut, and not those that it has now? */
 bool writeback_member_sends_copy(const struct writeback_item *t);
 bool writeback_member_sends_staged(const struct writeback_item *t); /* the same for a larger marker */
-int writeback_member_copy_see(const struct writeback_item *t, struct text *ret);
+int writeback_member_copy_read(const struct writeback_item *t, struct text *ret);
 void writeback_member_copy_put(struct writeback_item *t, struct text bytes);
 /* Rule 7. *ret: the member that the item has to wait for, or 0. */
-int writeback_member_see_rival(const struct writeback_item *t, uint64_t *ret);
+int writeback_member_read_rival(const struct writeback_item *t, uint64_t *ret);
 
 /* Is it unlikely that another attempt helps soon? */
 bool writeback_is_stuck(const struct meta_writeback_row *row);
@@ -78,15 +78,15 @@ bool writeback_moves_object(const struct writeback_item *t);
 
 /* --- rounds_past.c --- */
 /* *ret: the directory that is the scope of this marker; 0 if it is no marker. */
-int writeback_scope_see(struct run *u, const struct meta_inode *i, uint64_t *ret);
+int writeback_scope_read(struct run *u, const struct meta_inode *i, uint64_t *ret);
 /* Have the directories above it fetched, for the next call. */
 int writeback_past_prepare(struct run *u, const struct meta_inode *i);
 /* The inode is about to lose its name. removed: it gets no other one. */
 void writeback_past_note(struct run *u, const struct meta_inode *i, bool removed);
-/* During CUTTING: give the inode its name, directory and times of the cut. The name lasts until the next see_*. */
-int writeback_past_see(struct run *u, struct meta_inode *i);
+/* During CUTTING: give the inode its name, directory and times of the cut. The name lasts until the next read_*. */
+int writeback_past_read(struct run *u, struct meta_inode *i);
 /* Rule 8, for a marker that joins a round. 1 or 0. */
-int writeback_past_see_doubt(struct run *u, uint32_t attachment, uint64_t scope, uint64_t written_ns);
+int writeback_past_read_doubt(struct run *u, uint32_t attachment, uint64_t scope, uint64_t written_ns);
 /* The same without a look at rows. A new leader doubts all older markers. */
 bool writeback_past_is_doubtful(const struct run *u, uint64_t scope, uint64_t written_ns);
 /* When a marker of this name and directory was last removed, at the latest. */

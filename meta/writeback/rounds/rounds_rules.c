@@ -53,17 +53,17 @@ static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
         p->due_ns = max(moved_ns + WRITEBACK_DELAY_NS, t->u->now_ns);
         return 1;
     }
-    int n = writeback_lane_see(t->u, i->attachment, LANE_GATE, (struct writeback_place){0}, GATES_MAX, gates);
+    int n = writeback_lane_read(t->u, i->attachment, LANE_GATE, (struct writeback_place){0}, GATES_MAX, gates);
     for (int k = 0; k < n && gates[k].a < moved_ns; k++) {
         struct meta_inode other;
         uint64_t attempts;
-        uint32_t mark = see_mark(t->u);
-        int r = writeback_number_see(t->u, i->attachment, LANE_GATE, gates[k], &attempts);
+        uint32_t mark = texts_mark(t->u);
+        int r = writeback_number_read(t->u, i->attachment, LANE_GATE, gates[k], &attempts);
         if (r == 0)
-            r = see_inode(t->u, gates[k].b, &other);
+            r = read_inode(t->u, gates[k].b, &other);
         if (r == 0)
             r = writeback_gate_is_early(t->u, &other);
-        see_release(t->u, mark);
+        texts_release(t->u, mark);
         if (r < 0)
             return r;
         if (r > 0)
@@ -152,12 +152,12 @@ static int is_anothers_original(const struct writeback_item *t, const struct met
     struct writeback_successor next;
     if (!h->writeback_due_ns || !writeback_has_rounds(t->u, h->attachment))
         return 0;
-    int r = writeback_row_see(t->u, h, &row);
+    int r = writeback_row_read(t->u, h, &row);
     if (r < 0 || !text_equal(row.predecessor == h->id ? row.spare_key : writeback_object_of(h).key, t->wanted))
         return r;
     if (row.predecessor && writeback_has_name(h))
         return 1;
-    r = writeback_successor_see(t->u, h->id, row.successor, &next);
+    r = writeback_successor_read(t->u, h->id, row.successor, &next);
     return r < 0 ? r : next.id && next.id != t->inode.id;
 }
 
@@ -167,11 +167,11 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
     const struct meta_inode *h = &p->holder;
     bool directory = S_ISDIR(t->inode.mode);
     uint64_t holder;
-    int r = writeback_number_see(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(t->wanted, directory),
-                                 &holder);
+    int r = writeback_number_read(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(t->wanted, directory),
+                                  &holder);
     if (r < 0 || !holder || holder == t->inode.id)
         return r;
-    r = see_inode(t->u, holder, &p->holder);
+    r = read_inode(t->u, holder, &p->holder);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     if ((r = is_anothers_original(t, h) ?: writeback_expects_late_request(t->u, h)) != 0)
@@ -184,7 +184,7 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
         return !p->inherit;
     /* A spare that waits for a round is overwritten, so that the key is never missing. */
     struct meta_writeback_row row;
-    r = writeback_row_see(t->u, h, &row);
+    r = writeback_row_read(t->u, h, &row);
     if (r < 0 || !text_equal(row.spare_key, t->wanted))
         return r < 0 ? r : 1;
     p->inherit = !row.step;
@@ -202,7 +202,7 @@ static int lacks_directory(const struct writeback_item *t, struct writeback_plan
     if (!t->below_queued || parent == t->attachment->attachment.inode || is_cached(t->u, t->inode.attachment) ||
         !writeback_keeps_parents(t->u, t->inode.attachment))
         return 0;
-    int r = writeback_item_see_any(&above, t->u, parent);
+    int r = writeback_item_read_any(&above, t->u, parent);
     if (r < 0 || above.inode.writeback_flags & (MARK_BLOCKED | MARK_TOO_DEEP))
         return r == -ENOENT ? 0 : r;
     if (member ? !writeback_is_member(&above.inode) : text_equal(above.at.key, above.path))
@@ -245,7 +245,7 @@ static int is_emptying(const struct writeback_item *t, struct text key, struct w
 {
     if (!writeback_tally(t->u, t->inode.attachment).moving)
         return 0;
-    return writeback_has_index(t->u, t->inode.attachment) ? writeback_clash_see_below(t, key, false, p) : 1;
+    return writeback_has_index(t->u, t->inode.attachment) ? writeback_clash_read_below(t, key, false, p) : 1;
 }
 
 /* A directory's old key goes after the files below it. A closer look is needed if a file waits for it, or if it was not empty. */
@@ -258,7 +258,7 @@ static int delete_spare(struct writeback_item *t, struct writeback_plan *p, stru
         return begin(p, WRITEBACK_DELETE, key);
     int r = 0;
     if (i->writeback_flags & MARK_CLASHES)
-        r = writeback_clash_see_below(t, key, true, p);
+        r = writeback_clash_read_below(t, key, true, p);
     else if (t->u->now_ns < i->writeback_moved_ns + WRITEBACK_EMPTYING_NS)
         r = is_emptying(t, key, p);
     if (r != 0)
@@ -267,27 +267,27 @@ static int delete_spare(struct writeback_item *t, struct writeback_plan *p, stru
 }
 
 /* A file that took over the name will overwrite the object, so that the key is never missing. Returns 1 or 0. */
-static int see_heir(const struct writeback_item *t, struct text key, struct meta_inode *heir)
+static int read_heir(const struct writeback_item *t, struct text key, struct meta_inode *heir)
 {
     struct meta_inode parent;
     struct meta_dentry d;
     bool goes = S_ISDIR(t->inode.mode) || writeback_is_staging_key(key) || t->inode.writeback_flags & MARK_CLASHES;
     struct writeback_item named;
-    int r = goes || !t->row.successor ? -ENOENT : writeback_item_see(&named, t->u, t->row.successor);
+    int r = goes || !t->row.successor ? -ENOENT : writeback_item_read(&named, t->u, t->row.successor);
     if (r == -CV_NOT_PREPARED)
         return r;
     if (r == 0 && text_equal(named.path, key) && writeback_is_lacking(&named.inode))
-        return see_inode(t->u, named.inode.id, heir) ?: 1;
-    r = goes ? -ENOENT : see_inode(t->u, t->inode.parent, &parent);
+        return read_inode(t->u, named.inode.id, heir) ?: 1;
+    r = goes ? -ENOENT : read_inode(t->u, t->inode.parent, &parent);
     if (r == 0)
-        r = see_name(t->u, parent.id, t->inode.writeback_name, &d);
+        r = read_name(t->u, parent.id, t->inode.writeback_name, &d);
     if (r == 0)
-        r = see_inode(t->u, d.child, heir);
+        r = read_inode(t->u, d.child, heir);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     if (S_ISDIR(heir->mode) || !writeback_is_lacking(heir))
         return 0;
-    r = writeback_item_see(&named, t->u, heir->id); /* the name may stand for another key by now */
+    r = writeback_item_read(&named, t->u, heir->id); /* the name may stand for another key by now */
     return r < 0 ? r : text_equal(named.path, key) || is_cached(t->u, heir->attachment);
 }
 
@@ -295,7 +295,7 @@ static int see_heir(const struct writeback_item *t, struct text key, struct meta
 static int see_heir_of_spare(const struct writeback_item *t, struct meta_inode *heir)
 {
     const bool made_way = t->row.spare_key.n && !writeback_has_name(&t->inode) && writeback_is_staging_key(t->at.key);
-    return made_way && writeback_has_rounds(t->u, t->inode.attachment) ? see_heir(t, t->row.spare_key, heir) : 0;
+    return made_way && writeback_has_rounds(t->u, t->inode.attachment) ? read_heir(t, t->row.spare_key, heir) : 0;
 }
 
 /* Has another file the path of the marker that this inode was? 1 or 0. */
@@ -303,16 +303,16 @@ static int marker_is_back(const struct writeback_item *t)
 {
     struct meta_inode i;
     struct meta_dentry d;
-    const uint32_t mark = see_mark(t->u);
-    int r = see_inode(t->u, t->attachment->attachment.inode, &i);
+    const uint32_t mark = texts_mark(t->u);
+    int r = read_inode(t->u, t->attachment->attachment.inode, &i);
     for (struct text rest = t->row.round_key; r == 0 && rest.n;) {
         const char *slash = memchr(rest.p, '/', rest.n);
         const struct text name = {rest.p, slash ? (uint32_t)(slash - rest.p) : rest.n};
         rest = slash ? (struct text){slash + 1, rest.n - name.n - 1} : TEXT("");
-        r = S_ISDIR(i.mode) && name.n && name.n <= META_NAME_MAX ? see_name(t->u, i.id, name, &d) : -ENOENT;
+        r = S_ISDIR(i.mode) && name.n && name.n <= META_NAME_MAX ? read_name(t->u, i.id, name, &d) : -ENOENT;
         if (r == 0)
-            r = see_inode(t->u, d.child, &i);
-        see_release(t->u, mark);
+            r = read_inode(t->u, d.child, &i);
+        texts_release(t->u, mark);
     }
     return r == 0 ? !S_ISDIR(i.mode) && writeback_is_lacking(&i) : r == -ENOENT ? 0 : r;
 }
@@ -323,10 +323,10 @@ int writeback_is_open(const struct writeback_item *t)
     struct writeback_successor next;
     if (t->inode.nlink || writeback_is_draft(t->u, &t->inode))
         return writeback_has_writers(t->u, &t->inode);
-    int r = writeback_successor_see(t->u, t->inode.id, t->row.successor, &next);
+    int r = writeback_successor_read(t->u, t->inode.id, t->row.successor, &next);
     if (r < 0 || next.id)
         return r < 0 ? r : next.is_open;
-    r = t->at.key.n && !writeback_is_read(t->u, &t->inode) ? see_heir(t, t->at.key, &heir) : 0;
+    r = t->at.key.n && !writeback_is_read(t->u, &t->inode) ? read_heir(t, t->at.key, &heir) : 0;
     r = r ?: see_heir_of_spare(t, &heir);
     return r <= 0 ? r : writeback_has_writers(t->u, &heir);
 }
@@ -351,7 +351,7 @@ static int decide_overwritten(struct writeback_item *t, struct writeback_plan *p
     p->awaited = t->row.successor;
     if (writeback_is_staging_key(t->at.key))
         return act(p, ACTION_WAIT);
-    int r = see_heir(t, t->at.key, &heir) ?: removal_waits(t, p);
+    int r = read_heir(t, t->at.key, &heir) ?: removal_waits(t, p);
     return r < 0 ? r : r ? wait_or_make_way(t, p, ACTION_WAIT) : begin(p, WRITEBACK_COPY, writeback_item_staging(t));
 }
 
@@ -387,7 +387,7 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
     if (read || maybe_read) /* nobody waits for a staged object: the purge queues it again */
         return wait_or_make_way(t, p, read || writeback_is_staged(t) ? ACTION_KEEP : ACTION_WAIT);
     struct meta_inode heir;
-    int r = see_heir(t, t->at.key, &heir);
+    int r = read_heir(t, t->at.key, &heir);
     if (r == 0)
         r = removal_waits(t, p);
     return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_spare(t, p, t->at.key);
@@ -454,7 +454,7 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
     if (r == 0 && !owns)
         r = is_taken(t, p);
     if (r == 0 && !owns && !p->inherit)
-        r = writeback_clash_see(t, p);
+        r = writeback_clash_read(t, p);
     if (r > 0 && members_need_holder(t, p))
         p->holder.id = 0;
     if (r != 0)
@@ -494,7 +494,7 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
         row->step == WRITEBACK_DELETE || (stays && same_place && same_content && !overruled && !may_have_moved(t));
     /* Some buckets delete the marker of a directory that is not empty, and then refuse a file of its name. */
     bool failed_write = row->error && row->step != WRITEBACK_DELETE && !S_ISDIR(t->inode.mode);
-    int r = wanted && failed_write ? writeback_clash_see_below(t, row->key, true, p) : 0;
+    int r = wanted && failed_write ? writeback_clash_read_below(t, row->key, true, p) : 0;
     if (r != 0)
         return min(r, 0);
     p->step = row->step;
@@ -567,7 +567,7 @@ static int decide(struct writeback_item *t, const struct writeback_order *order,
         r = see_heir_of_spare(t, &(struct meta_inode){0});
         return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_spare(t, p, t->row.spare_key);
     }
-    r = t->wanted.n ? writeback_member_see_rival(t, &p->awaited) : 0;
+    r = t->wanted.n ? writeback_member_read_rival(t, &p->awaited) : 0;
     if (r < 0 || p->awaited || has_given_up(t))
         return r < 0 ? r : decide_yielding(t, p);
     if (stale_spare)
@@ -615,14 +615,14 @@ static int wait_instead(struct writeback_plan *p, uint64_t awaited)
 static int look_at_predecessor(const struct writeback_item *t, struct writeback_plan *p, uint64_t *ret)
 {
     struct writeback_item before;
-    const uint32_t mark = see_mark(t->u);
-    int r = writeback_predecessor_see(t, &before);
+    const uint32_t mark = texts_mark(t->u);
+    int r = writeback_predecessor_read(t, &before);
     if (r > 0 && writeback_may_leave_chain(&before, writeback_is_member(&t->inode)))
         p->unchained = before.inode.id;
     else if (r > 0 &&
              (!writeback_original_of(&before).key.n || (before.row.step && before.row.step != WRITEBACK_DELETE)))
         *ret = before.inode.id;
-    see_release(t->u, mark);
+    texts_release(t->u, mark);
     return r > 0 ? writeback_record_must_pass(&before, t) : r;
 }
 
@@ -631,7 +631,7 @@ static int decide_in_chain(struct writeback_item *t, const struct writeback_orde
 {
     struct writeback_successor next;
     uint64_t unready = 0;
-    int r = writeback_successor_see(t->u, t->inode.id, t->row.successor, &next) ?: look_at_predecessor(t, p, &unready);
+    int r = writeback_successor_read(t->u, t->inode.id, t->row.successor, &next) ?: look_at_predecessor(t, p, &unready);
     if (r < 0)
         return r;
     const bool lacks_headers = r > 0;
@@ -661,7 +661,7 @@ static int follow_awaited(const struct writeback_item *t, struct writeback_plan 
 {
     struct writeback_item other;
     const uint64_t inode = p->holder.id ? p->holder.id : p->awaited;
-    int r = inode ? writeback_item_see(&other, t->u, inode) : -ENOENT;
+    int r = inode ? writeback_item_read(&other, t->u, inode) : -ENOENT;
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     const bool member = writeback_is_member(&other.inode);

@@ -70,7 +70,7 @@ static void put_holder(struct take *k)
     writeback_mark(k->u, h, k->plan.inherit ? 0 : marks);
     if (k->plan.inherit)
         writeback_forget_object(h);
-    put_inode_unseen(k->u, h);
+    put_inode_without_notice(k->u, h);
 }
 
 /* --- steps ---------------------------------------------------------------------------------------------------------- */
@@ -128,7 +128,7 @@ static int step_describe(struct take *k)
         task.step == WRITEBACK_UPLOAD && k->plan.action != ACTION_CHECK && writeback_member_sends_copy(t);
     const struct writeback_version version = {t->inode.size, sends_copy ? &copy : NULL, writeback_member_is_outdated(t),
                                               may_move(t)};
-    int r = sends_copy ? writeback_member_copy_see(t, &copy) : 0;
+    int r = sends_copy ? writeback_member_copy_read(t, &copy) : 0;
     return r < 0 ? r : writeback_offer_append(&k->pass.offer, t, &task, &version);
 }
 
@@ -152,7 +152,7 @@ static int give_step(struct take *k)
     k->upload_passed |= large && takes_state && r > 0;
     if (r != 0)
         return r < 0 ? r : TURN_PASSED;
-    const enum writeback_writers writers = takes_state ? writeback_writers_see(t) : WRITERS_STILL;
+    const enum writeback_writers writers = takes_state ? writeback_writers_read(t) : WRITERS_STILL;
     if (writers != WRITERS_STILL)
         return await_writers(k, writers);
     const bool needed = t->inode.writeback_flags & MARK_HELD || writeback_state_is_needed(t);
@@ -230,7 +230,7 @@ static int reindex(struct take *k)
 static int unchain(struct take *k)
 {
     k->upload_passed |= k->item.inode.writeback_bytes >= WRITEBACK_LARGE_BYTES;
-    see_release(k->u, 0);
+    texts_release(k->u, 0);
     int r = writeback_leave_chain(k->u, k->plan.unchained, k->pass.offer.put);
     return r < 0 && r != -ENOENT && r != -CV_BAD_FORMAT ? r : TURN_PASSED;
 }
@@ -239,11 +239,11 @@ static int unchain(struct take *k)
 static void request_removals_below(struct take *k)
 {
     const struct writeback_below *b = &k->plan.below;
-    for (uint32_t n = 0, mark = see_mark(k->u); n < b->unrequested_count; n++) {
+    for (uint32_t n = 0, mark = texts_mark(k->u); n < b->unrequested_count; n++) {
         struct meta_inode i;
-        if (see_inode(k->u, b->unrequested[n], &i) == 0 && put_reserve(k->u, 1, PUT_INODE_BYTES) == 0)
+        if (read_inode(k->u, b->unrequested[n], &i) == 0 && put_reserve(k->u, 1, PUT_INODE_BYTES) == 0)
             writeback_wake(k->u, &i, writeback_clash_marks(&i));
-        see_release(k->u, mark);
+        texts_release(k->u, mark);
     }
 }
 
@@ -305,8 +305,8 @@ static int make_plan(struct take *k)
 static int take_one(struct writeback_pass *pass, uint64_t inode)
 {
     struct take *k = container_of(pass, struct take, pass);
-    int r = writeback_item_see(&k->item, k->u, inode);
-    if (r == 0 && (r = own_see(k->u, &k->item.inode)) == -CV_OWNED) {
+    int r = writeback_item_read(&k->item, k->u, inode);
+    if (r == 0 && (r = delegation_check(k->u, &k->item.inode)) == -CV_OWNED) {
         k->upload_passed = true;
         k->u->q->hold_ms = GIVE_BACK_MS;
         return TURN_PASSED;
@@ -314,7 +314,7 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
     if (r == 0)
         r = make_plan(k);
     if (r == 0 && inherits_in_rounds(k))
-        r = writeback_item_see_any(&k->partner, k->u, k->plan.holder.id);
+        r = writeback_item_read_any(&k->partner, k->u, k->plan.holder.id);
     const bool sheds = r == 0 && (k->plan.action == ACTION_SHED || k->plan.action == ACTION_DISCARD);
     if (sheds && ids_left(k->u, 1) < 0)
         return TURN_PASSED;
@@ -350,7 +350,7 @@ static int begin_pass(struct writeback_pass *pass, const struct writeback_window
     struct take *k = container_of(pass, struct take, pass);
     const bool is_due = w->count && w->due[0].a <= k->u->now_ns;
     k->upload_passed = k->indexed = false;
-    return is_due && !pass->offer.put ? writeback_order_see(k->u, pass->offer.msg->attachment, w, &k->order) : 0;
+    return is_due && !pass->offer.put ? writeback_order_read(k->u, pass->offer.msg->attachment, w, &k->order) : 0;
 }
 
 int rounds_take(struct run *u)

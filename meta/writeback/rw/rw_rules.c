@@ -55,20 +55,20 @@ static int plan_deletion(struct writeback_item *t, struct rw_plan *p, struct tex
     const bool waits = S_ISDIR(i->mode) && !guard_lags(t) && !(i->writeback_flags & MARK_IN_THE_WAY) &&
                        t->u->now_ns < i->writeback_moved_ns + WRITEBACK_EMPTYING_NS;
     int r = waits ? writeback_any_below(t->u, i->attachment, LANE_BELOW, key, &first.id) : 0;
-    if (r > 0 && (r = see_inode(t->u, first.id, &first)) == 0 && !(first.writeback_flags & MARK_BLOCKED))
+    if (r > 0 && (r = read_inode(t->u, first.id, &first)) == 0 && !(first.writeback_flags & MARK_BLOCKED))
         return plan_action(p, RW_WAIT);
     return r < 0 && r != -ENOENT ? r : plan_step(p, WRITEBACK_DELETE, key);
 }
 
 /* A file that took over the name will overwrite the object, so that the key is never missing. Returns 1 or 0. */
-static int see_next_file(const struct writeback_item *t, struct meta_inode *ret)
+static int read_next_file(const struct writeback_item *t, struct meta_inode *ret)
 {
     struct meta_dentry d;
     if (S_ISDIR(t->inode.mode) || writeback_is_staging_key(t->at.key))
         return 0;
-    int r = see_inode(t->u, t->inode.parent, ret);
-    if (r == 0 && (r = see_name(t->u, ret->id, t->inode.writeback_name, &d)) == 0)
-        r = see_inode(t->u, d.child, ret);
+    int r = read_inode(t->u, t->inode.parent, ret);
+    if (r == 0 && (r = read_name(t->u, ret->id, t->inode.writeback_name, &d)) == 0)
+        r = read_inode(t->u, d.child, ret);
     return r == 0 ? !S_ISDIR(ret->mode) && writeback_is_lacking(ret) : r == -ENOENT ? 0 : r;
 }
 
@@ -80,7 +80,7 @@ static int plan_removed(struct writeback_item *t, struct rw_plan *p)
         return plan_wait(t, p, RW_KEEP);
     if (t->inode.base_bytes && writeback_handles_unknown(t)) /* the purge queues a staged object again */
         return plan_wait(t, p, writeback_is_staged(t) ? RW_KEEP : RW_WAIT);
-    int r = see_next_file(t, &(struct meta_inode){0});
+    int r = read_next_file(t, &(struct meta_inode){0});
     return r < 0 ? r : r ? plan_action(p, RW_WAIT) : plan_deletion(t, p, t->at.key);
 }
 
@@ -125,14 +125,14 @@ static int key_is_taken(const struct writeback_item *t, struct rw_plan *p)
     const struct meta_inode *h = &p->holder;
     const bool directory = S_ISDIR(t->inode.mode);
     uint64_t holder;
-    int r = writeback_target_see(t->u, t->inode.attachment, t->wanted, &holder);
+    int r = writeback_target_read(t->u, t->inode.attachment, t->wanted, &holder);
     if (r < 0 || (holder && holder != t->inode.id))
         return r < 0 ? r : 1;
-    r = writeback_number_see(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(t->wanted, directory),
-                             &holder);
+    r = writeback_number_read(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(t->wanted, directory),
+                              &holder);
     if (r < 0 || !holder || holder == t->inode.id)
         return r;
-    r = see_inode(t->u, holder, &p->holder) ?: writeback_expects_late_request(t->u, h);
+    r = read_inode(t->u, holder, &p->holder) ?: writeback_expects_late_request(t->u, h);
     if (r != 0)
         return r == -ENOENT ? 0 : r;
     const bool needed =
@@ -146,13 +146,13 @@ static int key_is_taken(const struct writeback_item *t, struct rw_plan *p)
 static int lacks_guard(const struct writeback_item *t, struct rw_plan *p)
 {
     struct writeback_item above;
-    const uint32_t mark = see_mark(t->u);
+    const uint32_t mark = texts_mark(t->u);
     for (uint64_t guard = t->row.intent ? 0 : t->guard; guard; guard = above.row.intent ? 0 : above.guard) {
-        int r = writeback_item_see(&above, t->u, guard);
+        int r = writeback_item_read(&above, t->u, guard);
         if (r < 0)
             return r;
         const bool lags = guard_lags(&above);
-        see_release(t->u, mark);
+        texts_release(t->u, mark);
         p->error = lags && above.row.error ? CV_UFS_FAILED : 0;
         if (lags)
             return 1;
@@ -236,9 +236,9 @@ static int plan_withdrawal(struct writeback_item *t, struct rw_plan *p)
 {
     struct meta_inode partner;
     struct meta_writeback_row row = {0};
-    int r = t->row.intent == INTENT_YIELD && t->row.partner ? see_inode(t->u, t->row.partner, &partner) : -ENOENT;
+    int r = t->row.intent == INTENT_YIELD && t->row.partner ? read_inode(t->u, t->row.partner, &partner) : -ENOENT;
     if (r == 0 && partner.writeback_flags & MARK_INTENT)
-        r = writeback_row_see(t->u, &partner, &row);
+        r = writeback_row_read(t->u, &partner, &row);
     return r < 0 && r != -ENOENT ? r : plan_action(p, row.partner == t->inode.id ? RW_WAIT : RW_WITHDRAW);
 }
 
@@ -272,7 +272,7 @@ static int plan_first_parts(struct writeback_item *t, struct rw_plan *p)
     int r = writeback_early_may_begin(t);
     if (r <= 0)
         return r;
-    r = writeback_lane_see(t->u, t->inode.attachment, LANE_GATE, (struct writeback_place){0}, EARLY_GATES_MAX, gates);
+    r = writeback_lane_read(t->u, t->inode.attachment, LANE_GATE, (struct writeback_place){0}, EARLY_GATES_MAX, gates);
     if (r >= 0 && r < EARLY_GATES_MAX && (r = plan_next(t, true, &closed)) == 0 && uploads_file(t, &closed))
         *p = closed;
     return min(r, 0);
@@ -343,7 +343,7 @@ static int describe_item(void *none, struct writeback_item *t, struct rec_writeb
     struct meta_inode i = t->inode;
     int r = i.nlink || (writeback_is_draft(t->u, &i) && !t->row.intent);
     if (!r && t->at.key.n && !writeback_is_read(t->u, &i) && !t->row.intent)
-        r = see_next_file(t, &i);
+        r = read_next_file(t, &i);
     *ret = writeback_item_shown(t, r > 0 && writeback_has_writers(t->u, &i));
     return min(r, 0);
 }

@@ -21,7 +21,7 @@ static void put_holder(struct run *u, struct rw_plan *p)
     writeback_mark(u, &p->holder, p->inherit ? 0 : MARK_IN_THE_WAY);
     if (p->inherit)
         writeback_forget_object(&p->holder);
-    put_inode_unseen(u, &p->holder);
+    put_inode_without_notice(u, &p->holder);
 }
 
 /* --- steps --- */
@@ -97,7 +97,7 @@ static int give_step(struct turn *k)
     int r = large ? writeback_offer_passes_large(o, t) : 0;
     if (r != 0)
         return r < 0 ? r : TURN_PASSED;
-    const enum writeback_writers writers = takes_state ? writeback_writers_see(t) : WRITERS_STILL;
+    const enum writeback_writers writers = takes_state ? writeback_writers_read(t) : WRITERS_STILL;
     if (writers != WRITERS_STILL && writeback_offer_awaits_writers(o, t, writers, large))
         return TURN_PASSED;
     if (writers != WRITERS_STILL) {
@@ -154,13 +154,13 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
     struct turn k; /* large: only what is used is set */
     struct writeback_item *t = &k.item;
     k.pass = pass;
-    int r = writeback_item_see(t, u, inode);
+    int r = writeback_item_read(t, u, inode);
     if (r == 0 && waits_for_spreading(t))
         return TURN_PASSED;
     if (r == 0)
         r = rw_decide(t, &pass->offer, &k.plan);
     if (r == 0 && overwrites_partner(t))
-        r = writeback_item_see(&k.partner, u, t->row.partner);
+        r = writeback_item_read(&k.partner, u, t->row.partner);
     if (r == 0 && pass->offer.put)
         r = writeback_item_reserve(u, 0);
     if (r != 0)

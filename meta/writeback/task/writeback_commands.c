@@ -67,7 +67,7 @@ static void call_writer(const struct writeback_item *t)
     struct run *u = t->u;
     if (!u->dry && !t->row.step && writeback_is_unsaved(t) && is_cached(u, t->inode.attachment) &&
         !handle_shared(&u->m->sessions, t->inode.id, u->q->caller.session) &&
-        writeback_writers_see(t) == WRITERS_ACTIVE)
+        writeback_writers_read(t) == WRITERS_ACTIVE)
         pause_begin(u, t->inode.id, PAUSE_UPLOAD);
 }
 
@@ -76,7 +76,7 @@ int op_writeback_wait(struct run *u)
     const struct msg_writeback_wait *msg = &u->q->message.writeback_wait;
     struct msg_writeback_wait_response *a = &u->q->response.writeback_wait;
     struct writeback_item t;
-    int r = see_inode(u, msg->inode, &t.inode);
+    int r = read_inode(u, msg->inode, &t.inode);
     a->done = r == -ENOENT;
     if (r < 0)
         return a->done ? 0 : r;
@@ -93,7 +93,7 @@ int op_writeback_wait(struct run *u)
                         is_cached(u, t.inode.attachment) && !writeback_has_writers(u, &t.inode);
     if (a->done && !leaves)
         return 0;
-    r = writeback_item_see(&t, u, msg->inode);
+    r = writeback_item_read(&t, u, msg->inode);
     if (r < 0 || leaves)
         return r < 0 ? r : hurry(&t, 0);
     a->done = (t.row.late_until_ns || t.row.error == ENODATA) && is_in_store(&t);
@@ -106,7 +106,7 @@ int op_writeback_wait(struct run *u)
     bool paused = writeback_paused(u, &tally);
     if (!t.row.step && writeback_is_rewritten(&t))
         a->progress += t.inode.change;
-    if (writeback_is_fenced(&t) || (!t.row.running && writeback_writers_see(&t) == WRITERS_SILENT))
+    if (writeback_is_fenced(&t) || (!t.row.running && writeback_writers_read(&t) == WRITERS_SILENT))
         a->progress += u->now_ns / WRITEBACK_MS; /* a fence and a silent session end by themselves */
     bool first = msg->flags & WRITEBACK_HURRY;
     bool as_it_is = (first || !paused) && writeback_ends_rewrite(&t, msg);
@@ -169,7 +169,7 @@ struct rec_writeback_entry writeback_item_shown(const struct writeback_item *t, 
 static int retry(struct run *u, const struct msg_writeback_control *msg)
 {
     struct writeback_item t;
-    int r = writeback_item_see(&t, u, msg->inode);
+    int r = writeback_item_read(&t, u, msg->inode);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     if (!writeback_is_callers(&t))
@@ -185,7 +185,7 @@ static int retry(struct run *u, const struct msg_writeback_control *msg)
 static int save_open(struct run *u, const struct msg_writeback_control *msg)
 {
     struct writeback_item t;
-    int r = is_root(&u->q->caller) ? writeback_item_see(&t, u, msg->inode) : -EPERM;
+    int r = is_root(&u->q->caller) ? writeback_item_read(&t, u, msg->inode) : -EPERM;
     if (r < 0 || t.inode.attachment != msg->attachment || !writeback_is_lacking(&t.inode))
         return r == -ENOENT ? 0 : r;
     t.inode.writeback_flags &= ~(uint32_t)MARK_TRUNCATED;

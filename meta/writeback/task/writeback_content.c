@@ -51,10 +51,10 @@ static int set_written(const struct writeback_item *t, uint32_t block, const str
 }
 
 /* The inline row may be shorter than the file. */
-static int see_whole_content(struct writeback_item *t, struct rec_writeback_task *task, char bytes[INLINE_MAX])
+static int read_whole_content(struct writeback_item *t, struct rec_writeback_task *task, char bytes[INLINE_MAX])
 {
     struct text inlined;
-    int r = inline_see(t->u, &t->inode, &inlined);
+    int r = inline_read(t->u, &t->inode, &inlined);
     if (r < 0)
         return r;
     memset(bytes, 0, t->inode.size);
@@ -73,7 +73,7 @@ bool writeback_extends_object(const struct writeback_item *t)
            t->at.size >= WRITEBACK_LARGE_BYTES && t->at.size < t->row.step_size && !t->row.overwrites;
 }
 
-static int see_blocks(struct writeback_item *t, struct rec_writeback_task *task, struct buf *written)
+static int read_blocks(struct writeback_item *t, struct rec_writeback_task *task, struct buf *written)
 {
     const struct meta_inode *i = &t->inode;
     task->block_shift = (uint8_t)block_shift_of(i);
@@ -94,7 +94,7 @@ static int see_blocks(struct writeback_item *t, struct rec_writeback_task *task,
 }
 
 /* An inode that yields its key must be able to keep it, so its readers get a real copy. */
-static void see_previous(const struct writeback_item *t, struct rec_writeback_task *task)
+static void read_previous(const struct writeback_item *t, struct rec_writeback_task *task)
 {
     bool new_content = task->step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);
     task->previous = t->at;
@@ -105,23 +105,23 @@ static void see_previous(const struct writeback_item *t, struct rec_writeback_ta
 }
 
 /* The object that a published file replaces, if this task inherits from it. *ret may borrow from `predecessor`. */
-static int see_original(const struct writeback_item *t, const struct rec_writeback_task *task,
-                        struct writeback_item *predecessor, struct rec_writeback_object *ret)
+static int read_original(const struct writeback_item *t, const struct rec_writeback_task *task,
+                         struct writeback_item *predecessor, struct rec_writeback_object *ret)
 {
     if (t->row.intent && t->row.inherits && !writeback_is_staging_key(task->key))
         *ret = task->expect;
     if (!t->row.predecessor || !writeback_step_inherits(&t->inode, task->step, task->key))
         return 0;
-    int r = writeback_predecessor_see(t, predecessor);
+    int r = writeback_predecessor_read(t, predecessor);
     *ret = writeback_original_of(r > 0 ? predecessor : t);
     return min(r, 0);
 }
 
 /* A PUT names all metadata itself, and inherits only the rights. */
-static int see_replaced(struct writeback_item *t, struct rec_writeback_task *task, struct writeback_item *predecessor)
+static int read_replaced(struct writeback_item *t, struct rec_writeback_task *task, struct writeback_item *predecessor)
 {
     struct rec_writeback_object original = {0};
-    int r = see_original(t, task, predecessor, &original);
+    int r = read_original(t, task, predecessor, &original);
     if (r < 0 || !original.key.n)
         return r;
     task->previous = original;
@@ -129,13 +129,13 @@ static int see_replaced(struct writeback_item *t, struct rec_writeback_task *tas
     if (task->record.n)
         return 0;
     struct text record = {0};
-    r = origin_record_see(t->u, &t->inode, &record);
+    r = origin_record_read(t->u, &t->inode, &record);
     task->changed = WRITEBACK_SET_ALL | (record.n ? WRITEBACK_REMOVED_XATTR : 0);
     return r;
 }
 
 /* A copy that only moves the object or changes its owner keeps what the store has. The task may borrow from `headers`. */
-static int see_record(struct writeback_item *t, struct rec_writeback_task *task, bool is_outdated, struct buf *headers)
+static int read_record(struct writeback_item *t, struct rec_writeback_task *task, bool is_outdated, struct buf *headers)
 {
     const struct meta_inode *i = &t->inode;
     const bool stepped_aside = (writeback_has_name(i) || i->trashed_ns) && !t->row.publishes;
@@ -144,10 +144,10 @@ static int see_record(struct writeback_item *t, struct rec_writeback_task *task,
         (writeback_is_staging_key(t->at.key) && (!stepped_aside || i->writeback_flags & MARK_SPILLS)) ||
         i->writeback_flags & MARK_DESCRIBED || t->row.headers;
     const bool applies = S_ISREG(i->mode) && origin_is_bucket(t->u, i->attachment) && !is_outdated;
-    int r = is_news && applies ? origin_record_see(t->u, i, &task->record) : 0;
+    int r = is_news && applies ? origin_record_read(t->u, i, &task->record) : 0;
     if (task->record.n) {
         task->changed = writeback_changes(i); /* a PUT's content brings no time with it */
-    } else if (r == 0 && (r = writeback_record_headers_see(t, headers)) == 0 && headers->n) {
+    } else if (r == 0 && (r = writeback_record_headers_read(t, headers)) == 0 && headers->n) {
         task->record = key_of(headers->p, (uint32_t)headers->n);
         task->changed |= WRITEBACK_SET_TIME;
     }
@@ -172,14 +172,14 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         t->u->m->level >= META_LEVEL_PUBLISH)
         task->flags |= WRITEBACK_SEGMENTS;
     if (task->step != WRITEBACK_DELETE)
-        see_previous(t, task);
+        read_previous(t, task);
     task->flags |= version->may_move ? WRITEBACK_MAY_MOVE : 0;
     if (S_ISDIR(i->mode) && writeback_keeps_parents(t->u, i->attachment))
         task->expect.etag = task->previous.etag = TEXT(""); /* it is more than a prefix, also if we only implied it */
-    int r = writes ? see_record(t, task, version->is_outdated, &headers) : 0;
+    int r = writes ? read_record(t, task, version->is_outdated, &headers) : 0;
     if (r == 0 && writes)
-        r = see_replaced(t, task, &predecessor);
-    const int left_out = r == 0 && task->step != WRITEBACK_DELETE ? writeback_xattr_task_see(t, task, &xattrs) : r;
+        r = read_replaced(t, task, &predecessor);
+    const int left_out = r == 0 && task->step != WRITEBACK_DELETE ? writeback_xattr_task_read(t, task, &xattrs) : r;
     r = min(left_out, 0);
     if (r == 0 && writes && task->step == WRITEBACK_COPY) {
         task->base =
@@ -192,7 +192,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
     } else if (r == 0 && writes && S_ISREG(i->mode)) {
         task->size =
             task->flags & WRITEBACK_EARLY ? min(i->size, early_upload_end(t->row.done_bytes, false)) : version->size;
-        r = writeback_fits_task(i) ? see_whole_content(t, task, content) : see_blocks(t, task, &written);
+        r = writeback_fits_task(i) ? read_whole_content(t, task, content) : read_blocks(t, task, &written);
     }
     return r < 0 ? r : rec_writeback_task_append(list, task) ?: left_out;
 }
@@ -200,27 +200,27 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
 /* --- from written to clean ------------------------------------------------------------------------------------------ */
 
 /* What it may have written to removed workers is lost in any case. */
-static int refuse_unseen_writer(const struct writeback_item *t, uint32_t block, const struct meta_extent *e,
-                                struct buf *none)
+static int refuse_unreported_writer(const struct writeback_item *t, uint32_t block, const struct meta_extent *e,
+                                    struct buf *none)
 {
     bool has_worker = !e->replica_count;
     for (uint32_t k = 0; k < e->replica_count; k++)
         has_worker |= meta_worker_duty(t->u->m, e->replicas[k]) != WORKER_REMOVED;
-    return has_worker && extent_has_unseen_writer(t->u->m, t->inode.id, e) ? -EBUSY : 0;
+    return has_worker && extent_has_unreported_writer(t->u->m, t->inode.id, e) ? -EBUSY : 0;
 }
 
 /* A session that has stayed silent has lost its turn, and can change only the blocks that it was granted. */
-int writeback_content_has_unseen_writer(struct writeback_item *t)
+int writeback_content_has_unreported_writer(struct writeback_item *t)
 {
-    if (!may_be_open_unseen(t->u->m, t->inode.id) || S_ISDIR(t->inode.mode))
+    if (!may_be_open_unreported(t->u->m, t->inode.id) || S_ISDIR(t->inode.mode))
         return 0;
-    int n = notice_inheriting(t->u) ? 0 : each_extent(t, NULL, refuse_unseen_writer);
+    int n = notice_inheriting(t->u) ? 0 : each_extent(t, NULL, refuse_unreported_writer);
     return n == 0 || n == -EBUSY ? 1 : min(n, 0);
 }
 
 int writeback_may_be_written(struct writeback_item *t)
 {
-    return writeback_has_writers(t->u, &t->inode) ? 1 : writeback_content_has_unseen_writer(t);
+    return writeback_has_writers(t->u, &t->inode) ? 1 : writeback_content_has_unreported_writer(t);
 }
 
 /* Inline content stays where it is: reading it costs no request. */
@@ -252,7 +252,7 @@ static int add_saved(const struct writeback_item *t, uint32_t block, const struc
     return rec_saved_block_append(list, &b);
 }
 
-int writeback_clean_see(struct writeback_item *t, struct buf *list)
+int writeback_clean_read(struct writeback_item *t, struct buf *list)
 {
     return gets_base(t) ? each_extent(t, list, add_saved) : 0;
 }

@@ -67,7 +67,7 @@ static int awaits_attributes(const struct writeback_item *t)
     struct meta_inode parent;
     if (t->inode.mode & (S_IRWXG | S_IRWXO))
         return 0;
-    int r = see_inode(t->u, t->inode.parent, &parent);
+    int r = read_inode(t->u, t->inode.parent, &parent);
     return r == -ENOENT ? 1 : r < 0 ? r : (parent.mode & (S_IRWXG | S_IRWXO)) != 0;
 }
 

@@ -53,9 +53,9 @@ static bool has_intent(const struct writeback_item *t)
     return t && t->inode.writeback_flags & MARK_INTENT;
 }
 
-static int see_item(struct change *c, uint64_t inode, struct writeback_item *t)
+static int read_item(struct change *c, uint64_t inode, struct writeback_item *t)
 {
-    int r = writeback_item_see_any(t, c->u, inode);
+    int r = writeback_item_read_any(t, c->u, inode);
     if (r < 0)
         return r == -ENOENT ? -CV_BAD_FORMAT : r;
     if (!c->rival && has_intent(t) && (t->row.wish != c->wish || t->row.refused))
@@ -68,7 +68,7 @@ static int see_item(struct change *c, uint64_t inode, struct writeback_item *t)
  * Directories of the key that are missing here, from this byte on, may be what another inode is about to become. Or a withdrawn
  * rename has left one there, whose names do not all claim their keys yet.
  */
-static int see_way(struct change *c, uint32_t from)
+static int read_way(struct change *c, uint32_t from)
 {
     const bool spreading = writeback_tally(c->u, c->attachment).spreading;
     int failure = 0;
@@ -77,9 +77,9 @@ static int see_way(struct change *c, uint32_t from)
         uint64_t heading = 0, holder = 0;
         if (end < c->key.n && c->key.p[end] != '/')
             continue;
-        int r = end < c->key.n ? writeback_target_see(c->u, c->attachment, above, &heading) : 0;
+        int r = end < c->key.n ? writeback_target_read(c->u, c->attachment, above, &heading) : 0;
         if (r == 0 && spreading)
-            r = writeback_number_see(c->u, c->attachment, LANE_CLAIM, writeback_claim_place(above, true), &holder);
+            r = writeback_number_read(c->u, c->attachment, LANE_CLAIM, writeback_claim_place(above, true), &holder);
         failure = failure ?: r;
         c->locked |= heading || holder;
     }
@@ -87,11 +87,11 @@ static int see_way(struct change *c, uint32_t from)
 }
 
 /* Sets key and wish. *ret: the inode that is on its way to that key, or 0. */
-static int see_new_key(struct change *c, const struct meta_inode *dir, struct text name, uint64_t what, uint64_t *ret)
+static int read_new_key(struct change *c, const struct meta_inode *dir, struct text name, uint64_t what, uint64_t *ret)
 {
     struct writeback_item *t = c->items;
-    uint32_t mark = see_mark(c->u);
-    int r = writeback_item_see_any(t, c->u, dir->id);
+    uint32_t mark = texts_mark(c->u);
+    int r = writeback_item_read_any(t, c->u, dir->id);
     if (r < 0)
         return r;
     char *end = c->key_bytes;
@@ -107,17 +107,17 @@ static int see_new_key(struct change *c, const struct meta_inode *dir, struct te
     c->locked = t->below_intent || has_intent(t) || t->below_new_rights || writeback_has_new_rights(c->u, &t->inode);
     c->dir = dir;
     c->name = name;
-    see_release(c->u, mark);
-    r = see_way(c, c->key.n - name.n);
-    int e = writeback_target_see(c->u, c->attachment, c->key, ret);
+    texts_release(c->u, mark);
+    r = read_way(c, c->key.n - name.n);
+    int e = writeback_target_read(c->u, c->attachment, c->key, ret);
     return r < 0 ? r : e;
 }
 
-static int see_below(struct change *c, const struct writeback_item *t)
+static int read_below(struct change *c, const struct writeback_item *t)
 {
     if (!t || !S_ISDIR(t->inode.mode) || c->rival)
         return 0;
-    int r = t == c->coming ? writeback_tree_see(t, &c->tree) : 0;
+    int r = t == c->coming ? writeback_tree_read(t, &c->tree) : 0;
     if (r == 0 && !has_intent(t) && t->path.n)
         r = c->tree.locked ? 1 : writeback_any_below(c->u, c->attachment, LANE_TARGET, t->path, NULL);
     c->locked |= r > 0;
@@ -125,7 +125,7 @@ static int see_below(struct change *c, const struct writeback_item *t)
 }
 
 /* A publish may be about to make a directory of the new name. */
-static int see_below_key(struct change *c)
+static int read_below_key(struct change *c)
 {
     int r =
         c->key.n && !has_intent(c->coming) ? writeback_any_below(c->u, c->attachment, LANE_TARGET, c->key, NULL) : 0;
@@ -181,7 +181,7 @@ static void begin_draft(struct change *c, struct writeback_item *t)
     t->row.inherits = c->draft->inherits;
     t->row.source_key = c->source.key;
     t->row.source_etag = c->source.etag;
-    if (writeback_writers_see(t) == WRITERS_ACTIVE) /* it yields while this request is committed */
+    if (writeback_writers_read(t) == WRITERS_ACTIVE) /* it yields while this request is committed */
         pause_begin(c->u, t->inode.id, PAUSE_UPLOAD);
     writeback_mark(c->u, &t->inode, 0);
     const struct meta_inode before = t->inode;
@@ -282,7 +282,7 @@ static void fulfil(struct writeback_item *t, struct meta_inode *ret)
     if (!t)
         return;
     writeback_intent_fulfil(t);
-    int r = see_inode(t->u, t->inode.id, ret);
+    int r = read_inode(t->u, t->inode.id, ret);
     assert(r == 0);
 }
 
@@ -293,7 +293,7 @@ static int lose(struct change *c)
     const bool yields = has_intent(old) && old->row.wish == c->wish && !old->row.refused;
     const bool settles = old && old->inode.writeback_due_ns && !old->row.error && !(old->inode.flags & INODE_DIRTY) &&
                          (old->row.refused || !has_intent(old));
-    int r = yields || settles ? 0 : see_afresh(c->u, c->dir, c->name);
+    int r = yields || settles ? 0 : read_fresh_name(c->u, c->dir, c->name);
     if (r < 0 || c->u->dry || (r = put_reserve(c->u, CHANGE_ROWS, CHANGE_BYTES)) < 0)
         return r;
     if (yields) {
@@ -311,7 +311,7 @@ static int lose(struct change *c)
 /* What is here may be old, so the store is asked before the caller is refused. */
 static int refuse_here(struct change *c)
 {
-    int r = see_afresh(c->u, c->dir, c->name);
+    int r = read_fresh_name(c->u, c->dir, c->name);
     if (r < 0 || c->u->dry)
         return r;
     if (has_intent(c->leaving) && c->leaving->row.wish == c->wish && put_reserve(c->u, CHANGE_ROWS, CHANGE_BYTES) == 0)
@@ -325,11 +325,11 @@ static int change_names(struct change *c, struct meta_inode *coming, struct meta
         return lose(c);
     if (c->fails_here && !has_begun(c))
         return refuse_here(c);
-    int r = see_below_key(c);
+    int r = read_below_key(c);
     if (r == 0)
-        r = see_below(c, c->coming);
+        r = read_below(c, c->coming);
     if (r == 0)
-        r = see_below(c, c->leaving);
+        r = read_below(c, c->leaving);
     if (r < 0 || c->u->dry)
         return r;
     r = admit(c);
@@ -350,7 +350,7 @@ int writeback_first_remove(struct run *u, struct meta_inode *i, enum key_conditi
         return 0;
     struct change c = {.u = u, .attachment = i->attachment, .wish = i->id, .leaving = c.items};
     c.condition = writeback_judges(u, i->attachment) ? condition : KEY_AS_KNOWN;
-    int r = see_item(&c, i->id, c.leaving);
+    int r = read_item(&c, i->id, c.leaving);
     return r < 0 ? r : change_names(&c, NULL, i);
 }
 
@@ -359,7 +359,7 @@ int writeback_first_not_empty(struct run *u, const struct meta_inode *dir)
     struct writeback_item t;
     if (!writeback_has_intent(dir) || !writeback_goes_first(u, dir->attachment))
         return -ENOTEMPTY;
-    int r = writeback_item_see_any(&t, u, dir->id);
+    int r = writeback_item_read_any(&t, u, dir->id);
     if (r < 0 || u->dry || t.row.intent == INTENT_MOVE || t.row.partner || t.row.refused)
         return r < 0 ? r : -ENOTEMPTY;
     if (put_reserve(u, CHANGE_ROWS, CHANGE_BYTES) == 0)
@@ -377,13 +377,13 @@ int writeback_first_rename(struct run *u, struct meta_inode *i, const struct met
     c.leaving = replaced && writeback_has_place(u, replaced) ? &c.items[1] : NULL;
     c.condition = exclusive && !S_ISLNK(i->mode) && writeback_judges(u, i->attachment) ? KEY_NOT_FOUND : KEY_AS_KNOWN;
     c.fails_here = exclusive && replaced;
-    int r = see_new_key(&c, dir, name, i->id, &heading);
+    int r = read_new_key(&c, dir, name, i->id, &heading);
     if (r == 0)
-        r = see_item(&c, i->id, c.coming);
+        r = read_item(&c, i->id, c.coming);
     if (r == 0 && heading && heading != i->id)
-        r = see_item(&c, heading, &c.items[2]);
+        r = read_item(&c, heading, &c.items[2]);
     if (r == 0 && c.leaving)
-        r = see_item(&c, replaced->id, c.leaving);
+        r = read_item(&c, replaced->id, c.leaving);
     return r < 0 ? r : change_names(&c, i, replaced);
 }
 
@@ -394,14 +394,14 @@ static uint64_t wish_of_copy(const struct run *u)
     return hash_u64(h->session) ^ hash_u64(h->sequence * META_SLOTS_MAX + h->slot);
 }
 
-int writeback_first_see_copy(struct run *u, const struct meta_inode *dir, struct text key, struct meta_inode *ret)
+int writeback_first_read_copy(struct run *u, const struct meta_inode *dir, struct text key, struct meta_inode *ret)
 {
     struct change c = {.u = u, .attachment = dir->attachment};
     uint64_t heading;
-    int r = see_new_key(&c, dir, key, wish_of_copy(u), &heading);
-    if (r < 0 || !heading || (r = see_item(&c, heading, c.items)) < 0 || c.rival)
+    int r = read_new_key(&c, dir, key, wish_of_copy(u), &heading);
+    if (r < 0 || !heading || (r = read_item(&c, heading, c.items)) < 0 || c.rival)
         return r;
-    return see_inode(u, heading, ret);
+    return read_inode(u, heading, ret);
 }
 
 int writeback_first_publish(struct run *u, const struct writeback_draft *d)
@@ -412,14 +412,14 @@ int writeback_first_publish(struct run *u, const struct writeback_draft *d)
     uint64_t heading;
     c.coming = d->inode->id ? c.items : NULL;
     c.leaving = d->replaced && writeback_has_place(u, d->replaced) ? &c.items[1] : NULL;
-    int r = see_new_key(&c, d->dir, d->key, d->source ? wish_of_copy(u) : d->inode->id * 8 + d->condition, &heading);
+    int r = read_new_key(&c, d->dir, d->key, d->source ? wish_of_copy(u) : d->inode->id * 8 + d->condition, &heading);
     c.name = d->name;
     if (r == 0 && c.coming)
-        r = see_item(&c, d->inode->id, c.coming);
+        r = read_item(&c, d->inode->id, c.coming);
     if (r == 0 && heading && heading != d->inode->id)
-        r = see_item(&c, heading, &c.items[2]);
+        r = read_item(&c, heading, &c.items[2]);
     if (r == 0 && c.leaving)
-        r = see_item(&c, d->replaced->id, c.leaving);
+        r = read_item(&c, d->replaced->id, c.leaving);
     if (r == 0 && d->source && !has_intent(c.coming)) {
         c.source.etag = d->source->ufs_etag;
         r = origin_key(u, d->source, source_key, &c.source.key);
@@ -436,8 +436,8 @@ int writeback_first_admit_name(struct run *u, const struct meta_inode *dir, stru
         return 0;
     struct change c = {.u = u, .attachment = dir->attachment};
     uint64_t heading;
-    int r = see_new_key(&c, dir, name, 0, &heading);
-    if (r < 0 || !heading || (r = see_item(&c, heading, c.items)) < 0)
+    int r = read_new_key(&c, dir, name, 0, &heading);
+    if (r < 0 || !heading || (r = read_item(&c, heading, c.items)) < 0)
         return r == -ENAMETOOLONG ? 0 : r;
     const struct meta_writeback_row *row = &c.items->row;
     if (u->dry || !row->condition || writeback_intent_is_over(u, row))
@@ -450,7 +450,7 @@ int writeback_first_fills(struct run *u, const struct meta_inode *dir)
     struct writeback_item t;
     if (!writeback_goes_first(u, dir->attachment) || writeback_has_intent(dir))
         return 0;
-    int r = writeback_item_see_any(&t, u, dir->id);
+    int r = writeback_item_read_any(&t, u, dir->id);
     return r < 0 || !t.path.p ? r
            : t.below_intent   ? 1
                               : writeback_any_below(u, dir->attachment, LANE_TARGET, t.path, NULL);
@@ -471,7 +471,7 @@ static int put_unnamed(struct change *c, struct meta_inode *dir, const struct ne
     i.nlink = 0;
     put_orphan(c->u, &i, false);
     c->coming = c->items;
-    r = writeback_item_see(c->coming, c->u, i.id);
+    r = writeback_item_read(c->coming, c->u, i.id);
     return r < 0 ? r : advance(c);
 }
 
@@ -493,13 +493,13 @@ int writeback_first_make(struct run *u, struct meta_inode *dir, const struct new
                              hash_bytes(0, n->target.p, n->target.n)};
     struct change c = {.u = u, .attachment = dir->attachment};
     uint64_t heading;
-    int r = see_new_key(&c, dir, n->name, hash_bytes(0, what, sizeof(what)), &heading);
+    int r = read_new_key(&c, dir, n->name, hash_bytes(0, what, sizeof(what)), &heading);
     if (r == 0 && !heading)
-        r = see_below_key(&c);
+        r = read_below_key(&c);
     if (r < 0 || !heading)
         return r < 0 || u->dry ? r : put_unnamed(&c, dir, n);
     c.coming = c.items;
-    r = see_item(&c, heading, c.coming);
+    r = read_item(&c, heading, c.coming);
     if (r == 0)
         r = change_names(&c, ret, NULL);
     if (r == 0 && !u->dry)

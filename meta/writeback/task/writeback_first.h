@@ -14,7 +14,7 @@ int writeback_first_remove(struct run *u, struct meta_inode *i, enum key_conditi
 int writeback_first_rename(struct run *u, struct meta_inode *i, const struct meta_inode *dir, struct text name,
                            struct meta_inode *replaced, bool exclusive);
 /* dir cannot be removed or replaced, because it has names. If those came after such a change had begun, its intent is withdrawn. Otherwise
- * calls in dir would wait until the intent expires. Returns -ENOTEMPTY, or an error of see_*. */
+ * calls in dir would wait until the intent expires. Returns -ENOTEMPTY, or an error of read_*. */
 int writeback_first_not_empty(struct run *u, const struct meta_inode *dir);
 
 /* A file without a key that is to get one: op/meta_op_publish.c. */
@@ -31,7 +31,7 @@ struct writeback_draft {
 /* As the three above. Returns 1 if the upload can begin: then complete the draft, and call again. */
 int writeback_first_publish(struct run *u, const struct writeback_draft *d);
 /* The copy that this request has made before, if there is one. */
-int writeback_first_see_copy(struct run *u, const struct meta_inode *dir, struct text key, struct meta_inode *ret);
+int writeback_first_read_copy(struct run *u, const struct meta_inode *dir, struct text key, struct meta_inode *ret);
 /* Before a name is made only here. Errors: -CV_STORE_FIRST and -CV_STORE_WORKS another inode is on its way there. */
 int writeback_first_admit_name(struct run *u, const struct meta_inode *dir, struct text name);
 int writeback_first_fills(struct run *u, const struct meta_inode *dir); /* is one on its way below it? 1 or 0 */

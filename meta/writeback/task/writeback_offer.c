@@ -25,7 +25,7 @@ int writeback_offer_is_anothers(const struct writeback_offer *o, struct writebac
 {
     struct meta_extent e;
     const bool matters = t->inode.size >= WRITEBACK_LARGE_BYTES && t->inode.flags & INODE_HAS_EXTENTS;
-    int r = matters ? extent_see(o->u, t->inode.id, 0, &e) : -ENOENT;
+    int r = matters ? extent_read(o->u, t->inode.id, 0, &e) : -ENOENT;
     if (r < 0 || !e.replica_count || e.replicas[0] == o->msg->worker)
         return r == -ENOENT ? 0 : r;
     const struct registry_row *w = registry_find(&o->u->m->workers, e.replicas[0]);
@@ -120,8 +120,8 @@ bool writeback_has_open_needs(const struct run *u)
 static int release_if_lost(struct writeback_item *t, struct run *u, uint64_t inode, bool put)
 {
     const struct msg_writeback_take *msg = &u->q->message.writeback_take;
-    see_release(u, 0);
-    int r = writeback_item_see(t, u, inode);
+    texts_release(u, 0);
+    int r = writeback_item_read(t, u, inode);
     if (r < 0 || !put)
         return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
     bool no_response = t->row.ticket > msg->responded_ns;
@@ -150,7 +150,7 @@ int writeback_release_lost(struct run *u)
         return 0;
     struct writeback_item t;
     struct writeback_place due[WRITEBACK_WINDOW], from = {msg->responded_ns + fence, 0};
-    int count = writeback_lane_see(u, msg->attachment, LANE_DUE, from, WRITEBACK_WINDOW, due), missing = min(count, 0);
+    int count = writeback_lane_read(u, msg->attachment, LANE_DUE, from, WRITEBACK_WINDOW, due), missing = min(count, 0);
     for (int put = 0; put <= !u->dry && !missing; put++)
         for (int n = 0; n < count && due[n].a <= m->inherited_ns + fence; n++) {
             int r = release_if_lost(&t, u, due[n].b, put);

@@ -125,10 +125,10 @@ static void record_in_doubt(struct writeback_item *t, const struct msg_writeback
     record(t, &fenced, ended);
 }
 
-int writeback_outcome_see(struct writeback_item *t, struct run *u)
+int writeback_outcome_read(struct writeback_item *t, struct run *u)
 {
     const struct msg_writeback_report *msg = &u->q->message.writeback_report;
-    int r = writeback_item_see(t, u, msg->inode);
+    int r = writeback_item_read(t, u, msg->inode);
     if (r < 0)
         return r == -ENOENT ? -ESTALE : r;
     return !t->row.in_ledger && t->row.step && t->row.ticket == msg->ticket ? 0 : -ESTALE;
@@ -139,7 +139,7 @@ int writeback_outcome_put(struct writeback_item *t, writeback_outcome_fn *ended)
     struct run *u = t->u;
     const struct msg_writeback_report *msg = &u->q->message.writeback_report;
     struct writeback_xattr_change xattrs cleanup(writeback_xattr_change_fini) = {0};
-    int r = counts_as_done(t, msg) ? writeback_xattr_saved_see(t, &xattrs) : 0;
+    int r = counts_as_done(t, msg) ? writeback_xattr_saved_read(t, &xattrs) : 0;
     if (r < 0)
         return r;
     writeback_hold_report(t);

@@ -28,7 +28,7 @@ uint64_t writeback_look_again_ns(const struct writeback_item *t)
 int writeback_expects_late_request(struct run *u, const struct meta_inode *i)
 {
     struct meta_writeback_row row;
-    return i->writeback_due_ns ? writeback_row_see(u, i, &row) ?: u->now_ns < row.late_until_ns : 0;
+    return i->writeback_due_ns ? writeback_row_read(u, i, &row) ?: u->now_ns < row.late_until_ns : 0;
 }
 
 void writeback_pass_lease(struct writeback_pass *p, struct writeback_item *t, bool takes_state, bool needed)
@@ -90,7 +90,7 @@ int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bo
     int r = t->inode.nlink && !p->is_sweep ? writeback_offer_is_anothers(&p->offer, t) : 0;
     if (r != 0)
         return r < 0 ? r : TURN_PASSED;
-    int n = writeback_clean_see(t, &blocks);
+    int n = writeback_clean_read(t, &blocks);
     if (n < 0 || !p->offer.put)
         return min(n, 0);
     r = writeback_item_reserve(t->u, (uint32_t)n);
@@ -128,7 +128,7 @@ static int give_turns(struct writeback_pass *p, const struct writeback_window *w
     if (missing)
         return missing;
     for (int n = 0; n < w->count && w->due[n].a <= u->now_ns; n++) {
-        see_release(u, 0);
+        texts_release(u, 0);
         int r = writeback_offer_is_full(&p->offer) ? TURN_FULL : p->turn(p, w->due[n].b);
         if (put && r != TURN_HANDLED)
             p->left_ns = min(p->left_ns, w->due[n].a);
@@ -147,7 +147,7 @@ int writeback_pass_run(struct writeback_pass *p)
 {
     struct run *u = p->offer.u;
     struct writeback_window w;
-    int r = writeback_window_see(u, p->offer.msg->attachment, UINT64_MAX, &w);
+    int r = writeback_window_read(u, p->offer.msg->attachment, UINT64_MAX, &w);
     if (r < 0 || u->dry)
         return r < 0 ? r : writeback_has_open_needs(u) ? -CV_NOT_PREPARED : 0;
     p->left_ns = min(w.end_ns, u->now_ns);
@@ -171,8 +171,8 @@ static int clean_if_saved(struct writeback_pass *p, uint64_t inode)
     struct run *u = p->offer.u;
     struct writeback_item t;
     const struct meta_inode *i = &t.inode;
-    see_release(u, 0);
-    int r = writeback_item_see(&t, u, inode) ?: writeback_has_spare_blocks(u, i);
+    texts_release(u, 0);
+    int r = writeback_item_read(&t, u, inode) ?: writeback_has_spare_blocks(u, i);
     if (r <= 0 || t.row.step || t.row.intent || t.row.first_entry || t.row.spare_key.n || i->unrecorded_ns ||
         writeback_is_member(i) || !text_equal(t.at.key, t.path) || writeback_is_incomplete(u, i))
         return r;
@@ -190,7 +190,7 @@ int writeback_pass_sweep(struct run *u)
     }
     struct writeback_place page[WRITEBACK_WINDOW], from = {0, tally->swept};
     const uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW);
-    const int count = writeback_lane_see(u, p.offer.msg->attachment, LANE_ITEM, from, most, page);
+    const int count = writeback_lane_read(u, p.offer.msg->attachment, LANE_ITEM, from, most, page);
     int failure = min(count, 0);
     for (int n = 0; n < count && (!failure || (u->dry && writeback_may_read_ahead(u))); n++) {
         const int r = clean_if_saved(&p, page[n].b);
@@ -215,8 +215,8 @@ static int list_one(struct run *u, uint64_t inode, writeback_describe_fn *descri
 {
     struct writeback_item t;
     struct rec_writeback_entry e;
-    see_release(u, 0);
-    int r = writeback_item_see(&t, u, inode);
+    texts_release(u, 0);
+    int r = writeback_item_read(&t, u, inode);
     if (r < 0 || t.inode.writeback_flags & MARK_SAVED)
         return r;
     /* One whose directory was removed may have been the caller's: a flush must wait for it, but gets no name. */
@@ -237,7 +237,7 @@ int writeback_list_queue(struct run *u, writeback_describe_fn *describe, void *a
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW), listed = 0;
     struct run timed = *u; /* the rules need a time, which only the apply thread has */
     timed.now_ns = max(u->now_ns, u->m->time_ns);
-    int count = writeback_lane_see(u, msg->attachment, LANE_ITEM, (struct writeback_place){0, msg->from}, most, page);
+    int count = writeback_lane_read(u, msg->attachment, LANE_ITEM, (struct writeback_place){0, msg->from}, most, page);
     int missing = min(count, 0);
     for (int n = 0; n < count; n++) {
         int r = list_one(&timed, page[n].b, describe, arg);

@@ -46,7 +46,7 @@ int writeback_list_queue(struct run *u, writeback_describe_fn *describe, void *a
 /* --- writeback_outcome.c: for the report that is being run. Those with a time return when the inode is due --- */
 typedef uint64_t writeback_outcome_fn(struct writeback_item *t, const struct msg_writeback_report *msg,
                                       struct meta_writeback_tally *tally);
-int writeback_outcome_see(struct writeback_item *t, struct run *u); /* -ESTALE: it is about another attempt */
+int writeback_outcome_read(struct writeback_item *t, struct run *u); /* -ESTALE: it is about another attempt */
 /* Record it, and put the item. ended() deals with a step that is known to be done or not done. */
 int writeback_outcome_put(struct writeback_item *t, writeback_outcome_fn *ended);
 bool writeback_step_is_cancelled(const struct writeback_item *t);

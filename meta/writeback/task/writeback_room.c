@@ -23,7 +23,7 @@
 #define STAGED_SEEN_MAX   64u /* of an attachment, for one question */
 #define STAGED_SPILLS_MAX 4u
 
-static int see_others(struct run *u, uint64_t inode, struct writeback_backlog *sum)
+static int read_others(struct run *u, uint64_t inode, struct writeback_backlog *sum)
 {
     struct msg_writeback_room_response *a = &u->q->response.writeback_room;
     a->outlook = OUTLOOK_NONE;
@@ -34,7 +34,7 @@ static int see_others(struct run *u, uint64_t inode, struct writeback_backlog *s
             continue;
         const struct meta_writeback_tally tally = writeback_tally(u, attachment);
         struct writeback_backlog b = {0};
-        int r = writeback_paused(u, &tally) ? 0 : writeback_backlog_see(u, attachment, inode, &b);
+        int r = writeback_paused(u, &tally) ? 0 : writeback_backlog_read(u, attachment, inode, &b);
         if (r < 0)
             return r;
         sum->coming += b.coming;
@@ -105,10 +105,10 @@ static int spill(struct run *u, uint64_t inode, bool idle)
 {
     struct writeback_item t;
     struct buf blocks cleanup(buf_fini) = {0};
-    int r = writeback_item_see_any(&t, u, inode);
+    int r = writeback_item_read_any(&t, u, inode);
     if (r < 0 || (t.row.error && t.row.error != CV_WRITE_FAILED) || t.row.intent)
         return r;
-    r = writeback_content_has_unseen_writer(&t);
+    r = writeback_content_has_unreported_writer(&t);
     if (r != 0)
         return min(r, 0);
     bool saved = !t.row.step && t.at.key.n && t.row.saved_stamp == writeback_stamp(&t.inode);
@@ -117,7 +117,7 @@ static int spill(struct run *u, uint64_t inode, bool idle)
     u->q->response.writeback_room.outlook = OUTLOOK_OWN;
     if (!u->dry && writeback_is_fenced(&t)) /* a fence outlasts the writer's deadline */
         u->q->response.writeback_room.progress += u->now_ns;
-    int n = idle && saved ? writeback_clean_see(&t, &blocks) : 0;
+    int n = idle && saved ? writeback_clean_read(&t, &blocks) : 0;
     if (n < 0 || !idle || u->dry)
         return min(n, 0);
     /* Its next write changes the stamp from now on. So a question that arrives late finds the file unsaved, or a grant. */
@@ -138,7 +138,7 @@ static int spill_staged_file(struct run *u, uint32_t attachment, struct writebac
 {
     struct writeback_item t;
     struct meta_inode i;
-    int r = see_inode(u, place.b, &i);
+    int r = read_inode(u, place.b, &i);
     if (r < 0 && r != -ENOENT)
         return r;
     const uint32_t needed = INODE_STAGED | INODE_HAS_EXTENTS;
@@ -156,7 +156,7 @@ static int spill_staged_file(struct run *u, uint32_t attachment, struct writebac
         s->pending++;
         return 0;
     }
-    r = writeback_item_see_any(&t, u, i.id);
+    r = writeback_item_read_any(&t, u, i.id);
     s->spilling++;
     return r == 0 && s->put && writeback_is_unsaved(&t) ? request_upload(&t) : r;
 }
@@ -165,9 +165,9 @@ static int spill_incomplete_file(struct run *u, uint64_t inode, struct staged *s
 {
     struct writeback_item t;
     struct meta_inode i;
-    int r = see_inode(u, inode, &i);
+    int r = read_inode(u, inode, &i);
     if (r < 0 || i.id == s->requester || !writeback_is_stranded(u, &i) ||
-        (r = writeback_item_see_any(&t, u, inode)) < 0)
+        (r = writeback_item_read_any(&t, u, inode)) < 0)
         return r == -ENOENT ? 0 : r;
     const bool is_blocked = t.row.error == CV_WRITE_FAILED;
     if ((!is_blocked && (t.row.error || !(i.writeback_flags & MARK_SPILLS))) || !writeback_may_stage(&t))
@@ -181,13 +181,13 @@ static int spill_incomplete(struct run *u, uint32_t attachment, struct staged *s
 {
     struct writeback_place due[STAGED_SEEN_MAX];
     const struct writeback_place from = {writeback_scan_start(registry_find(&u->m->tallies, attachment)->hint_ns), 0};
-    const uint32_t mark = see_mark(u);
-    const int count = writeback_lane_see(u, attachment, LANE_DUE, from, STAGED_SEEN_MAX, due);
+    const uint32_t mark = texts_mark(u);
+    const int count = writeback_lane_read(u, attachment, LANE_DUE, from, STAGED_SEEN_MAX, due);
     int failure = min(count, 0);
     for (int k = 0; k < count && s->spilling < STAGED_SPILLS_MAX; k++) {
         int r = spill_incomplete_file(u, due[k].b, s);
         failure = failure ?: r == -CV_BAD_FORMAT ? 0 : r;
-        see_release(u, mark);
+        texts_release(u, mark);
     }
     return failure;
 }
@@ -196,16 +196,17 @@ static int spill_staged(struct run *u, struct staged *s)
 {
     int failure = 0;
     for (uint32_t n = 0; n < u->m->attachments.count; n++) {
-        const uint32_t attachment = (uint32_t)u->m->attachments.rows[n]->id, mark = see_mark(u);
+        const uint32_t attachment = (uint32_t)u->m->attachments.rows[n]->id, mark = texts_mark(u);
         struct writeback_place files[STAGED_SEEN_MAX];
         if (!writeback_is_on(u, attachment) || writeback_is_paused(u, attachment))
             continue;
-        int count = writeback_lane_see(u, attachment, LANE_STAGED, (struct writeback_place){0}, STAGED_SEEN_MAX, files);
+        int count =
+            writeback_lane_read(u, attachment, LANE_STAGED, (struct writeback_place){0}, STAGED_SEEN_MAX, files);
         failure = failure ?: min(count, 0);
         for (int k = 0; k < count && s->spilling < STAGED_SPILLS_MAX; k++) {
             int r = spill_staged_file(u, attachment, files[k], s);
             failure = failure ?: r == -CV_BAD_FORMAT ? 0 : r;
-            see_release(u, mark);
+            texts_release(u, mark);
         }
         const int r = spill_incomplete(u, attachment, s);
         failure = failure ?: r;
@@ -220,9 +221,9 @@ int op_writeback_room(struct run *u)
     const struct msg_writeback_room *msg = &u->q->message.writeback_room;
     struct writeback_backlog others = {0};
     struct meta_inode i;
-    int r = see_target(u, msg->inode, &i);
+    int r = read_target(u, msg->inode, &i);
     if (r == 0)
-        r = see_others(u, i.id, &others);
+        r = read_others(u, i.id, &others);
     if (r == 0 && (r = move_request(u, &i, msg)) > 0)
         u->q->response.writeback_room.outlook = (uint8_t)r;
     if (r != 0 || msg->requester == REQUESTER_MOVES)

@@ -21,14 +21,14 @@ struct page {
     uint32_t cursor_n;
 };
 
-static int see_page(struct run *u, uint32_t attachment, struct page *p)
+static int read_page(struct run *u, uint32_t attachment, struct page *p)
 {
     struct scan s;
     uint8_t key[META_KEY_MAX];
     struct text k, value;
     struct meta_dentry d = {0};
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX);
-    int r = writeback_value_see(u, attachment, LANE_MOVE, (struct writeback_place){0, p->dir.id}, &value);
+    int r = writeback_value_read(u, attachment, LANE_MOVE, (struct writeback_place){0, p->dir.id}, &value);
     if (r < 0 || !value.n || value.n > sizeof(p->cursor))
         return r < 0 ? r : -CV_BAD_FORMAT;
     uint32_t n = meta_key_dentry(p->dir.id, (struct text){value.p + 1, value.n - 1}, key);
@@ -49,7 +49,7 @@ static int see_page(struct run *u, uint32_t attachment, struct page *p)
 static int unblock(struct run *u, uint64_t inode, bool put)
 {
     struct writeback_item t;
-    int r = writeback_item_see(&t, u, inode);
+    int r = writeback_item_read(&t, u, inode);
     if (r == 0 && put && (r = writeback_item_reserve(u, 0)) == 0)
         writeback_item_hurry(&t);
     return r;
@@ -68,9 +68,9 @@ static int carry(struct run *u, struct meta_inode *dir, uint64_t child, bool put
 {
     char key[META_ORIGIN_KEY_MAX];
     struct meta_inode i;
-    int r = see_inode(u, child, &i);
+    int r = read_inode(u, child, &i);
     if (r == 0 && i.writeback_flags & MARK_BLOCKED && (r = unblock(u, child, put)) == 0)
-        r = see_inode(u, child, &i);
+        r = read_inode(u, child, &i);
     if (r < 0 || (!S_ISREG(i.mode) && !S_ISDIR(i.mode) && !S_ISLNK(i.mode)) || i.flags & INODE_STAGED)
         return r == -ENOENT ? 0 : r;
     r = origin_pin(u, &i, key);
@@ -87,7 +87,7 @@ static int carry(struct run *u, struct meta_inode *dir, uint64_t child, bool put
     writeback_mark(u, &i, MARK_CARRIED);
     writeback_displace(u, &i, dir->writeback_moved_ns);
     i.writeback_since_ns = min(i.writeback_since_ns, dir->writeback_since_ns);
-    put_inode_unseen(u, &i);
+    put_inode_without_notice(u, &i);
     put_op(u, REDO_writeback, i.id, 0, 0);
     return 0;
 }
@@ -96,9 +96,9 @@ static int carry(struct run *u, struct meta_inode *dir, uint64_t child, bool put
 static int carry_all(struct run *u, struct page *p, bool put)
 {
     int missing = 0;
-    for (uint32_t k = 0, mark = see_mark(u); k < p->count; k++) {
+    for (uint32_t k = 0, mark = texts_mark(u); k < p->count; k++) {
         int r = carry(u, &p->dir, p->children[k], put);
-        see_release(u, mark);
+        texts_release(u, mark);
         if (r < 0 && r != -CV_NOT_PREPARED)
             return r;
         missing = r < 0 ? r : missing;
@@ -109,18 +109,18 @@ static int carry_all(struct run *u, struct page *p, bool put)
 int writeback_carry(struct run *u, uint64_t inode)
 {
     struct meta_inode i;
-    return see_inode(u, inode, &i) ?: see_inode(u, i.parent, &i) ?: carry(u, &i, inode, !u->dry);
+    return read_inode(u, inode, &i) ?: read_inode(u, i.parent, &i) ?: carry(u, &i, inode, !u->dry);
 }
 
 int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory)
 {
     const struct writeback_place place = {0, directory};
     struct page p = {.cursor = {META_ROW_VERSION}};
-    int r = see_inode(u, place.b, &p.dir);
+    int r = read_inode(u, place.b, &p.dir);
     if (r == 0 && !p.dir.ledger_flags)
-        r = see_listed(u, &p.dir, false);
+        r = require_listing(u, &p.dir, false);
     if (r == 0)
-        r = see_page(u, attachment, &p);
+        r = read_page(u, attachment, &p);
     if (r == 0)
         r = carry_all(u, &p, false);
     if (r < 0 || u->dry)
@@ -138,7 +138,7 @@ int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory
     }
     writeback_value_put(u, attachment, LANE_MOVE, place, key_of(p.cursor, p.last ? 0 : p.cursor_n));
     writeback_account(u, &before, &p.dir);
-    put_inode_unseen(u, &p.dir);
+    put_inode_without_notice(u, &p.dir);
     put_op(u, REDO_writeback, p.dir.id, 0, 0);
     return 0;
 }
@@ -146,11 +146,11 @@ int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory
 int writeback_spread(struct run *u, uint32_t attachment)
 {
     struct writeback_place places[DIRECTORIES_MAX];
-    int n = writeback_lane_see(u, attachment, LANE_MOVE, (struct writeback_place){0}, DIRECTORIES_MAX, places),
+    int n = writeback_lane_read(u, attachment, LANE_MOVE, (struct writeback_place){0}, DIRECTORIES_MAX, places),
         r = min(n, 0);
     for (int k = 0; k < n && r == 0; k++) {
         r = writeback_spread_page(u, attachment, places[k].b);
-        see_release(u, 0);
+        texts_release(u, 0);
     }
     return r;
 }

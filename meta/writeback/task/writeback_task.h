@@ -17,7 +17,7 @@ struct writeback_tree {
     uint32_t error; /* of a name that lags */
     uint64_t progress;
 };
-int writeback_tree_see(const struct writeback_item *directory, struct writeback_tree *ret);
+int writeback_tree_read(const struct writeback_item *directory, struct writeback_tree *ret);
 
 /* --- writeback_early.c --- */
 bool writeback_looks_temporary(struct text name);
@@ -102,10 +102,10 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
 /* Does this attempt copy the beginning of the file from its object, although the cache may have it? Only a first attempt does. */
 bool writeback_extends_object(const struct writeback_item *t);
 /* May a session that has not told this leader its open files be writing it? 1 or 0. */
-int writeback_content_has_unseen_writer(struct writeback_item *t);
+int writeback_content_has_unreported_writer(struct writeback_item *t);
 int writeback_may_be_written(struct writeback_item *t); /* that, or it is open for writing */
 /* The store has all of the file. See appends a saved_block for each extent row and returns how many; put removes these rows. */
-int writeback_clean_see(struct writeback_item *t, struct buf *list);
+int writeback_clean_read(struct writeback_item *t, struct buf *list);
 void writeback_clean_put(struct writeback_item *t, struct wire_list blocks);
 
 /* A page of deep keys can need more rows than a request may read. So after half of those, only the first inode of the page reads on. */

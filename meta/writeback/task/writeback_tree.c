@@ -27,40 +27,40 @@ static int go_on(struct look *l, int r)
     return l->count >= LAGGING_MAX || l->tree->locked;
 }
 
-static int see_intent(void *arg, uint64_t inode)
+static int visit_intent(void *arg, uint64_t inode)
 {
     struct look *l = arg;
     struct meta_inode i;
-    const uint32_t mark = see_mark(l->directory->u);
-    int r = see_inode(l->directory->u, inode, &i);
-    see_release(l->directory->u, mark);
+    const uint32_t mark = texts_mark(l->directory->u);
+    int r = read_inode(l->directory->u, inode, &i);
+    texts_release(l->directory->u, mark);
     l->tree->locked = r == 0 && writeback_has_intent(&i);
     return go_on(l, r);
 }
 
 /* A file that has left the directory before may still have a key there. */
-static int see_lagging(void *arg, uint64_t inode)
+static int visit_lagging(void *arg, uint64_t inode)
 {
     struct look *l = arg;
     struct run *u = l->directory->u;
     struct meta_inode i;
     struct meta_writeback_row row;
-    const uint32_t mark = see_mark(u);
-    int r = see_inode(u, inode, &i);
+    const uint32_t mark = texts_mark(u);
+    int r = read_inode(u, inode, &i);
     if (r == 0 && writeback_has_name(&i) && i.writeback_due_ns && i.id != l->directory->inode.id)
         r = is_above(u, l->directory->inode.id, &i);
-    if (r > 0 && (r = writeback_row_see(u, &i, &row)) == 0) {
+    if (r > 0 && (r = writeback_row_read(u, &i, &row)) == 0) {
         l->count++;
         l->tree->lags = true;
         l->tree->error = l->tree->error ?: row.error;
         l->tree->progress +=
             row.done_bytes + (u->now_ns < max(row.fence_until_ns, row.late_until_ns) || row.running ? u->now_ns : 0);
     }
-    see_release(u, mark);
+    texts_release(u, mark);
     return go_on(l, r);
 }
 
-int writeback_tree_see(const struct writeback_item *directory, struct writeback_tree *ret)
+int writeback_tree_read(const struct writeback_item *directory, struct writeback_tree *ret)
 {
     struct run *u = directory->u;
     const struct meta_inode *i = &directory->inode;
@@ -71,8 +71,9 @@ int writeback_tree_see(const struct writeback_item *directory, struct writeback_
     ret->lags = i->entries && tally.spreading; /* its names may not know yet */
     if ((moving && ret->lags) || !directory->path.n)
         return 0;
-    int r = moving ? 0 : see_listed(u, i, true);
+    int r = moving ? 0 : require_listing(u, i, true);
     if (r == 0)
-        r = writeback_each_below(u, i->attachment, LANE_BELOW, directory->path, moving ? see_lagging : see_intent, &l);
+        r = writeback_each_below(u, i->attachment, LANE_BELOW, directory->path, moving ? visit_lagging : visit_intent,
+                                 &l);
     return r < 0 ? r : l.missing;
 }

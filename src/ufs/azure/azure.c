@@ -130,7 +130,7 @@ static void judge_folder(struct bucket_job *j)
     const bool wants_object =
         j->kind == BUCKET_STAT && !marker && (j->op->seek == UFS_SEEK_OBJECT || j->op->attributes);
     j->is_folder &= j->http.length <= 0;
-    bucket_of(j)->saw_folders |= j->is_folder;
+    bucket_of(j)->found_folders |= j->is_folder;
     if (j->is_folder ? wants_object : azure_is_folder_key(j, key))
         j->http.status = 404;
     j->is_folder &= !marker || j->op->seek == UFS_SEEK_DIRECTORY;

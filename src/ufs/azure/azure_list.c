@@ -127,7 +127,7 @@ int azure_read_page(struct bucket_job *j, struct text document, struct bucket_pa
     struct reader rd = {p, &a->bucket, .recursive = j->recursive, .versions = j->op->as_of_ns};
     const bool in_order = j->kind == BUCKET_LIST && !j->level;
     int r = xml_walk(document, "EnumerationResults", take_element, &rd);
-    a->bucket.saw_folders |= rd.any_folder;
+    a->bucket.found_folders |= rd.any_folder;
     p->more = p->token.n;
     bucket_page_sort(p);
     drop_folders(p);

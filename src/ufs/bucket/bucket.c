@@ -142,10 +142,10 @@ static int take_order(struct ufs *u, struct bucket *b, char *message, size_t siz
     if (!*order)
         order = bucket_is_directory_bucket(b->name) ? "any" : b->place.aws ? "sorted" : "";
     b->any_order = strcmp(order, "any") == 0;
-    b->saw_order = strcmp(order, "sorted") == 0;
-    if (*order && !b->any_order && !b->saw_order)
+    b->found_order = strcmp(order, "sorted") == 0;
+    if (*order && !b->any_order && !b->found_order)
         return ufs_refuse(message, size, "order '%s': expected sorted or any", order);
-    if (b->saw_order || b->has_folders)
+    if (b->found_order || b->has_folders)
         u->abilities |= UFS_LISTS_SORTED;
     return 0;
 }

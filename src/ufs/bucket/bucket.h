@@ -44,8 +44,8 @@ struct bucket {
     /* Known, or learned from its responses. */
     bool has_folders;   /* a directory is an object without a final '/', so listings are not in the order of keys */
     bool any_order;     /* order=any */
-    bool saw_order;     /* a page had more sorted keys in a row than chance explains */
-    bool saw_folders;   /* another program has left some beside the markers */
+    bool found_order;   /* a page had more sorted keys in a row than chance explains */
+    bool found_folders; /* another program has left some beside the markers */
     bool first_version; /* it lists in the first version of S3's API only */
     bool needs_md5;     /* with every body: it encrypts with keys of a KMS, or locks objects */
     bool refuses_md5;   /* Content-MD5; the header with a CRC32 takes its place */

@@ -131,8 +131,8 @@ static int check_order(struct bucket_job *j)
     struct bucket *b = bucket_of(j);
     struct ufs_cursor *c = j->op->cursor;
     const bool back = goes_back(j), partial = j->page.more || j->after;
-    b->saw_order |= j->page.longest_run >= ORDERED_RUN && !j->page.unordered;
-    j->op->unordered |= back || (partial && j->recursive && (j->page.unordered || !b->saw_order));
+    b->found_order |= j->page.longest_run >= ORDERED_RUN && !j->page.unordered;
+    j->op->unordered |= back || (partial && j->recursive && (j->page.unordered || !b->found_order));
     if (j->page.needs_order && (back || j->level)) {
         snprintf(j->op->message, sizeof(j->op->message),
                  "%.200s does not list its versions in order: freeze it with --no-versions", j->op->ufs->uri);
@@ -217,7 +217,7 @@ static int after_last_page(struct bucket_job *j)
         ufs_level_sort(j->level);
     if (j->kind != BUCKET_STAT_LIST)
         return 0;
-    if (!(bucket_of(j)->has_folders || bucket_of(j)->saw_folders) || j->op->seek != UFS_SEEK_DIRECTORY || !j->key_n)
+    if (!(bucket_of(j)->has_folders || bucket_of(j)->found_folders) || j->op->seek != UFS_SEEK_DIRECTORY || !j->key_n)
         return -ENOENT;
     j->requests_folder = true;
     j->kind = BUCKET_STAT; /* an empty folder is not below itself */

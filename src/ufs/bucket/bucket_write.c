@@ -244,7 +244,7 @@ static void end_as_found(struct bucket_write *x)
         send_write(x);
 }
 
-static void on_seen_after(struct bucket_job *j)
+static void on_stat_after(struct bucket_job *j)
 {
     struct bucket_write *x = bucket_write_of(j);
     if (head_failed(j))
@@ -266,7 +266,7 @@ static void on_seen_after(struct bucket_job *j)
 static void look_after(struct bucket_write *x, int verdict)
 {
     x->verdict = verdict;
-    head(x, false, on_seen_after);
+    head(x, false, on_stat_after);
 }
 
 /* What "404" and "412" mean for this kind of write. */
@@ -407,7 +407,7 @@ static void on_written(struct bucket_job *j)
 
 /* ---- before the request ---- */
 
-static void on_seen_before(struct bucket_job *j)
+static void on_stat_before(struct bucket_job *j)
 {
     struct bucket_write *x = bucket_write_of(j);
     if (head_failed(j))
@@ -437,7 +437,7 @@ static void attempt(struct bucket_job *j)
     if (!x->w->expect || j->op->change->blind || server_decides || x->is_written)
         send_write(x);
     else
-        head(x, false, on_seen_before);
+        head(x, false, on_stat_before);
 }
 
 /* ---- what the object inherits ---- */
@@ -486,7 +486,7 @@ static bool take_document(struct bucket_write *x, bool needed, bool (*note)(stru
     return false;
 }
 
-static void on_seen_by_anybody(struct bucket_job *j)
+static void on_anonymous_stat(struct bucket_job *j)
 {
     struct bucket_write *x = bucket_write_of(j);
     if (result_of(j) == -EACCES)
@@ -503,7 +503,7 @@ static void on_acl(struct bucket_job *j)
     struct bucket *b = bucket_of(j);
     struct bucket_write *x = bucket_write_of(j);
     if (b->canned_acls && j->http.status == 403) {
-        call_reset(x, (struct bucket_kind_row){"HEAD", UFS_HEAD}, on_seen_by_anybody);
+        call_reset(x, (struct bucket_kind_row){"HEAD", UFS_HEAD}, on_anonymous_stat);
         x->call.bucket = x->from_bucket;
         x->call.key = x->from_key;
         x->call.anonymous = true;
@@ -535,7 +535,7 @@ static void on_tags(struct bucket_job *j)
         get_acl(x);
 }
 
-static void on_previous_seen(struct bucket_job *j)
+static void on_previous_stat(struct bucket_job *j)
 {
     struct bucket_write *x = bucket_write_of(j);
     const struct ufs_change *c = j->op->change;
@@ -561,7 +561,7 @@ static void on_previous_seen(struct bucket_job *j)
         get_acl(x);
 }
 
-static void on_replaced_seen(struct bucket_job *j)
+static void on_replaced_stat(struct bucket_job *j)
 {
     struct bucket_write *x = bucket_write_of(j);
     if (head_failed(j))
@@ -580,7 +580,7 @@ static void inherit(struct bucket_write *x)
     if (!(x->has & METADATA) || x->origin != BUCKET_NEW)
         return attempt(x->job);
     if (!given.n && (w->from.key.n || w->previous.n))
-        return head(x, true, on_previous_seen);
+        return head(x, true, on_previous_stat);
     if (given.n && bucket_meta_parse(given, &x->inherited) < 0) {
         snprintf(x->job->op->message, sizeof(x->job->op->message), "'%.200s' has too many headers, or a malformed one",
                  x->job->key);
@@ -588,7 +588,7 @@ static void inherit(struct bucket_write *x)
     }
     x->origin = !given.n ? BUCKET_NEW : w->attributes.foreign ? BUCKET_OTHER_SERVICE : BUCKET_GIVEN;
     if (x->origin == BUCKET_GIVEN && w->previous.n && x->job->dialect->is_of_access)
-        return head(x, !text_equal(w->previous, w->key), on_replaced_seen);
+        return head(x, !text_equal(w->previous, w->key), on_replaced_stat);
     on_inherited(x);
 }
 

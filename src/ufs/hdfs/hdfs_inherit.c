@@ -47,7 +47,7 @@ static void on_previous(struct hdfs_job *j, int r)
         on_acl(j, 0);
 }
 
-void hdfs_see_previous(struct hdfs_write *x)
+void hdfs_stat_previous(struct hdfs_write *x)
 {
     struct text key = x->w->kind == UFS_WRITE_ATTRIBUTES ? x->w->key : x->w->previous;
     if (!key.n) {

@@ -130,17 +130,17 @@ static void check_source(struct hdfs_write *x)
         hdfs_set_mode, hdfs_set_owner
 
 static void (*const stages[UFS_WRITE_KINDS][STAGES_MAX])(struct hdfs_write *x) = {
-    [UFS_WRITE_PUT] = {hdfs_see_previous, name_aside, hdfs_create, SEAL, hdfs_check_key, hdfs_move_in},
+    [UFS_WRITE_PUT] = {hdfs_stat_previous, name_aside, hdfs_create, SEAL, hdfs_check_key, hdfs_move_in},
     [UFS_WRITE_DELETE] = {delete_key},
-    [UFS_WRITE_MKDIR] = {hdfs_see_previous, make_directory, hdfs_reset_xattrs, hdfs_reset_acl, SEAL},
-    [UFS_WRITE_ATTRIBUTES] = {hdfs_see_previous, SEAL},
+    [UFS_WRITE_MKDIR] = {hdfs_stat_previous, make_directory, hdfs_reset_xattrs, hdfs_reset_acl, SEAL},
+    [UFS_WRITE_ATTRIBUTES] = {hdfs_stat_previous, SEAL},
     [UFS_WRITE_RENAME] = {check_source, hdfs_check_key, hdfs_make_parent, hdfs_move_in},
-    [UFS_WRITE_APPEND] = {hdfs_see_previous, hdfs_check_key, append, SEAL},
+    [UFS_WRITE_APPEND] = {hdfs_stat_previous, hdfs_check_key, append, SEAL},
     [UFS_WRITE_BEGIN] = {hdfs_parts_begin},
     [UFS_WRITE_PART] = {hdfs_parts_name, hdfs_parts_open, hdfs_create, hdfs_check_size},
     [UFS_WRITE_LIST_PARTS] = {hdfs_parts_name, hdfs_parts_list},
-    [UFS_WRITE_COMPLETE] = {hdfs_parts_name, hdfs_check_key, hdfs_see_previous, hdfs_parts_join, SEAL, hdfs_make_parent,
-                            hdfs_check_key, hdfs_move_in},
+    [UFS_WRITE_COMPLETE] = {hdfs_parts_name, hdfs_check_key, hdfs_stat_previous, hdfs_parts_join, SEAL,
+                            hdfs_make_parent, hdfs_check_key, hdfs_move_in},
     [UFS_WRITE_ABORT] = {hdfs_parts_name, hdfs_parts_abort},
     [UFS_WRITE_LIST_UPLOADS] = {hdfs_parts_list_uploads},
 };

@@ -55,7 +55,7 @@ void hdfs_parts_join(struct hdfs_write *x);
 void hdfs_parts_abort(struct hdfs_write *x);
 void hdfs_parts_list_uploads(struct hdfs_write *x);
 
-void hdfs_see_previous(struct hdfs_write *x);
+void hdfs_stat_previous(struct hdfs_write *x);
 /* In place, this removes those that do not stay. */
 void hdfs_inherit_xattrs(struct hdfs_write *x);
 void hdfs_inherit_acl(struct hdfs_write *x);

@@ -126,7 +126,7 @@ static void receive(struct host *h)
     if (f->kind != ANSWER && f->holder != h->holder && w.mutant != VIEW_RETAINED_BY_NEW_HOLDER)
         client_view_reset(h->view, w.now_ns);
     if (f->kind != ANSWER && f->holder != h->holder && holder_of(h))
-        leases_seen(&w.table, holder_of(h), f->holder);
+        leases_acknowledge(&w.table, holder_of(h), f->holder);
     if (f->kind != ANSWER)
         h->holder = f->holder;
     if (f->kind == RENEWED) {
@@ -134,7 +134,7 @@ static void receive(struct host *h)
     } else if (f->kind == NOTICE) {
         client_view_notice(h->view, &f->notice, w.now_ns);
         if (holder_of(h))
-            leases_seen(&w.table, holder_of(h), f->notice.stamp);
+            leases_acknowledge(&w.table, holder_of(h), f->notice.stamp);
     } else {
         const struct view_source from = {w.mutant == ANSWER_WITHOUT_STAMP ? UINT64_MAX : f->stamp, f->requested_ns,
                                          w.now_ns};
@@ -325,7 +325,7 @@ TEST(a_change_waits_until_a_mount_that_missed_its_notice_has_checked_its_open_fi
         uint64_t number = leases_renew(&t, 1, LISTENS_LEASES, &lines[1], 2);
         leases_came_back(&t, 1);
         ck_assert(!leases_settled(&t, &ticket, 2));
-        leases_seen(&t, leases_holder(&t, 1), number);
+        leases_acknowledge(&t, leases_holder(&t, 1), number);
         ck_assert(leases_settled(&t, &ticket, 2));
         buf_fini(&ticket.called);
         leases_fini(&t);
@@ -421,7 +421,7 @@ static unsigned acknowledge_all(void)
         struct lease_holder *h = leases_holder(&w.table, s);
         count += h->queued;
         h->queue.n = h->queued = 0;
-        leases_seen(&w.table, h, h->notified);
+        leases_acknowledge(&w.table, h, h->notified);
     }
     return count;
 }

@@ -227,7 +227,7 @@ int client_file_whole(const struct curvine_file *file)
     return -1;
 }
 
-bool client_file_unseen(const struct curvine_file *file)
+bool client_file_needs_store(const struct curvine_file *file)
 {
     return false;
 }

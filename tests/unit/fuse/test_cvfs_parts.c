@@ -319,7 +319,7 @@ TEST(a_thread_rests_only_while_another_reads_and_until_it_is_called)
             cvfs_readers_stop(&readers);
         } else {
             readers.reading = 0;
-            cvfs_readers_see_caller(&readers, 7);
+            cvfs_readers_note_caller(&readers, 7);
         }
         ck_ok(pthread_join(thread, NULL));
     }

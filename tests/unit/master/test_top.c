@@ -18,7 +18,7 @@ static struct rows report, view;
 
 static void see(uint64_t id, unsigned second)
 {
-    struct top_node *n = top_nodes_see(&nodes, ROW_CLIENT, id, SECOND(second));
+    struct top_node *n = top_nodes_get(&nodes, ROW_CLIENT, id, SECOND(second));
     if (n)
         rows_text(top_node_describe(n, TEXT("host")), F_mount, TEXT("/mnt"));
 }

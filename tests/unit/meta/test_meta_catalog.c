@@ -254,7 +254,7 @@ static uint64_t begin_removal(void)
 static void answer_recall(void)
 {
     struct lease_holder *h = leases_holder(&table, g.head.session);
-    leases_seen(&table, h, h->notified);
+    leases_acknowledge(&table, h, h->notified);
 }
 
 TEST(a_removal_waits_until_the_holders_have_answered)

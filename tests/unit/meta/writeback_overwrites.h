@@ -19,7 +19,7 @@ static const struct writeback_item *item_at(struct world *w, const char *key)
     int r;
     meta_request_reset(u.q);
     need_check(u.m, u.q);
-    while ((r = writeback_item_see_any(&item, &u, inode)) == -CV_NOT_PREPARED)
+    while ((r = writeback_item_read_any(&item, &u, inode)) == -CV_NOT_PREPARED)
         ck_ok(meta_fetch(&w->rig.base, u.q, false));
     return r == 0 ? &item : NULL;
 }

@@ -202,7 +202,7 @@ static struct meta_writeback_row row_of(struct world *w, uint64_t inode)
     struct run u = {.m = w->rig.m, .q = &w->rig.q, .dry = true};
     meta_request_reset(u.q);
     need_check(u.m, u.q);
-    while (writeback_row_see(&u, &(struct meta_inode){.id = inode, .attachment = w->attachment}, &row) ==
+    while (writeback_row_read(&u, &(struct meta_inode){.id = inode, .attachment = w->attachment}, &row) ==
            -CV_NOT_PREPARED)
         ck_ok(meta_fetch(&w->rig.base, u.q, false));
     return row;
@@ -829,7 +829,7 @@ static void show(struct world *w)
             first = first.inode ? first : e;
         if (!first.inode)
             break;
-        while (writeback_item_see(&t, &u, first.inode) == -CV_NOT_PREPARED)
+        while (writeback_item_read(&t, &u, first.inode) == -CV_NOT_PREPARED)
             ck_ok(meta_fetch(&w->rig.base, u.q, false));
         char keys[4][KEY];
         fprintf(stderr,

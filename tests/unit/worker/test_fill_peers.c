@@ -18,7 +18,7 @@ void ask_table(struct worker_master *m, struct worker_call *call, uint16_t type,
 static uint32_t entries_fetched(struct fill_peers *p)
 {
     entries_sent = 0;
-    fill_peers_see(p, master_workers_version(table, NS_PER_S));
+    fill_peers_note_version(p, master_workers_version(table, NS_PER_S));
     return entries_sent;
 }
 

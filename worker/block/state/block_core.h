@@ -168,7 +168,7 @@ struct block_store {
 
     struct block_generations *generations, *own_generations; /* own: NULL if the options name one */
     _Atomic enum block_verify verify;
-    bool is_tmpfs, sees_page_cache;
+    bool is_tmpfs, can_query_page_cache;
     bool is_open;                    /* the recovery is over */
     uint64_t fs_file_bytes_max;      /* the largest file of the file system */
     _Atomic uint64_t file_bytes_max; /* block_store_file_bytes_max() */

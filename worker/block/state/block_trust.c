@@ -36,7 +36,7 @@
 
 /* ---- the table ---- */
 
-static bool sees_page_cache(const struct block_store *s)
+static bool can_query_page_cache(const struct block_store *s)
 {
     char byte;
     if (s->is_tmpfs) /* no disk, and holes have no pages */
@@ -57,7 +57,7 @@ int block_trust_init(struct block_store *s)
     s->is_tmpfs = fstatfs(s->dir.fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
     int r = s->options.generations ? 0 : block_generations_new(&s->own_generations);
     s->generations = s->options.generations ?: s->own_generations;
-    s->sees_page_cache = r == 0 && sees_page_cache(s);
+    s->can_query_page_cache = r == 0 && can_query_page_cache(s);
     return r;
 }
 
@@ -106,7 +106,7 @@ void block_trust_announce(struct block_store *s, const struct block *b)
 
 bool block_trust_watches(const struct block_store *s)
 {
-    return s->sees_page_cache && s->verify != VERIFY_ONCE;
+    return s->can_query_page_cache && s->verify != VERIFY_ONCE;
 }
 
 void block_trust_withdraw(struct block_store *s, struct block *b, uint64_t chunks)
@@ -203,7 +203,7 @@ void block_read_doubt(struct block_store *s, const struct block_read *r, uint64_
 void block_read_from_disk(struct block_store *s, const struct block_read *r, uint32_t offset)
 {
     static _Atomic uint64_t cold_reads; /* all stores share the page cache */
-    const bool is_cold = r->file->type == BLOCK_FILE_SEGMENT && s->sees_page_cache &&
+    const bool is_cold = r->file->type == BLOCK_FILE_SEGMENT && s->can_query_page_cache &&
                          !page_cache_surely_has(r->fd, r->fd_offset, r->length);
     pthread_mutex_lock(&s->lock);
     if (is_cold && block_trust_watches(s))

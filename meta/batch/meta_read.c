@@ -104,7 +104,7 @@ int need_scan(struct run *u, enum meta_table table, struct text from, uint32_t p
 
 /* --- layers ---------------------------------------------------------------------------------------------------------- */
 
-void see_depend(struct run *u, uint32_t batch)
+void depend_on_batch(struct run *u, uint32_t batch)
 {
     const struct meta *m = u->m;
     int32_t ahead = (int32_t)(batch - (uint32_t)m->batch_committed);
@@ -128,13 +128,13 @@ const struct row *layers_find(const struct meta *m, enum meta_table table, struc
 }
 
 /* Below the tree. *batch: of what was seen. */
-static int see_below(struct run *u, enum meta_table table, struct text key, uint32_t hash, struct text *ret,
-                     uint32_t *batch)
+static int read_below(struct run *u, enum meta_table table, struct text key, uint32_t hash, struct text *ret,
+                      uint32_t *batch)
 {
     const struct row *r = layers_find(u->m, table, key, hash);
     if (r) {
         *batch = r->batch;
-        see_depend(u, r->batch);
+        depend_on_batch(u, r->batch);
         *ret = row_value(r);
         return r->deleted ? -ENOENT : 0;
     }
@@ -148,10 +148,10 @@ static int see_below(struct run *u, enum meta_table table, struct text key, uint
     return n->absent ? -ENOENT : 0;
 }
 
-int see_row(struct run *u, enum meta_table table, struct text key, struct text *ret)
+int read_row(struct run *u, enum meta_table table, struct text key, struct text *ret)
 {
     uint32_t batch;
-    return see_below(u, table, key, row_hash(table, key), ret, &batch);
+    return read_below(u, table, key, row_hash(table, key), ret, &batch);
 }
 
 /* --- inodes ---------------------------------------------------------------------------------------------------------- */
@@ -191,19 +191,19 @@ static int inode_from(struct run *u, uint64_t id, struct text row, struct meta_i
     return r < 0 ? r : keep_text(u->q, &ret->ufs_at);
 }
 
-int see_inode(struct run *u, uint64_t id, struct meta_inode *ret)
+int read_inode(struct run *u, uint64_t id, struct meta_inode *ret)
 {
     if (id >= META_ID_LIMIT)
         return -ENOENT;
     const struct node *n = tree_node(&u->m->tree, id);
     if (n) {
-        see_depend(u, n->batch);
+        depend_on_batch(u, n->batch);
         return n->flags & NODE_ABSENT ? -ENOENT : inode_from(u, id, node_row(n), ret);
     }
     uint8_t key[META_KEY_MAX];
     struct text row;
     uint32_t batch;
-    int r = see_below(u, META_TABLE_inode, key_of(key, meta_key_inode(id, key)), (uint32_t)hash_u64(id), &row, &batch);
+    int r = read_below(u, META_TABLE_inode, key_of(key, meta_key_inode(id, key)), (uint32_t)hash_u64(id), &row, &batch);
     if (r == 0)
         r = inode_from(u, id, row, ret);
     if (r == 0 && !u->dry)
@@ -213,7 +213,7 @@ int see_inode(struct run *u, uint64_t id, struct meta_inode *ret)
 
 /* --- names ----------------------------------------------------------------------------------------------------------- */
 
-int see_name(struct run *u, uint64_t parent, struct text name, struct meta_dentry *ret)
+int read_name(struct run *u, uint64_t parent, struct text name, struct meta_dentry *ret)
 {
     const struct meta *m = u->m;
     uint32_t hash = (uint32_t)hash_bytes(parent, name.p, name.n), batch;
@@ -227,7 +227,7 @@ int see_name(struct run *u, uint64_t parent, struct text name, struct meta_dentr
         return -ENOENT;
     uint8_t key[META_KEY_MAX];
     struct text value;
-    int r = see_below(u, META_TABLE_dentry, key_of(key, meta_key_dentry(parent, name, key)), hash, &value, &batch);
+    int r = read_below(u, META_TABLE_dentry, key_of(key, meta_key_dentry(parent, name, key)), hash, &value, &batch);
     if (r == 0)
         r = meta_dentry_decode(value, ret);
     if ((r == 0 || r == -ENOENT) && !u->dry)
