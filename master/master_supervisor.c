@@ -14,7 +14,7 @@
 #include "base/log.h"
 #include "base/thread.h"
 
-enum { ROOM_BYTES = 16 << 20, ROOM_LOOK_S = 1 };
+enum { ROOM_BYTES = 16 << 20, SPACE_POLL_S = 1 };
 
 struct master_supervisor {
     struct master_config config; /* as given to the master: failed and install are ours */
@@ -61,7 +61,7 @@ static void wait_for_room(struct master_supervisor *k)
     k->master = master_free(k->master);
     pthread_rwlock_unlock(&k->master_lock);
     log_warn(-ENOSPC, "the master waits for room in %s", k->config.options->dir);
-    while (thread_sleep(&k->thread, clock_ns() + ROOM_LOOK_S * NS_PER_S) && !has_room(k))
+    while (thread_sleep(&k->thread, clock_ns() + SPACE_POLL_S * NS_PER_S) && !has_room(k))
         ;
 }
 

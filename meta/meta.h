@@ -436,9 +436,9 @@ struct meta_import {
     bool (*listed)(void *arg, struct text name);
     void *arg;
 
-    /* Names that are otherwise here are noted in changes (NULL: nobody wants to know); with look_only nothing else happens to them. */
+    /* Names that are otherwise here are noted in changes (NULL: nobody wants to know); with compare_only nothing else happens to them. */
     struct meta_changes *changes;
-    bool look_only;
+    bool compare_only;
     bool guess;   /* nobody has asked for this listing */
     bool forgets; /* sweep: the store still has the names. Directories and open files stay */
 

@@ -177,11 +177,11 @@ struct meta {
         writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
     uint64_t writeback_removed_ns[WRITEBACK_CHANGED_SLOTS], writeback_removed_anywhere_ns; /* rounds_past.c */
     struct record_set records[RECORD_KINDS_MAX];
-    struct fresh listed, looked; /* directories that were listed whole; names that were seen there */
-    struct fresh guessed;        /* directories whose listing nobody had asked for; UINT64_MAX: nor any before */
-    struct fresh took;           /* directories whose listing takes long, with its duration in place of a time */
-    uint16_t forgettings[1024];  /* by directory: how often names were forgotten */
-    struct fresh markers;        /* how far in the queue a marker has found no older file: see rounds_order.c */
+    struct fresh listed, looked_up; /* directories that were listed whole; names that were seen there */
+    struct fresh guessed;           /* directories whose listing nobody had asked for; UINT64_MAX: nor any before */
+    struct fresh took;              /* directories whose listing takes long, with its duration in place of a time */
+    uint16_t forgettings[1024];     /* by directory: how often names were forgotten */
+    struct fresh markers;           /* how far in the queue a marker has found no older file: see rounds_order.c */
     uint32_t attachment_next, attachment_limit; /* the next attachment's id; as it is committed */
 
     bool leading, purge_allowed;

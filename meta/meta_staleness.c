@@ -18,7 +18,7 @@ struct fresh_verdict judge_names(const struct run *u, uint64_t directory, uint64
 {
     const struct meta *m = u->m;
     return fresh_judge((struct fresh_facts){
-        .requested_ns = max(fresh_at(&m->listed, directory), child ? fresh_at(&m->looked, child) : 0),
+        .requested_ns = max(fresh_at(&m->listed, directory), child ? fresh_at(&m->looked_up, child) : 0),
         .allowed_ns = allowed_ns,
         .now_ns = u->q->as_of_ns,
         .age_ns = meta_request_age_ns(u->q),

@@ -209,7 +209,7 @@ static void sweep_over(struct worker_chores *c)
 static int take_route(struct worker_volumes *v, const struct block_info *b, struct worker_route **ret)
 {
     const struct rec_block block = {.inode = b->inode, .index = b->index};
-    return worker_route_take(v, &block, ROUTE_LOOK, true, ret);
+    return worker_route_take(v, &block, ROUTE_LOOKUP, true, ret);
 }
 
 static int outdate(struct worker_volumes *v, const struct block_info *b)
@@ -254,11 +254,11 @@ static int carry_out(struct worker_volumes *v, void *arg)
 }
 
 /* Files disappear while a worker is stopped, so its first sweep looks for each of them. */
-static void look_for_loss(struct worker_chores *c, struct block_info *b, enum block_verdict verdict)
+static void search_for_loss(struct worker_chores *c, struct block_info *b, enum block_verdict verdict)
 {
-    bool looks = verdict == BLOCK_KEEP && b->dirty && !c->swept;
+    bool checks = verdict == BLOCK_KEEP && b->dirty && !c->swept;
     if (b->lost || verdict == BLOCK_GIVEN_UP ||
-        (looks && worker_volumes_work(c->core->volumes, inspect_file, b, sizeof(*b)) == -CV_DATA_DAMAGED))
+        (checks && worker_volumes_work(c->core->volumes, inspect_file, b, sizeof(*b)) == -CV_DATA_DAMAGED))
         worker_lost_note(&c->core->lost, (struct rec_lost_block){b->inode, b->index, b->version});
 }
 
@@ -268,7 +268,7 @@ static int drop_work(void *arg)
     c->dropped = c->given_up = 0;
     for (int i = 0; i < c->found; i++) {
         enum block_verdict verdict = c->verdicts[i];
-        look_for_loss(c, &c->page[i], verdict);
+        search_for_loss(c, &c->page[i], verdict);
         if (verdict == BLOCK_KEEP || (c->for_room && verdict == BLOCK_GIVEN_UP))
             continue;
         struct judged j = {c->page[i], verdict};

@@ -17,7 +17,7 @@ const char *auth_hint(int r)
     return r == -EPERM ? "run it as root on a master's host, or with a key of the role admin" : NULL;
 }
 
-int auth_leader_look(struct cli *cli, struct auth_leader *l)
+int auth_leader_query(struct cli *cli, struct auth_leader *l)
 {
     int status = l->cv ? CLI_OK : cli_connect(cli, &l->cv);
     if (status != CLI_OK)

@@ -13,7 +13,7 @@ struct auth_leader {
 void auth_leader_fini(struct auth_leader *l);
 
 /* Connect unless that is done, and ask. Reports, also a feature level that is too low, and returns a status. */
-int auth_leader_look(struct cli *cli, struct auth_leader *l);
+int auth_leader_query(struct cli *cli, struct auth_leader *l);
 
 /* What to do about an error of a command for administrators; may be NULL. */
 const char *auth_hint(int r);

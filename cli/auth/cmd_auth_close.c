@@ -93,17 +93,17 @@ static void add_daemons(struct victims *v, const struct roster *roster, const st
     v->daemons = v->count - before;
 }
 
-static int look_for_victims(struct cli *cli, struct auth_leader *l, struct cluster_view *view, struct victims *v,
-                            bool *ret_complete)
+static int search_for_victims(struct cli *cli, struct auth_leader *l, struct cluster_view *view, struct victims *v,
+                              bool *ret_complete)
 {
     static const struct out_column columns[] = {
         {"program", OUT_TEXT}, {"host", OUT_TEXT}, {"pid", OUT_NUMBER}, {"why", OUT_TEXT}};
     struct roster roster cleanup(roster_fini) = {0};
-    int status = auth_leader_look(cli, l);
+    int status = auth_leader_query(cli, l);
     if (status != CLI_OK)
         return status;
-    int r = roster_look(&roster, l->cv);
-    r = r ? r : cluster_view_look_voters(view, clock_ns() + NOTICE_MS * NS_PER_MS);
+    int r = process_list_fetch(&roster, l->cv);
+    r = r ? r : cluster_view_poll_voters(view, clock_ns() + NOTICE_MS * NS_PER_MS);
     if (r < 0)
         return cli_fail(cli, r, "cv cluster status", "find out who would be locked out");
     out_free(v->table);
@@ -121,7 +121,7 @@ static int find_victims(struct cli *cli, struct auth_leader *l, bool patient, st
     uint64_t until_ms = clock_ms() + cli_timeout_ms(cli, 2 * NOTICE_MS) / 2;
     bool complete = false;
     int status = cluster_view_open(cli, &view);
-    while (status == CLI_OK && (status = look_for_victims(cli, l, &view, v, &complete)) == CLI_OK &&
+    while (status == CLI_OK && (status = search_for_victims(cli, l, &view, v, &complete)) == CLI_OK &&
            (!complete || (v->count && patient)) && clock_ms() < until_ms)
         usleep(AGAIN_US);
     return status;
@@ -244,7 +244,7 @@ int cmd_auth_close(struct cli *cli, int argc, char **argv)
     const struct flag *tls = cli_flag(cli, "tls no-tls");
     enum access_mode mode = !tls ? ACCESS_UNSET : flag_is(tls, "tls") ? ACCESS_TLS : ACCESS_CLOSED;
     const bool dry_run = cli_flag(cli, "dry-run"), force = cli_flag(cli, "force");
-    int status = auth_leader_look(cli, &l);
+    int status = auth_leader_query(cli, &l);
     if (status == CLI_OK && !dry_run)
         status = make_key_if_none(cli, &l);
     if (status != CLI_OK || (status = find_victims(cli, &l, !dry_run, &v)) != CLI_OK)
@@ -267,7 +267,7 @@ int cmd_auth_close(struct cli *cli, int argc, char **argv)
 int cmd_auth_open(struct cli *cli, int argc, char **argv)
 {
     struct auth_leader l cleanup(auth_leader_fini) = {0};
-    int status = auth_leader_look(cli, &l);
+    int status = auth_leader_query(cli, &l);
     if (status == CLI_OK)
         status = set_mode(cli, l.cv, ACCESS_OPEN);
     if (status == CLI_OK || status == CLI_DEGRADED)
@@ -280,7 +280,7 @@ static const char *when_to_close(struct cli *cli)
 {
     struct host_daemon daemons[HOST_DAEMONS];
     const char *when = NULL;
-    if (host_look(cli, daemons) != CLI_OK)
+    if (host_inspect(cli, daemons) != CLI_OK)
         return NULL;
     for (size_t i = 0; i < HOST_DAEMONS; i++) {
         if (daemons[i].state == HOST_RUNNING)

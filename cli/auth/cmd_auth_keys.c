@@ -100,7 +100,7 @@ static int find(struct cli *cli, struct auth_leader *l, struct text name, struct
 {
     char holder[HOLDER_TEXT_SIZE];
     struct rec_record record = {.revision = 0};
-    int status = auth_leader_look(cli, l);
+    int status = auth_leader_query(cli, l);
     if (status != CLI_OK)
         return status;
     int r = cli_record_get(l->cv, RECORD_KEY, record_key(name, holder), body, &record);
@@ -303,7 +303,7 @@ int cmd_auth_add(struct cli *cli, int argc, char **argv)
         return status;
     if (o.subtree && o.key.role == AUTH_GATEWAY)
         return cli_usage(cli, "a gateway has the subtrees of the keys that it acts for, and none of its own");
-    if ((status = check_file(cli, o.file)) != CLI_OK || (status = auth_leader_look(cli, &l)) != CLI_OK ||
+    if ((status = check_file(cli, o.file)) != CLI_OK || (status = auth_leader_query(cli, &l)) != CLI_OK ||
         (status = find_subtree(cli, l.cv, &o)) != CLI_OK ||
         (status = find_last_job(cli, l.cv, &o.key.after_job)) != CLI_OK)
         return status;
@@ -437,7 +437,7 @@ int cmd_auth_list(struct cli *cli, int argc, char **argv)
     struct buf body cleanup(buf_fini) = {0};
     struct wire_list records = {0};
     uint32_t count = 0;
-    int status = auth_leader_look(cli, &l);
+    int status = auth_leader_query(cli, &l);
     if (status != CLI_OK)
         return status;
     int r = cli_record_list(l.cv, RECORD_KEY, &body, &records);

@@ -22,7 +22,7 @@ static void standing_fini(struct standing *s)
     buf_fini(&s->body);
 }
 
-static int look(struct curvine *cv, struct standing *s)
+static int query_standing(struct curvine *cv, struct standing *s)
 {
     *s = (struct standing){s->body};
     int r = cli_query(cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &s->body, &s->status);
@@ -63,7 +63,7 @@ int backup_schedule_show(struct cli *cli)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct standing s cleanup(standing_fini) = {0};
-    int status = cli_connect(cli, &cv), r = status == CLI_OK ? look(cv, &s) : 0;
+    int status = cli_connect(cli, &cv), r = status == CLI_OK ? query_standing(cv, &s) : 0;
     return status ?: r < 0 ? cli_fail(cli, r, NULL, "ask the leader") : print(cli, cv, &s);
 }
 
@@ -75,7 +75,7 @@ static int await_first(struct curvine *cv, uint64_t revision, struct standing *s
     int r = 0;
     while (r == 0 && (s->backup.node < revision || text_equal(s->backup.state, TEXT("running")))) {
         usleep(AGAIN_US);
-        r = look(cv, s) ?: backup_plan_get(cv, &body, &plan, NULL);
+        r = query_standing(cv, s) ?: backup_plan_get(cv, &body, &plan, NULL);
     }
     return r;
 }
@@ -90,7 +90,7 @@ int backup_schedule_set(struct cli *cli, const struct backup_place *place, uint6
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
-    int r = look(cv, &s) ?: s.status.feature_level < OPERATE_LEVEL ? -CV_LEVEL_TOO_LOW : 0;
+    int r = query_standing(cv, &s) ?: s.status.feature_level < OPERATE_LEVEL ? -CV_LEVEL_TOO_LOW : 0;
     if (r == 0 && every_ms)
         r = backup_plan_put(cv, (struct rec_backup_plan){text_of(place->where), place->params, every_ms, keep},
                             RECORD_ANY, &revision)

@@ -97,7 +97,7 @@ static int try_master(struct checkpoint *c, uint32_t master, struct buf *why)
 /* Followers first: they have time. */
 static int find_master(struct checkpoint *c, struct buf *why)
 {
-    int r = cluster_view_look_voters(&c->view, clock_ns() + 5000 * NS_PER_MS),
+    int r = cluster_view_poll_voters(&c->view, clock_ns() + 5000 * NS_PER_MS),
         worst = r < 0 && r != -CV_DEADLINE ? r : -CV_UNREACHABLE;
     for (int leads = 0; leads < 2; leads++) {
         for (uint32_t i = 0; i < c->view.known; i++) {
@@ -118,7 +118,7 @@ static int find_master(struct checkpoint *c, struct buf *why)
 static void renew_grants(struct cli *cli, struct cluster_view *view)
 {
     struct buf body cleanup(buf_fini) = {0};
-    if (cluster_view_look(cli, MASTERS_ABSENT_MS, view) != CLI_OK)
+    if (cluster_view_poll(cli, MASTERS_ABSENT_MS, view) != CLI_OK)
         return;
     int r = cluster_view_query(view, MSG_grants_renew, &(struct msg_grants_renew){cli_head()}, &body);
     if (r < 0 && r != -CV_NOT_LEADER && r != -CV_UNKNOWN_MESSAGE)

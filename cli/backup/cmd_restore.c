@@ -54,7 +54,7 @@ static uint32_t known_incarnation(const struct config *config, const struct mani
 }
 
 /* A later incarnation would take the workers away from a cluster that still has a master. Such a one knows the latest state. */
-static int look_for_survivors(struct restore *x)
+static int search_for_survivors(struct restore *x)
 {
     struct cluster_view view cleanup(cluster_view_fini) = {0};
     struct curvine *cv cleanup(curvine_closep) = NULL;
@@ -76,7 +76,7 @@ static int look_for_survivors(struct restore *x)
 }
 
 /* It may be damaged: that is a reason to restore an older one. */
-static void look_at_newest(struct restore *x)
+static void check_newest(struct restore *x)
 {
     char dir[BACKUP_PATH_SIZE];
     if (x->later.said || !*x->newest || strcmp(x->newest, x->name) == 0)
@@ -222,9 +222,9 @@ static int prepare(struct restore *x)
     int status = restore_find(x) ?: restore_read(x);
     status = status ?: check_dirs(x, config);
     status = status ?: choose_identity(x);
-    if (status != CLI_OK || (status = look_for_survivors(x)) != CLI_OK)
+    if (status != CLI_OK || (status = search_for_survivors(x)) != CLI_OK)
         return status;
-    look_at_newest(x);
+    check_newest(x);
     return settle_keys(x) ?: restore_check_cluster_keys(x, config);
 }
 

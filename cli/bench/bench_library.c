@@ -27,11 +27,11 @@ static int library_open(struct bench_target *t, const char *name, int flags, uni
     struct curvine_request q = {
         .op = CURVINE_CREATE, .name = name_of(name), .mode = S_IFREG | 0600, .flags = (uint32_t)flags};
     if (!(flags & O_CREAT)) {
-        struct curvine_request look = {.op = CURVINE_LOOKUP, .name = q.name};
-        int r = run(t, &look);
+        struct curvine_request lookup = {.op = CURVINE_LOOKUP, .name = q.name};
+        int r = run(t, &lookup);
         if (r < 0)
             return r;
-        q = (struct curvine_request){.op = CURVINE_OPEN, .inode = look.attr.inode, .flags = (uint32_t)flags};
+        q = (struct curvine_request){.op = CURVINE_OPEN, .inode = lookup.attr.inode, .flags = (uint32_t)flags};
     }
     int r = run(t, &q);
     ret->p = q.file;

@@ -17,7 +17,7 @@ static const char *pod_of(const struct cluster_problem *p)
     return strstr(pod, "-master-") ? pod : NULL;
 }
 
-static void advise_master(struct cluster_look *l, const struct release *r, struct cluster_problem *p)
+static void advise_master(struct cluster_survey *l, const struct release *r, struct cluster_problem *p)
 {
     const char *pod = pod_of(p);
     const bool has_useless_data =
@@ -46,7 +46,7 @@ static struct text node_of(const struct wire_list *workers, const char *address)
     return count == 1 ? node : TEXT(""); /* a pod on another node may have got the address of a dead one */
 }
 
-static void advise_worker(struct cluster_look *l, const struct release *r, const struct wire_list *workers,
+static void advise_worker(struct cluster_survey *l, const struct release *r, const struct wire_list *workers,
                           struct cluster_problem *p)
 {
     const struct text node = node_of(workers, p->subject);
@@ -64,7 +64,7 @@ static void advise_worker(struct cluster_look *l, const struct release *r, const
     memcpy(p->action, action, sizeof(action));
 }
 
-void cluster_pods_advise(struct cluster_look *l)
+void cluster_pods_advise(struct cluster_survey *l)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_workers_response map = {0};

@@ -11,7 +11,7 @@
 
 #define GROW_BY 64
 
-void cluster_problem_add(struct cluster_look *l, enum health_code code, struct text subject, const char *detail,
+void cluster_problem_add(struct cluster_survey *l, enum health_code code, struct text subject, const char *detail,
                          const char *format, ...)
 {
     va_list args;
@@ -37,12 +37,12 @@ bool cluster_problem_counts(const struct cluster_problem *p)
     return !p->muted_until_ns && strcmp(health_rows[p->code].state, "NOTICE") != 0;
 }
 
-const struct cluster_problem *cluster_look_worst(const struct cluster_look *l)
+const struct cluster_problem *cluster_survey_worst(const struct cluster_survey *l)
 {
     return l->problem_count && cluster_problem_counts(l->problems) ? l->problems : NULL;
 }
 
-bool cluster_problem_names(const struct cluster_look *l, struct text subject)
+bool cluster_problem_names(const struct cluster_survey *l, struct text subject)
 {
     for (uint32_t i = 0; i < l->problem_count; i++)
         if (text_equal(text_of(l->problems[i].subject), subject))
@@ -50,7 +50,7 @@ bool cluster_problem_names(const struct cluster_look *l, struct text subject)
     return false;
 }
 
-bool cluster_problem_raised(const struct cluster_look *l, enum health_code code)
+bool cluster_problem_raised(const struct cluster_survey *l, enum health_code code)
 {
     for (uint32_t i = 0; i < l->problem_count; i++)
         if (l->problems[i].code == code)
@@ -66,7 +66,7 @@ static int compare(const void *first, const void *second)
     return a->code != b->code ? (int)a->code - (int)b->code : strcmp(a->subject, b->subject);
 }
 
-void cluster_problems_sort(struct cluster_look *l)
+void cluster_problems_sort(struct cluster_survey *l)
 {
     for (uint32_t i = 0; i < l->problem_count; i++)
         l->problems[i].muted_until_ns = l->muted_until_ns[l->problems[i].code];
@@ -75,7 +75,7 @@ void cluster_problems_sort(struct cluster_look *l)
 }
 
 /* Once for all nodes of a host. */
-static void add_maintenance(struct cluster_look *l, const struct rec_node_info *n)
+static void add_maintenance(struct cluster_survey *l, const struct rec_node_info *n)
 {
     char detail[300], left[32];
     for (uint32_t i = 0; i < l->problem_count; i++)
@@ -88,7 +88,7 @@ static void add_maintenance(struct cluster_look *l, const struct rec_node_info *
                         "it ends in %s; when the host is back: cv node resume %s", left, SHELL_TEXT(n->address));
 }
 
-static void add_reported(struct cluster_look *l, const struct rec_node_info *n)
+static void add_reported(struct cluster_survey *l, const struct rec_node_info *n)
 {
     char detail[sizeof(l->problems->subject) + 20];
     if (text_equal(n->role, TEXT("bucket"))) {
@@ -106,7 +106,7 @@ static void add_reported(struct cluster_look *l, const struct rec_node_info *n)
 }
 
 /* The two read their clocks at most took_ns apart. */
-static void compare_clock(struct cluster_look *l, const struct master_says *m)
+static void compare_clock(struct cluster_survey *l, const struct master_says *m)
 {
     uint64_t its = m->response.wall_ns, leaders = l->view.leader->response.wall_ns;
     uint64_t apart_ns = its > leaders ? its - leaders : leaders - its;
@@ -118,7 +118,7 @@ static void compare_clock(struct cluster_look *l, const struct master_says *m)
                         clock_skew_advice((int64_t)(its - leaders) / (int64_t)NS_PER_MS, advice));
 }
 
-static void compare_versions(struct cluster_look *l)
+static void compare_versions(struct cluster_survey *l)
 {
     const struct cluster_view *v = &l->view;
     struct rec_node_info leader;
@@ -145,7 +145,7 @@ static void compare_versions(struct cluster_look *l)
     }
 }
 
-void cluster_problems_of_leader(struct cluster_look *l)
+void cluster_problems_of_leader(struct cluster_survey *l)
 {
     rec_for_each (node_info, n, &l->view.leader->response.nodes)
         add_reported(l, &n);

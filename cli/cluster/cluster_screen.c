@@ -21,13 +21,13 @@
 #define PLAIN  ""
 
 struct screen {
-    struct cluster_look *look;
+    struct cluster_survey *survey;
     unsigned lines;
 };
 
 static void put(struct screen *s, const char *colour, const char *text)
 {
-    bool on = s->look->cli->colour && *colour;
+    bool on = s->survey->cli->colour && *colour;
     fputs(on ? colour : "", stdout); /* raw: the terminal's code */
     print_text(stdout, "%s", text);
     puts(on ? "\033[0m" : "");
@@ -55,7 +55,7 @@ static void print_problem(struct screen *s, const struct cluster_problem *p, uin
     if (count > 1)
         snprintf(more, sizeof(more), ", and %" PRIu32 " more", count - 1);
     if (p->muted_until_ns) {
-        uint64_t ns = p->muted_until_ns - min(p->muted_until_ns, s->look->view.leader->response.wall_ns);
+        uint64_t ns = p->muted_until_ns - min(p->muted_until_ns, s->survey->view.leader->response.wall_ns);
         line(s, "muted:", DIM, "%s%s (%s), for %s", health_rows[p->code].summary, more, code,
              out_format_duration(ns / NS_PER_MS, left, sizeof(left)));
         return;
@@ -65,13 +65,13 @@ static void print_problem(struct screen *s, const struct cluster_problem *p, uin
          : cluster_problem_counts(p) ? YELLOW
                                      : PLAIN,
          "%s%s (%s)", p->text, more, code);
-    line(s, "action:", PLAIN, "%s", cli_typed(s->look->cli, p->action));
+    line(s, "action:", PLAIN, "%s", cli_typed(s->survey->cli, p->action));
 }
 
 static void print_health(struct screen *s)
 {
-    const struct cluster_look *l = s->look;
-    const struct cluster_problem *worst = cluster_look_worst(l);
+    const struct cluster_survey *l = s->survey;
+    const struct cluster_problem *worst = cluster_survey_worst(l);
     if (!worst)
         line(s, "status:", GREEN, "OK");
     for (uint32_t i = 0, next = 0; i < l->problem_count; i = next) {
@@ -95,7 +95,7 @@ static void print_reporting(struct screen *s, const char *label, struct text rol
 {
     char text[OPEN_PORTS_TEXT];
     uint32_t awaited = 0;
-    rec_for_each (node_info, n, &s->look->view.leader->response.nodes)
+    rec_for_each (node_info, n, &s->survey->view.leader->response.nodes)
         awaited += text_equal(n.role, role) && text_equal(n.state, TEXT("up")) && !n.version.n && !n.started_ns;
     count.up -= min(awaited, count.up);
     snprintf(text, sizeof(text), ", waiting for %" PRIu32 " to report to the new leader%s", awaited, rest);
@@ -104,7 +104,7 @@ static void print_reporting(struct screen *s, const char *label, struct text rol
 
 static void print_services(struct screen *s, const struct msg_cluster_status_response *a)
 {
-    const struct cluster_look *l = s->look;
+    const struct cluster_survey *l = s->survey;
     char text[OPEN_PORTS_TEXT];
     put(s, BOLD, "services:");
     snprintf(text, sizeof(text), ", leader: %s", l->view.leader ? l->view.leader->address : "none");
@@ -123,10 +123,10 @@ static void print_services(struct screen *s, const struct msg_cluster_status_res
              cluster_view_serves(&l->view) ? "none: files above 4 KiB need one" : "only a leader knows them");
     if (l->gateway_count.all)
         print_reporting(s, "gateways:", TEXT("gateway"), l->gateway_count, "");
-    const char *backup = cluster_look_age(l, "backup", text);
+    const char *backup = cluster_survey_age(l, "backup", text);
     if (backup)
         line(s, "backup:", PLAIN, "%s", backup);
-    const char *drill = cluster_look_age(l, "drill", text);
+    const char *drill = cluster_survey_age(l, "drill", text);
     if (drill)
         line(s, "drill:", PLAIN, "%s", drill);
     line(s, "sessions:", PLAIN, "%" PRIu64, a->sessions);
@@ -139,7 +139,7 @@ static void print_services(struct screen *s, const struct msg_cluster_status_res
              text);
 }
 
-struct cluster_space cluster_space_of(const struct cluster_look *l)
+struct cluster_space cluster_space_of(const struct cluster_survey *l)
 {
     struct cluster_space sum = {.known = cluster_view_serves(&l->view)};
     if (!sum.known)
@@ -159,12 +159,12 @@ struct cluster_space cluster_space_of(const struct cluster_look *l)
 
 static void print_data(struct screen *s, const struct msg_cluster_status_response *a)
 {
-    struct cluster_space space = cluster_space_of(s->look);
+    struct cluster_space space = cluster_space_of(s->survey);
     char memory[24], used[24], capacity[24], unsaved[24];
     put(s, BOLD, "data:");
     line(s, "inodes:", PLAIN, "%" PRIu64 " (directories: %" PRIu64 "), %s in memory", a->inodes, a->directories,
          format_size(a->memory_bytes, memory, sizeof(memory)));
-    if (!space.known || !s->look->worker_count.all)
+    if (!space.known || !s->survey->worker_count.all)
         return;
     format_size(space.used, used, sizeof(used));
     format_size(space.capacity, capacity, sizeof(capacity));
@@ -174,13 +174,13 @@ static void print_data(struct screen *s, const struct msg_cluster_status_respons
     else
         line(s, "space:", YELLOW, "unsaved: %s%s; %" PRIu32 " of %" PRIu32 " workers have not reported",
              space.unsaved ? "at least " : "unknown", space.unsaved ? unsaved : "", space.uncounted,
-             s->look->worker_count.all);
+             s->survey->worker_count.all);
 }
 
 /* All nodes if they fit; otherwise those that have a problem, if they do. */
 static int print_nodes(struct screen *s, bool unhealthy)
 {
-    struct cluster_look *l = s->look;
+    struct cluster_survey *l = s->survey;
     struct out *all cleanup(out_free_p) = take(l->table);
     uint32_t count = l->master_count.all + l->journal_count.all + l->worker_count.all + l->gateway_count.all;
     uint32_t lines_left = SCREEN_LINES - min(s->lines + 2, (unsigned)SCREEN_LINES);
@@ -198,9 +198,9 @@ static int print_nodes(struct screen *s, bool unhealthy)
     return cli_printed(l->cli, 0);
 }
 
-int cluster_screen_print(struct cluster_look *l, const struct msg_cluster_status_response *a, bool unhealthy)
+int cluster_screen_print(struct cluster_survey *l, const struct msg_cluster_status_response *a, bool unhealthy)
 {
-    struct screen s = {.look = l};
+    struct screen s = {.survey = l};
     char id[UUID_STRING];
     put(&s, BOLD, "cluster:");
     if (!unhealthy)

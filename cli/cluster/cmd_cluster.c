@@ -9,12 +9,12 @@
 #include "cli/cluster/cluster_screen.h"
 #include "cli/cluster/open_ports.h"
 
-static int status_of(const struct cluster_look *l)
+static int status_of(const struct cluster_survey *l)
 {
-    return !l->view.leader ? CLI_UNREACHABLE : cluster_look_worst(l) ? CLI_DEGRADED : CLI_OK;
+    return !l->view.leader ? CLI_UNREACHABLE : cluster_survey_worst(l) ? CLI_DEGRADED : CLI_OK;
 }
 
-static struct out *problems_table(const struct cluster_look *l)
+static struct out *problems_table(const struct cluster_survey *l)
 {
 #define COLUMNS(any_muted)                                                                                             \
     {                                                                                                                  \
@@ -43,13 +43,13 @@ static struct out *problems_table(const struct cluster_look *l)
 
 int cmd_node_list(struct cli *cli, int argc, char **argv)
 {
-    struct cluster_look l cleanup(cluster_look_end) = {.cli = cli};
-    int status = cluster_look(cli, &l);
+    struct cluster_survey l cleanup(cluster_survey_end) = {.cli = cli};
+    int status = cluster_survey(cli, &l);
     return status == CLI_OK ? cli_print(cli, l.table) : status;
 }
 
 /* For scripts, and -o wide. */
-static struct out *status_record(struct cluster_look *l, const struct msg_cluster_status_response *a, bool unhealthy)
+static struct out *status_record(struct cluster_survey *l, const struct msg_cluster_status_response *a, bool unhealthy)
 {
     static const struct out_column columns[] = {
         {"status", OUT_TEXT},
@@ -76,7 +76,7 @@ static struct out *status_record(struct cluster_look *l, const struct msg_cluste
         {"last_backup", OUT_TIME},
         {"last_drill", OUT_TIME},
     };
-    const struct cluster_problem *worst = cluster_look_worst(l);
+    const struct cluster_problem *worst = cluster_survey_worst(l);
     struct cluster_space space = cluster_space_of(l);
     char id[UUID_STRING], ports[OPEN_PORTS_TEXT];
     struct out *o = out_record(columns, array_size(columns));
@@ -103,9 +103,9 @@ static struct out *status_record(struct cluster_look *l, const struct msg_cluste
     out_number_if(o, space.known, space.used);
     out_number_if(o, space.known && !space.uncounted, space.unsaved);
     struct rec_node_info backup = {0}, drill = {0};
-    (void)cluster_look_find(l, "backup", 0, &backup);
+    (void)cluster_survey_find(l, "backup", 0, &backup);
     out_number_if(o, backup.started_ns, backup.started_ns);
-    (void)cluster_look_find(l, "drill", 0, &drill);
+    (void)cluster_survey_find(l, "drill", 0, &drill);
     out_number_if(o, drill.started_ns, drill.started_ns);
     if (l->problem_count || l->cli->form != OUT_WIDE)
         out_nest(o, "problems", problems_table(l));
@@ -116,9 +116,9 @@ static struct out *status_record(struct cluster_look *l, const struct msg_cluste
 
 int cmd_cluster_status(struct cli *cli, int argc, char **argv)
 {
-    struct cluster_look l cleanup(cluster_look_end) = {.cli = cli};
+    struct cluster_survey l cleanup(cluster_survey_end) = {.cli = cli};
     const bool unhealthy = cli_flag(cli, "unhealthy");
-    int status = cluster_look(cli, &l);
+    int status = cluster_survey(cli, &l);
     if (status != CLI_OK)
         return status;
     const struct master_says *m = l.view.leader ? l.view.leader : l.view.list;
@@ -131,13 +131,13 @@ int cmd_cluster_status(struct cli *cli, int argc, char **argv)
 
 int cmd_health(struct cli *cli, int argc, char **argv)
 {
-    struct cluster_look l cleanup(cluster_look_end) = {.cli = cli};
-    int status = cluster_look(cli, &l);
+    struct cluster_survey l cleanup(cluster_survey_end) = {.cli = cli};
+    int status = cluster_survey(cli, &l);
     if (status != CLI_OK)
         return status;
     out_free(l.table);
     char texts[2][64];
-    const char *backup = cluster_look_age(&l, "backup", texts[0]), *drill = cluster_look_age(&l, "drill", texts[1]);
+    const char *backup = cluster_survey_age(&l, "backup", texts[0]), *drill = cluster_survey_age(&l, "drill", texts[1]);
     if (!l.problem_count && cli->form == OUT_TABLE)
         printf("OK\n");
     else

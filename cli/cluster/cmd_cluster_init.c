@@ -55,7 +55,7 @@ struct found {
 };
 
 /* Look at everything that is here. What a format that was cut short left behind is formatted again. */
-static void look_at_data(struct host_daemon daemons[HOST_DAEMONS], struct found found[HOST_DAEMONS])
+static void check_data(struct host_daemon daemons[HOST_DAEMONS], struct found found[HOST_DAEMONS])
 {
     for (size_t i = 0; i < HOST_DAEMONS; i++) {
         found[i].error = host_cluster(&daemons[i], &found[i].cluster);
@@ -229,7 +229,7 @@ static int init(struct cli *cli, struct plan *p)
 {
     struct host_daemon daemons[HOST_DAEMONS];
     struct found found[HOST_DAEMONS];
-    int status = host_look(cli, daemons);
+    int status = host_inspect(cli, daemons);
     if (status != CLI_OK)
         return status;
     if (!host_is_one(cli, daemons)) {
@@ -238,7 +238,7 @@ static int init(struct cli *cli, struct plan *p)
                 "  try: apt install curvine-journal curvine-master curvine-worker; without packages: cv local up\n");
         return CLI_FAILED;
     }
-    look_at_data(daemons, found);
+    check_data(daemons, found);
     if (daemons[0].state == HOST_UNFORMATTED && p->single == (p->peers != NULL))
         return cli_usage(cli, "a journal begins with --single (this host alone) or --peers A:8996,B:8996,C:8996 (the "
                               "same on each of them)");

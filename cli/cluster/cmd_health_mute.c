@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "cli/cluster/cluster_look.h"
+#include "cli/cluster/cluster_survey.h"
 #include "cli/rpc/records.h"
 
 #define DEFAULT_MS (3600 * 1000ull)
@@ -26,9 +26,9 @@ static int choose(struct cli *cli, char **words, bool wanted[HEALTH_CODES])
 static int print_mutes(struct cli *cli)
 {
     static const struct out_column columns[] = {{"code", OUT_TEXT}, {"muted_until", OUT_TIME}};
-    struct cluster_look l cleanup(cluster_look_end) = {.cli = cli};
+    struct cluster_survey l cleanup(cluster_survey_end) = {.cli = cli};
     bool any = false;
-    int status = cluster_look(cli, &l);
+    int status = cluster_survey(cli, &l);
     if (status != CLI_OK)
         return status;
     out_free(l.table);

@@ -18,7 +18,7 @@
 #include "client/rpc/client_query.h"
 
 #define PATIENCE_MS  2000
-#define LOOK_MS      10000
+#define POLL_MS      10000
 #define FINISH_MS    10000
 #define AGAIN_US     100000
 #define NAMED_MAX    8
@@ -120,14 +120,14 @@ static bool journal_is_in_contact(const struct upgrade *u, const struct raft_vie
 }
 
 /* Journals of earlier releases do not check in. The others may need a moment to find a new leader. */
-static int look_at_journals(struct upgrade *u, uint64_t deadline_ns)
+static int check_journals(struct upgrade *u, uint64_t deadline_ns)
 {
     char words[400];
     for (const struct raft_view_member *m = u->view.voters.members; m < u->view.voters.members + u->view.voters.count;
          m++) {
         while (!journal_is_in_contact(u, m) && !u->roster.complete && clock_ns() < deadline_ns) {
             usleep(AGAIN_US);
-            int r = roster_look(&u->roster, u->cv);
+            int r = process_list_fetch(&u->roster, u->cv);
             if (r < 0)
                 return r;
         }
@@ -139,16 +139,16 @@ static int look_at_journals(struct upgrade *u, uint64_t deadline_ns)
     return 0;
 }
 
-static int look_at_processes(struct upgrade *u)
+static int check_processes(struct upgrade *u)
 {
     char words[400];
     int status = cli_connect(u->cli, &u->cv);
     if (status != CLI_OK)
         return status;
-    uint64_t deadline_ns = clock_ns() + cli_timeout_ms(u->cli, LOOK_MS) * NS_PER_MS / 2;
+    uint64_t deadline_ns = clock_ns() + cli_timeout_ms(u->cli, POLL_MS) * NS_PER_MS / 2;
     int r = roster_wait(&u->roster, u->cv, deadline_ns, NULL, NULL);
     if (r == 0)
-        r = look_at_journals(u, deadline_ns);
+        r = check_journals(u, deadline_ns);
     if (r == -CV_UNKNOWN_MESSAGE) {
         cli_say(u->cli,
                 "Workers and mounts are not shown: the leader has an older version. Upgrade the masters first.\n");
@@ -172,13 +172,13 @@ static int look_at_processes(struct upgrade *u)
 }
 
 /* Ask everybody. Returns CLI_OK when there is a leader, or reports. */
-static int look(struct cli *cli, struct upgrade *u)
+static int survey_cluster(struct cli *cli, struct upgrade *u)
 {
     *u = (struct upgrade){.cli = cli, .hosts = json_object()};
-    int status = cluster_view_look(cli, PATIENCE_MS, &u->view);
+    int status = cluster_view_poll(cli, PATIENCE_MS, &u->view);
     if (status != CLI_OK)
         return status;
-    int r = cluster_view_look_voters(&u->view, clock_ns() + cli_timeout_ms(cli, LOOK_MS) * NS_PER_MS);
+    int r = cluster_view_poll_voters(&u->view, clock_ns() + cli_timeout_ms(cli, POLL_MS) * NS_PER_MS);
     if (r < 0 || !u->view.leader || !u->view.voters.leader)
         return cli_fail(cli, r < 0 ? r : -CV_UNREACHABLE, "cv cluster status", "find the leader");
     cluster_view_widen(cli, &u->view);
@@ -194,7 +194,7 @@ static int look(struct cli *cli, struct upgrade *u)
         if (!m->journal_only && (!says || knows(says) < u->newest))
             note_behind(u, m, says);
     }
-    return look_at_processes(u);
+    return check_processes(u);
 }
 
 /* ---- status -------------------------------------------------------------------------------------------------------------- */
@@ -287,7 +287,7 @@ int cmd_upgrade_status(struct cli *cli, int argc, char **argv)
 {
     struct upgrade u cleanup(upgrade_end) = {.cli = cli};
     char action[sizeof(u.who) + 100];
-    int status = look(cli, &u);
+    int status = survey_cluster(cli, &u);
     if (status != CLI_OK)
         return status;
     if (u.level >= u.newest && !u.left)
@@ -319,7 +319,7 @@ int cmd_upgrade_finish(struct cli *cli, int argc, char **argv)
 {
     struct upgrade u cleanup(upgrade_end) = {.cli = cli};
     char done[100];
-    int status = look(cli, &u);
+    int status = survey_cluster(cli, &u);
     if (status != CLI_OK)
         return status;
     if (u.behind && u.level < u.newest) {

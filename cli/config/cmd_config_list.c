@@ -37,7 +37,7 @@ int cmd_config_list(struct cli *cli, int argc, char **argv)
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
-    int r = roster_look(&roster, cv);
+    int r = process_list_fetch(&roster, cv);
     if (r < 0 && r != -CV_UNKNOWN_MESSAGE) /* a leader of an earlier release has none */
         return cli_fail(cli, r, NULL, "read the settings");
     struct out *o = out_table(columns, array_size(columns));

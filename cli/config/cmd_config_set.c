@@ -212,7 +212,7 @@ static int store(struct change *c)
 {
     int r;
     while ((r = store_once(c)) == -CV_CONFLICT && clock_ns() < c->deadline_ns &&
-           (r = roster_look(&c->before, c->cv)) == 0)
+           (r = process_list_fetch(&c->before, c->cv)) == 0)
         ;
     return r;
 }
@@ -334,7 +334,8 @@ static int conclude(struct change *c)
 
 static int carry_out(struct change *c)
 {
-    int r = c->host.n ? roster_wait(&c->before, c->cv, c->deadline_ns, NULL, NULL) : roster_look(&c->before, c->cv);
+    int r =
+        c->host.n ? roster_wait(&c->before, c->cv, c->deadline_ns, NULL, NULL) : process_list_fetch(&c->before, c->cv);
     int status = r < 0 ? fail(c->cli, r, "read the settings") : check_cluster(c);
     if (status != CLI_OK)
         return status;

@@ -14,7 +14,7 @@
 #include "conf/dir_lock.h"
 #include "conf/program.h"
 
-static enum host_state look_into(const char *dir)
+static enum host_state inspect_dir(const char *dir)
 {
     int empty = data_dir_is_empty(dir);
     if (empty)
@@ -24,7 +24,7 @@ static enum host_state look_into(const char *dir)
     return r < 0 ? HOST_HIDDEN : r ? HOST_RUNNING : HOST_STOPPED;
 }
 
-int host_look(struct cli *cli, struct host_daemon ret[HOST_DAEMONS])
+int host_inspect(struct cli *cli, struct host_daemon ret[HOST_DAEMONS])
 {
     const struct config *config;
     struct data_dir dirs[DATA_DIRS];
@@ -39,7 +39,7 @@ int host_look(struct cli *cli, struct host_daemon ret[HOST_DAEMONS])
         memcpy(ret[i].dir, dirs[i].path, sizeof(ret[i].dir));
         program_path(dirs[i].program, path, sizeof(path));
         if (path[0] == '/')
-            ret[i].state = look_into(ret[i].dir);
+            ret[i].state = inspect_dir(ret[i].dir);
     }
     return CLI_OK;
 }

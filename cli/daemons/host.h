@@ -32,7 +32,7 @@ struct host_daemon {
 #define HOST_DAEMONS 3 /* DATA_DIRS: conf/data_dirs.h */
 
 /* Look at all three, in the order they start in. Returns a status; a wrong configuration is reported. */
-int host_look(struct cli *cli, struct host_daemon ret[HOST_DAEMONS]);
+int host_inspect(struct cli *cli, struct host_daemon ret[HOST_DAEMONS]);
 
 /* The cluster that its data belongs to. Errors: -CV_NOT_FORMATTED nothing is there, or the program is not installed; others:
  * nobody can tell. */

@@ -43,10 +43,10 @@ const struct config *doctor_config(struct doctor *d)
     return NULL;
 }
 
-bool doctor_look(struct doctor *d, struct cluster_look *ret)
+bool doctor_survey(struct doctor *d, struct cluster_survey *ret)
 {
     d->cli->timeout_ms = doctor_left_ms(d) / 3 + 1; /* for the masters, and again for the journals */
-    int status = cluster_look(d->cli, ret);
+    int status = cluster_survey(d->cli, ret);
     out_free(take(ret->table));
     return status == CLI_OK;
 }

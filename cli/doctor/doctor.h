@@ -24,7 +24,7 @@
  */
 #pragma once
 
-#include "cli/cluster/cluster_look.h"
+#include "cli/cluster/cluster_survey.h"
 
 enum doctor_check {
 #define DOCTOR(name, hangs) CHECK_##name,
@@ -65,7 +65,7 @@ void doctor_node_unreachable(struct doctor *d, const char *node, int error);
 const struct config *doctor_config(struct doctor *d);
 
 /* Look at the cluster, in at most half of the check's time. False: no master answers. End the look in every case. */
-bool doctor_look(struct doctor *d, struct cluster_look *ret);
+bool doctor_survey(struct doctor *d, struct cluster_survey *ret);
 
 /* How long the check may still wait for answers, so that it can say who gave none. */
 uint32_t doctor_left_ms(const struct doctor *d);

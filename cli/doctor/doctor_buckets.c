@@ -105,7 +105,7 @@ static void report(struct doctor *d, const struct rec_attachment *m, struct tria
                    TEXT_ARG(m->path), TEXT_ARG(m->uri), good, n);
 }
 
-static void try_all(struct doctor *d, const struct cluster_look *l, const struct wire_list *attachments)
+static void try_all(struct doctor *d, const struct cluster_survey *l, const struct wire_list *attachments)
 {
     struct trial *trials cleanup(freep) =
         calloc(attachments->count + 1ul, (l->worker_count.all + 1ul) * sizeof(*trials));
@@ -128,13 +128,13 @@ static void try_all(struct doctor *d, const struct cluster_look *l, const struct
 
 void doctor_check_buckets(struct doctor *d)
 {
-    struct cluster_look l cleanup(cluster_look_end) = {0};
+    struct cluster_survey l cleanup(cluster_survey_end) = {0};
     struct msg_attachment_list request = {.head = cli_head()};
     request.head.flags |= OP_KNOWS_FROZEN;
     struct msg_attachment_list_response list;
     if (!doctor_config(d))
         return;
-    if (!doctor_look(d, &l) || !l.view.leader)
+    if (!doctor_survey(d, &l) || !l.view.leader)
         return doctor_say(d, DOCTOR_WARNING, "cv cluster status", "not checked: only a leader knows them");
     struct question q = {.address = l.view.leader->address,
                          .type = MSG_attachment_list,

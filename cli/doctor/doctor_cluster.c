@@ -10,7 +10,7 @@
 #include "cli/rpc/cluster_view.h"
 #include "conf/program.h"
 
-#define LOOK_MS 2000
+#define POLL_MS 2000
 #define SLOW_US 100000 /* changes wait for several such ways */
 
 /* One question over the connection that is there. Returns 0: no response. */
@@ -52,7 +52,7 @@ void doctor_check_masters(struct doctor *d)
     struct cluster_view v cleanup(cluster_view_fini) = {0};
     if (!doctor_config(d))
         return;
-    if (cluster_view_look(d->cli, LOOK_MS, &v) != CLI_OK)
+    if (cluster_view_poll(d->cli, POLL_MS, &v) != CLI_OK)
         doctor_say(d, DOCTOR_WRONG, cli_hint(d->cli, v.list[0].error) ?: "cv health", "the masters cannot be asked: %s",
                    cv_error_text(v.list[0].error));
     else
@@ -84,7 +84,7 @@ void doctor_check_versions(struct doctor *d)
     struct rec_node_info n;
     for (size_t i = 0; i < array_size(programs); i++)
         check_program(d, programs[i]);
-    if (!doctor_config(d) || cluster_view_look(d->cli, LOOK_MS, &v) != CLI_OK)
+    if (!doctor_config(d) || cluster_view_poll(d->cli, POLL_MS, &v) != CLI_OK)
         return;
     for (uint32_t i = 0; i < v.count; i++)
         if (master_self(&v.list[i], &n) && !text_equal(n.version, TEXT(CV_VERSION)))

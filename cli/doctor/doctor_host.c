@@ -18,7 +18,7 @@ struct below {
     size_t length;
 };
 
-static int look_at_mount(const struct host_mount *m, void *arg)
+static int check_mount(const struct host_mount *m, void *arg)
 {
     struct below *b = arg;
     size_t n = strcmp(m->point, "/") ? strlen(m->point) : 0;
@@ -32,10 +32,10 @@ static int look_at_mount(const struct host_mount *m, void *arg)
 static void find_mount(const char *path, struct host_mount *ret)
 {
     struct below b = {.path = path, .best = ret};
-    (void)mounts_each(look_at_mount, &b);
+    (void)mounts_each(check_mount, &b);
 }
 
-static void look_into(struct doctor_dir *dir)
+static void inspect_dir(struct doctor_dir *dir)
 {
     char real[4096];
     find_mount(dir->path, &dir->mount);
@@ -88,7 +88,7 @@ void doctor_host_dirs(struct doctor *d, const struct config *c,
                                      .first = !several || items[k] == data_dir_first(list),
                                      .chosen = is_chosen(c, section, key)};
             snprintf(dir.path, sizeof(dir.path), "%s", data_dir_path(items[k]));
-            look_into(&dir);
+            inspect_dir(&dir);
             if (dir.error != -ENOENT || !in_pod) /* a pod has only its own daemons' directories */
                 each(d, &dir);
         }

@@ -140,9 +140,9 @@ void doctor_check_fuse(struct doctor *d)
 
 static void compare_clocks(struct doctor *d)
 {
-    struct cluster_look l cleanup(cluster_look_end) = {0};
+    struct cluster_survey l cleanup(cluster_survey_end) = {0};
     uint64_t before_ns = clock_wall_ns();
-    if (!doctor_look(d, &l) || !l.view.leader || !l.view.leader->response.wall_ns)
+    if (!doctor_survey(d, &l) || !l.view.leader || !l.view.leader->response.wall_ns)
         return;
     uint64_t leaders = l.view.leader->response.wall_ns, after_ns = clock_wall_ns();
     uint64_t apart_ns = leaders < before_ns ? before_ns - leaders : leaders - min(leaders, after_ns);

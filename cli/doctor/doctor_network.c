@@ -99,7 +99,7 @@ static struct node *add_node(struct network *net, enum rpc_role role, const char
     return n;
 }
 
-static int list_nodes(const struct cluster_look *l, struct network *net)
+static int list_nodes(const struct cluster_survey *l, struct network *net)
 {
     const struct cluster_view *v = &l->view;
     net->nodes = calloc(1 + MASTERS_MAX + RAFT_VIEW_MEMBERS + l->worker_count.all, sizeof(*net->nodes));
@@ -110,7 +110,7 @@ static int list_nodes(const struct cluster_look *l, struct network *net)
         struct rec_node_info self = {0};
         bool up = master_self(m, &self);
         struct text address =
-            up && host_is_loopback(m->address) ? cluster_look_address(l, m, self.address) : text_of(m->address);
+            up && host_is_loopback(m->address) ? cluster_survey_address(l, m, self.address) : text_of(m->address);
         add_node(net, RPC_MASTER, "master", self.node, address)->probe_at = up ? m->address : NULL;
     }
     for (uint32_t i = 0; l->view.voters.count > 1 && i < l->view.voters.count; i++)
@@ -271,11 +271,11 @@ static void check_rdma(struct doctor *d, const struct node *host)
 
 void doctor_check_network(struct doctor *d)
 {
-    struct cluster_look l cleanup(cluster_look_end) = {0};
+    struct cluster_survey l cleanup(cluster_survey_end) = {0};
     struct network net cleanup(network_fini) = {.least_mtu = UINT32_MAX};
     if (!doctor_config(d))
         return;
-    doctor_look(d, &l);
+    doctor_survey(d, &l);
     if (list_nodes(&l, &net) < 0)
         return;
     probe_all(&net, l.view.query_client, doctor_left_ms(d));

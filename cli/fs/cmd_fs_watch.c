@@ -79,7 +79,7 @@ static int print_event(struct watch *w, enum watch_event event, const char *belo
 }
 
 /* Returns 1 when notices were missed. */
-static int look_at_notices(struct feed *f)
+static int check_notices(struct feed *f)
 {
     eventfd_t ignored;
     pthread_mutex_lock(&f->lock);
@@ -91,8 +91,8 @@ static int look_at_notices(struct feed *f)
     const struct wire_list list = wire_list_of(&s.list, s.missed ? 0 : s.count);
     rec_for_each (notice, n, &list)
         if (r == 0)
-            r = n.kind == NOTICE_NAME ? watch_look_at_name(&f->watch, n.inode, n.name)
-                                      : watch_look_at_inode(&f->watch, n.inode);
+            r = n.kind == NOTICE_NAME ? watch_check_name(&f->watch, n.inode, n.name)
+                                      : watch_check_inode(&f->watch, n.inode);
     buf_fini(&s.list);
     return r;
 }
@@ -104,9 +104,9 @@ static int follow(struct feed *f)
         struct pollfd fds[] = {{.fd = f->wake_fd, .events = POLLIN}, {.fd = STDOUT_FILENO}};
         if (poll(fds, array_size(fds), (int)(again_ms - min(again_ms, clock_ms()))) > 0 && fds[1].revents)
             return ENOUGH;
-        r = look_at_notices(f);
+        r = check_notices(f);
         if (r > 0 || (r == 0 && clock_ms() >= again_ms)) {
-            r = watch_look_at_all(&f->watch);
+            r = watch_check_all(&f->watch);
             again_ms = clock_ms() + AGAIN_MS;
         }
     }
@@ -119,7 +119,7 @@ static int run(struct feed *f, const struct curvine_attr *root)
     int r = wake_fd < 0 ? -errno : watch_init(&f->watch, root);
     client_listen(f->watch.cv, &f->listener);
     if (r == 0)
-        r = watch_look_at_all(&f->watch);
+        r = watch_check_all(&f->watch);
     if (r == 0) {
         cli_say(f->cli, "watching %u names\n", f->watch.by_name.count);
         f->watch.report = print_event;

@@ -718,7 +718,7 @@ static int fail_find(struct why *y, int r, const char *path)
     return cli_fail(y->cli, r, stored ? hint : NULL, "find :%s", path);
 }
 
-static int look(struct why *y, const char *path)
+static int examine_path(struct why *y, const char *path)
 {
     struct curvine_attr attr;
     char where[PATH_SIZE];
@@ -755,7 +755,7 @@ int cmd_why(struct cli *cli, int argc, char **argv)
     if (status != CLI_OK)
         return status;
     boot_id_text(y.boot);
-    status = look(&y, path);
+    status = examine_path(&y, path);
     out_free(y.blocks);
     free(y.sums);
     buf_fini(&y.lost_body);

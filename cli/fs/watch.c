@@ -137,7 +137,7 @@ static int take_entry(const struct curvine_dirent *entry, void *arg)
     return r;
 }
 
-static int look_below(struct watch *w, struct watched *directory)
+static int scan_below(struct watch *w, struct watched *directory)
 {
     if (!has_watched_names(w, directory))
         return 0;
@@ -147,12 +147,12 @@ static int look_below(struct watch *w, struct watched *directory)
     list_for_each_safe (child, &directory->children) {
         struct watched *e = list_entry(child, struct watched, of_parent);
         if (r == 0)
-            r = e->listed ? look_below(w, e) : drop(w, e);
+            r = e->listed ? scan_below(w, e) : drop(w, e);
     }
     return r == -EACCES && directory == w->root ? r : unless_gone(r);
 }
 
-int watch_look_at_inode(struct watch *w, uint64_t inode)
+int watch_check_inode(struct watch *w, uint64_t inode)
 {
     struct curvine_request q = {.op = CURVINE_GETATTR, .inode = inode};
     struct link *l = link_table_find(&w->by_inode, inode);
@@ -166,7 +166,7 @@ int watch_look_at_inode(struct watch *w, uint64_t inode)
     return unless_gone(r);
 }
 
-int watch_look_at_name(struct watch *w, uint64_t directory, struct text name)
+int watch_check_name(struct watch *w, uint64_t directory, struct text name)
 {
     struct link *l = link_table_find(&w->by_inode, directory);
     struct watched *parent = l ? container_of(l, struct watched, by_inode) : NULL;
@@ -178,13 +178,13 @@ int watch_look_at_name(struct watch *w, uint64_t directory, struct text name)
     if (r < 0)
         return r == -ENOENT && e ? drop(w, e) : unless_gone(r);
     r = take_name(w, parent, name, &q.attr, &e);
-    return r < 0 ? r : look_below(w, e);
+    return r < 0 ? r : scan_below(w, e);
 }
 
-int watch_look_at_all(struct watch *w)
+int watch_check_all(struct watch *w)
 {
-    int r = w->root ? watch_look_at_inode(w, w->root->attr.inode) : 0;
-    return r < 0 || !w->root ? r : look_below(w, w->root);
+    int r = w->root ? watch_check_inode(w, w->root->attr.inode) : 0;
+    return r < 0 || !w->root ? r : scan_below(w, w->root);
 }
 
 int watch_init(struct watch *w, const struct curvine_attr *root)

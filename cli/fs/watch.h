@@ -26,6 +26,6 @@ struct watch {
 int watch_init(struct watch *w, const struct curvine_attr *root);
 void watch_fini(struct watch *w);
 
-int watch_look_at_all(struct watch *w);
-int watch_look_at_name(struct watch *w, uint64_t directory, struct text name);
-int watch_look_at_inode(struct watch *w, uint64_t inode);
+int watch_check_all(struct watch *w);
+int watch_check_name(struct watch *w, uint64_t directory, struct text name);
+int watch_check_inode(struct watch *w, uint64_t inode);

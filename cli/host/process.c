@@ -126,7 +126,7 @@ void process_show_log(const char *log)
 }
 
 /* Returns 1 ready, 0 not yet, or a negative code: the daemon has ended. */
-static int look(int notify_fd, pid_t pid)
+static int poll_ready(int notify_fd, pid_t pid)
 {
     char message[1024];
     struct pollfd p = {.fd = notify_fd, .events = POLLIN};
@@ -150,7 +150,7 @@ int process_start(const char *const *argv, const char *log, bool own_session, ui
         return -errno;
     int r = 0;
     while (r == 0 && clock_ns() < deadline_ns)
-        r = look(fd, pid);
+        r = poll_ready(fd, pid);
     if (r != 1)
         show_log(log, from);
     else

@@ -14,8 +14,8 @@
 #include "job/job_drive.h"
 
 #define WAKE_MS      300 /* otherwise a worker finds the job after its next heartbeat */
-#define LOOK_MIN_MS  10u
-#define LOOK_MAX_MS  150u
+#define POLL_MIN_MS  10u
+#define POLL_MAX_MS  150u
 #define LEADER_TRIES 3
 #define SILENT_MS    (3 * JOB_LEASE_MS)
 
@@ -223,7 +223,7 @@ static void follower_start(struct follower *f)
     pthread_mutex_unlock(&f->progress.mutex);
 }
 
-static int look(struct follower *f)
+static int poll_job(struct follower *f)
 {
     const struct rec_job *job = &f->record->job;
     int r = -CV_DEADLINE;
@@ -240,8 +240,8 @@ static int follow(struct follower *f)
 {
     const struct rec_job *job = &f->record->job;
     uint64_t version = 0, silent_at_ms = 0;
-    int r = look(f);
-    for (unsigned ms = LOOK_MIN_MS; r == 0 && !job_has_ended(job); ms = min(ms + LOOK_MIN_MS, LOOK_MAX_MS)) {
+    int r = poll_job(f);
+    for (unsigned ms = POLL_MIN_MS; r == 0 && !job_has_ended(job); ms = min(ms + POLL_MIN_MS, POLL_MAX_MS)) {
         if (interrupted())
             return f->owner ? job_change(f->cv, job->id, job_cancel, 0, f->record) : 0;
         if (job->version != version) {
@@ -252,7 +252,7 @@ static int follow(struct follower *f)
             silent_at_ms = UINT64_MAX;
         }
         usleep(ms * 1000);
-        r = look(f);
+        r = poll_job(f);
     }
     return r;
 }

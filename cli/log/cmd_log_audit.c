@@ -84,7 +84,7 @@ int cmd_log_audit(struct cli *cli, int argc, char **argv)
     struct log_view v cleanup(log_view_fini) = log_view_of_flags(cli);
     struct cluster_view masters cleanup(cluster_view_fini) = {.count = 0};
     uint32_t missing = 0;
-    int status = cluster_view_look(cli, MASTERS_ABSENT_MS, &masters);
+    int status = cluster_view_poll(cli, MASTERS_ABSENT_MS, &masters);
     if (status != CLI_OK)
         return status;
     if (!masters.responses)

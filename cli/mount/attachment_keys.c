@@ -101,7 +101,7 @@ static int take_place(struct attachment_params *p, const struct aws_profile *a, 
     return r;
 }
 
-static int look_into_profile(struct attachment_params *p, const char *named, bool keys_given, char *why, size_t size)
+static int read_profile(struct attachment_params *p, const char *named, bool keys_given, char *why, size_t size)
 {
     struct aws_profile a cleanup(aws_profile_fini) = {0};
     int r = aws_profile_read(named ? named : aws_profile_usual(), &a, why, size);
@@ -137,5 +137,5 @@ int attachment_keys_find(struct attachment_params *p, char *why, size_t size)
         r = take_keys_of_environment(p);
     if (r < 0)
         return r;
-    return has(p, "credentials") ? take_endpoint(p, NULL) : look_into_profile(p, named, keys_given, why, size);
+    return has(p, "credentials") ? take_endpoint(p, NULL) : read_profile(p, named, keys_given, why, size);
 }

@@ -26,7 +26,7 @@
 #define SAVES_MAX  5u /* then a program keeps writing */
 #define DETACH_MS  60000
 #define UNMOUNT_MS 30000
-#define LOOK_MS    2000 /* a cv-fuse that takes longer may be held by a mount elsewhere */
+#define POLL_MS    2000 /* a cv-fuse that takes longer may be held by a mount elsewhere */
 
 /* ---- here --------------------------------------------------------------------------------------------------------------- */
 
@@ -74,7 +74,7 @@ static void print_leaving(void *arg)
 static int wait_leaving(struct cli *cli, const char *point, const struct host_mount *m, pid_t pid, enum unmount_how how,
                         uint64_t until)
 {
-    int r = how == UNMOUNT_NORMAL ? process_wait(pid, min(until, clock_ns() + LOOK_MS * NS_PER_MS)) : -CV_DEADLINE;
+    int r = how == UNMOUNT_NORMAL ? process_wait(pid, min(until, clock_ns() + POLL_MS * NS_PER_MS)) : -CV_DEADLINE;
     pid_t other = r < 0 && how == UNMOUNT_NORMAL ? mounts_elsewhere(m) : 0;
     if (other)
         return report_elsewhere(cli, point, other, pid);

@@ -23,11 +23,11 @@
 #include "cli/mount/mount_state.h"
 #include "cli/rpc/connect.h"
 
-#define READY_MS    30000
-#define PROBE_MS    2000 /* a mount that takes longer to answer is not dead */
-#define DYING_MS    200
-#define DYING_LOOKS 5
-#define RETRY_S     3
+#define READY_MS     30000
+#define PROBE_MS     2000 /* a mount that takes longer to answer is not dead */
+#define DYING_MS     200
+#define DYING_CHECKS 5
+#define RETRY_S      3
 
 /* ---- the command line of cv-fuse ---- */
 
@@ -145,7 +145,7 @@ static bool is_awaited(const char *point)
 static bool is_dead(const char *point)
 {
     int r = mount_probe(point, PROBE_MS);
-    for (unsigned i = 0; i < DYING_LOOKS && r != -ENOTCONN; i++) {
+    for (unsigned i = 0; i < DYING_CHECKS && r != -ENOTCONN; i++) {
         nanosleep(&(struct timespec){.tv_nsec = DYING_MS * NS_PER_MS}, NULL);
         r = mount_probe(point, PROBE_MS);
         if (r == -ETIMEDOUT || (r == 0 && mounts_server(point, NULL, NULL, 0)))

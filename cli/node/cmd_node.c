@@ -340,7 +340,7 @@ static int end_maintenance(const struct node *n, bool *ret_done)
     struct node_set s cleanup(node_set_fini) = {n->cli};
     for (;;) {
         uint32_t absent = 0, workers = 0;
-        int status = node_set_look(&s);
+        int status = node_set_refresh(&s);
         if (status != CLI_OK)
             return status;
         const uint32_t chosen = node_set_choose(&s, n->name);

@@ -120,7 +120,7 @@ static int count_files(const struct node_set *s, struct verdict *v)
 
 static int judge(struct node_set *s, char **names, bool force, struct verdict *ret)
 {
-    int status = *names ? node_set_look(s) : cli_usage(s->cli, "which host? cv node list shows them");
+    int status = *names ? node_set_refresh(s) : cli_usage(s->cli, "which host? cv node list shows them");
     for (; status == CLI_OK && *names; names++)
         if (!node_set_choose(s, *names))
             status = cli_fail(s->cli, -ENOENT, "cv node list", "find a node named '%s'", *names);

@@ -121,7 +121,7 @@ static int visit_block(void *arg, const struct rec_drain_block *b, bool first_of
 }
 
 /* Returns 1 if something has moved. */
-static int look(struct drain *d, const struct drain_count *expected)
+static int poll_drain(struct drain *d, const struct drain_count *expected)
 {
     const struct drain_count before = d->left;
     d->left = (struct drain_count){0};
@@ -187,7 +187,7 @@ static int watch(struct drain *d, const struct drain_count *expected)
 {
     for (uint64_t moved_ms = clock_ms();;) {
         uint64_t began_ms = clock_ms();
-        int r = look(d, expected);
+        int r = poll_drain(d, expected);
         if (r < 0 || !d->requested.n)
             return r;
         moved_ms = r ? clock_ms() : moved_ms;

@@ -13,7 +13,7 @@
 #include "wire/operate.h"
 #include "wire/worker_map.h"
 
-#define LOOK_MS 5000
+#define POLL_MS 5000
 #define MAP_MS  3000
 #define STEP_MS 20
 
@@ -99,18 +99,18 @@ static bool is_never_awaited(const struct rec_process *p, void *arg)
     return false;
 }
 
-int node_set_look(struct node_set *s)
+int node_set_refresh(struct node_set *s)
 {
     node_set_fini(s);
     int status = cli_connect(s->cli, &s->cv);
     if (status != CLI_OK)
         return status;
     int r = read_absences(s);
-    r = r ?: roster_wait(&s->roster, s->cv, clock_ns() + LOOK_MS * NS_PER_MS, is_never_awaited, NULL);
+    r = r ?: roster_wait(&s->roster, s->cv, clock_ns() + POLL_MS * NS_PER_MS, is_never_awaited, NULL);
     r = r ?: cli_worker_space(s->cli, s->cv, &s->map);
-    if (r == 0 && (status = cluster_view_look(s->cli, LOOK_MS, &s->view)) != CLI_OK)
+    if (r == 0 && (status = cluster_view_poll(s->cli, POLL_MS, &s->view)) != CLI_OK)
         return status;
-    r = r ?: cluster_view_look_voters(&s->view, clock_ns() + LOOK_MS * NS_PER_MS);
+    r = r ?: cluster_view_poll_voters(&s->view, clock_ns() + POLL_MS * NS_PER_MS);
     if (r == 0 && !s->view.leader)
         cluster_view_widen(s->cli, &s->view);
     r = r ?: s->view.leader && s->view.voters.leader ? add_all(s) : -CV_NOT_LEADER;

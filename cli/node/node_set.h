@@ -36,7 +36,7 @@ void node_set_fini(struct node_set *s);
 #define node_set_for_each(n, s) for (struct set_node *n = (s)->nodes; n < (s)->nodes + (s)->count; n++)
 
 /* Ask the cluster, also again. Returns a status, and has reported what is wrong. */
-int node_set_look(struct node_set *s);
+int node_set_refresh(struct node_set *s);
 
 /* An id or an address means one node, and a host all of its nodes. Returns how many. */
 uint32_t node_set_choose(struct node_set *s, const char *name);

@@ -16,7 +16,7 @@
 #include "cli/release.h"
 #include "cli/rpc/connect.h"
 
-#define LOOK_MS     10000
+#define POLL_MS     10000
 #define SETTLE_MS   1500 /* a new leader has heard from everybody by then */
 #define AGAIN_MS    100
 #define CHANGE_MS   30000
@@ -185,11 +185,11 @@ static bool is_settling(const struct raft_view *v)
 }
 
 /* Look until what is seen lasts, for a while. */
-static int look(struct cluster_view *v, uint64_t deadline_ns)
+static int poll_until_settled(struct cluster_view *v, uint64_t deadline_ns)
 {
     uint64_t until = min(deadline_ns, clock_ns() + SETTLE_MS * NS_PER_MS);
     for (;;) {
-        int r = cluster_view_look_voters(v, deadline_ns);
+        int r = cluster_view_poll_voters(v, deadline_ns);
         if (r < 0 || !is_settling(&v->voters) || clock_ns() >= until)
             return r;
         usleep(AGAIN_MS * 1000);
@@ -264,7 +264,7 @@ int cmd_raft_status(struct cli *cli, int argc, char **argv)
     int status = cluster_view_open(cli, &view);
     if (status != CLI_OK)
         return status;
-    int r = look(&view, clock_ns() + cli_timeout_ms(cli, LOOK_MS) * NS_PER_MS);
+    int r = poll_until_settled(&view, clock_ns() + cli_timeout_ms(cli, POLL_MS) * NS_PER_MS);
     if (r < 0)
         return cluster_view_fail_voters(cli, &view, r);
     struct findings f = {.cli = cli, .table = out_table(columns, array_size(columns))};

@@ -346,7 +346,7 @@ int cmd_raft_compare(struct cli *cli, int argc, char **argv)
     int status = cluster_view_open(cli, &c.view);
     if (status != CLI_OK)
         return status;
-    int r = cluster_view_look_voters(&c.view, c.deadline_ns);
+    int r = cluster_view_poll_voters(&c.view, c.deadline_ns);
     if (r < 0)
         return cluster_view_fail_voters(cli, &c.view, r);
     for (uint32_t i = 0; i < c.view.voters.count; i++) {

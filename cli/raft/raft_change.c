@@ -31,7 +31,7 @@ struct raft_step *raft_change_step(struct raft_change *c, enum raft_step_kind ki
 /* Who died a moment ago still has every entry, for all the leader knows: only a word from after the question counts. */
 static bool is_in_contact(const struct raft_view *v, const struct raft_step *s, const struct raft_view_member *m)
 {
-    uint64_t since_ms = s->begun_ns ? (v->looked_ns - min(s->begun_ns, v->looked_ns)) / NS_PER_MS : NOW_MS;
+    uint64_t since_ms = s->begun_ns ? (v->checked_ns - min(s->begun_ns, v->checked_ns)) / NS_PER_MS : NOW_MS;
     return m->id == v->leader || (m->last_contact_ago_ms >= 0 && (uint64_t)m->last_contact_ago_ms < since_ms);
 }
 
@@ -168,7 +168,7 @@ static int take_step(struct raft_change *c, struct raft_step *s, bool *changed)
     s->begun_ns = clock_ns();
     *changed = false;
     for (;;) {
-        int r = cluster_view_look_voters(&c->view, c->deadline_ns);
+        int r = cluster_view_poll_voters(&c->view, c->deadline_ns);
         bool led = r == 0 && c->view.voters.leader;
         if (led && is_done(&c->view.voters, s) && c->view.voters.conf_committed)
             return CLI_OK;
@@ -203,7 +203,7 @@ int raft_change_begin(struct raft_change *c, struct cli *cli, uint64_t timeout_m
     uint64_t until = min(c->deadline_ns, clock_ns() + 10 * NS_PER_S);
     struct attempt a = {.pause_ms = PAUSE_MIN_MS};
     int r;
-    while (((r = cluster_view_look_voters(&c->view, c->deadline_ns)) < 0 || !c->view.voters.leader) &&
+    while (((r = cluster_view_poll_voters(&c->view, c->deadline_ns)) < 0 || !c->view.voters.leader) &&
            clock_ns() < until)
         wait_a_little(&a);
     if (r < 0)

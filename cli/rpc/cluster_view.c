@@ -152,7 +152,7 @@ static bool all_refuse(const struct cluster_view *m)
     return n == m->count;
 }
 
-int cluster_view_look(struct cli *cli, uint32_t patience_ms, struct cluster_view *v)
+int cluster_view_poll(struct cli *cli, uint32_t patience_ms, struct cluster_view *v)
 {
     int status = cluster_view_open(cli, v);
     if (status != CLI_OK)

@@ -43,7 +43,7 @@ struct cluster_view {
     const struct master_says *leader; /* NULL: nobody says that it leads */
     /* Leads, too, in an incarnation of the cluster that was given up for the leader's; NULL: nobody does. */
     const struct master_says *given_up;
-    struct raft_view voters;           /* as of the last cluster_view_look_voters() */
+    struct raft_view voters;           /* as of the last cluster_view_poll_voters() */
     struct query_client *query_client; /* NULL: nobody was asked yet */
 };
 
@@ -52,7 +52,7 @@ int cluster_view_open(struct cli *cli, struct cluster_view *v);
 
 /* Open, and ask all; while nobody leads, again for up to patience_ms, unless the cluster is stopped. Returns CLI_OK (also when nobody
  * answers), or reports what is wrong with the configuration. */
-int cluster_view_look(struct cli *cli, uint32_t patience_ms, struct cluster_view *v);
+int cluster_view_poll(struct cli *cli, uint32_t patience_ms, struct cluster_view *v);
 /* The same once, leader or not: for half a second at most. */
 int cluster_view_glance(struct cli *cli, struct cluster_view *v);
 /* Ask all again, and also those that the voters have named. */
@@ -82,7 +82,7 @@ uint32_t cluster_view_add(struct cluster_view *v, const char *address);
 
 /* Ask all journals for their status, and then those that they name. 0 when any answered. Errors: -CV_UNREACHABLE and such: the first
  * master's. */
-int cluster_view_look_voters(struct cluster_view *v, uint64_t deadline_ns);
+int cluster_view_poll_voters(struct cluster_view *v, uint64_t deadline_ns);
 /* Report that this failed. Returns the status to exit with. */
 int cluster_view_fail_voters(struct cli *cli, const struct cluster_view *v, int r);
 

@@ -17,7 +17,7 @@
 
 #define ONE_MS    3000 /* for the status of one master */
 #define GRACE_MS  700  /* and for that of others when the leader's is there */
-#define LOOK_US   1000
+#define POLL_US   1000
 #define SILENT_MS 3000 /* a pause of the machine is shorter */
 
 char *raft_node_text(uint64_t node, char out[17])
@@ -287,7 +287,7 @@ static uint32_t query_some(struct cluster_view *v, uint32_t from, uint32_t to, u
         questions[i] = question_of(v, i, &m, deadline_ns);
         question_start(v->query_client, &questions[i]);
     }
-    for (bool cancelled = false; left; usleep(left ? LOOK_US : 0)) {
+    for (bool cancelled = false; left; usleep(left ? POLL_US : 0)) {
         if (!cancelled && clock_ns() > leave_ns) {
             for (uint32_t i = from; i < to; i++)
                 if (!ended[i])
@@ -310,11 +310,11 @@ static uint32_t query_some(struct cluster_view *v, uint32_t from, uint32_t to, u
     return responses;
 }
 
-int cluster_view_look_voters(struct cluster_view *v, uint64_t deadline_ns)
+int cluster_view_poll_voters(struct cluster_view *v, uint64_t deadline_ns)
 {
     json_t *said[MASTERS_MAX] = {NULL};
     uint32_t requested = v->known;
-    v->voters.looked_ns = clock_ns();
+    v->voters.checked_ns = clock_ns();
     v->voters.leader = 0;
     v->voters.responses = query_some(v, 0, requested, deadline_ns, said);
     take_all(&v->voters, said, requested);

@@ -43,7 +43,7 @@ static inline bool raft_view_disk_is_slow(const struct raft_view_member *m)
 }
 
 struct raft_view {
-    uint64_t looked_ns; /* when it began, clock_ns() */
+    uint64_t checked_ns; /* when it began, clock_ns() */
     uint32_t responses;
     uint64_t leader;        /* node; 0: nobody says that it leads */
     uint32_t leader_master; /* its place in the list of masters */

@@ -34,7 +34,7 @@ static int request_page(struct roster *r, struct curvine *cv, uint32_t skip, str
     return e < 0 ? e : buf_append(&r->texts, a->processes.p, a->processes.bytes);
 }
 
-int roster_look(struct roster *r, struct curvine *cv)
+int process_list_fetch(struct roster *r, struct curvine *cv)
 {
     struct msg_roster_response a = {0};
     struct rec_settings settings;
@@ -65,7 +65,7 @@ int roster_wait(struct roster *r, struct curvine *cv, uint64_t deadline_ns,
 {
     uint64_t first_check_in_ns = clock_ns() + FIRST_CHECK_IN_MS * NS_PER_MS;
     for (;; usleep(AGAIN_US)) {
-        int e = roster_look(r, cv);
+        int e = process_list_fetch(r, cv);
         if (e < 0)
             return e;
         bool wait = awaited && !r->complete;

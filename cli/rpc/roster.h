@@ -19,7 +19,7 @@ struct roster {
 void roster_fini(struct roster *r);
 
 /* Errors: -CV_UNKNOWN_MESSAGE the leader is of an earlier release; those of client_query(). */
-int roster_look(struct roster *r, struct curvine *cv);
+int process_list_fetch(struct roster *r, struct curvine *cv);
 
 /* Look until awaited() (may be NULL) is false for every process that is present, or until deadline_ns. Those that have
  * just started, or have yet to find a new leader, get a few seconds to check in. */

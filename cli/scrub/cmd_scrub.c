@@ -25,7 +25,7 @@ static void scrub_fini(struct scrub *s)
     curvine_close(s->cv);
 }
 
-static int look(struct scrub *s)
+static int poll_scrub(struct scrub *s)
 {
     return cli_repair_status(s->cv, TEXT(""), &s->body, &s->status);
 }
@@ -102,7 +102,7 @@ static int give_order(struct scrub *s, bool paused)
                                                    .value = {(char *)value.p, (uint32_t)value.n},
                                                    .note = text_of(paused ? "scrub pause" : "scrub start")},
                            NULL);
-    return r < 0 ? r : look(s);
+    return r < 0 ? r : poll_scrub(s);
 }
 
 static int await_end(struct scrub *s)
@@ -110,7 +110,7 @@ static int await_end(struct scrub *s)
     int r = 0;
     while (r == 0 && any_is_busy(s) && !s->status.scrub.paused) {
         usleep(POLL_MS * 1000);
-        r = interrupted() ? -CV_CANCELLED : look(s);
+        r = interrupted() ? -CV_CANCELLED : poll_scrub(s);
     }
     return r;
 }
@@ -124,7 +124,7 @@ static int run(struct cli *cli, enum verb verb)
     int status = cli_connect(cli, &s.cv);
     if (status != CLI_OK)
         return status;
-    int r = look(&s);
+    int r = poll_scrub(&s);
     if (r == 0 && verb != STATUS)
         r = give_order(&s, verb == PAUSE);
     if (r == 0 && cli_flag(cli, "wait"))

@@ -13,8 +13,8 @@
 #include "cli/progress/progress.h"
 #include "cli/sync/sync.h"
 
-#define LOOK_NS     (100 * NS_PER_MS)
-#define LOOK_SHARE  10              /* it pauses so many times as long as a look took */
+#define POLL_NS     (100 * NS_PER_MS)
+#define POLL_SHARE  10              /* it pauses so many times as long as a look took */
 #define PAUSE_NS    (2 * NS_PER_S)  /* but no longer than this, or than the look */
 #define WONDER_NS   (5 * NS_PER_S)  /* without progress, it then asks what its objects wait for */
 #define CAUSES_MAX  8u              /* objects whose waits one look follows */
@@ -134,7 +134,7 @@ static int wait_for_all(struct flush *f)
         if (r < 0)
             return r;
         const uint64_t now = clock_ns(), took_ns = now - began_ns, longest_ns = max((uint64_t)PAUSE_NS, took_ns);
-        const uint64_t pause_ns = min(max((uint64_t)LOOK_NS, took_ns * LOOK_SHARE), longest_ns);
+        const uint64_t pause_ns = min(max((uint64_t)POLL_NS, took_ns * POLL_SHARE), longest_ns);
         const bool advances = causes_advance(f);
         moved_ns = show(f) || f->left.running || advances ? now : moved_ns;
         if (!f->left.files && seemed_done && (!f->left.open || began_ns > closed_ns))
@@ -145,7 +145,7 @@ static int wait_for_all(struct flush *f)
         if (now > moved_ns + STALL_NS && !f->view->cli->timeout_ms)
             return -ETIME;
         while (clock_ns() < now + pause_ns && !interrupted())
-            usleep(LOOK_NS / 1000);
+            usleep(POLL_NS / 1000);
     }
 }
 

@@ -12,14 +12,14 @@
 #include "cli/progress/interrupt.h"
 #include "cli/sync/sync.h"
 
-#define LOOK_US     200000
+#define POLL_US     200000
 #define CLOSING_NS  (3 * NS_PER_S)
 #define DELETING_NS (90 * NS_PER_S)
 #define NAMES_MAX   100 /* show whether a directory is a table */
 
 struct copies {
     struct buf *first; /* the paths of the first look. Later ones do not count, since others may keep removing files */
-    unsigned looks, count, open;
+    unsigned checks, count, open;
     char example[2 * PATH_MAX];
 };
 
@@ -29,19 +29,19 @@ static int count_copy(void *copies, const struct sync_object *o)
     if (!o->entry.removed || !strstr(o->path, "/" WRITEBACK_STAGING))
         return 0;
     const size_t n = strlen(o->path) + 1;
-    if (c->looks > 1 && !memmem(c->first->p, c->first->n, o->path, n))
+    if (c->checks > 1 && !memmem(c->first->p, c->first->n, o->path, n))
         return 0;
     if (!c->open)
         snprintf(c->example, sizeof(c->example), TEXT_FMT, TEXT_ARG(o->entry.key));
     c->count++;
     c->open += o->entry.reason == REASON_READER && o->entry.state == WRITEBACK_OPEN;
-    return c->looks > 1 ? 0 : buf_append(c->first, o->path, n);
+    return c->checks > 1 ? 0 : buf_append(c->first, o->path, n);
 }
 
 /* A copy leaves the first list when its deletion enters the second one. */
 static int find_copies(struct sync_view *v, const struct rec_writeback_attachment *m, struct copies *c)
 {
-    *c = (struct copies){c->first, c->looks + 1};
+    *c = (struct copies){c->first, c->checks + 1};
     return sync_view_each_of(v, m, true, count_copy, c) ?: sync_view_each_of(v, m, false, count_copy, c);
 }
 
@@ -73,7 +73,7 @@ static int await_copies(struct sync_view *v, const struct rec_writeback_attachme
     const bool waits = r == 0 && c.count && is_table(v, path);
     const uint64_t began_ns = clock_ns(), limit_ns = v->cli->timeout_ms * NS_PER_MS ?: DELETING_NS;
     while (r == 0 && waits && c.count && clock_ns() < began_ns + (c.open ? CLOSING_NS : limit_ns)) {
-        usleep(LOOK_US);
+        usleep(POLL_US);
         r = interrupted() ? -ECANCELED : find_copies(v, m, &c);
     }
     if (r < 0)

@@ -16,7 +16,7 @@
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 
-#define LOOKS_MAX 5 /* at a name whose object changes all the time */
+#define LOOKUPS_MAX 5 /* at a name whose object changes all the time */
 #define PATH_FLAGS                                                                                                     \
     (CURVINE_FOLLOW | CURVINE_NO_SYMLINKS | CURVINE_PARENTS | CURVINE_UNNAMED | CURVINE_NO_TRASH |                     \
      CURVINE_KEEP_RIGHTS | CURVINE_PREFIXES | CURVINE_LINK_COPY)
@@ -137,9 +137,9 @@ static void start_link_copy(struct path_call *p)
 static void open_existing(struct path_call *p);
 
 /* The name may lead to another inode or object than a moment ago. */
-static void end_or_look_again(struct path_call *p, int result)
+static void end_or_repeat_lookup(struct path_call *p, int result)
 {
-    if (result >= 0 || cv_error_errno(result) != ESTALE || ++p->looks == LOOKS_MAX)
+    if (result >= 0 || cv_error_errno(result) != ESTALE || ++p->lookups == LOOKUPS_MAX)
         return path_end(p, result);
     p->bypasses_cache = true;
     p->insists = false;
@@ -148,7 +148,7 @@ static void end_or_look_again(struct path_call *p, int result)
 
 static void on_closed(struct path_call *p, int result)
 {
-    end_or_look_again(p, p->result);
+    end_or_repeat_lookup(p, p->result);
 }
 
 static void close_with(struct path_call *p, int result)
@@ -222,7 +222,7 @@ static void on_opened(struct path_call *p, int result)
     if (result == -ESTALE || result == -CV_FILE_CHANGED) /* a busy writer has been waited for already */
         return fail(p, result);
     if (result < 0)
-        return end_or_look_again(p, result);
+        return end_or_repeat_lookup(p, result);
     p->file = p->step.file;
     q->attr = p->step.attr;
     q->parent = p->step.parent;

@@ -341,7 +341,7 @@ static void renew(struct loop_job *job)
     renew_next(o);
 }
 
-bool client_local_open_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
+bool client_local_open_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
 {
     struct client_catalog *c = catalog_of(cv);
     bool renews = false;

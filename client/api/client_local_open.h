@@ -15,8 +15,8 @@
 int client_local_open_init(struct curvine *cv);
 void client_local_open_fini(struct curvine *cv);
 
-/* As client_look(). Any thread. */
-bool client_local_open_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns);
+/* As client_cached_lookup(). Any thread. */
+bool client_local_open_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns);
 /* Any thread: an OPEN that is to give a light file, in two steps, so that only the second needs its message.
  * False: the loop has to see to it. */
 struct client_local_find {

@@ -15,8 +15,8 @@
 #include "client/core/client_open_cache.h"
 #include "client/content/client_content.h"
 
-#define LOOK_MIN_NS        50000ull
-#define LOOK_MAX_NS        (100 * NS_PER_MS)
+#define POLL_MIN_NS        50000ull
+#define POLL_MAX_NS        (100 * NS_PER_MS)
 #define PATIENCE_MS        1000
 #define PATIENCE_PAGES_MS  3000          /* a lease: the leader waits no longer either */
 #define PATIENCE_RECALL_MS LEASE_TERM_MS /* by then the leader has counted us as silent */
@@ -54,7 +54,7 @@ static void acknowledge_finished(struct loop_timer *timer)
         uint64_t waited = now - s->older.since_ns;
         if ((s->recalled && waited < PATIENCE_RECALL_MS * NS_PER_MS) ||
             (s->listener && waits_for_listener(cv, &s->older, now)))
-            return loop_timer_start(cv->loop, &s->timer, now + max(min(waited / 2, LOOK_MAX_NS), LOOK_MIN_NS));
+            return loop_timer_start(cv->loop, &s->timer, now + max(min(waited / 2, POLL_MAX_NS), POLL_MIN_NS));
         acknowledge(cv, s->older.stamp);
     }
 }

@@ -331,11 +331,11 @@ void client_own_free(struct client_own *c)
     free(c);
 }
 
-enum own_verdict client_own_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
+enum own_verdict client_delegation_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
 {
     if (!cv->owns)
         return OWN_PASS;
-    enum own_verdict verdict = own_look(lock(cv->own), q, now_ns);
+    enum own_verdict verdict = delegation_lookup(lock(cv->own), q, now_ns);
     unlock(cv->own);
     return verdict;
 }
@@ -348,10 +348,10 @@ static void patch(struct curvine *cv, struct curvine_attr *attr)
     unlock(cv->own);
 }
 
-bool client_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
+bool client_cached_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
 {
-    enum own_verdict own = client_own_look(cv, q, now_ns);
-    if (own == OWN_PASS && client_local_open_look(cv, q, now_ns))
+    enum own_verdict own = client_delegation_lookup(cv, q, now_ns);
+    if (own == OWN_PASS && client_local_open_lookup(cv, q, now_ns))
         return true;
     if (own != OWN_PASS || !cv->view || !client_view_serve(cv->view, q, now_ns))
         return own == DELEGATION_SERVED;

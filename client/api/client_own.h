@@ -13,6 +13,6 @@ int client_own_start(struct curvine *cv, struct own_log *log, bool claims);
  * session open, so that another process can tell them. */
 void client_own_stop(struct curvine *cv, uint32_t timeout_ms);
 
-/* own_look() and own_state(), from any thread. */
-enum own_verdict client_own_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns);
+/* delegation_lookup() and own_state(), from any thread. */
+enum own_verdict client_delegation_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns);
 struct own_state client_own_state(struct curvine *cv);

@@ -54,5 +54,5 @@ bool client_is_known_searchable(struct curvine *cv, const struct curvine_caller 
                                 uint64_t now_ns)
 {
     struct curvine_request q = {.op = CURVINE_GETATTR, .inode = directory};
-    return client_look(cv, &q, now_ns) && q.result == 0 && client_may_search(cv, caller, &q.attr);
+    return client_cached_lookup(cv, &q, now_ns) && q.result == 0 && client_may_search(cv, caller, &q.attr);
 }

@@ -168,9 +168,9 @@ static bool is_cached(struct path_call *p, struct curvine_request *q)
     if (!client_view_of(p->cv))
         return false;
     bool of_name = q->op == CURVINE_LOOKUP;
-    q->flags = of_name && wants_file(p, q) ? CATALOG_LOOK_FOR_FILE : 0;
+    q->flags = of_name && wants_file(p, q) ? CATALOG_LOOKUP_FOR_OPEN : 0;
     bool hit = !p->bypasses_cache && (!of_name || client_may_search(p->cv, &p->caller, &p->attr)) &&
-               client_look(p->cv, q, clock_ns());
+               client_cached_lookup(p->cv, q, clock_ns());
     if (hit && q->result == 0 && q->attr.flags & ATTR_UNCHECKED)
         hit = wants_file(p, q);
     if (of_name)
@@ -209,13 +209,13 @@ static bool go_on(struct path_call *p, int more)
     return true;
 }
 
-static void on_looked(struct path_call *p, int result);
+static void on_lookup(struct path_call *p, int result);
 
 static void on_made(struct path_call *p, int result)
 {
-    const struct curvine_request look = on_name(p, CURVINE_LOOKUP);
+    const struct curvine_request lookup = on_name(p, CURVINE_LOOKUP);
     if (result == -EEXIST)
-        return path_step(p, &look, on_looked);
+        return path_step(p, &lookup, on_lookup);
     if (result < 0)
         return p->found(p, result);
     enter(p, &p->step);
@@ -231,16 +231,16 @@ static bool must_query_store(const struct path_call *p)
 static void on_query_done(struct path_call *p, int result)
 {
     p->head_flags &= ~OP_QUERY_STORE;
-    result < 0 ? p->found(p, result) : on_looked(p, 0);
+    result < 0 ? p->found(p, result) : on_lookup(p, 0);
 }
 
 static void on_missing(struct path_call *p)
 {
     if (must_query_store(p) && p->attr.inode &&
         (p->attr.flags & (CURVINE_BUCKET_FIRST | ATTR_STAGED)) == CURVINE_BUCKET_FIRST) {
-        const struct curvine_request look = on_name(p, CURVINE_LOOKUP);
+        const struct curvine_request lookup = on_name(p, CURVINE_LOOKUP);
         p->head_flags |= OP_QUERY_STORE;
-        return path_step(p, &look, on_query_done);
+        return path_step(p, &lookup, on_query_done);
     }
     if (!(p->walk.flags & CURVINE_PARENTS) || !p->attr.inode || !client_walk_is_given(&p->walk, unwalked(p)))
         return p->found(p, -ENOENT);
@@ -250,7 +250,7 @@ static void on_missing(struct path_call *p)
     path_step(p, &make, on_made);
 }
 
-static void on_looked(struct path_call *p, int result)
+static void on_lookup(struct path_call *p, int result)
 {
     if (result < 0)
         return result == -ENOENT ? on_missing(p) : p->found(p, result);
@@ -299,14 +299,14 @@ static void walk_on(struct path_call *p)
         }
         if (p->attr.inode && !S_ISDIR(p->attr.mode))
             return p->found(p, -ENOTDIR);
-        struct curvine_request look = p->attr.inode
-                                          ? on_name(p, CURVINE_LOOKUP)
-                                          : (struct curvine_request){.op = CURVINE_GETATTR, .inode = CURVINE_ROOT};
-        if (!is_cached(p, &look))
-            return path_step(p, &look, on_looked);
-        if (look.result < 0)
+        struct curvine_request lookup = p->attr.inode
+                                            ? on_name(p, CURVINE_LOOKUP)
+                                            : (struct curvine_request){.op = CURVINE_GETATTR, .inode = CURVINE_ROOT};
+        if (!is_cached(p, &lookup))
+            return path_step(p, &lookup, on_lookup);
+        if (lookup.result < 0)
             return on_missing(p);
-        enter(p, &look);
+        enter(p, &lookup);
     }
 }
 
@@ -342,11 +342,11 @@ static void on_prefix(struct path_call *p, int result)
     const char *slash = end > 1 ? memrchr(p->path, '/', end - 1) : NULL;
     const struct text name = {slash ? slash + 1 : "", slash ? (uint32_t)(p->last.p - slash - 2) : 0};
     const bool plain = name.n && !text_equal(name, TEXT(".")) && !text_equal(name, TEXT(".."));
-    if (result == -ENOENT && plain && p->looks++ < PUBLISH_DEPTH_MAX) {
+    if (result == -ENOENT && plain && p->lookups++ < PUBLISH_DEPTH_MAX) {
         p->last = (struct curvine_text){name.p, name.n + 1 + p->last.n};
         return find(p, (struct text){p->path, (uint32_t)(name.p - p->path)}, 0, on_prefix);
     }
-    if (result == -ENOENT || (result == 0 && p->looks && !(p->attr.flags & ATTR_IN_BUCKET)))
+    if (result == -ENOENT || (result == 0 && p->lookups && !(p->attr.flags & ATTR_IN_BUCKET)))
         return path_find_parent(p, p->path, p->request->path_flags, &p->last, p->placed);
     p->placed(p, result);
 }
@@ -356,7 +356,7 @@ void path_find_place(struct path_call *p, path_then *found)
     if (!(p->request->path_flags & CURVINE_PREFIXES))
         return path_find_parent(p, p->path, p->request->path_flags, &p->last, found);
     p->placed = found;
-    p->looks = 0;
+    p->lookups = 0;
     p->last = (struct curvine_text){p->path, 0};
     p->head_flags |= OP_MAY_BE_OLD;
     path_find_parent(p, p->path, 0, &p->last, on_prefix);

@@ -45,7 +45,7 @@ struct path_call {
     uint64_t inode2;
     struct curvine_file *file;
     int result;
-    unsigned looks;
+    unsigned lookups;
     uint64_t stale_inodes;      /* a hash of those of the last step that got ESTALE */
     struct catalog_state state; /* for a ticket */
     struct list of_renewal;     /* client_ticket_row.c, like the next */

@@ -583,7 +583,7 @@ static bool serve(struct client_catalog *c, struct curvine_request *q, uint64_t 
     const struct entry *e = entry_in(p, inode);
     if (!e || e->outdated)
         return false;
-    if (by_name && e->unchecked && q->flags != CATALOG_LOOK_FOR_FILE)
+    if (by_name && e->unchecked && q->flags != CATALOG_LOOKUP_FOR_OPEN)
         return false;
     const uint64_t fresh_until_ns = by_name || e->is_directory ? use_name(c, e, inode, now_ns) : UINT64_MAX;
     until_ns = min(until_ns, fresh_until_ns);

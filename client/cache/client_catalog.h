@@ -32,7 +32,7 @@ struct catalog_file {
 };
 
 /* Flags of a LOOKUP whose caller only wants to open a file (OP_WANTS_FILE). */
-#define CATALOG_LOOK_FOR_FILE 0x1306f11eu
+#define CATALOG_LOOKUP_FOR_OPEN 0x1306f11eu
 
 /* Answer a LOOKUP or a GETATTR: result, attr and lease_ms. The caller has checked permissions. until_ns: the end of the
  * session's lease. *ret_renew is set once when it is time for client_catalog_begin_renewal(). */

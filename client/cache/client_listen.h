@@ -23,7 +23,7 @@ void client_listen(struct curvine *cv, struct client_listener *l);
 
 /* Answer a LOOKUP or a GETATTR from own directories or the name cache: result, attr and lease_ms. The caller has checked
  * permissions. False: submit it. Any thread. */
-bool client_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns);
+bool client_cached_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns);
 
 /* Does the key squash or map users? Then the kernel's check of a caller says nothing. Any thread. */
 bool client_key_changes_users(const struct curvine *cv);

@@ -70,11 +70,11 @@ static bool uses_content(const struct curvine_request *q)
 }
 
 /* READ and SEEK must find what was gathered. */
-static void look(struct client_io *io)
+static void read_or_seek(struct client_io *io)
 {
     const struct curvine_request *q = io->request;
     bool reaches = q->op == CURVINE_SEEK || q->offset + q->length > io->inode->layout.size;
-    if (reaches && client_writer_holds_reader(io, look))
+    if (reaches && client_writer_holds_reader(io, read_or_seek))
         return;
     if (q->op == CURVINE_READ)
         client_read(io);
@@ -126,7 +126,7 @@ static void on_io(struct loop_job *job)
     io->sequence = client_writer_sequence(f->inode);
     switch (io->request->op) {
     case CURVINE_READ:
-    case CURVINE_SEEK: look(io); break;
+    case CURVINE_SEEK: read_or_seek(io); break;
     case CURVINE_WRITE: client_write(io); break;
     case CURVINE_ALLOCATE: client_allocate(io); break;
     case CURVINE_ADVISE: advise(io); break;

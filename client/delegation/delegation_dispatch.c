@@ -150,7 +150,7 @@ enum own_verdict delegation_handle_request(struct own *o, struct own_request *q)
     return verdict;
 }
 
-enum own_verdict own_look(struct own *o, struct curvine_request *q, uint64_t now_ns)
+enum own_verdict delegation_lookup(struct own *o, struct curvine_request *q, uint64_t now_ns)
 {
     const struct own_node *n = own_node_find(o, q->inode);
     if (!n)

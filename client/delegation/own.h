@@ -47,7 +47,7 @@ struct own_request {
 enum own_verdict delegation_handle_request(struct own *o, struct own_request *q);
 
 /* A short way for LOOKUP and GETATTR, like client_view_serve(). OWN_WAIT: it is ours, but has to be submitted. */
-enum own_verdict own_look(struct own *o, struct curvine_request *q, uint64_t now_ns);
+enum own_verdict delegation_lookup(struct own *o, struct curvine_request *q, uint64_t now_ns);
 /* The leader's attributes of an own directory may be old: replace them. */
 void own_patch(struct own *o, struct curvine_attr *attr);
 

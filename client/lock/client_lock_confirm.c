@@ -14,7 +14,7 @@ static void begin(struct client_locks *k)
         return;
     k->confirm.begun = *received;
     k->confirm.busy = true;
-    k->confirm.looks = 0;
+    k->confirm.checks = 0;
     k->closes->begin(k->closes);
     loop_timer_start(k->cv->loop, &k->confirm.timer, 0);
 }
@@ -31,14 +31,14 @@ static void on_confirmed(struct client_master_call *m, int result)
         begin(k);
 }
 
-static void look(struct loop_timer *timer)
+static void poll_confirm(struct loop_timer *timer)
 {
     struct client_locks *k = container_of(timer, struct client_locks, confirm.timer);
     if (!k->closes)
         return;
     if (!k->closes->are_served(k->closes)) {
-        k->confirm.looks += k->confirm.looks < PAUSE_STEPS;
-        return loop_timer_start(k->cv->loop, timer, clock_ns() + k->confirm.looks * PAUSE_STEP_NS);
+        k->confirm.checks += k->confirm.checks < PAUSE_STEPS;
+        return loop_timer_start(k->cv->loop, timer, clock_ns() + k->confirm.checks * PAUSE_STEP_NS);
     }
     k->confirm.call = (struct client_master_call){0};
     client_master_call(k->cv, &k->confirm.call, MSG_locks_confirm, false, false, msg_locks_confirm_desc(),
@@ -53,7 +53,7 @@ void client_locks_confirm(struct client_locks *k, const struct msg_locks_confirm
 
 void client_locks_confirm_init(struct client_locks *k)
 {
-    loop_timer_init(&k->confirm.timer, look);
+    loop_timer_init(&k->confirm.timer, poll_confirm);
 }
 
 /* A release leaves the copy first, and keeps its turn until the leader has answered. */

@@ -40,7 +40,7 @@ struct client_locks {
     struct {
         struct msg_locks_confirm received, begun; /* the last question; the last that we began to answer */
         bool busy;
-        uint32_t looks;
+        uint32_t checks;
         struct loop_timer timer;
         struct client_master_call call;
     } confirm;

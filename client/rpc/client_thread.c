@@ -6,7 +6,7 @@
 #include "io/loop.h"
 #include "wire/meta_flags.h"
 
-#define LOOK_MS 100 /* between two looks at give_up */
+#define POLL_MS 100 /* between two looks at give_up */
 
 _Thread_local struct client_thread client_thread;
 
@@ -42,7 +42,7 @@ void client_thread_wait(struct loop *loop, sem_t *ended, int (*cancel)(void *arg
 {
     const _Atomic bool *give_up = client_thread.give_up;
     while (give_up) {
-        if (thread_sem_wait(ended, clock_ns() + LOOK_MS * NS_PER_MS))
+        if (thread_sem_wait(ended, clock_ns() + POLL_MS * NS_PER_MS))
             return;
         if (*give_up)
             loop_call(loop, cancel_unless_ended, &(struct giving_up){ended, cancel, arg});

@@ -142,7 +142,7 @@ static int repeat_failed_read(struct curvine_urls *u)
     return urls_is_outage(r) ? r : 0;
 }
 
-static int look(struct curvine_urls *u)
+static int poll_attachments(struct curvine_urls *u)
 {
     struct curvine *cv = u->cv;
     int r = cv ? 0 : curvine_open(&u->options, &cv);
@@ -164,7 +164,7 @@ static void *watch(void *arg)
     struct curvine_urls *u = arg;
     client_thread.give_up = &u->watcher.stopping;
     do {
-        const int r = look(u);
+        const int r = poll_attachments(u);
         if (r < 0 && !u->watcher.stopping)
             urls_note_outage(u, r, "", 0);
         pthread_mutex_lock(&u->lock);

@@ -294,7 +294,7 @@ static bool query_worker(struct client_io *io, const struct client_extent *e)
 }
 
 /* What is at io->position. True: it was told, or its worker is asked. */
-static bool seek_look(struct client_io *io)
+static bool seek_probe(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     uint64_t at = io->position;
@@ -333,7 +333,7 @@ static void seek_go(struct client_io *io)
             client_io_wait(io, &in->layout.waiting, seek_go);
             return;
         }
-        if (seek_look(io))
+        if (seek_probe(io))
             return;
     }
     seek_end(io, io->error ? io->error : io->request->offset >= in->layout.size ? -ENXIO : 0, in->layout.size);

@@ -12,7 +12,7 @@
 #define ATTRIBUTES_ONLY (-1) /* as an offset */
 #define NAME_THREADS    8    /* a directory stays locked while a lookup in it waits for its store */
 #define PARTIAL_THREADS 3
-#define LOOK_NS         (5 * NS_PER_MS)   /* two hosts that write one file may wait for each other's drops */
+#define POLL_NS         (5 * NS_PER_MS)   /* two hosts that write one file may wait for each other's drops */
 #define RETRY_NS        (200 * NS_PER_MS) /* a partial drop can meet a page that was locked just then */
 #define READS_NS        NS_PER_S          /* well within a lease */
 
@@ -309,7 +309,7 @@ static void *run_partial(void *arg)
 {
     struct cvfs_forget_thread *t = arg;
     struct cvfs_forget_queue *q = t->queue;
-    const uint64_t rest_ns = t == q->threads + q->thread_count ? LOOK_NS : RETRY_NS;
+    const uint64_t rest_ns = t == q->threads + q->thread_count ? POLL_NS : RETRY_NS;
     for (uint64_t until_ns = 0; thread_rest(&t->thread, until_ns);) {
         const uint64_t now = clock_ns();
         pthread_mutex_lock(&q->lock);
@@ -320,7 +320,7 @@ static void *run_partial(void *arg)
             pthread_mutex_unlock(&q->lock);
             const bool passed = drop_partially(t, inode, is_urgent);
             pthread_mutex_lock(&q->lock);
-            note_partial(q, inode, passed ? queued : 0, now + LOOK_NS);
+            note_partial(q, inode, passed ? queued : 0, now + POLL_NS);
             report_progress(&t->fs->notify, q);
         }
         t->is_parked = list_empty(&q->work) && until_ns != UINT64_MAX;
@@ -356,7 +356,7 @@ static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name
         w->name_bytes = name.n;
         memcpy(w->name, name.p, name.n);
         w->queued_ns = clock_ns();
-        w->partial_ns = w->queued_ns + LOOK_NS;
+        w->partial_ns = w->queued_ns + POLL_NS;
         list_push_back(&q->work, &w->link);
         if (!thread_of(q, w->inode))
             call_thread(q);

@@ -12,7 +12,7 @@
 
 #define FOR_READS 0 /* a thread of their own: the other probes may wait for the pages of a READ */
 #define TRIES     8 /* each further change can make the kernel ignore one */
-#define LOOK_NS   (5 * NS_PER_MS)
+#define POLL_NS   (5 * NS_PER_MS)
 #define WAIT_NS   NS_PER_S /* well within a lease */
 
 struct job {
@@ -135,7 +135,7 @@ static bool locks(const struct fuse_in_header *in, uint64_t inode)
 
 static bool has_slow_request(struct cvfs *fs, uint64_t inode)
 {
-    const uint64_t time_ns = clock_ns() - LOOK_NS;
+    const uint64_t time_ns = clock_ns() - POLL_NS;
     bool found = false;
     for (uint32_t i = 0; !found && i < fs->channel.request_count; i++) {
         struct cvfs_request *r = &fs->channel.requests[i];
@@ -436,7 +436,7 @@ void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct 
     struct job *j = queue(s, &(struct job){.inode = inode, .done = &done});
     pthread_mutex_lock(&s->lock);
     for (bool waits = j; waits && !done;) {
-        thread_cond_wait(&s->finished, &s->lock, clock_ns() + LOOK_NS);
+        thread_cond_wait(&s->finished, &s->lock, clock_ns() + POLL_NS);
         if (done)
             break;
         pthread_mutex_unlock(&s->lock);

@@ -55,8 +55,8 @@ static void drop_page(struct cvfs_ahead_slot *s)
     s->page.count = s->used = 0;
 }
 
-enum cvfs_ahead_how cvfs_ahead_look(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, struct text name,
-                                    uint64_t changed_ns, struct cvfs_ahead_response *ret)
+enum cvfs_ahead_how cvfs_ahead_lookup(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, struct text name,
+                                      uint64_t changed_ns, struct cvfs_ahead_response *ret)
 {
     struct cvfs_ahead_slot *s = lock_slot(a, directory, thread);
     enum cvfs_ahead_how how = CVFS_AHEAD_ALONE;

@@ -4,7 +4,7 @@
  * a few such look-ups of one thread the next names come as a page, with attributes, and the look-ups that follow need no master.
  * A page that was hardly used is followed by as many single look-ups as it had names.
  *
- *      cvfs_ahead_look()   ALONE: ask for the name;  PAGE: ask for ret->names names from cvfs_ahead_from() on, then cvfs_ahead_take()
+ *      cvfs_ahead_lookup()   ALONE: ask for the name;  PAGE: ask for ret->names names from cvfs_ahead_from() on, then cvfs_ahead_take()
  *                          HIT: *ret is the response, if it still holds
  */
 #pragma once
@@ -43,8 +43,8 @@ void cvfs_ahead_init(struct cvfs_ahead *a);
 void cvfs_ahead_fini(struct cvfs_ahead *a);
 
 /* name: at most CVFS_NAME_MAX bytes. changed_ns: a page asked for before that does not hold any more. Any thread, like the next. */
-enum cvfs_ahead_how cvfs_ahead_look(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, struct text name,
-                                    uint64_t changed_ns, struct cvfs_ahead_response *ret);
+enum cvfs_ahead_how cvfs_ahead_lookup(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, struct text name,
+                                      uint64_t changed_ns, struct cvfs_ahead_response *ret);
 void cvfs_ahead_take(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, const struct curvine_request *q,
                      uint64_t requested_ns);
 

@@ -230,7 +230,7 @@ static void reply_opened(struct cvfs_request *r)
         send_opened(r);
 }
 
-static void looked_again(struct cvfs_request *r)
+static void on_second_lookup(struct cvfs_request *r)
 {
     if (r->q.result >= 0)
         return reply_opened(r);
@@ -255,10 +255,10 @@ static void respond_to_open(struct cvfs_request *r)
         return give_up(r, -ENOMEM);
     r->q.op = CURVINE_GETATTR;
     r->q.flags = 0;
-    cvfs_submit(r, looked_again);
+    cvfs_submit(r, on_second_lookup);
 }
 
-static void let_kernel_look_again(struct cvfs_request *r)
+static void force_kernel_lookup(struct cvfs_request *r)
 {
     give_up(r, -ESTALE);
 }
@@ -271,7 +271,7 @@ static void on_first_read(struct cvfs_request *r)
         return respond_to_open(r);
     r->q.op = CURVINE_GETATTR;
     r->q.flags = 0;
-    cvfs_submit(r, let_kernel_look_again);
+    cvfs_submit(r, force_kernel_lookup);
 }
 
 static bool was_read_lately(const struct cvfs_request *r)

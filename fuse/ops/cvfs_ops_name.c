@@ -111,10 +111,10 @@ static bool respond_from_page(struct cvfs_request *r, const struct cvfs_ahead_re
     return true;
 }
 
-static enum cvfs_ahead_how look_ahead(struct cvfs_request *r, struct cvfs_ahead_response *ret)
+static enum cvfs_ahead_how lookup_in_page(struct cvfs_request *r, struct cvfs_ahead_response *ret)
 {
     uint64_t directory = cvfs_inode_of(r->fs, r->in->nodeid);
-    return cvfs_ahead_look(&r->fs->ahead, directory, r->in->pid, name_of(r), cvfs_touched_ns(r->fs, directory), ret);
+    return cvfs_ahead_lookup(&r->fs->ahead, directory, r->in->pid, name_of(r), cvfs_touched_ns(r->fs, directory), ret);
 }
 
 static void got_ahead(struct cvfs_request *r)
@@ -122,7 +122,7 @@ static void got_ahead(struct cvfs_request *r)
     struct cvfs_ahead_response a;
     if (r->q.result == 0)
         cvfs_ahead_take(&r->fs->ahead, r->q.inode, r->in->pid, &r->q, r->requested_ns);
-    if (r->q.result != 0 || look_ahead(r, &a) != CVFS_AHEAD_HIT || !respond_from_page(r, &a))
+    if (r->q.result != 0 || lookup_in_page(r, &a) != CVFS_AHEAD_HIT || !respond_from_page(r, &a))
         look_up(r);
 }
 
@@ -203,8 +203,8 @@ void cvfs_op_lookup(struct cvfs_request *r)
     if (listed)
         cvfs_scanned(r->fs, r->q.inode);
     bool ahead = listed && !client_key_changes_users(r->fs->client) &&
-                 client_own_look(r->fs->client, &r->q, r->start_ns) == OWN_PASS;
-    enum cvfs_ahead_how how = ahead ? look_ahead(r, &a) : CVFS_AHEAD_ALONE;
+                 client_delegation_lookup(r->fs->client, &r->q, r->start_ns) == OWN_PASS;
+    enum cvfs_ahead_how how = ahead ? lookup_in_page(r, &a) : CVFS_AHEAD_ALONE;
     if (how == CVFS_AHEAD_PAGE)
         prefetch_page(r, a.names);
     else if (how == CVFS_AHEAD_ALONE || !respond_from_page(r, &a))

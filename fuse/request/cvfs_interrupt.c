@@ -17,7 +17,7 @@
 #include "fuse/cvfs_internal.h"
 
 #define CANCEL_AFTER_MS 1000
-#define LOOK_MS         50
+#define POLL_MS         50
 
 #define SIGNAL_BIT(number) (1ull << ((number)-1))
 /* These ask a program to end, also if it handles them. */
@@ -61,7 +61,7 @@ static bool is_due(const struct cvfs_request *r, uint64_t waited_ns)
 }
 
 /* Cancel what is due. Returns how many were interrupted: a cancellation between two steps is lost, so we watch each to its end. */
-static uint32_t look(struct cvfs *fs)
+static uint32_t cancel_due(struct cvfs *fs)
 {
     uint32_t left = 0;
     for (uint32_t i = 0; i < fs->channel.request_count; i++) {
@@ -90,9 +90,9 @@ static void *interrupts_main(void *arg)
         }
         s->pending = 0;
         pthread_mutex_unlock(&s->lock);
-        uint32_t left = look(fs);
+        uint32_t left = cancel_due(fs);
         if (left)
-            nanosleep(&(struct timespec){.tv_nsec = LOOK_MS * NS_PER_MS}, NULL);
+            nanosleep(&(struct timespec){.tv_nsec = POLL_MS * NS_PER_MS}, NULL);
         pthread_mutex_lock(&s->lock);
         s->pending += left;
     }

@@ -288,7 +288,7 @@ static bool may_use_view(struct cvfs_request *r)
 
 void cvfs_submit_or_view(struct cvfs_request *r, void (*then)(struct cvfs_request *r))
 {
-    if (!may_use_view(r) || !client_look(r->fs->client, &r->q, clock_ns()) ||
+    if (!may_use_view(r) || !client_cached_lookup(r->fs->client, &r->q, clock_ns()) ||
         (r->q.result < 0 && !r->fs->options->negative_timeout_ms))
         return cvfs_submit(r, then);
     then(r);

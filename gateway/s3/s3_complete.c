@@ -21,7 +21,7 @@
 #define PARTS_TEXT_MAX 16000u /* of FIELD_PARTS; an object with more different sizes does not tell its parts */
 #define NOT_IN_PLACE   1
 #define RIVAL_MS       10000u
-#define RIVAL_LOOK_MS  20u
+#define RIVAL_POLL_MS  20u
 
 struct completion {
     const struct xml *listed;
@@ -340,7 +340,7 @@ static bool rival_succeeds(struct call *c, const struct completion *m, int r, st
     while (!is_result(c, c->at.path, ret)) {
         if (clock_ms() >= until_ms || c->x->gateway->stopping)
             return false;
-        nanosleep(&(struct timespec){.tv_nsec = RIVAL_LOOK_MS * NS_PER_MS}, NULL);
+        nanosleep(&(struct timespec){.tv_nsec = RIVAL_POLL_MS * NS_PER_MS}, NULL);
     }
     return true;
 }

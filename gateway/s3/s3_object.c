@@ -398,21 +398,21 @@ static int complete_record(struct call *c, const struct place *at, struct object
     return r == -ESTALE || (r == -CV_STALE_IDENTITY && first) ? -ESTALE : 0;
 }
 
-enum look { PEEK, FIND, OPEN };
+enum find_mode { PEEK, FIND, OPEN };
 
 /* To read an object, nobody needs to know whether its key is a directory too. */
-static uint32_t look_flags(const struct call *c, const struct place *at, enum look how)
+static uint32_t lookup_flags(const struct call *c, const struct place *at, enum find_mode how)
 {
     const bool reads = equals(c->x->method, "GET") || equals(c->x->method, "HEAD");
     return how == PEEK ? OP_MAY_BE_OLD : reads && !at->directory ? OP_WANTS_FILE | OP_AS_OBJECT : 0;
 }
 
 /* A file that is replaced between two steps is gone, but its key is not. */
-static int look(struct call *c, struct place *at, enum look how, struct object *ret)
+static int find_object(struct call *c, struct place *at, enum find_mode how, struct object *ret)
 {
     for (int tries = 0; at->path && tries < PLACE_TRIES; tries++) {
         struct object o = {0};
-        int r = stat_as(c, at, look_flags(c, at, how), &o.attr);
+        int r = stat_as(c, at, lookup_flags(c, at, how), &o.attr);
         if ((r == -ENOENT || r == -ENOTDIR) && how != PEEK && !tries && place_refresh(c, at))
             continue; /* another program has just written it */
         if (r == -ENOENT || r == -ENOTDIR || (r == 0 && !is_of_kind(c, at, o.attr.mode)))
@@ -431,17 +431,17 @@ static int look(struct call *c, struct place *at, enum look how, struct object *
 
 int object_find(struct call *c, struct place *at, struct object *ret)
 {
-    return look(c, at, FIND, ret);
+    return find_object(c, at, FIND, ret);
 }
 
 int object_open(struct call *c, struct place *at, struct object *ret)
 {
-    return look(c, at, OPEN, ret);
+    return find_object(c, at, OPEN, ret);
 }
 
 int object_peek(struct call *c, struct place *at, struct object *ret)
 {
-    return look(c, at, PEEK, ret);
+    return find_object(c, at, PEEK, ret);
 }
 
 int object_match(struct call *c, struct place *at, const char *header, struct object *ret)
@@ -488,7 +488,7 @@ static int refuse_missing(struct call *c)
     return refuse(c, NoSuchKey, "If-Match needs an object, and there is none");
 }
 
-static int look_before_write(struct call *c, bool exclusive, struct object *o)
+static int stat_before_write(struct call *c, bool exclusive, struct object *o)
 {
     struct curvine_request q = {.op = CURVINE_LOOKUP, .path = c->at.path};
     int r = files_run_as(c->cv, OP_MAY_BE_OLD, &q);
@@ -506,10 +506,10 @@ int object_condition(struct call *c, struct condition *ret)
     struct object o = {0};
     if (none && (match || !equals(none, "*")))
         return refuse(c, NotImplemented, "a write takes either If-Match, or If-None-Match: *");
-    int r = look_before_write(c, none, &o);
+    int r = stat_before_write(c, none, &o);
     if ((r == -EEXIST || r == -ENOTDIR || r == -EISDIR) && c->at.bucket_attr.flags & CURVINE_BUCKET_FIRST) {
         place_refresh(c, &c->at);
-        r = look_before_write(c, none, &o);
+        r = stat_before_write(c, none, &o);
     }
     if (r == 0 && match && (r = object_match(c, &c->at, match, &o)) == -ENOENT)
         return refuse_missing(c);

@@ -103,7 +103,7 @@ int journal_driver_new(const struct journal_driver_options *options, struct jour
     if (r < 0 || (r = journal_ring_new(options->cache_bytes / 4, options->cache_bytes, &d->ring)) < 0 ||
         (r = new_raft(d)) < 0)
         return r;
-    driver_look_around(d);
+    driver_refresh_view(d);
     *ret = take(d);
     return 0;
 }
@@ -264,11 +264,11 @@ static void on_tick(struct loop_timer *timer)
     loop_timer_start(d->options.loop, &d->tick, now + d->options.tick_ms * NS_PER_MS);
     struct raft_input in = {.type = RAFT_IN_TICK};
     (void)driver_step(d, &in, NULL);
-    if (now - d->compact_looked_ns >= COMPACT_EVERY_NS) {
+    if (now - d->compact_checked_ns >= COMPACT_EVERY_NS) {
         struct raft_status s;
         raft_status(d->raft, &s);
         d->figures.disk_wait_ms = s.disk_wait_ms;
-        d->compact_looked_ns = now;
+        d->compact_checked_ns = now;
         maybe_compact(d);
     }
 }

@@ -31,7 +31,7 @@ struct journal_driver {
     struct journal_metrics *metrics;
     bool own_metrics;
     struct loop_timer tick;
-    uint64_t compact_looked_ns, compact_to;
+    uint64_t compact_checked_ns, compact_to;
 
     struct journal_view view;
     uint64_t installed; /* index of the state after which the log continues, and its directory; durable */
@@ -66,6 +66,6 @@ void driver_push(struct journal_driver *d, struct journal_write *w);
 void driver_release_held(struct journal_driver *d, uint64_t seq);
 
 /* What of the view does not come from a step: configuration, disk. */
-void driver_look_around(struct journal_driver *d);
+void driver_refresh_view(struct journal_driver *d);
 /* The figures, for other threads. */
 void driver_publish(struct journal_driver *d);

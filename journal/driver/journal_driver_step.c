@@ -14,7 +14,7 @@
 
 enum { DISK_FULL = 64 << 20 }; /* with less, or a quarter of the reserve, nothing is taken at all */
 
-void driver_look_around(struct journal_driver *d)
+void driver_refresh_view(struct journal_driver *d)
 {
     uint64_t index;
     const struct raft_conf *conf = raft_conf_newest(d->raft, &index);
@@ -184,7 +184,7 @@ static bool update_view(struct journal_driver *d, const struct raft_output *out)
     v->apply_to = out->apply_to;
     v->warnings = out->warnings;
     d->compact_to = out->compact_to;
-    driver_look_around(d);
+    driver_refresh_view(d);
     v->lease_until_ns = v->role == RAFT_LEADER && v->members == 1 ? UINT64_MAX : out->lease_until_ms * NS_PER_MS;
     if (v->warnings != d->warned)
         log_warnings(d, v->warnings);

@@ -14,7 +14,7 @@
 
 enum {
     GROUP_BYTES = 4 << 20, /* of one batch: bounds its memory; larger syncs gain nothing */
-    LOOK_EVERY_NS = NS_PER_S,
+    POLL_EVERY_NS = NS_PER_S,
 };
 
 struct journal_writer {
@@ -23,7 +23,7 @@ struct journal_writer {
     pthread_t thread;
     struct journal_metrics *metrics;
     bool own_metrics;
-    uint64_t looked_ns;
+    uint64_t checked_ns;
     _Atomic uint64_t log_bytes, disk_free; /* any thread */
 };
 
@@ -107,14 +107,14 @@ static uint64_t housekeeping(struct journal_writer *w)
     int r = journal_store_idle(w->options.store, now, &due);
     if (r < 0)
         log_fatal(r, "write durable.mark: stopping, the next start will look at what is on disk");
-    if (now - w->looked_ns >= LOOK_EVERY_NS) {
-        w->looked_ns = now;
+    if (now - w->checked_ns >= POLL_EVERY_NS) {
+        w->checked_ns = now;
         struct statvfs fs;
         atomic_store_explicit(&w->log_bytes, journal_store_bytes(w->options.store), memory_order_relaxed);
         if (w->options.dir && statvfs(w->options.dir, &fs) == 0)
             atomic_store_explicit(&w->disk_free, (uint64_t)fs.f_bavail * fs.f_frsize, memory_order_relaxed);
     }
-    uint64_t next = w->looked_ns + LOOK_EVERY_NS;
+    uint64_t next = w->checked_ns + POLL_EVERY_NS;
     next = min(next, due);
     return next > now ? next - now : 1;
 }

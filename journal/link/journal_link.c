@@ -23,8 +23,8 @@ static_assert((int)LINK_LEADER == (int)RAFT_LEADER && (int)LINK_FOLLOWER == (int
 
 enum {
     NEW_PEER_NS = 5 * NS_PER_S, /* to say what it is */
-    LOOK_NS = 50 * NS_PER_MS,
-    TURNED_NS = 2 * LOOK_NS, /* what lies between two looks at most while our loop turns */
+    POLL_NS = 50 * NS_PER_MS,
+    TURNED_NS = 2 * POLL_NS, /* what lies between two looks at most while our loop turns */
     VISIT_NS = 5 * NS_PER_S,
 };
 
@@ -345,7 +345,7 @@ static void start_accept(struct journal_link *l)
 /* Silence is counted in the time in which our own loop turned. A host with too much to do lets both stand still together, and
  * the beats that came meanwhile are read after this look: so a look adds no more than what it finds when all is well, and
  * whoever is judged silent was so in many turns of ours, each of which read what there was. */
-static void look_at_health(struct journal_link *l, uint64_t passed_ns)
+static void check_health(struct journal_link *l, uint64_t passed_ns)
 {
     struct link_session *s = &l->session;
     s->silent_ns += min(passed_ns, (uint64_t)TURNED_NS);
@@ -357,12 +357,12 @@ static void look_at_health(struct journal_link *l, uint64_t passed_ns)
     (void)link_notify_app(l);
 }
 
-static void look(struct loop_timer *timer)
+static void on_poll_timer(struct loop_timer *timer)
 {
-    struct journal_link *l = container_of(timer, struct journal_link, look);
-    uint64_t now = loop_now(l->options.loop), passed_ns = now - l->looked_ns;
-    l->looked_ns = now;
-    loop_timer_start(l->options.loop, &l->look, now + LOOK_NS);
+    struct journal_link *l = container_of(timer, struct journal_link, poll_timer);
+    uint64_t now = loop_now(l->options.loop), passed_ns = now - l->checked_ns;
+    l->checked_ns = now;
+    loop_timer_start(l->options.loop, &l->poll_timer, now + POLL_NS);
     if (!io_op_busy(&l->accept))
         start_accept(l);
     list_for_each (e, &l->peers) {
@@ -371,9 +371,9 @@ static void look(struct loop_timer *timer)
             rpc_conn_close(p->conn, -CV_DEADLINE);
     }
     if (l->driver)
-        link_look_at_leases(l);
+        link_check_leases(l);
     if (link_has_master(l)) {
-        look_at_health(l, passed_ns);
+        check_health(l, passed_ns);
         link_send_credit(l);
         link_propose_pending(l);
     }
@@ -432,7 +432,7 @@ int journal_link_new(const struct journal_link_options *options, struct journal_
     l->fd = -1;
     list_init(&l->peers);
     list_init(&l->identifies);
-    loop_timer_init(&l->look, look);
+    loop_timer_init(&l->poll_timer, on_poll_timer);
     loop_hook_init(&l->propose, link_propose_hook);
     l->socket = strdup(options->socket);
     l->reason = strdup(options->reason ? options->reason : "");
@@ -495,8 +495,8 @@ int journal_link_start(struct journal_link *l, struct journal_driver *driver)
         return r;
     l->driver = driver;
     start_accept(l);
-    l->looked_ns = loop_now(l->options.loop);
-    loop_timer_start(l->options.loop, &l->look, l->looked_ns + LOOK_NS);
+    l->checked_ns = loop_now(l->options.loop);
+    loop_timer_start(l->options.loop, &l->poll_timer, l->checked_ns + POLL_NS);
     return 0;
 }
 
@@ -519,7 +519,7 @@ void journal_link_stop(struct journal_link *l, void (*stopped)(void *arg), void 
     l->stopping = true;
     l->stopped = stopped;
     l->stopped_arg = arg;
-    loop_timer_stop(l->options.loop, &l->look);
+    loop_timer_stop(l->options.loop, &l->poll_timer);
     link_identify_stop(l);
     loop_hook_cancel(l->options.loop, &l->propose);
     io_cancel(&l->accept);

@@ -47,7 +47,7 @@ struct link_range {
 /* One attached master: all zero between two. */
 struct link_session {
     uint64_t master;    /* its number */
-    uint64_t silent_ns; /* without a sign of health; see look_at_health() */
+    uint64_t silent_ns; /* without a sign of health; see check_health() */
     bool silent;
 
     /* What it was told of the role. */
@@ -105,8 +105,8 @@ struct journal_link {
     struct journal_driver *driver;
     int fd;
     struct io_op accept;
-    struct loop_timer look; /* connections that say nothing, health, held proposals */
-    uint64_t looked_ns;
+    struct loop_timer poll_timer; /* connections that say nothing, health, held proposals */
+    uint64_t checked_ns;
     struct list peers;
     uint32_t peer_count;
 
@@ -192,7 +192,7 @@ void link_on_applied(struct journal_link *l, const struct msg_link_applied *m);
 void link_send_role(struct journal_link *l);
 
 /* Leases are over in this term. Returns whether none is left that the master could use: only then may the core hear of
- * what ends this leadership; otherwise ask again (link_look_at_leases). */
+ * what ends this leadership; otherwise ask again (link_check_leases). */
 bool link_lease_end(struct journal_link *l);
 
 /* Do it, or keep it until it may be done; then link_on_admin(). */
@@ -205,7 +205,7 @@ int link_notify_app(struct journal_link *l);
 /* The master is gone. dead: by its own end. */
 void link_lease_gone(struct journal_link *l, bool dead);
 void link_lease_back(struct journal_link *l);
-void link_look_at_leases(struct journal_link *l);
+void link_check_leases(struct journal_link *l);
 
 /* ---- journal_link_admin.c ---- */
 void link_on_read(struct journal_link *l, uint64_t context);

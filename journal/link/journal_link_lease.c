@@ -135,7 +135,7 @@ void link_admin_or_wait(struct journal_link *l, const struct msg_link_admin *m)
     w->generation = l->generation;
 }
 
-static void look_at_wish(struct journal_link *l)
+static void check_wish(struct journal_link *l)
 {
     struct link_wish *w = &l->wish;
     struct msg_link_admin m;
@@ -206,10 +206,10 @@ void link_lease_gone(struct journal_link *l, bool dead)
         journal_driver_attached(l->driver, false);
 }
 
-void link_look_at_leases(struct journal_link *l)
+void link_check_leases(struct journal_link *l)
 {
     struct link_session *s = &l->session;
-    look_at_wish(l);
+    check_wish(l);
     if (link_has_master(l) && s->core_can_lead != should_lead(l) && (!s->core_can_lead || link_lease_end(l)))
         (void)link_notify_app(l);
     if (l->letting_go && (l->master || link_lease_end(l))) {

@@ -12,7 +12,7 @@
 #include "journal/driver/journal_status.h"
 
 enum {
-    LOOK_NS = NS_PER_S,
+    POLL_NS = NS_PER_S,
 };
 
 /* ---- who belongs to the cluster ---- */
@@ -110,11 +110,11 @@ static void count_gauges(struct journal_peers *p)
     atomic_store_explicit(&p->lag_entries, lag, memory_order_relaxed);
 }
 
-static void look(struct loop_timer *timer)
+static void on_poll_timer(struct loop_timer *timer)
 {
-    struct journal_peers *p = container_of(timer, struct journal_peers, look);
+    struct journal_peers *p = container_of(timer, struct journal_peers, poll_timer);
     uint64_t now = clock_ns();
-    loop_timer_start(p->options.loop, &p->look, now + LOOK_NS);
+    loop_timer_start(p->options.loop, &p->poll_timer, now + POLL_NS);
     (void)start_listening(p, false);
     if (p->fd >= 0 && !io_op_busy(&p->accept))
         peers_start_accept(p);
@@ -149,7 +149,7 @@ int journal_peers_new(const struct journal_peers_options *options, struct journa
     p->fd = -1;
     list_init(&p->peers);
     list_init(&p->in);
-    loop_timer_init(&p->look, look);
+    loop_timer_init(&p->poll_timer, on_poll_timer);
     bool v6 = strchr(options->listen, ':') && options->listen[0] != '[';
     char text[NET_TEXT_MAX];
     if (snprintf(text, sizeof(text), v6 ? "[%s]:%u" : "%s:%u", options->listen, options->port) >= (int)sizeof(text))
@@ -184,7 +184,7 @@ int journal_peers_start(struct journal_peers *p, struct journal_driver *driver)
         set_members(p, conf);
     int r = start_listening(p, true);
     if (r == 0)
-        loop_timer_start(p->options.loop, &p->look, clock_ns() + LOOK_NS);
+        loop_timer_start(p->options.loop, &p->poll_timer, clock_ns() + POLL_NS);
     return r;
 }
 
@@ -194,7 +194,7 @@ void journal_peers_stop(struct journal_peers *p, void (*stopped)(void *arg), voi
     p->stopping = true;
     p->stopped = stopped;
     p->stopped_arg = arg;
-    loop_timer_stop(p->options.loop, &p->look);
+    loop_timer_stop(p->options.loop, &p->poll_timer);
     io_cancel(&p->accept);
     list_for_each (e, &p->in)
         rpc_conn_close(list_entry(e, struct peer_in, link)->conn, -CV_STOPPING);

@@ -92,7 +92,7 @@ struct journal_peers {
     bool started, want_listen;
     uint32_t later;   /* the incarnation as which the cluster continues without us; 0: as ours */
     int listen_error; /* logged */
-    struct loop_timer look;
+    struct loop_timer poll_timer;
 
     struct list peers, in;
     uint32_t peer_count, new_count, in_count, question_count;

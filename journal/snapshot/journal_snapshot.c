@@ -11,7 +11,7 @@
 #include "conf/json.h"
 #include "journal/driver/journal_status.h"
 
-enum { LOOK_NS = NS_PER_S };
+enum { POLL_NS = NS_PER_S };
 
 /* ---- connections ---- */
 
@@ -149,11 +149,11 @@ const struct journal_link_snapshots journal_snapshots_link = {.attached = on_att
 
 /* ---- life ---- */
 
-static void look(struct loop_timer *timer)
+static void on_poll_timer(struct loop_timer *timer)
 {
-    struct journal_snapshots *s = container_of(timer, struct journal_snapshots, look);
-    loop_timer_start(s->options.loop, &s->look, clock_ns() + LOOK_NS);
-    source_look(s);
+    struct journal_snapshots *s = container_of(timer, struct journal_snapshots, poll_timer);
+    loop_timer_start(s->options.loop, &s->poll_timer, clock_ns() + POLL_NS);
+    source_poll(s);
     wants_step(s);
 }
 
@@ -167,7 +167,7 @@ int journal_snapshots_new(const struct journal_snapshots_options *options, struc
     s->swept = fetch_swept;
     list_init(&s->bulks);
     loop_hook_init(&s->turn, turn);
-    loop_timer_init(&s->look, look);
+    loop_timer_init(&s->poll_timer, on_poll_timer);
     wants_init(s);
     fetch_init(s);
     *ret = s;
@@ -192,7 +192,7 @@ void journal_snapshots_start(struct journal_snapshots *s, struct journal_driver 
     s->link = link;
     s->peers = peers;
     s->started = true;
-    loop_timer_start(s->options.loop, &s->look, clock_ns() + LOOK_NS);
+    loop_timer_start(s->options.loop, &s->poll_timer, clock_ns() + POLL_NS);
 }
 
 void journal_snapshots_set_rate(struct journal_snapshots *s, uint64_t rate)
@@ -217,7 +217,7 @@ void journal_snapshots_stop(struct journal_snapshots *s, void (*stopped)(void *a
     s->stopping = true;
     s->stopped = stopped;
     s->stopped_arg = arg;
-    loop_timer_stop(s->options.loop, &s->look);
+    loop_timer_stop(s->options.loop, &s->poll_timer);
     loop_hook_cancel(s->options.loop, &s->turn);
     wants_stop(s);
     fetch_stop(s);

@@ -143,7 +143,7 @@ struct journal_snapshots {
     struct wants wants;
     struct fetch fetch;
     struct loop_hook turn; /* what the driver told, outside of its step */
-    struct loop_timer look;
+    struct loop_timer poll_timer;
     struct rate rate;   /* of all receivers together */
     struct io_op sweep; /* removes what is not in use */
     void (*swept)(struct journal_snapshots *s);
@@ -185,7 +185,7 @@ void source_on_ready(struct journal_snapshots *s, const struct msg_link_snapshot
 void source_want(struct journal_snapshots *s, uint64_t min_index,
                  void (*wanted)(struct journal_snapshots *s, int result, uint64_t index));
 void source_drained(struct bulk *b);
-void source_look(struct journal_snapshots *s);
+void source_poll(struct journal_snapshots *s);
 void source_fini(struct source *source);
 
 /* ---- journal_snapshot_want.c ---- */

@@ -349,7 +349,7 @@ int source_on_need(struct bulk *b, const struct msg_bulk_need *m)
 
 /* ---- its end ---- */
 
-void source_look(struct journal_snapshots *s)
+void source_poll(struct journal_snapshots *s)
 {
     struct source *source = &s->source;
     uint64_t now = clock_ns();

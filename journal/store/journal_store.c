@@ -50,7 +50,7 @@ static int lock(struct journal_store *s, const char *dir, struct buf *why)
 }
 
 /* Is there a database at all, and how many bytes does its write-ahead log have? */
-static int look_at_log(const struct journal_store *s, uint64_t *ret_wal_bytes, bool *ret_exists)
+static int check_log(const struct journal_store *s, uint64_t *ret_wal_bytes, bool *ret_exists)
 {
     *ret_wal_bytes = 0;
     *ret_exists = faccessat(s->dir_fd, LOG_FOLDER "/CURRENT", F_OK, 0) == 0;
@@ -215,7 +215,7 @@ static int open_checked(struct journal_store *s, const struct journal_store_opti
 {
     uint64_t wal_bytes;
     bool exists;
-    int r = look_at_log(s, &wal_bytes, &exists);
+    int r = check_log(s, &wal_bytes, &exists);
     if (r < 0) {
         (void)buf_printf(why, "look into %s: %s", s->log_dir, cv_error_text(r));
         return r;
@@ -265,7 +265,7 @@ int journal_store_whose(const char *dir, struct uuid *ret)
     s->dir_fd = open(dir, O_DIRECTORY | O_RDONLY | O_CLOEXEC);
     if (s->dir_fd < 0)
         return errno == ENOENT ? -CV_NOT_FORMATTED : -errno;
-    r = look_at_log(s, &wal_bytes, &exists);
+    r = check_log(s, &wal_bytes, &exists);
     if (r < 0 || !exists)
         return r < 0 ? r : -CV_NOT_FORMATTED;
     /* A journal that runs may delete a file between our reading its name and opening it: then look again. */

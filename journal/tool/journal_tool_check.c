@@ -63,7 +63,7 @@ static void print_json(const struct tool *t, const struct journal_state *s, cons
 }
 
 /* To look at only, whatever is wrong with it. TOOL_OK, or it is said. */
-static int open_to_look(struct tool *t, struct journal_store **ret)
+static int open_to_inspect(struct tool *t, struct journal_store **ret)
 {
     struct buf why cleanup(buf_fini) = {0};
     struct journal_store_options options = {.read_only = true, .no_check = true};
@@ -75,7 +75,7 @@ int tool_describe(struct tool *t)
 {
     struct journal_store *s cleanup(journal_store_free_p) = NULL;
     char node[17], cluster[UUID_STRING];
-    int status = open_to_look(t, &s);
+    int status = open_to_inspect(t, &s);
     if (status != TOOL_OK)
         return status;
     const struct journal_state *state = journal_store_state(s);
@@ -90,7 +90,7 @@ int tool_check(struct tool *t)
         return tool_repair_tail(t);
     struct journal_store *s cleanup(journal_store_free_p) = NULL;
     struct buf why cleanup(buf_fini) = {0};
-    int status = open_to_look(t, &s);
+    int status = open_to_inspect(t, &s);
     if (status != TOOL_OK)
         return status;
     const struct journal_state *state = journal_store_state(s);
@@ -141,7 +141,7 @@ static void dump_entry(const struct tool *t, const struct journal_entry *e)
 int tool_dump(struct tool *t)
 {
     struct journal_store *s cleanup(journal_store_free_p) = NULL;
-    int status = open_to_look(t, &s);
+    int status = open_to_inspect(t, &s);
     if (status != TOOL_OK)
         return status;
     const struct journal_state *state = journal_store_state(s);

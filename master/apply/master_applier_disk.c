@@ -22,7 +22,7 @@
 enum { HELD_BYTES = 64 << 20 };
 
 /* A follower reports half as long a wait. So when all disks become slow, the leader finds no successor that seems better. */
-static void look_at_speed(struct master_applier *s)
+static void check_speed(struct master_applier *s)
 {
     const uint64_t wait_ms = master_probe_wait_ms(&s->probe);
     const uint64_t slow_ms = s->role == LINK_LEADER ? MASTER_DISK_SLOW_MS : MASTER_DISK_SLOW_MS / 2;
@@ -41,7 +41,7 @@ void applier_check_disk(struct master_applier *s)
     struct master_core *c = s->core;
     uint64_t reserve = s->options->disk_reserve_bytes;
     struct statvfs fs;
-    look_at_speed(s);
+    check_speed(s);
     if (statvfs(s->options->dir, &fs) < 0)
         return;
     bool was = c->disks_low & MASTER_DISK_OWN, held = c->disk_held;

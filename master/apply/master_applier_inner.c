@@ -147,7 +147,7 @@ static uint64_t timeout_ms_of(const struct master_applier *s, uint64_t session)
     }
 }
 
-static bool look_at_session(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
+static bool check_session(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
 {
     struct expiry *e = arg;
     struct master_applier *s = e->s;
@@ -207,6 +207,6 @@ void applier_inner_tick(struct master_applier *s)
     s->last_expiry_ns = now;
     struct expiry e = {s, now};
     master_core_read_lock(s->core);
-    meta_sessions(s->core->meta, look_at_session, &e);
+    meta_sessions(s->core->meta, check_session, &e);
     master_core_unlock(s->core);
 }

@@ -37,7 +37,7 @@
 enum applier_state { APPLIER_DETACHED, APPLIER_FOLLOWING, APPLIER_LEADING };
 
 /* See master_applier_snapshot.c. */
-enum applier_snapshot_state { SNAPSHOT_IDLE, SNAPSHOT_FLUSH, SNAPSHOT_MAKE, SNAPSHOT_LOOK };
+enum applier_snapshot_state { SNAPSHOT_IDLE, SNAPSHOT_FLUSH, SNAPSHOT_MAKE, SNAPSHOT_CHECK };
 
 struct applier_snapshot {
     enum applier_snapshot_state state;

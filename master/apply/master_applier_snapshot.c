@@ -89,7 +89,7 @@ void applier_on_snapshot_request(void *arg, const struct msg_link_snapshot_reque
 
 /* ---- another state ------------------------------------------------------------------------------------------------ */
 
-static int look_and_switch(void *arg)
+static int check_and_switch(void *arg)
 {
     struct master_applier *s = arg;
     struct applier_snapshot *n = &s->snapshot;
@@ -103,7 +103,7 @@ static int look_and_switch(void *arg)
     return r == 0 ? master_dir_switch(s->o.dir, n->directory) : r;
 }
 
-static void looked(struct io_op *op, int result)
+static void on_switched(struct io_op *op, int result)
 {
     struct master_applier *s = container_of(op, struct master_applier, snapshot.op);
     struct applier_snapshot *n = &s->snapshot;
@@ -125,7 +125,7 @@ void applier_on_install(void *arg, const struct msg_link_install *m)
 {
     struct master_applier *s = arg;
     struct applier_snapshot *n = &s->snapshot;
-    if (s->stopping || n->state == SNAPSHOT_LOOK)
+    if (s->stopping || n->state == SNAPSHOT_CHECK)
         return;
     int r = m->directory.n == 0 || m->directory.n >= sizeof(n->directory) || !s->o.install ? -EINVAL
             : m->index <= s->applied                                                       ? -EALREADY
@@ -136,9 +136,9 @@ void applier_on_install(void *arg, const struct msg_link_install *m)
         master_link_send(s->link, MSG_link_install_done, &done);
         return;
     }
-    n->state = SNAPSHOT_LOOK;
+    n->state = SNAPSHOT_CHECK;
     n->index = m->index;
     memcpy(n->directory, m->directory.p, m->directory.n);
     n->directory[m->directory.n] = '\0';
-    io_work(s->loop, &n->op, look_and_switch, s, looked);
+    io_work(s->loop, &n->op, check_and_switch, s, on_switched);
 }

@@ -617,7 +617,7 @@ static void renew_or_close(struct master_ufs *u, struct attachment *m)
     buf_fini(&texts);
 }
 
-static void look_for_changes(struct master_ufs *u)
+static void poll_for_changes(struct master_ufs *u)
 {
     if (atomic_exchange(&u->attachments_changed, false))
         list_for_each_safe (e, &u->attachments)
@@ -662,7 +662,7 @@ int master_ufs_of(struct master_ufs *u, uint32_t id, struct ufs **ret)
     assert_on_loop(u->loop);
     if (u->refusing)
         return -CV_STOPPING;
-    look_for_changes(u);
+    poll_for_changes(u);
     m = find(u, id);
     int r = m && m->ufs ? 0 : u->describe(u->arg, id, &row, &texts);
     if (r == 0)

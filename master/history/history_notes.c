@@ -17,9 +17,9 @@
 #include "master/history/history_internal.h"
 #include "meta/meta_path.h"
 
-#define LOOKS_BACK  8              /* for a note to count a name in: the removals of several clients alternate */
-#define SEARCH_REST 20             /* times as long as a search on the disk took */
-#define SEARCH_NS   (4 * NS_PER_S) /* of such rest may be owed */
+#define NOTES_SEARCHED 8              /* for a note to count a name in: the removals of several clients alternate */
+#define SEARCH_REST    20             /* times as long as a search on the disk took */
+#define SEARCH_NS      (4 * NS_PER_S) /* of such rest may be owed */
 
 struct note_text {
     uint8_t n;
@@ -86,7 +86,7 @@ static bool count_only(struct master_history *h, const struct meta_caller *calle
     struct history_notes *n = &h->notes;
     if (n->end - n->first < bound(history_notes) / 2 || r->kind != META_REMOVED || is_needed(n, r->directory))
         return false;
-    for (uint64_t at = n->end; at > n->first && at + LOOKS_BACK > n->end; at--) {
+    for (uint64_t at = n->end; at > n->first && at + NOTES_SEARCHED > n->end; at--) {
         struct removal_note *note = note_at(n, at - 1);
         if (!may_count(h, note, caller, r->parent))
             continue;
@@ -331,7 +331,7 @@ struct worker_search {
     char address[META_NAME_MAX + 1];
 };
 
-static bool look_at_worker(void *arg, const struct meta_worker_row *row)
+static bool visit_worker(void *arg, const struct meta_worker_row *row)
 {
     struct worker_search *s = arg;
     if (row->worker == s->id)
@@ -351,7 +351,7 @@ void history_add_slow(struct master_history *h, struct rec_history_entry e)
     master_core_read_lock(h->core);
     find_in_memory(h, e.inode, &path);
     if (e.worker_id)
-        meta_workers(m, look_at_worker, &worker);
+        meta_workers(m, visit_worker, &worker);
     master_core_unlock(h->core);
     e.path = e.inode ? finish_path(h, &path, e.path, &text) : TEXT("");
     master_core_read_lock(h->core);

@@ -84,8 +84,8 @@ struct master_import *master_import_free(struct master_import *m)
 void master_import_done(struct master_import_batch *b, int error)
 {
     assert_on_loop(b->of->import->loop);
-    if (b->look)
-        import_look_imported(b->look, error);
+    if (b->lookup)
+        import_lookup_imported(b->lookup, error);
     else
         import_listing_imported(b->of->listing, b, error);
     import_batch_free(b);
@@ -278,7 +278,7 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
         w->name.n = 0;
     struct flat_page *page = NULL;
     const struct import_plan plan = plan_for(d, w, now, &page);
-    const bool waits = plan.action >= PLAN_JOIN && plan.action != PLAN_GUESS_AND_LOOK;
+    const bool waits = plan.action >= PLAN_JOIN && plan.action != PLAN_GUESS_AND_LOOKUP;
     w->name = name;
     int r = plan.action >= PLAN_LIST ? begin_listing(d, &plan, page, w->oldest_ns) : 0;
     if (plan.action == PLAN_LIST && plan.source == FROM_PAGE && !w->changes)
@@ -295,8 +295,8 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
         }
     } else {
         if (plan.action == PLAN_PREVIEW)
-            import_look_preview(d);
-        import_look_for(d, w, plan.by_preview);
+            import_lookup_preview(d);
+        import_lookup_name(d, w, plan.by_preview);
     }
     import_listing_next(m);
 }
@@ -350,11 +350,11 @@ static void request_run(struct loop_job *job)
         m->term = w->term;
         master_import_forget(m);
     }
-    struct import_directory *d = import_find_or_add(m, w->directory, w->look_only);
+    struct import_directory *d = import_find_or_add(m, w->directory, w->compare_only);
     if (!d)
         return import_wait_end(w, -ENOMEM);
     if (d->placed && may_have_moved(d, w)) {
-        if (d->listing || !list_empty(&d->looks))
+        if (d->listing || !list_empty(&d->lookups))
             return import_wait_end(w, -CV_BUSY);
         d->placed = false;
         d->prefix.n = 0;
@@ -446,10 +446,10 @@ static void watch_pace(struct listing *l, bool is_down)
     l->moved_ns = progress_ns;
 }
 
-static void look_after(struct master_import_wait *w, uint64_t now)
+static void supervise_wait(struct master_import_wait *w, uint64_t now)
 {
     struct master_ufs *ufs = w->import->ufs;
-    struct import_directory *d = w->of_listing ? import_find(w->import, w->directory, w->look_only) : NULL;
+    struct import_directory *d = w->of_listing ? import_find(w->import, w->directory, w->compare_only) : NULL;
     struct listing *l = d ? d->listing : NULL;
     const bool is_down = master_ufs_is_down(ufs, w->attachment);
     if (l)
@@ -461,7 +461,7 @@ static void look_after(struct master_import_wait *w, uint64_t now)
             import_wait_end(w, w->result);
     } else if (l && w->name.n && !import_waits_for_all(w) && import_kind_of(d) != UFS_FINAL) {
         if (now - w->began_ns > NAME_NS)
-            import_look_instead(d, w);
+            import_lookup_instead(d, w);
     } else if (l && l->awaits_tree) {
         if (now - w->began_ns > TREE_NS)
             import_tree_leave(l);
@@ -487,7 +487,7 @@ static void tick_fired(struct loop_timer *timer)
         if (is_over(w, now, &r))
             import_wait_end(w, r);
         else if (w->began_ns)
-            look_after(w, now);
+            supervise_wait(w, now);
     }
     if (!list_empty(&m->waits))
         loop_timer_start(m->loop, &m->tick, now + TICK_NS);
@@ -504,8 +504,8 @@ static int stop_on_loop(void *arg)
     for (uint32_t i = 0; i < IMPORT_BUCKETS; i++) {
         list_for_each_safe (e, &m->buckets[i]) {
             struct import_directory *d = list_entry(e, struct import_directory, link);
-            list_for_each (k, &d->looks)
-                import_look_cancel(list_entry(k, struct import_look, link));
+            list_for_each (k, &d->lookups)
+                import_lookup_cancel(list_entry(k, struct import_lookup, link));
             if (d->listing)
                 import_listing_fail(d->listing, -ECANCELED);
         }
@@ -531,7 +531,7 @@ void master_import_end(struct master_import *m)
 void master_import_get_stats(const struct master_import *m, struct master_import_stats *ret)
 {
     *ret = (struct master_import_stats){
-        .looks = m->looks,
+        .lookups = m->lookups,
         .listings = m->listings,
         .listings_failed = m->listings_failed,
         .names = m->names,

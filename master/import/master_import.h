@@ -48,7 +48,7 @@ struct master_import_name {
 };
 
 struct import_directory;
-struct import_look;
+struct import_lookup;
 
 struct master_import_batch {
     uint64_t directory;
@@ -59,7 +59,7 @@ struct master_import_batch {
     uint64_t took_ns;             /* with complete: how long the listing took; 0: not known */
     bool more_here;               /* result, with complete: there are others here, to be swept */
     struct meta_changes *changes; /* what they change is noted there; NULL: nobody wants to know */
-    bool look_only;               /* and nothing is changed */
+    bool compare_only;            /* and nothing is changed */
     struct loop_job job;          /* the sink's, as the next */
     void *sink;
     uint32_t count;
@@ -68,7 +68,7 @@ struct master_import_batch {
     uint32_t capacity;
     struct list link;
     struct import_directory *of;
-    struct import_look *look; /* a batch of this look; NULL: of a listing */
+    struct import_lookup *lookup; /* a batch of this look; NULL: of a listing */
     struct buf texts;
     uint64_t began_ns;
 
@@ -82,7 +82,7 @@ struct master_import_sweep {
     bool (*listed)(void *arg, struct text name); /* under the namespace's lock, on any thread */
     void *arg;
     struct meta_changes *changes; /* as in a batch */
-    bool look_only;
+    bool compare_only;
     bool forgets;        /* as in a wait */
     struct loop_job job; /* the sink's, as the next */
     void *sink;
@@ -146,7 +146,7 @@ struct master_import_wait {
     uint32_t job_names;           /* a job will look up so many names here, with this one; 0: not said */
     struct meta_changes *changes; /* of a directory: what is otherwise there is added; NULL: nobody wants to know */
     uint64_t session;             /* with changes: who asks */
-    bool look_only;               /* with changes: leave what is here as it is */
+    bool compare_only;            /* with changes: leave what is here as it is */
     bool forgets; /* with changes: ask nobody, and forget the directory's files. -CV_BUSY while it is being listed */
     uint64_t deadline_ns;
     const _Atomic bool *cancelled; /* may be NULL */
@@ -203,7 +203,7 @@ void master_import_end(struct master_import *m);
 
 /* Any thread, since start. */
 struct master_import_stats {
-    uint64_t looks, listings, listings_failed, names, names_skipped;
+    uint64_t lookups, listings, listings_failed, names, names_skipped;
     uint64_t waiting; /* requests, now */
 };
 void master_import_get_stats(const struct master_import *m, struct master_import_stats *ret);

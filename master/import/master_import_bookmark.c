@@ -22,7 +22,7 @@ void import_bookmark_resume(struct listing *l)
 {
     const struct master_import_sink *sink = &l->of->import->sink;
     struct rec_bookmark b;
-    if (!sink->recall || l->of->look_only || l->guess || l->flat || l->from_flat ||
+    if (!sink->recall || l->of->compare_only || l->guess || l->flat || l->from_flat ||
         !sink->recall(sink->arg, l->of->inode, &b, &l->cursor.last))
         return;
     uint64_t age_ns = clock_wall_ns() - b.began_ns;
@@ -41,7 +41,7 @@ void import_bookmark_offer(struct listing *l, uint64_t names)
     if (names < l->mark_names + bound(master_bookmark_names) || l->mark_key.n || l->cursor.by_levels ||
         !text_equal(import_text(&l->after), import_text(&l->cursor.last)) || l->left_out.counts[STORE_LEFT_OUT])
         return;
-    if (l->of->import->sink.mark && !l->of->look_only && !l->guess &&
+    if (l->of->import->sink.mark && !l->of->compare_only && !l->guess &&
         buf_append(&l->mark_key, l->after.p, l->after.n) == 0)
         l->mark_names = names;
 }

@@ -181,7 +181,7 @@ static void take_names(struct importing *x, const struct master_import_batch *b)
                                    .total = b->total,
                                    .took_ns = b->took_ns,
                                    .changes = b->changes,
-                                   .look_only = b->look_only};
+                                   .compare_only = b->compare_only};
 }
 
 static struct importing *importing_new(struct master_import_core *c, uint32_t names)
@@ -221,7 +221,7 @@ static void sweep_run(struct loop_job *job)
                                    .listed = s->listed,
                                    .arg = s->arg,
                                    .changes = s->changes,
-                                   .look_only = s->look_only,
+                                   .compare_only = s->compare_only,
                                    .forgets = s->forgets};
     meta_request_sweep(&x->base.meta, &x->what);
     import_prepare(x);
@@ -301,7 +301,7 @@ static void place_end(struct placing *x, int error)
     free(x);
 }
 
-static void place_look(struct placing *x);
+static void place_lookup(struct placing *x);
 
 static int place_fetch_work(void *arg)
 {
@@ -315,10 +315,10 @@ static void place_fetch_done(struct io_op *op, int result)
     if (result < 0)
         place_end(x, result);
     else
-        place_look(x);
+        place_lookup(x);
 }
 
-static void place_look(struct placing *x)
+static void place_lookup(struct placing *x)
 {
     struct master_core *core = x->c->core;
     master_core_read_lock(core);
@@ -346,7 +346,7 @@ static void place_run(struct loop_job *job)
     if (r < 0)
         place_end(x, r);
     else
-        place_look(x);
+        place_lookup(x);
 }
 
 static void core_place(void *arg, struct master_import_place *p)

@@ -63,19 +63,19 @@ static struct list *bucket_of(struct master_import *m, uint64_t inode)
     return &m->buckets[hash_u64(inode) % IMPORT_BUCKETS];
 }
 
-struct import_directory *import_find(struct master_import *m, uint64_t inode, bool look_only)
+struct import_directory *import_find(struct master_import *m, uint64_t inode, bool compare_only)
 {
     list_for_each (e, bucket_of(m, inode)) {
         struct import_directory *d = list_entry(e, struct import_directory, link);
-        if (d->inode == inode && d->look_only == look_only)
+        if (d->inode == inode && d->compare_only == compare_only)
             return d;
     }
     return NULL;
 }
 
-struct import_directory *import_find_or_add(struct master_import *m, uint64_t inode, bool look_only)
+struct import_directory *import_find_or_add(struct master_import *m, uint64_t inode, bool compare_only)
 {
-    struct import_directory *d = import_find(m, inode, look_only);
+    struct import_directory *d = import_find(m, inode, compare_only);
     if (d) {
         if (!list_empty(&d->idle))
             m->idle_count--;
@@ -87,10 +87,10 @@ struct import_directory *import_find_or_add(struct master_import *m, uint64_t in
         return NULL;
     d->import = m;
     d->inode = inode;
-    d->look_only = look_only;
+    d->compare_only = compare_only;
     list_init(&d->idle);
     list_init(&d->parked);
-    list_init(&d->looks);
+    list_init(&d->lookups);
     list_init(&d->waits);
     list_push_back(bucket_of(m, d->inode), &d->link);
     return d;
@@ -115,7 +115,7 @@ struct import_directory *import_find_at(struct master_import *m, uint64_t inode,
 void import_idle(struct import_directory *d)
 {
     struct master_import *m = d->import;
-    if (d->listing || d->placing || !list_empty(&d->looks) || !list_empty(&d->idle))
+    if (d->listing || d->placing || !list_empty(&d->lookups) || !list_empty(&d->idle))
         return;
     assert(list_empty(&d->waits) && list_empty(&d->parked));
     list_push_back(&m->idle, &d->idle);
@@ -158,7 +158,7 @@ bool import_freeze_serves(struct import_directory *d, struct master_import_wait 
     const struct rec_freeze f = import_freeze_of(d);
     if (f.versions)
         w->name.n = 0;
-    if (w->look_only || f.state < FREEZE_CLOSED)
+    if (w->compare_only || f.state < FREEZE_CLOSED)
         return false;
     import_wait_end(w, w->known || w->changes || f.state == FREEZE_FROZEN ? 0 : -CV_BUSY);
     import_idle(d);
@@ -232,7 +232,7 @@ struct master_import_batch *import_batch_new(struct import_directory *d, uint32_
     if (b)
         *b = (struct master_import_batch){.directory = d->inode,
                                           .requested_ns = requested_ns,
-                                          .look_only = d->look_only,
+                                          .compare_only = d->compare_only,
                                           .of = d,
                                           .capacity = capacity};
     return b;

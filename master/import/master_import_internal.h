@@ -11,7 +11,7 @@
  *      master_import_tree.c       renews all directories of a tree by one flat listing
  *      master_import_listing.c    all names of a directory
  *      master_import_walk.c       flat listings ahead of a program that walks a tree
- *      master_import_look.c       single names
+ *      master_import_lookup.c       single names
  *      master_import_directory.c  directories, waiting requests, batches
  *      master_import_flat.c       keys of many directories, fetched ahead
  *      master_import_seen.c       the names that a listing had
@@ -82,7 +82,7 @@ struct listing {
     struct buf mark_key;   /* the next bookmark, until its names are imported */
 };
 
-struct import_look {
+struct import_lookup {
     struct import_directory *of;
     struct list link, waits;
     struct ufs_op op;
@@ -107,18 +107,18 @@ struct import_directory {
     struct master_import *import;
     struct list link, idle; /* bucket; idle */
     uint64_t inode;
-    bool look_only; /* its listings change nothing: it stands beside the one of the same inode whose listings do */
+    bool compare_only; /* its listings change nothing: it stands beside the one of the same inode whose listings do */
     bool placing, placed; /* placed: attachment and prefix are known */
     struct master_import_place place;
     uint32_t attachment;
     struct buf prefix;
     struct list parked; /* those who wait for that */
-    struct list looks;
+    struct list lookups;
     struct list waits; /* for the listing */
     struct listing *listing;
     struct import_account account;
-    uint64_t removed_ns;            /* when a name was found to be gone: older flat pages may still have it */
-    struct import_look *previewing; /* it has no name, and only brings the preview; may be NULL */
+    uint64_t removed_ns;              /* when a name was found to be gone: older flat pages may still have it */
+    struct import_lookup *previewing; /* it has no name, and only brings the preview; may be NULL */
 };
 
 /* A listed directory with many subdirectories. */
@@ -164,7 +164,7 @@ struct master_import {
     _Atomic uint16_t reported[64]; /* listings, by their directory's bit */
     _Atomic bool stopping;
     _Atomic uint32_t active; /* looks and listings */
-    _Atomic uint64_t looks, listings, listings_failed, names, names_skipped, waiting;
+    _Atomic uint64_t lookups, listings, listings_failed, names, names_skipped, waiting;
 };
 
 /* --- master_import_tree.c */
@@ -191,9 +191,9 @@ void import_bookmark_offer(struct listing *l, uint64_t names);
 void import_bookmark_save(struct listing *l, bool complete);
 
 /* --- master_import_directory.c */
-struct import_directory *import_find(struct master_import *m, uint64_t inode, bool look_only); /* NULL: not here */
+struct import_directory *import_find(struct master_import *m, uint64_t inode, bool compare_only); /* NULL: not here */
 struct import_directory *import_find_or_add(struct master_import *m, uint64_t inode,
-                                            bool look_only); /* NULL: no memory */
+                                            bool compare_only); /* NULL: no memory */
 /* The same, for a caller that knows its place. NULL also if it has another place, or is being placed. */
 struct import_directory *import_find_at(struct master_import *m, uint64_t inode, uint32_t attachment,
                                         struct text prefix);
@@ -277,11 +277,11 @@ unsigned import_walk_next(const struct import_directory *d, uint64_t oldest_ns,
 bool import_walk_brings(const struct import_directory *d, uint64_t oldest_ns);
 void import_walk_stop(struct master_import *m);
 
-/* --- master_import_look.c */
+/* --- master_import_lookup.c */
 /* Let w wait for its name alone. */
-void import_look_for(struct import_directory *d, struct master_import_wait *w, bool by_preview);
+void import_lookup_name(struct import_directory *d, struct master_import_wait *w, bool by_preview);
 /* Ask for the directory's preview. Look-ups that may use it wait for it. */
-void import_look_preview(struct import_directory *d);
-void import_look_instead(struct import_directory *d, struct master_import_wait *w); /* of waiting for the listing */
-void import_look_cancel(struct import_look *k);
-void import_look_imported(struct import_look *k, int error);
+void import_lookup_preview(struct import_directory *d);
+void import_lookup_instead(struct import_directory *d, struct master_import_wait *w); /* of waiting for the listing */
+void import_lookup_cancel(struct import_lookup *k);
+void import_lookup_imported(struct import_lookup *k, int error);

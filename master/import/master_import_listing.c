@@ -116,7 +116,7 @@ static void release_waits(struct listing *l, bool whole, bool ends)
         if (is_job && !ends)
             continue;
         if (!whole || !import_seen_has(&l->seen, w->name) || (is_job && w->oldest_ns > l->requested_ns))
-            import_look_instead(l->of, w);
+            import_lookup_instead(l->of, w);
     }
 }
 
@@ -274,7 +274,7 @@ static void listing_start_over(struct listing *l)
     drop_names(l);
     meta_changes_fini(&l->left_out);
     l->left_out = (struct meta_changes){0};
-    if (l->of->look_only) { /* it will find the same changes again */
+    if (l->of->compare_only) { /* it will find the same changes again */
         meta_changes_fini(&l->changes);
         l->changes = (struct meta_changes){0};
     }
@@ -460,7 +460,7 @@ static void listing_sweep(struct listing *l)
                                             .listed = was_listed,
                                             .arg = l,
                                             .changes = l->reports_changes ? &l->changes : NULL,
-                                            .look_only = d->look_only,
+                                            .compare_only = d->compare_only,
                                             .forgets = l->forgets,
                                             .of = d};
     d->import->sink.sweep(d->import->sink.arg, &l->sweep);

@@ -70,18 +70,18 @@
 #include "base/hash.h"
 #include "master/import/master_import_names.h"
 
-#define BURST_LOOKS      8u                      /* within a second; one more for each page of the directory */
+#define BURST_LOOKUPS    8u                      /* within a second; one more for each page of the directory */
 #define PREVIEW_PAUSE_NS (10 * NS_PER_S)         /* between two of one directory: write-back may outdate each at once */
-#define LOOK_CREDIT      (2 * IMPORT_PAGE_HEADS) /* for a HEAD and a LIST */
+#define LOOKUP_CREDIT    (2 * IMPORT_PAGE_HEADS) /* for a HEAD and a LIST */
 #define FIRST_PAGES      6u                      /* three such look-ups */
 
-static bool count_look(struct import_account *a, uint64_t now)
+static bool count_lookup(struct import_account *a, uint64_t now)
 {
     if (now - a->window_ns > NS_PER_S) {
         a->window_ns = now;
-        a->window_looks = 0;
+        a->window_lookups = 0;
     }
-    return ++a->window_looks > BURST_LOOKS + a->names / IMPORT_PAGE_KEYS;
+    return ++a->window_lookups > BURST_LOOKUPS + a->names / IMPORT_PAGE_KEYS;
 }
 
 static bool takes_only_head(const struct import_facts *f, const struct master_import_wait *w)
@@ -128,9 +128,9 @@ static uint32_t credit_for(const struct import_facts *f, const struct master_imp
 {
     const bool previewed = f->previewing || f->has_preview;
     if (previewed && !w->known && f->is_plain) /* the guess will send no request */
-        return LOOK_CREDIT;
+        return LOOKUP_CREDIT;
     if (!takes_only_head(f, w) && (!previewed || f->is_plain))
-        return LOOK_CREDIT;
+        return LOOKUP_CREDIT;
     return w->known || is_large(&f->account) ? 1 : 2;
 }
 
@@ -148,7 +148,7 @@ static bool add_credit(struct import_facts *f, const struct master_import_wait *
     if (name && (name != a->last_name || burst))
         a->credit += credit_for(f, w);
     a->last_name = name;
-    a->credit = max(a->credit, (uint64_t)w->uses * LOOK_CREDIT);
+    a->credit = max(a->credit, (uint64_t)w->uses * LOOKUP_CREDIT);
     return is_new;
 }
 
@@ -189,14 +189,14 @@ static enum import_action without_guesses(struct import_facts *f, const struct m
     const bool previews = lacks_preview(f, w);
     f->account.had_name = true;
     if (is_large(&f->account))
-        return burst && !f->lists && f->has_room && has_earned_listing(f) ? PLAN_GUESS_AND_LOOK : PLAN_LOOK;
+        return burst && !f->lists && f->has_room && has_earned_listing(f) ? PLAN_GUESS_AND_LOOKUP : PLAN_LOOKUP;
     if (burst && f->lists)
         return PLAN_JOIN;
     if (burst && is_of_unknown_size(f))
         return PLAN_PREVIEW;
     if (burst && !f->previewing && has_earned_listing(f))
         return PLAN_LIST;
-    return previews ? PLAN_PREVIEW : PLAN_LOOK;
+    return previews ? PLAN_PREVIEW : PLAN_LOOKUP;
 }
 
 /* A job says how many names it wants. It lists as many pages as their HEADs would cost, once, and asks for the rest one by one. So it
@@ -205,11 +205,11 @@ static enum import_action for_job(struct import_facts *f, const struct master_im
 {
     struct import_account *a = &f->account;
     if (f->lists)
-        return f->listing_ns && f->listing_ns < w->oldest_ns ? PLAN_LOOK : PLAN_JOIN;
+        return f->listing_ns && f->listing_ns < w->oldest_ns ? PLAN_LOOKUP : PLAN_JOIN;
     if (f->has_page || (f->has_preview && f->is_plain))
         p->source = FROM_PAGE;
     if (a->job_ns >= w->oldest_ns || (p->source == FROM_STORE && w->job_names < pages_of(a) * page_price_of(f)))
-        return PLAN_LOOK;
+        return PLAN_LOOKUP;
     a->job_ns = a->period_ns = f->now;
     a->credit = w->job_names;
     return PLAN_GUESS_FOR_JOB;
@@ -247,28 +247,28 @@ static enum import_action begin(struct import_facts *f, const struct master_impo
     const bool lists = needs_all || p->source != FROM_STORE || has_earned_listing(f), previews = lacks_preview(f, w);
     f->account.had_name |= p->by_preview;
     if (!lists)
-        return previews ? PLAN_PREVIEW : PLAN_LOOK;
+        return previews ? PLAN_PREVIEW : PLAN_LOOKUP;
     if (p->source == FROM_STORE && p->by_preview && f->is_plain && f->has_preview)
         p->source = FROM_PAGE;
-    return needs_all ? PLAN_LIST : is_small ? PLAN_GUESS : PLAN_GUESS_AND_LOOK;
+    return needs_all ? PLAN_LIST : is_small ? PLAN_GUESS : PLAN_GUESS_AND_LOOKUP;
 }
 
 static enum import_action choose(struct import_facts *f, const struct master_import_wait *w, struct import_plan *p)
 {
     struct import_account *a = &f->account;
-    const bool needs_all = !w->name.n && !w->uses, burst = w->name.n && count_look(a, f->now);
+    const bool needs_all = !w->name.n && !w->uses, burst = w->name.n && count_lookup(a, f->now);
     const bool serves_later = w->staleness_ns >= NS_PER_S && !f->freezes;
     const bool guesses = serves_later && (f->guess == GUESS_ALL ||
                                           (f->guess == GUESS_LISTED && (a->listed || w->listed_ns || needs_all)));
     if (f->kind != UFS_CHANGING)
-        return f->kind == UFS_FINAL ? PLAN_LIST : PLAN_LOOK;
+        return f->kind == UFS_FINAL ? PLAN_LIST : PLAN_LOOKUP;
     if (w->name.n && f->preview_ns && !a->listed) {
         a->previewed_ns = max(a->previewed_ns, f->preview_ns);
         a->names = max(a->names, f->preview_names);
     }
     const bool is_small = a->names < IMPORT_PAGE_KEYS;
     if (!guesses && !(w->name.n && serves_later && f->is_bucket)) /* such a listing is worth one page at most */
-        return needs_all || (burst && (is_small || !f->is_bucket)) ? PLAN_LIST : PLAN_LOOK;
+        return needs_all || (burst && (is_small || !f->is_bucket)) ? PLAN_LIST : PLAN_LOOKUP;
     p->by_preview = may_use_preview(f, w);
     if (!guesses)
         return without_guesses(f, w, burst);
@@ -281,13 +281,13 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
     /* In the last tenth of its time, a directory no longer waits for its tree. */
     if (w->listed_ns &&
         (w->uses < IMPORT_RENEW_USES || (f->tree == SAYS_YES && f->now < w->listed_ns + w->staleness_ns / 10 * 9)))
-        return PLAN_LOOK;
+        return PLAN_LOOKUP;
     const bool arrives = add_credit(f, w, burst) || !w->name.n;
     if (f->lists && needs_all)
         return PLAN_LIST;
     if (f->lists)
-        return is_small && (a->listed || f->guesses) && f->listing_ns >= w->oldest_ns ? PLAN_JOIN : PLAN_LOOK;
-    return needs_all || (f->has_room && !f->previewing) ? begin(f, w, arrives, p) : PLAN_LOOK;
+        return is_small && (a->listed || f->guesses) && f->listing_ns >= w->oldest_ns ? PLAN_JOIN : PLAN_LOOKUP;
+    return needs_all || (f->has_room && !f->previewing) ? begin(f, w, arrives, p) : PLAN_LOOKUP;
 }
 
 struct import_plan import_plan(struct import_facts f, const struct master_import_wait *w)

@@ -19,7 +19,7 @@ struct import_account {
     uint64_t credit, period_ns; /* what guesses may spend, in HEADs; since when it was gathered */
     uint64_t last_name;         /* hash of the last one that was looked up */
     uint64_t window_ns;         /* when counting began */
-    uint32_t window_looks;
+    uint32_t window_lookups;
     uint64_t previewed_ns; /* when it last asked for its preview */
     uint64_t job_ns;       /* when a job last paid for a guess */
     bool found_file;       /* the last look-up did */
@@ -50,13 +50,13 @@ struct import_facts {
 
 struct import_plan {
     enum import_action {
-        PLAN_LOOK,           /* ask for the one name, if somebody waits */
-        PLAN_PREVIEW,        /* ask for the directory's preview, and look there first */
-        PLAN_JOIN,           /* wait for the running listing */
-        PLAN_LIST,           /* wait for all names. A running guess becomes that listing */
-        PLAN_GUESS,          /* begin a guess, and wait for its first page */
-        PLAN_GUESS_FOR_JOB,  /* begin a guess, and wait for all of it */
-        PLAN_GUESS_AND_LOOK, /* begin a guess, and do not wait for it */
+        PLAN_LOOKUP,           /* ask for the one name, if somebody waits */
+        PLAN_PREVIEW,          /* ask for the directory's preview, and look there first */
+        PLAN_JOIN,             /* wait for the running listing */
+        PLAN_LIST,             /* wait for all names. A running guess becomes that listing */
+        PLAN_GUESS,            /* begin a guess, and wait for its first page */
+        PLAN_GUESS_FOR_JOB,    /* begin a guess, and wait for all of it */
+        PLAN_GUESS_AND_LOOKUP, /* begin a guess, and do not wait for it */
         /* Tell a prefetcher of the visit, and plan again with its reply. */
         PLAN_QUERY_TREE, /* is a renewal of the tree under way? */
         PLAN_QUERY_WALK, /* does a span bring the directory? */

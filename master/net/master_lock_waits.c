@@ -39,7 +39,7 @@ static void park(struct question *q)
     pthread_mutex_unlock(&w->lock);
 }
 
-static void look(struct question *q, bool may_park)
+static void check_woken(struct question *q, bool may_park)
 {
     struct master_net *n = q->net;
     struct buf tickets cleanup(buf_fini) = {0};
@@ -62,7 +62,7 @@ static void look(struct question *q, bool may_park)
 
 static void woken_run(struct loop_job *job)
 {
-    look(container_of(job, struct question, job), false);
+    check_woken(container_of(job, struct question, job), false);
 }
 
 static void on_timer(struct loop_timer *timer)
@@ -73,7 +73,7 @@ static void on_timer(struct loop_timer *timer)
     bool ours = unpark(w, q);
     pthread_mutex_unlock(&w->lock);
     if (ours)
-        look(q, false);
+        check_woken(q, false);
 }
 
 /* On the apply thread. */
@@ -100,7 +100,7 @@ void master_lock_waits_request(struct master_net *n, struct rpc_request *rpc)
         return master_core_refuse(n->core, rpc, -ENOMEM);
     *q = (struct question){.net = n, .rpc = rpc, .message = message, .job.run = woken_run};
     loop_timer_init(&q->timer, on_timer);
-    look(q, true);
+    check_woken(q, true);
 }
 
 int master_lock_waits_init(struct master_lock_waits *w, struct meta *m)

@@ -58,7 +58,7 @@ static void take_back(struct loop_job *job)
         if (q->install)
             net_request_drop(r);
         else if (q->again)
-            net_look_at(r);
+            net_schedule(r);
         else
             net_settle(r, now);
     }
@@ -87,7 +87,7 @@ static void fetch_done(struct io_op *op, int result)
     if (result < 0)
         fetch_failed(q, result, clock_ns());
     else
-        net_look_at(q);
+        net_schedule(q);
 }
 
 /* What there is to say without the core: 0: continue. */
@@ -189,7 +189,7 @@ static void fetch(struct net_request *q, uint64_t now)
     COUNT(n, fetches, 1);
     int r = q->rounds++ < ROUNDS_MAX ? meta_fetch(&n->core->base, &q->base.meta, true) : -CV_NOT_PREPARED;
     if (r == 0) {
-        net_look_at(q);
+        net_schedule(q);
     } else if (r == -CV_NOT_PREPARED) {
         COUNT(n, fetches_blocking, 1);
         q->rounds = 0;
@@ -205,7 +205,7 @@ static void listed_run(struct loop_job *job)
     struct net_request *q = container_of(container_of(job, struct master_import_wait, job), struct net_request, wait);
     const int r = master_import_outcome(q->net->o->import, &q->wait, &q->base.meta);
     hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
-    r < 0 ? net_respond(q, r, clock_ns()) : net_look_at(q);
+    r < 0 ? net_respond(q, r, clock_ns()) : net_schedule(q);
 }
 
 /* For an operation on a store. Its error tells more than a timeout, so it has to arrive in time. */
@@ -240,27 +240,27 @@ static void list_names(struct net_request *q, uint64_t now)
     }
     if (q->op == MASTER_OP_compare) {
         q->base.meta.changes = q->wait.changes = &q->changes;
-        q->wait.look_only = !(q->base.meta.message.compare.flags & (COMPARE_TAKE | COMPARE_FORGET));
+        q->wait.compare_only = !(q->base.meta.message.compare.flags & (COMPARE_TAKE | COMPARE_FORGET));
         q->wait.forgets = q->base.meta.message.compare.flags & COMPARE_FORGET;
     }
     master_import_want(n->o->import, &q->wait);
 }
 
-static void look_again(struct loop_timer *timer)
+static void recheck(struct loop_timer *timer)
 {
     struct net_request *q = container_of(timer, struct net_request, idle_timer);
     hops_note(&q->hops, HOP_leases, loop_now(q->net->loop));
     if (q->net->stopped)
         net_respond(q, -CV_STOPPING, clock_ns());
     else
-        net_look_at(q);
+        net_schedule(q);
 }
 
 /* Off the lock: it holds nothing meanwhile and begins anew, which repeats the call. */
-static void look_again_soon(struct net_request *q, uint64_t now)
+static void retry_soon(struct net_request *q, uint64_t now)
 {
     rpc_request_park(q->rpc);
-    loop_timer_init(&q->idle_timer, look_again);
+    loop_timer_init(&q->idle_timer, recheck);
     loop_timer_start(q->net->loop, &q->idle_timer, now + min(AGAIN_MIN_NS + (now - q->received_ns) / 4, AGAIN_MAX_NS));
 }
 
@@ -280,10 +280,10 @@ static void dispatch(struct net_request *q, struct master_chain *to_applier, uin
     } else if (q->outcome == OWNED) {
         COUNT(q->net, own_waits, !q->called);
         q->called = true;
-        look_again_soon(q, now);
+        retry_soon(q, now);
     } else if (q->outcome == SILENT) {
         master_applier_end_silence(q->net->applier);
-        look_again_soon(q, now);
+        retry_soon(q, now);
     } else if (q->outcome == LIST) {
         list_names(q, now);
     } else if (q->outcome < 0 && q->op != MASTER_OP_session_renew) {
@@ -294,7 +294,7 @@ static void dispatch(struct net_request *q, struct master_chain *to_applier, uin
     }
 }
 
-static void look_at_group(struct master_net *n, struct master_chain *to_applier)
+static void run_group(struct master_net *n, struct master_chain *to_applier)
 {
     struct list group = LIST_INIT(group);
     for (int i = 0; i < GROUP_MAX && !list_empty(&n->arrived); i++)
@@ -319,7 +319,7 @@ static void turn_run(struct loop_hook *hook)
     struct master_net *n = container_of(hook, struct master_net, turn);
     struct master_chain to_applier = {0};
     while (!list_empty(&n->arrived))
-        look_at_group(n, &to_applier);
+        run_group(n, &to_applier);
     int r = master_applier_push(n->applier, &to_applier);
     if (r < 0)
         for (struct master_request *q; (q = master_chain_take(&to_applier));)
@@ -351,7 +351,7 @@ static void seal_and_go_on(struct net_request *q)
     if (r < 0)
         net_respond(q, r, clock_ns());
     else
-        net_look_at(q);
+        net_schedule(q);
 }
 
 static void checked_run(struct loop_job *job)
@@ -441,7 +441,7 @@ static int preflight(struct net_request *q)
     if (r < 0)
         return r;
     if (!q->check) { /* scratch, or no such attachment */
-        net_look_at(q);
+        net_schedule(q);
         return 0;
     }
     if (q->base.meta.rights.confined)
@@ -487,7 +487,7 @@ static void scope_done(struct io_op *op, int result)
 }
 
 /* The store is asked before the core runs the request. A key for a subtree must not get that far with another's attachment. */
-static int look_before_preflight(struct net_request *q)
+static int check_before_preflight(struct net_request *q)
 {
     io_work(q->net->loop, &q->fetch, scope_work, q, scope_done);
     return 0;
@@ -532,7 +532,7 @@ static int begin(struct net_request *q)
         q->base.meta.being_listed = master_import_being_listed(q->net->o->import);
     switch (q->op) {
     case MASTER_OP_attachment_add:
-    case MASTER_OP_attachment_update: return q->base.meta.rights.subtree ? look_before_preflight(q) : preflight(q);
+    case MASTER_OP_attachment_update: return q->base.meta.rights.subtree ? check_before_preflight(q) : preflight(q);
     case MASTER_OP_capability: {
         int r = master_keys_begin_capability(q->net, &q->base.meta, &q->id_map);
         if (r < 0)
@@ -558,7 +558,7 @@ static int begin(struct net_request *q)
         break;
     default: break;
     }
-    net_look_at(q);
+    net_schedule(q);
     return 0;
 }
 

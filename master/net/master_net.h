@@ -90,7 +90,7 @@ struct net_request {
 struct net_request *net_request_new(struct master_net *n);
 void net_request_drop(struct net_request *q);
 /* At the end of this turn. */
-void net_look_at(struct net_request *q);
+void net_schedule(struct net_request *q);
 
 /* Answer now; error 0: with what the core has found. */
 void net_respond(struct net_request *q, int error, uint64_t now);

@@ -70,7 +70,7 @@ void net_request_drop(struct net_request *q)
     n->spare_count++;
 }
 
-void net_look_at(struct net_request *q)
+void net_schedule(struct net_request *q)
 {
     list_push_back(&q->net->arrived, &q->link);
     loop_at_turn_end(q->net->loop, &q->net->turn);
@@ -204,7 +204,7 @@ static void send_response(struct net_request *q, int error, uint64_t index)
     rpc_respond_body_data(q->rpc, 0, index, out->p, body_n, out->p + body_n, (uint32_t)out->n - body_n);
 }
 
-static bool look_anew(struct net_request *q);
+static bool reimport_origin(struct net_request *q);
 
 /* Did write-back replace the object that a worker misses? */
 static bool is_moved_by_us(const struct net_request *q)
@@ -259,7 +259,7 @@ void net_respond(struct net_request *q, int error, uint64_t now)
         error = -CV_UNKNOWN_OUTCOME; /* it may have been undone while it waited for the holders of leases */
     if (q->op == MASTER_OP_origin_changed && !error && is_moved_by_us(q))
         error = -EAGAIN;
-    if (q->op == MASTER_OP_origin_changed && !error && look_anew(q))
+    if (q->op == MASTER_OP_origin_changed && !error && reimport_origin(q))
         return;
     uint64_t index = atomic_load_explicit(&n->core->released_index, memory_order_relaxed);
     struct buf texts = {0};
@@ -311,7 +311,7 @@ void net_respond_locally(struct net_request *q, uint64_t now)
     net_request_drop(q);
 }
 
-static void looked_anew_run(struct loop_job *job)
+static void on_origin_reimported(struct loop_job *job)
 {
     struct net_request *q = container_of(container_of(job, struct master_import_wait, job), struct net_request, wait);
     hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
@@ -322,7 +322,7 @@ static void looked_anew_run(struct loop_job *job)
 
 /* A worker met another object than the one we named: import what is there now under that name, once. Returns whether it is
  * on its way. */
-static bool look_anew(struct net_request *q)
+static bool reimport_origin(struct net_request *q)
 {
     const struct msg_origin_response *a = &q->base.meta.response.origin;
     struct msg_origin_changed m;
@@ -343,7 +343,7 @@ static bool look_anew(struct net_request *q)
         .deadline_ns = q->rpc->deadline_ns,
         .cancelled = &q->rpc->cancelled,
         .loop = q->net->loop,
-        .job.run = looked_anew_run,
+        .job.run = on_origin_reimported,
     };
     master_import_want(q->net->o->import, &q->wait);
     return true;
@@ -487,7 +487,7 @@ static void release_some(const struct list *waiting, uint64_t released, uint64_t
         if (safe)
             respond_after_holders(q, now);
         else
-            net_look_at(q);
+            net_schedule(q);
     }
 }
 

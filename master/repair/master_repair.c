@@ -17,10 +17,10 @@
 #include "meta/meta_record.h"
 #include "wire/replica.h"
 
-#define IDLE_NS   (100 * NS_PER_MS)
-#define NOTED_NS  (200 * NS_PER_MS) /* most files that are being written are closed by then */
-#define AGAIN_NS  (30 * NS_PER_S)   /* between scans for files that the queue had to forget */
-#define LOOKS_MAX 256u              /* files in one step */
+#define IDLE_NS    (100 * NS_PER_MS)
+#define NOTED_NS   (200 * NS_PER_MS) /* most files that are being written are closed by then */
+#define AGAIN_NS   (30 * NS_PER_S)   /* between scans for files that the queue had to forget */
+#define CHECKS_MAX 256u              /* files in one step */
 
 /* A pass over the extent rows. The queue may not hold all files that it finds. Then it only counts the rest, and later passes take
  * them up from where that began. */
@@ -139,7 +139,7 @@ static bool is_lost_and_removed(struct master_repair *r, uint64_t inode)
     return lost && master_path_inode(r->core, &r->request, inode, &i) == 0 && !i.nlink;
 }
 
-static void look_at(struct master_repair *r, uint64_t inode)
+static void check_file(struct master_repair *r, uint64_t inode)
 {
     const struct wire_list *page = &r->request.response.repair_scan.rows;
     struct buf rows cleanup(buf_fini) = {0};
@@ -154,21 +154,21 @@ static void look_at(struct master_repair *r, uint64_t inode)
     const struct wire_list all = wire_list_of(&rows, count);
     const bool given_up = is_lost_and_removed(r, inode);
     pthread_mutex_lock(&r->lock);
-    repair_queue_looked(&r->queue, inode, e < 0 ? NULL : &all, clock_ns());
+    repair_queue_checked(&r->queue, inode, e < 0 ? NULL : &all, clock_ns());
     if (given_up)
         repair_queue_not_short(&r->queue, inode);
     pthread_mutex_unlock(&r->lock);
 }
 
 /* Returns whether there were any. */
-static bool look_at_due(struct master_repair *r)
+static bool check_due_files(struct master_repair *r)
 {
-    uint64_t inodes[LOOKS_MAX];
+    uint64_t inodes[CHECKS_MAX];
     pthread_mutex_lock(&r->lock);
-    uint32_t n = repair_queue_due(&r->queue, clock_ns(), inodes, LOOKS_MAX);
+    uint32_t n = repair_queue_due(&r->queue, clock_ns(), inodes, CHECKS_MAX);
     pthread_mutex_unlock(&r->lock);
     for (uint32_t i = 0; i < n; i++)
-        look_at(r, inodes[i]);
+        check_file(r, inodes[i]);
     return n > 0;
 }
 
@@ -275,7 +275,7 @@ static bool step(struct master_repair *r, uint64_t now)
     pthread_mutex_unlock(&r->lock);
     if (r->pass.running)
         pass_step(r);
-    return look_at_due(r) || r->pass.running;
+    return check_due_files(r) || r->pass.running;
 }
 
 /* It rests as long as it has worked, so clients keep most of the lock and the disk. */

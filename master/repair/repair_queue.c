@@ -188,7 +188,7 @@ static void take_row(struct repair_queue *q, struct file *f, const struct rec_re
         file_held_up(f, row->index, -ENOSPC, "no other worker has room", TEXT(""));
 }
 
-void repair_queue_looked(struct repair_queue *q, uint64_t inode, const struct wire_list *rows, uint64_t now_ns)
+void repair_queue_checked(struct repair_queue *q, uint64_t inode, const struct wire_list *rows, uint64_t now_ns)
 {
     struct file *f = file_find(q, inode);
     struct repair_count count = {0};

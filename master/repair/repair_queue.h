@@ -37,7 +37,7 @@ bool repair_queue_add(struct repair_queue *q, uint64_t inode, uint64_t due_ns);
 /* Up to max files to look at now. Returns how many. */
 uint32_t repair_queue_due(struct repair_queue *q, uint64_t now_ns, uint64_t *inodes, uint32_t max);
 /* What repair_scan says of a file that was due: all its rows. NULL: it could not be asked. */
-void repair_queue_looked(struct repair_queue *q, uint64_t inode, const struct wire_list *rows, uint64_t now_ns);
+void repair_queue_checked(struct repair_queue *q, uint64_t inode, const struct wire_list *rows, uint64_t now_ns);
 /* Until the next look, none of its blocks counts as short. */
 void repair_queue_not_short(struct repair_queue *q, uint64_t inode);
 void repair_count_add(struct repair_count *c, const struct rec_repair_row *row);

@@ -312,7 +312,7 @@ static void ufs_gauges(const struct master_status *s, struct master_gauges *g)
     struct master_import_stats i;
     master_ufs_get_stats(s->ufs, &u);
     master_import_get_stats(s->import, &i);
-    g->ufs_looks = (int64_t)i.looks;
+    g->ufs_looks = (int64_t)i.lookups;
     g->ufs_listings = (int64_t)i.listings;
     g->ufs_listings_failed = (int64_t)i.listings_failed;
     g->ufs_names = (int64_t)i.names;

@@ -116,8 +116,8 @@ static bool catch_up(struct top *t, uint64_t now_ns)
     if (term) {
         top_sources_sessions(t, now_ns);
         top_sources_workers(t, now_ns);
-        top_buckets_look(t, now_ns);
-        top_jobs_look(t, now_ns);
+        top_buckets_collect(t, now_ns);
+        top_jobs_collect(t, now_ns);
     }
     empty_inbox(t); /* after new nodes have their rows, and before those that closed lose theirs */
     top_nodes_sweep(&t->nodes, ROW_CLIENT, now_ns);

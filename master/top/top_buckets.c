@@ -21,7 +21,7 @@ struct bucket {
 
 static void visit_writeback(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms)
 {
-    const struct top_look *l = arg;
+    const struct top_collection *l = arg;
     const struct top_node *n = top_nodes_find(&l->top->nodes, ROW_BUCKET, attachment->attachment);
     struct bucket *b = n ? n->past : NULL;
     if (!b)
@@ -34,7 +34,7 @@ static void visit_writeback(void *arg, const struct rec_writeback_attachment *at
     b->waited_ms = age_ms;
 }
 
-static void set_state(const struct top_look *l, struct top_node *n, const struct bucket *b, struct text failure)
+static void set_state(const struct top_collection *l, struct top_node *n, const struct bucket *b, struct text failure)
 {
     struct top_nodes *nodes = &l->top->nodes;
     if (failure.n)
@@ -49,7 +49,7 @@ static void set_state(const struct top_look *l, struct top_node *n, const struct
 
 static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
 {
-    const struct top_look *l = arg;
+    const struct top_collection *l = arg;
     struct top_node *n = row->uri.n ? top_nodes_get(&l->top->nodes, ROW_BUCKET, row->attachment, l->now_ns) : NULL;
     struct buf why cleanup(buf_fini) = {0};
     if (!n || (!n->past && !(n->past = calloc(1, sizeof(struct bucket)))))
@@ -75,9 +75,9 @@ static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
     return true;
 }
 
-void top_buckets_look(struct top *t, uint64_t now_ns)
+void top_buckets_collect(struct top *t, uint64_t now_ns)
 {
-    struct top_look l = {t, now_ns};
+    struct top_collection l = {t, now_ns};
     master_writeback_each(t->status->writeback, visit_writeback, &l);
     master_core_read_lock(t->status->core);
     meta_attachments(t->status->core->meta, visit_attachment, &l);
@@ -121,7 +121,7 @@ static void write_rates(const union store_usage *u, const struct store_prices *p
 
 static void visit_cost(void *arg, const struct master_cost *cost)
 {
-    const struct top_look *l = arg;
+    const struct top_collection *l = arg;
     struct top_node *n = top_nodes_find(&l->top->nodes, ROW_BUCKET, cost->attachment);
     struct bucket *b = n ? n->past : NULL;
     const struct sample now = {l->now_ns, cost->usage};
@@ -140,7 +140,7 @@ static void visit_cost(void *arg, const struct master_cost *cost)
 
 void top_buckets_tick(struct top *t, uint64_t now_ns)
 {
-    master_costs_each(t->status->costs, visit_cost, &(struct top_look){t, now_ns});
+    master_costs_each(t->status->costs, visit_cost, &(struct top_collection){t, now_ns});
 }
 
 void top_buckets_write_sums(const struct top *t, struct rows *w)

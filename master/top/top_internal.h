@@ -71,18 +71,18 @@ struct top_load top_view_load(struct top *t, uint64_t now_ns);
 void top_view_write(struct top *t, bool administrator, uint64_t now_ns, struct rows *w);
 
 /* The argument of callbacks that walk the master's tables. */
-struct top_look {
+struct top_collection {
     struct top *top;
     uint64_t now_ns;
 };
 
 /* top_buckets.c */
-void top_buckets_look(struct top *t, uint64_t now_ns);
+void top_buckets_collect(struct top *t, uint64_t now_ns);
 void top_buckets_tick(struct top *t, uint64_t now_ns);
 void top_buckets_write_sums(const struct top *t, struct rows *w); /* cells of the cluster's row */
 
 /* top_jobs.c */
-void top_jobs_look(struct top *t, uint64_t now_ns);
+void top_jobs_collect(struct top *t, uint64_t now_ns);
 
 /* top_sources.c */
 void top_sources_sessions(struct top *t, uint64_t now_ns);

@@ -109,7 +109,7 @@ static void add_scrub_row(struct top *t, uint64_t now_ns)
                         now_ns);
 }
 
-void top_jobs_look(struct top *t, uint64_t now_ns)
+void top_jobs_collect(struct top *t, uint64_t now_ns)
 {
     struct master_core *core = t->status->core;
     uint64_t wall_ns = clock_wall_ns();

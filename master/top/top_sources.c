@@ -10,7 +10,7 @@
 
 static bool visit_session(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
 {
-    const struct top_look *l = arg;
+    const struct top_collection *l = arg;
     struct top_node *n = top_nodes_get(&l->top->nodes, ROW_CLIENT, session, l->now_ns);
     char program[TOP_NAME_BYTES];
     if (!n)
@@ -73,7 +73,7 @@ static void visit_worker(struct top *t, const struct rec_node_info *info, struct
 void top_sources_sessions(struct top *t, uint64_t now_ns)
 {
     master_core_read_lock(t->status->core);
-    meta_sessions(t->status->core->meta, visit_session, &(struct top_look){t, now_ns});
+    meta_sessions(t->status->core->meta, visit_session, &(struct top_collection){t, now_ns});
     master_core_unlock(t->status->core);
 }
 

@@ -10,7 +10,7 @@
 
 /* A part that takes long rests so many times as long. */
 static const struct {
-    void (*look)(struct master_watch *w, struct findings *f);
+    void (*check)(struct master_watch *w, struct findings *f);
     uint64_t every_ms, rest_times;
 } parts[WATCH_PARTS] = {
     [WATCH_NODES] = {watch_nodes, 0, 1},       [WATCH_BACKUP] = {watch_backup, 0, 1},
@@ -38,13 +38,13 @@ static void begin_term(struct master_watch *w, uint64_t term)
     }
 }
 
-static void look_if_due(struct master_watch *w, enum watch_part part)
+static void check_if_due(struct master_watch *w, enum watch_part part)
 {
     struct findings f = {0};
     const uint64_t began_ns = clock_ns();
     if (began_ns < w->due_ns[part])
         return;
-    parts[part].look(w, &f);
+    parts[part].check(w, &f);
     publish(w, part, f);
     w->due_ns[part] =
         clock_ns() + max(parts[part].every_ms * NS_PER_MS, parts[part].rest_times * (clock_ns() - began_ns));
@@ -58,7 +58,7 @@ static void *run(void *arg)
         if (term != w->term)
             begin_term(w, term);
         for (enum watch_part part = 0; term && part < WATCH_PARTS; part++)
-            look_if_due(w, part);
+            check_if_due(w, part);
     }
     begin_term(w, 0);
     return NULL;

@@ -53,7 +53,7 @@ static void judge_key(struct master_watch *w, const struct rec_key *k, struct fi
 }
 
 /* These two return how many there are. */
-static uint64_t look_at_keys(struct master_watch *w, struct findings *f)
+static uint64_t check_keys(struct master_watch *w, struct findings *f)
 {
     struct buf copy cleanup(buf_fini) = {0};
     struct rec_key key;
@@ -104,7 +104,7 @@ static void name_quota(struct master_watch *w, const struct rec_quota *q, struct
                                             .detail = text_of(action)});
 }
 
-static uint64_t look_at_quotas(struct master_watch *w, struct findings *f)
+static uint64_t check_quotas(struct master_watch *w, struct findings *f)
 {
     const struct msg_quota_list_response *page = &w->request.response.quota_list;
     struct rec_quota fullest[WATCH_NAMED_MAX] = {0};
@@ -146,6 +146,6 @@ void watch_limits(struct master_watch *w, struct findings *f)
     master_core_unlock(w->o.core);
     judge_table(f, "sessions", stats.sessions, w->o.options->sessions_max, "raise master.sessions_max");
     judge_table(f, "jobs", jobs, bound(meta_jobs_open), "cancel some of: cv jobs list --active");
-    judge_table(f, "keys", look_at_keys(w, f), bound(meta_records), "revoke some of: cv auth list");
-    judge_table(f, "quotas", look_at_quotas(w, f), bound(meta_quotas), "remove some of: cv quota list");
+    judge_table(f, "keys", check_keys(w, f), bound(meta_records), "revoke some of: cv auth list");
+    judge_table(f, "quotas", check_quotas(w, f), bound(meta_quotas), "remove some of: cv quota list");
 }

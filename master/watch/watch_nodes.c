@@ -64,7 +64,7 @@ static void add_gateway(struct master_watch *w, const struct rec_record *r, cons
     findings_add(f, &n);
 }
 
-static void look_at_gateways(struct master_watch *w, const struct wire_list *absent, struct findings *f)
+static void check_gateways(struct master_watch *w, const struct wire_list *absent, struct findings *f)
 {
     struct buf texts cleanup(buf_fini) = {0};
     struct wire_list gateways;
@@ -95,7 +95,7 @@ static void count_some(struct master_watch *w, struct down_count *d)
     }
 }
 
-static void look_at_replicas(struct master_watch *w, struct findings *f)
+static void check_replicas(struct master_watch *w, struct findings *f)
 {
     struct master_workers_stats all;
     char subject[40];
@@ -120,7 +120,7 @@ void watch_nodes(struct master_watch *w, struct findings *f)
     const struct wire_list absent = wire_list_of(&now.nodes, now.count);
     f->nodes_in_maintenance = now.count;
     master_workers_set_absent(w->o.workers, &absent);
-    look_at_gateways(w, &absent, f);
-    look_at_replicas(w, f);
+    check_gateways(w, &absent, f);
+    check_replicas(w, f);
     buf_fini(&now.nodes);
 }

@@ -103,7 +103,7 @@ static void on_stat(struct ufs_op *op)
                   tags_read);
 }
 
-static void look(struct ufs_op *op)
+static void stat_object(struct ufs_op *op)
 {
     struct master_describe *d = container_of(op, struct master_describe, op);
     struct ufs *u = next_step(d, op->result);
@@ -296,13 +296,13 @@ static void begin(struct loop_job *job)
     if (q->type == MSG_object_list)
         return list(d);
     if (q->type != MSG_object_tag)
-        return look(&d->op);
+        return stat_object(&d->op);
     struct ufs *u = next_step(
         d, min(buf_printf(&d->lines, "x-amz-tagging: " TEXT_FMT "\n", TEXT_ARG(q->message.object_tag.tags)), 0));
     if (u)
         ufs_write(u, &d->op,
                   &(struct ufs_write){UFS_WRITE_TAGS, q->unlisted.key, .attributes.description = text_in(&d->lines)},
-                  look);
+                  stat_object);
 }
 
 int master_describe_start(struct master_ufs *ufs, struct meta_request *q, struct master_describe_requester requester,

@@ -99,8 +99,8 @@ static void pass_page(struct master_writeback *m, struct pass *p, const struct m
         sync_db_pass_end(m->db, p->attachment, p->number);
 }
 
-static void look_at_attachment(struct master_writeback *m, struct pass *p,
-                               const struct rec_writeback_attachment *attachment)
+static void check_attachment(struct master_writeback *m, struct pass *p,
+                             const struct rec_writeback_attachment *attachment)
 {
     if (p->attachment != attachment->attachment || !attachment->pending) {
         p->attachment = attachment->attachment;
@@ -143,7 +143,7 @@ static void tick(struct master_writeback *m, struct wire_list reports)
     if (m->db)
         sync_db_begin(m->db, master_core_leads(m->core), clock_wall_ns());
     rec_for_each (writeback_attachment, attachment, &attachments)
-        look_at_attachment(m, p++, &attachment);
+        check_attachment(m, p++, &attachment);
     for (struct msg_writeback_report report; m->db && wire_list_next(msg_writeback_report_desc(), &reports, &report);)
         sync_db_step(m->db, &report);
     note_db(m, m->db ? sync_db_commit(m->db) : r);

@@ -6,7 +6,7 @@
 
 #include "meta/meta_record.h"
 
-#define LOOKS_MAX 1024 /* at keys, and at quotas, for one directory: the apply thread holds the namespace meanwhile */
+#define CHECKS_MAX 1024 /* at keys, and at quotas, for one directory: the apply thread holds the namespace meanwhile */
 
 /* so_far: of earlier calls. It goes on after a missing row, so that all are fetched at once. */
 static int holds(struct run *u, const struct meta_inode *dir, uint64_t reserved, int so_far)
@@ -27,14 +27,14 @@ int reserved_check(struct run *u, const struct meta_inode *dir)
     const struct link_table *quotas = &u->m->quotas.all;
     const bool has_directories = dir->nlink > 2;
     struct rec_key key;
-    uint32_t looks = 0;
+    uint32_t checks = 0;
     int r = 0;
-    if (!S_ISDIR(dir->mode) || quota_on(u->m, dir) || (has_directories && quotas->count > LOOKS_MAX))
+    if (!S_ISDIR(dir->mode) || quota_on(u->m, dir) || (has_directories && quotas->count > CHECKS_MAX))
         return S_ISDIR(dir->mode);
     for (struct rec_record k = {0}; meta_record_next(u->m, RECORD_KEY, k.key, &k);) {
         if (rec_key_decode(k.value.p, k.value.n, &key) < 0 || !key.subtree)
             continue;
-        if (key.subtree == dir->id || (has_directories && ++looks > LOOKS_MAX))
+        if (key.subtree == dir->id || (has_directories && ++checks > CHECKS_MAX))
             return 1;
         if (has_directories)
             r = holds(u, dir, key.subtree, r);

@@ -16,7 +16,7 @@ bool freeze_is_closed(const struct run *u, uint32_t attachment)
 
 int freeze_admits(const struct run *u, const struct meta_inode *dir, const struct meta_import *what)
 {
-    if (what->look_only || !freeze_is_closed(u, dir->attachment))
+    if (what->compare_only || !freeze_is_closed(u, dir->attachment))
         return 0;
     return dir->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN) ? -CV_BUSY : -ECANCELED;
 }

@@ -295,7 +295,7 @@ void meta_batch_undo(struct meta *m, uint64_t from)
 {
     assert(from > m->batch_committed);
     fresh_clear(&m->listed);
-    fresh_clear(&m->looked);
+    fresh_clear(&m->looked_up);
     fresh_clear(&m->markers);
     registry_forget_hints(&m->tallies);
     if (from <= m->open.number && m->open.row_count)

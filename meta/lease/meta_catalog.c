@@ -263,8 +263,8 @@ static uint64_t fresh_until_ns(const struct run *u, const struct catalog_step *s
 {
     if (s->staleness_ns == UINT64_MAX)
         return UINT64_MAX;
-    const uint64_t looked_ns = is_last ? 0 : fresh_at(&u->m->looked, s[1].directory);
-    const uint64_t at_ns = max(fresh_at(&u->m->listed, s->directory), looked_ns);
+    const uint64_t checked_ns = is_last ? 0 : fresh_at(&u->m->looked_up, s[1].directory);
+    const uint64_t at_ns = max(fresh_at(&u->m->listed, s->directory), checked_ns);
     const uint64_t margin_ns = is_last && by_walk ? judge_names(u, s->directory, 0, s->staleness_ns).margin_ns : 0;
     return at_ns ? at_ns + s->staleness_ns - margin_ns : 0;
 }

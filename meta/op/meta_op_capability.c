@@ -8,7 +8,7 @@
 #include "meta/op/meta_op.h"
 #include "wire/catalog.h"
 
-#define ALL_RIGHTS (FILE_LOOK | FILE_READ | FILE_WRITE)
+#define ALL_RIGHTS (FILE_STAT | FILE_READ | FILE_WRITE)
 #define NO_ID      UINT32_MAX
 
 /* Its files in own directories have blocks before they have rows. */
@@ -43,7 +43,7 @@ static uint8_t rights_as(const struct run *u, const struct meta_inode *i, uint32
     const struct meta_caller c = acting_as(u, uid, gid);
     if (c.uid == i->uid || may(&c, i, MAY_READ | MAY_WRITE) == 0)
         return ALL_RIGHTS;
-    return FILE_LOOK | (may(&c, i, MAY_READ) == 0 || may(&c, i, MAY_EXEC) == 0 ? FILE_READ : 0);
+    return FILE_STAT | (may(&c, i, MAY_READ) == 0 || may(&c, i, MAY_EXEC) == 0 ? FILE_READ : 0);
 }
 
 /* A key has the rights of everybody for whom it can speak. */
@@ -80,7 +80,7 @@ static int read_rights(struct run *u, uint64_t inode, uint8_t *ret)
     int r = subtree_check_inode(u, inode);
     if (r == 0)
         r = read_inode(u, inode, &i);
-    *ret = r == 0 ? rights_to(u, &i) : r != -ENOENT ? 0 : is_unreported(u, inode) ? ALL_RIGHTS : FILE_LOOK;
+    *ret = r == 0 ? rights_to(u, &i) : r != -ENOENT ? 0 : is_unreported(u, inode) ? ALL_RIGHTS : FILE_STAT;
     return r == -ESTALE || r == -ENOENT ? 0 : r;
 }
 

@@ -151,7 +151,7 @@ static int import_read_names(struct import *m)
 /* Was this name seen there after what is being taken in was asked for? */
 static bool seen_later(const struct import *m, uint64_t child)
 {
-    return fresh_at(&m->u->m->looked, child) > m->what->requested_ns;
+    return fresh_at(&m->u->m->looked_up, child) > m->what->requested_ns;
 }
 
 /* Owner, permissions and time, if the attachment or the store says them; else *i keeps its own. Returns whether *i was changed. */
@@ -334,7 +334,7 @@ static void import_make(struct import *m, const struct meta_import_name *n, bool
         i.ufs_flags = text_equal(n->etag, TEXT(FINAL_ETAG)) ? UFS_FLAG_FINAL : 0;
     }
     put_inode(u, &i);
-    fresh_note(&u->m->looked, i.id, m->what->requested_ns);
+    fresh_note(&u->m->looked_up, i.id, m->what->requested_ns);
     if (directory)
         tree_set_complete(&u->m->tree, i.id, true);
     put_name(u, m->dir.id, n->name, i.id, directory ? DT_DIR : link ? DT_LNK : DT_REG);
@@ -467,7 +467,7 @@ static void note_parents(const struct import *m)
     if (!w->count || w->names[0].gone || !origin_is_plain(m->u, m->dir.attachment))
         return;
     for (struct meta_inode i = m->dir; i.attachment == m->dir.attachment;) {
-        fresh_note(&meta->looked, i.id, w->requested_ns);
+        fresh_note(&meta->looked_up, i.id, w->requested_ns);
         if (i.id == META_ROOT || !meta_path_inode(meta, i.parent, &i))
             return;
     }
@@ -479,7 +479,7 @@ static void import_note(const struct import *m)
     const struct meta_import *w = m->what;
     for (uint32_t k = 0; k < w->count; k++)
         if (m->children[k] && (m->actions[k] <= KEEP || m->actions[k] >= GROW) && !w->names[k].gone)
-            fresh_note(&m->u->m->looked, m->children[k], w->requested_ns);
+            fresh_note(&m->u->m->looked_up, m->children[k], w->requested_ns);
     note_parents(m);
     if (w->complete)
         note_guess(m);
@@ -574,7 +574,7 @@ int inner_import(struct run *u)
         flags = (flags & ~unlisted) | INODE_LISTING_PARTIAL;
     w->unsaved = m.unsaved;
     w->skipped = m.skipped;
-    if (w->look_only) {
+    if (w->compare_only) {
         import_report(&m);
         w->more_here = w->complete && m.dir.entries;
         return 0;
@@ -685,10 +685,10 @@ int inner_sweep(struct run *u)
         r = sweep_read(&m, names, lengths);
     if (r < 0 || u->dry)
         return r;
-    if (w->look_only)
+    if (w->compare_only)
         sweep_report(&m, names, lengths);
-    if (!m.made || w->look_only) {
-        if (!w->look_only)
+    if (!m.made || w->compare_only) {
+        if (!w->compare_only)
             sweep_note(u);
         return 0;
     }

@@ -80,7 +80,7 @@ int op_object(struct run *u)
         return r;
     uint64_t at = fresh_at(&u->m->listed, S_ISDIR(i.mode) ? i.id : i.parent), as_of = u->q->as_of_ns;
     if (!S_ISDIR(i.mode))
-        at = max(at, fresh_at(&u->m->looked, i.id));
+        at = max(at, fresh_at(&u->m->looked_up, i.id));
     u->q->response.object = (struct msg_object_response){
         .attachment = o.attachment,
         .key = o.key,

@@ -141,7 +141,7 @@ int meta_new(const struct meta_options *o, const struct meta_base *base, struct 
     if (r == 0)
         r = fresh_init(&m->listed, m->options.fresh_slots);
     if (r == 0)
-        r = fresh_init(&m->looked, m->options.fresh_slots);
+        r = fresh_init(&m->looked_up, m->options.fresh_slots);
     if (r == 0)
         r = fresh_init(&m->guessed, m->options.fresh_slots);
     if (r == 0)
@@ -177,7 +177,7 @@ struct meta *meta_free(struct meta *m)
     records_fini(m);
     quotas_fini(&m->quotas);
     fresh_fini(&m->listed);
-    fresh_fini(&m->looked);
+    fresh_fini(&m->looked_up);
     fresh_fini(&m->guessed);
     fresh_fini(&m->took);
     fresh_fini(&m->markers);

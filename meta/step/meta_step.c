@@ -170,7 +170,7 @@ static bool is_listed(const struct run *u, const struct meta_inode *dir)
     return shows_known(u) || !(dir->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
 }
 
-static bool only_looks(const struct run *u)
+static bool only_reads(const struct run *u)
 {
     return u->q->type == MSG_lookup || u->q->type == MSG_walk;
 }
@@ -183,7 +183,7 @@ static bool walks_through(const struct run *u, struct text name)
 
 static enum meta_sought sought_of(const struct run *u, struct text name)
 {
-    const uint32_t flags = only_looks(u) ? u->q->message.head.flags : 0;
+    const uint32_t flags = only_reads(u) ? u->q->message.head.flags : 0;
     if (!(flags & OP_WANTS_FILE) || walks_through(u, name) || u->m->level < META_LEVEL_NAMES)
         return SOUGHT_ANY;
     return flags & OP_AS_OBJECT ? SOUGHT_OBJECT : SOUGHT_FILE;
@@ -204,7 +204,7 @@ static bool may_request_one_name(const struct run *u, const struct meta_inode *d
 {
     if (!writeback_is_on(u, dir->attachment))
         return !listed_whole(u, dir->attachment);
-    return only_looks(u) && u->m->level >= META_LEVEL_LEDGER &&
+    return only_reads(u) && u->m->level >= META_LEVEL_LEDGER &&
            (!is_listed(u, dir) || dir->entries >= META_IMPORT_NAMES);
 }
 
@@ -417,7 +417,7 @@ int read_old_name(struct run *u, const struct meta_inode *parent, struct text na
     int r = may(&u->q->caller, parent, MAY_EXEC);
     if (r == 0)
         r = check_name(name);
-    if (r == 0 && !only_looks(u) && !is_listed(u, parent) && writeback_is_on(u, parent->attachment))
+    if (r == 0 && !only_reads(u) && !is_listed(u, parent) && writeback_is_on(u, parent->attachment))
         r = require_listing(u, parent, false);
     if (r == 0)
         r = read_name(u, parent->id, name, &d);

@@ -386,7 +386,7 @@ bool writeback_is_waste(const struct run *u, const struct meta_inode *i)
 }
 
 /* An inode that has waited for long is looked at rarely, and a writer may need the room of its blocks. Returns 1. */
-static int look_soon(struct run *u, struct meta_inode *i)
+static int recheck_soon(struct run *u, struct meta_inode *i)
 {
     const struct meta_inode before = *i;
     if (u->dry || !(i->flags & INODE_HAS_EXTENTS) || i->writeback_flags & (MARK_BUSY | MARK_BLOCKED | MARK_ROUND) ||
@@ -405,7 +405,7 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
     if (!writeback_is_on(u, i->attachment) || (!i->writeback_due_ns && (!i->ufs_at.n || i->ufs_at.p[0] != '/')))
         return 0;
     if (i->writeback_due_ns)
-        return look_soon(u, i);
+        return recheck_soon(u, i);
     /* Only what a user removed has a claim. A listing drops inodes, too, and must not delete anything by that. */
     struct writeback_place claim = writeback_claim_place(writeback_object_of(i).key, S_ISDIR(i->mode));
     int r = writeback_number_read(u, i->attachment, LANE_CLAIM, claim, &holder);

@@ -45,7 +45,7 @@ int auth_permits(const struct auth_principal *p, uint16_t type);
 /* What a worker's client needs besides for this message. */
 enum auth_need {
     NEED_NOTHING = 0,
-    NEED_LOOK = FILE_LOOK,
+    NEED_STAT = FILE_STAT,
     NEED_READ = FILE_READ,
     NEED_WRITE = FILE_WRITE,
     NEED_JOB = 8

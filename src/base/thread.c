@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/old_glibc.h"
 
-#define LOOK_NS                                                                                                        \
+#define POLL_NS                                                                                                        \
     (60 * NS_PER_S) /* a wait does not count the time of a suspended host, so a long one reads the clock again */
 
 struct launch {
@@ -81,7 +81,7 @@ static bool wait_until(struct thread *t, uint64_t until_ns, bool wakes)
 {
     pthread_mutex_lock(&t->lock);
     for (uint64_t now; !t->stopping && !(wakes && t->woken) && (now = clock_ns()) < until_ns;)
-        thread_cond_wait(&t->changed, &t->lock, min(until_ns, now + LOOK_NS));
+        thread_cond_wait(&t->changed, &t->lock, min(until_ns, now + POLL_NS));
     t->woken &= !wakes;
     pthread_mutex_unlock(&t->lock);
     return !t->stopping;

@@ -8,19 +8,19 @@
 #include "base/log.h"
 #include "io/loop_internal.h"
 
-#define LOOK_NS  (50 * NS_PER_MS)
+#define POLL_NS  (50 * NS_PER_MS)
 #define RETRY_NS (10 * NS_PER_S) /* after a loop could not start */
 
 struct loop_group {
     struct loop *owner;
     struct loop_options options;
     uint32_t count, started;
-    uint64_t retry_ns, looked_ns, takes;
+    uint64_t retry_ns, checked_ns, takes;
     struct {
         struct loop *loop;
         _Atomic uint32_t transfers;
         uint64_t taken;                  /* loop_group.takes at its last transfer */
-        uint64_t busy_ns, cpu_ns, turns; /* at looked_ns */
+        uint64_t busy_ns, cpu_ns, turns; /* at checked_ns */
     } members[LOOP_GROUP_MAX];
 };
 
@@ -115,13 +115,13 @@ static uint64_t busy_since(struct loop_group *g, uint32_t i, uint64_t span_ns)
 uint32_t loop_group_grow(struct loop *owner, uint32_t least)
 {
     struct loop_group *g = owner->group;
-    const uint64_t span_ns = loop_now(owner) - g->looked_ns;
+    const uint64_t span_ns = loop_now(owner) - g->checked_ns;
     assert_on_loop(owner);
-    if (g->started < g->count && span_ns >= LOOK_NS) {
+    if (g->started < g->count && span_ns >= POLL_NS) {
         uint64_t busy_ns = 0;
         for (uint32_t i = 0; i < g->started; i++)
             busy_ns += busy_since(g, i, span_ns);
-        g->looked_ns += span_ns;
+        g->checked_ns += span_ns;
         if (busy_ns > span_ns / 4 * g->started)
             least = max(least, 2 * g->started);
     }

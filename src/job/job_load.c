@@ -296,8 +296,8 @@ static int load_begin(void *pass, struct job_item *item)
 static int load_walk(void *pass)
 {
     struct job_pass *p = pass;
-    struct job_cache_look before, after;
-    int r = p->began.job.kind == JOB_PIN ? job_pin_look(p, &before) : job_workers_look(p, false, &before);
+    struct job_cache_state before, after;
+    int r = p->began.job.kind == JOB_PIN ? job_pin_query_space(p, &before) : job_workers_query_cache(p, false, &before);
     if (r < 0)
         return r;
     pthread_mutex_lock(&p->mutex);
@@ -308,7 +308,7 @@ static int load_walk(void *pass)
     r = job_listed_walk(p);
     r = r ? r : job_run_drain(p->run);
     r = r ? r : job_workers_refresh(p);
-    r = r ? r : job_workers_look(p, false, &after);
+    r = r ? r : job_workers_query_cache(p, false, &after);
     if (r < 0)
         return r;
     p->next = after.members != p->members       ? JOB_PASS_MEND

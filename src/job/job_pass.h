@@ -40,7 +40,7 @@ struct job_pass {
     unsigned large_lanes;        /* that are free for large blocks */
     uint64_t pin_room;           /* bytes that may still be pinned */
     bool of_team;                /* its key is for a subtree */
-    uint64_t members, evictions; /* job_workers_look() at the first start of the pass; 0: not known yet */
+    uint64_t members, evictions; /* job_workers_query_cache() at the first start of the pass; 0: not known yet */
 
     pthread_mutex_t layouts_mutex; /* guards the next, also while a page is fetched */
     struct layouts *layouts;
@@ -127,15 +127,15 @@ int job_workers_call_all(struct job_pass *p, struct job_call *c,
                          void (*each)(uint64_t worker, const void *response, void *arg), void *arg);
 
 /* If members and evictions are the same at two times, the cache has lost nothing in between. Neither is ever 0. */
-struct job_cache_look {
+struct job_cache_state {
     uint64_t members, evictions, pinned_bytes, room_bytes;
     uint64_t subtree; /* of the job's key, or 0 */
 };
-int job_workers_look(struct job_pass *p, bool pins, struct job_cache_look *ret);
+int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_state *ret);
 
 /* --- job_pin.c ------------------------------------------------------------------------------------------------------------------ */
 
-/* Before the first item: job_workers_look(), and find out how much the job may pin. */
-int job_pin_look(struct job_pass *p, struct job_cache_look *ret);
+/* Before the first item: job_workers_query_cache(), and find out how much the job may pin. */
+int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret);
 /* Take so many bytes of that room. Errors: -CV_NO_SPACE, with a note. */
 int job_pin_admit(struct job_pass *p, struct job_item *item, uint64_t bytes);

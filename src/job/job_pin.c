@@ -79,12 +79,12 @@ static int await_turn(struct job_pass *p)
     return r;
 }
 
-int job_pin_look(struct job_pass *p, struct job_cache_look *ret)
+int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret)
 {
-    int r = job_workers_look(p, false, ret);
+    int r = job_workers_query_cache(p, false, ret);
     if (r == 0 && ret->subtree)
         r = await_turn(p);
-    if (r < 0 || (r = job_workers_look(p, true, ret)) < 0)
+    if (r < 0 || (r = job_workers_query_cache(p, true, ret)) < 0)
         return r;
     const uint64_t limit = ret->room_bytes / 100 * PINNED_PERCENT, room = limit - min(limit, ret->pinned_bytes);
     uint64_t own = ret->pinned_bytes; /* if the key may not walk all of its tree */

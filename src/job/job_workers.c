@@ -148,22 +148,22 @@ int job_workers_call_all(struct job_pass *p, struct job_call *c,
     }
 }
 
-static void add_look(uint64_t worker, const void *response, void *arg)
+static void add_cache_state(uint64_t worker, const void *response, void *arg)
 {
     const struct msg_cache_look_response *a = response;
-    struct job_cache_look *sum = arg;
+    struct job_cache_state *sum = arg;
     sum->members += hash_u64(worker ^ a->life);
     sum->evictions += a->evicted_bytes;
     sum->pinned_bytes += a->pinned_bytes;
     sum->subtree = a->subtree ?: sum->subtree;
 }
 
-int job_workers_look(struct job_pass *p, bool pins, struct job_cache_look *ret)
+int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_state *ret)
 {
-    struct job_cache_look sum = {.evictions = 1};
+    struct job_cache_state sum = {.evictions = 1};
     struct msg_cache_look_response a;
     struct job_call c cleanup(job_call_fini) = {MSG_cache_look, &(struct msg_cache_look){.pins = pins}, &a};
-    int r = job_workers_call_all(p, &c, add_look, &sum);
+    int r = job_workers_call_all(p, &c, add_cache_state, &sum);
     if (r < 0 && r != -CV_UNKNOWN_MESSAGE) /* an older worker: the map is all we know */
         return r;
     pthread_mutex_lock(&p->mutex);

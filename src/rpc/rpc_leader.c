@@ -27,7 +27,7 @@
 #define MEET_MS       100   /* who looks for the first time waits so long for the others' answers */
 #define MEET_AGAIN_MS 10000 /* then all are asked again */
 
-enum state { IDLE, LOOKING, KNOWN, CLOSING };
+enum state { IDLE, SEARCHING, KNOWN, CLOSING };
 
 struct seat {
     struct rpc_leader *leader;
@@ -62,7 +62,7 @@ struct rpc_leader {
 
 /* ---- incarnations ----------------------------------------------------------------------------------------------------- */
 
-static void look(struct rpc_leader *l);
+static void search_leader(struct rpc_leader *l);
 static void query_one(struct seat *s);
 
 static bool is_left(const struct rpc_leader *l, const struct seat *s)
@@ -92,7 +92,7 @@ static void note_incarnation(struct rpc_leader *l, const struct seat *s)
             query_one(&l->seats[i]); /* so it is told */
         }
     if (current && is_left(l, current)) {
-        look(l);
+        search_leader(l);
         l->o.lost(-CV_WRONG_INCARNATION, l->o.user);
     }
 }
@@ -120,7 +120,7 @@ static void known(struct rpc_leader *l, struct seat *s)
 static void choose(struct rpc_leader *l)
 {
     struct seat *s = l->candidate;
-    if (!s || l->state != LOOKING)
+    if (!s || l->state != SEARCHING)
         return;
     bool met = l->all_met || clock_ns() - l->since_ns >= MEET_MS * NS_PER_MS;
     for (unsigned i = 0; !met && i < l->count; i++)
@@ -178,14 +178,14 @@ static void on_query_done(struct rpc_call *call, int result, const struct rpc_fr
             l->term = max(l->term, a.term);
     }
     if (is_left(l, s)) {
-        if (l->state == LOOKING && l->o.missed)
+        if (l->state == SEARCHING && l->o.missed)
             l->o.missed(rpc_client_address(s->client), -CV_WRONG_INCARNATION, "", l->o.user);
         choose(l);
         return;
     }
     if (l->state == KNOWN && l->current == s) {
         if (result == 0 && (!a.serving || a.term != s->term)) {
-            look(l);
+            search_leader(l);
             l->o.lost(-CV_NOT_LEADER, l->o.user);
         }
         return;
@@ -204,9 +204,9 @@ static void on_query_done(struct rpc_call *call, int result, const struct rpc_fr
         choose(l);
         return;
     }
-    if (result == 0 && l->state == LOOKING)
+    if (result == 0 && l->state == SEARCHING)
         learn(l, a.address);
-    if (l->state == LOOKING && l->o.missed && result != -CV_UNREACHABLE && result != -CV_CLOSED) {
+    if (l->state == SEARCHING && l->o.missed && result != -CV_UNREACHABLE && result != -CV_CLOSED) {
         l->o.missed(rpc_client_address(s->client), result ? result : -CV_NOT_LEADER, "", l->o.user);
     }
     choose(l);
@@ -217,7 +217,7 @@ static void query_one(struct seat *s)
     const struct rpc_leader *l = s->leader;
     /* While we look, who does not serve answers when it does, unless it knows more than we. */
     const struct msg_leader m = {
-        .flags = l->state == LOOKING,
+        .flags = l->state == SEARCHING,
         .known_term = l->term,
         .incarnation = l->latest.incarnation,
         .cluster = uuid_bytes(&l->latest.cluster),
@@ -248,9 +248,9 @@ static void query_again(struct rpc_leader *l)
 static void on_timer(struct loop_timer *timer)
 {
     struct rpc_leader *l = container_of(timer, struct rpc_leader, timer);
-    if (l->state == LOOKING) {
+    if (l->state == SEARCHING) {
         choose(l);
-        if (l->state == LOOKING)
+        if (l->state == SEARCHING)
             query_again(l);
     } else if (l->state == KNOWN) {
         if (rpc_client_silent_ms(l->current->client) >= SILENT_MS ||
@@ -264,13 +264,13 @@ static void on_timer(struct loop_timer *timer)
     }
 }
 
-static void look(struct rpc_leader *l)
+static void search_leader(struct rpc_leader *l)
 {
     uint64_t now = clock_ns();
     bool calm = l->state != KNOWN || now - l->since_ns >= CALM_MS * NS_PER_MS;
     if (calm)
         l->again_ms = AGAIN_MIN_MS;
-    l->state = LOOKING;
+    l->state = SEARCHING;
     l->since_ns = now;
     if (calm) {
         query_again(l);
@@ -296,9 +296,9 @@ static void on_state(struct rpc_client *c, int error, const struct msg_hello_res
     if (l->candidate == s)
         l->candidate = NULL;
     if (l->state == KNOWN && l->current == s) {
-        look(l);
+        search_leader(l);
         l->o.lost(error, l->o.user);
-    } else if (l->state == LOOKING && l->o.missed) {
+    } else if (l->state == SEARCHING && l->o.missed) {
         l->o.missed(rpc_client_address(c), error, reason, l->o.user);
     }
     choose(l);
@@ -310,14 +310,14 @@ void rpc_leader_find(struct rpc_leader *l)
 {
     assert_on_loop(l->loop);
     if (l->state == IDLE)
-        look(l);
+        search_leader(l);
 }
 
 void rpc_leader_lost(struct rpc_leader *l, int error)
 {
     assert_on_loop(l->loop);
     if (l->state == KNOWN)
-        look(l);
+        search_leader(l);
 }
 
 struct rpc_incarnation rpc_leader_incarnation(const struct rpc_leader *l)

@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "rpc/rpc_server_internal.h"
 
-#define LOOK_AGAIN_NS          (10 * NS_PER_MS) /* other connections may have made room in a share */
+#define POLL_AGAIN_NS          (10 * NS_PER_MS) /* other connections may have made room in a share */
 #define DAEMONS_PART           16               /* of the connections is kept for daemons */
 #define CLIENT_CONNECTIONS_MIN 64u              /* that one client may have; else half of all */
 
@@ -61,7 +61,7 @@ void rpc_peer_obey_share(struct rpc_peer *p)
     if (!rpc_peer_is_full(p))
         return rpc_conn_resume(p->conn);
     rpc_conn_pause(p->conn);
-    loop_timer_start(p->server->loop, &p->held, loop_now(p->server->loop) + LOOK_AGAIN_NS);
+    loop_timer_start(p->server->loop, &p->held, loop_now(p->server->loop) + POLL_AGAIN_NS);
 }
 
 static struct rpc_peer *first_in_line(const struct rpc_share *share)

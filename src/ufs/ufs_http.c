@@ -448,7 +448,7 @@ static void send_second(struct ufs_http_request *q)
     }
 }
 
-static void look_at_late(struct loop_timer *timer)
+static void check_late(struct loop_timer *timer)
 {
     struct ufs_http_request *q = container_of(timer, struct ufs_http_request, timer);
     struct ufs_http *h = q->http;
@@ -470,7 +470,7 @@ static void look_at_late(struct loop_timer *timer)
 }
 
 /* The first bytes only fill the socket's buffer. A store that copies or completes an object says nothing until it has finished. */
-static void look_at_sent(struct loop_timer *timer)
+static void check_sent(struct loop_timer *timer)
 {
     struct ufs_http_request *q = container_of(timer, struct ufs_http_request, timer);
     const uint64_t sent = q->transfer->sent;
@@ -496,7 +496,7 @@ static void begin(struct ufs_http_request *q)
     q->began_ns = q->transfer->began_ns;
     q->was_urgent = priority_of(q) == UFS_URGENT;
     h->urgent += q->was_urgent;
-    loop_timer_init(&q->timer, late_ns ? look_at_late : look_at_sent);
+    loop_timer_init(&q->timer, late_ns ? check_late : check_sent);
     if (late_ns || (q->op && (q->slow || q->transfer->send_bytes)))
         loop_timer_start(h->loop, &q->timer, q->began_ns + (late_ns ?: SAMPLE_NS));
 }
@@ -559,7 +559,7 @@ static bool may_pass_limit(const struct ufs_http *h, const struct ufs_http_reque
            h->transfers < h->line.most && has_descriptor(h);
 }
 
-static void look_soon(struct ufs_http_request *q)
+static void recheck_soon(struct ufs_http_request *q)
 {
     const uint64_t deadline_ns = q->deadline_ns ?: UINT64_MAX;
     const bool is_watched = q->op && q->op->watch && !q->is_retry;
@@ -568,7 +568,7 @@ static void look_soon(struct ufs_http_request *q)
 }
 
 /* A request advances while the store serves those before it. */
-static void look_at_waiting(struct loop_timer *timer)
+static void check_waiting(struct loop_timer *timer)
 {
     struct ufs_http_request *q = container_of(timer, struct ufs_http_request, timer);
     const uint64_t now = clock_ns();
@@ -577,7 +577,7 @@ static void look_at_waiting(struct loop_timer *timer)
         q->deadline_ns = q->deadline_ns ? max(q->deadline_ns, now + q->response_ms * NS_PER_MS) : 0;
     }
     if (!q->deadline_ns || now < q->deadline_ns)
-        return look_soon(q);
+        return recheck_soon(q);
     fail_unsent(q);
 }
 
@@ -598,8 +598,8 @@ void ufs_http_start(struct ufs_http *h, struct ufs_http_request *q)
            sizeof(*q) - offsetof(struct ufs_http_request, result));
     q->http = h;
     q->length = q->range_start = q->range_total = -1;
-    loop_timer_init(&q->timer, look_at_waiting);
-    look_soon(q);
+    loop_timer_init(&q->timer, check_waiting);
+    recheck_soon(q);
     q->is_held = q->is_retry && h->failures >= FAILURES_MAX;
     list_push_back(q->is_held ? &h->held : &h->waiting, &q->link);
     if (q->is_held && !loop_timer_running(&h->turn))

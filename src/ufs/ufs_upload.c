@@ -246,7 +246,7 @@ static void on_completed(struct ufs_op *op)
 }
 
 /* If the base is the key itself, the condition of COMPLETE guards it, and knows our own earlier success. */
-static bool base_needs_a_look(const struct ufs_upload_run *run)
+static bool base_needs_stat(const struct ufs_upload_run *run)
 {
     const struct ufs_upload *up = run->up;
     if (!run->may_copy || run->segment_bytes || up->sent_bytes == up->size)
@@ -264,7 +264,7 @@ static void on_base_stat(struct ufs_op *op)
         lane_send(run->lanes, UFS_WRITE_COMPLETE, on_completed);
 }
 
-static void look(struct ufs_upload_run *run, struct ufs *u, struct text key, void (*done)(struct ufs_op *))
+static void stat_key(struct ufs_upload_run *run, struct ufs *u, struct text key, void (*done)(struct ufs_op *))
 {
     u = ufs_newest(u);
     run->lanes->op.deadline_ns = deadline_of(run);
@@ -427,8 +427,8 @@ static void send_parts(struct ufs_upload_run *run)
         return;
     if (run->up->share_bytes)
         ufs_finish(&run->op, 0);
-    else if (base_needs_a_look(run))
-        look(run, run->base.ufs, run->base.key, on_base_stat);
+    else if (base_needs_stat(run))
+        stat_key(run, run->base.ufs, run->base.key, on_base_stat);
     else
         lane_send(run->lanes, UFS_WRITE_COMPLETE, on_completed);
 }
@@ -535,7 +535,7 @@ static void on_key_stat(struct ufs_op *op)
 static void begin(struct ufs_upload_run *run)
 {
     if (run->up->expect)
-        look(run, run->op.ufs, run->up->key, on_key_stat);
+        stat_key(run, run->op.ufs, run->up->key, on_key_stat);
     else
         lane_send(run->lanes, UFS_WRITE_BEGIN, on_begun);
 }

@@ -57,7 +57,7 @@ static void probe_end(struct probe *p, int result)
         snprintf(op->message, sizeof(op->message),
                  "the service does not enforce conditional writes: Curvine looks before each write, and misses only a "
                  "change in that moment, which is lost unless the bucket has versioning%s",
-                 ufs_abilities(op->ufs) & (UFS_GUARDS_ABSENT | UFS_MAY_LOOK)
+                 ufs_abilities(op->ufs) & (UFS_GUARDS_ABSENT | UFS_MAY_CHECK_FIRST)
                      ? ""
                      : ". That includes O_EXCL. With --rw, exclusive renames are refused: if no other program commits "
                        "here, give --param "

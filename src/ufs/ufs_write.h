@@ -162,7 +162,7 @@ enum ufs_ability {
     UFS_CAN_TAG = 2048,
     UFS_SETS_METADATA = 1 << 24,     /* a COPY onto itself without a description moves no bytes, whatever the size */
     UFS_PARTS_ARE_OBJECTS = 1 << 25, /* the store does not know them as an upload, so it never drops them */
-    UFS_MAY_LOOK = 1 << 15,          /* exclusive=look: a look at the key is a substitute for UFS_GUARDS_ABSENT */
+    UFS_MAY_CHECK_FIRST = 1 << 15,   /* exclusive=look: a look at the key is a substitute for UFS_GUARDS_ABSENT */
     UFS_GUARDS_DELETE = 1 << 16,
     UFS_GUARDS_PARTS_ABSENT = 1 << 17, /* known to hold at COMPLETE, too */
     UFS_GUARDS_PARTS_MATCH = 1 << 18,

@@ -27,7 +27,7 @@ enum auth_role {
 /* Which users of a key act as one. SQUASH_UNMAPPED: those that its id map lacks (wire/id_map.h). */
 enum auth_squash { SQUASH_NONE = 0, SQUASH_ROOT = 1, SQUASH_ALL = 2, SQUASH_UNMAPPED = 3 };
 
-enum file_right { FILE_LOOK = 1 /* whether it is cached */, FILE_READ = 2, FILE_WRITE = 4 };
+enum file_right { FILE_STAT = 1 /* whether it is cached */, FILE_READ = 2, FILE_WRITE = 4 };
 
 #define CAPABILITY_INODES_MAX 256u
 #define CAPABILITY_SPAN       65536u /* consecutive ids, from a multiple of this */

@@ -318,7 +318,7 @@ void block_read_end(struct block_store *s, struct block_read *r);
 
 /* After reading bytes that no CRC covers: has nobody cut the file under the read? If somebody has, begin it again.
  * The first is fast, and also says no when it cannot tell. The second is BLOCKING. is_short: the file ended early. */
-bool block_read_looks_uncut(struct block_store *s, const struct block_read *r);
+bool block_read_seems_untruncated(struct block_store *s, const struct block_read *r);
 bool block_read_is_uncut(struct block_store *s, const struct block_read *r, bool is_short);
 
 /* Chunks of the block that r reads have left the page cache (gone), or may have: the kernel is asked about those. */

@@ -16,7 +16,7 @@ void fill_wait_end(struct fill_wait *w, int result)
 {
     list_remove(&w->link);
     if (w->patient)
-        loop_timer_stop(w->fill->loop, &w->look);
+        loop_timer_stop(w->fill->loop, &w->poll_timer);
     w->result = result;
     w->job = (struct loop_job){.run = wait_done};
     loop_post(w->home, &w->job);

@@ -114,7 +114,7 @@ static bool drop(struct host_copies *c, const struct block_key *key)
     struct block_presence p;
     struct block_usage use;
     const struct rec_block block = {.inode = key->inode, .index = key->index};
-    if (worker_route_take(c->core->volumes, &block, ROUTE_LOOK, true, &route) < 0)
+    if (worker_route_take(c->core->volumes, &block, ROUTE_LOOKUP, true, &route) < 0)
         return false;
     struct block_store *store = worker_route_store(route);
     int r = block_store_usage(store, key->inode, key->index, &use);

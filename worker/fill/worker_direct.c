@@ -122,7 +122,7 @@ static uint64_t offset_of(const struct direct *d)
 
 static void end_as_changed(struct direct *d)
 {
-    if (d->fill->stopping || d->wait->look_only)
+    if (d->fill->stopping || d->wait->is_silent)
         return direct_end(d, -CV_STALE_IDENTITY);
     d->notice.done = on_change_reported;
     d->notice.end = offset_of(d) + d->fetch.bytes;

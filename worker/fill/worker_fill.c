@@ -15,7 +15,7 @@
 
 #define GET_MS_MIN 1000   /* a range gets at least this long, also for impatient askers */
 #define GET_MS_MAX 120000 /* and at most */
-#define LOOK_MS    100    /* between looks at the progress of a patient wait */
+#define POLL_MS    100    /* between looks at the progress of a patient wait */
 #define PASSED_MAX 16     /* of one run: a crowd shares its range */
 
 /* ---- flights ---------------------------------------------------------------------------------------------------- */
@@ -321,15 +321,15 @@ static struct flight *flight_get(struct worker_fill *f, const struct fill_wait *
 }
 
 /* The deadline counts from the last progress, but only the asker can move it. The runs go on meanwhile. */
-static void look_at_progress(struct loop_timer *timer)
+static void check_progress(struct loop_timer *timer)
 {
-    struct fill_wait *w = container_of(timer, struct fill_wait, look);
+    struct fill_wait *w = container_of(timer, struct fill_wait, poll_timer);
     struct flight *f = *place(w->fill, &w->block);
     if (progress_of(w->fill, w->block, w->block.version) > w->began_ns) {
         fill_wait_end(w, -CV_STORE_WORKS);
         flight_free_when_idle(f);
     } else if (clock_ns() < w->deadline_ns) {
-        loop_timer_start(w->fill->loop, timer, clock_ns() + LOOK_MS * NS_PER_MS);
+        loop_timer_start(w->fill->loop, timer, clock_ns() + POLL_MS * NS_PER_MS);
     }
 }
 
@@ -338,7 +338,7 @@ static void want(struct loop_job *job)
     struct fill_wait *w = container_of(job, struct fill_wait, job);
     struct worker_fill *f = w->fill;
     list_init(&w->link);
-    loop_timer_init(&w->look, look_at_progress);
+    loop_timer_init(&w->poll_timer, check_progress);
     w->began_ns = clock_ns();
     w->left = w->chunks;
     w->fetched = 0;
@@ -374,7 +374,7 @@ static void want(struct loop_job *job)
         WORKER_COUNT(f->o.metrics, fill_joins, 1);
     list_push_back(&n->waits, &w->link);
     if (w->patient)
-        loop_timer_start(f->loop, &w->look, w->began_ns / 2 + w->deadline_ns / 2);
+        loop_timer_start(f->loop, &w->poll_timer, w->began_ns / 2 + w->deadline_ns / 2);
     if (!w->guess && !w->load && !w->purpose)
         fill_prefetch_wanted(f->prefetch, &w->block, w->chunks);
     hurry(n, w);

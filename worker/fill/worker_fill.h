@@ -35,7 +35,7 @@ struct fill_wait {
     /* Not to be cached: only n bytes of the block from offset, into this memory. */
     uint8_t *into;
     uint32_t offset, n;
-    bool look_only; /* with into: the master is not told when the object has changed */
+    bool is_silent; /* with into: the master is not told when the object has changed */
     bool
         check; /* nothing is fetched: may we list and read the store of block.attachment? If not, into gets the reason */
     bool check_writing; /* and write there? */
@@ -59,7 +59,7 @@ struct fill_wait {
     struct loop_job job;
     struct worker_fill *fill;
     struct list link;
-    struct loop_timer look; /* patient: for progress, in the second half of its time */
+    struct loop_timer poll_timer; /* patient: for progress, in the second half of its time */
     uint64_t left, began_ns;
     uint32_t parts; /* with into: directs that have not ended */
 };

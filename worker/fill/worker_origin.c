@@ -155,7 +155,7 @@ void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t versi
     worker_master_call(o->master, &e->call, MSG_origin, msg_origin_desc(), &q, min(deadline_ns, latest));
 }
 
-static void master_looked(struct worker_call *call, int result, const struct rpc_frame *f)
+static void on_master_checked(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct origin_notice *t = container_of(call, struct origin_notice, call);
     t->result = result == -EAGAIN ? -CV_BUSY : t->result;
@@ -171,7 +171,7 @@ void worker_origins_changed(struct worker_origins *o, const struct origin *was, 
         forget(o, e);
     t->all = o;
     t->result = t->end > was->identity.size ? -CV_STALE_EPOCH : -CV_STALE_IDENTITY;
-    t->call = (struct worker_call){.done = master_looked};
+    t->call = (struct worker_call){.done = on_master_checked};
     struct msg_origin_changed q = {was->inode,
                                    was->version,
                                    text_of(was->key),

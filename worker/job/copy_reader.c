@@ -45,7 +45,7 @@ static void submit(struct reading *g, struct curvine_request request, void (*bac
     curvine_submit(g->reader->end->cv, &g->request);
 }
 
-static void file_looked_at(struct loop_job *job)
+static void on_file_stat(struct loop_job *job)
 {
     struct reading *g = container_of(job, struct reading, back);
     const struct job_entry *listed = &g->reader->entry;
@@ -58,7 +58,7 @@ static void file_read(struct loop_job *job)
 {
     struct reading *g = container_of(job, struct reading, back);
     if (g->request.result == (int)g->read->n)
-        submit(g, (struct curvine_request){.op = CURVINE_GETATTR, .inode = g->reader->entry.inode}, file_looked_at);
+        submit(g, (struct curvine_request){.op = CURVINE_GETATTR, .inode = g->reader->entry.inode}, on_file_stat);
     else
         reading_end(g, g->request.result < 0 && g->request.result != -CV_FILE_CHANGED ? g->request.result
                                                                                       : -CV_SOURCE_CHANGED);

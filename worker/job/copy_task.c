@@ -337,7 +337,7 @@ static int remove_copy(struct copy_task *t)
 }
 
 /* The listings could not tell. Sets t->unchanged. */
-static int look_closer(struct copy_task *t)
+static int compare_closely(struct copy_task *t)
 {
     struct job_entry copy;
     const bool by_content = t->flags & JOB_CHECKSUM;
@@ -376,7 +376,7 @@ int copy_task_run(struct copy_task *t)
         return remove_copy(t);
     int r = t->flags & JOB_PRESERVE && !t->from.mode && t->ends->from.ufs ? fetch_attributes(t) : 0;
     if (r == 0 && t->action == JOB_ACTION_UPDATE)
-        r = look_closer(t);
+        r = compare_closely(t);
     if (r < 0 || t->unchanged || t->flags & JOB_DRY_RUN)
         return r;
     r = t->ends->to.ufs ? to_store(t) : to_namespace(t);

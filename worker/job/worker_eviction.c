@@ -215,7 +215,7 @@ static struct space *next_space(struct worker_eviction *e, struct space *s)
     return next == &e->spaces ? NULL : list_entry(next, struct space, link);
 }
 
-static int tend(struct worker_eviction *e, struct space *s, bool looks_for_losses)
+static int tend(struct worker_eviction *e, struct space *s, bool searches_for_losses)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
     int r = e->cv ? 0 : job_session_open(e->masters, &e->cv);
@@ -223,7 +223,7 @@ static int tend(struct worker_eviction *e, struct space *s, bool looks_for_losse
         return r;
     client_timeout_set(e->cv, CALL_MS);
     const int busy = make_room(e, s);
-    if (busy < 0 || !looks_for_losses)
+    if (busy < 0 || !searches_for_losses)
         return busy;
     r = cluster_map_get(e->cv, &map);
     r = r ?: sweep(e, s, &map);
@@ -234,17 +234,17 @@ static int tend(struct worker_eviction *e, struct space *s, bool looks_for_losse
 /* Returns whether the next round is to follow soon. */
 static bool tend_all(struct worker_eviction *e, int *last_error)
 {
-    const bool chosen = e->core->expires && e->core->registered, looks = clock_ns() >= e->losses_ns;
+    const bool chosen = e->core->expires && e->core->registered, checks = clock_ns() >= e->losses_ns;
     bool busy = false, needed = false;
     for (struct space *s = NULL; (s = next_space(e, s));) {
-        const int r = chosen && s->limit && !e->thread.stopping ? tend(e, s, looks) : 0;
+        const int r = chosen && s->limit && !e->thread.stopping ? tend(e, s, checks) : 0;
         if (r < 0 && r != *last_error && r != -ECANCELED && r != -ESTALE && !e->thread.stopping)
             log_warn(r, "evict files of :%s, retrying", s->path);
         *last_error = r < 0 ? r : *last_error;
         busy |= r > 0;
         needed |= chosen && s->limit;
     }
-    if (looks)
+    if (checks)
         e->losses_ns = clock_ns() + LOSSES_NS;
     if (!needed)
         curvine_close(take(e->cv));

@@ -15,7 +15,7 @@ void worker_job_wake_begin(struct worker_request *q)
 
 /* ---- the cache: on file threads ------------------------------------------------------------------------------------------------------- */
 
-static int look_work(struct worker_request *q)
+static int check_work(struct worker_request *q)
 {
     struct worker_volumes *volumes = q->net->core->volumes;
     struct block_store_status status;
@@ -34,7 +34,7 @@ static int look_work(struct worker_request *q)
 
 void worker_cache_look_begin(struct worker_request *q)
 {
-    worker_request_work(q, look_work, worker_request_respond_out);
+    worker_request_work(q, check_work, worker_request_respond_out);
 }
 
 /* Read the sealed ones of these chunks from the disk. */

@@ -25,7 +25,7 @@ static bool put_lineage(struct worker_core *c, const struct msg_block_lineage *m
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
     const struct block_key key = worker_block_key(&m->block);
-    return worker_route_take(c->volumes, &m->block, ROUTE_LOOK, true, &route) == 0 &&
+    return worker_route_take(c->volumes, &m->block, ROUTE_LOOKUP, true, &route) == 0 &&
            block_lineage_put(worker_route_store(route), &key, m->lineage) == 0;
 }
 

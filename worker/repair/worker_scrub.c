@@ -93,7 +93,7 @@ static int check_chunk(struct worker_volumes *v, void *arg)
 {
     const struct chunk *c = arg;
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
-    int r = worker_route_take(v, &(struct rec_block){.inode = c->key.inode, .index = c->key.index}, ROUTE_LOOK, true,
+    int r = worker_route_take(v, &(struct rec_block){.inode = c->key.inode, .index = c->key.index}, ROUTE_LOOKUP, true,
                               &route);
     if (r < 0)
         return 0;

@@ -315,7 +315,7 @@ static int may_use(const struct worker_gate *g, uint64_t inode, enum auth_need n
     const struct capability *c = g->files ? slot_of(g, inode) : NULL;
     if (c && c->id == inode && c->rights & need && is_valid(g, c->until_ns))
         return 1;
-    if ((need == NEED_READ || need == NEED_LOOK) && is_in_span(g, inode))
+    if ((need == NEED_READ || need == NEED_STAT) && is_in_span(g, inode))
         return 1;
     for (uint32_t at = 0; fresh && at < fresh->bytes; at += ID_BYTES)
         if (get_le64(fresh->inodes + at) == inode)
@@ -365,7 +365,7 @@ static void judge_files(struct worker_gate *g, struct rpc_request *rpc, struct t
             return request_or_join(g, rpc, (struct text){inodes.p + at, inodes.n - at}, 0, fresh);
         if (r == 0)
             return refuse(g, rpc,
-                          g->who.subtree && may_use(g, inode, NEED_LOOK, fresh) < 1 ? -CV_OUTSIDE_SUBTREE : -EACCES,
+                          g->who.subtree && may_use(g, inode, NEED_STAT, fresh) < 1 ? -CV_OUTSIDE_SUBTREE : -EACCES,
                           inode);
     }
     serve(g, rpc);

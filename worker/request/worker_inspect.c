@@ -167,7 +167,7 @@ static void fetch_next(struct worker_request *q, int result)
                                  .into = q->buffer,
                                  .offset = q->offset,
                                  .n = q->length,
-                                 .look_only = !(q->flags & INSPECT_REPAIR),
+                                 .is_silent = !(q->flags & INSPECT_REPAIR),
                                  .home = q->net->loop,
                                  .done = fetched};
     worker_fill_want(q->net->core->fill, &q->wait);

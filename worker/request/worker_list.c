@@ -30,7 +30,7 @@ static int next_block(struct worker_volumes *v, struct block_cursor *cursor, boo
     int r = worker_volumes_list(v, cursor, info, 1);
     if (r <= 0)
         return r;
-    r = worker_route_take(v, &(struct rec_block){.inode = inode, .index = info->index}, ROUTE_LOOK, true, &route);
+    r = worker_route_take(v, &(struct rec_block){.inode = inode, .index = info->index}, ROUTE_LOOKUP, true, &route);
     if (r < 0)
         return r;
     struct block_store *s = worker_route_store(route);

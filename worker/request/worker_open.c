@@ -41,7 +41,7 @@ static uint64_t natural_offset(const struct worker_request *q)
 
 /* The presence of this version, or why not.
  * Errors: -ENODATA; -CV_NOT_PREPARED. */
-static int look(struct worker_request *q)
+static int check_presence(struct worker_request *q)
 {
     int r = block_presence(q->store, q->block.inode, q->block.index, &q->presence);
     if (r == 0 && q->presence.version != q->block.version)
@@ -55,7 +55,8 @@ static int hold_file(struct worker_request *q)
     struct block_key key = worker_block_key(&q->block);
     int r;
     for (int tries = 0; tries < 8; tries++) {
-        while ((r = look(q)) == -CV_NOT_PREPARED && (r = block_prepare(q->store, q->block.inode, q->block.index)) == 0)
+        while ((r = check_presence(q)) == -CV_NOT_PREPARED &&
+               (r = block_prepare(q->store, q->block.inode, q->block.index)) == 0)
             ;
         if (r < 0)
             return r;
@@ -82,7 +83,7 @@ static int export_file(struct worker_request *q)
     int r = block_export(q->store, &q->read, &q->export);
     uint64_t file = r == 0 ? q->export.file_id : 0;
     if (r == 0)
-        r = look(q);
+        r = check_presence(q);
     if (r == 0 && q->presence.file_id != file)
         r = -CV_BUSY; /* replaced meanwhile: once more */
     int e = worker_exports_end(c->exports, &who, q->session, q->order, file, r == 0);
@@ -103,7 +104,7 @@ static int hold_verified_file(struct worker_request *q)
     if (r < 0)
         return r;
     block_read_doubt(store, &q->read, q->gone, unwatched(q));
-    if (q->content > VERIFY_NOW_MAX || (look(q) == 0 && q->presence.checked == q->presence.sealed))
+    if (q->content > VERIFY_NOW_MAX || (check_presence(q) == 0 && q->presence.checked == q->presence.sealed))
         return 0;
     block_read_end(store, &q->read); /* a damaged chunk is not dropped while it is read */
     r = block_read_prepare(store, &key, 0, max(q->content, 1u), 0);
@@ -191,7 +192,7 @@ static bool is_open_already(struct worker_request *q)
 {
     const struct block_presence *p = &q->presence;
     return q->have && !q->gone && !(q->flags & BLOCK_GENERATIONS_WANTED) && worker_request_route(q, false) == 0 &&
-           may_give(q) && look(q) == 0 && !unwatched(q) && p->file_id == q->have && !p->packed &&
+           may_give(q) && check_presence(q) == 0 && !unwatched(q) && p->file_id == q->have && !p->packed &&
            worker_exports_has(q->net->core->exports, q->session, q->have);
 }
 

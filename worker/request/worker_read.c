@@ -187,7 +187,7 @@ static bool read_into_scratch(const struct worker_request *q)
 
 static void copy(struct worker_request *q)
 {
-    if (!read_into_scratch(q) || !block_read_looks_uncut(q->store, &q->read))
+    if (!read_into_scratch(q) || !block_read_seems_untruncated(q->store, &q->read))
         return worker_request_work(q, copy_work, copied);
     end_read(q);
     respond_small(q, q->net->scratch, crc32c(0, q->net->scratch, q->length));

@@ -37,7 +37,7 @@ static enum route_use use_of(const struct worker_request *q)
         return ROUTE_WRITE;
     if (q->op == WORKER_OP_block_sums && q->flags) /* of a target */
         return ROUTE_COPY;
-    return q->op == WORKER_OP_block_inspect || q->op == WORKER_OP_block_keep ? ROUTE_LOOK : ROUTE_READ;
+    return q->op == WORKER_OP_block_inspect || q->op == WORKER_OP_block_keep ? ROUTE_LOOKUP : ROUTE_READ;
 }
 
 int worker_request_route(struct worker_request *q, bool may_block)

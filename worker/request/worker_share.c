@@ -50,7 +50,7 @@ static int adopt_work(struct worker_request *q)
     for (size_t n = q->out.n / sizeof(*key); n > 0; n--, key++) {
         struct worker_route *route cleanup(worker_route_release_p) = NULL;
         const struct rec_block block = {.inode = key->inode, .index = key->index};
-        if (worker_route_wait(q->net->core->volumes, &block, ROUTE_LOOK, 0, &route) == 0)
+        if (worker_route_wait(q->net->core->volumes, &block, ROUTE_LOOKUP, 0, &route) == 0)
             saved_blocks_adopt(q->net->core->saved, worker_route_store(route), key);
     }
     return 0;

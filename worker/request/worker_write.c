@@ -290,7 +290,7 @@ static int confirm_block(struct worker_volumes *v, uint64_t inode, const struct 
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
     const struct block_key key = {.inode = inode, .index = b->index, .version = b->version};
-    int r = worker_route_take(v, &(struct rec_block){.inode = inode, .index = b->index}, ROUTE_LOOK, true, &route);
+    int r = worker_route_take(v, &(struct rec_block){.inode = inode, .index = b->index}, ROUTE_LOOKUP, true, &route);
     return r < 0 ? r : block_write_confirm(worker_route_store(route), &key, b->from, b->length);
 }
 
@@ -369,7 +369,7 @@ static void respond_to_fill(struct worker_request *q)
     worker_request_end(q, 0, msg_block_fill_response_desc(), &a);
 }
 
-static void fill_looked(struct worker_request *q, int r)
+static void fill_checked(struct worker_request *q, int r)
 {
     if (r < 0)
         end(q, r);
@@ -409,7 +409,7 @@ static void fill_filled(struct worker_request *q, int r)
     else if (is_filled(q))
         respond_to_fill(q);
     else
-        worker_request_work(q, fill_work, fill_looked);
+        worker_request_work(q, fill_work, fill_checked);
 }
 
 void worker_fill_begin(struct worker_request *q)
@@ -428,6 +428,6 @@ void worker_fill_begin(struct worker_request *q)
     if (r < 0)
         return end(q, r);
     if (!m.first && worker_request_misses(q))
-        return fill_looked(q, 0);
-    worker_request_work(q, fill_work, fill_looked);
+        return fill_checked(q, 0);
+    worker_request_work(q, fill_work, fill_checked);
 }

@@ -271,8 +271,8 @@ struct volume_move {
 void volume_move(struct volume *from, struct volume_move *moves, unsigned count);
 
 /* The volume that has the block now, held, and what it has. */
-int volume_look(struct worker_volumes *v, const struct rec_block *b, struct volume **ret,
-                struct block_found *ret_found);
+int volume_lookup(struct worker_volumes *v, const struct rec_block *b, struct volume **ret,
+                  struct block_found *ret_found);
 
 /* Finish or undo the moves that a crash or an exported file has interrupted. Returns true if there were none. */
 bool volume_move_tidy(struct volume *vol);

@@ -3,7 +3,7 @@
  * Chooses the blocks that move. Hot ones go up while the faster tier has room. Cold ones go down to make that room, and when a volume is
  * above its high level. Pinned blocks stay in their tier. A leaving volume gives away all that it can.
  * Written data leaves memory, unless its scratch space names that tier.
- * Only look() and flush() wait for disks, and neither stays with one that hangs.
+ * Only list_blocks() and flush() wait for disks, and neither stays with one that hangs.
  */
 #include <errno.h>
 #include <stddef.h>
@@ -44,7 +44,7 @@ struct page {
     struct seen blocks[PAGE];
 };
 
-static int look_work(struct volume *vol, void *arg)
+static int check_work(struct volume *vol, void *arg)
 {
     struct page *p = arg;
     struct block_info list[PAGE];
@@ -64,11 +64,11 @@ static int look_work(struct volume *vol, void *arg)
 }
 
 /* Returns the number of blocks. */
-static int look(struct volume *vol, struct block_cursor after, int max, struct page *p)
+static int list_blocks(struct volume *vol, struct block_cursor after, int max, struct page *p)
 {
     p->after = after;
     p->max = max;
-    return volume_work(vol, look_work, p, offsetof(struct page, blocks) + (size_t)max * sizeof(p->blocks[0]));
+    return volume_work(vol, check_work, p, offsetof(struct page, blocks) + (size_t)max * sizeof(p->blocks[0]));
 }
 
 /* It may outlive the caller's holds. */
@@ -159,7 +159,7 @@ static bool demote(struct volume *vol, uint64_t room, bool pressed)
     const uint64_t bytes =
         (uint64_t)min(max((int64_t)room - volume_below(vol, VOLUME_LOW_LEVEL), (int64_t)0), (int64_t)STEP_BYTES);
     for (int pages = 0; pages < STEP_PAGES && batch.planned < bytes && clock_ns() >= vol->down.not_before_ns; pages++) {
-        int n = look(vol, vol->down.cursor, PAGE, &page);
+        int n = list_blocks(vol, vol->down.cursor, PAGE, &page);
         for (int i = 0; i < n && batch.planned < bytes; i++) {
             consider_down(&batch, &page.blocks[i]);
             vol->down.cursor = (struct block_cursor){page.blocks[i].info.inode, page.blocks[i].info.index, true};
@@ -194,7 +194,7 @@ static void consider_up(struct batch *batch, const struct block_key *key)
 {
     struct volume *vol = batch->from;
     struct page page = {0};
-    int n = look(vol, (struct block_cursor){key->inode, key->index, .one_file = true}, 1, &page);
+    int n = list_blocks(vol, (struct block_cursor){key->inode, key->index, .one_file = true}, 1, &page);
     const struct block_info b = page.blocks[0].info;
     const struct block_usage use = page.blocks[0].use;
     if (n != 1 || b.index != key->index || !page.blocks[0].has_use)
@@ -244,7 +244,7 @@ static bool rescue(struct volume *vol)
     struct page page = {.leaving = true};
     int n = vol->tier == TIER_MEM && vol->dirty_bytes;
     for (int pages = 0; n > 0 && pages < STEP_PAGES && batch.planned < STEP_BYTES; pages++) {
-        n = look(vol, vol->rescue.cursor, PAGE, &page);
+        n = list_blocks(vol, vol->rescue.cursor, PAGE, &page);
         for (int i = 0; i < n && batch.planned < STEP_BYTES; i++) {
             consider_rescue(&batch, &page.blocks[i]);
             vol->rescue.cursor = (struct block_cursor){page.blocks[i].info.inode, page.blocks[i].info.index, true};
@@ -333,7 +333,7 @@ enum volume_leaving volume_empty(struct volume *vol)
     struct page page = {.leaving = true};
     int n = 1;
     for (int pages = 0; n > 0 && pages < STEP_PAGES && batch.planned < STEP_BYTES; pages++) {
-        n = look(vol, vol->out.cursor, PAGE, &page);
+        n = list_blocks(vol, vol->out.cursor, PAGE, &page);
         for (int i = 0; i < n && batch.planned < STEP_BYTES; i++) {
             consider_out(&batch, &page.blocks[i]);
             vol->out.cursor = (struct block_cursor){page.blocks[i].info.inode, page.blocks[i].info.index, true};

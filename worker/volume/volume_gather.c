@@ -34,7 +34,7 @@ static struct volume *holder_of(struct worker_volumes *v, const struct rec_block
 {
     struct volume *vol cleanup(volume_unholdp) = NULL;
     struct block_found found;
-    const bool has = volume_look(v, b, &vol, &found) == 0 && !found.written && found.version == b->version &&
+    const bool has = volume_lookup(v, b, &vol, &found) == 0 && !found.written && found.version == b->version &&
                      found.chunks * BLOCK_CHUNK_BYTES >= length_of(b);
     return has ? take(vol) : NULL;
 }

@@ -57,7 +57,7 @@ static int begin(struct volume *from, struct step *s)
 {
     const struct rec_block block = {.inode = s->move->inode, .index = s->move->index};
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
-    int r = worker_route_take(from->all, &block, ROUTE_LOOK, true, &route);
+    int r = worker_route_take(from->all, &block, ROUTE_LOOKUP, true, &route);
     if (r == 0)
         r = route->route->volume == from ? route_begin_move(route->route) : -ENODATA;
     if (r == 0)
@@ -198,7 +198,7 @@ static void tidy_one(struct volume *vol, const struct block_moving *b)
     const struct rec_block block = {.inode = b->inode, .index = b->index};
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
     struct block_found found;
-    if (worker_route_take(vol->all, &block, ROUTE_LOOK, true, &route) < 0 || route_begin_move(route->route) < 0)
+    if (worker_route_take(vol->all, &block, ROUTE_LOOKUP, true, &route) < 0 || route_begin_move(route->route) < 0)
         return;
     uint64_t now_s = clock_wall_ns() / NS_PER_S;
     bool waited = now_s >= b->since_s + LEFT_GRACE_S || now_s < b->since_s;
@@ -232,10 +232,11 @@ bool volume_move_tidy(struct volume *vol)
 
 /* ---- for requests ---- */
 
-int volume_look(struct worker_volumes *v, const struct rec_block *b, struct volume **ret, struct block_found *ret_found)
+int volume_lookup(struct worker_volumes *v, const struct rec_block *b, struct volume **ret,
+                  struct block_found *ret_found)
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
-    int r = worker_route_take(v, b, ROUTE_LOOK, true, &route);
+    int r = worker_route_take(v, b, ROUTE_LOOKUP, true, &route);
     r = r ?: block_move_find(worker_route_store(route), b->inode, b->index, ret_found);
     if (r == 0 && !volume_hold(route->route->volume))
         r = -CV_BUSY;
@@ -255,7 +256,7 @@ int worker_volumes_spill(struct worker_volumes *v, const struct rec_block *b, ui
     struct volume *from cleanup(volume_unholdp) = NULL, *to cleanup(volume_unholdp) = NULL;
     struct volume_wish wish = {.inode = b->inode, .index = b->index, .written = true};
     struct block_found found;
-    int r = v->lone ? -CV_NO_SPACE : volume_look(v, b, &from, &found);
+    int r = v->lone ? -CV_NO_SPACE : volume_lookup(v, b, &from, &found);
     if (r < 0)
         return r;
     if (found.written && clock_ns() >= from->full_until_ns) /* another write has moved it */
@@ -279,7 +280,7 @@ int worker_volumes_bring(struct worker_volumes *v, const struct rec_block *b, un
 {
     struct volume *from cleanup(volume_unholdp) = NULL, *to cleanup(volume_unholdp) = NULL;
     struct block_found found = {0};
-    int r = tiers & v->tiers ? volume_look(v, b, &from, &found) : 0;
+    int r = tiers & v->tiers ? volume_lookup(v, b, &from, &found) : 0;
     if (r < 0 || !found.chunks || found.written || tiers >> from->tier & 1)
         return r;
     const struct volume_wish wish = {.inode = b->inode, .index = b->index, .bytes = b->base_length};

@@ -180,7 +180,7 @@ static int find_or_place(struct requester *a, struct volume **ret, bool *ret_wri
         *ret = take(has);
         return 0;
     }
-    bool has_choice = a->use != ROUTE_LOOK && a->v->tiers & (a->v->tiers - 1);
+    bool has_choice = a->use != ROUTE_LOOKUP && a->v->tiers & (a->v->tiers - 1);
     if (has_choice && !a->known && volume_policy_awaited(a->v, a->block->attachment))
         return -CV_BUSY;
     struct volume *vol cleanup(volume_unholdp) = volume_place(a->v, w);
@@ -307,7 +307,7 @@ int worker_route_take_in(struct worker_volumes *v, const struct rec_block *b, en
                           {.inode = b->inode,
                            .index = b->index,
                            .tiers = (uint8_t)tiers,
-                           .written = use == ROUTE_READ ? b->epoch != 0 : use != ROUTE_LOOK}};
+                           .written = use == ROUTE_READ ? b->epoch != 0 : use != ROUTE_LOOKUP}};
     struct route_shard *s = shard_of(v, b->inode, b->index);
     struct worker_route *route = NULL;
     const uint32_t generation = v->generation;

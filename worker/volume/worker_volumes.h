@@ -106,10 +106,10 @@ bool worker_volumes_lone(const struct worker_volumes *v);
 /* ---- one block ---- */
 
 enum route_use {
-    ROUTE_LOOK,  /* only what is here already; of the block only inode and index count */
-    ROUTE_READ,  /* read or fetch it */
-    ROUTE_WRITE, /* change its bytes */
-    ROUTE_COPY,  /* as WRITE, for all of the block from a peer: what a failed volume has of it does not matter */
+    ROUTE_LOOKUP, /* only what is here already; of the block only inode and index count */
+    ROUTE_READ,   /* read or fetch it */
+    ROUTE_WRITE,  /* change its bytes */
+    ROUTE_COPY,   /* as WRITE, for all of the block from a peer: what a failed volume has of it does not matter */
 };
 
 /* Find the volume that has the block, or choose one for it. BLOCKING if may_block.

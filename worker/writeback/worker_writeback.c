@@ -54,7 +54,7 @@ static int rebase(struct worker_volumes *v, void *arg)
     const struct rebasing *b = arg;
     const struct rec_block block = {.inode = b->block.inode, .index = b->block.index};
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
-    int r = worker_route_wait(v, &block, ROUTE_LOOK, 0, &route);
+    int r = worker_route_wait(v, &block, ROUTE_LOOKUP, 0, &route);
     if (r == 0)
         saved_blocks_rebase(b->saved, worker_route_store(route), &b->block);
     return r;

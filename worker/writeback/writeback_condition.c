@@ -38,7 +38,7 @@ static bool is_job_output(const struct rec_writeback_task *w)
 bool writeback_condition_guards_copy(const struct rec_writeback_task *w, unsigned abilities)
 {
     if (w->flags & WRITEBACK_CARRIED)
-        return !(abilities & UFS_MAY_LOOK) && !has_no_rival(w->key);
+        return !(abilities & UFS_MAY_CHECK_FIRST) && !has_no_rival(w->key);
     return w->condition > KEY_ANY;
 }
 
@@ -46,7 +46,8 @@ bool writeback_condition_is_atomic(const struct rec_writeback_task *w, unsigned 
 {
     if (w->step == WRITEBACK_DELETE)
         return w->condition == KEY_SAME;
-    return w->condition == KEY_NOT_FOUND ? !(abilities & UFS_MAY_LOOK) && !is_job_output(w) : w->condition > KEY_ANY;
+    return w->condition == KEY_NOT_FOUND ? !(abilities & UFS_MAY_CHECK_FIRST) && !is_job_output(w)
+                                         : w->condition > KEY_ANY;
 }
 
 const char *writeback_condition_refusal(const struct rec_writeback_task *w, unsigned abilities)

@@ -40,7 +40,7 @@ struct task {
     uint64_t began_ns, renewal_ns, lease_until_ns;
     bool in_op, in_upload, renewing, watching, cancelled, ending, reporting, reported, large, heavy;
     bool copies_parts;   /* the store takes unchanged parts from the base */
-    bool looked;         /* at the key, just now */
+    bool checked;        /* at the key, just now */
     bool moves;          /* the store renames the previous object, or changes it in place: no byte is copied */
     bool read_failed;    /* then the last request was not sent, unless it was the only one and has read before */
     bool began_early;    /* parts of its upload may differ from the file */

@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 
-#define LOOK_NS  (20 * NS_PER_MS)
+#define POLL_NS  (20 * NS_PER_MS)
 #define BURST_NS (100 * NS_PER_MS)
 
 static void let_go(struct loop_timer *timer)
@@ -21,7 +21,7 @@ static void let_go(struct loop_timer *timer)
     if (list_empty(&p->waiting))
         loop_timer_stop(p->loop, timer);
     else
-        loop_timer_start(p->loop, timer, now + LOOK_NS);
+        loop_timer_start(p->loop, timer, now + POLL_NS);
 }
 
 void writeback_pace_init(struct writeback_pace *p, struct loop *loop, const struct worker_options *options)

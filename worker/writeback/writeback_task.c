@@ -73,7 +73,7 @@ static void recall_parts(struct task *t)
 
 /* ---- writing ------------------------------------------------------------------------------------------------------- */
 
-static void look(struct task *t, struct ufs *u);
+static void stat_key(struct task *t, struct ufs *u);
 
 /* No object can have such a key. */
 static bool is_impossible(int error)
@@ -117,7 +117,7 @@ static void written(struct task *t, int r, const char *message)
     if (!t->read_failed && r == -CV_STALE_IDENTITY && has_condition(t)) /* ufs_write() has looked for our tag */
         return give_up(t, -CV_CONFLICT, "");
     if (!t->read_failed && (r == -CV_STALE_IDENTITY || r == -CV_SOURCE_CHANGED))
-        return t->looked ? conflict(t) : task_with_store(t, look);
+        return t->checked ? conflict(t) : task_with_store(t, stat_key);
     task_note(t, r, message);
     task_end(t, unsent || refused ? WRITEBACK_FAILED : WRITEBACK_IN_DOUBT);
 }
@@ -379,7 +379,7 @@ static void on_base_stat(struct ufs_op *op)
         open_and_write(t);
 }
 
-static void look_at_base(struct task *t, struct ufs *u)
+static void stat_base(struct task *t, struct ufs *u)
 {
     ufs_stat(u, &t->op, t->what.base.key, on_base_stat);
 }
@@ -397,7 +397,7 @@ static void on_old_key_stat(struct ufs_op *op)
     open_and_write(t);
 }
 
-static void look_at_old_key(struct task *t, struct ufs *u)
+static void stat_old_key(struct task *t, struct ufs *u)
 {
     ufs_stat(u, &t->op, t->what.previous.key, on_old_key_stat);
 }
@@ -418,9 +418,9 @@ static void proceed(struct task *t)
     else if (t->moves)
         placed(t);
     else if (t->what.step == WRITEBACK_UPLOAD && t->what.base.key.n && !ufs_segment_bytes(t->what.base.key, &t->base))
-        task_with_store(t, look_at_base);
+        task_with_store(t, stat_base);
     else if (inherits_unchecked(t))
-        task_with_store(t, look_at_old_key);
+        task_with_store(t, stat_old_key);
     else
         open_and_write(t);
 }
@@ -442,7 +442,7 @@ static void on_previous_stat(struct ufs_op *op)
     write_instead(t); /* a copy is another file, which that delete does not expect */
 }
 
-static void look_at_previous(struct task *t, struct ufs *u)
+static void stat_previous(struct task *t, struct ufs *u)
 {
     ufs_stat(u, &t->op, t->what.previous.key, on_previous_stat);
 }
@@ -474,12 +474,12 @@ static void on_key_stat(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
     bool there = op->result == 0 && op->entry.type != UFS_DIRECTORY;
-    t->looked = true;
+    t->checked = true;
     if (op->result < 0 && op->result != -ENOENT && !is_impossible(op->result))
         return task_fail(t, op->result, op->message);
     bool is_previous = there && was_placed(t, op->ufs, &op->entry.identity);
     if (is_previous && is_renamed(t))
-        return task_with_store(t, look_at_previous);
+        return task_with_store(t, stat_previous);
     if (there && is_our_work(t, &op->entry)) {
         t->upload.identity = op->entry.identity;
         if (op->entry.unfinished && op->entry.tag == t->what.tag)
@@ -501,7 +501,7 @@ static void on_key_stat(struct ufs_op *op)
     proceed(t);
 }
 
-static void look(struct task *t, struct ufs *u)
+static void stat_key(struct task *t, struct ufs *u)
 {
     t->op.seek = UFS_SEEK_OBJECT;
     ufs_stat(u, &t->op, text_of(t->key), on_key_stat);
@@ -537,7 +537,7 @@ static void on_directory_stat(struct ufs_op *op)
 }
 
 /* With its '/', the key is the marker itself. MinIO refuses to list "dir//". */
-static void look_at_directory(struct task *t, struct ufs *u)
+static void stat_directory(struct task *t, struct ufs *u)
 {
     t->op.seek = ufs_abilities(u) & UFS_HAS_TREE ? UFS_SEEK_ANY : UFS_SEEK_OBJECT;
     ufs_stat(u, &t->op, text_of(t->key), on_directory_stat);
@@ -618,7 +618,7 @@ static bool needs_no_request(const struct rec_writeback_task *w)
 
 static void segments_deleted(struct task *t)
 {
-    t->what.step == WRITEBACK_DELETE ? task_end(t, WRITEBACK_DONE) : task_with_store(t, look);
+    t->what.step == WRITEBACK_DELETE ? task_end(t, WRITEBACK_DONE) : task_with_store(t, stat_key);
 }
 
 static bool changes_segments(const struct task *t)
@@ -672,12 +672,12 @@ static void begin(struct task *t, struct ufs *u)
     if (t->what.flags & WRITEBACK_EARLY)
         return begin_early(t, u);
     if (!bad && directory && t->what.flags & WRITEBACK_IF_MISSING)
-        return look_at_directory(t, u);
+        return stat_directory(t, u);
     if (!bad && directory && bucket)
         return ufs_list(u, &t->op, text_of(t->key), TEXT(""), 1, false, marker_listed, on_marker_stat);
     if (!bad && !directory && !deletes &&
         t->what.flags & (WRITEBACK_AGAIN | WRITEBACK_OVERWRITE | WRITEBACK_IF_MISSING))
-        return look(t, u); /* the other steps leave no tag, and are simply repeated */
+        return stat_key(t, u); /* the other steps leave no tag, and are simply repeated */
     t->in_op = false;
     if (bad)
         give_up(t, bad, "a key of a bucket must be UTF-8, and 1024 bytes at most");

@@ -13,7 +13,7 @@
 
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define LOOK_NS (WRITEBACK_DELAY_NS / 4)
+#define POLL_NS (WRITEBACK_DELAY_NS / 4)
 
 static struct text detour_prefix(uint64_t directory, char out[META_NAME_MAX + 1])
 {
@@ -170,7 +170,7 @@ int ledger_detour_turn(struct ledger *l, struct writeback_item *dir, struct ledg
     char name[META_NAME_MAX];
     const bool returns = lasts(dir, e) && !dir->inode.unrecorded_ns &&
                          (has_arrived(l, dir) || (!ledger_is_closed(l, e) && spare_serves_marker(l, e->row.key)));
-    e->row.due_ns = l->u->now_ns + (returns ? 0 : LOOK_NS);
+    e->row.due_ns = l->u->now_ns + (returns ? 0 : POLL_NS);
     int r = ledger_commit(l);
     if (r < 0 || !returns)
         return r;

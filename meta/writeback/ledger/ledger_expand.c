@@ -109,7 +109,7 @@ int ledger_owned_turn(struct ledger *l, struct ledger_entry *e)
     struct meta_inode dir;
     int r = read_inode(l->u, e->id.inode, &dir) ?: delegation_check(l->u, &dir);
     if (r == -CV_OWNED)
-        return entry_again(l, e, ledger_look_again_ns(l, e->row.first_ns + WRITEBACK_DELAY_NS));
+        return entry_again(l, e, ledger_recheck_ns(l, e->row.first_ns + WRITEBACK_DELAY_NS));
     ledger_ok(l, r == -ENOENT ? 0 : r);
     l->tally.newest_ns = l->u->now_ns;
     ledger_end(l, e);

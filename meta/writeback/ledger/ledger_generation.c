@@ -112,7 +112,7 @@ int ledger_generations_advance(struct ledger *l)
     } else if (tally->cut_wanted_ns && (!tally->entries || may_cut(l))) {
         tally->generation++;
         tally->cut_wanted_ns = 0;
-        tally->settled_ns = max(tally->looked_ns, now);
+        tally->settled_ns = max(tally->checked_ns, now);
     } else {
         return 0;
     }

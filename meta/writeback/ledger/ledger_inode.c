@@ -11,7 +11,7 @@
 
 #define GIVE_BACK_NS (50 * WRITEBACK_MS) /* between looks at an inode that a mount still has as its own */
 
-static int look_again(struct ledger *l, struct writeback_item *t, uint64_t due_ns)
+static int recheck(struct ledger *l, struct writeback_item *t, uint64_t due_ns)
 {
     ledger_item_put(l, t, due_ns);
     return ledger_commit(l);
@@ -48,7 +48,7 @@ static int continue_step(struct ledger *l, struct writeback_item *t, struct ledg
         t->row.fence_until_ns = l->u->now_ns + ledger_fence_ns(l);
     }
     if (l->u->now_ns < t->row.fence_until_ns)
-        return look_again(l, t, t->row.fence_until_ns);
+        return recheck(l, t, t->row.fence_until_ns);
     t->row.step_checked = false;
     e = t->row.step_entry ? e : NULL;
     return step_is_wanted(t, e) ? ledger_try_step(l, t, e, (struct ledger_step){.entry = e}) : check_step(l, t);
@@ -75,7 +75,7 @@ static int grow(struct ledger *l, struct writeback_item *t)
     if (r != 0)
         return r < 0 ? r : ledger_try_step(l, t, NULL, (struct ledger_step){WRITEBACK_UPLOAD, t->path, .early = true});
     const bool is_growing = t->row.step && (int64_t)(now - 2 * WRITEBACK_DELAY_NS) < t->inode.ctime_ns;
-    return look_again(l, t, now + (is_growing ? WRITEBACK_EARLY_NS : WRITEBACK_DELAY_NS));
+    return recheck(l, t, now + (is_growing ? WRITEBACK_EARLY_NS : WRITEBACK_DELAY_NS));
 }
 
 /* --- without entries ------------------------------------------------------------------------------------------------ */
@@ -83,7 +83,7 @@ static int grow(struct ledger *l, struct writeback_item *t)
 static int record_again(struct ledger *l, struct writeback_item *t)
 {
     writeback_inbox_add(l->u, &t->inode, true);
-    return look_again(l, t, l->u->now_ns);
+    return recheck(l, t, l->u->now_ns);
 }
 
 static int await_seal(struct ledger *l, struct writeback_item *t)
@@ -107,7 +107,7 @@ static int linger(struct ledger *l, struct writeback_item *t)
     l->news = !(i->writeback_flags & MARK_SAVED);
     i->writeback_flags = i->nlink ? MARK_SAVED : i->writeback_flags | MARK_SAVED;
     i->writeback_moved_ns = 0;
-    return look_again(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
+    return recheck(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
 }
 
 /* Its written blocks become cache. The worker that hears of it keeps them. */
@@ -121,7 +121,7 @@ static int make_clean(struct ledger *l, struct writeback_item *t, uint64_t due_n
     if (ledger_ok(l, n) && ledger_reserve(l, (uint32_t)n, 16ull * (uint32_t)n))
         writeback_offer_clean(l->offer, t, &blocks, (uint32_t)n);
     l->news = true;
-    return look_again(l, t, due_ns);
+    return recheck(l, t, due_ns);
 }
 
 static bool may_be_written(struct ledger *l, struct writeback_item *t)
@@ -165,17 +165,17 @@ static int finish_removed(struct ledger *l, struct writeback_item *t, bool has_s
     if (has_successor || (i->trashed_ns && t->row.headers && t->at.key.n && !writeback_is_staging_key(t->at.key)))
         return linger(l, t);
     if (has_spilled && (i->flags & (INODE_DIRTY | INODE_HAS_INLINE)) == INODE_DIRTY)
-        return may_be_written(l, t) ? look_again(l, t, u->now_ns + WRITEBACK_DELAY_NS) : make_clean(l, t, u->now_ns);
+        return may_be_written(l, t) ? recheck(l, t, u->now_ns + WRITEBACK_DELAY_NS) : make_clean(l, t, u->now_ns);
     if (i->writeback_flags & (MARK_SPILLS | MARK_FAILED) && !i->trashed_ns &&
         ((is_draft && is_open) || may_be_open_unreported(u->m, i->id))) /* it may get a name */
-        return look_again(l, t, u->now_ns + WRITEBACK_DELAY_NS);
+        return recheck(l, t, u->now_ns + WRITEBACK_DELAY_NS);
     if (writeback_is_staging_key(t->at.key) && !writeback_may_be_read(u, i))
         ledger_forget_object(l, t);
     l->news = true;
     /* The purge of an open file fails, and then the master pauses all purges for a second. Its last close asks for one. */
     if (ledger_reserve(l, 0, 0) && !i->nlink && (i->trashed_ns || !is_open))
         purge_wanted(u->m, i->id);
-    return look_again(l, t, 0);
+    return recheck(l, t, 0);
 }
 
 /* The entry that needs the copy begins the next attempt. An archived object cannot be copied, so it leaves the trash. */
@@ -194,7 +194,7 @@ static int retry_staging(struct ledger *l, struct writeback_item *t)
         trash_take_out(l->u, i, true);
         put_orphan(l->u, i, handle_any(&l->u->m->sessions, i->id));
     }
-    return look_again(l, t, l->u->now_ns + (is_needed ? WRITEBACK_DELAY_NS : 0));
+    return recheck(l, t, l->u->now_ns + (is_needed ? WRITEBACK_DELAY_NS : 0));
 }
 
 static int finish(struct ledger *l, struct writeback_item *t)
@@ -207,7 +207,7 @@ static int finish(struct ledger *l, struct writeback_item *t)
     if (t->row.step)
         return check_step(l, t);
     if (i->writeback_flags & MARK_SPREADING || (named && i->ledger_flags & LEDGER_DETOUR))
-        return look_again(l, t, ledger_look_again_ns(l, i->writeback_since_ns));
+        return recheck(l, t, ledger_recheck_ns(l, i->writeback_since_ns));
     writeback_item_forget_errors(t);
     ledger_ok(l, writeback_successor_read(l->u, i->id, t->row.successor, &next));
     return named ? finish_named(l, t, next.id) : finish_removed(l, t, next.id);
@@ -222,7 +222,7 @@ static uint64_t owned_until(struct ledger *l, const struct meta_inode *i)
     if (now < until_ns && own_may_be_owned(l->u, i) && !(i->writeback_flags & (MARK_URGENT | MARK_FULL)))
         return until_ns;
     int r = delegation_check(l->u, i);
-    return r == -CV_OWNED || !ledger_ok(l, r) ? max(now + GIVE_BACK_NS, ledger_look_again_ns(l, until_ns)) : 0;
+    return r == -CV_OWNED || !ledger_ok(l, r) ? max(now + GIVE_BACK_NS, ledger_recheck_ns(l, until_ns)) : 0;
 }
 
 int ledger_inode_turn(struct ledger *l, uint64_t inode)
@@ -234,7 +234,7 @@ int ledger_inode_turn(struct ledger *l, uint64_t inode)
     const struct meta_writeback_row *row = &t->row;
     const uint64_t owned_ns = row->step ? 0 : owned_until(l, &t->inode);
     if (owned_ns)
-        return look_again(l, t, owned_ns);
+        return recheck(l, t, owned_ns);
     if (row->error && (row->error == CV_WRITE_FAILED || !row->attempts)) /* the turn shows whether that still holds */
         writeback_item_forget_errors(t);
     if (t->inode.unrecorded_ns && t->inode.unrecorded_ns < l->horizon_ns && !row->running && !l->u->dry) {
@@ -242,7 +242,7 @@ int ledger_inode_turn(struct ledger *l, uint64_t inode)
         writeback_inbox_add(l->u, &t->inode, false);
     }
     if (t->inode.unrecorded_ns && !row->running)
-        return look_again(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
+        return recheck(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
     if (row->step && (!writeback_is_early(row) || row->running || row->error || writeback_early_is_wasted(t)))
         return continue_step(l, t, e);
     if (row->staging_failed && t->at.key.n)

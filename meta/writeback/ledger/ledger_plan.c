@@ -29,10 +29,10 @@
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
 
-#define LOOK_MIN_NS (20 * WRITEBACK_MS)
-#define LOOK_MAX_NS (10000 * WRITEBACK_MS)
-#define LOOK_GAP_NS (WRITEBACK_MS / 2) /* between any two looks at old entries, however many wait */
-#define LOOK_SHARE  8
+#define POLL_MIN_NS (20 * WRITEBACK_MS)
+#define POLL_MAX_NS (10000 * WRITEBACK_MS)
+#define POLL_GAP_NS (WRITEBACK_MS / 2) /* between any two looks at old entries, however many wait */
+#define POLL_SHARE  8
 #define CLASHES_MAX 32u                 /* that one turn notes */
 #define GOES_ON     (LEDGER_PASSED + 1) /* a part of a turn has found nothing to do */
 
@@ -45,18 +45,18 @@ struct turn {
 
 /* --- waiting -------------------------------------------------------------------------------------------------------- */
 
-uint64_t ledger_look_again_ns(const struct ledger *l, uint64_t since_ns)
+uint64_t ledger_recheck_ns(const struct ledger *l, uint64_t since_ns)
 {
-    const uint64_t now = l->u->now_ns, pause = (now - min(now, since_ns)) / LOOK_SHARE;
-    const uint64_t longest = max((uint64_t)LOOK_MAX_NS, (uint64_t)(l->tally.entries * LOOK_GAP_NS));
-    return now + (pause < LOOK_MIN_NS ? LOOK_MIN_NS : min(pause, longest));
+    const uint64_t now = l->u->now_ns, pause = (now - min(now, since_ns)) / POLL_SHARE;
+    const uint64_t longest = max((uint64_t)POLL_MAX_NS, (uint64_t)(l->tally.entries * POLL_GAP_NS));
+    return now + (pause < POLL_MIN_NS ? POLL_MIN_NS : min(pause, longest));
 }
 
 /* until_ns 0: not known. */
 static void note_wait(struct turn n, enum writeback_reason reason, uint64_t until_ns)
 {
     struct ledger *l = n.l;
-    until_ns = until_ns ?: ledger_look_again_ns(l, n.e ? n.e->row.first_ns : n.t->inode.writeback_since_ns);
+    until_ns = until_ns ?: ledger_recheck_ns(l, n.e ? n.e->row.first_ns : n.t->inode.writeback_since_ns);
     if (n.t)
         ledger_item_put(l, n.t, until_ns);
     else
@@ -68,7 +68,7 @@ static void note_wait(struct turn n, enum writeback_reason reason, uint64_t unti
     if (for_entry || reason == REASON_WRITER || reason == REASON_BLOCKED_KEY || reason == REASON_CLASH)
         n.e->row.flags |= ENTRY_IDLE;
     if (for_entry)
-        l->tally.looked_ns = max(l->tally.looked_ns, until_ns);
+        l->tally.checked_ns = max(l->tally.checked_ns, until_ns);
     const bool has_waited =
         (for_entry || reason == REASON_QUIET) && l->u->now_ns >= n.e->row.first_ns + WRITEBACK_DELAY_NS;
     if (has_waited && !ledger_is_closed(l, n.e))
@@ -95,7 +95,7 @@ static int wait_for_entry(struct turn n, const struct ledger_entry *found)
     if (n.e->row.kind != KIND_RMDIR || found->row.kind != KIND_RMDIR)
         return postpone(n, REASON_ENTRY, 0);
     /* The end of a directory wakes its parent, too. So the levels of a deep tree need few looks. */
-    return postpone(n, REASON_ENTRY, ledger_look_again_ns(n.l, n.e->row.first_ns) + WRITEBACK_DELAY_NS);
+    return postpone(n, REASON_ENTRY, ledger_recheck_ns(n.l, n.e->row.first_ns) + WRITEBACK_DELAY_NS);
 }
 
 /* W1 to W6. A change that is older than the entry and still in the inbox may be one that it has to wait for. */
@@ -144,7 +144,7 @@ int ledger_block(struct ledger *l, struct writeback_item *t, uint32_t error)
 {
     writeback_block(t, error);
     l->news |= !(t->before.writeback_flags & MARK_BLOCKED);
-    ledger_item_put(l, t, max(ledger_look_again_ns(l, t->inode.writeback_since_ns), l->u->now_ns + WRITEBACK_DELAY_NS));
+    ledger_item_put(l, t, max(ledger_recheck_ns(l, t->inode.writeback_since_ns), l->u->now_ns + WRITEBACK_DELAY_NS));
     return ledger_commit(l);
 }
 
@@ -482,9 +482,8 @@ int ledger_write_turn(struct ledger *l, struct writeback_item *t, struct ledger_
         return ledger_block(l, t, ENAMETOOLONG);
     }
     if (due > now) /* a flush or a cut makes it due at once */
-        return postpone(
-            n, REASON_DELAY,
-            min(due == UINT64_MAX ? ledger_look_again_ns(l, e->row.first_ns) : due, now + WRITEBACK_DELAY_NS));
+        return postpone(n, REASON_DELAY,
+                        min(due == UINT64_MAX ? ledger_recheck_ns(l, e->row.first_ns) : due, now + WRITEBACK_DELAY_NS));
     int r = s.step ? await_order(n) : lack_version(n);
     if (r == GOES_ON && is_there) {
         ledger_end(l, e);

@@ -174,7 +174,7 @@ static uint64_t done(struct ledger *l, struct writeback_item *t, struct ledger_k
     return t->row.fence_until_ns = late_ns;
 }
 
-static uint64_t looked_again(struct writeback_item *t, struct ledger_key *k, const struct msg_writeback_report *msg)
+static uint64_t recheck_time(struct writeback_item *t, struct ledger_key *k, const struct msg_writeback_report *msg)
 {
     const bool uses = text_equal(t->at.key, k->key);
     if (msg->outcome == WRITEBACK_DONE && !k->directory) {
@@ -227,7 +227,7 @@ static uint64_t step_ended(struct ledger *l, struct writeback_item *t, const str
         return writeback_report_failure(t, late_ns);
     struct ledger_key *k = ledger_item_key(l, t, t->row.key);
     struct ledger_key *source = t->at.key.n ? ledger_item_key(l, t, t->at.key) : k;
-    const uint64_t due_ns = t->row.step_is_done              ? looked_again(t, k, msg)
+    const uint64_t due_ns = t->row.step_is_done              ? recheck_time(t, k, msg)
                             : msg->outcome == WRITEBACK_DONE ? done(l, t, k, msg)
                                                              : not_done(l, t, k, msg);
     if (!t->row.step && k->row.writer == t->inode.id)

@@ -359,7 +359,7 @@ static void commit_entry(struct ledger *l, const struct ledger_entry *e)
     if (after)
         count_entry(l, after, 1);
     if (before && ledger_is_closed(l, e) && (!after || after->kind != before->kind))
-        l->tally.settled_ns = max(l->tally.looked_ns, l->u->now_ns);
+        l->tally.settled_ns = max(l->tally.checked_ns, l->u->now_ns);
 }
 
 /* An inode that has its object at the key needs no row there. */

@@ -372,7 +372,7 @@ int ledger_deletion_turn(struct ledger *l, struct ledger_entry *e);
 /* Begin or repeat a step, unless its keys or the inodes of an overwrite are busy. */
 int ledger_try_step(struct ledger *l, struct writeback_item *t, struct ledger_entry *e, struct ledger_step s);
 int ledger_block(struct ledger *l, struct writeback_item *t, uint32_t error);
-uint64_t ledger_look_again_ns(const struct ledger *l, uint64_t since_ns);
+uint64_t ledger_recheck_ns(const struct ledger *l, uint64_t since_ns);
 
 /* --- ledger_inode.c --- */
 int ledger_inode_turn(struct ledger *l, uint64_t inode);

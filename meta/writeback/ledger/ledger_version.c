@@ -93,12 +93,12 @@ struct ledger_step ledger_choose_version(struct ledger *l, const struct writebac
     return seals ? as_it_is : (struct ledger_step){0};
 }
 
-static bool path_looks_temporary(struct text key)
+static bool path_seems_temporary(struct text key)
 {
     for (struct text above; key.n; key = above) {
         above = ledger_parent(key);
         const uint32_t at = above.n ? above.n + 1 : 0;
-        if (writeback_looks_temporary((struct text){key.p + at, key.n - at}))
+        if (writeback_seems_temporary((struct text){key.p + at, key.n - at}))
             return true;
     }
     return false;
@@ -121,7 +121,7 @@ uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct 
         return e->row.first_ns + min((t->at.size >> 20) * APPEND_MIB_NS, (uint64_t)APPEND_MAX_NS);
     const bool may_change = t->at.key.n || ledger_item_key(l, t, e->row.key)->row.has_object ||
                             (l->tally.short_lived_ns && l->u->now_ns < l->tally.short_lived_ns + SHORT_LIVED_NS) ||
-                            path_looks_temporary(e->row.key);
+                            path_seems_temporary(e->row.key);
     return may_change && !t->row.step ? e->row.first_ns + WRITEBACK_DELAY_NS : 0;
 }
 

@@ -612,7 +612,7 @@ static int wait_instead(struct writeback_plan *p, uint64_t awaited)
 }
 
 /* Sets p->unchained, or *ret to the predecessor if the item cannot inherit from it yet. Returns 1 if that has headers to pass on. */
-static int look_at_predecessor(const struct writeback_item *t, struct writeback_plan *p, uint64_t *ret)
+static int check_predecessor(const struct writeback_item *t, struct writeback_plan *p, uint64_t *ret)
 {
     struct writeback_item before;
     const uint32_t mark = texts_mark(t->u);
@@ -631,7 +631,7 @@ static int decide_in_chain(struct writeback_item *t, const struct writeback_orde
 {
     struct writeback_successor next;
     uint64_t unready = 0;
-    int r = writeback_successor_read(t->u, t->inode.id, t->row.successor, &next) ?: look_at_predecessor(t, p, &unready);
+    int r = writeback_successor_read(t->u, t->inode.id, t->row.successor, &next) ?: check_predecessor(t, p, &unready);
     if (r < 0)
         return r;
     const bool lacks_headers = r > 0;
@@ -713,7 +713,7 @@ static void assert_rules(struct writeback_item *t, const struct writeback_plan *
 int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret)
 {
     const uint64_t now = t->u->now_ns;
-    *ret = (struct writeback_plan){.due_ns = writeback_look_again_ns(t)};
+    *ret = (struct writeback_plan){.due_ns = writeback_recheck_ns(t)};
     int r = t->row.predecessor || t->row.successor ? decide_in_chain(t, order, ret) : decide(t, order, ret);
     if (ret->below.unrequested_count && !S_ISDIR(t->inode.mode)) /* the deletes wake only a directory */
         ret->due_ns = now + WRITEBACK_WAIT_MIN_NS;

@@ -245,7 +245,7 @@ static int plan_withdrawal(struct writeback_item *t, struct rw_plan *p)
 /* early: as if the file were closed. */
 static int plan_next(struct writeback_item *t, bool early, struct rw_plan *p)
 {
-    *p = (struct rw_plan){.due_ns = writeback_look_again_ns(t), .early = early};
+    *p = (struct rw_plan){.due_ns = writeback_recheck_ns(t), .early = early};
     if (writeback_intent_is_over(t->u, &t->row))
         return plan_withdrawal(t, p);
     if (t->row.intent && (writeback_intent_is_met(t) || (t->row.condition && t->row.error))) /* its caller takes over */

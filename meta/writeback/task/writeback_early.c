@@ -29,7 +29,7 @@
 #define DISTURBED (MARK_FULL | MARK_SPILLS | MARK_FAILED | MARK_INTENT | MARK_IN_THE_WAY | MARK_CLASHES)
 
 /* Parts belong to their key, so a rename wastes them. */
-bool writeback_looks_temporary(struct text name)
+bool writeback_seems_temporary(struct text name)
 {
     return !name.n || special_name_is(SPECIAL_TEMPORARY, name);
 }
@@ -39,7 +39,7 @@ static bool is_suited(const struct run *u, const struct meta_inode *i)
     return i->writeback_bytes >= bound(writeback_early_bytes) && S_ISREG(i->mode) && i->nlink && !i->base_bytes &&
            !(i->writeback_flags & (DISTURBED | MARK_BLOCKED)) && allows_prefetch(u, i->attachment) &&
            attachment_is_bucket(registry_find(&u->m->attachments, i->attachment)->attachment.uri) &&
-           !writeback_looks_temporary(i->writeback_name);
+           !writeback_seems_temporary(i->writeback_name);
 }
 
 void writeback_committed(struct run *u, struct meta_inode *i)

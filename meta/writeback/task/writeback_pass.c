@@ -18,7 +18,7 @@
 
 /* --- the turn of one inode --- */
 
-uint64_t writeback_look_again_ns(const struct writeback_item *t)
+uint64_t writeback_recheck_ns(const struct writeback_item *t)
 {
     const uint64_t now = t->u->now_ns, age = now - min(now, t->inode.writeback_since_ns);
     const uint64_t pause = min(age / WAIT_SHARE, (uint64_t)WAIT_MAX_NS);
@@ -79,7 +79,7 @@ void writeback_put_blocked(struct writeback_item *t, uint32_t error)
     const bool too_long = error == ENAMETOOLONG;
     const uint64_t due_ns = t->u->now_ns + (too_long ? TOO_LONG_NS : WRITEBACK_DELAY_NS);
     writeback_block(t, error);
-    writeback_item_put(t, max(writeback_look_again_ns(t), due_ns),
+    writeback_item_put(t, max(writeback_recheck_ns(t), due_ns),
                        too_long || !(t->before.writeback_flags & MARK_BLOCKED));
 }
 
@@ -106,7 +106,7 @@ int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bo
     if (t->inode.writeback_flags & MARK_DOUBTED) {
         fresh_forget(&t->u->m->listed, t->inode.parent);
         fresh_forget(&t->u->m->listed, t->inode.id);
-        fresh_forget(&t->u->m->looked, t->inode.id);
+        fresh_forget(&t->u->m->looked_up, t->inode.id);
     }
     /* The purge of an open file fails, and then the master pauses all purges for a second. Its last close asks for one. */
     if (!t->inode.nlink && (t->inode.trashed_ns || !handle_any(&t->u->m->sessions, t->inode.id)))

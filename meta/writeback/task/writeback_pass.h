@@ -35,7 +35,7 @@ void writeback_pass_lease(struct writeback_pass *p, struct writeback_item *t, bo
 struct rec_writeback_task writeback_pass_task(struct writeback_item *t);
 void writeback_put_leased(struct writeback_item *t);
 
-uint64_t writeback_look_again_ns(const struct writeback_item *t);
+uint64_t writeback_recheck_ns(const struct writeback_item *t);
 int writeback_expects_late_request(struct run *u, const struct meta_inode *i); /* 1 or 0 */
 void writeback_put_fenced(struct writeback_item *t);                           /* the worker's lease is over */
 void writeback_put_saved(struct writeback_item *t);                            /* it only waits for the last close */

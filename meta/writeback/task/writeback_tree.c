@@ -8,7 +8,7 @@
 
 #define LAGGING_MAX 64u /* names that one look asks for their errors and progress */
 
-struct look {
+struct tree_check {
     const struct writeback_item *directory;
     struct writeback_tree *tree;
     uint32_t count;
@@ -16,7 +16,7 @@ struct look {
 };
 
 /* Keeps going without a row, so that all are fetched at once. */
-static int go_on(struct look *l, int r)
+static int go_on(struct tree_check *l, int r)
 {
     if (r == -CV_NOT_PREPARED) {
         l->missing = r;
@@ -29,7 +29,7 @@ static int go_on(struct look *l, int r)
 
 static int visit_intent(void *arg, uint64_t inode)
 {
-    struct look *l = arg;
+    struct tree_check *l = arg;
     struct meta_inode i;
     const uint32_t mark = texts_mark(l->directory->u);
     int r = read_inode(l->directory->u, inode, &i);
@@ -41,7 +41,7 @@ static int visit_intent(void *arg, uint64_t inode)
 /* A file that has left the directory before may still have a key there. */
 static int visit_lagging(void *arg, uint64_t inode)
 {
-    struct look *l = arg;
+    struct tree_check *l = arg;
     struct run *u = l->directory->u;
     struct meta_inode i;
     struct meta_writeback_row row;
@@ -65,7 +65,7 @@ int writeback_tree_read(const struct writeback_item *directory, struct writeback
     struct run *u = directory->u;
     const struct meta_inode *i = &directory->inode;
     const struct meta_writeback_tally tally = writeback_tally(u, i->attachment);
-    struct look l = {directory, ret};
+    struct tree_check l = {directory, ret};
     const bool moving = writeback_has_intent(i);
     *ret = (struct writeback_tree){.progress = tally.queued + tally.copied + tally.uploaded + 2 * tally.deleted};
     ret->lags = i->entries && tally.spreading; /* its names may not know yet */

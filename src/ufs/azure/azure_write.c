@@ -27,7 +27,7 @@
 #define BLOCK_ID_BYTES 65
 #define NUMBER_DIGITS  (BLOCK_ID_BYTES - 1 - ID_DIGITS - UFS_MD5_DIGITS)
 
-enum step { FIRST, LOOK_AT_FOLDER, LOOK_AT_PARENT, CHANGE_FOLDER, LOOK_AT_BLOCKS, DROP_BLOCKS, COUNT_BLOCKS };
+enum step { FIRST, CHECK_FOLDER, CHECK_PARENT, CHANGE_FOLDER, CHECK_BLOCKS, DROP_BLOCKS, COUNT_BLOCKS };
 
 /* ---- the description ---- */
 
@@ -255,12 +255,12 @@ static void report_leftovers(struct bucket_write *x)
 static int abort_written(struct bucket_write *x, int result)
 {
     if (x->step == FIRST && (result == 0 || result == -ENOENT)) {
-        x->step = result == 0 ? COUNT_BLOCKS : LOOK_AT_BLOCKS;
+        x->step = result == 0 ? COUNT_BLOCKS : CHECK_BLOCKS;
         return BUCKET_SEND;
     }
     if (result < 0 || x->step == DROP_BLOCKS) /* an append blob has no list of blocks */
         return result == -CV_STALE_IDENTITY || (x->step == COUNT_BLOCKS && result != -ECANCELED) ? BUCKET_DONE : result;
-    if (x->step == LOOK_AT_BLOCKS &&
+    if (x->step == CHECK_BLOCKS &&
         xml_walk(ufs_text(&x->job->response), "BlockList", refuse_foreign_block, x->w) >= 0) {
         x->step = DROP_BLOCKS;
         return BUCKET_SEND;
@@ -281,13 +281,13 @@ static void request_folder(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
     if (x->w->kind == UFS_WRITE_DELETE && x->step == FIRST)
-        x->step = LOOK_AT_FOLDER;
+        x->step = CHECK_FOLDER;
     c->body = NULL;
-    if (x->step == LOOK_AT_FOLDER) {
+    if (x->step == CHECK_FOLDER) {
         c->kind = (struct bucket_kind_row){"HEAD", UFS_HEAD};
         return;
     }
-    if (x->step == LOOK_AT_PARENT)
+    if (x->step == CHECK_PARENT)
         return azure_rights_fetch_parent(x);
     if (x->step == CHANGE_FOLDER)
         bucket_headers_add(&c->headers, "if-match: \"%s\"", x->job->op->entry.identity.etag);
@@ -315,19 +315,19 @@ static bool needs_parents_acl(const struct bucket_write *x)
 
 static int folder_written(struct bucket_write *x, int result)
 {
-    if (x->step == LOOK_AT_PARENT && result < 0)
+    if (x->step == CHECK_PARENT && result < 0)
         return result;
-    if (x->step == LOOK_AT_PARENT) {
+    if (x->step == CHECK_PARENT) {
         azure_rights_of_child(x, &x->token);
-        x->step = LOOK_AT_FOLDER; /* for its ETag */
+        x->step = CHECK_FOLDER; /* for its ETag */
         return BUCKET_SEND;
     }
-    if (x->step == LOOK_AT_FOLDER && result == 0)
-        x->step = needs_parents_acl(x) ? LOOK_AT_PARENT : CHANGE_FOLDER;
-    else if (x->step == LOOK_AT_FOLDER)
+    if (x->step == CHECK_FOLDER && result == 0)
+        x->step = needs_parents_acl(x) ? CHECK_PARENT : CHANGE_FOLDER;
+    else if (x->step == CHECK_FOLDER)
         return result == -ENOENT && x->w->kind == UFS_WRITE_MKDIR ? -ENOTDIR : result;
     else if (x->step == FIRST && (result == -CV_STALE_IDENTITY || x->job->http.status == 409))
-        x->step = LOOK_AT_FOLDER;
+        x->step = CHECK_FOLDER;
     else if (result == -CV_STALE_IDENTITY && x->w->kind == UFS_WRITE_MKDIR)
         return BUCKET_VERIFY; /* our own earlier attempt, or a later change of another program */
     else
@@ -468,7 +468,7 @@ int azure_written(struct bucket_write *x, int result)
         return abort_written(x, result);
     if (x->is_written)
         return finish_written(x, result);
-    if (is_of_folder(x) && (x->step == LOOK_AT_FOLDER || x->step == LOOK_AT_PARENT || result < 0))
+    if (is_of_folder(x) && (x->step == CHECK_FOLDER || x->step == CHECK_PARENT || result < 0))
         return folder_written(x, result);
     if (x->w->kind == UFS_WRITE_DELETE && result == -ENOENT)
         return after_success(x);

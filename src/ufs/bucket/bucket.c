@@ -131,7 +131,7 @@ static int take_exclusive(struct ufs *u, char *message, size_t size)
         return 0;
     if (strcmp(ufs_param(u, "exclusive"), "look") != 0)
         return ufs_refuse(message, size, "exclusive '%s': expected look or strict", ufs_param(u, "exclusive"));
-    u->abilities |= UFS_MAY_LOOK;
+    u->abilities |= UFS_MAY_CHECK_FIRST;
     return 0;
 }
 

@@ -187,7 +187,7 @@ static int give(struct bucket_job *j, const struct bucket_page_entry *entries, s
 }
 
 /* A prefix that nothing begins with is a typing mistake, or the key of an object. Returns 1. */
-static int look_for_object(struct bucket_job *j)
+static int search_for_object(struct bucket_job *j)
 {
     j->key[--j->key_n] = '\0'; /* its slash */
     j->kind = BUCKET_CHECK_OBJECT;
@@ -236,7 +236,7 @@ int bucket_take_page(struct bucket_job *j)
     bool knew = requests_first_version(j), by_key = j->after && !(j->token && *j->token);
     bucket_of(j)->first_version |= page->first_version || j->first_version;
     if (j->kind == BUCKET_CHECK)
-        return count || page->more || !j->wants_names || !j->key_n ? 0 : look_for_object(j);
+        return count || page->more || !j->wants_names || !j->key_n ? 0 : search_for_object(j);
     if (page->first_version && !knew && by_key)
         return 1;                                    /* it did not understand where to begin */
     if (j->kind == BUCKET_STAT_LIST && has_key(j)) { /* something is below "key/" */

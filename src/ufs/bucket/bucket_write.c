@@ -263,7 +263,7 @@ static void on_stat_after(struct bucket_job *j)
     end(x, r);
 }
 
-static void look_after(struct bucket_write *x, int verdict)
+static void stat_after_write(struct bucket_write *x, int verdict)
 {
     x->verdict = verdict;
     head(x, false, on_stat_after);
@@ -339,7 +339,7 @@ static void on_refused(struct bucket_write *x, int r)
         send_with_md5(x);
     } else if (may_dislike_crc(x, r) && x->w->kind == UFS_WRITE_COMPLETE) {
         j->op->ufs->abilities |= UFS_DISLIKES_CRC;
-        look_after(x, -CV_UPLOAD_GONE); /* the uploader begins again */
+        stat_after_write(x, -CV_UPLOAD_GONE); /* the uploader begins again */
     } else if (r == -CV_UFS_FAILED && j->http.status == 400 && x->body.wants_md5 && !*x->md5) {
         bucket_of(j)->needs_md5 = true; /* as a bucket with a default retention does */
         ufs_body_load(&x->body, 0, on_loaded, x);
@@ -350,7 +350,7 @@ static void on_refused(struct bucket_write *x, int r)
         x->omits_condition = true;
         x->w->atomic ? end(x, -CV_NO_CONDITIONS) : attempt(j);
     } else if (may_be_done && (x->has & CONDITION) && !blind) {
-        look_after(x, r);
+        stat_after_write(x, r);
     } else {
         end(x, declined ? -EOPNOTSUPP : r);
     }
@@ -369,7 +369,7 @@ static void on_bytes_taken(struct bucket_write *x)
              "PUT %.150s: the ETag '%s' is not the MD5 of what was sent: if the service's never are, give etags=opaque",
              bucket_url(j), j->http.etag);
     if (x->w->kind == UFS_WRITE_PUT)
-        look_after(x, -CV_BAD_CHECKSUM);
+        stat_after_write(x, -CV_BAD_CHECKSUM);
     else
         on_refused(x, -CV_BAD_CHECKSUM);
 }
@@ -401,7 +401,7 @@ static void on_written(struct bucket_job *j)
     } else {
         j->op->message[0] = '\0';
         bucket_job_progress(j);
-        r == BUCKET_VERIFY ? look_after(x, 0) : send_write(x);
+        r == BUCKET_VERIFY ? stat_after_write(x, 0) : send_write(x);
     }
 }
 
@@ -543,7 +543,7 @@ static void on_previous_stat(struct bucket_job *j)
     if (head_failed(j))
         return;
     if (copies && (j->http.status == 404 || !found_is(j, x->w->from.identity)))
-        return look_after(x, -CV_SOURCE_CHANGED);
+        return stat_after_write(x, -CV_SOURCE_CHANGED);
     if (j->http.status == 404)
         return on_inherited(x);
     if (copies)
@@ -693,7 +693,7 @@ void bucket_write(struct ufs *u, struct ufs_op *op)
     else if (w->kind == UFS_WRITE_TAGS)
         set_tags(x);
     else if (w->kind == UFS_WRITE_FINISH)
-        look_after(x, -CV_STALE_IDENTITY);
+        stat_after_write(x, -CV_STALE_IDENTITY);
     else
         inherit(x);
 }

@@ -123,7 +123,7 @@ static void call_end(struct hdfs_job *j, int result)
     j->then(j, result);
 }
 
-static void look_again(struct web_job *web)
+static void recheck(struct web_job *web)
 {
     job_of(web)->guarded_attempts = web->attempts;
     call_end(job_of(web), -EAGAIN);
@@ -232,7 +232,7 @@ void hdfs_call(struct hdfs_job *j, const char *operation, const char *path, void
     if (!j->guarded_attempts)
         j->web.keys.refusals = 0;
     j->web.attempts = j->guarded ? j->guarded_attempts : 0;
-    j->web.again = j->guarded ? look_again : NULL;
+    j->web.again = j->guarded ? recheck : NULL;
     j->web.op->message[0] = '\0';
     web_job_send(&j->web);
 }

@@ -7,7 +7,7 @@
 
 #include "ufs/ufs_impl.h"
 
-#define LOOK_US 5000 /* how often a thread looks whether another one has fetched, or it is to stop */
+#define POLL_US 5000 /* how often a thread looks whether another one has fetched, or it is to stop */
 
 struct keys_share {
     struct list link; /* shares_mutex guards these two */
@@ -64,7 +64,7 @@ int keys_share_fetch(struct keys_share *s, struct keys_fetch *f, const struct uf
 {
     int r = 0;
     snprintf(f->why, sizeof(f->why), "out of memory");
-    for (; atomic_exchange(&s->taken, true); usleep(LOOK_US))
+    for (; atomic_exchange(&s->taken, true); usleep(POLL_US))
         if (f->stop)
             return -ECANCELED;
     if (keys_now_s() < s->fresh_until_s && !ufs_keys_equal(&s->keys, old)) {

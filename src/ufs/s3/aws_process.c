@@ -15,7 +15,7 @@
 #include "base/descriptors.h"
 
 #define OUTPUT_MAX (64u << 10)
-#define LOOK_MS    50 /* how soon a stop is noticed */
+#define POLL_MS    50 /* how soon a stop is noticed */
 
 extern char **environ;
 
@@ -72,7 +72,7 @@ static int follow(struct output *o, uint64_t until_ns, const _Atomic bool *stop)
             return -ECANCELED;
         if (clock_ns() >= until_ns)
             return -ETIMEDOUT;
-        if (poll(p, 2, LOOK_MS) <= 0)
+        if (poll(p, 2, POLL_MS) <= 0)
             continue;
         for (int i = 0; r == 0 && i < 2; i++)
             if (o[i].fd >= 0 && p[i].revents)

@@ -213,7 +213,7 @@ static void run_with_fault(struct block_store *s, const struct call *call, int e
         block_io_hook = NULL;
         if (block_store_failed(s) || (r < 0 && is_damage))
             break;
-        block_space_look(s); /* as each second: the disk is not full any more */
+        block_space_refresh(s); /* as each second: the disk is not full any more */
         r = r < 0 ? steps[i](s, inode) : 0;
         ck_assert_msg(r == 0, "%s, %s: step %zu still gives %s", call->name, cv_error_name(error), i, cv_error_name(r));
     }
@@ -416,7 +416,7 @@ static void check_sum_and_end(struct adding *a)
     uint64_t sum;
     ck_ok(a->result);
     (void)unlink(filler);
-    block_space_look(a->store);
+    block_space_refresh(a->store);
     run_all_steps(a->store, 10);
     struct block_store *s = reopen_store(a->store);
     ck_ok(block_store_attachment_bytes(s, 99, &sum));
@@ -432,7 +432,7 @@ TEST_TIMEOUT(on_a_full_disk_the_index_takes_the_space_of_its_ballast_and_data_do
     if (!a.store)
         return;
     add_to_sum(&a);
-    block_space_look(a.store);
+    block_space_refresh(a.store);
     ck_error(write_piece(a.store, grant_of(2, 0, 1, 1, 0), 0), -CV_NO_SPACE);
     check_sum_and_end(&a);
 }

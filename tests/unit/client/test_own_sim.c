@@ -393,7 +393,8 @@ static void end_badly(struct sim *s, struct mount *m)
     struct msg_changes changes;
     for (const struct thing *t = s->things; t < s->things + s->count; t++) {
         struct curvine_request q = {.op = CURVINE_GETATTR, .inode = t->inode[REAL]};
-        require(w, own_look(m->own, &q, w->now_ns + 2 * NS_PER_S) != DELEGATION_SERVED, "no answer without a leader");
+        require(w, delegation_lookup(m->own, &q, w->now_ns + 2 * NS_PER_S) != DELEGATION_SERVED,
+                "no answer without a leader");
     }
     m->own->logged++;
     own_give_back(m->own, META_ROOT);

@@ -172,12 +172,12 @@ void client_own_stop(struct curvine *cv, uint32_t timeout_ms)
 {
 }
 
-enum own_verdict client_own_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
+enum own_verdict client_delegation_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
 {
     return OWN_PASS;
 }
 
-bool client_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
+bool client_cached_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
 {
     return false;
 }

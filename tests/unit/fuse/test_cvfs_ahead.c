@@ -44,10 +44,10 @@ static void look(uint32_t i)
     char text[16], from[CVFS_NAME_MAX];
     struct text name = name_of(i, text);
     struct cvfs_ahead_response a;
-    enum cvfs_ahead_how how = cvfs_ahead_look(&ahead, directory, THREAD, name, changed_ns, &a);
+    enum cvfs_ahead_how how = cvfs_ahead_lookup(&ahead, directory, THREAD, name, changed_ns, &a);
     if (how == CVFS_AHEAD_PAGE) {
         list((struct text){from, cvfs_ahead_from(name, from)}, a.names);
-        how = cvfs_ahead_look(&ahead, directory, THREAD, name, changed_ns, &a);
+        how = cvfs_ahead_lookup(&ahead, directory, THREAD, name, changed_ns, &a);
     }
     if (how == CVFS_AHEAD_HIT)
         ck_assert_uint_eq(a.attr.size, i);
@@ -101,8 +101,8 @@ TEST(after_a_change_of_the_directory_a_page_answers_nothing)
     begin(60000);
     for (uint32_t i = 0; i < 10; i++)
         look(i);
-    ck_assert_int_eq(cvfs_ahead_look(&ahead, directory, THREAD, name_of(11, text), 0, &a), CVFS_AHEAD_HIT);
-    ck_assert_int_ne(cvfs_ahead_look(&ahead, directory, THREAD, name_of(12, text), clock_ns(), &a), CVFS_AHEAD_HIT);
+    ck_assert_int_eq(cvfs_ahead_lookup(&ahead, directory, THREAD, name_of(11, text), 0, &a), CVFS_AHEAD_HIT);
+    ck_assert_int_ne(cvfs_ahead_lookup(&ahead, directory, THREAD, name_of(12, text), clock_ns(), &a), CVFS_AHEAD_HIT);
     cvfs_ahead_fini(&ahead);
 }
 

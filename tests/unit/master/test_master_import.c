@@ -347,7 +347,7 @@ TEST(import_lists_when_many_single_names_are_asked_for)
         ck_assert_int_eq(finish(want(&k, "", name, 5000)), 0);
     }
     ck_assert_uint_ge(stats(&k).listings, 1); /* on a slow machine the second may end in between */
-    ck_assert_uint_lt(stats(&k).looks, 30);
+    ck_assert_uint_lt(stats(&k).lookups, 30);
     rig_fini(&k);
 }
 
@@ -389,7 +389,7 @@ TEST(import_requests_again_for_who_wants_a_later_response)
     until(k.with_sink == 2);
     struct waiter *late = want_since(&k, "", "", 20000, clock_ns()), *joined = want(&k, "", "", 20000);
     struct waiter *late_look = want_since(&k, "", "a", 20000, clock_ns());
-    until(stats(&k).looks == 2);
+    until(stats(&k).lookups == 2);
     k.hold = false;
     struct waiter *all[] = {early, look, late, joined, late_look};
     for (size_t i = 0; i < array_size(all); i++)
@@ -407,9 +407,9 @@ TEST(import_does_not_keep_waiting_who_has_an_old_answer_while_a_store_is_down)
     memcpy(uri, k.uri, sizeof(uri));
     snprintf(k.uri, sizeof(k.uri), "ftp://nowhere");
     ck_assert_int_eq(finish(want_since(&k, "", "a", 5000, clock_ns())), -CV_UFS_FAILED);
-    uint64_t looks = stats(&k).looks;
+    uint64_t looks = stats(&k).lookups;
     ck_assert_int_eq(finish(want_since(&k, "", "a", 5000, clock_ns())), -CV_UFS_FAILED);
-    ck_assert_uint_eq(stats(&k).looks, looks); /* it was not even asked */
+    ck_assert_uint_eq(stats(&k).lookups, looks); /* it was not even asked */
     memcpy(k.uri, uri, sizeof(uri));
     ck_assert_int_eq(finish(want(&k, "", "a", 5000)), 0);
     ck_assert_int_eq(finish(want_since(&k, "", "a", 5000, clock_ns())), 0);
@@ -442,9 +442,9 @@ TEST(import_waits_for_a_name_alone_while_a_long_listing_goes_on)
     for (int i = 0; i < 9; i++)
         ck_assert_int_eq(finish(want(&k, "", "a", 5000)), 0); /* the last begins a listing */
     k.hold = true;
-    uint64_t looks = stats(&k).looks;
+    uint64_t looks = stats(&k).lookups;
     w[0] = want(&k, "", "a", 20000);
-    until(stats(&k).looks == looks + 1);
+    until(stats(&k).lookups == looks + 1);
     k.hold = false;
     ck_assert_int_eq(finish(w[0]), 0);
     rig_fini(&k);

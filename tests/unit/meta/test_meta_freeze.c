@@ -39,7 +39,7 @@ static int import_file(const char *etag, const char *version, struct meta_change
                                .complete = true,
                                .total = 1,
                                .changes = changes,
-                               .look_only = changes};
+                               .compare_only = changes};
     meta_request_reset(&g.q);
     meta_request_import(&g.q, &what);
     return rig_run(&g, &g.q);

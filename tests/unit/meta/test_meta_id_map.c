@@ -140,14 +140,14 @@ TEST(acls_are_mapped_both_ways)
 
 TEST(at_workers_the_key_has_the_rights_of_the_ids_in_its_map)
 {
-    const uint8_t reads = FILE_LOOK | FILE_READ, all = reads | FILE_WRITE;
+    const uint8_t reads = FILE_STAT | FILE_READ, all = reads | FILE_WRITE;
     begin();
     ck_assert_uint_eq(at_workers(file_of("owner", USERS + 7, FOREIGN, 0)), all);
     ck_assert_uint_eq(at_workers(file_of("group", FOREIGN, GROUPS + 7, 0640)), reads);
     ck_assert_uint_eq(at_workers(file_of("others", FOREIGN, GROUPS + 7, 0604)), reads);
-    ck_assert_uint_eq(at_workers(file_of("same numbers", 7, 7, 0660)), FILE_LOOK);
+    ck_assert_uint_eq(at_workers(file_of("same numbers", 7, 7, 0660)), FILE_STAT);
     uint64_t f = file_of("root's", 0, 0, 0660);
-    ck_assert_uint_eq(at_workers(f), FILE_LOOK);
+    ck_assert_uint_eq(at_workers(f), FILE_STAT);
     ck_ok(SEND(&g, setxattr, .inode = f, .name = ACL_NAME, .value = acl_of(8, GROUPS + 9)));
     ck_assert_uint_eq(at_workers(f), reads);
     ck_ok(SEND(&g, setxattr, .inode = f, .name = ACL_NAME, .value = acl_of(USERS + 8, 9)));

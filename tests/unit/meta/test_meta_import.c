@@ -337,14 +337,14 @@ static void list_all(uint64_t d, const struct meta_import_name *names, uint32_t 
                                 .complete = true,
                                 .total = count,
                                 .changes = changes,
-                                .look_only = look_only};
+                                .compare_only = look_only};
     meta_request_reset(&g.q);
     meta_request_import(&g.q, &last);
     ck_assert_int_eq(rig_run(&g, &g.q), 0);
     if (!last.more_here)
         return;
     last = (struct meta_import){
-        .directory = d, .listed = in_list, .arg = listed, .changes = changes, .look_only = look_only};
+        .directory = d, .listed = in_list, .arg = listed, .changes = changes, .compare_only = look_only};
     meta_request_reset(&g.q);
     meta_request_sweep(&g.q, &last);
     ck_assert_int_eq(rig_run(&g, &g.q), 0);

@@ -19,7 +19,7 @@ struct shared {
     pthread_rwlock_t lock, store_lock;
     uint64_t dirs[DIRS], session;
     bool stop; /* atomic */
-    uint64_t lists, looks, fetched;
+    uint64_t lists, checks, fetched;
 };
 
 static struct shared s;
@@ -97,7 +97,7 @@ static void *reader(void *arg)
             encode(&q, &body, MSG_lookup, &(struct msg_lookup){.head = head, .parent = dir, .name = text_of(name)});
             read_all_the_way(&q);
             ck_assert(q.error == 0 || q.error == -ENOENT);
-            __atomic_add_fetch(&s.looks, 1, __ATOMIC_RELAXED);
+            __atomic_add_fetch(&s.checks, 1, __ATOMIC_RELAXED);
             continue;
         }
         encode(&q, &body, MSG_readdir, &(struct msg_readdir){.head = head, .inode = dir, .flags = READDIR_ATTR});
@@ -248,7 +248,7 @@ TEST_TIMEOUT(meta_threads_read_while_the_scribe_writes_and_the_delta_goes_out, 6
     __atomic_store_n(&s.stop, true, __ATOMIC_RELEASE);
     for (int i = 0; i <= READERS; i++)
         pthread_join(threads[i], NULL);
-    ck_assert(s.lists && s.looks && s.fetched);
+    ck_assert(s.lists && s.checks && s.fetched);
     pthread_rwlock_destroy(&s.lock);
     pthread_rwlock_destroy(&s.store_lock);
     store_free(&s.store);

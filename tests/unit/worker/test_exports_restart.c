@@ -46,7 +46,7 @@ static uint64_t give(uint64_t session, uint64_t inode)
     const struct block_key key = key_of(inode, 0, 1);
     struct block_export e;
     struct block_read rd;
-    ck_ok(worker_route_take(t.v, &(struct rec_block){.inode = inode}, ROUTE_LOOK, true, &route));
+    ck_ok(worker_route_take(t.v, &(struct rec_block){.inode = inode}, ROUTE_LOOKUP, true, &route));
     struct block_store *s = worker_route_store(route);
     struct worker_exporter who = {route};
     ck_ok(block_read_prepare(s, &key, 0, 1, 0));

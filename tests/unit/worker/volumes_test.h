@@ -134,7 +134,7 @@ static inline bool is_closed(struct volume *vol)
 static inline const char *where(uint64_t inode)
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
-    ck_ok(worker_route_wait(t.v, &(struct rec_block){.inode = inode}, ROUTE_LOOK, 0, &route));
+    ck_ok(worker_route_wait(t.v, &(struct rec_block){.inode = inode}, ROUTE_LOOKUP, 0, &route));
     return block_prepare(worker_route_store(route), inode, 0) == 0 ? strrchr(route->route->volume->path, '/') + 1 : "";
 }
 

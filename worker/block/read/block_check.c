@@ -168,7 +168,7 @@ int block_check_before_change(struct block_store *s, struct block *b, uint64_t c
     const uint64_t size = block_size_of(f);
     pthread_mutex_lock(&s->lock);
     guard_by_size(s, b, chunks, size);
-    block_trust_look_at_chunks(s, b, chunks);
+    block_trust_check_chunks(s, b, chunks);
     uint64_t doubtful = chunks & ~b->checked & ~b->damaged;
     block_file_unuse_locked(s, f);
     pthread_mutex_unlock(&s->lock);

@@ -208,7 +208,7 @@ void block_read_end(struct block_store *s, struct block_read *r)
     *r = (struct block_read){.fd = -1};
 }
 
-bool block_read_looks_uncut(struct block_store *s, const struct block_read *r)
+bool block_read_seems_untruncated(struct block_store *s, const struct block_read *r)
 {
     const struct block_file *f = r->file;
     return !f || f->doubts == r->doubts;
@@ -218,7 +218,7 @@ bool block_read_looks_uncut(struct block_store *s, const struct block_read *r)
 
 bool block_read_is_uncut(struct block_store *s, const struct block_read *r, bool is_short)
 {
-    if (!is_short && block_read_looks_uncut(s, r))
+    if (!is_short && block_read_seems_untruncated(s, r))
         return true;
     block_size_check(s, r->file);
     return r->file->doubts == r->doubts;

@@ -25,8 +25,8 @@
 
 #define BATCH_FILES 32 /* whole files that share one synced batch */
 #define BATCH_STEPS 64 /* and then at the latest: whoever wants one of them waits */
-#define LOOK_MS     2  /* who waits for a long eviction goes on as soon as that has made room */
-#define LOOK_MAX_MS 64 /* but it looks less and less often */
+#define POLL_MS     2  /* who waits for a long eviction goes on as soon as that has made room */
+#define POLL_MAX_MS 64 /* but it looks less and less often */
 
 struct pass {
     struct block_freed freed;
@@ -350,8 +350,8 @@ int block_hand_make_room(struct block_store *s, uint64_t bytes)
     if (!p)
         return -ENOMEM;
     const uint64_t margin = margin_of(s);
-    for (int ms = LOOK_MS; !thread_mutex_lock(&s->evict_lock, clock_ns() + ms * NS_PER_MS);
-         ms = min(2 * ms, LOOK_MAX_MS))
+    for (int ms = POLL_MS; !thread_mutex_lock(&s->evict_lock, clock_ns() + ms * NS_PER_MS);
+         ms = min(2 * ms, POLL_MAX_MS))
         if (!block_space_missing(s, bytes + margin))
             return 0;
     int r = block_sweep(s);

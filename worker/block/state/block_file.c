@@ -10,7 +10,7 @@
 #include "worker/block/state/block_commit.h"
 #include "worker/block/state/block_space.h"
 
-#define SPARE_LOOKS 16 /* descriptors looked at for one to close */
+#define CLOSE_CANDIDATES 16 /* descriptors looked at for one to close */
 
 static struct block_file **bucket(struct block_store *s, enum block_file_type type, uint64_t key)
 {
@@ -225,7 +225,7 @@ static int spare_descriptor(struct block_store *s, struct block_file **ret_sync)
     *ret_sync = NULL;
     if (s->open_count <= s->options.files_max)
         return -1;
-    for (int i = 0; i < SPARE_LOOKS; i++) {
+    for (int i = 0; i < CLOSE_CANDIDATES; i++) {
         struct block_file *f = list_entry(s->open_files.next, struct block_file, open);
         list_remove(&f->open);
         if (!f->users && !f->loading && (f->changes == f->synced || f->retired)) {
@@ -245,7 +245,7 @@ static int spare_descriptor(struct block_store *s, struct block_file **ret_sync)
 /* Close descriptors until there are not too many, or all others are in use. Lock not held, BLOCKING. */
 static void close_some(struct block_store *s)
 {
-    for (int tries = 0; tries < SPARE_LOOKS; tries++) { /* one that is written again has to be synced again */
+    for (int tries = 0; tries < CLOSE_CANDIDATES; tries++) { /* one that is written again has to be synced again */
         struct block_file *f;
         pthread_mutex_lock(&s->lock);
         int fd = spare_descriptor(s, &f);

@@ -262,9 +262,9 @@ static int keep_bundle(void *arg, uint64_t id)
             r = heal_entry(h, fd, id, &head);
     }
     struct block_row_key key = block_key_block(BLOCK_ROW_GARBAGE, id, 0); /* the sweep deletes it if it is empty */
-    struct block_row_garbage look = {0};
+    struct block_row_garbage garbage = {0};
     block_batch_clear(h->batch);
-    block_batch_put(h->batch, &key, &look, sizeof(look));
+    block_batch_put(h->batch, &key, &garbage, sizeof(garbage));
     return r < 0 ? r : block_index_write(h->fresh, h->batch, false);
 }
 

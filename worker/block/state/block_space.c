@@ -196,7 +196,7 @@ uint64_t block_store_file_bytes_max(const struct block_store *s)
     return s->file_bytes_max;
 }
 
-void block_space_look(struct block_store *s)
+void block_space_refresh(struct block_store *s)
 {
     struct statvfs v;
     struct rlimit limit = {.rlim_cur = RLIM_INFINITY};

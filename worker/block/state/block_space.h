@@ -34,8 +34,8 @@ void block_space_left(struct block_store *s, int64_t delta);
 
 /* block_store_io_error() for a call that adds data. An error of the device, a shortage and -EFBIG are returned as they are. All others
  * become -CV_NO_SPACE, so that the data goes to another volume or worker. If the disk is full, what is used counts as all there is,
- * until block_space_look() finds free space again. */
+ * until block_space_refresh() finds free space again. */
 int block_space_write_error(struct block_store *s, int r, const char *what);
 
 /* Follow the free space of the file system, and RLIMIT_FSIZE. BLOCKING. */
-void block_space_look(struct block_store *s);
+void block_space_refresh(struct block_store *s);

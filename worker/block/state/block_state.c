@@ -104,7 +104,7 @@ static void count_unloaded(struct block_store *s)
 }
 
 /* So many other blocks are looked at before this one goes. Open blocks are spared only while they are few. */
-static int looks_before(const struct block_store *s, const struct block *b)
+static int checks_before_eviction(const struct block_store *s, const struct block *b)
 {
     return b->watched && s->opened_count < s->block_count / 4 ? 512 : b->heat.high ? 64 : 0;
 }
@@ -115,7 +115,7 @@ static bool unload_one(struct block_store *s)
 {
     for (int i = 0; i < 1024 && !list_empty(&s->lru);) {
         struct block *b = list_entry(s->lru.next, struct block, lru);
-        if (idle(b) && !b->recent && i >= looks_before(s, b)) {
+        if (idle(b) && !b->recent && i >= checks_before_eviction(s, b)) {
             note_unloaded(s, b);
             count_unloaded(s);
             forget(s, b);

@@ -142,7 +142,7 @@ static bool is_in_memory(struct block_store *s, int fd, uint64_t at, uint32_t n)
     return has;
 }
 
-static void look(struct block_store *s, struct block *b, uint32_t offset, uint32_t n)
+static void check_range(struct block_store *s, struct block *b, uint32_t offset, uint32_t n)
 {
     const struct block_file *f = b->file;
     for (uint32_t at = offset, to; block_trust_watches(s) && b->file == f && at < min(offset + n, b->length); at = to) {
@@ -153,14 +153,14 @@ static void look(struct block_store *s, struct block *b, uint32_t offset, uint32
     }
 }
 
-void block_trust_look_at_chunks(struct block_store *s, struct block *b, uint64_t chunks)
+void block_trust_check_chunks(struct block_store *s, struct block *b, uint64_t chunks)
 {
     for (const struct block_file *f = b->file; chunks && b->file == f; chunks &= chunks - 1)
-        look(s, b, (uint32_t)__builtin_ctzll(chunks) * BLOCK_CHUNK_BYTES, BLOCK_CHUNK_BYTES);
+        check_range(s, b, (uint32_t)__builtin_ctzll(chunks) * BLOCK_CHUNK_BYTES, BLOCK_CHUNK_BYTES);
 }
 
 /* In a backing file, from this chunk of this block on. */
-static void look_ahead(struct block_store *s, const struct block_file *f, uint32_t index, uint32_t chunk)
+static void check_ahead(struct block_store *s, const struct block_file *f, uint32_t index, uint32_t chunk)
 {
     const uint32_t per_block = (1u << f->shift) / BLOCK_CHUNK_BYTES;
     for (uint32_t i = chunk; i < chunk + AHEAD_CHUNKS; i++) {
@@ -168,7 +168,7 @@ static void look_ahead(struct block_store *s, const struct block_file *f, uint32
         if (!b || b->loading || b->file != f)
             continue;
         b->refs++;
-        block_trust_look_at_chunks(s, b, 1ull << i % per_block);
+        block_trust_check_chunks(s, b, 1ull << i % per_block);
         block_unhold_locked(s, b);
     }
 }
@@ -185,10 +185,10 @@ void block_trust_before_read(struct block_store *s, struct block *b, uint32_t of
         return;
     }
     if (!in_memory && b->file == f)
-        look(s, b, offset, n);
+        check_range(s, b, offset, n);
     /* What is in memory and not verified may have been read ahead, and then the kernel goes on with that. */
     if (!in_memory || bits_touched(offset, n, BLOCK_CHUNK_BYTES) & ~b->checked & ~b->open)
-        look_ahead(s, f, b->index, (offset + n - 1) / BLOCK_CHUNK_BYTES + 1);
+        check_ahead(s, f, b->index, (offset + n - 1) / BLOCK_CHUNK_BYTES + 1);
 }
 
 void block_read_doubt(struct block_store *s, const struct block_read *r, uint64_t gone, uint64_t perhaps)
@@ -196,7 +196,7 @@ void block_read_doubt(struct block_store *s, const struct block_read *r, uint64_
     pthread_mutex_lock(&s->lock);
     block_trust_withdraw(s, r->block, gone);
     if (r->block->file == r->file)
-        block_trust_look_at_chunks(s, r->block, perhaps);
+        block_trust_check_chunks(s, r->block, perhaps);
     pthread_mutex_unlock(&s->lock);
 }
 

@@ -18,5 +18,5 @@ void block_trust_doubt_file(struct block_store *s, struct block_file *f); /* als
 
 /* Withdraw what has left the page cache: of these chunks; of these bytes and of what the kernel may read with them.
  * b is held and its file in use. Lock held, but not while the kernel is asked. */
-void block_trust_look_at_chunks(struct block_store *s, struct block *b, uint64_t chunks);
+void block_trust_check_chunks(struct block_store *s, struct block *b, uint64_t chunks);
 void block_trust_before_read(struct block_store *s, struct block *b, uint32_t offset, uint32_t n);

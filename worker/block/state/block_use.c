@@ -6,7 +6,7 @@
 #include "base/bound.h"
 #include "base/hash.h"
 
-#define HOT_LOOKS 4096 /* blocks that one block_store_take_hot() looks at */
+#define HOT_CHECKS 4096 /* blocks that one block_store_take_hot() looks at */
 
 /* ---- reads ---- */
 
@@ -136,7 +136,7 @@ int block_store_take_hot(struct block_store *s, struct block_key *out, int max)
     struct list exported = LIST_INIT(exported);
     int n = 0;
     pthread_mutex_lock(&s->lock);
-    for (int i = 0; i < HOT_LOOKS && n < max && !list_empty(&s->hot); i++) {
+    for (int i = 0; i < HOT_CHECKS && n < max && !list_empty(&s->hot); i++) {
         struct block *b = list_entry(list_pop_front(&s->hot), struct block, of_hot);
         int hot = __builtin_popcountll(block_heat_hot(&b->heat) & b->present);
         if (!hot || 4 * hot < __builtin_popcountll(b->present) || block_dirty(b))

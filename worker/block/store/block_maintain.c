@@ -158,7 +158,7 @@ int block_store_maintain(struct block_store *s)
 {
     feed_curve(s);
     if (block_index_is_full(s->index)) {
-        block_space_look(s);
+        block_space_refresh(s);
         return 0;
     }
     int r = seal_calm(s, s->options.calm_max ?: (uint32_t)bound(block_calm));
@@ -169,7 +169,7 @@ int block_store_maintain(struct block_store *s)
         r = seal_unloaded(s);
     }
     block_files_bury(s);
-    block_space_look(s);
+    block_space_refresh(s);
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->evict_lock);

@@ -262,7 +262,7 @@ static int open_index(struct block_store *s)
     if (r == 0)
         r = load_rows(s);
     if (r == 0)
-        r = block_sync_look_at_boot(s);
+        r = block_sync_check_boot(s);
     if (r == 0)
         r = recover_names(s);
     if (r == 0)
@@ -363,7 +363,7 @@ int block_store_open(const struct block_store_options *o, struct block_store **r
     }
     block_dir_close(&dir);
     if (r == 0)
-        block_space_look(*ret);
+        block_space_refresh(*ret);
     return r;
 }
 

@@ -62,7 +62,8 @@ static int find_unsaved(struct block_file *f, struct savings *list)
 
 /* What is acknowledged of a block by now: with writers held up for the moment it takes those under way to end. Lock held.
  * Returns whether there is something to save. */
-static bool look(struct block_store *s, const struct block_file *f, bool patient, struct saving *it, bool *ret_all)
+static bool capture_block(struct block_store *s, const struct block_file *f, bool patient, struct saving *it,
+                          bool *ret_all)
 {
     struct block *b = it->block;
     if (patient) {
@@ -81,7 +82,7 @@ static bool look(struct block_store *s, const struct block_file *f, bool patient
 }
 
 /* The list becomes what is to be saved. */
-static int look_at_all(struct block_store *s, struct block_file *f, bool patient, struct savings *list, bool *ret_all)
+static int check_all(struct block_store *s, struct block_file *f, bool patient, struct savings *list, bool *ret_all)
 {
     pthread_mutex_lock(&s->lock);
     block_flow_syncing(s, f, patient);
@@ -90,7 +91,7 @@ static int look_at_all(struct block_store *s, struct block_file *f, bool patient
     list->count = 0;
     for (size_t i = 0; i < found; i++) {
         struct saving it = list->items[i];
-        if (r == 0 && look(s, f, patient, &it, ret_all))
+        if (r == 0 && capture_block(s, f, patient, &it, ret_all))
             list->items[list->count++] = it;
         else
             block_unhold_locked(s, it.block);
@@ -122,7 +123,7 @@ int block_durable_save(struct block_store *s, struct block_file *f, bool patient
     struct savings list = {0};
     *ret_all = true;
     block_size_check(s, f);
-    int r = look_at_all(s, f, patient, &list, ret_all);
+    int r = check_all(s, f, patient, &list, ret_all);
     if (r == 0)
         r = patient ? block_file_sync(s, f) : block_file_sync_changes(s, f);
     for (size_t i = 0; i < list.count; i++) {

@@ -233,7 +233,7 @@ void block_sync_inherited(struct block_store *s)
 
 /* Another boot: what was not synced in the last one is in doubt. A file system that has failed and was mounted again has lost as much,
  * and so may one that has failed a sync. */
-int block_sync_look_at_boot(struct block_store *s)
+int block_sync_check_boot(struct block_store *s)
 {
     int r = block_io_read_boot_id(s->boot_id);
     if (r < 0)

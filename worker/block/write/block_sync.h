@@ -11,4 +11,4 @@ int block_store_sync_most(struct block_store *s);
 void block_sync_inherited(struct block_store *s);
 
 /* At start: after another boot, what the last one did not sync is in doubt. */
-int block_sync_look_at_boot(struct block_store *s);
+int block_sync_check_boot(struct block_store *s);

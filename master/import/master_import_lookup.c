@@ -13,21 +13,21 @@
 #include "ufs/ufs_escape.h"
 #include "ufs/ufs_write.h"
 
-#define LOOK_NS (10 * NS_PER_S) /* for retries, once nobody waits any more */
+#define LOOKUP_NS (10 * NS_PER_S) /* for retries, once nobody waits any more */
 
-static struct text name_of(const struct import_look *k)
+static struct text name_of(const struct import_lookup *k)
 {
     return (struct text){(const char *)k->name.p, (uint32_t)k->name.n};
 }
 
 static bool is_awaited(struct ufs_watch *watch)
 {
-    return !list_empty(&container_of(watch, struct import_look, watch)->waits);
+    return !list_empty(&container_of(watch, struct import_lookup, watch)->waits);
 }
 
-static struct import_look *look_new(struct import_directory *d, struct text name)
+static struct import_lookup *lookup_new(struct import_directory *d, struct text name)
 {
-    struct import_look *k = calloc(1, sizeof(*k));
+    struct import_lookup *k = calloc(1, sizeof(*k));
     if (!k || buf_append(&k->name, name.p, name.n) < 0) {
         free(k);
         return NULL;
@@ -36,16 +36,16 @@ static struct import_look *look_new(struct import_directory *d, struct text name
     k->requested_ns = clock_ns();
     k->watch.is_awaited = is_awaited;
     k->op = k->below = (struct ufs_op){
-        .deadline_ns = k->requested_ns + LOOK_NS, .response_ms = IMPORT_RESPONSE_MS, .watch = &k->watch};
+        .deadline_ns = k->requested_ns + LOOKUP_NS, .response_ms = IMPORT_RESPONSE_MS, .watch = &k->watch};
     k->below.seek = UFS_SEEK_DIRECTORY;
     k->below.result = -ENOENT;
     list_init(&k->waits);
-    list_push_back(&d->looks, &k->link);
+    list_push_back(&d->lookups, &k->link);
     atomic_fetch_add(&d->import->active, 1);
     return k;
 }
 
-static void look_end(struct import_look *k, int result)
+static void lookup_end(struct import_lookup *k, int result)
 {
     struct import_directory *d = k->of;
     struct master_import *m = d->import;
@@ -60,12 +60,12 @@ static void look_end(struct import_look *k, int result)
     atomic_fetch_sub(&m->active, 1);
 }
 
-void import_look_imported(struct import_look *k, int error)
+void import_lookup_imported(struct import_lookup *k, int error)
 {
-    look_end(k, error == 0 && k->other ? -ENOENT : error);
+    lookup_end(k, error == 0 && k->other ? -ENOENT : error);
 }
 
-static int look_add(struct master_import_batch *b, struct text component, bool beside, const struct ufs_entry *e)
+static int lookup_add(struct master_import_batch *b, struct text component, bool beside, const struct ufs_entry *e)
 {
     struct buf name = {0};
     int r = import_name_of(component, beside, &name);
@@ -76,7 +76,7 @@ static int look_add(struct master_import_batch *b, struct text component, bool b
 }
 
 /* What was found becomes one name, or two when object and directory share one. */
-static int look_import(struct import_look *k)
+static int lookup_import(struct import_lookup *k)
 {
     static const struct ufs_entry directory = {.type = UFS_DIRECTORY};
     uint32_t prefix = (uint32_t)k->of->prefix.n;
@@ -84,10 +84,10 @@ static int look_import(struct import_look *k)
     struct master_import_batch *b = import_batch_new(k->of, 3, k->requested_ns);
     if (!b)
         return -ENOMEM;
-    b->look = k;
-    int r = look_add(b, component, k->beside, &k->found);
+    b->lookup = k;
+    int r = lookup_add(b, component, k->beside, &k->found);
     if (r == 0 && k->beside)
-        r = look_add(b, component, false, &directory);
+        r = lookup_add(b, component, false, &directory);
     if (r < 0) {
         import_batch_free(b);
         return r;
@@ -105,7 +105,7 @@ static int look_import(struct import_look *k)
 }
 
 /* The name is here, and is not there any more. */
-static int look_remove(struct import_look *k)
+static int lookup_remove(struct import_lookup *k)
 {
     struct master_import_batch *b = import_batch_new(k->of, 1, k->requested_ns);
     if (!b)
@@ -115,7 +115,7 @@ static int look_remove(struct import_look *k)
         import_batch_free(b);
         return r;
     }
-    b->look = k;
+    b->lookup = k;
     k->other = true;
     k->of->removed_ns = clock_ns();
     import_batch_seal(b);
@@ -123,36 +123,36 @@ static int look_remove(struct import_look *k)
     return 0;
 }
 
-static void look_go_on(struct import_look *k, int r)
+static void lookup_continue(struct import_lookup *k, int r)
 {
     if (r == 0)
-        r = k->found.type == UFS_SYMLINK && !k->found.target.n ? -ENOENT : look_import(k);
+        r = k->found.type == UFS_SYMLINK && !k->found.target.n ? -ENOENT : lookup_import(k);
     if (r == -ENOENT && k->known)
-        r = look_remove(k);
+        r = lookup_remove(k);
     if (r < 0)
-        look_end(k, r);
+        lookup_end(k, r);
 }
 
-static int look_any(struct ufs_op *op, const struct ufs_entry *e)
+static int lookup_any(struct ufs_op *op, const struct ufs_entry *e)
 {
-    container_of(op, struct import_look, op)->beside = true;
+    container_of(op, struct import_lookup, op)->beside = true;
     return 0;
 }
 
-static void look_listed(struct ufs_op *op)
+static void lookup_listed(struct ufs_op *op)
 {
-    struct import_look *k = container_of(op, struct import_look, op);
+    struct import_lookup *k = container_of(op, struct import_lookup, op);
     int r = import_said(op->result);
     if (r == 0) {
         r = k->beside ? 0 : -ENOENT;
         k->found.type = UFS_DIRECTORY;
         k->beside = false;
     }
-    look_go_on(k, r);
+    lookup_continue(k, r);
 }
 
 /* The empty name in the root: are there keys that begin with a slash? */
-static int look_for_directory(struct import_look *k)
+static int lookup_directory(struct import_lookup *k)
 {
     struct ufs *u;
     int r = buf_append(&k->key, "/", 1);
@@ -160,70 +160,70 @@ static int look_for_directory(struct import_look *k)
         r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
     if (r < 0)
         return r;
-    ufs_list(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, (struct text){0}, 1, false, look_any,
-             look_listed);
+    ufs_list(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, (struct text){0}, 1, false,
+             lookup_any, lookup_listed);
     k->key.n--; /* the call has made its own copy */
     return 0;
 }
 
 /* ---- what the metadata of an object or of a directory's marker records ---- */
 
-static int look_take_target(struct ufs_op *op, const void *p, size_t n)
+static int lookup_take_target(struct ufs_op *op, const void *p, size_t n)
 {
-    return buf_append(&container_of(op, struct import_look, op)->extra, p, n);
+    return buf_append(&container_of(op, struct import_lookup, op)->extra, p, n);
 }
 
 /* As in a listing: what may not be read shows without its attributes. */
-static int look_forgive(int r)
+static int lookup_forgive(int r)
 {
     return r == -ENOENT || r == -EACCES || r == -CV_ARCHIVED || r == -CV_STALE_IDENTITY ? 0 : import_said(r);
 }
 
-static void look_target_read(struct ufs_op *op)
+static void lookup_target_read(struct ufs_op *op)
 {
-    struct import_look *k = container_of(op, struct import_look, op);
+    struct import_lookup *k = container_of(op, struct import_lookup, op);
     if (op->result == 0 && !memchr(k->extra.p, 0, k->extra.n)) {
         k->found.type = UFS_SYMLINK;
         k->found.target = (struct text){(const char *)k->extra.p, (uint32_t)k->extra.n};
     }
-    look_go_on(k, look_forgive(op->result));
+    lookup_continue(k, lookup_forgive(op->result));
 }
 
-static void look_described(struct ufs_op *op)
+static void lookup_described(struct ufs_op *op)
 {
-    struct import_look *k = container_of(op, struct import_look, op);
+    struct import_lookup *k = container_of(op, struct import_lookup, op);
     struct ufs *u;
     const uint64_t size = k->found.identity.size;
-    int r = look_forgive(op->result);
+    int r = lookup_forgive(op->result);
     op->attributes = false;
     if (op->result < 0)
-        return look_go_on(k, r);
+        return lookup_continue(k, r);
     ufs_entry_restore(&k->found, &op->entry.metadata);
     if (k->found.type == UFS_DIRECTORY && !op->entry.identity.size) /* it has a marker */
         memcpy(k->found.identity.etag, op->entry.identity.etag, sizeof(k->found.identity.etag));
     if (op->entry.target.n && k->found.type == UFS_FILE) {
-        op->result = look_take_target(op, op->entry.target.p, op->entry.target.n);
-        return look_target_read(op);
+        op->result = lookup_take_target(op, op->entry.target.p, op->entry.target.n);
+        return lookup_target_read(op);
     }
     if (S_ISLNK(k->found.mode) && size && size < PATH_MAX) {
         r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
         if (r == 0)
             return ufs_get(u, op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, &k->found.identity, 0,
-                           size, look_take_target, look_target_read);
+                           size, lookup_take_target, lookup_target_read);
     } else if (op->entry.xattrs.n && (r = buf_append(&k->extra, op->entry.xattrs.p, op->entry.xattrs.n)) == 0) {
         k->found.xattrs = (struct text){(const char *)k->extra.p, (uint32_t)k->extra.n};
     }
-    look_go_on(k, r);
+    lookup_continue(k, r);
 }
 
 /* The HEAD that has found an object has told all but its xattrs, and a target. An empty object may have one. */
-static int look_describe(struct import_look *k)
+static int lookup_describe(struct import_lookup *k)
 {
     struct ufs *u;
     struct ufs_entry *e = &k->found;
     if (e->type == UFS_FILE && e->identity.size && !e->has_xattrs && !S_ISLNK(e->metadata.mode)) {
         ufs_entry_restore(e, &e->metadata);
-        return look_import(k);
+        return lookup_import(k);
     }
     int r = buf_append(&k->key, "/", 1);
     r = r ? r : master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
@@ -233,7 +233,7 @@ static int look_describe(struct import_look *k)
     k->op.attributes = true;
     k->of->account.credit -= k->of->account.credit > 0;
     ufs_stat(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n + (k->found.type == UFS_DIRECTORY)},
-             look_described);
+             lookup_described);
     return 0;
 }
 
@@ -241,11 +241,11 @@ static int look_describe(struct import_look *k)
 
 static int preview_add(struct ufs_op *op, const struct ufs_entry *e)
 {
-    return flat_page_add(container_of(op, struct import_look, below)->preview, e);
+    return flat_page_add(container_of(op, struct import_lookup, below)->preview, e);
 }
 
 /* Without memory, `below` only proves the directory. */
-static void preview_begin(struct import_look *k, struct text prefix)
+static void preview_begin(struct import_lookup *k, struct text prefix)
 {
     k->preview = flat_page_of_tree(k->of->attachment, prefix);
     if (!k->preview)
@@ -255,7 +255,7 @@ static void preview_begin(struct import_look *k, struct text prefix)
     k->below.each = preview_add;
 }
 
-static void preview_keep(struct import_look *k)
+static void preview_keep(struct import_lookup *k)
 {
     if (!k->preview || k->below.result < 0)
         return;
@@ -264,7 +264,7 @@ static void preview_keep(struct import_look *k)
 }
 
 /* Like a guess, a preview confirms names and denies none. as_prefix: the key with a final '/'. */
-static bool preview_decides(struct import_look *k, struct text as_prefix, uint64_t oldest_ns)
+static bool preview_decides(struct import_lookup *k, struct text as_prefix, uint64_t oldest_ns)
 {
     const struct flat_page *p = import_preview_of(k->of, oldest_ns);
     struct ufs_entry found = {.type = UFS_DIRECTORY};
@@ -284,7 +284,7 @@ static bool preview_decides(struct import_look *k, struct text as_prefix, uint64
 
 static void on_preview_response(struct ufs_op *op)
 {
-    struct import_look *k = container_of(op, struct import_look, below);
+    struct import_lookup *k = container_of(op, struct import_lookup, below);
     struct import_directory *d = k->of;
     /* A policy may allow only listings further down. */
     const bool goes_on = op->result == 0 || op->result == -ENOENT || op->result == -EACCES;
@@ -295,16 +295,16 @@ static void on_preview_response(struct ufs_op *op)
     if (!goes_on)
         master_ufs_note(d->import->ufs, d->attachment, op->result, op->message);
     for (struct list *e; goes_on && (e = list_pop_front(&k->waits));)
-        import_look_for(d, list_entry(e, struct master_import_wait, link), true);
-    look_end(k, import_said(op->result));
+        import_lookup_name(d, list_entry(e, struct master_import_wait, link), true);
+    lookup_end(k, import_said(op->result));
 }
 
-void import_look_preview(struct import_directory *d)
+void import_lookup_preview(struct import_directory *d)
 {
     const struct text prefix = import_prefix_of(d);
     struct ufs *u;
     assert(prefix.n != 1 && !d->previewing);
-    if (master_ufs_of(d->import->ufs, d->attachment, &u) < 0 || !(d->previewing = look_new(d, TEXT(""))))
+    if (master_ufs_of(d->import->ufs, d->attachment, &u) < 0 || !(d->previewing = lookup_new(d, TEXT(""))))
         return;
     d->account.previewed_ns = d->previewing->requested_ns;
     preview_begin(d->previewing, prefix);
@@ -315,7 +315,7 @@ void import_look_preview(struct import_directory *d)
 /* ---- one name ---- */
 
 /* In a bucket, the questions for an object and for a directory travel at the same time. Returns what they say together. */
-static int look_join(struct import_look *k)
+static int lookup_join(struct import_lookup *k)
 {
     const int object = import_said(k->op.result), directory = import_said(k->below.result);
     k->beside = object == 0 && directory == 0;
@@ -326,43 +326,43 @@ static int look_join(struct import_look *k)
     return object < 0 || directory == -ENOENT ? object : directory;
 }
 
-static void look_marker_statted(struct ufs_op *op)
+static void lookup_marker_statted(struct ufs_op *op)
 {
-    struct import_look *k = container_of(op, struct import_look, op);
+    struct import_lookup *k = container_of(op, struct import_lookup, op);
     k->found = (struct ufs_entry){.type = UFS_DIRECTORY};
-    look_go_on(k, op->result == 0 && op->entry.identity.size ? -ENOENT : import_said(op->result));
+    lookup_continue(k, op->result == 0 && op->entry.identity.size ? -ENOENT : import_said(op->result));
 }
 
 /* Before a directory is removed here: it may be an empty one that Hadoop has marked. */
-static int look_for_marker(struct import_look *k)
+static int lookup_marker(struct import_lookup *k)
 {
     struct buf key cleanup(buf_fini) = {0};
     struct ufs *u;
     int r = buf_printf(&key, TEXT_FMT IMPORT_FOLDER_SUFFIX, TEXT_ARG(import_text(&k->key)));
     r = r ?: master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
     if (r == 0)
-        ufs_stat(u, &k->op, import_text(&key), look_marker_statted);
+        ufs_stat(u, &k->op, import_text(&key), lookup_marker_statted);
     return r;
 }
 
-static void look_below_statted(struct ufs_op *op);
+static void lookup_below_statted(struct ufs_op *op);
 
-static void look_below(struct import_look *k)
+static void lookup_below(struct import_lookup *k)
 {
     struct ufs *u;
     const int r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
     if (r < 0)
-        return look_end(k, r);
+        return lookup_end(k, r);
     k->head_only = false;
     k->questions = 1;
-    ufs_stat(u, &k->below, import_text(&k->key), look_below_statted);
+    ufs_stat(u, &k->below, import_text(&k->key), lookup_below_statted);
 }
 
-static void lookup_on_response(struct import_look *k);
+static void lookup_on_response(struct import_lookup *k);
 
 static int take_object(struct ufs_op *op, const struct ufs_entry *e)
 {
-    struct import_look *k = container_of(op, struct import_look, op);
+    struct import_lookup *k = container_of(op, struct import_lookup, op);
     if (text_equal(e->key, import_text(&k->key)))
         k->found = *e;
     else if (k->below.result < 0 && import_marked_folder(k->of, e->key, e).n == k->key.n)
@@ -373,7 +373,7 @@ static int take_object(struct ufs_op *op, const struct ufs_entry *e)
 /* An object sorts before all other keys that begin like it. */
 static void object_listed(struct ufs_op *op)
 {
-    struct import_look *k = container_of(op, struct import_look, op);
+    struct import_lookup *k = container_of(op, struct import_lookup, op);
     const bool is_absent = !op->more || ufs_abilities(op->ufs) & UFS_LISTS_SORTED || k->below.result == 0;
     op->entry = k->found;
     op->entry.key = (struct text){0};
@@ -383,19 +383,19 @@ static void object_listed(struct ufs_op *op)
 }
 
 /* A policy may allow listing an object, but not reading it. Its name then shows, as it does in a listing. */
-static void look_by_list(struct import_look *k)
+static void lookup_by_list(struct import_lookup *k)
 {
     struct ufs *u;
     const int r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
     if (r < 0)
-        return look_end(k, r);
+        return lookup_end(k, r);
     k->by_list = k->op.one_page = k->op.plain = true;
     k->questions = 1;
     ufs_list(u, &k->op, import_text(&k->key), TEXT(""), 1, true, take_object, object_listed);
 }
 
 /* After a HEAD alone. */
-static bool needs_list(const struct import_look *k)
+static bool needs_list(const struct import_lookup *k)
 {
     if (import_name_is_beside(name_of(k)))
         return k->op.result == 0;
@@ -404,50 +404,50 @@ static bool needs_list(const struct import_look *k)
     return k->op.result == 0 && k->sought == SOUGHT_FILE && !k->alone && !k->op.entry.identity.size;
 }
 
-static void lookup_on_response(struct import_look *k)
+static void lookup_on_response(struct import_lookup *k)
 {
     struct import_directory *d = k->of;
     if (--k->questions)
         return;
     if (k->op.result == -EACCES && !k->by_list && master_ufs_is_bucket(d->import->ufs, d->attachment))
-        return look_by_list(k);
+        return lookup_by_list(k);
     if (k->head_only && needs_list(k))
-        return look_below(k);
+        return lookup_below(k);
     if (k->sought == SOUGHT_OBJECT && k->head_only && k->op.result == -ENOENT)
-        return look_end(k, -ENOENT);
+        return lookup_end(k, -ENOENT);
     const bool needs_both = import_name_is_beside(name_of(k));
     preview_keep(k);
     const bool in_bucket = k->op.seek == UFS_SEEK_OBJECT;
     const struct ufs_op *deciding = in_bucket && k->op.result == -ENOENT ? &k->below : &k->op;
     master_ufs_note(d->import->ufs, d->attachment, deciding->result, deciding->message);
     k->found = k->op.entry;
-    int r = in_bucket ? look_join(k) : import_said(k->op.result);
+    int r = in_bucket ? lookup_join(k) : import_said(k->op.result);
     if (r == 0 && !k->beside && import_marked_folder(d, name_of(k), &k->found).n)
         r = -ENOENT;
     else if (r == -ENOENT && k->known && !needs_both && !k->by_list && import_reads_markers(d) &&
-             (r = look_for_marker(k)) == 0)
+             (r = lookup_marker(k)) == 0)
         return;
     d->account.found_file = r == 0 && k->found.type == UFS_FILE;
     bool recorded = k->found.type == UFS_DIRECTORY || k->found.metadata.mode || k->found.metadata.mtime_ns;
     recorded |= k->found.has_xattrs;
     if (r < 0 || !in_bucket || !recorded || !master_ufs_restores(d->import->ufs, d->attachment))
-        look_go_on(k, r);
-    else if ((r = look_describe(k)) < 0)
-        look_end(k, r);
+        lookup_continue(k, r);
+    else if ((r = lookup_describe(k)) < 0)
+        lookup_end(k, r);
 }
 
-static void look_statted(struct ufs_op *op)
+static void lookup_statted(struct ufs_op *op)
 {
-    lookup_on_response(container_of(op, struct import_look, op));
+    lookup_on_response(container_of(op, struct import_lookup, op));
 }
 
-static void look_below_statted(struct ufs_op *op)
+static void lookup_below_statted(struct ufs_op *op)
 {
-    lookup_on_response(container_of(op, struct import_look, below));
+    lookup_on_response(container_of(op, struct import_lookup, below));
 }
 
 /* The key a name stands for, after the prefix. Errors: -ENOENT: there can be none. */
-static int look_key(struct import_look *k)
+static int lookup_key(struct import_lookup *k)
 {
     const struct text name = {(const char *)k->name.p, (uint32_t)k->name.n};
     int r = buf_append(&k->key, k->of->prefix.p, k->of->prefix.n);
@@ -456,14 +456,14 @@ static int look_key(struct import_look *k)
     return r == -EINVAL ? -ENOENT : r;
 }
 
-static int lookup_send(struct import_look *k, uint64_t oldest_ns, bool by_preview)
+static int lookup_send(struct import_lookup *k, uint64_t oldest_ns, bool by_preview)
 {
     struct buf as_prefix cleanup(buf_fini) = {0};
     struct import_directory *d = k->of;
     struct ufs *u = NULL;
-    int r = look_key(k);
+    int r = lookup_key(k);
     if (r == 0 && k->key.n == 0)
-        return look_for_directory(k); /* nothing has no name at all, but "/x" may be there */
+        return lookup_directory(k); /* nothing has no name at all, but "/x" may be there */
     if (r == 0)
         r = master_ufs_of(d->import->ufs, d->attachment, &u);
     if (r < 0)
@@ -471,11 +471,11 @@ static int lookup_send(struct import_look *k, uint64_t oldest_ns, bool by_previe
     if (k->known && ufs_directory_of(u, import_prefix_of(d)) == UFS_UNLISTABLE &&
         ufs_directory_of(u, import_text(&k->key)) == UFS_FINAL) {
         k->found = (struct ufs_entry){.type = UFS_DIRECTORY, .identity.etag = FINAL_ETAG};
-        return look_import(k);
+        return lookup_import(k);
     }
     if (by_preview && buf_printf(&as_prefix, TEXT_FMT "/", TEXT_ARG(import_text(&k->key))) == 0) {
         if (preview_decides(k, import_text(&as_prefix), oldest_ns))
-            return look_import(k);
+            return lookup_import(k);
         preview_begin(k, import_text(&as_prefix));
     }
     const bool in_bucket = !(ufs_abilities(u) & UFS_HAS_TREE);
@@ -485,34 +485,34 @@ static int lookup_send(struct import_look *k, uint64_t oldest_ns, bool by_previe
     k->head_only &= in_bucket && k->key.n == d->prefix.n + k->name.n; /* an escaped name may depend on a directory */
     k->head_only |= in_bucket && import_name_is_beside(name_of(k));
     k->questions = 1 + (in_bucket && !k->head_only);
-    ufs_stat(u, &k->op, import_text(&k->key), look_statted);
+    ufs_stat(u, &k->op, import_text(&k->key), lookup_statted);
     if (k->questions == 2)
-        ufs_stat(u, &k->below, import_text(&k->key), look_below_statted);
+        ufs_stat(u, &k->below, import_text(&k->key), lookup_below_statted);
     return 0;
 }
 
 /* One that has stopped retrying, since nobody waited, is of no use. */
-static struct import_look *look_find(const struct import_directory *d, struct text name, uint64_t oldest_ns)
+static struct import_lookup *lookup_find(const struct import_directory *d, struct text name, uint64_t oldest_ns)
 {
-    list_for_each (e, &d->looks) {
-        struct import_look *k = list_entry(e, struct import_look, link);
+    list_for_each (e, &d->lookups) {
+        struct import_lookup *k = list_entry(e, struct import_lookup, link);
         if (k->requested_ns >= oldest_ns && !k->op.transient && !k->below.transient && text_equal(name_of(k), name))
             return k;
     }
     return NULL;
 }
 
-void import_look_for(struct import_directory *d, struct master_import_wait *w, bool by_preview)
+void import_lookup_name(struct import_directory *d, struct master_import_wait *w, bool by_preview)
 {
     if (by_preview && d->previewing)
         return list_push_back(&d->previewing->waits, &w->link);
-    struct import_look *k = look_find(d, w->name, w->oldest_ns);
+    struct import_lookup *k = lookup_find(d, w->name, w->oldest_ns);
     if (k && k->sought <= w->sought) {
         k->known |= w->known;
         list_push_back(&k->waits, &w->link);
         return;
     }
-    k = look_new(d, w->name);
+    k = lookup_new(d, w->name);
     if (!k) {
         import_wait_end(w, -ENOMEM);
         return import_idle(d);
@@ -522,21 +522,21 @@ void import_look_for(struct import_directory *d, struct master_import_wait *w, b
     k->head_only = k->sought != SOUGHT_ANY;
     k->alone = import_has_unique_names(d);
     list_push_back(&k->waits, &w->link);
-    atomic_fetch_add(&d->import->looks, 1);
+    atomic_fetch_add(&d->import->lookups, 1);
     int r = lookup_send(k, w->oldest_ns, by_preview);
     if (r < 0)
-        look_end(k, r);
+        lookup_end(k, r);
 }
 
-void import_look_instead(struct import_directory *d, struct master_import_wait *w)
+void import_lookup_instead(struct import_directory *d, struct master_import_wait *w)
 {
     assert(w->name.n && w->of_listing);
     w->of_listing = false;
     list_remove(&w->link);
-    import_look_for(d, w, false);
+    import_lookup_name(d, w, false);
 }
 
-void import_look_cancel(struct import_look *k)
+void import_lookup_cancel(struct import_lookup *k)
 {
     ufs_cancel(&k->op);
     ufs_cancel(&k->below);

@@ -16,7 +16,7 @@ struct cluster_problem {
     uint64_t muted_until_ns; /* wall clock; 0: not muted */
 };
 
-struct cluster_look {
+struct cluster_survey {
     struct cli *cli;
     struct cluster_view view;
     struct out *table;     /* of all nodes; whoever looked prints or frees it */
@@ -35,7 +35,7 @@ struct cluster_look {
 bool cluster_problem_counts(const struct cluster_problem *p);
 
 /* The first that counts; NULL: the cluster is healthy. */
-const struct cluster_problem *cluster_look_worst(const struct cluster_look *l);
+const struct cluster_problem *cluster_survey_worst(const struct cluster_survey *l);
 
 /* Whether the leader knows how much unsaved data this worker has. A released leader shows that by the time of its start. */
 static inline bool cluster_worker_counted(const struct rec_node_info *worker)
@@ -44,14 +44,14 @@ static inline bool cluster_worker_counted(const struct rec_node_info *worker)
 }
 
 /* Ask everybody. Returns CLI_OK when at least one master answered, or reports and returns a status. End it in every case. */
-int cluster_look(struct cli *cli, struct cluster_look *ret);
-void cluster_look_end(struct cluster_look *l);
+int cluster_survey(struct cli *cli, struct cluster_survey *ret);
+void cluster_survey_end(struct cluster_survey *l);
 
 /* Where a master is found that says it listens on `said`. If that is all addresses: as the configuration of the voters has it, else
  * where it was asked. */
-struct text cluster_look_address(const struct cluster_look *l, const struct master_says *m, struct text said);
+struct text cluster_survey_address(const struct cluster_survey *l, const struct master_says *m, struct text said);
 
 /* What the leader lists with this role and id (0: any). ret may be NULL. */
-bool cluster_look_find(const struct cluster_look *l, const char *role, uint64_t node, struct rec_node_info *ret);
+bool cluster_survey_find(const struct cluster_survey *l, const char *role, uint64_t node, struct rec_node_info *ret);
 /* "3h2m ago", of the last good "backup" or "drill" on the schedule. NULL: the leader makes none. */
-const char *cluster_look_age(const struct cluster_look *l, const char *role, char out[64]);
+const char *cluster_survey_age(const struct cluster_survey *l, const char *role, char out[64]);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/cluster/cluster_look.h"
+#include "cli/cluster/cluster_survey.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -22,7 +22,7 @@
 #define JOURNALS_MS 2000
 #define SILENT_MS   3000
 
-void cluster_look_end(struct cluster_look *l)
+void cluster_survey_end(struct cluster_survey *l)
 {
     cluster_view_fini(&l->view);
     out_free(take(l->unhealthy));
@@ -31,7 +31,7 @@ void cluster_look_end(struct cluster_look *l)
 
 #define found(l, code, subject, ...) cluster_problem_add(l, code, subject, "", __VA_ARGS__)
 
-bool cluster_look_find(const struct cluster_look *l, const char *role, uint64_t node, struct rec_node_info *ret)
+bool cluster_survey_find(const struct cluster_survey *l, const char *role, uint64_t node, struct rec_node_info *ret)
 {
     if (!l->view.leader)
         return false;
@@ -44,24 +44,25 @@ bool cluster_look_find(const struct cluster_look *l, const char *role, uint64_t 
     return false;
 }
 
-const char *cluster_look_age(const struct cluster_look *l, const char *role, char out[64])
+const char *cluster_survey_age(const struct cluster_survey *l, const char *role, char out[64])
 {
     struct rec_node_info n;
     char age[32];
-    if (!cluster_look_find(l, role, 0, &n))
+    if (!cluster_survey_find(l, role, 0, &n))
         return NULL;
     const uint64_t now_ns = max(l->view.leader->response.wall_ns, n.started_ns);
     snprintf(out, 64, "%s ago", out_format_duration((now_ns - n.started_ns) / NS_PER_MS, age, sizeof(age)));
     return n.started_ns ? out : "none yet";
 }
 
-static bool is_absent(const struct cluster_look *l, uint64_t node)
+static bool is_absent(const struct cluster_survey *l, uint64_t node)
 {
-    return node && cluster_problem_raised(l, HEALTH_IN_MAINTENANCE) && cluster_look_find(l, "maintenance", node, NULL);
+    return node && cluster_problem_raised(l, HEALTH_IN_MAINTENANCE) &&
+           cluster_survey_find(l, "maintenance", node, NULL);
 }
 
 /* The voter beside a master, or 0. The configuration may spell its address differently: then it is the only silent one. */
-static uint64_t voter_of(const struct cluster_look *l, const struct master_says *m)
+static uint64_t voter_of(const struct cluster_survey *l, const struct master_says *m)
 {
     const struct raft_view *v = &l->view.voters;
     uint64_t silent = 0, count = 0;
@@ -75,7 +76,7 @@ static uint64_t voter_of(const struct cluster_look *l, const struct master_says 
 }
 
 /* How a daemon is started again here. */
-static void found_down(struct cluster_look *l, enum health_code code, const char *program, const char *address,
+static void found_down(struct cluster_survey *l, enum health_code code, const char *program, const char *address,
                        uint64_t node)
 {
     char dir[4096];
@@ -111,7 +112,7 @@ static void add_row(struct out *o, const struct rec_node_info *n, uint64_t term,
 }
 
 /* After its problems were added. subject: what they call it. */
-static void add_node(struct cluster_look *l, const struct rec_node_info *n, struct text subject, uint64_t term,
+static void add_node(struct cluster_survey *l, const struct rec_node_info *n, struct text subject, uint64_t term,
                      uint64_t behind, bool well)
 {
     struct cluster_count *count = text_equal(n->role, TEXT("master"))    ? &l->master_count
@@ -127,7 +128,7 @@ static void add_node(struct cluster_look *l, const struct rec_node_info *n, stru
     l->unhealthy_count++;
 }
 
-struct text cluster_look_address(const struct cluster_look *l, const struct master_says *m, struct text said)
+struct text cluster_survey_address(const struct cluster_survey *l, const struct master_says *m, struct text said)
 {
     static const struct text all[] = {{"0.0.0.0:", 8}, {"[::]:", 5}};
     bool everywhere = false;
@@ -145,7 +146,7 @@ struct text cluster_look_address(const struct cluster_look *l, const struct mast
 }
 
 /* The journal beside it is no member: it was removed, or is of a life of the cluster that was given up. It follows nobody. */
-static bool is_outside(const struct cluster_look *l, const struct master_says *m)
+static bool is_outside(const struct cluster_survey *l, const struct master_says *m)
 {
     const struct raft_view *v = &l->view.voters;
     return v->leader && m->journal.error == 0 && m->journal.node && !raft_view_find(v, m->journal.node);
@@ -167,7 +168,7 @@ static const char *journal_address(const struct master_says *m, char out[JOURNAL
 }
 
 /* cv-journal force-new-cluster was here, and the hosts that were given up for lost serve again. */
-static void found_two(struct cluster_look *l)
+static void found_two(struct cluster_survey *l)
 {
     const struct master_says *leader = l->view.leader, *other = l->view.given_up;
     char detail[600], journal[JOURNAL_ADDRESS_SIZE];
@@ -180,7 +181,7 @@ static void found_two(struct cluster_look *l)
         leader->response.incarnation, SHELL(journal_address(other, journal)));
 }
 
-static void found_left(struct cluster_look *l, const struct master_says *m)
+static void found_left(struct cluster_survey *l, const struct master_says *m)
 {
     char journal[JOURNAL_ADDRESS_SIZE];
     found(
@@ -190,7 +191,7 @@ static void found_left(struct cluster_look *l, const struct master_says *m)
         m->address, SHELL(journal_address(m, journal)));
 }
 
-static void found_outside(struct cluster_look *l, const struct master_says *m)
+static void found_outside(struct cluster_survey *l, const struct master_says *m)
 {
     char incarnation[40] = "", journal[JOURNAL_ADDRESS_SIZE];
     if (l->view.voters.incarnation > 1)
@@ -202,7 +203,7 @@ static void found_outside(struct cluster_look *l, const struct master_says *m)
 }
 
 /* Without it, the others must still have a majority and a master. */
-static void found_damaged(struct cluster_look *l, const struct master_says *m, struct text address)
+static void found_damaged(struct cluster_survey *l, const struct master_says *m, struct text address)
 {
     const struct raft_view *v = &l->view.voters;
     const struct raft_view_member *k = raft_view_find(v, m->journal.node);
@@ -221,7 +222,7 @@ static void found_damaged(struct cluster_look *l, const struct master_says *m, s
 }
 
 /* If every voter's master has answered, this one is no member: after a restore, or a removal. */
-static void found_master_down(struct cluster_look *l, const struct master_says *m)
+static void found_master_down(struct cluster_survey *l, const struct master_says *m)
 {
     const struct raft_view *v = &l->view.voters;
     char journal[JOURNAL_ADDRESS_SIZE];
@@ -239,7 +240,7 @@ static void found_master_down(struct cluster_look *l, const struct master_says *
           SHELL(journal_address(m, journal)));
 }
 
-static void add_master(struct cluster_look *l, const struct master_says *m)
+static void add_master(struct cluster_survey *l, const struct master_says *m)
 {
     const struct master_says *leader = l->view.leader;
     struct rec_node_info n;
@@ -250,7 +251,7 @@ static void add_master(struct cluster_look *l, const struct master_says *m)
         found_master_down(l, m);
         return;
     }
-    n.address = cluster_look_address(l, m, n.address);
+    n.address = cluster_survey_address(l, m, n.address);
     uint64_t committed = leader ? leader->response.committed : m->response.committed;
     uint64_t behind = committed > m->response.applied ? committed - m->response.applied : 0;
     bool outside = is_outside(l, m),
@@ -279,7 +280,7 @@ static void add_master(struct cluster_look *l, const struct master_says *m)
 }
 
 /* A voter as the journals tell it. */
-static void add_journal(struct cluster_look *l, const struct raft_view_member *m)
+static void add_journal(struct cluster_survey *l, const struct raft_view_member *m)
 {
     const struct raft_view *v = &l->view.voters;
     bool leads = m->id == v->leader,
@@ -316,7 +317,7 @@ static void add_journal(struct cluster_look *l, const struct raft_view_member *m
     add_node(l, &n, n.address, term, m->followed ? m->lag : UINT64_MAX, known && !silent);
 }
 
-static bool is_replaced(const struct cluster_look *l, const struct rec_node_info *worker)
+static bool is_replaced(const struct cluster_survey *l, const struct rec_node_info *worker)
 {
     rec_for_each (node_info, n, &l->view.leader->response.nodes)
         if (text_equal(n.state, TEXT("up")) && text_equal(n.address, worker->address) &&
@@ -325,7 +326,7 @@ static bool is_replaced(const struct cluster_look *l, const struct rec_node_info
     return false;
 }
 
-static void found_node_down(struct cluster_look *l, const struct rec_node_info *n)
+static void found_node_down(struct cluster_survey *l, const struct rec_node_info *n)
 {
     const enum health_code code = text_equal(n->state, TEXT("out")) ? HEALTH_WORKER_OUT : HEALTH_WORKER_DOWN;
     char address[256];
@@ -339,7 +340,7 @@ static void found_node_down(struct cluster_look *l, const struct rec_node_info *
         found_down(l, code, "cv-worker", address, n->node);
 }
 
-static bool has_expired(const struct cluster_look *l, const struct master_says *m, uint64_t node)
+static bool has_expired(const struct cluster_survey *l, const struct master_says *m, uint64_t node)
 {
     if (cluster_problem_raised(l, HEALTH_CERTIFICATE_EXPIRED))
         rec_for_each (node_info, n, &m->response.nodes)
@@ -349,7 +350,7 @@ static bool has_expired(const struct cluster_look *l, const struct master_says *
 }
 
 /* If none of these addresses works, this host is outside of the cluster's network. */
-static void check_client_addresses(struct cluster_look *l)
+static void check_client_addresses(struct cluster_survey *l)
 {
     const struct raft_view *v = &l->view.voters;
     const struct master_says *wrong[RAFT_VIEW_MEMBERS] = {0};
@@ -397,7 +398,7 @@ static int errno_at_end(struct text detail)
 }
 
 /* Only an error of the device justifies a new disk. */
-static void found_worker_trouble(struct cluster_look *l, const struct rec_node_info *n)
+static void found_worker_trouble(struct cluster_survey *l, const struct rec_node_info *n)
 {
     const int error = errno_at_end(n->detail);
     const bool is_condemned = disk_error_condemns(error);
@@ -415,7 +416,7 @@ static void found_worker_trouble(struct cluster_look *l, const struct rec_node_i
               is_condemned ? "repair or replace that disk" : "keep the data and remove that cause");
 }
 
-static void add_others(struct cluster_look *l, const struct master_says *m, struct text role)
+static void add_others(struct cluster_survey *l, const struct master_says *m, struct text role)
 {
     rec_for_each (node_info, n, &m->response.nodes) {
         bool well = text_equal(n.state, TEXT("up")) || text_equal(n.state, TEXT("leader")) ||
@@ -438,7 +439,7 @@ static void add_others(struct cluster_look *l, const struct master_says *m, stru
     }
 }
 
-static void make_table(struct cluster_look *l)
+static void make_table(struct cluster_survey *l)
 {
     static const struct out_column columns[] = {
         {"role", OUT_TEXT},
@@ -493,14 +494,14 @@ static bool is_settling(const struct cluster_view *v)
     return !cluster_view_serves(v);
 }
 
-int cluster_look(struct cli *cli, struct cluster_look *ret)
+int cluster_survey(struct cli *cli, struct cluster_survey *ret)
 {
-    *ret = (struct cluster_look){.cli = cli};
+    *ret = (struct cluster_survey){.cli = cli};
     uint64_t until_ms = clock_ms() + min(cli_timeout_ms(cli, PATIENCE_MS), (uint32_t)PATIENCE_MS);
-    int status = cluster_view_look(cli, PATIENCE_MS, &ret->view);
+    int status = cluster_view_poll(cli, PATIENCE_MS, &ret->view);
     while (status == CLI_OK && is_settling(&ret->view) && clock_ms() < until_ms) {
         usleep(AGAIN_MS * 1000);
-        status = cluster_view_look(cli, PATIENCE_MS, &ret->view);
+        status = cluster_view_poll(cli, PATIENCE_MS, &ret->view);
     }
     if (status != CLI_OK)
         return status;
@@ -508,14 +509,14 @@ int cluster_look(struct cli *cli, struct cluster_look *ret)
         /* Here, what is missing and the command for it; elsewhere, what may be the matter. */
         const struct master_says *m = &ret->view.list[0];
         struct host_daemon here[HOST_DAEMONS];
-        bool advise = host_look(cli, here) == CLI_OK && host_is_one(cli, here);
+        bool advise = host_inspect(cli, here) == CLI_OK && host_is_one(cli, here);
         status = cli_fail(cli, -CV_UNREACHABLE, advise ? NULL : cli_start_hint(cli), "no master answers (%s: %s)",
                           m->address, *m->reason ? m->reason : cv_error_text(m->error));
         if (advise)
             host_advise(cli, here);
         return status;
     }
-    (void)cluster_view_look_voters(&ret->view, clock_ns() + cli_timeout_ms(cli, JOURNALS_MS) * NS_PER_MS);
+    (void)cluster_view_poll_voters(&ret->view, clock_ns() + cli_timeout_ms(cli, JOURNALS_MS) * NS_PER_MS);
     make_table(ret);
     cluster_pods_advise(ret);
     cluster_problems_sort(ret);
