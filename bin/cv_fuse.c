@@ -386,7 +386,7 @@ static int work(struct serving *s, struct supervisor_message *m, char **argument
     bool has_work = r == 0 && (m->type == SUPERVISOR_MOUNT || m->type == SUPERVISOR_RESUME);
     int status = has_work ? serve(s, m) : DAEMON_FAILED;
     daemon_free(take(s->d)); /* its HTTP port */
-    if (s->state && (own_log_used(cvfs_state_log(s->state)) || own_log_used(cvfs_state_provisional(s->state))))
+    if (s->state && (change_log_used(cvfs_state_log(s->state)) || change_log_used(cvfs_state_provisional(s->state))))
         linger(s, status);
     cvfs_state_free(s->state);
     buf_fini(&s->masters);

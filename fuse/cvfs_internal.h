@@ -38,7 +38,7 @@
 
 #include "base/list.h"
 #include "base/slow.h"
-#include "client/api/client_own.h"
+#include "client/api/client_delegation.h"
 #include "client/session/client_closes.h"
 #include "fuse/caller/cvfs_groups.h"
 #include "fuse/coherence/cvfs_entries.h"

@@ -57,7 +57,7 @@ bool cvfs_option_sync(const struct cvfs_options *o)
     return sync;
 }
 
-bool cvfs_option_own(const struct cvfs_options *o)
+bool cvfs_option_delegations(const struct cvfs_options *o)
 {
     for (uint32_t i = 0; i < o->mount_options.n; i++)
         if (strcmp(o->mount_options.items[i], "dirsync") == 0)

@@ -30,7 +30,7 @@ struct cvfs_budget cvfs_budget(const struct cvfs_options *o);
 bool cvfs_option_sync(const struct cvfs_options *o);
 
 /* May the mount have own directories? Not if any option asks for the master's word on each change. */
-bool cvfs_option_own(const struct cvfs_options *o);
+bool cvfs_option_delegations(const struct cvfs_options *o);
 
 /* Of one of mount_options: whether libfuse gives it to the kernel. */
 bool cvfs_option_of_kernel(const char *name);

@@ -9,7 +9,7 @@
 
 static_assert(sizeof(struct cvfs_record) == 88 && sizeof(struct cvfs_handle_row) == 136 &&
                   sizeof(struct cvfs_waiter_row) == 96 && sizeof(struct cvfs_place) == 8192 &&
-                  sizeof(struct own_log) == 65576 && offsetof(struct cvfs_state, session) == 12352 &&
+                  sizeof(struct change_log) == 65576 && offsetof(struct cvfs_state, session) == 12352 &&
                   CVFS_LOG_BYTES + CVFS_PROVISIONAL_BYTES == 5u << 20 &&
                   PROVISIONAL_LOG_BYTES <= CVFS_PROVISIONAL_BYTES,
               "a change of the layout needs a new number");
@@ -37,7 +37,7 @@ int cvfs_state_new(const struct cvfs_options *options, int *ret_fd, struct cvfs_
     uint64_t slot_bytes = (CVFS_DATA_AT + options->write_bytes_max + page - 1) / page * page;
     size_t size = size_of(slot_bytes, cvfs_requests_max(options));
     struct cvfs_state *s = NULL;
-    assert(own_log_size() <= CVFS_LOG_BYTES && cvfs_requests_max(options) <= CVFS_REQUESTS_MAX);
+    assert(change_log_size() <= CVFS_LOG_BYTES && cvfs_requests_max(options) <= CVFS_REQUESTS_MAX);
     int fd cleanup(closep) = memfd_create("cv-fuse-state", MFD_CLOEXEC);
     int r = fd < 0 || ftruncate(fd, (off_t)size) < 0 ? -errno : map(fd, size, &s);
     if (!s)
@@ -47,7 +47,7 @@ int cvfs_state_new(const struct cvfs_options *options, int *ret_fd, struct cvfs_
     s->request_count = cvfs_requests_max(options);
     s->slot_bytes = slot_bytes;
     s->write_max = (uint32_t)(options->write_bytes_max / page * page);
-    own_log_init(cvfs_state_log(s));
+    change_log_init(cvfs_state_log(s));
     *ret_fd = take_fd(fd);
     *ret = s;
     return 0;
@@ -55,7 +55,7 @@ int cvfs_state_new(const struct cvfs_options *options, int *ret_fd, struct cvfs_
 
 static bool is_sound(struct cvfs_state *s)
 {
-    const struct own_log *log = cvfs_state_log(s);
+    const struct change_log *log = cvfs_state_log(s);
     return s->slots_used <= s->request_count && s->handles_used <= CVFS_HANDLES_MAX &&
            s->waiters_used <= CVFS_WAITERS_MAX && CVFS_DATA_AT + s->write_max <= s->slot_bytes && log->capacity &&
            log->capacity <= CVFS_LOG_BYTES - sizeof(*log) && !s->point[PATH_MAX - 1] && !s->masters[PATH_MAX - 1] &&

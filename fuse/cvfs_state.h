@@ -4,7 +4,7 @@
  * it is first used.
  *
  * The daemon may be killed between any two stores. So nothing here is a pointer, and one last store makes each record valid. A daemon
- * continues only a layout that it knows. Any change here, in client/session/client_resume_format.h or struct own_log
+ * continues only a layout that it knows. Any change here, in client/session/client_resume_format.h or struct change_log
  * needs a new number. Only a field in the padding needs none, if earlier daemons may leave it as it is.
  */
 #pragma once
@@ -24,7 +24,7 @@
 #define CVFS_WAITERS_MAX       32768u /* more than bound(lock_ranges) */
 #define CVFS_PLACES_MAX        16384u
 #define CVFS_REQUESTS_MAX      65536u
-#define CVFS_LOG_BYTES         (9u << 19) /* at least own_log_size() */
+#define CVFS_LOG_BYTES         (9u << 19) /* at least change_log_size() */
 #define CVFS_PROVISIONAL_BYTES (1u << 19) /* at least PROVISIONAL_LOG_BYTES */
 
 /* What has become of the request in a slot. */
@@ -82,7 +82,7 @@ struct cvfs_state {
     char point[PATH_MAX], masters[PATH_MAX], config[PATH_MAX];
 
     struct resume_session session;
-    _Alignas(8) uint8_t log[CVFS_LOG_BYTES]; /* struct own_log */
+    _Alignas(8) uint8_t log[CVFS_LOG_BYTES]; /* struct change_log */
     _Alignas(8) uint8_t
         provisional[CVFS_PROVISIONAL_BYTES]; /* the same. Daemons without such changes have left it zero */
     struct cvfs_record records[CVFS_REQUESTS_MAX];
@@ -107,14 +107,14 @@ int cvfs_state_open(int fd, struct cvfs_state **ret);
 struct cvfs_state *cvfs_state_free(struct cvfs_state *s); /* NULL is fine; returns NULL */
 DEFINE_CLEANUP(struct cvfs_state *, cvfs_state_free)
 
-static inline struct own_log *cvfs_state_log(struct cvfs_state *s)
+static inline struct change_log *cvfs_state_log(struct cvfs_state *s)
 {
-    return (struct own_log *)(void *)s->log;
+    return (struct change_log *)(void *)s->log;
 }
 
-static inline struct own_log *cvfs_state_provisional(struct cvfs_state *s)
+static inline struct change_log *cvfs_state_provisional(struct cvfs_state *s)
 {
-    return (struct own_log *)(void *)s->provisional;
+    return (struct change_log *)(void *)s->provisional;
 }
 
 static inline uint8_t *cvfs_state_slot(struct cvfs_state *s, uint32_t number)

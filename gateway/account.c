@@ -7,7 +7,7 @@
 #include "auth/auth_rights.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/own_cluster.h"
+#include "base/this_cluster.h"
 #include "base/thread.h"
 #include "client/rpc/client_query.h"
 #include "client/rpc/client_key.h"
@@ -90,7 +90,7 @@ int accounts_reach(struct accounts *all)
     int r = cv ? 0 : curvine_open(&o, &cv);
     if (r < 0)
         return r;
-    own_cluster_set(client_cluster(cv));
+    this_cluster_set(client_cluster(cv));
     if (!all->own)
         client_timeout_set(cv, FETCH_MS);
     all->own = cv;
@@ -163,7 +163,7 @@ static struct account *look_up(struct accounts *all, const char *id, const struc
 }
 
 /* Who has just started the gateway need not wait for it. */
-static struct curvine *own_handle(const struct accounts *all)
+static struct curvine *gateway_handle(const struct accounts *all)
 {
     const struct gateway *g = all->gateway;
     for (uint64_t until_ms = clock_ms() + FIRST_REACH_MS;
@@ -178,7 +178,7 @@ int account_find(struct accounts *all, const char *id, struct account **ret)
     if (!auth_id_is_valid(text_of(id)) || auth_id_is_cluster(text_of(id)))
         return -CV_KEY_REVOKED;
     struct account *a = look_up(all, id, NULL);
-    struct curvine *own = a ? NULL : own_handle(all);
+    struct curvine *own = a ? NULL : gateway_handle(all);
     int r = a ? 0 : own ? client_key_fetch(own, text_of(id), 0, &key) : -CV_UNREACHABLE;
     if (r < 0) /* a refusal may be about our own key */
         return r == -CV_KEY_NEEDED || r == -EPERM || (auth_is_refusal(r) && all->gateway->trouble) ? -CV_UNREACHABLE
@@ -273,7 +273,7 @@ void account_unref(struct account *a)
 const char *account_subtree(struct account *a, struct arena *arena)
 {
     struct buf path cleanup(buf_fini) = {0};
-    struct curvine *own = own_handle(a->gateway->accounts);
+    struct curvine *own = gateway_handle(a->gateway->accounts);
     return own && client_key_subtree(own, text_of(a->key.id), &path) == 0 ? arena_copy(arena, text_in(&path)) : "";
 }
 

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "base/own_cluster.h"
+#include "base/this_cluster.h"
 #include "client/rpc/client_query.h"
 
 #define PARAM_BYTES 16u    /* that a parameter counts beside its text: it takes memory, also if it is empty */
@@ -128,7 +128,7 @@ void exchange_begin(struct exchange *x)
     const char *named = header_of(x, CLUSTER_HEADER);
     struct uuid id;
     x->of_peer = named || equals(header_of(x, "user-agent"), CLUSTER_USER_AGENT);
-    if (!named || uuid_parse(named, &id) < 0 || !uuid_equal(id, own_cluster()))
+    if (!named || uuid_parse(named, &id) < 0 || !uuid_equal(id, this_cluster()))
         return x->gateway->config.begin(x);
     exchange_reply(x, CLUSTER_HEADER, "same");
     x->status = CLUSTER_LOOP_STATUS;

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/host.h"
 #include "base/log.h"
-#include "base/own_cluster.h"
+#include "base/this_cluster.h"
 #include "io/loop.h"
 #include "master/apply/master_applier.h"
 #include "master/attachments/master_attachments.h"
@@ -92,7 +92,7 @@ static int open_state(struct master *m)
         return log_error(r, "data directory '%s'", o->dir);
     master_checkpoint_remove_all(m->dir.path, MASTER_BACKUP_PREFIX); /* nobody copies them any more */
     struct master_store_options so = {.path = m->dir.rows, .cache_bytes = o->cache_bytes};
-    own_cluster_set(m->dir.cluster);
+    this_cluster_set(m->dir.cluster);
     r = master_store_open(&so, m->dir.cluster, &m->store);
     if (r < 0)
         return log_error(r, "metadata database '%s'", m->dir.rows);

@@ -455,17 +455,17 @@ struct meta_import {
 void meta_request_import(struct meta_request *q, struct meta_import *what);
 void meta_request_sweep(struct meta_request *q, struct meta_import *what);
 
-/* --- own directories (meta_own.h)
+/* --- own directories (meta_delegation.h)
  *
  * A request that meets a directory which a mount has as its own makes meta_read(), meta_prepare() and meta_execute() call that mount
  * and return -CV_OWNED. The daemon runs it again a moment later. */
 
 enum meta_owner {
-    META_OWNS_NOTHING, /* or it uses locks, whose timeout counts */
-    META_OWNS,
-    META_OWNS_AWAITED,
+    META_DELEGATIONS_NONE, /* or it uses locks, whose timeout counts */
+    META_DELEGATIONS_HELD,
+    META_DELEGATIONS_RECALLED,
 };
-enum meta_owner meta_session_owns(const struct meta *m, uint64_t session); /* [R] */
+enum meta_owner meta_session_delegations(const struct meta *m, uint64_t session); /* [R] */
 
 /* --- running --- */
 

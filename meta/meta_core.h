@@ -47,7 +47,7 @@
 #include "meta/table/meta_registry.h"
 #include "wire/data_flags.h"
 #include "wire/meta_flags.h"
-#include "wire/own.h"
+#include "wire/delegation.h"
 #include "wire/id_map.h"
 
 /* Counters of this incarnation begin above it. */

@@ -91,7 +91,7 @@ static uint64_t left_of(uint64_t limit, uint64_t used)
     return limit ? limit - min(limit, used) : QUOTA_ENDLESS;
 }
 
-struct quota_room quota_own_room(const struct quota *q)
+struct quota_room quota_local_headroom(const struct quota *q)
 {
     return (struct quota_room){left_of(q->now.bytes_limit, q->now.bytes),
                                left_of(q->now.files_limit, quota_files_used(q))};
@@ -101,7 +101,7 @@ struct quota_room quota_room(const struct meta *m, uint64_t quota)
 {
     struct quota_room room = {QUOTA_ENDLESS, QUOTA_ENDLESS};
     quota_for_each_up (q, m, quota) {
-        const struct quota_room own = quota_own_room(q);
+        const struct quota_room own = quota_local_headroom(q);
         room = (struct quota_room){min(room.bytes, own.bytes), min(room.files, own.files)};
     }
     return room;

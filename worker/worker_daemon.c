@@ -15,7 +15,7 @@
 #include "base/error.h"
 #include "base/host.h"
 #include "base/log.h"
-#include "base/own_cluster.h"
+#include "base/this_cluster.h"
 #include "base/random.h"
 #include "io/loop_group.h"
 #include "rpc/rpc_buffer.h"
@@ -244,7 +244,7 @@ static int open_volumes(struct worker *w)
     if (r < 0)
         return r;
     c->cluster = worker_volumes_cluster(c->volumes);
-    own_cluster_set(c->cluster);
+    this_cluster_set(c->cluster);
     c->worker = worker_volumes_worker(c->volumes);
     worker_volumes_home(c->volumes, home);
     r = worker_history_new(&c->history) ?: worker_expiry_new(c, w->config.cluster, &w->expiry);

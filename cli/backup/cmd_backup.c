@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/file.h"
-#include "base/own_cluster.h"
+#include "base/this_cluster.h"
 #include "base/random.h"
 #include "cli/backup/backup_list.h"
 #include "cli/backup/backup_schedule.h"
@@ -200,8 +200,8 @@ static int back_up(struct cli *cli, struct backup_place *place, bool dry_run)
             "back up: no master made a checkpoint here (%.*s)", (int)why.n, (const char *)why.p);
     if ((r = manifest_read(c.directory, &m)) < 0)
         return cli_fail(cli, r, NULL, "back up '%s'", c.directory);
-    own_cluster_set(m.cluster);
-    if (!backup_place_is_store(place) && own_cluster_has_path(place->where))
+    this_cluster_set(m.cluster);
+    if (!backup_place_is_store(place) && this_cluster_has_path(place->where))
         return backup_place_fail(cli, place, -CV_OWN_STORE, "back up to");
     if (scheduled)
         backup_name(m.cluster, m.created_ns, name);

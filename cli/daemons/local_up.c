@@ -40,7 +40,7 @@ static int start_all(struct cli *cli, const char *dir)
 }
 
 /* The root of a new namespace is root's. Who starts the daemons may speak for root, and gets it: it is their cluster. */
-static int own_root(struct cli *cli, struct curvine *cv)
+static int chown_root(struct cli *cli, struct curvine *cv)
 {
     static const struct curvine_caller root = {0};
     struct curvine_attr attr;
@@ -99,7 +99,7 @@ static int check_serves(struct cli *cli, const char *dir)
         nanosleep(&(struct timespec){.tv_nsec = 10 * NS_PER_MS}, NULL);
     if (status == CLI_OK) {
         say_capacity(cv, local_workers(dir));
-        return own_root(cli, cv);
+        return chown_root(cli, cv);
     }
     struct local_daemon daemons[LOCAL_DAEMONS_MAX];
     unsigned n = local_daemons(dir, daemons);

@@ -12,7 +12,7 @@ int process_run(const char *const *argv);
 /* Start argv[0], in a session of its own (or in ours), its output appended to the file log, and wait until it says READY=1 as
  * sd_notify(3) does. Failing, the end of what it logged is shown on stderr.
  * Errors: -ECHILD it ended; -CV_DEADLINE it is not ready yet, but runs; errno. */
-int process_start(const char *const *argv, const char *log, bool own_session, uint64_t deadline_ns, pid_t *ret);
+int process_start(const char *const *argv, const char *log, bool new_session, uint64_t deadline_ns, pid_t *ret);
 
 /* The last lines of a log, on stderr. */
 void process_show_log(const char *log);

@@ -184,8 +184,8 @@ static void on_session(struct rpc_call *call, int result, const struct rpc_frame
     reset_slots(cv, a.slots);
     client_resume_note_session(cv);
     report_user(cv);
-    if (cv->own_ops)
-        cv->own_ops->session(cv);
+    if (cv->delegation_ops)
+        cv->delegation_ops->session(cv);
     ready(cv);
 }
 
@@ -281,8 +281,8 @@ static void client_lost_session(struct curvine *cv)
     client_workers_let_go(cv);
     if (cv->state == CLIENT_OPEN)
         open_session(cv);
-    if (cv->own_ops)
-        cv->own_ops->session(cv);
+    if (cv->delegation_ops)
+        cv->delegation_ops->session(cv);
     client_locks_lost(cv->locks);
 }
 
@@ -511,7 +511,7 @@ static int wait_until_open(struct curvine *cv)
                                                                                          : -CV_UNREACHABLE;
 }
 
-static const char *own_name(void)
+static const char *program_name(void)
 {
     return program_invocation_short_name ? program_invocation_short_name : "libcurvine";
 }
@@ -554,7 +554,7 @@ static int open_handle(const struct curvine_options *options, const char *master
     cv->session_ops = &session_ops;
     if (!cv->options.timeout_ms)
         cv->options.timeout_ms = DEFAULT_TIMEOUT_MS;
-    cv->program = strdup(options->program ? options->program : own_name());
+    cv->program = strdup(options->program ? options->program : program_name());
     cv->mount_point = options->mount_point ? strdup(options->mount_point) : NULL;
     list_init(&cv->slot_waiting);
     list_init(&cv->pausing);
@@ -629,7 +629,7 @@ int curvine_open_sized(const struct curvine_options *options, size_t options_siz
     return r < 0 ? r : open_handle(&known, (const char *)masters.p, &ring, &(struct client_resume){0}, NULL, ret);
 }
 
-int client_open_resumable(const struct curvine_options *options, struct resume_session *state, struct own_log *log,
+int client_open_resumable(const struct curvine_options *options, struct resume_session *state, struct change_log *log,
                           struct curvine **ret)
 {
     struct auth_ring *ring = auth_process_ring();

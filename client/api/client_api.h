@@ -12,7 +12,7 @@
  *      client_by_path.c    requests by path: client_steps.h    client_walk.c    ".", ".." and symlinks
  *      client_ticket_row.c renews the tickets of many directories
  *      client_ticket.c     opens without the master            client_small.c   small files in memory
- *      client_own.c        own directories: delegation/own.h
+ *      client_delegation.c        own directories: delegation/delegation.h
  *      client_submit.c     requests by inode
  *      client_resume.c     continuing a session                client_repeat.c  changes of the predecessor
  *      client_replay.c     provisional changes for a new leader
@@ -47,9 +47,9 @@ void client_repeat(struct client_call *call);
 void client_replay(struct curvine *cv);        /* the leader may be another one */
 void client_replay_forget(struct curvine *cv); /* the session has ended */
 
-/* client_own.c */
-void client_own_leave(struct curvine *cv); /* what client_own_stop() does after it has waited */
-void client_own_free(struct client_own *c);
+/* client_delegation.c */
+void client_delegation_leave(struct curvine *cv); /* what client_delegation_stop() does after it has waited */
+void client_delegation_free(struct client_delegation *c);
 
 /* client_notices.c, on the loop. */
 void client_notices_init(struct curvine *cv);

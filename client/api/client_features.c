@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "client/api/client_api.h"
 #include "client/api/client_local_open.h"
-#include "client/api/client_own.h"
+#include "client/api/client_delegation.h"
 
 #define FEATURES (CURVINE_CACHE_NAMES | CURVINE_GATHER_WRITES | CURVINE_OWN_DIRECTORIES)
 
@@ -26,41 +26,41 @@ int client_features_start(struct curvine *cv)
 {
     if (!(cv->options.features & CURVINE_OWN_DIRECTORIES))
         return 0;
-    cv->own_log = malloc(own_log_size());
-    if (!cv->own_log)
+    cv->change_log = malloc(change_log_size());
+    if (!cv->change_log)
         return -ENOMEM;
-    own_log_init(cv->own_log);
+    change_log_init(cv->change_log);
     int r = client_provisional_start(cv, NULL, PROVISIONAL_FILES);
-    return r < 0 ? r : client_own_start(cv, cv->own_log, true);
+    return r < 0 ? r : client_delegation_start(cv, cv->change_log, true);
 }
 
-void client_own_stop(struct curvine *cv, uint32_t timeout_ms)
+void client_delegation_stop(struct curvine *cv, uint32_t timeout_ms)
 {
-    if (!cv->own)
+    if (!cv->delegation)
         return;
-    const struct own_state s = client_own_state(cv);
+    const struct delegation_state s = client_delegation_state(cv);
     if (s.logged > s.committed)
         (void)curvine_run(cv, &(struct curvine_request){.op = CURVINE_FSYNC, .timeout_ms = timeout_ms});
-    client_own_leave(cv);
+    client_delegation_leave(cv);
 }
 
 /* Nobody tells what is left in the library's log. */
 void client_features_stop(struct curvine *cv)
 {
-    if (cv->provisional.own_log)
+    if (cv->provisional.change_log)
         client_provisional_settle(cv, cv->options.timeout_ms);
-    if (!cv->own_log)
+    if (!cv->change_log)
         return;
-    client_own_stop(cv, 0);
-    if (own_log_used(cv->own_log))
+    client_delegation_stop(cv, 0);
+    if (change_log_used(cv->change_log))
         log_error(-CV_CHANGES_LOST, "close: no master took the last changes in own directories");
 }
 
 void client_features_fini(struct curvine *cv)
 {
-    client_own_free(cv->own);
-    free(cv->own_log);
-    free(cv->provisional.own_log);
+    client_delegation_free(cv->delegation);
+    free(cv->change_log);
+    free(cv->provisional.change_log);
     buf_fini(&cv->provisional.record);
     client_local_open_fini(cv);
     client_view_free(cv->view);

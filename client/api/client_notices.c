@@ -70,8 +70,8 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
     struct client_notices *s = &cv->notices;
     s->last_notice_ns = now;
     if (n->kind == NOTICE_GIVE_BACK) {
-        if (cv->own_ops)
-            cv->own_ops->called(cv, n->inode);
+        if (cv->delegation_ops)
+            cv->delegation_ops->called(cv, n->inode);
         return;
     }
     if (client_view_of(cv))

@@ -22,7 +22,7 @@ static char *copy_text(char *at, struct curvine_text *t)
 }
 
 /* One allocation holds the entries, then all texts. */
-static int own_results(struct curvine_request *q)
+static int copy_results(struct curvine_request *q)
 {
     size_t entries_size = q->entry_count * sizeof(*q->entries), n = entries_size + q->data.n + q->rest.n;
     for (uint32_t i = 0; i < q->entry_count; i++)
@@ -48,7 +48,7 @@ static int own_results(struct curvine_request *q)
 void client_results_copy(struct curvine_request *q)
 {
     if (q->result == 0)
-        q->result = own_results(q);
+        q->result = copy_results(q);
     if (q->result < 0) {
         q->entries = NULL;
         q->entry_count = 0;

@@ -19,7 +19,7 @@ static int reopen(struct client_call *call, const struct resume_change *record)
 {
     struct curvine_request *q = call->request;
     const struct resume_file row = {.inode = record->inode,
-                                    .handle = record->handle ? record->handle : own_handle(record->inode, 0),
+                                    .handle = record->handle ? record->handle : delegation_handle(record->inode, 0),
                                     .flags = q->flags,
                                     .attr_flags = q->attr.flags,
                                     .uid = call->uid,

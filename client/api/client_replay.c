@@ -46,11 +46,11 @@ static struct rec_op_head own_head(uint8_t packed[4 * CLIENT_GROUPS_MAX])
 }
 
 /* Answers that waited for the holders of leases have come late, so the log is not in order. Errors: -ENOMEM. */
-static int replay_message_init(struct replay_message *r, const struct own_log *log)
+static int replay_message_init(struct replay_message *r, const struct change_log *log)
 {
     struct wire_list kept;
     uint32_t count = 0;
-    int error = own_log_all(log, &r->kept, &kept);
+    int error = change_log_all(log, &r->kept, &kept);
     struct rec_provisional *changes cleanup(freep) = error < 0 ? NULL : calloc(kept.count + 1, sizeof(*changes));
     if (!changes)
         return -ENOMEM;
@@ -67,11 +67,11 @@ static int replay_message_init(struct replay_message *r, const struct own_log *l
 /* ---- losses ---- */
 
 /* The changes up to this number may be lost. Returns how many of them the log has. cv: whose files are told; may be NULL. */
-static uint32_t report_lost(struct curvine *cv, const struct own_log *log, uint64_t number)
+static uint32_t report_lost(struct curvine *cv, const struct change_log *log, uint64_t number)
 {
     struct buf bytes cleanup(buf_fini) = {0};
     struct wire_list kept = {0};
-    uint32_t count = number && own_log_used(log) && own_log_all(log, &bytes, &kept) < 0;
+    uint32_t count = number && change_log_used(log) && change_log_all(log, &bytes, &kept) < 0;
     rec_for_each (provisional, c, &kept) {
         struct client_inode *in = cv && c.type != MSG_unlink ? client_inode_find(cv, c.provision.inode) : NULL;
         count += c.number <= number;
@@ -94,7 +94,7 @@ void client_replay_forget(struct curvine *cv)
     if (!p->log)
         return;
     report_lost(cv, p->log, UINT64_MAX);
-    own_log_drop(p->log, UINT64_MAX);
+    change_log_drop(p->log, UINT64_MAX);
     p->log->session = 0;
     p->newest = p->done = 0;
     memset(p->newest_of, 0, sizeof(p->newest_of));
@@ -125,14 +125,14 @@ static bool take_response(struct curvine *cv, int result, const struct msg_repla
         return true;
     if (result < 0 || a->ended) {
         report_lost(cv, p->log, UINT64_MAX);
-        own_log_drop(p->log, UINT64_MAX);
+        change_log_drop(p->log, UINT64_MAX);
         p->newest = p->done; /* the leader may give their numbers to other changes */
         memset(p->newest_of, 0, sizeof(p->newest_of));
         return false;
     }
     bool reported = report_lost(cv, p->log, a->lost) > 0;
     client_provisional_confirm(cv, a->done);
-    return reported || own_log_used(p->log);
+    return reported || change_log_used(p->log);
 }
 
 static void on_replayed(struct client_master_call *m, int result)
@@ -161,7 +161,7 @@ void client_replay(struct curvine *cv)
         send_replay(cv);
 }
 
-int client_provisional_finish(struct curvine *cv, struct own_log *log)
+int client_provisional_finish(struct curvine *cv, struct change_log *log)
 {
     struct replay_message r cleanup(replay_message_fini) = {0};
     struct buf body cleanup(buf_fini) = {0};
@@ -174,7 +174,7 @@ int client_provisional_finish(struct curvine *cv, struct own_log *log)
     if (error < 0)
         return error;
     uint32_t lost = report_lost(NULL, log, a.ended ? UINT64_MAX : a.lost);
-    own_log_drop(log, a.ended ? UINT64_MAX : a.done);
+    change_log_drop(log, a.ended ? UINT64_MAX : a.done);
     return lost ? -CV_CHANGES_LOST : 0;
 }
 
@@ -223,7 +223,7 @@ void client_provisional_settle(struct curvine *cv, uint32_t timeout_ms)
 
 struct starting {
     struct curvine *cv;
-    struct own_log *log;
+    struct change_log *log;
     enum provisional_use use;
 };
 
@@ -231,7 +231,7 @@ static int start_here(void *arg)
 {
     const struct starting *s = arg;
     struct client_provisional *p = &s->cv->provisional;
-    struct own_log *log = s->log ? s->log : (p->own_log = calloc(1, PROVISIONAL_LOG_BYTES));
+    struct change_log *log = s->log ? s->log : (p->change_log = calloc(1, PROVISIONAL_LOG_BYTES));
     if (!log || client_provisional_reserve(p) < 0)
         return -ENOMEM;
     log->capacity = PROVISIONAL_LOG_BYTES - sizeof(*log);
@@ -243,7 +243,7 @@ static int start_here(void *arg)
     return 0;
 }
 
-int client_provisional_start(struct curvine *cv, struct own_log *log, enum provisional_use use)
+int client_provisional_start(struct curvine *cv, struct change_log *log, enum provisional_use use)
 {
     return cv->provisional.log ? 0 : loop_call(cv->loop, start_here, &(struct starting){cv, log, use});
 }

@@ -54,7 +54,7 @@ void client_resume_init(struct curvine *cv)
     cv->notices.offered = true;
     cv->locks->round = cv->resume.base;
     cv->locks->listed = s->uses_locks;
-    own_log_recover(cv->resume.log, s->session);
+    change_log_recover(cv->resume.log, s->session);
 }
 
 struct restoring {
@@ -156,11 +156,11 @@ void client_resume_continue(struct curvine *cv)
     if (rpc_call_busy(&cv->session_call))
         return;
     cv->state = CLIENT_OPENING;
-    if (!r->takes_over || (!own_log_used(r->log) && !r->refused))
+    if (!r->takes_over || (!change_log_used(r->log) && !r->refused))
         return call_leader(cv, MSG_session_resume,
                            &(struct msg_session_resume){head, cv->session, r->state->restarts, r->takes_over,
                                                         (uint32_t)((max(r->shown_until_ns, now) - now) / NS_PER_MS)});
-    if (own_log_oldest(r->log, &list, &changes.changes) < 0)
+    if (change_log_oldest(r->log, &list, &changes.changes) < 0)
         return cv->session_ops->resumed(cv, -CV_BUSY);
     call_leader(cv, MSG_changes, &changes);
 }
@@ -173,7 +173,7 @@ static int take_changes(struct curvine *cv, int result, const struct rpc_frame *
         result = msg_changes_response_decode(f->body, f->header.body_len, &a);
     if (result < 0)
         return result;
-    uint64_t sent = own_log_drop(cv->resume.log, a.done);
+    uint64_t sent = change_log_drop(cv->resume.log, a.done);
     if (sent)
         log_info("the last daemon has left %llu changes: the cluster has them now", (unsigned long long)sent);
     return a.ended ? -CV_SESSION_ENDED : 1;

@@ -53,8 +53,8 @@ static int take_response(struct client_call *call, int result, const struct rpc_
         client_open_cache_add(call, f);
     if (result == 0)
         client_local_open_learn(call);
-    if (result == 0 && call->cv->own_ops)
-        call->cv->own_ops->on_response(call);
+    if (result == 0 && call->cv->delegation_ops)
+        call->cv->delegation_ops->on_response(call);
     if (result == 0)
         result = client_on_response(call, f->body, f->header.body_len);
     q->lease_ms = lease_ms;

@@ -254,7 +254,7 @@ static bool truncates_without_lock(const struct curvine_request *q)
 static void start(struct client_call *call)
 {
     struct curvine *cv = call->cv;
-    if (cv->own_ops && cv->own_ops->offer(call))
+    if (cv->delegation_ops && cv->delegation_ops->offer(call))
         return;
     if (cv->state != CLIENT_OPEN || (cv->provisional.replaying && call->lead.type != MSG_replay)) {
         rpc_leader_call_wait(&call->lead, &cv->calls.waiting);

@@ -115,7 +115,7 @@ struct client_session_ops {
 };
 
 /* What own directories hear of. On the loop. */
-struct client_own_ops {
+struct client_delegation_ops {
     bool (*offer)(struct client_call *call);       /* before it is sent. True: it was answered, or waits */
     void (*on_response)(struct client_call *call); /* with success, and decoded */
     void (*called)(struct curvine *cv, uint64_t root);
@@ -164,7 +164,7 @@ struct client_path_lease {
 /* client_resume.c */
 struct client_resume {
     struct resume_session *state; /* NULL: nobody will continue the session */
-    struct own_log *log;
+    struct change_log *log;
     uint64_t base;           /* where this process begins to count whatever it numbers; 0: it has no predecessor */
     _Atomic bool takes_over; /* no leader knows of this process yet. Any thread */
     bool refused;
@@ -175,7 +175,8 @@ struct client_resume {
 
 /* client_provisional.c */
 struct client_provisional {
-    struct own_log *log, *own_log; /* NULL: the handle has no provisional changes; the same, if it is the library's */
+    struct change_log *log,
+        *change_log; /* NULL: the handle has no provisional changes; the same, if it is the library's */
     enum provisional_use use;
     uint64_t newest, done;   /* numbers of changes: the highest that was answered; a majority has all up to this one */
     uint64_t newest_of[256]; /* by inode */
@@ -210,11 +211,11 @@ struct curvine {
     uint32_t own_dir_ms;         /* the same while it has own directories; 0: the master knows none */
     uint64_t session_contact_ns; /* the master has heard of it after this time */
 
-    const struct client_own_ops *own_ops; /* NULL: it has no own directories */
-    struct client_own *own;
-    struct own_log *own_log; /* if it is the library's */
-    _Atomic bool owns;       /* the leader may count a directory as ours; any thread */
-    bool has_log;            /* of changes that no majority has yet */
+    const struct client_delegation_ops *delegation_ops; /* NULL: it has no own directories */
+    struct client_delegation *delegation;
+    struct change_log *change_log; /* if it is the library's */
+    _Atomic bool has_delegations;  /* the leader may count a directory as ours; any thread */
+    bool has_log;                  /* of changes that no majority has yet */
 
     /* client_sync.c: what is answered may not be replicated yet */
     _Atomic bool may_cite_kernel;
@@ -270,7 +271,8 @@ static inline uint64_t client_locks_until_ns(const struct curvine *cv)
 /* And it does not end the session before then. */
 static inline uint64_t client_session_until_ns(const struct curvine *cv)
 {
-    return min(client_locks_until_ns(cv), cv->owns ? cv->session_contact_ns + cv->own_dir_ms * NS_PER_MS : UINT64_MAX);
+    return min(client_locks_until_ns(cv),
+               cv->has_delegations ? cv->session_contact_ns + cv->own_dir_ms * NS_PER_MS : UINT64_MAX);
 }
 
 /* In a forked child. Then nothing else of the handle may be touched: its threads are gone, and may have held locks. Any thread. */
@@ -291,7 +293,7 @@ bool client_provisional_holds_close(const struct curvine *cv, uint64_t inode);
 /* Any thread. */
 static inline bool client_has_provisional(const struct curvine *cv)
 {
-    return cv->provisional.log && own_log_used(cv->provisional.log);
+    return cv->provisional.log && change_log_used(cv->provisional.log);
 }
 
 static inline struct client_view *client_view_of(const struct curvine *cv)

@@ -33,7 +33,7 @@ static uint64_t record_bytes(const struct client_call *call)
 static bool has_space(const struct client_provisional *p, const struct client_call *call)
 {
     return call->lead.body.n <= BODY_MAX && p->newest - p->done + p->requesting < bound(client_provisional) &&
-           own_log_used(p->log) + p->requesting_bytes + record_bytes(call) <= p->log->capacity;
+           change_log_used(p->log) + p->requesting_bytes + record_bytes(call) <= p->log->capacity;
 }
 
 void client_provisional_prepare(struct client_call *call)
@@ -67,7 +67,7 @@ void client_provisional_confirm(struct curvine *cv, uint64_t done)
     struct client_provisional *p = &cv->provisional;
     p->done = max(p->done, done);
     p->newest = max(p->newest, p->done);
-    own_log_drop(p->log, p->done);
+    change_log_drop(p->log, p->done);
 }
 
 static void keep(struct client_call *call, const struct rec_provision *provision)
@@ -79,7 +79,7 @@ static void keep(struct client_call *call, const struct rec_provision *provision
     p->record.n = 0;
     int r = rec_provisional_append(&p->record, &change);
     assert(r == 0 && p->record.n <= record_bytes(call)); /* client_provisional_reserve() */
-    own_log_add(p->log, &p->record);
+    change_log_add(p->log, &p->record);
     p->newest = max(p->newest, provision->number);
     if (call->lead.type != MSG_unlink)
         p->newest_of[provision->inode % array_size(p->newest_of)] = p->newest;

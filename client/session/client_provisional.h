@@ -6,9 +6,9 @@
 #pragma once
 
 #include "client/curvine.h"
-#include "client/session/own_log.h"
+#include "client/session/change_log.h"
 
-#define PROVISIONAL_LOG_BYTES (sizeof(struct own_log) + (256u << 10))
+#define PROVISIONAL_LOG_BYTES (sizeof(struct change_log) + (256u << 10))
 
 enum provisional_use {
     PROVISIONAL_NONE,  /* only what a predecessor has left is replayed */
@@ -17,10 +17,10 @@ enum provisional_use {
 };
 
 /* Before the first change. log: PROVISIONAL_LOG_BYTES that are zero or a predecessor's; NULL: the handle's own. Errors: -ENOMEM. */
-int client_provisional_start(struct curvine *cv, struct own_log *log, enum provisional_use use);
+int client_provisional_start(struct curvine *cv, struct change_log *log, enum provisional_use use);
 
 /* Wait until a majority has them all, at most so long. If some are left, curvine_close() leaves the session open. */
 void client_provisional_settle(struct curvine *cv, uint32_t timeout_ms);
 
 /* Send what another handle has left in its log, and take out what the leader confirms. Errors: as client_query(); -CV_CHANGES_LOST. */
-int client_provisional_finish(struct curvine *cv, struct own_log *log);
+int client_provisional_finish(struct curvine *cv, struct change_log *log);

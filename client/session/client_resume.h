@@ -4,7 +4,7 @@
  * public library. To the successor a restart is much like a new leader: it reasserts its files and tells its locks.
  *
  *      each process     client_open_resumable(), client_file_track(), client_submit_once()
- *      a successor      client_open_resumable(), client_restore_*(), client_own_start(), client_resume()
+ *      a successor      client_open_resumable(), client_restore_*(), client_delegation_start(), client_resume()
  *
  *      client_resume():  log of own directories -> session_resume -> reassert, locks, give back -> reassert with `done`
  *
@@ -20,7 +20,7 @@
 
 /* As curvine_open(), and keeps *state up to date. If that names a session, nothing is sent before client_resume(). state and log stay.
  * state->pid: what the cluster shows as the process. */
-int client_open_resumable(const struct curvine_options *options, struct resume_session *state, struct own_log *log,
+int client_open_resumable(const struct curvine_options *options, struct resume_session *state, struct change_log *log,
                           struct curvine **ret);
 
 /* Could this process continue that session? Changes nothing.

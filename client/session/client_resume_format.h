@@ -10,7 +10,7 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-#include "client/session/own_log.h"
+#include "client/session/change_log.h"
 
 #define RESUME_UNSYNCED 3
 #define RESUME_LOCKS    32768u /* more than bound(lock_ranges) */
@@ -43,7 +43,7 @@ struct resume_change {
     _Atomic uint32_t stage;
     uint32_t slot;
     uint64_t session, sequence;
-    struct own_note logged;
+    struct change_log_note logged;
     int32_t result;
     uint32_t parent_flags;
     uint64_t inode, handle;

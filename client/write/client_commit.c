@@ -16,7 +16,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "client/write/client_writer.h"
-#include "wire/own.h"
+#include "wire/delegation.h"
 
 struct commit {
     struct client_master_call call;
@@ -180,7 +180,7 @@ static void wake_committed(struct client_inode *in, int error, bool refused)
 static void announce_next_overwrite(struct client_inode *in, uint64_t handle)
 {
     in->overwrites.ours = OVERWRITE_NO;
-    in->overwrites.sealed |= is_own_handle(handle, in->inode);
+    in->overwrites.sealed |= is_delegation_handle(handle, in->inode);
 }
 
 /* The master has answered. A seal that it has refused is not repeated. */

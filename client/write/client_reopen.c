@@ -295,8 +295,8 @@ void client_reopen_some(struct curvine *cv)
     }
     if (t)
         reassert(t);
-    if (cv->own_ops && !c->reassertions && cv->state == CLIENT_OPEN)
-        cv->own_ops->reasserted(cv);
+    if (cv->delegation_ops && !c->reassertions && cv->state == CLIENT_OPEN)
+        cv->delegation_ops->reasserted(cv);
 }
 
 void client_reopen_one(struct curvine_file *f)

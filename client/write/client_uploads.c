@@ -106,8 +106,9 @@ static void on_response(struct client_master_call *m, int result)
         f->spilling = f->moving = f->since_ns;
         f->move_ns = f->moving ? now : 0;
     } else if (!x->idle) {
-        f->spilling = f->since_ns && is_willing(f) && ((a.outlook == OUTLOOK_OWN && now >= f->settled_ns) || impatient);
-    } else if (a.outlook != OUTLOOK_OWN && a.outlook != OUTLOOK_MOVE) {
+        f->spilling =
+            f->since_ns && is_willing(f) && ((a.outlook == OUTLOOK_THIS_FILE && now >= f->settled_ns) || impatient);
+    } else if (a.outlook != OUTLOOK_THIS_FILE && a.outlook != OUTLOOK_MOVE) {
         end_spilling(in);
     }
     client_master_call_fini(m);

@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 #include "client/write/client_writer.h"
-#include "wire/own.h"
+#include "wire/delegation.h"
 
 #define COMMIT_AFTER_MS 1000
 
@@ -44,7 +44,7 @@ static bool has_writer(const struct client_inode *in)
 /* Writes are uncommitted, and the leader may have given this handle without knowing one that has guarded them. */
 static bool finds_unguarded_writes(const struct client_inode *in, const struct curvine_request *q)
 {
-    if ((q->flags & O_ACCMODE) == O_RDONLY || !client_writer_has_base(in) || is_own_handle(q->handle, in->inode))
+    if ((q->flags & O_ACCMODE) == O_RDONLY || !client_writer_has_base(in) || is_delegation_handle(q->handle, in->inode))
         return false;
     if (in->cv->state != CLIENT_OPEN) /* a new leader has not heard of our handles yet */
         return true;

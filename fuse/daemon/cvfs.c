@@ -28,9 +28,9 @@ static void fill_gauges(void *arg, void *gauges)
     uint32_t busy = fs->channel.request_count - fs->channel.idle_count, reading = fs->channel.readers.reading;
     pthread_mutex_unlock(&fs->channel.lock);
     g->requests = busy > reading ? busy - reading : 0;
-    const struct own_state own = client_own_state(fs->client);
-    g->own_directories = own.directories;
-    g->own_changes_waiting = own.logged - own.committed;
+    const struct delegation_state delegations = client_delegation_state(fs->client);
+    g->own_directories = delegations.directories;
+    g->own_changes_waiting = delegations.logged - delegations.committed;
     g->handles = cvfs_handles_open(&fs->handles);
     const struct client_light_counts light = client_light_counts(fs->client);
     g->opens_light = (int64_t)light.opens;
@@ -102,7 +102,7 @@ static uint32_t shown_ms(const struct cvfs_options *o)
 /* All but the channel. */
 static int start_parts(struct cvfs *fs)
 {
-    bool claims = cvfs_option_own(fs->options);
+    bool claims = cvfs_option_delegations(fs->options);
     int r = cvfs_copy_start();
     cvfs_closes_start(fs);
     fs->state->has_log |= claims;
@@ -113,7 +113,7 @@ static int start_parts(struct cvfs *fs)
         r = client_provisional_start(fs->client, cvfs_state_provisional(fs->state),
                                      claims ? PROVISIONAL_FILES : PROVISIONAL_NONE);
     if (r == 0 && fs->state->has_log)
-        r = client_own_start(fs->client, cvfs_state_log(fs->state), claims);
+        r = client_delegation_start(fs->client, cvfs_state_log(fs->state), claims);
     if (r == 0)
         r = cvfs_atimes_start(&fs->atimes, fs->client, &fs->options->mount_options, fs->options->read_only);
     if (r == 0)
@@ -216,7 +216,7 @@ void cvfs_stop(struct cvfs *fs)
     cvfs_listers_wait(fs);
     cvfs_atimes_stop(&fs->atimes);
     client_provisional_settle(fs->client, LAST_CHANGES_MS);
-    client_own_stop(fs->client, LAST_CHANGES_MS);
+    client_delegation_stop(fs->client, LAST_CHANGES_MS);
 }
 
 struct cvfs *cvfs_free(struct cvfs *fs)

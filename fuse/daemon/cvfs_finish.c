@@ -14,27 +14,27 @@
 #define DAY_MS (24ull * 3600 * 1000)
 
 /* Returns 1 when the session has ended. */
-static int send_some(struct curvine *cv, struct own_log *log, uint64_t *sent)
+static int send_some(struct curvine *cv, struct change_log *log, uint64_t *sent)
 {
     struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
     struct msg_changes m = {
-        .head = {.uid = geteuid(), .gid = getegid()}, .session = log->session, .last = !own_log_used(log)};
+        .head = {.uid = geteuid(), .gid = getegid()}, .session = log->session, .last = !change_log_used(log)};
     struct msg_changes_response a;
-    int r = own_log_oldest(log, &list, &m.changes);
+    int r = change_log_oldest(log, &list, &m.changes);
     if (r == 0)
         r = client_query(cv, MSG_changes, msg_changes_desc(), &m, 0, &body);
     if (r == 0)
         r = msg_changes_response_decode(body.p, body.n, &a);
     if (r < 0)
         return r;
-    *sent += own_log_drop(log, a.done);
+    *sent += change_log_drop(log, a.done);
     return a.ended != 0;
 }
 
 /* Without changes to tell, one try is enough: the session also ends by itself. */
 static uint64_t send_all(struct cvfs_state *state)
 {
-    struct own_log *log = cvfs_state_log(state), *provisional = cvfs_state_provisional(state);
+    struct change_log *log = cvfs_state_log(state), *provisional = cvfs_state_provisional(state);
     const char *config = state->config;
     /* "/": the mount had no configuration, and looked for its key where the usual one would be. */
     const struct curvine_options options = {.masters = state->masters,
@@ -47,8 +47,8 @@ static uint64_t send_all(struct cvfs_state *state)
         if (!cv)
             r = curvine_open(&options, &cv);
         else
-            r = own_log_used(provisional) ? client_provisional_finish(cv, provisional) : send_some(cv, log, &sent);
-        bool has_changes = own_log_used(log) || own_log_used(provisional);
+            r = change_log_used(provisional) ? client_provisional_finish(cv, provisional) : send_some(cv, log, &sent);
+        bool has_changes = change_log_used(log) || change_log_used(provisional);
         if (r < 0 && (!has_changes || clock_ms() > until_ms || access(config, F_OK) < 0))
             break;
         if (r < 0 && r != -CV_DEADLINE && r != -CV_UNREACHABLE)
@@ -60,12 +60,12 @@ static uint64_t send_all(struct cvfs_state *state)
 
 int cvfs_finish(struct cvfs_state *state)
 {
-    struct own_log *log = cvfs_state_log(state);
+    struct change_log *log = cvfs_state_log(state);
     if (!state->session.session)
         return 0;
-    own_log_recover(log, state->session.session);
+    change_log_recover(log, state->session.session);
     uint64_t sent = send_all(state);
-    uint64_t lost = own_log_drop(log, UINT64_MAX) + own_log_drop(cvfs_state_provisional(state), UINT64_MAX);
+    uint64_t lost = change_log_drop(log, UINT64_MAX) + change_log_drop(cvfs_state_provisional(state), UINT64_MAX);
     if (lost)
         return log_error(-CV_CHANGES_LOST, "cv-fuse has left %llu changes", (unsigned long long)lost);
     if (sent)

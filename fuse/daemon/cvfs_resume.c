@@ -261,8 +261,8 @@ int cvfs_leave(struct cvfs *fs, uint32_t timeout_ms)
     cvfs_atimes_flush(&fs->atimes);
     /* The successor would tell these, but it may never come. */
     client_provisional_settle(fs->client, (uint32_t)(until_ms - min(until_ms, clock_ms())));
-    for (uint64_t logged = client_own_state(fs->client).logged;
-         client_own_state(fs->client).committed < logged && clock_ms() < until_ms;)
+    for (uint64_t logged = client_delegation_state(fs->client).logged;
+         client_delegation_state(fs->client).committed < logged && clock_ms() < until_ms;)
         nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
     return 0;
 }

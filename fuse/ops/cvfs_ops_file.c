@@ -217,7 +217,7 @@ static void reply_opened(struct cvfs_request *r)
         cvfs_node_set_checked(&r->fs->nodes, r->q.attr.inode, r->start_ns);
     if (r->scratch & O_TRUNC)
         cvfs_touch(r->fs, r->q.attr.inode);
-    else if (!(out.open_flags & CVFS_FOPEN_KEEP_CACHE) && !is_own_handle(r->q.handle, r->q.inode))
+    else if (!(out.open_flags & CVFS_FOPEN_KEEP_CACHE) && !is_delegation_handle(r->q.handle, r->q.inode))
         has_changed = cvfs_notify_opened(r->fs, &r->q.attr);
     const bool reads =
         (r->scratch & O_ACCMODE) != O_WRONLY && !(r->scratch & O_TRUNC) && !(r->q.attr.flags & CURVINE_READ_ONLY);

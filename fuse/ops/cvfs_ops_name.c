@@ -203,7 +203,7 @@ void cvfs_op_lookup(struct cvfs_request *r)
     if (listed)
         cvfs_scanned(r->fs, r->q.inode);
     bool ahead = listed && !client_key_changes_users(r->fs->client) &&
-                 client_delegation_lookup(r->fs->client, &r->q, r->start_ns) == OWN_PASS;
+                 client_delegation_lookup(r->fs->client, &r->q, r->start_ns) == DELEGATION_PASS;
     enum cvfs_ahead_how how = ahead ? lookup_in_page(r, &a) : CVFS_AHEAD_ALONE;
     if (how == CVFS_AHEAD_PAGE)
         prefetch_page(r, a.names);

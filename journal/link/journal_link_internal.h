@@ -19,7 +19,7 @@
 enum {
     LINK_PEERS_MAX = 8,
     LINK_CREDIT_ENTRIES = 4096, /* a power of two */
-    LINK_OWN_MAX = 2 * LINK_CREDIT_ENTRIES,
+    LINK_PROPOSED_MAX = 2 * LINK_CREDIT_ENTRIES,
     LINK_FRAMES_MAX = 256, /* entries messages not yet acknowledged by link_applied */
     LINK_RANGES_MAX = 64,
     LINK_READS_MAX = 1024,
@@ -70,7 +70,7 @@ struct link_session {
     struct {
         uint64_t arrived_ns;
         uint32_t bytes;
-    } own[LINK_OWN_MAX]; /* by index */
+    } proposed[LINK_PROPOSED_MAX]; /* by index */
     uint32_t inflight_entries;
     uint64_t inflight_bytes; /* pending ones too */
 

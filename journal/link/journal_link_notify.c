@@ -15,15 +15,16 @@
 /* ---- own entries ---- */
 
 /* Own entries first..last are told, or gone. */
-static void release_own(struct journal_link *l, uint64_t first, uint64_t last, bool committed)
+static void release_proposed(struct journal_link *l, uint64_t first, uint64_t last, bool committed)
 {
     struct link_session *s = &l->session;
     uint64_t now = loop_now(l->options.loop);
     for (uint64_t i = first; i <= last; i++) {
         s->inflight_entries--;
-        s->inflight_bytes -= s->own[i % LINK_OWN_MAX].bytes;
+        s->inflight_bytes -= s->proposed[i % LINK_PROPOSED_MAX].bytes;
         if (committed)
-            histogram_add(&journal_driver_metrics(l->driver)->commit_ns, now - s->own[i % LINK_OWN_MAX].arrived_ns);
+            histogram_add(&journal_driver_metrics(l->driver)->commit_ns,
+                          now - s->proposed[i % LINK_PROPOSED_MAX].arrived_ns);
     }
 }
 
@@ -34,7 +35,7 @@ void link_send_truncated(struct journal_link *l, uint64_t from)
     while (s->range_count && s->ranges[s->range_count - 1].last >= from) {
         struct link_range *range = &s->ranges[s->range_count - 1];
         uint64_t first = max(range->first, from);
-        release_own(l, first, range->last, false);
+        release_proposed(l, first, range->last, false);
         gone = true;
         if (range->first >= from)
             s->range_count--;
@@ -55,7 +56,7 @@ static bool send_proposed_entries(struct journal_link *l, uint64_t limit)
     if (!s->range_count || s->sent + 1 < range->first)
         return false;
     uint64_t last = min(range->last, limit);
-    release_own(l, s->sent + 1, last, true);
+    release_proposed(l, s->sent + 1, last, true);
     s->sent = last;
     range->first = last + 1;
     if (range->first > range->last) {

@@ -131,12 +131,12 @@ void link_on_propose(struct journal_link *l, const struct msg_link_propose *m, c
 }
 
 /* Note entries as the master's own. Returns false when there are too many ranges (it then waits). */
-static bool can_own_more(const struct link_session *s)
+static bool can_propose_more(const struct link_session *s)
 {
     return s->range_count < LINK_RANGES_MAX;
 }
 
-static void own(struct link_session *s, uint64_t first, uint32_t count)
+static void note_proposed(struct link_session *s, uint64_t first, uint32_t count)
 {
     struct link_range *newest = s->range_count ? &s->ranges[s->range_count - 1] : NULL;
     if (newest && newest->last + 1 == first)
@@ -154,17 +154,17 @@ static int propose_some(struct journal_link *l)
     for (uint32_t i = 0; i < count; i++)
         records[i] = s->pending[(s->pending_head + i) % LINK_CREDIT_ENTRIES];
     uint64_t first, sequence = s->next_sequence - s->pending_count, term = s->role_term;
-    if (!can_own_more(s) || journal_driver_view(l->driver)->disk_full)
+    if (!can_propose_more(s) || journal_driver_view(l->driver)->disk_full)
         return -CV_BUSY;
     int r = journal_driver_propose(l->driver, term, records, count, &first);
     if (r < 0)
         return r;
     s->pending_head += count;
     s->pending_count -= count;
-    own(s, first, count);
+    note_proposed(s, first, count);
     for (uint32_t i = 0; i < count; i++) {
-        s->own[(first + i) % LINK_OWN_MAX].bytes = records[i]->entry.size;
-        s->own[(first + i) % LINK_OWN_MAX].arrived_ns = records[i]->tag;
+        s->proposed[(first + i) % LINK_PROPOSED_MAX].bytes = records[i]->entry.size;
+        s->proposed[(first + i) % LINK_PROPOSED_MAX].arrived_ns = records[i]->tag;
     }
     struct msg_link_proposed m = {.term = term, .first_sequence = sequence, .first_index = first, .count = count};
     link_send(l, MSG_link_proposed, &m);

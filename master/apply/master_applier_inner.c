@@ -140,9 +140,9 @@ struct expiry {
 static uint64_t timeout_ms_of(const struct master_applier *s, uint64_t session)
 {
     enum { DAY_MS = 24 * 3600 * 1000 };
-    switch (meta_session_owns(s->core->meta, session)) {
-    case META_OWNS: return DAY_MS;
-    case META_OWNS_AWAITED: return master_own_dir_ms(s->options);
+    switch (meta_session_delegations(s->core->meta, session)) {
+    case META_DELEGATIONS_HELD: return DAY_MS;
+    case META_DELEGATIONS_RECALLED: return master_own_dir_ms(s->options);
     default: return s->options->session_timeout_ms;
     }
 }

@@ -5,12 +5,12 @@ const char *master_op_names[MASTER_OP_COUNT] = {[MASTER_OP_other] = "other"};
 
 static void __attribute__((constructor)) name_ops(void)
 {
-#define OWN(name)             master_op_names[MASTER_OP_##name] = message_name(MSG_##name);
-#define OP(name, class, once) OWN(name)
+#define LOCAL(name)           master_op_names[MASTER_OP_##name] = message_name(MSG_##name);
+#define OP(name, class, once) LOCAL(name)
     META_OPS_(OP)
-    MASTER_OWN_OPS_(OWN)
+    MASTER_LOCAL_OPS_(LOCAL)
 #undef OP
-#undef OWN
+#undef LOCAL
 }
 
 enum master_op master_op_of(uint16_t type)
@@ -20,10 +20,10 @@ enum master_op master_op_of(uint16_t type)
     case MSG_##name: return MASTER_OP_##name;
         META_OPS_(OP)
 #undef OP
-#define OWN(name)                                                                                                      \
+#define LOCAL(name)                                                                                                    \
     case MSG_##name: return MASTER_OP_##name;
-        MASTER_OWN_OPS_(OWN)
-#undef OWN
+        MASTER_LOCAL_OPS_(LOCAL)
+#undef LOCAL
     default: return MASTER_OP_other;
     }
 }

@@ -7,12 +7,12 @@
 
 /* OWN(name): requests the daemon answers itself. */
 // clang-format off
-#define MASTER_OWN_OPS_(OWN)                                                                                           \
-    OWN(leader) OWN(session_renew) OWN(cluster_status) OWN(workers)                                                    \
-    OWN(repair_take) OWN(repair_status)                                                                                \
-    OWN(usage_report) OWN(costs)                                                                                       \
-    OWN(worker_register) OWN(worker_heartbeat) OWN(worker_attachments)                                                 \
-    OWN(sessions_check) OWN(origin_changed) OWN(raft_admin)
+#define MASTER_LOCAL_OPS_(LOCAL)                                                                                           \
+    LOCAL(leader) LOCAL(session_renew) LOCAL(cluster_status) LOCAL(workers)                                                    \
+    LOCAL(repair_take) LOCAL(repair_status)                                                                                \
+    LOCAL(usage_report) LOCAL(costs)                                                                                       \
+    LOCAL(worker_register) LOCAL(worker_heartbeat) LOCAL(worker_attachments)                                                 \
+    LOCAL(sessions_check) LOCAL(origin_changed) LOCAL(raft_admin)
 // clang-format on
 
 /* Requests served, for counting by operation: those of the core, then the daemon's own. */
@@ -20,9 +20,9 @@ enum master_op {
 #define OP(name, class, once) MASTER_OP_##name,
     META_OPS_(OP)
 #undef OP
-#define OWN(name) MASTER_OP_##name,
-        MASTER_OWN_OPS_(OWN)
-#undef OWN
+#define LOCAL(name) MASTER_OP_##name,
+        MASTER_LOCAL_OPS_(LOCAL)
+#undef LOCAL
             MASTER_OP_other,
     MASTER_OP_COUNT
 };

@@ -24,7 +24,7 @@
 #include "master/net/master_keys.h"
 #include "master/net/master_live.h"
 #include "master/net/master_lock_waits.h"
-#include "master/net/master_own.h"
+#include "master/net/master_local.h"
 #include "master/processes/master_roster.h"
 #include "master/records/master_costs.h"
 #include "master/top/top.h"
@@ -104,7 +104,7 @@ static int refuse(const struct net_request *q, uint64_t now)
 }
 
 /* The outcome of a request says what comes next. With 0 or an error, that is its response. */
-enum { EXECUTE = 1, FETCH = 2, LIST = 3, OWNED = 4, SILENT = 5 };
+enum { EXECUTE = 1, FETCH = 2, LIST = 3, DELEGATED = 4, SILENT = 5 };
 
 static void receive_report(struct net_request *q, uint64_t session, struct text report, bool last)
 {
@@ -169,7 +169,7 @@ static int run_one(struct net_request *q, uint64_t now)
     if (r == 0)
         return reads ? 0 : EXECUTE;
     if (r == -CV_OWNED)
-        return OWNED;
+        return DELEGATED;
     if (r != -CV_NOT_LISTED)
         return FETCH;
     if (!c->refuses_new)
@@ -277,7 +277,7 @@ static void dispatch(struct net_request *q, struct master_chain *to_applier, uin
         master_chain_add(to_applier, &q->base);
     } else if (q->outcome == FETCH) {
         fetch(q, now);
-    } else if (q->outcome == OWNED) {
+    } else if (q->outcome == DELEGATED) {
         COUNT(q->net, own_waits, !q->called);
         q->called = true;
         retry_soon(q, now);
@@ -582,8 +582,8 @@ static void on_request(struct rpc_request *rpc, void *user)
         return rpc_respond(rpc, refused, 0, NULL, NULL);
     if (rpc->header.type == MSG_net_probe)
         return rpc_probe_serve(n->loop, rpc);
-    if (master_own_serves(rpc->header.type))
-        return master_own_request(n, rpc);
+    if (master_local_serves(rpc->header.type))
+        return master_local_request(n, rpc);
     if (rpc->header.type == MSG_locks_wait)
         return master_lock_waits_request(n, rpc);
     if (master_live_request(n, rpc))

@@ -3,7 +3,7 @@
  * Inside of the server: one network loop. Each line calls those below it:
  *
  *      master_net.c         requests as they come, and where each goes next
- *      master_own.c         requests that the daemon answers itself   master_admin.c  questions for the journal
+ *      master_local.c         requests that the daemon answers itself   master_admin.c  questions for the journal
  *      master_lock_waits.c  sessions that wait for file locks
  *      master_net_response.c  what answers say, and when they may leave
  *      master_keys.c        keys, capabilities, sealed secrets

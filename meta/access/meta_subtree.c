@@ -96,8 +96,8 @@ static int place_of(struct run *u, uint64_t id)
         return place_of_directory(u, id);
     int place = climb(u, i.parent, u->q->rights.subtree);
     /* In an own directory the mount answers lookups itself, so -ESTALE would not bring one. */
-    if (place == UNSURE && i.own_root && i.own_session == u->q->caller.session)
-        place = climb(u, i.own_root, u->q->rights.subtree);
+    if (place == UNSURE && i.delegation_root && i.delegation_session == u->q->caller.session)
+        place = climb(u, i.delegation_root, u->q->rights.subtree);
     if (place < 0 || place == INSIDE)
         return place;
     return was_reached(u, id) ? INSIDE : i.nlink > 1 ? UNSURE : place;

@@ -62,8 +62,9 @@
 #define META_LEVEL_BUNDLES 5 /* workers may use block store format 2 */
 #define META_LEVEL_TIERS                                                                                               \
     7 /* written data in further volumes; the parameters tier, cache_share and ttl; tiers of jobs */
-#define META_LEVEL_EVERYWHERE  8 /* jobs with JOB_EVERYWHERE */
-#define META_LEVEL_OWN         5 /* META_HAS_OWN of an inode row, version 2 of a slot row, the redo kind changes */
+#define META_LEVEL_EVERYWHERE 8 /* jobs with JOB_EVERYWHERE */
+#define META_LEVEL_DELEGATION                                                                                          \
+    5 /* META_HAS_DELEGATION of an inode row, version 2 of a slot row, the redo kind changes */
 #define META_LEVEL_MARKS       6 /* MARK_EMPTIED, _CHANGES, _FULL, _SPILLS and _FAILED; steps with WRITEBACK_MAY_MOVE */
 #define META_LEVEL_KEYS        7 /* records of the kinds KEY and ACCESS, version 3 of a session row, sealed parameters */
 #define META_LEVEL_GATEWAY     8 /* INODE_STAGED, and the extended attribute OBJECT_XATTR */

@@ -253,7 +253,7 @@ uint64_t catalog_given(const struct run *u, uint32_t attachment, uint64_t inode)
 void catalog_path_add(const struct run *u, struct catalog_path *p, const struct meta_inode *directory,
                       uint64_t staleness_ns)
 {
-    p->refused |= p->count == array_size(p->steps) || directory->own_session == u->q->caller.session;
+    p->refused |= p->count == array_size(p->steps) || directory->delegation_session == u->q->caller.session;
     if (!p->refused)
         p->steps[p->count++] = (struct catalog_step){directory->id, staleness_ns, directory->attachment};
 }

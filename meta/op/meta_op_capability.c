@@ -3,7 +3,7 @@
 #include "meta/access/meta_acl.h"
 #include "meta/format/meta_job.h"
 #include "meta/lease/meta_catalog.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "wire/catalog.h"
@@ -17,7 +17,7 @@ static bool is_unreported(struct run *u, uint64_t inode)
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
     if (!s || !s->now_open)
         return false;
-    const struct meta_slot_row log = own_log_of(u, s);
+    const struct meta_slot_row log = delegation_log_state(u, s);
     return inode >= log.ids_from && inode < log.ids_to;
 }
 
@@ -115,7 +115,7 @@ static int note_way(struct run *u, const struct survey *s, uint64_t directory)
         texts_release(u, 0);
         if ((r = read_inode(u, directory, &d)) < 0)
             return r;
-        r = !own_may_be_owned(u, &d) && catalog_readable_add(u, s->begun, READABLE_WAYS, directory);
+        r = !delegation_may_exist(u, &d) && catalog_readable_add(u, s->begun, READABLE_WAYS, directory);
         directory = d.parent;
     }
     return r;
@@ -127,7 +127,7 @@ static int judge_file(struct run *u, struct survey *s, uint64_t inode)
     struct meta_inode i;
     texts_release(u, 0);
     int r = read_inode(u, inode, &i);
-    if (r < 0 || !S_ISREG(i.mode) || !i.nlink || own_may_be_owned(u, &i) || !(rights_by_mode(u, &i) & FILE_READ))
+    if (r < 0 || !S_ISREG(i.mode) || !i.nlink || delegation_may_exist(u, &i) || !(rights_by_mode(u, &i) & FILE_READ))
         return r;
     if (i.parent != s->parent)
         s->inside = note_way(u, s, i.parent);

@@ -8,7 +8,7 @@
  */
 #include "base/clock.h"
 #include "meta/lease/meta_catalog.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
@@ -225,7 +225,7 @@ static enum catalog_left_out judge(struct run *u, const struct meta_inode *i)
         return CATALOG_NOT_OBJECT;
     if (!i->nlink || i->flags & INODE_ORPHAN || (S_ISREG(i->mode) && i->nlink != 1) || check_name(name_by_key(i)) < 0)
         return CATALOG_OTHER_NAME;
-    if (handle_shared(&u->m->sessions, i->id, 0) || own_may_be_owned(u, i))
+    if (handle_shared(&u->m->sessions, i->id, 0) || delegation_may_exist(u, i))
         return CATALOG_IN_USE;
     return CATALOG_HAS_IT;
 }

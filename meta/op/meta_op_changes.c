@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * MSG changes: executes a session's log, takes its claim, and gives it new terms (meta_own.h).
+ * MSG changes: executes a session's log, takes its claim, and gives it new terms (meta_delegation.h).
  *
  * Each change runs as the ordinary operation that it is. The message stops at one that lacks a row or memory, and the client sends the
  * rest again. A change that fails, or a gap in the numbers, ends the session: what stays is always a prefix of the log.
@@ -16,7 +16,7 @@
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_eviction.h"
@@ -28,7 +28,7 @@
 #define SHIFT_MAX 30
 
 #define WORKERS_BYTES  (META_REPLICAS_MAX * sizeof(uint64_t))
-#define RESPONSE_BYTES (WORKERS_BYTES + (OWN_QUOTAS_MAX + 1ul) * OWN_ROOM_BYTES)
+#define RESPONSE_BYTES (WORKERS_BYTES + (DELEGATION_QUOTAS_MAX + 1ul) * DELEGATION_HEADROOM_BYTES)
 
 struct changes_run {
     struct run *u;
@@ -36,7 +36,7 @@ struct changes_run {
     struct session *session;
     struct meta_slot_row log;
     struct msg_changes_response response;
-    bool hidden[OWN_QUOTAS_MAX]; /* of msg.quotas: it lies outside the subtree of the key */
+    bool hidden[DELEGATION_QUOTAS_MAX]; /* of msg.quotas: it lies outside the subtree of the key */
 };
 
 static bool is_passing(int r)
@@ -53,14 +53,14 @@ static int give_back(struct changes_run *t, struct run *u)
     int r = msg_give_back_decode(u->logged->body.p, u->logged->body.n, &msg);
     if (r == 0)
         r = read_inode(u, msg.inode, &root);
-    if (r < 0 || u->dry || root.own_root != root.id || root.own_session != t->msg.session)
+    if (r < 0 || u->dry || root.delegation_root != root.id || root.delegation_session != t->msg.session)
         return r == -ENOENT ? 0 : r;
     r = put_reserve(u, 1, PUT_INODE_BYTES);
     if (r < 0)
         return r;
-    root.own_root = 0;
+    root.delegation_root = 0;
     put_inode(t->u, &root); /* with a notice: the mount may have older attributes under a lease */
-    t->log.own_count--;
+    t->log.delegation_count--;
     t->session->gave_back_ns = u->now_ns;
     return 0;
 }
@@ -162,7 +162,7 @@ static int run_changes(struct changes_run *t)
 
 static bool is_plain_and_empty(const struct meta_inode *d)
 {
-    return S_ISDIR(d->mode) && d->nlink && !d->entries && !d->own_session && !d->xattr_count && !d->acl.n &&
+    return S_ISDIR(d->mode) && d->nlink && !d->entries && !d->delegation_session && !d->xattr_count && !d->acl.n &&
            !d->default_acl.n && !(d->flags & ~(uint32_t)ATTR_OF_CONTENT);
 }
 
@@ -185,14 +185,14 @@ static void claim(struct changes_run *t)
     struct meta_inode d;
     if (!t->msg.claim || u->q->restarts < t->session->restarts || read_inode(u, t->msg.claim, &d) < 0)
         return;
-    if (d.own_root != d.id || d.own_session != t->msg.session) {
+    if (d.delegation_root != d.id || d.delegation_session != t->msg.session) {
         if (!may_claim(t, &d) || put_reserve(u, 1, PUT_INODE_BYTES) < 0)
             return;
-        d.own_session = t->msg.session;
-        d.own_root = d.id;
+        d.delegation_session = t->msg.session;
+        d.delegation_root = d.id;
         writeback_attributes(u, &d, 0); /* so write-back is not finished before the directory is given back */
         put_inode_without_notice(u, &d);
-        t->log.own_count++;
+        t->log.delegation_count++;
     }
     attr_fill(u, &t->response.claimed, &d);
     t->response.attachment = d.attachment;
@@ -226,10 +226,10 @@ static struct text choose_workers(const struct changes_run *t)
     return workers_pack(s.workers, s.count, data->p);
 }
 
-static struct rec_own_terms terms(const struct changes_run *t)
+static struct rec_delegation_terms terms(const struct changes_run *t)
 {
     const struct run *u = t->u;
-    return (struct rec_own_terms){
+    return (struct rec_delegation_terms){
         .lease_ms = u->m->options.lease_ms,
         .time_ns = date_of(u),
         .ids_from = t->log.ids_from,
@@ -261,7 +261,7 @@ static uint8_t *room_put(uint8_t *p, uint64_t quota, struct quota_room room)
     put_le64(p, quota);
     put_le64(p + 8, room.bytes);
     put_le64(p + 16, room.files);
-    return p + OWN_ROOM_BYTES;
+    return p + DELEGATION_HEADROOM_BYTES;
 }
 
 /* They follow the workers of the terms in the request's data. */
@@ -297,7 +297,7 @@ static int execute_logged_changes(struct changes_run *t)
     struct run *u = t->u;
     struct meta_inode claimed;
     struct slot *slot;
-    const struct meta_slot_row before = t->log = own_log_of(u, t->session);
+    const struct meta_slot_row before = t->log = delegation_log_state(u, t->session);
     if (u->q->one_user && (before.ids_to ? before.uid != t->msg.head.uid : u->q->opened_session != t->msg.session))
         return -EPERM;
     int r = t->msg.claim ? read_inode(u, t->msg.claim, &claimed) : 0;
@@ -328,9 +328,10 @@ int op_changes(struct run *u)
     struct meta_request *q = u->q;
     struct changes_run t = {.u = u, .msg = q->message.changes};
     const struct meta_caller sender = q->caller;
-    if (u->m->level < META_LEVEL_OWN)
+    if (u->m->level < META_LEVEL_DELEGATION)
         return -CV_LEVEL_TOO_LOW;
-    if (t.msg.changes.count > CHANGES_MAX || t.msg.quotas.n > OWN_QUOTAS_MAX * sizeof(uint64_t) || sender.session)
+    if (t.msg.changes.count > CHANGES_MAX || t.msg.quotas.n > DELEGATION_QUOTAS_MAX * sizeof(uint64_t) ||
+        sender.session)
         return -EINVAL;
     t.session = session_find(&u->m->sessions, t.msg.session);
     if (t.session)

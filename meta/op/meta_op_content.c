@@ -14,7 +14,7 @@
  */
 #include "meta/op/meta_op.h"
 #include "meta/lease/meta_overwrite.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/lease/meta_pause.h"
 #include "meta/step/meta_quota.h"
 #include "meta/meta_replica.h"
@@ -322,7 +322,7 @@ int op_write_grant(struct run *u)
     r = writeback_pushes_back(u, &g.inode);
     if (r < 0 || u->dry)
         return r;
-    if (r && own_may_refuse(u, &g.inode))
+    if (r && delegation_may_refuse(u, &g.inode))
         return -CV_TOO_MUCH_UNSAVED;
     if (h && !was_acknowledged(u))
         h->session->keeps_grants = !(msg->flags & GRANT_MARKS) || !replicas_are_tracked(u->m);

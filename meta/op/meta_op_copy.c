@@ -14,7 +14,7 @@
  */
 #include "base/bound.h"
 #include "meta/step/meta_move.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/lease/meta_pause.h"
 #include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
@@ -152,7 +152,7 @@ static int copied_read(struct run *u, uint64_t inode, uint32_t index, struct cop
     if (r == 0)
         r = writeback_restamp_read(u, &c->inode);
     if (r == 0)
-        r = own_prepare(u, &c->inode);
+        r = delegation_prepare(u, &c->inode);
     return r < 0 ? r : missing;
 }
 

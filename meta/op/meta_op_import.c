@@ -40,7 +40,7 @@
 
 /* KEEP: it is otherwise there, and here it was changed. OWN: the same, but for owner, permissions or time.
  * CHECK: it only loses INODE_UNCHECKED. */
-enum action { LEAVE, KEEP, CREATE, REPLACE, REMOVE, GROW, OWN, CHECK };
+enum action { LEAVE, KEEP, CREATE, REPLACE, REMOVE, GROW, UPDATE_ATTRS, CHECK };
 
 struct import {
     struct run *u;
@@ -235,12 +235,12 @@ static int import_judge(struct import *m, uint32_t k)
         m->actions[k] = KEEP;
     else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && writeback_is_settled(m->u, &i, m->what->requested_ns) &&
              take_owner(m, n, &i))
-        m->actions[k] = OWN;
+        m->actions[k] = UPDATE_ATTRS;
     if (same && m->actions[k] == LEAVE && (other_version || has_new_facts(m, n, &i) || has_new_marker(m, n, &i)))
-        m->actions[k] = OWN;
+        m->actions[k] = UPDATE_ATTRS;
     if (checks && m->actions[k] == LEAVE)
         m->actions[k] = CHECK;
-    m->bytes += m->actions[k] >= OWN ? inode_text_bytes(&i) : 0;
+    m->bytes += m->actions[k] >= UPDATE_ATTRS ? inode_text_bytes(&i) : 0;
     r = !same && may_go(m, &i, n) ? reserved_check(m->u, &i) : 1;
     if (r == 0) {
         m->actions[k] = n->gone ? REMOVE : has_grown(m, n, &i) ? GROW : REPLACE;
@@ -501,7 +501,7 @@ static void import_report(const struct import *m)
                                              [GROW] = STORE_CHANGED};
     const struct meta_import *w = m->what;
     for (uint32_t k = 0; w->changes && k < w->count; k++)
-        if (m->actions[k] != LEAVE && m->actions[k] < OWN)
+        if (m->actions[k] != LEAVE && m->actions[k] < UPDATE_ATTRS)
             meta_changes_add(w->changes, says[m->actions[k]], w->names[k].directory, w->names[k].name);
 }
 

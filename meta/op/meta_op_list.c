@@ -8,7 +8,7 @@
 #include "meta/attachment/meta_freeze.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
@@ -68,7 +68,7 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
         e.name.p = copy;
         int r = read_inode(l->u, child, &i);
         if (r == 0)
-            own_listed(l->u, &i);
+            delegation_listed(l->u, &i);
         if (r == 0)
             subtree_reached(l->u, l->u->q->message.readdir.inode, &i);
         if (r == 0 && l->tags && l->u->q->message.readdir.flags & READDIR_OBJECTS)

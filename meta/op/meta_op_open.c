@@ -11,7 +11,7 @@
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/lease/meta_overwrite.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/step/meta_eviction.h"
@@ -76,7 +76,7 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
         number = (uint64_t)u->m->epoch << 32 | ++t->next_handle;
     while (handle_find(t, number));
     if (u->logged)
-        number = own_handle(u->logged->inode, 0);
+        number = delegation_handle(u->logged->inode, 0);
     const bool reopens = mask_of(flags) & MAY_WRITE && i->size && i->writeback_due_ns && !handle_shared(t, i->id, 0);
     int r = handle_add(t, s, number, i->id, flags, &h);
     if (r < 0)
@@ -214,7 +214,7 @@ int op_create(struct run *u)
         r = writeback_delays_open(u, dir.attachment, msg->flags);
     if (r < 0 || u->dry)
         return r;
-    if (r && own_may_refuse(u, &dir))
+    if (r && delegation_may_refuse(u, &dir))
         return -CV_TOO_MUCH_UNSAVED;
     if (exists) {
         r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);
@@ -306,7 +306,7 @@ static int reassert_one(struct run *u, const struct rec_held_handle *h)
         known->unclaimed = false;
         return 0;
     }
-    bool numbered_by_client = i.own_session == u->q->caller.session && is_own_handle(h->handle, i.id);
+    bool numbered_by_client = i.delegation_session == u->q->caller.session && is_delegation_handle(h->handle, i.id);
     if (h->handle >> 32 >= u->m->epoch &&
         !numbered_by_client) { /* of this term: it was closed, or a former leader gave it */
         struct session *s = session_find(&u->m->sessions, u->q->caller.session);

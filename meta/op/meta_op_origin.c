@@ -6,7 +6,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/attachment/meta_freeze.h"
 #include "meta/attachment/meta_twins.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
@@ -132,7 +132,7 @@ static int judge(struct run *u, uint64_t worker, const struct buf *unreported, c
         return 0;
     int r = read_inode(u, h->inode, &i);
     texts_release(u, mark);
-    if (r == -ENOENT && own_is_untold(unreported, h->inode))
+    if (r == -ENOENT && delegation_is_unreported(unreported, h->inode))
         return 0;
     if (r == -ENOENT || (r == 0 && !S_ISREG(i.mode))) {
         *ret = BLOCK_DROP;
@@ -140,7 +140,7 @@ static int judge(struct run *u, uint64_t worker, const struct buf *unreported, c
     }
     if (r < 0)
         return r;
-    const bool may_lack_grants = own_may_be_owned(u, &i) || (m->sessions.replaying && is_newborn(u, &i));
+    const bool may_lack_grants = delegation_may_exist(u, &i) || (m->sessions.replaying && is_newborn(u, &i));
     const bool young = i.ctime_ns + YOUNG_NS > (int64_t)(m->time_ns - m->clock.ahead_ns) || may_lack_grants;
     if (h->epoch && h->version < i.base_version && !given_up(m, h->epoch, 0)) {
         *ret = BLOCK_SAVED;
@@ -174,7 +174,7 @@ int op_blocks_check(struct run *u)
     if (msg->blocks.count > CHECK_BLOCKS_MAX)
         return -E2BIG;
     struct buf unreported cleanup(buf_fini) = {0};
-    if (own_untold_ids(u, &unreported) < 0)
+    if (delegation_unreported_ids(u, &unreported) < 0)
         return -ENOMEM;
     rec_for_each (held_block, h, &msg->blocks) {
         uint8_t verdict;

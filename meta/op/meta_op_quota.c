@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Operations on quotas, and the walk that gives names the quota of their directory (meta_quota.h). */
 #include "base/bound.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
@@ -272,8 +272,8 @@ static int visit(struct walk *w, bool put)
         if (r == 0 && put && (r = put_reserve(u, 2, 2 * PUT_INODE_BYTES + PUT_NAME_BYTES)) == 0 &&
             quota_follow(u, &i, &w->dir)) {
             put_inode_without_notice(u, &i);
-            if (i.own_root == i.id) /* its mount has no budget in this quota */
-                notice_give_back(u, i.id, i.own_session);
+            if (i.delegation_root == i.id) /* its mount has no budget in this quota */
+                notice_give_back(u, i.id, i.delegation_session);
         }
         if (r == -CV_NOT_PREPARED)
             missing = r;

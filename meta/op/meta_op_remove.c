@@ -5,7 +5,7 @@
 
 #include "base/bound.h"
 #include "meta/lease/meta_catalog.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/access/meta_reserved.h"
 #include "meta/step/meta_trash.h"

@@ -4,7 +4,7 @@
  * loses its grant, or bytes that it has not committed yet.
  */
 #include "base/bound.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
@@ -178,7 +178,7 @@ static int take_report(struct run *u, const struct rec_lost_block *b, bool put)
     if (r < 0 || !put || (msg->cause != REPLICA_INTERRUPTED && b->version < row.min_epoch))
         return r == -ENOENT ? 0 : r;
     bool useless = msg->cause == REPLICA_INTERRUPTED ? extent_is_unsettled(u->m, &row)
-                                                     : msg->cause == REPLICA_MISSING && !own_may_be_owned(u, &i);
+                                                     : msg->cause == REPLICA_MISSING && !delegation_may_exist(u, &i);
     bool stale = useless && another_is_up(u->m, &row, msg->worker);
     if (!stale && row.flags & EXTENT_SUSPECT)
         return 0;

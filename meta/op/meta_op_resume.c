@@ -8,7 +8,7 @@
 #include <errno.h>
 
 #include "base/error.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/op/meta_op.h"
 
 /* Without grants, the next write gets a new epoch, and workers refuse what the predecessor still has on its way. */
@@ -26,7 +26,7 @@ static void take_over(struct run *u, struct session *s, uint32_t shown_ms)
 /* Only the row of its log says whose a session is. */
 static bool may_resume(struct run *u, const struct session *s)
 {
-    const struct meta_slot_row log = own_log_of(u, s);
+    const struct meta_slot_row log = delegation_log_state(u, s);
     return !u->q->one_user || (log.ids_to && log.uid == u->q->caller.uid);
 }
 

@@ -12,7 +12,7 @@
  * does ask of a client that it closes its connection to the old leader before it asks the new one. Answers that say "not
  * now" no slot remembers: the client does ask again having seen them.
  */
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 
 #include "meta/lease/meta_pause.h"
 #include "meta/step/meta_provisional.h"
@@ -227,7 +227,7 @@ static int run_request(struct run *u)
         return -CV_NOT_FORMATTED;
     if ((refused = provisional_admit(u, session_find(&u->m->sessions, q->caller.session))) < 0)
         return refused;
-    if (own_must_wait_for_all(u))
+    if (delegation_must_wait_for_all(u))
         return -CV_OWNED;
     if (q->op->once == META_ONCE_ADMIN && !q->caller.session)
         return q->op->run(u);

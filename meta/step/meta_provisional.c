@@ -130,7 +130,7 @@ bool attachment_allows_early(const struct run *u, uint32_t attachment)
 bool is_newborn(const struct run *u, const struct meta_inode *i)
 {
     return S_ISREG(i->mode) && i->change == 1 && i->epoch == next_epoch(u, &(struct meta_inode){0}) &&
-           i->epoch > i->base_version && !i->own_session;
+           i->epoch > i->base_version && !i->delegation_session;
 }
 
 /* A replay comes before the handles. Its caller then needs the rights that a reassert would ask for. */

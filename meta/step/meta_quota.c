@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "meta/step/meta_quota.h"
 
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_eviction.h"
 
@@ -17,7 +17,7 @@ uint64_t quota_within(const struct run *u, const struct meta_inode *dir)
 
 static bool fits(struct run *u, const struct quota *q, struct quota_room wanted)
 {
-    const struct quota_room room = quota_own_room(q);
+    const struct quota_room room = quota_local_headroom(q);
     if (wanted.bytes <= room.bytes && wanted.files <= room.files)
         return true;
     depend_on_batch(u, q->batch);
@@ -28,7 +28,7 @@ static int check(struct run *u, const struct meta_inode *i, struct quota_room wa
 {
     quota_for_each_up (q, u->m, i->quota)
         if (!fits(u, q, wanted))
-            return (u->dry && u->logged) || !own_may_refuse(u, i) ? 0 : -EDQUOT;
+            return (u->dry && u->logged) || !delegation_may_refuse(u, i) ? 0 : -EDQUOT;
     return 0;
 }
 
@@ -247,7 +247,7 @@ int quota_statfs(struct run *u, uint64_t inode, struct msg_statfs_response *a)
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     quota_for_each_up (q, u->m, i.quota) {
-        const struct quota_room room = quota_own_room(q);
+        const struct quota_room room = quota_local_headroom(q);
         if (room.bytes < least.bytes) {
             a->total_bytes = q->now.bytes_limit;
             a->free_bytes = least.bytes = room.bytes;

@@ -7,7 +7,7 @@
 
 #include "meta/access/meta_acl.h"
 #include "meta/lease/meta_catalog.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/meta_path.h"
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_subtree.h"
@@ -62,7 +62,7 @@ int read_target(struct run *u, uint64_t id, struct meta_inode *ret)
     if (r == 0)
         about(u, ret);
     if (r == 0)
-        r = own_enter(u, ret) ?: catalog_recall(u, ret);
+        r = delegation_enter(u, ret) ?: catalog_recall(u, ret);
     if (r == 0 && is_gone(u, ret))
         r = -ESTALE;
     return r == -ENOENT ? -ESTALE : r;
@@ -512,7 +512,7 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
     else if ((n->mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP) && !is_root(c) && !in_group(c, ret->gid))
         ret->mode &= ~(uint32_t)S_ISGID; /* nobody gets a program of a group he is not in */
     if (u->logged)
-        own_inherit(u, parent, ret);
+        delegation_inherit(u, parent, ret);
     if (u->may_provide) /* a grant of it may be lost after workers have acted on it: the next one gets a later epoch */
         ret->epoch = next_epoch(u, ret);
     acl_inherit(parent, n->masked, ret);

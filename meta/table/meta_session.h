@@ -49,8 +49,9 @@ struct session {
     _Atomic uint64_t holder; /* as in the row; if that has none, the first key that has used it with this master */
 };
 
-#define SESSION_ROW_MAX     1024u
-#define SESSION_EXTRA_SLOTS 2u /* that of its log (meta_own.h); that of its provisional changes (meta_provisional.h) */
+#define SESSION_ROW_MAX 1024u
+#define SESSION_EXTRA_SLOTS                                                                                            \
+    2u /* that of its log (meta_delegation.h); that of its provisional changes (meta_provisional.h) */
 
 static inline uint32_t session_provisional_slot(const struct session *s)
 {

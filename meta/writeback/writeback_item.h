@@ -109,7 +109,7 @@ enum ledger_flag {
     LEDGER_MOVED = 128,        /* since it was last recorded */
     LEDGER_CLAIMS = 256,       /* its object, until it is recorded */
     LEDGER_EXPANDED = 512,     /* a directory whose children all have their whole key */
-    LEDGER_OWNED = 1024,       /* a directory that has got its entry of KIND_OWNED */
+    LEDGER_DELEGATED = 1024,   /* a directory that has got its entry of KIND_DELEGATED */
     LEDGER_NAME_TAKEN = 2048,  /* another file has taken its name since it was last recorded */
     LEDGER_XATTRS_STAY = 4096, /* the user has accepted that the store lacks some of its extended attributes */
     LEDGER_DETOUR = 8192,      /* a directory whose writeback_name is that of its detour: ledger_detour.c */

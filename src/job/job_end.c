@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/own_cluster.h"
+#include "base/this_cluster.h"
 #include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 
@@ -308,8 +308,8 @@ int job_ends_open(struct job_ends *e, struct curvine *cv, const struct rec_job *
         return -EPERM;
     if (!spec->from.place.n || !spec->to.place.n)
         return -EINVAL;
-    if (cv && uuid_is_none(own_cluster()))
-        own_cluster_set(client_cluster(cv));
+    if (cv && uuid_is_none(this_cluster()))
+        this_cluster_set(client_cluster(cv));
     int r = start_loop(e);
     if (r < 0)
         return r;

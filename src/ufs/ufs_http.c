@@ -28,7 +28,7 @@
 #include "base/clock.h"
 #include "base/descriptors.h"
 #include "base/error.h"
-#include "base/own_cluster.h"
+#include "base/this_cluster.h"
 #include "ufs/ufs_http_head.h"
 #include "ufs/ufs_impl.h"
 #include "ufs/ufs_text.h"
@@ -327,8 +327,8 @@ static bool add_header(struct ufs_transfer *t, const char *line)
 static bool name_cluster(struct ufs_transfer *t)
 {
     char line[sizeof(CLUSTER_HEADER ": ") + UUID_STRING];
-    uuid_format(own_cluster(), stpcpy(line, CLUSTER_HEADER ": "));
-    return uuid_is_none(own_cluster()) || add_header(t, line);
+    uuid_format(this_cluster(), stpcpy(line, CLUSTER_HEADER ": "));
+    return uuid_is_none(this_cluster()) || add_header(t, line);
 }
 
 static bool set_up_body(struct ufs_transfer *t, const struct ufs_http_request *q)

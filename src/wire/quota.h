@@ -25,8 +25,8 @@ struct quota_room {
 #define QUOTA_ENDLESS UINT64_MAX
 
 /* Quotas in which one mount has own directories. Each takes three u64 in changes_response.rooms: its id and its room. */
-#define OWN_QUOTAS_MAX 256u
-#define OWN_ROOM_BYTES 24u
+#define DELEGATION_QUOTAS_MAX     256u
+#define DELEGATION_HEADROOM_BYTES 24u
 
 /* layout.size_limit of a file that counts with so many bytes. */
 static inline uint64_t quota_size_limit(uint64_t bytes, uint64_t room)

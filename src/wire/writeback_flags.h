@@ -60,12 +60,12 @@ enum writeback_requester {
 };
 
 enum writeback_outlook {
-    OUTLOOK_NONE,    /* no attachment writes back */
-    OUTLOOK_PAST,    /* no upload will make room, but workers may not have heard of the last ones yet */
-    OUTLOOK_OTHERS,  /* uploads of other files will */
-    OUTLOOK_OWN,     /* the upload of this file will */
-    OUTLOOK_SPILLED, /* it has */
-    OUTLOOK_MOVE,    /* its block can move to another worker */
+    OUTLOOK_NONE,      /* no attachment writes back */
+    OUTLOOK_PAST,      /* no upload will make room, but workers may not have heard of the last ones yet */
+    OUTLOOK_OTHERS,    /* uploads of other files will */
+    OUTLOOK_THIS_FILE, /* the upload of this file will */
+    OUTLOOK_SPILLED,   /* it has */
+    OUTLOOK_MOVE,      /* its block can move to another worker */
     OUTLOOK_MOVED,
 };
 

@@ -744,7 +744,7 @@ void twin_flood(struct node *n, uint32_t count)
     struct twin *t = n->twin;
     struct twin_master *m = &t->master;
     for (uint32_t i = 0; i < count; i++) {
-        if (m->own_count + i >= m->credit_entries && !SIM_MUTANT(link_ignores_credit))
+        if (m->delegation_count + i >= m->credit_entries && !SIM_MUTANT(link_ignores_credit))
             return;
         send_proposal(t, n->out.term, RAFT_BATCH, "x", 1);
     }

@@ -33,8 +33,8 @@ struct twin_master {
     uint64_t role_term, start_index, lease_ns;
     uint32_t admin_answers;
     uint8_t role;
-    uint64_t own[LINK_OWN_MAX]; /* indexes of proposals, not told committed: a queue */
-    uint32_t own_head, own_count;
+    uint64_t own[LINK_PROPOSED_MAX]; /* indexes of proposals, not told committed: a queue */
+    uint32_t own_head, delegation_count;
 };
 
 /* The journal starts (its disk is loaded), stops, installs a snapshot: the link knows none, it rests until a start. */

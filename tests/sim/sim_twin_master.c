@@ -20,7 +20,7 @@ static const struct sim_entry *committed_entry(struct node *n, uint64_t index)
 
 static bool next_is_own(const struct twin_master *t)
 {
-    return t->own_count && t->own[t->own_head % LINK_OWN_MAX] == t->reported + 1;
+    return t->delegation_count && t->own[t->own_head % LINK_PROPOSED_MAX] == t->reported + 1;
 }
 
 static void on_entries(struct node *n, struct twin_master *t, const struct msg_link_entries *m, const uint8_t *data)
@@ -45,7 +45,7 @@ static void on_committed(struct node *n, struct twin_master *t, const struct msg
     if (m->index <= t->reported || m->term != last->term)
         fail_harm(n->world, "link_order", "n%u: the link tells %llu as committed after %llu", n->slot, (ull)m->index,
                   (ull)t->reported);
-    for (; t->reported < m->index; t->reported++, t->own_head++, t->own_count--)
+    for (; t->reported < m->index; t->reported++, t->own_head++, t->delegation_count--)
         if (!next_is_own(t))
             fail_harm(n->world, "link_order", "n%u: the link tells %llu as committed, and not entry %llu before it",
                       n->slot, (ull)m->index, (ull)t->reported + 1);
@@ -53,26 +53,27 @@ static void on_committed(struct node *n, struct twin_master *t, const struct msg
 
 static void on_proposed(struct node *n, struct twin_master *t, const struct msg_link_proposed *m)
 {
-    uint64_t before = t->own_count ? t->own[(t->own_head + t->own_count - 1) % LINK_OWN_MAX] : t->reported;
+    uint64_t before =
+        t->delegation_count ? t->own[(t->own_head + t->delegation_count - 1) % LINK_PROPOSED_MAX] : t->reported;
     if (m->term != t->role_term || m->first_index <= before || m->first_index <= t->start_index)
         fail_harm(n->world, "link_proposed", "n%u: a proposal gets index %llu behind %llu", n->slot,
                   (ull)m->first_index, (ull)before);
     for (uint32_t i = 0; i < m->count; i++)
-        t->own[(t->own_head + t->own_count++) % LINK_OWN_MAX] = m->first_index + i;
+        t->own[(t->own_head + t->delegation_count++) % LINK_PROPOSED_MAX] = m->first_index + i;
 }
 
 static void on_truncate(struct node *n, struct twin_master *t, const struct msg_link_truncate *m)
 {
     if (m->from <= t->reported)
         fail_harm(n->world, "link_truncate", "n%u: the link takes back what it told, from %llu", n->slot, (ull)m->from);
-    while (t->own_count && t->own[(t->own_head + t->own_count - 1) % LINK_OWN_MAX] >= m->from)
-        t->own_count--;
+    while (t->delegation_count && t->own[(t->own_head + t->delegation_count - 1) % LINK_PROPOSED_MAX] >= m->from)
+        t->delegation_count--;
 }
 
 /* It may fall without a word when others' entries behind our own ones are gone: it speaks of our own. */
 static void on_durable(struct node *n, const struct twin_master *t, const struct msg_link_durable *m)
 {
-    if (m->index <= t->reported || !t->own_count || m->index < t->own[t->own_head % LINK_OWN_MAX])
+    if (m->index <= t->reported || !t->delegation_count || m->index < t->own[t->own_head % LINK_PROPOSED_MAX])
         fail_harm(n->world, "link_durable", "n%u: the link tells %llu as durable out of place", n->slot, (ull)m->index);
 }
 

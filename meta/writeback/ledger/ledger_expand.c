@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Entries that stand for changes below a directory, which the ledger does not know yet: a rename, or the log of an own directory. */
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
 #define LISTING_NS (10000 * WRITEBACK_MS) /* a rename whose listing brings no name for so long lets others pass */
@@ -104,7 +104,7 @@ int ledger_rename_turn(struct ledger *l, struct ledger_entry *e, struct ledger_e
 }
 
 /* The log arrives before the directory is given back, so all its changes are in the inbox by then. */
-int ledger_owned_turn(struct ledger *l, struct ledger_entry *e)
+int ledger_advance_delegated(struct ledger *l, struct ledger_entry *e)
 {
     struct meta_inode dir;
     int r = read_inode(l->u, e->id.inode, &dir) ?: delegation_check(l->u, &dir);

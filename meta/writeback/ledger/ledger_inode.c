@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The turn of a queued inode. Its unfinished step comes first, then a spill, then its writes. After those it can leave the queue. */
 #include "base/bound.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/lease/meta_pause.h"
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_trash.h"
@@ -216,10 +216,10 @@ static int finish(struct ledger *l, struct writeback_item *t)
 /* --- the turn ------------------------------------------------------------------------------------------------------- */
 
 /* A mount keeps its own directory for a second. Returns when to look again, or 0. */
-static uint64_t owned_until(struct ledger *l, const struct meta_inode *i)
+static uint64_t delegated_until(struct ledger *l, const struct meta_inode *i)
 {
     const uint64_t now = l->u->now_ns, until_ns = i->writeback_since_ns + WRITEBACK_DELAY_NS;
-    if (now < until_ns && own_may_be_owned(l->u, i) && !(i->writeback_flags & (MARK_URGENT | MARK_FULL)))
+    if (now < until_ns && delegation_may_exist(l->u, i) && !(i->writeback_flags & (MARK_URGENT | MARK_FULL)))
         return until_ns;
     int r = delegation_check(l->u, i);
     return r == -CV_OWNED || !ledger_ok(l, r) ? max(now + GIVE_BACK_NS, ledger_recheck_ns(l, until_ns)) : 0;
@@ -232,9 +232,9 @@ int ledger_inode_turn(struct ledger *l, uint64_t inode)
         return l->error; /* another turn has dealt with it */
     struct ledger_entry *e = ledger_item_entry(l, t);
     const struct meta_writeback_row *row = &t->row;
-    const uint64_t owned_ns = row->step ? 0 : owned_until(l, &t->inode);
-    if (owned_ns)
-        return recheck(l, t, owned_ns);
+    const uint64_t delegated_ns = row->step ? 0 : delegated_until(l, &t->inode);
+    if (delegated_ns)
+        return recheck(l, t, delegated_ns);
     if (row->error && (row->error == CV_WRITE_FAILED || !row->attempts)) /* the turn shows whether that still holds */
         writeback_item_forget_errors(t);
     if (t->inode.unrecorded_ns && t->inode.unrecorded_ns < l->horizon_ns && !row->running && !l->u->dry) {

@@ -405,9 +405,9 @@ static void record_directory(struct ledger *l, struct writeback_item *t, struct 
     }
     if (key.n && i->ledger_flags & LEDGER_DETOUR && i->ledger_flags & LEDGER_MOVED)
         ledger_detour_record(l, t);
-    if (i->own_root == i->id && !(i->ledger_flags & LEDGER_OWNED)) {
-        ledger_entry_new(l, KIND_OWNED, i->id, TEXT(""))->row.due_ns = i->unrecorded_ns + WRITEBACK_DELAY_NS;
-        i->ledger_flags |= LEDGER_OWNED;
+    if (i->delegation_root == i->id && !(i->ledger_flags & LEDGER_DELEGATED)) {
+        ledger_entry_new(l, KIND_DELEGATED, i->id, TEXT(""))->row.due_ns = i->unrecorded_ns + WRITEBACK_DELAY_NS;
+        i->ledger_flags |= LEDGER_DELEGATED;
     }
 }
 

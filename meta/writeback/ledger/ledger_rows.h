@@ -40,9 +40,9 @@ enum ledger_kind {
     KIND_DELETE,
     KIND_RMDIR,
     /* These have the generation 0, and no rank. */
-    KIND_SWEEP, /* the deletion of a staging key */
-    KIND_FENCE, /* removes a key's row after its fence */
-    KIND_OWNED, /* a mount may have unsent changes below this directory */
+    KIND_SWEEP,     /* the deletion of a staging key */
+    KIND_FENCE,     /* removes a key's row after its fence */
+    KIND_DELEGATED, /* a mount may have unsent changes below this directory */
     KIND_COUNT,
 };
 #define KIND(name)     (1u << KIND_##name)
@@ -384,7 +384,7 @@ struct ledger_expansion {
     uint32_t names, listings; /* of this request so far */
 };
 int ledger_rename_turn(struct ledger *l, struct ledger_entry *e, struct ledger_expansion *x);
-int ledger_owned_turn(struct ledger *l, struct ledger_entry *e);
+int ledger_advance_delegated(struct ledger *l, struct ledger_entry *e);
 
 /* --- ledger_generation.c and ledger_convert.c: in transactions of their own --- */
 int ledger_generations_advance(struct ledger *l);

@@ -48,8 +48,8 @@ static int entry_turn(struct taking *k, struct ledger_ref id)
         return l->error;
     if (ledger_is(e, KINDS_RENAME))
         return ledger_rename_turn(l, e, &k->expansion);
-    if (e->row.kind == KIND_OWNED)
-        return ledger_owned_turn(l, e);
+    if (e->row.kind == KIND_DELEGATED)
+        return ledger_advance_delegated(l, e);
     if (e->row.kind != KIND_FENCE)
         return ledger_deletion_turn(l, e);
     ledger_key_wake(l, ledger_key(l, e->row.key, e->row.flags & ENTRY_DIRECTORY));

@@ -299,7 +299,7 @@ bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_
 
 bool ledger_is_called_in(const struct ledger *l)
 {
-    return l->tally.newest_ns < l->horizon_ns && !ledger_count(l, KIND(OWNED), 0);
+    return l->tally.newest_ns < l->horizon_ns && !ledger_count(l, KIND(DELEGATED), 0);
 }
 
 uint64_t ledger_quiet_at(const struct ledger *l)

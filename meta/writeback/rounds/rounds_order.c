@@ -15,7 +15,7 @@
 #include "meta/writeback/rounds/rounds_round.h"
 
 #include "base/bound.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 
 #define GATES_MAX 256u
 #define PAGE_MAX  256u
@@ -189,7 +189,8 @@ static bool is_older(struct age a, struct age b)
 /* The leader hears late of what a mount makes in an own directory. */
 static uint64_t unsaved_since_ns(const struct meta_inode *i)
 {
-    return i->own_session && !i->ufs_at.n ? min(i->writeback_since_ns, (uint64_t)i->btime_ns) : i->writeback_since_ns;
+    return i->delegation_session && !i->ufs_at.n ? min(i->writeback_since_ns, (uint64_t)i->btime_ns)
+                                                 : i->writeback_since_ns;
 }
 
 /* The kernel tells of a close a moment after close(2) has returned, so an open file counts for that long. Returns 1 or 0. */
@@ -199,7 +200,7 @@ static int is_awaited(const struct writeback_item *t, const struct meta_inode *s
     uint64_t its_scope;
     if (!i->nlink || !writeback_is_lacking(i) || unsaved_since_ns(i) > marker.changed_ns)
         return 0;
-    if (S_ISDIR(i->mode) && i->ufs_at.n && !(i->own_root == i->id && own_may_be_owned(t->u, i)))
+    if (S_ISDIR(i->mode) && i->ufs_at.n && !(i->delegation_root == i->id && delegation_may_exist(t->u, i)))
         return 0;
     if (writeback_is_unfinished(t->u, i) && t->u->now_ns >= marker.changed_ns + WRITEBACK_DELAY_NS)
         return 0;

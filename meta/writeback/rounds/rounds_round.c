@@ -6,7 +6,7 @@
 #include "meta/writeback/rounds/rounds_round.h"
 
 #include "base/bound.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/step/meta_content.h"
 #include "meta/writeback/rounds/rounds_plan.h"
 

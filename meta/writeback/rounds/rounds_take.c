@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A worker asks for work. This carries out the plans of the inodes that are due. */
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/lease/meta_pause.h"
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_trash.h"

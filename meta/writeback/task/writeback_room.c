@@ -114,7 +114,7 @@ static int spill(struct run *u, uint64_t inode, bool idle)
     bool saved = !t.row.step && t.at.key.n && t.row.saved_stamp == writeback_stamp(&t.inode);
     if (!saved && t.inode.writeback_flags & MARK_FAILED && !writeback_may_stage(&t))
         return 0;
-    u->q->response.writeback_room.outlook = OUTLOOK_OWN;
+    u->q->response.writeback_room.outlook = OUTLOOK_THIS_FILE;
     if (!u->dry && writeback_is_fenced(&t)) /* a fence outlasts the writer's deadline */
         u->q->response.writeback_room.progress += u->now_ns;
     int n = idle && saved ? writeback_clean_read(&t, &blocks) : 0;

@@ -8,7 +8,7 @@
 
 #include "base/error.h"
 #include "base/log.h"
-#include "base/own_cluster.h"
+#include "base/this_cluster.h"
 #include "base/xattr_list.h"
 #include "ufs/file/file_job.h"
 
@@ -334,7 +334,7 @@ static int file_open(struct ufs *u, struct text authority, char *message, size_t
         return -EINVAL;
     }
     const char *path = u->uri + strlen("file://");
-    if (own_cluster_has_path(path)) {
+    if (this_cluster_has_path(path)) {
         snprintf(message, size, "directory '%s' is in a mount of this cluster: name one outside, or use its :/PATH",
                  path);
         return -CV_OWN_STORE;

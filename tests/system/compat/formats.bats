@@ -152,7 +152,7 @@ rows_same() {
 @test "a cluster of feature level 5 opens with the own directories of a dead host, and with unfinished changes of a bucket" {
     open_stored level5 'lease_ms: 500ms\n  own_dir_ms: 1s'
     rows_same rows 15
-    grep -q '^slot .*own_count 1' rows.txt
+    grep -q '^slot .*delegation_count 1' rows.txt
     grep -q '^writeback .*unfinished-flushed' rows.txt
     local name
     for name in {given,held}-{flushed,logged}; do

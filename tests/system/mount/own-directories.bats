@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Own directories: a mount answers changes below a directory that it has made, and tells the leader afterwards.
-# A stopped master shows what needs none. tests/unit/client/test_own_sim.c has the protocol.
+# A stopped master shows what needs none. tests/unit/client/test_delegation_sim.c has the protocol.
 # run-bats: 65 s
 load ../lib
 load ../own-cluster

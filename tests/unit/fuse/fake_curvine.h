@@ -11,7 +11,7 @@
 #include <time.h>
 
 #include "base/error.h"
-#include "client/api/client_own.h"
+#include "client/api/client_delegation.h"
 #include "client/cache/client_listen.h"
 #include "client/cache/client_stamp.h"
 #include "client/curvine.h"
@@ -154,12 +154,12 @@ void curvine_request_free(struct curvine_request *q)
 {
 }
 
-int client_own_start(struct curvine *cv, struct own_log *log, bool claims)
+int client_delegation_start(struct curvine *cv, struct change_log *log, bool claims)
 {
     return 0;
 }
 
-int client_provisional_start(struct curvine *cv, struct own_log *log, enum provisional_use use)
+int client_provisional_start(struct curvine *cv, struct change_log *log, enum provisional_use use)
 {
     return 0;
 }
@@ -168,13 +168,13 @@ void client_provisional_settle(struct curvine *cv, uint32_t timeout_ms)
 {
 }
 
-void client_own_stop(struct curvine *cv, uint32_t timeout_ms)
+void client_delegation_stop(struct curvine *cv, uint32_t timeout_ms)
 {
 }
 
-enum own_verdict client_delegation_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
+enum delegation_verdict client_delegation_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
 {
-    return OWN_PASS;
+    return DELEGATION_PASS;
 }
 
 bool client_cached_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
@@ -193,9 +193,9 @@ bool client_is_known_searchable(struct curvine *cv, const struct curvine_caller 
     return false;
 }
 
-struct own_state client_own_state(struct curvine *cv)
+struct delegation_state client_delegation_state(struct curvine *cv)
 {
-    return (struct own_state){0};
+    return (struct delegation_state){0};
 }
 
 void client_listen(struct curvine *cv, struct client_listener *l)

@@ -536,7 +536,7 @@ static inline void spills(struct world *w, const char *key)
     const struct thing *t = find(w->names, key);
     for (int n = 0; t && t->handle && n < 8; n++) {
         DO(w, writeback_room, .inode = t->inode, .handle = t->handle, .requester = REQUESTER_IDLE);
-        if (ANSWER(w, writeback_room).outlook != OUTLOOK_OWN)
+        if (ANSWER(w, writeback_room).outlook != OUTLOOK_THIS_FILE)
             break;
         random_event(w);
         operation_ends(w);

@@ -654,7 +654,7 @@ static void write_fails(struct world *w, const struct thing *t)
 static bool spills(struct world *w, const struct thing *t)
 {
     DO(w, writeback_room, .inode = t->inode, .handle = t->handle, .requester = REQUESTER_IDLE);
-    return ANSWER(w, writeback_room).outlook == OUTLOOK_OWN;
+    return ANSWER(w, writeback_room).outlook == OUTLOOK_THIS_FILE;
 }
 
 static void failed_after_spill(struct world *w)

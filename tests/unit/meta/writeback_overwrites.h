@@ -71,7 +71,7 @@ static void draft_spills(struct world *w, struct thing *t)
     for (uint32_t n = roll(w, 6);; n--) {
         DO(w, writeback_room, .inode = t->inode, .handle = t->handle, .requester = REQUESTER_IDLE);
         TRACE("room for %" PRIu64 ": outlook %d", t->inode, ANSWER(w, writeback_room).outlook);
-        if (!n || ANSWER(w, writeback_room).outlook != OUTLOOK_OWN)
+        if (!n || ANSWER(w, writeback_room).outlook != OUTLOOK_THIS_FILE)
             break;
         worker_take(w, TASKS);
         each_of (task, w->tasks)

@@ -12,7 +12,7 @@
 struct master_net;
 struct rpc_request;
 
-bool master_own_serves(uint16_t type);
+bool master_local_serves(uint16_t type);
 
 /* Answer it. Errors in the response: -CV_NOT_LEADER; -EPERM only a worker may ask that; -CV_BAD_MESSAGE. */
-void master_own_request(struct master_net *n, struct rpc_request *rpc);
+void master_local_request(struct master_net *n, struct rpc_request *rpc);

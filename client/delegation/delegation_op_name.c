@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/delegation/own_internal.h"
+#include "client/delegation/delegation_internal.h"
 
 #define PAGE_ENTRIES   1024u
 #define PAGE_BYTES     (256u << 10)
@@ -21,49 +21,50 @@ static bool is_name(struct text name)
            !memchr(name.p, '/', name.n) && !memchr(name.p, 0, name.n);
 }
 
-/* 0 and its entry, -ENOENT, or OWN_CANNOT. */
-static int find(const struct own_run *u, const struct own_node *dir, struct text name, uint32_t mask,
-                struct own_name **ret)
+/* 0 and its entry, -ENOENT, or DELEGATION_CANNOT. */
+static int find(const struct delegation_run *u, const struct delegation_node *dir, struct text name, uint32_t mask,
+                struct delegation_name **ret)
 {
     *ret = NULL;
-    if (!dir || dir->tree != u->node->tree || !S_ISDIR(dir->attr.mode) || !own_may(u, dir, mask | X_OK) ||
+    if (!dir || dir->tree != u->node->tree || !S_ISDIR(dir->attr.mode) || !delegation_may_access(u, dir, mask | X_OK) ||
         !is_name(name))
-        return OWN_CANNOT;
-    *ret = own_names_find(dir->names, name);
+        return DELEGATION_CANNOT;
+    *ret = delegation_names_find(dir->names, name);
     return *ret ? 0 : -ENOENT;
 }
 
-static int check_free(const struct own_run *u, const struct own_node *dir, struct text name)
+static int check_free(const struct delegation_run *u, const struct delegation_node *dir, struct text name)
 {
-    struct own_name *e;
+    struct delegation_name *e;
     int r = find(u, dir, name, W_OK, &e);
     return r == 0 ? -EEXIST : r == -ENOENT ? 0 : r;
 }
 
 /* ---- reading ---- */
 
-int own_op_lookup(struct own_run *u, const struct msg_lookup *m)
+int delegation_op_lookup(struct delegation_run *u, const struct msg_lookup *m)
 {
-    struct own_name *e;
+    struct delegation_name *e;
     int r = find(u, u->node, m->name, 0, &e);
     if (r == -ENOENT) /* without a lease: the kernel must not keep that */
         (void)DELEGATION_RESPOND(u, lookup, .parent = m->parent);
     return r ? r : DELEGATION_RESPOND(u, lookup, e->node->attr, u->lease_ms, m->parent, u->node->attr.version);
 }
 
-int own_op_readdir(struct own_run *u, const struct msg_readdir *m)
+int delegation_op_readdir(struct delegation_run *u, const struct msg_readdir *m)
 {
-    const struct own_node *dir = u->node;
+    const struct delegation_node *dir = u->node;
     struct buf *list = &u->o->list;
     uint32_t count = 0, most = m->max_entries ? m->max_entries : PAGE_ENTRIES;
     uint32_t max_bytes = m->max_bytes ? min(m->max_bytes, PAGE_BYTES) : PAGE_BYTES;
-    if (!S_ISDIR(dir->attr.mode) || !own_may(u, dir, R_OK) || max_bytes < PAGE_BYTES_MIN)
-        return OWN_CANNOT;
+    if (!S_ISDIR(dir->attr.mode) || !delegation_may_access(u, dir, R_OK) || max_bytes < PAGE_BYTES_MIN)
+        return DELEGATION_CANNOT;
     list->n = 0;
-    const struct own_name *e = own_names_after(dir->names, m->after);
+    const struct delegation_name *e = delegation_names_after(dir->names, m->after);
     for (; e && count < most && list->n + PAGE_BYTES_MIN <= max_bytes;
-         e = own_names_after(dir->names, own_name_text(e)), count++) {
-        struct rec_dir_entry entry = {e->node->attr.inode, (uint8_t)IFTODT(e->node->attr.mode), own_name_text(e)};
+         e = delegation_names_after(dir->names, delegation_name_text(e)), count++) {
+        struct rec_dir_entry entry = {e->node->attr.inode, (uint8_t)IFTODT(e->node->attr.mode),
+                                      delegation_name_text(e)};
         if (m->flags & READDIR_ATTR)
             entry.attr = e->node->attr;
         int r = rec_dir_entry_append(list, &entry);
@@ -74,7 +75,7 @@ int own_op_readdir(struct own_run *u, const struct msg_readdir *m)
                               .lease_ms = u->lease_ms, .directory = dir->attr);
 }
 
-int own_op_readlink(struct own_run *u, const struct msg_readlink *m)
+int delegation_op_readlink(struct delegation_run *u, const struct msg_readlink *m)
 {
     return S_ISLNK(u->node->attr.mode) ? DELEGATION_RESPOND(u, readlink, {u->node->data, u->node->data_bytes})
                                        : -EINVAL;
@@ -82,16 +83,17 @@ int own_op_readlink(struct own_run *u, const struct msg_readlink *m)
 
 /* ---- making ---- */
 
-static void directory_changed(const struct own_run *u, struct own_node *dir)
+static void directory_changed(const struct delegation_run *u, struct delegation_node *dir)
 {
     dir->attr.version++;
     dir->attr.mtime_ns = dir->attr.ctime_ns = u->time_ns;
 }
 
-static void attach(const struct own_run *u, struct own_node *dir, struct own_name *e, struct own_node *n)
+static void attach(const struct delegation_run *u, struct delegation_node *dir, struct delegation_name *e,
+                   struct delegation_node *n)
 {
     e->node = n;
-    own_names_add(&dir->names, e);
+    delegation_names_add(&dir->names, e);
     if (S_ISDIR(n->attr.mode)) {
         dir->attr.nlink++;
         n->parent = dir;
@@ -100,7 +102,7 @@ static void attach(const struct own_run *u, struct own_node *dir, struct own_nam
     directory_changed(u, dir);
 }
 
-static struct rec_attr new_attr(const struct own_run *u, uint32_t mode, uint64_t size)
+static struct rec_attr new_attr(const struct delegation_run *u, uint32_t mode, uint64_t size)
 {
     const struct rec_attr *dir = &u->node->attr;
     return (struct rec_attr){
@@ -118,80 +120,82 @@ static struct rec_attr new_attr(const struct own_run *u, uint32_t mode, uint64_t
 }
 
 /* No own file has a set-id bit, so none of the rules for those is needed here. */
-static int make(struct own_run *u, struct text name, uint32_t mode, struct text target, struct own_node **ret)
+static int make(struct delegation_run *u, struct text name, uint32_t mode, struct text target,
+                struct delegation_node **ret)
 {
-    struct own *o = u->o;
-    int r = mode & (S_ISUID | S_ISGID) ? OWN_CANNOT : check_free(u, u->node, name);
-    if (r || (r = own_budget_check(u, (struct quota_room){1, 1})))
+    struct delegations *o = u->o;
+    int r = mode & (S_ISUID | S_ISGID) ? DELEGATION_CANNOT : check_free(u, u->node, name);
+    if (r || (r = delegation_budget_check(u, (struct quota_room){1, 1})))
         return r;
     if (o->next_id == o->terms.ids_to)
-        return OWN_LATER;
+        return DELEGATION_LATER;
     const struct rec_attr attr = new_attr(u, mode, target.n);
-    struct own_node *n = *ret = own_node_new(o, u->node->tree, &attr);
-    struct own_name *e = n && own_node_set_data(o, n, target) ? own_name_new(o, name) : NULL;
+    struct delegation_node *n = *ret = delegation_node_new(o, u->node->tree, &attr);
+    struct delegation_name *e = n && delegation_node_set_data(o, n, target) ? delegation_name_new(o, name) : NULL;
     if (!e) {
         if (n)
-            own_node_free(o, n);
+            delegation_node_free(o, n);
         return -ENOMEM;
     }
-    own_log_request(u, (struct rec_change){.inode = o->next_id++, .block_shift = n->block_shift});
-    own_budget_spend(u, (struct quota_room){0, 1});
+    delegation_log_request(u, (struct rec_change){.inode = o->next_id++, .block_shift = n->block_shift});
+    delegation_budget_spend(u, (struct quota_room){0, 1});
     attach(u, u->node, e, n);
     return 0;
 }
 
-int own_op_create(struct own_run *u, const struct msg_create *m)
+int delegation_op_create(struct delegation_run *u, const struct msg_create *m)
 {
-    struct own_node *n;
-    int r =
-        m->flags & OPEN_UNNAMED ? OWN_CANNOT : make(u, m->name, S_IFREG | (m->mode & ~m->umask & 07777), TEXT(""), &n);
+    struct delegation_node *n;
+    int r = m->flags & OPEN_UNNAMED ? DELEGATION_CANNOT
+                                    : make(u, m->name, S_IFREG | (m->mode & ~m->umask & 07777), TEXT(""), &n);
     if (r)
-        return r == -EEXIST && !(m->flags & O_EXCL) ? OWN_CANNOT : r;
+        return r == -EEXIST && !(m->flags & O_EXCL) ? DELEGATION_CANNOT : r;
     n->open = n->reported = 1;
     n->writing = (m->flags & O_ACCMODE) != O_RDONLY;
     return DELEGATION_RESPOND(u, create, .attr = n->attr, .parent = u->node->attr, .created = 1,
-                              .handle = own_handle(n->attr.inode, 0), .lease_ms = u->lease_ms,
+                              .handle = delegation_handle(n->attr.inode, 0), .lease_ms = u->lease_ms,
                               .layout = {.block_shift = n->block_shift,
                                          .attachment = n->tree->attachment,
-                                         .size_limit = own_size_limit(u, 0)});
+                                         .size_limit = delegation_size_limit(u, 0)});
 }
 
-int own_op_mkdir(struct own_run *u, const struct msg_mkdir *m)
+int delegation_op_mkdir(struct delegation_run *u, const struct msg_mkdir *m)
 {
-    struct own_node *n;
+    struct delegation_node *n;
     int r = make(u, m->name, S_IFDIR | (m->mode & ~m->umask & 01777), TEXT(""), &n);
     return r ? r : DELEGATION_RESPOND(u, mkdir, n->attr, u->node->attr, u->lease_ms);
 }
 
-int own_op_mknod(struct own_run *u, const struct msg_mknod *m)
+int delegation_op_mknod(struct delegation_run *u, const struct msg_mknod *m)
 {
-    struct own_node *n;
+    struct delegation_node *n;
     if (!S_ISREG(m->mode) && !S_ISFIFO(m->mode) && !S_ISSOCK(m->mode))
-        return OWN_CANNOT;
+        return DELEGATION_CANNOT;
     int r = make(u, m->name, (m->mode & S_IFMT) | (m->mode & ~m->umask & 07777), TEXT(""), &n);
     return r ? r : DELEGATION_RESPOND(u, mknod, n->attr, u->node->attr, u->lease_ms);
 }
 
-int own_op_symlink(struct own_run *u, const struct msg_symlink *m)
+int delegation_op_symlink(struct delegation_run *u, const struct msg_symlink *m)
 {
-    struct own_node *n;
+    struct delegation_node *n;
     if (!m->target.n || m->target.n >= PATH_MAX || memchr(m->target.p, 0, m->target.n))
-        return OWN_CANNOT;
+        return DELEGATION_CANNOT;
     int r = make(u, m->name, S_IFLNK | 0777, m->target, &n);
     return r ? r : DELEGATION_RESPOND(u, symlink, n->attr, u->node->attr, u->lease_ms);
 }
 
 /* A tree is given back whole, so links and moves within it are safe. */
-int own_op_link(struct own_run *u, const struct msg_link *m)
+int delegation_op_link(struct delegation_run *u, const struct msg_link *m)
 {
-    struct own_node *n = u->node, *dir = own_node_find(u->o, m->parent);
-    int r = S_ISDIR(n->attr.mode) || !n->attr.nlink || n->tree->has_store ? OWN_CANNOT : check_free(u, dir, m->name);
+    struct delegation_node *n = u->node, *dir = delegation_node_find(u->o, m->parent);
+    int r =
+        S_ISDIR(n->attr.mode) || !n->attr.nlink || n->tree->has_store ? DELEGATION_CANNOT : check_free(u, dir, m->name);
     if (r)
         return r;
-    struct own_name *e = own_name_new(u->o, m->name);
+    struct delegation_name *e = delegation_name_new(u->o, m->name);
     if (!e)
         return -ENOMEM;
-    own_log_request(u, (struct rec_change){0});
+    delegation_log_request(u, (struct rec_change){0});
     n->attr.nlink++;
     attach(u, dir, e, n);
     return DELEGATION_RESPOND(u, link, n->attr, dir->attr, u->lease_ms);
@@ -199,93 +203,94 @@ int own_op_link(struct own_run *u, const struct msg_link *m)
 
 /* ---- removing, renaming ---- */
 
-static void detach(struct own *o, struct own_node *dir, struct own_name *e)
+static void detach(struct delegations *o, struct delegation_node *dir, struct delegation_name *e)
 {
     dir->attr.nlink -= S_ISDIR(e->node->attr.mode);
-    own_names_remove(&dir->names, e);
-    own_name_free(o, e);
+    delegation_names_remove(&dir->names, e);
+    delegation_name_free(o, e);
 }
 
 /* The leader keeps a file without a name only if it knows a handle. */
-static int prepare_removal(struct own_run *u, struct own_node *n, bool directory)
+static int prepare_removal(struct delegation_run *u, struct delegation_node *n, bool directory)
 {
     if (S_ISDIR(n->attr.mode) != directory)
-        return OWN_CANNOT;
-    return n->names ? -ENOTEMPTY : delegation_log_handles(u->o, n) ? 0 : OWN_LATER;
+        return DELEGATION_CANNOT;
+    return n->names ? -ENOTEMPTY : delegation_log_handles(u->o, n) ? 0 : DELEGATION_LATER;
 }
 
 /* Returns the inode's last attributes. */
-static struct rec_attr drop_link(struct own_run *u, struct own_node *dir, struct own_name *e)
+static struct rec_attr drop_link(struct delegation_run *u, struct delegation_node *dir, struct delegation_name *e)
 {
-    struct own_node *n = e->node;
+    struct delegation_node *n = e->node;
     detach(u->o, dir, e);
     n->attr.nlink = S_ISDIR(n->attr.mode) ? 0 : n->attr.nlink - 1;
     n->attr.ctime_ns = u->time_ns;
     const struct rec_attr attr = n->attr;
-    own_node_free_unused(u->o, n);
+    delegation_node_free_unused(u->o, n);
     return attr;
 }
 
 /* Both answers have the same fields. */
-static int remove_name(struct own_run *u, struct text name, bool directory)
+static int remove_name(struct delegation_run *u, struct text name, bool directory)
 {
-    struct own_name *e;
+    struct delegation_name *e;
     int r = find(u, u->node, name, W_OK, &e);
     if (r == 0)
         r = prepare_removal(u, e->node, directory);
     if (r)
         return r;
-    own_log_request(u, (struct rec_change){0});
+    delegation_log_request(u, (struct rec_change){0});
     const struct rec_attr removed = drop_link(u, u->node, e);
     directory_changed(u, u->node);
     return DELEGATION_RESPOND(u, unlink, removed, u->node->attr);
 }
 
-int own_op_unlink(struct own_run *u, const struct msg_unlink *m)
+int delegation_op_unlink(struct delegation_run *u, const struct msg_unlink *m)
 {
     return remove_name(u, m->name, false);
 }
 
 /* The leader's versions may differ from ours until it has the log. */
-int own_op_unlink_same(struct own_run *u, const struct msg_unlink_same *m)
+int delegation_op_unlink_same(struct delegation_run *u, const struct msg_unlink_same *m)
 {
-    return OWN_CANNOT;
+    return DELEGATION_CANNOT;
 }
 
-int own_op_rmdir(struct own_run *u, const struct msg_rmdir *m)
+int delegation_op_rmdir(struct delegation_run *u, const struct msg_rmdir *m)
 {
     return remove_name(u, m->name, true);
 }
 
-static bool may_move(const struct own_run *u, const struct own_node *moved, const struct own_node *to)
+static bool may_move(const struct delegation_run *u, const struct delegation_node *moved,
+                     const struct delegation_node *to)
 {
     if (!S_ISDIR(moved->attr.mode) || moved->parent == to)
         return true;
     while (to && to != moved)
         to = to->parent;
-    return !to && own_may(u, moved, W_OK);
+    return !to && delegation_may_access(u, moved, W_OK);
 }
 
-int own_op_rename(struct own_run *u, const struct msg_rename *m)
+int delegation_op_rename(struct delegation_run *u, const struct msg_rename *m)
 {
-    struct own_node *from = u->node, *to = own_node_find(u->o, m->new_parent);
-    struct own_name *old, *other;
-    if (m->flags & ~(uint32_t)RENAME_NOREPLACE || find(u, to, m->new_name, W_OK, &other) == OWN_CANNOT)
-        return OWN_CANNOT;
+    struct delegation_node *from = u->node, *to = delegation_node_find(u->o, m->new_parent);
+    struct delegation_name *old, *other;
+    if (m->flags & ~(uint32_t)RENAME_NOREPLACE || find(u, to, m->new_name, W_OK, &other) == DELEGATION_CANNOT)
+        return DELEGATION_CANNOT;
     int r = find(u, from, m->name, W_OK, &old);
     if (r)
         return r;
-    struct own_node *moved = old->node;
+    struct delegation_node *moved = old->node;
     if (other && m->flags)
         return -EEXIST;
     if (!may_move(u, moved, to) || (other && other->node == moved))
-        return OWN_CANNOT;
+        return DELEGATION_CANNOT;
     if (other && (r = prepare_removal(u, other->node, S_ISDIR(moved->attr.mode))))
         return r;
-    struct own_name *e = own_name_new(u->o, m->new_name);
+    struct delegation_name *e = delegation_name_new(u->o, m->new_name);
     if (!e)
         return -ENOMEM;
-    own_log_request(u, (struct rec_change){0});
+    delegation_log_request(u, (struct rec_change){0});
     const struct rec_attr replaced = other ? drop_link(u, to, other) : (struct rec_attr){0};
     detach(u->o, from, old);
     directory_changed(u, from);

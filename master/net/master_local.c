@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "master/net/master_own.h"
+#include "master/net/master_local.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -22,7 +22,7 @@
 #include "master/writeback/master_writeback.h"
 
 /* One request and its response. */
-struct own {
+struct local_request {
     struct master_net *n;
     struct rpc_request *rpc;
     struct master_workers *workers;
@@ -57,7 +57,7 @@ static void hide_path(struct rec_node_info *n, char *subject, size_t size)
 }
 
 /* Problems name paths and stores of others. A key for a subtree gets none of them. */
-static int hide_problems(struct own *o, bool subtree, struct wire_list *nodes)
+static int hide_problems(struct local_request *o, bool subtree, struct wire_list *nodes)
 {
     char subject[32];
     struct buf all = o->texts; /* nodes lie in it */
@@ -75,7 +75,7 @@ static int hide_problems(struct own *o, bool subtree, struct wire_list *nodes)
     return r;
 }
 
-static int own_cluster_status(struct own *o)
+static int serve_cluster_status(struct local_request *o)
 {
     struct msg_cluster_status m;
     struct wire_list *nodes = &o->response.status.nodes;
@@ -95,17 +95,17 @@ static int own_cluster_status(struct own *o)
     return subtree || !paths ? hide_problems(o, subtree, nodes) : 0;
 }
 
-static int own_key_secret(struct own *o)
+static int serve_key_secret(struct local_request *o)
 {
     return master_keys_secret(o->n, o->rpc, &o->response.secret, &o->texts);
 }
 
-static int own_auth_status(struct own *o)
+static int serve_auth_status(struct local_request *o)
 {
     return master_keys_status(o->n, &o->response.auth, &o->texts);
 }
 
-static int own_seal_params(struct own *o)
+static int delegation_seal_params(struct local_request *o)
 {
     struct msg_seal_params m;
     int r = msg_seal_params_decode(o->rpc->body, o->rpc->header.body_len, &m);
@@ -113,20 +113,20 @@ static int own_seal_params(struct own *o)
     return r < 0 ? r : master_keys_seal(o->n->core, 0, &o->response.sealed.params, &o->texts);
 }
 
-static int own_leader(struct own *o)
+static int serve_leader(struct local_request *o)
 {
     master_net_name_leader(o->n, o->rpc, o->address, &o->response.leader);
     return 0;
 }
 
-static int own_workers(struct own *o)
+static int serve_workers(struct local_request *o)
 {
     struct msg_workers m;
     int r = msg_workers_decode(o->rpc->body, o->rpc->header.body_len, &m);
     return r < 0 ? r : master_workers_map(o->workers, &m, o->now_ns, &o->response.workers, &o->texts);
 }
 
-static uint32_t incarnation(const struct own *o)
+static uint32_t incarnation(const struct local_request *o)
 {
     master_core_read_lock(o->n->core);
     uint32_t is = meta_incarnation(o->n->core->meta);
@@ -134,7 +134,7 @@ static uint32_t incarnation(const struct own *o)
     return is;
 }
 
-static bool has_level(const struct own *o, uint32_t needed)
+static bool has_level(const struct local_request *o, uint32_t needed)
 {
     master_core_read_lock(o->n->core);
     uint32_t level = meta_level(o->n->core->meta);
@@ -142,7 +142,7 @@ static bool has_level(const struct own *o, uint32_t needed)
     return level >= needed;
 }
 
-static uint64_t attachments_version(const struct own *o)
+static uint64_t attachments_version(const struct local_request *o)
 {
     master_core_read_lock(o->n->core);
     uint64_t version = master_attachments_version(o->n->core);
@@ -150,7 +150,7 @@ static uint64_t attachments_version(const struct own *o)
     return version;
 }
 
-static int own_worker_attachments(struct own *o)
+static int serve_worker_attachments(struct local_request *o)
 {
     struct msg_worker_attachments m;
     int r = msg_worker_attachments_decode(o->rpc->body, o->rpc->header.body_len, &m);
@@ -163,7 +163,7 @@ static int own_worker_attachments(struct own *o)
     return r;
 }
 
-static int own_usage_report(struct own *o)
+static int serve_usage_report(struct local_request *o)
 {
     struct msg_usage_report m;
     int r = msg_usage_report_decode(o->rpc->body, o->rpc->header.body_len, &m);
@@ -172,7 +172,7 @@ static int own_usage_report(struct own *o)
     return r;
 }
 
-static int own_costs(struct own *o)
+static int serve_costs(struct local_request *o)
 {
     struct msg_costs m;
     int r = msg_costs_decode(o->rpc->body, o->rpc->header.body_len, &m);
@@ -183,7 +183,7 @@ static int own_costs(struct own *o)
 }
 
 /* Under the lock, so that no removal comes between the question and the registration. */
-static int register_unless_removed(struct own *o, const struct msg_worker_register *m)
+static int register_unless_removed(struct local_request *o, const struct msg_worker_register *m)
 {
     master_core_read_lock(o->n->core);
     int r = meta_worker_duty(o->n->core->meta, m->worker) == WORKER_REMOVED
@@ -193,7 +193,7 @@ static int register_unless_removed(struct own *o, const struct msg_worker_regist
     return r;
 }
 
-static int own_worker_register(struct own *o)
+static int serve_worker_register(struct local_request *o)
 {
     struct msg_worker_register m;
     int r = msg_worker_register_decode(o->rpc->body, o->rpc->header.body_len, &m);
@@ -208,7 +208,7 @@ static int own_worker_register(struct own *o)
     return r;
 }
 
-static int own_worker_heartbeat(struct own *o)
+static int serve_worker_heartbeat(struct local_request *o)
 {
     struct msg_worker_heartbeat m;
     int r = msg_worker_heartbeat_decode(o->rpc->body, o->rpc->header.body_len, &m);
@@ -226,14 +226,14 @@ static int own_worker_heartbeat(struct own *o)
     return r;
 }
 
-static int own_repair_take(struct own *o)
+static int serve_repair_take(struct local_request *o)
 {
     struct msg_repair_take m;
     int r = msg_repair_take_decode(o->rpc->body, o->rpc->header.body_len, &m);
     return r < 0 ? r : master_repair_take(o->n->o->repair, &m, &o->response.take, &o->texts);
 }
 
-static int own_repair_status(struct own *o)
+static int serve_repair_status(struct local_request *o)
 {
     struct msg_repair_status m;
     int r = msg_repair_status_decode(o->rpc->body, o->rpc->header.body_len, &m);
@@ -245,7 +245,7 @@ static int own_repair_status(struct own *o)
     return r;
 }
 
-static int own_sessions_check(struct own *o)
+static int serve_sessions_check(struct local_request *o)
 {
     struct msg_sessions_check m;
     uint8_t id[8];
@@ -268,33 +268,33 @@ static int own_sessions_check(struct own *o)
 }
 
 /* worker: only a worker may ask. leader: only who leads may answer. */
-struct own_op {
+struct local_op {
     uint16_t type;
     bool worker, leader;
-    int (*run)(struct own *o);
+    int (*run)(struct local_request *o);
 };
 
 // clang-format off
-static const struct own_op ops[] = {
-    {MSG_leader,           false, false, own_leader},
-    {MSG_cluster_status,   false, false, own_cluster_status},
-    {MSG_workers,          false, true,  own_workers},
-    {MSG_worker_register,  true,  true,  own_worker_register},
-    {MSG_worker_heartbeat, true,  true,  own_worker_heartbeat},
-    {MSG_usage_report,     true,  true,  own_usage_report},
-    {MSG_costs,            false, true,  own_costs},
-    {MSG_worker_attachments,    true,  true,  own_worker_attachments},
-    {MSG_sessions_check,   true,  true,  own_sessions_check},
-    {MSG_key_secret,       false, true,  own_key_secret},
-    {MSG_auth_status,      false, true,  own_auth_status},
-    {MSG_seal_params,      false, true,  own_seal_params},
-    {MSG_repair_take,      true,  true,  own_repair_take},
-    {MSG_repair_status,    false, true,  own_repair_status},
+static const struct local_op ops[] = {
+    {MSG_leader,           false, false, serve_leader},
+    {MSG_cluster_status,   false, false, serve_cluster_status},
+    {MSG_workers,          false, true,  serve_workers},
+    {MSG_worker_register,  true,  true,  serve_worker_register},
+    {MSG_worker_heartbeat, true,  true,  serve_worker_heartbeat},
+    {MSG_usage_report,     true,  true,  serve_usage_report},
+    {MSG_costs,            false, true,  serve_costs},
+    {MSG_worker_attachments,    true,  true,  serve_worker_attachments},
+    {MSG_sessions_check,   true,  true,  serve_sessions_check},
+    {MSG_key_secret,       false, true,  serve_key_secret},
+    {MSG_auth_status,      false, true,  serve_auth_status},
+    {MSG_seal_params,      false, true,  delegation_seal_params},
+    {MSG_repair_take,      true,  true,  serve_repair_take},
+    {MSG_repair_status,    false, true,  serve_repair_status},
     {MSG_raft_admin,       false, false, NULL}, /* answered later: master/core/master_admin.h */
 };
 // clang-format on
 
-static const struct own_op *find(uint16_t type)
+static const struct local_op *find(uint16_t type)
 {
     for (size_t i = 0; i < array_size(ops); i++)
         if (ops[i].type == type)
@@ -302,7 +302,7 @@ static const struct own_op *find(uint16_t type)
     return NULL;
 }
 
-bool master_own_serves(uint16_t type)
+bool master_local_serves(uint16_t type)
 {
     return find(type) != NULL;
 }
@@ -344,10 +344,10 @@ static bool may_wait(struct master_net *n, struct rpc_request *rpc)
     return !known.serving && (!known.node || known.node == n->core->node || known.term <= m.known_term);
 }
 
-void master_own_request(struct master_net *n, struct rpc_request *rpc)
+void master_local_request(struct master_net *n, struct rpc_request *rpc)
 {
-    struct own o = {.n = n, .rpc = rpc, .workers = n->o->workers, .now_ns = clock_ns()};
-    const struct own_op *op = find(rpc->header.type);
+    struct local_request o = {.n = n, .rpc = rpc, .workers = n->o->workers, .now_ns = clock_ns()};
+    const struct local_op *op = find(rpc->header.type);
     if (!op->run)
         return master_admin_request(n, rpc);
     if (rpc->header.type == MSG_leader && refuses_requester(n, rpc))

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "base/own_cluster.h"
+#include "base/this_cluster.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -12,7 +12,7 @@
 
 static _Atomic uint64_t halves[2];
 
-void own_cluster_set(struct uuid id)
+void this_cluster_set(struct uuid id)
 {
     uint64_t words[2];
     memcpy(words, id.b, sizeof(words));
@@ -20,7 +20,7 @@ void own_cluster_set(struct uuid id)
     halves[1] = words[1];
 }
 
-struct uuid own_cluster(void)
+struct uuid this_cluster(void)
 {
     const uint64_t words[] = {halves[0], halves[1]};
     return uuid_from_bytes((struct text){(const char *)words, sizeof(words)});
@@ -33,14 +33,14 @@ static bool is_in_own_mount(const char *directory)
     if (statfs(directory, &fs) < 0 || fs.f_type != FUSE_MAGIC)
         return false;
     int fd cleanup(closep) = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return fd >= 0 && ioctl(fd, CLUSTER_IOCTL, &id) == 0 && uuid_equal(id, own_cluster());
+    return fd >= 0 && ioctl(fd, CLUSTER_IOCTL, &id) == 0 && uuid_equal(id, this_cluster());
 }
 
 /* From the top down: a look-up inside the mount might wait for the very thread that asks. */
-bool own_cluster_has_path(const char *path)
+bool this_cluster_has_path(const char *path)
 {
     char start[PATH_MAX];
-    if (uuid_is_none(own_cluster()))
+    if (uuid_is_none(this_cluster()))
         return false;
     if (*path != '/' && !strstr(path, "../") && is_in_own_mount("."))
         return true;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the leader and a mount must compute alike in own directories: messages_own.def. */
+/* What the leader and a mount must compute alike in own directories: messages_delegation.def. */
 #pragma once
 
 #include "base/cleanup.h"
@@ -8,19 +8,19 @@
 #define CHANGES_MAX 512u
 
 /* The kernel keeps what a mount has answered from an own directory for this long at most. */
-#define OWN_SHOWN_MS 1000u
+#define DELEGATION_SHOWN_MS 1000u
 
 /* A mount numbers the handles of an own file itself, from 0. Number 0 comes with the create. */
-#define OWN_HANDLES 64u
+#define DELEGATION_HANDLES 64u
 
-static inline uint64_t own_handle(uint64_t inode, unsigned number)
+static inline uint64_t delegation_handle(uint64_t inode, unsigned number)
 {
-    return 1ull << 63 | (inode * OWN_HANDLES + number);
+    return 1ull << 63 | (inode * DELEGATION_HANDLES + number);
 }
 
-static inline bool is_own_handle(uint64_t handle, uint64_t inode)
+static inline bool is_delegation_handle(uint64_t handle, uint64_t inode)
 {
-    return handle - own_handle(inode, 0) < OWN_HANDLES;
+    return handle - delegation_handle(inode, 0) < DELEGATION_HANDLES;
 }
 
 struct inode_times {

@@ -14,8 +14,8 @@
 #define CLUSTER_USER_AGENT  "curvine"
 #define CLUSTER_IOCTL       _IOR(0xcf, 0x76, struct uuid)
 
-void own_cluster_set(struct uuid id);
-struct uuid own_cluster(void); /* none before it is set */
+void this_cluster_set(struct uuid id);
+struct uuid this_cluster(void); /* none before it is set */
 
 /* Does this path lead into one of its mounts? The end of the path need not exist. */
-bool own_cluster_has_path(const char *path);
+bool this_cluster_has_path(const char *path);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Own directories in a seeded simulation (own_world.h): random requests of two mounts and three users, with lost and doubled messages
+ * Own directories in a seeded simulation (delegation_world.h): random requests of two mounts and three users, with lost and doubled messages
  * and failovers. Every answer must be the witness's. This file compiles the real rules with their mutants, and each mutant must be
  * caught. OWN_SEEDS=n runs more seeds; OWN_TRACE=1 prints each request.
  */
@@ -22,13 +22,13 @@ static enum mutant {
 // NOLINTBEGIN(bugprone-suspicious-include)
 #include "mutated/client/delegation/delegation_dispatch.c"
 #include "mutated/client/delegation/delegation_exchange.c"
-#include "mutated/client/delegation/own_tree.c"
+#include "mutated/client/delegation/delegation_tree.c"
 #include "mutated/meta/op/meta_op_changes.c"
-#include "mutated/meta/lease/meta_own.c"
+#include "mutated/meta/lease/meta_delegation.c"
 // NOLINTEND(bugprone-suspicious-include)
 
 #include "tests/unit/amount.h"
-#include "tests/unit/client/own_world.h"
+#include "tests/unit/client/delegation_world.h"
 
 #define STEPS 1500
 #define FILES 3 /* that a mount has open */
@@ -289,25 +289,28 @@ static void move_request(struct sim *s, struct mount *m, struct user *u)
     union meta_message messages[SIDES] = {message_of(u, REAL, &real), message_of(u, WITNESS, &witness)};
     messages[REAL].head = messages[WITNESS].head =
         (struct rec_op_head){.uid = u->uid, .gid = u->uid, .flags = OP_SEALS};
-    struct own_request q = {.type = u->type, .response = &body, .after = u->after};
+    struct delegation_request q = {.type = u->type, .response = &body, .after = u->after};
     union meta_response early = {0};
     if (!u->passed)
-        u->logged_before = own_state(m->own).logged;
-    enum own_verdict verdict = u->passed ? OWN_PASS : ask_mount(w, m, &q, &messages[REAL], &early);
-    u->passed = verdict == OWN_PASS;
+        u->logged_before = delegation_state(m->own).logged;
+    enum delegation_verdict verdict = u->passed ? DELEGATION_PASS : ask_mount(w, m, &q, &messages[REAL], &early);
+    u->passed = verdict == DELEGATION_PASS;
     u->after = q.after;
-    if (verdict == OWN_WAIT || (u->passed && own_state(m->own).committed < u->after))
+    if (verdict == DELEGATION_WAIT || (u->passed && delegation_state(m->own).committed < u->after))
         return;
     if (u->passed && (q.result = send_to(s, REAL, m, u->type, messages[REAL])) == -CV_OWNED)
         return;
     union meta_response *answer = u->passed ? &w->rigs[REAL].q.response : &early;
-    const struct own_node *newer = u->type == MSG_lookup ? own_node_find(m->own, answer->lookup.attr.inode) : NULL;
-    if (newer) /* as own_patch() does */
+    const struct delegation_node *newer =
+        u->type == MSG_lookup ? delegation_node_find(m->own, answer->lookup.attr.inode) : NULL;
+    if (newer) /* as delegation_patch() does */
         answer->lookup.attr = newer->attr;
     answered_early += !u->passed;
     /* Such an open changes only a mark of write-back, which no program sees. */
     const bool only_opens = u->type == MSG_open && !(messages[REAL].open.flags & O_TRUNC);
-    require(w, !u->passed || !w->rigs[REAL].q.changed || only_opens || own_state(m->own).committed >= u->logged_before,
+    require(w,
+            !u->passed || !w->rigs[REAL].q.changed || only_opens ||
+                delegation_state(m->own).committed >= u->logged_before,
             "the leader has a prefix");
     int expected = send_to(s, WITNESS, m, u->type, messages[WITNESS]);
     if (getenv("OWN_TRACE"))
@@ -317,7 +320,7 @@ static void move_request(struct sim *s, struct mount *m, struct user *u)
     require(w, q.result == expected && (expected || same_answer(u->type, answer, &w->rigs[WITNESS].q.response)),
             message_name(u->type));
     if (!w->broken && !expected && u->type == MSG_mkdir && u->passed)
-        own_made(m->own, answer->mkdir.attr.inode);
+        delegation_note_mkdir(m->own, answer->mkdir.attr.inode);
     if (!w->broken && !expected)
         learn(s, u, (const union meta_response *const[]){answer, &w->rigs[WITNESS].q.response});
     u->type = 0;
@@ -327,7 +330,7 @@ static void move_request(struct sim *s, struct mount *m, struct user *u)
 
 static void drain(struct world *w, struct mount *m)
 {
-    for (int n = 0; !w->broken && own_state(m->own).committed < own_state(m->own).logged; n++) {
+    for (int n = 0; !w->broken && delegation_state(m->own).committed < delegation_state(m->own).logged; n++) {
         require(w, n < 3 * STEPS, "the log gets told");
         move_message(w, m);
     }
@@ -343,7 +346,8 @@ static void reassert_files(struct sim *s, struct mount *m, const struct user *u)
             count += rec_held_handle_append(
                          &list, &(struct rec_held_handle){f->handle[REAL], f->thing->inode[REAL], f->flags}) == 0;
     const union meta_message message = {.reassert.handles = wire_list_of(&list, count)};
-    ck_assert_int_eq(ask_mount(&s->w, m, &(struct own_request){.type = MSG_reassert}, &message, NULL), OWN_PASS);
+    ck_assert_int_eq(ask_mount(&s->w, m, &(struct delegation_request){.type = MSG_reassert}, &message, NULL),
+                     DELEGATION_PASS);
     drain(&s->w, m);
     require(&s->w, send_to(s, REAL, m, MSG_reassert, message) == 0, "handles are told again");
 }
@@ -353,7 +357,7 @@ static void compare_with_leader(struct sim *s, struct mount *m)
 {
     drain(&s->w, m);
     for (const struct thing *t = s->things; t < s->things + s->count; t++) {
-        const struct own_node *n = own_node_find(m->own, t->inode[REAL]);
+        const struct delegation_node *n = delegation_node_find(m->own, t->inode[REAL]);
         const struct rec_attr *a = &s->w.rigs[REAL].q.response.getattr.attr;
         if (n)
             require(&s->w,
@@ -378,7 +382,7 @@ static void make_trouble(struct sim *s, struct mount *m)
         if (m->older.n)
             execute_changes(w, &m->older);
         break;
-    case 3: own_tick(m->own, w->now_ns += roll(w, 4) * NS_PER_S); break;
+    case 3: delegation_tick(m->own, w->now_ns += roll(w, 4) * NS_PER_S); break;
     case 4: w->rigs[REAL].wall_ns += 7200 * NS_PER_S; break;
     case 6:
     case 5: compare_with_leader(s, m); break;
@@ -397,7 +401,7 @@ static void end_badly(struct sim *s, struct mount *m)
                 "no answer without a leader");
     }
     m->own->logged++;
-    own_give_back(m->own, META_ROOT);
+    delegation_return(m->own, META_ROOT);
     ck_ok(delegation_next_message(m->own, w->now_ns, &changes));
     ck_ok(rig_send(&w->rigs[REAL], MSG_changes, &changes));
     require(w, w->rigs[REAL].q.response.changes.ended == CV_SLOT_BAD, "a gap ends the session");

@@ -5,10 +5,10 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "meta/lease/meta_own.h"
+#include "meta/lease/meta_delegation.h"
 
 #define NO_CLAIMS_NS    1000000000ull
-#define KERNEL_KEEPS_NS (2ull * OWN_SHOWN_MS * 1000000)
+#define KERNEL_KEEPS_NS (2ull * DELEGATION_SHOWN_MS * 1000000)
 
 static struct meta_slot_row log_of(const struct session *s)
 {
@@ -16,7 +16,7 @@ static struct meta_slot_row log_of(const struct session *s)
     return slot && s->now_open ? slot->now : (struct meta_slot_row){0};
 }
 
-struct meta_slot_row own_log_of(struct run *u, const struct session *s)
+struct meta_slot_row delegation_log_state(struct run *u, const struct session *s)
 {
     const struct slot *slot = session_slot_peek(s, s->slot_count);
     if (slot)
@@ -24,10 +24,12 @@ struct meta_slot_row own_log_of(struct run *u, const struct session *s)
     return log_of(s);
 }
 
-enum meta_owner meta_session_owns(const struct meta *m, uint64_t session)
+enum meta_owner meta_session_delegations(const struct meta *m, uint64_t session)
 {
     const struct session *s = session_find(&m->sessions, session);
-    return !s || s->uses_locks || !log_of(s).own_count ? META_OWNS_NOTHING : s->awaited ? META_OWNS_AWAITED : META_OWNS;
+    return !s || s->uses_locks || !log_of(s).delegation_count ? META_DELEGATIONS_NONE
+           : s->awaited                                       ? META_DELEGATIONS_RECALLED
+                                                              : META_DELEGATIONS_HELD;
 }
 
 /* --- one inode --- */
@@ -41,18 +43,18 @@ static void call_owner(struct run *u, struct session *s, uint64_t root)
 }
 
 /* Is it still the own of the session that its row names? 1 or 0. */
-static int is_owned(struct run *u, const struct meta_inode *i, const struct session *s)
+static int is_delegated(struct run *u, const struct meta_inode *i, const struct session *s)
 {
     struct meta_inode root;
     depend_on_batch(u, s->batch);
-    if (!s->now_open || !i->own_root)
+    if (!s->now_open || !i->delegation_root)
         return 0;
-    if (i->own_root == i->id)
+    if (i->delegation_root == i->id)
         return 1;
     uint32_t mark = texts_mark(u);
-    int r = read_inode(u, i->own_root, &root);
+    int r = read_inode(u, i->delegation_root, &root);
     texts_release(u, mark);
-    return r == 0 ? root.own_root != 0 : r == -ENOENT ? 0 : r;
+    return r == 0 ? root.delegation_root != 0 : r == -ENOENT ? 0 : r;
 }
 
 /* These change nothing that a log depends on. An owner sends them after its log. */
@@ -60,26 +62,26 @@ static bool may_pass(const struct run *u, const struct meta_inode *i)
 {
     const struct meta_request *q = u->q;
     return !q->type || q->type == MSG_accessed || q->type == MSG_reassert ||
-           (q->op_class == META_READ && q->caller.session == i->own_session);
+           (q->op_class == META_READ && q->caller.session == i->delegation_session);
 }
 
 /* Returns 1 for an owned inode that the request may use. */
 static int admit(struct run *u, const struct meta_inode *i)
 {
-    struct session *s = i->own_session ? session_find(&u->m->sessions, i->own_session) : NULL;
-    int owned = s ? is_owned(u, i, s) : 0;
-    if (owned < 0)
-        return owned;
+    struct session *s = i->delegation_session ? session_find(&u->m->sessions, i->delegation_session) : NULL;
+    int delegated = s ? is_delegated(u, i, s) : 0;
+    if (delegated < 0)
+        return delegated;
     if (u->logged)
-        return owned && i->own_session == u->q->caller.session ? 1 : -EPERM;
-    if (owned && !may_pass(u, i)) {
-        call_owner(u, s, i->own_root);
+        return delegated && i->delegation_session == u->q->caller.session ? 1 : -EPERM;
+    if (delegated && !may_pass(u, i)) {
+        call_owner(u, s, i->delegation_root);
         return -CV_OWNED;
     }
     /* The former owner's kernel may still show it, though no response of ours gave a lease. */
-    if (s && !owned && !u->dry && u->now_ns < s->gave_back_ns + KERNEL_KEEPS_NS)
-        notice_shown_by(u, i, i->own_session);
-    return owned;
+    if (s && !delegated && !u->dry && u->now_ns < s->gave_back_ns + KERNEL_KEEPS_NS)
+        notice_shown_by(u, i, i->delegation_session);
+    return delegated;
 }
 
 int delegation_check(struct run *u, const struct meta_inode *i)
@@ -88,47 +90,47 @@ int delegation_check(struct run *u, const struct meta_inode *i)
     return min(r, 0);
 }
 
-int own_prepare(struct run *u, const struct meta_inode *i)
+int delegation_prepare(struct run *u, const struct meta_inode *i)
 {
-    const struct session *s = i->own_session ? session_find(&u->m->sessions, i->own_session) : NULL;
-    int r = s ? is_owned(u, i, s) : 0;
+    const struct session *s = i->delegation_session ? session_find(&u->m->sessions, i->delegation_session) : NULL;
+    int r = s ? is_delegated(u, i, s) : 0;
     return min(r, 0);
 }
 
-int own_enter(struct run *u, const struct meta_inode *i)
+int delegation_enter(struct run *u, const struct meta_inode *i)
 {
     int r = admit(u, i);
     u->q->ticket.refused |= r == 1; /* logged changes send no notices */
     return min(r, 0);
 }
 
-bool own_may_be_owned(struct run *u, const struct meta_inode *i)
+bool delegation_may_exist(struct run *u, const struct meta_inode *i)
 {
-    const struct session *s = i->own_session ? session_find(&u->m->sessions, i->own_session) : NULL;
-    return s && own_log_of(u, s).own_count;
+    const struct session *s = i->delegation_session ? session_find(&u->m->sessions, i->delegation_session) : NULL;
+    return s && delegation_log_state(u, s).delegation_count;
 }
 
-void own_listed(struct run *u, const struct meta_inode *i)
+void delegation_listed(struct run *u, const struct meta_inode *i)
 {
-    if (i->own_root != i->id || i->own_session == u->q->caller.session ||
-        !session_find(&u->m->sessions, i->own_session))
+    if (i->delegation_root != i->id || i->delegation_session == u->q->caller.session ||
+        !session_find(&u->m->sessions, i->delegation_session))
         return;
     u->q->ticket.refused = true;
     u->lease_cut_ms = u->m->options.lease_ms;
 }
 
-bool own_may_refuse(struct run *u, const struct meta_inode *i)
+bool delegation_may_refuse(struct run *u, const struct meta_inode *i)
 {
     if (u->logged)
-        notice_give_back(u, i->own_root, i->own_session);
+        notice_give_back(u, i->delegation_root, i->delegation_session);
     return !was_acknowledged(u);
 }
 
 /* Blocks may reach a worker and never be told. So the row has their epoch as used, and the next writer gets a later one. */
-void own_inherit(const struct run *u, const struct meta_inode *parent, struct meta_inode *i)
+void delegation_inherit(const struct run *u, const struct meta_inode *parent, struct meta_inode *i)
 {
-    i->own_session = parent->own_session;
-    i->own_root = parent->own_root;
+    i->delegation_session = parent->delegation_session;
+    i->delegation_root = parent->delegation_root;
     if (S_ISREG(i->mode))
         i->epoch = next_epoch(u, i);
 }
@@ -144,7 +146,7 @@ struct owners_walk {
 static bool call_if_owner(void *arg, struct session *s)
 {
     struct owners_walk *w = arg;
-    if (own_log_of(w->u, s).own_count) {
+    if (delegation_log_state(w->u, s).delegation_count) {
         call_owner(w->u, s, 0);
         w->result = -CV_OWNED;
     }
@@ -166,7 +168,7 @@ static bool is_about_all(const struct meta_request *q)
     }
 }
 
-bool own_must_wait_for_all(struct run *u)
+bool delegation_must_wait_for_all(struct run *u)
 {
     struct owners_walk w = {.u = u};
     if (!is_about_all(u->q))
@@ -180,9 +182,9 @@ bool own_must_wait_for_all(struct run *u)
 static bool add_range(void *arg, struct session *s)
 {
     struct owners_walk *w = arg;
-    const struct meta_slot_row log = own_log_of(w->u, s);
+    const struct meta_slot_row log = delegation_log_state(w->u, s);
     const uint64_t range[] = {log.ids_from, log.ids_to};
-    if (log.own_count)
+    if (log.delegation_count)
         w->result = buf_append(w->ranges, range, sizeof(range));
     const struct slot *provisional = s->replays ? session_slot_peek(s, session_provisional_slot(s)) : NULL;
     if (provisional && w->result == 0)
@@ -191,14 +193,14 @@ static bool add_range(void *arg, struct session *s)
     return w->result == 0;
 }
 
-int own_untold_ids(struct run *u, struct buf *ranges)
+int delegation_unreported_ids(struct run *u, struct buf *ranges)
 {
     struct owners_walk w = {.u = u, .ranges = ranges};
     session_each(&u->m->sessions, add_range, &w);
     return w.result;
 }
 
-bool own_is_untold(const struct buf *ranges, uint64_t inode)
+bool delegation_is_unreported(const struct buf *ranges, uint64_t inode)
 {
     uint64_t range[2];
     for (size_t at = 0; at < ranges->n; at += sizeof(range)) {

@@ -4,23 +4,23 @@
 
 #include "base/bound.h"
 #include "base/bytes.h"
-#include "client/session/own_log.h"
+#include "client/session/change_log.h"
 
 #define MESSAGE_BYTES (256u << 10)
 
-size_t own_log_size(void)
+size_t change_log_size(void)
 {
-    return sizeof(struct own_log) + bound(own_log_bytes);
+    return sizeof(struct change_log) + bound(own_log_bytes);
 }
 
-void own_log_init(struct own_log *l)
+void change_log_init(struct change_log *l)
 {
-    *l = (struct own_log){.capacity = bound(own_log_bytes)};
+    *l = (struct change_log){.capacity = bound(own_log_bytes)};
 }
 
-void own_log_add(struct own_log *l, const struct buf *record)
+void change_log_add(struct change_log *l, const struct buf *record)
 {
-    assert(own_log_used(l) + record->n <= l->capacity);
+    assert(change_log_used(l) + record->n <= l->capacity);
     size_t at = l->tail % l->capacity, first = min(record->n, l->capacity - at);
     memcpy(l->bytes + at, record->p, first);
     memcpy(l->bytes, record->p + first, record->n - first);
@@ -28,7 +28,7 @@ void own_log_add(struct own_log *l, const struct buf *record)
     atomic_store_explicit(&l->last, get_le64(record->p + sizeof(uint32_t)), memory_order_release);
 }
 
-static void copy_out(const struct own_log *l, uint64_t from, uint8_t *to, size_t n)
+static void copy_out(const struct change_log *l, uint64_t from, uint8_t *to, size_t n)
 {
     size_t at = from % l->capacity, first = min(n, l->capacity - at);
     memcpy(to, l->bytes + at, first);
@@ -36,7 +36,7 @@ static void copy_out(const struct own_log *l, uint64_t from, uint8_t *to, size_t
 }
 
 /* A record begins with its length and its number. */
-static uint64_t record_end(const struct own_log *l, uint64_t at, uint64_t *ret_number)
+static uint64_t record_end(const struct change_log *l, uint64_t at, uint64_t *ret_number)
 {
     uint8_t start[sizeof(uint32_t) + sizeof(uint64_t)];
     copy_out(l, at, start, sizeof(start));
@@ -44,7 +44,7 @@ static uint64_t record_end(const struct own_log *l, uint64_t at, uint64_t *ret_n
     return at + sizeof(uint32_t) + get_le32(start);
 }
 
-static int copy_oldest(const struct own_log *l, uint64_t most, struct buf *to, struct wire_list *ret)
+static int copy_oldest(const struct change_log *l, uint64_t most, struct buf *to, struct wire_list *ret)
 {
     uint64_t end = l->head, number;
     uint32_t count = 0;
@@ -60,18 +60,18 @@ static int copy_oldest(const struct own_log *l, uint64_t most, struct buf *to, s
     return 0;
 }
 
-int own_log_oldest(const struct own_log *l, struct buf *to, struct wire_list *ret)
+int change_log_oldest(const struct change_log *l, struct buf *to, struct wire_list *ret)
 {
     return copy_oldest(l, bound(own_message_changes), to, ret);
 }
 
-int own_log_all(const struct own_log *l, struct buf *to, struct wire_list *ret)
+int change_log_all(const struct change_log *l, struct buf *to, struct wire_list *ret)
 {
     assert(l->capacity <= MESSAGE_BYTES);
     return copy_oldest(l, UINT64_MAX, to, ret);
 }
 
-uint64_t own_log_drop(struct own_log *l, uint64_t number)
+uint64_t change_log_drop(struct change_log *l, uint64_t number)
 {
     uint64_t count = 0;
     for (; l->head < l->tail; count++) {
@@ -83,21 +83,21 @@ uint64_t own_log_drop(struct own_log *l, uint64_t number)
     return count;
 }
 
-uint64_t own_log_reset(struct own_log *l, uint64_t session)
+uint64_t change_log_reset(struct change_log *l, uint64_t session)
 {
     l->session = 0;
-    uint64_t lost = own_log_drop(l, UINT64_MAX);
+    uint64_t lost = change_log_drop(l, UINT64_MAX);
     l->last = 0;
-    for (uint32_t i = 0; i < OWN_ROOTS; i++)
+    for (uint32_t i = 0; i < CHANGE_LOG_ROOTS; i++)
         atomic_store_explicit(&l->roots[i], 0, memory_order_relaxed);
     l->session = session;
     return lost;
 }
 
-void own_log_recover(struct own_log *l, uint64_t session)
+void change_log_recover(struct change_log *l, uint64_t session)
 {
     if (l->session != session)
-        own_log_reset(l, session);
+        change_log_reset(l, session);
     for (uint64_t at = l->head, number; at < l->tail;) {
         at = record_end(l, at, &number);
         l->last = max((uint64_t)l->last, number);

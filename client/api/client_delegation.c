@@ -37,7 +37,7 @@
  *  - For 2 s after giving back, the mount hears of changes in the tree. Otherwise its kernel would show old names.
  *  - Detaching, draining, repairs and listing the trash call all directories back. Otherwise they would miss what is not told.
  *
- * fuse/daemon/cvfs_finish.h tells the log of a mount that has ended. test_own_sim.c compares every response with a second leader's.
+ * fuse/daemon/cvfs_finish.h tells the log of a mount that has ended. test_delegation_sim.c compares every response with a second leader's.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -49,17 +49,17 @@
 #include "base/log.h"
 #include "client/api/client_api.h"
 #include "client/api/client_local_open.h"
-#include "client/api/client_own.h"
+#include "client/api/client_delegation.h"
 #include "client/write/client_write.h"
 
 #define GATHER_NS (5 * NS_PER_MS)
 #define APART_NS  (50 * NS_PER_MS)
 #define TICK_NS   (100 * NS_PER_MS)
 
-struct client_own {
+struct client_delegation {
     struct curvine *cv;
     pthread_mutex_t lock; /* guards own, which the loop alone changes */
-    struct own *own;
+    struct delegations *delegations;
     struct list waiting; /* calls: for the next response */
     struct loop_timer timer;
     struct client_master_call call;
@@ -72,13 +72,13 @@ struct client_own {
     struct buf response;
 };
 
-static struct own *lock(struct client_own *c)
+static struct delegations *lock(struct client_delegation *c)
 {
     pthread_mutex_lock(&c->lock);
-    return c->own;
+    return c->delegations;
 }
 
-static void unlock(struct client_own *c)
+static void unlock(struct client_delegation *c)
 {
     pthread_mutex_unlock(&c->lock);
 }
@@ -87,10 +87,10 @@ static void unlock(struct client_own *c)
 
 static void on_report_done(struct client_master_call *m, int result);
 
-static void send_changes(struct client_own *c)
+static void send_changes(struct client_delegation *c)
 {
     struct msg_changes m;
-    if (c->reporting || !c->cv->session || delegation_next_message(c->own, clock_ns(), &m) < 0)
+    if (c->reporting || !c->cv->session || delegation_next_message(c->delegations, clock_ns(), &m) < 0)
         return;
     c->reporting = m.session;
     if (m.changes.count)
@@ -100,27 +100,27 @@ static void send_changes(struct client_own *c)
 }
 
 /* After anything has happened. */
-static void advance(struct client_own *c)
+static void advance(struct client_delegation *c)
 {
     struct curvine *cv = c->cv;
-    const struct own_state s = own_state(c->own);
+    const struct delegation_state s = delegation_state(c->delegations);
     cv->has_log = s.logged > s.committed;
-    cv->owns = cv->has_log || s.directories;
-    if (c->reporting || !cv->own_ops || cv->state == CLIENT_CLOSING)
+    cv->has_delegations = cv->has_log || s.directories;
+    if (c->reporting || !cv->delegation_ops || cv->state == CLIENT_CLOSING)
         return;
     if (!c->refused && (!list_empty(&c->waiting) || c->wanted > s.committed || s.logged - s.committed >= CHANGES_MAX))
         send_changes(c);
     uint64_t now = clock_ns();
     uint64_t at_ns = cv->has_log && !c->refused ? max(now + GATHER_NS, c->sent_ns + APART_NS) : now + TICK_NS;
-    if (cv->owns && !c->reporting && (!loop_timer_running(&c->timer) || at_ns < c->timer.at_ns))
+    if (cv->has_delegations && !c->reporting && (!loop_timer_running(&c->timer) || at_ns < c->timer.at_ns))
         loop_timer_start(cv->loop, &c->timer, at_ns);
 }
 
 static void on_timer(struct loop_timer *timer)
 {
-    struct client_own *c = container_of(timer, struct client_own, timer);
-    struct own *own = lock(c);
-    bool renew = !c->holds && own_tick(own, clock_ns());
+    struct client_delegation *c = container_of(timer, struct client_delegation, timer);
+    struct delegations *delegations = lock(c);
+    bool renew = !c->holds && delegation_tick(delegations, clock_ns());
     unlock(c);
     c->refused = false;
     if (renew || c->cv->has_log)
@@ -128,7 +128,7 @@ static void on_timer(struct loop_timer *timer)
     advance(c);
 }
 
-static void wake_waiting(struct client_own *c)
+static void wake_waiting(struct client_delegation *c)
 {
     struct list calls = LIST_INIT(calls);
     list_append_all(&calls, &c->waiting);
@@ -138,9 +138,9 @@ static void wake_waiting(struct client_own *c)
 
 static void on_report_done(struct client_master_call *m, int result)
 {
-    struct client_own *c = container_of(m, struct client_own, call);
+    struct client_delegation *c = container_of(m, struct client_delegation, call);
     struct msg_changes_response a = {0};
-    bool current = c->cv->own_ops && c->reporting == c->cv->session;
+    bool current = c->cv->delegation_ops && c->reporting == c->cv->session;
     if (result == 0)
         result = msg_changes_response_decode(m->response.p, m->response.n, &a);
     if (current && !a.ended &&
@@ -151,17 +151,17 @@ static void on_report_done(struct client_master_call *m, int result)
     client_master_call_fini(m);
     if (current && a.ended)
         c->cv->session_ops->lost_session(c->cv);
-    c->refused = result < 0 && c->own && own_state(c->own).directories + c->cv->has_log;
+    c->refused = result < 0 && c->delegations && delegation_state(c->delegations).directories + c->cv->has_log;
     wake_waiting(c);
     c->reporting = 0;
-    if (c->own)
+    if (c->delegations)
         advance(c);
 }
 
 /* ---- what the library calls ---- */
 
 /* The buffer is taken meanwhile, since the end of one call may start another. */
-static void deliver_response(struct client_own *c, struct client_call *call, const struct own_request *q)
+static void deliver_response(struct client_delegation *c, struct client_call *call, const struct delegation_request *q)
 {
     struct buf body = c->response;
     c->response = (struct buf){0};
@@ -175,23 +175,24 @@ static void deliver_response(struct client_own *c, struct client_call *call, con
 
 static bool take_call(struct client_call *call)
 {
-    struct client_own *c = call->cv->own;
+    struct client_delegation *c = call->cv->delegation;
     const struct buf *body = &call->lead.body;
-    struct own_request q = {call->lead.type,
-                            {(const char *)body->p, (uint32_t)body->n},
-                            clock_ns(),
-                            clock_wall_ns(),
-                            .response = &c->response,
-                            .note = call->record && call->once ? &call->record->logged : NULL};
-    enum own_verdict verdict = OWN_PASS;
+    struct delegation_request q = {call->lead.type,
+                                   {(const char *)body->p, (uint32_t)body->n},
+                                   clock_ns(),
+                                   clock_wall_ns(),
+                                   .response = &c->response,
+                                   .note = call->record && call->once ? &call->record->logged : NULL};
+    enum delegation_verdict verdict = DELEGATION_PASS;
     /* The log waits for a replay, so a replay must not wait for the log. */
     if (!call->passed && q.type != MSG_changes && q.type != MSG_replay) {
         verdict = delegation_handle_request(lock(c), &q);
         unlock(c);
-        call->passed = verdict == OWN_PASS;
+        call->passed = verdict == DELEGATION_PASS;
         call->after = q.after;
     }
-    bool waits = verdict == OWN_WAIT || (verdict == OWN_PASS && call->after > own_state(c->own).committed);
+    bool waits = verdict == DELEGATION_WAIT ||
+                 (verdict == DELEGATION_PASS && call->after > delegation_state(c->delegations).committed);
     if (waits)
         rpc_leader_call_wait(&call->lead, &c->waiting);
     else
@@ -205,38 +206,38 @@ static bool take_call(struct client_call *call)
 static void on_call_response(struct client_call *call)
 {
     struct curvine_request *q = call->request;
-    struct own *own = call->cv->own->own;
+    struct delegations *delegations = call->cv->delegation->delegations;
     if (!call->passed)
         return;
-    if (q->op == CURVINE_MKDIR && call->cv->own->claims && call->cv->own_dir_ms && call->lease.stamp &&
+    if (q->op == CURVINE_MKDIR && call->cv->delegation->claims && call->cv->own_dir_ms && call->lease.stamp &&
         !call->lease.of_store)
-        own_made(own, q->attr.inode);
-    own_patch(own, &q->attr);
+        delegation_note_mkdir(delegations, q->attr.inode);
+    delegation_patch(delegations, &q->attr);
     for (uint32_t i = 0; i < q->entry_count; i++)
-        own_patch(own, (struct curvine_attr *)(uintptr_t)&q->entries[i].attr);
+        delegation_patch(delegations, (struct curvine_attr *)(uintptr_t)&q->entries[i].attr);
 }
 
 static void on_called(struct curvine *cv, uint64_t root)
 {
-    struct client_own *c = cv->own;
+    struct client_delegation *c = cv->delegation;
     if (c->holds) /* the leader repeats its calls */
         return;
-    own_called(lock(c), root);
+    delegation_on_recall(lock(c), root);
     unlock(c);
-    c->wanted = own_state(c->own).logged;
+    c->wanted = delegation_state(c->delegations).logged;
     advance(c);
 }
 
 static void on_reasserted(struct curvine *cv)
 {
-    if (!cv->own->holds)
+    if (!cv->delegation->holds)
         return;
-    cv->own->holds = false;
+    cv->delegation->holds = false;
     on_called(cv, 0);
 }
 
 /* A change or sync that waited for a lost log fails. Anything else starts anew. */
-static void restart_waiting(struct client_own *c)
+static void restart_waiting(struct client_delegation *c)
 {
     struct list calls = LIST_INIT(calls);
     list_append_all(&calls, &c->waiting);
@@ -253,8 +254,8 @@ static void restart_waiting(struct client_own *c)
 /* The leader learns from the first message which user may send this session's log. */
 static void on_session(struct curvine *cv)
 {
-    struct client_own *c = cv->own;
-    uint64_t lost = own_reset(lock(c), cv->session);
+    struct client_delegation *c = cv->delegation;
+    uint64_t lost = delegation_reset(lock(c), cv->session);
     unlock(c);
     c->wanted = 0;
     c->holds = false;
@@ -268,33 +269,33 @@ static void on_session(struct curvine *cv)
     advance(c);
 }
 
-static const struct client_own_ops ops = {.offer = take_call,
-                                          .on_response = on_call_response,
-                                          .called = on_called,
-                                          .session = on_session,
-                                          .reasserted = on_reasserted};
+static const struct client_delegation_ops ops = {.offer = take_call,
+                                                 .on_response = on_call_response,
+                                                 .called = on_called,
+                                                 .session = on_session,
+                                                 .reasserted = on_reasserted};
 
 /* ---- other threads ---- */
 
 static int start_here(void *arg)
 {
-    struct client_own *c = arg;
-    c->cv->own = c;
-    c->cv->own_ops = &ops;
+    struct client_delegation *c = arg;
+    c->cv->delegation = c;
+    c->cv->delegation_ops = &ops;
     if (!c->cv->resume.takes_over) {
         on_session(c->cv);
         return 0;
     }
-    own_inherit_log(c->own);
-    c->holds = own_state(c->own).inherited;
+    delegation_inherit_log(c->delegations);
+    c->holds = delegation_state(c->delegations).inherited;
     advance(c);
     return 0;
 }
 
-int client_own_start(struct curvine *cv, struct own_log *log, bool claims)
+int client_delegation_start(struct curvine *cv, struct change_log *log, bool claims)
 {
-    struct client_own *c = calloc(1, sizeof(*c));
-    if (!c || !(c->own = own_new(log, client_view_of(cv), geteuid(), getegid()))) {
+    struct client_delegation *c = calloc(1, sizeof(*c));
+    if (!c || !(c->delegations = delegation_new(log, client_view_of(cv), geteuid(), getegid()))) {
         free(c);
         return -ENOMEM;
     }
@@ -308,21 +309,21 @@ int client_own_start(struct curvine *cv, struct own_log *log, bool claims)
 
 static int stop_here(void *arg)
 {
-    struct client_own *c = arg;
-    c->cv->own_ops = NULL;
+    struct client_delegation *c = arg;
+    c->cv->delegation_ops = NULL;
     loop_timer_stop(c->cv->loop, &c->timer);
     restart_waiting(c);
-    c->own = own_free(lock(c));
+    c->delegations = delegation_free(lock(c));
     unlock(c);
     return 0;
 }
 
-void client_own_leave(struct curvine *cv)
+void client_delegation_leave(struct curvine *cv)
 {
-    loop_call(cv->loop, stop_here, cv->own);
+    loop_call(cv->loop, stop_here, cv->delegation);
 }
 
-void client_own_free(struct client_own *c)
+void client_delegation_free(struct client_delegation *c)
 {
     if (!c)
         return;
@@ -331,40 +332,40 @@ void client_own_free(struct client_own *c)
     free(c);
 }
 
-enum own_verdict client_delegation_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
+enum delegation_verdict client_delegation_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
 {
-    if (!cv->owns)
-        return OWN_PASS;
-    enum own_verdict verdict = delegation_lookup(lock(cv->own), q, now_ns);
-    unlock(cv->own);
+    if (!cv->has_delegations)
+        return DELEGATION_PASS;
+    enum delegation_verdict verdict = delegation_lookup(lock(cv->delegation), q, now_ns);
+    unlock(cv->delegation);
     return verdict;
 }
 
 static void patch(struct curvine *cv, struct curvine_attr *attr)
 {
-    if (!cv->owns)
+    if (!cv->has_delegations)
         return;
-    own_patch(lock(cv->own), attr);
-    unlock(cv->own);
+    delegation_patch(lock(cv->delegation), attr);
+    unlock(cv->delegation);
 }
 
 bool client_cached_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
 {
-    enum own_verdict own = client_delegation_lookup(cv, q, now_ns);
-    if (own == OWN_PASS && client_local_open_lookup(cv, q, now_ns))
+    enum delegation_verdict delegations = client_delegation_lookup(cv, q, now_ns);
+    if (delegations == DELEGATION_PASS && client_local_open_lookup(cv, q, now_ns))
         return true;
-    if (own != OWN_PASS || !cv->view || !client_view_serve(cv->view, q, now_ns))
-        return own == DELEGATION_SERVED;
+    if (delegations != DELEGATION_PASS || !cv->view || !client_view_serve(cv->view, q, now_ns))
+        return delegations == DELEGATION_SERVED;
     patch(cv, &q->attr);
     return true;
 }
 
-struct own_state client_own_state(struct curvine *cv)
+struct delegation_state client_delegation_state(struct curvine *cv)
 {
-    if (!cv->own)
-        return (struct own_state){0};
-    const struct own *own = lock(cv->own);
-    const struct own_state s = own ? own_state(own) : (struct own_state){0};
-    unlock(cv->own);
+    if (!cv->delegation)
+        return (struct delegation_state){0};
+    const struct delegations *delegations = lock(cv->delegation);
+    const struct delegation_state s = delegations ? delegation_state(delegations) : (struct delegation_state){0};
+    unlock(cv->delegation);
     return s;
 }

@@ -8,29 +8,30 @@
 #include <unistd.h>
 
 #include "base/hash.h"
-#include "client/delegation/own_internal.h"
+#include "client/delegation/delegation_internal.h"
 
 /* ---- memory ---- */
 
-struct own_node *own_node_find(const struct own *o, uint64_t inode)
+struct delegation_node *delegation_node_find(const struct delegations *o, uint64_t inode)
 {
     struct link *l = link_table_find(&o->nodes, inode);
-    return l ? container_of(l, struct own_node, link) : NULL;
+    return l ? container_of(l, struct delegation_node, link) : NULL;
 }
 
-struct own_node *own_node_new(struct own *o, struct own_tree *t, const struct rec_attr *attr)
+struct delegation_node *delegation_node_new(struct delegations *o, struct delegation_tree *t,
+                                            const struct rec_attr *attr)
 {
-    struct own_node *n = malloc(sizeof(*n));
+    struct delegation_node *n = malloc(sizeof(*n));
     if (!n)
         return NULL;
-    *n = (struct own_node){.tree = t, .attr = *attr, .block_shift = o->terms.block_shift};
+    *n = (struct delegation_node){.tree = t, .attr = *attr, .block_shift = o->terms.block_shift};
     link_table_add(&o->nodes, &n->link, attr->inode);
     list_push_back(&t->nodes, &n->of_tree);
     o->bytes += sizeof(*n);
     return n;
 }
 
-bool own_node_set_data(struct own *o, struct own_node *n, struct text data)
+bool delegation_node_set_data(struct delegations *o, struct delegation_node *n, struct text data)
 {
     char *copy = data.n ? malloc(data.n) : NULL;
     if (data.n && !copy)
@@ -44,34 +45,34 @@ bool own_node_set_data(struct own *o, struct own_node *n, struct text data)
     return true;
 }
 
-struct own_name *own_name_new(struct own *o, struct text name)
+struct delegation_name *delegation_name_new(struct delegations *o, struct text name)
 {
-    struct own_name *e = malloc(sizeof(*e) + name.n);
+    struct delegation_name *e = malloc(sizeof(*e) + name.n);
     if (!e)
         return NULL;
-    *e = (struct own_name){.priority = (uint32_t)hash_u64(++o->names_made), .n = (uint8_t)name.n};
+    *e = (struct delegation_name){.priority = (uint32_t)hash_u64(++o->names_made), .n = (uint8_t)name.n};
     memcpy(e->text, name.p, name.n);
     o->bytes += sizeof(*e) + name.n;
     return e;
 }
 
-void own_name_free(struct own *o, struct own_name *e)
+void delegation_name_free(struct delegations *o, struct delegation_name *e)
 {
     o->bytes -= sizeof(*e) + e->n;
     free(e);
 }
 
 /* The view may still know the claimed directory as the empty one that it was. */
-void own_node_free(struct own *o, struct own_node *n)
+void delegation_node_free(struct delegations *o, struct delegation_node *n)
 {
     struct client_view *view = n == n->tree->root ? o->view : NULL;
     if (view)
         client_view_forget(view, n->attr.inode, TEXT(""));
-    for (struct own_name *e; (e = n->names);) {
+    for (struct delegation_name *e; (e = n->names);) {
         if (view)
-            client_view_forget(view, n->attr.inode, own_name_text(e));
-        own_names_remove(&n->names, e);
-        own_name_free(o, e);
+            client_view_forget(view, n->attr.inode, delegation_name_text(e));
+        delegation_names_remove(&n->names, e);
+        delegation_name_free(o, e);
     }
     link_table_remove(&o->nodes, &n->link);
     list_remove(&n->of_tree);
@@ -81,29 +82,31 @@ void own_node_free(struct own *o, struct own_node *n)
     free(n);
 }
 
-void own_node_free_unused(struct own *o, struct own_node *n)
+void delegation_node_free_unused(struct delegations *o, struct delegation_node *n)
 {
     if (!n->attr.nlink && !n->open)
-        own_node_free(o, n);
+        delegation_node_free(o, n);
 }
 
-static uint32_t free_entry(struct own *o)
+static uint32_t free_entry(struct delegations *o)
 {
     do
-        o->next_entry = o->next_entry % (OWN_ROOTS - 1) + 1;
+        o->next_entry = o->next_entry % (CHANGE_LOG_ROOTS - 1) + 1;
     while (o->log->roots[o->next_entry]);
     return o->next_entry;
 }
 
-bool own_tree_new(struct own *o, const struct msg_changes_response *a, struct own_budget *budget, uint64_t now_ns)
+bool delegation_tree_new(struct delegations *o, const struct msg_changes_response *a, struct delegation_budget *budget,
+                         uint64_t now_ns)
 {
-    struct own_tree *t = o->tree_count < OWN_ROOTS - 1 && (budget || !a->quota) ? malloc(sizeof(*t)) : NULL;
+    struct delegation_tree *t =
+        o->tree_count < CHANGE_LOG_ROOTS - 1 && (budget || !a->quota) ? malloc(sizeof(*t)) : NULL;
     if (!t)
         return false;
-    *t = (struct own_tree){
+    *t = (struct delegation_tree){
         .used_ns = now_ns, .attachment = a->attachment, .has_store = a->has_store, .replicas = a->replicas};
     list_init(&t->nodes);
-    t->root = own_node_new(o, t, &a->claimed);
+    t->root = delegation_node_new(o, t, &a->claimed);
     if (!t->root) {
         free(t);
         return false;
@@ -118,10 +121,10 @@ bool own_tree_new(struct own *o, const struct msg_changes_response *a, struct ow
     return true;
 }
 
-void own_tree_free(struct own *o, struct own_tree *t)
+void delegation_tree_free(struct delegations *o, struct delegation_tree *t)
 {
     list_for_each_safe (e, &t->nodes)
-        own_node_free(o, list_entry(e, struct own_node, of_tree));
+        delegation_node_free(o, list_entry(e, struct delegation_node, of_tree));
     list_remove(&t->by_use);
     o->tree_count--;
     if (t->budget)
@@ -132,7 +135,7 @@ void own_tree_free(struct own *o, struct own_tree *t)
 
 /* ---- rights ---- */
 
-bool own_may(const struct own_run *u, const struct own_node *n, uint32_t mask)
+bool delegation_may_access(const struct delegation_run *u, const struct delegation_node *n, uint32_t mask)
 {
     uint32_t mode = n->attr.mode;
     if (u->head->uid == 0)
@@ -141,18 +144,18 @@ bool own_may(const struct own_run *u, const struct own_node *n, uint32_t mask)
     return !(mask & ~sure);
 }
 
-/* ---- logging. own_new() has reserved the buffers ---- */
+/* ---- logging. delegation_new() has reserved the buffers ---- */
 
-static void log_change(struct own *o, struct rec_change *c)
+static void log_change(struct delegations *o, struct rec_change *c)
 {
     c->number = ++o->logged;
     o->record.n = 0;
     int r = rec_change_append(&o->record, c);
     assert(r == 0);
-    own_log_add(o->log, &o->record);
+    change_log_add(o->log, &o->record);
 }
 
-void own_log_note(const struct own_run *u, uint64_t inode)
+void delegation_log_note(const struct delegation_run *u, uint64_t inode)
 {
     if (!u->q->note)
         return;
@@ -160,16 +163,16 @@ void own_log_note(const struct own_run *u, uint64_t inode)
     atomic_store_explicit(&u->q->note->number, u->o->logged + 1, memory_order_release);
 }
 
-void own_log_request(struct own_run *u, struct rec_change chosen)
+void delegation_log_request(struct delegation_run *u, struct rec_change chosen)
 {
-    own_log_note(u, chosen.inode ? chosen.inode : u->node->attr.inode);
+    delegation_log_note(u, chosen.inode ? chosen.inode : u->node->attr.inode);
     chosen.type = u->q->type;
     chosen.body = u->q->body;
     chosen.time_ns = u->time_ns;
     log_change(u->o, &chosen);
 }
 
-void own_log_message(struct own *o, uint16_t type, const void *message, uint64_t time_ns)
+void delegation_log_message(struct delegations *o, uint16_t type, const void *message, uint64_t time_ns)
 {
     o->body.n = 0;
     int r = wire_encode(message_desc(type), message, &o->body);
@@ -178,12 +181,12 @@ void own_log_message(struct own *o, uint16_t type, const void *message, uint64_t
                       .type = type, .body = {(const char *)o->body.p, (uint32_t)o->body.n}, .time_ns = time_ns});
 }
 
-static bool log_has_space(const struct own *o)
+static bool log_has_space(const struct delegations *o)
 {
-    return own_log_used(o->log) + OWN_BODY_MAX <= o->log->capacity;
+    return change_log_used(o->log) + DELEGATION_BODY_MAX <= o->log->capacity;
 }
 
-bool delegation_log_handles(struct own *o, struct own_node *n)
+bool delegation_log_handles(struct delegations *o, struct delegation_node *n)
 {
     uint32_t count = 0;
     if (n->reported == n->open)
@@ -191,8 +194,8 @@ bool delegation_log_handles(struct own *o, struct own_node *n)
     if (!log_has_space(o))
         return false;
     o->list.n = 0;
-    for (unsigned k = 0; k < OWN_HANDLES; k++) {
-        const struct rec_held_handle h = {own_handle(n->attr.inode, k), n->attr.inode,
+    for (unsigned k = 0; k < DELEGATION_HANDLES; k++) {
+        const struct rec_held_handle h = {delegation_handle(n->attr.inode, k), n->attr.inode,
                                           n->writing >> k & 1 ? O_RDWR : O_RDONLY};
         if ((n->open & ~n->reported) >> k & 1)
             count += rec_held_handle_append(&o->list, &h) == 0;
@@ -201,24 +204,24 @@ bool delegation_log_handles(struct own *o, struct own_node *n)
     if (!o->terms.any_user)
         m.head = o->self;
     m.head.flags = OP_SEALS;
-    own_log_message(o, MSG_reassert, &m, 0);
+    delegation_log_message(o, MSG_reassert, &m, 0);
     n->reported = n->open;
     return true;
 }
 
 /* Also one that we do not know: the response to its claim may have been lost. */
-bool own_give_back(struct own *o, uint64_t root)
+bool delegation_return(struct delegations *o, uint64_t root)
 {
-    const struct own_node *n = own_node_find(o, root);
+    const struct delegation_node *n = delegation_node_find(o, root);
     if (n)
         list_for_each (e, &n->tree->nodes)
-            if (!delegation_log_handles(o, list_entry(e, struct own_node, of_tree)))
+            if (!delegation_log_handles(o, list_entry(e, struct delegation_node, of_tree)))
                 return false;
     if (!log_has_space(o))
         return false;
-    own_log_message(o, MSG_give_back, &(struct msg_give_back){.inode = root}, 0);
+    delegation_log_message(o, MSG_give_back, &(struct msg_give_back){.inode = root}, 0);
     o->last_give_back = o->logged;
     if (n)
-        own_tree_free(o, n->tree);
+        delegation_tree_free(o, n->tree);
     return true;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the leader refuses of own directories. test_own_sim.c has the clients that keep the rules. */
+/* What the leader refuses of own directories. test_delegation_sim.c has the clients that keep the rules. */
 #include "tests/unit/meta/meta_rig.h"
 #include "wire/replica.h"
 
@@ -55,15 +55,15 @@ TEST(only_an_empty_and_plain_directory_of_the_user_can_be_claimed)
     ck_ok(SEND(g, setxattr, .inode = marked, .name = TEXT("user.a")));
     ck_assert(!claims(make_file(g, filled, "f")) && !claims(filled) && !claims(marked));
     ck_assert(!claims(make_dir(g, META_ROOT, "roots")) && !claims(1u << 30));
-    ck_assert_int_eq(meta_session_owns(g->m, g->head.session), META_OWNS_NOTHING);
+    ck_assert_int_eq(meta_session_delegations(g->m, g->head.session), META_DELEGATIONS_NONE);
     ck_assert(claims(plain));
     uint64_t owner = g->head.session;
-    ck_assert_int_eq(meta_session_owns(g->m, owner), META_OWNS);
+    ck_assert_int_eq(meta_session_delegations(g->m, owner), META_DELEGATIONS_HELD);
     rig_open_session(g, 0);
     ck_assert(!claims(plain));
     ck_ok(SEND(g, readdir, .inode = META_ROOT, .flags = 1));
     ck_error(look(g, META_ROOT, "plain"), -CV_OWNED);
-    ck_assert_int_eq(meta_session_owns(g->m, owner), META_OWNS_AWAITED);
+    ck_assert_int_eq(meta_session_delegations(g->m, owner), META_DELEGATIONS_RECALLED);
     ck_ok(rig_inner(g, META_OP_end_session, owner));
     ck_ok(look(g, META_ROOT, "plain"));
     rig_fini(g);
@@ -149,7 +149,7 @@ TEST(a_repair_waits_until_the_directory_is_given_back)
     ck_ok(rec_block_id_append(&blocks, &(struct rec_block_id){file, 0}));
     ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
     ck_assert(g->q.response.copy_begin.waiting == 1 && !g->q.response.copy_begin.plans.count);
-    ck_assert_int_eq(meta_session_owns(g->m, owner), META_OWNS_AWAITED);
+    ck_assert_int_eq(meta_session_delegations(g->m, owner), META_DELEGATIONS_RECALLED);
     ck_ok(rig_inner(g, META_OP_end_session, owner));
     ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
     ck_assert_uint_eq(g->q.response.copy_begin.plans.count, 1);
@@ -223,13 +223,13 @@ TEST(a_report_about_an_own_directory_calls_it_back_for_the_repair_and_marks_noth
         log_written(own, b);
         ck_ok(rec_block_id_append(&blocks, &(struct rec_block_id){b.inode, 0}));
         ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
-        ck_assert(!notes && meta_session_owns(g->m, owner) == META_OWNS);
+        ck_assert(!notes && meta_session_delegations(g->m, owner) == META_DELEGATIONS_HELD);
 
         report(902, cause, b);
         ck_assert(notes == 1 && blocks_expected_at(902) == 1);
         ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
         ck_assert(g->q.response.copy_begin.waiting == 1 && !g->q.response.copy_begin.plans.count);
-        ck_assert_int_eq(meta_session_owns(g->m, owner), META_OWNS_AWAITED);
+        ck_assert_int_eq(meta_session_delegations(g->m, owner), META_DELEGATIONS_RECALLED);
         ck_ok(rig_inner(g, META_OP_end_session, owner));
         ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
         ck_assert_uint_eq(g->q.response.copy_begin.plans.count, 1);
@@ -348,7 +348,7 @@ TEST(a_full_disk_takes_what_was_answered_and_no_claim)
 
 TEST(nothing_is_written_below_the_feature_level)
 {
-    rig_init(g, &(struct meta_options){.level_max = META_LEVEL_OWN - 1});
+    rig_init(g, &(struct meta_options){.level_max = META_LEVEL_DELEGATION - 1});
     ck_error(tell_as(USER, g->head.session, (struct msg_changes){.claim = users_dir("d")}), -CV_LEVEL_TOO_LOW);
     ck_assert(!g->q.changed);
     rig_fini(g);

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "client/delegation/own.h"
+#include "client/delegation/delegation.h"
 #include "tests/unit/meta/meta_rig.h"
 
 #define MOUNTS 2
@@ -13,8 +13,8 @@
 enum side { REAL, WITNESS, SIDES };
 
 struct mount {
-    struct own *own;
-    struct own_log *log;
+    struct delegations *own;
+    struct change_log *log;
     uint64_t session[SIDES];
     struct buf message, older, response; /* encoded; `older` may arrive again at any time */
 };
@@ -98,10 +98,10 @@ static void world_init(struct world *w, uint64_t seed)
         w->rigs[s].head.session = 0;
     }
     for (struct mount *m = w->mounts; m < w->mounts + MOUNTS; m++) {
-        m->log = malloc(own_log_size());
-        own_log_init(m->log);
-        m->own = own_new(m->log, NULL, 0, 0);
-        own_reset(m->own, m->session[REAL]);
+        m->log = malloc(change_log_size());
+        change_log_init(m->log);
+        m->own = delegation_new(m->log, NULL, 0, 0);
+        delegation_reset(m->own, m->session[REAL]);
     }
     w->rigs[REAL].evict_chance = seed % 2 ? 3 : 0;
     ck_ok(leases_init(&w->leases, 1000, leases_due));
@@ -111,7 +111,7 @@ static void world_init(struct world *w, uint64_t seed)
 static void world_fini(struct world *w)
 {
     for (struct mount *m = w->mounts; m < w->mounts + MOUNTS; m++) {
-        own_free(m->own);
+        delegation_free(m->own);
         free(m->log);
         buf_fini(&m->message);
         buf_fini(&m->older);
@@ -159,7 +159,7 @@ static void deliver_calls(struct world *w, struct mount *m)
     const struct wire_list notices = wire_list_of(&h->queue, h->queued);
     rec_for_each (notice, n, &notices)
         if (n.kind == NOTICE_GIVE_BACK && roll(w, 8))
-            own_called(m->own, n.inode);
+            delegation_on_recall(m->own, n.inode);
     h->queue.n = h->queued = 0;
 }
 
@@ -175,14 +175,14 @@ static void fail_over(struct world *w)
 }
 
 /* The mount's answer, if it gives one, is decoded into *ret and lies in q->answer. */
-static enum own_verdict ask_mount(struct world *w, struct mount *m, struct own_request *q, const void *message,
-                                  union meta_response *ret)
+static enum delegation_verdict ask_mount(struct world *w, struct mount *m, struct delegation_request *q,
+                                         const void *message, union meta_response *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
     ck_ok(wire_encode(message_desc(q->type), message, &body));
     q->body = (struct text){(const char *)body.p, (uint32_t)body.n};
     q->now_ns = q->wall_ns = w->now_ns;
-    enum own_verdict verdict = delegation_handle_request(m->own, q);
+    enum delegation_verdict verdict = delegation_handle_request(m->own, q);
     const struct wire_desc *d = message_desc(q->type + 0x8000);
     if (verdict == DELEGATION_SERVED && q->result == 0 && d)
         ck_ok(wire_decode(d, q->response->p, q->response->n, ret));

@@ -9,21 +9,21 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "client/delegation/own_internal.h"
+#include "client/delegation/delegation_internal.h"
 
-#define BLOCKS_MAX   64u /* of an own file: they fit into one answer */
-#define SIZE_MAX_OWN (1ull << 40)
+#define BLOCKS_MAX         64u /* of an own file: they fit into one answer */
+#define DELEGATED_SIZE_MAX (1ull << 40)
 
-/* The list lies in the buffer that own_new() has reserved. */
-static struct rec_layout layout_from(const struct own_run *u, uint32_t first)
+/* The list lies in the buffer that delegation_new() has reserved. */
+static struct rec_layout layout_from(const struct delegation_run *u, uint32_t first)
 {
-    const struct own_node *n = u->node;
+    const struct delegation_node *n = u->node;
     struct buf *list = &u->o->list;
     uint64_t epoch = u->o->terms.epoch;
     uint32_t count = 0;
     list->n = 0;
     for (uint32_t k = first; k < n->block_count; k++) {
-        const struct own_block *b = &n->blocks[k];
+        const struct delegation_block *b = &n->blocks[k];
         const struct rec_extent e = {k, epoch, epoch, b->valid_length, {b->replicas.packed, b->replicas.n}, b->holes};
         count += rec_extent_append(list, &e) == 0;
     }
@@ -35,12 +35,12 @@ static struct rec_layout layout_from(const struct own_run *u, uint32_t first)
         .inline_data = {n->data, n->data_bytes},
         .flags = n->block_count ? LAYOUT_COUNTED : 0,
         .marks = n->tree->replicas != 0,
-        .size_limit = own_size_limit(u, n->attr.size),
+        .size_limit = delegation_size_limit(u, n->attr.size),
     };
 }
 
 /* While the content is inline, granted blocks do not count. */
-static struct rec_layout layout_of(const struct own_run *u)
+static struct rec_layout layout_of(const struct delegation_run *u)
 {
     struct rec_layout l = layout_from(u, 0);
     if (l.inline_data.n)
@@ -48,13 +48,13 @@ static struct rec_layout layout_of(const struct own_run *u)
     return l;
 }
 
-static void content_changed(const struct own_run *u, uint64_t size)
+static void content_changed(const struct delegation_run *u, uint64_t size)
 {
-    struct own_node *n = u->node;
+    struct delegation_node *n = u->node;
     uint64_t bytes = n->data_bytes ? min(size, (uint64_t)INLINE_MAX) : 0;
     for (uint32_t k = 0; k < n->block_count; k++)
         bytes += n->blocks[k].valid_length - n->blocks[k].holes;
-    own_budget_spend(u, (struct quota_room){max(size, bytes) - min(max(size, bytes), n->attr.size), 0});
+    delegation_budget_spend(u, (struct quota_room){max(size, bytes) - min(max(size, bytes), n->attr.size), 0});
     n->attr.size = size;
     n->attr.blocks = (bytes + 511) / 512;
     n->attr.version++;
@@ -63,48 +63,48 @@ static void content_changed(const struct own_run *u, uint64_t size)
 
 /* ---- attributes ---- */
 
-int own_op_getattr(struct own_run *u, const struct msg_getattr *m)
+int delegation_op_getattr(struct delegation_run *u, const struct msg_getattr *m)
 {
     return DELEGATION_RESPOND(u, getattr, u->node->attr, u->lease_ms);
 }
 
-static bool is_owner(const struct own_run *u)
+static bool is_owner(const struct delegation_run *u)
 {
     return u->head->uid == 0 || u->head->uid == u->node->attr.uid;
 }
 
 /* Cutting blocks needs a new epoch, which only the leader gives. */
-static bool may_set(const struct own_run *u, const struct msg_setattr *m)
+static bool may_set(const struct delegation_run *u, const struct msg_setattr *m)
 {
     const struct rec_attr *a = &u->node->attr;
     uint32_t v = m->valid, gid = v & SETATTR_GID ? m->gid : a->gid;
     bool set_id = v & SETATTR_MODE && m->mode & (S_ISUID | S_ISGID);
     if (!is_owner(u) || v & ~(uint32_t)(SETATTR_ALL - SETATTR_FLAGS) || (set_id && !S_ISDIR(a->mode)))
         return false;
-    if (v & SETATTR_SIZE &&
-        (!S_ISREG(a->mode) || u->node->block_count || m->size > SIZE_MAX_OWN || !own_may(u, u->node, W_OK)))
+    if (v & SETATTR_SIZE && (!S_ISREG(a->mode) || u->node->block_count || m->size > DELEGATED_SIZE_MAX ||
+                             !delegation_may_access(u, u->node, W_OK)))
         return false;
     return u->head->uid == 0 ||
            ((!(v & SETATTR_UID) || m->uid == a->uid) && (gid == u->head->gid || (gid == a->gid && !set_id)));
 }
 
-static int set_attributes(struct own_run *u, const struct msg_setattr *m)
+static int set_attributes(struct delegation_run *u, const struct msg_setattr *m)
 {
-    struct own_node *n = u->node;
+    struct delegation_node *n = u->node;
     struct rec_attr *a = &n->attr;
     uint32_t v = m->valid;
     if (!may_set(u, m))
-        return OWN_CANNOT;
+        return DELEGATION_CANNOT;
     if (!v)
         return 0;
-    int r = v & SETATTR_SIZE ? own_budget_check_size(u, m->size) : 0;
+    int r = v & SETATTR_SIZE ? delegation_budget_check_size(u, m->size) : 0;
     if (r)
         return r;
     if (v & SETATTR_SIZE && m->size < n->data_bytes &&
-        !own_node_set_data(u->o, n, (struct text){n->data, (uint32_t)m->size}))
+        !delegation_node_set_data(u->o, n, (struct text){n->data, (uint32_t)m->size}))
         return -ENOMEM;
-    own_log_note(u, a->inode);
-    own_log_message(u->o, MSG_setattr, m, u->time_ns);
+    delegation_log_note(u, a->inode);
+    delegation_log_message(u->o, MSG_setattr, m, u->time_ns);
     if (v & SETATTR_SIZE)
         content_changed(u, m->size);
     if (v & SETATTR_UID)
@@ -121,7 +121,7 @@ static int set_attributes(struct own_run *u, const struct msg_setattr *m)
     return 0;
 }
 
-int own_op_setattr(struct own_run *u, const struct msg_setattr *m)
+int delegation_op_setattr(struct delegation_run *u, const struct msg_setattr *m)
 {
     int r = set_attributes(u, m);
     return r ? r
@@ -144,21 +144,21 @@ static bool is_in(struct text name, struct text space)
     return name.n > space.n && name.n <= NAME_MAX && memcmp(name.p, space.p, space.n) == 0;
 }
 
-int own_op_getxattr(struct own_run *u, const struct msg_getxattr *m)
+int delegation_op_getxattr(struct delegation_run *u, const struct msg_getxattr *m)
 {
     bool plain = is_acl(m->name) || is_in(m->name, TEXT("security.")) ||
-                 (is_in(m->name, TEXT("user.")) && own_may(u, u->node, R_OK));
-    return plain ? -ENODATA : OWN_CANNOT;
+                 (is_in(m->name, TEXT("user.")) && delegation_may_access(u, u->node, R_OK));
+    return plain ? -ENODATA : DELEGATION_CANNOT;
 }
 
-int own_op_listxattr(struct own_run *u, const struct msg_listxattr *m)
+int delegation_op_listxattr(struct delegation_run *u, const struct msg_listxattr *m)
 {
     return DELEGATION_RESPOND(u, listxattr, TEXT(""));
 }
 
-int own_op_removexattr(struct own_run *u, const struct msg_removexattr *m)
+int delegation_op_removexattr(struct delegation_run *u, const struct msg_removexattr *m)
 {
-    return is_acl(m->name) && is_owner(u) && !S_ISLNK(u->node->attr.mode) ? 0 : OWN_CANNOT;
+    return is_acl(m->name) && is_owner(u) && !S_ISLNK(u->node->attr.mode) ? 0 : DELEGATION_CANNOT;
 }
 
 /* Of an ACL with the entries owner, group and other alone: acl(5). -1: it is another one. */
@@ -178,34 +178,34 @@ static int mode_of_acl(struct text acl)
     return mode;
 }
 
-int own_op_setxattr(struct own_run *u, const struct msg_setxattr *m)
+int delegation_op_setxattr(struct delegation_run *u, const struct msg_setxattr *m)
 {
     uint32_t old = u->node->attr.mode;
     int rights = text_equal(m->name, ACCESS_ACL) && !m->flags && !S_ISLNK(old) ? mode_of_acl(m->value) : -1;
     const struct msg_setattr chmod = {m->head, m->inode, SETATTR_MODE,
                                       (old & ~(uint32_t)ACCESSPERMS) | (uint32_t)rights};
     if (rights < 0 || !may_set(u, &chmod))
-        return OWN_CANNOT;
+        return DELEGATION_CANNOT;
     return chmod.mode == old ? 0 : set_attributes(u, &chmod);
 }
 
 /* ---- handles. The leader hears of one for reading only when it has to ---- */
 
-static uint64_t bit_of(const struct own_node *n, uint64_t handle)
+static uint64_t bit_of(const struct delegation_node *n, uint64_t handle)
 {
-    return is_own_handle(handle, n->attr.inode) ? 1ull << handle % OWN_HANDLES : 0;
+    return is_delegation_handle(handle, n->attr.inode) ? 1ull << handle % DELEGATION_HANDLES : 0;
 }
 
-int own_op_open(struct own_run *u, const struct msg_open *m)
+int delegation_op_open(struct delegation_run *u, const struct msg_open *m)
 {
-    struct own_node *n = u->node;
+    struct delegation_node *n = u->node;
     uint32_t access = m->flags & O_ACCMODE;
     uint32_t mask = access == O_WRONLY ? W_OK : access != O_RDONLY ? R_OK | W_OK : m->flags & OPEN_EXEC ? X_OK : R_OK;
-    if (!S_ISREG(n->attr.mode) || m->flags & O_DIRECTORY || !own_may(u, n, mask) || n->open == UINT64_MAX)
-        return OWN_CANNOT;
+    if (!S_ISREG(n->attr.mode) || m->flags & O_DIRECTORY || !delegation_may_access(u, n, mask) || n->open == UINT64_MAX)
+        return DELEGATION_CANNOT;
     const unsigned number = (unsigned)__builtin_ctzll(~n->open);
     const struct msg_setattr cut = {m->head, m->inode, SETATTR_SIZE,
-                                    .handle = mask & W_OK ? own_handle(m->inode, number) : 0};
+                                    .handle = mask & W_OK ? delegation_handle(m->inode, number) : 0};
     int r = m->flags & O_TRUNC ? set_attributes(u, &cut) : 0;
     if (r)
         return r;
@@ -214,71 +214,71 @@ int own_op_open(struct own_run *u, const struct msg_open *m)
         n->writing |= 1ull << number;
     if (mask & W_OK || !n->attr.nlink)
         delegation_log_handles(u->o, n);
-    return DELEGATION_RESPOND(u, open, n->attr, own_handle(m->inode, number), u->lease_ms, layout_of(u));
+    return DELEGATION_RESPOND(u, open, n->attr, delegation_handle(m->inode, number), u->lease_ms, layout_of(u));
 }
 
-static void close_handle(struct own_run *u, uint64_t bit)
+static void close_handle(struct delegation_run *u, uint64_t bit)
 {
     u->node->open &= ~bit;
     u->node->writing &= ~bit;
     u->node->reported &= ~bit;
-    own_node_free_unused(u->o, u->node);
+    delegation_node_free_unused(u->o, u->node);
 }
 
-int own_op_close(struct own_run *u, const struct msg_close *m)
+int delegation_op_close(struct delegation_run *u, const struct msg_close *m)
 {
     if (u->node->reported & bit_of(u->node, m->handle))
-        own_log_request(u, (struct rec_change){0});
+        delegation_log_request(u, (struct rec_change){0});
     close_handle(u, bit_of(u->node, m->handle));
     return 0;
 }
 
 /* ---- content ---- */
 
-int own_op_layout(struct own_run *u, const struct msg_layout *m)
+int delegation_op_layout(struct delegation_run *u, const struct msg_layout *m)
 {
     if (!S_ISREG(u->node->attr.mode) || m->first_block || m->count)
-        return OWN_CANNOT;
+        return DELEGATION_CANNOT;
     return DELEGATION_RESPOND(u, layout, u->node->attr, layout_of(u), u->lease_ms);
 }
 
-int own_op_write_turn(struct own_run *u, const struct msg_write_turn *m)
+int delegation_op_write_turn(struct delegation_run *u, const struct msg_write_turn *m)
 {
     return DELEGATION_RESPOND(u, write_turn, .granted = m->want);
 }
 
 /* Only blocks that follow the last one. A second grant of a block needs a new epoch, or unsettles it. The workers are those of the last terms, which are
  * renewed three times a lease: newer ones would make the writer wait for the journal. */
-int own_op_write_grant(struct own_run *u, const struct msg_write_grant *m)
+int delegation_op_write_grant(struct delegation_run *u, const struct msg_write_grant *m)
 {
-    struct own *o = u->o;
-    struct own_node *n = u->node;
+    struct delegations *o = u->o;
+    struct delegation_node *n = u->node;
     if (!(n->writing & bit_of(n, m->handle)) || m->first_block != n->block_count || !m->count ||
         m->count > BLOCKS_MAX - n->block_count || (n->data_bytes && n->block_count))
-        return OWN_CANNOT;
+        return DELEGATION_CANNOT;
     o->near = m->near;
     if (o->terms_sent.near != m->near)
-        return OWN_LATER;
-    struct own_block *blocks =
+        return DELEGATION_LATER;
+    struct delegation_block *blocks =
         o->replicas.n ? reallocarray(n->blocks, n->block_count + m->count, sizeof(*blocks)) : NULL;
     if (!blocks)
-        return OWN_CANNOT;
-    struct own_replicas replicas = o->replicas;
+        return DELEGATION_CANNOT;
+    struct delegation_replicas replicas = o->replicas;
     replicas.n = min(replicas.n, 8u * (n->tree->replicas ?: 1));
-    own_log_request(u, (struct rec_change){.replicas = {replicas.packed, replicas.n}});
+    delegation_log_request(u, (struct rec_change){.replicas = {replicas.packed, replicas.n}});
     n->blocks = blocks;
     o->bytes += m->count * sizeof(*blocks);
     for (uint32_t k = 0; k < m->count; k++)
-        blocks[n->block_count++] = (struct own_block){.replicas = replicas};
+        blocks[n->block_count++] = (struct delegation_block){.replicas = replicas};
     return DELEGATION_RESPOND(u, write_grant, n->attr, layout_from(u, m->first_block));
 }
 
-static bool may_commit(const struct own_run *u, const struct msg_write_commit *m)
+static bool may_commit(const struct delegation_run *u, const struct msg_write_commit *m)
 {
-    const struct own_node *n = u->node;
+    const struct delegation_node *n = u->node;
     uint32_t content = m->valid & (COMMIT_INLINE | COMMIT_LENGTHS);
     bool block_0 = false;
-    if (!(n->writing & bit_of(n, m->handle)) || m->size > SIZE_MAX_OWN ||
+    if (!(n->writing & bit_of(n, m->handle)) || m->size > DELEGATED_SIZE_MAX ||
         (m->valid & ~(content | COMMIT_CLOSE)) != (COMMIT_SIZE | COMMIT_MTIME))
         return false;
     if (content != COMMIT_LENGTHS)
@@ -293,35 +293,35 @@ static bool may_commit(const struct own_run *u, const struct msg_write_commit *m
     return block_0 || !n->data_bytes;
 }
 
-static int respond_to_commit(struct own_run *u, const struct msg_write_commit *m)
+static int respond_to_commit(struct delegation_run *u, const struct msg_write_commit *m)
 {
-    struct own_node *n = u->node;
-    int r = DELEGATION_RESPOND(u, write_commit, n->attr, u->lease_ms, own_size_limit(u, n->attr.size));
+    struct delegation_node *n = u->node;
+    int r = DELEGATION_RESPOND(u, write_commit, n->attr, u->lease_ms, delegation_size_limit(u, n->attr.size));
     if (m->valid & COMMIT_CLOSE)
         close_handle(u, bit_of(n, m->handle));
     return r;
 }
 
-int own_op_write_commit(struct own_run *u, const struct msg_write_commit *m)
+int delegation_op_write_commit(struct delegation_run *u, const struct msg_write_commit *m)
 {
-    struct own_node *n = u->node;
+    struct delegation_node *n = u->node;
     if (m->seal && !(m->valid & ~(uint32_t)COMMIT_CLOSE) && n->writing & bit_of(n, m->handle)) {
-        own_log_request(u, (struct rec_change){0});
+        delegation_log_request(u, (struct rec_change){0});
         return respond_to_commit(u, m);
     }
     if (!may_commit(u, m))
-        return OWN_CANNOT;
+        return DELEGATION_CANNOT;
     if (m->valid & (COMMIT_INLINE | COMMIT_LENGTHS) &&
-        !own_node_set_data(u->o, n, m->valid & COMMIT_INLINE ? m->inline_data : TEXT("")))
-        return OWN_CANNOT;
-    own_log_request(u, (struct rec_change){0});
+        !delegation_node_set_data(u->o, n, m->valid & COMMIT_INLINE ? m->inline_data : TEXT("")))
+        return DELEGATION_CANNOT;
+    delegation_log_request(u, (struct rec_change){0});
     rec_for_each (written_length, w, &m->lengths) {
-        struct own_block *b = &n->blocks[w.block];
+        struct delegation_block *b = &n->blocks[w.block];
         b->valid_length = max(b->valid_length, w.valid_length);
         if (w.holes)
             b->holes = min(w.holes - 1, b->valid_length);
     }
-    const struct inode_times t = times_after_commit(own_times(&n->attr), m, (int64_t)u->time_ns);
+    const struct inode_times t = times_after_commit(delegation_times(&n->attr), m, (int64_t)u->time_ns);
     content_changed(u, max(m->size, m->valid & COMMIT_INLINE ? m->inline_data.n : n->attr.size));
     n->attr.atime_ns = (uint64_t)t.atime_ns;
     n->attr.mtime_ns = (uint64_t)t.mtime_ns;

@@ -1,35 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "client/delegation/own_names.h"
+#include "client/delegation/delegation_names.h"
 
-struct own_name *own_names_find(struct own_name *root, struct text name)
+struct delegation_name *delegation_names_find(struct delegation_name *root, struct text name)
 {
-    for (int order; root && (order = text_compare(name, own_name_text(root))) != 0;)
+    for (int order; root && (order = text_compare(name, delegation_name_text(root))) != 0;)
         root = root->side[order > 0];
     return root;
 }
 
-struct own_name *own_names_after(struct own_name *root, struct text name)
+struct delegation_name *delegation_names_after(struct delegation_name *root, struct text name)
 {
-    struct own_name *found = NULL;
+    struct delegation_name *found = NULL;
     while (root) {
-        bool is_after = !name.n || text_compare(own_name_text(root), name) > 0;
+        bool is_after = !name.n || text_compare(delegation_name_text(root), name) > 0;
         found = is_after ? root : found;
         root = root->side[!is_after];
     }
     return found;
 }
 
-static bool comes_after(const struct own_name *a, const struct own_name *b)
+static bool comes_after(const struct delegation_name *a, const struct delegation_name *b)
 {
-    return text_compare(own_name_text(a), own_name_text(b)) > 0;
+    return text_compare(delegation_name_text(a), delegation_name_text(b)) > 0;
 }
 
 /* It takes the place that its priority asks for, and what was there is split between its sides. */
-void own_names_add(struct own_name **root, struct own_name *e)
+void delegation_names_add(struct delegation_name **root, struct delegation_name *e)
 {
     while (*root && (*root)->priority > e->priority)
         root = &(*root)->side[comes_after(e, *root)];
-    struct own_name *rest = *root, **ends[2] = {&e->side[0], &e->side[1]};
+    struct delegation_name *rest = *root, **ends[2] = {&e->side[0], &e->side[1]};
     *root = e;
     while (rest) {
         bool side = comes_after(rest, e);
@@ -41,11 +41,11 @@ void own_names_add(struct own_name **root, struct own_name *e)
 }
 
 /* Its sides are merged into its place. */
-void own_names_remove(struct own_name **root, struct own_name *e)
+void delegation_names_remove(struct delegation_name **root, struct delegation_name *e)
 {
     while (*root != e)
         root = &(*root)->side[comes_after(e, *root)];
-    struct own_name *rest[2] = {e->side[0], e->side[1]};
+    struct delegation_name *rest[2] = {e->side[0], e->side[1]};
     while (rest[0] && rest[1]) {
         bool side = rest[1]->priority > rest[0]->priority;
         *root = rest[side];

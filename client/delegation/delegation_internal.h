@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Inside own directories. Each line calls those below it:
+ *
+ *      delegation_dispatch.c       which request goes where             delegation_exchange.c      messages, claims, terms
+ *      delegation_op_name.c   names                                delegation_op_file.c   attributes, handles, content
+ *      delegation_budget.c    what quotas allow
+ *      delegation_tree.c      inodes in memory, logging, giving back
+ *      delegation_names.c     a directory's names                  change_log.c       the ring
+ *
+ * An operation checks, allocates, logs, and then changes memory exactly as meta/meta_op_*.c will change rows. The leader must never
+ * refuse what was logged. tests/unit/client/test_delegation_sim.c compares the two.
+ */
+#pragma once
+
+#include "base/link_table.h"
+#include "base/list.h"
+#include "client/delegation/delegation.h"
+#include "client/delegation/delegation_names.h"
+#include "wire/meta_flags.h"
+#include "wire/quota.h"
+
+#define DELEGATION_BODY_MAX       (12u << 10) /* of a request that may be logged, and of its response */
+#define DELEGATION_REPLICAS_BYTES 32u
+#define DELEGATION_CANDIDATES     4093u
+
+struct delegation_replicas {
+    uint32_t n;
+    char packed[DELEGATION_REPLICAS_BYTES];
+};
+
+struct delegation_block {
+    uint32_t valid_length, holes;
+    struct delegation_replicas replicas;
+};
+
+struct delegation_node {
+    struct link link; /* key: the inode */
+    struct list of_tree;
+    struct delegation_tree *tree;
+    struct rec_attr attr;
+    struct delegation_node *parent; /* of a directory; NULL: it is the claimed one */
+    struct delegation_name *names;
+    char *data;                      /* inline content, or the target of a symlink */
+    struct delegation_block *blocks; /* from block 0 on, without gaps */
+    uint32_t data_bytes;
+    uint8_t block_count, block_shift;
+    uint64_t open, writing, reported; /* a bit for each handle; told: it is in the log */
+};
+
+struct delegation_budget {
+    uint64_t quota;
+    struct quota_room room; /* by the last response */
+    uint32_t trees;         /* that lie in it; 0: this one is unused */
+};
+
+/* A claimed directory with everything below it. */
+struct delegation_tree {
+    struct list by_use, nodes;
+    struct delegation_node *root;
+    struct delegation_budget *budget; /* NULL: it lies below no quota */
+    uint64_t used_ns;
+    uint32_t attachment;
+    uint32_t entry; /* of change_log.roots */
+    bool has_store;
+    uint8_t
+        replicas; /* of the workers in the terms, so many get a new block; 0: one, and the leader takes no stale marks */
+};
+
+struct delegations {
+    struct change_log *log;
+    struct client_view *view;
+    struct rec_op_head self;
+    uint64_t logged, committed, last_give_back; /* numbers of changes */
+
+    struct link_table nodes;
+    struct list trees; /* least recently used first */
+    uint64_t tree_count, bytes, names_made;
+    uint32_t inherited, next_entry; /* entries of change_log.roots without a tree; where a free one is looked for */
+
+    uint64_t candidates[DELEGATION_CANDIDATES]; /* by inode: directories that may be claimed */
+    uint64_t claim, near;                       /* for the next message */
+    struct delegation_sent {
+        uint64_t at_ns, claim, near;
+    } sent, terms_sent; /* the message under way; the one that brought the terms */
+    struct rec_delegation_terms terms;
+    struct delegation_replicas replicas;
+    uint64_t terms_ns; /* when they came */
+    uint64_t next_id, time_ns;
+
+    struct delegation_budget budgets[DELEGATION_QUOTAS_MAX];
+    char budget_list[DELEGATION_QUOTAS_MAX * sizeof(uint64_t)];
+    struct quota_room unreported; /* what the log adds to quotas, at most */
+
+    struct buf record, body, list, message; /* for encoding */
+};
+
+/* A request about an own inode. */
+struct delegation_run {
+    struct delegations *o;
+    struct delegation_request *q;
+    struct delegation_node *node;
+    const struct rec_op_head *head;
+    uint64_t time_ns;
+    uint32_t lease_ms;
+};
+
+/* Operations return 0, a negative code for the caller, or one of these. */
+enum { DELEGATION_CANNOT = 1, DELEGATION_LATER = 2 };
+
+/* OP(message, does it log?). All begin with an op_head and an inode. */
+// clang-format off
+#define DELEGATION_OPS_(OP) \
+    OP(lookup, false) OP(readdir, false) OP(readlink, false) OP(getattr, false) OP(layout, false) OP(write_turn, false) \
+    OP(getxattr, false) OP(listxattr, false) OP(removexattr, false) OP(setxattr, true) OP(setattr, true) \
+    OP(create, true) OP(mkdir, true) OP(mknod, true) OP(symlink, true) OP(link, true) OP(unlink, true) OP(rmdir, true) \
+    OP(unlink_same, true) OP(rename, true) OP(open, true) OP(close, true) OP(write_grant, true) OP(write_commit, true) \
+    OP(quota_grow, false)
+// clang-format on
+#define OP(name, logs) int delegation_op_##name(struct delegation_run *u, const struct msg_##name *m);
+DELEGATION_OPS_(OP)
+#undef OP
+
+#define DELEGATION_RESPOND(u, name, ...)                                                                               \
+    msg_##name##_response_encode(&(struct msg_##name##_response){__VA_ARGS__}, (u)->q->response)
+
+static inline struct inode_times delegation_times(const struct rec_attr *a)
+{
+    return (struct inode_times){(int64_t)a->atime_ns, (int64_t)a->mtime_ns, (int64_t)a->ctime_ns};
+}
+
+/* ---- delegation_budget.c ---- */
+
+struct delegation_budget *delegation_budget_get(struct delegations *o, uint64_t quota); /* NULL: all are in use */
+struct text delegation_budgets_list(struct delegations *o);
+void delegation_budgets_take(struct delegations *o, struct text rooms);
+/* 0, DELEGATION_LATER or DELEGATION_CANNOT. */
+int delegation_budget_check(const struct delegation_run *u, struct quota_room wanted);
+int delegation_budget_check_size(const struct delegation_run *u, uint64_t size);
+void delegation_budget_spend(const struct delegation_run *u, struct quota_room spent);
+uint64_t delegation_size_limit(const struct delegation_run *u, uint64_t size); /* layout.size_limit */
+
+/* ---- delegation_tree.c. What allocates returns NULL or false without memory ---- */
+
+struct delegation_node *delegation_node_find(const struct delegations *o, uint64_t inode);
+struct delegation_node *delegation_node_new(struct delegations *o, struct delegation_tree *t,
+                                            const struct rec_attr *attr);
+void delegation_node_free(struct delegations *o, struct delegation_node *n);
+void delegation_node_free_unused(struct delegations *o,
+                                 struct delegation_node *n); /* if it has neither a name nor a handle */
+bool delegation_node_set_data(struct delegations *o, struct delegation_node *n, struct text data);
+struct delegation_name *delegation_name_new(struct delegations *o, struct text name);
+void delegation_name_free(struct delegations *o, struct delegation_name *e);
+bool delegation_tree_new(struct delegations *o, const struct msg_changes_response *a, struct delegation_budget *budget,
+                         uint64_t now_ns);
+void delegation_tree_free(struct delegations *o, struct delegation_tree *t);
+
+/* Is the caller allowed this (R_OK, W_OK, X_OK), whatever groups it has? */
+bool delegation_may_access(const struct delegation_run *u, const struct delegation_node *n, uint32_t mask);
+
+/* Log the request, with what we chose for it; or another message in its place. delegation_handle_request() has checked that it fits. */
+void delegation_log_request(struct delegation_run *u, struct rec_change chosen);
+void delegation_log_message(struct delegations *o, uint16_t type, const void *message, uint64_t time_ns);
+void delegation_log_note(const struct delegation_run *u, uint64_t inode); /* the next change is the request's */
+
+/* These return false when the log is full: try again later. */
+bool delegation_log_handles(struct delegations *o, struct delegation_node *n);
+bool delegation_return(struct delegations *o, uint64_t root);
