@@ -10,7 +10,7 @@
  *                         meta_fetch <---- base            payload --> journal --> meta_batch_committed
  *
  *      overlay   rows of batches not committed yet       (removals are rows too: tombstones)
- *      delta     committed rows, last value wins         meta_delta_seal
+ *      delta     committed rows, last value wins         meta_delta_rotate
  *      sealed    the delta being written to the base     meta_delta_written
  *      base      the metadata database: struct meta_base, exactly the state at its applied index
  *
@@ -700,13 +700,13 @@ struct meta_delta;
 struct meta_delta_load {
     uint64_t rows, operations, bytes; /* bytes: memory held by rows and payloads */
     uint64_t from_applied;            /* log index the base (or the sealed delta) ends at */
-    bool sealed;                      /* one is being written: no other can be sealed */
+    bool has_immutable;               /* one is being written: no other can be sealed */
 };
 struct meta_delta_load meta_delta_load(const struct meta *m);
 
 /* Take the committed rows so far out for writing, with the state row that belongs to them. NULL: there are none, or one
  * is out already. [W] */
-struct meta_delta *meta_delta_seal(struct meta *m);
+struct meta_delta *meta_delta_rotate(struct meta *m);
 
 /* Sort the rows, then give them in order of (family, key), all of one family together; each key once. One thread,
  * beside everything else. [-] Errors of _sort: -ENOMEM (try again). _next: false at the end; rewind to start over. */

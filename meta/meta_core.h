@@ -153,7 +153,7 @@ struct meta {
     struct tree tree;
     struct row_table overlay;
     uint32_t overlay_rows_of[META_TABLE_COUNT]; /* rows in flight by table: most scans find none */
-    struct meta_delta *delta, *sealed;
+    struct meta_delta *delta, *immutable;
     uint64_t generation;  /* goes up when rows leave the sealed delta: what was read from the base before is stale */
     struct list inflight; /* struct batch */
     struct open_batch open;
@@ -345,7 +345,7 @@ struct scan {
     uint32_t from_n;
     const struct row **overlay;
     uint32_t overlay_count, overlay_at;
-    struct order_cursor delta, sealed;
+    struct order_cursor delta, immutable;
     uint32_t need;              /* the page of the base, + 1: an index, since needs move when one is added */
     uint32_t need_row, need_at; /* its next row */
 };

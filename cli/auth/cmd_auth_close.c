@@ -188,7 +188,7 @@ static bool has_secret(const struct rec_attachment *a)
 }
 
 /* An update seals what is not sealed yet. */
-static int seal_attachments(struct cli *cli, struct curvine *cv)
+static int encrypt_attachments(struct cli *cli, struct curvine *cv)
 {
     struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
     struct msg_attachment_list_response all;
@@ -209,7 +209,7 @@ static int seal_attachments(struct cli *cli, struct curvine *cv)
                  "encrypt the keys of :" TEXT_FMT, TEXT_ARG(a.path));
         status = CLI_DEGRADED;
     }
-    if ((r = backup_plan_seal(cv)) < 0)
+    if ((r = backup_plan_encrypt(cv)) < 0)
         status = cli_fail(cli, r, "cv auth close", "encrypt the keys of the backups' bucket");
     return status;
 }
@@ -260,8 +260,8 @@ int cmd_auth_close(struct cli *cli, int argc, char **argv)
     if ((status = set_mode(cli, l.cv, mode)) != CLI_OK && status != CLI_DEGRADED)
         return status;
     (void)cluster_key_note_mode(cli, l.status.issuer, mode);
-    int sealed = seal_attachments(cli, l.cv), printed = print_access(cli, mode, &v);
-    return printed != CLI_OK ? printed : sealed != CLI_OK ? sealed : status;
+    int encrypted = encrypt_attachments(cli, l.cv), printed = print_access(cli, mode, &v);
+    return printed != CLI_OK ? printed : encrypted != CLI_OK ? encrypted : status;
 }
 
 int cmd_auth_open(struct cli *cli, int argc, char **argv)

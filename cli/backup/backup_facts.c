@@ -26,8 +26,8 @@ int backup_facts_read(const char *dir, struct backup_facts *ret)
     if (r < 0)
         return r;
     ret->said = r == 0 ? json_loads(text, 0, NULL) : NULL;
-    if (json_unpack(ret->said, "{s:o, s:o, s:I, s:I, s:i}", "keys", &ret->keys, "sealed", &ret->sealed, "entry", &entry,
-                    "inodes", &inodes, "access", &access) < 0)
+    if (json_unpack(ret->said, "{s:o, s:o, s:I, s:I, s:i}", "keys", &ret->keys, "sealed", &ret->encrypted, "entry",
+                    &entry, "inodes", &inodes, "access", &access) < 0)
         return -CV_BAD_FORMAT;
     ret->entry = (uint64_t)entry;
     ret->inodes = (uint64_t)inodes;
@@ -68,7 +68,7 @@ bool backup_facts_lack_keys(const struct backup_facts *f, const char *key_file, 
     const char *name;
     json_t *value;
     (void)auth_file_read(key_file, &file);
-    json_object_foreach (f->sealed, name, value)
+    json_object_foreach (f->encrypted, name, value)
         if (!has_issuer(&file, text_of(name)))
             (void)buf_printf(why, "  the credentials of %s need the cluster key CV%s...\n", json_string_value(value),
                              name);

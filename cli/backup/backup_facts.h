@@ -7,9 +7,9 @@
 
 /* All zero: not known. */
 struct backup_facts {
-    json_t *said;   /* as cv-master describe prints it */
-    json_t *keys;   /* name: id */
-    json_t *sealed; /* issuer: an attachment whose secrets it has sealed */
+    json_t *said;      /* as cv-master describe prints it */
+    json_t *keys;      /* name: id */
+    json_t *encrypted; /* issuer: an attachment whose secrets it has sealed */
     uint64_t entry, inodes;
     enum access_mode access;
 };

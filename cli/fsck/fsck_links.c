@@ -160,7 +160,7 @@ static int find_loop(struct fsck *k, const struct suspects *all, size_t from)
 int fsck_links(struct fsck *k)
 {
     struct suspects s cleanup(suspects_fini) = {0};
-    id_counts_seal(&k->pass.seen);
+    id_counts_close(&k->pass.seen);
     int r = k->pass.whole ? fsck_scan(k, FSCK_INODES, 0, take_inodes, NULL) : 0;
     if (r == 0)
         r = read_stamps(k, &s);

@@ -122,7 +122,7 @@ void ids_sort(struct buf *ids)
         qsort(ids->p, ids->n / sizeof(uint64_t), sizeof(uint64_t), compare_ids);
 }
 
-void id_counts_seal(struct id_counts *c)
+void id_counts_close(struct id_counts *c)
 {
     ids_sort(&c->repeated);
 }

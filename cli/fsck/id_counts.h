@@ -14,7 +14,7 @@ struct id_counts {
 };
 
 int id_counts_add(struct id_counts *c, uint64_t id); /* Errors: -ENOMEM */
-void id_counts_seal(struct id_counts *c);            /* between the last add and the first get */
+void id_counts_close(struct id_counts *c);           /* between the last add and the first get */
 size_t id_counts_get(const struct id_counts *c, uint64_t id);
 void id_counts_fini(struct id_counts *c);
 

@@ -18,9 +18,9 @@ int backup_plan_get(struct curvine *cv, struct buf *body, struct rec_backup_plan
 int backup_plan_put(struct curvine *cv, struct rec_backup_plan plan, uint64_t if_revision, uint64_t *ret_revision)
 {
     struct buf body cleanup(auth_buf_wipe) = {0}, value cleanup(auth_buf_wipe) = {0};
-    struct msg_seal_params_response sealed = {0};
-    int r = cli_query(cv, MSG_seal_params, &(struct msg_seal_params){plan.params}, &body, &sealed);
-    plan.params = sealed.params;
+    struct msg_seal_params_response encrypted = {0};
+    int r = cli_query(cv, MSG_seal_params, &(struct msg_seal_params){plan.params}, &body, &encrypted);
+    plan.params = encrypted.params;
     r = r ?: rec_backup_plan_encode(&plan, &value);
     return r
                ?: cli_record_put(cv,
@@ -37,7 +37,7 @@ int backup_plan_delete(struct curvine *cv)
     return r == -ENOENT ? 0 : r;
 }
 
-int backup_plan_seal(struct curvine *cv)
+int backup_plan_encrypt(struct curvine *cv)
 {
     struct buf body cleanup(auth_buf_wipe) = {0};
     struct rec_backup_plan plan = {0};

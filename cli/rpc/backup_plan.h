@@ -10,4 +10,4 @@ int backup_plan_get(struct curvine *cv, struct buf *body, struct rec_backup_plan
 int backup_plan_put(struct curvine *cv, struct rec_backup_plan plan, uint64_t if_revision, uint64_t *ret_revision);
 int backup_plan_delete(struct curvine *cv);
 /* With the newest cluster key. The next backup then follows at once, and needs no older key. */
-int backup_plan_seal(struct curvine *cv);
+int backup_plan_encrypt(struct curvine *cv);

@@ -14,11 +14,11 @@ int client_key_fetch(struct curvine *cv, struct text id, uint64_t holder, struct
     int r = client_query(cv, MSG_key_secret, msg_key_secret_desc(), &(struct msg_key_secret){id, holder}, 0, &body);
     if (r < 0 || (r = msg_key_secret_response_decode(body.p, body.n, &a)) < 0)
         return r;
-    if (!a.sealed_for.n)
+    if (!a.encrypted_for.n)
         r = buf_append(&clear, a.secret.p, a.secret.n);
     else
-        r = auth_ring_find(cv->ring, a.sealed_for, &ours) ? auth_key_unseal(&ours, a.id, a.secret, &clear)
-                                                          : -CV_KEY_WRONG;
+        r = auth_ring_find(cv->ring, a.encrypted_for, &ours) ? auth_key_decrypt(&ours, a.id, a.secret, &clear)
+                                                             : -CV_KEY_WRONG;
     if (r < 0 || clear.n != AUTH_SECRET_SIZE || !auth_id_is_valid(a.id))
         return r < 0 ? r : -CV_BAD_MESSAGE;
     snprintf(ret->id, sizeof(ret->id), TEXT_FMT, TEXT_ARG(a.id));

@@ -79,10 +79,10 @@ static void on_submitted(struct loop_job *job)
     if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_MTIME)
         client_gather_expect_close(client_inode_find(call->cv, call->request->inode));
     if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_SIZE && call->request->file)
-        client_seal_change(call->request->file, false);
+        client_finalize_change(call->request->file, false);
     if (call->result < 0 || durable || client_attr_serve(call))
         client_call_finish(call, call->result);
-    else if (!client_barrier_hold(call) && !client_seal_holds(call) && !opens_without_leader(call))
+    else if (!client_barrier_hold(call) && !client_finalize_holds(call) && !opens_without_leader(call))
         client_call_go(&call->lead);
 }
 
@@ -111,7 +111,7 @@ static int encode(struct client_call *call, const struct curvine_request *q, uin
     struct rec_op_head head = q->caller
                                   ? client_head_of(q->caller, groups)
                                   : (struct rec_op_head){.uid = geteuid(), .gid = getegid(), .pid = call->cv->pid};
-    head.flags = call->cv->head_flags | head_flags | OP_PATIENT | OP_SEALS;
+    head.flags = call->cv->head_flags | head_flags | OP_PATIENT | OP_FINALIZES;
     const uint64_t began_ms = call->began_ns / NS_PER_MS;
     if (job.fresh_ms && began_ms > job.fresh_ms + 1) /* rounded down */
         head.job_ms = (uint32_t)min(began_ms - job.fresh_ms - 1, (uint64_t)UINT32_MAX);

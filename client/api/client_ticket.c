@@ -26,7 +26,7 @@ struct ticket {
             uint32_t uses; /* in its last renew_ms; not sealed */
         };
     };
-    uint64_t seal;
+    uint64_t checksum;
 };
 static_assert(sizeof(struct ticket) == sizeof(struct curvine_ticket), "it has no padding");
 
@@ -46,26 +46,26 @@ static uint64_t seed_of(struct curvine *cv)
     return cv->ticket_seed;
 }
 
-static uint64_t seal_of(struct curvine *cv, uint64_t salt, const struct ticket *t)
+static uint64_t checksum_of(struct curvine *cv, uint64_t salt, const struct ticket *t)
 {
     const uint64_t seed = hash_u64(salt) + seed_of(cv);
-    return hash_bytes(seed, t, t->inode ? offsetof(struct ticket, seal) : offsetof(struct ticket, uses));
+    return hash_bytes(seed, t, t->inode ? offsetof(struct ticket, checksum) : offsetof(struct ticket, uses));
 }
 
-static struct curvine_ticket seal(struct curvine *cv, uint64_t salt, struct ticket *t)
+static struct curvine_ticket encode_ticket(struct curvine *cv, uint64_t salt, struct ticket *t)
 {
     struct curvine_ticket ticket;
-    t->seal = seal_of(cv, salt, t);
+    t->checksum = checksum_of(cv, salt, t);
     if (!cv->ticket_seed) /* the leader is lost */
         return (struct curvine_ticket){0};
     memcpy(&ticket, t, sizeof(ticket));
     return ticket;
 }
 
-static bool unseal(struct curvine *cv, uint64_t salt, const struct curvine_ticket *ticket, struct ticket *ret)
+static bool decode_ticket(struct curvine *cv, uint64_t salt, const struct curvine_ticket *ticket, struct ticket *ret)
 {
     memcpy(ret, ticket, sizeof(*ret));
-    return ret->seal == seal_of(cv, salt, ret);
+    return ret->checksum == checksum_of(cv, salt, ret);
 }
 
 static bool is_object(const struct client_inode *in)
@@ -87,7 +87,7 @@ struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t sa
     t.attachment = o ? o->layout.attachment : f->inode->layout.attachment;
     t.block_shift = o ? o->layout.block_shift : f->inode->layout.shift;
     t.flags = (uint16_t)(o ? o->layout.flags : f->inode->layout.flags);
-    return seal(f->cv, salt, &t);
+    return encode_ticket(f->cv, salt, &t);
 }
 
 /* The lease with this state, or else the oldest. */
@@ -144,7 +144,7 @@ enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine
                                         struct catalog_state *ret_state)
 {
     struct ticket t, d;
-    if (!unseal(cv, salt, directory, &d))
+    if (!decode_ticket(cv, salt, directory, &d))
         return TICKET_OLD;
     struct client_path_lease *l = lease_for(cv, d.attachment_state);
     const uint64_t now_ns = clock_ns(), valid_ns = left_ns(cv, l, &d, now_ns);
@@ -160,7 +160,7 @@ enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine
         d.uses++;
         memcpy((char *)directory + offsetof(struct ticket, uses), &d.uses, sizeof(d.uses));
     }
-    if (unseal(cv, salt, ticket, &t) && t.directory_state == d.directory_state)
+    if (decode_ticket(cv, salt, ticket, &t) && t.directory_state == d.directory_state)
         return TICKET_VALID;
     return cv->view && cv->notices.catalogs && d.directory && d.since_ns <= l->leader_ns ? TICKET_FILL
                                                                                          : TICKET_UNLEASED;
@@ -169,9 +169,9 @@ enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine
 bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *directory, uint64_t salt, uint32_t *ret_uses)
 {
     struct ticket d;
-    const bool is_sealed = unseal(cv, salt, directory, &d);
-    *ret_uses = is_sealed ? d.uses : 0;
-    return !is_sealed || !d.renew_ms ||
+    const bool is_intact = decode_ticket(cv, salt, directory, &d);
+    *ret_uses = is_intact ? d.uses : 0;
+    return !is_intact || !d.renew_ms ||
            left_ns(cv, lease_for(cv, d.attachment_state), &d, clock_ns()) <= d.renew_ms * NS_PER_MS;
 }
 
@@ -179,7 +179,7 @@ struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struc
                                                  const struct catalog_state *s, uint64_t requested_ns, uint64_t salt)
 {
     struct ticket old, d = {.directory_state = s->directory_state};
-    const bool goes_on = unseal(cv, salt, former, &old) && old.directory_state == d.directory_state;
+    const bool goes_on = decode_ticket(cv, salt, former, &old) && old.directory_state == d.directory_state;
     d.since_ns = goes_on ? old.since_ns : s->now_ns;
     d.attachment_state = s->attachment_state;
     d.until_ns = s->until_ns;
@@ -187,18 +187,18 @@ struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struc
     d.renew_ms = s->renew_ms;
     put_lease(cv, lease_for(cv, s->attachment_state),
               (struct client_path_lease){s->attachment_state, requested_ns, s->now_ns});
-    return seal(cv, salt, &d);
+    return encode_ticket(cv, salt, &d);
 }
 
 bool client_ticket_renew(struct curvine *cv, struct curvine_ticket *ticket, uint64_t salt,
                          const struct curvine_attr *found, uint64_t directory_state)
 {
     struct ticket t;
-    if (!unseal(cv, salt, ticket, &t) || t.inode != found->inode || t.version != found->version ||
+    if (!decode_ticket(cv, salt, ticket, &t) || t.inode != found->inode || t.version != found->version ||
         t.size != found->size || t.ctime_ns != found->ctime_ns)
         return false;
     t.directory_state = directory_state;
-    *ticket = seal(cv, salt, &t);
+    *ticket = encode_ticket(cv, salt, &t);
     return true;
 }
 
@@ -228,7 +228,7 @@ struct curvine_file *client_ticket_open(struct curvine *cv, const struct curvine
     struct ticket t;
     struct buf none = {0};
     assert_on_loop(cv->loop);
-    if (!unseal(cv, salt, ticket, &t) || !t.inode)
+    if (!decode_ticket(cv, salt, ticket, &t) || !t.inode)
         return NULL;
     if (client_inode_find(cv, t.inode)) /* its open files must not get an old layout */
         return NULL;
@@ -241,7 +241,7 @@ static bool is_plainly_valid(struct curvine *cv, const struct ticket *t, const s
                              uint64_t salt)
 {
     struct ticket d;
-    if (!unseal(cv, salt, directory, &d) || t->directory_state != d.directory_state)
+    if (!decode_ticket(cv, salt, directory, &d) || t->directory_state != d.directory_state)
         return false;
     pthread_mutex_lock(&cv->path_lock);
     const struct client_path_lease l = *lease_for(cv, d.attachment_state);
@@ -258,7 +258,7 @@ struct curvine_file *client_ticket_open_light(struct curvine *cv, const struct c
     struct ticket t;
     memcpy(&t, ticket, sizeof(t));
     const uint64_t stamp = client_light_stamp(cv, t.inode);
-    if (!cv->ticket_seed || !t.inode || !unseal(cv, salt, ticket, &t) ||
+    if (!cv->ticket_seed || !t.inode || !decode_ticket(cv, salt, ticket, &t) ||
         (directory && !is_plainly_valid(cv, &t, directory, salt)))
         return NULL;
     const struct client_object o = object_of(&t, caller);

@@ -120,7 +120,7 @@ static void on_io(struct loop_job *job)
     if (writes_without_lock(io->request))
         return client_io_finish(io, -CV_LOCK_LOST);
     if (io->request->op == CURVINE_WRITE || io->request->op == CURVINE_ALLOCATE)
-        client_seal_change(f, true);
+        client_finalize_change(f, true);
     if (client_saves_note(&f->saves, io->request))
         io->error = client_save_after(io->cv, io->request, f->inode->inode);
     io->sequence = client_writer_sequence(f->inode);
@@ -351,7 +351,7 @@ int client_content_init(struct curvine *cv)
     if (!cv->options.memory_bytes)
         cv->options.memory_bytes = DEFAULT_MEMORY;
     c->memory_bytes = cv->options.memory_bytes;
-    struct list *lists[] = {&c->all_inodes, &c->blocks, &c->chunks, &c->write_waiters, &c->seal_order.held};
+    struct list *lists[] = {&c->all_inodes, &c->blocks, &c->chunks, &c->write_waiters, &c->finalize_order.held};
     for (size_t i = 0; i < array_size(lists); i++)
         list_init(lists[i]);
     return r ?: link_table_init(&c->inodes) ?: client_workers_init(cv) ?: client_lights_init(cv);

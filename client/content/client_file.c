@@ -57,9 +57,9 @@ static void join(struct client_inode *in, struct curvine_file *f, struct curvine
     f->handle = q->handle;
     client_state_open(f, layout);
     f->saves.emptied = q->created || q->flags & O_TRUNC;
-    f->seal.wanted = layout->attachment && (f->flags & O_ACCMODE) != O_RDONLY;
+    f->finalization.wanted = layout->attachment && (f->flags & O_ACCMODE) != O_RDONLY;
     if (f->saves.emptied || call_of(q)->repeats_open)
-        client_seal_change(f, false);
+        client_finalize_change(f, false);
     list_push_back(&in->open_files, &f->link);
     if (!in->uid || (f->flags & O_ACCMODE) != O_RDONLY) {
         in->uid = call_of(q)->uid;
@@ -155,8 +155,8 @@ struct curvine_file *client_file_restore(struct curvine *cv, const struct resume
     f->ahead_job.run = client_ahead_job;
     f->gather_error = row->gather_error;
     f->writes_lost = row->writes_lost || (writes && row->dirty);
-    f->seal =
-        (struct client_seal){.wanted = writes, .changes = writes, .last_write = writes, .finished = f->writes_lost};
+    f->finalization = (struct client_finalization){
+        .wanted = writes, .changes = writes, .last_write = writes, .finished = f->writes_lost};
     f->locked = f->lock_lost = row->lock_lost;
     in->had_locks |= f->locked;
     list_push_back(&in->open_files, &f->link);

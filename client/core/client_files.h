@@ -133,7 +133,7 @@ struct client_content {
 
     struct list chunks;                /* client_chunk.lru, least recently used first */
     uint64_t chunk_bytes, write_bytes; /* cached; written and not acknowledged */
-    struct client_seal_order seal_order;
+    struct client_finalize_order finalize_order;
     struct list write_waiters; /* client_inode.writer.waiter: their pieces wait for write_bytes to fall */
 
     uint64_t gather_bytes; /* memory of all buffers */
@@ -223,8 +223,8 @@ struct client_io {
     uint64_t ordered_size;  /* WRITE: the file's size without the writes that were submitted after it */
     uint64_t read_ns;       /* READ, SEEK: when it had its result */
     union {
-        uint64_t reached; /* WRITE: the highest end of its acknowledged pieces */
-        uint64_t seals;   /* FLUSH...: client_seal_begin() */
+        uint64_t reached;          /* WRITE: the highest end of its acknowledged pieces */
+        uint64_t finalized_change; /* FLUSH...: client_finalize_begin() */
     };
     uint64_t generation;     /* FLUSH...: committed when the inode's is there */
     uint32_t outstanding;    /* parts in flight */

@@ -78,7 +78,7 @@ struct client_inode *client_inode_get(struct curvine *cv, uint64_t inode)
 
 void client_head(struct client_inode *in, struct rec_op_head *ret)
 {
-    *ret = (struct rec_op_head){.uid = in->uid, .gid = in->gid, .flags = OP_SEALS, .pid = in->cv->pid};
+    *ret = (struct rec_op_head){.uid = in->uid, .gid = in->gid, .flags = OP_FINALIZES, .pid = in->cv->pid};
 }
 
 void client_inode_unref(struct client_inode *in)

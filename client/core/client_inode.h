@@ -13,7 +13,7 @@
 #include "client/core/client_cancel.h"
 #include "client/core/client_holds.h"
 #include "client/core/client_save.h"
-#include "client/core/client_seal.h"
+#include "client/core/client_finalize.h"
 #include "client/rpc/client_query.h"
 #include "report/served.h"
 
@@ -153,8 +153,8 @@ struct client_overwrites {
     uint64_t requested_ns;     /* `told` was true at this time or later */
     uint64_t noticed_ns;
     enum { OVERWRITE_NO, OVERWRITE_WANTED, OVERWRITE_REQUESTED, OVERWRITE_ALLOWED } ours;
-    bool sealed;  /* in an own directory, whose layouts have no count: we announce overwrites all the same */
-    bool inlined; /* we have overwritten inline content, and not committed it */
+    bool finalized; /* in an own directory, whose layouts have no count: we announce overwrites all the same */
+    bool inlined;   /* we have overwritten inline content, and not committed it */
 };
 
 /* What this client has written and the master does not know yet, as far as layouts and readers have to respect it. */
@@ -249,7 +249,7 @@ struct curvine_file {
     int gather_error;                /* why gathered writes were lost: later ones would leave zeros in their place */
     struct client_original original; /* of a copy; zeros: it is none */
     struct client_saves saves;
-    struct client_seal seal;
+    struct client_finalization finalization;
     struct client_opened {
         bool checked; /* CURVINE_ONE_STATE, of a file that can change */
         uint64_t reported, here, size;

@@ -305,7 +305,7 @@ static int respond_to_commit(struct delegation_run *u, const struct msg_write_co
 int delegation_op_write_commit(struct delegation_run *u, const struct msg_write_commit *m)
 {
     struct delegation_node *n = u->node;
-    if (m->seal && !(m->valid & ~(uint32_t)COMMIT_CLOSE) && n->writing & bit_of(n, m->handle)) {
+    if (m->finalize && !(m->valid & ~(uint32_t)COMMIT_CLOSE) && n->writing & bit_of(n, m->handle)) {
         delegation_log_request(u, (struct rec_change){0});
         return respond_to_commit(u, m);
     }

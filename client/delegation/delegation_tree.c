@@ -203,7 +203,7 @@ bool delegation_log_handles(struct delegations *o, struct delegation_node *n)
     struct msg_reassert m = {.handles = wire_list_of(&o->list, count)};
     if (!o->terms.any_user)
         m.head = o->self;
-    m.head.flags = OP_SEALS;
+    m.head.flags = OP_FINALIZES;
     delegation_log_message(o, MSG_reassert, &m, 0);
     n->reported = n->open;
     return true;

@@ -389,7 +389,7 @@ static void on_submitted(struct loop_job *job)
     if (client_light_promote(q->file) < 0)
         return respond(q, -ENOMEM);
     q->file->inode->had_locks = true;
-    (void)client_seal_begin(q); /* later changes wait from now on */
+    (void)client_finalize_begin(q); /* later changes wait from now on */
     struct request *r = calloc(1, sizeof(*r));
     int result = r ? message_of(q, &r->message) : -ENOMEM;
     if (result < 0) {

@@ -64,7 +64,7 @@ void client_submit_parent(struct curvine *cv, struct curvine_request *q);
 #define CLIENT_WHOLE_BYTES_MIN (1u << 20) /* for less it does not pay */
 int client_file_whole(const struct curvine_file *file);
 
-/* Flags of a mount's FLUSH, FSYNC and RELEASE, which decide whether it seals (client/core/client_seal.h). */
+/* Flags of a mount's FLUSH, FSYNC and RELEASE, which decide whether it seals (client/core/client_finalize.h). */
 enum client_closer {
     CLIENT_FLUSH_BY_OPENER = 0x5ea10, /* the process that opened the file */
     CLIENT_FLUSH_BY_WRITER,           /* another one, which has written last */

@@ -58,7 +58,7 @@ void client_barriers_next(struct client_inode *in)
         return;
     }
     in->writer->barrier_call = container_of(list_pop_front(&in->writer->barriers), struct client_call, lead.link);
-    if (!list_empty(&in->open_files) || !client_seal_holds(in->writer->barrier_call))
+    if (!list_empty(&in->open_files) || !client_finalize_holds(in->writer->barrier_call))
         client_call_go(&in->writer->barrier_call->lead);
 }
 

@@ -7,7 +7,7 @@
  * "dirty_generation" counts writes. A commit carries the count at which it was made, so each waiting request knows when
  * all of its writes are committed.
  *
- * A commit also carries the seal of one open file (client_seal.h). If nothing else is left to tell, the commit is *bare*.
+ * A commit also carries the seal of one open file (client_finalize.h). If nothing else is left to tell, the commit is *bare*.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -22,7 +22,7 @@ struct commit {
     struct client_master_call call;
     struct client_inode *in;
     uint64_t closing, handle, mtime_ns;
-    uint64_t sealed; /* the last change of client_writer.sealer that it seals */
+    uint64_t finalized; /* the last change of client_writer.sealer that it seals */
     bool all, inlined, bare;
     bool recount; /* of some blocks the holes have changed while they were counted */
     uint32_t count;
@@ -158,7 +158,8 @@ static void wake_committed(struct client_inode *in, int error, bool refused)
     for (struct list *e; (e = list_pop_front(&waiting));) {
         struct client_io *io = list_entry(e, struct client_io, link);
         bool failed = error < 0 && (all || io->generation <= in->writer->commit_generation);
-        if (!failed && (io->generation > in->pending.committed_generation || client_seal_is_due(io->request->file))) {
+        if (!failed &&
+            (io->generation > in->pending.committed_generation || client_finalize_is_due(io->request->file))) {
             list_push_back(&in->writer->commit_waiting, &io->link);
             continue;
         }
@@ -180,13 +181,13 @@ static void wake_committed(struct client_inode *in, int error, bool refused)
 static void announce_next_overwrite(struct client_inode *in, uint64_t handle)
 {
     in->overwrites.ours = OVERWRITE_NO;
-    in->overwrites.sealed |= is_delegation_handle(handle, in->inode);
+    in->overwrites.finalized |= is_delegation_handle(handle, in->inode);
 }
 
 /* The master has answered. A seal that it has refused is not repeated. */
-static void seal_ended(struct commit *c, struct curvine_file *sealer)
+static void finalization_ended(struct commit *c, struct curvine_file *finalizer)
 {
-    sealer->seal.reported = c->sealed;
+    finalizer->finalization.reported = c->finalized;
     announce_next_overwrite(c->in, c->handle); /* a grant may have overtaken the commit */
 }
 
@@ -198,7 +199,7 @@ static void on_commit(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_write_commit_response_decode(m->response.p, m->response.n, &a);
     in->pending.commit_call = NULL;
-    struct curvine_file *sealer = take(in->writer->sealer);
+    struct curvine_file *finalizer = take(in->writer->finalizer);
     bool later = client_worker_error(result);                   /* no master: again with the next tick */
     bool bad = result == -EBADF || result == -CV_SESSION_ENDED; /* a commit may happen twice */
     bool again = bad ? client_reopen_bad(in, c->handle) : result == -CV_STALE_EPOCH && overtaken_by_grant(c);
@@ -209,8 +210,8 @@ static void on_commit(struct client_master_call *m, int result)
         client_inode_unref(in);
         return;
     }
-    if (sealer && !later)
-        seal_ended(c, sealer);
+    if (finalizer && !later)
+        finalization_ended(c, finalizer);
     if (result == 0)
         in->writer->reopen_tries = 0;
     if (result == 0 && c->closing)
@@ -236,40 +237,40 @@ static void on_commit(struct client_master_call *m, int result)
     client_inode_unref(in);
 }
 
-/* sealer: client_seal_next(), or NULL. */
-static void commit_send(struct commit *c, struct msg_write_commit *q, struct curvine_file *sealer)
+/* sealer: client_finalize_next(), or NULL. */
+static void commit_send(struct commit *c, struct msg_write_commit *q, struct curvine_file *finalizer)
 {
     struct client_inode *in = c->in;
-    if (sealer) {
-        q->handle = in->writer->grant_handle = sealer->handle;
-        c->closing = c->closing == sealer->handle ? c->closing : 0;
-        c->sealed = sealer->seal.finished;
+    if (finalizer) {
+        q->handle = in->writer->grant_handle = finalizer->handle;
+        c->closing = c->closing == finalizer->handle ? c->closing : 0;
+        c->finalized = finalizer->finalization.finished;
         announce_next_overwrite(in, q->handle);
     }
-    in->writer->sealer = sealer;
+    in->writer->finalizer = finalizer;
     in->pending.commit_call = &c->call;
     client_inode_ref(in);
     c->call.user = c;
     c->handle = q->handle;
     q->handle = c->bare ? q->handle : client_reopen_handle(in, q->handle);
-    q->seal = c->all ? client_seal_of_commit(in, sealer) : 0;
+    q->finalize = c->all ? client_finalize_of_commit(in, finalizer) : 0;
     q->valid |= c->closing ? COMMIT_CLOSE : 0;
     client_head(in, &q->head);
     client_master_call(in->cv, &c->call, MSG_write_commit, true, false, msg_write_commit_desc(), q,
                        clock_ns() + in->cv->options.timeout_ms * NS_PER_MS, on_commit);
-    if (sealer)
-        client_seal_sent(sealer);
+    if (finalizer)
+        client_finalize_sent(finalizer);
 }
 
 static void commit_bare(struct client_inode *in, uint64_t closing)
 {
-    struct curvine_file *sealer = client_seal_next(in);
-    struct commit *c = sealer ? malloc(sizeof(*c)) : NULL;
+    struct curvine_file *finalizer = client_finalize_next(in);
+    struct commit *c = finalizer ? malloc(sizeof(*c)) : NULL;
     if (!c)
         return;
     *c = (struct commit){.in = in, .closing = list_empty(&in->pending.writes) ? closing : 0, .all = true, .bare = true};
     in->writer->commit_generation = in->pending.dirty_generation;
-    commit_send(c, &(struct msg_write_commit){.inode = in->inode}, sealer);
+    commit_send(c, &(struct msg_write_commit){.inode = in->inode}, finalizer);
 }
 
 /* closing: with this handle, which is closed by it. */
@@ -320,7 +321,7 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
         q.valid |= COMMIT_INLINE;
         q.inline_data = (struct text){(const char *)in->layout.inline_data->p, in->layout.inline_data->n};
     }
-    commit_send(c, &q, c->all ? client_seal_next(in) : NULL);
+    commit_send(c, &q, c->all ? client_finalize_next(in) : NULL);
     buf_fini(&list);
 }
 

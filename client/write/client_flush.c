@@ -542,8 +542,8 @@ static void flush_go(struct client_io *io)
             return;
         case FLUSH_COMMIT: {
             bool reader_closes = (f->flags & O_ACCMODE) == O_RDONLY && op != CURVINE_LOCK && op != CURVINE_FSYNC;
-            client_seal_finish(f, io->seals);
-            if (reader_closes || (!client_inode_dirty(in) && !client_seal_is_due(f)))
+            client_finalize_finish(f, io->finalized_change);
+            if (reader_closes || (!client_inode_dirty(in) && !client_finalize_is_due(f)))
                 continue;
             io->state = FLUSH_COMMITTED;
             client_commit_wait(io, op == CURVINE_RELEASE ? f->handle : 0, flush_go);
@@ -576,7 +576,7 @@ static void flush_go(struct client_io *io)
 void client_flush(struct client_io *io)
 {
     io->request->file->released |= io->request->op == CURVINE_RELEASE;
-    io->seals = client_seal_begin(io->request);
+    io->finalized_change = client_finalize_begin(io->request);
     client_gather_flush(io);
     flush_go(io);
 }
@@ -587,9 +587,9 @@ void client_file_free(struct curvine_file *f)
     struct client_inode *in = f->inode;
     if (in->writer->gather.file == f)
         client_gather_drop(in, -CV_WRITES_LOST);
-    if (in->writer->sealer == f)
-        in->writer->sealer = NULL;
-    client_seal_forget(f);
+    if (in->writer->finalizer == f)
+        in->writer->finalizer = NULL;
+    client_finalize_forget(f);
     client_ahead_leave(f);
     list_remove(&f->link);
     list_for_each (e, &in->open_files) {

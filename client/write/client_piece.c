@@ -523,7 +523,7 @@ static void on_synced(struct client_transfer *transfer, int result)
 static bool is_in_place(const struct client_piece *p)
 {
     const struct client_inode *in = p->in;
-    return (in->overwrites.reported || in->overwrites.sealed) &&
+    return (in->overwrites.reported || in->overwrites.finalized) &&
            (p->io ? p->io->in_place : in->overwrites.inlined && in->pending.inline_dirty);
 }
 

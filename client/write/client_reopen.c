@@ -201,7 +201,7 @@ static void reassert(struct reassertion *t)
         f->reopening = true;
         cv->content->stale_files--;
     }
-    struct msg_reassert q = {.head.flags = OP_SEALS, .handles = wire_list_of(&list, t->count)};
+    struct msg_reassert q = {.head.flags = OP_FINALIZES, .handles = wire_list_of(&list, t->count)};
     t->as_self = cv->content->as_self;
     if (t->as_self) {
         q.head.uid = geteuid();

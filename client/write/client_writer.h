@@ -123,15 +123,15 @@ struct client_writer {
     bool base_unreported; /* the leader may not have checked it: client_reopen_handle() */
     uint64_t base_handle; /* the one whose reassertion counts as that check */
     uint64_t commit_generation, dirty_since_ns;
-    struct curvine_file *sealer; /* the commit in flight has its seal; may be NULL */
-    bool loss_unreported;        /* a restored file may have to send COMMIT_LOST */
-    uint64_t closed_handle;      /* by the commit in flight */
-    unsigned counting;           /* workers are asked for holes: a commit comes then */
-    uint32_t count_next;         /* the first block not asked about */
-    int error;                   /* the newest, of what was written by whomever: see client_error() */
-    uint32_t error_count;        /* how many there were */
-    bool error_reported;         /* somebody was told the newest */
-    bool unsynced, unsure;       /* commits were answered that may not be replicated; and then another master led */
+    struct curvine_file *finalizer; /* the commit in flight has its seal; may be NULL */
+    bool loss_unreported;           /* a restored file may have to send COMMIT_LOST */
+    uint64_t closed_handle;         /* by the commit in flight */
+    unsigned counting;              /* workers are asked for holes: a commit comes then */
+    uint32_t count_next;            /* the first block not asked about */
+    int error;                      /* the newest, of what was written by whomever: see client_error() */
+    uint32_t error_count;           /* how many there were */
+    bool error_reported;            /* somebody was told the newest */
+    bool unsynced, unsure;          /* commits were answered that may not be replicated; and then another master led */
 
     unsigned reopen_tries; /* since a grant or a commit last succeeded */
 };

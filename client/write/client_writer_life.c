@@ -144,7 +144,7 @@ void client_writer_tick(struct client_inode *in, uint64_t now)
     client_turn_tick(in);
     client_quota_advance(in);
     client_uploads_tick(in, now);
-    if (in->writer->loss_unreported && (in->writer->loss_unreported = client_seal_next(in) != NULL))
+    if (in->writer->loss_unreported && (in->writer->loss_unreported = client_finalize_next(in) != NULL))
         client_commit_start(in, 0);
     if (client_inode_dirty(in) && !in->writer->full.spilling &&
         now >= in->writer->dirty_since_ns + COMMIT_AFTER_MS * NS_PER_MS) {

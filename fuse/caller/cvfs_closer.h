@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Who closes a descriptor? The kernel sends a FLUSH for each, also when a child execs or exits. Only some of those finish
- * the file (client/core/client_seal.h). Requests name threads, and /proc tells their processes. Any thread.
+ * the file (client/core/client_finalize.h). Requests name threads, and /proc tells their processes. Any thread.
  */
 #pragma once
 

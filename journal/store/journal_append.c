@@ -46,7 +46,7 @@ static int write_result(const struct journal_store *s, int r)
 
 static void put_row(struct journal_store *s, const char *key, void *row, size_t size)
 {
-    journal_row_seal(key, strlen(key), row, size);
+    journal_row_set_crc(key, strlen(key), row, size);
     rocksdb_writebatch_put_cf(s->batch, s->db.family[JOURNAL_DEFAULT], key, strlen(key), row, size);
 }
 
@@ -61,7 +61,7 @@ static int put_run(struct journal_store *s, uint64_t first, uint64_t term)
     uint8_t key[JOURNAL_RUN_KEY];
     run_key(first, key);
     struct journal_run_row row = {.term = term};
-    journal_row_seal(key, sizeof(key), &row, sizeof(row));
+    journal_row_set_crc(key, sizeof(key), &row, sizeof(row));
     rocksdb_writebatch_put_cf(s->batch, s->db.family[JOURNAL_DEFAULT], (char *)key, sizeof(key), (char *)&row,
                               sizeof(row));
     return journal_state_add_run(&s->state, first, term);
@@ -259,7 +259,7 @@ static int append_entry(struct journal_store *s, struct journal_entry *e)
                                       .chain = e->chain,
                                       .size = e->size,
                                       .data_crc = e->data_crc};
-    journal_entry_seal(e->index, &head);
+    journal_entry_set_crc(e->index, &head);
     uint8_t key[8];
     put_be64(key, e->index);
     const char *keys[] = {(char *)key}, *values[] = {(char *)&head, (const char *)e->data};

@@ -13,7 +13,7 @@ static uint32_t row_crc(const void *key, size_t key_size, const void *row, size_
     return crc32c(crc32c(0, key, key_size), row, n);
 }
 
-void journal_row_seal(const void *key, size_t key_size, void *row, size_t row_size)
+void journal_row_set_crc(const void *key, size_t key_size, void *row, size_t row_size)
 {
     put_le32((uint8_t *)row + row_size - 4, row_crc(key, key_size, row, row_size - 4));
 }
@@ -44,7 +44,7 @@ static uint32_t head_crc(uint64_t index, const struct journal_entry_head *head)
     return row_crc(key, sizeof(key), head, offsetof(struct journal_entry_head, head_crc));
 }
 
-void journal_entry_seal(uint64_t index, struct journal_entry_head *head)
+void journal_entry_set_crc(uint64_t index, struct journal_entry_head *head)
 {
     head->version = JOURNAL_FORMAT_VERSION;
     head->flags = 0;

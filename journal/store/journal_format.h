@@ -134,7 +134,7 @@ struct journal_mark {
 static_assert(sizeof(struct journal_mark) == 64, "disk format");
 
 /* Set the crc of a row (its last four bytes) for its key. */
-void journal_row_seal(const void *key, size_t key_size, void *row, size_t row_size);
+void journal_row_set_crc(const void *key, size_t key_size, void *row, size_t row_size);
 
 /* Copy a row as read into *ret. Errors: -CV_BAD_FORMAT wrong size; -CV_BAD_CHECKSUM. */
 int journal_row_open(const void *key, size_t key_size, const void *value, size_t n, void *ret, size_t row_size);
@@ -143,7 +143,7 @@ int journal_row_open(const void *key, size_t key_size, const void *value, size_t
 uint64_t journal_chain(uint64_t before, uint64_t term, uint8_t type, const void *data, size_t size);
 
 /* Set version, flags and head_crc; all else must be set. */
-void journal_entry_seal(uint64_t index, struct journal_entry_head *head);
+void journal_entry_set_crc(uint64_t index, struct journal_entry_head *head);
 
 /* Read a stored entry: head into *ret, its payload is the rest of value. The payload's own checksum is checked too.
  * Errors: -CV_BAD_FORMAT, -CV_FORMAT_TOO_NEW, -CV_BAD_CHECKSUM. */

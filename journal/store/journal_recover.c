@@ -117,7 +117,7 @@ int journal_alone_conf(const struct journal_store *s, struct raft_conf *ret)
 
 static void put_row(struct journal_store *s, const char *key, void *row, size_t size)
 {
-    journal_row_seal(key, strlen(key), row, size);
+    journal_row_set_crc(key, strlen(key), row, size);
     rocksdb_writebatch_put_cf(s->batch, s->db.family[JOURNAL_DEFAULT], key, strlen(key), row, size);
 }
 

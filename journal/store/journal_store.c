@@ -117,7 +117,7 @@ static int write_founding(struct journal_store *s, const struct journal_format *
                                       .cluster = format->cluster,
                                       .node = node,
                                       .created_ns = clock_wall_ns()};
-    journal_row_seal(JOURNAL_KEY_IDENT, strlen(JOURNAL_KEY_IDENT), &ident, sizeof(ident));
+    journal_row_set_crc(JOURNAL_KEY_IDENT, strlen(JOURNAL_KEY_IDENT), &ident, sizeof(ident));
     rocksdb_writebatch_put_cf(s->batch, s->db.family[JOURNAL_DEFAULT], JOURNAL_KEY_IDENT, strlen(JOURNAL_KEY_IDENT),
                               (char *)&ident, sizeof(ident));
     struct journal_entry entry = {.index = 1,

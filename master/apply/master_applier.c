@@ -27,26 +27,26 @@ static bool is_flush_wanted(const struct master_applier *s)
 
 /* [W] Hand the delta to the writer when there is enough of it, or it is old, or all of it is wanted: then also without rows, since
  * entries of the log that change none (a member added, a new leader) are applied, too. */
-static void seal_if_due(struct master_applier *s)
+static void rotate_if_due(struct master_applier *s)
 {
-    if (!master_writer_is_idle(s->writer) || s->broken || s->sealed_last)
+    if (!master_writer_is_idle(s->writer) || s->broken || s->rotated_last)
         return;
     struct meta_delta_load load = meta_delta_load(s->core->meta);
     uint64_t now = loop_now(s->loop);
     bool wanted = is_flush_wanted(s), last = s->stopping && s->batches.count == 0, all = wanted || last;
     if (load.rows == 0 && !wanted) {
-        s->last_seal_ns = now;
+        s->last_rotation_ns = now;
         return;
     }
     if (!all && load.bytes < s->options->flush_bytes && load.operations < s->options->flush_ops &&
-        now - s->last_seal_ns < s->options->flush_interval_ms * NS_PER_MS)
+        now - s->last_rotation_ns < s->options->flush_interval_ms * NS_PER_MS)
         return;
     applier_check_disk(s);
-    struct meta_delta *d = applier_may_write(s) ? meta_delta_seal(s->core->meta) : NULL;
+    struct meta_delta *d = applier_may_write(s) ? meta_delta_rotate(s->core->meta) : NULL;
     if (!d)
         return;
-    s->last_seal_ns = now;
-    s->sealed_last = last;
+    s->last_rotation_ns = now;
+    s->rotated_last = last;
     master_writer_give(s->writer, d);
 }
 
@@ -120,7 +120,7 @@ static void turn_run(struct loop_hook *hook)
     bool more = applier_execute_some(s);
     applier_release_early(s);
     applier_close_if_due(s, true);
-    seal_if_due(s);
+    rotate_if_due(s);
     applier_serve_if_formatted(s);
     bool filling = meta_batch_now(s->core->meta).op_count > 0;
     uint64_t window_ns = applier_window_ns(s);
@@ -291,7 +291,7 @@ int master_applier_add_home(struct master_applier *s, struct master_home *home)
 static int start_on_loop(void *arg)
 {
     struct master_applier *s = arg;
-    s->last_seal_ns = clock_ns();
+    s->last_rotation_ns = clock_ns();
     applier_check_disk(s);
     loop_timer_start(s->loop, &s->tick, clock_ns());
     return master_link_start(s->link);
@@ -364,7 +364,8 @@ static void stop_step(struct master_applier *s)
         return;
     if (s->batches.count && !s->grace_over)
         return;
-    bool more = !s->sealed_last && meta_delta_load(s->core->meta).rows > 0 && !s->batches.count && applier_may_write(s);
+    bool more =
+        !s->rotated_last && meta_delta_load(s->core->meta).rows > 0 && !s->batches.count && applier_may_write(s);
     if (!master_writer_is_idle(s->writer) || more)
         return; /* written() and flushed() ask for the next turn */
     s->link_stopped = true;

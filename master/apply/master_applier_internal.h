@@ -96,10 +96,10 @@ struct master_applier {
     _Atomic uint64_t wanted; /* any thread, atomic: the highest batch that a read has waited for */
     bool stalled;            /* the core wants a commit before it executes more */
     bool purge_allowed;
-    bool serves_anew;                                     /* nobody was told yet */
-    bool attachments_change;                              /* in a batch that is not committed yet */
-    bool stopping, grace_over, sealed_last, link_stopped; /* see stop_step() */
-    uint64_t last_seal_ns, last_expiry_ns;
+    bool serves_anew;                                      /* nobody was told yet */
+    bool attachments_change;                               /* in a batch that is not committed yet */
+    bool stopping, grace_over, rotated_last, link_stopped; /* see stop_step() */
+    uint64_t last_rotation_ns, last_expiry_ns;
 
     /* Is it still us who leads: one question at a time (master_applier_role.c). */
     _Atomic bool confirm_wanted; /* any thread, atomic: a response waits for a question not asked yet */

@@ -153,7 +153,7 @@ static int add_place_in_secret(const struct rec_attachment *m, const struct rec_
     struct buf clear cleanup(auth_buf_wipe) = {0};
     struct store_name shown = {0}, hidden = {0};
     if (!text_equal(p->name, TEXT("connection_string")) ||
-        (auth_sealed_issuer(p->value).n && auth_ring_unseal(auth_process_ring(), p->name, p->value, &clear) < 0))
+        (auth_encrypted_issuer(p->value).n && auth_ring_decrypt(auth_process_ring(), p->name, p->value, &clear) < 0))
         return 0;
     store_name_set(&hidden, p->name, clear.n ? (struct text){(const char *)clear.p, (uint32_t)clear.n} : p->value);
     rec_for_each (attachment_param, other, &m->params)

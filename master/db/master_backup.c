@@ -19,9 +19,9 @@
 
 #define CACHE_BYTES (8u << 20)
 
-static int note_sealed(json_t *all, struct text value, const char *owner)
+static int note_encrypted(json_t *all, struct text value, const char *owner)
 {
-    const struct text issuer = auth_sealed_issuer(value);
+    const struct text issuer = auth_encrypted_issuer(value);
     return issuer.n && json_object_setn_new(json_object_get(all, "sealed"), issuer.p, issuer.n,
                                             json_string(owner) ?: json_string("an attachment")) < 0
                ? -ENOMEM
@@ -37,7 +37,7 @@ static int visit_attachment(json_t *all, struct text key, struct text value)
         return r;
     snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(row.path));
     for (struct text name, param; r == 0 && meta_param_next(&row.params, &name, &param);)
-        r = note_sealed(all, param, path);
+        r = note_encrypted(all, param, path);
     return r;
 }
 
@@ -59,7 +59,7 @@ static int visit_record(json_t *all, struct text key, struct text value)
     if (key.p[1] == RECORD_BACKUP && text_equal(name, TEXT(BACKUP_PLAN_KEY)) &&
         rec_backup_plan_decode(content.p, content.n, &plan) == 0)
         rec_for_each (attachment_param, p, &plan.params)
-            r = r ?: note_sealed(all, p.value, "the backups' bucket");
+            r = r ?: note_encrypted(all, p.value, "the backups' bucket");
     return r;
 }
 

@@ -289,7 +289,7 @@ int import_batch_add_gone(struct master_import_batch *b, struct text name)
 }
 
 /* Nothing is added any more: names find their texts. */
-void import_batch_seal(struct master_import_batch *b)
+void import_batch_close(struct master_import_batch *b)
 {
     const char *p = (const char *)b->texts.p;
     for (uint32_t i = 0; i < b->count; i++) {

@@ -244,7 +244,7 @@ struct master_import_batch *import_batch_new(struct import_directory *d, uint32_
 void import_batch_free(struct master_import_batch *b);
 int import_batch_add(struct master_import_batch *b, struct text name, struct text key, const struct ufs_entry *e);
 int import_batch_add_gone(struct master_import_batch *b, struct text name);
-void import_batch_seal(struct master_import_batch *b);
+void import_batch_close(struct master_import_batch *b);
 void import_batch_give(struct master_import_batch *b);
 
 /* --- master_import_listing.c */

@@ -185,9 +185,9 @@ void import_listing_fail(struct listing *l, int error)
         listing_end(l);
 }
 
-static void listing_seal(struct listing *l)
+static void listing_close_batch(struct listing *l)
 {
-    import_batch_seal(l->filling);
+    import_batch_close(l->filling);
     list_push_back(&l->ready, &l->filling->link);
     l->filling = NULL;
 }
@@ -195,7 +195,7 @@ static void listing_seal(struct listing *l)
 static int listing_batch(struct listing *l)
 {
     if (l->filling && l->filling->count == l->filling->capacity)
-        listing_seal(l);
+        listing_close_batch(l);
     if (!l->filling)
         l->filling = import_batch_new(l->of, l->batch_names, l->page_ns);
     return l->filling ? 0 : -ENOMEM;
@@ -260,7 +260,7 @@ static int listing_last(struct listing *l)
     l->filling->requested_ns = l->requested_ns;
     l->filling->took_ns = duration_of(l);
     l->filling->total = l->names_before + l->seen.count;
-    listing_seal(l);
+    listing_close_batch(l);
     return 0;
 }
 

@@ -95,11 +95,11 @@ static int lookup_import(struct import_lookup *k)
     b->names[0].unchecked = k->head_only && !k->alone && k->found.type != UFS_DIRECTORY;
     const struct text wanted = name_of(k);
     k->other = true;
-    import_batch_seal(b);
+    import_batch_close(b);
     for (uint32_t i = 0; i < b->count; i++)
         k->other &= !text_equal(b->names[i].name, wanted);
     if (k->other && k->known && import_batch_add_gone(b, wanted) == 0)
-        import_batch_seal(b);
+        import_batch_close(b);
     import_batch_give(b);
     return 0;
 }
@@ -118,7 +118,7 @@ static int lookup_remove(struct import_lookup *k)
     b->lookup = k;
     k->other = true;
     k->of->removed_ns = clock_ns();
-    import_batch_seal(b);
+    import_batch_close(b);
     import_batch_give(b);
     return 0;
 }

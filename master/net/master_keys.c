@@ -158,7 +158,7 @@ int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, stru
     if (!requester.n)
         r = buf_append(texts, secret.p, secret.n);
     else if (auth_ring_find(auth_process_ring(), requester, &of_requester))
-        r = auth_key_seal(&of_requester, text_of(wanted.id), secret, texts);
+        r = auth_key_encrypt(&of_requester, text_of(wanted.id), secret, texts);
     else
         r = -CV_NO_CLUSTER_KEY;
     const uint32_t n_secret = (uint32_t)texts->n;
@@ -197,29 +197,29 @@ int master_keys_status(struct master_net *n, struct msg_auth_status_response *re
 
 /* ---- secrets of stores ---- */
 
-struct sealing {
+struct encryption {
     struct text issuer;
     struct buf *list;
     uint32_t count;
 };
 
-static bool is_unsealed(const struct sealing *s, const struct rec_attachment_param *p)
+static bool is_unencrypted(const struct encryption *s, const struct rec_attachment_param *p)
 {
     return p->name.n && p->value.n && master_attachments_is_secret(p->name) &&
-           !text_equal(auth_sealed_issuer(p->value), s->issuer);
+           !text_equal(auth_encrypted_issuer(p->value), s->issuer);
 }
 
-static int add_param(struct sealing *s, struct rec_attachment_param p)
+static int add_param(struct encryption *s, struct rec_attachment_param p)
 {
-    struct buf clear cleanup(auth_buf_wipe) = {0}, sealed cleanup(buf_fini) = {0};
+    struct buf clear cleanup(auth_buf_wipe) = {0}, encrypted cleanup(buf_fini) = {0};
     int r = 0;
-    if (is_unsealed(s, &p) && auth_sealed_issuer(p.value).n) { /* by an earlier cluster key */
-        r = auth_ring_unseal(auth_process_ring(), p.name, p.value, &clear);
+    if (is_unencrypted(s, &p) && auth_encrypted_issuer(p.value).n) { /* by an earlier cluster key */
+        r = auth_ring_decrypt(auth_process_ring(), p.name, p.value, &clear);
         p.value = (struct text){(const char *)clear.p, (uint32_t)clear.n};
     }
-    if (r == 0 && is_unsealed(s, &p)) {
-        r = auth_ring_seal(auth_process_ring(), p.name, p.value, &sealed);
-        p.value = (struct text){(const char *)sealed.p, (uint32_t)sealed.n};
+    if (r == 0 && is_unencrypted(s, &p)) {
+        r = auth_ring_encrypt(auth_process_ring(), p.name, p.value, &encrypted);
+        p.value = (struct text){(const char *)encrypted.p, (uint32_t)encrypted.n};
     }
     s->count++;
     return r ? r : rec_attachment_param_append(s->list, &p);
@@ -233,7 +233,8 @@ static bool has_param(const struct wire_list *params, struct text name)
     return false;
 }
 
-static int add_stored(struct sealing *s, struct master_core *core, uint32_t attachment, const struct wire_list *given)
+static int add_stored(struct encryption *s, struct master_core *core, uint32_t attachment,
+                      const struct wire_list *given)
 {
     struct meta_attachment_row row;
     struct rec_attachment_param p;
@@ -241,16 +242,16 @@ static int add_stored(struct sealing *s, struct master_core *core, uint32_t atta
     master_core_read_lock(core);
     if (meta_attachment_find(core->meta, attachment, &row))
         for (struct text left = row.params; r == 0 && meta_param_next(&left, &p.name, &p.value);)
-            if (is_unsealed(s, &p) && !has_param(given, p.name))
+            if (is_unencrypted(s, &p) && !has_param(given, p.name))
                 r = add_param(s, p);
     master_core_unlock(core);
     return r;
 }
 
-int master_keys_seal(struct master_core *core, uint32_t attachment, struct wire_list *params, struct buf *texts)
+int master_keys_encrypt(struct master_core *core, uint32_t attachment, struct wire_list *params, struct buf *texts)
 {
     char buffer[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE];
-    struct sealing s = {.issuer = auth_ring_issuers(auth_process_ring(), buffer), .list = texts};
+    struct encryption s = {.issuer = auth_ring_issuers(auth_process_ring(), buffer), .list = texts};
     int r = 0;
     if (auth_ring_mode(auth_process_ring()) == ACCESS_OPEN || level_of(core) < META_LEVEL_KEYS)
         return 0; /* some daemon may lack the key */

@@ -27,5 +27,5 @@ int master_keys_status(struct master_net *n, struct msg_auth_status_response *re
 enum access_mode master_keys_mode(struct master_net *n);
 
 /* In a closed cluster, replace *params by a list in which the secret ones are sealed. With an attachment, add those of its stored secrets
- * that the first cluster key has not sealed yet. Errors: those of auth_ring_seal(). */
-int master_keys_seal(struct master_core *core, uint32_t attachment, struct wire_list *params, struct buf *texts);
+ * that the first cluster key has not sealed yet. Errors: those of auth_ring_encrypt(). */
+int master_keys_encrypt(struct master_core *core, uint32_t attachment, struct wire_list *params, struct buf *texts);

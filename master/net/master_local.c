@@ -40,7 +40,7 @@ struct local_request {
         struct msg_sessions_check_response sessions;
         struct msg_key_secret_response secret;
         struct msg_auth_status_response auth;
-        struct msg_seal_params_response sealed;
+        struct msg_seal_params_response encrypted;
         struct msg_repair_take_response take;
         struct msg_repair_status_response repair;
     } response;
@@ -109,8 +109,8 @@ static int delegation_seal_params(struct local_request *o)
 {
     struct msg_seal_params m;
     int r = msg_seal_params_decode(o->rpc->body, o->rpc->header.body_len, &m);
-    o->response.sealed.params = m.params;
-    return r < 0 ? r : master_keys_seal(o->n->core, 0, &o->response.sealed.params, &o->texts);
+    o->response.encrypted.params = m.params;
+    return r < 0 ? r : master_keys_encrypt(o->n->core, 0, &o->response.encrypted.params, &o->texts);
 }
 
 static int serve_leader(struct local_request *o)

@@ -342,12 +342,12 @@ static void refuse_attachment(struct net_request *q, const struct master_ufs_che
     net_request_drop(q);
 }
 
-static void seal_and_go_on(struct net_request *q)
+static void encrypt_and_continue(struct net_request *q)
 {
     union meta_message *m = &q->base.meta.message;
     bool adds = q->op == MASTER_OP_attachment_add;
-    int r = master_keys_seal(q->net->core, adds ? 0 : m->attachment_update.attachment,
-                             adds ? &m->attachment_add.params : &m->attachment_update.params, &q->sealed);
+    int r = master_keys_encrypt(q->net->core, adds ? 0 : m->attachment_update.attachment,
+                                adds ? &m->attachment_add.params : &m->attachment_update.params, &q->encrypted);
     if (r < 0)
         net_respond(q, r, clock_ns());
     else
@@ -367,7 +367,7 @@ static void checked_run(struct loop_job *job)
     hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
     /* cv doctor changes no parameter, and wants to hear of a directory that is gone. */
     if (c->result == 0 || (emptied && m->attachment_update.params.count))
-        seal_and_go_on(q);
+        encrypt_and_continue(q);
     else if (c->result == -CV_STOPPING || c->result == -ECANCELED)
         net_respond(q, -CV_STOPPING, clock_ns());
     else
@@ -416,7 +416,7 @@ static int check_confined(struct net_request *q)
     const union meta_message *m = &q->base.meta.message;
     bool adds = q->op == MASTER_OP_attachment_add;
     rec_for_each (attachment_param, p, adds ? &m->attachment_add.params : &m->attachment_update.params)
-        if (auth_sealed_issuer(p.value).n)
+        if (auth_encrypted_issuer(p.value).n)
             return -CV_KEY_TOO_WEAK;
     const struct text uri = adds ? m->attachment_add.uri : TEXT("");
     if (uri.n >= strlen("file:") && strncasecmp(uri.p, "file:", strlen("file:")) == 0 && !ufs_files_are_confined())

@@ -68,8 +68,8 @@ struct net_request {
     struct loop_job back; /* from the thread ufs */
     struct master_ufs_check *check;
     struct master_describe *describe;
-    struct buf sealed; /* the parameters of an attachment */
-    struct buf id_map; /* of the key that a worker asks about */
+    struct buf encrypted; /* the parameters of an attachment */
+    struct buf id_map;    /* of the key that a worker asks about */
     struct loop_timer idle_timer;
     uint64_t news; /* core.writeback_news when it came */
     struct master_import_wait wait;

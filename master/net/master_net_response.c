@@ -57,9 +57,9 @@ void net_request_drop(struct net_request *q)
     meta_changes_fini(&q->changes);
     q->describe = master_describe_free(q->describe);
     q->check = master_ufs_check_free(q->check);
-    buf_fini(&q->sealed);
+    buf_fini(&q->encrypted);
     buf_fini(&q->id_map);
-    q->sealed = q->id_map = (struct buf){0};
+    q->encrypted = q->id_map = (struct buf){0};
     bool large = m->store.capacity + m->data.capacity + m->need_capacity * sizeof(*m->needs) > SPARE_BYTES;
     if (n->spare_count >= bound(master_net_requests) || large) {
         meta_request_fini(&q->base.meta);

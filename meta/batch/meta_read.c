@@ -122,8 +122,8 @@ const struct row *layers_find(const struct meta *m, enum meta_table table, struc
         r = row_table_find(&m->overlay, table, key, hash);
     if (!r && m->delta->table.count)
         r = row_table_find(&m->delta->table, table, key, hash);
-    if (!r && m->sealed)
-        r = row_table_find(&m->sealed->table, table, key, hash);
+    if (!r && m->immutable)
+        r = row_table_find(&m->immutable->table, table, key, hash);
     return r;
 }
 

@@ -60,8 +60,8 @@ int scan_init_any(struct scan *s, struct run *u, enum meta_table table, struct t
     memcpy(s->from, from.p, from.n);
     s->from_n = from.n;
     s->delta = order_seek(&m->delta->order, meta_table_family(table), from);
-    if (m->sealed)
-        s->sealed = order_seek(&m->sealed->order, meta_table_family(table), from);
+    if (m->immutable)
+        s->immutable = order_seek(&m->immutable->order, meta_table_family(table), from);
     return overlay_collect(s);
 }
 
@@ -142,7 +142,7 @@ int scan_next(struct scan *s, struct text *key, struct text *value)
         const struct row *rows[3] = {
             s->overlay_at < s->overlay_count ? s->overlay[s->overlay_at] : NULL,
             layer_at(s, &s->delta),
-            layer_at(s, &s->sealed),
+            layer_at(s, &s->immutable),
         };
         /* The smallest key, and the uppermost row that has it. */
         const struct row *best = NULL;
@@ -159,7 +159,7 @@ int scan_next(struct scan *s, struct text *key, struct text *value)
         if (rows[1] && text_equal(row_key(rows[1]), *key))
             order_next(&s->delta);
         if (rows[2] && text_equal(row_key(rows[2]), *key))
-            order_next(&s->sealed);
+            order_next(&s->immutable);
         if (base_more && text_equal(base_key, *key))
             base_pass(s, base_key, base_value);
         if (from_base)

@@ -80,7 +80,7 @@
 #define META_LEVEL_ADDRESSES   13 /* the attachment parameters aliases, proxy and no_proxy */
 #define META_LEVEL_ENGINES     13 /* attachments of hf://, UFS_FLAG_FINAL, the attachment parameter evict */
 #define META_LEVEL_OLD_KEYS    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a tally, LANE_DOUBT */
-#define META_LEVEL_LEDGER      13 /* META_HAS_SEAL and _LEDGER, version 4 of a tally, the lanes from LANE_INBOX on */
+#define META_LEVEL_LEDGER      13 /* META_HAS_FINALIZED and _LEDGER, version 4 of a tally, the lanes from LANE_INBOX on */
 #define META_LEVEL_PUBLISH     12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */
 #define META_LEVEL_SILENCE     13 /* version 5 of a session row */
 #define META_LEVEL_NAMES       13 /* the parameters order, file_mode, dir_mode and append_only; INODE_UNCHECKED */

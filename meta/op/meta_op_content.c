@@ -267,7 +267,7 @@ static void grant_put(struct grant *g)
     if (i->attachment)
         attachment_written(u, i->attachment);
     writeback_written(u, i);
-    writeback_unsealed(u, i, u->q->message.write_grant.handle, overwrites);
+    writeback_unfinalize(u, i, u->q->message.write_grant.handle, overwrites);
     put_inode(u, i);
     put_op(u, REDO_write_grant, i->id, u->q->message.write_grant.first_block, i->epoch);
     handle_end_grants(&u->m->sessions, i->id, u->q->caller.session);
@@ -526,16 +526,16 @@ static void commit_times(const struct run *u, const struct meta_inode *before, c
 }
 
 /* Returns whether it has changed *i. */
-static bool commit_seal(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg)
+static bool commit_finalize(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg)
 {
     const struct handle *h = write_handle(u, msg->handle, i->id);
-    if (msg->seal == COMMIT_LOST)
+    if (msg->finalize == COMMIT_LOST)
         return writeback_lost(u, i, msg->handle);
-    if (msg->seal != COMMIT_SEALS)
-        return h && msg->valid & COMMIT_CLOSE && release_seals(u, h) &&
-               writeback_sealed(u, i, SEALER_RELEASE, msg->handle);
+    if (msg->finalize != COMMIT_FINALIZES)
+        return h && msg->valid & COMMIT_CLOSE && release_finalizes(u, h) &&
+               writeback_finalize(u, i, FINALIZER_RELEASE, msg->handle);
     overwrite_renew(u, i, u->q->caller.session);
-    return writeback_sealed(u, i, SEALER_HANDLE, msg->handle);
+    return writeback_finalize(u, i, FINALIZER_HANDLE, msg->handle);
 }
 
 static void commit_put(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg, bool capability,
@@ -560,10 +560,10 @@ static void commit_put(struct run *u, struct meta_inode *i, const struct msg_wri
     eviction_resized(u, i);
     writeback_written(u, i);
     writeback_committed(u, i);
-    writeback_unsealed(u, i, msg->handle, overwrites);
+    writeback_unfinalize(u, i, msg->handle, overwrites);
     if (msg->failure)
         writeback_failed(u, i, msg->failure == COMMIT_FAILED);
-    commit_seal(u, i, msg);
+    commit_finalize(u, i, msg);
     put_inode(u, i);
     put_op(u, REDO_write_commit, i->id, size, v);
 }
@@ -580,7 +580,7 @@ int op_write_commit(struct run *u)
     if (r < 0)
         return r;
     struct handle *h = write_handle(u, msg->handle, i.id);
-    if (!h && (msg->valid != COMMIT_CLOSE || msg->seal) && !was_acknowledged(u))
+    if (!h && (msg->valid != COMMIT_CLOSE || msg->finalize) && !was_acknowledged(u))
         return -EBADF;
     if (msg->valid & all && h && handle_lacks_turn(u, h))
         return -CV_STALE_EPOCH;
@@ -611,8 +611,8 @@ int op_write_commit(struct run *u)
         commit_put(u, &i, msg, capability == 0, overwrites);
     } else if (i.writeback_due_ns && (r = put_reserve(u, 1, PUT_INODE_BYTES)) < 0) {
         return r;
-    } else if (commit_seal(u, &i, msg)) {
-        seal_put(u, &i);
+    } else if (commit_finalize(u, &i, msg)) {
+        put_finalized(u, &i);
     }
     if (h && msg->valid & COMMIT_CLOSE)
         close_handle(u, h);

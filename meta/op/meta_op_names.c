@@ -249,7 +249,7 @@ int op_link(struct run *u)
         quota_follow(u, &i, &dir);
     i.nlink++;
     writeback_made(u, &i, msg->name);
-    writeback_sealed(u, &i, SEALER_PUBLISH, 0);
+    writeback_finalize(u, &i, FINALIZER_PUBLISH, 0);
     i.ctime_ns = inode_time(u);
     directory_changed(u, &dir, 1, 0);
     put_inode(u, &i);

@@ -300,7 +300,7 @@ static void put_published(struct publishing *p)
     i->nlink = 1;
     i->ctime_ns = inode_time(u);
     writeback_made(u, i, component_of(p, p->rest));
-    writeback_sealed(u, i, SEALER_PUBLISH, 0);
+    writeback_finalize(u, i, FINALIZER_PUBLISH, 0);
     if (replaced.id)
         writeback_replaces(i, &replaced);
     if (p->owes_headers)

@@ -215,7 +215,7 @@ static int rename_put(struct rename *n)
     if (leaves_staging(n)) {
         n->moved.flags &= ~(uint32_t)INODE_STAGED;
         writeback_made(u, &n->moved, msg->new_name);
-        writeback_sealed(u, &n->moved, SEALER_PUBLISH, 0);
+        writeback_finalize(u, &n->moved, FINALIZER_PUBLISH, 0);
     }
     writeback_left(u, &n->moved, msg->new_name);
     if (n->has_other) {

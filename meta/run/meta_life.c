@@ -165,7 +165,7 @@ struct meta *meta_free(struct meta *m)
     if (!m)
         return NULL;
     batch_fini(m);
-    meta_delta_free(m->sealed);
+    meta_delta_free(m->immutable);
     meta_delta_free(m->delta);
     row_table_fini(&m->overlay);
     session_table_fini(&m->sessions);
@@ -316,27 +316,27 @@ struct meta_delta_load meta_delta_load(const struct meta *m)
         .operations = d->operations,
         .bytes = d->bytes + d->order.bytes,
         .from_applied = d->from_applied,
-        .sealed = m->sealed != NULL,
+        .has_immutable = m->immutable != NULL,
     };
 }
 
-struct meta_delta *meta_delta_seal(struct meta *m)
+struct meta_delta *meta_delta_rotate(struct meta *m)
 {
-    if (m->sealed || m->state.applied == m->delta->from_applied)
+    if (m->immutable || m->state.applied == m->delta->from_applied)
         return NULL;
     struct meta_delta *fresh = delta_new(m->state.applied);
     if (!fresh)
         return NULL;
-    m->sealed = m->delta;
-    m->sealed->state = m->state;
+    m->immutable = m->delta;
+    m->immutable->state = m->state;
     m->delta = fresh;
-    return m->sealed;
+    return m->immutable;
 }
 
 void meta_delta_written(struct meta *m, struct meta_delta *d)
 {
-    assert(d == m->sealed);
-    m->sealed = NULL;
+    assert(d == m->immutable);
+    m->immutable = NULL;
     m->generation++;
 }
 
@@ -459,8 +459,8 @@ void meta_stats(const struct meta *m, struct meta_stats *ret)
         .resident_directories = m->tree.directory_count,
         .dentries = m->tree.name_count,
         .overlay_rows = m->overlay.count,
-        .delta_rows = m->delta->table.count + (m->sealed ? m->sealed->table.count : 0),
-        .delta_bytes = m->delta->bytes + (m->sealed ? m->sealed->bytes : 0),
+        .delta_rows = m->delta->table.count + (m->immutable ? m->immutable->table.count : 0),
+        .delta_bytes = m->delta->bytes + (m->immutable ? m->immutable->bytes : 0),
         .evicted = m->tree.evicted,
         .installed = m->installed,
         .prepare_again = m->prepare_again,

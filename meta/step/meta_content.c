@@ -360,13 +360,13 @@ void cut_put(struct run *u, struct meta_inode *i, struct cut *c, uint64_t handle
     } else {
         content_changed(u, i);
         writeback_written(u, i);
-        writeback_unsealed(u, i, handle, shrinks);
+        writeback_unfinalize(u, i, handle, shrinks);
     }
     if (!c->size)
         writeback_truncated(u, i, write_handle(u, handle, i->id));
     writeback_failed(u, i, false); /* whoever sets the size knows what the file has */
     if (!handle)
-        writeback_sealed(u, i, SEALER_PATH, 0);
+        writeback_finalize(u, i, FINALIZER_PATH, 0);
     if (c->capability)
         put_no_capability(u, i);
     /* Workers truncate the blocks up to the epoch in the log, and that order may arrive after later writes. So it must spare
@@ -415,9 +415,9 @@ void close_handle(struct run *u, struct handle *h)
         purge_wanted(u->m, inode);
 }
 
-bool release_seals(const struct run *u, const struct handle *h)
+bool release_finalizes(const struct run *u, const struct handle *h)
 {
-    if (h->session->seals || !handle_writes(h) || !u->m->tallies.count)
+    if (h->session->finalizes || !handle_writes(h) || !u->m->tallies.count)
         return false;
     handle_for_each (other, &u->m->sessions, h->by_inode.key)
         if (other != h && handle_writes(other))
@@ -425,7 +425,7 @@ bool release_seals(const struct run *u, const struct handle *h)
     return true;
 }
 
-void seal_put(struct run *u, struct meta_inode *i)
+void put_finalized(struct run *u, struct meta_inode *i)
 {
     put_inode_without_notice(u, i);
     put_op(u, REDO_writeback, i->id, 0, true);

@@ -39,8 +39,8 @@ void content_changed(struct run *u, struct meta_inode *i);
 struct handle *write_handle(const struct run *u, uint64_t handle, uint64_t inode);
 void close_handle(struct run *u, struct handle *h);
 /* Is it the last handle for writing, and of a client that does not seal? */
-bool release_seals(const struct run *u, const struct handle *h);
-void seal_put(struct run *u, struct meta_inode *i); /* only a seal has changed it */
+bool release_finalizes(const struct run *u, const struct handle *h);
+void put_finalized(struct run *u, struct meta_inode *i); /* only a seal has changed it */
 /* Whose handle it is, in words. NULL: one that this leader does not know yet. Errors: -ENOMEM. */
 int writer_describe(const struct meta *m, const struct handle *h, const struct meta_extent *row, struct buf *out);
 #define EXTENT_BYTES (META_EXTENT_MAX + 32) /* to reserve for an extent row */

@@ -523,7 +523,7 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
     else if (fresh_at(&u->m->listed, parent->id) && !fresh_at(&u->m->guessed, parent->id))
         fresh_note(&u->m->listed, ret->id, fresh_at(&u->m->listed, parent->id)); /* no key was below it then */
     if (S_ISREG(ret->mode) && !n->opened)
-        writeback_sealed(u, ret, SEALER_PATH, 0);
+        writeback_finalize(u, ret, FINALIZER_PATH, 0);
     put_inode(u, ret);
     if (directory)
         tree_set_complete(&u->m->tree, ret->id, true);

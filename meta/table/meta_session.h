@@ -33,7 +33,7 @@ struct session {
     bool takes_leases; /* it is a mount, or has a name cache */
     bool replays;      /* it may have provisional changes that were undone, and has not sent them again yet */
     bool reported;     /* this leader knows all its handles */
-    bool seals;        /* OP_SEALS, as of its last open or reassert */
+    bool finalizes;    /* OP_FINALIZES, as of its last open or reassert */
     bool keeps_grants; /* an older client, which uses its grants again after it has yielded */
     bool opens_again;  /* until it has told, its opens replace handles of an earlier process of this term */
     uint32_t batch;    /* low bits; of the last opening or closing */

@@ -71,21 +71,21 @@ void writeback_hold_drop(struct meta_inode *i); /* for any other change of conte
 /* The caller has emptied the file through this handle, or by path (NULL). Call it after writeback_written(). */
 void writeback_truncated(struct run *u, struct meta_inode *i, struct handle *emptier);
 
-/* A *seal* says that a file's content is a finished version (writeback_seal.c). Call these after writeback_written(). */
-enum sealer {
-    SEALER_HANDLE,  /* COMMIT_SEALS */
-    SEALER_RELEASE, /* the last close of a client that does not seal */
-    SEALER_PATH,    /* a change without a handle */
-    SEALER_PUBLISH, /* a draft gets its name */
-    SEALER_HURRY,   /* a close or fsync waits for the store */
-    SEALER_LEADER,  /* an upload begins although the file is open */
-    SEALER_USER,    /* cv sync retry --overwrite */
+/* A *seal* says that a file's content is a finished version (writeback_finalize.c). Call these after writeback_written(). */
+enum finalizer {
+    FINALIZER_HANDLE,  /* COMMIT_FINALIZES */
+    FINALIZER_RELEASE, /* the last close of a client that does not seal */
+    FINALIZER_PATH,    /* a change without a handle */
+    FINALIZER_PUBLISH, /* a draft gets its name */
+    FINALIZER_HURRY,   /* a close or fsync waits for the store */
+    FINALIZER_LEADER,  /* an upload begins although the file is open */
+    FINALIZER_USER,    /* cv sync retry --overwrite */
 };
 /* Both return whether they have changed *i. */
-bool writeback_sealed(struct run *u, struct meta_inode *i, enum sealer by, uint64_t handle);
+bool writeback_finalize(struct run *u, struct meta_inode *i, enum finalizer by, uint64_t handle);
 bool writeback_lost(struct run *u, struct meta_inode *i, uint64_t handle); /* COMMIT_LOST */
 /* The caller has changed the content through this handle. replaces: also bytes that the file had. */
-void writeback_unsealed(struct run *u, struct meta_inode *i, uint64_t handle, bool replaces);
+void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, bool replaces);
 
 /* A closed file has been opened for writing. Puts the inode if a new leader must know that. */
 void writeback_reopened(struct run *u, struct meta_inode *i);

@@ -76,7 +76,7 @@ static bool may_wait(const struct run *u, const struct meta_inode *i)
 void writeback_truncated(struct run *u, struct meta_inode *i, struct handle *emptier)
 {
     handle_for_each (h, &u->m->sessions, i->id)
-        h->rewrites = h == emptier && h->session->seals;
+        h->rewrites = h == emptier && h->session->finalizes;
     if (!emptier || !i->writeback_due_ns)
         return;
     handle_for_each (h, &u->m->sessions, i->id)
@@ -145,7 +145,7 @@ static bool takes_part(const struct run *u, const struct meta_inode *i, uint64_t
     return !rewritten && i->size;
 }
 
-bool writeback_may_seal(const struct run *u, const struct meta_inode *i, uint64_t handle)
+bool writeback_may_finalize(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
     handle_for_each (h, &u->m->sessions, i->id)
         if (h->rewrites && h->by_id.key != handle)
@@ -330,7 +330,7 @@ int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg
 static bool is_finished(const struct writeback_item *t)
 {
     if (t->row.in_ledger)
-        return !(t->inode.ledger_flags & LEDGER_UNSEALED);
+        return !(t->inode.ledger_flags & LEDGER_UNFINALIZED);
     return !writeback_has_writers(t->u, &t->inode) || t->inode.writeback_flags & MARK_URGENT;
 }
 

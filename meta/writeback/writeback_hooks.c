@@ -120,8 +120,9 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     if (!S_ISREG(i->mode))
         writeback_notify_ledger(u, i, true);
     else if (i->ledger_flags)
-        i->ledger_flags |= LEDGER_UNSEALED | LEDGER_NEW |
-                           (u->q->type == MSG_create && !(u->q->message.head.flags & OP_SEALS) ? LEDGER_OLD_WRITER : 0);
+        i->ledger_flags |=
+            LEDGER_UNFINALIZED | LEDGER_NEW |
+            (u->q->type == MSG_create && !(u->q->message.head.flags & OP_FINALIZES) ? LEDGER_OLD_WRITER : 0);
 }
 
 void writeback_written(struct run *u, struct meta_inode *i)
@@ -163,7 +164,7 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
     writeback_mark(u, i, MARK_ATTRIBUTES | which);
     if (writeback_has_new_rights(u, i) && writeback_goes_first(u, i->attachment)) /* calls below it wait for that */
         writeback_bring_forward(u, i, u->now_ns);
-    if (!(i->ledger_flags & LEDGER_UNSEALED)) /* or they go with the next seal */
+    if (!(i->ledger_flags & LEDGER_UNFINALIZED)) /* or they go with the next seal */
         writeback_notify_ledger(u, i, false);
 }
 
@@ -226,7 +227,7 @@ static void note_departure(struct run *u, struct meta_inode *i)
 void writeback_replaces(struct meta_inode *i, const struct meta_inode *other)
 {
     if (i->ledger_flags & LEDGER_NEW)
-        i->ledger_flags |= LEDGER_AWAITS_SEAL;
+        i->ledger_flags |= LEDGER_AWAITS_FINALIZATION;
     if (i->ledger_flags && other->unrecorded_ns)
         i->writeback_since_ns = min(i->writeback_since_ns, other->writeback_since_ns);
 }
@@ -241,8 +242,8 @@ void writeback_name_taken(struct meta_inode *i)
 void writeback_restored(struct run *u, struct meta_inode *i)
 {
     writeback_written(u, i);
-    if (S_ISREG(i->mode) && i->ledger_flags && !(i->ledger_flags & LEDGER_UNSEALED) && !i->sealed_ns) {
-        writeback_seal_now(u, i);
+    if (S_ISREG(i->mode) && i->ledger_flags && !(i->ledger_flags & LEDGER_UNFINALIZED) && !i->finalized_ns) {
+        writeback_finalize_now(u, i);
         i->ledger_flags |= LEDGER_REPLACED;
     }
 }

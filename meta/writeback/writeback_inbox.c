@@ -11,27 +11,28 @@ void writeback_inbox_add(struct run *u, struct meta_inode *i, bool reorders)
     i->writeback_flags &= ~(uint32_t)MARK_SAVED;
 }
 
-void writeback_seal_now(struct run *u, struct meta_inode *i)
+void writeback_finalize_now(struct run *u, struct meta_inode *i)
 {
     assert(S_ISREG(i->mode) && i->ledger_flags & LEDGER_KNOWN);
-    i->sealed_ns = ++u->now_ns;
-    i->sealed_size = i->size;
-    i->sealed_overwrites = i->overwrites;
-    i->ledger_flags &= ~(uint32_t)(LEDGER_UNSEALED | LEDGER_NEW | LEDGER_AWAITS_SEAL);
+    i->finalized_ns = ++u->now_ns;
+    i->finalized_size = i->size;
+    i->finalized_overwrites = i->overwrites;
+    i->ledger_flags &= ~(uint32_t)(LEDGER_UNFINALIZED | LEDGER_NEW | LEDGER_AWAITS_FINALIZATION);
 }
 
 /* Its program may have closed an open file already, and nothing has recorded that. So the last release seals it. */
 static void convert_file(struct run *u, struct meta_inode *i)
 {
     const uint32_t marks = i->writeback_flags;
-    const bool incomplete = marks & (MARK_FAILED | writeback_unsealed_mark(u, i));
+    const bool incomplete = marks & (MARK_FAILED | writeback_unfinalized_mark(u, i));
     bool was_closed = marks & (MARK_REOPENED | MARK_FAILED);
     handle_for_each (h, &u->m->sessions, i->id)
         was_closed |= h->reopened_ns > i->writeback_since_ns;
     i->ledger_flags |= LEDGER_REPLACED; /* nothing has recorded whether it only grew */
     if (!incomplete && (marks & MARK_SAVED || !writeback_has_writers(u, i)))
-        return writeback_seal_now(u, i);
-    i->ledger_flags |= LEDGER_UNSEALED | (incomplete ? 0 : LEDGER_OLD_WRITER) | (was_closed ? LEDGER_AWAITS_SEAL : 0) |
+        return writeback_finalize_now(u, i);
+    i->ledger_flags |= LEDGER_UNFINALIZED | (incomplete ? 0 : LEDGER_OLD_WRITER) |
+                       (was_closed ? LEDGER_AWAITS_FINALIZATION : 0) |
                        (!i->ufs_at.n || marks & MARK_SPILLS ? LEDGER_NEW : 0);
 }
 

@@ -14,22 +14,22 @@
 void writeback_inbox_adopt(struct run *u, struct meta_inode *i);
 /* reorders: its key or version is new, so it goes after all earlier changes. */
 void writeback_inbox_add(struct run *u, struct meta_inode *i, bool reorders);
-void writeback_seal_now(struct run *u, struct meta_inode *i);
+void writeback_finalize_now(struct run *u, struct meta_inode *i);
 /* By its name, or because a writer has it open with O_APPEND. Any beginning of a log is a good version. */
 bool writeback_is_log(const struct run *u, const struct meta_inode *i);
 
 /* Can the last seal be read from the file? Without a seal of its own, a file's version is its object. */
-static inline bool writeback_seal_is_intact(const struct meta_inode *i)
+static inline bool writeback_version_is_intact(const struct meta_inode *i)
 {
-    return !(i->ledger_flags & LEDGER_UNSEALED) || (i->sealed_ns && i->sealed_overwrites == i->overwrites);
+    return !(i->ledger_flags & LEDGER_UNFINALIZED) || (i->finalized_ns && i->finalized_overwrites == i->overwrites);
 }
 /* Has a writer replaced bytes of that version? */
-static inline bool writeback_seal_is_broken(const struct meta_inode *i)
+static inline bool writeback_version_is_broken(const struct meta_inode *i)
 {
-    return i->sealed_ns ? !writeback_seal_is_intact(i)
-                        : (i->ledger_flags & (LEDGER_NEW | LEDGER_REPLACED)) == LEDGER_REPLACED;
+    return i->finalized_ns ? !writeback_version_is_intact(i)
+                           : (i->ledger_flags & (LEDGER_NEW | LEDGER_REPLACED)) == LEDGER_REPLACED;
 }
-static inline uint64_t writeback_sealed_size(const struct meta_inode *i)
+static inline uint64_t writeback_finalized_size(const struct meta_inode *i)
 {
-    return i->ledger_flags & LEDGER_UNSEALED ? i->sealed_size : i->size;
+    return i->ledger_flags & LEDGER_UNFINALIZED ? i->finalized_size : i->size;
 }

@@ -176,7 +176,7 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
     } else {
         i->writeback_since_ns = i->writeback_moved_ns = i->writeback_bytes = i->writeback_flags = 0;
         i->writeback_name = (struct text){0};
-        i->sealed_ns = i->changed_ns = i->ledger_flags = 0;
+        i->finalized_ns = i->changed_ns = i->ledger_flags = 0;
     }
     writeback_account(t->u, &t->before, i);
     if (due_ns)

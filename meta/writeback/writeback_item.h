@@ -13,7 +13,7 @@
  *    here, below meta/step:
  *      writeback_intent.c   begins and ends intents
  *      writeback_overwrite.c  a file inherits from the one that it has replaced
- *      writeback_seal.c     which content is finished
+ *      writeback_finalize.c     which content is finished
  *      writeback_hold.c     an upload sends one state of its file
  *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
  *      writeback_inbox.c    what operations tell the ledger
@@ -99,23 +99,23 @@ enum writeback_mark {
 
 /* ledger_flags of an inode row */
 enum ledger_flag {
-    LEDGER_KNOWN = 1,          /* the ledger's fields are valid */
-    LEDGER_UNSEALED = 2,       /* its content has changed since the last seal */
-    LEDGER_NEW = 4,            /* it was never sealed */
-    LEDGER_REPLACED = 8,       /* it no longer begins with the bytes of its object */
-    LEDGER_AWAITS_SEAL = 16,   /* others must wait for it, although it has no version to send */
-    LEDGER_OLD_WRITER = 32,    /* its last writer sends no seal */
-    LEDGER_HAS_ENTRY = 64,     /* a write */
-    LEDGER_MOVED = 128,        /* since it was last recorded */
-    LEDGER_CLAIMS = 256,       /* its object, until it is recorded */
-    LEDGER_EXPANDED = 512,     /* a directory whose children all have their whole key */
-    LEDGER_DELEGATED = 1024,   /* a directory that has got its entry of KIND_DELEGATED */
-    LEDGER_NAME_TAKEN = 2048,  /* another file has taken its name since it was last recorded */
-    LEDGER_XATTRS_STAY = 4096, /* the user has accepted that the store lacks some of its extended attributes */
-    LEDGER_DETOUR = 8192,      /* a directory whose writeback_name is that of its detour: ledger_detour.c */
+    LEDGER_KNOWN = 1,                /* the ledger's fields are valid */
+    LEDGER_UNFINALIZED = 2,          /* its content has changed since the last seal */
+    LEDGER_NEW = 4,                  /* it was never sealed */
+    LEDGER_REPLACED = 8,             /* it no longer begins with the bytes of its object */
+    LEDGER_AWAITS_FINALIZATION = 16, /* others must wait for it, although it has no version to send */
+    LEDGER_OLD_WRITER = 32,          /* its last writer sends no seal */
+    LEDGER_HAS_ENTRY = 64,           /* a write */
+    LEDGER_MOVED = 128,              /* since it was last recorded */
+    LEDGER_CLAIMS = 256,             /* its object, until it is recorded */
+    LEDGER_EXPANDED = 512,           /* a directory whose children all have their whole key */
+    LEDGER_DELEGATED = 1024,         /* a directory that has got its entry of KIND_DELEGATED */
+    LEDGER_NAME_TAKEN = 2048,        /* another file has taken its name since it was last recorded */
+    LEDGER_XATTRS_STAY = 4096,       /* the user has accepted that the store lacks some of its extended attributes */
+    LEDGER_DETOUR = 8192,            /* a directory whose writeback_name is that of its detour: ledger_detour.c */
 };
 
-#define LEDGER_NO_SEAL 1u /* in place of a seal's time: content that was never sealed */
+#define LEDGER_NEVER_FINALIZED 1u /* in place of a seal's time: content that was never sealed */
 
 /* What the store has to do before the inode's name changes here. */
 enum writeback_intent {
@@ -396,9 +396,9 @@ void writeback_bring_forward(struct run *u, struct meta_inode *i, uint64_t due_n
 /* Its path has changed at this time. Its ufs_at is a whole key, or empty. */
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns);
 
-/* --- writeback_seal.c --- */
+/* --- writeback_finalize.c --- */
 /* The mark of unsealed changes. No bit is free, so each mode uses one that only the other mode needs. Older masters ignore it. */
-static inline uint32_t writeback_unsealed_mark(const struct run *u, const struct meta_inode *i)
+static inline uint32_t writeback_unfinalized_mark(const struct run *u, const struct meta_inode *i)
 {
     return is_cached(u, i->attachment) ? MARK_REOPENED : MARK_DOUBTED;
 }
@@ -431,7 +431,7 @@ bool writeback_waits_for_close(const struct writeback_item *t);
 /* An upload of the item is needed, and postponed. If a rewrite is the reason, the next one waits for the upload. */
 void writeback_await_rewrite(const struct writeback_item *t);
 /* Has the handle a share in the content, or is another one still rewriting the file? */
-bool writeback_may_seal(const struct run *u, const struct meta_inode *i, uint64_t handle);
+bool writeback_may_finalize(const struct run *u, const struct meta_inode *i, uint64_t handle);
 /* A close or fsync asks for the upload. Does it get the file as it is now? */
 bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_writeback_wait *msg);
 

@@ -16,10 +16,10 @@
 #define HOLDER_AT (ISSUER_AT + AUTH_ISSUER_SIZE)
 #define SERIAL_AT (HOLDER_AT + HOLDER_TEXT_SIZE - 1)
 
-#define SEALED       "sealed:"
-#define SEALED_HEAD  (sizeof(SEALED) - 1 + AUTH_ISSUER_SIZE + 1)
-#define SEALED_MAX   (1u << 20)
-#define SIV_TAG_SIZE 16
+#define ENCRYPTED      "sealed:"
+#define ENCRYPTED_HEAD (sizeof(ENCRYPTED) - 1 + AUTH_ISSUER_SIZE + 1)
+#define ENCRYPTED_MAX  (1u << 20)
+#define SIV_TAG_SIZE   16
 
 void auth_key_wipe(struct auth_key *k)
 {
@@ -239,36 +239,36 @@ static int siv_open(const struct auth_key *k, struct text name, const uint8_t *r
     return r;
 }
 
-int auth_key_seal(const struct auth_key *k, struct text name, struct text clear, struct buf *out)
+int auth_key_encrypt(const struct auth_key *k, struct text name, struct text clear, struct buf *out)
 {
-    assert(name.n && clear.n && clear.n <= SEALED_MAX);
+    assert(name.n && clear.n && clear.n <= ENCRYPTED_MAX);
     int n = SIV_TAG_SIZE + (int)clear.n;
     uint8_t *raw cleanup(freep) = malloc((size_t)n);
     int r = raw ? siv_tag(k, name, clear.p, clear.n, raw) : -ENOMEM;
     r = r ? r : siv_crypt(k, raw, clear.p, (int)clear.n, raw + SIV_TAG_SIZE);
-    r = r ? r : buf_printf(out, SEALED "%.6s:", k->id + ISSUER_AT);
+    r = r ? r : buf_printf(out, ENCRYPTED "%.6s:", k->id + ISSUER_AT);
     r = r ? r : buf_reserve(out, ((size_t)n + 2) / 3 * 4 + 1);
     if (r == 0)
         out->n += (size_t)EVP_EncodeBlock(out->p + out->n, raw, n);
     return r;
 }
 
-struct text auth_sealed_issuer(struct text text)
+struct text auth_encrypted_issuer(struct text text)
 {
-    bool sealed =
-        text.n > SEALED_HEAD && memcmp(text.p, SEALED, sizeof(SEALED) - 1) == 0 && text.p[SEALED_HEAD - 1] == ':';
-    return sealed ? (struct text){text.p + sizeof(SEALED) - 1, AUTH_ISSUER_SIZE} : TEXT("");
+    bool encrypted = text.n > ENCRYPTED_HEAD && memcmp(text.p, ENCRYPTED, sizeof(ENCRYPTED) - 1) == 0 &&
+                     text.p[ENCRYPTED_HEAD - 1] == ':';
+    return encrypted ? (struct text){text.p + sizeof(ENCRYPTED) - 1, AUTH_ISSUER_SIZE} : TEXT("");
 }
 
-int auth_key_unseal(const struct auth_key *k, struct text name, struct text sealed, struct buf *out)
+int auth_key_decrypt(const struct auth_key *k, struct text name, struct text encrypted, struct buf *out)
 {
-    if (!auth_sealed_issuer(sealed).n || sealed.n > 2 * SEALED_MAX)
+    if (!auth_encrypted_issuer(encrypted).n || encrypted.n > 2 * ENCRYPTED_MAX)
         return -CV_KEY_WRONG;
-    uint8_t *raw cleanup(freep) = malloc(sealed.n);
-    if (!raw || buf_reserve(out, sealed.n) < 0)
+    uint8_t *raw cleanup(freep) = malloc(encrypted.n);
+    if (!raw || buf_reserve(out, encrypted.n) < 0)
         return -ENOMEM;
-    int n = EVP_DecodeBlock(raw, (const uint8_t *)sealed.p + SEALED_HEAD, (int)(sealed.n - SEALED_HEAD));
-    n -= SIV_TAG_SIZE + (sealed.p[sealed.n - 1] == '=') + (sealed.p[sealed.n - 2] == '=');
+    int n = EVP_DecodeBlock(raw, (const uint8_t *)encrypted.p + ENCRYPTED_HEAD, (int)(encrypted.n - ENCRYPTED_HEAD));
+    n -= SIV_TAG_SIZE + (encrypted.p[encrypted.n - 1] == '=') + (encrypted.p[encrypted.n - 2] == '=');
     int r = n > 0 ? siv_open(k, name, raw, n, out->p + out->n) : -CV_KEY_WRONG;
     if (r == 0)
         out->n += (size_t)n;

@@ -59,10 +59,10 @@ bool auth_key_check(const struct auth_key *k, const char *purpose, struct text m
 /* Sealed text is "sealed:ISSUER:BASE64", by AES-256-SIV (RFC 5297). Equal texts are sealed alike, so they can be compared. `name` says what
  * the text is, and must be the same to unseal it. Both append to *out. Errors: -ENOMEM; -CV_KEY_WRONG another key sealed it, or it was
  * changed; -ENOTSUP this OpenSSL lacks the cipher. */
-int auth_key_seal(const struct auth_key *k, struct text name, struct text clear, struct buf *out);
-int auth_key_unseal(const struct auth_key *k, struct text name, struct text sealed, struct buf *out);
+int auth_key_encrypt(const struct auth_key *k, struct text name, struct text clear, struct buf *out);
+int auth_key_decrypt(const struct auth_key *k, struct text name, struct text encrypted, struct buf *out);
 /* Empty: the text is not sealed. */
-struct text auth_sealed_issuer(struct text text);
+struct text auth_encrypted_issuer(struct text text);
 
 /* For cleanup() of a buffer with secrets. */
 void auth_buf_wipe(struct buf *b);

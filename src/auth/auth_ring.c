@@ -426,18 +426,18 @@ bool auth_ring_find(struct auth_ring *r, struct text id, struct auth_key *ret)
     return true;
 }
 
-int auth_ring_seal(struct auth_ring *r, struct text name, struct text clear, struct buf *out)
+int auth_ring_encrypt(struct auth_ring *r, struct text name, struct text clear, struct buf *out)
 {
     struct auth_key k cleanup(auth_key_wipe);
-    return pick(r, is_cluster_key, TEXT(""), &k) ? auth_key_seal(&k, name, clear, out) : -CV_NO_CLUSTER_KEY;
+    return pick(r, is_cluster_key, TEXT(""), &k) ? auth_key_encrypt(&k, name, clear, out) : -CV_NO_CLUSTER_KEY;
 }
 
-int auth_ring_unseal(struct auth_ring *r, struct text name, struct text sealed, struct buf *out)
+int auth_ring_decrypt(struct auth_ring *r, struct text name, struct text encrypted, struct buf *out)
 {
     struct auth_key k cleanup(auth_key_wipe);
     (void)auth_ring_refresh(r, 0);
-    return pick(r, is_cluster_key, auth_sealed_issuer(sealed), &k) ? auth_key_unseal(&k, name, sealed, out)
-                                                                   : -CV_NO_CLUSTER_KEY;
+    return pick(r, is_cluster_key, auth_encrypted_issuer(encrypted), &k) ? auth_key_decrypt(&k, name, encrypted, out)
+                                                                         : -CV_NO_CLUSTER_KEY;
 }
 
 /* ---- TLS ---- */

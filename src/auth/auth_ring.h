@@ -67,9 +67,9 @@ struct text auth_ring_issuers(struct auth_ring *r, char out[AUTH_FILE_KEYS * AUT
 /* The key with this id: one that it has, or that one of its cluster keys has issued. */
 bool auth_ring_find(struct auth_ring *r, struct text id, struct auth_key *ret);
 
-/* auth_key_seal() and auth_key_unseal() with the cluster key. Errors: theirs; -CV_NO_CLUSTER_KEY. */
-int auth_ring_seal(struct auth_ring *r, struct text name, struct text clear, struct buf *out);
-int auth_ring_unseal(struct auth_ring *r, struct text name, struct text sealed, struct buf *out);
+/* auth_key_encrypt() and auth_key_decrypt() with the cluster key. Errors: theirs; -CV_NO_CLUSTER_KEY. */
+int auth_ring_encrypt(struct auth_ring *r, struct text name, struct text clear, struct buf *out);
+int auth_ring_decrypt(struct auth_ring *r, struct text name, struct text encrypted, struct buf *out);
 
 /* As auth_tls_session(). */
 struct ssl_st *auth_ring_tls(struct auth_ring *r, const char *host);

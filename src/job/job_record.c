@@ -81,7 +81,7 @@ int job_record_put(struct curvine *cv, struct rec_job *job, uint32_t page, struc
 }
 
 /* The parameters borrow from *body afterwards. An older master stores them as they are. */
-static int seal(struct curvine *cv, struct wire_list *params, struct buf *body)
+static int encrypt_params(struct curvine *cv, struct wire_list *params, struct buf *body)
 {
     struct msg_seal_params_response a;
     if (!params->count)
@@ -119,8 +119,8 @@ int job_record_create(struct curvine *cv, struct rec_job *job, const struct rec_
 {
     struct buf from cleanup(buf_fini) = {0}, to cleanup(buf_fini) = {0};
     struct rec_job_spec stored = *spec;
-    int r = seal(cv, &stored.from.params, &from);
-    r = r ? r : seal(cv, &stored.to.params, &to);
+    int r = encrypt_params(cv, &stored.from.params, &from);
+    r = r ? r : encrypt_params(cv, &stored.to.params, &to);
     return r ? r : put_spec(cv, job, &stored);
 }
 

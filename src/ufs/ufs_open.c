@@ -44,8 +44,8 @@ DEFINE_CLEANUP(struct ufs *, ufs_free)
 static int take_value(const struct ufs_param *p, char **ret, char *message, size_t size)
 {
     struct buf clear cleanup(auth_buf_wipe) = {0};
-    const struct text issuer = auth_sealed_issuer(text_of(p->value));
-    int r = issuer.n ? auth_ring_unseal(auth_process_ring(), text_of(p->name), text_of(p->value), &clear) : 0;
+    const struct text issuer = auth_encrypted_issuer(text_of(p->value));
+    int r = issuer.n ? auth_ring_decrypt(auth_process_ring(), text_of(p->name), text_of(p->value), &clear) : 0;
     if (r < 0) {
         snprintf(message, size,
                  "parameter '%s' is sealed with the cluster key CV" TEXT_FMT

@@ -7,13 +7,13 @@
 
 /* op_head.flags */
 enum op_flag {
-    OP_DURABLE = 1,     /* answer when a majority has what it rests on, whatever the ack mode: fsync, O_SYNC */
-    OP_FRESH = 2,       /* names of under file systems as they are now, whatever max_staleness allows */
-    OP_KNOWN = 4,       /* names as they are known, however old: no under file system is asked */
-    OP_PATIENT = 64,    /* the client knows CV_STORE_FIRST and CV_STORE_WORKS. Others get CV_BUSY */
-    OP_NO_TRASH = 1024, /* what it removes or replaces does not go to the trash */
-    OP_SEALS = 4096,    /* the client says when a file is finished: enum commit_seal */
-    OP_KEEPS = 1 << 20, /* the client keeps provisional changes, and replays them when it is told CV_REPLAY_FIRST */
+    OP_DURABLE = 1,      /* answer when a majority has what it rests on, whatever the ack mode: fsync, O_SYNC */
+    OP_FRESH = 2,        /* names of under file systems as they are now, whatever max_staleness allows */
+    OP_KNOWN = 4,        /* names as they are known, however old: no under file system is asked */
+    OP_PATIENT = 64,     /* the client knows CV_STORE_FIRST and CV_STORE_WORKS. Others get CV_BUSY */
+    OP_NO_TRASH = 1024,  /* what it removes or replaces does not go to the trash */
+    OP_FINALIZES = 4096, /* the client says when a file is finished: enum commit_finalization */
+    OP_KEEPS = 1 << 20,  /* the client keeps provisional changes, and replays them when it is told CV_REPLAY_FIRST */
     OP_PROVISIONAL = 1 << 21, /* with OP_KEEPS: it has space for this one */
 };
 
@@ -104,7 +104,7 @@ enum commit_valid { COMMIT_SIZE = 1, COMMIT_MTIME = 2, COMMIT_LENGTHS = 4, COMMI
 /* write_commit.failure. FAILED: a write failed, and the writer has not made it again. MENDED: since the last FAILED, it has. */
 enum commit_failure { COMMIT_FAILED = 1, COMMIT_MENDED };
 /* write_commit.seal. SEALS: the handle has finished this version. LOST: its writes were lost with a mount's daemon. */
-enum commit_seal { COMMIT_SEALS = 1, COMMIT_LOST };
+enum commit_finalization { COMMIT_FINALIZES = 1, COMMIT_LOST };
 #define COMMIT_LENGTHS_MAX 1024u /* blocks one write_commit may name */
 
 /* attachment.mode */

@@ -70,7 +70,7 @@ static void fill_block(struct block_store *s, uint64_t inode, uint32_t index)
     for (uint32_t c = 0; c < 64; c++) {
         for (uint32_t at = 0; at < MIB; at += 256 << 10)
             must(block_fill_write(f, c * MIB + at, data + at, 256 << 10), "fill");
-        must(block_fill_seal(f, c, NULL), "seal");
+        must(block_fill_checksum(f, c, NULL), "seal");
     }
     block_fill_end(f);
 }
@@ -150,7 +150,7 @@ static void bench_small(struct block_store *s)
             uint64_t mine;
             must(block_fill_begin(s, &k, &place, 0, 1, 0, &f, &mine), "fill");
             must(block_fill_write(f, 0, data, SMALL_BYTES), "fill");
-            must(block_fill_seal(f, 0, NULL), "seal");
+            must(block_fill_checksum(f, 0, NULL), "seal");
             block_fill_end(f);
         }
         must(block_store_sync(s), "sync");

@@ -64,7 +64,7 @@ static double store_until(uint64_t count)
         must(block_fill_begin(store, &(struct block_key){.inode = stored, .version = 1}, &shape, 0, 1, 0, &f, &mine),
              "fill");
         must(block_fill_write(f, 0, content, FILE_BYTES), "write");
-        must(block_fill_seal(f, 0, NULL), "seal");
+        must(block_fill_checksum(f, 0, NULL), "seal");
         block_fill_end(f);
         if (stored % SYNC_EVERY == 0)
             must(block_store_maintain(store), "maintain");

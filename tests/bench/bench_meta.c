@@ -80,7 +80,7 @@ static void commit(void)
     if (load.operations < 200000 && load.bytes < 64u << 20)
         return;
     t = clock_thread_cpu_ns();
-    struct meta_delta *d = meta_delta_seal(m);
+    struct meta_delta *d = meta_delta_rotate(m);
     struct redo_row row;
     check(meta_delta_sort(d), "sort");
     while (meta_delta_next(d, &row))

@@ -129,7 +129,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     greeting = data[0] & 4 ? MSG_peer_hello : MSG_hello;
     (void)auth_file_parse(all, &file);
-    assert(auth_key_unseal(&key, TEXT("name"), all, &clear) < 0);
+    assert(auth_key_decrypt(&key, TEXT("name"), all, &clear) < 0);
     auth_ring_obey(ring, data[0] & 2 ? ACCESS_TLS : ACCESS_CLOSED); /* its directory is gone: nothing is stored */
     for (size_t at = 1, used; at < size && (used = step(&stream, data[0] & 1, data + at, size - at)); at += used)
         ;

@@ -24,14 +24,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     memcpy(copy, data, size);
     memcpy(&head, copy, sizeof(head));
     head.data_crc = crc32c(0, copy + sizeof(head), size - sizeof(head));
-    journal_entry_seal(7, &head);
+    journal_entry_set_crc(7, &head);
     memcpy(copy, &head, sizeof(head));
     struct journal_entry_head back;
     if (journal_entry_open(7, copy, size, &back) == 0)
         assert(back.size == size - sizeof(back));
     if (size >= sizeof(mark)) {
         memcpy(&mark, data, sizeof(mark));
-        journal_row_seal("x", 1, &mark, sizeof(mark));
+        journal_row_set_crc("x", 1, &mark, sizeof(mark));
         assert(journal_row_open("x", 1, &mark, sizeof(mark), &mark, sizeof(mark)) == 0);
     }
     free(copy);

@@ -82,7 +82,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         size -= 2 + n;
     }
     look_around(m);
-    struct meta_delta *d = meta_delta_seal(m);
+    struct meta_delta *d = meta_delta_rotate(m);
     struct redo_row row;
     if (d) {
         r = meta_delta_sort(d);

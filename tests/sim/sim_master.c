@@ -647,11 +647,11 @@ void master_on_timer(struct node *n, uint64_t batch)
     }
     timer(n, (uint64_t)w->params.flush_ms * SIM_MS, 0);
     const struct state *flushed = n->disk.durable.flushed;
-    if (m->space && !m->sealed) {
+    if (m->space && !m->finalized) {
         space_seal(m->space); /* and write it next time */
-        m->sealed = true;
+        m->finalized = true;
     } else if (m->state.applied > (flushed ? flushed->applied : 0)) {
-        m->sealed = false;
+        m->finalized = false;
         flush(n);
         master_report(n);
     }

@@ -90,7 +90,7 @@ struct master {
     uint32_t life;
     struct state state;  /* committed, up to state.applied */
     struct space *space; /* the namespace core; NULL: not in this run */
-    bool sealed;         /* a delta of it is set apart, to be written by the next flush */
+    bool finalized;      /* a delta of it is set apart, to be written by the next flush */
     uint64_t preparing;  /* batch that makes the root or a session */
 
     /* As told by the journal. */

@@ -23,7 +23,7 @@ struct space {
     struct meta *meta;
     struct meta_base base;
     struct space_view view;
-    struct meta_delta *sealed;
+    struct meta_delta *finalized;
     struct meta_request q;
     struct buf body;
     struct prng random; /* its own: what happens here disturbs nothing else */
@@ -362,17 +362,17 @@ void space_seal(struct space *s)
         meta_batch_committed(s->meta, newest, meta_applied(s->meta) + 1);
         s->early = newest;
     }
-    if (!s->sealed)
-        s->sealed = meta_delta_seal(s->meta);
+    if (!s->finalized)
+        s->finalized = meta_delta_rotate(s->meta);
 }
 
 const struct space_base *space_flush(struct space *s)
 {
     space_seal(s);
-    while (s->sealed) {
-        s->view.rows = space_base_write(s->world, s->view.rows, s->sealed);
-        meta_delta_written(s->meta, s->sealed);
-        s->sealed = meta_delta_free(s->sealed);
+    while (s->finalized) {
+        s->view.rows = space_base_write(s->world, s->view.rows, s->finalized);
+        meta_delta_written(s->meta, s->finalized);
+        s->finalized = meta_delta_free(s->finalized);
         space_seal(s);
     }
     return s->view.rows;

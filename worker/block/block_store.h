@@ -267,7 +267,7 @@ struct block_presence {
     uint64_t file_id;  /* of its file; a different one later means the file was replaced. 0: none */
     uint32_t length;   /* bytes of the block known here */
     uint64_t readable; /* sealed or open, or known to be zeros: bytes are at their place */
-    uint64_t sealed, open, filling;
+    uint64_t checksummed, open, filling;
     uint64_t checked;          /* of sealed: verified, or made, and not known to have left the page cache since */
     uint64_t watch;            /* of checked: readers by descriptor have to see that they are still in the page cache */
     uint32_t slot, generation; /* checked and watch hold while this word of block_store_generations() has this value */
@@ -437,7 +437,7 @@ int block_fill_write(struct block_fill *f, uint32_t offset, const void *p, uint3
 
 /* All bytes of the chunk are written: readable from now on. crc: what the source says the units are (checked,
  * -CV_BAD_CHECKSUM), or NULL. BLOCKING (one index write, no sync). Errors: -EAGAIN bytes are missing. */
-int block_fill_seal(struct block_fill *f, uint32_t chunk, const uint32_t *crc);
+int block_fill_checksum(struct block_fill *f, uint32_t chunk, const uint32_t *crc);
 
 /* Write and seal fills of one store that go to a segment. They share one write of it, and one of the index. data[i]: all bytes of fills[i].
  * BLOCKING. Returns how many of the first ones are sealed, at least one. Errors: as block_fill_write(); none is sealed. */
@@ -535,7 +535,7 @@ int block_write_cut(struct block_store *s, uint64_t inode, uint32_t index, uint6
 
 /* Give the open chunks of a block their CRCs (before an upload, or when writing paused): synced first. BLOCKING.
  * Errors: -CV_STALE_EPOCH the block moved on; -CV_BUSY it is being written. */
-int block_write_seal(struct block_store *s, const struct block_key *key, uint64_t epoch);
+int block_write_checksum(struct block_store *s, const struct block_key *key, uint64_t epoch);
 
 /* A record was committed that the under file system has this version and epoch: the block is clean and may be
  * evicted. Seals first. BLOCKING. Errors: -CV_STALE_EPOCH the block moved on and stays dirty; -ENODATA. */

@@ -33,19 +33,20 @@ static int pack_work(struct disk_task *task)
     struct run *first = container_of(task, struct run, task);
     struct block_fill *fills[BLOCK_PACK_MAX];
     const void *data[BLOCK_PACK_MAX];
-    unsigned count = 0, sealed = 0;
+    unsigned count = 0, checksummed = 0;
     for (const struct run *r = first; r; r = r->packed_next) {
         fills[count] = r->fill;
         data[count++] = list_entry(r->writing.next, struct ufs_piece, link)->p;
     }
     int e = worker_route_failed(first->route) ? -CV_STOPPING : 0;
-    while (e >= 0 && sealed < count && (e = block_fill_pack(fills + sealed, data + sealed, count - sealed)) > 0)
-        sealed += (unsigned)e;
+    while (e >= 0 && checksummed < count &&
+           (e = block_fill_pack(fills + checksummed, data + checksummed, count - checksummed)) > 0)
+        checksummed += (unsigned)e;
     e = run_store_error(first, min(e, 0));
     for (struct run *r = first; r; r = r->packed_next) {
-        r->sealing = sealed > 0;
-        sealed -= sealed > 0;
-        if (r->was_read && r->sealing)
+        r->checksumming = checksummed > 0;
+        checksummed -= checksummed > 0;
+        if (r->was_read && r->checksumming)
             count_read(r);
         r->fill = block_fill_end(r->fill);
     }
@@ -58,7 +59,7 @@ static void packed(struct disk_task *task, int result)
 {
     for (struct run *r = container_of(task, struct run, task), *next; r; r = next) {
         next = take(r->packed_next);
-        r->all->packing.done(&r->task, r->sealing ? 0 : result);
+        r->all->packing.done(&r->task, r->checksumming ? 0 : result);
     }
 }
 

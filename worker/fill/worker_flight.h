@@ -82,13 +82,13 @@ struct run {
     /* The source. */
     bool getting; /* or the master is told that its object changed */
     bool source_failed;
-    bool is_trial;         /* peers were skipped before this run began */
-    bool follows_search;   /* every worker was asked for the block before this run began */
-    uint64_t requested_ns; /* 0: not yet */
-    uint32_t at, until;    /* of the get under way */
-    uint64_t got, sealed;  /* chunks of which all bytes have come; that are readable */
-    uint64_t missed;       /* as the peer says, since chunks were last sealed */
-    struct list pieces;    /* that wait for the disk */
+    bool is_trial;             /* peers were skipped before this run began */
+    bool follows_search;       /* every worker was asked for the block before this run began */
+    uint64_t requested_ns;     /* 0: not yet */
+    uint32_t at, until;        /* of the get under way */
+    uint64_t got, checksummed; /* chunks of which all bytes have come; that are readable */
+    uint64_t missed;           /* as the peer says, since chunks were last sealed */
+    struct list pieces;        /* that wait for the disk */
     struct block_pull pull;
     struct attachment_wait attachment_wait;
     struct ufs_op op;
@@ -104,7 +104,7 @@ struct run {
     uint64_t mine;           /* chunks to be fetched; fixed once it has begun */
     uint32_t bytes;          /* of the block that the source has to give; likewise */
     struct list writing;     /* pieces */
-    uint64_t sealing;        /* chunks */
+    uint64_t checksumming;   /* chunks */
     struct run *packed_next; /* small files share the task of the first one */
     bool was_read;           /* its reader has got a copy */
 };

@@ -115,17 +115,17 @@ static int end_work(struct disk_task *task)
 static int write_work(struct disk_task *task)
 {
     struct run *r = container_of(task, struct run, task);
-    uint64_t left = r->sealing;
+    uint64_t left = r->checksumming;
     int e = 0;
     for (struct list *l = r->writing.next; e == 0 && l != &r->writing; l = l->next) {
         const struct ufs_piece *piece = list_entry(l, struct ufs_piece, link);
         e = worker_route_failed(r->route) ? -CV_STOPPING
                                           : block_fill_write(r->fill, (uint32_t)piece->at, piece->p, piece->n);
     }
-    while (e == 0 && left && (e = block_fill_seal(r->fill, (uint32_t)__builtin_ctzll(left), NULL)) == 0)
+    while (e == 0 && left && (e = block_fill_checksum(r->fill, (uint32_t)__builtin_ctzll(left), NULL)) == 0)
         left &= left - 1;
-    r->sealing &= ~left;
-    return r->mine & ~r->sealed & ~r->sealing ? run_store_error(r, e) : end_work(task);
+    r->checksumming &= ~left;
+    return r->mine & ~r->checksummed & ~r->checksumming ? run_store_error(r, e) : end_work(task);
 }
 
 /* ---- the end ---- */
@@ -137,9 +137,9 @@ static void leave_flight(struct run *r)
     assert(!r->getting && (f->taken & run_chunks(r)) == run_chunks(r));
     if (r->result < 0 && (!r->lost_volume || r->all->stopping)) {
         WORKER_COUNT(r->all->o.metrics, fill_failures, 1);
-        flight_fail(f, run_chunks(r) & ~r->sealed, r->result);
+        flight_fail(f, run_chunks(r) & ~r->checksummed, r->result);
     }
-    if (r->sealed & r->mine)
+    if (r->checksummed & r->mine)
         f->progress_ns = clock_ns();
     list_remove(&r->of_flight);
     f->taken &= ~run_chunks(r);
@@ -167,7 +167,7 @@ static void run_free(struct run *r)
 static void abandon(struct run *r, int error)
 {
     run_fail(r, error);
-    r->got = r->sealed;
+    r->got = r->checksummed;
     if (r->getting && r->source.worker)
         block_pull_cancel(&r->pull);
     else if (r->getting)
@@ -210,11 +210,11 @@ static uint32_t chunk_bytes(uint32_t length, uint64_t chunks)
 static void written(struct disk_task *task, int result)
 {
     struct run *r = container_of(task, struct run, task);
-    const uint64_t fetched = r->source.worker || r->was_read ? 0 : chunk_bytes(r->bytes, r->sealing);
+    const uint64_t fetched = r->source.worker || r->was_read ? 0 : chunk_bytes(r->bytes, r->checksumming);
     r->working = false;
-    r->sealed |= r->sealing;
-    if (r->flight && r->sealing) {
-        flight_settle(r->flight, r->sealing, (struct fill_cost){fetched, fetched + r->missed, r->source.worker});
+    r->checksummed |= r->checksumming;
+    if (r->flight && r->checksumming) {
+        flight_settle(r->flight, r->checksumming, (struct fill_cost){fetched, fetched + r->missed, r->source.worker});
         r->missed = 0;
     }
     if (result < 0)
@@ -226,8 +226,8 @@ static void written(struct disk_task *task, int result)
 static void write_some(struct run *r)
 {
     list_append_all(&r->writing, &r->pieces);
-    r->sealing = r->got & ~r->sealed;
-    if (r->sealing && !r->getting && !r->result && !r->source.worker && block_fill_is_packed(r->fill) &&
+    r->checksumming = r->got & ~r->checksummed;
+    if (r->checksumming && !r->getting && !r->result && !r->source.worker && block_fill_is_packed(r->fill) &&
         !list_empty(&r->writing) && list_entry(r->writing.next, struct ufs_piece, link)->n == r->bytes)
         run_pack(r, written, on_stuck);
     else
@@ -457,7 +457,7 @@ static void go_on(struct run *r)
         leave_flight(r);
     if (r->working)
         return;
-    if (!list_empty(&r->pieces) || r->got & ~r->sealed)
+    if (!list_empty(&r->pieces) || r->got & ~r->checksummed)
         write_some(r);
     else if (r->getting)
         return;
@@ -476,8 +476,8 @@ static void begun(struct disk_task *task, int result)
     switch (r->result ?: result) {
     case 0:
     case -EALREADY:
-        r->got = r->sealed = run_chunks(r) & ~r->mine; /* somebody was faster */
-        flight_settle(r->flight, r->sealed, (struct fill_cost){0});
+        r->got = r->checksummed = run_chunks(r) & ~r->mine; /* somebody was faster */
+        flight_settle(r->flight, r->checksummed, (struct fill_cost){0});
         break;
     case -CV_NO_SPACE:
     case -CV_BUSY:

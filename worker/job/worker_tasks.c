@@ -52,7 +52,7 @@ static int verify_chunks(struct worker_request *q, uint64_t chunks, bool deep, s
     if (p.torn & chunks)
         return -CV_DATA_DAMAGED;
     a->pinned = p.pinned;
-    for (uint64_t left = deep ? chunks & p.sealed : 0; left; left &= left - 1) {
+    for (uint64_t left = deep ? chunks & p.checksummed : 0; left; left &= left - 1) {
         const uint32_t chunk = (uint32_t)__builtin_ctzll(left);
         r = block_read_verify(store, &key, chunk);
         if (r < 0 && r != -ENODATA)

@@ -97,7 +97,7 @@ int worker_block_resolve(struct worker_request *q, uint32_t needed)
 
 uint64_t worker_block_readable(const struct worker_request *q, const struct block_presence *p)
 {
-    uint64_t readable = p->readable & (p->checked | p->open | ~p->sealed);
+    uint64_t readable = p->readable & (p->checked | p->open | ~p->checksummed);
     bool lacks_end = q->block.epoch && p->length < q->content; /* in the file that would look like a hole */
     return lacks_end ? readable & bits_run(0, p->length / BLOCK_CHUNK_BYTES) : readable;
 }

@@ -99,7 +99,7 @@ static int disk_work(struct worker_request *q)
     q->inspected.misplaced = p->dirty && worker_route_misplaces(q->route, b->attachment);
     note(q, DAMAGE_DATA_MISSING, p->torn & all);
     note(q, DAMAGE_DATA_CORRUPT, p->damaged & all);
-    q->missing = q->flags & INSPECT_STORE && !b->epoch ? p->sealed & all : 0;
+    q->missing = q->flags & INSPECT_STORE && !b->epoch ? p->checksummed & all : 0;
     return q->flags & INSPECT_CHECKSUMS ? read_chunks(q) : 0;
 }
 

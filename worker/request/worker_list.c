@@ -63,7 +63,7 @@ static int presence_of(struct worker_volumes *v, uint64_t inode, struct rec_pres
     int r;
     *ret = (struct rec_presence){.inode = inode};
     while ((r = next_block(v, &cursor, false, &info, &p, &tier)) == 1) {
-        uint64_t bytes = bytes_of(p.sealed | p.open, p.length);
+        uint64_t bytes = bytes_of(p.checksummed | p.open, p.length);
         ret->cached_bytes += bytes;
         ret->dirty_bytes += info.dirty ? bytes : 0;
         ret->blocks++;
@@ -118,7 +118,7 @@ static int list_work(struct worker_request *q)
             .tiers = (uint8_t)(1u << tier),
             .length = p.length,
             .readable = p.readable,
-            .cached_bytes = bytes_of(p.sealed | p.open, p.length),
+            .cached_bytes = bytes_of(p.checksummed | p.open, p.length),
             .flags = flags_of(&info) | (p.open ? BLOCK_OPEN : 0) | (p.damaged | p.torn ? BLOCK_DAMAGED : 0),
         };
         r = rec_block_state_append(&list, &one);

@@ -104,7 +104,7 @@ static int hold_verified_file(struct worker_request *q)
     if (r < 0)
         return r;
     block_read_doubt(store, &q->read, q->gone, unwatched(q));
-    if (q->content > VERIFY_NOW_MAX || (check_presence(q) == 0 && q->presence.checked == q->presence.sealed))
+    if (q->content > VERIFY_NOW_MAX || (check_presence(q) == 0 && q->presence.checked == q->presence.checksummed))
         return 0;
     block_read_end(store, &q->read); /* a damaged chunk is not dropped while it is read */
     r = block_read_prepare(store, &key, 0, max(q->content, 1u), 0);

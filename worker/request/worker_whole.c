@@ -25,7 +25,7 @@ static bool has_block(struct worker_request *q, uint32_t index, uint32_t length)
     if (r < 0 || p.version != q->block.version || p.file_id != q->export.file_id || p.dirty || p.packed || p.open)
         return false;
     uint64_t all = worker_chunks(0, length);
-    return p.length == length && (p.readable & (p.checked | ~p.sealed) & all) == all;
+    return p.length == length && (p.readable & (p.checked | ~p.checksummed) & all) == all;
 }
 
 static bool is_whole(struct worker_request *q)

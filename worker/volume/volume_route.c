@@ -145,7 +145,7 @@ static bool revive(const struct requester *a, struct route *r)
     if (r->generation != a->v->generation || !volume_hold(r->volume))
         return false;
     bool there = block_presence(r->volume->store, r->inode, r->index, &p) == 0 &&
-                 (p.dirty || (!a->wish.written && (p.sealed || p.filling)));
+                 (p.dirty || (!a->wish.written && (p.checksummed || p.filling)));
     if (there)
         r->written = p.dirty;
     else

@@ -86,11 +86,11 @@ static int record_again(struct ledger *l, struct writeback_item *t)
     return recheck(l, t, l->u->now_ns);
 }
 
-static int await_seal(struct ledger *l, struct writeback_item *t)
+static int await_finalization(struct ledger *l, struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode;
-    if (ledger_may_seal(l, t)) {
-        writeback_seal_now(l->u, i);
+    if (ledger_may_finalize(l, t)) {
+        writeback_finalize_now(l->u, i);
         return record_again(l, t);
     }
     if (writeback_is_abandoned(l->u, i) || (i->writeback_flags & MARK_FAILED && !writeback_waits_for_close(t)))
@@ -202,8 +202,8 @@ static int finish(struct ledger *l, struct writeback_item *t)
     const struct meta_inode *i = &t->inode;
     const bool named = i->nlink && !(i->flags & INODE_STAGED);
     struct writeback_successor next;
-    if (named && i->ledger_flags & LEDGER_UNSEALED)
-        return await_seal(l, t);
+    if (named && i->ledger_flags & LEDGER_UNFINALIZED)
+        return await_finalization(l, t);
     if (t->row.step)
         return check_step(l, t);
     if (i->writeback_flags & MARK_SPREADING || (named && i->ledger_flags & LEDGER_DETOUR))
@@ -249,8 +249,8 @@ int ledger_inode_turn(struct ledger *l, uint64_t inode)
         return retry_staging(l, t);
     if (must_spill(l, t))
         return ledger_try_step(l, t, NULL,
-                               (struct ledger_step){WRITEBACK_UPLOAD, writeback_item_staging(t), .seal = LEDGER_NO_SEAL,
-                                                    .size = t->inode.size});
+                               (struct ledger_step){WRITEBACK_UPLOAD, writeback_item_staging(t),
+                                                    .version_ns = LEDGER_NEVER_FINALIZED, .size = t->inode.size});
     if (writeback_has_spilled_all(t) && !may_be_written(l, t))
         return make_clean(l, t, l->u->now_ns);
     return e ? ledger_write_turn(l, t, e) : finish(l, t);

@@ -81,7 +81,7 @@ static bool is_open(struct ledger *l, struct writeback_item *t, const struct led
         return false;
     if (e)
         return !t->row.second_entry && ledger_waits_for_writer(l, t, e);
-    return writeback_has_writers(l->u, i) && (i->ledger_flags & LEDGER_UNSEALED || writeback_is_draft(l->u, i));
+    return writeback_has_writers(l->u, i) && (i->ledger_flags & LEDGER_UNFINALIZED || writeback_is_draft(l->u, i));
 }
 
 /* Before its record, the inode also stands for the key that it has left, and for all below it. */

@@ -42,7 +42,7 @@ static bool is_missed(struct ledger *l, const struct ledger_entry *e, uint64_t e
 bool ledger_may_give_up(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;
-    if (!(i->writeback_flags & MARK_TRUNCATED) || i->ledger_flags & LEDGER_AWAITS_SEAL || ledger_is_exact(t, e))
+    if (!(i->writeback_flags & MARK_TRUNCATED) || i->ledger_flags & LEDGER_AWAITS_FINALIZATION || ledger_is_exact(t, e))
         return false;
     if (ledger_has_only_header(l, t, e))
         return (uint64_t)i->ctime_ns < l->horizon_ns;
@@ -72,8 +72,8 @@ static bool spoils(struct ledger *l, struct writeback_item *t, const struct ledg
         return true;
     const bool is_beside = text_equal(ledger_parent(e->row.key), ledger_parent(marker->row.key));
     const bool is_swapped =
-        marker->row.flags & ENTRY_SWAPPED ||
-        (marker->row.kind == KIND_UNMARK && is_beside && marker->row.seal && marker->row.seal != t->inode.parent);
+        marker->row.flags & ENTRY_SWAPPED || (marker->row.kind == KIND_UNMARK && is_beside && marker->row.version_ns &&
+                                              marker->row.version_ns != t->inode.parent);
     return ledger_item_key(l, t, e->row.key)->row.has_object && !(e->row.flags & ENTRY_APPENDS) &&
            (is_swapped || special_name_is(SPECIAL_MARKS_OWN, marker->row.key));
 }

@@ -236,7 +236,7 @@ static int make_way(struct turn n, struct ledger_key *k, const struct writeback_
     user->inode.writeback_since_ns = i->nlink ? i->writeback_since_ns : min(i->writeback_since_ns, n.e->row.since_ns);
     const bool is_file = S_ISREG(i->mode);
     const struct ledger_step s = {is_file ? WRITEBACK_COPY : WRITEBACK_UPLOAD, writeback_item_staging(user),
-                                  .seal = user->row.saved_seal, .is_stored = true,
+                                  .version_ns = user->row.saved_version_ns, .is_stored = true,
                                   .moves = l->real && !writer && is_file};
     return try_step(n, user, s);
 }
@@ -427,8 +427,8 @@ static int lack_version(struct turn n)
 {
     struct meta_inode *i = &n.t->inode;
     const bool is_last = !n.t->row.second_entry && text_equal(n.t->row.known_key, n.e->row.key);
-    if (is_last && (ledger_may_seal(n.l, n.t) || !(i->ledger_flags & LEDGER_UNSEALED))) {
-        writeback_seal_now(n.l->u, i);
+    if (is_last && (ledger_may_finalize(n.l, n.t) || !(i->ledger_flags & LEDGER_UNFINALIZED))) {
+        writeback_finalize_now(n.l->u, i);
         writeback_inbox_add(n.l->u, i, true);
         return postpone(n, REASON_DELAY, 0);
     }
@@ -471,7 +471,7 @@ int ledger_write_turn(struct ledger *l, struct writeback_item *t, struct ledger_
     struct ledger_key *k = ledger_item_key(l, t, e->row.key);
     struct ledger_step s = ledger_choose_version(l, t, e);
     const bool has_attributes = !(i->writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED)) ||
-                                i->ledger_flags & LEDGER_UNSEALED || t->row.second_entry || !i->nlink;
+                                i->ledger_flags & LEDGER_UNFINALIZED || t->row.second_entry || !i->nlink;
     const bool is_there = s.is_stored && text_equal(t->at.key, k->key) && has_attributes && !k->row.writer;
     const uint64_t due = is_there || !s.step ? 0 : ledger_due_ns(l, t, e), now = l->u->now_ns;
     e->row.reason = 0;

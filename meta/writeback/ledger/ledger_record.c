@@ -164,7 +164,7 @@ static void leave_key(struct ledger *l, struct writeback_item *t, struct text ke
         e->row.since_ns = min(e->row.since_ns, rename.row.since_ns); /* G3: it has left the key with its directory */
     if (is_removed && e->row.kind == KIND_UNMARK) {
         e->row.flags |= ENTRY_REMOVED;
-        e->row.seal = t->inode.parent;
+        e->row.version_ns = t->inode.parent;
     }
     if (is_removed) /* or the next write takes its times */
         drop_needless(l, k);
@@ -219,7 +219,7 @@ void ledger_forget_object(struct ledger *l, struct writeback_item *t)
     ledger_leave_object(l, t);
     writeback_forget_object(&t->inode);
     t->at = (struct rec_writeback_object){0};
-    t->row.saved_seal = LEDGER_NO_SEAL;
+    t->row.saved_version_ns = LEDGER_NEVER_FINALIZED;
     ledger_item_put(l, t, t->inode.writeback_due_ns ?: t->inode.nlink ? l->u->now_ns : 0);
 }
 
@@ -245,7 +245,7 @@ static void take_over_keys(struct ledger *l, struct writeback_item *t)
         writeback_item_forget_errors(t);
     } else if (k) {
         k->row.writer = t->inode.id;
-        row->step_seal = LEDGER_NO_SEAL;
+        row->step_version_ns = LEDGER_NEVER_FINALIZED;
         row->step_is_whole = true;
     }
     if (row->late_until_ns && t->at.key.n)
@@ -267,7 +267,7 @@ static void enter_ledger(struct ledger *l, struct writeback_item *t)
     i->writeback_since_ns = i->writeback_since_ns ?: l->u->now_ns;
     t->row.in_ledger = true;
     t->row.known_key = staged ? TEXT("") : t->at.key;
-    t->row.saved_seal = staged && i->writeback_flags & MARK_SPILLS ? LEDGER_NO_SEAL : 0;
+    t->row.saved_version_ns = staged && i->writeback_flags & MARK_SPILLS ? LEDGER_NEVER_FINALIZED : 0;
     t->wanted = t->path;
     if (!i->writeback_due_ns)
         return;
@@ -330,9 +330,9 @@ static struct text start_of_long_path(struct ledger *l, const struct writeback_i
 static void record_version(struct ledger *l, const struct meta_inode *i, struct ledger_entry *e, char *content)
 {
     struct text inlined;
-    const bool intact = writeback_seal_is_intact(i);
-    e->row.seal = i->ledger_flags & LEDGER_AWAITS_SEAL ? LEDGER_NO_SEAL : i->sealed_ns;
-    e->row.size = writeback_sealed_size(i);
+    const bool intact = writeback_version_is_intact(i);
+    e->row.version_ns = i->ledger_flags & LEDGER_AWAITS_FINALIZATION ? LEDGER_NEVER_FINALIZED : i->finalized_ns;
+    e->row.size = writeback_finalized_size(i);
     e->row.overwrites = intact ? i->overwrites + 1 : 0;
     if (e->row.kind != KIND_MARKER || !intact || !writeback_fits_task(i) ||
         !ledger_ok(l, inline_read(l->u, i, &inlined)))
@@ -347,9 +347,10 @@ static bool only_appends(struct ledger *l, const struct writeback_item *t, const
 {
     const struct meta_inode *i = &t->inode;
     const struct ledger_entry *first = ledger_entry(l, ledger_key_first(k));
-    const uint64_t size = writeback_sealed_size(i);
+    const uint64_t size = writeback_finalized_size(i);
     return S_ISREG(i->mode) && text_equal(t->at.key, k->key) && t->at.size && size > t->at.size &&
-           size - t->at.size < WRITEBACK_LARGE_BYTES && !(i->ledger_flags & (LEDGER_REPLACED | LEDGER_AWAITS_SEAL)) &&
+           size - t->at.size < WRITEBACK_LARGE_BYTES &&
+           !(i->ledger_flags & (LEDGER_REPLACED | LEDGER_AWAITS_FINALIZATION)) &&
            (!first || (first->id.inode == i->id && ledger_is(first, KINDS_WRITE)));
 }
 
@@ -379,7 +380,7 @@ static void add_write(struct ledger *l, struct writeback_item *t, struct scratch
         e->row.flags |= was_log && !old->exists && !t->row.step ? old->row.flags & ENTRY_AWAITED : 0; /* by a flush */
     }
     if (e->row.kind == KIND_MARKER && old && old->row.kind == KIND_UNMARK && old->row.flags & ENTRY_REMOVED)
-        note_succession(l, t, e, old->row.seal);
+        note_succession(l, t, e, old->row.version_ns);
     e->row.flags |= (t->path.n ? 0 : ENTRY_TOO_LONG) | (t->guard ? ENTRY_GUARDED : 0);
     if (i->writeback_moved_ns && !text_equal(t->at.key, t->path))
         e->row.flags |= i->writeback_flags & MARK_CARRIED ? ENTRY_CARRIED : ENTRY_RENAMED;
@@ -469,13 +470,13 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
         doubt_marker(l, unsent, i->changed_ns);
     if (moved && t->row.known_key.n)
         leave_key(l, t, t->row.known_key);
-    else if (!i->nlink && !t->row.known_key.n && i->sealed_ns && i->sealed_ns <= l->tally.flush_ns && !unsent &&
+    else if (!i->nlink && !t->row.known_key.n && i->finalized_ns && i->finalized_ns <= l->tally.flush_ns && !unsent &&
              !t->at.key.n && i->unrecorded_ns <= l->tally.flush_ns && i->changed_ns > l->tally.flush_ns)
         keep_flush_waiting(l, t, s);
     if (S_ISDIR(i->mode))
         record_directory(l, t, key);
     t->row.known_key = key;
-    if (named && (!(i->ledger_flags & LEDGER_NEW) || i->ledger_flags & LEDGER_AWAITS_SEAL))
+    if (named && (!(i->ledger_flags & LEDGER_NEW) || i->ledger_flags & LEDGER_AWAITS_FINALIZATION))
         add_write(l, t, s);
     if (!ledger_item_entry(l, t) && !i->nlink && !writeback_is_draft(l->u, i))
         i->writeback_bytes = 0;

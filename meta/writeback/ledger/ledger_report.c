@@ -101,7 +101,7 @@ static void take_object(struct ledger *l, struct writeback_item *t, struct rec_w
         t->row.predecessor = 0;
     }
     writeback_item_set_object(t, o);
-    t->row.saved_seal = t->row.step_seal;
+    t->row.saved_version_ns = t->row.step_version_ns;
     if (t->row.step != WRITEBACK_UPLOAD || !S_ISREG(i->mode))
         return;
     t->row.saved_stamp = t->row.step_is_whole ? t->row.stamp : 0;
@@ -117,7 +117,7 @@ static void note_arrival(struct ledger *l, struct writeback_item *t)
     struct ledger_entry *next = ledger_item_entry(l, t);
     if (t->row.step != WRITEBACK_UPLOAD || !S_ISREG(i->mode) || !text_equal(t->row.key, t->path) || t->row.second_entry)
         return;
-    const uint64_t since_ns = max(t->row.step_seal + 1, t->row.step_is_whole ? t->row.begun_ns : 0);
+    const uint64_t since_ns = max(t->row.step_version_ns + 1, t->row.step_is_whole ? t->row.begun_ns : 0);
     if (next && ledger_item_key(l, t, t->row.key)->row.first_entry != next->id.number)
         return;
     if (!next && !writeback_is_unsaved(t) && ledger_misses_xattrs(l, i)) /* that flush has to report it */
@@ -168,7 +168,7 @@ static uint64_t done(struct ledger *l, struct writeback_item *t, struct ledger_k
     t->row.running = false;
     t->row.ticket = 0;
     t->row.upload_id = TEXT("");
-    if (!t->row.first_entry && !i->unrecorded_ns && !(i->ledger_flags & LEDGER_UNSEALED) &&
+    if (!t->row.first_entry && !i->unrecorded_ns && !(i->ledger_flags & LEDGER_UNFINALIZED) &&
         !(i->writeback_flags & (MARK_SPREADING | MARK_ATTRIBUTES)) && !ledger_misses_xattrs(l, i))
         i->writeback_flags |= MARK_SAVED;
     return t->row.fence_until_ns = late_ns;

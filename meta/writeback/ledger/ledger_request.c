@@ -40,8 +40,8 @@ static void step_begin(struct ledger *l, struct writeback_item *t, const struct 
 {
     struct meta_inode *i = &t->inode;
     struct meta_writeback_row *row = &t->row;
-    if (s->seals)
-        writeback_seal_now(l->u, i);
+    if (s->finalizes)
+        writeback_finalize_now(l->u, i);
     if (row->step) {
         writeback_early_adopt(t);
     } else {
@@ -50,7 +50,7 @@ static void step_begin(struct ledger *l, struct writeback_item *t, const struct 
         row->stamp = s->early ? 0 : writeback_stamp(i);
     }
     row->step_entry = s->entry ? s->entry->id.number : 0;
-    row->step_seal = s->seals ? i->sealed_ns : s->seal;
+    row->step_version_ns = s->finalizes ? i->finalized_ns : s->version_ns;
     row->step_size = s->size;
     row->step_overwrites = s->step == WRITEBACK_UPLOAD && s->entry && !s->from_entry ? i->overwrites + 1 : 0;
     row->step_moves = s->moves;

@@ -344,8 +344,8 @@ struct ledger_step {
     uint8_t step; /* enum writeback_step; 0: the one in the item's row */
     struct text key;
     const struct ledger_entry *entry; /* that it fulfils; NULL: none */
-    uint64_t seal, size;              /* the version that it writes */
-    bool seals;                       /* that is the file as it is when the step begins */
+    uint64_t version_ns, size;        /* the version that it writes */
+    bool finalizes;                   /* that is the file as it is when the step begins */
     bool from_entry;                  /* the entry has its bytes */
     bool is_stored;                   /* the inode's object has them */
     bool moves, early;
@@ -364,7 +364,7 @@ bool ledger_is_exact(const struct writeback_item *t, const struct ledger_entry *
 bool ledger_has_living_writer(const struct ledger *l, const struct meta_inode *i); /* that can still seal it */
 /* Does this write wait for a program that has the file open? A flush leaves it out. */
 bool ledger_waits_for_writer(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e);
-bool ledger_may_seal(const struct ledger *l, const struct writeback_item *t); /* although nobody has closed it */
+bool ledger_may_finalize(const struct ledger *l, const struct writeback_item *t); /* although nobody has closed it */
 
 /* --- ledger_plan.c. A turn does what is next for an entry or inode, commits, and returns as the above --- */
 int ledger_write_turn(struct ledger *l, struct writeback_item *t, struct ledger_entry *e);

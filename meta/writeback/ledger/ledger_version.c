@@ -26,21 +26,22 @@
 
 bool ledger_has_living_writer(const struct ledger *l, const struct meta_inode *i)
 {
-    return i->ledger_flags & LEDGER_UNSEALED && !(i->writeback_flags & MARK_FAILED) && !writeback_is_abandoned(l->u, i);
+    return i->ledger_flags & LEDGER_UNFINALIZED && !(i->writeback_flags & MARK_FAILED) &&
+           !writeback_is_abandoned(l->u, i);
 }
 
 /* A new leader waits until it knows the writers. */
-bool ledger_may_seal(const struct ledger *l, const struct writeback_item *t)
+bool ledger_may_finalize(const struct ledger *l, const struct writeback_item *t)
 {
     const struct meta_inode *i = &t->inode;
-    if (!(i->ledger_flags & LEDGER_UNSEALED) || i->writeback_flags & MARK_FAILED || notice_inheriting(l->u) ||
+    if (!(i->ledger_flags & LEDGER_UNFINALIZED) || i->writeback_flags & MARK_FAILED || notice_inheriting(l->u) ||
         writeback_is_rewritten(t))
         return false;
     if (i->ledger_flags & LEDGER_OLD_WRITER && !writeback_has_writers(l->u, i))
         return true;
     if (ledger_has_living_writer(l, i))
         return i->writeback_flags & MARK_URGENT || writeback_is_overdue(t);
-    return !writeback_seal_is_broken(i) && /* S2 */
+    return !writeback_version_is_broken(i) && /* S2 */
            l->u->now_ns >= i->writeback_since_ns + l->options->max_dirty_age_ms * WRITEBACK_MS;
 }
 
@@ -54,33 +55,35 @@ bool ledger_is_exact(const struct writeback_item *t, const struct ledger_entry *
 bool ledger_has_only_header(struct ledger *l, const struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;
-    return i->writeback_flags & MARK_TRUNCATED && i->sealed_ns && i->sealed_size <= INLINE_MAX &&
-           !(i->ledger_flags & LEDGER_AWAITS_SEAL) && !writeback_fits_task(i) && text_equal(t->at.key, e->row.key) &&
-           !t->row.second_entry && !ledger_is_exact(t, e) && ledger_has_living_writer(l, i) &&
-           !writeback_is_rewritten(t) && !writeback_is_log(l->u, i) && !ledger_has_marker(l, e->row.key, UINT32_MAX);
+    return i->writeback_flags & MARK_TRUNCATED && i->finalized_ns && i->finalized_size <= INLINE_MAX &&
+           !(i->ledger_flags & LEDGER_AWAITS_FINALIZATION) && !writeback_fits_task(i) &&
+           text_equal(t->at.key, e->row.key) && !t->row.second_entry && !ledger_is_exact(t, e) &&
+           ledger_has_living_writer(l, i) && !writeback_is_rewritten(t) && !writeback_is_log(l->u, i) &&
+           !ledger_has_marker(l, e->row.key, UINT32_MAX);
 }
 
 /* S4: the step that would send the right version. Step 0: there is no such version. */
 struct ledger_step ledger_choose_version(struct ledger *l, const struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;
-    const bool exact = ledger_is_exact(t, e), unsealed = i->ledger_flags & LEDGER_UNSEALED;
-    const struct ledger_step as_it_is = {WRITEBACK_UPLOAD, e->row.key, e, .size = i->size, .seals = true};
-    struct ledger_step s = {WRITEBACK_UPLOAD, e->row.key, e, exact ? e->row.seal : i->sealed_ns,
-                            exact ? e->row.size : writeback_sealed_size(i)};
+    const bool exact = ledger_is_exact(t, e), unfinalized = i->ledger_flags & LEDGER_UNFINALIZED;
+    const struct ledger_step as_it_is = {WRITEBACK_UPLOAD, e->row.key, e, .size = i->size, .finalizes = true};
+    struct ledger_step s = {WRITEBACK_UPLOAD, e->row.key, e, exact ? e->row.version_ns : i->finalized_ns,
+                            exact ? e->row.size : writeback_finalized_size(i)};
     if (!S_ISREG(i->mode)) {
         s.is_stored = t->at.key.n;
         return s;
     }
-    if (!exact && ledger_may_seal(l, t))
+    if (!exact && ledger_may_finalize(l, t))
         return as_it_is;
     if (ledger_has_only_header(l, t, e))
         return (struct ledger_step){0};
-    const bool exists = exact ? s.seal != LEDGER_NO_SEAL : !(i->ledger_flags & LEDGER_AWAITS_SEAL);
-    const bool intact = exists && (exact ? e->row.overwrites == i->overwrites + 1 : writeback_seal_is_intact(i));
+    const bool exists =
+        exact ? s.version_ns != LEDGER_NEVER_FINALIZED : !(i->ledger_flags & LEDGER_AWAITS_FINALIZATION);
+    const bool intact = exists && (exact ? e->row.overwrites == i->overwrites + 1 : writeback_version_is_intact(i));
     const bool current = intact && s.size == i->size;
-    s.is_stored =
-        exists && t->at.key.n && (current && !unsealed ? !writeback_is_unsaved(t) : t->row.saved_seal == s.seal);
+    s.is_stored = exists && t->at.key.n &&
+                  (current && !unfinalized ? !writeback_is_unsaved(t) : t->row.saved_version_ns == s.version_ns);
     const bool at_hand = !i->base_bytes && (!(i->flags & INODE_HAS_EXTENTS) || t->row.error == CV_ARCHIVED);
     if (s.is_stored && !(current && (at_hand || i->writeback_flags & MARK_OVERWRITE)))
         s.step = WRITEBACK_COPY;
@@ -88,9 +91,9 @@ struct ledger_step ledger_choose_version(struct ledger *l, const struct writebac
     if (s.is_stored || intact || s.from_entry)
         return s;
     const bool is_half = i->ledger_flags & LEDGER_NEW && !writeback_is_log(l->u, i);
-    const bool seals = !exact && !is_half && ledger_is_awaited(l, e) && ledger_has_living_writer(l, i) &&
-                       writeback_has_writers(l->u, i) && !writeback_is_rewritten(t);
-    return seals ? as_it_is : (struct ledger_step){0};
+    const bool finalizes = !exact && !is_half && ledger_is_awaited(l, e) && ledger_has_living_writer(l, i) &&
+                           writeback_has_writers(l->u, i) && !writeback_is_rewritten(t);
+    return finalizes ? as_it_is : (struct ledger_step){0};
 }
 
 static bool path_seems_temporary(struct text key)

@@ -113,7 +113,7 @@ int op_writeback_wait(struct run *u)
     if (as_it_is)
         t.inode.writeback_flags &= ~(uint32_t)MARK_TRUNCATED;
     if (as_it_is && !writeback_is_abandoned(u, &t.inode))
-        writeback_sealed(u, &t.inode, SEALER_HURRY, msg->handle);
+        writeback_finalize(u, &t.inode, FINALIZER_HURRY, msg->handle);
     if (as_it_is && !paused)
         call_writer(&t);
     if (first || as_it_is || (!paused && (needs_another_upload(&t) || take_over(&t))))
@@ -175,7 +175,7 @@ static int retry(struct run *u, const struct msg_writeback_control *msg)
     if (!writeback_is_callers(&t))
         return -EPERM;
     if (msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.error == CV_WRITE_FAILED)
-        writeback_sealed(u, &t.inode, SEALER_USER, 0);
+        writeback_finalize(u, &t.inode, FINALIZER_USER, 0);
     if (msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.error == ENODATA && t.row.in_ledger)
         t.inode.ledger_flags |= LEDGER_XATTRS_STAY;
     return hurry(&t, msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.conflict ? MARK_OVERWRITE : 0);

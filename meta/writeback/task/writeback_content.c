@@ -68,7 +68,7 @@ static int read_whole_content(struct writeback_item *t, struct rec_writeback_tas
 /* A file that stays open keeps its written blocks after an upload. If it has only grown since, its object still is its beginning. */
 bool writeback_extends_object(const struct writeback_item *t)
 {
-    return t->row.in_ledger && t->row.saved_seal > LEDGER_NO_SEAL && writeback_upload_is_intact(t) &&
+    return t->row.in_ledger && t->row.saved_version_ns > LEDGER_NEVER_FINALIZED && writeback_upload_is_intact(t) &&
            !t->row.attempts && !(t->inode.ledger_flags & LEDGER_REPLACED) && text_equal(t->at.key, t->row.key) &&
            t->at.size >= WRITEBACK_LARGE_BYTES && t->at.size < t->row.step_size && !t->row.overwrites;
 }

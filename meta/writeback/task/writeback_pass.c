@@ -34,7 +34,7 @@ int writeback_expects_late_request(struct run *u, const struct meta_inode *i)
 void writeback_pass_lease(struct writeback_pass *p, struct writeback_item *t, bool takes_state, bool needed)
 {
     if (takes_state && !writeback_is_staging_key(t->row.key) && writeback_has_writers(t->u, &t->inode))
-        writeback_sealed(t->u, &t->inode, SEALER_LEADER, 0);
+        writeback_finalize(t->u, &t->inode, FINALIZER_LEADER, 0);
     writeback_offer_lease(&p->offer, t, takes_state, needed);
 }
 

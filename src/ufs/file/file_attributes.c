@@ -89,7 +89,7 @@ static int open_previous(struct file_write *x)
 }
 
 /* An ACL or a mode may take away our right to set attributes, so they come last. */
-int file_seal(struct file_write *x)
+int file_finish(struct file_write *x)
 {
     const struct ufs_attributes *a = &x->w->attributes;
     struct timespec times[2];

@@ -165,7 +165,7 @@ int file_parts_complete(struct file_write *x)
     int r = file_check_key(x);
     r = r ? r : file_parts_open(x);
     r = r ? r : check_parts(x);
-    r = r ? r : file_seal(x);
+    r = r ? r : file_finish(x);
     r = r ? r : file_move_in(x, x->upload, "data");
     if (r == -EXDEV && x->fd >= 0)
         r = complete_by_copy(x);

@@ -165,7 +165,7 @@ int file_move_in(struct file_write *x, int dir, const char *name)
 int file_publish(struct file_write *x)
 {
     char self[FILE_NAME_BYTES];
-    int r = file_seal(x);
+    int r = file_finish(x);
     if (r == 0 && !*x->aside) {
         file_name_aside(x);
         snprintf(self, sizeof(self), "/proc/self/fd/%d", x->fd);

@@ -128,7 +128,7 @@ static int make_directory(struct file_write *x)
         return x->fd;
     if (in_place && !made)
         return file_set_changed(x);
-    return (x->w->replaces && !made ? file_reset_directory(x) : 0) ?: file_seal(x);
+    return (x->w->replaces && !made ? file_reset_directory(x) : 0) ?: file_finish(x);
 }
 
 static char *path_of(struct text key)
@@ -181,7 +181,7 @@ static const struct row {
     [UFS_WRITE_MKDIR] = {make_directory, NULL, UFS_PUT},
     [UFS_WRITE_RENAME] = {rename_key, NULL, UFS_PUT},
     [UFS_WRITE_ATTRIBUTES] = {open_parent, file_set_attributes, UFS_PUT},
-    [UFS_WRITE_APPEND] = {open_end, file_seal, UFS_POST, true},
+    [UFS_WRITE_APPEND] = {open_end, file_finish, UFS_POST, true},
     [UFS_WRITE_BEGIN] = {file_parts_begin, NULL, UFS_POST},
     [UFS_WRITE_PART] = {file_parts_open, file_parts_record, UFS_PUT, true},
     [UFS_WRITE_PART_COPY] = {file_parts_open, copy, UFS_PUT},

@@ -62,13 +62,13 @@ int file_open_aside(struct file_write *x);
 int file_copy_range(struct file_write *x, int from, uint64_t offset, uint64_t n);
 /* Rename dir/name to the key, if the condition still holds. */
 int file_move_in(struct file_write *x, int dir, const char *name);
-/* file_seal() and that, for the file of file_open_aside(). */
+/* file_finish() and that, for the file of file_open_aside(). */
 int file_publish(struct file_write *x);
 int file_write_all(int fd, const void *p, size_t n, uint64_t offset);
 
 void file_times_of(const struct ufs_attributes *a, struct timespec ret[2]);
 /* Give the new file x->fd its attributes and what it inherits, and sync it. */
-int file_seal(struct file_write *x);
+int file_finish(struct file_write *x);
 /* Set only the attributes of x->fd that have changed, and sync it. */
 int file_reset_directory(struct file_write *x); /* for ufs_write.replaces */
 int file_set_changed(struct file_write *x);

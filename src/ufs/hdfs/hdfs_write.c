@@ -125,21 +125,21 @@ static void check_source(struct hdfs_write *x)
 
 /* ---- stages ---- */
 
-#define SEAL                                                                                                           \
+#define FINISH_STAGES                                                                                                  \
     hdfs_set_time, hdfs_check_size, hdfs_inherit_xattrs, hdfs_set_xattrs, hdfs_inherit_replication, hdfs_inherit_acl,  \
         hdfs_set_mode, hdfs_set_owner
 
 static void (*const stages[UFS_WRITE_KINDS][STAGES_MAX])(struct hdfs_write *x) = {
-    [UFS_WRITE_PUT] = {hdfs_stat_previous, name_aside, hdfs_create, SEAL, hdfs_check_key, hdfs_move_in},
+    [UFS_WRITE_PUT] = {hdfs_stat_previous, name_aside, hdfs_create, FINISH_STAGES, hdfs_check_key, hdfs_move_in},
     [UFS_WRITE_DELETE] = {delete_key},
-    [UFS_WRITE_MKDIR] = {hdfs_stat_previous, make_directory, hdfs_reset_xattrs, hdfs_reset_acl, SEAL},
-    [UFS_WRITE_ATTRIBUTES] = {hdfs_stat_previous, SEAL},
+    [UFS_WRITE_MKDIR] = {hdfs_stat_previous, make_directory, hdfs_reset_xattrs, hdfs_reset_acl, FINISH_STAGES},
+    [UFS_WRITE_ATTRIBUTES] = {hdfs_stat_previous, FINISH_STAGES},
     [UFS_WRITE_RENAME] = {check_source, hdfs_check_key, hdfs_make_parent, hdfs_move_in},
-    [UFS_WRITE_APPEND] = {hdfs_stat_previous, hdfs_check_key, append, SEAL},
+    [UFS_WRITE_APPEND] = {hdfs_stat_previous, hdfs_check_key, append, FINISH_STAGES},
     [UFS_WRITE_BEGIN] = {hdfs_parts_begin},
     [UFS_WRITE_PART] = {hdfs_parts_name, hdfs_parts_open, hdfs_create, hdfs_check_size},
     [UFS_WRITE_LIST_PARTS] = {hdfs_parts_name, hdfs_parts_list},
-    [UFS_WRITE_COMPLETE] = {hdfs_parts_name, hdfs_check_key, hdfs_stat_previous, hdfs_parts_join, SEAL,
+    [UFS_WRITE_COMPLETE] = {hdfs_parts_name, hdfs_check_key, hdfs_stat_previous, hdfs_parts_join, FINISH_STAGES,
                             hdfs_make_parent, hdfs_check_key, hdfs_move_in},
     [UFS_WRITE_ABORT] = {hdfs_parts_name, hdfs_parts_abort},
     [UFS_WRITE_LIST_UPLOADS] = {hdfs_parts_list_uploads},

@@ -197,7 +197,7 @@ static void fill_one(struct block_store *s, uint64_t inode, uint64_t version)
             make_page(k.inode, at / PAGE, version, &p);
             must(block_fill_write(f, at, &p, min(PAGE, end - at)), "fill");
         }
-        must(block_fill_seal(f, c, NULL), "seal");
+        must(block_fill_checksum(f, c, NULL), "seal");
     }
     block_fill_end(f);
 }
@@ -251,7 +251,7 @@ static int run(const char *dir, const char *oracle_path, const char *boot, uint6
         }
         case 5:
             if (prng_below(&random, 4) == 0)
-                must(block_write_seal(s, &k, epoch[i]), "seal");
+                must(block_write_checksum(s, &k, epoch[i]), "seal");
             break;
         default:
             stamp[i] += INODES;

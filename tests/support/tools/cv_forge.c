@@ -32,7 +32,7 @@ static void forge(const struct journal_db *d, uint64_t index, const char *value,
         row[n - 1] ^= 1;
     head.data_crc = crc32c(0, row + sizeof(head), head.size);
     head.chain = *chain = journal_chain(*chain, head.term, head.type, row + sizeof(head), head.size);
-    journal_entry_seal(index, &head);
+    journal_entry_set_crc(index, &head);
     memcpy(row, &head, sizeof(head));
     rocksdb_writebatch_put_cf(batch, d->family[JOURNAL_LOG], (char *)key, sizeof(key), (char *)row, n);
     free(row);

@@ -118,18 +118,18 @@ TEST(only_the_same_key_and_name_unseal_an_unchanged_text)
     auth_key_new_cluster(&other);
     for (struct text secret = {"a bucket's secret, of any length", 1}; secret.p[secret.n]; secret.n++) {
         sealed.n = again.n = clear.n = 0;
-        ck_ok(auth_key_seal(&k, TEXT("secret_key"), secret, &sealed));
-        ck_ok(auth_key_seal(&k, TEXT("secret_key"), secret, &again));
+        ck_ok(auth_key_encrypt(&k, TEXT("secret_key"), secret, &sealed));
+        ck_ok(auth_key_encrypt(&k, TEXT("secret_key"), secret, &again));
         ck_assert(text_equal(in(&sealed), in(&again)));
-        ck_ok(auth_key_unseal(&k, TEXT("secret_key"), in(&sealed), &clear));
+        ck_ok(auth_key_decrypt(&k, TEXT("secret_key"), in(&sealed), &clear));
         ck_assert(text_equal(in(&clear), secret));
     }
     ck_assert_ptr_null(memmem(sealed.p, sealed.n, "bucket", 6));
-    ck_error(auth_key_unseal(&other, TEXT("secret_key"), in(&sealed), &clear), -CV_KEY_WRONG);
-    ck_error(auth_key_unseal(&k, TEXT("region"), in(&sealed), &clear), -CV_KEY_WRONG);
+    ck_error(auth_key_decrypt(&other, TEXT("secret_key"), in(&sealed), &clear), -CV_KEY_WRONG);
+    ck_error(auth_key_decrypt(&k, TEXT("region"), in(&sealed), &clear), -CV_KEY_WRONG);
     sealed.p[40] = sealed.p[40] == 'A' ? 'B' : 'A';
     for (; sealed.n; sealed.n--)
-        ck_error(auth_key_unseal(&k, TEXT("secret_key"), in(&sealed), &clear), -CV_KEY_WRONG);
+        ck_error(auth_key_decrypt(&k, TEXT("secret_key"), in(&sealed), &clear), -CV_KEY_WRONG);
 }
 
 TEST(sealing_gives_the_bytes_of_openssls_aes_siv)
@@ -150,7 +150,7 @@ TEST(sealing_gives_the_bytes_of_openssls_aes_siv)
                   EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_AEAD_GET_TAG, 16, raw));
         EVP_CIPHER_CTX_free(c);
         EVP_EncodeBlock(base64, raw, 16 + n);
-        ck_ok(auth_key_seal(&k, name, (struct text){(const char *)clear, (uint32_t)n}, &sealed));
+        ck_ok(auth_key_encrypt(&k, name, (struct text){(const char *)clear, (uint32_t)n}, &sealed));
         ck_assert_str_eq((char *)sealed.p + strlen("sealed:123456:"), (char *)base64);
     }
     EVP_CIPHER_free(cipher);
@@ -165,7 +165,7 @@ TEST(what_a_release_has_sealed_is_unsealed)
     struct buf clear cleanup(buf_fini) = {0};
     struct auth_key k;
     ck_ok(auth_key_parse(line, &k));
-    ck_ok(auth_key_unseal(&k, TEXT("secret_key"), sealed, &clear));
+    ck_ok(auth_key_decrypt(&k, TEXT("secret_key"), sealed, &clear));
     ck_assert_mem_eq(clear.p, "secret-", strlen("secret-"));
 }
 

@@ -106,7 +106,7 @@ static inline int fill_as(struct block_store *s, const struct block_key *k, cons
         for (uint32_t at = 0; r == 0 && at < n; at += 100 * KIB) /* pieces that do not end with units */
             r = block_fill_write(f, start + at, buffer + at, min(n - at, 100 * KIB));
         if (r == 0)
-            r = block_fill_seal(f, c, NULL);
+            r = block_fill_checksum(f, c, NULL);
         if (r < 0)
             return r;
     }

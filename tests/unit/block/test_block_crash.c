@@ -133,7 +133,7 @@ static int fill_base(struct world *w, struct block_store *s, int i, uint32_t chu
         page_content((uint64_t)i + 1, p, n->base[p], page);
         r = block_fill_write(f, p * 4096, page, min(4096u, until - p * 4096));
     }
-    return r < 0 ? r : block_fill_seal(f, chunk, NULL);
+    return r < 0 ? r : block_fill_checksum(f, chunk, NULL);
 }
 
 static int write_pages(struct world *w, struct block_store *s, int i)
@@ -348,7 +348,7 @@ static int step(struct world *w, struct block_store *s)
     case 2: return n->begun ? block_write_sync(s, (uint64_t)i + 1) : 0;
     case 3: {
         struct block_key k = world_key(w, i);
-        return n->begun ? block_write_seal(s, &k, n->epoch) : 0;
+        return n->begun ? block_write_checksum(s, &k, n->epoch) : 0;
     }
     case 4: return make_clean(w, s, i);
     case 5: return begin(w, s, i);

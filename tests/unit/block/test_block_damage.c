@@ -46,7 +46,7 @@ TEST(block_damage_of_clean_chunks_is_found_and_they_are_filled_again)
     ck_ok(check_as(s, k, k, 0, MIB));
     ck_error(check_as(s, k, k, MIB, MIB), -ENODATA);
     ck_ok(check_as(s, k, k, 2 * MIB, MIB));
-    ck_assert_uint_eq(presence_of(s, 1, 0).sealed, 5);
+    ck_assert_uint_eq(presence_of(s, 1, 0).checksummed, 5);
     ck_error(check(s, small, 100), -ENODATA);
     ck_assert_uint_eq(status_of(s).damaged_chunks, 2);
     ck_ok(fill(s, k, place));
@@ -82,7 +82,7 @@ static void write_blocks(struct block_store *s, uint64_t inode, uint32_t blocks)
         pattern(&g.key, 0, p, 2 * MIB);
         ck_ok(block_write_begin(s, &g));
         ck_ok(block_write(s, &g.key, 1, 0, p, 2 * MIB));
-        ck_ok(block_write_seal(s, &g.key, 1));
+        ck_ok(block_write_checksum(s, &g.key, 1));
     }
     free(p);
 }
@@ -388,7 +388,7 @@ TEST(written_data_is_sealed_when_writing_pauses)
     ck_ok(block_store_maintain(s));
     ck_ok(block_presence(s, 5, 0, &p));
     ck_assert_uint_eq(p.open, 0);
-    ck_assert_uint_eq(p.sealed, 1);
+    ck_assert_uint_eq(p.checksummed, 1);
     ck_assert(p.dirty);
     ck_ok(block_write(s, &k, 10, 0, data, 100));
     ck_ok(block_presence(s, 5, 0, &p));
@@ -396,7 +396,7 @@ TEST(written_data_is_sealed_when_writing_pauses)
     for (int i = 0; i < 3; i++)
         ck_ok(block_store_maintain(s));
     ck_ok(block_presence(s, 5, 0, &p));
-    ck_assert_uint_eq(p.sealed, 1);
+    ck_assert_uint_eq(p.checksummed, 1);
     block_store_free(s);
 }
 

@@ -464,7 +464,7 @@ static void seal_without_an_fsync(struct block_store *s)
 {
     some_synced_more_not(s);
     struct block_key k = key_of(INODE, 0, 1);
-    ck_ok(block_write_seal(s, &k, 1));
+    ck_ok(block_write_checksum(s, &k, 1));
     ck_ok(block_store_sync(s));
 }
 
@@ -548,7 +548,7 @@ TEST(a_stream_begins_its_next_block_without_a_sync)
     ck_ok(put_in_block(s, 5, 0, 8192)); /* it follows no block */
     ck_assert_int_eq(syncs, 1);
     struct block_key last = key_of(INODE, 5, 1);
-    ck_ok(block_write_seal(s, &last, 1));
+    ck_ok(block_write_checksum(s, &last, 1));
     syncs = 0;
     ck_ok(put_in_block(s, 6, 0, 8192)); /* the next start would not look there */
     ck_assert_int_eq(syncs, 1);

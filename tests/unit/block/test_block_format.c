@@ -47,8 +47,12 @@ TEST(block_rows_are_exact)
 TEST(block_rows_have_their_golden_bytes)
 {
     struct block_row_key k = block_key_chunk(1, 2, 3);
-    struct block_row_chunk row = {
-        .state = BLOCK_CHUNK_SEALED, .pages = 256, .length = 0x100000, .block_version = 4, .seal = 5, .unit_crc = {6}};
+    struct block_row_chunk row = {.state = BLOCK_CHUNK_CHECKSUMMED,
+                                  .pages = 256,
+                                  .length = 0x100000,
+                                  .block_version = 4,
+                                  .checksum_seq = 5,
+                                  .unit_crc = {6}};
     block_row_finish(&k, &row, sizeof(row));
     static const uint8_t golden[28] = {1, 2, 0, 1, 0, 0, 0x10, 0, 4, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 6};
     ck_assert_mem_eq(&row, golden, sizeof(golden));

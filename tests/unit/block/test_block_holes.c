@@ -61,11 +61,11 @@ TEST(block_holes_allocating_changes_no_content_and_outlasts_a_power_cut)
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = begin(s, 5);
     ck_ok(write_pattern(s, k, 1, 0, MIB + 300));
-    ck_ok(block_write_seal(s, &k, 1));
+    ck_ok(block_write_checksum(s, &k, 1));
     ck_ok(block_space_change(s, &k, 1, BLOCK_ALLOCATE, 100, 3 * MIB));
     ck_ok(check(s, k, MIB + 300));
     ck_assert(zeros(s, k, MIB + 300, 2 * MIB - 200));
-    ck_assert_uint_eq(presence_of(s, 5, 0).sealed & 1, 1); /* the CRCs of what did not change are still good */
+    ck_assert_uint_eq(presence_of(s, 5, 0).checksummed & 1, 1); /* the CRCs of what did not change are still good */
     block_io_boot_id = boots[1];
     s = test_reopen(s, 64 * MIB);
     struct block_grant g = grant_of(5, 0, 1, 2, 3 * MIB + 100); /* as long as it was said to be: nothing is lost */
@@ -82,7 +82,7 @@ TEST(block_holes_a_chunk_that_is_charged_too_little_is_sealed)
     struct block_key k = begin(s, 5);
     ck_ok(block_space_change(s, &k, 1, BLOCK_ALLOCATE, 0, 10000));
     block_find(s, 5, 0)->length = 128 * BLOCK_PAGE;
-    ck_ok(block_write_seal(s, &k, 1));
+    ck_ok(block_write_checksum(s, &k, 1));
     s = test_reopen(s, 64 * MIB);
     ck_assert_uint_eq(status_of(s).used_bytes, 128 * BLOCK_PAGE);
     block_store_free(s);
@@ -95,7 +95,7 @@ TEST(block_holes_a_small_file_that_grows_is_charged_for_it)
     ck_ok(block_space_change(s, &k, 1, BLOCK_ALLOCATE, 0, 10000));
     ck_ok(block_space_change(s, &k, 1, BLOCK_ALLOCATE, 0, 500000));
     ck_assert_uint_ge(status_of(s).used_bytes, 500000);
-    ck_ok(block_write_seal(s, &k, 1));
+    ck_ok(block_write_checksum(s, &k, 1));
     ck_assert(zeros(s, k, 0, 500000));
     block_store_free(s);
 }
@@ -124,7 +124,7 @@ TEST(block_holes_punched_chunks_are_zeros_and_give_their_space_back)
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = begin(s, 5);
     ck_ok(write_pattern(s, k, 1, 0, 4 * MIB));
-    ck_ok(block_write_seal(s, &k, 1));
+    ck_ok(block_write_checksum(s, &k, 1));
     struct block_read rd;
     struct block_export e;
     ck_ok(block_read_begin(s, &k, 0, 100, 0, &rd));
@@ -185,7 +185,7 @@ TEST(block_holes_data_and_holes_are_found)
         ck_assert(data == 2 * MIB && hole == 2 * MIB + 10);
         ck_ok(block_space_find(s, &k, 3 * MIB, 2 * MIB + 4096, &data, &hole, &holes));
         ck_assert(data == 3 * MIB && hole == 3 * MIB && holes == 3 * MIB - 8192);
-        ck_ok(block_write_seal(s, &k, 1));
+        ck_ok(block_write_checksum(s, &k, 1));
     }
     struct block_key wrong = key_of(5, 0, 2);
     ck_error(block_space_find(s, &wrong, MIB, 0, &data, &hole, NULL), -ENODATA);

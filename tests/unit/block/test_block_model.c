@@ -50,7 +50,7 @@ static void fetch(struct model *m, uint32_t offset, uint32_t n)
             continue;
         model_ok(m, r);
         model_ok(m, block_fill_write(f, c * MIB, m->base + c * MIB, min(MIB, block_fill_bytes(f) - c * MIB)));
-        model_ok(m, block_fill_seal(f, c, NULL));
+        model_ok(m, block_fill_checksum(f, c, NULL));
     }
 }
 
@@ -112,7 +112,7 @@ static void seal(struct model *m)
 {
     uint64_t used = status_of(m->s).used_bytes;
     if (is_written(m))
-        model_ok(m, block_write_seal(m->s, &m->key, m->epoch));
+        model_ok(m, block_write_checksum(m->s, &m->key, m->epoch));
     model_ok(m, status_of(m->s).used_bytes > used ? -CV_NO_SPACE : 0);
 }
 

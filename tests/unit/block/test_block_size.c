@@ -80,7 +80,7 @@ TEST(sealing_does_not_hide_the_cut)
 {
     struct block_store *s = written();
     cut();
-    ck_ok(block_write_seal(s, &first, 1));
+    ck_ok(block_write_checksum(s, &first, 1));
     expect_damage(s);
 }
 
@@ -177,7 +177,7 @@ TEST(sealed_chunks_that_were_cut_are_no_holes_and_are_verified_again)
     struct block_store *s = written();
     uint32_t data, hole;
     block_store_set_verify(s, VERIFY_ONCE);
-    ck_ok(block_write_seal(s, &first, 1));
+    ck_ok(block_write_checksum(s, &first, 1));
     cut();
     ck_error(block_space_find(s, &first, 3 * MIB, 2 * MIB, &data, &hole, NULL), -EOPNOTSUPP);
     put(s, second, 0, MIB);
@@ -354,7 +354,7 @@ static void *change_at_random(void *arg)
     struct prng *chance = arg;
     for (int i = 0; i < 20000; i++) {
         if (i % 500 == 0)
-            (void)block_write_seal(raced, &first, 1);
+            (void)block_write_checksum(raced, &first, 1);
         char p[300] = {0};
         const uint32_t offset = prng_below(chance, 1000) + (uint32_t)i / 8, n = 1 + prng_below(chance, sizeof(p));
         const uint32_t what = prng_below(chance, 100);

@@ -14,7 +14,7 @@ TEST(block_store_reads_back_what_was_filled)
     ck_ok(check(s, k, place.length));
     ck_ok(check_as(s, k, k, 3 * MIB + 12000, 345));
     struct block_presence p = presence_of(s, 10, 0);
-    ck_assert_uint_eq(p.sealed, 0xf);
+    ck_assert_uint_eq(p.checksummed, 0xf);
     ck_assert_uint_eq(p.readable, 0xf);
     ck_assert_uint_eq(p.length, place.length);
     ck_assert_uint_eq(p.version, 1);
@@ -23,7 +23,7 @@ TEST(block_store_reads_back_what_was_filled)
     ck_error(check(s, key_of(10, 1, 1), 100), -ENODATA);
     s = test_reopen(s, 64 * MIB);
     ck_ok(check(s, k, place.length));
-    ck_assert_uint_eq(presence_of(s, 10, 0).sealed, 0xf);
+    ck_assert_uint_eq(presence_of(s, 10, 0).checksummed, 0xf);
     ck_assert_uint_eq(status_of(s).used_bytes, 3 * MIB + 16 * KIB);
     block_store_free(s);
 }
@@ -132,7 +132,7 @@ TEST(block_fill_takes_ranges_in_any_order_and_leaves_nothing_when_it_ends_early)
     ck_ok(block_fill_write(f, MIB + 128 * KIB, p + MIB + 128 * KIB, MIB - 128 * KIB));
     ck_error(block_fill_write(f, MIB + 1, p + MIB + 1, 10), -EINVAL);
     ck_error(block_fill_write(f, 2 * MIB, p, 10), -EINVAL);
-    ck_error(block_fill_seal(f, 1, NULL), -EAGAIN);
+    ck_error(block_fill_checksum(f, 1, NULL), -EAGAIN);
     ck_ok(block_fill_write(f, 512 * KIB, p + 512 * KIB, 600 * KIB)); /* into the next chunk */
     ck_ok(block_fill_write(f, MIB, p + MIB, 128 * KIB));             /* again from the start of the unit */
     ck_ok(block_fill_write(f, MIB + 128 * KIB, p + MIB + 128 * KIB, MIB - 128 * KIB));
@@ -140,9 +140,9 @@ TEST(block_fill_takes_ranges_in_any_order_and_leaves_nothing_when_it_ends_early)
     for (uint32_t u = 0; u < BLOCK_CHUNK_UNITS; u++)
         crc[u] = crc32c(0, p + MIB + u * BLOCK_UNIT_BYTES, BLOCK_UNIT_BYTES);
     crc[3]++;
-    ck_error(block_fill_seal(f, 1, crc), -CV_BAD_CHECKSUM);
+    ck_error(block_fill_checksum(f, 1, crc), -CV_BAD_CHECKSUM);
     crc[3]--;
-    ck_ok(block_fill_seal(f, 1, crc));
+    ck_ok(block_fill_checksum(f, 1, crc));
     ck_ok(check_as(s, k, k, MIB, MIB));
     ck_error(check(s, k, 10), -ENODATA);
     f = block_fill_end(f); /* chunk 0 was not sealed */

@@ -170,7 +170,7 @@ TEST(many_new_files_share_their_syncs_and_survive_another_boot)
     ck_ok(block_store_sync(s));
     s->options.calm_max = 1;
     ck_ok(block_store_maintain(s));
-    ck_assert_uint_eq(presence_of(s, MANY, 0).sealed, 1);
+    ck_assert_uint_eq(presence_of(s, MANY, 0).checksummed, 1);
     ck_assert_int_lt(failed.syncs, 10);
     block_io_boot_id = (const uint8_t *)"another boot id!";
     s = test_reopen(s, 64 * MIB);

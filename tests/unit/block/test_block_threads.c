@@ -90,7 +90,7 @@ static void space_some(struct worker *w, struct prng *random, uint32_t index)
     ck_ok(block_space_find(w->s, &g.key, ALLOCATED, 0, &data, &hole, &holes));
     ck_assert(data <= AT && hole >= AT + N && holes == 0);
     if (prng_below(random, 2))
-        ck_ok(block_write_seal(w->s, &g.key, 1));
+        ck_ok(block_write_checksum(w->s, &g.key, 1));
     ck_ok(block_space_change(w->s, &g.key, 1, BLOCK_PUNCH, 0, TEST_BLOCK));
     ck_assert_int_eq(block_read(w->s, &g.key, AT, got, N), N);
     ck_assert_mem_eq(got, zeros, N);

@@ -30,7 +30,7 @@ static bool is_sealed(struct block_store *s, uint64_t inode)
     const struct block_row_key key = block_key_chunk(inode, 0, 0);
     struct block_row_chunk row;
     ck_ok(block_index_get(s->index, &key, false, &row, sizeof(row)));
-    return row.state == BLOCK_CHUNK_SEALED;
+    return row.state == BLOCK_CHUNK_CHECKSUMMED;
 }
 
 static unsigned length_of(const struct list *head)

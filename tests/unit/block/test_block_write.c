@@ -304,9 +304,9 @@ TEST(block_write_seals_and_becomes_clean_only_at_its_own_version_and_epoch)
     uint64_t freed;
     ck_ok(block_write_begin(s, &g));
     ck_ok(write_pattern(s, k, 7, 0, 2 * MIB + 100));
-    ck_ok(block_write_seal(s, &k, 7));
+    ck_ok(block_write_checksum(s, &k, 7));
     struct block_presence p = presence_of(s, 5, 0);
-    ck_assert_uint_eq(p.sealed, 7);
+    ck_assert_uint_eq(p.checksummed, 7);
     ck_assert(p.dirty);
     ck_assert_uint_eq(dirty_of(s), 2 * MIB + 4096);
     uint32_t crc[BLOCK_CHUNK_UNITS], length;
@@ -324,7 +324,7 @@ TEST(block_write_seals_and_becomes_clean_only_at_its_own_version_and_epoch)
     p = presence_of(s, 5, 0);
     ck_assert(!p.dirty);
     ck_assert_uint_eq(dirty_of(s), 0);
-    ck_assert_uint_eq(p.sealed, 0xf);
+    ck_assert_uint_eq(p.checksummed, 0xf);
     ck_ok(check(s, k, 3 * MIB + 50));
     ck_error(write_pattern(s, k, 7, 0, 10), -CV_STALE_EPOCH); /* the under file system has this version */
     s = test_reopen(s, 64 * MIB);

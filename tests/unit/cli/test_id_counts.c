@@ -18,7 +18,7 @@ TEST(id_counts_agree_with_an_array_in_lists_and_bitmaps)
                 ck_assert_int_eq(id_counts_add(&c, first + id), 0);
             }
         }
-    id_counts_seal(&c);
+    id_counts_close(&c);
     for (uint32_t id = 0; id < IDS; id++)
         ck_assert_uint_eq(id_counts_get(&c, first + id), counts[id]);
     ck_assert_uint_eq(id_counts_get(&c, first - 1), 0);

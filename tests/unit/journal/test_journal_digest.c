@@ -35,7 +35,7 @@ static void forge(struct journal_store *s, uint64_t index)
     memcpy(row + sizeof(head), e->data, e->size);
     row[sizeof(head)] ^= 1;
     head.data_crc = crc32c(0, row + sizeof(head), e->size);
-    journal_entry_seal(index, &head);
+    journal_entry_set_crc(index, &head);
     memcpy(row, &head, sizeof(head));
     put_be64(key, index);
     char *error = NULL;

@@ -160,7 +160,7 @@ static void put_entry(struct journal_db *d, uint64_t index, uint64_t chain, uint
     put_be64(key, index);
     struct journal_entry_head head = {
         .type = RAFT_BATCH, .term = term, .chain = chain, .size = 3, .data_crc = crc32c(0, "abc", 3)};
-    journal_entry_seal(index, &head);
+    journal_entry_set_crc(index, &head);
     memcpy(value, &head, sizeof(head));
     memcpy(value + sizeof(head), "abc", 3);
     put(d, JOURNAL_LOG, key, 8, value, sizeof(value));
@@ -209,7 +209,7 @@ static void lose_runs(struct journal_db *d)
 static void newer_format(struct journal_db *d)
 {
     struct journal_ident_row ident = {.version = 2, .cluster = test_cluster, .node = TEST_NODE};
-    journal_row_seal("ident", 5, &ident, sizeof(ident));
+    journal_row_set_crc("ident", 5, &ident, sizeof(ident));
     put(d, JOURNAL_DEFAULT, "ident", 5, &ident, sizeof(ident));
 }
 

@@ -24,28 +24,28 @@ static void expect_bytes(const void *p, size_t n, const char *hex)
 TEST(rows_of_the_log_have_their_golden_bytes)
 {
     struct journal_hs_row hs = {.term = 5, .vote = 0x1122334455667788};
-    journal_row_seal("hs", 2, &hs, sizeof(hs));
+    journal_row_set_crc("hs", 2, &hs, sizeof(hs));
     expect_bytes(&hs, sizeof(hs),
                  "05000000000000008877665544332211"
                  "ef2f28f6");
     struct journal_first_row first = {.first = 100, .base_term = 3, .base_chain = 0xabcdef};
-    journal_row_seal("first", 5, &first, sizeof(first));
+    journal_row_set_crc("first", 5, &first, sizeof(first));
     expect_bytes(&first, sizeof(first),
                  "64000000000000000300000000000000efcdab0000000000"
                  "4d2774cb");
     struct journal_commit_row commit = {.commit = 99};
-    journal_row_seal("commit", 6, &commit, sizeof(commit));
+    journal_row_set_crc("commit", 6, &commit, sizeof(commit));
     expect_bytes(&commit, sizeof(commit),
                  "6300000000000000"
                  "36b9e303");
     struct journal_run_row run = {.term = 9};
-    journal_row_seal("run/\0\0\0\0\0\0\0\1", JOURNAL_RUN_KEY, &run, sizeof(run));
+    journal_row_set_crc("run/\0\0\0\0\0\0\0\1", JOURNAL_RUN_KEY, &run, sizeof(run));
     expect_bytes(&run, sizeof(run),
                  "0900000000000000"
                  "bf93d3dd");
     struct journal_ident_row ident = {
         .version = 1, .incarnation = 2, .cluster = test_cluster, .node = 7, .created_ns = 8};
-    journal_row_seal("ident", 5, &ident, sizeof(ident));
+    journal_row_set_crc("ident", 5, &ident, sizeof(ident));
     expect_bytes(&ident, sizeof(ident),
                  "01000000"
                  "02000000"
@@ -57,7 +57,7 @@ TEST(rows_of_the_log_have_their_golden_bytes)
     struct journal_entry_head head = {
         .type = RAFT_BATCH, .op_count = 2, .term = 3, .size = 5, .data_crc = crc32c(0, "hello", 5)};
     head.chain = journal_chain(0x1234, 3, RAFT_BATCH, "hello", 5);
-    journal_entry_seal(17, &head);
+    journal_entry_set_crc(17, &head);
     expect_bytes(&head, sizeof(head),
                  "01020000"
                  "02000000"
@@ -74,7 +74,7 @@ TEST(an_entry_is_refused_with_any_bit_changed)
                                       .size = 5,
                                       .data_crc = crc32c(0, "hello", 5)},
                               out;
-    journal_entry_seal(17, &head);
+    journal_entry_set_crc(17, &head);
     memcpy(value, &head, sizeof(head));
     memcpy(value + sizeof(head), "hello", 5);
     ck_assert_int_eq(journal_entry_open(17, value, sizeof(value), &out), 0);

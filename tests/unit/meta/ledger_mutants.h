@@ -89,5 +89,5 @@ static enum mutant {
 #include "mutated/meta/writeback/ledger/ledger_report.c"     // NOLINT(bugprone-suspicious-include)
 #include "mutated/meta/writeback/ledger/ledger_request.c"    // NOLINT(bugprone-suspicious-include)
 #include "mutated/meta/writeback/ledger/ledger_wait.c"       // NOLINT(bugprone-suspicious-include)
-#include "mutated/meta/writeback/writeback_seal.c"           // NOLINT(bugprone-suspicious-include)
+#include "mutated/meta/writeback/writeback_finalize.c"       // NOLINT(bugprone-suspicious-include)
 #include "mutated/meta/writeback/ledger/ledger_version.c"    // NOLINT(bugprone-suspicious-include)

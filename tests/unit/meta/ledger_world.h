@@ -123,7 +123,7 @@ static void note_mount(struct world *w)
     each_of (t, w->names) {
         promised.finished[content_of(t->blocks)] |= t->goes_open;
         if (promised.flush_ns && has_version(t))
-            allow(t->key, content_of(t->sealed));
+            allow(t->key, content_of(t->finalized));
     }
     each_of (v, promised.kept)
         if (v->key[0] && !has_version(find(w->names, v->key)))
@@ -279,7 +279,7 @@ static void leader_changes(struct world *w)
     each_of (t, w->names)
         if (t->handle)
             meta_reassert(w->rig.m, w->rig.head.session, t->inode, t->handle, open_flags(t));
-    session_find(&w->rig.m->sessions, w->rig.head.session)->seals = true;
+    session_find(&w->rig.m->sessions, w->rig.head.session)->finalizes = true;
     meta_allow_purge(w->rig.m);
 }
 
@@ -360,7 +360,7 @@ static bool is_free(struct world *w, const char *key)
 
 static void note_seal(struct thing *t)
 {
-    memcpy(t->sealed, t->blocks, sizeof(t->sealed));
+    memcpy(t->finalized, t->blocks, sizeof(t->finalized));
     promised.finished[content_of(t->blocks)] = t->is_sealed = true;
 }
 
@@ -412,7 +412,7 @@ static void finishes(struct world *w, const char *key, enum closing how)
     TRACE("finish %" PRIu64 " in way %d", t->inode, how);
     t->is_broken |= how == FAILS;
     if (how != CRASHES)
-        DO(w, write_commit, .inode = t->inode, .handle = t->handle, .seal = COMMIT_SEALS, .size = size_of(t),
+        DO(w, write_commit, .inode = t->inode, .handle = t->handle, .finalize = COMMIT_FINALIZES, .size = size_of(t),
            .valid = how == FAILS ? COMMIT_SIZE : 0, .failure = how == FAILS ? COMMIT_FAILED : 0);
     if (how != CRASHES && !t->is_broken)
         note_seal(t);
@@ -526,8 +526,8 @@ static inline void renames(struct world *w, const char *from, const char *to)
     if (!find(w->names, from) || !has_parent(w, to) || strcmp(from, to) == 0 || user_rename(w, from, to, false) < 0)
         return;
     each_of (t, w->names)
-        t->goes_open |=
-            t->handle && t->is_sealed && is_at_or_below(t->key, to) && content_of(t->blocks) != content_of(t->sealed);
+        t->goes_open |= t->handle && t->is_sealed && is_at_or_below(t->key, to) &&
+                        content_of(t->blocks) != content_of(t->finalized);
     operation_ends(w);
 }
 
@@ -591,7 +591,7 @@ static void life_begins(struct world *w)
     w->renames = attachment_has_directories(text_of(world_uri));
     w->refuses = store_refuses;
     w->clash = store_objects;
-    w->rig.head.flags |= OP_SEALS;
+    w->rig.head.flags |= OP_FINALIZES;
     w->rig.evict_chance = 16;
     DO(w, trash_keep, .attachment = w->attachment, .keep_ms = roll(w, 3) ? 0 : 5000);
 }
@@ -607,7 +607,7 @@ static void life_ends(struct world *w)
     each_of (t, w->names)
         if (*strcpy(key, t->key) && S_ISREG(t->mode)) {
             closes(w, key, CLOSES);
-            if (t->is_broken || content_of(t->blocks) != content_of(t->sealed))
+            if (t->is_broken || content_of(t->blocks) != content_of(t->finalized))
                 removes(w, key, false);
         }
     flushes(w);

@@ -320,7 +320,7 @@ static void rig_commit(struct rig *g)
 /* Write the committed rows to the base. */
 static void UNUSED rig_flush(struct rig *g)
 {
-    struct meta_delta *d = meta_delta_seal(g->m);
+    struct meta_delta *d = meta_delta_rotate(g->m);
     if (!d)
         return;
     store_write(&g->store, d);

@@ -320,7 +320,7 @@ SCHEDULE(a_log_that_has_lost_lines_with_its_mount_goes_with_the_next_append)
 {
     writes(w, "train.log", APPENDS);
     struct thing *log = find(w->names, "train.log");
-    DO(w, write_commit, .inode = log->inode, .handle = log->handle, .seal = COMMIT_LOST);
+    DO(w, write_commit, .inode = log->inode, .handle = log->handle, .finalize = COMMIT_LOST);
     closes(w, "train.log", CRASHES);
     run_for(w, 3);
     EXPECT(w, !has(w, "train.log"), "a crash has sealed it");

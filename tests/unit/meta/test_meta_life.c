@@ -319,7 +319,7 @@ TEST(meta_life_a_follower_refuses_what_it_cannot_read_and_applies_nothing_of_it)
     ck_assert(meta_is_formatted(m) && meta_digest(m) == meta_digest(g.m));
     meta_skip(m, g.log_count + 1);
     ck_assert_uint_eq(meta_applied(m), g.log_count + 1);
-    ck_assert_ptr_nonnull(meta_delta_seal(m));
+    ck_assert_ptr_nonnull(meta_delta_rotate(m));
     meta_free(m);
     rig_fini(&g);
 }

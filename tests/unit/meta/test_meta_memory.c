@@ -383,11 +383,11 @@ TEST(meta_delta_gives_each_key_once_sorted_with_the_last_value)
     ck_assert_int_eq(SEND(&g, unlink, .parent = META_ROOT, .name = TEXT("f3")), 0);
     rig_commit(&g);
     struct meta_delta_load load = meta_delta_load(g.m);
-    ck_assert(load.rows > 100 && load.operations >= 52 && load.bytes > 10000 && !load.sealed);
-    struct meta_delta *d = meta_delta_seal(g.m);
+    ck_assert(load.rows > 100 && load.operations >= 52 && load.bytes > 10000 && !load.has_immutable);
+    struct meta_delta *d = meta_delta_rotate(g.m);
     ck_assert_ptr_nonnull(d);
-    ck_assert_ptr_null(meta_delta_seal(g.m)); /* one at a time */
-    ck_assert(meta_delta_load(g.m).sealed);
+    ck_assert_ptr_null(meta_delta_rotate(g.m)); /* one at a time */
+    ck_assert(meta_delta_load(g.m).has_immutable);
     make_file(&g, META_ROOT, "later"); /* not in it */
     rig_commit(&g);
     for (int round = 0; round < 2; round++) {

@@ -166,7 +166,7 @@ static void any_op(struct play *p)
 static void flush_step(struct play *p)
 {
     if (!p->out) {
-        p->out = meta_delta_seal(p->g.m);
+        p->out = meta_delta_rotate(p->g.m);
         p->out_written = false;
     } else if (!p->out_written) {
         store_write(&p->g.store, p->out);

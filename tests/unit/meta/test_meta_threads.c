@@ -122,7 +122,7 @@ static void *writer(void *arg)
 {
     while (!stopped()) {
         pthread_rwlock_wrlock(&s.lock);
-        struct meta_delta *d = meta_delta_seal(s.m);
+        struct meta_delta *d = meta_delta_rotate(s.m);
         pthread_rwlock_unlock(&s.lock);
         if (!d) {
             sched_yield();

@@ -37,7 +37,7 @@ struct thing {
     bool keeps_key;   /* a name that was saved and has not moved since: the store must always have its key */
     bool was_trashed; /* the trash keeps an object only for its bytes, so the lineage may be gone */
     bool is_draft, spills, only_reads;
-    uint32_t sealed[2]; /* these four only in ledger_world.h: its last finished version */
+    uint32_t finalized[2]; /* these four only in ledger_world.h: its last finished version */
     bool is_sealed, is_broken, goes_open;
 };
 
@@ -329,7 +329,8 @@ static struct thing *user_open(struct world *w, const char *key)
 /* Tasks here have their content from the start, so their worker lets any block go. In test_writeback_hold.c they read it. */
 static int user_gets_grant(struct world *w, const struct thing *t, uint32_t block)
 {
-    const uint32_t flags = w->rig.head.flags & OP_SEALS ? GRANT_ANNOUNCES | (t->blocks[block] ? GRANT_IN_PLACE : 0) : 0;
+    const uint32_t flags =
+        w->rig.head.flags & OP_FINALIZES ? GRANT_ANNOUNCES | (t->blocks[block] ? GRANT_IN_PLACE : 0) : 0;
     int r;
     while ((r = ASK(w, write_grant, .inode = t->inode, .handle = t->handle, .first_block = block, .count = 1,
                     .flags = flags)) == -CV_STORE_WORKS)

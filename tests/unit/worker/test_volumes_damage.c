@@ -89,7 +89,7 @@ static void store_everything(void)
         written[i] = written_block(1 + i, BUCKET);
     for (int i = 0; i < 2; i++) {
         ck_ok(append(&written[i], LARGE, NULL));
-        ck_ok(block_write_seal(volume_named("now/s")->store, &(struct block_key){written[i].inode, 2}, 1));
+        ck_ok(block_write_checksum(volume_named("now/s")->store, &(struct block_key){written[i].inode, 2}, 1));
     }
     ck_ok(move_to(&written[1], "now/s", "now/h"));
     reopen(); /* those rows are in tables, the next ones in the log */

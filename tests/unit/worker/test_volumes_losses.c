@@ -115,7 +115,7 @@ static void lose_overwrite(bool sealed)
     ck_ok(append(&b, SMALL, NULL));
     maintain("s", 1);
     ck_ok(write_at(&b, 0, "new", 3, &boot));
-    ck_ok(sealed ? block_write_seal(store_of("s"), &(struct block_key){1, b.version}, b.epoch) : 0);
+    ck_ok(sealed ? block_write_checksum(store_of("s"), &(struct block_key){1, b.version}, b.epoch) : 0);
     unload(1);
     fail_volume("s");
     ck_error(worker_volumes_confirm(t.v, 1, boot), -CV_WRITES_LOST);
@@ -294,7 +294,7 @@ TEST(a_block_that_a_power_cut_interrupted_is_neither_sealed_nor_moved_before_its
     ck_assert(block_interrupted_has(store_of("s"), 1));
     ck_ok(block_interrupted_end(store_of("s"), &(struct block_key){1}, 1));
     maintain("s", 3);
-    ck_assert_uint_eq(presence_of(store_of("s"), 1, 0).sealed, 1);
+    ck_assert_uint_eq(presence_of(store_of("s"), 1, 0).checksummed, 1);
     ck_ok(move_to(&b, "s", "h"));
     close_volumes();
 }

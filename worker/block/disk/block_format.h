@@ -143,13 +143,13 @@ struct block_row_store {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_store) == 29, "disk format");
 
-/* Seals get rising numbers. Data of numbers up to synced_seal is on disk. Chunks with a number in a doubtful range
+/* Seals get rising numbers. Data of numbers up to synced_checksum_seq is on disk. Chunks with a number in a doubtful range
  * were sealed shortly before a power cut or a failed fsync: they are verified before they are served, each time. */
 #define BLOCK_DOUBTS 4
 struct block_row_dir {
     uint8_t version;
-    uint8_t boot_id[16]; /* of the boot synced_seal belongs to */
-    uint64_t synced_seal;
+    uint8_t boot_id[16]; /* of the boot synced_checksum_seq belongs to */
+    uint64_t synced_checksum_seq;
     uint64_t hand_inode; /* where eviction continues */
     uint64_t hand_segment;
     struct {
@@ -163,7 +163,7 @@ static_assert(sizeof(struct block_row_dir) == 109, "disk format");
 struct block_row_limit {
     uint8_t version;
     uint64_t file_id;
-    uint64_t seal;
+    uint64_t checksum_seq;
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_limit) == 21, "disk format");
@@ -257,14 +257,14 @@ struct block_row_block {
         uint32_t reach;       /* not packed: a length that it has in the page cache. Only in padded files */
     };
     union {
-        uint64_t seal;       /* packed: as in struct block_row_chunk */
-        uint64_t reach_boot; /* reach counts only in this boot, as struct block_row_writing names it */
+        uint64_t checksum_seq; /* packed: as in struct block_row_chunk */
+        uint64_t reach_boot;   /* reach counts only in this boot, as struct block_row_writing names it */
     };
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_block) == 72, "disk format");
 
-enum block_chunk_state { BLOCK_CHUNK_ABSENT = 0, BLOCK_CHUNK_OPEN = 1, BLOCK_CHUNK_SEALED = 2 };
+enum block_chunk_state { BLOCK_CHUNK_ABSENT = 0, BLOCK_CHUNK_OPEN = 1, BLOCK_CHUNK_CHECKSUMMED = 2 };
 
 /* One chunk of 1 MiB that is not absent. Sealed ones reach to the end of the chunk or of the block: a block does not
  * grow past a shorter sealed chunk without opening it. */
@@ -274,7 +274,7 @@ struct block_row_chunk {
     uint16_t pages;         /* charged for it, in 4 KiB; an open chunk's length may grow that far */
     uint32_t length;        /* sealed: bytes the CRCs cover */
     uint64_t block_version; /* of the block when this content was made: above base_version it is written data */
-    uint64_t seal;          /* sealed: its number, see struct block_row_dir */
+    uint64_t checksum_seq;  /* sealed: its number, see struct block_row_dir */
     uint32_t unit_crc[16];  /* sealed: CRC32C of each 64 KiB unit; 0 for one that is not there */
     uint32_t crc;
 } __attribute__((packed));

@@ -342,9 +342,9 @@ static int commit_packed(struct block_fill *const *fills, const struct block_ent
     struct block_store *s = fills[0]->s;
     const uint32_t attachment = fills[0]->place.attachment;
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
-    uint64_t seal = 0;
+    uint64_t checksum_seq = 0;
     int64_t bytes = 0;
-    int n = 0, r = batch ? block_store_seal(s, segment, &seal) : -ENOMEM;
+    int n = 0, r = batch ? block_store_next_checksum_seq(s, segment, &checksum_seq) : -ENOMEM;
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
@@ -352,7 +352,7 @@ static int commit_packed(struct block_fill *const *fills, const struct block_ent
     do {
         const struct block_fill *f = fills[n];
         (void)set_version(f); /* the row is written anyway */
-        block_put_packed_row(batch, f->block, segment->key, entries[n].offset, f->units[0].crc, seal);
+        block_put_packed_row(batch, f->block, segment->key, entries[n].offset, f->units[0].crc, checksum_seq);
         bytes += block_packed_bytes(f->place.length);
     } while (++n < count && fills[n]->place.attachment == attachment && block_try_claim(s, fills[n]->block));
     pthread_mutex_unlock(&s->lock);
@@ -404,21 +404,21 @@ int block_fill_pack(struct block_fill *const *fills, const void *const *data, un
     return done ?: r;
 }
 
-static int seal_in_file(struct block_fill *f, uint32_t chunk)
+static int checksum_in_file(struct block_fill *f, uint32_t chunk)
 {
     struct block_store *s = f->s;
     struct block *b = f->block;
     struct block_units *u = &f->units[chunk - f->first];
     uint64_t bit = 1ull << chunk;
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
-    struct block_row_chunk row = {.state = BLOCK_CHUNK_SEALED, .block_version = f->key.version};
+    struct block_row_chunk row = {.state = BLOCK_CHUNK_CHECKSUMMED, .block_version = f->key.version};
     if (!batch)
         return -ENOMEM;
-    uint64_t seal;
-    int r = block_store_seal(s, f->file, &seal);
+    uint64_t checksum_seq;
+    int r = block_store_next_checksum_seq(s, f->file, &checksum_seq);
     if (r < 0)
         return r;
-    row.seal = seal;
+    row.checksum_seq = checksum_seq;
     pthread_mutex_lock(&s->lock);
     row.length = block_chunk_length(b, chunk);
     row.pages = (uint16_t)block_pages(b->length, chunk);
@@ -449,7 +449,7 @@ static int seal_in_file(struct block_fill *f, uint32_t chunk)
     return 0;
 }
 
-int block_fill_seal(struct block_fill *f, uint32_t chunk, const uint32_t *crc)
+int block_fill_checksum(struct block_fill *f, uint32_t chunk, const uint32_t *crc)
 {
     if (chunk < f->first || chunk >= 64 || !owns(f, chunk))
         return -EINVAL;
@@ -461,7 +461,7 @@ int block_fill_seal(struct block_fill *f, uint32_t chunk, const uint32_t *crc)
         if (crc[i] != u->crc[i])
             return -CV_BAD_CHECKSUM;
     const void *data = f->packed;
-    const int r = data ? block_fill_pack(&f, &data, 1) : seal_in_file(f, chunk);
+    const int r = data ? block_fill_pack(&f, &data, 1) : checksum_in_file(f, chunk);
     return min(r, 0);
 }
 

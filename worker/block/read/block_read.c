@@ -44,7 +44,7 @@ int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct
             .length = b->length,
             .readable = ((b->present & ~b->damaged) | block_zero_chunks(b)) & ~block_stretches_chunks(&torn),
             .torn = block_stretches_chunks(&torn),
-            .sealed = b->present & ~b->open & ~b->damaged,
+            .checksummed = b->present & ~b->open & ~b->damaged,
             .open = b->open,
             .checked = b->checked & b->present & ~b->open & ~b->damaged,
             .watch = block_trust_watches(s) ? b->checked : 0,
@@ -342,7 +342,7 @@ int block_read(struct block_store *s, const struct block_key *key, uint32_t offs
 /* ---- CRCs for readers who check themselves ---- */
 
 /* Is there a CRC of this chunk, says memory. Lock held. */
-static bool sealed(const struct block *b, const struct block_key *key, uint32_t chunk)
+static bool has_checksum(const struct block *b, const struct block_key *key, uint32_t chunk)
 {
     return chunk < 64 && b->exists && b->version == key->version && b->present & ~b->open & ~b->damaged & 1ull << chunk;
 }
@@ -352,14 +352,14 @@ static bool sealed(const struct block *b, const struct block_key *key, uint32_t 
 static int read_crcs(struct block_store *s, const struct block *b, const struct block_key *key, uint32_t chunk,
                      bool must_not_block, uint32_t ret_crc[BLOCK_CHUNK_UNITS], uint32_t *ret_length)
 {
-    if (!sealed(b, key, chunk))
+    if (!has_checksum(b, key, chunk))
         return -ENODATA;
     if (b->packed)
         return block_check_entry(b, ret_crc, ret_length);
     pthread_mutex_unlock(&s->lock);
     int r = block_check_row(s, b, chunk, must_not_block, ret_crc, ret_length);
     pthread_mutex_lock(&s->lock);
-    return r == -CV_NOT_PREPARED || sealed(b, key, chunk) ? r : -ENODATA;
+    return r == -CV_NOT_PREPARED || has_checksum(b, key, chunk) ? r : -ENODATA;
 }
 
 int block_read_crcs(struct block_store *s, const struct block_key *key, uint32_t chunk, bool may_block,

@@ -14,7 +14,7 @@ struct move {
     struct block *block;   /* claimed and held */
     struct block_file *to; /* held; NULL: it goes */
     uint32_t offset;
-    uint64_t seal;
+    uint64_t checksum_seq;
 };
 
 struct clearing {
@@ -85,7 +85,7 @@ static int copy_entry(struct clearing *c, struct move *m, const struct block_ent
     if (r > 0) {
         m->offset = copy.offset;
         c->copied += (uint64_t)block_packed_bytes(head->length);
-        r = block_store_seal(c->s, m->to, &m->seal);
+        r = block_store_next_checksum_seq(c->s, m->to, &m->checksum_seq);
     }
     if (r < 0 && m->to) {
         pthread_mutex_lock(&c->s->lock);
@@ -100,7 +100,7 @@ static void put_move(struct clearing *c, const struct move *m, const struct bloc
     struct block *b = m->block;
     if (m->to) {
         uint32_t crc[2] = {head->crc[0], head->crc[1]};
-        block_put_packed_row(c->batch, b, m->to->key, m->offset, crc, m->seal);
+        block_put_packed_row(c->batch, b, m->to->key, m->offset, crc, m->checksum_seq);
         return;
     }
     struct block_row_key attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, b->attachment);

@@ -5,10 +5,10 @@
 #include "base/log.h"
 #include "worker/block/state/block_heal.h"
 
-#define IDS_MIN         64ull /* taken with one sync: more when many files are made */
-#define IDS_MAX         1024ull
-#define SEALS_AT_A_TIME (1u << 16)
-#define QUIET_NS        (10 * NS_PER_S) /* between warnings of errors that fail only requests */
+#define IDS_MIN                 64ull /* taken with one sync: more when many files are made */
+#define IDS_MAX                 1024ull
+#define CHECKSUM_SEQS_AT_A_TIME (1u << 16)
+#define QUIET_NS                (10 * NS_PER_S) /* between warnings of errors that fail only requests */
 
 /* ---- failing ---- */
 
@@ -137,7 +137,7 @@ int block_store_sync_index(struct block_store *s)
 /* ---- numbers ---- */
 
 /* Raise the limits: of file ids together with their creating rows. Called by one thread at a time (limit_busy). */
-static int raise_limits(struct block_store *s, uint32_t ids, uint32_t seals)
+static int raise_limits(struct block_store *s, uint32_t ids, uint32_t seqs)
 {
     struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();
     if (!b)
@@ -149,16 +149,16 @@ static int raise_limits(struct block_store *s, uint32_t ids, uint32_t seals)
         block_batch_put(b, &key, &row, sizeof(row));
     }
     struct block_row_key key = block_key_u32(BLOCK_ROW_LIMIT, s->dir.identity.directory_id);
-    struct block_row_limit limit = {.file_id = first + ids, .seal = s->seal_limit + seals};
+    struct block_row_limit limit = {.file_id = first + ids, .checksum_seq = s->checksum_seq_limit + seqs};
     block_batch_put(b, &key, &limit, sizeof(limit));
     return block_store_commit(s, b, ids > 0);
 }
 
-static int more_numbers(struct block_store *s, uint32_t ids, uint32_t seals)
+static int more_numbers(struct block_store *s, uint32_t ids, uint32_t seqs)
 {
     s->limit_busy = true;
     pthread_mutex_unlock(&s->lock);
-    int r = raise_limits(s, ids, seals);
+    int r = raise_limits(s, ids, seqs);
     pthread_mutex_lock(&s->lock);
     s->limit_busy = false;
     pthread_cond_broadcast(&s->changed);
@@ -168,7 +168,7 @@ static int more_numbers(struct block_store *s, uint32_t ids, uint32_t seals)
         s->id_next = s->id_limit;
         s->id_end = s->id_limit += ids;
     }
-    s->seal_limit += seals;
+    s->checksum_seq_limit += seqs;
     return 0;
 }
 
@@ -197,18 +197,18 @@ void block_store_unsynced(struct block_store *s, struct block_file *f)
     }
 }
 
-int block_store_seal(struct block_store *s, struct block_file *f, uint64_t *ret)
+int block_store_next_checksum_seq(struct block_store *s, struct block_file *f, uint64_t *ret)
 {
     int r = 0;
     pthread_mutex_lock(&s->lock);
-    while (r == 0 && s->seal_next == s->seal_limit) {
+    while (r == 0 && s->checksum_seq_next == s->checksum_seq_limit) {
         if (s->limit_busy)
             pthread_cond_wait(&s->changed, &s->lock);
         else
-            r = more_numbers(s, 0, SEALS_AT_A_TIME);
+            r = more_numbers(s, 0, CHECKSUM_SEQS_AT_A_TIME);
     }
     if (r == 0) {
-        *ret = s->seal_next++;
+        *ret = s->checksum_seq_next++;
         if (f)
             block_store_unsynced(s, f);
     }

@@ -30,4 +30,4 @@ int block_store_file_id(struct block_store *s, uint64_t *ret);
 void block_store_unsynced(struct block_store *s, struct block_file *f);
 
 /* A seal number for data that is written to f; f is synced before the mark reaches the number. NULL: it is on disk. */
-int block_store_seal(struct block_store *s, struct block_file *f, uint64_t *ret);
+int block_store_next_checksum_seq(struct block_store *s, struct block_file *f, uint64_t *ret);

@@ -119,9 +119,9 @@ struct block_store {
 
     /* Written blocks that are not in the table, though they may not be synced or sealed yet. */
     struct {
-        uint64_t round;             /* the last one that such a block waits for */
-        uint64_t open, open_sealed; /* so many were open; so many of those, in order, were looked for since */
-        struct block_cursor pass;   /* over the writing rows; this and the next line are block_store_maintain()'s */
+        uint64_t round;                  /* the last one that such a block waits for */
+        uint64_t open, open_checksummed; /* so many were open; so many of those, in order, were looked for since */
+        struct block_cursor pass; /* over the writing rows; this and the next line are block_store_maintain()'s */
         uint64_t open_at_pass, pass_until_ns; /* `open` when it began; the end of this second's part */
         uint64_t count, since_ns;             /* of all blocks, in the present hour */
         bool inherited;                       /* an earlier process may have left bundles unsynced */
@@ -141,8 +141,8 @@ struct block_store {
     uint64_t clean_news;      /* changes by which something may have become evictable */
     struct list room_queue;   /* threads that found no room, oldest first; only the first evicts (block_room.c) */
 
-    uint64_t seal_next, seal_limit;     /* next number; numbers below the limit may be given out */
-    uint64_t id_next, id_end, id_limit; /* file ids that have their creating row: [next, end) */
+    uint64_t checksum_seq_next, checksum_seq_limit; /* next number; numbers below the limit may be given out */
+    uint64_t id_next, id_end, id_limit;             /* file ids that have their creating row: [next, end) */
     bool limit_busy;
     struct list unsynced; /* files, each held */
     struct list flowing;  /* files, each held: block_flow.c */

@@ -22,7 +22,7 @@ struct healing {
     struct block_index *old; /* NULL: unreadable */
     struct block_index *fresh;
     struct block_batch *batch;
-    uint64_t file_id, seal; /* above all seen */
+    uint64_t file_id, checksum_seq; /* above all seen */
     uint64_t retained, lost;
 };
 
@@ -38,8 +38,8 @@ bool block_heal_wanted(struct block_dir *d)
     return faccessat(d->fd, NOTE, F_OK, 0) == 0;
 }
 
-int block_heal_first_rows(struct block_index *x, const struct block_identity *d, uint64_t file_id, uint64_t seal,
-                          bool all_in_doubt)
+int block_heal_first_rows(struct block_index *x, const struct block_identity *d, uint64_t file_id,
+                          uint64_t checksum_seq, bool all_in_doubt)
 {
     struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();
     if (!b)
@@ -49,14 +49,14 @@ int block_heal_first_rows(struct block_index *x, const struct block_identity *d,
     memcpy(store.cluster, d->cluster, 16);
     block_batch_put(b, &key, &store, sizeof(store));
     key = block_key_u32(BLOCK_ROW_DIR, d->directory_id);
-    struct block_row_dir dir = {.synced_seal = seal - 1};
+    struct block_row_dir dir = {.synced_checksum_seq = checksum_seq - 1};
     if (all_in_doubt) {
         dir.doubt[0].first = 1;
-        dir.doubt[0].last = seal - 1;
+        dir.doubt[0].last = checksum_seq - 1;
     }
     block_batch_put(b, &key, &dir, sizeof(dir));
     key = block_key_u32(BLOCK_ROW_LIMIT, d->directory_id);
-    struct block_row_limit limit = {.file_id = file_id, .seal = seal};
+    struct block_row_limit limit = {.file_id = file_id, .checksum_seq = checksum_seq};
     block_batch_put(b, &key, &limit, sizeof(limit));
     return block_index_write(x, b, true);
 }
@@ -84,7 +84,7 @@ static int carry_chunks(struct healing *h, const struct block_row_key *block, ui
         r = block_iter_row(i, &row, sizeof(row));
         if (r < 0)
             break;
-        h->seal = h->seal > row.seal ? h->seal : row.seal + 1;
+        h->checksum_seq = h->checksum_seq > row.checksum_seq ? h->checksum_seq : row.checksum_seq + 1;
         add_used(h, attachment, block_pages_charge(h->dir->identity.page_shift, row.pages));
         block_batch_put(h->batch, &key, &row, sizeof(row));
     }
@@ -183,7 +183,7 @@ static int keep_entry(struct healing *h, const struct block_row_key *key, struct
     block_batch_put(h->batch, key, row, sizeof(*row));
     block_batch_add(h->batch, &sum, block_bundled_bytes(row->length));
     add_used(h, row->attachment, block_bundled_bytes(row->length));
-    h->seal = max(h->seal, row->seal + 1);
+    h->checksum_seq = max(h->checksum_seq, row->checksum_seq + 1);
     h->retained++;
     h->lost += (row->flags & BLOCK_FLAG_LOST) != 0;
     return block_index_write(h->fresh, h->batch, false);
@@ -309,10 +309,10 @@ static int read_limits(struct healing *h)
     struct block_row_key key = block_key_u32(BLOCK_ROW_LIMIT, h->dir->identity.directory_id);
     struct block_row_limit limit;
     h->file_id = block_first_file_id(h->dir->identity.directory_id);
-    h->seal = 1;
+    h->checksum_seq = 1;
     if (h->old && block_index_get(h->old, &key, false, &limit, sizeof(limit)) == 0) {
         h->file_id = limit.file_id;
-        h->seal = limit.seal;
+        h->checksum_seq = limit.checksum_seq;
     }
     return 0;
 }
@@ -349,7 +349,7 @@ static int make_index(struct healing *h, const char *path)
     if (r == 0)
         r = keep_roles(h);
     if (r == 0)
-        r = block_heal_first_rows(h->fresh, &h->dir->identity, h->file_id + (1u << 20), h->seal, true);
+        r = block_heal_first_rows(h->fresh, &h->dir->identity, h->file_id + (1u << 20), h->checksum_seq, true);
     return r;
 }
 

@@ -19,5 +19,5 @@ bool block_heal_wanted(struct block_dir *d);
 int block_heal(const char *path, struct block_dir *d, int why, uint64_t *ret_lost);
 
 /* The first rows of an index: whose it is, numbers from here on. */
-int block_heal_first_rows(struct block_index *x, const struct block_identity *d, uint64_t file_id, uint64_t seal,
-                          bool all_in_doubt);
+int block_heal_first_rows(struct block_index *x, const struct block_identity *d, uint64_t file_id,
+                          uint64_t checksum_seq, bool all_in_doubt);

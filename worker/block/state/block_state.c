@@ -152,12 +152,12 @@ static struct block *make(struct block_store *s, uint64_t inode, uint32_t index)
 
 /* ---- loading ---- */
 
-static bool in_doubt(struct block_store *s, uint64_t seal)
+static bool in_doubt(struct block_store *s, uint64_t checksum_seq)
 {
     bool found = false;
     pthread_mutex_lock(&s->lock);
     for (int i = 0; i < BLOCK_DOUBTS; i++)
-        found |= seal && seal >= s->row.doubt[i].first && seal <= s->row.doubt[i].last;
+        found |= checksum_seq && checksum_seq >= s->row.doubt[i].first && checksum_seq <= s->row.doubt[i].last;
     pthread_mutex_unlock(&s->lock);
     return found;
 }
@@ -195,7 +195,7 @@ static int load_chunks(struct block_store *s, struct block *b, struct block_file
         if (r < 0)
             break;
         uint32_t c = key.p[key.n - 1];
-        if (key.n != prefix.n + 1 || c >= 64 || (row.state != BLOCK_CHUNK_OPEN && row.state != BLOCK_CHUNK_SEALED))
+        if (key.n != prefix.n + 1 || c >= 64 || (row.state != BLOCK_CHUNK_OPEN && row.state != BLOCK_CHUNK_CHECKSUMMED))
             return -CV_BAD_FORMAT;
         uint64_t bit = 1ull << c;
         b->present |= bit;
@@ -204,7 +204,7 @@ static int load_chunks(struct block_store *s, struct block *b, struct block_file
         if (row.state == BLOCK_CHUNK_OPEN) {
             b->open |= bit;
             b->allocated = max(b->allocated, c * BLOCK_CHUNK_BYTES + row.pages * BLOCK_PAGE);
-        } else if (in_doubt(s, row.seal)) {
+        } else if (in_doubt(s, row.checksum_seq)) {
             b->doubt |= bit;
         }
     }
@@ -251,7 +251,7 @@ static int load_data(struct block_store *s, struct block *b, const struct block_
         b->shift = row->block_shift;
         b->entry_offset = row->entry_offset;
         memcpy(b->entry_crc, row->unit_crc, sizeof(b->entry_crc));
-        b->doubt = in_doubt(s, row->seal);
+        b->doubt = in_doubt(s, row->checksum_seq);
     } else {
         b->lost = f->lost;
         r = load_chunks(s, b, f, &in_file);
@@ -488,7 +488,7 @@ void block_put_row(struct block_store *s, struct block_batch *batch, const struc
 }
 
 void block_put_packed_row(struct block_batch *batch, const struct block *b, uint64_t segment, uint32_t offset,
-                          const uint32_t unit_crc[2], uint64_t seal)
+                          const uint32_t unit_crc[2], uint64_t checksum_seq)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_BLOCK, b->inode, b->index);
     struct block_row_block row = {
@@ -503,7 +503,7 @@ void block_put_packed_row(struct block_batch *batch, const struct block *b, uint
         .file_id = segment,
         .entry_offset = offset,
         .unit_crc = {unit_crc[0], unit_crc[1]},
-        .seal = seal,
+        .checksum_seq = checksum_seq,
     };
     block_batch_put(batch, &key, &row, sizeof(row));
 }

@@ -45,7 +45,7 @@ struct block {
     uint32_t used_s;     /* when it was last fetched or read; 0: not since it is in memory */
     uint32_t used_stamp; /* the same, in units that the store had evicted */
     uint32_t refs, readers, writers;
-    uint32_t calm;      /* looks for calm blocks (seal_calm()) since the last write */
+    uint32_t calm;      /* looks for calm blocks (checksum_idle_blocks()) since the last write */
     uint16_t claimants; /* threads that wait in block_claim() */
     uint8_t shift;      /* bundled: as in its row */
     bool exists;        /* has a row */
@@ -162,7 +162,7 @@ void block_put_row(struct block_store *s, struct block_batch *batch, const struc
 void block_add_charge(struct block_store *s, struct block_batch *batch, uint32_t attachment, int64_t delta);
 struct block_row_chunk block_open_row(const struct block *b, uint32_t allocated, uint32_t chunk);
 void block_put_packed_row(struct block_batch *batch, const struct block *b, uint64_t segment, uint32_t offset,
-                          const uint32_t unit_crc[2], uint64_t seal);
+                          const uint32_t unit_crc[2], uint64_t checksum_seq);
 void block_put_chunk(struct block_batch *batch, const struct block *b, uint32_t chunk, struct block_row_chunk *row);
 static inline int64_t block_packed_bytes(uint32_t length)
 {

@@ -233,16 +233,17 @@ static int put_chunks(struct block_copy *c, struct block_batch *batch)
         uint32_t chunk = (uint32_t)__builtin_ctzll(left);
         const struct block_units *u = &c->fill->units[chunk - c->fill->first];
         struct block_row_chunk row = {
-            .state = BLOCK_CHUNK_SEALED,
+            .state = BLOCK_CHUNK_CHECKSUMMED,
             .pages = (uint16_t)block_pages(g->place.length, chunk),
             .length = chunk_length(&c->plan, chunk),
             .block_version = c->plan.written >> chunk & 1 ? g->key.version : g->base_version,
         };
-        uint64_t seal;
-        int r = block_units_complete(u, row.length) ? block_store_seal(c->s, NULL, &seal) : -EAGAIN;
+        uint64_t checksum_seq;
+        int r =
+            block_units_complete(u, row.length) ? block_store_next_checksum_seq(c->s, NULL, &checksum_seq) : -EAGAIN;
         if (r < 0)
             return r;
-        row.seal = seal;
+        row.checksum_seq = checksum_seq;
         memcpy(row.unit_crc, u->crc, sizeof(row.unit_crc));
         block_put_chunk(batch, c->fill->block, chunk, &row);
     }
@@ -343,7 +344,7 @@ static int finish_clean(struct block_copy *c)
     struct block *b = c->fill->block;
     int r = 0;
     for (uint64_t left = c->plan.chunks; r == 0 && left; left &= left - 1)
-        r = block_fill_seal(c->fill, (uint32_t)__builtin_ctzll(left), NULL);
+        r = block_fill_checksum(c->fill, (uint32_t)__builtin_ctzll(left), NULL);
     if (r < 0 || !c->plan.grant.epoch)
         return r;
     pthread_mutex_lock(&s->lock);

@@ -73,14 +73,14 @@ static struct block *next_calm(struct block_store *s, uint32_t calm_max, uint32_
     return found;
 }
 
-static int seal(struct block_store *s, const struct block_key *key)
+static int checksum_block(struct block_store *s, const struct block_key *key)
 {
-    int r = block_write_seal(s, key, 0);
+    int r = block_write_checksum(s, key, 0);
     /* It has moved on, or is to be found damaged by who reads it. */
     return r == -CV_STALE_EPOCH || r == -CV_BUSY || r == -ENODATA || r == -CV_DATA_DAMAGED ? 0 : r;
 }
 
-static int seal_calm(struct block_store *s, uint32_t calm_max)
+static int checksum_idle_blocks(struct block_store *s, uint32_t calm_max)
 {
     uint32_t left = 0;
     struct block *b;
@@ -93,14 +93,15 @@ static int seal_calm(struct block_store *s, uint32_t calm_max)
     s->opened_count = left;
     pthread_mutex_unlock(&s->lock);
     while (r == 0 && (b = next_calm(s, calm_max, &left, &key))) {
-        r = seal(s, &key);
+        r = checksum_block(s, &key);
         block_unhold(s, b);
     }
     return r;
 }
 
 /* Errors: -CV_BUSY later. */
-static int seal_if_unloaded(struct block_store *s, uint64_t inode, uint32_t index, const struct block_row_writing *row)
+static int checksum_if_unloaded(struct block_store *s, uint64_t inode, uint32_t index,
+                                const struct block_row_writing *row)
 {
     pthread_mutex_lock(&s->lock);
     struct block *b = block_find(s, inode, index);
@@ -114,27 +115,27 @@ static int seal_if_unloaded(struct block_store *s, uint64_t inode, uint32_t inde
     pthread_mutex_lock(&s->lock);
     const struct block_key key = {.inode = inode, .index = index, .version = b->version};
     pthread_mutex_unlock(&s->lock);
-    r = seal(s, &key);
+    r = checksum_block(s, &key);
     block_unhold(s, b);
     return r;
 }
 
 /* Open blocks that have left the table are found by their writing rows. They were not used lately, so they count as calm. */
-static int seal_unloaded(struct block_store *s)
+static int checksum_unloaded(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);
     if (!s->unloaded.pass.started)
         s->unloaded.open_at_pass = s->unloaded.open;
-    bool due = s->unloaded.open_at_pass != s->unloaded.open_sealed;
+    bool due = s->unloaded.open_at_pass != s->unloaded.open_checksummed;
     pthread_mutex_unlock(&s->lock);
     if (!due)
         return 0;
     s->unloaded.pass_until_ns = clock_ns() + UNLOADED_NS;
-    int r = block_durable_each_writing(s, true, &s->unloaded.pass, seal_if_unloaded);
+    int r = block_durable_each_writing(s, true, &s->unloaded.pass, checksum_if_unloaded);
     if (r < 0)
         return r == -CV_BUSY ? 0 : block_store_index_error(s, r);
     pthread_mutex_lock(&s->lock);
-    s->unloaded.open_sealed = s->unloaded.open_at_pass;
+    s->unloaded.open_checksummed = s->unloaded.open_at_pass;
     s->unloaded.pass = (struct block_cursor){0};
     pthread_mutex_unlock(&s->lock);
     return 0;
@@ -161,12 +162,12 @@ int block_store_maintain(struct block_store *s)
         block_space_refresh(s);
         return 0;
     }
-    int r = seal_calm(s, s->options.calm_max ?: (uint32_t)bound(block_calm));
+    int r = checksum_idle_blocks(s, s->options.calm_max ?: (uint32_t)bound(block_calm));
     if (r == 0)
         r = block_store_sync_most(s);
     if (r == 0) {
         block_sync_inherited(s);
-        r = seal_unloaded(s);
+        r = checksum_unloaded(s);
     }
     block_files_bury(s);
     block_space_refresh(s);

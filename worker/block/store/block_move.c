@@ -106,8 +106,8 @@ bool block_move_each_written(struct block_store *s, block_written_visit *visit, 
         if (!b->loading && block_dirty(b))
             visit(arg, b->inode, b->index, b->epoch, b->length);
     }
-    bool all =
-        s->unloaded.round <= s->rounds.ended && s->unloaded.open == s->unloaded.open_sealed && !s->unloaded.inherited;
+    bool all = s->unloaded.round <= s->rounds.ended && s->unloaded.open == s->unloaded.open_checksummed &&
+               !s->unloaded.inherited;
     pthread_mutex_unlock(&s->lock);
     return all;
 }

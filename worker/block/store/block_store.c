@@ -150,7 +150,7 @@ static int load_rows(struct block_store *s)
     int r = block_index_get(s->index, &key, false, &limit, sizeof(limit));
     if (r == 0) {
         s->id_next = s->id_end = s->id_limit = limit.file_id;
-        s->seal_next = s->seal_limit = limit.seal;
+        s->checksum_seq_next = s->checksum_seq_limit = limit.checksum_seq;
         key = block_key_u32(BLOCK_ROW_DIR, id);
         r = block_index_get(s->index, &key, false, &s->row, sizeof(s->row));
     }

@@ -86,7 +86,7 @@ struct entry {
     struct block_whole *whole;
     struct block *old; /* claimed; NULL: not yet */
     uint32_t reserved;
-    uint64_t seal;
+    uint64_t checksum_seq;
     struct block block; /* as it will be; its file counts us as a writer */
     uint32_t number;    /* in the table */
     struct block_units units;
@@ -204,7 +204,7 @@ static int begin_entry(struct block_store *s, struct entry *e)
     r = place_entry(s, e);
     if (r == 0)
         r = write_entry(s, e, w->data);
-    return r < 0 ? r : block_store_seal(s, e->block.file, &e->seal);
+    return r < 0 ? r : block_store_next_checksum_seq(s, e->block.file, &e->checksum_seq);
 }
 
 /* Neighbours share their sums. */
@@ -221,7 +221,7 @@ static int commit_entries(struct block_store *s, const struct entry *entries, un
         replaces |= e->old->exists;
         if (e->old->packed)
             block_drop_put_packed(s, batch, e->old);
-        block_put_packed_row(batch, b, b->file->key, b->entry_offset, e->units.crc, e->seal);
+        block_put_packed_row(batch, b, b->file->key, b->entry_offset, e->units.crc, e->checksum_seq);
         bytes += e->reserved;
         if (e + 1 < entries + count && e[1].block.file == b->file && e[1].block.attachment == b->attachment)
             continue;
@@ -320,6 +320,6 @@ int block_bundle_clean(struct block_store *s, struct block *b)
     block_give_back(s, b);
     if (r == 0 && whole && block_fill_begin(s, &key, &place, 0, 1, 0, &f, &mine) == 0 &&
         block_fill_write(f, 0, data, place.length) == 0)
-        (void)block_fill_seal(f, 0, NULL);
+        (void)block_fill_checksum(f, 0, NULL);
     return r;
 }

@@ -293,10 +293,11 @@ static int read_back(const struct block *b, uint32_t chunk, void *buffer, uint32
 }
 
 /* Read a chunk back and write its row. */
-static int seal_chunk(struct block_store *s, struct block *b, uint32_t chunk, void *buffer, struct block_batch *batch)
+static int checksum_chunk(struct block_store *s, struct block *b, uint32_t chunk, void *buffer,
+                          struct block_batch *batch)
 {
     struct block_units u = {0};
-    struct block_row_chunk row = {.state = BLOCK_CHUNK_SEALED, .block_version = b->version};
+    struct block_row_chunk row = {.state = BLOCK_CHUNK_CHECKSUMMED, .block_version = b->version};
     row.length = block_chunk_length(b, chunk);
     row.pages = (uint16_t)block_pages(b->length, chunk);
     int r = read_back(b, chunk, buffer, row.length);
@@ -308,17 +309,17 @@ static int seal_chunk(struct block_store *s, struct block *b, uint32_t chunk, vo
         return r;
     block_units_add(&u, 0, buffer, row.length);
     memcpy(row.unit_crc, u.crc, sizeof(row.unit_crc));
-    uint64_t seal;
-    r = block_store_seal(s, NULL, &seal);
+    uint64_t checksum_seq;
+    r = block_store_next_checksum_seq(s, NULL, &checksum_seq);
     if (r < 0)
         return r;
-    row.seal = seal;
+    row.checksum_seq = checksum_seq;
     block_put_chunk(batch, b, chunk, &row);
     return 0;
 }
 
 /* Claimed, in use, no writers. Chunks opened beyond the end of the block go. */
-static int seal_chunks(struct block_store *s, struct block *b)
+static int checksum_chunks(struct block_store *s, struct block *b)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     void *buffer cleanup(freep) = block_io_alloc(min(max(b->length, 1u), BLOCK_CHUNK_BYTES));
@@ -327,14 +328,14 @@ static int seal_chunks(struct block_store *s, struct block *b)
     uint64_t all = bits_run(0, block_chunk_count(b->length));
     uint64_t open = b->open & all, beyond = b->open & ~all;
     pthread_mutex_lock(&s->lock);
-    struct block sealed = *b;
+    struct block checksummed = *b;
     pthread_mutex_unlock(&s->lock);
-    sealed.open = 0;
+    checksummed.open = 0;
     const uint64_t size = b->file->least_size;
-    int64_t delta = (int64_t)block_charge(&sealed, open) - (int64_t)block_charge(b, b->open);
+    int64_t delta = (int64_t)block_charge(&checksummed, open) - (int64_t)block_charge(b, b->open);
     int r = block_file_sync_changes(s, b->file); /* before the record that says so */
     for (uint64_t left = open; r == 0 && left; left &= left - 1)
-        r = seal_chunk(s, b, (uint32_t)__builtin_ctzll(left), buffer, batch);
+        r = checksum_chunk(s, b, (uint32_t)__builtin_ctzll(left), buffer, batch);
     if (r < 0)
         return r;
     block_size_check(s, b->file); /* or the CRCs might be those of zeros */
@@ -343,10 +344,10 @@ static int seal_chunks(struct block_store *s, struct block *b)
         block_batch_delete(batch, &key);
     }
     pthread_mutex_lock(&s->lock);
-    sealed.durable = b->length;
-    sealed.in_file = block_bytes_below(b, min(size, (uint64_t)b->file->least_size));
-    sealed.mended = b->torn;
-    block_put_row(s, batch, &sealed);
+    checksummed.durable = b->length;
+    checksummed.in_file = block_bytes_below(b, min(size, (uint64_t)b->file->least_size));
+    checksummed.mended = b->torn;
+    block_put_row(s, batch, &checksummed);
     pthread_mutex_unlock(&s->lock);
     block_put_writing_end(batch, b);
     block_add_charge(s, batch, b->attachment, delta);
@@ -361,7 +362,7 @@ static int seal_chunks(struct block_store *s, struct block *b)
     block_trust_announce(s, b); /* these are to be watched */
     b->allocated = 0;
     b->durable = b->length;
-    b->in_file = sealed.in_file;
+    b->in_file = checksummed.in_file;
     b->mended = b->torn;
     b->filled = (struct block_stretches){0};
     b->unsaved = b->watched = false;
@@ -397,7 +398,7 @@ static int take_written(struct block_store *s, const struct block_key *key, uint
     return r;
 }
 
-static int seal(struct block_store *s, struct block *b)
+static int checksum_open_chunks(struct block_store *s, struct block *b)
 {
     if (!b->file || !(b->open || b->watched))
         return 0;
@@ -405,12 +406,12 @@ static int seal(struct block_store *s, struct block *b)
     if (r < 0)
         return r == -ENOENT ? -CV_DATA_DAMAGED : r;
     struct block_file *f = b->file;
-    r = seal_chunks(s, b);
+    r = checksum_chunks(s, b);
     block_file_unuse(s, f);
     return r;
 }
 
-int block_write_seal(struct block_store *s, const struct block_key *key, uint64_t epoch)
+int block_write_checksum(struct block_store *s, const struct block_key *key, uint64_t epoch)
 {
     struct block *b;
     int r = block_store_check(s);
@@ -418,7 +419,7 @@ int block_write_seal(struct block_store *s, const struct block_key *key, uint64_
         r = take_written(s, key, epoch, &b);
     if (r < 0)
         return r;
-    r = seal(s, b);
+    r = checksum_open_chunks(s, b);
     block_give_back(s, b);
     return r;
 }
@@ -462,7 +463,7 @@ static int make_clean(struct block_store *s, const struct block_key *key, uint64
         return block_bundle_clean(s, b);
     struct block_file *f = NULL;
     if (block_dirty(b)) {
-        r = seal(s, b);
+        r = checksum_open_chunks(s, b);
         pthread_mutex_lock(&s->lock);
         struct block_change x = block_change_none(b);
         x.base_version = b->version;

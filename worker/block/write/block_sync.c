@@ -134,7 +134,7 @@ static uint64_t take_unsynced(struct block_store *s, bool streams_too, struct li
             list_remove(e);
             list_push_back(files, e);
         }
-    return list_empty(&s->unsynced) ? s->seal_next - 1 : s->row.synced_seal;
+    return list_empty(&s->unsynced) ? s->checksum_seq_next - 1 : s->row.synced_checksum_seq;
 }
 
 static int sync_all(struct block_store *s, bool streams_too)
@@ -143,7 +143,7 @@ static int sync_all(struct block_store *s, bool streams_too)
     pthread_mutex_lock(&s->lock);
     uint64_t upto = take_unsynced(s, streams_too, &files);
     struct block_row_dir row = s->row;
-    bool moved = !list_empty(&files) || upto > row.synced_seal || s->rounds.awaited > s->rounds.ended;
+    bool moved = !list_empty(&files) || upto > row.synced_checksum_seq || s->rounds.awaited > s->rounds.ended;
     s->rounds.begun++;
     pthread_mutex_unlock(&s->lock);
     block_group_sync(s);
@@ -165,9 +165,9 @@ static int sync_all(struct block_store *s, bool streams_too)
     pthread_mutex_lock(&s->lock);
     row = s->row;
     if (r < 0)
-        add_doubt(&row, row.synced_seal + 1, s->seal_next);
+        add_doubt(&row, row.synced_checksum_seq + 1, s->checksum_seq_next);
     else
-        row.synced_seal = upto;
+        row.synced_checksum_seq = upto;
     s->row = row;
     pthread_mutex_unlock(&s->lock);
     if (r < 0) { /* out of service by now; still say what is in doubt */
@@ -249,8 +249,8 @@ int block_sync_check_boot(struct block_store *s)
         s->unloaded.inherited = s->dir.identity.version >= BLOCK_FORMAT_BUNDLES;
         return 0;
     }
-    if (s->row.synced_seal + 1 < s->seal_next)
-        add_doubt(&s->row, s->row.synced_seal + 1, s->seal_next - 1);
+    if (s->row.synced_checksum_seq + 1 < s->checksum_seq_next)
+        add_doubt(&s->row, s->row.synced_checksum_seq + 1, s->checksum_seq_next - 1);
     memcpy(s->row.boot_id, s->boot_id, 16);
     return write_dir_row(s, &s->row);
 }

@@ -32,21 +32,21 @@ static int copy_chunk(struct block_store *s, const struct block *b, const void *
                       struct block_batch *batch)
 {
     struct block_units u = {0};
-    uint64_t seal;
+    uint64_t checksum_seq;
     int r = block_size_fill(s, to, data, b->length, 0);
     if (r < 0)
         return r;
     r = block_dirty(b) ? block_file_link_written(s, to) : 0;
     if (r == 0)
-        r = block_store_seal(s, to, &seal);
+        r = block_store_next_checksum_seq(s, to, &checksum_seq);
     if (r < 0)
         return r;
     struct block_row_chunk row = {
-        .state = BLOCK_CHUNK_SEALED,
+        .state = BLOCK_CHUNK_CHECKSUMMED,
         .pages = (uint16_t)block_pages(b->length, 0),
         .length = b->length,
         .block_version = b->version,
-        .seal = seal,
+        .checksum_seq = checksum_seq,
     };
     block_units_add(&u, 0, data, b->length);
     memcpy(row.unit_crc, u.crc, sizeof(row.unit_crc));

@@ -17,7 +17,7 @@
 struct client_inode;
 
 /* Of an open file. Its changes are numbered from 1: told <= finished <= changes. */
-struct client_seal {
+struct client_finalization {
     bool wanted; /* it is open for writing, and may be in an attachment */
     uint64_t changes, last_write;
     uint64_t finished; /* the next commit seals these */
@@ -26,26 +26,26 @@ struct client_seal {
 };
 
 /* Of a client. Nobody waits for a mount's RELEASE, so the program's next change could overtake its seal. */
-struct client_seal_order {
+struct client_finalize_order {
     unsigned holders;
     struct list held; /* client_call */
     struct loop_job job;
     bool posted;
 };
 
-void client_seal_change(struct curvine_file *f, bool writes);
+void client_finalize_change(struct curvine_file *f, bool writes);
 /* Would this FLUSH, FSYNC or RELEASE seal a written file? */
 bool client_finalize_is_requested(const struct curvine_request *q);
-/* The last change that it seals; 0: none. Give that to client_seal_finish() when the workers have all earlier writes. */
-uint64_t client_seal_begin(const struct curvine_request *q);
-void client_seal_finish(struct curvine_file *f, uint64_t change);
+/* The last change that it seals; 0: none. Give that to client_finalize_finish() when the workers have all earlier writes. */
+uint64_t client_finalize_begin(const struct curvine_request *q);
+void client_finalize_finish(struct curvine_file *f, uint64_t change);
 
-bool client_seal_is_due(const struct curvine_file *f);
-struct curvine_file *client_seal_next(const struct client_inode *in); /* NULL: none is due */
-/* enum commit_seal for the next commit, or 0. f: client_seal_next(). */
-uint8_t client_seal_of_commit(const struct client_inode *in, const struct curvine_file *f);
-void client_seal_sent(struct curvine_file *f); /* after its commit was submitted */
-void client_seal_forget(struct curvine_file *f);
+bool client_finalize_is_due(const struct curvine_file *f);
+struct curvine_file *client_finalize_next(const struct client_inode *in); /* NULL: none is due */
+/* enum commit_finalization for the next commit, or 0. f: client_finalize_next(). */
+uint8_t client_finalize_of_commit(const struct client_inode *in, const struct curvine_file *f);
+void client_finalize_sent(struct curvine_file *f); /* after its commit was submitted */
+void client_finalize_forget(struct curvine_file *f);
 
 /* True: the change waits for earlier seals, and then goes. */
-bool client_seal_holds(struct client_call *call);
+bool client_finalize_holds(struct client_call *call);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which content is finished. A client seals a file when its program closes it (client/core/client_seal.h). Until then the
+ * Which content is finished. A client seals a file when its program closes it (client/core/client_finalize.h). Until then the
  * inode has a mark. A file that has the mark and no writer is *abandoned*: its mount has crashed, or its session has ended.
  * The store then keeps its object until the next seal.
  *
@@ -27,10 +27,10 @@
 #include "meta/writeback/writeback_inbox.h"
 #include "wire/meta_flags.h"
 
-static bool is_unsealed(const struct run *u, const struct meta_inode *i)
+static bool is_unfinalized(const struct run *u, const struct meta_inode *i)
 {
     return S_ISREG(i->mode) && i->writeback_due_ns && writeback_is_on(u, i->attachment) &&
-           (i->writeback_flags & writeback_unsealed_mark(u, i) || i->ledger_flags & LEDGER_UNSEALED);
+           (i->writeback_flags & writeback_unfinalized_mark(u, i) || i->ledger_flags & LEDGER_UNFINALIZED);
 }
 
 static bool has_writer_at_work(const struct run *u, const struct meta_inode *i)
@@ -45,7 +45,7 @@ bool writeback_is_abandoned(const struct run *u, const struct meta_inode *i)
 {
     if (i->ledger_flags & LEDGER_OLD_WRITER || (i->ledger_flags && may_be_open_unreported(u->m, i->id)))
         return false;
-    return is_unsealed(u, i) && !has_writer_at_work(u, i);
+    return is_unfinalized(u, i) && !has_writer_at_work(u, i);
 }
 
 bool writeback_is_incomplete(const struct run *u, const struct meta_inode *i)
@@ -53,7 +53,7 @@ bool writeback_is_incomplete(const struct run *u, const struct meta_inode *i)
     return i->writeback_flags & MARK_FAILED || writeback_is_abandoned(u, i);
 }
 
-static bool needs_seal(const struct run *u, const struct meta_inode *i, uint64_t handle, bool replaces)
+static bool needs_finalization(const struct run *u, const struct meta_inode *i, uint64_t handle, bool replaces)
 {
     const struct handle *h = handle_find(&u->m->sessions, handle);
     if (is_cached(u, i->attachment))
@@ -61,20 +61,20 @@ static bool needs_seal(const struct run *u, const struct meta_inode *i, uint64_t
     return replaces && i->ufs_at.n;
 }
 
-void writeback_unsealed(struct run *u, struct meta_inode *i, uint64_t handle, bool replaces)
+void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, bool replaces)
 {
     if (!i->writeback_due_ns || !(i->nlink || i->ledger_flags) || !writeback_has_place(u, i))
         return;
     handle_for_each (h, &u->m->sessions, i->id) /* a client commits through any of its handles */
         h->wrote |= handle_writes(h) && h->session->link.key == u->q->caller.session;
-    const bool seals = u->q->message.head.flags & OP_SEALS;
+    const bool finalizes = u->q->message.head.flags & OP_FINALIZES;
     if (i->ledger_flags)
-        i->ledger_flags = (i->ledger_flags & ~(uint32_t)LEDGER_OLD_WRITER) | LEDGER_UNSEALED |
-                          (replaces ? LEDGER_REPLACED : 0) | (seals ? 0 : LEDGER_OLD_WRITER);
-    else if (!seals)
-        i->writeback_flags &= ~writeback_unsealed_mark(u, i);
-    else if (needs_seal(u, i, handle, replaces))
-        i->writeback_flags |= writeback_unsealed_mark(u, i);
+        i->ledger_flags = (i->ledger_flags & ~(uint32_t)LEDGER_OLD_WRITER) | LEDGER_UNFINALIZED |
+                          (replaces ? LEDGER_REPLACED : 0) | (finalizes ? 0 : LEDGER_OLD_WRITER);
+    else if (!finalizes)
+        i->writeback_flags &= ~writeback_unfinalized_mark(u, i);
+    else if (needs_finalization(u, i, handle, replaces))
+        i->writeback_flags |= writeback_unfinalized_mark(u, i);
 }
 
 /* A shard only grows, too. So without O_APPEND, only the name tells a log from the data of a marker. */
@@ -95,40 +95,40 @@ bool writeback_is_log(const struct run *u, const struct meta_inode *i)
 /* S3: a marker may name a file whose write has failed, unless that is a log or has an older version. */
 static bool failure_holds_back(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
-    return !writes_log(u, i, handle) && (i->ledger_flags & LEDGER_NEW || writeback_seal_is_broken(i));
+    return !writes_log(u, i, handle) && (i->ledger_flags & LEDGER_NEW || writeback_version_is_broken(i));
 }
 
-/* For SEALER_HURRY the planner seals, when the upload begins. For SEALER_USER the caller puts an item. */
-static bool seal_in_ledger(struct run *u, struct meta_inode *i, enum sealer by, uint64_t handle)
+/* For FINALIZER_HURRY the planner seals, when the upload begins. For FINALIZER_USER the caller puts an item. */
+static bool finalize_in_ledger(struct run *u, struct meta_inode *i, enum finalizer by, uint64_t handle)
 {
-    const bool release_seals = i->ledger_flags & LEDGER_OLD_WRITER;
-    if (by == SEALER_HURRY || (by == SEALER_RELEASE && !release_seals))
+    const bool release_finalizes = i->ledger_flags & LEDGER_OLD_WRITER;
+    if (by == FINALIZER_HURRY || (by == FINALIZER_RELEASE && !release_finalizes))
         return false;
     if (!(i->writeback_flags & MARK_FAILED))
-        writeback_seal_now(u, i);
+        writeback_finalize_now(u, i);
     else if (failure_holds_back(u, i, handle))
-        i->ledger_flags |= LEDGER_AWAITS_SEAL;
+        i->ledger_flags |= LEDGER_AWAITS_FINALIZATION;
     else
         return false;
-    by == SEALER_USER ? writeback_inbox_add(u, i, true) : writeback_notify_ledger(u, i, true);
+    by == FINALIZER_USER ? writeback_inbox_add(u, i, true) : writeback_notify_ledger(u, i, true);
     return true;
 }
 
-bool writeback_sealed(struct run *u, struct meta_inode *i, enum sealer by, uint64_t handle)
+bool writeback_finalize(struct run *u, struct meta_inode *i, enum finalizer by, uint64_t handle)
 {
-    struct handle *h = by == SEALER_HANDLE ? handle_find(&u->m->sessions, handle) : NULL;
+    struct handle *h = by == FINALIZER_HANDLE ? handle_find(&u->m->sessions, handle) : NULL;
     if (h)
         h->rewrites = false;
-    if (by == SEALER_USER)
+    if (by == FINALIZER_USER)
         i->writeback_flags &= ~(uint32_t)MARK_FAILED;
-    if (!is_unsealed(u, i) ||
-        (by == SEALER_RELEASE && !i->ledger_flags)) /* an older client's writes have removed the mark */
-        return by == SEALER_USER;
-    if ((by == SEALER_HANDLE || by == SEALER_PATH) && !writeback_may_seal(u, i, handle))
+    if (!is_unfinalized(u, i) ||
+        (by == FINALIZER_RELEASE && !i->ledger_flags)) /* an older client's writes have removed the mark */
+        return by == FINALIZER_USER;
+    if ((by == FINALIZER_HANDLE || by == FINALIZER_PATH) && !writeback_may_finalize(u, i, handle))
         return false;
     if (i->ledger_flags)
-        return seal_in_ledger(u, i, by, handle);
-    i->writeback_flags &= ~writeback_unsealed_mark(u, i);
+        return finalize_in_ledger(u, i, by, handle);
+    i->writeback_flags &= ~writeback_unfinalized_mark(u, i);
     return true;
 }
 
@@ -139,7 +139,7 @@ bool writeback_lost(struct run *u, struct meta_inode *i, uint64_t handle)
     struct handle *h = handle_find(&u->m->sessions, handle);
     if (h && i->ledger_flags && writes_log(u, i, handle))
         h->wrote = h->inherited = h->rewrites = false;
-    else if (is_unsealed(u, i))
+    else if (is_unfinalized(u, i))
         writeback_failed(u, i, true);
     return i->writeback_flags != before;
 }
