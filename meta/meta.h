@@ -354,7 +354,7 @@ struct meta_request {
     union meta_response response;
     struct rec_provision
         provision; /* with a number, the response need not wait for `depends`. `done` holds when that is committed */
-    struct lease_ticket ticket; /* its response waits for leases_settled() */
+    struct lease_barrier barrier; /* its response waits for leases_settled() */
 
     /* --- the core's */
     const struct meta_op *op;
@@ -540,9 +540,9 @@ bool meta_session_has_reported(const struct meta *m, uint64_t session);
 int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t handle, uint32_t flags);
 
 /* wake() is called, under the exclusive lock, when a request of the session that waits for a file lock should try again. [W] */
-void meta_on_lock_wake(struct meta *m, void (*wake)(void *arg, uint64_t session, uint64_t ticket), void *arg);
+void meta_on_lock_wake(struct meta *m, void (*wake)(void *arg, uint64_t session, uint64_t waiter_id), void *arg);
 /* Append the tickets of such requests, and move *seen: see MSG locks_wait. [R] Errors: -ENOMEM. */
-int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, struct buf *tickets);
+int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, struct buf *waiter_ids);
 uint64_t meta_locks_question(const struct meta *m, uint64_t session); /* the last one to it; 0: none */
 
 /* Call it every second while leading. It lets meta_next_inner() expire the trash, and free wanted_bytes of the cache from it. [W] */

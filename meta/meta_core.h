@@ -113,7 +113,7 @@ struct block_range {
 
 /* Changes of one file that wait for its upload: writeback/writeback_hold.c. */
 struct hold_wait {
-    uint64_t inode, ticket; /* ticket 0: the upload has not begun */
+    uint64_t inode, task_id; /* ticket 0: the upload has not begun */
     struct block_range wanted, copied;
     uint64_t since_ns, requested_ns; /* the first and the last question of a change; since_ns 0: none waits */
     uint64_t last_contact_ns, progress_ns, progress; /* of the worker */
@@ -218,7 +218,7 @@ struct meta {
     } moves[MOVES_MAX]; /* blocks that leave a full worker: meta_move.h */
     struct hold_wait hold_waits[HOLD_WAITS_MAX];
     struct meta_lease_lock leases;
-    uint64_t turn_tickets;               /* given to writers that queue */
+    uint64_t write_queue_positions;      /* given to writers that queue */
     _Atomic uint64_t no_claims_until_ns; /* a request waits for all own directories */
     uint64_t installed, prepare_again;
 

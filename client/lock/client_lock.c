@@ -30,7 +30,7 @@ struct request {
     struct client_locks *locks;
     struct curvine_request *q; /* NULL: it was cancelled, and only tidies up */
     struct list link;
-    struct link ticket, turn;
+    struct link by_waiter_id, turn;
     struct list line; /* the circle of requests for this file */
     enum request_state state;
     struct msg_lock message;
@@ -95,7 +95,7 @@ static void finish(struct request *r, int result)
     }
     turn_leave(r);
     loop_timer_stop(k->cv->loop, &r->timer);
-    link_table_remove(&k->tickets, &r->ticket);
+    link_table_remove(&k->by_waiter_id, &r->by_waiter_id);
     list_remove(&r->link);
     k->queued -= r->queued;
     k->used_ns = clock_ns();
@@ -355,12 +355,12 @@ static void wake_one(struct request *r)
         resume_at(r, 0);
 }
 
-static void wake(struct client_locks *k, uint64_t ticket)
+static void wake(struct client_locks *k, uint64_t waiter_id)
 {
-    struct link *l = link_table_find(&k->tickets, ticket);
+    struct link *l = link_table_find(&k->by_waiter_id, waiter_id);
     if (l)
-        wake_one(container_of(l, struct request, ticket));
-    else if (!ticket)
+        wake_one(container_of(l, struct request, by_waiter_id));
+    else if (!waiter_id)
         list_for_each (e, &k->requests)
             wake_one(list_entry(e, struct request, link));
 }
@@ -408,8 +408,8 @@ static void on_submitted(struct loop_job *job)
     r->locks = k;
     r->q = q;
     r->timeout_ns = (q->timeout_ms ? q->timeout_ms : k->cv->options.timeout_ms) * NS_PER_MS;
-    r->message.ticket = ++k->last_ticket;
-    link_table_add(&k->tickets, &r->ticket, r->message.ticket);
+    r->message.waiter_id = ++k->last_waiter_id;
+    link_table_add(&k->by_waiter_id, &r->by_waiter_id, r->message.waiter_id);
     list_push_back(&k->requests, &r->link);
     list_init(&r->line);
     loop_timer_init(&r->timer, on_timer);
@@ -460,7 +460,7 @@ int client_locks_init(struct curvine *cv)
         return -ENOMEM;
     *k = (struct client_locks){.cv = cv, .wake = wake};
     list_init(&k->requests);
-    if (locks_init(&k->copy) < 0 || link_table_init(&k->tickets) < 0 || link_table_init(&k->turns) < 0 ||
+    if (locks_init(&k->copy) < 0 || link_table_init(&k->by_waiter_id) < 0 || link_table_init(&k->turns) < 0 ||
         !(k->self = locker_get(&k->copy, 0)))
         return -ENOMEM;
     locker_reset(&k->copy, k->self, 1);
@@ -484,7 +484,7 @@ void client_locks_fini(struct curvine *cv)
     list_for_each_safe (e, &k->requests)
         free(list_entry(e, struct request, link));
     locks_fini(&k->copy);
-    link_table_fini(&k->tickets);
+    link_table_fini(&k->by_waiter_id);
     link_table_fini(&k->turns);
     free(k);
 }

@@ -141,8 +141,8 @@ static void on_woken(struct client_master_call *m, int result)
         k->seen = a.seen;
         if (a.question)
             client_locks_confirm(k, &(struct msg_locks_confirm){client_locks_head(), k->round, a.question});
-        for (size_t at = 0; at + sizeof(uint64_t) <= a.tickets.n; at += sizeof(uint64_t))
-            k->wake(k, get_le64(a.tickets.p + at));
+        for (size_t at = 0; at + sizeof(uint64_t) <= a.waiter_ids.n; at += sizeof(uint64_t))
+            k->wake(k, get_le64(a.waiter_ids.p + at));
     }
     client_master_call_fini(m);
     k->wait.busy = false;
@@ -161,10 +161,10 @@ void client_locks_listen(struct client_locks *k)
                        on_woken);
 }
 
-static void on_woken_alone(void *arg, uint64_t session, uint64_t ticket)
+static void on_woken_alone(void *arg, uint64_t session, uint64_t waiter_id)
 {
     struct client_locks *k = arg;
-    k->wake(k, ticket);
+    k->wake(k, waiter_id);
 }
 
 void client_locks_start(struct client_locks *k)

@@ -128,12 +128,12 @@ void lease_post_woken(struct lease_post *p)
     lease_post_send(p);
 }
 
-bool lease_post_settled(struct lease_post *p, struct lease_ticket *ticket, uint64_t now_ns)
+bool lease_post_settled(struct lease_post *p, struct lease_barrier *barrier, uint64_t now_ns)
 {
-    if (!ticket->deadline_ns)
+    if (!barrier->deadline_ns)
         return true;
     pthread_mutex_lock(&p->leases->lock);
-    bool settled = leases_settled(&p->leases->table, ticket, now_ns);
+    bool settled = leases_settled(&p->leases->table, barrier, now_ns);
     if (!settled && list_empty(&p->of_waiting))
         list_push_back(&p->leases->waiting, &p->of_waiting);
     pthread_mutex_unlock(&p->leases->lock);

@@ -50,7 +50,7 @@ void lease_post_woken(struct lease_post *p);
 /* Send what is queued. Call it before the response to a change or a renewal: notices must not come after those. */
 void lease_post_send(struct lease_post *p);
 /* May the response leave? If not, the next acknowledgement wakes the post, until lease_post_rest(). */
-bool lease_post_settled(struct lease_post *p, struct lease_ticket *ticket, uint64_t now_ns);
+bool lease_post_settled(struct lease_post *p, struct lease_barrier *barrier, uint64_t now_ns);
 void lease_post_rest(struct lease_post *p);
 
 /* Returns the number of the holder. */

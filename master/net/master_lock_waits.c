@@ -42,11 +42,11 @@ static void park(struct question *q)
 static void check_woken(struct question *q, bool may_park)
 {
     struct master_net *n = q->net;
-    struct buf tickets cleanup(buf_fini) = {0};
+    struct buf waiter_ids cleanup(buf_fini) = {0};
     struct msg_locks_wait_response a = {.seen = q->message.seen};
     master_core_read_lock(n->core);
     bool own = meta_session_is_of(n->core->meta, q->message.session, master_peer_rights(rpc_peer_user(q->rpc->peer)));
-    int r = own ? meta_locks_woken(n->core->meta, q->message.session, &a.seen, &tickets) : 0;
+    int r = own ? meta_locks_woken(n->core->meta, q->message.session, &a.seen, &waiter_ids) : 0;
     a.question = own ? meta_locks_question(n->core->meta, q->message.session) : 0;
     bool parks = may_park && r == 0 && a.seen == q->message.seen;
     if (parks)
@@ -54,7 +54,7 @@ static void check_woken(struct question *q, bool may_park)
     master_core_unlock(n->core);
     if (parks)
         return;
-    a.tickets = (struct text){(const char *)tickets.p, (uint32_t)tickets.n};
+    a.waiter_ids = (struct text){(const char *)waiter_ids.p, (uint32_t)waiter_ids.n};
     loop_timer_stop(n->loop, &q->timer);
     rpc_respond(q->rpc, r, 0, msg_locks_wait_response_desc(), &a);
     free(q);
@@ -77,7 +77,7 @@ static void on_timer(struct loop_timer *timer)
 }
 
 /* On the apply thread. */
-static void wake(void *arg, uint64_t session, uint64_t ticket)
+static void wake(void *arg, uint64_t session, uint64_t waiter_id)
 {
     struct master_lock_waits *w = arg;
     pthread_mutex_lock(&w->lock);

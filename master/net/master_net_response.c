@@ -190,13 +190,13 @@ static bool install(struct net_request *q)
 /* With the lease, if everything that it shows has one, and with what it says of provisional changes. */
 static void send_response(struct net_request *q, int error, uint64_t index)
 {
-    const struct lease_ticket *ticket = &q->base.meta.ticket;
+    const struct lease_barrier *barrier = &q->base.meta.barrier;
     const struct rec_provision *provision = &q->base.meta.provision;
     struct buf *out = &q->net->out;
-    bool leased = ticket->last_key && !ticket->refused, provides = !error && (provision->number || provision->done);
+    bool leased = barrier->last_key && !barrier->refused, provides = !error && (provision->number || provision->done);
     uint32_t body_n = (uint32_t)out->n;
     uint8_t mark[LEASE_MARK_SIZE];
-    lease_mark_encode(leased ? ticket->mark : (struct lease_mark){0}, mark);
+    lease_mark_encode(leased ? barrier->mark : (struct lease_mark){0}, mark);
     if (!provides)
         return rpc_respond_body_data(q->rpc, error, index, out->p, body_n, mark, leased ? sizeof(mark) : 0);
     if (buf_append(out, mark, sizeof(mark)) < 0 || wire_encode(rec_provision_desc(), provision, out) < 0)
@@ -355,7 +355,7 @@ static void respond_after_holders(struct net_request *q, uint64_t now)
 {
     struct master_net *n = q->net;
     struct meta_request *m = &q->base.meta;
-    if (m->error || lease_post_settled(&n->post, &m->ticket, now))
+    if (m->error || lease_post_settled(&n->post, &m->barrier, now))
         return net_respond(q, m->error, now);
     COUNT(n, lease_waits, 1);
     rpc_request_park(q->rpc);
@@ -370,11 +370,11 @@ static void respond_to_settled(struct master_net *n)
     uint64_t now = clock_ns();
     list_for_each_safe (e, &n->calling) {
         struct net_request *q = list_entry(e, struct net_request, link);
-        bool settled = lease_post_settled(&n->post, &q->base.meta.ticket, now);
+        bool settled = lease_post_settled(&n->post, &q->base.meta.barrier, now);
         if (!settled && !n->stopped)
             continue;
         hops_note(&q->hops, HOP_leases, now);
-        COUNT(n, leases_run_out, settled && q->base.meta.ticket.called.n);
+        COUNT(n, leases_run_out, settled && q->base.meta.barrier.called.n);
         list_remove(&q->link);
         net_respond(q, settled ? 0 : -CV_UNKNOWN_OUTCOME, now);
     }

@@ -143,7 +143,7 @@ static int check_above(struct run *u, uint16_t type, uint64_t directory)
 {
     const union meta_message *m = &u->q->message;
     int r;
-    u->q->ticket.refused = true; /* notices would carry its other names */
+    u->q->barrier.refused = true; /* notices would carry its other names */
     switch (type) {
     case MSG_getattr:
     case MSG_access:

@@ -86,7 +86,7 @@ static void notify_holders(struct leases *t, struct lease_change *c, uint64_t at
 /* A holder with a new number has lost the notices that were on their way. */
 static bool any_has_missed(const struct leases *t, const struct catalog_group *g, uint64_t now_ns)
 {
-    const uint64_t stamp = g->recall->ticket.mark.stamp;
+    const uint64_t stamp = g->recall->barrier.mark.stamp;
     list_for_each (e, &t->all_holders) {
         const struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
         if (h->catalogs & bit_of(g->attachment) &&
@@ -108,8 +108,8 @@ static struct catalog_group *keep_if_used(struct leases *t, struct catalog_group
 static struct catalog_group *advance(const struct run *u, struct leases *t, struct catalog_group *g, uint64_t now_ns)
 {
     struct catalog_recall *r = g->recall;
-    if (r && !r->shown_until_ns && leases_settled(t, &r->ticket, now_ns)) {
-        buf_fini(&r->ticket.called);
+    if (r && !r->shown_until_ns && leases_settled(t, &r->barrier, now_ns)) {
+        buf_fini(&r->barrier.called);
         r->no_response = any_has_missed(t, g, now_ns);
         r->shown_until_ns = now_ns + (r->no_response ? silence_ns(u) : t->session_ns);
     }
@@ -411,7 +411,7 @@ static void begin_recall(const struct run *u, struct leases *t, struct catalog_g
     list_init(&g->recall->of_age);
     struct lease_change c = {
         .notice = {.kind = NOTICE_CATALOG_RECALL, .inode = g->link.key * CATALOG_GROUP_INODES, .version = g->given},
-        .ticket = &g->recall->ticket,
+        .barrier = &g->recall->barrier,
         .now_ns = now_ns};
     notify_holders(t, &c, bit_of(g->attachment));
 }
@@ -524,7 +524,7 @@ void catalog_atimes_send(const struct run *u, struct catalog_atimes *a)
 {
     struct lease_change c = {
         .notice = {.kind = NOTICE_CATALOG_ATIMES, .name = key_of(a->times.p, (uint32_t)a->times.n)},
-        .ticket = &u->q->ticket};
+        .barrier = &u->q->barrier};
     struct leases *t = a->attachments ? lock(u, &c.now_ns) : NULL;
     if (t) {
         notify_holders(t, &c, a->attachments);

@@ -100,7 +100,7 @@ int delegation_prepare(struct run *u, const struct meta_inode *i)
 int delegation_enter(struct run *u, const struct meta_inode *i)
 {
     int r = admit(u, i);
-    u->q->ticket.refused |= r == 1; /* logged changes send no notices */
+    u->q->barrier.refused |= r == 1; /* logged changes send no notices */
     return min(r, 0);
 }
 
@@ -115,7 +115,7 @@ void delegation_listed(struct run *u, const struct meta_inode *i)
     if (i->delegation_root != i->id || i->delegation_session == u->q->caller.session ||
         !session_find(&u->m->sessions, i->delegation_session))
         return;
-    u->q->ticket.refused = true;
+    u->q->barrier.refused = true;
     u->lease_cut_ms = u->m->options.lease_ms;
 }
 

@@ -30,12 +30,12 @@ static uint64_t lease_key(const struct meta_inode *i)
 
 void notice_shown(const struct run *u, const struct meta_inode *i)
 {
-    struct lease_ticket *ticket = &u->q->ticket;
+    struct lease_barrier *barrier = &u->q->barrier;
     uint64_t now;
-    struct leases *t = ticket->refused || ticket->last_key == lease_key(i) ? NULL : lock(u, &now);
+    struct leases *t = barrier->refused || barrier->last_key == lease_key(i) ? NULL : lock(u, &now);
     if (!t)
         return;
-    leases_grant(t, ticket, u->q->caller.session, lease_key(i), now);
+    leases_grant(t, barrier, u->q->caller.session, lease_key(i), now);
     unlock(u);
 }
 
@@ -64,7 +64,7 @@ void notice_names_shown(const struct run *u)
 {
     const union meta_message *m = &u->q->message;
     union meta_response *a = &u->q->response;
-    const struct session *s = u->q->ticket.refused ? session_find(&u->m->sessions, u->q->caller.session) : NULL;
+    const struct session *s = u->q->barrier.refused ? session_find(&u->m->sessions, u->q->caller.session) : NULL;
     if (!s || !s->takes_leases)
         return;
     switch (u->q->type) {
@@ -91,7 +91,7 @@ void notice_names_shown(const struct run *u)
 
 static struct leases *change_begin(const struct run *u, struct lease_change *c, uint64_t key)
 {
-    c->ticket = &u->q->ticket;
+    c->barrier = &u->q->barrier;
     c->session =
         u->q->type == MSG_remove_below ? 0 : u->q->caller.session; /* its response does not say what has changed */
     struct leases *t = lock(u, &c->now_ns);
@@ -148,7 +148,7 @@ void notice_name(const struct run *u, uint64_t directory, struct text name)
 void notice_name_removed(const struct run *u, uint64_t directory, struct text name, uint64_t inode)
 {
     struct lease_change c = {.notice = {.kind = NOTICE_NAME, .inode = directory, .name = name}};
-    u->q->ticket.removes_inherited |= inode < u->m->inherited_ids;
+    u->q->barrier.removes_inherited |= inode < u->m->inherited_ids;
     struct leases *t = u->logged ? NULL : change_begin(u, &c, 0);
     if (!t)
         return;
@@ -183,7 +183,7 @@ static bool may_remove_name(uint16_t type)
 void notice_repeated(const struct run *u)
 {
     struct lease_change c = {0};
-    u->q->ticket.removes = u->q->ticket.removes_inherited = may_remove_name(u->q->type);
+    u->q->barrier.removes = u->q->barrier.removes_inherited = may_remove_name(u->q->type);
     struct leases *t = change_begin(u, &c, 0);
     if (!t)
         return;
@@ -208,9 +208,9 @@ void notice_shown_by(const struct run *u, const struct meta_inode *i, uint64_t s
     struct leases *t = lock(u, &now);
     if (!t)
         return;
-    struct lease_ticket ticket = {0};
-    leases_grant(t, &ticket, session, lease_key(i), now);
-    if (ticket.refused && S_ISDIR(i->mode))
+    struct lease_barrier barrier = {0};
+    leases_grant(t, &barrier, session, lease_key(i), now);
+    if (barrier.refused && S_ISDIR(i->mode))
         leases_grant_name(t, session, i->id, TEXT(""), NAME_MOVED, now);
     unlock(u);
 }

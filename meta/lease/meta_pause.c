@@ -53,11 +53,11 @@ bool pause_begin(struct run *u, uint64_t inode, enum pause_reason why)
     return true;
 }
 
-void handle_yield(struct handle *h, uint64_t ticket)
+void handle_yield(struct handle *h, uint64_t queue_position)
 {
     h->yielded = true;
     h->overwrites = h->lost_turn = false;
-    h->turn_ticket = ticket;
+    h->write_queue_position = queue_position;
     h->called_ns = 0;
 }
 
@@ -142,6 +142,6 @@ void pause_end(struct run *u, uint64_t inode, enum pause_reason why)
         return;
     p->until_ns = why == PAUSE_COPY ? min(p->until_ns, u->now_ns) : 0;
     handle_for_each (h, &u->m->sessions, inode)
-        if (h->turn_ticket && why != PAUSE_COPY)
+        if (h->write_queue_position && why != PAUSE_COPY)
             notice_turn(u, inode, h->session->link.key, false);
 }

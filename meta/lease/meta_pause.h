@@ -30,7 +30,7 @@ bool pause_awaits_truncation(const struct run *u, uint64_t inode); /* new writer
 void pause_follow_request(struct run *u, struct slot *slot);
 
 /* ticket: its place among those that want the turn, or 0. */
-void handle_yield(struct handle *h, uint64_t ticket);
+void handle_yield(struct handle *h, uint64_t queue_position);
 /* The leader takes the turn away. The session may still have uncommitted writes, which it could commit through any handle. */
 void handle_lose_turn(struct handle *h);
 bool handle_lacks_turn(const struct run *u, const struct handle *own);

@@ -314,7 +314,7 @@ int op_catalog_page(struct run *u)
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
     if (!read_only(u, wanted.attachment) && !(s && s->reported)) /* we do not know which files it writes */
         return 0;
-    u->q->ticket.refused = true; /* it needs no lease for each directory */
+    u->q->barrier.refused = true; /* it needs no lease for each directory */
     struct page p = {.fresh = &fresh,
                      .attachment = wanted.attachment,
                      .flags = msg->flags,

@@ -340,13 +340,13 @@ int op_changes(struct run *u)
         q->response.changes.ended = CV_SESSION_ENDED;
         return 0;
     }
-    q->ticket.refused = true;
+    q->barrier.refused = true;
     q->as_of_ns = 0; /* no store is asked */
     q->caller.session = t.msg.session;
     int r = execute_logged_changes(&t);
     q->caller = sender;
     q->message.changes = t.msg;
     q->response.changes = t.response;
-    q->ticket.deadline_ns = 0; /* nobody else has a lease on what it changed */
+    q->barrier.deadline_ns = 0; /* nobody else has a lease on what it changed */
     return r;
 }

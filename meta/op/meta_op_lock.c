@@ -130,7 +130,7 @@ int op_locks_list(struct run *u)
 
 /* ---- for the daemon ---- */
 
-void meta_on_lock_wake(struct meta *m, void (*wake)(void *arg, uint64_t session, uint64_t ticket), void *arg)
+void meta_on_lock_wake(struct meta *m, void (*wake)(void *arg, uint64_t session, uint64_t waiter_id), void *arg)
 {
     m->locks.wake = wake;
     m->locks.wake_arg = arg;
@@ -142,16 +142,16 @@ uint64_t meta_locks_question(const struct meta *m, uint64_t session)
     return k ? k->requested : 0;
 }
 
-int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, struct buf *tickets)
+int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, struct buf *waiter_ids)
 {
     const struct locker *k = locker_find(&m->locks, session);
     if (!k || k->wakes == *seen)
         return 0;
     list_for_each (e, &k->waiters) {
         const struct lock_waiter *w = list_entry(e, struct lock_waiter, of_locker);
-        uint8_t ticket[sizeof(uint64_t)];
-        put_le64(ticket, w->ticket);
-        if (w->woken > *seen && buf_append(tickets, ticket, sizeof(ticket)) < 0)
+        uint8_t waiter_id[sizeof(uint64_t)];
+        put_le64(waiter_id, w->waiter_id);
+        if (w->woken > *seen && buf_append(waiter_ids, waiter_id, sizeof(waiter_id)) < 0)
             return -ENOMEM;
     }
     *seen = k->wakes;

@@ -17,7 +17,7 @@ static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *
 {
     const uint64_t allowed_ns = max_staleness_ns(u, i->attachment), now = u->q->as_of_ns;
     if (!S_ISREG(i->mode) || !read_only(u, i->attachment) || allowed_ns == UINT64_MAX || !now || u->lease_cut_ms ||
-        u->q->ticket.refused || !u->q->ticket.mark.stamp)
+        u->q->barrier.refused || !u->q->barrier.mark.stamp)
         return 0;
     const struct fresh_verdict v = judge_names(u, i->parent, i->id, allowed_ns);
     return (uint32_t)min((v.left_ns - min(v.margin_ns, v.left_ns)) / 1000000, (uint64_t)LEASE_TERM_MS);
@@ -60,7 +60,7 @@ int op_parent(struct run *u)
         return -ENOTDIR;
     if (dir.id == META_ROOT || !dir.nlink || dir.flags & INODE_ORPHAN)
         return -ESTALE;
-    u->q->ticket.refused |= dir.id == u->q->rights.subtree; /* notices would carry names outside it */
+    u->q->barrier.refused |= dir.id == u->q->rights.subtree; /* notices would carry names outside it */
     r = read_target(u, dir.parent, &above);
     if (r == 0)
         attr_fill(u, &u->q->response.parent.attr, &above);

@@ -207,11 +207,11 @@ int op_replay(struct run *u)
         return t.msg.changes.count && !q->response.replay.ended ? -EINVAL : 0;
     if (q->one_user && t.state.uid != sender.uid)
         return -EPERM;
-    q->ticket.refused = true;
+    q->barrier.refused = true;
     int r = run_changes(&t);
     q->caller = sender;
     q->message.replay = t.msg;
     q->response.replay = (struct msg_replay_response){.done = t.state.sequence, .lost = t.state.inode};
-    q->ticket.deadline_ns = 0; /* those who held leases have heard of these changes the first time */
+    q->barrier.deadline_ns = 0; /* those who held leases have heard of these changes the first time */
     return r;
 }

@@ -18,7 +18,7 @@ static void take_over(struct run *u, struct session *s, uint32_t shown_ms)
         struct handle *h = list_entry(e, struct handle, of_session);
         h->unclaimed = h->yielded = true;
         h->made = false;
-        h->granted = h->turn_ticket = 0;
+        h->granted = h->write_queue_position = 0;
     }
     notice_missed(u, s->link.key, min(shown_ms, u->m->options.lease_ms));
 }

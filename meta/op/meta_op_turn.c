@@ -20,7 +20,7 @@
 struct queue {
     bool held;                  /* another session may be writing */
     const struct handle *first; /* of the other sessions that wait */
-    uint64_t ticket;            /* the caller's place; UINT64_MAX: none */
+    uint64_t position;          /* the caller's place; UINT64_MAX: none */
 };
 
 static void note_other_writer(const struct run *u, struct handle *h, struct queue *queue)
@@ -33,7 +33,7 @@ static void note_other_writer(const struct run *u, struct handle *h, struct queu
     if (!h->yielded && u->q->message.write_turn.want)
         notice_turn(u, h->by_inode.key, h->session->link.key, false);
     queue->held |= !h->yielded;
-    if (h->turn_ticket && (!queue->first || h->turn_ticket < queue->first->turn_ticket))
+    if (h->write_queue_position && (!queue->first || h->write_queue_position < queue->first->write_queue_position))
         queue->first = h;
 }
 
@@ -62,21 +62,23 @@ int op_write_turn(struct run *u)
         return await_upload(u, msg->inode);
     uint64_t session = u->q->caller.session;
     struct link *handles = link_table_find(&u->m->sessions.inodes, msg->inode);
-    struct queue queue = {.ticket = UINT64_MAX};
+    struct queue queue = {.position = UINT64_MAX};
     for (struct link *l = handles; l; l = link_table_next(l)) {
         struct handle *h = container_of(l, struct handle, by_inode);
         if (handle_writes(h) && h->session->link.key != session) {
             note_other_writer(u, h, &queue);
         } else if (handle_writes(h)) {
-            handle_yield(h, !msg->want ? 0 : h->turn_ticket ? h->turn_ticket : ++u->m->turn_tickets);
-            queue.ticket = min(queue.ticket, h->turn_ticket);
+            handle_yield(h, !msg->want                ? 0
+                            : h->write_queue_position ? h->write_queue_position
+                                                      : ++u->m->write_queue_positions);
+            queue.position = min(queue.position, h->write_queue_position);
         }
     }
-    if (msg->want && queue.ticket == UINT64_MAX)
+    if (msg->want && queue.position == UINT64_MAX)
         return -EBADF;
     if (queue.held || notice_inheriting(u) || pause_is_on(u, msg->inode))
         return 0;
-    if (queue.first && (!msg->want || queue.first->turn_ticket < queue.ticket)) {
+    if (queue.first && (!msg->want || queue.first->write_queue_position < queue.position)) {
         notice_turn(u, msg->inode, queue.first->session->link.key, false);
         return 0;
     }
@@ -91,7 +93,7 @@ int op_write_turn(struct run *u)
             continue;
         h->yielded = h->needs_write_lease = false;
         h->got_turn = handle_writes(h);
-        h->turn_ticket = 0;
+        h->write_queue_position = 0;
     }
     return 0;
 }

@@ -43,7 +43,7 @@ int op_writeback_take(struct run *u)
 int op_writeback_report(struct run *u)
 {
     const struct msg_writeback_report *msg = &u->q->message.writeback_report;
-    if (!msg->ticket || msg->outcome < WRITEBACK_RUNNING || msg->outcome > WRITEBACK_IN_DOUBT ||
+    if (!msg->task_id || msg->outcome < WRITEBACK_RUNNING || msg->outcome > WRITEBACK_IN_DOUBT ||
         msg->object.etag.n > META_ETAG_MAX || msg->upload_id.n > META_UPLOAD_ID_MAX)
         return -EINVAL;
     if (!u->dry)

@@ -254,7 +254,7 @@ static void run_begin(struct run *u)
     q->attachment = 0;
     q->data.n = 0;
     q->provision = (struct rec_provision){0};
-    q->ticket = (struct lease_ticket){.called = {q->ticket.called.p, 0, q->ticket.called.capacity}};
+    q->barrier = (struct lease_barrier){.called = {q->barrier.called.p, 0, q->barrier.called.capacity}};
     memset(&q->response, 0, sizeof(q->response));
 }
 

@@ -19,7 +19,7 @@ void meta_request_reset(struct meta_request *q)
     q->data = (struct buf){old.data.p, 0, old.data.capacity};
     q->requested = (struct buf){old.requested.p, 0, old.requested.capacity};
     q->catalog_uses = (struct buf){old.catalog_uses.p, 0, old.catalog_uses.capacity};
-    q->ticket.called = (struct buf){old.ticket.called.p, 0, old.ticket.called.capacity};
+    q->barrier.called = (struct buf){old.barrier.called.p, 0, old.barrier.called.capacity};
     q->texts = old.texts;
 }
 
@@ -31,7 +31,7 @@ void meta_request_fini(struct meta_request *q)
     buf_fini(&q->data);
     buf_fini(&q->requested);
     buf_fini(&q->catalog_uses);
-    buf_fini(&q->ticket.called);
+    buf_fini(&q->barrier.called);
     memset(q, 0, sizeof(*q));
 }
 

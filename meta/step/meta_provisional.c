@@ -235,7 +235,7 @@ void provisional_read(struct run *u)
     struct meta_request *q = u->q;
     const union meta_message *m = &q->message;
     bool ours = false;
-    if (!(head_flags(u) & OP_KEEPS) || !q->caller.session || !q->depends || q->ticket.mark.of_store)
+    if (!(head_flags(u) & OP_KEEPS) || !q->caller.session || !q->depends || q->barrier.mark.of_store)
         return;
     if (q->type == MSG_lookup)
         ours = name_is_ours(u, m->lookup.parent, m->lookup.name) &&

@@ -264,7 +264,7 @@ static int not_here(struct run *u, const struct meta_inode *dir, struct text nam
     }
     const enum meta_sought sought = origin_is_bucket(u, dir->attachment) ? sought_of(u, name) : SOUGHT_ANY;
     if (was_requested(u, dir->id, name)) {
-        u->q->ticket.refused |= sought == SOUGHT_OBJECT; /* a directory may have the name */
+        u->q->barrier.refused |= sought == SOUGHT_OBJECT; /* a directory may have the name */
         return -ENOENT;
     }
     const int r = request_from_store(u, dir, name, oldest, is_listed(u, dir));
@@ -595,12 +595,12 @@ void orphan_adopt(struct run *u, struct meta_inode *i, const struct meta_inode *
 /* Notices carry names, so only a caller who may read a directory gets its lease. */
 void lease_cover(const struct run *u, const struct meta_inode *i)
 {
-    struct lease_ticket *ticket = &u->q->ticket;
-    if (ticket->refused)
+    struct lease_barrier *barrier = &u->q->barrier;
+    if (barrier->refused)
         return;
-    ticket->refused = u->q->replayed || (u->q->op->has_head && u->q->message.head.flags & OP_FOR_TICKET) ||
-                      (S_ISDIR(i->mode) && may(&u->q->caller, i, MAY_READ) < 0);
-    ticket->mark.of_store |= max_staleness_ns(u, i->attachment) != UINT64_MAX;
+    barrier->refused = u->q->replayed || (u->q->op->has_head && u->q->message.head.flags & OP_FOR_TICKET) ||
+                       (S_ISDIR(i->mode) && may(&u->q->caller, i, MAY_READ) < 0);
+    barrier->mark.of_store |= max_staleness_ns(u, i->attachment) != UINT64_MAX;
     notice_shown(u, i);
 }
 

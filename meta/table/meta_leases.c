@@ -292,14 +292,14 @@ static bool takes_leases(const struct leases *t, uint64_t session, uint64_t now_
     return h && h->listens == LISTENS_LEASES;
 }
 
-void leases_grant(struct leases *t, struct lease_ticket *ticket, uint64_t session, uint64_t key, uint64_t now_ns)
+void leases_grant(struct leases *t, struct lease_barrier *barrier, uint64_t session, uint64_t key, uint64_t now_ns)
 {
     const uint64_t bytes_max = bound(meta_lease_bytes);
     if (!takes_leases(t, session, now_ns) ||
         !grant(t, lease_get(t, key, 0, bytes_max, now_ns), session, bytes_max, now_ns))
-        ticket->refused = true;
-    ticket->last_key = key;
-    ticket->mark.stamp = t->stamp;
+        barrier->refused = true;
+    barrier->last_key = key;
+    barrier->mark.stamp = t->stamp;
 }
 
 static uint64_t hash_of_name(struct text name)
@@ -348,13 +348,13 @@ static void enqueue(struct leases *t, struct lease_holder *h, const struct rec_n
     t->due(h, !notice->own);
 }
 
-static void wait_for(struct lease_ticket *ticket, struct lease_holder *h, uint64_t stamp)
+static void wait_for(struct lease_barrier *barrier, struct lease_holder *h, uint64_t stamp)
 {
     h->awaited = stamp;
     const struct lease_call call = {h->link.key, stamp};
-    ticket->deadline_ns = max(ticket->deadline_ns, h->until_ns);
-    if (buf_append(&ticket->called, &call, sizeof(call)) < 0)
-        ticket->blind = true;
+    barrier->deadline_ns = max(barrier->deadline_ns, h->until_ns);
+    if (buf_append(&barrier->called, &call, sizeof(call)) < 0)
+        barrier->blind = true;
 }
 
 void leases_notify(struct leases *t, struct lease_change *c, uint64_t session)
@@ -368,12 +368,12 @@ void leases_notify(struct leases *t, struct lease_change *c, uint64_t session)
         enqueue(t, h, &c->notice);
     if (!c->notice.own && c->notice.kind != NOTICE_TURN && c->notice.kind != NOTICE_GIVE_BACK &&
         c->notice.kind != NOTICE_CATALOG_ATIMES)
-        wait_for(c->ticket, h, c->notice.stamp);
+        wait_for(c->barrier, h, c->notice.stamp);
 }
 
 static void take_stamp(struct leases *t, struct lease_change *c)
 {
-    c->ticket->mark.stamp = c->notice.stamp = ++t->stamp;
+    c->barrier->mark.stamp = c->notice.stamp = ++t->stamp;
 }
 
 static void notify_grants(struct leases *t, struct lease_change *c, const struct lease *l)
@@ -397,10 +397,10 @@ static void make_hot(struct leases *t, const struct lease_change *cause, struct 
 }
 
 /* A new leader does not know which kernel has which name. The maker's own kernel sees the change. */
-static bool waits_for_kernels(const struct leases *t, const struct lease_ticket *ticket, uint64_t now_ns)
+static bool waits_for_kernels(const struct leases *t, const struct lease_barrier *barrier, uint64_t now_ns)
 {
-    return ticket->removes_inherited && now_ns < t->untracked_until_ns &&
-           (!ticket->session || ticket->session != t->untracked_session);
+    return barrier->removes_inherited && now_ns < t->untracked_until_ns &&
+           (!barrier->session || barrier->session != t->untracked_session);
 }
 
 void leases_changed(struct leases *t, struct lease_change *c, uint64_t key)
@@ -418,16 +418,16 @@ void leases_changed(struct leases *t, struct lease_change *c, uint64_t key)
             leases_notify(t, c, list_entry(e, struct lease_holder, of_all)->link.key);
     if (c->notice.kind == NOTICE_ALL && c->notice.attachment)
         t->writable_until_ns = t->unleased_until_ns;
-    c->ticket->session = c->session;
-    if (leases_inheriting(t, c->now_ns) || waits_for_kernels(t, c->ticket, c->now_ns))
-        c->ticket->deadline_ns = max(c->ticket->deadline_ns, t->inherited.until_ns);
+    c->barrier->session = c->session;
+    if (leases_inheriting(t, c->now_ns) || waits_for_kernels(t, c->barrier, c->now_ns))
+        c->barrier->deadline_ns = max(c->barrier->deadline_ns, t->inherited.until_ns);
 }
 
-static void wait_until(struct leases *t, struct lease_ticket *ticket, uint64_t until_ns)
+static void wait_until(struct leases *t, struct lease_barrier *barrier, uint64_t until_ns)
 {
     t->blind_until_ns = max(t->blind_until_ns, until_ns);
-    ticket->blind = true;
-    ticket->deadline_ns = max(ticket->deadline_ns, until_ns);
+    barrier->blind = true;
+    barrier->deadline_ns = max(barrier->deadline_ns, until_ns);
 }
 
 /* If thousands of them each remove a name, it is cheaper to wait once than to tell all about all. */
@@ -436,7 +436,7 @@ static void notify_former_holders(struct leases *t, struct lease_change *c, stru
     all->notices += all->count;
     if (all->notices <= bound(meta_hot_notices))
         return notify_grants(t, c, all);
-    wait_until(t, c->ticket, all->until_ns);
+    wait_until(t, c->barrier, all->until_ns);
 }
 
 static void end_name_lease(struct leases *t, struct lease_change *c, struct lease *l)
@@ -448,7 +448,7 @@ static void end_name_lease(struct leases *t, struct lease_change *c, struct leas
         if (g->until_ns)
             leases_notify(t, c, g->session);
         else if (g->session != c->session)
-            wait_for(c->ticket, h, h->awaited);
+            wait_for(c->barrier, h, h->awaited);
         g->until_ns = 0;
     }
 }
@@ -458,9 +458,9 @@ void leases_name_removed(struct leases *t, struct lease_change *c)
     const uint64_t key = lease_on_names(c->notice.inode);
     struct lease *all = lease_find(t, key, ALL_NAMES, c->now_ns);
     struct lease *one = lease_find(t, key, hash_of_name(c->notice.name), c->now_ns);
-    c->ticket->removes = true;
+    c->barrier->removes = true;
     if (c->now_ns < t->writable_until_ns)
-        wait_until(t, c->ticket, t->writable_until_ns);
+        wait_until(t, c->barrier, t->writable_until_ns);
     if (all && !(one && one->since > all->since))
         notify_former_holders(t, c, all);
     if (one)
@@ -469,12 +469,12 @@ void leases_name_removed(struct leases *t, struct lease_change *c)
 
 void leases_wait_for_all(struct leases *t, struct lease_change *c)
 {
-    if (c->ticket->removes && c->now_ns < t->blind_until_ns)
-        wait_until(t, c->ticket, t->blind_until_ns);
+    if (c->barrier->removes && c->now_ns < t->blind_until_ns)
+        wait_until(t, c->barrier, t->blind_until_ns);
     list_for_each (e, &t->all_holders) {
         struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
         if (is_awaited(h, c->now_ns))
-            wait_for(c->ticket, h, h->awaited);
+            wait_for(c->barrier, h, h->awaited);
     }
 }
 
@@ -495,16 +495,16 @@ static bool has_responded(const struct leases *t, const struct lease_call *call,
     return !h || h->seen >= call->stamp || (!h->line && h->listens != LISTENS_LEASES);
 }
 
-bool leases_settled(const struct leases *t, struct lease_ticket *ticket, uint64_t now_ns)
+bool leases_settled(const struct leases *t, struct lease_barrier *barrier, uint64_t now_ns)
 {
-    if (now_ns >= ticket->deadline_ns)
+    if (now_ns >= barrier->deadline_ns)
         return true;
-    for (struct lease_call call; ticket->called.n; ticket->called.n -= sizeof(call)) {
-        memcpy(&call, ticket->called.p + ticket->called.n - sizeof(call), sizeof(call));
-        if (!has_responded(t, &call, ticket->removes, now_ns))
+    for (struct lease_call call; barrier->called.n; barrier->called.n -= sizeof(call)) {
+        memcpy(&call, barrier->called.p + barrier->called.n - sizeof(call), sizeof(call));
+        if (!has_responded(t, &call, barrier->removes, now_ns))
             return false;
     }
-    return !ticket->blind && !leases_inheriting(t, now_ns) && !waits_for_kernels(t, ticket, now_ns);
+    return !barrier->blind && !leases_inheriting(t, now_ns) && !waits_for_kernels(t, barrier, now_ns);
 }
 
 /* ---- life ---- */
@@ -526,7 +526,7 @@ void leases_group_free(struct leases *t, struct catalog_group *g)
 {
     if (g->recall) {
         list_remove(&g->recall->of_age);
-        buf_fini(&g->recall->ticket.called);
+        buf_fini(&g->recall->barrier.called);
         free(g->recall);
     }
     link_table_remove(&t->groups, &g->link);

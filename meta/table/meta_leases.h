@@ -45,7 +45,7 @@ static inline uint64_t lease_on_files(uint64_t directory)
 }
 
 /* What one request got from the table, and whom its response waits for. */
-struct lease_ticket {
+struct lease_barrier {
     struct lease_mark mark;
     bool refused;           /* something that it shows has no lease */
     uint64_t last_key;      /* granted just now */
@@ -92,7 +92,7 @@ struct catalog_group {
     struct catalog_recall {
         struct catalog_group *group;
         struct list of_age;
-        struct lease_ticket ticket;
+        struct lease_barrier barrier;
         uint64_t changed_ns;
         uint64_t shown_until_ns; /* holders still hear of changes until then; 0: we wait for their responses */
         bool no_response;        /* one was silent, and may have files open */
@@ -151,7 +151,7 @@ void leases_missed(struct leases *t, uint64_t session, uint32_t shown_ms, uint64
 void leases_untracked(struct leases *t, struct lease_holder *h, uint32_t untracked_ms, uint64_t now_ns);
 
 /* The response of a request of this session shows something under the key. */
-void leases_grant(struct leases *t, struct lease_ticket *ticket, uint64_t session, uint64_t key, uint64_t now_ns);
+void leases_grant(struct leases *t, struct lease_barrier *barrier, uint64_t session, uint64_t key, uint64_t now_ns);
 
 /* Why a kernel gets a name. */
 enum name_use {
@@ -169,7 +169,7 @@ bool leases_held_by_others(struct leases *t, uint64_t key, uint64_t session, uin
 /* One change, and its maker. */
 struct lease_change {
     struct rec_notice notice;
-    struct lease_ticket *ticket;
+    struct lease_barrier *barrier;
     uint64_t session, now_ns;
 };
 /* Give it the next stamp and tell the holders of the key. Key 0: tell nobody yet; NOTICE_ALL goes to every holder. */
@@ -183,4 +183,4 @@ void leases_wait_for_all(struct leases *t, struct lease_change *c);
 
 void leases_acknowledge(struct leases *t, struct lease_holder *h, uint64_t stamp);
 /* May the response leave? */
-bool leases_settled(const struct leases *t, struct lease_ticket *ticket, uint64_t now_ns);
+bool leases_settled(const struct leases *t, struct lease_barrier *barrier, uint64_t now_ns);

@@ -37,23 +37,23 @@
 
 /* --- changes that wait ---------------------------------------------------------------------------------------------- */
 
-static struct hold_wait *wait_find(const struct run *u, uint64_t inode, uint64_t ticket)
+static struct hold_wait *wait_find(const struct run *u, uint64_t inode, uint64_t task_id)
 {
     for (struct hold_wait *w = u->m->hold_waits; w < u->m->hold_waits + HOLD_WAITS_MAX; w++)
-        if (w->inode == inode && w->ticket == ticket && u->now_ns < w->requested_ns + SILENCE_NS)
+        if (w->inode == inode && w->task_id == task_id && u->now_ns < w->requested_ns + SILENCE_NS)
             return w;
     return NULL;
 }
 
 /* NULL: all entries are in use. */
-static struct hold_wait *wait_get(const struct run *u, uint64_t inode, uint64_t ticket)
+static struct hold_wait *wait_get(const struct run *u, uint64_t inode, uint64_t task_id)
 {
-    struct hold_wait *w = wait_find(u, inode, ticket);
+    struct hold_wait *w = wait_find(u, inode, task_id);
     const uint64_t most = min(bound(writeback_hold_waits), (uint64_t)HOLD_WAITS_MAX);
     for (struct hold_wait *old = u->m->hold_waits; !w && old < u->m->hold_waits + most; old++)
         if (!old->inode || old->inode == inode || u->now_ns >= old->requested_ns + SILENCE_NS) {
             w = old;
-            *w = (struct hold_wait){.inode = inode, .ticket = ticket};
+            *w = (struct hold_wait){.inode = inode, .task_id = task_id};
         }
     if (w)
         w->requested_ns = u->now_ns;
@@ -227,7 +227,7 @@ void writeback_hold_begin(struct writeback_item *t, bool needed)
 /* Below META_LEVEL_HOLDS, the leader before may have been one that ignores the mark. */
 static bool is_held(const struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row)
 {
-    return i->writeback_flags & MARK_HELD && (row->hold_epoch || row->ticket > u->m->inherited_ns);
+    return i->writeback_flags & MARK_HELD && (row->hold_epoch || row->task_id > u->m->inherited_ns);
 }
 
 bool writeback_upload_is_current(const struct writeback_item *t)
@@ -279,7 +279,7 @@ int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_ran
     int r = blocks.first < blocks.end ? reading_upload_read(u, i, &row) : 0;
     if (r <= 0 || u->dry)
         return min(r, 0);
-    struct hold_wait *w = is_held(u, i, &row) && row.running ? wait_get(u, i->id, row.ticket) : NULL;
+    struct hold_wait *w = is_held(u, i, &row) && row.running ? wait_get(u, i->id, row.task_id) : NULL;
     if (w && covers(w->copied, blocks)) {
         w->since_ns = 0;
         return 0;
@@ -339,7 +339,7 @@ void writeback_hold_report(const struct writeback_item *t)
     const struct run *u = t->u;
     const struct msg_writeback_report *msg = &u->q->message.writeback_report;
     struct hold_wait *w =
-        !u->dry && t->inode.writeback_flags & MARK_HELD ? wait_find(u, t->inode.id, msg->ticket) : NULL;
+        !u->dry && t->inode.writeback_flags & MARK_HELD ? wait_find(u, t->inode.id, msg->task_id) : NULL;
     if (writeback_is_early(&t->row) && is_finished(t))
         u->q->response.writeback_report.wanted_end = t->inode.size; /* attachment/early_upload.h */
     if (!w)

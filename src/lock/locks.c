@@ -21,7 +21,7 @@ static struct lock_waiter *waiter_find(const struct locks *t, const struct locke
 {
     for (struct link *l = link_table_find(&t->waiters, msg->lock.owner); l; l = link_table_next(l)) {
         struct lock_waiter *w = container_of(l, struct lock_waiter, by_owner);
-        if (w->locker == k && w->ticket == msg->ticket && w->lock.inode == msg->lock.inode)
+        if (w->locker == k && w->waiter_id == msg->waiter_id && w->lock.inode == msg->lock.inode)
             return w;
     }
     return NULL;
@@ -47,7 +47,7 @@ static int waiter_add(struct locks *t, struct locker *k, const struct msg_lock *
     struct lock_waiter *w = malloc(sizeof(*w));
     if (!w)
         return -ENOMEM;
-    *w = (struct lock_waiter){.locker = k, .lock = msg->lock, .ticket = msg->ticket};
+    *w = (struct lock_waiter){.locker = k, .lock = msg->lock, .waiter_id = msg->waiter_id};
     link_table_add(&t->waiters, &w->by_owner, w->lock.owner);
     list_push_back(&queue->waiters, &w->of_queue);
     list_push_back(&k->waiters, &w->of_locker);
@@ -110,7 +110,7 @@ static void queue_advance(struct locks *t, uint64_t inode)
         w->woken = ++w->locker->wakes;
         rivals_add(&rivals, w);
         if (t->wake)
-            t->wake(t->wake_arg, w->locker->link.key, w->ticket);
+            t->wake(t->wake_arg, w->locker->link.key, w->waiter_id);
     }
     if (list_empty(&queue->waiters)) {
         link_table_remove(&t->queues, &queue->link);

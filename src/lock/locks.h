@@ -40,7 +40,7 @@ struct lock_waiter {
     struct list of_queue, of_locker;
     struct locker *locker;
     struct rec_lock lock;
-    uint64_t ticket;
+    uint64_t waiter_id;
     uint64_t woken;                /* locker.wakes when it was woken; 0: it sleeps */
     uint64_t search;               /* the last search for a deadlock that reached it */
     struct lock_waiter *unvisited; /* the next in that search */
@@ -51,7 +51,7 @@ struct locks {
     struct link_table lockers, queues, waiters;
     uint32_t unreported; /* lockers with round 0 */
     uint64_t searches, questions;
-    void (*wake)(void *arg, uint64_t session, uint64_t ticket); /* may be NULL */
+    void (*wake)(void *arg, uint64_t session, uint64_t waiter_id); /* may be NULL */
     void *wake_arg;
 };
 

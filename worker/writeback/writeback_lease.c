@@ -92,7 +92,7 @@ static void send_report(struct task *t, struct worker_call *call, uint8_t outcom
         .worker = t->tasks->o->core->worker,
         .attachment = t->tasks->attachment,
         .inode = t->what.inode,
-        .ticket = t->what.ticket,
+        .task_id = t->what.task_id,
         .step = t->what.step,
         .outcome = outcome,
         .error = (uint32_t)-t->error,

@@ -82,7 +82,7 @@ static bool spare_serves_marker(struct ledger *l, struct text directory)
     for (uint32_t n = ledger_order_read(l, &range, LEDGER_PAGE, ids); n--;)
         if (ledger_entry_peek(l, ids[n], &found) && lies_in_detour(found.row.key, directory) &&
             !(found.row.flags & ENTRY_CLASHES) && !found.row.attempts && ledger_key_peek(l, found.row.key, false, &k) &&
-            k.row.has_object && !k.row.ticket && k.row.first_entry == found.id.number &&
+            k.row.has_object && !k.row.task_id && k.row.first_entry == found.id.number &&
             !is_superseded(l, &k, directory))
             return true;
     return false;

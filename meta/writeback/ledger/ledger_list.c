@@ -64,7 +64,8 @@ static void list_entry_row(void *listing, struct ledger_entry *e)
         if (e->row.flags & ENTRY_DETOUR)
             return;
         shown.key = e->row.data;
-    } else if (ledger_key_peek(s->l, e->row.key, e->row.flags & ENTRY_DIRECTORY, &k) && k.row.ticket && !e->row.error) {
+    } else if (ledger_key_peek(s->l, e->row.key, e->row.flags & ENTRY_DIRECTORY, &k) && k.row.task_id &&
+               !e->row.error) {
         shown.state = WRITEBACK_ACTIVE;
         shown.worker = k.row.worker;
     } else if (!e->row.reason && e->row.generation == s->l->tally.generation && ledger_quiet_at(s->l)) {

@@ -123,7 +123,7 @@ static bool brings_checkpoint(struct ledger *l, const struct ledger_entry *e, st
     if (e->row.kind != KIND_MARKER || writeback_key_begins(scope, (struct text){e->row.key.p, e->row.scope_bytes}) ||
         !ledger_key_peek(l, e->row.key, false, &k) || !ledger_entry_peek(l, ledger_key_first(&k), &first))
         return false;
-    return (!k.row.has_object || k.row.ticket || first.row.flags & ENTRY_CLASHES) && can_arrive(l, e, scope);
+    return (!k.row.has_object || k.row.task_id || first.row.flags & ENTRY_CLASHES) && can_arrive(l, e, scope);
 }
 
 /* Does this marker take the key of another that is on its way, and so on, back to `start`? Then one of them has to go first. */

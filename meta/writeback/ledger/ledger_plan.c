@@ -121,7 +121,7 @@ static int await_key(struct turn n, const struct ledger_key *k)
 {
     if (k->row.writer)
         return postpone(n, REASON_KEY, 0);
-    return is_fenced(n.l, k) ? postpone(n, k->row.ticket ? REASON_KEY : REASON_FENCE, n.t ? 0 : k->row.fence_until_ns)
+    return is_fenced(n.l, k) ? postpone(n, k->row.task_id ? REASON_KEY : REASON_FENCE, n.t ? 0 : k->row.fence_until_ns)
                              : GOES_ON;
 }
 
@@ -350,7 +350,7 @@ static int unmark(struct turn n, struct ledger_entry *m)
     struct ledger_key *k = ledger_key(l, m->row.key, false);
     if (!ledger_is_closed(l, n.e) && ledger_quiet_at(l))
         return postpone(n, REASON_QUIET, ledger_quiet_at(l));
-    if (m != n.e && !(m->row.flags & ENTRY_CLASHES) && !k->row.ticket && ledger_needs_old_marker(l, n.e, m))
+    if (m != n.e && !(m->row.flags & ENTRY_CLASHES) && !k->row.task_id && ledger_needs_old_marker(l, n.e, m))
         return postpone(n, REASON_OLD_MARKER, 0);
     if (m->row.kind == KIND_UNMARK)
         note_clash(l, m);

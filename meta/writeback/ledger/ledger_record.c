@@ -239,7 +239,7 @@ static void take_over_keys(struct ledger *l, struct writeback_item *t)
     }
     if (k && row->step == WRITEBACK_DELETE) {
         ledger_key_fence(l, k, row->running ? t->inode.writeback_due_ns + ledger_fence_ns(l) : row->fence_until_ns);
-        k->row.ticket = row->ticket;
+        k->row.task_id = row->task_id;
         row->step = row->running = 0;
         row->fence_until_ns = 0;
         writeback_item_forget_errors(t);

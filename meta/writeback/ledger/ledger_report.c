@@ -22,9 +22,9 @@ static struct ledger_key *deleted_key(struct ledger *l, const struct msg_writeba
     struct ledger_key *k = NULL;
     if (key.n > 1 && key.n <= META_UFS_AT_MAX && key.p[key.n - 1] == '/')
         k = ledger_key(l, (struct text){key.p, key.n - 1}, true);
-    if ((!k || k->row.ticket != msg->ticket) && key.n && key.n < META_UFS_AT_MAX)
+    if ((!k || k->row.task_id != msg->task_id) && key.n && key.n < META_UFS_AT_MAX)
         k = ledger_key(l, key, false);
-    return k && k->row.ticket == msg->ticket ? k : NULL;
+    return k && k->row.task_id == msg->task_id ? k : NULL;
 }
 
 /* K1: with WRITEBACK_NOT_DONE our object is gone, too. What is there belongs to another program. */
@@ -42,7 +42,7 @@ static int report_deletion(struct ledger *l, const struct msg_writeback_report *
         k->row.fence_until_ns = l->u->now_ns + 2 * ledger_fence_ns(l);
         return ledger_commit(l);
     }
-    k->row.ticket = k->row.fence_until_ns = 0;
+    k->row.task_id = k->row.fence_until_ns = 0;
     if (late_until_ns(l, msg))
         ledger_key_fence(l, k, late_until_ns(l, msg));
     if (msg->outcome == WRITEBACK_DONE || msg->outcome == WRITEBACK_NOT_DONE) {
@@ -166,7 +166,7 @@ static uint64_t done(struct ledger *l, struct writeback_item *t, struct ledger_k
     ledger_key_fence(l, k, late_ns);
     t->row.step_is_done = t->row.unchecked = true;
     t->row.running = false;
-    t->row.ticket = 0;
+    t->row.task_id = 0;
     t->row.upload_id = TEXT("");
     if (!t->row.first_entry && !i->unrecorded_ns && !(i->ledger_flags & LEDGER_UNFINALIZED) &&
         !(i->writeback_flags & (MARK_SPREADING | MARK_ATTRIBUTES)) && !ledger_misses_xattrs(l, i))
@@ -243,7 +243,7 @@ static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
 {
     struct writeback_xattr_change xattrs cleanup(writeback_xattr_change_fini) = {0};
     struct writeback_item *t = ledger_item(l, msg->inode);
-    if (!t || !t->row.step || t->row.ticket != msg->ticket)
+    if (!t || !t->row.step || t->row.task_id != msg->task_id)
         return l->error ?: -ESTALE;
     struct ledger_entry *e = ledger_item_entry(l, t);
     l->u->q->response.writeback_report.changed = is_cancelled(l, t, e);

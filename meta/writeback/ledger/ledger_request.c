@@ -11,10 +11,10 @@ int ledger_give_deletion(struct ledger *l, struct ledger_entry *e, struct ledger
     struct buf *list = &l->u->q->data;
     const size_t before = list->n;
     struct rec_writeback_task task = {.inode = e->id.inode,
-                                      .ticket = l->u->now_ns,
+                                      .task_id = l->u->now_ns,
                                       .tag = hash_u64(e->id.number) | 1,
                                       .step = WRITEBACK_DELETE,
-                                      .flags = k->row.ticket || e->row.attempts ? WRITEBACK_AGAIN : 0,
+                                      .flags = k->row.task_id || e->row.attempts ? WRITEBACK_AGAIN : 0,
                                       .lease_ms = (uint32_t)l->options->fence_ms,
                                       .key = k->key,
                                       .expect = ledger_key_object(k), /* K1 */
@@ -25,7 +25,7 @@ int ledger_give_deletion(struct ledger *l, struct ledger_entry *e, struct ledger
     if (k->directory && l->real)
         task.expect.etag = TEXT(""); /* it is more than a prefix, also if we only implied it */
     k->row.left = true;
-    k->row.ticket = task.ticket;
+    k->row.task_id = task.task_id;
     k->row.worker = l->offer->msg->worker;
     e->row.due_ns = k->row.fence_until_ns = l->u->now_ns + 2 * ledger_fence_ns(l);
     e->row.reason = 0;
@@ -63,7 +63,7 @@ static void step_begin(struct ledger *l, struct writeback_item *t, const struct 
         return;
     struct ledger_key *k = ledger_item_key(l, t, s->key);
     k->row.writer = i->id;
-    k->row.ticket = 0; /* a late report of an earlier deletion is not about this object */
+    k->row.task_id = 0; /* a late report of an earlier deletion is not about this object */
 }
 
 static void step_describe(struct ledger *l, struct writeback_item *t, const struct ledger_step *s, bool again)

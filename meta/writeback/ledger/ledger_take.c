@@ -117,9 +117,9 @@ static void release_lost_deletions(struct taking *k, uint32_t generation)
         if (!e || !ledger_is(e, KINDS_DELETION | KIND(SWEEP)))
             continue;
         struct meta_ledger_key *key = &ledger_key(l, e->row.key, e->row.flags & ENTRY_DIRECTORY)->row;
-        if (key->worker != msg->worker || key->ticket <= msg->responded_ns || key->ticket > l->u->m->inherited_ns)
+        if (key->worker != msg->worker || key->task_id <= msg->responded_ns || key->task_id > l->u->m->inherited_ns)
             continue;
-        key->ticket = key->fence_until_ns = 0;
+        key->task_id = key->fence_until_ns = 0;
         e->row.due_ns = l->u->now_ns;
         ledger_commit(l);
     }

@@ -171,7 +171,7 @@ static bool waits_for_clash(struct ledger *l, const struct ledger_entry *e, stru
 /* A deletion that was sent may have landed, whatever its outcome said. */
 static bool is_surely_there(const struct ledger_key *k)
 {
-    return k->row.has_object && !k->row.ticket && !k->row.left;
+    return k->row.has_object && !k->row.task_id && !k->row.left;
 }
 
 /* W3. The parent waits for its own parent. */

@@ -50,7 +50,7 @@ static bool take_over(struct writeback_item *t)
         return false;
     t->row.late_until_ns = t->inode.writeback_due_ns + writeback_fence_ns(t);
     t->row.running = false;
-    t->row.ticket = 0;
+    t->row.task_id = 0;
     return true;
 }
 

@@ -60,7 +60,7 @@ void writeback_offer_lease(const struct writeback_offer *o, struct writeback_ite
         writeback_hold_begin(t, needed);
     else
         writeback_hold_drop(&t->inode);
-    t->row.ticket = o->u->now_ns;
+    t->row.task_id = o->u->now_ns;
     t->row.worker = o->msg->worker;
     t->row.running = true;
     t->row.sent_bytes = 0;
@@ -124,15 +124,15 @@ static int release_if_lost(struct writeback_item *t, struct run *u, uint64_t ino
     int r = writeback_item_read(t, u, inode);
     if (r < 0 || !put)
         return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
-    bool no_response = t->row.ticket > msg->responded_ns;
+    bool no_response = t->row.task_id > msg->responded_ns;
     if (!t->row.step || !t->row.running || t->row.worker != msg->worker || !no_response ||
-        t->row.ticket > u->m->inherited_ns)
+        t->row.task_id > u->m->inherited_ns)
         return 0;
     r = writeback_item_reserve(u, 0);
     if (r < 0)
         return r;
     t->row.running = false;
-    t->row.ticket = 0;
+    t->row.task_id = 0;
     writeback_item_hurry(t);
     return 0;
 }

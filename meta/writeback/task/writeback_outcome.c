@@ -131,7 +131,7 @@ int writeback_outcome_read(struct writeback_item *t, struct run *u)
     int r = writeback_item_read(t, u, msg->inode);
     if (r < 0)
         return r == -ENOENT ? -ESTALE : r;
-    return !t->row.in_ledger && t->row.step && t->row.ticket == msg->ticket ? 0 : -ESTALE;
+    return !t->row.in_ledger && t->row.step && t->row.task_id == msg->task_id ? 0 : -ESTALE;
 }
 
 int writeback_outcome_put(struct writeback_item *t, writeback_outcome_fn *ended)

@@ -42,7 +42,7 @@ struct rec_writeback_task writeback_task_of(const struct writeback_item *t)
 {
     return (struct rec_writeback_task){
         .inode = t->inode.id,
-        .ticket = t->row.ticket,
+        .task_id = t->row.task_id,
         .tag = hash_u64(t->row.begun_ns ^ hash_u64(t->inode.id)) | 1,
         .step = t->row.step,
         .flags = t->row.overwrites && t->row.step != WRITEBACK_DELETE ? WRITEBACK_OVERWRITE : 0,
@@ -129,7 +129,7 @@ uint64_t writeback_report_failure(struct writeback_item *t, uint64_t late_until_
     const bool has_failed = !late_until_ns || t->u->q->message.writeback_report.outcome >= WRITEBACK_FAILED;
     uint64_t due_ns = has_failed ? writeback_report_error(t) : 0;
     t->row.running = false;
-    t->row.ticket = 0;
+    t->row.task_id = 0;
     t->row.fence_until_ns = late_until_ns ?: t->row.fence_until_ns;
     if (writeback_is_early(&t->row) && writeback_waits_for_close(t))
         due_ns = max(due_ns, t->u->now_ns + WRITEBACK_EARLY_NS);

@@ -51,7 +51,7 @@ struct request {
     struct host *host;
     uintptr_t line;
     bool changes;
-    struct lease_ticket ticket;
+    struct lease_barrier ticket;
     struct frame response;
 };
 
@@ -165,7 +165,7 @@ static void execute(struct host *h, uint64_t directory, unsigned name, bool chan
     *q = (struct request){.host = h, .line = h->line, .changes = changes};
     if (changes) { /* by a session without a view, so that the rule holds for every host */
         struct lease_change c = {.notice = {.kind = NOTICE_NAME, .inode = directory, .name = text_of_name(name)},
-                                 .ticket = &q->ticket,
+                                 .barrier = &q->ticket,
                                  .now_ns = w.now_ns};
         w.names[directory][name].child = ++w.last_id;
         leases_changed(&w.table, &c, lease_on_names(directory));
@@ -311,8 +311,8 @@ TEST(a_change_waits_until_a_mount_that_missed_its_notice_has_checked_its_open_fi
 {
     for (int new_leader = 0; new_leader < 2; new_leader++) {
         struct leases t;
-        struct lease_ticket ticket = {0};
-        struct lease_change c = {.notice = {.kind = NOTICE_INODE, .inode = 7}, .ticket = &ticket, .now_ns = 1};
+        struct lease_barrier ticket = {0};
+        struct lease_change c = {.notice = {.kind = NOTICE_INODE, .inode = 7}, .barrier = &ticket, .now_ns = 1};
         char lines[2];
         ck_ok(leases_init(&t, LEASE_MS, send_nothing));
         leases_reset(&t, 1);
@@ -385,14 +385,14 @@ static bool show(uint64_t session, const char *name, enum name_use use)
     return leases_grant_name(&w.table, session, JOB, text_of(name), use, w.now_ns);
 }
 
-static void change(uint64_t session, const char *name, struct lease_ticket ticket)
+static void change(uint64_t session, const char *name, struct lease_barrier ticket)
 {
     struct lease_change c = {.notice = {.kind = NOTICE_NAME, .inode = JOB, .name = text_of(name)},
-                             .ticket = &w.requests->ticket,
+                             .barrier = &w.requests->ticket,
                              .session = session,
                              .now_ns = w.now_ns};
     forget(w.requests);
-    *c.ticket = ticket;
+    *c.barrier = ticket;
     leases_changed(&w.table, &c, lease_on_names(JOB));
     if (ticket.removes)
         leases_name_removed(&w.table, &c);
@@ -400,12 +400,12 @@ static void change(uint64_t session, const char *name, struct lease_ticket ticke
 
 static void create_name(const char *name)
 {
-    change(MAKER, name, (struct lease_ticket){0});
+    change(MAKER, name, (struct lease_barrier){0});
 }
 
 static void remove_name(const char *name)
 {
-    change(MAKER, name, (struct lease_ticket){.removes = true});
+    change(MAKER, name, (struct lease_barrier){.removes = true});
 }
 
 static bool has_returned(void)
@@ -448,7 +448,7 @@ TEST(removals_in_a_shared_hot_directory_cost_few_notices_and_wait_once)
     ck_ok(bounds_lower("meta_hot_notices=100"));
     begin_job();
     for (uint64_t s = 1; s <= MOUNTS; s++)
-        leases_grant(&w.table, &(struct lease_ticket){0}, s, lease_on_names(JOB), w.now_ns);
+        leases_grant(&w.table, &(struct lease_barrier){0}, s, lease_on_names(JOB), w.now_ns);
     create_name("first");
     acknowledge_all();
     for (uint64_t s = 1; s <= MOUNTS; s++) {
@@ -482,7 +482,7 @@ TEST(a_removal_waits_for_read_only_names_without_a_lease_if_their_attachment_has
     remove_name("other");
     ck_assert(has_returned());
     struct lease_change update = {
-        .notice = {.kind = NOTICE_ALL, .attachment = 1}, .ticket = &w.requests->ticket, .now_ns = w.now_ns};
+        .notice = {.kind = NOTICE_ALL, .attachment = 1}, .barrier = &w.requests->ticket, .now_ns = w.now_ns};
     leases_changed(&w.table, &update, 0);
     remove_name(name);
     acknowledge_all();
@@ -511,7 +511,7 @@ TEST(listings_leave_space_for_the_names_of_paths)
 
 TEST(after_a_failover_only_removals_of_older_names_wait_for_other_kernels)
 {
-    const struct lease_ticket older = {.removes = true, .removes_inherited = true};
+    const struct lease_barrier older = {.removes = true, .removes_inherited = true};
     begin_job();
     leases_reset(&w.table, w.now_ns);
     leases_inherit(&w.table, 1, 0);

@@ -177,7 +177,7 @@ static void slow_line(struct world *w)
                                     begins(t->object.key, "run/") && !is_neighbours_log(t->object.key);
             if (!takes_time)
                 task_runs(w, t);
-            else if (!oldest || t->report.ticket < oldest->report.ticket)
+            else if (!oldest || t->report.task_id < oldest->report.task_id)
                 oldest = t;
         }
     }

@@ -67,10 +67,10 @@ SCHEDULE(an_append_does_not_cancel_an_upload_and_an_overwrite_does)
 {
     saves(w, strcpy(promised.endless, "f"), 1);
     works_without_time(w);
-    const uint64_t inode = find(w->names, "f")->inode, ticket = row_of(w, inode).ticket;
+    const uint64_t inode = find(w->names, "f")->inode, ticket = row_of(w, inode).task_id;
     writes(w, "f", APPENDS), closes(w, "f", CLOSES);
     works_without_time(w);
-    EXPECT(w, ticket && row_of(w, inode).ticket == ticket, "the append has cancelled it");
+    EXPECT(w, ticket && row_of(w, inode).task_id == ticket, "the append has cancelled it");
     writes(w, "f", REWRITES);
     works_without_time(w);
     EXPECT(w, !row_of(w, inode).step, "it goes on");

@@ -486,7 +486,7 @@ TEST(a_second_change_waits_for_a_loader_too_and_later_ones_do_not)
     for (uint32_t i = 0; i < 3; i++, g.as_of_ns += 2 * NS_PER_S) {
         leases_renew(&table, loader, LISTENS_LEASES, &table, g.as_of_ns);
         ck_assert_int_eq(SEND(&g, setattr, .inode = file, .valid = SETATTR_MODE, .mode = 0600 + i), 0);
-        ck_assert_int_eq(leases_settled(&table, &g.q.ticket, g.as_of_ns), i == 2);
+        ck_assert_int_eq(leases_settled(&table, &g.q.barrier, g.as_of_ns), i == 2);
     }
     end();
 }

@@ -307,7 +307,7 @@ static bool may_get_lease(uint64_t top, uint16_t type, const void *message)
     ck_ok(meta_request_decode(&g->q, type, g->body.p, g->body.n));
     g->q.rights.subtree = top;
     ck_ok(rig_run(g, &g->q));
-    return !g->q.ticket.refused;
+    return !g->q.barrier.refused;
 }
 
 TEST(a_key_for_a_subtree_gets_no_lease_on_the_names_above)

@@ -40,7 +40,7 @@ static void begin(void)
 static int ask(int who, uint8_t action, uint64_t at, uint8_t type)
 {
     g.head.session = sessions[who];
-    int r = SEND(&g, lock, .round = rounds[who], .lock = byte(at, type), .action = action, .ticket = at + 1);
+    int r = SEND(&g, lock, .round = rounds[who], .lock = byte(at, type), .action = action, .waiter_id = at + 1);
     return r < 0 ? r : g.q.response.lock.outcome;
 }
 #define expect(who, action, at, type, outcome) ck_assert_int_eq(ask(who, LOCK_##action, at, LOCK_##type), outcome)

@@ -564,7 +564,7 @@ TEST(a_flag_and_a_mark_wait_for_a_majority_in_every_mode_and_for_who_has_the_fil
             ck_ok(SEND(&w->rig, write_grant, .inode = w->inode, .handle = w->writer.handle, .count = 1,
                        .flags = GRANT_MARKS | GRANT_OVERWRITE));
         ck_assert_int_eq(master_ack_mode(&w->rig.q, ACK_APPLIED, true), ACK_QUORUM);
-        ck_assert(!leases_settled(&w->leases, &w->rig.q.ticket, 1));
+        ck_assert(!leases_settled(&w->leases, &w->rig.q.barrier, 1));
         ck_assert_uint_eq(row_of(w, 0).epoch, row.epoch);
         world_fini(w);
     }

@@ -236,7 +236,7 @@ static void takes(struct world *w)
     rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks)
         memcpy(scene.upload.state, scene.disk, t.size / BLOCK * sizeof(scene.disk[0]));
     const bool was_sealed_empty = tally(w).generation && !scene.upload.state[0] &&
-                                  row_of(w, w->tasks[0].report.inode).step_version_ns < w->tasks[0].report.ticket;
+                                  row_of(w, w->tasks[0].report.inode).step_version_ns < w->tasks[0].report.task_id;
     each_of (c, scene.clients)
         EXPECT(w,
                was_sealed_empty || !c->emptied_ns ||

@@ -335,7 +335,7 @@ static int user_gets_grant(struct world *w, const struct thing *t, uint32_t bloc
     while ((r = ASK(w, write_grant, .inode = t->inode, .handle = t->handle, .first_block = block, .count = 1,
                     .flags = flags)) == -CV_STORE_WORKS)
         DO(w, writeback_report, .worker = 1, .attachment = w->attachment, .inode = t->inode,
-           .ticket = row_of(w, t->inode).ticket, .outcome = WRITEBACK_READ, .copied_end = UINT64_MAX);
+           .task_id = row_of(w, t->inode).task_id, .outcome = WRITEBACK_READ, .copied_end = UINT64_MAX);
     return r;
 }
 
@@ -499,7 +499,7 @@ static void worker_take(struct world *w, uint32_t slots)
                            {.worker = 1,
                             .attachment = w->attachment,
                             .inode = given.inode,
-                            .ticket = given.ticket,
+                            .task_id = given.task_id,
                             .step = given.step},
                            {.mode = given.mode, .tag = given.tag},
                            .flags = given.flags,
