@@ -63,7 +63,7 @@ static const struct daemon_program program = {
     .summary = "a directory of the namespace mounted on this host",
     .sections = curvine_sections,
     .own = own_sections,
-    .healthy = loops_turn,
+    .healthy = loops_are_running,
     .arguments = ":/PATH MOUNTPOINT | supervise SOCKET | serve SOCKET :/PATH MOUNTPOINT",
 };
 
@@ -396,7 +396,7 @@ static int work(struct serving *s, struct supervisor_message *m, char **argument
 static struct serving serving_by(int link_fd)
 {
     return (struct serving){.report_fd = -1,
-                            .link = {.fd = link_fd, .healthy = loops_turn, .lock = PTHREAD_MUTEX_INITIALIZER}};
+                            .link = {.fd = link_fd, .healthy = loops_are_running, .lock = PTHREAD_MUTEX_INITIALIZER}};
 }
 
 /*

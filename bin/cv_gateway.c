@@ -49,7 +49,7 @@ static const struct daemon_program program = {
     .summary = "S3 and WebHDFS in front of the cluster",
     .sections = curvine_sections,
     .own = own_sections,
-    .healthy = loops_turn,
+    .healthy = loops_are_running,
     .ready = is_ready,
 };
 

@@ -79,7 +79,7 @@ static int fits(void *arg, const struct config *config, char *why, size_t why_si
 
 static int is_healthy(void *arg)
 {
-    return worker_volumes_stalled(worker_core_of(arg)->volumes) ? -ETIMEDOUT : loops_turn(arg);
+    return worker_volumes_stalled(worker_core_of(arg)->volumes) ? -ETIMEDOUT : loops_are_running(arg);
 }
 
 static const struct option_section *const own_sections[] = {&cluster_section, &worker_section, &log_section, NULL};

@@ -10,7 +10,7 @@
 
 #define LOOP_PATIENCE_MS 5000
 
-static inline int loops_turn(void *arg)
+static inline int loops_are_running(void *arg)
 {
     char which[32];
     int r = loops_healthy(LOOP_PATIENCE_MS, which, sizeof(which));

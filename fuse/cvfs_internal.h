@@ -148,8 +148,8 @@ struct cvfs_channel {
         bool started;
         _Atomic bool ended;
         pid_t id;
-        _Atomic uint32_t turn;   /* odd from before it reads a request until it has dispatched that */
-        _Atomic uint32_t served; /* requests */
+        _Atomic uint32_t dispatch_seq; /* odd from before it reads a request until it has dispatched that */
+        _Atomic uint32_t served;       /* requests */
     } threads[CVFS_THREADS_MAX];
     uint32_t thread_count;
     struct cvfs_readers readers;
@@ -180,7 +180,7 @@ struct cvfs_closes {
     struct client_closes requested;
     enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place; /* where it looks now */
     uint32_t passes, background;
-    uint32_t turns[CVFS_THREADS_MAX], served[CVFS_THREADS_MAX]; /* when the kernel's queue was empty */
+    uint32_t dispatch_seqs[CVFS_THREADS_MAX], served[CVFS_THREADS_MAX]; /* when the kernel's queue was empty */
     uint64_t dispatched_ns;
 };
 

@@ -25,13 +25,13 @@
 #include "gateway/exchange.h"
 #include "gateway/loan.h"
 
-#define CONNECTION_BYTES (32u << 10) /* libmicrohttpd's, for the head and for reading */
-#define BUFFER_SMALL     (16u << 10)
-#define DOWNLOAD_MAX     (256u << 10) /* of a buffer: it stays in the processor's cache */
-#define UPLOAD_MAX       (1u << 20)   /* each costs a helper and a request */
-#define DROP_MAX         (16u << 20)  /* of a refused body: we read so much, or the client would miss the response */
-#define TURN_PIECES      16           /* then other connections have their turn */
-#define DRAIN_MS         10000u
+#define CONNECTION_BYTES     (32u << 10) /* libmicrohttpd's, for the head and for reading */
+#define BUFFER_SMALL         (16u << 10)
+#define DOWNLOAD_MAX         (256u << 10) /* of a buffer: it stays in the processor's cache */
+#define UPLOAD_MAX           (1u << 20)   /* each costs a helper and a request */
+#define DROP_MAX             (16u << 20) /* of a refused body: we read so much, or the client would miss the response */
+#define PIECES_PER_ITERATION 16          /* then other connections have their turn */
+#define DRAIN_MS             10000u
 
 struct server {
     struct gateway *gateway;
@@ -228,7 +228,7 @@ static ssize_t read_download(void *arg, uint64_t at, char *p, size_t n)
 static int send_local_pieces(struct visit *v)
 {
     struct download *d = &v->x.download;
-    for (int turn = 0; turn < TURN_PIECES && v->position + 1 < d->length; turn++) {
+    for (int piece = 0; piece < PIECES_PER_ITERATION && v->position + 1 < d->length; piece++) {
         if (!download_find_piece(d, v->position))
             return 0;
         if (d->pin)

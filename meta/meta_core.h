@@ -429,7 +429,7 @@ void notice_name_removed(const struct run *u, uint64_t directory, struct text na
 void notice_names_shown(const struct run *u);
 void notice_all(const struct run *u);
 void notice_repeated(const struct run *u); /* its first execution may still wait for holders */
-void notice_turn(const struct run *u, uint64_t inode, uint64_t session, bool for_copy);
+void notice_write_lease(const struct run *u, uint64_t inode, uint64_t session, bool for_copy);
 void notice_give_back(const struct run *u, uint64_t root, uint64_t session);
 void notice_shown_by(const struct run *u, const struct meta_inode *i,
                      uint64_t session);                           /* it hears of changes from now on */

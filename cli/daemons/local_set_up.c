@@ -42,7 +42,7 @@ static bool is_free(unsigned port)
 }
 
 /* The file with the port this user's clusters were given last; locked until it is closed. Negative: none, without harm. */
-static int open_turn(void)
+static int open_last_port(void)
 {
     const char *dir = getenv("XDG_RUNTIME_DIR");
     char path[PATH_SIZE];
@@ -60,7 +60,7 @@ static unsigned free_port(void)
 {
     static unsigned last;
     char text[16] = "";
-    int fd cleanup(closep) = open_turn();
+    int fd cleanup(closep) = open_last_port();
     if (fd >= 0 && pread(fd, text, sizeof(text) - 1, 0) > 0)
         last = (unsigned)strtoul(text, NULL, 10);
     if (last < PORT_FIRST || last >= PORT_END)

@@ -167,7 +167,7 @@ static unsigned index_of(const struct cluster_map *map, uint64_t worker)
 }
 
 /* Returns whether the cluster has that worker. */
-static bool turn_to(struct task *t, uint32_t replica)
+static bool switch_to(struct task *t, uint32_t replica)
 {
     t->at.worker = t->replicas[replica];
     t->worker = index_of(&t->k->pass.map, t->at.worker);
@@ -227,7 +227,7 @@ static void inspect_replicas(struct task *t)
     uint64_t everywhere = UINT64_MAX;
     uint32_t known = 0, reached = 0, useful = 0;
     for (uint32_t i = 0; i < t->replica_count; i++) {
-        if (!turn_to(t, i)) {
+        if (!switch_to(t, i)) {
             useful += !useful && !has_left(t);
             continue;
         }
@@ -245,7 +245,7 @@ static void inspect_replicas(struct task *t)
         fsck_found(t->k, t->at, "none of its %u replicas answers", t->replica_count);
     for (uint32_t i = 0; i < t->replica_count; i++) {
         t->has_spare = !everywhere && responses[i].damage >= DAMAGE_DATA_CORRUPT;
-        if (responses[i].damage && responses[i].chunks && turn_to(t, i))
+        if (responses[i].damage && responses[i].chunks && switch_to(t, i))
             found_damage(t, &responses[i], t->k->pass.map.workers[t->worker].address);
     }
 }

@@ -45,7 +45,7 @@ void client_listing_fini(struct client_listing *l)
     free(p);
 }
 
-static int turn_page(struct client_listing *l)
+static int next_page(struct client_listing *l)
 {
     struct listing_pages *p = l->pages;
     if (!p->requested)
@@ -81,7 +81,7 @@ int client_listing_next(struct client_listing *l)
     if (!l->pages && !(l->pages = calloc(1, sizeof(*l->pages))))
         return -ENOMEM;
     struct listing_pages *p = l->pages;
-    int r = p->taken == p->current.entry_count && !p->current.end ? turn_page(l) : 0;
+    int r = p->taken == p->current.entry_count && !p->current.end ? next_page(l) : 0;
     if (r < 0 || p->taken == p->current.entry_count)
         return r;
     l->tag = !(l->flags & CURVINE_LIST_TAGS) ? "" : p->taken ? l->tag + strlen(l->tag) + 1 : p->current.data.p;

@@ -86,7 +86,7 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
     if (n->own && n->kind != NOTICE_ALL)
         return;
     client_content_notice(cv, n);
-    if (n->kind == NOTICE_TURN)
+    if (n->kind == NOTICE_WRITE_LEASE)
         return;
     uint64_t work = s->listener ? s->listener->changed(s->listener, n) : 0;
     uint64_t *awaited = &s->newer.work[n->kind == NOTICE_NAME ? LISTEN_NAMES : LISTEN_PAGES];

@@ -11,7 +11,7 @@
 #define PATHS_BYTES   (256u << 10) /* of one request */
 #define PATHS_A_READ  32u          /* a read without a walk pays for so many paths of a request */
 #define DOUBLINGS_MAX 12u
-#define RENEWAL_TURNS 8u /* within a directory's renew_ms */
+#define RENEWAL_SLOTS 8u /* within a directory's renew_ms */
 
 static_assert(CURVINE_ROW_MAX <= CATALOG_RENEW_MAX, "a row fits into one request");
 
@@ -141,8 +141,8 @@ static void renew(struct path_call *p, bool whole)
 static bool renews_early(struct path_call *p)
 {
     struct pace *pace = pace_of(p->request);
-    const uint64_t turn_ns = p->state.renew_ms * NS_PER_MS / RENEWAL_TURNS;
-    return ++pace->hits > pace->requested / PATHS_A_READ && turn_ns && clock_ns() - pace->requested_ns >= turn_ns;
+    const uint64_t slot_ns = p->state.renew_ms * NS_PER_MS / RENEWAL_SLOTS;
+    return ++pace->hits > pace->requested / PATHS_A_READ && slot_ns && clock_ns() - pace->requested_ns >= slot_ns;
 }
 
 static bool is_worth_a_row(struct pace *pace)

@@ -30,7 +30,7 @@
 #define PATIENCE_MIN  16u  /* misses that pay for a request; it doubles after each request that gained less */
 #define PATIENCE_MAX  4096u
 #define HURRIES_NS    (60 * NS_PER_S) /* after so long, a useful page may hurry again */
-#define RENEWAL_TURNS 8u              /* within a directory's renew_ms */
+#define RENEWAL_SLOTS 8u              /* within a directory's renew_ms */
 #define KINDS_NEAR    8u
 #define KINDS_MAX     (4 * CATALOG_PAGE_INODES)
 /* A page must outlast the names that a kernel has of it, or a notice could not end them. */
@@ -570,7 +570,7 @@ static uint64_t use_name(struct client_catalog *c, const struct entry *e, uint64
         c->renewal.wanted |= runs_out(&c->renewal.patience, c->renewal.requested / 64);
     } else if (is_due(d, f, now_ns)) {
         f->uses++;
-        c->renewal.wanted |= now_ns >= c->renewal.ended_ns + d->renew_ms * NS_PER_MS / RENEWAL_TURNS;
+        c->renewal.wanted |= now_ns >= c->renewal.ended_ns + d->renew_ms * NS_PER_MS / RENEWAL_SLOTS;
     }
     return f->until_ns;
 }

@@ -217,7 +217,7 @@ static void missed_notices(struct curvine *cv)
         in->overwrites.ours = OVERWRITE_NO; /* readers may not have waited for us */
         if (in->layout.missed)
             client_layout_want(in, 0, UINT64_MAX);
-        client_turn_end(in);
+        client_write_lease_end(in);
         if (!(in->layout.flags & LAYOUT_READ_ONLY)) /* a recall may be among them */
             client_reopen_recalled(in);
     }
@@ -227,7 +227,7 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
 {
     if (n->kind == NOTICE_ALL)
         missed_notices(cv);
-    if (n->kind != NOTICE_INODE && n->kind != NOTICE_TURN)
+    if (n->kind != NOTICE_INODE && n->kind != NOTICE_WRITE_LEASE)
         return;
     uint64_t now = *client_noticed_ns(cv, n->inode) = clock_ns();
     client_lights_changed(cv, n->inode);
@@ -238,9 +238,9 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
         if (in->layout.call && cv->notices.listener) /* its response may be older, and fill the kernel's pages again */
             client_layout_set_missed(in, true);
         client_layout_expire(in);
-    } else if (n->kind == NOTICE_TURN &&
+    } else if (n->kind == NOTICE_WRITE_LEASE &&
                (in = client_inode_get(cv, n->inode))) { /* also of a handle whose response we lack */
-        client_turn_called(in, n->version == 1);
+        client_write_lease_called(in, n->version == 1);
         client_inode_unref(in);
     }
 }

@@ -229,7 +229,7 @@ struct client_io {
     uint64_t generation;     /* FLUSH...: committed when the inode's is there */
     uint32_t outstanding;    /* parts in flight */
     uint32_t crc, crc_bytes; /* gathered: of all its data */
-    uint16_t turns;
+    uint16_t attempts;
     uint8_t state;
     bool expired;
     bool started;       /* READ: its end is fixed; WRITE, ALLOCATE: it has its place, and truncations wait for it */

@@ -30,7 +30,7 @@ struct request {
     struct client_locks *locks;
     struct curvine_request *q; /* NULL: it was cancelled, and only tidies up */
     struct list link;
-    struct link by_waiter_id, turn;
+    struct link by_waiter_id, by_inode;
     struct list line; /* the circle of requests for this file */
     enum request_state state;
     struct msg_lock message;
@@ -67,14 +67,14 @@ static struct lock_holder *holder_of(const struct request *r)
 
 /* ---- the end ---- */
 
-static void turn_leave(struct request *r)
+static void queue_leave(struct request *r)
 {
-    link_table_remove(&r->locks->turns, &r->turn);
+    link_table_remove(&r->locks->queue_heads, &r->by_inode);
     if (list_empty(&r->line))
         return;
     struct request *next = list_entry(r->line.next, struct request, line);
     list_remove(&r->line);
-    link_table_add(&r->locks->turns, &next->turn, r->turn.key);
+    link_table_add(&r->locks->queue_heads, &next->by_inode, r->by_inode.key);
     resume_at(next, 0);
 }
 
@@ -93,7 +93,7 @@ static void finish(struct request *r, int result)
         r->message.action = LOCK_LEAVE;
         (void)locks_request(&k->copy, k->self, &r->message, &(struct msg_lock_response){0});
     }
-    turn_leave(r);
+    queue_leave(r);
     loop_timer_stop(k->cv->loop, &r->timer);
     link_table_remove(&k->by_waiter_id, &r->by_waiter_id);
     list_remove(&r->link);
@@ -145,7 +145,7 @@ static void tested(struct request *r, const struct msg_lock_response *a)
 
 static void sleep_for(struct request *r, uint64_t ms)
 {
-    turn_leave(r);
+    queue_leave(r);
     r->state = SLEEPING;
     resume_at(r, r->woken || !r->q ? 0 : clock_ns() + ms * NS_PER_MS);
 }
@@ -327,15 +327,15 @@ static void publish(struct request *r)
     client_io_start(r->locks->cv, &r->call.q);
 }
 
-static void turn_take(struct request *r)
+static void queue_join(struct request *r)
 {
-    struct link *first = link_table_find(&r->locks->turns, r->message.lock.inode);
+    struct link *first = link_table_find(&r->locks->queue_heads, r->message.lock.inode);
     if (!r->deadline_ns || r->message.action == LOCK_QUEUE)
         r->deadline_ns = clock_ns() + r->timeout_ns;
     r->state = BEHIND;
     if (first)
-        return list_push_back(&container_of(first, struct request, turn)->line, &r->line);
-    link_table_add(&r->locks->turns, &r->turn, r->message.lock.inode);
+        return list_push_back(&container_of(first, struct request, by_inode)->line, &r->line);
+    link_table_add(&r->locks->queue_heads, &r->by_inode, r->message.lock.inode);
     publish(r);
 }
 
@@ -343,7 +343,7 @@ static void on_timer(struct loop_timer *timer)
 {
     struct request *r = container_of(timer, struct request, timer);
     if (r->state == SLEEPING)
-        turn_take(r);
+        queue_join(r);
     else
         publish(r);
 }
@@ -413,7 +413,7 @@ static void on_submitted(struct loop_job *job)
     list_push_back(&k->requests, &r->link);
     list_init(&r->line);
     loop_timer_init(&r->timer, on_timer);
-    turn_take(r);
+    queue_join(r);
 }
 
 bool client_file_had_locks(const struct curvine_file *f)
@@ -460,7 +460,7 @@ int client_locks_init(struct curvine *cv)
         return -ENOMEM;
     *k = (struct client_locks){.cv = cv, .wake = wake};
     list_init(&k->requests);
-    if (locks_init(&k->copy) < 0 || link_table_init(&k->by_waiter_id) < 0 || link_table_init(&k->turns) < 0 ||
+    if (locks_init(&k->copy) < 0 || link_table_init(&k->by_waiter_id) < 0 || link_table_init(&k->queue_heads) < 0 ||
         !(k->self = locker_get(&k->copy, 0)))
         return -ENOMEM;
     locker_reset(&k->copy, k->self, 1);
@@ -485,6 +485,6 @@ void client_locks_fini(struct curvine *cv)
         free(list_entry(e, struct request, link));
     locks_fini(&k->copy);
     link_table_fini(&k->by_waiter_id);
-    link_table_fini(&k->turns);
+    link_table_fini(&k->queue_heads);
     free(k);
 }

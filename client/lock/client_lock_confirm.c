@@ -59,7 +59,7 @@ void client_locks_confirm_init(struct client_locks *k)
 /* A release leaves the copy first, and keeps its turn until the leader has answered. */
 bool client_may_hold_lock(const struct curvine *cv, uint64_t inode)
 {
-    return lock_table_first(&cv->locks->copy.table, inode) || link_table_find(&cv->locks->turns, inode);
+    return lock_table_first(&cv->locks->copy.table, inode) || link_table_find(&cv->locks->queue_heads, inode);
 }
 
 struct setting {

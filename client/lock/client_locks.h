@@ -46,7 +46,7 @@ struct client_locks {
     } confirm;
 
     struct list requests;
-    struct link_table by_waiter_id, turns; /* requests: all by ticket; by inode those whose turn it is */
+    struct link_table by_waiter_id, queue_heads; /* requests: all by ticket; by inode those whose turn it is */
     uint64_t last_waiter_id;
     uint32_t queued;                                          /* requests that wait at the leader */
     void (*wake)(struct client_locks *k, uint64_t waiter_id); /* 0: all */

@@ -472,7 +472,7 @@ static void wake_for_next_fill(struct client_block *b)
     list_for_each (e, &b->waiting) {
         struct client_io *io = list_entry(e, struct client_io, link);
         const uint64_t chunk = io->position % client_block_bytes(b->inode) / CLIENT_FILL_BYTES;
-        io->turns -= io->turns && !(b->filled >> chunk & 1);
+        io->attempts -= io->attempts && !(b->filled >> chunk & 1);
     }
     call_ended(b, 0);
 }

@@ -240,7 +240,7 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
         io->error = read_remote(io, s);
         return false;
     }
-    bool locally = w && io->turns++ < bound(client_read_turns);
+    bool locally = w && io->attempts++ < bound(client_read_turns);
     uint64_t chunk_end = (io->position + s->n + CLIENT_FILL_BYTES - 1) / CLIENT_FILL_BYTES * CLIENT_FILL_BYTES;
     if (locally && f->window && io->position + f->window > chunk_end) /* in one range with what comes next */
         client_ahead_run(f, io->position);
@@ -278,7 +278,7 @@ static void read_end(struct client_io *io)
     io->doubted |= doubts;
     /* Writers that take turns change the epoch all the time. */
     bool busy = io->error == -CV_STALE_EPOCH && clock_ns() - io->inode->layout.noticed_ns < NS_PER_S;
-    if ((doubts || (moved && (busy || io->turns++ < LAYOUTS_MAX))) && !io->expired) {
+    if ((doubts || (moved && (busy || io->attempts++ < LAYOUTS_MAX))) && !io->expired) {
         io->error = 0;
         io->position = q->offset;
         io->started = false;

@@ -15,7 +15,7 @@ static bool stays_here(const struct client_call *call, const struct client_inode
     const struct curvine_request *q = call->request;
     const struct client_writer *w = in->writer;
     bool commit_follows =
-        !in->pending.commit_call && !w->counting && list_empty(&w->commit_waiting) && w->turn.end == UINT64_MAX;
+        !in->pending.commit_call && !w->counting && list_empty(&w->commit_waiting) && w->lease.end == UINT64_MAX;
     bool plain =
         !(attr->flags & ~(ATTR_OF_CONTENT | ATTR_PUBLISHES | ATTR_IN_BUCKET)) && !(attr->mode & (S_ISUID | S_ISGID));
     return commit_follows && plain && (call->uid == 0 || call->uid == attr->uid) &&

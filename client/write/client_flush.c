@@ -85,7 +85,7 @@ static void sync_finish(struct client_sync *y)
         flush_go(io);
     }
     client_io_wake(&in->writer->sync_waiting);
-    client_turn_advance(in);
+    client_write_lease_advance(in);
     client_inode_unref(in);
 }
 

@@ -159,7 +159,7 @@ static void on_failed(struct client_inode *in, int error)
 {
     struct client_writer *w = in->writer;
     fail_waiting(&w->write_waiting, error);
-    if (cv_error_errno(error) == ESTALE || w->gather.last_try || w->turn.due || cuts_them_off(in) ||
+    if (cv_error_errno(error) == ESTALE || w->gather.last_try || w->lease.due || cuts_them_off(in) ||
         in->cv->state == CLIENT_CLOSING)
         return client_gather_drop(in, error);
     fail_waiting(&w->drain_waiting, error);
@@ -323,7 +323,7 @@ static bool may_take(const struct client_io *io)
     const struct curvine_request *q = io->request;
     bool plain = !(q->file->flags & (O_APPEND | O_DSYNC | O_DIRECT)) && q->flags != CURVINE_WRITE_AT_END &&
                  q->value.n <= BUFFER_BYTES;
-    bool alone = in->writer->turn.end == UINT64_MAX && !(in->layout.flags & LAYOUT_SHARED) && !in->had_locks;
+    bool alone = in->writer->lease.end == UINT64_MAX && !(in->layout.flags & LAYOUT_SHARED) && !in->had_locks;
     bool next = io->order.prev == (g->count ? &last(g)->io.order : &in->pending.writes) &&
                 io->order.next == &in->pending.writes && io->position == client_size(in);
     return in->cv->options.features & CURVINE_GATHER_WRITES && plain && alone && next && !in->layout.inline_data &&

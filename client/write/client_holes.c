@@ -19,7 +19,7 @@
 #include "wire/objects.h"
 #include "wire/writeback_flags.h"
 
-#define SEEK_TURNS 8
+#define SEEK_ATTEMPTS 8
 
 /* ---- ALLOCATE ------------------------------------------------------------------------------------------------------- */
 
@@ -263,7 +263,7 @@ static void on_holes(struct rpc_call *call, int result, const struct rpc_frame *
         a = (struct msg_block_holes_response){.data = (uint32_t)(io->position - start), .hole = x->valid};
     free(x);
     io->requested = NULL;
-    bool moved = (result == -CV_STALE_EPOCH || result == -ENODATA) && io->turns++ < SEEK_TURNS;
+    bool moved = (result == -CV_STALE_EPOCH || result == -ENODATA) && io->attempts++ < SEEK_ATTEMPTS;
     if (moved) /* the layout is older than the block */
         client_layout_expire(io->inode);
     else if (!io->error && start + a.data > io->position && seek_found(io, false, start + a.data))

@@ -142,7 +142,7 @@ static void on_grant(struct client_master_call *m, int result)
         fail_ungranted(in, in->pending.grant_first, in->pending.grant_count, result);
     }
     client_pieces_send(in);
-    if (in->writer->commit_after_grant || in->writer->turn.due) {
+    if (in->writer->commit_after_grant || in->writer->lease.due) {
         in->writer->commit_after_grant = false;
         in->ops->advance(in);
     }

@@ -220,7 +220,7 @@ static void make_waiting_writes_request_lease(struct client_inode *in)
     list_for_each (e, &in->pending.writes) {
         const struct client_io *io = list_entry(e, struct client_io, order);
         if (!io->started)
-            in->writer->turn.end = min(in->writer->turn.end, io->sequence);
+            in->writer->lease.end = min(in->writer->lease.end, io->sequence);
     }
 }
 

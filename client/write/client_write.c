@@ -104,7 +104,7 @@ bool client_write_waits(struct client_io *io)
     }
     if (io->started)
         return false;
-    if (client_turn_waits(io))
+    if (client_write_lease_waits(io))
         return true;
     if (!client_inode_dirty(in) && list_empty(&in->writer->pieces) && !client_layout_ready(in, 0)) {
         client_layout_want(in, 0, io->deadline_ns);
@@ -214,7 +214,7 @@ void client_write_begin(struct client_io *io, void (*go)(struct client_io *))
     struct client_inode *in = io->inode;
     io->go = go;
     if (!client_inode_dirty(in) && clock_ns() >= io->cv->notices.until_ns) /* we may have lost the turn unawares */
-        client_turn_end(in);
+        client_write_lease_end(in);
     if (!client_writer_has_base(in) && list_empty(&in->pending.writes)) /* earlier writes may have used them up */
         in->writer->reopen_tries = 0;
     io->sequence = in->writer->sequence++;

@@ -67,10 +67,10 @@ void client_gather_collect(struct client_io *io); /* any thread: make the copy t
 /* The mtime is being set. tar and cp -p do that after their last write, so the worker can store while they set owner and mode. */
 void client_gather_expect_close(struct client_inode *in); /* NULL is fine */
 
-/* ---- client_turn.c ---- */
+/* ---- client_write_lease.c ---- */
 
-void client_turn_end(struct client_inode *in);                  /* later writes have to ask for it */
-void client_turn_called(struct client_inode *in, bool by_copy); /* NOTICE_TURN */
+void client_write_lease_end(struct client_inode *in);                  /* later writes have to ask for it */
+void client_write_lease_called(struct client_inode *in, bool by_copy); /* NOTICE_WRITE_LEASE */
 
 /* ---- client_attr.c ---- */
 

@@ -9,7 +9,7 @@
  *      client_attr.c      attributes of files being written
  *   what they share:
  *      client_uploads.c   waiting for uploads to make room     client_quota.c     how far a file may grow
- *      client_turn.c      turns of several writers             client_gather.c    writes that are answered early
+ *      client_write_lease.c      turns of several writers             client_gather.c    writes that are answered early
  *      client_commit.c    telling the master what we wrote
  *      client_piece.c     writes on their way
  *      client_grant.c     grants                               client_stream.c    pieces that go early
@@ -24,8 +24,8 @@
 #include "base/bound.h"
 #include "client/write/client_write.h"
 
-/* client_turn.c */
-struct client_turn {
+/* client_write_lease.c */
+struct client_write_lease {
     uint64_t end;           /* writes with a lower sequence may go; UINT64_MAX: all */
     struct list waiting;    /* client_io: the others */
     bool due, requesting;   /* a write_turn is to be sent; one is in flight */
@@ -103,7 +103,7 @@ struct client_writer {
     unsigned touched_count;
     bool touched_unknown; /* there may be others */
     bool inherited;       /* an earlier daemon left unsynced writes, in blocks that we do not know */
-    struct client_turn turn;
+    struct client_write_lease lease;
     struct client_gather gather;
     struct client_full full;
     struct client_quota quota;
@@ -259,11 +259,11 @@ void client_gather_tick(struct client_inode *in, uint64_t now_ns);
 bool client_quota_waits(struct client_io *io, uint64_t end);
 void client_quota_advance(struct client_inode *in);
 
-/* ---- client_turn.c ---- */
+/* ---- client_write_lease.c ---- */
 
-bool client_turn_waits(struct client_io *io); /* true: io->go() follows when it is our turn */
-void client_turn_advance(struct client_inode *in);
-void client_turn_tick(struct client_inode *in);
+bool client_write_lease_waits(struct client_io *io); /* true: io->go() follows when it is our turn */
+void client_write_lease_advance(struct client_inode *in);
+void client_write_lease_tick(struct client_inode *in);
 
 /* ---- client_reopen.c ---- */
 

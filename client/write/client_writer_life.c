@@ -16,8 +16,8 @@ int client_writer_new(struct client_inode *in)
     if (!w)
         return -ENOMEM;
     w->inode = in;
-    w->turn.end = UINT64_MAX;
-    struct list *lists[] = {&w->turn.waiting,  &w->quota.waiting, &w->pieces,         &w->gather.buffers, &w->waiter,
+    w->lease.end = UINT64_MAX;
+    struct list *lists[] = {&w->lease.waiting, &w->quota.waiting, &w->pieces,         &w->gather.buffers, &w->waiter,
                             &w->write_waiting, &w->drain_waiting, &w->commit_waiting, &w->sync_waiting,   &w->barriers};
     for (size_t i = 0; i < array_size(lists); i++)
         list_init(lists[i]);
@@ -68,9 +68,9 @@ void client_writer_open(struct client_inode *in, struct curvine_file *f, struct 
         in->writer->grant_handle = q->handle;
     }
     if (overtaken || layout->flags & LAYOUT_SHARED)
-        client_turn_end(in);
+        client_write_lease_end(in);
     if (in->cv->resume.takes_over || call_of(q)->repeats_open) /* taking the session over ends this handle's turn */
-        in->writer->turn.end = min(in->writer->turn.end, in->writer->sequence);
+        in->writer->lease.end = min(in->writer->lease.end, in->writer->sequence);
     if (in->writer->closed_handle == q->handle) /* own files use their numbers again */
         in->writer->closed_handle = 0;
     f->errors_reported = f->errors_closed =
@@ -82,7 +82,7 @@ void client_writer_restore(struct client_inode *in, struct curvine_file *f, cons
 {
     struct client_writer *w = in->writer;
     if (list_empty(&in->open_files)) {
-        w->turn.end = 0;
+        w->lease.end = 0;
         w->error_count = 1;
         w->error_reported = true;
         w->touched_unknown = true;
@@ -121,7 +121,7 @@ void client_writer_advance(struct client_inode *in)
     if (!list_empty(&in->writer->commit_waiting))
         client_commit_start(in, 0);
     client_barriers_next(in);
-    client_turn_advance(in);
+    client_write_lease_advance(in);
     client_quota_advance(in);
     if (!in->writer->barrier_call && list_empty(&in->writer->barriers) && !in->pending.converting)
         client_io_wake(&in->writer->write_waiting);
@@ -141,7 +141,7 @@ void client_writer_reopened(struct client_inode *in)
 void client_writer_tick(struct client_inode *in, uint64_t now)
 {
     client_gather_tick(in, now);
-    client_turn_tick(in);
+    client_write_lease_tick(in);
     client_quota_advance(in);
     client_uploads_tick(in, now);
     if (in->writer->loss_unreported && (in->writer->loss_unreported = client_finalize_next(in) != NULL))

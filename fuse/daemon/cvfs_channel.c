@@ -66,13 +66,13 @@ static bool serve(struct cvfs_thread *t)
     struct cvfs_request *r = take(t->kept) ?: cvfs_request_take(fs);
     if (!r)
         return false;
-    t->turn++;
+    t->dispatch_seq++;
     readers->reading++;
     ssize_t n = read_request(fs->config.fd, r->slot + CVFS_WRITE_AT, fs->channel.slot_bytes - CVFS_WRITE_AT);
     readers->reading--;
     if (n <= 0) {
         int error = n < 0 ? -errno : -ENODEV;
-        t->turn++;
+        t->dispatch_seq++;
         cvfs_request_unref(r);
         if (error == -EINTR || error == -EAGAIN || error == -ENOENT) /* ENOENT: it was aborted while being read */
             return !atomic_load(&fs->channel.stopping);
@@ -87,7 +87,7 @@ static bool serve(struct cvfs_thread *t)
     loop_help_begin();
     dispatch(r, (size_t)n);
     atomic_store_explicit(&t->served, t->served + 1, memory_order_release);
-    atomic_store_explicit(&t->turn, t->turn + 1, memory_order_release);
+    atomic_store_explicit(&t->dispatch_seq, t->dispatch_seq + 1, memory_order_release);
     if (cvfs_request_reuse(r))
         t->kept = r;
     else

@@ -55,7 +55,7 @@ static bool kernel_is_empty(struct cvfs *fs)
         return false;
     for (uint32_t i = 0; i < c->thread_count; i++) {
         const uint32_t before = s->served[i];
-        s->turns[i] = c->threads[i].turn;
+        s->dispatch_seqs[i] = c->threads[i].dispatch_seq;
         s->served[i] = c->threads[i].served;
         s->background += s->served[i] - before;
     }
@@ -68,12 +68,12 @@ static bool threads_have_dispatched(struct cvfs *fs)
     const struct cvfs_channel *c = &fs->channel;
     bool all = true;
     for (uint32_t i = 0; i < c->thread_count; i++)
-        if (s->turns[i] % 2 && s->turns[i] == c->threads[i].turn) {
+        if (s->dispatch_seqs[i] % 2 && s->dispatch_seqs[i] == c->threads[i].dispatch_seq) {
             cvfs_channel_kick(&c->threads[i]);
             all = false;
         }
     for (uint32_t i = 0; all && i < c->thread_count; i++)
-        s->background += s->turns[i] % 2 && s->served[i] != c->threads[i].served;
+        s->background += s->dispatch_seqs[i] % 2 && s->served[i] != c->threads[i].served;
     return all;
 }
 

@@ -24,7 +24,7 @@ static_assert((int)LINK_LEADER == (int)RAFT_LEADER && (int)LINK_FOLLOWER == (int
 enum {
     NEW_PEER_NS = 5 * NS_PER_S, /* to say what it is */
     POLL_NS = 50 * NS_PER_MS,
-    TURNED_NS = 2 * POLL_NS, /* what lies between two looks at most while our loop turns */
+    POLL_GAP_MAX_NS = 2 * POLL_NS, /* what lies between two looks at most while our loop turns */
     VISIT_NS = 5 * NS_PER_S,
 };
 
@@ -348,7 +348,7 @@ static void start_accept(struct journal_link *l)
 static void check_health(struct journal_link *l, uint64_t passed_ns)
 {
     struct link_session *s = &l->session;
-    s->silent_ns += min(passed_ns, (uint64_t)TURNED_NS);
+    s->silent_ns += min(passed_ns, (uint64_t)POLL_GAP_MAX_NS);
     bool silent = s->silent_ns > l->options.silent_ms * NS_PER_MS;
     if (silent == s->silent || journal_driver_view(l->driver)->voters <= 1)
         return; /* with one voter nobody could take over */
@@ -404,7 +404,7 @@ static void app_progress(void *arg)
     link_send_credit(l);
     link_notify(l);
     if (l->session.pending_count && !l->proposing)
-        loop_at_turn_end(l->options.loop, &l->propose);
+        loop_at_iteration_end(l->options.loop, &l->propose);
 }
 
 static void app_read(void *arg, uint64_t context, uint64_t index, int result)

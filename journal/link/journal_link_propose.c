@@ -127,7 +127,7 @@ void link_on_propose(struct journal_link *l, const struct msg_link_propose *m, c
     s->inflight_entries++;
     s->inflight_bytes += n;
     counter_add(&metrics(l)->proposals, 1);
-    loop_at_turn_end(l->options.loop, &l->propose);
+    loop_at_iteration_end(l->options.loop, &l->propose);
 }
 
 /* Note entries as the master's own. Returns false when there are too many ranges (it then waits). */

@@ -77,9 +77,9 @@ void journal_snapshots_accept(void *arg, struct rpc_conn *conn, uint64_t node)
 
 /* ---- what the driver and the link tell ---- */
 
-static void turn(struct loop_hook *hook)
+static void on_iteration_end(struct loop_hook *hook)
 {
-    struct journal_snapshots *s = container_of(hook, struct journal_snapshots, turn);
+    struct journal_snapshots *s = container_of(hook, struct journal_snapshots, iteration_hook);
     if (s->stopping)
         return;
     fetch_offer(s);
@@ -90,7 +90,7 @@ static void on_want(void *arg, const struct raft_snapshot_want *want)
 {
     struct journal_snapshots *s = arg;
     wants_add(s, want->peer, want->min_index);
-    loop_at_turn_end(s->options.loop, &s->turn);
+    loop_at_iteration_end(s->options.loop, &s->iteration_hook);
 }
 
 static void on_offer(void *arg, const struct raft_snapshot_offer *offer)
@@ -99,7 +99,7 @@ static void on_offer(void *arg, const struct raft_snapshot_offer *offer)
     s->fetch.offer = *offer;
     s->fetch.again = true;
     s->offers++;
-    loop_at_turn_end(s->options.loop, &s->turn);
+    loop_at_iteration_end(s->options.loop, &s->iteration_hook);
 }
 
 static void on_installed(void *arg)
@@ -166,7 +166,7 @@ int journal_snapshots_new(const struct journal_snapshots_options *options, struc
     s->bulk_ops = &bulk_ops;
     s->swept = fetch_swept;
     list_init(&s->bulks);
-    loop_hook_init(&s->turn, turn);
+    loop_hook_init(&s->iteration_hook, on_iteration_end);
     loop_timer_init(&s->poll_timer, on_poll_timer);
     wants_init(s);
     fetch_init(s);
@@ -218,7 +218,7 @@ void journal_snapshots_stop(struct journal_snapshots *s, void (*stopped)(void *a
     s->stopped = stopped;
     s->stopped_arg = arg;
     loop_timer_stop(s->options.loop, &s->poll_timer);
-    loop_hook_cancel(s->options.loop, &s->turn);
+    loop_hook_cancel(s->options.loop, &s->iteration_hook);
     wants_stop(s);
     fetch_stop(s);
     list_for_each (e, &s->bulks) {

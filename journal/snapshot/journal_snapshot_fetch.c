@@ -80,7 +80,7 @@ static void end(struct journal_snapshots *s)
     f->state = FETCH_IDLE;
     reset(f);
     if (f->again)
-        loop_at_turn_end(s->options.loop, &s->turn);
+        loop_at_iteration_end(s->options.loop, &s->iteration_hook);
 }
 
 /* This source, or this snapshot, will not do. What arrived stays for the next. */

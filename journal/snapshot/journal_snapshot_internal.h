@@ -142,7 +142,7 @@ struct journal_snapshots {
     struct source source;
     struct wants wants;
     struct fetch fetch;
-    struct loop_hook turn; /* what the driver told, outside of its step */
+    struct loop_hook iteration_hook; /* what the driver told, outside of its step */
     struct loop_timer poll_timer;
     struct rate rate;   /* of all receivers together */
     struct io_op sweep; /* removes what is not in use */

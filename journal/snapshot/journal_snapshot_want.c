@@ -31,7 +31,7 @@ static void drop_first(struct wants *w)
 static void again(struct journal_snapshots *s)
 {
     loop_timer_stop(s->options.loop, &s->wants.late);
-    loop_at_turn_end(s->options.loop, &s->turn);
+    loop_at_iteration_end(s->options.loop, &s->iteration_hook);
 }
 
 static void offered(struct journal_snapshots *s)

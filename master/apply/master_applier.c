@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One function, turn_run(), does the work, at the end of each turn of the loop; everything else only notes what
+ * One function, on_iteration_end(), does the work, at the end of each turn of the loop; everything else only notes what
  * happened and asks for a turn: requests pushed, batches committed, timers. Roles and entries come from the link and are
  * handled when they come, in order.
  */
@@ -103,9 +103,9 @@ static void watch_window(struct master_applier *s, bool filling, uint64_t window
 static void stop_step(struct master_applier *s);
 static void grace_fired(struct loop_timer *timer);
 
-static void turn_run(struct loop_hook *hook)
+static void on_iteration_end(struct loop_hook *hook)
 {
-    struct master_applier *s = container_of(hook, struct master_applier, turn);
+    struct master_applier *s = container_of(hook, struct master_applier, iteration_hook);
     const uint64_t news = s->core->writeback_news;
     /* They have waited longest. But a client that attached is answered only when the thread ufs, which reads committed rows,
      * can find the attachment. */
@@ -215,7 +215,7 @@ int master_applier_new(struct master_core *core, const struct master_applier_opt
     s->o = *options;
     s->options = options->options;
     s->o.queue_max = s->o.queue_max ? s->o.queue_max : (uint32_t)bound(master_queue);
-    loop_hook_init(&s->turn, turn_run);
+    loop_hook_init(&s->iteration_hook, on_iteration_end);
     loop_timer_init(&s->window, window_fired);
     loop_timer_init(&s->tick, tick_fired);
     loop_timer_init(&s->grace, grace_fired);
@@ -353,7 +353,7 @@ static void link_stopped(void *arg)
     loop_timer_stop(s->loop, &s->grace);
     loop_timer_stop(s->loop, &s->window);
     loop_timer_stop(s->loop, &s->confirm_again);
-    loop_hook_cancel(s->loop, &s->turn);
+    loop_hook_cancel(s->loop, &s->iteration_hook);
     loop_stop(s->loop);
 }
 

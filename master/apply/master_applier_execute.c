@@ -75,13 +75,13 @@ static bool is_worth_waiting(const struct master_applier *s)
 
 /* Close the batch being filled if it is full, or if nothing is gained by waiting. Returns false when it is full and may
  * not be closed: nothing more can be executed. */
-bool applier_close_if_due(struct master_applier *s, bool end_of_turn)
+bool applier_close_if_due(struct master_applier *s, bool end_of_iteration)
 {
     struct meta_open_batch now = meta_batch_now(s->core->meta);
     if (now.op_count == 0)
         return true;
     bool full = now.op_count >= s->options->batch_ops || now.bytes >= s->options->batch_bytes;
-    if (!full && (!end_of_turn || is_worth_waiting(s)))
+    if (!full && (!end_of_iteration || is_worth_waiting(s)))
         return true;
     if (!master_batches_may_close(&s->batches, now.bytes))
         return !full;

@@ -59,7 +59,7 @@ struct master_applier {
     struct master_writer_events writer_events;
     struct master_metrics *metrics; /* this thread's block */
     struct master_batches batches;
-    struct loop_hook turn;
+    struct loop_hook iteration_hook;
     struct loop_timer window, tick, grace;
     bool started;
 
@@ -142,7 +142,7 @@ struct master_applier {
 
 static inline void applier_schedule(struct master_applier *s)
 {
-    loop_at_turn_end(s->loop, &s->turn);
+    loop_at_iteration_end(s->loop, &s->iteration_hook);
 }
 
 static inline enum applier_state applier_state(const struct master_applier *s)
@@ -184,7 +184,7 @@ bool applier_execute_some(struct master_applier *s);
 /* [W] Bring what the journal told committed into the namespace. */
 void applier_commit_some(struct master_applier *s);
 /* [W] May something be executed, as far as batches go? Closes the one being filled when it is full. */
-bool applier_close_if_due(struct master_applier *s, bool end_of_turn);
+bool applier_close_if_due(struct master_applier *s, bool end_of_iteration);
 void applier_propose_some(struct master_applier *s);
 /* [R] For how long the batch being filled may stay open, counted from its first operation. */
 uint64_t applier_window_ns(const struct master_applier *s);

@@ -4,7 +4,7 @@
 
 #include "master/history/history_internal.h"
 
-#define TURN_NS      (250 * NS_PER_MS)
+#define INTERVAL_NS  (250 * NS_PER_MS)
 #define SAVE_NS      NS_PER_S
 #define COMMIT_NS    NS_PER_S /* a reader or a stop waits so long for the pages that are being stored */
 #define ENTRY_BYTES  1536
@@ -49,7 +49,7 @@ static void forget(struct master_history *h)
 }
 
 /* Returns whether we lead. */
-static bool turn(struct master_history *h, bool all)
+static bool run_iteration(struct master_history *h, bool all)
 {
     if (!master_core_leads(h->core))
         return false;
@@ -78,9 +78,9 @@ static void *run(void *arg)
 {
     struct master_history *h = arg;
     for (bool last = false; !last;) {
-        last = !thread_rest(&h->thread, clock_ns() + TURN_NS);
+        last = !thread_rest(&h->thread, clock_ns() + INTERVAL_NS);
         pthread_mutex_lock(&h->lock);
-        turn(h, last);
+        run_iteration(h, last);
         pthread_mutex_unlock(&h->lock);
     }
     await_commits(h); /* an apply thread that stops refuses what it has not begun */
@@ -93,7 +93,7 @@ int master_history_read(struct master_history *h, const struct msg_slow_log *m, 
     if (m->stream >= HISTORY_STREAMS)
         return -EINVAL;
     pthread_mutex_lock(&h->lock);
-    const bool leads = turn(h, true);
+    const bool leads = run_iteration(h, true);
     await_commits(h);
     const int r = leads ? history_pages_read(h, m, texts, ret) : -CV_NOT_LEADER;
     pthread_mutex_unlock(&h->lock);

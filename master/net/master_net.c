@@ -314,9 +314,9 @@ static void run_group(struct master_net *n, struct master_chain *to_applier)
     }
 }
 
-static void turn_run(struct loop_hook *hook)
+static void on_iteration_end(struct loop_hook *hook)
 {
-    struct master_net *n = container_of(hook, struct master_net, turn);
+    struct master_net *n = container_of(hook, struct master_net, iteration_hook);
     struct master_chain to_applier = {0};
     while (!list_empty(&n->arrived))
         run_group(n, &to_applier);
@@ -669,7 +669,7 @@ int master_net_init(struct master_net *n, uint32_t number, struct master_core *c
     list_init(&n->calling);
     loop_timer_init(&n->calls_timer, net_calls_fired);
     list_init(&n->spare);
-    loop_hook_init(&n->turn, turn_run);
+    loop_hook_init(&n->iteration_hook, on_iteration_end);
     snprintf(n->name, sizeof(n->name), "net%u", number);
     struct loop_options lo = {
         .name = n->name, .backend = (enum loop_backend)o->io_backend, .file_threads = o->options->read_threads};

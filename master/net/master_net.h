@@ -33,7 +33,7 @@ struct master_net {
     struct loop *loop;
     struct rpc_server *rpc;
     struct master_metrics *metrics;
-    struct loop_hook turn;
+    struct loop_hook iteration_hook;
     struct list arrived;            /* to be looked at at the end of the turn */
     struct list waiting[ACK_MODES]; /* reads that are done but rest on a batch that is not safe; ascending by it */
     struct list leader_waiters;     /* struct master_leader_waiter: who leads? oldest first */

@@ -73,7 +73,7 @@ void net_request_drop(struct net_request *q)
 void net_schedule(struct net_request *q)
 {
     list_push_back(&q->net->arrived, &q->link);
-    loop_at_turn_end(q->net->loop, &q->net->turn);
+    loop_at_iteration_end(q->net->loop, &q->net->iteration_hook);
 }
 
 /* ---- answering ------------------------------------------------------------------------------------------------ */

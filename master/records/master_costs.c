@@ -64,7 +64,7 @@ static void add_served(struct buf *all, struct rec_served more)
     (void)buf_append(all, &more, sizeof(more));
 }
 
-static void account_turn(struct account *a, uint32_t month)
+static void account_roll_over(struct account *a, uint32_t month)
 {
     if (month > a->months.month) {
         const struct buf oldest = {a->served[1].p, 0, a->served[1].capacity};
@@ -72,7 +72,7 @@ static void account_turn(struct account *a, uint32_t month)
         a->served[1].n = a->months.month == store_month_before(month) ? a->served[1].n : 0;
         a->served[0] = oldest;
     }
-    store_months_turn(&a->months, month);
+    store_months_roll_over(&a->months, month);
 }
 
 static void account_free(struct account *a)
@@ -120,7 +120,7 @@ static struct account *account_load(struct master_costs *c, const struct meta_at
 }
 
 /* The date was wrong. What was counted under it goes to the sums of the record. NULL: no memory. */
-static struct account *account_turn_back(struct master_costs *c, struct account *wrong,
+static struct account *account_roll_back(struct master_costs *c, struct account *wrong,
                                          const struct meta_attachment_row *row)
 {
     struct account *a = account_load(c, row);
@@ -145,11 +145,11 @@ static struct account *account_of(struct master_costs *c, const struct meta_atta
     }
     a = a ? a : account_load(c, row);
     if (a && c->month < a->months.month && a->on_trial)
-        a = account_turn_back(c, a, row);
+        a = account_roll_back(c, a, row);
     if (!a)
         return NULL;
     a->on_trial = c->on_trial && (a->on_trial || (a->months.month && c->month > a->months.month));
-    account_turn(a, c->month);
+    account_roll_over(a, c->month);
     return a;
 }
 

@@ -191,9 +191,9 @@ void notice_repeated(const struct run *u)
     unlock(u);
 }
 
-void notice_turn(const struct run *u, uint64_t inode, uint64_t session, bool for_copy)
+void notice_write_lease(const struct run *u, uint64_t inode, uint64_t session, bool for_copy)
 {
-    notify_one(u, &(struct lease_change){.notice = {.kind = NOTICE_TURN, .inode = inode, .version = for_copy}},
+    notify_one(u, &(struct lease_change){.notice = {.kind = NOTICE_WRITE_LEASE, .inode = inode, .version = for_copy}},
                session);
 }
 

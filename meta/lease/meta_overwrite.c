@@ -48,7 +48,7 @@ bool overwrite_renew(const struct run *u, const struct meta_inode *i, uint64_t b
         const uint64_t session = h->session->link.key;
         if (!h->overwrites || h->yielded || session == but_session || notice_reachability(u, session) != REACHABLE_NOW)
             continue;
-        notice_turn(u, i->id, session, false);
+        notice_write_lease(u, i->id, session, false);
         any = true;
     }
     return any;

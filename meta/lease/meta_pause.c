@@ -49,29 +49,29 @@ bool pause_begin(struct run *u, uint64_t inode, enum pause_reason why)
     p->reasons |= why;
     handle_for_each (h, &u->m->sessions, inode)
         if (handle_writes(h) && !h->yielded)
-            notice_turn(u, inode, h->session->link.key, why == PAUSE_COPY);
+            notice_write_lease(u, inode, h->session->link.key, why == PAUSE_COPY);
     return true;
 }
 
 void handle_yield(struct handle *h, uint64_t queue_position)
 {
     h->yielded = true;
-    h->overwrites = h->lost_turn = false;
+    h->overwrites = h->lost_write_lease = false;
     h->write_queue_position = queue_position;
     h->called_ns = 0;
 }
 
-void handle_lose_turn(struct handle *h)
+void handle_lose_write_lease(struct handle *h)
 {
-    const bool had_turn = !h->yielded || h->lost_turn;
+    const bool had_write_lease = !h->yielded || h->lost_write_lease;
     handle_yield(h, 0);
-    h->lost_turn = had_turn;
+    h->lost_write_lease = had_write_lease;
 }
 
-bool handle_lacks_turn(const struct run *u, const struct handle *own)
+bool handle_lacks_write_lease(const struct run *u, const struct handle *own)
 {
     handle_for_each (h, &u->m->sessions, own->by_inode.key)
-        if (h->lost_turn && h->session == own->session)
+        if (h->lost_write_lease && h->session == own->session)
             return true;
     return own->yielded;
 }
@@ -92,13 +92,13 @@ void handle_returns(struct run *u, const struct meta_inode *i, uint64_t handle, 
         return;
     bool is_late = base->lost || has_changed(i, base);
     handle_for_each (h, &u->m->sessions, i->id)
-        is_late |= h->session != own->session && h->got_turn && !h->yielded;
+        is_late |= h->session != own->session && h->got_write_lease && !h->yielded;
     own->needs_write_lease = false;
-    own->got_turn = !is_late;
+    own->got_write_lease = !is_late;
     if (!is_late)
         return;
-    handle_lose_turn(own);
-    notice_turn(u, i->id, u->q->caller.session, false);
+    handle_lose_write_lease(own);
+    notice_write_lease(u, i->id, u->q->caller.session, false);
 }
 
 int pause_for_truncation(struct run *u, uint64_t inode)
@@ -117,11 +117,11 @@ int pause_for_truncation(struct run *u, uint64_t inode)
             continue;
         h->called_ns = h->called_ns ?: u->now_ns;
         if (reachability == REACHABLE_NO_MORE || u->now_ns >= h->called_ns + YIELD_NS)
-            handle_lose_turn(h);
+            handle_lose_write_lease(h);
         else if (pause_begin(u, inode, PAUSE_TRUNCATE))
             u->paused = inode;
         else
-            notice_turn(u, inode, session, false);
+            notice_write_lease(u, inode, session, false);
         waits |= !h->yielded;
     }
     return waits ? -CV_STORE_FIRST : 0;
@@ -143,5 +143,5 @@ void pause_end(struct run *u, uint64_t inode, enum pause_reason why)
     p->until_ns = why == PAUSE_COPY ? min(p->until_ns, u->now_ns) : 0;
     handle_for_each (h, &u->m->sessions, inode)
         if (h->write_queue_position && why != PAUSE_COPY)
-            notice_turn(u, inode, h->session->link.key, false);
+            notice_write_lease(u, inode, h->session->link.key, false);
 }

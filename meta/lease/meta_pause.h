@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader pauses the writers of a file by taking their turn (op/meta_op_turn.c). They commit before they yield, so the rows then
+ * The leader pauses the writers of a file by taking their turn (op/meta_op_write_lease.c). They commit before they yield, so the rows then
  * describe all that workers have. A copy of a block, the start of an upload and a truncation need that.
  * A pause ends by itself after 2.5 s.
  */
@@ -32,8 +32,8 @@ void pause_follow_request(struct run *u, struct slot *slot);
 /* ticket: its place among those that want the turn, or 0. */
 void handle_yield(struct handle *h, uint64_t queue_position);
 /* The leader takes the turn away. The session may still have uncommitted writes, which it could commit through any handle. */
-void handle_lose_turn(struct handle *h);
-bool handle_lacks_turn(const struct run *u, const struct handle *own);
+void handle_lose_write_lease(struct handle *h);
+bool handle_lacks_write_lease(const struct run *u, const struct handle *own);
 
 /* A new leader or session has no record of turns. So a handle with uncommitted writes keeps its turn only if nobody else has had it. */
 void handle_returns(struct run *u, const struct meta_inode *i, uint64_t handle, const struct rec_write_base *base);

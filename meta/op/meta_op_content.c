@@ -313,7 +313,7 @@ int op_write_grant(struct run *u)
     struct handle *h = write_handle(u, msg->handle, msg->inode);
     if (!h && !was_acknowledged(u)) /* a log comes to a new leader before its handles */
         return -EBADF;
-    if (h && handle_lacks_turn(u, h))
+    if (h && handle_lacks_write_lease(u, h))
         return -CV_STALE_EPOCH;
     if ((r = quota_check_grant(u, &g.inode, msg)) < 0)
         return r;
@@ -582,7 +582,7 @@ int op_write_commit(struct run *u)
     struct handle *h = write_handle(u, msg->handle, i.id);
     if (!h && (msg->valid != COMMIT_CLOSE || msg->finalize) && !was_acknowledged(u))
         return -EBADF;
-    if (msg->valid & all && h && handle_lacks_turn(u, h))
+    if (msg->valid & all && h && handle_lacks_write_lease(u, h))
         return -CV_STALE_EPOCH;
     if (msg->valid & all && read_only(u, i.attachment))
         return -CV_READ_ONLY_MOUNT;

@@ -182,7 +182,7 @@ static int copied_put(struct run *u, struct copied *c, bool new_version)
 /* --- the beginning ---------------------------------------------------------------------------------------------------------------- */
 
 /* Returns whether all writers have yielded. Those that have not are called. */
-static bool take_turn(struct run *u, uint64_t inode)
+static bool take_write_lease(struct run *u, uint64_t inode)
 {
     if (!pause_begin(u, inode, PAUSE_COPY))
         return false;
@@ -196,7 +196,7 @@ static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_resp
     if (!plan_row(u, &c->inode, c->index, &c->row, &p) || p.state != REPAIR_DUE)
         return 0;
     if (delegation_check(u, &c->inode) < 0 ||
-        (p.need.flags & REPAIR_OPEN && !move_has_idle_writer(u->m, &c->inode) && !take_turn(u, c->inode.id))) {
+        (p.need.flags & REPAIR_OPEN && !move_has_idle_writer(u->m, &c->inode) && !take_write_lease(u, c->inode.id))) {
         a->waiting++;
         return 0;
     }

@@ -109,7 +109,7 @@ static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, st
     }
     if (h && handle_writes(h) && !u->logged && !h->inherited) {
         h->needs_write_lease = layout->flags & LAYOUT_SHARED;
-        h->got_turn = !h->needs_write_lease;
+        h->got_write_lease = !h->needs_write_lease;
     }
     return r;
 }

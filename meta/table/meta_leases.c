@@ -363,10 +363,10 @@ void leases_notify(struct leases *t, struct lease_change *c, uint64_t session)
     if (!h || h->notified == c->notice.stamp)
         return;
     h->notified = c->notice.stamp;
-    c->notice.own = session == c->session && c->notice.kind != NOTICE_GIVE_BACK && c->notice.kind != NOTICE_TURN;
+    c->notice.own = session == c->session && c->notice.kind != NOTICE_GIVE_BACK && c->notice.kind != NOTICE_WRITE_LEASE;
     if (h->line)
         enqueue(t, h, &c->notice);
-    if (!c->notice.own && c->notice.kind != NOTICE_TURN && c->notice.kind != NOTICE_GIVE_BACK &&
+    if (!c->notice.own && c->notice.kind != NOTICE_WRITE_LEASE && c->notice.kind != NOTICE_GIVE_BACK &&
         c->notice.kind != NOTICE_CATALOG_ATIMES)
         wait_for(c->barrier, h, c->notice.stamp);
 }

@@ -65,7 +65,7 @@ struct handle {
     struct session *session;
     uint64_t granted;              /* extent rows with this epoch or a later one were made for this session; 0: none */
     uint64_t granted_to;           /* the last epoch given through this handle */
-    uint64_t write_queue_position; /* its place in the queue of writers; 0: it does not wait (meta_op_turn.c) */
+    uint64_t write_queue_position; /* its place in the queue of writers; 0: it does not wait (meta_op_write_lease.c) */
     uint64_t emptied_ns;           /* when it began to rewrite the file (writeback/writeback_hold.c); 0: it did not */
     uint64_t reopened_ns;          /* when it opened a closed file with content for writing; 0: it did not */
     uint64_t credit;               /* bytes of the file that this unnamed one will replace (meta_quota.h) */
@@ -75,10 +75,10 @@ struct handle {
     bool joined;                   /* another session has written since emptied_ns */
     bool inherited;                /* an earlier leader opened it */
     uint64_t called_ns;            /* since then a truncation waits for it to yield; 0: none does */
-    bool got_turn;                 /* from this leader, perhaps by its opening */
+    bool got_write_lease;          /* from this leader, perhaps by its opening */
     bool needs_write_lease;        /* it was opened beside another writer, and has not had the turn since */
     bool yielded;                  /* it must not write before it gets the turn */
-    bool lost_turn;                /* it did not yield by itself, and its session has not asked or yielded since */
+    bool lost_write_lease;         /* it did not yield by itself, and its session has not asked or yielded since */
     bool overwrites;               /* its session may change existing bytes without asking (meta_overwrite.h) */
     bool made;      /* it came with the create of a newborn file (meta_provisional.h), from this leader */
     bool orphan;    /* its inode lost its last name while open */

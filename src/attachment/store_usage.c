@@ -73,7 +73,7 @@ uint32_t store_month_before(uint32_t month)
     return month % 100 == 1 ? (month / 100 - 1) * 100 + 12 : month - 1;
 }
 
-void store_months_turn(struct store_months *m, uint32_t month)
+void store_months_roll_over(struct store_months *m, uint32_t month)
 {
     if (month <= m->month)
         return;

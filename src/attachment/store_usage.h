@@ -46,7 +46,7 @@ struct store_months {
 uint32_t store_month_of(uint64_t wall_ns);
 uint32_t store_month_before(uint32_t month);
 /* Begin a new month if it has come. A clock that goes back changes nothing. */
-void store_months_turn(struct store_months *m, uint32_t month);
+void store_months_roll_over(struct store_months *m, uint32_t month);
 
 /* Amounts are millionths of the user's currency. All zero: no prices and no budget. */
 #define MONEY_UNIT 1000000

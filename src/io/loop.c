@@ -182,8 +182,8 @@ void loop_get_stats(const struct loop *loop, struct loop_stats *ret)
 {
     const struct loop_stats *s = &loop->stats;
 #define LOAD(field) .field = __atomic_load_n(&s->field, __ATOMIC_RELAXED)
-    *ret = (struct loop_stats){LOAD(turns),  LOAD(sleeps), LOAD(enters),  LOAD(ops),     LOAD(jobs),
-                               LOAD(timers), LOAD(works),  LOAD(busy_ns), LOAD(inflight)};
+    *ret = (struct loop_stats){LOAD(iterations), LOAD(sleeps), LOAD(enters),  LOAD(ops),     LOAD(jobs),
+                               LOAD(timers),     LOAD(works),  LOAD(busy_ns), LOAD(inflight)};
 #undef LOAD
     ret->wakes = atomic_load_explicit(&loop->wakes, memory_order_relaxed);
 }
@@ -279,7 +279,7 @@ int loop_call(struct loop *loop, int (*fn)(void *arg), void *arg)
     return c.result;
 }
 
-void loop_at_turn_end(struct loop *loop, struct loop_hook *hook)
+void loop_at_iteration_end(struct loop *loop, struct loop_hook *hook)
 {
     assert_on_loop(loop);
     if (hook->queued)
@@ -310,7 +310,7 @@ static void run_hooks(struct loop *loop)
     if (!loop->hooks)
         return;
     struct loop_hook marker = {.run = NULL};
-    loop_at_turn_end(loop, &marker);
+    loop_at_iteration_end(loop, &marker);
     while (loop->hooks != &marker) {
         struct loop_hook *hook = loop->hooks;
         loop_hook_cancel(loop, hook);
@@ -369,7 +369,7 @@ static uint64_t sleep_ns(struct loop *loop)
     return next <= now ? 0 : min(next - now, (uint64_t)SUSPEND_CHECK_NS);
 }
 
-static int turn(struct loop *loop)
+static int iterate(struct loop *loop)
 {
     if (atomic_load_explicit(&loop->stop, memory_order_relaxed) && !loop->stopping)
         begin_stop(loop);
@@ -379,7 +379,7 @@ static int turn(struct loop *loop)
         if (atomic_load(&loop->jobs) || (atomic_load(&loop->stop) && !loop->stopping))
             timeout = 0;
     }
-    LOOP_COUNT(loop, turns, 1);
+    LOOP_COUNT(loop, iterations, 1);
     LOOP_COUNT(loop, sleeps, timeout > 0);
     LOOP_COUNT(loop, busy_ns, clock_ns() - loop->woke_ns);
     int r = loop->vtable->wait(loop, timeout);
@@ -404,7 +404,7 @@ int loop_run(struct loop *loop)
     loop->now = loop->woke_ns = clock_ns();
     int r = loop->vtable->enter(loop);
     while (r >= 0 && !(loop->stopping && loop->stats.inflight == 0 && !loop->hooks && !atomic_load(&loop->jobs)))
-        r = turn(loop);
+        r = iterate(loop);
     loop->vtable->leave(loop);
     loop->runs = false;
     pthread_mutex_unlock(&loop->lock);

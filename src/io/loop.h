@@ -88,16 +88,16 @@ uint64_t loop_now(const struct loop *loop);
 
 /* Counted by the loop; read from it, or from any thread as approximate values. */
 struct loop_stats {
-    uint64_t turns;    /* loop turns */
-    uint64_t sleeps;   /* turns that found nothing to do and slept */
-    uint64_t enters;   /* system calls to submit or wait, and epoll's reads, writes and registrations */
-    uint64_t ops;      /* ops done */
-    uint64_t jobs;     /* jobs run */
-    uint64_t timers;   /* timers fired */
-    uint64_t wakes;    /* system calls made by other threads to wake the loop */
-    uint64_t works;    /* ops that went through the file threads */
-    uint64_t busy_ns;  /* time not asleep */
-    uint32_t inflight; /* ops submitted and not done now */
+    uint64_t iterations; /* loop turns */
+    uint64_t sleeps;     /* turns that found nothing to do and slept */
+    uint64_t enters;     /* system calls to submit or wait, and epoll's reads, writes and registrations */
+    uint64_t ops;        /* ops done */
+    uint64_t jobs;       /* jobs run */
+    uint64_t timers;     /* timers fired */
+    uint64_t wakes;      /* system calls made by other threads to wake the loop */
+    uint64_t works;      /* ops that went through the file threads */
+    uint64_t busy_ns;    /* time not asleep */
+    uint32_t inflight;   /* ops submitted and not done now */
 };
 void loop_get_stats(const struct loop *loop, struct loop_stats *ret);
 
@@ -141,7 +141,7 @@ static inline void loop_hook_init(struct loop_hook *hook, void (*run)(struct loo
 
 /* Run the hook once at the end of this turn; asking again before that changes nothing. What it submits goes out with
  * this turn's system call. A hook that asks again runs in the next turn, which will not sleep. */
-void loop_at_turn_end(struct loop *loop, struct loop_hook *hook);
+void loop_at_iteration_end(struct loop *loop, struct loop_hook *hook);
 
 /* Take it back (also when not queued). */
 void loop_hook_cancel(struct loop *loop, struct loop_hook *hook);

@@ -19,8 +19,8 @@ struct loop_group {
     struct {
         struct loop *loop;
         _Atomic uint32_t transfers;
-        uint64_t taken;                  /* loop_group.takes at its last transfer */
-        uint64_t busy_ns, cpu_ns, turns; /* at checked_ns */
+        uint64_t taken;                       /* loop_group.takes at its last transfer */
+        uint64_t busy_ns, cpu_ns, iterations; /* at checked_ns */
     } members[LOOP_GROUP_MAX];
 };
 
@@ -104,11 +104,11 @@ static uint64_t busy_since(struct loop_group *g, uint32_t i, uint64_t span_ns)
     if (pthread_getcpuclockid(loop->thread, &clock) == 0)
         (void)clock_gettime(clock, &cpu);
     const uint64_t cpu_ns = (uint64_t)cpu.tv_sec * NS_PER_S + (uint64_t)cpu.tv_nsec;
-    const bool held = s.turns == g->members[i].turns && !loop->asleep;
+    const bool held = s.iterations == g->members[i].iterations && !loop->asleep;
     const uint64_t busy_ns = max(s.busy_ns - g->members[i].busy_ns, cpu_ns - g->members[i].cpu_ns);
     g->members[i].busy_ns = s.busy_ns;
     g->members[i].cpu_ns = cpu_ns;
-    g->members[i].turns = s.turns;
+    g->members[i].iterations = s.iterations;
     return held ? span_ns : busy_ns;
 }
 

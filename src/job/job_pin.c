@@ -10,7 +10,7 @@
 #include "wire/meta_flags.h"
 
 #define PINNED_PERCENT 80 /* of the cache at most: reads and writes need the rest */
-#define TURN_MS        200
+#define QUEUE_POLL_MS  200
 
 struct pin_count {
     struct job_pass *pass;
@@ -68,13 +68,13 @@ static int find_earlier(const struct rec_job *job, void *arg)
 }
 
 /* Jobs that run at once would each take the whole room. A key for a subtree lists only its own. */
-static int await_turn(struct job_pass *p)
+static int wait_in_queue(struct job_pass *p)
 {
     int r;
     while ((r = job_record_each(p->cv, find_earlier, p)) == -EALREADY) {
         if (*client_thread.give_up)
             return -ECANCELED;
-        usleep(TURN_MS * 1000);
+        usleep(QUEUE_POLL_MS * 1000);
     }
     return r;
 }
@@ -83,7 +83,7 @@ int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret)
 {
     int r = job_workers_query_cache(p, false, ret);
     if (r == 0 && ret->subtree)
-        r = await_turn(p);
+        r = wait_in_queue(p);
     if (r < 0 || (r = job_workers_query_cache(p, true, ret)) < 0)
         return r;
     const uint64_t limit = ret->room_bytes / 100 * PINNED_PERCENT, room = limit - min(limit, ret->pinned_bytes);

@@ -209,7 +209,7 @@ int rdma_slot_take(struct rdma_path *p, uint32_t bytes, struct rdma_slot **ret)
     s->shown.window = (struct rec_rdma_window){
         e->info->domain_attr->mr_mode & FI_MR_VIRT_ADDR ? (uintptr_t)s->shown.bytes : 0, fi_mr_key(s->mr), bytes};
     if (e->taken_count++ == 0)
-        loop_at_turn_end(e->loop, &e->step);
+        loop_at_iteration_end(e->loop, &e->step);
     *ret = &s->shown;
     return 0;
 }
@@ -260,7 +260,7 @@ void rdma_slot_transfer(struct rdma_slot *shown, void (*done)(void *arg, int res
     s->arg = arg;
     s->until_ns = loop_now(e->loop) + TRANSFER_NS;
     list_push_back(&e->queued, &s->link);
-    loop_at_turn_end(e->loop, &e->step);
+    loop_at_iteration_end(e->loop, &e->step);
 }
 
 /* failed_to: where the slot goes after an error. */
@@ -414,13 +414,13 @@ static void step(struct loop_hook *hook)
 
 static void on_ready(struct io_watch *watch, uint32_t events)
 {
-    loop_at_turn_end(watch->loop, &container_of(watch, struct endpoint, watch)->step);
+    loop_at_iteration_end(watch->loop, &container_of(watch, struct endpoint, watch)->step);
 }
 
 static void on_timer(struct loop_timer *timer)
 {
     struct endpoint *e = container_of(timer, struct endpoint, timer);
-    loop_at_turn_end(e->loop, &e->step);
+    loop_at_iteration_end(e->loop, &e->step);
 }
 
 static void on_opened(struct io_op *op, int result)
@@ -431,7 +431,7 @@ static void on_opened(struct io_op *op, int result)
         retire(e);
     else if (e->wait_fd >= 0)
         io_watch_start(e->loop, &e->watch, e->wait_fd, POLLIN, on_ready);
-    loop_at_turn_end(e->loop, &e->step);
+    loop_at_iteration_end(e->loop, &e->step);
 }
 
 /* Lock held. */
@@ -522,7 +522,7 @@ int rdma_path_new(const struct rdma_path_options *o, struct rdma_path **ret)
     *p = (struct rdma_path){*o, e, .refs = 1};
     e->paths++;
     list_push_back(&e->waiting, &p->link);
-    loop_at_turn_end(e->loop, &e->step);
+    loop_at_iteration_end(e->loop, &e->step);
     *ret = take(p);
     return 0;
 }
@@ -545,7 +545,7 @@ struct rdma_path *rdma_path_unref(struct rdma_path *p)
     if (!p->has_lost)
         peer_unref(e, p->peer);
     if (--e->paths == 0)
-        loop_at_turn_end(e->loop, &e->step);
+        loop_at_iteration_end(e->loop, &e->step);
     free(p);
     return NULL;
 }

@@ -96,7 +96,7 @@ void rpc_conn_resume(struct rpc_conn *c)
         return;
     c->held = false;
     if (!c->parsing && !c->closing)
-        loop_at_turn_end(c->loop, &c->flush);
+        loop_at_iteration_end(c->loop, &c->flush);
 }
 
 bool rpc_conn_is_open(const struct rpc_conn *c)

@@ -78,7 +78,7 @@ static void queued(struct rpc_conn *c)
 {
     RPC_COUNT(c->limits.metrics, frames_out, 1);
     if (!c->sending)
-        loop_at_turn_end(c->loop, &c->flush);
+        loop_at_iteration_end(c->loop, &c->flush);
     if (c->queued < c->limits.send_high || c->congested)
         return;
     RPC_COUNT(c->limits.metrics, congestions, 1);

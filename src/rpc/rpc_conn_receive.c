@@ -175,7 +175,7 @@ static int decrypt(struct rpc_conn *c)
     if (r == -CV_TLS_FAILED)
         auth_tls_note_failure(c->peer, rpc_tls_why(c->tls));
     if (!c->sending && !c->closing && rpc_tls_unsent(c->tls))
-        loop_at_turn_end(c->loop, &c->flush);
+        loop_at_iteration_end(c->loop, &c->flush);
     return min(r, 1);
 }
 

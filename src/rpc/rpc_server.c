@@ -126,7 +126,7 @@ static void on_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user)
     if (came_while_open(p) && auth_ring_mode(rpc_self_ring(&s->options.self)) > ACCESS_OPEN)
         return rpc_conn_close(c, -CV_CLOSED); /* the next handshake says why */
     if (p->share)
-        rpc_peer_take_turn(p, f);
+        rpc_peer_schedule(p, f);
     if (f->header.flags & FRAME_CANCEL) {
         cancel(p, f->header.request_id);
         return;

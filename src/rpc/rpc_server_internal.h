@@ -60,7 +60,7 @@ struct rpc_peer {
     struct rpc_share *share; /* NULL: a daemon, or a stranger */
     struct loop_timer held;  /* runs while its share keeps it from being read */
     struct list in_line;     /* share->line. Only the first one's timer runs */
-    uint64_t turn;           /* of the loop, in which it may go on */
+    uint64_t iteration;      /* of the loop, in which it may go on */
     uint32_t frame_bytes;    /* of the frame after which it joined the line */
     uint32_t in_flight;
     uint32_t parked; /* of those in flight: rpc_request_park() */
@@ -113,7 +113,7 @@ void rpc_server_end_when_quiet(struct rpc_server *s);
 void rpc_peer_free_when_quiet(struct rpc_peer *p);
 void rpc_peer_finish_if_stopping(struct rpc_peer *p);
 void rpc_peer_obey_share(struct rpc_peer *p);
-void rpc_peer_take_turn(struct rpc_peer *p, const struct rpc_frame *f);
+void rpc_peer_schedule(struct rpc_peer *p, const struct rpc_frame *f);
 void rpc_peer_on_held(struct loop_timer *timer);
 int rpc_peer_join_share(struct rpc_peer *p, uint8_t role);
 void rpc_peer_leave_share(struct rpc_peer *p);

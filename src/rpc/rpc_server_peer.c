@@ -69,7 +69,7 @@ static struct rpc_peer *first_in_line(const struct rpc_share *share)
     return list_empty(&share->line) ? NULL : list_entry(share->line.next, struct rpc_peer, in_line);
 }
 
-static void call_next_turn(const struct rpc_share *share)
+static void call_next_iteration(const struct rpc_share *share)
 {
     struct rpc_peer *first = first_in_line(share);
     if (first && !loop_timer_running(&first->held))
@@ -83,16 +83,16 @@ static void join_line(struct rpc_peer *p, const struct rpc_frame *f)
     loop_timer_stop(p->server->loop, &p->held);
     p->frame_bytes = FRAME_HEADER_SIZE + f->header.body_len + f->header.data_len;
     list_push_back(&p->share->line, &p->in_line);
-    call_next_turn(p->share);
+    call_next_iteration(p->share);
 }
 
 /* Who has begun in this turn finishes what it has received. A connection with one request at a time never waits. */
-void rpc_peer_take_turn(struct rpc_peer *p, const struct rpc_frame *f)
+void rpc_peer_schedule(struct rpc_peer *p, const struct rpc_frame *f)
 {
-    const uint64_t turn = loop_now(p->server->loop);
-    if (!rpc_share_spends_turn(p->share, turn))
-        p->turn = turn;
-    else if (p->turn != turn && rpc_conn_unread(p->conn))
+    const uint64_t iteration = loop_now(p->server->loop);
+    if (!rpc_share_must_yield(p->share, iteration))
+        p->iteration = iteration;
+    else if (p->iteration != iteration && rpc_conn_unread(p->conn))
         join_line(p, f);
 }
 
@@ -100,13 +100,13 @@ void rpc_peer_take_turn(struct rpc_peer *p, const struct rpc_frame *f)
 static void serve_line(struct rpc_share *share)
 {
     struct rpc_peer *p;
-    for (uint32_t frames = 0; frames < SHARE_TURN && (p = first_in_line(share));) {
+    for (uint32_t frames = 0; frames < SHARE_PER_ITERATION && (p = first_in_line(share));) {
         list_remove(&p->in_line);
-        p->turn = loop_now(p->server->loop);
+        p->iteration = loop_now(p->server->loop);
         frames += 1 + (rpc_peer_is_full(p) ? 0 : rpc_conn_unread(p->conn) / p->frame_bytes);
         rpc_peer_obey_share(p);
     }
-    call_next_turn(share);
+    call_next_iteration(share);
 }
 
 void rpc_peer_on_held(struct loop_timer *timer)
@@ -152,7 +152,7 @@ void rpc_peer_leave_share(struct rpc_peer *p)
     struct rpc_server *s = p->server;
     if (p->share) {
         list_remove(&p->in_line);
-        call_next_turn(p->share);
+        call_next_iteration(p->share);
         p->share->connections--;
         s->client_connections--;
     }

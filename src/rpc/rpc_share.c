@@ -64,9 +64,9 @@ bool rpc_share_is_congested(const struct rpc_share *s, uint64_t of_connection)
     return s->unsent >= SHARE_UNSENT && of_connection >= SHARE_UNSENT / 4096;
 }
 
-bool rpc_share_spends_turn(struct rpc_share *s, uint64_t turn)
+bool rpc_share_must_yield(struct rpc_share *s, uint64_t iteration)
 {
-    s->in_turn = s->turn == turn ? s->in_turn + 1 : 1;
-    s->turn = turn;
-    return s->in_turn >= SHARE_TURN;
+    s->in_iteration = s->iteration == iteration ? s->in_iteration + 1 : 1;
+    s->iteration = iteration;
+    return s->in_iteration >= SHARE_PER_ITERATION;
 }

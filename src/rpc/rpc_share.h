@@ -13,21 +13,21 @@
 
 #include "base/list.h"
 
-#define SHARE_REQUESTS 2048         /* in work at once; the busy clients divide them */
-#define SHARE_BUSY     64           /* requests in work from which a client is busy; no share is smaller */
-#define SHARE_FLOOR    16           /* requests that a connection may have in work whatever its client has */
-#define SHARE_BYTES    (64u << 20)  /* of one client's requests in work */
-#define SHARE_OVERHEAD 4096         /* bytes that a request counts beside its own: what the server keeps about it */
-#define SHARE_UNSENT   (256u << 20) /* bytes of answers that wait for one client to read them */
-#define SHARE_TURN     512          /* requests of one client in one turn of the loop */
-#define SHARE_BUCKETS  1024
+#define SHARE_REQUESTS      2048        /* in work at once; the busy clients divide them */
+#define SHARE_BUSY          64          /* requests in work from which a client is busy; no share is smaller */
+#define SHARE_FLOOR         16          /* requests that a connection may have in work whatever its client has */
+#define SHARE_BYTES         (64u << 20) /* of one client's requests in work */
+#define SHARE_OVERHEAD      4096        /* bytes that a request counts beside its own: what the server keeps about it */
+#define SHARE_UNSENT        (256u << 20) /* bytes of answers that wait for one client to read them */
+#define SHARE_PER_ITERATION 512          /* requests of one client in one turn of the loop */
+#define SHARE_BUCKETS       1024
 
 struct rpc_share {
     struct rpc_share *next;
-    uint64_t holder, bytes, unsent, turn;
+    uint64_t holder, bytes, unsent, iteration;
     struct list line; /* the server's: connections that wait for a turn */
     uint32_t host;    /* a checksum of the address */
-    uint32_t references, connections, requests, in_turn;
+    uint32_t references, connections, requests, in_iteration;
 };
 
 struct rpc_shares {
@@ -48,4 +48,4 @@ bool rpc_share_is_full(const struct rpc_shares *all, const struct rpc_share *s, 
 /* The same for a connection that has so many bytes to send. One whose responses are read goes on. */
 bool rpc_share_is_congested(const struct rpc_share *s, uint64_t of_connection);
 /* Count a frame in this turn; true: the others come first now. */
-bool rpc_share_spends_turn(struct rpc_share *s, uint64_t turn);
+bool rpc_share_must_yield(struct rpc_share *s, uint64_t iteration);

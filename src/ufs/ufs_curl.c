@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/descriptors.h"
 
-#define TURN_BYTES (1u << 20) /* of one socket, before the others have their turn */
+#define BYTES_PER_ITERATION (1u << 20) /* of one socket, before the others have their turn */
 
 struct socket_watch {
     struct io_watch watch;
@@ -37,7 +37,7 @@ static void on_ready(struct io_watch *watch, uint32_t events)
     int what = (events & POLLIN ? CURL_CSELECT_IN : 0) | (events & POLLOUT ? CURL_CSELECT_OUT : 0);
     if (events & (POLLERR | POLLHUP))
         what |= CURL_CSELECT_IN | CURL_CSELECT_OUT;
-    uint64_t before, until = c->moved_bytes + TURN_BYTES;
+    uint64_t before, until = c->moved_bytes + BYTES_PER_ITERATION;
     do {
         before = c->moved_bytes;
         act(c, watch->fd, what);

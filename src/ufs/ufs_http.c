@@ -42,7 +42,7 @@
 #define NAME_PAUSE_MS         1000u
 #define TRUST_S               600L /* for so long the parsed certificates are reused */
 #define FAILURES_MAX          16u  /* in a row; then retries take turns */
-#define TURN_NS               (200 * NS_PER_MS)
+#define INTERVAL_NS           (200 * NS_PER_MS)
 #define ROUNDING_NS           (2 * NS_PER_MS) /* libcurl counts a timeout in whole milliseconds */
 #define DEAD_NS               (3 * NS_PER_S)  /* without a response, at least; then the connection may be dead */
 #define IDLE_S                118L            /* libcurl's own limit for reusing an idle connection */
@@ -54,13 +54,13 @@ struct ufs_http {
     struct ufs_connections connections;
     struct list waiting; /* requests, for a connection */
     struct list held;    /* retries, for their turn */
-    struct loop_timer turn;
+    struct loop_timer retry_timer;
     unsigned failures; /* in a row */
     uint64_t tried_ns,
         suspect_ns; /* when a new connection last tested the pool; connections from before this time may be dead */
     struct ufs_line line;
     unsigned transfers, urgent; /* under way; requests among them that were urgent */
-    unsigned turns;
+    unsigned rotations;
     char *ca_file; /* NULL: the system's */
     bool insecure, is_cluster;
     char proxy[1024];       /* "": that of the environment */
@@ -505,7 +505,7 @@ static void begin(struct ufs_http_request *q)
 static struct ufs_http_request *next_waiting(struct ufs_http *h)
 {
     struct ufs_http_request *best = list_entry(h->waiting.next, struct ufs_http_request, link);
-    if (++h->turns % LINE_FAIR_TURN == 0)
+    if (++h->rotations % LINE_FAIR_SHARE == 0)
         return best;
     for (struct list *e = best->link.next; e != &h->waiting && priority_of(best) != UFS_URGENT; e = e->next) {
         struct ufs_http_request *q = list_entry(e, struct ufs_http_request, link);
@@ -581,13 +581,13 @@ static void check_waiting(struct loop_timer *timer)
     fail_unsent(q);
 }
 
-static void next_turn(struct loop_timer *timer)
+static void release_next_retry(struct loop_timer *timer)
 {
-    struct ufs_http *h = container_of(timer, struct ufs_http, turn);
+    struct ufs_http *h = container_of(timer, struct ufs_http, retry_timer);
     if (list_empty(&h->held))
         return;
     list_push_back(&h->waiting, list_pop_front(&h->held));
-    loop_timer_start(h->loop, timer, clock_ns() + TURN_NS);
+    loop_timer_start(h->loop, timer, clock_ns() + INTERVAL_NS);
     send_waiting(h);
 }
 
@@ -602,8 +602,8 @@ void ufs_http_start(struct ufs_http *h, struct ufs_http_request *q)
     recheck_soon(q);
     q->is_held = q->is_retry && h->failures >= FAILURES_MAX;
     list_push_back(q->is_held ? &h->held : &h->waiting, &q->link);
-    if (q->is_held && !loop_timer_running(&h->turn))
-        next_turn(&h->turn);
+    if (q->is_held && !loop_timer_running(&h->retry_timer))
+        release_next_retry(&h->retry_timer);
     else if (!q->is_held && may_pass_limit(h, q))
         begin(q);
     send_waiting(h);
@@ -659,7 +659,7 @@ int ufs_http_new(struct loop *loop, const struct ufs_http_options *o, struct ufs
     ufs_http_no_proxy(o->proxy, h->no_proxy, sizeof(h->no_proxy));
     list_init(&h->waiting);
     list_init(&h->held);
-    loop_timer_init(&h->turn, next_turn);
+    loop_timer_init(&h->retry_timer, release_next_retry);
     *ret = take(h);
     return 0;
 }
@@ -690,7 +690,7 @@ static void free_now(struct loop_job *job)
 void ufs_http_close(struct ufs_http *h, void (*closed)(void *arg), void *arg)
 {
     assert(!h->transfers && !h->urgent && list_empty(&h->waiting) && list_empty(&h->held));
-    loop_timer_stop(h->loop, &h->turn);
+    loop_timer_stop(h->loop, &h->retry_timer);
     ufs_connections_close(&h->connections);
     h->closed = closed;
     h->closed_arg = arg;

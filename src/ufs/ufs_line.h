@@ -55,4 +55,4 @@ void ufs_line_received(struct ufs_line *l, uint64_t bytes, uint64_t spent_ns);
 uint32_t ufs_line_part_bytes(const struct ufs_line *l);
 
 /* Of so many free places in a queue with priorities, one goes to the request that has waited longest. So none starves. */
-#define LINE_FAIR_TURN 8u
+#define LINE_FAIR_SHARE 8u

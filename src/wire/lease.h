@@ -22,7 +22,7 @@ enum notice_kind {
                            * name ".": it is a directory, and its mode, owner, group or ACL may have changed */
     NOTICE_NAME = 2,           /* this name in the directory `inode` was created, replaced or removed */
     NOTICE_ALL = 3,            /* anything may have changed: all leases have ended; version 1: but those of catalogs */
-    NOTICE_TURN = 4,           /* another writer of the inode waits for our write_turn; version 1: a copy does */
+    NOTICE_WRITE_LEASE = 4,    /* another writer of the inode waits for our write_turn; version 1: a copy does */
     NOTICE_GIVE_BACK = 5,      /* somebody waits for this own directory; inode 0: for all. The leader repeats it */
     NOTICE_CATALOG = 6,        /* as NOTICE_INODE, of an inode that catalogs may have */
     NOTICE_CATALOG_NAME = 7,   /* and it may have lost its name */

@@ -99,7 +99,7 @@ static inline const char *writeback_state_name(uint8_t state)
 
 /* What an entry waits for. Only a ledger tells. */
 enum writeback_reason {
-    REASON_TURN = 1,
+    REASON_QUEUED = 1,
     REASON_DELAY,
     REASON_ENTRY,
     REASON_QUIET,
@@ -118,7 +118,7 @@ enum writeback_reason {
 static inline const char *writeback_reason_text(uint8_t reason)
 {
     static const char *const texts[] = {
-        [REASON_TURN] = "a free worker",
+        [REASON_QUEUED] = "a free worker",
         [REASON_DELAY] = "further changes",
         [REASON_ENTRY] = "an earlier change",
         [REASON_QUIET] = "a pause in removals, and the changes that mounts still hold",

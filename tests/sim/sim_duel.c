@@ -74,11 +74,11 @@ void duel_start(struct world *w)
     struct node *leader = world_leader(w);
     if (leader)
         a = leader->slot;
-    if (d->begun || d->turns || a == b || w->nodes[a]->dead || w->nodes[b]->dead)
+    if (d->begun || d->iterations || a == b || w->nodes[a]->dead || w->nodes[b]->dead)
         return;
     trace(w, "duel of n%u and n%u", a, b);
     *d = (struct duel){
-        .number = d->number, .rivals = {w->nodes[a], w->nodes[b]}, .turns = between(&w->nemesis_random, 3, 7)};
+        .number = d->number, .rivals = {w->nodes[a], w->nodes[b]}, .iterations = between(&w->nemesis_random, 3, 7)};
     if (w->params.faults[FAULT_members] && chance(&w->nemesis_random, 500))
         plan_members(w);
     plan_turn(w, 0);
@@ -90,15 +90,15 @@ void duel_turn(struct world *w, uint64_t number)
     if (number != d->number)
         return;
     mend(w);
-    if (d->turns == 0 || d->rivals[0]->dead || d->rivals[1]->dead) {
+    if (d->iterations == 0 || d->rivals[0]->dead || d->rivals[1]->dead) {
         d->begun = false;
-        d->turns = 0;
+        d->iterations = 0;
         return;
     }
     struct node *up = d->rivals[d->up], *away = d->rivals[!d->up];
     bool polite = params_leases_hold(&w->params);
     cut(w, 1u << away->slot, nemesis_alive(w));
-    d->turns--;
+    d->iterations--;
     d->up = !d->up;
     if (node_leads(up) && d->begun && !polite) {
         /* It still believes to lead its old term: a restart makes it a candidate. */

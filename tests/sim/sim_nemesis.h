@@ -40,8 +40,8 @@ enum aimed {
 
 struct duel {
     struct node *rivals[2];
-    uint32_t turns; /* to come; 0: none */
-    uint32_t up;    /* whose turn is next */
+    uint32_t iterations; /* to come; 0: none */
+    uint32_t up;         /* whose turn is next */
     bool begun;
     uint64_t number; /* of what is planned next: other plans are void */
     /* Each demotes one of the two bystanders as soon as it leads, and keeps the other, or nobody: the two changes

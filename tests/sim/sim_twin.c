@@ -78,7 +78,7 @@ uint64_t loop_now(const struct loop *loop)
     return node_now_ms(t->n) * 1000000 - t->behind_ns + (SIM_MUTANT(link_lease_forgotten) ? 1ull << 60 : 0);
 }
 
-void loop_at_turn_end(struct loop *loop, struct loop_hook *hook)
+void loop_at_iteration_end(struct loop *loop, struct loop_hook *hook)
 {
     loop->hook = hook;
 }

@@ -37,7 +37,7 @@ static void on_response(struct peer_call *call, int result, const struct rpc_fra
     struct pull_call *c = container_of(call, struct pull_call, call);
     struct block_pull *p = take(c->pull);
     p->open--;
-    loop_at_turn_end(p->loop, &p->step);
+    loop_at_iteration_end(p->loop, &p->step);
     if (result == -CV_BAD_CHECKSUM && !(c->message.flags & BLOCK_VERIFY) && p->result == 0) {
         c->message.flags |= BLOCK_VERIFY; /* then the source drops what is damaged */
         return request_range(p, c);
@@ -86,7 +86,7 @@ static void step(struct loop_hook *hook)
 static void piece_freed(struct ufs_flow *flow)
 {
     struct block_pull *p = container_of(flow, struct block_pull, flow);
-    loop_at_turn_end(p->loop, &p->step);
+    loop_at_iteration_end(p->loop, &p->step);
 }
 
 void block_pull_start(struct block_pull *p)
@@ -95,11 +95,11 @@ void block_pull_start(struct block_pull *p)
     p->patience_ns = p->deadline_ns - min(p->deadline_ns, clock_ns());
     ufs_flow_init(&p->flow, piece_freed);
     loop_hook_init(&p->step, step);
-    loop_at_turn_end(p->loop, &p->step);
+    loop_at_iteration_end(p->loop, &p->step);
 }
 
 void block_pull_cancel(struct block_pull *p)
 {
     p->result = -ECANCELED;
-    loop_at_turn_end(p->loop, &p->step);
+    loop_at_iteration_end(p->loop, &p->step);
 }

@@ -148,7 +148,7 @@ static bool rate_allows(struct fetch_queue *q)
 static struct fetch *next(struct fetch_queue *q)
 {
     const uint32_t slots = q->stopping ? UINT32_MAX : slots_of(q);
-    const bool reversed = q->turns % LINE_FAIR_TURN == LINE_FAIR_TURN - 1;
+    const bool reversed = q->started % LINE_FAIR_SHARE == LINE_FAIR_SHARE - 1;
     struct fetch *f = NULL;
     for (unsigned i = 0; !f && i < UFS_PRIORITIES; i++)
         f = next_of(q, &q->peers, i);
@@ -163,7 +163,7 @@ static struct fetch *next(struct fetch_queue *q)
 static void take_slot(struct fetch_queue *q, struct fetch *f)
 {
     q->active++;
-    q->turns++;
+    q->started++;
     rate_add(&q->rate, f->bytes);
     f->takes_share = f->priority != UFS_URGENT;
     f->source->share += f->takes_share;

@@ -40,9 +40,9 @@ struct fetch_queue {
     struct worker_attachments *attachments;
     struct list stores;
     struct fetch_source peers;
-    uint32_t active, turns; /* slots in use; fetches that have got one */
-    uint64_t active_bytes;  /* that will be cached */
-    struct rate rate;       /* a range counts when it starts */
+    uint32_t active, started; /* slots in use; fetches that have got one */
+    uint64_t active_bytes;    /* that will be cached */
+    struct rate rate;         /* a range counts when it starts */
     struct loop_timer pace;
     bool starting, stopping;
 };

@@ -294,7 +294,7 @@ static bool searches_elsewhere(struct run *r)
 }
 
 /* The store has failed. Returns whether the flight goes on, to ask the peers that it has skipped. */
-static bool turns_to_peers(struct run *r)
+static bool falls_back_to_peers(struct run *r)
 {
     if (r->result < 0 || r->all->stopping)
         return false;
@@ -344,7 +344,7 @@ static void got(struct ufs_op *op)
     } else if (e < 0 && e != -CV_NO_SPACE && e != -ECANCELED && r->result == 0) {
         log_warn(e, "inode %llu, '%s': %s", (unsigned long long)f->block.inode, f->origin.key, op->message);
     }
-    if (e < 0 && turns_to_peers(r))
+    if (e < 0 && falls_back_to_peers(r))
         return go_on(r);
     if (e < 0)
         run_fail(r, run_error_of(op, e));
@@ -362,7 +362,7 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
     if (result < 0 || r->result < 0) {
         worker_outcomes_no_store(r->all->o.core->outcomes, r->block.attachment, result);
         r->getting = false;
-        if (!turns_to_peers(r))
+        if (!falls_back_to_peers(r))
             run_fail(r, result);
         go_on(r);
         return;

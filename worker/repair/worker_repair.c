@@ -17,13 +17,13 @@
 #include "worker/repair/copy_block.h"
 #include "worker/repair/copy_here.h"
 
-#define THREADS       64u /* of one batch */
-#define SYNC_THREADS  8u
-#define TURN_NS       (3 * NS_PER_S) /* for the writers of an open file to yield */
-#define TURN_AGAIN_NS (20 * NS_PER_MS)
-#define LINGER_NS     (5 * NS_PER_S)   /* of the session, without work */
-#define FOLLOW_NS     (50 * NS_PER_MS) /* the leader may be looking for more */
-#define FOLLOWS       4
+#define THREADS              64u /* of one batch */
+#define SYNC_THREADS         8u
+#define WRITE_LEASE_WAIT_NS  (3 * NS_PER_S) /* for the writers of an open file to yield */
+#define WRITE_LEASE_RETRY_NS (20 * NS_PER_MS)
+#define LINGER_NS            (5 * NS_PER_S)   /* of the session, without work */
+#define FOLLOW_NS            (50 * NS_PER_MS) /* the leader may be looking for more */
+#define FOLLOWS              4
 
 struct worker_repair {
     struct copy_thread thread;
@@ -112,13 +112,13 @@ static int begin(struct batch *b, const struct wire_list *blocks, struct buf *re
 {
     struct copy_thread *t = &b->repair->thread;
     struct msg_copy_begin_response a;
-    uint64_t until_ns = clock_ns() + TURN_NS;
+    uint64_t until_ns = clock_ns() + WRITE_LEASE_WAIT_NS;
     do {
         int r = copy_thread_call(t, MSG_copy_begin, &(struct msg_copy_begin){*blocks}, response);
         if (r < 0 || (r = msg_copy_begin_response_decode(response->p, response->n, &a)) < 0)
             return r;
     } while (!a.plans.count && a.waiting && clock_ns() < until_ns &&
-             thread_sleep(&t->base, clock_ns() + TURN_AGAIN_NS));
+             thread_sleep(&t->base, clock_ns() + WRITE_LEASE_RETRY_NS));
     rec_for_each (copy_plan, plan, &a.plans)
         if (b->count < REPLICA_BATCH_MAX)
             b->plans[b->count++] = plan;

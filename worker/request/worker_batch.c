@@ -38,7 +38,7 @@ static void on_worked(struct disk_task *task, int result)
     }
     b->count = 0;
     if (!list_empty(&b->waiting))
-        loop_at_turn_end(b->loop, &b->start);
+        loop_at_iteration_end(b->loop, &b->start);
 }
 
 static void start(struct loop_hook *hook)
@@ -82,6 +82,6 @@ void worker_batch_add(struct worker_batch *b, struct worker_request *q, worker_b
     assert(b->work == work);
     q->back = back;
     list_push_back(&b->waiting, &q->link);
-    loop_at_turn_end(b->loop, &b->start);
+    loop_at_iteration_end(b->loop, &b->start);
     pass_stuck_batch(b, loop_now(b->loop));
 }

@@ -350,7 +350,7 @@ static void blocks_copied(struct writeback_shadow *s)
 struct reading {
     struct shadow_read read;
     int result;
-    struct writeback_turn turn;
+    struct writeback_waiter waiter;
     struct worker_call call;
     struct task *task;
     struct ufs_read *rd;
@@ -392,12 +392,12 @@ static void read_done(struct shadow_read *read, int result)
     send_report(x->task, &x->call, WRITEBACK_READ);
 }
 
-static void read_now(struct writeback_turn *turn)
+static void read_now(struct writeback_waiter *waiter)
 {
-    struct reading *x = container_of(turn, struct reading, turn);
+    struct reading *x = container_of(waiter, struct reading, waiter);
     struct ufs_read *rd = x->rd;
     rd->cancel = NULL;
-    if (turn->bytes)
+    if (waiter->bytes)
         return writeback_shadow_read(&x->task->shadow, &x->read);
     free(x);
     rd->done(rd, -ECANCELED);
@@ -406,8 +406,8 @@ static void read_now(struct writeback_turn *turn)
 static void read_cancel(struct ufs_read *rd)
 {
     struct reading *x = rd->state;
-    x->turn.at_once = true;
-    x->turn.bytes = 0;
+    x->waiter.at_once = true;
+    x->waiter.bytes = 0;
 }
 
 /* NULL: the read has failed. */
@@ -439,11 +439,11 @@ static void source_read(struct ufs_source *source, struct ufs_read *rd)
     if (!x)
         return;
     t->copies_parts = t->copies_parts && !store_has_part(t, rd->offset / t->part_bytes); /* it has refused to */
-    x->turn =
-        (struct writeback_turn){.bytes = rd->n + rd->after, .at_once = rd->offset % t->part_bytes != 0, .go = read_now};
+    x->waiter = (struct writeback_waiter){
+        .bytes = rd->n + rd->after, .at_once = rd->offset % t->part_bytes != 0, .go = read_now};
     rd->state = x;
     rd->cancel = read_cancel;
-    writeback_pace_wait(t->tasks->pace, &x->turn);
+    writeback_pace_wait(t->tasks->pace, &x->waiter);
 }
 
 void task_source_start(struct task *t)

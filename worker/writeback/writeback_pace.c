@@ -11,12 +11,12 @@ static void let_go(struct loop_timer *timer)
     struct writeback_pace *p = container_of(timer, struct writeback_pace, timer);
     uint64_t now = loop_now(p->loop);
     list_for_each_safe (e, &p->waiting) {
-        struct writeback_turn *turn = list_entry(e, struct writeback_turn, link);
-        if (rate_delay_ns(&p->rate, now, p->options->upload_rate, BURST_NS) && !turn->at_once)
+        struct writeback_waiter *waiter = list_entry(e, struct writeback_waiter, link);
+        if (rate_delay_ns(&p->rate, now, p->options->upload_rate, BURST_NS) && !waiter->at_once)
             continue;
-        rate_add(&p->rate, turn->bytes);
-        list_remove(&turn->link);
-        turn->go(turn);
+        rate_add(&p->rate, waiter->bytes);
+        list_remove(&waiter->link);
+        waiter->go(waiter);
     }
     if (list_empty(&p->waiting))
         loop_timer_stop(p->loop, timer);
@@ -31,9 +31,9 @@ void writeback_pace_init(struct writeback_pace *p, struct loop *loop, const stru
     list_init(&p->waiting);
 }
 
-void writeback_pace_wait(struct writeback_pace *p, struct writeback_turn *turn)
+void writeback_pace_wait(struct writeback_pace *p, struct writeback_waiter *waiter)
 {
-    list_init(&turn->link);
-    list_push_back(&p->waiting, &turn->link);
+    list_init(&waiter->link);
+    list_push_back(&p->waiting, &waiter->link);
     let_go(&p->timer);
 }

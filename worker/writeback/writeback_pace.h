@@ -14,13 +14,13 @@ struct writeback_pace {
     struct rate rate;
 };
 
-struct writeback_turn {
+struct writeback_waiter {
     struct list link;
     uint64_t bytes;
     bool at_once; /* its bytes only delay the others */
-    void (*go)(struct writeback_turn *turn);
+    void (*go)(struct writeback_waiter *waiter);
 };
 
 void writeback_pace_init(struct writeback_pace *p, struct loop *loop, const struct worker_options *options);
 /* turn->go runs exactly once, inside this call or later. The caller may set at_once while it waits. */
-void writeback_pace_wait(struct writeback_pace *p, struct writeback_turn *turn);
+void writeback_pace_wait(struct writeback_pace *p, struct writeback_waiter *waiter);

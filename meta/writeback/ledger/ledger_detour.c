@@ -165,7 +165,7 @@ bool ledger_detour_is_over(struct ledger *l, const struct writeback_item *dir, c
            !(ledger_is_closed(l, e) && ledger_has_marker(l, e->row.key, l->tally.generation - 1));
 }
 
-int ledger_detour_turn(struct ledger *l, struct writeback_item *dir, struct ledger_entry *e)
+int ledger_advance_temp_prefix(struct ledger *l, struct writeback_item *dir, struct ledger_entry *e)
 {
     char name[META_NAME_MAX];
     const bool returns = lasts(dir, e) && !dir->inode.unrecorded_ns &&

@@ -70,7 +70,7 @@ static int end_rename(struct ledger *l, struct ledger_entry *e)
 }
 
 /* A closed rename would record open entries, which those that wait for it would overtake. So it waits for G2. */
-int ledger_rename_turn(struct ledger *l, struct ledger_entry *e, struct ledger_expansion *x)
+int ledger_advance_rename(struct ledger *l, struct ledger_entry *e, struct ledger_expansion *x)
 {
     struct writeback_item *t = ledger_item(l, e->id.inode);
     const uint32_t marks = t ? t->inode.writeback_flags : 0;
@@ -82,7 +82,7 @@ int ledger_rename_turn(struct ledger *l, struct ledger_entry *e, struct ledger_e
         return ledger_commit(l);
     }
     if (e->row.flags & ENTRY_DETOUR)
-        return ledger_detour_turn(l, t, e);
+        return ledger_advance_temp_prefix(l, t, e);
     if (is_away && marks & MARK_SPREADING && t->inode.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN))
         return await_listing(l, e, &t->inode, x);
     if (is_away && (marks & (MARK_SPREADING | MARK_TOO_DEEP)) == MARK_TOO_DEEP)

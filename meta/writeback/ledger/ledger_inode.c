@@ -225,7 +225,7 @@ static uint64_t delegated_until(struct ledger *l, const struct meta_inode *i)
     return r == -CV_OWNED || !ledger_ok(l, r) ? max(now + GIVE_BACK_NS, ledger_recheck_ns(l, until_ns)) : 0;
 }
 
-int ledger_inode_turn(struct ledger *l, uint64_t inode)
+int ledger_advance_inode(struct ledger *l, uint64_t inode)
 {
     struct writeback_item *t = ledger_item(l, inode);
     if (!t || !t->inode.writeback_due_ns || t->inode.writeback_due_ns > l->u->now_ns)
@@ -253,5 +253,5 @@ int ledger_inode_turn(struct ledger *l, uint64_t inode)
                                                     .version_ns = LEDGER_NEVER_FINALIZED, .size = t->inode.size});
     if (writeback_has_spilled_all(t) && !may_be_written(l, t))
         return make_clean(l, t, l->u->now_ns);
-    return e ? ledger_write_turn(l, t, e) : finish(l, t);
+    return e ? ledger_advance_write(l, t, e) : finish(l, t);
 }

@@ -36,7 +36,7 @@ static void append(struct listing *s, struct rec_writeback_entry shown, uint32_t
     if (!visible)
         shown.key = shown.message = shown.upload_id = TEXT("");
     if (shown.state == WRITEBACK_WAITING && !shown.reason)
-        shown.reason = e && e->row.reason != REASON_ENTRY && e->row.reason ? e->row.reason : REASON_TURN;
+        shown.reason = e && e->row.reason != REASON_ENTRY && e->row.reason ? e->row.reason : REASON_QUEUED;
     if (shown.state == WRITEBACK_WAITING && s->reasons && e && ledger_waits(l, e, &awaited)) {
         shown.reason = REASON_ENTRY;
         shown.awaited = awaited.id.inode;

@@ -37,7 +37,7 @@
 #define GOES_ON     (LEDGER_PASSED + 1) /* a part of a turn has found nothing to do */
 
 /* On whose behalf a turn runs: a deletion, a write with its inode, or an inode alone. */
-struct turn {
+struct visit {
     struct ledger *l;
     struct ledger_entry *e;
     struct writeback_item *t;
@@ -53,7 +53,7 @@ uint64_t ledger_recheck_ns(const struct ledger *l, uint64_t since_ns)
 }
 
 /* until_ns 0: not known. */
-static void note_wait(struct turn n, enum writeback_reason reason, uint64_t until_ns)
+static void note_wait(struct visit n, enum writeback_reason reason, uint64_t until_ns)
 {
     struct ledger *l = n.l;
     until_ns = until_ns ?: ledger_recheck_ns(l, n.e ? n.e->row.first_ns : n.t->inode.writeback_since_ns);
@@ -75,13 +75,13 @@ static void note_wait(struct turn n, enum writeback_reason reason, uint64_t unti
         ledger_want_cut(l);
 }
 
-static int postpone(struct turn n, enum writeback_reason reason, uint64_t until_ns)
+static int postpone(struct visit n, enum writeback_reason reason, uint64_t until_ns)
 {
     note_wait(n, reason, until_ns);
     return ledger_commit(n.l);
 }
 
-static int wait_for_entry(struct turn n, const struct ledger_entry *found)
+static int wait_for_entry(struct visit n, const struct ledger_entry *found)
 {
     struct ledger_entry *awaited = ledger_entry(n.l, found->id);
     ledger_assert(n.l, awaited && ledger_ranks_lower(awaited, n.e));
@@ -99,7 +99,7 @@ static int wait_for_entry(struct turn n, const struct ledger_entry *found)
 }
 
 /* W1 to W6. A change that is older than the entry and still in the inbox may be one that it has to wait for. */
-static int await_order(struct turn n)
+static int await_order(struct visit n)
 {
     struct ledger_entry found;
     if (n.e->row.changed_ns >= n.l->horizon_ns)
@@ -117,7 +117,7 @@ static bool is_fenced(const struct ledger *l, const struct ledger_key *k)
 }
 
 /* K2 and K7. */
-static int await_key(struct turn n, const struct ledger_key *k)
+static int await_key(struct visit n, const struct ledger_key *k)
 {
     if (k->row.writer)
         return postpone(n, REASON_KEY, 0);
@@ -126,7 +126,7 @@ static int await_key(struct turn n, const struct ledger_key *k)
 }
 
 /* K7. A step that only waits for its next attempt is ended for us, unless it is the copy that we need. */
-static int await_step(struct turn n, struct writeback_item *other, bool needs_copy)
+static int await_step(struct visit n, struct writeback_item *other, bool needs_copy)
 {
     const struct meta_writeback_row *row = &other->row;
     const bool rests =
@@ -158,7 +158,7 @@ static struct writeback_successor successor_of(struct ledger *l, const struct wr
 }
 
 /* The file has replaced another one, and its upload inherits from that one's object (writeback_overwrite.h). */
-static int await_predecessor(struct turn n)
+static int await_predecessor(struct visit n)
 {
     struct ledger *l = n.l;
     const bool inherits = n.t->row.predecessor && !writeback_spare_is_original(n.t);
@@ -178,7 +178,7 @@ static int await_predecessor(struct turn n)
 }
 
 /* `t` is the turn's own inode, or one that has to make way for it. */
-static int try_step(struct turn n, struct writeback_item *t, struct ledger_step s)
+static int try_step(struct visit n, struct writeback_item *t, struct ledger_step s)
 {
     struct ledger *l = n.l;
     int r = GOES_ON;
@@ -199,7 +199,7 @@ static int try_step(struct turn n, struct writeback_item *t, struct ledger_step 
 
 int ledger_try_step(struct ledger *l, struct writeback_item *t, struct ledger_entry *e, struct ledger_step s)
 {
-    const struct turn n = {l, e, t};
+    const struct visit n = {l, e, t};
     int r = e ? await_predecessor(n) : GOES_ON;
     return r == GOES_ON ? try_step(n, t, s) : r;
 }
@@ -211,7 +211,7 @@ static bool can_be_staged(const struct ledger *l, const struct meta_inode *i)
 }
 
 /* K3: the object at the key is about to be replaced by one of `writer`, or deleted (NULL). */
-static int make_way(struct turn n, struct ledger_key *k, const struct writeback_item *writer)
+static int make_way(struct visit n, struct ledger_key *k, const struct writeback_item *writer)
 {
     struct ledger *l = n.l;
     struct writeback_item *user = ledger_key_user(l, k);
@@ -298,9 +298,9 @@ static bool marker_is_back(struct ledger *l, const struct ledger_entry *e, const
            !ledger_entry_peek(l, ledger_key_first(&directory), &other) || other.row.kind != KIND_RMDIR;
 }
 
-int ledger_deletion_turn(struct ledger *l, struct ledger_entry *e)
+int ledger_advance_deletion(struct ledger *l, struct ledger_entry *e)
 {
-    const struct turn n = {l, e};
+    const struct visit n = {l, e};
     if (e->row.kind == KIND_RMDIR && e->row.flags & ENTRY_CLASHES && note_clashes_below(l, e))
         return ledger_commit(l) ?: LEDGER_PASSED;
     int r = await_order(n);
@@ -317,7 +317,7 @@ int ledger_deletion_turn(struct ledger *l, struct ledger_entry *e)
 }
 
 /* K5. The deletion has a higher rank, but from now on it waits for no write. So this closes no circle. */
-static int clear_clashes(struct turn n)
+static int clear_clashes(struct visit n)
 {
     struct ledger_key k;
     struct ledger_entry found;
@@ -336,7 +336,7 @@ static int clear_clashes(struct turn n)
 
 /* --- replaced directories ------------------------------------------------------------------------------------------- */
 
-static int await_deletion(struct turn n, struct ledger_entry *deletion)
+static int await_deletion(struct visit n, struct ledger_entry *deletion)
 {
     deletion->row.waiter_inode = n.e->id.inode;
     deletion->row.waiter_entry = n.e->id.number;
@@ -344,7 +344,7 @@ static int await_deletion(struct turn n, struct ledger_entry *deletion)
 }
 
 /* W7. m is the first entry at the key of a removed marker. If a new marker has replaced the deletion, this turn sends the request. */
-static int unmark(struct turn n, struct ledger_entry *m)
+static int unmark(struct visit n, struct ledger_entry *m)
 {
     struct ledger *l = n.l;
     struct ledger_key *k = ledger_key(l, m->row.key, false);
@@ -374,7 +374,7 @@ static int unmark(struct turn n, struct ledger_entry *m)
 
 /* W7. A rename that is not expanded yet may show that the directory has been replaced. So may a removal that is still in the inbox,
  * since a file is recorded under its present path. */
-static int await_old_marker(struct turn n, const struct ledger_key *k)
+static int await_old_marker(struct visit n, const struct ledger_key *k)
 {
     struct ledger *l = n.l;
     struct ledger_entry found;
@@ -395,7 +395,7 @@ static int await_old_marker(struct turn n, const struct ledger_key *k)
 }
 
 /* W8. As in K5, these deletions then wait for no write. The markers among them go first. */
-static int await_old_files(struct turn n, const struct ledger_key *k)
+static int await_old_files(struct visit n, const struct ledger_key *k)
 {
     struct ledger *l = n.l;
     struct ledger_entry dir = {0}, found;
@@ -423,7 +423,7 @@ static int await_old_files(struct turn n, const struct ledger_key *k)
 /* --- writes --------------------------------------------------------------------------------------------------------- */
 
 /* A newer entry or a living writer will bring a version. If the entry is outdated by then, G2 drops it. */
-static int lack_version(struct turn n)
+static int lack_version(struct visit n)
 {
     struct meta_inode *i = &n.t->inode;
     const bool is_last = !n.t->row.second_entry && text_equal(n.t->row.known_key, n.e->row.key);
@@ -449,7 +449,7 @@ static int lack_version(struct turn n)
 }
 
 /* A copy would cost the file its identity, so a write waits until K6 can be decided. */
-static int choose_move(struct turn n, struct ledger_step *s)
+static int choose_move(struct visit n, struct ledger_step *s)
 {
     struct ledger *l = n.l;
     struct ledger_entry rename;
@@ -464,9 +464,9 @@ static int choose_move(struct turn n, struct ledger_step *s)
     return GOES_ON;
 }
 
-int ledger_write_turn(struct ledger *l, struct writeback_item *t, struct ledger_entry *e)
+int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledger_entry *e)
 {
-    const struct turn n = {l, e, t};
+    const struct visit n = {l, e, t};
     const struct meta_inode *i = &t->inode;
     struct ledger_key *k = ledger_item_key(l, t, e->row.key);
     struct ledger_step s = ledger_choose_version(l, t, e);

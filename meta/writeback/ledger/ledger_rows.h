@@ -316,7 +316,7 @@ int ledger_detour_begin(struct ledger *l, uint64_t directory, uint64_t since_ns)
 void ledger_detour_record(struct ledger *l, const struct writeback_item *dir);
 /* dir may be NULL. */
 bool ledger_detour_is_over(struct ledger *l, const struct writeback_item *dir, const struct ledger_entry *e);
-int ledger_detour_turn(struct ledger *l, struct writeback_item *dir, struct ledger_entry *e);
+int ledger_advance_temp_prefix(struct ledger *l, struct writeback_item *dir, struct ledger_entry *e);
 
 /* --- ledger_record.c --- */
 struct writeback_item *ledger_item(struct ledger *l, uint64_t inode); /* queued or not. NULL: there is none */
@@ -367,15 +367,15 @@ bool ledger_waits_for_writer(struct ledger *l, struct writeback_item *t, const s
 bool ledger_may_finalize(const struct ledger *l, const struct writeback_item *t); /* although nobody has closed it */
 
 /* --- ledger_plan.c. A turn does what is next for an entry or inode, commits, and returns as the above --- */
-int ledger_write_turn(struct ledger *l, struct writeback_item *t, struct ledger_entry *e);
-int ledger_deletion_turn(struct ledger *l, struct ledger_entry *e);
+int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledger_entry *e);
+int ledger_advance_deletion(struct ledger *l, struct ledger_entry *e);
 /* Begin or repeat a step, unless its keys or the inodes of an overwrite are busy. */
 int ledger_try_step(struct ledger *l, struct writeback_item *t, struct ledger_entry *e, struct ledger_step s);
 int ledger_block(struct ledger *l, struct writeback_item *t, uint32_t error);
 uint64_t ledger_recheck_ns(const struct ledger *l, uint64_t since_ns);
 
 /* --- ledger_inode.c --- */
-int ledger_inode_turn(struct ledger *l, uint64_t inode);
+int ledger_advance_inode(struct ledger *l, uint64_t inode);
 bool ledger_misses_xattrs(struct ledger *l, const struct meta_inode *i); /* then it is blocked after its upload */
 
 /* --- ledger_expand.c --- */
@@ -383,7 +383,7 @@ struct ledger_expansion {
     bool inbox_is_long;
     uint32_t names, listings; /* of this request so far */
 };
-int ledger_rename_turn(struct ledger *l, struct ledger_entry *e, struct ledger_expansion *x);
+int ledger_advance_rename(struct ledger *l, struct ledger_entry *e, struct ledger_expansion *x);
 int ledger_advance_delegated(struct ledger *l, struct ledger_entry *e);
 
 /* --- ledger_generation.c and ledger_convert.c: in transactions of their own --- */

@@ -40,18 +40,18 @@ static bool is_due(struct run *u, uint64_t due_ns)
 
 /* --- entries without an inode --------------------------------------------------------------------------------------- */
 
-static int entry_turn(struct taking *k, struct ledger_ref id)
+static int advance_entry(struct taking *k, struct ledger_ref id)
 {
     struct ledger *l = k->l;
     struct ledger_entry *e = ledger_entry(l, id);
     if (!e || e->row.due_ns > l->u->now_ns)
         return l->error;
     if (ledger_is(e, KINDS_RENAME))
-        return ledger_rename_turn(l, e, &k->expansion);
+        return ledger_advance_rename(l, e, &k->expansion);
     if (e->row.kind == KIND_DELEGATED)
         return ledger_advance_delegated(l, e);
     if (e->row.kind != KIND_FENCE)
-        return ledger_deletion_turn(l, e);
+        return ledger_advance_deletion(l, e);
     ledger_key_wake(l, ledger_key(l, e->row.key, e->row.flags & ENTRY_DIRECTORY));
     ledger_end(l, e);
     return ledger_commit(l);
@@ -80,7 +80,7 @@ static void take_entries(struct taking *k, const struct ledger_generation *g)
         return;
     note_result(k, note_head(l, (uint32_t)g->number, due_ns[0]));
     for (uint32_t n = 0; n < count && has_room(k, slots) && is_due(l->u, due_ns[n]); n++) {
-        const int r = entry_turn(k, ids[n]);
+        const int r = advance_entry(k, ids[n]);
         slots -= r == -CV_NOT_PREPARED; /* it is likely to take one, so the rows behind it are not needed */
         note_result(k, r);
     }
@@ -140,7 +140,7 @@ static void take_inodes(struct taking *k)
     if (!u->dry)
         hints->hint_ns = w.count ? min(w.due[0].a, u->now_ns) : u->now_ns;
     for (; n < w.count && is_due(u, w.due[n].a) && has_room(k, k->l->offer->msg->slots); n++)
-        note_result(k, ledger_inode_turn(k->l, w.due[n].b));
+        note_result(k, ledger_advance_inode(k->l, w.due[n].b));
     if (!u->dry && !k->failure)
         hints->served_ns = min(n < w.count ? w.due[n].a : w.end_ns, u->now_ns);
 }

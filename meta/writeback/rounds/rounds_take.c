@@ -136,10 +136,10 @@ static int await_writers(struct take *k, enum writeback_writers writers)
 {
     if (!writeback_offer_awaits_writers(&k->pass.offer, &k->item, writers, uploads_large(k))) {
         writeback_item_put(&k->item, k->u->now_ns + WRITEBACK_DELAY_NS, false);
-        return TURN_HANDLED;
+        return VISIT_HANDLED;
     }
     k->upload_passed |= uploads_large(k) && notice_inheriting(k->u);
-    return TURN_PASSED;
+    return VISIT_PASSED;
 }
 
 static int give_step(struct take *k)
@@ -147,11 +147,11 @@ static int give_step(struct take *k)
     struct writeback_item *t = &k->item;
     const bool large = uploads_large(k), takes_state = uploads_content(k) && !k->plan.early;
     if (k->pass.offer.tasks + k->pass.offer.kept >= k->pass.offer.msg->slots)
-        return TURN_FULL;
+        return VISIT_FULL;
     int r = large ? writeback_offer_passes_large(&k->pass.offer, t) : k->upload_passed && t->inode.writeback_moved_ns;
     k->upload_passed |= large && takes_state && r > 0;
     if (r != 0)
-        return r < 0 ? r : TURN_PASSED;
+        return r < 0 ? r : VISIT_PASSED;
     const enum writeback_writers writers = takes_state ? writeback_writers_read(t) : WRITERS_STILL;
     if (writers != WRITERS_STILL)
         return await_writers(k, writers);
@@ -166,10 +166,10 @@ static int give_step(struct take *k)
         return r;
     writeback_offer_given(&k->pass.offer, t, large, takes_state);
     if (!k->pass.offer.put)
-        return TURN_HANDLED;
+        return VISIT_HANDLED;
     put_holder(k);
     writeback_put_leased(t);
-    return TURN_HANDLED;
+    return VISIT_HANDLED;
 }
 
 /* --- what needs no worker ------------------------------------------------------------------------------------------- */
@@ -223,7 +223,7 @@ static int reindex(struct take *k)
     int r = k->indexed ? 0 : writeback_reindex(k->u, k->item.inode.attachment, k->pass.offer.put);
     k->indexed = true;
     k->u->q->hold_ms = 0;
-    return r < 0 ? r : TURN_PASSED;
+    return r < 0 ? r : VISIT_PASSED;
 }
 
 /* The item stays due, and gets its next plan with the next request. */
@@ -232,7 +232,7 @@ static int unchain(struct take *k)
     k->upload_passed |= k->item.inode.writeback_bytes >= WRITEBACK_LARGE_BYTES;
     texts_release(k->u, 0);
     int r = writeback_leave_chain(k->u, k->plan.unchained, k->pass.offer.put);
-    return r < 0 && r != -ENOENT && r != -CV_BAD_FORMAT ? r : TURN_PASSED;
+    return r < 0 && r != -ENOENT && r != -CV_BAD_FORMAT ? r : VISIT_PASSED;
 }
 
 /* The next search finds those that this leaves out. */
@@ -309,7 +309,7 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
     if (r == 0 && (r = delegation_check(k->u, &k->item.inode)) == -CV_OWNED) {
         k->upload_passed = true;
         k->u->q->hold_ms = GIVE_BACK_MS;
-        return TURN_PASSED;
+        return VISIT_PASSED;
     }
     if (r == 0)
         r = make_plan(k);
@@ -317,12 +317,12 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
         r = writeback_item_read_any(&k->partner, k->u, k->plan.holder.id);
     const bool sheds = r == 0 && (k->plan.action == ACTION_SHED || k->plan.action == ACTION_DISCARD);
     if (sheds && ids_left(k->u, 1) < 0)
-        return TURN_PASSED;
+        return VISIT_PASSED;
     if (r == 0 && k->pass.offer.put)
         r = writeback_item_reserve(k->u, sheds ? SHED_ROWS : 0);
     if (r < 0)
-        return r == -ENOENT || r == -CV_BAD_FORMAT ? TURN_PASSED : r; /* one damaged inode does not stop the others */
-    if (k->item.row.error == CV_WRITE_FAILED)                         /* the plan says whether that still holds */
+        return r == -ENOENT || r == -CV_BAD_FORMAT ? VISIT_PASSED : r; /* one damaged inode does not stop the others */
+    if (k->item.row.error == CV_WRITE_FAILED)                          /* the plan says whether that still holds */
         writeback_item_forget_errors(&k->item);
     if (k->item.row.error == ENOTEMPTY && !k->item.row.step && !is_cached(k->u, k->item.inode.attachment))
         k->item.row.error = 0; /* the same for ACTION_OUTLAST */
@@ -337,12 +337,12 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
     if (k->plan.action == ACTION_FINISH || k->plan.action == ACTION_CLEAN)
         return writeback_pass_finish(pass, &k->item, k->plan.action == ACTION_FINISH);
     if (!k->pass.offer.put)
-        return TURN_HANDLED;
+        return VISIT_HANDLED;
     postpone(k);
     request_removals_below(k);
     if (k->item.inode.writeback_due_ns) /* it may be at the head of the queue again */
         pass->left_ns = min(pass->left_ns, k->item.inode.writeback_due_ns);
-    return TURN_HANDLED;
+    return VISIT_HANDLED;
 }
 
 static int begin_pass(struct writeback_pass *pass, const struct writeback_window *w)
@@ -363,6 +363,6 @@ int rounds_take(struct run *u)
         return min(r, 0);
     if (writeback_tally(u, msg->attachment).spreading)
         return writeback_spread(u, msg->attachment);
-    struct take k = {u, {.offer = {u, msg}, .begin = begin_pass, .turn = take_one}};
+    struct take k = {u, {.offer = {u, msg}, .begin = begin_pass, .visit = take_one}};
     return writeback_pass_run(&k.pass);
 }

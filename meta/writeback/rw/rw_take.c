@@ -3,7 +3,7 @@
 #include "meta/lease/meta_pause.h"
 #include "meta/writeback/rw/rw_plan.h"
 
-struct turn {
+struct visit {
     struct writeback_pass *pass;
     struct writeback_item item, partner;
     struct rw_plan plan;
@@ -70,7 +70,7 @@ static bool may_move(const struct writeback_item *t)
            !t->row.publishes && t->u->m->level >= META_LEVEL_MARKS;
 }
 
-static int step_describe(struct turn *k, bool again)
+static int step_describe(struct visit *k, bool again)
 {
     struct writeback_item *t = &k->item;
     struct rec_writeback_task task = writeback_pass_task(t);
@@ -86,23 +86,23 @@ static int step_describe(struct turn *k, bool again)
     return writeback_offer_append(&k->pass->offer, t, &task, &version);
 }
 
-static int give_step(struct turn *k)
+static int give_step(struct visit *k)
 {
     struct writeback_offer *o = &k->pass->offer;
     struct writeback_item *t = &k->item;
     const bool reads = k->plan.step == WRITEBACK_UPLOAD && k->plan.action != RW_CHECK && S_ISREG(t->inode.mode);
     const bool large = reads && t->inode.size >= WRITEBACK_LARGE_BYTES, takes_state = reads && !k->plan.early;
     if (o->tasks + o->kept >= o->msg->slots)
-        return TURN_FULL;
+        return VISIT_FULL;
     int r = large ? writeback_offer_passes_large(o, t) : 0;
     if (r != 0)
-        return r < 0 ? r : TURN_PASSED;
+        return r < 0 ? r : VISIT_PASSED;
     const enum writeback_writers writers = takes_state ? writeback_writers_read(t) : WRITERS_STILL;
     if (writers != WRITERS_STILL && writeback_offer_awaits_writers(o, t, writers, large))
-        return TURN_PASSED;
+        return VISIT_PASSED;
     if (writers != WRITERS_STILL) {
         writeback_item_put(t, t->u->now_ns + WRITEBACK_DELAY_NS, false);
-        return TURN_HANDLED;
+        return VISIT_HANDLED;
     }
     const bool again = k->plan.action != RW_BEGIN && !(reads && writeback_early_continues(o, t));
     if (k->plan.action == RW_BEGIN)
@@ -118,12 +118,12 @@ static int give_step(struct turn *k)
         put_holder(t->u, &k->plan);
         writeback_put_leased(t);
     }
-    return TURN_HANDLED;
+    return VISIT_HANDLED;
 }
 
 /* --- the queue --- */
 
-static void postpone(struct turn *k)
+static void postpone(struct visit *k)
 {
     struct writeback_item *t = &k->item;
     switch (k->plan.action) {
@@ -151,12 +151,12 @@ static bool waits_for_spreading(const struct writeback_item *t)
 static int take_one(struct writeback_pass *pass, uint64_t inode)
 {
     struct run *u = pass->offer.u;
-    struct turn k; /* large: only what is used is set */
+    struct visit k; /* large: only what is used is set */
     struct writeback_item *t = &k.item;
     k.pass = pass;
     int r = writeback_item_read(t, u, inode);
     if (r == 0 && waits_for_spreading(t))
-        return TURN_PASSED;
+        return VISIT_PASSED;
     if (r == 0)
         r = rw_decide(t, &pass->offer, &k.plan);
     if (r == 0 && overwrites_partner(t))
@@ -164,8 +164,8 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
     if (r == 0 && pass->offer.put)
         r = writeback_item_reserve(u, 0);
     if (r != 0)
-        return r == -ENOENT || r == -CV_BAD_FORMAT ? TURN_PASSED : r; /* one damaged inode does not stop the others */
-    if (t->row.error == CV_WRITE_FAILED)                              /* the plan says whether that still holds */
+        return r == -ENOENT || r == -CV_BAD_FORMAT ? VISIT_PASSED : r; /* one damaged inode does not stop the others */
+    if (t->row.error == CV_WRITE_FAILED)                               /* the plan says whether that still holds */
         writeback_item_forget_errors(t);
     if (k.plan.step)
         return give_step(&k);
@@ -174,11 +174,11 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
     if (k.plan.action == RW_FINISH || k.plan.action == RW_CLEAN)
         return writeback_pass_finish(pass, t, k.plan.action == RW_FINISH);
     if (!pass->offer.put)
-        return TURN_HANDLED;
+        return VISIT_HANDLED;
     postpone(&k);
     if (t->inode.writeback_due_ns) /* it may be at the head of the queue again */
         pass->left_ns = min(pass->left_ns, t->inode.writeback_due_ns);
-    return TURN_HANDLED;
+    return VISIT_HANDLED;
 }
 
 /* While a renamed directory spreads, every other request serves the rest of the attachment. */
@@ -190,7 +190,7 @@ int rw_take(struct run *u)
         return -CV_NOT_PREPARED;
     if (spreading && (!msg->responded_ns || hash_u64(msg->responded_ns) & 1))
         return writeback_spread(u, msg->attachment);
-    int r = writeback_pass_run(&(struct writeback_pass){.offer = {u, msg}, .turn = take_one});
+    int r = writeback_pass_run(&(struct writeback_pass){.offer = {u, msg}, .visit = take_one});
     if (spreading)
         u->q->hold_ms = 0;
     return r;

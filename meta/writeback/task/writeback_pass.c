@@ -89,7 +89,7 @@ int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bo
     /* The worker that hears of it keeps its blocks as cache. */
     int r = t->inode.nlink && !p->is_sweep ? writeback_offer_is_anothers(&p->offer, t) : 0;
     if (r != 0)
-        return r < 0 ? r : TURN_PASSED;
+        return r < 0 ? r : VISIT_PASSED;
     int n = writeback_clean_read(t, &blocks);
     if (n < 0 || !p->offer.put)
         return min(n, 0);
@@ -99,7 +99,7 @@ int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bo
     writeback_offer_clean(&p->offer, t, &blocks, (uint32_t)n);
     if (!leaves) {
         writeback_item_put(t, t->u->now_ns + 1, true);
-        return TURN_HANDLED;
+        return VISIT_HANDLED;
     }
     if (t->at.key.n)
         writeback_unclaim(t->u, &t->inode, t->at.key);
@@ -112,12 +112,12 @@ int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bo
     if (!t->inode.nlink && (t->inode.trashed_ns || !handle_any(&t->u->m->sessions, t->inode.id)))
         purge_wanted(t->u->m, t->inode.id);
     writeback_item_put(t, 0, true);
-    return TURN_HANDLED;
+    return VISIT_HANDLED;
 }
 
 /* --- the queue --- */
 
-static int give_turns(struct writeback_pass *p, const struct writeback_window *w, bool put)
+static int visit_all(struct writeback_pass *p, const struct writeback_window *w, bool put)
 {
     struct run *u = p->offer.u;
     bool handled = false;
@@ -129,15 +129,15 @@ static int give_turns(struct writeback_pass *p, const struct writeback_window *w
         return missing;
     for (int n = 0; n < w->count && w->due[n].a <= u->now_ns; n++) {
         texts_release(u, 0);
-        int r = writeback_offer_is_full(&p->offer) ? TURN_FULL : p->turn(p, w->due[n].b);
-        if (put && r != TURN_HANDLED)
+        int r = writeback_offer_is_full(&p->offer) ? VISIT_FULL : p->visit(p, w->due[n].b);
+        if (put && r != VISIT_HANDLED)
             p->left_ns = min(p->left_ns, w->due[n].a);
         if (r == -CV_NOT_PREPARED && handled && !writeback_may_read_ahead(u))
             return missing;
-        handled |= r == TURN_HANDLED;
+        handled |= r == VISIT_HANDLED;
         if (r == -CV_NOT_PREPARED && !put && writeback_may_read_ahead(u))
             missing = r;
-        else if (r < 0 || r == TURN_FULL)
+        else if (r < 0 || r == VISIT_FULL)
             return r < 0 ? r : missing;
     }
     return missing;
@@ -151,10 +151,10 @@ int writeback_pass_run(struct writeback_pass *p)
     if (r < 0 || u->dry)
         return r < 0 ? r : writeback_has_open_needs(u) ? -CV_NOT_PREPARED : 0;
     p->left_ns = min(w.end_ns, u->now_ns);
-    r = give_turns(p, &w, false);
+    r = visit_all(p, &w, false);
     if (r < 0)
         return r;
-    r = give_turns(p, &w, true);
+    r = visit_all(p, &w, true);
     registry_find(&u->m->tallies, p->offer.msg->attachment)->hint_ns = p->left_ns;
     writeback_offer_respond(&p->offer);
     for (int n = 0; n < w.count && !u->q->changed; n++)

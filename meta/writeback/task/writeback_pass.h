@@ -15,14 +15,14 @@
 #define WRITEBACK_NOT_EMPTY_ATTEMPTS 25u /* then the directory holds files of another program, and stays */
 
 /* --- writeback_pass.c --- */
-enum { TURN_HANDLED, TURN_PASSED, TURN_FULL }; /* after the last two, the inode keeps its place in the queue */
+enum { VISIT_HANDLED, VISIT_PASSED, VISIT_FULL }; /* after the last two, the inode keeps its place in the queue */
 
 struct writeback_pass {
     struct writeback_offer offer;
     uint64_t left_ns; /* no inode that stays in the queue is due before this */
     bool is_sweep;    /* all workers share its cursor, so it leaves no file to another one */
     int (*begin)(struct writeback_pass *, const struct writeback_window *); /* may be NULL */
-    int (*turn)(struct writeback_pass *, uint64_t inode);
+    int (*visit)(struct writeback_pass *, uint64_t inode);
 };
 /* Give a turn to each inode that is due, and answer the worker. */
 int writeback_pass_run(struct writeback_pass *p);

@@ -250,7 +250,7 @@ static void learn(struct sim *s, struct user *u, const union meta_response *cons
     }
 }
 
-/* These mounts take no turns, so no truncation may wait for one. test_meta_turn has that. */
+/* These mounts take no turns, so no truncation may wait for one. test_meta_write_lease has that. */
 static bool have_no_turn(void *arg, struct session *session)
 {
     list_for_each (e, &session->handles)

@@ -177,7 +177,7 @@ LOOP_TEST(loop_sleeps_as_long_as_the_next_timer_says)
     struct loop_stats s;
     loop_get_stats(loop, &s);
     ck_assert_uint_eq(s.timers, 5);
-    ck_assert_uint_lt(s.turns, 50);
+    ck_assert_uint_lt(s.iterations, 50);
 }
 
 /* ---- hooks ------------------------------------------------------------------------------------------------------ */
@@ -192,10 +192,10 @@ static struct {
 static void hook_job(struct loop_job *job)
 {
     hooking.jobs++;
-    loop_at_turn_end(hooking.loop, &hooking.a);
-    loop_at_turn_end(hooking.loop, &hooking.a);
-    loop_at_turn_end(hooking.loop, &hooking.b);
-    loop_at_turn_end(hooking.loop, &hooking.never);
+    loop_at_iteration_end(hooking.loop, &hooking.a);
+    loop_at_iteration_end(hooking.loop, &hooking.a);
+    loop_at_iteration_end(hooking.loop, &hooking.b);
+    loop_at_iteration_end(hooking.loop, &hooking.never);
     loop_hook_cancel(hooking.loop, &hooking.never);
 }
 
@@ -203,7 +203,7 @@ static void hook_a(struct loop_hook *hook)
 {
     ck_assert_int_eq(hooking.jobs, 3); /* all of the turn was handled before */
     if (++hooking.a_runs == 1)
-        loop_at_turn_end(hooking.loop, hook); /* next turn */
+        loop_at_iteration_end(hooking.loop, hook); /* next turn */
 }
 
 static void hook_b(struct loop_hook *hook)

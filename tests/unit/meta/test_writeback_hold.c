@@ -137,7 +137,7 @@ static void hears(struct world *w, struct client *c)
     const struct wire_list notices = wire_list_of(&h->queue, h->queued);
     bool called = false;
     rec_for_each (notice, n, &notices)
-        called |= n.kind == NOTICE_TURN;
+        called |= n.kind == NOTICE_WRITE_LEASE;
     h->queue.n = h->queued = 0;
     if (called)
         asks_for_turn(w, c, false);

@@ -244,7 +244,7 @@ TEST_TIMEOUT(waiting_connections_are_accepted_many_in_a_turn, 60)
     UNTIL(rpc_server_connections(server) == CONNECTIONS);
     loop_get_stats(loop, &after);
     end();
-    ck_assert_uint_lt(after.turns - before.turns, CONNECTIONS / 8);
+    ck_assert_uint_lt(after.iterations - before.iterations, CONNECTIONS / 8);
 }
 
 /* Both ends of each connection are in this process, so it comes near its limit before the server has used its share. */

@@ -49,8 +49,8 @@ TEST(bytes_and_turns_are_bounded)
     struct rpc_share *a = rpc_share_get(&all, 1, "a:1");
     ck_assert_uint_eq(fill(a, SHARE_BYTES / 8), 8);
     ck_assert_uint_eq(fill(a, SHARE_BYTES / 8), 1);
-    for (uint32_t i = 1; i <= SHARE_TURN; i++)
-        ck_assert(rpc_share_spends_turn(a, 7) == (i == SHARE_TURN));
-    ck_assert(!rpc_share_spends_turn(a, 8));
+    for (uint32_t i = 1; i <= SHARE_PER_ITERATION; i++)
+        ck_assert(rpc_share_must_yield(a, 7) == (i == SHARE_PER_ITERATION));
+    ck_assert(!rpc_share_must_yield(a, 8));
     leave(a);
 }

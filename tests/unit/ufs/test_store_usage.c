@@ -65,11 +65,11 @@ TEST(a_new_month_keeps_only_the_one_before_it)
 {
     struct store_months m = {.month = store_month_of(1703980800ull * 1000000000), .usage.uploaded = 7};
     ck_assert_uint_eq(m.month, 202312);
-    store_months_turn(&m, 202401);
-    store_months_turn(&m, 202312);
+    store_months_roll_over(&m, 202401);
+    store_months_roll_over(&m, 202312);
     ck_assert(m.month == 202401 && m.previous.uploaded == 7 && m.usage.uploaded == 0);
     m.usage.uploaded = 8;
-    store_months_turn(&m, 202403);
+    store_months_roll_over(&m, 202403);
     ck_assert_uint_eq(m.previous.uploaded, 0);
 }
 

@@ -17,7 +17,7 @@ struct waiter {
     pthread_cond_t first;
 };
 
-static void await_turn(struct block_store *s, struct waiter *w)
+static void wait_in_queue(struct block_store *s, struct waiter *w)
 {
     pthread_cond_init(&w->first, NULL);
     pthread_mutex_lock(&s->lock);
@@ -27,7 +27,7 @@ static void await_turn(struct block_store *s, struct waiter *w)
     pthread_mutex_unlock(&s->lock);
 }
 
-static void end_turn(struct block_store *s, struct waiter *w)
+static void leave_queue(struct block_store *s, struct waiter *w)
 {
     pthread_mutex_lock(&s->lock);
     assert(s->room_queue.next == &w->link);
@@ -57,7 +57,7 @@ static bool spare_reserve(struct block_store *s, uint64_t bytes)
 {
     struct waiter w;
     uint64_t freed;
-    await_turn(s, &w);
+    wait_in_queue(s, &w);
     pthread_mutex_lock(&s->lock);
     const bool hopeless = s->limit_stuck || s->filling + bytes > s->limit / 2;
     const uint64_t margin = min(s->limit / 64, (uint64_t)s->options.segment_bytes);
@@ -68,7 +68,7 @@ static bool spare_reserve(struct block_store *s, uint64_t bytes)
         s->limit_stuck = true;
         pthread_mutex_unlock(&s->lock);
     }
-    end_turn(s, &w);
+    leave_queue(s, &w);
     return !block_space_in_reserve(s, bytes);
 }
 
@@ -80,9 +80,9 @@ int block_room_reserve(struct block_store *s, uint64_t bytes, enum block_space_f
     if (r != -EAGAIN)
         return r;
     struct waiter w;
-    await_turn(s, &w);
+    wait_in_queue(s, &w);
     r = evict_and_reserve(s, bytes, what);
-    end_turn(s, &w);
+    leave_queue(s, &w);
     return r == -CV_BUSY && what == BLOCK_SPACE_CLEAN ? -CV_NO_SPACE : r;
 }
 

@@ -80,7 +80,7 @@ static bool was_called(const struct client *c)
     const struct wire_list notices = wire_list_of(&h->queue, h->queued);
     bool called = false;
     rec_for_each (notice, n, &notices)
-        called |= n.kind == NOTICE_TURN && n.inode == file;
+        called |= n.kind == NOTICE_WRITE_LEASE && n.inode == file;
     h->queue.n = h->queued = 0;
     return called;
 }

@@ -27,11 +27,11 @@ static void note_other_writer(const struct run *u, struct handle *h, struct queu
 {
     enum reachability reachability = notice_reachability(u, h->session->link.key);
     if (reachability == REACHABLE_NO_MORE)
-        handle_lose_turn(h);
+        handle_lose_write_lease(h);
     if (reachability != REACHABLE_NOW)
         return;
     if (!h->yielded && u->q->message.write_turn.want)
-        notice_turn(u, h->by_inode.key, h->session->link.key, false);
+        notice_write_lease(u, h->by_inode.key, h->session->link.key, false);
     queue->held |= !h->yielded;
     if (h->write_queue_position && (!queue->first || h->write_queue_position < queue->first->write_queue_position))
         queue->first = h;
@@ -79,7 +79,7 @@ int op_write_turn(struct run *u)
     if (queue.held || notice_inheriting(u) || pause_is_on(u, msg->inode))
         return 0;
     if (queue.first && (!msg->want || queue.first->write_queue_position < queue.position)) {
-        notice_turn(u, msg->inode, queue.first->session->link.key, false);
+        notice_write_lease(u, msg->inode, queue.first->session->link.key, false);
         return 0;
     }
     int r = msg->want ? await_upload(u, msg->inode) : 0;
@@ -92,7 +92,7 @@ int op_write_turn(struct run *u)
         if (h->session->link.key != session)
             continue;
         h->yielded = h->needs_write_lease = false;
-        h->got_turn = handle_writes(h);
+        h->got_write_lease = handle_writes(h);
         h->write_queue_position = 0;
     }
     return 0;
@@ -116,7 +116,7 @@ static bool renew_grants(void *arg, struct session *s)
             h->granted = last_granted(u, h->by_inode.key) + 1;
         if (!h->overwrites || h->yielded)
             continue;
-        notice_turn(u, h->by_inode.key, s->link.key, false);
+        notice_write_lease(u, h->by_inode.key, s->link.key, false);
         u->q->response.grants_renew.writers++;
     }
     return true;

@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Sessions that write one file take turns (meta/op/meta_op_write_lease.c). Writes are numbered, and our turn covers those below turn_end.
+ *
+ *      ours --another session wants it--> ending: earlier writes finish and are committed --write_turn--> not ours
+ *        ^                                                                                                   |
+ *        +---------------- granted: ask for the layout, which has the true size <-- a write waits -----------+
+ *
+ * A sole writer has the turn from its open on and sends nothing.
+ *
+ * Before we yield to a copy, we sync. If a worker has lost our writes with its power, the master can tell now whether another replica has
+ * them. After the copy it cannot, and a later fsync would have to fail.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "client/write/client_writer.h"
+
+#define SYNC_WAIT_MS 1500 /* less than a copy holds the file */
+
+void client_write_lease_end(struct client_inode *in)
+{
+    if (in->cv->notices.offered)
+        in->writer->lease.end = min(in->writer->lease.end, in->writer->sequence);
+}
+
+static void take_write_lease(struct client_inode *in, bool wanted)
+{
+    struct client_write_lease *lease = &in->writer->lease;
+    lease->due |= wanted;
+    lease->end = lease->due ? in->writer->sequence : UINT64_MAX;
+    for (uint32_t i = 0; i < in->layout.extent_count; i++) /* a block may have been copied meanwhile */
+        in->layout.extents[i].granted &= !in->layout.marks;
+    in->pending.size_next = 0;
+    in->writer->reopen_tries = 0;
+    in->layout.generation++;
+    client_layout_expire(in);
+    client_io_wake(&lease->waiting);
+}
+
+static void on_lease_response(struct client_master_call *m, int result)
+{
+    struct client_inode *in = m->user;
+    struct msg_write_turn_response a = {0};
+    if (result == 0)
+        result = msg_write_turn_response_decode(m->response.p, m->response.n, &a);
+    client_master_call_fini(m);
+    free(m);
+    in->writer->lease.requesting = false;
+    if (!a.granted) /* the handle of an open in flight may have yielded too, and its response may outlive this inode */
+        *client_noticed_ns(in->cv, in->inode) = clock_ns();
+    if (a.granted || result == -CV_UNKNOWN_MESSAGE) /* an older master leads */
+        take_write_lease(in, a.wanted);
+    else if (result == -EBADF ? !client_reopen_bad(in, in->writer->grant_handle) : result < 0)
+        client_io_wake_error(&in->writer->lease.waiting, result);
+    client_write_lease_advance(in);
+    client_inode_unref(in);
+}
+
+void client_write_lease_advance(struct client_inode *in)
+{
+    struct client_write_lease *lease = &in->writer->lease;
+    if (!lease->due || lease->requesting || in->pending.reopening || !client_write_idle(in, lease->end) ||
+        in->cv->state == CLIENT_CLOSING)
+        return;
+    if (client_inode_dirty(in))
+        return client_commit_start(in, 0);
+    if (lease->sync_due && !in->writer->sync) {
+        lease->sync_due = false;
+        in->ops->sync(in);
+        return client_write_lease_advance(in); /* it may have ended, and come here, already */
+    }
+    if (in->writer->sync && clock_ns() < lease->sync_until_ns)
+        return; /* its end, or a tick */
+    struct client_master_call *m = in->pending.grant_call ? NULL : calloc(1, sizeof(*m));
+    if (!m)
+        return; /* the next tick */
+    struct msg_write_turn q = {
+        .head = {.uid = geteuid(), .gid = getegid()}, .inode = in->inode, .want = !list_empty(&lease->waiting)};
+    client_inode_ref(in);
+    m->user = in;
+    in->overwrites.ours = OVERWRITE_NO;
+    lease->requesting = true;
+    lease->due = lease->sync_due = false;
+    lease->sync_until_ns = 0;
+    client_master_call(in->cv, m, MSG_write_turn, false, false, msg_write_turn_desc(), &q, UINT64_MAX,
+                       on_lease_response);
+}
+
+void client_write_lease_called(struct client_inode *in, bool by_copy)
+{
+    if (by_copy && in->layout.replicated && !in->writer->lease.sync_until_ns) {
+        in->writer->lease.sync_due = true;
+        in->writer->lease.sync_until_ns = clock_ns() + SYNC_WAIT_MS * NS_PER_MS;
+    }
+    in->writer->lease.end = min(in->writer->lease.end, in->writer->sequence);
+    in->writer->lease.due = true;
+    client_gather_push(in);
+    client_write_lease_advance(in);
+}
+
+void client_write_lease_tick(struct client_inode *in)
+{
+    struct client_write_lease *lease = &in->writer->lease;
+    lease->due |= !list_empty(&lease->waiting) && !lease->requesting;
+    client_write_lease_advance(in);
+}
+
+bool client_write_lease_waits(struct client_io *io)
+{
+    struct client_write_lease *lease = &io->inode->writer->lease;
+    if (io->sequence < lease->end)
+        return false;
+    lease->due |= list_empty(&lease->waiting);
+    client_io_wait(io, &lease->waiting, io->go);
+    client_write_lease_advance(io->inode);
+    return true;
+}
