@@ -170,7 +170,7 @@ struct meta {
         id_requested; /* ids from next_id to id_limit are ours to give; asked for up to id_requested */
     struct session_table sessions;
     struct locks locks;
-    struct registry attachments, workers, tallies;
+    struct registry attachments, workers, counter_rows;
     struct quotas quotas;
     _Atomic uint64_t cache_bytes; /* meta_set_cache_bytes() */
     uint64_t writeback_contact_ns,
@@ -393,7 +393,7 @@ void put_grant(struct run *u);
 void open_reset(struct meta *m, uint64_t number);
 void open_fini(struct open_batch *o);
 
-/* What put_reserve() adds for the calls of writeback/writeback.h: two inodes with six rows each, their directory with two, the tally, and a row for
+/* What put_reserve() adds for the calls of writeback/writeback.h: two inodes with six rows each, their directory with two, the counter row, and a row for
  * each of the nearest directories above. Each of the two may also enter a key into the index. */
 #define WRITEBACK_DOUBT_ROWS 8u
 #define WRITEBACK_INDEX_ROWS 9u

@@ -20,10 +20,10 @@ struct walk {
     /* Each page of the directory `at`. */
     int (*each)(struct fsck *k, struct walk *w, const struct msg_fsck_scan_response *page);
     struct directory at;
-    struct tally {
+    struct counters {
         uint64_t pages, stamp, entries, directories;
         bool unsure; /* it has changed meanwhile, or has damaged names */
-    } tally;
+    } counters;
     struct fsck_finding **unnamed; /* sorted by inode_to_name() */
     size_t unnamed_count;
 };
@@ -57,7 +57,7 @@ static int walk(struct fsck *k, struct walk *w)
     while (w->waiting.n) {
         w->waiting.n -= sizeof(w->at);
         memcpy(&w->at, w->waiting.p + w->waiting.n, sizeof(w->at));
-        w->tally = (struct tally){0};
+        w->counters = (struct counters){0};
         if (r == 0)
             r = fsck_scan(k, FSCK_DIRECTORY, w->at.inode, take_page, w);
         free(w->at.path);
@@ -71,9 +71,9 @@ static int walk(struct fsck *k, struct walk *w)
 static int check_name(struct fsck *k, struct walk *w, const struct rec_fsck_row *row)
 {
     const struct rec_fsck_inode *i = &row->inode;
-    w->tally.entries++;
-    w->tally.directories += S_ISDIR(i->mode);
-    w->tally.unsure |= !i->mode;
+    w->counters.entries++;
+    w->counters.directories += S_ISDIR(i->mode);
+    w->counters.unsure |= !i->mode;
     k->pass.files += !S_ISDIR(i->mode);
     progress_expect(&k->pass.progress, !k->pass.progress.counted, 0);
     progress_add(&k->pass.progress, k->pass.progress.files < k->pass.progress.files_total, 0);
@@ -89,9 +89,9 @@ static int check_name(struct fsck *k, struct walk *w, const struct rec_fsck_row 
 static void check_counts(struct fsck *k, const struct walk *w, const struct rec_fsck_inode *is)
 {
     struct fsck_finding f = {.row = {.damage = DAMAGE_ENTRY_COUNT, .inode = *is}, .path = w->at.path};
-    f.row.inode.entries = w->tally.entries;
-    f.row.inode.nlink = (uint32_t)w->tally.directories + 2;
-    if (w->tally.unsure || !is->mode || is->flags & FSCK_DELETED)
+    f.row.inode.entries = w->counters.entries;
+    f.row.inode.nlink = (uint32_t)w->counters.directories + 2;
+    if (w->counters.unsure || !is->mode || is->flags & FSCK_DELETED)
         return;
     if (is->entries != f.row.inode.entries)
         fsck_found(k, f, "%" PRIu64 " instead of %" PRIu64, is->entries, f.row.inode.entries);
@@ -102,8 +102,8 @@ static void check_counts(struct fsck *k, const struct walk *w, const struct rec_
 static int check_page(struct fsck *k, struct walk *w, const struct msg_fsck_scan_response *page)
 {
     int r = 0;
-    w->tally.unsure |= w->tally.pages++ && w->tally.stamp != page->self.inode.stamp;
-    w->tally.stamp = page->self.inode.stamp;
+    w->counters.unsure |= w->counters.pages++ && w->counters.stamp != page->self.inode.stamp;
+    w->counters.stamp = page->self.inode.stamp;
     fsck_found_row(k, &page->self, w->at.path);
     rec_for_each (fsck_row, row, &page->rows)
         r = r < 0 ? r : check_name(k, w, &row);

@@ -160,7 +160,7 @@ static uint64_t room_of(const struct cluster_map *map)
 
 static void remark_on_load(struct progress *p, const struct rec_job *job, uint64_t room)
 {
-    const struct rec_job_tally *t = &job->now;
+    const struct rec_job_counters *t = &job->now;
     char size[24], has[24];
     if (t->moved_bytes)
         progress_note(p, "%s fetched%s", format_size(t->moved_bytes, size, sizeof(size)),
@@ -177,7 +177,7 @@ static void remark_on_load(struct progress *p, const struct rec_job *job, uint64
 
 static void remark_on_copy(struct progress *p, const struct rec_job *job)
 {
-    const struct rec_job_tally *t = &job->now;
+    const struct rec_job_counters *t = &job->now;
     const bool dry = job->flags & JOB_DRY_RUN;
     char size[24], inside[24];
     progress_note(p,
@@ -194,7 +194,7 @@ static void remark_on_copy(struct progress *p, const struct rec_job *job)
 
 static void remark(struct progress *p, const struct rec_job *job, uint64_t room)
 {
-    const struct rec_job_tally *t = &job->now;
+    const struct rec_job_counters *t = &job->now;
     char size[24];
     if (job->kind == JOB_LOAD || job->kind == JOB_PIN)
         remark_on_load(p, job, room);

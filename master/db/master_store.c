@@ -341,18 +341,18 @@ int master_store_checkpoint(struct master_store *s, const char *path)
 static int hold_writeback(struct master_store *s, struct master_batch *b)
 {
     struct master_iter *it cleanup(master_iter_free_p) = NULL;
-    uint8_t first[META_KEY_MAX], value[META_TALLY_MAX];
-    const struct text from = {(char *)first, meta_key_id(META_TABLE_tally, 0, first)};
+    uint8_t first[META_KEY_MAX], value[META_COUNTERS_MAX];
+    const struct text from = {(char *)first, meta_key_id(META_TABLE_counters, 0, first)};
     int r = master_iter_new(s, META_FAMILY_small, (struct text){from.p, 1}, false, &it);
     if (r < 0)
         return r;
     for (bool more = master_iter_seek(it, from); more; more = master_iter_next(it)) {
-        struct meta_writeback_tally tally;
-        r = meta_writeback_tally_decode(master_iter_value(it), &tally);
+        struct meta_writeback_counters counters;
+        r = meta_writeback_counters_decode(master_iter_value(it), &counters);
         if (r < 0)
             return r;
-        tally.incarnation = 0;
-        uint32_t n = meta_writeback_tally_encode(&tally, value);
+        counters.incarnation = 0;
+        uint32_t n = meta_writeback_counters_encode(&counters, value);
         master_batch_put(s, b, META_FAMILY_small, master_iter_key(it), (struct text){(char *)value, n});
     }
     return master_iter_error(it);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * An attachment in mode cache changes between read-only and writable by an attachment_update with ATTACHMENT_WRITEBACK. Its flag
- * ATTACHMENT_WRITABLE says which. The row keeps ATTACHMENT_WRITEBACK once it has had it, and with that its tally and its fences.
+ * ATTACHMENT_WRITABLE says which. The row keeps ATTACHMENT_WRITEBACK once it has had it, and with that its counter row and its fences.
  */
 #pragma once
 

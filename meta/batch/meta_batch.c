@@ -297,7 +297,7 @@ void meta_batch_undo(struct meta *m, uint64_t from)
     fresh_clear(&m->listed);
     fresh_clear(&m->looked_up);
     fresh_clear(&m->markers);
-    registry_forget_hints(&m->tallies);
+    registry_forget_hints(&m->counter_rows);
     if (from <= m->open.number && m->open.row_count)
         undo(m, row_of_open, &m->open, m->open.row_count);
     if (from <= m->open.number) /* its number is not used again: somebody may still wait for it */

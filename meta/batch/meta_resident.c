@@ -143,7 +143,7 @@ static struct registry *registry_of(struct meta *m, const struct row *r, uint64_
 {
     *id = r->table == META_TABLE_attachment ? get_be32(r->key + 1) : get_be64(r->key + 1);
     return r->table == META_TABLE_attachment ? &m->attachments
-           : r->table == META_TABLE_tally    ? &m->tallies
+           : r->table == META_TABLE_counters ? &m->counter_rows
                                              : &m->workers;
 }
 
@@ -200,7 +200,7 @@ void row_now(struct meta *m, const struct row *r, const struct row *top)
             m->id_requested = limit;
         break;
     case META_TABLE_attachment:
-    case META_TABLE_tally:
+    case META_TABLE_counters:
     case META_TABLE_worker:
         if (registry_row_now(m, r, top) < 0)
             log_fatal(-ENOMEM, "keep an attachment or worker");
@@ -242,7 +242,7 @@ void row_committed(struct meta *m, const struct row *r)
             m->id_limit = limit;
         break;
     case META_TABLE_attachment:
-    case META_TABLE_tally:
+    case META_TABLE_counters:
     case META_TABLE_worker: registry_row_committed(m, r); break;
     case META_TABLE_quota: quota_row_committed(m, r); break;
     case META_TABLE_record:

@@ -127,11 +127,11 @@ uint32_t meta_key_record(uint8_t kind, struct text key, uint8_t *out)
 bool meta_key_fits(enum meta_table table, struct text key)
 {
     static const uint16_t least[META_TABLE_COUNT] = {
-        [META_TABLE_inode] = 8,      [META_TABLE_dentry] = 9, [META_TABLE_extent] = 12, [META_TABLE_ttl] = 17,
-        [META_TABLE_writeback] = 22, [META_TABLE_inline] = 9, [META_TABLE_xattr] = 10,  [META_TABLE_orphan] = 9,
-        [META_TABLE_attachment] = 5, [META_TABLE_quota] = 9,  [META_TABLE_job] = 9,     [META_TABLE_worker] = 9,
-        [META_TABLE_session] = 9,    [META_TABLE_slot] = 11,  [META_TABLE_grant] = 2,   [META_TABLE_state] = 1,
-        [META_TABLE_record] = 3,     [META_TABLE_tally] = 9,  [META_TABLE_trash] = 13,  [META_TABLE_quota_walk] = 9,
+        [META_TABLE_inode] = 8,      [META_TABLE_dentry] = 9,   [META_TABLE_extent] = 12, [META_TABLE_ttl] = 17,
+        [META_TABLE_writeback] = 22, [META_TABLE_inline] = 9,   [META_TABLE_xattr] = 10,  [META_TABLE_orphan] = 9,
+        [META_TABLE_attachment] = 5, [META_TABLE_quota] = 9,    [META_TABLE_job] = 9,     [META_TABLE_worker] = 9,
+        [META_TABLE_session] = 9,    [META_TABLE_slot] = 11,    [META_TABLE_grant] = 2,   [META_TABLE_state] = 1,
+        [META_TABLE_record] = 3,     [META_TABLE_counters] = 9, [META_TABLE_trash] = 13,  [META_TABLE_quota_walk] = 9,
     };
     bool named = table == META_TABLE_dentry || table == META_TABLE_xattr || table == META_TABLE_record ||
                  table == META_TABLE_writeback;

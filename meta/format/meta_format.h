@@ -18,7 +18,7 @@
  *      inline     'i' inode be64                         slot        's' session be64, slot be16
  *      xattr      'x' inode be64, name                   grant       'g' kind u8
  *      orphan     'o' inode be64                         state       'a'
- *      record     'R' kind u8, key                       tally       'Y' attachment be64
+ *      record     'R' kind u8, key                       counter row       'Y' attachment be64
  *      trash      'T' attachment be32, removed ns be64   quota_walk  'q' directory be64
  *
  * Values: meta_rows.def has a line for each field. Those that are one thing only begin with a version byte, too:
@@ -51,12 +51,12 @@
 #define META_LEVEL_INTENTS                                                                                             \
     5 /* META_HAS_INTENT of a writeback row, the lanes with path keys, the parameter "attributes" */
 #define META_LEVEL_ROUNDS                                                                                              \
-    10 /* META_HAS_ROUND of a writeback row, version 2 of a tally, the lanes and marks of rounds */
+    10 /* META_HAS_ROUND of a writeback row, version 2 of a counter row, the lanes and marks of rounds */
 #define META_LEVEL_HOLES  3
 #define META_LEVEL_DRAIN  4 /* version 2 of a worker row */
 #define META_LEVEL_PARAMS 3 /* parameters of attachments that version 0.1 has not */
 #define META_LEVEL_WRITEBACK                                                                                           \
-    4 /* ATTACHMENT_WRITEBACK, and with it the tables writeback and tally, and META_HAS_WRITEBACK */
+    4 /* ATTACHMENT_WRITEBACK, and with it the tables writeback and counter row, and META_HAS_WRITEBACK */
 #define META_LEVEL_RECORDS 4 /* the table record */
 #define META_LEVEL_POSIX   4 /* sessions that use locks, ACLs, immutable and append-only inodes, the trash */
 #define META_LEVEL_BUNDLES 5 /* workers may use block store format 2 */
@@ -79,12 +79,14 @@
 #define META_LEVEL_PREFETCH    10 /* the attachment parameter prefetch */
 #define META_LEVEL_ADDRESSES   13 /* the attachment parameters aliases, proxy and no_proxy */
 #define META_LEVEL_ENGINES     13 /* attachments of hf://, UFS_FLAG_FINAL, the attachment parameter evict */
-#define META_LEVEL_OLD_KEYS    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a tally, LANE_DOUBT */
-#define META_LEVEL_LEDGER      13 /* META_HAS_FINALIZED and _LEDGER, version 4 of a tally, the lanes from LANE_INBOX on */
-#define META_LEVEL_PUBLISH     12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */
-#define META_LEVEL_SILENCE     13 /* version 5 of a session row */
-#define META_LEVEL_NAMES       13 /* the parameters order, file_mode, dir_mode and append_only; INODE_UNCHECKED */
-#define META_LEVEL_FREEZE      13 /* version 3 of an attachment row, META_HAS_UFS_VERSION of an inode row */
+#define META_LEVEL_OLD_KEYS                                                                                            \
+    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a counter row, LANE_DOUBT */
+#define META_LEVEL_LEDGER                                                                                              \
+    13 /* META_HAS_FINALIZED and _LEDGER, version 4 of a counter row, the lanes from LANE_INBOX on */
+#define META_LEVEL_PUBLISH 12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */
+#define META_LEVEL_SILENCE 13 /* version 5 of a session row */
+#define META_LEVEL_NAMES   13 /* the parameters order, file_mode, dir_mode and append_only; INODE_UNCHECKED */
+#define META_LEVEL_FREEZE  13 /* version 3 of an attachment row, META_HAS_UFS_VERSION of an inode row */
 #define META_LEVEL_MARKER_PATHS                                                                                        \
     13                           /* a directory in the parameter markers: older masters would ignore all its patterns */
 #define META_LEVEL_OVERWRITES 10 /* META_HAS_OVERWRITES of an inode row */
@@ -132,7 +134,7 @@ const char *meta_family_name(enum meta_family family); /* "inode" */
     TABLE(xattr,   7,  small,  'x') TABLE(orphan,  8,  small,  'o') TABLE(attachment,   9,  small,  'M')                      \
     TABLE(quota,   10, small,  'Q') TABLE(job,     11, small,  'J') TABLE(worker,  12, small,  'W')                      \
     TABLE(session, 13, small,  'S') TABLE(slot,    14, small,  's') TABLE(grant,   15, small,  'g')                      \
-    TABLE(state,   16, small,  'a') TABLE(record,  17, small,  'R') TABLE(tally,   18, small,  'Y')                      \
+    TABLE(state,   16, small,  'a') TABLE(record,  17, small,  'R') TABLE(counters,   18, small,  'Y')                      \
     TABLE(trash,   19, queue,  'T') TABLE(quota_walk, 22, queue, 'q')
 // clang-format on
 enum meta_table {
@@ -210,7 +212,7 @@ struct meta_charge {
 #define META_QUOTA_WALK_MAX 272
 
 #define META_WRITEBACK_MAX      11200 /* bytes of an encoded writeback row */
-#define META_TALLY_MAX          480
+#define META_COUNTERS_MAX       480
 #define META_LEDGER_KEY_MAX     384
 #define META_LEDGER_DATA_MAX    4096
 #define META_LEDGER_ENTRY_MAX   6784

@@ -143,7 +143,7 @@ int redo_row_check(const struct redo_row *row)
         struct meta_quota_row quota;
         struct meta_quota_walk_row quota_walk;
         struct meta_attachment_row attachment;
-        struct meta_writeback_tally tally;
+        struct meta_writeback_counters counters;
         struct meta_worker_row worker;
         struct meta_record_row record;
         uint64_t number;
@@ -164,7 +164,7 @@ int redo_row_check(const struct redo_row *row)
     case META_TABLE_attachment: return meta_attachment_decode(0, row->value, &u.attachment);
     case META_TABLE_worker: return meta_worker_decode(0, row->value, &u.worker);
     case META_TABLE_record: return meta_record_decode(row->value, &u.record);
-    case META_TABLE_tally: return meta_writeback_tally_decode(row->value, &u.tally);
+    case META_TABLE_counters: return meta_writeback_counters_decode(row->value, &u.counters);
     case META_TABLE_grant: return meta_limit_decode(row->value, &u.number);
     case META_TABLE_orphan: return meta_u64_decode(row->value, &u.number);
     default: return check_version(row->value);

@@ -395,7 +395,7 @@ int op_attachment_update(struct run *u)
     u->q->response.attachment_update.same = r == 0 && same_params(&row, &k->attachment);
     if (r < 0 || u->dry || msg->flags & ATTACHMENT_CHECK || u->q->response.attachment_update.same)
         return r;
-    r = put_reserve(u, 3, META_ATTACHMENT_MAX + PUT_INODE_BYTES + META_TALLY_MAX + 32);
+    r = put_reserve(u, 3, META_ATTACHMENT_MAX + PUT_INODE_BYTES + META_COUNTERS_MAX + 32);
     if (r < 0)
         return r;
     if (take_owner(&row, &dir)) {

@@ -112,11 +112,16 @@ static const struct range {
     uint32_t prefix_n; /* bytes that all its keys begin with */
     int (*take_row)(struct page *p, struct text value);
 } ranges[] = {
-    [FSCK_DIRECTORY] = {META_TABLE_dentry, 8, take_entry},    [FSCK_NAMES] = {META_TABLE_dentry, 0, take_name},
-    [FSCK_INODES] = {META_TABLE_inode, 0, take_inode},        [FSCK_EXTENTS] = {META_TABLE_extent, 0, take_owned},
-    [FSCK_XATTRS] = {META_TABLE_xattr, 1, take_owned},        [FSCK_INLINE] = {META_TABLE_inline, 1, take_owned},
-    [FSCK_ORPHANS] = {META_TABLE_orphan, 1, take_owned},      [FSCK_TRASH] = {META_TABLE_trash, 1, take_keyed},
-    [FSCK_WRITEBACK] = {META_TABLE_writeback, 1, take_keyed}, [FSCK_TALLIES] = {META_TABLE_tally, 1, take_keyed},
+    [FSCK_DIRECTORY] = {META_TABLE_dentry, 8, take_entry},
+    [FSCK_NAMES] = {META_TABLE_dentry, 0, take_name},
+    [FSCK_INODES] = {META_TABLE_inode, 0, take_inode},
+    [FSCK_EXTENTS] = {META_TABLE_extent, 0, take_owned},
+    [FSCK_XATTRS] = {META_TABLE_xattr, 1, take_owned},
+    [FSCK_INLINE] = {META_TABLE_inline, 1, take_owned},
+    [FSCK_ORPHANS] = {META_TABLE_orphan, 1, take_owned},
+    [FSCK_TRASH] = {META_TABLE_trash, 1, take_keyed},
+    [FSCK_WRITEBACK] = {META_TABLE_writeback, 1, take_keyed},
+    [FSCK_COUNTER_ROWS] = {META_TABLE_counters, 1, take_keyed},
     [FSCK_JOBS] = {META_TABLE_record, 1, take_keyed},
 };
 

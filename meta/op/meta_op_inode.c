@@ -57,7 +57,7 @@ static int store_statfs(struct run *u, uint64_t inode, struct msg_statfs_respons
     const uint64_t unlimited_bytes = 1ull << 50;
     struct meta_inode i;
     uint64_t unsaved;
-    int r = inode && u->m->tallies.count ? read_inode(u, inode, &i) : -ENOENT;
+    int r = inode && u->m->counter_rows.count ? read_inode(u, inode, &i) : -ENOENT;
     if (r < 0 || !writeback_makes_room(u, i.attachment, &unsaved))
         return r == -ENOENT ? 0 : r;
     a->total_bytes = unlimited_bytes;

@@ -297,7 +297,7 @@ int op_object_list(struct run *u)
         return r;
     if (!dir.nlink || !writeback_judges(u, dir.attachment) || !origin_is_bucket(u, dir.attachment) ||
         writeback_keeps_parents(u, dir.attachment) || writeback_has_intent(&dir) ||
-        writeback_tally(u, dir.attachment).spreading)
+        writeback_counters(u, dir.attachment).spreading)
         return -EOPNOTSUPP;
     if (!is_root(&u->q->caller) && (r = may_read_page(u, &dir)) < 0)
         return r;

@@ -7,13 +7,14 @@
 #include "meta/writeback/rw/rw.h"
 #include "meta/writeback/task/writeback_pass.h"
 
-static int plan(struct run *u, uint32_t attachment, const struct meta_writeback_tally *tally)
+static int plan(struct run *u, uint32_t attachment, const struct meta_writeback_counters *counters)
 {
-    if (tally->generation)
-        return tally->queued || tally->entries || tally->cut_wanted_ns || tally->converting ? ledger_take(u) : 0;
+    if (counters->generation)
+        return counters->queued || counters->entries || counters->cut_wanted_ns || counters->converting ? ledger_take(u)
+                                                                                                        : 0;
     if (writeback_gets_ledger(u, attachment) && !notice_inheriting(u)) /* it has to know the open files */
         return ledger_begin_conversion(u, attachment);
-    if (u->q->changed || !(tally->queued || tally->round_state || tally->round_wanted_ns))
+    if (u->q->changed || !(counters->queued || counters->round_state || counters->round_wanted_ns))
         return 0;
     return writeback_goes_first(u, attachment) ? rw_take(u) : rounds_take(u);
 }
@@ -21,7 +22,7 @@ static int plan(struct run *u, uint32_t attachment, const struct meta_writeback_
 int op_writeback_take(struct run *u)
 {
     const struct msg_writeback_take *msg = &u->q->message.writeback_take;
-    const struct meta_writeback_tally tally = writeback_tally(u, msg->attachment);
+    const struct meta_writeback_counters counters = writeback_counters(u, msg->attachment);
     struct registry_row *worker = registry_find(&u->m->workers, msg->worker);
     if (!writeback_is_on(u, msg->attachment))
         return -ENOENT;
@@ -30,11 +31,11 @@ int op_writeback_take(struct run *u)
     u->q->hold_ms = META_HOLD_MS;
     u->q->response.writeback_take.time_ns = u->now_ns;
     u->q->to_list_count = 0;
-    const uint8_t paused = writeback_paused(u, &tally);
-    if (paused == WRITEBACK_PAUSED || (paused && !tally.queued))
+    const uint8_t paused = writeback_paused(u, &counters);
+    if (paused == WRITEBACK_PAUSED || (paused && !counters.queued))
         return 0;
     int r = paused ? writeback_pass_sweep(u)
-                   : (tally.queued ? writeback_release_lost(u) : 0) ?: plan(u, msg->attachment, &tally);
+                   : (counters.queued ? writeback_release_lost(u) : 0) ?: plan(u, msg->attachment, &counters);
     if (u->q->changed)
         u->q->hold_ms = 0;
     return u->q->changed ? 0 : r;
@@ -55,9 +56,9 @@ int op_writeback_report(struct run *u)
     return r < 0 ? r : writeback_goes_first(u, t.inode.attachment) ? rw_report(&t) : rounds_report(&t);
 }
 
-static void depend_on_tally(struct run *u, uint32_t attachment)
+static void depend_on_counters(struct run *u, uint32_t attachment)
 {
-    const struct registry_row *k = registry_find(&u->m->tallies, attachment);
+    const struct registry_row *k = registry_find(&u->m->counter_rows, attachment);
     if (k)
         depend_on_batch(u, k->batch);
 }
@@ -73,7 +74,7 @@ int op_writeback_status(struct run *u)
         r = min(shown, 0);
         if (shown < 1)
             continue;
-        const struct meta_writeback_tally t = writeback_tally(u, k->attachment.attachment);
+        const struct meta_writeback_counters t = writeback_counters(u, k->attachment.attachment);
         const struct rec_writeback_attachment m = {
             .attachment = k->attachment.attachment,
             .path = k->attachment.path,
@@ -93,7 +94,7 @@ int op_writeback_status(struct run *u)
             .lacks_ledger = k->attachment.mode == ATTACHMENT_FS && u->m->level < META_LEVEL_LEDGER &&
                             u->m->options.level_max >= META_LEVEL_LEDGER,
         };
-        depend_on_tally(u, m.attachment);
+        depend_on_counters(u, m.attachment);
         r = rec_writeback_attachment_append(&u->q->data, &m);
         count++;
     }

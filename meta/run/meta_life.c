@@ -104,7 +104,7 @@ static int load(struct meta *m, const struct meta_base *base)
     if (r == 0)
         r = load_table(m, base, META_TABLE_attachment);
     if (r == 0)
-        r = load_table(m, base, META_TABLE_tally);
+        r = load_table(m, base, META_TABLE_counters);
     if (r == 0)
         r = load_table(m, base, META_TABLE_worker);
     if (r == 0)
@@ -172,7 +172,7 @@ struct meta *meta_free(struct meta *m)
     locks_fini(&m->locks);
     buf_fini(&m->fences);
     registry_fini(&m->attachments);
-    registry_fini(&m->tallies);
+    registry_fini(&m->counter_rows);
     registry_fini(&m->workers);
     records_fini(m);
     quotas_fini(&m->quotas);
@@ -202,7 +202,7 @@ void meta_follow(struct meta *m)
     m->purge_count = 0;
     m->trash = (struct trash_state){0};
     m->fences.n = 0;
-    registry_forget_hints(&m->tallies);
+    registry_forget_hints(&m->counter_rows);
     slots_forget_all(m);
     locks_clear(&m->locks);
     session_each(&m->sessions, handles_forget, m);

@@ -417,7 +417,7 @@ void close_handle(struct run *u, struct handle *h)
 
 bool release_finalizes(const struct run *u, const struct handle *h)
 {
-    if (h->session->finalizes || !handle_writes(h) || !u->m->tallies.count)
+    if (h->session->finalizes || !handle_writes(h) || !u->m->counter_rows.count)
         return false;
     handle_for_each (other, &u->m->sessions, h->by_inode.key)
         if (other != h && handle_writes(other))

@@ -146,7 +146,7 @@ static const struct fsck_keyed keyed[] = {
     {META_TABLE_trash, DAMAGE_TRASH_STRAY, trash_is_stray},
     {META_TABLE_record, DAMAGE_JOB_STRAY, job_is_stray},
     {META_TABLE_writeback, DAMAGE_SYNC_STRAY, writeback_fsck_is_stray},
-    {META_TABLE_tally, DAMAGE_SYNC_COUNT, writeback_fsck_is_miscounted},
+    {META_TABLE_counters, DAMAGE_SYNC_COUNT, writeback_fsck_is_miscounted},
 };
 
 const struct fsck_keyed *fsck_keyed_by_table(enum meta_table table)

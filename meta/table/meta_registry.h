@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rows of small tables that are always in memory: attachments, their tallies, workers. Each row is kept twice, as executed (now) and as
+ * Rows of small tables that are always in memory: attachments, their counter rows, workers. Each row is kept twice, as executed (now) and as
  * committed, so that undoing a batch need not ask the base. Owner: the apply thread; readers look under the shared lock.
  */
 #pragma once
@@ -25,14 +25,14 @@ struct registry_row {
     bool shows_metadata;                   /* attributes=metadata was given */
     struct attachment_writeback writeback;
     struct attachment_replicas replicas;
-    /* The leader's note. Of a tally: no queued inode is due before it. Of a worker: when it last asked for write-back work.
+    /* The leader's note. Of a counter row: no queued inode is due before it. Of a worker: when it last asked for write-back work.
      * Of an attachment: when an upload last made progress. */
     uint64_t hint_ns;
     uint64_t awaited_ns; /* of an attachment: when a program last waited for its store */
-    uint64_t served_ns;  /* of a tally with a ledger: all inodes that were due before it have had their turn */
-    uint64_t swept;      /* of a tally: the inode at which writeback_pass_sweep() continues */
+    uint64_t served_ns;  /* of a counter row with a ledger: all inodes that were due before it have had their turn */
+    uint64_t swept;      /* of a counter row: the inode at which writeback_pass_sweep() continues */
     uint64_t sweep_ns;   /* and when */
-    uint64_t indexed;    /* of a tally: how far this leader has completed the index of rounds_index.h */
+    uint64_t indexed;    /* of a counter row: how far this leader has completed the index of rounds_index.h */
     struct {
         uint64_t wanted_bytes, waited_ns, progress_ns;
         uint64_t large, large_bytes; /* an inode, and its size */

@@ -104,7 +104,7 @@ uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, ui
  * in the dry run, too. */
 int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags);
 int writeback_pushes_back(struct run *u, const struct meta_inode *i);
-bool writeback_may_delay(const struct run *u, uint32_t attachment); /* by the tally alone */
+bool writeback_may_delay(const struct run *u, uint32_t attachment); /* by the counter row alone */
 bool writeback_spills(const struct meta_inode *i);                  /* has it outgrown the cache since it was opened? */
 /* What is written there can leave the cache, so the cache's size is no limit. *ret_bytes: what is unsaved. */
 bool writeback_makes_room(const struct run *u, uint32_t attachment, uint64_t *ret_bytes);

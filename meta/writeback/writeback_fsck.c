@@ -69,7 +69,7 @@ int writeback_fsck_is_stray(struct run *u, struct text key, struct text value, u
     const uint32_t attachment = get_be32(key.p + 1);
     const uint8_t lane = (uint8_t)key.p[WRITEBACK_ATTACHMENT_PREFIX];
     struct meta_inode i;
-    if (!writeback_is_on(u, attachment) || lane > LANE_TARGET || writeback_tally(u, attachment).converting)
+    if (!writeback_is_on(u, attachment) || lane > LANE_TARGET || writeback_counters(u, attachment).converting)
         return 0;
     *ret_inode = get_be64(key.p + WRITEBACK_LANE_PREFIX + 8);
     if ((lane == LANE_CLAIM || lane >= LANE_BELOW) && meta_limit_decode(value, ret_inode) < 0)
@@ -87,20 +87,20 @@ int writeback_fsck_is_stray(struct run *u, struct text key, struct text value, u
     }
 }
 
-/* --- the tally ------------------------------------------------------------------------------------------------------ */
+/* --- the counter row ------------------------------------------------------------------------------------------------------ */
 
-static uint32_t attachment_of_tally(struct text key)
+static uint32_t attachment_of_counters(struct text key)
 {
     return (uint32_t)get_be64(key.p + 1);
 }
 
-/* The tally as it should be; as it is, if the queue is too long. It notes the needs of all inodes before it gives up. */
-static int read_counts(struct run *u, uint32_t attachment, struct meta_writeback_tally *ret)
+/* The counter row as it should be; as it is, if the queue is too long. It notes the needs of all inodes before it gives up. */
+static int read_counts(struct run *u, uint32_t attachment, struct meta_writeback_counters *ret)
 {
     struct writeback_place items[COUNTED_MAX + 1];
     int count = writeback_lane_read(u, attachment, LANE_ITEM, (struct writeback_place){0}, COUNTED_MAX + 1, items),
         failure = 0;
-    *ret = writeback_tally(u, attachment);
+    *ret = writeback_counters(u, attachment);
     if (count < 0 || count > COUNTED_MAX)
         return min(count, 0);
     ret->queued = ret->pending = ret->pending_bytes = ret->blocked = ret->moving = ret->spreading = ret->unrecorded = 0;
@@ -108,7 +108,7 @@ static int read_counts(struct run *u, uint32_t attachment, struct meta_writeback
         struct meta_inode i;
         int r = read_owner(u, items[k].b, &i);
         if (r == 0 && i.attachment == attachment)
-            writeback_tally_count(ret, &i, 1);
+            writeback_counters_add(ret, &i, 1);
         failure = failure ? failure : r;
     }
     return failure;
@@ -116,25 +116,25 @@ static int read_counts(struct run *u, uint32_t attachment, struct meta_writeback
 
 int writeback_fsck_is_miscounted(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
 {
-    const uint32_t attachment = attachment_of_tally(key);
-    const struct meta_writeback_tally stored = writeback_tally(u, attachment);
-    struct meta_writeback_tally counted;
-    uint8_t a[META_TALLY_MAX], b[META_TALLY_MAX];
+    const uint32_t attachment = attachment_of_counters(key);
+    const struct meta_writeback_counters stored = writeback_counters(u, attachment);
+    struct meta_writeback_counters counted;
+    uint8_t a[META_COUNTERS_MAX], b[META_COUNTERS_MAX];
     if (!writeback_is_on(u, attachment))
         return 0;
     *ret_inode = registry_find(&u->m->attachments, attachment)->attachment.inode;
     int r = read_counts(u, attachment, &counted);
     if (r < 0)
         return r;
-    return !text_equal(key_of(a, meta_writeback_tally_encode(&stored, a)),
-                       key_of(b, meta_writeback_tally_encode(&counted, b)));
+    return !text_equal(key_of(a, meta_writeback_counters_encode(&stored, a)),
+                       key_of(b, meta_writeback_counters_encode(&counted, b)));
 }
 
 int writeback_fsck_recount(struct run *u, struct text key)
 {
-    struct meta_writeback_tally counted;
-    int r = read_counts(u, attachment_of_tally(key), &counted);
+    struct meta_writeback_counters counted;
+    int r = read_counts(u, attachment_of_counters(key), &counted);
     if (r == 0)
-        writeback_tally_put(u, attachment_of_tally(key), &counted);
+        writeback_counters_put(u, attachment_of_counters(key), &counted);
     return r;
 }

@@ -114,7 +114,7 @@ bool writeback_is_rewritten(const struct writeback_item *t)
     if (notice_inheriting(u))
         return true;
     const uint64_t emptied_ns = writeback_emptied_ns(t);
-    if (emptied_ns <= writeback_tally(u, i->attachment).save_open_ns)
+    if (emptied_ns <= writeback_counters(u, i->attachment).save_open_ns)
         return false;
     return u->now_ns < emptied_ns + t->attachment->writeback.max_dirty_age_ms * WRITEBACK_MS ||
            (!i->size && !is_idle(u, i));

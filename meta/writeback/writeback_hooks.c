@@ -64,7 +64,7 @@ void writeback_notify_ledger(struct run *u, struct meta_inode *i, bool reorders)
         return;
     writeback_inbox_add(u, i, reorders);
     writeback_account(u, &before, i);
-    if (!before.unrecorded_ns && writeback_tally(u, i->attachment).unrecorded == 1 && put_reserve_ops(u, 1) == 0)
+    if (!before.unrecorded_ns && writeback_counters(u, i->attachment).unrecorded == 1 && put_reserve_ops(u, 1) == 0)
         put_op(u, REDO_writeback, i->id, 0, true);
 }
 
@@ -215,11 +215,11 @@ int writeback_read_leaving(struct run *u, struct meta_inode *i, char key[META_OR
 /* The ledger waits for quiet after this. If the file was new, the next ones may be temporary, too. */
 static void note_departure(struct run *u, struct meta_inode *i)
 {
-    struct meta_writeback_tally tally = writeback_tally(u, i->attachment);
-    tally.removed_ns = max(tally.removed_ns, u->now_ns);
+    struct meta_writeback_counters counters = writeback_counters(u, i->attachment);
+    counters.removed_ns = max(counters.removed_ns, u->now_ns);
     if (i->flags & INODE_LOCAL_ATTRS && inode_time(u) < i->mtime_ns + (int64_t)WRITEBACK_DELAY_NS)
-        tally.short_lived_ns = u->now_ns;
-    writeback_tally_put(u, i->attachment, &tally);
+        counters.short_lived_ns = u->now_ns;
+    writeback_counters_put(u, i->attachment, &counters);
     i->writeback_flags &= ~(uint32_t)MARK_CARRIED;
 }
 
@@ -376,8 +376,9 @@ bool writeback_may_open_removed(const struct session *s, const struct meta_inode
 
 bool writeback_is_cutting(const struct run *u, uint32_t attachment)
 {
-    const struct meta_writeback_tally tally = writeback_tally(u, attachment);
-    return !writeback_paused(u, &tally) && ((tally.cut_wanted_ns && !tally.outdated) || rounds_is_cutting(u, &tally));
+    const struct meta_writeback_counters counters = writeback_counters(u, attachment);
+    return !writeback_paused(u, &counters) &&
+           ((counters.cut_wanted_ns && !counters.outdated) || rounds_is_cutting(u, &counters));
 }
 
 bool writeback_is_waste(const struct run *u, const struct meta_inode *i)
@@ -440,9 +441,9 @@ void writeback_attached(struct run *u, uint32_t attachment)
 {
     if (!writeback_is_on(u, attachment))
         return;
-    writeback_tally_put(u, attachment,
-                        &(struct meta_writeback_tally){.incarnation = u->m->incarnation,
-                                                       .generation = writeback_gets_ledger(u, attachment)});
+    writeback_counters_put(u, attachment,
+                           &(struct meta_writeback_counters){.incarnation = u->m->incarnation,
+                                                             .generation = writeback_gets_ledger(u, attachment)});
     rounds_attached(u, attachment);
 }
 
@@ -451,27 +452,27 @@ void writeback_detached(struct run *u, uint32_t attachment)
     uint8_t key[META_KEY_MAX];
     if (!writeback_is_on(u, attachment))
         return;
-    put_no_row(u, META_TABLE_tally, key_of(key, meta_key_id(META_TABLE_tally, attachment, key)));
+    put_no_row(u, META_TABLE_counters, key_of(key, meta_key_id(META_TABLE_counters, attachment, key)));
     u->m->purge_scan = true; /* for the orphans that waited for write-back */
     u->m->purge_cursor = 0;
 }
 
 bool writeback_has_pending(const struct run *u, uint32_t attachment)
 {
-    const struct meta_writeback_tally tally = writeback_tally(u, attachment);
-    return tally.pending || tally.entries_pending || tally.converting;
+    const struct meta_writeback_counters counters = writeback_counters(u, attachment);
+    return counters.pending || counters.entries_pending || counters.converting;
 }
 
 bool writeback_has_fences(const struct run *u, uint32_t attachment)
 {
-    return !u->dry && u->now_ns < writeback_tally(u, attachment).fence_until_ns;
+    return !u->dry && u->now_ns < writeback_counters(u, attachment).fence_until_ns;
 }
 
 /* They stay for the sessions that have not told what they have open. After that, the first scan of the orphans finds them. */
 bool writeback_may_keep_copies(const struct run *u, uint32_t attachment)
 {
     const struct meta *m = u->m;
-    return !u->dry && writeback_tally(u, attachment).copied && m->inherited_ids > META_FIRST_ID &&
+    return !u->dry && writeback_counters(u, attachment).copied && m->inherited_ids > META_FIRST_ID &&
            (!m->purge_allowed ||
             (m->purge_scan && m->purge_cursor < m->inherited_ids && u->now_ns < m->inherited_ns + FIRST_SCAN_NS));
 }
@@ -504,14 +505,15 @@ static int backlog_count(struct run *u, uint64_t inode, bool counts, struct writ
 
 int writeback_backlog_read(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret)
 {
-    struct writeback_backlog b = {.coming = writeback_tally(u, attachment).pending_bytes};
+    struct writeback_backlog b = {.coming = writeback_counters(u, attachment).pending_bytes};
     struct writeback_place due[BACKLOG_MAX];
     struct meta_inode i = {0};
     uint32_t mark = texts_mark(u);
     int r = but ? read_inode(u, but, &i) : 0;
     if (r == 0 && i.attachment == attachment && !(i.writeback_flags & MARK_SAVED))
         b.coming -= min(b.coming, i.writeback_bytes);
-    const struct writeback_place from = {writeback_scan_start(registry_find(&u->m->tallies, attachment)->hint_ns), 0};
+    const struct writeback_place from = {writeback_scan_start(registry_find(&u->m->counter_rows, attachment)->hint_ns),
+                                         0};
     int count = writeback_lane_read(u, attachment, LANE_DUE, from, BACKLOG_MAX, due);
     int missing = count < 0 ? count : r == -CV_NOT_PREPARED ? r : 0;
     for (int n = 0; n < count; n++) { /* a damaged inode counts as coming */
@@ -535,8 +537,9 @@ bool writeback_may_delay(const struct run *u, uint32_t attachment)
     if (!writeback_is_on(u, attachment))
         return false;
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);
-    const struct meta_writeback_tally tally = writeback_tally(u, attachment);
-    return tally.pending_bytes >= unsaved_max(u, k) && !writeback_paused(u, &tally) && (u->dry || is_uploading(u, k));
+    const struct meta_writeback_counters counters = writeback_counters(u, attachment);
+    return counters.pending_bytes >= unsaved_max(u, k) && !writeback_paused(u, &counters) &&
+           (u->dry || is_uploading(u, k));
 }
 
 /* Clients of version 0.1 do not know how to wait. A logged change only makes its mount give the directory back. */
@@ -549,7 +552,7 @@ int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags)
     if (r < 0 || u->dry || notice_reachability(u, u->q->caller.session) == REACHABLE_NEVER)
         return r;
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);
-    uint64_t all = writeback_tally(u, attachment).pending_bytes;
+    uint64_t all = writeback_counters(u, attachment).pending_bytes;
     return u->logged || b.coming >= unsaved_max(u, k) || all - min(all, b.open) >= k->writeback.max_dirty_bytes;
 }
 
@@ -560,7 +563,7 @@ int writeback_pushes_back(struct run *u, const struct meta_inode *i)
     if (i->flags & INODE_HAS_EXTENTS || !writeback_has_place(u, i))
         return 0;
     const struct registry_row *k = registry_find(&u->m->attachments, i->attachment);
-    uint64_t all = writeback_tally(u, i->attachment).pending_bytes;
+    uint64_t all = writeback_counters(u, i->attachment).pending_bytes;
     all -= min(all, i->writeback_bytes);
     if (all < k->writeback.max_dirty_bytes || (!u->dry && is_uploading(u, k)))
         return 0;
@@ -575,7 +578,7 @@ void meta_set_cache_bytes(struct meta *m, uint64_t bytes)
 
 bool writeback_makes_room(const struct run *u, uint32_t attachment, uint64_t *ret_bytes)
 {
-    *ret_bytes = writeback_tally(u, attachment).pending_bytes;
+    *ret_bytes = writeback_counters(u, attachment).pending_bytes;
     return writeback_is_on(u, attachment) && u->m->level >= META_LEVEL_MARKS && !writeback_is_paused(u, attachment);
 }
 
@@ -600,7 +603,7 @@ bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint6
 
 bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t requested_ns)
 {
-    return writeback_is_on(u, attachment) && !writeback_tally(u, attachment).queued &&
+    return writeback_is_on(u, attachment) && !writeback_counters(u, attachment).queued &&
            !writeback_has_pending(u, attachment) && u->m->writeback_contact_ns <= requested_ns;
 }
 
@@ -652,7 +655,7 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
     end = mempcpy(end, name.p, name.n);
     const struct text key = {bytes, (uint32_t)(end - bytes)};
     bool listed_before = !(dir->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
-    bool claims_missing = writeback_tally(u, dir->attachment).spreading;
+    bool claims_missing = writeback_counters(u, dir->attachment).spreading;
     const bool is_detour =
         writeback_key_begins(name, TEXT(WRITEBACK_DETOUR)) && writeback_has_pending(u, dir->attachment);
     if (listed_before && (claims_missing || is_detour || *writeback_changed_at(u, key) > requested_ns))

@@ -155,7 +155,7 @@ int writeback_item_read_any(struct writeback_item *t, struct run *u, uint64_t in
 int writeback_item_reserve_bytes(struct run *u, uint32_t rows, uint64_t bytes)
 {
     return put_reserve(u, ITEM_ROWS + rows,
-                       2 * (PUT_INODE_BYTES + META_WRITEBACK_MAX) + ITEM_ROWS * (META_KEY_MAX + META_TALLY_MAX) +
+                       2 * (PUT_INODE_BYTES + META_WRITEBACK_MAX) + ITEM_ROWS * (META_KEY_MAX + META_COUNTERS_MAX) +
                            bytes);
 }
 
@@ -189,7 +189,7 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
 /* With --rw the names of a renamed directory are due at odd times, so that a close can get before them. */
 uint64_t writeback_item_front(const struct writeback_item *t)
 {
-    const uint64_t hint_ns = registry_find(&t->u->m->tallies, t->inode.attachment)->hint_ns;
+    const uint64_t hint_ns = registry_find(&t->u->m->counter_rows, t->inode.attachment)->hint_ns;
     return max(is_cached(t->u, t->inode.attachment) ? hint_ns & ~1ull : hint_ns, (uint64_t)1);
 }
 
@@ -216,7 +216,7 @@ bool writeback_is_fenced(const struct writeback_item *t)
 bool writeback_is_overdue(const struct writeback_item *t)
 {
     const struct meta_inode *i = &t->inode;
-    return i->writeback_since_ns <= writeback_tally(t->u, i->attachment).save_open_ns ||
+    return i->writeback_since_ns <= writeback_counters(t->u, i->attachment).save_open_ns ||
            t->u->now_ns >= i->writeback_since_ns + t->attachment->writeback.max_dirty_age_ms * WRITEBACK_MS;
 }
 

@@ -346,12 +346,12 @@ void writeback_lane_remove(struct run *u, uint32_t attachment, enum writeback_la
 void writeback_row_put(struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row);
 void writeback_move_begin(struct run *u, const struct meta_inode *dir); /* its row in LANE_MOVE */
 
-struct meta_writeback_tally writeback_tally(const struct run *u, uint32_t attachment);
-void writeback_tally_put(struct run *u, uint32_t attachment, const struct meta_writeback_tally *tally);
-void writeback_tally_count(struct meta_writeback_tally *tally, const struct meta_inode *i, int sign);
+struct meta_writeback_counters writeback_counters(const struct run *u, uint32_t attachment);
+void writeback_counters_put(struct run *u, uint32_t attachment, const struct meta_writeback_counters *counters);
+void writeback_counters_add(struct meta_writeback_counters *counters, const struct meta_inode *i, int sign);
 uint8_t writeback_paused(const struct run *u,
-                         const struct meta_writeback_tally *tally); /* enum writeback_pause, or 0 */
-/* The write-back fields of an inode have changed: adjust queue and tally. */
+                         const struct meta_writeback_counters *counters); /* enum writeback_pause, or 0 */
+/* The write-back fields of an inode have changed: adjust queue and counter row. */
 void writeback_account(struct run *u, const struct meta_inode *before, const struct meta_inode *after);
 
 /* --- writeback_claims.c --- */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The write-back rows: the lanes and the tally of an attachment. */
+/* The write-back rows: the lanes and the counter row of an attachment. */
 #include "meta/writeback/writeback_item.h"
 
 #include "base/bound.h"
@@ -33,7 +33,7 @@ bool writeback_gets_ledger(const struct run *u, uint32_t attachment)
 
 bool writeback_has_ledger(const struct run *u, uint32_t attachment)
 {
-    return writeback_gets_ledger(u, attachment) && writeback_tally(u, attachment).generation;
+    return writeback_gets_ledger(u, attachment) && writeback_counters(u, attachment).generation;
 }
 
 /* --- lanes ---------------------------------------------------------------------------------------------------------- */
@@ -74,7 +74,7 @@ int writeback_lane_read(struct run *u, uint32_t attachment, enum writeback_lane 
 int writeback_window_read(struct run *u, uint32_t attachment, uint64_t until_ns, struct writeback_window *ret)
 {
     uint8_t key[META_KEY_MAX];
-    const uint64_t hint_ns = registry_find(&u->m->tallies, attachment)->hint_ns, near_ns = hint_ns | UINT32_MAX;
+    const uint64_t hint_ns = registry_find(&u->m->counter_rows, attachment)->hint_ns, near_ns = hint_ns | UINT32_MAX;
     const bool is_near = until_ns < near_ns;
     const struct writeback_place from = {writeback_scan_start(hint_ns), 0};
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW);
@@ -145,59 +145,59 @@ struct writeback_place writeback_claim_place(struct text key, bool directory)
     return (struct writeback_place){first, hash_bytes(first, key.p, key.n)};
 }
 
-/* --- the tally ------------------------------------------------------------------------------------------------------ */
+/* --- the counter row ------------------------------------------------------------------------------------------------------ */
 
-struct meta_writeback_tally writeback_tally(const struct run *u, uint32_t attachment)
+struct meta_writeback_counters writeback_counters(const struct run *u, uint32_t attachment)
 {
-    const struct registry_row *k = registry_find(&u->m->tallies, attachment);
-    struct meta_writeback_tally tally;
-    bool known = k && k->now && meta_writeback_tally_decode(key_of(k->now, k->now_n), &tally) == 0;
-    return known ? tally : (struct meta_writeback_tally){0};
+    const struct registry_row *k = registry_find(&u->m->counter_rows, attachment);
+    struct meta_writeback_counters counters;
+    bool known = k && k->now && meta_writeback_counters_decode(key_of(k->now, k->now_n), &counters) == 0;
+    return known ? counters : (struct meta_writeback_counters){0};
 }
 
-void writeback_tally_put(struct run *u, uint32_t attachment, const struct meta_writeback_tally *tally)
+void writeback_counters_put(struct run *u, uint32_t attachment, const struct meta_writeback_counters *counters)
 {
-    uint8_t key[META_KEY_MAX], value[META_TALLY_MAX];
-    put_row(u, META_TABLE_tally, key_of(key, meta_key_id(META_TABLE_tally, attachment, key)),
-            key_of(value, meta_writeback_tally_encode(tally, value)));
+    uint8_t key[META_KEY_MAX], value[META_COUNTERS_MAX];
+    put_row(u, META_TABLE_counters, key_of(key, meta_key_id(META_TABLE_counters, attachment, key)),
+            key_of(value, meta_writeback_counters_encode(counters, value)));
 }
 
 /* A restored namespace is older than its store. It must not act on the store unasked. */
-uint8_t writeback_paused(const struct run *u, const struct meta_writeback_tally *tally)
+uint8_t writeback_paused(const struct run *u, const struct meta_writeback_counters *counters)
 {
-    return tally->incarnation != u->m->incarnation ? WRITEBACK_RESTORED : tally->paused ? WRITEBACK_PAUSED : 0;
+    return counters->incarnation != u->m->incarnation ? WRITEBACK_RESTORED : counters->paused ? WRITEBACK_PAUSED : 0;
 }
 
 bool writeback_is_paused(const struct run *u, uint32_t attachment)
 {
-    const struct meta_writeback_tally tally = writeback_tally(u, attachment);
-    return writeback_paused(u, &tally);
+    const struct meta_writeback_counters counters = writeback_counters(u, attachment);
+    return writeback_paused(u, &counters);
 }
 
-void writeback_tally_count(struct meta_writeback_tally *tally, const struct meta_inode *i, int sign)
+void writeback_counters_add(struct meta_writeback_counters *counters, const struct meta_inode *i, int sign)
 {
     uint64_t one = (uint64_t)sign;
     if (!i->writeback_due_ns)
         return;
-    tally->queued += one;
-    tally->unrecorded += i->unrecorded_ns ? one : 0;
-    tally->spreading += i->writeback_flags & MARK_SPREADING ? one : 0;
+    counters->queued += one;
+    counters->unrecorded += i->unrecorded_ns ? one : 0;
+    counters->spreading += i->writeback_flags & MARK_SPREADING ? one : 0;
     if (i->writeback_flags & MARK_SAVED)
         return;
-    tally->pending += one;
-    tally->pending_bytes += one * i->writeback_bytes;
+    counters->pending += one;
+    counters->pending_bytes += one * i->writeback_bytes;
     if (i->writeback_flags & MARK_BLOCKED)
-        tally->blocked += one;
+        counters->blocked += one;
     else if (i->writeback_moved_ns && !S_ISDIR(i->mode))
-        tally->moving += one;
+        counters->moving += one;
 }
 
 void writeback_account(struct run *u, const struct meta_inode *before, const struct meta_inode *after)
 {
-    struct meta_writeback_tally tally = writeback_tally(u, after->attachment);
-    writeback_tally_count(&tally, before, -1);
-    writeback_tally_count(&tally, after, 1);
-    writeback_tally_put(u, after->attachment, &tally);
+    struct meta_writeback_counters counters = writeback_counters(u, after->attachment);
+    writeback_counters_add(&counters, before, -1);
+    writeback_counters_add(&counters, after, 1);
+    writeback_counters_put(u, after->attachment, &counters);
     if (before->unrecorded_ns && before->unrecorded_ns != after->unrecorded_ns)
         writeback_lane_remove(u, after->attachment, LANE_INBOX,
                               (struct writeback_place){before->unrecorded_ns, after->id});
@@ -215,6 +215,6 @@ void writeback_account(struct run *u, const struct meta_inode *before, const str
         return writeback_lane_remove(u, after->attachment, LANE_ITEM, (struct writeback_place){0, after->id});
     writeback_number_put(u, after->attachment, LANE_DUE, (struct writeback_place){after->writeback_due_ns, after->id},
                          0);
-    struct registry_row *k = registry_find(&u->m->tallies, after->attachment);
+    struct registry_row *k = registry_find(&u->m->counter_rows, after->attachment);
     k->hint_ns = min(k->hint_ns, after->writeback_due_ns);
 }

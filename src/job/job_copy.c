@@ -252,7 +252,7 @@ static void receive_progress(struct job_pass *p, struct job_item *item, struct t
 {
     const struct msg_copy_task_response *a = &t->response;
     const uint64_t bytes = max(t->counted, min(a->bytes, t->request.from.size));
-    job_run_count(p->run, item, &(struct rec_job_tally){.bytes = bytes - t->counted});
+    job_run_count(p->run, item, &(struct rec_job_counters){.bytes = bytes - t->counted});
     t->counted = bytes;
     if (!text_equal(a->upload, text_of(t->upload))) {
         snprintf(t->upload, sizeof(t->upload), TEXT_FMT, TEXT_ARG(a->upload));
@@ -286,7 +286,7 @@ static int task_follow(struct job_pass *p, struct job_item *item, struct task *t
     }
     job_run_refund(p->run, t->paid - min(t->paid, a->wanted));
     job_run_count(p->run, item,
-                  &(struct rec_job_tally){
+                  &(struct rec_job_counters){
                       .moved_bytes = a->moved_bytes, .server_bytes = a->server_bytes, .unchanged = a->unchanged});
     return -(int)a->error;
 }
@@ -354,14 +354,15 @@ static int copy_begin(void *pass, struct job_item *item)
     const bool dry = p->began.job.flags & JOB_DRY_RUN, deletes = f->action == JOB_ACTION_DELETE;
     bool unchanged = false;
     if (f->action == UNCHANGED || f->action == LEFT_OUT) {
-        job_run_count(p->run, item,
-                      &(struct rec_job_tally){.unchanged = f->action == UNCHANGED, .left_out = f->action == LEFT_OUT});
+        job_run_count(
+            p->run, item,
+            &(struct rec_job_counters){.unchanged = f->action == UNCHANGED, .left_out = f->action == LEFT_OUT});
         return 0;
     }
     int r = !dry || f->action == JOB_ACTION_UPDATE ? task_run(p, item, f, &unchanged) : 0;
     if (r < 0 || unchanged)
         return r;
-    job_run_count(p->run, item, &(struct rec_job_tally){.deleted = deletes, .moved_bytes = dry ? item->bytes : 0});
+    job_run_count(p->run, item, &(struct rec_job_counters){.deleted = deletes, .moved_bytes = dry ? item->bytes : 0});
     return dry ? job_run_note(p->run, item, 0, deletes ? "delete" : "copy") : 0;
 }
 

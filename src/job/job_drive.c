@@ -214,7 +214,7 @@ static void pass_ended(struct rec_job *job, enum job_pass_kind next)
     }
     job->pass = next == JOB_PASS_MEND && job->mends++ < MENDS_MAX ? JOB_PASS_MEND : JOB_PASS_CHECK;
     job->members = job->cursor_path = job->cursor_name.n = 0;
-    job->settled = (struct rec_job_tally){0};
+    job->settled = (struct rec_job_counters){0};
 }
 
 /* Returns when the pass has ended or the job is no longer running. */

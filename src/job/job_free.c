@@ -8,7 +8,7 @@
 static void add_freed(uint64_t worker, const void *response, void *arg)
 {
     const struct msg_free_response *a = response;
-    struct rec_job_tally *sum = arg;
+    struct rec_job_counters *sum = arg;
     sum->bytes += a->freed_bytes;
     sum->unsaved_bytes += a->dirty_bytes;
     sum->pinned_bytes += a->pinned_bytes;
@@ -18,7 +18,7 @@ static void add_freed(uint64_t worker, const void *response, void *arg)
 static void add_unpinned(uint64_t worker, const void *response, void *arg)
 {
     const struct msg_unpin_response *a = response;
-    struct rec_job_tally *sum = arg;
+    struct rec_job_counters *sum = arg;
     sum->bytes += a->bytes;
 }
 
@@ -33,7 +33,7 @@ static int free_batch(void *pass, struct job_item **items, unsigned n)
     struct job_call c cleanup(job_call_fini) =
         unpin ? (struct job_call){MSG_unpin, &(struct msg_unpin){inodes}, &(struct msg_unpin_response){0}}
               : (struct job_call){MSG_free, &(struct msg_free){inodes}, &(struct msg_free_response){0}};
-    struct rec_job_tally sum = {0};
+    struct rec_job_counters sum = {0};
     c.timeout_ms = BATCH_MS;
     int r = job_workers_call_all(p, &c, unpin ? add_unpinned : add_freed, &sum);
     job_run_count(p->run, items[0], &sum);

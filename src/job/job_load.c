@@ -207,7 +207,7 @@ static int fill(struct job_pass *p, struct job_item *item, const struct part *pa
     if (r < 0)
         return job_run_note(p->run, item, r, "fetch block %u: %s", m.block.index, cv_error_text(r));
     job_run_count(p->run, item,
-                  &(struct rec_job_tally){.bytes = part->counts ? end - begin : 0, .moved_bytes = fetched});
+                  &(struct rec_job_counters){.bytes = part->counts ? end - begin : 0, .moved_bytes = fetched});
     return 0;
 }
 
@@ -233,7 +233,7 @@ static void take_response(struct job_pass *p, struct job_item *item, const struc
     int r = q->result;
     if (r == 0 || r == -CV_STORE_WORKS)
         r = msg_block_fill_response_decode(q->response.p, q->response.n, &a) ?: q->result;
-    job_run_count(p->run, item, &(struct rec_job_tally){.moved_bytes = a.filled});
+    job_run_count(p->run, item, &(struct rec_job_counters){.moved_bytes = a.filled});
     part->error = job_workers_is_loss(r) || r == -CV_NO_SPACE ? 0 : r;
     item->parts = r < 0;
 }
@@ -347,7 +347,7 @@ static int verify_part(void *pass, struct job_item *item, uint32_t number)
     if (a.missing)
         return job_run_note(p->run, item, -CV_NOT_CACHED, "block %u is not in the cache: cv load fetches it",
                             m.block.index);
-    job_run_count(p->run, item, &(struct rec_job_tally){.bytes = part->counts ? part->end - part->begin : 0});
+    job_run_count(p->run, item, &(struct rec_job_counters){.bytes = part->counts ? part->end - part->begin : 0});
     return 0;
 }
 

@@ -60,9 +60,9 @@ static void item_free(struct job_item *item)
     free(item);
 }
 
-static void tally_add(struct rec_job_tally *sum, const struct rec_job_tally *more)
+static void counters_add(struct rec_job_counters *sum, const struct rec_job_counters *more)
 {
-    const struct wire_desc *d = rec_job_tally_desc();
+    const struct wire_desc *d = rec_job_counters_desc();
     for (unsigned i = 0; i < d->field_count; i++)
         *(uint64_t *)((char *)sum + d->fields[i].offset) +=
             *(const uint64_t *)((const char *)more + d->fields[i].offset);
@@ -74,22 +74,22 @@ static void resize(struct job_run *run, struct job_item *item, uint64_t bytes)
     item->bytes = bytes;
 }
 
-static void count(struct job_run *run, struct job_item *item, const struct rec_job_tally *more)
+static void count(struct job_run *run, struct job_item *item, const struct rec_job_counters *more)
 {
     assert(!item->ended);
-    tally_add(&item->tally, more);
-    tally_add(&run->view.now, more);
-    resize(run, item, max(item->bytes, item->tally.bytes));
+    counters_add(&item->counters, more);
+    counters_add(&run->view.now, more);
+    resize(run, item, max(item->bytes, item->counters.bytes));
 }
 
 void job_run_resize(struct job_run *run, struct job_item *item, uint64_t bytes)
 {
     pthread_mutex_lock(&run->mutex);
-    resize(run, item, max(bytes, item->tally.bytes));
+    resize(run, item, max(bytes, item->counters.bytes));
     pthread_mutex_unlock(&run->mutex);
 }
 
-void job_run_count(struct job_run *run, struct job_item *item, const struct rec_job_tally *more)
+void job_run_count(struct job_run *run, struct job_item *item, const struct rec_job_counters *more)
 {
     pthread_mutex_lock(&run->mutex);
     count(run, item, more);
@@ -121,9 +121,9 @@ static struct rec_job_note note_of(const struct job_item *item)
 
 static void settle(struct job_run *run, struct job_item *item)
 {
-    assert(item->tally.bytes == (item->error ? 0 : item->bytes));
+    assert(item->counters.bytes == (item->error ? 0 : item->bytes));
     assert(item->ended && run->window_count);
-    tally_add(&run->view.settled, &item->tally);
+    counters_add(&run->view.settled, &item->counters);
     run->view.cursor_path = item->path_number + !*item->below;
     snprintf(run->view.cursor_name, sizeof(run->view.cursor_name), "%s", item->below);
     if ((item->error || item->note) && run->all_notes < bound(job_notes)) {
@@ -141,13 +141,13 @@ static void settle(struct job_run *run, struct job_item *item)
 static void item_end(struct job_run *run, struct job_item *item)
 {
     assert(!item->ended && item->parts_ended == item->parts_taken);
-    struct rec_job_tally last = {.files = item->is_file, .bytes = item->bytes - item->tally.bytes};
+    struct rec_job_counters last = {.files = item->is_file, .bytes = item->bytes - item->counters.bytes};
     if (run->stopped) /* its error may come from the stop */
         return;
     if (item->error) {
         const struct rec_job_note note = note_of(item);
-        last = (struct rec_job_tally){
-            .bytes = -item->tally.bytes, .failed = 1, .failed_files = item->is_file, .failed_bytes = item->bytes};
+        last = (struct rec_job_counters){
+            .bytes = -item->counters.bytes, .failed = 1, .failed_files = item->is_file, .failed_bytes = item->bytes};
         if (run->o.failed)
             run->o.failed(run->o.failed_arg, &note);
     }

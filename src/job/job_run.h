@@ -34,7 +34,7 @@ struct job_item {
     bool ended;
     int error;
     char *note;
-    struct rec_job_tally tally;
+    struct rec_job_counters counters;
     char path[]; /* as the user reads it */
 };
 
@@ -78,7 +78,7 @@ void job_run_set_limit(struct job_run *run, uint64_t bytes_per_second);
 struct job_run_view {
     uint32_t cursor_path;
     char cursor_name[JOB_PATH_SIZE];
-    struct rec_job_tally settled, now;
+    struct rec_job_counters settled, now;
     uint64_t files_total, bytes_total;
     bool counted;
     int error;
@@ -102,7 +102,7 @@ int job_run_drain(struct job_run *run);
 void job_run_resize(struct job_run *run, struct job_item *item, uint64_t bytes);
 
 /* Add to the item's tally. Its share of the total grows if the bytes pass it. */
-void job_run_count(struct job_run *run, struct job_item *item, const struct rec_job_tally *more);
+void job_run_count(struct job_run *run, struct job_item *item, const struct rec_job_counters *more);
 
 /* Say why the item fails, or with error 0 what there is to tell about it. The first note counts. Returns error. */
 int job_run_note(struct job_run *run, struct job_item *item, int error, const char *format, ...)

@@ -19,7 +19,7 @@ enum fsck_range {
     /* The same, and the name of each row is its key. An older master answers -EINVAL. */
     FSCK_TRASH,
     FSCK_WRITEBACK,
-    FSCK_TALLIES,
+    FSCK_COUNTER_ROWS,
     FSCK_JOBS,
     FSCK_RANGES
 };

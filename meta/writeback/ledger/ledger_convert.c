@@ -7,22 +7,22 @@
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
-/* tally.converting counts down through these. */
+/* counters.converting counts down through these. */
 static const enum writeback_lane lanes[] = {LANE_INBOX,  LANE_DOUBT, LANE_PAST, LANE_COPY,  LANE_RESERVED,
                                             LANE_MEMBER, LANE_INDEX, LANE_GATE, LANE_CLAIM, LANE_ITEM};
 
 int ledger_begin_conversion(struct run *u, uint32_t attachment)
 {
-    struct meta_writeback_tally tally = writeback_tally(u, attachment);
+    struct meta_writeback_counters counters = writeback_counters(u, attachment);
     if (u->dry)
         return 0;
-    int r = put_reserve(u, 1, META_TALLY_MAX);
+    int r = put_reserve(u, 1, META_COUNTERS_MAX);
     if (r < 0)
         return r;
-    tally.generation = 1;
-    tally.converting = array_size(lanes);
-    tally.round_wanted_ns = tally.round_cut_ns = tally.round_named_ns = tally.round_state = 0;
-    writeback_tally_put(u, attachment, &tally);
+    counters.generation = 1;
+    counters.converting = array_size(lanes);
+    counters.round_wanted_ns = counters.round_cut_ns = counters.round_named_ns = counters.round_state = 0;
+    writeback_counters_put(u, attachment, &counters);
     put_op(u, REDO_writeback, 0, 0, 0);
     return 0;
 }
@@ -48,7 +48,7 @@ static int convert_inode(struct ledger *l, enum writeback_lane lane, struct writ
         return l->error;
     if (lane == LANE_CLAIM && !stays && ledger_reserve(l, 1, PUT_NAME_BYTES))
         writeback_lane_remove(l->u, l->attachment, lane, place);
-    l->tally.convert_from = (lane == LANE_CLAIM ? place.a : place.b) + 1;
+    l->counters.convert_from = (lane == LANE_CLAIM ? place.a : place.b) + 1;
     return ledger_commit(l);
 }
 
@@ -56,7 +56,7 @@ static int convert_inode(struct ledger *l, enum writeback_lane lane, struct writ
 static int convert_inodes(struct ledger *l, enum writeback_lane lane)
 {
     struct writeback_place page[LEDGER_PAGE], from = {0};
-    *(lane == LANE_CLAIM ? &from.a : &from.b) = l->tally.convert_from;
+    *(lane == LANE_CLAIM ? &from.a : &from.b) = l->counters.convert_from;
     const uint32_t count = ledger_lane_read(l, lane, from, page);
     int failure = l->error;
     for (uint32_t n = 0; n < count && (!failure || writeback_may_read_ahead(l->u)); n++) {
@@ -73,11 +73,11 @@ static int delete_rows(struct ledger *l, enum writeback_lane lane)
     struct text key, value;
     uint32_t count = 0;
     const bool put = ledger_reserve(l, LEDGER_PAGE, (uint64_t)LEDGER_PAGE * PUT_NAME_BYTES);
-    writeback_key(l->attachment, lane, (struct writeback_place){l->tally.convert_from, 0}, from);
+    writeback_key(l->attachment, lane, (struct writeback_place){l->counters.convert_from, 0}, from);
     int r = scan_init(&s, l->u, META_TABLE_writeback, key_of(from, WRITEBACK_LANE_PREFIX + 8), WRITEBACK_LANE_PREFIX,
                       8 * LEDGER_PAGE, true);
     for (; r == 0 && count < LEDGER_PAGE && (r = scan_next(&s, &key, &value)) == 0; count++) {
-        l->tally.convert_from = get_be64(key.p + WRITEBACK_LANE_PREFIX);
+        l->counters.convert_from = get_be64(key.p + WRITEBACK_LANE_PREFIX);
         if (put)
             put_no_row(l->u, META_TABLE_writeback, key);
     }
@@ -88,14 +88,14 @@ static int delete_rows(struct ledger *l, enum writeback_lane lane)
 /* The old queue does not say which names a directory has had. So its renames are expanded before the first request. */
 int ledger_convert(struct ledger *l)
 {
-    const enum writeback_lane lane = lanes[min((size_t)l->tally.converting, array_size(lanes)) - 1];
-    int r = lane == LANE_INBOX ? l->horizon_ns <= l->tally.settled_ns || ledger_count(l, KIND(RENAME), UINT32_MAX)
+    const enum writeback_lane lane = lanes[min((size_t)l->counters.converting, array_size(lanes)) - 1];
+    int r = lane == LANE_INBOX ? l->horizon_ns <= l->counters.settled_ns || ledger_count(l, KIND(RENAME), UINT32_MAX)
             : lane == LANE_ITEM || lane == LANE_CLAIM ? convert_inodes(l, lane)
                                                       : delete_rows(l, lane);
     if (r != 0)
         return min(r, 0);
-    l->tally.converting--;
-    l->tally.convert_from = 0;
-    l->tally.settled_ns = l->u->now_ns;
+    l->counters.converting--;
+    l->counters.convert_from = 0;
+    l->counters.settled_ns = l->u->now_ns;
     return ledger_commit(l);
 }

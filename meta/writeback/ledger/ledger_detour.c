@@ -73,7 +73,7 @@ static bool is_superseded(struct ledger *l, const struct ledger_key *spare, stru
 /* The spare's deletion must be open. Then it waits for the writes that are recorded now (W5). */
 static bool spare_serves_marker(struct ledger *l, struct text directory)
 {
-    const struct ledger_range range = {l->tally.generation, KIND_UNMARK, ledger_path_above(directory)};
+    const struct ledger_range range = {l->counters.generation, KIND_UNMARK, ledger_path_above(directory)};
     struct ledger_ref ids[LEDGER_PAGE];
     struct ledger_entry found;
     struct ledger_key k;
@@ -162,7 +162,7 @@ bool ledger_detour_is_over(struct ledger *l, const struct writeback_item *dir, c
     const bool is_recorded =
         !dir || (!dir->inode.unrecorded_ns && (!dir->path.n || text_equal(dir->path, dir->row.known_key)));
     return !lasts(dir, e) && is_recorded &&
-           !(ledger_is_closed(l, e) && ledger_has_marker(l, e->row.key, l->tally.generation - 1));
+           !(ledger_is_closed(l, e) && ledger_has_marker(l, e->row.key, l->counters.generation - 1));
 }
 
 int ledger_advance_temp_prefix(struct ledger *l, struct writeback_item *dir, struct ledger_entry *e)

@@ -58,7 +58,7 @@ static int end_rename(struct ledger *l, struct ledger_entry *e)
 {
     if (!(e->row.flags & ENTRY_EXPANDED)) {
         e->row.flags |= ENTRY_EXPANDED;
-        e->row.changed_ns = l->tally.unrecorded ? l->u->now_ns : 0;
+        e->row.changed_ns = l->counters.unrecorded ? l->u->now_ns : 0;
     } else if (e->row.changed_ns >= l->horizon_ns) {
         return LEDGER_PASSED;
     }
@@ -111,7 +111,7 @@ int ledger_advance_delegated(struct ledger *l, struct ledger_entry *e)
     if (r == -CV_OWNED)
         return entry_again(l, e, ledger_recheck_ns(l, e->row.first_ns + WRITEBACK_DELAY_NS));
     ledger_ok(l, r == -ENOENT ? 0 : r);
-    l->tally.newest_ns = l->u->now_ns;
+    l->counters.newest_ns = l->u->now_ns;
     ledger_end(l, e);
     return ledger_commit(l);
 }

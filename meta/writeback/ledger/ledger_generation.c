@@ -26,31 +26,32 @@
 
 static uint32_t closed_count(const struct ledger *l)
 {
-    return l->generation_count - 1 - (l->generations[l->generation_count - 1].number == l->tally.generation);
+    return l->generation_count - 1 - (l->generations[l->generation_count - 1].number == l->counters.generation);
 }
 
 static bool may_cut(const struct ledger *l)
 {
-    const struct meta_writeback_tally *tally = &l->tally;
+    const struct meta_writeback_counters *counters = &l->counters;
     const uint64_t now = l->u->now_ns;
-    if (tally->outdated || closed_count(l) >= LEDGER_CLOSED_MAX || now < tally->rest_until_ns)
+    if (counters->outdated || closed_count(l) >= LEDGER_CLOSED_MAX || now < counters->rest_until_ns)
         return false;
     if (ledger_count(l, KIND(RENAME), UINT32_MAX))
         return false;
-    return ledger_is_called_in(l) && (!ledger_quiet_at(l) || now >= tally->cut_wanted_ns + PATIENCE_NS);
+    return ledger_is_called_in(l) && (!ledger_quiet_at(l) || now >= counters->cut_wanted_ns + PATIENCE_NS);
 }
 
 /* A waiter counts as idle until its next turn. So all must have had a turn since a closed entry last ended. */
 static bool must_reopen(const struct ledger *l)
 {
     const uint32_t closed = closed_count(l);
-    const uint64_t settled_ns = l->tally.settled_ns + WRITEBACK_DELAY_NS;
-    if (!closed || registry_find(&l->u->m->tallies, l->attachment)->served_ns < settled_ns)
+    const uint64_t settled_ns = l->counters.settled_ns + WRITEBACK_DELAY_NS;
+    if (!closed || registry_find(&l->u->m->counter_rows, l->attachment)->served_ns < settled_ns)
         return false;
     for (uint32_t n = 1; n <= closed; n++)
         if (l->generations[n].active)
             return false;
-    return l->tally.outdated || closed == LEDGER_CLOSED_MAX || ledger_count(l, KINDS_RENAME, l->tally.generation - 1);
+    return l->counters.outdated || closed == LEDGER_CLOSED_MAX ||
+           ledger_count(l, KINDS_RENAME, l->counters.generation - 1);
 }
 
 /* The error was about a key that the file has left, so its next attempt need not wait. */
@@ -80,7 +81,7 @@ static void reopen_entry(void *ledger, struct ledger_entry *e)
         forget_failure(l, e);
         ledger_wake_inode(l, e->id.inode);
     } else {
-        e->row.generation = l->tally.generation;
+        e->row.generation = l->counters.generation;
     }
     ledger_commit(l);
 }
@@ -89,30 +90,31 @@ static void reopen_entry(void *ledger, struct ledger_entry *e)
 static int reopen_page(struct ledger *l)
 {
     uint64_t end = UINT64_MAX;
-    int r = ledger_each_entry(l, KINDS_RANKED, max(l->tally.convert_from, (uint64_t)1), &end, reopen_entry, l);
+    int r = ledger_each_entry(l, KINDS_RANKED, max(l->counters.convert_from, (uint64_t)1), &end, reopen_entry, l);
     if (r < 0)
         return r;
     ledger_begin(l);
-    l->tally.convert_from = end == UINT64_MAX ? 0 : end;
+    l->counters.convert_from = end == UINT64_MAX ? 0 : end;
     return ledger_commit(l);
 }
 
 int ledger_generations_advance(struct ledger *l)
 {
-    struct meta_writeback_tally *tally = &l->tally;
+    struct meta_writeback_counters *counters = &l->counters;
     const uint64_t now = l->u->now_ns;
-    if (tally->reopening_ns && closed_count(l))
+    if (counters->reopening_ns && closed_count(l))
         return reopen_page(l);
-    if (tally->reopening_ns) {
-        tally->rest_until_ns = now + max(REST_SHARE * min(now - tally->reopening_ns, tally->entries * WRITEBACK_MS),
-                                         (uint64_t)WRITEBACK_DELAY_NS);
-        tally->reopening_ns = tally->convert_from = 0;
+    if (counters->reopening_ns) {
+        counters->rest_until_ns =
+            now + max(REST_SHARE * min(now - counters->reopening_ns, counters->entries * WRITEBACK_MS),
+                      (uint64_t)WRITEBACK_DELAY_NS);
+        counters->reopening_ns = counters->convert_from = 0;
     } else if (must_reopen(l)) {
-        tally->reopening_ns = now;
-    } else if (tally->cut_wanted_ns && (!tally->entries || may_cut(l))) {
-        tally->generation++;
-        tally->cut_wanted_ns = 0;
-        tally->settled_ns = max(tally->checked_ns, now);
+        counters->reopening_ns = now;
+    } else if (counters->cut_wanted_ns && (!counters->entries || may_cut(l))) {
+        counters->generation++;
+        counters->cut_wanted_ns = 0;
+        counters->settled_ns = max(counters->checked_ns, now);
     } else {
         return 0;
     }

@@ -68,7 +68,7 @@ static void list_entry_row(void *listing, struct ledger_entry *e)
                !e->row.error) {
         shown.state = WRITEBACK_ACTIVE;
         shown.worker = k.row.worker;
-    } else if (!e->row.reason && e->row.generation == s->l->tally.generation && ledger_quiet_at(s->l)) {
+    } else if (!e->row.reason && e->row.generation == s->l->counters.generation && ledger_quiet_at(s->l)) {
         shown.reason = REASON_QUIET;
     }
     shown.removed = true;

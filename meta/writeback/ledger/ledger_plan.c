@@ -48,7 +48,7 @@ struct visit {
 uint64_t ledger_recheck_ns(const struct ledger *l, uint64_t since_ns)
 {
     const uint64_t now = l->u->now_ns, pause = (now - min(now, since_ns)) / POLL_SHARE;
-    const uint64_t longest = max((uint64_t)POLL_MAX_NS, (uint64_t)(l->tally.entries * POLL_GAP_NS));
+    const uint64_t longest = max((uint64_t)POLL_MAX_NS, (uint64_t)(l->counters.entries * POLL_GAP_NS));
     return now + (pause < POLL_MIN_NS ? POLL_MIN_NS : min(pause, longest));
 }
 
@@ -68,7 +68,7 @@ static void note_wait(struct visit n, enum writeback_reason reason, uint64_t unt
     if (for_entry || reason == REASON_WRITER || reason == REASON_BLOCKED_KEY || reason == REASON_CLASH)
         n.e->row.flags |= ENTRY_IDLE;
     if (for_entry)
-        l->tally.checked_ns = max(l->tally.checked_ns, until_ns);
+        l->counters.checked_ns = max(l->counters.checked_ns, until_ns);
     const bool has_waited =
         (for_entry || reason == REASON_QUIET) && l->u->now_ns >= n.e->row.first_ns + WRITEBACK_DELAY_NS;
     if (has_waited && !ledger_is_closed(l, n.e))
@@ -383,7 +383,7 @@ static int await_old_marker(struct visit n, const struct ledger_key *k)
     const bool has_old = ledger_find_old_marker(l, n.t, n.e, &found);
     const struct ledger_ref first =
         has_old ? ledger_key_first(ledger_key(l, found.row.key, false)) : (struct ledger_ref){0};
-    const bool may_replace = has_old || k->row.has_object || l->tally.newest_ns >= l->horizon_ns;
+    const bool may_replace = has_old || k->row.has_object || l->counters.newest_ns >= l->horizon_ns;
     if (may_replace && ledger_find_above(l, n.e, KIND(ARRIVAL), ledger_path_above(k->key), &found))
         return wait_for_entry(n, &found);
     struct ledger_entry *m = ledger_entry(l, first);

@@ -30,7 +30,7 @@
 
 void ledger_want_cut(struct ledger *l)
 {
-    l->tally.cut_wanted_ns = l->tally.cut_wanted_ns ?: l->u->now_ns;
+    l->counters.cut_wanted_ns = l->counters.cut_wanted_ns ?: l->u->now_ns;
 }
 
 void ledger_wake(struct ledger *l, struct ledger_ref id)
@@ -61,7 +61,7 @@ static void remove_entry(struct ledger *l, struct ledger_key *k, struct ledger_e
 /* G3: a flush has waited for the file that was here. The deletion follows all writes, so the flush now waits for whatever replaces it. */
 static bool is_flushed(const struct ledger *l, const struct ledger_entry *e)
 {
-    return e->row.since_ns <= l->tally.flush_ns && l->tally.flush_ns;
+    return e->row.since_ns <= l->counters.flush_ns && l->counters.flush_ns;
 }
 
 /* A temporary file costs nothing. The entry of a directory stays, since it stands for the keys below it. */
@@ -141,7 +141,7 @@ static void note_succession(struct ledger *l, const struct writeback_item *marke
         return;
     l->detour = marker->inode.parent;
     l->detour_since_ns = e->row.since_ns;
-    l->tally.removed_ns = max(l->tally.removed_ns, l->u->now_ns); /* as for any rename */
+    l->counters.removed_ns = max(l->counters.removed_ns, l->u->now_ns); /* as for any rename */
 }
 
 /* Another file may have come to the key meanwhile. */
@@ -151,7 +151,7 @@ static void leave_key(struct ledger *l, struct writeback_item *t, struct text ke
     struct ledger_entry *last = ledger_entry(l, ledger_key_last(k));
     const bool is_removed = !(t->inode.ledger_flags & LEDGER_NAME_TAKEN);
     if (is_removed && last && last->row.kind == KIND_MARKER && last->id.inode != t->inode.id &&
-        !ledger_is_closed(l, last) && !l->tally.converting) {
+        !ledger_is_closed(l, last) && !l->counters.converting) {
         const struct writeback_item *next = ledger_item(l, last->id.inode);
         if (next)
             note_succession(l, next, last, t->inode.parent);
@@ -187,7 +187,7 @@ void ledger_key_fence(struct ledger *l, struct ledger_key *k, uint64_t until_ns)
     struct ledger_entry *e = ledger_entry_new(l, KIND_FENCE, 0, k->key);
     e->row.flags = k->directory ? ENTRY_DIRECTORY : 0;
     e->row.due_ns = k->row.fence_until_ns = max(k->row.fence_until_ns, until_ns);
-    l->tally.fence_until_ns = max(l->tally.fence_until_ns, until_ns);
+    l->counters.fence_until_ns = max(l->counters.fence_until_ns, until_ns);
 }
 
 struct ledger_key *ledger_item_key(struct ledger *l, struct writeback_item *t, struct text key)
@@ -357,10 +357,10 @@ static bool only_appends(struct ledger *l, const struct writeback_item *t, const
 /* G1: a log must not be outdated, which would stop the cuts. So it leaves its closed generation, unless a marker there needs it. */
 static void reopen_log(struct ledger *l, struct ledger_entry *old)
 {
-    if (ledger_has_marker(l, old->row.key, l->tally.generation - 1))
+    if (ledger_has_marker(l, old->row.key, l->counters.generation - 1))
         ledger_need(old);
     else
-        old->row.generation = l->tally.generation;
+        old->row.generation = l->counters.generation;
 }
 
 static void add_write(struct ledger *l, struct writeback_item *t, struct scratch *s)
@@ -387,7 +387,7 @@ static void add_write(struct ledger *l, struct writeback_item *t, struct scratch
     if (S_ISREG(i->mode))
         record_version(l, i, e, s->content);
     if (e->row.kind == KIND_MARKER && i->ledger_flags & LEDGER_OLD_WRITER) /* the close of its data may be on the way */
-        l->tally.removed_ns = max(l->tally.removed_ns, i->changed_ns + WRITEBACK_DELAY_NS);
+        l->counters.removed_ns = max(l->counters.removed_ns, i->changed_ns + WRITEBACK_DELAY_NS);
     ledger_item_entry(l, t);
     ledger_assert(l, !t->row.second_entry);
     *(t->row.first_entry ? &t->row.second_entry : &t->row.first_entry) = e->id.number;
@@ -416,7 +416,7 @@ static void record_directory(struct ledger *l, struct writeback_item *t, struct 
  * So it takes the directory above as its scope, and waits for the next checkpoint. */
 static void doubt_marker(struct ledger *l, const struct ledger_entry *removed, uint64_t removed_ns)
 {
-    const struct ledger_range range = {l->tally.generation, KIND_MARKER, ledger_path_above(removed->row.key),
+    const struct ledger_range range = {l->counters.generation, KIND_MARKER, ledger_path_above(removed->row.key),
                                        .only_here = true};
     struct ledger_ref id;
     struct ledger_key k;
@@ -470,8 +470,9 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
         doubt_marker(l, unsent, i->changed_ns);
     if (moved && t->row.known_key.n)
         leave_key(l, t, t->row.known_key);
-    else if (!i->nlink && !t->row.known_key.n && i->finalized_ns && i->finalized_ns <= l->tally.flush_ns && !unsent &&
-             !t->at.key.n && i->unrecorded_ns <= l->tally.flush_ns && i->changed_ns > l->tally.flush_ns)
+    else if (!i->nlink && !t->row.known_key.n && i->finalized_ns && i->finalized_ns <= l->counters.flush_ns &&
+             !unsent && !t->at.key.n && i->unrecorded_ns <= l->counters.flush_ns &&
+             i->changed_ns > l->counters.flush_ns)
         keep_flush_waiting(l, t, s);
     if (S_ISDIR(i->mode))
         record_directory(l, t, key);
@@ -480,7 +481,7 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
         add_write(l, t, s);
     if (!ledger_item_entry(l, t) && !i->nlink && !writeback_is_draft(l->u, i))
         i->writeback_bytes = 0;
-    l->tally.newest_ns = max(l->tally.newest_ns, i->changed_ns);
+    l->counters.newest_ns = max(l->counters.newest_ns, i->changed_ns);
     i->unrecorded_ns = 0;
     i->ledger_flags &= ~(uint32_t)(LEDGER_MOVED | LEDGER_NAME_TAKEN);
     ledger_item_put(l, t, due_after_change(l, t, moved));
@@ -544,7 +545,7 @@ static int record_step(struct ledger *l, struct writeback_place place, bool is_o
     }
     if (t && t->inode.unrecorded_ns)
         record_item(l, t, &s);
-    l->tally.recorded_ns = is_oldest ? place.a : l->tally.recorded_ns;
+    l->counters.recorded_ns = is_oldest ? place.a : l->counters.recorded_ns;
     int r = ledger_commit(l);
     if (r == 0 && l->detour)
         r = ledger_detour_begin(l, l->detour, l->detour_since_ns);
@@ -554,8 +555,8 @@ static int record_step(struct ledger *l, struct writeback_place place, bool is_o
 int ledger_record(struct ledger *l)
 {
     struct writeback_place page[LEDGER_PAGE];
-    const struct writeback_place from = {writeback_scan_start(l->tally.recorded_ns), 0};
-    const uint32_t count = l->tally.unrecorded ? ledger_lane_read(l, LANE_INBOX, from, page) : 0;
+    const struct writeback_place from = {writeback_scan_start(l->counters.recorded_ns), 0};
+    const uint32_t count = l->counters.unrecorded ? ledger_lane_read(l, LANE_INBOX, from, page) : 0;
     uint32_t recorded = 0;
     int failure = l->error;
     if (failure)
@@ -569,7 +570,7 @@ int ledger_record(struct ledger *l)
         recorded += !failure;
     }
     const bool more =
-        count && (count == ledger_page() || (!l->u->dry && writeback_tally(l->u, l->attachment).unrecorded));
+        count && (count == ledger_page() || (!l->u->dry && writeback_counters(l->u, l->attachment).unrecorded));
     l->horizon_ns = recorded < count || more ? page[min(recorded, count - 1)].a - OPERATION_NS : ++l->u->now_ns;
     return failure ?: more;
 }

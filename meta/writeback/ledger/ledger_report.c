@@ -30,7 +30,7 @@ static struct ledger_key *deleted_key(struct ledger *l, const struct msg_writeba
 /* K1: with WRITEBACK_NOT_DONE our object is gone, too. What is there belongs to another program. */
 static int report_deletion(struct ledger *l, const struct msg_writeback_report *msg)
 {
-    if (l->tally.converting)
+    if (l->counters.converting)
         ledger_item(l, msg->inode);
     struct ledger_key *k = deleted_key(l, msg);
     if (!k || msg->outcome == WRITEBACK_READ)
@@ -47,7 +47,7 @@ static int report_deletion(struct ledger *l, const struct msg_writeback_report *
         ledger_key_fence(l, k, late_until_ns(l, msg));
     if (msg->outcome == WRITEBACK_DONE || msg->outcome == WRITEBACK_NOT_DONE) {
         k->row.has_object = msg->error == ENOTEMPTY && k->row.second_entry; /* our later keys lie below it */
-        *(msg->error ? &l->tally.spared : &l->tally.deleted) += 1;
+        *(msg->error ? &l->counters.spared : &l->counters.deleted) += 1;
         if (e && only_unmarks)
             ledger_wake(l, (struct ledger_ref){e->row.waiter_inode, e->row.waiter_entry});
         else if (e)
@@ -157,7 +157,7 @@ static uint64_t done(struct ledger *l, struct writeback_item *t, struct ledger_k
     const uint64_t late_ns = late_until_ns(l, msg);
     if (late_ns && t->at.key.n) /* many stores ignore the conditions of a copy */
         ledger_key_fence(l, ledger_item_key(l, t, t->at.key), late_ns);
-    writeback_report_count(t, &l->tally);
+    writeback_report_count(t, &l->counters);
     object_written(l, t, k, msg->object);
     if (!late_ns) {
         t->row.step = 0;
@@ -252,7 +252,7 @@ static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
         return l->error;
     if (msg->outcome == WRITEBACK_DONE && !t->row.step_is_done)
         ledger_ok(l, writeback_xattr_saved_read(t, &xattrs));
-    writeback_report_progress(t, &l->tally);
+    writeback_report_progress(t, &l->counters);
     l->news = msg->outcome != WRITEBACK_RUNNING;
     ledger_item_put(l, t, l->news ? step_ended(l, t, msg) : l->u->now_ns + ledger_fence_ns(l));
     const bool is_taken_back = e && t->row.error && t->at.key.n && text_equal(t->at.key, t->row.known_key) &&

@@ -92,7 +92,7 @@ static void step_describe(struct ledger *l, struct writeback_item *t, const stru
 static bool needs_hold(const struct ledger *l, const struct writeback_item *t, const struct ledger_entry *e)
 {
     return t->inode.writeback_flags & MARK_HELD || writeback_state_is_needed(t) ||
-           (e && (ledger_is_awaited(l, e) || e->row.since_ns <= l->tally.flush_ns));
+           (e && (ledger_is_awaited(l, e) || e->row.since_ns <= l->counters.flush_ns));
 }
 
 int ledger_give_step(struct ledger *l, struct writeback_item *t, struct ledger_step s)

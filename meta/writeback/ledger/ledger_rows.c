@@ -191,10 +191,11 @@ void ledger_begin(struct ledger *l)
     l->reserved = l->news = false;
     l->detour = 0;
     l->key_count = l->entry_count = l->item_count = l->wake_count = 0;
-    l->tally = writeback_tally(l->u, l->attachment);
+    l->counters = writeback_counters(l->u, l->attachment);
     l->generations[0] = (struct ledger_generation){.due_from_ns = UINT64_MAX};
     l->generation_count = 1;
-    const uint32_t n = l->tally.entries ? load(l, LANE_COUNTS, (struct writeback_place){0}, bytes, sizeof(bytes)) : 0;
+    const uint32_t n =
+        l->counters.entries ? load(l, LANE_COUNTS, (struct writeback_place){0}, bytes, sizeof(bytes)) : 0;
     if (n && ledger_ok(l, meta_ledger_counts_decode(key_of(bytes, n), &counts))) {
         memcpy(l->generations, counts.words, counts.word_count * sizeof(uint64_t));
         l->generation_count = counts.word_count * sizeof(uint64_t) / sizeof(l->generations[0]);
@@ -280,7 +281,7 @@ struct ledger_entry *ledger_entry_new(struct ledger *l, enum ledger_kind kind, u
     e->stored_n = 0;
     e->row =
         (struct meta_ledger_entry){.kind = (uint8_t)kind, .key = key, .since_ns = now, .first_ns = now, .due_ns = now};
-    e->row.generation = ledger_is(e, KINDS_RANKED) ? l->tally.generation : 0;
+    e->row.generation = ledger_is(e, KINDS_RANKED) ? l->counters.generation : 0;
     return e;
 }
 
@@ -307,7 +308,7 @@ static struct ledger_generation *generation_get(struct ledger *l, uint32_t numbe
     for (; g < l->generations + l->generation_count; g++)
         if (g->number == number)
             return g;
-    assert(l->generation_count < array_size(l->generations) && number == l->tally.generation);
+    assert(l->generation_count < array_size(l->generations) && number == l->counters.generation);
     l->generation_count++;
     *g = (struct ledger_generation){.number = number, .due_from_ns = UINT64_MAX};
     return g;
@@ -330,9 +331,9 @@ static void count_entry(struct ledger *l, const struct meta_ledger_entry *e, int
     g->active += is_active(e) ? one : 0;
     if (sign > 0 && !(kind & KINDS_WRITE))
         queue->due_from_ns = min(queue->due_from_ns, e->due_ns);
-    l->tally.entries += one;
-    l->tally.entries_pending += kind & KINDS_NO_INODE ? one : 0;
-    l->tally.entries_blocked += kind & KINDS_NO_INODE && e->error ? one : 0;
+    l->counters.entries += one;
+    l->counters.entries_pending += kind & KINDS_NO_INODE ? one : 0;
+    l->counters.entries_blocked += kind & KINDS_NO_INODE && e->error ? one : 0;
 }
 
 static void commit_entry(struct ledger *l, const struct ledger_entry *e)
@@ -359,7 +360,7 @@ static void commit_entry(struct ledger *l, const struct ledger_entry *e)
     if (after)
         count_entry(l, after, 1);
     if (before && ledger_is_closed(l, e) && (!after || after->kind != before->kind))
-        l->tally.settled_ns = max(l->tally.checked_ns, l->u->now_ns);
+        l->counters.settled_ns = max(l->counters.checked_ns, l->u->now_ns);
 }
 
 /* An inode that has its object at the key needs no row there. */
@@ -375,8 +376,8 @@ static void commit_key(struct ledger *l, const struct ledger_key *k)
     if (text_equal(row, stored))
         return;
     writeback_value_put(l->u, l->attachment, LANE_KEY, writeback_claim_place(k->key, k->directory), row);
-    l->tally.outdated -= stored.n && meta_ledger_key_decode(stored, &before) == 0 && before.second_entry;
-    l->tally.outdated += k->row.second_entry != 0;
+    l->counters.outdated -= stored.n && meta_ledger_key_decode(stored, &before) == 0 && before.second_entry;
+    l->counters.outdated += k->row.second_entry != 0;
     if (!stays)
         writeback_note_changed(l->u, k->key);
 }
@@ -394,8 +395,8 @@ static void commit_counts(struct ledger *l)
     counts.word_count = kept * sizeof(l->generations[0]) / sizeof(uint64_t);
     memcpy(counts.words, l->generations, kept * sizeof(l->generations[0]));
     writeback_value_put(l->u, l->attachment, LANE_COUNTS, (struct writeback_place){0},
-                        key_of(value, l->tally.entries ? meta_ledger_counts_encode(&counts, value) : 0));
-    writeback_tally_put(l->u, l->attachment, &l->tally);
+                        key_of(value, l->counters.entries ? meta_ledger_counts_encode(&counts, value) : 0));
+    writeback_counters_put(l->u, l->attachment, &l->counters);
 }
 
 /* Operations claim an object that they displace, to hide it from listings. From here on, the key's row does that. */
@@ -420,7 +421,7 @@ static void commit_wake(struct ledger *l, uint64_t inode)
     if (read_inode(l->u, inode, &i) == 0 && i.writeback_due_ns > l->u->now_ns &&
         !(i.writeback_flags & (MARK_BUSY | MARK_BLOCKED))) {
         const struct meta_inode before = i;
-        i.writeback_due_ns = max(registry_find(&l->u->m->tallies, l->attachment)->hint_ns, (uint64_t)1);
+        i.writeback_due_ns = max(registry_find(&l->u->m->counter_rows, l->attachment)->hint_ns, (uint64_t)1);
         writeback_account(l->u, &before, &i);
         put_inode_without_notice(l->u, &i);
     }
@@ -436,7 +437,7 @@ static uint64_t bytes_at_most(const struct ledger *l)
 {
     return (uint64_t)rows_at_most(l) * PUT_NAME_BYTES + META_LEDGER_COUNTS_MAX +
            (uint64_t)l->key_count * META_LEDGER_KEY_MAX + (uint64_t)l->entry_count * META_LEDGER_ENTRY_MAX +
-           (1ull + l->item_count + l->wake_count) * (PUT_INODE_BYTES + META_WRITEBACK_MAX + META_TALLY_MAX);
+           (1ull + l->item_count + l->wake_count) * (PUT_INODE_BYTES + META_WRITEBACK_MAX + META_COUNTERS_MAX);
 }
 
 bool ledger_reserve(struct ledger *l, uint32_t rows, uint64_t bytes)
@@ -470,7 +471,7 @@ int ledger_each_entry(struct ledger *l, uint32_t kinds, uint64_t from, uint64_t 
 {
     struct writeback_place page[LEDGER_PAGE], next = {from, 0};
     int failure = 0;
-    for (uint32_t count = ledger_page(); count == ledger_page() && next.a < *end && l->tally.entries;) {
+    for (uint32_t count = ledger_page(); count == ledger_page() && next.a < *end && l->counters.entries;) {
         ledger_begin(l);
         count = ledger_lane_read(l, LANE_ENTRY, next, page);
         failure = failure ?: l->error;

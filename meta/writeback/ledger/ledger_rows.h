@@ -120,7 +120,7 @@ struct ledger {
     bool reserved;
     bool news;                        /* workers or callers may wait for it */
     uint64_t detour, detour_since_ns; /* a directory that takes one after the commit; 0: none */
-    struct meta_writeback_tally tally;
+    struct meta_writeback_counters counters;
     uint32_t generation_count, key_count, entry_count, item_count, wake_count;
     struct ledger_generation generations[LEDGER_CLOSED_MAX + 2]; /* 0, the closed ones, the open one */
     uint64_t wakes[32];                                          /* inodes */
@@ -142,7 +142,7 @@ static inline bool ledger_is(const struct ledger_entry *e, uint32_t kinds)
 }
 static inline bool ledger_is_closed(const struct ledger *l, const struct ledger_entry *e)
 {
-    return e->row.generation && e->row.generation != l->tally.generation;
+    return e->row.generation && e->row.generation != l->counters.generation;
 }
 static inline bool ledger_is_awaited(const struct ledger *l, const struct ledger_entry *e)
 {
@@ -223,7 +223,7 @@ struct ledger *ledger_free(struct ledger *l);
 DEFINE_CLEANUP(struct ledger *, ledger_free)
 
 void ledger_begin(struct ledger *l);
-/* Will the transaction be committed? Then the caller may put so many other rows before that, but not the tally. */
+/* Will the transaction be committed? Then the caller may put so many other rows before that, but not the counter row. */
 bool ledger_reserve(struct ledger *l, uint32_t rows, uint64_t bytes);
 int ledger_commit(struct ledger *l); /* returns `error` */
 

@@ -75,7 +75,7 @@ static void take_entries(struct taking *k, const struct ledger_generation *g)
     struct ledger_ref ids[LEDGER_PAGE];
     uint64_t due_ns[LEDGER_PAGE];
     const uint32_t count = ledger_due_read(l, (uint32_t)g->number, writeback_scan_start(g->due_from_ns), ids, due_ns);
-    uint32_t slots = l->tally.pending ? (l->offer->msg->slots + 1) / 2 : l->offer->msg->slots;
+    uint32_t slots = l->counters.pending ? (l->offer->msg->slots + 1) / 2 : l->offer->msg->slots;
     if (!note_result(k, l->error) || !count || !is_due(l->u, due_ns[0]))
         return;
     note_result(k, note_head(l, (uint32_t)g->number, due_ns[0]));
@@ -90,13 +90,13 @@ static void take_entries(struct taking *k, const struct ledger_generation *g)
 static void take_deletions(struct taking *k, const struct ledger_generation *g)
 {
     struct ledger *l = k->l;
-    const bool open = g->number == l->tally.generation, waits = ledger_deletions_wait(l, (uint32_t)g->number);
+    const bool open = g->number == l->counters.generation, waits = ledger_deletions_wait(l, (uint32_t)g->number);
     if (!(g->counts[KIND_UNMARK] + g->counts[KIND_DELETE] + g->counts[KIND_RMDIR]) || !is_due(l->u, g->due_from_ns))
         return;
     if (!waits && !(open && ledger_quiet_at(l)))
         return take_entries(k, g);
     l->u->q->hold_ms = waits ? l->u->q->hold_ms : min(l->u->q->hold_ms, CUT_MS);
-    if (open && !l->tally.cut_wanted_ns) {
+    if (open && !l->counters.cut_wanted_ns) {
         ledger_want_cut(l);
         note_result(k, ledger_commit(l));
     }
@@ -131,7 +131,7 @@ static void release_lost_deletions(struct taking *k, uint32_t generation)
 static void take_inodes(struct taking *k)
 {
     struct run *u = k->l->u;
-    struct registry_row *hints = registry_find(&u->m->tallies, k->l->attachment);
+    struct registry_row *hints = registry_find(&u->m->counter_rows, k->l->attachment);
     struct writeback_window w;
     int n = 0;
     if (!note_result(k, writeback_window_read(u, k->l->attachment, u->now_ns, &w)))
@@ -154,19 +154,19 @@ static void take_all(struct taking *k)
     const int more = ledger_record(l);
     k->expansion.inbox_is_long = more != 0;
     note_result(k, more);
-    note_result(k, l->error ?: l->tally.converting ? ledger_convert(l) : ledger_generations_advance(l));
-    if (l->error || l->tally.reopening_ns || l->tally.converting > 1)
+    note_result(k, l->error ?: l->counters.converting ? ledger_convert(l) : ledger_generations_advance(l));
+    if (l->error || l->counters.reopening_ns || l->counters.converting > 1)
         return;
-    const uint32_t count = l->tally.converting ? 1 : l->generation_count;
+    const uint32_t count = l->counters.converting ? 1 : l->generation_count;
     memcpy(generations, l->generations, sizeof(generations[0]) * count);
-    for (uint32_t n = 0; n < count && l->tally.entries; n++) {
+    for (uint32_t n = 0; n < count && l->counters.entries; n++) {
         release_lost_deletions(k, (uint32_t)generations[n].number);
         if (n)
             take_deletions(k, &generations[n]);
         else if (ledger_count(l, ~KINDS_WRITE & (KIND(COUNT) - 1), UINT32_MAX))
             take_entries(k, &generations[0]);
     }
-    if (!l->tally.converting)
+    if (!l->counters.converting)
         take_inodes(k);
 }
 

@@ -113,8 +113,8 @@ uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct 
     const struct meta_inode *i = &t->inode;
     /* Neither a cut nor the flush of another path hurries a log. */
     const bool rests = ledger_is_log(e) && !t->row.second_entry && !ledger_is_exact(t, e);
-    const bool is_needed = rests ? e->row.flags & ENTRY_AWAITED || e->row.since_ns <= l->tally.whole_ns
-                                 : ledger_is_awaited(l, e) || e->row.since_ns <= l->tally.flush_ns;
+    const bool is_needed = rests ? e->row.flags & ENTRY_AWAITED || e->row.since_ns <= l->counters.whole_ns
+                                 : ledger_is_awaited(l, e) || e->row.since_ns <= l->counters.flush_ns;
     if (is_needed || i->writeback_flags & MARK_URGENT || t->row.attempts || writeback_is_overdue(t))
         return 0;
     if (!rests && writeback_has_writers(l->u, i))
@@ -122,9 +122,10 @@ uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct 
     if (S_ISREG(i->mode) && text_equal(t->at.key, e->row.key) && i->size > t->at.size && t->at.size >> 20 &&
         !(i->ledger_flags & LEDGER_REPLACED))
         return e->row.first_ns + min((t->at.size >> 20) * APPEND_MIB_NS, (uint64_t)APPEND_MAX_NS);
-    const bool may_change = t->at.key.n || ledger_item_key(l, t, e->row.key)->row.has_object ||
-                            (l->tally.short_lived_ns && l->u->now_ns < l->tally.short_lived_ns + SHORT_LIVED_NS) ||
-                            path_seems_temporary(e->row.key);
+    const bool may_change =
+        t->at.key.n || ledger_item_key(l, t, e->row.key)->row.has_object ||
+        (l->counters.short_lived_ns && l->u->now_ns < l->counters.short_lived_ns + SHORT_LIVED_NS) ||
+        path_seems_temporary(e->row.key);
     return may_change && !t->row.step ? e->row.first_ns + WRITEBACK_DELAY_NS : 0;
 }
 

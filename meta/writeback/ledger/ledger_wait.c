@@ -299,13 +299,13 @@ bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_
 
 bool ledger_is_called_in(const struct ledger *l)
 {
-    return l->tally.newest_ns < l->horizon_ns && !ledger_count(l, KIND(DELEGATED), 0);
+    return l->counters.newest_ns < l->horizon_ns && !ledger_count(l, KIND(DELEGATED), 0);
 }
 
 uint64_t ledger_quiet_at(const struct ledger *l)
 {
-    if (l->u->now_ns < l->tally.removed_ns + QUIET_NS)
-        return l->tally.removed_ns + QUIET_NS;
+    if (l->u->now_ns < l->counters.removed_ns + QUIET_NS)
+        return l->counters.removed_ns + QUIET_NS;
     return ledger_is_called_in(l) ? 0 : l->u->now_ns + CALLING_NS;
 }
 

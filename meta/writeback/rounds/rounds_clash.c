@@ -129,7 +129,7 @@ int writeback_clash_read_below(const struct writeback_item *t, struct text key, 
     uint64_t first;
     if (!writeback_has_index(t->u, t->inode.attachment))
         return 0;
-    if (registry_find(&t->u->m->tallies, t->inode.attachment)->indexed != INDEXED_ALL) {
+    if (registry_find(&t->u->m->counter_rows, t->inode.attachment)->indexed != INDEXED_ALL) {
         p->action = ACTION_INDEX;
         return 1;
     }

@@ -6,12 +6,13 @@
 void rounds_attached(struct run *u, uint32_t attachment)
 {
     if (writeback_has_index(u, attachment))
-        registry_find(&u->m->tallies, attachment)->indexed = INDEXED_ALL;
+        registry_find(&u->m->counter_rows, attachment)->indexed = INDEXED_ALL;
 }
 
 void rounds_queued(struct run *u, const struct meta_inode *i)
 {
-    if (u->logged && writeback_tally(u, i->attachment).round_state == ROUND_CUTTING) /* it may be older than the cut */
+    if (u->logged &&
+        writeback_counters(u, i->attachment).round_state == ROUND_CUTTING) /* it may be older than the cut */
         writeback_round_spoil(u, i->attachment);
 }
 
@@ -48,9 +49,9 @@ void rounds_left(struct run *u, const struct meta_inode *i, bool removed)
         writeback_past_note(u, i, removed);
 }
 
-bool rounds_is_cutting(const struct run *u, const struct meta_writeback_tally *tally)
+bool rounds_is_cutting(const struct run *u, const struct meta_writeback_counters *counters)
 {
-    const bool due = tally->round_wanted_ns &&
-                     max(tally->round_wanted_ns, tally->round_rest_ns) <= u->now_ns + WRITEBACK_DELAY_NS / 4;
-    return tally->round_state == ROUND_CUTTING || (due && tally->round_state != ROUND_SENDING);
+    const bool due = counters->round_wanted_ns &&
+                     max(counters->round_wanted_ns, counters->round_rest_ns) <= u->now_ns + WRITEBACK_DELAY_NS / 4;
+    return counters->round_state == ROUND_CUTTING || (due && counters->round_state != ROUND_SENDING);
 }

@@ -11,31 +11,32 @@ bool writeback_has_rounds(const struct run *u, uint32_t attachment)
 
 void writeback_round_want(struct run *u, uint32_t attachment, uint64_t at_ns)
 {
-    struct meta_writeback_tally tally = writeback_tally(u, attachment);
-    if (!writeback_has_rounds(u, attachment) || tally.round_wanted_ns)
+    struct meta_writeback_counters counters = writeback_counters(u, attachment);
+    if (!writeback_has_rounds(u, attachment) || counters.round_wanted_ns)
         return;
-    tally.round_wanted_ns = at_ns;
-    writeback_tally_put(u, attachment, &tally);
+    counters.round_wanted_ns = at_ns;
+    writeback_counters_put(u, attachment, &counters);
 }
 
 void writeback_round_spoil(struct run *u, uint32_t attachment)
 {
-    struct meta_writeback_tally tally = writeback_tally(u, attachment);
-    assert(tally.round_state != ROUND_IDLE);
-    tally.round_spoiled = true;
-    writeback_tally_put(u, attachment, &tally);
+    struct meta_writeback_counters counters = writeback_counters(u, attachment);
+    assert(counters.round_state != ROUND_IDLE);
+    counters.round_spoiled = true;
+    writeback_counters_put(u, attachment, &counters);
 }
 
 bool writeback_round_has_reached(const struct writeback_item *t, enum round_stage stage)
 {
-    const struct meta_writeback_tally tally = writeback_tally(t->u, t->inode.attachment);
-    return t->row.round_stage && tally.round_state == ROUND_SENDING && tally.round_from >> STAGE_SHIFT >= stage;
+    const struct meta_writeback_counters counters = writeback_counters(t->u, t->inode.attachment);
+    return t->row.round_stage && counters.round_state == ROUND_SENDING && counters.round_from >> STAGE_SHIFT >= stage;
 }
 
 bool writeback_round_admits_late(const struct writeback_item *t)
 {
     const uint64_t from = (uint64_t)STAGE_LATE << STAGE_SHIFT | (uint64_t)t->row.round_doubtful << DOUBTFUL_SHIFT;
-    return writeback_round_has_reached(t, STAGE_LATE) && writeback_tally(t->u, t->inode.attachment).round_from >= from;
+    return writeback_round_has_reached(t, STAGE_LATE) &&
+           writeback_counters(t->u, t->inode.attachment).round_from >= from;
 }
 
 /* --- its state ------------------------------------------------------------------------------------------------------ */
@@ -68,12 +69,12 @@ static bool is_renamed_marker(const struct writeback_item *t)
 
 bool writeback_keeps_old_key(const struct writeback_item *t)
 {
-    const struct meta_writeback_tally tally = writeback_tally(t->u, t->inode.attachment);
+    const struct meta_writeback_counters counters = writeback_counters(t->u, t->inode.attachment);
     if (!writeback_has_rounds(t->u, t->inode.attachment) || text_equal(t->at.key, t->wanted) ||
         writeback_is_staging_key(t->at.key))
         return false;
-    const bool named = tally.round_named_ns && t->inode.mtime_ns < (int64_t)tally.round_named_ns &&
-                       t->row.round_changed_ns != tally.round_named_by_ns;
+    const bool named = counters.round_named_ns && t->inode.mtime_ns < (int64_t)counters.round_named_ns &&
+                       t->row.round_changed_ns != counters.round_named_by_ns;
     return is_renamed_marker(t) || (named && writeback_is_member(&t->inode));
 }
 
@@ -141,7 +142,7 @@ static bool was_open_at_cut(const struct writeback_item *t)
         return true;
     const bool open = writeback_item_is_marker(t, t->row.round_key) ? writeback_has_writers(t->u, &t->inode)
                                                                     : writeback_is_unfinished(t->u, &t->inode);
-    return open && t->u->now_ns >= writeback_tally(t->u, t->inode.attachment).round_cut_ns + WRITEBACK_DELAY_NS;
+    return open && t->u->now_ns >= writeback_counters(t->u, t->inode.attachment).round_cut_ns + WRITEBACK_DELAY_NS;
 }
 
 enum round_stage writeback_member_stage(const struct writeback_item *t)
@@ -200,7 +201,7 @@ int writeback_member_read_rival(const struct writeback_item *t, uint64_t *ret)
     const uint32_t attachment = t->inode.attachment;
     int failure = 0;
     *ret = 0;
-    if (writeback_is_member(&t->inode) || !writeback_tally(t->u, attachment).round_moved)
+    if (writeback_is_member(&t->inode) || !writeback_counters(t->u, attachment).round_moved)
         return 0;
     for (uint32_t end = 1; end <= key.n && !*ret; end++) {
         if (end < key.n && key.p[end] != '/')
@@ -239,12 +240,12 @@ static void release(struct writeback_item *t)
 /* Rule 9. */
 static void note_late_marker(const struct writeback_item *t)
 {
-    struct meta_writeback_tally tally = writeback_tally(t->u, t->inode.attachment);
-    if (t->row.round_named_ns <= tally.round_named_ns)
+    struct meta_writeback_counters counters = writeback_counters(t->u, t->inode.attachment);
+    if (t->row.round_named_ns <= counters.round_named_ns)
         return;
-    tally.round_named_ns = t->row.round_named_ns;
-    tally.round_named_by_ns = t->row.round_changed_ns;
-    writeback_tally_put(t->u, t->inode.attachment, &tally);
+    counters.round_named_ns = t->row.round_named_ns;
+    counters.round_named_by_ns = t->row.round_changed_ns;
+    writeback_counters_put(t->u, t->inode.attachment, &counters);
 }
 
 void rounds_item_put(struct writeback_item *t)

@@ -111,7 +111,7 @@ int writeback_order_read(struct run *u, uint32_t attachment, const struct writeb
     struct writeback_place gates[GATES_MAX];
     uint32_t mark = texts_mark(u);
     *ret = (struct writeback_order){.end_ns = UINT64_MAX};
-    if (is_cached(u, attachment) || writeback_tally(u, attachment).pending_bytes < WRITEBACK_LARGE_BYTES)
+    if (is_cached(u, attachment) || writeback_counters(u, attachment).pending_bytes < WRITEBACK_LARGE_BYTES)
         return 0;
     ret->end_ns = w->end_ns;
     int count = writeback_lane_read(u, attachment, LANE_GATE, (struct writeback_place){0}, GATES_MAX, gates),
@@ -163,7 +163,7 @@ static uint64_t search_key(const struct writeback_item *t)
 {
     const struct meta_inode *i = &t->inode;
     const uint64_t time_ns =
-        writeback_is_member(i) ? writeback_tally(t->u, i->attachment).round_cut_ns : writeback_changed_ns(i);
+        writeback_is_member(i) ? writeback_counters(t->u, i->attachment).round_cut_ns : writeback_changed_ns(i);
     return hash_u64(i->id ^ hash_u64(time_ns)) | 1;
 }
 
@@ -258,14 +258,14 @@ static int marker_waits(const struct writeback_item *t, struct writeback_plan *p
         r = read_inode(u, dir.id, &dir);
     if (r < 0)
         return r;
-    const struct meta_writeback_tally tally = writeback_tally(u, t->inode.attachment);
+    const struct meta_writeback_counters counters = writeback_counters(u, t->inode.attachment);
     if (!member && writeback_has_rounds(u, t->inode.attachment) &&
         writeback_past_is_doubtful(u, dir.id, writeback_changed_ns(&t->inode))) {
-        p->awaited = tally.round_first == t->inode.id ? 0 : tally.round_first;
+        p->awaited = counters.round_first == t->inode.id ? 0 : counters.round_first;
         return 1;
     }
     bool by_name = dir.nlink == 2 && dir.entries <= most &&
-                   (!member || (dir.id == t->row.round_parent && (uint64_t)dir.ctime_ns <= tally.round_cut_ns));
+                   (!member || (dir.id == t->row.round_parent && (uint64_t)dir.ctime_ns <= counters.round_cut_ns));
     int count = by_name ? read_children(u, dir.id, page)
                         : writeback_lane_read(u, t->inode.attachment, LANE_ITEM, from, most, page);
     r = min(count, 0);

@@ -73,10 +73,10 @@ uint64_t writeback_past_removed_ns(const struct run *u, const struct meta_inode 
 
 static void doubt(struct run *u, uint32_t attachment, uint64_t directory, uint32_t depth)
 {
-    const struct meta_writeback_tally tally = writeback_tally(u, attachment);
+    const struct meta_writeback_counters counters = writeback_counters(u, attachment);
     *slot_of(u, directory, TEXT("")) = u->now_ns;
     if (u->m->level < META_LEVEL_OLD_KEYS || depth >= WRITEBACK_DOUBT_ROWS ||
-        !(tally.round_wanted_ns || tally.round_state))
+        !(counters.round_wanted_ns || counters.round_state))
         return;
     writeback_number_put(u, attachment, LANE_DOUBT, (struct writeback_place){0, directory}, u->now_ns);
     writeback_round_want(u, attachment, u->now_ns + WRITEBACK_DELAY_NS);
@@ -84,7 +84,7 @@ static void doubt(struct run *u, uint32_t attachment, uint64_t directory, uint32
 
 static bool casts_doubt(const struct run *u, const struct meta_inode *i)
 {
-    return writeback_is_lacking(i) || writeback_tally(u, i->attachment).spreading;
+    return writeback_is_lacking(i) || writeback_counters(u, i->attachment).spreading;
 }
 
 int writeback_past_prepare(struct run *u, const struct meta_inode *i)
@@ -139,14 +139,14 @@ void writeback_past_note(struct run *u, const struct meta_inode *i, bool removed
 {
     if (removed && i->nlink && !S_ISDIR(i->mode))
         note_removal(u, i);
-    struct meta_writeback_tally tally = writeback_tally(u, i->attachment);
-    const bool cutting = tally.round_state == ROUND_CUTTING;
-    const bool matters = S_ISDIR(i->mode) || (i->writeback_due_ns && i->writeback_since_ns <= tally.round_cut_ns);
-    if (cutting && matters && i->writeback_moved_ns <= tally.round_cut_ns)
+    struct meta_writeback_counters counters = writeback_counters(u, i->attachment);
+    const bool cutting = counters.round_state == ROUND_CUTTING;
+    const bool matters = S_ISDIR(i->mode) || (i->writeback_due_ns && i->writeback_since_ns <= counters.round_cut_ns);
+    if (cutting && matters && i->writeback_moved_ns <= counters.round_cut_ns)
         put_past(u, i);
-    if (tally.round_state && (matters || writeback_is_member(i)) && !tally.round_moved) {
-        tally.round_moved = true;
-        writeback_tally_put(u, i->attachment, &tally);
+    if (counters.round_state && (matters || writeback_is_member(i)) && !counters.round_moved) {
+        counters.round_moved = true;
+        writeback_counters_put(u, i->attachment, &counters);
     }
 }
 
@@ -155,7 +155,7 @@ int writeback_past_read(struct run *u, struct meta_inode *i)
     uint8_t key[META_KEY_MAX];
     struct meta_writeback_past_row row;
     struct text value;
-    if (!i->writeback_moved_ns || i->writeback_moved_ns <= writeback_tally(u, i->attachment).round_cut_ns)
+    if (!i->writeback_moved_ns || i->writeback_moved_ns <= writeback_counters(u, i->attachment).round_cut_ns)
         return 0;
     int r = read_row(u, META_TABLE_writeback, past_key(i, key), &value);
     if (r == 0)

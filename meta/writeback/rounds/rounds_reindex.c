@@ -42,8 +42,8 @@ static int enter_inode(struct run *u, uint32_t attachment, uint64_t inode, bool 
 int writeback_reindex(struct run *u, uint32_t attachment, bool put)
 {
     struct writeback_place page[PAGE_MAX];
-    struct registry_row *tally = registry_find(&u->m->tallies, attachment);
-    const uint64_t orphans = tally->indexed & INDEXED_QUEUE, from = tally->indexed - orphans;
+    struct registry_row *counters = registry_find(&u->m->counter_rows, attachment);
+    const uint64_t orphans = counters->indexed & INDEXED_QUEUE, from = counters->indexed - orphans;
     const uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX), mark = texts_mark(u);
     const int count =
         orphans ? writeback_orphans_read(u, from, most, page)
@@ -60,8 +60,8 @@ int writeback_reindex(struct run *u, uint32_t attachment, bool put)
     if (missing || !put)
         return missing;
     if (count > 0 && count == (int)most)
-        tally->indexed = orphans + page[count - 1].b + 1;
+        counters->indexed = orphans + page[count - 1].b + 1;
     else
-        tally->indexed = orphans ? INDEXED_ALL : INDEXED_QUEUE;
+        counters->indexed = orphans ? INDEXED_ALL : INDEXED_QUEUE;
     return 0;
 }

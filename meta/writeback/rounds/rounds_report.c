@@ -15,24 +15,24 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
         t->row.predecessor = 0;
     writeback_object_written(t, object);
     if (of_cut && !writeback_member_has_moved(t))
-        i->writeback_since_ns = writeback_tally(t->u, i->attachment).round_cut_ns;
+        i->writeback_since_ns = writeback_counters(t->u, i->attachment).round_cut_ns;
     if (t->row.step != WRITEBACK_UPLOAD)
         return;
     if (!is_cached(t->u, i->attachment) && (t->row.stamp == writeback_stamp(i) || writeback_is_member(i)))
         i->writeback_flags &= ~(uint32_t)MARK_REOPENED;
     if (t->row.stamp != writeback_stamp(i) && !t->row.spare_key.n && text_equal(t->row.key, t->wanted) &&
         !writeback_member_has_moved(t)) {
-        const struct meta_writeback_tally tally = writeback_tally(t->u, i->attachment);
+        const struct meta_writeback_counters counters = writeback_counters(t->u, i->attachment);
         /* All older changes have arrived. */
-        i->writeback_since_ns = t->row.round_copied ? min(t->row.begun_ns, tally.round_cut_ns) : t->row.begun_ns;
-        i->writeback_moved_ns = tally.round_state == ROUND_CUTTING ? i->writeback_moved_ns : 0;
+        i->writeback_since_ns = t->row.round_copied ? min(t->row.begun_ns, counters.round_cut_ns) : t->row.begun_ns;
+        i->writeback_moved_ns = counters.round_state == ROUND_CUTTING ? i->writeback_moved_ns : 0;
     }
 }
 
 static uint64_t done(struct writeback_item *t, const struct msg_writeback_report *msg,
-                     struct meta_writeback_tally *tally)
+                     struct meta_writeback_counters *counters)
 {
-    writeback_outcome_count(t, msg, tally);
+    writeback_outcome_count(t, msg, counters);
     if (t->row.step == WRITEBACK_DELETE)
         writeback_spare_gone(t);
     else
@@ -41,7 +41,7 @@ static uint64_t done(struct writeback_item *t, const struct msg_writeback_report
 }
 
 static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback_report *msg,
-                            struct meta_writeback_tally *tally)
+                            struct meta_writeback_counters *counters)
 {
     bool may_empty = t->row.attempts < WRITEBACK_NOT_EMPTY_ATTEMPTS && !(t->inode.writeback_flags & MARK_IN_THE_WAY);
     if (msg->error == ENOTEMPTY && t->inode.writeback_flags & MARK_IN_THE_WAY &&
@@ -52,8 +52,8 @@ static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback
         return t->u->now_ns + WRITEBACK_NOT_EMPTY_NS;
     }
     if (msg->error != ENOTEMPTY || !may_empty)
-        return done(t, msg, tally); /* ours is gone, and what is there belongs to another program */
-    t->row.attempts += !tally->moving || writeback_has_index(t->u, t->inode.attachment);
+        return done(t, msg, counters); /* ours is gone, and what is there belongs to another program */
+    t->row.attempts += !counters->moving || writeback_has_index(t->u, t->inode.attachment);
     t->inode.writeback_flags |= MARK_CLASHES;
     writeback_step_end(t);
     return t->u->now_ns + WRITEBACK_NOT_EMPTY_NS;
@@ -71,11 +71,11 @@ static uint64_t not_written(struct writeback_item *t, const struct msg_writeback
 }
 
 static uint64_t step_ended(struct writeback_item *t, const struct msg_writeback_report *msg,
-                           struct meta_writeback_tally *tally)
+                           struct meta_writeback_counters *counters)
 {
     if (msg->outcome == WRITEBACK_DONE)
-        return done(t, msg, tally);
-    return t->row.step == WRITEBACK_DELETE ? not_deleted(t, msg, tally) : not_written(t, msg);
+        return done(t, msg, counters);
+    return t->row.step == WRITEBACK_DELETE ? not_deleted(t, msg, counters) : not_written(t, msg);
 }
 
 /* Does the directory above the deleted key wait to be empty, for a clash? 1 or 0. */

@@ -33,7 +33,7 @@ static int page_read(struct page *p, enum writeback_lane lane, struct writeback_
 }
 
 /* Calls each() twice for each inode: to find the rows that are not in memory, and then with p->put. It skips damaged inodes.
- * Afterwards the caller may put the tally and remove the page's rows. */
+ * Afterwards the caller may put the counter row and remove the page's rows. */
 static int page_visit(struct page *p, int (*each)(struct page *, struct writeback_item *))
 {
     struct writeback_item t;
@@ -61,18 +61,18 @@ static int page_visit(struct page *p, int (*each)(struct page *, struct writebac
     return missing ? missing : writeback_item_reserve(p->u, 2 * PAGE_MAX);
 }
 
-static int put_tally(const struct page *p, const struct meta_writeback_tally *tally)
+static int put_counters(const struct page *p, const struct meta_writeback_counters *counters)
 {
-    writeback_tally_put(p->u, p->attachment, tally);
+    writeback_counters_put(p->u, p->attachment, counters);
     put_op(p->u, REDO_writeback, 0, 0, 0);
     return 0;
 }
 
-static int enter(const struct page *p, struct meta_writeback_tally *tally, enum round_state state)
+static int enter(const struct page *p, struct meta_writeback_counters *counters, enum round_state state)
 {
-    tally->round_state = (uint8_t)state;
-    tally->round_from = 0;
-    return put_tally(p, tally);
+    counters->round_state = (uint8_t)state;
+    counters->round_from = 0;
+    return put_counters(p, counters);
 }
 
 /* A pause after a failure, a lease and a fence stay as they are. */
@@ -89,20 +89,20 @@ static int wake(struct page *p, struct writeback_item *t)
 static int begin_cut(struct page *p)
 {
     struct run *u = p->u;
-    struct meta_writeback_tally tally = writeback_tally(u, p->attachment);
-    const uint64_t due_ns = max(tally.round_wanted_ns, tally.round_rest_ns);
-    if (!tally.round_wanted_ns || tally.spreading || notice_inheriting(u))
+    struct meta_writeback_counters counters = writeback_counters(u, p->attachment);
+    const uint64_t due_ns = max(counters.round_wanted_ns, counters.round_rest_ns);
+    if (!counters.round_wanted_ns || counters.spreading || notice_inheriting(u))
         return 0;
-    if (due_ns > u->now_ns && tally.queued) {
+    if (due_ns > u->now_ns && counters.queued) {
         u->q->hold_ms = (uint32_t)min((uint64_t)u->q->hold_ms, (due_ns - u->now_ns) / WRITEBACK_MS + 1);
         return 0;
     }
-    int r = put_reserve(u, 1, META_TALLY_MAX);
+    int r = put_reserve(u, 1, META_COUNTERS_MAX);
     if (r < 0)
         return r;
-    tally.round_cut_ns = u->now_ns;
-    tally.round_wanted_ns = 0;
-    return enter(p, &tally, ROUND_CUTTING);
+    counters.round_cut_ns = u->now_ns;
+    counters.round_wanted_ns = 0;
+    return enter(p, &counters, ROUND_CUTTING);
 }
 
 static int join_if_removed_marker(struct page *p, struct writeback_item *t, bool named)
@@ -147,7 +147,7 @@ static int read_named(struct writeback_item *t, uint64_t scope)
 static int join_as_marker(struct page *p, struct writeback_item *t, const struct meta_inode *then)
 {
     const struct meta_inode *i = &t->inode;
-    const uint64_t cut_ns = writeback_tally(p->u, p->attachment).round_cut_ns;
+    const uint64_t cut_ns = writeback_counters(p->u, p->attachment).round_cut_ns;
     struct meta_inode dir = {0};
     struct text scope, bytes;
     attachment_key_is_marker(&t->attachment->writeback, t->wanted, &scope);
@@ -184,7 +184,7 @@ static int join(struct page *p, struct writeback_item *t)
     char key[META_UFS_AT_MAX];
     const bool staged = i->flags & INODE_STAGED; /* its path is no key */
     if (staged || t->row.round_stage || i->writeback_flags & MARK_SAVED ||
-        i->writeback_since_ns > writeback_tally(p->u, p->attachment).round_cut_ns)
+        i->writeback_since_ns > writeback_counters(p->u, p->attachment).round_cut_ns)
         return 0;
     int r = delegation_check(p->u, i);
     if (r == -CV_OWNED && p->put)
@@ -217,17 +217,17 @@ static int join(struct page *p, struct writeback_item *t)
 
 static int cut_page(struct page *p)
 {
-    int r = page_read(p, LANE_ITEM, (struct writeback_place){0, writeback_tally(p->u, p->attachment).round_from});
+    int r = page_read(p, LANE_ITEM, (struct writeback_place){0, writeback_counters(p->u, p->attachment).round_from});
     if (r < 0 || (r = page_visit(p, join)) < 0)
         return r;
-    struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
+    struct meta_writeback_counters counters = writeback_counters(p->u, p->attachment);
     if (!p->last) {
-        tally.round_from = p->places[p->count - 1].b + 1;
-        return put_tally(p, &tally);
+        counters.round_from = p->places[p->count - 1].b + 1;
+        return put_counters(p, &counters);
     }
-    if (tally.round_spoiled)
-        tally.round_wanted_ns = p->u->now_ns + GIVE_BACK_NS;
-    return enter(p, &tally, tally.round_spoiled ? ROUND_ENDING : ROUND_SENDING);
+    if (counters.round_spoiled)
+        counters.round_wanted_ns = p->u->now_ns + GIVE_BACK_NS;
+    return enter(p, &counters, counters.round_spoiled ? ROUND_ENDING : ROUND_SENDING);
 }
 
 /* --- sending -------------------------------------------------------------------------------------------------------- */
@@ -243,35 +243,35 @@ static int is_stray(struct run *u, struct writeback_place place)
 /* Members that have waited for long look rarely. So this wakes the first one, and a whole page at a new stage. */
 static int follow_members(struct page *p)
 {
-    struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
-    int r = page_read(p, LANE_MEMBER, (struct writeback_place){tally.round_from, 0});
+    struct meta_writeback_counters counters = writeback_counters(p->u, p->attachment);
+    int r = page_read(p, LANE_MEMBER, (struct writeback_place){counters.round_from, 0});
     const struct writeback_place first = p->count > 0 ? p->places[0] : (struct writeback_place){0};
     if (r < 0 || (first.b && (r = is_stray(p->u, first)) < 0))
         return r;
-    const uint64_t stage = first.a >> STAGE_SHIFT, stage_before = tally.round_from >> STAGE_SHIFT;
-    const bool fails = r || stage == STAGE_STUCK || (tally.round_spoiled && (!stage || stage == STAGE_UNMARK));
-    const bool same = first.a >> DOUBTFUL_SHIFT == tally.round_from >> DOUBTFUL_SHIFT;
-    if (!fails && stage && same && first.b == tally.round_first)
+    const uint64_t stage = first.a >> STAGE_SHIFT, stage_before = counters.round_from >> STAGE_SHIFT;
+    const bool fails = r || stage == STAGE_STUCK || (counters.round_spoiled && (!stage || stage == STAGE_UNMARK));
+    const bool same = first.a >> DOUBTFUL_SHIFT == counters.round_from >> DOUBTFUL_SHIFT;
+    if (!fails && stage && same && first.b == counters.round_first)
         return 0;
     if (same || stage == STAGE_FILES)
         p->count = min(p->count, 1);
     r = page_visit(p, fails || (!stage_before && stage == STAGE_FILES) ? NULL : wake);
     if (r < 0)
         return r;
-    tally = writeback_tally(p->u, p->attachment);
-    tally.round_first = first.b;
-    tally.round_from = first.a >> FROM_BITS << FROM_BITS;
+    counters = writeback_counters(p->u, p->attachment);
+    counters.round_first = first.b;
+    counters.round_from = first.a >> FROM_BITS << FROM_BITS;
     if (!fails && !stage)
-        tally.whole_ns = tally.round_cut_ns;
-    return fails || !stage ? enter(p, &tally, ROUND_ENDING) : put_tally(p, &tally);
+        counters.whole_ns = counters.round_cut_ns;
+    return fails || !stage ? enter(p, &counters, ROUND_ENDING) : put_counters(p, &counters);
 }
 
 /* --- ending --------------------------------------------------------------------------------------------------------- */
 
 static int dismiss(struct page *p, struct writeback_item *t)
 {
-    const struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
-    assert(tally.whole_ns < tally.round_cut_ns); /* a whole round has no member left */
+    const struct meta_writeback_counters counters = writeback_counters(p->u, p->attachment);
+    assert(counters.whole_ns < counters.round_cut_ns); /* a whole round has no member left */
     t->row.round_stage = STAGE_NONE;
     if (p->put)
         writeback_item_put(t, t->inode.writeback_due_ns, false);
@@ -281,9 +281,9 @@ static int dismiss(struct page *p, struct writeback_item *t)
 /* The markers that were written before a whole round have arrived. A later doubt needs another round. */
 static int forget_doubts(struct page *p)
 {
-    struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
+    struct meta_writeback_counters counters = writeback_counters(p->u, p->attachment);
     uint64_t removed_ns[PAGE_MAX];
-    int r = page_read(p, LANE_DOUBT, (struct writeback_place){0, tally.round_from});
+    int r = page_read(p, LANE_DOUBT, (struct writeback_place){0, counters.round_from});
     for (int n = 0; n < p->count; n++) {
         int e = writeback_number_read(p->u, p->attachment, LANE_DOUBT, p->places[n], &removed_ns[n]);
         r = r || e == -CV_BAD_FORMAT ? r : e;
@@ -291,13 +291,13 @@ static int forget_doubts(struct page *p)
     if (r < 0 || (r = page_visit(p, NULL)) < 0)
         return r;
     for (int n = 0; n < p->count; n++) {
-        if (removed_ns[n] <= tally.whole_ns)
+        if (removed_ns[n] <= counters.whole_ns)
             writeback_lane_remove(p->u, p->attachment, LANE_DOUBT, p->places[n]);
-        else if (!tally.round_wanted_ns)
-            tally.round_wanted_ns = p->u->now_ns + WRITEBACK_DELAY_NS;
-        tally.round_from = p->places[n].b + 1;
+        else if (!counters.round_wanted_ns)
+            counters.round_wanted_ns = p->u->now_ns + WRITEBACK_DELAY_NS;
+        counters.round_from = p->places[n].b + 1;
     }
-    return put_tally(p, &tally);
+    return put_counters(p, &counters);
 }
 
 static int end_page(struct page *p)
@@ -317,11 +317,11 @@ static int end_page(struct page *p)
     r = forget_doubts(p);
     if (r < 0 || !p->last)
         return r;
-    struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
-    tally.round_rest_ns = p->u->now_ns + tally.queued * INODE_REST_NS;
-    tally.round_spoiled = tally.round_moved = false;
-    tally.round_named_ns = 0;
-    return enter(p, &tally, ROUND_IDLE);
+    struct meta_writeback_counters counters = writeback_counters(p->u, p->attachment);
+    counters.round_rest_ns = p->u->now_ns + counters.queued * INODE_REST_NS;
+    counters.round_spoiled = counters.round_moved = false;
+    counters.round_named_ns = 0;
+    return enter(p, &counters, ROUND_IDLE);
 }
 
 /* --- all of it ------------------------------------------------------------------------------------------------------ */
@@ -333,17 +333,17 @@ int writeback_round_advance(struct run *u, uint32_t attachment)
                                                   [ROUND_SENDING] = follow_members,
                                                   [ROUND_ENDING] = end_page};
     struct page p = {.u = u, .attachment = attachment};
-    struct meta_writeback_tally tally = writeback_tally(u, attachment);
+    struct meta_writeback_counters counters = writeback_counters(u, attachment);
     if (u->dry) /* only the apply thread knows the time */
-        return tally.round_state == ROUND_SENDING
-                   ? page_read(&p, LANE_MEMBER, (struct writeback_place){tally.round_from, 0})
-                   : tally.round_state != ROUND_IDLE;
-    for (size_t state = tally.round_state; state < array_size(steps) && state == tally.round_state; state++) {
+        return counters.round_state == ROUND_SENDING
+                   ? page_read(&p, LANE_MEMBER, (struct writeback_place){counters.round_from, 0})
+                   : counters.round_state != ROUND_IDLE;
+    for (size_t state = counters.round_state; state < array_size(steps) && state == counters.round_state; state++) {
         int r = steps[state](&p);
         texts_release(u, 0);
         if (r < 0)
             return r;
-        tally = writeback_tally(u, attachment);
+        counters = writeback_counters(u, attachment);
     }
-    return tally.round_state == ROUND_CUTTING || tally.round_state == ROUND_ENDING;
+    return counters.round_state == ROUND_CUTTING || counters.round_state == ROUND_ENDING;
 }

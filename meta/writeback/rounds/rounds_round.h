@@ -45,9 +45,9 @@ enum round_stage {
 
 /* --- rounds_member.c --- */
 bool writeback_has_rounds(const struct run *u, uint32_t attachment);
-/* Ask for a cut at this time or soon after. Puts the tally. */
+/* Ask for a cut at this time or soon after. Puts the counter row. */
 void writeback_round_want(struct run *u, uint32_t attachment, uint64_t at_ns);
-/* Rule 4: the running round allows no removal. Puts the tally. */
+/* Rule 4: the running round allows no removal. Puts the counter row. */
 void writeback_round_spoil(struct run *u, uint32_t attachment);
 bool writeback_round_has_reached(const struct writeback_item *t, enum round_stage stage);
 /* May this member do what rule 8 puts off? */

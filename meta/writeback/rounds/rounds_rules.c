@@ -81,9 +81,10 @@ static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
 /* Returns 1. */
 static int await_round(const struct writeback_item *t, struct writeback_plan *p)
 {
-    const struct meta_writeback_tally tally = writeback_tally(t->u, t->inode.attachment);
-    p->wants_round = !tally.round_state || (!t->row.round_stage && t->inode.writeback_moved_ns > tally.round_cut_ns);
-    p->awaited = tally.round_first == t->inode.id ? 0 : tally.round_first;
+    const struct meta_writeback_counters counters = writeback_counters(t->u, t->inode.attachment);
+    p->wants_round =
+        !counters.round_state || (!t->row.round_stage && t->inode.writeback_moved_ns > counters.round_cut_ns);
+    p->awaited = counters.round_first == t->inode.id ? 0 : counters.round_first;
     return 1;
 }
 
@@ -91,16 +92,16 @@ static int await_round(const struct writeback_item *t, struct writeback_plan *p)
 static bool awaits_round(const struct writeback_item *t, struct text key)
 {
     const struct meta_inode *i = &t->inode;
-    const struct meta_writeback_tally tally = writeback_tally(t->u, i->attachment);
+    const struct meta_writeback_counters counters = writeback_counters(t->u, i->attachment);
     if (!writeback_has_rounds(t->u, i->attachment) || writeback_is_staging_key(key))
         return false;
     if (t->row.round_removes && (text_equal(key, t->row.round_key) || text_equal(t->at.key, t->row.round_key))) {
         const uint64_t left_ns =
-            i->nlink ? min(i->writeback_moved_ns, tally.round_cut_ns) : writeback_past_removed_ns(t->u, i);
+            i->nlink ? min(i->writeback_moved_ns, counters.round_cut_ns) : writeback_past_removed_ns(t->u, i);
         const bool may_return = t->u->now_ns < left_ns + WRITEBACK_DELAY_NS;
         return may_return || !writeback_round_has_reached(t, STAGE_UNMARK);
     }
-    return i->writeback_moved_ns > tally.whole_ns;
+    return i->writeback_moved_ns > counters.whole_ns;
 }
 
 static bool clashes(const struct writeback_item *t)
@@ -220,7 +221,7 @@ static bool abandons_key(const struct writeback_item *t, const struct writeback_
         text_equal(t->at.key, t->wanted) || !writeback_has_rounds(t->u, i->attachment))
         return false;
     return p->holder.writeback_flags & MARK_BLOCKED ||
-           (writeback_tally(t->u, i->attachment).round_state && t->row.round_stage != STAGE_FILES);
+           (writeback_counters(t->u, i->attachment).round_state && t->row.round_stage != STAGE_FILES);
 }
 
 /* It cannot go where it belongs yet. If it is in another inode's way, it steps aside. */
@@ -243,7 +244,7 @@ static int wait_or_make_way(struct writeback_item *t, struct writeback_plan *p, 
 /* Will keys below this one go soon? 1 or 0. */
 static int is_emptying(const struct writeback_item *t, struct text key, struct writeback_plan *p)
 {
-    if (!writeback_tally(t->u, t->inode.attachment).moving)
+    if (!writeback_counters(t->u, t->inode.attachment).moving)
         return 0;
     return writeback_has_index(t->u, t->inode.attachment) ? writeback_clash_read_below(t, key, false, p) : 1;
 }
@@ -403,9 +404,9 @@ static bool goes_while_open(const struct writeback_item *t)
 /* A directory that has left its key since the cut may still get members there. */
 static bool members_need_holder(const struct writeback_item *t, const struct writeback_plan *p)
 {
-    const struct meta_writeback_tally tally = writeback_tally(t->u, t->inode.attachment);
-    return S_ISDIR(p->holder.mode) && !writeback_is_member(&t->inode) && tally.round_state &&
-           p->holder.writeback_moved_ns > tally.round_cut_ns;
+    const struct meta_writeback_counters counters = writeback_counters(t->u, t->inode.attachment);
+    return S_ISDIR(p->holder.mode) && !writeback_is_member(&t->inode) && counters.round_state &&
+           p->holder.writeback_moved_ns > counters.round_cut_ns;
 }
 
 /* Does a marker that waits need its staging key, to keep its state of the cut? */

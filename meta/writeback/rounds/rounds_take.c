@@ -182,7 +182,7 @@ static void shed_spare(struct writeback_item *t, struct writeback_item *heir)
     struct run *u = t->u;
     struct meta_inode *i = &heir->inode;
     const bool member = writeback_is_member(&t->inode), wanted = text_equal(t->row.spare_key, t->wanted);
-    const uint64_t cut_ns = writeback_tally(u, t->inode.attachment).round_cut_ns;
+    const uint64_t cut_ns = writeback_counters(u, t->inode.attachment).round_cut_ns;
     *heir = (struct writeback_item){.u = u, .attachment = t->attachment};
     *i = heir->before = (struct meta_inode){.id = id_take(u),
                                             .mode = S_ISDIR(t->inode.mode) ? S_IFDIR : S_IFREG,
@@ -361,7 +361,7 @@ int rounds_take(struct run *u)
         return -CV_NOT_PREPARED;
     if (r != 0)
         return min(r, 0);
-    if (writeback_tally(u, msg->attachment).spreading)
+    if (writeback_counters(u, msg->attachment).spreading)
         return writeback_spread(u, msg->attachment);
     struct take k = {u, {.offer = {u, msg}, .begin = begin_pass, .visit = take_one}};
     return writeback_pass_run(&k.pass);

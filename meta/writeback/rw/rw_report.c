@@ -21,9 +21,9 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
 }
 
 static uint64_t done(struct writeback_item *t, const struct msg_writeback_report *msg,
-                     struct meta_writeback_tally *tally)
+                     struct meta_writeback_counters *counters)
 {
-    writeback_outcome_count(t, msg, tally);
+    writeback_outcome_count(t, msg, counters);
     if (deletes_for_intent(t))
         t->row.gone = true;
     else if (t->row.step == WRITEBACK_DELETE)
@@ -34,7 +34,7 @@ static uint64_t done(struct writeback_item *t, const struct msg_writeback_report
 }
 
 static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback_report *msg,
-                            struct meta_writeback_tally *tally)
+                            struct meta_writeback_counters *counters)
 {
     if ((msg->error == ENOTEMPTY || t->row.condition == KEY_SAME) && deletes_for_intent(t)) {
         writeback_step_end(t);
@@ -42,19 +42,19 @@ static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback
     }
     if (msg->error != ENOTEMPTY || t->row.attempts >= WRITEBACK_NOT_EMPTY_ATTEMPTS ||
         t->inode.writeback_flags & MARK_IN_THE_WAY)
-        return done(t, msg, tally); /* ours is gone, and what is there belongs to another program */
-    t->row.attempts += !tally->moving;
+        return done(t, msg, counters); /* ours is gone, and what is there belongs to another program */
+    t->row.attempts += !counters->moving;
     writeback_step_end(t);
     return t->u->now_ns + WRITEBACK_NOT_EMPTY_NS;
 }
 
 static uint64_t step_ended(struct writeback_item *t, const struct msg_writeback_report *msg,
-                           struct meta_writeback_tally *tally)
+                           struct meta_writeback_counters *counters)
 {
     if (msg->outcome == WRITEBACK_DONE)
-        return done(t, msg, tally);
+        return done(t, msg, counters);
     if (t->row.step == WRITEBACK_DELETE)
-        return not_deleted(t, msg, tally);
+        return not_deleted(t, msg, counters);
     return writeback_not_written(t, msg) ? writeback_item_front(t) : writeback_report_error(t);
 }
 

@@ -145,7 +145,7 @@ static bool waits_for_spreading(const struct writeback_item *t)
 {
     const bool renamed = t->inode.writeback_flags & (MARK_CARRIED | MARK_SPREADING) || t->below_spreading ||
                          t->below_intent || (S_ISDIR(t->inode.mode) && t->inode.nlink && t->inode.entries);
-    return renamed && writeback_tally(t->u, t->inode.attachment).spreading;
+    return renamed && writeback_counters(t->u, t->inode.attachment).spreading;
 }
 
 static int take_one(struct writeback_pass *pass, uint64_t inode)
@@ -185,7 +185,7 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
 int rw_take(struct run *u)
 {
     const struct msg_writeback_take *msg = &u->q->message.writeback_take;
-    const bool spreading = writeback_tally(u, msg->attachment).spreading;
+    const bool spreading = writeback_counters(u, msg->attachment).spreading;
     if (u->dry && writeback_has_open_needs(u)) /* that the apply thread has found */
         return -CV_NOT_PREPARED;
     if (spreading && (!msg->responded_ns || hash_u64(msg->responded_ns) & 1))

@@ -82,9 +82,9 @@ int op_writeback_wait(struct run *u)
         return a->done ? 0 : r;
     if (!writeback_is_on(u, t.inode.attachment))
         return -ENODATA;
-    const struct meta_writeback_tally tally = writeback_tally(u, t.inode.attachment);
+    const struct meta_writeback_counters counters = writeback_counters(u, t.inode.attachment);
     u->q->hold_ms = 0;
-    a->progress = tally.uploaded + tally.copied + tally.deleted + tally.sent_bytes;
+    a->progress = counters.uploaded + counters.copied + counters.deleted + counters.sent_bytes;
     a->hurried_ns = msg->flags & WRITEBACK_HURRY ? u->now_ns : msg->hurried_ns;
     a->done = !writeback_is_lacking(&t.inode) || is_moot(u, &t.inode) ||
               (msg->hurried_ns && t.inode.writeback_since_ns > msg->hurried_ns);
@@ -103,7 +103,7 @@ int op_writeback_wait(struct run *u)
     if (msg->flags & WRITEBACK_PATIENT && !u->dry)
         k->awaited_ns = u->now_ns;
     a->progress += t.row.done_bytes + k->hint_ns;
-    bool paused = writeback_paused(u, &tally);
+    bool paused = writeback_paused(u, &counters);
     if (!t.row.step && writeback_is_rewritten(&t))
         a->progress += t.inode.change;
     if (writeback_is_fenced(&t) || (!t.row.running && writeback_writers_read(&t) == WRITERS_SILENT))
@@ -193,20 +193,20 @@ static int save_open(struct run *u, const struct msg_writeback_control *msg)
 }
 
 /* G3 of docs/internals/ledger.md. */
-static void begin_flush(const struct run *u, bool whole, struct meta_writeback_tally *tally)
+static void begin_flush(const struct run *u, bool whole, struct meta_writeback_counters *counters)
 {
-    if (!tally->generation)
+    if (!counters->generation)
         return;
-    tally->flush_ns = u->now_ns;
-    tally->whole_ns = whole ? u->now_ns : tally->whole_ns;
-    if (tally->entries || tally->unrecorded)
-        tally->cut_wanted_ns = tally->cut_wanted_ns ?: u->now_ns;
+    counters->flush_ns = u->now_ns;
+    counters->whole_ns = whole ? u->now_ns : counters->whole_ns;
+    if (counters->entries || counters->unrecorded)
+        counters->cut_wanted_ns = counters->cut_wanted_ns ?: u->now_ns;
 }
 
 int writeback_control(struct run *u)
 {
     const struct msg_writeback_control *msg = &u->q->message.writeback_control;
-    struct meta_writeback_tally tally = writeback_tally(u, msg->attachment);
+    struct meta_writeback_counters counters = writeback_counters(u, msg->attachment);
     if (!writeback_is_on(u, msg->attachment))
         return -ENOENT;
     if (msg->command == WRITEBACK_SAVE_OPEN && msg->inode)
@@ -215,17 +215,17 @@ int writeback_control(struct run *u)
     switch (msg->command) {
     case WRITEBACK_RETRY:
     case WRITEBACK_RETRY_OVERWRITE: return retry(u, msg);
-    case WRITEBACK_PAUSE: tally.paused = true; break;
-    case WRITEBACK_RESUME: tally.paused = false, tally.incarnation = u->m->incarnation; break;
-    case WRITEBACK_SAVE_OPEN: tally.save_open_ns = u->now_ns; break;
+    case WRITEBACK_PAUSE: counters.paused = true; break;
+    case WRITEBACK_RESUME: counters.paused = false, counters.incarnation = u->m->incarnation; break;
+    case WRITEBACK_SAVE_OPEN: counters.save_open_ns = u->now_ns; break;
     case WRITEBACK_FLUSH:
-    case WRITEBACK_FLUSH_PART: begin_flush(u, msg->command == WRITEBACK_FLUSH, &tally); break;
+    case WRITEBACK_FLUSH_PART: begin_flush(u, msg->command == WRITEBACK_FLUSH, &counters); break;
     default: return -EINVAL;
     }
-    int r = !is_root(&u->q->caller) && !flushes ? -EPERM : u->dry ? 0 : put_reserve(u, 1, META_TALLY_MAX);
+    int r = !is_root(&u->q->caller) && !flushes ? -EPERM : u->dry ? 0 : put_reserve(u, 1, META_COUNTERS_MAX);
     if (r < 0 || u->dry)
         return r;
-    writeback_tally_put(u, msg->attachment, &tally);
+    writeback_counters_put(u, msg->attachment, &counters);
     put_op(u, REDO_writeback, 0, 0, true);
     return 0;
 }

@@ -70,7 +70,7 @@ static int read_item(struct change *c, uint64_t inode, struct writeback_item *t)
  */
 static int read_way(struct change *c, uint32_t from)
 {
-    const bool spreading = writeback_tally(c->u, c->attachment).spreading;
+    const bool spreading = writeback_counters(c->u, c->attachment).spreading;
     int failure = 0;
     for (uint32_t end = max(from, 1u); end <= c->key.n; end++) {
         const struct text above = {c->key.p, end};
@@ -432,7 +432,7 @@ int writeback_first_publish(struct run *u, const struct writeback_draft *d)
 int writeback_first_admit_name(struct run *u, const struct meta_inode *dir, struct text name)
 {
     if (!writeback_judges(u, dir->attachment) || dir->flags & INODE_STAGED ||
-        !writeback_tally(u, dir->attachment).queued)
+        !writeback_counters(u, dir->attachment).queued)
         return 0;
     struct change c = {.u = u, .attachment = dir->attachment};
     uint64_t heading;

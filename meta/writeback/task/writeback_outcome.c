@@ -46,12 +46,12 @@ void writeback_object_written(struct writeback_item *t, struct rec_writeback_obj
 }
 
 void writeback_outcome_count(const struct writeback_item *t, const struct msg_writeback_report *msg,
-                             struct meta_writeback_tally *tally)
+                             struct meta_writeback_counters *counters)
 {
     const bool goes_to_our_directory = msg->error == ENOTEMPTY && t->inode.writeback_flags & MARK_IN_THE_WAY;
-    tally->deleted += t->row.step == WRITEBACK_DELETE && !msg->error;
-    tally->spared += t->row.step == WRITEBACK_DELETE && msg->error && !goes_to_our_directory;
-    writeback_report_count(t, tally);
+    counters->deleted += t->row.step == WRITEBACK_DELETE && !msg->error;
+    counters->spared += t->row.step == WRITEBACK_DELETE && msg->error && !goes_to_our_directory;
+    writeback_report_count(t, counters);
 }
 
 uint64_t writeback_step_done(struct writeback_item *t)
@@ -88,21 +88,21 @@ static uint64_t failed(struct writeback_item *t, const struct msg_writeback_repo
 
 static void record(struct writeback_item *t, const struct msg_writeback_report *msg, writeback_outcome_fn *ended)
 {
-    struct meta_writeback_tally tally = writeback_tally(t->u, t->inode.attachment);
+    struct meta_writeback_counters counters = writeback_counters(t->u, t->inode.attachment);
     uint64_t due_ns;
-    writeback_report_progress(t, &tally);
+    writeback_report_progress(t, &counters);
     switch (msg->outcome) {
     case WRITEBACK_RUNNING: due_ns = t->u->now_ns + writeback_fence_ns(t); break;
-    case WRITEBACK_DONE: due_ns = ended(t, msg, &tally); break;
+    case WRITEBACK_DONE: due_ns = ended(t, msg, &counters); break;
     case WRITEBACK_NOT_DONE:
         if (t->u->now_ns < t->row.late_until_ns) /* the silent worker may still do it */
             due_ns = t->row.fence_until_ns = max(failed(t, msg), t->row.late_until_ns);
         else
-            due_ns = ended(t, msg, &tally);
+            due_ns = ended(t, msg, &counters);
         break;
     default: due_ns = failed(t, msg);
     }
-    writeback_tally_put(t->u, t->inode.attachment, &tally);
+    writeback_counters_put(t->u, t->inode.attachment, &counters);
     writeback_item_put(t, due_ns, msg->outcome != WRITEBACK_RUNNING);
 }
 

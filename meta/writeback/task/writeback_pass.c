@@ -155,7 +155,7 @@ int writeback_pass_run(struct writeback_pass *p)
     if (r < 0)
         return r;
     r = visit_all(p, &w, true);
-    registry_find(&u->m->tallies, p->offer.msg->attachment)->hint_ns = p->left_ns;
+    registry_find(&u->m->counter_rows, p->offer.msg->attachment)->hint_ns = p->left_ns;
     writeback_offer_respond(&p->offer);
     for (int n = 0; n < w.count && !u->q->changed; n++)
         if (w.due[n].a > u->now_ns)
@@ -183,12 +183,12 @@ static int clean_if_saved(struct writeback_pass *p, uint64_t inode)
 int writeback_pass_sweep(struct run *u)
 {
     struct writeback_pass p = {.offer = {u, &u->q->message.writeback_take, .put = !u->dry}, .is_sweep = true};
-    struct registry_row *tally = registry_find(&u->m->tallies, p.offer.msg->attachment);
-    if (u->now_ns < tally->sweep_ns && tally->sweep_ns - u->now_ns <= SWEEPS_MS * WRITEBACK_MS) {
-        u->q->hold_ms = tally->swept ? SWEEP_MS : u->q->hold_ms;
+    struct registry_row *counters = registry_find(&u->m->counter_rows, p.offer.msg->attachment);
+    if (u->now_ns < counters->sweep_ns && counters->sweep_ns - u->now_ns <= SWEEPS_MS * WRITEBACK_MS) {
+        u->q->hold_ms = counters->swept ? SWEEP_MS : u->q->hold_ms;
         return 0;
     }
-    struct writeback_place page[WRITEBACK_WINDOW], from = {0, tally->swept};
+    struct writeback_place page[WRITEBACK_WINDOW], from = {0, counters->swept};
     const uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW);
     const int count = writeback_lane_read(u, p.offer.msg->attachment, LANE_ITEM, from, most, page);
     int failure = min(count, 0);
@@ -200,9 +200,9 @@ int writeback_pass_sweep(struct run *u)
     const bool more = failure || count == (int)most;
     if (u->dry)
         return writeback_may_read_ahead(u) || u->q->prepares ? failure : 0;
-    tally->swept = more ? from.b : 0;
+    counters->swept = more ? from.b : 0;
     if (!failure)
-        tally->sweep_ns = u->now_ns + (more ? SWEEP_MS : SWEEPS_MS) * WRITEBACK_MS;
+        counters->sweep_ns = u->now_ns + (more ? SWEEP_MS : SWEEPS_MS) * WRITEBACK_MS;
     u->q->hold_ms = more ? SWEEP_MS : u->q->hold_ms;
     writeback_offer_respond(&p.offer);
     return failure;

@@ -45,7 +45,7 @@ int writeback_list_queue(struct run *u, writeback_describe_fn *describe, void *a
 
 /* --- writeback_outcome.c: for the report that is being run. Those with a time return when the inode is due --- */
 typedef uint64_t writeback_outcome_fn(struct writeback_item *t, const struct msg_writeback_report *msg,
-                                      struct meta_writeback_tally *tally);
+                                      struct meta_writeback_counters *counters);
 int writeback_outcome_read(struct writeback_item *t, struct run *u); /* -ESTALE: it is about another attempt */
 /* Record it, and put the item. ended() deals with a step that is known to be done or not done. */
 int writeback_outcome_put(struct writeback_item *t, writeback_outcome_fn *ended);
@@ -53,7 +53,7 @@ bool writeback_step_is_cancelled(const struct writeback_item *t);
 void writeback_step_end(struct writeback_item *t);
 /* A step that is done is counted, has one of the two effects, and ends. */
 void writeback_outcome_count(const struct writeback_item *t, const struct msg_writeback_report *msg,
-                             struct meta_writeback_tally *tally);
+                             struct meta_writeback_counters *counters);
 void writeback_spare_gone(struct writeback_item *t);
 void writeback_object_written(struct writeback_item *t, struct rec_writeback_object object);
 uint64_t writeback_step_done(struct writeback_item *t);

@@ -32,15 +32,16 @@ static int read_others(struct run *u, uint64_t inode, struct writeback_backlog *
         uint32_t attachment = (uint32_t)u->m->attachments.rows[n]->id;
         if (!writeback_is_on(u, attachment))
             continue;
-        const struct meta_writeback_tally tally = writeback_tally(u, attachment);
+        const struct meta_writeback_counters counters = writeback_counters(u, attachment);
         struct writeback_backlog b = {0};
-        int r = writeback_paused(u, &tally) ? 0 : writeback_backlog_read(u, attachment, inode, &b);
+        int r = writeback_paused(u, &counters) ? 0 : writeback_backlog_read(u, attachment, inode, &b);
         if (r < 0)
             return r;
         sum->coming += b.coming;
         sum->spilling += b.spilling;
         sum->waste += b.waste;
-        a->progress += tally.uploaded + tally.sent_bytes + b.done_bytes + b.waste + u->m->attachments.rows[n]->hint_ns;
+        a->progress +=
+            counters.uploaded + counters.sent_bytes + b.done_bytes + b.waste + u->m->attachments.rows[n]->hint_ns;
         a->outlook = OUTLOOK_PAST;
     }
     a->outlook = sum->coming || sum->spilling || sum->waste ? OUTLOOK_OTHERS : a->outlook;
@@ -180,7 +181,8 @@ static int spill_incomplete_file(struct run *u, uint64_t inode, struct staged *s
 static int spill_incomplete(struct run *u, uint32_t attachment, struct staged *s)
 {
     struct writeback_place due[STAGED_SEEN_MAX];
-    const struct writeback_place from = {writeback_scan_start(registry_find(&u->m->tallies, attachment)->hint_ns), 0};
+    const struct writeback_place from = {writeback_scan_start(registry_find(&u->m->counter_rows, attachment)->hint_ns),
+                                         0};
     const uint32_t mark = texts_mark(u);
     const int count = writeback_lane_read(u, attachment, LANE_DUE, from, STAGED_SEEN_MAX, due);
     int failure = min(count, 0);

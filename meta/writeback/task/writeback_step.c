@@ -80,7 +80,7 @@ void writeback_block(struct writeback_item *t, uint32_t error)
 
 /* --- reports -------------------------------------------------------------------------------------------------------- */
 
-void writeback_report_progress(struct writeback_item *t, struct meta_writeback_tally *tally)
+void writeback_report_progress(struct writeback_item *t, struct meta_writeback_counters *counters)
 {
     const struct msg_writeback_report *msg = &t->u->q->message.writeback_report;
     struct registry_row *k = registry_find(&t->u->m->attachments, t->inode.attachment);
@@ -91,7 +91,7 @@ void writeback_report_progress(struct writeback_item *t, struct meta_writeback_t
     const bool fails_alone = msg->idle_ms > ALONE_MS && t->u->now_ns < k->hint_ns + ALONE_MS / 2 * WRITEBACK_MS;
     t->u->q->response.writeback_report.awaited = t->u->now_ns < k->awaited_ns + AWAITED_NS && !fails_alone;
     t->row.progress += advances; /* for a change of names that waits */
-    tally->sent_bytes += msg->sent_bytes - min(msg->sent_bytes, t->row.sent_bytes);
+    counters->sent_bytes += msg->sent_bytes - min(msg->sent_bytes, t->row.sent_bytes);
     t->row.sent_bytes = max(msg->sent_bytes, t->row.sent_bytes);
     t->row.done_bytes = msg->done_bytes;
     t->row.parts = msg->parts;
@@ -100,12 +100,12 @@ void writeback_report_progress(struct writeback_item *t, struct meta_writeback_t
     t->row.running = true;
 }
 
-void writeback_report_count(const struct writeback_item *t, struct meta_writeback_tally *tally)
+void writeback_report_count(const struct writeback_item *t, struct meta_writeback_counters *counters)
 {
     const struct msg_writeback_report *msg = &t->u->q->message.writeback_report;
-    tally->copied += t->row.step == WRITEBACK_COPY;
-    tally->uploaded += t->row.step == WRITEBACK_UPLOAD;
-    tally->uploaded_bytes += t->row.step == WRITEBACK_UPLOAD && S_ISREG(t->inode.mode) ? msg->object.size : 0;
+    counters->copied += t->row.step == WRITEBACK_COPY;
+    counters->uploaded += t->row.step == WRITEBACK_UPLOAD;
+    counters->uploaded_bytes += t->row.step == WRITEBACK_UPLOAD && S_ISREG(t->inode.mode) ? msg->object.size : 0;
 }
 
 uint64_t writeback_retry_ns(const struct run *u, uint32_t attempts)

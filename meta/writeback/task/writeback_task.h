@@ -48,8 +48,8 @@ struct rec_writeback_task writeback_task_of(const struct writeback_item *t);
 void writeback_block(struct writeback_item *t, uint32_t error);
 uint64_t writeback_retry_ns(const struct run *u, uint32_t attempts);
 /* For the report that is being run. Those with a time return when the inode is due. */
-void writeback_report_progress(struct writeback_item *t, struct meta_writeback_tally *tally);
-void writeback_report_count(const struct writeback_item *t, struct meta_writeback_tally *tally); /* it is done */
+void writeback_report_progress(struct writeback_item *t, struct meta_writeback_counters *counters);
+void writeback_report_count(const struct writeback_item *t, struct meta_writeback_counters *counters); /* it is done */
 uint64_t writeback_report_error(struct writeback_item *t);
 /* The step stays in the row: the next attempt finds out what happened. late_until_ns 0: no request can still land. */
 uint64_t writeback_report_failure(struct writeback_item *t, uint64_t late_until_ns);

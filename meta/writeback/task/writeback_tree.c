@@ -64,11 +64,12 @@ int writeback_tree_read(const struct writeback_item *directory, struct writeback
 {
     struct run *u = directory->u;
     const struct meta_inode *i = &directory->inode;
-    const struct meta_writeback_tally tally = writeback_tally(u, i->attachment);
+    const struct meta_writeback_counters counters = writeback_counters(u, i->attachment);
     struct tree_check l = {directory, ret};
     const bool moving = writeback_has_intent(i);
-    *ret = (struct writeback_tree){.progress = tally.queued + tally.copied + tally.uploaded + 2 * tally.deleted};
-    ret->lags = i->entries && tally.spreading; /* its names may not know yet */
+    *ret = (struct writeback_tree){.progress =
+                                       counters.queued + counters.copied + counters.uploaded + 2 * counters.deleted};
+    ret->lags = i->entries && counters.spreading; /* its names may not know yet */
     if ((moving && ret->lags) || !directory->path.n)
         return 0;
     int r = moving ? 0 : require_listing(u, i, true);

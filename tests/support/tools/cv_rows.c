@@ -112,7 +112,7 @@ static int show_row(enum meta_table table, struct text key, struct text value)
     case META_TABLE_attachment: return show_attachment(value);
     case META_TABLE_worker: return show_worker(value);
     case META_TABLE_record: return show_record(value);
-    case META_TABLE_tally: return show_writeback_tally(value);
+    case META_TABLE_counters: return show_writeback_counters(value);
     case META_TABLE_writeback: return show_lane(key.p[WRITEBACK_ATTACHMENT_PREFIX], value);
     case META_TABLE_state: return show_state(value);
     case META_TABLE_orphan: return show_number(value, meta_u64_decode, meta_u64_encode);

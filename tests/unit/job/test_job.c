@@ -115,7 +115,7 @@ static int fake_part(void *arg, struct job_item *item, uint32_t number)
         sched_yield(); /* others overtake it */
         return -EIO;
     }
-    job_run_count(f->run, item, &(struct rec_job_tally){.bytes = PART_BYTES});
+    job_run_count(f->run, item, &(struct rec_job_counters){.bytes = PART_BYTES});
     return 0;
 }
 

@@ -191,9 +191,9 @@ static int ask(struct world *w, uint16_t type, void *message)
 #define DO(w, name, ...)  EXPECT(w, ASK(w, name, __VA_ARGS__) == 0, #name ": %s", cv_error_name((w)->rig.q.error))
 #define ANSWER(w, name)   ((w)->rig.q.response.name)
 
-static struct meta_writeback_tally tally(const struct world *w)
+static struct meta_writeback_counters tally(const struct world *w)
 {
-    return writeback_tally(&(struct run){.m = w->rig.m}, w->attachment);
+    return writeback_counters(&(struct run){.m = w->rig.m}, w->attachment);
 }
 
 static struct meta_writeback_row row_of(struct world *w, uint64_t inode)
@@ -783,7 +783,7 @@ static inline void check_lineage(struct world *w, const struct thing *t, const s
 
 static inline void check_equal(struct world *w)
 {
-    const struct meta_writeback_tally n = tally(w);
+    const struct meta_writeback_counters n = tally(w);
     EXPECT(w,
            !n.queued && !n.pending && !n.pending_bytes && !n.blocked && !n.moving && !n.spreading && !n.unrecorded &&
                !n.entries && !n.entries_pending && !n.entries_blocked && !n.outdated,
