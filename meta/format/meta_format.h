@@ -49,9 +49,9 @@
 #define META_LEVEL_ACKS    2
 #define META_LEVEL_STORES  4 /* schemes besides file and s3, and parameters for writing and costs */
 #define META_LEVEL_INTENTS                                                                                             \
-    5 /* META_HAS_INTENT of a writeback row, the lanes with path keys, the parameter "attributes" */
+    5 /* META_HAS_INTENT of a writeback row, the keyspaces with path keys, the parameter "attributes" */
 #define META_LEVEL_ROUNDS                                                                                              \
-    10 /* META_HAS_ROUND of a writeback row, version 2 of a counter row, the lanes and marks of rounds */
+    10 /* META_HAS_ROUND of a writeback row, version 2 of a counter row, the keyspaces and marks of rounds */
 #define META_LEVEL_HOLES  3
 #define META_LEVEL_DRAIN  4 /* version 2 of a worker row */
 #define META_LEVEL_PARAMS 3 /* parameters of attachments that version 0.1 has not */
@@ -80,9 +80,9 @@
 #define META_LEVEL_ADDRESSES   13 /* the attachment parameters aliases, proxy and no_proxy */
 #define META_LEVEL_ENGINES     13 /* attachments of hf://, UFS_FLAG_FINAL, the attachment parameter evict */
 #define META_LEVEL_OLD_KEYS                                                                                            \
-    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a counter row, LANE_DOUBT */
+    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a counter row, KEYSPACE_DOUBT */
 #define META_LEVEL_LEDGER                                                                                              \
-    13 /* META_HAS_FINALIZED and _LEDGER, version 4 of a counter row, the lanes from LANE_INBOX on */
+    13 /* META_HAS_FINALIZED and _LEDGER, version 4 of a counter row, the keyspaces from KEYSPACE_INBOX on */
 #define META_LEVEL_PUBLISH 12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */
 #define META_LEVEL_SILENCE 13 /* version 5 of a session row */
 #define META_LEVEL_NAMES   13 /* the parameters order, file_mode, dir_mode and append_only; INODE_UNCHECKED */

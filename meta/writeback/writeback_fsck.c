@@ -19,20 +19,20 @@ static int read_owner(struct run *u, uint64_t id, struct meta_inode *ret)
 
 /* --- from an inode to its rows -------------------------------------------------------------------------------------- */
 
-/* Returns a bit for each lane in which its row is missing or unreadable. */
+/* Returns a bit for each keyspace in which its row is missing or unreadable. */
 static int read_missing(struct run *u, const struct meta_inode *i)
 {
-    const enum writeback_lane last = i->writeback_flags & MARK_SPREADING ? LANE_MOVE : LANE_DUE;
+    const enum writeback_keyspace last = i->writeback_flags & MARK_SPREADING ? KEYSPACE_MOVE : KEYSPACE_DUE;
     int missing = 0;
-    for (enum writeback_lane lane = LANE_ITEM; lane <= last; lane++) {
-        const struct writeback_place place = {lane == LANE_DUE ? i->writeback_due_ns : 0, i->id};
+    for (enum writeback_keyspace keyspace = KEYSPACE_ITEM; keyspace <= last; keyspace++) {
+        const struct writeback_place place = {keyspace == KEYSPACE_DUE ? i->writeback_due_ns : 0, i->id};
         struct meta_writeback_row row;
         struct text value;
-        int r = writeback_value_read(u, i->attachment, lane, place, &value);
+        int r = writeback_value_read(u, i->attachment, keyspace, place, &value);
         if (r < 0 && r != -ENOENT)
             return r;
-        if (r < 0 || (lane == LANE_ITEM && meta_writeback_decode(value, &row) < 0))
-            missing |= 1 << lane;
+        if (r < 0 || (keyspace == KEYSPACE_ITEM && meta_writeback_decode(value, &row) < 0))
+            missing |= 1 << keyspace;
     }
     return missing;
 }
@@ -49,11 +49,11 @@ int writeback_fsck_requeue(struct run *u, struct meta_inode *i)
     int missing = read_missing(u, i), r = min(missing, 0);
     if (r < 0 || u->dry || (r = writeback_item_reserve(u, 0)) < 0)
         return r;
-    if (missing & 1 << LANE_ITEM) {
+    if (missing & 1 << KEYSPACE_ITEM) {
         i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT | MARK_ROUND);
         writeback_row_put(u, i, &(struct meta_writeback_row){0});
     }
-    if (missing & 1 << LANE_MOVE)
+    if (missing & 1 << KEYSPACE_MOVE)
         writeback_move_begin(u, i);
     i->writeback_due_ns++; /* a new place in the queue gets a new row */
     writeback_account(u, &before, i);
@@ -67,22 +67,22 @@ int writeback_fsck_requeue(struct run *u, struct meta_inode *i)
 int writeback_fsck_is_stray(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
 {
     const uint32_t attachment = get_be32(key.p + 1);
-    const uint8_t lane = (uint8_t)key.p[WRITEBACK_ATTACHMENT_PREFIX];
+    const uint8_t keyspace = (uint8_t)key.p[WRITEBACK_ATTACHMENT_PREFIX];
     struct meta_inode i;
-    if (!writeback_is_on(u, attachment) || lane > LANE_TARGET || writeback_counters(u, attachment).converting)
+    if (!writeback_is_on(u, attachment) || keyspace > KEYSPACE_TARGET || writeback_counters(u, attachment).converting)
         return 0;
-    *ret_inode = get_be64(key.p + WRITEBACK_LANE_PREFIX + 8);
-    if ((lane == LANE_CLAIM || lane >= LANE_BELOW) && meta_limit_decode(value, ret_inode) < 0)
+    *ret_inode = get_be64(key.p + WRITEBACK_KEYSPACE_PREFIX + 8);
+    if ((keyspace == KEYSPACE_CLAIM || keyspace >= KEYSPACE_BELOW) && meta_limit_decode(value, ret_inode) < 0)
         *ret_inode = 0;
     int r = read_owner(u, *ret_inode, &i);
     if (r < 0 || i.attachment != attachment)
         return r < 0 ? r : 1;
-    switch (lane) {
-    case LANE_ITEM: return !i.writeback_due_ns;
-    case LANE_DUE: return i.writeback_due_ns != get_be64(key.p + WRITEBACK_LANE_PREFIX);
-    case LANE_MOVE: return !(i.writeback_flags & MARK_SPREADING);
-    case LANE_GATE: return !(i.writeback_flags & MARK_BUSY);
-    case LANE_TARGET: return !(i.writeback_flags & MARK_INTENT);
+    switch (keyspace) {
+    case KEYSPACE_ITEM: return !i.writeback_due_ns;
+    case KEYSPACE_DUE: return i.writeback_due_ns != get_be64(key.p + WRITEBACK_KEYSPACE_PREFIX);
+    case KEYSPACE_MOVE: return !(i.writeback_flags & MARK_SPREADING);
+    case KEYSPACE_GATE: return !(i.writeback_flags & MARK_BUSY);
+    case KEYSPACE_TARGET: return !(i.writeback_flags & MARK_INTENT);
     default: return 0;
     }
 }
@@ -98,7 +98,8 @@ static uint32_t attachment_of_counters(struct text key)
 static int read_counts(struct run *u, uint32_t attachment, struct meta_writeback_counters *ret)
 {
     struct writeback_place items[COUNTED_MAX + 1];
-    int count = writeback_lane_read(u, attachment, LANE_ITEM, (struct writeback_place){0}, COUNTED_MAX + 1, items),
+    int count =
+            writeback_keyspace_read(u, attachment, KEYSPACE_ITEM, (struct writeback_place){0}, COUNTED_MAX + 1, items),
         failure = 0;
     *ret = writeback_counters(u, attachment);
     if (count < 0 || count > COUNTED_MAX)

@@ -90,9 +90,9 @@ void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_b
     if (!is_large_and_staged(u, i) || !i->nlink || !writeback_is_on(u, i->attachment))
         return;
     if (has_blocks)
-        writeback_number_put(u, i->attachment, LANE_STAGED, place, 0);
+        writeback_number_put(u, i->attachment, KEYSPACE_STAGED, place, 0);
     else
-        writeback_lane_remove(u, i->attachment, LANE_STAGED, place);
+        writeback_keyspace_remove(u, i->attachment, KEYSPACE_STAGED, place);
 }
 
 /* A ledger counts no holes. */
@@ -410,7 +410,7 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
         return recheck_soon(u, i);
     /* Only what a user removed has a claim. A listing drops inodes, too, and must not delete anything by that. */
     struct writeback_place claim = writeback_claim_place(writeback_object_of(i).key, S_ISDIR(i->mode));
-    int r = writeback_number_read(u, i->attachment, LANE_CLAIM, claim, &holder);
+    int r = writeback_number_read(u, i->attachment, KEYSPACE_CLAIM, claim, &holder);
     const bool is_staged =
         writeback_is_staging_key(writeback_object_of(i).key) && writeback_has_ledger(u, i->attachment);
     if (r < 0 || (holder != i->id && !is_staged))
@@ -433,7 +433,7 @@ uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, ui
                           !registry_find(&u->m->attachments, i->attachment));
     if (!may_have_rows || has_ufs(u, i->attachment))
         return 0;
-    writeback_key(i->attachment, LANE_ITEM, (struct writeback_place){0}, key);
+    writeback_key(i->attachment, KEYSPACE_ITEM, (struct writeback_place){0}, key);
     return WRITEBACK_ATTACHMENT_PREFIX;
 }
 
@@ -514,7 +514,7 @@ int writeback_backlog_read(struct run *u, uint32_t attachment, uint64_t but, str
         b.coming -= min(b.coming, i.writeback_bytes);
     const struct writeback_place from = {writeback_scan_start(registry_find(&u->m->counter_rows, attachment)->hint_ns),
                                          0};
-    int count = writeback_lane_read(u, attachment, LANE_DUE, from, BACKLOG_MAX, due);
+    int count = writeback_keyspace_read(u, attachment, KEYSPACE_DUE, from, BACKLOG_MAX, due);
     int missing = count < 0 ? count : r == -CV_NOT_PREPARED ? r : 0;
     for (int n = 0; n < count; n++) { /* a damaged inode counts as coming */
         texts_release(u, mark);
@@ -614,7 +614,7 @@ static int has_ours_below(struct run *u, uint32_t attachment, struct text key, u
     if (*writeback_changed_below(u, key) > requested_ns)
         return 1;
     int r = writeback_target_read(u, attachment, key, &coming);
-    return r < 0 ? r : coming ? 1 : writeback_any_below(u, attachment, LANE_BELOW, key, NULL);
+    return r < 0 ? r : coming ? 1 : writeback_any_below(u, attachment, KEYSPACE_BELOW, key, NULL);
 }
 
 /* Is an inode on its way to this key? One that the store has refused hides nothing. 1 or 0. */
@@ -668,6 +668,6 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
         return r;
     if (!n->directory && (r = is_target(u, dir->attachment, key)) != 0)
         return r;
-    r = writeback_number_read(u, dir->attachment, LANE_CLAIM, writeback_claim_place(key, n->directory), &holder);
+    r = writeback_number_read(u, dir->attachment, KEYSPACE_CLAIM, writeback_claim_place(key, n->directory), &holder);
     return r < 0 ? r : holder != 0;
 }

@@ -4,7 +4,7 @@
  * *inbox*. So they read no row of the ledger, and own directories and provisional changes work as without one. The leader turns the
  * inbox into entries when a worker asks for work.
  *
- * These functions put no row. writeback_account() keeps LANE_INBOX.
+ * These functions put no row. writeback_account() keeps KEYSPACE_INBOX.
  */
 #pragma once
 

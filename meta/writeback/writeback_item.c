@@ -15,7 +15,7 @@
 
 static int read_row_bytes(struct run *u, const struct meta_inode *i, struct text *ret)
 {
-    int r = writeback_value_read(u, i->attachment, LANE_ITEM, (struct writeback_place){0, i->id}, ret);
+    int r = writeback_value_read(u, i->attachment, KEYSPACE_ITEM, (struct writeback_place){0, i->id}, ret);
     return r == -ENOENT || (r == 0 && ret->n > META_WRITEBACK_MAX) ? -CV_BAD_FORMAT : r;
 }
 
@@ -266,9 +266,9 @@ void writeback_item_put_gate(struct writeback_item *t)
 {
     const struct writeback_place p = {t->row.gate_ns, t->inode.id};
     if (t->row.gate_ns && t->row.step)
-        writeback_number_put(t->u, t->inode.attachment, LANE_GATE, p, t->row.attempts);
+        writeback_number_put(t->u, t->inode.attachment, KEYSPACE_GATE, p, t->row.attempts);
     else if (t->row.gate_ns)
-        writeback_lane_remove(t->u, t->inode.attachment, LANE_GATE, p);
+        writeback_keyspace_remove(t->u, t->inode.attachment, KEYSPACE_GATE, p);
 }
 
 /* A new leader does not know the open files yet. After a client has died, that lasts until its session ends. */

@@ -21,7 +21,7 @@
  *      writeback_item.c     a queued inode with its keys
  *      writeback_claims.c   who has a key               writeback_staging.c who owns a staging key
  *      writeback_inode.c    what an inode row tells
- *      writeback_lanes.c    rows
+ *      writeback_keyspaces.c    rows
  */
 #pragma once
 
@@ -33,34 +33,34 @@
 #define WRITEBACK_WINDOW    128u                  /* inodes at the head of the queue that one request looks at */
 #define WRITEBACK_SCAN_PAGE 1024u                 /* the base still has the rows that were removed lately */
 
-/* Keys of the table writeback: 'm', attachment be32, lane u8, a be64, b be64. */
-enum writeback_lane {
-    LANE_ITEM,  /* 0, inode: the writeback row of an inode that differs */
-    LANE_DUE,   /* writeback_due_ns, inode: the queue */
-    LANE_MOVE,  /* 0, inode: a renamed directory; the last of its names that is queued */
-    LANE_CLAIM, /* two hashes of a key: the inode that claims it */
-    LANE_GATE,  /* since, inode: a large upload has begun; its failed attempts */
+/* Keys of the table writeback: 'm', attachment be32, keyspace u8, a be64, b be64. */
+enum writeback_keyspace {
+    KEYSPACE_ITEM,  /* 0, inode: the writeback row of an inode that differs */
+    KEYSPACE_DUE,   /* writeback_due_ns, inode: the queue */
+    KEYSPACE_MOVE,  /* 0, inode: a renamed directory; the last of its names that is queued */
+    KEYSPACE_CLAIM, /* two hashes of a key: the inode that claims it */
+    KEYSPACE_GATE,  /* since, inode: a large upload has begun; its failed attempts */
     /* With writeback_goes_first() only. Before a and b, a *path key* has a be32 hash for each directory above the store's key. */
-    LANE_BELOW,       /* the same as LANE_CLAIM */
-    LANE_TARGET,      /* two hashes of a key: the inode whose INTENT_MOVE leads there */
-    LANE_STAGED = 12, /* 0, inode: a staged file that may have written blocks. In all modes, from level 12 on */
-    LANE_INDEX,       /* in mode fs: rounds_index.h */
+    KEYSPACE_BELOW,       /* the same as KEYSPACE_CLAIM */
+    KEYSPACE_TARGET,      /* two hashes of a key: the inode whose INTENT_MOVE leads there */
+    KEYSPACE_STAGED = 12, /* 0, inode: a staged file that may have written blocks. In all modes, from level 12 on */
+    KEYSPACE_INDEX,       /* in mode fs: rounds_index.h */
     /* While a round runs. */
-    LANE_MEMBER = 16, /* stage and time of the last change, inode */
-    LANE_RESERVED,    /* two hashes of a key: the member that is to write it */
-    LANE_COPY,        /* 0, inode: a marker's bytes of the cut */
-    LANE_PAST,        /* 0, inode: its name of the cut */
-    LANE_DOUBT, /* 0, directory: when an unsaved file below it was last removed. It stays until a later round is whole */
+    KEYSPACE_MEMBER = 16, /* stage and time of the last change, inode */
+    KEYSPACE_RESERVED,    /* two hashes of a key: the member that is to write it */
+    KEYSPACE_COPY,        /* 0, inode: a marker's bytes of the cut */
+    KEYSPACE_PAST,        /* 0, inode: its name of the cut */
+    KEYSPACE_DOUBT, /* 0, directory: when an unsaved file below it was last removed. It stays until a later round is whole */
     /* With writeback_has_ledger() only. */
-    LANE_INBOX = 32, /* unrecorded_ns, inode */
-    LANE_KEY,        /* two hashes of a key: its row ledger_key */
-    LANE_ENTRY,      /* inode, number: a row ledger_entry */
-    LANE_ORDER,      /* the entries by rank and directory: ledger/ledger_rows.c */
-    LANE_ENTRY_DUE,  /* the queue of those that are no writes */
-    LANE_COUNTS,     /* 0, 0: the row ledger_counts */
+    KEYSPACE_INBOX = 32, /* unrecorded_ns, inode */
+    KEYSPACE_KEY,        /* two hashes of a key: its row ledger_key */
+    KEYSPACE_ENTRY,      /* inode, number: a row ledger_entry */
+    KEYSPACE_ORDER,      /* the entries by rank and directory: ledger/ledger_rows.c */
+    KEYSPACE_ENTRY_DUE,  /* the queue of those that are no writes */
+    KEYSPACE_COUNTS,     /* 0, 0: the row ledger_counts */
 };
 #define WRITEBACK_ATTACHMENT_PREFIX 5u
-#define WRITEBACK_LANE_PREFIX       6u
+#define WRITEBACK_KEYSPACE_PREFIX   6u
 
 /* writeback_flags of an inode row */
 enum writeback_mark {
@@ -68,7 +68,7 @@ enum writeback_mark {
     MARK_BUSY = 2,            /* its row has a step */
     MARK_BLOCKED = 4,         /* its row has an error */
     MARK_IN_THE_WAY = 8,      /* another inode waits for one of its keys */
-    MARK_SPREADING = 16,      /* a directory with a row in LANE_MOVE */
+    MARK_SPREADING = 16,      /* a directory with a row in KEYSPACE_MOVE */
     MARK_CARRIED = 32,        /* a directory above it was renamed */
     MARK_SAVED = 64,          /* nothing differs, but it is still open for writing */
     MARK_URGENT = 128,        /* somebody waits for it */
@@ -133,7 +133,7 @@ struct writeback_item {
     struct rec_writeback_object at; /* its object */
     struct text path;      /* the key that its path stands for; empty: it has no name, or the path is too long */
     struct text wanted;    /* path, the new_key of its intent, or a member's key of the cut */
-    uint8_t stage_before;  /* its place in LANE_MEMBER */
+    uint8_t stage_before;  /* its place in KEYSPACE_MEMBER */
     bool doubtful_before;  /* the same */
     bool below_intent;     /* a directory above it has one */
     bool below_exclusive;  /* and that is an exclusive rename */
@@ -302,7 +302,7 @@ bool writeback_has_new_rights(const struct run *u, const struct meta_inode *i);
 /* The last change that its next step would bring to the store. The ctime of a clean file may be the store's. */
 uint64_t writeback_changed_ns(const struct meta_inode *i);
 
-/* --- writeback_lanes.c --- */
+/* --- writeback_keyspaces.c --- */
 bool writeback_has_ledger(const struct run *u, uint32_t attachment);
 bool writeback_gets_ledger(const struct run *u, uint32_t attachment); /* by its mode and the feature level */
 bool writeback_is_ordered(const struct run *u, uint32_t attachment);  /* by a ledger or by rounds */
@@ -314,11 +314,11 @@ static inline uint64_t writeback_scan_start(uint64_t ns)
 struct writeback_place {
     uint64_t a, b;
 };
-struct text writeback_key(uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+struct text writeback_key(uint32_t attachment, enum writeback_keyspace keyspace, struct writeback_place p,
                           uint8_t out[META_KEY_MAX]);
-/* The first rows of a lane from a place on. Returns how many. */
-int writeback_lane_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place from,
-                        uint32_t most, struct writeback_place *ret);
+/* The first rows of a keyspace from a place on. Returns how many. */
+int writeback_keyspace_read(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace,
+                            struct writeback_place from, uint32_t most, struct writeback_place *ret);
 /* The same of the orphans of all attachments. */
 int writeback_orphans_read(struct run *u, uint64_t from, uint32_t most, struct writeback_place *ret);
 /* The head of the queue. */
@@ -329,22 +329,23 @@ struct writeback_window {
 };
 /* It may leave out what is due after until_ns. */
 int writeback_window_read(struct run *u, uint32_t attachment, uint64_t until_ns, struct writeback_window *ret);
-int writeback_value_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+int writeback_value_read(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct writeback_place p,
                          struct text *ret);
 /* An empty value removes the row. */
-void writeback_value_put(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+void writeback_value_put(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct writeback_place p,
                          struct text value);
-/* The number in a row of LANE_CLAIM or LANE_GATE; 0 if there is no row. */
-int writeback_number_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
-                          uint64_t *ret);
+/* The number in a row of KEYSPACE_CLAIM or KEYSPACE_GATE; 0 if there is no row. */
+int writeback_number_read(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace,
+                          struct writeback_place p, uint64_t *ret);
 int writeback_number_at(struct run *u, struct text key, uint64_t *ret);
 /* A directory's key has no final '/' here, and differs from a file's of the same name. */
 struct writeback_place writeback_claim_place(struct text key, bool directory);
-void writeback_number_put(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
-                          uint64_t number);
-void writeback_lane_remove(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p);
+void writeback_number_put(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace,
+                          struct writeback_place p, uint64_t number);
+void writeback_keyspace_remove(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace,
+                               struct writeback_place p);
 void writeback_row_put(struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row);
-void writeback_move_begin(struct run *u, const struct meta_inode *dir); /* its row in LANE_MOVE */
+void writeback_move_begin(struct run *u, const struct meta_inode *dir); /* its row in KEYSPACE_MOVE */
 
 struct meta_writeback_counters writeback_counters(const struct run *u, uint32_t attachment);
 void writeback_counters_put(struct run *u, uint32_t attachment, const struct meta_writeback_counters *counters);
@@ -357,14 +358,15 @@ void writeback_account(struct run *u, const struct meta_inode *before, const str
 /* --- writeback_claims.c --- */
 void writeback_claim(struct run *u, const struct meta_inode *i, struct text key);
 void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text key);
-/* LANE_TARGET. Inode 0: no row. */
+/* KEYSPACE_TARGET. Inode 0: no row. */
 int writeback_target_read(struct run *u, uint32_t attachment, struct text key, uint64_t *ret);
 void writeback_target_put(struct run *u, uint32_t attachment, struct text key, uint64_t inode);
-/* Call each() for the inodes in the rows of a lane with path keys below this directory's key, until it returns something else than 0. */
-int writeback_each_below(struct run *u, uint32_t attachment, enum writeback_lane lane, struct text key,
+/* Call each() for the inodes in the rows of a keyspace with path keys below this directory's key, until it returns something else than 0. */
+int writeback_each_below(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct text key,
                          int (*each)(void *arg, uint64_t inode), void *arg);
-/* Does a lane with path keys have a row below this directory's key, at any depth? 1 or 0. *ret (may be NULL): the first one's inode. */
-int writeback_any_below(struct run *u, uint32_t attachment, enum writeback_lane lane, struct text key, uint64_t *ret);
+/* Does a keyspace with path keys have a row below this directory's key, at any depth? 1 or 0. *ret (may be NULL): the first one's inode. */
+int writeback_any_below(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct text key,
+                        uint64_t *ret);
 /* When a step last changed this key, or one with a similar hash: by the daemon's clock_ns(). */
 uint64_t *writeback_changed_at(const struct run *u, struct text key);
 uint64_t *writeback_changed_below(const struct run *u, struct text key);
@@ -385,7 +387,7 @@ struct writeback_backlog {
 int writeback_backlog_read(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret);
 /* Is it a removed file with written blocks that no program and no round can read any more? */
 bool writeback_is_waste(const struct run *u, const struct meta_inode *i);
-/* Add or remove its row in LANE_STAGED, if it is a staged file that could spill. */
+/* Add or remove its row in KEYSPACE_STAGED, if it is a staged file that could spill. */
 void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_blocks);
 bool writeback_has_place(const struct run *u, const struct meta_inode *i);
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);

@@ -171,7 +171,7 @@ static int pass_start(struct drive *d, struct job_pass *p)
         up += p->map.members[i].up;
     const unsigned each = steps == &job_load_steps ? LOAD_THREADS : THREADS_PER_WORKER;
     p->threads = min(d->spec->threads ?: each * max(up, 1u), JOB_THREADS_MAX);
-    p->large_lanes = d->spec->threads ?: THREADS_PER_WORKER * max(up, 1u);
+    p->large_slots = d->spec->threads ?: THREADS_PER_WORKER * max(up, 1u);
     for (const struct place_member *m = p->map.members; m < p->map.members + p->map.count; m++)
         if (p->began.job.flags & JOB_EVERYWHERE && m->in && m->up &&
             buf_append(&p->everyone, &m->worker, sizeof(m->worker)) < 0)
@@ -251,7 +251,7 @@ static int pass_run(struct drive *d)
         .impatient = d->driver->impatient,
         .mutex = PTHREAD_MUTEX_INITIALIZER,
         .layouts_mutex = PTHREAD_MUTEX_INITIALIZER,
-        .lane_free = PTHREAD_COND_INITIALIZER,
+        .slot_free = PTHREAD_COND_INITIALIZER,
         .members = now->members,
         .evictions = now->evictions,
         .upload_count = now->uploads.count,

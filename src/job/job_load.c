@@ -134,34 +134,34 @@ static int cut_file(void *pass, struct job_item *item)
 
 /*
  * What is being fetched cannot make room for others, so a small cache takes fewer blocks at once than there are threads. A block
- * that finds no room closes a lane and is fetched again when others are done. Success opens the lanes again.
+ * that finds no room closes a slot and is fetched again when others are done. Success opens the slots again.
  */
-static int fill_in_lane(struct job_pass *p, const struct part *part, struct job_call *c)
+static int fill_in_slot(struct job_pass *p, const struct part *part, struct job_call *c)
 {
     int r;
     bool again;
     const bool large = part->end - part->begin > LARGE_BYTES;
     pthread_mutex_lock(&p->mutex);
     do {
-        while (p->lanes_used >= p->lanes_open || (large && !p->large_lanes))
-            pthread_cond_wait(&p->lane_free, &p->mutex);
-        const bool alone = p->lanes_open == 1;
-        p->lanes_used++;
-        p->large_lanes -= large;
+        while (p->slots_used >= p->slots_open || (large && !p->large_slots))
+            pthread_cond_wait(&p->slot_free, &p->mutex);
+        const bool alone = p->slots_open == 1;
+        p->slots_used++;
+        p->large_slots -= large;
         pthread_mutex_unlock(&p->mutex);
         r = *client_thread.give_up ? -ECANCELED : request_from_holder(p, part, c);
         pthread_mutex_lock(&p->mutex);
-        p->lanes_used--;
-        p->large_lanes += large;
+        p->slots_used--;
+        p->large_slots += large;
         again = r == -CV_NO_SPACE && !alone;
         if (again) {
-            p->lanes_open = max(min(p->lanes_open - 1, p->lanes_used), 1u);
-            p->lanes_good = 0;
-        } else if (r == 0 && ++p->lanes_good > p->lanes_open && p->lanes_open < p->threads) {
-            p->lanes_open++;
-            p->lanes_good = 0;
+            p->slots_open = max(min(p->slots_open - 1, p->slots_used), 1u);
+            p->slots_good = 0;
+        } else if (r == 0 && ++p->slots_good > p->slots_open && p->slots_open < p->threads) {
+            p->slots_open++;
+            p->slots_good = 0;
         }
-        pthread_cond_broadcast(&p->lane_free);
+        pthread_cond_broadcast(&p->slot_free);
     } while (again);
     pthread_mutex_unlock(&p->mutex);
     return r;
@@ -175,7 +175,7 @@ static int fill_patiently(struct job_pass *p, const struct part *part, const str
     for (unsigned failures = 0, attempt = 0;; attempt++) {
         struct msg_block_fill_response a = {0};
         struct job_call c cleanup(job_call_fini) = {MSG_block_fill, m, &a};
-        const int r = !attempt && part->error ? part->error : fill_in_lane(p, part, &c);
+        const int r = !attempt && part->error ? part->error : fill_in_slot(p, part, &c);
         *fetched += part->worker ? a.missed : a.filled; /* many wait for one fetch */
         moved_ms = r == -CV_STORE_WORKS ? clock_ms() : moved_ms;
         if (r == -CV_STORE_WORKS || (is_passing(r) && ++failures < TRIES))
@@ -301,7 +301,7 @@ static int load_walk(void *pass)
     if (r < 0)
         return r;
     pthread_mutex_lock(&p->mutex);
-    p->lanes_open = p->threads;
+    p->slots_open = p->threads;
     p->evictions = p->members ? p->evictions : before.evictions;
     p->members = p->members ? p->members : before.members;
     pthread_mutex_unlock(&p->mutex);

@@ -35,9 +35,9 @@ struct job_pass {
     struct buf everyone; /* JOB_EVERYWHERE: u64, the workers in service; set before the first item */
 
     /* Load: how many blocks are fetched at once; see job_load.c. */
-    pthread_cond_t lane_free;
-    unsigned lanes_open, lanes_used, lanes_good;
-    unsigned large_lanes;        /* that are free for large blocks */
+    pthread_cond_t slot_free;
+    unsigned slots_open, slots_used, slots_good;
+    unsigned large_slots;        /* that are free for large blocks */
     uint64_t pin_room;           /* bytes that may still be pinned */
     bool of_team;                /* its key is for a subtree */
     uint64_t members, evictions; /* job_workers_query_cache() at the first start of the pass; 0: not known yet */

@@ -42,8 +42,8 @@
 #define ABORT_MS       5000
 #define RESTARTS_MAX   2
 
-/* Carries one request at a time. Steps other than parts use the first lane. */
-struct lane {
+/* Carries one request at a time. Steps other than parts use the first slot. */
+struct slot {
     struct ufs_op op;
     struct ufs_upload_run *run;
     struct ufs_part *part; /* NULL: none travels */
@@ -70,8 +70,8 @@ struct ufs_upload_run {
     bool resumes;  /* an upload that the store has listed */
     bool inherits; /* from the base, also if the store will not copy its bytes */
     int result;    /* the first failure */
-    unsigned lane_count, busy;
-    struct lane lanes[];
+    unsigned slot_count, busy;
+    struct slot slots[];
 };
 
 uint64_t ufs_upload_part_bytes(const struct ufs *u, uint64_t size)
@@ -82,7 +82,7 @@ uint64_t ufs_upload_part_bytes(const struct ufs *u, uint64_t size)
 
 static struct ufs_upload_run *run_of(struct ufs_op *op)
 {
-    return container_of(op, struct lane, op)->run;
+    return container_of(op, struct slot, op)->run;
 }
 
 static uint64_t deadline_of(const struct ufs_upload_run *run)
@@ -101,7 +101,7 @@ static enum ufs_part_check check_of(const struct ufs_upload_run *run)
     return may && run->up->size >= CRC_BYTES_MIN ? UFS_PART_CRC : UFS_PART_MD5;
 }
 
-static void lane_write(struct lane *l, const struct ufs_write *w, void (*done)(struct ufs_op *))
+static void slot_write(struct slot *l, const struct ufs_write *w, void (*done)(struct ufs_op *))
 {
     struct ufs_upload_run *run = l->run;
     ufs_catch_up(&run->op);
@@ -111,7 +111,7 @@ static void lane_write(struct lane *l, const struct ufs_write *w, void (*done)(s
     ufs_write(run->op.ufs, &l->op, w, done);
 }
 
-static void lane_send(struct lane *l, enum ufs_write_kind kind, void (*done)(struct ufs_op *))
+static void slot_send(struct slot *l, enum ufs_write_kind kind, void (*done)(struct ufs_op *))
 {
     struct ufs_upload_run *run = l->run;
     struct ufs_upload *up = run->up;
@@ -151,7 +151,7 @@ static void lane_send(struct lane *l, enum ufs_write_kind kind, void (*done)(str
         w.offset %= run->segment_bytes; /* a bucket places a part by its number */
     }
     l->hash = 0;
-    lane_write(l, &w, done);
+    slot_write(l, &w, done);
 }
 
 /* ---- the end ---- */
@@ -185,10 +185,10 @@ static void note_failure(struct ufs_upload_run *run, int result, const char *mes
         return;
     run->result = result;
     snprintf(run->op.message, sizeof(run->op.message), "%s", message);
-    for (unsigned i = 0; i < run->lane_count; i++) {
-        ufs_cancel(&run->lanes[i].op);
-        if (run->lanes[i].compared.loading)
-            ufs_body_cancel(&run->lanes[i].compared);
+    for (unsigned i = 0; i < run->slot_count; i++) {
+        ufs_cancel(&run->slots[i].op);
+        if (run->slots[i].compared.loading)
+            ufs_body_cancel(&run->slots[i].compared);
     }
 }
 
@@ -203,7 +203,7 @@ static bool gives_up(struct ufs_upload_run *run, int result, const char *message
     if (goes_without_parts(run))
         return true;
     if (*run->up->upload_id && !run->stays_open && !ufs_newest(run->op.ufs)->closing)
-        lane_send(run->lanes, UFS_WRITE_ABORT, on_aborted);
+        slot_send(run->slots, UFS_WRITE_ABORT, on_aborted);
     else
         ufs_finish(&run->op, run->result);
     return true;
@@ -240,7 +240,7 @@ static void on_completed(struct ufs_op *op)
     if (op->result == 0)
         succeed(run, op);
     else if (op->result == -CV_UPLOAD_GONE && run->parts && run->result == 0 && run->restarts++ < RESTARTS_MAX)
-        lane_send(run->lanes, UFS_WRITE_ABORT, on_spoiled_aborted);
+        slot_send(run->slots, UFS_WRITE_ABORT, on_spoiled_aborted);
     else
         gives_up(run, op->result, op->message);
 }
@@ -261,16 +261,16 @@ static void on_base_stat(struct ufs_op *op)
     if (r == -ENOENT || (r == 0 && !ufs_identity_equal(&op->entry.identity, &run->base.identity)))
         r = -CV_SOURCE_CHANGED;
     if (!gives_up(run, r, op->message))
-        lane_send(run->lanes, UFS_WRITE_COMPLETE, on_completed);
+        slot_send(run->slots, UFS_WRITE_COMPLETE, on_completed);
 }
 
 static void stat_key(struct ufs_upload_run *run, struct ufs *u, struct text key, void (*done)(struct ufs_op *))
 {
     u = ufs_newest(u);
-    run->lanes->op.deadline_ns = deadline_of(run);
-    run->lanes->op.seek = UFS_SEEK_OBJECT; /* a directory of that name would cost a LIST, and change nothing */
+    run->slots->op.deadline_ns = deadline_of(run);
+    run->slots->op.seek = UFS_SEEK_OBJECT; /* a directory of that name would cost a LIST, and change nothing */
     if (!gives_up(run, u->closing ? -ECANCELED : 0, ""))
-        ufs_stat(u, &run->lanes->op, key, done);
+        ufs_stat(u, &run->slots->op, key, done);
 }
 
 /* ---- parts ---- */
@@ -285,7 +285,7 @@ static bool store_has(const struct ufs_upload_run *run, uint64_t offset, uint64_
 }
 
 /* The store would not copy, but we can still send the bytes. */
-static bool sends_instead(struct lane *l)
+static bool sends_instead(struct slot *l)
 {
     struct ufs_upload_run *run = l->run;
     int r = l->op.result;
@@ -349,7 +349,7 @@ static bool etag_is_md5(const char *etag, const uint8_t md5[UFS_MD5_BYTES])
 
 static void on_compared(void *arg, int result)
 {
-    struct lane *l = arg;
+    struct slot *l = arg;
     struct ufs_upload_run *run = l->run;
     struct ufs_body *b = &l->compared;
     note_failure(run, result, b->read.message);
@@ -359,7 +359,7 @@ static void on_compared(void *arg, int result)
     if (run->result == 0 && (l->hash ? b->hash == l->hash : etag_is_md5(l->part->etag, b->md5)))
         keep_part(run->up, l->part);
     else if (run->result == 0 && !run->up->share_bytes)
-        return lane_send(l, UFS_WRITE_PART, on_part);
+        return slot_send(l, UFS_WRITE_PART, on_part);
     else
         note_failure(run, -CV_SOURCE_CHANGED, "");
     l->part = NULL;
@@ -367,7 +367,7 @@ static void on_compared(void *arg, int result)
     send_parts(run);
 }
 
-static void lane_compare(struct lane *l)
+static void slot_compare(struct slot *l)
 {
     const struct ufs_upload *up = l->run->up;
     l->copies = false;
@@ -404,16 +404,16 @@ static unsigned parts_allowed(const struct ufs_upload_run *run)
 static void send_parts(struct ufs_upload_run *run)
 {
     const unsigned allowed = parts_allowed(run);
-    for (struct lane *l = run->lanes; l < run->lanes + run->lane_count && run->busy < allowed; l++) {
+    for (struct slot *l = run->slots; l < run->slots + run->slot_count && run->busy < allowed; l++) {
         if (l->part || !(l->part = next_part(run)))
             continue;
         run->busy++;
         if (*l->part->etag) {
-            lane_compare(l);
+            slot_compare(l);
             continue;
         }
         l->copies = store_has(run, (l->part->number - 1) * run->part_bytes, l->part->size);
-        lane_send(l, l->copies ? UFS_WRITE_PART_COPY : UFS_WRITE_PART, on_part);
+        slot_send(l, l->copies ? UFS_WRITE_PART_COPY : UFS_WRITE_PART, on_part);
     }
     if (run->busy)
         return;
@@ -430,16 +430,16 @@ static void send_parts(struct ufs_upload_run *run)
     else if (base_needs_stat(run))
         stat_key(run, run->base.ufs, run->base.key, on_base_stat);
     else
-        lane_send(run->lanes, UFS_WRITE_COMPLETE, on_completed);
+        slot_send(run->slots, UFS_WRITE_COMPLETE, on_completed);
 }
 
 static void on_part(struct ufs_op *op)
 {
-    struct lane *l = container_of(op, struct lane, op);
+    struct slot *l = container_of(op, struct slot, op);
     struct ufs_upload_run *run = l->run;
     struct ufs_upload *up = run->up;
     if (sends_instead(l)) {
-        lane_send(l, UFS_WRITE_PART, on_part);
+        slot_send(l, UFS_WRITE_PART, on_part);
         return;
     }
     struct ufs_part *part = take(l->part);
@@ -500,7 +500,7 @@ static void test_and_send_parts(struct ufs_upload_run *run)
                                 .upload_id = text_of(run->up->upload_id),
                                 .number = number_for_test(run),
                                 .check = UFS_PART_WRONG_CRC};
-    w.number ? lane_write(run->lanes, &w, on_crc_tested) : send_parts(run);
+    w.number ? slot_write(run->slots, &w, on_crc_tested) : send_parts(run);
 }
 
 static void on_begun(struct ufs_op *op)
@@ -522,10 +522,10 @@ static void on_key_stat(struct ufs_op *op)
     if (gives_up(run, op->result == -ENOENT ? 0 : op->result, op->message))
         return;
     if (ufs_expected(up->expect, found)) {
-        lane_send(run->lanes, UFS_WRITE_BEGIN, on_begun);
+        slot_send(run->slots, UFS_WRITE_BEGIN, on_begun);
     } else if (found && op->entry.tag == run->tag && found->size == up->size) {
         up->resumed_bytes = up->size;
-        op->entry.unfinished ? lane_send(run->lanes, UFS_WRITE_FINISH, on_completed) : succeed(run, op);
+        op->entry.unfinished ? slot_send(run->slots, UFS_WRITE_FINISH, on_completed) : succeed(run, op);
     } else {
         ufs_fail(&run->op, -CV_STALE_IDENTITY, "another program changed '" TEXT_FMT "' in %s", TEXT_ARG(up->key),
                  op->ufs->uri);
@@ -537,7 +537,7 @@ static void begin(struct ufs_upload_run *run)
     if (run->up->expect)
         stat_key(run, run->op.ufs, run->up->key, on_key_stat);
     else
-        lane_send(run->lanes, UFS_WRITE_BEGIN, on_begun);
+        slot_send(run->slots, UFS_WRITE_BEGIN, on_begun);
 }
 
 static void begin_anew(struct ufs_upload_run *run)
@@ -572,7 +572,7 @@ static void on_parts_listed(struct ufs_op *op)
     if (may_begin && op->result == -CV_UPLOAD_GONE) {
         begin_anew(run);
     } else if (may_begin && is_refusal(op->result) && op->result != -CV_UFS_FAILED) { /* that one may pass */
-        lane_send(run->lanes, UFS_WRITE_ABORT, on_spoiled_aborted);
+        slot_send(run->slots, UFS_WRITE_ABORT, on_spoiled_aborted);
     } else if (!gives_up(run, op->result, op->message)) {
         run->resumes = may_begin;
         test_and_send_parts(run);
@@ -581,7 +581,7 @@ static void on_parts_listed(struct ufs_op *op)
 
 static void resume_with_known_parts(struct ufs_upload_run *run)
 {
-    struct ufs_op *op = &run->lanes->op;
+    struct ufs_op *op = &run->slots->op;
     op->result = 0;
     for (size_t i = 0; i < run->up->known_count && op->result == 0; i++)
         op->result = take_part(op, &run->up->known[i]);
@@ -594,14 +594,14 @@ static void send_bytes(struct ufs_upload_run *run);
 static void on_whole(struct ufs_op *op)
 {
     struct ufs_upload_run *run = run_of(op);
-    if (sends_instead(run->lanes)) {
+    if (sends_instead(run->slots)) {
         run->may_copy = false;
         run->inherits = op->result == -EOPNOTSUPP;
         send_bytes(run);
         return;
     }
     if (op->result == 0)
-        *(run->lanes->copies ? &run->up->copied_bytes : &run->up->sent_bytes) = run->up->size;
+        *(run->slots->copies ? &run->up->copied_bytes : &run->up->sent_bytes) = run->up->size;
     on_completed(op);
 }
 
@@ -616,11 +616,11 @@ static void send_bytes(struct ufs_upload_run *run)
     struct ufs_upload *up = run->up;
     if (run->in_one_request ||
         (up->size <= run->part_bytes && !up->in_parts && !*up->upload_id && !(up->compare && up->share_bytes))) {
-        lane_send(run->lanes, UFS_WRITE_PUT, on_whole);
+        slot_send(run->slots, UFS_WRITE_PUT, on_whole);
         return;
     }
     if (up->atomic && up->expect && !ufs_guards_parts(ufs_newest(run->op.ufs), up->expect))
-        return lane_send(run->lanes, UFS_WRITE_PROBE, on_probed);
+        return slot_send(run->slots, UFS_WRITE_PROBE, on_probed);
     up->parts = max((uint32_t)((up->size + run->part_bytes - 1) / run->part_bytes), 1u);
     run->parts = calloc(up->parts, sizeof(*run->parts));
     if (!run->parts) {
@@ -631,7 +631,7 @@ static void send_bytes(struct ufs_upload_run *run)
     if (*up->upload_id && up->known_count)
         resume_with_known_parts(run);
     else if (*up->upload_id)
-        lane_send(run->lanes, UFS_WRITE_LIST_PARTS, on_parts_listed);
+        slot_send(run->slots, UFS_WRITE_LIST_PARTS, on_parts_listed);
     else
         begin(run);
 }
@@ -639,9 +639,9 @@ static void send_bytes(struct ufs_upload_run *run)
 static void send_or_copy(struct ufs_upload_run *run, bool may_copy_whole)
 {
     const uint64_t size = run->up->size;
-    run->lanes->copies = may_copy_whole && size == run->base.identity.size && store_has(run, 0, size);
-    if (run->lanes->copies)
-        lane_send(run->lanes, UFS_WRITE_COPY, on_whole);
+    run->slots->copies = may_copy_whole && size == run->base.identity.size && store_has(run, 0, size);
+    if (run->slots->copies)
+        slot_send(run->slots, UFS_WRITE_COPY, on_whole);
     else
         send_bytes(run);
 }
@@ -657,7 +657,7 @@ static bool goes_without_parts(struct ufs_upload_run *run)
     run->op.message[0] = '\0';
     if (may_clear) {
         run->clears_key = true;
-        lane_send(run->lanes, UFS_WRITE_ABORT, on_spoiled_aborted);
+        slot_send(run->slots, UFS_WRITE_ABORT, on_spoiled_aborted);
         return true;
     }
     run->in_one_request = true;
@@ -696,10 +696,10 @@ static void cancel(struct ufs_op *op)
 void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct ufs_upload *up))
 {
     assert(up->source || up->base.identity || !up->size || up->attributes.target.n);
-    unsigned lanes = up->size <= (up->part_bytes ?: u->part_bytes) && !up->share_bytes ? 1
+    unsigned slots = up->size <= (up->part_bytes ?: u->part_bytes) && !up->share_bytes ? 1
                      : up->parallel                                                    ? min(up->parallel, PARALLEL_MAX)
                                                                                        : PARALLEL_MAX;
-    struct ufs_upload_run *run = calloc(1, sizeof(*run) + lanes * sizeof(struct lane));
+    struct ufs_upload_run *run = calloc(1, sizeof(*run) + slots * sizeof(struct slot));
     if (!run)
         log_fatal(-ENOMEM, "upload to %s", u->uri);
     up->run = run;
@@ -710,10 +710,10 @@ void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct 
     run->tag = up->tag ? up->tag : random_u64() | 1;
     run->part_bytes = up->part_bytes ?: ufs_upload_part_bytes(u, up->size);
     run->stays_open = up->begun || *up->upload_id;
-    run->lane_count = lanes;
-    for (unsigned i = 0; i < lanes; i++) {
-        run->lanes[i].run = run;
-        run->lanes[i].op.watch = up->watch;
+    run->slot_count = slots;
+    for (unsigned i = 0; i < slots; i++) {
+        run->slots[i].run = run;
+        run->slots[i].op.watch = up->watch;
     }
     if (up->base.identity) {
         ufs_object_source_init(&run->base, up->base.ufs ? up->base.ufs : u, up->base.key, up->base.identity);
@@ -742,7 +742,7 @@ void ufs_upload_grow(struct ufs_upload *up, uint64_t size)
         parts[i] = i < up->parts
                        ? run->parts[i]
                        : (struct ufs_part){.number = i + 1, .size = min(run->part_bytes, size - i * run->part_bytes)};
-    for (struct lane *l = run->lanes; l < run->lanes + run->lane_count; l++)
+    for (struct slot *l = run->slots; l < run->slots + run->slot_count; l++)
         l->part = l->part ? &parts[l->part->number - 1] : NULL;
     free(run->parts);
     run->parts = parts;

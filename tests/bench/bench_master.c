@@ -54,7 +54,7 @@ static struct {
     enum workload workload;
     uint32_t in_flight, running;
     uint64_t until_ns, done, began_ns, took_ns;
-    struct lane lanes[SLOTS];
+    struct lane keyspaces[SLOTS];
     uint64_t dir, dir_files; /* where files are made */
     uint64_t *inodes, file_count;
     struct {
@@ -325,7 +325,7 @@ static void start_lanes(struct loop_job *job)
     renew(&renew_timer);
     b.began_ns = clock_ns();
     for (uint32_t i = 0; i < b.in_flight; i++)
-        next_op(&b.lanes[i]);
+        next_op(&b.keyspaces[i]);
 }
 
 static void new_loop(const char *socket);
@@ -577,7 +577,7 @@ int main(int argc, char **argv)
     b.dir = 1;
     b.dir_files = PER_DIR;
     for (uint32_t i = 0; i < SLOTS; i++)
-        b.lanes[i].slot = i;
+        b.keyspaces[i].slot = i;
     open_session(socket);
     for (int w = 0; w < WORKLOADS; w++) {
         bool wanted = optind == argc;

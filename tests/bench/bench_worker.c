@@ -118,7 +118,7 @@ struct client {
     struct loop *loop;
     struct rpc_client *rpc;
     const char *address;
-    struct lane lanes[IN_FLIGHT];
+    struct lane keyspaces[IN_FLIGHT];
     /* The job: count pieces of n bytes. */
     bool write, random;
     uint32_t n, count, started, ended;
@@ -183,8 +183,8 @@ static int start_lanes(void *arg)
 {
     struct client *c = arg;
     for (uint32_t i = 0; i < IN_FLIGHT && c->started < c->count; i++) {
-        c->lanes[i] = (struct lane){.client = c};
-        next(&c->lanes[i]);
+        c->keyspaces[i] = (struct lane){.client = c};
+        next(&c->keyspaces[i]);
     }
     return 0;
 }

@@ -8,8 +8,9 @@
 #include "meta/writeback/ledger/ledger_rows.h"
 
 /* counters.converting counts down through these. */
-static const enum writeback_lane lanes[] = {LANE_INBOX,  LANE_DOUBT, LANE_PAST, LANE_COPY,  LANE_RESERVED,
-                                            LANE_MEMBER, LANE_INDEX, LANE_GATE, LANE_CLAIM, LANE_ITEM};
+static const enum writeback_keyspace keyspaces[] = {KEYSPACE_INBOX,    KEYSPACE_DOUBT,  KEYSPACE_PAST,  KEYSPACE_COPY,
+                                                    KEYSPACE_RESERVED, KEYSPACE_MEMBER, KEYSPACE_INDEX, KEYSPACE_GATE,
+                                                    KEYSPACE_CLAIM,    KEYSPACE_ITEM};
 
 int ledger_begin_conversion(struct run *u, uint32_t attachment)
 {
@@ -20,7 +21,7 @@ int ledger_begin_conversion(struct run *u, uint32_t attachment)
     if (r < 0)
         return r;
     counters.generation = 1;
-    counters.converting = array_size(lanes);
+    counters.converting = array_size(keyspaces);
     counters.round_wanted_ns = counters.round_cut_ns = counters.round_named_ns = counters.round_state = 0;
     writeback_counters_put(u, attachment, &counters);
     put_op(u, REDO_writeback, 0, 0, 0);
@@ -28,12 +29,12 @@ int ledger_begin_conversion(struct run *u, uint32_t attachment)
 }
 
 /* A removed inode whose object has to stay has left the queue, and keeps its claim. A newer claim ends with its inode's record. */
-static int convert_inode(struct ledger *l, enum writeback_lane lane, struct writeback_place place, bool is_next)
+static int convert_inode(struct ledger *l, enum writeback_keyspace keyspace, struct writeback_place place, bool is_next)
 {
     uint64_t inode = place.b;
     ledger_begin(l);
-    if (lane == LANE_CLAIM)
-        ledger_ok(l, writeback_number_read(l->u, l->attachment, lane, place, &inode));
+    if (keyspace == KEYSPACE_CLAIM)
+        ledger_ok(l, writeback_number_read(l->u, l->attachment, keyspace, place, &inode));
     struct writeback_item *t = inode ? ledger_item(l, inode) : NULL;
     if (l->error == -CV_BAD_FORMAT)
         ledger_begin(l), t = NULL;
@@ -46,38 +47,38 @@ static int convert_inode(struct ledger *l, enum writeback_lane lane, struct writ
                        writeback_claim_place(t->at.key, S_ISDIR(t->inode.mode)).a == place.a;
     if (!is_next)
         return l->error;
-    if (lane == LANE_CLAIM && !stays && ledger_reserve(l, 1, PUT_NAME_BYTES))
-        writeback_lane_remove(l->u, l->attachment, lane, place);
-    l->counters.convert_from = (lane == LANE_CLAIM ? place.a : place.b) + 1;
+    if (keyspace == KEYSPACE_CLAIM && !stays && ledger_reserve(l, 1, PUT_NAME_BYTES))
+        writeback_keyspace_remove(l->u, l->attachment, keyspace, place);
+    l->counters.convert_from = (keyspace == KEYSPACE_CLAIM ? place.a : place.b) + 1;
     return ledger_commit(l);
 }
 
-/* These two return 1 if the lane may have more. */
-static int convert_inodes(struct ledger *l, enum writeback_lane lane)
+/* These two return 1 if the keyspace may have more. */
+static int convert_inodes(struct ledger *l, enum writeback_keyspace keyspace)
 {
     struct writeback_place page[LEDGER_PAGE], from = {0};
-    *(lane == LANE_CLAIM ? &from.a : &from.b) = l->counters.convert_from;
-    const uint32_t count = ledger_lane_read(l, lane, from, page);
+    *(keyspace == KEYSPACE_CLAIM ? &from.a : &from.b) = l->counters.convert_from;
+    const uint32_t count = ledger_keyspace_read(l, keyspace, from, page);
     int failure = l->error;
     for (uint32_t n = 0; n < count && (!failure || writeback_may_read_ahead(l->u)); n++) {
-        int r = convert_inode(l, lane, page[n], !failure);
+        int r = convert_inode(l, keyspace, page[n], !failure);
         failure = failure ?: r;
     }
     return failure ?: count > 0;
 }
 
-static int delete_rows(struct ledger *l, enum writeback_lane lane)
+static int delete_rows(struct ledger *l, enum writeback_keyspace keyspace)
 {
     struct scan s;
     uint8_t from[META_KEY_MAX];
     struct text key, value;
     uint32_t count = 0;
     const bool put = ledger_reserve(l, LEDGER_PAGE, (uint64_t)LEDGER_PAGE * PUT_NAME_BYTES);
-    writeback_key(l->attachment, lane, (struct writeback_place){l->counters.convert_from, 0}, from);
-    int r = scan_init(&s, l->u, META_TABLE_writeback, key_of(from, WRITEBACK_LANE_PREFIX + 8), WRITEBACK_LANE_PREFIX,
-                      8 * LEDGER_PAGE, true);
+    writeback_key(l->attachment, keyspace, (struct writeback_place){l->counters.convert_from, 0}, from);
+    int r = scan_init(&s, l->u, META_TABLE_writeback, key_of(from, WRITEBACK_KEYSPACE_PREFIX + 8),
+                      WRITEBACK_KEYSPACE_PREFIX, 8 * LEDGER_PAGE, true);
     for (; r == 0 && count < LEDGER_PAGE && (r = scan_next(&s, &key, &value)) == 0; count++) {
-        l->counters.convert_from = get_be64(key.p + WRITEBACK_LANE_PREFIX);
+        l->counters.convert_from = get_be64(key.p + WRITEBACK_KEYSPACE_PREFIX);
         if (put)
             put_no_row(l->u, META_TABLE_writeback, key);
     }
@@ -88,10 +89,11 @@ static int delete_rows(struct ledger *l, enum writeback_lane lane)
 /* The old queue does not say which names a directory has had. So its renames are expanded before the first request. */
 int ledger_convert(struct ledger *l)
 {
-    const enum writeback_lane lane = lanes[min((size_t)l->counters.converting, array_size(lanes)) - 1];
-    int r = lane == LANE_INBOX ? l->horizon_ns <= l->counters.settled_ns || ledger_count(l, KIND(RENAME), UINT32_MAX)
-            : lane == LANE_ITEM || lane == LANE_CLAIM ? convert_inodes(l, lane)
-                                                      : delete_rows(l, lane);
+    const enum writeback_keyspace keyspace = keyspaces[min((size_t)l->counters.converting, array_size(keyspaces)) - 1];
+    int r = keyspace == KEYSPACE_INBOX
+                ? l->horizon_ns <= l->counters.settled_ns || ledger_count(l, KIND(RENAME), UINT32_MAX)
+            : keyspace == KEYSPACE_ITEM || keyspace == KEYSPACE_CLAIM ? convert_inodes(l, keyspace)
+                                                                      : delete_rows(l, keyspace);
     if (r != 0)
         return min(r, 0);
     l->counters.converting--;

@@ -118,7 +118,7 @@ int ledger_list(struct run *u)
     if (!l)
         return -ENOMEM;
     l->horizon_ns = UINT64_MAX;
-    const uint32_t count = ledger_lane_read(l, LANE_ITEM, (struct writeback_place){0, msg->from}, page);
+    const uint32_t count = ledger_keyspace_read(l, KEYSPACE_ITEM, (struct writeback_place){0, msg->from}, page);
     uint64_t end = count == ledger_page() ? page[count - 1].b + 1 : UINT64_MAX;
     int failure =
         l->error ?: ledger_each_entry(l, KINDS_NO_INODE, max(msg->from, (uint64_t)1), &end, list_entry_row, &s);

@@ -521,7 +521,7 @@ static int drop_from_inbox(struct ledger *l, struct writeback_place place)
 {
     ledger_begin(l);
     if (ledger_reserve(l, 1, PUT_NAME_BYTES))
-        writeback_lane_remove(l->u, l->attachment, LANE_INBOX, place);
+        writeback_keyspace_remove(l->u, l->attachment, KEYSPACE_INBOX, place);
     return ledger_commit(l);
 }
 
@@ -556,7 +556,7 @@ int ledger_record(struct ledger *l)
 {
     struct writeback_place page[LEDGER_PAGE];
     const struct writeback_place from = {writeback_scan_start(l->counters.recorded_ns), 0};
-    const uint32_t count = l->counters.unrecorded ? ledger_lane_read(l, LANE_INBOX, from, page) : 0;
+    const uint32_t count = l->counters.unrecorded ? ledger_keyspace_read(l, KEYSPACE_INBOX, from, page) : 0;
     uint32_t recorded = 0;
     int failure = l->error;
     if (failure)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Transactions. A commit derives the indexes and counts from the entries, so no rule can forget them. After the lane, keys are:
+ * Transactions. A commit derives the indexes and counts from the entries, so no rule can forget them. After the keyspace, keys are:
  *
- *      LANE_ORDER      generation be32, kind, a hash for each directory (its top bit is set), 0, ~order_ns, ~number, inode
- *      LANE_ENTRY_DUE  generation be32, due_ns, ~number, inode
+ *      KEYSPACE_ORDER      generation be32, kind, a hash for each directory (its top bit is set), 0, ~order_ns, ~number, inode
+ *      KEYSPACE_ENTRY_DUE  generation be32, due_ns, ~number, inode
  *
  * A key has a row only while the store may differ from the namespace there. Listings do not import such a key. A
  * directory is listed before its first change, so a single look-up never finds a removed name.
@@ -15,9 +15,10 @@
 #define SCAN_PAGE  256u /* the base still has the rows that were removed lately */
 #define REF_BYTES  16u
 #define ENTRY_ROWS 7u /* its own, and three in indexes that each may move */
-#define DUE_AT     (WRITEBACK_LANE_PREFIX + 4)
+#define DUE_AT     (WRITEBACK_KEYSPACE_PREFIX + 4)
 
-static_assert(WRITEBACK_LANE_PREFIX + 5 + 4 * LEDGER_DEPTH_MAX + 9 + REF_BYTES < META_KEY_MAX, "a row of LANE_ORDER");
+static_assert(WRITEBACK_KEYSPACE_PREFIX + 5 + 4 * LEDGER_DEPTH_MAX + 9 + REF_BYTES < META_KEY_MAX,
+              "a row of LANE_ORDER");
 static_assert(sizeof(((struct ledger *)0)->generations) == sizeof(((struct meta_ledger_counts *)0)->words), "counts");
 
 static_assert(INLINE_MAX <= META_LEDGER_DATA_MAX, "a small marker fits its entry");
@@ -55,16 +56,16 @@ struct ledger_path ledger_entry_path(const struct meta_ledger_entry *e, enum led
     return path_up_to(e->key, kind == KIND_MARKER || kind == KIND_UNMARK ? e->scope_bytes : e->key.n);
 }
 
-static uint32_t index_prefix(const struct ledger *l, enum writeback_lane lane, uint32_t generation,
+static uint32_t index_prefix(const struct ledger *l, enum writeback_keyspace keyspace, uint32_t generation,
                              uint8_t out[META_KEY_MAX])
 {
-    writeback_key(l->attachment, lane, (struct writeback_place){(uint64_t)generation << 32, 0}, out);
+    writeback_key(l->attachment, keyspace, (struct writeback_place){(uint64_t)generation << 32, 0}, out);
     return DUE_AT;
 }
 
 static uint32_t order_prefix(const struct ledger *l, const struct ledger_range *range, uint8_t out[META_KEY_MAX])
 {
-    uint32_t n = index_prefix(l, LANE_ORDER, range->generation, out);
+    uint32_t n = index_prefix(l, KEYSPACE_ORDER, range->generation, out);
     out[n++] = (uint8_t)range->kind;
     memcpy(out + n, range->path.hashes, 4ul * range->path.depth);
     n += 4 * range->path.depth;
@@ -95,7 +96,7 @@ static struct text index_key(const struct ledger *l, struct ledger_ref id, const
     if (!e || !(1u << e->kind & kinds[index]))
         return TEXT("");
     if (index == INDEX_DUE)
-        return index_end(out, index_prefix(l, LANE_ENTRY_DUE, queue_of(e), out), e->due_ns, id);
+        return index_end(out, index_prefix(l, KEYSPACE_ENTRY_DUE, queue_of(e), out), e->due_ns, id);
     const enum ledger_kind kind = e->kind + (index == INDEX_ARRIVAL ? KIND_ARRIVAL : 0);
     const struct ledger_range range = {e->generation, kind, ledger_entry_path(e, kind), .only_here = true};
     return index_end(out, order_prefix(l, &range, out), ~ledger_entry_order(e), id);
@@ -148,14 +149,14 @@ uint32_t ledger_due_read(struct ledger *l, uint32_t generation, uint64_t from_ns
                          uint64_t ret_due_ns[LEDGER_PAGE])
 {
     uint8_t key[META_KEY_MAX];
-    put_be64(key + index_prefix(l, LANE_ENTRY_DUE, generation, key), from_ns);
+    put_be64(key + index_prefix(l, KEYSPACE_ENTRY_DUE, generation, key), from_ns);
     return index_read(l, key_of(key, DUE_AT + 8), DUE_AT, ledger_page(), ret, ret_due_ns, 0);
 }
 
-uint32_t ledger_lane_read(struct ledger *l, enum writeback_lane lane, struct writeback_place from,
-                          struct writeback_place ret[LEDGER_PAGE])
+uint32_t ledger_keyspace_read(struct ledger *l, enum writeback_keyspace keyspace, struct writeback_place from,
+                              struct writeback_place ret[LEDGER_PAGE])
 {
-    const int n = writeback_lane_read(l->u, l->attachment, lane, from, ledger_page(), ret);
+    const int n = writeback_keyspace_read(l->u, l->attachment, keyspace, from, ledger_page(), ret);
     return ledger_ok(l, n) ? (uint32_t)n : 0;
 }
 
@@ -171,11 +172,11 @@ uint64_t ledger_count(const struct ledger *l, uint32_t kinds, uint32_t generatio
 /* --- loading -------------------------------------------------------------------------------------------------------- */
 
 /* Copies the value, since a later need or put can move it. Returns its length; 0: there is none. */
-static uint32_t load(struct ledger *l, enum writeback_lane lane, struct writeback_place place, uint8_t *out,
+static uint32_t load(struct ledger *l, enum writeback_keyspace keyspace, struct writeback_place place, uint8_t *out,
                      size_t size)
 {
     struct text value;
-    int r = writeback_value_read(l->u, l->attachment, lane, place, &value);
+    int r = writeback_value_read(l->u, l->attachment, keyspace, place, &value);
     if (r == -ENOENT || !ledger_ok(l, r == 0 && value.n > size ? -CV_BAD_FORMAT : r))
         return 0;
     memcpy(out, value.p, value.n);
@@ -195,7 +196,7 @@ void ledger_begin(struct ledger *l)
     l->generations[0] = (struct ledger_generation){.due_from_ns = UINT64_MAX};
     l->generation_count = 1;
     const uint32_t n =
-        l->counters.entries ? load(l, LANE_COUNTS, (struct writeback_place){0}, bytes, sizeof(bytes)) : 0;
+        l->counters.entries ? load(l, KEYSPACE_COUNTS, (struct writeback_place){0}, bytes, sizeof(bytes)) : 0;
     if (n && ledger_ok(l, meta_ledger_counts_decode(key_of(bytes, n), &counts))) {
         memcpy(l->generations, counts.words, counts.word_count * sizeof(uint64_t));
         l->generation_count = counts.word_count * sizeof(uint64_t) / sizeof(l->generations[0]);
@@ -229,7 +230,7 @@ bool ledger_key_peek(struct ledger *l, struct text key, bool directory, struct l
 {
     ret->key = key;
     ret->directory = directory;
-    ret->stored_n = load(l, LANE_KEY, writeback_claim_place(key, directory), ret->stored, sizeof(ret->stored));
+    ret->stored_n = load(l, KEYSPACE_KEY, writeback_claim_place(key, directory), ret->stored, sizeof(ret->stored));
     if (ret->stored_n && ledger_ok(l, meta_ledger_key_decode(key_of(ret->stored, ret->stored_n), &ret->row)))
         return true;
     ret->row = (struct meta_ledger_key){0};
@@ -253,7 +254,7 @@ bool ledger_entry_peek(struct ledger *l, struct ledger_ref id, struct ledger_ent
 {
     const struct writeback_place place = {id.inode, id.number};
     ret->id = id;
-    ret->stored_n = id.number ? load(l, LANE_ENTRY, place, ret->stored, sizeof(ret->stored)) : 0;
+    ret->stored_n = id.number ? load(l, KEYSPACE_ENTRY, place, ret->stored, sizeof(ret->stored)) : 0;
     ret->exists = ret->stored_n &&
                   ledger_ok(l, meta_ledger_entry_decode(key_of(ret->stored, ret->stored_n), &ret->row)) &&
                   ledger_ok(l, ret->row.kind < KIND_COUNT ? 0 : -CV_BAD_FORMAT);
@@ -346,7 +347,7 @@ static void commit_entry(struct ledger *l, const struct ledger_entry *e)
         return;
     const struct meta_ledger_entry *before = stored.n && meta_ledger_entry_decode(stored, &old) == 0 ? &old : NULL;
     const struct meta_ledger_entry *after = e->exists ? &e->row : NULL;
-    writeback_value_put(l->u, l->attachment, LANE_ENTRY, (struct writeback_place){e->id.inode, e->id.number}, row);
+    writeback_value_put(l->u, l->attachment, KEYSPACE_ENTRY, (struct writeback_place){e->id.inode, e->id.number}, row);
     for (enum index index = 0; index < INDEX_COUNT; index++) {
         const struct text was = index_key(l, e->id, before, index, old_bytes);
         const struct text is = index_key(l, e->id, after, index, new_bytes);
@@ -375,7 +376,7 @@ static void commit_key(struct ledger *l, const struct ledger_key *k)
     assert(k->row.first_entry || !k->row.second_entry);
     if (text_equal(row, stored))
         return;
-    writeback_value_put(l->u, l->attachment, LANE_KEY, writeback_claim_place(k->key, k->directory), row);
+    writeback_value_put(l->u, l->attachment, KEYSPACE_KEY, writeback_claim_place(k->key, k->directory), row);
     l->counters.outdated -= stored.n && meta_ledger_key_decode(stored, &before) == 0 && before.second_entry;
     l->counters.outdated += k->row.second_entry != 0;
     if (!stays)
@@ -394,7 +395,7 @@ static void commit_counts(struct ledger *l)
     l->generation_count = kept;
     counts.word_count = kept * sizeof(l->generations[0]) / sizeof(uint64_t);
     memcpy(counts.words, l->generations, kept * sizeof(l->generations[0]));
-    writeback_value_put(l->u, l->attachment, LANE_COUNTS, (struct writeback_place){0},
+    writeback_value_put(l->u, l->attachment, KEYSPACE_COUNTS, (struct writeback_place){0},
                         key_of(value, l->counters.entries ? meta_ledger_counts_encode(&counts, value) : 0));
     writeback_counters_put(l->u, l->attachment, &l->counters);
 }
@@ -405,7 +406,7 @@ static void commit_item(struct ledger *l, struct writeback_item *t)
     struct meta_inode *i = &t->inode;
     const struct text was_at = writeback_object_of(&t->before).key;
     if (i->ledger_flags & LEDGER_CLAIMS && (!i->unrecorded_ns || !text_equal(was_at, t->at.key))) {
-        writeback_lane_remove(l->u, l->attachment, LANE_CLAIM, writeback_claim_place(was_at, S_ISDIR(i->mode)));
+        writeback_keyspace_remove(l->u, l->attachment, KEYSPACE_CLAIM, writeback_claim_place(was_at, S_ISDIR(i->mode)));
         i->ledger_flags &= ~(uint32_t)LEDGER_CLAIMS;
     }
     assert(i->writeback_due_ns || !(t->row.step || t->row.first_entry || i->unrecorded_ns));
@@ -473,7 +474,7 @@ int ledger_each_entry(struct ledger *l, uint32_t kinds, uint64_t from, uint64_t 
     int failure = 0;
     for (uint32_t count = ledger_page(); count == ledger_page() && next.a < *end && l->counters.entries;) {
         ledger_begin(l);
-        count = ledger_lane_read(l, LANE_ENTRY, next, page);
+        count = ledger_keyspace_read(l, KEYSPACE_ENTRY, next, page);
         failure = failure ?: l->error;
         for (uint32_t n = 0; n < count && page[n].a < *end; n++) {
             ledger_begin(l);

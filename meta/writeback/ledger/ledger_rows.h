@@ -29,7 +29,7 @@
 enum ledger_kind {
     KIND_RENAME, /* of a directory, found by its old prefix */
     KIND_RENAME_STALLED,
-    KIND_ARRIVAL, /* only in LANE_ORDER: the same two, found by their new prefix */
+    KIND_ARRIVAL, /* only in KEYSPACE_ORDER: the same two, found by their new prefix */
     KIND_ARRIVAL_STALLED,
     KIND_MKDIR,
     KIND_LARGE,
@@ -102,7 +102,7 @@ struct ledger_key {
 
 struct ledger_generation {
     uint64_t number;
-    uint64_t due_from_ns; /* none of its rows in LANE_ENTRY_DUE is earlier */
+    uint64_t due_from_ns; /* none of its rows in KEYSPACE_ENTRY_DUE is earlier */
     uint64_t active;      /* writes that are neither idle nor sparse */
     uint64_t counts[KIND_COUNT];
 };
@@ -205,7 +205,7 @@ static inline void ledger_stall(struct ledger_entry *e)
     e->row.kind = e->row.kind == KIND_LARGE ? KIND_SMALL : e->row.kind;
     e->row.flags |= ENTRY_IDLE;
 }
-/* Among those of its kind. In LANE_ORDER, deletions that clash come last. */
+/* Among those of its kind. In KEYSPACE_ORDER, deletions that clash come last. */
 static inline uint64_t ledger_entry_order(const struct meta_ledger_entry *e)
 {
     return e->order_ns | (e->flags & ENTRY_CLASHES ? 0 : 1ull << 63);
@@ -261,8 +261,8 @@ uint32_t ledger_order_read(struct ledger *l, const struct ledger_range *range, u
 /* The deletions of a generation, by their due time. Generation 0 has all other entries but writes. */
 uint32_t ledger_due_read(struct ledger *l, uint32_t generation, uint64_t from_ns, struct ledger_ref ret[LEDGER_PAGE],
                          uint64_t ret_due_ns[LEDGER_PAGE]);
-uint32_t ledger_lane_read(struct ledger *l, enum writeback_lane lane, struct writeback_place from,
-                          struct writeback_place ret[LEDGER_PAGE]);
+uint32_t ledger_keyspace_read(struct ledger *l, enum writeback_keyspace keyspace, struct writeback_place from,
+                              struct writeback_place ret[LEDGER_PAGE]);
 uint32_t ledger_page(void);
 
 /* --- ledger_wait.c --- */

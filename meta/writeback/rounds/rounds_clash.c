@@ -12,7 +12,7 @@
 
 static int read_claim(const struct writeback_item *t, struct text key, bool directory, uint64_t *ret)
 {
-    return writeback_number_read(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(key, directory), ret);
+    return writeback_number_read(t->u, t->inode.attachment, KEYSPACE_CLAIM, writeback_claim_place(key, directory), ret);
 }
 
 /* --- the wanted key ------------------------------------------------------------------------------------------------- */
@@ -69,7 +69,7 @@ int writeback_clash_read(struct writeback_item *t, struct writeback_plan *p)
 static int read_claimant(const struct writeback_item *t, struct text row, struct meta_inode *ret)
 {
     uint64_t holder;
-    int r = writeback_number_read(t->u, t->inode.attachment, LANE_CLAIM, writeback_index_claim(row), &holder);
+    int r = writeback_number_read(t->u, t->inode.attachment, KEYSPACE_CLAIM, writeback_index_claim(row), &holder);
     if (r == 0)
         r = holder ? read_inode(t->u, holder, ret) : -ENOENT;
     return r == -CV_BAD_FORMAT || (r == 0 && ret->nlink && !ret->writeback_due_ns) ? -ENOENT : r;

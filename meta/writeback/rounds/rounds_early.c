@@ -19,7 +19,8 @@ static int decide_first(struct writeback_item *t, const struct writeback_order *
     int r = p->action == ACTION_WAIT && !t->row.round_stage ? writeback_early_may_begin(t) : 0;
     if (r <= 0)
         return r;
-    r = writeback_lane_read(t->u, t->inode.attachment, LANE_GATE, (struct writeback_place){0}, GATES_MAX, gates);
+    r = writeback_keyspace_read(t->u, t->inode.attachment, KEYSPACE_GATE, (struct writeback_place){0}, GATES_MAX,
+                                gates);
     if (r < 0 || r == GATES_MAX)
         return min(r, 0);
     t->inode.writeback_flags = (marks | MARK_URGENT) & ~(uint32_t)MARK_TRUNCATED;

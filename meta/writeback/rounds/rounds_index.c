@@ -2,7 +2,7 @@
 #include "meta/writeback/rounds/rounds_index.h"
 
 #define PIECE_BYTES 240u
-static_assert(WRITEBACK_LANE_PREFIX + 8 + PIECE_BYTES + 1 + 16 < META_KEY_MAX, "a piece fits a row's key");
+static_assert(WRITEBACK_KEYSPACE_PREFIX + 8 + PIECE_BYTES + 1 + 16 < META_KEY_MAX, "a piece fits a row's key");
 static_assert(WRITEBACK_INDEX_ROWS * PIECE_BYTES >= META_UFS_AT_MAX, "put_reserve() allows for all pieces");
 
 /* Below that level, daemons refuse long keys in the table. */
@@ -15,9 +15,9 @@ bool writeback_has_index(const struct run *u, uint32_t attachment)
 static uint32_t index_prefix(uint32_t attachment, struct text directories, uint32_t from, uint8_t out[META_KEY_MAX])
 {
     const uint32_t n = min(directories.n - from, PIECE_BYTES);
-    writeback_key(attachment, LANE_INDEX, (struct writeback_place){hash_bytes(0, directories.p, from), 0}, out);
-    memcpy(out + WRITEBACK_LANE_PREFIX + 8, directories.p + from, n);
-    return WRITEBACK_LANE_PREFIX + 8 + n;
+    writeback_key(attachment, KEYSPACE_INDEX, (struct writeback_place){hash_bytes(0, directories.p, from), 0}, out);
+    memcpy(out + WRITEBACK_KEYSPACE_PREFIX + 8, directories.p + from, n);
+    return WRITEBACK_KEYSPACE_PREFIX + 8 + n;
 }
 
 void rounds_index_put(struct run *u, const struct meta_inode *i, struct text key, bool claimed)

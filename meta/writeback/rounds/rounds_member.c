@@ -170,7 +170,7 @@ enum round_stage writeback_member_stage(const struct writeback_item *t)
 
 static struct text copy_key(const struct writeback_item *t, uint8_t key[META_KEY_MAX])
 {
-    return writeback_key(t->inode.attachment, LANE_COPY, (struct writeback_place){0, t->inode.id}, key);
+    return writeback_key(t->inode.attachment, KEYSPACE_COPY, (struct writeback_place){0, t->inode.id}, key);
 }
 
 int writeback_member_copy_read(const struct writeback_item *t, struct text *ret)
@@ -206,11 +206,12 @@ int writeback_member_read_rival(const struct writeback_item *t, uint64_t *ret)
     for (uint32_t end = 1; end <= key.n && !*ret; end++) {
         if (end < key.n && key.p[end] != '/')
             continue;
-        int r = writeback_number_read(t->u, attachment, LANE_RESERVED,
+        int r = writeback_number_read(t->u, attachment, KEYSPACE_RESERVED,
                                       writeback_claim_place((struct text){key.p, end}, false), ret);
         failure = failure ? failure : r;
     }
-    int r = *ret ? 0 : writeback_number_read(t->u, attachment, LANE_RESERVED, writeback_claim_place(key, true), ret);
+    int r =
+        *ret ? 0 : writeback_number_read(t->u, attachment, KEYSPACE_RESERVED, writeback_claim_place(key, true), ret);
     return failure ? failure : r;
 }
 
@@ -225,8 +226,8 @@ static void release(struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode;
     uint8_t key[META_KEY_MAX];
-    writeback_lane_remove(t->u, i->attachment, LANE_RESERVED,
-                          writeback_claim_place(t->row.round_key, S_ISDIR(i->mode)));
+    writeback_keyspace_remove(t->u, i->attachment, KEYSPACE_RESERVED,
+                              writeback_claim_place(t->row.round_key, S_ISDIR(i->mode)));
     if (t->row.round_copied)
         put_no_row(t->u, META_TABLE_writeback, copy_key(t, key));
     i->writeback_flags &= ~(uint32_t)MARK_ROUND;
@@ -261,16 +262,17 @@ void rounds_item_put(struct writeback_item *t)
     if (writeback_is_member(i) && (stage == STAGE_NONE || stage == STAGE_UNMARK))
         release(t);
     if (writeback_is_member(i) && !t->stage_before)
-        writeback_number_put(t->u, i->attachment, LANE_RESERVED,
+        writeback_number_put(t->u, i->attachment, KEYSPACE_RESERVED,
                              writeback_claim_place(t->row.round_key, S_ISDIR(i->mode)), i->id);
     if (stage == STAGE_LATE || stage == STAGE_STUCK)
         note_late_marker(t);
     t->row.round_doubtful &= stage == STAGE_LATE;
     const bool moves = stage != t->stage_before || t->row.round_doubtful != t->doubtful_before;
     if (moves && t->stage_before)
-        writeback_lane_remove(t->u, i->attachment, LANE_MEMBER, place_at(t, t->stage_before, t->doubtful_before));
+        writeback_keyspace_remove(t->u, i->attachment, KEYSPACE_MEMBER,
+                                  place_at(t, t->stage_before, t->doubtful_before));
     if (moves && stage)
-        writeback_number_put(t->u, i->attachment, LANE_MEMBER, place_at(t, stage, t->row.round_doubtful), 0);
+        writeback_number_put(t->u, i->attachment, KEYSPACE_MEMBER, place_at(t, stage, t->row.round_doubtful), 0);
     if (stage && stage < t->stage_before) { /* the round may have passed that place */
         assert(stage == STAGE_STUCK && t->row.round_removes);
         writeback_round_spoil(t->u, i->attachment);

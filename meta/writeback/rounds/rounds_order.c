@@ -78,7 +78,7 @@ static int read_gate(struct run *u, uint32_t attachment, struct writeback_place 
     uint64_t attempts;
     int r = read_inode(u, gate.b, &i);
     if (r == 0)
-        r = writeback_number_read(u, attachment, LANE_GATE, gate, &attempts);
+        r = writeback_number_read(u, attachment, KEYSPACE_GATE, gate, &attempts);
     if (r == 0)
         r = writeback_gate_is_early(u, &i);
     return r != 0 || !writeback_has_name(&i) || attempts >= WRITEBACK_GATE_ATTEMPTS ? r : hold_above(u, o, &i, gate.a);
@@ -114,7 +114,7 @@ int writeback_order_read(struct run *u, uint32_t attachment, const struct writeb
     if (is_cached(u, attachment) || writeback_counters(u, attachment).pending_bytes < WRITEBACK_LARGE_BYTES)
         return 0;
     ret->end_ns = w->end_ns;
-    int count = writeback_lane_read(u, attachment, LANE_GATE, (struct writeback_place){0}, GATES_MAX, gates),
+    int count = writeback_keyspace_read(u, attachment, KEYSPACE_GATE, (struct writeback_place){0}, GATES_MAX, gates),
         r = min(count, 0);
     for (int n = 0; n < count; n++) {
         r = worse(r, read_gate(u, attachment, gates[n], ret));
@@ -267,7 +267,7 @@ static int marker_waits(const struct writeback_item *t, struct writeback_plan *p
     bool by_name = dir.nlink == 2 && dir.entries <= most &&
                    (!member || (dir.id == t->row.round_parent && (uint64_t)dir.ctime_ns <= counters.round_cut_ns));
     int count = by_name ? read_children(u, dir.id, page)
-                        : writeback_lane_read(u, t->inode.attachment, LANE_ITEM, from, most, page);
+                        : writeback_keyspace_read(u, t->inode.attachment, KEYSPACE_ITEM, from, most, page);
     r = min(count, 0);
     for (int n = 0; n < count && !p->awaited; n++) {
         texts_release(u, mark);

@@ -62,7 +62,7 @@ int writeback_past_read_doubt(struct run *u, uint32_t attachment, uint64_t scope
         return seems;
     if (*slot_of(u, scope, TEXT("")) > written_ns || u->m->writeback_removed_anywhere_ns > written_ns)
         return 1;
-    int r = writeback_number_read(u, attachment, LANE_DOUBT, (struct writeback_place){0, scope}, &stored_ns);
+    int r = writeback_number_read(u, attachment, KEYSPACE_DOUBT, (struct writeback_place){0, scope}, &stored_ns);
     return r < 0 ? r : stored_ns > written_ns;
 }
 
@@ -78,7 +78,7 @@ static void doubt(struct run *u, uint32_t attachment, uint64_t directory, uint32
     if (u->m->level < META_LEVEL_OLD_KEYS || depth >= WRITEBACK_DOUBT_ROWS ||
         !(counters.round_wanted_ns || counters.round_state))
         return;
-    writeback_number_put(u, attachment, LANE_DOUBT, (struct writeback_place){0, directory}, u->now_ns);
+    writeback_number_put(u, attachment, KEYSPACE_DOUBT, (struct writeback_place){0, directory}, u->now_ns);
     writeback_round_want(u, attachment, u->now_ns + WRITEBACK_DELAY_NS);
 }
 
@@ -120,7 +120,7 @@ static void note_removal(struct run *u, const struct meta_inode *i)
 
 static struct text past_key(const struct meta_inode *i, uint8_t key[META_KEY_MAX])
 {
-    return writeback_key(i->attachment, LANE_PAST, (struct writeback_place){0, i->id}, key);
+    return writeback_key(i->attachment, KEYSPACE_PAST, (struct writeback_place){0, i->id}, key);
 }
 
 /* What comes back from the trash had no name. */

@@ -14,7 +14,8 @@ static int enter_key(struct run *u, const struct meta_inode *i, struct text key,
     uint64_t holder;
     if (!key.n || !memchr(key.p, '/', key.n))
         return 0;
-    int r = writeback_number_read(u, i->attachment, LANE_CLAIM, writeback_claim_place(key, S_ISDIR(i->mode)), &holder);
+    int r =
+        writeback_number_read(u, i->attachment, KEYSPACE_CLAIM, writeback_claim_place(key, S_ISDIR(i->mode)), &holder);
     if (r < 0 || !holder || !put || (r = writeback_item_reserve(u, 0)) < 0)
         return r;
     rounds_index_put(u, i, key, true);
@@ -47,7 +48,7 @@ int writeback_reindex(struct run *u, uint32_t attachment, bool put)
     const uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX), mark = texts_mark(u);
     const int count =
         orphans ? writeback_orphans_read(u, from, most, page)
-                : writeback_lane_read(u, attachment, LANE_ITEM, (struct writeback_place){0, from}, most, page);
+                : writeback_keyspace_read(u, attachment, KEYSPACE_ITEM, (struct writeback_place){0, from}, most, page);
     int missing = min(count, 0);
     for (int n = 0; n < count; n++) {
         int r = enter_inode(u, attachment, page[n].b, put);

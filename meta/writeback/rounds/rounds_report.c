@@ -88,7 +88,8 @@ static int read_emptied(const struct writeback_item *t, struct meta_inode *ret)
     if (!slash)
         return 0;
     const struct text above = {key.p, (uint32_t)(slash - key.p)};
-    int r = writeback_number_read(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(above, true), &holder);
+    int r =
+        writeback_number_read(t->u, t->inode.attachment, KEYSPACE_CLAIM, writeback_claim_place(above, true), &holder);
     if (r == 0)
         r = holder && holder != t->inode.id ? read_inode(t->u, holder, ret) : -ENOENT;
     if (r < 0)

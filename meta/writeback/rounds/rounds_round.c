@@ -24,10 +24,10 @@ struct page {
     bool last, put;
 };
 
-static int page_read(struct page *p, enum writeback_lane lane, struct writeback_place from)
+static int page_read(struct page *p, enum writeback_keyspace keyspace, struct writeback_place from)
 {
     const uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX);
-    p->count = writeback_lane_read(p->u, p->attachment, lane, from, most, p->places);
+    p->count = writeback_keyspace_read(p->u, p->attachment, keyspace, from, most, p->places);
     p->last = p->count < (int)most;
     return min(p->count, 0);
 }
@@ -129,7 +129,8 @@ static int read_named(struct writeback_item *t, uint64_t scope)
     struct meta_inode other = {0};
     if (t->u->m->level < META_LEVEL_OLD_KEYS || !attachment_has_directories(t->attachment->attachment.uri))
         return 0;
-    int r = writeback_number_read(t->u, i->attachment, LANE_CLAIM, writeback_claim_place(t->wanted, false), &other.id);
+    int r =
+        writeback_number_read(t->u, i->attachment, KEYSPACE_CLAIM, writeback_claim_place(t->wanted, false), &other.id);
     const bool placed = text_equal(t->at.key, t->wanted), replaces = placed || (other.id && other.id != i->id);
     if (r == 0 && !placed)
         r = read_inode(t->u, replaces ? other.id : scope, &other);
@@ -217,7 +218,8 @@ static int join(struct page *p, struct writeback_item *t)
 
 static int cut_page(struct page *p)
 {
-    int r = page_read(p, LANE_ITEM, (struct writeback_place){0, writeback_counters(p->u, p->attachment).round_from});
+    int r =
+        page_read(p, KEYSPACE_ITEM, (struct writeback_place){0, writeback_counters(p->u, p->attachment).round_from});
     if (r < 0 || (r = page_visit(p, join)) < 0)
         return r;
     struct meta_writeback_counters counters = writeback_counters(p->u, p->attachment);
@@ -244,7 +246,7 @@ static int is_stray(struct run *u, struct writeback_place place)
 static int follow_members(struct page *p)
 {
     struct meta_writeback_counters counters = writeback_counters(p->u, p->attachment);
-    int r = page_read(p, LANE_MEMBER, (struct writeback_place){counters.round_from, 0});
+    int r = page_read(p, KEYSPACE_MEMBER, (struct writeback_place){counters.round_from, 0});
     const struct writeback_place first = p->count > 0 ? p->places[0] : (struct writeback_place){0};
     if (r < 0 || (first.b && (r = is_stray(p->u, first)) < 0))
         return r;
@@ -283,16 +285,16 @@ static int forget_doubts(struct page *p)
 {
     struct meta_writeback_counters counters = writeback_counters(p->u, p->attachment);
     uint64_t removed_ns[PAGE_MAX];
-    int r = page_read(p, LANE_DOUBT, (struct writeback_place){0, counters.round_from});
+    int r = page_read(p, KEYSPACE_DOUBT, (struct writeback_place){0, counters.round_from});
     for (int n = 0; n < p->count; n++) {
-        int e = writeback_number_read(p->u, p->attachment, LANE_DOUBT, p->places[n], &removed_ns[n]);
+        int e = writeback_number_read(p->u, p->attachment, KEYSPACE_DOUBT, p->places[n], &removed_ns[n]);
         r = r || e == -CV_BAD_FORMAT ? r : e;
     }
     if (r < 0 || (r = page_visit(p, NULL)) < 0)
         return r;
     for (int n = 0; n < p->count; n++) {
         if (removed_ns[n] <= counters.whole_ns)
-            writeback_lane_remove(p->u, p->attachment, LANE_DOUBT, p->places[n]);
+            writeback_keyspace_remove(p->u, p->attachment, KEYSPACE_DOUBT, p->places[n]);
         else if (!counters.round_wanted_ns)
             counters.round_wanted_ns = p->u->now_ns + WRITEBACK_DELAY_NS;
         counters.round_from = p->places[n].b + 1;
@@ -303,12 +305,12 @@ static int forget_doubts(struct page *p)
 static int end_page(struct page *p)
 {
     int r = 0;
-    for (enum writeback_lane lane = LANE_MEMBER; lane <= LANE_PAST; lane++) {
-        r = page_read(p, lane, (struct writeback_place){0});
-        if (r < 0 || (r = page_visit(p, lane == LANE_MEMBER ? dismiss : NULL)) < 0)
+    for (enum writeback_keyspace keyspace = KEYSPACE_MEMBER; keyspace <= KEYSPACE_PAST; keyspace++) {
+        r = page_read(p, keyspace, (struct writeback_place){0});
+        if (r < 0 || (r = page_visit(p, keyspace == KEYSPACE_MEMBER ? dismiss : NULL)) < 0)
             return r;
         for (int n = 0; n < p->count; n++)
-            writeback_lane_remove(p->u, p->attachment, lane, p->places[n]);
+            writeback_keyspace_remove(p->u, p->attachment, keyspace, p->places[n]);
         if (p->count)
             put_op(p->u, REDO_writeback, 0, 0, 0);
         if (!p->last)
@@ -336,7 +338,7 @@ int writeback_round_advance(struct run *u, uint32_t attachment)
     struct meta_writeback_counters counters = writeback_counters(u, attachment);
     if (u->dry) /* only the apply thread knows the time */
         return counters.round_state == ROUND_SENDING
-                   ? page_read(&p, LANE_MEMBER, (struct writeback_place){counters.round_from, 0})
+                   ? page_read(&p, KEYSPACE_MEMBER, (struct writeback_place){counters.round_from, 0})
                    : counters.round_state != ROUND_IDLE;
     for (size_t state = counters.round_state; state < array_size(steps) && state == counters.round_state; state++) {
         int r = steps[state](&p);

@@ -40,7 +40,7 @@ enum round_stage {
     STAGE_STUCK,  /* rule 4: the round ends when it gets here */
     STAGE_UNMARK, /* removed markers */
 };
-#define STAGE_SHIFT    60 /* in a place of LANE_MEMBER */
+#define STAGE_SHIFT    60 /* in a place of KEYSPACE_MEMBER */
 #define DOUBTFUL_SHIFT 59 /* this bit puts a member at the end of its stage */
 
 /* --- rounds_member.c --- */

@@ -53,12 +53,12 @@ static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
         p->due_ns = max(moved_ns + WRITEBACK_DELAY_NS, t->u->now_ns);
         return 1;
     }
-    int n = writeback_lane_read(t->u, i->attachment, LANE_GATE, (struct writeback_place){0}, GATES_MAX, gates);
+    int n = writeback_keyspace_read(t->u, i->attachment, KEYSPACE_GATE, (struct writeback_place){0}, GATES_MAX, gates);
     for (int k = 0; k < n && gates[k].a < moved_ns; k++) {
         struct meta_inode other;
         uint64_t attempts;
         uint32_t mark = texts_mark(t->u);
-        int r = writeback_number_read(t->u, i->attachment, LANE_GATE, gates[k], &attempts);
+        int r = writeback_number_read(t->u, i->attachment, KEYSPACE_GATE, gates[k], &attempts);
         if (r == 0)
             r = read_inode(t->u, gates[k].b, &other);
         if (r == 0)
@@ -168,8 +168,8 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
     const struct meta_inode *h = &p->holder;
     bool directory = S_ISDIR(t->inode.mode);
     uint64_t holder;
-    int r = writeback_number_read(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(t->wanted, directory),
-                                  &holder);
+    int r = writeback_number_read(t->u, t->inode.attachment, KEYSPACE_CLAIM,
+                                  writeback_claim_place(t->wanted, directory), &holder);
     if (r < 0 || !holder || holder == t->inode.id)
         return r;
     r = read_inode(t->u, holder, &p->holder);

@@ -54,7 +54,7 @@ static int plan_deletion(struct writeback_item *t, struct rw_plan *p, struct tex
     struct meta_inode first;
     const bool waits = S_ISDIR(i->mode) && !guard_lags(t) && !(i->writeback_flags & MARK_IN_THE_WAY) &&
                        t->u->now_ns < i->writeback_moved_ns + WRITEBACK_EMPTYING_NS;
-    int r = waits ? writeback_any_below(t->u, i->attachment, LANE_BELOW, key, &first.id) : 0;
+    int r = waits ? writeback_any_below(t->u, i->attachment, KEYSPACE_BELOW, key, &first.id) : 0;
     if (r > 0 && (r = read_inode(t->u, first.id, &first)) == 0 && !(first.writeback_flags & MARK_BLOCKED))
         return plan_action(p, RW_WAIT);
     return r < 0 && r != -ENOENT ? r : plan_step(p, WRITEBACK_DELETE, key);
@@ -128,7 +128,7 @@ static int key_is_taken(const struct writeback_item *t, struct rw_plan *p)
     int r = writeback_target_read(t->u, t->inode.attachment, t->wanted, &holder);
     if (r < 0 || (holder && holder != t->inode.id))
         return r < 0 ? r : 1;
-    r = writeback_number_read(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(t->wanted, directory),
+    r = writeback_number_read(t->u, t->inode.attachment, KEYSPACE_CLAIM, writeback_claim_place(t->wanted, directory),
                               &holder);
     if (r < 0 || !holder || holder == t->inode.id)
         return r;
@@ -272,7 +272,8 @@ static int plan_first_parts(struct writeback_item *t, struct rw_plan *p)
     int r = writeback_early_may_begin(t);
     if (r <= 0)
         return r;
-    r = writeback_lane_read(t->u, t->inode.attachment, LANE_GATE, (struct writeback_place){0}, EARLY_GATES_MAX, gates);
+    r = writeback_keyspace_read(t->u, t->inode.attachment, KEYSPACE_GATE, (struct writeback_place){0}, EARLY_GATES_MAX,
+                                gates);
     if (r >= 0 && r < EARLY_GATES_MAX && (r = plan_next(t, true, &closed)) == 0 && uploads_file(t, &closed))
         *p = closed;
     return min(r, 0);

@@ -79,7 +79,7 @@ static int read_way(struct change *c, uint32_t from)
             continue;
         int r = end < c->key.n ? writeback_target_read(c->u, c->attachment, above, &heading) : 0;
         if (r == 0 && spreading)
-            r = writeback_number_read(c->u, c->attachment, LANE_CLAIM, writeback_claim_place(above, true), &holder);
+            r = writeback_number_read(c->u, c->attachment, KEYSPACE_CLAIM, writeback_claim_place(above, true), &holder);
         failure = failure ?: r;
         c->locked |= heading || holder;
     }
@@ -119,7 +119,7 @@ static int read_below(struct change *c, const struct writeback_item *t)
         return 0;
     int r = t == c->coming ? writeback_tree_read(t, &c->tree) : 0;
     if (r == 0 && !has_intent(t) && t->path.n)
-        r = c->tree.locked ? 1 : writeback_any_below(c->u, c->attachment, LANE_TARGET, t->path, NULL);
+        r = c->tree.locked ? 1 : writeback_any_below(c->u, c->attachment, KEYSPACE_TARGET, t->path, NULL);
     c->locked |= r > 0;
     return min(r, 0);
 }
@@ -127,8 +127,8 @@ static int read_below(struct change *c, const struct writeback_item *t)
 /* A publish may be about to make a directory of the new name. */
 static int read_below_key(struct change *c)
 {
-    int r =
-        c->key.n && !has_intent(c->coming) ? writeback_any_below(c->u, c->attachment, LANE_TARGET, c->key, NULL) : 0;
+    int r = c->key.n && !has_intent(c->coming) ? writeback_any_below(c->u, c->attachment, KEYSPACE_TARGET, c->key, NULL)
+                                               : 0;
     c->locked |= r > 0;
     return min(r, 0);
 }
@@ -453,7 +453,7 @@ int writeback_first_fills(struct run *u, const struct meta_inode *dir)
     int r = writeback_item_read_any(&t, u, dir->id);
     return r < 0 || !t.path.p ? r
            : t.below_intent   ? 1
-                              : writeback_any_below(u, dir->attachment, LANE_TARGET, t.path, NULL);
+                              : writeback_any_below(u, dir->attachment, KEYSPACE_TARGET, t.path, NULL);
 }
 
 static int put_unnamed(struct change *c, struct meta_inode *dir, const struct new_node *n)

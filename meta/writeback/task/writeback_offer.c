@@ -150,7 +150,8 @@ int writeback_release_lost(struct run *u)
         return 0;
     struct writeback_item t;
     struct writeback_place due[WRITEBACK_WINDOW], from = {msg->responded_ns + fence, 0};
-    int count = writeback_lane_read(u, msg->attachment, LANE_DUE, from, WRITEBACK_WINDOW, due), missing = min(count, 0);
+    int count = writeback_keyspace_read(u, msg->attachment, KEYSPACE_DUE, from, WRITEBACK_WINDOW, due),
+        missing = min(count, 0);
     for (int put = 0; put <= !u->dry && !missing; put++)
         for (int n = 0; n < count && due[n].a <= m->inherited_ns + fence; n++) {
             int r = release_if_lost(&t, u, due[n].b, put);

@@ -190,7 +190,7 @@ int writeback_pass_sweep(struct run *u)
     }
     struct writeback_place page[WRITEBACK_WINDOW], from = {0, counters->swept};
     const uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW);
-    const int count = writeback_lane_read(u, p.offer.msg->attachment, LANE_ITEM, from, most, page);
+    const int count = writeback_keyspace_read(u, p.offer.msg->attachment, KEYSPACE_ITEM, from, most, page);
     int failure = min(count, 0);
     for (int n = 0; n < count && (!failure || (u->dry && writeback_may_read_ahead(u))); n++) {
         const int r = clean_if_saved(&p, page[n].b);
@@ -237,7 +237,8 @@ int writeback_list_queue(struct run *u, writeback_describe_fn *describe, void *a
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW), listed = 0;
     struct run timed = *u; /* the rules need a time, which only the apply thread has */
     timed.now_ns = max(u->now_ns, u->m->time_ns);
-    int count = writeback_lane_read(u, msg->attachment, LANE_ITEM, (struct writeback_place){0, msg->from}, most, page);
+    int count =
+        writeback_keyspace_read(u, msg->attachment, KEYSPACE_ITEM, (struct writeback_place){0, msg->from}, most, page);
     int missing = min(count, 0);
     for (int n = 0; n < count; n++) {
         int r = list_one(&timed, page[n].b, describe, arg);

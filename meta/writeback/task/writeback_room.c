@@ -145,7 +145,7 @@ static int spill_staged_file(struct run *u, uint32_t attachment, struct writebac
     const uint32_t needed = INODE_STAGED | INODE_HAS_EXTENTS;
     if (r < 0 || !i.nlink || (i.flags & (needed | INODE_HAS_INLINE)) != needed) {
         if (s->put && writeback_item_reserve(u, 0) == 0) {
-            writeback_lane_remove(u, attachment, LANE_STAGED, place);
+            writeback_keyspace_remove(u, attachment, KEYSPACE_STAGED, place);
             put_op(u, REDO_writeback, place.b, 0, 0);
         }
         s->pending++; /* its room is about to be free, or other rows follow */
@@ -184,7 +184,7 @@ static int spill_incomplete(struct run *u, uint32_t attachment, struct staged *s
     const struct writeback_place from = {writeback_scan_start(registry_find(&u->m->counter_rows, attachment)->hint_ns),
                                          0};
     const uint32_t mark = texts_mark(u);
-    const int count = writeback_lane_read(u, attachment, LANE_DUE, from, STAGED_SEEN_MAX, due);
+    const int count = writeback_keyspace_read(u, attachment, KEYSPACE_DUE, from, STAGED_SEEN_MAX, due);
     int failure = min(count, 0);
     for (int k = 0; k < count && s->spilling < STAGED_SPILLS_MAX; k++) {
         int r = spill_incomplete_file(u, due[k].b, s);
@@ -202,8 +202,8 @@ static int spill_staged(struct run *u, struct staged *s)
         struct writeback_place files[STAGED_SEEN_MAX];
         if (!writeback_is_on(u, attachment) || writeback_is_paused(u, attachment))
             continue;
-        int count =
-            writeback_lane_read(u, attachment, LANE_STAGED, (struct writeback_place){0}, STAGED_SEEN_MAX, files);
+        int count = writeback_keyspace_read(u, attachment, KEYSPACE_STAGED, (struct writeback_place){0},
+                                            STAGED_SEEN_MAX, files);
         failure = failure ?: min(count, 0);
         for (int k = 0; k < count && s->spilling < STAGED_SPILLS_MAX; k++) {
             int r = spill_staged_file(u, attachment, files[k], s);

@@ -28,7 +28,7 @@ static int read_page(struct run *u, uint32_t attachment, struct page *p)
     struct text k, value;
     struct meta_dentry d = {0};
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX);
-    int r = writeback_value_read(u, attachment, LANE_MOVE, (struct writeback_place){0, p->dir.id}, &value);
+    int r = writeback_value_read(u, attachment, KEYSPACE_MOVE, (struct writeback_place){0, p->dir.id}, &value);
     if (r < 0 || !value.n || value.n > sizeof(p->cursor))
         return r < 0 ? r : -CV_BAD_FORMAT;
     uint32_t n = meta_key_dentry(p->dir.id, (struct text){value.p + 1, value.n - 1}, key);
@@ -136,7 +136,7 @@ int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory
         if (p.dir.ledger_flags && !(p.dir.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN)))
             p.dir.ledger_flags |= LEDGER_EXPANDED;
     }
-    writeback_value_put(u, attachment, LANE_MOVE, place, key_of(p.cursor, p.last ? 0 : p.cursor_n));
+    writeback_value_put(u, attachment, KEYSPACE_MOVE, place, key_of(p.cursor, p.last ? 0 : p.cursor_n));
     writeback_account(u, &before, &p.dir);
     put_inode_without_notice(u, &p.dir);
     put_op(u, REDO_writeback, p.dir.id, 0, 0);
@@ -146,7 +146,7 @@ int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory
 int writeback_spread(struct run *u, uint32_t attachment)
 {
     struct writeback_place places[DIRECTORIES_MAX];
-    int n = writeback_lane_read(u, attachment, LANE_MOVE, (struct writeback_place){0}, DIRECTORIES_MAX, places),
+    int n = writeback_keyspace_read(u, attachment, KEYSPACE_MOVE, (struct writeback_place){0}, DIRECTORIES_MAX, places),
         r = min(n, 0);
     for (int k = 0; k < n && r == 0; k++) {
         r = writeback_spread_page(u, attachment, places[k].b);

@@ -74,7 +74,7 @@ int writeback_tree_read(const struct writeback_item *directory, struct writeback
         return 0;
     int r = moving ? 0 : require_listing(u, i, true);
     if (r == 0)
-        r = writeback_each_below(u, i->attachment, LANE_BELOW, directory->path, moving ? visit_lagging : visit_intent,
-                                 &l);
+        r = writeback_each_below(u, i->attachment, KEYSPACE_BELOW, directory->path,
+                                 moving ? visit_lagging : visit_intent, &l);
     return r < 0 ? r : l.missing;
 }

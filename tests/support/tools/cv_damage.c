@@ -45,11 +45,13 @@ static int unqueue(uint64_t id, const char *name)
 {
     struct master_value row cleanup(master_value_release) = {0};
     struct meta_inode i;
-    enum writeback_lane lane = strcmp(name, "due") == 0 ? LANE_DUE : strcmp(name, "move") == 0 ? LANE_MOVE : LANE_ITEM;
+    enum writeback_keyspace lane = strcmp(name, "due") == 0    ? KEYSPACE_DUE
+                                   : strcmp(name, "move") == 0 ? KEYSPACE_MOVE
+                                                               : KEYSPACE_ITEM;
     int r = get(id, &row, &i);
     if (r < 0)
         return r;
-    const struct writeback_place place = {lane == LANE_DUE ? i.writeback_due_ns : 0, id};
+    const struct writeback_place place = {lane == KEYSPACE_DUE ? i.writeback_due_ns : 0, id};
     return put(META_TABLE_writeback, writeback_key(i.attachment, lane, place, key).n, 0);
 }
 

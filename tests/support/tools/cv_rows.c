@@ -89,11 +89,11 @@ static int show_number(struct text value, int (*decode)(struct text, uint64_t *)
 static int show_lane(int lane, struct text value)
 {
     switch (lane) {
-    case LANE_ITEM: return show_writeback(value);
-    case LANE_PAST: return show_writeback_past(value);
-    case LANE_KEY: return show_ledger_key(value);
-    case LANE_ENTRY: return show_ledger_entry(value);
-    case LANE_COUNTS: return show_ledger_counts(value);
+    case KEYSPACE_ITEM: return show_writeback(value);
+    case KEYSPACE_PAST: return show_writeback_past(value);
+    case KEYSPACE_KEY: return show_ledger_key(value);
+    case KEYSPACE_ENTRY: return show_ledger_entry(value);
+    case KEYSPACE_COUNTS: return show_ledger_counts(value);
     default: return 0;
     }
 }

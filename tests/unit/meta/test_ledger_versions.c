@@ -30,8 +30,8 @@ SCHEDULE(a_question_for_work_does_not_scan_the_queue_as_far_as_the_leases_end)
     works_without_time(w);
     for (const struct meta_need *n = q->needs; n < q->needs + q->need_count; n++)
         if (n->scan && n->table == META_TABLE_writeback &&
-            q->store.p[n->key_at + WRITEBACK_ATTACHMENT_PREFIX] == LANE_DUE) {
-            EXPECT(w, n->prefix_n > WRITEBACK_LANE_PREFIX, "it scans the whole queue");
+            q->store.p[n->key_at + WRITEBACK_ATTACHMENT_PREFIX] == KEYSPACE_DUE) {
+            EXPECT(w, n->prefix_n > WRITEBACK_KEYSPACE_PREFIX, "it scans the whole queue");
             scans++;
         }
     EXPECT(w, scans, "it does not look at the queue");

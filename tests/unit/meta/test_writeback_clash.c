@@ -103,7 +103,7 @@ static void lose_index(struct world *w)
     rig_flush(&w->rig);
     for (size_t n = 0; n < s->count; n++) {
         const uint8_t *key = s->cells[n].key;
-        if (key[0] == META_FAMILY_queue && key[1] == 'm' && key[1 + WRITEBACK_ATTACHMENT_PREFIX] == LANE_INDEX)
+        if (key[0] == META_FAMILY_queue && key[1] == 'm' && key[1 + WRITEBACK_ATTACHMENT_PREFIX] == KEYSPACE_INDEX)
             free(s->cells[n].key);
         else
             s->cells[kept++] = s->cells[n];

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The write-back rows: the lanes and the counter row of an attachment. */
+/* The write-back rows: the keyspaces and the counter row of an attachment. */
 #include "meta/writeback/writeback_item.h"
 
 #include "base/bound.h"
@@ -36,17 +36,17 @@ bool writeback_has_ledger(const struct run *u, uint32_t attachment)
     return writeback_gets_ledger(u, attachment) && writeback_counters(u, attachment).generation;
 }
 
-/* --- lanes ---------------------------------------------------------------------------------------------------------- */
+/* --- keyspaces ---------------------------------------------------------------------------------------------------------- */
 
-struct text writeback_key(uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+struct text writeback_key(uint32_t attachment, enum writeback_keyspace keyspace, struct writeback_place p,
                           uint8_t out[META_KEY_MAX])
 {
     out[0] = 'm';
     put_be32(out + 1, attachment);
-    out[WRITEBACK_ATTACHMENT_PREFIX] = (uint8_t)lane;
-    put_be64(out + WRITEBACK_LANE_PREFIX, p.a);
-    put_be64(out + WRITEBACK_LANE_PREFIX + 8, p.b);
-    return key_of(out, WRITEBACK_LANE_PREFIX + 16);
+    out[WRITEBACK_ATTACHMENT_PREFIX] = (uint8_t)keyspace;
+    put_be64(out + WRITEBACK_KEYSPACE_PREFIX, p.a);
+    put_be64(out + WRITEBACK_KEYSPACE_PREFIX + 8, p.b);
+    return key_of(out, WRITEBACK_KEYSPACE_PREFIX + 16);
 }
 
 static int places_read(struct run *u, struct text from, uint32_t prefix_n, uint32_t most, struct writeback_place *ret)
@@ -56,17 +56,17 @@ static int places_read(struct run *u, struct text from, uint32_t prefix_n, uint3
     uint32_t n = 0;
     int r = scan_init(&s, u, META_TABLE_writeback, from, prefix_n, WRITEBACK_SCAN_PAGE, true);
     while (r == 0 && n < most && (r = scan_next(&s, &k, &value)) == 0)
-        ret[n++] =
-            (struct writeback_place){get_be64(k.p + WRITEBACK_LANE_PREFIX), get_be64(k.p + WRITEBACK_LANE_PREFIX + 8)};
+        ret[n++] = (struct writeback_place){get_be64(k.p + WRITEBACK_KEYSPACE_PREFIX),
+                                            get_be64(k.p + WRITEBACK_KEYSPACE_PREFIX + 8)};
     scan_fini(&s);
     return r < 0 && r != -ENODATA ? r : (int)n;
 }
 
-int writeback_lane_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place from,
-                        uint32_t most, struct writeback_place *ret)
+int writeback_keyspace_read(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace,
+                            struct writeback_place from, uint32_t most, struct writeback_place *ret)
 {
     uint8_t key[META_KEY_MAX];
-    return places_read(u, writeback_key(attachment, lane, from, key), WRITEBACK_LANE_PREFIX, most, ret);
+    return places_read(u, writeback_key(attachment, keyspace, from, key), WRITEBACK_KEYSPACE_PREFIX, most, ret);
 }
 
 /* The scan begins at the hint, and not among the many removed rows before it. Each step also leaves a removed row at
@@ -78,24 +78,24 @@ int writeback_window_read(struct run *u, uint32_t attachment, uint64_t until_ns,
     const bool is_near = until_ns < near_ns;
     const struct writeback_place from = {writeback_scan_start(hint_ns), 0};
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW);
-    ret->count = places_read(u, writeback_key(attachment, LANE_DUE, from, key),
-                             WRITEBACK_LANE_PREFIX + (is_near ? 4 : 0), most, ret->due);
+    ret->count = places_read(u, writeback_key(attachment, KEYSPACE_DUE, from, key),
+                             WRITEBACK_KEYSPACE_PREFIX + (is_near ? 4 : 0), most, ret->due);
     ret->end_ns = ret->count == (int)most ? ret->due[most - 1].a : is_near ? near_ns : UINT64_MAX;
     return min(ret->count, 0);
 }
 
-int writeback_value_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+int writeback_value_read(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct writeback_place p,
                          struct text *ret)
 {
     uint8_t key[META_KEY_MAX];
-    return read_row(u, META_TABLE_writeback, writeback_key(attachment, lane, p, key), ret);
+    return read_row(u, META_TABLE_writeback, writeback_key(attachment, keyspace, p, key), ret);
 }
 
-void writeback_value_put(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+void writeback_value_put(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct writeback_place p,
                          struct text value)
 {
     uint8_t bytes[META_KEY_MAX];
-    const struct text key = writeback_key(attachment, lane, p, bytes);
+    const struct text key = writeback_key(attachment, keyspace, p, bytes);
     value.n ? put_row(u, META_TABLE_writeback, key, value) : put_no_row(u, META_TABLE_writeback, key);
 }
 
@@ -107,36 +107,37 @@ int writeback_number_at(struct run *u, struct text key, uint64_t *ret)
     return r == 0 ? meta_limit_decode(value, ret) : r == -ENOENT ? 0 : r;
 }
 
-int writeback_number_read(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
-                          uint64_t *ret)
+int writeback_number_read(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace,
+                          struct writeback_place p, uint64_t *ret)
 {
     uint8_t key[META_KEY_MAX];
-    return writeback_number_at(u, writeback_key(attachment, lane, p, key), ret);
+    return writeback_number_at(u, writeback_key(attachment, keyspace, p, key), ret);
 }
 
-void writeback_number_put(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
-                          uint64_t number)
+void writeback_number_put(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace,
+                          struct writeback_place p, uint64_t number)
 {
     uint8_t value[16];
-    writeback_value_put(u, attachment, lane, p, key_of(value, meta_limit_encode(number, value)));
+    writeback_value_put(u, attachment, keyspace, p, key_of(value, meta_limit_encode(number, value)));
 }
 
-void writeback_lane_remove(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p)
+void writeback_keyspace_remove(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace,
+                               struct writeback_place p)
 {
-    writeback_value_put(u, attachment, lane, p, TEXT(""));
+    writeback_value_put(u, attachment, keyspace, p, TEXT(""));
 }
 
 void writeback_row_put(struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row)
 {
     uint8_t value[META_WRITEBACK_MAX];
-    writeback_value_put(u, i->attachment, LANE_ITEM, (struct writeback_place){0, i->id},
+    writeback_value_put(u, i->attachment, KEYSPACE_ITEM, (struct writeback_place){0, i->id},
                         key_of(value, meta_writeback_encode(row, value)));
 }
 
 void writeback_move_begin(struct run *u, const struct meta_inode *dir)
 {
     const uint8_t no_name[] = {META_ROW_VERSION};
-    writeback_value_put(u, dir->attachment, LANE_MOVE, (struct writeback_place){0, dir->id}, key_of(no_name, 1));
+    writeback_value_put(u, dir->attachment, KEYSPACE_MOVE, (struct writeback_place){0, dir->id}, key_of(no_name, 1));
 }
 
 struct writeback_place writeback_claim_place(struct text key, bool directory)
@@ -199,22 +200,22 @@ void writeback_account(struct run *u, const struct meta_inode *before, const str
     writeback_counters_add(&counters, after, 1);
     writeback_counters_put(u, after->attachment, &counters);
     if (before->unrecorded_ns && before->unrecorded_ns != after->unrecorded_ns)
-        writeback_lane_remove(u, after->attachment, LANE_INBOX,
-                              (struct writeback_place){before->unrecorded_ns, after->id});
+        writeback_keyspace_remove(u, after->attachment, KEYSPACE_INBOX,
+                                  (struct writeback_place){before->unrecorded_ns, after->id});
     if (after->unrecorded_ns && before->unrecorded_ns != after->unrecorded_ns)
-        writeback_number_put(u, after->attachment, LANE_INBOX,
+        writeback_number_put(u, after->attachment, KEYSPACE_INBOX,
                              (struct writeback_place){after->unrecorded_ns, after->id}, 0);
     if (before->writeback_due_ns == after->writeback_due_ns)
         return;
     if (before->writeback_due_ns)
-        writeback_lane_remove(u, after->attachment, LANE_DUE,
-                              (struct writeback_place){before->writeback_due_ns, after->id});
+        writeback_keyspace_remove(u, after->attachment, KEYSPACE_DUE,
+                                  (struct writeback_place){before->writeback_due_ns, after->id});
     else
         writeback_row_put(u, after, &(struct meta_writeback_row){0});
     if (!after->writeback_due_ns)
-        return writeback_lane_remove(u, after->attachment, LANE_ITEM, (struct writeback_place){0, after->id});
-    writeback_number_put(u, after->attachment, LANE_DUE, (struct writeback_place){after->writeback_due_ns, after->id},
-                         0);
+        return writeback_keyspace_remove(u, after->attachment, KEYSPACE_ITEM, (struct writeback_place){0, after->id});
+    writeback_number_put(u, after->attachment, KEYSPACE_DUE,
+                         (struct writeback_place){after->writeback_due_ns, after->id}, 0);
     struct registry_row *k = registry_find(&u->m->counter_rows, after->attachment);
     k->hint_ns = min(k->hint_ns, after->writeback_due_ns);
 }
