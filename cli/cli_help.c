@@ -49,10 +49,10 @@ static int term_of(const struct flag_row *row, char out[TERM_SIZE])
 static void print_flag(const struct flag_row *row, int term_width, FILE *to)
 {
     char term[TERM_SIZE];
-    const size_t room = (size_t)(WIDTH - 4 - term_width);
+    const size_t space = (size_t)(WIDTH - 4 - term_width);
     term_of(row, term);
     for (const char *p = row->help; *p; *term = 0) {
-        const char *blank = strlen(p) > room ? memrchr(p, ' ', room + 1) : NULL;
+        const char *blank = strlen(p) > space ? memrchr(p, ' ', space + 1) : NULL;
         const int n = blank ? (int)(blank - p) : (int)strlen(p);
         fprintf(to, "  %-*s  %.*s\n", term_width, term, n, p);
         p += n + (blank != NULL);

@@ -151,7 +151,7 @@ static int make_threads(struct master *m)
         .state = m->dir.state,
         .failed = m->config.failed,
         .install = m->config.install,
-        .no_room = m->config.no_room,
+        .no_space = m->config.no_space,
         .arg = m->config.arg,
     };
     r = master_applier_new(&m->core, &so, &m->applier);

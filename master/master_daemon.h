@@ -24,7 +24,7 @@ struct master_config {
     /* Any thread: another state was put in the place of ours: free this master and make it anew (master/master_supervisor.h). */
     void (*install)(void *arg);
     /* Any thread: its disk is full: the same, when there is room. NULL: failed(). */
-    void (*no_room)(void *arg);
+    void (*no_space)(void *arg);
 };
 
 /* Open everything; logs what is wrong. Free with master_free(). */

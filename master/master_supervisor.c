@@ -14,14 +14,14 @@
 #include "base/log.h"
 #include "base/thread.h"
 
-enum { ROOM_BYTES = 16 << 20, SPACE_POLL_S = 1 };
+enum { SPACE_BYTES = 16 << 20, SPACE_POLL_S = 1 };
 
 struct master_supervisor {
     struct master_config config; /* as given to the master: failed and install are ours */
     void (*failed)(void *arg, int error);
     void *arg;
-    struct thread thread; /* waking it makes the master begin anew */
-    _Atomic bool no_room; /* it begins when its disk has room again */
+    struct thread thread;  /* waking it makes the master begin anew */
+    _Atomic bool no_space; /* it begins when its disk has room again */
 
     pthread_rwlock_t master_lock; /* guards master against the supervisor's thread replacing it */
     struct master *master;        /* NULL: none now */
@@ -40,28 +40,28 @@ static void wants_install(void *arg)
     thread_wake(&k->thread);
 }
 
-static void ran_out_of_room(void *arg)
+static void ran_out_of_space(void *arg)
 {
     struct master_supervisor *k = arg;
-    k->no_room = true;
+    k->no_space = true;
     thread_wake(&k->thread);
 }
 
 /* A database that is opened writes a little, and must not fail at it: some builds of it abort. */
-static bool has_room(const struct master_supervisor *k)
+static bool has_space(const struct master_supervisor *k)
 {
     struct statvfs fs;
-    return statvfs(k->config.options->dir, &fs) < 0 || (uint64_t)fs.f_bavail * fs.f_frsize >= ROOM_BYTES;
+    return statvfs(k->config.options->dir, &fs) < 0 || (uint64_t)fs.f_bavail * fs.f_frsize >= SPACE_BYTES;
 }
 
 /* Without the lock. What the master gave away another one may have by now, so it is stopped first. */
-static void wait_for_room(struct master_supervisor *k)
+static void wait_for_space(struct master_supervisor *k)
 {
     pthread_rwlock_wrlock(&k->master_lock);
     k->master = master_free(k->master);
     pthread_rwlock_unlock(&k->master_lock);
     log_warn(-ENOSPC, "the master waits for room in %s", k->config.options->dir);
-    while (thread_sleep(&k->thread, clock_ns() + SPACE_POLL_S * NS_PER_S) && !has_room(k))
+    while (thread_sleep(&k->thread, clock_ns() + SPACE_POLL_S * NS_PER_S) && !has_space(k))
         ;
 }
 
@@ -82,16 +82,16 @@ static void *thread_main(void *arg)
 {
     struct master_supervisor *k = arg;
     while (thread_rest(&k->thread, UINT64_MAX)) {
-        if (k->no_room)
-            wait_for_room(k);
+        if (k->no_space)
+            wait_for_space(k);
         if (k->thread.stopping)
             break;
-        k->no_room = false;
+        k->no_space = false;
         pthread_rwlock_wrlock(&k->master_lock);
         int r = begin_anew(k);
         pthread_rwlock_unlock(&k->master_lock);
         if (r == -ENOSPC)
-            ran_out_of_room(k);
+            ran_out_of_space(k);
         else if (r < 0)
             has_failed(k, r);
     }
@@ -108,12 +108,12 @@ int master_supervisor_new(const struct master_config *config, struct master_supe
     k->arg = config->arg;
     k->config.failed = has_failed;
     k->config.install = wants_install;
-    k->config.no_room = ran_out_of_room;
+    k->config.no_space = ran_out_of_space;
     k->config.arg = k;
     pthread_rwlock_init(&k->master_lock, NULL);
-    int r = has_room(k) ? master_new(&k->config, &k->master) : -ENOSPC;
+    int r = has_space(k) ? master_new(&k->config, &k->master) : -ENOSPC;
     if (r == -ENOSPC) {
-        ran_out_of_room(k);
+        ran_out_of_space(k);
         r = 0;
     }
     if (r < 0) {
@@ -163,7 +163,7 @@ int master_supervisor_ready(struct master_supervisor *k, char *why, size_t why_s
         r = master_ready(k->master, why, why_size);
     else
         snprintf(why, why_size, "%s",
-                 k->no_room ? "waiting for room on its disk" : "restarting with the state of another master");
+                 k->no_space ? "waiting for room on its disk" : "restarting with the state of another master");
     if (there)
         pthread_rwlock_unlock(&k->master_lock);
     return r;

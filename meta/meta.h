@@ -661,7 +661,7 @@ struct meta_spread {
     uint32_t preferred_count;
     const uint64_t *avoid;
     uint32_t avoid_count;
-    bool needs_no_room; /* it chooses among replicas that exist */
+    bool needs_no_space; /* it chooses among replicas that exist */
 };
 struct meta_replicas {
     uint32_t (*wanted)(void *arg); /* where no attachment says */

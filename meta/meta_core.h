@@ -104,7 +104,7 @@ struct trash_state {
     uint32_t attachment;                   /* where the pass is; 0: none is under way */
     uint64_t from_ns;
     uint64_t wanted_bytes, blocks_from_ns; /* for a full cache; no older entry has blocks */
-    uint64_t room_until_ns;                /* until then, workers may still be deleting what was released */
+    uint64_t space_until_ns;               /* until then, workers may still be deleting what was released */
 };
 
 struct block_range {
@@ -185,7 +185,7 @@ struct meta {
     uint32_t attachment_next, attachment_limit; /* the next attachment's id; as it is committed */
 
     bool leading, purge_allowed;
-    bool room_first;        /* the cache has run short, so removed files no longer wait for silent sessions */
+    bool space_first;       /* the cache has run short, so removed files no longer wait for silent sessions */
     uint64_t inherited_ids; /* earlier leaders gave out the ids below this */
     bool full;              /* meta_set_full() */
     uint32_t epoch;
@@ -237,7 +237,7 @@ static inline bool may_be_open_unreported(const struct meta *m, uint64_t inode)
 
 static inline bool is_kept_for_silent(const struct meta *m, uint64_t inode)
 {
-    return may_be_open_unreported(m, inode) && !m->room_first;
+    return may_be_open_unreported(m, inode) && !m->space_first;
 }
 
 /* A request being run. */

@@ -91,20 +91,20 @@ static uint64_t left_of(uint64_t limit, uint64_t used)
     return limit ? limit - min(limit, used) : QUOTA_ENDLESS;
 }
 
-struct quota_room quota_local_headroom(const struct quota *q)
+struct quota_headroom quota_local_headroom(const struct quota *q)
 {
-    return (struct quota_room){left_of(q->now.bytes_limit, q->now.bytes),
-                               left_of(q->now.files_limit, quota_files_used(q))};
+    return (struct quota_headroom){left_of(q->now.bytes_limit, q->now.bytes),
+                                   left_of(q->now.files_limit, quota_files_used(q))};
 }
 
-struct quota_room quota_room(const struct meta *m, uint64_t quota)
+struct quota_headroom quota_headroom(const struct meta *m, uint64_t quota)
 {
-    struct quota_room room = {QUOTA_ENDLESS, QUOTA_ENDLESS};
+    struct quota_headroom headroom = {QUOTA_ENDLESS, QUOTA_ENDLESS};
     quota_for_each_up (q, m, quota) {
-        const struct quota_room own = quota_local_headroom(q);
-        room = (struct quota_room){min(room.bytes, own.bytes), min(room.files, own.files)};
+        const struct quota_headroom own = quota_local_headroom(q);
+        headroom = (struct quota_headroom){min(headroom.bytes, own.bytes), min(headroom.files, own.files)};
     }
-    return room;
+    return headroom;
 }
 
 void quota_changed(struct meta *m, struct quota *q)

@@ -52,8 +52,8 @@ static inline uint64_t quota_files_used(const struct quota *q)
 {
     return q->now.inodes - (q->now.inodes > 0);
 }
-struct quota_room quota_local_headroom(const struct quota *q);
-struct quota_room quota_room(const struct meta *m, uint64_t quota); /* the least of it and those above it */
+struct quota_headroom quota_local_headroom(const struct quota *q);
+struct quota_headroom quota_headroom(const struct meta *m, uint64_t quota); /* the least of it and those above it */
 
 /* The bytes that an inode counts with: the size of a regular file, or more if more is allocated. */
 uint64_t usage_bytes(const struct meta_inode *i);

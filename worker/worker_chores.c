@@ -20,7 +20,7 @@
 #define SESSIONS_MAX   1024
 #define SHORT_BYTES    (128ull << 20) /* with less room, or less than SHORT_SHARE of the cache, writers may be waiting */
 #define SHORT_SHARE    16
-#define ROOM_REST      4 /* times as long as a sweep for room took */
+#define SPACE_REST     4 /* times as long as a sweep for room took */
 #define PAGE           ((int)REPLICAS_FOUND_MAX)
 #define REQUEST_MS     10000
 
@@ -46,13 +46,13 @@ struct worker_chores {
     int found;
     uint32_t dropped, given_up;
     bool sweeping, requesting_blocks;
-    uint32_t sweeping_in;           /* incarnation the sweep began in */
-    uint32_t page_in;               /* and this page: the verdicts of a later one would lack the lineages */
-    bool hurries;                   /* it looks for deleted files, whose space writers may need */
-    bool for_room;                  /* it only looks for written blocks that are uploaded, moved or deleted */
-    uint32_t began_beat, room_beat; /* when it began; no sweep for room begins before */
-    bool unfinished;                /* something of it could not be done as told */
-    bool swept;                     /* all blocks, once since the start */
+    uint32_t sweeping_in;            /* incarnation the sweep began in */
+    uint32_t page_in;                /* and this page: the verdicts of a later one would lack the lineages */
+    bool hurries;                    /* it looks for deleted files, whose space writers may need */
+    bool for_space;                  /* it only looks for written blocks that are uploaded, moved or deleted */
+    uint32_t began_beat, space_beat; /* when it began; no sweep for room begins before */
+    bool unfinished;                 /* something of it could not be done as told */
+    bool swept;                      /* all blocks, once since the start */
 
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -153,26 +153,26 @@ static bool is_urgent(const struct worker_chores *c)
 static void begin_sweep(struct worker_chores *c)
 {
     c->sweeping = true;
-    c->unfinished = c->for_room = false;
+    c->unfinished = c->for_space = false;
     c->hurries = atomic_exchange(&c->core->drops_missed, false);
     c->sweeping_in = c->core->incarnation;
     c->cursor = (struct block_cursor){0};
 }
 
 /* Only the worker that uploads a file hears at once that it is saved. None hears that its replica has moved, and a failover loses drops. */
-static bool is_short_of_room(const struct worker_chores *c)
+static bool is_short_of_space(const struct worker_chores *c)
 {
     struct block_store_status status;
     uint64_t dirty_bytes;
     worker_volumes_status(c->core->volumes, &status);
     (void)worker_volumes_dirty(c->core->volumes, &dirty_bytes);
     uint64_t little = max(status.capacity_bytes / SHORT_SHARE, (uint64_t)SHORT_BYTES);
-    return dirty_bytes && worker_volumes_room(c->core->volumes) < little;
+    return dirty_bytes && worker_volumes_free_space(c->core->volumes) < little;
 }
 
-static void begin_sweep_for_room(struct worker_chores *c)
+static void begin_sweep_for_space(struct worker_chores *c)
 {
-    c->sweeping = c->for_room = c->hurries = true;
+    c->sweeping = c->for_space = c->hurries = true;
     c->unfinished = true; /* it does not count as a check of all blocks */
     c->began_beat = c->beats;
     c->cursor = (struct block_cursor){0};
@@ -183,8 +183,8 @@ static void page_over(struct worker_chores *c, bool go_on)
     c->requesting_blocks = false;
     if (!go_on) {
         c->sweeping = false;
-        if (c->for_room)
-            c->room_beat = c->beats + ROOM_REST * (c->beats - c->began_beat);
+        if (c->for_space)
+            c->space_beat = c->beats + SPACE_REST * (c->beats - c->began_beat);
         else
             c->rest = SWEEP_EVERY;
     }
@@ -269,7 +269,7 @@ static int drop_work(void *arg)
     for (int i = 0; i < c->found; i++) {
         enum block_verdict verdict = c->verdicts[i];
         search_for_loss(c, &c->page[i], verdict);
-        if (verdict == BLOCK_KEEP || (c->for_room && verdict == BLOCK_GIVEN_UP))
+        if (verdict == BLOCK_KEEP || (c->for_space && verdict == BLOCK_GIVEN_UP))
             continue;
         struct judged j = {c->page[i], verdict};
         int r = worker_volumes_work(c->core->volumes, carry_out, &j, sizeof(j));
@@ -324,7 +324,7 @@ static int list_page(struct worker_chores *c)
 {
     for (;;) {
         int n = worker_volumes_walk(c->core->volumes, &c->cursor, c->page, PAGE), written = 0;
-        if (n <= 0 || !c->for_room)
+        if (n <= 0 || !c->for_space)
             return n;
         for (int i = 0; i < n; i++)
             if (c->page[i].dirty)
@@ -428,9 +428,9 @@ void worker_chores_beat(struct worker_chores *c)
         free_left_files(c);
     if (!c->sweeping && (c->rest == 0 || --c->rest == 0 || is_urgent(c) || c->core->drops_missed))
         begin_sweep(c);
-    if (c->beats >= c->room_beat && is_short_of_room(c)) {
+    if (c->beats >= c->space_beat && is_short_of_space(c)) {
         if (!c->sweeping)
-            begin_sweep_for_room(c);
+            begin_sweep_for_space(c);
         c->hurries = true;
     }
     if (c->sweeping && !c->requesting_blocks)

@@ -61,7 +61,7 @@ static int record_success(struct cli *cli, const struct schedule *s)
 }
 
 /* Before the download. A manifest that cannot be read is reported by the next step. */
-static int make_room(struct restore *x)
+static int make_space(struct restore *x)
 {
     struct manifest m cleanup(manifest_fini) = {0};
     struct statvfs fs;
@@ -124,7 +124,7 @@ int restore_drill(struct restore *x, const char *argument)
     int status = argument ? backup_place_read(x->cli, &x->place, argument) : query_schedule(x, &s);
     status = status ?: restore_find(x);
     x->like = NULL;
-    status = status ?: make_room(x);
+    status = status ?: make_space(x);
     status = status ?: restore_read(x);
     status = status ?: restore_check_cluster_keys(x, config);
     status = status ?: restore_and_check(x, backup_place_path(&x->place, x->name, backup));

@@ -107,20 +107,20 @@ static void check_disk(struct doctor *d, const struct doctor_dir *dir)
     }
 }
 
-static void check_room(struct doctor *d, const struct doctor_dir *dir, const struct statvfs *fs)
+static void check_space(struct doctor *d, const struct doctor_dir *dir, const struct statvfs *fs)
 {
     const struct config *config;
     const char *key = strcmp(dir->section, "worker") == 0 ? "reserve_bytes" : "disk_reserve_bytes";
     const uint64_t *reserve = cli_config(d->cli, &config) == 0 ? doctor_option(config, dir->section, key) : NULL;
-    uint64_t room = (uint64_t)fs->f_bavail * fs->f_frsize;
+    uint64_t space = (uint64_t)fs->f_bavail * fs->f_frsize;
     char action[4400];
     if (fs->f_flag & ST_RDONLY) {
         snprintf(action, sizeof(action), "see dmesg, then mount -o remount,rw %s", SHELL(dir->mount.point));
         doctor_say(d, DOCTOR_WRONG, action, "%s is on a read-only file system", dir->path);
-    } else if (reserve && room < *reserve) {
+    } else if (reserve && space < *reserve) {
         snprintf(action, sizeof(action), "make room on %s, or lower %s.%s", dir->mount.point, dir->section, key);
         doctor_say(d, DOCTOR_WRONG, action, "%s: %" PRIu64 " MiB are free, %s keeps %" PRIu64 " in reserve", dir->path,
-                   room >> 20, dir->program, *reserve >> 20);
+                   space >> 20, dir->program, *reserve >> 20);
     } else if (fs->f_files && !fs->f_favail) {
         snprintf(action, sizeof(action), "delete files on %s", dir->mount.point);
         doctor_say(d, DOCTOR_WRONG, action, "%s: its file system takes no more files (df -i)", dir->path);
@@ -145,7 +145,7 @@ static void check(struct doctor *d, const struct doctor_dir *dir)
     check_disk(d, dir);
     if (statvfs(dir->path, &fs) < 0)
         return;
-    check_room(d, dir, &fs);
+    check_space(d, dir, &fs);
     if (d->wrong == before)
         doctor_say(d, DOCTOR_OK, NULL, "%s (%s): %.1f GiB free", dir->path, dir->mount.type,
                    (double)fs.f_bavail * (double)fs.f_frsize / (double)GIB);

@@ -56,12 +56,12 @@ static int add_link(struct walk *w)
 static int add_directory(struct walk *w, const struct curvine_attr *dir)
 {
     char *path = w->digest->where;
-    const size_t n = strlen(path), room = sizeof(w->digest->where) - n;
+    const size_t n = strlen(path), space = sizeof(w->digest->where) - n;
     struct client_listing l cleanup(client_listing_fini) = {
         .cv = w->set->cv, .inode = dir->inode, .flags = CURVINE_LIST_TAGS};
     int r = dir->flags & ATTR_INCOMPLETE ? -EAGAIN : 0;
     while (r == 0 && (r = client_listing_next(&l)) > 0) {
-        if ((size_t)snprintf(path + n, room, "/%s", l.name) >= room)
+        if ((size_t)snprintf(path + n, space, "/%s", l.name) >= space)
             return -ENAMETOOLONG;
         w->digest->without_version += (l.attr->flags & ATTR_LACKS_VERSION) != 0;
         r = interrupted()           ? -ECANCELED

@@ -147,18 +147,18 @@ static int show_stored_note(const struct rec_job_note *note, void *arg)
 }
 
 /* What the workers can hold beside data that is nowhere else; UINT64_MAX: a master of version 0.1 does not tell. */
-static uint64_t room_of(const struct cluster_map *map)
+static uint64_t free_space_of(const struct cluster_map *map)
 {
     uint64_t sum = 0;
     for (unsigned i = 0; i < map->count; i++) {
-        if (map->workers[i].up && !map->workers[i].dirty && !map->workers[i].room)
+        if (map->workers[i].up && !map->workers[i].dirty && !map->workers[i].free_space)
             return UINT64_MAX;
-        sum += map->workers[i].up ? map->workers[i].room : 0;
+        sum += map->workers[i].up ? map->workers[i].free_space : 0;
     }
     return sum;
 }
 
-static void remark_on_load(struct progress *p, const struct rec_job *job, uint64_t room)
+static void remark_on_load(struct progress *p, const struct rec_job *job, uint64_t space)
 {
     const struct rec_job_counters *t = &job->now;
     char size[24], has[24];
@@ -167,9 +167,9 @@ static void remark_on_load(struct progress *p, const struct rec_job *job, uint64
                       t->moved_bytes < t->bytes ? "; the rest was in the cache" : "");
     else if (job->state == JOB_DONE)
         progress_note(p, "nothing fetched: %s", t->files ? "everything was in the cache" : "no file matches");
-    if (t->bytes > room)
+    if (t->bytes > space)
         progress_note(p, "the cache has room for %s of %s: what was used longest ago made room for the rest",
-                      format_size(room, has, sizeof(has)), format_size(t->bytes, size, sizeof(size)));
+                      format_size(space, has, sizeof(has)), format_size(t->bytes, size, sizeof(size)));
     else if (job->missing)
         progress_note(p, "%llu of the files have left the cache again; cv pin keeps files there",
                       (unsigned long long)job->missing);
@@ -192,12 +192,12 @@ static void remark_on_copy(struct progress *p, const struct rec_job *job)
         progress_note(p, "only the first %u are named", job->notes);
 }
 
-static void remark(struct progress *p, const struct rec_job *job, uint64_t room)
+static void remark(struct progress *p, const struct rec_job *job, uint64_t space)
 {
     const struct rec_job_counters *t = &job->now;
     char size[24];
     if (job->kind == JOB_LOAD || job->kind == JOB_PIN)
-        remark_on_load(p, job, room);
+        remark_on_load(p, job, space);
     if (job->flags & JOB_TWO_ENDS && job->kind != JOB_VERIFY && !job->error)
         remark_on_copy(p, job);
     if (t->left_out)
@@ -257,7 +257,7 @@ static int follow(struct follower *f)
     return r;
 }
 
-static int follower_end(struct follower *f, int r, uint64_t room)
+static int follower_end(struct follower *f, int r, uint64_t space)
 {
     const struct rec_job *job = &f->record->job;
     const bool no_worker = job->error == CV_NO_WORKER;
@@ -266,7 +266,7 @@ static int follower_end(struct follower *f, int r, uint64_t room)
     f->progress.unfinished = no_worker || !job_has_ended(job) || job->state == JOB_CANCELLED;
     if (job->error && !no_worker)
         show_note(f, &(struct rec_job_note){job->error, job->title, job->reason});
-    remark(&f->progress, job, room);
+    remark(&f->progress, job, space);
     if (job->id && !job_has_ended(job) && job->state != JOB_CANCELLING)
         say(f, "goes on without this command", "watch");
     else if (job->state == JOB_CANCELLING && job->uploads.count)
@@ -350,5 +350,5 @@ int job_start(struct job_order *o, struct curvine *cv, const struct cluster_map 
     if (record.job.id && !job_has_ended(&record.job))
         r = follow(&f);
     o->pinned_bytes = record.job.now.pinned_bytes;
-    return follower_end(&f, r, room_of(map));
+    return follower_end(&f, r, free_space_of(map));
 }

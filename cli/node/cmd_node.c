@@ -171,14 +171,14 @@ static int print(const struct node *n, const char *state)
 /* Why a drain cannot succeed, and what to do; NULL: it can. */
 static const char *obstacle(const struct node *n, const char **ret_hint)
 {
-    uint64_t room = 0;
+    uint64_t space = 0;
     for (unsigned i = 0; i < n->map.count; i++)
-        room += n->map.workers[i].worker == n->worker.worker ? 0 : n->map.workers[i].room;
+        space += n->map.workers[i].worker == n->worker.worker ? 0 : n->map.workers[i].free_space;
     if (!n->worker.up && n->found.sole_bytes) {
         *ret_hint = "start it; if its disk is lost for good, cv node remove --force gives up that data";
         return "it is down, and has written data that no other worker has";
     }
-    if (room < min(n->found.bytes, n->worker.dirty) || (!room && n->worker.up)) { /* dirty: without holes */
+    if (space < min(n->found.bytes, n->worker.dirty) || (!space && n->worker.up)) { /* dirty: without holes */
         *ret_hint = "add a worker first; cv fs df shows the space";
         return "the other workers have no room for its data";
     }

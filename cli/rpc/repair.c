@@ -48,7 +48,7 @@ void cli_say_short_of(struct cli *cli, struct curvine *cv, uint64_t inode)
         [REPAIR_DUE] = "is under way",
         [REPAIR_WRITER] = "waits for a writer",
         [REPAIR_WORKER] = "waits for a worker that is down",
-        [REPAIR_NO_ROOM] = "waits for room on another host that is up",
+        [REPAIR_NO_SPACE] = "waits for room on another host that is up",
         [REPAIR_UNREACHABLE] = "reaches none of them",
     };
     struct buf body cleanup(buf_fini) = {0};

@@ -99,13 +99,13 @@ struct client_content {
         uint32_t counts[2]; /* by the second in which they last read */
     } readers;              /* open files that are read ahead from other hosts: client_ahead.c */
     uint32_t ahead_calls;   /* of all blocks */
-    struct client_room {
+    struct client_space {
         bool requesting;
         uint64_t responded_ns, bytes;
         uint64_t ample_until_ns, tight_until_ns; /* by what workers said lately */
         uint64_t no_uploads_until_ns;            /* by what the master said lately */
         uint64_t progress, progress_ns;          /* of the uploads, and when it was new to us */
-    } room;                                      /* client_room.c */
+    } space;                                     /* client_space.c */
     struct curvine *cv;
     const struct client_inode_ops *ops;
     struct client_worker **workers;

@@ -33,36 +33,36 @@ struct text delegation_budgets_list(struct delegations *o)
 }
 
 /* What is untold is counted for all quotas together, and until the log is empty. So it is never too little. */
-void delegation_budgets_take(struct delegations *o, struct text rooms)
+void delegation_budgets_take(struct delegations *o, struct text headrooms)
 {
-    for (uint32_t at = 0; at + DELEGATION_HEADROOM_BYTES <= rooms.n; at += DELEGATION_HEADROOM_BYTES) {
-        struct delegation_budget *b = delegation_budget_get(o, get_le64(rooms.p + at));
+    for (uint32_t at = 0; at + DELEGATION_HEADROOM_BYTES <= headrooms.n; at += DELEGATION_HEADROOM_BYTES) {
+        struct delegation_budget *b = delegation_budget_get(o, get_le64(headrooms.p + at));
         if (b)
-            b->room = (struct quota_room){get_le64(rooms.p + at + 8), get_le64(rooms.p + at + 16)};
+            b->headroom = (struct quota_headroom){get_le64(headrooms.p + at + 8), get_le64(headrooms.p + at + 16)};
     }
     if (o->committed == o->logged)
-        o->unreported = (struct quota_room){0};
+        o->unreported = (struct quota_headroom){0};
 }
 
-int delegation_budget_check(const struct delegation_run *u, struct quota_room wanted)
+int delegation_budget_check(const struct delegation_run *u, struct quota_headroom wanted)
 {
     const struct delegations *o = u->o;
     const struct delegation_budget *b = u->node->tree->budget;
-    if (!b || (o->unreported.bytes + wanted.bytes <= b->room.bytes / QUOTA_SHARE &&
-               o->unreported.files + wanted.files <= b->room.files / QUOTA_SHARE))
+    if (!b || (o->unreported.bytes + wanted.bytes <= b->headroom.bytes / QUOTA_SHARE &&
+               o->unreported.files + wanted.files <= b->headroom.files / QUOTA_SHARE))
         return 0;
     if (o->logged > o->committed)
         return DELEGATION_LATER;
-    return wanted.bytes <= b->room.bytes && wanted.files <= b->room.files ? 0 : DELEGATION_CANNOT;
+    return wanted.bytes <= b->headroom.bytes && wanted.files <= b->headroom.files ? 0 : DELEGATION_CANNOT;
 }
 
 int delegation_budget_check_size(const struct delegation_run *u, uint64_t size)
 {
     const uint64_t now = u->node->attr.size;
-    return size > now ? delegation_budget_check(u, (struct quota_room){size - now, 0}) : 0;
+    return size > now ? delegation_budget_check(u, (struct quota_headroom){size - now, 0}) : 0;
 }
 
-void delegation_budget_spend(const struct delegation_run *u, struct quota_room spent)
+void delegation_budget_spend(const struct delegation_run *u, struct quota_headroom spent)
 {
     if (!u->node->tree->budget)
         return;
@@ -73,9 +73,9 @@ void delegation_budget_spend(const struct delegation_run *u, struct quota_room s
 uint64_t delegation_size_limit(const struct delegation_run *u, uint64_t size)
 {
     const struct delegation_budget *b = u->node->tree->budget;
-    if (!b || b->room.bytes == QUOTA_ENDLESS)
+    if (!b || b->headroom.bytes == QUOTA_ENDLESS)
         return 0;
-    return quota_size_limit(size, b->room.bytes - min(b->room.bytes, u->o->unreported.bytes));
+    return quota_size_limit(size, b->headroom.bytes - min(b->headroom.bytes, u->o->unreported.bytes));
 }
 
 int delegation_op_quota_grow(struct delegation_run *u, const struct msg_quota_grow *m)

@@ -54,7 +54,7 @@ uint64_t delegation_reset(struct delegations *o, uint64_t session)
     memset(o->candidates, 0, sizeof(o->candidates));
     o->logged = o->committed = o->last_give_back = o->claim = o->next_id = 0;
     o->terms = (struct rec_delegation_terms){0};
-    o->unreported = (struct quota_room){0};
+    o->unreported = (struct quota_headroom){0};
     return lost;
 }
 
@@ -157,7 +157,7 @@ void delegation_on_response(struct delegations *o, const struct msg_changes_resp
     take_terms(o, &a->terms, now_ns);
     if (a->claimed.inode && !delegation_tree_new(o, a, a->quota ? delegation_budget_get(o, a->quota) : NULL, now_ns))
         delegation_return(o, a->claimed.inode);
-    delegation_budgets_take(o, a->rooms);
+    delegation_budgets_take(o, a->headrooms);
     if (o->sent.claim)
         o->log->roots[0] = 0;
     if (a->terms.full)

@@ -50,8 +50,8 @@ struct delegation_node {
 
 struct delegation_budget {
     uint64_t quota;
-    struct quota_room room; /* by the last response */
-    uint32_t trees;         /* that lie in it; 0: this one is unused */
+    struct quota_headroom headroom; /* by the last response */
+    uint32_t trees;                 /* that lie in it; 0: this one is unused */
 };
 
 /* A claimed directory with everything below it. */
@@ -90,7 +90,7 @@ struct delegations {
 
     struct delegation_budget budgets[DELEGATION_QUOTAS_MAX];
     char budget_list[DELEGATION_QUOTAS_MAX * sizeof(uint64_t)];
-    struct quota_room unreported; /* what the log adds to quotas, at most */
+    struct quota_headroom unreported; /* what the log adds to quotas, at most */
 
     struct buf record, body, list, message; /* for encoding */
 };
@@ -133,11 +133,11 @@ static inline struct inode_times delegation_times(const struct rec_attr *a)
 
 struct delegation_budget *delegation_budget_get(struct delegations *o, uint64_t quota); /* NULL: all are in use */
 struct text delegation_budgets_list(struct delegations *o);
-void delegation_budgets_take(struct delegations *o, struct text rooms);
+void delegation_budgets_take(struct delegations *o, struct text headrooms);
 /* 0, DELEGATION_LATER or DELEGATION_CANNOT. */
-int delegation_budget_check(const struct delegation_run *u, struct quota_room wanted);
+int delegation_budget_check(const struct delegation_run *u, struct quota_headroom wanted);
 int delegation_budget_check_size(const struct delegation_run *u, uint64_t size);
-void delegation_budget_spend(const struct delegation_run *u, struct quota_room spent);
+void delegation_budget_spend(const struct delegation_run *u, struct quota_headroom spent);
 uint64_t delegation_size_limit(const struct delegation_run *u, uint64_t size); /* layout.size_limit */
 
 /* ---- delegation_tree.c. What allocates returns NULL or false without memory ---- */

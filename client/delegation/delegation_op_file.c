@@ -54,7 +54,7 @@ static void content_changed(const struct delegation_run *u, uint64_t size)
     uint64_t bytes = n->data_bytes ? min(size, (uint64_t)INLINE_MAX) : 0;
     for (uint32_t k = 0; k < n->block_count; k++)
         bytes += n->blocks[k].valid_length - n->blocks[k].holes;
-    delegation_budget_spend(u, (struct quota_room){max(size, bytes) - min(max(size, bytes), n->attr.size), 0});
+    delegation_budget_spend(u, (struct quota_headroom){max(size, bytes) - min(max(size, bytes), n->attr.size), 0});
     n->attr.size = size;
     n->attr.blocks = (bytes + 511) / 512;
     n->attr.version++;

@@ -125,7 +125,7 @@ static int make(struct delegation_run *u, struct text name, uint32_t mode, struc
 {
     struct delegations *o = u->o;
     int r = mode & (S_ISUID | S_ISGID) ? DELEGATION_CANNOT : check_free(u, u->node, name);
-    if (r || (r = delegation_budget_check(u, (struct quota_room){1, 1})))
+    if (r || (r = delegation_budget_check(u, (struct quota_headroom){1, 1})))
         return r;
     if (o->next_id == o->terms.ids_to)
         return DELEGATION_LATER;
@@ -138,7 +138,7 @@ static int make(struct delegation_run *u, struct text name, uint32_t mode, struc
         return -ENOMEM;
     }
     delegation_log_request(u, (struct rec_change){.inode = o->next_id++, .block_shift = n->block_shift});
-    delegation_budget_spend(u, (struct quota_room){0, 1});
+    delegation_budget_spend(u, (struct quota_headroom){0, 1});
     attach(u, u->node, e, n);
     return 0;
 }

@@ -45,7 +45,7 @@ struct client_chunk *client_chunk_new(struct client_inode *in, uint32_t block, u
         return NULL;
     offset -= offset % CLIENT_CHUNK_BYTES;
     const uint32_t n = min(chunk_bytes(in, block, offset, large), client_block_bytes(in) - offset);
-    struct client_chunk *c = client_chunks_make_room(in->cv, n) ? malloc(sizeof(*c)) : NULL;
+    struct client_chunk *c = client_chunks_make_space(in->cv, n) ? malloc(sizeof(*c)) : NULL;
     struct client_bytes *bytes = c ? client_bytes_take(in->cv, n) : NULL;
     if (!bytes) {
         free(c);
@@ -85,7 +85,7 @@ void client_chunk_free(struct client_chunk *c)
     free(c);
 }
 
-bool client_chunks_make_room(struct curvine *cv, uint32_t n)
+bool client_chunks_make_space(struct curvine *cv, uint32_t n)
 {
     struct client_content *k = cv->content;
     const uint64_t taken = min(k->gather_bytes + k->tasks.rdma.used, cv->options.memory_bytes);

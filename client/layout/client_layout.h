@@ -89,7 +89,7 @@ struct client_chunk *client_chunk_new(struct client_inode *in, uint32_t block, u
 void client_chunk_free(struct client_chunk *c);
 void client_chunks_free(struct client_inode *in);
 /* Free the oldest chunks until n more bytes fit into what gathered writes leave of memory_bytes. Returns whether they do. */
-bool client_chunks_make_room(struct curvine *cv, uint32_t n);
+bool client_chunks_make_space(struct curvine *cv, uint32_t n);
 
 /* ---- client_state.c ---- */
 

@@ -327,7 +327,7 @@ static bool may_take(const struct client_io *io)
     bool next = io->order.prev == (g->count ? &last(g)->io.order : &in->pending.writes) &&
                 io->order.next == &in->pending.writes && io->position == client_size(in);
     return in->cv->options.features & CURVINE_GATHER_WRITES && plain && alone && next && !in->layout.inline_data &&
-           !g->failed && (!g->count || g->file == q->file) && client_room_is_ample(in->cv);
+           !g->failed && (!g->count || g->file == q->file) && client_space_is_ample(in->cv);
 }
 
 static bool has_memory(const struct client_content *c, uint32_t more)
@@ -346,7 +346,7 @@ static bool buffer_reserve(struct client_content *c, struct buffer *b, uint64_t 
     capacity = capacity > CLIENT_CHUNK_BYTES && b->capacity ? BUFFER_BYTES : capacity;
     if (b->fills || !has_memory(c, capacity - b->capacity))
         return false;
-    (void)client_chunks_make_room(c->cv, capacity - b->capacity);
+    (void)client_chunks_make_space(c->cv, capacity - b->capacity);
     struct client_bytes *bytes = client_bytes_take(c->cv, capacity);
     if (!bytes)
         return false;
@@ -519,7 +519,7 @@ bool client_gather_takes(struct client_io *io, void (*taken)(struct client_io *i
     if (!may_take(io) || !find_buffers(io, &fill))
         return false;
     in->pending.gathered_end = io->end;
-    client_chunks_make_room(in->cv, 0);
+    client_chunks_make_space(in->cv, 0);
     client_times_written(io);
     client_dirty(in);
     struct client_fill *f = client_task_pays(in->cv, io->request->value.n) ? malloc(sizeof(*f)) : NULL;

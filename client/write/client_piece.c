@@ -85,7 +85,7 @@ static bool awaits_uploads(struct client_piece *p)
 {
     p->full_ns = p->full_ns ?: clock_ns();
     bool may_spill = p->io && (!p->how || p->how == BLOCK_PUNCH); /* an upload would take back what is allocated */
-    return client_room_awaits_uploads(p->in, p->full_ns, may_spill) &&
+    return client_space_awaits_uploads(p->in, p->full_ns, may_spill) &&
            clock_ns() + 2 * PAUSE_MAX_MS * NS_PER_MS < p->deadline_ns;
 }
 
@@ -134,7 +134,7 @@ static void on_grant(struct client_master_call *m, int result)
         fail_ungranted(in, in->pending.grant_first, 1, renewed ? -CV_STALE_EPOCH : -CV_BAD_MESSAGE);
     } else if (in->cv->state != CLIENT_CLOSING &&
                ((result == -CV_NO_WORKER && !client_nobody_takes(in->cv)) || result == -CV_TOO_MUCH_UNSAVED ||
-                (result == -CV_NO_SPACE && (grant_awaits_uploads(in) || client_room_comes(in->cv))))) {
+                (result == -CV_NO_SPACE && (grant_awaits_uploads(in) || client_space_comes(in->cv))))) {
         in->writer->grant_next = 0;
         pause_ungranted(in, in->pending.grant_first, in->pending.grant_count, result);
     } else {
@@ -433,22 +433,22 @@ static void on_piece_response(struct client_piece *p)
         client_pieces_send(list_entry(r, struct client_writer, waiter)->inode);
 }
 
-static bool may_find_room_elsewhere(struct client_piece *p)
+static bool may_find_space_elsewhere(struct client_piece *p)
 {
     const struct client_extent *e = client_extent_find(p->in, p->block);
     return e && !e->valid && p->in->cv->content->worker_count > e->replica_count && p->full_tries++ < FULL_TRIES;
 }
 
 /* The master may move the block with its content, also to a worker that is not on our map yet. */
-static bool awaits_room(struct client_piece *p, uint64_t worker)
+static bool awaits_space(struct client_piece *p, uint64_t worker)
 {
     struct client_full *f = &p->in->writer->full;
     const struct client_content *c = p->in->cv->content;
     if (!f->spilling) {
-        f->worker = c->worker_count > p->send_count || clock_ns() >= c->room.no_uploads_until_ns ? worker : 0;
+        f->worker = c->worker_count > p->send_count || clock_ns() >= c->space.no_uploads_until_ns ? worker : 0;
         f->block = p->block;
     }
-    return awaits_uploads(p) || client_room_comes(p->in->cv);
+    return awaits_uploads(p) || client_space_comes(p->in->cv);
 }
 
 /* A call that watch_piece() has cancelled counts as one to a worker that is gone. */
@@ -505,10 +505,10 @@ static void on_sent(struct client_transfer *transfer, int result)
         result = client_touch(p->in, s->worker->id, m.boot, UNSYNCED_OURS);
     }
     if (result == -CV_NO_SPACE || (result == 0 && !p->how))
-        client_space_update(p->in->cv, m.room);
-    if (result == -CV_NO_SPACE ? may_find_room_elsewhere(p) : client_worker_error(result) && result != -CV_BUSY)
+        client_space_update(p->in->cv, m.free_space);
+    if (result == -CV_NO_SPACE ? may_find_space_elsewhere(p) : client_worker_error(result) && result != -CV_BUSY)
         p->avoid = s->worker->id;
-    else if (result == -CV_NO_SPACE && !client_stream_follows(p) && awaits_room(p, s->worker->id))
+    else if (result == -CV_NO_SPACE && !client_stream_follows(p) && awaits_space(p, s->worker->id))
         result = -CV_BUSY;
     send_ended(s, result);
 }

@@ -3,7 +3,7 @@
  * A write has found no room. It waits while the master says that uploads will make some, and its deadline counts from their last
  * progress. The piece keeps trying meanwhile (client_piece.c); the tick asks the master.
  *
- * If only the upload of this file can make room, the file *spills* (meta/writeback/task/writeback_room.c):
+ * If only the upload of this file can make room, the file *spills* (meta/writeback/task/writeback_space.c):
  *
  *      hold the pieces --> commit --> give up the grants --> ask until the blocks are cache --> send the pieces under new grants
  *
@@ -45,9 +45,9 @@ static void end_spilling(struct client_inode *in)
 static void take_outlook(struct client_inode *in, const struct msg_writeback_room_response *a, uint64_t now)
 {
     struct client_full *f = &in->writer->full;
-    struct client_room *room = &in->cv->content->room;
+    struct client_space *space = &in->cv->content->space;
     if (a->outlook == OUTLOOK_NONE) {
-        room->no_uploads_until_ns = now + NONE_NS;
+        space->no_uploads_until_ns = now + NONE_NS;
         return;
     }
     if (a->outlook == OUTLOOK_MOVED) {
@@ -62,12 +62,12 @@ static void take_outlook(struct client_inode *in, const struct msg_writeback_roo
         return;
     }
     bool comes = a->outlook != OUTLOOK_PAST;
-    if (a->progress != room->progress)
-        room->progress_ns = now;
-    room->progress = a->progress;
-    f->hope_ns = max(f->spilled ? f->hope_ns : 0, comes               ? now + GRACE_NS
-                                                  : room->progress_ns ? room->progress_ns + GRACE_NS
-                                                                      : 0);
+    if (a->progress != space->progress)
+        space->progress_ns = now;
+    space->progress = a->progress;
+    f->hope_ns = max(f->spilled ? f->hope_ns : 0, comes                ? now + GRACE_NS
+                                                  : space->progress_ns ? space->progress_ns + GRACE_NS
+                                                                       : 0);
     if (a->outlook ==
         OUTLOOK_SPILLED) { /* that room comes for certain, though a dead reader keeps it until its session ends */
         const uint64_t released_ns = now + in->cv->session_timeout_ms * NS_PER_MS + GRACE_NS;

@@ -14,7 +14,7 @@
  *      client_piece.c     writes on their way
  *      client_grant.c     grants                               client_stream.c    pieces that go early
  *      client_count.c     counting holes                       client_reopen.c    handles for a new leader
- *      client_room.c      room in the cache                    client_sync.c      masters that answer early
+ *      client_space.c      room in the cache                    client_sync.c      masters that answer early
  *   state:
  *      client_writer.c    what we wrote                        client_size.c      how writes raise the size
  *      client_track.c     open files, for a successor
@@ -160,14 +160,14 @@ void client_dirty(struct client_inode *in);                             /* there
 /* client_track.c: something has changed that a successor needs. */
 void client_files_note(struct client_inode *in);
 
-/* ---- client_room.c ---- */
+/* ---- client_space.c ---- */
 
 /* A file was deleted a moment ago: who finds no space now may find some soon. */
-bool client_room_comes(struct curvine *cv);
+bool client_space_comes(struct curvine *cv);
 /* A piece has found no room, first at refused_ns. Is it to try again, since uploads may make some? may_spill: struct client_full. */
-bool client_room_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bool may_spill);
+bool client_space_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bool may_spill);
 void client_space_update(struct curvine *cv, uint64_t bytes); /* a worker has so much */
-bool client_room_is_ample(const struct curvine *cv);
+bool client_space_is_ample(const struct curvine *cv);
 
 /* ---- client_count.c ---- */
 

@@ -30,7 +30,7 @@ struct writing {
 /* ---- PUT ---- */
 
 /* The leader purges a closed file only in the background. Until then its bytes would fill the quota for the next PUT. */
-static void give_room_back(struct call *c)
+static void give_space_back(struct call *c)
 {
     enum { INSUFFICIENT_STORAGE = 507 };
     if (c->payload.file && c->x->status == INSUFFICIENT_STORAGE)
@@ -41,7 +41,7 @@ static int open_target(struct call *c)
 {
     const struct writing *w = c->state;
     const uint32_t mode = w->source ? object_copy_mode(&w->source->attr) : DEFFILEMODE;
-    c->undo = give_room_back;
+    c->undo = give_space_back;
     return c->at.directory ? 0
                            : files_open_replacement(c->cv, c->at.path, w->condition.inode, mode, c->x->gateway->umask,
                                                     &c->payload.file);

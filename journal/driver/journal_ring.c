@@ -96,7 +96,7 @@ void journal_ring_rewind(struct journal_ring *r)
 }
 
 /* Make room for n contiguous bytes at head. Returns false when pinned records are in the way. */
-static bool make_room(struct journal_ring *r, uint64_t n)
+static bool make_space(struct journal_ring *r, uint64_t n)
 {
     for (;;) {
         if (r->count == 0) {
@@ -127,7 +127,7 @@ static uint64_t record_allocated(uint32_t size)
 int journal_ring_alloc(struct journal_ring *r, uint32_t size, struct journal_record **ret)
 {
     uint64_t n = record_allocated(size);
-    if (!make_room(r, n))
+    if (!make_space(r, n))
         return -CV_BUSY;
     struct journal_record *record = (struct journal_record *)(r->region + r->head);
     *record = (struct journal_record){.pins = 1, .allocated = (uint32_t)n};

@@ -25,8 +25,8 @@
 
 enum { DAMAGED_MAX = 3 };
 
-#define ROOM_NS (10 * NS_PER_S) /* looked for again after so long */
-#define NONE_NS (5 * NS_PER_S)  /* a source without a state, or we without a place for it, is waited for */
+#define SPACE_NS (10 * NS_PER_S) /* looked for again after so long */
+#define NONE_NS  (5 * NS_PER_S)  /* a source without a state, or we without a place for it, is waited for */
 
 static void start(struct journal_snapshots *s);
 
@@ -91,7 +91,7 @@ static void give_up(struct journal_snapshots *s, int error)
         log_warn(error, "the snapshot at entry %" PRIu64 " waits for room in %s", f->offer.index, f->directory);
         f->state = FETCH_WAIT;
         f->bulk = NULL;
-        f->progress_ns = clock_ns() + ROOM_NS;
+        f->progress_ns = clock_ns() + SPACE_NS;
         loop_timer_start(s->options.loop, &f->timer, f->progress_ns);
         return;
     }

@@ -70,7 +70,7 @@ static void on_flushed(void *arg)
 }
 
 /* What is committed stays in memory and in the journal; nothing more is proposed or answered by a lease from here. */
-static void on_no_room(void *arg, int error)
+static void on_no_space(void *arg, int error)
 {
     struct master_applier *s = arg;
     s->broken = error;
@@ -79,8 +79,8 @@ static void on_no_room(void *arg, int error)
               s->options->dir);
     atomic_store(&s->core->lease_until_ns, 0);
     applier_report_applied(s);
-    if (s->o.no_room)
-        s->o.no_room(s->o.arg);
+    if (s->o.no_space)
+        s->o.no_space(s->o.arg);
     else
         s->o.failed(s->o.arg, error);
     applier_schedule(s);
@@ -252,7 +252,7 @@ int master_applier_new(struct master_core *core, const struct master_applier_opt
     if (r < 0)
         return r;
     s->writer_events =
-        (struct master_writer_events){.arg = s, .written = on_written, .flushed = on_flushed, .no_room = on_no_room};
+        (struct master_writer_events){.arg = s, .written = on_written, .flushed = on_flushed, .no_space = on_no_space};
     r = master_writer_new(s->loop, core->store, &s->writer_events, &s->writer);
     if (r < 0)
         return r;

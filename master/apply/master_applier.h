@@ -56,7 +56,7 @@ struct master_applier_options {
     void (*install)(void *arg);
     /* On the apply thread: the database took no more, its disk is full (said already). Stop this master, and open it again when
      * there is room. NULL: failed(). */
-    void (*no_room)(void *arg);
+    void (*no_space)(void *arg);
     void *arg;
 };
 

@@ -101,7 +101,7 @@ struct filler {
     struct master_store *store;
     struct master_batch *batch;
     enum record_kind kind;
-    uint64_t room;
+    uint64_t space;
 };
 
 static int filler_init(struct filler *f, struct master_store *s, struct master_batch *b, enum record_kind kind)
@@ -111,8 +111,8 @@ static int filler_init(struct filler *f, struct master_store *s, struct master_b
     const struct text prefix = {(char *)key, meta_key_record(kind, TEXT("x"), key) - 1};
     *f = (struct filler){s, b, kind, bound(meta_records)};
     int r = master_iter_new(s, META_FAMILY_small, prefix, false, &it);
-    for (bool more = r == 0 && master_iter_seek(it, prefix); more && f->room; more = master_iter_next(it))
-        f->room--;
+    for (bool more = r == 0 && master_iter_seek(it, prefix); more && f->space; more = master_iter_next(it))
+        f->space--;
     return r ?: master_iter_error(it);
 }
 
@@ -126,7 +126,7 @@ static int filler_put(struct filler *f, struct text name, const struct buf *cont
     master_batch_put(f->store, f->batch, META_FAMILY_small,
                      (struct text){(char *)key, meta_key_record(f->kind, name, key)},
                      (struct text){(char *)value, meta_record_encode(&row, value)});
-    f->room--;
+    f->space--;
     return 0;
 }
 
@@ -152,7 +152,7 @@ static int remove_workers(struct master_store *s, struct master_batch *b, uint32
     for (bool more = r == 0 && master_iter_seek(it, prefix); more; more = master_iter_next(it)) {
         struct meta_worker_row row;
         r = meta_worker_decode(get_be64(master_iter_key(it).p + 1), master_iter_value(it), &row);
-        if (r == 0 && row.duty != WORKER_REMOVED && level >= OPERATE_LEVEL && formers.room)
+        if (r == 0 && row.duty != WORKER_REMOVED && level >= OPERATE_LEVEL && formers.space)
             r = note_former(&formers, &row);
         if (r < 0)
             break;
@@ -193,7 +193,8 @@ static int list_lost(struct filler *f, bool removed)
     struct master_iter *it cleanup(master_iter_free_p) = NULL;
     uint64_t last = 0;
     int r = master_iter_new(f->store, META_FAMILY_extent, TEXT(""), false, &it);
-    for (bool more = r == 0 && master_iter_seek(it, TEXT("")); more && r == 0 && f->room; more = master_iter_next(it)) {
+    for (bool more = r == 0 && master_iter_seek(it, TEXT("")); more && r == 0 && f->space;
+         more = master_iter_next(it)) {
         const struct text key = master_iter_key(it), id = {key.p, sizeof(uint64_t)};
         if (meta_key_fits(META_TABLE_extent, key) && get_be64(id.p) != last &&
             is_lost(f->store, id, master_iter_value(it), removed)) {

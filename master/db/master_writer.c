@@ -20,9 +20,9 @@ struct master_writer {
     pthread_t thread;
     bool idle;        /* the loop's */
     bool gave_up;     /* the loop's */
-    int error;        /* the thread's, then the loop's: no_room */
+    int error;        /* the thread's, then the loop's: no_space */
     unsigned flushes; /* the thread's */
-    struct loop_job written_job, flushed_job, no_room_job;
+    struct loop_job written_job, flushed_job, no_space_job;
 
     pthread_mutex_t lock; /* guards the following */
     pthread_cond_t changed;
@@ -48,11 +48,11 @@ static void flushed_run(struct loop_job *job)
     w->events->flushed(w->events->arg);
 }
 
-static void no_room_run(struct loop_job *job)
+static void no_space_run(struct loop_job *job)
 {
-    struct master_writer *w = container_of(job, struct master_writer, no_room_job);
+    struct master_writer *w = container_of(job, struct master_writer, no_space_job);
     w->idle = w->gave_up = true;
-    w->events->no_room(w->events->arg, w->error);
+    w->events->no_space(w->events->arg, w->error);
 }
 
 static int write_delta(struct master_writer *w, struct meta_delta *d)
@@ -106,7 +106,7 @@ static void write_and_flush(struct master_writer *w, struct meta_delta *d)
     w->delta = NULL;
     pthread_mutex_unlock(&w->lock);
     w->error = r;
-    loop_post(w->loop, r == 0 ? &w->flushed_job : &w->no_room_job);
+    loop_post(w->loop, r == 0 ? &w->flushed_job : &w->no_space_job);
     if (r == 0 && ++w->flushes % TIDY_EVERY == 0)
         master_store_tidy(w->store);
 }
@@ -137,7 +137,7 @@ int master_writer_new(struct loop *loop, struct master_store *store, const struc
     *w = (struct master_writer){.loop = loop, .store = store, .events = events, .idle = true};
     w->written_job.run = written_run;
     w->flushed_job.run = flushed_run;
-    w->no_room_job.run = no_room_run;
+    w->no_space_job.run = no_space_run;
     pthread_mutex_init(&w->lock, NULL);
     pthread_cond_init(&w->changed, NULL);
     int r = thread_spawn("writer", 0, writer_main, w, &w->thread);

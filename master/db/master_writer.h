@@ -28,7 +28,7 @@ struct master_writer_events {
     void (*flushed)(void *arg);
     /* On the loop, in place of flushed(), and of written() if that was not called: there is no room. The writer is idle, and may
      * be given nothing any more. */
-    void (*no_room)(void *arg, int error);
+    void (*no_space)(void *arg, int error);
 };
 
 /* Start the thread. events is borrowed. Errors: -ENOMEM, -EAGAIN. */

@@ -130,7 +130,7 @@ static struct import_facts facts_of(const struct import_directory *d, const stru
         .restores = master_ufs_restores(m->ufs, d->attachment),
         .has_unique_names = import_has_unique_names(d),
         .freezes = import_freeze_of(d).state,
-        .has_room = m->running < bound(master_listings) - bound(master_listings) / 4,
+        .has_capacity = m->running < bound(master_listings) - bound(master_listings) / 4,
         .kind = kind,
         .prefix_n = (uint32_t)d->prefix.n,
         .account = d->account,

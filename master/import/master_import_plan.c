@@ -189,7 +189,7 @@ static enum import_action without_guesses(struct import_facts *f, const struct m
     const bool previews = lacks_preview(f, w);
     f->account.had_name = true;
     if (is_large(&f->account))
-        return burst && !f->lists && f->has_room && has_earned_listing(f) ? PLAN_GUESS_AND_LOOKUP : PLAN_LOOKUP;
+        return burst && !f->lists && f->has_capacity && has_earned_listing(f) ? PLAN_GUESS_AND_LOOKUP : PLAN_LOOKUP;
     if (burst && f->lists)
         return PLAN_JOIN;
     if (burst && is_of_unknown_size(f))
@@ -287,7 +287,7 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
         return PLAN_LIST;
     if (f->lists)
         return is_small && (a->listed || f->guesses) && f->listing_ns >= w->oldest_ns ? PLAN_JOIN : PLAN_LOOKUP;
-    return needs_all || (f->has_room && !f->previewing) ? begin(f, w, arrives, p) : PLAN_LOOKUP;
+    return needs_all || (f->has_capacity && !f->previewing) ? begin(f, w, arrives, p) : PLAN_LOOKUP;
 }
 
 struct import_plan import_plan(struct import_facts f, const struct master_import_wait *w)

@@ -33,7 +33,7 @@ struct import_facts {
     /* Of the attachment. */
     enum master_ufs_guess guess;
     bool is_bucket, is_plain, restores, has_unique_names, freezes;
-    bool has_room; /* for a guess among the running listings */
+    bool has_capacity; /* for a guess among the running listings */
     /* Of the directory. */
     enum ufs_directory kind;
     uint32_t prefix_n;

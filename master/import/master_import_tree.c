@@ -44,7 +44,7 @@
 struct level {
     struct list link;
     uint64_t inode;         /* 0: nobody has visited it */
-    uint32_t room;          /* for further entries */
+    uint32_t capacity_left; /* for further entries */
     struct flat_page *page; /* its objects, and the first one below each subdirectory; NULL: it is not imported */
     struct buf prefix;
 };
@@ -100,7 +100,7 @@ static int level_open(struct renewal *t, struct text prefix)
     list_push_front(&t->open, &v->link);
     if (!prefix.n || ufs_key_to_path((struct text){prefix.p, prefix.n - 1}, false, &path) == 0)
         v->inode = sink->visited(sink->arg, t->attachment, import_text(&path), &listed);
-    v->room = listed ? ENTRIES_MAX : IMPORT_NAMES;
+    v->capacity_left = listed ? ENTRIES_MAX : IMPORT_NAMES;
     const bool is_wanted = v->inode && (listed || t->plain) && begins_before(t, prefix);
     if (is_wanted && (v->page = malloc(sizeof(*v->page))))
         *v->page = (struct flat_page){.requested_ns = t->gap_ns, .restores = t->restores};
@@ -132,7 +132,7 @@ static int take_key(struct ufs_op *op, const struct ufs_entry *e)
         level_close(t);
     for (struct level *v; r == 0 && (v = deepest(t))->inode;) {
         const char *slash = memchr(e->key.p + v->prefix.n, '/', e->key.n - v->prefix.n);
-        if (v->page && (lacks_metadata(t, v, e, slash != NULL) || !v->room-- || flat_page_add(v->page, e) < 0))
+        if (v->page && (lacks_metadata(t, v, e, slash != NULL) || !v->capacity_left-- || flat_page_add(v->page, e) < 0))
             v->page = flat_page_free(v->page);
         if (!slash)
             break;
@@ -394,7 +394,7 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
     struct renewal *gathering = NULL, *latest = NULL;
     if (!m->sink.visited || master_ufs_guess(m->ufs, d->attachment) == GUESS_NOTHING)
         return false;
-    const bool has_room = drop_old(m, now) < RENEWALS_MAX;
+    const bool has_capacity = drop_old(m, now) < RENEWALS_MAX;
     list_for_each (e, &m->renewals) {
         struct renewal *t = list_entry(e, struct renewal, link);
         if (t->attachment == d->attachment && t->state == GATHERING)
@@ -407,7 +407,7 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
         return latest->closed_count || d->listing;
     if (!paid && (w->in_tree || w->for_time)) {
         const struct text tree = latest && latest->state != FAILED ? import_text(&latest->tree) : import_prefix_of(d);
-        paid = gathering ?: has_room ? renewal_new(d, tree, w->staleness_ns, now) : NULL;
+        paid = gathering ?: has_capacity ? renewal_new(d, tree, w->staleness_ns, now) : NULL;
     }
     if (!paid)
         return false;

@@ -139,8 +139,8 @@ static int complete_response(struct net_request *q, struct buf *texts)
         if (a->statfs.total_bytes) /* of a quota or a store */
             return 0;
         master_workers_get_stats(o->workers, clock_ns(), &w);
-        a->statfs.total_bytes = w.room + w.awaited_bytes + w.dirty;
-        a->statfs.free_bytes = w.room + w.awaited_bytes; /* a change of leader must not look like a full disk */
+        a->statfs.total_bytes = w.free_space + w.awaited_bytes + w.dirty;
+        a->statfs.free_bytes = w.free_space + w.awaited_bytes; /* a change of leader must not look like a full disk */
         copies = master_repair_copies(o->repair);
         a->statfs.total_bytes /= copies;
         a->statfs.free_bytes /= copies;

@@ -40,7 +40,7 @@ struct master_repair {
     /* The thread's. */
     struct meta_request request;
     struct pass pass;
-    uint64_t room_ns;    /* when it last summed up the room that it lacks */
+    uint64_t space_ns;   /* when it last summed up the room that it lacks */
     uint64_t signature;  /* of all that decides what needs repair */
     uint64_t rest_inode; /* the first file that found no room; 0: none */
 
@@ -268,9 +268,9 @@ static bool step(struct master_repair *r, uint64_t now)
     pthread_mutex_lock(&r->lock);
     if (!r->pass.running)
         pass_begin(r, now);
-    if (now >= r->room_ns + NS_PER_S) {
-        r->room_ns = now;
-        r->core->repair_wants_bytes = repair_queue_room_wanted(&r->queue);
+    if (now >= r->space_ns + NS_PER_S) {
+        r->space_ns = now;
+        r->core->repair_wants_bytes = repair_queue_space_wanted(&r->queue);
     }
     pthread_mutex_unlock(&r->lock);
     if (r->pass.running)

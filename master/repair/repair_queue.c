@@ -184,7 +184,7 @@ static void take_row(struct repair_queue *q, struct file *f, const struct rec_re
         file_held_up(f, row->index, -ETXTBSY, "open for writing by ", row->writer);
     else if (row->state == REPAIR_WORKER)
         file_held_up(f, row->index, -CV_NO_WORKER, "another of its workers is down", TEXT(""));
-    else if (row->state == REPAIR_NO_ROOM)
+    else if (row->state == REPAIR_NO_SPACE)
         file_held_up(f, row->index, -ENOSPC, "no other worker has room", TEXT(""));
 }
 
@@ -243,7 +243,7 @@ void repair_queue_retry(struct repair_queue *q, bool (*is_up)(void *arg, uint64_
     }
 }
 
-uint64_t repair_queue_room_wanted(const struct repair_queue *q)
+uint64_t repair_queue_space_wanted(const struct repair_queue *q)
 {
     uint64_t bytes = 0;
     list_for_each (e, &q->all) {

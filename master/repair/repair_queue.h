@@ -52,6 +52,6 @@ bool repair_queue_has_work(const struct repair_queue *q, uint64_t worker);
 int repair_queue_take(struct repair_queue *q, const struct msg_repair_take *m, uint64_t now_ns, struct buf *texts,
                       struct wire_list *ret);
 /* Bytes of the files that lack a replica because no worker has room. It walks the queue. */
-uint64_t repair_queue_room_wanted(const struct repair_queue *q);
+uint64_t repair_queue_space_wanted(const struct repair_queue *q);
 /* Why the file's repair is held up. Returns false when it is not. The text lasts until the queue changes. */
 bool repair_queue_failure(const struct repair_queue *q, uint64_t inode, struct rec_repair_failure *ret);

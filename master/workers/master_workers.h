@@ -148,14 +148,14 @@ uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct 
 uint32_t master_workers_filled_by(struct master_workers *w, uint32_t attachment, uint64_t now_ns);
 
 struct master_workers_stats {
-    uint32_t up, down, out;            /* out ones are not counted in the others */
-    uint32_t down_on_purpose;          /* of those that are down: in maintenance */
-    uint32_t uncounted;                /* in any state */
-    uint64_t capacity, used, dirty;    /* bytes, of those that are up */
-    uint64_t room;                     /* that can still be written */
-    uint64_t disk_capacity, disk_room; /* without the memory tiers of those that have disks */
-    uint32_t disks_full;               /* workers whose disks have little room for written data */
-    uint64_t awaited_bytes;            /* about the capacity of awaited workers, which the sums above lack */
+    uint32_t up, down, out;                  /* out ones are not counted in the others */
+    uint32_t down_on_purpose;                /* of those that are down: in maintenance */
+    uint32_t uncounted;                      /* in any state */
+    uint64_t capacity, used, dirty;          /* bytes, of those that are up */
+    uint64_t free_space;                     /* that can still be written */
+    uint64_t disk_capacity, disk_free_space; /* without the memory tiers of those that have disks */
+    uint32_t disks_full;                     /* workers whose disks have little room for written data */
+    uint64_t awaited_bytes;                  /* about the capacity of awaited workers, which the sums above lack */
     uint64_t damaged_chunks, lost_blocks;
     struct master_symptom_counts symptoms;
     uint32_t verdicts[SERVICE_FAILING + 1]; /* workers, by enum service_verdict */

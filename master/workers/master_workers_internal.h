@@ -73,16 +73,16 @@ struct master_workers {
 };
 
 /* What is written and nowhere else cannot be evicted; the rest can. A sixteenth is left for what is read. */
-static inline uint64_t worker_room(const struct worker *k)
+static inline uint64_t worker_free_space(const struct worker *k)
 {
     uint64_t most = k->capacity - k->capacity / 16;
     return k->in && k->up && !k->draining && k->dirty < most ? most - k->dirty : 0;
 }
 
-static inline uint64_t worker_disk_room(const struct worker *k)
+static inline uint64_t worker_disk_free_space(const struct worker *k)
 {
     uint64_t most = k->disk_capacity - k->disk_capacity / 16;
-    return k->disk_capacity ? min(worker_room(k), most - min(most, k->disk_dirty)) : worker_room(k);
+    return k->disk_capacity ? min(worker_free_space(k), most - min(most, k->disk_dirty)) : worker_free_space(k);
 }
 
 static inline bool worker_is_awaited(const struct worker *k)

@@ -24,7 +24,7 @@ static int append_worker(struct buf *texts, const struct worker *k)
         .capacity = k->capacity,
         .used = k->used,
         .dirty = k->dirty,
-        .room = worker_room(k),
+        .free_space = worker_free_space(k),
         .awaited = worker_is_awaited(k),
         .draining = k->draining,
         .uncounted = !k->counted,

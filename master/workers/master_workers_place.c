@@ -10,7 +10,7 @@
  * can still grow, and keep their replicas. */
 static bool is_nearly_full(const struct worker *k)
 {
-    return worker_disk_room(k) < min((k->disk_capacity ?: k->capacity) / 10, (uint64_t)4 << 30);
+    return worker_disk_free_space(k) < min((k->disk_capacity ?: k->capacity) / 10, (uint64_t)4 << 30);
 }
 
 /* A worker without a working disk is out at once. */
@@ -47,14 +47,14 @@ void workers_update_members(struct master_workers *w)
     bool other_map = w->members_version != w->version;
     bool any_disk = false; /* has room. If none has, writers to the memory tier may still find some */
     for (uint32_t i = 0; i < w->count; i++)
-        any_disk |= worker_disk_room(w->list[i]) > 0;
+        any_disk |= worker_disk_free_space(w->list[i]) > 0;
     w->hosts.signature = 1;
     w->hosts.drained = 0;
     for (uint32_t i = 0; i < w->count; i++) {
         const struct worker *k = w->list[i];
         uint64_t host = other_map ? hash_bytes(0, k->host, strlen(k->host)) : w->members[i].host;
-        bool has_room = (any_disk ? worker_disk_room(k) : worker_room(k)) > 0;
-        w->spares[i] = w->members[i] = (struct place_member){k->id, k->weight, has_room, true, host, k->rack};
+        bool has_space = (any_disk ? worker_disk_free_space(k) : worker_free_space(k)) > 0;
+        w->spares[i] = w->members[i] = (struct place_member){k->id, k->weight, has_space, true, host, k->rack};
         w->spares[i].in |= worker_is_awaited(k) && !k->draining;
         w->roomy[i] = w->members[i];
         w->roomy[i].in &= !is_nearly_full(k) && !k->absent && !k->sick;
@@ -158,7 +158,7 @@ void master_workers_spread(struct master_workers *w, struct meta_spread *s)
 {
     pthread_mutex_lock(&w->lock);
     workers_update_members(w);
-    if (!s->needs_no_room && !more_may_come(w))
+    if (!s->needs_no_space && !more_may_come(w))
         spread_over(w, w->roomy, s);
     spread_over(w, w->spares, s);
     pthread_mutex_unlock(&w->lock);

@@ -171,9 +171,9 @@ void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct 
         ret->capacity += k->capacity;
         ret->used += k->used;
         ret->dirty += k->dirty;
-        ret->room += worker_room(k);
+        ret->free_space += worker_free_space(k);
         ret->disk_capacity += k->disk_capacity ?: k->capacity;
-        ret->disk_room += worker_disk_room(k);
+        ret->disk_free_space += worker_disk_free_space(k);
         ret->disks_full += k->disk_dirty > k->disk_capacity / 5 * 4;
         ret->awaited_bytes += worker_is_awaited(k) ? (uint64_t)k->weight << WEIGHT_SHIFT : 0;
         ret->damaged_chunks += k->damaged_chunks;

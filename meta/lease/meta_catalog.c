@@ -356,7 +356,7 @@ bool catalog_readable_add(const struct run *u, uint64_t begun, struct text reade
         return false;
     const bool added = t->readable.clears == begun && readable_add(&t->readable, reader, inode, spans_max(u));
     if (!added)
-        readable_make_room(&t->readable, spans_max(u), now_ns);
+        readable_make_space(&t->readable, spans_max(u), now_ns);
     unlock(u);
     return added;
 }

@@ -256,24 +256,24 @@ static int read_quotas(struct changes_run *t)
     return 0;
 }
 
-static uint8_t *room_put(uint8_t *p, uint64_t quota, struct quota_room room)
+static uint8_t *headroom_put(uint8_t *p, uint64_t quota, struct quota_headroom headroom)
 {
     put_le64(p, quota);
-    put_le64(p + 8, room.bytes);
-    put_le64(p + 16, room.files);
+    put_le64(p + 8, headroom.bytes);
+    put_le64(p + 16, headroom.files);
     return p + DELEGATION_HEADROOM_BYTES;
 }
 
 /* They follow the workers of the terms in the request's data. */
-static struct text rooms(const struct changes_run *t)
+static struct text headrooms(const struct changes_run *t)
 {
     uint8_t *first = t->u->q->data.p + WORKERS_BYTES, *p = first;
     for (uint32_t k = 0; k < t->msg.quotas.n / sizeof(uint64_t); k++) {
         const uint64_t quota = get_le64(t->msg.quotas.p + k * sizeof(uint64_t));
-        p = room_put(p, quota, t->hidden[k] ? (struct quota_room){0} : quota_room(t->u->m, quota));
+        p = headroom_put(p, quota, t->hidden[k] ? (struct quota_headroom){0} : quota_headroom(t->u->m, quota));
     }
     if (t->response.quota)
-        p = room_put(p, t->response.quota, quota_room(t->u->m, t->response.quota));
+        p = headroom_put(p, t->response.quota, quota_headroom(t->u->m, t->response.quota));
     return key_of(first, (uint32_t)(p - first));
 }
 
@@ -317,7 +317,7 @@ static int execute_logged_changes(struct changes_run *t)
     put_log(t, &before);
     t->response.done = t->log.sequence;
     t->response.terms = terms(t);
-    t->response.rooms = rooms(t);
+    t->response.headrooms = headrooms(t);
     if (!is_passing(r) && (r < 0 || t->msg.last) && end_session(u, t->msg.session) == 0)
         t->response.ended = r < 0 ? (uint32_t)-r : CV_SESSION_ENDED;
     return 0;

@@ -64,7 +64,7 @@ static enum repair_state state_of(const struct run *u, const struct meta_inode *
         (row->version < incarnation_base(u->m->incarnation) && replicas_may_be_found(u->m)))
         return REPAIR_WORKER;
     if (n->copies && !p->target && !n->compares)
-        return REPAIR_NO_ROOM;
+        return REPAIR_NO_SPACE;
     if (!(n->flags & REPAIR_OPEN))
         return REPAIR_DUE;
     bool lacks = p->target && (n->flags & REPAIR_SHORT || replicas_written(u->m, i) > row->replica_count);
@@ -250,7 +250,7 @@ static void order_surplus(const struct meta *m, const struct copied *c, uint64_t
                             .wanted = replicas_most(m, &c->inode),
                             .preferred = equal,
                             .preferred_count = count,
-                            .needs_no_room = true};
+                            .needs_no_space = true};
     if (count <= s.wanted || !m->replicas.spread)
         return;
     m->replicas.spread(m->replicas.arg, &s);

@@ -58,7 +58,7 @@ static int store_statfs(struct run *u, uint64_t inode, struct msg_statfs_respons
     struct meta_inode i;
     uint64_t unsaved;
     int r = inode && u->m->counter_rows.count ? read_inode(u, inode, &i) : -ENOENT;
-    if (r < 0 || !writeback_makes_room(u, i.attachment, &unsaved))
+    if (r < 0 || !writeback_makes_space(u, i.attachment, &unsaved))
         return r == -ENOENT ? 0 : r;
     a->total_bytes = unlimited_bytes;
     a->free_bytes = unlimited_bytes - min(unsaved, unlimited_bytes / 2);

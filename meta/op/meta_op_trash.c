@@ -11,7 +11,7 @@
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
-#define ROOM_NS 3000000000ull /* until workers have deleted what was purged, and said so */
+#define SPACE_NS 3000000000ull /* until workers have deleted what was purged, and said so */
 
 struct entry {
     uint64_t removed_ns;
@@ -204,7 +204,7 @@ static int release(struct run *u, const struct entry *e, struct meta_inode *i)
     if (r < 0)
         return r;
     if (i->flags & INODE_HAS_EXTENTS)
-        u->m->trash.room_until_ns = u->now_ns + ROOM_NS;
+        u->m->trash.space_until_ns = u->now_ns + SPACE_NS;
     trash_take_out(u, i, e->row.has_blocks);
     if (i->base_bytes) /* its object has waited for this */
         writeback_left(u, i, TEXT(""));
@@ -267,7 +267,7 @@ int op_trash_purge(struct run *u)
     return missing ? missing : page_release(u, &p, NULL, next_ns);
 }
 
-static int make_room(struct run *u)
+static int make_space(struct run *u)
 {
     struct trash_state *t = &u->m->trash;
     struct page p;
@@ -286,10 +286,10 @@ int op_trash_room(struct run *u)
         return r;
     if (p.count || t->spared) {
         t->wanted_bytes = max(t->wanted_bytes, u->q->message.trash_room.bytes);
-        t->room_until_ns = u->now_ns + ROOM_NS;
+        t->space_until_ns = u->now_ns + SPACE_NS;
     }
     u->q->response.trash_room.comes =
-        u->now_ns < t->room_until_ns || eviction_want_room(u, u->q->message.trash_room.bytes);
+        u->now_ns < t->space_until_ns || eviction_want_space(u, u->q->message.trash_room.bytes);
     return 0;
 }
 
@@ -325,5 +325,5 @@ static int expire(struct run *u)
 
 int inner_trash(struct run *u)
 {
-    return u->m->trash.wanted_bytes ? make_room(u) : u->m->trash.attachment ? expire(u) : 0;
+    return u->m->trash.wanted_bytes ? make_space(u) : u->m->trash.attachment ? expire(u) : 0;
 }

@@ -198,7 +198,7 @@ static bool handles_forget(void *arg, struct session *s)
 
 void meta_follow(struct meta *m)
 {
-    m->leading = m->purge_allowed = m->room_first = m->purge_scan = false;
+    m->leading = m->purge_allowed = m->space_first = m->purge_scan = false;
     m->purge_count = 0;
     m->trash = (struct trash_state){0};
     m->fences.n = 0;
@@ -276,7 +276,7 @@ static bool next_purge(struct meta *m, struct meta_request *q)
         meta_request_inner(q, META_OP_purge, inode);
         return true;
     }
-    bool walks = (m->purge_allowed || m->room_first) && m->purge_scan,
+    bool walks = (m->purge_allowed || m->space_first) && m->purge_scan,
          expires = m->purge_allowed && m->trash.attachment;
     if (!walks && !expires && !m->trash.wanted_bytes)
         return false;

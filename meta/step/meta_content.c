@@ -43,21 +43,21 @@ uint64_t content_credit(const struct meta *m, const struct meta_inode *i)
     return h ? h->credit : 0;
 }
 
-uint64_t content_room_on_credit(const struct meta *m, const struct meta_inode *i)
+uint64_t content_space_on_credit(const struct meta *m, const struct meta_inode *i)
 {
     const uint64_t credit = content_credit(m, i);
-    uint64_t room = UINT64_MAX;
+    uint64_t space = UINT64_MAX;
     quota_for_each_up (q, m, i->quota)
         if (q->now.bytes_limit)
-            room = min(room, q->now.bytes_limit + credit - min(q->now.bytes_limit + credit, q->now.bytes));
-    return room;
+            space = min(space, q->now.bytes_limit + credit - min(q->now.bytes_limit + credit, q->now.bytes));
+    return space;
 }
 
 uint64_t content_size_limit(const struct meta *m, const struct meta_inode *i)
 {
     if (content_credit(m, i))
-        return quota_size_limit(usage_bytes(i), content_room_on_credit(m, i));
-    return i->quota ? quota_size_limit(usage_bytes(i), quota_room(m, i->quota).bytes) : 0;
+        return quota_size_limit(usage_bytes(i), content_space_on_credit(m, i));
+    return i->quota ? quota_size_limit(usage_bytes(i), quota_headroom(m, i->quota).bytes) : 0;
 }
 
 void layout_head(const struct run *u, const struct meta_inode *i, bool writer, struct rec_layout *ret)

@@ -13,7 +13,7 @@ int layout_read(struct run *u, const struct meta_inode *i, uint32_t first, uint3
                 struct rec_layout *ret);
 /* An unnamed file that will replace another may exceed its quotas by that one's bytes. The second: how much it may still grow then. */
 uint64_t content_credit(const struct meta *m, const struct meta_inode *i);
-uint64_t content_room_on_credit(const struct meta *m, const struct meta_inode *i);
+uint64_t content_space_on_credit(const struct meta *m, const struct meta_inode *i);
 uint64_t content_size_limit(const struct meta *m, const struct meta_inode *i); /* layout.size_limit */
 /* The inode gets its first extent row; one of its rows takes more or less space. */
 void content_count(const struct run *u, struct meta_inode *i);

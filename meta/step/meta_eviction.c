@@ -105,7 +105,7 @@ void eviction_deleted(struct run *u, uint32_t attachment)
         registry_find(&u->m->attachments, attachment)->eviction.progress_ns = u->now_ns;
 }
 
-bool eviction_want_room(struct run *u, uint64_t bytes)
+bool eviction_want_space(struct run *u, uint64_t bytes)
 {
     bool comes = false;
     for (uint32_t n = 0; n < u->m->attachments.count; n++) {

@@ -40,6 +40,6 @@ void eviction_opened(struct run *u, struct meta_inode *i);
 /* The deleter has removed a name. */
 void eviction_deleted(struct run *u, uint32_t attachment);
 /* A worker has refused a write. Returns whether room may come. */
-bool eviction_want_room(struct run *u, uint64_t bytes);
+bool eviction_want_space(struct run *u, uint64_t bytes);
 /* The sum of what was wanted under this leader. */
 uint64_t eviction_wanted(const struct meta *m, uint32_t attachment);

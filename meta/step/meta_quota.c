@@ -15,16 +15,16 @@ uint64_t quota_within(const struct run *u, const struct meta_inode *dir)
     return dir->quota && !read_only(u, dir->attachment) ? quota_id(quota_find(u->m, dir->quota)) : 0;
 }
 
-static bool fits(struct run *u, const struct quota *q, struct quota_room wanted)
+static bool fits(struct run *u, const struct quota *q, struct quota_headroom wanted)
 {
-    const struct quota_room room = quota_local_headroom(q);
-    if (wanted.bytes <= room.bytes && wanted.files <= room.files)
+    const struct quota_headroom headroom = quota_local_headroom(q);
+    if (wanted.bytes <= headroom.bytes && wanted.files <= headroom.files)
         return true;
     depend_on_batch(u, q->batch);
     return false;
 }
 
-static int check(struct run *u, const struct meta_inode *i, struct quota_room wanted)
+static int check(struct run *u, const struct meta_inode *i, struct quota_headroom wanted)
 {
     quota_for_each_up (q, u->m, i->quota)
         if (!fits(u, q, wanted))
@@ -37,14 +37,14 @@ static int check(struct run *u, const struct meta_inode *i, struct quota_room wa
 /* It needs a byte, too: the content of small files comes with a commit, which is never refused. */
 int quota_check_new(struct run *u, const struct meta_inode *dir)
 {
-    return check(u, dir, (struct quota_room){1, 1}) ?: eviction_check_new(u, dir);
+    return check(u, dir, (struct quota_headroom){1, 1}) ?: eviction_check_new(u, dir);
 }
 
 int quota_check_size(struct run *u, const struct meta_inode *i, uint64_t size)
 {
-    if (content_credit(u->m, i) && size - min(size, usage_bytes(i)) <= content_room_on_credit(u->m, i))
+    if (content_credit(u->m, i) && size - min(size, usage_bytes(i)) <= content_space_on_credit(u->m, i))
         return 0;
-    return i->quota && size > usage_bytes(i) ? check(u, i, (struct quota_room){size - usage_bytes(i), 0}) : 0;
+    return i->quota && size > usage_bytes(i) ? check(u, i, (struct quota_headroom){size - usage_bytes(i), 0}) : 0;
 }
 
 int quota_check_grant(struct run *u, const struct meta_inode *i, const struct msg_write_grant *msg)
@@ -55,7 +55,7 @@ int quota_check_grant(struct run *u, const struct meta_inode *i, const struct ms
     quota_for_each_up (q, u->m, first_byte < usage_bytes(i) ? 0 : i->quota)
         if (q->now.bytes_limit &&
             q->now.bytes + first_byte - usage_bytes(i) > 2 * q->now.bytes_limit + GRANT_SLACK_BYTES)
-            return check(u, i, (struct quota_room){first_byte + 1 - usage_bytes(i), 0});
+            return check(u, i, (struct quota_headroom){first_byte + 1 - usage_bytes(i), 0});
     return 0;
 }
 
@@ -112,7 +112,7 @@ int quota_check_copy(struct run *u, const struct meta_inode *source, const struc
                      const struct meta_inode *replaced)
 {
     const uint64_t freed = replaced ? usage_bytes(replaced) : 0;
-    return check(u, dir, (struct quota_room){source->size - min(source->size, freed), !replaced});
+    return check(u, dir, (struct quota_headroom){source->size - min(source->size, freed), !replaced});
 }
 
 int quota_check_credit(struct run *u, const struct meta_inode *i, const struct meta_inode *replaced)
@@ -133,23 +133,23 @@ int quota_check_link(struct run *u, const struct meta_inode *i, const struct met
         return r == 0 ? -EXDEV : min(r, 0);
     }
     quota_for_each_up (q, u->m, dir->quota)
-        if (!counts_in(u, i, q) && !fits(u, q, (struct quota_room){usage_bytes(i), 1}))
+        if (!counts_in(u, i, q) && !fits(u, q, (struct quota_headroom){usage_bytes(i), 1}))
             return i->entries ? -EXDEV : -EDQUOT;
     return 0;
 }
 
 /* What it takes along. False: that is not known. */
-static bool weigh(const struct run *u, const struct meta_inode *i, struct quota_room *ret)
+static bool weigh(const struct run *u, const struct meta_inode *i, struct quota_headroom *ret)
 {
     const struct quota *own = quota_on(u->m, i);
-    *ret = own ? (struct quota_room){own->now.bytes, own->now.inodes} : (struct quota_room){usage_bytes(i), 1};
+    *ret = own ? (struct quota_headroom){own->now.bytes, own->now.inodes} : (struct quota_headroom){usage_bytes(i), 1};
     return own ? !own->now.pending : !i->entries;
 }
 
 int quota_check_move(struct run *u, const struct meta_inode *i, const struct meta_inode *from,
                      const struct meta_inode *to, const struct meta_inode *leaving)
 {
-    struct quota_room wanted, freed = {0};
+    struct quota_headroom wanted, freed = {0};
     int home = u->logged ? 1 : is_at_home(u, from->quota, from->id, to);
     if (home)
         return min(home, 0);
@@ -158,8 +158,8 @@ int quota_check_move(struct run *u, const struct meta_inode *i, const struct met
     bool known = weigh(u, i, &wanted);
     if (leaving && (S_ISDIR(leaving->mode) || leaving->nlink == 1))
         (void)weigh(u, leaving, &freed);
-    wanted = (struct quota_room){wanted.bytes - min(wanted.bytes, freed.bytes),
-                                 wanted.files - min(wanted.files, freed.files)};
+    wanted = (struct quota_headroom){wanted.bytes - min(wanted.bytes, freed.bytes),
+                                     wanted.files - min(wanted.files, freed.files)};
     quota_for_each_up (q, u->m, to->quota) {
         if (known ? fits(u, q, wanted) : !q->now.bytes_limit && !q->now.files_limit)
             continue;
@@ -242,19 +242,19 @@ void quota_put_changed(struct run *u)
 int quota_statfs(struct run *u, uint64_t inode, struct msg_statfs_response *a)
 {
     struct meta_inode i;
-    struct quota_room least = {QUOTA_ENDLESS, QUOTA_ENDLESS};
+    struct quota_headroom least = {QUOTA_ENDLESS, QUOTA_ENDLESS};
     int r = inode && u->m->quotas.all.count ? read_inode(u, inode, &i) : -ENOENT;
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     quota_for_each_up (q, u->m, i.quota) {
-        const struct quota_room room = quota_local_headroom(q);
-        if (room.bytes < least.bytes) {
+        const struct quota_headroom headroom = quota_local_headroom(q);
+        if (headroom.bytes < least.bytes) {
             a->total_bytes = q->now.bytes_limit;
-            a->free_bytes = least.bytes = room.bytes;
+            a->free_bytes = least.bytes = headroom.bytes;
         }
-        if (room.files < least.files) {
+        if (headroom.files < least.files) {
             a->inodes = quota_files_used(q);
-            a->free_inodes = least.files = room.files;
+            a->free_inodes = least.files = headroom.files;
         }
     }
     return 0;

@@ -93,7 +93,7 @@ void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes)
     if (m->level < META_LEVEL_POSIX)
         return;
     t->now_ns = max(wall_ns, m->time_ns);
-    if (t->now_ns > t->room_until_ns) /* before that, the workers' figures do not show what was freed */
+    if (t->now_ns > t->space_until_ns) /* before that, the workers' figures do not show what was freed */
         t->wanted_bytes = wanted_bytes;
     if (t->attachment || (t->now_ns < t->next_ns && t->attachments_version == m->attachments.version && !m->full))
         return;
@@ -111,9 +111,9 @@ int trash_drop_replaced(struct run *u, struct meta_inode *i, uint64_t parent, st
 
 void meta_trash_stop_waiting(struct meta *m)
 {
-    if (m->room_first || m->purge_allowed || (!m->trash.wanted_bytes && !m->trash.spared))
+    if (m->space_first || m->purge_allowed || (!m->trash.wanted_bytes && !m->trash.spared))
         return;
-    m->room_first = m->purge_scan = true;
+    m->space_first = m->purge_scan = true;
     m->purge_cursor = m->trash.blocks_from_ns = 0;
     m->trash.spared = false;
 }

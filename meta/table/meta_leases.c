@@ -211,7 +211,7 @@ static void lease_prolong(struct leases *t, struct lease *l, uint64_t now_ns)
     list_push_back(&pool_of(t, l->name)->by_age, &l->of_age);
 }
 
-static bool make_room(struct leases *t, struct lease_pool *p, size_t bytes, uint64_t bytes_max, uint64_t now_ns)
+static bool make_space(struct leases *t, struct lease_pool *p, size_t bytes, uint64_t bytes_max, uint64_t now_ns)
 {
     int swept = 0;
     list_for_each_safe (e, &p->by_age) {
@@ -226,7 +226,7 @@ static bool make_room(struct leases *t, struct lease_pool *p, size_t bytes, uint
 static struct lease *lease_get(struct leases *t, uint64_t key, uint64_t name, uint64_t bytes_max, uint64_t now_ns)
 {
     struct lease *l = lease_find(t, key, name, now_ns);
-    if (l || !make_room(t, pool_of(t, name), sizeof(*l), bytes_max, now_ns) || !(l = calloc(1, sizeof(*l))))
+    if (l || !make_space(t, pool_of(t, name), sizeof(*l), bytes_max, now_ns) || !(l = calloc(1, sizeof(*l))))
         return l;
     l->name = name;
     pool_of(t, name)->bytes += sizeof(*l);
@@ -252,7 +252,7 @@ static void lease_prune(const struct leases *t, struct lease *l, uint64_t now_ns
 static bool lease_grow(struct leases *t, struct lease *l, uint64_t bytes_max, uint64_t now_ns)
 {
     uint32_t more = max(l->capacity, 1u);
-    if (!make_room(t, pool_of(t, l->name), more * sizeof(*l->grants), bytes_max, now_ns))
+    if (!make_space(t, pool_of(t, l->name), more * sizeof(*l->grants), bytes_max, now_ns))
         return false;
     struct grant *grants = reallocarray(l->grants, l->capacity + more, sizeof(*grants));
     if (!grants)

@@ -66,13 +66,13 @@ void readable_forget(struct readable *t, uint64_t file)
         *byte_of(container_of(l, struct span, link), file) &= (uint8_t) ~(1u << file % 8);
 }
 
-void readable_make_room(struct readable *t, uint64_t spans_max, uint64_t now_ns)
+void readable_make_space(struct readable *t, uint64_t spans_max, uint64_t now_ns)
 {
     if (t->spans.count < spans_max)
         return;
-    if (!t->made_room_ns || now_ns >= t->made_room_ns + FULL_NS) {
+    if (!t->made_space_ns || now_ns >= t->made_space_ns + FULL_NS) {
         readable_clear(t);
-        t->made_room_ns = now_ns;
+        t->made_space_ns = now_ns;
         t->warned = false;
     } else if (!t->warned) {
         t->warned = true;

@@ -17,7 +17,7 @@
 struct readable {
     struct link_table spans;
     uint64_t clears; /* counts them */
-    uint64_t made_room_ns;
+    uint64_t made_space_ns;
     bool warned;
 };
 
@@ -32,4 +32,4 @@ bool readable_add(struct readable *t, struct text reader, uint64_t inode, uint64
 /* For all readers. */
 void readable_forget(struct readable *t, uint64_t file);
 /* Readers come and go, so a full table starts again. If it is soon full once more, it stays so and warns. */
-void readable_make_room(struct readable *t, uint64_t spans_max, uint64_t now_ns);
+void readable_make_space(struct readable *t, uint64_t spans_max, uint64_t now_ns);

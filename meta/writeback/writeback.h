@@ -107,7 +107,7 @@ int writeback_pushes_back(struct run *u, const struct meta_inode *i);
 bool writeback_may_delay(const struct run *u, uint32_t attachment); /* by the counter row alone */
 bool writeback_spills(const struct meta_inode *i);                  /* has it outgrown the cache since it was opened? */
 /* What is written there can leave the cache, so the cache's size is no limit. *ret_bytes: what is unsaved. */
-bool writeback_makes_room(const struct run *u, uint32_t attachment, uint64_t *ret_bytes);
+bool writeback_makes_space(const struct run *u, uint32_t attachment, uint64_t *ret_bytes);
 /* May a step be changing its object now? */
 bool writeback_is_busy(const struct meta_inode *i);
 /* Its epoch has risen and its content is the same: an upload that runs or has ended still counts. See first; reserve a writeback row. */

@@ -576,7 +576,7 @@ void meta_set_cache_bytes(struct meta *m, uint64_t bytes)
     m->cache_bytes = bytes;
 }
 
-bool writeback_makes_room(const struct run *u, uint32_t attachment, uint64_t *ret_bytes)
+bool writeback_makes_space(const struct run *u, uint32_t attachment, uint64_t *ret_bytes)
 {
     *ret_bytes = writeback_counters(u, attachment).pending_bytes;
     return writeback_is_on(u, attachment) && u->m->level >= META_LEVEL_MARKS && !writeback_is_paused(u, attachment);

@@ -5,7 +5,7 @@
  *    the planners, which choose the next request: ledger/, rw/ and the frozen rounds/
  *    in task/:
  *      writeback_pass.c     the queue without a ledger  writeback_outcome.c its reports
- *      writeback_first.c    changes of names that go to the store first                 writeback_room.c    writers in a full cache
+ *      writeback_first.c    changes of names that go to the store first                 writeback_space.c    writers in a full cache
  *      writeback_offer.c    the response to a worker      writeback_commands.c     users' questions
  *      writeback_step.c     a step and its report       writeback_early.c   uploads that begin before the close
  *      writeback_spread.c   renamed directories         writeback_tree.c    looks below a directory with an intent
@@ -74,7 +74,7 @@ enum writeback_mark {
     MARK_URGENT = 128,        /* somebody waits for it */
     MARK_OVERWRITE = 256,     /* cv sync retry --overwrite */
     MARK_TOO_DEEP = 512,      /* a directory that keeps its key, since a key below it is too long to record */
-    MARK_FULL = 1 << 24,      /* its writer holds still until it is uploaded: writeback_room.c */
+    MARK_FULL = 1 << 24,      /* its writer holds still until it is uploaded: writeback_space.c */
     MARK_SPILLS = 1 << 25,    /* that has happened since it was opened */
     MARK_FAILED = 1 << 26,    /* a write to it failed */
     MARK_HELD = 1 << 27,      /* its upload holds a state: writeback_hold.c */

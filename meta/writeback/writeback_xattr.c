@@ -249,8 +249,8 @@ static int move_to_end(struct changes *c, struct text name, struct buf *names)
 
 /* A store or an older master may have left the inode above the limit. Its values can still shrink, and be set to what 0.3 uploaded,
  * as long as a task has room for all that wait. */
-static bool has_room(const struct xattrs *all, struct text waiting, struct text name, const struct text *old,
-                     const struct text *value)
+static bool has_space(const struct xattrs *all, struct text waiting, struct text name, const struct text *old,
+                      const struct text *value)
 {
     if (!xattrs_reach(all, name))
         return false;
@@ -286,7 +286,7 @@ int writeback_xattr_change_read(struct run *u, const struct meta_inode *i, struc
     int r = changes_read(u, i, &c);
     if (r == 0 && (!c.digest || (of_user && enlarges_task(c.names, name, old, value)))) {
         r = xattrs_read(u, i, &all);
-        if (r == 0 && of_user && !has_room(&all, c.names, name, old, value))
+        if (r == 0 && of_user && !has_space(&all, c.names, name, old, value))
             return -ENOSPC;
     }
     if (r < 0 || !i->nlink)

@@ -38,7 +38,7 @@ struct job_pass {
     pthread_cond_t slot_free;
     unsigned slots_open, slots_used, slots_good;
     unsigned large_slots;        /* that are free for large blocks */
-    uint64_t pin_room;           /* bytes that may still be pinned */
+    uint64_t pin_space;          /* bytes that may still be pinned */
     bool of_team;                /* its key is for a subtree */
     uint64_t members, evictions; /* job_workers_query_cache() at the first start of the pass; 0: not known yet */
 
@@ -128,7 +128,7 @@ int job_workers_call_all(struct job_pass *p, struct job_call *c,
 
 /* If members and evictions are the same at two times, the cache has lost nothing in between. Neither is ever 0. */
 struct job_cache_state {
-    uint64_t members, evictions, pinned_bytes, room_bytes;
+    uint64_t members, evictions, pinned_bytes, free_bytes;
     uint64_t subtree; /* of the job's key, or 0 */
 };
 int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_state *ret);

@@ -86,12 +86,12 @@ int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret)
         r = wait_in_queue(p);
     if (r < 0 || (r = job_workers_query_cache(p, true, ret)) < 0)
         return r;
-    const uint64_t limit = ret->room_bytes / 100 * PINNED_PERCENT, room = limit - min(limit, ret->pinned_bytes);
+    const uint64_t limit = ret->free_bytes / 100 * PINNED_PERCENT, space = limit - min(limit, ret->pinned_bytes);
     uint64_t own = ret->pinned_bytes; /* if the key may not walk all of its tree */
     if (ret->subtree && own && (r = count_pinned(p, ret->subtree, &own)) < 0 && r != -EACCES)
         return r;
     p->of_team = ret->subtree;
-    p->pin_room = p->of_team ? (room - min(room, own)) / 2 : room;
+    p->pin_space = p->of_team ? (space - min(space, own)) / 2 : space;
     return 0;
 }
 
@@ -99,8 +99,8 @@ int job_pin_admit(struct job_pass *p, struct job_item *item, uint64_t bytes)
 {
     char size[24];
     pthread_mutex_lock(&p->mutex);
-    const bool fits = bytes <= p->pin_room;
-    p->pin_room -= fits ? bytes : 0;
+    const bool fits = bytes <= p->pin_space;
+    p->pin_space -= fits ? bytes : 0;
     pthread_mutex_unlock(&p->mutex);
     if (fits)
         return 0;

@@ -170,7 +170,7 @@ int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_stat
     for (unsigned i = 0; i < p->map.count; i++) {
         const struct rec_worker *w = &p->map.workers[i];
         sum.members += w->up && w->in ? hash_u64(w->worker + w->weight) : 0;
-        sum.room_bytes += w->up && w->in ? w->capacity - min(w->capacity, w->dirty) : 0;
+        sum.free_bytes += w->up && w->in ? w->capacity - min(w->capacity, w->dirty) : 0;
     }
     pthread_mutex_unlock(&p->mutex);
     sum.members |= 1;

@@ -89,10 +89,10 @@ static int deliver(struct rpc_conn *c, struct rpc_frame *f, uint32_t total)
 /* Where the next bytes go. */
 static struct iovec free_space(const struct rpc_conn *c)
 {
-    const uint32_t room = c->in_capacity - c->in_filled, missing = c->sink.n - c->sink.filled;
+    const uint32_t space = c->in_capacity - c->in_filled, missing = c->sink.n - c->sink.filled;
     if (c->sink.p)
         return (struct iovec){c->sink.p + c->sink.filled, missing};
-    return (struct iovec){c->in + c->in_filled, min(room, missing ?: c->expects_sink ? RECEIVE_MIN : room)};
+    return (struct iovec){c->in + c->in_filled, min(space, missing ?: c->expects_sink ? RECEIVE_MIN : space)};
 }
 
 static void note_received(struct rpc_conn *c, uint32_t n)

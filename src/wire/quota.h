@@ -19,7 +19,7 @@ enum quota_flag {
 #define QUOTA_SHARE 16
 
 /* What is free in a quota and in all above it. */
-struct quota_room {
+struct quota_headroom {
     uint64_t bytes, files;
 };
 #define QUOTA_ENDLESS UINT64_MAX
@@ -29,7 +29,7 @@ struct quota_room {
 #define DELEGATION_HEADROOM_BYTES 24u
 
 /* layout.size_limit of a file that counts with so many bytes. */
-static inline uint64_t quota_size_limit(uint64_t bytes, uint64_t room)
+static inline uint64_t quota_size_limit(uint64_t bytes, uint64_t headroom)
 {
-    return room == QUOTA_ENDLESS ? 0 : bytes + room / QUOTA_SHARE + 1;
+    return headroom == QUOTA_ENDLESS ? 0 : bytes + headroom / QUOTA_SHARE + 1;
 }

@@ -38,7 +38,7 @@ enum repair_state {
     REPAIR_DUE,
     REPAIR_WRITER,      /* waits until the file is closed */
     REPAIR_WORKER,      /* waits until a worker is back, or out */
-    REPAIR_NO_ROOM,     /* no worker on another host takes data */
+    REPAIR_NO_SPACE,    /* no worker on another host takes data */
     REPAIR_UNREACHABLE, /* no replica answers */
 };
 

@@ -132,10 +132,10 @@ int block_store_evict(struct block_store *s, uint64_t bytes, uint64_t *ret_freed
 
 /* Have clean data give way to so many bytes of written data, which are to be reserved (by a write) soon. BLOCKING.
  * Errors: -CV_NO_SPACE what is there cannot be evicted; -CV_BUSY it is in use, or being given back: ask again. */
-int block_store_make_room(struct block_store *s, uint64_t bytes);
+int block_store_make_space(struct block_store *s, uint64_t bytes);
 
 /* Bytes that can be written if all but `unevictable` bytes are evicted. UINT64_MAX: without evicting. */
-uint64_t block_store_room(struct block_store *s, uint64_t unevictable);
+uint64_t block_store_free_space(struct block_store *s, uint64_t unevictable);
 
 /* Did written data wait for room a moment ago? */
 bool block_store_full(struct block_store *s);

@@ -92,14 +92,14 @@ static bool is_within_share(const struct fetch_queue *q, const struct fetch_sour
     return line ? s->share <= line->limit + line->limit / 2 : u || s->share < SHARE_FIRST;
 }
 
-bool fetch_queue_has_room(struct fetch_queue *q, uint32_t attachment)
+bool fetch_queue_has_capacity(struct fetch_queue *q, uint32_t attachment)
 {
     const struct fetch_source *s = find_store(q, attachment);
     return q->active + 2 <= slots_of(q) && (!s || list_empty(&s->waiting[UFS_AHEAD]));
 }
 
 /* The store would refuse more (block_space.c). A reader is then served without the cache, but a load has to wait. */
-static uint64_t room_for_loads(const struct fetch_queue *q)
+static uint64_t space_for_loads(const struct fetch_queue *q)
 {
     struct block_store_status status;
     if (!q->active_bytes)
@@ -116,10 +116,10 @@ static struct fetch *next_of(struct fetch_queue *q, struct fetch_source *s, unsi
         return list_entry(s->waiting[priority].next, struct fetch, link);
     if (priority != UFS_URGENT && s != &q->peers && !is_within_share(q, s))
         return NULL;
-    const uint64_t room = priority == UFS_BULK ? room_for_loads(q) : UINT64_MAX;
+    const uint64_t space = priority == UFS_BULK ? space_for_loads(q) : UINT64_MAX;
     list_for_each (e, &s->waiting[priority]) {
         struct fetch *f = list_entry(e, struct fetch, link);
-        if (!f->of_block || (*f->of_block < q->core->options->fill_parallel && f->bytes <= room))
+        if (!f->of_block || (*f->of_block < q->core->options->fill_parallel && f->bytes <= space))
             return f;
     }
     return NULL;

@@ -61,4 +61,4 @@ void fetch_queue_received(struct fetch *f); /* it needs its connection no longer
 void fetch_queue_end(struct fetch_queue *q, struct fetch *f);
 
 /* Would two more requests to this store start at once, but for loads? */
-bool fetch_queue_has_room(struct fetch_queue *q, uint32_t attachment);
+bool fetch_queue_has_capacity(struct fetch_queue *q, uint32_t attachment);

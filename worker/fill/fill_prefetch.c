@@ -30,7 +30,7 @@
 #define WINDOW_BYTES       (256u << 20) /* of a directory, and of all guesses in flight */
 #define DENSE_READS        3u
 #define DENSE_PART         16u
-#define ROOM_PERCENT       75u /* a fuller cache has no free room for guesses */
+#define SPACE_PERCENT      75u /* a fuller cache has no free room for guesses */
 #define UNREAD_PART        64u /* of such a cache may be unread guesses: far less than its cold part */
 #define FILE_PART          16u /* of such a cache may be a file whose rest is guessed */
 #define GUESS_NS           (120 * NS_PER_S)
@@ -190,9 +190,9 @@ static uint32_t chunks_of(uint32_t bytes)
     return (bytes + BLOCK_CHUNK_BYTES - 1) / BLOCK_CHUNK_BYTES;
 }
 
-static bool has_free_room(const struct block_store_status *cache, uint64_t bytes)
+static bool has_free_space(const struct block_store_status *cache, uint64_t bytes)
 {
-    return cache->used_bytes + cache->reserved_bytes + bytes < cache->capacity_bytes / 100 * ROOM_PERCENT;
+    return cache->used_bytes + cache->reserved_bytes + bytes < cache->capacity_bytes / 100 * SPACE_PERCENT;
 }
 
 static void step_ended(struct fill_prefetch *p)
@@ -344,8 +344,8 @@ static bool feed_directory(struct directory *d, const struct block_store_status 
     while (!d->requesting && d->entries && d->used_ns + FORGET_NS > loop_now(p->o.loop)) {
         const struct rec_sibling *file = file_at(d, d->next);
         const uint64_t bytes = file ? file->bytes : 0;
-        const bool has_room = has_free_room(cache, p->flying_bytes + bytes), all = has_room && is_dense(d);
-        const bool fits = has_room || a->unread_bytes + bytes <= cache->capacity_bytes / UNREAD_PART;
+        const bool has_space = has_free_space(cache, p->flying_bytes + bytes), all = has_space && is_dense(d);
+        const bool fits = has_space || a->unread_bytes + bytes <= cache->capacity_bytes / UNREAD_PART;
         if (!all && !(fits && d->wanted && d->unread < WINDOW_FILES && d->unread * bytes < WINDOW_BYTES))
             return false;
         if (file &&
@@ -544,7 +544,7 @@ bool fill_prefetch_admits(const struct fill_prefetch *p, const struct rec_block 
 {
     struct block_store_status cache;
     worker_volumes_status(p->o.worker.core->volumes, &cache);
-    return has_free_room(&cache, min(b->file_bytes, (uint64_t)WINDOW_BYTES)) ||
+    return has_free_space(&cache, min(b->file_bytes, (uint64_t)WINDOW_BYTES)) ||
            b->file_bytes <= cache.capacity_bytes / FILE_PART;
 }
 

@@ -86,7 +86,7 @@ static void pack_all(struct loop_timer *timer)
 static bool give_copy(struct run *r, struct fill_wait *w)
 {
     if (!w->takes_copy || w->block.base_length != r->bytes || r->all->flight_count >= bound(worker_flights) / 2 ||
-        !fetch_queue_has_room(&r->all->queue, r->block.attachment) || !(w->copy = rpc_buffer_new(r->bytes)))
+        !fetch_queue_has_capacity(&r->all->queue, r->block.attachment) || !(w->copy = rpc_buffer_new(r->bytes)))
         return false;
     memcpy(w->copy, list_entry(r->writing.next, struct ufs_piece, link)->p, r->bytes);
     flight_settle(r->flight, r->mine, (struct fill_cost){r->bytes, r->bytes});

@@ -94,7 +94,7 @@ static bool may_pass(struct flight *f, const struct fill_wait *w)
     const struct ufs_line *line = u && ufs_abilities(u) & UFS_CHECKS_FIRST ? ufs_line_of(u) : NULL;
     if (!line || !ufs_line_is_distant(line) || line->limit < max(line->first, 2u) ||
         f->block.base_length < BLOCK_CHUNK_BYTES || w->left & block_sources_chunks(&f->sources) ||
-        !fetch_queue_has_room(&f->fill->queue, f->block.attachment))
+        !fetch_queue_has_capacity(&f->fill->queue, f->block.attachment))
         return false;
     list_for_each (e, &f->runs) {
         struct run *r = list_entry(e, struct run, of_flight);

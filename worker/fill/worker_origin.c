@@ -53,7 +53,7 @@ static void forget(struct worker_origins *o, struct entry *e)
     o->count--;
 }
 
-static void make_room(struct worker_origins *o)
+static void make_space(struct worker_origins *o)
 {
     list_for_each_safe (l, &o->lru) {
         if (o->count < bound(worker_origins))
@@ -130,7 +130,7 @@ void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t versi
         return;
     }
     if (!e) {
-        make_room(o);
+        make_space(o);
         e = calloc(1, sizeof(*e));
         if (!e) {
             w->done(w, -ENOMEM, NULL);

@@ -112,7 +112,7 @@ static int delete_oversized(struct worker_eviction *e, struct space *s, uint64_t
 }
 
 /* Returns whether files come or go. */
-static int make_room(struct worker_eviction *e, struct space *s)
+static int make_space(struct worker_eviction *e, struct space *s)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_quota_get_response a;
@@ -222,7 +222,7 @@ static int tend(struct worker_eviction *e, struct space *s, bool searches_for_lo
     if (r < 0)
         return r;
     client_timeout_set(e->cv, CALL_MS);
-    const int busy = make_room(e, s);
+    const int busy = make_space(e, s);
     if (busy < 0 || !searches_for_losses)
         return busy;
     r = cluster_map_get(e->cv, &map);

@@ -42,7 +42,7 @@ static bool is_whole(struct worker_request *q)
 }
 
 /* Space that cannot be recalled would leave writers without room. */
-static bool has_room(struct worker_request *q)
+static bool has_space(struct worker_request *q)
 {
     return worker_exports_count_whole(q->net->core->exports, q->session, q->export.file_id, q->block.file_bytes,
                                       block_export_whole_max(q->store));
@@ -53,7 +53,7 @@ static void open_direct(struct worker_request *q)
 {
     char path[48];
     snprintf(path, sizeof(path), "/proc/self/fd/%d", q->export.fd);
-    if (!has_block(q, q->block.index, q->content) || !has_room(q) ||
+    if (!has_block(q, q->block.index, q->content) || !has_space(q) ||
         block_export_until_boot(q->store, q->export.file_id) < 0 ||
         (q->direct_fd = open(path, O_RDONLY | O_CLOEXEC)) < 0)
         return;
@@ -71,7 +71,7 @@ static int whole_work(struct worker_request *q)
         open_direct(q);
     if (r < 0 || q->direct)
         return r;
-    bool whole = is_whole(q) && has_room(q) && block_export_until_boot(q->store, q->export.file_id) == 0;
+    bool whole = is_whole(q) && has_space(q) && block_export_until_boot(q->store, q->export.file_id) == 0;
     if (!whole)
         worker_volumes_gather(q->net->core->volumes, &q->block);
     q->flags = whole ? BLOCK_WHOLE : 0;

@@ -20,7 +20,7 @@
 #include "worker/fill/host_copies.h"
 #include "worker/request/worker_request.h"
 
-#define ROOM_MS 5000 /* a write waits so long for clean data to go */
+#define SPACE_MS 5000 /* a write waits so long for clean data to go */
 
 static void end(struct worker_request *q, int r)
 {
@@ -32,9 +32,9 @@ static void end(struct worker_request *q, int r)
 static void change_again(struct worker_request *q, int r);
 
 /* Clean data makes room for written data, but not always at once: it is read, or clients on this host are closing it. */
-static int room_soon(const struct worker_request *q, int r)
+static int space_soon(const struct worker_request *q, int r)
 {
-    bool waited = clock_ns() >= q->started_ns + ROOM_MS * NS_PER_MS;
+    bool waited = clock_ns() >= q->started_ns + SPACE_MS * NS_PER_MS;
     return r == -CV_BUSY && waited && block_store_full(q->store) ? -CV_NO_SPACE : r;
 }
 
@@ -93,7 +93,7 @@ static int change_work(struct worker_request *q)
     if (r == -CV_NO_SPACE && q->block.base_version > 1 &&
         worker_volumes_outdate(q->net->core->volumes, q->block.inode, q->block.base_version) == 0)
         r = q->change(q);
-    return spill(q, room_soon(q, r), bytes);
+    return spill(q, space_soon(q, r), bytes);
 }
 
 /* This counts as no error. With -ETIME each writer learns our clock, and with -CV_BUSY that the old content is on its way. */
@@ -115,13 +115,13 @@ static void change_ended(struct worker_request *q, int r)
 }
 
 /* On a disk thread: what could not be fetched for want of room. */
-static int room_work(struct worker_request *q)
+static int space_work(struct worker_request *q)
 {
     uint64_t bytes = (uint64_t)__builtin_popcountll(q->missing) * BLOCK_CHUNK_BYTES;
-    return spill(q, room_soon(q, block_store_make_room(q->store, bytes)), (uint32_t)bytes);
+    return spill(q, space_soon(q, block_store_make_space(q->store, bytes)), (uint32_t)bytes);
 }
 
-static void room_made(struct worker_request *q, int r)
+static void space_made(struct worker_request *q, int r)
 {
     q->missing = 0;
     change_again(q, r);
@@ -130,7 +130,7 @@ static void room_made(struct worker_request *q, int r)
 static void change_again(struct worker_request *q, int r)
 {
     if (r == -CV_NO_SPACE && q->missing)
-        worker_request_work(q, room_work, room_made);
+        worker_request_work(q, space_work, space_made);
     else if (r == -CV_STORE_WORKS)
         refuse_for_now(q, r);
     else if (r < 0)
@@ -181,7 +181,7 @@ static void written(struct worker_request *q, int r)
     q->net->core->written_bytes += q->length;
     WORKER_COUNT(q->net->metrics, write_bytes, q->length);
     struct msg_block_write_response a = {.boot = worker_route_wrote(q->route, q->length),
-                                         .room = worker_volumes_room(q->net->core->volumes)};
+                                         .free_space = worker_volumes_free_space(q->net->core->volumes)};
     worker_request_end(q, 0, msg_block_write_response_desc(), &a);
 }
 

@@ -339,7 +339,7 @@ struct volume_wish {
 };
 
 /* Bytes that can be written there, or pinned, if clean data makes room. Held. */
-uint64_t volume_room(struct volume *vol);
+uint64_t volume_free_space(struct volume *vol);
 
 uint64_t volume_capacity(struct volume *vol); /* held */
 

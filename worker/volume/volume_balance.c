@@ -129,7 +129,7 @@ static unsigned slower_tiers(const struct volume *vol)
 /* Written data moves only when clean data cannot make the room. */
 static bool is_full_of_written(struct volume *vol)
 {
-    return volume_room(vol) < volume_capacity(vol) / 100 * (100 - VOLUME_FILL_LEVEL);
+    return volume_free_space(vol) < volume_capacity(vol) / 100 * (100 - VOLUME_FILL_LEVEL);
 }
 
 static void consider_down(struct batch *batch, const struct seen *seen)
@@ -151,13 +151,13 @@ static void consider_down(struct batch *batch, const struct seen *seen)
 }
 
 /* Make so much room below the low level. pressed: the volume is too full, so it cools without delay. Returns whether anything has moved. */
-static bool demote(struct volume *vol, uint64_t room, bool pressed)
+static bool demote(struct volume *vol, uint64_t space, bool pressed)
 {
     struct batch batch = {.from = vol};
     struct page page = {.written_too = vol->all->all_allowed && is_full_of_written(vol)};
     pthread_mutex_lock(&vol->down_lock);
     const uint64_t bytes =
-        (uint64_t)min(max((int64_t)room - volume_below(vol, VOLUME_LOW_LEVEL), (int64_t)0), (int64_t)STEP_BYTES);
+        (uint64_t)min(max((int64_t)space - volume_below(vol, VOLUME_LOW_LEVEL), (int64_t)0), (int64_t)STEP_BYTES);
     for (int pages = 0; pages < STEP_PAGES && batch.planned < bytes && clock_ns() >= vol->down.not_before_ns; pages++) {
         int n = list_blocks(vol, vol->down.cursor, PAGE, &page);
         for (int i = 0; i < n && batch.planned < bytes; i++) {
@@ -182,12 +182,12 @@ static bool demote(struct volume *vol, uint64_t room, bool pressed)
 
 /* ---- up ---- */
 
-static bool make_room_above(struct volume *to, uint64_t bytes)
+static bool make_space_above(struct volume *to, uint64_t bytes)
 {
-    int64_t room = volume_below(to, VOLUME_HIGH_LEVEL);
-    if (room < (int64_t)bytes)
+    int64_t space = volume_below(to, VOLUME_HIGH_LEVEL);
+    if (space < (int64_t)bytes)
         demote(to, bytes, false);
-    return room >= (int64_t)bytes || volume_below(to, VOLUME_HIGH_LEVEL) >= (int64_t)bytes;
+    return space >= (int64_t)bytes || volume_below(to, VOLUME_HIGH_LEVEL) >= (int64_t)bytes;
 }
 
 static void consider_up(struct batch *batch, const struct block_key *key)
@@ -202,7 +202,7 @@ static void consider_up(struct batch *batch, const struct block_key *key)
     const struct volume_wish w = wish_for(vol, &b, use.bytes);
     for (enum tier t = TIER_MEM; t < vol->tier; t++) {
         struct volume *to = volume_choose(vol->all, &w, (w.policy.cache.tiers ?: TIER_SET_ALL) & 1u << t);
-        if (to && make_room_above(to, use.bytes + batch->bytes))
+        if (to && make_space_above(to, use.bytes + batch->bytes))
             return add(batch, b.inode, b.index, use.bytes, to, false);
         volume_unholdp(&to);
     }

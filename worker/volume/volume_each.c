@@ -316,15 +316,15 @@ void worker_volumes_status(struct worker_volumes *v, struct block_store_status *
     ret->failed = works ? 0 : ret->failed;
 }
 
-uint64_t worker_volumes_room(struct worker_volumes *v)
+uint64_t worker_volumes_free_space(struct worker_volumes *v)
 {
-    uint64_t room = 0;
+    uint64_t space = 0;
     volume_for_each (vol, v)
         if (volume_hold(vol)) {
-            room += volume_takes_written(vol, &(struct volume_policy){0}) ? volume_room(vol) : 0;
+            space += volume_takes_written(vol, &(struct volume_policy){0}) ? volume_free_space(vol) : 0;
             volume_unhold(vol);
         }
-    return room;
+    return space;
 }
 
 /* A failed volume counts with what it had. */

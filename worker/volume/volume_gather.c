@@ -48,7 +48,7 @@ static bool is_worth_it(struct volume *to, struct rec_block b)
             return false;
         bytes += from == to ? 0 : length_of(&b);
     }
-    return bytes && bytes < volume_room(to) && b.file_bytes <= block_export_whole_max(to->store);
+    return bytes && bytes < volume_free_space(to) && b.file_bytes <= block_export_whole_max(to->store);
 }
 
 /* Returns 1 if the next block is to follow. */

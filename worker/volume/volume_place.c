@@ -14,12 +14,12 @@
 
 /* ---- room ---- */
 
-uint64_t volume_room(struct volume *vol)
+uint64_t volume_free_space(struct volume *vol)
 {
     if (!vol->counted)
-        return block_store_room(vol->store, UINT64_MAX);
+        return block_store_free_space(vol->store, UINT64_MAX);
     uint64_t offset = vol->unevictable_offset; /* first, so that the sum cannot fall below zero */
-    return block_store_room(vol->store, offset + vol->taken_bytes);
+    return block_store_free_space(vol->store, offset + vol->taken_bytes);
 }
 
 int64_t volume_below(struct volume *vol, unsigned percent)
@@ -103,7 +103,7 @@ static bool meets(struct volume *vol, const struct volume_wish *w, enum need nee
         return false;
     if (need == NEED_FREE)
         return volume_below(vol, VOLUME_FILL_LEVEL) > (int64_t)w->bytes && is_within_share(vol, w);
-    return volume_room(vol) >
+    return volume_free_space(vol) >
            w->bytes + (need == NEED_AMPLE ? volume_capacity(vol) / 100 * (100 - VOLUME_HIGH_LEVEL) : 0);
 }
 

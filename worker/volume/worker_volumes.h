@@ -198,7 +198,7 @@ void worker_volumes_status(struct worker_volumes *v, struct block_store_status *
 
 /* Bytes that can be written when clean data makes room. An estimate: it counts what was written since the last count as new, and misses
  * what was pinned since. Fast. */
-uint64_t worker_volumes_room(struct worker_volumes *v);
+uint64_t worker_volumes_free_space(struct worker_volumes *v);
 
 /* Bytes that are written and nowhere else, by the last count, without scratch space that evicts. Returns false while that is not known
  * yet. Fast. */

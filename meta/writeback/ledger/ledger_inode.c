@@ -54,7 +54,7 @@ static int continue_step(struct ledger *l, struct writeback_item *t, struct ledg
     return step_is_wanted(t, e) ? ledger_try_step(l, t, e, (struct ledger_step){.entry = e}) : check_step(l, t);
 }
 
-/* writeback_room.c */
+/* writeback_space.c */
 static bool must_spill(const struct ledger *l, const struct writeback_item *t)
 {
     const struct meta_inode *i = &t->inode;

@@ -24,7 +24,7 @@ static bool note_result(struct taking *k, int r)
     return r == LEDGER_HANDLED;
 }
 
-static bool has_room(const struct taking *k, uint32_t slots)
+static bool has_capacity(const struct taking *k, uint32_t slots)
 {
     const struct writeback_offer *o = k->l->offer;
     return o->tasks + o->kept < slots && !writeback_offer_is_full(o) && (!k->failure || writeback_may_read_ahead(o->u));
@@ -79,7 +79,7 @@ static void take_entries(struct taking *k, const struct ledger_generation *g)
     if (!note_result(k, l->error) || !count || !is_due(l->u, due_ns[0]))
         return;
     note_result(k, note_head(l, (uint32_t)g->number, due_ns[0]));
-    for (uint32_t n = 0; n < count && has_room(k, slots) && is_due(l->u, due_ns[n]); n++) {
+    for (uint32_t n = 0; n < count && has_capacity(k, slots) && is_due(l->u, due_ns[n]); n++) {
         const int r = advance_entry(k, ids[n]);
         slots -= r == -CV_NOT_PREPARED; /* it is likely to take one, so the rows behind it are not needed */
         note_result(k, r);
@@ -139,7 +139,7 @@ static void take_inodes(struct taking *k)
     (void)is_due(u, w.end_ns); /* the next inode may lie just after the window */
     if (!u->dry)
         hints->hint_ns = w.count ? min(w.due[0].a, u->now_ns) : u->now_ns;
-    for (; n < w.count && is_due(u, w.due[n].a) && has_room(k, k->l->offer->msg->slots); n++)
+    for (; n < w.count && is_due(u, w.due[n].a) && has_capacity(k, k->l->offer->msg->slots); n++)
         note_result(k, ledger_advance_inode(k->l, w.due[n].b));
     if (!u->dry && !k->failure)
         hints->served_ns = min(n < w.count ? w.due[n].a : w.end_ns, u->now_ns);

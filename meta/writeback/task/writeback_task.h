@@ -27,7 +27,7 @@ bool writeback_early_has_grown(const struct writeback_item *t); /* enough for an
 bool writeback_early_is_wasted(const struct writeback_item *t);
 void writeback_early_adopt(struct writeback_item *t); /* puts no row */
 
-/* --- writeback_room.c --- */
+/* --- writeback_space.c --- */
 /* Is this a large, closed file whose blocks no upload will free, because it is incomplete? */
 bool writeback_is_stranded(const struct run *u, const struct meta_inode *i);
 bool writeback_has_spilled_all(struct writeback_item *t); /* such a file. Its blocks can become cache */

@@ -284,7 +284,7 @@ static size_t metadata_bytes(const struct bucket_headers *h, bool with_prefix)
     return n;
 }
 
-static bool has_room(const struct draft *d, const char *name, size_t value_bytes)
+static bool has_space(const struct draft *d, const char *name, size_t value_bytes)
 {
     return metadata_bytes(d->h, true) + strlen(name) + value_bytes <= d->limit;
 }
@@ -304,7 +304,8 @@ static bool add_xattr(struct draft *d, const struct ufs_xattr *x, bool inherited
     EVP_EncodeBlock(value, (const unsigned char *)x->value.p, (int)x->value.n);
     if (buf_printf(&pair, "\":\"%s\"", (char *)value) == 0 &&
         url_encode((struct text){(char *)pair.p, (uint32_t)pair.n}, false, &d->xattrs) == 0 &&
-        (inherited || (d->xattrs.n <= XATTR_BYTES && has_room(d, BUCKET_META "xattr", d->xattrs.n + strlen("%7B%7D")))))
+        (inherited ||
+         (d->xattrs.n <= XATTR_BYTES && has_space(d, BUCKET_META "xattr", d->xattrs.n + strlen("%7B%7D")))))
         return true;
     d->xattrs.n = before;
     return false;
@@ -409,7 +410,7 @@ static void write_time(struct draft *d, bool needed)
     char text[48];
     print_time(store_time_ns(d->w->attributes.mtime_ns), d->rfc3339, text, sizeof(text));
     if (d->w->attributes.mtime_ns && !*bucket_headers_value(d->h, BUCKET_META "mtime") &&
-        (needed || has_room(d, BUCKET_META "mtime", strlen(text))))
+        (needed || has_space(d, BUCKET_META "mtime", strlen(text))))
         bucket_headers_add(d->h, BUCKET_META "mtime: %s", text);
 }
 
@@ -437,7 +438,7 @@ void bucket_meta_write(struct bucket_headers *h, struct ufs_change *c, const str
         if (!is_inherited(line, w, rules->start) || *bucket_headers_value(h, line))
             continue;
         if (rules->trims && ufs_begins(line, BUCKET_META) &&
-            !has_room(&d, line, sizeof(BUCKET_META "cv-write") + sizeof(tag)))
+            !has_space(&d, line, sizeof(BUCKET_META "cv-write") + sizeof(tag)))
             ufs_change_drop(c, line);
         else
             bucket_headers_add(h, "%s", line);
@@ -446,7 +447,7 @@ void bucket_meta_write(struct bucket_headers *h, struct ufs_change *c, const str
     if (w->kind == UFS_WRITE_COPY && !(w->attributes.unchanged & UFS_TIME))
         write_time(&d, true);
     snprintf(tag, sizeof(tag), "%016" PRIx64, w->tag);
-    if (has_room(&d, BUCKET_META "cv-write", strlen(tag)))
+    if (has_space(&d, BUCKET_META "cv-write", strlen(tag)))
         bucket_headers_add(h, BUCKET_META "cv-write: %s", tag);
     write_time(&d, false);
     write_xattrs(&d);

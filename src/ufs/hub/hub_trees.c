@@ -45,7 +45,7 @@ void hub_forget_trees(struct hub *h)
 }
 
 /* The newest one stays. */
-static void make_room(struct hub *h)
+static void make_space(struct hub *h)
 {
     size_t trees = 0, entries = 0;
     list_for_each (e, &h->trees) {
@@ -88,7 +88,7 @@ struct hub_tree *hub_tree_make(struct hub *h, const struct hub_repository *r, st
     memcpy(t->commit, commit.p, commit.n);
     ufs_print(&t->query, "?recursive=true");
     list_push_back(&h->trees, &t->link);
-    make_room(h);
+    make_space(h);
     return t;
 }
 
@@ -128,7 +128,7 @@ void hub_tree_end_page(struct hub *h, struct hub_tree *t, struct text next_query
     if (!next_query.n && count_of(t))
         qsort(entries_of(t), count_of(t), sizeof(struct hub_entry *), by_directory);
     t->state = next_query.n ? HUB_TREE_PARTIAL : HUB_TREE_WHOLE;
-    make_room(h);
+    make_space(h);
 }
 
 size_t hub_tree_directory(const struct hub_tree *t, struct text directory, struct hub_entry *const **ret)

@@ -134,7 +134,7 @@ TEST(a_full_store_stays_readable_and_has_room_at_once_when_a_file_is_removed)
     uint64_t n = 1;
     while (put(s, n, 1, BLOCK_PACKED_MAX) == 0)
         n++;
-    ck_assert_uint_eq(block_store_room(s, UINT64_MAX), 0);
+    ck_assert_uint_eq(block_store_free_space(s, UINT64_MAX), 0);
     for (uint32_t i = 1; i <= 2; i++) { /* readers bring a new epoch, with and without a cut */
         const struct block_grant g = grant_of(i, 0, 2, 2, BLOCK_PACKED_MAX + 1 - i);
         ck_ok(block_write_begin(s, &g));
@@ -153,9 +153,9 @@ TEST(a_small_file_is_cut_on_a_full_store)
     struct block_store *s = store_with(1);
     const struct block_grant cut = grant_of(1, 0, 2, 2, 7000);
     uint64_t n = 2;
-    while (put(s, n, 1, (uint32_t)min(block_store_room(s, UINT64_MAX), (uint64_t)BLOCK_PACKED_MAX)) == 0)
+    while (put(s, n, 1, (uint32_t)min(block_store_free_space(s, UINT64_MAX), (uint64_t)BLOCK_PACKED_MAX)) == 0)
         n++;
-    ck_assert_uint_eq(block_store_room(s, UINT64_MAX), 0);
+    ck_assert_uint_eq(block_store_free_space(s, UINT64_MAX), 0);
     ck_ok(block_write_begin(s, &cut));
     ck_ok(check_as(s, cut.key, key_of(1, 0, 1), 0, 7000));
     end_empty(s, n);

@@ -32,7 +32,7 @@ static uint64_t lag_after(uint64_t eviction_ms)
         ck_ok(fill(store, key_of(inode, 0, 1), place_of(MIB, MIB)));
     time_ns = looks = 0;
     room_at_ns = eviction_ms * NS_PER_MS;
-    ck_ok(block_hand_make_room(store, 4 * MIB));
+    ck_ok(block_hand_make_space(store, 4 * MIB));
     store = block_store_free(store);
     return (time_ns - room_at_ns) / NS_PER_MS;
 }

@@ -28,14 +28,14 @@ static int evict_when_all_wait(struct block_store *s, uint64_t bytes)
     return eviction(s, bytes);
 }
 
-#define block_hand_make_room evict_when_all_wait
-#include "worker/block/space/block_room.c" // NOLINT(bugprone-suspicious-include)
+#define block_hand_make_space evict_when_all_wait
+#include "worker/block/space/block_reserve.c" // NOLINT(bugprone-suspicious-include)
 
 static unsigned queued(void)
 {
     unsigned n = 0;
     pthread_mutex_lock(&store->lock);
-    list_for_each (e, &store->room_queue)
+    list_for_each (e, &store->space_queue)
         n++;
     pthread_mutex_unlock(&store->lock);
     return n;
@@ -44,7 +44,7 @@ static unsigned queued(void)
 static void *ask(void *arg)
 {
     struct asker *a = arg;
-    a->result = block_store_make_room(store, a->bytes);
+    a->result = block_store_make_space(store, a->bytes);
     return NULL;
 }
 

@@ -92,7 +92,7 @@ struct rig_worker {
     _Atomic uint64_t opened_by; /* session of the last block_open */
     _Atomic uint64_t boot;      /* of its host; 0: it does not say */
     _Atomic bool lends;         /* memory, for what is written */
-    _Atomic uint64_t room;      /* that it says it has */
+    _Atomic uint64_t space;     /* that it says it has */
     _Atomic int memories, shared_writes, wholes;
     uint8_t *memory[RIG_MEMORIES]; /* the last one is that of new writes */
     _Atomic bool hold_write;       /* the next one waits for rig_write_go() */

@@ -174,7 +174,7 @@ static inline void rig_write_from(struct rig_worker *w, struct rpc_request *q, c
         ck_assert_int_eq(pwrite(w->fds[m.block.inode - RIG_FIRST_INODE], data, n,
                                 (off_t)((uint64_t)m.block.index * RIG_BLOCK + m.offset)),
                          n);
-    struct msg_block_write_response a = {.boot = atomic_load(&w->boot), .room = w->room};
+    struct msg_block_write_response a = {.boot = atomic_load(&w->boot), .free_space = w->space};
     rpc_respond(q, r, 0, r < 0 ? NULL : msg_block_write_response_desc(), r < 0 ? NULL : &a);
 }
 

@@ -22,7 +22,7 @@ static struct curvine_file *begin(int flags, uint64_t room)
     log_set_level(LOG_LEVEL_ERROR);
     rig_start(&rig, 1, 1, true);
     rig_base_fill(content, 1, 0, sizeof(content));
-    worker->room = room;
+    worker->space = room;
     worker->lends = true;
     const struct curvine_options options = {
         .masters = rig.address, .timeout_ms = 10000, .memory_bytes = memory_bytes, .features = CURVINE_GATHER_WRITES};

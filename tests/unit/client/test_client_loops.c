@@ -51,7 +51,7 @@ static void begin(const char *loops, unsigned replicas, bool local)
     rig_start(&rig, replicas, replicas, local);
     rig_base_fill(content, RIG_FIRST_INODE, 0, sizeof(content));
     for (unsigned i = 0; i < replicas; i++) {
-        rig.workers[i].room = UINT32_MAX;
+        rig.workers[i].space = UINT32_MAX;
         rig.workers[i].boot = 1;
         rig.workers[i].lends = true;
     }

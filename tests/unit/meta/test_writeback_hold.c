@@ -42,7 +42,7 @@ static struct scene {
     uint64_t inode;
     uint32_t disk[2];
     uint32_t arrived, spoiled, copies;
-    bool no_room;
+    bool no_space;
     struct upload {
         uint32_t state[2], shadow[2], next;
         bool copied[2];
@@ -262,7 +262,7 @@ static bool reports(struct world *w)
 static void copies(struct world *w)
 {
     const struct msg_writeback_report_response *a = &ANSWER(w, writeback_report);
-    if (!uploading(w) || !reports(w) || scene.no_room)
+    if (!uploading(w) || !reports(w) || scene.no_space)
         return;
     for (uint64_t b = a->wanted_first; b < a->wanted_end; b++) {
         scene.copies += !scene.upload.copied[b];
@@ -578,7 +578,7 @@ TEST(too_much_unsaved_data_delays_no_open_that_replaces_the_handle_of_uncommitte
 
 RULE(without_room_a_writer_waits_while_the_upload_makes_progress, ATTACHMENT_FS, never_holds, "it did not wait")
 {
-    scene.no_room = true;
+    scene.no_space = true;
     UNTIL(w, uploading(w));
     for (int n = 0; n < 300; n++, moment(w)) {
         w->tasks[0].report.read_bytes += n % 50 == 0;
@@ -590,7 +590,7 @@ RULE(without_room_a_writer_waits_while_the_upload_makes_progress, ATTACHMENT_FS,
 
 RULE(a_writer_does_not_wait_for_an_upload_that_is_stuck, ATTACHMENT_FS, waits_for_ever, "waits for ever")
 {
-    scene.no_room = true;
+    scene.no_space = true;
     UNTIL(w, uploading(w));
     UNTIL(w, writes(w, one, 0));
     is_given_up(w);
@@ -598,7 +598,7 @@ RULE(a_writer_does_not_wait_for_an_upload_that_is_stuck, ATTACHMENT_FS, waits_fo
 
 RULE(a_truncation_ends_the_upload_while_uploads_are_paused, ATTACHMENT_FS, drop_is_forgotten, MIXES)
 {
-    scene.no_room = true;
+    scene.no_space = true;
     UNTIL(w, uploading(w));
     DO(w, writeback_control, .attachment = w->attachment, .command = WRITEBACK_PAUSE);
     EXPECT(w, opens(w, two, O_TRUNC), "it waits");
@@ -641,7 +641,7 @@ static void anything(struct world *w)
         else if (what < 197)
             tick(w, prng_below(&w->prng, 700));
         else if (what == 197)
-            scene.no_room = who;
+            scene.no_space = who;
         else if (what == 198)
             fail_over(w);
         else

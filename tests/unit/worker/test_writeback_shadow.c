@@ -30,7 +30,7 @@ static struct scene {
         uint8_t bytes[SIZE];
         uint32_t offset, n; /* n 0: idle */
     } readers[READS];
-    uint32_t count, room, sent; /* sent: the store has the bytes below */
+    uint32_t count, space, sent; /* sent: the store has the bytes below */
     bool wrong, stopped;
 } scene;
 
@@ -47,7 +47,7 @@ void fake_submit(struct writeback_reader *r, struct writeback_request *q)
 
 void fake_cancel(struct writeback_request *q)
 {
-    scene.room = 0;
+    scene.space = 0;
 }
 
 static int execute(struct curvine_request *c)
@@ -62,9 +62,9 @@ static int execute(struct curvine_request *c)
         memcpy(c->buffer, c->file->bytes + c->offset, n);
         return (int)n;
     }
-    if (c->value.n > scene.room)
+    if (c->value.n > scene.space)
         return -ENOSPC;
-    scene.room -= (uint32_t)c->value.n;
+    scene.space -= (uint32_t)c->value.n;
     memcpy(c->file->bytes + c->offset, c->value.p, c->value.n);
     c->file->size = max(c->file->size, c->offset + c->value.n);
     return (int)c->value.n;
@@ -118,7 +118,7 @@ static void has_stopped(struct writeback_shadow *s)
 static bool reads_the_held_state(uint64_t seed)
 {
     scene =
-        (struct scene){.prng = {seed}, .held.size = SIZE, .room = seed % 50 ? SIZE : 100, .sent = seed % 3 ? 0 : 150};
+        (struct scene){.prng = {seed}, .held.size = SIZE, .space = seed % 50 ? SIZE : 100, .sent = seed % 3 ? 0 : 150};
     for (uint32_t at = 0; at < SIZE; at++)
         scene.held.bytes[at] = at / 100 % 2 == seed % 2 ? 0 : (uint8_t)(1 + roll(200));
     scene.live = scene.held;

@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "worker/block/disk/block_units.h"
 #include "worker/block/space/block_drop.h"
-#include "worker/block/space/block_room.h"
+#include "worker/block/space/block_reserve.h"
 #include "worker/block/space/block_segment.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/state/block_size.h"
@@ -152,7 +152,7 @@ static int begin(struct block_fill *f, uint64_t range)
     pthread_mutex_unlock(&s->lock);
     if (pack)
         return begin_packed(f);
-    r = block_room_reserve(s, bytes, f->space);
+    r = block_reserve_space(s, bytes, f->space);
     if (r < 0)
         return r;
     r = begin_in_file(f);

@@ -344,7 +344,7 @@ static uint64_t margin_of(struct block_store *s)
     return min(s->options.dirs[0].capacity_bytes / part, 64ull << 20);
 }
 
-int block_hand_make_room(struct block_store *s, uint64_t bytes)
+int block_hand_make_space(struct block_store *s, uint64_t bytes)
 {
     struct pass *p cleanup(freep) = block_io_alloc(sizeof(*p));
     if (!p)

@@ -15,7 +15,7 @@
  *           block_interrupted.c                           blocks that were being written at a power cut
  *           block_change.c, block_gaps.c                  one change of a written block
  *   read/   block_read.c, block_fill.c, block_check.c     reads; fills; CRCs
- *   space/  block_room.c, block_hand.c, block_clear.c     making room: the eviction clock, clearing segments
+ *   space/  block_reserve.c, block_hand.c, block_clear.c     making room: the eviction clock, clearing segments
  *           block_drop.c, block_retire.c                  dropping chunks, and whole files
  *           block_segment.c, block_sweep.c                small clean files; garbage of bundles
  *   state/  block_unpad.c, block_size.c                   padded files of 0.5; a file that somebody else has cut
@@ -37,7 +37,7 @@
  *   busy (file)           one thread creates, retires or empties the file
  *   loading               the row is being read
  *
- * Order: block busy, room_queue, evict_lock, file busy, mark_lock, sync_lock, lock. A thread that evicts or has a file
+ * Order: block busy, space_queue, evict_lock, file busy, mark_lock, sync_lock, lock. A thread that evicts or has a file
  * never waits for a block: it tries and gives up. A state changes in memory when the index has it, except for dropped
  * chunks: they leave memory first.
  */
@@ -73,7 +73,7 @@ struct block_seg_writer {
     struct block_file *file; /* NULL: none yet */
     uint64_t at;             /* next free byte */
     bool rolling;
-    /* Of fills: block_room_reserve(). It evicts, and eviction appends to the survivors. */
+    /* Of fills: block_reserve_space(). It evicts, and eviction appends to the survivors. */
     int (*reserve)(struct block_store *s, uint64_t bytes, enum block_space_for what);
 };
 
@@ -139,7 +139,7 @@ struct block_store {
     uint64_t wanted;          /* written data waits for so much, which clean data may not take... */
     uint64_t wanted_until_ns; /* ...until then */
     uint64_t clean_news;      /* changes by which something may have become evictable */
-    struct list room_queue;   /* threads that found no room, oldest first; only the first evicts (block_room.c) */
+    struct list space_queue;  /* threads that found no room, oldest first; only the first evicts (block_reserve.c) */
 
     uint64_t checksum_seq_next, checksum_seq_limit; /* next number; numbers below the limit may be given out */
     uint64_t id_next, id_end, id_limit;             /* file ids that have their creating row: [next, end) */

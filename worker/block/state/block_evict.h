@@ -109,7 +109,7 @@ static inline bool block_cooling_pass(struct block_cooling *c, uint64_t bytes)
 struct block_loop {
     double returning; /* share of the last fetches, about a sixteenth of the store */
     double longest;   /* time between two uses of a returning chunk; it fades */
-    uint64_t room;    /* bytes that may return warm in this round */
+    uint64_t space;   /* bytes that may return warm in this round */
     bool begun;       /* and has not clearly ended */
 };
 
@@ -127,15 +127,15 @@ static inline bool block_loop_note(struct block_loop *l, double part, bool retur
         l->longest = away;
     const bool begins = !l->begun && block_loop_is_on(l);
     l->begun = begins || (l->begun && l->returning > 0.1);
-    l->room = begins ? 0 : l->room;
+    l->space = begins ? 0 : l->space;
     return begins;
 }
 
 /* In a loop: may these bytes return warm? */
 static inline bool block_loop_admit(struct block_loop *l, uint64_t bytes, uint32_t away)
 {
-    bool fits = bytes <= l->room;
-    l->room -= fits ? bytes : 0;
+    bool fits = bytes <= l->space;
+    l->space -= fits ? bytes : 0;
     return fits || away < l->longest / 8;
 }
 
@@ -159,7 +159,7 @@ static inline void block_cooling_round(struct block_cooling *c, struct block_loo
         c->share = BLOCK_COOLING_ALL - (uint32_t)(c->cold * BLOCK_COOLING_ALL / aim);
     if (loops && c->share && !c->cold)
         c->owed = BLOCK_COOLING_ALL - 1; /* at least one block, however few there are */
-    l->room = c->cold > 2 * aim ? c->cold / 2 - aim : 0;
+    l->space = c->cold > 2 * aim ? c->cold / 2 - aim : 0;
     c->in_vain = c->cold ? 0 : c->in_vain + 1;
     c->warm = c->cold = 0;
 }

@@ -136,12 +136,12 @@ void block_space_left(struct block_store *s, int64_t delta)
     s->left_ns = clock_ns();
 }
 
-uint64_t block_store_room(struct block_store *s, uint64_t unevictable)
+uint64_t block_store_free_space(struct block_store *s, uint64_t unevictable)
 {
     pthread_mutex_lock(&s->lock);
-    uint64_t room = s->capacity - min(s->capacity, min(s->used, unevictable) + s->reserved + s->options.segment_bytes);
+    uint64_t space = s->capacity - min(s->capacity, min(s->used, unevictable) + s->reserved + s->options.segment_bytes);
     pthread_mutex_unlock(&s->lock);
-    return room;
+    return space;
 }
 
 bool block_store_full(struct block_store *s)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The account of space. Nothing here evicts: block_room.h does. */
+/* The account of space. Nothing here evicts: block_reserve.h does. */
 #pragma once
 
 #include "worker/block/state/block_core.h"

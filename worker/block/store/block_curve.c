@@ -109,7 +109,7 @@ static uint64_t slack_of(const struct model *m, const struct block_sample *s)
     return is_packed ? 3ull * block_segment_bytes_of(m->capacity) / 2 : 0;
 }
 
-static void make_room(struct block_curve *c, unsigned size, uint64_t bytes)
+static void make_space(struct block_curve *c, unsigned size, uint64_t bytes)
 {
     struct model *m = &c->models[size];
     const uint64_t low = block_loop_low_water(&m->loop, m->capacity);
@@ -147,7 +147,7 @@ static bool read_chunk(struct block_curve *c, unsigned size, struct place *p)
     const bool hit = p->cached >> size & 1;
     if (!hit) {
         const struct block_ghost ghost = ghost_of(s);
-        make_room(c, size, bytes + slack_of(m, &c->chunks[p->chunk].id));
+        make_space(c, size, bytes + slack_of(m, &c->chunks[p->chunk].id));
         if (m->taken + m->used + bytes > m->capacity)
             return false;
         if (block_heat_fill(&heat, &m->loop, time_of(m), &ghost, 1, bytes))

@@ -14,7 +14,7 @@
 #include "base/descriptors.h"
 #include "base/file_view.h"
 #include "worker/block/space/block_drop.h"
-#include "worker/block/space/block_room.h"
+#include "worker/block/space/block_reserve.h"
 #include "worker/block/space/block_segment.h"
 #include "worker/block/space/block_sweep.h"
 #include "worker/block/state/block_commit.h"
@@ -295,7 +295,7 @@ static struct block_store *make_store(const struct block_store_options *o)
     s->limit = UINT64_MAX;
     for (unsigned i = 0; i < BLOCK_ID_LISTS; i++)
         list_init(&s->by_id[i]);
-    s->fills.reserve = block_room_reserve;
+    s->fills.reserve = block_reserve_space;
     s->now_s = (uint32_t)(clock_wall_ns() / NS_PER_S);
     list_init(&s->hot);
     list_init(&s->lru);
@@ -303,7 +303,7 @@ static struct block_store *make_store(const struct block_store_options *o)
     list_init(&s->opened);
     list_init(&s->unsynced);
     list_init(&s->flowing);
-    list_init(&s->room_queue);
+    list_init(&s->space_queue);
     pthread_mutex_init(&s->evict_lock, NULL);
     pthread_mutex_init(&s->mark_lock, NULL);
     pthread_mutex_init(&s->sync_lock, NULL);

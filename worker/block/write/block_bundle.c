@@ -15,7 +15,7 @@
 #include "base/bound.h"
 #include "worker/block/disk/block_units.h"
 #include "worker/block/space/block_drop.h"
-#include "worker/block/space/block_room.h"
+#include "worker/block/space/block_reserve.h"
 #include "worker/block/space/block_sweep.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/state/block_space.h"
@@ -185,7 +185,7 @@ static int begin_entry(struct block_store *s, struct entry *e)
     if (r == 0)
         r = claim(s, e);
     if (r == 0)
-        r = block_room_reserve(s, block_bundled_bytes(w->length), BLOCK_SPACE_WRITTEN);
+        r = block_reserve_space(s, block_bundled_bytes(w->length), BLOCK_SPACE_WRITTEN);
     if (r < 0)
         return r;
     e->reserved = block_bundled_bytes(w->length);

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "worker/block/space/block_drop.h"
-#include "worker/block/space/block_room.h"
+#include "worker/block/space/block_reserve.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
@@ -211,7 +211,7 @@ int block_change_reserve(struct block_store *s, const struct block *b, struct bl
     pthread_mutex_lock(&s->lock);
     x->delta = charge_delta(b, x);
     pthread_mutex_unlock(&s->lock);
-    int r = x->delta > 0 ? block_room_reserve(s, (uint64_t)x->delta, BLOCK_SPACE_WRITTEN) : 0;
+    int r = x->delta > 0 ? block_reserve_space(s, (uint64_t)x->delta, BLOCK_SPACE_WRITTEN) : 0;
     x->reserved = r == 0;
     return r;
 }

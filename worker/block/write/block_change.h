@@ -71,7 +71,7 @@ static inline uint64_t block_chunks_of(uint32_t offset, uint32_t end)
 uint64_t block_change_short_tail(const struct block *b, uint32_t length);
 
 /* Reserve what the change needs: before a file is claimed. The block must not change until then. Lock not held, BLOCKING.
- * Errors: -CV_NO_SPACE, -CV_BUSY as block_room_reserve(). */
+ * Errors: -CV_NO_SPACE, -CV_BUSY as block_reserve_space(). */
 int block_change_reserve(struct block_store *s, const struct block *b, struct block_change *x);
 void block_change_unreserve(struct block_store *s, struct block_change *x); /* it is not going to happen */
 

@@ -5,7 +5,7 @@
 #include "worker/block/disk/block_units.h"
 #include "worker/block/read/block_check.h"
 #include "worker/block/space/block_drop.h"
-#include "worker/block/space/block_room.h"
+#include "worker/block/space/block_reserve.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
@@ -101,7 +101,7 @@ int block_unpack(struct block_store *s, struct block *b, uint32_t block_bytes)
     if (damaged && !block_dirty(b))
         return block_drop(s, b, 1);
     if (r == 0 || damaged)
-        r = block_room_reserve(s, bytes, BLOCK_SPACE_WRITTEN);
+        r = block_reserve_space(s, bytes, BLOCK_SPACE_WRITTEN);
     if (r == -CV_NO_SPACE && block_dirty(b)) /* the sweep gives as much back */
         r = block_space_reserve_survivor(s, bytes);
     if (r < 0)

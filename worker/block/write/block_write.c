@@ -200,7 +200,7 @@ int block_write(struct block_store *s, const struct block_key *key, uint64_t epo
     int r;
     for (int tries = 0; (r = write_once(s, key, epoch, offset, p, n)) == -ENOSPC || r == -EDQUOT; tries++) {
         /* Others have filled the disk: what is used counts as all there is now, and clean data makes room. */
-        r = tries < FULL_TRIES ? block_store_make_room(s, n) : -CV_NO_SPACE;
+        r = tries < FULL_TRIES ? block_store_make_space(s, n) : -CV_NO_SPACE;
         if (r < 0)
             return r;
     }

@@ -192,7 +192,7 @@ TEST(written_data_that_fills_the_store_is_refused_at_once)
         ck_ok(write_some(s, i + 1, 4 * MIB));
     ck_error(write_some(s, 10, MIB), -CV_NO_SPACE);
     block_io_hook = count_reads;
-    ck_error(block_store_make_room(s, MIB), -CV_NO_SPACE);
+    ck_error(block_store_make_space(s, MIB), -CV_NO_SPACE);
     begin_fill(s, 11, 1, -CV_NO_SPACE);
     block_io_hook = NULL;
     ck_assert_int_le(index_reads, 2); /* of the fill: it does not go round again in vain */

@@ -4,7 +4,7 @@
  * once if only written or pinned data is left. Two kinds of data go last: the unchanged chunks of a written block, and files that local
  * clients have open. Such a file is unlinked as a whole, and counts until they close it.
  */
-#include "worker/block/space/block_room.h"
+#include "worker/block/space/block_reserve.h"
 
 #include "worker/block/space/block_hand.h"
 #include "worker/block/state/block_commit.h"
@@ -21,8 +21,8 @@ static void wait_in_queue(struct block_store *s, struct waiter *w)
 {
     pthread_cond_init(&w->first, NULL);
     pthread_mutex_lock(&s->lock);
-    list_push_back(&s->room_queue, &w->link);
-    while (s->room_queue.next != &w->link)
+    list_push_back(&s->space_queue, &w->link);
+    while (s->space_queue.next != &w->link)
         pthread_cond_wait(&w->first, &s->lock);
     pthread_mutex_unlock(&s->lock);
 }
@@ -30,10 +30,10 @@ static void wait_in_queue(struct block_store *s, struct waiter *w)
 static void leave_queue(struct block_store *s, struct waiter *w)
 {
     pthread_mutex_lock(&s->lock);
-    assert(s->room_queue.next == &w->link);
+    assert(s->space_queue.next == &w->link);
     list_remove(&w->link);
-    if (!list_empty(&s->room_queue))
-        pthread_cond_signal(&list_entry(s->room_queue.next, struct waiter, link)->first);
+    if (!list_empty(&s->space_queue))
+        pthread_cond_signal(&list_entry(s->space_queue.next, struct waiter, link)->first);
     pthread_mutex_unlock(&s->lock);
     pthread_cond_destroy(&w->first);
 }
@@ -42,7 +42,7 @@ static void leave_queue(struct block_store *s, struct waiter *w)
 static int evict_and_reserve(struct block_store *s, uint64_t bytes, enum block_space_for what)
 {
     for (int tries = 0; tries < RESERVE_TRIES; tries++) {
-        int r = block_space_missing(s, bytes) ? block_hand_make_room(s, bytes) : 0;
+        int r = block_space_missing(s, bytes) ? block_hand_make_space(s, bytes) : 0;
         if (r < 0 && (r != -CV_BUSY || tries || what == BLOCK_SPACE_CLEAN))
             return r;
         r = block_space_try_reserve(s, bytes, what, true);
@@ -72,7 +72,7 @@ static bool spare_reserve(struct block_store *s, uint64_t bytes)
     return !block_space_in_reserve(s, bytes);
 }
 
-int block_room_reserve(struct block_store *s, uint64_t bytes, enum block_space_for what)
+int block_reserve_space(struct block_store *s, uint64_t bytes, enum block_space_for what)
 {
     if (what == BLOCK_SPACE_CLEAN && block_space_in_reserve(s, bytes) && !spare_reserve(s, bytes))
         return -CV_NO_SPACE;
@@ -86,11 +86,11 @@ int block_room_reserve(struct block_store *s, uint64_t bytes, enum block_space_f
     return r == -CV_BUSY && what == BLOCK_SPACE_CLEAN ? -CV_NO_SPACE : r;
 }
 
-int block_store_make_room(struct block_store *s, uint64_t bytes)
+int block_store_make_space(struct block_store *s, uint64_t bytes)
 {
     int r = block_store_check(s);
     if (r == 0)
-        r = block_room_reserve(s, bytes, BLOCK_SPACE_WRITTEN);
+        r = block_reserve_space(s, bytes, BLOCK_SPACE_WRITTEN);
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
