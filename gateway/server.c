@@ -89,7 +89,7 @@ static void end_loan(struct server *s, struct MHD_Connection *c, struct peer *p,
 }
 
 /* libmicrohttpd misses the end of a connection that arrives together with its last bytes. This gives it another event. */
-static void notice_cut_bodies(struct server *s)
+static void notice_truncated_bodies(struct server *s)
 {
     pthread_mutex_lock(&s->lock);
     list_for_each (e, &s->receiving) {
@@ -104,7 +104,7 @@ static void notice_cut_bodies(struct server *s)
 
 void server_tick(struct server *s)
 {
-    notice_cut_bodies(s);
+    notice_truncated_bodies(s);
     loans_collect(&s->loans, clock_ms());
     http_certificate_refresh(s->certificate);
 }

@@ -248,7 +248,7 @@ struct run {
     uint64_t now_ns;             /* the leader's time of this operation */
     uint64_t first_id;           /* inodes from this id on are its own work */
     uint64_t made;               /* ids taken so far */
-    uint32_t lease_cut_ms;       /* the response's lease is so much shorter: what it shows has to be asked for again */
+    uint32_t lease_reduction_ms; /* the response's lease is so much shorter: what it shows has to be asked for again */
     struct meta_slot_row result; /* for the slot: what a repetition is answered from */
     uint64_t called_root;        /* the own directory that it has last called back */
     uint64_t paused;             /* the file whose writers it has paused, to truncate it; 0: none */
@@ -506,7 +506,7 @@ static inline struct text key_of(const uint8_t *key, uint32_t n)
 /* What a response about a name is good for. */
 static inline uint32_t lease_ms(const struct run *u)
 {
-    return u->m->options.lease_ms - u->lease_cut_ms;
+    return u->m->options.lease_ms - u->lease_reduction_ms;
 }
 
 /* --- origins (meta_origin.c) --------------------------------------------------------------------------------------- */

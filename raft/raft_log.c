@@ -77,7 +77,7 @@ void raft_log_append(struct raft_log *log, uint64_t term)
 }
 
 /* No write queued before now makes more than this durable. */
-static void cut_claims(struct raft_log *log, uint64_t index)
+static void limit_durable_claims(struct raft_log *log, uint64_t index)
 {
     log->durable = min(log->durable, index);
     log->loaded = min(log->loaded, index);
@@ -92,7 +92,7 @@ void raft_log_truncate(struct raft_log *log, uint64_t from)
     while (log->run_count && log->runs[log->run_count - 1].first >= from)
         log->run_count--;
     log->last = from - 1;
-    cut_claims(log, log->last);
+    limit_durable_claims(log, log->last);
 }
 
 void raft_log_compact(struct raft_log *log, uint64_t first)
@@ -115,7 +115,7 @@ void raft_log_reset(struct raft_log *log, uint64_t index, uint64_t term, uint64_
     log->first = index + 1;
     log->last = index;
     log->base_term = term;
-    cut_claims(log, common);
+    limit_durable_claims(log, common);
 }
 
 uint64_t raft_log_queue(struct raft_log *log)

@@ -19,7 +19,7 @@
 enum fault {
     FAULT_NAME,
     FAULT_REFUSED,
-    FAULT_CUT,
+    FAULT_NO_CONNECTION,
     FAULT_SILENT,
     FAULT_LARGE,
     FAULT_STRANGER,
@@ -35,7 +35,7 @@ static const struct {
     [FAULT_NAME] = {DOCTOR_WRONG, "its name is not found", "add the name to DNS or /etc/hosts, or use the address"},
     [FAULT_REFUSED] = {DOCTOR_WRONG, "its port is closed",
                        "start it, or look at its option listen and at the firewall"},
-    [FAULT_CUT] = {DOCTOR_WRONG, "no connection", "look at the host, its routes and its firewall"},
+    [FAULT_NO_CONNECTION] = {DOCTOR_WRONG, "no connection", "look at the host, its routes and its firewall"},
     [FAULT_SILENT] = {DOCTOR_WRONG, "its port is open, but no daemon of ours answers",
                       "on its host: ss -ltnp; restart it if it hangs"},
     [FAULT_LARGE] = {DOCTOR_WRONG, "small packets arrive, large ones do not",
@@ -216,7 +216,7 @@ static uint32_t mtu_towards(const struct node *from, const struct node *at)
 
 static void judge(struct network *net, const struct node *from, struct node *at, const struct rec_probe_result *r)
 {
-    static const enum fault after[PROBE_ALL] = {FAULT_NAME, FAULT_CUT, FAULT_SILENT, FAULT_LARGE};
+    static const enum fault after[PROBE_ALL] = {FAULT_NAME, FAULT_NO_CONNECTION, FAULT_SILENT, FAULT_LARGE};
     uint32_t back = mtu_towards(at, from);
     char detail[80];
     if (r->reached < PROBE_ALL)

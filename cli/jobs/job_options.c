@@ -127,7 +127,7 @@ int job_options_read(struct job_order *o)
     return status ?: check_together(o);
 }
 
-void job_path_cut_slashes(char *path)
+void job_path_trim_slashes(char *path)
 {
     for (size_t n = strlen(path); n > 1 && path[n - 1] == '/' && !(n > 3 && memcmp(path + n - 4, ":///", 4) == 0);)
         path[--n] = '\0';
@@ -135,7 +135,7 @@ void job_path_cut_slashes(char *path)
 
 int job_order_add_path(struct job_order *o, char *path)
 {
-    job_path_cut_slashes(path);
+    job_path_trim_slashes(path);
     int r = job_paths_add(&o->paths, path);
     o->spec.paths = (struct text){(char *)o->paths.encoded.p, (uint32_t)o->paths.encoded.n};
     return r < 0 ? cli_fail(o->cli, r, NULL, "path number %u", o->paths.count + 1) : CLI_OK;

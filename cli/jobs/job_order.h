@@ -52,7 +52,7 @@ int job_limit_parse(struct cli *cli, const char *text, uint64_t *ret);
 int job_time_parse(struct cli *cli, const char *text, uint64_t *ret_ns);
 
 /* Final slashes are cut off in place. */
-void job_path_cut_slashes(char *path);
+void job_path_trim_slashes(char *path);
 int job_order_add_path(struct job_order *o, char *path);
 
 /* From the arguments and the list: the paths, the ends and the title. */

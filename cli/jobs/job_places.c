@@ -116,7 +116,7 @@ static int add_list(struct job_order *o, const char *base)
         at += strlen(entry) + 1;
         entry = o->null ? entry : line_trim(entry);
         entry += strncmp(entry, "./", 2) == 0 && entry[2] ? 2 : 0;
-        job_path_cut_slashes(entry + (*entry == ':'));
+        job_path_trim_slashes(entry + (*entry == ':'));
         char **first = *entry ? tsearch(entry, &seen, compare_entries) : NULL;
         if (*entry && (!first || *first == entry) && (status = add_entry(o, &l, entry)) != CLI_OK)
             print_text(stderr, "  that is line %zu of the list '%s'; nothing was started\n", line, o->list_file);
@@ -166,7 +166,7 @@ static int read_end(struct job_order *o, struct job_order_end *e, const char *ar
                                   : cli_any_path(o->cli, argument, e->place, JOB_PATH_SIZE);
     if (status != CLI_OK && !is_uri(argument) && argument[0] != ':')
         cli_say(o->cli, "  files of this host: cv fs put, cv fs get; a directory that all workers see: file:///DIR\n");
-    job_path_cut_slashes(e->place);
+    job_path_trim_slashes(e->place);
     ret->place = text_of(e->place);
     const char *path = is_uri(e->place) ? strchr(strstr(e->place, "://") + 3, '/') : e->place;
     if (status == CLI_OK && path && path[1] && !job_path_is_plain(path + 1)) /* job_places_check() compares texts */

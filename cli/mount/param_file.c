@@ -108,7 +108,7 @@ static char *skip_blanks(char *p)
     return p + strspn(p, " \t");
 }
 
-static void cut_blanks(char *start)
+static void trim_blanks(char *start)
 {
     size_t n = strlen(start);
     while (n && (start[n - 1] == ' ' || start[n - 1] == '\t'))
@@ -129,7 +129,7 @@ static char *bare_value(char *p, const char **why)
                 *c = '\0';
                 break;
             }
-        cut_blanks(p);
+        trim_blanks(p);
         return p;
     }
     char *end = strchr(p + 1, *p), *rest = end ? skip_blanks(end + 1) : NULL;
@@ -163,7 +163,7 @@ bool param_file_line(char **text, const char **ret, const char **why)
         return true; /* the caller says what it expects */
     value = bare_value(skip_blanks(equals + 1), why);
     *equals = '\0';
-    cut_blanks(line);
+    trim_blanks(line);
     n = strlen(line);
     line[n] = '=';
     if (value)

@@ -169,7 +169,7 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
         const bool punched = copies || may_be_punched(&s);
         if (!stamps && count < limit && punched)
             r = -EXDEV;
-        else if (s.kind == SEG_MISS || s.kind == SEG_CUT || count == limit ||
+        else if (s.kind == SEG_MISS || s.kind == SEG_TRUNCATED || count == limit ||
                  (s.kind == SEG_FILE && !client_trust_stayed(&s, now_ns)))
             r = -EAGAIN;
         else if (s.kind != SEG_ZEROS)

@@ -48,7 +48,7 @@ static int set_path(struct tree_walker *w, size_t n, struct curvine_text name)
     return r;
 }
 
-static void cut_path(struct tree_walker *w, size_t n)
+static void truncate_path(struct tree_walker *w, size_t n)
 {
     w->path.n = n;
     w->path.p[n] = '\0';
@@ -143,7 +143,7 @@ static int hold(struct tree_level *l, const struct curvine_dirent *e)
 void tree_walker_leave(struct tree_walker *w)
 {
     struct tree_level *l = w->level;
-    cut_path(w, l->path_n);
+    truncate_path(w, l->path_n);
     w->level = l->up;
     if (l->up)
         l->up->small_in_a_row = l->ended && l->weight < SMALL_NAMES ? min(l->up->small_in_a_row + 1, AHEAD_MAX) : 0;
@@ -161,7 +161,7 @@ int tree_walker_step(struct tree_walker *w)
     if (!l->next && !l->ended) {
         const int found = client_listing_next(&l->listing);
         if (found < 0 && !tree_is_gone(found)) {
-            cut_path(w, l->path_n);
+            truncate_path(w, l->path_n);
             return found;
         }
         l->ended = found <= 0;

@@ -204,9 +204,9 @@ int delegation_op_open(struct delegation_run *u, const struct msg_open *m)
     if (!S_ISREG(n->attr.mode) || m->flags & O_DIRECTORY || !delegation_may_access(u, n, mask) || n->open == UINT64_MAX)
         return DELEGATION_CANNOT;
     const unsigned number = (unsigned)__builtin_ctzll(~n->open);
-    const struct msg_setattr cut = {m->head, m->inode, SETATTR_SIZE,
-                                    .handle = mask & W_OK ? delegation_handle(m->inode, number) : 0};
-    int r = m->flags & O_TRUNC ? set_attributes(u, &cut) : 0;
+    const struct msg_setattr truncation = {m->head, m->inode, SETATTR_SIZE,
+                                           .handle = mask & W_OK ? delegation_handle(m->inode, number) : 0};
+    int r = m->flags & O_TRUNC ? set_attributes(u, &truncation) : 0;
     if (r)
         return r;
     n->open |= 1ull << number;

@@ -26,7 +26,7 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
         atomic_store(&b->file_end, file_end);
     }
     if (at >= file_end)
-        return (struct client_seg){.kind = SEG_CUT, .n = n, .block = b->index, .offset = offset};
+        return (struct client_seg){.kind = SEG_TRUNCATED, .n = n, .block = b->index, .offset = offset};
     return (struct client_seg){.kind = SEG_FILE,
                                .n = (uint32_t)min((uint64_t)n, file_end - at),
                                .block = b->index,

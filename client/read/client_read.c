@@ -97,8 +97,8 @@ static void fetch_rest(struct part *p)
 {
     struct client_io *io = p->io;
     const uint64_t position = io->request->offset + (uint64_t)(p->p - (uint8_t *)io->request->buffer);
-    const bool cut = position + p->n > io->inode->layout.size; /* a fetch would fill up with zeros */
-    if (!io->error && !io->expired && !cut && client_layout_ready(io->inode, p->block))
+    const bool is_truncated = position + p->n > io->inode->layout.size; /* a fetch would fill up with zeros */
+    if (!io->error && !io->expired && !is_truncated && client_layout_ready(io->inode, p->block))
         return fetch_part(p, (uint32_t)(p->at - p->map->fd_offset));
     client_delivery_collect(io);
     io->position = min(io->position, position);
@@ -323,7 +323,7 @@ static void read_go(struct client_io *io)
         }
         struct client_seg s = client_plan(in, io->position, io->end - io->position);
         /* A written block may end in a hole. Only the worker can tell that from a loss. */
-        if (s.kind == SEG_CUT && !client_extent_find(in, s.block)) {
+        if (s.kind == SEG_TRUNCATED && !client_extent_find(in, s.block)) {
             client_block_distrust(in, s.block);
             continue;
         }
@@ -338,7 +338,7 @@ static void read_go(struct client_io *io)
             client_delivery_add(io, p, &s, go_unless_waiting);
         else if (s.kind == SEG_FILE)
             io->error = read_file(io, &s);
-        else if (s.kind == SEG_CUT ? read_by_message(io, &s) : read_miss(io, &s))
+        else if (s.kind == SEG_TRUNCATED ? read_by_message(io, &s) : read_miss(io, &s))
             return;
         io->position += s.n;
     }

@@ -55,7 +55,7 @@ void client_blocks_let_go_of(struct client_inode *in);
 
 /* ---- client_plan.c ---- */
 
-enum client_seg_kind { SEG_ZEROS, SEG_BYTES, SEG_FILE, SEG_CUT, SEG_MISS };
+enum client_seg_kind { SEG_ZEROS, SEG_BYTES, SEG_FILE, SEG_TRUNCATED, SEG_MISS };
 
 /* A stretch of content and where it is: zeros, memory, a local worker's file (CUT: which has lost it), or nowhere yet. */
 struct client_seg {

@@ -143,7 +143,7 @@ static void fail_waiting(struct list *where, int error)
         list_entry(e, struct client_io, link)->error = error;
 }
 
-static bool cuts_them_off(const struct client_inode *in)
+static bool truncates_gathered(const struct client_inode *in)
 {
     list_for_each (e, &in->writer->barriers) {
         const struct curvine_request *q = container_of(e, struct client_call, lead.link)->request;
@@ -159,7 +159,7 @@ static void on_failed(struct client_inode *in, int error)
 {
     struct client_writer *w = in->writer;
     fail_waiting(&w->write_waiting, error);
-    if (cv_error_errno(error) == ESTALE || w->gather.last_try || w->lease.due || cuts_them_off(in) ||
+    if (cv_error_errno(error) == ESTALE || w->gather.last_try || w->lease.due || truncates_gathered(in) ||
         in->cv->state == CLIENT_CLOSING)
         return client_gather_drop(in, error);
     fail_waiting(&w->drain_waiting, error);
@@ -437,19 +437,19 @@ static void add_stretch(struct client_fill *f, struct client_io *io, struct buff
 static bool find_buffers(struct client_io *io, struct client_fill *f)
 {
     struct client_inode *in = io->inode;
-    const uint64_t cut = min(io->end, (io->position / BUFFER_BYTES + 1) * BUFFER_BYTES);
+    const uint64_t boundary = min(io->end, (io->position / BUFFER_BYTES + 1) * BUFFER_BYTES);
     struct buffer *b = last(&in->writer->gather);
     if (b && !b->closed)
-        b->closed = !buffer_reserve(in->cv->content, b, cut);
-    if ((!b || b->closed) && !(b = buffer_new(in, io->position, cut)))
+        b->closed = !buffer_reserve(in->cv->content, b, boundary);
+    if ((!b || b->closed) && !(b = buffer_new(in, io->position, boundary)))
         return false;
-    struct buffer *second = cut < io->end ? buffer_new(in, cut, io->end) : NULL;
-    if (cut < io->end && !second) {
+    struct buffer *second = boundary < io->end ? buffer_new(in, boundary, io->end) : NULL;
+    if (boundary < io->end && !second) {
         if (!b->io.inode)
             free_memory(in->cv, b);
         return false;
     }
-    add_stretch(f, io, b, cut);
+    add_stretch(f, io, b, boundary);
     if (second)
         add_stretch(f, io, second, io->end);
     return true;

@@ -266,16 +266,17 @@ int s3_list_uploads(struct call *c)
     limit = min(limit, (uint64_t)PAGE_MAX);
     for (size_t i = 0; limit && i < all.n / sizeof(last); i++) {
         struct found_upload u = ((const struct found_upload *)all.p)[i];
-        const char *cut = *delimiter ? strstr(u.key + strlen(prefix), delimiter) : NULL;
-        if (cut)
+        const char *delimiter_at = *delimiter ? strstr(u.key + strlen(prefix), delimiter) : NULL;
+        if (delimiter_at)
             u = (struct found_upload){
-                arena_copy(c->arena, (struct text){u.key, (uint32_t)(cut - u.key + strlen(delimiter))}), ""};
-        if ((*after.id ? by_key_and_id(&u, &after) : strcmp(u.key, after.key)) <= 0 || (cut && equals(u.key, last.key)))
+                arena_copy(c->arena, (struct text){u.key, (uint32_t)(delimiter_at - u.key + strlen(delimiter))}), ""};
+        if ((*after.id ? by_key_and_id(&u, &after) : strcmp(u.key, after.key)) <= 0 ||
+            (delimiter_at && equals(u.key, last.key)))
             continue;
         if ((truncated = count++ == limit))
             break;
         last = (struct found_upload){u.key, ((const struct found_upload *)all.p)[i].id};
-        cut ? call_put_common_prefix(c, &prefixes, u.key) : put_upload(c, &out, &u);
+        delimiter_at ? call_put_common_prefix(c, &prefixes, u.key) : put_upload(c, &out, &u);
     }
     put_text(&out, text_in(&prefixes));
     xml_put(&out, "Bucket", c->at.bucket);

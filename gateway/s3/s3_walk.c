@@ -40,11 +40,11 @@ static int visit_one(struct level *l, const char *name, const struct curvine_att
 {
     struct walk *w = l->w;
     const size_t n = (size_t)(stpcpy(stpcpy(w->key + l->at, name), S_ISDIR(attr->mode) ? "/" : "") - w->key);
-    char *cut = *w->delimiter ? strstr(w->key + strlen(w->prefix), w->delimiter) : NULL;
+    char *delimiter_at = *w->delimiter ? strstr(w->key + strlen(w->prefix), w->delimiter) : NULL;
     if (n > KEY_MAX)
         return 0;
-    if (cut) {
-        cut[strlen(w->delimiter)] = '\0';
+    if (delimiter_at) {
+        delimiter_at[strlen(w->delimiter)] = '\0';
         return show(w, NULL, NULL);
     }
     if (!S_ISDIR(attr->mode))

@@ -301,7 +301,7 @@ int journal_tail_check(const struct journal_store *s, struct journal_check *chec
     return 0;
 }
 
-int journal_tail_cut(struct journal_store *s, uint64_t from)
+int journal_tail_truncate(struct journal_store *s, uint64_t from)
 {
     const struct journal_state *t = &s->state;
     struct journal_unit unit = {.term = t->term, .vote = t->vote, .commit = t->commit, .truncate_from = from};

@@ -57,4 +57,4 @@ int journal_rejoin(const char *dir, struct uuid cluster, uint32_t incarnation, s
 int journal_tail_check(const struct journal_store *s, struct journal_check *check, struct buf *why, uint64_t *ret_from);
 
 /* Cut it. The store is open for writing (with no_check). Errors: fatal. */
-int journal_tail_cut(struct journal_store *s, uint64_t from);
+int journal_tail_truncate(struct journal_store *s, uint64_t from);

@@ -403,7 +403,7 @@ int tool_repair_tail(struct tool *t)
     status = confirm(t, st->cluster);
     if (status != TOOL_OK)
         return status;
-    r = journal_tail_cut(s, from);
+    r = journal_tail_truncate(s, from);
     if (r < 0)
         return tool_failed(t, r, NULL);
     printf("cut: the log ends at entry %" PRIu64 " now\n", st->last);

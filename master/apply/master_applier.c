@@ -169,8 +169,8 @@ static void on_effect(void *arg, const struct meta_effect *e)
     COUNT(s, effects, 1);
     if (e->kind == META_EFFECT_SESSION_CLOSED)
         master_leases_end(&s->core->leases, e->session);
-    if (e->kind == META_EFFECT_TRUNCATED && s->o.cut)
-        s->o.cut(s->o.cut_arg, e->inode, e->a);
+    if (e->kind == META_EFFECT_TRUNCATED && s->o.on_truncate)
+        s->o.on_truncate(s->o.on_truncate_arg, e->inode, e->a);
     if (e->kind == META_EFFECT_SESSION_CLOSED && s->o.sessions)
         master_sessions_forget(s->o.sessions, e->session);
     else if (e->kind == META_EFFECT_PURGED && e->a && s->o.workers)

@@ -47,8 +47,8 @@ struct master_applier_options {
     struct master_workers *workers; /* may be NULL */
     struct master_ufs *ufs;         /* may be NULL */
     /* On the apply thread: committed, the inode was cut to this size. May be NULL. */
-    void (*cut)(void *cut_arg, uint64_t inode, uint64_t size);
-    void *cut_arg;
+    void (*on_truncate)(void *on_truncate_arg, uint64_t inode, uint64_t size);
+    void *on_truncate_arg;
     /* On the apply thread: the node cannot continue (logged already): a log entry it cannot read, another cluster's
      * journal. */
     void (*failed)(void *arg, int error);

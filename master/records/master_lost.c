@@ -191,7 +191,7 @@ static void take_report(struct master_lost *l, const struct news *n)
     review(l, &f, true);
 }
 
-static void take_cut(struct master_lost *l, const struct news *n)
+static void take_truncation(struct master_lost *l, const struct news *n)
 {
     struct file f;
     if (find_file(l, n->block.inode, &f) &&
@@ -205,7 +205,7 @@ static void tick(struct master_lost *l, const struct buf *inbox)
     struct file f;
     for (size_t at = 0; at < inbox->n; at += sizeof(struct news)) {
         const struct news *n = (const void *)(inbox->p + at);
-        (n->worker ? take_report : take_cut)(l, n);
+        (n->worker ? take_report : take_truncation)(l, n);
     }
     for (uint64_t until_ns = clock_ns() + REVIEW_NS; clock_ns() < until_ns; l->reviewed = f.inode) {
         if (!next_file(l, l->reviewed, &f)) {
@@ -250,7 +250,7 @@ void master_lost_found(struct master_lost *l, uint64_t inode, uint32_t block)
     post(l, &(struct news){.worker = ALL_WORKERS, .block = {inode, block}});
 }
 
-void master_lost_cut(void *lost, uint64_t inode, uint64_t size)
+void master_lost_on_truncate(void *lost, uint64_t inode, uint64_t size)
 {
     post(lost, &(struct news){.size = size, .block.inode = inode});
 }

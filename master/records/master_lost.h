@@ -33,7 +33,7 @@ void master_lost_receive(struct master_lost *l, const struct msg_worker_heartbea
 /* A repair has found no replica with all of this block. */
 void master_lost_found(struct master_lost *l, uint64_t inode, uint32_t block);
 /* For the apply thread: the inode was cut to this size. */
-void master_lost_cut(void *lost, uint64_t inode, uint64_t size);
+void master_lost_on_truncate(void *lost, uint64_t inode, uint64_t size);
 
 /* Of those that have a name. */
 uint32_t master_lost_count(struct master_core *core);

@@ -25,7 +25,7 @@ void top_events_fini(struct top_events *e)
     *e = (struct top_events){0};
 }
 
-static struct text cut(struct text text, uint32_t n)
+static struct text shorten(struct text text, uint32_t n)
 {
     return (struct text){text.p, min(text.n, n)};
 }
@@ -81,9 +81,9 @@ void top_events_add(struct top_events *e, const struct top_event *event)
     rows_number(&k->row, F_id, k->serial);
     rows_number(&k->row, F_level, event->level);
     rows_number(&k->row, F_repeats, k->repeats);
-    rows_text(&k->row, F_name, cut(event->name, TOP_NAME_BYTES));
-    rows_text(&k->row, F_code, cut(event->code, CODE_BYTES));
-    rows_text(&k->row, F_text, cut(event->text, TEXT_BYTES));
+    rows_text(&k->row, F_name, shorten(event->name, TOP_NAME_BYTES));
+    rows_text(&k->row, F_code, shorten(event->code, CODE_BYTES));
+    rows_text(&k->row, F_text, shorten(event->text, TEXT_BYTES));
 }
 
 void top_events_write(const struct top_events *e, bool administrator, uint64_t now_ns, uint64_t wall_ns, struct rows *w)

@@ -116,7 +116,7 @@ void delegation_listed(struct run *u, const struct meta_inode *i)
         !session_find(&u->m->sessions, i->delegation_session))
         return;
     u->q->barrier.refused = true;
-    u->lease_cut_ms = u->m->options.lease_ms;
+    u->lease_reduction_ms = u->m->options.lease_ms;
 }
 
 bool delegation_may_refuse(struct run *u, const struct meta_inode *i)

@@ -172,7 +172,7 @@ static bool may_claim(const struct changes_run *t, const struct meta_inode *d)
     const struct meta *m = u->m;
     return !m->full && !u->q->rights.squash /* the mount would not answer as we do */ &&
            u->now_ns >= m->no_claims_until_ns && t->log.ids_to && is_plain_and_empty(d) &&
-           attachment_allows_early(u, d->attachment) && !writeback_is_cutting(u, d->attachment) &&
+           attachment_allows_early(u, d->attachment) && !writeback_is_at_cutoff(u, d->attachment) &&
            !eviction_limit(m, d->attachment) && (!u->q->one_user || d->uid == t->msg.head.uid) &&
            (t->msg.budgets || !quota_within(u, d)) && !handle_any(&m->sessions, d->id) &&
            !notice_others_know(u, d->id) && !catalog_has(u, d);

@@ -166,14 +166,15 @@ static uint32_t changes_of(uint32_t valid, const struct meta_inode *i, uint32_t 
 }
 
 /* What stays of the inline content, for the response; before the row is changed. */
-static int keep_inline(struct run *u, const struct cut *c)
+static int keep_inline(struct run *u, const struct truncation *c)
 {
     u->q->data.n = 0;
     return c->inlined.n ? buf_append(&u->q->data, c->inlined.p, min((uint64_t)c->inlined.n, c->size)) : 0;
 }
 
 /* Where the end lies now. */
-static int fill_size_response(struct run *u, const struct meta_inode *i, const struct cut *c, struct rec_layout *l)
+static int fill_size_response(struct run *u, const struct meta_inode *i, const struct truncation *c,
+                              struct rec_layout *l)
 {
     layout_head(u, i, true, l);
     l->first_block = c->boundary;
@@ -245,7 +246,7 @@ int op_setattr(struct run *u)
     const struct meta_caller *c = &u->q->caller;
     uint32_t v = msg->valid;
     struct meta_inode i;
-    struct cut cut = {0};
+    struct truncation truncation = {0};
     if (v & ~(uint32_t)SETATTR_ALL)
         return -EINVAL;
     int r = read_target(u, msg->inode, &i);
@@ -260,22 +261,22 @@ int op_setattr(struct run *u)
     if (r == 0 && v & SETATTR_SIZE)
         r = quota_check_size(u, &i, msg->size);
     if (r == 0 && v & SETATTR_SIZE)
-        r = cut_see(u, &i, msg->size, &cut);
+        r = truncation_read(u, &i, msg->size, &truncation);
     if (r < 0)
         return r;
-    int capability = cut.capability ? 0 : v & (SETATTR_UID | SETATTR_GID) ? read_capability(u, &i) : -ENOENT;
+    int capability = truncation.capability ? 0 : v & (SETATTR_UID | SETATTR_GID) ? read_capability(u, &i) : -ENOENT;
     if (capability < 0 && capability != -ENOENT)
         return capability;
     if (u->dry)
         return 0;
     if (v) {
-        r = cut_reserve(u, &cut, 2, PUT_INODE_BYTES + PUT_NAME_BYTES);
-        r = r ? r : keep_inline(u, &cut);
+        r = truncation_reserve(u, &truncation, 2, PUT_INODE_BYTES + PUT_NAME_BYTES);
+        r = r ? r : keep_inline(u, &truncation);
         if (r < 0)
             return r;
         const uint32_t old_mode = i.mode;
         if (v & SETATTR_SIZE)
-            cut_put(u, &i, &cut, msg->handle);
+            truncation_put(u, &i, &truncation, msg->handle);
         if (v & (SETATTR_UID | SETATTR_GID))
             set_owner(u, msg, &i);
         if (v & SETATTR_MODE)
@@ -287,7 +288,7 @@ int op_setattr(struct run *u)
             i.flags |= INODE_LOCAL_ATTRS;
         if (v & (SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_MTIME))
             writeback_attributes(u, &i, changes_of(v, &i, old_mode));
-        if (capability == 0 && !cut.capability)
+        if (capability == 0 && !truncation.capability)
             put_no_capability(u, &i);
         i.ctime_ns = inode_time(u);
         put_inode(u, &i);
@@ -296,5 +297,5 @@ int op_setattr(struct run *u)
     u->result.inode = i.id;
     attr_fill(u, &a->attr, &i);
     a->lease_ms = u->m->options.lease_ms;
-    return v & SETATTR_SIZE ? fill_size_response(u, &i, &cut, &a->layout) : 0;
+    return v & SETATTR_SIZE ? fill_size_response(u, &i, &truncation, &a->layout) : 0;
 }

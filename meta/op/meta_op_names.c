@@ -16,8 +16,8 @@
 static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *i)
 {
     const uint64_t allowed_ns = max_staleness_ns(u, i->attachment), now = u->q->as_of_ns;
-    if (!S_ISREG(i->mode) || !read_only(u, i->attachment) || allowed_ns == UINT64_MAX || !now || u->lease_cut_ms ||
-        u->q->barrier.refused || !u->q->barrier.mark.stamp)
+    if (!S_ISREG(i->mode) || !read_only(u, i->attachment) || allowed_ns == UINT64_MAX || !now ||
+        u->lease_reduction_ms || u->q->barrier.refused || !u->q->barrier.mark.stamp)
         return 0;
     const struct fresh_verdict v = judge_names(u, i->parent, i->id, allowed_ns);
     return (uint32_t)min((v.left_ns - min(v.margin_ns, v.left_ns)) / 1000000, (uint64_t)LEASE_TERM_MS);

@@ -52,13 +52,14 @@ static int check_open(const struct run *u, const struct meta_inode *i, uint32_t 
 }
 
 /* What opening changes: with O_TRUNC the content, otherwise nothing. */
-static int read_opening(struct run *u, struct meta_inode *i, uint32_t flags, struct cut *cut, struct rec_layout *layout)
+static int read_opening(struct run *u, struct meta_inode *i, uint32_t flags, struct truncation *truncation,
+                        struct rec_layout *layout)
 {
     int r = S_ISREG(i->mode) ? writeback_read_opening(u, i, !(flags & (O_ACCMODE | O_TRUNC))) : 0;
     if (r < 0)
         return r;
     if (flags & O_TRUNC && S_ISREG(i->mode))
-        return cut_see(u, i, 0, cut);
+        return truncation_read(u, i, 0, truncation);
     return layout_read(u, i, 0, EXTENTS_OPEN, (flags & O_ACCMODE) != O_RDONLY, layout);
 }
 
@@ -92,18 +93,18 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
 }
 
 /* Give a handle on an inode that is there, truncated if asked for. */
-static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, struct cut *cut, uint64_t *handle,
-                         struct rec_layout *layout)
+static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, struct truncation *truncation,
+                         uint64_t *handle, struct rec_layout *layout)
 {
     bool truncate = flags & O_TRUNC && S_ISREG(i->mode);
-    int r = truncate ? cut_reserve(u, cut, 2, 2 * PUT_INODE_BYTES) : 0;
+    int r = truncate ? truncation_reserve(u, truncation, 2, 2 * PUT_INODE_BYTES) : 0;
     if (r == 0)
         r = handle_new(u, i, flags, handle);
     struct handle *h = r == 0 ? handle_find(&u->m->sessions, *handle) : NULL;
     if (h && h->reopened_ns)
         writeback_reopened(u, i);
     if (r == 0 && truncate) {
-        cut_put(u, i, cut, mask_of(flags) & MAY_WRITE ? *handle : 0);
+        truncation_put(u, i, truncation, mask_of(flags) & MAY_WRITE ? *handle : 0);
         put_inode(u, i);
         layout_head(u, i, (flags & O_ACCMODE) != O_RDONLY, layout);
     }
@@ -119,19 +120,19 @@ int op_open(struct run *u)
     const struct msg_open *msg = &u->q->message.open;
     struct msg_open_response *a = &u->q->response.open;
     struct meta_inode i;
-    struct cut cut = {0};
+    struct truncation truncation = {0};
     int r = read_target(u, msg->inode, &i);
     if (r == 0)
         r = check_open(u, &i, msg->flags & ~(uint32_t)O_CREAT);
     if (r == 0)
-        r = read_opening(u, &i, msg->flags, &cut, &a->layout);
+        r = read_opening(u, &i, msg->flags, &truncation, &a->layout);
     if (r == 0 && !msg->base.next_version) /* without a handle, uncommitted writes would be lost */
         r = writeback_delays_open(u, i.attachment, msg->flags);
     if (r != 0 || u->dry)
         return r > 0 ? -CV_TOO_MUCH_UNSAVED : r;
     r = msg->flags & OPEN_ONE_STATE ? overwrite_stop(u, &i) : 0;
     if (r == 0)
-        r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);
+        r = open_existing(u, &i, msg->flags, &truncation, &a->handle, &a->layout);
     if (r < 0)
         return r;
     handle_returns(u, &i, a->handle, &msg->base);
@@ -196,7 +197,7 @@ int op_create(struct run *u)
     const struct msg_create *msg = &u->q->message.create;
     struct msg_create_response *a = &u->q->response.create;
     struct meta_inode dir, i;
-    struct cut cut = {0};
+    struct truncation truncation = {0};
     int r = msg->flags & OPEN_UNNAMED ? read_unnamed(u, msg, &dir) : read_new_name(u, msg->parent, msg->name, &dir);
     bool exists = r == -EEXIST && !(msg->flags & O_EXCL) && !u->logged;
     if (exists)
@@ -204,7 +205,7 @@ int op_create(struct run *u)
     if (r == 0 && exists)
         r = check_open(u, &i, msg->flags | O_CREAT);
     if (r == 0 && exists)
-        r = read_opening(u, &i, msg->flags, &cut, &a->layout);
+        r = read_opening(u, &i, msg->flags, &truncation, &a->layout);
     uint64_t credit = 0;
     if (r == 0 && !exists)
         r = msg->name.n ? writeback_first_admit_name(u, &dir, msg->name) : read_credit(u, msg, &dir, &credit);
@@ -217,7 +218,7 @@ int op_create(struct run *u)
     if (r && delegation_may_refuse(u, &dir))
         return -CV_TOO_MUCH_UNSAVED;
     if (exists) {
-        r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);
+        r = open_existing(u, &i, msg->flags, &truncation, &a->handle, &a->layout);
         u->result.inode = i.id;
         u->result.other = dir.id;
         attr_fill(u, &a->attr, &i);

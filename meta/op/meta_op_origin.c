@@ -115,7 +115,7 @@ static bool is_named(const struct meta_extent *row, uint64_t worker)
 }
 
 /* Of a block without a row. A new leader does not repeat the drops that the former one has not delivered. */
-static bool is_cut_off(const struct meta *m, const struct rec_held_block *h, const struct meta_inode *i)
+static bool is_truncated_away(const struct meta *m, const struct rec_held_block *h, const struct meta_inode *i)
 {
     return max(h->version, h->epoch) < i->epoch && !given_up(m, h->epoch, 0);
 }
@@ -158,7 +158,7 @@ static int judge(struct run *u, uint64_t worker, const struct buf *unreported, c
         meta_worker_duty(m, worker) == WORKER_DRAINING; /* readers may still look here for a block that has moved */
     r = i.flags & INODE_HAS_EXTENTS ? extent_read(u, h->inode, h->index, &row) : -ENOENT;
     if (r == -ENOENT)
-        *ret = young && !is_cut_off(m, h, &i) && !given_up(m, h->epoch, i.epoch) ? BLOCK_KEEP : BLOCK_DROP;
+        *ret = young && !is_truncated_away(m, h, &i) && !given_up(m, h->epoch, i.epoch) ? BLOCK_KEEP : BLOCK_DROP;
     else if (r == 0 && is_given_up(m, h, &row))
         *ret = BLOCK_GIVEN_UP;
     else if (r == 0)

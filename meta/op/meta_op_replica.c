@@ -85,8 +85,8 @@ static int mark_rows(struct marking *k, enum mark_pass pass)
     uint8_t first[META_KEY_MAX];
     bool more = wire_list_next(rec_stale_block_desc(), &rest, &named), all = k->msg->flags & STALE_UNSYNCED;
     uint32_t first_n = meta_key_extent(k->inode.id, more && !all ? named.index : 0, first);
-    int r =
-        scan_init(&s, k->u, META_TABLE_extent, key_of(first, first_n), 8, all ? CUT_ROWS_MAX : rest.count + 2, false);
+    int r = scan_init(&s, k->u, META_TABLE_extent, key_of(first, first_n), 8, all ? TRUNCATE_ROWS_MAX : rest.count + 2,
+                      false);
     while (r == 0 && (more || all) && (r = scan_next(&s, &key, &value)) == 0) {
         struct meta_extent row;
         uint32_t index = get_be32(key.p + 8);

@@ -10,8 +10,9 @@
 static int plan(struct run *u, uint32_t attachment, const struct meta_writeback_counters *counters)
 {
     if (counters->generation)
-        return counters->queued || counters->entries || counters->cut_wanted_ns || counters->converting ? ledger_take(u)
-                                                                                                        : 0;
+        return counters->queued || counters->entries || counters->cutoff_wanted_ns || counters->converting
+                   ? ledger_take(u)
+                   : 0;
     if (writeback_gets_ledger(u, attachment) && !notice_inheriting(u)) /* it has to know the open files */
         return ledger_begin_conversion(u, attachment);
     if (u->q->changed || !(counters->queued || counters->round_state || counters->round_wanted_ns))

@@ -248,7 +248,7 @@ int layout_read(struct run *u, const struct meta_inode *i, uint32_t first, uint3
 /* --- a new size ----------------------------------------------------------------------------------------------------------- */
 
 /* See, or if `remove` remove, the rows after the new end. */
-static int cut_rows(struct run *u, const struct meta_inode *i, struct cut *c, bool remove)
+static int truncate_rows(struct run *u, const struct meta_inode *i, struct truncation *c, bool remove)
 {
     struct scan s;
     uint8_t key[META_KEY_MAX];
@@ -273,7 +273,7 @@ static int cut_rows(struct run *u, const struct meta_inode *i, struct cut *c, bo
             put_no_row(u, META_TABLE_extent, key_of(key, k.n));
         else if ((r = meta_extent_decode(value, &gone)) == 0)
             c->allocated += gone.valid_length - gone.holes;
-        if (++n > CUT_ROWS_MAX)
+        if (++n > TRUNCATE_ROWS_MAX)
             r = -EFBIG;
     }
     scan_fini(&s);
@@ -281,10 +281,11 @@ static int cut_rows(struct run *u, const struct meta_inode *i, struct cut *c, bo
     return r == -ENODATA ? 0 : r;
 }
 
-int cut_see(struct run *u, struct meta_inode *i, uint64_t size, struct cut *ret)
+int truncation_read(struct run *u, struct meta_inode *i, uint64_t size, struct truncation *ret)
 {
-    *ret = (struct cut){.size = size, .boundary = (uint32_t)min(size >> block_shift_of(i), (uint64_t)UINT32_MAX)};
-    int r = writeback_admit_cut(u, i, size);
+    *ret =
+        (struct truncation){.size = size, .boundary = (uint32_t)min(size >> block_shift_of(i), (uint64_t)UINT32_MAX)};
+    int r = writeback_admit_truncation(u, i, size);
     if (r < 0 || (r = pause_for_truncation(u, i->id)) < 0)
         return r;
     r = read_capability(u, i);
@@ -292,16 +293,16 @@ int cut_see(struct run *u, struct meta_inode *i, uint64_t size, struct cut *ret)
     if (r < 0 && r != -ENOENT)
         return r;
     r = inline_read(u, i, &ret->inlined);
-    return r == 0 && i->flags & INODE_HAS_EXTENTS ? cut_rows(u, i, ret, false) : r;
+    return r == 0 && i->flags & INODE_HAS_EXTENTS ? truncate_rows(u, i, ret, false) : r;
 }
 
-int cut_reserve(struct run *u, const struct cut *c, uint32_t rows, uint64_t bytes)
+int truncation_reserve(struct run *u, const struct truncation *c, uint32_t rows, uint64_t bytes)
 {
     return put_reserve(u, rows + c->rows + 3,
                        bytes + 32ull * c->rows + EXTENT_BYTES + PUT_NAME_BYTES + INLINE_MAX + 32);
 }
 
-static void cut_inline(struct run *u, struct meta_inode *i, const struct cut *c)
+static void truncate_inline(struct run *u, struct meta_inode *i, const struct truncation *c)
 {
     uint8_t key[META_KEY_MAX], value[INLINE_MAX + 1] = {META_ROW_VERSION};
     if (c->inlined.n <= c->size || !c->inlined.n)
@@ -316,22 +317,22 @@ static void cut_inline(struct run *u, struct meta_inode *i, const struct cut *c)
 }
 
 /* Programs truncate a lock file at each try. That must not cost an upload. A mount has counted a logged change already. */
-static bool changes_only_times(const struct run *u, const struct meta_inode *i, const struct cut *c)
+static bool changes_only_times(const struct run *u, const struct meta_inode *i, const struct truncation *c)
 {
     return !c->size && !i->size && !(i->flags & INODE_HAS_EXTENTS) && !u->logged && !c->capability &&
            i->mode == mode_after_write(&u->q->caller, i) && writeback_is_on(u, i->attachment);
 }
 
-void cut_put(struct run *u, struct meta_inode *i, struct cut *c, uint64_t handle)
+void truncation_put(struct run *u, struct meta_inode *i, struct truncation *c, uint64_t handle)
 {
     uint32_t inside = (uint32_t)(c->size & ((1ull << block_shift_of(i)) - 1));
     const bool same = changes_only_times(u, i, c), shrinks = c->size < i->size;
     const bool had_blocks = i->flags & INODE_HAS_EXTENTS;
     pause_end(u, i->id, PAUSE_TRUNCATE);
-    cut_inline(u, i, c);
+    truncate_inline(u, i, c);
     if (had_blocks) {
         i->epoch = next_epoch(u, i);
-        int r = c->rows ? cut_rows(u, i, c, true) : 0;
+        int r = c->rows ? truncate_rows(u, i, c, true) : 0;
         assert(r == 0);
         if (c->has_boundary) {
             struct meta_extent before = c->extent;

@@ -46,7 +46,7 @@ int writer_describe(const struct meta *m, const struct handle *h, const struct m
 #define EXTENT_BYTES (META_EXTENT_MAX + 32) /* to reserve for an extent row */
 
 /* Setting the size. First see what it takes away, then reserve for it, then put (all but the inode's row). */
-struct cut {
+struct truncation {
     uint64_t size;
     uint32_t rows, boundary; /* extent rows after the new end; the block it lies in */
     bool capability, has_boundary;
@@ -54,8 +54,8 @@ struct cut {
     uint64_t allocated;        /* by the rows that go */
     struct text inlined;
 };
-#define CUT_ROWS_MAX 65536u
-/* Errors: -EFBIG too many rows go; those of writeback_admit_cut(). */
-int cut_see(struct run *u, struct meta_inode *i, uint64_t size, struct cut *ret);
-int cut_reserve(struct run *u, const struct cut *c, uint32_t rows, uint64_t bytes);
-void cut_put(struct run *u, struct meta_inode *i, struct cut *c, uint64_t handle); /* handle 0: by path */
+#define TRUNCATE_ROWS_MAX 65536u
+/* Errors: -EFBIG too many rows go; those of writeback_admit_truncation(). */
+int truncation_read(struct run *u, struct meta_inode *i, uint64_t size, struct truncation *ret);
+int truncation_reserve(struct run *u, const struct truncation *c, uint32_t rows, uint64_t bytes);
+void truncation_put(struct run *u, struct meta_inode *i, struct truncation *c, uint64_t handle); /* handle 0: by path */

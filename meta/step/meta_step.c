@@ -161,7 +161,7 @@ static bool is_old(struct run *u, const struct meta_inode *dir, uint64_t child, 
         v = judge_names(u, dir->id, child, allowed);
     const uint64_t lease = u->m->options.lease_ms;
     *oldest = v.oldest_ns;
-    u->lease_cut_ms = max(u->lease_cut_ms, (uint32_t)(lease - min(v.left_ns / 1000000, lease)));
+    u->lease_reduction_ms = max(u->lease_reduction_ms, (uint32_t)(lease - min(v.left_ns / 1000000, lease)));
     return !v.fresh && !may_be_old(u, dir);
 }
 
@@ -260,7 +260,7 @@ static int not_here(struct run *u, const struct meta_inode *dir, struct text nam
         if (!is_guessed(u, dir))
             return -ENOENT;
         oldest = began_ns(u);
-        u->lease_cut_ms = u->m->options.lease_ms;
+        u->lease_reduction_ms = u->m->options.lease_ms;
     }
     const enum meta_sought sought = origin_is_bucket(u, dir->attachment) ? sought_of(u, name) : SOUGHT_ANY;
     if (was_requested(u, dir->id, name)) {

@@ -63,7 +63,7 @@ bool writeback_is_paused(const struct run *u, uint32_t attachment);
 
 /* An upload may be reading the file (writeback_hold.c). Call these before a change of content, also in the dry run. They may change *i,
  * which the caller puts with its change. Errors: -CV_STORE_WORKS ask again; those of read_*. */
-int writeback_admit_cut(struct run *u, struct meta_inode *i, uint64_t size);
+int writeback_admit_truncation(struct run *u, struct meta_inode *i, uint64_t size);
 int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg);
 /* patient: the client waits while there is progress. Returns 1 if the change spoils an upload. */
 int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_range blocks, bool patient);
@@ -95,7 +95,7 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i);
 /* May this session open a removed file that nobody has open? Only a worker may, while the store is still to get the file. */
 bool writeback_may_open_removed(const struct session *s, const struct meta_inode *i);
 /* Is a cut about to happen? Then no mount may claim a directory. */
-bool writeback_is_cutting(const struct run *u, uint32_t attachment);
+bool writeback_is_at_cutoff(const struct run *u, uint32_t attachment);
 /* The prefix of the rows that a detached attachment has left, to be purged with this orphan. 0: there are none. */
 uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX]);
 

@@ -294,7 +294,7 @@ int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_ran
     return -CV_STORE_WORKS;
 }
 
-int writeback_admit_cut(struct run *u, struct meta_inode *i, uint64_t size)
+int writeback_admit_truncation(struct run *u, struct meta_inode *i, uint64_t size)
 {
     if (size >= i->size || !i->writeback_due_ns || !writeback_is_on(u, i->attachment))
         return 0;

@@ -374,11 +374,11 @@ bool writeback_may_open_removed(const struct session *s, const struct meta_inode
            text_equal(who.program, TEXT(WRITEBACK_PROGRAM));
 }
 
-bool writeback_is_cutting(const struct run *u, uint32_t attachment)
+bool writeback_is_at_cutoff(const struct run *u, uint32_t attachment)
 {
     const struct meta_writeback_counters counters = writeback_counters(u, attachment);
     return !writeback_paused(u, &counters) &&
-           ((counters.cut_wanted_ns && !counters.outdated) || rounds_is_cutting(u, &counters));
+           ((counters.cutoff_wanted_ns && !counters.outdated) || rounds_is_at_cutoff(u, &counters));
 }
 
 bool writeback_is_waste(const struct run *u, const struct meta_inode *i)

@@ -11,4 +11,4 @@ void rounds_left(struct run *u, const struct meta_inode *i, bool removed);
 void rounds_item_put(struct writeback_item *t);
 /* Puts or removes at most WRITEBACK_INDEX_ROWS rows. */
 void rounds_index_put(struct run *u, const struct meta_inode *i, struct text key, bool claimed);
-bool rounds_is_cutting(const struct run *u, const struct meta_writeback_counters *counters);
+bool rounds_is_at_cutoff(const struct run *u, const struct meta_writeback_counters *counters);

@@ -59,7 +59,7 @@ bool object_header_is_kept(struct text name)
 }
 
 /* Takes the text up to the first separator, and that, too. */
-static struct text cut(struct text *rest, char separator)
+static struct text split_off(struct text *rest, char separator)
 {
     if (!rest->n)
         return TEXT("");
@@ -73,10 +73,10 @@ static bool next_field(struct text *rest, struct text *ret_name, struct text *re
 {
     if (!rest->n)
         return false;
-    *ret_value = cut(rest, '\n');
-    *ret_name = cut(ret_value, ':');
+    *ret_value = split_off(rest, '\n');
+    *ret_name = split_off(ret_value, ':');
     if (ret_value->n && ret_value->p[0] == ' ')
-        cut(ret_value, ' ');
+        split_off(ret_value, ' ');
     return true;
 }
 
@@ -121,10 +121,10 @@ uint64_t object_record_part_bytes(struct text record, uint64_t size)
 
 bool object_record_part_sums(struct text record, uint64_t parts, struct object_part_sums *ret)
 {
-    struct text tag = cut(&record, '\n');
-    cut(&tag, ' ');
-    const struct text algorithm = cut(&tag, ' '), values = field_of(record, FIELD_PART_SUMS);
-    const uint32_t stride = cut(&(struct text){values.p, values.n}, ',').n + 1;
+    struct text tag = split_off(&record, '\n');
+    split_off(&tag, ' ');
+    const struct text algorithm = split_off(&tag, ' '), values = field_of(record, FIELD_PART_SUMS);
+    const uint32_t stride = split_off(&(struct text){values.p, values.n}, ',').n + 1;
     if (stride == 1 || stride > SUM_TEXT_MAX || values.n != parts * stride)
         return false;
     for (uint32_t n = 0; n < values.n; n++)
@@ -158,9 +158,9 @@ static int add_line(struct buf *out, struct text name, const char *colon, struct
 
 int object_record_to_description(struct text record, bool whole, struct buf *out)
 {
-    struct text tag = cut(&record, '\n');
-    cut(&tag, ' ');
-    const struct text algorithm = cut(&tag, ' '), checksum = field_of(record, FIELD_CHECKSUM);
+    struct text tag = split_off(&record, '\n');
+    split_off(&tag, ' ');
+    const struct text algorithm = split_off(&tag, ' '), checksum = field_of(record, FIELD_CHECKSUM);
     int r =
         field_of(record, "content-type").n ? 0 : add_line(out, TEXT("content-type"), ": ", TEXT("binary/octet-stream"));
     for (size_t n = 0; r == 0 && n < array_size(checksums); n++)
@@ -196,7 +196,7 @@ int object_record_of_description(struct text description, struct text etag, stru
 
 int object_record_inherit(struct text record, bool with_encoding, struct buf *out)
 {
-    cut(&record, '\n');
+    split_off(&record, '\n');
     int r = min(buf_printf(out, "\n" FIELD_INHERITED ":1\n"), 0);
     for (struct text name, value; r == 0 && next_field(&record, &name, &value);) {
         const bool of_old_content = text_equal(name, TEXT("x-amz-meta-md5chksum")) || /* rclone's */
@@ -209,7 +209,7 @@ int object_record_inherit(struct text record, bool with_encoding, struct buf *ou
 
 static int with_field(struct text record, const char *field, struct text wanted, struct buf *out)
 {
-    const struct text tag = cut(&record, '\n');
+    const struct text tag = split_off(&record, '\n');
     int r = min(buf_printf(out, TEXT_FMT "\n", TEXT_ARG(tag)), 0);
     for (struct text name, value; r == 0 && next_field(&record, &name, &value);)
         if (!text_equal(name, text_of(field)))

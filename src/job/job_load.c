@@ -73,7 +73,7 @@ static int request_from_holder(struct job_pass *p, const struct part *part, stru
 
 /* ---- the parts of a file ---------------------------------------------------------------------------------------------------------- */
 
-struct cutting {
+struct splitting {
     struct job_pass *pass;
     struct buf parts;
     uint64_t bytes;
@@ -81,7 +81,7 @@ struct cutting {
 
 static int add_part(const struct block_place *place, void *arg)
 {
-    struct cutting *c = arg;
+    struct splitting *c = arg;
     const struct rec_block *b = &place->block;
     const struct job_range range = job_range_of(c->pass->spec, b->file_bytes);
     /* Written data is nowhere but in the cache: there is nothing to load, but something to verify. */
@@ -95,7 +95,7 @@ static int add_part(const struct block_place *place, void *arg)
     return buf_append(&c->parts, &part, sizeof(part));
 }
 
-static int add_parts(struct cutting *c, const struct job_item *item)
+static int add_parts(struct splitting *c, const struct job_item *item)
 {
     static const struct cluster_map no_map; /* each part finds its owner when its turn comes */
     const struct job_layout known = job_layouts_find(c->pass, item), *l = &known;
@@ -109,10 +109,10 @@ static int add_parts(struct cutting *c, const struct job_item *item)
                                  c);
 }
 
-static int cut_file(void *pass, struct job_item *item)
+static int split_file(void *pass, struct job_item *item)
 {
     struct job_pass *p = pass;
-    struct cutting c = {.pass = p};
+    struct splitting c = {.pass = p};
     int r = item->bytes ? -CV_DEADLINE : 0;
     for (unsigned i = 0; is_passing(r) && i < TRIES; i++) {
         c.bytes = c.parts.n = 0;
@@ -249,7 +249,7 @@ static int load_group(void *pass, struct job_item **items, unsigned n)
     for (unsigned i = 0; i < n; i++) {
         if (*client_thread.give_up)
             return -ECANCELED;
-        struct part *part = cut_file(p, items[i]) == 0 && items[i]->parts == 1 ? items[i]->data : NULL;
+        struct part *part = split_file(p, items[i]) == 0 && items[i]->parts == 1 ? items[i]->data : NULL;
         if (!part || part->place.written || part->place.block.file_bytes > JOB_SMALL_BYTES)
             continue;
         part->requested_ms = clock_ms();
@@ -288,7 +288,7 @@ static int admit_pin(struct job_pass *p, struct job_item *item)
 static int load_begin(void *pass, struct job_item *item)
 {
     struct job_pass *p = pass;
-    int r = cut_file(p, item);
+    int r = split_file(p, item);
     return r == 0 && p->began.job.kind == JOB_PIN ? admit_pin(p, item) : r;
 }
 
@@ -351,4 +351,4 @@ static int verify_part(void *pass, struct job_item *item, uint32_t number)
     return 0;
 }
 
-const struct job_steps job_verify_steps = {.walk = job_listed_walk, .begin = cut_file, .part = verify_part};
+const struct job_steps job_verify_steps = {.walk = job_listed_walk, .begin = split_file, .part = verify_part};

@@ -82,12 +82,12 @@ void ufs_line_done(struct ufs_line *l, uint64_t began_ns, uint64_t bytes, bool c
 void ufs_line_slow_down(struct ufs_line *l, uint64_t began_ns, unsigned in_flight, uint64_t now)
 {
     l->credit = 0;
-    if (began_ns < l->cut_ns)
+    if (began_ns < l->reduced_ns)
         return;
     l->limit = max(min(l->limit, in_flight) / 2, min(LIMIT_LEAST, l->most));
     l->before = 0;
     l->rest = REST_ROUNDS;
-    l->cut_ns = now;
+    l->reduced_ns = now;
     begin_round(l, now);
 }
 

@@ -23,7 +23,7 @@ struct ufs_line {
     double rate_before;
     unsigned failed_rounds; /* of this trial */
     unsigned rest;          /* rounds until the next trial */
-    uint64_t cut_ns;
+    uint64_t reduced_ns;
     struct {
         uint64_t began_ns, bytes, spent_ns;
         unsigned responses;

@@ -83,8 +83,8 @@ struct version {
     uint8_t slot;
     uint32_t link;
     uint64_t term;
-    uint32_t disks; /* which nodes ever had it on disk */
-    uint32_t cut;   /* which nodes ever truncated it, or replaced it by a snapshot */
+    uint32_t disks;    /* which nodes ever had it on disk */
+    uint32_t truncate; /* which nodes ever truncated it, or replaced it by a snapshot */
 };
 
 struct check *check_new(void);

@@ -159,7 +159,7 @@ void check_cut(struct node *n, uint64_t from)
         const struct batch_data *b = (const void *)d->entries[i]->data;
         for (uint32_t k = 0; d->entries[i]->type == RAFT_BATCH && k < b->count; k++)
             if (b->ops[k].type != OP_ID)
-                c->versions[b->ops[k].after >> 1].cut |= 1u << n->slot;
+                c->versions[b->ops[k].after >> 1].truncate |= 1u << n->slot;
     }
 }
 
@@ -247,7 +247,7 @@ static void check_loss(struct world *w, const struct version *v)
     if (n->link.number == v->link && w->check->highest_term == v->term)
         fail_harm(w, "lost_without_change", "n%u led term %llu to the end, and lost a change it had answered", n->slot,
                   (ull)v->term);
-    if (v->mode == ACK_LOCAL && !(v->cut >> n->slot & 1))
+    if (v->mode == ACK_LOCAL && !(v->truncate >> n->slot & 1))
         fail_harm(w, "local_lost", "n%u lost a change that was on its disk, and no other log replaced it", n->slot);
 }
 

@@ -28,17 +28,17 @@ static void mend(struct world *w)
 {
     struct duel *d = &w->nemesis->duel;
     while (d->cut_count)
-        nemesis_on_heal(w, d->cuts[--d->cut_count]);
+        nemesis_on_heal(w, d->truncations[--d->cut_count]);
 }
 
 static void cut(struct world *w, uint32_t a, uint32_t b)
 {
     struct duel *d = &w->nemesis->duel;
     int heal = nemesis_cut(w, a, b, true, 0);
-    if (heal >= 0 && d->cut_count == array_size(d->cuts))
+    if (heal >= 0 && d->cut_count == array_size(d->truncations))
         nemesis_on_heal(w, (uint32_t)heal);
     else if (heal >= 0)
-        d->cuts[d->cut_count++] = (uint16_t)heal;
+        d->truncations[d->cut_count++] = (uint16_t)heal;
 }
 
 /* Two voters that are not the rivals. */

@@ -47,7 +47,7 @@ struct duel {
     /* Each demotes one of the two bystanders as soon as it leads, and keeps the other, or nobody: the two changes
      * know nothing of each other. NULL: they change nothing. */
     struct node *demotes[2], *keeps[2];
-    uint16_t cuts[8];
+    uint16_t truncations[8];
     uint32_t cut_count;
 };
 

@@ -31,9 +31,9 @@ void net_message_free(struct world *w, struct sim_message *m)
 void net_cut(struct world *w, uint32_t from, uint32_t to, int change)
 {
     struct link *link = &w->net->links[from][to];
-    assert(change > 0 || link->cuts > 0);
-    link->cuts = (uint8_t)(link->cuts + change);
-    if (link->cuts == (change > 0) && from < w->node_count && to < w->node_count)
+    assert(change > 0 || link->truncations > 0);
+    link->truncations = (uint8_t)(link->truncations + change);
+    if (link->truncations == (change > 0) && from < w->node_count && to < w->node_count)
         trace(w, "net: %u -> %u %s", from, to, change > 0 ? "cut" : "mended");
 }
 
@@ -61,7 +61,7 @@ uint64_t net_delay_anywhere(struct world *w)
 
 uint64_t net_delay(struct world *w, struct link *link)
 {
-    if (link->cuts)
+    if (link->truncations)
         return UINT64_MAX;
     uint64_t us = delay_basic(w);
     if (us != UINT64_MAX && w->now_us < link->slow_until_us)
@@ -148,7 +148,7 @@ void net_on_message(struct world *w, struct sim_message *m)
     struct node *to = node_by_id(w, m->m.to);
     struct node *from = node_by_id(w, m->m.from);
     bool stale = m->receiver_life != to->life && !(w->params.faults[FAULT_stale_connection] && !w->calm);
-    if (!to->up || stale || w->net->links[from->slot][to->slot].cuts) {
+    if (!to->up || stale || w->net->links[from->slot][to->slot].truncations) {
         net_message_free(w, m);
         return;
     }

@@ -21,7 +21,7 @@ struct sim_message {
 };
 
 struct link {
-    uint8_t cuts; /* faults that cut it at present */
+    uint8_t truncations; /* faults that cut it at present */
     uint64_t slow_until_us, slow_us;
     uint64_t busy_until_us; /* links that keep order: no message arrives before this */
 };
@@ -49,7 +49,7 @@ void net_cut(struct world *w, uint32_t from, uint32_t to, int change);
 
 static inline bool net_is_cut(struct world *w, uint32_t from, uint32_t to)
 {
-    return w->net->links[from][to].cuts;
+    return w->net->links[from][to].truncations;
 }
 
 /* Time a message between two machines takes now. UINT64_MAX: it is lost. */

@@ -319,7 +319,7 @@ void block_read_end(struct block_store *s, struct block_read *r);
 /* After reading bytes that no CRC covers: has nobody cut the file under the read? If somebody has, begin it again.
  * The first is fast, and also says no when it cannot tell. The second is BLOCKING. is_short: the file ended early. */
 bool block_read_seems_untruncated(struct block_store *s, const struct block_read *r);
-bool block_read_is_uncut(struct block_store *s, const struct block_read *r, bool is_short);
+bool block_read_is_untruncated(struct block_store *s, const struct block_read *r, bool is_short);
 
 /* Chunks of the block that r reads have left the page cache (gone), or may have: the kernel is asked about those. */
 void block_read_doubt(struct block_store *s, const struct block_read *r, uint64_t gone, uint64_t perhaps);
@@ -531,7 +531,7 @@ int block_write_confirm(struct block_store *s, const struct block_key *key, uint
 
 /* The master has cut the block to this length under this epoch. Does nothing unless it is written, longer, and of an older epoch.
  * BLOCKING. Errors: -CV_BUSY. */
-int block_write_cut(struct block_store *s, uint64_t inode, uint32_t index, uint64_t epoch, uint32_t length);
+int block_write_truncate(struct block_store *s, uint64_t inode, uint32_t index, uint64_t epoch, uint32_t length);
 
 /* Give the open chunks of a block their CRCs (before an upload, or when writing paused): synced first. BLOCKING.
  * Errors: -CV_STALE_EPOCH the block moved on; -CV_BUSY it is being written. */

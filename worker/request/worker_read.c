@@ -152,7 +152,7 @@ static int copy_work(struct worker_request *q)
     int r = q->read.length ? block_io_read(q->read.fd, q->buffer, q->read.length, q->read.fd_offset, &got) : 0;
     if (r < 0 || (got < q->read.length && !q->doubtful))
         return r < 0 && !block_io_lost(r) ? r : -EIO;
-    if (!block_read_is_uncut(q->store, &q->read, got < q->read.length))
+    if (!block_read_is_untruncated(q->store, &q->read, got < q->read.length))
         return -ERESTART;
     memset(q->buffer + got, 0, q->length - got);
     q->buffer_crc = crc32c(0, q->buffer, q->length);

@@ -22,7 +22,7 @@ int ledger_begin_conversion(struct run *u, uint32_t attachment)
         return r;
     counters.generation = 1;
     counters.converting = array_size(keyspaces);
-    counters.round_wanted_ns = counters.round_cut_ns = counters.round_named_ns = counters.round_state = 0;
+    counters.round_wanted_ns = counters.round_cutoff_ns = counters.round_named_ns = counters.round_state = 0;
     writeback_counters_put(u, attachment, &counters);
     put_op(u, REDO_writeback, 0, 0, 0);
     return 0;

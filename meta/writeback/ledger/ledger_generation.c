@@ -29,7 +29,7 @@ static uint32_t closed_count(const struct ledger *l)
     return l->generation_count - 1 - (l->generations[l->generation_count - 1].number == l->counters.generation);
 }
 
-static bool may_cut(const struct ledger *l)
+static bool may_end_generation(const struct ledger *l)
 {
     const struct meta_writeback_counters *counters = &l->counters;
     const uint64_t now = l->u->now_ns;
@@ -37,7 +37,7 @@ static bool may_cut(const struct ledger *l)
         return false;
     if (ledger_count(l, KIND(RENAME), UINT32_MAX))
         return false;
-    return ledger_is_called_in(l) && (!ledger_quiet_at(l) || now >= counters->cut_wanted_ns + PATIENCE_NS);
+    return ledger_is_called_in(l) && (!ledger_quiet_at(l) || now >= counters->cutoff_wanted_ns + PATIENCE_NS);
 }
 
 /* A waiter counts as idle until its next turn. So all must have had a turn since a closed entry last ended. */
@@ -111,9 +111,9 @@ int ledger_generations_advance(struct ledger *l)
         counters->reopening_ns = counters->convert_from = 0;
     } else if (must_reopen(l)) {
         counters->reopening_ns = now;
-    } else if (counters->cut_wanted_ns && (!counters->entries || may_cut(l))) {
+    } else if (counters->cutoff_wanted_ns && (!counters->entries || may_end_generation(l))) {
         counters->generation++;
-        counters->cut_wanted_ns = 0;
+        counters->cutoff_wanted_ns = 0;
         counters->settled_ns = max(counters->checked_ns, now);
     } else {
         return 0;

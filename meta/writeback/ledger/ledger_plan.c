@@ -72,7 +72,7 @@ static void note_wait(struct visit n, enum writeback_reason reason, uint64_t unt
     const bool has_waited =
         (for_entry || reason == REASON_QUIET) && l->u->now_ns >= n.e->row.first_ns + WRITEBACK_DELAY_NS;
     if (has_waited && !ledger_is_closed(l, n.e))
-        ledger_want_cut(l);
+        ledger_want_cutoff(l);
 }
 
 static int postpone(struct visit n, enum writeback_reason reason, uint64_t until_ns)

@@ -28,9 +28,9 @@
 
 /* --- entries -------------------------------------------------------------------------------------------------------- */
 
-void ledger_want_cut(struct ledger *l)
+void ledger_want_cutoff(struct ledger *l)
 {
-    l->counters.cut_wanted_ns = l->counters.cut_wanted_ns ?: l->u->now_ns;
+    l->counters.cutoff_wanted_ns = l->counters.cutoff_wanted_ns ?: l->u->now_ns;
 }
 
 void ledger_wake(struct ledger *l, struct ledger_ref id)
@@ -465,7 +465,8 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
     const struct ledger_entry *unsent = ledger_item_entry(l, t);
     if (!named && unsent &&
         (unsent->row.kind == KIND_LARGE || unsent->row.since_ns + WRITEBACK_DELAY_NS < i->changed_ns))
-        ledger_want_cut(l); /* or a job that removes its files before they arrive would never get any into the store */
+        ledger_want_cutoff(
+            l); /* or a job that removes its files before they arrive would never get any into the store */
     if (!named && unsent && !ledger_is_closed(l, unsent))
         doubt_marker(l, unsent, i->changed_ns);
     if (moved && t->row.known_key.n)

@@ -333,7 +333,7 @@ void ledger_key_fence(struct ledger *l, struct ledger_key *k, uint64_t until_ns)
 void ledger_key_wake(struct ledger *l, struct ledger_key *k); /* its next entry may be able to go on */
 void ledger_wake(struct ledger *l, struct ledger_ref id);
 void ledger_end(struct ledger *l, struct ledger_entry *e);
-void ledger_want_cut(struct ledger *l);
+void ledger_want_cutoff(struct ledger *l);
 /* Record a page of the inbox, in transactions of its own. Sets the horizon. Returns 1 if more is left. */
 int ledger_record(struct ledger *l);
 

@@ -7,7 +7,7 @@
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define CUT_MS 50u /* between looks while deletions wait for quiet */
+#define CUTOFF_MS 50u /* between looks while deletions wait for quiet */
 
 struct taking {
     struct ledger *l;
@@ -95,9 +95,9 @@ static void take_deletions(struct taking *k, const struct ledger_generation *g)
         return;
     if (!waits && !(open && ledger_quiet_at(l)))
         return take_entries(k, g);
-    l->u->q->hold_ms = waits ? l->u->q->hold_ms : min(l->u->q->hold_ms, CUT_MS);
-    if (open && !l->counters.cut_wanted_ns) {
-        ledger_want_cut(l);
+    l->u->q->hold_ms = waits ? l->u->q->hold_ms : min(l->u->q->hold_ms, CUTOFF_MS);
+    if (open && !l->counters.cutoff_wanted_ns) {
+        ledger_want_cutoff(l);
         note_result(k, ledger_commit(l));
     }
 }

@@ -12,7 +12,7 @@ void rounds_attached(struct run *u, uint32_t attachment)
 void rounds_queued(struct run *u, const struct meta_inode *i)
 {
     if (u->logged &&
-        writeback_counters(u, i->attachment).round_state == ROUND_CUTTING) /* it may be older than the cut */
+        writeback_counters(u, i->attachment).round_state == ROUND_CUTOFF) /* it may be older than the cut */
         writeback_round_spoil(u, i->attachment);
 }
 
@@ -49,9 +49,9 @@ void rounds_left(struct run *u, const struct meta_inode *i, bool removed)
         writeback_past_note(u, i, removed);
 }
 
-bool rounds_is_cutting(const struct run *u, const struct meta_writeback_counters *counters)
+bool rounds_is_at_cutoff(const struct run *u, const struct meta_writeback_counters *counters)
 {
     const bool due = counters->round_wanted_ns &&
                      max(counters->round_wanted_ns, counters->round_rest_ns) <= u->now_ns + WRITEBACK_DELAY_NS / 4;
-    return counters->round_state == ROUND_CUTTING || (due && counters->round_state != ROUND_SENDING);
+    return counters->round_state == ROUND_CUTOFF || (due && counters->round_state != ROUND_SENDING);
 }

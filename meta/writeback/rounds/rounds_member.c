@@ -134,7 +134,7 @@ static bool has_arrived(const struct writeback_item *t)
 }
 
 /* Rule 5. */
-static bool was_open_at_cut(const struct writeback_item *t)
+static bool was_open_at_cutoff(const struct writeback_item *t)
 {
     if (!t->row.round_open)
         return false;
@@ -142,7 +142,7 @@ static bool was_open_at_cut(const struct writeback_item *t)
         return true;
     const bool open = writeback_item_is_marker(t, t->row.round_key) ? writeback_has_writers(t->u, &t->inode)
                                                                     : writeback_is_unfinished(t->u, &t->inode);
-    return open && t->u->now_ns >= writeback_counters(t->u, t->inode.attachment).round_cut_ns + WRITEBACK_DELAY_NS;
+    return open && t->u->now_ns >= writeback_counters(t->u, t->inode.attachment).round_cutoff_ns + WRITEBACK_DELAY_NS;
 }
 
 enum round_stage writeback_member_stage(const struct writeback_item *t)
@@ -154,7 +154,7 @@ enum round_stage writeback_member_stage(const struct writeback_item *t)
         return stage_of_removed(t);
     if (has_arrived(t))
         return writeback_item_is_marker(t, row->spare_key) ? STAGE_UNMARK : STAGE_NONE;
-    if (was_open_at_cut(t)) {
+    if (was_open_at_cutoff(t)) {
         const bool had_version = owns(t, row->round_key) || t->inode.writeback_flags & MARK_REOPENED;
         const bool needed = had_version && writeback_item_is_marker(t, row->round_key);
         return needed ? STAGE_STUCK : STAGE_NONE;

@@ -163,7 +163,7 @@ static uint64_t search_key(const struct writeback_item *t)
 {
     const struct meta_inode *i = &t->inode;
     const uint64_t time_ns =
-        writeback_is_member(i) ? writeback_counters(t->u, i->attachment).round_cut_ns : writeback_changed_ns(i);
+        writeback_is_member(i) ? writeback_counters(t->u, i->attachment).round_cutoff_ns : writeback_changed_ns(i);
     return hash_u64(i->id ^ hash_u64(time_ns)) | 1;
 }
 
@@ -265,7 +265,7 @@ static int marker_waits(const struct writeback_item *t, struct writeback_plan *p
         return 1;
     }
     bool by_name = dir.nlink == 2 && dir.entries <= most &&
-                   (!member || (dir.id == t->row.round_parent && (uint64_t)dir.ctime_ns <= counters.round_cut_ns));
+                   (!member || (dir.id == t->row.round_parent && (uint64_t)dir.ctime_ns <= counters.round_cutoff_ns));
     int count = by_name ? read_children(u, dir.id, page)
                         : writeback_keyspace_read(u, t->inode.attachment, KEYSPACE_ITEM, from, most, page);
     r = min(count, 0);

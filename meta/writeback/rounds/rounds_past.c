@@ -140,9 +140,9 @@ void writeback_past_note(struct run *u, const struct meta_inode *i, bool removed
     if (removed && i->nlink && !S_ISDIR(i->mode))
         note_removal(u, i);
     struct meta_writeback_counters counters = writeback_counters(u, i->attachment);
-    const bool cutting = counters.round_state == ROUND_CUTTING;
-    const bool matters = S_ISDIR(i->mode) || (i->writeback_due_ns && i->writeback_since_ns <= counters.round_cut_ns);
-    if (cutting && matters && i->writeback_moved_ns <= counters.round_cut_ns)
+    const bool at_cutoff = counters.round_state == ROUND_CUTOFF;
+    const bool matters = S_ISDIR(i->mode) || (i->writeback_due_ns && i->writeback_since_ns <= counters.round_cutoff_ns);
+    if (at_cutoff && matters && i->writeback_moved_ns <= counters.round_cutoff_ns)
         put_past(u, i);
     if (counters.round_state && (matters || writeback_is_member(i)) && !counters.round_moved) {
         counters.round_moved = true;
@@ -155,7 +155,7 @@ int writeback_past_read(struct run *u, struct meta_inode *i)
     uint8_t key[META_KEY_MAX];
     struct meta_writeback_past_row row;
     struct text value;
-    if (!i->writeback_moved_ns || i->writeback_moved_ns <= writeback_counters(u, i->attachment).round_cut_ns)
+    if (!i->writeback_moved_ns || i->writeback_moved_ns <= writeback_counters(u, i->attachment).round_cutoff_ns)
         return 0;
     int r = read_row(u, META_TABLE_writeback, past_key(i, key), &value);
     if (r == 0)

@@ -9,13 +9,13 @@
 static void object_written(struct writeback_item *t, struct rec_writeback_object object)
 {
     struct meta_inode *i = &t->inode;
-    const bool of_cut = writeback_member_sends_staged(t);
+    const bool of_cutoff = writeback_member_sends_staged(t);
     writeback_record_step_done(t);
     if (writeback_step_inherits(i, t->row.step, t->row.key))
         t->row.predecessor = 0;
     writeback_object_written(t, object);
-    if (of_cut && !writeback_member_has_moved(t))
-        i->writeback_since_ns = writeback_counters(t->u, i->attachment).round_cut_ns;
+    if (of_cutoff && !writeback_member_has_moved(t))
+        i->writeback_since_ns = writeback_counters(t->u, i->attachment).round_cutoff_ns;
     if (t->row.step != WRITEBACK_UPLOAD)
         return;
     if (!is_cached(t->u, i->attachment) && (t->row.stamp == writeback_stamp(i) || writeback_is_member(i)))
@@ -24,8 +24,8 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
         !writeback_member_has_moved(t)) {
         const struct meta_writeback_counters counters = writeback_counters(t->u, i->attachment);
         /* All older changes have arrived. */
-        i->writeback_since_ns = t->row.round_copied ? min(t->row.begun_ns, counters.round_cut_ns) : t->row.begun_ns;
-        i->writeback_moved_ns = counters.round_state == ROUND_CUTTING ? i->writeback_moved_ns : 0;
+        i->writeback_since_ns = t->row.round_copied ? min(t->row.begun_ns, counters.round_cutoff_ns) : t->row.begun_ns;
+        i->writeback_moved_ns = counters.round_state == ROUND_CUTOFF ? i->writeback_moved_ns : 0;
     }
 }
 

@@ -86,7 +86,7 @@ static int wake(struct page *p, struct writeback_item *t)
 /* --- cutting -------------------------------------------------------------------------------------------------------- */
 
 /* Renamed directories must be spread, and a new leader must know the open files. */
-static int begin_cut(struct page *p)
+static int begin_cutoff(struct page *p)
 {
     struct run *u = p->u;
     struct meta_writeback_counters counters = writeback_counters(u, p->attachment);
@@ -100,9 +100,9 @@ static int begin_cut(struct page *p)
     int r = put_reserve(u, 1, META_COUNTERS_MAX);
     if (r < 0)
         return r;
-    counters.round_cut_ns = u->now_ns;
+    counters.round_cutoff_ns = u->now_ns;
     counters.round_wanted_ns = 0;
-    return enter(p, &counters, ROUND_CUTTING);
+    return enter(p, &counters, ROUND_CUTOFF);
 }
 
 static int join_if_removed_marker(struct page *p, struct writeback_item *t, bool named)
@@ -148,7 +148,7 @@ static int read_named(struct writeback_item *t, uint64_t scope)
 static int join_as_marker(struct page *p, struct writeback_item *t, const struct meta_inode *then)
 {
     const struct meta_inode *i = &t->inode;
-    const uint64_t cut_ns = writeback_counters(p->u, p->attachment).round_cut_ns;
+    const uint64_t cutoff_ns = writeback_counters(p->u, p->attachment).round_cutoff_ns;
     struct meta_inode dir = {0};
     struct text scope, bytes;
     attachment_key_is_marker(&t->attachment->writeback, t->wanted, &scope);
@@ -169,8 +169,8 @@ static int join_as_marker(struct page *p, struct writeback_item *t, const struct
     t->row.round_doubtful = r && p->u->m->level >= META_LEVEL_PUBLISH;
     t->row.round_open = writeback_waits_for_close(t);
     const bool written_since =
-        i->flags & INODE_DIRTY && (uint64_t)i->mtime_ns > cut_ns && (uint64_t)i->mtime_ns < p->u->now_ns;
-    if (written_since || (t->row.round_changed_ns > cut_ns && p->u->now_ns > cut_ns)) {
+        i->flags & INODE_DIRTY && (uint64_t)i->mtime_ns > cutoff_ns && (uint64_t)i->mtime_ns < p->u->now_ns;
+    if (written_since || (t->row.round_changed_ns > cutoff_ns && p->u->now_ns > cutoff_ns)) {
         t->row.round_stage = STAGE_STUCK;
         t->row.round_stamp = UINT64_MAX; /* its state of the cut is lost */
     } else if (S_ISREG(i->mode) && writeback_fits_task(i) && bytes.n == i->size && !writeback_is_incomplete(p->u, i)) {
@@ -185,7 +185,7 @@ static int join(struct page *p, struct writeback_item *t)
     char key[META_UFS_AT_MAX];
     const bool staged = i->flags & INODE_STAGED; /* its path is no key */
     if (staged || t->row.round_stage || i->writeback_flags & MARK_SAVED ||
-        i->writeback_since_ns > writeback_counters(p->u, p->attachment).round_cut_ns)
+        i->writeback_since_ns > writeback_counters(p->u, p->attachment).round_cutoff_ns)
         return 0;
     int r = delegation_check(p->u, i);
     if (r == -CV_OWNED && p->put)
@@ -216,7 +216,7 @@ static int join(struct page *p, struct writeback_item *t)
     return 0;
 }
 
-static int cut_page(struct page *p)
+static int cutoff_page(struct page *p)
 {
     int r =
         page_read(p, KEYSPACE_ITEM, (struct writeback_place){0, writeback_counters(p->u, p->attachment).round_from});
@@ -264,7 +264,7 @@ static int follow_members(struct page *p)
     counters.round_first = first.b;
     counters.round_from = first.a >> FROM_BITS << FROM_BITS;
     if (!fails && !stage)
-        counters.whole_ns = counters.round_cut_ns;
+        counters.whole_ns = counters.round_cutoff_ns;
     return fails || !stage ? enter(p, &counters, ROUND_ENDING) : put_counters(p, &counters);
 }
 
@@ -273,7 +273,7 @@ static int follow_members(struct page *p)
 static int dismiss(struct page *p, struct writeback_item *t)
 {
     const struct meta_writeback_counters counters = writeback_counters(p->u, p->attachment);
-    assert(counters.whole_ns < counters.round_cut_ns); /* a whole round has no member left */
+    assert(counters.whole_ns < counters.round_cutoff_ns); /* a whole round has no member left */
     t->row.round_stage = STAGE_NONE;
     if (p->put)
         writeback_item_put(t, t->inode.writeback_due_ns, false);
@@ -330,8 +330,8 @@ static int end_page(struct page *p)
 
 int writeback_round_advance(struct run *u, uint32_t attachment)
 {
-    static int (*const steps[])(struct page *) = {[ROUND_IDLE] = begin_cut,
-                                                  [ROUND_CUTTING] = cut_page,
+    static int (*const steps[])(struct page *) = {[ROUND_IDLE] = begin_cutoff,
+                                                  [ROUND_CUTOFF] = cutoff_page,
                                                   [ROUND_SENDING] = follow_members,
                                                   [ROUND_ENDING] = end_page};
     struct page p = {.u = u, .attachment = attachment};
@@ -347,5 +347,5 @@ int writeback_round_advance(struct run *u, uint32_t attachment)
             return r;
         counters = writeback_counters(u, attachment);
     }
-    return counters.round_state == ROUND_CUTTING || counters.round_state == ROUND_ENDING;
+    return counters.round_state == ROUND_CUTOFF || counters.round_state == ROUND_ENDING;
 }

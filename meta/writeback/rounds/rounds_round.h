@@ -30,7 +30,7 @@
 #define WRITEBACK_GATE_ATTEMPTS                                                                                        \
     5 /* an upload that failed so often holds back only markers, and what was renamed with it */
 
-enum round_state { ROUND_IDLE, ROUND_CUTTING, ROUND_SENDING, ROUND_ENDING };
+enum round_state { ROUND_IDLE, ROUND_CUTOFF, ROUND_SENDING, ROUND_ENDING };
 
 /* The round is at the lowest stage that has a member. A member that waits for one of a later stage joins that stage. */
 enum round_stage {

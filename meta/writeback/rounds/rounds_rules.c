@@ -83,7 +83,7 @@ static int await_round(const struct writeback_item *t, struct writeback_plan *p)
 {
     const struct meta_writeback_counters counters = writeback_counters(t->u, t->inode.attachment);
     p->wants_round =
-        !counters.round_state || (!t->row.round_stage && t->inode.writeback_moved_ns > counters.round_cut_ns);
+        !counters.round_state || (!t->row.round_stage && t->inode.writeback_moved_ns > counters.round_cutoff_ns);
     p->awaited = counters.round_first == t->inode.id ? 0 : counters.round_first;
     return 1;
 }
@@ -97,7 +97,7 @@ static bool awaits_round(const struct writeback_item *t, struct text key)
         return false;
     if (t->row.round_removes && (text_equal(key, t->row.round_key) || text_equal(t->at.key, t->row.round_key))) {
         const uint64_t left_ns =
-            i->nlink ? min(i->writeback_moved_ns, counters.round_cut_ns) : writeback_past_removed_ns(t->u, i);
+            i->nlink ? min(i->writeback_moved_ns, counters.round_cutoff_ns) : writeback_past_removed_ns(t->u, i);
         const bool may_return = t->u->now_ns < left_ns + WRITEBACK_DELAY_NS;
         return may_return || !writeback_round_has_reached(t, STAGE_UNMARK);
     }
@@ -406,11 +406,11 @@ static bool members_need_holder(const struct writeback_item *t, const struct wri
 {
     const struct meta_writeback_counters counters = writeback_counters(t->u, t->inode.attachment);
     return S_ISDIR(p->holder.mode) && !writeback_is_member(&t->inode) && counters.round_state &&
-           p->holder.writeback_moved_ns > counters.round_cut_ns;
+           p->holder.writeback_moved_ns > counters.round_cutoff_ns;
 }
 
 /* Does a marker that waits need its staging key, to keep its state of the cut? */
-static bool saves_cut_state(struct writeback_item *t)
+static bool saves_cutoff_state(struct writeback_item *t)
 {
     const bool overwritten = t->at.key.n || t->inode.writeback_flags & MARK_REOPENED;
     return overwritten && writeback_is_member(&t->inode) && t->row.round_stage != STAGE_STUCK && !t->row.round_copied &&
@@ -448,7 +448,7 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
         r = is_gated(t, p);
     if (r == 0 && (unsaved || !placed))
         r = writeback_order_holds(t, order, unsaved, p);
-    if (r > 0 && unsaved && saves_cut_state(t))
+    if (r > 0 && unsaved && saves_cutoff_state(t))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
     if (r == 0 && !placed)
         r = lacks_directory(t, p);

@@ -182,7 +182,7 @@ static void shed_spare(struct writeback_item *t, struct writeback_item *heir)
     struct run *u = t->u;
     struct meta_inode *i = &heir->inode;
     const bool member = writeback_is_member(&t->inode), wanted = text_equal(t->row.spare_key, t->wanted);
-    const uint64_t cut_ns = writeback_counters(u, t->inode.attachment).round_cut_ns;
+    const uint64_t cutoff_ns = writeback_counters(u, t->inode.attachment).round_cutoff_ns;
     *heir = (struct writeback_item){.u = u, .attachment = t->attachment};
     *i = heir->before = (struct meta_inode){.id = id_take(u),
                                             .mode = S_ISDIR(t->inode.mode) ? S_IFDIR : S_IFREG,
@@ -198,7 +198,7 @@ static void shed_spare(struct writeback_item *t, struct writeback_item *heir)
     i->writeback_name = writeback_name_of(i);
     i->writeback_name.n = min(i->writeback_name.n, (uint32_t)META_NAME_MAX);
     i->writeback_since_ns = t->inode.writeback_since_ns;
-    i->writeback_moved_ns = wanted ? u->now_ns + 1 : min(t->inode.writeback_moved_ns, member ? cut_ns : UINT64_MAX);
+    i->writeback_moved_ns = wanted ? u->now_ns + 1 : min(t->inode.writeback_moved_ns, member ? cutoff_ns : UINT64_MAX);
     writeback_item_put(heir, u->now_ns, false); /* with an empty row, as any inode that enters the queue */
     if (!wanted && t->row.round_stage && writeback_item_is_marker(heir, heir->at.key)) {
         heir->row = (struct meta_writeback_row){.round_stage = member ? STAGE_UNMARK : t->row.round_stage,

@@ -200,7 +200,7 @@ static void begin_flush(const struct run *u, bool whole, struct meta_writeback_c
     counters->flush_ns = u->now_ns;
     counters->whole_ns = whole ? u->now_ns : counters->whole_ns;
     if (counters->entries || counters->unrecorded)
-        counters->cut_wanted_ns = counters->cut_wanted_ns ?: u->now_ns;
+        counters->cutoff_wanted_ns = counters->cutoff_wanted_ns ?: u->now_ns;
 }
 
 int writeback_control(struct run *u)

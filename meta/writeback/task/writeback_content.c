@@ -26,8 +26,8 @@ static int each_extent(struct writeback_item *t, struct buf *out,
     int n = 0;
     if (!(t->inode.flags & INODE_HAS_EXTENTS))
         return 0;
-    int r =
-        scan_init(&s, t->u, META_TABLE_extent, key_of(key, meta_key_inode(t->inode.id, key)), 8, CUT_ROWS_MAX, false);
+    int r = scan_init(&s, t->u, META_TABLE_extent, key_of(key, meta_key_inode(t->inode.id, key)), 8, TRUNCATE_ROWS_MAX,
+                      false);
     for (; r == 0 && (r = scan_next(&s, &k, &value)) == 0; n++) {
         r = meta_extent_decode(value, &e);
         if (r == 0)

@@ -54,7 +54,7 @@
 #define LINE_MAX_  4096
 
 struct rules {
-    bool cut;
+    bool truncate;
     size_t bytes_max;             /* 0: any */
     double lose, twice, overtake; /* per cent */
     uint64_t delay_ns, jitter_ns;
@@ -66,7 +66,7 @@ struct link {
     uint64_t free_ns; /* the line is busy until then (rate) */
     uint64_t last_ns; /* when the last one in order arrives */
     uint32_t queued;
-    uint64_t passed, bytes, cut, lost, twice, overtook, full;
+    uint64_t passed, bytes, truncate, lost, twice, overtook, full;
 };
 
 struct packet {
@@ -137,8 +137,8 @@ static bool chance(double percent)
 
 static void deliver(struct link *l, unsigned to, const uint8_t *bytes, size_t size)
 {
-    if (l->rules.cut) {
-        l->cut++;
+    if (l->rules.truncate) {
+        l->truncate++;
         return;
     }
     if (write(w.tuns[to], bytes, size) == (ssize_t)size) {
@@ -209,8 +209,8 @@ static void carry(unsigned from, const uint8_t *bytes, size_t size, uint64_t now
     if (to == from || to == 0 || to > w.nodes)
         return;
     struct link *l = &w.links[from][to];
-    if (l->rules.cut) {
-        l->cut++;
+    if (l->rules.truncate) {
+        l->truncate++;
     } else if (chance(l->rules.lose) || (l->rules.bytes_max && size > l->rules.bytes_max)) {
         l->lost++;
     } else {
@@ -318,7 +318,7 @@ static bool read_number(const char *text, double most, double *ret)
 static bool change(struct rules *r, const char *verb, double x, double y)
 {
     if (strcmp(verb, "cut") == 0 || strcmp(verb, "drop") == 0)
-        r->cut = true;
+        r->truncate = true;
     else if (strcmp(verb, "heal") == 0)
         *r = (struct rules){0};
     else if (strcmp(verb, "lose") == 0)
@@ -401,7 +401,7 @@ static void say_counts(int fd)
                 dprintf(fd,
                         "%u>%u passed %" PRIu64 " bytes %" PRIu64 " cut %" PRIu64 " lost %" PRIu64 " doubled %" PRIu64
                         " reordered %" PRIu64 " full %" PRIu64 " waiting %u\n",
-                        a, b, l->passed, l->bytes, l->cut, l->lost, l->twice, l->overtook, l->full, l->queued);
+                        a, b, l->passed, l->bytes, l->truncate, l->lost, l->twice, l->overtook, l->full, l->queued);
         }
 }
 

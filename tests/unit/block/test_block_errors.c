@@ -180,7 +180,7 @@ static const struct call {
     {"open and fsync of a folder", BLOCK_IO_SYNC_DIR, FOR_DEVICE, {OF_OPEN, EIO}},
     {"fallocate of a hole", BLOCK_IO_PUNCH, FOR_DEVICE, {OF_FALLOCATE}},
     {"fallocate", BLOCK_IO_ALLOCATE, FOR_DEVICE, {OF_FALLOCATE}},
-    {"ftruncate", BLOCK_IO_CUT, FOR_DEVICE, {OF_PATHS, EFBIG, EINTR, EIO, EISDIR, ETXTBSY}},
+    {"ftruncate", BLOCK_IO_TRUNCATE, FOR_DEVICE, {OF_PATHS, EFBIG, EINTR, EIO, EISDIR, ETXTBSY}},
     {"unlink", BLOCK_IO_UNLINK, FOR_DEVICE, {OF_PATHS, EBUSY, EIO, EISDIR}},
     {"link", BLOCK_IO_LINK, FOR_DEVICE, {OF_PATHS, EDQUOT, EEXIST, EIO, EMLINK, ENOSPC, EXDEV}},
 };

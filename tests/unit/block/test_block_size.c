@@ -188,7 +188,7 @@ TEST(our_own_cut_is_no_damage)
 {
     struct block_store *s = written();
     ck_ok(block_write_sync(s, first.inode));
-    ck_ok(block_write_cut(s, first.inode, 0, 2, LEFT));
+    ck_ok(block_write_truncate(s, first.inode, 0, 2, LEFT));
     ck_ok(block_write(s, &first, 2, LEFT + 10, "x", 1));
     s = test_reopen(s, 64 * MIB);
     ck_ok(block_write_sync(s, first.inode));

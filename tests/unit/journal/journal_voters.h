@@ -17,7 +17,7 @@ struct node {
     char dir[200];
     struct journal_store *store;
     struct journal_driver *driver; /* NULL: it does not run */
-    bool cut;                      /* nothing comes in or goes out */
+    bool truncate;                 /* nothing comes in or goes out */
     bool stopped;
 
     /* test_journal_peer.c */
@@ -165,7 +165,7 @@ static int all_committed(void *arg)
 {
     for (uint32_t i = 0; i < node_count; i++) {
         const struct node *n = &nodes[i];
-        if (n->driver && !n->cut && journal_driver_view(n->driver)->apply_to < wanted)
+        if (n->driver && !n->truncate && journal_driver_view(n->driver)->apply_to < wanted)
             return 0;
     }
     return 1;

@@ -24,7 +24,7 @@ static void deliver(struct loop_job *job)
     struct node *n = &nodes[w->to];
     struct raft_entry entries[RAFT_APPEND_ENTRIES_MAX];
     struct raft_message m;
-    if (n->driver && !n->cut && !n->stopped) {
+    if (n->driver && !n->truncate && !n->stopped) {
         ck_assert_int_eq(raft_message_decode(w->bytes, w->n, entries, &m), 0);
         int r = journal_driver_message(n->driver, &m);
         ck_assert_msg(r == 0 || r == -CV_BUSY || r == -CV_STOPPING, "%d", r);
@@ -50,7 +50,7 @@ static void transport_send(void *arg, const struct raft_message *message)
     struct node *n = arg;
     struct raft_message m = *message;
     uint32_t to = (uint32_t)(m.to - id_of(0));
-    if (n->cut || to >= NODES || nodes[to].cut)
+    if (n->truncate || to >= NODES || nodes[to].truncate)
         return;
     /* What it promises is on disk. */
     const struct journal_view *v = journal_driver_view(n->driver);
@@ -153,7 +153,7 @@ static int start_node(void *arg)
 {
     struct node *n = arg;
     n->store = open_log(n->dir);
-    n->cut = n->stopped = false;
+    n->truncate = n->stopped = false;
     struct journal_driver_options options = {
         .loop = loop,
         .store = n->store,
@@ -243,7 +243,7 @@ static int find_leader(void *arg)
     uint64_t term = 0;
     for (uint32_t i = 0; i < NODES; i++) {
         struct node *n = &nodes[i];
-        const struct journal_view *v = n->driver && !n->cut ? journal_driver_view(n->driver) : NULL;
+        const struct journal_view *v = n->driver && !n->truncate ? journal_driver_view(n->driver) : NULL;
         if (v && v->role == RAFT_LEADER && v->term > term) {
             term = v->term;
             leader_now = n;
@@ -260,13 +260,13 @@ static struct node *wait_leader(struct node *other_than)
 
 static int set_cut(void *arg)
 {
-    ((struct node *)arg)->cut = true;
+    ((struct node *)arg)->truncate = true;
     return 0;
 }
 
 static int set_joined(void *arg)
 {
-    ((struct node *)arg)->cut = false;
+    ((struct node *)arg)->truncate = false;
     return 0;
 }
 
@@ -432,7 +432,7 @@ static struct node *lagging;
 static int apply_all(void *arg)
 {
     for (uint32_t i = 0; i < NODES; i++)
-        if (!nodes[i].cut) {
+        if (!nodes[i].truncate) {
             uint64_t to = journal_driver_view(nodes[i].driver)->apply_to;
             ck_assert_int_eq(journal_driver_applied(nodes[i].driver, to, to, true), 0);
         }
@@ -444,7 +444,7 @@ static int compacted(void *arg)
     (void)arg;
     (void)apply_all(NULL);
     for (uint32_t i = 0; i < NODES; i++)
-        if (!nodes[i].cut && journal_driver_view(nodes[i].driver)->first <= wanted)
+        if (!nodes[i].truncate && journal_driver_view(nodes[i].driver)->first <= wanted)
             return 0;
     return 1;
 }

@@ -335,7 +335,7 @@ static int tail(const char *dir, uint64_t *from, bool cut)
     ck_assert_int_eq(journal_store_open(dir, &options, &why, &s), 0);
     int r = journal_tail_check(s, &check, &why, from);
     if (r == 0 && cut)
-        ck_assert_int_eq(journal_tail_cut(s, *from), 0);
+        ck_assert_int_eq(journal_tail_truncate(s, *from), 0);
     journal_store_free(s);
     buf_fini(&why);
     return r;

@@ -284,11 +284,11 @@ ROUND_SCHEDULE(what_is_removed_or_renamed_while_the_queue_is_searched_still_join
     rotate(w, 2);
     pass_time(w, 1500);
     worker_take(w, TASKS);
-    EXPECT(w, tally(w).round_state == ROUND_CUTTING, "the search has ended");
+    EXPECT(w, tally(w).round_state == ROUND_CUTOFF, "the search has ended");
     rm(w, "2/a");
     mv(w, "2/", "old/");
     change_leader(w);
-    while (tally(w).round_state == ROUND_CUTTING)
+    while (tally(w).round_state == ROUND_CUTOFF)
         worker_take(w, TASKS);
     shards(w, 3);
     echo(w, "latest", 3);
@@ -307,9 +307,9 @@ ROUND_SCHEDULE(a_spilled_draft_that_gets_a_name_after_the_cut_is_no_member, draf
     DO(w, writeback_room, .inode = draft->inode, .handle = draft->handle, .requester = REQUESTER_IDLE);
     pass_time(w, 1500);
     worker_take(w, TASKS);
-    EXPECT(w, tally(w).round_state == ROUND_CUTTING, "the search has ended");
+    EXPECT(w, tally(w).round_state == ROUND_CUTOFF, "the search has ended");
     user_close(w, user_publishes(w, draft, "2/b", false));
-    while (tally(w).round_state == ROUND_CUTTING)
+    while (tally(w).round_state == ROUND_CUTOFF)
         worker_take(w, 0);
     EXPECT(w, !writeback_is_member(&item_at(w, "2/b")->inode), "two members have one key");
     drain(w);
@@ -664,7 +664,7 @@ static void before_upgrade(struct world *w)
     resumable = 0;
     settle(w);
     check_equal(w);
-    EXPECT(w, !tally(w).round_cut_ns && !tally(w).round_wanted_ns, "an older master cannot read the tally");
+    EXPECT(w, !tally(w).round_cutoff_ns && !tally(w).round_wanted_ns, "an older master cannot read the tally");
 }
 
 TEST(rounds_wait_for_their_feature_level)

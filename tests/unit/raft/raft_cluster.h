@@ -82,7 +82,7 @@ struct cluster {
     uint64_t now_ms;
     uint32_t count;
     struct node nodes[NODES_MAX];
-    bool cut[NODES_MAX + 1][NODES_MAX + 1];
+    bool truncate[NODES_MAX + 1][NODES_MAX + 1];
     struct flying *flying[FLYING_MAX];
     uint32_t flying_count;
     uint64_t delivered;
@@ -184,7 +184,7 @@ static inline void note_committed(struct cluster *c, struct node *n)
 
 static inline void fly(struct cluster *c, struct node *n, const struct raft_message *m)
 {
-    if (c->cut[m->from][m->to] || m->to > c->count)
+    if (c->truncate[m->from][m->to] || m->to > c->count)
         return;
     struct flying *f = calloc(1, sizeof(*f));
     f->m = *m;
@@ -314,7 +314,7 @@ static inline void drop(struct flying *f)
 static inline void deliver(struct cluster *c, struct flying *f)
 {
     struct node *n = node_of(c, f->m.to);
-    if (n->r && !c->cut[f->m.from][f->m.to]) {
+    if (n->r && !c->truncate[f->m.from][f->m.to]) {
         c->delivered++;
         /* Through the codec, as on a wire. */
         static uint8_t wire[RAFT_MESSAGE_FIXED_MAX + RAFT_APPEND_ENTRIES_MAX * (16 + RAFT_CONF_ENCODED_MAX)];
@@ -370,18 +370,18 @@ static inline void run_ms(struct cluster *c, uint64_t ms)
 
 static inline void cut(struct cluster *c, uint64_t a, uint64_t b)
 {
-    c->cut[a][b] = c->cut[b][a] = true;
+    c->truncate[a][b] = c->truncate[b][a] = true;
 }
 
 static inline void isolate(struct cluster *c, uint64_t a, bool cut_off)
 {
     for (uint32_t i = 1; i <= c->count; i++)
-        c->cut[a][i] = c->cut[i][a] = cut_off;
+        c->truncate[a][i] = c->truncate[i][a] = cut_off;
 }
 
 static inline void heal(struct cluster *c)
 {
-    memset(c->cut, 0, sizeof(c->cut));
+    memset(c->truncate, 0, sizeof(c->truncate));
 }
 
 static inline void drop_all(struct cluster *c)

@@ -79,7 +79,7 @@ static int check_punch(int dir_fd)
     if (r == 0)
         r = block_io_punch(fd, 0, 4096 + 4096);
     if (r == 0)
-        r = block_io_cut(fd, 0);
+        r = block_io_truncate(fd, 0);
     return r;
 }
 

@@ -282,10 +282,10 @@ static_assert(sizeof(struct block_row_chunk) == 92, "disk format");
 
 /* Chunks of this block are being filled, or were dropped and are being punched: the next start punches what is absent.
  * With a cut the block is being cut to that length: the next start does it. */
-#define BLOCK_CUT_NONE UINT32_MAX
+#define BLOCK_NOT_TRUNCATED UINT32_MAX
 struct block_row_pending {
     uint8_t version;
-    uint32_t cut; /* bytes of the block, or BLOCK_CUT_NONE */
+    uint32_t truncated_length; /* bytes of the block, or BLOCK_NOT_TRUNCATED */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_pending) == 9, "disk format");

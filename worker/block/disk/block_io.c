@@ -314,9 +314,9 @@ int block_io_allocated(int fd, uint64_t offset, uint64_t n, uint64_t *ret)
     return 0;
 }
 
-int block_io_cut(int fd, uint64_t size)
+int block_io_truncate(int fd, uint64_t size)
 {
-    CHECK(BLOCK_IO_CUT);
+    CHECK(BLOCK_IO_TRUNCATE);
     return TEMP_FAILURE_RETRY(ftruncate(fd, (off_t)size)) < 0 ? -errno : 0;
 }
 

@@ -23,7 +23,7 @@ enum block_io_op {
     BLOCK_IO_SYNC_DIR,
     BLOCK_IO_PUNCH,
     BLOCK_IO_ALLOCATE,
-    BLOCK_IO_CUT,
+    BLOCK_IO_TRUNCATE,
     BLOCK_IO_UNLINK,
     BLOCK_IO_LINK,
     BLOCK_IO_INDEX_READ,
@@ -73,7 +73,7 @@ int block_io_sync_dir(int dir_fd, const char *name);             /* fsync of a f
 int block_io_punch(int fd, uint64_t offset, uint64_t n);         /* to zeros, the file keeps its size */
 int block_io_allocate(int fd, uint64_t offset, uint64_t n);      /* space on the disk; the file may grow */
 int block_io_zero(int fd, uint64_t offset, uint64_t n);          /* the same, and zeros whatever is there */
-int block_io_cut(int fd, uint64_t size);                         /* ftruncate */
+int block_io_truncate(int fd, uint64_t size);                    /* ftruncate */
 int block_io_unlink(int dir_fd, const char *name);               /* no such name is fine */
 int block_io_link(int dir_fd, const char *from, const char *to); /* an existing name is fine */
 

@@ -95,14 +95,14 @@ int block_check_chunk(struct block_store *s, struct block *b, uint32_t chunk)
     assert(b->busy && chunk < 64);
     uint64_t bit = 1ull << chunk;
     uint32_t length = 0;
-    bool cut = false;
+    bool is_truncated = false;
     int r;
     uint32_t doubts;
     pthread_mutex_lock(&s->lock);
     do {
         doubts = b->file->doubts;
         pthread_mutex_unlock(&s->lock);
-        r = read_chunk(s, b, chunk, false, &length, &cut);
+        r = read_chunk(s, b, chunk, false, &length, &is_truncated);
         pthread_mutex_lock(&s->lock);
     } while (r == 0 && doubts != b->file->doubts);
     s->stats.verified_bytes += length;
@@ -115,7 +115,7 @@ int block_check_chunk(struct block_store *s, struct block *b, uint32_t chunk)
         b->damaged |= bit;
         b->checked &= ~bit;
         block_trust_announce(s, b);
-        if (cut) /* what is written again makes the rest of it a hole */
+        if (is_truncated) /* what is written again makes the rest of it a hole */
             block_trust_withdraw_file(s, b->file);
     }
     pthread_mutex_unlock(&s->lock);
@@ -187,14 +187,14 @@ int block_inspect(struct block_store *s, const struct block_key *key, uint32_t c
     struct block *b;
     uint64_t bit = 1ull << chunk;
     uint32_t length = 0;
-    bool cut = false;
+    bool is_truncated = false;
     int r = block_take(s, key->inode, key->index, &b);
     if (r < 0)
         return r;
     if (b->exists && b->version == key->version && b->present & bit)
-        r = read_chunk(s, b, chunk, true, &length, &cut);
+        r = read_chunk(s, b, chunk, true, &length, &is_truncated);
     pthread_mutex_lock(&s->lock);
-    if (r == -CV_DATA_DAMAGED || (cut && block_stretches_chunks(&b->torn) & bit)) {
+    if (r == -CV_DATA_DAMAGED || (is_truncated && block_stretches_chunks(&b->torn) & bit)) {
         block_trust_withdraw(s, b, bit);
         r = b->written & bit ? -CV_DATA_DAMAGED : -ENODATA;
     }

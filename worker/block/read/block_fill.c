@@ -93,7 +93,7 @@ static int begin_in_file(struct block_fill *f)
         block_put_row(s, batch, b);
     if (f->file->fresh)
         block_file_put_row(s, batch, f->file);
-    block_drop_put_pending(batch, b, BLOCK_CUT_NONE);
+    block_drop_put_pending(batch, b, BLOCK_NOT_TRUNCATED);
     pthread_mutex_unlock(&s->lock);
     r = block_store_commit(s, batch, false);
     pthread_mutex_lock(&s->lock);

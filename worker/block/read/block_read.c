@@ -216,7 +216,7 @@ bool block_read_seems_untruncated(struct block_store *s, const struct block_read
 
 /* ---- the blocking part ---- */
 
-bool block_read_is_uncut(struct block_store *s, const struct block_read *r, bool is_short)
+bool block_read_is_untruncated(struct block_store *s, const struct block_read *r, bool is_short)
 {
     if (!is_short && block_read_seems_untruncated(s, r))
         return true;
@@ -306,7 +306,7 @@ static int read_once(struct block_store *s, const struct block_key *key, uint32_
     size_t got = 0;
     r = block_io_read(rd.fd, p, rd.length, rd.fd_offset, &got);
     *ret_doubt = block_io_lost(r) || (r == 0 && got < rd.length);
-    if (r == 0 && !block_read_is_uncut(s, &rd, got < rd.length)) {
+    if (r == 0 && !block_read_is_untruncated(s, &rd, got < rd.length)) {
         *ret_doubt = true;
         r = -EAGAIN;
     }

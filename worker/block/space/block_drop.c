@@ -80,16 +80,16 @@ static int shorten(struct block_store *s, struct block_file *f, uint64_t from, u
     while (f->is_shortened)
         pthread_cond_wait(&s->changed, &s->lock);
     const uint64_t size = block_size_of(f);
-    bool cuts = size > from && size <= to;
+    bool truncates = size > from && size <= to;
     list_for_each (e, &f->blocks)
-        cuts &= !list_entry(e, struct block, of_file)->filling;
-    if (cuts)
+        truncates &= !list_entry(e, struct block, of_file)->filling;
+    if (truncates)
         f->least_size = min((uint64_t)f->least_size, from);
-    f->is_shortened = cuts;
+    f->is_shortened = truncates;
     pthread_mutex_unlock(&s->lock);
-    if (!cuts)
+    if (!truncates)
         return 0;
-    int r = block_io_cut(f->fd, from);
+    int r = block_io_truncate(f->fd, from);
     if (r < 0)
         r = erase_otherwise(s, f, from, size, r);
     pthread_mutex_lock(&s->lock);
@@ -99,7 +99,7 @@ static int shorten(struct block_store *s, struct block_file *f, uint64_t from, u
     return r;
 }
 
-int block_drop_cut_range(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to)
+int block_drop_truncate_range(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to)
 {
     int r = from < to && to != UINT64_MAX ? punch_range(s, f, from, to) : 0;
     if (r == 0)
@@ -110,16 +110,16 @@ int block_drop_cut_range(struct block_store *s, struct block_file *f, uint64_t f
     return r;
 }
 
-int block_drop_cut(struct block_store *s, struct block_file *f, uint32_t index, uint32_t length)
+int block_drop_truncate(struct block_store *s, struct block_file *f, uint32_t index, uint32_t length)
 {
     uint64_t start = (uint64_t)index << f->shift;
-    return block_drop_cut_range(s, f, start + length, start + (1ull << f->shift));
+    return block_drop_truncate_range(s, f, start + length, start + (1ull << f->shift));
 }
 
-void block_drop_put_pending(struct block_batch *batch, const struct block *b, uint32_t cut)
+void block_drop_put_pending(struct block_batch *batch, const struct block *b, uint32_t truncated_length)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_PENDING, b->inode, b->index);
-    struct block_row_pending row = {.cut = cut};
+    struct block_row_pending row = {.truncated_length = truncated_length};
     block_batch_put(batch, &key, &row, sizeof(row));
 }
 
@@ -137,7 +137,7 @@ static void leave_memory(struct block *b, uint64_t chunks)
 static void forget_written(struct block *b)
 {
     b->durable = b->in_file = 0;
-    b->cuts++;
+    b->truncations++;
     b->watched = false;
     b->torn = b->mended = b->filled = b->gaps = (struct block_stretches){0};
     b->blank = 0;
@@ -156,7 +156,7 @@ static void put_drop(struct block_store *s, struct block_batch *batch, struct bl
         }
         block_add_charge(s, batch, b->attachment, -(int64_t)block_charge(b, chunks));
         if (!b->file || !b->file->retired)
-            block_drop_put_pending(batch, b, BLOCK_CUT_NONE);
+            block_drop_put_pending(batch, b, BLOCK_NOT_TRUNCATED);
     }
     if (!last)
         return;
@@ -400,19 +400,19 @@ int block_drop_deleted(struct block_store *s, struct block_file *f)
 }
 
 /* Before the block is loaded: the file says how long it is. */
-static int recover_cut(struct block_store *s, struct block_file *f, uint32_t index, uint32_t cut)
+static int recover_truncation(struct block_store *s, struct block_file *f, uint32_t index, uint32_t truncated_length)
 {
-    if (cut == BLOCK_CUT_NONE)
+    if (truncated_length == BLOCK_NOT_TRUNCATED)
         return 0;
     int r = block_file_use(s, f);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
-    r = block_drop_cut(s, f, index, cut);
+    r = block_drop_truncate(s, f, index, truncated_length);
     block_file_unuse(s, f);
     return r;
 }
 
-static int recover_one(struct block_store *s, uint64_t inode, uint32_t index, uint32_t cut)
+static int recover_one(struct block_store *s, uint64_t inode, uint32_t index, uint32_t truncated_length)
 {
     struct block *b;
     struct block_file *f;
@@ -420,7 +420,7 @@ static int recover_one(struct block_store *s, uint64_t inode, uint32_t index, ui
     if (r < 0)
         return r;
     if (f->exists)
-        r = recover_cut(s, f, index, cut);
+        r = recover_truncation(s, f, index, truncated_length);
     if (r == 0 && f->exists)
         r = block_take(s, inode, index, &b);
     if (r == 0 && f->exists) {
@@ -448,7 +448,7 @@ int block_drop_recover(struct block_store *s)
         struct block_row_pending row;
         r = block_iter_row(i, &row, sizeof(row));
         if (r == 0)
-            r = recover_one(s, get_be64(key.p + 1), get_be32(key.p + 9), row.cut);
+            r = recover_one(s, get_be64(key.p + 1), get_be32(key.p + 9), row.truncated_length);
         block_batch_delete(done, &key);
     }
     if (r == 0 && block_batch_count(done))

@@ -25,13 +25,13 @@ int block_forget(struct block_store *s, struct block *b);
 int block_drop_deleted(struct block_store *s, struct block_file *f);
 
 /* Something of this block is pending. */
-void block_drop_put_pending(struct block_batch *batch, const struct block *b, uint32_t cut);
+void block_drop_put_pending(struct block_batch *batch, const struct block *b, uint32_t truncated_length);
 
 /* Cut a block's bytes to length: zeros from there on, and the file ends there if this was its last block. In use; nobody
  * else writes to the file. BLOCKING. */
-int block_drop_cut(struct block_store *s, struct block_file *f, uint32_t index, uint32_t length);
+int block_drop_truncate(struct block_store *s, struct block_file *f, uint32_t index, uint32_t length);
 /* The same for any bytes of the file. to UINT64_MAX: all that follow. */
-int block_drop_cut_range(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to);
+int block_drop_truncate_range(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to);
 
 /* Punch chunks of a block that are absent. Lock not held, BLOCKING. */
 int block_drop_punch(struct block_store *s, struct block_file *f, uint32_t index, uint64_t chunks);

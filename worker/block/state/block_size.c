@@ -32,7 +32,7 @@ static void tear(struct block_store *s, struct block *b, uint64_t chunks, uint32
         block_stretches_force(&b->torn, max(from, start), min(b->length, start + BLOCK_CHUNK_BYTES));
         s->stats.damaged_chunks++;
     }
-    b->cuts++;
+    b->truncations++;
     b->unsaved = true;
     block_store_unsynced(s, b->file);
     block_trust_announce(s, b);
@@ -68,7 +68,7 @@ static int load_block(struct block_store *s, struct block_file *f, uint32_t inde
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
-    if (tears && b->file == f && !b->cuts) /* otherwise it was resident */
+    if (tears && b->file == f && !b->truncations) /* otherwise it was resident */
         tear(s, b, b->open, block_bytes_below(b, size));
     block_unhold_locked(s, b);
     pthread_mutex_unlock(&s->lock);
@@ -177,7 +177,7 @@ static bool trusts_beyond(const struct block_file *f, uint64_t size)
 }
 
 /* A file that is only cached has CRCs for all its chunks. They must be verified again before a fill hides a cut. Lock held. */
-static void doubt_if_cut(struct block_store *s, struct block_file *f)
+static void doubt_if_truncated(struct block_store *s, struct block_file *f)
 {
     const uint64_t size = block_size_of(f);
     if (f->filled_size ? size < f->filled_size : trusts_beyond(f, size))
@@ -190,7 +190,7 @@ int block_size_fill(struct block_store *s, struct block_file *f, const void *p, 
     pthread_mutex_lock(&s->lock);
     const bool is_written = f->written;
     if (!is_written)
-        doubt_if_cut(s, f);
+        doubt_if_truncated(s, f);
     pthread_mutex_unlock(&s->lock);
     const int r = (is_written ? block_size_before_write(s, f) : 0) ?: write_to_file(s, f, p, n, at);
     pthread_mutex_lock(&s->lock);

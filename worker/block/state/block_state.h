@@ -29,7 +29,7 @@ struct block {
     uint32_t allocated;            /* open chunks are charged up to here */
     uint32_t durable;              /* dirty: as the row says: bytes of it that are on disk */
     uint32_t in_file;              /* as in its row */
-    uint32_t cuts;                 /* how often it, or its part of the file, became shorter */
+    uint32_t truncations;          /* how often it, or its part of the file, became shorter */
     struct block_stretches torn;   /* answers -CV_DATA_DAMAGED */
     struct block_stretches mended; /* torn as its row says: what was written anew is torn until it is on disk */
     struct block_stretches gaps;   /* some of the stretches nothing was written to yet, of the newest */

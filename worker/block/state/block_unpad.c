@@ -40,7 +40,7 @@ static int shrink(struct block_store *s, uint64_t file_id, uint64_t end)
         return r;
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM); /* pages that are read ahead would pass for verified ones */
     r = block_io_last_byte(fd, end, (uint64_t)st.st_size, &end);
-    return r ?: block_io_cut(fd, end) ?: block_io_sync(fd);
+    return r ?: block_io_truncate(fd, end) ?: block_io_sync(fd);
 }
 
 static int unpad(struct block_store *s, uint64_t inode, uint64_t file_id)

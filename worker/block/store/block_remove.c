@@ -126,14 +126,14 @@ int block_store_remove(struct block_store *s, uint64_t inode, enum block_remove_
     return r;
 }
 
-struct cut {
+struct truncation {
     uint64_t size, epoch;
     uint8_t shift;
 };
 
-static int cut_block(struct block_store *s, struct block *b, void *arg)
+static int truncate_block(struct block_store *s, struct block *b, void *arg)
 {
-    const struct cut *c = arg;
+    const struct truncation *c = arg;
     pthread_mutex_lock(&s->lock);
     const uint8_t shift = b->file && !b->packed ? b->file->shift : c->shift; /* the file may be new */
     bool behind = b->exists && (uint64_t)b->index << shift >= c->size && b->epoch <= c->epoch;
@@ -152,12 +152,12 @@ int block_store_truncate(struct block_store *s, uint64_t inode, uint64_t size, u
         return r;
     pthread_mutex_lock(&s->lock);
     const bool exists = f->exists, lost = exists && f->lost;
-    struct cut c = {.size = size, .epoch = epoch, .shift = exists ? f->shift : 26};
+    struct truncation c = {.size = size, .epoch = epoch, .shift = exists ? f->shift : 26};
     pthread_mutex_unlock(&s->lock);
-    r = lost ? 0 : each_block(s, inode, cut_block, &c);
+    r = lost ? 0 : each_block(s, inode, truncate_block, &c);
     const uint32_t inside = (uint32_t)(size & ((1u << c.shift) - 1));
     if (r == 0 && exists && !lost && inside && size >> c.shift <= UINT32_MAX)
-        r = block_write_cut(s, inode, (uint32_t)(size >> c.shift), epoch, inside);
+        r = block_write_truncate(s, inode, (uint32_t)(size >> c.shift), epoch, inside);
     block_file_unhold(s, f);
     return lost && size == 0 ? block_store_remove(s, inode, BLOCK_REMOVE_ALL) : r;
 }

@@ -22,7 +22,7 @@ struct block_change block_change_none(const struct block *b)
         .allocated = b->allocated,
         .durable = b->durable,
         .in_file = b->in_file,
-        .cuts = b->cuts,
+        .truncations = b->truncations,
         .torn = b->torn,
         .mended = b->mended,
         .filled = b->filled,
@@ -147,7 +147,7 @@ static void put_rows(struct block_store *s, struct block_batch *batch, const str
         block_put_row(s, batch, &after);
     if (x->file)
         block_file_put_row(s, batch, x->file);
-    if (x->cutting)
+    if (x->truncating)
         block_drop_put_pending(batch, b, x->length);
     if (x->watch)
         block_put_writing(s, batch, &after);
@@ -158,7 +158,7 @@ static void put_rows(struct block_store *s, struct block_batch *batch, const str
 static struct block_stretches torn_after(const struct block *b, const struct block_change *x)
 {
     struct block_stretches torn = x->torn;
-    for (int i = 0; b->cuts != x->cuts && i < BLOCK_STRETCHES; i++)
+    for (int i = 0; b->truncations != x->truncations && i < BLOCK_STRETCHES; i++)
         block_stretches_force(&torn, min(b->torn.at[i].from, x->length), min(b->torn.at[i].to, x->length));
     return torn;
 }
@@ -169,8 +169,8 @@ static void install(struct block_store *s, struct block *b, const struct block_c
     assert(x->epoch >= b->epoch || !b->exists); /* a fence never moves back */
     if (x->retorn)
         b->torn = torn_after(b, x);
-    b->cuts += x->length < b->length;
-    if (x->cutting) /* a client with an old layout must not read the hole by its descriptor */
+    b->truncations += x->length < b->length;
+    if (x->truncating) /* a client with an old layout must not read the hole by its descriptor */
         block_trust_announce(s, b);
     b->watched |= x->watch;
     b->durable = min(x->durable, x->length);
@@ -252,7 +252,7 @@ static int write_replaced(struct block_store *s, struct block *b, const struct b
     const bool is_filled = b->filling;
     b->opening |= x->replaced;
     pthread_mutex_unlock(&s->lock);
-    block_drop_put_pending(batch, b, BLOCK_CUT_NONE);
+    block_drop_put_pending(batch, b, BLOCK_NOT_TRUNCATED);
     int r = block_store_commit(s, batch, false);
     block_batch_clear(batch);
     for (uint64_t left = x->replaced; r == 0 && left; left &= left - 1) {
@@ -281,8 +281,8 @@ int block_change(struct block_store *s, struct block *b, struct block_change *x)
     int64_t delta = x->delta;
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     /* Made first: a cut that stays pending would be done again at the next start, to what is written after it by then. */
-    struct block_batch *settled cleanup(block_batch_free_p) = batch && x->cutting ? block_batch_new() : NULL;
-    r = !batch || (x->cutting && !settled) ? -ENOMEM : 0;
+    struct block_batch *settled cleanup(block_batch_free_p) = batch && x->truncating ? block_batch_new() : NULL;
+    r = !batch || (x->truncating && !settled) ? -ENOMEM : 0;
     if (r == 0 && x->replaced)
         r = write_replaced(s, b, x, batch);
     if (r < 0) {
@@ -307,8 +307,8 @@ int block_change(struct block_store *s, struct block *b, struct block_change *x)
         install(s, b, x);
     struct block_file *f = b->file;
     pthread_mutex_unlock(&s->lock);
-    if (r == 0 && x->cutting) {
-        r = block_drop_cut(s, f, b->index, x->length);
+    if (r == 0 && x->truncating) {
+        r = block_drop_truncate(s, f, b->index, x->length);
         if (r == 0) {
             block_drop_put_settled(settled, b);
             r = block_store_commit(s, settled, false);

@@ -15,15 +15,15 @@ struct block_change {
     uint64_t opened; /* become open */
     uint64_t gone;   /* become absent */
     uint32_t length, base_length, allocated, durable, in_file;
-    uint32_t cuts; /* of the block when this was planned */
+    uint32_t truncations; /* of the block when this was planned */
     struct block_stretches torn, mended, filled;
     uint64_t version, base_version, epoch;
     uint32_t attachment;
-    bool cutting;   /* the bytes from `length` on become zeros: nobody else writes to the file */
-    bool row;       /* the block's own row changes */
-    bool all_clean; /* what is here counts as base from now on */
-    bool watch;     /* it is going to be written */
-    bool retorn;    /* torn changes: no writer is in it */
+    bool truncating; /* the bytes from `length` on become zeros: nobody else writes to the file */
+    bool row;        /* the block's own row changes */
+    bool all_clean;  /* what is here counts as base from now on */
+    bool watch;      /* it is going to be written */
+    bool retorn;     /* torn changes: no writer is in it */
     bool sync;
     bool no_past;            /* the first rows of an empty block: the caller syncs them if it has to */
     struct block_file *file; /* NULL: as it is; else claimed, its row is written too */

@@ -30,7 +30,7 @@
 
 struct saving {
     struct block *block; /* held */
-    uint32_t length, in_file, cuts;
+    uint32_t length, in_file, truncations;
     struct block_stretches torn, filled;
 };
 
@@ -75,7 +75,8 @@ static bool capture_block(struct block_store *s, const struct block_file *f, boo
     while (b->writers)
         pthread_cond_wait(&s->changed, &s->lock);
     bool some = b->unsaved && b->file == f;
-    *it = (struct saving){.block = b, .length = b->length, .cuts = b->cuts, .torn = b->torn, .filled = b->filled};
+    *it = (struct saving){
+        .block = b, .length = b->length, .truncations = b->truncations, .torn = b->torn, .filled = b->filled};
     it->in_file = some ? block_bytes_below(b, f->least_size) : 0;
     block_unclaim(s, b);
     return some;
@@ -105,7 +106,7 @@ static int save(struct block_store *s, struct block_file *f, const struct saving
 {
     struct block *b = it->block;
     pthread_mutex_lock(&s->lock);
-    bool here = b->exists && b->file == f && block_dirty(b), same = here && b->cuts == it->cuts;
+    bool here = b->exists && b->file == f && block_dirty(b), same = here && b->truncations == it->truncations;
     struct block_change x = block_change_none(b);
     x.row = true;
     x.durable = max(x.durable, it->length);
@@ -193,7 +194,8 @@ static int find_next_block(struct block_store *s, const struct block_file *f, ui
 }
 
 /* Of another boot: what its row says is all there is. The blocks that follow it may have lost their rows and kept their bytes. */
-static int cut_back(struct block_store *s, uint64_t inode, uint32_t index, const struct block_row_writing *writing)
+static int truncate_to_durable(struct block_store *s, uint64_t inode, uint32_t index,
+                               const struct block_row_writing *writing)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_BLOCK, inode, index);
     struct block_row_block row;
@@ -213,7 +215,7 @@ static int cut_back(struct block_store *s, uint64_t inode, uint32_t index, const
         if (r == 0)
             r = block_file_use(s, f);
         if (r == 0) {
-            r = block_drop_cut_range(s, f, ((uint64_t)index << f->shift) + row.length, next);
+            r = block_drop_truncate_range(s, f, ((uint64_t)index << f->shift) + row.length, next);
             if (r == 0)
                 r = block_file_sync(s, f);
             block_file_unuse(s, f);
@@ -243,7 +245,7 @@ int block_durable_each_writing(struct block_store *s, bool same_boot, struct blo
 
 static int interrupt(struct block_store *s, uint64_t inode, uint32_t index, const struct block_row_writing *writing)
 {
-    int r = cut_back(s, inode, index, writing);
+    int r = truncate_to_durable(s, inode, index, writing);
     return r < 0 ? r : block_interrupted_add(s, inode, index);
 }
 

@@ -87,7 +87,7 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         (void)block_stretches_sub(&x.mended, length, UINT32_MAX);
         (void)block_stretches_sub(&x.filled, length, UINT32_MAX);
         uint32_t whole = block_chunk_count(length);
-        x.cutting = true;
+        x.truncating = true;
         x.gone = whole < 64 ? ~0ull << whole & b->present : 0;
         x.base_length = min(x.base_length, length);
         x.opened = block_change_short_tail(b, length); /* what is left of this chunk no longer matches its CRC */
@@ -128,7 +128,7 @@ static bool follows_watched(struct block_store *s, const struct block *b)
 /* After a kill, a block is as long as its row says, or as far as its open chunks reach. So a cut that ends in a hole has to save its length. */
 static int save_hole_at_end(struct block_store *s, const struct block *b, struct block_change *x)
 {
-    if (!x->cutting || x->length <= x->durable)
+    if (!x->truncating || x->length <= x->durable)
         return 0;
     pthread_mutex_lock(&s->lock);
     const bool is_open = (b->open | x->opened) >> (block_chunk_count(x->length) - 1) & 1;
@@ -154,7 +154,7 @@ static int begin_in_file(struct block_store *s, struct block *b, struct block_ch
     pthread_mutex_lock(&s->lock);
     x->no_past = !b->exists && !x->length;
     f->written = true;
-    while (x->cutting && f->writers) /* to other blocks of it: they see that it is claimed */
+    while (x->truncating && f->writers) /* to other blocks of it: they see that it is claimed */
         pthread_cond_wait(&s->changed, &s->lock);
     pthread_mutex_unlock(&s->lock);
     r = block_change(s, b, x);
@@ -258,21 +258,21 @@ int block_write_begin(struct block_store *s, const struct block_grant *g)
     return r == -EAGAIN ? -CV_BUSY : r;
 }
 
-int block_write_cut(struct block_store *s, uint64_t inode, uint32_t index, uint64_t epoch, uint32_t length)
+int block_write_truncate(struct block_store *s, uint64_t inode, uint32_t index, uint64_t epoch, uint32_t length)
 {
     struct block *b;
     int r = block_take(s, inode, index, &b);
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
-    bool cuts = b->exists && block_dirty(b) && !b->packed && b->file && !b->file->missing && b->length > length &&
-                b->epoch < epoch && b->epoch / INCARNATION_STEP == epoch / INCARNATION_STEP;
+    bool truncates = b->exists && block_dirty(b) && !b->packed && b->file && !b->file->missing && b->length > length &&
+                     b->epoch < epoch && b->epoch / INCARNATION_STEP == epoch / INCARNATION_STEP;
     const struct block_grant g = {.key = {.inode = inode, .index = index, .version = b->version},
                                   .epoch = epoch,
-                                  .place = {.block_bytes = cuts ? 1u << b->file->shift : 0, .length = length},
+                                  .place = {.block_bytes = truncates ? 1u << b->file->shift : 0, .length = length},
                                   .base_version = b->base_version};
     pthread_mutex_unlock(&s->lock);
-    r = cuts ? begin(s, b, &g) : 0;
+    r = truncates ? begin(s, b, &g) : 0;
     r = r == -EAGAIN ? -CV_BUSY : r; /* until the next mark */
     block_give_back(s, b);
     return r == -CV_NO_SPACE || r == -CV_DATA_DAMAGED ? 0 : r; /* nobody reads the rest, and the next writer cuts it */
