@@ -23,7 +23,7 @@
 #include "master/import/master_import_core.h"
 #include "master/net/master_server.h"
 #include "master/processes/master_audit.h"
-#include "master/processes/master_roster.h"
+#include "master/processes/master_process_list.h"
 #include "master/records/master_costs.h"
 #include "master/records/master_lost.h"
 #include "master/repair/master_repair.h"
@@ -45,7 +45,7 @@ struct master {
     struct master_core core;
     struct master_opener *opener;
     struct master_sessions *sessions;
-    struct master_roster *roster;
+    struct master_process_list *process_list;
     struct master_audit *audit;
     struct master_history *history;
     struct master_workers *workers;
@@ -120,7 +120,7 @@ static int make_threads(struct master *m)
     const struct master_options *o = m->config.options;
     int r = master_sessions_new(o->sessions_max, &m->sessions);
     if (r == 0)
-        r = master_roster_new(&m->roster);
+        r = master_process_list_new(&m->process_list);
     if (r == 0)
         r = master_audit_start(o, &m->audit);
     if (r == 0)
@@ -170,7 +170,7 @@ static int make_threads(struct master *m)
         r = master_lost_start(m->lost, m->applier, master_ufs_loop(m->ufs));
     if (r == 0)
         r = master_history_start(&m->core, o, m->applier, master_ufs_loop(m->ufs), &m->history);
-    const struct master_watch_options wo = {&m->core, o, m->workers, m->roster, m->socket};
+    const struct master_watch_options wo = {&m->core, o, m->workers, m->process_list, m->socket};
     if (r == 0)
         r = master_watch_start(&wo, m->applier, master_ufs_loop(m->ufs), &m->watch);
     if (r < 0)
@@ -178,7 +178,7 @@ static int make_threads(struct master *m)
     struct master_server_options no = {
         .options = o,
         .socket = m->socket,
-        .roster = m->roster,
+        .process_list = m->process_list,
         .audit = m->audit,
         .history = m->history,
         .top = m->top,
@@ -230,7 +230,7 @@ int master_new(const struct master_config *config, struct master **ret)
         .writeback = m->writeback,
         .costs = m->costs,
         .history = m->history,
-        .roster = m->roster,
+        .process_list = m->process_list,
         .repair = m->repair,
         .watch = m->watch,
         .server = m->server,
@@ -268,7 +268,7 @@ struct master *master_free(struct master *m)
     master_lost_free(m->lost);
     master_workers_free(m->workers);
     master_sessions_free(m->sessions);
-    master_roster_free(m->roster);
+    master_process_list_free(m->process_list);
     master_audit_stop(m->audit);
     master_core_fini(&m->core);
     master_store_free(m->store);

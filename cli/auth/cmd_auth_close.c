@@ -12,7 +12,7 @@
 #include "cli/rpc/backup_plan.h"
 #include "cli/rpc/cluster_view.h"
 #include "cli/rpc/records.h"
-#include "cli/rpc/roster.h"
+#include "cli/rpc/process_list.h"
 #include "client/rpc/client_query.h"
 
 #define NOTICE_MS 5000 /* by then a program has found a new key file, and connected again */
@@ -45,22 +45,24 @@ static bool is_daemon(const struct rec_process *p)
 }
 
 /* By its identity: it has more connections than the one it checks in on. */
-static bool is_of_daemon(const struct roster *roster, const struct rec_stranger *s)
+static bool is_of_daemon(const struct process_list *process_list, const struct rec_stranger *s)
 {
-    for (const struct rec_process *p = roster->processes; p < roster->processes + roster->count; p++)
+    for (const struct rec_process *p = process_list->processes; p < process_list->processes + process_list->count; p++)
         if (is_daemon(p) && !p->proved && p->pid == s->pid && text_equal(p->host, s->host))
             return true;
     return false;
 }
 
-static void add_strangers(struct victims *v, const struct msg_auth_status_response *a, const struct roster *roster)
+static void add_strangers(struct victims *v, const struct msg_auth_status_response *a,
+                          const struct process_list *process_list)
 {
     char here[HOST_NAME_MAX + 1] = "";
     uint32_t at = 0;
     (void)gethostname(here, sizeof(here) - 1);
     rec_for_each (stranger, s, &a->strangers) {
         uint32_t earlier = at++;
-        bool listed = is_of_daemon(roster, &s) || (s.pid == (uint32_t)getpid() && text_equal(s.host, text_of(here)));
+        bool listed =
+            is_of_daemon(process_list, &s) || (s.pid == (uint32_t)getpid() && text_equal(s.host, text_of(here)));
         rec_for_each (stranger, other, &a->strangers)
             if (earlier && earlier--)
                 listed |= other.pid == s.pid && text_equal(other.host, s.host);
@@ -70,19 +72,21 @@ static void add_strangers(struct victims *v, const struct msg_auth_status_respon
     v->count += a->more;
 }
 
-static void add_daemons(struct victims *v, const struct roster *roster, const struct raft_view *journals)
+static void add_daemons(struct victims *v, const struct process_list *process_list, const struct raft_view *journals)
 {
     uint32_t before = v->count;
     char program[32];
-    for (const struct rec_process *p = roster->processes; p < roster->processes + roster->count; p++) {
-        snprintf(program, sizeof(program), "cv-%s", roster_role_name(p->role));
+    for (const struct rec_process *p = process_list->processes; p < process_list->processes + process_list->count;
+         p++) {
+        snprintf(program, sizeof(program), "cv-%s", process_role_name(p->role));
         if (is_daemon(p) && !p->proved)
             add_victim(v, text_of(program), p->host, p->pid,
                        p->state == PROCESS_PRESENT ? "has no cluster key" : "does not check in");
     }
     for (const struct raft_view_member *m = journals->members; m < journals->members + journals->count; m++) {
         bool journal = false;
-        for (const struct rec_process *p = roster->processes; p < roster->processes + roster->count; p++)
+        for (const struct rec_process *p = process_list->processes; p < process_list->processes + process_list->count;
+             p++)
             journal |= p->role == RPC_JOURNAL && p->id == m->id;
         if (!journal)
             add_victim(v, TEXT("cv-journal"), text_of(m->address), 0, "does not check in");
@@ -98,19 +102,19 @@ static int search_for_victims(struct cli *cli, struct auth_leader *l, struct clu
 {
     static const struct out_column columns[] = {
         {"program", OUT_TEXT}, {"host", OUT_TEXT}, {"pid", OUT_NUMBER}, {"why", OUT_TEXT}};
-    struct roster roster cleanup(roster_fini) = {0};
+    struct process_list process_list cleanup(process_list_fini) = {0};
     int status = auth_leader_query(cli, l);
     if (status != CLI_OK)
         return status;
-    int r = process_list_fetch(&roster, l->cv);
+    int r = process_list_fetch(&process_list, l->cv);
     r = r ? r : cluster_view_poll_voters(view, clock_ns() + NOTICE_MS * NS_PER_MS);
     if (r < 0)
         return cli_fail(cli, r, "cv cluster status", "find out who would be locked out");
     out_free(v->table);
     *v = (struct victims){.table = out_table(columns, array_size(columns))};
-    add_daemons(v, &roster, &view->voters);
-    add_strangers(v, &l->status, &roster);
-    *ret_complete = roster.complete;
+    add_daemons(v, &process_list, &view->voters);
+    add_strangers(v, &l->status, &process_list);
+    *ret_complete = process_list.complete;
     return CLI_OK;
 }
 
@@ -147,9 +151,9 @@ static bool lags(const struct rec_process *p, void *mode)
 }
 
 /* The new mode may have ended the connection that a daemon checks in on. */
-static bool is_any_reconnecting(const struct roster *roster)
+static bool is_any_reconnecting(const struct process_list *process_list)
 {
-    for (const struct rec_process *p = roster->processes; p < roster->processes + roster->count; p++)
+    for (const struct rec_process *p = process_list->processes; p < process_list->processes + process_list->count; p++)
         if (is_daemon(p) && p->state == PROCESS_NO_CHECK_IN)
             return true;
     return false;
@@ -157,7 +161,7 @@ static bool is_any_reconnecting(const struct roster *roster)
 
 static int set_mode(struct cli *cli, struct curvine *cv, enum access_mode mode)
 {
-    struct roster roster cleanup(roster_fini) = {0};
+    struct process_list process_list cleanup(process_list_fini) = {0};
     const char value = (char)mode;
     const struct msg_record_put put = {
         .kind = RECORD_ACCESS, .key = TEXT(ACCESS_KEY), .value = {&value, 1}, .note = text_of(access_mode_name(mode))};
@@ -166,14 +170,14 @@ static int set_mode(struct cli *cli, struct curvine *cv, enum access_mode mode)
         return cli_fail(cli, r, auth_hint(r), "change the access to the cluster");
     uint64_t deadline_ns = clock_ns() + cli_timeout_ms(cli, 2 * OBEY_MS) / 2 * NS_PER_MS;
     do
-        r = roster_wait(&roster, cv, deadline_ns, lags, &mode);
-    while (r == 0 && is_any_reconnecting(&roster) && clock_ns() < deadline_ns);
+        r = process_list_wait(&process_list, cv, deadline_ns, lags, &mode);
+    while (r == 0 && is_any_reconnecting(&process_list) && clock_ns() < deadline_ns);
     if (r < 0)
         return cli_fail(cli, r, "cv cluster status", "it is decided; wait for the daemons");
-    for (const struct rec_process *p = roster.processes; p < roster.processes + roster.count; p++)
+    for (const struct rec_process *p = process_list.processes; p < process_list.processes + process_list.count; p++)
         if (lags(p, &mode)) {
             cli_say(cli, "the %s on " TEXT_FMT " has not confirmed it, and will when it checks in\n",
-                    roster_role_name(p->role), TEXT_ARG(p->host));
+                    process_role_name(p->role), TEXT_ARG(p->host));
             status = CLI_DEGRADED;
         }
     return status;

@@ -3,7 +3,7 @@
  * cv upgrade status and finish: the feature level. New packages are installed one member at a time, and write only what
  * the old ones can read. When all members run them, the level is raised, for good. The masters beside all members of
  * the log are asked: those of the configuration, and others at the address that the log has of them. A journal-only
- * member reads no records, so it is not asked. The leader knows what workers, journals and mounts run (cli/rpc/roster.h).
+ * member reads no records, so it is not asked. The leader knows what workers, journals and mounts run (cli/rpc/process_list.h).
  * Masters and workers must know a level before it is raised. The others are named, but hold nothing up.
  */
 #include <inttypes.h>
@@ -14,7 +14,7 @@
 #include "base/error.h"
 #include "cli/rpc/cluster_view.h"
 #include "cli/rpc/connect.h"
-#include "cli/rpc/roster.h"
+#include "cli/rpc/process_list.h"
 #include "client/rpc/client_query.h"
 
 #define PATIENCE_MS  2000
@@ -29,7 +29,7 @@ struct upgrade {
     struct cluster_view view;
     uint32_t level, newest; /* that is committed; the latest any member knows */
     struct curvine *cv;
-    struct roster roster;
+    struct process_list process_list;
     char version[VERSION_SIZE]; /* the latest that a daemon runs */
     uint32_t behind;            /* masters and workers that do not know the newest level, or do not answer */
     uint32_t left;              /* those, and all others that are not up to date */
@@ -40,7 +40,7 @@ struct upgrade {
 static void upgrade_end(struct upgrade *u)
 {
     json_decref(u->hosts);
-    roster_fini(&u->roster);
+    process_list_fini(&u->process_list);
     curvine_close(u->cv);
     cluster_view_fini(&u->view);
 }
@@ -113,8 +113,8 @@ static const char *lack_of(const struct upgrade *u, const struct rec_process *p)
 
 static bool journal_is_in_contact(const struct upgrade *u, const struct raft_view_member *m)
 {
-    for (uint32_t i = 0; i < u->roster.count; i++)
-        if (u->roster.processes[i].role == RPC_JOURNAL && u->roster.processes[i].id == m->id)
+    for (uint32_t i = 0; i < u->process_list.count; i++)
+        if (u->process_list.processes[i].role == RPC_JOURNAL && u->process_list.processes[i].id == m->id)
             return true;
     return false;
 }
@@ -125,9 +125,9 @@ static int check_journals(struct upgrade *u, uint64_t deadline_ns)
     char words[400];
     for (const struct raft_view_member *m = u->view.voters.members; m < u->view.voters.members + u->view.voters.count;
          m++) {
-        while (!journal_is_in_contact(u, m) && !u->roster.complete && clock_ns() < deadline_ns) {
+        while (!journal_is_in_contact(u, m) && !u->process_list.complete && clock_ns() < deadline_ns) {
             usleep(AGAIN_US);
-            int r = process_list_fetch(&u->roster, u->cv);
+            int r = process_list_fetch(&u->process_list, u->cv);
             if (r < 0)
                 return r;
         }
@@ -146,7 +146,7 @@ static int check_processes(struct upgrade *u)
     if (status != CLI_OK)
         return status;
     uint64_t deadline_ns = clock_ns() + cli_timeout_ms(u->cli, POLL_MS) * NS_PER_MS / 2;
-    int r = roster_wait(&u->roster, u->cv, deadline_ns, NULL, NULL);
+    int r = process_list_wait(&u->process_list, u->cv, deadline_ns, NULL, NULL);
     if (r == 0)
         r = check_journals(u, deadline_ns);
     if (r == -CV_UNKNOWN_MESSAGE) {
@@ -156,7 +156,7 @@ static int check_processes(struct upgrade *u)
     }
     if (r < 0)
         return cli_fail(u->cli, r, NULL, "ask for workers and mounts");
-    const struct rec_process *first = u->roster.processes, *end = first + u->roster.count;
+    const struct rec_process *first = u->process_list.processes, *end = first + u->process_list.count;
     for (const struct rec_process *p = first; p < end; p++)
         if (p->role != RPC_FUSE && compare_version(p->version, u->version) > 0)
             snprintf(u->version, sizeof(u->version), TEXT_FMT, TEXT_ARG(p->version));
@@ -164,7 +164,8 @@ static int check_processes(struct upgrade *u)
         const char *lack = lack_of(u, p);
         if (!lack)
             continue;
-        snprintf(words, sizeof(words), "the %s on " TEXT_FMT " %s", roster_role_name(p->role), TEXT_ARG(p->host), lack);
+        snprintf(words, sizeof(words), "the %s on " TEXT_FMT " %s", process_role_name(p->role), TEXT_ARG(p->host),
+                 lack);
         note_left(u, p->host, words);
         u->behind += p->role == RPC_WORKER && p->feature_level < u->newest;
     }
@@ -234,12 +235,12 @@ static struct out *processes(const struct upgrade *u)
     static const struct out_column columns[] = {{"role", OUT_TEXT},    {"host", OUT_TEXT},    {"name", OUT_TEXT},
                                                 {"version", OUT_TEXT}, {"knows", OUT_NUMBER}, {"state", OUT_TEXT}};
     struct out *o = out_table(columns, array_size(columns));
-    for (uint32_t i = 0; i < u->roster.count; i++) {
-        const struct rec_process *p = &u->roster.processes[i];
+    for (uint32_t i = 0; i < u->process_list.count; i++) {
+        const struct rec_process *p = &u->process_list.processes[i];
         const char *lack = lack_of(u, p);
         if (p->role == RPC_MASTER && !lack) /* it is among the members */
             continue;
-        out_text(o, roster_role_name(p->role));
+        out_text(o, process_role_name(p->role));
         out_text_of(o, p->host);
         out_text_of(o, p->name);
         out_text_of(o, p->version);

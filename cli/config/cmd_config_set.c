@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/rpc/records.h"
-#include "cli/rpc/roster.h"
+#include "cli/rpc/process_list.h"
 #include "client/rpc/client_query.h"
 
 #define CHANGES_MAX 64
@@ -23,14 +23,14 @@ struct change {
     struct text host;
     bool unset, dry_run, force;
     uint64_t deadline_ns;
-    struct roster before, after;
+    struct process_list before, after;
     uint64_t revision; /* that has the change */
 };
 
 static void change_fini(struct change *c)
 {
-    roster_fini(&c->before);
-    roster_fini(&c->after);
+    process_list_fini(&c->before);
+    process_list_fini(&c->after);
     curvine_close(c->cv);
 }
 
@@ -230,7 +230,7 @@ static bool concerns(const struct change *c, const struct rec_process *p)
         return false;
     for (const struct rec_setting *s = c->items; s < c->items + c->count; s++)
         if (begins(s->key, "log") || (p->role == RPC_FUSE ? begins(s->key, "fuse") || begins(s->key, "client")
-                                                          : begins(s->key, roster_role_name(p->role))))
+                                                          : begins(s->key, process_role_name(p->role))))
             return true;
     return false;
 }
@@ -281,7 +281,7 @@ static struct out *exceptions(const struct change *c, uint32_t counts[VERDICTS])
         counts[verdict]++;
         if (verdict == IN_EFFECT)
             continue;
-        out_text(o, roster_role_name(p->role));
+        out_text(o, process_role_name(p->role));
         out_text_of(o, p->host);
         out_text_of(o, p->name);
         out_text(o, words[verdict]);
@@ -334,8 +334,8 @@ static int conclude(struct change *c)
 
 static int carry_out(struct change *c)
 {
-    int r =
-        c->host.n ? roster_wait(&c->before, c->cv, c->deadline_ns, NULL, NULL) : process_list_fetch(&c->before, c->cv);
+    int r = c->host.n ? process_list_wait(&c->before, c->cv, c->deadline_ns, NULL, NULL)
+                      : process_list_fetch(&c->before, c->cv);
     int status = r < 0 ? fail(c->cli, r, "read the settings") : check_cluster(c);
     if (status != CLI_OK)
         return status;
@@ -344,7 +344,7 @@ static int carry_out(struct change *c)
     r = store(c);
     if (r < 0)
         return fail(c->cli, r, "store the settings");
-    r = roster_wait(&c->after, c->cv, c->deadline_ns, awaited, c);
+    r = process_list_wait(&c->after, c->cv, c->deadline_ns, awaited, c);
     return r < 0 ? fail(c->cli, r, "the settings are stored; ask who has them") : conclude(c);
 }
 

@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "cli/log/log_view.h"
 #include "cli/rpc/cluster_view.h"
-#include "cli/rpc/roster.h"
+#include "cli/rpc/process_list.h"
 #include "client/rpc/client_query.h"
 
 #define REQUEST_MS 10000

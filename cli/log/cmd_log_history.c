@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/log/log_view.h"
-#include "cli/rpc/roster.h"
+#include "cli/rpc/process_list.h"
 #include "report/rows.h"
 #include "wire/live.h"
 
@@ -210,7 +210,7 @@ static void add_slow_row(struct out *o, const struct log_entry *entry)
 {
     const struct rec_history_entry *e = &entry->history;
     out_number(o, e->wall_ns);
-    out_text(o, roster_role_name(e->role));
+    out_text(o, process_role_name(e->role));
     out_text_of(o, e->host);
     out_number(o, e->pid);
     out_number(o, e->skipped);

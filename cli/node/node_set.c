@@ -21,7 +21,7 @@ void node_set_fini(struct node_set *s)
 {
     free(s->nodes);
     buf_fini(&s->record);
-    roster_fini(&s->roster);
+    process_list_fini(&s->process_list);
     cluster_map_fini(&s->map);
     cluster_view_fini(&s->view);
     curvine_close(s->cv);
@@ -35,9 +35,9 @@ static uint64_t now_ns(const struct node_set *s)
 
 static void add(struct node_set *s, struct set_node n)
 {
-    for (uint32_t i = 0; !n.host.n && i < s->roster.count; i++)
-        if (s->roster.processes[i].id == n.id && n.role == NODE_VOTER)
-            n.host = s->roster.processes[i].host;
+    for (uint32_t i = 0; !n.host.n && i < s->process_list.count; i++)
+        if (s->process_list.processes[i].id == n.id && n.role == NODE_VOTER)
+            n.host = s->process_list.processes[i].host;
     rec_for_each (absence, a, &s->absences)
         n.absent |= a.node == n.id && a.until_ns > now_ns(s);
     s->nodes[s->count++] = n;
@@ -106,7 +106,7 @@ int node_set_refresh(struct node_set *s)
     if (status != CLI_OK)
         return status;
     int r = read_absences(s);
-    r = r ?: roster_wait(&s->roster, s->cv, clock_ns() + POLL_MS * NS_PER_MS, is_never_awaited, NULL);
+    r = r ?: process_list_wait(&s->process_list, s->cv, clock_ns() + POLL_MS * NS_PER_MS, is_never_awaited, NULL);
     r = r ?: cli_worker_space(s->cli, s->cv, &s->map);
     if (r == 0 && (status = cluster_view_poll(s->cli, POLL_MS, &s->view)) != CLI_OK)
         return status;

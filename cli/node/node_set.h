@@ -3,7 +3,7 @@
 #pragma once
 
 #include "cli/rpc/cluster_view.h"
-#include "cli/rpc/roster.h"
+#include "cli/rpc/process_list.h"
 #include "client/rpc/cluster_map.h"
 
 enum node_role { NODE_VOTER, NODE_WORKER, NODE_GATEWAY };
@@ -24,7 +24,7 @@ struct node_set {
     struct curvine *cv;
     struct cluster_view view;
     struct cluster_map map;
-    struct roster roster;
+    struct process_list process_list;
     struct set_node *nodes;
     uint32_t count;
     struct buf record;

@@ -12,7 +12,7 @@
 #include "master/history/master_history.h"
 #include "master/net/master_keys.h"
 #include "master/processes/master_audit.h"
-#include "master/processes/master_roster.h"
+#include "master/processes/master_process_list.h"
 #include "meta/meta_record.h"
 #include "report/rows.h"
 #include "wire/live.h"
@@ -84,7 +84,7 @@ static int check_in(struct master_net *n, struct rpc_request *rpc)
 {
     struct buf settings cleanup(buf_fini) = {0};
     struct msg_check_in m;
-    struct msg_check_in_response a = {.next_ms = master_roster_interval_ms(n->o->roster),
+    struct msg_check_in_response a = {.next_ms = master_process_list_interval_ms(n->o->process_list),
                                       .access = (uint8_t)master_keys_mode(n)};
     const struct auth_principal *who = rpc_peer_principal(rpc->peer);
     int r = msg_check_in_decode(rpc->body, rpc->header.body_len, &m);
@@ -98,7 +98,8 @@ static int check_in(struct master_net *n, struct rpc_request *rpc)
     if (r == 0 && m.self.role != RPC_FUSE && !(m.self.role == PROCESS_GATEWAY && who->role == AUTH_GATEWAY))
         r = check_administrator(rpc, 0);
     if (r == 0)
-        r = master_roster_check_in(n->o->roster, master_peer_entry(rpc_peer_user(rpc->peer)), &m, clock_ns());
+        r = master_process_list_check_in(n->o->process_list, master_peer_entry(rpc_peer_user(rpc->peer)), &m,
+                                         clock_ns());
     if (r == 0)
         keep_slow(n, &m);
     if (r == 0)
@@ -106,17 +107,18 @@ static int check_in(struct master_net *n, struct rpc_request *rpc)
     return r < 0 ? r : respond(n, rpc, msg_check_in_response_desc(), &a);
 }
 
-static int roster(struct master_net *n, struct rpc_request *rpc)
+static int serve_process_list(struct master_net *n, struct rpc_request *rpc)
 {
     struct buf settings cleanup(buf_fini) = {0}, page cleanup(buf_fini) = {0};
-    uint64_t complete_ns = n->core->led_since_ns + (master_roster_interval_ms(n->o->roster) + SEARCH_MS) * NS_PER_MS;
+    uint64_t complete_ns =
+        n->core->led_since_ns + (master_process_list_interval_ms(n->o->process_list) + SEARCH_MS) * NS_PER_MS;
     struct msg_roster m;
     struct msg_roster_response a = {.complete = clock_ns() >= complete_ns};
     int r = msg_roster_decode(rpc->body, rpc->header.body_len, &m);
     if (r == 0)
         r = copy_settings(n->core, 0, &settings, &a.revision, &a.settings);
     if (r == 0)
-        r = master_census(n, m.skip, &page, &a);
+        r = master_list_all_processes(n, m.skip, &page, &a);
     return r < 0 ? r : respond(n, rpc, msg_roster_response_desc(), &a);
 }
 
@@ -255,7 +257,7 @@ bool master_live_request(struct master_net *n, struct rpc_request *rpc)
     int (*serve)(struct master_net * n, struct rpc_request * rpc);
     switch (rpc->header.type) {
     case MSG_check_in: serve = check_in; break;
-    case MSG_roster: serve = roster; break;
+    case MSG_roster: serve = serve_process_list; break;
     case MSG_clients: serve = clients; break;
     case MSG_path_of: serve = path_of; break;
     case MSG_slow_log:

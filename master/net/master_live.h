@@ -3,9 +3,9 @@
  * A master's part in live settings and in the slow and audit logs. On a network loop. Each file calls those below it:
  *
  *      master_live.c         serves wire/messages_live.def
- *      master_census.c       the roster, and the workers and mounts that are missing from it
+ *      master_all_processes.c       the process list, and the workers and mounts that are missing from it
  *      master_trail.c        what a request leaves in the audit log and the slow log
- *      master_roster.c       who checks in                master_audit.c   the files of the audit log
+ *      master_process_list.c       who checks in                master_audit.c   the files of the audit log
  */
 #pragma once
 
@@ -16,8 +16,8 @@ bool master_live_request(struct master_net *n, struct rpc_request *rpc);
 /* Take the slow operations of a client's report into the history. */
 void master_membership_receive_report(struct master_net *n, struct text report);
 
-/* --- master_census.c: fills in processes and more. They borrow from *texts. Errors: -ENOMEM. */
-int master_census(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_response *ret);
+/* --- master_all_processes.c: fills in processes and more. They borrow from *texts. Errors: -ENOMEM. */
+int master_list_all_processes(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_response *ret);
 
 /* --- master_trail.c */
 /* Remember what is gone when the response leaves: the path of the attachment that the request names, or how it changes a job. */

@@ -12,7 +12,7 @@
 #include "master/core/master_admin.h"
 #include "master/net/master_keys.h"
 #include "master/net/master_net.h"
-#include "master/processes/master_roster.h"
+#include "master/processes/master_process_list.h"
 #include "master/records/master_costs.h"
 #include "master/records/master_lost.h"
 #include "master/repair/master_repair.h"
@@ -87,8 +87,8 @@ static int serve_cluster_status(struct local_request *o)
     o->n->o->status(o->n->o->arg, &o->response.status, &o->texts);
     uint32_t lost = master_lost_problems(o->n->core, paths, &o->texts);
     uint32_t unsaved = master_writeback_problems(o->n->o->writeback, paths, &o->texts);
-    uint32_t due = master_roster_certificates(o->n->o->roster, false, &o->texts);
-    due += master_roster_certificates(o->n->o->roster, true, &o->texts);
+    uint32_t due = master_process_list_certificates(o->n->o->process_list, false, &o->texts);
+    due += master_process_list_certificates(o->n->o->process_list, true, &o->texts);
     *nodes = wire_list_of(&o->texts, nodes->count + unsaved + lost + due);
     o->response.status.access = (uint8_t)auth_ring_mode(auth_process_ring());
     const bool subtree = rpc_peer_principal(o->rpc->peer)->subtree;

@@ -25,7 +25,7 @@
 #include "master/net/master_live.h"
 #include "master/net/master_lock_waits.h"
 #include "master/net/master_local.h"
-#include "master/processes/master_roster.h"
+#include "master/processes/master_process_list.h"
 #include "master/records/master_costs.h"
 #include "master/top/top.h"
 #include "master/watch/master_watch.h"
@@ -647,7 +647,7 @@ static void on_gone(struct rpc_peer *peer, void *user)
 {
     struct master_net *n = user;
     lease_line_lost(master_peer_line(rpc_peer_user(peer)));
-    master_roster_leave(n->o->roster, *master_peer_entry(rpc_peer_user(peer)));
+    master_process_list_leave(n->o->process_list, *master_peer_entry(rpc_peer_user(peer)));
 }
 
 static void forget_peer(void *peer)

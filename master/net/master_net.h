@@ -161,8 +161,8 @@ const char *master_peer_address(const struct master_peer *p);
 void master_peer_log_foreign(struct master_peer *p);
 /* The user that it names, if it may speak for others; else its own. */
 uint32_t master_peer_uid(const struct master_peer *p, uint32_t named);
-/* Its place on the roster. */
-struct roster_entry **master_peer_entry(struct master_peer *p);
+/* Its place on the process list. */
+struct process_list_entry **master_peer_entry(struct master_peer *p);
 
 /* We have told the peer that we serve, in the leadership that began at led_since_ns. */
 void master_peer_note_leadership(struct master_peer *p, uint64_t led_since_ns);

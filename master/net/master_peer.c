@@ -28,7 +28,7 @@ struct master_peer {
     struct list stranger; /* in all->strangers, if it is one */
     char host[HOST_NAME_MAX + 1], address[NET_TEXT_MAX], program[64];
     uint32_t pid;
-    struct roster_entry *entry;
+    struct process_list_entry *entry;
     uint64_t session;    /* that it opened last */
     uint32_t restarts;   /* as in its session_resume */
     uint64_t leadership; /* see master_peer_note_leadership(); 0: none */
@@ -183,7 +183,7 @@ bool master_peer_missed_failover(const struct master_peer *p, uint64_t led_since
     return p->leadership && p->leadership != led_since_ns;
 }
 
-struct roster_entry **master_peer_entry(struct master_peer *p)
+struct process_list_entry **master_peer_entry(struct master_peer *p)
 {
     return &p->entry;
 }

@@ -38,7 +38,7 @@ struct master_server_options {
     struct master_sessions *sessions;
     struct master_lock_waits *lock_waits; /* the server sets it */
     struct master_peers *peers;           /* and this */
-    struct master_roster *roster;
+    struct master_process_list *process_list;
     struct master_audit *audit;
     struct master_history *history;
     struct top *top;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "master/processes/master_roster.h"
+#include "master/processes/master_process_list.h"
 #include "master/top/master_status.h"
 
 #include <errno.h>
@@ -343,8 +343,8 @@ void master_status_gauges(void *arg, void *gauges)
     master_writeback_gauges(s->writeback, g);
     master_repair_gauges(s->repair, g);
     g->lost_files = master_lost_count(s->core);
-    g->certificates_expiring = master_roster_certificates(s->roster, false, NULL);
-    g->certificates_expired = master_roster_certificates(s->roster, true, NULL);
+    g->certificates_expiring = master_process_list_certificates(s->process_list, false, NULL);
+    g->certificates_expired = master_process_list_certificates(s->process_list, true, NULL);
     g->certificates_expiring += g->certificates_expired;
     master_watch_gauges(s->watch, g);
     g->clock_skewed = own_clock_is_wrong(s);

@@ -23,7 +23,7 @@ struct master_status {
     struct master_import *import;
     struct master_costs *costs;
     struct master_history *history;
-    struct master_roster *roster;
+    struct master_process_list *process_list;
     struct master_repair *repair;
     struct master_watch *watch;
     struct master_server *server; /* NULL before it is made */

@@ -15,7 +15,7 @@ struct master_watch_options {
     struct master_core *core;
     const struct master_options *options;
     struct master_workers *workers;
-    struct master_roster *roster;
+    struct master_process_list *process_list;
     const char *socket; /* of this master */
 };
 

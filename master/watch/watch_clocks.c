@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Lets the daemons' clocks vote on the cluster's time. */
-#include "master/processes/master_roster.h"
+#include "master/processes/master_process_list.h"
 #include "master/watch/watch_internal.h"
 
 void watch_clocks(struct master_watch *w, struct findings *f)
 {
     struct buf readings cleanup(buf_fini) = {0};
-    if (master_roster_clocks(w->o.roster, clock_ns(), &readings) == 0)
+    if (master_process_list_clocks(w->o.process_list, clock_ns(), &readings) == 0)
         master_clock_vote(&w->o.core->clock, (void *)readings.p, readings.n / sizeof(struct clock_reading));
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <stdio.h>
 
-#include "master/processes/master_roster.h"
+#include "master/processes/master_process_list.h"
 #include "master/watch/watch_internal.h"
 #include "master/workers/master_workers.h"
 #include "wire/live.h"
@@ -52,7 +52,8 @@ static void add_gateway(struct master_watch *w, const struct rec_record *r, cons
                         const struct wire_list *absent, struct findings *f)
 {
     struct rec_node_info n = {.node = get_be64(r->key.p), .role = TEXT("gateway"), .address = r->value};
-    bool up = clock_ns() < w->o.core->led_since_ns + (master_roster_interval_ms(w->o.roster) + SEARCH_MS) * NS_PER_MS;
+    bool up = clock_ns() <
+              w->o.core->led_since_ns + (master_process_list_interval_ms(w->o.process_list) + SEARCH_MS) * NS_PER_MS;
     rec_for_each (process, p, gateways)
         if (p.id == n.node && p.state == PROCESS_PRESENT) {
             up = true;
@@ -68,7 +69,7 @@ static void check_gateways(struct master_watch *w, const struct wire_list *absen
 {
     struct buf texts cleanup(buf_fini) = {0};
     struct wire_list gateways;
-    if (master_roster_processes(w->o.roster, PROCESS_GATEWAY, clock_ns(), &texts, &gateways) < 0)
+    if (master_process_list_processes(w->o.process_list, PROCESS_GATEWAY, clock_ns(), &texts, &gateways) < 0)
         return;
     master_core_read_lock(w->o.core);
     if (meta_level(w->o.core->meta) >= OPERATE_LEVEL)

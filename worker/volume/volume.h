@@ -13,7 +13,7 @@
  *   volume_each.c          calls that reach every volume
  *   volume_route.c         the table of routes
  *   volume_place.c         which volume has a block, and which gets it
- *   volume_roster.c        the file that lists the volumes
+ *   volume_inventory.c        the file that lists the volumes
  *   volume_work.c          disk calls of threads that serve all volumes
  *   volume_queue.c         the disk queues
  *   volume_set.c           holding a volume; what a failed one has lost; policies
@@ -110,7 +110,7 @@ struct volume {
     /* The service thread's. */
     struct worker_dir dir;     /* as it was last named */
     bool named;                /* in worker.dirs */
-    uint64_t boot;             /* of its store, as the roster has it; 0: it is known to be away */
+    uint64_t boot;             /* of its store, as the inventory has it; 0: it is known to be away */
     _Atomic uint64_t retry_ns; /* tests clear it */
     uint64_t pause_ms, opened_ns;
     struct volume_walk down, out, expiry, rescue;
@@ -185,8 +185,8 @@ struct worker_volumes {
     /* The service thread's. */
     pthread_t thread;
     uint32_t next_id, saved_failures, seen_generation;
-    uint64_t sequence, next_boot; /* of the roster */
-    bool has_roster;
+    uint64_t sequence, next_boot; /* of the inventory */
+    bool has_inventory;
     _Atomic bool saved_allowed; /* tests wait for it */
 };
 
@@ -362,15 +362,15 @@ struct volume *volume_place(struct worker_volumes *v, const struct volume_wish *
 int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool tidy, struct volume **ret,
                 struct block_found *ret_found);
 
-/* ---- volume_roster.c; the opener or the service thread, BLOCKING ---- */
+/* ---- volume_inventory.c; the opener or the service thread, BLOCKING ---- */
 
-#define VOLUME_ROSTER_NAME "volumes"
+#define VOLUME_INVENTORY_NAME "volumes"
 
-/* Enter the volumes of the newest roster in these directories as failed ones. *ret_home: the id of the home volume, or 0. */
-int volume_roster_load(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, uint32_t *ret_home);
+/* Enter the volumes of the newest inventory in these directories as failed ones. *ret_home: the id of the home volume, or 0. */
+int volume_inventory_load(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, uint32_t *ret_home);
 
 /* Write it to every open volume. Returns the error of `probe`, which may be NULL; others that fail leave service. */
-int volume_roster_save(struct worker_volumes *v, const struct volume *probe);
+int volume_inventory_save(struct worker_volumes *v, const struct volume *probe);
 
 /* Replace a small file in its directory, by volume_work(). name is a literal. */
 int volume_write_file(struct volume *vol, const char *name, const void *p, size_t n);

@@ -9,10 +9,10 @@
 #include <assert.h>
 #include <stdint.h>
 
-#define VOLUME_ROSTER_MAGIC   0x53454d554c4f5643ull /* "CVOLUMES" */
-#define VOLUME_ROSTER_VERSION 1
+#define VOLUME_INVENTORY_MAGIC   0x53454d554c4f5643ull /* "CVOLUMES" */
+#define VOLUME_INVENTORY_VERSION 1
 
-struct volume_roster_head {
+struct volume_inventory_head {
     uint64_t magic;
     uint32_t version;
     uint32_t count;
@@ -24,13 +24,13 @@ struct volume_roster_head {
     uint8_t had_disk;    /* so memory takes no written data, even when it is all that is left */
     uint8_t zero[6];
 } __attribute__((packed));
-static_assert(sizeof(struct volume_roster_head) == 48, "disk format");
+static_assert(sizeof(struct volume_inventory_head) == 48, "disk format");
 
-struct volume_roster_entry {
+struct volume_inventory_entry {
     uint64_t boot; /* block_store_boot(); 0: it was away already */
     uint32_t id;
     uint16_t path_bytes;
     uint8_t tier;
     uint8_t zero;
 } __attribute__((packed));
-static_assert(sizeof(struct volume_roster_entry) == 16, "disk format");
+static_assert(sizeof(struct volume_inventory_entry) == 16, "disk format");

@@ -253,7 +253,7 @@ static int open_store(struct volume *vol)
     if (vol->boot && vol->boot != block_store_boot(store))
         v->next_boot = random_u64() | 1;
     vol->boot = block_store_boot(store);
-    v->next_boot = v->next_boot ?: v->has_roster && !v->boot ? random_u64() | 1 : vol->boot;
+    v->next_boot = v->next_boot ?: v->has_inventory && !v->boot ? random_u64() | 1 : vol->boot;
     vol->counted = false;
     vol->full_until_ns = 0;
     vol->trim = vol->down = vol->out = vol->expiry = vol->rescue = (struct volume_walk){0};
@@ -271,21 +271,21 @@ static void pause_before_retry(struct volume *vol)
     vol->retry_ns = clock_ns() + vol->pause_ms * NS_PER_MS;
 }
 
-/* It is in the roster, on its own disk too, before it takes data. */
+/* It is in the inventory, on its own disk too, before it takes data. */
 static int try_open(struct volume *vol)
 {
     struct worker_volumes *v = vol->all;
     const char *why = NULL;
     int r = identify(vol, &why);
     r = r ?: open_store(vol);
-    r = r ?: volume_roster_save(v, vol);
+    r = r ?: volume_inventory_save(v, vol);
     if ((r == -ENOSPC || r == -EDQUOT) && vol->store &&
         vol->has_served) /* others have filled the disk; it can still be read */
         r = 0;
     if (r == 0 && v->running)
         r = volume_maintenance_start(vol) ?: volume_probe_start(vol);
     if (r == 0) {
-        if (v->has_roster)
+        if (v->has_inventory)
             log_info("volume '%s' (%s) is %s", vol->path, tier_name(vol->tier),
                      vol->named ? "in service" : "leaving: worker.dirs does not name it");
         volume_set_state(vol, vol->named ? VOLUME_SERVING : VOLUME_LEAVING, NULL);
@@ -388,7 +388,7 @@ static void settle(struct worker_volumes *v)
 {
     v->seen_generation = v->generation;
     choose_home(v);
-    (void)volume_roster_save(v, NULL);
+    (void)volume_inventory_save(v, NULL);
     if (!v->running)
         return;
     volume_members_tune(v);
@@ -494,7 +494,7 @@ static int open_due(struct worker_volumes *v)
 void volume_members_apply(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count)
 {
     name_all(v, dirs, count);
-    v->has_roster |= count_volumes(v) > 1;
+    v->has_inventory |= count_volumes(v) > 1;
     volume_for_each (vol, v) {
         if (!volume_in_service(vol))
             continue;
@@ -530,12 +530,12 @@ int volume_members_open(struct worker_volumes *v, const struct worker_dir *dirs,
 {
     uint32_t home = 0;
     int r = learn_identity(v, dirs, count);
-    r = r ?: volume_roster_load(v, dirs, count, &home);
+    r = r ?: volume_inventory_load(v, dirs, count, &home);
     r = r ?: volume_members_check(v, dirs, count, v->o.origin);
     if (r < 0)
         return r;
     v->home = home ? find_id(v, home) : NULL;
-    if (!v->has_roster &&
+    if (!v->has_inventory &&
         count > 1) { /* a writer that outlives this restart has the boot of the only directory so far */
         name_all(v, dirs, count);
         struct volume *first = find_id(v, v->identity.directory_id);
@@ -574,7 +574,7 @@ void volume_members_tend(struct worker_volumes *v)
     if (v->seen_generation != v->generation)
         settle(v);
     else if (v->saved_allowed != v->all_allowed)
-        (void)volume_roster_save(v, NULL);
+        (void)volume_inventory_save(v, NULL);
 }
 
 static int find_written(struct volume *vol, void *arg)
@@ -624,7 +624,7 @@ static int erase_work(struct volume *vol, void *arg)
     int fd cleanup(closep) = -1;
     close_store(vol);
     int r = block_store_erase(vol->path) ?: block_io_open(AT_FDCWD, vol->path, O_RDONLY | O_DIRECTORY, &fd);
-    r = r ?: block_io_unlink(fd, VOLUME_ROSTER_NAME) ?: block_io_unlink(fd, "exports");
+    r = r ?: block_io_unlink(fd, VOLUME_INVENTORY_NAME) ?: block_io_unlink(fd, "exports");
     for (size_t i = 0; r == 0 && i < array_size(own_files); i++)
         r = block_io_unlink(fd, own_files[i]);
     if (r < 0)
@@ -635,7 +635,7 @@ static int erase_work(struct volume *vol, void *arg)
     return 0;
 }
 
-/* The roster forgets it before it is erased. */
+/* The inventory forgets it before it is erased. */
 void volume_members_retire(struct volume *vol)
 {
     struct worker_volumes *v = vol->all;

@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "base/slow.h"
 #include "master/processes/master_audit.h"
-#include "master/processes/master_roster.h"
+#include "master/processes/master_process_list.h"
 #include "wire/live.h"
 
 static char dir[PATH_MAX];
@@ -109,20 +109,20 @@ TEST(slow_operations_beyond_the_rate_are_counted_and_the_oldest_are_dropped)
 TEST(roster_of_many_asks_for_fewer_check_ins)
 {
     enum { PROCESSES = 1000 };
-    static struct roster_entry *entries[PROCESSES];
+    static struct process_list_entry *entries[PROCESSES];
     struct buf all cleanup(buf_fini) = {0};
-    struct master_roster *r;
+    struct master_process_list *r;
     struct wire_list list;
     uint32_t silent = 0;
-    ck_ok(master_roster_new(&r));
+    ck_ok(master_process_list_new(&r));
     for (uint32_t i = 0; i < PROCESSES; i++)
-        ck_ok(master_roster_check_in(r, &entries[i], &(struct msg_check_in){{.pid = i}}, i ? 60 * NS_PER_S : 0));
-    ck_assert_uint_eq(master_roster_interval_ms(r), 10000);
-    ck_ok(master_roster_processes(r, 0, 61 * NS_PER_S, &all, &list));
+        ck_ok(master_process_list_check_in(r, &entries[i], &(struct msg_check_in){{.pid = i}}, i ? 60 * NS_PER_S : 0));
+    ck_assert_uint_eq(master_process_list_interval_ms(r), 10000);
+    ck_ok(master_process_list_processes(r, 0, 61 * NS_PER_S, &all, &list));
     rec_for_each (process, p, &list)
         silent += p.state == PROCESS_SILENT;
     ck_assert(list.count == PROCESSES && silent == 1);
     for (uint32_t i = 0; i < PROCESSES; i++)
-        master_roster_leave(r, entries[i]);
-    master_roster_free(r);
+        master_process_list_leave(r, entries[i]);
+    master_process_list_free(r);
 }

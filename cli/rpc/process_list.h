@@ -7,7 +7,7 @@
 #include "wire/live.h"
 
 /* All zero before the first look. */
-struct roster {
+struct process_list {
     struct rec_process *processes; /* by role, host and name */
     uint32_t count;
     bool complete;
@@ -16,18 +16,18 @@ struct roster {
     struct buf texts, page;
 };
 
-void roster_fini(struct roster *r);
+void process_list_fini(struct process_list *r);
 
 /* Errors: -CV_UNKNOWN_MESSAGE the leader is of an earlier release; those of client_query(). */
-int process_list_fetch(struct roster *r, struct curvine *cv);
+int process_list_fetch(struct process_list *r, struct curvine *cv);
 
 /* Look until awaited() (may be NULL) is false for every process that is present, or until deadline_ns. Those that have
  * just started, or have yet to find a new leader, get a few seconds to check in. */
-int roster_wait(struct roster *r, struct curvine *cv, uint64_t deadline_ns,
-                bool (*awaited)(const struct rec_process *p, void *arg), void *arg);
+int process_list_wait(struct process_list *r, struct curvine *cv, uint64_t deadline_ns,
+                      bool (*awaited)(const struct rec_process *p, void *arg), void *arg);
 
 /* "master", "journal", "worker", "mount" */
-const char *roster_role_name(uint8_t role);
+const char *process_role_name(uint8_t role);
 
 /* The next cell: the user's name for people, the number for scripts. Of a column OUT_JSON. */
 void out_user(struct out *o, uint32_t uid);

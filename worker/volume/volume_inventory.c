@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads and writes the roster (volume_format.h). */
+/* Reads and writes the inventory (volume_format.h). */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -14,47 +14,47 @@
 #include "worker/volume/volume.h"
 #include "worker/volume/volume_format.h"
 
-#define ROSTER_MAX                                                                                                     \
-    (sizeof(struct volume_roster_head) + WORKER_VOLUMES_MAX * (sizeof(struct volume_roster_entry) + WORKER_PATH_MAX) + \
-     4)
+#define INVENTORY_MAX                                                                                                  \
+    (sizeof(struct volume_inventory_head) +                                                                            \
+     WORKER_VOLUMES_MAX * (sizeof(struct volume_inventory_entry) + WORKER_PATH_MAX) + 4)
 
 /* ---- reading ---- */
 
-static int read_roster(const char *dir, struct buf *out, struct volume_roster_head *ret)
+static int read_inventory(const char *dir, struct buf *out, struct volume_inventory_head *ret)
 {
     char path[WORKER_PATH_MAX + 16];
     int fd cleanup(closep) = -1;
-    snprintf(path, sizeof(path), "%s/" VOLUME_ROSTER_NAME, dir);
+    snprintf(path, sizeof(path), "%s/" VOLUME_INVENTORY_NAME, dir);
     out->n = 0;
     int r = block_io_open(AT_FDCWD, path, O_RDONLY, &fd);
     if (r == 0)
-        r = buf_reserve(out, ROSTER_MAX);
+        r = buf_reserve(out, INVENTORY_MAX);
     if (r == 0)
-        r = block_io_read(fd, out->p, ROSTER_MAX, 0, &out->n);
+        r = block_io_read(fd, out->p, INVENTORY_MAX, 0, &out->n);
     if (r < 0)
         return r;
     if (out->n < sizeof(*ret) + 4 || get_le32(out->p + out->n - 4) != crc32c(0, out->p, out->n - 4))
         return -CV_BAD_CHECKSUM;
     out->n -= 4;
     memcpy(ret, out->p, sizeof(*ret));
-    return ret->magic != VOLUME_ROSTER_MAGIC       ? -CV_BAD_FORMAT
-           : ret->version != VOLUME_ROSTER_VERSION ? -CV_FORMAT_TOO_NEW
-                                                   : 0;
+    return ret->magic != VOLUME_INVENTORY_MAGIC       ? -CV_BAD_FORMAT
+           : ret->version != VOLUME_INVENTORY_VERSION ? -CV_FORMAT_TOO_NEW
+                                                      : 0;
 }
 
-static int enter_volumes(struct worker_volumes *v, const struct buf *roster, uint32_t count)
+static int enter_volumes(struct worker_volumes *v, const struct buf *inventory, uint32_t count)
 {
-    size_t at = sizeof(struct volume_roster_head);
+    size_t at = sizeof(struct volume_inventory_head);
     for (uint32_t i = 0; i < count; i++) {
-        struct volume_roster_entry e;
+        struct volume_inventory_entry e;
         char path[WORKER_PATH_MAX] = "";
-        if (roster->n - at < sizeof(e))
+        if (inventory->n - at < sizeof(e))
             return -CV_BAD_FORMAT;
-        memcpy(&e, roster->p + at, sizeof(e));
+        memcpy(&e, inventory->p + at, sizeof(e));
         at += sizeof(e);
-        if (e.path_bytes >= sizeof(path) || e.path_bytes > roster->n - at || e.tier >= TIERS || !e.id)
+        if (e.path_bytes >= sizeof(path) || e.path_bytes > inventory->n - at || e.tier >= TIERS || !e.id)
             return -CV_BAD_FORMAT;
-        memcpy(path, roster->p + at, e.path_bytes);
+        memcpy(path, inventory->p + at, e.path_bytes);
         at += e.path_bytes;
         struct volume *vol = volume_add(v, path, e.id, (enum tier)e.tier, true);
         if (!vol)
@@ -71,28 +71,29 @@ static int refuse_empty_disks(const struct worker_dir *dirs, uint32_t count)
     for (uint32_t i = 0; i < count; i++)
         if (dirs[i].kind != BLOCK_MEM && block_store_identity(dirs[i].path, &id) == -CV_NOT_FORMATTED)
             return log_error(-CV_BAD_CHECKSUM,
-                             "the file '" VOLUME_ROSTER_NAME "' is damaged, so it is not known whether '%s' had data. "
+                             "the file '" VOLUME_INVENTORY_NAME
+                             "' is damaged, so it is not known whether '%s' had data. "
                              "Mount its file system, or start once without it in worker.dirs",
                              dirs[i].path);
     return 0;
 }
 
-int volume_roster_load(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, uint32_t *ret_home)
+int volume_inventory_load(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, uint32_t *ret_home)
 {
     struct buf newest cleanup(buf_fini) = {0}, next cleanup(buf_fini) = {0};
-    struct volume_roster_head head = {0};
+    struct volume_inventory_head head = {0};
     int r;
     for (uint32_t i = 0; i < count; i++) {
-        struct volume_roster_head its = {0};
+        struct volume_inventory_head its = {0};
         struct block_identity_options id;
         if (block_store_identity(dirs[i].path, &id) < 0 || id.worker_id != v->identity.worker_id)
             continue;
-        r = read_roster(dirs[i].path, &next, &its);
+        r = read_inventory(dirs[i].path, &next, &its);
         if (r == -CV_FORMAT_TOO_NEW || r == -ENOMEM)
-            return log_error(r, "read '%s/" VOLUME_ROSTER_NAME "'", dirs[i].path);
+            return log_error(r, "read '%s/" VOLUME_INVENTORY_NAME "'", dirs[i].path);
         if (r < 0 && r != -ENOENT)
-            log_warn(r, "read '%s/" VOLUME_ROSTER_NAME "'; writing it anew", dirs[i].path);
-        v->has_roster |= r != -ENOENT;
+            log_warn(r, "read '%s/" VOLUME_INVENTORY_NAME "'; writing it anew", dirs[i].path);
+        v->has_inventory |= r != -ENOENT;
         if (r == 0 && its.sequence > head.sequence) {
             const struct buf older = newest;
             newest = next;
@@ -100,7 +101,7 @@ int volume_roster_load(struct worker_volumes *v, const struct worker_dir *dirs, 
             head = its;
         }
     }
-    r = v->has_roster && !head.sequence ? refuse_empty_disks(dirs, count) : 0;
+    r = v->has_inventory && !head.sequence ? refuse_empty_disks(dirs, count) : 0;
     if (r < 0)
         return r;
     v->sequence = head.sequence;
@@ -110,16 +111,16 @@ int volume_roster_load(struct worker_volumes *v, const struct worker_dir *dirs, 
     v->had_disk = head.had_disk;
     *ret_home = head.home;
     r = enter_volumes(v, &newest, head.count);
-    return r < 0 ? log_error(r, "read the file '" VOLUME_ROSTER_NAME "' of the data directories") : 0;
+    return r < 0 ? log_error(r, "read the file '" VOLUME_INVENTORY_NAME "' of the data directories") : 0;
 }
 
 /* ---- writing ---- */
 
 static int encode(struct worker_volumes *v, struct buf *out)
 {
-    struct volume_roster_head head = {
-        .magic = VOLUME_ROSTER_MAGIC,
-        .version = VOLUME_ROSTER_VERSION,
+    struct volume_inventory_head head = {
+        .magic = VOLUME_INVENTORY_MAGIC,
+        .version = VOLUME_INVENTORY_VERSION,
         .sequence = v->sequence,
         .boot = v->next_boot,
         .next_id = v->next_id,
@@ -130,7 +131,7 @@ static int encode(struct worker_volumes *v, struct buf *out)
     uint8_t crc[4];
     int r = buf_append(out, &head, sizeof(head));
     volume_for_each (vol, v) {
-        const struct volume_roster_entry e = {vol->boot, vol->id, (uint16_t)strlen(vol->path), (uint8_t)vol->tier};
+        const struct volume_inventory_entry e = {vol->boot, vol->id, (uint16_t)strlen(vol->path), (uint8_t)vol->tier};
         if (vol->state == VOLUME_UNUSED || !(vol->has_served || vol->store))
             continue;
         r = r ?: buf_append(out, &e, sizeof(e));
@@ -209,26 +210,26 @@ int worker_volumes_work_at_home(struct worker_volumes *v, int (*work)(void *arg)
     return home ? volume_work(home, run_home_work, &w, sizeof(w)) : -CV_STOPPING;
 }
 
-int volume_roster_save(struct worker_volumes *v, const struct volume *probe)
+int volume_inventory_save(struct worker_volumes *v, const struct volume *probe)
 {
-    struct buf roster cleanup(buf_fini) = {0};
+    struct buf inventory cleanup(buf_fini) = {0};
     uint32_t failures = v->failures;
     if (failures != v->saved_failures) /* the next process does not know which inodes have lost writes */
         v->next_boot = random_u64() | 1;
     v->saved_failures = failures;
     v->saved_allowed = v->all_allowed;
-    if (!v->has_roster)
+    if (!v->has_inventory)
         return 0;
     v->sequence = max(v->sequence + 1, clock_wall_ns()); /* also above that of a volume that is away */
-    int r = encode(v, &roster);
+    int r = encode(v, &inventory);
     if (r == 0 && probe)
-        r = replace(probe, VOLUME_ROSTER_NAME, roster.p, roster.n);
+        r = replace(probe, VOLUME_INVENTORY_NAME, inventory.p, inventory.n);
     volume_for_each (vol, v) {
-        if (!roster.n || vol == probe || !volume_in_service(vol) || block_store_failed(vol->store))
+        if (!inventory.n || vol == probe || !volume_in_service(vol) || block_store_failed(vol->store))
             continue;
-        int e = volume_write_file(vol, VOLUME_ROSTER_NAME, roster.p, roster.n);
+        int e = volume_write_file(vol, VOLUME_INVENTORY_NAME, inventory.p, inventory.n);
         if (e < 0)
-            block_store_io_error(vol->store, e, "writing its file '" VOLUME_ROSTER_NAME "'");
+            block_store_io_error(vol->store, e, "writing its file '" VOLUME_INVENTORY_NAME "'");
     }
     return r;
 }

@@ -4,12 +4,12 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "master/net/master_live.h"
-#include "master/processes/master_roster.h"
+#include "master/processes/master_process_list.h"
 #include "master/workers/master_workers.h"
 #include "wire/live.h"
 
-struct census {
-    uint64_t *present; /* identities of those on the roster, sorted */
+struct process_scan {
+    uint64_t *present; /* identities of those on the process list, sorted */
     uint32_t present_count;
     uint32_t skip, count;
     struct buf *page;
@@ -28,7 +28,7 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static void add(struct census *c, const struct rec_process *p)
+static void add(struct process_scan *c, const struct rec_process *p)
 {
     if (c->skip) {
         c->skip--;
@@ -40,7 +40,7 @@ static void add(struct census *c, const struct rec_process *p)
     }
 }
 
-static void add_if_missing(struct census *c, const struct rec_process *p)
+static void add_if_missing(struct process_scan *c, const struct rec_process *p)
 {
     uint64_t id = identity(p);
     if (!bsearch(&id, c->present, c->present_count, sizeof(id), compare))
@@ -49,7 +49,7 @@ static void add_if_missing(struct census *c, const struct rec_process *p)
 
 static bool add_mount(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
 {
-    struct census *c = arg;
+    struct process_scan *c = arg;
     const struct rec_process p = {
         .role = RPC_FUSE, .host = row->host, .name = row->mount_point, .pid = row->pid, .state = PROCESS_NO_CHECK_IN};
     if (text_equal(row->program, TEXT("cv-fuse")))
@@ -57,7 +57,7 @@ static bool add_mount(void *arg, uint64_t session, const struct meta_session_row
     return !c->more;
 }
 
-static int add_workers(struct census *c, struct master_workers *workers)
+static int add_workers(struct process_scan *c, struct master_workers *workers)
 {
     struct buf texts cleanup(buf_fini) = {0};
     struct msg_workers_response map;
@@ -73,16 +73,16 @@ static int add_workers(struct census *c, struct master_workers *workers)
     return 0;
 }
 
-int master_census(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_response *ret)
+int master_list_all_processes(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_response *ret)
 {
     struct buf copy cleanup(buf_fini) = {0};
-    struct wire_list roster;
-    int r = master_roster_processes(n->o->roster, 0, clock_ns(), &copy, &roster);
-    uint64_t *present cleanup(freep) = r < 0 ? NULL : calloc(roster.count + 1ul, sizeof(*present));
+    struct wire_list process_list;
+    int r = master_process_list_processes(n->o->process_list, 0, clock_ns(), &copy, &process_list);
+    uint64_t *present cleanup(freep) = r < 0 ? NULL : calloc(process_list.count + 1ul, sizeof(*present));
     if (!present)
         return -ENOMEM;
-    struct census c = {.present = present, .skip = skip, .page = texts};
-    rec_for_each (process, p, &roster) {
+    struct process_scan c = {.present = present, .skip = skip, .page = texts};
+    rec_for_each (process, p, &process_list) {
         present[c.present_count++] = identity(&p);
         add(&c, &p);
     }

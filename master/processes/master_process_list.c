@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "master/processes/master_roster.h"
+#include "master/processes/master_process_list.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -19,7 +19,7 @@
 #define SILENT_AFTER_MS   5000u /* beyond the interval */
 #define PROCESS_BYTES_MAX 16384
 
-struct roster_entry {
+struct process_list_entry {
     struct list link;
     uint64_t due_ns;    /* after this it is silent */
     struct buf process; /* encoded */
@@ -31,15 +31,15 @@ struct roster_entry {
     uint64_t readings;
 };
 
-struct master_roster {
+struct master_process_list {
     pthread_mutex_t lock; /* guards all below, and the entries */
     struct list entries;
     _Atomic uint32_t count;
 };
 
-int master_roster_new(struct master_roster **ret)
+int master_process_list_new(struct master_process_list **ret)
 {
-    struct master_roster *r = calloc(1, sizeof(*r));
+    struct master_process_list *r = calloc(1, sizeof(*r));
     if (!r)
         return -ENOMEM;
     pthread_mutex_init(&r->lock, NULL);
@@ -48,7 +48,7 @@ int master_roster_new(struct master_roster **ret)
     return 0;
 }
 
-struct master_roster *master_roster_free(struct master_roster *r)
+struct master_process_list *master_process_list_free(struct master_process_list *r)
 {
     if (!r)
         return NULL;
@@ -58,17 +58,17 @@ struct master_roster *master_roster_free(struct master_roster *r)
     return NULL;
 }
 
-uint32_t master_roster_interval_ms(struct master_roster *r)
+uint32_t master_process_list_interval_ms(struct master_process_list *r)
 {
     return max(CHECK_IN_MS, r->count * MS_PER_PROCESS);
 }
 
-int master_roster_check_in(struct master_roster *r, struct roster_entry **entry, const struct msg_check_in *m,
-                           uint64_t now_ns)
+int master_process_list_check_in(struct master_process_list *r, struct process_list_entry **entry,
+                                 const struct msg_check_in *m, uint64_t now_ns)
 {
     if (wire_size(rec_process_desc(), &m->self) > PROCESS_BYTES_MAX)
         return -CV_BAD_MESSAGE;
-    struct roster_entry *e = *entry ? *entry : calloc(1, sizeof(*e));
+    struct process_list_entry *e = *entry ? *entry : calloc(1, sizeof(*e));
     if (!e)
         return -ENOMEM;
     pthread_mutex_lock(&r->lock);
@@ -78,7 +78,7 @@ int master_roster_check_in(struct master_roster *r, struct roster_entry **entry,
         r->count++;
         *entry = e;
     }
-    e->due_ns = now_ns + (master_roster_interval_ms(r) + SILENT_AFTER_MS) * NS_PER_MS;
+    e->due_ns = now_ns + (master_process_list_interval_ms(r) + SILENT_AFTER_MS) * NS_PER_MS;
     e->process.n = 0;
     e->role = m->self.role;
     e->is_own = m->self.role == RPC_MASTER && m->self.pid == (uint32_t)getpid();
@@ -91,7 +91,7 @@ int master_roster_check_in(struct master_roster *r, struct roster_entry **entry,
     return result;
 }
 
-void master_roster_leave(struct master_roster *r, struct roster_entry *entry)
+void master_process_list_leave(struct master_process_list *r, struct process_list_entry *entry)
 {
     if (!entry)
         return;
@@ -103,14 +103,14 @@ void master_roster_leave(struct master_roster *r, struct roster_entry *entry)
     free(entry);
 }
 
-int master_roster_processes(struct master_roster *r, uint8_t role, uint64_t now_ns, struct buf *texts,
-                            struct wire_list *ret)
+int master_process_list_processes(struct master_process_list *r, uint8_t role, uint64_t now_ns, struct buf *texts,
+                                  struct wire_list *ret)
 {
     uint32_t count = 0;
     int result = 0;
     pthread_mutex_lock(&r->lock);
     for (struct list *link = r->entries.next; result == 0 && link != &r->entries; link = link->next) {
-        const struct roster_entry *e = list_entry(link, struct roster_entry, link);
+        const struct process_list_entry *e = list_entry(link, struct process_list_entry, link);
         if (role && e->role != role)
             continue;
         count++;
@@ -125,13 +125,13 @@ int master_roster_processes(struct master_roster *r, uint8_t role, uint64_t now_
 }
 
 /* A check-in that was delayed looks like a slow clock, so the later of two readings counts. */
-int master_roster_clocks(struct master_roster *r, uint64_t now_ns, struct buf *readings)
+int master_process_list_clocks(struct master_process_list *r, uint64_t now_ns, struct buf *readings)
 {
     int result = 0;
     bool has_own = false;
     pthread_mutex_lock(&r->lock);
     list_for_each (link, &r->entries) {
-        const struct roster_entry *e = list_entry(link, struct roster_entry, link);
+        const struct process_list_entry *e = list_entry(link, struct process_list_entry, link);
         if (e->readings < array_size(e->clock_ns) || now_ns > e->due_ns)
             continue;
         const struct clock_reading reading = {e->host, max(e->clock_ns[0], e->clock_ns[1])};
@@ -142,7 +142,7 @@ int master_roster_clocks(struct master_roster *r, uint64_t now_ns, struct buf *r
     return result ?: has_own ? 0 : -EAGAIN;
 }
 
-static int add_certificate(const struct roster_entry *e, bool ended, struct buf *list)
+static int add_certificate(const struct process_list_entry *e, bool ended, struct buf *list)
 {
     time_t ends = (time_t)(e->certificate_due_ns / NS_PER_S);
     char when[32], detail[200];
@@ -162,12 +162,12 @@ static int add_certificate(const struct roster_entry *e, bool ended, struct buf 
                                       .detail = text_of(detail)});
 }
 
-uint32_t master_roster_certificates(struct master_roster *r, bool ended, struct buf *list)
+uint32_t master_process_list_certificates(struct master_process_list *r, bool ended, struct buf *list)
 {
     uint32_t count = 0;
     pthread_mutex_lock(&r->lock);
     list_for_each (link, &r->entries) {
-        const struct roster_entry *e = list_entry(link, struct roster_entry, link);
+        const struct process_list_entry *e = list_entry(link, struct process_list_entry, link);
         count += e->certificate_due_ns && ended == (e->certificate_due_ns <= clock_wall_ns()) &&
                  (!list || add_certificate(e, ended, list) == 0);
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/rpc/roster.h"
+#include "cli/rpc/process_list.h"
 
 #include <pwd.h>
 
@@ -10,12 +10,12 @@
 #define AGAIN_US          100000
 #define FIRST_CHECK_IN_MS (3 * CHECK_IN_MS)
 
-void roster_fini(struct roster *r)
+void process_list_fini(struct process_list *r)
 {
     free(r->processes);
     buf_fini(&r->texts);
     buf_fini(&r->page);
-    *r = (struct roster){0};
+    *r = (struct process_list){0};
 }
 
 static int compare(const void *a, const void *b)
@@ -25,7 +25,7 @@ static int compare(const void *a, const void *b)
     return order ? order : text_compare(p->name, q->name);
 }
 
-static int request_page(struct roster *r, struct curvine *cv, uint32_t skip, struct msg_roster_response *a)
+static int request_page(struct process_list *r, struct curvine *cv, uint32_t skip, struct msg_roster_response *a)
 {
     r->page.n = 0;
     int e = client_query(cv, MSG_roster, msg_roster_desc(), &(struct msg_roster){.skip = skip}, 0, &r->page);
@@ -34,12 +34,12 @@ static int request_page(struct roster *r, struct curvine *cv, uint32_t skip, str
     return e < 0 ? e : buf_append(&r->texts, a->processes.p, a->processes.bytes);
 }
 
-int process_list_fetch(struct roster *r, struct curvine *cv)
+int process_list_fetch(struct process_list *r, struct curvine *cv)
 {
     struct msg_roster_response a = {0};
     struct rec_settings settings;
     uint32_t count = 0;
-    roster_fini(r);
+    process_list_fini(r);
     do {
         int e = request_page(r, cv, count, &a);
         if (e < 0)
@@ -60,8 +60,8 @@ int process_list_fetch(struct roster *r, struct curvine *cv)
     return e;
 }
 
-int roster_wait(struct roster *r, struct curvine *cv, uint64_t deadline_ns,
-                bool (*awaited)(const struct rec_process *p, void *arg), void *arg)
+int process_list_wait(struct process_list *r, struct curvine *cv, uint64_t deadline_ns,
+                      bool (*awaited)(const struct rec_process *p, void *arg), void *arg)
 {
     uint64_t first_check_in_ns = clock_ns() + FIRST_CHECK_IN_MS * NS_PER_MS;
     for (;; usleep(AGAIN_US)) {
@@ -79,7 +79,7 @@ int roster_wait(struct roster *r, struct curvine *cv, uint64_t deadline_ns,
     }
 }
 
-const char *roster_role_name(uint8_t role)
+const char *process_role_name(uint8_t role)
 {
     switch (role) {
     case RPC_MASTER: return "master";
