@@ -29,7 +29,7 @@
 #include "gateway/webhdfs/webhdfs.h"
 #include "meta/format/meta_format.h"
 #include "settings/check_in.h"
-#include "wire/live.h"
+#include "wire/membership.h"
 
 static int is_ready(void *arg, char *why, size_t why_size)
 {

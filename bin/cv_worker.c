@@ -94,7 +94,7 @@ static const struct daemon_program program = {
     .ready = is_ready,
     .status = status_page,
     .reload = reload,
-    .live_list = "worker.dirs",
+    .dynamic_list = "worker.dirs",
     .take_list = take_dirs,
 };
 

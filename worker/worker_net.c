@@ -123,7 +123,7 @@ int worker_net_init(struct worker_net *n, uint32_t number, struct worker_core *c
     }
     struct rpc_server_options so = {
         .self = {.role = RPC_WORKER, .node = core->worker, .program = "cv-worker " CV_VERSION},
-        .connections_live = &core->options->connections_max,
+        .connections_dynamic = &core->options->connections_max,
         .in_flight_max = (uint32_t)bound(worker_in_flight),
         .limits = {.send_high = 2 * FRAME_DATA_MAX, .send_max = 64 * FRAME_DATA_MAX, .metrics = n->rpc_metrics},
         .rdma = core->rdma,

@@ -139,10 +139,10 @@ int cmd_config_check(struct cli *cli, int argc, char **argv)
     return CLI_OK;
 }
 
-static bool any_is_live(struct cli *cli, const struct selection *which)
+static bool any_is_dynamic(struct cli *cli, const struct selection *which)
 {
     bool any = false;
-    for_each_option(cli, ref) any |= ref.option->live && selected(which, ref);
+    for_each_option(cli, ref) any |= ref.option->dynamic && selected(which, ref);
     return any;
 }
 
@@ -208,7 +208,7 @@ int cmd_config_show(struct cli *cli, int argc, char **argv)
     if (cli_config(cli, &c) < 0)
         return CLI_USAGE;
     struct buf body cleanup(buf_fini) = {0};
-    const struct wire_list settings = any_is_live(cli, &which) ? read_settings(cli, &body) : (struct wire_list){0};
+    const struct wire_list settings = any_is_dynamic(cli, &which) ? read_settings(cli, &body) : (struct wire_list){0};
     struct out *o = out_table(columns, array_size(columns));
     for_each_option(cli, ref)
     {
@@ -314,7 +314,7 @@ int cmd_config_explain(struct cli *cli, int argc, char **argv)
         add_key(o, ref);
         out_text(o, option_type_name(ref.option->type));
         add_default(o, ref);
-        out_number(o, ref.option->live);
+        out_number(o, ref.option->dynamic);
         add_text(o, option_allowed(ref.option, &allowed), &allowed);
         out_text(o, ref.option->help);
     }

@@ -51,7 +51,7 @@ int cmd_config_list(struct cli *cli, int argc, char **argv)
     }
     for (const struct option_section *const *s = cli->sections; all && *s; s++)
         for (uint32_t i = 0; i < (*s)->n; i++)
-            if ((*s)->options[i].live)
+            if ((*s)->options[i].dynamic)
                 add_if_unset(o, &process_list, (struct option_ref){*s, &(*s)->options[i]}, array_size(columns));
     return cli_print(cli, o);
 }

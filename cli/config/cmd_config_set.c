@@ -108,7 +108,7 @@ static int check_unset(const struct change *c)
     char why[OPTION_MESSAGE_MAX];
     struct option_ref ref;
     for (const struct rec_setting *s = c->items; s < c->items + c->count; s++)
-        if (!value_before(c, s->key, c->host).n && config_find_live(c->cli->sections, s->key, &ref, why) < 0)
+        if (!value_before(c, s->key, c->host).n && config_find_dynamic(c->cli->sections, s->key, &ref, why) < 0)
             return cli_usage(c->cli, TEXT_FMT ": %s", TEXT_ARG(s->key), why);
     return CLI_OK;
 }

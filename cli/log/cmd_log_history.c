@@ -10,7 +10,7 @@
 #include "cli/log/log_view.h"
 #include "cli/rpc/process_list.h"
 #include "report/rows.h"
-#include "wire/live.h"
+#include "wire/membership.h"
 
 struct history {
     struct log_view view;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every daemon and mount of the cluster as the leader knows it, and the cluster's settings (wire/messages_live.def). */
+/* Every daemon and mount of the cluster as the leader knows it, and the cluster's settings (wire/messages_membership.def). */
 #pragma once
 
 #include "cli/rpc/connect.h"
 #include "rpc/rpc_hello.h"
-#include "wire/live.h"
+#include "wire/membership.h"
 
 /* All zero before the first look. */
 struct process_list {

@@ -13,7 +13,7 @@
 #pragma once
 
 #include "master/apply/master_applier.h"
-#include "wire/live.h"
+#include "wire/membership.h"
 
 struct master_history; /* opaque: history_internal.h */
 

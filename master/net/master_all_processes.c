@@ -3,10 +3,10 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/hash.h"
-#include "master/net/master_live.h"
+#include "master/net/master_membership.h"
 #include "master/processes/master_process_list.h"
 #include "master/workers/master_workers.h"
-#include "wire/live.h"
+#include "wire/membership.h"
 
 struct process_scan {
     uint64_t *present; /* identities of those on the process list, sorted */

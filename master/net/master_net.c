@@ -22,7 +22,7 @@
 #include "master/core/master_sessions.h"
 #include "master/import/master_import_names.h"
 #include "master/net/master_keys.h"
-#include "master/net/master_live.h"
+#include "master/net/master_membership.h"
 #include "master/net/master_lock_waits.h"
 #include "master/net/master_local.h"
 #include "master/processes/master_process_list.h"
@@ -586,7 +586,7 @@ static void on_request(struct rpc_request *rpc, void *user)
         return master_local_request(n, rpc);
     if (rpc->header.type == MSG_locks_wait)
         return master_lock_waits_request(n, rpc);
-    if (master_live_request(n, rpc))
+    if (master_membership_request(n, rpc))
         return;
     if (rpc->header.type == MSG_top || rpc->header.type == MSG_top_report)
         return top_request(n->o->top, n->loop, rpc, top_requester_is_admin(rpc));
@@ -682,7 +682,7 @@ int master_net_init(struct master_net *n, uint32_t number, struct master_core *c
         return r;
     struct rpc_server_options so = {
         .self = {.role = RPC_MASTER, .node = o->master, .program = "cv-master " CV_VERSION},
-        .connections_live = &o->options->connections_max,
+        .connections_dynamic = &o->options->connections_max,
         .admit = master_keys_admit,
         .request = on_request,
         .hello = on_hello,

@@ -16,7 +16,7 @@
 #include "master/core/master_ack.h"
 #include "master/import/master_import_names.h"
 #include "master/net/master_keys.h"
-#include "master/net/master_live.h"
+#include "master/net/master_membership.h"
 #include "master/net/master_net.h"
 #include "master/repair/master_repair.h"
 #include "master/workers/master_workers.h"

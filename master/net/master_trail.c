@@ -9,7 +9,7 @@
 
 #include "base/log.h"
 #include "conf/json.h"
-#include "master/net/master_live.h"
+#include "master/net/master_membership.h"
 #include "master/processes/master_audit.h"
 #include "meta/format/meta_job.h"
 #include "wire/meta_flags.h"

@@ -13,7 +13,7 @@
 #include "base/list.h"
 #include "master/core/master_clock.h"
 #include "rpc/rpc_hello.h"
-#include "wire/live.h"
+#include "wire/membership.h"
 
 #define MS_PER_PROCESS    10u   /* so the leader gets 100 check-ins a second at most */
 #define SILENT_AFTER_MS   5000u /* beyond the interval */

@@ -4,7 +4,7 @@
 #include "master/processes/master_process_list.h"
 #include "master/watch/watch_internal.h"
 #include "master/workers/master_workers.h"
-#include "wire/live.h"
+#include "wire/membership.h"
 
 #define SLICE_NS   (100 * NS_PER_MS)
 #define RECOUNT_NS (30 * NS_PER_S)

@@ -84,7 +84,7 @@ int config_text(const struct config *c, const char *section, const char *key, ch
 void config_diff(const struct config *a, const struct config *b, void (*fn)(void *arg, struct option_ref ref),
                  void *arg);
 
-/* --- config_live.c: options that change while a program runs */
+/* --- config_dynamic.c: options that change while a program runs */
 
 /* Values and origins. Errors: -ENOMEM. */
 int config_copy(const struct config *c, struct config **ret);
@@ -94,7 +94,8 @@ int config_copy(const struct config *c, struct config **ret);
 int config_with(const struct config *c, struct text key, struct text value, struct config **ret, char *why);
 
 /* Find "section.name" among the live options. Errors: -ENOENT, with the reason in why. */
-int config_find_live(const struct option_section *const *sections, struct text key, struct option_ref *ret, char *why);
+int config_find_dynamic(const struct option_section *const *sections, struct text key, struct option_ref *ret,
+                        char *why);
 
 /* Give the live options of c the values that they have in `from`. Other threads may read their fields meanwhile. */
 void config_adopt(struct config *c, const struct config *from);

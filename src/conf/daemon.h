@@ -52,7 +52,7 @@ struct daemon_program {
     void (*reload)(void *arg, const struct config *config);
     /* A list among the options that the program can take over while it runs. After each reload of the files take_list() gets it, and
      * where it was set. It returns 0, or has logged why the old one stays. */
-    const char *live_list; /* "worker.dirs" */
+    const char *dynamic_list; /* "worker.dirs" */
     int (*take_list)(void *arg, const struct option_list *list, const char *origin);
     /* Asked by the watchdog and /healthz, on either thread: 0, or a negative code when only a restart helps. */
     int (*healthy)(void *arg);

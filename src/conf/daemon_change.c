@@ -8,8 +8,8 @@
 struct change {
     const struct config *running, *fresh;
     bool reload; /* of the files; otherwise the overlay has changed */
-    uint32_t live, waiting;
-    const struct option_def *list; /* daemon_program.live_list */
+    uint32_t dynamic, waiting;
+    const struct option_def *list; /* daemon_program.dynamic_list */
 };
 
 static void report_change(void *arg, struct option_ref ref)
@@ -21,9 +21,9 @@ static void report_change(void *arg, struct option_ref ref)
         option_format(ref.option, config_values(c->fresh, ref.section), &to) < 0)
         return;
     if (ref.option == c->list) {
-        c->live += c->reload;
-    } else if (ref.option->live) {
-        c->live++;
+        c->dynamic += c->reload;
+    } else if (ref.option->dynamic) {
+        c->dynamic++;
         log_info("%s: %s.%s is now %.*s", c->reload ? "reload" : "settings", ref.section->name, ref.option->name,
                  (int)to.n, (char *)to.p);
     } else if (c->reload) {
@@ -40,11 +40,11 @@ void daemon_set_up_log(const struct daemon *d)
     slow_set_limit(o->slow_ms);
 }
 
-static struct option_ref live_list_of(const struct daemon *d)
+static struct option_ref dynamic_list_of(const struct daemon *d)
 {
     struct option_ref ref = {0};
     char why[OPTION_MESSAGE_MAX];
-    const char *key = d->program->live_list, *dot = key ? strchr(key, '.') : NULL;
+    const char *key = d->program->dynamic_list, *dot = key ? strchr(key, '.') : NULL;
     if (dot)
         (void)config_find(config_sections(d->config), (struct text){key, (uint32_t)(dot - key)}, text_of(dot + 1), &ref,
                           why);
@@ -56,7 +56,7 @@ static void hand_over_list(struct daemon *d, const struct config *fresh, struct 
     const struct option_list *list =
         (const void *)((const char *)config_values(fresh, ref.section) + ref.option->offset);
     if (d->program->take_list(d->arg, list, config_origin(fresh, ref)) < 0)
-        return (void)log_error(0, "reload: keeping %s as it was", d->program->live_list);
+        return (void)log_error(0, "reload: keeping %s as it was", d->program->dynamic_list);
     pthread_mutex_lock(&d->lock);
     (void)option_set_list(ref.option, (void *)(uintptr_t)config_values(d->config, ref.section), list->items, list->n);
     pthread_mutex_unlock(&d->lock);
@@ -71,11 +71,11 @@ static void put_into_effect(struct daemon *d, bool reload)
         return (void)log_error(r, "change options, keeping the old ones");
     if (d->overlay)
         d->overlay->apply(d->overlay, d->program->own, &fresh);
-    const struct option_ref list = live_list_of(d);
+    const struct option_ref list = dynamic_list_of(d);
     struct change change = {.running = d->config, .fresh = fresh, .reload = reload, .list = list.option};
     config_diff(d->config, fresh, report_change, &change);
     if (reload)
-        log_info("reload: %u options have changed, %u wait for a restart", change.live, change.waiting);
+        log_info("reload: %u options have changed, %u wait for a restart", change.dynamic, change.waiting);
     pthread_mutex_lock(&d->lock);
     config_adopt(d->config, fresh);
     config_free(d->latest);
@@ -84,7 +84,7 @@ static void put_into_effect(struct daemon *d, bool reload)
     daemon_set_up_log(d);
     if (reload && list.option)
         hand_over_list(d, fresh, list);
-    if (d->program->reload && change.live)
+    if (d->program->reload && change.dynamic)
         d->program->reload(d->arg, d->config);
 }
 

@@ -62,7 +62,7 @@ static int page_readyz(void *arg, struct buf *out)
 /* One option: its value in effect, where it comes from, and the value that waits for a restart if there is one. */
 static int write_option(const struct daemon *d, struct option_ref ref, struct buf *out)
 {
-    const struct config *in_effect = ref.option->live && d->latest ? d->latest : d->config;
+    const struct config *in_effect = ref.option->dynamic && d->latest ? d->latest : d->config;
     int r = buf_printf(out, "\"%s\":{\"value\":", ref.option->name);
     if (r == 0)
         r = option_format_json(ref.option, config_values(in_effect, ref.section), out);

@@ -12,15 +12,15 @@
 #define OPTION_FIELD_addresses struct option_list
 #define OPTION_FIELD_path      char *
 
-#define OPT(name, type, initial, low, high, help)        OPTION_FIELD_##type name;
-#define OPT_LIVE(name, type, initial, low, high, help)   _Atomic OPTION_FIELD_##type name;
-#define OPT_ENUM(name, type, initial, values, help)      type name;
-#define OPT_ENUM_LIVE(name, type, initial, values, help) _Atomic type name;
+#define OPT(name, type, initial, low, high, help)           OPTION_FIELD_##type name;
+#define OPT_DYNAMIC(name, type, initial, low, high, help)   _Atomic OPTION_FIELD_##type name;
+#define OPT_ENUM(name, type, initial, values, help)         type name;
+#define OPT_ENUM_DYNAMIC(name, type, initial, values, help) _Atomic type name;
 #include OPTIONS_DEF
 #undef OPT
-#undef OPT_LIVE
+#undef OPT_DYNAMIC
 #undef OPT_ENUM
-#undef OPT_ENUM_LIVE
+#undef OPT_ENUM_DYNAMIC
 #undef OPTIONS_DEF
 
 #undef OPTION_FIELD_bool

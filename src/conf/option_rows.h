@@ -16,10 +16,10 @@
 // clang-format off
 #define OPTION_UNPACK(...) __VA_ARGS__
 #define OPTION_CHOICES(values_) .choices = #values_, .choice_values = (const int[]){OPTION_UNPACK values_}
-#define OPTION_ROW(name_, type_, live_, initial_, low_, high_, help_, ...)                                             \
+#define OPTION_ROW(name_, type_, dynamic_, initial_, low_, high_, help_, ...)                                             \
     {.name = #name_,                                                                                                   \
      .type = type_,                                                                                                    \
-     .live = live_,                                                                                                    \
+     .dynamic = dynamic_,                                                                                                    \
      .offset = offsetof(OPTIONS_STRUCT, name_),                                                                        \
      .initial = initial_,                                                                                              \
      .low = low_,                                                                                                      \
@@ -29,18 +29,18 @@
 
 #define OPT(name, type, initial, low, high, help)                                                                      \
     OPTION_ROW(name, OPTION_TYPE_##type, false, #initial, #low, #high, help, .choices = NULL)
-#define OPT_LIVE(name, type, initial, low, high, help)                                                                 \
+#define OPT_DYNAMIC(name, type, initial, low, high, help)                                                                 \
     OPTION_ROW(name, OPTION_TYPE_##type, true, #initial, #low, #high, help, .choices = NULL)
 #define OPT_ENUM(name, type, initial, values, help)                                                                    \
     OPTION_ROW(name, OPTION_ENUM, false, #initial, "", "", help, OPTION_CHOICES(values))
-#define OPT_ENUM_LIVE(name, type, initial, values, help)                                                               \
+#define OPT_ENUM_DYNAMIC(name, type, initial, values, help)                                                               \
     OPTION_ROW(name, OPTION_ENUM, true, #initial, "", "", help, OPTION_CHOICES(values))
 // clang-format on
 #include OPTIONS_DEF
 #undef OPT
-#undef OPT_LIVE
+#undef OPT_DYNAMIC
 #undef OPT_ENUM
-#undef OPT_ENUM_LIVE
+#undef OPT_ENUM_DYNAMIC
 #undef OPTIONS_DEF
 #undef OPTIONS_STRUCT
 

@@ -4,7 +4,7 @@
  * (typed struct, defaults, range check, help, sample file, documentation) comes from those rows.
  *
  *     OPT(heartbeat_ms, duration, 3s, 100ms, 1m, "how often the master hears from us")        worker_options.def
- *     OPT_LIVE(...)                                 a number that a reload or cv config set changes in place: an atomic field
+ *     OPT_DYNAMIC(...)                                 a number that a reload or cv config set changes in place: an atomic field
  *     OPT_ENUM(ack_mode, enum ack_mode, ACK_QUORUM, (ACK_QUORUM, ACK_LOCAL), "when ...")       written quorum, local
  *
  *     name      key in the file and field of the struct; unit last (_ms, _bytes, _max)
@@ -62,7 +62,7 @@ struct option_def {
     const char *name, *help;
     enum option_type type;
     enum option_form form;
-    bool live;                /* a reload or cv config set changes it; otherwise a restart does */
+    bool dynamic;             /* a reload or cv config set changes it; otherwise a restart does */
     uint32_t offset;          /* of the field in the section's struct */
     const char *initial;      /* the default, as in the table */
     const char *low, *high;   /* as in the table */

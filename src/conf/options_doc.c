@@ -30,7 +30,7 @@ static int describe(const struct option_def *o, struct described *d)
 
 static const char *change(const struct option_def *o)
 {
-    return o->live ? "reload (SIGHUP) or cv config set" : "restart";
+    return o->dynamic ? "reload (SIGHUP) or cv config set" : "restart";
 }
 
 typedef int (*write_option)(const struct option_section *s, const struct option_def *o, const char *initial,
@@ -81,7 +81,7 @@ int options_explain(struct option_ref ref, struct buf *out)
 static int write_sample(const struct option_section *s, const struct option_def *o, const char *initial,
                         const char *allowed, struct buf *out)
 {
-    return buf_printf(out, "\n  # %s\n  # (%s%s)\n  #%s: %s\n", o->help, allowed, o->live ? "; live" : "", o->name,
+    return buf_printf(out, "\n  # %s\n  # (%s%s)\n  #%s: %s\n", o->help, allowed, o->dynamic ? "; live" : "", o->name,
                       initial);
 }
 

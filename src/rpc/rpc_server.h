@@ -50,10 +50,10 @@ struct rpc_request {
 
 struct rpc_server_options {
     struct rpc_self self;
-    uint32_t connections_max;                 /* 0: 10,000 */
-    const _Atomic uint32_t *connections_live; /* the same as a live option; NULL: none */
-    uint32_t in_flight_max;                   /* requests of one connection; 0: 4096 */
-    uint32_t hello_ms;                        /* for a new connection to say HELLO; 0: 5000 */
+    uint32_t connections_max;                    /* 0: 10,000 */
+    const _Atomic uint32_t *connections_dynamic; /* the same as a live option; NULL: none */
+    uint32_t in_flight_max;                      /* requests of one connection; 0: 4096 */
+    uint32_t hello_ms;                           /* for a new connection to say HELLO; 0: 5000 */
     struct rpc_conn_limits limits;
     struct rdma_service *rdma; /* may be NULL. Requests whose responses have large data must be fine to repeat */
 

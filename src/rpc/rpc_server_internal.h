@@ -81,8 +81,8 @@ static inline uint32_t rpc_server_in_flight_max(const struct rpc_server *s)
 
 static inline uint32_t rpc_server_connections_max(const struct rpc_server *s)
 {
-    uint32_t live = s->options.connections_live ? *s->options.connections_live : 0;
-    return live ? live : s->options.connections_max ? s->options.connections_max : 10000;
+    uint32_t dynamic = s->options.connections_dynamic ? *s->options.connections_dynamic : 0;
+    return dynamic ? dynamic : s->options.connections_max ? s->options.connections_max : 10000;
 }
 
 /* The same within this server's part of the descriptors. */

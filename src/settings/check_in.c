@@ -18,7 +18,7 @@
 #include "base/slow.h"
 #include "conf/common_options.h"
 #include "rpc/rpc_client.h"
-#include "wire/live.h"
+#include "wire/membership.h"
 
 #define RESPONSE_MS  2000
 #define REFUSED_MS   10000u /* the pause after a master has refused us: it logs each attempt */

@@ -34,7 +34,7 @@ static int apply_one(const struct settings *s, const struct rec_setting *setting
 {
     struct config *changed cleanup(config_free_p) = NULL;
     struct option_ref ref;
-    bool known = config_find_live(config_sections(*config), setting->key, &ref, why) == 0;
+    bool known = config_find_dynamic(config_sections(*config), setting->key, &ref, why) == 0;
     if (!known || strcmp(config_origin(*config, ref), "--set") == 0) {
         snprintf(why, OPTION_MESSAGE_MAX, "%s", known ? "its command line sets it" : "its version cannot change it");
         return -ENOENT;

@@ -284,7 +284,7 @@ TEST(options_that_depend_on_each_other_are_checked_together)
 static void collect(void *arg, struct option_ref ref)
 {
     struct buf *b = arg;
-    ck_assert_int_eq(buf_printf(b, "%s.%s%s ", ref.section->name, ref.option->name, ref.option->live ? "!" : ""), 0);
+    ck_assert_int_eq(buf_printf(b, "%s.%s%s ", ref.section->name, ref.option->name, ref.option->dynamic ? "!" : ""), 0);
 }
 
 TEST(a_diff_names_what_changed_and_what_a_reload_is_enough_for)

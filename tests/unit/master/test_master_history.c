@@ -6,7 +6,7 @@
 
 #include "base/bound.h"
 #include "base/bytes.h"
-#include "wire/live.h"
+#include "wire/membership.h"
 #include "wire/record.h"
 
 static struct cluster k;

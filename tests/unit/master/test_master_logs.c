@@ -11,7 +11,7 @@
 #include "base/slow.h"
 #include "master/processes/master_audit.h"
 #include "master/processes/master_process_list.h"
-#include "wire/live.h"
+#include "wire/membership.h"
 
 static char dir[PATH_MAX];
 static struct master_options options = {.dir = dir};

@@ -2,7 +2,7 @@
 /*
  * A master's part in live settings and in the slow and audit logs. On a network loop. Each file calls those below it:
  *
- *      master_live.c         serves wire/messages_live.def
+ *      master_membership.c         serves wire/messages_membership.def
  *      master_all_processes.c       the process list, and the workers and mounts that are missing from it
  *      master_trail.c        what a request leaves in the audit log and the slow log
  *      master_process_list.c       who checks in                master_audit.c   the files of the audit log
@@ -11,8 +11,8 @@
 
 #include "master/net/master_net.h"
 
-/* --- master_live.c: answers the request if it is one of its own. */
-bool master_live_request(struct master_net *n, struct rpc_request *rpc);
+/* --- master_membership.c: answers the request if it is one of its own. */
+bool master_membership_request(struct master_net *n, struct rpc_request *rpc);
 /* Take the slow operations of a client's report into the history. */
 void master_membership_receive_report(struct master_net *n, struct text report);
 

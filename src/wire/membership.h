@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Constants of wire/messages_live.def. */
+/* Constants of wire/messages_membership.def. */
 #pragma once
 
 #define SETTINGS_KEY "all" /* of the one record of the kind RECORD_SETTINGS: so several settings change as one */

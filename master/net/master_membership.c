@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "master/net/master_live.h"
+#include "master/net/master_membership.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -15,7 +15,7 @@
 #include "master/processes/master_process_list.h"
 #include "meta/meta_record.h"
 #include "report/rows.h"
-#include "wire/live.h"
+#include "wire/membership.h"
 
 #define CLIENTS_BYTES (128u << 10)
 #define SEARCH_MS     1500u /* within its interval and this, a process has found a new leader */
@@ -252,7 +252,7 @@ static int read_log(struct master_net *n, struct rpc_request *rpc)
     return 0;
 }
 
-bool master_live_request(struct master_net *n, struct rpc_request *rpc)
+bool master_membership_request(struct master_net *n, struct rpc_request *rpc)
 {
     int (*serve)(struct master_net * n, struct rpc_request * rpc);
     switch (rpc->header.type) {

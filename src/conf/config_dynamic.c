@@ -51,7 +51,8 @@ int config_copy(const struct config *c, struct config **ret)
     return r;
 }
 
-int config_find_live(const struct option_section *const *sections, struct text key, struct option_ref *ret, char *why)
+int config_find_dynamic(const struct option_section *const *sections, struct text key, struct option_ref *ret,
+                        char *why)
 {
     const char *dot = key.n ? memchr(key.p, '.', key.n) : NULL;
     if (!dot) {
@@ -60,7 +61,7 @@ int config_find_live(const struct option_section *const *sections, struct text k
     }
     uint32_t n = (uint32_t)(dot - key.p);
     int r = config_find(sections, (struct text){key.p, n}, (struct text){dot + 1, key.n - n - 1}, ret, why);
-    if (r < 0 || ret->option->live)
+    if (r < 0 || ret->option->dynamic)
         return r;
     snprintf(why, OPTION_MESSAGE_MAX, "it takes a restart: change it in curvine.yaml");
     return -ENOENT;
@@ -81,7 +82,7 @@ int config_with(const struct config *c, struct text key, struct text value, stru
     char *written cleanup(freep) = strndup(value.n ? value.p : "", value.n);
     struct option_ref ref;
     snprintf(why, OPTION_MESSAGE_MAX, "out of memory");
-    int r = written ? config_find_live(c->sections, key, &ref, why) : -ENOMEM;
+    int r = written ? config_find_dynamic(c->sections, key, &ref, why) : -ENOMEM;
     if (r == 0)
         r = config_copy(c, &copy);
     if (r == 0)
@@ -100,6 +101,6 @@ void config_adopt(struct config *c, const struct config *from)
     assert(c->sections == from->sections);
     for (uint32_t i = 0; i < c->n; i++)
         for (uint32_t j = 0; j < c->sections[i]->n; j++)
-            if (c->sections[i]->options[j].live)
+            if (c->sections[i]->options[j].dynamic)
                 copy_number(&c->sections[i]->options[j], c->filled[i].values, from->filled[i].values);
 }
