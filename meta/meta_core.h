@@ -98,7 +98,7 @@ static inline struct row *open_batch_row(const struct open_batch *o, uint32_t i)
 
 /* What the leader is doing about the trash: meta_trash.h. */
 struct trash_state {
-    bool spared;                           /* making room has passed over files that a silent session may have open */
+    bool kept;                             /* making room has passed over files that a silent session may have open */
     uint64_t now_ns;                       /* of the last tick */
     uint64_t next_ns, attachments_version; /* the next pass begins then, or when attachments have changed */
     uint32_t attachment;                   /* where the pass is; 0: none is under way */

@@ -54,7 +54,7 @@ static int print_attachments(struct sync_view *v)
     struct out *o = out_table(columns, array_size(columns));
     rec_for_each (writeback_attachment, m, &v->attachments) {
         const uint64_t numbers[] = {m.pending,    m.pending_bytes, m.blocked, m.uploaded, m.uploaded_bytes,
-                                    m.sent_bytes, m.copied,        m.deleted, m.spared};
+                                    m.sent_bytes, m.copied,        m.deleted, m.kept};
         char path[PATH_MAX + 2];
         snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(m.path));
         out_text(o, path);

@@ -129,7 +129,7 @@ static void put_waiting_back(struct master_applier *s, struct master_request *q)
 }
 
 /* It has spoken just before its end, and gets new terms. */
-static void spare_session(struct master_applier *s, uint64_t session)
+static void extend_session(struct master_applier *s, uint64_t session)
 {
     for (uint32_t i = 0; i < s->expired_count; i++)
         if (s->expired[i] == session)
@@ -142,7 +142,7 @@ static void note_changes(struct master_applier *s, const struct meta_request *q)
     uint64_t session = q->message.changes.session;
     if (!a->ended && s->o.sessions) {
         master_sessions_note_contact(s->o.sessions, session, clock_ns());
-        spare_session(s, session);
+        extend_session(s, session);
     } else if (a->ended && a->ended != CV_SESSION_ENDED) {
         log_error(-(int)a->ended, "ended session %llx: cannot execute change %llu of its log",
                   (unsigned long long)session, (unsigned long long)a->done + 1);

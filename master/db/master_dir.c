@@ -329,10 +329,10 @@ static int remove_state(const char *path)
         return -errno;
     int r = 0;
     for (struct dirent *e; r == 0 && (e = readdir(d));) {
-        const char *spared[] = {".", "..", "lost+found", MASTER_FILE_LOCK, MASTER_FILE_IDENT, MASTER_FILE_AUDIT};
+        const char *kept[] = {".", "..", "lost+found", MASTER_FILE_LOCK, MASTER_FILE_IDENT, MASTER_FILE_AUDIT};
         bool keep = false;
-        for (size_t i = 0; i < array_size(spared); i++)
-            keep |= !strcmp(e->d_name, spared[i]);
+        for (size_t i = 0; i < array_size(kept); i++)
+            keep |= !strcmp(e->d_name, kept[i]);
         char *name cleanup(freep) = NULL;
         if (keep)
             continue;

@@ -234,7 +234,7 @@ void sync_db_attachment(struct sync_db *db, const struct rec_writeback_attachmen
 {
     RUN(db, ATTACHMENT, {m->attachment}, T(m->path), T(m->uri), {m->paused != 0}, {m->pending}, {m->pending_bytes},
         {m->blocked}, {oldest_ns / NS_PER_S}, {m->uploaded}, {m->uploaded_bytes}, {m->sent_bytes}, {m->copied},
-        {m->deleted}, {m->spared});
+        {m->deleted}, {m->kept});
 }
 
 void sync_db_object(struct sync_db *db, uint32_t attachment, uint64_t pass, const struct rec_writeback_entry *e)

@@ -72,7 +72,7 @@ int op_object(struct run *u)
     int r = read_inode(u, u->q->message.object.inode, &i);
     if (r == 0)
         r = may(&u->q->caller, &i, MAY_READ);
-    const int saved = r ?: writeback_has_spare_blocks(u, &i);
+    const int saved = r ?: writeback_has_obsolete_blocks(u, &i);
     if (saved > 0)
         i.base_version = i.base_version ?: 1; /* it has an object, although nobody reads that yet */
     r = saved < 0 ? saved : find_origin(u, &i, false, &o);

@@ -227,11 +227,11 @@ static int page_release(struct run *u, const struct page *p, uint64_t *bytes, ui
             i = (struct meta_inode){.attachment = p->attachment, .trashed_ns = e->removed_ns};
             r = 0;
         }
-        bool spared = r == 0 && bytes && is_kept_for_silent(u->m, e->row.inode); /* its blocks would stay anyway */
-        u->m->trash.spared |= spared;
-        if (r == 0 && !spared && (!bytes || i.flags & INODE_HAS_EXTENTS || handle_any(&u->m->sessions, i.id)))
+        bool kept = r == 0 && bytes && is_kept_for_silent(u->m, e->row.inode); /* its blocks would stay anyway */
+        u->m->trash.kept |= kept;
+        if (r == 0 && !kept && (!bytes || i.flags & INODE_HAS_EXTENTS || handle_any(&u->m->sessions, i.id)))
             r = release(u, e, &i);
-        if (r == 0 && !spared && bytes && i.flags & INODE_HAS_EXTENTS)
+        if (r == 0 && !kept && bytes && i.flags & INODE_HAS_EXTENTS)
             *bytes -= min(*bytes, content_allocated(&i));
         if (r == 0)
             *from_ns = e->removed_ns + 1;
@@ -284,7 +284,7 @@ int op_trash_room(struct run *u)
     int r = page_read(u, TRASH_WITH_BLOCKS, t->blocks_from_ns, false, &p);
     if (r < 0 || u->dry)
         return r;
-    if (p.count || t->spared) {
+    if (p.count || t->kept) {
         t->wanted_bytes = max(t->wanted_bytes, u->q->message.trash_room.bytes);
         t->space_until_ns = u->now_ns + SPACE_NS;
     }

@@ -89,7 +89,7 @@ int op_writeback_status(struct run *u)
             .sent_bytes = t.sent_bytes,
             .copied = t.copied,
             .deleted = t.deleted,
-            .spared = t.spared,
+            .kept = t.kept,
             .max_dirty_bytes = k->writeback.max_dirty_bytes,
             .max_dirty_age_ms = k->writeback.max_dirty_age_ms,
             .lacks_ledger = k->attachment.mode == ATTACHMENT_FS && u->m->level < META_LEVEL_LEDGER &&

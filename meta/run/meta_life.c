@@ -249,7 +249,7 @@ void meta_allow_purge(struct meta *m)
 {
     m->purge_allowed = m->purge_scan = true;
     m->purge_cursor = m->trash.blocks_from_ns = 0;
-    m->trash.spared = false;
+    m->trash.kept = false;
 }
 
 bool meta_all_reported(const struct meta *m)

@@ -372,9 +372,9 @@ void truncation_put(struct run *u, struct meta_inode *i, struct truncation *c, u
         put_no_capability(u, i);
     /* Workers truncate the blocks up to the epoch in the log, and that order may arrive after later writes. So it must spare
      * an epoch that the next grant can still use. */
-    const bool spares_epoch = !had_blocks && (u->logged || is_newborn(u, i));
-    assert(spares_epoch || !is_newborn(u, i));
-    put_op(u, REDO_truncate, i->id, c->size, spares_epoch ? 0 : i->epoch);
+    const bool keeps_epoch = !had_blocks && (u->logged || is_newborn(u, i));
+    assert(keeps_epoch || !is_newborn(u, i));
+    put_op(u, REDO_truncate, i->id, c->size, keeps_epoch ? 0 : i->epoch);
 }
 
 /* --- shared --------------------------------------------------------------------------------------------------------------- */

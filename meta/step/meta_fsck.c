@@ -68,7 +68,7 @@ int fsck_judge_inode(struct run *u, uint64_t id, struct text value, struct rec_f
     ret->damage = tree_differs(u, id, value) ? DAMAGE_MEMORY_DIFFERS : DAMAGE_NONE;
     if (ret->damage)
         return 0;
-    const int saved = writeback_has_spare_blocks(u, &i);
+    const int saved = writeback_has_obsolete_blocks(u, &i);
     ret->inode.flags |= saved > 0 ? FSCK_SAVED : 0;
     return saved < 0 ? saved : judge_own_rows(u, &i, &ret->damage);
 }

@@ -111,9 +111,9 @@ int trash_drop_replaced(struct run *u, struct meta_inode *i, uint64_t parent, st
 
 void meta_trash_stop_waiting(struct meta *m)
 {
-    if (m->space_first || m->purge_allowed || (!m->trash.wanted_bytes && !m->trash.spared))
+    if (m->space_first || m->purge_allowed || (!m->trash.wanted_bytes && !m->trash.kept))
         return;
     m->space_first = m->purge_scan = true;
     m->purge_cursor = m->trash.blocks_from_ns = 0;
-    m->trash.spared = false;
+    m->trash.kept = false;
 }

@@ -56,7 +56,7 @@ bool writeback_is_kept_parent(const struct run *u, const struct meta_inode *dir)
 /* Has the store this content of a regular file, under an ETag? 1 or 0. */
 int writeback_is_saved(struct run *u, const struct meta_inode *i);
 /* The same of a file with a name that still has written blocks. Write-back drops them after the close, unless it is paused. */
-int writeback_has_spare_blocks(struct run *u, const struct meta_inode *i);
+int writeback_has_obsolete_blocks(struct run *u, const struct meta_inode *i);
 void writeback_described(struct run *u, struct meta_inode *i, struct text record); /* before put_inode(i) */
 bool writeback_record_is_unsaved(const struct meta_inode *i);
 bool writeback_is_paused(const struct run *u, uint32_t attachment);

@@ -342,7 +342,7 @@ int writeback_is_saved(struct run *u, const struct meta_inode *i)
     return r < 0 ? (r == -CV_BAD_FORMAT ? 0 : r) : row.saved_stamp == writeback_stamp(i);
 }
 
-int writeback_has_spare_blocks(struct run *u, const struct meta_inode *i)
+int writeback_has_obsolete_blocks(struct run *u, const struct meta_inode *i)
 {
     const int r = i->nlink && i->flags & INODE_HAS_EXTENTS && i->flags & INODE_DIRTY ? writeback_is_saved(u, i) : 0;
     return r == -ENOENT ? 0 : r; /* cv fsck names a missing row */

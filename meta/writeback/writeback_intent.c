@@ -39,7 +39,7 @@ void writeback_intent_fulfil(struct writeback_item *t)
     if (t->row.gone || (overwritten && text_equal(t->at.key, t->row.new_key)))
         writeback_forget_object(&t->inode);
     else if (overwritten)
-        writeback_item_set_spare(t, (struct rec_writeback_object){0});
+        writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
     intent_end(t);
     writeback_item_hurry(t);
 }
@@ -49,18 +49,18 @@ void writeback_intent_fulfil(struct writeback_item *t)
 static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
 {
     struct meta_inode *i = &t->inode;
-    struct rec_writeback_object old = t->row.spare_key.n ? writeback_item_spare(t) : t->at;
-    old.key = t->row.spare_key.n ? old.key : t->path;
+    struct rec_writeback_object old = t->row.obsolete_key.n ? writeback_item_obsolete(t) : t->at;
+    old.key = t->row.obsolete_key.n ? old.key : t->path;
     if (partner)
         writeback_claim(t->u, partner, t->row.new_key);
     else
         writeback_unclaim(t->u, i, t->row.new_key);
     i->writeback_flags |= i->writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES;
-    if (t->row.spare_key.n || (!t->row.publishes && i->base_bytes))
+    if (t->row.obsolete_key.n || (!t->row.publishes && i->base_bytes))
         writeback_item_set_object(t, old);
     else
         writeback_forget_object(i);
-    writeback_item_set_spare(t, (struct rec_writeback_object){0});
+    writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
     t->row.saved_stamp = 0;
     if (!partner)
         return;
@@ -72,8 +72,8 @@ static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
 static void leave_staging(struct writeback_item *t)
 {
     const struct rec_writeback_object copy = t->at;
-    writeback_item_set_object(t, writeback_item_spare(t));
-    writeback_item_set_spare(t, copy);
+    writeback_item_set_object(t, writeback_item_obsolete(t));
+    writeback_item_set_obsolete(t, copy);
 }
 
 void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *partner)
@@ -96,15 +96,15 @@ void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *
 bool writeback_intent_needs_staging(struct writeback_item *t)
 {
     return writeback_may_be_read(t->u, &t->inode) && !t->row.doomed && !t->row.conflict && !writeback_is_staged(t) &&
-           !t->row.spare_key.n;
+           !t->row.obsolete_key.n;
 }
 
 bool writeback_intent_is_met(struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;
-    const bool keeps_spare =
+    const bool keeps_obsolete =
         row->intent == INTENT_MOVE && row->publishes; /* a withdrawn draft needs what it has spilled */
-    if (row->step || (row->spare_key.n && !keeps_spare && !text_equal(row->spare_key, t->wanted)))
+    if (row->step || (row->obsolete_key.n && !keeps_obsolete && !text_equal(row->obsolete_key, t->wanted)))
         return false;
     if (row->intent == INTENT_MOVE)
         return text_equal(t->at.key, t->wanted);

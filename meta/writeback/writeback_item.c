@@ -227,27 +227,28 @@ void writeback_item_forget_errors(struct writeback_item *t)
     t->row.conflict = false;
 }
 
-struct rec_writeback_object writeback_item_spare(const struct writeback_item *t)
+struct rec_writeback_object writeback_item_obsolete(const struct writeback_item *t)
 {
-    return (struct rec_writeback_object){t->row.spare_key, t->row.spare_etag, t->row.spare_size, t->row.spare_mtime_ns};
+    return (struct rec_writeback_object){t->row.obsolete_key, t->row.obsolete_etag, t->row.obsolete_size,
+                                         t->row.obsolete_mtime_ns};
 }
 
 struct rec_writeback_object writeback_item_object_at(const struct writeback_item *t, struct text key)
 {
-    if (text_equal(key, t->row.spare_key))
-        return writeback_item_spare(t);
+    if (text_equal(key, t->row.obsolete_key))
+        return writeback_item_obsolete(t);
     return text_equal(key, t->at.key) ? t->at : (struct rec_writeback_object){0};
 }
 
-void writeback_item_set_spare(struct writeback_item *t, struct rec_writeback_object o)
+void writeback_item_set_obsolete(struct writeback_item *t, struct rec_writeback_object o)
 {
     t->inode.writeback_flags &= ~(uint32_t)MARK_TWIN;
     if (t->row.predecessor == t->inode.id) /* it was to inherit from the former spare */
         t->row.predecessor = 0;
-    t->row.spare_key = o.key;
-    t->row.spare_etag = o.etag;
-    t->row.spare_size = o.size;
-    t->row.spare_mtime_ns = o.mtime_ns;
+    t->row.obsolete_key = o.key;
+    t->row.obsolete_etag = o.etag;
+    t->row.obsolete_size = o.size;
+    t->row.obsolete_mtime_ns = o.mtime_ns;
 }
 
 void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o)
@@ -296,5 +297,5 @@ bool writeback_is_staged(struct writeback_item *t)
 
 bool writeback_may_stage(struct writeback_item *t)
 {
-    return !t->row.intent && (!t->row.spare_key.n || writeback_is_staged(t));
+    return !t->row.intent && (!t->row.obsolete_key.n || writeback_is_staged(t));
 }

@@ -167,8 +167,8 @@ uint64_t writeback_item_front(const struct writeback_item *t);
 struct text writeback_item_staging(struct writeback_item *t);
 /* Its object or its spare, whichever has this key. */
 struct rec_writeback_object writeback_item_object_at(const struct writeback_item *t, struct text key);
-struct rec_writeback_object writeback_item_spare(const struct writeback_item *t);
-void writeback_item_set_spare(struct writeback_item *t, struct rec_writeback_object o);
+struct rec_writeback_object writeback_item_obsolete(const struct writeback_item *t);
+void writeback_item_set_obsolete(struct writeback_item *t, struct rec_writeback_object o);
 void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o);
 void writeback_item_put_gate(struct writeback_item *t);
 /* Does it wait for the lease of a silent worker, or for the fence after a step? That ends by itself, so callers' deadlines do not count. */

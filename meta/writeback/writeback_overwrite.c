@@ -35,7 +35,7 @@ int writeback_successor_read(struct run *u, uint64_t inode, uint64_t successor, 
 
 int writeback_predecessor_read(const struct writeback_item *t, struct writeback_item *ret)
 {
-    if (!t->row.predecessor || writeback_spare_is_original(t))
+    if (!t->row.predecessor || writeback_obsolete_is_original(t))
         return 0;
     int r = writeback_item_read(ret, t->u, t->row.predecessor);
     return r == 0 ? ret->row.successor == t->inode.id : r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
@@ -85,8 +85,8 @@ int writeback_overwrite_check_record(struct run *u, const struct meta_inode *i)
 
 struct rec_writeback_object writeback_original_of(const struct writeback_item *t)
 {
-    if (writeback_spare_is_original(t))
-        return writeback_item_spare(t);
+    if (writeback_obsolete_is_original(t))
+        return writeback_item_obsolete(t);
     return t->row.predecessor ? (struct rec_writeback_object){0} : t->at;
 }
 

@@ -33,7 +33,7 @@ int writeback_successor_read(struct run *u, uint64_t inode, uint64_t successor, 
 /* Has it one other than itself? 1 or 0. */
 int writeback_predecessor_read(const struct writeback_item *t, struct writeback_item *ret);
 
-static inline bool writeback_spare_is_original(const struct writeback_item *t)
+static inline bool writeback_obsolete_is_original(const struct writeback_item *t)
 {
     return t->row.predecessor == t->inode.id;
 }

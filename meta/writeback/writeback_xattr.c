@@ -320,7 +320,7 @@ static int object_has_others(struct run *u, const struct meta_inode *i)
     if (!i->ufs_at.n || is_stored(i) || !i->writeback_due_ns)
         return is_stored(i);
     int r = writeback_row_read(u, i, &row);
-    return r < 0 ? r : !row.predecessor && (row.spare_key.n || !(i->writeback_flags & MARK_SPILLS));
+    return r < 0 ? r : !row.predecessor && (row.obsolete_key.n || !(i->writeback_flags & MARK_SPILLS));
 }
 
 int writeback_xattr_heir_read(struct run *u, const struct meta_inode *replaced, bool gets_all,

@@ -217,7 +217,7 @@ int victims_delete(struct victims *v, struct curvine *cv, uint64_t bytes, bool o
         r = is_of_file(all[i].result) ? 0 : all[i].result;
         done.files += all[i].result == 0;
         done.bytes += all[i].result == 0 ? sizes[i] : 0;
-        done.spared += all[i].result == -CV_CONFLICT;
+        done.kept += all[i].result == -CV_CONFLICT;
     }
     if (r < 0)
         return r;

@@ -38,7 +38,7 @@ int victims_add_path(struct victims *v, struct curvine *cv, const char *path, ui
  * at a file of the last second. */
 struct evicted {
     uint64_t files, bytes;
-    uint32_t spared;
+    uint32_t kept;
     bool too_young;
 };
 int victims_delete(struct victims *v, struct curvine *cv, uint64_t bytes, bool only_old, struct evicted *ret);

@@ -63,13 +63,13 @@ static int delete_some(struct worker_eviction *e, struct space *s, struct victim
 /* Returns 1 if some are open, and stay for now. */
 static int delete_all(struct worker_eviction *e, struct space *s, struct victims *v)
 {
-    uint32_t spared = 0;
-    for (struct evicted done; victims_are_left(v); spared += done.spared) {
+    uint32_t kept = 0;
+    for (struct evicted done; victims_are_left(v); kept += done.kept) {
         const int r = delete_some(e, s, v, UINT64_MAX, &done);
         if (r < 0)
             return r;
     }
-    return spared > 0;
+    return kept > 0;
 }
 
 /* ---- room ---- */

@@ -60,18 +60,18 @@ static bool lies_in_detour(struct text key, struct text directory)
 }
 
 /* Has a later checkpoint reached the real key? Then the marker above is stuck, and the store must not fall back to the spare. */
-static bool is_superseded(struct ledger *l, const struct ledger_key *spare, struct text directory)
+static bool is_superseded(struct ledger *l, const struct ledger_key *obsolete, struct text directory)
 {
     char key[2 * META_UFS_AT_MAX];
     struct ledger_key k;
-    const uint32_t at = ledger_parent(spare->key).n;
-    memcpy(mempcpy(key, directory.p, directory.n), spare->key.p + at, spare->key.n - at);
-    return ledger_key_peek(l, (struct text){key, directory.n + spare->key.n - at}, false, &k) && k.row.has_object &&
-           k.row.inode > spare->row.inode;
+    const uint32_t at = ledger_parent(obsolete->key).n;
+    memcpy(mempcpy(key, directory.p, directory.n), obsolete->key.p + at, obsolete->key.n - at);
+    return ledger_key_peek(l, (struct text){key, directory.n + obsolete->key.n - at}, false, &k) && k.row.has_object &&
+           k.row.inode > obsolete->row.inode;
 }
 
 /* The spare's deletion must be open. Then it waits for the writes that are recorded now (W5). */
-static bool spare_serves_marker(struct ledger *l, struct text directory)
+static bool obsolete_serves_marker(struct ledger *l, struct text directory)
 {
     const struct ledger_range range = {l->counters.generation, KIND_UNMARK, ledger_path_above(directory)};
     struct ledger_ref ids[LEDGER_PAGE];
@@ -98,7 +98,7 @@ bool ledger_needs_detour(struct ledger *l, const struct writeback_item *marker, 
     const struct ledger_key *k = ledger_key(l, e->row.key, false);
     const struct ledger_entry *first = ledger_entry(l, ledger_key_first(k));
     return (k->row.has_object || (first && first != e && first->row.kind == KIND_MARKER)) &&
-           !spare_serves_marker(l, directory);
+           !obsolete_serves_marker(l, directory);
 }
 
 int ledger_detour_begin(struct ledger *l, uint64_t directory, uint64_t since_ns)
@@ -169,7 +169,7 @@ int ledger_advance_temp_prefix(struct ledger *l, struct writeback_item *dir, str
 {
     char name[META_NAME_MAX];
     const bool returns = lasts(dir, e) && !dir->inode.unrecorded_ns &&
-                         (has_arrived(l, dir) || (!ledger_is_closed(l, e) && spare_serves_marker(l, e->row.key)));
+                         (has_arrived(l, dir) || (!ledger_is_closed(l, e) && obsolete_serves_marker(l, e->row.key)));
     e->row.due_ns = l->u->now_ns + (returns ? 0 : POLL_NS);
     int r = ledger_commit(l);
     if (r < 0 || !returns)

@@ -161,7 +161,7 @@ static struct writeback_successor successor_of(struct ledger *l, const struct wr
 static int await_predecessor(struct visit n)
 {
     struct ledger *l = n.l;
-    const bool inherits = n.t->row.predecessor && !writeback_spare_is_original(n.t);
+    const bool inherits = n.t->row.predecessor && !writeback_obsolete_is_original(n.t);
     struct writeback_item *before = inherits ? ledger_item(l, n.t->row.predecessor) : NULL;
     if (!before || before->row.successor != n.t->inode.id)
         return GOES_ON;

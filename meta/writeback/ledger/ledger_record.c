@@ -229,13 +229,13 @@ void ledger_forget_object(struct ledger *l, struct writeback_item *t)
 static void take_over_keys(struct ledger *l, struct writeback_item *t)
 {
     struct meta_writeback_row *row = &t->row;
-    const struct text keys[] = {row->spare_key, row->step && !writeback_is_early(row) ? row->key : TEXT("")};
+    const struct text keys[] = {row->obsolete_key, row->step && !writeback_is_early(row) ? row->key : TEXT("")};
     struct ledger_key *k = keys[1].n ? ledger_item_key(l, t, keys[1]) : NULL;
-    if (row->spare_key.n) {
-        struct ledger_key *spare = ledger_item_key(l, t, row->spare_key);
-        ledger_key_set_object(spare, writeback_item_spare(t), t->inode.id);
-        spare->row.left = true;
-        row->known_key = row->known_key.n || !text_equal(spare->key, t->path) ? row->known_key : spare->key;
+    if (row->obsolete_key.n) {
+        struct ledger_key *obsolete = ledger_item_key(l, t, row->obsolete_key);
+        ledger_key_set_object(obsolete, writeback_item_obsolete(t), t->inode.id);
+        obsolete->row.left = true;
+        row->known_key = row->known_key.n || !text_equal(obsolete->key, t->path) ? row->known_key : obsolete->key;
     }
     if (k && row->step == WRITEBACK_DELETE) {
         ledger_key_fence(l, k, row->running ? t->inode.writeback_due_ns + ledger_fence_ns(l) : row->fence_until_ns);
@@ -253,8 +253,8 @@ static void take_over_keys(struct ledger *l, struct writeback_item *t)
     for (size_t n = 0; n < array_size(keys); n++)
         if (keys[n].n && !text_equal(keys[n], row->known_key) && (n == 0 || !writeback_is_staging_key(keys[n])))
             leave_key(l, t, keys[n]);
-    if (!writeback_spare_is_original(t)) /* otherwise its next upload still inherits from that object */
-        writeback_item_set_spare(t, (struct rec_writeback_object){0});
+    if (!writeback_obsolete_is_original(t)) /* otherwise its next upload still inherits from that object */
+        writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
     row->late_until_ns = row->gate_ns = row->round_stage = 0;
 }
 

@@ -47,7 +47,7 @@ static int report_deletion(struct ledger *l, const struct msg_writeback_report *
         ledger_key_fence(l, k, late_until_ns(l, msg));
     if (msg->outcome == WRITEBACK_DONE || msg->outcome == WRITEBACK_NOT_DONE) {
         k->row.has_object = msg->error == ENOTEMPTY && k->row.second_entry; /* our later keys lie below it */
-        *(msg->error ? &l->counters.spared : &l->counters.deleted) += 1;
+        *(msg->error ? &l->counters.kept : &l->counters.deleted) += 1;
         if (e && only_unmarks)
             ledger_wake(l, (struct ledger_ref){e->row.waiter_inode, e->row.waiter_entry});
         else if (e)
@@ -97,7 +97,7 @@ static void take_object(struct ledger *l, struct writeback_item *t, struct rec_w
     writeback_record_step_done(t);
     if (t->row.predecessor && writeback_step_inherits(i, t->row.step, o.key)) {
         ledger_wake_inode(l, t->row.predecessor);
-        writeback_item_set_spare(t, (struct rec_writeback_object){0});
+        writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
         t->row.predecessor = 0;
     }
     writeback_item_set_object(t, o);

@@ -113,7 +113,7 @@ bool writeback_member_sends_staged(const struct writeback_item *t)
 
 static bool owns(const struct writeback_item *t, struct text key)
 {
-    return text_equal(t->at.key, key) || text_equal(t->row.spare_key, key) ||
+    return text_equal(t->at.key, key) || text_equal(t->row.obsolete_key, key) ||
            (t->row.step && text_equal(t->row.key, key));
 }
 
@@ -153,7 +153,7 @@ enum round_stage writeback_member_stage(const struct writeback_item *t)
     if (row->round_removes)
         return stage_of_removed(t);
     if (has_arrived(t))
-        return writeback_item_is_marker(t, row->spare_key) ? STAGE_UNMARK : STAGE_NONE;
+        return writeback_item_is_marker(t, row->obsolete_key) ? STAGE_UNMARK : STAGE_NONE;
     if (was_open_at_cutoff(t)) {
         const bool had_version = owns(t, row->round_key) || t->inode.writeback_flags & MARK_REOPENED;
         const bool needed = had_version && writeback_item_is_marker(t, row->round_key);
@@ -233,7 +233,7 @@ static void release(struct writeback_item *t)
     i->writeback_flags &= ~(uint32_t)MARK_ROUND;
     i->writeback_bytes = i->nlink ? i->writeback_bytes : 0;
     t->wanted = t->path;
-    t->row.round_key = t->row.spare_key;
+    t->row.round_key = t->row.obsolete_key;
     t->row.round_removes = true;
     t->row.round_copied = t->row.round_open = false;
 }
@@ -280,7 +280,7 @@ void rounds_item_put(struct writeback_item *t)
     t->row.round_stage = t->stage_before = (uint8_t)stage;
     t->doubtful_before = t->row.round_doubtful;
     i->writeback_flags &= ~(uint32_t)MARK_PLACED;
-    if (text_equal(t->at.key, t->path) && !writeback_is_unsaved(t) && !t->row.step && t->row.spare_key.n &&
+    if (text_equal(t->at.key, t->path) && !writeback_is_unsaved(t) && !t->row.step && t->row.obsolete_key.n &&
         !(i->writeback_flags & MARK_ATTRIBUTES))
         i->writeback_flags |= MARK_PLACED;
 }

@@ -36,7 +36,7 @@ static int enter_inode(struct run *u, uint32_t attachment, uint64_t inode, bool 
     if (r == 0 && i.writeback_due_ns)
         r = writeback_row_read(u, &i, &row);
     if (r == 0)
-        r = enter_key(u, &i, row.spare_key, put);
+        r = enter_key(u, &i, row.obsolete_key, put);
     return r == 0 && row.step ? enter_key(u, &i, row.key, put) : r;
 }
 

@@ -20,7 +20,7 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
         return;
     if (!is_cached(t->u, i->attachment) && (t->row.stamp == writeback_stamp(i) || writeback_is_member(i)))
         i->writeback_flags &= ~(uint32_t)MARK_REOPENED;
-    if (t->row.stamp != writeback_stamp(i) && !t->row.spare_key.n && text_equal(t->row.key, t->wanted) &&
+    if (t->row.stamp != writeback_stamp(i) && !t->row.obsolete_key.n && text_equal(t->row.key, t->wanted) &&
         !writeback_member_has_moved(t)) {
         const struct meta_writeback_counters counters = writeback_counters(t->u, i->attachment);
         /* All older changes have arrived. */
@@ -34,7 +34,7 @@ static uint64_t done(struct writeback_item *t, const struct msg_writeback_report
 {
     writeback_outcome_count(t, msg, counters);
     if (t->row.step == WRITEBACK_DELETE)
-        writeback_spare_gone(t);
+        writeback_obsolete_gone(t);
     else
         object_written(t, msg->object);
     return writeback_step_done(t);

@@ -107,7 +107,7 @@ static int begin_cutoff(struct page *p)
 
 static int join_if_removed_marker(struct page *p, struct writeback_item *t, bool named)
 {
-    const struct text keys[] = {t->row.spare_key, t->at.key, t->row.key};
+    const struct text keys[] = {t->row.obsolete_key, t->at.key, t->row.key};
     for (size_t n = 0; n < (named ? 1 : array_size(keys)) && p->put; n++)
         if (writeback_item_is_marker(t, keys[n])) {
             t->row.round_stage = STAGE_UNMARK;

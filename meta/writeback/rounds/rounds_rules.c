@@ -116,9 +116,9 @@ static bool must_keep(const struct writeback_item *t, struct text key)
 }
 
 /* Would its spare go early only because it can have no second one? With two old keys, a clash may be about the other. */
-static bool sheds_spare(struct writeback_item *t)
+static bool sheds_obsolete(struct writeback_item *t)
 {
-    const struct text key = t->row.spare_key;
+    const struct text key = t->row.obsolete_key;
     const bool has_two = t->at.key.n && !writeback_is_staged(t) && !text_equal(t->at.key, t->wanted);
     /* A directory's spare waits for the keys below it. Those may wait for its next step, or include its other key. */
     const bool splits =
@@ -154,7 +154,7 @@ static int is_anothers_original(const struct writeback_item *t, const struct met
     if (!h->writeback_due_ns || !writeback_has_rounds(t->u, h->attachment))
         return 0;
     int r = writeback_row_read(t->u, h, &row);
-    if (r < 0 || !text_equal(row.predecessor == h->id ? row.spare_key : writeback_object_of(h).key, t->wanted))
+    if (r < 0 || !text_equal(row.predecessor == h->id ? row.obsolete_key : writeback_object_of(h).key, t->wanted))
         return r;
     if (row.predecessor && writeback_has_name(h))
         return 1;
@@ -186,7 +186,7 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
     /* A spare that waits for a round is overwritten, so that the key is never missing. */
     struct meta_writeback_row row;
     r = writeback_row_read(t->u, h, &row);
-    if (r < 0 || !text_equal(row.spare_key, t->wanted))
+    if (r < 0 || !text_equal(row.obsolete_key, t->wanted))
         return r < 0 ? r : 1;
     p->inherit = !row.step;
     p->awaited = p->inherit ? 0 : h->id;
@@ -228,15 +228,15 @@ static bool abandons_key(const struct writeback_item *t, const struct writeback_
 static int wait_or_make_way(struct writeback_item *t, struct writeback_plan *p, enum writeback_action waiting)
 {
     if (abandons_key(t, p))
-        return act(p, t->row.spare_key.n ? ACTION_SHED : ACTION_DISCARD);
+        return act(p, t->row.obsolete_key.n ? ACTION_SHED : ACTION_DISCARD);
     bool is_in_the_way = (t->inode.writeback_flags & MARK_IN_THE_WAY || p->steps_aside) && !S_ISDIR(t->inode.mode);
     if (!is_in_the_way || !t->at.key.n || (text_equal(t->at.key, t->wanted) && !p->yields) || writeback_is_staged(t))
         return act(p, waiting);
-    if (t->row.spare_key.n) { /* it can have only one */
-        const bool needed = text_equal(t->row.spare_key, t->wanted) && !p->yields;
-        if (needed ? writeback_is_member(&t->inode) : sheds_spare(t))
+    if (t->row.obsolete_key.n) { /* it can have only one */
+        const bool needed = text_equal(t->row.obsolete_key, t->wanted) && !p->yields;
+        if (needed ? writeback_is_member(&t->inode) : sheds_obsolete(t))
             return act(p, ACTION_SHED);
-        return needed ? act(p, waiting) : begin(p, WRITEBACK_DELETE, t->row.spare_key);
+        return needed ? act(p, waiting) : begin(p, WRITEBACK_DELETE, t->row.obsolete_key);
     }
     return begin(p, S_ISLNK(t->inode.mode) ? WRITEBACK_UPLOAD : WRITEBACK_COPY, writeback_item_staging(t));
 }
@@ -250,10 +250,10 @@ static int is_emptying(const struct writeback_item *t, struct text key, struct w
 }
 
 /* A directory's old key goes after the files below it. A closer look is needed if a file waits for it, or if it was not empty. */
-static int delete_spare(struct writeback_item *t, struct writeback_plan *p, struct text key)
+static int delete_obsolete(struct writeback_item *t, struct writeback_plan *p, struct text key)
 {
     const struct meta_inode *i = &t->inode;
-    if (sheds_spare(t))
+    if (sheds_obsolete(t))
         return act(p, ACTION_SHED);
     if (!S_ISDIR(i->mode) || i->writeback_flags & MARK_IN_THE_WAY)
         return begin(p, WRITEBACK_DELETE, key);
@@ -293,10 +293,11 @@ static int read_heir(const struct writeback_item *t, struct text key, struct met
 }
 
 /* The same for the key that a replaced file has left for its readers' sake. */
-static int see_heir_of_spare(const struct writeback_item *t, struct meta_inode *heir)
+static int read_heir_of_obsolete(const struct writeback_item *t, struct meta_inode *heir)
 {
-    const bool made_way = t->row.spare_key.n && !writeback_has_name(&t->inode) && writeback_is_staging_key(t->at.key);
-    return made_way && writeback_has_rounds(t->u, t->inode.attachment) ? read_heir(t, t->row.spare_key, heir) : 0;
+    const bool made_way =
+        t->row.obsolete_key.n && !writeback_has_name(&t->inode) && writeback_is_staging_key(t->at.key);
+    return made_way && writeback_has_rounds(t->u, t->inode.attachment) ? read_heir(t, t->row.obsolete_key, heir) : 0;
 }
 
 /* Has another file the path of the marker that this inode was? 1 or 0. */
@@ -328,7 +329,7 @@ int writeback_is_open(const struct writeback_item *t)
     if (r < 0 || next.id)
         return r < 0 ? r : next.is_open;
     r = t->at.key.n && !writeback_is_read(t->u, &t->inode) ? read_heir(t, t->at.key, &heir) : 0;
-    r = r ?: see_heir_of_spare(t, &heir);
+    r = r ?: read_heir_of_obsolete(t, &heir);
     return r <= 0 ? r : writeback_has_writers(t->u, &heir);
 }
 
@@ -391,7 +392,7 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
     int r = read_heir(t, t->at.key, &heir);
     if (r == 0)
         r = removal_waits(t, p);
-    return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_spare(t, p, t->at.key);
+    return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_obsolete(t, p, t->at.key);
 }
 
 /* A member was closed once, and the round needs it. */
@@ -439,7 +440,7 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
         const bool may_return = !(i->writeback_flags & MARK_FAILED) && writeback_handles_unknown(t);
         return wait_or_make_way(t, p, may_return ? ACTION_WAIT : ACTION_REFUSE);
     }
-    bool large = unsaved && i->size >= WRITEBACK_LARGE_BYTES, owns = placed || t->row.spare_key.n;
+    bool large = unsaved && i->size >= WRITEBACK_LARGE_BYTES, owns = placed || t->row.obsolete_key.n;
     if (large && !owns && i->writeback_flags & MARK_CARRIED && !writeback_is_staged(t) &&
         !is_cached(t->u, i->attachment))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t)); /* the directory's files appear together */
@@ -504,7 +505,7 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
 }
 
 /* Rule 2: decide_named() refuses this file, so its spare is the last whole version that the store has. */
-static bool needs_spare(struct writeback_item *t)
+static bool needs_obsolete(struct writeback_item *t)
 {
     uint32_t marks = t->inode.writeback_flags;
     bool refused = writeback_is_incomplete(t->u, &t->inode) && (marks & MARK_SPILLS || writeback_is_unsaved(t));
@@ -512,12 +513,12 @@ static bool needs_spare(struct writeback_item *t)
 }
 
 /* Its spare waits for a round. But it can have only one, so it sheds that if its object has to move again. */
-static int decide_with_spare(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
+static int decide_with_obsolete(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
 {
     const struct meta_inode *i = &t->inode;
     const bool placed = t->wanted.n && text_equal(t->at.key, t->wanted);
     if ((writeback_is_member(i) && !placed) || (i->nlink && i->writeback_flags & MARK_FULL))
-        return delete_spare(t, p, t->row.spare_key);
+        return delete_obsolete(t, p, t->row.obsolete_key);
     if (placed && (writeback_is_unsaved(t) || i->writeback_flags & MARK_ATTRIBUTES)) {
         int r = decide_named(t, order, p);
         p->wants_round |= !t->row.round_stage;
@@ -535,15 +536,15 @@ static int decide_yielding(struct writeback_item *t, struct writeback_plan *p)
     p->yields = true;
     if (full && writeback_may_stage(t))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
-    if (t->row.spare_key.n && (full || t->inode.writeback_flags & MARK_CLASHES))
-        return delete_spare(t, p, t->row.spare_key);
+    if (t->row.obsolete_key.n && (full || t->inode.writeback_flags & MARK_CLASHES))
+        return delete_obsolete(t, p, t->row.obsolete_key);
     return wait_or_make_way(t, p, ACTION_WAIT);
 }
 
 /* Its keys may wait long for a round, or for the store. Blocks that the object has become cache instead: has_needless_blocks(). */
 static bool discards_blocks(const struct writeback_item *t)
 {
-    const bool has_keys = t->at.key.n || t->row.spare_key.n,
+    const bool has_keys = t->at.key.n || t->row.obsolete_key.n,
                maybe_read = t->inode.base_bytes && writeback_handles_unknown(t);
     return has_keys && !maybe_read && writeback_is_unsaved(t) && writeback_is_waste(t->u, &t->inode);
 }
@@ -557,22 +558,23 @@ static int decide(struct writeback_item *t, const struct writeback_order *order,
         return act(p, ACTION_WAIT);
     }
     if (discards_blocks(t))
-        return act(p, t->row.spare_key.n ? ACTION_SHED : ACTION_DISCARD);
+        return act(p, t->row.obsolete_key.n ? ACTION_SHED : ACTION_DISCARD);
     int r = t->row.round_removes && !clashes(t) && writeback_round_has_reached(t, STAGE_UNMARK) ? marker_is_back(t) : 0;
     if (r != 0) {
         p->stage = STAGE_STUCK;
         return r < 0 ? r : act(p, ACTION_WAIT);
     }
-    const bool stale_spare = t->row.spare_key.n && !text_equal(t->row.spare_key, t->wanted) && !needs_spare(t);
-    if (stale_spare && !must_keep(t, t->row.spare_key)) {
-        r = see_heir_of_spare(t, &(struct meta_inode){0});
-        return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_spare(t, p, t->row.spare_key);
+    const bool stale_obsolete =
+        t->row.obsolete_key.n && !text_equal(t->row.obsolete_key, t->wanted) && !needs_obsolete(t);
+    if (stale_obsolete && !must_keep(t, t->row.obsolete_key)) {
+        r = read_heir_of_obsolete(t, &(struct meta_inode){0});
+        return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_obsolete(t, p, t->row.obsolete_key);
     }
     r = t->wanted.n ? writeback_member_read_rival(t, &p->awaited) : 0;
     if (r < 0 || p->awaited || has_given_up(t))
         return r < 0 ? r : decide_yielding(t, p);
-    if (stale_spare)
-        return decide_with_spare(t, order, p);
+    if (stale_obsolete)
+        return decide_with_obsolete(t, order, p);
     if (!writeback_has_name(&t->inode))
         return decide_removed(t, p);
     bool stuck = t->inode.writeback_flags & MARK_TOO_DEEP && !text_equal(t->at.key, t->wanted);
@@ -599,10 +601,10 @@ static bool gives_original_away(const struct writeback_item *t, const struct wri
     const bool restored = next->id && writeback_is_restored(t, next->is_member);
     if (t->row.step || !(next->id || writeback_has_name(i)))
         return false;
-    if (writeback_spare_is_original(t))
-        return restored || !text_equal(t->row.spare_key, t->wanted) ||
+    if (writeback_obsolete_is_original(t))
+        return restored || !text_equal(t->row.obsolete_key, t->wanted) ||
                i->writeback_flags & (MARK_IN_THE_WAY | MARK_CLASHES | MARK_FULL);
-    return restored && !t->row.spare_key.n && !i->base_bytes && !writeback_is_staging_key(t->at.key);
+    return restored && !t->row.obsolete_key.n && !i->base_bytes && !writeback_is_staging_key(t->at.key);
 }
 
 static int wait_instead(struct writeback_plan *p, uint64_t awaited)
@@ -642,7 +644,7 @@ static int decide_in_chain(struct writeback_item *t, const struct writeback_orde
     if (p->unchained)
         return act(p, ACTION_UNCHAIN);
     if (gives_original_away(t, &next))
-        act(p, t->row.spare_key.n ? ACTION_SHED : ACTION_DISCARD);
+        act(p, t->row.obsolete_key.n ? ACTION_SHED : ACTION_DISCARD);
     else if ((r = decide(t, order, p)) < 0)
         return r;
     const bool moves =
@@ -682,7 +684,7 @@ static bool has_needless_blocks(const struct writeback_item *t, const struct wri
         return false;
     return writeback_has_rounds(t->u, i->attachment) && !t->row.step && !t->row.error && !writeback_is_unsaved(t) &&
            (i->flags & (INODE_DIRTY | INODE_HAS_EXTENTS | INODE_HAS_INLINE)) == (INODE_DIRTY | INODE_HAS_EXTENTS) &&
-           !i->trashed_ns && (!i->nlink || t->row.spare_key.n);
+           !i->trashed_ns && (!i->nlink || t->row.obsolete_key.n);
 }
 
 static void assert_rules(struct writeback_item *t, const struct writeback_plan *p)
@@ -692,7 +694,7 @@ static void assert_rules(struct writeback_item *t, const struct writeback_plan *
     assert(!member || (t->row.round_stage && !t->row.round_removes));
     assert(!member || (p->action != ACTION_FINISH && p->action != ACTION_KEEP && p->action != ACTION_SAVED));
     if (p->action == ACTION_FINISH) {
-        assert(!t->row.step && !t->row.spare_key.n);
+        assert(!t->row.step && !t->row.obsolete_key.n);
         assert(writeback_has_name(i) ? !writeback_is_unsaved(t) && text_equal(t->at.key, t->wanted) : !t->at.key.n);
     }
     if (p->action != ACTION_BEGIN)
@@ -700,11 +702,11 @@ static void assert_rules(struct writeback_item *t, const struct writeback_plan *
     assert(!t->row.step && p->key.n);
     if (p->step != WRITEBACK_DELETE) {
         assert(text_equal(p->key, t->wanted) || text_equal(p->key, writeback_item_staging(t)));
-        assert(!t->row.spare_key.n || text_equal(p->key, t->row.spare_key) || text_equal(p->key, t->at.key));
+        assert(!t->row.obsolete_key.n || text_equal(p->key, t->row.obsolete_key) || text_equal(p->key, t->at.key));
         assert(writeback_is_staging_key(p->key) || !writeback_member_is_outdated(t) || writeback_member_sends_copy(t) ||
                writeback_member_sends_staged(t));
-    } else if (t->row.spare_key.n) {
-        assert(text_equal(p->key, t->row.spare_key));
+    } else if (t->row.obsolete_key.n) {
+        assert(text_equal(p->key, t->row.obsolete_key));
     } else {
         assert(text_equal(p->key, t->at.key) && !p->has_successor);
         assert(!writeback_has_name(i) && !writeback_is_read(t->u, i) && !must_keep(t, p->key));

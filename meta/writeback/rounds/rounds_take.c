@@ -47,8 +47,8 @@ static void put_disinherited(struct take *k)
         writeback_round_spoil(k->u, h->inode.attachment);
     writeback_mark(k->u, &h->inode, 0);
     h->before = h->inode;
-    if (text_equal(h->row.spare_key, k->plan.key)) {
-        writeback_item_set_spare(h, (struct rec_writeback_object){0});
+    if (text_equal(h->row.obsolete_key, k->plan.key)) {
+        writeback_item_set_obsolete(h, (struct rec_writeback_object){0});
     } else {
         writeback_forget_object(&h->inode);
         h->at = (struct rec_writeback_object){0};
@@ -79,7 +79,7 @@ static void put_holder(struct take *k)
 static bool is_original(const struct writeback_item *t, struct text key)
 {
     return text_equal(key, writeback_original_of(t).key) ||
-           (t->inode.writeback_flags & MARK_TWIN && text_equal(key, t->row.spare_key));
+           (t->inode.writeback_flags & MARK_TWIN && text_equal(key, t->row.obsolete_key));
 }
 
 /* In the item only. */
@@ -88,13 +88,13 @@ static void step_begin(struct take *k)
     struct writeback_item *t = &k->item;
     struct meta_inode *i = &t->inode;
     if (inherits_in_rounds(k))
-        writeback_item_set_spare(t, writeback_item_object_at(&k->partner, k->plan.key));
+        writeback_item_set_obsolete(t, writeback_item_object_at(&k->partner, k->plan.key));
     else if (k->plan.inherit)
-        writeback_item_set_spare(t, writeback_object_of(&k->plan.holder));
+        writeback_item_set_obsolete(t, writeback_object_of(&k->plan.holder));
     if (inherits_in_rounds(k) && k->partner.inode.id == t->row.predecessor && is_original(&k->partner, k->plan.key))
         t->row.predecessor = i->id;
-    if (k->plan.step == WRITEBACK_DELETE && !t->row.spare_key.n) {
-        writeback_item_set_spare(t, t->at);
+    if (k->plan.step == WRITEBACK_DELETE && !t->row.obsolete_key.n) {
+        writeback_item_set_obsolete(t, t->at);
         writeback_forget_object(i);
     }
     const bool copies_original = k->plan.has_successor && !writeback_has_name(i);
@@ -177,11 +177,11 @@ static int give_step(struct take *k)
 /* A new inode without a name takes over the spare, and deletes it when a round allows that.
  * A member has left the key before the cut. So a marker there is removed within this round. But a key that it still wants
  * stays until it overwrites that. */
-static void shed_spare(struct writeback_item *t, struct writeback_item *heir)
+static void shed_obsolete(struct writeback_item *t, struct writeback_item *heir)
 {
     struct run *u = t->u;
     struct meta_inode *i = &heir->inode;
-    const bool member = writeback_is_member(&t->inode), wanted = text_equal(t->row.spare_key, t->wanted);
+    const bool member = writeback_is_member(&t->inode), wanted = text_equal(t->row.obsolete_key, t->wanted);
     const uint64_t cutoff_ns = writeback_counters(u, t->inode.attachment).round_cutoff_ns;
     *heir = (struct writeback_item){.u = u, .attachment = t->attachment};
     *i = heir->before = (struct meta_inode){.id = id_take(u),
@@ -193,7 +193,7 @@ static void shed_spare(struct writeback_item *t, struct writeback_item *heir)
     put_orphan(u, i, true);
     u->m->now.inodes++;
     u->m->now.directories += S_ISDIR(i->mode);
-    writeback_item_set_object(heir, writeback_item_spare(t));
+    writeback_item_set_object(heir, writeback_item_obsolete(t));
     writeback_claim(u, i, heir->at.key);
     i->writeback_name = writeback_name_of(i);
     i->writeback_name.n = min(i->writeback_name.n, (uint32_t)META_NAME_MAX);
@@ -207,12 +207,12 @@ static void shed_spare(struct writeback_item *t, struct writeback_item *heir)
                                                 .round_removes = true};
         writeback_item_put(heir, u->now_ns, false);
     }
-    if (writeback_spare_is_original(t)) {
+    if (writeback_obsolete_is_original(t)) {
         heir->row.successor = t->inode.id;
         t->row.predecessor = i->id;
         writeback_row_put(u, i, &heir->row);
     }
-    writeback_item_set_spare(t, (struct rec_writeback_object){0});
+    writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
     t->inode.writeback_flags &= ~(uint32_t)(MARK_IN_THE_WAY | MARK_CLASHES); /* whoever waits marks the right one */
     writeback_item_put(t, u->now_ns, false);
 }
@@ -266,13 +266,13 @@ static void postpone(struct take *k)
         writeback_item_forget_errors(t);
         return writeback_item_hurry(t);
     case ACTION_DISCARD:
-        writeback_item_set_spare(t, t->at);
+        writeback_item_set_obsolete(t, t->at);
         writeback_forget_object(&t->inode);
         t->at = (struct rec_writeback_object){0};
         if (k->plan.has_successor && !t->row.predecessor)
             t->row.predecessor = t->inode.id;
-        return shed_spare(t, &k->partner);
-    case ACTION_SHED: return shed_spare(t, &k->partner);
+        return shed_obsolete(t, &k->partner);
+    case ACTION_SHED: return shed_obsolete(t, &k->partner);
     case ACTION_KEEP: return writeback_item_put(t, 0, true);
     default:
         if (k->plan.wants_round)

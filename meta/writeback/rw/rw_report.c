@@ -4,7 +4,7 @@
 
 static bool deletes_for_intent(const struct writeback_item *t)
 {
-    return t->row.step == WRITEBACK_DELETE && t->row.intent == INTENT_REMOVE && !t->row.spare_key.n;
+    return t->row.step == WRITEBACK_DELETE && t->row.intent == INTENT_REMOVE && !t->row.obsolete_key.n;
 }
 
 static void object_written(struct writeback_item *t, struct rec_writeback_object object)
@@ -13,7 +13,7 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
     writeback_object_written(t, object);
     if (t->row.source_key.n)
         writeback_clean_put(t, (struct wire_list){0});
-    if (t->row.step == WRITEBACK_UPLOAD && t->row.stamp != writeback_stamp(i) && !t->row.spare_key.n &&
+    if (t->row.step == WRITEBACK_UPLOAD && t->row.stamp != writeback_stamp(i) && !t->row.obsolete_key.n &&
         text_equal(t->row.key, t->wanted)) {
         i->writeback_since_ns = t->row.begun_ns; /* all older changes have arrived */
         i->writeback_moved_ns = 0;
@@ -27,7 +27,7 @@ static uint64_t done(struct writeback_item *t, const struct msg_writeback_report
     if (deletes_for_intent(t))
         t->row.gone = true;
     else if (t->row.step == WRITEBACK_DELETE)
-        writeback_spare_gone(t);
+        writeback_obsolete_gone(t);
     else
         object_written(t, msg->object);
     return writeback_step_done(t);

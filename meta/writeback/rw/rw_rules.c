@@ -33,7 +33,7 @@ static int plan_wait(struct writeback_item *t, struct rw_plan *p, enum rw_action
 {
     const bool is_in_the_way = t->inode.writeback_flags & MARK_IN_THE_WAY && !S_ISDIR(t->inode.mode);
     if (!is_in_the_way || !t->at.key.n || text_equal(t->at.key, t->wanted) || writeback_is_staged(t) ||
-        t->row.spare_key.n)
+        t->row.obsolete_key.n)
         return plan_action(p, waiting);
     return plan_step(p, S_ISLNK(t->inode.mode) ? WRITEBACK_UPLOAD : WRITEBACK_COPY, writeback_item_staging(t));
 }
@@ -107,10 +107,10 @@ static int plan_unnamed(struct writeback_item *t, struct rw_plan *p)
 }
 
 /* Rule 2: the spare of a file that plan_named() refuses is the last whole version that the store has. */
-static bool has_stale_spare(struct writeback_item *t)
+static bool has_stale_obsolete(struct writeback_item *t)
 {
     const uint32_t marks = t->inode.writeback_flags;
-    if (!t->row.spare_key.n || text_equal(t->row.spare_key, t->wanted))
+    if (!t->row.obsolete_key.n || text_equal(t->row.obsolete_key, t->wanted))
         return false;
     const bool refused = writeback_is_incomplete(t->u, &t->inode) && (marks & MARK_SPILLS || writeback_is_unsaved(t));
     return !refused || !writeback_has_name(&t->inode) || writeback_is_leaving(t) || !writeback_is_staged(t) ||
@@ -163,7 +163,7 @@ static int lacks_guard(const struct writeback_item *t, struct rw_plan *p)
 static int plan_write(struct writeback_item *t, struct rw_plan *p)
 {
     const struct meta_inode *i = &t->inode;
-    const bool owns_key = text_equal(t->at.key, t->wanted) || t->row.spare_key.n || t->row.partner;
+    const bool owns_key = text_equal(t->at.key, t->wanted) || t->row.obsolete_key.n || t->row.partner;
     int r = lacks_guard(t, p) ?: owns_key ? 0 : key_is_taken(t, p);
     if (r != 0)
         return r < 0 ? r : plan_wait(t, p, p->error ? RW_BLOCK : RW_WAIT);
@@ -250,8 +250,8 @@ static int plan_next(struct writeback_item *t, bool early, struct rw_plan *p)
         return plan_withdrawal(t, p);
     if (t->row.intent && (writeback_intent_is_met(t) || (t->row.condition && t->row.error))) /* its caller takes over */
         return plan_action(p, RW_WAIT);
-    if (has_stale_spare(t))
-        return plan_deletion(t, p, t->row.spare_key);
+    if (has_stale_obsolete(t))
+        return plan_deletion(t, p, t->row.obsolete_key);
     if (writeback_is_leaving(t)) /* rule 5 */
         return writeback_intent_needs_staging(t) ? plan_step(p, WRITEBACK_COPY, writeback_item_staging(t))
                                                  : plan_deletion(t, p, t->at.key);
@@ -306,14 +306,14 @@ static void assert_plan(struct writeback_item *t, const struct rw_plan *p)
 {
     const struct meta_inode *i = &t->inode;
     if (p->action == RW_FINISH) {
-        assert(!t->row.step && !t->row.spare_key.n);
+        assert(!t->row.step && !t->row.obsolete_key.n);
         assert(writeback_has_name(i) ? !writeback_is_unsaved(t) && text_equal(t->at.key, t->wanted) : !t->at.key.n);
     } else if (p->action == RW_BEGIN && p->step != WRITEBACK_DELETE) {
         assert(text_equal(p->key, t->wanted) || text_equal(p->key, writeback_item_staging(t)));
-        assert(!t->row.spare_key.n || text_equal(p->key, t->row.spare_key) || text_equal(p->key, t->at.key));
+        assert(!t->row.obsolete_key.n || text_equal(p->key, t->row.obsolete_key) || text_equal(p->key, t->at.key));
     } else if (p->action == RW_BEGIN) {
-        assert(text_equal(p->key, t->row.spare_key.n ? t->row.spare_key : t->at.key));
-        assert(t->row.spare_key.n || t->row.intent || (!writeback_has_name(i) && !writeback_is_read(t->u, i)));
+        assert(text_equal(p->key, t->row.obsolete_key.n ? t->row.obsolete_key : t->at.key));
+        assert(t->row.obsolete_key.n || t->row.intent || (!writeback_has_name(i) && !writeback_is_read(t->u, i)));
     }
 }
 

@@ -31,11 +31,11 @@ static void step_begin(struct writeback_item *t, const struct rw_plan *p, bool l
 {
     struct meta_inode *i = &t->inode;
     if (p->inherit)
-        writeback_item_set_spare(t, writeback_object_of(&p->holder));
-    if (p->step == WRITEBACK_DELETE && !t->row.spare_key.n && t->row.intent) {
+        writeback_item_set_obsolete(t, writeback_object_of(&p->holder));
+    if (p->step == WRITEBACK_DELETE && !t->row.obsolete_key.n && t->row.intent) {
         t->row.doomed = true;
-    } else if (p->step == WRITEBACK_DELETE && !t->row.spare_key.n) {
-        writeback_item_set_spare(t, t->at);
+    } else if (p->step == WRITEBACK_DELETE && !t->row.obsolete_key.n) {
+        writeback_item_set_obsolete(t, t->at);
         writeback_forget_object(i);
     }
     t->row.unchecked = false;

@@ -57,7 +57,7 @@ static bool take_over(struct writeback_item *t)
 /* Is only the tidying left? */
 static bool is_in_store(const struct writeback_item *t)
 {
-    return !t->row.step && !t->row.spare_key.n && !t->row.intent && !writeback_is_unsaved(t) &&
+    return !t->row.step && !t->row.obsolete_key.n && !t->row.intent && !writeback_is_unsaved(t) &&
            text_equal(t->at.key, t->path) && !(t->inode.writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED));
 }
 
@@ -138,7 +138,7 @@ static enum writeback_state state_of(const struct writeback_item *t, bool open)
 
 struct text writeback_key_to_show(const struct writeback_item *t)
 {
-    const struct text keys[] = {t->wanted, t->at.key, t->row.spare_key, t->row.key};
+    const struct text keys[] = {t->wanted, t->at.key, t->row.obsolete_key, t->row.key};
     for (size_t n = 0; n < array_size(keys); n++)
         if (keys[n].n)
             return keys[n];

@@ -196,7 +196,7 @@ static bool pursue(struct change *c, struct writeback_item *t, enum writeback_in
     const uint64_t others = c->draft && !t->row.step ? k->hint_ns : 0; /* it needs a slot */
     if (!c->u->dry)
         k->awaited_ns = c->u->now_ns;
-    const uint64_t state[] = {t->row.done_bytes, t->row.spare_key.n, c->tree.progress, others};
+    const uint64_t state[] = {t->row.done_bytes, t->row.obsolete_key.n, c->tree.progress, others};
     uint64_t before = t->row.progress, until_ns = c->u->now_ns + INTENT_NS;
     if (t->row.until_ns + RENEW_NS > until_ns)
         return false;

@@ -17,10 +17,10 @@ void writeback_step_end(struct writeback_item *t)
     writeback_item_put_gate(t);
 }
 
-void writeback_spare_gone(struct writeback_item *t)
+void writeback_obsolete_gone(struct writeback_item *t)
 {
-    writeback_unclaim(t->u, &t->inode, t->row.spare_key);
-    writeback_item_set_spare(t, (struct rec_writeback_object){0});
+    writeback_unclaim(t->u, &t->inode, t->row.obsolete_key);
+    writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
     t->inode.writeback_flags &= ~(uint32_t)(MARK_IN_THE_WAY | MARK_CLASHES);
 }
 
@@ -33,7 +33,7 @@ void writeback_object_written(struct writeback_item *t, struct rec_writeback_obj
     struct meta_inode *i = &t->inode;
     object.key = t->row.key;
     if (!text_equal(t->at.key, object.key)) {
-        writeback_item_set_spare(t, t->at); /* a former spare was at this key */
+        writeback_item_set_obsolete(t, t->at); /* a former spare was at this key */
         i->writeback_flags |= i->writeback_flags & MARK_SAME && t->at.key.n ? MARK_TWIN : 0;
     }
     writeback_item_set_object(t, object);
@@ -50,7 +50,7 @@ void writeback_outcome_count(const struct writeback_item *t, const struct msg_wr
 {
     const bool goes_to_our_directory = msg->error == ENOTEMPTY && t->inode.writeback_flags & MARK_IN_THE_WAY;
     counters->deleted += t->row.step == WRITEBACK_DELETE && !msg->error;
-    counters->spared += t->row.step == WRITEBACK_DELETE && msg->error && !goes_to_our_directory;
+    counters->kept += t->row.step == WRITEBACK_DELETE && msg->error && !goes_to_our_directory;
     writeback_report_count(t, counters);
 }
 
@@ -63,7 +63,7 @@ uint64_t writeback_step_done(struct writeback_item *t)
 
 bool writeback_not_written(struct writeback_item *t, const struct msg_writeback_report *msg)
 {
-    if (!text_equal(t->row.key, t->at.key) && !text_equal(t->row.key, t->row.spare_key))
+    if (!text_equal(t->row.key, t->at.key) && !text_equal(t->row.key, t->row.obsolete_key))
         writeback_unclaim(t->u, &t->inode, t->row.key);
     bool conflict = msg->error == CV_SYNC_CONFLICT;
     bool may_overwrite = t->attachment->writeback.last_wins || t->inode.writeback_flags & MARK_OVERWRITE;

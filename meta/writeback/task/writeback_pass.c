@@ -172,8 +172,8 @@ static int clean_if_saved(struct writeback_pass *p, uint64_t inode)
     struct writeback_item t;
     const struct meta_inode *i = &t.inode;
     texts_release(u, 0);
-    int r = writeback_item_read(&t, u, inode) ?: writeback_has_spare_blocks(u, i);
-    if (r <= 0 || t.row.step || t.row.intent || t.row.first_entry || t.row.spare_key.n || i->unrecorded_ns ||
+    int r = writeback_item_read(&t, u, inode) ?: writeback_has_obsolete_blocks(u, i);
+    if (r <= 0 || t.row.step || t.row.intent || t.row.first_entry || t.row.obsolete_key.n || i->unrecorded_ns ||
         writeback_is_member(i) || !text_equal(t.at.key, t.path) || writeback_is_incomplete(u, i))
         return r;
     return writeback_may_be_written(&t) ?: writeback_pass_finish(p, &t, false);

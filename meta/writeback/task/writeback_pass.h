@@ -54,7 +54,7 @@ void writeback_step_end(struct writeback_item *t);
 /* A step that is done is counted, has one of the two effects, and ends. */
 void writeback_outcome_count(const struct writeback_item *t, const struct msg_writeback_report *msg,
                              struct meta_writeback_counters *counters);
-void writeback_spare_gone(struct writeback_item *t);
+void writeback_obsolete_gone(struct writeback_item *t);
 void writeback_object_written(struct writeback_item *t, struct rec_writeback_object object);
 uint64_t writeback_step_done(struct writeback_item *t);
 /* Returns whether the next step may begin at once, without an error. */

@@ -837,8 +837,8 @@ static void show(struct world *w)
                 "%" PRIu64
                 " path '%s' wanted '%s' at '%s' spare '%s' marks %x stage %d step %d error %u awaits %" PRIu64 "\n",
                 first.inode, string(keys[0], t.path), string(keys[1], t.wanted), string(keys[2], t.at.key),
-                string(keys[3], t.row.spare_key), t.inode.writeback_flags, t.row.round_stage, t.row.step, t.row.error,
-                first.awaited);
+                string(keys[3], t.row.obsolete_key), t.inode.writeback_flags, t.row.round_stage, t.row.step,
+                t.row.error, first.awaited);
         from = first.inode + 1;
     }
     each_of (o, w->bucket)

@@ -151,15 +151,14 @@ static int next_blocks(struct block_store *s, uint64_t inode, uint32_t index, ui
     return r < 0 ? r : 0;
 }
 
-static bool spares(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index)
+static bool keeps(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index)
 {
     pthread_mutex_lock(&s->lock);
     const struct block *b = block_find(s, inode, index);
-    const bool spared =
-        b && !b->loading && !p->hard && p->rounds < BLOCK_ROUNDS_MAX / 2 && block_use_awaits_reader(s, b);
+    const bool kept = b && !b->loading && !p->hard && p->rounds < BLOCK_ROUNDS_MAX / 2 && block_use_awaits_reader(s, b);
     pthread_mutex_unlock(&s->lock);
-    p->lowered |= spared;
-    return spared;
+    p->lowered |= kept;
+    return kept;
 }
 
 /* The hand is on inode, at hand_index. Files whose descriptors are out go whole or not at all, and last: nothing is free before
@@ -178,7 +177,7 @@ static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
     const bool exported = block_file_exported(s, f), out = block_file_out(s, f);
     pthread_mutex_unlock(&s->lock);
     bool more = false;
-    if (f->exists && count > 0 && spares(s, p, inode, index[0])) {
+    if (f->exists && count > 0 && keeps(s, p, inode, index[0])) {
         more = !exported;
     } else if (f->exists && exported) {
         r = p->hard || !out ? retire_cold(s, p, f) : 0;

@@ -53,7 +53,7 @@ static int evict_and_reserve(struct block_store *s, uint64_t bytes, enum block_s
 }
 
 /* Returns whether bytes of clean data now fit without taking from the file system's reserve. */
-static bool spare_reserve(struct block_store *s, uint64_t bytes)
+static bool fits_beside_reserve(struct block_store *s, uint64_t bytes)
 {
     struct waiter w;
     uint64_t freed;
@@ -74,7 +74,7 @@ static bool spare_reserve(struct block_store *s, uint64_t bytes)
 
 int block_reserve_space(struct block_store *s, uint64_t bytes, enum block_space_for what)
 {
-    if (what == BLOCK_SPACE_CLEAN && block_space_in_reserve(s, bytes) && !spare_reserve(s, bytes))
+    if (what == BLOCK_SPACE_CLEAN && block_space_in_reserve(s, bytes) && !fits_beside_reserve(s, bytes))
         return -CV_NO_SPACE;
     int r = block_space_try_reserve(s, bytes, what, false);
     if (r != -EAGAIN)

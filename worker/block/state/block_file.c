@@ -220,7 +220,7 @@ bool block_file_out(const struct block_store *s, const struct block_file *f)
 
 /* The next descriptor that can be closed, when there are too many: out of the table. -1: none; then *ret_sync is a file, now in
  * use, that has to be synced first, or NULL. Lock held. */
-static int spare_descriptor(struct block_store *s, struct block_file **ret_sync)
+static int closable_descriptor(struct block_store *s, struct block_file **ret_sync)
 {
     *ret_sync = NULL;
     if (s->open_count <= s->options.files_max)
@@ -248,7 +248,7 @@ static void close_some(struct block_store *s)
     for (int tries = 0; tries < CLOSE_CANDIDATES; tries++) { /* one that is written again has to be synced again */
         struct block_file *f;
         pthread_mutex_lock(&s->lock);
-        int fd = spare_descriptor(s, &f);
+        int fd = closable_descriptor(s, &f);
         pthread_mutex_unlock(&s->lock);
         file_view_close(fd);
         if (f) {
