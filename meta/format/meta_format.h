@@ -88,9 +88,9 @@
 #define META_LEVEL_NAMES   13 /* the parameters order, file_mode, dir_mode and append_only; INODE_UNCHECKED */
 #define META_LEVEL_FREEZE  13 /* version 3 of an attachment row, META_HAS_UFS_VERSION of an inode row */
 #define META_LEVEL_MARKER_PATHS                                                                                        \
-    13                           /* a directory in the parameter markers: older masters would ignore all its patterns */
-#define META_LEVEL_OVERWRITES 10 /* META_HAS_OVERWRITES of an inode row */
-#define META_LEVEL_DETOURS    14 /* LEDGER_DETOUR of an inode row, ENTRY_DETOUR of an entry */
+    13 /* a directory in the parameter markers: older masters would ignore all its patterns */
+#define META_LEVEL_OVERWRITES    10 /* META_HAS_OVERWRITES of an inode row */
+#define META_LEVEL_TEMP_PREFIXES 14 /* LEDGER_TEMP_PREFIX of an inode row, ENTRY_TEMP_PREFIX of an entry */
 
 #define META_NAME_MAX        255
 #define META_TARGET_MAX      4095

@@ -265,7 +265,7 @@ void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
         note_departure(u, i);
     if (new_name.n) {
         i->writeback_name = new_name;
-        i->ledger_flags &= ~(uint32_t)LEDGER_DETOUR;
+        i->ledger_flags &= ~(uint32_t)LEDGER_TEMP_PREFIX;
     } else if (!writeback_keeps_name(i)) {
         i->writeback_bytes = 0;
         writeback_account(u, &before, i);
@@ -656,9 +656,9 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
     const struct text key = {bytes, (uint32_t)(end - bytes)};
     bool listed_before = !(dir->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
     bool claims_missing = writeback_counters(u, dir->attachment).spreading;
-    const bool is_detour =
-        writeback_key_begins(name, TEXT(WRITEBACK_DETOUR)) && writeback_has_pending(u, dir->attachment);
-    if (listed_before && (claims_missing || is_detour || *writeback_changed_at(u, key) > requested_ns))
+    const bool is_temp_prefix =
+        writeback_key_begins(name, TEXT(WRITEBACK_TEMP_PREFIX)) && writeback_has_pending(u, dir->attachment);
+    if (listed_before && (claims_missing || is_temp_prefix || *writeback_changed_at(u, key) > requested_ns))
         return 1;
     if (listed_before && n->directory && (r = has_ours_below(u, dir->attachment, key, requested_ns)) != 0)
         return r;

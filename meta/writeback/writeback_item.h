@@ -112,7 +112,8 @@ enum ledger_flag {
     LEDGER_DELEGATED = 1024,         /* a directory that has got its entry of KIND_DELEGATED */
     LEDGER_NAME_TAKEN = 2048,        /* another file has taken its name since it was last recorded */
     LEDGER_XATTRS_STAY = 4096,       /* the user has accepted that the store lacks some of its extended attributes */
-    LEDGER_DETOUR = 8192,            /* a directory whose writeback_name is that of its detour: ledger_detour.c */
+    LEDGER_TEMP_PREFIX =
+        8192, /* a directory whose writeback_name is that of its temporary prefix: ledger_temp_prefix.c */
 };
 
 #define LEDGER_NEVER_FINALIZED 1u /* in place of a seal's time: content that was never sealed */

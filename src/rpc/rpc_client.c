@@ -50,7 +50,7 @@ struct rpc_client {
     struct loop *loop;
     struct rpc_client_options options;
     char *address;
-    char detour[NET_TEXT_MAX]; /* for the next attempt instead: see rpc_handshake_detour() */
+    char redirect[NET_TEXT_MAX]; /* for the next attempt instead: see rpc_handshake_redirect() */
     enum client_state state;
     struct net_address resolved;
     int fd;
@@ -627,8 +627,8 @@ static void on_closed(struct rpc_conn *conn, int reason, void *user)
 {
     struct rpc_client *c = user;
     c->conn = NULL;
-    if (rpc_handshake_detour(conn) && !c->closing) {
-        snprintf(c->detour, sizeof(c->detour), "%s", rpc_handshake_detour(conn));
+    if (rpc_handshake_redirect(conn) && !c->closing) {
+        snprintf(c->redirect, sizeof(c->redirect), "%s", rpc_handshake_redirect(conn));
         c->state = CLIENT_PAUSING;
         return loop_timer_start(c->loop, &c->timer, 0);
     }
@@ -720,8 +720,8 @@ static void attempt_or_wait(struct rpc_client *c)
         return;
     }
     begin_step(c, CLIENT_RESOLVING);
-    int r = net_parse(c->detour[0] ? c->detour : c->address, c->options.default_port, &c->resolved);
-    c->detour[0] = '\0';
+    int r = net_parse(c->redirect[0] ? c->redirect : c->address, c->options.default_port, &c->resolved);
+    c->redirect[0] = '\0';
     if (r == -EADDRNOTAVAIL) /* a name: ask DNS, which may take its time */
         io_work(c->loop, &c->io, resolve_work, c, on_resolved);
     else

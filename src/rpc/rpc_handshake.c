@@ -34,7 +34,7 @@ struct handshake {
     struct auth_principal principal;
     uint64_t generation; /* of the ring, when it began */
     struct loop_timer watch;
-    char host[HOST_SIZE], detour[NET_TEXT_MAX];
+    char host[HOST_SIZE], redirect[NET_TEXT_MAX];
 };
 
 /* What both greetings say. */
@@ -326,14 +326,14 @@ static int send_proof(struct handshake *h)
 }
 
 /* The kernel knows who connects to a unix socket. Behind a port of the loopback there may be a tunnel. */
-static bool find_detour(struct handshake *h, struct text socket)
+static bool find_redirect(struct handshake *h, struct text socket)
 {
-    if (!h->principal.loopback || !socket.n || *socket.p != '/' || socket.n + sizeof("unix:") > sizeof(h->detour))
+    if (!h->principal.loopback || !socket.n || *socket.p != '/' || socket.n + sizeof("unix:") > sizeof(h->redirect))
         return false;
-    snprintf(h->detour, sizeof(h->detour), "unix:" TEXT_FMT, TEXT_ARG(socket));
-    if (faccessat(AT_FDCWD, h->detour + strlen("unix:"), W_OK, AT_EACCESS) < 0)
-        h->detour[0] = '\0';
-    return h->detour[0];
+    snprintf(h->redirect, sizeof(h->redirect), "unix:" TEXT_FMT, TEXT_ARG(socket));
+    if (faccessat(AT_FDCWD, h->redirect + strlen("unix:"), W_OK, AT_EACCESS) < 0)
+        h->redirect[0] = '\0';
+    return h->redirect[0];
 }
 
 static int on_response(struct handshake *h, const struct rpc_frame *f)
@@ -356,7 +356,7 @@ static int on_challenge(struct handshake *h, const struct rpc_frame *f)
     if (r < 0)
         return r;
     const bool demands_proof = needs_proof(h) && auth_ring_has_key(h->o.ring); /* a unix socket would give none */
-    if (!auth_ring_choose(h->o.ring, m.issuers, &h->key) && !demands_proof && find_detour(h, m.socket))
+    if (!auth_ring_choose(h->o.ring, m.issuers, &h->key) && !demands_proof && find_redirect(h, m.socket))
         return -CV_KEY_NEEDED;
     if (m.tls)
         return h->by_tcp ? start_tls(h) : -CV_BAD_MESSAGE;
@@ -487,8 +487,8 @@ const struct auth_principal *rpc_handshake_principal(const struct rpc_conn *c)
     return &container_of(rpc_conn_guard(c), struct handshake, guard)->principal;
 }
 
-const char *rpc_handshake_detour(const struct rpc_conn *c)
+const char *rpc_handshake_redirect(const struct rpc_conn *c)
 {
     const struct handshake *h = rpc_conn_guard(c) ? container_of(rpc_conn_guard(c), struct handshake, guard) : NULL;
-    return h && h->detour[0] ? h->detour : NULL;
+    return h && h->redirect[0] ? h->redirect : NULL;
 }

@@ -47,4 +47,4 @@ int rpc_handshake_connect(struct loop *loop, struct rpc_conn *c, struct auth_rin
 const struct auth_principal *rpc_handshake_principal(const struct rpc_conn *c);
 
 /* In closed() of a connection that we made. The address of a unix socket at which this daemon takes us without a key; NULL: none. */
-const char *rpc_handshake_detour(const struct rpc_conn *c);
+const char *rpc_handshake_redirect(const struct rpc_conn *c);

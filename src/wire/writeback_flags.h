@@ -6,7 +6,7 @@
 
 #define WRITEBACK_LARGE_BYTES (4u << 20)          /* later renames and removals wait for the upload of such a file */
 #define WRITEBACK_STAGING     ".curvine-staging-" /* keys of objects that wait for their place begin so */
-#define WRITEBACK_DETOUR      ".curvine-new-"  /* a checkpoint arrives under such a name before it replaces another */
+#define WRITEBACK_TEMP_PREFIX ".curvine-new-"  /* a checkpoint arrives under such a name before it replaces another */
 #define WRITEBACK_PROGRAM     "cv-worker sync" /* of the session in which a worker reads what it uploads */
 #define WRITEBACK_EARLY_ID    "early:" /* stands before the id of an upload whose parts may differ from the file */
 

@@ -77,11 +77,11 @@ int ledger_advance_rename(struct ledger *l, struct ledger_entry *e, struct ledge
     const bool is_away = t && t->inode.nlink && t->inode.ufs_at.n && !text_equal(t->at.key, t->path);
     if (l->error)
         return l->error;
-    if (e->row.flags & ENTRY_DETOUR && ledger_detour_is_over(l, t, e)) {
+    if (e->row.flags & ENTRY_TEMP_PREFIX && ledger_temp_prefix_is_over(l, t, e)) {
         ledger_end(l, e);
         return ledger_commit(l);
     }
-    if (e->row.flags & ENTRY_DETOUR)
+    if (e->row.flags & ENTRY_TEMP_PREFIX)
         return ledger_advance_temp_prefix(l, t, e);
     if (is_away && marks & MARK_SPREADING && t->inode.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN))
         return await_listing(l, e, &t->inode, x);

@@ -206,7 +206,7 @@ static int finish(struct ledger *l, struct writeback_item *t)
         return await_finalization(l, t);
     if (t->row.step)
         return check_step(l, t);
-    if (i->writeback_flags & MARK_SPREADING || (named && i->ledger_flags & LEDGER_DETOUR))
+    if (i->writeback_flags & MARK_SPREADING || (named && i->ledger_flags & LEDGER_TEMP_PREFIX))
         return recheck(l, t, ledger_recheck_ns(l, i->writeback_since_ns));
     writeback_item_forget_errors(t);
     ledger_ok(l, writeback_successor_read(l->u, i->id, t->row.successor, &next));

@@ -61,7 +61,7 @@ static void list_entry_row(void *listing, struct ledger_entry *e)
     if (ledger_is(e, KINDS_RENAME)) {
         shown.reason = REASON_RENAME;
         append(s, shown, e->row.uid, NULL);
-        if (e->row.flags & ENTRY_DETOUR)
+        if (e->row.flags & ENTRY_TEMP_PREFIX)
             return;
         shown.key = e->row.data;
     } else if (ledger_key_peek(s->l, e->row.key, e->row.flags & ENTRY_DIRECTORY, &k) && k.row.task_id &&

@@ -137,10 +137,10 @@ static void note_succession(struct ledger *l, const struct writeback_item *marke
                             uint64_t parent)
 {
     e->row.flags |= ENTRY_REMOVED | (parent && parent != marker->inode.parent ? ENTRY_SWAPPED : 0);
-    if (!ledger_needs_detour(l, marker, e))
+    if (!ledger_needs_temp_prefix(l, marker, e))
         return;
-    l->detour = marker->inode.parent;
-    l->detour_since_ns = e->row.since_ns;
+    l->temp_prefix = marker->inode.parent;
+    l->temp_prefix_since_ns = e->row.since_ns;
     l->counters.removed_ns = max(l->counters.removed_ns, l->u->now_ns); /* as for any rename */
 }
 
@@ -404,8 +404,8 @@ static void record_directory(struct ledger *l, struct writeback_item *t, struct 
         e->row.uid = i->uid;
         e->row.since_ns = i->writeback_since_ns;
     }
-    if (key.n && i->ledger_flags & LEDGER_DETOUR && i->ledger_flags & LEDGER_MOVED)
-        ledger_detour_record(l, t);
+    if (key.n && i->ledger_flags & LEDGER_TEMP_PREFIX && i->ledger_flags & LEDGER_MOVED)
+        ledger_temp_prefix_record(l, t);
     if (i->delegation_root == i->id && !(i->ledger_flags & LEDGER_DELEGATED)) {
         ledger_entry_new(l, KIND_DELEGATED, i->id, TEXT(""))->row.due_ns = i->unrecorded_ns + WRITEBACK_DELAY_NS;
         i->ledger_flags |= LEDGER_DELEGATED;
@@ -548,8 +548,8 @@ static int record_step(struct ledger *l, struct writeback_place place, bool is_o
         record_item(l, t, &s);
     l->counters.recorded_ns = is_oldest ? place.a : l->counters.recorded_ns;
     int r = ledger_commit(l);
-    if (r == 0 && l->detour)
-        r = ledger_detour_begin(l, l->detour, l->detour_since_ns);
+    if (r == 0 && l->temp_prefix)
+        r = ledger_temp_prefix_begin(l, l->temp_prefix, l->temp_prefix_since_ns);
     return r ?: first != place.b && !l->u->dry;
 }
 

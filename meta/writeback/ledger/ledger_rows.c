@@ -190,7 +190,7 @@ void ledger_begin(struct ledger *l)
     texts_release(l->u, 0);
     l->error = 0;
     l->reserved = l->news = false;
-    l->detour = 0;
+    l->temp_prefix = 0;
     l->key_count = l->entry_count = l->item_count = l->wake_count = 0;
     l->counters = writeback_counters(l->u, l->attachment);
     l->generations[0] = (struct ledger_generation){.due_from_ns = UINT64_MAX};

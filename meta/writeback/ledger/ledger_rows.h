@@ -10,7 +10,7 @@
  *      ledger_version.c     which version a write sends, and when
  *      ledger_request.c     gives a request to a worker
  *      ledger_record.c      changed inodes become entries
- *      ledger_detour.c      a checkpoint arrives beside the one that it replaces
+ *      ledger_temp_prefix.c      a checkpoint arrives beside the one that it replaces
  *      ledger_wait.c        who waits for whom
  *      ledger_rows.c        transactions
  *
@@ -68,10 +68,10 @@ enum ledger_entry_flag {
     ENTRY_APPENDS = 1024, /* its version is its key's object and less than 4 MiB more */
     ENTRY_REMOVED = 2048, /* the user has removed the marker that the store has at this key, or renamed it away (W7) */
     ENTRY_SWAPPED = 4096, /* and this marker lies in another directory of the same name */
-    ENTRY_DETOUR = 8192,  /* a stalled rename that stands for a detour: ledger_detour.c */
+    ENTRY_TEMP_PREFIX = 8192, /* a stalled rename that stands for a temporary prefix: ledger_temp_prefix.c */
 };
 
-#define LEDGER_PASSABLE   1u         /* the order_ns of a log or a detour: deletions do not wait for it */
+#define LEDGER_PASSABLE   1u         /* the order_ns of a log or a temporary prefix: deletions do not wait for it */
 #define LEDGER_LOG_BYTES  (1u << 20) /* a smaller file costs little to send again */
 #define LEDGER_CLOSED_MAX 16u        /* generations */
 #define LEDGER_DEPTH_MAX  56u        /* deeper directories count as one, which only adds waits */
@@ -118,8 +118,8 @@ struct ledger {
     /* The transaction. */
     int error;
     bool reserved;
-    bool news;                        /* workers or callers may wait for it */
-    uint64_t detour, detour_since_ns; /* a directory that takes one after the commit; 0: none */
+    bool news;                                  /* workers or callers may wait for it */
+    uint64_t temp_prefix, temp_prefix_since_ns; /* a directory that takes one after the commit; 0: none */
     struct meta_writeback_counters counters;
     uint32_t generation_count, key_count, entry_count, item_count, wake_count;
     struct ledger_generation generations[LEDGER_CLOSED_MAX + 2]; /* 0, the closed ones, the open one */
@@ -310,12 +310,12 @@ bool ledger_needs_old_marker(struct ledger *l, const struct ledger_entry *e, con
 /* W8: does this write follow the deletions in a directory? */
 bool ledger_follows_deletions(const struct ledger *l, const struct ledger_entry *e, struct text *ret_directory);
 
-/* --- ledger_detour.c --- */
-bool ledger_needs_detour(struct ledger *l, const struct writeback_item *marker, const struct ledger_entry *e);
-int ledger_detour_begin(struct ledger *l, uint64_t directory, uint64_t since_ns); /* after a commit */
-void ledger_detour_record(struct ledger *l, const struct writeback_item *dir);
+/* --- ledger_temp_prefix.c --- */
+bool ledger_needs_temp_prefix(struct ledger *l, const struct writeback_item *marker, const struct ledger_entry *e);
+int ledger_temp_prefix_begin(struct ledger *l, uint64_t directory, uint64_t since_ns); /* after a commit */
+void ledger_temp_prefix_record(struct ledger *l, const struct writeback_item *dir);
 /* dir may be NULL. */
-bool ledger_detour_is_over(struct ledger *l, const struct writeback_item *dir, const struct ledger_entry *e);
+bool ledger_temp_prefix_is_over(struct ledger *l, const struct writeback_item *dir, const struct ledger_entry *e);
 int ledger_advance_temp_prefix(struct ledger *l, struct writeback_item *dir, struct ledger_entry *e);
 
 /* --- ledger_record.c --- */

@@ -223,7 +223,7 @@ bool ledger_deletions_wait(const struct ledger *l, uint32_t generation)
     return ledger_count(l, kinds_before_deletions(), generation);
 }
 
-/* W5: a stalled write counts in and below the nearest directory that remains. A log or a detour counts nowhere. */
+/* W5: a stalled write counts in and below the nearest directory that remains. A log or a temporary prefix counts nowhere. */
 static bool waits_for_stalled(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     struct ledger_key k;

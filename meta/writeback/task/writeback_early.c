@@ -88,7 +88,7 @@ bool writeback_early_has_grown(const struct writeback_item *t)
 bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;
-    return t->u->m->level >= META_LEVEL_DETOURS && writeback_is_early(row) && row->upload_id.n && !row->task_id &&
+    return t->u->m->level >= META_LEVEL_TEMP_PREFIXES && writeback_is_early(row) && row->upload_id.n && !row->task_id &&
            row->worker == o->msg->worker;
 }
 

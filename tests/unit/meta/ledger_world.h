@@ -143,7 +143,7 @@ static void check_flush(struct world *w)
     each_of (o, w->bucket) {
         const struct thing *t = is_visible(o) ? find(w->names, o->key) : NULL;
         bool is_excused = (t && (t->handle || t->goes_open)) || begins(promised.foreign.key, o->key) ||
-                          strstr(o->key, WRITEBACK_DETOUR);
+                          strstr(o->key, WRITEBACK_TEMP_PREFIX);
         EXPECT(w, !is_visible(o) || is_excused || is_allowed(o->key, content_of(o->blocks)),
                "a flush ended before '%.96s' was replaced", o->key);
     }

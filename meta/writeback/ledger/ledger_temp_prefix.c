@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * W9. After `mv last old; mv new last; rm -r old`, the new checkpoint would overwrite the only one that the store has. So its directory
- * takes a *detour*: write-back renames it to .curvine-new-INODE-last, and back when its markers have arrived there. Users see
+ * takes a *temporary prefix*: write-back renames it to .curvine-new-INODE-last, and back when its markers have arrived there. Users see
  * neither rename, since only the inode's writeback_name changes. All else follows from the rules for renames.
  *
  * Meanwhile a stalled rename entry stands at the real key. Markers above it and flushes wait for that. A job that outruns the line
  * removes each directory before its way back, so such a marker would never arrive. But the store then has a *spare*: the whole
- * checkpoint of an earlier detour. While that stays, the next directory goes straight to the real key.
+ * checkpoint of an earlier temporary prefix. While that stays, the next directory goes straight to the real key.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,15 +15,16 @@
 
 #define POLL_NS (WRITEBACK_DELAY_NS / 4)
 
-static struct text detour_prefix(uint64_t directory, char out[META_NAME_MAX + 1])
+static struct text temp_prefix_of(uint64_t directory, char out[META_NAME_MAX + 1])
 {
-    return (struct text){out, (uint32_t)snprintf(out, META_NAME_MAX + 1, WRITEBACK_DETOUR "%" PRIu64 "-", directory)};
+    return (struct text){out,
+                         (uint32_t)snprintf(out, META_NAME_MAX + 1, WRITEBACK_TEMP_PREFIX "%" PRIu64 "-", directory)};
 }
 
 static struct text real_name(const struct meta_inode *dir)
 {
     char prefix[META_NAME_MAX + 1];
-    const uint32_t n = min(detour_prefix(dir->id, prefix).n, dir->writeback_name.n);
+    const uint32_t n = min(temp_prefix_of(dir->id, prefix).n, dir->writeback_name.n);
     return (struct text){dir->writeback_name.p + n, dir->writeback_name.n - n};
 }
 
@@ -43,20 +44,20 @@ static int rename_without_notice(struct run *u, struct meta_inode *dir, struct t
         return r;
     dir->writeback_name = name;
     writeback_displace(u, dir, u->now_ns);
-    dir->ledger_flags ^= LEDGER_DETOUR;
+    dir->ledger_flags ^= LEDGER_TEMP_PREFIX;
     dir->writeback_since_ns = min(dir->writeback_since_ns, since_ns);
     put_inode_without_notice(u, dir);
     put_op(u, REDO_writeback, dir->id, 0, true);
     return 0;
 }
 
-/* Is this the key of a marker in a detour beside the directory? `mv last old` can take one, too. */
-static bool lies_in_detour(struct text key, struct text directory)
+/* Is this the key of a marker in a temporary prefix beside the directory? `mv last old` can take one, too. */
+static bool lies_in_temp_prefix(struct text key, struct text directory)
 {
     const struct text above = ledger_parent(directory);
     const uint32_t at = above.n ? above.n + 1 : 0;
     return ledger_parent(key).n > at && text_equal(ledger_parent(ledger_parent(key)), above) &&
-           writeback_key_begins((struct text){key.p + at, key.n - at}, TEXT(WRITEBACK_DETOUR));
+           writeback_key_begins((struct text){key.p + at, key.n - at}, TEXT(WRITEBACK_TEMP_PREFIX));
 }
 
 /* Has a later checkpoint reached the real key? Then the marker above is stuck, and the store must not fall back to the spare. */
@@ -80,7 +81,7 @@ static bool obsolete_serves_marker(struct ledger *l, struct text directory)
     if (!ledger_has_marker(l, directory, UINT32_MAX))
         return false;
     for (uint32_t n = ledger_order_read(l, &range, LEDGER_PAGE, ids); n--;)
-        if (ledger_entry_peek(l, ids[n], &found) && lies_in_detour(found.row.key, directory) &&
+        if (ledger_entry_peek(l, ids[n], &found) && lies_in_temp_prefix(found.row.key, directory) &&
             !(found.row.flags & ENTRY_CLASHES) && !found.row.attempts && ledger_key_peek(l, found.row.key, false, &k) &&
             k.row.has_object && !k.row.task_id && k.row.first_entry == found.id.number &&
             !is_superseded(l, &k, directory))
@@ -89,11 +90,11 @@ static bool obsolete_serves_marker(struct ledger *l, struct text directory)
 }
 
 /* A marker that has an object is whole under its former name, which stays until it has arrived here. */
-bool ledger_needs_detour(struct ledger *l, const struct writeback_item *marker, const struct ledger_entry *e)
+bool ledger_needs_temp_prefix(struct ledger *l, const struct writeback_item *marker, const struct ledger_entry *e)
 {
     const struct text directory = ledger_parent(e->row.key);
-    if (l->u->m->level < META_LEVEL_DETOURS || !(e->row.flags & ENTRY_SWAPPED) || marker->at.key.n || !directory.n ||
-        e->row.scope_bytes != directory.n + 1 || !text_equal(marker->path, e->row.key))
+    if (l->u->m->level < META_LEVEL_TEMP_PREFIXES || !(e->row.flags & ENTRY_SWAPPED) || marker->at.key.n ||
+        !directory.n || e->row.scope_bytes != directory.n + 1 || !text_equal(marker->path, e->row.key))
         return false;
     const struct ledger_key *k = ledger_key(l, e->row.key, false);
     const struct ledger_entry *first = ledger_entry(l, ledger_key_first(k));
@@ -101,14 +102,14 @@ bool ledger_needs_detour(struct ledger *l, const struct writeback_item *marker, 
            !obsolete_serves_marker(l, directory);
 }
 
-int ledger_detour_begin(struct ledger *l, uint64_t directory, uint64_t since_ns)
+int ledger_temp_prefix_begin(struct ledger *l, uint64_t directory, uint64_t since_ns)
 {
     char name[META_NAME_MAX + 1];
     struct meta_inode dir;
     int r = read_inode(l->u, directory, &dir);
-    if (r < 0 || !dir.nlink || dir.ledger_flags & LEDGER_DETOUR)
+    if (r < 0 || !dir.nlink || dir.ledger_flags & LEDGER_TEMP_PREFIX)
         return r;
-    const struct text real = writeback_name_of(&dir), prefix = detour_prefix(directory, name);
+    const struct text real = writeback_name_of(&dir), prefix = temp_prefix_of(directory, name);
     if (prefix.n + real.n > META_NAME_MAX || text_equal(real, TEXT("/")))
         return 0;
     memcpy(name + prefix.n, real.p, real.n);
@@ -117,15 +118,15 @@ int ledger_detour_begin(struct ledger *l, uint64_t directory, uint64_t since_ns)
 }
 
 /* Its old prefix is no key, so W2 makes nothing wait for it. The texts of an entry must last until the commit. */
-void ledger_detour_record(struct ledger *l, const struct writeback_item *dir)
+void ledger_temp_prefix_record(struct ledger *l, const struct writeback_item *dir)
 {
     char key[META_UFS_AT_MAX];
     if (!dir->path.n)
         return;
     struct ledger_entry *e =
         ledger_entry_new(l, KIND_RENAME_STALLED, dir->inode.id, ledger_key(l, real_key(dir, key), true)->key);
-    e->row.flags = ENTRY_DETOUR;
-    e->row.data = TEXT(WRITEBACK_DETOUR);
+    e->row.flags = ENTRY_TEMP_PREFIX;
+    e->row.data = TEXT(WRITEBACK_TEMP_PREFIX);
     e->row.uid = dir->inode.uid;
     e->row.order_ns = LEDGER_PASSABLE;
     e->row.since_ns = dir->inode.writeback_since_ns;
@@ -153,11 +154,12 @@ static bool has_arrived(struct ledger *l, const struct writeback_item *dir)
 static bool lasts(const struct writeback_item *dir, const struct ledger_entry *e)
 {
     char key[META_UFS_AT_MAX];
-    return dir && dir->inode.ledger_flags & LEDGER_DETOUR && dir->path.n && text_equal(real_key(dir, key), e->row.key);
+    return dir && dir->inode.ledger_flags & LEDGER_TEMP_PREFIX && dir->path.n &&
+           text_equal(real_key(dir, key), e->row.key);
 }
 
-/* The way back makes open entries, which a closed marker would overtake. So a closed detour with such a marker waits for G2. */
-bool ledger_detour_is_over(struct ledger *l, const struct writeback_item *dir, const struct ledger_entry *e)
+/* The way back makes open entries, which a closed marker would overtake. So a closed temporary prefix with such a marker waits for G2. */
+bool ledger_temp_prefix_is_over(struct ledger *l, const struct writeback_item *dir, const struct ledger_entry *e)
 {
     const bool is_recorded =
         !dir || (!dir->inode.unrecorded_ns && (!dir->path.n || text_equal(dir->path, dir->row.known_key)));
