@@ -6,7 +6,7 @@
  *         for a silent writer until that has lost its turn or its session.
  *      2. A later change *spoils* it. The worker asks after each read, and gives a spoiled upload up.
  *      3. If somebody needs the state, the upload *holds* it instead. A grant or cut of a held block then waits until the worker has a
- *         copy (worker/writeback/writeback_shadow.h). If the worker has no room for one, the change waits for the end of the upload.
+ *         copy (worker/writeback/writeback_cow.h). If the worker has no room for one, the change waits for the end of the upload.
  *      4. A change that cannot wait, or that waits for a worker without progress, drops the hold.
  *      5. A file that was emptied is *being rewritten* until that handle closes, and no upload begins. If an upload has waited for
  *         that, the next truncation waits for the upload to begin. Otherwise a loop of cp would never let it.

@@ -80,8 +80,8 @@ static void send_report(struct task *t, struct worker_call *call, uint8_t outcom
 {
     const struct ufs_upload *up = &t->upload;
     /* A client's part may take minutes, and whoever waits needs to see progress. A part can be read twice. */
-    const uint64_t sent_bytes = t->segments.sent_bytes +
-                                max(up->sent_bytes, t->description.n ? min(t->shadow.read_bytes / 2, t->what.size) : 0);
+    const uint64_t sent_bytes =
+        t->segments.sent_bytes + max(up->sent_bytes, t->description.n ? min(t->cow.read_bytes / 2, t->what.size) : 0);
     const uint64_t progress_ns = t->store_watch.progress_ns;
     struct buf parts cleanup(buf_fini) = {0};
     char upload_id[UFS_UPLOAD_ID_MAX];
@@ -105,9 +105,9 @@ static void send_report(struct task *t, struct worker_call *call, uint8_t outcom
         .parts_done = up->parts_done,
         .part_list = outcome != WRITEBACK_READ && up->upload_id[0] ? next_parts(t, &parts) : (struct wire_list){0},
         .took_ms = (clock_ns() - t->began_ns) / NS_PER_MS,
-        .read_bytes = t->shadow.read_bytes,
-        .copied_first = t->shadow.copied_first,
-        .copied_end = t->shadow.copied_end,
+        .read_bytes = t->cow.read_bytes,
+        .copied_first = t->cow.copied_first,
+        .copied_end = t->cow.copied_end,
         .in_doubt = up->in_doubt,
         .idle_ms = (uint32_t)((clock_ns() - max(progress_ns, t->began_ns)) / NS_PER_MS + 1),
     };
@@ -121,7 +121,7 @@ static void free_when_quiet(struct task *t)
     struct writeback_tasks *tasks = t->tasks;
     if (!t->reported || t->renewing || t->watching)
         return;
-    assert(!t->shadow.file && !loop_timer_running(&t->watch_timer) && !loop_timer_running(&t->lease_timer));
+    assert(!t->cow.file && !loop_timer_running(&t->watch_timer) && !loop_timer_running(&t->lease_timer));
     list_remove(&t->link);
     buf_fini(&t->bytes);
     buf_fini(&t->description);
@@ -216,9 +216,9 @@ void task_note(struct task *t, int error, const char *message)
     snprintf(t->message, sizeof(t->message), "%s", t->error ? message : "");
 }
 
-static void close_file(struct writeback_shadow *s)
+static void close_file(struct writeback_cow *s)
 {
-    struct task *t = container_of(s, struct task, shadow);
+    struct task *t = container_of(s, struct task, cow);
     t->file_request = (struct writeback_request){{.op = CURVINE_RELEASE, .file = t->file}, report};
     if (t->file)
         writeback_reader_submit(t->tasks->reader, &t->file_request);
@@ -235,7 +235,7 @@ void task_end(struct task *t, enum writeback_outcome outcome)
     if (t->refreshes_size)
         writeback_reader_cancel(&t->file_request);
     else
-        writeback_shadow_stop(&t->shadow, close_file);
+        writeback_cow_stop(&t->cow, close_file);
 }
 
 void task_fail(struct task *t, int error, const char *message)
@@ -268,9 +268,9 @@ static bool store_has_part(struct task *t, uint64_t index)
 }
 
 /* A wrong "no" only ends the upload. */
-static bool will_read(struct writeback_shadow *s, uint64_t offset, uint64_t n)
+static bool will_read(struct writeback_cow *s, uint64_t offset, uint64_t n)
 {
-    struct task *t = container_of(s, struct task, shadow);
+    struct task *t = container_of(s, struct task, cow);
     for (uint64_t part = offset / t->part_bytes; part <= (offset + n - 1) / t->part_bytes; part++)
         if (!store_has_part(t, part))
             return true;
@@ -286,14 +286,14 @@ static void follow_growth(struct task *t)
     const bool is_sure = t->closed_size && t->part_bytes <= bound(ufs_window);
     const uint64_t size = min(curvine_file_size(t->file), early_upload_end(t->upload.resumed_bytes, is_sure));
     ufs_upload_grow(&t->upload, size == t->closed_size ? size : size - size % t->part_bytes);
-    t->what.size = t->shadow.size = t->upload.size;
+    t->what.size = t->cow.size = t->upload.size;
 }
 
 static void size_known(struct writeback_request *q)
 {
     struct task *t = container_of(q, struct task, file_request);
     t->refreshes_size = false;
-    t->ending ? writeback_shadow_stop(&t->shadow, close_file) : follow_growth(t);
+    t->ending ? writeback_cow_stop(&t->cow, close_file) : follow_growth(t);
 }
 
 /* The library learns a new size only with a read, and all parts may be in memory. */
@@ -321,7 +321,7 @@ static void watched(struct worker_call *call, int result, const struct rpc_frame
     if (result < 0 || (holds && a.changed))
         return;
     if (holds)
-        return writeback_shadow_want(&t->shadow, a.wanted_first, a.wanted_end);
+        return writeback_cow_want(&t->cow, a.wanted_first, a.wanted_end);
     t->closed_size = a.wanted_end;
     if (!a.changed)
         refresh_size(t);
@@ -339,16 +339,16 @@ static void watch(struct loop_timer *timer)
     send_report(t, &t->watch, WRITEBACK_READ);
 }
 
-static void blocks_copied(struct writeback_shadow *s)
+static void blocks_copied(struct writeback_cow *s)
 {
-    struct task *t = container_of(s, struct task, shadow);
+    struct task *t = container_of(s, struct task, cow);
     loop_timer_start(t->tasks->o->loop, &t->watch_timer, clock_ns());
 }
 
 /* ---- the content --------------------------------------------------------------------------------------------------- */
 
 struct reading {
-    struct shadow_read read;
+    struct cow_read read;
     int result;
     struct writeback_waiter waiter;
     struct worker_call call;
@@ -377,7 +377,7 @@ static void read_checked(struct worker_call *call, int result, const struct rpc_
 }
 
 /* The master vouches for a whole series at its end. */
-static void read_done(struct shadow_read *read, int result)
+static void read_done(struct cow_read *read, int result)
 {
     struct reading *x = container_of(read, struct reading, read);
     struct ufs_read *rd = x->rd;
@@ -398,7 +398,7 @@ static void read_now(struct writeback_waiter *waiter)
     struct ufs_read *rd = x->rd;
     rd->cancel = NULL;
     if (waiter->bytes)
-        return writeback_shadow_read(&x->task->shadow, &x->read);
+        return writeback_cow_read(&x->task->cow, &x->read);
     free(x);
     rd->done(rd, -ECANCELED);
 }
@@ -426,7 +426,7 @@ static void unpaced_read(struct ufs_source *source, struct ufs_read *rd)
 {
     struct reading *x = reading_new(container_of(source, struct task, unpaced), rd);
     if (x)
-        writeback_shadow_read(&x->task->shadow, &x->read);
+        writeback_cow_read(&x->task->cow, &x->read);
 }
 
 /* Only the start of a request waits for its turn: a store closes a connection that pauses. */
@@ -448,17 +448,17 @@ static void source_read(struct ufs_source *source, struct ufs_read *rd)
 
 void task_source_start(struct task *t)
 {
-    assert(t->part_bytes && !t->shadow.live);
+    assert(t->part_bytes && !t->cow.live);
     t->source.read = source_read;
     t->unpaced.read = unpaced_read;
     t->source.is_near = t->unpaced.is_near = !t->what.base.key.n; /* or a read may cost a GET */
-    t->shadow = (struct writeback_shadow){.reader = t->tasks->reader,
-                                          .live = t->file,
-                                          .inode = t->what.inode,
-                                          .size = t->what.size,
-                                          .block_shift = t->what.block_shift,
-                                          .will_read = will_read,
-                                          .copied = blocks_copied};
+    t->cow = (struct writeback_cow){.reader = t->tasks->reader,
+                                    .live = t->file,
+                                    .inode = t->what.inode,
+                                    .size = t->what.size,
+                                    .block_shift = t->what.block_shift,
+                                    .will_read = will_read,
+                                    .copied = blocks_copied};
     if (t->what.flags & (WRITEBACK_HELD | WRITEBACK_EARLY))
         loop_timer_start(t->tasks->o->loop, &t->watch_timer, clock_ns() + WATCH_BUSY_NS);
 }

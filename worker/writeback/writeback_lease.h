@@ -11,7 +11,7 @@
 #include "ufs/ufs_upload.h"
 #include "attachment/object_record.h"
 #include "wire/writeback_flags.h"
-#include "worker/writeback/writeback_shadow.h"
+#include "worker/writeback/writeback_cow.h"
 #include "worker/writeback/writeback_task.h"
 
 #define STRAYS_MAX 64u /* open uploads that one task aborts */
@@ -34,7 +34,7 @@ struct task {
     struct ufs_memory_source memory;
     struct writeback_request file_request;
     struct curvine_file *file;
-    struct writeback_shadow shadow;
+    struct writeback_cow cow;
     struct worker_call renewal, report, watch;
     struct loop_timer renew_timer, lease_timer, watch_timer;
     uint64_t began_ns, renewal_ns, lease_until_ns;

@@ -44,7 +44,7 @@ static struct scene {
     uint32_t arrived, spoiled, copies;
     bool no_space;
     struct upload {
-        uint32_t state[2], shadow[2], next;
+        uint32_t state[2], cow[2], next;
         bool copied[2];
     } upload;
 } scene;
@@ -266,7 +266,7 @@ static void copies(struct world *w)
         return;
     for (uint64_t b = a->wanted_first; b < a->wanted_end; b++) {
         scene.copies += !scene.upload.copied[b];
-        scene.upload.shadow[b] = scene.upload.copied[b] ? scene.upload.shadow[b] : scene.disk[b];
+        scene.upload.cow[b] = scene.upload.copied[b] ? scene.upload.cow[b] : scene.disk[b];
         scene.upload.copied[b] = true;
     }
     w->tasks[0].report.copied_first = a->wanted_first;
@@ -280,7 +280,7 @@ static void sends_a_block(struct world *w)
     if (!uploading(w))
         return;
     const uint32_t b = up->next++;
-    object[b] = !up->state[b] ? 0 : up->copied[b] ? up->shadow[b] : scene.disk[b];
+    object[b] = !up->state[b] ? 0 : up->copied[b] ? up->cow[b] : scene.disk[b];
     w->tasks[0].report.read_bytes += BLOCK;
     if (!reports(w) || up->next < 2)
         return;

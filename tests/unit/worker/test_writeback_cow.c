@@ -5,7 +5,7 @@ static enum mutant { NONE, trusts_live_read, copied_too_soon } mutant;
 #define CHUNK_BYTES             24u
 #define writeback_reader_submit fake_submit
 #define writeback_reader_cancel fake_cancel
-#include "mutated/worker/writeback/writeback_shadow.c" // NOLINT(bugprone-suspicious-include)
+#include "mutated/worker/writeback/writeback_cow.c" // NOLINT(bugprone-suspicious-include)
 
 #include "base/random.h"
 #include "tests/unit/unit.h"
@@ -22,11 +22,11 @@ struct curvine_file {
 
 static struct scene {
     struct prng prng;
-    struct writeback_shadow shadow;
+    struct writeback_cow cow;
     struct curvine_file held, live, copy;
     struct writeback_request *running[READS + 1];
     struct reader {
-        struct shadow_read read;
+        struct cow_read read;
         uint8_t bytes[SIZE];
         uint32_t offset, n; /* n 0: idle */
     } readers[READS];
@@ -79,12 +79,12 @@ static void end_a_request(void)
     q->done(q);
 }
 
-static bool will_read(struct writeback_shadow *s, uint64_t offset, uint64_t n)
+static bool will_read(struct writeback_cow *s, uint64_t offset, uint64_t n)
 {
     return offset + n > scene.sent;
 }
 
-static void writer_changes(struct writeback_shadow *s)
+static void writer_changes(struct writeback_cow *s)
 {
     for (uint64_t at = s->copied_first << SHIFT; at < SIZE && at >> SHIFT < s->copied_end; at++)
         scene.live.bytes[at] = 0xff;
@@ -92,7 +92,7 @@ static void writer_changes(struct writeback_shadow *s)
         scene.live.size = min(scene.live.size, s->copied_first << SHIFT);
 }
 
-static void read_ended(struct shadow_read *rd, int result)
+static void read_ended(struct cow_read *rd, int result)
 {
     struct reader *r = container_of(rd, struct reader, read);
     scene.wrong |= result ? result != -ESTALE || r->offset >= scene.sent
@@ -106,11 +106,11 @@ static void begin_read(struct reader *r)
         return;
     r->offset = roll(SIZE);
     r->n = 1 + roll(SIZE - r->offset);
-    r->read = (struct shadow_read){r->offset, r->n, r->bytes, read_ended};
-    writeback_shadow_read(&scene.shadow, &r->read);
+    r->read = (struct cow_read){r->offset, r->n, r->bytes, read_ended};
+    writeback_cow_read(&scene.cow, &r->read);
 }
 
-static void has_stopped(struct writeback_shadow *s)
+static void has_stopped(struct writeback_cow *s)
 {
     scene.stopped = true;
 }
@@ -122,20 +122,20 @@ static bool reads_the_held_state(uint64_t seed)
     for (uint32_t at = 0; at < SIZE; at++)
         scene.held.bytes[at] = at / 100 % 2 == seed % 2 ? 0 : (uint8_t)(1 + roll(200));
     scene.live = scene.held;
-    scene.shadow = (struct writeback_shadow){
+    scene.cow = (struct writeback_cow){
         .live = &scene.live, .size = SIZE, .block_shift = SHIFT, .will_read = will_read, .copied = writer_changes};
     for (uint32_t steps = roll(300); steps; steps--) {
         const uint32_t what = roll(8), block = roll(10);
         if (what == 0)
-            writeback_shadow_want(&scene.shadow, block, roll(4) ? block + 1 : UINT64_MAX);
+            writeback_cow_want(&scene.cow, block, roll(4) ? block + 1 : UINT64_MAX);
         else if (what < 3)
             begin_read(&scene.readers[roll(READS)]);
         else if (scene.count)
             end_a_request();
     }
-    while (scene.count > (scene.shadow.busy ? 1u : 0u))
+    while (scene.count > (scene.cow.busy ? 1u : 0u))
         end_a_request();
-    writeback_shadow_stop(&scene.shadow, has_stopped);
+    writeback_cow_stop(&scene.cow, has_stopped);
     while (scene.count)
         end_a_request();
     return !scene.wrong && scene.stopped && !scene.copy.open;

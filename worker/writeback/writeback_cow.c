@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "worker/writeback/writeback_shadow.h"
+#include "worker/writeback/writeback_cow.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -15,19 +15,19 @@
 #define CHUNK_BYTES (4u << 20)
 #endif
 
-enum shadow_state { LIVE, COPIED, SKIPPED };
+enum cow_state { LIVE, COPIED, SKIPPED };
 
-static uint64_t block_count(const struct writeback_shadow *s)
+static uint64_t block_count(const struct writeback_cow *s)
 {
     return s->size ? ((s->size - 1) >> s->block_shift) + 1 : 0;
 }
 
-static uint64_t block_end(const struct writeback_shadow *s, uint64_t offset)
+static uint64_t block_end(const struct writeback_cow *s, uint64_t offset)
 {
     return min(((offset >> s->block_shift) + 1) << s->block_shift, s->size);
 }
 
-static enum shadow_state state_at(const struct writeback_shadow *s, uint64_t offset)
+static enum cow_state state_at(const struct writeback_cow *s, uint64_t offset)
 {
     assert(offset < s->size);
     return s->states ? s->states[offset >> s->block_shift] : LIVE;
@@ -36,7 +36,7 @@ static enum shadow_state state_at(const struct writeback_shadow *s, uint64_t off
 /* ---- reading ------------------------------------------------------------------------------------------------------- */
 
 /* How many of n bytes are in the state of the first. */
-static uint64_t run_length(const struct writeback_shadow *s, uint64_t offset, uint64_t n)
+static uint64_t run_length(const struct writeback_cow *s, uint64_t offset, uint64_t n)
 {
     uint64_t end = s->states ? offset : offset + n;
     while (end < offset + n && state_at(s, end) == state_at(s, offset))
@@ -47,12 +47,12 @@ static uint64_t run_length(const struct writeback_shadow *s, uint64_t offset, ui
 /* A block that was copied during the read may have changed during the read, too. */
 static void piece_read(struct writeback_request *q)
 {
-    struct shadow_read *rd = container_of(q, struct shadow_read, request);
-    struct writeback_shadow *s = rd->shadow;
+    struct cow_read *rd = container_of(q, struct cow_read, request);
+    struct writeback_cow *s = rd->cow;
     const uint32_t n = q->request.length;
     const bool was_live = q->request.file == s->live;
     if (was_live && (state_at(s, rd->offset) != LIVE || run_length(s, rd->offset, n) < n))
-        return writeback_shadow_read(s, rd);
+        return writeback_cow_read(s, rd);
     if (q->request.result != (int)n)
         return rd->done(rd, was_live && q->request.result < 0 ? q->request.result : -ESTALE);
     s->read_bytes += n;
@@ -60,18 +60,18 @@ static void piece_read(struct writeback_request *q)
     rd->p += n;
     rd->n -= n;
     if (rd->n)
-        writeback_shadow_read(s, rd);
+        writeback_cow_read(s, rd);
     else
         rd->done(rd, 0);
 }
 
-void writeback_shadow_read(struct writeback_shadow *s, struct shadow_read *rd)
+void writeback_cow_read(struct writeback_cow *s, struct cow_read *rd)
 {
     assert(!s->stopped && rd->n && rd->offset + rd->n <= s->size);
-    const enum shadow_state state = state_at(s, rd->offset);
+    const enum cow_state state = state_at(s, rd->offset);
     if (state == SKIPPED)
         return rd->done(rd, -ESTALE);
-    rd->shadow = s;
+    rd->cow = s;
     rd->request = (struct writeback_request){{.op = CURVINE_READ,
                                               .file = state == LIVE ? s->live : s->file,
                                               .offset = rd->offset,
@@ -86,7 +86,7 @@ void writeback_shadow_read(struct writeback_shadow *s, struct shadow_read *rd)
 
 static void request_ended(struct writeback_request *q);
 
-static void submit(struct writeback_shadow *s, const struct curvine_request *request)
+static void submit(struct writeback_cow *s, const struct curvine_request *request)
 {
     assert(!s->busy);
     s->busy = true;
@@ -94,14 +94,14 @@ static void submit(struct writeback_shadow *s, const struct curvine_request *req
     writeback_reader_submit(s->reader, &s->request);
 }
 
-static void copy_failed(struct writeback_shadow *s, int error)
+static void copy_failed(struct writeback_cow *s, int error)
 {
     s->failed = true;
     log_warn(error, "cannot copy blocks of inode %" PRIu64 " for its upload, so changes of that file wait", s->inode);
 }
 
 /* The leader hears of the neighbours, too, so that their changes need not ask. */
-static void report_copied(struct writeback_shadow *s)
+static void report_copied(struct writeback_cow *s)
 {
     const uint64_t count = block_count(s);
     uint64_t first = s->wanted_first, end = first;
@@ -116,7 +116,7 @@ static void report_copied(struct writeback_shadow *s)
     s->copied(s);
 }
 
-static void copy_next(struct writeback_shadow *s)
+static void copy_next(struct writeback_cow *s)
 {
     const uint64_t end = min(s->wanted_end << s->block_shift, s->size);
     for (; s->at < end; s->at = block_end(s, s->at)) {
@@ -140,7 +140,7 @@ static void copy_next(struct writeback_shadow *s)
 }
 
 /* Of a chunk of zeros only the last byte is written: holes take no room. */
-static void write_chunk(struct writeback_shadow *s, uint32_t n)
+static void write_chunk(struct writeback_cow *s, uint32_t n)
 {
     const uint32_t skip = !s->chunk[0] && memcmp(s->chunk, s->chunk + 1, n - 1) == 0 ? n - 1 : 0;
     s->read_bytes += n;
@@ -151,7 +151,7 @@ static void write_chunk(struct writeback_shadow *s, uint32_t n)
                                         .value = {(const char *)s->chunk + skip, n - skip}});
 }
 
-static void chunk_written(struct writeback_shadow *s, uint32_t n)
+static void chunk_written(struct writeback_cow *s, uint32_t n)
 {
     assert(state_at(s, s->at) == LIVE);
     if (s->at + n == block_end(s, s->at))
@@ -162,13 +162,13 @@ static void chunk_written(struct writeback_shadow *s, uint32_t n)
 
 static void request_ended(struct writeback_request *q)
 {
-    struct writeback_shadow *s = container_of(q, struct writeback_shadow, request);
+    struct writeback_cow *s = container_of(q, struct writeback_cow, request);
     const struct curvine_request *c = &q->request;
     s->busy = false;
     if (c->op == CURVINE_CREATE && c->result >= 0)
         s->file = c->file;
     if (s->stopped)
-        writeback_shadow_stop(s, s->stopped);
+        writeback_cow_stop(s, s->stopped);
     else if (c->op == CURVINE_CREATE && s->file)
         copy_next(s);
     else if (c->op == CURVINE_READ && c->result == (int)c->length)
@@ -179,7 +179,7 @@ static void request_ended(struct writeback_request *q)
         copy_failed(s, c->result < 0 ? c->result : -ESTALE);
 }
 
-void writeback_shadow_want(struct writeback_shadow *s, uint64_t first, uint64_t end)
+void writeback_cow_want(struct writeback_cow *s, uint64_t first, uint64_t end)
 {
     if (s->busy || s->failed || s->stopped || first >= end || (s->copied_first <= first && end <= s->copied_end))
         return;
@@ -191,7 +191,7 @@ void writeback_shadow_want(struct writeback_shadow *s, uint64_t first, uint64_t 
     copy_next(s);
 }
 
-void writeback_shadow_stop(struct writeback_shadow *s, void (*stopped)(struct writeback_shadow *s))
+void writeback_cow_stop(struct writeback_cow *s, void (*stopped)(struct writeback_cow *s))
 {
     s->stopped = stopped;
     if (s->busy)

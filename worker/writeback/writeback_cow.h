@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The state of a file that an upload holds (meta/writeback/writeback_hold.c). Before the leader lets a block change, the worker copies it
- * to the same place in the *shadow*: a nameless scratch file, which goes with the upload or with the worker's session.
+ * to the same place in the *copy-on-write file*: a nameless scratch file, which goes with the upload or with the worker's session.
  *
- *      LIVE --+--> COPIED     the upload reads the shadow
+ *      LIVE --+--> COPIED     the upload reads the copy-on-write file
  *             +--> SKIPPED    the store has these bytes already
  *
  * Owner: the back loop.
@@ -12,14 +12,14 @@
 
 #include "worker/writeback/writeback_reader.h"
 
-struct writeback_shadow {
+struct writeback_cow {
     /* The owner sets these, and zeroes the rest. */
     struct writeback_reader *reader;
     struct curvine_file *live;
     uint64_t inode, size;
     uint8_t block_shift;
-    bool (*will_read)(struct writeback_shadow *s, uint64_t offset, uint64_t n);
-    void (*copied)(struct writeback_shadow *s); /* copied_first and copied_end have changed */
+    bool (*will_read)(struct writeback_cow *s, uint64_t offset, uint64_t n);
+    void (*copied)(struct writeback_cow *s); /* copied_first and copied_end have changed */
 
     uint64_t copied_first, copied_end; /* none of these blocks is LIVE */
     uint64_t read_bytes;
@@ -31,21 +31,21 @@ struct writeback_shadow {
     uint64_t wanted_first, wanted_end;
     uint64_t at; /* the next byte to copy */
     bool busy, failed;
-    void (*stopped)(struct writeback_shadow *s);
+    void (*stopped)(struct writeback_cow *s);
 };
 
 /* Copy these blocks, unless a copy runs or one has failed. */
-void writeback_shadow_want(struct writeback_shadow *s, uint64_t first, uint64_t end);
-/* Delete the shadow. stopped() may run inside this call. No read may be running. */
-void writeback_shadow_stop(struct writeback_shadow *s, void (*stopped)(struct writeback_shadow *s));
+void writeback_cow_want(struct writeback_cow *s, uint64_t first, uint64_t end);
+/* Delete the copy-on-write file. stopped() may run inside this call. No read may be running. */
+void writeback_cow_stop(struct writeback_cow *s, void (*stopped)(struct writeback_cow *s));
 
 /* Fill the first four. done runs once, perhaps inside the call. Errors: -ESTALE the state is gone; those of the library. */
-struct shadow_read {
+struct cow_read {
     uint64_t offset, n;
     uint8_t *p;
-    void (*done)(struct shadow_read *rd, int result);
+    void (*done)(struct cow_read *rd, int result);
     /* Private. */
-    struct writeback_shadow *shadow;
+    struct writeback_cow *cow;
     struct writeback_request request;
 };
-void writeback_shadow_read(struct writeback_shadow *s, struct shadow_read *rd);
+void writeback_cow_read(struct writeback_cow *s, struct cow_read *rd);
