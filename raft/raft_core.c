@@ -257,10 +257,11 @@ void raft_truncate(struct raft *r, uint64_t from)
     raft_conf_rollback(r, from);
 }
 
-struct raft_message *raft_send_new(struct raft *r, enum raft_message_type type, uint64_t to, enum raft_gate gate)
+struct raft_message *raft_send_new(struct raft *r, enum raft_message_type type, uint64_t to,
+                                   enum raft_wait_for wait_for)
 {
     struct raft_send *s = &r->sends[r->send_count];
-    r->gates[r->send_count] = gate;
+    r->waits_for[r->send_count] = wait_for;
     if (r->send_count < RAFT_SENDS_MAX)
         r->send_count++;
     memset(s, 0, sizeof(*s));
@@ -293,12 +294,12 @@ static void on_older_term(struct raft *r, const struct raft_message *m)
     case RAFT_MSG_APPEND:
     case RAFT_MSG_HEARTBEAT:
     case RAFT_MSG_SNAPSHOT:
-    case RAFT_MSG_TIMEOUT_NOW: raft_send_new(r, RAFT_MSG_HEARTBEAT_REPLY, m->from, RAFT_GATE_TERM); break;
+    case RAFT_MSG_TIMEOUT_NOW: raft_send_new(r, RAFT_MSG_HEARTBEAT_REPLY, m->from, RAFT_WAIT_FOR_TERM); break;
     case RAFT_MSG_PREVOTE:
-        reply = raft_send_new(r, RAFT_MSG_PREVOTE_REPLY, m->from, RAFT_GATE_TERM);
+        reply = raft_send_new(r, RAFT_MSG_PREVOTE_REPLY, m->from, RAFT_WAIT_FOR_TERM);
         reply->prevote_reply.next_term = m->prevote.next_term;
         break;
-    case RAFT_MSG_VOTE: raft_send_new(r, RAFT_MSG_VOTE_REPLY, m->from, RAFT_GATE_TERM); break;
+    case RAFT_MSG_VOTE: raft_send_new(r, RAFT_MSG_VOTE_REPLY, m->from, RAFT_WAIT_FOR_TERM); break;
     default: break;
     }
 }
@@ -457,9 +458,11 @@ static void number_write(struct raft *r)
         r->hard_seq = w->seq;
 }
 
-static uint64_t gate_seq(const struct raft *r, enum raft_gate gate)
+static uint64_t awaited_seq(const struct raft *r, enum raft_wait_for wait_for)
 {
-    uint64_t seq = gate == RAFT_GATE_NONE ? 0 : gate == RAFT_GATE_TERM ? r->hard_seq : r->log.queued_seq;
+    uint64_t seq = wait_for == RAFT_WAIT_FOR_NONE   ? 0
+                   : wait_for == RAFT_WAIT_FOR_TERM ? r->hard_seq
+                                                    : r->log.queued_seq;
     return seq > r->log.written_seq ? seq : 0;
 }
 
@@ -488,7 +491,7 @@ static void put_out(struct raft *r, bool role_changed, struct raft_output *ret)
     raft_disk_watch(r);
     for (uint32_t i = 0; i < r->send_count; i++) {
         r->sends[i].message.term = r->term;
-        r->sends[i].after_seq = gate_seq(r, r->gates[i]);
+        r->sends[i].after_seq = awaited_seq(r, r->waits_for[i]);
     }
     *ret = (struct raft_output){
         .write = r->write,

@@ -12,7 +12,7 @@
 
 void raft_heartbeat_send(struct raft *r, const struct raft_peer *p)
 {
-    struct raft_message *m = raft_send_new(r, RAFT_MSG_HEARTBEAT, p->id, RAFT_GATE_NONE);
+    struct raft_message *m = raft_send_new(r, RAFT_MSG_HEARTBEAT, p->id, RAFT_WAIT_FOR_NONE);
     m->heartbeat.round = r->round;
     m->heartbeat.commit = min(r->commit, p->match);
     m->heartbeat.floor = r->floor;
@@ -128,7 +128,7 @@ void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
     uint64_t commit = min(m->heartbeat.commit, r->accepted);
     if (commit > r->commit)
         raft_set_commit(r, commit);
-    struct raft_message *reply = raft_send_new(r, RAFT_MSG_HEARTBEAT_REPLY, m->from, RAFT_GATE_TERM);
+    struct raft_message *reply = raft_send_new(r, RAFT_MSG_HEARTBEAT_REPLY, m->from, RAFT_WAIT_FOR_TERM);
     reply->heartbeat_reply.round = m->heartbeat.round;
     reply->heartbeat_reply.accepted = r->accepted;
     reply->heartbeat_reply.match = min(r->accepted, r->log.durable);
@@ -209,7 +209,7 @@ static bool respond(struct raft *r, struct raft_waiting *w, int result)
     } else {
         if (r->send_count == RAFT_SENDS_MAX)
             return false;
-        struct raft_message *m = raft_send_new(r, RAFT_MSG_READ_REPLY, w->from, RAFT_GATE_TERM);
+        struct raft_message *m = raft_send_new(r, RAFT_MSG_READ_REPLY, w->from, RAFT_WAIT_FOR_TERM);
         m->read_reply.context = w->context;
         m->read_reply.index = w->index;
         m->read_reply.refused = result < 0;
@@ -288,7 +288,7 @@ int raft_on_read_local(struct raft *r, uint64_t context)
         return -CV_NOT_LEADER;
     if (r->read_count == RAFT_READS_MAX)
         return -CV_BUSY;
-    struct raft_message *m = raft_send_new(r, RAFT_MSG_READ, r->leader, RAFT_GATE_TERM);
+    struct raft_message *m = raft_send_new(r, RAFT_MSG_READ, r->leader, RAFT_WAIT_FOR_TERM);
     uint64_t number = r->read_head + r->read_count++;
     *read_at(r, number) = (struct raft_waiting){.context = context, .since_ms = r->now_ms};
     m->read.context = number;
@@ -299,7 +299,7 @@ void raft_on_read(struct raft *r, const struct raft_message *m)
 {
     if (r->role == RAFT_LEADER && enter(r, m->read.context, m->from) == 0)
         return;
-    struct raft_message *reply = raft_send_new(r, RAFT_MSG_READ_REPLY, m->from, RAFT_GATE_TERM);
+    struct raft_message *reply = raft_send_new(r, RAFT_MSG_READ_REPLY, m->from, RAFT_WAIT_FOR_TERM);
     reply->read_reply.context = m->read.context;
     reply->read_reply.refused = 1;
 }

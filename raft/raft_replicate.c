@@ -83,7 +83,7 @@ static bool send_entries(struct raft *r, struct raft_peer *p, uint64_t count)
 {
     if (r->send_count >= RAFT_SENDS_MAX - RAFT_SENDS_SPARE)
         return false; /* the rest with the next input */
-    struct raft_message *m = raft_send_new(r, RAFT_MSG_APPEND, p->id, RAFT_GATE_NONE);
+    struct raft_message *m = raft_send_new(r, RAFT_MSG_APPEND, p->id, RAFT_WAIT_FOR_NONE);
     m->append.prev_index = p->next - 1;
     m->append.prev_term = raft_log_term(&r->log, p->next - 1);
     m->append.count = (uint32_t)count;
@@ -263,13 +263,13 @@ void raft_leader_commit(struct raft *r)
 
 void raft_ack(struct raft *r, uint64_t to, uint64_t index)
 {
-    struct raft_message *m = raft_send_new(r, RAFT_MSG_APPEND_REPLY, to, RAFT_GATE_ALL);
+    struct raft_message *m = raft_send_new(r, RAFT_MSG_APPEND_REPLY, to, RAFT_WAIT_FOR_ALL);
     m->append_reply.index = index;
 }
 
 static void reject(struct raft *r, const struct raft_message *m)
 {
-    struct raft_message *reply = raft_send_new(r, RAFT_MSG_APPEND_REPLY, m->from, RAFT_GATE_ALL);
+    struct raft_message *reply = raft_send_new(r, RAFT_MSG_APPEND_REPLY, m->from, RAFT_WAIT_FOR_ALL);
     uint64_t prev = m->append.prev_index;
     reply->append_reply.rejected = 1;
     reply->append_reply.index = prev;

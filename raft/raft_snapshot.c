@@ -31,7 +31,7 @@ void raft_snapshot_want(struct raft *r, struct raft_peer *p)
 void raft_snapshot_offer(struct raft *r, struct raft_peer *p)
 {
     p->offered_ms = r->now_ms;
-    struct raft_message *m = raft_send_new(r, RAFT_MSG_SNAPSHOT, p->id, RAFT_GATE_NONE);
+    struct raft_message *m = raft_send_new(r, RAFT_MSG_SNAPSHOT, p->id, RAFT_WAIT_FOR_NONE);
     m->snapshot.index = p->snapshot_index;
     m->snapshot.index_term = raft_log_term(&r->log, p->snapshot_index);
     m->snapshot.source = p->snapshot_source;
@@ -143,7 +143,7 @@ int raft_on_snapshot_given_up(struct raft *r, uint64_t peer)
         return 0;
     }
     if (r->receiving_index && r->leader) {
-        struct raft_message *m = raft_send_new(r, RAFT_MSG_SNAPSHOT_FAILED, r->leader, RAFT_GATE_TERM);
+        struct raft_message *m = raft_send_new(r, RAFT_MSG_SNAPSHOT_FAILED, r->leader, RAFT_WAIT_FOR_TERM);
         m->snapshot_failed.index = r->receiving_index;
     }
     r->receiving_index = 0;

@@ -105,10 +105,10 @@ struct raft_disk {
 };
 
 /* What a message waits for (raft_send.after_seq). */
-enum raft_gate {
-    RAFT_GATE_NONE, /* entries and heartbeats of a leader, questions: they promise nothing of ours */
-    RAFT_GATE_TERM, /* the write that made the term durable: no message carries a term a crash can undo */
-    RAFT_GATE_ALL,  /* the newest write of all */
+enum raft_wait_for {
+    RAFT_WAIT_FOR_NONE, /* entries and heartbeats of a leader, questions: they promise nothing of ours */
+    RAFT_WAIT_FOR_TERM, /* the write that made the term durable: no message carries a term a crash can undo */
+    RAFT_WAIT_FOR_ALL,  /* the newest write of all */
 };
 
 struct raft {
@@ -165,7 +165,7 @@ struct raft {
     struct raft_entry made; /* an entry of our own making, and its payload */
     uint8_t made_data[RAFT_CONF_ENCODED_MAX];
     struct raft_send sends[RAFT_SENDS_MAX + 1]; /* the last takes what is lost */
-    uint8_t gates[RAFT_SENDS_MAX + 1];          /* enum raft_gate */
+    uint8_t waits_for[RAFT_SENDS_MAX + 1];      /* enum raft_wait_for */
     uint32_t send_count;
     struct raft_read read_results[RAFT_READS_MAX];
     uint32_t read_result_count;
@@ -181,7 +181,8 @@ struct raft {
 void raft_alarm_raise(struct raft *r, enum raft_alarm_code code);
 
 /* A message to fill in. When this step sends enough it is lost, as any message may be. */
-struct raft_message *raft_send_new(struct raft *r, enum raft_message_type type, uint64_t to, enum raft_gate gate);
+struct raft_message *raft_send_new(struct raft *r, enum raft_message_type type, uint64_t to,
+                                   enum raft_wait_for wait_for);
 
 /* Take a term as ours, without a vote in it (3.3). */
 void raft_set_term(struct raft *r, uint64_t term);

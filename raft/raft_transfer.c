@@ -132,7 +132,7 @@ void raft_transfer_tick(struct raft *r)
 
 static void send_timeout_now(struct raft *r, uint64_t to)
 {
-    struct raft_message *m = raft_send_new(r, RAFT_MSG_TIMEOUT_NOW, to, RAFT_GATE_NONE);
+    struct raft_message *m = raft_send_new(r, RAFT_MSG_TIMEOUT_NOW, to, RAFT_WAIT_FOR_NONE);
     m->timeout_now.last_index = r->log.last;
     r->transfer_sent_ms = r->now_ms;
 }

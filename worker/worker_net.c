@@ -12,7 +12,7 @@
 #include "rpc/rpc_probe.h"
 #include "worker/repair/copy_sums.h"
 #include "worker/job/worker_tasks.h"
-#include "worker/request/worker_gate.h"
+#include "worker/request/worker_auth_cache.h"
 
 #define FILE_THREADS 8
 
@@ -32,8 +32,8 @@ static void serve(struct rpc_request *rpc, void *user)
     q->op = op;
     q->session = peer->session;
     memcpy(q->program, peer->program, sizeof(q->program));
-    q->confined = !worker_auth_cache_allows_all(peer->gate);
-    q->subtree = worker_gate_subtree(peer->gate);
+    q->confined = !worker_auth_cache_allows_all(peer->auth_cache);
+    q->subtree = worker_auth_cache_subtree(peer->auth_cache);
     switch (op) {
     case WORKER_OP_block_read: return worker_read_begin(q);
     case WORKER_OP_block_open: return worker_open_begin(q);
@@ -71,8 +71,8 @@ static void serve(struct rpc_request *rpc, void *user)
 static void on_request(struct rpc_request *rpc, void *user)
 {
     const struct worker_peer *peer = rpc_peer_user(rpc->peer);
-    if (peer->gate)
-        worker_gate_request(peer->gate, rpc);
+    if (peer->auth_cache)
+        worker_auth_cache_request(peer->auth_cache, rpc);
     else
         serve(rpc, user);
 }
@@ -81,10 +81,10 @@ static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct
                     void *user)
 {
     struct worker_net *n = user;
-    const struct worker_gate_options o = {
+    const struct worker_auth_cache_options o = {
         n->loop, n->core->back, n->core->master, serve, n, n->core->options->rights_bytes};
     struct worker_peer *p = calloc(1, sizeof(*p));
-    if (!p || worker_gate_new(&o, peer, hello, &p->gate) < 0) {
+    if (!p || worker_auth_cache_new(&o, peer, hello, &p->auth_cache) < 0) {
         free(p);
         return -ENOMEM;
     }
@@ -100,7 +100,7 @@ static void on_gone(struct rpc_peer *peer, void *user)
 {
     struct worker_peer *p = rpc_peer_user(peer);
     worker_memory_unref(p->memory);
-    worker_gate_end(p->gate);
+    worker_auth_cache_end(p->auth_cache);
     free(p);
     rpc_peer_set_user(peer, NULL);
 }
@@ -127,7 +127,7 @@ int worker_net_init(struct worker_net *n, uint32_t number, struct worker_core *c
         .in_flight_max = (uint32_t)bound(worker_in_flight),
         .limits = {.send_high = 2 * FRAME_DATA_MAX, .send_max = 64 * FRAME_DATA_MAX, .metrics = n->rpc_metrics},
         .rdma = core->rdma,
-        .admit = worker_gate_admit,
+        .admit = worker_auth_cache_admit,
         .request = on_request,
         .hello = on_hello,
         .gone = on_gone,

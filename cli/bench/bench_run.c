@@ -18,7 +18,7 @@
 #define REPORT_NS (20 * NS_PER_MS)
 
 struct race {
-    pthread_rwlock_t gate; /* held for writing until all threads are there */
+    pthread_rwlock_t start_lock; /* held for writing until all threads are there */
     _Atomic int error;
 };
 
@@ -83,8 +83,8 @@ static void *run(void *arg)
 {
     struct runner *x = arg;
     const struct bench_steps *steps = x->t.test->steps;
-    pthread_rwlock_rdlock(&x->race->gate);
-    pthread_rwlock_unlock(&x->race->gate);
+    pthread_rwlock_rdlock(&x->race->start_lock);
+    pthread_rwlock_unlock(&x->race->start_lock);
     x->began_ns = clock_ns();
     int r = steps->begin ? steps->begin(&x->t) : 0;
     note_error(x->race, r < 0 ? r : run_steps(x));
@@ -169,12 +169,12 @@ static void record(struct bench *b, const struct bench_test *test, const struct 
 int bench_run(struct bench *b, const struct bench_test *test)
 {
     uint64_t threads = min(test->threads, test->ops);
-    struct race race = {.gate = PTHREAD_RWLOCK_INITIALIZER};
+    struct race race = {.start_lock = PTHREAD_RWLOCK_INITIALIZER};
     struct runner *runners cleanup(freep) = calloc(threads, sizeof(*runners));
     uint32_t started = 0;
     int r = runners ? 0 : -ENOMEM;
     bench_watch_test(test->name ? test->name : "preparing", test->ops);
-    pthread_rwlock_wrlock(&race.gate);
+    pthread_rwlock_wrlock(&race.start_lock);
     for (; r == 0 && started < threads; started += r == 0) {
         runners[started].race = &race;
         r = runner_start(&runners[started], test, started, threads);
@@ -183,7 +183,7 @@ int bench_run(struct bench *b, const struct bench_test *test)
     struct buf before cleanup(buf_fini) = {0};
     if (test->name)
         bench_usage_read("", &before);
-    pthread_rwlock_unlock(&race.gate);
+    pthread_rwlock_unlock(&race.start_lock);
     for (uint32_t i = 0; i < started; i++) {
         pthread_join(runners[i].thread, NULL);
         free(runners[i].t.buffer);

@@ -81,7 +81,7 @@ int writeback_fsck_is_stray(struct run *u, struct text key, struct text value, u
     case KEYSPACE_ITEM: return !i.writeback_due_ns;
     case KEYSPACE_DUE: return i.writeback_due_ns != get_be64(key.p + WRITEBACK_KEYSPACE_PREFIX);
     case KEYSPACE_MOVE: return !(i.writeback_flags & MARK_SPREADING);
-    case KEYSPACE_GATE: return !(i.writeback_flags & MARK_BUSY);
+    case KEYSPACE_BLOCKER: return !(i.writeback_flags & MARK_BUSY);
     case KEYSPACE_TARGET: return !(i.writeback_flags & MARK_INTENT);
     default: return 0;
     }

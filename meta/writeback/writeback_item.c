@@ -263,13 +263,13 @@ void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_ob
 }
 
 /* The gate of a large upload lasts as long as its step. */
-void writeback_item_put_gate(struct writeback_item *t)
+void writeback_item_put_blocker(struct writeback_item *t)
 {
-    const struct writeback_place p = {t->row.gate_ns, t->inode.id};
-    if (t->row.gate_ns && t->row.step)
-        writeback_number_put(t->u, t->inode.attachment, KEYSPACE_GATE, p, t->row.attempts);
-    else if (t->row.gate_ns)
-        writeback_keyspace_remove(t->u, t->inode.attachment, KEYSPACE_GATE, p);
+    const struct writeback_place p = {t->row.blocker_ns, t->inode.id};
+    if (t->row.blocker_ns && t->row.step)
+        writeback_number_put(t->u, t->inode.attachment, KEYSPACE_BLOCKER, p, t->row.attempts);
+    else if (t->row.blocker_ns)
+        writeback_keyspace_remove(t->u, t->inode.attachment, KEYSPACE_BLOCKER, p);
 }
 
 /* A new leader does not know the open files yet. After a client has died, that lasts until its session ends. */

@@ -35,11 +35,11 @@
 
 /* Keys of the table writeback: 'm', attachment be32, keyspace u8, a be64, b be64. */
 enum writeback_keyspace {
-    KEYSPACE_ITEM,  /* 0, inode: the writeback row of an inode that differs */
-    KEYSPACE_DUE,   /* writeback_due_ns, inode: the queue */
-    KEYSPACE_MOVE,  /* 0, inode: a renamed directory; the last of its names that is queued */
-    KEYSPACE_CLAIM, /* two hashes of a key: the inode that claims it */
-    KEYSPACE_GATE,  /* since, inode: a large upload has begun; its failed attempts */
+    KEYSPACE_ITEM,    /* 0, inode: the writeback row of an inode that differs */
+    KEYSPACE_DUE,     /* writeback_due_ns, inode: the queue */
+    KEYSPACE_MOVE,    /* 0, inode: a renamed directory; the last of its names that is queued */
+    KEYSPACE_CLAIM,   /* two hashes of a key: the inode that claims it */
+    KEYSPACE_BLOCKER, /* since, inode: a large upload has begun; its failed attempts */
     /* With writeback_goes_first() only. Before a and b, a *path key* has a be32 hash for each directory above the store's key. */
     KEYSPACE_BELOW,       /* the same as KEYSPACE_CLAIM */
     KEYSPACE_TARGET,      /* two hashes of a key: the inode whose INTENT_MOVE leads there */
@@ -171,7 +171,7 @@ struct rec_writeback_object writeback_item_object_at(const struct writeback_item
 struct rec_writeback_object writeback_item_obsolete(const struct writeback_item *t);
 void writeback_item_set_obsolete(struct writeback_item *t, struct rec_writeback_object o);
 void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o);
-void writeback_item_put_gate(struct writeback_item *t);
+void writeback_item_put_blocker(struct writeback_item *t);
 /* Does it wait for the lease of a silent worker, or for the fence after a step? That ends by itself, so callers' deadlines do not count. */
 bool writeback_is_fenced(const struct writeback_item *t);
 /* For how long the worker of its running step has not renewed its lease. */
@@ -335,7 +335,7 @@ int writeback_value_read(struct run *u, uint32_t attachment, enum writeback_keys
 /* An empty value removes the row. */
 void writeback_value_put(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct writeback_place p,
                          struct text value);
-/* The number in a row of KEYSPACE_CLAIM or KEYSPACE_GATE; 0 if there is no row. */
+/* The number in a row of KEYSPACE_CLAIM or KEYSPACE_BLOCKER; 0 if there is no row. */
 int writeback_number_read(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace,
                           struct writeback_place p, uint64_t *ret);
 int writeback_number_at(struct run *u, struct text key, uint64_t *ret);

@@ -64,10 +64,10 @@ struct worker_net {
 
 /* The state of a connection: rpc_peer_user(). */
 struct worker_peer {
-    uint64_t session;                /* it speaks for */
-    struct worker_gate *gate;        /* NULL: it may do everything */
-    struct worker_memory *memory;    /* NULL: it has none */
-    char client[HISTORY_CLIENT_MAX]; /* who it is, for people */
+    uint64_t session;                     /* it speaks for */
+    struct worker_auth_cache *auth_cache; /* NULL: it may do everything */
+    struct worker_memory *memory;         /* NULL: it has none */
+    char client[HISTORY_CLIENT_MAX];      /* who it is, for people */
     char program[SLOW_PROGRAM_SIZE];
 };
 

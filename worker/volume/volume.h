@@ -293,11 +293,11 @@ struct worker_route {
     bool writes;
 };
 
-enum route_gate {
-    GATE_OPEN,
-    GATE_NO_WRITERS, /* a written block is being copied */
-    GATE_CLOSED,     /* it is changing its volume */
-    GATE_DRAINING,   /* it needs another volume: closed until its last user has gone */
+enum route_access {
+    ROUTE_ACCESS_OPEN,
+    ROUTE_ACCESS_NO_WRITERS, /* a written block is being copied */
+    ROUTE_ACCESS_CLOSED,     /* it is changing its volume */
+    ROUTE_ACCESS_DRAINING,   /* it needs another volume: closed until its last user has gone */
 };
 
 struct route {
@@ -307,7 +307,7 @@ struct route {
     struct volume *volume;
     uint64_t inode;
     uint32_t index, generation, users, writers;
-    enum route_gate gate;
+    enum route_access access_mode;
     bool finding, moving;
     bool listed;                    /* in the table */
     bool written;                   /* the volume has written data of it */
@@ -321,7 +321,7 @@ void volume_routes_fini(struct worker_volumes *v);
 int route_begin_move(struct route *r);
 
 /* Narrow the gate, and wait until the users that it shuts out have gone. BLOCKING. Errors: -CV_BUSY they have not. */
-int route_shut(struct route *r, enum route_gate gate, uint32_t wait_ms);
+int route_shut(struct route *r, enum route_access access_mode, uint32_t wait_ms);
 
 /* Open the gate again. to: NULL, or the held volume that has the block from now on; then the gate is closed. */
 void route_end_move(struct route *r, struct volume *to);

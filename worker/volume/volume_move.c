@@ -87,7 +87,7 @@ static int clear_target(const struct step *s)
 static int copy(struct volume *from, struct step *s)
 {
     const struct volume_move *m = s->move;
-    int r = route_shut(s->route->route, GATE_NO_WRITERS, wait_ms(s));
+    int r = route_shut(s->route->route, ROUTE_ACCESS_NO_WRITERS, wait_ms(s));
     r = r ?: block_copy_describe(from->store, m->inode, m->index, &s->plan);
     if (r < 0)
         return r;
@@ -123,7 +123,7 @@ static int check_same(struct volume *vol, const struct step *s)
 static int let_source_go(struct volume *from, const struct step *s)
 {
     const struct volume_move *m = s->move;
-    int r = route_shut(s->route->route, GATE_CLOSED, wait_ms(s));
+    int r = route_shut(s->route->route, ROUTE_ACCESS_CLOSED, wait_ms(s));
     r = r ?: check_same(from, s) ?: check_same(m->to, s) ?: check_not_exported(from, s);
     if (r == 0 && (volume_is_out(m->to) || volume_is_out(from)))
         r = -CV_BUSY;

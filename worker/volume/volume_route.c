@@ -14,9 +14,9 @@
 #include "base/thread.h"
 #include "worker/volume/volume.h"
 
-#define GATE_WAIT_MS 100 /* then the request pauses, and leaves its thread to others */
-#define PATIENCE_MS  5000
-#define IDLE_MIN     65536u
+#define ACCESS_WAIT_MS 100 /* then the request pauses, and leaves its thread to others */
+#define PATIENCE_MS    5000
+#define IDLE_MIN       65536u
 
 /* One call of worker_route_take_in(). */
 struct requester {
@@ -93,14 +93,14 @@ static void leave(struct route_shard *s, struct route *r, bool writes)
 {
     assert(r->users && r->writers >= writes);
     r->writers -= writes;
-    if (r->gate != GATE_OPEN)
+    if (r->access_mode != ROUTE_ACCESS_OPEN)
         pthread_cond_broadcast(&s->changed);
     if (--r->users)
         return;
     assert(!r->moving && !r->finding);
     r->volume->routes--;
     volume_unhold(r->volume);
-    if (!r->listed || r->gate == GATE_DRAINING || r->all->plain)
+    if (!r->listed || r->access_mode == ROUTE_ACCESS_DRAINING || r->all->plain)
         return unlist(s, r);
     list_push_back(&s->idle, &r->idle);
     if (++s->idle_count > min((uint64_t)s->idle_max, bound(worker_routes) / VOLUME_ROUTE_SHARDS))
@@ -229,7 +229,7 @@ static int review(struct route_shard *s, struct route *r, const struct requester
     r->finding = false;
     pthread_cond_broadcast(&s->changed);
     if (e == 0 && ((has && has != r->volume && found.written) || (r->volume->abandoned && has != r->volume)))
-        r->gate = GATE_DRAINING;
+        r->access_mode = ROUTE_ACCESS_DRAINING;
     if (e == 0)
         r->generation = generation;
     leave(s, r, false);
@@ -270,12 +270,12 @@ static int try_take(struct route_shard *s, struct requester *a, bool may_block, 
     }
     if (r->users) {
         bool writes = a->use == ROUTE_WRITE || a->use == ROUTE_COPY;
-        if (r->gate != GATE_OPEN && (writes || r->gate != GATE_NO_WRITERS))
+        if (r->access_mode != ROUTE_ACCESS_OPEN && (writes || r->access_mode != ROUTE_ACCESS_NO_WRITERS))
             return -EINPROGRESS;
         if (r->generation != a->v->generation && !r->moving)
             return may_block ? review(s, r, a) ?: -EAGAIN : -CV_NOT_PREPARED;
         if (!suits(a, r)) {
-            r->gate = r->moving ? r->gate : GATE_DRAINING;
+            r->access_mode = r->moving ? r->access_mode : ROUTE_ACCESS_DRAINING;
             return -EINPROGRESS;
         }
     }
@@ -317,7 +317,7 @@ int worker_route_take_in(struct worker_volumes *v, const struct rec_block *b, en
     do {
         r = try_take(s, &a, may_block, &route);
         if (r == -EINPROGRESS && may_block) {
-            until_ns = until_ns ?: in_ms(GATE_WAIT_MS);
+            until_ns = until_ns ?: in_ms(ACCESS_WAIT_MS);
             r = wait_until(s, until_ns) ? -EAGAIN : -CV_BUSY;
         }
     } while (r == -EAGAIN);
@@ -404,21 +404,21 @@ int route_begin_move(struct route *r)
 {
     struct route_shard *s = shard_of(r->all, r->inode, r->index);
     pthread_mutex_lock(&s->lock);
-    bool free_to_move = !r->moving && !r->finding && r->gate == GATE_OPEN && r->listed;
+    bool free_to_move = !r->moving && !r->finding && r->access_mode == ROUTE_ACCESS_OPEN && r->listed;
     r->moving |= free_to_move;
     pthread_mutex_unlock(&s->lock);
     return free_to_move ? 0 : -CV_BUSY;
 }
 
-int route_shut(struct route *r, enum route_gate gate, uint32_t wait_ms)
+int route_shut(struct route *r, enum route_access access_mode, uint32_t wait_ms)
 {
     struct route_shard *s = shard_of(r->all, r->inode, r->index);
     uint64_t until_ns = in_ms(wait_ms);
     bool used;
     pthread_mutex_lock(&s->lock);
-    assert(r->moving && gate >= r->gate);
-    r->gate = gate;
-    while ((used = gate == GATE_CLOSED ? r->users > 1 : r->writers > 0) && wait_until(s, until_ns))
+    assert(r->moving && access_mode >= r->access_mode);
+    r->access_mode = access_mode;
+    while ((used = access_mode == ROUTE_ACCESS_CLOSED ? r->users > 1 : r->writers > 0) && wait_until(s, until_ns))
         ;
     pthread_mutex_unlock(&s->lock);
     return used ? -CV_BUSY : 0;
@@ -428,7 +428,7 @@ void route_end_move(struct route *r, struct volume *to)
 {
     struct route_shard *s = shard_of(r->all, r->inode, r->index);
     pthread_mutex_lock(&s->lock);
-    assert(r->moving && (!to || (r->gate == GATE_CLOSED && r->users == 1 && to->users)));
+    assert(r->moving && (!to || (r->access_mode == ROUTE_ACCESS_CLOSED && r->users == 1 && to->users)));
     if (to) {
         to->users++;
         to->routes++;
@@ -437,7 +437,7 @@ void route_end_move(struct route *r, struct volume *to)
         r->volume = to;
     }
     r->moving = false;
-    r->gate = GATE_OPEN;
+    r->access_mode = ROUTE_ACCESS_OPEN;
     pthread_cond_broadcast(&s->changed);
     pthread_mutex_unlock(&s->lock);
 }

@@ -8,9 +8,9 @@
 #include "meta/writeback/ledger/ledger_rows.h"
 
 /* counters.converting counts down through these. */
-static const enum writeback_keyspace keyspaces[] = {KEYSPACE_INBOX,    KEYSPACE_DOUBT,  KEYSPACE_PAST,  KEYSPACE_COPY,
-                                                    KEYSPACE_RESERVED, KEYSPACE_MEMBER, KEYSPACE_INDEX, KEYSPACE_GATE,
-                                                    KEYSPACE_CLAIM,    KEYSPACE_ITEM};
+static const enum writeback_keyspace keyspaces[] = {
+    KEYSPACE_INBOX,  KEYSPACE_DOUBT, KEYSPACE_PAST,    KEYSPACE_COPY,  KEYSPACE_RESERVED,
+    KEYSPACE_MEMBER, KEYSPACE_INDEX, KEYSPACE_BLOCKER, KEYSPACE_CLAIM, KEYSPACE_ITEM};
 
 int ledger_begin_conversion(struct run *u, uint32_t attachment)
 {

@@ -255,7 +255,7 @@ static void take_over_keys(struct ledger *l, struct writeback_item *t)
             leave_key(l, t, keys[n]);
     if (!writeback_obsolete_is_original(t)) /* otherwise its next upload still inherits from that object */
         writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
-    row->late_until_ns = row->gate_ns = row->round_stage = 0;
+    row->late_until_ns = row->blocker_ns = row->round_stage = 0;
 }
 
 static void enter_ledger(struct ledger *l, struct writeback_item *t)

@@ -3,7 +3,8 @@
 #include "meta/writeback/rounds/rounds_plan.h"
 #include "meta/writeback/rounds/rounds_round.h"
 
-#define GATES_MAX 32u /* with so many large uploads, no early one begins: the rules look at a limited number of gates */
+#define BLOCKERS_MAX                                                                                                   \
+    32u /* with so many large uploads, no early one begins: the rules look at a limited number of gates */
 
 static bool uploads_to(const struct writeback_plan *p, struct text key)
 {
@@ -13,15 +14,15 @@ static bool uploads_to(const struct writeback_plan *p, struct text key)
 
 static int decide_first(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
 {
-    struct writeback_place gates[GATES_MAX];
+    struct writeback_place blockers[BLOCKERS_MAX];
     struct writeback_plan closed;
     const uint32_t marks = t->inode.writeback_flags;
     int r = p->action == ACTION_WAIT && !t->row.round_stage ? writeback_early_may_begin(t) : 0;
     if (r <= 0)
         return r;
-    r = writeback_keyspace_read(t->u, t->inode.attachment, KEYSPACE_GATE, (struct writeback_place){0}, GATES_MAX,
-                                gates);
-    if (r < 0 || r == GATES_MAX)
+    r = writeback_keyspace_read(t->u, t->inode.attachment, KEYSPACE_BLOCKER, (struct writeback_place){0}, BLOCKERS_MAX,
+                                blockers);
+    if (r < 0 || r == BLOCKERS_MAX)
         return min(r, 0);
     t->inode.writeback_flags = (marks | MARK_URGENT) & ~(uint32_t)MARK_TRUNCATED;
     r = writeback_decide(t, order, &closed);

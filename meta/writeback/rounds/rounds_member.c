@@ -44,7 +44,7 @@ bool writeback_round_admits_late(const struct writeback_item *t)
 bool writeback_is_stuck(const struct meta_writeback_row *row)
 {
     const bool refused = row->error == EACCES || row->error == EPERM || row->error == EROFS || row->error == ENOSPC;
-    return row->error && (!row->step || refused || row->attempts >= WRITEBACK_GATE_ATTEMPTS);
+    return row->error && (!row->step || refused || row->attempts >= WRITEBACK_BLOCKER_ATTEMPTS);
 }
 
 static bool is_reopened(const struct run *u, const struct meta_inode *i)

@@ -17,8 +17,8 @@
 #include "base/bound.h"
 #include "meta/lease/meta_delegation.h"
 
-#define GATES_MAX 256u
-#define PAGE_MAX  256u
+#define BLOCKERS_MAX 256u
+#define PAGE_MAX     256u
 
 /* Keeps the first error that is no missing row, so that a loop can ask for all its rows at once. A damaged inode holds nobody back. */
 static int worse(int before, int r)
@@ -63,7 +63,7 @@ static int hold_above(struct run *u, struct writeback_order *o, const struct met
     return r;
 }
 
-int writeback_gate_is_early(struct run *u, const struct meta_inode *i)
+int writeback_blocker_is_early(struct run *u, const struct meta_inode *i)
 {
     struct meta_writeback_row row;
     if (!writeback_has_writers(u, i))
@@ -72,16 +72,18 @@ int writeback_gate_is_early(struct run *u, const struct meta_inode *i)
     return r == -CV_BAD_FORMAT ? 0 : r < 0 ? r : writeback_is_early(&row);
 }
 
-static int read_gate(struct run *u, uint32_t attachment, struct writeback_place gate, struct writeback_order *o)
+static int read_blocker(struct run *u, uint32_t attachment, struct writeback_place blocker, struct writeback_order *o)
 {
     struct meta_inode i;
     uint64_t attempts;
-    int r = read_inode(u, gate.b, &i);
+    int r = read_inode(u, blocker.b, &i);
     if (r == 0)
-        r = writeback_number_read(u, attachment, KEYSPACE_GATE, gate, &attempts);
+        r = writeback_number_read(u, attachment, KEYSPACE_BLOCKER, blocker, &attempts);
     if (r == 0)
-        r = writeback_gate_is_early(u, &i);
-    return r != 0 || !writeback_has_name(&i) || attempts >= WRITEBACK_GATE_ATTEMPTS ? r : hold_above(u, o, &i, gate.a);
+        r = writeback_blocker_is_early(u, &i);
+    return r != 0 || !writeback_has_name(&i) || attempts >= WRITEBACK_BLOCKER_ATTEMPTS
+               ? r
+               : hold_above(u, o, &i, blocker.a);
 }
 
 /* A large marker waits for the small files, so they do not wait for it. */
@@ -108,20 +110,21 @@ static int read_unbegun(struct run *u, uint64_t inode, struct writeback_order *o
 int writeback_order_read(struct run *u, uint32_t attachment, const struct writeback_window *w,
                          struct writeback_order *ret)
 {
-    struct writeback_place gates[GATES_MAX];
+    struct writeback_place blockers[BLOCKERS_MAX];
     uint32_t mark = texts_mark(u);
     *ret = (struct writeback_order){.end_ns = UINT64_MAX};
     if (is_cached(u, attachment) || writeback_counters(u, attachment).pending_bytes < WRITEBACK_LARGE_BYTES)
         return 0;
     ret->end_ns = w->end_ns;
-    int count = writeback_keyspace_read(u, attachment, KEYSPACE_GATE, (struct writeback_place){0}, GATES_MAX, gates),
+    int count = writeback_keyspace_read(u, attachment, KEYSPACE_BLOCKER, (struct writeback_place){0}, BLOCKERS_MAX,
+                                        blockers),
         r = min(count, 0);
     for (int n = 0; n < count; n++) {
-        r = worse(r, read_gate(u, attachment, gates[n], ret));
+        r = worse(r, read_blocker(u, attachment, blockers[n], ret));
         texts_release(u, mark);
     }
-    if (count == GATES_MAX)
-        hold(ret, (struct writeback_hold){0, gates[count - 1].a, gates[count - 1].b});
+    if (count == BLOCKERS_MAX)
+        hold(ret, (struct writeback_hold){0, blockers[count - 1].a, blockers[count - 1].b});
     for (int n = 0; n < w->count; n++) {
         r = worse(r, read_unbegun(u, w->due[n].b, ret));
         texts_release(u, mark);

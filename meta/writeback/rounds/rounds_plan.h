@@ -83,7 +83,7 @@ int writeback_order_read(struct run *u, uint32_t attachment, const struct writeb
 int writeback_order_holds(const struct writeback_item *t, const struct writeback_order *order, bool unsaved,
                           struct writeback_plan *p);
 /* Has it a gate only because its upload has begun early, and is it still open? Then it holds nobody back. 1 or 0. */
-int writeback_gate_is_early(struct run *u, const struct meta_inode *i);
+int writeback_blocker_is_early(struct run *u, const struct meta_inode *i);
 /* Remember how far a marker has searched. */
 void writeback_order_note(const struct writeback_item *t, const struct writeback_plan *p);
 

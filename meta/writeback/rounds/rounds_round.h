@@ -27,7 +27,7 @@
 
 #include "meta/writeback/writeback_rounds.h"
 
-#define WRITEBACK_GATE_ATTEMPTS                                                                                        \
+#define WRITEBACK_BLOCKER_ATTEMPTS                                                                                     \
     5 /* an upload that failed so often holds back only markers, and what was renamed with it */
 
 enum round_state { ROUND_IDLE, ROUND_CUTOFF, ROUND_SENDING, ROUND_ENDING };

@@ -26,7 +26,7 @@
 #include "meta/writeback/writeback_record.h"
 #include "meta/writeback/rounds/rounds_round.h"
 
-#define GATES_MAX 64
+#define BLOCKERS_MAX 64
 
 static int act(struct writeback_plan *p, enum writeback_action action)
 {
@@ -42,10 +42,10 @@ static int begin(struct writeback_plan *p, enum writeback_step step, struct text
 }
 
 /* Rule 5. Returns 1 or 0. */
-static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
+static int has_blocker(const struct writeback_item *t, struct writeback_plan *p)
 {
     const struct meta_inode *i = &t->inode;
-    struct writeback_place gates[GATES_MAX];
+    struct writeback_place blockers[BLOCKERS_MAX];
     if (!i->writeback_moved_ns || is_cached(t->u, i->attachment))
         return 0;
     const uint64_t moved_ns = writeback_is_member(i) ? t->row.round_changed_ns : i->writeback_moved_ns;
@@ -53,16 +53,17 @@ static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
         p->due_ns = max(moved_ns + WRITEBACK_DELAY_NS, t->u->now_ns);
         return 1;
     }
-    int n = writeback_keyspace_read(t->u, i->attachment, KEYSPACE_GATE, (struct writeback_place){0}, GATES_MAX, gates);
-    for (int k = 0; k < n && gates[k].a < moved_ns; k++) {
+    int n = writeback_keyspace_read(t->u, i->attachment, KEYSPACE_BLOCKER, (struct writeback_place){0}, BLOCKERS_MAX,
+                                    blockers);
+    for (int k = 0; k < n && blockers[k].a < moved_ns; k++) {
         struct meta_inode other;
         uint64_t attempts;
         uint32_t mark = texts_mark(t->u);
-        int r = writeback_number_read(t->u, i->attachment, KEYSPACE_GATE, gates[k], &attempts);
+        int r = writeback_number_read(t->u, i->attachment, KEYSPACE_BLOCKER, blockers[k], &attempts);
         if (r == 0)
-            r = read_inode(t->u, gates[k].b, &other);
+            r = read_inode(t->u, blockers[k].b, &other);
         if (r == 0)
-            r = writeback_gate_is_early(t->u, &other);
+            r = writeback_blocker_is_early(t->u, &other);
         texts_release(t->u, mark);
         if (r < 0)
             return r;
@@ -70,7 +71,7 @@ static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
             continue;
         if (attempts && i->writeback_flags & MARK_CLASHES) /* that upload may wait for this key: decide_unfinished() */
             continue;
-        if (attempts < WRITEBACK_GATE_ATTEMPTS || other.writeback_moved_ns == i->writeback_moved_ns) {
+        if (attempts < WRITEBACK_BLOCKER_ATTEMPTS || other.writeback_moved_ns == i->writeback_moved_ns) {
             p->awaited = other.id;
             return 1;
         }
@@ -130,7 +131,7 @@ static bool sheds_obsolete(struct writeback_item *t)
 static int removal_waits(const struct writeback_item *t, struct writeback_plan *p)
 {
     if (t->u->m->level < META_LEVEL_ROUNDS)
-        return is_gated(t, p);
+        return has_blocker(t, p);
     return must_keep(t, t->at.key) ? await_round(t, p) : 0;
 }
 
@@ -340,7 +341,7 @@ static int decide_trashed(struct writeback_item *t, struct writeback_plan *p)
     if (t->row.error == CV_ARCHIVED && t->inode.trashed_ns && !writeback_is_staged(t) &&
         !(t->inode.flags & INODE_DIRTY))
         return act(p, ACTION_UNTRASH);
-    if (writeback_is_staged(t) || t->row.conflict || t->row.attempts >= WRITEBACK_GATE_ATTEMPTS)
+    if (writeback_is_staged(t) || t->row.conflict || t->row.attempts >= WRITEBACK_BLOCKER_ATTEMPTS)
         return wait_or_make_way(t, p, ACTION_KEEP);
     int r = removal_waits(t, p);
     return r < 0 ? r : r ? wait_or_make_way(t, p, ACTION_WAIT) : begin(p, WRITEBACK_COPY, writeback_item_staging(t));
@@ -446,7 +447,7 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t)); /* the directory's files appear together */
     int r = is_late(t, p);
     if (r == 0 && !large && !placed)
-        r = is_gated(t, p);
+        r = has_blocker(t, p);
     if (r == 0 && (unsaved || !placed))
         r = writeback_order_holds(t, order, unsaved, p);
     if (r > 0 && unsaved && saves_cutoff_state(t))

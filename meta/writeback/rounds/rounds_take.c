@@ -101,7 +101,7 @@ static void step_begin(struct take *k)
     const bool same = copies_original && !k->plan.unsaved && !(i->writeback_flags & MARK_ATTRIBUTES);
     t->row.unchecked = writeback_member_sends_copy(t);
     t->row.stamp = k->plan.early ? 0 : t->row.unchecked ? t->row.round_stamp : writeback_stamp(i);
-    t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
+    t->row.blocker_ns = uploads_large(k) ? i->writeback_since_ns : 0;
     writeback_step_begin(t, k->plan.step, k->plan.key, same);
 }
 

@@ -13,7 +13,7 @@
  */
 #include "meta/writeback/rw/rw_plan.h"
 
-#define EARLY_GATES_MAX 32 /* with so many large uploads, no early one begins */
+#define EARLY_BLOCKERS_MAX 32 /* with so many large uploads, no early one begins */
 
 static int plan_action(struct rw_plan *p, enum rw_action action)
 {
@@ -267,14 +267,14 @@ static bool uploads_file(const struct writeback_item *t, const struct rw_plan *p
 
 static int plan_first_parts(struct writeback_item *t, struct rw_plan *p)
 {
-    struct writeback_place gates[EARLY_GATES_MAX];
+    struct writeback_place blockers[EARLY_BLOCKERS_MAX];
     struct rw_plan closed;
     int r = writeback_early_may_begin(t);
     if (r <= 0)
         return r;
-    r = writeback_keyspace_read(t->u, t->inode.attachment, KEYSPACE_GATE, (struct writeback_place){0}, EARLY_GATES_MAX,
-                                gates);
-    if (r >= 0 && r < EARLY_GATES_MAX && (r = plan_next(t, true, &closed)) == 0 && uploads_file(t, &closed))
+    r = writeback_keyspace_read(t->u, t->inode.attachment, KEYSPACE_BLOCKER, (struct writeback_place){0},
+                                EARLY_BLOCKERS_MAX, blockers);
+    if (r >= 0 && r < EARLY_BLOCKERS_MAX && (r = plan_next(t, true, &closed)) == 0 && uploads_file(t, &closed))
         *p = closed;
     return min(r, 0);
 }

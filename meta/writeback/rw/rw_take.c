@@ -40,7 +40,7 @@ static void step_begin(struct writeback_item *t, const struct rw_plan *p, bool l
     }
     t->row.unchecked = false;
     t->row.stamp = p->early ? 0 : writeback_stamp(i);
-    t->row.gate_ns = large ? i->writeback_since_ns : 0;
+    t->row.blocker_ns = large ? i->writeback_since_ns : 0;
     writeback_step_begin(t, p->step, p->key, !p->unsaved && !(i->writeback_flags & MARK_ATTRIBUTES));
 }
 

@@ -14,7 +14,7 @@ bool writeback_step_is_cancelled(const struct writeback_item *t)
 void writeback_step_end(struct writeback_item *t)
 {
     t->row.step = 0;
-    writeback_item_put_gate(t);
+    writeback_item_put_blocker(t);
 }
 
 void writeback_obsolete_gone(struct writeback_item *t)
@@ -82,7 +82,7 @@ static uint64_t failed(struct writeback_item *t, const struct msg_writeback_repo
 {
     const uint64_t late_ns = t->u->now_ns + writeback_fence_ns(t);
     const uint64_t due_ns = writeback_report_failure(t, msg->outcome == WRITEBACK_IN_DOUBT ? late_ns : 0);
-    writeback_item_put_gate(t);
+    writeback_item_put_blocker(t);
     return due_ns;
 }
 

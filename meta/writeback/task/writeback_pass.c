@@ -55,7 +55,7 @@ void writeback_put_leased(struct writeback_item *t)
     writeback_claim(t->u, &t->inode, t->row.key);
     if (t->at.key.n && text_equal(t->at.key, t->wanted) && writeback_is_staging_key(t->row.key))
         writeback_claim(t->u, &t->inode, t->at.key); /* it is going to be a spare */
-    writeback_item_put_gate(t);
+    writeback_item_put_blocker(t);
     writeback_item_put(t, t->u->now_ns + writeback_fence_ns(t), false);
 }
 

@@ -31,7 +31,7 @@
 
 static struct {
     double listen, to, ms, mib, stall_seconds, most;
-    const char *stall, *gate, *gate_file;
+    const char *stall, *blocker, *gate_file;
 } o = {.ms = 20, .mib = 40, .stall_seconds = 2};
 
 static _Atomic unsigned in_flight, stall_number;
@@ -129,7 +129,7 @@ static void delay(const char *verb, const char *path)
     snprintf(line, sizeof(line), "%s %s", verb, path);
     if (o.stall && strstr(line, o.stall) && ++stall_number % 100 == 20)
         sleep_until(clock_ns(), o.stall_seconds);
-    while (o.gate && strstr(line, o.gate) && access(o.gate_file, F_OK) == 0)
+    while (o.blocker && strstr(line, o.blocker) && access(o.gate_file, F_OK) == 0)
         sleep_until(clock_ns(), 0.05);
     sleep_until(clock_ns(), o.ms / 1000);
 }
@@ -202,7 +202,7 @@ static void read_options(char **word)
         } else if (strcmp(*word, "--stall") == 0) {
             o.stall = word[1];
         } else if (strcmp(*word, "--gate") == 0 && word[2]) {
-            o.gate = *++word;
+            o.blocker = *++word;
             o.gate_file = word[1];
         } else {
             break;

@@ -16,10 +16,10 @@
 
 #include "rpc/rpc_server.h"
 
-struct worker_gate; /* opaque */
+struct worker_auth_cache; /* opaque */
 struct worker_master;
 
-struct worker_gate_options {
+struct worker_auth_cache_options {
     struct loop *loop, *back;
     struct worker_master *master; /* on the back loop */
     void (*serve)(struct rpc_request *rpc, void *user);
@@ -28,18 +28,18 @@ struct worker_gate_options {
 };
 
 /* rpc_server_options.admit: the gate finds out the rest. */
-int worker_gate_admit(struct auth_principal *p, void *user);
+int worker_auth_cache_admit(struct auth_principal *p, void *user);
 
 /* At HELLO. *ret is NULL when this peer needs no gate. Errors: -ENOMEM. */
-int worker_gate_new(const struct worker_gate_options *o, struct rpc_peer *peer, const struct msg_hello *hello,
-                    struct worker_gate **ret);
+int worker_auth_cache_new(const struct worker_auth_cache_options *o, struct rpc_peer *peer,
+                          const struct msg_hello *hello, struct worker_auth_cache **ret);
 /* The connection is gone. The gate frees itself when its questions are answered. NULL is fine. */
-void worker_gate_end(struct worker_gate *g);
+void worker_auth_cache_end(struct worker_auth_cache *g);
 
 /* Calls serve(), now or later, or answers with a refusal. */
-void worker_gate_request(struct worker_gate *g, struct rpc_request *rpc);
+void worker_auth_cache_request(struct worker_auth_cache *g, struct rpc_request *rpc);
 
 /* May it read every file? True of NULL. */
-bool worker_auth_cache_allows_all(const struct worker_gate *g);
+bool worker_auth_cache_allows_all(const struct worker_auth_cache *g);
 /* The subtree of its key, or 0. */
-uint64_t worker_gate_subtree(const struct worker_gate *g);
+uint64_t worker_auth_cache_subtree(const struct worker_auth_cache *g);

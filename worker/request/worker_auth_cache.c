@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "worker/request/worker_gate.h"
+#include "worker/request/worker_auth_cache.h"
 
 #include <assert.h>
 #include <stdatomic.h>
@@ -38,8 +38,8 @@ struct crowding {
     uint32_t displaced; /* since then */
 };
 
-struct worker_gate {
-    struct worker_gate_options o;
+struct worker_auth_cache {
+    struct worker_auth_cache_options o;
     struct auth_principal who;
     uint64_t session;
     uint32_t pid;
@@ -56,7 +56,7 @@ struct worker_gate {
 
 struct question {
     struct list link;
-    struct worker_gate *gate;
+    struct worker_auth_cache *auth_cache;
     struct list waiters; /* requests. Each has in `user` how many bytes of its inodes have passed */
     struct loop_job hop;
     struct worker_call call;
@@ -75,11 +75,11 @@ struct subject {
     char one[ID_BYTES];
 };
 
-static void judge(struct worker_gate *g, struct rpc_request *rpc, const struct question *fresh);
+static void judge(struct worker_auth_cache *g, struct rpc_request *rpc, const struct question *fresh);
 
 /* ---- questions ---- */
 
-static struct capability *slot_of(const struct worker_gate *g, uint64_t inode)
+static struct capability *slot_of(const struct worker_auth_cache *g, uint64_t inode)
 {
     return &g->files[hash_u64(inode) % g->file_count];
 }
@@ -111,7 +111,7 @@ static void warn_of_bound(uint64_t count, const char *what)
              count, what);
 }
 
-static void remember_span(struct worker_gate *g, uint64_t number, struct text readable)
+static void remember_span(struct worker_auth_cache *g, uint64_t number, struct text readable)
 {
     if (!g->spans && !(g->spans = calloc(g->span_count, sizeof(struct span *))))
         return;
@@ -126,13 +126,13 @@ static void remember_span(struct worker_gate *g, uint64_t number, struct text re
 }
 
 /* However old. */
-static const struct span *span_of(const struct worker_gate *g, uint64_t inode)
+static const struct span *span_of(const struct worker_auth_cache *g, uint64_t inode)
 {
     const struct span *s = g->spans ? g->spans[inode / CAPABILITY_SPAN % g->span_count] : NULL;
     return s && s->number == inode / CAPABILITY_SPAN ? s : NULL;
 }
 
-static void remember(struct worker_gate *g, const struct question *q)
+static void remember(struct worker_auth_cache *g, const struct question *q)
 {
     const struct msg_capability_response *a = &q->response;
     g->known = true;
@@ -157,7 +157,7 @@ static void remember(struct worker_gate *g, const struct question *q)
         remember_span(g, get_le64(q->inodes) / CAPABILITY_SPAN, a->readable);
 }
 
-static void refuse(const struct worker_gate *g, struct rpc_request *rpc, int error, uint64_t inode)
+static void refuse(const struct worker_auth_cache *g, struct rpc_request *rpc, int error, uint64_t inode)
 {
     char about[32] = "";
     struct rpc_conn *c = rpc_peer_conn(rpc->peer);
@@ -170,7 +170,7 @@ static void refuse(const struct worker_gate *g, struct rpc_request *rpc, int err
     rpc_respond(rpc, error, 0, NULL, NULL);
 }
 
-static void free_when_quiet(struct worker_gate *g)
+static void free_when_quiet(struct worker_auth_cache *g)
 {
     if (!g->ended || !list_empty(&g->questions))
         return;
@@ -182,7 +182,7 @@ static void free_when_quiet(struct worker_gate *g)
     free(g);
 }
 
-static int decode_response(const struct worker_gate *g, struct question *q)
+static int decode_response(const struct worker_auth_cache *g, struct question *q)
 {
     if (q->result == -CV_UNKNOWN_MESSAGE && auth_is_plain_user(&g->who)) { /* an older leader has no such rules */
         q->response = (struct msg_capability_response){
@@ -196,7 +196,7 @@ static int decode_response(const struct worker_gate *g, struct question *q)
 static void process_response(struct loop_job *job)
 {
     struct question *q = container_of(job, struct question, hop);
-    struct worker_gate *g = q->gate;
+    struct worker_auth_cache *g = q->auth_cache;
     int r = decode_response(g, q);
     bool no_response = r == -CV_DEADLINE || r == -CV_BUSY;
     if (r == 0)
@@ -226,13 +226,13 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
     struct question *q = container_of(call, struct question, call);
     q->result = result ? result : buf_append(&q->body, f->body, f->header.body_len);
     q->hop = (struct loop_job){.run = process_response};
-    loop_post(q->gate->o.loop, &q->hop);
+    loop_post(q->auth_cache->o.loop, &q->hop);
 }
 
 static void send_question(struct loop_job *job)
 {
     struct question *q = container_of(job, struct question, hop);
-    const struct worker_gate *g = q->gate;
+    const struct worker_auth_cache *g = q->auth_cache;
     const struct msg_capability m = {.key = text_of(g->who.key),
                                      .uid = g->who.uid,
                                      .gid = g->who.gid,
@@ -245,7 +245,7 @@ static void send_question(struct loop_job *job)
 }
 
 /* The request waits for the response. Those that have the same question share it, and keep their order. */
-static void request_capability(struct worker_gate *g, struct rpc_request *rpc, struct text inodes, uint64_t job)
+static void request_capability(struct worker_auth_cache *g, struct rpc_request *rpc, struct text inodes, uint64_t job)
 {
     inodes.n = min(inodes.n, CAPABILITY_INODES_MAX * ID_BYTES);
     list_for_each (e, &g->questions) {
@@ -256,7 +256,7 @@ static void request_capability(struct worker_gate *g, struct rpc_request *rpc, s
     struct question *q = calloc(1, sizeof(*q) + inodes.n);
     if (!q)
         return refuse(g, rpc, -ENOMEM, 0);
-    *q = (struct question){.gate = g,
+    *q = (struct question){.auth_cache = g,
                            .hop.run = send_question,
                            .call = {.done = on_response, .patient = true},
                            .job = job,
@@ -297,12 +297,12 @@ static int subject_of(const struct rpc_request *rpc, enum auth_need need, struct
     return -CV_BAD_MESSAGE;
 }
 
-static bool is_valid(const struct worker_gate *g, uint64_t until_ns)
+static bool is_valid(const struct worker_auth_cache *g, uint64_t until_ns)
 {
     return g->known && loop_now(g->o.loop) < max(until_ns, g->grace_until_ns);
 }
 
-static bool is_in_span(const struct worker_gate *g, uint64_t inode)
+static bool is_in_span(const struct worker_auth_cache *g, uint64_t inode)
 {
     const uint64_t bit = inode % CAPABILITY_SPAN;
     const struct span *s = span_of(g, inode);
@@ -310,7 +310,7 @@ static bool is_in_span(const struct worker_gate *g, uint64_t inode)
 }
 
 /* What is remembered allows; only the leader refuses. Returns 1: it may; 0: it may not; -EAGAIN: ask. */
-static int may_use(const struct worker_gate *g, uint64_t inode, enum auth_need need, const struct question *fresh)
+static int may_use(const struct worker_auth_cache *g, uint64_t inode, enum auth_need need, const struct question *fresh)
 {
     const struct capability *c = g->files ? slot_of(g, inode) : NULL;
     if (c && c->id == inode && c->rights & need && is_valid(g, c->until_ns))
@@ -324,7 +324,7 @@ static int may_use(const struct worker_gate *g, uint64_t inode, enum auth_need n
 }
 
 /* Reads of a data set miss together. Each first waits for a response that is on its way, and will likely cover it. */
-static void request_or_join(struct worker_gate *g, struct rpc_request *rpc, struct text inodes, uint64_t job,
+static void request_or_join(struct worker_auth_cache *g, struct rpc_request *rpc, struct text inodes, uint64_t job,
                             const struct question *fresh)
 {
     const bool reads_one = inodes.n == ID_BYTES && auth_need_of(rpc->header.type) == NEED_READ;
@@ -338,13 +338,13 @@ static void request_or_join(struct worker_gate *g, struct rpc_request *rpc, stru
     request_capability(g, rpc, inodes, job);
 }
 
-static void serve(const struct worker_gate *g, struct rpc_request *rpc)
+static void serve(const struct worker_auth_cache *g, struct rpc_request *rpc)
 {
     rpc->user = NULL;
     g->o.serve(rpc, g->o.user);
 }
 
-static void judge_job(struct worker_gate *g, struct rpc_request *rpc, uint64_t job, const struct question *fresh)
+static void judge_job(struct worker_auth_cache *g, struct rpc_request *rpc, uint64_t job, const struct question *fresh)
 {
     if (g->job.id == job && g->job.rights && is_valid(g, g->job.until_ns))
         serve(g, rpc);
@@ -354,7 +354,7 @@ static void judge_job(struct worker_gate *g, struct rpc_request *rpc, uint64_t j
         request_capability(g, rpc, TEXT(""), job);
 }
 
-static void judge_files(struct worker_gate *g, struct rpc_request *rpc, struct text inodes, enum auth_need need,
+static void judge_files(struct worker_auth_cache *g, struct rpc_request *rpc, struct text inodes, enum auth_need need,
                         const struct question *fresh)
 {
     for (uint32_t at = (uint32_t)(uintptr_t)rpc->user; at < inodes.n; at += ID_BYTES) {
@@ -372,7 +372,7 @@ static void judge_files(struct worker_gate *g, struct rpc_request *rpc, struct t
 }
 
 /* fresh: the response that it has waited for. */
-static void judge(struct worker_gate *g, struct rpc_request *rpc, const struct question *fresh)
+static void judge(struct worker_auth_cache *g, struct rpc_request *rpc, const struct question *fresh)
 {
     enum auth_need need = auth_need_of(rpc->header.type);
     bool valid = fresh || is_valid(g, g->until_ns), by_role = !need || (g->every_file && need != NEED_JOB);
@@ -392,29 +392,29 @@ static void judge(struct worker_gate *g, struct rpc_request *rpc, const struct q
         judge_files(g, rpc, s.inodes, need, fresh);
 }
 
-void worker_gate_request(struct worker_gate *g, struct rpc_request *rpc)
+void worker_auth_cache_request(struct worker_auth_cache *g, struct rpc_request *rpc)
 {
     judge(g, rpc, NULL);
 }
 
-bool worker_auth_cache_allows_all(const struct worker_gate *g)
+bool worker_auth_cache_allows_all(const struct worker_auth_cache *g)
 {
     return !g || g->every_file;
 }
 
-uint64_t worker_gate_subtree(const struct worker_gate *g)
+uint64_t worker_auth_cache_subtree(const struct worker_auth_cache *g)
 {
     return g ? g->who.subtree : 0;
 }
 
 /* ---- life ---- */
 
-int worker_gate_admit(struct auth_principal *p, void *user)
+int worker_auth_cache_admit(struct auth_principal *p, void *user)
 {
     return 0;
 }
 
-static int note_groups(struct worker_gate *g, const struct rpc_conn *c)
+static int note_groups(struct worker_auth_cache *g, const struct rpc_conn *c)
 {
     gid_t groups[GROUPS_MAX];
     int count = rpc_conn_groups(c, groups, GROUPS_MAX); /* on an error: only the group it has */
@@ -425,23 +425,23 @@ static int note_groups(struct worker_gate *g, const struct rpc_conn *c)
     return 0;
 }
 
-int worker_gate_new(const struct worker_gate_options *o, struct rpc_peer *peer, const struct msg_hello *hello,
-                    struct worker_gate **ret)
+int worker_auth_cache_new(const struct worker_auth_cache_options *o, struct rpc_peer *peer,
+                          const struct msg_hello *hello, struct worker_auth_cache **ret)
 {
     const struct auth_principal *who = rpc_peer_principal(peer);
     *ret = NULL;
     if (who->role == AUTH_DAEMON)
         return 0;
-    struct worker_gate *g cleanup(freep) = malloc(sizeof(*g));
+    struct worker_auth_cache *g cleanup(freep) = malloc(sizeof(*g));
     if (!g)
         return -ENOMEM;
     const uint64_t spans = (o->bytes ?: host_defaults()->worker_rights_bytes) / (CAPABILITY_SPAN / 8) ?: 1;
-    *g = (struct worker_gate){.o = *o,
-                              .who = *who,
-                              .session = hello->session,
-                              .pid = hello->pid,
-                              .file_count = (uint32_t)min(spans * FILES_A_SPAN, bound(worker_capabilities)),
-                              .span_count = (uint32_t)min(spans, bound(worker_spans))};
+    *g = (struct worker_auth_cache){.o = *o,
+                                    .who = *who,
+                                    .session = hello->session,
+                                    .pid = hello->pid,
+                                    .file_count = (uint32_t)min(spans * FILES_A_SPAN, bound(worker_capabilities)),
+                                    .span_count = (uint32_t)min(spans, bound(worker_spans))};
     snprintf(g->host, sizeof(g->host), TEXT_FMT, TEXT_ARG(hello->host));
     list_init(&g->questions);
     int r = auth_is_plain_user(who) ? note_groups(g, rpc_peer_conn(peer)) : 0;
@@ -450,7 +450,7 @@ int worker_gate_new(const struct worker_gate_options *o, struct rpc_peer *peer, 
     return r;
 }
 
-void worker_gate_end(struct worker_gate *g)
+void worker_auth_cache_end(struct worker_auth_cache *g)
 {
     if (!g)
         return;
