@@ -23,8 +23,8 @@
 #include "bin/healthy.h"
 #include "bin/keys.h"
 #include "bin/sections.h"
-#include "gateway/hub/hub_door.h"
-#include "gateway/s3/s3_door.h"
+#include "gateway/hub/hub_router.h"
+#include "gateway/s3/s3_router.h"
 #include "gateway/server.h"
 #include "gateway/webhdfs/webhdfs.h"
 #include "meta/format/meta_format.h"
@@ -55,7 +55,7 @@ static const struct daemon_program program = {
 
 static void begin(struct exchange *x)
 {
-    webhdfs_is_meant(x) ? webhdfs_begin(x) : hub_door_is_meant(x) ? hub_door_begin(x) : s3_begin(x);
+    webhdfs_is_meant(x) ? webhdfs_begin(x) : hub_router_is_meant(x) ? hub_router_begin(x) : s3_begin(x);
 }
 
 /* As a node of the cluster. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The operations, for the table in s3_door.c. Each has found its bucket, and has its whole body, checked. It answers and returns 0, or
+ * The operations, for the table in s3_router.c. Each has found its bucket, and has its whole body, checked. It answers and returns 0, or
  * returns an error. A function *_begin runs before the body comes.
  */
 #pragma once

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/hub/hub_door.h"
+#include "gateway/hub/hub_router.h"
 
 #include "auth/auth_token.h"
 #include "base/clock.h"
@@ -20,7 +20,7 @@ static const struct route {
 };
 
 /* A client without a token shall learn here what it lacks. */
-bool hub_door_is_meant(const struct exchange *x)
+bool hub_router_is_meant(const struct exchange *x)
 {
     const char *authorization = header_of(x, "authorization"), *agent = header_of(x, "user-agent") ?: "";
     if (authorization)
@@ -131,7 +131,7 @@ static void on_end(struct exchange *x)
         hub_fail(c, r);
 }
 
-void hub_door_begin(struct exchange *x)
+void hub_router_begin(struct exchange *x)
 {
     struct hub_call *c = x->call = arena_take(&x->arena, sizeof(*c));
     c->x = x;

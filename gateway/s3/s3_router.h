@@ -2,7 +2,7 @@
 /*
  * S3. A bucket is a directory below gateway.root, and a key a path below that. The files, from the top down:
  *
- *      s3_door.c        who asks, and for which operation
+ *      s3_router.c        who asks, and for which operation
  *      s3_bucket.c      buckets
  *      s3_complete.c    completing a multipart upload
  *      s3_multipart.c   its other operations

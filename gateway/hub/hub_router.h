@@ -3,7 +3,7 @@
  * The part of the Hugging Face Hub's protocol that downloads need. HF_ENDPOINT is the gateway's address and the name of a bucket, which
  * has the layout of ufs/hub/hub_key.h. HF_TOKEN is a token of auth/auth_token.h. The gateway itself never talks to the Hub.
  *
- *      hub_door.c      who asks, for what
+ *      hub_router.c      who asks, for what
  *      hub_tree.c      revisions and directories
  *      hub_records.c   what the Hub has said of a repository
  *      hub_content.c   files
@@ -14,5 +14,5 @@
 #include "gateway/exchange.h"
 
 /* S3 has no bearer tokens, so no bucket's name has to be reserved. */
-bool hub_door_is_meant(const struct exchange *x);
-void hub_door_begin(struct exchange *x);
+bool hub_router_is_meant(const struct exchange *x);
+void hub_router_begin(struct exchange *x);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/s3/s3_door.h"
+#include "gateway/s3/s3_router.h"
 
 #include <strings.h>
 
