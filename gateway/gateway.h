@@ -6,7 +6,7 @@
  *                      the protocols. Their code waits, on a helper thread
  *      gateway.c       start and stop; once a second: reach the cluster, close idle sessions, let go of sent files
  *      server.c        libmicrohttpd. Its network threads never wait for the cluster: they suspend a connection and call a helper
- *      loan.c          the files of workers that sockets still refer to
+ *      pinned_pages.c          the files of workers that sockets still refer to
  *      exchange.c      one request and its response, without the HTTP library
  *      download.c      the content of a file as the body of a response
  *      record_cache.c  the ETags and headers of objects that a key has read

@@ -23,7 +23,7 @@
 #include "base/log.h"
 #include "conf/http_certificate.h"
 #include "gateway/exchange.h"
-#include "gateway/loan.h"
+#include "gateway/pinned_pages.h"
 
 #define CONNECTION_BYTES     (32u << 10) /* libmicrohttpd's, for the head and for reading */
 #define BUFFER_SMALL         (16u << 10)
@@ -42,11 +42,11 @@ struct server {
     _Atomic uint64_t buffer_bytes; /* of all visits */
     pthread_mutex_t lock;
     struct list receiving; /* visits with a body, under the lock */
-    struct loans loans;
+    struct pinned_backlog pinned_backlog;
 };
 
 struct peer {
-    struct loan *loan; /* of the last response, or NULL */
+    struct pinned_pages *pinned; /* of the last response, or NULL */
     struct http_credentials *credentials;
 };
 
@@ -82,10 +82,10 @@ static int socket_of(struct MHD_Connection *c)
     return MHD_get_connection_info(c, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
-static void end_loan(struct server *s, struct MHD_Connection *c, struct peer *p, bool closing)
+static void end_pinned_pages(struct server *s, struct MHD_Connection *c, struct peer *p, bool closing)
 {
-    if (p->loan)
-        loan_end(take(p->loan), &s->loans, socket_of(c), closing, s->gateway->options->idle_ms);
+    if (p->pinned)
+        pinned_pages_end(take(p->pinned), &s->pinned_backlog, socket_of(c), closing, s->gateway->options->idle_ms);
 }
 
 /* libmicrohttpd misses the end of a connection that arrives together with its last bytes. This gives it another event. */
@@ -105,7 +105,7 @@ static void notice_truncated_bodies(struct server *s)
 void server_tick(struct server *s)
 {
     notice_truncated_bodies(s);
-    loans_collect(&s->loans, clock_ms());
+    pinned_backlog_collect(&s->pinned_backlog, clock_ms());
     http_certificate_refresh(s->certificate);
 }
 
@@ -232,7 +232,7 @@ static int send_local_pieces(struct visit *v)
         if (!download_find_piece(d, v->position))
             return 0;
         if (d->pin)
-            loan_add(peer_of(v->connection)->loan, take(d->pin), v->position + d->piece.n);
+            pinned_pages_add(peer_of(v->connection)->pinned, take(d->pin), v->position + d->piece.n);
         off_t offset = (off_t)d->piece.fd_offset;
         const size_t n = (size_t)min((uint64_t)d->piece.n, d->length - 1 - v->position);
         ssize_t sent = sendfile(socket_of(v->connection), d->piece.fd, &offset, n);
@@ -304,11 +304,11 @@ static struct MHD_Response *response_of_download(struct visit *v)
         fd = close_fd(fd);
     v->sent_bytes = d->length;
     if (fd >= 0 || d->way == DOWNLOAD_PIECES)
-        peer_of(v->connection)->loan = loan_new(v->x.account);
+        peer_of(v->connection)->pinned = pinned_pages_new(v->x.account);
     if (fd < 0)
         return MHD_create_response_from_callback(d->length, buffer_size(v, d->length, DOWNLOAD_MAX),
                                                  d->way == DOWNLOAD_PIECES ? send_pieces : read_download, v, NULL);
-    loan_add(peer_of(v->connection)->loan, take(d->pin), d->length);
+    pinned_pages_add(peer_of(v->connection)->pinned, take(d->pin), d->length);
     counter_add_shared(&v->x.gateway->counts->sendfile_bytes, d->length);
     return MHD_create_response_from_fd_at_offset64(d->length, fd, d->piece.fd_offset);
 }
@@ -416,7 +416,7 @@ static void *on_target(void *arg, const char *target, struct MHD_Connection *c)
     char *query = target ? strchr(target, '?') : NULL;
     if (query)
         query[1] = '\0';
-    end_loan(s, c, peer_of(c), false);
+    end_pinned_pages(s, c, peer_of(c), false);
     s->visits++;
     return v;
 }
@@ -466,7 +466,7 @@ static void on_connection(void *arg, struct MHD_Connection *c, void **state, enu
         s->connections++;
         return;
     }
-    end_loan(s, c, p, true);
+    end_pinned_pages(s, c, p, true);
     http_credentials_release(p->credentials);
     free(p);
     s->connections--;
@@ -532,7 +532,7 @@ int server_start(struct gateway *g, struct server **ret)
     const struct gateway_options *o = g->options;
     struct server *s = must_have(malloc(sizeof(*s)));
     *s = (struct server){.gateway = g, .quiet_fd = -1, .lock = PTHREAD_MUTEX_INITIALIZER};
-    loans_init(&s->loans);
+    pinned_backlog_init(&s->pinned_backlog);
     list_init(&s->receiving);
     const struct http_tls files = {o->tls_cert, o->tls_key[0] ? o->tls_key : o->tls_cert};
     int r = o->tls_cert[0] && http_certificate_new(&files, &s->certificate) < 0
@@ -564,7 +564,7 @@ void server_stop(struct server *s)
         pause_briefly();
     MHD_stop_daemon(s->daemon);
     close_fd(s->quiet_fd);
-    loans_collect(&s->loans, UINT64_MAX);
+    pinned_backlog_collect(&s->pinned_backlog, UINT64_MAX);
     server_free(s);
 }
 

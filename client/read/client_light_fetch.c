@@ -119,8 +119,8 @@ static void send_read(struct client_light_fetch *f, uint32_t flags)
 {
     const uint64_t now = clock_ns(), left = f->deadline_ns - min(now, f->deadline_ns);
     f->read.flags = flags;
-    f->loan = (struct rpc_loan){.into = f->buffer, .into_n = f->read.length};
-    f->rpc = (struct rpc_call){.done = on_read, .loan = &f->loan};
+    f->pinned = (struct rpc_pinned_buffers){.into = f->buffer, .into_n = f->read.length};
+    f->rpc = (struct rpc_call){.done = on_read, .pinned = &f->pinned};
     call(f, MSG_block_read, &f->read, now + max(left / 2, NS_PER_S));
 }
 

@@ -158,7 +158,7 @@ struct client_light_fetch {
     /* Private. */
     struct client_route route;
     struct rpc_call rpc;
-    struct rpc_loan loan;
+    struct rpc_pinned_buffers pinned;
     struct loop_timer watch;
     struct client_pace_mark mark;
     bool tries_home;

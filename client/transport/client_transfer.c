@@ -19,13 +19,13 @@
 static int take_response(struct client_transfer *t, const struct rpc_frame *f)
 {
     const struct msg_block_read *m = &t->message.read;
-    if (!t->loan.into)
+    if (!t->pinned.into)
         return f->header.type == (MSG_block_sync | 0x8000)
                    ? 0
                    : msg_block_write_response_decode(f->body, f->header.body_len, &t->response.write);
     int r = client_read_check_response(f, m->offset, m->length, &t->response.read);
     if (r == 0)
-        memset(t->loan.into + t->response.read.length, 0, m->length - t->response.read.length);
+        memset(t->pinned.into + t->response.read.length, 0, m->length - t->response.read.length);
     return r;
 }
 
@@ -34,12 +34,12 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
     struct client_transfer *t = container_of(call, struct client_transfer, rpc);
     t->responded = f != NULL;
     const bool has_body =
-        f && (result == 0 || (result == -ETIME && !t->loan.into)); /* that one has the worker's clock */
+        f && (result == 0 || (result == -ETIME && !t->pinned.into)); /* that one has the worker's clock */
     t->result = has_body ? take_response(t, f) ?: result : result;
-    if (result == -CV_BUSY && !t->loan.into && f && f->header.body_len) /* see MSG block_write */
+    if (result == -CV_BUSY && !t->pinned.into && f && f->header.body_len) /* see MSG block_write */
         t->result = -CV_STORE_WORKS;
     t->outcome =
-        client_pace_note(t->worker, t->mark, t->loan.into ? &t->message.read : NULL, t->result, &t->response.read);
+        client_pace_note(t->worker, t->mark, t->pinned.into ? &t->message.read : NULL, t->result, &t->response.read);
     if (!t->link)
         return t->done(t, t->result);
     client_link_used(t->link, t->responded);
@@ -63,7 +63,7 @@ static void send_message(struct client_transfer *t, struct rpc_client *conn)
     const struct client_payload *d = &t->payload;
     struct msg_block_write *m = &t->message.write;
     uint8_t body[2 * sizeof(*m)];
-    if (t->loan.into)
+    if (t->pinned.into)
         return rpc_client_call(conn, &t->rpc, MSG_block_read, msg_block_read_desc(), &t->message.read, t->deadline_ns);
     prepare_payload(t);
     if (d->slot && client_shared_shows(t->worker, conn, d->slot, d->p, &m->shared_offset))
@@ -125,7 +125,7 @@ static void begin(struct client_transfer *t, struct client_worker *w, uint64_t d
 {
     assert(!client_transfer_busy(t));
     *t = (struct client_transfer){.done = t->done,
-                                  .rpc = {.done = on_response, .loan = &t->loan},
+                                  .rpc = {.done = on_response, .pinned = &t->pinned},
                                   .worker = w,
                                   .deadline_ns = deadline_ns,
                                   .outcome = OUTCOME_UNKNOWN,
@@ -153,8 +153,8 @@ void client_transfer_read(struct client_transfer *t, struct client_worker *w, st
 {
     begin(t, w, deadline_ns);
     t->message.read = *m;
-    t->loan.into = into;
-    t->loan.into_n = m->length;
+    t->pinned.into = into;
+    t->pinned.into_n = m->length;
     send_by_best_loop(t, conn, m->length);
 }
 
@@ -210,7 +210,7 @@ bool client_transfer_is_silent(struct client_transfer *t, uint64_t sent_ns, uint
 {
     const bool silent = is_silent(t, sent_ns, limit_ms);
     if (silent)
-        client_pace_give_up(t->worker, t->loan.into ? &t->message.read : NULL, OUTCOME_FAILED);
+        client_pace_give_up(t->worker, t->pinned.into ? &t->message.read : NULL, OUTCOME_FAILED);
     return silent;
 }
 

@@ -238,7 +238,7 @@ struct client_transfer {
 
     /* Private. */
     struct rpc_call rpc;
-    struct rpc_loan loan;
+    struct rpc_pinned_buffers pinned;
     struct client_task task, cancel;
     struct client_worker *worker;
     struct client_link *link; /* NULL: the control loop sends it */

@@ -119,17 +119,17 @@ static void check_idle_soon(struct rpc_client *c)
 
 static bool lends(const struct rpc_call *call)
 {
-    return call->loan && !call->loan->into;
+    return call->pinned && !call->pinned->into;
 }
 
 static bool receives(const struct rpc_call *call)
 {
-    return call->loan && call->loan->into;
+    return call->pinned && call->pinned->into;
 }
 
 static bool has_lent(const struct rpc_call *call)
 {
-    return call->loan && call->loan->call;
+    return call->pinned && call->pinned->call;
 }
 
 static void call_end(struct rpc_call *call, int result, const struct rpc_frame *f)
@@ -229,15 +229,15 @@ static void fail_later(struct rpc_call *call, int result)
     call->job = (struct loop_job){.run = fail_now};
     loop_timer_stop(call->client->loop, &call->timer);
     if (has_lent(call))
-        rpc_conn_recall(call->client->conn, &call->loan->release, false);
+        rpc_conn_recall(call->client->conn, &call->pinned->release, false);
     else
         loop_post(call->client->loop, &call->job);
 }
 
-static void on_loan_returned(struct rpc_release *release)
+static void on_buffers_released(struct rpc_release *release)
 {
-    struct rpc_loan *loan = container_of(release, struct rpc_loan, release);
-    struct rpc_call *call = take(loan->call);
+    struct rpc_pinned_buffers *pinned = container_of(release, struct rpc_pinned_buffers, release);
+    struct rpc_call *call = take(pinned->call);
     if (call->state == CALL_FAILING)
         loop_post(call->client->loop, &call->job);
 }
@@ -302,8 +302,8 @@ static void send_body(struct rpc_client *c, struct rpc_call *call, uint64_t inde
     const struct frame_header header = header_of(c, call, index);
     if (!lends(call) || !data_n)
         r = rpc_conn_send_body_data(c->conn, &header, body, n, data, data_n);
-    else if ((r = rpc_conn_send_body_lent(c->conn, &header, body, n, data, data_n, &call->loan->release)) == 0)
-        call->loan->call = call;
+    else if ((r = rpc_conn_send_body_lent(c->conn, &header, body, n, data, data_n, &call->pinned->release)) == 0)
+        call->pinned->call = call;
     sent(c, call, r);
 }
 
@@ -311,8 +311,8 @@ static void begin(struct rpc_client *c, struct rpc_call *call, uint16_t type, ui
 {
     assert_on_loop(c->loop);
     assert(!rpc_call_busy(call));
-    if (call->loan)
-        call->loan->release.run = on_loan_returned;
+    if (call->pinned)
+        call->pinned->release.run = on_buffers_released;
     RPC_COUNT(c->options.limits.metrics, calls, 1);
     call->client = c;
     call->type = type;
@@ -339,7 +339,7 @@ static bool keep_message(struct rpc_call *call, uint64_t index, const void *body
     if (n)
         memcpy(call->body + 8, body, n);
     if (lends(call))
-        call->loan->data = data;
+        call->pinned->data = data;
     else if (data_n)
         memcpy(call->body + 8 + n, data, data_n);
     call->body_n = n;
@@ -352,13 +352,13 @@ static void send_kept(struct rpc_client *c, struct rpc_call *call)
     uint64_t index;
     memcpy(&index, call->body, 8);
     send_body(c, call, index, call->body + 8, call->body_n,
-              lends(call) ? call->loan->data : call->body + 8 + call->body_n, call->data_n);
+              lends(call) ? call->pinned->data : call->body + 8 + call->body_n, call->data_n);
     free(take(call->body));
 }
 
 static uint32_t response_bytes(const struct rpc_call *call)
 {
-    return receives(call) ? call->loan->into_n : call->response_bytes;
+    return receives(call) ? call->pinned->into_n : call->response_bytes;
 }
 
 /* Its message is kept. */
@@ -511,11 +511,11 @@ static void take_response(struct rpc_client *c, uint32_t i, const struct rpc_fra
     place_release(c, i);
     int r = f->header.type != (call->type | 0x8000) ? -CV_BAD_MESSAGE : -(int)f->header.aux;
     if (has_lent(call))
-        rpc_conn_recall(c->conn, &call->loan->release, true);
-    if (receives(call) && f->header.data_len > call->loan->into_n)
+        rpc_conn_recall(c->conn, &call->pinned->release, true);
+    if (receives(call) && f->header.data_len > call->pinned->into_n)
         r = -CV_BAD_MESSAGE;
-    else if (receives(call) && f->data != call->loan->into)
-        memcpy(call->loan->into, f->data, f->header.data_len);
+    else if (receives(call) && f->data != call->pinned->into)
+        memcpy(call->pinned->into, f->data, f->header.data_len);
     call_end(call, r, f);
 }
 
@@ -560,13 +560,13 @@ static uint8_t *on_place(struct rpc_conn *conn, const struct frame_header *heade
     const struct rpc_client *c = user;
     const uint32_t i = (uint32_t)header->request_id;
     struct rpc_call *call = i < c->place_count && request_id(c, i) == header->request_id ? c->places[i].call : NULL;
-    if (!call || !receives(call) || header->data_len > call->loan->into_n || !(header->flags & FRAME_RESPONSE))
+    if (!call || !receives(call) || header->data_len > call->pinned->into_n || !(header->flags & FRAME_RESPONSE))
         return NULL;
-    call->loan->call = call;
-    *ret = &call->loan->release;
+    call->pinned->call = call;
+    *ret = &call->pinned->release;
     rdma_slot_give_back(
         take(c->places[i].slot)); /* the server has chosen TCP, and a cancellation would drop this frame */
-    return call->loan->into;
+    return call->pinned->into;
 }
 
 static void on_frame(struct rpc_conn *conn, const struct rpc_frame *f, void *user)

@@ -15,7 +15,7 @@
 struct rpc_client;
 
 /* Memory that a call uses in place until its done(), however it ends. */
-struct rpc_loan {
+struct rpc_pinned_buffers {
     uint8_t *into;   /* for the data of the response. NULL: the data of rpc_client_call_body() is lent instead */
     uint32_t into_n; /* more are -CV_BAD_MESSAGE */
 
@@ -33,7 +33,7 @@ struct rpc_call {
      *   -CV_BUSY         never sent: 65536 calls in flight, or 32 MiB the server has not taken
      * f: the response; NULL when there was none. The call may be reused or freed in it. */
     void (*done)(struct rpc_call *call, int result, const struct rpc_frame *f);
-    struct rpc_loan *loan; /* may be NULL */
+    struct rpc_pinned_buffers *pinned; /* may be NULL */
     bool late; /* given up when it was sent: the server is not told, and its response goes to options.late() */
     uint32_t response_bytes; /* without a loan: the data that the response may have, so that it can come by RDMA */
 

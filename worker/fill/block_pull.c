@@ -22,8 +22,8 @@ static void request_range(struct block_pull *p, struct pull_call *c)
 {
     c->pull = p;
     c->piece = c->piece ?: ufs_piece_new(c->message.length);
-    c->loan = (struct rpc_loan){c->piece ? c->piece->bytes : NULL, c->message.length};
-    c->call.rpc.loan = &c->loan;
+    c->pinned = (struct rpc_pinned_buffers){c->piece ? c->piece->bytes : NULL, c->message.length};
+    c->call.rpc.pinned = &c->pinned;
     p->result = c->piece
                     ? fill_peers_call(p->peers, p->source.worker, &c->call, MSG_block_read, &c->message, p->deadline_ns)
                     : -ENOMEM;

@@ -27,7 +27,7 @@ struct block_pull {
         struct block_pull *pull; /* NULL: it is free */
         struct msg_block_read message;
         struct ufs_piece *piece;
-        struct rpc_loan loan;
+        struct rpc_pinned_buffers pinned;
         uint64_t missed;
     } calls[PULL_CALLS];
     uint64_t patience_ns;

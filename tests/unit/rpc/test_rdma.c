@@ -34,7 +34,7 @@ static int file;
 /* Its index says which part of the content it is about. */
 static struct transfer {
     struct rpc_call call;
-    struct rpc_loan loan;
+    struct rpc_pinned_buffers pinned;
     _Atomic int result;
     enum kind { READ, READ_FILE, READ_HELD, WRITE } kind;
     uint8_t bytes[MIB];
@@ -91,8 +91,8 @@ static int send_call(void *transfer)
 {
     struct transfer *t = transfer;
     const uint64_t index = (uint64_t)(t - transfers);
-    t->loan = (struct rpc_loan){t->kind == WRITE ? NULL : t->bytes, MIB};
-    t->call = (struct rpc_call){on_done, &t->loan};
+    t->pinned = (struct rpc_pinned_buffers){t->kind == WRITE ? NULL : t->bytes, MIB};
+    t->call = (struct rpc_call){on_done, &t->pinned};
     rpc_client_call_body(client, &t->call, MSG_block_read, index, &(uint8_t){t->kind}, 1, content + index,
                          t->kind == WRITE ? MIB : 0, UINT64_MAX);
     return 0;

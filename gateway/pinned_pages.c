@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "gateway/loan.h"
+#include "gateway/pinned_pages.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -17,7 +17,7 @@ struct lent {
     uint64_t end;
 };
 
-struct loan {
+struct pinned_pages {
     struct list link;
     struct account *account;
     struct buf pins; /* struct lent each, oldest first */
@@ -26,14 +26,14 @@ struct loan {
     uint64_t idle_ms, due_ms;
 };
 
-struct loan *loan_new(struct account *a)
+struct pinned_pages *pinned_pages_new(struct account *a)
 {
-    struct loan *l = must_have(malloc(sizeof(*l)));
-    *l = (struct loan){.account = account_ref(a), .socket = -1, .queued = INT_MAX};
+    struct pinned_pages *l = must_have(malloc(sizeof(*l)));
+    *l = (struct pinned_pages){.account = account_ref(a), .socket = -1, .queued = INT_MAX};
     return l;
 }
 
-static void give_back_until(struct loan *l, uint64_t position)
+static void give_back_until(struct pinned_pages *l, uint64_t position)
 {
     struct lent *all = (struct lent *)l->pins.p;
     size_t n = 0;
@@ -43,7 +43,7 @@ static void give_back_until(struct loan *l, uint64_t position)
         memmove(all, all + n, l->pins.n -= n * sizeof(*all));
 }
 
-static void loan_free(struct loan *l)
+static void pinned_pages_free(struct pinned_pages *l)
 {
     give_back_until(l, UINT64_MAX);
     buf_fini(&l->pins);
@@ -53,7 +53,7 @@ static void loan_free(struct loan *l)
 }
 
 /* The pieces of one block have equal pins, and one of those is enough. */
-void loan_add(struct loan *l, void *pin, uint64_t end)
+void pinned_pages_add(struct pinned_pages *l, void *pin, uint64_t end)
 {
     struct lent *last = l->pins.n ? (struct lent *)(l->pins.p + l->pins.n) - 1 : NULL;
     if (last && last->pin == pin) {
@@ -79,10 +79,10 @@ static bool may_be_unread(int socket, bool closing)
     return info.tcpi_state != TCP_CLOSE;
 }
 
-void loan_end(struct loan *l, struct loans *all, int socket, bool closing, uint64_t idle_ms)
+void pinned_pages_end(struct pinned_pages *l, struct pinned_backlog *all, int socket, bool closing, uint64_t idle_ms)
 {
     if (!may_be_unread(socket, closing))
-        return loan_free(l);
+        return pinned_pages_free(l);
     l->idle_ms = idle_ms;
     l->due_ms = clock_ms() + idle_ms;
     if (closing && (l->socket = fcntl(socket, F_DUPFD_CLOEXEC, 0)) >= 0)
@@ -92,14 +92,14 @@ void loan_end(struct loan *l, struct loans *all, int socket, bool closing, uint6
     pthread_mutex_unlock(&all->lock);
 }
 
-void loans_init(struct loans *all)
+void pinned_backlog_init(struct pinned_backlog *all)
 {
     pthread_mutex_init(&all->lock, NULL);
     list_init(&all->list);
 }
 
 /* A client that still takes bytes gets more time. One that does not is reset: the kernel would go on sending without the pins. */
-static bool lasts(struct loan *l, uint64_t now_ms)
+static bool lasts(struct pinned_pages *l, uint64_t now_ms)
 {
     int queued;
     if (l->socket >= 0 && !may_be_unread(l->socket, true))
@@ -115,15 +115,15 @@ static bool lasts(struct loan *l, uint64_t now_ms)
     return now_ms < l->due_ms;
 }
 
-void loans_collect(struct loans *all, uint64_t now_ms)
+void pinned_backlog_collect(struct pinned_backlog *all, uint64_t now_ms)
 {
     pthread_mutex_lock(&all->lock);
     list_for_each_safe (e, &all->list) {
-        struct loan *l = list_entry(e, struct loan, link);
+        struct pinned_pages *l = list_entry(e, struct pinned_pages, link);
         if (now_ms != UINT64_MAX && lasts(l, now_ms))
             continue;
         list_remove(e);
-        loan_free(l);
+        pinned_pages_free(l);
     }
     pthread_mutex_unlock(&all->lock);
 }

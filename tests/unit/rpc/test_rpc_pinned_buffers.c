@@ -12,7 +12,7 @@
 
 static struct rpc_client *client;
 static struct rpc_call call;
-static struct rpc_loan loan;
+static struct rpc_pinned_buffers loan;
 static _Atomic int result;
 static uint8_t *memory, content[BYTES], got[BYTES];
 static int peer;
@@ -26,8 +26,8 @@ static void on_done(struct rpc_call *c, int r, const struct rpc_frame *f)
 static int start_call(void *lends)
 {
     result = 1;
-    call = (struct rpc_call){.done = on_done, .loan = &loan};
-    loan = (struct rpc_loan){.into = lends ? NULL : memory, .into_n = BYTES - 1};
+    call = (struct rpc_call){.done = on_done, .pinned = &loan};
+    loan = (struct rpc_pinned_buffers){.into = lends ? NULL : memory, .into_n = BYTES - 1};
     rpc_client_call_body(client, &call, MSG_block_read, 0, NULL, 0, memory, lends ? BYTES : 0, UINT64_MAX);
     return 0;
 }

@@ -8,17 +8,17 @@
 #include "gateway/account.h"
 
 /* Loans that have ended and may be unread. Any thread. */
-struct loans {
+struct pinned_backlog {
     pthread_mutex_t lock;
     struct list list;
 };
 
-void loans_init(struct loans *all);
+void pinned_backlog_init(struct pinned_backlog *all);
 /* Free those that are read or due by now_ms; with UINT64_MAX all. */
-void loans_collect(struct loans *all, uint64_t now_ms);
+void pinned_backlog_collect(struct pinned_backlog *all, uint64_t now_ms);
 
-struct loan *loan_new(struct account *a);
+struct pinned_pages *pinned_pages_new(struct account *a);
 /* Takes the pin of what is sent next, up to this position of the response. */
-void loan_add(struct loan *l, void *pin, uint64_t end);
+void pinned_pages_add(struct pinned_pages *l, void *pin, uint64_t end);
 /* The client asks again, or the socket is about to be closed. It is due when the client has taken nothing for idle_ms. */
-void loan_end(struct loan *l, struct loans *all, int socket, bool closing, uint64_t idle_ms);
+void pinned_pages_end(struct pinned_pages *l, struct pinned_backlog *all, int socket, bool closing, uint64_t idle_ms);
