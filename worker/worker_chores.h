@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Questions that a worker asks the master now and then: which sessions with descriptors of ours have ended, and which
- * blocks nothing refers to (a sweep over all stored blocks, a page with each heartbeat). Owner: the back loop.
+ * blocks nothing refers to (a sweep over all stored blocks, a page with each heartbeat). Owner: the background loop.
  */
 #pragma once
 

@@ -48,9 +48,9 @@ struct worker {
     struct worker_expiry *expiry;
     struct loop_job refresh; /* of the attachments, for the volumes */
     _Atomic bool refreshing;
-    struct loop *back;
+    struct loop *background;
     struct loop_group *store_loops;
-    struct worker_metrics *back_metrics;
+    struct worker_metrics *background_metrics;
     struct worker_master *master;
     struct worker_chores *chores;
     struct worker_attachments *attachments;
@@ -58,9 +58,9 @@ struct worker {
     struct worker_repair *repair;
     struct worker_audit *audit;
     struct worker_scrub *scrub;
-    bool running, back_running;
-    unsigned stopping; /* filling, and the peers and attachments it reads from: on the back loop */
-    _Atomic bool back_stopped;
+    bool running, background_running;
+    unsigned stopping; /* filling, and the peers and attachments it reads from: on the background loop */
+    _Atomic bool background_stopped;
     char socket[128], advertise[320];
 };
 
@@ -202,7 +202,7 @@ static void attachment_unknown(void *arg)
     if (atomic_exchange(&w->refreshing, true))
         return;
     w->refresh = (struct loop_job){.run = refresh_run};
-    loop_post(w->back, &w->refresh);
+    loop_post(w->background, &w->refresh);
 }
 
 static struct volume_policy policy_of(const struct rec_attachment *a)
@@ -293,18 +293,18 @@ static int make_back(struct worker *w)
     struct loop_options lo = {.name = "back",
                               .backend = (enum loop_backend)w->config.cluster->io,
                               .file_threads = host_defaults()->worker_file_threads};
-    int r = loop_new(&lo, &w->back);
+    int r = loop_new(&lo, &w->background);
     r = r
-            ?: loop_group_new(w->back, &(struct loop_options){"store", lo.backend},
+            ?: loop_group_new(w->background, &(struct loop_options){"store", lo.backend},
                               w->config.options->store_threads ?: host_defaults()->worker_store_loops, &w->store_loops);
     if (r == 0 && w->config.metrics)
-        r = metrics_block_new(w->config.metrics, &worker_metric_set, &w->back_metrics);
+        r = metrics_block_new(w->config.metrics, &worker_metric_set, &w->background_metrics);
     if (r < 0)
         return log_error(r, "start the back loop");
     struct worker_master_options mo = {
         .core = &w->core,
         .cluster = w->config.cluster,
-        .metrics = w->back_metrics,
+        .metrics = w->background_metrics,
         .advertise = w->advertise,
         .socket = w->socket,
         .attachments_changed = attachments_changed,
@@ -313,33 +313,33 @@ static int make_back(struct worker *w)
         .scrub = scrub_state,
         .arg = w,
     };
-    r = worker_master_new(w->back, &mo, &w->master);
-    w->core.back = w->back;
+    r = worker_master_new(w->background, &mo, &w->master);
+    w->core.background = w->background;
     w->core.outcomes = &w->outcomes;
     w->core.master = w->master;
     if (r == 0)
-        r = fill_peers_new(w->back, &w->core, w->master, &w->core.peers);
+        r = fill_peers_new(w->background, &w->core, w->master, &w->core.peers);
     if (r == 0)
-        r = worker_jobs_new(w->back, w->master, w->config.cluster, w->core.options, w->advertise, &w->core.jobs);
+        r = worker_jobs_new(w->background, w->master, w->config.cluster, w->core.options, w->advertise, &w->core.jobs);
     if (r == 0)
-        r = worker_chores_new(w->back, &w->core, w->master, w->back_metrics, &w->chores);
+        r = worker_chores_new(w->background, &w->core, w->master, w->background_metrics, &w->chores);
     if (r == 0)
-        r = worker_attachments_new(w->back, w->master, w->back_metrics, &w->attachments);
-    const struct worker_writeback_options so = {w->back, &w->core, w->master, w->attachments, w->config.cluster};
+        r = worker_attachments_new(w->background, w->master, w->background_metrics, &w->attachments);
+    const struct worker_writeback_options so = {w->background, &w->core, w->master, w->attachments, w->config.cluster};
     if (r == 0)
         r = worker_writeback_new(&so, &w->writeback);
     if (r == 0)
-        r = worker_repair_new(w->back, w->master, &w->core, w->config.cluster, &w->repair);
+        r = worker_repair_new(w->background, w->master, &w->core, w->config.cluster, &w->repair);
     if (r == 0)
-        r = worker_audit_new(w->back, w->master, &w->core, &w->audit);
+        r = worker_audit_new(w->background, w->master, &w->core, &w->audit);
     if (r == 0)
         r = worker_scrub_new(&w->core, w->audit, &w->scrub);
     if (r < 0)
         return r;
     worker_attachments_on_list(w->attachments, attachments_listed, w);
     struct worker_fill_options fo = {
-        .core = &w->core, .master = w->master, .attachments = w->attachments, .metrics = w->back_metrics};
-    return worker_fill_new(w->back, &fo, &w->core.fill);
+        .core = &w->core, .master = w->master, .attachments = w->attachments, .metrics = w->background_metrics};
+    return worker_fill_new(w->background, &fo, &w->core.fill);
 }
 
 int worker_new(const struct worker_config *config, struct worker **ret)
@@ -403,10 +403,10 @@ static int start_master(void *arg)
 int worker_start(struct worker *w)
 {
     worker_reload(w);
-    int r = loop_start(w->back);
+    int r = loop_start(w->background);
     if (r < 0)
         return log_error(r, "start the back loop");
-    w->back_running = true;
+    w->background_running = true;
     r = worker_volumes_start(w->core.volumes);
     if (r < 0)
         return log_error(r, "start the threads of the volumes");
@@ -419,14 +419,14 @@ int worker_start(struct worker *w)
     w->running = true;
     make_advertise(w);
     log_info("worker %016llx listening on %s and %s", (unsigned long long)w->core.worker, w->advertise, w->socket);
-    return loop_call(w->back, start_master, w);
+    return loop_call(w->background, start_master, w);
 }
 
 static void last_stopped(void *arg)
 {
     struct worker *w = arg;
     if (--w->stopping == 0)
-        w->back_stopped = true;
+        w->background_stopped = true;
 }
 
 static void chores_stopped(void *arg)
@@ -450,13 +450,13 @@ static int stop_back(void *arg)
     if (w->master)
         worker_master_stop(w->master, master_stopped, w);
     else
-        w->back_stopped = true;
+        w->background_stopped = true;
     return 0;
 }
 
 static void each_copy_thread(struct worker *w, void (*visit)(struct thread *t))
 {
-    if (!w->back_running)
+    if (!w->background_running)
         return;
     visit(&worker_scrub_thread(w->scrub)->base);
     visit(&worker_audit_thread(w->audit)->base);
@@ -478,15 +478,15 @@ void worker_stop(struct worker *w)
     each_copy_thread(w, thread_stop);
     if (w->running) /* first: a copy into a bucket waits for write-back */
         worker_jobs_stop(w->core.jobs);
-    if (w->back_running)
+    if (w->background_running)
         worker_writeback_stop(w->writeback);
     if (w->running)
         worker_server_stop(w->server, STOP_GRACE_MS);
     if (w->running)
         worker_server_quiet(w->server, STOP_GRACE_MS);
-    if (w->back_running) { /* then what still waits for a fill is told that we stop */
-        loop_call(w->back, stop_back, w);
-        while (!w->back_stopped)
+    if (w->background_running) { /* then what still waits for a fill is told that we stop */
+        loop_call(w->background, stop_back, w);
+        while (!w->background_stopped)
             usleep(1000);
         each_copy_thread(w, thread_join);
         worker_writeback_end(w->writeback);
@@ -496,11 +496,11 @@ void worker_stop(struct worker *w)
     w->running = false;
     if (w->core.volumes)
         worker_volumes_stop(w->core.volumes);
-    if (w->back_running) {
-        loop_stop(w->back);
-        loop_join(w->back);
+    if (w->background_running) {
+        loop_stop(w->background);
+        loop_join(w->background);
     }
-    w->back_running = false;
+    w->background_running = false;
 }
 
 struct worker *worker_free(struct worker *w)
@@ -509,10 +509,10 @@ struct worker *worker_free(struct worker *w)
         return NULL;
     if (w->config.metrics)
         metrics_set_gauges(w->config.metrics, &worker_metric_set, NULL, NULL);
-    if (w->back && !w->back_stopped && !w->back_running && w->master && w->core.fill) {
+    if (w->background && !w->background_stopped && !w->background_running && w->master && w->core.fill) {
         /* Never started: the loop has to run for its objects to end. */
-        if (loop_start(w->back) == 0)
-            w->back_running = true;
+        if (loop_start(w->background) == 0)
+            w->background_running = true;
     }
     worker_stop(w);
     loop_group_free(w->store_loops);
@@ -528,9 +528,9 @@ struct worker *worker_free(struct worker *w)
     worker_jobs_free(w->core.jobs);
     worker_chores_free(w->chores);
     worker_master_free(w->master);
-    if (w->back_metrics)
-        metrics_block_free(w->config.metrics, &worker_metric_set, w->back_metrics);
-    loop_free(w->back);
+    if (w->background_metrics)
+        metrics_block_free(w->config.metrics, &worker_metric_set, w->background_metrics);
+    loop_free(w->background);
     worker_expiry_free(w->expiry);
     worker_history_free(w->core.history);
     host_copies_free(w->core.host_copies);

@@ -81,8 +81,8 @@ static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct
                     void *user)
 {
     struct worker_net *n = user;
-    const struct worker_auth_cache_options o = {
-        n->loop, n->core->back, n->core->master, serve, n, n->core->options->rights_bytes};
+    const struct worker_auth_cache_options o = {n->loop, n->core->background,           n->core->master, serve,
+                                                n,       n->core->options->rights_bytes};
     struct worker_peer *p = calloc(1, sizeof(*p));
     if (!p || worker_auth_cache_new(&o, peer, hello, &p->auth_cache) < 0) {
         free(p);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The under file systems of the attachments, as the leading master describes them. Each is opened when it is first needed.
- * Owner: the back loop.
+ * Owner: the background loop.
  */
 #pragma once
 

@@ -20,16 +20,16 @@ struct worker_core {
     uint64_t life; /* random: another one after each start */
     struct worker_jobs *jobs;
     struct rdma_service *rdma; /* may be NULL */
-    struct loop *back;
-    struct worker_master *master;     /* back loop */
+    struct loop *background;
+    struct worker_master *master;     /* background loop */
     struct worker_volumes *volumes;   /* any thread */
     struct worker_exports *exports;   /* any thread */
     struct worker_history *history;   /* any thread */
     struct worker_fences *fences;     /* any thread */
     struct worker_lost lost;          /* any thread */
     struct worker_fill *fill;         /* worker_fill_want(): any thread */
-    struct worker_outcomes *outcomes; /* back loop */
-    struct fill_peers *peers;         /* back loop */
+    struct worker_outcomes *outcomes; /* background loop */
+    struct fill_peers *peers;         /* background loop */
     struct host_copies *host_copies;  /* any thread */
     struct reader_trees *trees;       /* any thread */
     struct saved_blocks *saved;       /* any thread */
@@ -46,7 +46,7 @@ struct worker_core {
     _Atomic bool expires; /* this worker deletes expired files; any thread */
     _Atomic bool
         drops_missed; /* the master has forgotten some, or a volume has, since the last sweep began; any thread */
-    uint32_t checked; /* incarnation in which all that is here was asked about; back loop */
+    uint32_t checked; /* incarnation in which all that is here was asked about; background loop */
 };
 
 /* Count in a block of metrics that may be missing. */

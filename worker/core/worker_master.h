@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The worker's connection to the leading master: registration, heartbeats, and calls that wait until there is a leader.
- * rpc_leader.h finds the leader. Owner: the back loop.
+ * rpc_leader.h finds the leader. Owner: the background loop.
  *
  *               leader found: register; refused: again, after pauses from 50 ms to 1 s
  *               .------.

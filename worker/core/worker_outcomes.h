@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What this worker gets from stores and from other workers, for its next report (report/outcomes.h). A get counts as slow while somebody
- * waits for it and its first byte is overdue, so a store that hangs shows before any request has ended. Owner: the back loop.
+ * waits for it and its first byte is overdue, so a store that hangs shows before any request has ended. Owner: the background loop.
  */
 #pragma once
 

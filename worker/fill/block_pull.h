@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads chunks of a clean block from another worker, several at a time. Store loops receive and check them. Owner: the back loop. */
+/* Reads chunks of a clean block from another worker, several at a time. Store loops receive and check them. Owner: the background loop. */
 #pragma once
 
 #include "ufs/ufs_piece.h"

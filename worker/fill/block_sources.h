@@ -9,7 +9,7 @@
  *      if the store fails those that were skipped as slow (fill_peers.h)
  *      as a last resort   every worker, if the store has lost a frozen block. Its pin stays behind when the cluster grows
  *
- * Owner: the back loop.
+ * Owner: the background loop.
  */
 #pragma once
 

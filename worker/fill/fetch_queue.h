@@ -3,7 +3,7 @@
  * The queue of all fetches: first those that readers wait for, then read-ahead, then loads. The last two leave the queue only shortly
  * before their store has a connection for them. So a slow store holds neither the slots nor the space that others need.
  *
- * Fetches from peers take no slot, since a peer may need one of ours to answer. Owner: the back loop.
+ * Fetches from peers take no slot, since a peer may need one of ours to answer. Owner: the background loop.
  */
 #pragma once
 

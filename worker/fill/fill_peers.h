@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The other workers, as sources of cached data: the leader's map of them, and connections to those that are needed. A peer that has
- * kept a caller waiting in vain is left out for a while, longer each time. Owner: the back loop.
+ * kept a caller waiting in vain is left out for a while, longer each time. Owner: the background loop.
  */
 #pragma once
 

@@ -13,7 +13,7 @@
  * of a cached file is read. So a large file counts only when its reader has asked for most of that block, and what guessed ones earn is
  * *pending* until that happens to the next missed one. A program that turns to reading headers soon has no credit.
  *
- * Owner: the back loop, but for fill_prefetch_used().
+ * Owner: the background loop, but for fill_prefetch_used().
  */
 #pragma once
 

@@ -76,7 +76,7 @@ static void post_end(struct peer_call *call, int result)
 {
     call->result = result;
     call->job.run = end_posted;
-    loop_post(call->link->core->back, &call->job);
+    loop_post(call->link->core->background, &call->job);
 }
 
 static void on_response(struct rpc_call *rpc, int result, const struct rpc_frame *f)
@@ -104,7 +104,7 @@ static void send_call(struct loop_job *job)
 
 void peer_link_call(struct peer_link *l, struct peer_call *call)
 {
-    assert(call->receive || l->loop == l->core->back);
+    assert(call->receive || l->loop == l->core->background);
     call->link = l;
     call->job.run = send_call;
     if (call->receive)
@@ -138,7 +138,7 @@ static void on_closed(void *arg)
     struct peer_link *l = arg;
     assert(!l->calls);
     l->close_job.run = free_posted;
-    loop_post(l->core->back, &l->close_job);
+    loop_post(l->core->background, &l->close_job);
 }
 
 static void close_here(struct loop_job *job)

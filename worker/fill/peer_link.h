@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A connection to another worker, on the back loop or on a store loop. It ends when the peer is silent. Call it from the back loop. */
+/* A connection to another worker, on the background loop or on a store loop. It ends when the peer is silent. Call it from the background loop. */
 #pragma once
 
 #include "rpc/rpc_client.h"

@@ -26,5 +26,5 @@ void saved_blocks_rebase(struct saved_blocks *s, struct block_store *store, cons
 /* A reader may come before that. If this worker holds the clean block `key` under its written version, rebase it now. BLOCKING. */
 void saved_blocks_adopt(struct saved_blocks *s, struct block_store *store, const struct block_key *key);
 
-/* Send MSG blocks_saved to whom it concerns. On the back loop. */
+/* Send MSG blocks_saved to whom it concerns. On the background loop. */
 void saved_blocks_announce(struct saved_blocks *s, struct fill_peers *peers, const struct wire_list *blocks);

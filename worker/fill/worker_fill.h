@@ -3,7 +3,7 @@
  * Fetches missing content from other workers or the under file system: each chunk once, however many wait for it, in parallel ranges.
  * Each waiting request continues as soon as its chunks are readable. worker/fill/worker_flight.h draws the course.
  *
- * Owner: the back loop; worker_fill_want() from any thread.
+ * Owner: the background loop; worker_fill_want() from any thread.
  */
 #pragma once
 

@@ -16,7 +16,7 @@
  *
  * The files from the top down: worker_fill.c has flights, worker_run.c runs, run_pack.c groups of small ones, worker_direct.c directs,
  * fill_waits.c those who wait.
- * All run on the back loop, which touches no bytes (ufs/ufs_piece.h), except to copy a small file for its reader.
+ * All run on the background loop, which touches no bytes (ufs/ufs_piece.h), except to copy a small file for its reader.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Where the clean content of an inode comes from. The master knows; its responses are cached (the most recently used), and
- * each question is asked once, however many requests wait for it. Owner: the back loop.
+ * each question is asked once, however many requests wait for it. Owner: the background loop.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The jobs that this worker drives (job/job_drive.h), each on a thread of its own. After each heartbeat the worker lists the active
- * jobs, and claims those that have no driver or a silent one. Owner: the back loop.
+ * jobs, and claims those that have no driver or a silent one. Owner: the background loop.
  */
 #pragma once
 

@@ -6,9 +6,9 @@
 #include "worker/core/worker_master.h"
 
 struct copy_thread {
-    struct loop *loop; /* the back loop */
+    struct loop *loop; /* the background loop */
     struct worker_master *master;
-    struct thread base; /* join it after worker_master_stop(), while the back loop still runs */
+    struct thread base; /* join it after worker_master_stop(), while the background loop still runs */
 };
 
 /* So many bytes were moved since began_ns. Rest until that is no more than *rate a second, which may change meanwhile; 0: no limit. */

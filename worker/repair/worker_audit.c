@@ -154,13 +154,13 @@ static void *run(void *arg)
     return NULL;
 }
 
-int worker_audit_new(struct loop *back, struct worker_master *master, struct worker_core *core,
+int worker_audit_new(struct loop *background, struct worker_master *master, struct worker_core *core,
                      struct worker_audit **ret)
 {
     struct worker_audit *a = calloc(1, sizeof(*a));
     if (!a)
         return -ENOMEM;
-    a->thread = (struct copy_thread){.loop = back, .master = master};
+    a->thread = (struct copy_thread){.loop = background, .master = master};
     a->core = core;
     a->requested = true;
     *ret = a;

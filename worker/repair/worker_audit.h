@@ -14,7 +14,7 @@
 struct worker_audit;
 
 /* All arguments are borrowed. Errors: -ENOMEM. */
-int worker_audit_new(struct loop *back, struct worker_master *master, struct worker_core *core,
+int worker_audit_new(struct loop *background, struct worker_master *master, struct worker_core *core,
                      struct worker_audit **ret);
 int worker_audit_start(struct worker_audit *a);
 /* To stop and join it; and to wake it after each heartbeat. */

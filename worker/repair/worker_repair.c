@@ -249,13 +249,13 @@ static void *run(void *arg)
     return NULL;
 }
 
-int worker_repair_new(struct loop *back, struct worker_master *master, struct worker_core *core,
+int worker_repair_new(struct loop *background, struct worker_master *master, struct worker_core *core,
                       const struct cluster_options *cluster, struct worker_repair **ret)
 {
     struct worker_repair *r = calloc(1, sizeof(*r));
     if (!r)
         return -ENOMEM;
-    r->thread = (struct copy_thread){.loop = back, .master = master};
+    r->thread = (struct copy_thread){.loop = background, .master = master};
     r->core = core;
     int e = job_session_masters(cluster, &r->masters);
     if (e < 0)

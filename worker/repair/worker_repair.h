@@ -13,7 +13,7 @@
 struct worker_repair;
 
 /* All arguments are borrowed. Errors: -ENOMEM. */
-int worker_repair_new(struct loop *back, struct worker_master *master, struct worker_core *core,
+int worker_repair_new(struct loop *background, struct worker_master *master, struct worker_core *core,
                       const struct cluster_options *cluster, struct worker_repair **ret);
 int worker_repair_start(struct worker_repair *r);
 /* To wake, stop and join it. */

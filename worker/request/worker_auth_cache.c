@@ -220,7 +220,7 @@ static void process_response(struct loop_job *job)
     free_when_quiet(g);
 }
 
-/* On the back loop, like the next one. They read only what a gate never changes. */
+/* On the background loop, like the next one. They read only what a gate never changes. */
 static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct question *q = container_of(call, struct question, call);
@@ -266,7 +266,7 @@ static void request_capability(struct worker_auth_cache *g, struct rpc_request *
     list_init(&q->waiters);
     list_push_back(&q->waiters, &rpc->link);
     list_push_back(&g->questions, &q->link);
-    loop_post(g->o.back, &q->hop);
+    loop_post(g->o.background, &q->hop);
 }
 
 /* ---- requests ---- */

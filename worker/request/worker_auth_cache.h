@@ -6,7 +6,7 @@
  *
  *      request --> known, and still valid? -- yes --> served, or refused
  *                        | no                              ^
- *                        '--> MSG capability (back loop) --'
+ *                        '--> MSG capability (background loop) --'
  *
  * A key for all files costs one question per connection and period, any other one per file, or per span of the files
  * that catalogs have. While no leader answers, what is known stays
@@ -20,8 +20,8 @@ struct worker_auth_cache; /* opaque */
 struct worker_master;
 
 struct worker_auth_cache_options {
-    struct loop *loop, *back;
-    struct worker_master *master; /* on the back loop */
+    struct loop *loop, *background;
+    struct worker_master *master; /* on the background loop */
     void (*serve)(struct rpc_request *rpc, void *user);
     void *user;
     uint64_t bytes; /* worker.rights_bytes */

@@ -2,7 +2,7 @@
 /*
  * What cv fsck, cv doctor and cv why ask of a worker. The course of block_inspect:
  *
- *      disk thread: read the chunks ──► back loop: fetch some again ──► disk thread: compare ──► answer
+ *      disk thread: read the chunks ──► background loop: fetch some again ──► disk thread: compare ──► answer
  *                                             ▲─────────────────────────────────┘
  *
  * The disk is compared with the checksums in the index, and so is the under file system.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The steps that all requests share: creation, a disk thread, the back loop for missing content, the response. */
+/* The steps that all requests share: creation, a disk thread, the background loop for missing content, the response. */
 #include <assert.h>
 #include <stdlib.h>
 
@@ -230,7 +230,7 @@ void worker_request_work(struct worker_request *q, int (*work)(struct worker_req
     submit(q);
 }
 
-/* ---- the back loop ---------------------------------------------------------------------------------------------- */
+/* ---- the background loop ---------------------------------------------------------------------------------------------- */
 
 /* Other requests have other flags. */
 static uint32_t purpose_of(const struct worker_request *q)

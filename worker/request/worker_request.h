@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * One network loop of a worker and the requests on it. What is in memory is answered on the loop; what may block runs in
- * a disk queue (volume_queue.h) and comes back; what is not here waits for the back loop (worker_fill.h).
+ * a disk queue (volume_queue.h) and comes back; what is not here waits for the background loop (worker_fill.h).
  *
  *      request ──► begin ──► answered
  *                  │   ▲
  *                  ▼   │ result (and again after a pause when something was busy)
- *                disk thread ──► missing chunks ──► back loop ──► disk thread or loop again
+ *                disk thread ──► missing chunks ──► background loop ──► disk thread or loop again
  *
  * worker_net.c takes them from the network and gives them to worker_read.c, worker_open.c, worker_write.c, worker_holes.c,
  * worker_share.c or worker_list.c; worker_request.c has what all of those share.

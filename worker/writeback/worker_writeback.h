@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The worker's part of write-back. For each attachment that writes back it asks the leader for steps and carries them out. It decides
- * nothing and stores nothing. Owner: the back loop. Each line calls those below it:
+ * nothing and stores nothing. Owner: the background loop. Each line calls those below it:
  *
  *      worker_writeback.c   asks for tasks
  *      writeback_task.c     the requests of one task to the store

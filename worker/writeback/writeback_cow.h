@@ -6,7 +6,7 @@
  *      LIVE --+--> COPIED     the upload reads the copy-on-write file
  *             +--> SKIPPED    the store has these bytes already
  *
- * Owner: the back loop.
+ * Owner: the background loop.
  */
 #pragma once
 

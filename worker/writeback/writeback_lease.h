@@ -3,7 +3,7 @@
  * A task and the leader. The task renews its lease while it runs, and cancels its requests when the lease ends. After each read it
  * asks whether a change has spoiled the upload. While it holds a state, it also asks which blocks writers wait for.
  * An early attempt asks whether the file is closed.
- * Owner: the back loop.
+ * Owner: the background loop.
  */
 #pragma once
 

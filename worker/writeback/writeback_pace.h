@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps the uploads of one worker within worker.upload_rate: a leaky bucket, first come, first served. Owner: the back loop. */
+/* Keeps the uploads of one worker within worker.upload_rate: a leaky bucket, first come, first served. Owner: the background loop. */
 #pragma once
 
 #include "base/rate.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The tasks that run for one attachment. Owner: the back loop. */
+/* The tasks that run for one attachment. Owner: the background loop. */
 #pragma once
 
 #include "ufs/ufs_sent.h"

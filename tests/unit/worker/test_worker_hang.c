@@ -561,7 +561,7 @@ TEST(no_chunk_is_sealed_when_a_get_ends_well_after_a_write_has_failed)
     holds_check = true;
     block_io_hook = fail_third_write_late;
     fill_cold(&filling, 1, 0);
-    until(check_waits && loop_call(core->back, result_of_run, NULL) == -CV_NO_SPACE);
+    until(check_waits && loop_call(core->background, result_of_run, NULL) == -CV_NO_SPACE);
     holds_check = false;
     struct answer a = ask_end(&filling);
     ck_error(a.result, -CV_NO_SPACE);
@@ -669,7 +669,7 @@ TEST(the_stop_waits_for_a_thread_that_still_writes)
     hang_take_out(first);
     expect_cached(&stuck, 1);
     ck_ok(-pthread_create(&thread, NULL, stop_worker, NULL));
-    until(loop_call(core->back, is_stopping, NULL));
+    until(loop_call(core->background, is_stopping, NULL));
     ck_assert_int_eq(pthread_tryjoin_np(thread, NULL), EBUSY);
     hang_end();
     pthread_join(thread, NULL);
