@@ -26,7 +26,7 @@
 #include "worker/repair/worker_repair.h"
 #include "worker/repair/worker_scrub.h"
 #include "worker/job/worker_jobs.h"
-#include "worker/worker_chores.h"
+#include "worker/worker_periodic.h"
 #include "worker/core/worker_core.h"
 #include "worker/core/worker_exports.h"
 #include "worker/fill/host_copies.h"
@@ -52,7 +52,7 @@ struct worker {
     struct loop_group *store_loops;
     struct worker_metrics *background_metrics;
     struct worker_master *master;
-    struct worker_chores *chores;
+    struct worker_periodic *periodic;
     struct worker_attachments *attachments;
     struct worker_writeback *writeback;
     struct worker_repair *repair;
@@ -264,7 +264,7 @@ static void beaten(void *arg, const struct msg_worker_heartbeat_response *a)
     struct worker *w = arg;
     fill_peers_note_version(w->core.peers, a->map_version);
     worker_volumes_set_fraction(w->core.volumes, fill_peers_own_fraction(w->core.peers));
-    worker_chores_beat(w->chores);
+    worker_periodic_beat(w->periodic);
     worker_jobs_wake(w->core.jobs);
     if (a->repairs)
         thread_wake(&worker_repair_thread(w->repair)->base);
@@ -284,7 +284,7 @@ static void registered(void *arg, uint64_t map_version)
     if (w->core.incarnation > 1 &&
         w->core.checked < w->core.incarnation) /* restored rows may name blocks that have moved away */
         worker_audit_request(w->audit);
-    worker_chores_registered(w->chores);
+    worker_periodic_registered(w->periodic);
     thread_wake(&worker_audit_thread(w->audit)->base);
 }
 
@@ -322,7 +322,7 @@ static int make_back(struct worker *w)
     if (r == 0)
         r = worker_jobs_new(w->background, w->master, w->config.cluster, w->core.options, w->advertise, &w->core.jobs);
     if (r == 0)
-        r = worker_chores_new(w->background, &w->core, w->master, w->background_metrics, &w->chores);
+        r = worker_periodic_new(w->background, &w->core, w->master, w->background_metrics, &w->periodic);
     if (r == 0)
         r = worker_attachments_new(w->background, w->master, w->background_metrics, &w->attachments);
     const struct worker_writeback_options so = {w->background, &w->core, w->master, w->attachments, w->config.cluster};
@@ -429,7 +429,7 @@ static void last_stopped(void *arg)
         w->background_stopped = true;
 }
 
-static void chores_stopped(void *arg)
+static void periodic_stopped(void *arg)
 {
     struct worker *w = arg;
     w->stopping = 3;
@@ -441,7 +441,7 @@ static void chores_stopped(void *arg)
 static void master_stopped(void *arg)
 {
     struct worker *w = arg;
-    worker_chores_stop(w->chores, chores_stopped, w);
+    worker_periodic_stop(w->periodic, periodic_stopped, w);
 }
 
 static int stop_back(void *arg)
@@ -526,7 +526,7 @@ struct worker *worker_free(struct worker *w)
     worker_writeback_free(w->writeback);
     worker_attachments_free(w->attachments);
     worker_jobs_free(w->core.jobs);
-    worker_chores_free(w->chores);
+    worker_periodic_free(w->periodic);
     worker_master_free(w->master);
     if (w->background_metrics)
         metrics_block_free(w->config.metrics, &worker_metric_set, w->background_metrics);

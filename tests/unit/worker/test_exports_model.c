@@ -446,7 +446,7 @@ static void restart_worker(void)
     ck_ok(worker_exports_open(unit_tempdir(), NULL, &m.core.exports));
 }
 
-/* As worker_chores.c asks the master. */
+/* As worker_periodic.c asks the master. */
 static void check_sessions(void)
 {
     uint64_t sessions[64];

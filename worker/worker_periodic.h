@@ -8,16 +8,16 @@
 #include "worker/core/worker_core.h"
 #include "worker/core/worker_master.h"
 
-struct worker_chores;
+struct worker_periodic;
 
-int worker_chores_new(struct loop *loop, struct worker_core *core, struct worker_master *master,
-                      struct worker_metrics *metrics, struct worker_chores **ret);
+int worker_periodic_new(struct loop *loop, struct worker_core *core, struct worker_master *master,
+                        struct worker_metrics *metrics, struct worker_periodic **ret);
 
 /* Registered, perhaps with a master of a later incarnation: then ask about all stored blocks at once, page after page. */
-void worker_chores_registered(struct worker_chores *c);
+void worker_periodic_registered(struct worker_periodic *c);
 /* A heartbeat was answered. */
-void worker_chores_beat(struct worker_chores *c);
+void worker_periodic_beat(struct worker_periodic *c);
 
 /* The master is stopped already. stopped() runs, perhaps from in here, when nothing is under way. */
-void worker_chores_stop(struct worker_chores *c, void (*stopped)(void *arg), void *arg);
-struct worker_chores *worker_chores_free(struct worker_chores *c);
+void worker_periodic_stop(struct worker_periodic *c, void (*stopped)(void *arg), void *arg);
+struct worker_periodic *worker_periodic_free(struct worker_periodic *c);

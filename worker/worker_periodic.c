@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "worker/worker_chores.h"
+#include "worker/worker_periodic.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -24,7 +24,7 @@
 #define PAGE           ((int)REPLICAS_FOUND_MAX)
 #define REQUEST_MS     10000
 
-struct worker_chores {
+struct worker_periodic {
     struct loop *loop;
     struct worker_core *core;
     struct worker_master *master;
@@ -58,7 +58,7 @@ struct worker_chores {
     void *stopped_arg;
 };
 
-static void stopped_when_quiet(struct worker_chores *c)
+static void stopped_when_quiet(struct worker_periodic *c)
 {
     if (!c->stopped || c->requesting_sessions || c->requesting_blocks)
         return;
@@ -70,14 +70,14 @@ static void stopped_when_quiet(struct worker_chores *c)
 
 static int release_work(void *arg)
 {
-    struct worker_chores *c = arg;
+    struct worker_periodic *c = arg;
     int r = 0;
     for (uint32_t i = 0; r == 0 && i < c->session_count; i++)
         r = worker_exports_session_ended(c->core->exports, c->sessions[i]);
     return r;
 }
 
-static void sessions_over(struct worker_chores *c)
+static void sessions_over(struct worker_periodic *c)
 {
     c->requesting_sessions = false;
     stopped_when_quiet(c);
@@ -85,7 +85,7 @@ static void sessions_over(struct worker_chores *c)
 
 static void released(struct io_op *op, int result)
 {
-    struct worker_chores *c = container_of(op, struct worker_chores, sessions_op);
+    struct worker_periodic *c = container_of(op, struct worker_periodic, sessions_op);
     if (result < 0)
         log_warn(result, "release the files of ended sessions");
     sessions_over(c);
@@ -93,7 +93,7 @@ static void released(struct io_op *op, int result)
 
 static void on_sessions_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
-    struct worker_chores *c = container_of(call, struct worker_chores, sessions_call);
+    struct worker_periodic *c = container_of(call, struct worker_periodic, sessions_call);
     struct msg_sessions_check_response a;
     if (result == 0)
         result = msg_sessions_check_response_decode(f->body, f->header.body_len, &a);
@@ -108,7 +108,7 @@ static void on_sessions_response(struct worker_call *call, int result, const str
     io_work(c->loop, &c->sessions_op, release_work, c, released);
 }
 
-static void query_sessions(struct worker_chores *c)
+static void query_sessions(struct worker_periodic *c)
 {
     uint8_t ids[8 * SESSIONS_MAX];
     uint32_t n = worker_exports_sessions(c->core->exports, c->after, c->sessions, SESSIONS_MAX);
@@ -126,10 +126,10 @@ static void query_sessions(struct worker_chores *c)
 
 static int left_work(void *arg)
 {
-    return worker_exports_sweep(((struct worker_chores *)arg)->core->exports);
+    return worker_exports_sweep(((struct worker_periodic *)arg)->core->exports);
 }
 
-static void free_left_files(struct worker_chores *c)
+static void free_left_files(struct worker_periodic *c)
 {
     struct block_store_status status;
     worker_volumes_status(c->core->volumes, &status);
@@ -141,16 +141,16 @@ static void free_left_files(struct worker_chores *c)
 
 /* ---- orphans ---------------------------------------------------------------------------------------------------- */
 
-static void next_page(struct worker_chores *c);
+static void next_page(struct worker_periodic *c);
 
 /* A later incarnation has begun since all was asked about: what was given up with the log of the former one must be found
  * before anybody writes on it, so there are no pauses (the master waits for that with new grants). */
-static bool is_urgent(const struct worker_chores *c)
+static bool is_urgent(const struct worker_periodic *c)
 {
     return c->core->incarnation > 1 && c->core->checked < c->core->incarnation;
 }
 
-static void begin_sweep(struct worker_chores *c)
+static void begin_sweep(struct worker_periodic *c)
 {
     c->sweeping = true;
     c->unfinished = c->for_space = false;
@@ -160,7 +160,7 @@ static void begin_sweep(struct worker_chores *c)
 }
 
 /* Only the worker that uploads a file hears at once that it is saved. None hears that its replica has moved, and a failover loses drops. */
-static bool is_short_of_space(const struct worker_chores *c)
+static bool is_short_of_space(const struct worker_periodic *c)
 {
     struct block_store_status status;
     uint64_t dirty_bytes;
@@ -170,7 +170,7 @@ static bool is_short_of_space(const struct worker_chores *c)
     return dirty_bytes && worker_volumes_free_space(c->core->volumes) < little;
 }
 
-static void begin_sweep_for_space(struct worker_chores *c)
+static void begin_sweep_for_space(struct worker_periodic *c)
 {
     c->sweeping = c->for_space = c->hurries = true;
     c->unfinished = true; /* it does not count as a check of all blocks */
@@ -178,7 +178,7 @@ static void begin_sweep_for_space(struct worker_chores *c)
     c->cursor = (struct block_cursor){0};
 }
 
-static void page_over(struct worker_chores *c, bool go_on)
+static void page_over(struct worker_periodic *c, bool go_on)
 {
     c->requesting_blocks = false;
     if (!go_on) {
@@ -195,7 +195,7 @@ static void page_over(struct worker_chores *c, bool go_on)
 }
 
 /* There is no page more. */
-static void sweep_over(struct worker_chores *c)
+static void sweep_over(struct worker_periodic *c)
 {
     c->swept = true;
     if (!c->unfinished && c->core->checked < c->sweeping_in) {
@@ -254,7 +254,7 @@ static int carry_out(struct worker_volumes *v, void *arg)
 }
 
 /* Files disappear while a worker is stopped, so its first sweep looks for each of them. */
-static void search_for_loss(struct worker_chores *c, struct block_info *b, enum block_verdict verdict)
+static void search_for_loss(struct worker_periodic *c, struct block_info *b, enum block_verdict verdict)
 {
     bool checks = verdict == BLOCK_KEEP && b->dirty && !c->swept;
     if (b->lost || verdict == BLOCK_GIVEN_UP ||
@@ -264,7 +264,7 @@ static void search_for_loss(struct worker_chores *c, struct block_info *b, enum 
 
 static int drop_work(void *arg)
 {
-    struct worker_chores *c = arg;
+    struct worker_periodic *c = arg;
     c->dropped = c->given_up = 0;
     for (int i = 0; i < c->found; i++) {
         enum block_verdict verdict = c->verdicts[i];
@@ -284,7 +284,7 @@ static int drop_work(void *arg)
 
 static void drop_done(struct io_op *op, int result)
 {
-    struct worker_chores *c = container_of(op, struct worker_chores, blocks_op);
+    struct worker_periodic *c = container_of(op, struct worker_periodic, blocks_op);
     WORKER_COUNT(c->metrics, orphans, c->dropped);
     WORKER_COUNT(c->metrics, given_up, c->given_up);
     if (c->dropped)
@@ -294,7 +294,7 @@ static void drop_done(struct io_op *op, int result)
 
 static void on_blocks_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
-    struct worker_chores *c = container_of(call, struct worker_chores, blocks_call);
+    struct worker_periodic *c = container_of(call, struct worker_periodic, blocks_call);
     struct msg_blocks_check_response a;
     if (result == 0)
         result = msg_blocks_check_response_decode(f->body, f->header.body_len, &a);
@@ -320,7 +320,7 @@ static int read_lineage(struct worker_volumes *v, void *arg)
     return r < 0 ? r : block_lineage_get(worker_route_store(route), &key, &t->lineage);
 }
 
-static int list_page(struct worker_chores *c)
+static int list_page(struct worker_periodic *c)
 {
     for (;;) {
         int n = worker_volumes_walk(c->core->volumes, &c->cursor, c->page, PAGE), written = 0;
@@ -336,7 +336,7 @@ static int list_page(struct worker_chores *c)
 
 static int page_work(void *arg)
 {
-    struct worker_chores *c = arg;
+    struct worker_periodic *c = arg;
     int n = list_page(c);
     for (int i = 0; i < n; i++) {
         struct traced t = {c->page[i]};
@@ -349,7 +349,7 @@ static int page_work(void *arg)
     return n;
 }
 
-static void request_verdicts(struct worker_chores *c)
+static void request_verdicts(struct worker_periodic *c)
 {
     struct msg_blocks_check q = {.worker = c->core->worker};
     struct buf list = {0};
@@ -368,7 +368,7 @@ static void request_verdicts(struct worker_chores *c)
 
 static void on_offer_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
-    struct worker_chores *c = container_of(call, struct worker_chores, blocks_call);
+    struct worker_periodic *c = container_of(call, struct worker_periodic, blocks_call);
     if (c->stopped || (result < 0 && result != -CV_UNKNOWN_MESSAGE))
         page_over(c, false);
     else
@@ -376,7 +376,7 @@ static void on_offer_response(struct worker_call *call, int result, const struct
 }
 
 /* Restored masters learn first which blocks were only repaired since the backup. They would give those up otherwise. */
-static void offer_repaired(struct worker_chores *c)
+static void offer_repaired(struct worker_periodic *c)
 {
     struct buf list cleanup(buf_fini) = {0};
     uint32_t n = 0;
@@ -399,7 +399,7 @@ static void offer_repaired(struct worker_chores *c)
 
 static void page_done(struct io_op *op, int result)
 {
-    struct worker_chores *c = container_of(op, struct worker_chores, blocks_op);
+    struct worker_periodic *c = container_of(op, struct worker_periodic, blocks_op);
     c->found = result;
     if (result < 0 || c->stopped)
         page_over(c, false);
@@ -409,7 +409,7 @@ static void page_done(struct io_op *op, int result)
         offer_repaired(c);
 }
 
-static void next_page(struct worker_chores *c)
+static void next_page(struct worker_periodic *c)
 {
     c->page_in = c->core->incarnation;
     c->requesting_blocks = true;
@@ -418,7 +418,7 @@ static void next_page(struct worker_chores *c)
 
 /* ---- the beat --------------------------------------------------------------------------------------------------- */
 
-void worker_chores_beat(struct worker_chores *c)
+void worker_periodic_beat(struct worker_periodic *c)
 {
     if (c->stopped)
         return;
@@ -437,7 +437,7 @@ void worker_chores_beat(struct worker_chores *c)
         next_page(c);
 }
 
-void worker_chores_registered(struct worker_chores *c)
+void worker_periodic_registered(struct worker_periodic *c)
 {
     c->rest = min(c->rest, (uint32_t)FAILOVER_REST);
     if (!c->stopped && !c->sweeping && is_urgent(c)) {
@@ -446,10 +446,10 @@ void worker_chores_registered(struct worker_chores *c)
     }
 }
 
-int worker_chores_new(struct loop *loop, struct worker_core *core, struct worker_master *master,
-                      struct worker_metrics *metrics, struct worker_chores **ret)
+int worker_periodic_new(struct loop *loop, struct worker_core *core, struct worker_master *master,
+                        struct worker_metrics *metrics, struct worker_periodic **ret)
 {
-    struct worker_chores *c = calloc(1, sizeof(*c));
+    struct worker_periodic *c = calloc(1, sizeof(*c));
     if (!c)
         return -ENOMEM;
     c->loop = loop;
@@ -460,14 +460,14 @@ int worker_chores_new(struct loop *loop, struct worker_core *core, struct worker
     return 0;
 }
 
-void worker_chores_stop(struct worker_chores *c, void (*stopped)(void *arg), void *arg)
+void worker_periodic_stop(struct worker_periodic *c, void (*stopped)(void *arg), void *arg)
 {
     c->stopped = stopped;
     c->stopped_arg = arg;
     stopped_when_quiet(c);
 }
 
-struct worker_chores *worker_chores_free(struct worker_chores *c)
+struct worker_periodic *worker_periodic_free(struct worker_periodic *c)
 {
     free(c);
     return NULL;
