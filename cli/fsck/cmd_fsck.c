@@ -42,7 +42,7 @@ static int check(struct fsck *k)
     progress_start(&p->progress, k->cli, "fsck", stderr);
     r = fsck_walk(k);
     r = r < 0 ? r : fsck_links(k);
-    r = r < 0 ? r : fsck_stray_blocks(k);
+    r = r < 0 ? r : fsck_leftover_blocks(k);
     if (r < 0)
         p->error = r;
     thread_pool_fini(&p->pool);

@@ -104,7 +104,7 @@ char *fsck_join(const char *directory, struct text name);
 
 int fsck_walk(struct fsck *k);
 int fsck_links(struct fsck *k);
-int fsck_stray_blocks(struct fsck *k);
+int fsck_leftover_blocks(struct fsck *k);
 /* Find the paths of findings that came from tables. */
 int fsck_name_findings(struct fsck *k);
 

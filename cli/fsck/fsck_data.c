@@ -405,7 +405,7 @@ static int check_held(struct fsck *k, const struct rec_worker *worker, uint64_t 
     return 0;
 }
 
-int fsck_stray_blocks(struct fsck *k)
+int fsck_leftover_blocks(struct fsck *k)
 {
     struct buf body cleanup(buf_fini) = {0};
     int r = 0;

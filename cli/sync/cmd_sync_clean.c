@@ -9,7 +9,7 @@
 #include "client/rpc/client_query.h"
 
 /* The strays of one attachment: rec_listed_object. A directory follows its segments. */
-struct strays {
+struct orphan_keys {
     struct rec_writeback_attachment attachment;
     struct buf keys;
     uint32_t count;
@@ -17,7 +17,7 @@ struct strays {
 
 struct clean {
     struct sync_view view;
-    struct strays *all;
+    struct orphan_keys *all;
     uint32_t count;
     uint64_t found, deleted;
 };
@@ -47,16 +47,17 @@ static int send_command(struct clean *c, const struct msg_writeback_strays *m, s
     return r ?: msg_writeback_strays_response_decode(body->p, body->n, ret);
 }
 
-static int find(struct clean *c, struct strays *s, struct text directory)
+static int find(struct clean *c, struct orphan_keys *s, struct text directory)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_writeback_strays_response page = {0};
     do {
-        const struct msg_writeback_strays m = {cli_head(), s->attachment.attachment, STRAYS_LIST, directory, page.next};
+        const struct msg_writeback_strays m = {cli_head(), s->attachment.attachment, ORPHAN_KEYS_LIST, directory,
+                                               page.next};
         int r = send_command(c, &m, &body, &page);
         if (r < 0)
             return r;
-        rec_for_each (listed_object, o, &page.strays) {
+        rec_for_each (listed_object, o, &page.orphan_keys) {
             r = is_directory(&o) && !directory.n ? find(c, s, o.key) : 0;
             if (r < 0 || (r = rec_listed_object_append(&s->keys, &o)) < 0)
                 return r;
@@ -72,7 +73,7 @@ static int print(const struct clean *c)
     static const struct out_column columns[] = {
         {"uri", OUT_TEXT}, {"key", OUT_TEXT}, {"bytes", OUT_SIZE}, {"modified", OUT_TIME}};
     struct out *o = cli_flow(c->view.cli, columns, array_size(columns));
-    for (const struct strays *s = c->all; s < c->all + c->count; s++) {
+    for (const struct orphan_keys *s = c->all; s < c->all + c->count; s++) {
         const struct wire_list keys = wire_list_of(&s->keys, s->count);
         rec_for_each (listed_object, k, &keys) {
             out_text_of(o, s->attachment.uri);
@@ -85,7 +86,7 @@ static int print(const struct clean *c)
 }
 
 /* The keys of one request are deleted at once, so directories get requests of their own. */
-static int delete_keys(struct clean *c, const struct strays *s, bool directories)
+static int delete_keys(struct clean *c, const struct orphan_keys *s, bool directories)
 {
     struct buf batch cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
     const struct wire_list keys = wire_list_of(&s->keys, s->count);
@@ -94,14 +95,14 @@ static int delete_keys(struct clean *c, const struct strays *s, bool directories
         struct msg_writeback_strays_response a;
         if (is_directory(&o) == directories && rec_listed_object_append(&batch, &o) == 0)
             count++;
-        if ((--left && count < STRAYS_DELETE_KEYS) || !count)
+        if ((--left && count < ORPHAN_KEYS_PER_DELETE) || !count)
             continue;
-        const struct msg_writeback_strays m = {cli_head(), s->attachment.attachment, STRAYS_DELETE,
+        const struct msg_writeback_strays m = {cli_head(), s->attachment.attachment, ORPHAN_KEYS_DELETE,
                                                .keys = wire_list_of(&batch, count)};
         int r = send_command(c, &m, &body, &a);
         if (r < 0)
             return r;
-        c->deleted += a.strays.count;
+        c->deleted += a.orphan_keys.count;
         batch.n = count = 0;
     }
     return 0;
@@ -121,7 +122,7 @@ static bool user_agrees(const struct clean *c)
 static int delete_all(struct clean *c)
 {
     int r = 0;
-    for (const struct strays *s = c->all; r == 0 && s < c->all + c->count; s++)
+    for (const struct orphan_keys *s = c->all; r == 0 && s < c->all + c->count; s++)
         r = delete_keys(c, s, false) ?: delete_keys(c, s, true);
     if (r < 0)
         return cli_fail(c->view.cli, r, "cv doctor buckets", "delete the stray keys");

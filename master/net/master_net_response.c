@@ -155,7 +155,7 @@ static int complete_response(struct net_request *q, struct buf *texts)
     case MASTER_OP_capability: return master_keys_end_capability(q->net, &q->base.meta, texts);
     case MASTER_OP_attachment_list: return mask_attachments(q, &a->attachment_list, texts);
     case MASTER_OP_writeback_strays:
-        if (q->base.meta.message.writeback_strays.command == STRAYS_DELETE)
+        if (q->base.meta.message.writeback_strays.command == ORPHAN_KEYS_DELETE)
             master_writeback_recount(o->writeback);
         return 0;
     case MASTER_OP_attachment_add:

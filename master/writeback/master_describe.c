@@ -261,8 +261,8 @@ static void request_staged(struct master_describe *d)
 {
     const struct msg_writeback_strays *msg = &d->request->message.writeback_strays;
     d->staged = (struct master_staged){d->ufs, msg->attachment, staged_done, d->requester.deadline_ns};
-    if (msg->command == STRAYS_DELETE)
-        master_staged_delete(&d->staged, &d->request->response.writeback_strays.strays);
+    if (msg->command == ORPHAN_KEYS_DELETE)
+        master_staged_delete(&d->staged, &d->request->response.writeback_strays.orphan_keys);
     else
         master_staged_list(&d->staged, msg->directory, msg->after);
 }

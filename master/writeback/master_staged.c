@@ -20,14 +20,14 @@ struct staged_deletion {
 static void finish(struct master_staged *s, int result)
 {
     s->result = result;
-    s->page.strays = wire_list_of(&s->keys, s->page.strays.count);
+    s->page.orphan_keys = wire_list_of(&s->keys, s->page.orphan_keys.count);
     s->page.next = (struct text){(const char *)s->last.p, s->full ? (uint32_t)s->last.n : 0};
     s->done(s);
 }
 
 static int begin(struct master_staged *s, struct ufs **ret)
 {
-    s->keys.n = s->page.strays.count = 0;
+    s->keys.n = s->page.orphan_keys.count = 0;
     s->full = false;
     return master_ufs_of(s->ufs, s->attachment, ret);
 }
@@ -35,7 +35,7 @@ static int begin(struct master_staged *s, struct ufs **ret)
 static int add(struct master_staged *s, const struct rec_listed_object *o)
 {
     int r = rec_listed_object_append(&s->keys, o);
-    s->page.strays.count += r == 0;
+    s->page.orphan_keys.count += r == 0;
     return r;
 }
 
@@ -48,7 +48,7 @@ static int take_entry(struct ufs_op *op, const struct ufs_entry *e)
     const int order = text_compare((struct text){e->key.p, min(e->key.n, staging.n)}, staging);
     if (order != 0)
         return order > 0 ? ENOUGH : 0;
-    s->full = s->page.strays.count == STRAYS_PAGE_KEYS;
+    s->full = s->page.orphan_keys.count == ORPHAN_KEYS_PER_PAGE;
     if (s->full)
         return ENOUGH;
     const struct rec_listed_object o = {e->key, text_of(e->identity.etag),

@@ -11,7 +11,7 @@
 #include "base/log.h"
 #include "base/thread.h"
 #include "master/core/master_metrics.h"
-#include "master/writeback/master_strays.h"
+#include "master/writeback/master_orphan_keys.h"
 #include "master/writeback/sync_db.h"
 #include "wire/writeback_flags.h"
 
@@ -37,7 +37,7 @@ struct master_writeback {
     int error;          /* of sync.db, as last logged */
     bool db_current;    /* it has the summary, and nothing is pending */
     struct meta_request request;
-    struct master_strays strays;
+    struct master_orphan_keys orphan_keys;
     struct pass passes[META_ATTACHMENTS_MAX]; /* in the order of the summary */
 
     pthread_mutex_t lock;        /* guards what follows */
@@ -130,7 +130,7 @@ static void tick(struct master_writeback *m, struct wire_list reports)
 {
     bool changed = renew_summary(m), lost = m->db && sync_db_is_lost(m->db);
     const struct wire_list attachments = wire_list_of(&m->summary, m->attachment_count);
-    master_strays_advance(&m->strays, &attachments, &m->request);
+    master_orphan_keys_advance(&m->orphan_keys, &attachments, &m->request);
     if (m->db_current && !changed && !lost && !reports.count)
         return;
     if (lost)
@@ -173,9 +173,9 @@ int master_writeback_start(struct master_core *core, struct master_ufs *ufs, con
     if (!m)
         return -ENOMEM;
     m->core = core;
-    m->strays.core = core;
-    m->strays.ufs = ufs;
-    m->strays.thread = &m->thread;
+    m->orphan_keys.core = core;
+    m->orphan_keys.ufs = ufs;
+    m->orphan_keys.thread = &m->thread;
     snprintf(m->path, sizeof(m->path), "%s/sync.db", dir);
     meta_request_init(&m->request);
     pthread_mutex_init(&m->lock, NULL);
@@ -197,7 +197,7 @@ struct master_writeback *master_writeback_free(struct master_writeback *m)
 {
     if (!m)
         return NULL;
-    master_strays_fini(&m->strays);
+    master_orphan_keys_fini(&m->orphan_keys);
     sync_db_free(m->db);
     meta_request_fini(&m->request);
     buf_fini(&m->reports);
@@ -208,7 +208,7 @@ struct master_writeback *master_writeback_free(struct master_writeback *m)
 
 void master_writeback_recount(struct master_writeback *m)
 {
-    master_strays_outdate(&m->strays);
+    master_orphan_keys_outdate(&m->orphan_keys);
     thread_wake(&m->thread);
 }
 
@@ -253,7 +253,7 @@ struct problems {
     struct buf *list;
     uint32_t count;
     const struct pass *pass; /* of the next attachment; NULL: the asker gets no paths */
-    const struct master_strays *strays;
+    const struct master_orphan_keys *orphan_keys;
 };
 
 static void add_problem(struct problems *p, const struct rec_writeback_attachment *attachment, const char *code,
@@ -288,15 +288,16 @@ static void add_problems(void *arg, const struct rec_writeback_attachment *attac
         add_problem(arg, attachment, "UPGRADE_UNFINISHED",
                     "a job that forks can leave the bucket without a checkpoint, and one blocked file can stop all "
                     "uploads; to mend that: cv upgrade finish");
-    const uint64_t strays = master_strays_of(p->strays, attachment->attachment);
-    snprintf(detail, sizeof(detail), "staging keys that no file owns: %" PRIu64 "; to see them: cv sync clean", strays);
-    if (strays)
+    const uint64_t orphan_keys = master_orphan_keys_of(p->orphan_keys, attachment->attachment);
+    snprintf(detail, sizeof(detail), "staging keys that no file owns: %" PRIu64 "; to see them: cv sync clean",
+             orphan_keys);
+    if (orphan_keys)
         add_problem(arg, attachment, "STRAY_KEYS", detail);
 }
 
 uint32_t master_writeback_problems(struct master_writeback *m, bool paths, struct buf *list)
 {
-    struct problems p = {list, 0, paths ? m->passes : NULL, &m->strays};
+    struct problems p = {list, 0, paths ? m->passes : NULL, &m->orphan_keys};
     master_writeback_each(m, add_problems, &p);
     return p.count;
 }
@@ -315,5 +316,5 @@ void master_writeback_gauges(struct master_writeback *m, struct master_gauges *g
 {
     g->unsaved_objects = g->unsaved_bytes = g->unsaved_blocked = g->unsaved_paused = g->unsaved_old = 0;
     master_writeback_each(m, add_gauges, g);
-    g->stray_keys = (int64_t)master_strays_total(&m->strays);
+    g->stray_keys = (int64_t)master_orphan_keys_total(&m->orphan_keys);
 }

@@ -94,7 +94,7 @@ static int take_owned(struct page *p, struct text value)
     if (p->owner.inode.inode == id)
         return 0;
     int r = fsck_read_inode(p->u, id, &p->owner);
-    if (r < 0 || !fsck_is_stray(p->table, &p->owner))
+    if (r < 0 || !fsck_is_leftover(p->table, &p->owner))
         return r;
     return add(p, &(struct rec_fsck_row){.damage = DAMAGE_ROWS_STRAY, .inode = p->owner.inode});
 }

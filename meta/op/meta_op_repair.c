@@ -16,9 +16,9 @@
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback_fsck.h"
 
-#define STRAY_ROWS_MAX 4000u /* of one table in one request */
-#define DEPTH_MAX      2048u
-#define REPAIR_ROWS    (4 + DROP_LINK_ROWS)
+#define LEFTOVER_ROWS_MAX 4000u /* of one table in one request */
+#define DEPTH_MAX         2048u
+#define REPAIR_ROWS       (4 + DROP_LINK_ROWS)
 
 struct repair {
     struct run *u;
@@ -161,38 +161,39 @@ static void list_orphan(struct repair *p)
 /* --- rows of an inode that is gone -------------------------------------------------------------------------------------- */
 
 /* See them, or remove them. */
-static int stray_rows(struct run *u, enum meta_table table, struct text prefix, bool remove)
+static int leftover_rows(struct run *u, enum meta_table table, struct text prefix, bool remove)
 {
     struct scan s;
     struct text k, value;
     uint8_t key[META_KEY_MAX];
-    int r = scan_init(&s, u, table, prefix, prefix.n, STRAY_ROWS_MAX, true);
-    for (uint32_t n = 0; r == 0 && n < STRAY_ROWS_MAX && (r = scan_next(&s, &k, &value)) == 0; n++)
+    int r = scan_init(&s, u, table, prefix, prefix.n, LEFTOVER_ROWS_MAX, true);
+    for (uint32_t n = 0; r == 0 && n < LEFTOVER_ROWS_MAX && (r = scan_next(&s, &k, &value)) == 0; n++)
         if (remove)
             put_no_row(u, table, key_of(memcpy(key, k.p, k.n), k.n));
     scan_fini(&s);
     return r == -ENODATA ? 0 : r;
 }
 
-static int stray_content(struct repair *p, bool remove)
+static int leftover_content(struct repair *p, bool remove)
 {
     uint8_t key[META_KEY_MAX];
-    int r = stray_rows(p->u, META_TABLE_extent, key_of(key, meta_key_inode(p->inode.id, key)), remove);
-    return r < 0 ? r
-                 : stray_rows(p->u, META_TABLE_xattr, key_of(key, meta_key_xattr(p->inode.id, TEXT(""), key)), remove);
+    int r = leftover_rows(p->u, META_TABLE_extent, key_of(key, meta_key_inode(p->inode.id, key)), remove);
+    return r < 0
+               ? r
+               : leftover_rows(p->u, META_TABLE_xattr, key_of(key, meta_key_xattr(p->inode.id, TEXT(""), key)), remove);
 }
 
 static int remove_rows(struct repair *p)
 {
-    const uint32_t rows = 2 * STRAY_ROWS_MAX + 2;
+    const uint32_t rows = 2 * LEFTOVER_ROWS_MAX + 2;
     uint8_t key[META_KEY_MAX];
-    if (!fsck_is_stray(META_TABLE_orphan, &p->now))
+    if (!fsck_is_leftover(META_TABLE_orphan, &p->now))
         return -ESTALE;
-    int r = p->inode.mode ? 0 : stray_content(p, false);
+    int r = p->inode.mode ? 0 : leftover_content(p, false);
     if (r < 0 || p->u->dry || (r = put_reserve(p->u, rows, (uint64_t)rows * META_KEY_MAX)) < 0)
         return r;
     if (!p->inode.mode) {
-        (void)stray_content(p, true); /* without memory some stay for the next pass */
+        (void)leftover_content(p, true); /* without memory some stay for the next pass */
         inline_drop(p->u, &p->inode);
     }
     put_no_row(p->u, META_TABLE_orphan, orphan_key(p->inode.id, key));

@@ -103,7 +103,7 @@ int fsck_judge_name(struct run *u, struct text value, struct rec_fsck_row *ret)
     return 0;
 }
 
-bool fsck_is_stray(enum meta_table table, const struct rec_fsck_row *owner)
+bool fsck_is_leftover(enum meta_table table, const struct rec_fsck_row *owner)
 {
     return !owner->damage &&
            (!owner->inode.mode || (table == META_TABLE_orphan && !(owner->inode.flags & FSCK_DELETED)));
@@ -111,7 +111,7 @@ bool fsck_is_stray(enum meta_table table, const struct rec_fsck_row *owner)
 
 /* --- rows that are judged by their keys --------------------------------------------------------------------------------- */
 
-static int trash_is_stray(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
+static int trash_is_leftover(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
 {
     uint8_t inode_key[META_KEY_MAX];
     struct meta_trash_row row;
@@ -126,7 +126,7 @@ static int trash_is_stray(struct run *u, struct text key, struct text value, uin
 }
 
 /* A job's record and its pages are stray unless that record can be read. */
-static int job_is_stray(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
+static int job_is_leftover(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
 {
     uint8_t own[META_KEY_MAX];
     struct meta_record_row row;
@@ -143,9 +143,9 @@ static int job_is_stray(struct run *u, struct text key, struct text value, uint6
 }
 
 static const struct fsck_keyed keyed[] = {
-    {META_TABLE_trash, DAMAGE_TRASH_STRAY, trash_is_stray},
-    {META_TABLE_record, DAMAGE_JOB_STRAY, job_is_stray},
-    {META_TABLE_writeback, DAMAGE_SYNC_STRAY, writeback_fsck_is_stray},
+    {META_TABLE_trash, DAMAGE_TRASH_STRAY, trash_is_leftover},
+    {META_TABLE_record, DAMAGE_JOB_STRAY, job_is_leftover},
+    {META_TABLE_writeback, DAMAGE_SYNC_STRAY, writeback_fsck_is_leftover},
     {META_TABLE_counters, DAMAGE_SYNC_COUNT, writeback_fsck_is_miscounted},
 };
 

@@ -19,7 +19,7 @@ int fsck_judge_inode(struct run *u, uint64_t id, struct text value, struct rec_f
 int fsck_judge_name(struct run *u, struct text value, struct rec_fsck_row *ret);
 
 /* Whether a row of this table is left over, given what is known of the inode in its key. */
-bool fsck_is_stray(enum meta_table table, const struct rec_fsck_row *owner);
+bool fsck_is_leftover(enum meta_table table, const struct rec_fsck_row *owner);
 
 /* A table whose rows are judged and repaired one at a time, by their keys. */
 struct fsck_keyed {

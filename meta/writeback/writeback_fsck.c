@@ -64,7 +64,7 @@ int writeback_fsck_requeue(struct run *u, struct meta_inode *i)
 
 /* --- from a row to its inode ---------------------------------------------------------------------------------------- */
 
-int writeback_fsck_is_stray(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
+int writeback_fsck_is_leftover(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
 {
     const uint32_t attachment = get_be32(key.p + 1);
     const uint8_t keyspace = (uint8_t)key.p[WRITEBACK_ATTACHMENT_PREFIX];

@@ -12,7 +12,7 @@ int writeback_fsck_is_forgotten(struct run *u, const struct meta_inode *i);
 int writeback_fsck_requeue(struct run *u, struct meta_inode *i);
 
 /* Is this row of the table writeback left over? */
-int writeback_fsck_is_stray(struct run *u, struct text key, struct text value, uint64_t *ret_inode);
+int writeback_fsck_is_leftover(struct run *u, struct text key, struct text value, uint64_t *ret_inode);
 
 /* Does this row of the table counter row differ from its queue? Only a queue that one request can read is counted. */
 int writeback_fsck_is_miscounted(struct run *u, struct text key, struct text value, uint64_t *ret_inode);

@@ -81,13 +81,13 @@ enum writeback_command {
     WRITEBACK_FLUSH_PART, /* the same for one path, so the logs elsewhere keep their delay. inode: a log at that path, or 0 */
 };
 
-enum strays_command {
-    STRAYS_LIST = 1,
-    STRAYS_CHECK,  /* asks no store */
-    STRAYS_DELETE, /* each only while it has its listed identity */
+enum orphan_keys_command {
+    ORPHAN_KEYS_LIST = 1,
+    ORPHAN_KEYS_CHECK,  /* asks no store */
+    ORPHAN_KEYS_DELETE, /* each only while it has its listed identity */
 };
-#define STRAYS_PAGE_KEYS   500u
-#define STRAYS_DELETE_KEYS 32u /* in one request */
+#define ORPHAN_KEYS_PER_PAGE   500u
+#define ORPHAN_KEYS_PER_DELETE 32u /* in one request */
 
 enum writeback_state { WRITEBACK_WAITING = 1, WRITEBACK_OPEN, WRITEBACK_ACTIVE, WRITEBACK_BLOCKED };
 

@@ -14,7 +14,7 @@
 #include "worker/writeback/writeback_cow.h"
 #include "worker/writeback/writeback_task.h"
 
-#define STRAYS_MAX 64u /* open uploads that one task aborts */
+#define ORPHAN_UPLOADS_MAX 64u /* open uploads that one task aborts */
 
 struct task {
     struct list link;
@@ -58,10 +58,10 @@ struct task {
         void (*uploaded)(struct ufs_upload *up);
         void (*deleted)(struct task *t);
     } segments;
-    bool may_have_strays; /* uploads of this step that no row names */
-    unsigned strays;
-    uint64_t strays_until_ns; /* none of ours began later; since 1970 */
-    char stray_id[UFS_UPLOAD_ID_MAX];
+    bool may_have_orphan_uploads; /* uploads of this step that no row names */
+    unsigned orphan_uploads;
+    uint64_t orphan_uploads_until_ns; /* none of ours began later; since 1970 */
+    char orphan_upload_id[UFS_UPLOAD_ID_MAX];
     uint8_t outcome;
     int error;
     char key[4096 + 2], message[400];

@@ -115,7 +115,7 @@ static void segments_listed(struct ufs_op *op)
 static void list_segments(struct task *t, struct ufs *u)
 {
     char prefix[UFS_SEGMENT_KEY_SIZE];
-    t->segments.key[0] = t->stray_id[0] = '\0';
+    t->segments.key[0] = t->orphan_upload_id[0] = '\0';
     ufs_list(u, &t->op, ufs_segments_prefix(t->what.key, prefix), TEXT(""), 1, false, segment_listed, segments_listed);
 }
 
@@ -127,7 +127,7 @@ static void upload_aborted(struct ufs_op *op)
 
 static void abort_listed(struct task *t, struct ufs *u)
 {
-    const struct ufs_write w = {UFS_WRITE_ABORT, text_of(t->segments.key), .upload_id = text_of(t->stray_id)};
+    const struct ufs_write w = {UFS_WRITE_ABORT, text_of(t->segments.key), .upload_id = text_of(t->orphan_upload_id)};
     ufs_write(u, &t->op, &w, upload_aborted);
 }
 
@@ -137,14 +137,15 @@ static int upload_listed(struct ufs_op *op, const struct ufs_open_upload *upload
     char bytes[UFS_SEGMENT_KEY_SIZE];
     const struct text prefix = ufs_segments_prefix(t->what.key, bytes);
     if (upload->key.n > prefix.n && memcmp(upload->key.p, prefix.p, prefix.n) == 0 && take_key(t, upload->key))
-        snprintf(t->stray_id, sizeof(t->stray_id), TEXT_FMT, TEXT_ARG(upload->id));
+        snprintf(t->orphan_upload_id, sizeof(t->orphan_upload_id), TEXT_FMT, TEXT_ARG(upload->id));
     return 0;
 }
 
 static void uploads_listed(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
-    task_with_store(t, t->stray_id[0] && t->strays++ < STRAYS_MAX ? abort_listed : list_segments);
+    task_with_store(t,
+                    t->orphan_upload_id[0] && t->orphan_uploads++ < ORPHAN_UPLOADS_MAX ? abort_listed : list_segments);
 }
 
 static void list_uploads(struct task *t, struct ufs *u)
@@ -152,7 +153,7 @@ static void list_uploads(struct task *t, struct ufs *u)
     char prefix[UFS_SEGMENT_KEY_SIZE];
     const struct ufs_write w = {UFS_WRITE_LIST_UPLOADS, ufs_segments_prefix(t->what.key, prefix),
                                 .each_upload = upload_listed};
-    t->stray_id[0] = '\0';
+    t->orphan_upload_id[0] = '\0';
     ufs_write(u, &t->op, &w, uploads_listed);
 }
 

@@ -36,32 +36,32 @@ static int upload_listed(struct ufs_op *op, const struct ufs_open_upload *upload
 {
     struct task *t = container_of(op, struct task, op);
     if (!text_equal(upload->key, text_of(t->key)) || upload->begun_ns + SKEW_NS < t->what.begun_ns ||
-        upload->begun_ns > t->strays_until_ns + SKEW_NS)
+        upload->begun_ns > t->orphan_uploads_until_ns + SKEW_NS)
         return 0;
-    t->may_have_strays = t->stray_id[0]; /* there is more than one */
-    snprintf(t->stray_id, sizeof(t->stray_id), TEXT_FMT, TEXT_ARG(upload->id));
+    t->may_have_orphan_uploads = t->orphan_upload_id[0]; /* there is more than one */
+    snprintf(t->orphan_upload_id, sizeof(t->orphan_upload_id), TEXT_FMT, TEXT_ARG(upload->id));
     return 0;
 }
 
 static void list_uploads(struct task *t, struct ufs *u)
 {
     const struct ufs_write w = {UFS_WRITE_LIST_UPLOADS, text_of(t->key), .each_upload = upload_listed};
-    t->may_have_strays = false;
+    t->may_have_orphan_uploads = false;
     ufs_write(u, &t->op, &w, on_response);
 }
 
-static void abort_stray(struct task *t, struct ufs *u)
+static void abort_orphan_upload(struct task *t, struct ufs *u)
 {
-    const struct ufs_write w = {UFS_WRITE_ABORT, text_of(t->key), .upload_id = text_of(t->stray_id)};
+    const struct ufs_write w = {UFS_WRITE_ABORT, text_of(t->key), .upload_id = text_of(t->orphan_upload_id)};
     ufs_write(u, &t->op, &w, on_response);
-    t->stray_id[0] = '\0';
+    t->orphan_upload_id[0] = '\0';
 }
 
 static void go_on(struct task *t)
 {
-    if (t->stray_id[0])
-        task_with_store(t, abort_stray);
-    else if (t->may_have_strays && t->what.begun_ns && t->strays++ < STRAYS_MAX)
+    if (t->orphan_upload_id[0])
+        task_with_store(t, abort_orphan_upload);
+    else if (t->may_have_orphan_uploads && t->what.begun_ns && t->orphan_uploads++ < ORPHAN_UPLOADS_MAX)
         task_with_store(t, list_uploads);
     else
         task_end(t, t->outcome);
@@ -70,6 +70,6 @@ static void go_on(struct task *t)
 void task_sweep_and_end(struct task *t, enum writeback_outcome outcome)
 {
     t->outcome = (uint8_t)outcome;
-    memcpy(t->stray_id, t->upload.upload_id, sizeof(t->stray_id));
+    memcpy(t->orphan_upload_id, t->upload.upload_id, sizeof(t->orphan_upload_id));
     go_on(t);
 }

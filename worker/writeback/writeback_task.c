@@ -152,8 +152,8 @@ static void upload_begun(struct ufs_upload *up)
 {
     struct task *t = container_of(up, struct task, upload);
     t->parts.n = t->parts_reported = 0;
-    t->may_have_strays = true; /* libcurl repeats a request by itself if a used connection breaks */
-    t->strays_until_ns = clock_wall_ns();
+    t->may_have_orphan_uploads = true; /* libcurl repeats a request by itself if a used connection breaks */
+    t->orphan_uploads_until_ns = clock_wall_ns();
     task_renew(t);
 }
 
@@ -667,8 +667,8 @@ static void begin(struct task *t, struct ufs *u)
     }
     guard_copy(t, u);
     t->copies_parts = ufs_abilities(u) & UFS_CAN_COPY_PARTS;
-    t->may_have_strays = !bad && (t->what.flags & WRITEBACK_AGAIN || t->began_early) &&
-                         (t->what.size > t->part_bytes || t->upload.in_parts);
+    t->may_have_orphan_uploads = !bad && (t->what.flags & WRITEBACK_AGAIN || t->began_early) &&
+                                 (t->what.size > t->part_bytes || t->upload.in_parts);
     if (t->what.flags & WRITEBACK_EARLY)
         return begin_early(t, u);
     if (!bad && directory && t->what.flags & WRITEBACK_IF_MISSING)
@@ -696,7 +696,7 @@ int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeba
     (void)rec_writeback_task_decode(t->bytes.p, t->bytes.n, &t->what);
     t->tasks = tasks;
     t->began_ns = clock_ns();
-    t->strays_until_ns = clock_wall_ns();
+    t->orphan_uploads_until_ns = clock_wall_ns();
     t->expect = identity_of(&what->expect);
     t->base = identity_of(&what->base);
     t->previous = identity_of(&what->previous);

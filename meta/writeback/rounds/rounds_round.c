@@ -235,7 +235,7 @@ static int cutoff_page(struct page *p)
 /* --- sending -------------------------------------------------------------------------------------------------------- */
 
 /* Has damage taken the inode or the row of this member? It would hold the round for ever. Returns 1 or 0. */
-static int is_stray(struct run *u, struct writeback_place place)
+static int is_leftover(struct run *u, struct writeback_place place)
 {
     struct writeback_item t;
     int r = writeback_item_read(&t, u, place.b);
@@ -248,7 +248,7 @@ static int follow_members(struct page *p)
     struct meta_writeback_counters counters = writeback_counters(p->u, p->attachment);
     int r = page_read(p, KEYSPACE_MEMBER, (struct writeback_place){counters.round_from, 0});
     const struct writeback_place first = p->count > 0 ? p->places[0] : (struct writeback_place){0};
-    if (r < 0 || (first.b && (r = is_stray(p->u, first)) < 0))
+    if (r < 0 || (first.b && (r = is_leftover(p->u, first)) < 0))
         return r;
     const uint64_t stage = first.a >> STAGE_SHIFT, stage_before = counters.round_from >> STAGE_SHIFT;
     const bool fails = r || stage == STAGE_STUCK || (counters.round_spoiled && (!stage || stage == STAGE_UNMARK));

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "master/writeback/master_strays.h"
+#include "master/writeback/master_orphan_keys.h"
 
 #include "base/clock.h"
 #include "wire/writeback_flags.h"
@@ -11,20 +11,20 @@
 
 static void on_response(struct master_staged *staged)
 {
-    struct master_strays *s = container_of(staged, struct master_strays, staged);
+    struct master_orphan_keys *s = container_of(staged, struct master_orphan_keys, staged);
     s->responded = true;
     thread_wake(s->thread);
 }
 
 static void list_page(struct loop_job *job)
 {
-    struct master_strays *s = container_of(job, struct master_strays, job);
+    struct master_orphan_keys *s = container_of(job, struct master_orphan_keys, job);
     master_staged_list(&s->staged, TEXT(""), (struct text){(const char *)s->after.p, (uint32_t)s->after.n});
 }
 
 /* ---- one search ---- */
 
-static void search_begin(struct master_strays *s, struct stray_count *c)
+static void search_begin(struct master_orphan_keys *s, struct orphan_key_count *c)
 {
     s->searched = c;
     s->found = s->after.n = 0;
@@ -35,14 +35,14 @@ static void search_begin(struct master_strays *s, struct stray_count *c)
     loop_post(master_ufs_loop(s->ufs), &s->job);
 }
 
-static void search_go_on(struct master_strays *s, struct meta_request *q)
+static void search_go_on(struct master_orphan_keys *s, struct meta_request *q)
 {
-    struct stray_count *c = s->searched;
+    struct orphan_key_count *c = s->searched;
     const struct text next = s->staged.page.next;
     const struct msg_writeback_strays check = {
-        .attachment = c->attachment, .command = STRAYS_CHECK, .keys = s->staged.page.strays};
+        .attachment = c->attachment, .command = ORPHAN_KEYS_CHECK, .keys = s->staged.page.orphan_keys};
     int r = s->staged.result ?: master_core_read(s->core, q, MSG_writeback_strays, &check);
-    s->found += r == 0 ? q->response.writeback_strays.strays.count : 0;
+    s->found += r == 0 ? q->response.writeback_strays.orphan_keys.count : 0;
     s->after.n = 0;
     if (r == 0 && next.n && (r = buf_append(&s->after, next.p, next.n)) == 0)
         return loop_post(master_ufs_loop(s->ufs), &s->job);
@@ -55,7 +55,7 @@ static void search_go_on(struct master_strays *s, struct meta_request *q)
 
 /* ---- all attachments ---- */
 
-static uint32_t place_of(const struct master_strays *s, uint32_t attachment)
+static uint32_t place_of(const struct master_orphan_keys *s, uint32_t attachment)
 {
     uint32_t n = 0;
     while (n < array_size(s->counts) && s->counts[n].attachment != attachment)
@@ -63,7 +63,7 @@ static uint32_t place_of(const struct master_strays *s, uint32_t attachment)
     return n;
 }
 
-static void follow(struct master_strays *s, const struct wire_list *attachments)
+static void follow(struct master_orphan_keys *s, const struct wire_list *attachments)
 {
     bool stays[META_ATTACHMENTS_MAX] = {0};
     rec_for_each (writeback_attachment, m, attachments) {
@@ -73,14 +73,15 @@ static void follow(struct master_strays *s, const struct wire_list *attachments)
         s->counts[n].attachment = m.attachment;
         stays[n] = true;
     }
-    for (struct stray_count *c = s->counts; c < s->counts + array_size(stays); c++)
+    for (struct orphan_key_count *c = s->counts; c < s->counts + array_size(stays); c++)
         if (c->attachment && !stays[c - s->counts]) {
             c->keys = c->due_ns = c->pause_ns = 0;
             c->attachment = 0;
         }
 }
 
-void master_strays_advance(struct master_strays *s, const struct wire_list *attachments, struct meta_request *q)
+void master_orphan_keys_advance(struct master_orphan_keys *s, const struct wire_list *attachments,
+                                struct meta_request *q)
 {
     if (atomic_exchange(&s->responded, false))
         search_go_on(s, q);
@@ -89,7 +90,7 @@ void master_strays_advance(struct master_strays *s, const struct wire_list *atta
     follow(s, attachments);
     const uint64_t now = clock_ns();
     const bool outdated = atomic_exchange(&s->outdated, false);
-    for (struct stray_count *c = s->counts; c < s->counts + array_size(s->counts); c++) {
+    for (struct orphan_key_count *c = s->counts; c < s->counts + array_size(s->counts); c++) {
         if (outdated && c->keys) /* more deletions may follow */
             c->due_ns = now + NS_PER_S / 2;
         if (c->attachment && c->due_ns <= now && !s->searched)
@@ -97,18 +98,18 @@ void master_strays_advance(struct master_strays *s, const struct wire_list *atta
     }
 }
 
-void master_strays_outdate(struct master_strays *s)
+void master_orphan_keys_outdate(struct master_orphan_keys *s)
 {
     s->outdated = true;
 }
 
-uint64_t master_strays_of(const struct master_strays *s, uint32_t attachment)
+uint64_t master_orphan_keys_of(const struct master_orphan_keys *s, uint32_t attachment)
 {
     const uint32_t n = place_of(s, attachment);
     return n < array_size(s->counts) ? s->counts[n].keys : 0;
 }
 
-uint64_t master_strays_total(const struct master_strays *s)
+uint64_t master_orphan_keys_total(const struct master_orphan_keys *s)
 {
     uint64_t sum = 0;
     for (size_t n = 0; n < array_size(s->counts); n++)
@@ -116,7 +117,7 @@ uint64_t master_strays_total(const struct master_strays *s)
     return sum;
 }
 
-void master_strays_fini(struct master_strays *s)
+void master_orphan_keys_fini(struct master_orphan_keys *s)
 {
     master_staged_fini(&s->staged);
     buf_fini(&s->after);

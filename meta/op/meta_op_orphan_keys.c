@@ -14,7 +14,7 @@ static struct text staging_name(struct text key)
 }
 
 /* A user may have made a file of such a name, and version 0.4 imported some. 1 or 0. */
-static int is_stray(struct run *u, uint64_t top, struct text key)
+static int is_orphan_key(struct run *u, uint64_t top, struct text key)
 {
     const struct text name = staging_name(key);
     struct meta_dentry d;
@@ -26,13 +26,13 @@ static int is_stray(struct run *u, uint64_t top, struct text key)
 }
 
 /* It keeps going without a row, so that all are fetched at once. */
-static int read_strays(struct run *u, uint32_t attachment, const struct wire_list *keys, struct wire_list *ret)
+static int read_orphan_keys(struct run *u, uint32_t attachment, const struct wire_list *keys, struct wire_list *ret)
 {
     const uint64_t top = registry_find(&u->m->attachments, attachment)->attachment.inode;
     uint32_t count = 0, mark = texts_mark(u);
     int missing = 0;
     rec_for_each (listed_object, o, keys) {
-        int r = is_stray(u, top, o.key);
+        int r = is_orphan_key(u, top, o.key);
         texts_release(u, mark);
         count += r > 0;
         r = r > 0 ? rec_listed_object_append(&u->q->data, &o) : r;
@@ -53,14 +53,14 @@ int op_writeback_strays(struct run *u)
         return -EPERM;
     if (!writeback_is_on(u, msg->attachment))
         return -ENOENT;
-    if (msg->command < STRAYS_LIST || msg->command > STRAYS_DELETE ||
-        msg->keys.count > (msg->command == STRAYS_DELETE ? STRAYS_DELETE_KEYS : STRAYS_PAGE_KEYS) ||
+    if (msg->command < ORPHAN_KEYS_LIST || msg->command > ORPHAN_KEYS_DELETE ||
+        msg->keys.count > (msg->command == ORPHAN_KEYS_DELETE ? ORPHAN_KEYS_PER_DELETE : ORPHAN_KEYS_PER_PAGE) ||
         max(msg->directory.n, msg->after.n) >= META_UFS_AT_MAX ||
         (msg->directory.n && (!staging_name(msg->directory).n || msg->directory.p[msg->directory.n - 1] != '/')))
         return -EINVAL;
-    int r = read_strays(u, msg->attachment, staged ? &staged->strays : &msg->keys, &a->strays);
+    int r = read_orphan_keys(u, msg->attachment, staged ? &staged->orphan_keys : &msg->keys, &a->orphan_keys);
     a->next = staged ? staged->next : TEXT("");
-    if (r < 0 || staged || msg->command == STRAYS_CHECK)
+    if (r < 0 || staged || msg->command == ORPHAN_KEYS_CHECK)
         return r;
     u->q->unlisted = (struct meta_unlisted){.attachment = msg->attachment};
     return -CV_NOT_LISTED; /* the daemon deletes those of a->strays */

@@ -10,13 +10,13 @@
 #include "master/writeback/master_staged.h"
 
 /* Zero it, and set the first three. */
-struct master_strays {
+struct master_orphan_keys {
     struct master_core *core;
     struct master_ufs *ufs;
     struct thread *thread; /* is woken when the store has answered */
 
     /* Private. */
-    struct stray_count {
+    struct orphan_key_count {
         _Atomic uint32_t attachment; /* 0: unused */
         _Atomic uint64_t keys;
         uint64_t due_ns, pause_ns;
@@ -29,8 +29,9 @@ struct master_strays {
 };
 
 /* attachments: rec_writeback_attachment; none unless we lead. q: for its questions. Never waits for a store. */
-void master_strays_advance(struct master_strays *s, const struct wire_list *attachments, struct meta_request *q);
-void master_strays_outdate(struct master_strays *s);                           /* any thread: some may be gone */
-uint64_t master_strays_of(const struct master_strays *s, uint32_t attachment); /* any thread */
-uint64_t master_strays_total(const struct master_strays *s);                   /* any thread */
-void master_strays_fini(struct master_strays *s);                              /* after the thread ufs has ended */
+void master_orphan_keys_advance(struct master_orphan_keys *s, const struct wire_list *attachments,
+                                struct meta_request *q);
+void master_orphan_keys_outdate(struct master_orphan_keys *s); /* any thread: some may be gone */
+uint64_t master_orphan_keys_of(const struct master_orphan_keys *s, uint32_t attachment); /* any thread */
+uint64_t master_orphan_keys_total(const struct master_orphan_keys *s);                   /* any thread */
+void master_orphan_keys_fini(struct master_orphan_keys *s); /* after the thread ufs has ended */
