@@ -170,21 +170,23 @@ int curvine_readlink(struct curvine *cv, const char *path, char *out, size_t siz
     return r;
 }
 
+/* if_removed: the result if the directory is gone. */
 static int list(struct curvine *cv, const struct curvine_caller *caller, uint64_t inode, const char *after,
-                int (*each)(const struct curvine_dirent *entry, void *arg), void *arg)
+                int if_removed, int (*each)(const struct curvine_dirent *entry, void *arg), void *arg)
 {
     struct client_listing l cleanup(client_listing_fini) = {.cv = cv, .caller = caller, .inode = inode};
     int r;
     strncpy(l.name, after, sizeof(l.name) - 1); /* no name is longer, so these bytes decide */
-    while ((r = client_listing_next(&l)) > 0 && (r = each(l.entry, arg)) == 0)
-        continue;
-    return min(r, 0);
+    while ((r = client_listing_next(&l)) > 0)
+        if ((r = each(l.entry, arg)) != 0)
+            return min(r, 0);
+    return r == -ESTALE ? if_removed : r;
 }
 
 int curvine_list(struct curvine *cv, uint64_t inode, int (*each)(const struct curvine_dirent *entry, void *arg),
                  void *arg)
 {
-    return list(cv, NULL, inode, "", each, arg);
+    return list(cv, NULL, inode, "", -ESTALE, each, arg);
 }
 
 int curvine_list_path(struct curvine *cv, const struct curvine_caller *caller, const char *path, const char *after,
@@ -192,5 +194,5 @@ int curvine_list_path(struct curvine *cv, const struct curvine_caller *caller, c
 {
     struct curvine_request q = {.op = CURVINE_GETATTR, .caller = caller, .path = path, .path_flags = CURVINE_FOLLOW};
     int r = curvine_run(cv, &q);
-    return r < 0 ? r : list(cv, caller, q.attr.inode, after ? after : "", each, arg);
+    return r < 0 ? r : list(cv, caller, q.attr.inode, after ? after : "", 0, each, arg);
 }

@@ -545,6 +545,17 @@ TEST(a_call_by_path_follows_a_name_that_is_replaced_between_its_steps)
     close_both();
 }
 
+TEST(a_directory_that_is_removed_after_its_path_was_resolved_is_empty)
+{
+    int count = 0;
+    open_both();
+    master.replacements = -1;
+    ck_ok(curvine_list_path(cv, NULL, "/d", NULL, count_entry, &count));
+    ck_assert_int_eq(curvine_list(cv, 10, count_entry, &count), -ESTALE);
+    ck_assert_int_eq(count, 0);
+    close_both();
+}
+
 TEST(paths_are_resolved_with_dots_and_symlinks)
 {
     open_both();
