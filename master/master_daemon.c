@@ -156,7 +156,7 @@ static int make_threads(struct master *m)
     };
     r = master_applier_new(&m->core, &so, &m->applier);
     if (r < 0)
-        return log_error(r, "start the scribe (journal socket %s)", m->journal_socket);
+        return log_error(r, "start the apply thread (journal socket %s)", m->journal_socket);
     r = master_import_core_new(&m->core, m->applier, master_ufs_loop(m->ufs), &m->import_core);
     if (r < 0)
         return r;
@@ -295,7 +295,7 @@ int master_start(struct master *m)
     snprintf(m->status.address, sizeof(m->status.address), "%s:%u", m->config.options->listen, master_port(m));
     log_info("listening on %s and %s", m->status.address, m->socket);
     r = master_applier_start(m->applier);
-    return r < 0 ? log_error(r, "start the scribe thread") : 0;
+    return r < 0 ? log_error(r, "start the apply thread") : 0;
 }
 
 int master_wait_ready(struct master *m, uint32_t timeout_ms)
