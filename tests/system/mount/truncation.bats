@@ -97,7 +97,7 @@ static struct {
 static int is_overtaker;
 static void *respond_late(void *fd)
 {
-    while (access(HERE "/late", F_OK) == 0)
+    for (int i = 0; access(HERE "/late", F_OK) == 0 && (i < 40 || access(HERE "/brief", F_OK) != 0); i++)
         usleep(10000);
     write((long)fd, &late, late.head.len);
     return NULL;
@@ -243,10 +243,10 @@ begin_late_call() { # PYTHON
     until_ok 20 test -e late
 }
 
-# The same call, but its caller stalls for only half a second: within the fault model.
+# The same call, but its caller stalls for 0.4 s at most: within the fault model.
 begin_brief_call() { # PYTHON
+    touch brief
     begin_late_call "$1"
-    start waker sh -c 'sleep 0.5; rm -f late'
 }
 
 end_late_call() {
@@ -379,8 +379,8 @@ waits_if_overtaken() { # PYTHON
     echo new >"$B/new"
     exec 6<"$A/f" 9<>"$B/f"
     cover
-    python3 -c 'import os; os.ftruncate(9, 131072 + 100)'
     begin_brief_call "$1"
+    python3 -c 'import os; os.ftruncate(9, 131072 + 100)'
     gets_no_zeros 131072 none 8192
     end_late_call
 }
@@ -415,7 +415,7 @@ END
     waits_if_overtaken "import ctypes, fcntl; fcntl.fcntl(6, fcntl.F_SETFL, os.O_DIRECT); ctypes.CDLL('./aio.so').read_512(6)"
 }
 
-# The reader lowers the size only when it wakes up, half a second after its response.
+# The reader lowers the size only when it wakes up, 0.4 s after its response.
 waits_for_reader() { # PYTHON that would overtake it
     needs_new_kernel
     needs_root "to cover a mount"
@@ -425,12 +425,12 @@ waits_for_reader() { # PYTHON that would overtake it
     cover
     shorten $((131072 + 50))
     python3 - "$1" <<'END'
-import concurrent.futures, os, sys, threading, time
+import concurrent.futures, os, sys, time
+open("brief", "w").close()
 open("delay", "w").close()
 reading = concurrent.futures.ThreadPoolExecutor().submit(os.pread, 7, 200, 131072)
 while not os.path.exists("late") and not reading.done():
     time.sleep(0.001)
-threading.Timer(0.5, os.unlink, ["late"]).start()
 exec(sys.argv[1])
 assert reading.result() == open("content", "rb").read()[131072:], "WRONG: zeros beyond the end"
 END
