@@ -29,6 +29,7 @@
  *      cli_help.c      help                              cli_say.c  results, what failed
  *      cli_which.c     which cluster is meant, and how messages name it
  *      cli_commands.c  the table of commands, and of habits
+ *      units.c         numbers without a unit
  *      out/            tables and records in their four forms
  */
 #pragma once

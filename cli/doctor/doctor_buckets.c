@@ -6,11 +6,13 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "attachment/attachment_staleness.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/doctor/doctor.h"
 #include "cli/rpc/connect.h"
+#include "cli/units.h"
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
 
@@ -105,6 +107,25 @@ static void report(struct doctor *d, const struct rec_attachment *m, struct tria
                    TEXT_ARG(m->path), TEXT_ARG(m->uri), good, n);
 }
 
+/* Whoever wrote max_staleness=60 meant seconds, and pays for a thousand times as many listings. */
+static void check_staleness(struct doctor *d, const struct rec_attachment *m)
+{
+    char value[32], action[600];
+    uint64_t ms;
+    rec_for_each (attachment_param, p, &m->params) {
+        snprintf(value, sizeof(value), TEXT_FMT, TEXT_ARG(p.value));
+        if (!text_equal(p.name, TEXT(ATTACHMENT_STALENESS)) || !unit_is_missing(value) ||
+            parse_staleness_ms(p.value, &ms) < 0 || ms >= 1000)
+            continue;
+        snprintf(action, sizeof(action),
+                 "cv mount update :%s --param " ATTACHMENT_STALENESS "=%" PRIu64 "s, or %" PRIu64 "ms",
+                 SHELL_TEXT(m->path), ms, ms);
+        doctor_say(d, DOCTOR_WARNING, action,
+                   ":" TEXT_FMT " has " ATTACHMENT_STALENESS "=%" PRIu64 ", which counts milliseconds",
+                   TEXT_ARG(m->path), ms);
+    }
+}
+
 static void try_all(struct doctor *d, const struct cluster_survey *l, const struct wire_list *attachments)
 {
     struct trial *trials cleanup(freep) =
@@ -122,6 +143,8 @@ static void try_all(struct doctor *d, const struct cluster_survey *l, const stru
     rec_for_each (attachment, m, attachments)
         if (m.uri.n)
             report(d, &m, trials + (size_t)d->seen * each, each);
+    rec_for_each (attachment, m, attachments)
+        check_staleness(d, &m);
     if (!started)
         doctor_say(d, DOCTOR_OK, NULL, "none is attached");
 }

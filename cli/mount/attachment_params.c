@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/mount/attachment_params.h"
+#include "cli/units.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -130,6 +131,18 @@ static void note_twice(struct attachment_params *p, struct text name, const char
             snprintf(p->twice, sizeof(p->twice), TEXT_FMT, TEXT_ARG(name));
 }
 
+static void warn_of_unit(struct text name, const char *value)
+{
+    static const char *const times[] = {ATTACHMENT_STALENESS, "max_dirty_age", "fence"};
+    char what[64];
+    snprintf(what, sizeof(what), TEXT_FMT "=", TEXT_ARG(name));
+    for (size_t i = 0; i < array_size(times); i++)
+        if (text_equal(name, text_of(times[i])))
+            unit_warn_of_time(what, value);
+    if (text_equal(name, TEXT("max_dirty")) || text_equal(name, TEXT(ATTACHMENT_EVICT)))
+        unit_warn_of_size(what, value);
+}
+
 int attachment_params_add(struct attachment_params *p, const char *scheme, const char *setting, const char *from,
                           char *why, size_t size)
 {
@@ -169,6 +182,10 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
         snprintf(why, size, "%s: expected %s", setting, expected);
         return -EINVAL;
     }
+    if (text_equal(name, TEXT(ATTACHMENT_TTL)) && unit_resembles_months(equals + 1)) {
+        snprintf(why, size, "%s: expected " UNIT_EXPECTED, setting);
+        return -EINVAL;
+    }
     if (store_prices_set(&(struct store_prices){0}, name, text_of(equals + 1)) < 0) {
         snprintf(
             why, size,
@@ -192,6 +209,7 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
         note_twice(p, name, equals + 1, from);
         return 0;
     }
+    warn_of_unit(name, equals + 1);
     int r = add(p, name, equals + 1, from);
     if (r < 0)
         snprintf(why, size, "too many parameters");

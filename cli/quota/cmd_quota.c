@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/quota/quota.h"
+#include "cli/units.h"
 
 static int show(const struct quota_command *c, bool wait)
 {
@@ -36,6 +37,7 @@ int cmd_quota_set(struct cli *cli, int argc, char **argv)
             return cli_expected(cli, f, "a number above 0, or none");
     if (argc != 1)
         return cli_usage(cli, "expected one directory");
+    unit_warn_of_size("--bytes ", cli_value(cli, "bytes") ?: "");
     int status = quota_open(&c, argv[0]);
     if (status == CLI_OK)
         status = quota_change(&c, flags, bytes, files);

@@ -9,6 +9,7 @@
 #include "cli/progress/interrupt.h"
 #include "cli/progress/progress.h"
 #include "cli/trash/trash.h"
+#include "cli/units.h"
 #include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 #include "wire/writeback_flags.h"
@@ -122,6 +123,9 @@ int cmd_trash_purge(struct cli *cli, int argc, char **argv)
         return status;
     if (argc != 1)
         return cli_usage(cli, "expected one path; :/ means everything");
+    const struct flag *age = t.dry_run ? NULL : cli_flag(cli, "older-than");
+    if (age && (unit_is_missing(age->value) || unit_resembles_months(age->value)))
+        return cli_expected(cli, age, UNIT_EXPECTED);
     status = trash_open(&t, argv[0]);
     if (status != CLI_OK || t.dry_run)
         return status == CLI_OK ? list(&t) : status;
@@ -137,15 +141,36 @@ int cmd_trash_purge(struct cli *cli, int argc, char **argv)
 
 /* ---- keep ---- */
 
-static int set_keep(struct trash *t, uint64_t keep_ms)
+static int query_keep(struct trash *t, const struct rec_attachment *attachment, uint64_t *ret_ms)
 {
     struct buf body cleanup(buf_fini) = {0};
+    const struct msg_trash_list m = {t->head, attachment->attachment, UINT64_MAX};
+    struct msg_trash_list_response a;
+    int r = client_query(t->cv, MSG_trash_list, msg_trash_list_desc(), &m, 0, &body);
+    if (r == 0)
+        r = msg_trash_list_response_decode(body.p, body.n, &a);
+    if (r != 0)
+        return cli_fail(t->cli, r, NULL, "ask for the trash of :" TEXT_FMT, TEXT_ARG(attachment->path));
+    *ret_ms = a.keep_ms;
+    return CLI_OK;
+}
+
+static int set_keep(struct trash *t, const char *typed, uint64_t keep_ms)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    uint64_t before_ms = 0;
     struct rec_attachment attachment;
     int status = trash_attachment(t, &attachment);
     if (status != CLI_OK)
         return status;
     if (!text_equal(attachment.path, text_of(t->path)))
         return cli_usage(t->cli, "this counts for a whole attachment: name :" TEXT_FMT, TEXT_ARG(attachment.path));
+    if ((unit_is_missing(typed) || unit_resembles_months(typed)) &&
+        (status = query_keep(t, &attachment, &before_ms)) != CLI_OK)
+        return status;
+    if (keep_ms < before_ms)
+        return cli_usage(t->cli, "%s: expected " UNIT_EXPECTED, typed);
+    unit_warn_of_time("", typed);
     const struct msg_trash_keep m = {t->head, attachment.attachment, keep_ms};
     int r = client_query(t->cv, MSG_trash_keep, msg_trash_keep_desc(), &m, 0, &body);
     if (r == 0 && keep_ms && attachment.flags & ATTACHMENT_TRASH_IN_CACHE)
@@ -160,18 +185,14 @@ static int show_keep(struct trash *t)
     static const struct out_column columns[] = {{"mount", OUT_TEXT, .heading = "attachment"}, {"keep", OUT_DURATION}};
     struct out *o cleanup(out_free_p) = out_table(columns, array_size(columns));
     rec_for_each (attachment, attachment, &t->attachments.attachments) {
-        struct buf body cleanup(buf_fini) = {0};
-        const struct msg_trash_list m = {t->head, attachment.attachment, UINT64_MAX};
-        struct msg_trash_list_response a;
+        uint64_t keep_ms = 0;
         if (!trash_concerns(t, &attachment))
             continue;
-        int r = client_query(t->cv, MSG_trash_list, msg_trash_list_desc(), &m, 0, &body);
-        if (r == 0)
-            r = msg_trash_list_response_decode(body.p, body.n, &a);
-        if (r != 0)
-            return cli_fail(t->cli, r, NULL, "ask for the trash of :" TEXT_FMT, TEXT_ARG(attachment.path));
+        const int status = query_keep(t, &attachment, &keep_ms);
+        if (status != CLI_OK)
+            return status;
         out_text_of(o, attachment.path);
-        out_number(o, a.keep_ms);
+        out_number(o, keep_ms);
     }
     return cli_print(t->cli, take(o));
 }
@@ -188,6 +209,6 @@ int cmd_trash_keep(struct cli *cli, int argc, char **argv)
         return cli_usage(cli, "expected an attachment and a duration from 0 to 3650d, such as 24h");
     status = trash_open(&t, given ? argv[0] : ":/");
     if (status == CLI_OK && given == 2)
-        status = set_keep(&t, keep_ms);
+        status = set_keep(&t, argv[1], keep_ms);
     return status == CLI_OK ? show_keep(&t) : status;
 }
