@@ -26,6 +26,14 @@ static int try_port(const char *listen, uint32_t port)
     return bind(fd, &a.any, a.n) < 0 ? -errno : 0;
 }
 
+/* A cluster's only journal opens no port. */
+static bool needs_no_port(struct doctor *d, const struct doctor_dir *dir, const char *port_key)
+{
+    struct cluster_survey survey cleanup(cluster_survey_end) = {0};
+    return strcmp(dir->section, "journal") == 0 && strcmp(port_key, "port") == 0 && doctor_survey(d, &survey) &&
+           survey.journal_count.all == 1;
+}
+
 static void check_port(struct doctor *d, const struct doctor_dir *dir, const struct config *c, const char *listen_key,
                        const char *port_key)
 {
@@ -42,7 +50,7 @@ static void check_port(struct doctor *d, const struct doctor_dir *dir, const str
         snprintf(action, sizeof(action), "ss -ltnp 'sport = :%" PRIu32 "' names it; stop it, or change %s.%s", *port,
                  dir->section, port_key);
         doctor_say(d, DOCTOR_WRONG, action, "port %" PRIu32 " of %s is taken by another program", *port, dir->program);
-    } else if (r == 0 && dir->pid) {
+    } else if (r == 0 && dir->pid && !needs_no_port(d, dir, port_key)) {
         snprintf(action, sizeof(action), "restart %s: its configuration has changed since it started", dir->program);
         doctor_say(d, DOCTOR_WARNING, action, "%s runs, but does not listen on port %" PRIu32, dir->program, *port);
     } else if (r == -EACCES) {
