@@ -2,6 +2,7 @@
 #include "conf/nearest.h"
 
 #include <ctype.h>
+#include <string.h>
 
 #include "base/cleanup.h"
 
@@ -25,16 +26,38 @@ static uint32_t distance(struct text a, struct text b)
     return rows[a.n % 3][b.n];
 }
 
+static bool continues_alike(struct text a, const char *a_start, struct text b, const char *b_start)
+{
+    const size_t m = strlen(a_start), n = strlen(b_start);
+    return a.n >= m && b.n >= n && a.n - m == b.n - n && memcmp(a.p, a_start, m) == 0 && memcmp(b.p, b_start, n) == 0 &&
+           memcmp(a.p + m, b.p + n, a.n - m) == 0;
+}
+
+/* Such words are near by their letters, but whoever follows the suggestion does the reverse of what they wanted. */
+static bool are_opposites(struct text a, struct text b)
+{
+    static const char *const starts[][2] = {
+        {"", "no"},   {"", "no-"},  {"", "no_"},  {"", "un"},   {"", "up"},    {"ro", "rw"}, {"min", "max"},
+        {"im", "ex"}, {"in", "ex"}, {"re", "ex"}, {"en", "de"}, {"en", "dis"}, {"at", "de"}, {"up", "down"},
+    };
+    for (size_t i = 0; i < array_size(starts); i++)
+        if (continues_alike(a, starts[i][0], b, starts[i][1]) || continues_alike(a, starts[i][1], b, starts[i][0]))
+            return true;
+    return false;
+}
+
 void nearest_offer(struct nearest *n, const char *word)
 {
     struct text w = text_of(word);
-    if (n->wanted.n == 0 || n->wanted.n > NEAREST_WORD_MAX || w.n > NEAREST_WORD_MAX)
+    if (n->wanted.n == 0 || n->wanted.n > NEAREST_WORD_MAX || w.n > NEAREST_WORD_MAX || are_opposites(n->wanted, w))
         return;
     /* Near: one slip in a short word, one in three letters at most. A word that continues what was typed is near too. */
     uint32_t d = distance(n->wanted, w), limit = max(1u, min(n->wanted.n, w.n) / 3);
     if (d > limit && n->wanted.n >= 3 && w.n > n->wanted.n && memcmp(w.p, n->wanted.p, n->wanted.n) == 0)
         d = limit;
-    if (d <= limit && (!n->word || d < n->distance)) {
+    /* A letter is left out more often than it is mistyped or added. */
+    const bool wins_tie = n->word && d == n->distance && w.n == n->wanted.n + 1 && strlen(n->word) <= n->wanted.n;
+    if (d <= limit && (!n->word || d < n->distance || wins_tie)) {
         n->word = word;
         n->distance = d;
     }

@@ -391,7 +391,8 @@ TEST(explain_says_type_range_default_and_how_to_change)
 
 TEST(nearest_finds_slips_and_beginnings_but_not_strangers)
 {
-    static const char *const words[] = {"status", "stat", "list", "heartbeat_ms"};
+    static const char *const words[] = {"status", "stat",   "list",   "heartbeat_ms", "log",      "load",
+                                        "rw",     "export", "freeze", "max-depth",    "overwrite"};
     static const struct {
         const char *typed, *found;
     } cases[] = {
@@ -400,6 +401,12 @@ TEST(nearest_finds_slips_and_beginnings_but_not_strangers)
         {"LIST", "list"},
         {"heart", "heartbeat_ms"},
         {"hartbeat_ms", "heartbeat_ms"},
+        {"lod", "load"},
+        {"ro", NULL},
+        {"import", NULL},
+        {"unfreeze", NULL},
+        {"min-depth", NULL},
+        {"no-overwrite", NULL},
         {"xyz", NULL},
         {"", NULL},
         {"l", NULL},
