@@ -100,7 +100,7 @@ entry_flags() { # NAME...
     run -0 "$CV_TOOLS/cv-rows" rows $CLUSTER
     has ufs_version
     has " flags $(entry_flags REMOVED SWAPPED) uid 0 key \"last/.metadata\" "
-    has " flags $(entry_flags DETOUR) uid 0 key \"last\" "
+    has " flags $(entry_flags TEMP_PREFIX) uid 0 key \"last\" "
     has " flush_ns 1798806685536075390 "
     config
     sed -i 's/^master:$/&\n  session_timeout_ms: 5s/' curvine.yaml # the uploader is gone
