@@ -429,8 +429,11 @@ static void explain(const struct why *y, enum way slowest, const struct rec_atta
                                              : 0;
     format_size(bytes, part, sizeof(part));
     format_size(y->bytes, all, sizeof(all));
+    const int n = y->entries > ENTRIES_MAX ? snprintf(out, size, "in the first %u names: ", ENTRIES_MAX) : 0;
+    out += n;
+    size -= (size_t)n;
     if (!y->bytes)
-        snprintf(out, size, "there is nothing to read%s", y->entries > ENTRIES_MAX ? " in the first 1000 names" : "");
+        snprintf(out, size, "there is nothing to read");
     else if (slowest >= WAY_SILENT)
         snprintf(out, size, "%s of %s cannot be read now", part, all);
     else if (is_store(slowest) && m && m->failed.n)
@@ -485,6 +488,8 @@ static void advise(const struct why *y, enum way slowest, const struct rec_attac
         snprintf(out, size, "cv load --everywhere %s:%s", directory ? "-r " : "", SHELL(path));
     else if (slowest == WAY_SOCKET)
         snprintf(out, size, "let this user open " TEXT_FMT, TEXT_ARG(here->socket));
+    else if (y->entries > ENTRIES_MAX && m && m->uri.n)
+        snprintf(out, size, "cv load -r --check :%s", SHELL(path));
 }
 
 static bool crosses_network(const struct why *y, unsigned w, enum way way)

@@ -147,6 +147,10 @@ elsewhere() {
     [ "$(why :/s/many .more)" = true ]
     run -0 c why :/s/many
     has "cv --dir $WORK/c load -r :/s/many"
+    c load -r :/s/many
+    run -0 c why :/s/many
+    has "in the first 1000 names: fast"
+    has "load -r --check :/s/many"
 }
 
 @test "a path that does not exist, and a store that does not answer" {
