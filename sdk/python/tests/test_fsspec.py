@@ -37,6 +37,12 @@ def test_urls(home, cvfs):
     assert cvfs.ls(f"{home}/a/b.gz", detail=False) == [f"{home}/a/b.gz"]
 
 
+def test_a_path_may_begin_with_the_colon_of_cv(home, cvfs):
+    cvfs.pipe(f":{home}/model.pt", b"weights")
+    assert cvfs.cat(f"{home}/model.pt") == b"weights"
+    assert cvfs._strip_protocol("/:/model.pt") == "/:/model.pt"
+
+
 def test_parquet(home, cvfs):
     frame = pandas.DataFrame({"n": range(50_000), "part": [0, 1] * 25_000})
     frame.to_parquet(f"cv:/{home}/a.parquet")

@@ -44,8 +44,10 @@ def is_url_of_store(path: str | bytes | os.PathLike[str]) -> bool:
 
 
 def absolute(path: str | bytes | os.PathLike[str]) -> str:
-    """cv://a/b, cv:///a/b, a/b and /a/b are all /a/b."""
+    """cv://a/b, cv:///a/b, :/a/b, a/b and /a/b are all /a/b. A directory that is named ":" is /:."""
     text = os.fsdecode(path)
+    if text.startswith(":/"):
+        text = text[1:]
     scheme, found, rest = text.partition("://")
     if found and "/" not in scheme:
         if scheme not in PROTOCOLS:

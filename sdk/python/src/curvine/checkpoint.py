@@ -23,7 +23,7 @@ Path = str | os.PathLike[str]
 
 
 def _is_ours(path: Path) -> bool:
-    return os.fspath(path).partition("://")[0] in operations.PROTOCOLS or os.fspath(path).startswith("/")
+    return os.fspath(path).partition("://")[0] in operations.PROTOCOLS or os.fspath(path).startswith(("/", ":/"))
 
 
 class _Files(FileSystemBase):  # type: ignore[misc]
