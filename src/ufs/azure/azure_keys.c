@@ -121,8 +121,9 @@ static int fetch_managed_identity(struct keys_fetch *f, struct ufs_keys *ret)
     }
     ufs_print_field(&url, "resource", RESOURCE);
     ufs_print_field(&url, "client_id", parameter_or(f, "client_id", "AZURE_CLIENT_ID"));
-    return keys_fetch_token(
-        f, (struct keys_request){"GET", ufs_string(&url), {"Metadata: true", (char *)header.p}, .direct = true}, ret);
+    struct keys_request q = {"GET", ufs_string(&url), {"Metadata: true", (char *)header.p}, .direct = true};
+    q.busy_status = header.n ? 0 : 404; /* an instance's metadata service says so while it is being updated */
+    return keys_fetch_token(f, q, ret);
 }
 
 /* ---- parameters ---- */

@@ -109,7 +109,7 @@ static bool waits_for_newer_keys(struct bucket_job *j)
 
 static void send_again(struct bucket_job *j)
 {
-    if (j->call && j->call->again)
+    if (j->call && j->call->again && !j->keys.retries)
         j->call->again(j);
     else
         bucket_job_send(j);
@@ -136,9 +136,15 @@ static void keys_came(struct keyring_waiter *w, int result, const char *why)
         bucket_job_send(j);
         return;
     }
+    j->waiting = !j->cancelled && web_retry_keys(j->op, w, &j->timer);
+    if (j->waiting) {
+        j->op->message[0] = '\0';
+        snprintf(j->refusal, sizeof(j->refusal), "%s", why);
+        return;
+    }
     if (*why)
         snprintf(j->op->message, sizeof(j->op->message), "%s", why);
-    bucket_job_end(j, result);
+    bucket_job_end(j, j->cancelled ? -ECANCELED : result);
 }
 
 /* ---- one attempt ---- */
@@ -292,6 +298,7 @@ void bucket_job_send(struct bucket_job *j)
         return bucket_job_end_later(j, -CV_UNREACHABLE);
     }
     j->keys.deadline_ns = j->op->deadline_ns;
+    j->keys.retries = false;
     if (keyring_wait(&bucket_of(j)->keys, &j->keys))
         return;
     const uint64_t moved = web_moved(&j->http, j->attempts);
@@ -528,7 +535,7 @@ static void on_response(struct ufs_http_request *q)
     if (q->status / 100 == 2)
         j->refusal[0] = '\0';
     if (!doubts_keys(j))
-        j->keys.refusals = 0;
+        j->keys.refusals = j->keys.attempts = 0;
     if (!ok && worth_retrying(j) && bucket_job_retry(j))
         return bucket_keep_refusal(j);
     if (!ok && doubts_keys(j)) {

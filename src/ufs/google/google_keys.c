@@ -57,7 +57,10 @@ static int fetch_subject(struct keys_fetch *f, const json_t *source, struct buf 
         q.headers[i] = bucket_headers_next(&headers, i ? q.headers[i - 1] : NULL);
     int r = keys_fetch_http(f, q, &status, ret);
     ufs_wipe(&headers.lines);
-    return r < 0 || status == 200 ? r : keys_refuse(f, "the url of credential_source answers with status %d", status);
+    if (r < 0 || status == 200)
+        return r;
+    r = keys_of_failure(status, ufs_text(ret), f->why, sizeof(f->why));
+    return keys_of_whom(r, "the url of credential_source", f->why, sizeof(f->why));
 }
 
 /* Workload identity federation: RFC 8693. */

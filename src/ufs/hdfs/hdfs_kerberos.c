@@ -72,15 +72,16 @@ int hdfs_fetch_token(struct keys_fetch *f, struct ufs_keys *ret)
 {
     const struct hdfs *h = f->u->impl;
     for (unsigned round = 1;; round++) {
-        bool failing_over = false;
+        bool failing_over = false, may_pass = false;
         for (unsigned i = 0; i < h->node_count; i++) {
             int r = fetch_from(f, h->nodes[i], ret);
-            if (r != -EAGAIN && r != -CV_UNREACHABLE)
+            if (r != -EAGAIN && r != -CV_UNREACHABLE && r != -CV_UFS_FAILED)
                 return r;
             failing_over |= r == -EAGAIN;
+            may_pass |= r != -CV_UFS_FAILED;
         }
         if (!failing_over || round == ROUNDS || f->stop)
-            return -CV_UNREACHABLE;
+            return may_pass ? -CV_UNREACHABLE : -CV_UFS_FAILED;
         usleep(ROUND_US);
     }
 }

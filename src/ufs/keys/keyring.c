@@ -10,10 +10,14 @@
 #include "base/log.h"
 #include "ufs/ufs_impl.h"
 
-#define EARLY_MAX_S  300u           /* before they expire; of short-lived ones a quarter of their time */
-#define AGAIN_NS     (2 * NS_PER_S) /* after a question that failed, and after the first one in vain; then doubled */
+#define EARLY_MAX_S  300u              /* before they expire; of short-lived ones a quarter of their time */
+#define AGAIN_NS     (2 * NS_PER_S)    /* after a question that failed, and after the first one in vain; then doubled */
+#define FAULT_NS     (100 * NS_PER_MS) /* doubled for each transient failure in a row */
+#define FAULTS_MAX   4u
 #define VAIN_MAX     4u
 #define REFUSALS_MAX 4u /* of one request: a token service gives another token each time, also a useless one */
+
+static void renew(struct loop_timer *timer);
 
 void keyring_init(struct keyring *k, struct ufs *u)
 {
@@ -22,6 +26,7 @@ void keyring_init(struct keyring *k, struct ufs *u)
     u->keyring_news = keyring_news;
     u->keyring_stop = keyring_stop;
     list_init(&k->waiting);
+    loop_timer_init(&k->renewal, renew);
 }
 
 bool keyring_give(struct keyring *k, const char *access, const char *secret, const char *token)
@@ -38,6 +43,8 @@ int keyring_fetch_by(struct keyring *k, keys_fetch_fn *fetch)
 
 void keyring_fini(struct keyring *k)
 {
+    if (k->source && loop_timer_running(&k->renewal))
+        loop_timer_stop(k->u->loop, &k->renewal);
     ufs_keys_fini(&k->now);
     ufs_keys_fini(&k->response);
     keys_share_unref(take(k->source));
@@ -56,12 +63,41 @@ static int fetch_work(void *arg)
     return keys_share_fetch(k->source, &k->fetch, &k->now, &k->response);
 }
 
-static void refuse(struct keyring_waiter *w)
+/* Besides the faults of a service: a credential_process that hangs, and a host that lacks descriptors or processes. */
+static bool is_transient(int error)
+{
+    return error == -CV_UNREACHABLE || error == -ETIMEDOUT || error == -EMFILE || error == -ENFILE || error == -EAGAIN;
+}
+
+/* After a failure, the source is left alone until then. */
+static uint64_t next_fetch_ns(const struct keyring *k, bool is_urgent)
+{
+    return k->requested_ns + (k->faults && is_urgent ? FAULT_NS << k->faults : AGAIN_NS);
+}
+
+static void fail(struct keyring_waiter *w, int result)
 {
     const struct keyring *k = w->keys;
+    const uint64_t now = clock_ns();
     char why[sizeof(w->keys->why) + 80];
-    snprintf(why, sizeof(why), "no keys for %.60s: %s", k->u->uri, k->why);
-    w->done(w, k->failed == -ENOMEM ? -ENOMEM : -EACCES, why);
+    if (k->failed)
+        snprintf(why, sizeof(why), "no keys for %.60s: %s", k->u->uri, k->why);
+    else
+        snprintf(why, sizeof(why), "%.120s: its keys did not come in time", k->u->uri);
+    w->transient = k->source && (result == -CV_UNREACHABLE || result == -CV_DEADLINE);
+    w->pause_ms = k->faults ? (uint32_t)((max(next_fetch_ns(k, true), now) - now) / NS_PER_MS + 1) : 0;
+    if (w->transient) /* the store has had no new keys to refuse */
+        w->refusals = 0;
+    w->done(w, result, why);
+}
+
+static void refuse(struct keyring_waiter *w)
+{
+    const int failed = w->keys->failed;
+    if (failed == -ENOMEM || failed == -CV_UFS_FAILED)
+        fail(w, failed);
+    else
+        fail(w, !failed || is_transient(failed) ? -CV_UNREACHABLE : -EACCES);
 }
 
 /* All who waited continue with what there is, or end. */
@@ -72,7 +108,7 @@ static void notify_waiters(struct keyring *k)
     while (!list_empty(&waiting)) {
         struct keyring_waiter *w = list_entry(waiting.next, struct keyring_waiter, link);
         keyring_leave(w);
-        if (ufs_keys_exist(&k->now) && left_s(k) > 0)
+        if (ufs_keys_exist(&k->now) && left_s(k) > 0 && !k->faults)
             w->done(w, 0, "");
         else
             refuse(w);
@@ -87,13 +123,19 @@ static void fetch_done(struct io_op *io, int result)
     k->failed = result;
     if (result == 0 && k->response.expires_s && k->response.expires_s <= (int64_t)(clock_wall_ns() / NS_PER_S)) {
         snprintf(k->fetch.why, sizeof(k->fetch.why), "those that came have expired already: is the clock right?");
-        k->failed = -EACCES;
+        k->failed = -CV_UNREACHABLE; /* a metadata service hands out its old keys while it cannot get new ones */
     }
+    k->faults = is_transient(k->failed) ? min(k->faults + 1, FAULTS_MAX) : 0;
     if (k->failed == 0) {
         k->vain = ufs_keys_equal(&k->response, &k->now) ? min(k->vain + 1, VAIN_MAX) : 0;
         k->now = k->response;
         k->generation++;
         k->early_s = (uint64_t)min(max(left_s(k) / 4, (int64_t)1), (int64_t)EARLY_MAX_S);
+        k->used = false;
+        if (k->now.expires_s) {
+            const int64_t wait_s = min(max(left_s(k) - (int64_t)k->early_s, (int64_t)1), (int64_t)INT32_MAX);
+            loop_timer_start(u->loop, &k->renewal, clock_ns() + (uint64_t)wait_s * NS_PER_S);
+        }
     } else if (!u->closing) {
         snprintf(k->why, sizeof(k->why), "%s", k->fetch.why);
         log_warn(k->failed, "keys for %s: %s", u->uri, k->why);
@@ -113,19 +155,32 @@ static void fetch_keys(struct keyring *k)
     io_work(k->u->loop, &k->work, fetch_work, k, fetch_done);
 }
 
+/* Keys that nobody has used are left to expire, so that an idle attachment costs its source nothing. */
+static void renew(struct loop_timer *timer)
+{
+    struct keyring *k = container_of(timer, struct keyring, renewal);
+    if (k->used && k->now.expires_s && !k->u->closing)
+        fetch_keys(k);
+}
+
 static void on_late(struct loop_timer *timer)
 {
     struct keyring_waiter *w = container_of(timer, struct keyring_waiter, late);
-    char why[200];
     keyring_leave(w);
-    snprintf(why, sizeof(why), "%.120s: its keys did not come in time", w->keys->u->uri);
-    w->done(w, -CV_DEADLINE, why);
+    fail(w, -CV_DEADLINE);
 }
 
 static void refuse_now(struct loop_job *job)
 {
     struct keyring_waiter *w = container_of(job, struct keyring_waiter, refusal);
     refuse(w);
+}
+
+static void refuse_later(struct keyring *k, struct keyring_waiter *w)
+{
+    w->keys = k;
+    w->refusal.run = refuse_now;
+    loop_post(k->u->loop, &w->refusal);
 }
 
 static void queue(struct keyring *k, struct keyring_waiter *w)
@@ -143,18 +198,16 @@ bool keyring_wait(struct keyring *k, struct keyring_waiter *w)
     if (!k->source)
         return false;
     int64_t left = ufs_keys_exist(&k->now) ? left_s(k) : 0;
-    bool soon = k->failed && clock_ns() < k->requested_ns + AGAIN_NS; /* it has just said no */
+    bool soon = k->failed && clock_ns() < next_fetch_ns(k, left <= 0); /* it has just said no */
     if (left <= (int64_t)k->early_s && !soon)
         fetch_keys(k);
+    k->used |= left > 0;
     if (left > 0)
         return false;
-    if (k->requesting) {
+    if (k->requesting)
         queue(k, w);
-        return true;
-    }
-    w->keys = k;
-    w->refusal.run = refuse_now;
-    loop_post(k->u->loop, &w->refusal);
+    else
+        refuse_later(k, w);
     return true;
 }
 
@@ -181,6 +234,7 @@ void keyring_news(struct keyring *k)
         struct keyring_waiter *w = list_entry(waiting.next, struct keyring_waiter, link);
         bool late = !k->u->next && !w->requested; /* what came may be older than its refusal */
         keyring_leave(w);
+        w->transient = false;
         if (late)
             queue(k, w);
         else
@@ -207,7 +261,12 @@ bool keyring_refused(struct keyring *k, struct keyring_waiter *w)
         return false;
     }
     bool others = w->generation != k->generation;
-    if (!others && !k->requesting && (k->vain || k->failed) && clock_ns() < k->requested_ns + (AGAIN_NS << k->vain))
+    const bool is_idle = !others && !k->requesting;
+    if (is_idle && k->faults && clock_ns() < next_fetch_ns(k, true)) {
+        refuse_later(k, w);
+        return true;
+    }
+    if (is_idle && !k->faults && (k->vain || k->failed) && clock_ns() < k->requested_ns + (AGAIN_NS << k->vain))
         return false;
     if (!others)
         fetch_keys(k);

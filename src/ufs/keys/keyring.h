@@ -2,6 +2,7 @@
 /*
  * The keys that requests to a store are signed with. Given ones stay; those of a source are fetched at the first
  * request, again before they expire, and again when the service refuses them. One question serves all who wait for its response.
+ * If the source has a transient fault, the waiter gets -CV_UNREACHABLE, and retries as after a fault of the store.
  * Owner: the loop of the ufs.
  */
 #pragma once
@@ -18,6 +19,10 @@ struct keyring_waiter {
     void (*done)(struct keyring_waiter *w, int result, const char *why);
     bool waits;
     unsigned refusals; /* in a row: its owner resets it when the store takes the keys */
+    bool transient;    /* for done: the failure may pass */
+    uint32_t pause_ms; /* for done: an earlier retry would get the same failure */
+    unsigned attempts; /* its owner counts the transient failures here */
+    bool retries;      /* its owner's timer runs for such a retry */
     /* Private. */
     bool requested; /* the question for newer parameters was put after it began to wait */
     struct keyring *keys;
@@ -35,7 +40,10 @@ struct keyring {
     uint32_t vain; /* answers in a row that were no news */
     int failed;    /* the last response: 0, or why there was none, with */
     char why[360];
+    unsigned faults; /* transient failures in a row */
     bool requesting;
+    bool used; /* a request has been signed with now */
+    struct loop_timer renewal;
     struct list waiting; /* struct keyring_waiter.link */
     struct io_op work;
     struct keys_fetch fetch; /* these two are the file thread's while asking */

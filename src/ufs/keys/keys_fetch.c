@@ -10,12 +10,12 @@
 #include "base/file.h"
 #include "base/utf8.h"
 #include "ufs/ufs_impl.h"
+#include "ufs/ufs_xml.h"
 
 #define SECRET_FILE_MAX 20002u /* the longest token of a web identity, and CR LF */
 #define JSON_FILE_MAX   (1u << 20)
-#define ATTEMPTS        4
-#define PAUSE_US        100000u /* doubled each time */
-#define USUAL_LIFE_S    600     /* of a token whose service does not say */
+#define SAID_MAX        1024
+#define USUAL_LIFE_S    600 /* of a token whose service does not say */
 #define LIFE_MAX_S      86400
 #define SIGNATURE_MAX   1024
 
@@ -129,14 +129,56 @@ int keys_fetch_http(struct keys_fetch *f, struct keys_request q, int *ret_status
     q.proxy = ufs_proxy_of(f->u);
     q.ca_file = ufs_param(f->u, "ca_file");
     q.stop = &f->stop;
-    for (unsigned attempt = 1;; attempt++) {
-        int r = keys_http(&q, ret_status, ret, f->why, sizeof(f->why));
-        const bool busy = r == 0 && (*ret_status == 429 || *ret_status == 410 || *ret_status >= 500);
-        if (!busy || attempt == ATTEMPTS || f->stop)
-            return r;
-        ufs_wipe(ret);
-        usleep(PAUSE_US << attempt);
+    return keys_http(&q, ret_status, ret, f->why, sizeof(f->why));
+}
+
+/* Amazon and Alibaba throttle with the status 400, and OAuth 2.0 has codes of its own. */
+static bool is_transient(int status, const char *code)
+{
+    static const char *const codes[] = {
+        "Throttling",   "RequestLimitExceeded", "IDPCommunicationError", "temporarily_unavailable",
+        "server_error", "internal_failure"};
+    for (size_t i = 0; i < array_size(codes); i++)
+        if (ufs_begins(code, codes[i]))
+            return true;
+    return status == 408 || status == 410 || status == 429 || (status >= 500 && status != 501);
+}
+
+static const char *first_member(const json_t *object, const char *a, const char *b, const char *c)
+{
+    return *keys_member(object, a) ? keys_member(object, a) : keys_member(object, *keys_member(object, b) ? b : c);
+}
+
+int keys_of_failure(int status, struct text document, char *why, size_t size)
+{
+    char code[64] = "", said[SAID_MAX];
+    json_t *json cleanup(json_decrefp) = json_loadb(document.p, document.n, 0, NULL);
+    const json_t *error = json_is_object(json_object_get(json, "error")) ? json_object_get(json, "error") : json;
+    if (json) {
+        snprintf(code, sizeof(code), "%s", first_member(error, "error", "Code", "code"));
+        snprintf(said, sizeof(said), "%s", first_member(error, "error_description", "Message", "message"));
+    } else if (xml_has(document, "</")) {
+        xml_error(document, code, sizeof(code), said, sizeof(said));
+    } else {
+        snprintf(said, sizeof(said), TEXT_FMT, TEXT_ARG(document));
     }
+    said[strcspn(said, "\r\n\x1b")] = '\0';
+    if (*code)
+        snprintf(why, size, "%s%s%.200s (status %d)", code, *said ? ": " : "", said, status);
+    else
+        snprintf(why, size, "status %d%s%.200s", status, *said ? ": " : "", said);
+    return is_transient(status, code) ? -CV_UNREACHABLE : -EACCES;
+}
+
+/* An instance reports with "200 OK" that it may not assume its role. */
+int keys_of_response(int status, struct text document, keys_parse_fn *parse, struct ufs_keys *ret, char *why,
+                     size_t size)
+{
+    if (status / 100 != 2)
+        return keys_of_failure(status, document, why, size);
+    if (parse(document, ret, why, size) == 0)
+        return 0;
+    return xml_has(document, "Unauthorized") || xml_has(document, "AccessDenied") ? -EACCES : -CV_UNREACHABLE;
 }
 
 /* Azure writes some numbers as strings. */
@@ -154,23 +196,21 @@ static int64_t expiry_of(const json_t *response)
     return keys_now_s() + (life_s > 0 ? min(life_s, (int64_t)LIFE_MAX_S) : USUAL_LIFE_S);
 }
 
-int keys_of_token_response(int status, struct text document, struct ufs_keys *ret, char *why, size_t size)
+static int parse_token(struct text document, struct ufs_keys *ret, char *why, size_t size)
 {
     json_t *response cleanup(json_decrefp) = json_loadb(document.p, document.n, 0, NULL);
     const char *token =
         keys_member(response, json_object_get(response, "accessToken") ? "accessToken" : "access_token");
-    if (status / 100 != 2) {
-        const char *said = keys_member(response, "error_description");
-        said = *said ? said : keys_member(json_object_get(response, "error"), "message");
-        snprintf(why, size, "%d %.40s%s%.*s", status, keys_member(response, "error"), *said ? ": " : "",
-                 (int)min(strcspn(said, "\r\n\x1b"), (size_t)200), said);
-        return -EACCES;
-    }
     if (!*token || !ufs_is_word(token) || strlen(token) >= KEYS_TOKEN_MAX)
         return ufs_refuse(why, size, "the answer has no usable access_token");
     *ret = (struct ufs_keys){.expires_s = expiry_of(response)};
     memcpy(ret->session_token, token, strlen(token));
     return 0;
+}
+
+int keys_of_token_response(int status, struct text document, struct ufs_keys *ret, char *why, size_t size)
+{
+    return keys_of_response(status, document, parse_token, ret, why, size);
 }
 
 int keys_fetch_token(struct keys_fetch *f, struct keys_request q, struct ufs_keys *ret)
@@ -181,8 +221,8 @@ int keys_fetch_token(struct keys_fetch *f, struct keys_request q, struct ufs_key
     if (r < 0)
         return r;
     snprintf(who, sizeof(who), "%.*s", (int)strcspn(q.url, "?"), q.url);
-    return keys_of_whom(keys_of_token_response(status, ufs_text(&response), ret, f->why, sizeof(f->why)), who, f->why,
-                        sizeof(f->why));
+    r = keys_of_token_response(status, ufs_text(&response), ret, f->why, sizeof(f->why));
+    return keys_of_whom(status == q.busy_status ? -CV_UNREACHABLE : r, who, f->why, sizeof(f->why));
 }
 
 /* ---- JSON Web Tokens ---- */
@@ -241,12 +281,6 @@ int keys_metadata_address(struct keys_fetch *f, const char *variable, struct buf
     return 0;
 }
 
-static int refuse_status(int status, const char *url, const char *advice, char *why, size_t size)
-{
-    snprintf(why, size, "GET %.200s: status %d%s", url, status, advice);
-    return -EACCES;
-}
-
 /* A token for the questions that follow; older services know none (404, 405), and then need none. */
 static int begin_session(const struct keys_instance *in, struct buf *header, char *why, size_t size)
 {
@@ -259,7 +293,8 @@ static int begin_session(const struct keys_instance *in, struct buf *header, cha
     if (r < 0 || status == 404 || status == 405)
         return r;
     ufs_print(header, "%s-metadata-token: %.400s", in->vendor, ufs_string(&response));
-    return status / 100 == 2 ? 0 : refuse_status(status, url, "", why, size);
+    return status / 100 == 2 ? 0
+                             : keys_of_whom(keys_of_failure(status, ufs_text(&response), why, size), url, why, size);
 }
 
 int keys_of_instance(const struct keys_instance *in, struct ufs_keys *ret, char *why, size_t size)
@@ -271,12 +306,15 @@ int keys_of_instance(const struct keys_instance *in, struct ufs_keys *ret, char 
     const int n = snprintf(url, sizeof(url), "%.400s/latest/meta-data/%s/security-credentials/", in->base, in->roles);
     if (r < 0 || (r = keys_http(&q, &status, &role, why, size)) < 0)
         return r;
-    if (status / 100 != 2 || role.n == 0)
-        return refuse_status(status, url, ": this instance has no role", why, size);
+    if (status == 404 || (status / 100 == 2 && role.n == 0)) {
+        snprintf(why, size, "GET %.200s: status %d: this instance has no role", url, status);
+        return -EACCES;
+    }
+    if (status / 100 != 2)
+        return keys_of_whom(keys_of_failure(status, ufs_text(&role), why, size), url, why, size);
     snprintf(url + n, sizeof(url) - (size_t)n, "%.*s", (int)strcspn(ufs_string(&role), "\r\n"), ufs_string(&role));
     if ((r = keys_http(&q, &status, &response, why, size)) < 0)
         return r;
-    if (status / 100 != 2)
-        return refuse_status(status, url, "", why, size);
-    return keys_of_whom(ufs_keys_of_json(ufs_text(&response), ret, why, size), url, why, size);
+    r = keys_of_response(status, ufs_text(&response), ufs_keys_of_json, ret, why, size);
+    return keys_of_whom(r, url, why, size);
 }

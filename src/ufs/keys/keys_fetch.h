@@ -36,8 +36,15 @@ const char *keys_member(const json_t *object, const char *name); /* "": it is no
 /* Whoever reads a bearer token or a password can use it. So they travel only with TLS, or within this host. */
 bool keys_is_private(const char *url);
 
-/* keys_request() with the store's ca_file, and with retries while the service is busy. */
+/* keys_request() with the store's proxy and ca_file. */
 int keys_fetch_http(struct keys_fetch *f, struct keys_request q, int *ret_status, struct buf *ret);
+/* What a response that is no success means. why gets the service's words.
+ * Returns -CV_UNREACHABLE if the fault may pass, else -EACCES. */
+int keys_of_failure(int status, struct text document, char *why, size_t size);
+/* The keys in a response, which parse reads. Errors: those of keys_of_failure(); a success without keys is -CV_UNREACHABLE. */
+typedef int keys_parse_fn(struct text document, struct ufs_keys *ret, char *why, size_t size);
+int keys_of_response(int status, struct text document, keys_parse_fn *parse, struct ufs_keys *ret, char *why,
+                     size_t size);
 /* Ask for a token of OAuth 2.0 (RFC 6749, sections 5.1 and 5.2). */
 int keys_fetch_token(struct keys_fetch *f, struct keys_request q, struct ufs_keys *ret);
 int keys_of_token_response(int status, struct text document, struct ufs_keys *ret, char *why, size_t size);

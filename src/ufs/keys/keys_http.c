@@ -116,5 +116,7 @@ int keys_http(const struct keys_request *q, int *ret_status, struct buf *ret, ch
         explicit_bzero(response.p, response.n);
     buf_fini(&response);
     snprintf(why, size, "%s %.*s: %s", q->method, shown, q->url, curl_easy_strerror(code));
+    if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE || code == CURLE_URL_MALFORMAT)
+        return -CV_UFS_FAILED;
     return code == CURLE_ABORTED_BY_CALLBACK ? -ECANCELED : -CV_UNREACHABLE;
 }

@@ -19,8 +19,10 @@ struct keys_request {
     bool direct;              /* never by a proxy: what answers is on this host or its next neighbour */
     bool insecure;            /* do not verify the server's certificate */
     bool negotiates;          /* prove who we are by SPNEGO, with this process's Kerberos credentials */
+    int busy_status;          /* for keys_fetch_token(): this service also means a transient fault by it */
     const _Atomic bool *stop; /* may be NULL: ends it early */
 };
 
-/* Answers of any status are a success. Errors: -CV_UNREACHABLE, -ENOKEY of Kerberos, -EINVAL, -ECANCELED, -ENOMEM, with the reason in why. */
+/* Answers of any status are a success. Errors: -CV_UNREACHABLE, -CV_UFS_FAILED a bad certificate or URL,
+ * -ENOKEY of Kerberos, -EINVAL, -ECANCELED, -ENOMEM, with the reason in why. */
 int keys_http(const struct keys_request *q, int *ret_status, struct buf *ret, char *why, size_t size);

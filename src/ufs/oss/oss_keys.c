@@ -9,9 +9,10 @@ static int fetch_keys(struct keys_fetch *f, struct keys_request q, struct ufs_ke
 {
     struct buf response cleanup(ufs_wipe) = {0};
     int status, r = keys_fetch_http(f, q, &status, &response);
-    return r < 0 ? r
-                 : keys_of_whom(ufs_keys_of_json(ufs_text(&response), ret, f->why, sizeof(f->why)), "the RAM role",
-                                f->why, sizeof(f->why));
+    if (r < 0)
+        return r;
+    r = keys_of_response(status, ufs_text(&response), ufs_keys_of_json, ret, f->why, sizeof(f->why));
+    return keys_of_whom(r, "the RAM role", f->why, sizeof(f->why));
 }
 
 static void print_token_service(struct buf *url)

@@ -89,11 +89,8 @@ static int assume_role(const struct aws_source *s, const struct role *role, stru
         r = sign(s, role->keys, &q, &headers);
     r = r < 0 ? r : keys_http(&q, &status, &response, why, size);
     if (r == 0)
-        r = keys_of_whom(ufs_keys_of_xml(ufs_text(&response), ret, why, size), url, why, size);
-    if (r == 0 && status / 100 != 2) {
-        snprintf(why, size, "%s: status %d", url, status);
-        r = -EACCES;
-    }
+        r = keys_of_whom(keys_of_response(status, ufs_text(&response), ufs_keys_of_xml, ret, why, size), url, why,
+                         size);
     ufs_wipe(&token);
     ufs_wipe(&form);
     ufs_wipe(&headers);
@@ -113,13 +110,6 @@ static int fetch_by_web_identity(const struct aws_source *s, struct ufs_keys *re
 }
 
 /* ---- an instance, a container ----------------------------------------------------------------------------------------------------- */
-
-/* Which status a response without keys has, and what it means. */
-static int refuse(int status, const char *url, const char *advice, char *why, size_t size)
-{
-    snprintf(why, size, "GET %.200s: status %d%s", url, status, advice);
-    return -EACCES;
-}
 
 static int get(const struct aws_source *s, const char *url, const char *header, int *ret_status, struct buf *ret,
                char *why, size_t size)
@@ -159,10 +149,9 @@ static int fetch_from_container(const struct aws_source *s, const char *url, str
     if (r == 0 && header.n)
         r = buf_append(&header, "", 1);
     r = r < 0 ? r : get(s, url, (const char *)header.p, &status, &response, why, size);
-    if (r == 0 && status / 100 != 2)
-        r = refuse(status, url, "", why, size);
     if (r == 0)
-        r = keys_of_whom(ufs_keys_of_json(ufs_text(&response), ret, why, size), url, why, size);
+        r = keys_of_whom(keys_of_response(status, ufs_text(&response), ufs_keys_of_json, ret, why, size), url, why,
+                         size);
     ufs_wipe(&secret);
     ufs_wipe(&header);
     ufs_wipe(&response);

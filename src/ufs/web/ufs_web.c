@@ -123,6 +123,12 @@ bool web_back_off(struct ufs_op *op, unsigned *attempts, uint32_t least_ms, stru
     return true;
 }
 
+bool web_retry_keys(struct ufs_op *op, struct keyring_waiter *w, struct loop_timer *timer)
+{
+    w->retries = w->transient && web_back_off(op, &w->attempts, w->pause_ms, timer);
+    return w->retries;
+}
+
 uint64_t web_moved(const struct ufs_http_request *q, unsigned attempts)
 {
     return attempts ? max(q->moved_before, max(q->sent, q->received)) : 0;
@@ -252,6 +258,7 @@ void web_job_send(struct web_job *j)
     ufs_catch_up(j->op);
     struct keyring *keyring = j->op->ufs->keyring;
     j->keys.deadline_ns = j->op->deadline_ns;
+    j->keys.retries = false;
     if (keyring && keyring_wait(keyring, &j->keys))
         return;
     j->keys.generation = keyring ? keyring->generation : 0;
@@ -274,7 +281,7 @@ bool web_job_retry(struct web_job *j)
 
 void web_job_progress(struct web_job *j)
 {
-    j->attempts = 0;
+    j->attempts = j->keys.attempts = 0;
     if (j->patience_ns)
         j->op->deadline_ns = clock_ns() + j->patience_ns;
 }
@@ -284,7 +291,7 @@ static void on_timer(struct loop_timer *timer)
     struct web_job *j = container_of(timer, struct web_job, timer);
     if (j->cancelled)
         web_job_end(j, -ECANCELED);
-    else if (j->again)
+    else if (j->again && !j->keys.retries)
         j->again(j);
     else
         web_job_send(j);
@@ -297,8 +304,10 @@ static void keys_came(struct keyring_waiter *w, int result, const char *why)
     j->refused = false;
     if (*why)
         snprintf(j->op->message, sizeof(j->op->message), "%s", why);
+    if (result < 0 && !j->cancelled && web_retry_keys(j->op, w, &j->timer))
+        return;
     if (result < 0)
-        web_job_end(j, result);
+        web_job_end(j, j->cancelled ? -ECANCELED : result);
     else if (!refused)
         web_job_send(j);
     else if (!web_job_retry(j))

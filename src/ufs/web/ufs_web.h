@@ -21,6 +21,8 @@ bool web_is_passing(const struct ufs_http_request *q);
 
 /* Count an attempt and start the timer for the next one. false: op has used up its attempts or its time, and nobody waits. */
 bool web_back_off(struct ufs_op *op, unsigned *attempts, uint32_t least_ms, struct loop_timer *timer);
+/* The same for a waiter that got no keys. false: the failure is not transient, or the time is used up. */
+bool web_retry_keys(struct ufs_op *op, struct keyring_waiter *w, struct loop_timer *timer);
 
 /* For moved_before of the next attempt. q: the last one. */
 uint64_t web_moved(const struct ufs_http_request *q, unsigned attempts);

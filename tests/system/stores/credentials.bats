@@ -58,7 +58,7 @@ ROLE=arn:aws:iam::1:role/reader
     s3_params[7]=metadata_endpoint=$giver
     run -0 ufs s3://data get "dir/object 3+"
     stop giver
-    run -1 ufs s3://data stat "dir/object 3+"
+    run -1 ufs --deadline 2 s3://data stat "dir/object 3+"
     has "no keys for s3://data: PUT $giver/latest/api/token"
     # Only at an address that was given, and not where the host says no.
     s3_params=("${s3_params[@]:0:6}")
