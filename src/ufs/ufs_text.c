@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "ufs/ufs_url.h"
@@ -48,6 +49,26 @@ void ufs_wipe(struct buf *b)
     if (b->p)
         explicit_bzero(b->p, b->n);
     buf_fini(b);
+}
+
+void ufs_shorten(char *s, size_t most)
+{
+    static const char gap[] = "...";
+    const size_t gap_n = strlen(gap), word_min = 48; /* longer than the name of any action that a store needs */
+    for (size_t n; (n = strlen(s)) > most;) {
+        char *longest = s;
+        for (char *word = s; *word; word += strcspn(word, " "), word += strspn(word, " "))
+            if (strcspn(word, " ") > strcspn(longest, " "))
+                longest = word;
+        const size_t length = strcspn(longest, " "), kept = max(length - min(length, n - most), word_min);
+        if (length <= kept) {
+            s[most] = '\0';
+            return;
+        }
+        char *tail = longest + length - (kept - gap_n - kept / 2);
+        memcpy(longest + kept / 2, gap, gap_n);
+        memmove(longest + kept / 2 + gap_n, tail, strlen(tail) + 1);
+    }
 }
 
 bool ufs_is_word(const char *s)

@@ -32,6 +32,10 @@ static inline bool ufs_begins(const char *s, const char *with)
     return strncmp(s, with, strlen(with)) == 0;
 }
 
+/* Makes a service's message fit into `most` bytes. Its longest words, such as ARNs, lose their middles first, because the short
+ * ones name the action and the reason. Then it loses its end. */
+void ufs_shorten(char *s, size_t most);
+
 /* Printable ASCII without spaces? */
 bool ufs_is_word(const char *s);
 

@@ -86,7 +86,7 @@ struct bucket_job {
     struct ufs_http_request http;
     struct buf url, secret_url; /* as messages show it; as it is sent, if that differs */
     struct buf response;        /* its body, unless that is the object's */
-    char code[64], said[256];   /* of a refusal */
+    char code[64], said[1024];  /* of a refusal */
     char generation[24];
     bool is_folder;       /* the response describes a directory */
     bool requests_folder; /* the marker "a/" stands for the folder "a", although the bucket has markers */
@@ -154,6 +154,8 @@ bool bucket_wants_entries(const struct bucket_job *j);
 
 /* Why the service refused, and what to do about it: into the operation's message. */
 void bucket_explain(struct bucket_job *j);
+/* Alibaba names the missing action in an element of its own. Append that to j->said. */
+void bucket_note_denied_action(struct bucket_job *j, struct text document);
 /* Keep that for later: the deadline may cut the next attempt short, and a timeout alone would hide the cause. */
 void bucket_keep_refusal(struct bucket_job *j);
 

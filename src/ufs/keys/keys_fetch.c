@@ -163,6 +163,7 @@ int keys_of_failure(int status, struct text document, char *why, size_t size)
         snprintf(said, sizeof(said), TEXT_FMT, TEXT_ARG(document));
     }
     said[strcspn(said, "\r\n\x1b")] = '\0';
+    ufs_shorten(said, 200);
     if (*code)
         snprintf(why, size, "%s%s%.200s (status %d)", code, *said ? ": " : "", said, status);
     else

@@ -167,7 +167,9 @@ static void read_error_header(struct bucket_job *j, struct text base64)
 {
     unsigned char document[3 * 512];
     const int n = EVP_DecodeBlock(document, (const unsigned char *)base64.p, (int)min(base64.n, 4u * 512));
-    xml_error((struct text){(char *)document, (uint32_t)max(n, 0)}, j->code, sizeof(j->code), j->said, sizeof(j->said));
+    const struct text error = {(char *)document, (uint32_t)max(n, 0)};
+    xml_error(error, j->code, sizeof(j->code), j->said, sizeof(j->said));
+    bucket_note_denied_action(j, error);
 }
 
 static void header(struct bucket_job *j, struct text name, struct text value)

@@ -131,6 +131,7 @@ bool s3_read_error(struct bucket_job *j)
         error = ufs_text(&j->response);
     }
     xml_error(error, j->code, sizeof(j->code), j->said, sizeof(j->said));
+    bucket_note_denied_action(j, error);
     if (j->call && j->op->change->w.kind == UFS_WRITE_COMPLETE && strcmp(j->code, "ConditionalRequestConflict") == 0)
         snprintf(j->code, sizeof(j->code), "NoSuchUpload"); /* that upload never completes */
     return false;

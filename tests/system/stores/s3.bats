@@ -318,7 +318,7 @@ identity_of() { # URI KEY
     s3_proxy --status 503 --count 1
     kill -STOP "${started[s3]}"
     run -1 ufs --deadline 4 --param endpoint="$s3_proxy_endpoint" s3://data list
-    has "timed out after 503 SlowDown: the service limits the rate of requests"
+    has "timed out after 503 SlowDown: by the proxy: the service limits the rate of requests"
 }
 
 @test "a transfer that breaks goes on where it was; one that stalls ends with the deadline" {
