@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ufs/bucket/bucket_place.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,6 +9,7 @@
 #include <strings.h>
 
 #include "base/cleanup.h"
+#include "ufs/ufs_text.h"
 
 void bucket_place_fini(struct bucket_place *p)
 {
@@ -17,11 +19,33 @@ void bucket_place_fini(struct bucket_place *p)
     *p = (struct bucket_place){0};
 }
 
-/* "s3.eu-west-1.amazonaws.com" and the like. Endpoints inside a private network stay as they are. */
-static bool is_aws(const char *host, size_t n)
+/* The first match counts. */
+static const struct {
+    const char *region_prefix, *domain;
+} partitions[] = {{"cn-", ".amazonaws.com.cn"}, {"eusc-", ".amazonaws.eu"}, {"", ".amazonaws.com"}};
+
+const char *bucket_aws_domain(const char *region)
 {
-    return n > 3 && (strncasecmp(host, "s3.", 3) == 0 || strncasecmp(host, "s3-", 3) == 0) &&
-           memmem(host, n, ".amazonaws.com", strlen(".amazonaws.com")) && !memmem(host, n, ".vpce.", 6);
+    size_t i = 0;
+    while (!ufs_begins(region, partitions[i].region_prefix))
+        i++;
+    return partitions[i].domain;
+}
+
+static bool has(const char *host, size_t n, const char *part)
+{
+    return memmem(host, n, part, strlen(part));
+}
+
+/* Of "s3.eu-west-1.amazonaws.com" and the like; else NULL. Endpoints inside a private network stay as they are. */
+static const char *aws_domain_of(const char *host, size_t n)
+{
+    if (n <= 3 || (strncasecmp(host, "s3.", 3) != 0 && strncasecmp(host, "s3-", 3) != 0) || has(host, n, ".vpce."))
+        return NULL;
+    for (size_t i = 0; i < array_size(partitions); i++)
+        if (has(host, n, partitions[i].domain))
+            return partitions[i].domain;
+    return NULL;
 }
 
 /* curl does not send the scheme's own port in the header Host, so it must not be signed. */
@@ -36,7 +60,7 @@ int bucket_place_set(struct bucket_place *p, const char *endpoint, const char *r
                      bool virtual_style, char *message, size_t size)
 {
     char aws[160];
-    snprintf(aws, sizeof(aws), "https://s3.%.60s.amazonaws.com%s", region, strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
+    snprintf(aws, sizeof(aws), "https://s3.%.60s%s", region, bucket_aws_domain(region));
     if (!*endpoint)
         endpoint = aws;
     const char *colon = strstr(endpoint, "://"), *host = colon ? colon + 3 : "";
@@ -53,7 +77,9 @@ int bucket_place_set(struct bucket_place *p, const char *endpoint, const char *r
     }
     while (path_n && host[n + path_n - 1] == '/')
         path_n--;
-    struct bucket_place new = {.aws = is_aws(host, n)};
+    struct bucket_place new = {
+        .fips = has(host, n, "-fips"), .dualstack = has(host, n, ".dualstack."), .domain = aws_domain_of(host, n)};
+    new.aws = new.domain;
     const char *front = virtual_style ? bucket : "", *behind = virtual_style ? "" : bucket;
     if (asprintf(&new.host, "%s%s%.*s", front, *front ? "." : "", (int)without_own_port(host, n, https), host) < 0)
         new.host = NULL;
@@ -67,6 +93,16 @@ int bucket_place_set(struct bucket_place *p, const char *endpoint, const char *r
     bucket_place_fini(p);
     *p = new;
     return 0;
+}
+
+int bucket_place_move(struct bucket_place *p, const char *region, const char *bucket, bool virtual_style, char *message,
+                      size_t size)
+{
+    char endpoint[160];
+    assert(p->aws);
+    snprintf(endpoint, sizeof(endpoint), "https://s3%s%s.%.60s%s", p->fips ? "-fips" : "",
+             p->dualstack ? ".dualstack" : "", region, p->domain);
+    return bucket_place_set(p, endpoint, region, bucket, virtual_style, message, size);
 }
 
 bool bucket_is_directory_bucket(const char *name)

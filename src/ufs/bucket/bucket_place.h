@@ -6,16 +6,24 @@
 #include <stddef.h>
 
 struct bucket_place {
-    char *base; /* scheme://host[:port]: URLs begin with it */
-    char *host; /* as signed and sent: without the scheme's own port */
-    char *path; /* of the service and the bucket, before "/KEY": "", "/bucket" or "/gateway/bucket" */
-    bool aws;   /* AWS itself, so the region decides on the host */
+    char *base;           /* scheme://host[:port]: URLs begin with it */
+    char *host;           /* as signed and sent: without the scheme's own port */
+    char *path;           /* of the service and the bucket, before "/KEY": "", "/bucket" or "/gateway/bucket" */
+    bool aws;             /* AWS itself, so the region decides on the host */
+    bool fips, dualstack; /* which of its endpoints */
+    const char *domain;   /* of its partition; a constant */
 };
 
 /* endpoint "": AWS of the region. bucket "": the endpoint names it. On success the old place is freed. Errors: -EINVAL with a message; -ENOMEM. */
 int bucket_place_set(struct bucket_place *p, const char *endpoint, const char *region, const char *bucket,
                      bool virtual_style, char *message, size_t size);
+/* Moves a place at AWS to the same kind of endpoint in another region of its partition. Errors: the same. */
+int bucket_place_move(struct bucket_place *p, const char *region, const char *bucket, bool virtual_style, char *message,
+                      size_t size);
 void bucket_place_fini(struct bucket_place *p);
+
+/* Of the partition that has the region, such as ".amazonaws.com". */
+const char *bucket_aws_domain(const char *region);
 
 #define BUCKET_DIRECTORY_SUFFIX "--x-s3"
 /* Of S3 Express One Zone. */

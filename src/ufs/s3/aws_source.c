@@ -7,6 +7,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "ufs/bucket/bucket_place.h"
 #include "ufs/keys/keys_fetch.h"
 #include "ufs/s3/aws_process.h"
 #include "ufs/s3/aws_profile.h"
@@ -21,13 +22,12 @@
 static void token_service(const struct aws_source *s, const struct aws_profile *p, char *out, size_t size)
 {
     const char *variable, *given = aws_profile_endpoint(p, AWS_SETTING_STS_ENDPOINT, &variable);
-    if (given && !(strstr(given, ".amazonaws.com") && !strstr(given, "sts")))
+    if (given && !(strstr(given, ".amazonaws.") && !strstr(given, "sts")))
         snprintf(out, size, "%s", given);
-    else if (*s->endpoint && !strstr(s->endpoint, ".amazonaws.com"))
+    else if (*s->endpoint && !strstr(s->endpoint, ".amazonaws."))
         snprintf(out, size, "%s", s->endpoint);
     else
-        snprintf(out, size, "https://sts.%s.amazonaws.com%s", s->region,
-                 strncmp(s->region, "cn-", 3) == 0 ? ".cn" : "");
+        snprintf(out, size, "https://sts.%s%s", s->region, bucket_aws_domain(s->region));
 }
 
 /* The headers of q point into `lines`. */

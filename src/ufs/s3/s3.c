@@ -103,8 +103,8 @@ static bool go_to_region(struct bucket_job *j, const char *region)
     if (j->probes_reason)
         j->kind = BUCKET_STAT;
     if (strcmp(region, s->region) != 0) { /* else another request has just found out */
-        if (s->bucket.place.aws && bucket_place_set(&s->bucket.place, "", region, s->bucket.name,
-                                                    s->addressing == S3_BY_HOST, why, sizeof(why)) < 0)
+        if (s->bucket.place.aws && bucket_place_move(&s->bucket.place, region, s->bucket.name,
+                                                     s->addressing == S3_BY_HOST, why, sizeof(why)) < 0)
             return false;
         log_info("%s is in region %s, not %s", u->uri, region, s->region);
         snprintf(s->bucket.remark, sizeof(s->bucket.remark), "the bucket is in region %.40s", region);
@@ -226,6 +226,10 @@ int s3_open_place(struct ufs *u, struct s3 *s, char *message, size_t size)
 {
     const char *name = s->bucket.name;
     const size_t n = strspn(name, UFS_ALPHANUMERIC ".-_");
+    if (ufs_begins(name, "arn:"))
+        return ufs_refuse(message, size,
+                          "an ARN cannot be attached: give the bucket's name, or the alias of the access point, as in "
+                          "s3://NAME-s3alias with addressing=virtual");
     if (n < 3 || n > 63 || name[n])
         return ufs_refuse(message, size, "'%s': '%s' is no bucket name (3 to 63 letters, digits, dots, hyphens)",
                           u->uri, name);

@@ -100,8 +100,8 @@ static int preset_directory_bucket(struct ufs *u, const char *bucket)
     const char *end = bucket + strlen(bucket) - strlen(BUCKET_DIRECTORY_SUFFIX), *zone = end;
     while (zone > bucket + 2 && memcmp(zone - 2, "--", 2) != 0)
         zone--;
-    snprintf(endpoint, sizeof(endpoint), "https://s3express-%.*s.%.60s.amazonaws.com", (int)(end - zone), zone,
-             ufs_param(u, "region"));
+    snprintf(endpoint, sizeof(endpoint), "https://s3express-%.*s.%.60s%s", (int)(end - zone), zone,
+             ufs_param(u, "region"), bucket_aws_domain(ufs_param(u, "region")));
     const int r = *ufs_param(u, "endpoint") ? 0 : ufs_param_preset(u, "addressing", "virtual");
     return r ?: ufs_param_preset(u, "endpoint", endpoint) ?: ufs_param_preset(u, "etags", "opaque");
 }

@@ -81,6 +81,7 @@ TEST(refusals_name_the_cause_and_no_secret)
          "url\":\"c\"}",
          "each host needs its own"},
         {"oss://lake", "api=native region=cn-beijing acl=bucket-owner-read", "expected private"},
+        {"s3://arn:aws:s3:eu-west-1:1:accesspoint/lake", "", "the alias of the access point"},
         {"s3://lake", "api=native", "with gs:// and oss://"},
     };
     for (size_t i = 0; i < array_size(cases); i++)

@@ -186,6 +186,7 @@ TEST(a_bucket_is_where_endpoint_region_and_addressing_say)
     } places[] = {
         {"", "eu-west-1", false, "https://s3.eu-west-1.amazonaws.com", "/b"},
         {"", "cn-north-1", true, "https://b.s3.cn-north-1.amazonaws.com.cn", ""},
+        {"", "eusc-de-east-1", false, "https://s3.eusc-de-east-1.amazonaws.eu", "/b"},
         {"https://h:443/", "x", false, "https://h", "/b"}, /* curl sends no port that is the scheme's own */
         {"http://h:80", "x", false, "http://h", "/b"},
         {"http://h:443", "x", false, "http://h:443", "/b"},
@@ -206,6 +207,26 @@ TEST(a_bucket_is_where_endpoint_region_and_addressing_say)
     ck_assert_int_eq(bucket_place_set(&p, "h:9000", "x", "b", false, why, sizeof(why)), -EINVAL);
     ck_assert_int_eq(bucket_place_set(&p, "ftp://h", "x", "b", false, why, sizeof(why)), -EINVAL);
     ck_assert_str_eq(p.base, "http://b.h:9000"); /* as before */
+    bucket_place_fini(&p);
+}
+
+TEST(a_redirect_keeps_fips_ipv6_and_the_partition)
+{
+    static const char *const cases[][3] = {
+        {"", "eu-west-1", "s3.eu-west-1.amazonaws.com"},
+        {"https://s3-fips.us-east-1.amazonaws.com", "us-west-2", "s3-fips.us-west-2.amazonaws.com"},
+        {"https://s3.dualstack.us-east-1.amazonaws.com", "eu-west-1", "s3.dualstack.eu-west-1.amazonaws.com"},
+        {"https://s3-fips.dualstack.us-east-1.amazonaws.com", "us-east-2", "s3-fips.dualstack.us-east-2.amazonaws.com"},
+        {"https://s3.cn-north-1.amazonaws.com.cn", "cn-northwest-1", "s3.cn-northwest-1.amazonaws.com.cn"},
+        {"https://s3.eusc-de-east-1.amazonaws.eu", "eusc-de-west-1", "s3.eusc-de-west-1.amazonaws.eu"},
+    };
+    struct bucket_place p = {0};
+    char why[200];
+    for (size_t i = 0; i < array_size(cases); i++) {
+        ck_assert_int_eq(bucket_place_set(&p, cases[i][0], "us-east-1", "b-fips", true, why, sizeof(why)), 0);
+        ck_assert_int_eq(bucket_place_move(&p, cases[i][1], "b-fips", true, why, sizeof(why)), 0);
+        ck_assert_str_eq(p.host + strlen("b-fips."), cases[i][2]);
+    }
     bucket_place_fini(&p);
 }
 
