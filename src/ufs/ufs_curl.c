@@ -12,6 +12,7 @@
 #include "base/descriptors.h"
 
 #define BYTES_PER_ITERATION (1u << 20) /* of one socket, before the others have their turn */
+#define LOOKUPS_PER_S       32u        /* of one store on one loop */
 
 struct socket_watch {
     struct io_watch watch;
@@ -105,6 +106,9 @@ static curl_socket_t open_socket(void *user, curlsocktype purpose, struct curl_s
 {
     struct ufs_curl *c = user;
     const int fd = socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+    const uint64_t now_s = loop_now(c->loop) / NS_PER_S;
+    c->opened = c->opened_s == now_s ? c->opened + 1 : 1;
+    c->opened_s = now_s;
     c->sockets += fd >= 0;
     count_idle(c);
     return fd;
@@ -154,12 +158,24 @@ static bool open_multi(struct ufs_curl *c)
     return true;
 }
 
+/*
+ * Large stores give a name many addresses, and limit the rate of each. libcurl shuffles them only when it resolves the name, so a new
+ * connection bypasses its cache. A store that closes each connection would flood the resolver that way, hence the limit.
+ */
+static void spread_connections(const struct ufs_curl *c, CURL *easy)
+{
+    curl_easy_setopt(easy, CURLOPT_DNS_SHUFFLE_ADDRESSES, 1L);
+    if (c->opened < LOOKUPS_PER_S || c->opened_s != loop_now(c->loop) / NS_PER_S)
+        curl_easy_setopt(easy, CURLOPT_DNS_CACHE_TIMEOUT, 0L);
+}
+
 bool ufs_curl_add(struct ufs_curl *c, CURL *easy)
 {
     curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, open_socket);
     curl_easy_setopt(easy, CURLOPT_OPENSOCKETDATA, c);
     curl_easy_setopt(easy, CURLOPT_CLOSESOCKETFUNCTION, close_socket);
     curl_easy_setopt(easy, CURLOPT_CLOSESOCKETDATA, c);
+    spread_connections(c, easy);
     loop_timer_stop(c->loop, &c->idle_timer);
     c->requests++;
     count_idle(c);

@@ -26,6 +26,8 @@ struct ufs_curl {
     bool closed;
     uint32_t watches; /* of sockets, also those that are stopping */
     struct loop_job close_job;
+    uint64_t opened_s; /* the second in which it last opened a socket */
+    unsigned opened;   /* sockets in that second */
 };
 
 /* Any thread. NULL: no memory. */

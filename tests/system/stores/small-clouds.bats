@@ -12,3 +12,4 @@ table() {
 @test "each source of identity retries a transient fault, and only a refusal gives EACCES" { table identities; }
 @test "keys in use are renewed before they expire, also without a further request" { table renewal; }
 @test "a denial keeps the action that the cloud names, and has our guess only without one" { table denials; }
+@test "connections spread over the addresses of a store" { table addresses; }
