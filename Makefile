@@ -75,6 +75,8 @@ $(if $(rocks_version),,$(error no RocksDB: make deps))
 $(if $(shell pkg-config --exists 'liburing < 2.3' && echo old),$(error liburing $(shell pkg-config --modversion liburing) is too old: 2.3 is the oldest))
 $(if $(shell [ $(rocks_version) -ge 626 ] || echo old),$(error RocksDB is too old: 6.26 is the oldest that has what is needed (packaging/deps.list)))
 all_cflags += $(if $(shell [ $(rocks_version) -ge 700 ] || echo old),-DCV_ROCKS_OLD)
+# The headers of RocksDB 10.7 and later need C++20. The last -std counts.
+cxxflags += $(if $(shell [ $(rocks_version) -lt 1007 ] || echo new),-std=c++20)
 endif
 
 objs = $(patsubst %.cc,$(O)/obj/%.o,$(patsubst %.c,$(O)/obj/%.o,$(1)))
