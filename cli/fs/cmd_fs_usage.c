@@ -13,8 +13,10 @@
 #include "cli/rpc/repair.h"
 #include "cli/rpc/volumes.h"
 #include "client/rpc/client_query.h"
+#include "client/rpc/client_thread.h"
 #include "client/tree/tree_walk.h"
 #include "wire/data_flags.h"
+#include "wire/meta_flags.h"
 
 #define PATH_SIZE 4400
 
@@ -208,12 +210,30 @@ static bool show_from_quota(struct usage *u, const char *path)
     return true;
 }
 
+/* Only a known name can have blocks, so a walk for the cache lists no store. The path itself may be new. */
+static int walk_usage(struct usage *u, const char *path, char where[PATH_SIZE])
+{
+    const struct client_thread before = client_thread;
+    struct curvine_attr attr;
+    client_thread.head_flags |= u->map ? OP_KNOWN : 0;
+    if (u->map && curvine_stat(u->cv, path, 0, &attr) == -ENOENT) {
+        client_thread = before;
+        const int r = curvine_stat(u->cv, path, 0, &attr);
+        if (r < 0)
+            return r;
+        client_thread.head_flags |= OP_KNOWN;
+    }
+    const int r = tree_walk(u->cv, path, TREE_AFTER, UINT32_MAX, add_usage, u, where, PATH_SIZE);
+    client_thread = before;
+    return r;
+}
+
 static int add_up_team(void *arg, const char *path, struct team_space *ret)
 {
     struct usage *u = arg;
     char where[PATH_SIZE];
     u->below[0] = (struct sums){0};
-    int r = tree_walk(u->cv, path, TREE_AFTER, UINT32_MAX, add_usage, u, where, sizeof(where));
+    int r = walk_usage(u, path, where);
     *ret = (struct team_space){u->below[0].files, u->below[0].bytes, u->below[0].cached};
     return r;
 }
@@ -258,7 +278,7 @@ int cmd_fs_du(struct cli *cli, int argc, char **argv)
             continue;
         memset(u.below, 0, sizeof(u.below));
         snprintf(where, sizeof(where), "%s", *paths + 1);
-        r = tree_walk(cv, *paths + 1, TREE_AFTER, UINT32_MAX, add_usage, &u, where, sizeof(where));
+        r = walk_usage(&u, *paths + 1, where);
         if (r < 0 && out_error(u.out) == 0)
             status = cli_fail_path(cli, r, "add up", where);
     }

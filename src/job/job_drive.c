@@ -158,6 +158,8 @@ static const struct job_steps *steps_of(const struct rec_job *job)
     };
     if (job->flags & JOB_TWO_ENDS)
         return &job_copy_steps;
+    if (job->kind == JOB_FREE && job->pass == JOB_PASS_MEND)
+        return &job_renew_steps;
     return job->pass == JOB_PASS_CHECK ? &job_verify_steps : job->kind < JOB_KINDS ? steps[job->kind] : NULL;
 }
 
@@ -176,23 +178,16 @@ static int pass_start(struct drive *d, struct job_pass *p)
         if (p->began.job.flags & JOB_EVERYWHERE && m->in && m->up &&
             buf_append(&p->everyone, &m->worker, sizeof(m->worker)) < 0)
             return -ENOMEM;
-    /* What is new in a bucket is loaded too. Later passes are about the names that the first one saw. But mounts keep bytes of
-     * their own, so a second pass of cv free replaces the names of changed objects. The first one needs them to find their blocks,
-     * so it must not make the master list. */
-    const bool frees = p->began.job.kind == JOB_FREE, fresh = frees ? !first : first && !steps->batch;
-    if (frees && first && !d->driver->known_only)
-        p->next = JOB_PASS_MEND;
+    /* What is new in a bucket is loaded too. Later passes are about the names that the first one saw. Free and unpin need no
+     * store: only a known name can have blocks, and a listing would replace the names of changed objects. */
+    const bool fresh = first && steps != &job_free_steps;
     const bool groups = steps->group && p->began.job.kind == JOB_LOAD && !d->spec->threads && !p->everyone.n;
     const struct job_run_options o = {
         .steps = steps,
         .arg = p,
         .threads = steps->batch ? BATCH_THREADS : p->threads,
         .grouped_max = groups ? GROUPED_FILES * max(up, 1u) : 0,
-        .as = {.caller = &d->caller,
-               .fresh_ms = fresh ? d->began_ms : 0,
-               .head_flags = fresh                                      ? OP_FRESH
-                             : !first || frees || d->driver->known_only ? OP_KNOWN
-                                                                        : 0},
+        .as = {.caller = &d->caller, .fresh_ms = fresh ? d->began_ms : 0, .head_flags = fresh ? OP_FRESH : OP_KNOWN},
         .from = &p->began.job,
         .failed = first ? d->driver->failed : NULL,
         .failed_arg = d->driver->arg,
@@ -249,6 +244,8 @@ static int pass_run(struct drive *d)
         .cv = d->driver->cv,
         .spec = d->spec,
         .impatient = d->driver->impatient,
+        .known_only = d->driver->known_only,
+        .began_ms = d->began_ms,
         .mutex = PTHREAD_MUTEX_INITIALIZER,
         .layouts_mutex = PTHREAD_MUTEX_INITIALIZER,
         .slot_free = PTHREAD_COND_INITIALIZER,
@@ -274,6 +271,7 @@ static int pass_run(struct drive *d)
     buf_fini(&p.uploads);
     free(p.layouts);
     buf_fini(&p.everyone);
+    buf_fini(&p.unexpiring);
     job_record_fini(&p.began);
     return r;
 }

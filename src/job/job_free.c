@@ -1,9 +1,60 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Free and unpin. Any worker may hold blocks of a file, so every worker gets every batch of inodes. */
+/*
+ * Free and unpin. Any worker may hold blocks of a file, so every worker gets every batch of inodes.
+ *
+ * Mounts keep bytes too, until the file's metadata changes. With max_staleness=never it would not change, even if the object has.
+ * So in such attachments, a second pass of free renews the metadata of the known files.
+ */
+#include "attachment/attachment_staleness.h"
 #include "base/bytes.h"
+#include "client/rpc/client_query.h"
+#include "client/tree/tree_walk.h"
 #include "job/job_pass.h"
+#include "wire/meta_flags.h"
+#include "wire/objects.h"
 
 #define BATCH_MS 120000
+
+static bool never_expires(const struct rec_attachment *a)
+{
+    uint64_t ms = ATTACHMENT_STALENESS_DEFAULT;
+    rec_for_each (attachment_param, param, &a->params)
+        if (text_equal(param.name, TEXT(ATTACHMENT_STALENESS)))
+            (void)parse_staleness_ms(param.value, &ms);
+    return ms == ATTACHMENT_STALENESS_NEVER;
+}
+
+static int find_unexpiring(struct job_pass *p)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    const struct msg_attachment_list request = {.head = client_thread_head()};
+    struct msg_attachment_list_response list;
+    int r = client_query(p->cv, MSG_attachment_list, msg_attachment_list_desc(), &request, 0, &body);
+    if (r < 0 || (r = msg_attachment_list_response_decode(body.p, body.n, &list)) < 0)
+        return r;
+    rec_for_each (attachment, a, &list.attachments)
+        if (r == 0 && never_expires(&a))
+            r = buf_append(&p->unexpiring, a.path.p, a.path.n) ?: buf_append(&p->unexpiring, "", 1);
+    return r;
+}
+
+static bool needs_renewal(const struct job_pass *p, const struct job_item *item)
+{
+    for (size_t at = 0, n; at < p->unexpiring.n; at += n + 1) {
+        const char *top = (const char *)p->unexpiring.p + at;
+        n = strlen(top);
+        if (n && strncmp(item->listed, top, n) == 0 && (item->listed[n] == '/' || top[n - 1] == '/'))
+            return true;
+    }
+    return false;
+}
+
+static int free_walk(void *pass)
+{
+    struct job_pass *p = pass;
+    const int r = p->began.job.kind == JOB_FREE && !p->known_only ? find_unexpiring(p) : 0;
+    return r ?: job_listed_walk(p);
+}
 
 static void add_freed(uint64_t worker, const void *response, void *arg)
 {
@@ -27,8 +78,11 @@ static int free_batch(void *pass, struct job_item **items, unsigned n)
     struct job_pass *p = pass;
     const bool unpin = p->began.job.kind == JOB_UNPIN;
     uint8_t packed[JOB_BATCH_MAX][sizeof(uint64_t)];
-    for (unsigned i = 0; i < n; i++)
+    for (unsigned i = 0; i < n; i++) {
         put_le64(packed[i], items[i]->inode);
+        if (needs_renewal(p, items[i]))
+            p->next = JOB_PASS_MEND;
+    }
     const struct text inodes = {(char *)packed, n * (uint32_t)sizeof(packed[0])};
     struct job_call c cleanup(job_call_fini) =
         unpin ? (struct job_call){MSG_unpin, &(struct msg_unpin){inodes}, &(struct msg_unpin_response){0}}
@@ -40,4 +94,19 @@ static int free_batch(void *pass, struct job_item **items, unsigned n)
     return r;
 }
 
-const struct job_steps job_free_steps = {.walk = job_listed_walk, .batch = free_batch};
+const struct job_steps job_free_steps = {.walk = free_walk, .batch = free_batch};
+
+/* The leader sends a HEAD, or lists the directory once that is cheaper. */
+static int renew_file(void *pass, struct job_item *item)
+{
+    const struct job_pass *p = pass;
+    const struct client_thread before = client_thread;
+    struct curvine_attr attr;
+    client_thread.head_flags = OP_FRESH | OP_WANTS_FILE;
+    client_thread.fresh_ms = p->began_ms;
+    const int r = needs_renewal(p, item) ? curvine_stat(p->cv, item->listed, 0, &attr) : 0;
+    client_thread = before;
+    return tree_is_gone(r) || r == -ENOTDIR ? 0 : r;
+}
+
+const struct job_steps job_renew_steps = {.walk = free_walk, .begin = renew_file};

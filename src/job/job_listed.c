@@ -110,7 +110,7 @@ int job_listed_each(struct job_pass *p, struct text paths, const struct job_end 
     b->from = from;
     b->to = to;
     b->as = client_thread;
-    b->query_if_unknown = job->kind == JOB_FREE && job->pass == JOB_PASS_WORK;
+    b->query_if_unknown = (job->kind == JOB_FREE || job->kind == JOB_UNPIN) && job->pass == JOB_PASS_WORK;
     struct directories directories cleanup(directories_fini) = {0};
     if (!to && b->as.fresh_ms && !(job->flags & JOB_RECURSIVE)) { /* only files will do, and a HEAD finds those */
         b->as.head_flags |= OP_WANTS_FILE;

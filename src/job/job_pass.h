@@ -24,7 +24,9 @@ struct job_pass {
     struct job_record began; /* the job as it was when this pass began or continued here */
     const struct rec_job_spec *spec;
     struct job_run *run;
-    bool impatient; /* a person waits: fail when no worker is left */
+    bool impatient;    /* a person waits: fail when no worker is left */
+    bool known_only;   /* as in struct job_driver */
+    uint64_t began_ms; /* when this driver took the job */
     unsigned threads;
     _Atomic enum job_pass_kind next; /* the pass that must follow; JOB_PASS_WORK: none */
 
@@ -33,6 +35,9 @@ struct job_pass {
     uint64_t map_ms;
 
     struct buf everyone; /* JOB_EVERYWHERE: u64, the workers in service; set before the first item */
+
+    struct buf
+        unexpiring; /* free: paths of attachments with max_staleness=never, each with a final zero; set as early */
 
     /* Load: how many blocks are fetched at once; see job_load.c. */
     pthread_cond_t slot_free;
@@ -53,7 +58,8 @@ struct job_pass {
     _Atomic uint64_t remarks[32]; /* hashes of those that were noted */
 };
 
-extern const struct job_steps job_load_steps, job_verify_steps, job_free_steps, job_copy_steps, job_export_steps;
+extern const struct job_steps job_load_steps, job_verify_steps, job_free_steps, job_renew_steps, job_copy_steps,
+    job_export_steps;
 
 /* job_copy.c, after the run: stop the tasks on the workers. Unless keep is set, abort the open uploads too.
  * left() gets a note for each upload whose parts stay in the store. */

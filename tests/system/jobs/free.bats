@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What a mount sees after cv free.
+# What a mount sees after cv free, and what the command costs.
 # run-bats: 10 s
 load ../lib
 load ../gateway
@@ -27,12 +27,15 @@ load ../inventory
     [ "$(c fs cat :/data/d/f)" = newer ]
 }
 
-@test "cv free takes a path that only the store knows" {
-    echo d/f >keys
+@test "cv free, unpin and fs du --cached take a path that only the store knows" {
+    printf '%s/f\n' d e g >keys
     inventory
     attach
     c free :/data/d/f
     run -1 c free :/data/d/none
+    c unpin :/data/e/f
+    c fs du --cached :/data/g/f
+    run -1 c fs du --cached :/data/g/none
 }
 
 @test "cv free --names asks no store, spares open and pinned files, and hides nothing" {
@@ -59,4 +62,41 @@ load ../inventory
     run -2 c free -r --names :/
     has "read-only attachment"
     run -2 c free -r --names --include '*1' :/data
+}
+
+# NAMES: a bucket with so many objects in ten directories. Three of them are added to `paths`.
+add_objects() {
+    awk -v names="$1" 'BEGIN { for (n = 0; n < names; n++) printf "%d/d%d/%05d\n", names, n % 10, n }' >>keys
+    paths+=(":/data/$1/d0/00000" ":/data/$1/d1/00001" ":/data/$1/d2/00002")
+}
+
+@test "cv free, unpin and fs du --cached send the bucket nothing, and import no name" {
+    for names in 300 3000; do add_objects $names; done
+    inventory
+    attach --param prefetch=no --param max_staleness=1ms
+    c pin "${paths[@]}"
+    for names in 300 3000; do
+        before=$(master_metric curvine_master_inodes)
+        count_anew
+        c fs du --cached ":/data/$names" --json | jq -e '.[0] | .cached > 0 and .cached == .bytes'
+        c unpin -r ":/data/$names" --json | jq -e '.files == 3'
+        c free -r ":/data/$names" --json | jq -e '.files == 3 and .bytes > 0'
+        c fs du --cached ":/data/$names" --json | jq -e '.[0].cached == 0'
+        [ "$(requests LIST) $(requests HEAD) $(master_metric curvine_master_inodes)" = "0 0 $before" ]
+    done
+}
+
+@test "with max_staleness=never, cv free renews only the files that are known" {
+    for names in 300 3000; do add_objects $names; done
+    inventory
+    attach --param prefetch=no --param max_staleness=never
+    c load "${paths[@]}"
+    for names in 300 3000; do
+        before=$(master_metric curvine_master_inodes)
+        count_anew
+        c free -r ":/data/$names"
+        counted
+        (($(requests LIST) <= 4 && $(requests HEAD) <= 7))
+        [ "$(master_metric curvine_master_inodes)" = "$before" ]
+    done
 }
