@@ -13,7 +13,7 @@
 #include "cli/fs/block_states.h"
 #include "cli/fsck/fsck.h"
 #include "cli/rpc/connect.h"
-#include "client/rpc/client_query.h"
+#include "client/rpc/client_questions.h"
 #include "client/tree/tree_walk.h"
 #include "wire/data_flags.h"
 
@@ -316,25 +316,32 @@ static bool may_be_cached(const struct fsck *k, const struct rec_fsck_row *row)
     return k->inspect && row->inode.flags & FSCK_FETCHED;
 }
 
-/* One question to each worker for a page of names. holders[i * workers + w]: worker w has something of the i-th of inodes. */
-static void find_holders(struct fsck *k, const struct buf *inodes, bool *holders)
+/* One request to each worker for a page of names, in parallel. holders[i * workers + w]: worker w has something of the i-th of inodes. */
+static int find_holders(struct fsck *k, const struct buf *inodes, bool *holders)
 {
     const struct cluster_map *map = &k->pass.map;
     const struct msg_presence request = {.inodes = {(const char *)inodes->p, (uint32_t)inodes->n}};
-    for (unsigned w = 0; inodes->n && w < map->count; w++) {
-        struct buf body cleanup(buf_fini) = {0};
+    struct client_question *questions cleanup(freep) = calloc(map->count + 1, sizeof(*questions));
+    unsigned count = 0;
+    if (!questions)
+        return -ENOMEM;
+    for (unsigned w = 0; inodes->n && w < map->count; w++)
+        if (can_query(k, w))
+            questions[count++] = (struct client_question){map->workers[w].worker, &request};
+    const int r = count ? client_query_workers(k->cv, MSG_presence, questions, count, LIST_MS) : 0;
+    for (struct client_question *q = questions; r == 0 && q < questions + count; q++) {
+        const unsigned w = index_of(map, q->worker);
         struct msg_presence_response a = {0};
         size_t i = 0;
-        if (!can_query(k, w))
-            continue;
-        int r = client_query_worker(k->cv, map->workers[w].worker, MSG_presence, msg_presence_desc(), &request, NULL, 0,
-                                    LIST_MS, &body);
-        if (r < 0 || (r = msg_presence_response_decode(body.p, body.n, &a)) < 0)
-            give_up_worker(k, w, r);
+        const int error = q->result ?: msg_presence_response_decode(q->response.p, q->response.n, &a);
+        if (error < 0)
+            give_up_worker(k, w, error);
         rec_for_each (presence, p, &a.inodes)
             if (i < inodes->n / sizeof(uint64_t))
                 holders[i++ * map->count + w] = p.blocks > 0;
+        buf_fini(&q->response);
     }
+    return r;
 }
 
 static int check_file(struct fsck *k, const char *directory, struct rec_fsck_row row, const bool *holders)
@@ -369,9 +376,8 @@ int fsck_data_check(struct fsck *k, const char *directory, const struct wire_lis
         if (r == 0 && may_be_cached(k, &row))
             r = buf_append(&inodes, id, sizeof(id));
     }
-    if (r < 0)
+    if (r < 0 || (r = find_holders(k, &inodes, holders)) < 0)
         return r;
-    find_holders(k, &inodes, holders);
     rec_for_each (fsck_row, row, rows)
         r = r < 0 ? r : check_file(k, directory, row, holders + (may_be_cached(k, &row) ? i++ : rows->count) * workers);
     return r;

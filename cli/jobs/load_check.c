@@ -22,17 +22,28 @@ struct check {
 struct file {
     struct block_states states;
     uint64_t cached, bytes; /* of its blocks */
+    bool is_held;           /* some worker has a part of it */
 };
+
+static uint64_t cached_at(struct file *f, unsigned w, const struct block_place *b)
+{
+    struct rec_block_state s;
+    const bool has = block_states_find(&f->states, w, b->block.index, &s) == 0;
+    return has && (b->written || s.version == b->block.version) ? s.cached_bytes : 0;
+}
 
 static int add_block(const struct block_place *b, void *arg)
 {
     struct file *f = arg;
     const uint64_t length = b->written ? max(b->block.valid_length, b->block.base_length) : b->block.base_length;
     uint64_t most = 0;
-    for (unsigned k = 0; k < f->states.map->count && most < length; k++) {
-        struct rec_block_state s;
-        if (block_states_find(&f->states, k, b->block.index, &s) == 0 && (b->written || s.version == b->block.version))
-            most = max(most, s.cached_bytes);
+    const struct cluster_map *map = f->states.map;
+    for (unsigned w = 0; f->is_held && w < map->count; w++)
+        if (map->workers[w].worker == b->worker)
+            most = cached_at(f, w, b);
+    for (unsigned w = 0; f->is_held && w < map->count && most < length; w++) {
+        const uint64_t cached = cached_at(f, w, b);
+        most = max(most, cached);
     }
     f->cached += min(most, length);
     f->bytes += length;
@@ -42,7 +53,7 @@ static int add_block(const struct block_place *b, void *arg)
 /* A block that several workers have counts once. A written file is whole without its holes, and if the master has its content. */
 static int count_once(const struct check *w, unsigned i, const struct held *sum, uint64_t *ret, bool *ret_whole)
 {
-    struct file f = {.cached = sum->most};
+    struct file f = {.cached = sum->most, .is_held = sum->cached > 0};
     int r = 0;
     f.bytes = w->sizes[i];
     if (sum->most < (w->written[i] ? w->sizes[i] : min(sum->cached, w->sizes[i]))) {
@@ -56,10 +67,30 @@ static int count_once(const struct check *w, unsigned i, const struct held *sum,
     return tree_is_gone(r) ? 0 : r;
 }
 
+/* Most files have one block, and its owner has it. Only the other files need all workers: a copy may lie on any of them. */
+static int query_held(const struct check *w, struct held *sums)
+{
+    uint64_t owners[PRESENCE_MAX] = {0}, lacking[PRESENCE_MAX];
+    struct held all[PRESENCE_MAX];
+    unsigned n = 0;
+    for (unsigned i = 0; i < w->n; i++)
+        place_order(w->map->members, w->map->count, w->inodes[i], 0, 1, &owners[i]);
+    int r = cluster_held_at(w->cv, w->map, w->inodes, owners, w->n, sums);
+    for (unsigned i = 0; r == 0 && i < w->n; i++)
+        if (sums[i].most < w->sizes[i])
+            lacking[n++] = w->inodes[i];
+    if (r < 0 || !n || (r = cluster_held(w->cv, w->map, lacking, n, all)) < 0)
+        return r;
+    for (unsigned i = 0, k = 0; i < w->n; i++)
+        if (sums[i].most < w->sizes[i])
+            sums[i] = all[k++];
+    return 0;
+}
+
 static int check_portion(struct check *w)
 {
     struct held sums[PRESENCE_MAX];
-    int r = w->n ? cluster_held(w->cv, w->map, w->inodes, w->n, sums) : 0;
+    int r = w->n ? query_held(w, sums) : 0;
     for (unsigned i = 0; r == 0 && i < w->n; i++) {
         uint64_t cached;
         bool whole;

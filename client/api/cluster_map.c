@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "client/rpc/cluster_map.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -9,7 +10,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/rpc/client_query.h"
+#include "client/rpc/client_questions.h"
 #include "client/rpc/client_thread.h"
 
 #define SETTLE_MS 15000 /* more than the default of master.worker_down_ms */
@@ -188,33 +189,64 @@ int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t
     }
 }
 
-int cluster_held(struct curvine *cv, const struct cluster_map *m, const uint64_t *inodes, unsigned n, struct held *sums)
+/* What one worker is queried for. */
+struct presence_query {
+    struct msg_presence request;
+    uint8_t inodes[PRESENCE_MAX * 8];
+    uint16_t numbers[PRESENCE_MAX]; /* of each inode among the caller's */
+};
+
+static int add_presence(const struct client_question *q, const uint64_t *inodes, struct held *sums)
 {
-    uint8_t packed[PRESENCE_MAX * 8];
-    memset(sums, 0, n * sizeof(*sums));
-    for (unsigned i = 0; i < n; i++)
-        put_le64(packed + 8 * i, inodes[i]);
-    struct msg_presence request = {.inodes = {(char *)packed, n * 8}};
-    for (unsigned w = 0; w < m->count; w++) {
-        struct buf body cleanup(buf_fini) = {0};
-        struct msg_presence_response response;
-        if (!m->workers[w].up)
-            continue;
-        int r = client_query_worker(cv, m->workers[w].worker, MSG_presence, msg_presence_desc(), &request, NULL, 0, 0,
-                                    &body);
-        if (r == 0)
-            r = msg_presence_response_decode(body.p, body.n, &response);
-        if (r < 0)
-            return r;
-        unsigned i = 0;
-        rec_for_each (presence, p, &response.inodes) {
-            if (i == n || p.inode != inodes[i])
-                return -CV_BAD_MESSAGE;
-            sums[i].cached += p.cached_bytes;
-            sums[i].most = max(sums[i].most, p.cached_bytes);
-            sums[i].dirty += p.dirty_bytes;
-            sums[i++].blocks += p.blocks;
-        }
+    const struct presence_query *query = container_of(q->record, struct presence_query, request);
+    struct msg_presence_response response;
+    const int r = q->result ?: msg_presence_response_decode(q->response.p, q->response.n, &response);
+    if (r < 0)
+        return r;
+    unsigned k = 0;
+    rec_for_each (presence, p, &response.inodes) {
+        if (k == query->request.inodes.n / 8 || p.inode != inodes[query->numbers[k]])
+            return -CV_BAD_MESSAGE;
+        struct held *sum = &sums[query->numbers[k++]];
+        sum->cached += p.cached_bytes;
+        sum->most = max(sum->most, p.cached_bytes);
+        sum->dirty += p.dirty_bytes;
+        sum->blocks += p.blocks;
     }
     return 0;
+}
+
+int cluster_held_at(struct curvine *cv, const struct cluster_map *m, const uint64_t *inodes, const uint64_t *workers,
+                    unsigned n, struct held *sums)
+{
+    assert(n <= PRESENCE_MAX);
+    struct presence_query *queries cleanup(freep) = malloc((m->count + 1) * sizeof(*queries));
+    struct client_question *questions cleanup(freep) = calloc(m->count + 1, sizeof(*questions));
+    if (!queries || !questions)
+        return -ENOMEM;
+    memset(sums, 0, n * sizeof(*sums));
+    unsigned count = 0;
+    for (const struct rec_worker *w = m->workers; w < m->workers + m->count; w++) {
+        struct presence_query *q = &queries[count];
+        uint32_t k = 0;
+        for (unsigned i = 0; w->up && i < n; i++)
+            if (!workers || workers[i] == w->worker) {
+                put_le64(q->inodes + 8 * k, inodes[i]);
+                q->numbers[k++] = (uint16_t)i;
+            }
+        q->request = (struct msg_presence){.inodes = {(char *)q->inodes, k * 8}};
+        if (k)
+            questions[count++] = (struct client_question){w->worker, &q->request};
+    }
+    int r = count ? client_query_workers(cv, MSG_presence, questions, count, 0) : 0;
+    for (unsigned i = 0; i < count; i++) {
+        r = r ?: add_presence(&questions[i], inodes, sums);
+        buf_fini(&questions[i].response);
+    }
+    return r;
+}
+
+int cluster_held(struct curvine *cv, const struct cluster_map *m, const uint64_t *inodes, unsigned n, struct held *sums)
+{
+    return cluster_held_at(cv, m, inodes, NULL, n, sums);
 }

@@ -43,7 +43,7 @@ int cluster_layout_blocks(const struct cluster_map *m, const struct rec_attr *at
                           int (*each)(const struct block_place *b, void *arg), void *arg);
 
 /* What all workers that are up hold of these inodes, added up: sums[i] is of inodes[i]. Up to PRESENCE_MAX at once.
- * Errors: of the first worker that does not answer. */
+ * The workers are queried in parallel. Errors: of the first worker that does not answer; -ENOMEM. */
 #define PRESENCE_MAX 1000
 struct held {
     uint64_t cached, dirty;
@@ -52,3 +52,6 @@ struct held {
 };
 int cluster_held(struct curvine *cv, const struct cluster_map *m, const uint64_t *inodes, unsigned n,
                  struct held *sums);
+/* The same, but only workers[i] is queried for inodes[i]. NULL: all are. */
+int cluster_held_at(struct curvine *cv, const struct cluster_map *m, const uint64_t *inodes, const uint64_t *workers,
+                    unsigned n, struct held *sums);

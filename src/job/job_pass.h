@@ -128,7 +128,7 @@ int job_workers_call(struct job_pass *p, uint64_t worker, struct job_call *c);
  * it becomes the one that answered. */
 int job_workers_call_owner(struct job_pass *p, uint64_t inode, uint32_t index, uint64_t *worker, struct job_call *c);
 
-/* Ask every worker that is up, and call each() after every response. */
+/* Call all workers that are up in parallel, and then each() for every response. */
 int job_workers_call_all(struct job_pass *p, struct job_call *c,
                          void (*each)(uint64_t worker, const void *response, void *arg), void *arg);
 

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "client/rpc/client_query.h"
+#include "client/rpc/client_questions.h"
 #include "job/job_pass.h"
 
 #define MAP_MS       1000 /* an older map is fetched again */
@@ -117,34 +117,51 @@ int job_workers_call_owner(struct job_pass *p, uint64_t inode, uint32_t index, u
     }
 }
 
-/* By id, because the map may change between two calls. 0: there is none. */
-static uint64_t worker_after(struct job_pass *p, uint64_t after)
+/* A request for each worker that is up. NULL: no memory. */
+static struct client_question *questions_for_all(struct job_pass *p, const struct job_call *c, unsigned *ret_count)
 {
-    uint64_t next = 0;
-    pthread_mutex_lock(&p->mutex);
-    for (unsigned i = 0; i < p->map.count; i++)
-        if (p->map.members[i].worker > after && (!next || p->map.members[i].worker < next))
-            next = p->map.members[i].worker;
+    unsigned count = 0;
+    lock_map(p);
+    struct client_question *questions = calloc(p->map.count + 1, sizeof(*questions));
+    for (unsigned i = 0; questions && i < p->map.count; i++)
+        if (p->map.members[i].up)
+            questions[count++] = (struct client_question){p->map.members[i].worker, c->message};
     pthread_mutex_unlock(&p->mutex);
-    return next;
+    *ret_count = count;
+    return questions;
+}
+
+/* Returns how many have responded. A worker that was lost is called again alone, until it is back or down. */
+static int call_in_parallel(struct job_pass *p, struct job_call *c,
+                            void (*each)(uint64_t worker, const void *response, void *arg), void *arg)
+{
+    unsigned count;
+    struct client_question *questions cleanup(freep) = questions_for_all(p, c, &count);
+    int r = !questions ? -ENOMEM : count ? client_query_workers(p->cv, c->type, questions, count, c->timeout_ms) : 0;
+    if (r < 0)
+        return r;
+    int responses = 0;
+    for (struct client_question *q = questions; q < questions + count; q++) {
+        int error =
+            q->result ?: wire_decode(message_desc(c->type | RESPONSE_BIT), q->response.p, q->response.n, c->response);
+        if (r == 0 && job_workers_is_loss(error))
+            error = job_workers_call(p, q->worker, c);
+        if (error == 0)
+            each(q->worker, c->response, arg);
+        responses += error == 0;
+        r = r ?: error == -CV_NO_WORKER ? 0 : error;
+        buf_fini(&q->response);
+    }
+    return r ?: responses;
 }
 
 int job_workers_call_all(struct job_pass *p, struct job_call *c,
                          void (*each)(uint64_t worker, const void *response, void *arg), void *arg)
 {
     for (uint64_t since_ms = 0;;) {
-        bool any = false;
-        for (uint64_t worker = 0; (worker = worker_after(p, worker));) {
-            int r = job_workers_call(p, worker, c);
-            if (r < 0 && r != -CV_NO_WORKER)
-                return r;
-            if (r == 0)
-                each(worker, c->response, arg);
-            any |= r == 0;
-        }
-        int r = any ? 0 : bear_loss(p, 0, &since_ms);
-        if (any || r < 0)
-            return r;
+        int r = call_in_parallel(p, c, each, arg);
+        if (r != 0 || (r = bear_loss(p, 0, &since_ms)) < 0)
+            return min(r, 0);
     }
 }
 
