@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fuse/directory/cvfs_dir.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,6 +31,7 @@ struct cvfs_dir *cvfs_dir_free(struct cvfs_dir *d)
         return NULL;
     cvfs_lister_free(d->lister);
     cvfs_page_fini(&d->page);
+    cvfs_page_fini(&d->early);
     free(d->marks);
     buf_fini(&d->log);
     pthread_mutex_destroy(&d->lock);
@@ -118,12 +120,16 @@ int64_t cvfs_dir_find(const struct cvfs_dir *d, uint64_t cookie)
 struct curvine_text cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie)
 {
     struct curvine_text after = {"", 0};
-    uint64_t found_cookie;
+    uint64_t found_cookie = 0;
+    if (cookie == 0)
+        cvfs_page_fini(&d->early);
     if (cookie == 0 && d->log.n >= d->log_bytes_max / 2)
         log_clear(d);
     d->valid &= cookie != 0;
     if (cookie > CVFS_DOT_COOKIE)
         log_find(d, cookie, &found_cookie, &after); /* none: from the start */
+    if (d->early.count && found_cookie == CVFS_DOT_COOKIE + d->early.count)
+        after.n = 0;
     return after;
 }
 
@@ -181,7 +187,43 @@ int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_requ
     d->valid = false;
     d->end = q->end;
     int r = cvfs_page_take(&d->page, q, requested_ns);
+    if (r == 0 && d->early.count)
+        cvfs_page_subtract(&d->page, &d->early);
     return r < 0 ? r : number_page(d, cookie);
+}
+
+int cvfs_dir_keep_early(struct cvfs_dir *d)
+{
+    assert(d->cookie == CVFS_DOT_COOKIE && !d->end);
+    return cvfs_page_copy(&d->early, &d->page);
+}
+
+bool cvfs_dir_passes(struct cvfs_dir *d, const struct curvine_request *q, struct curvine_text *ret_after)
+{
+    if (q->end || !q->entry_count)
+        return false;
+    for (uint32_t i = 0; i < q->entry_count; i++)
+        if (!cvfs_page_find(&d->early, (struct text){q->entries[i].name.p, q->entries[i].name.n}))
+            return false;
+    const struct curvine_text last = q->entries[q->entry_count - 1].name;
+    const uint32_t n = min(last.n, (uint32_t)sizeof(d->passed));
+    *ret_after = (struct curvine_text){memcpy(d->passed, last.p, n), n};
+    return true;
+}
+
+bool cvfs_dir_overlaps_early(const struct cvfs_dir *d)
+{
+    return d->early.count && (!d->page.count || text_compare(cvfs_page_name(&d->page, d->page.count - 1),
+                                                             cvfs_page_name(&d->early, d->early.count - 1)) <= 0);
+}
+
+int cvfs_dir_seek_early(struct cvfs_dir *d, uint64_t cookie)
+{
+    if (!d->early.count || !cookie || cookie >= CVFS_DOT_COOKIE + d->early.count)
+        return 0;
+    d->lister = cvfs_lister_free(d->lister);
+    d->valid = d->end = false;
+    return cvfs_page_copy(&d->page, &d->early) ?: number_page(d, CVFS_DOT_COOKIE) ?: 1;
 }
 
 bool cvfs_dir_take_next(struct cvfs_dir *d, uint32_t flags)

@@ -15,6 +15,9 @@
  *      cookie 1, 2     after ".", ".."
  *      cookie 3...     after a name
  *
+ * The first page may be an early one (wire/early_page.h). It is kept, and its cookies lead back into it. Its last cookie stands for
+ * the start of the ordinary listing, whose pages lose the early names.
+ *
  * An NFS server opens the directory anew for each request, and continues at the cookie that its client has. So an unfinished listing is
  * parked when it is closed, and the next one to name such a cookie adopts it. Otherwise an unknown cookie counts names from the start.
  *
@@ -48,6 +51,8 @@ struct cvfs_dir {
     uint64_t cookie;
     bool valid, end;
     struct cvfs_lister *lister; /* has the pages after it; may be NULL */
+    struct cvfs_page early;     /* count 0: there was none. Its cookies follow CVFS_DOT_COOKIE */
+    char passed[UINT8_MAX];     /* see cvfs_dir_passes() */
 
     /* the log of cookies */
     struct buf log; /* u8 length, name */
@@ -78,6 +83,18 @@ struct curvine_text cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie);
 
 /* The page that was fetched for cookie is q's result. Errors: -ENOMEM. */
 int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_request *q, uint64_t requested_ns);
+
+/* The first page, which was just taken, is an early one. Errors: -ENOMEM. */
+int cvfs_dir_keep_early(struct cvfs_dir *d);
+
+/* Has q brought only names of the early page? Then do not take it, but fetch the page after *ret_after. */
+bool cvfs_dir_passes(struct cvfs_dir *d, const struct curvine_request *q, struct curvine_text *ret_after);
+
+/* May the pages after the current one have names of the early page? A lister would not leave them out. */
+bool cvfs_dir_overlaps_early(const struct cvfs_dir *d);
+
+/* If the entry after cookie is in the early page, make that the current one. Returns 1 if so. Errors: -ENOMEM. */
+int cvfs_dir_seek_early(struct cvfs_dir *d, uint64_t cookie);
 
 /* Take the page after this one from the lister. False: fetch it. */
 bool cvfs_dir_take_next(struct cvfs_dir *d, uint32_t flags);

@@ -18,23 +18,46 @@ static int take_entry(struct cvfs_page *p, const struct curvine_dirent *e)
     return buf_append(&p->names, e->name.p, e->name.n);
 }
 
-int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_t requested_ns)
+static int page_reset(struct cvfs_page *p, uint32_t capacity, uint64_t requested_ns, uint32_t lease_ms)
 {
-    if (q->entry_count > p->capacity) {
-        struct cvfs_page_entry *entries = realloc(p->entries, q->entry_count * sizeof(*entries));
+    if (capacity > p->capacity) {
+        struct cvfs_page_entry *entries = realloc(p->entries, capacity * sizeof(*entries));
         if (!entries)
             return -ENOMEM;
         p->entries = entries;
-        p->capacity = q->entry_count;
+        p->capacity = capacity;
     }
     p->count = 0;
     p->names.n = 0;
     p->requested_ns = requested_ns;
-    p->lease_ms = q->lease_ms;
-    int r = 0;
+    p->lease_ms = lease_ms;
+    return 0;
+}
+
+int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_t requested_ns)
+{
+    int r = page_reset(p, q->entry_count, requested_ns, q->lease_ms);
     for (uint32_t i = 0; r == 0 && i < q->entry_count; i++)
         r = take_entry(p, &q->entries[i]);
     return r;
+}
+
+int cvfs_page_copy(struct cvfs_page *p, const struct cvfs_page *from)
+{
+    const int r = page_reset(p, from->count, from->requested_ns, from->lease_ms)
+                      ?: buf_append(&p->names, from->names.p, from->names.n);
+    for (; r == 0 && p->count < from->count; p->count++)
+        p->entries[p->count] = from->entries[p->count];
+    return r;
+}
+
+void cvfs_page_subtract(struct cvfs_page *p, const struct cvfs_page *other)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < p->count; i++)
+        if (!cvfs_page_find(other, cvfs_page_name(p, i)))
+            p->entries[kept++] = p->entries[i];
+    p->count = kept;
 }
 
 void cvfs_page_fini(struct cvfs_page *p)

@@ -21,6 +21,9 @@ struct cvfs_page {
 
 /* Take what q has brought, in place of what was there. Errors: -ENOMEM. */
 int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_t requested_ns);
+int cvfs_page_copy(struct cvfs_page *p, const struct cvfs_page *from); /* likewise */
+/* Remove the entries whose names the other page has. */
+void cvfs_page_subtract(struct cvfs_page *p, const struct cvfs_page *other);
 void cvfs_page_fini(struct cvfs_page *p);
 
 struct text cvfs_page_name(const struct cvfs_page *p, uint32_t i);

@@ -18,6 +18,8 @@
 #include "base/error.h"
 #include "fuse/directory/cvfs_dir.h"
 #include "fuse/ops/cvfs_ops.h"
+#include "wire/early_page.h"
+#include "wire/meta_flags.h"
 
 #define PAGE_ENTRIES 1000
 #define PAGE_BYTES   (256u << 10)
@@ -165,15 +167,15 @@ static uint32_t page_flags(const struct cvfs_request *r)
     return r->in->opcode == FUSE_READDIRPLUS && wanted ? 1 : 0;
 }
 
-static void fetch(struct cvfs_request *r, struct cvfs_dir *d)
+static void fetch(struct cvfs_request *r, struct cvfs_dir *d, struct curvine_text after)
 {
-    const struct curvine_text after = cvfs_dir_after(d, r->scratch);
+    const bool is_first = r->scratch == 0 && d->last == CVFS_DOT_COOKIE;
     r->q.op = CURVINE_READDIR;
     r->q.inode = r->handle->inode;
     r->q.name = after;
     r->q.max = PAGE_ENTRIES;
     r->q.size = PAGE_BYTES;
-    r->q.flags = page_flags(r);
+    r->q.flags = page_flags(r) | (is_first ? READDIR_EARLY : 0);
     d->lister = cvfs_lister_free(d->lister);
     cvfs_listed(r->fs, r->q.inode);
     r->requested_ns = clock_ns();
@@ -207,9 +209,12 @@ static void serve(struct cvfs_request *r)
                 return;
             index = cvfs_dir_take_next(d, page_flags(r)) ? 0 : -1;
         }
-        if (index < 0)
-            return fetch(r, d);
-        r = end(r, d, 0, index);
+        const int early = index < 0 ? cvfs_dir_seek_early(d, r->scratch) : 0;
+        if (early > 0)
+            index = cvfs_dir_find(d, r->scratch);
+        if (index < 0 && early >= 0)
+            return fetch(r, d, cvfs_dir_after(d, r->scratch));
+        r = end(r, d, min(early, 0), index);
     }
 }
 
@@ -225,15 +230,20 @@ static void note_access(struct cvfs_request *r)
 static void got_page(struct cvfs_request *r)
 {
     struct cvfs_dir *d = r->handle->dir;
+    struct curvine_text after;
     int error = r->q.result;
+    if (error == 0 && cvfs_dir_passes(d, &r->q, &after))
+        return fetch(r, d, after);
     if (error == 0)
         error = cvfs_dir_take(d, r->scratch, &r->q, r->requested_ns);
+    if (error == 0 && r->q.flags & READDIR_EARLY && r->q.attr.flags & ATTR_INCOMPLETE && !d->end)
+        error = cvfs_dir_keep_early(d);
     if (error == 0)
         note_access(r);
     if (error == 0 && !d->end && r->scratch >= d->last &&
         d->skip == d->page.count) /* it counts its way to the cookie */
         return serve(r);
-    if (error == 0 && !d->end && r->scratch > CVFS_DOT_COOKIE)
+    if (error == 0 && !d->end && r->scratch > CVFS_DOT_COOKIE && !cvfs_dir_overlaps_early(d))
         d->lister = cvfs_lister_new(r);
     serve(end(r, d, error, d->skip));
 }

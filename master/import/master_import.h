@@ -133,17 +133,18 @@ void master_import_placed(struct master_import_place *p, int error);
 struct master_import_wait {
     struct text prefix; /* the directory's key as the asker knows it; empty: not said */
     uint64_t directory;
-    struct text name;             /* of one name; empty: all of them. Stays in place until done */
-    uint64_t oldest_ns;           /* a response will do that was asked for at this time, or later */
-    uint64_t staleness_ns;        /* how long a response serves later requests, too */
-    uint64_t term;                /* of our leadership; 0: not said */
-    bool known;                   /* there is an old answer */
-    bool in_tree, wants_listing;  /* as in struct meta_unlisted */
-    bool patient;                 /* after -CV_STORE_WORKS it comes again, with the same oldest_ns and a new deadline */
-    bool for_time;                /* all names are wanted only for the directory's time, as on the way to a file */
-    bool for_job;                 /* a job lists it, perhaps together with the directories before it */
-    enum meta_sought sought;      /* of one name */
-    uint32_t job_names;           /* a job will look up so many names here, with this one; 0: not said */
+    struct text name;            /* of one name; empty: all of them. Stays in place until done */
+    uint64_t oldest_ns;          /* a response will do that was asked for at this time, or later */
+    uint64_t staleness_ns;       /* how long a response serves later requests, too */
+    uint64_t term;               /* of our leadership; 0: not said */
+    bool known;                  /* there is an old answer */
+    bool in_tree, wants_listing; /* as in struct meta_unlisted */
+    bool patient;                /* after -CV_STORE_WORKS it comes again, with the same oldest_ns and a new deadline */
+    bool for_time;               /* all names are wanted only for the directory's time, as on the way to a file */
+    bool wants_early_page;   /* it ends with -EINPROGRESS when the first names are imported: see wire/early_page.h */
+    bool for_job;            /* a job lists it, perhaps together with the directories before it */
+    enum meta_sought sought; /* of one name */
+    uint32_t job_names;      /* a job will look up so many names here, with this one; 0: not said */
     struct meta_changes *changes; /* of a directory: what is otherwise there is added; NULL: nobody wants to know */
     uint64_t session;             /* with changes: who asks */
     bool compare_only;            /* with changes: leave what is here as it is */

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "master/import/master_import_kind.h"
 #include "ufs/ufs_escape.h"
+#include "wire/early_page.h"
 
 #define PAGE_KEYS    20000u          /* asked for at a time */
 #define READY_LOW    (PAGE_KEYS / 2) /* names not imported yet, below which the next page is asked for */
@@ -192,10 +193,22 @@ static void listing_close_batch(struct listing *l)
     l->filling = NULL;
 }
 
+/* Batches usually wait until their request has brought PAGE_KEYS. An early page cannot. */
+static void import_early(struct listing *l)
+{
+    if (!l->requesting || l->importing || loop_timer_running(&l->pause))
+        return;
+    list_for_each (e, &l->of->waits)
+        if (list_entry(e, struct master_import_wait, link)->wants_early_page)
+            return loop_timer_start(l->of->import->loop, &l->pause, clock_ns());
+}
+
 static int listing_batch(struct listing *l)
 {
-    if (l->filling && l->filling->count == l->filling->capacity)
+    if (l->filling && l->filling->count == l->filling->capacity) {
         listing_close_batch(l);
+        import_early(l);
+    }
     if (!l->filling)
         l->filling = import_batch_new(l->of, l->batch_names, l->page_ns);
     return l->filling ? 0 : -ENOMEM;
@@ -474,6 +487,17 @@ void import_listing_swept(struct listing *l, int error)
     listing_end(l);
 }
 
+static void release_early_pages(const struct listing *l)
+{
+    if (l->names_before + l->seen.count < EARLY_PAGE_NAMES + l->ready_names)
+        return;
+    list_for_each_safe (e, &l->of->waits) {
+        struct master_import_wait *w = list_entry(e, struct master_import_wait, link);
+        if (w->wants_early_page && w->oldest_ns <= l->requested_ns)
+            import_wait_end(w, -EINPROGRESS);
+    }
+}
+
 void import_listing_imported(struct listing *l, const struct master_import_batch *b, int error)
 {
     uint64_t now = clock_ns();
@@ -488,6 +512,8 @@ void import_listing_imported(struct listing *l, const struct master_import_batch
         return listing_start_over(l);
     if (b->complete)
         return b->more_here ? listing_sweep(l) : listing_end(l);
+    if (l->more || l->requesting)
+        release_early_pages(l);
     loop_timer_start(l->of->import->loop, &l->pause, now + min(now - b->began_ns, PAUSE_MAX_NS));
     if (l->more)
         listing_pump(l); /* the next page need not wait */

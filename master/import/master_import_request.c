@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "master/import/master_import_internal.h"
 #include "meta/meta_staleness.h"
+#include "wire/early_page.h"
 #include "wire/meta_flags.h"
 
 struct master_import_wait master_import_wait_of(const struct meta_request *q, uint64_t received_ns)
@@ -27,6 +28,7 @@ struct master_import_wait master_import_wait_of(const struct meta_request *q, ui
         .job_names =
             u->sought != SOUGHT_ANY && u->serves_ns ? q->message.head.job_names : 0, /* of a path's last name */
         .in_tree = u->in_tree,
+        .wants_early_page = q->type == MSG_readdir && q->message.readdir.flags & READDIR_EARLY && !u->known,
         .for_job = q->type == MSG_readdir && q->message.head.flags & OP_FRESH,
         .for_time = q->type == MSG_lookup || q->type == MSG_getattr,
     };
@@ -34,6 +36,10 @@ struct master_import_wait master_import_wait_of(const struct meta_request *q, ui
 
 int master_import_outcome(struct master_import *m, const struct master_import_wait *w, struct meta_request *q)
 {
+    if (w->wants_early_page && w->result == -EINPROGRESS) {
+        q->message.readdir.flags = (q->message.readdir.flags & ~READDIR_EARLY) | READDIR_EARLY_IMPORTED;
+        return 0;
+    }
     if (w->result == 0 || w->result == -ENOENT) {
         meta_unlisted_requested(q);
         return 0;

@@ -12,6 +12,7 @@
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
+#include "wire/early_page.h"
 #include "wire/frame.h"
 #include "wire/listed_layout.h"
 #include "wire/meta_flags.h"
@@ -23,10 +24,14 @@
 #define BYTES_PAGE   (256u << 10)
 #define EXTENTS_MAX  256u /* of a listed layout */
 #define SCANS_MAX    128u /* for the extents of one page */
+/* The rest of a directory is a new call. With a shorter max_staleness, it would often need a second listing. */
+#define EARLY_STALENESS_NS 10000000000ull
 
 struct listing {
     struct run *u;
     bool attrs, tags, layouts, missing, full;
+    const struct meta_inode *early; /* the directory, if this is an early page */
+    bool doubtful;                  /* that page has a name that only the whole listing can confirm */
     uint32_t scans;
     uint32_t count, entries_max, bytes_max, used; /* used: bytes the entries so far take */
 };
@@ -67,6 +72,8 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
         memcpy(copy, name.p, name.n);
         e.name.p = copy;
         int r = read_inode(l->u, child, &i);
+        if (r == 0 && l->early)
+            l->doubtful |= i.flags & INODE_UNCHECKED || !fresh_left_ns(l->u, l->early, child);
         if (r == 0)
             delegation_listed(l->u, &i);
         if (r == 0)
@@ -141,6 +148,41 @@ static int list_layers(struct listing *l, const struct meta_inode *dir, struct t
     return r == -ENODATA ? 0 : r;
 }
 
+static int list_page(struct listing *l, const struct meta_inode *dir, struct text after)
+{
+    texts_release(l->u, 0);
+    const struct node *d = tree_node(&l->u->m->tree, dir->id);
+    const bool in_tree =
+        d && d->flags & NODE_COMPLETE && ((const struct directory *)d)->names <= l->u->m->options.whole_dir_names;
+    const int r = in_tree ? list_tree(l, d, after) : list_layers(l, dir, after);
+    return r == 0 && l->missing ? -CV_NOT_PREPARED : r;
+}
+
+static bool may_list_early(const struct listing *l, const struct meta_inode *dir)
+{
+    const struct msg_readdir *msg = &l->u->q->message.readdir;
+    return msg->flags & READDIR_EARLY_IMPORTED && l->attrs && !msg->after.n && dir->flags & ATTR_INCOMPLETE &&
+           read_only(l->u, dir->attachment) && max_staleness_in(l->u, dir) >= EARLY_STALENESS_NS;
+}
+
+/* Errors: -ENODATA it takes the whole listing; *l is unchanged. */
+static int list_early_page(struct listing *l, struct meta_inode *dir)
+{
+    if (!may_list_early(l, dir))
+        return -ENODATA;
+    struct listing early = *l;
+    early.early = dir;
+    l->u->q->data.n = 0;
+    const int r = list_page(&early, dir, TEXT(""));
+    if (r == 0 && (early.doubtful || !early.count)) {
+        l->u->q->data.n = 0;
+        return read_inode(l->u, dir->id, dir) ?: -ENODATA; /* the page has overwritten its texts */
+    }
+    *l = early;
+    l->full = true;
+    return r;
+}
+
 int op_readdir(struct run *u)
 {
     const struct msg_readdir *msg = &u->q->message.readdir;
@@ -161,17 +203,9 @@ int op_readdir(struct run *u)
         r = -EINVAL;
     if (r < 0)
         return r;
-    r = require_listing(u, &dir, !msg->after.n);
-    if (r < 0)
-        return r;
-    texts_release(u, 0);
-    const struct node *d = tree_node(&u->m->tree, msg->inode);
-    if (d && d->flags & NODE_COMPLETE && ((const struct directory *)d)->names <= u->m->options.whole_dir_names)
-        r = list_tree(&l, d, msg->after);
-    else
-        r = list_layers(&l, &dir, msg->after);
-    if (r == 0 && l.missing)
-        r = -CV_NOT_PREPARED;
+    r = list_early_page(&l, &dir);
+    if (r == -ENODATA)
+        r = require_listing(u, &dir, !msg->after.n) ?: list_page(&l, &dir, msg->after);
     if (r < 0)
         return r;
     a->entries = wire_list_of(&u->q->data, l.count);
