@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What holds for every version of s3fs. pip may choose a very old one beside a new boto3, so tests/external/sdk/versions.bats runs this with those."""
+"""What holds for every version of s3fs.
+pip may choose a very old one beside a new boto3, so tests/external/sdk/versions.bats runs this with those."""
 from contextlib import closing
 
 import pytest
