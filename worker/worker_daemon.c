@@ -264,7 +264,7 @@ static void beaten(void *arg, const struct msg_worker_heartbeat_response *a)
     struct worker *w = arg;
     fill_peers_note_version(w->core.peers, a->map_version);
     worker_volumes_set_fraction(w->core.volumes, fill_peers_own_fraction(w->core.peers));
-    worker_periodic_beat(w->periodic);
+    worker_periodic_beat(w->periodic, a);
     worker_jobs_wake(w->core.jobs);
     if (a->repairs)
         thread_wake(&worker_repair_thread(w->repair)->base);
@@ -272,9 +272,11 @@ static void beaten(void *arg, const struct msg_worker_heartbeat_response *a)
     worker_scrub_order(w->scrub, &a->scrub);
 }
 
-static struct rec_scrub_state scrub_state(void *arg)
+static void describe(void *arg, struct msg_worker_heartbeat *h)
 {
-    return worker_scrub_state(((struct worker *)arg)->scrub);
+    struct worker *w = arg;
+    h->scrub = worker_scrub_state(w->scrub);
+    worker_periodic_describe(w->periodic, h);
 }
 
 static void registered(void *arg, uint64_t map_version)
@@ -310,7 +312,7 @@ static int make_back(struct worker *w)
         .attachments_changed = attachments_changed,
         .registered = registered,
         .beaten = beaten,
-        .scrub = scrub_state,
+        .describe = describe,
         .arg = w,
     };
     r = worker_master_new(w->background, &mo, &w->master);

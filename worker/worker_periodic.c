@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "wire/data_flags.h"
 #include "wire/replica.h"
+#include "wire/sweep.h"
 #include "worker/block/store/block_lineage.h"
 #include "worker/core/worker_exports.h"
 
@@ -21,15 +22,24 @@
 #define SHORT_BYTES    (128ull << 20) /* with less room, or less than SHORT_SHARE of the cache, writers may be waiting */
 #define SHORT_SHARE    16
 #define SPACE_REST     4 /* times as long as a sweep for room took */
-#define PAGE           ((int)REPLICAS_FOUND_MAX)
+#define PAGE           SWEEP_PAGE_BLOCKS
+#define REQUEST_BLOCKS 32 /* a request takes at least so much of the credit */
+#define NEVER          UINT32_MAX
 #define REQUEST_MS     10000
+
+static_assert(PAGE <= REPLICAS_FOUND_MAX, "replica_found takes a page");
+
+struct sweep {
+    struct block_cursor cursor;
+    bool running;
+};
 
 struct worker_periodic {
     struct loop *loop;
     struct worker_core *core;
     struct worker_master *master;
     struct worker_metrics *metrics;
-    uint32_t beats, rest; /* rest: heartbeats until the next sweep */
+    uint32_t beats, rest; /* rest: heartbeats until the next sweep of all blocks */
 
     struct worker_call sessions_call;
     struct io_op sessions_op;
@@ -39,20 +49,30 @@ struct worker_periodic {
 
     struct worker_call blocks_call;
     struct io_op blocks_op;
-    struct block_cursor cursor;
+    /* A sweep of all blocks can take hours. So one of the written blocks, which finds those that are uploaded, moved or deleted,
+     * interrupts it. */
+    struct sweep all, written;
+    struct sweep *current;          /* of the page */
+    struct block_cursor page_start; /* its cursor before the page */
     struct block_info page[PAGE];
     struct rec_lineage lineages[PAGE];
     uint8_t verdicts[PAGE];
     int found;
     uint32_t dropped, given_up;
-    bool sweeping, requesting_blocks;
-    uint32_t sweeping_in;            /* incarnation the sweep began in */
-    uint32_t page_in;                /* and this page: the verdicts of a later one would lack the lineages */
-    bool hurries;                    /* it looks for deleted files, whose space writers may need */
-    bool for_space;                  /* it only looks for written blocks that are uploaded, moved or deleted */
-    uint32_t began_beat, space_beat; /* when it began; no sweep for room begins before */
-    bool unfinished;                 /* something of it could not be done as told */
-    bool swept;                      /* all blocks, once since the start */
+    bool requesting_blocks;
+    bool paced;            /* the leader grants the pages; an older one does not */
+    int64_t credit;        /* blocks that are granted and not checked yet */
+    uint64_t requested_ns; /* when blocks_check was sent */
+    uint32_t check_us;     /* for the next heartbeat */
+    uint32_t sweeping_in;  /* incarnation the sweep of all blocks began in */
+    uint32_t page_in;      /* and this page: the verdicts of a later one would lack the lineages */
+    bool hurries;          /* the sweep of all blocks looks for missed removals */
+    bool missed;           /* so will the next one */
+    uint32_t began_beat;   /* of the sweep of written blocks */
+    uint32_t written_beat; /* the next one is due, or NEVER */
+    uint32_t space_beat;   /* a lack of space begins none before */
+    bool unfinished;       /* something of it could not be done as told */
+    bool swept;            /* all written blocks, once since the start */
 
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -152,11 +172,10 @@ static bool is_urgent(const struct worker_periodic *c)
 
 static void begin_sweep(struct worker_periodic *c)
 {
-    c->sweeping = true;
-    c->unfinished = c->for_space = false;
-    c->hurries = atomic_exchange(&c->core->drops_missed, false);
+    c->all = (struct sweep){.running = true};
+    c->hurries = c->missed;
+    c->unfinished = c->missed = false;
     c->sweeping_in = c->core->incarnation;
-    c->cursor = (struct block_cursor){0};
 }
 
 /* Only the worker that uploads a file hears at once that it is saved. None hears that its replica has moved, and a failover loses drops. */
@@ -170,35 +189,57 @@ static bool is_short_of_space(const struct worker_periodic *c)
     return dirty_bytes && worker_volumes_free_space(c->core->volumes) < little;
 }
 
-static void begin_sweep_for_space(struct worker_periodic *c)
+static void begin_written_sweep(struct worker_periodic *c)
 {
-    c->sweeping = c->for_space = c->hurries = true;
-    c->unfinished = true; /* it does not count as a check of all blocks */
+    uint64_t dirty_bytes;
+    const bool counted = worker_volumes_dirty(c->core->volumes, &dirty_bytes);
+    c->written = (struct sweep){.running = dirty_bytes || !counted};
     c->began_beat = c->beats;
-    c->cursor = (struct block_cursor){0};
+    c->written_beat = NEVER;
 }
 
+static bool is_written_next(const struct worker_periodic *c)
+{
+    return c->written.running && !(c->all.running && is_urgent(c));
+}
+
+/* Clients wait for an urgent sweep, so it needs no grant. */
+static bool may_check(const struct worker_periodic *c)
+{
+    return (c->all.running || c->written.running) && (!c->paced || c->credit > 0 || is_urgent(c));
+}
+
+/* go_on: the sweep of this page has more pages. */
 static void page_over(struct worker_periodic *c, bool go_on)
 {
+    const bool written = c->current == &c->written;
     c->requesting_blocks = false;
-    if (!go_on) {
-        c->sweeping = false;
-        if (c->for_space)
-            c->space_beat = c->beats + SPACE_REST * (c->beats - c->began_beat);
-        else
-            c->rest = SWEEP_EVERY;
-    }
+    c->current->running = go_on;
+    if (!go_on)
+        c->credit = min(c->credit, (int64_t)PAGE);
+    if (!go_on && written)
+        c->space_beat = c->beats + SPACE_REST * (c->beats - c->began_beat);
+    else if (!go_on)
+        c->rest = SWEEP_EVERY;
     if (c->stopped)
         stopped_when_quiet(c);
-    else if (c->sweeping && (is_urgent(c) || c->hurries || c->core->drops_missed))
+    else if (may_check(c) && (written || c->hurries || is_urgent(c)))
         next_page(c);
+}
+
+/* The next heartbeat repeats the page. A long sweep would never end if each slow response restarted it. */
+static void repeat_page(struct worker_periodic *c)
+{
+    c->current->cursor = c->page_start;
+    c->requesting_blocks = false;
+    stopped_when_quiet(c);
 }
 
 /* There is no page more. */
 static void sweep_over(struct worker_periodic *c)
 {
     c->swept = true;
-    if (!c->unfinished && c->core->checked < c->sweeping_in) {
+    if (c->current == &c->all && !c->unfinished && c->core->checked < c->sweeping_in) {
         c->core->checked = c->sweeping_in;
         if (c->sweeping_in > 1)
             log_info("all blocks here were asked about in incarnation %" PRIu32, c->sweeping_in);
@@ -269,7 +310,7 @@ static int drop_work(void *arg)
     for (int i = 0; i < c->found; i++) {
         enum block_verdict verdict = c->verdicts[i];
         search_for_loss(c, &c->page[i], verdict);
-        if (verdict == BLOCK_KEEP || (c->for_space && verdict == BLOCK_GIVEN_UP))
+        if (verdict == BLOCK_KEEP || (c->current == &c->written && verdict == BLOCK_GIVEN_UP))
             continue;
         struct judged j = {c->page[i], verdict};
         int r = worker_volumes_work(c->core->volumes, carry_out, &j, sizeof(j));
@@ -296,6 +337,9 @@ static void on_blocks_response(struct worker_call *call, int result, const struc
 {
     struct worker_periodic *c = container_of(call, struct worker_periodic, blocks_call);
     struct msg_blocks_check_response a;
+    c->check_us = (uint32_t)min((clock_ns() - c->requested_ns) / NS_PER_US + 1, (uint64_t)UINT32_MAX);
+    if (result == -CV_DEADLINE || result == -CV_BUSY)
+        return repeat_page(c);
     if (result == 0)
         result = msg_blocks_check_response_decode(f->body, f->header.body_len, &a);
     if (result < 0 || a.verdicts.n != (uint32_t)c->found || c->stopped || c->page_in != c->core->incarnation) {
@@ -323,8 +367,8 @@ static int read_lineage(struct worker_volumes *v, void *arg)
 static int list_page(struct worker_periodic *c)
 {
     for (;;) {
-        int n = worker_volumes_walk(c->core->volumes, &c->cursor, c->page, PAGE), written = 0;
-        if (n <= 0 || !c->for_space)
+        int n = worker_volumes_walk(c->core->volumes, &c->current->cursor, c->page, PAGE), written = 0;
+        if (n <= 0 || c->current == &c->all)
             return n;
         for (int i = 0; i < n; i++)
             if (c->page[i].dirty)
@@ -360,6 +404,9 @@ static void request_verdicts(struct worker_periodic *c)
         n += rec_held_block_append(&list, &one) == 0;
     }
     q.blocks = wire_list_of(&list, n);
+    if (c->credit > 0)
+        c->credit -= max(c->found, REQUEST_BLOCKS);
+    c->requested_ns = clock_ns();
     c->blocks_call.done = on_blocks_response;
     worker_master_call(c->master, &c->blocks_call, MSG_blocks_check, msg_blocks_check_desc(), &q,
                        clock_ns() + REQUEST_MS * NS_PER_MS);
@@ -411,6 +458,8 @@ static void page_done(struct io_op *op, int result)
 
 static void next_page(struct worker_periodic *c)
 {
+    c->current = is_written_next(c) ? &c->written : &c->all;
+    c->page_start = c->current->cursor;
     c->page_in = c->core->incarnation;
     c->requesting_blocks = true;
     io_work(c->loop, &c->blocks_op, page_work, c, page_done);
@@ -418,7 +467,31 @@ static void next_page(struct worker_periodic *c)
 
 /* ---- the beat --------------------------------------------------------------------------------------------------- */
 
-void worker_periodic_beat(struct worker_periodic *c)
+void worker_periodic_describe(struct worker_periodic *c, struct msg_worker_heartbeat *h)
+{
+    h->check_us = c->check_us;
+    c->check_us = 0;
+    if (c->credit > 0 || is_urgent(c))
+        h->sweep_request = SWEEP_NONE;
+    else if (c->written.running)
+        h->sweep_request = SWEEP_WRITTEN;
+    else if (c->all.running)
+        h->sweep_request = c->hurries ? SWEEP_CATCH_UP : SWEEP_ROUTINE;
+}
+
+static void begin_due_sweeps(struct worker_periodic *c)
+{
+    if (atomic_exchange(&c->core->drops_missed, false)) {
+        c->missed = c->hurries = true;
+        c->written_beat = c->beats;
+    }
+    if (!c->all.running && (c->rest == 0 || --c->rest == 0 || is_urgent(c) || c->missed))
+        begin_sweep(c);
+    if (!c->written.running && (c->beats >= c->written_beat || (c->beats >= c->space_beat && is_short_of_space(c))))
+        begin_written_sweep(c);
+}
+
+void worker_periodic_beat(struct worker_periodic *c, const struct msg_worker_heartbeat_response *a)
 {
     if (c->stopped)
         return;
@@ -426,24 +499,22 @@ void worker_periodic_beat(struct worker_periodic *c)
         query_sessions(c);
     else if (c->beats % SESSIONS_EVERY == 0 && !c->requesting_sessions)
         free_left_files(c);
-    if (!c->sweeping && (c->rest == 0 || --c->rest == 0 || is_urgent(c) || c->core->drops_missed))
-        begin_sweep(c);
-    if (c->beats >= c->space_beat && is_short_of_space(c)) {
-        if (!c->sweeping)
-            begin_sweep_for_space(c);
-        c->hurries = true;
-    }
-    if (c->sweeping && !c->requesting_blocks)
+    c->paced = a->paces_sweeps;
+    c->credit += (int64_t)a->sweep_pages * PAGE;
+    begin_due_sweeps(c);
+    if (may_check(c) && !c->requesting_blocks)
         next_page(c);
 }
 
 void worker_periodic_registered(struct worker_periodic *c)
 {
     c->rest = min(c->rest, (uint32_t)FAILOVER_REST);
-    if (!c->stopped && !c->sweeping && is_urgent(c)) {
-        begin_sweep(c);
+    c->written_beat = min(c->written_beat, c->beats + FAILOVER_REST);
+    if (c->stopped || c->all.running || !is_urgent(c))
+        return;
+    begin_sweep(c);
+    if (!c->requesting_blocks)
         next_page(c);
-    }
 }
 
 int worker_periodic_new(struct loop *loop, struct worker_core *core, struct worker_master *master,

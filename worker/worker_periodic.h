@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Questions that a worker asks the master now and then: which sessions with descriptors of ours have ended, and which
- * blocks nothing refers to (a sweep over all stored blocks, a page with each heartbeat). Owner: the background loop.
+ * blocks nothing refers to (a sweep over all stored blocks, at the pace that the leader grants: wire/sweep.h). Owner: the background loop.
  */
 #pragma once
 
@@ -15,8 +15,10 @@ int worker_periodic_new(struct loop *loop, struct worker_core *core, struct work
 
 /* Registered, perhaps with a master of a later incarnation: then ask about all stored blocks at once, page after page. */
 void worker_periodic_registered(struct worker_periodic *c);
+/* Adds the request for pages to a heartbeat. */
+void worker_periodic_describe(struct worker_periodic *c, struct msg_worker_heartbeat *h);
 /* A heartbeat was answered. */
-void worker_periodic_beat(struct worker_periodic *c);
+void worker_periodic_beat(struct worker_periodic *c, const struct msg_worker_heartbeat_response *a);
 
 /* The master is stopped already. stopped() runs, perhaps from in here, when nothing is under way. */
 void worker_periodic_stop(struct worker_periodic *c, void (*stopped)(void *arg), void *arg);

@@ -24,6 +24,8 @@ void master_drops_push(struct master_drops *d, struct rec_worker_drop drop)
 {
     drop.sequence = ++d->last;
     d->ring[drop.sequence % d->capacity] = drop;
+    if (drop.fenced_to)
+        d->last_fence = drop.sequence;
 }
 
 uint64_t master_drops_skip_lost(const struct master_drops *d, struct master_drops_place *p)
@@ -40,11 +42,12 @@ void master_drops_acknowledge(const struct master_drops *d, struct master_drops_
         p->done = dropped;
 }
 
-int master_drops_next(const struct master_drops *d, const struct master_drops_place *p, struct buf *texts,
-                      struct wire_list *ret)
+int master_drops_next(const struct master_drops *d, const struct master_drops_place *p, uint32_t workers,
+                      struct buf *texts, struct wire_list *ret)
 {
     assert(d->last - p->done <= d->capacity);
-    const uint32_t n = (uint32_t)min(d->last - p->done, (uint64_t)MASTER_DROPS_PER_RESPONSE);
+    const uint64_t end = min(d->last, max(p->done + MASTER_DROPS_PER_ROUND / workers, d->last_fence));
+    const uint32_t n = (uint32_t)min(end - p->done, (uint64_t)MASTER_DROPS_PER_RESPONSE);
     for (uint32_t i = 1; i <= n; i++) {
         int r = rec_worker_drop_append(texts, &d->ring[(p->done + i) % d->capacity]);
         if (r < 0)

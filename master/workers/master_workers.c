@@ -74,6 +74,7 @@ void master_workers_lead(struct master_workers *w, uint64_t term)
     pthread_mutex_lock(&w->lock);
     forget_all(w);
     w->following = false;
+    w->sweeps = (struct master_sweeps){0};
     w->version = w->drops.last = term << 32;
     w->version++;
     pthread_mutex_unlock(&w->lock);
@@ -517,7 +518,12 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
     ret->expires = expires_files(w, k);
     ret->forgot = k->drops.forgot;
     k->drops.forgot = false;
-    return master_drops_next(&w->drops, &k->drops, texts, &ret->drops);
+    if (m->check_us)
+        master_sweeps_note_duration(&w->sweeps, m->check_us * NS_PER_US);
+    ret->paces_sweeps = true;
+    ret->sweep_pages =
+        master_sweeps_grant(&w->sweeps, &k->sweeps, m->sweep_request, now_ns, w->o->worker_heartbeat_ms * NS_PER_MS);
+    return master_drops_next(&w->drops, &k->drops, w->count, texts, &ret->drops);
 }
 
 int master_workers_heartbeat(struct master_workers *w, const struct msg_worker_heartbeat *m, uint64_t now_ns,

@@ -15,6 +15,7 @@
 
 #include <pthread.h>
 
+#include "master/workers/master_sweeps.h"
 #include "master/workers/master_workers.h"
 #include "wire/worker_map.h"
 
@@ -45,6 +46,7 @@ struct worker {
     struct master_service service;
     bool sick; /* by its service: readers and new data avoid it */
     struct master_drops_place drops;
+    struct master_sweeps_place sweeps;
 };
 
 struct master_workers {
@@ -67,6 +69,7 @@ struct master_workers {
     uint8_t digests[WORKER_MAP_DIGEST_BYTES];
     uint64_t digests_version;
     struct store_successes successes;
+    struct master_sweeps sweeps;
     struct master_drops drops;
     uint64_t drops_queued, drops_lost;
     _Atomic bool to_store; /* any thread: some are not stored */

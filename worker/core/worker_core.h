@@ -45,7 +45,7 @@ struct worker_core {
     _Atomic uint64_t date_ns, sure_date_ns, doubt_age_ns;
     _Atomic bool expires; /* this worker deletes expired files; any thread */
     _Atomic bool
-        drops_missed; /* the master has forgotten some, or a volume has, since the last sweep began; any thread */
+        drops_missed; /* the master has forgotten some, or a volume has, since the last heartbeat; any thread */
     uint32_t checked; /* incarnation in which all that is here was asked about; background loop */
 };
 

@@ -4,8 +4,8 @@
  * say "register again".
  *
  * Every fourth heartbeat, the worker asks which sessions have ended. It asks which of its blocks belong to no file at
- * its start, every 200 heartbeats, and at once when the master's queue of removals has overflowed. While it is nearly
- * full, it keeps asking which written blocks are uploaded.
+ * its start, 200 heartbeats after the last sweep, and when the master's queue of removals has overflowed. The leader sets
+ * the pace (wire/sweep.h). While the worker is nearly full, it keeps asking which written blocks are uploaded.
  *
  * After a recovery, a worker may hold blocks that were granted in the lost part of the log. It must never serve those as an older version:
  * - Epochs and versions of the new incarnation begin 2^36 above the old ones.
@@ -443,8 +443,9 @@ static void beat(struct worker_master *m)
         .fullest = worker_volumes_fullest(c->volumes),
         .report = worker_report_next(c, &s, &m->reporter),
         .lost = s.failed ? (struct wire_list){0} : worker_lost_next(&c->lost, &lost), /* the disk may come back */
-        .scrub = m->o.scrub ? m->o.scrub(m->o.arg) : (struct rec_scrub_state){0},
     };
+    if (m->o.describe)
+        m->o.describe(m->o.arg, &h);
     h.counting = !worker_volumes_dirty(c->volumes, &h.dirty_bytes);
     m->own.done = on_beat;
     rpc_client_call(leader(m), &m->own, MSG_worker_heartbeat, msg_worker_heartbeat_desc(), &h,

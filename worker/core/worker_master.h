@@ -26,7 +26,7 @@ struct worker_master_options {
     void (*attachments_changed)(void *arg, uint64_t attachments_version);
     void (*registered)(void *arg, uint64_t map_version); /* with a master that leads */
     void (*beaten)(void *arg, const struct msg_worker_heartbeat_response *a);
-    struct rec_scrub_state (*scrub)(void *arg); /* for the next heartbeat */
+    void (*describe)(void *arg, struct msg_worker_heartbeat *h); /* adds the state of other parts */
     void *arg;
 };
 

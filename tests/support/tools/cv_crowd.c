@@ -7,7 +7,8 @@
  * A mount opens a session and renews it every second, with the report of a busy mount: 12 operations and 16 hot inodes (idle:
  * without those; mute: without a report). Mount N is the host "crowd-N" and reads N MiB a second; FIRST is the lowest N. It checks in, and tells a new leader its
  * open file. On SIGUSR1 each gets the map of workers, and opens the files /dataset/0 to 9 one after the other; it keeps the last.
- * With -w they are workers, which register and send heartbeats.
+ * With -w they are workers, which register and send heartbeats. Each has blocks without end, and checks them at the pace of a real
+ * worker. Each also checks the session of one local client.
  *
  * It prints "ready" when all have been served, "opened" after the dataset, and "back" when a new leader has served all.
  */
@@ -26,13 +27,15 @@
 #include "report/reporter.h"
 #include "rpc/rpc_leader_call.h"
 #include "wire/lease.h"
+#include "wire/sweep.h"
 #include "wire/worker_map.h"
 
-#define HOT_INODES    16
-#define INODES        100000
-#define DATASET_FILES 10
-#define BUSY_MS       100
-#define LOOK_MS       10
+#define HOT_INODES     16
+#define INODES         100000
+#define DATASET_FILES  10
+#define BUSY_MS        100
+#define LOOK_MS        10
+#define SESSIONS_EVERY 4 /* heartbeats */
 
 /* It has one call in flight, and next_step() chooses that. */
 struct member {
@@ -46,6 +49,9 @@ struct member {
     uint64_t session, due_ns, check_in_ns, map_version, dropped;
     uint64_t dataset, next_inode, inode, handle;
     unsigned files_left;
+    uint32_t beats, pages, check_us; /* pages: granted, and not checked yet */
+    uint64_t sent_ns;
+    bool sessions_due;
     uint8_t digests[WORKER_MAP_DIGEST_BYTES];
 };
 
@@ -132,15 +138,29 @@ static void on_answer(struct rpc_call *call, int result, const struct rpc_frame 
 static void ask(struct member *m, uint16_t type, const void *message)
 {
     m->requested = type;
+    m->sent_ns = clock_ns();
     m->call.done = on_answer;
     rpc_client_call(rpc_leader_client(m->leader), &m->call, type, message_desc(type), message, UINT64_MAX);
+}
+
+static uint64_t worker_id_of(const struct member *m)
+{
+    return hash_u64(number_of(m)) | 1;
+}
+
+static void check_blocks(struct member *m)
+{
+    struct buf blocks cleanup(buf_fini) = {0};
+    for (unsigned i = 0; i < SWEEP_PAGE_BLOCKS; i++)
+        (void)rec_held_block_append(&blocks, &(struct rec_held_block){.inode = 1 + prng_below(&prng, INODES)});
+    ask(m, MSG_blocks_check, &(struct msg_blocks_check){worker_id_of(m), wire_list_of(&blocks, SWEEP_PAGE_BLOCKS)});
 }
 
 static void worker_step(struct member *m)
 {
     static struct buf dirs;
     char address[32];
-    const uint64_t id = hash_u64(number_of(m)) | 1;
+    const uint64_t id = worker_id_of(m);
     if (!dirs.n)
         (void)rec_worker_dir_append(&dirs, &(struct rec_worker_dir){.path = TEXT("/cache"), .capacity = 1ull << 40});
     if (m->greeted)
@@ -149,7 +169,9 @@ static void worker_step(struct member *m)
                                                   .dirs = wire_list_of(&dirs, 1),
                                                   .dropped = m->dropped,
                                                   .checked = 1,
-                                                  .wall_ns = clock_wall_ns()});
+                                                  .wall_ns = clock_wall_ns(),
+                                                  .sweep_request = m->pages ? SWEEP_NONE : SWEEP_ROUTINE,
+                                                  .check_us = m->check_us});
     snprintf(address, sizeof(address), "127.1.%u.%u:1", number_of(m) / 250 % 250, number_of(m) % 250 + 1);
     ask(m, MSG_worker_register,
         &(struct msg_worker_register){.worker = id,
@@ -207,6 +229,10 @@ static void next_step(struct member *m)
         reassert(m);
     else if (m->map_stale)
         ask(m, MSG_workers, &(struct msg_workers){.digests = {(char *)m->digests, m->mapped ? sizeof(m->digests) : 0}});
+    else if (m->pages)
+        check_blocks(m);
+    else if (m->sessions_due)
+        ask(m, MSG_sessions_check, &(struct msg_sessions_check){{(const char *)&m->session, sizeof(m->session)}});
     else if (m->files_left)
         dataset_step(m);
     else if (now_ns >= m->check_in_ns)
@@ -231,6 +257,8 @@ union answer {
     struct msg_check_in_response check_in;
     struct msg_worker_register_response registered;
     struct msg_worker_heartbeat_response beat;
+    struct msg_blocks_check_response blocks;
+    struct msg_sessions_check_response sessions;
 };
 
 static void beat_done(struct member *m)
@@ -274,8 +302,17 @@ static void take_answer(struct member *m, const union answer *a)
         beat_done(m);
         set_served(m, true);
         break;
+    case MSG_blocks_check:
+        m->pages--;
+        m->check_us = (uint32_t)((clock_ns() - m->sent_ns) / NS_PER_US) + 1;
+        break;
+    case MSG_sessions_check: m->sessions_due = false; break;
     default:
         beat_done(m);
+        m->check_us = 0;
+        m->pages += a->beat.paces_sweeps ? a->beat.sweep_pages : 1;
+        m->sessions_due = m->beats++ % SESSIONS_EVERY == 0;
+        m->map_stale |= !m->mapped || a->beat.map_version != m->map_version;
         m->greeted = !a->beat.register_again;
         rec_for_each (worker_drop, d, &a->beat.drops)
             m->dropped = d.sequence;

@@ -5,6 +5,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "master/workers/master_sweeps.h"
 #include "master/workers/master_workers.h"
 #include "tests/unit/unit.h"
 #include "wire/worker_map.h"
@@ -233,6 +234,87 @@ TEST(workers_are_told_what_to_drop_until_they_did)
     ck_assert_uint_eq(b.drops.count, 0);
     buf_fini(&texts);
     master_workers_free(w);
+}
+
+static struct master_workers *fleet_of(uint32_t count)
+{
+    struct master_workers *w = workers_new();
+    for (uint32_t id = 1; id <= count; id++) {
+        char address[32];
+        snprintf(address, sizeof(address), "w%u:1", id);
+        add(w, id, address, GIB, SECOND);
+    }
+    return w;
+}
+
+#define SWEEP_SECONDS 40
+
+struct granted {
+    uint32_t all, first, fewest; /* pages: of all workers, of the first, and of the one with the fewest */
+};
+
+/* Each worker requests pages with each heartbeat. */
+static struct granted sweep_with(uint32_t count, enum sweep_request first, enum sweep_request others, uint32_t check_us)
+{
+    struct master_workers *w = fleet_of(count);
+    struct buf texts cleanup(buf_fini) = {0}, dirs cleanup(buf_fini) = {0};
+    uint32_t *pages cleanup(freep) = calloc(count, sizeof(*pages));
+    for (uint64_t i = 0; i < (uint64_t)SWEEP_SECONDS * count; i++) {
+        const struct msg_worker_heartbeat m = {.worker = 1 + i % count,
+                                               .dirs = one_dir(&dirs, GIB, 0, ""),
+                                               .sweep_request = i % count ? others : first,
+                                               .check_us = check_us};
+        struct msg_worker_heartbeat_response a;
+        ck_ok(master_workers_heartbeat(w, &m, SECOND + i * SECOND / count, &a, &texts));
+        pages[i % count] += a.paces_sweeps ? a.sweep_pages : 1;
+    }
+    struct granted g = {.first = pages[0], .fewest = UINT32_MAX};
+    for (uint32_t i = 0; i < count; i++) {
+        g.all += pages[i];
+        g.fewest = min(g.fewest, pages[i]);
+    }
+    master_workers_free(w);
+    return g;
+}
+
+TEST(sweeps_of_50_and_of_500_workers_have_the_same_budget_and_each_worker_gets_pages)
+{
+    for (enum sweep_request request = SWEEP_ROUTINE; request <= SWEEP_WRITTEN; request++) {
+        const uint32_t rate = request == SWEEP_WRITTEN ? MASTER_SWEEP_WRITTEN_PAGES_PER_S : MASTER_SWEEP_PAGES_PER_S;
+        for (uint32_t count = 50; count <= 500; count *= 10) {
+            const struct granted g = sweep_with(count, request, request, 1000);
+            ck_assert_uint_le(g.all, rate * (SWEEP_SECONDS + 2));
+            ck_assert_uint_ge(g.all, rate * SWEEP_SECONDS * 3 / 4);
+            ck_assert_uint_ge(g.fewest, 2);
+        }
+    }
+}
+
+TEST(sweeps_yield_while_the_leader_responds_slowly)
+{
+    const struct granted g = sweep_with(50, SWEEP_CATCH_UP, SWEEP_CATCH_UP, 40000);
+    ck_assert_uint_le(g.all, MASTER_SWEEP_PAGES_PER_S * SWEEP_SECONDS / 8);
+    ck_assert_uint_ge(g.fewest, 1);
+}
+
+TEST(a_sweep_of_written_blocks_does_not_wait_for_the_other_sweeps)
+{
+    ck_assert_uint_ge(sweep_with(500, SWEEP_WRITTEN, SWEEP_CATCH_UP, 1000).first,
+                      MASTER_SWEEP_WRITTEN_PAGES_PER_S * (SWEEP_SECONDS - 1));
+}
+
+TEST(workers_share_one_budget_for_drops_but_a_fence_does_not_wait_for_it)
+{
+    for (uint32_t count = 200; count <= 2000; count *= 10) {
+        struct master_workers *w = fleet_of(count);
+        struct buf texts cleanup(buf_fini) = {0};
+        for (uint64_t i = 1; i <= 8000; i++)
+            master_workers_drop(w, i, 0, UINT64_MAX);
+        ck_assert_uint_eq(beat(w, 1, 0, 0, SECOND, &texts).drops.count, MASTER_DROPS_PER_ROUND / count);
+        master_workers_fence(w, 1, 5, 6);
+        ck_assert_uint_eq(beat(w, 1, 0, 0, SECOND, &texts).drops.count, 8001);
+        master_workers_free(w);
+    }
 }
 
 TEST(workers_queue_of_drops_is_bounded)

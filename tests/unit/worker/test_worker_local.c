@@ -7,6 +7,7 @@
 
 #include <sys/mman.h>
 
+#include "wire/sweep.h"
 #include "worker/core/worker_core.h"
 
 TEST(worker_gives_descriptors_to_local_clients)
@@ -222,6 +223,30 @@ TEST(worker_drops_what_is_nobodys)
     ck_assert_uint_eq(presence(&p, 7).blocks, 1);
     ck_assert_uint_eq(presence(&p, 8).blocks, 0);
     peer_end(&p);
+    rig_end(&g);
+}
+
+TEST(worker_checks_only_granted_pages_and_its_written_blocks_first)
+{
+    struct rig g;
+    struct peer p;
+    rig_begin(&g, "256MiB", "");
+    peer_begin(&p, g.address, 0);
+    until(g.master.beats > 2);
+    struct rec_block b = written_block(8, 20, 0);
+    ck_ok(put(&p, &b, 0, 5000, 1));
+    ck_ok(put_sync(&p, 8));
+    peer_end(&p);
+    rig_stop(&g);
+    g.master.orphan = 8;
+    g.master.paces_sweeps = true;
+    const uint32_t sweeps = g.master.sweeps, beats = g.master.beats;
+    rig_start(&g);
+    until(g.master.beats > beats + 5 && g.master.sweep_request == SWEEP_WRITTEN);
+    ck_assert_uint_eq(g.master.sweeps, sweeps);
+    g.master.grants = SWEEP_WRITTEN;
+    until(rig_metric(&g, "orphans_total") == 1);
+    until(g.master.sweep_request == SWEEP_NONE && g.master.checked == g.master.incarnation);
     rig_end(&g);
 }
 

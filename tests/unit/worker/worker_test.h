@@ -48,10 +48,12 @@ struct fake_master {
     _Atomic bool steps_down;     /* during the next origin */
     struct rec_worker_drop drop; /* told while drop.sequence > dropped */
     _Atomic bool has_drop;
-    _Atomic uint64_t orphan, given_up;     /* inodes: of blocks_check */
-    _Atomic uint32_t incarnation, checked; /* told at registering; by heartbeats */
-    _Atomic uint32_t leads_in;             /* the incarnation told to who looks for the leader */
-    _Atomic uint64_t truncated_base;       /* added to the version of origins */
+    _Atomic bool paces_sweeps;
+    _Atomic uint32_t sweep_request, grants; /* of the last heartbeat; the request that gets a page */
+    _Atomic uint64_t orphan, given_up;      /* inodes: of blocks_check */
+    _Atomic uint32_t incarnation, checked;  /* told at registering; by heartbeats */
+    _Atomic uint32_t leads_in;              /* the incarnation told to who looks for the leader */
+    _Atomic uint64_t truncated_base;        /* added to the version of origins */
 };
 
 static inline void master_origin(struct fake_master *m, struct rpc_request *q)
@@ -91,6 +93,9 @@ static inline void master_beat(struct fake_master *m, struct rpc_request *q)
                                               .bundles = m->bundles};
     struct buf drops = {0};
     ck_ok(msg_worker_heartbeat_decode(q->body, q->header.body_len, &h));
+    a.paces_sweeps = m->paces_sweeps;
+    a.sweep_pages = h.sweep_request && h.sweep_request == m->grants;
+    m->sweep_request = h.sweep_request;
     m->beats++;
     m->dropped = h.dropped;
     m->checked = h.checked;

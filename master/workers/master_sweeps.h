@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The leader's budget for the sweeps of all workers (wire/sweep.h). A request reserves the next free time in a queue, and the first
+ * heartbeat from that time on gets the grant. So each worker is served, and more workers only wait longer. Written blocks have their own
+ * queue, because writers may wait for their space.
+ *
+ * A page takes more of the budget while the leader responds slowly. So sweeps yield to clients. The owner does the locking.
+ */
+#pragma once
+
+#include <stdint.h>
+
+#include "wire/sweep.h"
+
+#define MASTER_SWEEP_PAGES_PER_S         32
+#define MASTER_SWEEP_WRITTEN_PAGES_PER_S 128
+
+enum { MASTER_SWEEP_QUEUES = 2 };
+
+/* All zero is an unused budget. */
+struct master_sweeps {
+    uint64_t free_ns[MASTER_SWEEP_QUEUES]; /* all time before this is reserved */
+    uint64_t check_ns;                     /* the recent duration of a blocks_check */
+};
+
+/* The reservations of one worker. */
+struct master_sweeps_place {
+    uint64_t due_ns[MASTER_SWEEP_QUEUES];
+    uint32_t pages[MASTER_SWEEP_QUEUES]; /* 0: none */
+};
+
+void master_sweeps_note_duration(struct master_sweeps *s, uint64_t check_ns);
+
+/* Returns the pages that the worker may check now. heartbeat_ns: the time until its next request. */
+uint32_t master_sweeps_grant(struct master_sweeps *s, struct master_sweeps_place *p, enum sweep_request request,
+                             uint64_t now_ns, uint64_t heartbeat_ns);

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A worker *sweeps* its blocks: it checks them with the leader, a page in each blocks_check. Heartbeats request and grant the pages. */
+#pragma once
+
+#define SWEEP_PAGE_BLOCKS 512
+
+enum sweep_request {
+    SWEEP_NONE = 0,
+    SWEEP_ROUTINE = 1,  /* one page */
+    SWEEP_CATCH_UP = 2, /* many pages, because the worker has missed removals */
+    SWEEP_WRITTEN = 3,  /* many pages of written blocks, whose space eviction cannot free */
+};
