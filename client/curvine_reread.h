@@ -28,12 +28,26 @@ struct curvine_ticket {
  */
 #define CURVINE_WITH_TICKET 0x20000000
 
+/* With CURVINE_WITH_TICKET: fail with -EAGAIN if the tickets are not valid, or should be renewed now. Then fill the next few hundred. */
+#define CURVINE_TICKET_ONLY 0x04000000
+
 /*
- * With CURVINE_WITH_TICKET: one request renews the tickets of many directories. They lie in a row, after a ticket
- * for the row itself. size is the place of name among them, from 0. path2 has their paths in that order. Each ends with
- * '/' and a zero byte, and an empty one follows the last. The library uses the row and path2 until done.
+ * Read nothing, but fill and renew the tickets of the files that come next, with one request to the master. It waits for no store.
+ * path is "/". buffer is an array of `size` tickets, and name an array of struct curvine_sample. path2 has their paths in that order,
+ * each with a zero byte at its end. The library uses all three until done. One request fills up to 1,024 tickets that need it.
+ * Errors: -EINVAL a place is outside the array.
  */
+#define CURVINE_FILL_TICKETS 0x02000000
+
+#define CURVINE_NO_TICKET UINT32_MAX
+
+struct curvine_sample {
+    uint32_t ticket, directory; /* places in the array. The directory's may be CURVINE_NO_TICKET */
+    uint32_t is_filled;         /* result. 0: read it without CURVINE_TICKET_ONLY, which also reports its error */
+};
+
+/* CURVINE_FILL_TICKETS replaces these two. A read with this flag is an ordinary one by ticket. */
 #define CURVINE_IN_ROW  0x08000000
-#define CURVINE_ROW_MAX 512u /* directories */
+#define CURVINE_ROW_MAX 512u
 
 #endif

@@ -470,7 +470,8 @@ enum meta_owner meta_session_delegations(const struct meta *m, uint64_t session)
 /* --- running --- */
 
 /* Run a META_READ request. [R] Returns 0: done, q->error and the response are set; -CV_NOT_PREPARED: leave the lock,
- * meta_fetch(), and call again; -CV_NOT_LISTED: see above. Never blocks. */
+ * meta_fetch(), and call again; -CV_NOT_LISTED: see above. Never blocks.
+ * An open that needs a handle becomes a META_APPLIER request, and 0 then means what it means for meta_prepare(). */
 int meta_read(const struct meta *m, struct meta_request *q);
 
 /* Find out what a META_APPLIER request needs that is not in memory. [R] Returns 0: give it to the apply thread;

@@ -10,7 +10,7 @@
  *      client_wait.c       curvine_run()
  *      client_request.c    curvine_submit()                    client_queue.c   completion queues
  *      client_by_path.c    requests by path: client_steps.h    client_walk.c    ".", ".." and symlinks
- *      client_ticket_row.c renews the tickets of many directories
+ *      client_ticket_fill.c fills the tickets of many files
  *      client_ticket.c     opens without the master            client_small.c   small files in memory
  *      client_delegation.c        own directories: delegation/delegation.h
  *      client_submit.c     requests by inode
@@ -25,9 +25,6 @@
 
 /* The addresses of the masters, comma-separated, and the keys: auth_process_ring(), or a new ring. Errors: as curvine_open(). */
 int client_find(const struct curvine_options *options, struct buf *ret_masters, struct auth_ring **ret_ring);
-
-/* client_submit.c: the head of this caller's requests. It points into groups. */
-struct rec_op_head client_head_of(const struct curvine_caller *c, uint8_t groups[4 * CLIENT_GROUPS_MAX]);
 
 /* client_features.c: before the loop runs; once the session is open; before it is closed; after the loop has ended. */
 int client_features_init(struct curvine *cv);

@@ -10,7 +10,8 @@
 #include "client/api/client_api.h"
 #include "client/api/client_small.h"
 #include "client/api/client_steps.h"
-#include "client/api/client_ticket_row.h"
+#include "client/api/client_ticket.h"
+#include "client/api/client_ticket_fill.h"
 #include "client/content/client_content.h"
 #include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
@@ -341,6 +342,12 @@ static void found_for_ticket(struct path_call *p, int result)
     file_found(p, result);
 }
 
+static bool calls_for_fill(struct path_call *p, enum ticket_verdict verdict, const struct curvine_ticket *ticket)
+{
+    return verdict != TICKET_VALID || !client_ticket_is_valid(p->cv, ticket, NULL, salt_of(p)) ||
+           client_ticket_renews_early(p->cv, &p->state);
+}
+
 static void get_by_ticket(struct loop_job *job)
 {
     struct path_call *p = container_of(job, struct path_call, end_job);
@@ -351,8 +358,8 @@ static void get_by_ticket(struct loop_job *job)
     p->may_end = true;
     const enum ticket_verdict verdict =
         directory ? client_ticket_judge(p->cv, &ticket, directory, salt_of(p), &p->state) : TICKET_VALID;
-    if (directory && client_ticket_row_takes(p, verdict))
-        return;
+    if (q->flags & CURVINE_TICKET_ONLY && calls_for_fill(p, verdict, &ticket))
+        return path_end(p, -EAGAIN);
     if (verdict == TICKET_VALID && read_by_ticket(p, &ticket))
         return;
     if (verdict == TICKET_FILL)
@@ -371,8 +378,6 @@ static bool get_by_ticket_here(struct path_call *p)
         client_ticket_open_light(p->cv, &p->caller, &ticket, ticket_in(q, q->name), salt_of(p), &p->request->attr);
     if (!p->file)
         return false;
-    if (ticket_in(q, q->name))
-        client_ticket_row_hit(p);
     read_for_get(p, on_read_by_ticket);
     return true;
 }
@@ -380,7 +385,11 @@ static bool get_by_ticket_here(struct path_call *p)
 static void start_get(struct path_call *p)
 {
     const struct curvine_request *q = p->request;
-    if (q->length > CLIENT_READ_MAX || (q->flags & CURVINE_IN_ROW && (!q->path2 || q->size >= CURVINE_ROW_MAX)))
+    if (q->flags & CURVINE_FILL_TICKETS) {
+        p->end_job.run = client_ticket_fill;
+        return loop_post(p->cv->loop, &p->end_job);
+    }
+    if (q->length > CLIENT_READ_MAX)
         return path_end(p, -EINVAL);
     if (!ticket_in(q, q->value))
         return open_existing(p);

@@ -22,9 +22,11 @@
 #include "wire/objects.h"
 
 #define FETCHES    16u
+#define STEPS      16u
 #define PERMITS    256u
 #define PERMIT_NS  (LEASE_TERM_MS * NS_PER_MS)
-#define READING_NS NS_PER_S /* so long after an open, lookups fetch pages too */
+#define READING_NS NS_PER_S        /* so long after an open, lookups fetch pages too */
+#define SINGLES_NS (10 * NS_PER_S) /* and so long they request the entry of their file */
 #define CALL_NS    (5 * NS_PER_S)
 #define WARN_NS    (600 * NS_PER_S)
 
@@ -40,16 +42,25 @@ struct permit {
     _Atomic bool renewing;
 };
 
+/* A name that a caller may pass through: lookup_response.passable_ms. */
+struct step {
+    uint64_t key, requested_ns, until_ns;
+    struct curvine_attr attr;
+};
+
 struct client_local_open {
     struct curvine *cv;
     struct client_catalog *_Atomic catalog; /* NULL until it is needed */
     uint64_t bytes_max;
     _Atomic uint64_t since_ns; /* what was asked for earlier does not count */
     _Atomic uint64_t opened_ns;
-    uint64_t opens, warned_ns;
+    _Atomic uint64_t opens; /* of objects, up to bound(client_catalog_opens) */
+    uint64_t warned_ns;
     struct buf requester; /* the last request for an object: we ask as its caller */
     struct page_fetch fetches[FETCHES];
     struct permit permits[PERMITS];
+    struct step steps[STEPS]; /* under cv->path_lock */
+    _Atomic uint32_t steps_added;
     struct loop_job renew_job;
     struct client_master_call renew_call;
     struct buf due; /* struct rec_catalog_use: what is left of a renewal */
@@ -75,9 +86,9 @@ static bool head_of_requester(const struct client_local_open *o, struct rec_op_h
     return true;
 }
 
-static bool is_leased(const struct client_local_open *o, struct client_master_call *m, uint64_t holder)
+static bool is_leased(const struct client_local_open *o, const struct client_call *call, uint64_t holder)
 {
-    return holder && holder == o->cv->notices.holder && call_of(&m->q)->sent_ns > o->since_ns;
+    return holder && holder == o->cv->notices.holder && call->sent_ns > o->since_ns;
 }
 
 /* ---- opening ---- */
@@ -148,6 +159,15 @@ static bool find(struct curvine *cv, const struct curvine_request *q, struct cli
            S_ISREG(ret->file.attr.mode);
 }
 
+/* It seldom writes, since all threads share these fields. */
+static void count_open(struct client_local_open *o, uint64_t now_ns)
+{
+    if (o->opens < bound(client_catalog_opens))
+        o->opens++;
+    if (now_ns > o->opened_ns + READING_NS / 100)
+        o->opened_ns = now_ns;
+}
+
 /* The file keeps the message, and sends it if it stays open: write/client_reopen.c. */
 static bool open_found(struct client_call *call, const struct client_local_find *found, bool on_loop)
 {
@@ -162,8 +182,7 @@ static bool open_found(struct client_call *call, const struct client_local_find 
         q->file = client_file_of_object(cv, &object, &call->lead.body);
     if (!q->file)
         return false;
-    if (found->now_ns > cv->local_open->opened_ns + READING_NS / 100) /* seldom: all threads share it */
-        cv->local_open->opened_ns = found->now_ns;
+    count_open(cv->local_open, found->now_ns);
     q->attr = object.attr;
     q->index = 0;
     q->lease_ms = (uint32_t)((found->until_ns - found->now_ns) / NS_PER_MS);
@@ -189,6 +208,125 @@ static bool open_here(struct client_call *call)
     return true;
 }
 
+/* ---- the path to a key's subtree ---- */
+
+static uint64_t step_key(uint32_t uid, uint32_t gid, uint64_t groups, uint64_t parent, struct text name)
+{
+    const uint64_t facts[] = {uid, gid, groups, parent};
+    return hash_bytes(hash_bytes(0, facts, sizeof(facts)), name.p, name.n);
+}
+
+/* NULL: there is none. */
+static struct step *step_of(struct client_local_open *o, uint64_t key)
+{
+    for (struct step *s = o->steps; s < o->steps + STEPS; s++)
+        if (s->key == key)
+            return s;
+    return NULL;
+}
+
+static void put_step(struct client_local_open *o, const struct client_call *call, uint32_t passable_ms)
+{
+    struct msg_lookup m;
+    if (!passable_ms || msg_lookup_decode(call->lead.body.p, call->lead.body.n, &m) < 0)
+        return;
+    const uint64_t key = step_key(call->uid, call->gid, call->groups, m.parent, m.name);
+    pthread_mutex_lock(&o->cv->path_lock);
+    struct step *s = step_of(o, key) ?: &o->steps[o->steps_added++ % STEPS];
+    *s = (struct step){key, call->sent_ns, call->sent_ns + passable_ms * NS_PER_MS, call->request->attr};
+    pthread_mutex_unlock(&o->cv->path_lock);
+}
+
+bool client_local_open_pass(struct curvine *cv, const struct curvine_caller *caller, uint64_t parent, struct text name,
+                            struct curvine_attr *ret)
+{
+    uint8_t groups[4 * CLIENT_GROUPS_MAX];
+    if (!cv->local_open || !cv->local_open->steps_added)
+        return false;
+    const struct rec_op_head head = client_head_of(caller, groups);
+    const uint64_t key = step_key(head.uid, head.gid, client_groups_hash(&head), parent, name);
+    pthread_mutex_lock(&cv->path_lock);
+    const struct step *s = step_of(cv->local_open, key);
+    const bool known = s && clock_ns() < min(s->until_ns, (uint64_t)cv->notices.until_ns) &&
+                       s->requested_ns > cv->notices.last_notice_ns;
+    if (known)
+        *ret = s->attr;
+    pthread_mutex_unlock(&cv->path_lock);
+    return known;
+}
+
+/* ---- singles ---- */
+
+/* The caller's thread has encoded the message, but only the loop knows what to request. Errors: -ENOMEM. */
+static int set_single_use(struct client_call *call, enum catalog_single_use use)
+{
+    const struct wire_desc *desc = message_desc(call->lead.type);
+    struct buf body cleanup(buf_fini) = {0};
+    union {
+        struct msg_lookup lookup;
+        struct msg_open open;
+    } m;
+    int r = wire_decode(desc, call->lead.body.p, call->lead.body.n, &m);
+    *(call->lead.type == MSG_open ? &m.open.single : &m.lookup.single) = (uint8_t)use;
+    if (r < 0 || (r = wire_encode(desc, &m, &body)) < 0)
+        return r;
+    const struct buf old = call->lead.body;
+    call->lead.body = body;
+    body = old;
+    return 0;
+}
+
+/* A kernel does not say why it looks a name up. */
+static bool may_lead_to_open(const struct client_local_open *o, const struct client_call *call)
+{
+    struct msg_lookup m;
+    return (o->opened_ns && call->began_ns < o->opened_ns + SINGLES_NS) ||
+           (msg_lookup_decode(call->lead.body.p, call->lead.body.n, &m) == 0 && m.head.flags & OP_WANTS_FILE);
+}
+
+/* An entry of a writable attachment costs the file's next writer a recall, so only a reader of many objects takes one. */
+static void request_single(struct client_local_open *o, struct client_call *call)
+{
+    if (!may_request(o))
+        return;
+    if (!catalog_of(o->cv))
+        o->catalog = client_catalog_new(o->bytes_max);
+    if (!catalog_of(o->cv))
+        return;
+    (void)set_single_use(call, o->opens < bound(client_catalog_opens) ? SINGLE_READ_ONLY : SINGLE_ANY);
+}
+
+/* Returns whether the response has a single. */
+static bool put_response(struct client_local_open *o, const struct client_call *call, const struct rpc_frame *f)
+{
+    struct msg_lookup_response lookup = {0};
+    struct msg_open_response open = {0};
+    const bool opens = call->lead.type == MSG_open;
+    (void)(opens ? msg_open_response_decode(f->body, f->header.body_len, &open)
+                 : msg_lookup_response_decode(f->body, f->header.body_len, &lookup));
+    const struct wire_list *list = opens ? &open.single : &lookup.single;
+    rec_for_each (catalog_single, single, list)
+        if (catalog_of(o->cv) && is_leased(o, call, single.holder))
+            client_catalog_put_single(o->catalog, &single, &call->request->attr);
+    put_step(o, call, lookup.passable_ms);
+    return list->count;
+}
+
+/* A gateway needs the record of each object that it serves. */
+static bool serve_record(struct client_call *call)
+{
+    struct curvine *cv = call->cv;
+    struct buf record cleanup(buf_fini) = {0};
+    struct msg_getxattr m;
+    if (!catalog_of(cv) || clock_ns() >= cv->notices.until_ns ||
+        msg_getxattr_decode(call->lead.body.p, call->lead.body.n, &m) < 0 || !text_equal(m.name, TEXT(OBJECT_XATTR)) ||
+        !client_catalog_take_record(catalog_of(cv), m.inode, &record))
+        return false;
+    call->request->data = (struct curvine_text){(const char *)record.p, (uint32_t)record.n};
+    client_call_finish(call, record.n ? 0 : -ENODATA);
+    return true;
+}
+
 /* ---- pages ---- */
 
 static struct page_fetch *fetch_of(struct client_local_open *o, uint64_t inode)
@@ -202,10 +340,16 @@ static struct page_fetch *fetch_of(struct client_local_open *o, uint64_t inode)
 bool client_local_open_take(struct client_call *call)
 {
     struct client_local_open *o = call->cv->local_open;
-    if (!catalog_of(call->cv) || needs_handle(call->request))
+    const enum curvine_op op = call->request->op;
+    if (op == CURVINE_GETXATTR)
+        return serve_record(call);
+    if (o && op == CURVINE_LOOKUP && may_lead_to_open(o, call))
+        request_single(o, call);
+    if (!o || op != CURVINE_OPEN || needs_handle(call->request))
         return false;
     if (open_here(call))
         return true;
+    request_single(o, call);
     struct page_fetch *f = fetch_of(o, call->request->inode);
     if (f)
         rpc_leader_call_wait(&call->lead, &f->waiting);
@@ -218,7 +362,7 @@ static void on_page(struct client_master_call *m, int result)
     struct client_local_open *o = m->user;
     struct msg_catalog_page_response a;
     if (result == 0 && msg_catalog_page_response_decode(m->response.p, m->response.n, &a) == 0 &&
-        is_leased(o, m, a.holder))
+        is_leased(o, call_of(&m->q), a.holder))
         client_catalog_put_page(o->catalog, f->inode, &a, call_of(&m->q)->sent_ns);
     else
         o->opens = 0; /* a pause */
@@ -271,30 +415,41 @@ static bool may_be_in_page(const struct curvine_attr *attr)
            (attr->flags & ATTR_PUBLISHES && !(attr->flags & ATTR_WRITTEN & ~ATTR_INLINE));
 }
 
-void client_local_open_learn(const struct client_call *call)
+static void count_miss(struct client_local_open *o, const struct client_call *call)
 {
-    struct client_local_open *o = call->cv->local_open;
     const struct curvine_request *q = call->request;
     const bool opens = q->op == CURVINE_OPEN && S_ISREG(q->attr.mode) && !(q->flags & (O_ACCMODE | O_TRUNC));
-    if (!o || !(opens || q->op == CURVINE_LOOKUP) || !may_be_in_page(&q->attr) || !may_request(o))
+    if (!(opens || q->op == CURVINE_LOOKUP) || !may_be_in_page(&q->attr) || !may_request(o) || !catalog_of(o->cv))
         return;
     const uint64_t now_ns = clock_ns();
-    o->opens += opens;
-    if (o->opens < bound(client_catalog_opens))
-        return;
-    if (!catalog_of(o->cv))
-        o->catalog = client_catalog_new(o->bytes_max);
-    if (!catalog_of(o->cv))
-        return;
     o->requester.n = 0;
     (void)buf_append(&o->requester, call->lead.body.p, call->lead.body.n);
     if (opens) {
-        o->opened_ns = now_ns;
+        count_open(o, now_ns);
         learn_permit(o, call);
     }
-    if (now_ns < o->opened_ns + READING_NS)
+    if (o->opens >= bound(client_catalog_opens) && now_ns < o->opened_ns + READING_NS)
         fetch_page(o, q->attr.inode, q->attr.flags, now_ns);
     client_catalog_learn(o->catalog, q->attr.inode, q->attr.flags, opens);
+}
+
+bool client_local_open_learn(const struct client_call *call, const struct rpc_frame *f)
+{
+    struct client_local_open *o = call->cv->local_open;
+    if (!o || (call->lead.type != MSG_open && call->lead.type != MSG_lookup))
+        return false;
+    const bool has_single = put_response(o, call, f);
+    count_miss(o, call);
+    return has_single && call->lead.type == MSG_open;
+}
+
+/* A notice or the end of the lease may have overtaken the entry. The leader must then give a handle. */
+int client_local_open_finish(struct client_call *call)
+{
+    struct client_local_find found;
+    if (find(call->cv, call->request, &found) && open_found(call, &found, true))
+        return 0;
+    return set_single_use(call, SINGLE_NONE) ?: CLIENT_CALL_AGAIN;
 }
 
 /* ---- renewals ---- */
@@ -326,7 +481,7 @@ static void on_renewed(struct client_master_call *m, int result)
     struct client_local_open *o = m->user;
     struct msg_catalog_renew_response a;
     if (result == 0 && msg_catalog_renew_response_decode(m->response.p, m->response.n, &a) == 0 &&
-        is_leased(o, m, a.holder))
+        is_leased(o, call_of(&m->q), a.holder))
         client_catalog_put_renewal(o->catalog, &a, call_of(&m->q)->sent_ns);
     else
         o->due.n = 0;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lookups and opens from the catalog, and the requests that fill it. A handle with the name cache begins one when it
- * has opened some objects. A miss goes to the leader as usual, and its response starts the fetch of a page.
+ * Lookups and opens from the catalog, and the requests that fill it. A handle with the name cache begins one with its
+ * first open. A miss goes to the leader as usual, and the response brings the entry of that file. Many misses start the
+ * fetch of a page.
  *
  * Only the leader judges permissions. When it has let a caller open a file, that caller may open all files with the
  * same mode, owner, group and ACL, for one lease. On the loop, unless noted.
@@ -17,6 +18,9 @@ void client_local_open_fini(struct curvine *cv);
 
 /* As client_cached_lookup(). Any thread. */
 bool client_local_open_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns);
+/* Any thread: may the caller pass through this name, on the path to its key's subtree? Only the inode and permissions of *ret count. */
+bool client_local_open_pass(struct curvine *cv, const struct curvine_caller *caller, uint64_t parent, struct text name,
+                            struct curvine_attr *ret);
 /* Any thread: an OPEN that is to give a light file, in two steps, so that only the second needs its message.
  * False: the loop has to see to it. */
 struct client_local_find {
@@ -25,10 +29,12 @@ struct client_local_find {
 };
 bool client_local_open_find(struct curvine *cv, const struct curvine_request *q, struct client_local_find *ret);
 bool client_local_open_light(struct client_call *call, const struct client_local_find *found);
-/* An OPEN is about to be sent. True: it has been answered, or waits for its page. */
+/* A call is about to be sent. True: it has ended, or waits for its page. */
 bool client_local_open_take(struct client_call *call);
-/* The leader has answered a call with success. */
-void client_local_open_learn(const struct client_call *call);
+/* A call has succeeded at the leader. True: it is an OPEN that got no handle, so client_local_open_finish() opens its file. */
+bool client_local_open_learn(const struct client_call *call, const struct rpc_frame *f);
+/* Returns 0 or CLIENT_CALL_AGAIN. Errors: -ENOMEM. */
+int client_local_open_finish(struct client_call *call);
 
 /* As client_catalog_notice(). */
 bool client_local_open_notice(struct curvine *cv, const struct rec_notice *n, struct catalog_file *ret);

@@ -148,7 +148,10 @@ static void become_holder(struct curvine *cv, uint64_t holder)
 {
     if (holder == cv->notices.holder)
         return;
+    const uint64_t last_notice_ns = cv->notices.last_notice_ns;
     client_notices_lost(cv);
+    if (!cv->notices.missed) /* the first holder has lost no notice, so what a new process has just requested counts */
+        cv->notices.last_notice_ns = last_notice_ns;
     cv->notices.holder = holder;
     if (!holder)
         return;

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "client/cache/client_catalog.h"
+#include "client/api/client_local_open.h"
 #include "wire/objects.h"
 
 /* ---- the call ---- */
@@ -178,6 +178,18 @@ static bool is_cached(struct path_call *p, struct curvine_request *q)
     return hit;
 }
 
+/* Above its key's subtree, the name cache has nothing. The last name needs current attributes. */
+static bool passes(struct path_call *p)
+{
+    const struct text left = unwalked(p), name = client_first_component(left);
+    const uint64_t parent = p->attr.inode ?: CURVINE_ROOT;
+    if (p->bypasses_cache || name.n >= left.n || !client_local_open_pass(p->cv, &p->caller, parent, name, &p->attr))
+        return false;
+    p->at += name.n + 1;
+    p->parent = parent;
+    return true;
+}
+
 /* ---- walking ---- */
 
 static void walk_on(struct path_call *p);
@@ -299,6 +311,8 @@ static void walk_on(struct path_call *p)
         }
         if (p->attr.inode && !S_ISDIR(p->attr.mode))
             return p->found(p, -ENOTDIR);
+        if (passes(p))
+            continue;
         struct curvine_request lookup = p->attr.inode
                                             ? on_name(p, CURVINE_LOOKUP)
                                             : (struct curvine_request){.op = CURVINE_GETATTR, .inode = CURVINE_ROOT};

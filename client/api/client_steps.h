@@ -48,8 +48,6 @@ struct path_call {
     unsigned lookups;
     uint64_t stale_inodes;      /* a hash of those of the last step that got ESTALE */
     struct catalog_state state; /* for a ticket */
-    struct list of_renewal;     /* client_ticket_row.c, like the next */
-    unsigned renewals;
     struct link_copy *copy;
     path_then *placed; /* after path_find_place() */
     char temporary[40];

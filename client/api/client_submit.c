@@ -4,10 +4,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/hash.h"
 #include "client/api/client_api.h"
 #include "client/api/client_local_open.h"
 #include "client/content/client_content.h"
@@ -49,10 +47,10 @@ static int take_response(struct client_call *call, int result, const struct rpc_
     if (result == 0 && may_free(q))
         call->cv->deleted_ns = clock_ns();
     uint32_t lease_ms = client_learn(call, result);
+    if (result == 0 && client_local_open_learn(call, f))
+        return client_local_open_finish(call);
     if (result == 0 && q->op == CURVINE_OPEN && lease_ms)
         client_open_cache_add(call, f);
-    if (result == 0)
-        client_local_open_learn(call);
     if (result == 0 && call->cv->delegation_ops)
         call->cv->delegation_ops->on_response(call);
     if (result == 0)
@@ -65,9 +63,9 @@ static int take_response(struct client_call *call, int result, const struct rpc_
     return result;
 }
 
-static bool opens_without_leader(struct client_call *call)
+static bool ends_without_leader(struct client_call *call)
 {
-    return call->request->op == CURVINE_OPEN && (client_local_open_take(call) || client_open_cache_take(call));
+    return client_local_open_take(call) || (call->request->op == CURVINE_OPEN && client_open_cache_take(call));
 }
 
 static void on_submitted(struct loop_job *job)
@@ -82,7 +80,7 @@ static void on_submitted(struct loop_job *job)
         client_finalize_change(call->request->file, false);
     if (call->result < 0 || durable || client_attr_serve(call))
         client_call_finish(call, call->result);
-    else if (!client_barrier_hold(call) && !client_finalize_holds(call) && !opens_without_leader(call))
+    else if (!client_barrier_hold(call) && !client_finalize_holds(call) && !ends_without_leader(call))
         client_call_go(&call->lead);
 }
 
@@ -94,14 +92,6 @@ void client_disable_store_queries(struct curvine *cv)
 bool client_may_cite_kernel(const struct curvine *cv)
 {
     return cv->may_cite_kernel;
-}
-
-struct rec_op_head client_head_of(const struct curvine_caller *c, uint8_t groups[4 * CLIENT_GROUPS_MAX])
-{
-    const uint32_t n = min(c->group_count, CLIENT_GROUPS_MAX);
-    for (uint32_t i = 0; i < n; i++)
-        put_le32(groups + 4 * i, c->groups[i]);
-    return (struct rec_op_head){.uid = c->uid, .gid = c->gid, .pid = c->pid, .groups = {(const char *)groups, 4 * n}};
 }
 
 /* The caller is who asks; without one, this process. */
@@ -118,7 +108,7 @@ static int encode(struct client_call *call, const struct curvine_request *q, uin
     head.job_names = job.names;
     call->uid = head.uid;
     call->gid = head.gid;
-    call->groups = head.groups.n ? hash_bytes(0, head.groups.p, head.groups.n) : 0;
+    call->groups = client_groups_hash(&head);
     return call->op ? call->op->encode(q, &head, &call->lead.body) : -EINVAL;
 }
 

@@ -8,7 +8,8 @@
 #include "base/hash.h"
 #include "client/content/client_content.h"
 
-#define TERM_NS (LEASE_TERM_MS * NS_PER_MS)
+#define TERM_NS       (LEASE_TERM_MS * NS_PER_MS)
+#define RENEWAL_SLOTS 16u /* within a directory's renew_ms */
 
 /* That of a directory has no inode. */
 struct ticket {
@@ -90,6 +91,21 @@ struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t sa
     return encode_ticket(f->cv, salt, &t);
 }
 
+struct curvine_ticket client_ticket_of_object(struct curvine *cv, const struct rec_catalog_object *o, uint64_t salt,
+                                              uint64_t directory_state)
+{
+    struct ticket t = {.inode = o->inode,
+                       .directory_state = directory_state,
+                       .size = o->size,
+                       .version = o->version,
+                       .base_version = o->base_version,
+                       .ctime_ns = o->ctime_ns,
+                       .attachment = o->attachment,
+                       .block_shift = o->block_shift,
+                       .flags = (uint16_t)o->layout_flags};
+    return encode_ticket(cv, salt, &t);
+}
+
 /* The lease with this state, or else the oldest. */
 static struct client_path_lease *lease_for(struct curvine *cv, uint64_t state)
 {
@@ -108,9 +124,14 @@ static bool is_live(const struct curvine *cv, const struct client_path_lease *l,
            now_ns - l->requested_ns < TERM_NS;
 }
 
+static bool is_near_end(const struct client_path_lease *l, uint64_t now_ns)
+{
+    return now_ns - l->requested_ns > TERM_NS / 5 * 4;
+}
+
 static bool needs_renewal(const struct client_path_lease *l, uint64_t now_ns)
 {
-    return now_ns - l->requested_ns > TERM_NS / 5 * 4 && !l->renewing;
+    return is_near_end(l, now_ns) && !l->renewing;
 }
 
 static void put_lease(struct curvine *cv, struct client_path_lease *l, struct client_path_lease value)
@@ -118,14 +139,6 @@ static void put_lease(struct curvine *cv, struct client_path_lease *l, struct cl
     pthread_mutex_lock(&cv->path_lock);
     *l = value;
     pthread_mutex_unlock(&cv->path_lock);
-}
-
-static bool has_any_lease(const struct curvine *cv, uint64_t now_ns)
-{
-    for (size_t i = 0; i < array_size(cv->path_leases); i++)
-        if (is_live(cv, &cv->path_leases[i], now_ns))
-            return true;
-    return false;
 }
 
 /* For how long a directory's ticket is valid by this lease. */
@@ -149,10 +162,10 @@ enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine
     struct client_path_lease *l = lease_for(cv, d.attachment_state);
     const uint64_t now_ns = clock_ns(), valid_ns = left_ns(cv, l, &d, now_ns);
     if (!valid_ns)
-        return has_any_lease(cv, now_ns) ? TICKET_OLD : TICKET_UNLEASED;
+        return TICKET_OLD;
     if (needs_renewal(l, now_ns)) { /* this read renews it, while the others go on */
         put_lease(cv, l, (struct client_path_lease){l->state, l->requested_ns, l->leader_ns, true});
-        return TICKET_UNLEASED;
+        return TICKET_OLD;
     }
     *ret_state = (struct catalog_state){.directory_state = d.directory_state, .directory = d.directory};
     if (valid_ns <= d.renew_ms * NS_PER_MS) {
@@ -162,17 +175,53 @@ enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine
     }
     if (decode_ticket(cv, salt, ticket, &t) && t.directory_state == d.directory_state)
         return TICKET_VALID;
-    return cv->view && cv->notices.catalogs && d.directory && d.since_ns <= l->leader_ns ? TICKET_FILL
-                                                                                         : TICKET_UNLEASED;
+    return cv->view && cv->notices.catalogs && d.directory && d.since_ns <= l->leader_ns ? TICKET_FILL : TICKET_OLD;
 }
 
-bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *directory, uint64_t salt, uint32_t *ret_uses)
+bool client_ticket_renews_early(struct curvine *cv, const struct catalog_state *s)
 {
-    struct ticket d;
-    const bool is_intact = decode_ticket(cv, salt, directory, &d);
-    *ret_uses = is_intact ? d.uses : 0;
-    return !is_intact || !d.renew_ms ||
-           left_ns(cv, lease_for(cv, d.attachment_state), &d, clock_ns()) <= d.renew_ms * NS_PER_MS;
+    const uint64_t now_ns = clock_ns();
+    if (!s->renew_ms || now_ns - cv->early_renewal_ns < s->renew_ms * NS_PER_MS / RENEWAL_SLOTS)
+        return false;
+    cv->early_renewal_ns = now_ns;
+    return true;
+}
+
+/* with_margin: also for longer than the margins in which the directory's ticket and the lease are renewed. */
+static bool is_valid(struct curvine *cv, const struct curvine_ticket *ticket, const struct curvine_ticket *directory,
+                     uint64_t salt, bool with_margin)
+{
+    struct ticket t, d;
+    if (!decode_ticket(cv, salt, ticket, &t) || !t.inode)
+        return false;
+    if (!directory)
+        return true;
+    if (!decode_ticket(cv, salt, directory, &d) || t.directory_state != d.directory_state)
+        return false;
+    const struct client_path_lease *l = lease_for(cv, d.attachment_state);
+    const uint64_t now_ns = clock_ns(), valid_ns = left_ns(cv, l, &d, now_ns);
+    return with_margin ? valid_ns > d.renew_ms * NS_PER_MS && !is_near_end(l, now_ns) : valid_ns > 0;
+}
+
+bool client_ticket_is_valid(struct curvine *cv, const struct curvine_ticket *ticket,
+                            const struct curvine_ticket *directory, uint64_t salt)
+{
+    return is_valid(cv, ticket, directory, salt, false);
+}
+
+bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *ticket,
+                          const struct curvine_ticket *directory, uint64_t salt)
+{
+    return !is_valid(cv, ticket, directory, salt, true);
+}
+
+uint32_t client_ticket_take_uses(struct curvine_ticket *directory)
+{
+    char *at = (char *)directory + offsetof(struct ticket, uses);
+    uint32_t uses;
+    memcpy(&uses, at, sizeof(uses));
+    memset(at, 0, sizeof(uses));
+    return uses;
 }
 
 struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struct curvine_ticket *former,

@@ -11,6 +11,7 @@
 #include "client/curvine.h"
 #include "client/curvine_reread.h"
 #include "wire/catalog.h"
+#include "wire/message.h"
 
 /* Of the caller, and of the path up to its last slash. */
 uint64_t client_ticket_salt(const struct curvine_caller *c, const char *path);
@@ -18,20 +19,27 @@ uint64_t client_ticket_salt(const struct curvine_caller *c, const char *path);
 /* It is empty unless all content is that of an object in a store. The last two are for the checks below, or 0. */
 struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t salt, uint64_t ctime_ns,
                                        uint64_t directory_state);
+struct curvine_ticket client_ticket_of_object(struct curvine *cv, const struct rec_catalog_object *o, uint64_t salt,
+                                              uint64_t directory_state);
 
 enum ticket_verdict {
     TICKET_VALID,
-    TICKET_FILL,     /* only the directory's is: open the file by the catalog, and give its ticket *ret_state */
-    TICKET_UNLEASED, /* ask the leader for the states: this handle cannot tell */
-    TICKET_OLD,      /* the same, because the directory's ticket is not valid */
+    TICKET_FILL, /* only the directory's is: open the file by the catalog, and give its ticket *ret_state */
+    TICKET_OLD,  /* request the states from the leader */
 };
 /* Near the end of the directory's ticket, it counts a use there and sets ret_state->renew_ms. */
 enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
                                         struct curvine_ticket *directory, uint64_t salt,
                                         struct catalog_state *ret_state);
-/* Is it not valid, or near its end? */
-bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *directory, uint64_t salt,
-                          uint32_t *ret_uses);
+/* With that ret_state: is it time to report the uses, and to fetch what a new listing allows? True a few times before the end. */
+bool client_ticket_renews_early(struct curvine *cv, const struct catalog_state *s);
+/* In these two, directory may be NULL. Due: not valid, or near the end of the directory's ticket or of the lease. */
+bool client_ticket_is_valid(struct curvine *cv, const struct curvine_ticket *ticket,
+                            const struct curvine_ticket *directory, uint64_t salt);
+bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *ticket,
+                          const struct curvine_ticket *directory, uint64_t salt);
+/* Returns those that reads have counted since the last call. */
+uint32_t client_ticket_take_uses(struct curvine_ticket *directory);
 /* A request that was sent at requested_ns has brought states with a lease. Returns the ticket of its directory. */
 struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struct curvine_ticket *former,
                                                  const struct catalog_state *s, uint64_t requested_ns, uint64_t salt);

@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * After a miss, the client fetches a *page*: the metadata of 1,024 consecutive inodes. Files that were listed together
- * have neighbouring ids, so the shape of the tree does not matter.
+ * A *page* has the metadata of 1,024 consecutive inodes. Files that were listed together have neighbouring ids, so the
+ * shape of the tree does not matter. A *single* is the entry of one file, which comes with the response to a miss. It serves
+ * the open that follows a lookup.
  *
- * Misses pay for requests. The client fetches a page again after 16 misses, or sooner if the page lacks a file that was
- * opened before. Each fetch that gains fewer than 16 entries doubles the misses that the next one needs.
+ * Misses pay for requests. The client fetches a page once its misses have cost the leader as much as the page will. So one
+ * of a thousand hosts never fetches it, a lone host soon does, and neither costs over twice the cheaper way. This is the
+ * break-even rule of the ski rental problem.
+ *
+ * The client fetches a page again after 16 misses, or sooner if the page lacks a file that was opened before. Each fetch
+ * that gains fewer than 16 entries doubles the misses that the next one needs.
  */
 #include "client/cache/client_catalog.h"
 
@@ -15,6 +20,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/bound.h"
 #include "base/bytes.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
@@ -25,9 +31,7 @@
 
 #define ID_BITS       48 /* no leader gives larger ids */
 #define OUTDATED      4096u
-#define MISSED        4096u
-#define EAGER_PAGES   256u /* further pages come at their second miss: the reader may want only a sample */
-#define PATIENCE_MIN  16u  /* misses that pay for a request; it doubles after each request that gained less */
+#define PATIENCE_MIN  16u /* misses that pay for a request; it doubles after each request that gained less */
 #define PATIENCE_MAX  4096u
 #define HURRIES_NS    (60 * NS_PER_S) /* after so long, a useful page may hurry again */
 #define RENEWAL_SLOTS 8u              /* within a directory's renew_ms */
@@ -66,7 +70,18 @@ struct page {
     struct patience hurry; /* misses of files that were opened before */
     uint64_t opened[CATALOG_PAGE_INODES / 64];
     struct buf entries, kinds;
-    uint32_t places[CATALOG_PAGE_INODES]; /* in entries, + 1; 0: none */
+    uint32_t *places; /* for each inode: in entries, + 1; 0: none. NULL: the page only counts misses so far */
+};
+
+struct single {
+    struct link link; /* key: its inode */
+    struct list by_age;
+    struct curvine_attr attr;
+    struct rec_layout layout;
+    uint64_t rights;
+    struct text record;
+    bool knows_record;
+    char texts[]; /* its inline content and its record */
 };
 
 struct freshness {
@@ -86,8 +101,8 @@ struct directory {
 
 struct client_catalog {
     pthread_mutex_t lock; /* guards everything */
-    struct link_table pages, directories;
-    struct list by_use, all_directories;
+    struct link_table pages, directories, singles;
+    struct list by_use, all_directories, singles_by_age;
     uint64_t *names; /* by hash: the first inode */
     uint64_t name_slots, entry_count, bytes, bytes_max;
     struct {
@@ -97,7 +112,6 @@ struct client_catalog {
         struct patience patience;
     } renewal;
     uint64_t outdated[OUTDATED]; /* by inode: the stamp of the last notice, which may overtake a response */
-    uint64_t missed[MISSED];     /* by page: the last inode that was missed */
 };
 
 static bool runs_out(struct patience *p, uint32_t more)
@@ -191,7 +205,7 @@ static struct page *page_of(const struct client_catalog *c, uint64_t inode)
 
 static struct entry *entry_in(const struct page *p, uint64_t inode)
 {
-    const uint32_t place = p ? p->places[inode % CATALOG_PAGE_INODES] : 0;
+    const uint32_t place = p && p->places ? p->places[inode % CATALOG_PAGE_INODES] : 0;
     return place ? (struct entry *)(p->entries.p + place - 1) : NULL;
 }
 
@@ -333,7 +347,7 @@ static void names_grow(struct client_catalog *c)
     c->name_slots = slots;
     list_for_each (l, &c->by_use) {
         const struct page *p = list_entry(l, struct page, by_use);
-        for (uint32_t i = 0; i < CATALOG_PAGE_INODES; i++) {
+        for (uint32_t i = 0; p->places && i < CATALOG_PAGE_INODES; i++) {
             struct entry *e = entry_in(p, i);
             if (e)
                 name_link(c, e, p->link.key * CATALOG_PAGE_INODES + i);
@@ -345,7 +359,8 @@ static void names_grow(struct client_catalog *c)
 
 static uint64_t page_bytes(const struct page *p)
 {
-    return sizeof(*p) + p->entries.capacity + p->kinds.capacity;
+    return sizeof(*p) + (p->places ? CATALOG_PAGE_INODES * sizeof(*p->places) : 0) + p->entries.capacity +
+           p->kinds.capacity;
 }
 
 static void page_use(struct client_catalog *c, struct page *p, uint64_t now_ns)
@@ -393,6 +408,7 @@ static void page_free(struct client_catalog *c, struct page *p)
     list_remove(&p->by_use);
     buf_fini(&p->entries);
     buf_fini(&p->kinds);
+    free(p->places);
     free(p);
 }
 
@@ -453,14 +469,18 @@ static bool is_behind(const struct entry *e, uint32_t flags)
     return e->outdated || (e->unchecked && !(flags & ATTR_UNCHECKED));
 }
 
+static bool has_whole_content(const struct rec_catalog_entry *e)
+{
+    return !e->inline_data.n || (e->inline_data.n == e->attr.size && e->attr.size <= INLINE_MAX);
+}
+
 /* Returns whether it was news. */
 static bool entry_put(struct client_catalog *c, struct page *p, const struct rec_catalog_entry *from,
                       uint32_t attachment)
 {
     const uint64_t inode = from->attr.inode;
     if (!inode || (inode | from->parent) >> ID_BITS || inode / CATALOG_PAGE_INODES != p->link.key || !from->name.n ||
-        from->name.n > UINT8_MAX ||
-        (from->inline_data.n && (from->inline_data.n != from->attr.size || from->attr.size > INLINE_MAX)))
+        from->name.n > UINT8_MAX || !has_whole_content(from))
         return false;
     struct entry *e = entry_in(p, inode);
     if (e && !is_behind(e, from->attr.flags))
@@ -498,8 +518,10 @@ void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const str
     struct page *p = c->bytes < c->bytes_max ? page_get(c, inode) : NULL;
     if (p) {
         c->bytes -= page_bytes(p);
+        p->places = p->places ?: calloc(CATALOG_PAGE_INODES, sizeof(*p->places));
         rec_for_each (catalog_entry, e, &a->entries)
-            if (!(a->recalled & catalog_group_bit(e.attr.inode)) && a->stamp >= c->outdated[e.attr.inode % OUTDATED])
+            if (p->places && !(a->recalled & catalog_group_bit(e.attr.inode)) &&
+                a->stamp >= c->outdated[e.attr.inode % OUTDATED])
                 gained += entry_put(c, p, &e, a->attachment);
         trim(&p->entries);
         trim(&p->kinds);
@@ -526,21 +548,25 @@ static bool hurries(struct page *p, uint64_t inode)
     return true;
 }
 
-static bool is_worth_a_page(struct client_catalog *c, struct page *p, uint64_t inode)
+static bool is_worth_a_page(struct client_catalog *c, uint64_t inode, uint64_t now_ns)
 {
-    uint64_t *last = &c->missed[inode / CATALOG_PAGE_INODES % MISSED];
-    const bool is_second = *last != inode && *last / CATALOG_PAGE_INODES == inode / CATALOG_PAGE_INODES;
-    *last = inode;
-    return p ? runs_out(&p->patience, 0) || hurries(p, inode) : is_second || c->pages.count < EAGER_PAGES;
+    struct page *p = page_get(c, inode);
+    if (!p)
+        return false;
+    if (p->places)
+        return runs_out(&p->patience, 0) || hurries(p, inode);
+    page_use(c, p, now_ns);
+    return ++p->patience.misses >= bound(client_page_misses);
 }
 
 int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint32_t flags, uint64_t now_ns)
 {
     pthread_mutex_lock(&c->lock);
     drop_idle(c, now_ns);
-    struct page *p = page_of(c, inode);
-    const struct entry *e = entry_in(p, inode);
-    const int r = e && !is_behind(e, flags) ? 0 : c->bytes >= c->bytes_max ? -ENOSPC : is_worth_a_page(c, p, inode);
+    const struct entry *e = entry_in(page_of(c, inode), inode);
+    const int r = e && !is_behind(e, flags)  ? 0
+                  : c->bytes >= c->bytes_max ? -ENOSPC
+                                             : is_worth_a_page(c, inode, now_ns);
     pthread_mutex_unlock(&c->lock);
     return r;
 }
@@ -555,6 +581,96 @@ void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t fla
     if (e && !(flags & ATTR_UNCHECKED))
         e->unchecked = false;
     pthread_mutex_unlock(&c->lock);
+}
+
+/* ---- singles. They do not count as bytes: a full catalog needs them most. ---- */
+
+static struct single *single_of(const struct client_catalog *c, uint64_t inode)
+{
+    struct link *l = link_table_find(&c->singles, inode);
+    return l ? container_of(l, struct single, link) : NULL;
+}
+
+/* NULL is fine. */
+static void single_free(struct client_catalog *c, struct single *s)
+{
+    if (!s)
+        return;
+    link_table_remove(&c->singles, &s->link);
+    list_remove(&s->by_age);
+    free(s);
+}
+
+static void singles_clear(struct client_catalog *c)
+{
+    list_for_each_safe (l, &c->singles_by_age)
+        single_free(c, list_entry(l, struct single, by_age));
+}
+
+static struct text copy_text(char *to, struct text t)
+{
+    return (struct text){t.n ? memcpy(to, t.p, t.n) : NULL, t.n};
+}
+
+/* NULL: no memory. */
+static struct single *single_new(const struct rec_catalog_single *from, const struct curvine_attr *attr)
+{
+    const struct rec_catalog_entry *e = &from->entry;
+    struct single *s = malloc(sizeof(*s) + e->inline_data.n + from->record.n);
+    if (!s)
+        return NULL;
+    *s = (struct single){.attr = *attr,
+                         .layout = {.base_version = e->base_version,
+                                    .base_bytes = e->inline_data.n ? 0 : e->attr.size,
+                                    .overwrites = e->overwrites,
+                                    .block_shift = e->block_shift,
+                                    .attachment = from->attachment,
+                                    .flags = e->layout_flags},
+                         .rights = e->rights,
+                         .knows_record = from->knows_record};
+    s->layout.inline_data = copy_text(s->texts, e->inline_data);
+    s->record = copy_text(s->texts + e->inline_data.n, from->record);
+    return s;
+}
+
+void client_catalog_put_single(struct client_catalog *c, const struct rec_catalog_single *from,
+                               const struct curvine_attr *attr)
+{
+    const uint64_t inode = from->entry.attr.inode;
+    struct single *s cleanup(freep) = has_whole_content(&from->entry) ? single_new(from, attr) : NULL;
+    pthread_mutex_lock(&c->lock);
+    if (s && from->stamp >= c->outdated[inode % OUTDATED]) {
+        single_free(c, single_of(c, inode));
+        if (c->singles.count >= bound(client_catalog_singles))
+            single_free(c, list_entry(c->singles_by_age.next, struct single, by_age));
+        list_push_back(&c->singles_by_age, &s->by_age);
+        link_table_add(&c->singles, &take(s)->link, inode);
+    }
+    pthread_mutex_unlock(&c->lock);
+}
+
+bool client_catalog_take_record(struct client_catalog *c, uint64_t inode, struct buf *ret)
+{
+    pthread_mutex_lock(&c->lock);
+    struct single *s = single_of(c, inode);
+    const bool known = s && s->knows_record && (!s->record.n || buf_append(ret, s->record.p, s->record.n) == 0);
+    if (known)
+        s->knows_record = false;
+    pthread_mutex_unlock(&c->lock);
+    return known;
+}
+
+static bool find_single(const struct client_catalog *c, uint64_t inode, struct catalog_file *ret)
+{
+    const struct single *s = single_of(c, inode);
+    if (!s)
+        return false;
+    ret->attr = s->attr;
+    ret->layout = s->layout;
+    ret->layout.inline_data = copy_text(ret->inline_data, s->layout.inline_data);
+    ret->rights = s->rights;
+    ret->parent = ret->name_n = 0;
+    return true;
 }
 
 /* ---- answering ---- */
@@ -611,9 +727,10 @@ bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_
     pthread_mutex_lock(&c->lock);
     struct page *p = page_of(c, inode);
     const struct entry *e = entry_in(p, inode);
-    const bool known = e && !e->outdated;
-    if (known) {
+    const bool in_page = e && !e->outdated, known = in_page || find_single(c, inode, ret);
+    if (known && p)
         *opened_word(p, inode) |= 1ull << inode % 64;
+    if (in_page) {
         page_use(c, p, now_ns);
         unpack(p, e, inode, ret);
     }
@@ -629,6 +746,7 @@ bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n,
     struct entry *e = entry_in(p, n->inode);
     struct directory *d = directory_find(c, n->inode);
     c->outdated[n->inode % OUTDATED] = n->stamp;
+    single_free(c, single_of(c, n->inode));
     if (d) {
         if (d->files.until_ns)
             c->renewal.patience.misses = max(c->renewal.patience.misses, PATIENCE_MIN - 1);
@@ -649,6 +767,7 @@ void client_catalog_put_atimes(struct client_catalog *c, const struct rec_notice
     for (uint32_t at = 0; n->name.n - at >= CATALOG_ATIME_SIZE; at += CATALOG_ATIME_SIZE) {
         const uint64_t inode = get_le64(n->name.p + at);
         struct entry *e = entry_in(page_of(c, inode), inode);
+        single_free(c, single_of(c, inode));
         if (e && !e->outdated)
             e->atime_ns = get_le64(n->name.p + at + 8);
         else
@@ -701,8 +820,10 @@ struct client_catalog *client_catalog_new(uint64_t bytes_max)
     pthread_mutex_init(&c->lock, NULL);
     list_init(&c->by_use);
     list_init(&c->all_directories);
+    list_init(&c->singles_by_age);
     c->bytes_max = bytes_max;
-    return link_table_init(&c->pages) < 0 || link_table_init(&c->directories) < 0 ? client_catalog_free(c) : c;
+    const int r = link_table_init(&c->pages) ?: link_table_init(&c->directories) ?: link_table_init(&c->singles);
+    return r < 0 ? client_catalog_free(c) : c;
 }
 
 void client_catalog_clear(struct client_catalog *c)
@@ -713,6 +834,7 @@ void client_catalog_clear(struct client_catalog *c)
     c->name_slots = 0;
     list_for_each_safe (l, &c->by_use)
         page_free(c, list_entry(l, struct page, by_use));
+    singles_clear(c);
     assert(!c->bytes && !c->entry_count);
     memset(c->outdated, 0, sizeof(c->outdated));
     pthread_mutex_unlock(&c->lock);
@@ -750,6 +872,7 @@ void client_catalog_drop(struct client_catalog *c, uint32_t attachment)
         if (has_attachment(p, attachment))
             page_drop(c, p, attachment);
     }
+    singles_clear(c);
     pthread_mutex_unlock(&c->lock);
 }
 
@@ -760,6 +883,7 @@ struct client_catalog *client_catalog_free(struct client_catalog *c)
     client_catalog_clear(c);
     link_table_fini(&c->pages);
     link_table_fini(&c->directories);
+    link_table_fini(&c->singles);
     pthread_mutex_destroy(&c->lock);
     free(c);
     return NULL;

@@ -2,7 +2,7 @@
 /*
  * What a handle knows of the unchanged objects of attachments (wire/catalog.h), packed. Pages fill it, and notices
  * outdate single entries. An entry never expires, but its name counts only while its directory is fresh. The catalog
- * never says that a name is missing.
+ * never says that a name is missing. Beside the pages it keeps the latest single entries, which serve only opens.
  *
  * A full catalog takes no more pages, unless some lie unused: in a shuffled epoch, one page is as good as another.
  * Any thread. It reads no clock and sends nothing: api/client_local_open.c does.
@@ -40,7 +40,9 @@ bool client_catalog_serve(struct client_catalog *c, struct curvine_request *q, u
                           bool *ret_renew);
 /* For an open, however old its name is. */
 bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_ns, struct catalog_file *ret);
-/* A NOTICE_CATALOG. True: *ret is what the catalog had. */
+/* Append the OBJECT_XATTR that came with a single entry: nothing, if the file has none. Each serves once. */
+bool client_catalog_take_record(struct client_catalog *c, uint64_t inode, struct buf *ret);
+/* A NOTICE_CATALOG. True: *ret is what a page had. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret);
 /* A NOTICE_CATALOG_ATIMES. */
 void client_catalog_put_atimes(struct client_catalog *c, const struct rec_notice *n);
@@ -51,6 +53,9 @@ int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint32_t fla
 void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t flags, bool is_open);
 void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_response *a,
                              uint64_t requested_ns);
+/* attr: that of its entry. */
+void client_catalog_put_single(struct client_catalog *c, const struct rec_catalog_single *from,
+                               const struct curvine_attr *attr);
 
 /* Append a struct rec_catalog_use, not encoded, for each directory that is old or soon will be. */
 void client_catalog_begin_renewal(struct client_catalog *c, uint64_t now_ns, struct buf *uses);

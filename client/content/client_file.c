@@ -232,7 +232,8 @@ void client_on_late_response(const struct rpc_frame *f, void *user)
     struct msg_create_response made;
     if (f->header.aux)
         return;
-    if (f->header.type == MSG_open_response && msg_open_response_decode(f->body, f->header.body_len, &opened) == 0)
+    if (f->header.type == MSG_open_response && msg_open_response_decode(f->body, f->header.body_len, &opened) == 0 &&
+        opened.handle)
         client_handle_back(user, opened.attr.inode, opened.handle);
     else if (f->header.type == MSG_create_response &&
              msg_create_response_decode(f->body, f->header.body_len, &made) == 0)

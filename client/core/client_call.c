@@ -159,7 +159,11 @@ void client_call_on_response(struct client_call *call, int result, const struct 
         result = call->on_response(call, result, f);
     else if (result == 0)
         result = buf_append(call->response, f->body, f->header.body_len);
-    client_call_finish(call, result);
+    if (result != CLIENT_CALL_AGAIN)
+        return client_call_finish(call, result);
+    if (call->cv->state == CLIENT_CLOSING)
+        return client_call_finish(call, -CV_CANCELLED);
+    pause_call(call);
 }
 
 bool client_nobody_takes(struct curvine *cv)

@@ -34,7 +34,9 @@
 #include <semaphore.h>
 #include <stdatomic.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
+#include "base/hash.h"
 #include "client/cache/client_listen.h"
 #include "client/curvine.h"
 #include "client/rpc/client_codec.h"
@@ -65,6 +67,8 @@ struct client_slot {
     uint64_t sequence; /* of the newest mutation */
     uint32_t next_free;
 };
+
+#define CLIENT_CALL_AGAIN INT32_MAX /* from client_call.on_response: send its message once more */
 
 /* The part of a request that is ours: struct curvine_request.reserved. */
 struct client_call {
@@ -97,6 +101,21 @@ struct client_call {
 /* Two words follow for client_cancel.h. The rest is kept for fields to come: see curvine.h. */
 #define CLIENT_RESERVED (56 * sizeof(uint64_t))
 static_assert(sizeof(struct client_call) <= CLIENT_RESERVED, "reserved is too small");
+
+/* For client_call.groups. */
+static inline uint64_t client_groups_hash(const struct rec_op_head *head)
+{
+    return head->groups.n ? hash_bytes(0, head->groups.p, head->groups.n) : 0;
+}
+
+/* The head of this caller's requests. It points into groups. */
+static inline struct rec_op_head client_head_of(const struct curvine_caller *c, uint8_t groups[4 * CLIENT_GROUPS_MAX])
+{
+    const uint32_t n = min(c->group_count, CLIENT_GROUPS_MAX);
+    for (uint32_t i = 0; i < n; i++)
+        put_le32(groups + 4 * i, c->groups[i]);
+    return (struct rec_op_head){.uid = c->uid, .gid = c->gid, .pid = c->pid, .groups = {(const char *)groups, 4 * n}};
+}
 
 static inline struct client_call *call_of(struct curvine_request *q)
 {
@@ -232,9 +251,9 @@ struct curvine {
     struct client_key_user key_user;
     pthread_mutex_t path_lock; /* for changes of the next, and for other threads */
     struct client_path_lease path_leases[16];
-    _Atomic uint64_t ticket_seed;           /* client_ticket.c; 0: only the loop can tell */
-    struct client_row_renewal *row_renewal; /* client_ticket_row.c; NULL: none is on its way */
-    struct client_view *view;               /* NULL: it caches no names */
+    _Atomic uint64_t ticket_seed; /* client_ticket.c; 0: only the loop can tell */
+    uint64_t early_renewal_ns;    /* when a ticket that was still valid last called for a fill */
+    struct client_view *view;     /* NULL: it caches no names */
     _Atomic uint64_t name_hits, name_misses, master_requests;
 
     struct loop_timer renew;

@@ -156,8 +156,7 @@ static int run_one(struct net_request *q, uint64_t now)
     if (q->op == MASTER_OP_session_renew)
         return renew_session(q, now);
     q->view = atomic_load_explicit(&c->view, memory_order_relaxed);
-    bool reads = q->base.meta.op_class == META_READ;
-    r = reads ? meta_read(c->meta, &q->base.meta) : meta_prepare(c->meta, &q->base.meta);
+    r = q->base.meta.op_class == META_READ ? meta_read(c->meta, &q->base.meta) : meta_prepare(c->meta, &q->base.meta);
     if (r == 0 && q->base.meta.expiring.directory && !c->refuses_new)
         master_import_used(q->net->o->import, &q->base.meta.expiring, q->base.term);
     if (r == 0 && q->op == MASTER_OP_catalog_renew && !c->refuses_new)
@@ -167,7 +166,7 @@ static int run_one(struct net_request *q, uint64_t now)
     if (q->op == MASTER_OP_writeback_report && q->base.meta.message.writeback_report.outcome != WRITEBACK_RUNNING)
         master_import_forget_writable(q->net->o->import);
     if (r == 0)
-        return reads ? 0 : EXECUTE;
+        return q->base.meta.op_class == META_READ ? 0 : EXECUTE; /* meta_read() may have changed it */
     if (r == -CV_OWNED)
         return DELEGATED;
     if (r != -CV_NOT_LISTED)

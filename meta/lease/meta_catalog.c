@@ -76,7 +76,7 @@ static void notify_holders(struct leases *t, struct lease_change *c, uint64_t at
     leases_changed(t, c, 0);
     list_for_each (e, &t->all_holders) {
         const struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
-        if ((c->notice.kind == NOTICE_INODE ? h->paths : h->catalogs) & attachments)
+        if ((c->notice.kind == NOTICE_INODE ? h->paths : h->catalogs | h->singles) & attachments)
             leases_notify(t, c, h->link.key);
     }
 }
@@ -89,7 +89,7 @@ static bool any_has_missed(const struct leases *t, const struct catalog_group *g
     const uint64_t stamp = g->recall->barrier.mark.stamp;
     list_for_each (e, &t->all_holders) {
         const struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
-        if (h->catalogs & bit_of(g->attachment) &&
+        if ((h->catalogs | h->singles) & bit_of(g->attachment) &&
             (h->number > stamp || (h->seen < stamp && (h->awaited >= stamp || now_ns >= h->until_ns))))
             return true;
     }
@@ -156,6 +156,18 @@ static enum standing standing_of(const struct run *u, const struct meta_inode *i
 bool catalog_has(const struct run *u, const struct meta_inode *i)
 {
     return standing_of(u, i) != NOT_GIVEN;
+}
+
+bool catalog_is_in_data_set(const struct run *u, const struct meta_inode *i)
+{
+    uint64_t now_ns;
+    struct leases *t = catalog_covers(u, i->attachment) ? lock(u, &now_ns) : NULL;
+    if (!t)
+        return false;
+    const struct catalog_group *g = group_of(u, t, i->attachment, i->parent, now_ns);
+    const bool has = (g && g->reached & bit_of(i->parent)) || standing_in(u, t, i, now_ns) != NOT_GIVEN;
+    unlock(u);
+    return has;
 }
 
 bool catalog_is_recalled(const struct run *u, const struct meta_inode *i)
@@ -237,16 +249,21 @@ void catalog_grant(const struct run *u, struct msg_catalog_page_response *a)
     unlock(u);
 }
 
-uint64_t catalog_given(const struct run *u, uint32_t attachment, uint64_t inode)
+bool catalog_grant_single(const struct run *u, struct rec_catalog_single *single)
 {
     uint64_t now_ns;
     struct leases *t = lock(u, &now_ns);
     if (!t)
-        return 0;
-    const struct catalog_group *g = group_of(u, t, attachment, inode, now_ns);
-    const uint64_t given = g ? g->given : 0;
+        return false;
+    struct lease_holder *h = holder_of(u, t, now_ns);
+    const bool is_given = h && give(u, t, single->attachment, single->entry.attr.inode, now_ns);
+    if (is_given) {
+        h->singles |= bit_of(single->attachment);
+        single->holder = h->number;
+        single->stamp = t->stamp;
+    }
     unlock(u);
-    return given;
+    return is_given;
 }
 
 /* Changes in own directories send no notices. A walk takes those of other sessions back. */
@@ -328,6 +345,28 @@ struct catalog_state catalog_grant_directory(const struct run *u, const struct c
         unlock(u);
     }
     return s;
+}
+
+static bool mark_passed(const struct run *u, struct leases *t, const struct meta_inode *directory, uint64_t now_ns)
+{
+    struct catalog_group *g = group_get(u, t, directory->attachment, directory->id, now_ns);
+    if (g)
+        g->passed |= bit_of(directory->id);
+    return g;
+}
+
+bool catalog_grant_step(const struct run *u, const struct meta_inode *parent, const struct meta_inode *child)
+{
+    uint64_t now_ns;
+    struct leases *t = lock(u, &now_ns);
+    if (!t)
+        return false;
+    struct lease_holder *h = holder_of(u, t, now_ns);
+    const bool is_given = h && mark_passed(u, t, parent, now_ns) && mark_passed(u, t, child, now_ns);
+    if (is_given)
+        h->paths |= bit_of(parent->attachment) | bit_of(child->attachment);
+    unlock(u);
+    return is_given;
 }
 
 /* ---- rights for workers ---- */

@@ -24,8 +24,8 @@ uint64_t rights_hash(const struct meta_inode *i);
 /* Lease the entries of this page: sets holder, stamp and recalled. Without entries, only the first two. */
 void catalog_grant(const struct run *u, struct msg_catalog_page_response *a);
 
-/* Which inodes of this group were in a page? */
-uint64_t catalog_given(const struct run *u, uint32_t attachment, uint64_t inode);
+/* The same for one entry: sets holder and stamp. False: the caller gets no leases, or the file's group is recalled. */
+bool catalog_grant_single(const struct run *u, struct rec_catalog_single *single);
 
 /* The table of meta_readable.h. Other requests may clear it at any time, and a file must not outlast its way there.
  * So catalog_readable_add() returns false after a clear since catalog_readable_begin(), as it does without room. */
@@ -49,6 +49,8 @@ void catalog_path_add(const struct run *u, struct catalog_path *p, const struct 
 struct text catalog_grant_path(const struct run *u, const struct catalog_path *p, const struct meta_inode *file);
 /* Lease it for the files of its last directory. The caller reports their uses, so it gets all of max_staleness. */
 struct catalog_state catalog_grant_directory(const struct run *u, const struct catalog_path *p);
+/* Lease one step of a path, as for tickets: its notices have no names. False: the caller gets no leases. */
+bool catalog_grant_step(const struct run *u, const struct meta_inode *parent, const struct meta_inode *child);
 
 /* The request is about this inode. Errors: -CV_OWNED it would change it, and its group is being recalled. */
 int catalog_recall(const struct run *u, const struct meta_inode *i);
@@ -56,6 +58,8 @@ int catalog_recall(const struct run *u, const struct meta_inode *i);
 bool catalog_is_recalled(const struct run *u, const struct meta_inode *i);
 /* Must catalogs hear of its changes? */
 bool catalog_has(const struct run *u, const struct meta_inode *i);
+/* The same for a file, or its directory has given tickets. */
+bool catalog_is_in_data_set(const struct run *u, const struct meta_inode *i);
 
 /* With the table of leases locked. cause: the ordinary notice. */
 void catalog_inode_changed(const struct run *u, struct leases *t, const struct lease_change *cause,

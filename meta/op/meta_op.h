@@ -3,6 +3,7 @@
 #pragma once
 
 #include "meta/meta_handlers.h"
+#include "wire/catalog.h"
 
 /* The tag of its OBJECT_XATTR (wire/objects.h), copied to `tag`. *ret stays as it is if there is none. */
 int read_object_tag(struct run *u, const struct meta_inode *i, char tag[META_ETAG_MAX], struct text *ret);
@@ -17,6 +18,11 @@ int object_record_check(struct run *u, const struct meta_inode *i, struct text r
 int object_record_outdate(struct run *u, const struct meta_inode *i, struct buf *out);
 #define OBJECT_RECORD_MAX        (META_XATTR_MAX - sizeof(uint64_t))
 #define PUT_RECORD_BYTES(record) (PUT_NAME_BYTES + 16ull + (record).n)
+
+/* meta_op_catalog.c. If the caller may open this file without a handle, lease its entry and set *ret to a list of that one
+ * catalog_single, in the request's data. Errors: -CV_NOT_PREPARED. */
+int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalog_single_use use,
+                          struct wire_list *ret);
 
 /* meta_op_publish.c */
 int publish(struct run *u, const struct msg_publish *msg, struct rec_attr *ret, struct rec_attr *ret_parent);

@@ -84,11 +84,12 @@ static int read_rights(struct run *u, uint64_t inode, uint8_t *ret)
     return r == -ESTALE || r == -ENOENT ? 0 : r;
 }
 
-/* ---- data sets: an epoch reads all files of a catalog, so one answer covers many ---- */
+/* ---- data sets: an epoch reads all neighbours of a file too, so one response covers many ---- */
 
 struct survey {
     struct text reader;
     uint64_t begun;
+    uint32_t attachment;
     uint64_t parent; /* of the last file */
     int inside;      /* as note_way() said of it */
 };
@@ -127,7 +128,8 @@ static int judge_file(struct run *u, struct survey *s, uint64_t inode)
     struct meta_inode i;
     texts_release(u, 0);
     int r = read_inode(u, inode, &i);
-    if (r < 0 || !S_ISREG(i.mode) || !i.nlink || delegation_may_exist(u, &i) || !(rights_by_mode(u, &i) & FILE_READ))
+    if (r < 0 || !S_ISREG(i.mode) || i.attachment != s->attachment || i.nlink != 1 || delegation_may_exist(u, &i) ||
+        !(rights_by_mode(u, &i) & FILE_READ))
         return r;
     if (i.parent != s->parent)
         s->inside = note_way(u, s, i.parent);
@@ -136,21 +138,19 @@ static int judge_file(struct run *u, struct survey *s, uint64_t inode)
 }
 
 /* The wanted file gets its bit last, since a request that lacks rows runs again. Damaged neighbours get none. */
-static int survey_page(struct run *u, struct survey *s, uint32_t attachment, uint64_t wanted)
+static int survey_page(struct run *u, struct survey *s, uint64_t wanted)
 {
     const uint64_t first = wanted - wanted % CATALOG_PAGE_INODES;
     int missing = 0, r = judge_file(u, s, wanted);
     if (r <= 0)
         return r;
-    for (uint64_t group = first; group < first + CATALOG_PAGE_INODES; group += CATALOG_GROUP_INODES)
-        for (uint64_t bits = catalog_given(u, attachment, group); bits; bits &= bits - 1) {
-            const uint64_t inode = group + (unsigned)__builtin_ctzll(bits);
-            r = inode == wanted ? 0 : judge_file(u, s, inode);
-            if (r == -CV_NOT_PREPARED)
-                missing = r;
-            else if (r > 0 && !catalog_readable_add(u, s->begun, s->reader, inode))
-                return 0;
-        }
+    for (uint64_t inode = first; inode < min(first + CATALOG_PAGE_INODES, u->m->next_id); inode++) {
+        r = !inode || inode == wanted ? 0 : judge_file(u, s, inode);
+        if (r == -CV_NOT_PREPARED)
+            missing = r;
+        else if (r > 0 && !catalog_readable_add(u, s->begun, s->reader, inode))
+            return 0;
+    }
     return missing ?: catalog_readable_add(u, s->begun, s->reader, wanted);
 }
 
@@ -159,11 +159,11 @@ static int add_span(struct run *u, uint64_t inode)
     struct buf reader cleanup(buf_fini) = {0};
     struct meta_inode i;
     int r = read_inode(u, inode, &i);
-    if (r < 0 || !catalog_has(u, &i) || (r = describe_reader(u, &reader)) < 0)
+    if (r < 0 || !catalog_is_in_data_set(u, &i) || (r = describe_reader(u, &reader)) < 0)
         return r == -ENOENT ? 0 : r;
-    struct survey s = {key_of(reader.p, (uint32_t)reader.n), catalog_readable_begin(u)};
+    struct survey s = {key_of(reader.p, (uint32_t)reader.n), catalog_readable_begin(u), i.attachment};
     r = catalog_append_readable(u, s.reader, inode);
-    if (r == 0 && (r = survey_page(u, &s, i.attachment, inode)) > 0)
+    if (r == 0 && (r = survey_page(u, &s, inode)) > 0)
         r = catalog_append_readable(u, s.reader, inode);
     return min(r, 0);
 }

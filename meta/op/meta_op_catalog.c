@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Pages for the catalogs of clients, and how fresh their directories are. Neither request waits for a store.
+ * Pages and single entries for the catalogs of clients, objects for their tickets, and how fresh the directories are. No request
+ * here waits for a store.
  *
  * Pages leave out ETags, symlinks, escaped names, files that are unsaved or open for writing, and directories that the caller may not read.
  * They bring the inline content of saved files, 512 KiB at a time, while the catalog is less than half full. A file that only a HEAD has found
@@ -14,6 +15,7 @@
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"
 #include "wire/catalog.h"
+#include "wire/objects.h"
 #include "attachment/object_growth.h"
 
 #define FRESH_MAX_NS (3600 * NS_PER_S)
@@ -106,6 +108,89 @@ static int append_directories(struct run *u, const struct directories *d, struct
     return r;
 }
 
+/* ---- files ---- */
+
+/* An inode does not know its name, but its key in the store nearly always ends with that. */
+static struct text name_by_key(const struct meta_inode *i)
+{
+    const char *slash = i->ufs_at.n ? memrchr(i->ufs_at.p, '/', i->ufs_at.n) : NULL;
+    return slash ? (struct text){slash + 1, i->ufs_at.n - (uint32_t)(slash + 1 - i->ufs_at.p)} : i->ufs_at;
+}
+
+/* Saved files of up to INLINE_MAX keep their content with the master. */
+static bool is_inline(const struct meta_inode *i)
+{
+    return i->flags & INODE_HAS_INLINE && !i->base_bytes && i->size && i->size <= INLINE_MAX;
+}
+
+/* Pages have directories, and files at rest with one name that are exactly their object. */
+static enum catalog_left_out judge(struct run *u, const struct meta_inode *i)
+{
+    const bool is_object = !(i->flags & INODE_HAS_INLINE) && i->base_bytes == i->size && !object_grows(i->ufs_version);
+    if (i->writeback_due_ns || i->flags & INODE_DIRTY)
+        return CATALOG_UNSAVED;
+    if (i->flags & INODE_HAS_EXTENTS || !(S_ISDIR(i->mode) || (S_ISREG(i->mode) && (is_object || is_inline(i)))))
+        return CATALOG_NOT_OBJECT;
+    if (!i->nlink || i->flags & INODE_ORPHAN || (S_ISREG(i->mode) && i->nlink != 1) || check_name(name_by_key(i)) < 0)
+        return CATALOG_OTHER_NAME;
+    if (handle_shared(&u->m->sessions, i->id, 0) || delegation_may_exist(u, i))
+        return CATALOG_IN_USE;
+    return CATALOG_HAS_IT;
+}
+
+/* Returns 1, or 0 if its inline content is damaged: its open then says what is wrong. */
+static int read_entry(struct run *u, const struct meta_inode *i, struct rec_catalog_entry *ret)
+{
+    struct text data;
+    int r = inline_read(u, i, &data);
+    if (r < 0 || (is_inline(i) && data.n != i->size))
+        return r == -CV_NOT_PREPARED ? r : 0;
+    struct rec_layout layout = {0};
+    if (S_ISREG(i->mode))
+        layout_head(u, i, false, &layout);
+    *ret = (struct rec_catalog_entry){.parent = i->parent,
+                                      .name = name_by_key(i),
+                                      .rights = rights_hash(i),
+                                      .base_version = layout.base_version,
+                                      .layout_flags = layout.flags,
+                                      .block_shift = layout.block_shift,
+                                      .overwrites = layout.overwrites,
+                                      .inline_data = data};
+    attr_fill(u, &ret->attr, i);
+    return 1;
+}
+
+/* A new leader does not know which files a session writes until the session has reported them. */
+static bool knows_writes_of_caller(const struct run *u, uint32_t attachment)
+{
+    const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
+    return read_only(u, attachment) || (s && s->reported);
+}
+
+static bool is_readable_object(struct run *u, const struct meta_inode *i)
+{
+    return S_ISREG(i->mode) && catalog_covers(u, i->attachment) && knows_writes_of_caller(u, i->attachment) &&
+           judge(u, i) == CATALOG_HAS_IT && may(&u->q->caller, i, MAY_READ) == 0;
+}
+
+int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalog_single_use use, struct wire_list *ret)
+{
+    struct buf record cleanup(buf_fini) = {0};
+    struct rec_catalog_single single = {.attachment = i->attachment};
+    if (use < (read_only(u, i->attachment) ? SINGLE_READ_ONLY : SINGLE_ANY) || !is_readable_object(u, i))
+        return 0;
+    int r = u->q->message.head.flags & OP_AS_OBJECT ? object_record_show(u, i, &record) : -ENOTSUP;
+    single.knows_record = r == -ENODATA || (r == 0 && record.n <= CATALOG_RECORD_MAX);
+    if (single.knows_record)
+        single.record = key_of(record.p, (uint32_t)record.n);
+    if (r == -CV_NOT_PREPARED || (r = read_entry(u, i, &single.entry)) <= 0)
+        return r;
+    u->q->data.n = 0;
+    if (catalog_grant_single(u, &single) && rec_catalog_single_append(&u->q->data, &single) == 0)
+        *ret = wire_list_of(&u->q->data, 1);
+    return 0;
+}
+
 /* ---- paths for tickets ---- */
 
 /* As a walk to a file in that directory, but by the names that are here. The state says how fresh they are. */
@@ -133,16 +218,40 @@ static int follow(struct run *u, struct rec_catalog_path use, struct catalog_pat
     return 0;
 }
 
+/* *ret stays as it is for a file that can have no ticket. The directory's state covers only files that have it as their parent. */
+static int read_object(struct run *u, uint64_t directory, struct text name, struct rec_catalog_object *ret)
+{
+    struct meta_dentry d;
+    struct meta_inode i;
+    struct rec_layout layout;
+    int r = check_name(name) ?: read_name(u, directory, name, &d) ?: read_inode(u, d.child, &i);
+    if (r < 0 || i.parent != directory || !i.base_bytes || !is_readable_object(u, &i))
+        return r == -CV_NOT_PREPARED ? r : 0;
+    layout_head(u, &i, false, &layout);
+    *ret = (struct rec_catalog_object){.inode = i.id,
+                                       .size = i.size,
+                                       .version = i.change,
+                                       .ctime_ns = (uint64_t)i.ctime_ns,
+                                       .base_version = layout.base_version,
+                                       .attachment = i.attachment,
+                                       .layout_flags = layout.flags,
+                                       .block_shift = layout.block_shift};
+    return 0;
+}
+
 static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
 {
-    struct catalog_path p = {0};
+    struct catalog_path p; /* its steps are not cleared: a request has hundreds of short paths */
     uint8_t bytes[CATALOG_STATE_SIZE];
-    int r = follow(u, use, &p);
+    struct rec_catalog_path_state state = {index, key_of(bytes, sizeof(bytes))};
+    p.refused = false;
+    p.count = 0;
+    int r = follow(u, use, &p) ?: read_object(u, p.steps[p.count - 1].directory, use.name, &state.object);
     if (r < 0)
         return r;
     const struct catalog_state s = catalog_grant_directory(u, &p);
     catalog_state_encode(&s, bytes);
-    const struct rec_catalog_path_state state = {index, key_of(bytes, sizeof(bytes)), s.renew_ms};
+    state.renew_ms = s.renew_ms;
     return rec_catalog_path_state_append(&u->q->data, &state);
 }
 
@@ -202,34 +311,6 @@ struct page {
     int readable;                 /* as read_readable() said of it */
 };
 
-/* An inode does not know its name, but its key in the store nearly always ends with that. */
-static struct text name_by_key(const struct meta_inode *i)
-{
-    const char *slash = i->ufs_at.n ? memrchr(i->ufs_at.p, '/', i->ufs_at.n) : NULL;
-    return slash ? (struct text){slash + 1, i->ufs_at.n - (uint32_t)(slash + 1 - i->ufs_at.p)} : i->ufs_at;
-}
-
-/* Saved files of up to INLINE_MAX keep their content with the master. */
-static bool is_inline(const struct meta_inode *i)
-{
-    return i->flags & INODE_HAS_INLINE && !i->base_bytes && i->size && i->size <= INLINE_MAX;
-}
-
-/* Pages have directories, and files at rest with one name that are exactly their object. */
-static enum catalog_left_out judge(struct run *u, const struct meta_inode *i)
-{
-    const bool is_object = !(i->flags & INODE_HAS_INLINE) && i->base_bytes == i->size && !object_grows(i->ufs_version);
-    if (i->writeback_due_ns || i->flags & INODE_DIRTY)
-        return CATALOG_UNSAVED;
-    if (i->flags & INODE_HAS_EXTENTS || !(S_ISDIR(i->mode) || (S_ISREG(i->mode) && (is_object || is_inline(i)))))
-        return CATALOG_NOT_OBJECT;
-    if (!i->nlink || i->flags & INODE_ORPHAN || (S_ISREG(i->mode) && i->nlink != 1) || check_name(name_by_key(i)) < 0)
-        return CATALOG_OTHER_NAME;
-    if (handle_shared(&u->m->sessions, i->id, 0) || delegation_may_exist(u, i))
-        return CATALOG_IN_USE;
-    return CATALOG_HAS_IT;
-}
-
 /* No worker stands between a client and inline content, so the page itself needs the right to read it. */
 static bool is_wanted(const struct run *u, const struct page *p, const struct meta_inode *i)
 {
@@ -239,23 +320,11 @@ static bool is_wanted(const struct run *u, const struct page *p, const struct me
 
 static int add_entry(struct run *u, struct page *p, const struct meta_inode *i)
 {
-    struct text data;
+    struct rec_catalog_entry e;
     p->inline_bytes -= is_inline(i) ? (uint32_t)i->size : 0; /* first: only so many rows are fetched */
-    int r = inline_read(u, i, &data);
-    if (r < 0 || (is_inline(i) && data.n != i->size))
-        return r == -CV_NOT_PREPARED ? r : 0; /* its open says what is wrong */
-    struct rec_layout layout = {0};
-    if (S_ISREG(i->mode))
-        layout_head(u, i, false, &layout);
-    struct rec_catalog_entry e = {.parent = i->parent,
-                                  .name = name_by_key(i),
-                                  .rights = rights_hash(i),
-                                  .base_version = layout.base_version,
-                                  .layout_flags = layout.flags,
-                                  .block_shift = layout.block_shift,
-                                  .overwrites = layout.overwrites,
-                                  .inline_data = data};
-    attr_fill(u, &e.attr, i);
+    int r = read_entry(u, i, &e);
+    if (r <= 0)
+        return r;
     r = S_ISDIR(i->mode) ? add_directory(u, p->fresh, (struct rec_catalog_use){i->id}) : 0;
     p->count++;
     return r < 0 ? r : rec_catalog_entry_append(&u->q->data, &e);
@@ -311,8 +380,7 @@ int op_catalog_page(struct run *u)
     }
     if (r < 0 || !catalog_covers(u, wanted.attachment))
         return r ?: -EINVAL;
-    const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
-    if (!read_only(u, wanted.attachment) && !(s && s->reported)) /* we do not know which files it writes */
+    if (!knows_writes_of_caller(u, wanted.attachment))
         return 0;
     u->q->barrier.refused = true; /* it needs no lease for each directory */
     struct page p = {.fresh = &fresh,

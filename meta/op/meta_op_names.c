@@ -5,6 +5,7 @@
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/lease/meta_catalog.h"
+#include "meta/lease/meta_delegation.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
@@ -21,6 +22,15 @@ static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *
         return 0;
     const struct fresh_verdict v = judge_names(u, i->parent, i->id, allowed_ns);
     return (uint32_t)min((v.left_ns - min(v.margin_ns, v.left_ns)) / 1000000, (uint64_t)LEASE_TERM_MS);
+}
+
+/* A key gets no lease on a directory above its subtree, but each of its paths passes through there. */
+static uint32_t passable_ms(struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
+{
+    if (!u->q->message.lookup.single || !u->q->rights.subtree || !u->q->barrier.refused || !S_ISDIR(i->mode) ||
+        delegation_may_exist(u, dir) || delegation_may_exist(u, i) || !catalog_grant_step(u, dir, i))
+        return 0;
+    return max_staleness_in(u, dir) == UINT64_MAX ? LEASE_TERM_MS : lease_ms(u);
 }
 
 int op_lookup(struct run *u)
@@ -46,7 +56,8 @@ int op_lookup(struct run *u)
     a->parent_change = dir.change;
     attr_fill(u, &a->attr, &i);
     a->lease_ms = max(a->lease_ms, read_only_name_ms(u, &i));
-    return 0;
+    a->passable_ms = passable_ms(u, &dir, &i);
+    return catalog_append_single(u, &i, msg->single, &a->single);
 }
 
 /* For file handles, which need no permission to search. */

@@ -2,6 +2,8 @@
 /*
  * Open files. A handle is the leader's word in memory that a session has an inode open; it keeps an unlinked inode alive.
  * Opening is no mutation unless it creates or truncates. The response says where the content lies.
+ *
+ * A client with a catalog opens an unchanged object without a handle. Such an open is a read, so the apply thread has no part in it.
  */
 #include <dirent.h>
 #include <fcntl.h>
@@ -115,6 +117,17 @@ static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, st
     return r;
 }
 
+static int open_without_handle(struct run *u, const struct meta_inode *i)
+{
+    struct msg_open_response *a = &u->q->response.open;
+    int r = catalog_append_single(u, i, u->q->message.open.single, &a->single);
+    if (a->single.count) {
+        attr_fill(u, &a->attr, i);
+        a->lease_ms = u->m->options.lease_ms;
+    }
+    return r;
+}
+
 int op_open(struct run *u)
 {
     const struct msg_open *msg = &u->q->message.open;
@@ -128,6 +141,8 @@ int op_open(struct run *u)
         r = read_opening(u, &i, msg->flags, &truncation, &a->layout);
     if (r == 0 && !msg->base.next_version) /* without a handle, uncommitted writes would be lost */
         r = writeback_delays_open(u, i.attachment, msg->flags);
+    if (r == 0 && u->q->op_class == META_READ)
+        return open_without_handle(u, &i);
     if (r != 0 || u->dry)
         return r > 0 ? -CV_TOO_MUCH_UNSAVED : r;
     r = msg->flags & OPEN_ONE_STATE ? overwrite_stop(u, &i) : 0;

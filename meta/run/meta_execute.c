@@ -274,6 +274,10 @@ int meta_read(const struct meta *m, struct meta_request *q)
     int r = run_request(&u);
     if (lacks_something(r))
         return r;
+    if (q->type == MSG_open && !q->response.open.single.count) {
+        q->op_class = META_APPLIER; /* this run has prepared it */
+        return 0;
+    }
     q->error = r == -CV_REPLAYS_AWAITED ? -CV_BUSY : r;
     if (r == 0)
         notice_names_shown(&u);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Requests: decoded from a message, the rows they fetch from the base, and their responses. No operation runs here. */
 #include <dirent.h>
+#include <fcntl.h>
 
 #include "meta/meta_core.h"
 
@@ -35,6 +36,12 @@ void meta_request_fini(struct meta_request *q)
     memset(q, 0, sizeof(*q));
 }
 
+/* meta_read() passes it on to the apply thread if the file needs a handle after all. */
+static bool may_open_without_handle(const struct msg_open *m)
+{
+    return m->single && !m->head.sequence && !(m->flags & (O_ACCMODE | O_TRUNC));
+}
+
 int meta_request_decode(struct meta_request *q, uint16_t type, const void *body, size_t n)
 {
     const struct meta_op *op = meta_op_find(type);
@@ -45,7 +52,7 @@ int meta_request_decode(struct meta_request *q, uint16_t type, const void *body,
         return r;
     q->op = op;
     q->type = type;
-    q->op_class = op->op_class;
+    q->op_class = type == MSG_open && may_open_without_handle(&q->message.open) ? META_READ : op->op_class;
     if (!op->has_head)
         return 0;
     const struct rec_op_head *h = &q->message.head;

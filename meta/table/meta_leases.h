@@ -74,6 +74,7 @@ struct lease_holder {
     uint64_t notified, awaited, seen; /* stamps of the last notice queued, waited for, and acknowledged */
     uint64_t lost;                    /* notices up to this stamp may never arrive */
     uint64_t catalogs, paths;         /* meta_catalog.h: a bit for each attachment of which it got pages; paths */
+    uint64_t singles;                 /* the same for single entries, which give its kernel no names */
     uint8_t listens;                  /* enum listens */
     struct lease_absent *inherited;   /* it may hold leases of the leader before, and counts there */
     bool came_back;                   /* and has told us its open files */

@@ -9,13 +9,22 @@
 
 /* A page has the inodes whose ids give the same quotient. A listing gives its names consecutive ids. */
 #define CATALOG_PAGE_INODES 1024u
-#define CATALOG_RENEW_MAX   1024u /* directories in one catalog_renew */
+#define CATALOG_RENEW_MAX   1024u /* directories or paths in one catalog_renew */
 
 /* catalog_page.flags */
 enum catalog_page_flag {
     CATALOG_UNCHECKED = 1, /* the asker heeds ATTR_UNCHECKED, so the page may have files that a HEAD alone has found */
     CATALOG_EXPLAIN = 2,   /* no page and no lease: only say whether pages have this inode */
 };
+
+/* lookup.single, open.single: which files the client can open without a handle. An older leader ignores it. */
+enum catalog_single_use {
+    SINGLE_NONE = 0,
+    SINGLE_READ_ONLY = 1, /* those of read-only attachments */
+    SINGLE_ANY = 2,       /* also those of writable ones, whose next change then waits for a recall */
+};
+
+#define CATALOG_RECORD_MAX 1024u /* bytes of catalog_single.record */
 
 #define ATTR_INLINE 4u /* of ATTR_WRITTEN: the master has its content, also after it was saved */
 

@@ -60,8 +60,8 @@ struct request {
     struct file *file;   /* that it works on, or has opened */
     struct queue *queue; /* while in flight, unless run() waits for it */
     PyObject *path, *path2, *name;
-    PyObject *bytes; /* what a read without a buffer fills */
-    Py_buffer view, directory_ticket, row;
+    PyObject *bytes;                    /* what a read without a buffer fills */
+    Py_buffer view, shared_name, paths; /* name and path2, if the library uses them in place */
     struct curvine_caller caller;
     struct curvine_request q;
 };
@@ -272,10 +272,9 @@ static bool set_content(struct request *r, PyObject *buffer)
 
 static PyObject *request_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
-    static char *names[] = {"handle", "op",    "path",       "path2",  "name",  "file",
-                            "buffer", "flags", "mode",       "umask",  "max",   "valid",
-                            "length", "size",  "path_flags", "offset", "inode", "directory_ticket",
-                            "row",    NULL};
+    static char *names[] = {"handle",     "op",     "path",  "path2",       "name",  "file",   "buffer",
+                            "flags",      "mode",   "umask", "max",         "valid", "length", "size",
+                            "path_flags", "offset", "inode", "shared_name", "paths", NULL};
     struct request *r = (struct request *)PyType_GenericAlloc(type, 0);
     if (!r)
         return NULL;
@@ -285,7 +284,7 @@ static PyObject *request_new(PyTypeObject *type, PyObject *args, PyObject *keywo
                                      &q->op, PyUnicode_FSConverter, &r->path, PyUnicode_FSConverter, &r->path2,
                                      PyUnicode_FSConverter, &r->name, file_type, &file, &buffer, &q->flags, &q->mode,
                                      &q->umask, &q->max, &q->valid, &q->length, &q->size, &q->path_flags, &q->offset,
-                                     &q->inode, &r->directory_ticket, &r->row) ||
+                                     &q->inode, &r->shared_name, &r->paths) ||
         !set_content(r, buffer)) {
         Py_DECREF(r);
         return NULL;
@@ -294,8 +293,8 @@ static PyObject *request_new(PyTypeObject *type, PyObject *args, PyObject *keywo
     r->file = (struct file *)Py_XNewRef(file);
     q->user = r;
     q->path = r->path ? PyBytes_AsString(r->path) : NULL;
-    q->path2 = r->path2 ? PyBytes_AsString(r->path2) : r->row.buf;
-    q->name = (struct curvine_text){r->directory_ticket.buf, (uint32_t)r->directory_ticket.len};
+    q->path2 = r->path2 ? PyBytes_AsString(r->path2) : r->paths.buf;
+    q->name = (struct curvine_text){r->shared_name.buf, (uint32_t)r->shared_name.len};
     if (r->name)
         q->name = (struct curvine_text){PyBytes_AsString(r->name), (uint32_t)PyBytes_Size(r->name)};
     if (q->op != CURVINE_READ && q->op != CURVINE_WRITE && find_caller(&r->caller) < 0) {
@@ -310,8 +309,8 @@ static void request_free(struct request *r)
 {
     curvine_request_free(&r->q);
     PyBuffer_Release(&r->view);
-    PyBuffer_Release(&r->directory_ticket);
-    PyBuffer_Release(&r->row);
+    PyBuffer_Release(&r->shared_name);
+    PyBuffer_Release(&r->paths);
     free((void *)r->caller.groups);
     Py_XDECREF(r->path);
     Py_XDECREF(r->path2);
@@ -691,13 +690,13 @@ static const struct {
     const char *name;
     long value;
 } constants[] = {
-    {NAMED(GETATTR)},     {NAMED(SETATTR)},   {NAMED(MKDIR)},        {NAMED(UNLINK)},       {NAMED(RMDIR)},
-    {NAMED(RENAME)},      {NAMED(READDIR)},   {NAMED(CREATE)},       {NAMED(OPEN)},         {NAMED(RELEASE)},
-    {NAMED(READ)},        {NAMED(WRITE)},     {NAMED(FSYNC)},        {NAMED(GET)},          {NAMED(PUBLISH)},
-    {NAMED(KEEP_RIGHTS)}, {NAMED(PREFIXES)},  {NAMED(FOLLOW)},       {NAMED(PARENTS)},      {NAMED(UNNAMED)},
-    {NAMED(ALWAYS)},      {NAMED(IF_ABSENT)}, {NAMED(SET_SIZE)},     {NAMED(CACHE_NAMES)},  {NAMED(GATHER_WRITES)},
-    {NAMED(NO_TRASH)},    {NAMED(ONE_STATE)}, {NAMED(REMOVE_BELOW)}, {NAMED(REMOVE_CHECK)}, {NAMED(WITH_TICKET)},
-    {NAMED(KEEP_SMALL)},  {NAMED(IN_ROW)},    {NAMED(ROW_MAX)},
+    {NAMED(GETATTR)},     {NAMED(SETATTR)},     {NAMED(MKDIR)},        {NAMED(UNLINK)},       {NAMED(RMDIR)},
+    {NAMED(RENAME)},      {NAMED(READDIR)},     {NAMED(CREATE)},       {NAMED(OPEN)},         {NAMED(RELEASE)},
+    {NAMED(READ)},        {NAMED(WRITE)},       {NAMED(FSYNC)},        {NAMED(GET)},          {NAMED(PUBLISH)},
+    {NAMED(KEEP_RIGHTS)}, {NAMED(PREFIXES)},    {NAMED(FOLLOW)},       {NAMED(PARENTS)},      {NAMED(UNNAMED)},
+    {NAMED(ALWAYS)},      {NAMED(IF_ABSENT)},   {NAMED(SET_SIZE)},     {NAMED(CACHE_NAMES)},  {NAMED(GATHER_WRITES)},
+    {NAMED(NO_TRASH)},    {NAMED(ONE_STATE)},   {NAMED(REMOVE_BELOW)}, {NAMED(REMOVE_CHECK)}, {NAMED(WITH_TICKET)},
+    {NAMED(KEEP_SMALL)},  {NAMED(TICKET_ONLY)}, {NAMED(FILL_TICKETS)},
 };
 
 static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "curvine._native", .m_size = -1};

@@ -4,14 +4,16 @@ import itertools
 import mmap
 import multiprocessing
 import random
+import threading
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import s3fs
 
 import curvine
-from curvine import _samples
+from curvine import _ranks, _samples
 from curvine._url_samples import Objects
 
 
@@ -80,7 +82,7 @@ def test_a_warm_sample_asks_the_master_nothing(bucket, cluster, home, source, mo
         return [sample.data for sample in files.read(client, range(100), 8, tickets)]
 
     assert epoch(first) == epoch(other) == contents
-    assert first.counters().master_requests >= 200 and other.counters().master_requests < 30  # those of a new session
+    assert other.counters().master_requests < 30  # those of a new session
     tickets[8] ^= 1
     contents[1] = b"new"
     if mode == "fs":
@@ -128,7 +130,7 @@ def test_checked_samples_cost_a_new_process_no_request_for_each_directory(bucket
     if by_url:
         files = Objects(curvine.Client(), [path.replace(f"{home}/b", bucket.url) for path in files.names], "*", bucket.options)
     epochs = Epochs(files)
-    assert epochs.cost() >= 120
+    epochs.read()
     epochs.client.close()
     cvfs.pipe(f"{home}/b/checkpoint" if mode == "fs" else f"{home}/checkpoint", b"no sample")
     cluster.cv("refresh", f":{home}/b/d")
@@ -216,9 +218,9 @@ def attach_directory(home, store, count, directories, mode):
 
 
 @pytest.mark.parametrize("mode", ["cache", "fs"])
-def test_the_first_epoch_fills_tickets_from_the_catalog(cluster, cvfs, home, tmp_path, mode):
+def test_the_first_epoch_fills_many_tickets_with_one_request(cluster, cvfs, home, tmp_path, mode):
     epochs = attach_directory(home, tmp_path, 400, 1, mode)
-    assert epochs.cost() < 200  # for the 32 opens before the catalog begins
+    assert epochs.cost() < 15
     epochs.client.close()
     assert epochs.cost() < 15
     if mode == "fs":
@@ -230,7 +232,7 @@ def test_the_first_epoch_fills_tickets_from_the_catalog(cluster, cvfs, home, tmp
     epochs.client.close()
 
 
-def test_a_warm_epoch_of_new_loader_processes_costs_one_request_for_50_files(home, tmp_path, steadily):
+def test_each_epoch_of_new_loader_processes_costs_one_request_for_100_files(home, tmp_path, steadily):
     epochs = attach_directory(home, tmp_path, 2000, 20, "cache")
     epochs.tickets = memoryview(mmap.mmap(-1, len(epochs.tickets)))
     context = multiprocessing.get_context("fork")
@@ -252,14 +254,13 @@ def test_a_warm_epoch_of_new_loader_processes_costs_one_request_for_50_files(hom
         assert [loader.exitcode for loader in loaders] == [0, 0]
         return sum(costs)
 
-    assert cost() > 40
-    steadily(cost, most=40)
+    steadily(cost, most=20)
 
 
 @pytest.mark.parametrize("mode", ["cache", "fs"])
 def test_one_file_in_each_directory_costs_one_request_for_50_files(cluster, home, tmp_path, steadily, mode):
     epochs = attach_directory(home, tmp_path, 600, 600, mode)
-    assert epochs.cost() < 300  # for the 32 opens before the catalog begins
+    assert epochs.cost() < 15
     epochs.warm()
     minutes = itertools.count(50)
 
@@ -272,6 +273,101 @@ def test_one_file_in_each_directory_costs_one_request_for_50_files(cluster, home
     cluster.cv("refresh", f":{home}/b/599")
     assert Counter(epochs.read()) == {b"old": 599, b"newer": 1}
     epochs.client.close()
+
+
+@pytest.mark.parametrize("key", [None, "team"])
+def test_a_rank_needs_one_request_for_100_samples_of_each_shuffle(cluster, home, tmp_path, steadily, key):
+    files = attach_directory(home, tmp_path, 4000, 40, "cache").files
+    cluster.cv("auth", "add", home[1:20], "--role", "read-only", "--subtree", f":{home}", "--file", tmp_path / "team")
+    client, seeds = curvine.Client(key_file=key and tmp_path / key), itertools.count()
+
+    def cost(ranks):
+        before, tickets = client.counters(), memoryview(bytearray(files.ticket_bytes(recheck=True)))
+        share = random.Random(next(seeds)).sample(range(4000), 4000 // ranks)
+        assert {sample.data for sample in files.read(client, share, 32, tickets)} == {b"old"}
+        return client.counters().since(before).master_requests
+
+    for ranks in 2, 20:
+        steadily(lambda: cost(ranks), most=4000 // ranks // 100)
+    client.close()
+
+
+def test_files_that_can_have_no_ticket_cost_few_requests_more(cvfs, home):
+    cvfs.pipe({f"{home}/{i}": b"written" for i in range(200)})
+    client = curvine.Client(cache_names=False)
+    files = _samples.Files(client, home, "*")
+    tickets = memoryview(bytearray(files.ticket_bytes(recheck=False)))
+    for first in range(0, 200, 10):
+        assert {sample.data for sample in files.read(client, range(first, first + 10), 4, tickets)} == {b"written"}
+    assert 1 <= files.fills.count <= 5
+
+
+def test_a_reader_by_path_needs_no_request_above_its_subtree_and_notices_changes_there(cluster, cvfs, home, tmp_path, steadily):
+    top, store = f"{home}/above/team", tmp_path / "store"
+    store.mkdir()
+    cvfs.makedirs(top)
+    attach_directory(top, store, 20, 1, "cache")
+    cvfs.pipe(f"{top}/note", b"old")
+    cluster.cv("auth", "add", home[1:20], "--role", "read-only", "--as", "1234:1234", "--subtree", f":{top}", "--file", tmp_path / "key")
+    client = curvine.Client(key_file=tmp_path / "key")
+
+    def cost(paths=[f"{top}/b/00/{i:04}" for i in range(20)]):
+        before = client.counters()
+        for path in paths:
+            curvine.open(path, "rb", client=client).close()
+        return client.counters().since(before).master_requests
+
+    cost()
+    steadily(cost, most=6)
+    for path in home, f"{home}/above", top:
+        cost()
+        cluster.cv("fs", "chmod", "700", f":{path}")
+        with pytest.raises(PermissionError):
+            cost([f"{top}/b/00/0000"])
+        cluster.cv("fs", "chmod", "755", f":{path}")
+    cost()
+    cluster.cv("umount", "-y", f":{top}/b")
+    for path in f"{home}/above", top:
+        cost([f"{top}/note"])
+        cvfs.mv(path, path + "x")
+        with pytest.raises(OSError):
+            cost([f"{top}/note"])
+        cvfs.mv(path + "x", path)
+    client.close()
+
+
+class Store:
+    """What _ranks uses of a torch.distributed.Store."""
+
+    def __init__(self):
+        self.values, self.lock = {}, threading.Lock()
+        self.set, self.get, self.delete_key = self.values.__setitem__, self.values.__getitem__, self.values.pop
+
+    def add(self, key, amount):
+        with self.lock:
+            self.values[key] = self.values.get(key, 0) + amount
+            return self.values[key]
+
+    def check(self, keys):
+        return all(key in self.values for key in keys)
+
+
+@pytest.mark.parametrize("ranks", [2, 20])
+def test_one_rank_works_for_all_that_have_come_before_it_begins(monkeypatch, ranks):
+    store, numbers = Store(), itertools.count()
+    monkeypatch.setattr(_ranks, "PART_BYTES", 8)
+    monkeypatch.setattr(_ranks, "QUIET_SECONDS", 600)
+
+    def together(work):
+        with ThreadPoolExecutor(ranks) as pool:
+            return [pool.submit(_ranks.share, store, ranks, "set", work) for _ in range(ranks)]
+
+    assert [one.result() for one in together(lambda: next(numbers))] == [0] * ranks
+    assert [one.result() for one in together(lambda: next(numbers))] == [1] * ranks
+    assert all(isinstance(one.exception(), ZeroDivisionError) for one in together(lambda: 1 // 0))
+    assert not any(isinstance(value, bytes) for value in store.values.values())
+    monkeypatch.setattr(_ranks, "QUIET_SECONDS", 0)
+    assert [_ranks.share(store, ranks, "set", lambda: next(numbers)) for _ in range(2)] == [2, 3]  # each comes alone
 
 
 def test_the_catalog_opens_only_what_the_key_may_read(cluster, home, tmp_path):

@@ -11,12 +11,16 @@
  *
  * A DIR that begins with ':' is read through the library; with $TICKETS set, by tickets. There $WARM epochs may come
  * first. A third number then gives the master requests of the last one.
+ *
+ * $RANKS ranks divide such an epoch among them, and the third number is their sum. They take turns. Each has a new handle and new
+ * tickets, as the loaders of a job have for the files of a new shuffle. With TICKETS=ahead, a rank fills its next 512 tickets at once.
  */
 #include <err.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,15 +33,18 @@
 #include "client/curvine.h"
 #include "client/curvine_reread.h"
 
-#define BYTES_MAX (1u << 20)
-#define THREADS   8
-#define CONTENTS  251u /* different ones */
-#define SIBLINGS  400u
+#define BYTES_MAX  (1u << 20)
+#define THREADS    8
+#define CONTENTS   251u /* different ones */
+#define SIBLINGS   400u
+#define AHEAD      512u
+#define OPEN_RANKS 32u /* that keep their connections */
 
 static const char *top;
 static uint32_t files, directories, *order, file_bytes = 16384;
 static struct curvine_ticket *tickets; /* of the files, then of the directories; NULL: none */
 static _Atomic uint32_t next;
+static uint32_t end; /* of the places in the order that the threads work on */
 static uint64_t deadline_ns = UINT64_MAX;
 static struct curvine *cv;
 static void (*step)(uint32_t file, const char *path);
@@ -98,7 +105,7 @@ static void read_file(uint32_t file, const char *path)
 static void *work(void *arg)
 {
     char path[PATH_MAX];
-    for (uint32_t at; clock_ns() < deadline_ns && (at = next++) < files;) {
+    for (uint32_t at; clock_ns() < deadline_ns && (at = next++) < end;) {
         const uint32_t file = order ? order[at] : at;
         path_of(file, path);
         step(file, path);
@@ -130,10 +137,11 @@ static void shuffle(uint64_t seed)
     }
 }
 
-static void run_threads(void)
+static void run_threads(uint32_t from, uint32_t to)
 {
     pthread_t threads[THREADS];
-    next = 0;
+    next = from;
+    end = to;
     for (unsigned i = 0; i < THREADS; i++)
         if (pthread_create(&threads[i], NULL, work, NULL) != 0)
             errx(1, "cannot start a thread");
@@ -149,6 +157,66 @@ static uint64_t master_requests(void)
     return c.master_requests;
 }
 
+static void open_handle(void)
+{
+    const struct curvine_options options = {.features = CURVINE_CACHE_NAMES};
+    int r = curvine_open(&options, &cv);
+    if (r < 0)
+        errx(1, "connect: %s", curvine_strerror(r));
+}
+
+static void make_tickets(void)
+{
+    free(tickets);
+    if (getenv("TICKETS") && !(tickets = calloc((size_t)files + directories, sizeof(*tickets))))
+        err(1, "the tickets");
+}
+
+static void fill_tickets(uint32_t from, uint32_t to)
+{
+    static struct curvine_sample samples[AHEAD];
+    static char paths[AHEAD * PATH_MAX];
+    char *at = paths, path[PATH_MAX];
+    for (uint32_t i = from; i < to; i++) {
+        samples[i - from] = (struct curvine_sample){order[i], files + order[i] % directories};
+        path_of(order[i], path);
+        at = stpcpy(at, path + 1) + 1;
+    }
+    struct curvine_request q = {.op = CURVINE_GET,
+                                .flags = CURVINE_FILL_TICKETS,
+                                .path = "/",
+                                .path2 = paths,
+                                .name = {(const char *)samples, (to - from) * (uint32_t)sizeof(*samples)},
+                                .buffer = tickets,
+                                .size = (uint64_t)files + directories};
+    if (curvine_run(cv, &q) < 0)
+        errx(1, "fill tickets: %s", curvine_strerror(q.result));
+}
+
+static void read_as_ranks(uint32_t ranks)
+{
+    struct curvine *handles[OPEN_RANKS] = {0};
+    const bool fills = strcmp(getenv("TICKETS") ?: "", "ahead") == 0;
+    const uint64_t began_ns = clock_ns();
+    uint64_t requests = 0;
+    for (uint64_t rank = 0; rank < ranks; rank++) {
+        const uint32_t last = (uint32_t)((rank + 1) * files / ranks);
+        curvine_close(handles[rank % OPEN_RANKS]);
+        open_handle();
+        handles[rank % OPEN_RANKS] = cv;
+        make_tickets();
+        for (uint32_t from = (uint32_t)(rank * files / ranks); from < last; from += AHEAD) {
+            if (fills)
+                fill_tickets(from, min(from + AHEAD, last));
+            run_threads(from, min(from + AHEAD, last));
+        }
+        requests += master_requests();
+    }
+    printf("%.0f %u %llu\n", files * 1e9 / (double)(clock_ns() - began_ns), files, (unsigned long long)requests);
+    for (unsigned i = 0; i < OPEN_RANKS; i++)
+        curvine_close(handles[i]);
+}
+
 int main(int argc, char **argv)
 {
     if (argc == 5)
@@ -160,22 +228,24 @@ int main(int argc, char **argv)
     top = argv[2];
     if (getenv("FILE_BYTES") && ((file_bytes = (uint32_t)atoi(getenv("FILE_BYTES"))) < 8 || file_bytes > BYTES_MAX))
         errx(2, "FILE_BYTES: give a number from 8 to %u", BYTES_MAX);
-    if (getenv("TICKETS") && !(tickets = calloc((size_t)files + directories, sizeof(*tickets))))
-        err(1, "the tickets");
     step == read_file ? shuffle(strtoull(argv[5], NULL, 10)) : make_directories();
-    const struct curvine_options options = {.features = CURVINE_CACHE_NAMES};
-    int r = *top == ':' ? curvine_open(&options, &cv) : 0;
-    if (r < 0)
-        errx(1, "connect: %s", curvine_strerror(r));
+    const int ranks = *top == ':' && step == read_file ? atoi(getenv("RANKS") ?: "0") : 0;
+    if (ranks > 0) {
+        read_as_ranks((uint32_t)ranks);
+        return 0;
+    }
+    make_tickets();
+    if (*top == ':')
+        open_handle();
     const int warm = cv && getenv("WARM") ? atoi(getenv("WARM")) : 0;
     for (int i = 0; i < warm; i++) {
-        run_threads();
+        run_threads(0, files);
         shuffle(order[0] + (uint64_t)i);
     }
     const uint64_t asked = master_requests(), began_ns = clock_ns();
     if (argc > 6)
         deadline_ns = began_ns + strtoull(argv[6], NULL, 10) * NS_PER_S;
-    run_threads();
+    run_threads(0, files);
     const uint32_t done = min((uint32_t)next, files);
     printf("%.0f %u", done * 1e9 / (double)(clock_ns() - began_ns), done);
     if (warm)

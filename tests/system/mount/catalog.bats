@@ -21,6 +21,8 @@ signal.pause()' "$set"
     until_ok 60 grep -qx held holder.log
 }
 
+closes_and_pages() { requests_of master close catalog_page; }
+
 @test "an epoch costs the master a few pages, and the worker one request for each file" {
     long_leases
     data_set 2000 4
@@ -30,10 +32,32 @@ signal.pause()' "$set"
     steadily costs 0 opens epoch
     hold_pages
     costs 0 reads epoch
-    steadily costs 300 requests epoch :/set # a new process: most are for the opens before its catalog begins
+    steadily costs 300 requests epoch :/set # a new process: most are for the misses that pay for its pages
 }
 
-@test "so it does with a directory for each file, and a full table of leases" {
+@test "a mount that reads a share of a data set needs one request for a file, no handle and no page" {
+    long_leases
+    data_set 2000 1
+    host a
+    mapfile -t share < <(seq -f "$set/p000/d000000/f%07g" 0 50 1999)
+    read_share() { cat "${share[@]}" >/dev/null; }
+    costs 0 closes_and_pages costs 50 requests read_share
+}
+
+@test "so does a gateway that serves such a share" {
+    long_leases
+    up --gateway >exports
+    # shellcheck disable=SC1091
+    . ./exports
+    data_set 2000 1
+    read_share() {
+        [ "$(curl -sf --aws-sigv4 aws:amz:us-east-1:s3 -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -H "x-amz-content-sha256: UNSIGNED-PAYLOAD" \
+            "$AWS_ENDPOINT_URL/set/p000/d000000/f[0000000-0001999:50]" | wc -c)" = $((40 * 16384)) ]
+    }
+    costs 0 closes_and_pages costs 60 requests read_share
+}
+
+@test "an epoch is as cheap with a directory for each file, and a full table of leases" {
     long_leases
     CV_TEST_BOUNDS=meta_lease_bytes=1024 up
     data_set 500 500

@@ -200,7 +200,7 @@ master_asked() { # OPERATION
         [ "$(counts)" = "$before" ]
     }
     epoch
-    [ "$(master_asked open)" -ge 32 ] # then the catalog begins
+    [ "$(master_asked open)" -ge 1 ] # for the permission
     epoch
     steadily is_free
     exec 7<mnt/set/d000/f0000

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "base/bound.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "client/cache/client_catalog.h"
@@ -128,6 +129,7 @@ TEST(names_end_with_their_directory_unless_one_renewal_prolongs_all)
 TEST(a_full_catalog_keeps_the_pages_in_use_and_replaces_idle_ones)
 {
     struct client_catalog *c = client_catalog_new(128 << 10);
+    ck_assert_int_eq(bounds_lower("client_page_misses=1"), 0);
     for (uint64_t page = 1; page <= 3; page++) {
         ck_assert_int_eq(client_catalog_missed(c, page * PAGE, 0, 0), page < 3 ? 1 : -ENOSPC);
         put_page(c, page, 1, 0);
@@ -137,6 +139,49 @@ TEST(a_full_catalog_keeps_the_pages_in_use_and_replaces_idle_ones)
     put_page(c, 3, 1, SECOND(61));
     for (uint64_t page = 1; page <= 3; page++)
         ck_assert_uint_eq(count_known(c, page, SECOND(62)), page == 2 ? 0 : PAGE);
+    client_catalog_free(c);
+}
+
+/* Each host of a job misses each page a few times. */
+TEST(a_page_comes_when_its_misses_have_cost_as_much_however_many_pages_there_are)
+{
+    struct client_catalog *c = client_catalog_new(UINT64_MAX);
+    const uint64_t pages = 10000;
+    for (uint64_t miss = 1; miss <= bound(client_page_misses); miss++) {
+        uint64_t fetches = 0;
+        for (uint64_t page = 1; page <= pages; page++)
+            fetches += client_catalog_missed(c, page * PAGE + miss, 0, 0) == 1;
+        ck_assert_uint_eq(fetches, miss == bound(client_page_misses) ? pages : 0);
+    }
+    ck_assert_uint_le(client_catalog_bytes(c), pages * 300);
+    client_catalog_free(c);
+}
+
+static bool keeps_single(struct client_catalog *c, uint64_t inode, uint64_t stamp)
+{
+    struct catalog_file file;
+    const struct rec_catalog_single single = {
+        .stamp = stamp,
+        .entry = {.attr = {.inode = inode, .size = 3}, .inline_data = TEXT("cat")},
+        .knows_record = true,
+        .record = TEXT("tag")};
+    client_catalog_put_single(c, &single, &(struct curvine_attr){.inode = inode});
+    return client_catalog_find(c, inode, 0, &file) && text_equal(file.layout.inline_data, TEXT("cat"));
+}
+
+TEST(a_full_catalog_keeps_the_latest_singles_until_a_notice_which_may_overtake_them)
+{
+    struct client_catalog *c = client_catalog_new(0);
+    struct catalog_file file;
+    struct buf record cleanup(buf_fini) = {0};
+    ck_assert_int_eq(bounds_lower("client_catalog_singles=2"), 0);
+    ck_assert(keeps_single(c, 1, 5) && keeps_single(c, 2, 5) && keeps_single(c, 3, 5));
+    ck_assert(!client_catalog_find(c, 1, 0, &file) && client_catalog_find(c, 2, 0, &file));
+    ck_assert(client_catalog_take_record(c, 2, &record) && !client_catalog_take_record(c, 2, &record) && record.n == 3);
+    notice(c, 2, 6);
+    ck_assert(!client_catalog_find(c, 2, 0, &file) && !keeps_single(c, 2, 5) && keeps_single(c, 2, 6));
+    client_catalog_drop(c, 1);
+    ck_assert(!client_catalog_find(c, 3, 0, &file));
     client_catalog_free(c);
 }
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the leader gives to catalogs, and what it owes their holders. */
+#include <fcntl.h>
+
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -290,6 +292,44 @@ TEST(a_recalled_group_comes_back_after_a_rest)
     end();
 }
 
+/* ---- singles ---- */
+
+static bool opens_as_read(uint64_t file, uint32_t flags, enum catalog_single_use use)
+{
+    renew_session();
+    ck_assert_int_eq(SEND(&g, open, .head = g.head, .inode = file, .flags = flags, .single = use), 0); /* no sequence */
+    const struct msg_open_response *a = &g.q.response.open;
+    ck_assert(g.q.op_class == META_READ ? a->single.count == 1 && !a->handle : a->handle && !a->single.count);
+    return g.q.op_class == META_READ;
+}
+
+TEST(an_unchanged_object_opens_as_a_read_for_those_who_may_read_it)
+{
+    begin();
+    const uint64_t file = list(top, (struct meta_import_name){.name = TEXT("f"), .size = 1, .mode = S_IFREG | 0600});
+    ck_assert(opens_as_read(file, O_RDONLY, SINGLE_READ_ONLY) && !opens_as_read(file, O_RDONLY, SINGLE_NONE));
+    ck_assert_int_eq(SEND(&g, lookup, .parent = top, .name = TEXT("f"), .single = SINGLE_READ_ONLY), 0);
+    ck_assert_uint_eq(g.q.response.lookup.single.count, 1);
+    g.head.uid = g.head.gid = 1234;
+    ck_assert_int_eq(SEND(&g, open, .head = g.head, .inode = file, .single = SINGLE_ANY), -EACCES);
+    ck_assert_int_eq(SEND(&g, lookup, .parent = top, .name = TEXT("f"), .single = SINGLE_ANY), 0);
+    ck_assert_uint_eq(g.q.response.lookup.single.count, 0);
+    end();
+}
+
+TEST(a_writable_one_does_so_only_on_request_and_its_removal_then_waits_for_a_recall)
+{
+    begin_in_mode(ATTACHMENT_FS);
+    const uint64_t file = list_file(top, 1);
+    ck_assert(!opens_as_read(file, O_RDONLY, SINGLE_READ_ONLY) && opens_as_read(file, O_RDONLY, SINGLE_ANY));
+    ck_assert_int_eq(SEND(&g, unlink, .parent = top, .name = TEXT("f")), -CV_OWNED);
+    ck_assert(!opens_as_read(file, O_RDONLY, SINGLE_ANY));
+    answer_recall();
+    ck_assert(!opens_as_read(file, O_RDWR, SINGLE_ANY));
+    ck_assert_int_eq(SEND(&g, unlink, .parent = top, .name = TEXT("f")), 0);
+    end();
+}
+
 /* ---- rights at workers ---- */
 
 /* Asks for one file as a plain user of a worker's host, with one further group. Does the answer cover the other? */
@@ -488,5 +528,37 @@ TEST(a_second_change_waits_for_a_loader_too_and_later_ones_do_not)
         ck_assert_int_eq(SEND(&g, setattr, .inode = file, .valid = SETATTR_MODE, .mode = 0600 + i), 0);
         ck_assert_int_eq(leases_settled(&table, &g.q.barrier, g.as_of_ns), i == 2);
     }
+    end();
+}
+
+/* Returns the inode of its object, or 0. */
+static uint64_t resolved(const char *name)
+{
+    struct buf paths cleanup(buf_fini) = {0};
+    uint64_t inode = 0;
+    rec_catalog_path_append(&paths, &(struct rec_catalog_path){TEXT("/m/"), 1, text_of(name)});
+    renew_session();
+    ck_assert_int_eq(SEND(&g, catalog_renew, .paths = wire_list_of(&paths, 1)), 0);
+    ck_assert_uint_eq(g.q.response.catalog_renew.states.count, 1);
+    rec_for_each (catalog_path_state, e, &g.q.response.catalog_renew.states)
+        inode = e.object.inode;
+    return inode;
+}
+
+TEST(it_resolves_readable_objects_also_from_the_database_and_workers_then_get_the_rights_to_their_neighbours)
+{
+    begin();
+    struct meta_import_name names[] = {{.name = TEXT("a"), .size = 1},
+                                       {.name = TEXT("b"), .size = 1},
+                                       {.name = TEXT("c"), .size = 1, .mode = S_IFREG | 0600},
+                                       {.name = TEXT("d"), .directory = true}};
+    const uint64_t a = list_all(top, names, array_size(names));
+    rig_flush(&g);
+    rig_crash(&g, g.committed);
+    meta_on_leases(g.m, &(struct meta_lease_lock){lock, unlock});
+    ck_assert(!covers(7, 7, 0, a, a + 1));
+    g.head.uid = g.head.gid = 7;
+    ck_assert(resolved("a") == a && !resolved("c") && !resolved("d") && !resolved("none") && !resolved(".."));
+    ck_assert(covers(7, 7, 0, a, a + 1) && !covers(7, 7, 0, a, a + 2));
     end();
 }

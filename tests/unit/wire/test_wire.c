@@ -164,6 +164,7 @@ TEST(lookup_has_golden_bytes)
         0,  0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,                 /* groups, flags, pid */
         0,  0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,   0,   0, 0, /* age_ns, job_ms, job_names: since 0.6 */
         1,  0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 'a', 'b',       /* parent, name */
+        0,                                                   /* single: since 0.7 */
     };
     ck_assert_uint_eq(b.n, sizeof(golden));
     ck_assert_mem_eq(b.p, golden, sizeof(golden));

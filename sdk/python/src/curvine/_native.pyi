@@ -36,8 +36,8 @@ CACHE_NAMES: int
 GATHER_WRITES: int
 KEEP_SMALL: int
 WITH_TICKET: int
-IN_ROW: int
-ROW_MAX: int
+TICKET_ONLY: int
+FILL_TICKETS: int
 
 class Handle:
     def __new__(cls, masters: str | None, config: str | None, timeout_ms: int, memory_bytes: int, features: int, key: str | None,
@@ -54,7 +54,7 @@ class Request:
     def __new__(cls, handle: Handle, op: int, path: str = ..., *, path2: str = ..., name: str = ..., file: File = ...,
                 buffer: ReadableBuffer = ..., flags: int = ..., mode: int = ..., umask: int = ..., max: int = ..., valid: int = ...,
                 length: int = ..., size: int = ..., path_flags: int = ..., offset: int = ..., inode: int = ...,
-                directory_ticket: memoryview = ..., row: ReadableBuffer = ...) -> Self: ...
+                shared_name: WriteableBuffer = ..., paths: ReadableBuffer = ...) -> Self: ...
     @property
     def file(self) -> File: ...
     @property

@@ -34,8 +34,7 @@ class Ticket(NamedTuple):
 
     file: memoryview
     directory: memoryview
-    row: bytearray  # the paths of the directories whose tickets lie around that one
-    place: int
+    only: bool = False  # raise BlockingIOError instead of a request to the master
 
 
 def is_url_of_store(path: str | bytes | os.PathLike[str]) -> bool:
@@ -305,8 +304,7 @@ def cat(handle: Handle, path: str, start: int | None, end: int | None, expected:
     length = max(expected, 1) if end is None else end - offset
     if 0 <= offset < 1 << 62 and 0 < length <= (TICKET_MAX if ticket else CHUNK):
         request = (Request(handle, native.GET, path, offset=offset, length=length, buffer=ticket.file,
-                           flags=native.WITH_TICKET | native.IN_ROW, directory_ticket=ticket.directory,
-                           row=ticket.row, size=ticket.place) if ticket else
+                           flags=native.WITH_TICKET | native.TICKET_ONLY * ticket.only, shared_name=ticket.directory) if ticket else
                    Request(handle, native.GET, path, offset=offset, length=length, flags=native.KEEP_SMALL))
         yield request
         data = request.data()

@@ -2,21 +2,27 @@
 """The files of a dataset: which there are, whose they are, and reading them ahead. It needs no PyTorch."""
 import os
 import tarfile
+import threading
 from array import array
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from fnmatch import fnmatchcase
+from itertools import chain, compress
+from operator import not_
 from typing import Any, Literal, NamedTuple
 
-from . import _file, _operations as operations
+from . import _file, _native as native, _operations as operations
 from ._client import Client
-from ._drive import in_order, wait
-from ._native import ROW_MAX
+from ._drive import Operation, in_order, wait
 
 Remainder = Literal["pad", "drop", "keep"]
+Upcoming = Callable[[int], Sequence[int]]  # from a file without a valid ticket: what this process may read after the current call
 AHEAD_BYTES = 8 << 20
 TICKET_BYTES = 64  # of a struct curvine_ticket
+NO_TICKET = 0xffffffff
 NO_TICKETS = memoryview(bytearray())
+FILL = 512  # samples whose tickets one request fills
+UNFILLABLE_MAX = 1 << 16
 
 
 class Sample(NamedTuple):
@@ -42,12 +48,34 @@ class Texts:
         return os.fsdecode(bytes(self.letters[self.ends[index - 1] if index else 0:self.ends[index]]))
 
 
+class FillHistory:
+    """What one process has learned from filling tickets. It keeps useless requests rare."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.reads = FILL  # since the last fill
+        self.pause = 0  # so many reads after the last fill cause no other
+        self.latest: set[int] = set()  # the files that it filled
+        self.unfillable: set[int] = set()
+
+    def note(self, indexes: Sequence[int], filled: Sequence[int]) -> None:
+        useful = sum(filled) * 8 >= len(filled)
+        self.count, self.reads, self.pause = self.count + 1, 0, 0 if useful else min(4 * len(filled), FILL)
+        if len(self.unfillable) > UNFILLABLE_MAX:
+            self.unfillable.clear()
+        self.latest = set(compress(indexes, filled))
+        self.unfillable -= self.latest
+        if useful:
+            self.unfillable.update(compress(indexes, map(not_, filled)))
+
+
 class Files:
     def __init__(self, client: Client, source: str | os.PathLike[str] | Iterable[str], pattern: str) -> None:
         self.names, self.sizes, self.largest = Texts(), array("Q"), 0
         self.parents = array("I")  # for each file, the number of its directory
         self.directories: dict[str, int] = {}
-        self.rows: list[bytearray] = []  # their paths, as curvine_reread.h wants them
+        self.firsts = array("Q")  # for each directory, the index of a file in it
+        self.fills = FillHistory()
         if isinstance(source, (str, os.PathLike)):
             def add_if_matching(path: str, size: int) -> None:
                 if fnmatchcase(os.path.basename(path), pattern):
@@ -69,9 +97,7 @@ class Files:
 
     def _number_of(self, directory: str) -> int:
         if directory not in self.directories:
-            if len(self.directories) % ROW_MAX == 0:
-                self.rows.append(bytearray(1))
-            self.rows[-1][-1:] = os.fsencode(directory).partition(b"\0")[0] + b"/\0\0"
+            self.firsts.append(len(self.parents))
         return self.directories.setdefault(directory, len(self.directories))
 
     def __len__(self) -> int:
@@ -81,16 +107,19 @@ class Files:
         return self.names[index]
 
     def ticket_bytes(self, recheck: bool) -> int:
-        """The rows of the directories follow the tickets of the files."""
-        return (len(self) + (len(self.directories) + len(self.rows)) * recheck) * TICKET_BYTES
+        """The tickets of the directories follow those of the files."""
+        return (len(self) + len(self.directories) * recheck) * TICKET_BYTES
 
-    def ticket(self, tickets: memoryview, index: int) -> operations.Ticket | None:
+    def ticket(self, tickets: memoryview, index: int, only: bool = False) -> operations.Ticket | None:
         if not tickets:
             return None
-        row, place = divmod(self.parents[index], ROW_MAX)
-        file, directory = index * TICKET_BYTES, (len(self) + row * (ROW_MAX + 1) + 1 + place) * TICKET_BYTES
-        return operations.Ticket(tickets[file:file + TICKET_BYTES], tickets[directory:directory + TICKET_BYTES],
-                                 self.rows[row], place)
+        file, directory = index * TICKET_BYTES, (len(self) + self.parents[index]) * TICKET_BYTES
+        return operations.Ticket(tickets[file:file + TICKET_BYTES], tickets[directory:directory + TICKET_BYTES], only)
+
+    def around(self, index: int) -> list[int]:
+        """For a process that reads all files in an unknown order: the neighbours of one, and a file in each neighbour of its directory."""
+        file, directory = index - index % FILL, self.parents[index] - self.parents[index] % FILL
+        return [*range(file, min(file + FILL, len(self))), *self.firsts[directory:directory + FILL]]
 
     def open(self, client: Client, index: int) -> Any:
         return _file.open(self.path(index), "rb", client=client, one_state=True)
@@ -99,15 +128,60 @@ class Files:
         """At most ahead files are on their way, and fewer if they are large."""
         return max(min(ahead, AHEAD_BYTES // max(self.largest, 1)), min(ahead, 2))
 
-    def read(self, client: Client, indexes: Sequence[int], ahead: int, tickets: memoryview = NO_TICKETS) -> Generator[Sample, None, None]:
-        """In order. tickets has ticket_bytes(), and spares later reads the master."""
-        handle = client._handle()
-        reads = (operations.cat(handle, self.path(i), None, None, self.sizes[i], self.ticket(tickets, i)) for i in indexes)
+    def read(self, client: Client, indexes: Sequence[int], ahead: int, tickets: memoryview = NO_TICKETS,
+             upcoming: Upcoming | None = None) -> Generator[Sample, None, None]:
+        """In order. tickets has ticket_bytes(). With them, hundreds of samples share one request to the master."""
+        reader, handle = Reader(self, indexes, ahead, tickets, upcoming, self.path), client._handle()
+        reads = (reader.read(handle, place, self.path(index)) for place, index in enumerate(indexes))
         with closing(in_order(reads, self.width(ahead))) as results:
-            for index, data in zip(indexes, results):
-                if isinstance(data, Exception):
-                    raise data
-                yield Sample(self.path(index), data)
+            for sample in results:
+                if isinstance(sample, Exception):
+                    raise sample
+                yield sample
+
+
+class Reader:
+    """Reads the files of one call by their tickets. At a ticket that is not valid, it fills those of the next files (curvine_reread.h)."""
+
+    def __init__(self, files: Files, indexes: Sequence[int], ahead: int, tickets: memoryview, upcoming: Upcoming | None,
+                 path_of: Callable[[int], str]) -> None:
+        self.files, self.indexes, self.ahead, self.tickets, self.upcoming, self.path_of = files, indexes, ahead, tickets, upcoming, path_of
+        self.lock = threading.Lock()
+
+    def read(self, handle: native.Handle, place: int, path: str) -> Operation[Sample]:
+        files, history, index = self.files, self.files.fills, self.indexes[place]
+        size = files.sizes[index]
+        while size and history.reads >= history.pause and index not in history.unfillable:
+            count = history.count
+            try:
+                data = yield from operations.cat(handle, path, None, None, size, files.ticket(self.tickets, index, only=True))
+                history.reads += 1
+                return Sample(path, data)
+            except BlockingIOError:
+                with self.lock:
+                    if count == history.count:  # otherwise another read has caused a fill meanwhile
+                        self._fill(handle, place)
+                        break
+        history.reads += 1
+        return Sample(path, (yield from operations.cat(handle, path, None, None, size, files.ticket(self.tickets, index))))
+
+    def _choose(self, place: int) -> list[int]:
+        """Earlier reads may still be on their way. If the last fill was outdated at once, as by a busy writer, this one is small."""
+        chosen = list(self.indexes[max(place - min(self.ahead, FILL), 0):place + FILL])
+        if self.files.fills.reads < 8 and self.indexes[place] in self.files.fills.latest:
+            return chosen[:min(place, self.ahead) + self.ahead]
+        return chosen + list(self.upcoming(self.indexes[place])) if self.upcoming and place + FILL > len(self.indexes) else chosen
+
+    def _fill(self, handle: native.Handle, place: int) -> None:
+        files, indexes = self.files, self._choose(place)
+        is_checked = len(self.tickets) > len(files) * TICKET_BYTES
+        samples = array("I")  # of struct curvine_sample
+        for index in indexes:
+            samples.extend((index, len(files) + files.parents[index] if is_checked else NO_TICKET, 0))
+        paths = b"".join(os.fsencode(self.path_of(index)).partition(b"\0")[0] + b"\0" for index in indexes)
+        wait(operations.ask(native.Request(handle, native.GET, "/", flags=native.FILL_TICKETS, buffer=self.tickets,
+                                           size=len(self.tickets) // TICKET_BYTES, shared_name=samples, paths=paths)))
+        files.fills.note(indexes, samples[2::3])
 
 
 def untar(file: Any) -> Iterator[Sample]:
@@ -127,4 +201,6 @@ def count_for_rank(total: int, rank: int, world_size: int, remainder: Remainder)
 
 def positions(total: int, rank: int, world_size: int, remainder: Remainder, worker: int, workers: int) -> Iterator[int]:
     """Which places of an epoch's order one loader process reads. Padding repeats the first ones."""
-    return ((rank + turn * world_size) % total for turn in range(worker, count_for_rank(total, rank, world_size, remainder), workers))
+    places = range(rank, rank + count_for_rank(total, rank, world_size, remainder) * world_size, world_size)[worker::workers]
+    inside = range(places.start, min(places.stop, total), places.step)
+    return chain(inside, (place % total for place in places[len(inside):]))

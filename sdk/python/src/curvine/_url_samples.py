@@ -10,14 +10,7 @@ from typing import Any
 from . import _objects, _operations as operations, urls
 from ._client import Client
 from ._drive import wait
-from ._samples import NO_TICKETS, Files, Sample, Texts
-
-
-def _by_paths(ticket: operations.Ticket, url: str, path: str) -> operations.Ticket:
-    """Its row has URLs. If this guesses a neighbour's path wrongly, that one gets a ticket that no read accepts."""
-    same = len(os.path.commonprefix([url[::-1], path[::-1]]))
-    old, new = (os.fsencode(text[:len(text) - same]) for text in (url, path))
-    return ticket._replace(row=ticket.row.replace(old, new))
+from ._samples import NO_TICKETS, Files, Reader, Sample, Texts, Upcoming
 
 
 class Objects(Files):
@@ -53,27 +46,36 @@ class Objects(Files):
         mtime_ns, _, tags = self.identities[index].partition(" ")
         return _objects.Identity(tags, self.sizes[index], int(mtime_ns))
 
-    def _fetch(self, fs: Any, index: int, ticket: operations.Ticket | None) -> Sample:
-        url, data = self.path(index), None
+    def _fetch(self, fs: Any, reader: Reader, place: int) -> Sample:
+        index = reader.indexes[place]
+        url, ticket, data = self.path(index), self.ticket(reader.tickets, index), None
         route, path = fs._route(url)
         if route == _objects.PATH:
-            ticket = ticket and _by_paths(ticket, url, path)
-            data = wait(operations.cat(fs._curvine._handle(), path, None, None, self.sizes[index], ticket))
+            data = wait(reader.read(fs._curvine._handle(), place, path)).data
         elif route == _objects.CACHE:
             identity = self._identity(fs, index)
             data = fs._curvine._urls().open(path, *identity, ticket.file if ticket else NO_TICKETS).read(0, identity.size)
         return Sample(url, fs.cat_file(url) if data is None else data)
 
-    def read(self, client: Client, indexes: Sequence[int], ahead: int, tickets: memoryview = NO_TICKETS) -> Generator[Sample, None, None]:
+    def read(self, client: Client, indexes: Sequence[int], ahead: int, tickets: memoryview = NO_TICKETS,
+             upcoming: Upcoming | None = None) -> Generator[Sample, None, None]:
+        def connector(index: int) -> Any:
+            bucket = tuple(self.path(index).split("/", 3)[:3])
+            if bucket not in connectors:  # fsspec would make one for each thread
+                connectors[bucket] = self._connector(client, index)
+            return connectors[bucket]
+
+        def path_of(index: int) -> str:
+            route, path = connector(index)._route(self.path(index))
+            return str(path) if route == _objects.PATH else ""
+
         width = self.width(ahead)
         running: deque[Future[Sample]] = deque()
         connectors: dict[tuple[str, ...], Any] = {}
+        reader = Reader(self, indexes, ahead, tickets, upcoming, path_of)
         with ThreadPoolExecutor(width, "curvine-samples") as pool:
-            for index in indexes:
-                bucket = tuple(self.path(index).split("/", 3)[:3])
-                if bucket not in connectors:  # fsspec would make one for each thread
-                    connectors[bucket] = self._connector(client, index)
-                running.append(pool.submit(self._fetch, connectors[bucket], index, self.ticket(tickets, index)))
+            for place, index in enumerate(indexes):
+                running.append(pool.submit(self._fetch, connector(index), reader, place))
                 if len(running) == width:
                     yield running.popleft().result()
             while running:

@@ -110,6 +110,49 @@ def test_new_loader_processes_ask_the_master_nothing_for_warm_samples(home, buck
     assert dataset.counters().since(before).master_requests <= 30  # those of new sessions
 
 
+@pytest.mark.parametrize("ranks, kind", [(1, "random"), (1, "distributed"), (10, "distributed"), (10, "stream")])
+def test_each_epoch_costs_one_request_for_100_samples(home, tmp_path, steadily, ranks, kind):
+    for i in range(1000 * ranks):
+        (tmp_path / f"{i % 50}").mkdir(exist_ok=True)
+        (tmp_path / f"{i % 50}/{i}").write_bytes(b"data")
+    curvine.attach(f"file://{tmp_path}", f"{home}/b", params={"max_staleness": "1h"})
+    epochs = itertools.count()
+
+    def cost():
+        if kind == "stream":
+            dataset, sampler = IterableDataset(f"{home}/b", data_of, shuffle=True, rank=ranks - 1, world_size=ranks), None
+        else:
+            dataset = MapDataset(f"{home}/b", data_of)
+            sampler = DistributedSampler(dataset, ranks, ranks - 1, seed=7) if kind == "distributed" else None
+        if kind != "random":
+            (sampler or dataset).set_epoch(next(epochs))
+        loader = DataLoader(dataset, batch_size=4, sampler=sampler, shuffle=kind == "random", num_workers=2)
+        assert epoch(loader) == [b"data"] * 1000
+        return dataset.counters().master_requests
+
+    steadily(cost, most=10)
+
+
+def count_listing(rank, ranks, meeting, top, costs):
+    torch.distributed.init_process_group("gloo", f"file://{meeting}", rank=rank, world_size=ranks)
+    if rank == 0:
+        assert len(MapDataset(f"{top}/0")) == 5  # the others make no such dataset
+    curvine._ranks.QUIET_SECONDS = 600
+    client = curvine.Client()
+    dataset = MapDataset(top, data_of, client=client)
+    costs[rank] = client.counters().master_requests
+    assert dataset.__getitems__(range(250)) == [b"data"] * 250
+    torch.distributed.barrier()
+
+
+@pytest.mark.parametrize("ranks", [2, 4])
+def test_one_rank_lists_for_all(home, cvfs, tmp_path, ranks):
+    cvfs.pipe({f"{home}/{i % 50}/{i}": b"data" for i in range(250)})
+    costs = torch.zeros(ranks, dtype=torch.int64).share_memory_()
+    torch.multiprocessing.start_processes(count_listing, (ranks, tmp_path / "meeting", home, costs), ranks, start_method="fork")
+    assert sorted(cost >= 50 for cost in costs.tolist()) == [False] * (ranks - 1) + [True]
+
+
 def write_shard(path, contents):
     with curvine.open(path, "wb", parents=True) as file, tarfile.open(fileobj=file, mode="w") as archive:
         for number, data in enumerate(contents):

@@ -26,7 +26,7 @@ def test_warm_epoch_asks_no_master_and_sees_a_refresh(bucket, home, cluster, ste
         return fs.client.counters().since(before).master_requests
 
     assert cost() >= 20
-    assert any(cost() == 0 for _ in range(20))  # waits for the catalog, which begins after 32 opens
+    assert any(cost() == 0 for _ in range(20))  # waits for the catalog
     steadily(cost, most=0)
     bucket.put("d/0", b"newer")
     cluster.cv("refresh", f":{home}/b/d")
