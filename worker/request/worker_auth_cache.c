@@ -2,6 +2,7 @@
 #include "worker/request/worker_auth_cache.h"
 
 #include <assert.h>
+#include <pthread.h>
 #include <stdatomic.h>
 
 #include "auth/auth_refusal.h"
@@ -15,7 +16,8 @@
 #include "worker/core/worker_master.h"
 
 #define REQUEST_MS   1000
-#define GRACE_MS     10000 /* after a question that no leader answered */
+#define GRACE_MS     10000           /* after a question that no leader answered */
+#define PERIOD_NS    (10 * NS_PER_S) /* of bound(worker_new_sessions) */
 #define GROUPS_MAX   1024
 #define MESSAGE_MAX  512 /* bytes of a decoded message */
 #define WARN_NS      (600 * NS_PER_S)
@@ -38,6 +40,33 @@ struct crowding {
     uint32_t displaced; /* since then */
 };
 
+/* What the leader has said of a key or a user as a whole. */
+struct role {
+    uint64_t until_ns, subtree;
+    uint8_t role;
+    bool every_file;
+    char name[sizeof(((struct auth_principal *)NULL)->name)];
+};
+
+/* What all connections of one key, or of one user with the same groups, share. Any thread. */
+struct reader {
+    struct list link; /* in `readers`, whose lock also guards refs */
+    uint32_t refs;
+    struct buf identity;
+    pthread_mutex_t lock; /* guards the rest */
+    struct role role;
+    uint64_t period_ends_ns, last_session; /* of the sessions that have checked their key themselves, */
+    uint32_t sessions;                     /* and how many did in this period */
+    uint32_t span_count;
+    struct crowding crowding;
+    struct span **spans; /* by number; all made at the first use */
+};
+
+static struct {
+    pthread_mutex_t lock;
+    struct list all;
+} readers = {PTHREAD_MUTEX_INITIALIZER, LIST_INIT(readers.all)};
+
 struct worker_auth_cache {
     struct worker_auth_cache_options o;
     struct auth_principal who;
@@ -45,12 +74,13 @@ struct worker_auth_cache {
     uint32_t pid;
     char host[64];
     struct buf groups;
+    struct reader *reader;
     bool known, every_file, ended;
+    bool shares_role; /* it may take the reader's without a question */
     uint64_t until_ns, grace_until_ns;
     struct capability job, *files; /* files: by hash; made at the first use */
-    uint32_t file_count, span_count;
-    struct crowding file_crowding, span_crowding;
-    struct span **spans; /* by number; all made at the first use */
+    uint32_t file_count;
+    struct crowding file_crowding;
     struct list questions;
 };
 
@@ -76,6 +106,65 @@ struct subject {
 };
 
 static void judge(struct worker_auth_cache *g, struct rpc_request *rpc, const struct question *fresh);
+
+/* ---- readers ---- */
+
+static bool has_identity(const struct reader *r, const struct buf *identity)
+{
+    return r->identity.n == identity->n && memcmp(r->identity.p, identity->p, identity->n) == 0;
+}
+
+/* Takes the identity if the reader is new. NULL: no memory. */
+static struct reader *reader_get(struct buf *identity, uint32_t span_count)
+{
+    struct reader *r = NULL;
+    pthread_mutex_lock(&readers.lock);
+    for (struct list *e = readers.all.next; !r && e != &readers.all; e = e->next)
+        if (has_identity(list_entry(e, struct reader, link), identity))
+            r = list_entry(e, struct reader, link);
+    if (!r && (r = malloc(sizeof(*r)))) {
+        *r = (struct reader){.identity = *identity, .lock = PTHREAD_MUTEX_INITIALIZER, .span_count = span_count};
+        *identity = (struct buf){0};
+        list_push_back(&readers.all, &r->link);
+    }
+    if (r)
+        r->refs++;
+    pthread_mutex_unlock(&readers.lock);
+    return r;
+}
+
+static void reader_unref(struct reader *r)
+{
+    pthread_mutex_lock(&readers.lock);
+    const bool is_last = --r->refs == 0;
+    if (is_last)
+        list_remove(&r->link);
+    pthread_mutex_unlock(&readers.lock);
+    if (!is_last)
+        return;
+    for (size_t i = 0; r->spans && i < r->span_count; i++)
+        free(r->spans[i]);
+    free(r->spans);
+    buf_fini(&r->identity);
+    pthread_mutex_destroy(&r->lock);
+    free(r);
+}
+
+/* A new connection checks its key itself, so a change of rights shows at once. Returns true if too many have just done so. */
+static bool reader_is_crowd(struct reader *r, uint64_t session)
+{
+    const uint64_t now_ns = clock_ns();
+    pthread_mutex_lock(&r->lock);
+    if (now_ns >= r->period_ends_ns) {
+        r->period_ends_ns = now_ns + PERIOD_NS;
+        r->sessions = 0;
+    }
+    r->sessions += session != r->last_session;
+    r->last_session = session;
+    const bool is_crowd = r->sessions > bound(worker_new_sessions);
+    pthread_mutex_unlock(&r->lock);
+    return is_crowd;
+}
 
 /* ---- questions ---- */
 
@@ -111,37 +200,85 @@ static void warn_of_bound(uint64_t count, const char *what)
              count, what);
 }
 
-static void remember_span(struct worker_auth_cache *g, uint64_t number, struct text readable)
+/* With the reader's lock, like the next. */
+static void remember_span(struct reader *r, uint64_t number, struct text readable)
 {
-    if (!g->spans && !(g->spans = calloc(g->span_count, sizeof(struct span *))))
+    if (!r->spans && !(r->spans = calloc(r->span_count, sizeof(struct span *))))
         return;
-    struct span *s = g->spans[number % g->span_count];
-    if (!s && !(s = g->spans[number % g->span_count] = calloc(1, sizeof(*s))))
+    struct span *s = r->spans[number % r->span_count];
+    if (!s && !(s = r->spans[number % r->span_count] = calloc(1, sizeof(*s))))
         return;
-    if (is_crowded(&g->span_crowding, g->span_count, number, s->number, s->until_ns))
-        warn_of_bound((uint64_t)g->span_count * CAPABILITY_SPAN, "files of data sets");
+    if (is_crowded(&r->crowding, r->span_count, number, s->number, s->until_ns))
+        warn_of_bound((uint64_t)r->span_count * CAPABILITY_SPAN, "files of data sets");
     s->number = number;
-    s->until_ns = g->until_ns;
+    s->until_ns = r->role.until_ns;
     memcpy(s->readable, readable.p, sizeof(s->readable));
 }
 
 /* However old. */
-static const struct span *span_of(const struct worker_auth_cache *g, uint64_t inode)
+static struct span *span_of(const struct reader *r, uint64_t inode)
 {
-    const struct span *s = g->spans ? g->spans[inode / CAPABILITY_SPAN % g->span_count] : NULL;
+    struct span *s = r->spans ? r->spans[inode / CAPABILITY_SPAN % r->span_count] : NULL;
     return s && s->number == inode / CAPABILITY_SPAN ? s : NULL;
+}
+
+static void take_role(struct worker_auth_cache *g, const struct role *role)
+{
+    g->known = g->shares_role = true;
+    g->until_ns = role->until_ns;
+    g->grace_until_ns = 0;
+    g->every_file = role->every_file;
+    g->who.role = role->role;
+    g->who.subtree = role->subtree;
+    memcpy(g->who.name, role->name, sizeof(role->name));
+}
+
+/* A span that is still valid may have the bit of a file that the leader has refused since. */
+static void share(struct worker_auth_cache *g, const struct question *q)
+{
+    const struct msg_capability_response *a = &q->response;
+    struct reader *r = g->reader;
+    pthread_mutex_lock(&r->lock);
+    r->role = (struct role){clock_ns() + a->valid_ms * NS_PER_MS, a->subtree,
+                            a->role < AUTH_DAEMON ? a->role : AUTH_NOBODY, a->every_file};
+    snprintf(r->role.name, sizeof(r->role.name), TEXT_FMT, TEXT_ARG(a->name));
+    take_role(g, &r->role);
+    for (uint32_t i = 0; i < a->rights.n; i++) {
+        const uint64_t inode = get_le64(q->inodes + (size_t)i * ID_BYTES);
+        struct span *s = a->rights.p[i] & FILE_READ ? NULL : span_of(r, inode);
+        if (s)
+            s->readable[inode % CAPABILITY_SPAN / 8] &= (uint8_t) ~(1u << inode % 8);
+    }
+    if (q->bytes && a->readable.n == CAPABILITY_SPAN / 8)
+        remember_span(r, get_le64(q->inodes) / CAPABILITY_SPAN, a->readable);
+    pthread_mutex_unlock(&r->lock);
+}
+
+/* The leader has refused the key. */
+static void forget_role(struct worker_auth_cache *g)
+{
+    g->known = false;
+    pthread_mutex_lock(&g->reader->lock);
+    g->reader->role.until_ns = 0;
+    pthread_mutex_unlock(&g->reader->lock);
+}
+
+/* Another connection may have a newer response. */
+static void update_role(struct worker_auth_cache *g)
+{
+    const uint64_t now_ns = loop_now(g->o.loop);
+    if (!g->shares_role || (g->known && now_ns < g->until_ns))
+        return;
+    pthread_mutex_lock(&g->reader->lock);
+    if (now_ns < g->reader->role.until_ns)
+        take_role(g, &g->reader->role);
+    pthread_mutex_unlock(&g->reader->lock);
 }
 
 static void remember(struct worker_auth_cache *g, const struct question *q)
 {
     const struct msg_capability_response *a = &q->response;
-    g->known = true;
-    g->until_ns = clock_ns() + a->valid_ms * NS_PER_MS;
-    g->grace_until_ns = 0;
-    g->every_file = a->every_file;
-    g->who.role = a->role < AUTH_DAEMON ? a->role : AUTH_NOBODY;
-    g->who.subtree = a->subtree;
-    snprintf(g->who.name, sizeof(g->who.name), TEXT_FMT, TEXT_ARG(a->name));
+    share(g, q);
     if (q->job)
         g->job = (struct capability){q->job, g->until_ns, a->owns_job ? NEED_JOB : 0};
     if (g->every_file || !q->bytes || (!g->files && !(g->files = calloc(g->file_count, sizeof(*g->files)))))
@@ -153,8 +290,6 @@ static void remember(struct worker_auth_cache *g, const struct question *q)
             warn_of_bound(g->file_count, "single files");
         *c = (struct capability){inode, g->until_ns, (uint8_t)a->rights.p[i]};
     }
-    if (a->readable.n == CAPABILITY_SPAN / 8)
-        remember_span(g, get_le64(q->inodes) / CAPABILITY_SPAN, a->readable);
 }
 
 static void refuse(const struct worker_auth_cache *g, struct rpc_request *rpc, int error, uint64_t inode)
@@ -175,9 +310,7 @@ static void free_when_quiet(struct worker_auth_cache *g)
     if (!g->ended || !list_empty(&g->questions))
         return;
     buf_fini(&g->groups);
-    for (size_t i = 0; g->spans && i < g->span_count; i++)
-        free(g->spans[i]);
-    free(g->spans);
+    reader_unref(g->reader);
     free(g->files);
     free(g);
 }
@@ -204,7 +337,7 @@ static void process_response(struct loop_job *job)
     else if (no_response)
         g->grace_until_ns = clock_ns() + GRACE_MS * NS_PER_MS;
     else if (auth_is_refusal(r))
-        g->known = false;
+        forget_role(g);
     list_remove(&q->link);
     for (struct list *e; (e = list_pop_front(&q->waiters));) {
         struct rpc_request *rpc = list_entry(e, struct rpc_request, link);
@@ -302,11 +435,21 @@ static bool is_valid(const struct worker_auth_cache *g, uint64_t until_ns)
     return g->known && loop_now(g->o.loop) < max(until_ns, g->grace_until_ns);
 }
 
-static bool is_in_span(const struct worker_auth_cache *g, uint64_t inode)
+/* Returns until when the span of this inode is valid; 0: the reader has none. with_bit: also 0 if it lacks the inode. */
+static uint64_t span_until_ns(const struct worker_auth_cache *g, uint64_t inode, bool with_bit)
 {
     const uint64_t bit = inode % CAPABILITY_SPAN;
-    const struct span *s = span_of(g, inode);
-    return s && s->readable[bit / 8] >> bit % 8 & 1 && is_valid(g, s->until_ns);
+    pthread_mutex_lock(&g->reader->lock);
+    const struct span *s = span_of(g->reader, inode);
+    const uint64_t until_ns = s && (!with_bit || s->readable[bit / 8] >> bit % 8 & 1) ? s->until_ns : 0;
+    pthread_mutex_unlock(&g->reader->lock);
+    return until_ns;
+}
+
+static bool is_in_span(const struct worker_auth_cache *g, uint64_t inode)
+{
+    const uint64_t until_ns = span_until_ns(g, inode, true);
+    return until_ns && is_valid(g, until_ns);
 }
 
 /* What is remembered allows; only the leader refuses. Returns 1: it may; 0: it may not; -EAGAIN: ask. */
@@ -328,11 +471,11 @@ static void request_or_join(struct worker_auth_cache *g, struct rpc_request *rpc
                             const struct question *fresh)
 {
     const bool reads_one = inodes.n == ID_BYTES && auth_need_of(rpc->header.type) == NEED_READ;
-    const struct span *s = reads_one && !fresh ? span_of(g, get_le64(inodes.p)) : NULL;
-    if (s && loop_now(g->o.loop) < s->until_ns + REQUEST_MS * NS_PER_MS)
+    const uint64_t until_ns = reads_one && !fresh ? span_until_ns(g, get_le64(inodes.p), false) : 0;
+    if (until_ns && loop_now(g->o.loop) < until_ns + REQUEST_MS * NS_PER_MS)
         list_for_each (e, &g->questions) {
             struct question *q = list_entry(e, struct question, link);
-            if (q->bytes == ID_BYTES && get_le64(q->inodes) / CAPABILITY_SPAN == s->number)
+            if (q->bytes == ID_BYTES && get_le64(q->inodes) / CAPABILITY_SPAN == get_le64(inodes.p) / CAPABILITY_SPAN)
                 return list_push_back(&q->waiters, &rpc->link);
         }
     request_capability(g, rpc, inodes, job);
@@ -394,6 +537,7 @@ static void judge(struct worker_auth_cache *g, struct rpc_request *rpc, const st
 
 void worker_auth_cache_request(struct worker_auth_cache *g, struct rpc_request *rpc)
 {
+    update_role(g);
     judge(g, rpc, NULL);
 }
 
@@ -425,6 +569,19 @@ static int note_groups(struct worker_auth_cache *g, const struct rpc_conn *c)
     return 0;
 }
 
+/* The identity has all that a question says of the client, except its session. No shared right depends on that. */
+static int join_reader(struct worker_auth_cache *g, uint32_t span_count)
+{
+    struct buf identity cleanup(buf_fini) = {0};
+    int r = buf_printf(&identity, "%p %s %u %u ", (void *)g->o.master, g->who.key, g->who.uid, g->who.gid);
+    if (r < 0 || (g->groups.n && (r = buf_append(&identity, g->groups.p, g->groups.n)) < 0))
+        return r;
+    if (!(g->reader = reader_get(&identity, span_count)))
+        return -ENOMEM;
+    g->shares_role = reader_is_crowd(g->reader, g->session);
+    return 0;
+}
+
 int worker_auth_cache_new(const struct worker_auth_cache_options *o, struct rpc_peer *peer,
                           const struct msg_hello *hello, struct worker_auth_cache **ret)
 {
@@ -440,14 +597,16 @@ int worker_auth_cache_new(const struct worker_auth_cache_options *o, struct rpc_
                                     .who = *who,
                                     .session = hello->session,
                                     .pid = hello->pid,
-                                    .file_count = (uint32_t)min(spans * FILES_A_SPAN, bound(worker_capabilities)),
-                                    .span_count = (uint32_t)min(spans, bound(worker_spans))};
+                                    .file_count = (uint32_t)min(spans * FILES_A_SPAN, bound(worker_capabilities))};
     snprintf(g->host, sizeof(g->host), TEXT_FMT, TEXT_ARG(hello->host));
     list_init(&g->questions);
     int r = auth_is_plain_user(who) ? note_groups(g, rpc_peer_conn(peer)) : 0;
-    if (r == 0)
-        *ret = take(g);
-    return r;
+    if (r < 0 || (r = join_reader(g, (uint32_t)min(spans, bound(worker_spans)))) < 0) {
+        buf_fini(&g->groups);
+        return r;
+    }
+    *ret = take(g);
+    return 0;
 }
 
 void worker_auth_cache_end(struct worker_auth_cache *g)

@@ -8,9 +8,10 @@
  *                        | no                              ^
  *                        '--> MSG capability (background loop) --'
  *
- * A key for all files costs one question per connection and period, any other one per file, or per span of the files
- * that catalogs have. While no leader answers, what is known stays
- * valid: open files remain readable. One gate for each connection. Owner: its network loop.
+ * All connections of a key share its role and the spans of its data sets, so their number does not matter to the leader. A key for all
+ * files costs one question per period. Any other key costs one per span and period, and one per connection for each file outside a
+ * span. While no leader answers, what is known stays valid: open files remain readable. One cache for each connection. Owner: its
+ * network loop.
  */
 #pragma once
 
