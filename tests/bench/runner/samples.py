@@ -13,8 +13,11 @@ class Samples(NamedTuple):
     directories: int
     size: int = 16 * KIB
 
+    def command(self, verb: str, top: Path, *more: object) -> tuple[object, ...]:
+        return "env", f"FILE_BYTES={self.size}", TOOLS / "cv-epoch", verb, top, self.files, self.directories, *more
+
     def tool(self, verb: str, top: Path, *more: object) -> str:
-        return run("env", f"FILE_BYTES={self.size}", TOOLS / "cv-epoch", verb, top, self.files, self.directories, *more)
+        return run(*self.command(verb, top, *more))
 
     def epoch(self, top: Path, seconds: int = 40) -> tuple[float, int]:
         """8 threads open, read and close each file, in a new order, for at most EPOCH_S. Returns files a second, and their number."""
