@@ -32,8 +32,9 @@ static const char *const family_names[META_FAMILY_COUNT] = {
 
 enum { INFO_LOG_WARN = 2 }; /* rocksdb::InfoLogLevel */
 
-#define MEMTABLE_BYTES    (1ull << 30) /* never reached: a batch is far smaller and flushed at once */
-#define FIRST_LEVEL_BYTES (16u << 20)  /* about four flushes */
+#define MEMTABLE_BYTES    (1ull << 30)   /* never reached: a batch is far smaller and flushed at once */
+#define DENSE_REMOVALS    UINT64_C(8192) /* among twice as many rows in a row: their file is compacted */
+#define FIRST_LEVEL_BYTES (16u << 20)    /* about four flushes */
 #define MANIFEST_BYTES                                                                                                 \
     (32u << 20) /* a start reads it; it grows with each flush, and needs about 100 bytes for each file */
 #define OPEN_FILES_MAX  (1 << 20) /* with any limit but -1, a start opens only the first few files */
@@ -90,6 +91,8 @@ static rocksdb_options_t *options_new(rocksdb_cache_t *cache)
     rocksdb_options_set_max_bytes_for_level_base(o, FIRST_LEVEL_BYTES);
     rocksdb_options_set_target_file_size_base(o, FIRST_LEVEL_BYTES / 2);
     rocksdb_options_set_target_file_size_multiplier(o, 2);
+    /* Removed rows are small, so they would wait long for a compaction. On a full disk no further rows come that could start one. */
+    rocksdb_options_add_compact_on_deletion_collector_factory(o, 2 * DENSE_REMOVALS, DENSE_REMOVALS);
     rocksdb_options_set_compression(o, rocksdb_lz4_compression);
     rocksdb_options_set_bytes_per_sync(o, 1 << 20);
     rocksdb_options_set_max_log_file_size(o, 16 << 20);

@@ -423,3 +423,30 @@ TEST(master_store_a_range_does_not_read_the_deleted_rows_after_it)
     ck_assert_uint_eq(rocksdb_perfcontext_metric(counts, rocksdb_internal_delete_skipped_count), 0);
     rocksdb_perfcontext_destroy(counts);
 }
+
+static uint64_t file_bytes_of(struct master_store *s)
+{
+    struct master_store_stats stats;
+    master_store_get_stats(s, &stats);
+    return stats.file_bytes;
+}
+
+/* A full master gets no further rows, which would start a compaction. */
+TEST_TIMEOUT(store_returns_the_space_of_many_removed_rows_without_further_writes, 60)
+{
+    enum { ROWS = 20000 };
+    struct master_store *s cleanup(master_store_free_p) = fresh_store(in_tempdir("rows"));
+    struct master_batch *b cleanup(master_batch_free_p) = NULL;
+    uint8_t key[8];
+    write_rows(s, 1, ROWS);
+    ck_assert_int_eq(master_store_flush(s), 0);
+    const uint64_t full_bytes = file_bytes_of(s);
+    ck_assert_int_eq(master_batch_new(&b), 0);
+    for (int f = 0; f < META_FAMILY_small; f++)
+        for (uint64_t k = 1; k <= ROWS; k++)
+            master_batch_remove(s, b, (enum meta_family)f, be_key(k, key));
+    add_state(s, b, ROWS + 1);
+    ck_assert_int_eq(master_store_write(s, b, ROWS + 1) ?: master_store_flush(s), 0);
+    for (const uint64_t until_ns = clock_ns() + 20 * NS_PER_S; file_bytes_of(s) > full_bytes / 4; usleep(1000))
+        ck_assert_msg(clock_ns() < until_ns, "the removed rows keep their space");
+}
