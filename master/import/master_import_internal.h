@@ -93,6 +93,7 @@ struct import_lookup {
     uint64_t requested_ns;
     enum meta_sought sought;
     bool known;     /* somebody has an old answer: if it is gone there, it goes here */
+    bool overtaken; /* a listing has imported names meanwhile. It may be older, and have brought this one */
     bool head_only; /* the response for the object decides whether we ask for keys below the name */
     bool alone;     /* no directory is expected beside its object */
     bool beside;    /* there is a directory of that name too */

@@ -427,6 +427,8 @@ static void listing_pump(struct listing *l)
     b->guess = l->guess;
     b->changes = l->reports_changes ? &l->changes : NULL;
     l->importing = true;
+    list_for_each (each, &l->of->lookups)
+        list_entry(each, struct import_lookup, link)->overtaken = true;
     import_batch_give(b);
 }
 

@@ -115,6 +115,7 @@ static int lookup_remove(struct import_lookup *k)
         import_batch_free(b);
         return r;
     }
+    b->names[0].unchecked = !k->known; /* then it may not have asked for a directory, so that one stays */
     b->lookup = k;
     k->other = true;
     k->of->removed_ns = clock_ns();
@@ -127,7 +128,7 @@ static void lookup_continue(struct import_lookup *k, int r)
 {
     if (r == 0)
         r = k->found.type == UFS_SYMLINK && !k->found.target.n ? -ENOENT : lookup_import(k);
-    if (r == -ENOENT && k->known)
+    if (r == -ENOENT && (k->known || k->overtaken))
         r = lookup_remove(k);
     if (r < 0)
         lookup_end(k, r);
@@ -518,6 +519,7 @@ void import_lookup_name(struct import_directory *d, struct master_import_wait *w
         return import_idle(d);
     }
     k->known = w->known;
+    k->overtaken = d->listing && d->listing->importing;
     k->sought = import_name_is_beside(w->name) ? SOUGHT_ANY : w->sought;
     k->head_only = k->sought != SOUGHT_ANY;
     k->alone = import_has_unique_names(d);

@@ -128,6 +128,23 @@ static const char *early_renewal(void)
     return world_end();
 }
 
+/* The listing has read the name, and imports it while a later look-up finds that it is gone. */
+TEST(an_older_listing_does_not_overrule_a_look_up)
+{
+    for (uint32_t delay_ms = 7000; delay_ms < 7500; delay_ms += 100) {
+        world_begin((struct setting){.staleness_s = 1});
+        bucket_fill("wide", 1100);
+        bucket.page_keys = 300;
+        bucket.page_ms = 1500;
+        begin_act(&world.programs[1], SCAN, key_find("wide/f00000"));
+        sim_pass(4000);
+        key_change(key_find("wide/f00007"), false);
+        sim_pass(delay_ms - 4000);
+        act(STAT, "wide/f00007");
+        ck_assert_str_eq(world_end(), "");
+    }
+}
+
 TEST(a_listing_may_outlast_the_deadline_and_max_staleness)
 {
     ck_assert_str_eq(long_listing(), "");
