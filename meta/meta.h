@@ -175,6 +175,8 @@ union meta_response {
     struct msg_catalog_page_response catalog_page;
     struct msg_catalog_renew_response catalog_renew;
     struct msg_compare_response compare;
+    struct msg_forget_scan_response forget_scan;
+    struct msg_forget_response forget;
     struct msg_object_response object;
     struct msg_fsck_scan_response fsck_scan;
     struct msg_getattr_response getattr;
@@ -251,6 +253,8 @@ union meta_response {
 
 #define META_NEEDS_MAX 8192
 #define META_HOLD_MS   500
+
+#define META_LISTING_COUNTS 4096u
 
 struct meta_changes; /* meta_changes.h */
 
@@ -344,8 +348,10 @@ struct meta_request {
     uint64_t to_list[8]; /* directories that write-back needs listed. The response does not wait for that */
     uint32_t to_list_count;
     uint64_t being_listed; /* yours to set: bit `inode % 64` for each of those whose listing still runs */
-    uint32_t hold_ms;      /* the response says "nothing yet": hold it back so long, or until META_EFFECT_WRITEBACK */
-    uint32_t prepares;     /* how often it went back to be prepared; for metrics */
+    /* Yours to set, for MSG forget and forget_scan: how many listings run, at directory % META_LISTING_COUNTS. NULL: none. */
+    const _Atomic uint16_t *listings;
+    uint32_t hold_ms;  /* the response says "nothing yet": hold it back so long, or until META_EFFECT_WRITEBACK */
+    uint32_t prepares; /* how often it went back to be prepared; for metrics */
     struct meta_unlisted unlisted; /* after -CV_NOT_LISTED */
     struct meta_expiring expiring;
     struct buf catalog_uses; /* struct meta_catalog_use */
@@ -551,6 +557,11 @@ void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes);
 /* Likewise. It lets meta_next_inner() purge the files that were kept for the readers of catalogs. [W] */
 void meta_catalog_tick(struct meta *m, uint64_t wall_ns);
 
+/* Likewise. Above names_max, the leader forgets imported files that nobody has used for period_ns. now_ns: as as_of_ns. [W] */
+void meta_forget_tick(struct meta *m, uint64_t now_ns, uint64_t names_max, uint64_t period_ns);
+/* Should a worker send MSG forget_scan? [R] */
+bool meta_forget_is_due(const struct meta *m);
+
 /* We lead no longer: forget open handles and ids. Batches not committed stay until committed or undone. [W] */
 void meta_follow(struct meta *m);
 
@@ -748,6 +759,7 @@ struct meta_stats {
     uint64_t overlay_rows, delta_rows, delta_bytes;
     uint64_t evicted, installed, prepare_again; /* since start */
     uint64_t batch_last, batch_committed;
+    uint64_t forgotten; /* files, because of the bound on names; since start */
 };
 void meta_stats(const struct meta *m, struct meta_stats *ret); /* [R] */
 

@@ -42,6 +42,7 @@
 #include "meta/format/meta_redo.h"
 #include "meta/meta_rows.h"
 #include "meta/table/meta_tree.h"
+#include "meta/table/meta_used.h"
 #include "meta/meta_usage.h"
 #include "meta/table/meta_session.h"
 #include "meta/table/meta_registry.h"
@@ -105,6 +106,17 @@ struct trash_state {
     uint64_t from_ns;
     uint64_t wanted_bytes, blocks_from_ns; /* for a full cache; no older entry has blocks */
     uint64_t space_until_ns;               /* until then, workers may still be deleting what was released */
+};
+
+/* The bound on names: op/meta_op_forget.c. */
+struct forgetting {
+    struct used used;
+    struct used mounted;    /* directories that this leader has shown to a mount. Its period never ends */
+    uint64_t mounted_below; /* a mount may have got the ids below this one without our knowledge */
+    uint64_t names_max, period_began_ns;
+    bool is_due;            /* the names have exceeded the bound, and are not yet well below it */
+    uint64_t files;         /* forgotten since the start */
+    uint16_t periods[4096]; /* by directory: the last one in which it lost a file */
 };
 
 struct block_range {
@@ -180,7 +192,7 @@ struct meta {
     struct fresh listed, looked_up; /* directories that were listed whole; names that were seen there */
     struct fresh guessed;           /* directories whose listing nobody had asked for; UINT64_MAX: nor any before */
     struct fresh took;              /* directories whose listing takes long, with its duration in place of a time */
-    uint16_t forgettings[1024];     /* by directory: how often names were forgotten */
+    uint16_t forgettings[1024];     /* by directory: how often cv free --names has forgotten names */
     struct fresh markers;           /* how far in the queue a marker has found no older file: see rounds_order.c */
     uint32_t attachment_next, attachment_limit; /* the next attachment's id; as it is committed */
 
@@ -195,6 +207,7 @@ struct meta {
     uint64_t purge_cursor;
     uint64_t purge_again_ns; /* meta_catalog.h keeps some orphans until then; 0: none */
     struct trash_state trash;
+    struct forgetting forgetting;
     struct bookmarks bookmarks;
 
     struct buf fences; /* struct meta_fence: grants of sessions that ended, to be taken back */

@@ -48,6 +48,8 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(open,              APPLIER, ONCE_MAYBE)     \
     OP(close,             APPLIER, FREE)           \
     OP(compare,           READ,   FREE)           \
+    OP(forget_scan,       READ,   FREE)           \
+    OP(forget,            APPLIER, ONCE_ADMIN)     \
     OP(object,            READ,   FREE)           \
     OP(layout,            READ,   FREE)           \
     OP(write_grant,       APPLIER, ONCE)           \

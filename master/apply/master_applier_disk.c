@@ -21,6 +21,17 @@
 
 enum { HELD_BYTES = 64 << 20 };
 
+/* An imported name takes a quarter of this. The rest is for the journal, for compaction, and for a snapshot's second database. */
+enum { DISK_BYTES_A_NAME = 400 };
+
+/* Others may fill the disk. The leader then forgets all that it can, and begins before it has to refuse new names. */
+static uint64_t names_max_of(const struct master_applier *s, const struct statvfs *fs)
+{
+    if (s->core->disks_low || s->core->disk_free / 2 < s->options->disk_reserve_bytes)
+        return 0;
+    return s->options->names_max ?: (uint64_t)fs->f_blocks * fs->f_frsize / DISK_BYTES_A_NAME;
+}
+
 /* A follower reports half as long a wait. So when all disks become slow, the leader finds no successor that seems better. */
 static void check_speed(struct master_applier *s)
 {
@@ -51,6 +62,7 @@ void applier_check_disk(struct master_applier *s)
     bool low = c->disk_free < reserve + (was ? reserve / 8 : 0);
     c->disk_held = c->disk_free < min(reserve / 4, (uint64_t)HELD_BYTES);
     master_core_note_disk(c, MASTER_DISK_OWN, low);
+    c->names_max = names_max_of(s, &fs);
     if (c->disk_held && !held)
         log_warn(-ENOSPC, "the file system of this master is full: its database is not written until there is room");
     s->disk_unreported |= low != was;

@@ -171,6 +171,7 @@ static void trash_tick(struct master_applier *s, uint64_t now)
     master_core_write_lock(s->core);
     meta_set_clock(s->core->meta, master_clock_state(&s->core->clock, now));
     meta_catalog_tick(s->core->meta, master_clock_steady_ns(&s->core->clock));
+    meta_forget_tick(s->core->meta, now, s->core->names_max, s->options->forget_after_ms * NS_PER_MS);
     meta_trash_tick(s->core->meta, master_clock_steady_ns(&s->core->clock),
                     max(wanted - min(wanted, w.disk_free_space), for_repair));
     if (now > s->core->led_since_ns + 2 * s->options->lease_ms * NS_PER_MS)

@@ -57,6 +57,7 @@ struct master_core {
     _Atomic bool disk_held;          /* ours is so full that nothing is written to it */
     _Atomic bool refuses_new;        /* and when no other can: nothing new is made */
     _Atomic uint64_t disk_free;      /* bytes of ours */
+    _Atomic uint64_t names_max;      /* the bound on names that follows from it and from the options */
     _Atomic uint64_t damaged_ns;     /* since then (clock_ns()) the database cannot be read in all places; 0: it can */
     _Atomic uint32_t incarnation;    /* of the cluster */
     _Atomic uint32_t later;          /* a later one that somebody has heard of, for which ours was given up; 0: none */

@@ -404,6 +404,11 @@ void master_import_list(struct master_import *m, uint64_t directory, uint64_t te
     suggest(m, &(struct meta_expiring){.directory = directory}, 0, term, 0);
 }
 
+const _Atomic uint16_t *master_import_listings(const struct master_import *m)
+{
+    return m->listing_counts;
+}
+
 uint64_t master_import_being_listed(const struct master_import *m)
 {
     uint64_t bits = 0;

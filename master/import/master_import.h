@@ -191,6 +191,9 @@ void master_import_list(struct master_import *m, uint64_t directory, uint64_t te
 /* Any thread: which of those listings still run, as in struct meta_request. */
 uint64_t master_import_being_listed(const struct master_import *m);
 
+/* Any thread: the counts of all listings that run, as in struct meta_request. */
+const _Atomic uint16_t *master_import_listings(const struct master_import *m);
+
 /* Any thread: a store may have changed. Use no keys that were fetched ahead until now. */
 void master_import_forget(struct master_import *m);
 /* The same for writable attachments only, before the namespace records a step of write-back. */

@@ -26,6 +26,7 @@
 #include "master/import/master_import_plan.h"
 #include "master/import/master_import_seen.h"
 #include "meta/attachment/meta_changes.h"
+#include "meta/meta.h"
 #include "wire/freeze.h"
 
 #define IMPORT_BUCKETS     32768u
@@ -163,6 +164,7 @@ struct master_import {
     _Atomic uint64_t written_ns;   /* nor those of writable attachments */
     _Atomic uint64_t uses[4096];   /* of expiring listings: a hash in the high half, a count in the low one */
     _Atomic uint16_t reported[64]; /* listings, by their directory's bit */
+    _Atomic uint16_t listing_counts[META_LISTING_COUNTS]; /* see master_import_listings() */
     _Atomic bool stopping;
     _Atomic uint32_t active; /* looks and listings */
     _Atomic uint64_t lookups, listings, listings_failed, names, names_skipped, waiting;

@@ -145,6 +145,7 @@ static void listing_end(struct listing *l)
     if (l->lingers)
         return loop_timer_start(m->loop, &l->pause, l->owed.until_ns);
     m->reported[d->inode % array_size(m->reported)] -= l->is_reported;
+    m->listing_counts[d->inode % META_LISTING_COUNTS]--;
     d->account.listed = error == 0 && !l->more;
     d->account.names = max(l->names_before + l->seen.count, d->account.listed ? 0 : d->account.names);
     d->account.credit = d->account.period_ns = 0;
@@ -509,6 +510,7 @@ int import_listing_start(struct import_directory *d)
     import_names_init(&l->names);
     loop_timer_init(&l->pause, pause_fired);
     d->listing = l;
+    m->listing_counts[d->inode % META_LISTING_COUNTS]++;
     list_push_back(&m->queued, &l->link);
     atomic_fetch_add(&m->active, 1);
     atomic_fetch_add(&m->listings, 1);

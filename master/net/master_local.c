@@ -142,6 +142,14 @@ static bool has_level(const struct local_request *o, uint32_t needed)
     return level >= needed;
 }
 
+static bool has_too_many_names(const struct local_request *o)
+{
+    master_core_read_lock(o->n->core);
+    const bool is_due = meta_forget_is_due(o->n->core->meta);
+    master_core_unlock(o->n->core);
+    return is_due;
+}
+
 static uint64_t attachments_version(const struct local_request *o)
 {
     master_core_read_lock(o->n->core);
@@ -216,6 +224,7 @@ static int serve_worker_heartbeat(struct local_request *o)
         r = master_workers_heartbeat(o->workers, &m, o->now_ns, &o->response.heartbeat, &o->texts);
     o->response.heartbeat.bundles = has_level(o, META_LEVEL_BUNDLES);
     o->response.heartbeat.volumes = has_level(o, META_LEVEL_TIERS);
+    o->response.heartbeat.forgets = o->response.heartbeat.expires && has_too_many_names(o);
     if (r == 0) {
         master_workers_receive_worker_report(o->workers, m.worker, m.report, o->now_ns);
         top_post(o->n->o->top, ROW_WORKER, m.worker, m.report, false);

@@ -144,6 +144,11 @@ static void count_catalog_uses(struct net_request *q)
             master_import_used(q->net->o->import, &uses[i].listing, q->base.term);
 }
 
+static bool frees_names(const struct net_request *q)
+{
+    return q->op == MASTER_OP_compare && q->base.meta.message.compare.flags & COMPARE_FORGET;
+}
+
 /* [R] Returns its outcome. */
 static int run_one(struct net_request *q, uint64_t now)
 {
@@ -172,7 +177,7 @@ static int run_one(struct net_request *q, uint64_t now)
         return DELEGATED;
     if (r != -CV_NOT_LISTED)
         return FETCH;
-    if (!c->refuses_new)
+    if (!c->refuses_new || frees_names(q))
         return LIST;
     if (!q->base.meta.unlisted.known) /* names that come in take space, too */
         return -ENOSPC;
@@ -241,7 +246,7 @@ static void list_names(struct net_request *q, uint64_t now)
     if (q->op == MASTER_OP_compare) {
         q->base.meta.changes = q->wait.changes = &q->changes;
         q->wait.compare_only = !(q->base.meta.message.compare.flags & (COMPARE_TAKE | COMPARE_FORGET));
-        q->wait.forgets = q->base.meta.message.compare.flags & COMPARE_FORGET;
+        q->wait.forgets = frees_names(q);
     }
     master_import_want(n->o->import, &q->wait);
 }
@@ -530,6 +535,8 @@ static int begin(struct net_request *q)
     }
     if (q->op == MASTER_OP_writeback_take)
         q->base.meta.being_listed = master_import_being_listed(q->net->o->import);
+    if (q->op == MASTER_OP_forget_scan || q->op == MASTER_OP_forget)
+        q->base.meta.listings = master_import_listings(q->net->o->import);
     switch (q->op) {
     case MASTER_OP_attachment_add:
     case MASTER_OP_attachment_update: return q->base.meta.rights.subtree ? check_before_preflight(q) : preflight(q);

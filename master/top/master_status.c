@@ -357,6 +357,8 @@ void master_status_gauges(void *arg, void *gauges)
     g->flushed_index = (int64_t)applier.flushed;
     g->inodes = (int64_t)meta.state.inodes;
     g->directories = (int64_t)meta.state.directories;
+    g->names_max = (int64_t)s->core->names_max;
+    g->names_forgotten = (int64_t)meta.forgotten;
     g->orphans = (int64_t)meta.state.orphans;
     g->file_bytes = (int64_t)meta.state.bytes;
     g->sessions = (int64_t)meta.sessions;

@@ -416,13 +416,13 @@ static void begin_recall(const struct run *u, struct leases *t, struct catalog_g
     notify_holders(t, &c, bit_of(g->attachment));
 }
 
-int catalog_recall(const struct run *u, const struct meta_inode *i)
+/* Begin or prolong the recall of its group, if catalogs have it. Returns its standing after that. */
+static enum standing recall(const struct run *u, const struct meta_inode *i)
 {
     uint64_t now_ns;
-    const bool changes = is_change(u->q) && catalog_covers(u, i->attachment) && !read_only(u, i->attachment);
-    struct leases *t = changes ? lock(u, &now_ns) : NULL;
+    struct leases *t = lock(u, &now_ns);
     if (!t)
-        return 0;
+        return NOT_GIVEN;
     struct catalog_group *g = group_of(u, t, i->attachment, i->id, now_ns);
     const bool is_given = g && g->given & bit_of(i->id);
     if (is_given && !g->recall)
@@ -432,9 +432,20 @@ int catalog_recall(const struct run *u, const struct meta_inode *i)
         list_remove(&g->recall->of_age);
         list_push_back(&t->recalls, &g->recall->of_age);
     }
-    const bool waits = is_given && standing_in(u, t, i, now_ns) == GIVEN;
+    const enum standing standing = is_given ? standing_in(u, t, i, now_ns) : NOT_GIVEN;
     unlock(u);
-    return waits ? -CV_OWNED : 0;
+    return standing;
+}
+
+int catalog_recall(const struct run *u, const struct meta_inode *i)
+{
+    const bool changes = is_change(u->q) && catalog_covers(u, i->attachment) && !read_only(u, i->attachment);
+    return changes && recall(u, i) == GIVEN ? -CV_OWNED : 0;
+}
+
+bool catalog_withdraw(const struct run *u, const struct meta_inode *i)
+{
+    return recall(u, i) == NOT_GIVEN;
 }
 
 /* ---- notices. They have no names, because they also go to clients that may not read the directory. ---- */

@@ -52,6 +52,8 @@ struct catalog_state catalog_grant_directory(const struct run *u, const struct c
 
 /* The request is about this inode. Errors: -CV_OWNED it would change it, and its group is being recalled. */
 int catalog_recall(const struct run *u, const struct meta_inode *i);
+/* Recall it without waiting. True: no catalog or kernel has it from a page, so its removal costs no notice to them. */
+bool catalog_withdraw(const struct run *u, const struct meta_inode *i);
 /* Does its group stay out of pages, because of a recent change? */
 bool catalog_is_recalled(const struct run *u, const struct meta_inode *i);
 /* Must catalogs hear of its changes? */

@@ -12,6 +12,7 @@
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
+#include "meta/step/meta_forget.h"
 #include "meta/step/meta_step.h"
 #include "wire/catalog.h"
 #include "attachment/object_growth.h"
@@ -60,6 +61,8 @@ static uint32_t use_listing(struct run *u, const struct meta_inode *dir, uint64_
     if (uses && use.listing.directory)
         (void)buf_append(&u->q->catalog_uses, &use, sizeof(use)); /* or a reader waits for the listing */
     u->q->expiring.directory = 0;
+    if (uses)
+        forget_note_use(u, dir);
     return (uint32_t)(min(left_ns, fresh_max_ns(u, dir)) / NS_PER_MS);
 }
 

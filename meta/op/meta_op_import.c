@@ -30,6 +30,7 @@
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_reserved.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_forget.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback_item.h"
 #include "attachment/store_time.h"
@@ -335,6 +336,7 @@ static void import_make(struct import *m, const struct meta_import_name *n, bool
     }
     put_inode(u, &i);
     fresh_note(&u->m->looked_up, i.id, m->what->requested_ns);
+    forget_note_use(u, &i);
     if (directory)
         tree_set_complete(&u->m->tree, i.id, true);
     put_name(u, m->dir.id, n->name, i.id, directory ? DT_DIR : link ? DT_LNK : DT_REG);
@@ -353,13 +355,9 @@ static void import_drop(struct import *m, struct text name, uint64_t child)
     uint32_t mark = texts_mark(u);
     int r = read_inode(u, child, &i);
     assert(r == 0);
-    bool directory = S_ISDIR(i.mode);
-    put_name(u, m->dir.id, name, 0, 0);
-    notice_name_removed(u, m->dir.id, name, i.id);
-    int left = drop_link(u, &i);
-    put_op(u, directory ? REDO_rmdir : REDO_unlink, i.id, m->dir.id, (uint64_t)left);
-    m->dir.entries--;
-    m->dir.nlink -= directory;
+    if (m->what->forgets)
+        forget_without_drop(u, &i);
+    drop_imported(u, &m->dir, name, &i);
     texts_release(u, mark);
 }
 
@@ -702,8 +700,7 @@ int inner_sweep(struct run *u)
         import_drop(&m, key_of(names[k], lengths[k]), m.children[k]);
     w->removed = m.made;
     if (w->forgets) {
-        m.dir.flags |= INODE_LISTING_PARTIAL;
-        fresh_forget(&u->m->listed, m.dir.id);
+        forget_listing(u, &m.dir);
         u->m->forgettings[m.dir.id % array_size(u->m->forgettings)]++;
     }
     m.dir.change++;

@@ -61,6 +61,7 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
     }
     l->used += bytes;
     l->count++;
+    used_note(&l->u->m->forgetting.used, child);
     if (l->attrs) {
         char copy[META_NAME_MAX], tag[META_ETAG_MAX];
         struct buf layout cleanup(buf_fini) = {0};

@@ -10,6 +10,7 @@
 #include "meta/step/meta_provisional.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
+#include "meta/step/meta_forget.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 #include "attachment/object_growth.h"
@@ -62,6 +63,8 @@ int op_origin(struct run *u)
 {
     struct meta_inode i;
     int r = read_inode(u, u->q->message.origin.inode, &i);
+    if (r == 0 && !S_ISDIR(i.mode)) /* a worker is about to cache it */
+        forget_note_use(u, &i);
     return r < 0 ? r : find_origin(u, &i, true, &u->q->response.origin);
 }
 

@@ -181,6 +181,8 @@ struct meta *meta_free(struct meta *m)
     fresh_fini(&m->guessed);
     fresh_fini(&m->took);
     fresh_fini(&m->markers);
+    used_fini(&m->forgetting.used);
+    used_fini(&m->forgetting.mounted);
     tree_fini(&m->tree);
     free(m);
     return NULL;
@@ -201,6 +203,8 @@ void meta_follow(struct meta *m)
     m->leading = m->purge_allowed = m->space_first = m->purge_scan = false;
     m->purge_count = 0;
     m->trash = (struct trash_state){0};
+    used_fini(&m->forgetting.used);
+    used_fini(&m->forgetting.mounted);
     m->fences.n = 0;
     registry_forget_hints(&m->counter_rows);
     slots_forget_all(m);
@@ -466,5 +470,6 @@ void meta_stats(const struct meta *m, struct meta_stats *ret)
         .prepare_again = m->prepare_again,
         .batch_last = m->open.number - (m->open.op_count ? 0 : 1),
         .batch_committed = m->batch_committed,
+        .forgotten = m->forgetting.files,
     };
 }

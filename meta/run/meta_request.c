@@ -342,7 +342,7 @@ static void install_directory(struct meta *m, struct meta_request *q, uint64_t i
 
 void meta_install(struct meta *m, struct meta_request *q)
 {
-    if (q->type == MSG_fsck_scan || q->type == MSG_remove_below ||
+    if (q->type == MSG_fsck_scan || q->type == MSG_remove_below || q->type == MSG_forget_scan ||
         q->type == MSG_replica_list) /* it reads everything once: that must not push out what is in use */
         return;
     need_check(m, q);

@@ -13,6 +13,7 @@
 #include "meta/access/meta_subtree.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_eviction.h"
+#include "meta/step/meta_forget.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/catalog.h"
@@ -40,6 +41,7 @@ static void about(struct run *u, const struct meta_inode *i)
 {
     const struct registry_row *k = i->attachment ? registry_find(&u->m->attachments, i->attachment) : NULL;
     u->q->attachment = i->attachment ? i->attachment : u->q->attachment;
+    forget_note_use(u, i);
     u->q->acks |= (uint8_t)(1u << (k && k->now ? meta_attachment_ack(&k->attachment) : ATTACHMENT_ACK_CLUSTER));
 }
 
@@ -76,10 +78,13 @@ int read_directory(struct run *u, uint64_t id, struct meta_inode *ret)
 
 /* --- names that an under file system may have, or have otherwise -------------------------------------------------------- */
 
-/* A response no longer counts when its names were forgotten before the request could use them. */
+/* A response no longer counts when its names were forgotten before the request could use them. The bound on names leaves them alone
+ * for the rest of this period, because the request has noted its use. */
 static uint64_t question_of(const struct run *u, uint64_t directory)
 {
-    const uint64_t count = u->m->forgettings[directory % array_size(u->m->forgettings)];
+    const struct meta *m = u->m;
+    const uint64_t count = m->forgettings[directory % array_size(m->forgettings)] +
+                           m->forgetting.periods[directory % array_size(m->forgetting.periods)];
     return u->q->type == MSG_compare ? directory : directory ^ count << 48;
 }
 
@@ -425,6 +430,7 @@ int read_old_name(struct run *u, const struct meta_inode *parent, struct text na
         return r;
     if (r < 0)
         return r == -ENOENT ? not_here(u, parent, name) : r;
+    used_note(&u->m->forgetting.used, d.child); /* also while the request waits for the store */
     r = still_here(u, parent, name, d.child);
     if (r == 0)
         r = read_inode(u, d.child, ret);
@@ -579,6 +585,17 @@ int drop_link(struct run *u, struct meta_inode *i)
     return LINK_ORPHAN;
 }
 
+void drop_imported(struct run *u, struct meta_inode *dir, struct text name, struct meta_inode *i)
+{
+    const bool directory = S_ISDIR(i->mode);
+    put_name(u, dir->id, name, 0, 0);
+    notice_name_removed(u, dir->id, name, i->id);
+    const int left = drop_link(u, i);
+    put_op(u, directory ? REDO_rmdir : REDO_unlink, i->id, dir->id, (uint64_t)left);
+    dir->entries--;
+    dir->nlink -= directory;
+}
+
 void orphan_adopt(struct run *u, struct meta_inode *i, const struct meta_inode *parent)
 {
     uint8_t key[META_KEY_MAX];
@@ -608,6 +625,7 @@ void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode 
 {
     const bool never_changes = read_only(u, i->attachment) && !object_grows(i->ufs_version);
     lease_cover(u, i);
+    forget_note_shown(u, i);
     *a = (struct rec_attr){
         .inode = i->id,
         .mode = i->mode,

@@ -74,6 +74,8 @@ bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, co
  * DROP_LINK_ROWS. */
 #define DROP_LINK_ROWS 2
 int drop_link(struct run *u, struct meta_inode *i);
+/* Remove a name without a change in its store. The caller puts the directory's row. Reserve: 1 + DROP_LINK_ROWS, and one operation. */
+void drop_imported(struct run *u, struct meta_inode *dir, struct text name, struct meta_inode *i);
 /* An inode without a name waits to be purged. held: somebody may have it open. Reserve: DROP_LINK_ROWS. */
 void put_orphan(struct run *u, struct meta_inode *i, bool held);
 /* An orphan gets a name in parent. Takes one row; the inode's row and the name are the caller's. */

@@ -75,6 +75,7 @@ int session_add(struct session_table *t, uint64_t id, struct text row, struct se
     s->slot_count = decoded.slots;
     s->holder = decoded.holder;
     s->reported = true;
+    s->is_mount = decoded.mount_point.n;
     s->takes_leases = decoded.mount_point.n || decoded.caches;
     list_init(&s->handles);
     link_table_add(&t->sessions, &s->link, id);

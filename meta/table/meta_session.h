@@ -29,7 +29,8 @@ struct session {
     bool now_open, committed_open;
     bool now_silent, committed_silent;
     bool now_uses_locks;
-    bool uses_locks;   /* as committed */
+    bool uses_locks; /* as committed */
+    bool is_mount;
     bool takes_leases; /* it is a mount, or has a name cache */
     bool replays;      /* it may have provisional changes that were undone, and has not sent them again yet */
     bool reported;     /* this leader knows all its handles */

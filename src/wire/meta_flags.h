@@ -87,6 +87,8 @@ enum compare_flag {
 enum store_change { STORE_ADDED = 1, STORE_CHANGED, STORE_GONE, STORE_UNSAVED, STORE_LEFT_OUT, STORE_CHANGES };
 #define COMPARE_NAMED 2000u
 
+#define FORGET_NAMES_MAX 500u /* in one MSG forget, or one page of forget_scan */
+
 #define INLINE_MAX 4096 /* bytes of a written file that the inode's inline row holds */
 
 /* layout.flags */

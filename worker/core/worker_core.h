@@ -44,6 +44,7 @@ struct worker_core {
     /* The cluster's time at the last heartbeat; 0: the leader does not say. The same, less what is in doubt; since when. Any thread */
     _Atomic uint64_t date_ns, sure_date_ns, doubt_age_ns;
     _Atomic bool expires; /* this worker deletes expired files; any thread */
+    _Atomic bool forgets; /* the masters have too many names; any thread */
     _Atomic bool
         drops_missed; /* the master has forgotten some, or a volume has, since the last sweep began; any thread */
     uint32_t checked; /* incarnation in which all that is here was asked about; background loop */

@@ -405,6 +405,7 @@ static void on_beat(struct rpc_call *call, int result, const struct rpc_frame *f
     m->o.core->doubt_age_ns = a.time.doubt_age_ns;
     m->o.core->date_ns = a.time.wall_ns;
     m->o.core->expires = a.expires;
+    m->o.core->forgets = a.forgets;
     if (a.volumes)
         worker_volumes_allow_all(m->o.core->volumes);
     if (a.register_again) {

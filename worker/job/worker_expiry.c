@@ -15,6 +15,7 @@
 #include "wire/objects.h"
 #include "worker/job/job_session.h"
 #include "worker/job/worker_eviction.h"
+#include "worker/job/worker_forgetting.h"
 
 #define WALKS_PER_TTL 10
 #define REST_MAX_MS   3600000ull
@@ -44,6 +45,7 @@ struct worker_expiry {
     const struct worker_core *core;
     struct buf masters;
     struct worker_eviction *eviction;
+    struct worker_forgetting *forgetting;
     _Atomic uint64_t files;
     _Atomic uint32_t changes; /* of the targets: a walk ends, since its TTL may be longer now */
     struct thread thread;     /* starts with the first target, under the lock */
@@ -243,6 +245,7 @@ void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachme
         start(e);
     pthread_mutex_unlock(&e->lock);
     worker_eviction_set(e->eviction, attachments);
+    worker_forgetting_set(e->forgetting, attachments);
 }
 
 /* ---- life ---- */
@@ -256,6 +259,7 @@ int worker_expiry_new(const struct worker_core *core, const struct cluster_optio
     pthread_mutex_init(&e->lock, NULL);
     int r = job_session_masters(cluster, &e->masters);
     r = r ?: worker_eviction_new(core, (const char *)e->masters.p, &e->eviction);
+    r = r ?: worker_forgetting_new(core, (const char *)e->masters.p, &e->forgetting);
     if (r < 0)
         worker_expiry_free(e);
     else
@@ -269,6 +273,7 @@ void worker_expiry_stop(struct worker_expiry *e)
     thread_stop(&e->thread);
     pthread_mutex_unlock(&e->lock);
     worker_eviction_stop(e->eviction);
+    worker_forgetting_stop(e->forgetting);
     thread_join(&e->thread);
 }
 
@@ -277,6 +282,7 @@ struct worker_expiry *worker_expiry_free(struct worker_expiry *e)
     if (!e)
         return NULL;
     worker_eviction_free(e->eviction);
+    worker_forgetting_free(e->forgetting);
     pthread_mutex_destroy(&e->lock);
     buf_fini(&e->masters);
     buf_fini(&e->targets);

@@ -2,7 +2,7 @@
 /*
  * Deletes what is older than the TTL of its scratch attachment: files by their last change, directories when they are empty and as old.
  * The leader chooses one worker for this. It walks each attachment as an ordinary client, ten times in a TTL and at least hourly.
- * It also owns the eviction (worker_eviction.h). Any thread.
+ * It also owns the eviction (worker_eviction.h) and the forgetting of names (worker_forgetting.h). Any thread.
  */
 #pragma once
 

@@ -13,7 +13,7 @@
 #include "master/import/master_import_core.h"
 #include "master/import/master_import_internal.h"
 #include "tests/unit/master/import_bucket.h"
-#include "tests/unit/meta/meta_rig.h"
+#include "tests/unit/meta/meta_forgetter.h"
 #include "ufs/web/ufs_web.h"
 #include "wire/objects.h"
 
@@ -31,6 +31,7 @@ static enum mutant {
     twice_as_old,
     fixed_margin,
     nothing_swept,
+    forgets_during_listing,
     MUTANTS
 } mutant;
 
@@ -64,6 +65,8 @@ static struct {
     uint64_t top, staleness_ns, timeout_ns, job_ns;
     uint64_t outage_ns, outage_end_ns; /* the last one; its end is UINT64_MAX while it lasts */
     uint64_t stale_responses, waits, errors;
+    struct loop_timer forgetter;
+    uint64_t forget_after_ns, forgotten;
     char violation[300];
 } world;
 
@@ -356,6 +359,31 @@ static void world_settle(void)
             expect(sim_step(until_ns), "%s: the call does not end", p->key->text);
 }
 
+/* ---- the bound on names: it is 0, so all that may go does ---- */
+
+static void forget_names(struct loop_timer *timer)
+{
+    if (world.core.leading) {
+        world.rig.wall_ns = clock_wall_ns();
+        meta_allow_purge(world.rig.m);
+        meta_forget_tick(world.rig.m, sim.now, 0, world.forget_after_ns);
+        const _Atomic uint16_t *listings = master_import_listings(world.import);
+        world.forgotten += forgetter_pass(&world.rig, mutant == forgets_during_listing ? NULL : listings).forgotten;
+    }
+    sim_after(timer, (uint32_t)(world.forget_after_ns / NS_PER_MS / 2), forget_names);
+}
+
+/* Programs keep the inode of their directory between calls, so their session has to be a mount's. */
+static void world_forget_after(uint32_t ms)
+{
+    meta_forget_tick(world.rig.m, sim.now, 0, 0);
+    ck_ok(SEND(&world.rig, session_open, .mount_point = TEXT("/mnt")));
+    world.rig.head.session = world.rig.q.response.session_open.session;
+    rig_commit(&world.rig);
+    world.forget_after_ns = ms * NS_PER_MS;
+    forget_names(&world.forgetter);
+}
+
 /* ---- life ---- */
 
 static void begin_import(void)
@@ -447,6 +475,7 @@ static const char *world_end(void)
     expect(stats.stale_responses == world.stale_responses, "old answers were not counted");
     for (struct program *p = world.programs; p < world.programs + PROGRAMS_MAX; p++)
         p->then = NULL;
+    loop_timer_stop(NULL, &world.forgetter);
     end_import();
     master_ufs_stop(world.ufs);
     master_ufs_free(world.ufs);

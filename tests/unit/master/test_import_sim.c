@@ -128,6 +128,25 @@ static const char *early_renewal(void)
     return world_end();
 }
 
+/* The first 20,000 names are imported together. They are unused for two periods before the last page comes. */
+static const char *listing_beside_forgetting(void)
+{
+    world_begin((struct setting){.staleness_s = 600, .timeout_s = 600});
+    bucket_fill("wide", 20100);
+    bucket.page_ms = 1500;
+    world_forget_after(500);
+    act(SCAN, "wide/f00000");
+    sim_pass(5000);
+    expect(world.forgotten == 20100, "%" PRIu64 " names were forgotten", world.forgotten);
+    act(SCAN, "wide/f00000");
+    return world_end();
+}
+
+TEST_TIMEOUT(a_directory_loses_no_name_while_it_is_listed, 60)
+{
+    ck_assert_str_eq(listing_beside_forgetting(), "");
+}
+
 /* The listing has read the name, and imports it while a later look-up finds that it is gone. */
 TEST(an_older_listing_does_not_overrule_a_look_up)
 {
@@ -385,7 +404,7 @@ static void fill_at_random(void)
     bucket.without_tokens = !bucket.reversed && !below(4);
 }
 
-static const char *random_run(uint64_t seed)
+static const char *random_run(uint64_t seed, bool forgets)
 {
     struct prng choice = {seed};
     struct setting s = {.seed = seed, .staleness_s = (uint32_t[]){0, 1, 3, 10, 60}[prng_below(&choice, 5)]};
@@ -397,6 +416,8 @@ static const char *random_run(uint64_t seed)
     world_begin(s);
     fill_at_random();
     mix = (typeof(mix)){.is_fs = s.is_fs, .pause_ms = 100 + below(1500)};
+    if (forgets)
+        world_forget_after((uint32_t[]){500, 2000, 8000}[prng_below(&choice, 3)]);
     if (!s.is_fs)
         write_at_random(&mix.writer);
     for (uint32_t i = 0; i < PROGRAMS_MAX / 8; i++) {
@@ -416,6 +437,8 @@ static const char *random_run(uint64_t seed)
     mix.ends = true;
     loop_timer_stop(NULL, &mix.writer);
     world_settle();
+    loop_timer_stop(NULL, &world.forgetter);
+    expect(!s.is_fs || !world.forgotten, "mode fs has lost names");
     sim_pass(120000);
     const uint64_t requests = bucket.heads + bucket.lists;
     sim_pass(600000);
@@ -432,11 +455,23 @@ TEST_TIMEOUT(random_programs_get_right_answers, 600)
 {
     uint64_t trace = 0;
     for (uint64_t seed = number_from("SEED", 1), left = amount_from("SEEDS", 30); left--; seed++) {
-        const char *violation = random_run(seed);
+        const char *violation = random_run(seed, false);
         ck_assert_msg(!*violation, "SEED=%" PRIu64 ": %s", seed, violation);
         trace = hash_u64(trace + bucket.trace);
     }
     printf("a hash of all requests, which a reshaping must keep: %016" PRIx64 "\n", trace);
+}
+
+TEST_TIMEOUT(random_programs_get_right_answers_while_names_are_forgotten, 600)
+{
+    uint64_t forgotten = 0;
+    for (uint64_t seed = number_from("SEED", 1), left = amount_from("SEEDS", 20); left--; seed++) {
+        const char *violation = random_run(seed, true);
+        ck_assert_msg(!*violation, "SEED=%" PRIu64 ": %s", seed, violation);
+        forgotten += world.forgotten;
+    }
+    printf("%" PRIu64 " names were forgotten\n", forgotten);
+    ck_assert(forgotten || getenv("SEED"));
 }
 
 /* ---- mutants ---- */
@@ -444,7 +479,7 @@ TEST_TIMEOUT(random_programs_get_right_answers, 600)
 static const char *some_seeds(void)
 {
     for (uint64_t seed = 1; seed < 60; seed++)
-        if (*random_run(seed))
+        if (*random_run(seed, false))
             break;
     return world.violation;
 }
@@ -452,9 +487,11 @@ static const char *some_seeds(void)
 TEST_TIMEOUT(every_mutant_is_caught, 120)
 {
     static const char *(*const catchers[MUTANTS])(void) = {
-        [slow_is_down] = long_listing,        [never_down] = throttling,          [stale_not_counted] = throttling,
-        [retry_has_new_start] = long_listing, [progress_not_told] = long_listing, [waiter_not_awaited] = throttling,
-        [twice_as_old] = some_seeds,          [fixed_margin] = early_renewal,     [nothing_swept] = some_seeds,
+        [slow_is_down] = long_listing,      [never_down] = throttling,
+        [stale_not_counted] = throttling,   [retry_has_new_start] = long_listing,
+        [progress_not_told] = long_listing, [waiter_not_awaited] = throttling,
+        [twice_as_old] = some_seeds,        [fixed_margin] = early_renewal,
+        [nothing_swept] = some_seeds,       [forgets_during_listing] = listing_beside_forgetting,
     };
     for (mutant = NONE + 1; mutant < MUTANTS; mutant++)
         ck_assert_msg(*catchers[mutant](), "mutant %d survives", mutant);

@@ -1,0 +1,344 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps the number of names within its bound. The leader does not know what is cached, so one worker drives this
+ * (worker/job/worker_forgetting.h):
+ *
+ *      forget_scan     the leader offers files that it could forget, in the order of their rows
+ *                      the worker leaves out those that any worker has blocks of
+ *      forget          the leader judges the others again, and forgets them
+ *
+ * A file stays
+ * - unless it is just what a listing would bring back: its attachment has mode cache and is not frozen, and nobody has changed it here;
+ * - while write-back has work in its attachment, because write-back relies on complete listings;
+ * - while it is open, and for one to two periods after its last use (meta_used.h);
+ * - while its directory is being listed, or is completely listed and in use. A program may be going through that listing;
+ * - while a catalog has it, because a client may have it open. So `forget` first recalls it, and forgets it when the worker asks again.
+ *
+ * An empty directory goes by the same rules, in a later pass than its files. But no kernel tells us which directories are working
+ * directories. So a directory stays once a mount has got it. A leader that begins while mounts are connected does not know which ones they
+ * have, and keeps all older directories.
+ */
+#include "meta/access/meta_reserved.h"
+#include "meta/lease/meta_catalog.h"
+#include "meta/lease/meta_delegation.h"
+#include "meta/op/meta_op.h"
+#include "meta/step/meta_forget.h"
+#include "meta/step/meta_step.h"
+#include "meta/writeback/writeback.h"
+
+#define LOW_TENTHS 9 /* of the bound: forgetting ends there */
+#define MEMORY_A_BIT                                                                                                   \
+    32 /* bytes of the tree for each bit of a period. A name in the tree takes about six times as many */
+
+/* ---- the bound ---- */
+
+static uint64_t excess_of(const struct meta *m)
+{
+    const uint64_t names = m->now.inodes - m->now.orphans, low = m->forgetting.names_max / 10 * LOW_TENTHS;
+    return m->forgetting.is_due && names > low ? names - low : 0;
+}
+
+static bool find_mount(void *arg, struct session *s)
+{
+    *(bool *)arg |= s->is_mount;
+    return true;
+}
+
+static void begin_to_note_mounts(struct meta *m)
+{
+    struct forgetting *f = &m->forgetting;
+    bool has_mounts = false;
+    session_each(&m->sessions, find_mount, &has_mounts);
+    f->mounted_below = has_mounts ? m->next_id : 0;
+    while (!f->mounted.previous && used_next_period(&f->mounted, m->options.memory_bytes / MEMORY_A_BIT) == 0)
+        ;
+}
+
+void meta_forget_tick(struct meta *m, uint64_t now_ns, uint64_t names_max, uint64_t period_ns)
+{
+    struct forgetting *f = &m->forgetting;
+    if ((!f->used.current || now_ns >= f->period_began_ns + period_ns) &&
+        used_next_period(&f->used, m->options.memory_bytes / MEMORY_A_BIT) == 0)
+        f->period_began_ns = now_ns;
+    if (!f->mounted.previous)
+        begin_to_note_mounts(m);
+    f->names_max = names_max;
+    f->is_due = excess_of(m) || m->now.inodes - m->now.orphans > names_max;
+}
+
+bool meta_forget_is_due(const struct meta *m)
+{
+    return m->forgetting.used.previous && m->purge_allowed && excess_of(m);
+}
+
+/* ---- what may go ---- */
+
+/* A web server cannot list all its files. The cached models of a hub must stay complete while the hub is away. */
+static bool can_list_again(const struct run *u, uint32_t attachment)
+{
+    const struct meta_attachment_row *row = &registry_find(&u->m->attachments, attachment)->attachment;
+    return !row->freeze_state && (attachment_is_bucket(row->uri) || attachment_has_directories(row->uri));
+}
+
+/* A quota would lose the bytes of forgotten files, and let writers take them again. */
+static bool is_at_rest(struct run *u, const struct meta_inode *dir)
+{
+    return u->m->level >= META_LEVEL_LEDGER && writeback_is_idle(u, dir->attachment, UINT64_MAX) && !dir->quota &&
+           !delegation_may_exist(u, dir);
+}
+
+static bool is_being_listed(const struct run *u, uint64_t directory)
+{
+    return u->q->listings && u->q->listings[directory % META_LISTING_COUNTS];
+}
+
+static bool may_lose_files(struct run *u, const struct meta_inode *dir)
+{
+    if (!S_ISDIR(dir->mode) || !dir->nlink || !is_cached(u, dir->attachment) || !can_list_again(u, dir->attachment))
+        return false;
+    if (is_being_listed(u, dir->id) ||
+        (!(dir->flags & ATTR_INCOMPLETE) && used_lately(&u->m->forgetting.used, dir->id)))
+        return false;
+    return read_only(u, dir->attachment) || is_at_rest(u, dir);
+}
+
+/* A new import may take its owner from the directory. Extended attributes of a writable attachment may have been set here. */
+static bool is_as_imported(const struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
+{
+    if (i->flags & ~(uint32_t)(INODE_UNCHECKED | ATTR_INCOMPLETE) || i->epoch || i->writeback_due_ns)
+        return false;
+    if (S_ISDIR(i->mode) ? i->entries || i->delegation_session : i->nlink != 1)
+        return false;
+    if (!i->ufs_at.n || i->ufs_at.p[0] == '/' || i->parent != dir->id)
+        return false;
+    if (dir->flags & INODE_LOCAL_ATTRS && (i->uid != dir->uid || i->gid != dir->gid))
+        return false;
+    return !registry_find(&u->m->attachments, i->attachment)->attachment.written ||
+           (i->ctime_ns == i->btime_ns && !i->xattr_count);
+}
+
+/* Returns 1 if it may go. */
+static int may_forget(struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
+{
+    const struct forgetting *f = &u->m->forgetting;
+    if (used_lately(&f->used, i->id) || handle_any(&u->m->sessions, i->id) || i->attachment != dir->attachment ||
+        !is_as_imported(u, dir, i))
+        return 0;
+    if (!S_ISDIR(i->mode))
+        return 1;
+    if (i->id < f->mounted_below || used_lately(&f->mounted, i->id) || is_being_listed(u, i->id))
+        return 0;
+    const int r = reserved_check(u, i);
+    return r < 0 ? r : !r;
+}
+
+/* Both operations go through names by directory. */
+struct visit {
+    struct run *u;
+    uint64_t id; /* of the last directory */
+    struct meta_inode dir;
+    bool may_lose_files;
+    int missing; /* -CV_NOT_PREPARED once a row was not in memory. The visit goes on, so that all are fetched at once */
+};
+
+/* Returns 1 if it has read the row. */
+static int outcome_of_read(struct visit *v, int r)
+{
+    if (r == -CV_NOT_PREPARED)
+        v->missing = r;
+    return r == -CV_NOT_PREPARED || r == -ENOENT ? 0 : r ?: 1;
+}
+
+static int enter(struct visit *v, uint64_t directory)
+{
+    if (directory == v->id)
+        return 0;
+    texts_release(v->u, 0);
+    const int r = outcome_of_read(v, read_inode(v->u, directory, &v->dir));
+    v->id = directory;
+    v->may_lose_files = r > 0 && may_lose_files(v->u, &v->dir);
+    return min(r, 0);
+}
+
+/* Returns 1 if this file of the last directory may go. */
+static int read_file(struct visit *v, uint64_t inode, struct meta_inode *ret)
+{
+    const int r = v->may_lose_files ? outcome_of_read(v, read_inode(v->u, inode, ret)) : 0;
+    return r > 0 ? may_forget(v->u, &v->dir, ret) : r;
+}
+
+/* No period comes twice, not even under another leader. */
+static uint64_t period_of(const struct meta *m)
+{
+    return (uint64_t)m->epoch << 32 | (uint32_t)m->forgetting.used.period;
+}
+
+/* ---- forget_scan ---- */
+
+static int offer(struct visit *v, struct text name, struct text value, uint32_t *count)
+{
+    struct meta_dentry d;
+    struct meta_inode i;
+    const uint32_t mark = texts_mark(v->u);
+    int r = meta_dentry_decode(value, &d);
+    if (r == 0)
+        r = read_file(v, d.child, &i);
+    texts_release(v->u, mark);
+    if (r <= 0)
+        return r;
+    ++*count;
+    return rec_file_name_append(&v->u->q->data, &(struct rec_file_name){v->id, name, d.child});
+}
+
+int op_forget_scan(struct run *u)
+{
+    const struct msg_forget_scan *msg = &u->q->message.forget_scan;
+    struct msg_forget_scan_response *a = &u->q->response.forget_scan;
+    struct visit v = {u};
+    struct scan s;
+    struct text k, value, last = {0};
+    uint8_t key[META_KEY_MAX];
+    char name[META_NAME_MAX];
+    uint32_t count = 0;
+    if (!is_root(&u->q->caller))
+        return -EPERM;
+    if (msg->after.n > META_NAME_MAX)
+        return -EINVAL;
+    if (!meta_forget_is_due(u->m))
+        return 0;
+    uint32_t n = meta_key_dentry(msg->directory, msg->after, key);
+    key[n++] = 0; /* the smallest name after it */
+    int r = scan_init(&s, u, META_TABLE_dentry, key_of(key, n), 0, FORGET_NAMES_MAX, false);
+    for (uint32_t rows = 0; r == 0 && rows < FORGET_NAMES_MAX && (r = scan_next(&s, &k, &value)) == 0; rows++) {
+        uint8_t row[16]; /* a read may move the rows of the scan */
+        if (k.n <= 8 || k.n > 8 + META_NAME_MAX || value.n > sizeof(row)) {
+            r = -CV_BAD_FORMAT;
+            break;
+        }
+        last = (struct text){memcpy(name, k.p + 8, k.n - 8), k.n - 8};
+        value.p = memcpy(row, value.p, value.n);
+        r = enter(&v, get_be64(k.p)) ?: offer(&v, last, value, &count);
+    }
+    scan_fini(&s);
+    if (r == -CV_NOT_PREPARED && last.n) /* what is there is a page */
+        r = 0;
+    if ((r < 0 && r != -ENODATA) || v.missing)
+        return v.missing ?: r;
+    const size_t files_n = u->q->data.n;
+    last.n = v.may_lose_files ? last.n : 0;
+    if (last.n && buf_append(&u->q->data, last.p, last.n) < 0)
+        return -ENOMEM;
+    *a = (struct msg_forget_scan_response){
+        .excess = excess_of(u->m),
+        .period = period_of(u->m),
+        .files = wire_list_of(&(struct buf){.p = u->q->data.p, .n = files_n}, count),
+        .directory = r == -ENODATA ? 0 : v.id + !v.may_lose_files,
+        .after = last.n ? key_of(u->q->data.p + files_n, last.n) : TEXT(""),
+    };
+    return 0;
+}
+
+/* ---- forget ---- */
+
+/* Returns 1 if it may go. */
+static int read_named_file(struct visit *v, const struct rec_file_name *f, struct meta_inode *ret)
+{
+    struct meta_dentry d;
+    const bool may_exist = v->may_lose_files && check_name(f->name) == 0;
+    const int named = may_exist ? outcome_of_read(v, read_name(v->u, f->directory, f->name, &d)) : 0;
+    const int r = named < 0 ? named : read_file(v, f->inode, ret);
+    return r > 0 ? named && d.child == f->inode : r;
+}
+
+struct plan {
+    bool may_go[FORGET_NAMES_MAX];
+    uint64_t bytes; /* of the rows, if each file had a directory of its own */
+};
+
+static int read_all(struct run *u, struct plan *p)
+{
+    struct visit v = {u};
+    struct meta_inode i;
+    uint32_t k = 0;
+    rec_for_each (file_name, f, &u->q->message.forget.files) {
+        int r = enter(&v, f.directory);
+        const uint32_t mark = texts_mark(u);
+        if (r < 0 || (r = read_named_file(&v, &f, &i)) < 0)
+            return r;
+        p->may_go[k++] = r;
+        p->bytes += r ? 1024ull + 2 * META_NAME_MAX + inode_text_bytes(&i) + inode_text_bytes(&v.dir) : 0;
+        texts_release(u, mark);
+    }
+    return v.missing;
+}
+
+/* An interrupted listing would go on after its bookmark, and take the names before it for granted. */
+static void erase_bookmark(struct run *u, uint64_t directory)
+{
+    const char slot = (char)directory;
+    struct rec_record record;
+    struct rec_bookmark b;
+    if (meta_record_newest(u->m, RECORD_BOOKMARK, (struct text){&slot, 1}, &record) &&
+        rec_bookmark_decode(record.value.p, record.value.n, &b) >= 0 && b.directory == directory)
+        record_erase(u, RECORD_BOOKMARK, (struct text){&slot, 1});
+}
+
+/* From now on we do not notice when the store changes the directory. So programs that remember its listing must see a new time. */
+static void put_directory(struct visit *v, uint32_t files)
+{
+    struct run *u = v->u;
+    struct forgetting *f = &u->m->forgetting;
+    if (!files)
+        return;
+    forget_listing(u, &v->dir);
+    v->dir.change++;
+    v->dir.mtime_ns = v->dir.ctime_ns = (int64_t)date_of(u);
+    put_inode(u, &v->dir);
+    put_op(u, REDO_sweep, v->id, files, 0);
+    erase_bookmark(u, v->id);
+    f->periods[v->id % array_size(f->periods)] = (uint16_t)f->used.period;
+    f->files += files;
+}
+
+int op_forget(struct run *u)
+{
+    const struct msg_forget *msg = &u->q->message.forget;
+    struct msg_forget_response *a = &u->q->response.forget;
+    struct visit v = {u};
+    struct meta_inode i;
+    struct plan p = {0};
+    uint32_t k = 0, in_directory = 0;
+    if (!is_root(&u->q->caller))
+        return -EPERM;
+    if (msg->files.count > FORGET_NAMES_MAX)
+        return -E2BIG;
+    /* Workers have said that they lack these files. We must still know of each use since then. */
+    if (!meta_forget_is_due(u->m) || period_of(u->m) - msg->period > 1)
+        return 0;
+    int r = read_all(u, &p);
+    if (r < 0 || u->dry)
+        return r;
+    r = put_reserve(u, (3 + DROP_LINK_ROWS) * msg->files.count, p.bytes) ?: put_reserve_ops(u, 2 * msg->files.count);
+    if (r < 0)
+        return r;
+    rec_for_each (file_name, f, &msg->files) {
+        if (f.directory != v.id) {
+            put_directory(&v, in_directory);
+            in_directory = 0;
+        }
+        r = enter(&v, f.directory);
+        const uint32_t mark = texts_mark(u);
+        const bool may_go = p.may_go[k++] && r == 0 && read_named_file(&v, &f, &i) > 0; /* it may be named twice */
+        if (may_go && catalog_withdraw(u, &i)) {
+            forget_without_drop(u, &i);
+            drop_imported(u, &v.dir, f.name, &i);
+            in_directory++;
+            a->forgotten++;
+        } else {
+            a->recalled += may_go;
+        }
+        texts_release(u, mark);
+    }
+    put_directory(&v, in_directory);
+    return 0;
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/step/meta_forget.h"
+
+#include "meta/lease/meta_catalog.h"
+#include "meta/meta_path.h"
+
+/* A program that walks a tree comes back to the files that it has listed further up. */
+void forget_note_use(const struct run *u, const struct meta_inode *i)
+{
+    const struct used *used = &u->m->forgetting.used;
+    if (!i->attachment || !used->current)
+        return;
+    used_note(used, i->id);
+    struct meta_inode above;
+    for (uint64_t id = i->parent; used_note(used, id) && meta_path_inode(u->m, id, &above);)
+        id = above.parent;
+}
+
+void forget_note_shown(const struct run *u, const struct meta_inode *i)
+{
+    if (!S_ISDIR(i->mode) || !i->attachment)
+        return;
+    const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
+    if (s && s->is_mount)
+        used_note(&u->m->forgetting.mounted, i->id);
+}
+
+/* An inode without a version has no content at workers. One that may still be open stays as an orphan, and needs its version. */
+void forget_without_drop(const struct run *u, struct meta_inode *file)
+{
+    if (file->nlink == 1 && !handle_any(&u->m->sessions, file->id) && !may_be_open_unreported(u->m, file->id) &&
+        !catalog_may_be_open(u, file))
+        file->base_version = 0;
+}
+
+void forget_listing(struct run *u, struct meta_inode *dir)
+{
+    dir->flags |= INODE_LISTING_PARTIAL;
+    fresh_forget(&u->m->listed, dir->id);
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The leader *forgets* an imported file: it deletes the file's rows, and changes nothing in the store. The directory is then no longer
+ * completely listed, so the next request for that name asks the store. The file then gets a new inode.
+ *
+ * cv free --names forgets whole directories (a sweep of meta_op_import.c). Above the bound on names, a worker has the leader forget
+ * the files that nobody uses or caches (op/meta_op_forget.c). Both take the last two steps here.
+ */
+#pragma once
+
+#include "meta/meta_core.h"
+
+/* A request uses this inode, and so the directories above it. Any thread. */
+void forget_note_use(const struct run *u, const struct meta_inode *i);
+
+/* A response shows this inode. A mount's kernel may keep a directory for ever: as its root, or as a working directory. Any thread. */
+void forget_note_shown(const struct run *u, const struct meta_inode *i);
+
+/* Call it before the file loses its name, if no worker is to hear of that. Their checks of blocks find what they may still have. */
+void forget_without_drop(const struct run *u, struct meta_inode *file);
+
+/* The directory has lost files that its store still has. The caller puts its row. */
+void forget_listing(struct run *u, struct meta_inode *dir);

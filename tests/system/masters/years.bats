@@ -1,0 +1,166 @@
+#!/usr/bin/env bats
+# A bucket of ten billion objects, read for years: the masters forget the names that are not cached.
+# run-bats: 35 s
+load ../lib
+load ../gateway
+load ../inventory
+
+# It has ten million directories of 1,000 objects each. The first holds the hot set.
+begin() { # NAMES_MAX [OPTION...]
+    mock_start inventory --samples 10000000000
+    count_anew
+    cluster_start --capacity 64MiB "${@:2}"
+    c config set master.names_max="$1" master.forget_after_ms=1s master.flush_interval_ms=500ms
+    c mount s3://data :/data --param endpoint="$s3_endpoint" --param credentials=none --param max_staleness=never
+}
+
+directory() { # NUMBER
+    printf n%08d "$1"
+}
+
+leader_metric() {
+    local suffix
+    suffix=$(leader_suffix) || return
+    metric_at "$(http_ports master "$CLUSTER/curvine$suffix.yaml")" "$@"
+}
+
+names_are_at_most() {
+    local names
+    names=$(leader_metric curvine_master_inodes) && echo "$names names" && [ "$names" -le "$1" ]
+}
+
+# A job lists new directories, far from those of other months, and reads 100 of their objects.
+month() { # NUMBER DIRECTORIES
+    local k paths=()
+    for ((k = 0; k < $2; k++)); do paths+=(":/data/$(directory $(($1 * 800000 + k)))"); done
+    [ "$(c fs ls "${paths[@]}" | grep -c jpg)" = $(($2 * 1000)) ]
+    c load -r --include '0??-*' "${paths[0]}"
+}
+
+# The bound holds two months, and the hot set. A line of "figures" has the bytes of the database and of a backup.
+years() { # MONTHS DIRECTORIES
+    local n hot bound=$((2 * $2 * 1000 + 1000))
+    begin "$bound" --masters 3
+    mapfile -t hot < <(c fs ls ":/data/$(directory 0)" | grep -o '0[0-3].-[0-9a-f]*.jpg' | sed "s|^|:/data/$(directory 0)/|")
+    [ "${#hot[@]}" = 40 ]
+    c fs cat "${hot[@]}" | cksum >first
+    for ((n = 1; n <= $1; n++)); do
+        month "$n" "$2"
+        if ((n % 6 == 3)); then
+            kill_leader
+            cluster_start
+        elif ((n % 6 == 4)); then
+            c local down
+            cluster_start
+        fi
+        until_ok 40 names_are_at_most "$bound"
+        count_anew
+        c fs cat "${hot[@]}" | cksum | diff - first
+        [ "$(requests GET)" = 0 ]
+        [ "$1" = 12 ] || continue
+        c backup "$PWD/backup-$n"
+        echo "$(leader_metric curvine_master_database_file_bytes) $(du -sb "backup-$n" | cut -f 1)" >>figures
+    done
+    [ "$(c fs ls ":/data/$(directory 800000)" | grep -c jpg)" = 1000 ]
+    c fsck
+}
+
+@test "four months: the names stay within their bound, and the hot set costs no GET" {
+    years 4 1
+}
+
+# bats test_tags=long
+@test "twelve months: the database and the backup stop growing" {
+    years 12 40
+    sed 's/^/# /' figures >&3
+    awk '$1 > 16e6 || $2 > 16e6 { exit 1 }' figures # 200 bytes for each name of the bound. All 480,000 would take 45 MB
+}
+
+files_are_at_most() {
+    local files=$(($(master_metric curvine_master_inodes) - $(master_metric curvine_master_directories)))
+    echo "$files files"
+    [ "$files" -le "$1" ]
+}
+
+has_forgotten_more_than() {
+    [ "$(master_metric curvine_master_names_forgotten_total)" -gt "$1" ]
+}
+
+@test "programs on a mount notice nothing, and cached and pinned files keep their names" {
+    begin 1 --workers 2
+    mount_data
+    local a b files forgotten
+    mkdir root
+    c mount ":/data/$(directory 3)" root
+    a=$(directory 1) b=$(directory 2)
+    files=("m/$a"/*)
+    cat "${files[@]:0:50}" | cksum >first # the mount begins a catalog
+    stat -c %i "${files[@]:0:50}" >inodes
+    c pin ":/data/${files[100]#m/}"
+    exec 8<"m/$(directory 4)" # as a working directory in which nothing was used yet
+    cd "m/$b"
+    ls >"$BATS_TEST_TMPDIR/listed"
+    {
+        c free ":/data/$b/$(head -n 1 "$BATS_TEST_TMPDIR/listed")"
+        until_ok 40 files_are_at_most 200
+        [ "$(wc -c <&7)" -ge 20000 ]
+    } 7<"$(head -n 1 "$BATS_TEST_TMPDIR/listed")"
+    forgotten=$(master_metric curvine_master_names_forgotten_total)
+    c fs stat ":/data/$(directory 9999999)" # no mount has this one
+    until_ok 40 has_forgotten_more_than "$forgotten"
+    [ "$(ls "$BATS_TEST_TMPDIR/root" | wc -l) $(ls /dev/fd/8/ | wc -l)" = "1000 1000" ]
+    exec 8<&-
+    c umount "$BATS_TEST_TMPDIR/root"
+    [ -s "$(tail -n 1 "$BATS_TEST_TMPDIR/listed")" ]
+    ls | diff - "$BATS_TEST_TMPDIR/listed"
+    cd "$BATS_TEST_TMPDIR"
+    count_anew
+    stat -c %i "${files[@]:0:50}" | diff - inodes
+    c load --check --require-all ":/data/${files[100]#m/}"
+    [ "$(requests GET)" = 0 ]
+    cat "${files[@]:0:50}" | cksum | diff - first
+    [ "$(grep -cE '^(PUT|POST|DELETE) ' inventory.log)" = 0 ]
+}
+
+refuses_new() {
+    [ "$(master_metric curvine_master_refuses_new)" = 1 ]
+}
+
+@test "a full master forgets by itself, and every command that frees space works there" {
+    begin 0
+    c fs ls ":/data/$(directory 1)" ":/data/$(directory 2)" >/dev/null
+    c pin -r --include '00?-*' ":/data/$(directory 1)"
+    c fs put "$BATS_TEST_FILENAME" :/file
+    c config set master.disk_reserve_bytes=10TiB master.forget_after_ms=1h
+    until_ok 20 refuses_new
+    run -0 c free -r --names ":/data/$(directory 2)"
+    has "forgot 1000 names"
+    c unpin -r ":/data/$(directory 1)"
+    c fs rm :/file
+    c config set master.forget_after_ms=1s
+    until_ok 40 files_are_at_most 10
+    c umount :/data
+    until_ok 20 files_are_at_most 0
+}
+
+# bats test_tags=long
+@test "a master that names have filled reads new objects once it has made space" {
+    needs_root "to have a small disk"
+    mock_start inventory --samples 10000000000
+    cluster_start --capacity 64MiB
+    c local down
+    mkdir disk
+    mount -t tmpfs -o size=500M tmpfs disk
+    mv "$CLUSTER/master" disk
+    ln -s "$PWD/disk/master" "$CLUSTER/master"
+    cluster_start
+    c config set master.flush_interval_ms=500ms master.disk_reserve_bytes=16MiB
+    c mount s3://data :/data --param endpoint="$s3_endpoint" --param credentials=none --param max_staleness=never
+    mount -o remount,size=$(($(df --output=used -B 1M disk | tail -n 1) + 16 + 6))M disk
+    for n in {1..500}; do c fs ls ":/data/$(directory "$n")" >/dev/null 2>said || break; done
+    grep "No space left" said
+    c config set master.forget_after_ms=1s
+    until_ok 60 c load -r --include '000-*' ":/data/$(directory 9999999)"
+    c local down
+    umount disk
+}

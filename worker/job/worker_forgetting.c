@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A *pass* goes once through the leader's names, in *rounds*. A round takes the files that the leader offers, leaves out the cached
+ * ones, and has the leader forget the others.
+ *
+ * Any worker may have blocks of a file: its owner, a former owner, or a host with a copy. To ask each worker about each file would cost
+ * their product. So a round sorts its files, and merges them with the sorted inodes of each worker.
+ *
+ * After each request to the leader the thread rests for as long as the request took, so clients keep at least half of the leader's time.
+ */
+#include "worker/job/worker_forgetting.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "base/bound.h"
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "base/search.h"
+#include "base/thread.h"
+#include "client/rpc/client_query.h"
+#include "client/rpc/cluster_map.h"
+#include "wire/meta_flags.h"
+#include "worker/job/job_session.h"
+
+#define CALL_MS      5000 /* short, because a worker that stops waits for it */
+#define POLL_NS      (500 * NS_PER_MS)
+#define ROUND_PAGES  1024 /* that a round scans at most, also if they offer nothing */
+#define RECALL_TRIES 30   /* a recall lasts for one lease */
+#define REST_TIMES   20   /* as long as a pass took that has forgotten nothing */
+#define REST_MIN_NS  NS_PER_S
+#define REST_MAX_NS  (600 * NS_PER_S)
+
+/* Where a pass is: see MSG forget_scan. */
+struct position {
+    uint64_t directory; /* 0: it has not begun */
+    uint32_t after_n;
+    char after[UINT8_MAX];
+};
+
+struct worker_forgetting {
+    const struct worker_core *core;
+    const char *masters;
+    struct thread thread; /* starts under the lock */
+    pthread_mutex_t lock;
+    /* The thread's. */
+    struct curvine *cv;
+    struct position at;
+    uint64_t pass_ns, pass_files; /* how long this pass has taken, and what it has forgotten or recalled */
+};
+
+struct file {
+    uint64_t inode;
+    bool is_cached;
+};
+
+struct round {
+    struct worker_forgetting *f;
+    struct position at;
+    uint64_t period;    /* of its first page */
+    struct buf offered; /* rec_file_name */
+    struct buf files;   /* struct file: the same, by inode */
+    uint32_t count;
+};
+
+static void round_fini(struct round *n)
+{
+    buf_fini(&n->offered);
+    buf_fini(&n->files);
+}
+
+static int query_leader(struct worker_forgetting *f, uint16_t type, const void *message, struct buf *body)
+{
+    const uint64_t began_ns = clock_ns();
+    body->n = 0;
+    const int r = client_query(f->cv, type, message_desc(type), message, CALL_MS, body);
+    return r ?: thread_sleep(&f->thread, 2 * clock_ns() - began_ns) ? 0 : -ECANCELED;
+}
+
+/* ---- what the leader offers ---- */
+
+static int take_page(struct round *n, const struct msg_forget_scan_response *a)
+{
+    if (a->after.n > sizeof(n->at.after))
+        return -CV_BAD_MESSAGE;
+    n->period = n->period ?: a->period;
+    n->at = (struct position){a->directory, a->after.n};
+    if (a->after.n)
+        memcpy(n->at.after, a->after.p, a->after.n);
+    rec_for_each (file_name, one, &a->files) {
+        const struct file file = {one.inode};
+        const int r = rec_file_name_append(&n->offered, &one) ?: buf_append(&n->files, &file, sizeof(file));
+        if (r < 0)
+            return r;
+        n->count++;
+    }
+    return 0;
+}
+
+/* Errors: -EALREADY the leader has few enough names. */
+static int scan(struct round *n)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_forget_scan_response a;
+    for (unsigned pages = 1;; pages++) {
+        const struct msg_forget_scan m = {.directory = n->at.directory, .after = {n->at.after, n->at.after_n}};
+        int r = query_leader(n->f, MSG_forget_scan, &m, &body);
+        if (r < 0 || (r = msg_forget_scan_response_decode(body.p, body.n, &a)) < 0)
+            return r;
+        r = a.excess ? take_page(n, &a) : -EALREADY;
+        if (r < 0 || !a.directory || pages == ROUND_PAGES || n->count >= min(a.excess, bound(worker_forget_files)))
+            return r;
+    }
+}
+
+/* ---- what workers have ---- */
+
+static int compare_files(const void *a, const void *b)
+{
+    const uint64_t x = ((const struct file *)a)->inode, y = ((const struct file *)b)->inode;
+    return (x > y) - (x < y);
+}
+
+/* The index of the first file with this inode or a higher one. */
+static uint32_t place_of(const struct round *n, uint64_t inode)
+{
+    const struct file *files = (const void *)n->files.p;
+    return search_first(i, n->count, files[i].inode >= inode);
+}
+
+static int mark_cached_at(struct round *n, uint64_t worker)
+{
+    struct file *files = (void *)n->files.p;
+    struct buf body cleanup(buf_fini) = {0};
+    for (uint32_t at = 0; at < n->count;) {
+        const struct msg_held_inodes m = {.first = files[at].inode};
+        struct msg_held_inodes_response a;
+        body.n = 0;
+        int r = n->f->thread.stopping ? -ECANCELED
+                                      : client_query_worker(n->f->cv, worker, MSG_held_inodes, msg_held_inodes_desc(),
+                                                            &m, NULL, 0, CALL_MS, &body);
+        if (r < 0 || (r = msg_held_inodes_response_decode(body.p, body.n, &a)) < 0)
+            return r;
+        if (a.inodes.n < sizeof(uint64_t))
+            break;
+        for (uint32_t k = 0; k + sizeof(uint64_t) <= a.inodes.n; k += sizeof(uint64_t)) {
+            const uint64_t held = get_le64(a.inodes.p + k);
+            for (at = max(at, place_of(n, held)); at < n->count && files[at].inode == held; at++)
+                files[at].is_cached = true;
+        }
+    }
+    return 0;
+}
+
+/* A worker that is down may come back with its blocks. Errors: -CV_NO_WORKER one is down, and not yet out. */
+static int mark_cached(struct round *n)
+{
+    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    int r = cluster_map_get(n->f->cv, &map);
+    for (unsigned i = 0; r == 0 && i < map.count; i++)
+        r = map.workers[i].in && !map.workers[i].up ? -CV_NO_WORKER : 0;
+    qsort(n->files.p, n->count, sizeof(struct file), compare_files);
+    for (unsigned i = 0; r == 0 && i < map.count; i++)
+        r = map.workers[i].up ? mark_cached_at(n, map.workers[i].worker) : 0;
+    return r;
+}
+
+/* ---- forgetting ---- */
+
+struct list_of_files {
+    struct buf files; /* rec_file_name */
+    uint32_t count;
+};
+
+static void list_of_files_fini(struct list_of_files *l)
+{
+    buf_fini(&l->files);
+}
+
+/* It empties the page. If the leader first has to recall some of its files, the page joins `again`. */
+static int forget_page(struct round *n, struct list_of_files *page, struct list_of_files *again)
+{
+    const struct msg_forget m = {.period = n->period, .files = wire_list_of(&page->files, page->count)};
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_forget_response a;
+    int r = query_leader(n->f, MSG_forget, &m, &body);
+    if (r < 0 || (r = msg_forget_response_decode(body.p, body.n, &a)) < 0)
+        return r;
+    n->f->pass_files += a.forgotten + a.recalled;
+    if (a.recalled) {
+        r = buf_append(&again->files, page->files.p, page->files.n);
+        again->count += page->count;
+    }
+    page->files.n = page->count = 0;
+    return r;
+}
+
+/* Afterwards the round offers only what has to be sent again. */
+static int forget_uncached(struct round *n, uint32_t *offered_count)
+{
+    const struct file *files = (const void *)n->files.p;
+    const struct wire_list offered = wire_list_of(&n->offered, *offered_count);
+    struct list_of_files page cleanup(list_of_files_fini) = {0}, again cleanup(list_of_files_fini) = {0};
+    int r = 0;
+    rec_for_each (file_name, one, &offered) {
+        if (r < 0 || files[place_of(n, one.inode)].is_cached)
+            continue;
+        r = rec_file_name_append(&page.files, &one);
+        if (r == 0 && ++page.count == FORGET_NAMES_MAX)
+            r = forget_page(n, &page, &again);
+    }
+    if (r < 0 || (page.count && (r = forget_page(n, &page, &again)) < 0))
+        return r;
+    buf_fini(&n->offered);
+    n->offered = again.files;
+    again.files = (struct buf){0};
+    *offered_count = again.count;
+    return 0;
+}
+
+static int run_round(struct round *n)
+{
+    int r = n->f->cv ? 0 : job_session_open(n->f->masters, &n->f->cv);
+    if (r < 0 || (r = scan(n)) < 0 || !n->count || (r = mark_cached(n)) < 0)
+        return r;
+    for (uint32_t left = n->count, tries = 1; (r = forget_uncached(n, &left)) == 0 && left && tries < RECALL_TRIES;
+         tries++)
+        if (!thread_sleep(&n->f->thread, clock_ns() + tries * POLL_NS / 2))
+            return -ECANCELED;
+    return r;
+}
+
+/* ---- the thread ---- */
+
+/* Returns how long to rest. */
+static uint64_t next_round(struct worker_forgetting *f, int *last_error)
+{
+    struct round n cleanup(round_fini) = {f, f->at};
+    const uint64_t began_ns = clock_ns();
+    const int r = run_round(&n);
+    if (r == -EALREADY || r == -ECANCELED)
+        return POLL_NS;
+    if (r < 0 && r != *last_error && !f->thread.stopping)
+        log_warn(r, "find the uncached files that the masters may forget, retrying");
+    *last_error = r;
+    if (r < 0)
+        return min(max(REST_TIMES * (clock_ns() - began_ns), REST_MIN_NS), REST_MAX_NS / 10);
+    f->at = n.at;
+    f->pass_ns += clock_ns() - began_ns;
+    if (f->at.directory)
+        return 0;
+    const uint64_t rest_ns = f->pass_files ? 0 : max(REST_TIMES * f->pass_ns, REST_MIN_NS);
+    f->pass_ns = f->pass_files = 0;
+    return min(rest_ns, REST_MAX_NS);
+}
+
+static void *run(void *arg)
+{
+    struct worker_forgetting *f = arg;
+    int last_error = 0;
+    for (uint64_t rest_ns = 0; thread_sleep(&f->thread, clock_ns() + rest_ns);) {
+        const bool is_wanted = f->core->forgets && f->core->expires && f->core->registered;
+        rest_ns = is_wanted ? next_round(f, &last_error) : POLL_NS;
+        if (!is_wanted)
+            curvine_close(take(f->cv));
+    }
+    curvine_close(take(f->cv));
+    return NULL;
+}
+
+/* ---- life ---- */
+
+void worker_forgetting_set(struct worker_forgetting *f, const struct wire_list *attachments)
+{
+    int r = 0;
+    pthread_mutex_lock(&f->lock);
+    rec_for_each (attachment, a, attachments)
+        if (r == 0 && a.mode == ATTACHMENT_CACHE && !f->thread.stopping && !f->thread.running)
+            r = thread_start(&f->thread, "forgetting", run, f);
+    pthread_mutex_unlock(&f->lock);
+    if (r < 0)
+        log_error(r, "start the thread that finds the files which the masters may forget");
+}
+
+int worker_forgetting_new(const struct worker_core *core, const char *masters, struct worker_forgetting **ret)
+{
+    struct worker_forgetting *f = calloc(1, sizeof(*f));
+    if (!f)
+        return -ENOMEM;
+    f->core = core;
+    f->masters = masters;
+    pthread_mutex_init(&f->lock, NULL);
+    *ret = f;
+    return 0;
+}
+
+void worker_forgetting_stop(struct worker_forgetting *f)
+{
+    pthread_mutex_lock(&f->lock);
+    thread_stop(&f->thread);
+    pthread_mutex_unlock(&f->lock);
+    thread_join(&f->thread);
+}
+
+struct worker_forgetting *worker_forgetting_free(struct worker_forgetting *f)
+{
+    if (f)
+        pthread_mutex_destroy(&f->lock);
+    free(f);
+    return NULL;
+}
