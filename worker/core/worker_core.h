@@ -46,7 +46,7 @@ struct worker_core {
     _Atomic bool expires; /* this worker deletes expired files; any thread */
     _Atomic bool forgets; /* the masters have too many names; any thread */
     _Atomic bool
-        drops_missed; /* the master has forgotten some, or a volume has, since the last sweep began; any thread */
+        drops_missed; /* the master has forgotten some, or a volume has, since the last heartbeat; any thread */
     uint32_t checked; /* incarnation in which all that is here was asked about; background loop */
 };
 
