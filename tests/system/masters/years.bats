@@ -139,6 +139,7 @@ refuses_new() {
     c fs rm :/file
     c config set master.forget_after_ms=1s
     until_ok 40 files_are_at_most 10
+    c free -r :/data --json | jq -e '.bytes > 0' # its directories are not completely listed
     c umount :/data
     until_ok 20 files_are_at_most 0
 }
