@@ -26,6 +26,7 @@
 #include "master/import/master_import_plan.h"
 #include "master/import/master_import_seen.h"
 #include "meta/attachment/meta_changes.h"
+#include "meta/meta.h"
 #include "wire/freeze.h"
 
 #define IMPORT_BUCKETS     32768u
@@ -93,6 +94,7 @@ struct import_lookup {
     uint64_t requested_ns;
     enum meta_sought sought;
     bool known;     /* somebody has an old answer: if it is gone there, it goes here */
+    bool overtaken; /* a listing has imported names meanwhile. It may be older, and have brought this one */
     bool head_only; /* the response for the object decides whether we ask for keys below the name */
     bool alone;     /* no directory is expected beside its object */
     bool beside;    /* there is a directory of that name too */
@@ -162,6 +164,7 @@ struct master_import {
     _Atomic uint64_t written_ns;   /* nor those of writable attachments */
     _Atomic uint64_t uses[4096];   /* of expiring listings: a hash in the high half, a count in the low one */
     _Atomic uint16_t reported[64]; /* listings, by their directory's bit */
+    _Atomic uint16_t listing_counts[META_LISTING_COUNTS]; /* see master_import_listings() */
     _Atomic bool stopping;
     _Atomic uint32_t active; /* looks and listings */
     _Atomic uint64_t lookups, listings, listings_failed, names, names_skipped, waiting;

@@ -13,6 +13,7 @@
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
+#include "meta/step/meta_forget.h"
 #include "meta/step/meta_step.h"
 #include "wire/catalog.h"
 #include "wire/objects.h"
@@ -62,6 +63,8 @@ static uint32_t use_listing(struct run *u, const struct meta_inode *dir, uint64_
     if (uses && use.listing.directory)
         (void)buf_append(&u->q->catalog_uses, &use, sizeof(use)); /* or a reader waits for the listing */
     u->q->expiring.directory = 0;
+    if (uses)
+        forget_note_use(u, dir);
     return (uint32_t)(min(left_ns, fresh_max_ns(u, dir)) / NS_PER_MS);
 }
 
