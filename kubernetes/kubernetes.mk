@@ -1,6 +1,8 @@
 # The image, the chart and cv-kube. Their tests lie beside the Go code and in tests/external/kubernetes.
 IMAGE ?= curvine:$(VERSION)
 DEBS  ?=
+# Of the image, if it is not this machine's: amd64 or arm64.
+IMAGE_ARCH ?=
 kube  := $(CURDIR)/build/kubernetes
 go    := cd kubernetes && CGO_ENABLED=0 GOFLAGS="$$(go env GOFLAGS) -trimpath"
 
@@ -10,11 +12,11 @@ go-deps:
 	@cd kubernetes && go list -m > /dev/null || { echo "this needs Go 1.26 or later, which most distributions lack" >&2; exit 1; }
 
 cv-kube: go-deps ## the CSI driver and the helpers of the chart, into build/kubernetes
-	$(Q)$(go) go build -ldflags '-s -w -X main.version=$(VERSION)' -o $(kube)/cv-kube ./cmd/cv-kube
+	$(Q)$(go) GOARCH=$(IMAGE_ARCH) go build -ldflags '-s -w -X main.version=$(VERSION)' -o $(kube)$(IMAGE_ARCH:%=/%)/cv-kube ./cmd/cv-kube
 
-image: cv-kube ## the image for all pods; as root (IMAGE=NAME:TAG; DEBS=DIR: of these packages for Debian 12, as any user)
-	$(if $(DEBS),,packaging/deps.sh lab && packaging/deb/build.sh bookworm)
-	kubernetes/build-image $(IMAGE) $(or $(DEBS),build/deb-bookworm) $(kube)/cv-kube \
+image: cv-kube ## the image for all pods; as root (IMAGE=NAME:TAG; IMAGE_ARCH=arm64; DEBS=DIR: of these packages for Debian 12, as any user)
+	$(if $(DEBS),,packaging/deps.sh lab && packaging/deb/build.sh bookworm $(IMAGE_ARCH))
+	kubernetes/build-image $(IMAGE) $(or $(DEBS),build/deb-bookworm$(IMAGE_ARCH:%=-%)) $(kube)$(IMAGE_ARCH:%=/%)/cv-kube \
 	    $(BASE_IMAGE:%=--build-arg BASE=%)
 
 kubernetes-check: go-deps ## install what is needed, and run the CSI sanity suite, our tests of driver and chart, and the linters
@@ -36,6 +38,7 @@ lint-kubernetes: go-deps ## helm lint, go vet and golangci-lint find nothing
 kubernetes: cv-kube ## start a real Kubernetes, and type docs/operating/kubernetes.md there; as root (DEBS=DIR: with these packages)
 	packaging/deps.sh kubernetes
 	tests/external/kubernetes/run cluster $(DEBS)
+	tests/external/kubernetes/run clouds $(DEBS)
 
 kubernetes-nodes: cv-kube ## the same with three nodes and TLS, which are replaced, change disks and lose their masters
 	packaging/deps.sh kubernetes

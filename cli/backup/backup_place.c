@@ -15,6 +15,7 @@
 #include "auth/auth_key.h"
 #include "base/error.h"
 #include "cli/mount/store_keys.h"
+#include "ufs/clouds/host_settings.h"
 #include "cli/rpc/backup_plan.h"
 
 void backup_place_fini(struct backup_place *p)
@@ -94,12 +95,38 @@ char *backup_place_path(const struct backup_place *p, const char *name, char out
     return join(p->where, name, out);
 }
 
+/* A schedule stores no identity, because the leader's process finds its own here. */
+static int add_host_settings(const struct backup_place *p, struct buf *texts, struct wire_list *ret)
+{
+    struct attachment_params given cleanup(attachment_params_fini) = {0};
+    struct ufs_param params[ATTACHMENT_PARAMS_MAX];
+    struct host_settings host;
+    char name[64], value[512]; /* the search needs no long value whole */
+    int r = buf_append(texts, p->params.p, p->params.bytes);
+    rec_for_each (attachment_param, e, &p->params) {
+        snprintf(name, sizeof(name), TEXT_FMT, TEXT_ARG(e.name));
+        snprintf(value, sizeof(value), TEXT_FMT, TEXT_ARG(e.value));
+        r = r ?: attachment_params_offer(&given, name, value, "");
+    }
+    explicit_bzero(value, sizeof(value));
+    for (uint32_t i = 0; i < given.n; i++)
+        params[i] = (struct ufs_param){given.name[i], given.value[i]};
+    host_settings_find(p->where, params, given.n, &host);
+    for (unsigned i = 0; r == 0 && i < host.count; i++)
+        r = rec_attachment_param_append(
+            texts, &(struct rec_attachment_param){text_of(host.params[i].name), text_of(host.params[i].value)});
+    *ret = wire_list_of(texts, p->params.count + host.count);
+    return r;
+}
+
 static int open_store(struct backup_place *p)
 {
+    struct buf texts cleanup(auth_buf_wipe) = {0};
+    struct rec_job_end end = {text_of(p->where)};
     if (p->store.to.ufs)
         return 0;
     job_ends_close(&p->store);
-    return job_ends_open_store(&p->store, &(struct rec_job_end){text_of(p->where), p->params}, p->why);
+    return add_host_settings(p, &texts, &end.params) ?: job_ends_open_store(&p->store, &end, p->why);
 }
 
 static int list_store(struct backup_place *p, const char *prefix, int (*each)(const struct ufs_entry *e, void *arg),

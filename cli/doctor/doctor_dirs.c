@@ -112,15 +112,16 @@ static void check_space(struct doctor *d, const struct doctor_dir *dir, const st
     const struct config *config;
     const char *key = strcmp(dir->section, "worker") == 0 ? "reserve_bytes" : "disk_reserve_bytes";
     const uint64_t *reserve = cli_config(d->cli, &config) == 0 ? doctor_option(config, dir->section, key) : NULL;
-    uint64_t space = (uint64_t)fs->f_bavail * fs->f_frsize;
+    const uint64_t space = (uint64_t)fs->f_bavail * fs->f_frsize;
+    const uint64_t wanted = reserve ? option_space_bytes(*reserve, (uint64_t)fs->f_blocks * fs->f_frsize) : 0;
     char action[4400];
     if (fs->f_flag & ST_RDONLY) {
         snprintf(action, sizeof(action), "see dmesg, then mount -o remount,rw %s", SHELL(dir->mount.point));
         doctor_say(d, DOCTOR_WRONG, action, "%s is on a read-only file system", dir->path);
-    } else if (reserve && space < *reserve) {
+    } else if (space < wanted) {
         snprintf(action, sizeof(action), "make room on %s, or lower %s.%s", dir->mount.point, dir->section, key);
         doctor_say(d, DOCTOR_WRONG, action, "%s: %" PRIu64 " MiB are free, %s keeps %" PRIu64 " in reserve", dir->path,
-                   space >> 20, dir->program, *reserve >> 20);
+                   space >> 20, dir->program, wanted >> 20);
     } else if (fs->f_files && !fs->f_favail) {
         snprintf(action, sizeof(action), "delete files on %s", dir->mount.point);
         doctor_say(d, DOCTOR_WRONG, action, "%s: its file system takes no more files (df -i)", dir->path);

@@ -6,11 +6,13 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/doctor/doctor.h"
 #include "cli/daemons/host.h"
+#include "cli/release.h"
 #include "rpc/rpc_probe.h"
 
 #define SLOW_US  50000 /* a journal's heartbeat */
@@ -269,6 +271,21 @@ static void check_rdma(struct doctor *d, const struct node *host)
         doctor_say(d, DOCTOR_OK, NULL, "RDMA works between this host and %u of %u workers", good, count);
 }
 
+/* Only Kubernetes knows the zones of hosts, and only the controller's pod may ask it. */
+static void check_zones(struct doctor *d)
+{
+    char zones[400] = "";
+    if (!release_find(d->cli, NULL))
+        return;
+    FILE *out = popen("cv-kube zones worker 2> /dev/null", "re"); /* NOLINT(cert-env33-c): fixed words */
+    if (out && fgets(zones, sizeof(zones), out))
+        doctor_say(d, DOCTOR_WARNING, "see \"Zones\" in docs/operating/kubernetes.md",
+                   "the workers span the zones %.*s: most reads cross zones, which AWS bills with $0.02 for each GB",
+                   (int)strcspn(zones, "\n"), zones);
+    if (out)
+        pclose(out);
+}
+
 void doctor_check_network(struct doctor *d)
 {
     struct cluster_survey l cleanup(cluster_survey_end) = {0};
@@ -288,6 +305,7 @@ void doctor_check_network(struct doctor *d)
         doctor_say(d, DOCTOR_OK, NULL, "%" PRIu32 " paths work: round trips up to %.2f ms, MTU %" PRIu32 " or more",
                    net.paths, net.slowest_us / 1000.0, net.least_mtu);
     check_rdma(d, net.nodes);
+    check_zones(d);
     if (!l.view.leader)
         doctor_say(d, DOCTOR_WARNING, "cv cluster status", "workers not checked: only a leader knows them");
 }

@@ -87,6 +87,7 @@ static int query_leader(struct cli *cli, struct curvine *cv, const struct attach
         .mode = a->mode,
         .flags = a->flags,
         .ack_mode = a->ack_mode,
+        .takes_host_settings = !a->only_given,
     };
     struct curvine_text name = {0};
     int r = curvine_resolve_parent(cv, a->path, &m.parent, &name);

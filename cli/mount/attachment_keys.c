@@ -86,16 +86,15 @@ static int take_endpoint(struct attachment_params *p, const struct aws_profile *
 }
 
 /* Keys that were given by --param are for another service than the profile's, unless AWS is meant. */
-static int take_place(struct attachment_params *p, const struct aws_profile *a, bool keys_given, char *why, size_t size)
+static int take_place(struct attachment_params *p, const struct aws_profile *a, bool keys_given)
 {
-    const char *style = a->value[AWS_SETTING_ADDRESSING], *fips = environment("AWS_USE_FIPS_ENDPOINT");
+    const char *style = a->value[AWS_SETTING_ADDRESSING];
+    char variant[200];
     int r = take_endpoint(p, keys_given ? NULL : a);
-    if (r == 0 && !has(p, "endpoint") && aws_is_true(fips ? fips : a->value[AWS_SETTING_FIPS])) {
-        snprintf(why, size, "use_fips_endpoint is set: give that address with --param endpoint=URL");
-        return -EINVAL;
-    }
     if (r == 0 && (!keys_given || !has(p, "endpoint")))
         r = take_setting(p, "region", a->value[AWS_SETTING_REGION], p->profile);
+    if (r == 0 && aws_profile_url(a, "s3", attachment_params_value(p, "region") ?: "", variant, sizeof(variant)))
+        r = take_setting(p, "endpoint", variant, "AWS's FIPS and dual-stack settings");
     if (r == 0 && !keys_given && style && strcmp(style, "virtual") == 0)
         r = take_setting(p, "addressing", style, p->profile);
     return r;
@@ -115,7 +114,7 @@ static int read_profile(struct attachment_params *p, const char *named, bool key
     snprintf(p->ca_file, sizeof(p->ca_file), "%s", a.value[AWS_SETTING_CA_FILE] ?: "");
     if (!has_keys(p))
         r = take_keys(p, &a, named, why, size);
-    return r < 0 ? r : take_place(p, &a, keys_given, why, size);
+    return r < 0 ? r : take_place(p, &a, keys_given);
 }
 
 int attachment_keys_find(struct attachment_params *p, char *why, size_t size)

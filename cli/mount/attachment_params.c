@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/cleanup.h"
+#include "ufs/clouds/host_settings.h"
 #include "base/printable.h"
 #include "conf/nearest.h"
 #include "ufs/ufs_write.h"
@@ -61,10 +62,8 @@ static bool has(const struct attachment_params *p, struct text name)
 
 bool attachment_params_have_keys(const struct attachment_params *p)
 {
-    static const char *const names[] = {"access_key", "credentials",       "credentials_json", "account_key",
-                                        "sas_token",  "connection_string", "client_secret",    "delegation_token"};
-    for (size_t i = 0; i < array_size(names); i++)
-        if (has(p, text_of(names[i])))
+    for (uint32_t i = 0; i < p->n; i++)
+        if (ufs_param_is_credential(p->name[i]))
             return true;
     return false;
 }
@@ -187,10 +186,9 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
         return -EINVAL;
     }
     if (store_prices_set(&(struct store_prices){0}, name, text_of(equals + 1)) < 0) {
-        snprintf(
-            why, size,
-            "%s: expected the like of prices=read:0.0004,write:0.005,download:0.09 or budget=49.50; see cv help cost",
-            setting);
+        snprintf(why, size,
+                 "%s: expected the like of prices=read:0.0004,write:0.005,download:0 or budget=49.50; see cv help cost",
+                 setting);
         return -EINVAL;
     }
     if (equals[1] && attachment_replicas_set(&(struct attachment_replicas){0}, name, text_of(equals + 1)) < 0) {

@@ -264,6 +264,7 @@ static int fill_attachment(struct cli *cli, struct wish *w, struct attachment *a
     a->mode_given = w->mode_given;
     a->ack_given = w->ack_given;
     a->flags = w->check ? ATTACHMENT_CHECK : 0;
+    a->only_given = cli_flag(cli, "no-daemon-identity");
     if (w->mode == ATTACHMENT_SCRATCH) {
         if (w->uri)
             return cli_usage(cli, "--mode scratch has no bucket: leave out %s", w->uri);

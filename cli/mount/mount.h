@@ -22,6 +22,7 @@ struct attachment {
     bool may_be_there; /* the path was not said: the same URI attached there already is what was meant */
     bool mode_given, ack_given;
     bool is_for_freeze;
+    bool only_given; /* the leader adds no identity, region or endpoint of its own */
     struct attachment_params params;
 };
 

@@ -4,8 +4,13 @@ image:
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
+  # Pods run only on Linux nodes with these processors. If nodes differ, build the image for both, or name only its own.
+  architectures: [amd64, arm64]
 
 clusterDomain: cluster.local
+
+# Keeps all pods in this zone, such as eu-west-1a, since clouds bill the traffic between zones. Choose it when you install.
+zone: ""
 
 # On each node, the release has a directory below this one for its sockets and its mount.
 hostDir: /var/lib/curvine-kubernetes
@@ -47,6 +52,8 @@ config:
 stores:
   serviceAccountAnnotations: {}
   podLabels: {}
+  # aws, google or azure: they may ask that cloud's metadata service for the identity of their node, or on GKE of their pod.
+  metadataService: ""
   # As in a container and a pod.
   env: []
   envFrom: []
@@ -85,6 +92,9 @@ workers:
   # Add its replacement in an earlier upgrade.
   tiers:
     - {tier: SSD, path: /var/lib/curvine-kubernetes, size: 20GiB}
+  # For the worker, if a tier lies below /var and "config" does not set it. A kubelet evicts pods below 15 % of free space.
+  onRootDisk:
+    reserve_bytes: 20%
   # A drain waits until the node's written data is elsewhere. Autoscalers do not remove such nodes by themselves.
   holdNodes: true
   # For spot nodes and instance storage: a worker that has gone with only cached data is forgotten without an alarm.

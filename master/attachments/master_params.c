@@ -79,18 +79,11 @@ void master_params_guard_tokens(struct master_ufs_check *c, const struct wire_li
 
 void master_params_fix_commit(struct master_ufs_check *c, struct wire_list *params)
 {
-    const struct rec_attachment_param found = {TEXT(ATTACHMENT_COMMIT), text_of(c->op.entry.identity.etag)};
-    if (c->result < 0 || !c->is_new || !has_scheme(c, "hf:") || !found.value.n ||
-        find(params, ATTACHMENT_COMMIT, NULL, 0))
-        return;
-    const uint32_t count = params->count + 1;
+    const char *commit = c->op.entry.identity.etag;
     const size_t n = strlen(c->message);
-    c->result = c->amended.n ? 0 : buf_append(&c->amended, params->p, params->bytes);
-    c->result = c->result ?: rec_attachment_param_append(&c->amended, &found);
-    if (c->result < 0)
-        return;
-    *params = wire_list_of(&c->amended, count);
-    snprintf(c->message + n, sizeof(c->message) - n, "%sit stays at commit %s", n ? "; " : "", found.value.p);
+    if (c->result == 0 && c->is_new && has_scheme(c, "hf:") &&
+        master_ufs_check_add(c, params, ATTACHMENT_COMMIT, commit))
+        snprintf(c->message + n, sizeof(c->message) - n, "%sit stays at commit %s", n ? "; " : "", commit);
 }
 
 static void guard_commit(struct master_ufs_check *c, const struct wire_list *before)

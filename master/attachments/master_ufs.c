@@ -215,7 +215,7 @@ static int copy_params(const struct wire_list *list, struct ufs_param **ret, uns
 {
     if (list->count > PARAMS_MAX)
         return -EINVAL;
-    struct ufs_param *p = calloc(list->count + 1, sizeof(*p));
+    struct ufs_param *p = calloc(list->count + HOST_SETTINGS_MAX, sizeof(*p));
     int r = p ? 0 : -ENOMEM;
     *ret = p;
     *count = 0;
@@ -284,9 +284,32 @@ __attribute__((format(printf, 2, 3))) static void add_remark(struct master_ufs_c
     va_end(args);
 }
 
+static void check_open(struct master_ufs_check *c);
+
+/* A public bucket may refuse the leader's identity, and lie elsewhere than the leader's endpoint. */
+static void retry_as_given(struct master_ufs_check *c, int result)
+{
+    c->host_result = result;
+    add_remark(c, "this used the leader's environment");
+    memcpy(c->host_message, c->message, sizeof(c->host_message));
+    c->host.count = 0;
+    if (c->ufs)
+        close_ufs(c->u, c->ufs);
+    c->ufs = NULL;
+    check_open(c);
+}
+
 static void check_end(struct master_ufs_check *c, int result)
 {
     struct master_ufs *u = c->u;
+    if (result < 0 && c->host.count && !u->refusing)
+        return retry_as_given(c, result);
+    if (result < 0 && c->host_result && !u->refusing) {
+        result = c->host_result;
+        memcpy(c->message, c->host_message, sizeof(c->message));
+    }
+    for (unsigned i = 0; result == 0 && i < c->host.count; i++)
+        add_remark(c, "%s=%s comes from the leader's environment", c->host.params[i].name, c->host.params[i].value);
     c->result = result;
     c->is_cluster = c->ufs && ufs_is_cluster(c->ufs);
     if (result == 0 && !c->freeze && *ufs_variables(c->ufs))
@@ -333,17 +356,30 @@ static void probe_done(struct ufs_op *op)
               uploads_counted);
 }
 
-void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params)
+bool master_ufs_check_add(struct master_ufs_check *c, struct wire_list *params, const char *name, const char *value)
 {
-    struct rec_attachment_param found = {TEXT("conditions"), text_of(c->conditions)};
-    if (c->is_new && c->is_cluster && !c->writes) /* else its private files would be public here */
-        found = (struct rec_attachment_param){TEXT("attributes"), TEXT("metadata")};
+    const struct rec_attachment_param found = {text_of(name), text_of(value)};
     rec_for_each (attachment_param, given, params)
         if (text_equal(given.name, found.name))
-            return;
-    if (found.value.n && buf_append(&c->amended, params->p, params->bytes) == 0 &&
-        rec_attachment_param_append(&c->amended, &found) == 0)
+            return false;
+    if (!found.value.n)
+        return false;
+    int r = c->amended.n ? 0 : buf_append(&c->amended, params->p, params->bytes);
+    r = r ?: rec_attachment_param_append(&c->amended, &found);
+    if (r == 0)
         *params = wire_list_of(&c->amended, params->count + 1);
+    c->result = r ?: c->result;
+    return r == 0;
+}
+
+void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params)
+{
+    for (unsigned i = 0; i < c->host.count; i++)
+        master_ufs_check_add(c, params, c->host.params[i].name, c->host.params[i].value);
+    if (c->is_new && c->is_cluster && !c->writes) /* else its private files would be public here */
+        master_ufs_check_add(c, params, "attributes", "metadata");
+    else
+        master_ufs_check_add(c, params, "conditions", c->conditions);
 }
 
 static void check_done(struct ufs_op *op)
@@ -361,18 +397,25 @@ static void check_done(struct ufs_op *op)
     ufs_write(c->ufs, op, &(struct ufs_write){.kind = UFS_WRITE_PROBE}, probe_done);
 }
 
+static void check_open(struct master_ufs_check *c)
+{
+    memcpy(c->params + c->count, c->host.params, c->host.count * sizeof(*c->params));
+    int r = ufs_open(c->u->loop, c->uri, c->params, c->count + c->host.count, &c->ufs, c->message, sizeof(c->message));
+    if (r < 0)
+        return check_end(c, r);
+    c->op = (struct ufs_op){.deadline_ns = c->deadline_ns ?: clock_ns() + CHECK_NS};
+    ufs_check(c->ufs, &c->op, check_done);
+}
+
 static void check_run(struct loop_job *job)
 {
     struct master_ufs_check *c = container_of(job, struct master_ufs_check, job);
-    struct master_ufs *u = c->u;
-    list_push_back(&u->checks, &c->link);
-    if (u->refusing)
+    list_push_back(&c->u->checks, &c->link);
+    if (c->u->refusing)
         return check_end(c, -CV_STOPPING);
-    int r = ufs_open(u->loop, c->uri, c->params, c->count, &c->ufs, c->message, sizeof(c->message));
-    if (r < 0)
-        return check_end(c, r);
-    c->op.deadline_ns = c->deadline_ns ?: clock_ns() + CHECK_NS;
-    ufs_check(c->ufs, &c->op, check_done);
+    if (c->takes_host_settings)
+        host_settings_find(c->uri, c->params, c->count, &c->host);
+    check_open(c);
 }
 
 void master_ufs_check(struct master_ufs *u, struct master_ufs_check *c)

@@ -16,6 +16,7 @@
 
 #include "base/cleanup.h"
 #include "io/loop.h"
+#include "ufs/clouds/host_settings.h"
 #include "ufs/ufs.h"
 #include "wire/message.h"
 
@@ -41,6 +42,7 @@ struct master_ufs_check {
     int result;
     char message[800];
     bool is_new;                              /* input: nothing is attached yet */
+    bool takes_host_settings;                 /* input: try first with the settings of the leader's environment */
     struct rec_freeze *freeze;                /* that is to begin, or NULL: the check sets its versions and its time */
     uint64_t deadline_ns;                     /* of a freeze; 0: a mistyped endpoint shall be reported within seconds */
     void (*done)(struct master_ufs_check *c); /* on the thread ufs; c is the caller's again, free with _free */
@@ -58,6 +60,9 @@ struct master_ufs_check {
     bool writes, is_cluster;
     unsigned open_uploads;
     char conditions[64];
+    struct host_settings host; /* follow params */
+    int host_result;           /* not 0: the store has refused these settings, with host_message */
+    char host_message[800];
     struct buf amended;
     /* master_versions.c */
     void (*versions_done)(struct master_ufs_check *c, int result);
@@ -78,6 +83,8 @@ void master_ufs_check(struct master_ufs *u, struct master_ufs_check *c);
 
 /* Afterwards: add what the check found out to the parameters, which then borrow from c. */
 void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params);
+/* Add one parameter in that way, unless it is there. Returns whether it was added. A failure sets c->result. */
+bool master_ufs_check_add(struct master_ufs_check *c, struct wire_list *params, const char *name, const char *value);
 
 /* --- attachments, on the thread ufs --- */
 

@@ -459,6 +459,7 @@ static int preflight(struct net_request *q)
     q->check->done = check_done;
     q->check->arg = q;
     q->check->is_new = q->op == MASTER_OP_attachment_add;
+    q->check->takes_host_settings = q->check->is_new && m->takes_host_settings && !q->base.meta.rights.confined;
     if (!q->check->is_new && q->base.meta.message.attachment_update.freezes) {
         q->check->freeze = &q->base.meta.message.attachment_update.freeze;
         q->check->deadline_ns = store_deadline_ns(q);

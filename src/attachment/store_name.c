@@ -20,15 +20,11 @@ static const struct cloud {
     /* How the service's label in a host begins. NULL: the first label is an account, with its own names of buckets. */
     const char *service;
 } clouds[] = {
-    {"r2", ".r2.cloudflarestorage.com"},
-    {"s3", ".amazonaws.com", "s3"},
-    {"s3", ".amazonaws.com.cn", "s3"},
-    {"gs", ".googleapis.com", "storage"},
-    {"oss", ".aliyuncs.com", "oss-"},
-    {"cos", ".myqcloud.com", "cos"},
-    {"az", "." AZURE_DOMAIN},
-    {"az", ".core.chinacloudapi.cn"},
-    {"az", ".core.usgovcloudapi.net"},
+    {"r2", ".r2.cloudflarestorage.com"},  {"s3", ".amazonaws.com", "s3"},
+    {"s3", ".amazonaws.com.cn", "s3"},    {"s3", ".amazonaws.eu", "s3"},
+    {"gs", ".googleapis.com", "storage"}, {"oss", ".aliyuncs.com", "oss-"},
+    {"cos", ".myqcloud.com", "cos"},      {"az", "." AZURE_DOMAIN},
+    {"az", ".core.chinacloudapi.cn"},     {"az", ".core.usgovcloudapi.net"},
 };
 
 /* How the regions of Amazon's other partitions begin (partitions.json of botocore). */

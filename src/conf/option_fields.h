@@ -4,6 +4,7 @@
 #define OPTION_FIELD_u32       uint32_t
 #define OPTION_FIELD_u64       uint64_t
 #define OPTION_FIELD_size      uint64_t
+#define OPTION_FIELD_space     uint64_t
 #define OPTION_FIELD_duration  uint64_t
 #define OPTION_FIELD_text      char *
 #define OPTION_FIELD_list      struct option_list
@@ -27,6 +28,7 @@
 #undef OPTION_FIELD_u32
 #undef OPTION_FIELD_u64
 #undef OPTION_FIELD_size
+#undef OPTION_FIELD_space
 #undef OPTION_FIELD_duration
 #undef OPTION_FIELD_text
 #undef OPTION_FIELD_list

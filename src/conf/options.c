@@ -154,12 +154,22 @@ static int parse_u64(const char *s, uint64_t *ret)
     return 0;
 }
 
+static int parse_space(const char *s, uint64_t *ret)
+{
+    char *end;
+    const unsigned long percent = strtoul(s, &end, 10);
+    if (!isdigit((unsigned char)*s) || strcmp(end + (*end == ' '), "%") != 0)
+        return parse_size(s, ret) < 0 || *ret & OPTION_PERCENT ? -EINVAL : 0;
+    *ret = percent ? OPTION_PERCENT | percent : 0;
+    return percent <= 50 ? 0 : -EINVAL;
+}
+
 /* Without the range. */
 static int parse_number(const struct option_def *o, const char *s, uint64_t *ret)
 {
     switch (o->type) {
     case OPTION_BOOL: return parse_bool(s, ret);
-    case OPTION_SIZE: return parse_size(s, ret);
+    case OPTION_SIZE: return o->form == OPTION_SPACE ? parse_space(s, ret) : parse_size(s, ret);
     case OPTION_DURATION: return parse_duration_ms(s, ret);
     case OPTION_ENUM: return parse_choice(o, s, ret);
     default: return parse_u64(s, ret);
@@ -187,7 +197,7 @@ static bool in_bounds(const struct option_def *o, uint64_t value)
 {
     uint64_t low, high;
     bounds(o, &low, &high);
-    return value >= low && value <= high;
+    return (value >= low && value <= high) || (o->form == OPTION_SPACE && value & OPTION_PERCENT);
 }
 
 /* Texts are one line of what YAML can hold in quotes: UTF-8 without control characters (also those from U+0080), line
@@ -374,6 +384,8 @@ static int format_number(const struct option_def *o, uint64_t value, struct buf 
     char name[OPTION_WRITTEN_MAX];
     const char *at = o->choices;
 
+    if (o->form == OPTION_SPACE && value & OPTION_PERCENT)
+        return buf_printf(out, "%" PRIu64 "%%", (uint64_t)(value & ~OPTION_PERCENT));
     switch (o->type) {
     case OPTION_BOOL: return buf_printf(out, "%s", value ? "true" : "false");
     case OPTION_SIZE: return format_in_units(out, value, bytes, bytes_names, array_size(bytes));
@@ -437,6 +449,7 @@ int option_allowed(const struct option_def *o, struct buf *out)
         [OPTION_HOST] = "an address or a name of this host, without a port, such as 0.0.0.0",
         [OPTION_ADDRESS] = "an address such as node1:8995",
         [OPTION_PATH] = "a path such as /srv/curvine",
+        [OPTION_SPACE] = "a percentage up to 50%, or a size such as 10GiB",
     };
     const char *example = o->form ? forms[o->form] : types[o->type].example;
     int r = o->form && o->type == OPTION_LIST ? buf_printf(out, "a list, each %s", example)
@@ -472,6 +485,8 @@ int option_allowed(const struct option_def *o, struct buf *out)
 
 int option_format_json(const struct option_def *o, const void *options, struct buf *out)
 {
+    if (o->form == OPTION_SPACE && load(o, options) & OPTION_PERCENT)
+        return buf_printf(out, "\"%" PRIu64 "%%\"", (uint64_t)(load(o, options) & ~OPTION_PERCENT));
     if (o->type == OPTION_BOOL)
         return format_number(o, load(o, options), out);
     if (o->type == OPTION_ENUM) {

@@ -8,7 +8,7 @@
  *     OPT_ENUM(ack_mode, enum ack_mode, ACK_QUORUM, (ACK_QUORUM, ACK_LOCAL), "when ...")       written quorum, local
  *
  *     name      key in the file and field of the struct; unit last (_ms, _bytes, _max)
- *     type      bool | u32 | u64 | size (bytes) | duration (ms) | text | list (of text); and text of a certain form:
+ *     type      bool | u32 | u64 | size (bytes) | space (a size or a percentage) | duration (ms) | text | list (of text); and text of a certain form:
  *               host (to listen on, without a port) | address (host:port or unix:/path; the port may be left out) | addresses
  *               (a list of them) | path
  *     default, low, high   as people write them: 3s, 64MiB, 100, true, "text", "a, b". For text low and high bound the
@@ -45,12 +45,22 @@ enum option_type {
     OPTION_ENUM,     /* an enum, 4 bytes */
 };
 
+/* A value of the type space with this bit is a percentage, 1 to 50. */
+#define OPTION_PERCENT (1ull << 63)
+
+/* The bytes that a value of the type space means on a file system of this size. */
+static inline uint64_t option_space_bytes(uint64_t space, uint64_t total_bytes)
+{
+    return space & OPTION_PERCENT ? total_bytes / 100 * (space & ~OPTION_PERCENT) : space;
+}
+
 /* What a text, or each of a list, has to look like. */
 enum option_form {
     OPTION_ANY,
     OPTION_HOST,    /* stored without the brackets of "[::1]" */
     OPTION_ADDRESS, /* base/address.h */
     OPTION_PATH,
+    OPTION_SPACE, /* of a size: it may be a percentage */
 };
 
 struct option_list {

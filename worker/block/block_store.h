@@ -92,11 +92,12 @@ struct block_store_options {
     struct block_generations *generations; /* borrowed; NULL: a table of its own */
     struct block_curve *curve;             /* borrowed; it gets a sample of the reads. May be NULL */
     uint64_t reserve_bytes;                /* clean data gives way, so that the file system keeps so much free */
-    uint64_t memory_bytes;                 /* for the state of what is used; 0: BLOCK_MEMORY_BYTES */
-    uint64_t index_cache_bytes;            /* RocksDB's block cache; 0: 64 MiB */
-    uint32_t files_max;                    /* descriptors kept open; 0: 32,768, within DESCRIPTORS_CACHE_FILES */
-    uint32_t segment_bytes;                /* 0: 1/128 of the capacity, within 1 and 64 MiB */
-    uint32_t calm_max; /* calls of block_store_maintain() without a write before a block is sealed; 0: 30 */
+    uint32_t reserve_percent;   /* the same, as a part of the file system; written data may take only a quarter of it */
+    uint64_t memory_bytes;      /* for the state of what is used; 0: BLOCK_MEMORY_BYTES */
+    uint64_t index_cache_bytes; /* RocksDB's block cache; 0: 64 MiB */
+    uint32_t files_max;         /* descriptors kept open; 0: 32,768, within DESCRIPTORS_CACHE_FILES */
+    uint32_t segment_bytes;     /* 0: 1/128 of the capacity, within 1 and 64 MiB */
+    uint32_t calm_max;          /* calls of block_store_maintain() without a write before a block is sealed; 0: 30 */
     /* May a client still have a descriptor of this file? Any thread that loads a file asks. NULL: yes. */
     bool (*is_held)(void *arg, uint64_t file_id);
     void *arg;

@@ -51,7 +51,8 @@ static uint64_t default_capacity(const char *path, uint64_t reserve)
     struct statvfs v;
     if (statvfs(path, &v) < 0)
         return WORKER_CAPACITY_MIN;
-    uint64_t total = (uint64_t)v.f_blocks * v.f_frsize / 100 * 95;
+    const uint64_t total = (uint64_t)v.f_blocks * v.f_frsize / 100 * 95;
+    reserve = option_space_bytes(reserve, (uint64_t)v.f_blocks * v.f_frsize);
     return total > reserve + WORKER_CAPACITY_MIN ? total - reserve : max(total / 2, WORKER_CAPACITY_MIN);
 }
 

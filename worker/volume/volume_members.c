@@ -231,13 +231,15 @@ static int open_store(struct volume *vol)
         vol->dir = (struct worker_dir){0};
     snprintf(vol->dir.path, sizeof(vol->dir.path), "%s", vol->path);
     vol->size = worker_dir_capacity(&vol->dir, v->o.options);
+    const uint64_t reserve = vol->tier == TIER_MEM ? 0 : v->o.options->reserve_bytes;
     struct block_store_options o = {
         .dirs = {{vol->path, vol->size}},
         .dir_count = 1,
         .worker_id = v->identity.worker_id,
         .generations = v->generations,
         .curve = v->curve,
-        .reserve_bytes = vol->tier == TIER_MEM ? 0 : v->o.options->reserve_bytes,
+        .reserve_bytes = reserve & OPTION_PERCENT ? 0 : reserve,
+        .reserve_percent = reserve & OPTION_PERCENT ? (uint32_t)reserve : 0,
         .memory_bytes = worker_dir_state_bytes(vol->size, count_named(v), v->o.options),
         .index_cache_bytes = v->o.options->index_cache_bytes,
         .is_held = v->o.is_held,

@@ -82,22 +82,57 @@ labels: {{- include "curvine.selector" . | nindent 2 }}
   {{- end }}
 annotations:
   checksum/config: {{ include "curvine.config" (first .) | sha256sum }}
+  {{- /* A cloud gives a pod its account's identity only when the pod starts. */}}
+  {{- with and (has (last .) (list "master" "worker")) ((first .).Values.stores).serviceAccountAnnotations }}
+  checksum/identity: {{ toJson . | sha256sum }}
+  {{- end }}
   {{- $section := get (dict "master" "masters" "worker" "workers" "mount" "nodes" "driver" "nodes") (last .) | default (last .) }}
   {{- with (index (first .).Values $section).podAnnotations }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- end }}
 
-{{/* What all pods have. Takes (list $ VALUES-OF-THE-COMPONENT). */}}
+{{/* The affinity of a component, narrowed to the nodes on which the image runs, and to the zone. Takes (list $ AFFINITY). */}}
+{{- define "curvine.affinity" -}}
+{{- $values := (first .).Values -}}
+{{- $ours := list
+  (dict "key" "kubernetes.io/os" "operator" "In" "values" (list "linux"))
+  (dict "key" "eks.amazonaws.com/compute-type" "operator" "NotIn" "values" (list "fargate"))
+  (dict "key" "type" "operator" "NotIn" "values" (list "virtual-kubelet")) -}}
+{{- with $values.image.architectures }}{{ $ours = append $ours (dict "key" "kubernetes.io/arch" "operator" "In" "values" .) }}{{ end -}}
+{{- with $values.zone }}{{ $ours = append $ours (dict "key" "topology.kubernetes.io/zone" "operator" "In" "values" (list .)) }}{{ end -}}
+{{- $affinity := deepCopy (last . | default dict) -}}
+{{- $node := $affinity.nodeAffinity | default dict -}}
+{{- $terms := ($node.requiredDuringSchedulingIgnoredDuringExecution).nodeSelectorTerms | default (list dict) -}}
+{{- range $terms }}{{ $_ := set . "matchExpressions" (concat (.matchExpressions | default list) $ours) }}{{ end -}}
+{{- $_ := set $node "requiredDuringSchedulingIgnoredDuringExecution" (dict "nodeSelectorTerms" $terms) -}}
+{{- set $affinity "nodeAffinity" $node | toJson -}}
+{{- end }}
+
+{{/* What all pods have. Takes (list $ VALUES-OF-THE-COMPONENT). A pod with "onNamedNode" gets its node from cv-kube. */}}
 {{- define "curvine.pod" -}}
 enableServiceLinks: false
 {{- with (first .).Values.image.pullSecrets }}
 imagePullSecrets: {{ toJson . }}
 {{- end }}
-{{- range $field, $value := pick (last .) "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+{{- range $field, $value := pick (last .) "nodeSelector" "tolerations" "priorityClassName" }}
 {{- if $value }}
 {{ $field }}: {{ toJson $value }}
 {{- end }}
+{{- end }}
+{{- if not (last .).onNamedNode }}
+affinity: {{ include "curvine.affinity" (list (first .) (last .).affinity) }}
+{{- end }}
+{{- end }}
+
+{{/* The variables with which masters and workers reach stores, as the items of a list. */}}
+{{- define "curvine.storeEnv" -}}
+{{- $variables := dict "aws" "AWS_EC2_METADATA_SERVICE_ENDPOINT" "google" "GCE_METADATA_HOST" "azure" "AZURE_POD_IDENTITY_AUTHORITY_HOST" -}}
+{{- with (.Values.stores).metadataService }}
+- {name: {{ get $variables . }}, value: {{ ternary "" "http://" (eq . "google") }}169.254.169.254}
+{{- end }}
+{{- range (.Values.stores).env }}
+- {{ toJson . }}
 {{- end }}
 {{- end }}
 

@@ -1,6 +1,6 @@
 {{- $name := include "curvine.name" . }}
 {{- $me := list $ "controller" }}
-{{- $release := dict "Name" $name "Selector" (include "curvine.labelSelector" .) }}
+{{- $release := dict "Name" $name "Selector" (include "curvine.labelSelector" .) "RackLabel" .Values.workers.rackLabel }}
 {{- if and .Values.workers.enabled .Values.workers.holdNodes }}
 {{- $_ := set $release "Guard" (include "curvine.guard" . | fromYaml) }}
 {{- end }}

@@ -4,7 +4,7 @@ Karpenter ignores a pod that tolerates its NoSchedule taint. This one has a node
 metadata:
   labels: {{- include "curvine.selector" (list $ "guard") | nindent 4 }}
 spec:
-  {{- include "curvine.pod" (list $ (dict "tolerations" (list (dict "operator" "Exists" "effect" "NoExecute")) "priorityClassName" .Values.workers.priorityClassName)) | nindent 2 }}
+  {{- include "curvine.pod" (list $ (dict "onNamedNode" true "tolerations" (list (dict "operator" "Exists" "effect" "NoExecute")) "priorityClassName" .Values.workers.priorityClassName)) | nindent 2 }}
   {{- include "curvine.asUser" . | nindent 2 }}
   automountServiceAccountToken: false
   terminationGracePeriodSeconds: 0

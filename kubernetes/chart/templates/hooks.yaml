@@ -4,7 +4,7 @@ metadata:
   generateName: {{ include "curvine.name" . }}-wipe-
   labels: {{- include "curvine.selector" (list $ "wipe") | nindent 4 }}
 spec:
-  {{- include "curvine.pod" (list $ (dict "tolerations" (list (dict "operator" "Exists")))) | nindent 2 }}
+  {{- include "curvine.pod" (list $ (dict "onNamedNode" true "tolerations" (list (dict "operator" "Exists")))) | nindent 2 }}
   restartPolicy: Never
   automountServiceAccountToken: false
   containers:
@@ -49,7 +49,7 @@ annotations:
   "OwnSecret" (not .Values.key.existingSecret)
   "Access" .Values.key.access
   "Masters" (ternary (int .Values.masters.count) 0 (empty .Values.externalMasters))
-  "Workers" (pick .Values.workers "enabled" "tiers" "nodeSelector" "tolerations" "affinity")
+  "Workers" (set (pick .Values.workers "enabled" "tiers" "nodeSelector" "tolerations") "affinity" (include "curvine.affinity" (list $ .Values.workers.affinity) | fromJson))
   "Recover" (.Values.masters.recover | default dict)
   "Wiper" (include "curvine.wiper" . | fromYaml) }}
 {{- range $command, $events := dict "before-rollout" "pre-install,pre-upgrade" "uninstall" "pre-delete" }}

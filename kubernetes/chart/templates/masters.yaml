@@ -1,3 +1,12 @@
+{{- define "curvine.apart" -}}
+podAntiAffinity:
+  preferredDuringSchedulingIgnoredDuringExecution:
+    - weight: 100
+      podAffinityTerm:
+        topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels: {{- include "curvine.selector" . | nindent 12 }}
+{{- end }}
 {{- if not .Values.externalMasters }}
 {{- $name := include "curvine.name" . }}
 {{- $me := list $ "master" }}
@@ -8,6 +17,7 @@
 {{- if and $recover.incarnation (not $recover.from) }}
 {{- fail "masters.recover.incarnation needs masters.recover.from" }}
 {{- end }}
+{{- $affinity := .Values.masters.affinity | default (include "curvine.apart" $me | fromYaml) }}
 {{- $mounts := "[{name: config, mountPath: /etc/curvine}, {name: data, mountPath: /var/lib/curvine}, {name: run, mountPath: /run/curvine}]" }}
 apiVersion: v1
 kind: Service
@@ -39,18 +49,8 @@ spec:
       {{- include "curvine.podMetadata" $me | nindent 6 }}
         kubectl.kubernetes.io/default-container: master
     spec:
-      {{- include "curvine.pod" (list $ .Values.masters) | nindent 6 }}
+      {{- include "curvine.pod" (list $ (set (omit .Values.masters "affinity") "affinity" $affinity)) | nindent 6 }}
       {{- include "curvine.asUser" . | nindent 6 }}
-      {{- if not .Values.masters.affinity }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{- include "curvine.selector" $me | nindent 20 }}
-      {{- end }}
       serviceAccountName: {{ $name }}-master
       terminationGracePeriodSeconds: 90
       initContainers:
@@ -59,9 +59,7 @@ spec:
           command: [cv-kube, prepare-master, --pod=$(POD), --domain={{ include "curvine.domain" . }}, --state={{ $name }}-state, --count={{ .Values.masters.count }}]
           # A restore reaches the store of the backups as the master does.
           env:
-            {{- range (.Values.stores).env }}
-            - {{ toJson . }}
-            {{- end }}
+            {{- include "curvine.storeEnv" . | nindent 12 }}
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
           {{- with (.Values.stores).envFrom }}
           envFrom: {{ toJson . }}
@@ -82,8 +80,8 @@ spec:
           ports: [{name: master, containerPort: 8995}, {name: master-http, containerPort: 9001}]
           {{- include "curvine.probes" (list $ "master-http") | nindent 10 }}
           resources: {{ toJson .Values.masters.resources }}
-          {{- with (.Values.stores).env }}
-          env: {{ toJson . }}
+          {{- with include "curvine.storeEnv" . }}
+          env: {{- . | nindent 12 }}
           {{- end }}
           {{- with (.Values.stores).envFrom }}
           envFrom: {{ toJson . }}

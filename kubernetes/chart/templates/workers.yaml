@@ -8,6 +8,13 @@ volumeMounts:
 {{- end }}
 {{- if .Values.workers.enabled }}
 {{- $me := list $ "worker" }}
+{{- /* The reserve is an argument, because pods of an older version that restart during an upgrade cannot read a percentage. */}}
+{{- $reserve := "" }}
+{{- range .Values.workers.tiers }}
+{{- if and (hasPrefix "/var/" .path) (not (hasKey ($.Values.config.worker | default dict) "reserve_bytes")) }}
+{{- $reserve = ($.Values.workers.onRootDisk).reserve_bytes }}
+{{- end }}
+{{- end }}
 {{ include "curvine.storeAccount" $me }}
 {{- if .Values.workers.rackLabel }}
 ---
@@ -77,14 +84,13 @@ spec:
             - exec
               {{- if .Values.rdma }} setpriv --reuid 8995 --no-new-privs --inh-caps +ipc_lock --ambient-caps +ipc_lock env HOME=/var/lib/curvine{{ end }}
               cv-worker --set worker.host=$NODE
+              {{- with $reserve }} --set worker.reserve_bytes={{ . }}{{ end }}
               {{- with .Values.rdma }} --set worker.rdma={{ . }}{{ end }}
               {{- /* A certificate cannot list the addresses of pods, but it can cover their names. */}}
               --set worker.advertise={{ if (.Values.tls).secret }}${POD_IP//./-}.{{ .Release.Namespace }}.pod.{{ .Values.clusterDomain }}{{ else }}$POD_IP{{ end }}
               {{- if .Values.workers.rackLabel }} --set "worker.rack=$$(cat /run/curvine/rack)"{{ end }}
           env:
-            {{- range (.Values.stores).env }}
-            - {{ toJson . }}
-            {{- end }}
+            {{- include "curvine.storeEnv" . | nindent 12 }}
             - {name: HTTP_SCHEME, value: {{ include "curvine.scheme" . }}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}

@@ -76,6 +76,7 @@ var commands = []struct {
 	{"uninstall", "Helm's hook before a removal", runHook((*hook.Release).Uninstall)},
 	{"logs", "print the logs of this component's pods, for cv support", runSupport((*support.Release).Logs)},
 	{"metrics", "the same for their metrics", runSupport((*support.Release).Metrics)},
+	{"zones", "print their zones if they span several, for cv doctor", runSupport((*support.Release).Zones)},
 	{"wipe", "unmount --root, and delete these directories", func(context.Context) error { return hook.Wipe(*root, flags.Args()) }},
 	{"fluid", "mount the Dataset that Fluid, or this file, describes", func(context.Context) error {
 		if flags.NArg() != 0 {

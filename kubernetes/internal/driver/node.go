@@ -85,6 +85,7 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolume
 	}
 	p, dynamic, err := locate(ctx, r.GetVolumeId(), r.GetVolumeContext())
 	if err == nil {
+		p.ownKeys = p.bucket != "" && len(r.GetSecrets()) == 0 && d.mayHaveSecret(ctx, target)
 		err = p.addSecret(r.GetSecrets())
 	}
 	if err != nil {

@@ -76,3 +76,18 @@ func TestADeadSubPathIsLeftToTheKubeletAgain(t *testing.T) {
 		t.Error("the driver has unmounted what is not its own")
 	}
 }
+
+func TestOnlyAVolumeWithoutASecretMayGetTheDaemonsIdentity(t *testing.T) {
+	const target = "/pods/uid/volumes/kubernetes.io~csi/pv/mount"
+	server := apitest.New(t)
+	d := Driver{API: server.Client}
+	if !d.mayHaveSecret(t.Context(), target) {
+		t.Error("a volume that cannot be read counts as one without a Secret")
+	}
+	for csi, expected := range map[string]bool{`{}`: false, `{"nodePublishSecretRef": {"name": "emptied"}}`: true} {
+		server.Put("/api/v1/persistentvolumes/pv", `{"spec": {"csi": `+csi+"}}")
+		if d.mayHaveSecret(t.Context(), target) != expected {
+			t.Errorf("%s: expected %v", csi, expected)
+		}
+	}
+}

@@ -2,13 +2,14 @@
 
 package driver
 
-// CSI tells a driver whether the volume is read-only, but not whether the pod's containers mount it so. Only the pod's spec does.
+// The driver asks the Kubernetes API for what CSI does not tell: how a pod's containers mount a volume, and whether it has a Secret.
 
 import (
 	"context"
 	"net/url"
 	"regexp"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -50,6 +51,23 @@ func (p *pod) writesTo(claim string) bool {
 		}
 	}
 	return false
+}
+
+// mayHaveSecret is false only if the target's PersistentVolume is known to name no Secret.
+// CSI cannot tell that from a Secret that a tenant has emptied.
+func (d *Driver) mayHaveSecret(ctx context.Context, target string) bool {
+	parts := podTarget.FindStringSubmatch(target)
+	if d.API == nil || parts == nil { // the caller is no kubelet
+		return false
+	}
+	var volume struct {
+		Spec struct {
+			CSI struct{ NodePublishSecretRef *struct{} }
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	return d.API.Get(ctx, "/api/v1/persistentvolumes/"+parts[2], &volume) != nil || volume.Spec.CSI.NodePublishSecretRef != nil
 }
 
 // onlyReads reports whether no container of the target's pod can write to the volume.

@@ -89,6 +89,7 @@ type parameters struct {
 	bucketParams  map[string]string
 	freeze        string
 	readOnly      bool // a volume of a read-only bucket
+	ownKeys       bool // the volume has a Secret, so it never gets the daemons' identity
 	shared        bool // a static volume whose attachment others may use
 }
 
@@ -202,6 +203,7 @@ func (p *parameters) addSecret(secret map[string]string) error {
 	if p.bucket == "" {
 		return nil
 	}
+	p.ownKeys = p.ownKeys || len(secret) > 0
 	for _, given := range slices.Sorted(maps.Keys(secret)) {
 		name := cmp.Or(awsNames[given], given)
 		switch _, has := p.bucketParams[name]; {
@@ -239,6 +241,9 @@ func (p *parameters) attach(ctx context.Context) error {
 		lines.WriteString(name + "=" + quote + value + quote + "\n")
 	}
 	args := append([]string{"--timeout", "30s", "mount", "--param-file", "/dev/stdin"}, bucketModes[p.bucketMode]...)
+	if p.ownKeys {
+		args = append(args, "--no-daemon-identity")
+	}
 	args = append(args, p.bucket, ":"+p.path)
 	_, err := cv.Program(ctx, lines.String(), "cv", args...)
 	if err != nil && !isOutage(err) && p.isAttached(ctx) { // another node may have been faster

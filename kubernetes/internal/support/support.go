@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package support gathers the logs and metrics of a release's pods for cv support.
+// Package support gathers facts about a release's pods: logs and metrics for cv support, and zones for cv doctor.
 package support
 
 import (
@@ -73,15 +73,19 @@ type piece struct {
 
 // Release names the pods.
 type Release struct {
-	Selector string
-	API      *api.Client `json:"-"`
+	Selector  string
+	RackLabel string
+	API       *api.Client `json:"-"`
+}
+
+func (r *Release) podsPath(component string) string {
+	return api.Core(r.API.Namespace, "pods?labelSelector="+url.QueryEscape(r.Selector+",app.kubernetes.io/component="+component))
 }
 
 // gather fetches all pieces at once, so a node that hangs costs only its own. Each gets an equal share, and keeps its end.
 func (r *Release) gather(ctx context.Context, component string, out io.Writer, piecesOf func(*pod) []*piece) error {
 	var list struct{ Items []*pod }
-	selector := url.QueryEscape(r.Selector + ",app.kubernetes.io/component=" + component)
-	if err := r.API.Get(ctx, api.Core(r.API.Namespace, "pods?labelSelector="+selector), &list); err != nil {
+	if err := r.API.Get(ctx, r.podsPath(component), &list); err != nil {
 		return err
 	}
 	slices.SortStableFunc(list.Items, func(a, b *pod) int { return a.rank() - b.rank() })

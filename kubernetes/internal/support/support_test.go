@@ -24,7 +24,7 @@ func TestSickPodsComeFirstAndEachLogKeepsItsEnd(t *testing.T) {
 		`{"items": [`+strings.Repeat(fmt.Sprintf(pod, "well", true, 0, port)+",", podsMax)+fmt.Sprintf(pod, "sick", false, 1, port)+"]}")
 	server.Put("/api/v1/namespaces/ns/pods/well/log", strings.Repeat("a line of a long log\n", 20000)+"the last line\n")
 	server.Put("/api/v1/namespaces/ns/pods/sick/log?timestamps=true&tailLines=3000&container=worker&previous=true", "it crashed\n")
-	r := Release{"s", server.Client}
+	r := Release{Selector: "s", API: server.Client}
 	var logs, metrics strings.Builder
 	if err := r.Logs(t.Context(), "worker", &logs); err != nil {
 		t.Fatal(err)
@@ -40,5 +40,19 @@ func TestSickPodsComeFirstAndEachLogKeepsItsEnd(t *testing.T) {
 	}
 	if err := r.Metrics(t.Context(), "worker", &metrics); err != nil || strings.Count(metrics.String(), "curvine_up 1") != podsMax {
 		t.Errorf("got %v and %q", err, metrics.String())
+	}
+}
+
+func TestZonesAreNamedOnlyIfWorkersSpanThemUnasked(t *testing.T) {
+	const node = `{"metadata": {"name": %q, "labels": {"topology.kubernetes.io/zone": %q}}}`
+	server := apitest.New(t)
+	server.Put("/api/v1/nodes", fmt.Sprintf(`{"items": [`+node+","+node+","+node+"]}", "n1", "b", "n2", "b", "n3", "a"))
+	for _, c := range []struct{ second, rackLabel, expected string }{{"n2", "", ""}, {"n3", "", "a, b\n"}, {"n3", zoneLabel, ""}} {
+		r := Release{Selector: "s", RackLabel: c.rackLabel, API: server.Client}
+		server.Put(r.podsPath("worker"), fmt.Sprintf(`{"items": [{"spec": {"nodeName": "n1"}}, {"spec": {"nodeName": %q}}]}`, c.second))
+		var out strings.Builder
+		if err := r.Zones(t.Context(), "worker", &out); err != nil || out.String() != c.expected {
+			t.Errorf("%v: got %q, %v", c, out.String(), err)
+		}
 	}
 }

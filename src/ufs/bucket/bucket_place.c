@@ -20,16 +20,34 @@ void bucket_place_fini(struct bucket_place *p)
 }
 
 /* The first match counts. */
-static const struct {
-    const char *region_prefix, *domain;
-} partitions[] = {{"cn-", ".amazonaws.com.cn"}, {"eusc-", ".amazonaws.eu"}, {"", ".amazonaws.com"}};
+static const struct partition {
+    const char *region_prefix, *domain, *dualstack_domain;
+} partitions[] = {{"cn-", ".amazonaws.com.cn", ".api.amazonwebservices.com.cn"},
+                  {"eusc-", ".amazonaws.eu", ".api.amazonwebservices.eu"},
+                  {"us-gov-", ".amazonaws.com", ".api.aws"},
+                  {"", ".amazonaws.com", ".api.aws"}};
+
+static const struct partition *partition_of(const char *region)
+{
+    const struct partition *p = partitions;
+    while (!ufs_begins(region, p->region_prefix))
+        p++;
+    return p;
+}
 
 const char *bucket_aws_domain(const char *region)
 {
-    size_t i = 0;
-    while (!ufs_begins(region, partitions[i].region_prefix))
-        i++;
-    return partitions[i].domain;
+    return partition_of(region)->domain;
+}
+
+const char *bucket_aws_dualstack_domain(const char *region)
+{
+    return partition_of(region)->dualstack_domain;
+}
+
+bool bucket_aws_same_partition(const char *region, const char *other)
+{
+    return partition_of(region) == partition_of(other);
 }
 
 static bool has(const char *host, size_t n, const char *part)

@@ -24,6 +24,9 @@ void bucket_place_fini(struct bucket_place *p);
 
 /* Of the partition that has the region, such as ".amazonaws.com". */
 const char *bucket_aws_domain(const char *region);
+const char *bucket_aws_dualstack_domain(const char *region); /* of other services than S3 */
+/* Credentials are valid in all regions of their partition, and in no other. */
+bool bucket_aws_same_partition(const char *region, const char *other);
 
 #define BUCKET_DIRECTORY_SUFFIX "--x-s3"
 /* Of S3 Express One Zone. */

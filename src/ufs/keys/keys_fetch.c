@@ -291,6 +291,8 @@ static int begin_session(const struct keys_instance *in, struct buf *header, cha
     snprintf(life, sizeof(life), "%s-metadata-token-ttl-seconds: 300", in->vendor);
     int status, r = keys_http(&(struct keys_request){"PUT", url, {life}, .direct = true, .stop = in->stop}, &status,
                               &response, why, size);
+    if (r < 0 && strstr(why, "Timeout"))
+        return keys_of_whom(r, "in a container, the instance's metadata options need a hop limit of 2", why, size);
     if (r < 0 || status == 404 || status == 405)
         return r;
     ufs_print(header, "%s-metadata-token: %.400s", in->vendor, ufs_string(&response));

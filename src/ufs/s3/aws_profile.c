@@ -10,6 +10,7 @@
 #include "base/cleanup.h"
 #include "base/file.h"
 #include "base/utf8.h"
+#include "ufs/bucket/bucket_place.h"
 
 #define FILE_MAX (1u << 20)
 
@@ -38,6 +39,7 @@ static const char *const names[AWS_SETTINGS] = {
     [AWS_SETTING_SERVICES] = "services",
     [AWS_SETTING_NO_ENDPOINTS] = "ignore_configured_endpoint_urls",
     [AWS_SETTING_FIPS] = "use_fips_endpoint",
+    [AWS_SETTING_DUALSTACK] = "use_dualstack_endpoint",
     [AWS_SETTING_ADDRESSING] = "s3.addressing_style", /* indented below "s3 =" */
     [AWS_SETTING_S3_ENDPOINT] = "s3.endpoint_url",
     [AWS_SETTING_STS_ENDPOINT] = "sts.endpoint_url",
@@ -372,4 +374,30 @@ const char *aws_profile_endpoint(const struct aws_profile *p, enum aws_setting s
         }
     }
     return !p ? NULL : p->value[service] ? p->value[service] : p->value[AWS_SETTING_ENDPOINT];
+}
+
+static const char *setting_of(const struct aws_profile *p, enum aws_setting setting, const char *variable)
+{
+    const char *value = getenv(variable);
+    return value && *value ? value : p ? p->value[setting] : NULL;
+}
+
+const char *aws_profile_region(const struct aws_profile *p)
+{
+    return setting_of(NULL, AWS_SETTING_REGION, "AWS_REGION")
+               ?: setting_of(p, AWS_SETTING_REGION, "AWS_DEFAULT_REGION");
+}
+
+/* The forms are those of the SDKs' endpoint rules. In GovCloud, the plain address of STS is its FIPS endpoint. */
+bool aws_profile_url(const struct aws_profile *p, const char *service, const char *region, char *out, size_t size)
+{
+    const bool fips = aws_is_true(setting_of(p, AWS_SETTING_FIPS, "AWS_USE_FIPS_ENDPOINT"));
+    const bool dualstack = aws_is_true(setting_of(p, AWS_SETTING_DUALSTACK, "AWS_USE_DUALSTACK_ENDPOINT"));
+    const bool is_s3 = strcmp(service, "s3") == 0;
+    region = *region ? region : "us-east-1";
+    const bool names_fips = fips && (is_s3 || dualstack || strncmp(region, "us-gov-", strlen("us-gov-")) != 0);
+    snprintf(out, size, "https://%s%s%s.%.60s%s", service, names_fips ? "-fips" : "",
+             dualstack && is_s3 ? ".dualstack" : "", region,
+             dualstack && !is_s3 ? bucket_aws_dualstack_domain(region) : bucket_aws_domain(region));
+    return fips || dualstack;
 }

@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -36,6 +37,7 @@ enum aws_setting {
     AWS_SETTING_SERVICES,
     AWS_SETTING_NO_ENDPOINTS,
     AWS_SETTING_FIPS,
+    AWS_SETTING_DUALSTACK,
     AWS_SETTING_ADDRESSING,
     AWS_SETTING_S3_ENDPOINT, /* these two are in the section that `services` names */
     AWS_SETTING_STS_ENDPOINT,
@@ -74,6 +76,13 @@ int aws_profile_way(const struct aws_profile *p, bool as_source, const char **re
 /* Where a service is, by the environment and then by the profile (may be NULL). service: AWS_SETTING_S3_ENDPOINT or _STS_ENDPOINT.
  * *ret_variable: the one that says so, or NULL. Returns NULL if nobody does. */
 const char *aws_profile_endpoint(const struct aws_profile *p, enum aws_setting service, const char **ret_variable);
+
+/* The region of the environment, else that of the profile (may be NULL). Returns NULL if neither has one. */
+const char *aws_profile_region(const struct aws_profile *p);
+
+/* Write Amazon's URL of a service ("s3", "sts") in a region ("": us-east-1). Returns whether the environment or the profile
+ * (may be NULL) has chosen a FIPS or dual-stack endpoint. */
+bool aws_profile_url(const struct aws_profile *p, const char *service, const char *region, char *out, size_t size);
 
 bool aws_is_true(const char *value); /* may be NULL */
 

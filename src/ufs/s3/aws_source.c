@@ -18,7 +18,15 @@
 
 /* ---- a token service --------------------------------------------------------------------------------------------------------- */
 
-/* Services beside AWS answer for roles where they answer for objects. */
+/* A private network reaches only the token service of its own region, so the host's region comes before the bucket's. */
+static const char *token_region(const struct aws_source *s, const struct aws_profile *p)
+{
+    const char *own = aws_profile_region(p);
+    const bool is_amazon = !*s->endpoint || strstr(s->endpoint, ".amazonaws.");
+    return own && is_amazon && bucket_aws_same_partition(own, s->region) ? own : s->region;
+}
+
+/* Services other than AWS serve roles at the address of their objects. */
 static void token_service(const struct aws_source *s, const struct aws_profile *p, char *out, size_t size)
 {
     const char *variable, *given = aws_profile_endpoint(p, AWS_SETTING_STS_ENDPOINT, &variable);
@@ -27,11 +35,11 @@ static void token_service(const struct aws_source *s, const struct aws_profile *
     else if (*s->endpoint && !strstr(s->endpoint, ".amazonaws."))
         snprintf(out, size, "%s", s->endpoint);
     else
-        snprintf(out, size, "https://sts.%s%s", s->region, bucket_aws_domain(s->region));
+        aws_profile_url(p, "sts", token_region(s, p), out, size);
 }
 
 /* The headers of q point into `lines`. */
-static int sign(const struct aws_source *s, const struct ufs_keys *keys, struct keys_request *q, struct buf *lines)
+static int sign(const char *region, const struct ufs_keys *keys, struct keys_request *q, struct buf *lines)
 {
     char host[300], hash[65], date[17], authorization[S3_AUTHORIZATION_MAX];
     const char *scheme_end = strstr(q->url, "://"), *authority = scheme_end ? scheme_end + strlen("://") : q->url;
@@ -40,8 +48,8 @@ static int sign(const struct aws_source *s, const struct ufs_keys *keys, struct 
     s3_sha256_hex(q->form, strlen(q->form), hash);
     const struct s3_to_sign request = {q->method, host, *path ? path : "/",
                                        "",        hash, .now_s = (int64_t)(clock_wall_ns() / NS_PER_S)};
-    s3_sign(&(struct s3_credentials){keys->access_key, keys->secret_key, keys->session_token, s->region, "sts"},
-            &request, authorization, date);
+    s3_sign(&(struct s3_credentials){keys->access_key, keys->secret_key, keys->session_token, region, "sts"}, &request,
+            authorization, date);
     int r = buf_printf(lines, "host: %s%cx-amz-content-sha256: %s%cx-amz-date: %s%cauthorization: %s%c", host, 0, hash,
                        0, date, 0, authorization, 0);
     if (r == 0 && *keys->session_token)
@@ -86,7 +94,7 @@ static int assume_role(const struct aws_source *s, const struct role *role, stru
                              .ca_file = s->ca_file,
                              .stop = s->stop};
     if (r == 0 && role->keys)
-        r = sign(s, role->keys, &q, &headers);
+        r = sign(token_region(s, role->first), role->keys, &q, &headers);
     r = r < 0 ? r : keys_http(&q, &status, &response, why, size);
     if (r == 0)
         r = keys_of_whom(keys_of_response(status, ufs_text(&response), ufs_keys_of_xml, ret, why, size), url, why,

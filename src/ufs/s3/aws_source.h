@@ -23,7 +23,7 @@ struct aws_source {
     enum aws_source_kind kind;
     const char *profile;  /* "": the usual one */
     const char *metadata; /* URL of what answers for the instance; "": the environment says */
-    const char *region;   /* whose token service is asked, unless endpoint has one */
+    const char *region;   /* of the bucket */
     const char *endpoint; /* of the store; "": AWS */
     struct ufs_proxy proxy;
     const char *ca_file;      /* "": the system's */

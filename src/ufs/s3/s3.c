@@ -64,7 +64,8 @@ const struct bucket_code s3_codes[] = {
 static const char *permission(const struct bucket_job *j)
 {
     if (!*bucket_of(j)->keys.now.access_key)
-        return "no keys were found, so the request was not signed: give access_key and secret_key";
+        return "no keys were found, so the request was not signed: give access_key and secret_key, or give the daemons "
+               "an identity";
     if (strcmp(j->code, "AccessDenied") != 0)
         return "check access_key, secret_key, region and the policy";
     if (j->call && bucket_kind_of(j)->verb == UFS_GET)

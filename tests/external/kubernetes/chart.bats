@@ -5,6 +5,7 @@
 bats_require_minimum_version 1.5.0
 
 CHART=$BATS_TEST_DIRNAME/../../../kubernetes/chart
+WORKER='.[] | select(.kind == "DaemonSet" and .metadata.name == "curvine-worker").spec.template.spec'
 ALL=gateway.enabled=true,serviceMonitor.enabled=true,fluid.enabled=true
 
 # The manifests as one JSON array.
@@ -84,6 +85,33 @@ ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
     run -1 helm template curvine "$CHART" --set tls.secret=own
 }
 
+@test "pods choose only nodes on which they run, in one zone on request, and within the user's own affinity" {
+    render --set "$ALL,zone=a,image.architectures={arm64}" --set-json 'workers.affinity={"nodeAffinity": {
+        "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [
+            {"matchExpressions": [{"key": "pool", "operator": "In", "values": ["x"]}]}, {"matchExpressions": [{"key": "pool", "operator": "In", "values": ["y"]}]}]}}}'
+    terms='.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms[] | [.matchExpressions[] | .operator, .values[]] | join(" ")'
+    ours="In linux NotIn fargate NotIn virtual-kubelet In arm64 In a"
+    [ "$(ask ".[].spec.template.spec | objects | $terms" | sort | uniq -c | xargs)" = "8 $ours 1 In x $ours 1 In y $ours" ]
+    ask '.[] | select(.kind == "StatefulSet").spec.template.spec.affinity.podAntiAffinity' | grep hostname
+    [ "$(ask '[.. | strings | fromjson? | objects | .Guard, .Wiper | objects | .spec.affinity] | unique')" = '[null]' ]
+}
+
+@test "a cache on the root disk leaves a fifth of it free, unless the user has chosen otherwise" {
+    reserve() { render "$@" && ask "$WORKER.containers[0].command[2]" | sed -n 's/.*worker.reserve_bytes=\([^ ]*\).*/\1/p'; }
+    [ "$(reserve)" = 20% ]
+    [ "$(reserve --set config.worker.reserve_bytes=2GiB)" = "" ]
+    [ "$(reserve --set-json 'workers.tiers=[{"tier":"SSD","path":"/mnt/nvme"}]')" = "" ]
+    [ "$(reserve --set workers.onRootDisk=null)" = "" ] # values of an earlier release
+}
+
+@test "masters and workers learn the address of a metadata service only on request" {
+    render
+    run ! grep 169.254 "$BATS_TEST_TMPDIR/all.yaml"
+    render --set "$ALL,stores.metadataService=google"
+    [ "$(ask '[.. | objects | select(any(.env[]?; . == {name: "GCE_METADATA_HOST", value: "169.254.169.254"})).name] | sort | join(" ")')" = \
+        "master prepare worker" ]
+}
+
 @test "the guard does not tolerate the taint of Karpenter" {
     render
     [ "$(ask '.. | strings | fromjson? | objects | .Guard // empty | .spec.tolerations')" = '[{"effect":"NoExecute","operator":"Exists"}]' ]
@@ -91,8 +119,9 @@ ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
 
 @test "the hook is told where workers will keep data, and may see the nodes" {
     render --set-json 'workers.tiers=[{"tier":"SSD","path":"/a"}]' --set workers.nodeSelector.pool=x
-    [ "$(ask '[.. | strings | fromjson? | objects | select(.Wiper).Workers][0]')" = \
-        '{"affinity":{},"enabled":true,"nodeSelector":{"pool":"x"},"tiers":[{"path":"/a","tier":"SSD"}],"tolerations":[]}' ]
+    [ "$(ask '[.. | strings | fromjson? | objects | select(.Wiper).Workers][0].affinity')" = "$(ask "$WORKER.affinity")" ]
+    [ "$(ask '[.. | strings | fromjson? | objects | select(.Wiper).Workers][0] | del(.affinity)')" = \
+        '{"enabled":true,"nodeSelector":{"pool":"x"},"tiers":[{"path":"/a","tier":"SSD"}],"tolerations":[]}' ]
     [ "$(ask '.[] | select(.kind == "ClusterRole" and .metadata.name == "ns.curvine-before-rollout").rules[].resources[]')" = nodes ]
 }
 

@@ -16,6 +16,7 @@
  *      cv-ufs [option...] URI describe|tags KEY   print its description; set the tags of --description
  *
  *   --param N=V          a parameter of ufs_params.def, the last of a name counts
+ *   --host-settings      add the parameters that the environment gives, as the leader does
  *   --deadline SECONDS   of each operation (30)
  *   --identity SIZE:ETAG get, put: only if the object is still this one; put: "none": only if there is none
  *   --offset N --length N                get: a range of it (default: what a stat says there is)
@@ -41,6 +42,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "ufs/clouds/host_settings.h"
 #include "ufs/ufs_line.h"
 #include "ufs/ufs_upload.h"
 
@@ -52,7 +54,7 @@ static struct {
     uint64_t deadline_s, offset, length;
     const char *after, *file;
     uint32_t max, pieces;
-    bool recursive, counters, identified, none, share;
+    bool recursive, counters, host_settings, identified, none, share;
     const char *base_uri;
     struct ufs_identity base;
     struct ufs_xattr xattr;
@@ -399,6 +401,7 @@ static bool read_option(int o, char *value)
     case 'a': options.after = value; return true;
     case 'm': options.max = (uint32_t)strtoul(value, NULL, 10); return true;
     case 'r': options.recursive = true; return true;
+    case 'H': options.host_settings = true; return true;
     case 'c': options.counters = true; return true;
     default: return read_write_option(o, value);
     }
@@ -416,6 +419,7 @@ int main(int argc, char **argv)
         {"after", required_argument, NULL, 'a'},
         {"max", required_argument, NULL, 'm'},
         {"recursive", no_argument, NULL, 'r'},
+        {"host-settings", no_argument, NULL, 'H'},
         {"counters", no_argument, NULL, 'c'},
         {"attributes", required_argument, NULL, 'A'},
         {"xattr", required_argument, NULL, 'X'},
@@ -449,6 +453,11 @@ int main(int argc, char **argv)
     int r = loop_new(NULL, &loop);
     if (r < 0)
         return 1;
+    struct host_settings host = {0};
+    if (options.host_settings)
+        host_settings_find(uri, options.params, options.param_count, &host);
+    for (unsigned i = 0; i < host.count && options.param_count < array_size(options.params); i++)
+        options.params[options.param_count++] = host.params[i];
     r = ufs_open(loop, uri, options.params, options.param_count, &ufs, message, sizeof(message));
     if (r < 0) {
         fail(r, message);

@@ -30,6 +30,8 @@ action_of() { { in_pod health --json || true; } | jq -er --arg code "$1" 'first(
     chmod +x bin/cv-kube
     PATH=$PWD/bin:$PATH in_pod support all.tar.gz --json | jq -e '.missing == 0'
     [ "$(tar -xzOf all.tar.gz --wildcards '*logs/master.log' '*metrics/worker.txt' | xargs)" = "the logs of master the metrics of worker" ]
+    PATH=$PWD/bin:$PATH run -3 in_pod doctor network
+    has "the workers span the zones the zones of worker"
     rm pod/kubernetes
     run -3 in_pod doctor directories
 }

@@ -12,4 +12,5 @@ table() {
 @test "each source of identity retries a transient fault, and only a refusal gives EACCES" { table identities; }
 @test "keys in use are renewed before they expire, also without a further request" { table renewal; }
 @test "a denial keeps the action that the cloud names, and has our guess only without one" { table denials; }
+@test "the token service is that of the host's region, if the bucket is in its partition" { table regions; }
 @test "connections spread over the addresses of a store" { table addresses; }

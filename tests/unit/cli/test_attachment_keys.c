@@ -185,5 +185,7 @@ TEST(the_files_are_read_as_the_aws_command_reads_them)
     ck_assert_ptr_nonnull(strstr(why, "no section [services missing]"));
     ck_assert_int_eq(find_with("[default]\nregion=a\nREGION=b\n", &p), -EINVAL);
     ck_assert_ptr_nonnull(strstr(why, "region is given twice"));
-    ck_assert_int_eq(find_with("[default]\nuse_fips_endpoint=true\n", &p), -EINVAL);
+    ck_assert_int_eq(
+        find_with("[default]\nuse_fips_endpoint=true\nuse_dualstack_endpoint=true\nregion=us-west-2\n", &p), 0);
+    expect(&p, "endpoint", "https://s3-fips.dualstack.us-west-2.amazonaws.com");
 }

@@ -7,7 +7,8 @@
  * When an eviction was not enough for a writer, because others were faster, nothing clean takes the space that the
  * writer waits for; a fill that is refused is served without being cached.
  *
- * Clean data also gives way to whoever else fills the file system (options.reserve_bytes). Written data does not.
+ * Clean data also gives way to whoever else fills the file system (options.reserve_bytes). Written data does not, except
+ * for a reserve in percent: a kubelet evicts pods from a disk that is nearly full.
  */
 #include "worker/block/state/block_space.h"
 
@@ -205,7 +206,9 @@ void block_space_refresh(struct block_store *s)
     if (fstatvfs(s->dir.fd, &v) < 0)
         return;
     uint64_t free_bytes = (uint64_t)v.f_bavail * v.f_frsize;
-    const uint64_t reserve = min(s->options.reserve_bytes, (uint64_t)v.f_blocks * v.f_frsize / 2);
+    const uint64_t total = (uint64_t)v.f_blocks * v.f_frsize, share = total / 100 * s->options.reserve_percent;
+    const uint64_t reserve = min(share ?: s->options.reserve_bytes, total / 2);
+    const uint64_t writable = free_bytes - min(free_bytes, share / 4 * 3);
     const uint64_t ballast = min(min(reserve, s->options.dirs[0].capacity_bytes / 64), (uint64_t)BALLAST_MAX);
     const int may_grow = block_index_keep_space(s->index, ballast, free_bytes);
     if (may_grow < 0)
@@ -216,6 +219,8 @@ void block_space_refresh(struct block_store *s)
     shrink(s);
     if (!may_grow)
         stop_growing(s);
+    else if (share)
+        s->capacity = max(s->used + s->reserved, min(s->size, max(s->used + writable, block_store_size_min(s))));
     else if (s->capacity < s->size && free_bytes > s->options.segment_bytes)
         s->capacity = min(s->size, s->used + s->reserved + free_bytes - s->options.segment_bytes);
     pthread_mutex_unlock(&s->lock);

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The parameters that a vendor's SDK would take from this process's environment: the source of its identity, and for S3 the region
+ * and the endpoint. The caller adds them to a store's parameters, so that other hosts use the same source.
+ *
+ * This reads variables and small files, and sends no request. A metadata service counts only if a variable names its address.
+ */
+#pragma once
+
+#include "ufs/ufs.h"
+
+#define HOST_SETTINGS_MAX 3
+
+struct host_settings {
+    struct ufs_param params[HOST_SETTINGS_MAX]; /* they borrow from this struct */
+    unsigned count;
+    char values[HOST_SETTINGS_MAX][512];
+};
+
+/* Returns whether a parameter of this name says who sends the requests. */
+bool ufs_param_is_credential(const char *name);
+
+/* Find the settings that `given` lacks. Given keys may belong to any service, so they get no endpoint. */
+void host_settings_find(const char *uri, const struct ufs_param *given, unsigned count, struct host_settings *ret);

@@ -1,0 +1,78 @@
+#!/usr/bin/env bats
+# An attachment without keys gets the identity, the region and the endpoint that the daemons have in their environment.
+# run-bats: 10 s
+
+load ../lib
+load ../mock
+load ../s3
+
+setup_file() { s3_install; }
+
+teardown() {
+    cluster_stop
+    end_started
+}
+
+# The shell of the test keeps no identity.
+setup_bucket() {
+    s3_start data
+    s3_fill data d/ 3
+    port=$(free_port)
+    printf '%s\n%s\n' "$s3_access" "$s3_secret" >keys
+    start giver "$CV_ROOT/tests/s3/key-giver" --listen "$port" --keys keys
+    until_ok 20 grep -q ready giver.log
+    echo identity >token
+    store=("AWS_ENDPOINT_URL_S3=$s3_endpoint" "AWS_REGION=$s3_region")
+    web=("AWS_ROLE_ARN=arn:aws:iam::1:role/cache" "AWS_WEB_IDENTITY_TOKEN_FILE=$PWD/token")
+    agent=("AWS_CONTAINER_CREDENTIALS_FULL_URI=http://127.0.0.1:$port/container" "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=$PWD/token")
+}
+
+start_daemons_with() { # VARIABLE=VALUE...
+    export "${@?}"
+    cluster_start --capacity 256MiB >/dev/null
+    unset "${@%%=*}"
+}
+
+@test "an administrator's attachment uses the daemons' web identity, and a tenant's does not" {
+    setup_bucket
+    start_daemons_with "${store[@]}" "${web[@]}" "AWS_ENDPOINT_URL_STS=http://127.0.0.1:$port"
+    run -0 c mount s3://data :/lake
+    has "credentials=web-identity comes from the leader's environment"
+    [ "$(c fs cat :/lake/d/000001)" = d/000001 ]
+    run -0 c mount s3://data :/lake
+    run -1 c mount s3://data :/tenant --param endpoint="$s3_endpoint" --no-daemon-identity
+    has "the request was not signed"
+    c fs mkdir :/team
+    c auth add team --role admin --subtree :/team --file team.key
+    CURVINE_KEY_FILE=$PWD/team.key run -1 c mount s3://data :/team/lake --param endpoint="$s3_endpoint"
+    has "the request was not signed"
+}
+
+@test "a pod's agent serves an attachment, a scheduled backup and a restore" {
+    setup_bucket
+    start_daemons_with "${store[@]}" "${agent[@]}"
+    c mount --rw s3://data/d :/lake
+    [ "$(c fs cat :/lake/000001)" = d/000001 ]
+    c backup --every 1h s3://data/backups
+    env "${store[@]}" "${agent[@]}" cv restore --drill s3://data/backups
+}
+
+@test "a web identity's token never goes to a store's endpoint unasked" {
+    setup_bucket
+    start_daemons_with "${web[@]}"
+    run -1 c mount s3://data :/lake --param endpoint="http://127.0.0.1:$port" --timeout 30s
+    run ! grep '^role' giver.log
+}
+
+@test "a public bucket is attached without an identity that fails, and a private one shows that failure" {
+    printf 'object\t{"body": "content", "etag": "e"}\n' >objects
+    mock_start public --objects objects
+    public=$s3_endpoint
+    setup_bucket
+    echo refused >token
+    start_daemons_with "${web[@]}" "AWS_ENDPOINT_URL_STS=http://127.0.0.1:$port"
+    run -0 c mount s3://data :/public --param endpoint="$public"
+    lacks credentials=
+    run -1 c mount s3://data :/private --param endpoint="$s3_endpoint" --param region="$s3_region"
+    has InvalidIdentityToken
+}
