@@ -205,7 +205,8 @@ static int fill(struct job_pass *p, struct job_item *item, const struct part *pa
     r = r ? r : fill_patiently(p, part, &m, &fetched);
     job_run_refund(p->run, cost - min(cost, fetched));
     if (r < 0)
-        return job_run_note(p->run, item, r, "fetch block %u: %s", m.block.index, cv_error_text(r));
+        return job_run_note(p->run, item, r, "fetch block %u: %s%s", m.block.index, cv_error_text(r),
+                            r == -EACCES || r == -CV_UFS_FAILED ? "; cv top events shows the store's message" : "");
     job_run_count(p->run, item,
                   &(struct rec_job_counters){.bytes = part->counts ? end - begin : 0, .moved_bytes = fetched});
     return 0;

@@ -76,3 +76,16 @@ start_daemons_with() { # VARIABLE=VALUE...
     run -1 c mount s3://data :/private --param endpoint="$s3_endpoint" --param region="$s3_region"
     has InvalidIdentityToken
 }
+
+@test "a denied read leads to the store's message" {
+    setup_bucket
+    s3_proxy --method GET --path d/00 --status 403 --count 1000
+    cluster_start --capacity 256MiB >/dev/null
+    c mount s3://data :/lake "${s3_params[@]:2}" --param endpoint="$s3_proxy_endpoint"
+    run -1 c fs cat :/lake/d/000001
+    has "top events"
+    run ! c load :/lake/d/000001
+    has "top events"
+    denial_is_shown() { c top events --once | grep 'd/000001: 403'; }
+    until_ok 20 denial_is_shown
+}
