@@ -122,14 +122,20 @@ static uint32_t next_object(const struct trace *t, struct prng *random, uint32_t
     return first + (uint32_t)prng_below(random, among);
 }
 
-static struct block_store *store_of(uint32_t slots)
+static struct block_store *store_with_memory(uint32_t slots, uint64_t memory_bytes)
 {
     struct block_store_options o = test_options(slots * BYTES + SEGMENT);
     struct block_store *s;
     o.segment_bytes = SEGMENT;
+    o.memory_bytes = memory_bytes;
     block_store_free(test_new(64 * MIB));
     ck_ok(block_store_open(&o, &s));
     return s;
+}
+
+static struct block_store *store_of(uint32_t slots)
+{
+    return store_with_memory(slots, 0);
 }
 
 static void compare(const struct trace *t)
@@ -178,7 +184,7 @@ TEST_TIMEOUT(so_do_small_files_in_segments, 120)
 static uint32_t epochs(struct block_store *s, uint32_t rounds, uint32_t first, uint32_t count, bool packed)
 {
     static struct prng random = {1};
-    uint32_t order[OBJECTS] = {0}, hits = 0;
+    uint32_t order[2 * OBJECTS] = {0}, hits = 0;
     for (uint32_t round = 0; round < rounds; round++) {
         for (uint32_t i = 0; i < count; i++) {
             uint32_t other = (uint32_t)prng_below(&random, i + 1);
@@ -213,6 +219,32 @@ TEST_TIMEOUT(epochs_over_too_much_data_keep_a_stable_part_until_a_new_data_set_c
 TEST_TIMEOUT(so_do_epochs_over_small_files_in_segments, 120)
 {
     keeps_a_stable_part(true);
+}
+
+/* With all blocks in memory, the tests above get 63 to 67 % of hits. */
+static void keeps_a_stable_part_beyond_memory(bool packed)
+{
+    const uint32_t slots = 2400;
+    struct block_store *s =
+        store_with_memory(slots, slots / 20 * (sizeof(struct block) + sizeof(struct block_file) / 2));
+    epochs(s, 2, 0, slots * 3 / 2, packed);
+    ck_assert_uint_ge(epochs(s, 3, 0, slots * 3 / 2, packed), 60);
+    ck_assert_uint_le(status_of(s).resident_blocks, slots / 20);
+    epochs(s, 12, 0, slots / 2, packed);
+    ck_assert_uint_ge(epochs(s, 1, 0, slots / 2, packed), 90);
+    epochs(s, 3, 10000, slots * 4 / 5, packed);
+    ck_assert_uint_ge(epochs(s, 1, 10000, slots * 4 / 5, packed), 90);
+    block_store_free(s);
+}
+
+TEST_TIMEOUT(epochs_keep_their_hits_with_a_twentieth_of_the_blocks_in_memory, 120)
+{
+    keeps_a_stable_part_beyond_memory(false);
+}
+
+TEST_TIMEOUT(so_do_epochs_over_segments_with_a_twentieth_in_memory, 120)
+{
+    keeps_a_stable_part_beyond_memory(true);
 }
 
 TEST_TIMEOUT(a_hot_set_enters_and_stays_beside_a_loop, 120)

@@ -138,24 +138,39 @@ static int drop_cold(struct block_store *s, struct pass *p, uint64_t inode, uint
 
 /* ---- the way round ---- */
 
-/* The first two block rows of a file from index on: *ret_count of them. */
-static int next_blocks(struct block_store *s, uint64_t inode, uint32_t index, uint32_t ret_index[2], int *ret_count)
+/* The first two block rows of a file from index on: *ret_count of them. *ret_first is the content of the first. */
+static int next_blocks(struct block_store *s, uint64_t inode, uint32_t index, uint32_t ret_index[2], int *ret_count,
+                       struct block_row_block *ret_first)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, inode), key;
     struct block_row_key from = block_key_block(BLOCK_ROW_BLOCK, inode, index);
     struct block_iter *i cleanup(block_iter_free_p) = NULL;
     *ret_count = 0;
     int r = block_iter_new(s->index, &prefix, &from, &i);
-    while (r >= 0 && *ret_count < 2 && (r = block_iter_next(i, &key)) == 1)
+    while (r >= 0 && *ret_count < 2 && (r = block_iter_next(i, &key)) == 1) {
+        if (!*ret_count)
+            r = block_iter_row(i, ret_first, sizeof(*ret_first));
         ret_index[(*ret_count)++] = get_be32(key.p + 9);
+    }
     return r < 0 ? r : 0;
 }
 
-static bool keeps(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index)
+/* Rounds that free nothing end all exceptions. */
+static bool may_keep(const struct pass *p)
 {
+    return !p->hard && p->rounds < BLOCK_ROUNDS_MAX / 2;
+}
+
+static bool keeps(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index,
+                  const struct block_row_block *row)
+{
+    const bool evictable = row->file_id && row->block_version == row->base_version && !(row->flags & BLOCK_FLAG_PINNED);
+    if (!may_keep(p))
+        return false;
     pthread_mutex_lock(&s->lock);
     const struct block *b = block_find(s, inode, index);
-    const bool kept = b && !b->loading && !p->hard && p->rounds < BLOCK_ROUNDS_MAX / 2 && block_use_awaits_reader(s, b);
+    const bool kept = b ? !b->loading && block_use_awaits_reader(s, b)
+                        : evictable && block_use_keeps_old(s, row->file_id, row->length);
     pthread_mutex_unlock(&s->lock);
     p->lowered |= kept;
     return kept;
@@ -166,8 +181,9 @@ static bool keeps(struct block_store *s, struct pass *p, uint64_t inode, uint32_
 static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
 {
     struct block_file *f;
+    struct block_row_block row = {0};
     uint32_t index[2];
-    int count, r = next_blocks(s, inode, s->hand_index, index, &count);
+    int count, r = next_blocks(s, inode, s->hand_index, index, &count, &row);
     if (r == 0)
         r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f);
     if (r < 0)
@@ -177,7 +193,7 @@ static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
     const bool exported = block_file_exported(s, f), out = block_file_out(s, f);
     pthread_mutex_unlock(&s->lock);
     bool more = false;
-    if (f->exists && count > 0 && keeps(s, p, inode, index[0])) {
+    if (f->exists && count > 0 && keeps(s, p, inode, index[0], &row)) {
         more = !exported;
     } else if (f->exists && exported) {
         r = p->hard || !out ? retire_cold(s, p, f) : 0;
@@ -233,6 +249,15 @@ static int pass_segment(struct block_store *s, struct pass *p, uint64_t id)
     return 0;
 }
 
+static bool keeps_segment(struct block_store *s, struct pass *p, uint64_t id, const struct block_row_segment *row)
+{
+    pthread_mutex_lock(&s->lock);
+    const bool kept = may_keep(p) && row->closed && block_use_keeps_old(s, id, row->bytes);
+    pthread_mutex_unlock(&s->lock);
+    p->lowered |= kept;
+    return kept;
+}
+
 static int step_segments(struct block_store *s, struct pass *p)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_SEGMENT), key;
@@ -244,7 +269,16 @@ static int step_segments(struct block_store *s, struct pass *p)
     if (r <= 0)
         return r;
     uint64_t id = get_be64(key.p + 1);
+    pthread_mutex_lock(&s->lock);
+    const bool ends = !p->hard && block_use_is_beyond_round(s, id);
+    pthread_mutex_unlock(&s->lock);
+    if (ends)
+        return 0;
+    struct block_row_segment row;
     s->hand_segment = id + 1;
+    r = block_iter_row(i, &row, sizeof(row));
+    if (r < 0 || keeps_segment(s, p, id, &row))
+        return r < 0 ? r : 1;
     r = block_clear_segment(s, id, p->hard ? BLOCK_SEGMENT_ANY : BLOCK_SEGMENT_NOT_OUT, &p->freed);
     if (r == -CV_BUSY)
         r = pass_segment(s, p, id);
@@ -278,7 +312,7 @@ static int step(struct block_store *s, struct pass *p)
     r = flush(s, p); /* the hand must not come to a file that is in the batch */
     count_freed(s, p);
     pthread_mutex_lock(&s->lock);
-    block_cooling_round(&s->cooling, &s->loop);
+    block_use_round(s);
     pthread_mutex_unlock(&s->lock);
     begin_round(p);
     return r;

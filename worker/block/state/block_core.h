@@ -107,6 +107,14 @@ struct block_store {
     struct list hot;            /* blocks that were read again twice */
     struct block_ghost *ghosts; /* block_mask + 1 */
     struct block_loop loop;
+    struct {
+        uint64_t until_bytes; /* it lasts until stats.evicted_bytes reaches this */
+        uint64_t old_below;   /* files and segments with lower ids are the old ones */
+        uint64_t aged_bytes;  /* old data has had its share of stats.evicted_bytes up to here */
+        uint64_t round_end;   /* the first id since the hand's round began */
+        uint64_t read_bytes;
+        double early; /* share of the last returning chunks that came back before a capacity was nearly read */
+    } overflow;       /* not all cached blocks fit into memory: block_use.h */
     struct block_samples samples;
     uint32_t now_s;        /* wall clock at the last maintenance */
     struct list opened;    /* blocks with open chunks: to be sealed when writing has paused */

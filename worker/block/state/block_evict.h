@@ -6,7 +6,7 @@
  * The hand takes cold chunks. It cools warm ones only while cold ones are less than a tenth of what it meets, so a scan of any length
  * passes through that tenth. The store remembers what it has evicted lately: such a chunk returns at 1, and is warm at its first
  * read. These are the three queues of S3-FIFO (Yang et al., SOSP 2023), without a queue in memory. Chunks of a block that is not
- * in memory count as 0.
+ * in memory count as 0, except in a loop (block_use.h).
  *
  * Epochs over more data than the store holds would defeat that: each chunk returns, and displaces one that is needed as soon. So when
  * most fetched chunks are returning ones, the store is in a *loop*, and keeps what it has: all of that becomes warm, since
@@ -201,6 +201,7 @@ struct block_ghost {
     uint32_t tag;        /* of inode and index */
     uint32_t stamp;      /* when these went */
     uint32_t used_stamp; /* and when their block was last used */
+    uint32_t read_stamp; /* units that the store had read when these went */
     uint64_t chunks;
 };
 

@@ -118,6 +118,8 @@ static bool unload_one(struct block_store *s)
         if (idle(b) && !b->recent && i >= checks_before_eviction(s, b)) {
             note_unloaded(s, b);
             count_unloaded(s);
+            if (b->present && !block_dirty(b))
+                s->overflow.until_bytes = s->stats.evicted_bytes + s->capacity;
             forget(s, b);
             return true;
         }

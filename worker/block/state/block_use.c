@@ -7,6 +7,7 @@
 #include "base/hash.h"
 
 #define HOT_CHECKS 4096 /* blocks that one block_store_take_hot() looks at */
+#define OLD_PART   8 /* old data gives one in so many evicted bytes, so that data which nobody reads leaves in the end */
 
 /* ---- reads ---- */
 
@@ -26,10 +27,16 @@ static void sample(struct block_store *s, struct block *b, uint64_t chunks)
     b->fetched &= ~chunks;
 }
 
+static uint64_t bytes_of(const struct block *b, uint64_t chunks)
+{
+    return min((uint64_t)__builtin_popcountll(chunks) * BLOCK_CHUNK_BYTES, (uint64_t)b->length);
+}
+
 static void count(struct block_store *s, struct block *b, uint64_t chunks)
 {
     block_heat_read(&b->heat, chunks & b->present);
     sample(s, b, chunks & b->present);
+    s->overflow.read_bytes += bytes_of(b, chunks & b->present);
     b->recent = true;
     b->unread = false;
     b->used_stamp = block_use_time(s).stamp;
@@ -89,17 +96,52 @@ static struct block_ghost *ghost_of(const struct block_store *s, const struct bl
     return &s->ghosts[hash & s->block_mask];
 }
 
+static bool overflows(const struct block_store *s)
+{
+    return s->stats.evicted_bytes < s->overflow.until_bytes;
+}
+
+static uint32_t read_stamp_of(const struct block_store *s)
+{
+    return (uint32_t)(s->overflow.read_bytes / BLOCK_UNIT_BYTES);
+}
+
+/* When most chunks return early, the data in use fits into the store, and unused old data is in its way. */
+static void note_return(struct block_store *s, const struct block_ghost *g, uint64_t bytes)
+{
+    const double part = (double)bytes / (double)(s->capacity + 1);
+    const bool early = read_stamp_of(s) - g->read_stamp < s->capacity / BLOCK_UNIT_BYTES * 3 / 4;
+    s->overflow.early += (early - s->overflow.early) * part / (part + 1.0 / 4);
+}
+
+/* For how many blocks of its size this one stands; 0: it is not in the sample. The ghosts of the sample fill half of their table. */
+static uint64_t sample_weight(const struct block_store *s, const struct block *b)
+{
+    if (!overflows(s))
+        return 1;
+    const uint64_t bytes_per_ghost = 2 * BLOCK_LOOP_CAPACITIES * s->capacity / (s->block_mask + 1ull);
+    const uint64_t weight = max(bytes_per_ghost / max(b->length, BLOCK_PAGE), UINT64_C(1));
+    uint32_t tag;
+    (void)ghost_of(s, b, &tag);
+    return tag % weight ? 0 : weight;
+}
+
 void block_use_evicted(struct block_store *s, const struct block *b, uint64_t chunks)
 {
+    if (!sample_weight(s, b))
+        return;
     const struct block_time t = block_use_time(s);
     uint32_t tag;
     struct block_ghost *g = ghost_of(s, b, &tag);
-    *g = (struct block_ghost){tag, t.stamp, b->used_stamp, (g->tag == tag ? block_ghost_chunks(g, t, 1) : 0) | chunks};
+    *g = (struct block_ghost){tag, t.stamp, b->used_stamp, read_stamp_of(s),
+                              (g->tag == tag ? block_ghost_chunks(g, t, 1) : 0) | chunks};
 }
 
 /* The chunks that have returned already are needed last, but they are few. */
 static void warm_all(struct block_store *s)
 {
+    s->overflow.old_below = s->id_next;
+    s->overflow.early = 0;
     list_for_each (e, &s->lru) {
         struct block *b = list_entry(e, struct block, lru);
         block_heat_make_warm(&b->heat, b->loading ? 0 : b->present);
@@ -110,10 +152,15 @@ void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks)
 {
     static const struct block_ghost none;
     const struct block_time t = block_use_time(s);
-    const uint64_t bytes = min((uint64_t)__builtin_popcountll(chunks) * BLOCK_CHUNK_BYTES, (uint64_t)b->length);
+    const uint64_t bytes = bytes_of(b, chunks);
     uint32_t tag;
     const struct block_ghost *g = ghost_of(s, b, &tag);
-    if (block_heat_fill(&b->heat, &s->loop, t, g->tag == tag ? g : &none, chunks, bytes))
+    const uint64_t weight = sample_weight(s, b);
+    if (g->tag == tag && g->chunks & chunks)
+        note_return(s, g, bytes * weight);
+    if (!weight)
+        block_heat_reset(&b->heat, chunks);
+    else if (block_heat_fill(&b->heat, &s->loop, t, g->tag == tag ? g : &none, chunks, bytes * weight))
         warm_all(s);
     b->unread = true;
     b->fetched |= chunks;
@@ -127,6 +174,33 @@ bool block_use_awaits_reader(const struct block_store *s, const struct block *b)
 {
     return block_loop_is_on(&s->loop) && b->unread &&
            block_use_time(s).stamp - b->used_stamp < s->capacity / BLOCK_UNIT_BYTES * BLOCK_COLD_PERCENT / 100;
+}
+
+/* ---- the hand, in a store that overflows ---- */
+
+bool block_use_keeps_old(struct block_store *s, uint64_t id, uint64_t bytes)
+{
+    if (!overflows(s) || !block_loop_is_on(&s->loop) || s->overflow.early > 0.5 || id >= s->overflow.old_below)
+        return false;
+    const uint64_t evicted = s->stats.evicted_bytes;
+    s->overflow.aged_bytes = max(s->overflow.aged_bytes, evicted - min(evicted, s->capacity / OLD_PART));
+    if (s->overflow.aged_bytes >= evicted)
+        return !block_cooling_pass(&s->cooling, bytes);
+    s->overflow.aged_bytes += OLD_PART * bytes;
+    return false;
+}
+
+bool block_use_is_beyond_round(const struct block_store *s, uint64_t id)
+{
+    return overflows(s) && id >= s->overflow.round_end;
+}
+
+void block_use_round(struct block_store *s)
+{
+    s->overflow.round_end = s->id_next;
+    block_cooling_round(&s->cooling, &s->loop);
+    if (s->loop.space) /* too much is cold */
+        s->overflow.old_below = s->id_next;
 }
 
 /* ---- for who moves blocks between stores ---- */

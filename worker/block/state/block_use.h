@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counts the uses of blocks, and remembers what was evicted lately: block_evict.h says why. Lock held. */
+/*
+ * Counts the uses of blocks, and remembers what was evicted lately: block_evict.h says why. Lock held.
+ *
+ * A store *overflows* when its blocks do not all fit into memory. It then remembers only a sample of the evicted blocks, which is enough to
+ * detect a loop. In a loop, age replaces the counts that it has lost: data that was there when the loop began is *old*, and counts as warm.
+ * File ids give that age, so it needs no memory.
+ */
 #pragma once
 
 #include "worker/block/state/block_state.h"
@@ -20,3 +26,12 @@ void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks);
 
 /* In a loop the hand comes round so fast that it would take what was just fetched. Lock held. */
 bool block_use_awaits_reader(const struct block_store *s, const struct block *b);
+
+/* The hand comes to clean data that is not in memory, in the file or segment with this id. Returns whether it passes. evict_lock held too. */
+bool block_use_keeps_old(struct block_store *s, uint64_t id, uint64_t bytes);
+
+/* Does this segment wait for the next round? Otherwise the hand would follow the newest segments, and never return to the old ones. */
+bool block_use_is_beyond_round(const struct block_store *s, uint64_t id);
+
+/* The hand is at the beginning again. evict_lock held too. */
+void block_use_round(struct block_store *s);

@@ -98,7 +98,7 @@ static void set_defaults(struct block_store_options *o)
 static int make_tables(struct block_store *s)
 {
     uint64_t most = max(s->options.memory_bytes / (sizeof(struct block) + sizeof(struct block_file) / 2 + 16), 64ull);
-    uint32_t buckets = 64;
+    uint32_t buckets = 1024; /* fewer ghosts would be too small a sample */
     while (buckets < most && buckets < 1u << 30)
         buckets *= 2;
     s->blocks = block_io_alloc(buckets * sizeof(*s->blocks));
