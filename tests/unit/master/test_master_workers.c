@@ -5,6 +5,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/log.h"
 #include "master/workers/master_sweeps.h"
 #include "master/workers/master_workers.h"
 #include "tests/unit/unit.h"
@@ -239,6 +240,7 @@ TEST(workers_are_told_what_to_drop_until_they_did)
 static struct master_workers *fleet_of(uint32_t count)
 {
     struct master_workers *w = workers_new();
+    log_set_level(LOG_LEVEL_WARN);
     for (uint32_t id = 1; id <= count; id++) {
         char address[32];
         snprintf(address, sizeof(address), "w%u:1", id);
