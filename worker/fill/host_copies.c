@@ -7,7 +7,9 @@
 #include "base/error.h"
 #include "worker/fill/recent_blocks.h"
 
-#define IN_USE_MAX 64 /* copies that one admission tries to drop in vain */
+#define IN_USE_MAX      64 /* copies that one admission tries to drop in vain */
+#define TRIM_IN_USE_MAX 2  /* the same for a trim, which each fetch repeats */
+#define FULL_PERCENT    90 /* copies beyond their share fill the cache up to here, which is below the start of eviction */
 
 struct copy {
     struct recent_block block;
@@ -24,10 +26,11 @@ struct visit {
 
 struct host_copies {
     const struct worker_core *core;
-    pthread_mutex_t lock; /* guards all below */
+    _Atomic uint64_t share; /* as last computed */
+    pthread_mutex_t lock;   /* guards all changes below */
     struct recent_blocks copies, visits;
-    uint64_t bytes;     /* of the copies */
-    uint64_t travelled; /* bytes of all visits so far */
+    _Atomic uint64_t bytes; /* of the copies */
+    uint64_t travelled;     /* bytes of all visits so far */
 };
 
 static struct block_key key_of(const struct rec_block *b)
@@ -35,11 +38,20 @@ static struct block_key key_of(const struct rec_block *b)
     return (struct block_key){.inode = b->inode, .index = b->index, .version = b->version};
 }
 
-static uint64_t share_of(const struct host_copies *c)
+struct limits {
+    uint64_t share; /* worker.host_copy_percent */
+    uint64_t most;  /* that, or the space that no other data needs */
+};
+
+static struct limits limits_of(struct host_copies *c)
 {
     struct block_store_status status;
     worker_volumes_status(c->core->volumes, &status);
-    return status.failed ? 0 : status.capacity_bytes / 100 * c->core->options->host_copy_percent;
+    const uint64_t share = status.failed ? 0 : status.capacity_bytes / 100 * c->core->options->host_copy_percent;
+    c->share = share;
+    const uint64_t taken = status.used_bytes + status.reserved_bytes;
+    const uint64_t with_copies = status.capacity_bytes / 100 * FULL_PERCENT + host_copies_bytes(c);
+    return (struct limits){share, share ? max(share, with_copies - min(with_copies, taken)) : 0};
 }
 
 /* ---- which blocks ---- */
@@ -72,7 +84,9 @@ void host_copies_skip(struct host_copies *c, uint64_t bytes)
 enum block_keep host_copies_judge(struct host_copies *c, const struct msg_block_keep *m, bool here)
 {
     const struct block_key key = key_of(&m->block);
-    uint64_t share = share_of(c);
+    const struct limits limits = limits_of(c);
+    /* The owners serve small samples well, but each page fault in a large mapped file would wait for the network. */
+    const uint64_t share = m->block.file_bytes > m->block.block_bytes ? limits.most : limits.share;
     enum block_keep verdict = here ? KEEP_NOW : KEEP_NOT;
     assert(m->offset < m->block.base_length);
     pthread_mutex_lock(&c->lock);
@@ -151,8 +165,8 @@ static int charge(struct host_copies *c, const struct rec_block *b, uint64_t chu
 
 int host_copies_admit(struct host_copies *c, const struct rec_block *b, uint64_t chunks)
 {
-    uint64_t share = share_of(c);
     for (unsigned in_use = 0; in_use < IN_USE_MAX;) {
+        const uint64_t share = limits_of(c).most;
         struct block_key oldest;
         pthread_mutex_lock(&c->lock);
         int r = charge(c, b, chunks, share, &oldest);
@@ -167,12 +181,33 @@ int host_copies_admit(struct host_copies *c, const struct rec_block *b, uint64_t
     return -CV_NO_SPACE;
 }
 
+bool host_copies_exceed_share(const struct host_copies *c)
+{
+    return c->share && c->bytes > c->share;
+}
+
+void host_copies_trim(struct host_copies *c)
+{
+    for (unsigned in_use = 0; in_use < TRIM_IN_USE_MAX && host_copies_exceed_share(c);) {
+        const uint64_t most = limits_of(c).most;
+        pthread_mutex_lock(&c->lock);
+        const struct copy *oldest = most && c->bytes > most ? recent_blocks_oldest(&c->copies) : NULL;
+        const struct block_key key = oldest ? oldest->block.key : (struct block_key){0};
+        if (oldest)
+            (void)recent_blocks_find(&c->copies, &key); /* other threads take the next one */
+        pthread_mutex_unlock(&c->lock);
+        if (!oldest)
+            return;
+        if (drop(c, &key))
+            host_copies_forget(c, &key);
+        else
+            in_use++;
+    }
+}
+
 uint64_t host_copies_bytes(struct host_copies *c)
 {
-    pthread_mutex_lock(&c->lock);
-    uint64_t bytes = c->bytes;
-    pthread_mutex_unlock(&c->lock);
-    return bytes;
+    return c->bytes;
 }
 
 /* ---- life ---- */

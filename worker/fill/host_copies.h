@@ -2,7 +2,8 @@
 /*
  * A *host copy* is a clean block of another worker that this one keeps for the readers of its own host. In the store it is cached data
  * like any other. Here is which blocks are worth a copy, and the account that holds all copies to worker.host_copy_percent, so that they do
- * not push out what the cluster has only here. The account is in memory: after a restart, older copies are left to eviction. Any thread.
+ * not push out what the cluster has only here. Beyond that share, they use only free space, and give it back when other data is fetched.
+ * The account is in memory: after a restart, older copies are left to eviction. Any thread.
  */
 #pragma once
 
@@ -20,6 +21,12 @@ enum block_keep host_copies_judge(struct host_copies *c, const struct msg_block_
 
 /* These chunks are about to be copied: drop the least recently used copies for them. BLOCKING. Errors: -CV_NO_SPACE. */
 int host_copies_admit(struct host_copies *c, const struct rec_block *b, uint64_t chunks);
+
+/* Do the copies use free space beyond their share? It takes no lock. */
+bool host_copies_exceed_share(const struct host_copies *c);
+
+/* Other data is about to be fetched: drop the copies that exceed their share and the free space. BLOCKING. */
+void host_copies_trim(struct host_copies *c);
 
 /* A job has asked for the block here, so it does not count as a copy. */
 void host_copies_forget(struct host_copies *c, const struct block_key *key);

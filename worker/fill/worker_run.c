@@ -60,11 +60,13 @@ static bool is_host_copy(const struct run *r)
     return r->kind.host_copy && !r->block.epoch;
 }
 
-/* In the shared queue: both calls may reach any volume. */
+/* In the shared queue: these calls may reach any volume. */
 static int find_place(struct run *r)
 {
     const struct worker_core *core = r->all->o.core;
     int e = worker_route_wait(core->volumes, &r->block, ROUTE_READ, r->kind.tiers, &r->route);
+    if (e == 0 && !is_host_copy(r))
+        host_copies_trim(core->host_copies);
     return e == 0 && is_host_copy(r) ? host_copies_admit(core->host_copies, &r->block, run_chunks(r)) : e;
 }
 
@@ -511,7 +513,7 @@ static void start(struct fetch *fetch)
         run_fail(r, -CV_STOPPING);
         return run_free(r);
     }
-    if (!is_host_copy(r))
+    if (!is_host_copy(r) && !host_copies_exceed_share(r->all->o.core->host_copies)) /* else find_place() has work */
         (void)worker_route_take_in(r->all->o.core->volumes, &r->block, ROUTE_READ, r->kind.tiers, false, &r->route);
     if (begin_on_loop(r))
         go_on(r);

@@ -90,7 +90,27 @@ all_say() {
 }
 
 # bats test_tags=long
-@test "host copies stay within their share, and a pass over more than that makes none" {
+@test "a model that fits into the free space is read here, and gives that space back" {
+    CACHE=64MiB BLOCK=1MiB found 4
+    object model $((48 * MiB))
+    for _ in 1 2; do reads 1 model; done
+    before=$(metric 1 host_copy_bytes)
+    ((before > 64 * MiB * 30 / 100))
+    sent=$(total read_bytes_total)
+    reads 1 model
+    (($(total read_bytes_total) == sent))
+    for ((n = 0; n < 100 && $(metric 1 host_copy_bytes) > before - 4 * MiB; n++)); do
+        object "$n" $((3 * MiB)) # it fits between nine tenths of a cache and the start of eviction
+        reads 0 "$n"
+    done
+    ((n < 100))
+    [ "$(metric 1 evicted_bytes_total)" = 0 ]
+    reads 0 model
+    [ "$(fetched)" = $(((48 + 3 * n) * MiB)) ]
+}
+
+# bats test_tags=long
+@test "host copies displace no other data beyond their share, and a pass over more than the cache makes none" {
     CACHE=64MiB found 4
     object large $((80 * MiB))
     object last $((16 * MiB))
@@ -101,7 +121,7 @@ all_say() {
         object $n $((8 * MiB))
         reads 1 $n
         reads 1 $n
-        (($(metric 1 host_copy_bytes) <= 64 * MiB * 30 / 100))
+        (($(metric 1 host_copy_bytes) <= 64 * MiB * 30 / 100 || $(metric 1 used_bytes) <= 64 * MiB * 94 / 100))
     done
     (($(metric 1 peer_bytes_total) > 64 * MiB * 30 / 100))
     cvc verify --quick :/b/{1..8}
