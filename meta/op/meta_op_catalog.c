@@ -230,6 +230,7 @@ static int read_object(struct run *u, uint64_t directory, struct text name, stru
     int r = check_name(name) ?: read_name(u, directory, name, &d) ?: read_inode(u, d.child, &i);
     if (r < 0 || i.parent != directory || !i.base_bytes || !is_readable_object(u, &i))
         return r == -CV_NOT_PREPARED ? r : 0;
+    forget_note_use(u, &i);
     layout_head(u, &i, false, &layout);
     *ret = (struct rec_catalog_object){.inode = i.id,
                                        .size = i.size,

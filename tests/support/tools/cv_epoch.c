@@ -14,6 +14,8 @@
  *
  * $RANKS ranks divide such an epoch among them, and the third number is their sum. They take turns. Each has a new handle and new
  * tickets, as the loaders of a job have for the files of a new shuffle. With TICKETS=ahead, a rank fills its next 512 tickets at once.
+ *
+ * With $PAUSE set, it prints "paused" after filling tickets and before the last epoch. It then waits until the file $PAUSE exists.
  */
 #include <err.h>
 #include <fcntl.h>
@@ -193,6 +195,15 @@ static void fill_tickets(uint32_t from, uint32_t to)
         errx(1, "fill tickets: %s", curvine_strerror(q.result));
 }
 
+static void pause_if_asked(void)
+{
+    const char *file = getenv("PAUSE");
+    if (file)
+        dprintf(STDOUT_FILENO, "paused\n");
+    while (file && access(file, F_OK) < 0)
+        usleep(10000);
+}
+
 static void read_as_ranks(uint32_t ranks)
 {
     struct curvine *handles[OPEN_RANKS] = {0};
@@ -208,6 +219,7 @@ static void read_as_ranks(uint32_t ranks)
         for (uint32_t from = (uint32_t)(rank * files / ranks); from < last; from += AHEAD) {
             if (fills)
                 fill_tickets(from, min(from + AHEAD, last));
+            pause_if_asked();
             run_threads(from, min(from + AHEAD, last));
         }
         requests += master_requests();
@@ -242,6 +254,7 @@ int main(int argc, char **argv)
         run_threads(0, files);
         shuffle(order[0] + (uint64_t)i);
     }
+    pause_if_asked();
     const uint64_t asked = master_requests(), began_ns = clock_ns();
     if (argc > 6)
         deadline_ns = began_ns + strtoull(argv[6], NULL, 10) * NS_PER_S;

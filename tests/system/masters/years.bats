@@ -122,6 +122,32 @@ has_forgotten_more_than() {
     [ "$(grep -cE '^(PUT|POST|DELETE) ' inventory.log)" = 0 ]
 }
 
+# The reader pauses when it knows its files, and goes on when NAME.go exists.
+start_paused() { # NAME [VARIABLE=VALUE...]
+    c fs ls -R :/set >/dev/null
+    start "$1" env CURVINE_CONFIG="$CLUSTER/curvine.yaml" PAUSE="$1.go" "${@:2}" "$CV_TOOLS/cv-epoch" read :/set 200 2 1
+    until_ok 30 grep -q paused "$1.log"
+}
+
+@test "samplers and readers without handles get the right bytes of files that were forgotten meanwhile" {
+    begin 1
+    mkdir set
+    "$CV_TOOLS/cv-epoch" write set 200 2
+    c mount "file://$PWD/set" :/set --param max_staleness=never
+    c config set master.forget_after_ms=1h
+    start_paused batch TICKETS=ahead RANKS=1
+    start_paused tickets TICKETS=1 WARM=1
+    start_paused catalog WARM=1
+    c free -r :/set
+    c config set master.forget_after_ms=1s
+    until_ok 60 files_are_at_most 0
+    for reader in batch tickets catalog; do
+        touch "$reader.go"
+        until_ok 30 grep -E '^[0-9]+ 200 |^cv-epoch' "$reader.log"
+        grep -E '^[0-9]+ 200 ' "$reader.log"
+    done
+}
+
 refuses_new() {
     [ "$(master_metric curvine_master_refuses_new)" = 1 ]
 }

@@ -276,6 +276,30 @@ TEST(a_directory_stays_if_a_mount_may_have_it_or_it_has_a_quota)
     end();
 }
 
+TEST(a_resolved_batch_and_an_open_without_a_handle_count_as_uses)
+{
+    struct buf paths cleanup(buf_fini) = {0};
+    begin();
+    const uint64_t first = import(top, 200, false, false);
+    pass_periods(2);
+    leases_renew(&table, g.head.session, LISTENS_LEASES, &table, g.as_of_ns);
+    ck_ok(rec_catalog_path_append(&paths, &(struct rec_catalog_path){.path = TEXT("/m"), .name = TEXT("f0000")}));
+    ck_ok(SEND(&g, catalog_renew, .paths = wire_list_of(&paths, 1)));
+    rec_for_each (catalog_path_state, state, &g.q.response.catalog_renew.states)
+        ck_assert_uint_eq(state.object.inode, first);
+    ck_ok(SEND(&g, open, .head = g.head, .inode = first + 199, .flags = O_RDONLY, .single = SINGLE_ANY));
+    ck_assert_uint_eq(g.q.response.open.single.count, 1);
+    pass_periods(1);
+    const struct msg_forget_response a = forgetter_pass(&g, NULL);
+    ck_assert_uint_eq(a.forgotten, 198);
+    ck_assert_uint_eq(a.recalled, 0);
+    pass_periods(1);
+    ck_assert_uint_eq(forget_all(),
+                      1); /* the client may still have the other one open, so that one is recalled first */
+    ck_ok(look(&g, top, "f0199"));
+    end();
+}
+
 TEST(catalogs_give_their_files_back_with_one_notice_for_each_group)
 {
     begin();
