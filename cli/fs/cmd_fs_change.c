@@ -153,7 +153,8 @@ static int rm_below(struct curvine *cv, const char *path, struct rm *rm, char wh
     int r = curvine_stat(cv, path, 0, &attr);
     if (r == 0 && S_ISDIR(attr.mode))
         r = tree_remove_below(cv, NULL, attr.inode, count_removed, rm);
-    return r ? min(r, 0) : tree_walk(cv, path, TREE_AFTER, UINT32_MAX, rm_entry, rm, where, ERROR_PATH);
+    const struct tree_walk how = {cv, NULL, TREE_AFTER, UINT32_MAX, rm_entry, rm, .removes = true};
+    return r ? min(r, 0) : tree_walk_run(&how, path, where, ERROR_PATH);
 }
 
 static int rm_tree(struct cli *cli, struct curvine *cv, const char *path, struct rm *rm)

@@ -129,7 +129,7 @@ static int check_name(const struct tree_entry *entry, void *arg)
 int tree_check_below(struct curvine *cv, const struct curvine_caller *caller, const char *path,
                      const struct curvine_attr *top, char *error_path, size_t size)
 {
-    struct rights_check c = {{cv, caller, TREE_BEFORE, UINT32_MAX, check_name, &c, top}};
+    struct rights_check c = {{cv, caller, TREE_BEFORE, UINT32_MAX, check_name, &c, top, .removes = true}};
     if (!S_ISDIR(top->mode) || (caller ? caller->uid : client_thread_head().uid) == 0)
         return 0;
     int r = tree_walk_run(&c.how, path, error_path, size);
@@ -161,7 +161,7 @@ static int run_on(struct curvine *cv, const struct curvine_request *at, enum cur
 int tree_remove(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t path_flags)
 {
     struct curvine_request top = {.caller = caller, .path = path, .path_flags = path_flags};
-    struct tree_walk how = {cv, caller, TREE_AFTER, UINT32_MAX, remove_name, &how, &top.attr};
+    struct tree_walk how = {cv, caller, TREE_AFTER, UINT32_MAX, remove_name, &how, &top.attr, .removes = true};
     /* The short way refuses what may not be removed, before anything below it is. */
     int r = run_on(cv, &top, CURVINE_RMDIR);
     if (r == -ENOTDIR)

@@ -155,11 +155,22 @@ void tree_walker_leave(struct tree_walker *w)
     free(l);
 }
 
+static int list_next(struct tree_walker *w)
+{
+    struct tree_level *l = w->level;
+    const int found = client_listing_next(&l->listing);
+    if (found != -ENOSPC || !w->how.removes)
+        return found;
+    truncate_path(w, l->path_n);
+    struct curvine_request q = {.op = CURVINE_REMOVE_CHECK, .caller = w->how.caller, .path = (const char *)w->path.p};
+    return curvine_run(w->how.cv, &q) < 0 ? found : client_listing_next(&l->listing);
+}
+
 int tree_walker_step(struct tree_walker *w)
 {
     struct tree_level *l = w->level;
     if (!l->next && !l->ended) {
-        const int found = client_listing_next(&l->listing);
+        const int found = list_next(w);
         if (found < 0 && !tree_is_gone(found)) {
             truncate_path(w, l->path_n);
             return found;

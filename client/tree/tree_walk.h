@@ -40,6 +40,7 @@ struct tree_walk {
     const struct curvine_attr *top; /* of where the walk begins; NULL: its path is looked up */
     uint32_t page_max;              /* see client_listing.h */
     bool lists_ahead; /* with TREE_BY_PATH: each() will skip nothing, so small directories are listed together */
+    bool removes;     /* it serves the removal of the tree, for which a full master lists directories too */
 };
 
 /* Call each() for path and everything below it; negative results of each() end the walk. What disappears meanwhile is

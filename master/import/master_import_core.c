@@ -128,6 +128,8 @@ static void import_prepare(struct importing *x)
     struct master_core *core = x->c->core;
     if (!leads(x->c))
         return import_end(x, -CV_NOT_LEADER);
+    if (x->batch && x->what.count && core->refuses_new && core->disk_held) /* a listing has used up the reserve */
+        return import_end(x, -ENOSPC);
     master_core_read_lock(core);
     int r = meta_prepare(core->meta, &x->base.meta);
     master_core_unlock(core);

@@ -149,6 +149,14 @@ static bool frees_names(const struct net_request *q)
     return q->op == MASTER_OP_compare && q->base.meta.message.compare.flags & COMPARE_FORGET;
 }
 
+/* A removal needs a listing of its directory first. That listing may use the reserve of a full disk, because the removal frees space. */
+static bool may_list_into_reserve(const struct net_request *q)
+{
+    const bool removes = q->op == MASTER_OP_unlink || q->op == MASTER_OP_unlink_same || q->op == MASTER_OP_rmdir ||
+                         q->op == MASTER_OP_remove_check || q->op == MASTER_OP_remove_below;
+    return removes && !q->base.meta.unlisted.known && !q->net->core->disk_held;
+}
+
 /* [R] Returns its outcome. */
 static int run_one(struct net_request *q, uint64_t now)
 {
@@ -176,7 +184,7 @@ static int run_one(struct net_request *q, uint64_t now)
         return DELEGATED;
     if (r != -CV_NOT_LISTED)
         return FETCH;
-    if (!c->refuses_new || frees_names(q))
+    if (!c->refuses_new || frees_names(q) || may_list_into_reserve(q))
         return LIST;
     if (!q->base.meta.unlisted.known) /* names that come in take space, too */
         return -ENOSPC;

@@ -157,6 +157,8 @@ int op_remove_check(struct run *u)
     int r = read_name_to_remove(u, msg->parent, msg->name, &dir, &i);
     if (r == 0)
         r = may_delete(&u->q->caller, &dir, &i, S_ISDIR(i.mode));
+    if (r == 0 && S_ISDIR(i.mode) && u->m->full) /* a full master lists it for this request, but not for a readdir */
+        r = require_listing(u, &i, false);
     if (r == 0 && i.entries)
         r = may(&u->q->caller, &i, MAY_WRITE | MAY_EXEC);
     if (r == 0 && i.entries &&

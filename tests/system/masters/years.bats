@@ -170,6 +170,24 @@ refuses_new() {
     until_ok 20 files_are_at_most 0
 }
 
+@test "a full master removes files and trees in writable directories that it has not listed" {
+    mkdir -p store/{a,b,c/below,empty}
+    echo data | tee store/{a,b,c,c/below}/{known,other}
+    cluster_start --capacity 64MiB
+    c mount "file://$PWD/store" :/data --rw
+    mount_data
+    c fs cat :/data/{a,b,c}/known
+    c fs stat :/data/empty
+    c config set master.disk_reserve_bytes=10TiB master.forget_after_ms=1h
+    until_ok 20 refuses_new
+    c fs rm :/data/a/known
+    rm m/b/known
+    c fs rm -r :/data/c
+    rmdir m/empty
+    until_ok 30 nothing_is_pending
+    [ "$(find store -mindepth 1 | sort | xargs)" = "store/a store/a/other store/b store/b/other" ]
+}
+
 # bats test_tags=long
 @test "a master that names have filled reads new objects once it has made space" {
     needs_root "to have a small disk"
