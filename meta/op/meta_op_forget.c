@@ -312,9 +312,11 @@ int op_forget(struct run *u)
         return -EPERM;
     if (msg->files.count > FORGET_NAMES_MAX)
         return -E2BIG;
-    /* Workers have said that they lack these files. We must still know of each use since then. */
-    if (!meta_forget_is_due(u->m) || period_of(u->m) - msg->period > 1)
+    if (!meta_forget_is_due(u->m))
         return 0;
+    /* Workers have said that they lack these files. We must still know of each use since then. */
+    if (period_of(u->m) - msg->period > 1)
+        return -ESTALE;
     int r = read_all(u, &p);
     if (r < 0 || u->dry)
         return r;

@@ -6,6 +6,8 @@
  * Any worker may have blocks of a file: its owner, a former owner, or a host with a copy. To ask each worker about each file would cost
  * their product. So a round sorts its files, and merges them with the sorted inodes of each worker.
  *
+ * The leader refuses a round with ESTALE once it has lasted for more than master.forget_after_ms. The next rounds are then smaller.
+ *
  * After each request to the leader the thread rests for as long as the request took, so clients keep at least half of the leader's time.
  */
 #include "worker/job/worker_forgetting.h"
@@ -28,9 +30,9 @@
 
 #define CALL_MS      5000 /* short, because a worker that stops waits for it */
 #define POLL_NS      (500 * NS_PER_MS)
-#define ROUND_PAGES  1024 /* that a round scans at most, also if they offer nothing */
-#define RECALL_TRIES 30   /* a recall lasts for one lease */
-#define REST_TIMES   20   /* as long as a pass took that has forgotten nothing */
+#define ROUND_PAGES  1024u /* that a round scans at most, also if they offer nothing */
+#define RECALL_TRIES 30    /* a recall lasts for one lease */
+#define REST_TIMES   20    /* as long as a pass took that has forgotten nothing */
 #define REST_MIN_NS  NS_PER_S
 #define REST_MAX_NS  (600 * NS_PER_S)
 
@@ -49,6 +51,7 @@ struct worker_forgetting {
     /* The thread's. */
     struct curvine *cv;
     struct position at;
+    unsigned round_pages;         /* at most ROUND_PAGES */
     uint64_t pass_ns, pass_files; /* how long this pass has taken, and what it has forgotten or recalled */
 };
 
@@ -64,6 +67,7 @@ struct round {
     struct buf offered; /* rec_file_name */
     struct buf files;   /* struct file: the same, by inode */
     uint32_t count;
+    unsigned pages;
 };
 
 static void round_fini(struct round *n)
@@ -105,13 +109,14 @@ static int scan(struct round *n)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_forget_scan_response a;
-    for (unsigned pages = 1;; pages++) {
+    for (n->pages = 1;; n->pages++) {
         const struct msg_forget_scan m = {.directory = n->at.directory, .after = {n->at.after, n->at.after_n}};
         int r = query_leader(n->f, MSG_forget_scan, &m, &body);
         if (r < 0 || (r = msg_forget_scan_response_decode(body.p, body.n, &a)) < 0)
             return r;
         r = a.excess ? take_page(n, &a) : -EALREADY;
-        if (r < 0 || !a.directory || pages == ROUND_PAGES || n->count >= min(a.excess, bound(worker_forget_files)))
+        if (r < 0 || !a.directory || n->pages == n->f->round_pages ||
+            n->count >= min(a.excess, bound(worker_forget_files)))
             return r;
     }
 }
@@ -221,16 +226,24 @@ static int forget_uncached(struct round *n, uint32_t *offered_count)
     return 0;
 }
 
+static void resize_rounds(const struct round *n, bool took_too_long)
+{
+    struct worker_forgetting *f = n->f;
+    f->round_pages = took_too_long ? max(n->pages / 2, 1u) : min(f->round_pages + f->round_pages / 8 + 1, ROUND_PAGES);
+    f->pass_files += took_too_long && n->pages > 1; /* a smaller round will do better, so the next pass does not wait */
+}
+
 static int run_round(struct round *n)
 {
     int r = n->f->cv ? 0 : job_session_open(n->f->masters, &n->f->cv);
     if (r < 0 || (r = scan(n)) < 0 || !n->count || (r = mark_cached(n)) < 0)
         return r;
-    for (uint32_t left = n->count, tries = 1; (r = forget_uncached(n, &left)) == 0 && left && tries < RECALL_TRIES;
-         tries++)
-        if (!thread_sleep(&n->f->thread, clock_ns() + tries * POLL_NS / 2))
-            return -ECANCELED;
-    return r;
+    uint32_t left = n->count;
+    r = forget_uncached(n, &left);
+    resize_rounds(n, r == -ESTALE);
+    for (uint32_t tries = 1; r == 0 && left && tries < RECALL_TRIES; tries++)
+        r = thread_sleep(&n->f->thread, clock_ns() + tries * POLL_NS / 2) ? forget_uncached(n, &left) : -ECANCELED;
+    return r == -ESTALE ? 0 : r;
 }
 
 /* ---- the thread ---- */
@@ -292,6 +305,7 @@ int worker_forgetting_new(const struct worker_core *core, const char *masters, s
         return -ENOMEM;
     f->core = core;
     f->masters = masters;
+    f->round_pages = ROUND_PAGES;
     pthread_mutex_init(&f->lock, NULL);
     *ret = f;
     return 0;

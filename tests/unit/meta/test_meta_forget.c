@@ -217,7 +217,7 @@ TEST(a_use_after_the_scan_counts_however_late_the_worker_comes_back)
     ck_ok(rec_file_name_append(&files, &used));
     ck_ok(SEND(&g, origin, .inode = first));
     for (unsigned i = 0; i < 3; i++, pass_periods(1)) {
-        ck_ok(SEND(&g, forget, .period = period, .files = wire_list_of(&files, 1)));
+        ck_assert_int_eq(SEND(&g, forget, .period = period, .files = wire_list_of(&files, 1)), i < 2 ? 0 : -ESTALE);
         ck_assert_uint_eq(g.q.response.forget.forgotten, 0);
     }
     ck_ok(SEND(&g, forget_scan));
