@@ -226,6 +226,25 @@ static bool is_too_slow(const struct silent *s, uint32_t attachment, const struc
     return allowed_ns >= NS_PER_S && slow->took_ns >= max(allowed_ns / 2, 2 * NS_PER_S);
 }
 
+static bool expires_too_soon(const struct silent *s, uint32_t attachment, const struct master_ufs_slow *slow)
+{
+    const uint64_t allowed_ns = meta_staleness_ns(s->meta, attachment);
+    return slow->expired && allowed_ns >= NS_PER_S && allowed_ns != UINT64_MAX;
+}
+
+static void add_expiring(struct silent *s, const struct meta_attachment_row *row, const struct master_ufs_slow *slow)
+{
+    char path[PATH_MAX], action[PATH_MAX + 300];
+    snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(row->path));
+    snprintf(action, sizeof(action),
+             "in one minute, %" PRIu64 " look-ups waited for the store because their names had expired. "
+             "If the objects never change, use cv freeze or this: cv mount update %s --param max_staleness=never",
+             slow->expired, SHELL(path));
+    const struct rec_node_info node = {
+        .role = TEXT("problem"), .state = TEXT("LISTING_SLOW"), .address = text_of(path), .detail = text_of(action)};
+    s->count += rec_node_info_append(s->list, &node) == 0;
+}
+
 static void add_slow(struct silent *s, const struct meta_attachment_row *row, const struct master_ufs_slow *slow)
 {
     const uint64_t took_s = slow->took_ns / NS_PER_S + 1;
@@ -248,6 +267,8 @@ static bool add_silent(void *arg, const struct meta_attachment_row *row)
     const uint64_t stale_responses = master_ufs_freshness(s->ufs, row->attachment, &slow);
     if (is_too_slow(s, row->attachment, &slow))
         add_slow(s, row, &slow);
+    else if (expires_too_soon(s, row->attachment, &slow))
+        add_expiring(s, row, &slow);
     s->why.n = 0;
     if (master_ufs_failing(s->ufs, row->attachment, &s->why) < 0 || !s->why.n)
         return true;
@@ -278,7 +299,7 @@ static bool count_slow(void *arg, const struct meta_attachment_row *row)
     struct silent *s = arg;
     struct master_ufs_slow slow;
     master_ufs_freshness(s->ufs, row->attachment, &slow);
-    s->count += is_too_slow(s, row->attachment, &slow);
+    s->count += is_too_slow(s, row->attachment, &slow) || expires_too_soon(s, row->attachment, &slow);
     return true;
 }
 

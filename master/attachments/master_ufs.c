@@ -50,7 +50,11 @@ struct attachment {
     char failing[400];           /* under the lock */
     uint64_t stale_responses;    /* under the lock: since it began to fail */
     struct master_ufs_slow slow; /* under the lock */
-    struct left_out left_out;    /* under the lock */
+    struct {
+        uint64_t count, minute_ends_ns; /* of the current minute */
+        uint64_t many, until_ns;        /* the last count that was EXPIRED_MANY or more */
+    } expired;                          /* under the lock */
+    struct left_out left_out;           /* under the lock */
 };
 
 struct master_ufs {
@@ -736,6 +740,24 @@ void master_ufs_count_stale(struct master_ufs *u, uint32_t id)
     pthread_mutex_unlock(&u->lock);
 }
 
+#define EXPIRED_MANY 5000 /* in a minute: a data set has that many, but a few commands do not */
+
+void master_ufs_count_expired(struct master_ufs *u, uint32_t id)
+{
+    const uint64_t now = clock_ns();
+    pthread_mutex_lock(&u->lock);
+    struct attachment *m = find(u, id);
+    if (m && now >= m->expired.minute_ends_ns) {
+        m->expired.count = 0;
+        m->expired.minute_ends_ns = now + 60 * NS_PER_S;
+    }
+    if (m && ++m->expired.count >= EXPIRED_MANY) {
+        m->expired.many = m->expired.count;
+        m->expired.until_ns = now + 3600 * NS_PER_S;
+    }
+    pthread_mutex_unlock(&u->lock);
+}
+
 /* It keeps the slowest directory, until that one is listed again or forgotten. */
 void master_ufs_note_listed(struct master_ufs *u, uint32_t id, uint64_t inode, struct text directory, uint64_t took_ns)
 {
@@ -755,6 +777,7 @@ uint64_t master_ufs_freshness(struct master_ufs *u, uint32_t id, struct master_u
     const struct attachment *m = find(u, id);
     const uint64_t stale_responses = m ? m->stale_responses : 0;
     *ret = m && clock_ns() < m->slow.until_ns ? m->slow : (struct master_ufs_slow){0};
+    ret->expired = m && clock_ns() < m->expired.until_ns ? m->expired.many : 0;
     pthread_mutex_unlock(&u->lock);
     return stale_responses;
 }

@@ -121,10 +121,14 @@ bool master_ufs_is_up(struct master_ufs *u, uint32_t attachment, uint64_t since_
 /* Any thread: a request gets names that are too old. */
 void master_ufs_count_stale(struct master_ufs *u, uint32_t attachment);
 
+/* Any thread: a look-up waits for the store, because a known name has expired. */
+void master_ufs_count_expired(struct master_ufs *u, uint32_t attachment);
+
 /* The directory whose listing took longest within the last hour. */
 struct master_ufs_slow {
     uint64_t inode, took_ns, until_ns;
     char directory[256]; /* its path below the attachment */
+    uint64_t expired;    /* look-ups of expired names, in the last minute of this hour that had many; 0: none had */
 };
 void master_ufs_note_listed(struct master_ufs *u, uint32_t attachment, uint64_t inode, struct text directory,
                             uint64_t took_ns);

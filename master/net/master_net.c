@@ -234,6 +234,9 @@ static void list_names(struct net_request *q, uint64_t now)
     if (q->requested++ == REQUESTED_MAX)
         return net_respond(q, -CV_BUSY, now);
     COUNT(n, unlisted, 1);
+    if (q->requested == 1 && q->base.meta.unlisted.known && (q->op == MASTER_OP_lookup || q->op == MASTER_OP_walk) &&
+        !(q->base.meta.message.head.flags & OP_FRESH))
+        master_ufs_count_expired(n->o->ufs, q->base.meta.unlisted.attachment);
     rpc_request_park(q->rpc);
     q->wait = master_import_wait_of(&q->base.meta, q->received_ns);
     q->wait.term = q->base.term;

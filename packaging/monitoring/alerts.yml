@@ -339,7 +339,7 @@ groups:
         for: 15m
         labels: {severity: info, code: LISTING_SLOW}
         annotations:
-          summary: a directory cannot be listed within max_staleness
+          summary: names are not renewed within max_staleness
           description: Run "cv health" for the action, and "cv health explain LISTING_SLOW" for the cause.
       - alert: CurvineQuotaNearlyFull
         expr: max by (cluster) (curvine_master_quotas_nearly_full and curvine_master_leading == 1) > 0

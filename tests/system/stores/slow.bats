@@ -21,6 +21,24 @@ cvc() { c "$@"; }
     healthy
 }
 
+reads_and_has_notice() {
+    CURVINE_CONFIG=$CLUSTER/curvine.yaml "$CV_TOOLS/cv-epoch" read :/set 3000 3000 $((++seed))
+    has_code LISTING_SLOW ":/set" "look-ups waited for the store"
+}
+
+# bats test_tags=long
+@test "readers find most names expired, and health says what that costs and how to end it" {
+    mkdir set
+    "$CV_TOOLS/cv-epoch" link set 3000 3000
+    cluster_new
+    cluster_start
+    c mount "file://$PWD/set" :/set --param max_staleness=1s
+    until_ok 120 reads_and_has_notice
+    raised LISTING_SLOW ":/set" " freeze or "
+    mend LISTING_SLOW
+    healthy
+}
+
 @test "a store that is down gives old names, and health counts them" {
     ruled_start
     echo 1 >"$s3_data/data/f"
