@@ -177,6 +177,7 @@ union meta_response {
     struct msg_compare_response compare;
     struct msg_forget_scan_response forget_scan;
     struct msg_forget_response forget;
+    struct msg_held_directories_response held_directories;
     struct msg_object_response object;
     struct msg_fsck_scan_response fsck_scan;
     struct msg_getattr_response getattr;
@@ -562,6 +563,8 @@ void meta_catalog_tick(struct meta *m, uint64_t wall_ns);
 void meta_forget_tick(struct meta *m, uint64_t now_ns, uint64_t names_max, uint64_t period_ns);
 /* Should a worker send MSG forget_scan? [R] */
 bool meta_forget_is_due(const struct meta *m);
+/* For held_stamp of MSG session_renew_response. [R] */
+uint64_t meta_forget_held_stamp(const struct meta *m);
 
 /* We lead no longer: forget open handles and ids. Batches not committed stay until committed or undone. [W] */
 void meta_follow(struct meta *m);

@@ -42,6 +42,7 @@
 #include "meta/format/meta_redo.h"
 #include "meta/meta_rows.h"
 #include "meta/table/meta_tree.h"
+#include "meta/table/meta_mounted.h"
 #include "meta/table/meta_used.h"
 #include "meta/meta_usage.h"
 #include "meta/table/meta_session.h"
@@ -111,8 +112,11 @@ struct trash_state {
 /* The bound on names: op/meta_op_forget.c. */
 struct forgetting {
     struct used used;
-    struct used mounted;    /* directories that this leader has shown to a mount. Its period never ends */
-    uint64_t mounted_below; /* a mount may have got the ids below this one without our knowledge */
+    struct used shown;    /* directories that this leader has shown to a mount. Its period never ends */
+    uint64_t shown_below; /* a mount may have got the ids below this one from an earlier leader */
+    struct mounted mounted;
+    uint64_t responded_ns; /* when all mounts last responded, or had no query */
+    bool mounts_respond;   /* that was a moment ago. An older mount never responds */
     uint64_t names_max, period_began_ns;
     bool is_due;            /* the names have exceeded the bound, and are not yet well below it */
     uint64_t files;         /* forgotten since the start */

@@ -49,6 +49,7 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(close,             APPLIER, FREE)           \
     OP(compare,           READ,   FREE)           \
     OP(forget_scan,       READ,   FREE)           \
+    OP(held_directories,  READ,   FREE)           \
     OP(forget,            APPLIER, ONCE_ADMIN)     \
     OP(object,            READ,   FREE)           \
     OP(layout,            READ,   FREE)           \

@@ -241,6 +241,8 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
             client_replay(cv);
         client_acks_update(cv, a.acks_early, a.generation, cv->renew_sent_ns);
         client_resume_note_session(cv);
+        if (a.held_stamp && cv->notices.listener && cv->notices.listener->queried)
+            cv->notices.listener->queried(cv->notices.listener, a.held_stamp);
         if (cv->content->report_done)
             client_reopen_some(cv);
         if (a.map_version && a.map_version != cv->content->map_version && cv->content->map_known)

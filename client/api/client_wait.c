@@ -109,7 +109,8 @@ int client_query(struct curvine *cv, uint16_t type, const struct wire_desc *desc
                   type == MSG_attachment_update || type == MSG_upgrade || type == MSG_record_put ||
                   type == MSG_record_delete || type == MSG_job_put || type == MSG_quota_set;
     bool plain = !op.mutation && type != MSG_attachment_list && type != MSG_layout && type != MSG_accessed &&
-                 type != MSG_compare && type != MSG_catalog_page && type != MSG_object && type != MSG_writeback_room;
+                 type != MSG_compare && type != MSG_catalog_page && type != MSG_object && type != MSG_writeback_room &&
+                 type != MSG_held_directories;
     assert(!loop_is_here(cv->loop));
     sem_init(&w.ended, 0, 0);
     client_submit_encoded(cv, &q, &op, &body, response, plain, 0);

@@ -14,6 +14,8 @@ struct client_listener {
     /* `changed` has just left work for this NOTICE_NAME. From when on is the old name unused even without that work?
      * For a NOTICE_ALL: note that notices were missed. From when on are all earlier names unused? NULL if no kernel caches our names. */
     uint64_t (*names_outdated)(struct client_listener *l, const struct rec_notice *n);
+    /* The leader has queries for MSG held_directories, up to this stamp. It must not block. NULL if no kernel holds our directories. */
+    void (*queried)(struct client_listener *l, uint64_t stamp);
     _Atomic uint64_t
         finished[LISTEN_QUEUES]; /* that work is done up to this number: the maker of the change waits for it */
 };

@@ -434,6 +434,11 @@ uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)
     return is_done ? 0 : queue(fs, &(struct work){.inode = inode}, TEXT(""));
 }
 
+bool cvfs_forget_kernel_holds(struct cvfs *fs, uint64_t directory)
+{
+    return forget_inode(fs, cvfs_node_of(fs, directory, false), ATTRIBUTES_ONLY, 0, 0) != -ENOENT;
+}
+
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)
 {
     cvfs_node_set_uncached(&fs->nodes, directory, UNCACHED_RESPONSES);

@@ -48,6 +48,9 @@ uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, stru
 /* then(r) follows at that time. */
 void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(struct cvfs_request *r));
 
+/* Does the kernel have this directory in memory? It then also forgets the directory's attributes. */
+bool cvfs_forget_kernel_holds(struct cvfs *fs, uint64_t directory);
+
 /* The attributes of a directory, which is then uncached for a while (cvfs_notify.h). */
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory);
 

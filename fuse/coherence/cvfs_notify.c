@@ -71,12 +71,18 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
     return cvfs_forget_attributes(fs, n->inode);
 }
 
+static void on_queried(struct client_listener *l, uint64_t stamp)
+{
+    cvfs_held_wake(container_of(l, struct cvfs, notify.listener), stamp);
+}
+
 int cvfs_notify_start(struct cvfs *fs)
 {
     struct cvfs_notify *s = &fs->notify;
     s->listener.changed = on_changed;
     s->listener.names_outdated = on_names_outdated;
-    int r = cvfs_forget_start(fs);
+    s->listener.queried = on_queried;
+    int r = cvfs_forget_start(fs) ?: cvfs_held_start(fs);
     if (r < 0)
         return r;
     s->started = true;
@@ -90,6 +96,7 @@ void cvfs_notify_stop(struct cvfs *fs)
     if (fs->notify.started)
         client_listen(fs->client, NULL);
     fs->notify.started = false;
+    cvfs_held_stop(fs);
 }
 
 void cvfs_notify_fini(struct cvfs *fs)

@@ -9,12 +9,14 @@
 #pragma once
 
 #include "fuse/coherence/cvfs_forget.h"
+#include "fuse/coherence/cvfs_held.h"
 #include "fuse/cvfs.h"
 
 struct cvfs_notify {
     struct client_listener listener;
     struct cvfs_forget_queue queues[LISTEN_QUEUES];
     struct cvfs_forget_thread threads[CVFS_RELAYS];
+    struct cvfs_held held;
     bool started;
     atomic_bool root_is_new;      /* no program has entered it, so the kernel may still have mode 0 */
     _Atomic uint64_t notified_ns; /* of the last change of any inode */

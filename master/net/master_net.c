@@ -127,6 +127,7 @@ static int renew_session(struct net_request *q, uint64_t now)
     if (!meta_session_is_of(q->net->core->meta, m.session, master_peer_rights(rpc_peer_user(q->rpc->peer))))
         return -CV_SESSION_ENDED;
     master_sessions_note_contact(q->net->o->sessions, m.session, now);
+    q->held_stamp = meta_forget_held_stamp(q->net->core->meta);
     struct rpc_peer *peer = q->rpc->peer;
     q->holder = m.listens ? lease_line_renew(master_peer_line(rpc_peer_user(peer)), &q->net->post, peer, &m) : 0;
     if (q->holder && meta_session_is_silent(q->net->core->meta, m.session))

@@ -59,7 +59,7 @@ struct net_request {
     struct list link; /* arrived, waiting or spare */
     struct io_op fetch;
     uint64_t received_ns, view;
-    uint64_t holder; /* of a renewal */
+    uint64_t holder, held_stamp; /* of a renewal */
     struct hops hops;
     uint8_t op;           /* enum master_op */
     uint8_t rounds;       /* how often its rows came from the database's memory */

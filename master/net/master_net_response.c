@@ -300,7 +300,8 @@ void net_respond_locally(struct net_request *q, uint64_t now)
                                                .catalogs = 1,
                                                .squash = (uint8_t)rights->squash,
                                                .uid = rights->uid,
-                                               .gid = rights->gid};
+                                               .gid = rights->gid,
+                                               .held_stamp = q->held_stamp};
         lease_post_send(&n->post);
         net_count_response(q, 0, now);
         rpc_respond(q->rpc, 0, n->core->released_index, msg_session_renew_response_desc(), &a);

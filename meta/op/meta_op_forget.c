@@ -14,10 +14,11 @@
  * - while its directory is being listed, or is completely listed and in use. A program may be going through that listing;
  * - while a catalog has it, because a client may have it open. So `forget` first recalls it, and forgets it when the worker asks again.
  *
- * An empty directory goes by the same rules, in a later pass than its files. But no kernel tells us which directories are working
- * directories. So a directory stays once a mount has got it. A leader that begins while mounts are connected does not know which ones they
- * have, and keeps all older directories.
+ * An empty directory goes by the same rules, in a later pass than its files. It also stays while the kernel of a mount holds it, because it
+ * may be a working directory. So `forget` first asks the mounts (meta_mounted.h), and forgets it when the worker asks again.
  */
+#include "base/bytes.h"
+#include "base/clock.h"
 #include "meta/access/meta_reserved.h"
 #include "meta/lease/meta_catalog.h"
 #include "meta/lease/meta_delegation.h"
@@ -26,9 +27,9 @@
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 
-#define LOW_TENTHS 9 /* of the bound: forgetting ends there */
-#define MEMORY_A_BIT                                                                                                   \
-    32 /* bytes of the tree for each bit of a period. A name in the tree takes about six times as many */
+#define LOW_TENTHS      9  /* of the bound: forgetting ends there */
+#define MEMORY_A_BIT    32 /* bytes of the tree for each bit of a period. A name in the tree takes about 180 */
+#define RESPONSE_LEASES 3  /* the worker waits so long for the responses of mounts */
 
 /* ---- the bound ---- */
 
@@ -38,20 +39,27 @@ static uint64_t excess_of(const struct meta *m)
     return m->forgetting.is_due && names > low ? names - low : 0;
 }
 
-static bool find_mount(void *arg, struct session *s)
+static bool count_mount(void *arg, struct session *s)
 {
-    *(bool *)arg |= s->is_mount;
+    struct mounted *t = arg;
+    t->mounts += s->is_mount;
+    if (s->is_mount)
+        t->responded = min(t->responded, (uint64_t)s->held_stamp);
     return true;
 }
 
-static void begin_to_note_mounts(struct meta *m)
+static void collect_responses(struct meta *m, uint64_t now_ns)
 {
     struct forgetting *f = &m->forgetting;
-    bool has_mounts = false;
-    session_each(&m->sessions, find_mount, &has_mounts);
-    f->mounted_below = has_mounts ? m->next_id : 0;
-    while (!f->mounted.previous && used_next_period(&f->mounted, m->options.memory_bytes / MEMORY_A_BIT) == 0)
-        ;
+    struct mounted *t = &f->mounted;
+    const uint64_t before = max(t->responded, (uint64_t)m->epoch << 32);
+    t->responded = t->stamp = max(t->stamp, before);
+    t->mounts = 0;
+    session_each(&m->sessions, count_mount, t);
+    t->responded = max(t->responded, before);
+    if (t->responded > before || t->responded == t->stamp)
+        f->responded_ns = now_ns;
+    f->mounts_respond = now_ns - f->responded_ns < RESPONSE_LEASES * NS_PER_MS * m->options.lease_ms;
 }
 
 void meta_forget_tick(struct meta *m, uint64_t now_ns, uint64_t names_max, uint64_t period_ns)
@@ -60,15 +68,25 @@ void meta_forget_tick(struct meta *m, uint64_t now_ns, uint64_t names_max, uint6
     if ((!f->used.current || now_ns >= f->period_began_ns + period_ns) &&
         used_next_period(&f->used, m->options.memory_bytes / MEMORY_A_BIT) == 0)
         f->period_began_ns = now_ns;
-    if (!f->mounted.previous)
-        begin_to_note_mounts(m);
+    if (!f->shown.previous)
+        f->shown_below = m->next_id;
+    while (!f->shown.previous && used_next_period(&f->shown, m->options.memory_bytes / MEMORY_A_BIT) == 0)
+        ;
     f->names_max = names_max;
     f->is_due = excess_of(m) || m->now.inodes - m->now.orphans > names_max;
+    if (f->is_due)
+        collect_responses(m, now_ns);
 }
 
 bool meta_forget_is_due(const struct meta *m)
 {
     return m->forgetting.used.previous && m->purge_allowed && excess_of(m);
+}
+
+uint64_t meta_forget_held_stamp(const struct meta *m)
+{
+    const struct mounted *t = &m->forgetting.mounted;
+    return meta_forget_is_due(m) && t->responded < t->stamp ? t->stamp : 0;
 }
 
 /* ---- what may go ---- */
@@ -126,7 +144,7 @@ static int may_forget(struct run *u, const struct meta_inode *dir, const struct 
         return 0;
     if (!S_ISDIR(i->mode))
         return 1;
-    if (i->id < f->mounted_below || used_lately(&f->mounted, i->id) || is_being_listed(u, i->id))
+    if (is_being_listed(u, i->id))
         return 0;
     const int r = reserved_check(u, i);
     return r < 0 ? r : !r;
@@ -238,6 +256,29 @@ int op_forget_scan(struct run *u)
     return 0;
 }
 
+/* ---- held_directories ---- */
+
+/* A held directory counts as used, so the mounts are not asked about it again for a period. */
+int op_held_directories(struct run *u)
+{
+    const struct msg_held_directories *msg = &u->q->message.held_directories;
+    const struct forgetting *f = &u->m->forgetting;
+    struct session *s = session_find(&u->m->sessions, u->q->caller.session);
+    if (!s || !s->is_mount || msg->held.n % sizeof(uint64_t) || msg->stamp > f->mounted.stamp)
+        return -EINVAL;
+    for (uint32_t at = 0; at < msg->held.n; at += sizeof(uint64_t))
+        if (mounted_cancel(&f->mounted, get_le64(msg->held.p + at)))
+            used_note(&f->used, get_le64(msg->held.p + at));
+    if (msg->stamp > s->held_stamp)
+        s->held_stamp = msg->stamp;
+    u->q->data.n = 0;
+    const int r =
+        msg->stamp ? 0 : mounted_list(&f->mounted, max((uint64_t)s->held_stamp, f->mounted.responded), &u->q->data);
+    u->q->response.held_directories =
+        (struct msg_held_directories_response){f->mounted.stamp, key_of(u->q->data.p, (uint32_t)u->q->data.n)};
+    return r;
+}
+
 /* ---- forget ---- */
 
 /* Returns 1 if it may go. */
@@ -300,6 +341,12 @@ static void put_directory(struct visit *v, uint32_t files)
     f->files += files;
 }
 
+/* Mounts are not asked about a directory that none has got. A guess can import thousands of those for one look-up. */
+static bool may_be_in_a_kernel(struct forgetting *f, uint64_t directory)
+{
+    return (directory < f->shown_below || used_lately(&f->shown, directory)) && !mounted_query(&f->mounted, directory);
+}
+
 int op_forget(struct run *u)
 {
     const struct msg_forget *msg = &u->q->message.forget;
@@ -331,13 +378,16 @@ int op_forget(struct run *u)
         r = enter(&v, f.directory);
         const uint32_t mark = texts_mark(u);
         const bool may_go = p.may_go[k++] && r == 0 && read_named_file(&v, &f, &i) > 0; /* it may be named twice */
-        if (may_go && catalog_withdraw(u, &i)) {
+        if (may_go && !catalog_withdraw(u, &i)) {
+            a->recalled++;
+        } else if (may_go && S_ISDIR(i.mode) && may_be_in_a_kernel(&u->m->forgetting, i.id)) {
+            a->recalled += u->m->forgetting.mounts_respond;
+        } else if (may_go) {
+            mounted_cancel(&u->m->forgetting.mounted, i.id);
             forget_without_drop(u, &i);
             drop_imported(u, &v.dir, f.name, &i);
             in_directory++;
             a->forgotten++;
-        } else {
-            a->recalled += may_go;
         }
         texts_release(u, mark);
     }

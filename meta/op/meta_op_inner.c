@@ -44,6 +44,7 @@ int op_session_open(struct run *u)
     uint64_t id = id_take(u);
     put_session(u, id, &row);
     put_op(u, REDO_session_open, id, 0, 0);
+    session_find(&u->m->sessions, id)->held_stamp = u->m->forgetting.mounted.stamp; /* it holds no directory yet */
     a->session = id;
     a->slots = slots;
     a->lease_ms = u->m->options.lease_ms;

@@ -182,7 +182,8 @@ struct meta *meta_free(struct meta *m)
     fresh_fini(&m->took);
     fresh_fini(&m->markers);
     used_fini(&m->forgetting.used);
-    used_fini(&m->forgetting.mounted);
+    used_fini(&m->forgetting.shown);
+    mounted_fini(&m->forgetting.mounted);
     tree_fini(&m->tree);
     free(m);
     return NULL;
@@ -204,7 +205,8 @@ void meta_follow(struct meta *m)
     m->purge_count = 0;
     m->trash = (struct trash_state){0};
     used_fini(&m->forgetting.used);
-    used_fini(&m->forgetting.mounted);
+    used_fini(&m->forgetting.shown);
+    mounted_fini(&m->forgetting.mounted);
     m->fences.n = 0;
     registry_forget_hints(&m->counter_rows);
     slots_forget_all(m);

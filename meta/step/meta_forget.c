@@ -21,8 +21,10 @@ void forget_note_shown(const struct run *u, const struct meta_inode *i)
     if (!S_ISDIR(i->mode) || !i->attachment)
         return;
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
-    if (s && s->is_mount)
-        used_note(&u->m->forgetting.mounted, i->id);
+    if (s && s->is_mount) {
+        used_note(&u->m->forgetting.shown, i->id);
+        mounted_cancel(&u->m->forgetting.mounted, i->id);
+    }
 }
 
 /* An inode without a version has no content at workers. One that may still be open stays as an orphan, and needs its version. */

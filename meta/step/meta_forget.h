@@ -13,7 +13,7 @@
 /* A request uses this inode, and so the directories above it. Any thread. */
 void forget_note_use(const struct run *u, const struct meta_inode *i);
 
-/* A response shows this inode. A mount's kernel may keep a directory for ever: as its root, or as a working directory. Any thread. */
+/* A response shows this inode. A kernel may then hold it, whatever its mount has said before (meta_mounted.h). Any thread. */
 void forget_note_shown(const struct run *u, const struct meta_inode *i);
 
 /* Call it before the file loses its name, if no worker is to hear of that. Their checks of blocks find what they may still have. */

@@ -47,7 +47,8 @@ struct session {
     struct list handles;   /* struct handle.of_session */
     uint8_t *row;          /* encoded, as it was first seen: session_row() */
     uint32_t row_n;
-    _Atomic uint64_t holder; /* as in the row; if that has none, the first key that has used it with this master */
+    _Atomic uint64_t held_stamp; /* its mount has responded to the queries of meta_mounted.h up to this one */
+    _Atomic uint64_t holder;     /* as in the row; if that has none, the first key that has used it with this master */
 };
 
 #define SESSION_ROW_MAX 1024u

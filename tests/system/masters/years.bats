@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A bucket of ten billion objects, read for years: the masters forget the names that are not cached.
-# run-bats: 35 s
+# run-bats: 60 s
 load ../lib
 load ../gateway
 load ../inventory
@@ -29,40 +29,75 @@ names_are_at_most() {
     names=$(leader_metric curvine_master_inodes) && echo "$names names" && [ "$names" -le "$1" ]
 }
 
-# A job lists new directories, far from those of other months, and reads 100 of their objects.
+directories_are_at_most() {
+    local directories
+    directories=$(leader_metric curvine_master_directories) && echo "$directories directories" && [ "$directories" -le "$1" ]
+}
+
+# A job lists new directories, far from those of other months, and reads 100 of their objects. Another one uses the mount.
 month() { # NUMBER DIRECTORIES
-    local k paths=()
+    local k paths=() objects
     for ((k = 0; k < $2; k++)); do paths+=(":/data/$(directory $(($1 * 800000 + k)))"); done
     [ "$(c fs ls "${paths[@]}" | grep -c jpg)" = $(($2 * 1000)) ]
     c load -r --include '0??-*' "${paths[0]}"
+    objects=("m/${paths[0]#:/data/}"/00*)
+    [ "$(cat "${objects[@]}" | cksum)" = "$(c fs cat "${objects[@]/#m/:/data}" | cksum)" ]
+    for ((k = 1000; k < 1002 + $2 / 4; k++)); do [ -d "m/$(directory $(($1 * 800000 + k)))" ]; done
 }
 
-# The bound holds two months, and the hot set. A line of "figures" has the bytes of the database and of a backup.
+# A remount makes the kernel drop the names of this mount that no program holds, as a lack of memory does. Only root may remount.
+shrink_kernel_cache() {
+    if [ "$(id -u)" = 0 ]; then mount -i -o remount m; else c umount m && c mount :/data m; fi
+}
+
+# The bound holds two months, and the hot set. A line of "figures" has the names, and the bytes of the database and of a backup.
 years() { # MONTHS DIRECTORIES
     local n hot bound=$((2 * $2 * 1000 + 1000))
     begin "$bound" --masters 3
-    mapfile -t hot < <(c fs ls ":/data/$(directory 0)" | grep -o '0[0-3].-[0-9a-f]*.jpg' | sed "s|^|:/data/$(directory 0)/|")
+    mount_data
+    mkdir idle
+    c mount :/data idle
+    exec 8<"idle/$(directory 5)" # as a working directory that nobody uses for months
+    mapfile -t hot < <(c fs ls ":/data/$(directory 0)" | grep -o '0[0-3].-[0-9a-f]*.jpg' | sed "s|^|/$(directory 0)/|")
     [ "${#hot[@]}" = 40 ]
-    c fs cat "${hot[@]}" | cksum >first
+    c fs cat "${hot[@]/#/:/data}" | cksum >first
     for ((n = 1; n <= $1; n++)); do
         month "$n" "$2"
+        shrink_kernel_cache
         if ((n % 6 == 3)); then
             kill_leader
             cluster_start
         elif ((n % 6 == 4)); then
-            c local down
-            cluster_start
+            restart_cluster
         fi
-        until_ok 40 names_are_at_most "$bound"
+        until_ok 60 names_are_at_most "$bound"
         count_anew
-        c fs cat "${hot[@]}" | cksum | diff - first
+        c fs cat "${hot[@]/#/:/data}" | cksum | diff - first
+        cat "${hot[@]/#/m}" | cksum | diff - first
         [ "$(requests GET)" = 0 ]
         [ "$1" = 12 ] || continue
         c backup "$PWD/backup-$n"
-        echo "$(leader_metric curvine_master_database_file_bytes) $(du -sb "backup-$n" | cut -f 1)" >>figures
+        echo "$(leader_metric curvine_master_inodes) $(leader_metric curvine_master_directories)" \
+            "$(leader_metric curvine_master_database_file_bytes) $(du -sb "backup-$n" | cut -f 1)" >>figures
     done
-    [ "$(c fs ls ":/data/$(directory 800000)" | grep -c jpg)" = 1000 ]
+    c config set master.names_max=1
+    shrink_kernel_cache
+    until_ok 60 directories_are_at_most $(($1 + 4)) # those with cached files, the held one, and the two at the top
+    [ "$(ls /dev/fd/8/ | wc -l) $(ls "m/$(directory 800000)" | wc -l)" = "1000 1000" ]
+    exec 8<&-
     c fsck
+}
+
+# Unlike cv local down, this leaves the mounts running.
+restart_cluster() {
+    local pid pids
+    mapfile -t pids < <(c local status --json | jq '.[] | select(.daemon | test("master|journal")) | .pid // empty')
+    pid=$(pid_of worker)
+    kill "$pid"
+    until_ok 20 gone "$pid"
+    kill -KILL "${pids[@]}"
+    for pid in "${pids[@]}"; do until_ok 20 gone "$pid"; done
+    cluster_start
 }
 
 @test "four months: the names stay within their bound, and the hot set costs no GET" {
@@ -73,7 +108,7 @@ years() { # MONTHS DIRECTORIES
 @test "twelve months: the database and the backup stop growing" {
     years 12 40
     sed 's/^/# /' figures >&3
-    awk '$1 > 16e6 || $2 > 16e6 { exit 1 }' figures # 200 bytes for each name of the bound. All 480,000 would take 45 MB
+    awk '$3 > 16e6 || $4 > 16e6 { exit 1 }' figures # 200 bytes for each name of the bound. All 480,000 would take 45 MB
 }
 
 files_are_at_most() {

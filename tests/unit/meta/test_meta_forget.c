@@ -2,6 +2,7 @@
 /* Which files the bound on names takes, and which it leaves. test_import_sim.c has the races with listings. */
 #include <fcntl.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "meta/step/meta_step.h"
 #include "tests/unit/meta/meta_forgetter.h"
@@ -89,11 +90,12 @@ static uint64_t import(uint64_t directory, uint32_t count, bool directories, boo
     return first;
 }
 
-static void become_mount(void)
+static uint64_t become_mount(void)
 {
     ck_ok(SEND(&g, session_open, .mount_point = TEXT("/mnt")));
     g.head.session = g.q.response.session_open.session;
     rig_commit(&g);
+    return g.head.session;
 }
 
 static uint32_t forget_all(void)
@@ -254,26 +256,113 @@ TEST(a_new_leader_waits_for_a_period_and_for_the_open_files)
     end();
 }
 
-TEST(a_directory_stays_if_a_mount_may_have_it_or_it_has_a_quota)
+TEST(a_directory_with_a_quota_stays)
 {
     begin_with("s3://b", ATTACHMENT_CACHE, ATTACHMENT_WRITABLE | ATTACHMENT_WRITEBACK);
     const uint64_t first = import(top, 10, true, true);
     ck_ok(SEND(&g, quota_set, .inode = first + 1, .flags = QUOTA_BYTES, .bytes_limit = 1 << 20));
-    ck_ok(look(&g, top, "f0002"));
-    become_mount();
-    ck_ok(look(&g, top, "f0000"));
     pass_periods(2);
-    ck_assert_uint_eq(forget_all(), 8);
-    ck_ok(look(&g, top, "f0000") ?: look(&g, top, "f0001"));
+    ck_assert_uint_eq(forget_all(), 9);
+    ck_ok(look(&g, top, "f0001"));
+    end();
+}
 
-    import(top, 20, true, true);
-    rig_crash(&g, g.log_count);
+static void show(uint64_t first, uint32_t count)
+{
+    for (uint64_t directory = first; directory < first + count; directory++)
+        ck_ok(SEND(&g, getattr, .inode = directory));
+}
+
+/* The mount's kernel holds this directory, or none. Returns how many directories the leader has asked about. */
+static uint32_t respond_as(uint64_t mount, uint64_t held)
+{
+    char bytes[sizeof(held)];
+    put_le64(bytes, held);
+    g.head.session = mount;
+    ck_ok(SEND(&g, held_directories));
+    const struct msg_held_directories_response a = g.q.response.held_directories;
+    ck_ok(SEND(&g, held_directories, .stamp = a.stamp, .held = {bytes, sizeof(bytes)}));
+    meta_forget_tick(g.m, g.as_of_ns, names_max, PERIOD_NS);
+    return a.directories.n / sizeof(held);
+}
+
+TEST(a_directory_goes_when_all_mounts_have_said_that_their_kernels_lack_it)
+{
+    begin();
+    const uint64_t first = import(top, 15, true, true), one = become_mount(), other = become_mount();
+    show(first, 10);
+    pass_periods(2);
+    ck_assert_uint_eq(meta_forget_held_stamp(g.m), 0);
+    const struct msg_forget_response a = forgetter_pass(&g, NULL);
+    ck_assert_uint_eq(a.forgotten, 5); /* no mount has got these */
+    ck_assert_uint_eq(a.recalled, 10);
+    ck_assert_uint_ne(meta_forget_held_stamp(g.m), 0);
+    ck_assert_uint_eq(respond_as(one, first), 10);
+    ck_assert_uint_eq(respond_as(one, 0), 0);
+    ck_assert_uint_eq(forget_all(), 0);
+    ck_assert_uint_eq(respond_as(other, first + 1), 9);
+    ck_assert_uint_eq(meta_forget_held_stamp(g.m), 0);
+    ck_ok(SEND(&g, getattr, .inode = first + 2)); /* the kernel gets it after the response */
+    pass_periods(2);
+    ck_assert_uint_eq(forget_all(), 7);
+    become_mount(); /* a new one holds nothing */
+    ck_assert_uint_eq(respond_as(one, first), 3);
+    ck_assert_uint_eq(respond_as(other, 0), 2);
+    ck_assert_uint_eq(forget_all(), 2);
+    ck_ok(look(&g, top, "f0000"));
+    ck_assert_int_eq(SEND(&g, held_directories, .stamp = UINT64_MAX), -EINVAL);
+    ck_assert_int_eq(SEND(&g, held_directories, .held = TEXT("odd")), -EINVAL);
+    end();
+}
+
+TEST(a_new_leader_asks_the_mounts_again)
+{
+    begin();
+    const uint64_t first = import(top, 10, true, true), mount = become_mount();
+    show(first, 10);
+    pass_periods(2);
+    forget_all();
+    ck_ok(SEND(&g, held_directories));
+    const uint64_t old_stamp = g.q.response.held_directories.stamp;
+    ck_assert_uint_eq(respond_as(mount, 0), 10);
+    meta_follow(g.m);
+    meta_lead(g.m, ++g.epoch);
     meta_allow_purge(g.m);
+    pass_periods(2);
+    ck_assert_uint_eq(forget_all(), 0);
+    ck_ok(SEND(&g, held_directories, .stamp = old_stamp));
     pass_periods(1);
-    import(top, 25, true, true);
+    ck_assert_uint_eq(forget_all(), 0);
+    ck_assert_uint_eq(respond_as(mount, 0), 10);
+    ck_assert_uint_eq(forget_all(), 10);
+    end();
+}
+
+TEST(an_older_mount_keeps_the_shown_directories_but_the_worker_does_not_wait_for_it)
+{
+    begin();
+    const uint64_t first = import(top, 10, true, true);
+    import(first, 5, false, true);
+    become_mount();
+    show(first, 10);
     pass_periods(2);
     ck_assert_uint_eq(forget_all(), 5);
+    pass_periods(2);
+    const struct msg_forget_response a = forgetter_pass(&g, NULL);
+    ck_assert_uint_eq(a.forgotten + a.recalled, 0);
     end();
+}
+
+TEST(more_mounts_get_fewer_queries_at_a_time)
+{
+    for (uint32_t mounts = 1000; mounts <= 10000; mounts *= 10) {
+        struct mounted t cleanup(mounted_fini) = {.mounts = mounts};
+        struct buf list cleanup(buf_fini) = {0};
+        for (uint64_t directory = 1; directory < 100000; directory++)
+            ck_assert(!mounted_query(&t, directory));
+        ck_ok(mounted_list(&t, 0, &list));
+        ck_assert_uint_eq(list.n * mounts / 1000000, 33);
+    }
 }
 
 TEST(a_resolved_batch_and_an_open_without_a_handle_count_as_uses)

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Tells the leader which directories our kernel holds, so that the leader does not forget them (meta/table/meta_mounted.h).
+ * The mount keeps no list of them. It asks the kernel, so the response is also right after a restart of the daemon.
+ */
+#pragma once
+
+#include "base/thread.h"
+
+struct cvfs;
+
+struct cvfs_held {
+    struct thread thread;
+    _Atomic uint64_t responded; /* the leader has our responses up to this stamp */
+};
+
+int cvfs_held_start(struct cvfs *fs);
+void cvfs_held_stop(struct cvfs *fs);
+
+/* The leader's last query has this stamp. Any thread. */
+void cvfs_held_wake(struct cvfs *fs, uint64_t stamp);

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Which directories no mount has. A kernel may keep a directory as a root, a working directory or a descriptor, and does not say so.
+ * So before the leader forgets a directory, it asks all mounts whether their kernels have it (MSG held_directories).
+ *
+ * Each query gets the next *stamp*, and a mount responds to all queries up to a stamp at once. A query is cancelled if a mount has
+ * the directory, or gets it from the leader. The directory may go when all mounts have responded to a query that still stands.
+ *
+ * The table is only in the leader's memory. Owner: the apply thread. Readers cancel and list queries under the shared lock.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/text.h"
+
+#define MOUNTED_QUERIES 16384u
+
+struct mounted {
+    struct mounted_slot {
+        _Atomic uint64_t directory; /* 0: none */
+        uint64_t stamp;
+    } * queries;        /* MOUNTED_QUERIES, by a hash of the directory; NULL: none yet */
+    uint64_t stamp;     /* of the last query. Those of a later leader are higher */
+    uint64_t responded; /* by all mounts, up to this stamp */
+    uint32_t mounts;    /* that are connected */
+};
+
+void mounted_fini(struct mounted *t);
+
+/* Returns true if no mount has the directory. Otherwise it asks the mounts, unless too many queries are open. */
+bool mounted_query(struct mounted *t, uint64_t directory);
+/* Returns whether a query about the directory stood. */
+bool mounted_cancel(const struct mounted *t, uint64_t directory);
+/* Append the directories of the queries after this stamp, as le64. Errors: -ENOMEM. */
+int mounted_list(const struct mounted *t, uint64_t after, struct buf *to);
