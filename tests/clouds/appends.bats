@@ -80,6 +80,20 @@ never_mixes() {
     follows_growth 'b.delete_blob()' --param append_only=yes
 }
 
+@test "with append_only=yes a blob that was written within one second stays cached, too" {
+    cloud azurite
+    cluster_start --capacity 1GiB
+    blob 'while create() or append(3 << 20) or (p := b.get_blob_properties()).creation_time != p.last_modified: b.delete_blob()
+time.sleep(1)' # until then, its creation time does not identify it
+    attach_as grown --param append_only=yes
+    c fs cat :/grown/d/log | cmp - log
+    before=$(fetched)
+    blob 'append(5)'
+    c refresh :/grown/d
+    c fs cat :/grown/d/log | cmp - log
+    [ "$(fetched)" = $((before + 5)) ]
+}
+
 @test "with neither, a longer blob counts as another one" {
     cloud azurite
     cluster_start --capacity 1GiB

@@ -31,7 +31,7 @@ uint64_t azure_time_ns(const char *date)
 
 struct reader {
     struct bucket_page *page;
-    const struct bucket *bucket;
+    const struct bucket_job *job;
     struct ufs_entry entry;
     struct bucket_growth growth;
     struct buf name;
@@ -79,7 +79,7 @@ static int take_entry(struct reader *rd, bool prefix)
         ufs_print(&rd->name, "/");
     rd->entry.type = UFS_FILE;
     if (!rd->versions)
-        bucket_note_growth(rd->bucket, &rd->growth, &rd->entry);
+        bucket_note_growth(rd->job, &rd->growth, &rd->entry);
     if (prefix || (folder && !rd->recursive))
         rd->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
     int r = bucket_page_add(rd->page, ufs_string(&rd->name), &rd->entry);
@@ -124,7 +124,7 @@ static void drop_folders(struct bucket_page *p)
 int azure_read_page(struct bucket_job *j, struct text document, struct bucket_page *p)
 {
     struct azure *a = azure_of(j);
-    struct reader rd = {p, &a->bucket, .recursive = j->recursive, .versions = j->op->as_of_ns};
+    struct reader rd = {p, j, .recursive = j->recursive, .versions = j->op->as_of_ns};
     const bool in_order = j->kind == BUCKET_LIST && !j->level;
     int r = xml_walk(document, "EnumerationResults", take_element, &rd);
     a->bucket.found_folders |= rd.any_folder;

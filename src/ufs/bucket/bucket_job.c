@@ -161,7 +161,7 @@ static void identify(struct bucket_job *j)
 static bool has_only_grown(const struct bucket_job *j)
 {
     struct ufs_entry now = {.identity.mtime_ns = j->http.mtime_ns};
-    bucket_note_growth(bucket_of(j), &j->growth, &now);
+    bucket_note_growth(j, &j->growth, &now);
     return j->growth.appendable &&
            strcmp(j->op->version, object_grows(text_of(j->op->version)) ? now.version : j->growth.version) == 0;
 }
@@ -329,7 +329,7 @@ struct ufs_entry bucket_job_entry(const struct bucket_job *j, int64_t size)
                           .identity = {.mtime_ns = q->mtime_ns, .size = (uint64_t)size}};
     snprintf(e.identity.etag, sizeof(e.identity.etag), "%s", q->etag);
     bucket_meta_read(&j->seen, &e);
-    bucket_note_growth(bucket_of(j), &j->growth, &e);
+    bucket_note_growth(j, &j->growth, &e);
     if (bucket_of(j)->times.wanted)
         e.mtime_ns = e.metadata.mtime_ns;
     return e;

@@ -61,7 +61,8 @@ struct bucket_growth {
 };
 
 /* Sets e->version as attachment/object_growth.h says, if its old bytes are guaranteed. */
-void bucket_note_growth(const struct bucket *b, const struct bucket_growth *g, struct ufs_entry *e);
+struct bucket_job;
+void bucket_note_growth(const struct bucket_job *j, const struct bucket_growth *g, struct ufs_entry *e);
 
 struct bucket_job {
     struct ufs_op *op;

@@ -49,12 +49,14 @@ const char *bucket_request_version(const struct bucket_job *j)
 }
 
 /* Azure gives a blob a new version id for every write but an append ("Blob versioning" in its manual). It promises nothing
- * like that of the creation time. That has whole seconds, so within its first second a blob may be taken for the next. */
-void bucket_note_growth(const struct bucket *b, const struct bucket_growth *g, struct ufs_entry *e)
+ * like that of the creation time. That time has whole seconds, so it identifies a blob only after that second has ended:
+ * until then, another blob with the same time may replace it. The blob's last write or the response's date proves that end. */
+void bucket_note_growth(const struct bucket_job *j, const struct bucket_growth *g, struct ufs_entry *e)
 {
+    const uint64_t seen_ns = max(e->identity.mtime_ns, (uint64_t)j->http.date_s * NS_PER_S);
     if (g->appendable && *g->version)
         snprintf(e->version, sizeof(e->version), GROWING_MARK "%s", g->version);
-    else if (g->appendable && b->append_only && g->created_ns && g->created_ns < e->identity.mtime_ns)
+    else if (g->appendable && bucket_of(j)->append_only && g->created_ns && g->created_ns < seen_ns)
         snprintf(e->version, sizeof(e->version), GROWING_MARK "%" PRIu64, g->created_ns);
 }
 
