@@ -14,7 +14,7 @@
 #include "client/client_options.h"
 #include "wire/objects.h"
 
-#define TEXT_MAX        1024u /* longer ones are asked for each time */
+#define TEXT_MAX        (17u << 10) /* enough for the checksums of parts. Longer records are asked for each time */
 #define SHARDS          16u
 #define IDLE_MS         3600000u
 #define IDLE_IF_FULL_MS 60000u

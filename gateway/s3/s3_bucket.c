@@ -201,3 +201,28 @@ int s3_get_acl(struct call *c)
         o.attr.uid);
     return call_respond_xml(c, "AccessControlPolicy", &out);
 }
+
+/* Is it the list that s3_get_acl() gives? */
+static bool is_private(struct call *c, const struct xml *policy, uint32_t owner)
+{
+    const struct xml *grant = xml_child(xml_child(policy, "AccessControlList"), "Grant");
+    return grant && !xml_from(grant->next, "Grant") && equals(xml_text(grant, "Permission"), "FULL_CONTROL") &&
+           equals(xml_text(xml_child(grant, "Grantee"), "ID"), arena_printf(c->arena, "%u", owner));
+}
+
+/* The ACL is private already, so nothing changes. The router has refused the headers that ask for another one. */
+int s3_put_acl(struct call *c)
+{
+    const char *canned = call_header(c, "x-amz-acl");
+    const struct xml *policy = NULL;
+    struct object o = {.attr = c->at.bucket_attr};
+    int r = c->at.key ? s3_need_object(c, object_find(c, &c->at, &o)) : 0;
+    if (r == 0 && !(canned && *canned))
+        r = payload_xml(c, "AccessControlPolicy", &policy);
+    if (r < 0)
+        return r;
+    if (policy && !is_private(c, policy, o.attr.uid))
+        return refuse(c, NotImplemented, "only the ACL private is supported");
+    r = files_do(c->cv, .op = CURVINE_ACCESS, .inode = o.attr.inode, .mode = W_OK);
+    return r < 0 ? r : call_respond(c, 200);
+}

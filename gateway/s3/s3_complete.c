@@ -149,19 +149,30 @@ static const char *sizes_of_parts(struct call *c, const struct completion *m)
     return text.n <= PARTS_TEXT_MAX ? arena_copy(c->arena, text_in(&text)) : NULL;
 }
 
-/* For the bucket, which gets the same parts only if they are equal. Then their sizes leave room in the record. */
-static const char *sums_of_parts(struct call *c, const struct completion *m)
+/* The bucket gets the same parts only if they are equal. */
+static bool has_parts_for_bucket(const struct completion *m)
 {
-    struct buf text cleanup(buf_fini) = {0};
     const uint64_t length = m->chosen[0]->size;
-    if (!m->upload.kind || !(m->upload.attr.flags & CURVINE_BUCKET_FIRST))
-        return NULL;
-    for (uint32_t i = 0; i < m->count; i++) {
+    for (uint32_t i = 0; i < m->count; i++)
         if (i + 1 < m->count ? m->chosen[i]->size != length : m->chosen[i]->size > length)
-            return NULL;
-        put(&text, "%s,", m->chosen[i]->checksum);
-    }
-    return text.n <= PARTS_TEXT_MAX ? arena_copy(c->arena, text_in(&text)) : NULL;
+            return false;
+    return m->upload.attr.flags & CURVINE_BUCKET_FIRST;
+}
+
+/* The sizes of equal parts are short. Other sizes share PARTS_TEXT_MAX with the checksums. */
+static void record_parts(struct call *c, struct completion *m)
+{
+    struct buf sums cleanup(buf_fini) = {0};
+    const char *sizes = sizes_of_parts(c, m);
+    const bool for_bucket = has_parts_for_bucket(m);
+    fields_set(&m->record.fields, c->arena, FIELD_PARTS, sizes);
+    if (!m->upload.kind || !sizes)
+        return;
+    for (uint32_t i = 0; i < m->count; i++)
+        put(&sums, "%s,", m->chosen[i]->checksum);
+    if (sums.n + (for_bucket ? 0 : strlen(sizes)) <= PARTS_TEXT_MAX)
+        fields_set(&m->record.fields, c->arena, for_bucket ? FIELD_PART_SUMS : FIELD_LOCAL_SUMS,
+                   arena_copy(c->arena, text_in(&sums)));
 }
 
 /* What the headers say of the whole. A composite checksum may come without its count. */
@@ -199,8 +210,7 @@ static int plan(struct call *c, struct completion *m)
         if (f->name[0] != '.' || equals(f->name, FIELD_TAGS))
             fields_add(&m->record.fields, c->arena, f->name, f->value);
     record_describe(&m->record, c->arena, etag_of_parts(c, m), m->upload.kind, checksum);
-    fields_set(&m->record.fields, c->arena, FIELD_PARTS, sizes_of_parts(c, m));
-    fields_set(&m->record.fields, c->arena, FIELD_PART_SUMS, sums_of_parts(c, m));
+    record_parts(c, m);
     fields_set(&m->record.fields, c->arena, FIELD_UPLOAD, m->upload.id);
     return check_whole(c, m, checksum);
 }

@@ -15,6 +15,7 @@ int s3_delete_bucket(struct call *c);
 int s3_get_location(struct call *c);
 int s3_get_versioning(struct call *c);
 int s3_get_acl(struct call *c);
+int s3_put_acl(struct call *c);
 
 /* Directories that others have made may have any name. */
 bool s3_is_name_for_new_bucket(const char *name);

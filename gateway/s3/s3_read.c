@@ -11,6 +11,7 @@
 #include "ufs/ufs_content_type.h"
 #include "wire/freeze.h"
 
+#define PAGE_PARTS  1000u
 #define SMALL_BYTES (16u << 10) /* up to here one request of libcurvine opens, reads and closes */
 
 int s3_need_object(struct call *c, int r)
@@ -66,6 +67,17 @@ static uint64_t find_part(const struct object *o, uint64_t number, struct downlo
     return count;
 }
 
+/* Returns NULL if the record has no checksums for `count` parts. All have the same length, and a comma follows each. */
+static const char *checksum_of_part(struct call *c, const struct object *o, uint64_t number, uint64_t count)
+{
+    const char *sums =
+        fields_get(&o->record.fields, FIELD_PART_SUMS) ?: fields_get(&o->record.fields, FIELD_LOCAL_SUMS);
+    const size_t n = sums ? strcspn(sums, ",") : 0;
+    if (!o->tag.kind || !n || number > count || strlen(sums) != count * (n + 1))
+        return NULL;
+    return arena_copy(c->arena, (struct text){sums + (number - 1) * (n + 1), (uint32_t)n});
+}
+
 static int range_of_part(struct call *c, const struct object *o, struct download_range *range)
 {
     const uint64_t number = c->part_number;
@@ -104,8 +116,13 @@ static void reply_description(struct call *c, const struct object *o, bool whole
         tag_count++;
     if (tag_count)
         exchange_reply(x, "x-amz-tagging-count", arena_printf(c->arena, "%u", tag_count));
-    if (whole && o->tag.kind && equals(call_header(c, "x-amz-checksum-mode"), "ENABLED")) {
-        exchange_reply(x, checksum_infos[o->tag.kind].header, fields_get(&o->record.fields, FIELD_CHECKSUM));
+    if (!o->tag.kind || !equals(call_header(c, "x-amz-checksum-mode"), "ENABLED"))
+        return;
+    const uint64_t parts = c->part_number ? find_part(o, 0, &(struct download_range){0}) : 0;
+    const char *checksum = parts ? checksum_of_part(c, o, c->part_number, parts) : NULL;
+    if (checksum || whole) {
+        exchange_reply(x, checksum_infos[o->tag.kind].header,
+                       checksum ?: fields_get(&o->record.fields, FIELD_CHECKSUM));
         exchange_reply(x, "x-amz-checksum-type", o->tag.type);
     }
 }
@@ -206,6 +223,36 @@ int s3_get_object(struct call *c)
                   "the store has lost this frozen file, and no running worker has it: see cv freeze --check");
 }
 
+/* As at S3, only an object with checksums lists its parts. */
+static int put_parts(struct call *c, const struct object *o, uint64_t count, struct buf *out)
+{
+    const char *most = call_header(c, "x-amz-max-parts"), *marker = call_header(c, "x-amz-part-number-marker");
+    uint64_t limit = PAGE_PARTS, after = 0;
+    if ((most && !parse_number(most, &limit)) || (marker && !parse_number(marker, &after)))
+        return refuse(c, InvalidArgument, "x-amz-max-parts and x-amz-part-number-marker must be numbers");
+    limit = min(limit, (uint64_t)PAGE_PARTS);
+    const uint64_t skipped = min(after, count), last = min(skipped + limit, count);
+    put(out, "<ObjectParts>");
+    xml_put_number(out, "PartsCount", count);
+    if (checksum_of_part(c, o, 1, count)) {
+        xml_put_number(out, "PartNumberMarker", after);
+        xml_put_number(out, "NextPartNumberMarker", last);
+        xml_put_number(out, "MaxParts", limit);
+        xml_put(out, "IsTruncated", last < count ? "true" : "false");
+        for (uint64_t number = skipped + 1; number <= last; number++) {
+            struct download_range part = {0};
+            find_part(o, number, &part);
+            put(out, "<Part>");
+            xml_put_number(out, "PartNumber", number);
+            xml_put_number(out, "Size", part.length);
+            xml_put(out, checksum_infos[o->tag.kind].element, checksum_of_part(c, o, number, count));
+            put(out, "</Part>");
+        }
+    }
+    put(out, "</ObjectParts>");
+    return 0;
+}
+
 int s3_get_attributes(struct call *c)
 {
     static const char *const known[] = {"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"};
@@ -231,8 +278,8 @@ int s3_get_attributes(struct call *c)
         xml_put(&out, checksum_infos[o.tag.kind].element, fields_get(&o.record.fields, FIELD_CHECKSUM));
         put(&out, "<ChecksumType>%s</ChecksumType></Checksum>", o.tag.type);
     }
-    if (strstr(wanted, "ObjectParts") && parts)
-        put(&out, "<ObjectParts><PartsCount>%llu</PartsCount></ObjectParts>", (unsigned long long)parts);
+    if (strstr(wanted, "ObjectParts") && parts && (r = put_parts(c, &o, parts, &out)) < 0)
+        return r;
     xml_put(&out, "StorageClass", strstr(wanted, "StorageClass") ? o.tag.storage_class : NULL);
     if (strstr(wanted, "ObjectSize"))
         xml_put_number(&out, "ObjectSize", o.size);

@@ -20,8 +20,9 @@
 #define FIELD_OLD_XATTRS  ".old-xattrs" /* FIELD_XATTRS lacks a change of the file's extended attributes */
 #define FIELD_INHERITED   ".inherited"  /* only in a task: the headers were given for earlier content */
 #define FIELD_CHECKSUM    ".checksum"
-#define FIELD_PARTS       ".parts"     /* "8388608*12,100*1": their sizes */
-#define FIELD_PART_SUMS   ".part-sums" /* of equal parts: their checksums, each with a comma after it */
+#define FIELD_PARTS       ".parts"      /* "8388608*12,100*1": their sizes */
+#define FIELD_PART_SUMS   ".part-sums"  /* of equal parts: their checksums, each with a comma after it */
+#define FIELD_LOCAL_SUMS  ".local-sums" /* the same, where no bucket is to get them */
 
 #define OBJECT_PUT_MAX (5ull << 30) /* bytes that one request may carry */
 

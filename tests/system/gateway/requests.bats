@@ -40,6 +40,12 @@ bucket() {
     cases expiry
 }
 
+@test "an object tells the checksums of its parts, and takes the ACL private" {
+    bucket
+    cases sums_of_parts
+    cases private_acl
+}
+
 @test "the masters enforce each key, also in an open cluster, and the gateway's own key only fetches secrets" {
     bucket
     c auth add gateway --role gateway --file gateway.key
