@@ -214,6 +214,7 @@ static int make_file_system(struct serving *s)
                                  .metrics = daemon_metrics(s->d),
                                  .state = s->state,
                                  .client = s->link.client,
+                                 .mount = s->link.mount,
                                  .fd = cvfs_mount_fd(s->link.mount),
                                  .ended = has_ended,
                                  .arg = s};

@@ -21,6 +21,7 @@
 #include "base/cleanup.h"
 #include "client/curvine.h"
 #include "conf/metrics.h"
+#include "fuse/cvfs_mount.h"
 #include "fuse/cvfs_options.h"
 #include "fuse/cvfs_state.h"
 
@@ -33,7 +34,8 @@ struct cvfs_config {
     struct metrics *metrics;
     struct cvfs_state *state; /* stays. Its root is set */
     struct curvine *client;
-    int fd; /* /dev/fuse; stays the caller's */
+    const struct cvfs_mount *mount; /* stays; may be NULL */
+    int fd;                         /* /dev/fuse; stays the caller's */
     /* The supervisor writes what comes by them to fd (SUPERVISOR_RELAY); 0: there is none. The last one orders probes. */
     int relay_fds[CVFS_RELAYS + 1];
     /* The kernel let go of the mount (error 0: it was unmounted), or the descriptor failed. Once, on a channel thread. */

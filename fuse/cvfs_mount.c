@@ -199,10 +199,12 @@ static int mount_arguments(const struct cvfs_mount_options *o, struct buf *b)
     return r < 0 ? r : buf_append(b, "", 1);
 }
 
+/* From linux/mount.h, which older C libraries cannot include beside sys/mount.h. */
+enum { CLOEXEC = 1, PICK_EMPTY_PATH = 8, SET_FLAG = 0, CREATE = 6, RECONFIGURE = 7 };
+
 /* Containers often lack the mount of fusectl. Root can have one that nobody else sees. */
 static int open_private_fusectl(void)
 {
-    enum { CLOEXEC = 1, CREATE = 6 }; /* linux/mount.h, which older C libraries cannot include beside sys/mount.h */
     int context cleanup(closep) = (int)syscall(SYS_fsopen, "fusectl", CLOEXEC);
     if (context < 0 || syscall(SYS_fsconfig, context, CREATE, NULL, NULL, 0) < 0)
         return -1;
@@ -288,6 +290,34 @@ void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes)
         st.stx_dev_major ? -1 : open(path, O_WRONLY | O_CLOEXEC); /* a disk's: it was unmounted meanwhile */
     if (fd < 0 || dprintf(fd, "%u\n", bytes >> 10) < 0)
         log_info("no access to %s: the kernel reads ahead by its default", path);
+}
+
+/* Another file system may cover ours. The path of the abort file has the number of our device, also after a restart of the daemon. */
+static bool is_our_device(const struct cvfs_mount *m, int fd)
+{
+    struct statx st;
+    char link[64], path[PATH_MAX], end[32];
+    snprintf(link, sizeof(link), "/proc/self/fd/%d", m->abort_fd);
+    const ssize_t n = readlink(link, path, sizeof(path));
+    if (n < 0 || statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st) < 0 || st.stx_dev_major)
+        return false;
+    const int length = snprintf(end, sizeof(end), "/%u/abort", st.stx_dev_minor);
+    return n >= length && memcmp(path + n - length, end, (size_t)length) == 0;
+}
+
+/* mount(2) would also set the flag of this one mount. Bind mounts copy that flag, and would keep it for ever. */
+int cvfs_mount_set_read_only(const struct cvfs_mount *m, bool read_only)
+{
+    int root cleanup(closep) = open(m->point, O_PATH | O_CLOEXEC);
+    int context cleanup(closep) = root < 0 ? -1 : (int)syscall(SYS_fspick, root, "", CLOEXEC | PICK_EMPTY_PATH);
+    if (context < 0)
+        return -errno;
+    if (!is_our_device(m, root))
+        return -EXDEV;
+    if (syscall(SYS_fsconfig, context, SET_FLAG, read_only ? "ro" : "rw", NULL, 0) < 0 ||
+        syscall(SYS_fsconfig, context, RECONFIGURE, NULL, NULL, 0) < 0)
+        return -errno;
+    return 0;
 }
 
 int cvfs_mount_fd(const struct cvfs_mount *m)

@@ -43,6 +43,10 @@ const char *cvfs_mount_point(const struct cvfs_mount *m); /* absolute */
 /* Let the kernel read so far ahead, instead of 128 KiB. Only root can, and only after INIT was answered. */
 void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes);
 
+/* Make the kernel's file system read-only or writable, also for its bind mounts. A mount with the option ro stays read-only. Any thread.
+ * Errors: -EPERM only root can; -ENOSYS before Linux 5.2; -EXDEV the mount point leads elsewhere; -EBUSY a file is open for writing. */
+int cvfs_mount_set_read_only(const struct cvfs_mount *m, bool read_only);
+
 /* Leave it as a dead mount, so that nobody writes into the directory below it. Any thread. */
 void cvfs_mount_abandon(struct cvfs_mount *m);
 

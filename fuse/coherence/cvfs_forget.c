@@ -25,6 +25,7 @@ struct work {
     uint64_t queued_ns, partial_ns; /* partial: a drop that skips locked pages may begin */
     uint64_t expires_ns;            /* of an entry. Without a name, the request only waits for that */
     bool begun;
+    bool follows_access;          /* cvfs_access.h; it drops nothing */
     bool only_waits;              /* for the end of a pause, without a drop */
     bool lowers;                  /* the size, after the drop */
     bool passed;                  /* a partial drop has left no old page readable */
@@ -150,6 +151,8 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
     struct cvfs *fs = t->fs;
     if (w->name_bytes)
         return drop_name(t, w);
+    if (w->follows_access)
+        return cvfs_access_follow(fs);
     if (w->expires_ns) {
         thread_sleep(&t->thread, w->expires_ns);
         return w->request->then(w->request);
@@ -374,6 +377,11 @@ uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name,
     if (clock_ns() >= expires_ns)
         return 0;
     return queue(fs, &(struct work){.inode = directory, .expires_ns = expires_ns}, name) ?: UINT64_MAX;
+}
+
+uint64_t cvfs_forget_access(struct cvfs *fs)
+{
+    return queue(fs, &(struct work){.inode = CURVINE_ROOT, .follows_access = true}, TEXT(""));
 }
 
 uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, struct text name)

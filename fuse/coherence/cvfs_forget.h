@@ -43,6 +43,8 @@ uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size);
 /* expires_ns: of its entry. If the queue is full, the number is one that never finishes. */
 uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name, uint64_t expires_ns);
+/* Whether the mount is read-only: see cvfs_access_follow(). */
+uint64_t cvfs_forget_access(struct cvfs *fs);
 /* When the kernel's entry expires, if another host may have changed this name without the kernel's knowing. Otherwise a past time. */
 uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, struct text name);
 /* then(r) follows at that time. */

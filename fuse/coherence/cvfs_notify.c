@@ -51,7 +51,7 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
 {
     struct cvfs *fs = container_of(l, struct cvfs, notify.listener);
     if (n->kind == NOTICE_ALL) /* names and attributes run out, and the library checks each open file */
-        return 0;
+        return cvfs_access_is_in_doubt(fs, n) ? cvfs_forget_access(fs) : 0;
     cvfs_add(fs, notices, 1);
     cvfs_touch(fs, n->inode);
     if (n->kind == NOTICE_NAME) {

@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include "fuse/coherence/cvfs_access.h"
 #include "fuse/coherence/cvfs_forget.h"
 #include "fuse/cvfs.h"
 
@@ -16,6 +17,7 @@ struct cvfs_notify {
     struct cvfs_forget_queue queues[LISTEN_QUEUES];
     struct cvfs_forget_thread threads[CVFS_RELAYS];
     bool started;
+    _Atomic enum cvfs_access access;
     atomic_bool root_is_new;      /* no program has entered it, so the kernel may still have mode 0 */
     _Atomic uint64_t notified_ns; /* of the last change of any inode */
 };

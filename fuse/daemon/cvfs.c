@@ -127,9 +127,11 @@ int cvfs_start(struct cvfs *fs)
 {
     fs->notify.root_is_new = true;
     int r = cvfs_init_respond(fs);
-    if (r == 0)
-        r = start_parts(fs);
-    return r < 0 ? r : cvfs_channel_start(fs);
+    if (r < 0)
+        return r;
+    fs->notify.access = CVFS_ACCESS_WRITABLE;
+    cvfs_access_follow(fs);
+    return start_parts(fs) ?: cvfs_channel_start(fs);
 }
 
 int cvfs_resume(struct cvfs *fs, bool fault)
