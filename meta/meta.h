@@ -269,10 +269,12 @@ struct meta_unlisted {
     bool known;         /* what is here is only old: it can be shown when the under file system does not answer */
     uint64_t serves_ns; /* how long the response serves later requests; 0: as long as oldest_ns is past */
     enum meta_sought sought;
-    bool in_tree;        /* as in meta_expiring */
-    struct text version; /* of the object at key, as in MSG origin; valid as long as key */
-    bool wants_listing;  /* it takes all names, unless they come too slowly: then `name` will do */
-    uint64_t question;   /* private: stands for the directory in meta_unlisted_requested() */
+    bool in_tree;          /* as in meta_expiring */
+    struct text version;   /* of the object at key, as in MSG origin; valid as long as key */
+    bool wants_listing;    /* it takes all names, unless they come too slowly: then `name` will do */
+    bool guess_lacks_name; /* a fresh listing that nobody had asked for did not have it */
+    struct text undated;   /* not empty: it takes no names, but the dates of these directories (undated_next()) */
+    uint64_t question;     /* private: stands for the directory in meta_unlisted_requested() */
 };
 
 /* What the store has said of the object at unlisted.key, for MSG object_describe and object_tag. The daemon owns the texts. */
@@ -408,6 +410,8 @@ void meta_unlisted_requested(struct meta_request *q);
 
 #define META_IMPORT_NAMES 1000u
 
+struct directory_date;
+
 struct meta_import_name {
     struct text name;
     struct text key;    /* what it is called there, within the key of its directory; empty: the same */
@@ -435,6 +439,9 @@ struct meta_import {
     bool complete;                        /* with these, all its names are here: `total`, which the listing had */
     uint64_t total;
     uint64_t took_ns; /* with complete: how long the listing took; 0: not known */
+    const struct directory_date
+        *date;         /* with complete, and in the sweep after it: what the listing has shown; may be NULL */
+    struct text dated; /* not empty: an array of struct dated_directory, and nothing else is imported */
 
     /* sweep: names after `after` (after_n 0: from the start). Did the listing have this one? Quick, and it may be called
      * more than once for a name, under the lock, on any thread. */
@@ -447,6 +454,9 @@ struct meta_import {
     bool compare_only;
     bool guess;   /* nobody has asked for this listing */
     bool forgets; /* sweep: the store still has the names. Directories and open files stay */
+
+    struct buf *
+        vacated; /* gets the inodes of directories that stay for mounts, which the caller then sweeps. NULL: none stays */
 
     uint32_t created, replaced, removed; /* results */
     bool more_here;                      /* with complete: names are here that the listing did not have: sweep */

@@ -158,6 +158,12 @@ static int follow_writer(struct cli *cli, struct curvine *cv, struct attachment 
     return CLI_OK;
 }
 
+/* The first stat of the top directory asks a bucket for its time. Neither a reader nor a listing of :/ should be the first. */
+static void request_date(struct curvine *cv, uint64_t inode)
+{
+    (void)curvine_run(cv, &(struct curvine_request){.op = CURVINE_GETATTR, .inode = inode, .timeout_ms = 2000});
+}
+
 int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -188,6 +194,8 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
     if (r < 0)
         return cli_fail(cli, r, attachment_hint_for(r), "attach %s at :%s", a->uri, a->path);
     temporary_keys_warn(cli, &a->params, text_of(a->path));
+    if (*a->uri && !(a->flags & ATTACHMENT_CHECK))
+        request_date(cv, response.attr.inode);
     if (response.reason.n) /* a remark */
         cli_say(cli, TEXT_FMT "\n", TEXT_ARG(response.reason));
     if (cli->form == OUT_TABLE && (a->flags & ATTACHMENT_CHECK))

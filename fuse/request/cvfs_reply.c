@@ -192,10 +192,12 @@ void cvfs_reply_none(struct cvfs_request *r)
 
 /* ---- attributes ------------------------------------------------------------------------------------------------------------ */
 
-/* Tree walkers take 2 for a directory without subdirectories, and 1 for "unknown". */
+/* Tree walkers take 2 for a directory without subdirectories, and 1 for "unknown". In a read-only attachment the count must not depend on
+ * what has been listed. */
 static uint32_t links_of(const struct curvine_attr *attr)
 {
-    return attr->flags & ATTR_INCOMPLETE ? min(attr->nlink, 1u) : attr->nlink;
+    return S_ISDIR(attr->mode) && attr->flags & (ATTR_INCOMPLETE | CURVINE_READ_ONLY) ? min(attr->nlink, 1u)
+                                                                                      : attr->nlink;
 }
 
 void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fuse_attr *out)

@@ -56,6 +56,7 @@ int master_import_new(struct master_ufs *ufs, const struct master_import_sink *s
     list_init(&m->queued);
     list_init(&m->waits);
     list_init(&m->spans);
+    list_init(&m->datings);
     list_init(&m->awaiting);
     m->span_ended = import_listing_resume;
     import_flat_init(&m->flat);
@@ -141,7 +142,8 @@ static struct import_facts facts_of(const struct import_directory *d, const stru
         .preview_ns = p ? p->requested_ns : 0,
         .preview_names = p && p->last ? flat_page_count(p) : IMPORT_PAGE_KEYS,
         .has_preview = p && import_preview_of(d, w->oldest_ns),
-        .has_page = !l && import_flat_page_of(d, w->oldest_ns),
+        .has_page =
+            !l && (import_flat_page_of(d, w->oldest_ns) || (!w->name.n && import_dating_preview_of(d, w->oldest_ns))),
         .tree_is_small = relists && guess == GUESS_ALL && import_tree_is_small(d),
         .tree_brings = relists && w->for_time && import_tree_brings(d, now),
     };
@@ -160,8 +162,10 @@ static struct import_plan plan_for(struct import_directory *d, const struct mast
             f.walk =
                 import_walk_brings(d, w->oldest_ns) || (w->for_job && import_listing_brings(d)) ? SAYS_YES : SAYS_NO;
         } else if (p.action == PLAN_QUERY_FLAT) {
-            *ret_page =
-                import_flat_visit(&d->import->flat, d->attachment, import_prefix_of(d), p.source == FROM_PAGE, now);
+            const bool by_date = !import_flat_page_of(d, w->oldest_ns) && f.has_page; /* that visit is counted */
+            *ret_page = by_date ? NULL
+                                : import_flat_visit(&d->import->flat, d->attachment, import_prefix_of(d),
+                                                    p.source == FROM_PAGE, now);
             f.flat = *ret_page ? SAYS_YES : SAYS_NO;
         } else if (p.action != PLAN_QUERY_TREE) {
             if (p.source == FROM_TREE_PAGE)
@@ -268,6 +272,8 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
         has_all ? import_wait_end(w, 0) : end_as_down(w);
         return import_idle(d);
     }
+    if (w->undated.n)
+        return import_date_request(d, w);
     struct listing *l = d->listing;
     if (l && w->changes && l->owed.until_ns && l->owed.session == w->session) { /* delays have shifted its start */
         w->oldest_ns = min(w->oldest_ns, l->owed.oldest_ns);
@@ -516,6 +522,7 @@ static int stop_on_loop(void *arg)
         }
     }
     import_walk_stop(m);
+    import_date_stop(m);
     import_tree_stop(m);
     loop_timer_stop(m->loop, &m->tick);
     loop_timer_stop(m->loop, &m->expiry);

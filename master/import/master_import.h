@@ -22,6 +22,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "attachment/directory_date.h"
 #include "base/list.h"
 #include "base/text.h"
 #include "master/attachments/master_ufs.h"
@@ -57,6 +58,8 @@ struct master_import_batch {
     bool guess;            /* nobody has asked for its listing */
     uint64_t total;
     uint64_t took_ns;             /* with complete: how long the listing took; 0: not known */
+    struct directory_date date;   /* with complete */
+    struct text dated;            /* as in struct meta_import */
     bool more_here;               /* result, with complete: there are others here, to be swept */
     struct meta_changes *changes; /* what they change is noted there; NULL: nobody wants to know */
     bool compare_only;            /* and nothing is changed */
@@ -83,6 +86,7 @@ struct master_import_sweep {
     void *arg;
     struct meta_changes *changes; /* as in a batch */
     bool compare_only;
+    struct directory_date date;
     bool forgets;        /* as in a wait */
     struct loop_job job; /* the sink's, as the next */
     void *sink;
@@ -134,10 +138,12 @@ struct master_import_wait {
     struct text prefix; /* the directory's key as the asker knows it; empty: not said */
     uint64_t directory;
     struct text name;            /* of one name; empty: all of them. Stays in place until done */
+    struct text undated;         /* as in struct meta_unlisted. Stays in place until done */
     uint64_t oldest_ns;          /* a response will do that was asked for at this time, or later */
     uint64_t staleness_ns;       /* how long a response serves later requests, too */
     uint64_t term;               /* of our leadership; 0: not said */
     bool known;                  /* there is an old answer */
+    bool guess_lacks_name;       /* as in struct meta_unlisted */
     bool in_tree, wants_listing; /* as in struct meta_unlisted */
     bool patient;                /* after -CV_STORE_WORKS it comes again, with the same oldest_ns and a new deadline */
     bool for_time;               /* all names are wanted only for the directory's time, as on the way to a file */

@@ -41,6 +41,7 @@ struct importing {
     struct io_op fetch;
     struct loop_timer retry;
     uint32_t retries;
+    struct buf vacated; /* inodes of directories whose names are still to be swept */
     struct meta_import what;
     struct meta_import_name names[];
 };
@@ -56,14 +57,33 @@ static void next_page(struct importing *x)
     import_prepare(x);
 }
 
+static bool has_no_name(void *arg, struct text name)
+{
+    return false;
+}
+
+/* The store has lost a vacant directory with all that was below it. */
+static void sweep_vacated(struct importing *x)
+{
+    x->what = (struct meta_import){.requested_ns = x->what.requested_ns, .listed = has_no_name, .vacated = &x->vacated};
+    x->vacated.n -= sizeof(uint64_t);
+    memcpy(&x->what.directory, x->vacated.p + x->vacated.n, sizeof(uint64_t));
+    next_page(x);
+}
+
 static void import_end(struct importing *x, int error)
 {
     struct master_import_batch *b = x->batch;
     struct master_import_sweep *s = x->sweep;
-    if (s && error == 0 && !x->what.end)
+    if (x->what.listed && error == 0 && !x->what.end)
         return next_page(x);
-    if (b)
+    if (b && !x->what.listed)
         b->more_here = x->what.more_here;
+    if (x->what.listed == has_no_name && error == -ESTALE) /* it was removed meanwhile */
+        error = 0;
+    if (error == 0 && x->vacated.n)
+        return sweep_vacated(x);
+    buf_fini(&x->vacated);
     if (error == 0 && x->what.unsaved)
         log_debug("%u names of an under file system were changed here and stay", x->what.unsaved);
     meta_request_fini(&x->base.meta);
@@ -180,6 +200,9 @@ static void take_names(struct importing *x, const struct master_import_batch *b)
                                    .guess = b->guess,
                                    .total = b->total,
                                    .took_ns = b->took_ns,
+                                   .date = b->complete ? &b->date : NULL,
+                                   .dated = b->dated,
+                                   .vacated = &x->vacated,
                                    .changes = b->changes,
                                    .compare_only = b->compare_only};
 }
@@ -220,6 +243,8 @@ static void sweep_run(struct loop_job *job)
                                    .requested_ns = s->requested_ns,
                                    .listed = s->listed,
                                    .arg = s->arg,
+                                   .date = &s->date,
+                                   .vacated = &x->vacated,
                                    .changes = s->changes,
                                    .compare_only = s->compare_only,
                                    .forgets = s->forgets};

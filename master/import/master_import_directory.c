@@ -224,6 +224,12 @@ const struct flat_page *import_preview_of(const struct import_directory *d, uint
     return p && p->objects.n ? p : NULL;
 }
 
+const struct flat_page *import_dating_preview_of(const struct import_directory *d, uint64_t oldest_ns)
+{
+    const struct flat_page *p = import_preview_of(d, oldest_ns);
+    return p && clock_ns() < p->lists_until_ns && import_is_plain(d) ? p : NULL;
+}
+
 /* ---- batches -------------------------------------------------------------------------------------------------- */
 
 struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t capacity, uint64_t requested_ns)

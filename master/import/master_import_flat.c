@@ -73,6 +73,12 @@ static size_t first_from(const struct flat_page *p, struct text key)
     return low;
 }
 
+bool flat_page_has_below(const struct flat_page *p, struct text prefix)
+{
+    const size_t first = first_from(p, prefix);
+    return first < flat_page_count(p) && import_is_below(key_at(p, first), prefix);
+}
+
 /* A directory without a key in the page is newer than the page. */
 static bool has_directory(const struct flat_page *p, struct text prefix)
 {
@@ -81,9 +87,7 @@ static bool has_directory(const struct flat_page *p, struct text prefix)
         return false;
     if (p->described)
         return p->last && prefix.n + 1 == p->after.n && memcmp(prefix.p, p->after.p, prefix.n - 1) == 0;
-    size_t first = first_from(p, prefix);
-    return first < flat_page_count(p) && import_is_below(key_at(p, first), prefix) &&
-           (p->last || !import_is_below(key_at(p, flat_page_count(p) - 1), prefix));
+    return flat_page_has_below(p, prefix) && (p->last || !import_is_below(key_at(p, flat_page_count(p) - 1), prefix));
 }
 
 /* '.' comes just before '/'. */
@@ -144,6 +148,11 @@ int flat_page_add(struct flat_page *p, const struct ufs_entry *e)
     r = r ?: buf_append(&p->keys, e->xattrs.p, e->xattrs.n);
     r = r ?: buf_append(&p->keys, e->version, o.version_n);
     return r < 0 ? r : buf_append(&p->objects, &o, sizeof(o));
+}
+
+void flat_page_note_lookup(const struct flat_page *p)
+{
+    ((struct flat_page *)(uintptr_t)p)->lists_until_ns = 0;
 }
 
 bool flat_page_find(const struct flat_page *p, struct text key, struct ufs_entry *ret)
@@ -240,7 +249,20 @@ const struct flat_page *import_flat_find(const struct import_flat *f, uint32_t a
 {
     list_for_each (e, &f->pages) {
         const struct flat_page *p = list_entry(e, struct flat_page, link);
-        if (is_usable(p, attachment, oldest_ns, now) && has_directory(p, prefix))
+        if (is_usable(p, attachment, oldest_ns, now) && (!p->for_date || now < p->lists_until_ns) &&
+            has_directory(p, prefix))
+            return p;
+    }
+    return NULL;
+}
+
+const struct flat_page *import_flat_any(const struct import_flat *f, uint32_t attachment, struct text prefix,
+                                        uint64_t oldest_ns, uint64_t now)
+{
+    list_for_each (e, &f->pages) {
+        const struct flat_page *p = list_entry(e, struct flat_page, link);
+        if (is_usable(p, attachment, oldest_ns, now) &&
+            (p->preview ? text_equal(prefix, import_text(&p->after)) : has_directory(p, prefix)))
             return p;
     }
     return NULL;

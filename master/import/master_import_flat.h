@@ -37,13 +37,16 @@ struct flat_page {
     struct list link;
     uint32_t attachment;
     uint64_t requested_ns;
-    struct buf after; /* it has the keys after this one */
-    uint32_t tree_n;  /* that share so many bytes with it */
-    bool from_top;    /* `after` is that tree, and the page begins with the tree's first key */
-    bool last;        /* all of them; otherwise up to its last key */
-    bool described;   /* it has only the entries of its first directory, with their metadata */
-    bool preview;     /* of the directory `after` */
-    bool restores;    /* it was listed with attributes */
+    struct buf after;        /* it has the keys after this one */
+    uint32_t tree_n;         /* that share so many bytes with it */
+    bool from_top;           /* `after` is that tree, and the page begins with the tree's first key */
+    bool last;               /* all of them; otherwise up to its last key */
+    bool described;          /* it has only the entries of its first directory, with their metadata */
+    bool preview;            /* of the directory `after` */
+    bool restores;           /* it was listed with attributes */
+    bool for_date;           /* it was requested for the date of a directory */
+    uint64_t lists_until_ns; /* with for_date: until then it may answer for a listing */
+    uint64_t newest_ns;      /* of a preview: the newest object in the first page, which may be the marker */
     struct buf objects, keys;
 };
 
@@ -71,6 +74,9 @@ const struct flat_page *import_flat_find(const struct import_flat *f, uint32_t a
 /* The same for its preview. */
 const struct flat_page *import_flat_preview(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                             uint64_t oldest_ns, uint64_t now);
+/* Any page or preview of the directory, also one that may not answer for a listing. */
+const struct flat_page *import_flat_any(const struct import_flat *f, uint32_t attachment, struct text prefix,
+                                        uint64_t oldest_ns, uint64_t now);
 /* A program has come to this directory; found: a page has it. Returns an empty page to be asked for, or NULL. */
 struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, struct text prefix, bool found,
                                     uint64_t now);
@@ -86,8 +92,11 @@ struct flat_page *flat_page_of_tree(uint32_t attachment, struct text prefix);
 struct flat_page *flat_page_free(struct flat_page *p);
 int flat_page_add(struct flat_page *p, const struct ufs_entry *e); /* in the order of keys. Errors: -ENOMEM */
 size_t flat_page_count(const struct flat_page *p);
+/* A program uses this preview for one name. If it lists the directory later, it gets a new listing. */
+void flat_page_note_lookup(const struct flat_page *p);
 /* Has it this key? *ret borrows from the page. */
 bool flat_page_find(const struct flat_page *p, struct text key, struct ufs_entry *ret);
+bool flat_page_has_below(const struct flat_page *p, struct text prefix);
 /* Gives what ufs_list() would give for the directory. Errors: those of each. */
 int flat_page_list(const struct flat_page *p, struct text prefix, struct ufs_op *op,
                    int (*each)(struct ufs_op *, const struct ufs_entry *));

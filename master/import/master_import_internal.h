@@ -11,6 +11,7 @@
  *      master_import_tree.c       renews all directories of a tree by one flat listing
  *      master_import_listing.c    all names of a directory
  *      master_import_walk.c       flat listings ahead of a program that walks a tree
+ *      master_import_date.c       the times of directories
  *      master_import_lookup.c       single names
  *      master_import_directory.c  directories, waiting requests, batches
  *      master_import_flat.c       keys of many directories, fetched ahead
@@ -63,6 +64,7 @@ struct listing {
     uint32_t child_count;
     struct import_names names;
     struct import_seen seen;
+    struct directory_date date;
     struct master_import_sweep sweep;
     struct meta_changes changes;  /* if somebody wants to know; the sink's while a batch or the sweep is with it */
     struct meta_changes left_out; /* names that cannot be shown */
@@ -93,13 +95,14 @@ struct import_lookup {
     struct buf name, key; /* key: below the attachment's URI */
     uint64_t requested_ns;
     enum meta_sought sought;
-    bool known;     /* somebody has an old answer: if it is gone there, it goes here */
-    bool overtaken; /* a listing has imported names meanwhile. It may be older, and have brought this one */
-    bool head_only; /* the response for the object decides whether we ask for keys below the name */
-    bool alone;     /* no directory is expected beside its object */
-    bool beside;    /* there is a directory of that name too */
-    bool by_list;   /* its HEAD was refused, so op asks a listing */
-    bool other;     /* what was found has another name */
+    bool known;        /* somebody has an old answer: if it is gone there, it goes here */
+    bool overtaken;    /* a listing has imported names meanwhile. It may be older, and have brought this one */
+    bool head_only;    /* the response for the object decides whether we ask for keys below the name */
+    bool alone;        /* no directory is expected beside its object */
+    bool no_directory; /* a fresh page has shown that, so the HEAD decides alone */
+    bool beside;       /* there is a directory of that name too */
+    bool by_list;      /* its HEAD was refused, so op asks a listing */
+    bool other;        /* what was found has another name */
     struct ufs_entry found;
     struct buf extra;          /* what found borrows: a symlink's target, or xattrs */
     struct flat_page *preview; /* that `below` fills; may be NULL */
@@ -120,6 +123,8 @@ struct import_directory {
     struct listing *listing;
     struct import_account account;
     uint64_t removed_ns;              /* when a name was found to be gone: older flat pages may still have it */
+    uint64_t missed_ns, missed_name;  /* when a look-up last found nothing; the hash of its name */
+    uint64_t date_refused_ns;         /* when the store has refused to list it for its date */
     struct import_lookup *previewing; /* it has no name, and only brings the preview; may be NULL */
 };
 
@@ -152,7 +157,8 @@ struct master_import {
     struct import_flat flat;
     struct import_walk walks[16];
     struct list spans, awaiting; /* that run; listings that wait for one */
-    struct listing *buyer;       /* the last one that is to ask for a flat page, until that has come; or NULL */
+    struct list datings;
+    struct listing *buyer; /* the last one that is to ask for a flat page, until that has come; or NULL */
     uint32_t span_count;
     void (*span_ended)(struct master_import *m);
     struct list renewals;             /* of trees, the oldest first */
@@ -227,6 +233,8 @@ bool import_is_plain(const struct import_directory *d);
 bool import_has_unique_names(const struct import_directory *d); /* see UFS_UNIQUE_NAMES */
 /* NULL: it has none with entries. Unless the directory is plain, they lack metadata, and only tell files from directories. */
 const struct flat_page *import_preview_of(const struct import_directory *d, uint64_t oldest_ns);
+/* The same, if it has just been requested for the directory's date, and may answer for a listing. */
+const struct flat_page *import_dating_preview_of(const struct import_directory *d, uint64_t oldest_ns);
 
 /* After -CV_UFS_FAILED, one that has an old answer stays until it is known whether the store is down. */
 void import_wait_end(struct master_import_wait *w, int result);
@@ -280,7 +288,15 @@ unsigned import_walk_next(const struct import_directory *d, uint64_t oldest_ns,
 bool import_walk_brings(const struct import_directory *d, uint64_t oldest_ns);
 void import_walk_stop(struct master_import *m);
 
+/* --- master_import_date.c */
+/* Let w wait for the dates that it wants. */
+void import_date_request(struct import_directory *d, struct master_import_wait *w);
+void import_date_stop(struct master_import *m);
+
 /* --- master_import_lookup.c */
+/* One that sends nothing yet. NULL: no memory. */
+struct import_lookup *import_lookup_new(struct import_directory *d, struct text name);
+void import_lookup_end(struct import_lookup *k, int result);
 /* Let w wait for its name alone. */
 void import_lookup_name(struct import_directory *d, struct master_import_wait *w, bool by_preview);
 /* Ask for the directory's preview. Look-ups that may use it wait for it. */

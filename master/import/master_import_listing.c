@@ -254,6 +254,8 @@ static int listing_each(struct ufs_op *op, const struct ufs_entry *e)
         return 0;
     l->progress = true;
     import_walk_note(l, e);
+    directory_date_add(&l->date, (struct text){e->key.p + prefix, e->key.n - prefix}, e->identity.etag,
+                       e->identity.mtime_ns);
     int r = import_names_add(&l->names, (struct text){e->key.p + prefix, e->key.n - prefix}, e, &out);
     if (r == 0 && !import_names_holds_earlier(&l->names, e) && l->seen.count) /* an object is no name yet */
         import_bookmark_offer(l, l->seen.count - (e->type == UFS_DIRECTORY));
@@ -270,6 +272,8 @@ static int listing_last(struct listing *l)
         r = listing_batch(l);
     if (r < 0)
         return r;
+    l->date.is_known = !l->names_before && l->date.names < IMPORT_PAGE_KEYS;
+    l->filling->date = l->date;
     l->filling->complete = true;
     l->filling->requested_ns = l->requested_ns;
     l->filling->took_ns = duration_of(l);
@@ -293,6 +297,7 @@ static void listing_start_over(struct listing *l)
         l->changes = (struct meta_changes){0};
     }
     l->cursor.last.n = l->cursor.token.n = l->after.n = l->children.n = l->child_count = 0;
+    l->date = (struct directory_date){0};
     l->mark_key.n = l->names_before = l->mark_names = 0;
     l->requested_ns = clock_ns();
     l->more = true;
@@ -413,11 +418,13 @@ static int listing_request_page(struct listing *l)
     return 0;
 }
 
-/* A program that lists a directory for the first time gets a new listing, whatever it has looked up before. */
+/* A program that lists a directory for the first time gets a new listing, whatever it has looked up in there before. */
 static const struct flat_page *page_of(const struct listing *l)
 {
     const bool by_preview = l->guess && import_is_plain(l->of);
-    return import_flat_page_of(l->of, l->oldest_ns) ?: by_preview ? import_preview_of(l->of, l->oldest_ns) : NULL;
+    return import_flat_page_of(l->of, l->oldest_ns)
+               ?: by_preview ? import_preview_of(l->of, l->oldest_ns)
+                             : import_dating_preview_of(l->of, l->oldest_ns);
 }
 
 /* Whatever may begin now. */
@@ -477,6 +484,7 @@ static void listing_sweep(struct listing *l)
                                             .arg = l,
                                             .changes = l->reports_changes ? &l->changes : NULL,
                                             .compare_only = d->compare_only,
+                                            .date = l->date,
                                             .forgets = l->forgets,
                                             .of = d};
     d->import->sink.sweep(d->import->sink.arg, &l->sweep);

@@ -8,11 +8,13 @@
 #include "attachment/attachment_commit.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "master/import/master_import_internal.h"
 #include "ufs/ufs_directory.h"
 #include "ufs/ufs_escape.h"
 #include "ufs/ufs_write.h"
 
+#define SEARCH_NS NS_PER_S        /* between two missing names of one search */
 #define LOOKUP_NS (10 * NS_PER_S) /* for retries, once nobody waits any more */
 
 static struct text name_of(const struct import_lookup *k)
@@ -25,7 +27,7 @@ static bool is_awaited(struct ufs_watch *watch)
     return !list_empty(&container_of(watch, struct import_lookup, watch)->waits);
 }
 
-static struct import_lookup *lookup_new(struct import_directory *d, struct text name)
+struct import_lookup *import_lookup_new(struct import_directory *d, struct text name)
 {
     struct import_lookup *k = calloc(1, sizeof(*k));
     if (!k || buf_append(&k->name, name.p, name.n) < 0) {
@@ -45,7 +47,7 @@ static struct import_lookup *lookup_new(struct import_directory *d, struct text 
     return k;
 }
 
-static void lookup_end(struct import_lookup *k, int result)
+void import_lookup_end(struct import_lookup *k, int result)
 {
     struct import_directory *d = k->of;
     struct master_import *m = d->import;
@@ -62,7 +64,7 @@ static void lookup_end(struct import_lookup *k, int result)
 
 void import_lookup_imported(struct import_lookup *k, int error)
 {
-    lookup_end(k, error == 0 && k->other ? -ENOENT : error);
+    import_lookup_end(k, error == 0 && k->other ? -ENOENT : error);
 }
 
 static int lookup_add(struct master_import_batch *b, struct text component, bool beside, const struct ufs_entry *e)
@@ -131,7 +133,7 @@ static void lookup_continue(struct import_lookup *k, int r)
     if (r == -ENOENT && (k->known || k->overtaken))
         r = lookup_remove(k);
     if (r < 0)
-        lookup_end(k, r);
+        import_lookup_end(k, r);
 }
 
 static int lookup_any(struct ufs_op *op, const struct ufs_entry *e)
@@ -261,6 +263,7 @@ static void preview_keep(struct import_lookup *k)
     if (!k->preview || k->below.result < 0)
         return;
     k->preview->last = !k->below.more;
+    k->preview->newest_ns = k->below.newest_ns;
     import_flat_keep(&k->of->import->flat, take(k->preview));
 }
 
@@ -271,6 +274,7 @@ static bool preview_decides(struct import_lookup *k, struct text as_prefix, uint
     struct ufs_entry found = {.type = UFS_DIRECTORY};
     if (!p)
         return false;
+    flat_page_note_lookup(p);
     const bool object = flat_page_find(p, import_text(&k->key), &found),
                directory = flat_page_find(p, as_prefix, &(struct ufs_entry){0});
     k->alone |= object && !directory;
@@ -297,7 +301,7 @@ static void on_preview_response(struct ufs_op *op)
         master_ufs_note(d->import->ufs, d->attachment, op->result, op->message);
     for (struct list *e; goes_on && (e = list_pop_front(&k->waits));)
         import_lookup_name(d, list_entry(e, struct master_import_wait, link), true);
-    lookup_end(k, import_said(op->result));
+    import_lookup_end(k, import_said(op->result));
 }
 
 void import_lookup_preview(struct import_directory *d)
@@ -305,7 +309,7 @@ void import_lookup_preview(struct import_directory *d)
     const struct text prefix = import_prefix_of(d);
     struct ufs *u;
     assert(prefix.n != 1 && !d->previewing);
-    if (master_ufs_of(d->import->ufs, d->attachment, &u) < 0 || !(d->previewing = lookup_new(d, TEXT(""))))
+    if (master_ufs_of(d->import->ufs, d->attachment, &u) < 0 || !(d->previewing = import_lookup_new(d, TEXT(""))))
         return;
     d->account.previewed_ns = d->previewing->requested_ns;
     preview_begin(d->previewing, prefix);
@@ -353,7 +357,7 @@ static void lookup_below(struct import_lookup *k)
     struct ufs *u;
     const int r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
     if (r < 0)
-        return lookup_end(k, r);
+        return import_lookup_end(k, r);
     k->head_only = false;
     k->questions = 1;
     ufs_stat(u, &k->below, import_text(&k->key), lookup_below_statted);
@@ -389,7 +393,7 @@ static void lookup_by_list(struct import_lookup *k)
     struct ufs *u;
     const int r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
     if (r < 0)
-        return lookup_end(k, r);
+        return import_lookup_end(k, r);
     k->by_list = k->op.one_page = k->op.plain = true;
     k->questions = 1;
     ufs_list(u, &k->op, import_text(&k->key), TEXT(""), 1, true, take_object, object_listed);
@@ -401,7 +405,7 @@ static bool needs_list(const struct import_lookup *k)
     if (import_name_is_beside(name_of(k)))
         return k->op.result == 0;
     if (k->op.result == -ENOENT)
-        return k->sought != SOUGHT_OBJECT;
+        return k->sought != SOUGHT_OBJECT && !k->no_directory;
     return k->op.result == 0 && k->sought == SOUGHT_FILE && !k->alone && !k->op.entry.identity.size;
 }
 
@@ -415,7 +419,7 @@ static void lookup_on_response(struct import_lookup *k)
     if (k->head_only && needs_list(k))
         return lookup_below(k);
     if (k->sought == SOUGHT_OBJECT && k->head_only && k->op.result == -ENOENT)
-        return lookup_end(k, -ENOENT);
+        return import_lookup_end(k, -ENOENT);
     const bool needs_both = import_name_is_beside(name_of(k));
     preview_keep(k);
     const bool in_bucket = k->op.seek == UFS_SEEK_OBJECT;
@@ -425,16 +429,20 @@ static void lookup_on_response(struct import_lookup *k)
     int r = in_bucket ? lookup_join(k) : import_said(k->op.result);
     if (r == 0 && !k->beside && import_marked_folder(d, name_of(k), &k->found).n)
         r = -ENOENT;
-    else if (r == -ENOENT && k->known && !needs_both && !k->by_list && import_reads_markers(d) &&
+    else if (r == -ENOENT && k->known && !k->no_directory && !needs_both && !k->by_list && import_reads_markers(d) &&
              (r = lookup_marker(k)) == 0)
         return;
+    if (r == -ENOENT) {
+        d->missed_ns = clock_ns();
+        d->missed_name = hash_bytes(0, k->name.p, k->name.n);
+    }
     d->account.found_file = r == 0 && k->found.type == UFS_FILE;
     bool recorded = k->found.type == UFS_DIRECTORY || k->found.metadata.mode || k->found.metadata.mtime_ns;
     recorded |= k->found.has_xattrs;
     if (r < 0 || !in_bucket || !recorded || !master_ufs_restores(d->import->ufs, d->attachment))
         lookup_continue(k, r);
     else if ((r = lookup_describe(k)) < 0)
-        lookup_end(k, r);
+        import_lookup_end(k, r);
 }
 
 static void lookup_statted(struct ufs_op *op)
@@ -457,7 +465,23 @@ static int lookup_key(struct import_lookup *k)
     return r == -EINVAL ? -ENOENT : r;
 }
 
-static int lookup_send(struct import_lookup *k, uint64_t oldest_ns, bool by_preview)
+/* A program that searches for a module or a library tries one name after the other. From its second name on, a fresh page or guess stands in for
+ * the LIST. The HEAD still finds a new object at once, and a program that polls for one name also finds a new directory at once. */
+static bool page_denies_directory(const struct import_lookup *k, const struct master_import_wait *w)
+{
+    const struct import_directory *d = k->of;
+    if (k->requested_ns > d->missed_ns + SEARCH_NS || !import_is_plain(d) ||
+        d->missed_name == hash_bytes(0, k->name.p, k->name.n))
+        return false;
+    if (w->guess_lacks_name)
+        return true;
+    const uint64_t oldest_ns = max(w->oldest_ns, import_flat_oldest_ns(d->import, d->attachment));
+    const struct flat_page *p =
+        import_flat_any(&d->import->flat, d->attachment, import_prefix_of(d), oldest_ns, k->requested_ns);
+    return p && flat_page_count(p) && !flat_page_has_below(p, import_text(&k->key)); /* nor a marker, nor the object */
+}
+
+static int lookup_send(struct import_lookup *k, const struct master_import_wait *w, bool by_preview)
 {
     struct buf as_prefix cleanup(buf_fini) = {0};
     struct import_directory *d = k->of;
@@ -475,13 +499,15 @@ static int lookup_send(struct import_lookup *k, uint64_t oldest_ns, bool by_prev
         return lookup_import(k);
     }
     if (by_preview && buf_printf(&as_prefix, TEXT_FMT "/", TEXT_ARG(import_text(&k->key))) == 0) {
-        if (preview_decides(k, import_text(&as_prefix), oldest_ns))
+        if (preview_decides(k, import_text(&as_prefix), w->oldest_ns))
             return lookup_import(k);
         preview_begin(k, import_text(&as_prefix));
     }
     const bool in_bucket = !(ufs_abilities(u) & UFS_HAS_TREE);
     k->op.attributes = !in_bucket && master_ufs_restores(d->import->ufs, d->attachment);
     k->op.seek = in_bucket ? UFS_SEEK_OBJECT : UFS_SEEK_ANY;
+    k->no_directory = page_denies_directory(k, w);
+    k->alone |= k->no_directory;
     k->head_only |= k->alone;
     k->head_only &= in_bucket && k->key.n == d->prefix.n + k->name.n; /* an escaped name may depend on a directory */
     k->head_only |= in_bucket && import_name_is_beside(name_of(k));
@@ -513,7 +539,7 @@ void import_lookup_name(struct import_directory *d, struct master_import_wait *w
         list_push_back(&k->waits, &w->link);
         return;
     }
-    k = lookup_new(d, w->name);
+    k = import_lookup_new(d, w->name);
     if (!k) {
         import_wait_end(w, -ENOMEM);
         return import_idle(d);
@@ -525,9 +551,9 @@ void import_lookup_name(struct import_directory *d, struct master_import_wait *w
     k->alone = import_has_unique_names(d);
     list_push_back(&k->waits, &w->link);
     atomic_fetch_add(&d->import->lookups, 1);
-    int r = lookup_send(k, w->oldest_ns, by_preview);
+    int r = lookup_send(k, w, by_preview);
     if (r < 0)
-        lookup_end(k, r);
+        import_lookup_end(k, r);
 }
 
 void import_lookup_instead(struct import_directory *d, struct master_import_wait *w)

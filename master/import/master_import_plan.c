@@ -31,10 +31,13 @@
  * A program resolves its path from the top, one name after the other. So `stat d/f` first needs the name d, and then
  * the name f. `ls d` needs the name d, and then all names of d.
  *
- * The attachment's top directory needs no request. In a read-only bucket, other calls send these:
- * - All names of a directory: a LIST for each 1,000 names, one after the other. No preview or guess is used instead.
+ * The attachment's top directory needs one LIST, for its time. In a read-only bucket, other calls send these:
+ * - All names of a directory: a LIST for each 1,000 names, one after the other. No guess is used instead, and no preview but
+ *   one that has just been requested for the directory's time.
  * - A new name: nothing if the directory's fresh preview has it. Otherwise a HEAD of NAME and a LIST of NAME/, at the
  *   same time.
+ *   If another name was missing within the last second, a fresh preview or flat page takes the place of that LIST.
+ * - A directory whose time is shown for the first time: its preview (master_import_date.c).
  * - A new file that an SDK, the gateway or a job opens: the same, but the LIST follows only if the HEAD finds nothing,
  *   or an empty object.
  * - A known file that has expired: a HEAD.

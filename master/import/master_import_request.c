@@ -16,6 +16,7 @@ struct master_import_wait master_import_wait_of(const struct meta_request *q, ui
         .directory = u->directory,
         .prefix = u->key,
         .name = u->name,
+        .undated = u->undated,
         .oldest_ns = u->oldest_ns,
         .staleness_ns = u->serves_ns
                             ?: u->oldest_ns ? began_ns - min(u->oldest_ns, began_ns)
@@ -24,6 +25,7 @@ struct master_import_wait master_import_wait_of(const struct meta_request *q, ui
         .patient = age_ns != 0,
         .wants_listing = u->wants_listing,
         .known = u->known,
+        .guess_lacks_name = u->guess_lacks_name,
         .sought = u->sought,
         .job_names =
             u->sought != SOUGHT_ANY && u->serves_ns ? q->message.head.job_names : 0, /* of a path's last name */

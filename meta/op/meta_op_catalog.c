@@ -14,6 +14,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_forget.h"
+#include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
 #include "wire/catalog.h"
 #include "wire/objects.h"
@@ -126,6 +127,13 @@ static bool is_inline(const struct meta_inode *i)
     return i->flags & INODE_HAS_INLINE && !i->base_bytes && i->size && i->size <= INLINE_MAX;
 }
 
+/* A mount shows the time of each directory on a path. Other clients only pass through. */
+static bool is_for_mount(const struct run *u)
+{
+    const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
+    return s && s->is_mount;
+}
+
 /* Pages have directories, and files at rest with one name that are exactly their object. */
 static enum catalog_left_out judge(struct run *u, const struct meta_inode *i)
 {
@@ -135,6 +143,8 @@ static enum catalog_left_out judge(struct run *u, const struct meta_inode *i)
     if (i->flags & INODE_HAS_EXTENTS || !(S_ISDIR(i->mode) || (S_ISREG(i->mode) && (is_object || is_inline(i)))))
         return CATALOG_NOT_OBJECT;
     if (!i->nlink || i->flags & INODE_ORPHAN || (S_ISREG(i->mode) && i->nlink != 1) || check_name(name_by_key(i)) < 0)
+        return CATALOG_OTHER_NAME;
+    if (S_ISDIR(i->mode) && (is_vacant(u, i) || (is_for_mount(u) && date_is_lacking(u, i))))
         return CATALOG_OTHER_NAME;
     if (handle_shared(&u->m->sessions, i->id, 0) || delegation_may_exist(u, i))
         return CATALOG_IN_USE;

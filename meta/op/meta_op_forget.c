@@ -23,6 +23,7 @@
 #include "meta/lease/meta_delegation.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_forget.h"
+#include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 
@@ -283,16 +284,15 @@ static void erase_bookmark(struct run *u, uint64_t directory)
         record_erase(u, RECORD_BOOKMARK, (struct text){&slot, 1});
 }
 
-/* From now on we do not notice when the store changes the directory. So programs that remember its listing must see a new time. */
 static void put_directory(struct visit *v, uint32_t files)
 {
     struct run *u = v->u;
     struct forgetting *f = &u->m->forgetting;
     if (!files)
         return;
+    date_forget(u, &v->dir);
     forget_listing(u, &v->dir);
     v->dir.change++;
-    v->dir.mtime_ns = v->dir.ctime_ns = (int64_t)date_of(u);
     put_inode(u, &v->dir);
     put_op(u, REDO_sweep, v->id, files, 0);
     erase_bookmark(u, v->id);

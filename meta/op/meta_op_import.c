@@ -17,6 +17,10 @@
  * A directory that is replaced or removed goes with everything below it, unless something in its attachment was ever written
  * here. Then it stays, since looking through everything below it has no bound. cv sync takes it if nothing at all is unsaved.
  *
+ * In a read-only attachment, a directory that a mount may have becomes *vacant* instead of being removed. It loses its names, and
+ * look-ups and listings hide it. But it keeps its inode, so mounts of it, bind mounts and working directories show the objects that come
+ * later. No kernel tells us which directories it needs. So a vacant one goes only after a week, and only if it was not used lately.
+ *
  * A directory with a quota or a key stays, with its parents. With over 1,024 of those, any directory stays until its subdirectories were
  * listed again.
  */
@@ -31,17 +35,20 @@
 #include "meta/access/meta_reserved.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_forget.h"
+#include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback_item.h"
 #include "attachment/store_time.h"
 #include "attachment/change_stamp.h"
 #include "attachment/object_growth.h"
 
-#define REWRITTEN_NS 2000000000ull
+#define REWRITTEN_NS   2000000000ull
+#define DIRECTORY_ROWS (1ull + DATE_DEPTH_MAX)
+#define VACANT_NS      (NS_PER_S * 7 * 24 * 3600)
 
-/* KEEP: it is otherwise there, and here it was changed. OWN: the same, but for owner, permissions or time.
- * CHECK: it only loses INODE_UNCHECKED. */
-enum action { LEAVE, KEEP, CREATE, REPLACE, REMOVE, GROW, UPDATE_ATTRS, CHECK };
+/* KEEP: the store's name differs, but ours was changed here. REVIVE: a vacant directory is in the store again.
+ * UPDATE_ATTRS: only owner, permissions or time differ. CHECK: the file only loses INODE_UNCHECKED. */
+enum action { LEAVE, KEEP, CREATE, REPLACE, REMOVE, GROW, REVIVE, UPDATE_ATTRS, CHECK };
 
 struct import {
     struct run *u;
@@ -50,7 +57,7 @@ struct import {
     bool written; /* the attachment was ever written to */
     const struct attachment_owner *owner;
     bool truth; /* its mode is fs: once a directory is known, what is here counts, unless a user compares */
-    bool was_unlisted;
+    bool was_unlisted, is_bucket;
     bool follows_growth, is_freezing;
     uint64_t bytes;
     uint32_t made; /* names to be made */
@@ -104,6 +111,16 @@ static bool may_go(const struct import *m, const struct meta_inode *i, const str
            (m->what->changes && writeback_is_idle(m->u, i->attachment, m->what->requested_ns));
 }
 
+static bool stays_vacant(const struct import *m, const struct meta_inode *i)
+{
+    const struct meta *meta = m->u->m;
+    if (!S_ISDIR(i->mode) || !m->what->vacated || !read_only(m->u, i->attachment) ||
+        !forget_mount_may_have(meta, i->id))
+        return false;
+    return !is_vacant(m->u, i) || date_of(m->u) < i->ufs_mtime_ns + VACANT_NS ||
+           used_lately(&meta->forgetting.used, i->id);
+}
+
 static int import_read_dir(struct import *m, uint64_t id)
 {
     int r = read_directory(m->u, id, &m->dir);
@@ -114,6 +131,7 @@ static int import_read_dir(struct import *m, uint64_t id)
     if (m->dir.nlink == 0 || !has_ufs(m->u, m->dir.attachment))
         return -ESTALE;
     m->was_unlisted = m->dir.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN);
+    m->is_bucket = origin_is_bucket(m->u, m->dir.attachment);
     m->written = k->attachment.written;
     m->owner = &k->owner;
     m->follows_growth = m->u->m->level >= META_LEVEL_NAMES && !k->attachment.freeze_state;
@@ -155,14 +173,41 @@ static bool seen_later(const struct import *m, uint64_t child)
     return fresh_at(&m->u->m->looked_up, child) > m->what->requested_ns;
 }
 
+/* A HEAD gives whole seconds, and a listing may give more. The time must not depend on which of them has found the object. */
+static int64_t time_of(const struct import *m, const struct meta_import_name *n)
+{
+    if (n->directory && m->is_bucket) /* only the marker of a file system has a time */
+        return n->time_ns && n->mode ? store_time_ns(n->time_ns) : (int64_t)DATE_FIXED_NS;
+    if (n->time_ns || !n->mtime_ns)
+        return n->time_ns ? store_time_ns(n->time_ns) : (int64_t)DATE_FIXED_NS;
+    return m->is_bucket ? (int64_t)(n->mtime_ns / NS_PER_S * NS_PER_S) : store_time_ns(n->mtime_ns);
+}
+
+/* Does the file show the time of an upload, and have the same bytes been uploaded again? */
+static bool is_uploaded_again(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
+{
+    const uint64_t known_s = i->ufs_mtime_ns / NS_PER_S;
+    return m->is_bucket && !n->directory && known_s && n->mtime_ns / NS_PER_S > known_s && i->mtime_ns == i->btime_ns &&
+           (uint64_t)i->mtime_ns / NS_PER_S == known_s;
+}
+
+/* The time of a directory follows its names here, unless only the store changes it and keeps its time. */
+static bool has_time(const struct import *m, const struct meta_import_name *n)
+{
+    return n->directory ? !m->is_bucket && (n->time_ns || n->mtime_ns) && read_only(m->u, m->dir.attachment)
+                        : n->time_ns;
+}
+
 /* Owner, permissions and time, if the attachment or the store says them; else *i keeps its own. Returns whether *i was changed. */
 static bool take_owner(const struct import *m, const struct meta_import_name *n, struct meta_inode *i)
 {
     const struct attachment_owner *o = m->owner;
     uint32_t uid = i->uid, gid = i->gid, mode = i->mode;
     int64_t time = i->mtime_ns;
-    if (n->time_ns && !n->directory) /* that of a directory follows its names */
-        i->mtime_ns = store_time_ns(n->time_ns);
+    if (has_time(m, n) || is_uploaded_again(m, n, i))
+        i->mtime_ns = time_of(m, n);
+    else if (n->directory)
+        date_replace_invented(m->u, &m->dir, i);
     if (n->mode || o->has_uid)
         i->uid = o->has_uid ? o->uid : n->uid;
     if (n->mode || o->has_gid)
@@ -224,8 +269,14 @@ static int import_judge(struct import *m, uint32_t k)
     m->was_checked[k] = !(i.flags & INODE_UNCHECKED);
     const bool checks = !m->was_checked[k] && !n->unchecked;
     bool same = !n->gone && same_kind(&i, n) && (n->directory || (i.ufs_at.n && same_object(&i, n)));
-    if (seen_later(m, i.id) ? !gives_way(&i, n) && !(checks && same) : n->unchecked && S_ISDIR(i.mode)) {
+    const bool vacant = is_vacant(m->u, &i);
+    if (seen_later(m, i.id) ? !gives_way(&i, n) && !(checks && same)
+                            : n->unchecked && S_ISDIR(i.mode) && (n->gone || !vacant)) {
         m->children[k] = 0; /* the response says nothing of it */
+        texts_release(m->u, mark);
+        return 0;
+    }
+    if (vacant && n->gone && stays_vacant(m, &i)) {
         texts_release(m->u, mark);
         return 0;
     }
@@ -234,6 +285,8 @@ static int import_judge(struct import *m, uint32_t k)
     same &= !other_version || !version.n || !(freeze_is_closed(m->u, i.attachment) || is_change_stamp(version));
     if (!same)
         m->actions[k] = KEEP;
+    else if (i.ufs_flags & UFS_FLAG_VACANT)
+        m->actions[k] = REVIVE;
     else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && writeback_is_settled(m->u, &i, m->what->requested_ns) &&
              take_owner(m, n, &i))
         m->actions[k] = UPDATE_ATTRS;
@@ -241,7 +294,7 @@ static int import_judge(struct import *m, uint32_t k)
         m->actions[k] = UPDATE_ATTRS;
     if (checks && m->actions[k] == LEAVE)
         m->actions[k] = CHECK;
-    m->bytes += m->actions[k] >= UPDATE_ATTRS ? inode_text_bytes(&i) : 0;
+    m->bytes += m->actions[k] >= REVIVE ? inode_text_bytes(&i) : 0;
     r = !same && may_go(m, &i, n) ? reserved_check(m->u, &i) : 1;
     if (r == 0) {
         m->actions[k] = n->gone ? REMOVE : has_grown(m, n, &i) ? GROW : REPLACE;
@@ -292,8 +345,7 @@ static void import_make(struct import *m, const struct meta_import_name *n, bool
 {
     struct run *u = m->u;
     bool directory = n->directory, link = n->target.n, file = !directory && !link;
-    uint64_t known_ns = n->time_ns ? n->time_ns : n->mtime_ns;
-    int64_t time = known_ns ? store_time_ns(known_ns) : (int64_t)date_of(u);
+    const int64_t time = time_of(m, n);
     uint32_t shift = u->m->options.block_shift;
     struct meta_inode i = {
         .id = id_take(u),
@@ -333,6 +385,7 @@ static void import_make(struct import *m, const struct meta_import_name *n, bool
     } else {
         i.ufs_etag = marker_of(m, n);
         i.ufs_flags = text_equal(n->etag, TEXT(FINAL_ETAG)) ? UFS_FLAG_FINAL : 0;
+        i.ufs_flags |= m->is_bucket && time == (int64_t)DATE_FIXED_NS ? UFS_FLAG_UNDATED : 0;
     }
     put_inode(u, &i);
     fresh_note(&u->m->looked_up, i.id, m->what->requested_ns);
@@ -347,8 +400,19 @@ static void import_make(struct import *m, const struct meta_import_name *n, bool
     u->m->now.bytes += i.size;
 }
 
-/* The name goes; what it led to as well, if that was its last. */
-static void import_drop(struct import *m, struct text name, uint64_t child)
+/* Clients hear what they would hear of a removal. */
+static void vacate(struct import *m, struct text name, struct meta_inode *dir)
+{
+    dir->ufs_flags |= UFS_FLAG_VACANT;
+    dir->ufs_mtime_ns = date_of(m->u);
+    put_name(m->u, m->dir.id, name, dir->id, DT_DIR);
+    notice_name_removed(m->u, m->dir.id, name, dir->id);
+    put_inode(m->u, dir);
+    fresh_note(&m->u->m->looked_up, dir->id, m->what->requested_ns);
+}
+
+/* The name goes, and so does its inode if that was its last name. is_gone: nothing takes its place. */
+static void import_drop(struct import *m, struct text name, uint64_t child, bool is_gone)
 {
     struct run *u = m->u;
     struct meta_inode i;
@@ -357,18 +421,22 @@ static void import_drop(struct import *m, struct text name, uint64_t child)
     assert(r == 0);
     if (m->what->forgets)
         forget_without_drop(u, &i);
-    drop_imported(u, &m->dir, name, &i);
+    if (is_gone && stays_vacant(m, &i) && buf_append(m->what->vacated, &child, sizeof(child)) == 0)
+        vacate(m, name, &i);
+    else
+        drop_imported(u, &m->dir, name, &i);
     texts_release(u, mark);
 }
 
-static void take_length(struct run *u, const struct meta_import_name *n, struct meta_inode *i)
+static void take_length(const struct import *m, const struct meta_import_name *n, struct meta_inode *i)
 {
+    struct run *u = m->u;
     u->m->now.bytes += n->size - i->size;
     i->size = i->base_bytes = i->ufs_length = n->size;
     i->base_version = next_epoch(u, i);
     i->ufs_etag = etag_of(n);
     i->ufs_mtime_ns = n->mtime_ns;
-    i->mtime_ns = store_time_ns(n->mtime_ns);
+    i->mtime_ns = time_of(m, n);
     i->change++;
 }
 
@@ -386,8 +454,19 @@ static void import_own(struct import *m, const struct meta_import_name *n, uint6
         put_inode_without_notice(m->u, &i);
         return texts_release(m->u, mark);
     }
+    const struct meta_inode old = i;
     if (action == GROW)
-        take_length(m->u, n, &i);
+        take_length(m, n, &i);
+    if (action == REVIVE) {
+        i.ufs_flags &= ~UFS_FLAG_VACANT;
+        i.ufs_mtime_ns = 0;
+        date_follow(m->u, &i, &(struct directory_date){.is_known = true}, true);
+        put_name(m->u, m->dir.id, n->name, i.id, DT_DIR);
+        if (fresh_at(&m->u->m->listed, i.id) < m->what->requested_ns) { /* we may have seen it empty */
+            forget_listing(m->u, &i);
+            i.change++;
+        }
+    }
     if (has_new_marker(m, n, &i))
         i.ufs_etag = marker_of(m, n);
     if (has_new_facts(m, n, &i)) {
@@ -396,7 +475,15 @@ static void import_own(struct import *m, const struct meta_import_name *n, uint6
     }
     if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth)
         take_owner(m, n, &i);
-    i.ctime_ns = (int64_t)date_of(m->u);
+    if (i.mtime_ns != old.mtime_ns && is_uploaded_again(m, n, &old))
+        i.ufs_mtime_ns = n->mtime_ns;
+    if (i.mtime_ns != old.mtime_ns && (old.mtime_ns == old.btime_ns || read_only(m->u, i.attachment)))
+        set_all_times(&i, i.mtime_ns); /* as a new import would */
+    else if (!S_ISDIR(i.mode) || i.mode != old.mode || i.uid != old.uid || i.gid != old.gid ||
+             !(i.ufs_flags & (UFS_FLAG_UNDATED | UFS_FLAG_DATED)))
+        i.ctime_ns = (int64_t)date_of(m->u);
+    else
+        i.change += has_new_marker(m, n, &old); /* gateways cache the marker by this and the ctime */
     put_inode(m->u, &i);
     texts_release(m->u, mark);
 }
@@ -414,6 +501,7 @@ static void import_put(struct import *m)
         const struct meta_import_name *n = &w->names[k];
         if (m->actions[k] <= KEEP || (m->actions[k] == CREATE && k && is_here(m, n->name)))
             continue; /* named twice */
+        w->replaced += m->actions[k] == REVIVE;
         if (m->actions[k] >= GROW) {
             import_own(m, n, m->children[k], m->actions[k]);
             continue;
@@ -424,7 +512,7 @@ static void import_put(struct import *m)
             assert(r == 0);
             if (d.child != m->children[k])
                 continue;
-            import_drop(m, n->name, d.child);
+            import_drop(m, n->name, d.child, m->actions[k] == REMOVE);
         }
         w->created += m->actions[k] == CREATE;
         w->replaced += m->actions[k] == REPLACE;
@@ -464,7 +552,7 @@ static void note_parents(const struct import *m)
     struct meta *meta = m->u->m;
     if (!w->count || w->names[0].gone || !origin_is_plain(m->u, m->dir.attachment))
         return;
-    for (struct meta_inode i = m->dir; i.attachment == m->dir.attachment;) {
+    for (struct meta_inode i = m->dir; i.attachment == m->dir.attachment && !is_vacant(m->u, &i);) {
         fresh_note(&meta->looked_up, i.id, w->requested_ns);
         if (i.id == META_ROOT || !meta_path_inode(meta, i.parent, &i))
             return;
@@ -476,7 +564,8 @@ static void import_note(const struct import *m)
 {
     const struct meta_import *w = m->what;
     for (uint32_t k = 0; k < w->count; k++)
-        if (m->children[k] && (m->actions[k] <= KEEP || m->actions[k] >= GROW) && !w->names[k].gone)
+        if (m->children[k] && (m->actions[k] <= KEEP || m->actions[k] >= GROW) &&
+            (!w->names[k].gone || m->actions[k] == LEAVE))
             fresh_note(&m->u->m->looked_up, m->children[k], w->requested_ns);
     note_parents(m);
     if (w->complete)
@@ -492,11 +581,8 @@ static void import_note(const struct import *m)
 /* For who wants to know what is otherwise there. */
 static void import_report(const struct import *m)
 {
-    static const enum store_change says[] = {[KEEP] = STORE_UNSAVED,
-                                             [CREATE] = STORE_ADDED,
-                                             [REPLACE] = STORE_CHANGED,
-                                             [REMOVE] = STORE_GONE,
-                                             [GROW] = STORE_CHANGED};
+    static const enum store_change says[] = {[KEEP] = STORE_UNSAVED, [CREATE] = STORE_ADDED, [REPLACE] = STORE_CHANGED,
+                                             [REMOVE] = STORE_GONE,  [GROW] = STORE_CHANGED, [REVIVE] = STORE_ADDED};
     const struct meta_import *w = m->what;
     for (uint32_t k = 0; w->changes && k < w->count; k++)
         if (m->actions[k] != LEAVE && m->actions[k] < UPDATE_ATTRS)
@@ -512,19 +598,31 @@ static bool needs_sweep(const struct import *m)
     return w->complete && (m->dir.entries != w->total || may_hide);
 }
 
-/* Programs that remember a listing read the directory again only when its time has changed. */
-static void date_directory(struct import *m)
+/* Returns whether the directory has a new time or date. */
+static bool date_directory(struct import *m, const struct directory_date *listed, bool changed)
 {
-    m->dir.mtime_ns = m->dir.ctime_ns = (int64_t)date_of(m->u);
+    const struct meta_inode old = m->dir;
+    if (!date_follow(m->u, &m->dir, listed, changed))
+        return false;
+    const bool has_moved = !(m->dir.ufs_flags & UFS_FLAG_DATED) ||
+                           m->dir.mtime_ns / (int64_t)NS_PER_MS != old.mtime_ns / (int64_t)NS_PER_MS;
+    if (old.ufs_flags & UFS_FLAG_DATED && has_moved)
+        date_outdate_above(m->u, &m->dir);
+    return true;
+}
+
+static bool has_new_date(const struct import *m)
+{
+    struct meta_inode dir = m->dir;
+    return date_follow(m->u, &dir, m->what->date, false);
 }
 
 /* The names that we find in an incomplete directory were there before. A notice would stop all its files in each catalog. */
 static void put_directory(struct import *m, uint32_t flags)
 {
     const struct meta_import *w = m->what;
-    if (w->replaced || w->removed || (w->created && !m->was_unlisted))
-        date_directory(m);
-    else if (flags == m->dir.flags)
+    if (!date_directory(m, w->date, w->replaced || w->removed || (w->created && !m->was_unlisted)) &&
+        flags == m->dir.flags)
         return put_inode_without_notice(m->u, &m->dir);
     m->dir.change += m->made || m->dir.flags & INODE_LISTING_PARTIAL; /* also for the names of earlier batches */
     m->dir.flags = flags;
@@ -543,12 +641,35 @@ static bool takes_names(const struct import *m)
     return writeback_is_settled(m->u, &dir, m->what->requested_ns);
 }
 
+/* Dates that requests wait for. Their directories may have gone or changed meanwhile. */
+static int import_dates(struct run *u, struct text dated)
+{
+    const uint32_t count = dated.n / sizeof(struct dated_directory), mark = texts_mark(u);
+    const struct dated_directory *all = (const void *)dated.p;
+    struct meta_inode i;
+    int missing = 0;
+    for (uint32_t k = 0; k < count; k++, texts_release(u, mark))
+        if (read_inode(u, all[k].inode, &i) == -CV_NOT_PREPARED)
+            missing = -CV_NOT_PREPARED;
+    if (missing || u->dry)
+        return missing;
+    const int r = put_reserve(u, count, (uint64_t)count * PUT_INODE_BYTES) ?: put_reserve_ops(u, count);
+    for (uint32_t k = 0; r == 0 && k < count; k++, texts_release(u, mark))
+        if (read_inode(u, all[k].inode, &i) == 0 && date_take(u, &i, &all[k].date)) {
+            put_inode(u, &i);
+            put_op(u, REDO_import, i.id, 0, 0);
+        }
+    return r;
+}
+
 int inner_import(struct run *u)
 {
     struct meta_import *w = u->q->import;
     struct import m = {.u = u, .what = w};
     if (!w || w->count > META_IMPORT_NAMES)
         return -EINVAL;
+    if (w->dated.n)
+        return import_dates(u, w->dated);
     const uint32_t unlisted = INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN;
     w->created = w->replaced = w->removed = 0;
     int r = import_read_dir(&m, w->directory);
@@ -577,7 +698,7 @@ int inner_import(struct run *u)
         w->more_here = w->complete && m.dir.entries;
         return 0;
     }
-    if (!m.made && flags == m.dir.flags) {
+    if (!m.made && flags == m.dir.flags && !has_new_date(&m)) {
         w->more_here = needs_sweep(&m);
         import_note(&m);
         import_report(&m);
@@ -585,7 +706,8 @@ int inner_import(struct run *u)
     }
     r = ids_left(u, m.made);
     if (r == 0)
-        r = put_reserve(u, (3 + DROP_LINK_ROWS) * m.made + 1 + m.xattrs, m.bytes + PUT_INODE_BYTES);
+        r = put_reserve(u, (3 + DROP_LINK_ROWS) * m.made + DIRECTORY_ROWS + m.xattrs,
+                        m.bytes + DIRECTORY_ROWS * PUT_INODE_BYTES);
     if (r == 0)
         r = put_reserve_ops(u, m.made + 1);
     if (r < 0)
@@ -606,7 +728,7 @@ static bool may_sweep(const struct import *m, const struct meta_inode *i)
     const struct meta *meta = m->u->m;
     if (m->what->forgets && (S_ISDIR(i->mode) || handle_any(&meta->sessions, i->id) || !read_only(m->u, i->attachment)))
         return false;
-    return may_go(m, i, NULL) && !seen_later(m, i->id);
+    return may_go(m, i, NULL) && !seen_later(m, i->id) && !(is_vacant(m->u, i) && stays_vacant(m, i));
 }
 
 /* One page of names: those the listing did not have and that may go. */
@@ -690,21 +812,23 @@ int inner_sweep(struct run *u)
             sweep_note(u);
         return 0;
     }
-    r = put_reserve(u, (1 + DROP_LINK_ROWS) * m.made + 1, m.bytes + PUT_INODE_BYTES);
+    r = put_reserve(u, (1 + DROP_LINK_ROWS) * m.made + DIRECTORY_ROWS, m.bytes + DIRECTORY_ROWS * PUT_INODE_BYTES);
     if (r == 0)
         r = put_reserve_ops(u, m.made + 1);
     if (r < 0)
         return r;
     sweep_report(&m, names, lengths);
     for (uint32_t k = 0; k < m.made; k++)
-        import_drop(&m, key_of(names[k], lengths[k]), m.children[k]);
+        import_drop(&m, key_of(names[k], lengths[k]), m.children[k], true);
     w->removed = m.made;
     if (w->forgets) {
+        date_forget(u, &m.dir);
         forget_listing(u, &m.dir);
         u->m->forgettings[m.dir.id % array_size(u->m->forgettings)]++;
+    } else {
+        date_directory(&m, w->date, true);
     }
     m.dir.change++;
-    date_directory(&m);
     put_inode(u, &m.dir);
     put_op(u, REDO_sweep, m.dir.id, m.made, 0);
     sweep_note(u);

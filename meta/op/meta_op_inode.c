@@ -5,6 +5,7 @@
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
+#include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -17,7 +18,7 @@ int op_getattr(struct run *u)
     struct meta_inode i;
     int r = read_target(u, u->q->message.getattr.inode, &i);
     if (r == 0)
-        r = require_times(u, &i);
+        r = require_times(u, &i) ?: require_date(u, &i);
     if (r < 0)
         return r;
     attr_fill(u, &a->attr, &i);

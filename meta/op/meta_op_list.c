@@ -4,12 +4,15 @@
  * page begins after a name, which need not exist any more. A directory that is complete in the tree and not large is
  * answered from there; any other by merging the layers and the base.
  */
+#include <dirent.h>
+
 #include "meta/attachment/meta_changes.h"
 #include "meta/attachment/meta_freeze.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/lease/meta_delegation.h"
 #include "meta/step/meta_content.h"
+#include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/early_page.h"
@@ -32,6 +35,8 @@ struct listing {
     bool attrs, tags, layouts, missing, full;
     const struct meta_inode *early; /* the directory, if this is an early page */
     bool doubtful;                  /* that page has a name that only the whole listing can confirm */
+    const struct meta_inode *dir;   /* without its texts */
+    struct due_dates *due;
     uint32_t scans;
     uint32_t count, entries_max, bytes_max, used; /* used: bytes the entries so far take */
 };
@@ -52,6 +57,17 @@ static int read_layout(struct listing *l, const struct meta_inode *i, struct buf
     return r;
 }
 
+static bool is_hidden(struct listing *l, uint64_t child, uint8_t type)
+{
+    struct meta_inode i;
+    if (type != DT_DIR || !read_only(l->u, l->dir->attachment))
+        return false;
+    const int r = read_inode(l->u, child, &i);
+    texts_release(l->u, 0);
+    l->missing |= r == -CV_NOT_PREPARED;
+    return r == 0 && is_vacant(l->u, &i);
+}
+
 /* Add an entry; with its attributes, which may have to be fetched: then the rest of the page is gone through for what it
  * needs too. The name must not be touched afterwards: a need moves what it may lie in. */
 static int list_entry_add(struct listing *l, struct text name, uint64_t child, uint8_t type)
@@ -64,14 +80,16 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
         l->full = true;
         return 0;
     }
+    char copy[META_NAME_MAX];
+    e.name.p = memcpy(copy, name.p, name.n);
+    if (is_hidden(l, child, type))
+        return 0;
     l->used += bytes;
     l->count++;
     used_note(&l->u->m->forgetting.used, child);
     if (l->attrs) {
-        char copy[META_NAME_MAX], tag[META_ETAG_MAX];
+        char tag[META_ETAG_MAX];
         struct buf layout cleanup(buf_fini) = {0};
-        memcpy(copy, name.p, name.n);
-        e.name.p = copy;
         int r = read_inode(l->u, child, &i);
         if (r == 0 && l->early)
             l->doubtful |= i.flags & INODE_UNCHECKED || !fresh_left_ns(l->u, l->early, child);
@@ -79,6 +97,8 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
             delegation_listed(l->u, &i);
         if (r == 0)
             subtree_reached(l->u, l->u->q->message.readdir.inode, &i);
+        if (r == 0 && !(l->u->q->message.readdir.flags & READDIR_OBJECTS) && date_is_due(l->u, l->dir, &i))
+            r = due_dates_add(l->u, l->due, &i);
         if (r == 0 && l->tags && l->u->q->message.readdir.flags & READDIR_OBJECTS)
             r = read_object_tag(l->u, &i, tag, &e.tag);
         else if (r == 0 && l->tags && S_ISREG(i.mode) && !(i.flags & INODE_DIRTY) && i.ufs_etag.n)
@@ -189,8 +209,11 @@ int op_readdir(struct run *u)
     const struct msg_readdir *msg = &u->q->message.readdir;
     struct msg_readdir_response *a = &u->q->response.readdir;
     struct meta_inode dir;
+    struct due_dates due = {0};
     struct listing l = {
         .u = u,
+        .dir = &dir,
+        .due = &due,
         .attrs = msg->flags & READDIR_ATTR,
         .tags = msg->flags & READDIR_TAGS && msg->flags & READDIR_ATTR,
         .layouts = msg->flags & READDIR_LAYOUTS && !(msg->flags & READDIR_TAGS),
@@ -207,6 +230,8 @@ int op_readdir(struct run *u)
     r = list_early_page(&l, &dir);
     if (r == -ENODATA)
         r = require_listing(u, &dir, !msg->after.n) ?: list_page(&l, &dir, msg->after);
+    r = r ?: require_dates(u, &dir, &due);
+    buf_fini(&due.list);
     if (r < 0)
         return r;
     a->entries = wire_list_of(&u->q->data, l.count);

@@ -7,6 +7,7 @@
 #include "meta/lease/meta_catalog.h"
 #include "meta/lease/meta_delegation.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback.h"
@@ -46,7 +47,7 @@ int op_lookup(struct run *u)
         return r;
     r = read_old_name(u, &dir, msg->name, &i);
     if (r == 0)
-        r = require_times(u, &i);
+        r = require_times(u, &i) ?: require_date(u, &i);
     if (r == 0 || r == -ENOENT)
         lease_cover(u, &dir);
     a->parent = msg->parent;
@@ -111,7 +112,7 @@ int op_walk(struct run *u)
             i = next;
         }
     }
-    if (r < 0)
+    if (r < 0 || (r = require_date(u, &i)) < 0)
         return r;
     attr_fill(u, &a->attr, &i);
     a->rest = path;

@@ -21,8 +21,18 @@ void forget_note_shown(const struct run *u, const struct meta_inode *i)
     if (!S_ISDIR(i->mode) || !i->attachment)
         return;
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
-    if (s && s->is_mount)
-        used_note(&u->m->forgetting.mounted, i->id);
+    if (!s || !s->is_mount)
+        return;
+    /* A mount gets its top directory by a path, and depends on the directories above. */
+    struct meta_inode above = *i;
+    while (used_note(&u->m->forgetting.mounted, above.id) && meta_path_inode(u->m, above.parent, &above))
+        ;
+}
+
+bool forget_mount_may_have(const struct meta *m, uint64_t directory)
+{
+    const struct forgetting *f = &m->forgetting;
+    return directory < f->mounted_below || used_lately(&f->mounted, directory);
 }
 
 /* An inode without a version has no content at workers. One that may still be open stays as an orphan, and needs its version. */

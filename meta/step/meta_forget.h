@@ -21,3 +21,6 @@ void forget_without_drop(const struct run *u, struct meta_inode *file);
 
 /* The directory has lost files that its store still has. The caller puts its row. */
 void forget_listing(struct run *u, struct meta_inode *dir);
+
+/* May a mount have this directory as its top, as a working directory or in a bind mount? */
+bool forget_mount_may_have(const struct meta *m, uint64_t directory);

@@ -88,7 +88,7 @@ static uint64_t question_of(const struct run *u, uint64_t directory)
     return u->q->type == MSG_compare ? directory : directory ^ count << 48;
 }
 
-static bool has_response(const struct meta_request *q, uint64_t question, struct text name)
+bool has_response(const struct meta_request *q, uint64_t question, struct text name)
 {
     uint64_t one = hash_bytes(question, name.p, name.n), all = hash_bytes(question, NULL, 0), hash;
     for (size_t at = 0; at < q->requested.n; at += sizeof(hash)) {
@@ -261,7 +261,8 @@ static int not_here(struct run *u, const struct meta_inode *dir, struct text nam
     uint64_t oldest = 0;
     if (!dir->nlink || !has_ufs(u, dir->attachment))
         return -ENOENT;
-    if (!is_old(u, dir, 0, &oldest) && is_listed(u, dir)) {
+    const bool is_fresh = !is_old(u, dir, 0, &oldest) && is_listed(u, dir);
+    if (is_fresh) {
         if (!is_guessed(u, dir))
             return -ENOENT;
         oldest = began_ns(u);
@@ -273,8 +274,10 @@ static int not_here(struct run *u, const struct meta_inode *dir, struct text nam
         return -ENOENT;
     }
     const int r = request_from_store(u, dir, name, oldest, is_listed(u, dir));
-    if (r == -CV_NOT_LISTED)
+    if (r == -CV_NOT_LISTED) {
         seek_only(&u->q->unlisted, sought);
+        u->q->unlisted.guess_lacks_name = is_fresh;
+    }
     return r;
 }
 
@@ -436,6 +439,8 @@ int read_old_name(struct run *u, const struct meta_inode *parent, struct text na
         r = read_inode(u, d.child, ret);
     if (r == 0 && ret->flags & INODE_UNCHECKED)
         r = check_file(u, parent->id, name, d.child) ?: read_inode(u, d.child, ret);
+    if (r == 0 && is_vacant(u, ret)) /* reading the child may have overwritten the parent's texts */
+        return read_inode(u, parent->id, ret) ?: not_here(u, ret, name);
     if (r == 0)
         about(u, ret);
     if (r == 0)

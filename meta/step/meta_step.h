@@ -6,12 +6,27 @@
 #include "meta/meta_staleness.h"
 #include "attachment/attachment_commit.h"
 
-/* In the ufs_flags of a directory: it is final. No storage class has this number. */
-#define UFS_FLAG_FINAL (1u << 30)
+/* In the ufs_flags of a directory. No storage class has such a number. */
+#define UFS_FLAG_FINAL   (1u << 30) /* its names never change */
+#define UFS_FLAG_UNDATED (1u << 29) /* its time is to come from the bucket (meta_date.h) */
+#define UFS_FLAG_DATED   (1u << 28) /* its time has come from there */
+#define UFS_FLAG_LARGE   (1u << 27) /* it then had more than a page of names */
+#define UFS_FLAG_CROWDED (1u << 26) /* it then had more than DATE_SIBLINGS_MAX subdirectories */
+#define UFS_FLAG_VACANT  (1u << 25) /* the store has lost it. Its ufs_mtime_ns says when we noticed that */
+
+/* Look-ups and listings hide a vacant directory. It stays for the mounts that may have it (meta_op_import.c). */
+static inline bool is_vacant(const struct run *u, const struct meta_inode *i)
+{
+    return i->ufs_flags & UFS_FLAG_VACANT && read_only(u, i->attachment);
+}
+
+#define VACANT_STALENESS_NS 30000000000ull /* cv refresh does not reach a hidden directory */
 
 /* As max_staleness_ns(), for the names of one directory. */
 static inline uint64_t max_staleness_in(const struct run *u, const struct meta_inode *dir)
 {
+    if (dir->ufs_flags & UFS_FLAG_VACANT)
+        return min(max_staleness_ns(u, dir->attachment), (uint64_t)VACANT_STALENESS_NS);
     return dir->ufs_flags & UFS_FLAG_FINAL ? UINT64_MAX : max_staleness_ns(u, dir->attachment);
 }
 
@@ -45,6 +60,8 @@ int read_old_name(struct run *u, const struct meta_inode *parent, struct text na
 int require_listing(struct run *u, const struct meta_inode *dir, bool first);
 /* -CV_NOT_LISTED until the store has been asked for this one name since the request came. */
 int read_fresh_name(struct run *u, const struct meta_inode *dir, struct text name);
+/* Has the store answered this question (meta_unlisted) for the request? */
+bool has_response(const struct meta_request *q, uint64_t question, struct text name);
 /* Its times are to be shown. Those of a directory follow its names, so one that was listed is listed again, if one request does it. */
 int require_times(struct run *u, const struct meta_inode *i);
 bool is_dated(const struct run *u, const struct meta_inode *i); /* is it such a directory? */

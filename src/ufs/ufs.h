@@ -175,7 +175,8 @@ const char *ufs_variables(const struct ufs *u);
 bool ufs_is_cluster(const struct ufs *u);
 
 /* What a key stands for. A key that only is a prefix of others is a directory. Errors: -ENOENT.
- * With UFS_SEEK_DIRECTORY, a bucket's answer may have all entries of the directory. Then op->each gets them, if set. */
+ * With UFS_SEEK_DIRECTORY, a bucket's answer may have all entries of the directory. Then op->each gets them, if set.
+ * With op->each, op->newest_ns also grows to the time of the newest object in the first page, which may be the marker. */
 void ufs_stat(struct ufs *u, struct ufs_op *op, struct text key, void (*done)(struct ufs_op *));
 
 /* Entries of a directory (prefix: "" or with a final '/'), or of everything below it when recursive, in the order of

@@ -242,6 +242,8 @@ int bucket_take_page(struct bucket_job *j)
     if (j->kind == BUCKET_STAT_LIST && has_key(j)) { /* something is below "key/" */
         j->op->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
         j->op->more = bucket_wants_entries(j) && page->more;
+        for (size_t i = 0; bucket_wants_entries(j) && i < count; i++)
+            j->op->newest_ns = max(j->op->newest_ns, entries[i].entry.identity.mtime_ns);
         return bucket_wants_entries(j) && is_whole_directory(j) ? give(j, entries, count) : 0;
     }
     if (page->more && (page->token.n ? repeats_token(j) : !is_later(j, last) && !is_later(j, ufs_text(&page->marker))))

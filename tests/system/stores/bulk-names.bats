@@ -232,12 +232,14 @@ renewal() { # [OPTION...]
 
 @test "a few names among a million buy as many pages as their look-ups cost" {
     mock_start many --numbered %08d 1000000
-    page_requests() { grep 'prefix=[ &]' many.log | grep -v 'max-keys=1&'; }
+    page_requests() { tail -n +"$first" many.log | grep 'prefix=[ &]' | grep -v 'max-keys=1&'; }
     pages() { page_requests | wc -l; }
     different_pages() { page_requests | sort -u | wc -l; }
     resent() { CLUSTER=c master_metric curvine_master_ufs_retries_total; } # after a stall, the master sends a late request again
     cluster_start --capacity 1GiB
     c mount s3://data :/s --param endpoint="$s3_endpoint" --param credentials=none
+    c fs stat :/s # its time takes a page
+    first=$(($(wc -l <many.log) + 1))
     c fs stat :/s/00900000
     [ "$(pages)" = 0 ]
     c fs stat :/s/00900001

@@ -48,7 +48,7 @@ END
     cmp out/latest out/model
 }
 
-@test "a program in a bucket runs, and a directory claims only a link count that is known" {
+@test "a program in a bucket runs, and a directory's link count does not depend on what was listed" {
     printf '%s\n' 'bin/train	{"body": "#!/bin/sh\necho ran"}' set/{a,b}/f >keys
     inventory
     attach --param file_mode=755 --param dir_mode=555
@@ -58,7 +58,7 @@ END
     stat m/set/a
     [ "$(stat --cached=never -c %h m/set)" = 1 ]
     ls m/set
-    until_ok 10 eval '[ "$(stat -c %h m/set)" = 4 ]'
+    [ "$(stat --cached=never -c %h m/set)" = 1 ]
     run -2 c mount update :/data --param file_mode=4755
     has "such as 755"
 }

@@ -77,6 +77,9 @@ epoch() {
     printf 'a/b/\t{"body": ""}\n' >>keys
     expire
     find m -type f -printf '%P\n' | LC_ALL=C sort | diff - <(grep -v body keys | LC_ALL=C sort)
+    [ "$(requests LIST)" -le $(($(periods) + 2)) ] # a/b has no object, and takes its new time from the new d9
+    expire
+    find m >/dev/null
     [ "$(requests LIST)" -le "$(periods)" ]
 }
 
@@ -89,7 +92,7 @@ epoch() {
     data_set
     count_anew
     cat m/a/b/d1/f10 m/a/b/d2/f1{0,1} m/a/b/d3/f{10..49} >/dev/null
-    [ "$(requests LIST) $(requests HEAD)" = "5 1" ]
+    [ "$(requests LIST) $(requests HEAD)" = "6 1" ] # a and a/b take their time from a/b/d8
     count_anew
     printf '%s\n' m/a/b/d4/f1{0..7} | xargs -P8 -n1 cat >/dev/null
     [ "$(requests LIST) $(requests HEAD)" = "1 0" ]
@@ -102,13 +105,26 @@ epoch() {
     c fs stat :/data/{a,wide}
     count_anew
     c fs stat :/data/a/both :/data/a/%~=both
-    [ "$(price)" = 0 ]
+    [ "$(requests LIST) $(requests HEAD)" = "1 0" ] # for the time of the directory
     c fs stat :/data/{a/both/f,wide/z/f,wide/%~=z} :/data/{b,c,d}/both
     sed -i s/old/new/ keys
     c fs stat :/data/b/new
     [ "$(c fs ls -1 :/data/c | xargs)" = "%~=both both new" ]
     c refresh :/data/c
     run -1 c fs stat :/data/d/old
+}
+
+@test "a search for a module pays no LIST for each missing name, and finds a new object" {
+    printf '%s\n' package/{__init__.py,sub/f} >keys
+    inventory
+    attach --param max_staleness=1h
+    mount_data
+    stat m/package
+    search() { python3 -c 'import os; print(sum(os.path.exists(f"m/package/{n}.so") for n in range(20)))'; }
+    count_anew
+    echo package/19.so >>keys
+    [ "$(search)" = 1 ]
+    [ "$(requests LIST)" -le 5 ] # one, unless the machine stalls
 }
 
 @test "a key that is only a directory costs the gateway one HEAD" {

@@ -3,6 +3,7 @@
 #include "tests/unit/amount.h"
 #include "tests/unit/meta/meta_rig.h"
 
+#include "attachment/directory_date.h"
 #include "meta/attachment/meta_changes.h"
 #include "meta/meta_path.h"
 
@@ -146,7 +147,7 @@ TEST(meta_import_takes_over_sizes_times_and_identities)
     rig_crash(&g, g.log_count);
     ck_assert_int_eq(look(&g, top, "f"), 0);
     const struct rec_attr *a = &g.q.response.lookup.attr;
-    ck_assert(a->mode == (S_IFREG | 0644) && a->size == 1ull << 33 && a->mtime_ns == 1000 + (1ull << 33));
+    ck_assert(a->mode == (S_IFREG | 0644) && a->size == 1ull << 33 && a->mtime_ns == 8000000000); /* whole seconds */
     uint64_t f = a->inode;
     ck_assert_int_eq(look(&g, top, "own"), 0);
     ck_assert(a->mode == (S_IFREG | 0640) && a->uid == 7 && a->gid == 8);
@@ -792,5 +793,55 @@ TEST(meta_import_keeps_the_parents_of_a_quota_however_many_quotas_there_are)
     ck_ok(SEND(&g, quota_set, .inode = team));
     ck_assert_uint_eq(sweep(top, (const char *[]){NULL}), 1);
     ck_assert_uint_eq(inode_of(top, "above"), above);
+    rig_fini(&g);
+}
+
+/* As version 0.6 has stored it: without a flag, and with the time at which the cluster first saw it. */
+static void invent_time(uint64_t inode, int64_t time_ns)
+{
+    struct meta_inode i;
+    uint8_t key[META_KEY_MAX], value[META_INODE_MAX];
+    struct buf row cleanup(buf_fini) = {0};
+    rig_commit(&g);
+    rig_flush(&g);
+    ck_assert_int_eq(store_get(&g.store, META_FAMILY_inode, key_of(key, meta_key_inode(inode, key)), false, &row), 0);
+    ck_assert_int_eq(meta_inode_decode(inode, key_of(row.p, (uint32_t)row.n), &i), 0);
+    i.ufs_flags = 0;
+    i.mtime_ns = i.atime_ns = i.ctime_ns = i.btime_ns = time_ns;
+    store_put(&g.store, META_TABLE_inode, key_of(key, 8), key_of(value, meta_inode_encode(&i, value)));
+    rig_crash(&g, g.log_count);
+}
+
+TEST(meta_import_replaces_the_time_that_an_older_version_has_invented)
+{
+    const uint64_t top = start(0);
+    ck_assert_int_eq(import_one(top, dir("d")), 0);
+    const uint64_t d = inode_of(top, "d");
+    invent_time(d, 5 * HOUR);
+
+    g.as_of_ns = HOUR;
+    ck_assert_int_eq(SEND(&g, getattr, .inode = d), -CV_NOT_LISTED);
+    struct undated_directory undated;
+    ck_assert(undated_next(&g.q.unlisted.undated, &undated));
+    ck_assert(undated.inode == d && text_equal(undated.prefix, TEXT("d/")));
+    const struct dated_directory dated = {d, {.newest_ns = HOUR, .digest = 7, .names = 1, .is_known = true}};
+    last = (struct meta_import){.directory = d, .dated = {(const char *)&dated, sizeof(dated)}};
+    meta_request_reset(&g.q);
+    meta_request_import(&g.q, &last);
+    ck_assert_int_eq(rig_run(&g, &g.q), 0);
+    ck_assert_int_eq(SEND(&g, getattr, .inode = d), 0);
+    ck_assert_uint_eq(g.q.response.getattr.attr.mtime_ns, HOUR + 7000);
+
+    /* Among many siblings, the listing of the parent does it. */
+    char names[DATE_SIBLINGS_MAX][8];
+    g.as_of_ns = 0;
+    for (unsigned n = 0; n < DATE_SIBLINGS_MAX; n++) {
+        snprintf(names[n], sizeof(names[n]), "s%u", n);
+        ck_assert_int_eq(import_one(top, dir(names[n])), 0);
+    }
+    invent_time(d, 5 * HOUR);
+    ck_assert_int_eq(import_one(top, dir("d")), 0);
+    ck_assert_int_eq(SEND(&g, getattr, .inode = d), 0);
+    ck_assert_uint_eq(g.q.response.getattr.attr.mtime_ns, DATE_FIXED_NS);
     rig_fini(&g);
 }

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The manual's advice for resuming must keep whole checkpoints, and only those."""
+import os
 import re
 import shutil
 import subprocess
@@ -84,3 +85,29 @@ def test_the_distributed_checkpoints_of_pytorch(survivors):
     state = {"weights": torch.full((1 << 20,), 0)}
     dcp.load(state, checkpoint_id=max(survivors(job, "3/__0_0.distcp", "PyTorch").iterdir()), no_dist=True)
     assert (state["weights"] == 2).all()
+
+
+@pytest.mark.parametrize("mode", [["--mode", "fs"], ["--rw"]], ids=" ".join)
+def test_the_trainer_keeps_the_newest_checkpoints_of_another_uploader(mode: list[str], cluster, bucket, mounted, tmp_path: Path) -> None:
+    class Steps(transformers.TrainerCallback):
+        def on_step_end(self, args, state, control, **others) -> None:
+            steps.append(state.global_step)
+
+    def train(directory: Path, last_step: int, keep: int, resume: bool = False) -> None:
+        model = transformers.GPT2LMHeadModel(transformers.GPT2Config(vocab_size=64, n_positions=8, n_embd=16, n_layer=1, n_head=1))
+        rows = [{"input_ids": row, "labels": row} for row in torch.randint(64, (128, 8))]
+        options = transformers.TrainingArguments(directory, max_steps=last_step, save_steps=1, save_total_limit=keep, use_cpu=True)
+        transformers.Trainer(model, options, train_dataset=rows, callbacks=[Steps]).train(resume)
+
+    steps: list[int] = []
+    train(tmp_path / "run", last_step=10, keep=3)
+    for step in 8, 9, 10:  # by name, 10 comes first
+        for file in (tmp_path / f"run/checkpoint-{step}").iterdir():
+            key = str(file.relative_to(tmp_path))
+            bucket.put(key, file.read_bytes())
+            os.utime(bucket.directory / key, (1600000000 + 60 * step,) * 2)
+    cluster.cv("mount", bucket.url, f":/{bucket.name}", *mode, *(f"--param={name}={value}" for name, value in bucket.params.items()))
+    train(mounted(f"/{bucket.name}") / "run", last_step=11, keep=2, resume=True)
+    cluster.cv("sync", "flush", f":/{bucket.name}")
+    assert steps == list(range(1, 12))
+    assert sorted(file.parent.name for file in bucket.directory.glob("run/*/optimizer.pt")) == ["checkpoint-10", "checkpoint-11"]
