@@ -10,9 +10,8 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
-#include "wire/message.h"
-
 struct cvfs;
+struct rec_notice;
 
 enum cvfs_access {
     CVFS_ACCESS_UNKNOWN, /* an earlier daemon may have set the flag */

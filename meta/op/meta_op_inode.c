@@ -38,6 +38,8 @@ int op_access(struct run *u)
     bool special = !S_ISREG(i.mode) && !S_ISDIR(i.mode) && !S_ISLNK(i.mode);
     if (msg->mask & MAY_WRITE && !special && read_only(u, i.attachment))
         return -CV_READ_ONLY_MOUNT;
+    if (msg->mask & MAY_WRITE && !special && u->q->rights.read_only)
+        return -CV_KEY_TOO_WEAK;
     return may(&u->q->caller, &i, (int)msg->mask);
 }
 

@@ -81,7 +81,8 @@ mode() { c mount --json | jq -r '.[] | select(.kind == "attached").mode'; }
         run ! $change
         has "Read-only file system"
     done
-    chmod 600 "$M/file" # these stay in the cluster, as in any read-only attachment
+    run ! chmod 600 "$M/file"
+    c fs chmod 600 :/data/file # these stay in the cluster, as in any read-only attachment
     c fs setxattr :/data/moved/a user.a b
     c sync flush
     c mount update :/data -p max_staleness=5m

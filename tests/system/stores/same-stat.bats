@@ -22,7 +22,7 @@ all_attributes() { # MOUNT
 }
 
 by_time() { # DIRECTORY: the oldest first
-    # shellcheck disable=SC2012
+    # shellcheck disable=SC2011,SC2012
     ls -tr "$1" | xargs
 }
 
