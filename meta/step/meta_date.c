@@ -9,7 +9,7 @@
 #define DATE_FLAGS (UFS_FLAG_UNDATED | UFS_FLAG_DATED | UFS_FLAG_LARGE | UFS_FLAG_CROWDED)
 
 /* These keep the questions for dates apart from those for names. */
-#define QUESTION_OWN_DATE       0x6f776e2064617465ull
+#define QUESTION_THIS_DATE      0x6f776e2064617465ull
 #define QUESTION_CHILDREN_DATES 0x6368696c6472656eull
 
 static const struct meta_attachment_row *attachment_of(const struct run *u, const struct meta_inode *i)
@@ -111,7 +111,7 @@ int require_date(struct run *u, const struct meta_inode *i)
     texts_release(u, mark);
     if (r < 0 || has_many_siblings(&parent, i))
         return r == -ENOENT ? 0 : r;
-    r = due_dates_add(u, &due, i) ?: request_dates(u, i, &due, QUESTION_OWN_DATE);
+    r = due_dates_add(u, &due, i) ?: request_dates(u, i, &due, QUESTION_THIS_DATE);
     buf_fini(&due.list);
     return r;
 }
