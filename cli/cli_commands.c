@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "cli/cli.h"
+#include "cli/units.h"
 #include "wire/job.h"
 
 /* ---- the values of flags ---- */
@@ -53,6 +54,7 @@ static bool is_no_form(const char *value)
 #define TIME(examples)                parse_duration_ms, 0, ANY, "a duration such as " examples
 #define TIME_WITH_UNIT(least_ms, most_days, examples)                                                                  \
     parse_time_with_unit, least_ms, 86400000ull * (most_days), "a duration with its unit, such as " examples
+#define MOMENT          parse_age_ms, 0, ANY, "an age such as 10m or 7d, or a local time such as 14:30 or 2027-01-31 14:30"
 #define PARAMETER(name) .parameter = (name)
 
 /* ---- the tables ---- */

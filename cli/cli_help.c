@@ -103,7 +103,8 @@ void cli_help_overview(FILE *to)
     for (size_t i = 0; i < array_size(everyday); i++)
         print_line(cli_command_named(everyday[i]), to);
     fprintf(to,
-            "\nAll commands and global options: cv help all. Examples: cv help COMMAND\n"
+            "\nProblems: cv health. The bucket's bill: cv cost. Who did what: cv log\n"
+            "All commands and global options: cv help all. Examples: cv help COMMAND\n"
             "Exit status: %s\n",
             exit_statuses);
 }

@@ -187,7 +187,7 @@ static int take_own(struct cli *cli, struct flag f)
     const struct flag_row *row = f.row;
     if (row->parse && (row->parse(f.value, &f.number) < 0 || f.number < row->least || f.number > row->most))
         return cli_expected(cli, &f, row->expected);
-    if (row->parse == parse_duration_ms) {
+    if (row->parse == parse_duration_ms || row->parse == parse_age_ms) {
         char name[32];
         snprintf(name, sizeof(name), "--%s ", row->name);
         unit_warn_of_time(name, f.value);

@@ -132,7 +132,8 @@ struct meta_caller {
     const uint8_t *groups; /* group_count packed u32 */
     uint32_t group_count;
     uint32_t pid;
-    struct text id_map; /* if it has ranges, groups has the client's ids */
+    struct text program; /* of pid, if a mount has named it */
+    struct text id_map;  /* if it has ranges, groups has the client's ids */
 };
 
 #define META_REACHED_SLOTS 65536u

@@ -48,8 +48,13 @@ fi
 echo "installing:$missing"
 if [ $column = 2 ]; then
     # shellcheck disable=SC2086
-    $as_root apt-get update -qq
-    $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq -o Dpkg::Use-Pty=0 --no-install-recommends $missing > /dev/null
+    # A fresh machine often installs its own updates meanwhile. Only "install" can wait for their lock.
+    for _ in $(seq 60); do
+        said=$(LC_ALL=C $as_root apt-get update -qq 2>&1) && break
+        echo "$said" >&2
+        case $said in *"Could not get lock"*) sleep 5 ;; *) exit 1 ;; esac
+    done
+    $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq -o Dpkg::Use-Pty=0 -o DPkg::Lock::Timeout=600 --no-install-recommends $missing > /dev/null
 else
     # shellcheck disable=SC2086
     $as_root dnf install -y -q $missing || {

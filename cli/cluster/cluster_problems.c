@@ -93,8 +93,8 @@ static void add_reported(struct cluster_survey *l, const struct rec_node_info *n
     char detail[sizeof(l->problems->subject) + 20];
     if (text_equal(n->role, TEXT("bucket"))) {
         snprintf(detail, sizeof(detail), ": that of :" TEXT_FMT, TEXT_ARG(n->address));
-        cluster_problem_add(l, HEALTH_BUCKET_SILENT, text_of(strchr(detail + 1, ':')), detail, TEXT_FMT,
-                            TEXT_ARG(n->detail));
+        cluster_problem_add(l, HEALTH_BUCKET_SILENT, text_of(strchr(detail + 1, ':')), detail,
+                            "see cv doctor buckets; " TEXT_FMT, TEXT_ARG(n->detail));
     } else if (text_equal(n->role, TEXT("maintenance"))) {
         add_maintenance(l, n);
     } else if (text_equal(n->role, TEXT("mute")) && health_find(n->state) != HEALTH_CODES) {

@@ -241,7 +241,7 @@ static int init(struct cli *cli, struct plan *p)
     check_data(daemons, found);
     if (daemons[0].state == HOST_UNFORMATTED && p->single == (p->peers != NULL))
         return cli_usage(cli, "a journal begins with --single (this host alone) or --peers A:8996,B:8996,C:8996 (the "
-                              "same on each of them)");
+                              "same list on each host, and after the first also --cluster-id ID)");
     p->user = host_user();
     status = choose_id(cli, p, daemons, found);
     bool alone = daemons[0].state == HOST_UNFORMATTED && p->single;

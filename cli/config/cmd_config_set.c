@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "cli/rpc/records.h"
 #include "cli/rpc/process_list.h"
+#include "cli/units.h"
 #include "client/rpc/client_query.h"
 
 #define CHANGES_MAX 64
@@ -85,6 +86,22 @@ static int read_items(struct change *c, char **words)
     return c->count ? CLI_OK : cli_usage(c->cli, "which option? cv config list --all shows those that can be set");
 }
 
+/* Returns a status. A short history_ms deletes the history at once. */
+static int check_unit(struct cli *cli, const struct rec_setting *s)
+{
+    char key[128];
+    snprintf(key, sizeof(key), TEXT_FMT "=", TEXT_ARG(s->key));
+    const bool is_unclear = unit_resembles_months(s->value.p) ||
+                            (unit_is_missing(s->value.p) && strtoull(s->value.p, NULL, 10) < 3600 * 1000ull);
+    if (is_unclear && strcmp(key, "master.history_ms=") == 0)
+        return cli_usage(cli, "%s%s: expected " UNIT_EXPECTED, key, s->value.p);
+    if (strstr(key, "_ms="))
+        unit_warn_of_time(key, s->value.p);
+    if (strstr(key, "_bytes="))
+        unit_warn_of_size(key, s->value.p);
+    return CLI_OK;
+}
+
 static int check_values(const struct change *c)
 {
     const struct config *config;
@@ -98,6 +115,8 @@ static int check_values(const struct change *c)
             return cli_usage(c->cli, TEXT_FMT ": %s", TEXT_ARG(s->key), why);
         if (r < 0)
             return cli_usage(c->cli, "%s", why);
+        if (check_unit(c->cli, s) != CLI_OK)
+            return CLI_USAGE;
     }
     return CLI_OK;
 }

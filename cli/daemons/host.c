@@ -97,7 +97,7 @@ void host_advise(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS]
         cli_say(cli, "  next: cv cluster init\n");
     } else if (unformatted) {
         cli_say(cli, "  next: cv cluster init --single                (this host alone)\n"
-                     "     or: cv cluster init --peers A:8996,B:8996,C:8996   (the same on each of them)\n");
+                     "     or: cv cluster init --peers A:8996,B:8996,C:8996   (on the others also --cluster-id ID)\n");
     } else if (stopped) {
         fprintf(stderr, "  next: systemctl enable --now curvine.target");
         for (size_t i = 0; i < HOST_DAEMONS; i++)

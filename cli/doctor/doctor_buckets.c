@@ -126,6 +126,29 @@ static void check_staleness(struct doctor *d, const struct rec_attachment *m)
     }
 }
 
+/* Whoever typed cv trash keep PATH 30 meant days. */
+static void check_trash(struct doctor *d, const struct cluster_view *v, const struct rec_attachment *m)
+{
+    const struct msg_trash_list request = {cli_head(), m->attachment, UINT64_MAX};
+    struct msg_trash_list_response trash;
+    char action[600];
+    struct question q = {.address = v->leader->address,
+                         .type = MSG_trash_list,
+                         .desc = msg_trash_list_desc(),
+                         .message = &request,
+                         .deadline_ns = clock_ns() + doctor_left_ms(d) * NS_PER_MS};
+    question_start(v->query_client, &q);
+    question_wait(&q);
+    if (q.result == 0 && msg_trash_list_response_decode(q.body.p, q.body.n, &trash) == 0 && trash.keep_ms &&
+        (trash.keep_ms < 1000 || (trash.keep_ms < 100000 && trash.keep_ms % 1000))) {
+        snprintf(action, sizeof(action), "cv trash keep :%s 30d, or 0 for no trash", SHELL_TEXT(m->path));
+        doctor_say(d, DOCTOR_WARNING, action,
+                   "the trash of :" TEXT_FMT " keeps files for only %" PRIu64 " milliseconds", TEXT_ARG(m->path),
+                   trash.keep_ms);
+    }
+    buf_fini(&q.body);
+}
+
 static void try_all(struct doctor *d, const struct cluster_survey *l, const struct wire_list *attachments)
 {
     struct trial *trials cleanup(freep) =
@@ -143,8 +166,11 @@ static void try_all(struct doctor *d, const struct cluster_survey *l, const stru
     rec_for_each (attachment, m, attachments)
         if (m.uri.n)
             report(d, &m, trials + (size_t)d->seen * each, each);
-    rec_for_each (attachment, m, attachments)
+    rec_for_each (attachment, m, attachments) {
         check_staleness(d, &m);
+        if (m.mode != ATTACHMENT_CACHE)
+            check_trash(d, &l->view, &m);
+    }
     if (!started)
         doctor_say(d, DOCTOR_OK, NULL, "none is attached");
 }

@@ -5,15 +5,6 @@
 #include "cli/cli.h"
 #include "cli/mount/attachment_params.h"
 
-static const struct parameter {
-    const char *store, *name, *value, *help;
-    bool secret;
-} parameters[] = {
-#define UFS_PARAM(store, name, value, secret, help) {#store, #name, value, help, secret},
-#include "ufs/ufs_params.def"
-#undef UFS_PARAM
-};
-
 int cli_help_parameters(struct cli *cli, const char *scheme)
 {
     static const struct out_column columns[] = {
@@ -27,7 +18,7 @@ int cli_help_parameters(struct cli *cli, const char *scheme)
     if (store && !*store)
         return cli_usage(cli, "unknown scheme '%s': cv help mount lists them", scheme);
     struct out *o = out_table(columns, array_size(columns));
-    for (const struct parameter *p = parameters; p < parameters + array_size(parameters); p++) {
+    for (const struct parameter_row *p = parameter_rows; p->name; p++) {
         if (store && strcmp(p->store, store) != 0 && strcmp(p->store, "any") != 0)
             continue;
         out_text(o, p->store);

@@ -22,12 +22,11 @@
 #include "attachment/store_usage.h"
 #include "attachment/tier.h"
 
-static const struct {
-    const char *scheme, *name;
-} rows[] = {
-#define UFS_PARAM(scheme, name, value, secret, help) {#scheme, #name},
+const struct parameter_row parameter_rows[] = {
+#define UFS_PARAM(store, name, value, secret, help) {#store, #name, value, help, secret},
 #include "ufs/ufs_params.def"
 #undef UFS_PARAM
+    {0},
 };
 
 static const struct {
@@ -79,16 +78,17 @@ const char *attachment_store_of(const char *scheme)
 /* Those of "any" apply to every attachment. */
 static bool is_for(size_t row, const char *scheme)
 {
-    return strcmp(rows[row].scheme, attachment_store_of(scheme)) == 0 || strcmp(rows[row].scheme, "any") == 0;
+    return strcmp(parameter_rows[row].store, attachment_store_of(scheme)) == 0 ||
+           strcmp(parameter_rows[row].store, "any") == 0;
 }
 
 static int refuse_name(const char *scheme, struct text name, char *why, size_t size)
 {
     struct nearest near = {.wanted = name};
     bool any = false;
-    for (size_t i = 0; i < array_size(rows); i++)
+    for (size_t i = 0; parameter_rows[i].name; i++)
         if (is_for(i, scheme)) {
-            nearest_offer(&near, rows[i].name);
+            nearest_offer(&near, parameter_rows[i].name);
             any = true;
         }
     int n = snprintf(why, size, "%s:// has no parameter '" TEXT_FMT "'", scheme, TEXT_ARG(name));
@@ -96,9 +96,9 @@ static int refuse_name(const char *scheme, struct text name, char *why, size_t s
         snprintf(why + n, size - (size_t)n, ", did you mean '%s'?", near.word);
     } else if (any) {
         n += snprintf(why + n, size - (size_t)n, "; it has");
-        for (size_t i = 0; i < array_size(rows) && n < (int)size; i++)
+        for (size_t i = 0; parameter_rows[i].name && n < (int)size; i++)
             if (is_for(i, scheme))
-                n += snprintf(why + n, size - (size_t)n, " %s", rows[i].name);
+                n += snprintf(why + n, size - (size_t)n, " %s", parameter_rows[i].name);
     }
     return -EINVAL;
 }
@@ -153,8 +153,8 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
     }
     struct text name = {setting, (uint32_t)(equals - setting)};
     bool known = false;
-    for (size_t i = 0; i < array_size(rows); i++)
-        known |= is_for(i, scheme) && text_equal(text_of(rows[i].name), name);
+    for (size_t i = 0; parameter_rows[i].name; i++)
+        known |= is_for(i, scheme) && text_equal(text_of(parameter_rows[i].name), name);
     if (!known)
         return refuse_name(scheme, name, why, size);
     uint64_t ms;
@@ -314,6 +314,10 @@ void attachment_refusal_advise(const struct attachment_params *p, struct text re
         {"check the container's name, or create it"},
         {"check endpoint and that the service runs"},
     };
+    if (memmem(reason.p, reason.n, "SSL connect error", strlen("SSL connect error"))) { /* libcurl's words */
+        print_text(stderr, "  try: if that port speaks no TLS, write the endpoint with http://\n");
+        return;
+    }
     for (size_t m = 0; m < array_size(mistakes); m++) {
         if (!memmem(reason.p, reason.n, mistakes[m].advice, strlen(mistakes[m].advice)))
             continue;

@@ -12,6 +12,12 @@
 
 #define ATTACHMENT_PARAMS_MAX 32
 
+/* The rows of ufs/ufs_params.def. The last one has no name. */
+extern const struct parameter_row {
+    const char *store, *name, *value, *help;
+    bool secret;
+} parameter_rows[];
+
 struct attachment_params {
     char *name[ATTACHMENT_PARAMS_MAX], *value[ATTACHMENT_PARAMS_MAX];
     const char *from[ATTACHMENT_PARAMS_MAX]; /* "--param", a file's name, "AWS_REGION": borrowed */

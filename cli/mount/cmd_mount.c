@@ -214,6 +214,8 @@ static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish
             cli,
             "where should :%s be mounted? cv mount %s DIR; or make scratch space there: cv mount --mode scratch %s",
             w->path + 1, SHELL(w->path), SHELL(w->path));
+    if (n == 1 && w->point && (strcmp(w->point, "list") == 0 || strcmp(w->point, "ls") == 0))
+        return cli_usage(cli, "cv mount without arguments lists the attachments and mounts");
     if (n == 1 && w->path == NULL)
         return cli_usage(cli, "'%s' where? :/PATH attaches, DIR attaches and mounts", arguments[0]);
     return CLI_OK;
@@ -225,7 +227,7 @@ static int read_flags(struct cli *cli, struct wish *w)
     char why[256];
     for_each_flag (f, cli, "mode")
         if (parse_mode(f->value, &w->mode) < 0)
-            return cli_expected(cli, f, "cache, fs or scratch");
+            return cli_expected(cli, f, "cache, fs or scratch; a writable cache is --rw");
     for_each_flag (f, cli, "ack-mode")
         if (attachment_ack_parse(f->value, &w->ack) < 0)
             return cli_expected(cli, f, "quorum, local, applied or cluster");

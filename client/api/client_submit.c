@@ -2,6 +2,7 @@
 /* A request by inode becomes a call to the master or an operation on content, and a response becomes its results. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -94,6 +95,26 @@ bool client_may_cite_kernel(const struct curvine *cv)
     return cv->may_cite_kernel;
 }
 
+/* For cv log removed. One process removes many files in a row, so a thread keeps the last name for a moment. */
+static struct text program_of(uint32_t pid, uint64_t now_ns)
+{
+    static _Thread_local struct {
+        uint64_t until_ns;
+        uint32_t pid, n;
+        char name[16];
+    } last;
+    if (pid != last.pid || now_ns > last.until_ns) {
+        char path[32];
+        snprintf(path, sizeof(path), "/proc/%u/comm", pid);
+        int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
+        const ssize_t n = fd < 0 ? 0 : read(fd, last.name, sizeof(last.name));
+        last.n = n > 0 ? (uint32_t)n - 1 : 0; /* without its newline */
+        last.pid = pid;
+        last.until_ns = now_ns + 100 * NS_PER_MS;
+    }
+    return (struct text){last.name, last.n};
+}
+
 /* The caller is who asks; without one, this process. */
 static int encode(struct client_call *call, const struct curvine_request *q, uint32_t head_flags, struct client_job job)
 {
@@ -106,6 +127,8 @@ static int encode(struct client_call *call, const struct curvine_request *q, uin
     if (job.fresh_ms && began_ms > job.fresh_ms + 1) /* rounded down */
         head.job_ms = (uint32_t)min(began_ms - job.fresh_ms - 1, (uint64_t)UINT32_MAX);
     head.job_names = job.names;
+    if (call->cv->mount_point && (q->op == CURVINE_UNLINK || q->op == CURVINE_RMDIR || q->op == CURVINE_RENAME))
+        head.program = program_of(head.pid, call->began_ns);
     call->uid = head.uid;
     call->gid = head.gid;
     call->groups = client_groups_hash(&head);

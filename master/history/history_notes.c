@@ -93,6 +93,8 @@ static bool count_only(struct master_history *h, const struct meta_caller *calle
         note->count += count;
         note->directory = note->name.n = 0;
         note->pid = note->pid == caller->pid ? note->pid : 0;
+        if (caller->program.n && !text_equal(caller->program, text_of(note->program)))
+            note->program[0] = '\0';
         return true;
     }
     return false;
@@ -141,7 +143,8 @@ static void on_removal(void *arg, const struct meta_request *q, const struct met
     note->directory = r->directory;
     note->count = count;
     copy_text(note->host, sizeof(note->host), session.host);
-    copy_text(note->program, sizeof(note->program), session.program);
+    copy_text(note->program, sizeof(note->program),
+              session.mount_point.n && note->pid != session.pid ? q->caller.program : session.program);
     copy_name(&note->name, r->name);
     copy_name(&note->new_name, r->new_name);
     count_child(n, note, 1);

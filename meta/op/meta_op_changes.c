@@ -104,7 +104,8 @@ static int run_as_request(struct changes_run *t, struct run *u)
     const struct rec_op_head *h = &q->message.head;
     if (q->one_user && (h->uid != t->msg.head.uid || h->gid != t->msg.head.gid))
         return -EPERM;
-    q->caller = (struct meta_caller){.session = t->msg.session, .uid = h->uid, .gid = h->gid, .pid = h->pid};
+    q->caller = (struct meta_caller){
+        .session = t->msg.session, .uid = h->uid, .gid = h->gid, .pid = h->pid, .program = h->program};
     q->data.n = 0;
     r = meta_request_squash(q, c->type);
     if (r == 0)

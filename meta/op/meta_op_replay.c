@@ -47,7 +47,8 @@ static struct meta_caller caller_of(const struct rec_op_head *h, uint64_t sessio
                                 .gid = h->gid,
                                 .groups = (const uint8_t *)h->groups.p,
                                 .group_count = h->groups.n / 4,
-                                .pid = h->pid};
+                                .pid = h->pid,
+                                .program = h->program};
 }
 
 /* The daemon has checked the head of the message itself. */

@@ -65,6 +65,7 @@ int meta_request_decode(struct meta_request *q, uint16_t type, const void *body,
         .groups = (const uint8_t *)h->groups.p,
         .group_count = h->groups.n / 4,
         .pid = h->pid,
+        .program = h->program,
     };
     return 0;
 }

@@ -30,6 +30,7 @@ log events --since N|milliseconds
 trash list --older-than N|milliseconds
 trash purge :/work --dry-run --older-than N|milliseconds
 mount update :/store --param max_staleness=N|milliseconds
+config set log.slow_ms=N|milliseconds
 quota set :/work --detach --bytes N|bytes
 END
     run -0 c mount update :/store --param max_staleness=0
@@ -41,7 +42,7 @@ END
     c fs put "$BATS_TEST_TMPDIR/file" :/work/file
     c fs rm :/work/file
     for words in "trash keep :/work 30" "trash keep :/work 1M" "trash purge :/work --older-than 1" \
-        "trash purge :/work --older-than 1M" "mount update :/work --ttl 1M"; do
+        "trash purge :/work --older-than 1M" "mount update :/work --ttl 1M" "config set master.history_ms=30"; do
         # shellcheck disable=SC2086
         run -2 c $words
         has "would delete data"
@@ -52,4 +53,16 @@ END
     run -0 c trash keep :/work 172800000
     has "counts milliseconds"
     c trash keep :/work 0
+}
+
+@test "cv doctor names stored times that nobody can have meant" {
+    c mount --mode scratch :/brief
+    c trash keep :/brief 30ms
+    c mount update :/store --param max_staleness=60
+    run -3 c doctor buckets
+    has "the trash of :/brief keeps files for only 30 milliseconds"
+    has "max_staleness=60, which counts milliseconds"
+    c trash keep :/brief 30d
+    c mount update :/store --param max_staleness=60s
+    c doctor buckets
 }

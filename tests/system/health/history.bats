@@ -31,13 +31,34 @@ setup_file() {
     run -2 c log removed --user no-such-user
 }
 
+@test "--since and --until take local times" {
+    export TZ=Asia/Kolkata
+    c fs touch :/timed
+    c fs rm :/timed
+    at() { date -d "$1 minutes" "+$2"; }
+    finds() { shows ".removals | length == $1" log removed :/timed "${@:2}"; }
+    for form in %R %T '%F %R' '%F %T' %FT%T %FT%T%z; do
+        finds 1 --since "$(at -5 "$form")"
+        finds 1 --since "$(at -5 "$form")" --until "$(at +5 "$form")"
+        finds 0 --since "$(at -9 "$form")" --until "$(at -5 "$form")"
+    done
+    finds 1 --since "$(at -5 %F)"
+    finds 1 --since "$(at +5 %R)" # yesterday
+    finds 0 --since "$(TZ=UTC at +5 %FT%TZ)"
+    run -2 c log removed --since 25:00
+    has "14:30"
+}
+
 @test "a mount's removals name their process, also in a directory that it has just made" {
     needs_mount
     mkdir "$MNT/new"
     touch "$MNT/new/"{gone,kept}
     rm "$MNT/new/gone" &
     wait $!
-    until_ok 20 shows ".removals | map([.op, .pid, .program]) == [[\"remove\", $!, \"cv-fuse\"]]" log removed "$MNT/new/gone"
+    until_ok 20 shows ".removals | map([.op, .pid, .program]) == [[\"remove\", $!, \"rm\"]]" log removed "$MNT/new/gone"
+    touch "$MNT/top"
+    mv "$MNT/top" "$MNT/moved-top"
+    until_ok 20 shows '.removals | map(.program) == ["mv"]' log removed :/top
     rm -r "$MNT/new"
     until_ok 20 shows '.removals[-1].path == ":/new"' log removed "$MNT/new/kept"
 }
