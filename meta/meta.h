@@ -350,8 +350,10 @@ struct meta_request {
     uint64_t being_listed; /* yours to set: bit `inode % 64` for each of those whose listing still runs */
     /* Yours to set, for MSG forget and forget_scan: how many listings run, at directory % META_LISTING_COUNTS. NULL: none. */
     const _Atomic uint16_t *listings;
-    uint32_t hold_ms;  /* the response says "nothing yet": hold it back so long, or until META_EFFECT_WRITEBACK */
-    uint32_t prepares; /* how often it went back to be prepared; for metrics */
+    uint32_t hold_ms;   /* the response says "nothing yet": hold it back so long, or until META_EFFECT_WRITEBACK */
+    uint32_t prepares;  /* how often it went back to be prepared; for metrics */
+    uint32_t rows_read; /* in all its runs; for metrics */
+    bool skips_install; /* after meta_read(): its fetched rows are not worth meta_install() */
     struct meta_unlisted unlisted; /* after -CV_NOT_LISTED */
     struct meta_expiring expiring;
     struct buf catalog_uses; /* struct meta_catalog_use */

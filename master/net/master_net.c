@@ -32,6 +32,7 @@
 #include "master/workers/master_workers.h"
 #include "master/writeback/master_describe.h"
 #include "meta/access/meta_access.h"
+#include "rpc/rpc_metrics.h"
 #include "rpc/rpc_probe.h"
 #include "wire/meta_flags.h"
 #include "wire/writeback_flags.h"
@@ -686,9 +687,12 @@ int master_net_init(struct master_net *n, uint32_t number, struct master_core *c
     lease_post_init(&n->post, &core->leases, n->loop, net_calls_run);
     if (o->metrics && (r = metrics_block_new(o->metrics, &master_metric_set, &n->metrics)) < 0)
         return r;
+    if (o->metrics && (r = metrics_block_new(o->metrics, &rpc_metric_set, &n->rpc_metrics)) < 0)
+        return r;
     struct rpc_server_options so = {
         .self = {.role = RPC_MASTER, .node = o->master, .program = "cv-master " CV_VERSION},
         .connections_dynamic = &o->options->connections_max,
+        .limits.metrics = n->rpc_metrics,
         .admit = master_keys_admit,
         .request = on_request,
         .hello = on_hello,
@@ -713,6 +717,8 @@ void master_net_fini(struct master_net *n)
     rpc_server_free(n->rpc);
     if (n->metrics)
         metrics_block_free(n->o->metrics, &master_metric_set, n->metrics);
+    if (n->rpc_metrics)
+        metrics_block_free(n->o->metrics, &rpc_metric_set, n->rpc_metrics);
     loop_free(n->loop);
     buf_fini(&n->out);
 }

@@ -33,6 +33,7 @@ struct master_net {
     struct loop *loop;
     struct rpc_server *rpc;
     struct master_metrics *metrics;
+    struct rpc_metrics *rpc_metrics;
     struct loop_hook iteration_hook;
     struct list arrived;            /* to be looked at at the end of the turn */
     struct list waiting[ACK_MODES]; /* reads that are done but rest on a batch that is not safe; ascending by it */

@@ -99,6 +99,8 @@ void net_count_response(struct net_request *q, int error, uint64_t now)
 {
     if (slow_is(now - q->received_ns))
         master_trail_slow(q, error);
+    if (q->op != MASTER_OP_session_renew)
+        COUNT(q->net, rows_read, q->base.meta.rows_read);
     master_net_count(q->net, (enum master_op)q->op, q->received_ns, error, now);
 }
 
@@ -178,11 +180,12 @@ static int grant_error(const struct net_request *q)
     return w.capacity && !w.awaited_bytes && w.dirty >= w.capacity - w.capacity / 16 ? -CV_NO_SPACE : -CV_NO_WORKER;
 }
 
-/* What a read fetched is put into the tree, for those who ask next, by the apply thread. */
+/* The apply thread puts the rows that a read has fetched into the tree, for later requests. */
 static bool install(struct net_request *q)
 {
     struct master_chain one = {0};
     q->base.install = true;
+    COUNT(q->net, installs, 1);
     master_chain_add(&one, &q->base);
     return master_applier_push(q->net->applier, &one) == 0;
 }
@@ -280,7 +283,7 @@ void net_respond(struct net_request *q, int error, uint64_t now)
         master_core_refuse(n->core, q->rpc, error);
     else
         send_response(q, error, index);
-    if (!q->fetched || q->base.meta.op_class != META_READ || !install(q))
+    if (!q->fetched || q->base.meta.op_class != META_READ || q->base.meta.skips_install || !install(q))
         net_request_drop(q);
 }
 

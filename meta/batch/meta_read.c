@@ -151,6 +151,7 @@ static int read_below(struct run *u, enum meta_table table, struct text key, uin
 int read_row(struct run *u, enum meta_table table, struct text key, struct text *ret)
 {
     uint32_t batch;
+    u->q->rows_read++;
     return read_below(u, table, key, row_hash(table, key), ret, &batch);
 }
 
@@ -195,6 +196,7 @@ int read_inode(struct run *u, uint64_t id, struct meta_inode *ret)
 {
     if (id >= META_ID_LIMIT)
         return -ENOENT;
+    u->q->rows_read++;
     const struct node *n = tree_node(&u->m->tree, id);
     if (n) {
         depend_on_batch(u, n->batch);
@@ -218,6 +220,7 @@ int read_name(struct run *u, uint64_t parent, struct text name, struct meta_dent
     const struct meta *m = u->m;
     uint32_t hash = (uint32_t)hash_bytes(parent, name.p, name.n), batch;
     const struct name *n = tree_name(&m->tree, parent, name, hash);
+    u->q->rows_read++;
     if (n) {
         *ret = (struct meta_dentry){.child = name_child(n), .type = n->object.type};
         return ret->child ? 0 : -ENOENT;

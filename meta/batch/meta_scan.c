@@ -152,6 +152,7 @@ int scan_next(struct scan *s, struct text *key, struct text *value)
         bool from_base = base_more && (!best || text_compare(base_key, row_key(best)) < 0);
         if (!best && !base_more)
             return -ENODATA;
+        s->u->q->rows_read++;
         *key = from_base ? base_key : row_key(best);
         *value = from_base ? base_value : row_value(best);
         if (rows[0] && text_equal(row_key(rows[0]), *key))

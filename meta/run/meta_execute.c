@@ -23,6 +23,8 @@
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
+#define INSTALLS_EVERY 64
+
 static int read_attr_or_gone(struct run *u, uint64_t id, struct rec_attr *ret)
 {
     struct meta_inode i;
@@ -264,6 +266,28 @@ static int error_for_client(const struct meta_request *q, int r)
     return r == -CV_REPLAYS_AWAITED || (waits_for_store(r) && !(q->message.head.flags & OP_PATIENT)) ? -CV_BUSY : r;
 }
 
+/* Epochs and sweeps read each of millions of files once in a while. */
+static bool is_part_of_bulk_read(const struct meta_request *q)
+{
+    switch (q->type) {
+    case MSG_lookup: return q->message.lookup.single;
+    case MSG_open:
+    case MSG_catalog_page:
+    case MSG_catalog_renew:
+    case MSG_capability:
+    case MSG_origin:
+    case MSG_blocks_check: return true;
+    default: return false;
+    }
+}
+
+/* In a full tree, such rows would only replace each other, and occupy the apply thread for each sample. A few requests still
+ * install theirs, so that directories and hot files get into memory. */
+static bool skips_install(const struct meta *m, const struct meta_request *q)
+{
+    return q->need_count && is_part_of_bulk_read(q) && tree_is_full(&m->tree) && hash_u64(q->as_of_ns) % INSTALLS_EVERY;
+}
+
 /* --- entry points ------------------------------------------------------------------------------------------------------- */
 
 int meta_read(const struct meta *m, struct meta_request *q)
@@ -279,6 +303,7 @@ int meta_read(const struct meta *m, struct meta_request *q)
         return 0;
     }
     q->error = r == -CV_REPLAYS_AWAITED ? -CV_BUSY : r;
+    q->skips_install = skips_install(m, q);
     if (r == 0)
         notice_names_shown(&u);
     provisional_read(&u);

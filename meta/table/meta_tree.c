@@ -310,6 +310,11 @@ static uint32_t slab_limit(const struct tree *t)
     return slabs < 4 ? 4 : slabs > ARENA_SLABS_MAX ? ARENA_SLABS_MAX : (uint32_t)slabs;
 }
 
+bool tree_is_full(const struct tree *t)
+{
+    return !t->arena.empty && t->arena.slab_count >= slab_limit(t);
+}
+
 /* An object of n bytes, evicting others if need be: first what was not used, then, so that memory can pass from one size
  * to another, everything in the slabs at hand. */
 static uint32_t tree_alloc(struct tree *t, uint32_t n, uint8_t kind)

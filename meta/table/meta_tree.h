@@ -129,4 +129,5 @@ void tree_forget_name(struct tree *t, uint64_t parent, struct text name, uint32_
 void tree_evict(struct tree *t, uint32_t n);
 
 uint64_t tree_bytes(const struct tree *t);
+bool tree_is_full(const struct tree *t);                   /* new objects evict others */
 uint64_t tree_names_of(const struct tree *t, uint64_t id); /* names of a directory that are here, absent ones too */
