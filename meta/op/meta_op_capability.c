@@ -159,7 +159,8 @@ static int add_span(struct run *u, uint64_t inode)
     struct buf reader cleanup(buf_fini) = {0};
     struct meta_inode i;
     int r = read_inode(u, inode, &i);
-    if (r < 0 || !catalog_is_in_data_set(u, &i) || (r = describe_reader(u, &reader)) < 0)
+    if (r < 0 || !(u->q->message.capability.wants_span || catalog_is_in_data_set(u, &i)) ||
+        (r = describe_reader(u, &reader)) < 0)
         return r == -ENOENT ? 0 : r;
     struct survey s = {key_of(reader.p, (uint32_t)reader.n), catalog_readable_begin(u), i.attachment};
     r = catalog_append_readable(u, s.reader, inode);

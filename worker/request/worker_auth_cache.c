@@ -13,16 +13,18 @@
 #include "base/hash.h"
 #include "base/host.h"
 #include "base/log.h"
+#include "wire/catalog.h"
 #include "worker/core/worker_master.h"
 
-#define REQUEST_MS   1000
-#define GRACE_MS     10000           /* after a question that no leader answered */
-#define PERIOD_NS    (10 * NS_PER_S) /* of bound(worker_new_sessions) */
-#define GROUPS_MAX   1024
-#define MESSAGE_MAX  512 /* bytes of a decoded message */
-#define WARN_NS      (600 * NS_PER_S)
-#define FILES_A_SPAN 4u /* single files are remembered in a table that is smaller, but made whole */
-#define ID_BYTES     ((uint32_t)sizeof(uint64_t))
+#define REQUEST_MS      1000
+#define GRACE_MS        10000           /* after a question that no leader answered */
+#define PERIOD_NS       (10 * NS_PER_S) /* of bound(worker_new_sessions) */
+#define GROUPS_MAX      1024
+#define MESSAGE_MAX     512 /* bytes of a decoded message */
+#define WARN_NS         (600 * NS_PER_S)
+#define FILES_A_SPAN    4u /* single files are remembered in a table that is smaller, but made whole */
+#define SPAN_NEIGHBOURS 64u
+#define ID_BYTES        ((uint32_t)sizeof(uint64_t))
 
 struct capability {
     uint64_t id, until_ns; /* an inode, or a job */
@@ -94,6 +96,7 @@ struct question {
     struct buf body;
     struct msg_capability_response response;
     uint64_t job;
+    bool wants_span;
     uint32_t bytes;
     char inodes[];
 };
@@ -372,15 +375,36 @@ static void send_question(struct loop_job *job)
                                      .groups = {(const char *)g->groups.p, (uint32_t)g->groups.n},
                                      .client_session = g->session,
                                      .inodes = {q->inodes, q->bytes},
-                                     .job = q->job};
+                                     .job = q->job,
+                                     .wants_span = q->wants_span};
     worker_master_call(g->o.master, &q->call, MSG_capability, msg_capability_desc(), &m,
                        clock_ns() + REQUEST_MS * NS_PER_MS);
 }
 
-/* The request waits for the response. Those that have the same question share it, and keep their order. */
-static void request_capability(struct worker_auth_cache *g, struct rpc_request *rpc, struct text inodes, uint64_t job)
+static uint64_t page_at(const char *inodes, uint32_t at)
 {
-    inodes.n = min(inodes.n, CAPABILITY_INODES_MAX * ID_BYTES);
+    return get_le64(inodes + at) / CATALOG_PAGE_INODES;
+}
+
+/* A command on a tree sends the same lists of neighbouring files to every worker. The leader reads their page once for all workers if
+ * they request its span. A page for which the last response had no span gets no second try. */
+static bool is_worth_a_span(struct text inodes, const struct question *fresh)
+{
+    uint32_t neighbours = 0;
+    if (!inodes.n || (fresh && fresh->bytes && !fresh->response.readable.n &&
+                      page_at(fresh->inodes, fresh->bytes - ID_BYTES) == page_at(inodes.p, 0)))
+        return false;
+    for (uint32_t at = 0; at < inodes.n; at += ID_BYTES)
+        neighbours += page_at(inodes.p, at) == page_at(inodes.p, 0);
+    return neighbours >= SPAN_NEIGHBOURS;
+}
+
+/* The request waits for the response. Requests with the same question share it, and keep their order. */
+static void request_capability(struct worker_auth_cache *g, struct rpc_request *rpc, struct text inodes, uint64_t job,
+                               const struct question *fresh)
+{
+    const bool wants_span = is_worth_a_span(inodes, fresh);
+    inodes.n = min(inodes.n, (wants_span ? 1 : CAPABILITY_INODES_MAX) * ID_BYTES);
     list_for_each (e, &g->questions) {
         struct question *q = list_entry(e, struct question, link);
         if (q->job == job && text_equal((struct text){q->inodes, q->bytes}, inodes))
@@ -393,6 +417,7 @@ static void request_capability(struct worker_auth_cache *g, struct rpc_request *
                            .hop.run = send_question,
                            .call = {.done = on_response, .patient = true},
                            .job = job,
+                           .wants_span = wants_span,
                            .bytes = inodes.n};
     if (inodes.n)
         memcpy(q->inodes, inodes.p, inodes.n);
@@ -478,7 +503,7 @@ static void request_or_join(struct worker_auth_cache *g, struct rpc_request *rpc
             if (q->bytes == ID_BYTES && get_le64(q->inodes) / CAPABILITY_SPAN == get_le64(inodes.p) / CAPABILITY_SPAN)
                 return list_push_back(&q->waiters, &rpc->link);
         }
-    request_capability(g, rpc, inodes, job);
+    request_capability(g, rpc, inodes, job, fresh);
 }
 
 static void serve(const struct worker_auth_cache *g, struct rpc_request *rpc)
@@ -494,7 +519,7 @@ static void judge_job(struct worker_auth_cache *g, struct rpc_request *rpc, uint
     else if (fresh && fresh->job == job)
         refuse(g, rpc, -EPERM, 0);
     else
-        request_capability(g, rpc, TEXT(""), job);
+        request_capability(g, rpc, TEXT(""), job, fresh);
 }
 
 static void judge_files(struct worker_auth_cache *g, struct rpc_request *rpc, struct text inodes, enum auth_need need,
