@@ -75,6 +75,13 @@ int curvine_object_open(struct curvine_urls *urls, const struct curvine_caller *
 int64_t curvine_object_pread(struct curvine_object *object, void *p, size_t n, uint64_t offset);
 void curvine_object_close(struct curvine_object *object); /* does not wait; NULL is fine */
 
+/* Fill the empty tickets of objects that the program will soon open, with one request to the master. The arguments are those of
+ * CURVINE_FILL_TICKETS, without tickets of directories. Such a ticket opens its file only for an identity with the same size and ETag.
+ * If the cluster fails, the tickets stay empty. Errors: -EINVAL a place is outside the array; -ENOMEM. */
+int curvine_urls_fill_tickets(struct curvine_urls *urls, const struct curvine_caller *caller, const char *paths,
+                              struct curvine_sample *samples, uint32_t count, struct curvine_ticket *tickets,
+                              uint64_t ticket_count);
+
 /* Later versions add fields at the end. */
 struct curvine_url_counters {
     uint64_t read_bytes, missed_bytes, master_requests; /* as in struct curvine_counters */

@@ -37,6 +37,16 @@ uint64_t client_ticket_salt(const struct curvine_caller *c, const char *path)
     return hash_bytes(who, path, (size_t)((strrchr(path, '/') ?: path) - path));
 }
 
+uint64_t client_ticket_salt_of_etag(uint32_t uid, uint64_t size, struct text etag)
+{
+    return hash_bytes(hash_u64(uid) + size, etag.p, etag.n);
+}
+
+bool client_ticket_is_empty(const struct curvine_ticket *ticket)
+{
+    return memcmp(ticket, &(struct curvine_ticket){0}, sizeof(*ticket)) == 0;
+}
+
 /* Another cluster, or this one after a restore, gives the same numbers to other files. */
 static uint64_t seed_of(struct curvine *cv)
 {

@@ -16,6 +16,10 @@
 /* Of the caller, and of the path up to its last slash. */
 uint64_t client_ticket_salt(const struct curvine_caller *c, const char *path);
 
+/* Of a ticket that stands for an object by its ETag, wherever the object is. */
+uint64_t client_ticket_salt_of_etag(uint32_t uid, uint64_t size, struct text etag);
+bool client_ticket_is_empty(const struct curvine_ticket *ticket);
+
 /* It is empty unless all content is that of an object in a store. The last two are for the checks below, or 0. */
 struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t salt, uint64_t ctime_ns,
                                        uint64_t directory_state);

@@ -24,6 +24,20 @@ struct fill {
     } samples[];
 };
 
+static bool is_by_etag(const struct fill *f)
+{
+    return f->p->request->flags & CLIENT_FILL_BY_ETAG;
+}
+
+/* The reader compares the ETag with the store's, so the age of the name does not matter. */
+static void put_object(struct fill *f, const struct rec_catalog_path_state *e)
+{
+    const struct rec_catalog_object *o = &e->object;
+    if (o->inode && o->etag.n)
+        *f->samples[f->places[e->index]].ticket =
+            client_ticket_of_object(f->p->cv, o, client_ticket_salt_of_etag(f->p->caller.uid, o->size, o->etag), 0);
+}
+
 static void put_state(struct fill *f, const struct rec_catalog_path_state *e)
 {
     struct curvine *cv = f->p->cv;
@@ -40,19 +54,23 @@ static void put_state(struct fill *f, const struct rec_catalog_path_state *e)
     sample->is_filled = e->object.inode && is_fresh && (!sample->directory || s.attachment_state);
 }
 
-static void end_fill(struct fill *f)
+static bool is_filled(const struct fill *f, const struct sample *s)
+{
+    return is_by_etag(f) ? !client_ticket_is_empty(s->ticket)
+                         : s->is_filled || client_ticket_is_valid(f->p->cv, s->ticket, s->directory, s->salt);
+}
+
+static void end_fill(struct fill *f, int result)
 {
     struct path_call *p = f->p;
     struct curvine_sample *results = (void *)(uintptr_t)p->request->name.p;
     for (uint32_t i = 0; i < f->count; i++)
-        results[i].is_filled =
-            f->samples[i].is_filled ||
-            client_ticket_is_valid(p->cv, f->samples[i].ticket, f->samples[i].directory, f->samples[i].salt);
+        results[i].is_filled = is_filled(f, &f->samples[i]);
     free(f);
-    path_end(p, p->cancelled ? -CV_CANCELLED : 0);
+    path_end(p, p->cancelled ? -CV_CANCELLED : result);
 }
 
-/* After an error, the reads say what is wrong. */
+/* After an error, the reads say what is wrong. But a reader of URLs must learn of an outage, so that it does not wait again. */
 static void on_response(struct client_master_call *m, int result)
 {
     struct fill *f = container_of(m, struct fill, call);
@@ -60,9 +78,9 @@ static void on_response(struct client_master_call *m, int result)
     if (result == 0 && msg_catalog_renew_response_decode(m->response.p, m->response.n, &a) == 0)
         rec_for_each (catalog_path_state, e, &a.states)
             if (e.index < f->requested)
-                put_state(f, &e);
+                is_by_etag(f) ? put_object(f, &e) : put_state(f, &e);
     client_master_call_fini(m);
-    end_fill(f);
+    end_fill(f, is_by_etag(f) ? result : 0);
 }
 
 /* Without leases, no directory's ticket becomes valid. */
@@ -72,10 +90,12 @@ static void request_if_due(struct fill *f, uint32_t place, const char *path, str
     const struct sample *s = &f->samples[place];
     const char *slash = strrchr(path, '/');
     if (f->requested == CATALOG_RENEW_MAX || list->n >= PATHS_BYTES || *path != '/' || (s->directory && !cv->view) ||
-        !client_ticket_is_due(cv, s->ticket, s->directory, s->salt))
+        !(is_by_etag(f) ? client_ticket_is_empty(s->ticket)
+                        : client_ticket_is_due(cv, s->ticket, s->directory, s->salt)))
         return;
     const struct rec_catalog_path use = {.path = {path, (uint32_t)(slash + 1 - path)},
-                                         .uses = 1 + (s->directory ? client_ticket_take_uses(s->directory) : 0),
+                                         .uses = !is_by_etag(f) +
+                                                 (s->directory ? client_ticket_take_uses(s->directory) : 0),
                                          .name = text_of(slash + 1)};
     if (rec_catalog_path_append(list, &use) == 0)
         f->places[f->requested++] = place;
@@ -116,8 +136,9 @@ void client_ticket_fill(struct loop_job *job)
     if (r < 0)
         return path_end(p, r);
     if (!f->requested)
-        return end_fill(take(f));
-    const struct msg_catalog_renew m = {client_head_of(&p->caller, groups), .paths = wire_list_of(&list, f->requested)};
+        return end_fill(take(f), 0);
+    const struct msg_catalog_renew m = {client_head_of(&p->caller, groups), .paths = wire_list_of(&list, f->requested),
+                                        .by_etag = is_by_etag(f)};
     const uint32_t timeout_ms = min(q->timeout_ms ?: p->cv->options.timeout_ms, CALL_MS);
     client_master_call(p->cv, &take(f)->call, MSG_catalog_renew, false, false, msg_catalog_renew_desc(), &m,
                        clock_ns() + timeout_ms * NS_PER_MS, on_response);

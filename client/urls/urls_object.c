@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "client/api/client_api.h"
 #include "client/api/client_ticket.h"
+#include "client/api/client_ticket_fill.h"
 #include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 #include "client/urls/urls.h"
@@ -56,13 +57,20 @@ int curvine_object_open(struct curvine_urls *urls, const struct curvine_caller *
 
 /* ---- is this file the object? ---- */
 
+/* Returns false at the end of the tags. */
+static bool next_tag(const char **tags, struct text *ret)
+{
+    *tags += strspn(*tags, "\" ");
+    *ret = (struct text){*tags, (uint32_t)strcspn(*tags, "\" ")};
+    *tags += ret->n;
+    return ret->n;
+}
+
 static bool has_tag(const char *tags, struct text etag)
 {
-    for (size_t n; *tags; tags += n + (tags[n] != '\0')) {
-        n = strcspn(tags, "\" ");
-        if (n && text_equal((struct text){tags, (uint32_t)n}, etag))
+    for (struct text tag; next_tag(&tags, &tag);)
+        if (text_equal(tag, etag))
             return true;
-    }
     return false;
 }
 
@@ -165,11 +173,16 @@ static uint64_t salt_of(const struct curvine_object *o)
     return hash_bytes(hash_bytes(0, numbers, sizeof(numbers)), id->tags, strlen(id->tags));
 }
 
+/* An earlier open has made the ticket for the whole identity, or the leader has made it for one of the tags. */
 static int open_by_ticket(void *object)
 {
     struct curvine_object *o = object;
     struct curvine_attr attr;
     struct curvine_file *file = client_ticket_open(o->urls->cv, &o->caller, o->identity.ticket, salt_of(o), &attr);
+    const char *tags = o->identity.tags;
+    for (struct text tag; !file && next_tag(&tags, &tag);)
+        file = client_ticket_open(o->urls->cv, &o->caller, o->identity.ticket,
+                                  client_ticket_salt_of_etag(o->caller.uid, o->identity.size, tag), &attr);
     if (!file)
         return -ENOENT;
     o->ticket_version = attr.version;
@@ -205,6 +218,29 @@ static int open_file(struct curvine_object *o)
         r = open_if_same(o, OP_FRESH);
     client_thread = before;
     return r == 0 && o->identity.ticket ? loop_call(cv->loop, fill_ticket, o) : r;
+}
+
+int curvine_urls_fill_tickets(struct curvine_urls *u, const struct curvine_caller *caller, const char *paths,
+                              struct curvine_sample *samples, uint32_t count, struct curvine_ticket *tickets,
+                              uint64_t ticket_count)
+{
+    struct curvine_request q cleanup(curvine_request_free) = {
+        .op = CURVINE_GET,
+        .flags = CURVINE_FILL_TICKETS | CLIENT_FILL_BY_ETAG,
+        .caller = caller,
+        .path = "/",
+        .path2 = paths,
+        .name = {(const char *)samples, count * (uint32_t)sizeof(*samples)},
+        .buffer = tickets,
+        .size = ticket_count};
+    if (u->pid != getpid())
+        return -CV_FORKED;
+    for (uint32_t i = 0; i < count; i++)
+        samples[i].is_filled = false;
+    const int r = u->cv && !u->trouble ? curvine_run(u->cv, &q) : 0;
+    if (urls_is_outage(r))
+        urls_note_outage(u, r, "", 0);
+    return r == -EINVAL || r == -ENOMEM ? r : 0;
 }
 
 /* ---- reading ---- */

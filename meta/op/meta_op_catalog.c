@@ -176,11 +176,13 @@ static bool is_readable_object(struct run *u, const struct meta_inode *i)
            judge(u, i) == CATALOG_HAS_IT && may(&u->q->caller, i, MAY_READ) == 0;
 }
 
+/* The next change of a file that catalogs have needs a recall anyway, so a further entry costs its writer nothing more. */
 int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalog_single_use use, struct wire_list *ret)
 {
     struct buf record cleanup(buf_fini) = {0};
     struct rec_catalog_single single = {.attachment = i->attachment};
-    if (use < (read_only(u, i->attachment) ? SINGLE_READ_ONLY : SINGLE_ANY) || !is_readable_object(u, i))
+    if (use == SINGLE_NONE || !is_readable_object(u, i) ||
+        (use == SINGLE_READ_ONLY && !read_only(u, i->attachment) && !catalog_has(u, i)))
         return 0;
     int r = u->q->message.head.flags & OP_AS_OBJECT ? object_record_show(u, i, &record) : -ENOTSUP;
     single.knows_record = r == -ENODATA || (r == 0 && record.n <= CATALOG_RECORD_MAX);
@@ -238,7 +240,8 @@ static int read_object(struct run *u, uint64_t directory, struct text name, stru
                                        .base_version = layout.base_version,
                                        .attachment = i.attachment,
                                        .layout_flags = layout.flags,
-                                       .block_shift = layout.block_shift};
+                                       .block_shift = layout.block_shift,
+                                       .etag = u->q->message.catalog_renew.by_etag ? i.ufs_etag : TEXT("")};
     return 0;
 }
 
@@ -246,15 +249,18 @@ static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
 {
     struct catalog_path p; /* its steps are not cleared: a request has hundreds of short paths */
     uint8_t bytes[CATALOG_STATE_SIZE];
-    struct rec_catalog_path_state state = {index, key_of(bytes, sizeof(bytes))};
+    struct rec_catalog_path_state state = {index};
     p.refused = false;
     p.count = 0;
     int r = follow(u, use, &p) ?: read_object(u, p.steps[p.count - 1].directory, use.name, &state.object);
     if (r < 0)
         return r;
-    const struct catalog_state s = catalog_grant_directory(u, &p);
-    catalog_state_encode(&s, bytes);
-    state.renew_ms = s.renew_ms;
+    if (!u->q->message.catalog_renew.by_etag) {
+        const struct catalog_state s = catalog_grant_directory(u, &p);
+        catalog_state_encode(&s, bytes);
+        state.state = key_of(bytes, sizeof(bytes));
+        state.renew_ms = s.renew_ms;
+    }
     return rec_catalog_path_state_append(&u->q->data, &state);
 }
 

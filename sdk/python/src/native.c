@@ -626,6 +626,25 @@ static PyObject *urls_open(PyObject *self, PyObject *args)
     return fail(r);
 }
 
+/* The paths end with a zero byte each, and there is one for each sample. */
+static PyObject *urls_fill_tickets(PyObject *self, PyObject *args)
+{
+    struct curvine_caller caller = {0};
+    Py_buffer paths, samples, tickets;
+    if (!PyArg_ParseTuple(args, "y*w*w*", &paths, &samples, &tickets))
+        return NULL;
+    int r = find_caller(&caller);
+    if (r == 0)
+        WITHOUT_LOCK(r = curvine_urls_fill_tickets(((struct urls *)self)->urls, &caller, paths.buf, samples.buf,
+                                                   (uint32_t)((size_t)samples.len / sizeof(struct curvine_sample)),
+                                                   tickets.buf, (size_t)tickets.len / sizeof(struct curvine_ticket)));
+    free((void *)caller.groups);
+    PyBuffer_Release(&paths);
+    PyBuffer_Release(&samples);
+    PyBuffer_Release(&tickets);
+    return r < 0 ? fail(r) : Py_NewRef(Py_None);
+}
+
 static PyObject *urls_counters(PyObject *self, PyObject *unused)
 {
     struct curvine_url_counters c;
@@ -660,11 +679,10 @@ static PyObject *object_read(PyObject *self, PyObject *args)
     return got == -EREMOTE ? Py_NewRef(Py_None) : fail(got < 0 ? (int)got : -EINVAL);
 }
 
-static PyMethodDef urls_methods[] = {{"route", urls_route, METH_VARARGS},
-                                     {"below", urls_below, METH_VARARGS},
-                                     {"open", urls_open, METH_VARARGS},
-                                     {"counters", urls_counters, METH_NOARGS},
-                                     {0}};
+static PyMethodDef urls_methods[] = {
+    {"route", urls_route, METH_VARARGS},      {"below", urls_below, METH_VARARGS},
+    {"open", urls_open, METH_VARARGS},        {"fill_tickets", urls_fill_tickets, METH_VARARGS},
+    {"counters", urls_counters, METH_NOARGS}, {0}};
 static PyType_Slot urls_slots[] = {
     {Py_tp_new, urls_new}, {Py_tp_dealloc, urls_free}, {Py_tp_methods, urls_methods}, {0}};
 static PyMethodDef object_methods[] = {{"read", object_read, METH_VARARGS}, {0}};

@@ -98,6 +98,23 @@ def test_a_warm_sample_asks_the_master_nothing(bucket, cluster, home, source, mo
     other.close()
 
 
+@pytest.mark.parametrize("recheck", [False, True])
+def test_objects_of_urls_share_one_request_and_a_replaced_one_is_not_read_from_the_cache(bucket, cluster, home, recheck):
+    store, contents = s3fs.S3FileSystem(**bucket.options), [b"%03d" % i for i in range(200)]
+    store.pipe({f"{bucket.name}/{i % 4}/{i:03}": data for i, data in enumerate(contents)})
+    curvine.attach(bucket.url, f"{home}/b", params=bucket.params | {"max_staleness": "1h"})
+    cluster.cv("load", "-r", f":{home}/b")
+    store.pipe(f"{bucket.name}/0/000", contents.pop(0).replace(b"0", b"x"))
+    client = curvine.Client(fallback_after=60)
+    files = Objects(client, bucket.url, "*", bucket.options)
+    if recheck:
+        files.identities = _samples.Texts()
+    before, tickets = client.counters(), memoryview(bytearray(files.ticket_bytes(recheck)))
+    assert sorted(sample.data for sample in files.read(client, range(200), 4, tickets)) == [*contents, b"xxx"]
+    assert client.counters().since(before).master_requests < 30  # most are for the replaced object
+    client.close()
+
+
 class Epochs:
     """Reads as a dataset does by default."""
 

@@ -172,13 +172,27 @@ class Reader:
             return chosen[:min(place, self.ahead) + self.ahead]
         return chosen + list(self.upcoming(self.indexes[place])) if self.upcoming and place + FILL > len(self.indexes) else chosen
 
-    def _fill(self, handle: native.Handle, place: int) -> None:
-        files, indexes = self.files, self._choose(place)
-        is_checked = len(self.tickets) > len(files) * TICKET_BYTES
+    def _arguments(self, indexes: Sequence[int], is_checked: bool, path_of: Callable[[int], str]) -> "tuple[bytes, array[int]]":
         samples = array("I")  # of struct curvine_sample
         for index in indexes:
-            samples.extend((index, len(files) + files.parents[index] if is_checked else NO_TICKET, 0))
-        paths = b"".join(os.fsencode(self.path_of(index)).partition(b"\0")[0] + b"\0" for index in indexes)
+            samples.extend((index, len(self.files) + self.files.parents[index] if is_checked else NO_TICKET, 0))
+        return b"".join(os.fsencode(path_of(index)).partition(b"\0")[0] + b"\0" for index in indexes), samples
+
+    def prepare_object(self, handle: native.Urls, place: int, path_of: Callable[[int], str]) -> None:
+        """Call it before a read by an object's identity. At an empty ticket, it fills those of the next objects."""
+        files, history, index = self.files, self.files.fills, self.indexes[place]
+        with self.lock:
+            ticket = files.ticket(self.tickets, index)
+            if ticket and files.sizes[index] and not any(ticket.file) and history.reads >= history.pause and index not in history.unfillable:
+                indexes = self._choose(place)
+                paths, samples = self._arguments(indexes, False, path_of)
+                handle.fill_tickets(paths, samples, self.tickets)
+                history.note(indexes, samples[2::3])
+            history.reads += 1
+
+    def _fill(self, handle: native.Handle, place: int) -> None:
+        files, indexes = self.files, self._choose(place)
+        paths, samples = self._arguments(indexes, len(self.tickets) > len(files) * TICKET_BYTES, self.path_of)
         wait(operations.ask(native.Request(handle, native.GET, "/", flags=native.FILL_TICKETS, buffer=self.tickets,
                                            size=len(self.tickets) // TICKET_BYTES, shared_name=samples, paths=paths)))
         files.fills.note(indexes, samples[2::3])

@@ -2,9 +2,10 @@
 """The files of a dataset that has the URL of a store. One listing says which objects they are, so a sample costs the store nothing."""
 import os
 from collections import deque
-from collections.abc import Generator, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from fnmatch import fnmatchcase
+from functools import partial
 from typing import Any
 
 from . import _objects, _operations as operations, urls
@@ -46,7 +47,7 @@ class Objects(Files):
         mtime_ns, _, tags = self.identities[index].partition(" ")
         return _objects.Identity(tags, self.sizes[index], int(mtime_ns))
 
-    def _fetch(self, fs: Any, reader: Reader, place: int) -> Sample:
+    def _fetch(self, fs: Any, reader: Reader, place: int, cached_path_of: Callable[[int], str]) -> Sample:
         index = reader.indexes[place]
         url, ticket, data = self.path(index), self.ticket(reader.tickets, index), None
         route, path = fs._route(url)
@@ -54,6 +55,8 @@ class Objects(Files):
             data = wait(reader.read(fs._curvine._handle(), place, path)).data
         elif route == _objects.CACHE:
             identity = self._identity(fs, index)
+            if identity.tags:
+                reader.prepare_object(fs._curvine._urls(), place, cached_path_of)
             data = fs._curvine._urls().open(path, *identity, ticket.file if ticket else NO_TICKETS).read(0, identity.size)
         return Sample(url, fs.cat_file(url) if data is None else data)
 
@@ -65,17 +68,17 @@ class Objects(Files):
                 connectors[bucket] = self._connector(client, index)
             return connectors[bucket]
 
-        def path_of(index: int) -> str:
+        def path_of(wanted: int, index: int) -> str:
             route, path = connector(index)._route(self.path(index))
-            return str(path) if route == _objects.PATH else ""
+            return str(path) if route == wanted else ""
 
         width = self.width(ahead)
         running: deque[Future[Sample]] = deque()
         connectors: dict[tuple[str, ...], Any] = {}
-        reader = Reader(self, indexes, ahead, tickets, upcoming, path_of)
+        reader = Reader(self, indexes, ahead, tickets, upcoming, partial(path_of, _objects.PATH))
         with ThreadPoolExecutor(width, "curvine-samples") as pool:
             for place, index in enumerate(indexes):
-                running.append(pool.submit(self._fetch, connector(index), reader, place))
+                running.append(pool.submit(self._fetch, connector(index), reader, place, partial(path_of, _objects.CACHE)))
                 if len(running) == width:
                     yield running.popleft().result()
             while running:
