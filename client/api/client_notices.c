@@ -68,7 +68,6 @@ static void acknowledge_later(struct client_notices *s, uint64_t stamp, uint64_t
 static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
 {
     struct client_notices *s = &cv->notices;
-    s->last_notice_ns = now;
     if (n->kind == NOTICE_GIVE_BACK) {
         if (cv->delegation_ops)
             cv->delegation_ops->called(cv, n->inode);
@@ -115,6 +114,7 @@ static void take_catalog_notice(struct curvine *cv, const struct rec_notice *n, 
         take_notice(cv, &inode, now);
 }
 
+/* Leased paths end with any ordinary notice. A change of a catalog's file sends one too if it outdates a path. */
 static void take_any_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
 {
     switch (n->kind) {
@@ -122,7 +122,7 @@ static void take_any_notice(struct curvine *cv, const struct rec_notice *n, uint
     case NOTICE_CATALOG_NAME: return take_catalog_notice(cv, n, now);
     case NOTICE_CATALOG_ATIMES: return client_local_open_atimes(cv, n);
     case NOTICE_CATALOG_RECALL: client_local_open_recall(cv, n); return acknowledge_later(&cv->notices, n->stamp, now);
-    default: return take_notice(cv, n, now);
+    default: cv->notices.last_notice_ns = now; return take_notice(cv, n, now);
     }
 }
 

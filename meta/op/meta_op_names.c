@@ -13,15 +13,22 @@
 #include "wire/objects.h"
 #include "wire/catalog.h"
 
-/* A holder hears when a listing changes the name. So only max_staleness limits it, less the margin in which uses renew the listing. */
-static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *i)
+/* The time until the margin in which uses renew the listing. */
+static uint32_t until_renewal_ms(struct fresh_verdict v)
+{
+    return (uint32_t)min((v.left_ns - min(v.margin_ns, v.left_ns)) / 1000000, (uint64_t)LEASE_TERM_MS);
+}
+
+/* A holder gets a notice when a listing changes the name, so only max_staleness limits its lease. The times of a dated directory also
+ * depend on its own listing. */
+static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
 {
     const uint64_t allowed_ns = max_staleness_ns(u, i->attachment), now = u->q->as_of_ns;
-    if (!S_ISREG(i->mode) || !read_only(u, i->attachment) || allowed_ns == UINT64_MAX || !now ||
-        u->lease_reduction_ms || u->q->barrier.refused || !u->q->barrier.mark.stamp)
+    if (!(S_ISREG(i->mode) || S_ISDIR(i->mode)) || dir->attachment != i->attachment || !read_only(u, i->attachment) ||
+        allowed_ns == UINT64_MAX || !now || u->lease_reduction_ms || u->q->barrier.refused || !u->q->barrier.mark.stamp)
         return 0;
-    const struct fresh_verdict v = judge_names(u, i->parent, i->id, allowed_ns);
-    return (uint32_t)min((v.left_ns - min(v.margin_ns, v.left_ns)) / 1000000, (uint64_t)LEASE_TERM_MS);
+    const uint32_t name_ms = until_renewal_ms(judge_names(u, i->parent, i->id, allowed_ns));
+    return is_dated(u, i) ? min(name_ms, until_renewal_ms(judge_names(u, i->id, 0, allowed_ns))) : name_ms;
 }
 
 /* A key gets no lease on a directory above its subtree, but each of its paths passes through there. */
@@ -55,7 +62,7 @@ int op_lookup(struct run *u)
         return r;
     a->parent_change = dir.change;
     attr_fill(u, &a->attr, &i);
-    a->lease_ms = max(a->lease_ms, read_only_name_ms(u, &i));
+    a->lease_ms = max(a->lease_ms, read_only_name_ms(u, &dir, &i));
     a->passable_ms = passable_ms(u, &dir, &i);
     return catalog_append_single(u, &i, msg->single, &a->single);
 }

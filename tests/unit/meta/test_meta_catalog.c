@@ -330,6 +330,73 @@ TEST(a_writable_one_does_so_only_on_request_and_its_removal_then_waits_for_a_rec
     end();
 }
 
+TEST(a_client_that_has_opened_few_files_needs_no_handle_for_a_writable_one_that_others_have)
+{
+    begin_in_mode(ATTACHMENT_FS);
+    const uint64_t file = list_file(top, 1);
+    ck_assert(opens_as_read(file, O_RDONLY, SINGLE_ANY));
+    rig_open_session(&g, 1);
+    ck_assert(opens_as_read(file, O_RDONLY, SINGLE_READ_ONLY));
+    ck_assert_int_eq(SEND(&g, unlink, .parent = top, .name = TEXT("f")), -CV_OWNED);
+    ck_assert(!opens_as_read(file, O_RDONLY, SINGLE_READ_ONLY));
+    end();
+}
+
+static uint32_t name_lease_ms(const char *name)
+{
+    renew_session();
+    ck_assert_int_eq(SEND(&g, lookup, .parent = top, .name = text_of(name)), 0);
+    return g.q.response.lookup.lease_ms;
+}
+
+/* max_staleness is 60 s. The directory is listed first, and its parent once more after 30 s. */
+TEST(the_name_of_a_directory_is_leased_as_long_as_that_of_a_file_but_not_beyond_its_own_listing)
+{
+    begin();
+    struct meta_import_name names[] = {{.name = TEXT("d"), .directory = true}, {.name = TEXT("f"), .size = 1}};
+    list_file(list_all(top, names, array_size(names)), 1);
+    ck_assert_uint_eq(name_lease_ms("f"), LEASE_TERM_MS);
+    ck_assert_uint_eq(name_lease_ms("d"), LEASE_TERM_MS);
+    g.as_of_ns += 30 * NS_PER_S;
+    list_all(top, names, array_size(names));
+    ck_assert_uint_eq(name_lease_ms("f"), LEASE_TERM_MS);
+    ck_assert_uint_lt(name_lease_ms("d"), LEASE_TERM_MS);
+    end();
+}
+
+/* Returns how many of these opens hand their rows to the apply thread. */
+static unsigned installs_of_opens(uint64_t first, unsigned count)
+{
+    unsigned installs = 0;
+    for (uint64_t file = first; file < first + count; file++) {
+        tree_forget_node(&g.m->tree, file);
+        g.as_of_ns++;
+        ck_assert(opens_as_read(file, O_RDONLY, SINGLE_READ_ONLY) && g.q.need_count);
+        installs += !g.q.skips_install;
+    }
+    return installs;
+}
+
+TEST(a_full_tree_takes_the_rows_of_few_samples)
+{
+    static char texts[640][8];
+    static struct meta_import_name names[array_size(texts)];
+    begin();
+    for (unsigned i = 0; i < array_size(names); i++) {
+        snprintf(texts[i], sizeof(texts[i]), "f%03u", i);
+        names[i] = (struct meta_import_name){.name = text_of(texts[i]), .size = 1};
+    }
+    const uint64_t first = list_all(top, names, array_size(names));
+    rig_flush(&g);
+    ck_assert_uint_eq(installs_of_opens(first, array_size(names)), array_size(names));
+    g.m->tree.budget = 0;
+    for (uint64_t absent = 1 << 20; !tree_is_full(&g.m->tree); absent++)
+        tree_put_node(&g.m->tree, absent, false, TEXT(""), 0);
+    const unsigned installs = installs_of_opens(first, array_size(names));
+    ck_assert(installs > 0 && installs < array_size(names) / 16);
+    end();
+}
+
 /* ---- rights at workers ---- */
 
 /* Asks for one file as a plain user of a worker's host, with one further group. Does the answer cover the other? */
