@@ -3,6 +3,7 @@
 #include "base/thread.h"
 #include "client/api/client_api.h"
 #include "tests/unit/client/client_data.h"
+#include "wire/catalog.h"
 
 #define BYTES   110000u
 #define READS   (MSG_block_read & 0x3f)
@@ -439,4 +440,83 @@ TEST(the_check_after_missed_notices_meets_no_open_that_is_half_ended)
     loop_call(cv->loop, miss_notices, NULL);
     ck_assert(excluded_endings);
     end_file(cv, NULL);
+}
+
+/* ---- opens without a handle ---- */
+
+#define HOLDER       3
+#define SINGLE_STAMP 5
+
+static _Atomic bool recalls_first;
+static _Atomic unsigned handleless_opens;
+
+static void send_recall(struct rpc_peer *peer)
+{
+    struct buf list cleanup(buf_fini) = {0};
+    const uint64_t place = RIG_FIRST_INODE % CATALOG_GROUP_INODES;
+    const struct rec_notice recall = {.kind = NOTICE_CATALOG_RECALL,
+                                      .stamp = SINGLE_STAMP + 1,
+                                      .inode = RIG_FIRST_INODE - place,
+                                      .version = 1ull << place};
+    ck_ok(rec_notice_append(&list, &recall));
+    const struct msg_notices m = {HOLDER, wire_list_of(&list, 1)};
+    const struct frame_header header = {.type = MSG_notices, .flags = FRAME_ONE_WAY};
+    ck_ok(rpc_conn_send(rpc_peer_conn(peer), &header, msg_notices_desc(), &m));
+}
+
+static bool grants_singles(struct rpc_request *q)
+{
+    struct buf list cleanup(buf_fini) = {0};
+    struct msg_open m;
+    if (q->header.type == MSG_session_renew) {
+        const struct msg_session_renew_response a = {
+            .lease_ms = 60000, .map_version = rig.map_version, .holder = HOLDER, .catalogs = 1};
+        rpc_respond(q, 0, 0, msg_session_renew_response_desc(), &a);
+        return true;
+    }
+    if (q->header.type != MSG_open || msg_open_decode(q->body, q->header.body_len, &m) < 0 || !m.single)
+        return false;
+    struct rec_catalog_single single = {HOLDER, SINGLE_STAMP, 1,
+                                        .entry = {rig_attr(&rig, m.inode), .base_version = 7,
+                                                  .layout_flags = LAYOUT_READ_ONLY, .block_shift = RIG_SHIFT}};
+    single.entry.attr.flags |= CURVINE_READ_ONLY;
+    ck_ok(rec_catalog_single_append(&list, &single));
+    handleless_opens++;
+    if (recalls_first)
+        send_recall(q->peer);
+    const struct msg_open_response a = {.attr = single.entry.attr, .lease_ms = 1000, .single = wire_list_of(&list, 1)};
+    rpc_respond(q, 0, 0, msg_open_response_desc(), &a);
+    return true;
+}
+
+/* Returns the handle that the leader has given in its response. */
+static uint64_t handle_of_open(bool is_overtaken)
+{
+    rig_start(&rig, 1, 1, false);
+    rig.read_only = true;
+    rig.intercepts = grants_singles;
+    recalls_first = is_overtaken;
+    with_base(BYTES);
+    ck_ok(curvine_open(&(struct curvine_options){.masters = rig.address, .features = CURVINE_CACHE_NAMES}, &cv));
+    for (const uint64_t until_ns = unit_deadline_ns(20); !cv->notices.until_ns; sched_yield())
+        if (clock_ns() > until_ns)
+            ck_abort_msg("the session gets no lease");
+    struct curvine_request q cleanup(curvine_request_free) = {.op = CURVINE_OPEN, .inode = RIG_FIRST_INODE};
+    ck_ok(curvine_run(cv, &q));
+    ck_assert_uint_eq(handleless_opens, 1);
+    expect_base(q.file, 0, 0, BYTES, BYTES);
+    ck_ok(curvine_file_close(q.file));
+    end_file(cv, NULL);
+    return q.handle;
+}
+
+TEST(the_entry_in_the_response_opens_a_file_without_a_handle)
+{
+    ck_assert_uint_eq(handle_of_open(false), 0);
+}
+
+/* The client has acknowledged the recall, so the leader would remove the file's data under a reader without a handle. */
+TEST(an_open_that_a_recall_overtakes_gets_a_handle)
+{
+    ck_assert_uint_ne(handle_of_open(true), 0);
 }
