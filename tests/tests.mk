@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model ranks triples suites upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads san-long lint-cppcheck clang-all
+long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model ranks growth triples suites upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads san-long lint-cppcheck clang-all
 # With CV_PURE_APART, check-merge and san leave to "make pure" what it runs.
 sim_check := $(if $(CV_PURE_APART),,sim-check)
 .PHONY: check check-merge programs-build check-build check-long long-status servers unit-first bats-first
@@ -152,6 +152,10 @@ model: all tools ## random operations through two mounts and cv fs, held against
 ranks: all tools servers ## everyday idioms as 8 ranks on several mounts, against the errors of a local disk (ROUNDS=n ONLY=rm_rf)
 	@FILE_SECONDS=3600 $(run_bats) tests/stress/ranks.bats
 
+.PHONY: growth
+growth: all tools python-wheel ## no cost grows faster than its job, in sites tenfold apart (DIMENSIONS="ranks workers" ONLY=mount V=1)
+	@TORCH_PYTHON=$$(sdk/python/tests/long/install build/python/dist/*.whl) FILE_SECONDS=7200 $(run_bats) tests/stress/growth.bats
+
 .PHONY: pairs triples suites
 pairs: all tools servers ## all pairs of calls on a file, from each state and in each mode (ONLY=new/close: these cases)
 	@JOBS=$(or $(JOBS),3) FILE_SECONDS=1800 $(run_bats) tests/stress/pairs-*.bats
@@ -179,7 +183,7 @@ accept-faults_files   := partitions disks
 accept-mounts_files   := hosts writeback
 accept-history_files  := history
 accept-bucket_files   := bucket
-load_files            := bytes failures model ranks campaign pairs-% triples-%
+load_files            := bytes failures model ranks growth campaign pairs-% triples-%
 accept_files          := $(filter-out $(load_files) $(foreach part,$(filter accept-%,$(long_parts)),$($(part)_files)),\
     $(basename $(notdir $(wildcard tests/stress/*.bats))))
 .PHONY: accept accept-failover accept-faults accept-mounts accept-history accept-bucket accept-short soak hdfs power
@@ -367,11 +371,12 @@ clang-all: ## clang builds the programs without a warning
 scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
 lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
-	@flake8 $(call scripts,python3) tests/system/*.py tests/system/posix/*.py tests/external/gateway/*.py tests/external/engines/*.py tests/external/suites/*.py tests/bench/runner tests/s3/*.py tests/external/sdk/*.py tests/clouds/mocks tests/stress/campaign tests/support/tools/model
+	@flake8 $(call scripts,python3) tests/system/*.py tests/system/posix/*.py tests/external/gateway/*.py tests/external/engines/*.py tests/external/suites/*.py tests/bench/runner tests/s3/*.py tests/external/sdk/*.py tests/clouds/mocks tests/stress/campaign tests/stress/growth tests/support/tools/model
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/support/run-bats tests/lint/check-assertions \
 	    tests/support/affected tests/support/mutants/mutate tests/lint/check-text tests/lint/check-flags tests/lint/check-words packaging/site/gather tests/s3/*.py tests/s3/fault-proxy tests/s3/mock-s3 \
 	    tests/bench/runner $(filter tests/bench/%,$(call scripts,python3)) \
 	    tests/lint/check-links tests/lint/check-commands tests/external/gateway/gateway_client.py tests/external/gateway/cases tests/external/gateway/attached tests/external/gateway/differential
+	@MYPYPATH=tests/bench:tests/external/gateway mypy --strict --no-error-summary --cache-dir $(O)/lint/mypy --exclude sampler.py tests/stress/growth
 	@tests/lint/check-assertions
 
 lint-docs: $(O)/bin/cv $(O)/bin/cv-journal $(O)/bin/cv-master

@@ -8,7 +8,8 @@
  * without those; mute: without a report). Mount N is the host "crowd-N" and reads N MiB a second; FIRST is the lowest N. It checks in, and tells a new leader its
  * open file. On SIGUSR1 each gets the map of workers, and opens the files /dataset/0 to 9 one after the other; it keeps the last.
  * With -w they are workers, which register and send heartbeats. Each has blocks without end, and checks them at the pace of a real
- * worker. Each also checks the session of one local client.
+ * worker. Each also checks the session of one local client, lists the jobs and attachments, and polls for uploads, of which it takes none.
+ * With $CURVINE_KEY_FILE, all use that key. tests/stress/growth checks that they send all that real ones send.
  *
  * It prints "ready" when all have been served, "opened" after the dataset, and "back" when a new leader has served all.
  */
@@ -20,6 +21,7 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "auth/auth_ring.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/random.h"
@@ -27,6 +29,7 @@
 #include "report/reporter.h"
 #include "rpc/rpc_leader_call.h"
 #include "wire/lease.h"
+#include "wire/meta_flags.h"
 #include "wire/sweep.h"
 #include "wire/worker_map.h"
 
@@ -36,8 +39,16 @@
 #define BUSY_MS        100
 #define LOOK_MS        10
 #define SESSIONS_EVERY 4 /* heartbeats */
+#define POLLS_MAX      4 /* writable attachments */
 
-/* It has one call in flight, and next_step() chooses that. */
+struct poll {
+    struct rpc_call call;
+    uint32_t attachment; /* 0: none */
+    uint64_t responded_ns;
+    struct member *member;
+};
+
+/* Beside its polls, it has one call in flight. next_step() chooses that call. */
 struct member {
     struct rpc_leader *leader;
     struct rpc_call call;
@@ -51,7 +62,9 @@ struct member {
     unsigned files_left;
     uint32_t beats, pages, check_us; /* pages: granted, and not checked yet */
     uint64_t sent_ns;
-    bool sessions_due;
+    bool sessions_due, jobs_due, attachments_stale, audited, knows_root;
+    uint64_t attachments_version;
+    struct poll polls[POLLS_MAX];
     uint8_t digests[WORKER_MAP_DIGEST_BYTES];
 };
 
@@ -156,6 +169,41 @@ static void check_blocks(struct member *m)
     ask(m, MSG_blocks_check, &(struct msg_blocks_check){worker_id_of(m), wire_list_of(&blocks, SWEEP_PAGE_BLOCKS)});
 }
 
+static void poll_uploads(struct poll *p);
+
+/* After an error, the next heartbeat polls again. */
+static void on_poll(struct rpc_call *call, int result, const struct rpc_frame *f)
+{
+    struct poll *p = container_of(call, struct poll, call);
+    struct msg_writeback_take_response a;
+    if (result < 0 || msg_writeback_take_response_decode(f->body, f->header.body_len, &a) < 0)
+        return;
+    p->responded_ns = a.time_ns;
+    poll_uploads(p);
+}
+
+static void poll_uploads(struct poll *p)
+{
+    struct rpc_client *leader = p->attachment ? rpc_leader_client(p->member->leader) : NULL;
+    if (!leader || rpc_call_busy(&p->call))
+        return;
+    const struct msg_writeback_take m = {worker_id_of(p->member), p->attachment, .responded_ns = p->responded_ns};
+    p->call.done = on_poll;
+    rpc_client_call(leader, &p->call, MSG_writeback_take, msg_writeback_take_desc(), &m, UINT64_MAX);
+}
+
+static void take_attachments(struct member *m, const struct msg_worker_attachments_response *a)
+{
+    struct poll *p = m->polls;
+    m->attachments_version = a->attachments_version;
+    m->attachments_stale = false;
+    rec_for_each (attachment, one, &a->attachments)
+        if (one.flags & ATTACHMENT_WRITEBACK && p < m->polls + POLLS_MAX) {
+            p->member = m;
+            p++->attachment = one.attachment;
+        }
+}
+
 static void worker_step(struct member *m)
 {
     static struct buf dirs;
@@ -170,6 +218,7 @@ static void worker_step(struct member *m)
                                                   .dropped = m->dropped,
                                                   .checked = 1,
                                                   .wall_ns = clock_wall_ns(),
+                                                  .report = report_of(number_of(m)),
                                                   .sweep_request = m->pages ? SWEEP_NONE : SWEEP_ROUTINE,
                                                   .check_us = m->check_us});
     snprintf(address, sizeof(address), "127.1.%u.%u:1", number_of(m) / 250 % 250, number_of(m) % 250 + 1);
@@ -227,8 +276,16 @@ static void next_step(struct member *m)
                 .session = m->session, .listens = LISTENS_LEASES, .report = mute ? TEXT("") : report_of(number_of(m))});
     else if (!m->served)
         reassert(m);
+    else if (!are_workers && !m->knows_root)
+        ask(m, MSG_getattr, &(struct msg_getattr){{.session = m->session}, 1});
     else if (m->map_stale)
         ask(m, MSG_workers, &(struct msg_workers){.digests = {(char *)m->digests, m->mapped ? sizeof(m->digests) : 0}});
+    else if (m->attachments_stale)
+        ask(m, MSG_worker_attachments, &(struct msg_worker_attachments){0});
+    else if (are_workers && !m->audited)
+        ask(m, MSG_replica_list, &(struct msg_replica_list){worker_id_of(m)});
+    else if (m->jobs_due)
+        ask(m, MSG_job_list, &(struct msg_job_list){.active = 1});
     else if (m->pages)
         check_blocks(m);
     else if (m->sessions_due)
@@ -252,6 +309,7 @@ union answer {
     struct msg_session_renew_response renew;
     struct msg_reassert_response reassert;
     struct msg_workers_response map;
+    struct msg_getattr_response root;
     struct msg_lookup_response lookup;
     struct msg_open_response open;
     struct msg_check_in_response check_in;
@@ -259,6 +317,9 @@ union answer {
     struct msg_worker_heartbeat_response beat;
     struct msg_blocks_check_response blocks;
     struct msg_sessions_check_response sessions;
+    struct msg_worker_attachments_response attachments;
+    struct msg_replica_list_response replicas;
+    struct msg_job_list_response jobs;
 };
 
 static void beat_done(struct member *m)
@@ -289,6 +350,7 @@ static void take_answer(struct member *m, const union answer *a)
             memcpy(m->digests, a->map.digests.p, sizeof(m->digests));
         break;
     case MSG_lookup: *(m->dataset ? &m->next_inode : &m->dataset) = a->lookup.attr.inode; break;
+    case MSG_getattr: m->knows_root = true; break;
     case MSG_close: m->handle = 0; break;
     case MSG_open:
         m->handle = a->open.handle;
@@ -307,13 +369,20 @@ static void take_answer(struct member *m, const union answer *a)
         m->check_us = (uint32_t)((clock_ns() - m->sent_ns) / NS_PER_US) + 1;
         break;
     case MSG_sessions_check: m->sessions_due = false; break;
+    case MSG_worker_attachments: take_attachments(m, &a->attachments); break;
+    case MSG_replica_list: m->audited = true; break;
+    case MSG_job_list: m->jobs_due = false; break;
     default:
         beat_done(m);
         m->check_us = 0;
         m->pages += a->beat.paces_sweeps ? a->beat.sweep_pages : 1;
         m->sessions_due = m->beats++ % SESSIONS_EVERY == 0;
         m->map_stale |= !m->mapped || a->beat.map_version != m->map_version;
+        m->attachments_stale |= a->beat.attachments_version != m->attachments_version;
+        m->jobs_due = true;
         m->greeted = !a->beat.register_again;
+        for (struct poll *p = m->polls; p < m->polls + POLLS_MAX; p++)
+            poll_uploads(p);
         rec_for_each (worker_drop, d, &a->beat.drops)
             m->dropped = d.sequence;
     }
@@ -425,12 +494,14 @@ int main(int argc, char **argv)
     }
     if (argc - optind < 2 || !(count = (unsigned)strtoul(argv[optind + 1], NULL, 10)))
         errx(2, "usage: cv-crowd [-w] [-f FIRST] MASTERS COUNT [idle|mute]");
-    idle = argc - optind > 2;
-    mute = idle && strcmp(argv[optind + 2], "mute") == 0;
+    idle = are_workers || argc - optind > 2;
+    mute = argc - optind > 2 && strcmp(argv[optind + 2], "mute") == 0;
     if (getrlimit(RLIMIT_NOFILE, &files) == 0)
         setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
     if (!(members = calloc(count, sizeof(*members))) || loop_new(&(struct loop_options){.name = "crowd"}, &loop) < 0)
         errx(1, "out of memory");
+    if (getenv("CURVINE_KEY_FILE") && auth_process_open(&(struct auth_ring_options){0}) < 0)
+        return 1;
     signal(SIGPIPE, SIG_IGN);
     signal(SIGUSR1, want_dataset);
     start_members(argv[optind]);

@@ -14,6 +14,7 @@
  *
  * $RANKS ranks divide such an epoch among them, and the third number is their sum. They take turns. Each has a new handle and new
  * tickets, as the loaders of a job have for the files of a new shuffle. With TICKETS=ahead, a rank fills its next 512 tickets at once.
+ * With $RANK, only that one of them runs.
  */
 #include <err.h>
 #include <fcntl.h>
@@ -199,7 +200,8 @@ static void read_as_ranks(uint32_t ranks)
     const bool fills = strcmp(getenv("TICKETS") ?: "", "ahead") == 0;
     const uint64_t began_ns = clock_ns();
     uint64_t requests = 0;
-    for (uint64_t rank = 0; rank < ranks; rank++) {
+    const uint64_t first = strtoull(getenv("RANK") ?: "0", NULL, 10);
+    for (uint64_t rank = first; rank < (getenv("RANK") ? first + 1 : ranks); rank++) {
         const uint32_t last = (uint32_t)((rank + 1) * files / ranks);
         curvine_close(handles[rank % OPEN_RANKS]);
         open_handle();
