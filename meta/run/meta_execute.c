@@ -266,6 +266,15 @@ static int error_for_client(const struct meta_request *q, int r)
     return r == -CV_REPLAYS_AWAITED || (waits_for_store(r) && !(q->message.head.flags & OP_PATIENT)) ? -CV_BUSY : r;
 }
 
+/* The tree keeps only inodes and names. */
+static bool needs_rows_of_tree(const struct meta_request *q)
+{
+    for (uint32_t i = 0; i < q->need_count; i++)
+        if (q->needs[i].table == META_TABLE_inode || q->needs[i].table == META_TABLE_dentry)
+            return true;
+    return false;
+}
+
 /* Epochs and sweeps read each of millions of files once in a while. */
 static bool is_part_of_bulk_read(const struct meta_request *q)
 {
@@ -281,11 +290,12 @@ static bool is_part_of_bulk_read(const struct meta_request *q)
     }
 }
 
-/* In a full tree, such rows would only replace each other, and occupy the apply thread for each sample. A few requests still
+/* In a full tree, the rows of bulk reads would only replace each other, and occupy the apply thread for each sample. A few requests still
  * install theirs, so that directories and hot files get into memory. */
 static bool skips_install(const struct meta *m, const struct meta_request *q)
 {
-    return q->need_count && is_part_of_bulk_read(q) && tree_is_full(&m->tree) && hash_u64(q->as_of_ns) % INSTALLS_EVERY;
+    return !needs_rows_of_tree(q) ||
+           (is_part_of_bulk_read(q) && tree_is_full(&m->tree) && hash_u64(q->as_of_ns) % INSTALLS_EVERY);
 }
 
 /* --- entry points ------------------------------------------------------------------------------------------------------- */
