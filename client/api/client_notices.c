@@ -114,15 +114,17 @@ static void take_catalog_notice(struct curvine *cv, const struct rec_notice *n, 
         take_notice(cv, &inode, now);
 }
 
-/* Leased paths end with any ordinary notice. A change of a catalog's file sends one too if it outdates a path. */
 static void take_any_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
 {
+    /* The leader outdates leased paths with a notice about the root. */
+    if (n->kind == NOTICE_ALL || (n->kind == NOTICE_INODE && n->inode == CURVINE_ROOT))
+        cv->notices.last_notice_ns = now;
     switch (n->kind) {
     case NOTICE_CATALOG:
     case NOTICE_CATALOG_NAME: return take_catalog_notice(cv, n, now);
     case NOTICE_CATALOG_ATIMES: return client_local_open_atimes(cv, n);
     case NOTICE_CATALOG_RECALL: client_local_open_recall(cv, n); return acknowledge_later(&cv->notices, n->stamp, now);
-    default: cv->notices.last_notice_ns = now; return take_notice(cv, n, now);
+    default: return take_notice(cv, n, now);
     }
 }
 

@@ -542,7 +542,7 @@ void catalog_all_changed(struct leases *t, bool files)
     readable_clear(&t->readable);
 }
 
-/* After any ordinary notice, a client asks for the states of its tickets again. */
+/* After a notice about the root, a client requests the states of its tickets again. */
 void catalog_inode_changed(const struct run *u, struct leases *t, const struct lease_change *cause,
                            const struct meta_inode *i)
 {
