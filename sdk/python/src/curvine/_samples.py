@@ -182,8 +182,8 @@ class Reader:
         """Call it before a read by an object's identity. At an empty ticket, it fills those of the next objects."""
         files, history, index = self.files, self.files.fills, self.indexes[place]
         with self.lock:
-            ticket = files.ticket(self.tickets, index)
-            if ticket and files.sizes[index] and not any(ticket.file) and history.reads >= history.pause and index not in history.unfillable:
+            is_empty = bytes(self.tickets[index * TICKET_BYTES:(index + 1) * TICKET_BYTES]) == bytes(TICKET_BYTES)
+            if is_empty and files.sizes[index] and history.reads >= history.pause and index not in history.unfillable:
                 indexes = self._choose(place)
                 paths, samples = self._arguments(indexes, False, path_of)
                 handle.fill_tickets(paths, samples, self.tickets)
