@@ -187,7 +187,9 @@ class Reader:
                 indexes = self._choose(place)
                 paths, samples = self._arguments(indexes, False, path_of)
                 handle.fill_tickets(paths, samples, self.tickets)
+                pause = history.pause
                 history.note(indexes, samples[2::3])
+                history.pause = min(history.pause, 2 * pause + 16)  # the next few reads make the leader list their directories
             history.reads += 1
 
     def _fill(self, handle: native.Handle, place: int) -> None:
