@@ -37,7 +37,7 @@ def measure(activities: Sequence[Activity], dimensions: Sequence[str], small: Co
                         print(subject, f"{cost.seconds:.1f} s", cost.counts, dict(cost.operations), sep="\n    ", flush=True)
                     note(subject, check_limits(activity, step, size, SAMPLES, cost))
                     if small:
-                        note(subject, check_growth(activity, step, dimensions, size, small[activity.name, key, step], cost))
+                        note(subject, check_growth(activity, step, dimensions, size, SAMPLES, small[activity.name, key, step], cost))
     return costs
 
 

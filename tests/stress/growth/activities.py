@@ -29,7 +29,7 @@ class Activity(NamedTuple):
     keys: Sequence[str] = tuple(KEYS)
     is_quick: bool = False
     has_ranks: bool = False
-    looks_up_directories: bool = False  # each rank does so once, beside the requests for its samples
+    is_by_path: bool = False  # each rank looks each directory up once, and each sample that its catalog lacks
 
 
 def command(*words: str, then: Callable[[Site], None] = lambda site: None) -> Steps:
@@ -98,13 +98,11 @@ def failover(meter: Meter, key: str) -> Iterator[Cost]:
 
 
 def reading(name: str, reader: Callable[[Meter, str], readers.Epoch], first: float, later: float,
-            looks_up_directories: bool = False, is_quick: bool = False) -> Activity:
-    """first, later: the resolving requests for a sample in these epochs. A later epoch needs neither the apply thread nor the bucket."""
-    most = [{"resolving requests": first}, {"resolving requests": later, "the apply thread's requests": 0, "the bucket's requests": 0}]
-    # A lone rank soon has its catalog, while each of many needs a request for each sample.
-    grows = CONNECTS | {"ranks": ["the leader's requests", "resolving requests"]} if looks_up_directories else CONNECTS
-    return Activity(name, epochs(reader), ("first epoch", "later epoch"), grows, most, is_quick=is_quick, has_ranks=True,
-                    looks_up_directories=looks_up_directories)
+            is_by_path: bool = False, is_quick: bool = False, heads: int = 0) -> Activity:
+    """first, later: the resolving requests for a sample in these epochs. heads: the bucket's requests for one in a later epoch."""
+    most = [{"resolving requests": first}, {"resolving requests": later, "the apply thread's requests": 0, "the bucket's requests": heads}]
+    return Activity(name, epochs(reader), ("first epoch", "later epoch"), CONNECTS, most, is_quick=is_quick, has_ranks=True,
+                    is_by_path=is_by_path)
 
 
 # A rank or a command connects to each worker that it needs.
@@ -145,12 +143,13 @@ ACTIVITIES = [
     Activity("fs chown", command("fs chown -R 7:7 COPY")),
     Activity("fs rm", command("fs rm -r COPY COPY-put COPY-job")),
 
-    reading("mount", readers.mount, 1, 1, looks_up_directories=True),
+    reading("mount", readers.mount, 1, 1, is_by_path=True),
     # The first read of an object also makes the leader fetch and store its headers.
-    reading("gateway", readers.gateway, 4.2, 1, looks_up_directories=True),
-    reading("library", readers.library, 1, 1, looks_up_directories=True, is_quick=True),
+    reading("gateway", readers.gateway, 4.2, 1, is_by_path=True),
+    reading("library", readers.library, 1, 1, is_by_path=True, is_quick=True),
     reading("sampler", readers.sampler, 0.01, 0.01),
-    reading("URL sampler", readers.url_sampler, 0.01, 0.01),
+    # The connector lists the bucket, and checks each object there. The leader lists a directory only after some reads in it.
+    reading("URL sampler", readers.url_sampler, 3, 0.01, heads=1),
     Activity("a model", epochs(readers.model), ("first start", "later start"), EACH_READS_ALL, [{}, {}], has_ranks=True),
 
     Activity("idling", idle, keys=["full key"], is_quick=True),

@@ -41,6 +41,8 @@ ALLOWANCES = {
     "a client's memory": Allowance(12 * MIB),  # a short command may end before we see its peak
     "a client's descriptors": Allowance(50, 1),
 }
+# A lone rank soon has a catalog and needs no requests. Each of many ranks needs one for each sample.
+FOR_A_LOOKUP = {"the leader's requests": 1, "resolving requests": 1, "the leader's rows": 10, "the leader's bytes": 700}
 
 
 def allowance(name: str, activity: Activity, size: Size, cost: Cost) -> int:
@@ -54,7 +56,7 @@ def allowance(name: str, activity: Activity, size: Size, cost: Cost) -> int:
 def check_limits(activity: Activity, step: int, size: Size, samples: int, cost: Cost) -> Iterator[str]:
     """The allowances excuse periodic requests, so these have limits of their own. A worker may have been granted a page earlier."""
     limits = {name: most * samples + allowance(name, activity, size, cost) for name, most in activity.most[step].items()}
-    if activity.looks_up_directories and "resolving requests" in limits:
+    if activity.is_by_path and "resolving requests" in limits:
         limits["resolving requests"] += size.ranks * size.directories
     limits["pages of sweeps"] = SWEEP_PAGES_PER_S * (cost.seconds + 2)
     limits["periodic requests"] = PERIODIC_PER_S * (cost.seconds + 1) * (cost.members + size.ranks)
@@ -64,11 +66,13 @@ def check_limits(activity: Activity, step: int, size: Size, samples: int, cost: 
             yield f"{name}: {counts[name]}, but at most {limit:.0f} are allowed"
 
 
-def check_growth(activity: Activity, step: int, dimensions: Sequence[str], size: Size, small: Cost, large: Cost) -> Iterator[str]:
+def check_growth(activity: Activity, step: int, dimensions: Sequence[str], size: Size, samples: int, small: Cost, large: Cost) -> Iterator[str]:
     """size: of the large site."""
     known = KNOWN_FAULTS.get(activity.step_names[step] or activity.name, {})
     for name, count in large.counts.items():
         factor = TOLERANCE * 10 ** sum(name in [*activity.grows.get(dimension, ()), *known.get(dimension, ())] for dimension in dimensions)
         limit = factor * small.counts[name] + allowance(name, activity, size, large)
+        if activity.is_by_path and "ranks" in dimensions:
+            limit += FOR_A_LOOKUP.get(name, 0) * samples
         if count > limit:
             yield f"{name}: from {small.counts[name]} to {count}, but at most {limit} are allowed"
