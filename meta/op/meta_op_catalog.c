@@ -249,18 +249,15 @@ static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
 {
     struct catalog_path p; /* its steps are not cleared: a request has hundreds of short paths */
     uint8_t bytes[CATALOG_STATE_SIZE];
-    struct rec_catalog_path_state state = {index};
+    struct rec_catalog_path_state state = {index, key_of(bytes, sizeof(bytes))};
     p.refused = false;
     p.count = 0;
     int r = follow(u, use, &p) ?: read_object(u, p.steps[p.count - 1].directory, use.name, &state.object);
     if (r < 0)
         return r;
-    if (!u->q->message.catalog_renew.by_etag) {
-        const struct catalog_state s = catalog_grant_directory(u, &p);
-        catalog_state_encode(&s, bytes);
-        state.state = key_of(bytes, sizeof(bytes));
-        state.renew_ms = s.renew_ms;
-    }
+    const struct catalog_state s = catalog_grant_directory(u, &p);
+    catalog_state_encode(&s, bytes);
+    state.renew_ms = s.renew_ms;
     return rec_catalog_path_state_append(&u->q->data, &state);
 }
 
