@@ -43,6 +43,8 @@ ALLOWANCES = {
 }
 # A lone rank soon has a catalog and needs no requests. Each of many ranks needs one for each sample.
 FOR_A_LOOKUP = {"the leader's requests": 1, "resolving requests": 1, "the leader's rows": 10, "the leader's bytes": 700}
+# On a busy machine a worker may count as slow. Its samples then come from the next worker, which copies them.
+FOR_A_COPY = {"all workers' requests": 3, "all workers' bytes": 700}
 
 
 def allowance(name: str, activity: Activity, size: Size, cost: Cost) -> int:
@@ -74,5 +76,7 @@ def check_growth(activity: Activity, step: int, dimensions: Sequence[str], size:
         limit = factor * small.counts[name] + allowance(name, activity, size, large)
         if activity.is_by_path and "ranks" in dimensions:
             limit += FOR_A_LOOKUP.get(name, 0) * samples
+        if activity.has_ranks and "workers" in dimensions:
+            limit += FOR_A_COPY.get(name, 0) * samples
         if count > limit:
             yield f"{name}: from {small.counts[name]} to {count}, but at most {limit} are allowed"
