@@ -116,7 +116,7 @@ KNOWN_FAULTS = {
     # Workers do not know whose a pin is. So a team's pin counts the pins in all its known files.
     "pin": ON_THE_CACHE,
     # Each worker requests a directory's names for itself, to prefetch the files that it owns.
-    "first epoch": {"workers": ["the leader's rows", "the leader's bytes"]},
+    "first epoch": {"workers": ["the leader's rows", "the leader's bytes", *APPLY]},
 }
 
 ACTIVITIES = [

@@ -23,15 +23,16 @@ class Allowance(NamedTuple):
     for_poll: int = 0  # and for each poll for uploads
     for_worker: int = 0  # a worker checks each key's rights, and has a row in the map
     for_fetch: int = 0  # before the bucket, a worker queries the next ones in the block's order
+    for_directory: int = 0  # of a data set, which has to be listed
     for_slow_second: int = 0  # of each rank. On a busy machine its 8 open files get handles, and slow reads go to a second worker
 
 
 ALLOWANCES = {
-    "the leader's requests": Allowance(40, 40, for_worker=8, for_slow_second=16),
-    "resolving requests": Allowance(20, 25, for_slow_second=16),
+    "the leader's requests": Allowance(40, 40, for_worker=8, for_directory=5, for_slow_second=16),
+    "resolving requests": Allowance(20, 25, for_directory=5, for_slow_second=16),
     "the leader's rows": Allowance(2500, 200, 4, 1100),  # a page of the catalog or of rights may lie across two ranges of inodes
     "the leader's bytes": Allowance(50 * KIB, 15 * KIB, KIB, 16 * KIB, for_worker=30 * KIB),
-    "the apply thread's requests": Allowance(20, 4, for_page=1, for_poll=1, for_slow_second=16),
+    "the apply thread's requests": Allowance(20, 4, for_page=1, for_poll=1, for_directory=4, for_slow_second=16),
     "a worker's requests": Allowance(20),
     "a worker's bytes": Allowance(20 * KIB, 2 * KIB),
     "all workers' requests": Allowance(20, for_worker=6, for_fetch=7, for_slow_second=10),
@@ -52,7 +53,7 @@ def allowance(name: str, activity: Activity, size: Size, cost: Cost) -> int:
     return (row.fixed + row.for_rank * ranks + row.for_worker * size.workers + row.for_fetch * cost.counts["the bucket's requests"] +
             row.for_periodic * sum(operations[periodic] for periodic in PERIODIC) +
             row.for_page * operations["blocks_check"] + row.for_poll * operations["mirror_take"] +
-            int(row.for_slow_second * ranks * max(cost.seconds - 1, 0)))
+            row.for_directory * size.directories * activity.has_ranks + int(row.for_slow_second * ranks * max(cost.seconds - 1, 0)))
 
 
 def check_limits(activity: Activity, step: int, size: Size, samples: int, cost: Cost) -> Iterator[str]:
