@@ -21,7 +21,7 @@ class Allowance(NamedTuple):
     for_periodic: int = 0  # for each periodic request to the leader
     for_page: int = 0  # and further for each page of a sweep
     for_poll: int = 0  # and for each poll for uploads
-    for_worker: int = 0  # a worker checks each key's rights, and has a row in the map
+    for_worker: int = 0  # a worker checks each key's rights, has a row in the map, and takes a part of a copy
     for_fetch: int = 0  # before the bucket, a worker queries the next ones in the block's order
     for_directory: int = 0  # of a data set, which has to be listed
     for_slow_second: int = 0  # of each rank. On a busy machine its 8 open files get handles, and slow reads go to a second worker
@@ -35,7 +35,7 @@ ALLOWANCES = {
     "the apply thread's requests": Allowance(20, 4, for_page=1, for_poll=1, for_directory=4, for_slow_second=16),
     "a worker's requests": Allowance(20),
     "a worker's bytes": Allowance(20 * KIB, 2 * KIB),
-    "all workers' requests": Allowance(20, for_worker=6, for_fetch=7, for_slow_second=10),
+    "all workers' requests": Allowance(20, for_worker=40, for_fetch=7, for_slow_second=10),
     "all workers' bytes": Allowance(30 * KIB, 10 * KIB, for_fetch=1500, for_slow_second=2 * KIB),
     "the bucket's requests": Allowance(8, for_worker=2, for_slow_second=2),
     "the bucket's bytes": Allowance(200 * KIB),
@@ -71,7 +71,7 @@ def check_limits(activity: Activity, step: int, size: Size, samples: int, cost: 
 
 def check_growth(activity: Activity, step: int, dimensions: Sequence[str], size: Size, samples: int, small: Cost, large: Cost) -> Iterator[str]:
     """size: of the large site."""
-    known = KNOWN_FAULTS.get(activity.step_names[step] or activity.name, {})
+    known = {**KNOWN_FAULTS.get(activity.name, {}), **KNOWN_FAULTS.get(activity.step_names[step], {})}
     for name, count in large.counts.items():
         factor = TOLERANCE * 10 ** sum(name in [*activity.grows.get(dimension, ()), *known.get(dimension, ())] for dimension in dimensions)
         limit = factor * small.counts[name] + allowance(name, activity, size, large)
