@@ -177,6 +177,7 @@ union meta_response {
     struct msg_compare_response compare;
     struct msg_forget_scan_response forget_scan;
     struct msg_forget_response forget;
+    struct msg_held_directories_response held_directories;
     struct msg_object_response object;
     struct msg_fsck_scan_response fsck_scan;
     struct msg_getattr_response getattr;
@@ -269,10 +270,12 @@ struct meta_unlisted {
     bool known;         /* what is here is only old: it can be shown when the under file system does not answer */
     uint64_t serves_ns; /* how long the response serves later requests; 0: as long as oldest_ns is past */
     enum meta_sought sought;
-    bool in_tree;        /* as in meta_expiring */
-    struct text version; /* of the object at key, as in MSG origin; valid as long as key */
-    bool wants_listing;  /* it takes all names, unless they come too slowly: then `name` will do */
-    uint64_t question;   /* private: stands for the directory in meta_unlisted_requested() */
+    bool in_tree;          /* as in meta_expiring */
+    struct text version;   /* of the object at key, as in MSG origin; valid as long as key */
+    bool wants_listing;    /* it takes all names, unless they come too slowly: then `name` will do */
+    bool guess_lacks_name; /* a fresh listing that nobody had asked for did not have it */
+    struct text undated;   /* not empty: it takes no names, but the dates of these directories (undated_next()) */
+    uint64_t question;     /* private: stands for the directory in meta_unlisted_requested() */
 };
 
 /* What the store has said of the object at unlisted.key, for MSG object_describe and object_tag. The daemon owns the texts. */
@@ -410,6 +413,8 @@ void meta_unlisted_requested(struct meta_request *q);
 
 #define META_IMPORT_NAMES 1000u
 
+struct directory_date;
+
 struct meta_import_name {
     struct text name;
     struct text key;    /* what it is called there, within the key of its directory; empty: the same */
@@ -437,6 +442,9 @@ struct meta_import {
     bool complete;                        /* with these, all its names are here: `total`, which the listing had */
     uint64_t total;
     uint64_t took_ns; /* with complete: how long the listing took; 0: not known */
+    const struct directory_date
+        *date;         /* with complete, and in the sweep after it: what the listing has shown; may be NULL */
+    struct text dated; /* not empty: an array of struct dated_directory, and nothing else is imported */
 
     /* sweep: names after `after` (after_n 0: from the start). Did the listing have this one? Quick, and it may be called
      * more than once for a name, under the lock, on any thread. */
@@ -449,6 +457,9 @@ struct meta_import {
     bool compare_only;
     bool guess;   /* nobody has asked for this listing */
     bool forgets; /* sweep: the store still has the names. Directories and open files stay */
+
+    struct buf *
+        vacated; /* gets the inodes of directories that stay for mounts, which the caller then sweeps. NULL: none stays */
 
     uint32_t created, replaced, removed; /* results */
     bool more_here;                      /* with complete: names are here that the listing did not have: sweep */
@@ -564,6 +575,8 @@ void meta_catalog_tick(struct meta *m, uint64_t wall_ns);
 void meta_forget_tick(struct meta *m, uint64_t now_ns, uint64_t names_max, uint64_t period_ns);
 /* Should a worker send MSG forget_scan? [R] */
 bool meta_forget_is_due(const struct meta *m);
+/* For held_stamp of MSG session_renew_response. [R] */
+uint64_t meta_forget_held_stamp(const struct meta *m);
 
 /* We lead no longer: forget open handles and ids. Batches not committed stay until committed or undone. [W] */
 void meta_follow(struct meta *m);

@@ -43,10 +43,15 @@ uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size);
 /* expires_ns: of its entry. If the queue is full, the number is one that never finishes. */
 uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name, uint64_t expires_ns);
+/* Whether the mount is read-only: see cvfs_access_follow(). */
+uint64_t cvfs_forget_access(struct cvfs *fs);
 /* When the kernel's entry expires, if another host may have changed this name without the kernel's knowing. Otherwise a past time. */
 uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, struct text name);
 /* then(r) follows at that time. */
 void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(struct cvfs_request *r));
+
+/* Does the kernel have this directory in memory? It then also forgets the directory's attributes. */
+bool cvfs_forget_kernel_holds(struct cvfs *fs, uint64_t directory);
 
 /* The attributes of a directory, which is then uncached for a while (cvfs_notify.h). */
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory);

@@ -128,6 +128,7 @@ static int renew_session(struct net_request *q, uint64_t now)
     if (!meta_session_is_of(q->net->core->meta, m.session, master_peer_rights(rpc_peer_user(q->rpc->peer))))
         return -CV_SESSION_ENDED;
     master_sessions_note_contact(q->net->o->sessions, m.session, now);
+    q->held_stamp = meta_forget_held_stamp(q->net->core->meta);
     struct rpc_peer *peer = q->rpc->peer;
     q->holder = m.listens ? lease_line_renew(master_peer_line(rpc_peer_user(peer)), &q->net->post, peer, &m) : 0;
     if (q->holder && meta_session_is_silent(q->net->core->meta, m.session))
@@ -148,6 +149,14 @@ static void count_catalog_uses(struct net_request *q)
 static bool frees_names(const struct net_request *q)
 {
     return q->op == MASTER_OP_compare && q->base.meta.message.compare.flags & COMPARE_FORGET;
+}
+
+/* A removal needs a listing of its directory first. That listing may use the reserve of a full disk, because the removal frees space. */
+static bool may_list_into_reserve(const struct net_request *q)
+{
+    const bool removes = q->op == MASTER_OP_unlink || q->op == MASTER_OP_unlink_same || q->op == MASTER_OP_rmdir ||
+                         q->op == MASTER_OP_remove_check || q->op == MASTER_OP_remove_below;
+    return removes && !q->base.meta.unlisted.known && !q->net->core->disk_held;
 }
 
 /* [R] Returns its outcome. */
@@ -177,7 +186,7 @@ static int run_one(struct net_request *q, uint64_t now)
         return DELEGATED;
     if (r != -CV_NOT_LISTED)
         return FETCH;
-    if (!c->refuses_new || frees_names(q))
+    if (!c->refuses_new || frees_names(q) || may_list_into_reserve(q))
         return LIST;
     if (!q->base.meta.unlisted.known) /* names that come in take space, too */
         return -ENOSPC;
@@ -227,6 +236,9 @@ static void list_names(struct net_request *q, uint64_t now)
     if (q->requested++ == REQUESTED_MAX)
         return net_respond(q, -CV_BUSY, now);
     COUNT(n, unlisted, 1);
+    if (q->requested == 1 && q->base.meta.unlisted.known && (q->op == MASTER_OP_lookup || q->op == MASTER_OP_walk) &&
+        !(q->base.meta.message.head.flags & OP_FRESH))
+        master_ufs_count_expired(n->o->ufs, q->base.meta.unlisted.attachment);
     rpc_request_park(q->rpc);
     q->wait = master_import_wait_of(&q->base.meta, q->received_ns);
     q->wait.term = q->base.term;
