@@ -12,6 +12,7 @@ from .meter import PERIODIC, Cost
 KIB, MIB = 1 << 10, 1 << 20
 TOLERANCE = 2
 SWEEP_PAGES_PER_S = 32  # of all workers together
+FIRST_LOOKUPS = 8 * 6  # the 8 threads of a rank start together, and each walks the same path
 PERIODIC_PER_S = 12  # of one worker or client
 
 
@@ -60,7 +61,7 @@ def check_limits(activity: Activity, step: int, size: Size, samples: int, cost: 
     """The allowances excuse periodic requests, so these have limits of their own. A worker may have been granted a page earlier."""
     limits = {name: most * samples + allowance(name, activity, size, cost) for name, most in activity.most[step].items()}
     if activity.is_by_path and "resolving requests" in limits:
-        limits["resolving requests"] += size.ranks * size.directories
+        limits["resolving requests"] += size.ranks * (size.directories + FIRST_LOOKUPS)
     limits["pages of sweeps"] = SWEEP_PAGES_PER_S * (cost.seconds + 2)
     limits["periodic requests"] = PERIODIC_PER_S * (cost.seconds + 1) * (cost.members + size.ranks)
     counts = cost.counts | {"pages of sweeps": cost.operations["blocks_check"], "periodic requests": sum(cost.operations[name] for name in PERIODIC)}
