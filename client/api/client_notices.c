@@ -68,7 +68,6 @@ static void acknowledge_later(struct client_notices *s, uint64_t stamp, uint64_t
 static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
 {
     struct client_notices *s = &cv->notices;
-    s->last_notice_ns = now;
     if (n->kind == NOTICE_GIVE_BACK) {
         if (cv->delegation_ops)
             cv->delegation_ops->called(cv, n->inode);
@@ -117,6 +116,9 @@ static void take_catalog_notice(struct curvine *cv, const struct rec_notice *n, 
 
 static void take_any_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
 {
+    /* The leader outdates leased paths with a notice about the root. */
+    if (n->kind == NOTICE_ALL || (n->kind == NOTICE_INODE && n->inode == CURVINE_ROOT))
+        cv->notices.last_notice_ns = now;
     switch (n->kind) {
     case NOTICE_CATALOG:
     case NOTICE_CATALOG_NAME: return take_catalog_notice(cv, n, now);
