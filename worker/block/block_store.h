@@ -143,6 +143,7 @@ bool block_store_full(struct block_store *s);
 struct block_store_status {
     uint64_t capacity_bytes, used_bytes, reserved_bytes; /* used + reserved <= capacity, always */
     uint64_t left_bytes;                                 /* part of used: unlinked files whose descriptors are out */
+    uint64_t warm_bytes;                                 /* part of used: clean data that eviction takes last */
     uint64_t resident_blocks, resident_files, open_files, memory_bytes;
     uint64_t hits, misses, prepares; /* block_read_begin(): found, absent, not in memory */
     uint64_t filled_bytes, evicted_bytes, written_bytes, verified_bytes;
@@ -413,6 +414,7 @@ enum block_fill_flags {
     BLOCK_FILL_PINNED = 1,
     BLOCK_FILL_GROWN =
         2, /* after block_store_grow(): clients may still map the old end, so a failure punches nothing */
+    BLOCK_FILL_AHEAD = 4, /* the reader comes later, so eviction passes the block once */
 };
 
 /* Begin to fill chunks [first, first + count) of a block. Space for all of them is reserved, evicting if need be. The

@@ -304,6 +304,7 @@ void worker_volumes_status(struct worker_volumes *v, struct block_store_status *
         ret->used_bytes += s.used_bytes;
         ret->reserved_bytes += s.reserved_bytes;
         ret->left_bytes += s.left_bytes;
+        ret->warm_bytes += s.warm_bytes;
         ret->resident_blocks += s.resident_blocks;
         ret->resident_files += s.resident_files;
         ret->open_files += s.open_files;

@@ -292,6 +292,51 @@ TEST(pieces_of_one_pass_that_come_out_of_order_count_once)
     block_store_free(s);
 }
 
+TEST(the_status_counts_warm_bytes_until_they_are_cooled_or_removed)
+{
+    struct block_store *s = test_new(64 * MIB);
+    for (uint64_t inode = 1; inode <= 3; inode++) {
+        ck_ok(fill(s, key_of(inode, 0, 1), place_of(2 * MIB, 2 * MIB)));
+        for (int pass = 0; pass < (inode == 3 ? 1 : 2); pass++)
+            ck_ok(check(s, key_of(inode, 0, 1), 2 * MIB));
+    }
+    ck_assert_uint_eq(status_of(s).warm_bytes, 4 * MIB);
+    block_store_set_heat(s, 1, 0, BLOCK_HEAT_COOLER);
+    ck_assert_uint_eq(status_of(s).warm_bytes, 2 * MIB);
+    uint64_t freed;
+    ck_ok(block_store_evict(s, 6 * MIB, &freed));
+    ck_assert_uint_eq(status_of(s).warm_bytes, 0);
+    block_store_free(s);
+}
+
+/* The stale data has low inodes, and the hand has passed most of them when the prefetched data comes. */
+static void keeps_prefetched(bool packed)
+{
+    enum { STALE = SLOTS + SLOTS * 3 / 4, PREFETCHED = SLOTS / 2 };
+    const uint32_t length = packed ? BYTES - sizeof(struct block_entry_head) : BYTES;
+    const struct block_shape place = place_of(length, packed ? length : MIB);
+    struct block_store *s = store_of(SLOTS);
+    for (uint32_t i = 0; i < STALE; i++)
+        store_read(s, i < SLOTS ? 1000 + i : i, false);
+    for (uint32_t i = 0; i < PREFETCHED; i++) {
+        const struct block_key key = key_of(5001 + i, 0, 1);
+        ck_ok(fill_as(s, &key, &key, &place, 0, 1, length, BLOCK_FILL_AHEAD));
+    }
+    for (uint32_t i = 0; i < PREFETCHED; i++)
+        ck_ok(check(s, key_of(5001 + i, 0, 1), 64));
+    block_store_free(s);
+}
+
+TEST(prefetched_files_outlast_stale_ones)
+{
+    keeps_prefetched(false);
+}
+
+TEST(prefetched_segments_outlast_stale_files)
+{
+    keeps_prefetched(true);
+}
+
 TEST(a_scan_of_any_length_leaves_what_was_read_twice)
 {
     struct block_store *s = test_new(4 * MIB);

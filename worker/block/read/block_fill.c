@@ -100,6 +100,7 @@ static int begin_in_file(struct block_fill *f)
     if (r == 0) {
         b->filling |= f->mine;
         block_use_filled(s, b, f->mine);
+        b->prefetched |= f->ahead;
         f->fetched = min(b->base_length, b->length);
         f->length = b->length;
     }
@@ -186,6 +187,7 @@ static struct block_fill *fill_new(struct block_store *s, const struct block_key
     f->first = first;
     f->pinned = flags & BLOCK_FILL_PINNED;
     f->grown = flags & BLOCK_FILL_GROWN;
+    f->ahead = flags & BLOCK_FILL_AHEAD;
     f->written = flags & BLOCK_FILL_WRITTEN;
     return f;
 }
@@ -225,7 +227,7 @@ int block_fill_begin(struct block_store *s, const struct block_key *key, const s
     if (!place_ok(place) || key->version == 0 || first >= block_chunk_count(place->length) || count == 0)
         return -EINVAL;
     uint64_t chunks = bits_run(first, min(count, block_chunk_count(place->length) - first));
-    int r = block_fill_begin_chunks(s, key, place, chunks, flags & (BLOCK_FILL_PINNED | BLOCK_FILL_GROWN), ret);
+    int r = block_fill_begin_chunks(s, key, place, chunks, flags & ~BLOCK_FILL_WRITTEN, ret);
     if (r == 0)
         *ret_mine = (*ret)->mine;
     return r;
@@ -330,6 +332,7 @@ static void become_packed(struct block_fill *f, struct block_file *segment, cons
     b->damaged = b->doubt = b->written = b->open = 0;
     b->filling = f->mine = 0;
     block_use_filled(s, b, 1);
+    b->prefetched = f->ahead;
     block_attach(s, b, segment);
     s->clean_news++;
     s->stats.filled_bytes += f->place.length;

@@ -18,7 +18,7 @@ struct block_fill {
     uint32_t first;
     uint32_t doubts; /* of the file when it began: after one more, the chunks are verified before they are read */
     enum block_space_for space;
-    bool pinned, written, grown;
+    bool pinned, written, grown, ahead;
     void *packed;               /* length bytes */
     struct block_units units[]; /* of chunk first + i */
 };

@@ -48,22 +48,27 @@ static uint64_t staying_bytes(struct clearing *c, uint64_t *ret_warm)
     return pinned + *ret_warm;
 }
 
-/* The hand comes to the segment. Errors: -CV_BUSY it passes, because too much would be copied. */
+/* The hand comes to the segment. Errors: -CV_BUSY the hand passes, because too much would be copied or readers are expected. */
 static int meet_hand(struct clearing *c)
 {
     uint64_t warm;
+    bool prefetched = false;
     pthread_mutex_lock(&c->s->lock);
     list_for_each (e, &c->file->blocks) {
         struct block *b = list_entry(e, struct block, of_file);
         block_heat_cool_if_idle(&b->heat, &c->s->loop, block_use_time(c->s), b->used_stamp);
+        prefetched |= block_use_keeps_prefetched(c->s, b);
     }
     pthread_mutex_unlock(&c->s->lock);
-    bool passes = staying_bytes(c, &warm) > c->length / 4 * 3;
+    bool passes = staying_bytes(c, &warm) > c->length / 4 * 3 || prefetched;
     c->cools = block_cooling_pass(&c->s->cooling, warm);
     pthread_mutex_lock(&c->s->lock);
-    if (passes && c->cools)
-        list_for_each (e, &c->file->blocks)
-            block_cooling_apply(&c->s->loop, &list_entry(e, struct block, of_file)->heat, 1);
+    list_for_each (e, &c->file->blocks) {
+        struct block *b = list_entry(e, struct block, of_file);
+        if (passes && c->cools)
+            block_cooling_apply(&c->s->loop, &b->heat, 1);
+        block_count_warm(c->s, b);
+    }
     pthread_mutex_unlock(&c->s->lock);
     return passes ? -CV_BUSY : 0;
 }

@@ -221,6 +221,7 @@ static int drop_opened(struct block_store *s, struct block *b, uint64_t chunks, 
     if (punch_exported)
         block_trust_announce(s, b); /* as in block_drop_all() */
     leave_memory(b, chunks);
+    block_count_warm(s, b);
     if (last) {
         b->exists = b->epoch != 0;
         b->packed = b->unsaved = false;

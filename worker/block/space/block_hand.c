@@ -71,6 +71,7 @@ static uint64_t lower(struct block_store *s, struct pass *p, struct block *b, ui
     uint64_t cold = block_heat_cold(&b->heat, chunks), clean = block_clean_chunks(b);
     block_heat_pass(&b->heat, &s->cooling, &s->loop, block_use_time(s), b->used_stamp, chunks,
                     block_charge(b, clean & chunks & ~cold));
+    block_count_warm(s, b);
     p->lowered |= (clean & ~cold) != 0;
     p->in_use |= clean != 0;
     return cold;
@@ -168,8 +169,8 @@ static bool keeps(struct block_store *s, struct pass *p, uint64_t inode, uint32_
     if (!may_keep(p))
         return false;
     pthread_mutex_lock(&s->lock);
-    const struct block *b = block_find(s, inode, index);
-    const bool kept = b ? !b->loading && block_use_awaits_reader(s, b)
+    struct block *b = block_find(s, inode, index);
+    const bool kept = b ? !b->loading && (block_use_keeps_prefetched(s, b) || block_use_awaits_reader(s, b))
                         : evictable && block_use_keeps_old(s, row->file_id, row->length);
     pthread_mutex_unlock(&s->lock);
     p->lowered |= kept;

@@ -32,6 +32,14 @@ void block_note_checked(struct block *b, struct block_file *f)
         list_push_back(&f->trusted, &b->of_trusted);
 }
 
+void block_count_warm(struct block_store *s, struct block *b)
+{
+    const uint64_t chunks = b->file && !b->pinned && !block_dirty(b) ? b->present & b->heat.high : 0;
+    s->stats.warm_bytes -= b->warm_bytes;
+    b->warm_bytes = (uint32_t)min((uint64_t)__builtin_popcountll(chunks) * BLOCK_CHUNK_BYTES, (uint64_t)b->length);
+    s->stats.warm_bytes += b->warm_bytes;
+}
+
 void block_attach(struct block_store *s, struct block *b, struct block_file *f)
 {
     struct block_file *old = b->file;
@@ -44,6 +52,7 @@ void block_attach(struct block_store *s, struct block *b, struct block_file *f)
         list_push_back(&f->blocks, &b->of_file);
     }
     b->file = f;
+    block_count_warm(s, b);
     if (old) {
         b->in_file = 0;
         block_file_unhold_locked(s, old);

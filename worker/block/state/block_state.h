@@ -44,6 +44,7 @@ struct block {
     } passes[4];         /* of readers through chunks: block_use.c */
     uint32_t used_s;     /* when it was last fetched or read; 0: not since it is in memory */
     uint32_t used_stamp; /* the same, in units that the store had evicted */
+    uint32_t warm_bytes; /* its part of stats.warm_bytes */
     uint32_t refs, readers, writers;
     uint32_t calm;      /* looks for calm blocks (checksum_idle_blocks()) since the last write */
     uint16_t claimants; /* threads that wait in block_claim() */
@@ -54,6 +55,7 @@ struct block {
     bool watched;       /* has its writing row: may be written */
     bool cleaning;      /* a thread is in block_write_clean() */
     bool unread;        /* nobody has come since its last fill */
+    bool prefetched;    /* it was fetched ahead, and neither a reader nor the hand has come since */
     bool was_opened;    /* by a client of this host */
     bool recent;        /* used since unloading last looked */
     uint8_t page_shift; /* of its directory */
@@ -104,6 +106,9 @@ void block_unclaim(struct block_store *s, struct block *b);
 /* hold and claim in one, and back. Lock not held. */
 int block_take(struct block_store *s, uint64_t inode, uint32_t index, struct block **ret);
 void block_give_back(struct block_store *s, struct block *b);
+
+/* Call it after the heat of b has changed. block_attach() includes this. Lock held. */
+void block_count_warm(struct block_store *s, struct block *b);
 
 /* b may have verified chunks in f now. block_attach() includes this. Lock held. */
 void block_note_checked(struct block *b, struct block_file *f);

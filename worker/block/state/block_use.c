@@ -35,10 +35,11 @@ static uint64_t bytes_of(const struct block *b, uint64_t chunks)
 static void count(struct block_store *s, struct block *b, uint64_t chunks)
 {
     block_heat_read(&b->heat, chunks & b->present);
+    block_count_warm(s, b);
     sample(s, b, chunks & b->present);
     s->overflow.read_bytes += bytes_of(b, chunks & b->present);
     b->recent = true;
-    b->unread = false;
+    b->unread = b->prefetched = false;
     b->used_stamp = block_use_time(s).stamp;
     b->used_s = s->now_s;
     if (block_heat_hot(&b->heat) & chunks && list_empty(&b->of_hot))
@@ -145,6 +146,8 @@ static void warm_all(struct block_store *s)
     list_for_each (e, &s->lru) {
         struct block *b = list_entry(e, struct block, lru);
         block_heat_make_warm(&b->heat, b->loading ? 0 : b->present);
+        if (!b->loading)
+            block_count_warm(s, b);
     }
 }
 
@@ -174,6 +177,14 @@ bool block_use_awaits_reader(const struct block_store *s, const struct block *b)
 {
     return block_loop_is_on(&s->loop) && b->unread &&
            block_use_time(s).stamp - b->used_stamp < s->capacity / BLOCK_UNIT_BYTES * BLOCK_COLD_PERCENT / 100;
+}
+
+bool block_use_keeps_prefetched(struct block_store *s, struct block *b)
+{
+    const bool kept = b->prefetched && !block_loop_is_on(&s->loop);
+    b->prefetched = false;
+    s->cooling.cold += kept ? bytes_of(b, block_heat_cold(&b->heat, b->present)) : 0;
+    return kept;
 }
 
 /* ---- the hand, in a store that overflows ---- */
@@ -233,6 +244,8 @@ void block_store_set_heat(struct block_store *s, uint64_t inode, uint32_t index,
         block_heat_cool(&b->heat, b->present);
     else if (b && !b->loading)
         b->heat = (struct block_heat){.low = b->present, .high = b->present};
+    if (b && !b->loading)
+        block_count_warm(s, b);
     pthread_mutex_unlock(&s->lock);
 }
 

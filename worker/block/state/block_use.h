@@ -24,6 +24,9 @@ void block_use_evicted(struct block_store *s, const struct block *b, uint64_t ch
 /* These chunks are being fetched. */
 void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks);
 
+/* The hand comes to b. Returns whether b stays for one more round, in which the older cold data goes. evict_lock held too. */
+bool block_use_keeps_prefetched(struct block_store *s, struct block *b);
+
 /* In a loop the hand comes round so fast that it would take what was just fetched. Lock held. */
 bool block_use_awaits_reader(const struct block_store *s, const struct block *b);
 
