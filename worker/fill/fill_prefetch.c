@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Prefetching begins after programs have read 16 uncached files, or 16 MiB of whole files. For a reader in order it is
- * up to 64 files or 256 MiB ahead. The rest of a directory follows after a sixteenth of it, and at least three files,
+ * up to 128 files or 256 MiB ahead. The rest of a directory follows after a sixteenth of it, and at least three files,
  * were read.
  *
- * If the cache is more than 75 % full, unread guesses take at most a 64th of it. The rest of a file that is read out
- * of order is then guessed only if the file is at most a sixteenth of the cache.
+ * Eviction takes cold data first (block_evict.h), so guesses have space if the data in use fits into four fifths of what is
+ * empty or cold. The data in use is one directory, or all that were read out of order in the last minute, or the file whose
+ * rest a client guesses. The guesses of a larger set would displace each other. They go on only while a quarter of the cache is empty.
+ *
+ * Without space, readers in order get a 64th of the cache, and a client's file may have a sixteenth of it.
  */
 #include "worker/fill/fill_prefetch.h"
 
@@ -25,14 +28,14 @@
 #define FIRST_READS        16u               /* chunks of an attachment, before its first guess */
 #define MISSES_PER_REQUEST 16u               /* out of order, between two questions for a directory's next files */
 #define NEAR_FILES         4u                /* a reader in order may skip fewer */
-#define WINDOW_FILES       64u
-#define FLYING_MAX         64u
+#define WINDOW_FILES       128u
+#define FLYING_MAX         128u
 #define WINDOW_BYTES       (256u << 20) /* of a directory, and of all guesses in flight */
 #define DENSE_READS        3u
 #define DENSE_PART         16u
-#define SPACE_PERCENT      75u /* a fuller cache has no free room for guesses */
-#define UNREAD_PART        64u /* of such a cache may be unread guesses: far less than its cold part */
-#define FILE_PART          16u /* of such a cache may be a file whose rest is guessed */
+#define RESERVE_PERCENT    6u  /* of the cache: eviction keeps so much empty */
+#define UNREAD_PART        64u /* of any cache may be unread guesses: far less than its cold part */
+#define FILE_PART          16u /* of any cache may be a file whose rest is guessed */
 #define GUESS_NS           (120 * NS_PER_S)
 #define FORGET_NS          (60 * NS_PER_S)
 #define CALL_NS            (30 * NS_PER_S)
@@ -43,6 +46,8 @@ struct account {
     uint64_t used_ns, refused_ns;
     uint64_t credit_bytes, credit_files, unread_bytes;
     uint64_t reads, guesses, hits;
+    uint64_t minute,
+        set_bytes[2]; /* of the directories that were read out of order in this minute, and in the one before */
     struct earnings {
         uint64_t bytes, files;
     } pending;
@@ -55,9 +60,12 @@ struct directory {
     uint32_t attachment;
     uint64_t reads, entries; /* on this worker; in all */
     uint64_t offered, owned; /* files that the master has named; ours among them */
+    uint64_t owned_bytes;
+    uint64_t minute;         /* in which its account has last counted it; 0: never */
     uint32_t misses;         /* since the last question */
     uint32_t wanted, unread; /* of the window: files to be guessed; guessed */
     bool large;              /* its large files are read, too */
+    bool shuffled;           /* a reader has missed a file out of order */
     bool requesting, ended, wrapped;
     struct buf files; /* struct rec_sibling: ours of the last response */
     size_t next;      /* of these */
@@ -190,9 +198,20 @@ static uint32_t chunks_of(uint32_t bytes)
     return (bytes + BLOCK_CHUNK_BYTES - 1) / BLOCK_CHUNK_BYTES;
 }
 
-static bool has_free_space(const struct block_store_status *cache, uint64_t bytes)
+static bool has_empty_space(const struct block_store_status *cache, uint64_t bytes)
 {
-    return cache->used_bytes + cache->reserved_bytes + bytes < cache->capacity_bytes / 100 * SPACE_PERCENT;
+    return cache->used_bytes + cache->reserved_bytes + bytes < cache->capacity_bytes / 4 * 3;
+}
+
+/* Fills that are under way count as cold data. The free space leaves out volumes that take no writes, so the empty space may be more. */
+static uint64_t space_for_guesses(const struct fill_prefetch *p, struct block_store_status *ret_cache)
+{
+    struct worker_volumes *volumes = p->o.worker.core->volumes;
+    worker_volumes_status(volumes, ret_cache);
+    const uint64_t evictable = worker_volumes_free_space(volumes) + ret_cache->reserved_bytes;
+    const uint64_t empty = ret_cache->capacity_bytes - min(ret_cache->capacity_bytes, ret_cache->used_bytes);
+    const uint64_t space = max(evictable - min(evictable, ret_cache->warm_bytes), empty);
+    return (space - min(space, ret_cache->capacity_bytes / 100 * RESERVE_PERCENT)) / 5 * 4;
 }
 
 static void step_ended(struct fill_prefetch *p)
@@ -221,8 +240,10 @@ static int take_files(struct directory *d, const struct rpc_frame *f)
         return r;
     rec_for_each (sibling, file, &a.files) {
         d->offered++;
-        if (is_ours(d->prefetch, file.inode) && buf_append(&d->files, &file, sizeof(file)) == 0)
+        if (is_ours(d->prefetch, file.inode) && buf_append(&d->files, &file, sizeof(file)) == 0) {
             d->owned++;
+            d->owned_bytes += file.bytes;
+        }
     }
     d->entries = a.entries;
     d->ended = !a.last.n || !a.files.count;
@@ -336,15 +357,34 @@ static bool is_dense(const struct directory *d)
     return d->reads >= DENSE_READS && d->owned && d->reads * DENSE_PART * d->offered >= d->entries * d->owned;
 }
 
-/* Returns whether it still wants more. */
-static bool feed_directory(struct directory *d, const struct block_store_status *cache)
+/* Returns the size of the data in use, as far as this worker would guess it. */
+static uint64_t count_in_set(struct account *a, struct directory *d)
+{
+    const uint64_t minute = loop_now(d->prefetch->o.loop) / FORGET_NS + 1;
+    if (a->minute != minute) {
+        a->set_bytes[1] = a->minute + 1 == minute ? a->set_bytes[0] : 0;
+        a->set_bytes[0] = 0;
+        a->minute = minute;
+    }
+    const uint64_t bytes = d->offered ? d->owned_bytes / d->offered * d->entries : 0;
+    if (bytes && d->shuffled && d->minute != minute) {
+        a->set_bytes[0] += bytes;
+        d->minute = minute;
+    }
+    return max(bytes, max(a->set_bytes[0], a->set_bytes[1]));
+}
+
+/* Returns whether the directory still wants more. */
+static bool feed_directory(struct directory *d, const struct block_store_status *cache, uint64_t space)
 {
     struct fill_prefetch *p = d->prefetch;
     struct account *a = account_of(p, d->attachment);
+    const bool set_fits = count_in_set(a, d) <= space;
     while (!d->requesting && d->entries && d->used_ns + FORGET_NS > loop_now(p->o.loop)) {
         const struct rec_sibling *file = file_at(d, d->next);
         const uint64_t bytes = file ? file->bytes : 0;
-        const bool has_space = has_free_space(cache, p->flying_bytes + bytes), all = has_space && is_dense(d);
+        const bool has_space = set_fits || has_empty_space(cache, p->flying_bytes + bytes),
+                   all = has_space && is_dense(d);
         const bool fits = has_space || a->unread_bytes + bytes <= cache->capacity_bytes / UNREAD_PART;
         if (!all && !(fits && d->wanted && d->unread < WINDOW_FILES && d->unread * bytes < WINDOW_BYTES))
             return false;
@@ -372,8 +412,9 @@ static void feed(struct fill_prefetch *p)
     struct block_store_status cache;
     if (list_empty(&p->hungry) || p->flying == FLYING_MAX)
         return;
-    worker_volumes_status(p->o.worker.core->volumes, &cache);
-    while (!list_empty(&p->hungry) && !feed_directory(list_entry(p->hungry.next, struct directory, link), &cache))
+    const uint64_t space = space_for_guesses(p, &cache);
+    while (!list_empty(&p->hungry) &&
+           !feed_directory(list_entry(p->hungry.next, struct directory, link), &cache, space))
         list_remove(p->hungry.next);
 }
 
@@ -420,7 +461,9 @@ static void note_miss(struct fill_prefetch *p, const struct rec_block *b, uint64
         return;
     const bool trusted =
         a->hits >= FIRST_READS && 4 * a->hits >= 3 * a->guesses; /* then a new directory needs no proof */
-    if (skip_to(d, b->inode)) {
+    const bool in_order = skip_to(d, b->inode);
+    d->shuffled |= d->entries && !in_order;
+    if (in_order) {
         d->wanted = min(d->wanted + NEAR_FILES, WINDOW_FILES);
     } else if (d->entries ? ++d->misses >= MISSES_PER_REQUEST && !(is_dense(d) && !list_empty(&d->link))
                           : trusted || d->reads > 1) {
@@ -543,9 +586,9 @@ void fill_prefetch_used(struct fill_prefetch *p, const struct rec_block *b)
 bool fill_prefetch_admits(const struct fill_prefetch *p, const struct rec_block *b)
 {
     struct block_store_status cache;
-    worker_volumes_status(p->o.worker.core->volumes, &cache);
-    return has_free_space(&cache, min(b->file_bytes, (uint64_t)WINDOW_BYTES)) ||
-           b->file_bytes <= cache.capacity_bytes / FILE_PART;
+    const uint64_t space = space_for_guesses(p, &cache);
+    return b->file_bytes <= max(space, cache.capacity_bytes / FILE_PART) ||
+           has_empty_space(&cache, min(b->file_bytes, (uint64_t)WINDOW_BYTES));
 }
 
 /* A race only makes the count of used bytes inexact. */
