@@ -183,6 +183,18 @@ struct client_inode_ops {
     void (*release)(struct client_inode *in);         /* its last reference is gone */
 };
 
+/* Read-ahead, as far as all readers of a file share it: client_ahead.c. Atomic fields are for any thread. */
+struct client_ahead {
+    struct coverage coverage;
+    _Atomic bool footer_first;    /* the file's end was read before any stretch of data */
+    _Atomic uint64_t extra_bytes; /* by which windows are wider, because readers have waited for the store */
+    uint32_t misses;              /* reads that have had to wait */
+    uint32_t guess_calls;         /* on their way */
+    bool guess_refused;
+    uint64_t rest_earned;            /* bytes of the rest that may be guessed */
+    uint64_t rest_first, rest_bytes; /* that were guessed: from there, around the end */
+};
+
 struct client_inode {
     struct link link; /* key: its number */
     struct list of_all;
@@ -200,8 +212,7 @@ struct client_inode {
     uint64_t coherent_version; /* up to it, no cache of this host lacks what others wrote: see lock/client_lock.c */
 
     struct client_layout layout;
-    uint32_t guess_calls; /* client_ahead.c: on their way */
-    bool guess_refused;
+    struct client_ahead ahead;
     struct client_pending pending;
     struct client_writer *writer; /* private to write/ */
     struct client_overwrites overwrites;
@@ -230,11 +241,11 @@ struct curvine_file {
     _Atomic uint64_t ahead_due;       /* its share of the cache is full until it has read up to here */
     uint64_t reader_second;           /* in which it is counted: client_readers; 0: in none */
     struct served_runs runs;
-    struct coverage coverage;
     _Atomic bool ahead_posted; /* apart from the loop's flags, which gcc reads as one word */
     _Atomic bool random;       /* by advice: no read-ahead */
     _Atomic uint64_t jumps;
-    uint64_t rest_first, rest_bytes; /* that were guessed: from there, around the end */
+    _Atomic uint64_t first_bytes; /* of the first read after the last jump */
+    _Atomic uint64_t split_bytes; /* such a read of this size was only the start of a longer one; 0: not known */
     struct strides strides;
     uint64_t strides_end, strides_bytes;      /* they were guessed up to there; so much in all */
     uint8_t small_reads;                      /* that went by message: client_read.c */

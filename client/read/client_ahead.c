@@ -1,25 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Read-ahead. While a reader continues where it stopped, a window of data ahead of it is fetched. The window grows to
- * four times what was read in sequence, at most 128 MiB from a worker on this host (which keeps it on its disk) and 32
- * MiB from another one, or more with much memory. We keep that in memory, which all such readers share. What a reader's share does not hold, the owner is
- * asked to fetch. Any other read closes the window: then only what is asked for is fetched.
+ * four times what was read in sequence, at first up to 128 MiB from a worker on this host (which keeps the data on its disk)
+ * and 32 MiB from another one, or more with much memory. We keep the latter in memory, which all such readers share. The owner is
+ * asked to fetch what a reader's share does not hold. Any other read closes the window: then only the requested bytes are fetched.
  *
  *      began      next                  ahead
  *        | was read | readable, on its way |   not asked for yet
  *                   |<------- window ---------->|
  *
- * A worker on this host is asked by block_fill with BLOCK_AHEAD. Each call becomes one range request to the under file
- * system, of a sixteenth of the window and 1 to 4 MiB. So a reader has 16 to 32 ranges on their way from its first MiB
- * on, because one connection to an object store is slow, and larger ranges when it continues. While 32 ranges of
- * all readers are on their way, the next ones are a quarter of their window.
+ * A worker is asked by block_fill with BLOCK_AHEAD. Each call becomes one range request to the under file system, of a
+ * sixteenth of the window and 1 to 4 MiB, or 8 MiB in the widest windows. So a reader has at least 16 ranges on their way from its
+ * first MiB on, because one connection to an object store is slow. While 32 ranges of all readers are on their way, the next ones
+ * are a quarter of their window.
  *
- * A model is read in jumps, but leaves no gaps in the end; a scan of some columns does. So a reader that jumps gets the *rest* of its file,
- * up to eight times the longest stretch that it has read without a gap, once that is a 64th of the file.
+ * The limit of a file's windows and guesses follows the store and the readers. If a reader has waited while a range was fetched,
+ * the limit grows by that range, as in TCP's slow start. A range that took over 2 s has mostly queued, and lowers the limit. The worker's
+ * queue decides how many of the ranges run at once, as it does for cv load.
+ *
+ * A model is read in jumps, but leaves no gaps in the end; a scan of some columns does. All readers of a file count together here,
+ * because each rank may read only its part of a tensor. Once they have closed a gap, a reader that jumps gets the *rest* of the file:
+ *
+ *      32 times all that was read   if the longest stretch without a gap is a quarter of that, and a 256th of the file
+ *      8 times that stretch         otherwise, if the stretch is a 64th of the file
+ *
+ * Readers that begin at the footer get only the second, because they pick parts by an index (Parquet, ORC, zip).
  *
  * A scan of some columns repeats its jumps in each row group. It gets the next ranges of that pattern, at most as much as it has read.
  *
  * Both guesses need a file of 16 MiB or more. A pattern is followed up to 32 ranges ahead.
+ *
+ * The kernel splits a long read into requests of one size. After the first has ended, it sends the second and reads a third ahead.
+ * So if the last jump with a read of that size was continued, the chunks of all three are fetched at once.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -37,12 +49,24 @@
 #define RANGES       16 /* of a window */
 #define CROWD_CALLS  32u
 #define CROWD_RANGES 4
-#define RANGE_MAX    (4u << 20)
+#define RANGE_BYTES  (4u << 20)
+#define RANGE_WIDE   (8u << 20)
+#define WIDE_BYTES   (512u << 20) /* a window of this size has wide ranges */
+#define EXTRA_RATIO  7u           /* extra_bytes is at most so many times the first limit */
+#define CACHE_PART   8u           /* of a worker's cache may be one window */
+#define QUEUED_NS    (2 * NS_PER_S)
 #define JUMP_BYTES   (4u << 20)
+#define FOOTER_BYTES (64u << 10)
 #define REST_JUMPS   2u
 #define REST_PART    64u
 #define REST_RATIO   8u
-#define GUESS_CALLS  48u
+#define DENSE_PART   256u
+#define DENSE_RATIO  32u
+#define GUESS_CALLS  48u          /* without extra_bytes */
+#define SPLIT_LEAST  (128u << 10) /* of the kernel's requests: the size depends on its version and settings */
+#define SPLIT_MOST   (1u << 20)
+#define SPLIT_NONE   1u
+#define SPLIT_READS  3u
 #define STRIDE_BYTES (32u << 10) /* smaller reads are not followed */
 #define FILL_MS      30000
 #define OPEN_MS      5000
@@ -62,29 +86,48 @@ static void set(_Atomic uint64_t *p, uint64_t value)
 
 static uint64_t range_bytes(uint64_t window)
 {
-    return min(max(window / RANGES, (uint64_t)CLIENT_FILL_BYTES), (uint64_t)RANGE_MAX);
+    return window >= WIDE_BYTES ? RANGE_WIDE
+                                : min(max(window / RANGES, (uint64_t)CLIENT_FILL_BYTES), (uint64_t)RANGE_BYTES);
 }
 
-/* How many bytes of the rest it has earned. */
+/* How many bytes of the rest this reader may ask for. */
 static uint64_t rest_earned(const struct curvine_file *f)
 {
-    const uint64_t size = f->inode->layout.size, stretch = f->coverage.bytes;
-    const bool wants = f->coverage.closed_gap && get(&f->jumps) >= REST_JUMPS && !f->random;
-    return wants && stretch >= max(size / REST_PART, (uint64_t)JUMP_BYTES) ? min(stretch * REST_RATIO, size) : 0;
+    const struct client_ahead *a = &f->inode->ahead;
+    const uint64_t size = f->inode->layout.size, stretch = a->coverage.bytes, total = a->coverage.total;
+    if (!a->coverage.closed_gap || get(&f->jumps) < REST_JUMPS || f->random || stretch < JUMP_BYTES)
+        return 0;
+    if (!a->footer_first && stretch >= max(size / DENSE_PART, total / 4))
+        return min(total * DENSE_RATIO, size);
+    return stretch >= size / REST_PART ? min(stretch * REST_RATIO, size) : 0;
 }
 
 static void note_coverage(struct curvine_file *f, uint64_t offset, uint64_t end, bool jumps)
 {
+    struct client_ahead *a = &f->inode->ahead;
     const uint64_t size = f->inode->layout.size;
     if (size < PREFETCH_REST_BYTES)
         return;
     if (jumps && get(&f->jumps) < REST_JUMPS)
         f->jumps++;
-    if (coverage_add(&f->coverage, size, offset, end) && rest_earned(f))
+    if (end + FOOTER_BYTES > size && a->coverage.bytes < JUMP_BYTES)
+        a->footer_first = true;
+    if (coverage_add(&a->coverage, size, offset, end) && rest_earned(f))
         client_ahead_post(f);
-    if (end - offset >= STRIDE_BYTES && f->inode->layout.flags & LAYOUT_PREFETCH && !f->random &&
-        strides_add(&f->strides, offset, end))
+    if (end - offset < STRIDE_BYTES || !(f->inode->layout.flags & LAYOUT_PREFETCH) || f->random)
+        return;
+    if (strides_add(&f->strides, offset, end) || (f->strides.predicted && get(&f->earned) < JUMP_BYTES))
         client_ahead_post(f);
+}
+
+/* A read of so many bytes has jumped. A stretch that has reached the file's end says nothing about the size of reads. */
+static void note_split(struct curvine_file *f, uint64_t bytes)
+{
+    const uint64_t first = get(&f->first_bytes);
+    if (first >= max(get(&f->split_bytes), (uint64_t)SPLIT_LEAST) && first <= SPLIT_MOST &&
+        get(&f->next) < f->inode->layout.size)
+        set(&f->split_bytes, get(&f->earned) > first + first / 2 ? first : SPLIT_NONE);
+    set(&f->first_bytes, bytes);
 }
 
 /* Several threads may read one file: then began and next may belong to different ones. So only bytes that were read widen the window. */
@@ -95,6 +138,7 @@ bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end)
     client_report_served(f, offset, end);
     note_coverage(f, offset, end, !sequential || offset + JUMP_BYTES < next);
     if (!sequential || atomic_load_explicit(&f->random, memory_order_relaxed)) {
+        note_split(f, end - offset);
         set(&f->began, offset);
         set(&f->earned, end - offset);
         set(&f->next, end);
@@ -109,7 +153,8 @@ bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end)
     next = max(end, next);
     uint64_t read = min(earned - min(earned, skipped) + (end - offset), next - min(next, began));
     set(&f->earned, read);
-    uint64_t most = min(max(read * AHEAD_RATIO, (uint64_t)AHEAD_FIRST), bound(client_ahead_local));
+    uint64_t most = min(max(read * AHEAD_RATIO, (uint64_t)AHEAD_FIRST),
+                        bound(client_ahead_local) + get(&f->inode->ahead.extra_bytes));
     window = min(max(window * 2, (uint64_t)AHEAD_FIRST), most);
     set(&f->next, next);
     set(&f->window, window);
@@ -128,19 +173,25 @@ void client_ahead_post(struct curvine_file *f)
 struct ahead_call {
     struct client_local_call call;
     struct client_block *block;
-    uint64_t chunks;
+    uint64_t chunks, began_ns;
+    uint32_t misses; /* of the inode, when the call began */
     bool guess;
 };
+
+static void fetch_rest(struct client_inode *in);
 
 static void call_end(struct ahead_call *a)
 {
     struct client_block *b = a->block;
+    struct client_inode *in = b->inode;
     b->ahead_chunks &= ~a->chunks;
     b->ahead_calls--;
-    b->inode->cv->content->ahead_calls--;
-    b->inode->guess_calls -= a->guess;
+    in->cv->content->ahead_calls--;
+    in->ahead.guess_calls -= a->guess;
+    if (a->guess)
+        fetch_rest(in);
     free(a);
-    client_inode_unref(b->inode);
+    client_inode_unref(in);
 }
 
 /* Is what we have open of the block still what its layout says? */
@@ -167,13 +218,30 @@ static void on_opened(struct rpc_call *call, int result, const struct rpc_frame 
     call_end(a);
 }
 
+/* The worker's weight is the size of its cache in GiB. */
+static void adapt_limit(const struct ahead_call *a, int result, const struct rpc_frame *f)
+{
+    struct client_ahead *ahead = &a->block->inode->ahead;
+    struct msg_block_fill_response response;
+    const uint64_t first = bound(client_ahead_local), part = ((uint64_t)a->call.worker->weight << 30) / CACHE_PART;
+    uint64_t extra = get(&ahead->extra_bytes);
+    if (result < 0 || msg_block_fill_response_decode(f->body, f->header.body_len, &response) < 0)
+        extra /= 2;
+    else if (clock_ns() > a->began_ns + QUEUED_NS)
+        extra -= min(extra, response.filled);
+    else if (ahead->misses != a->misses)
+        extra += response.filled;
+    set(&ahead->extra_bytes, min(extra, min(first * EXTRA_RATIO, part - min(part, first))));
+}
+
 /* A block that a reader has open already is looked at again, so that it reads on without asking. */
 static void on_filled(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct ahead_call *a = container_of(call, struct ahead_call, call.rpc);
     struct client_block *b = a->block;
     client_report_filled(b->inode->cv, b->inode->inode, b->inode->layout.attachment, f);
-    b->inode->guess_refused |= a->guess && result < 0;
+    b->inode->ahead.guess_refused |= a->guess && result < 0;
+    adapt_limit(a, result, f);
     a->call.rpc.done = on_opened;
     if (result < 0 || b->busy || !is_requested(a) ||
         client_block_open(b, &a->call, clock_ns() + OPEN_MS * NS_PER_MS) < 0)
@@ -195,7 +263,12 @@ static bool request_chunks(struct client_inode *in, struct client_worker *w, uin
     struct ahead_call *a = b->ahead_calls < bound(client_ahead_calls) ? calloc(1, sizeof(*a)) : NULL;
     if (!a)
         return false;
-    *a = (struct ahead_call){.call.worker = w, .block = b, .chunks = chunks & ~there, .guess = guess};
+    *a = (struct ahead_call){.call.worker = w,
+                             .block = b,
+                             .chunks = chunks & ~there,
+                             .began_ns = clock_ns(),
+                             .misses = in->ahead.misses,
+                             .guess = guess};
     uint32_t from = (uint32_t)__builtin_ctzll(a->chunks), to = 64 - (uint32_t)__builtin_clzll(a->chunks);
     struct msg_block_fill m = {.first = from,
                                .count = to - from,
@@ -207,7 +280,7 @@ static bool request_chunks(struct client_inode *in, struct client_worker *w, uin
     b->ahead_chunks |= a->chunks;
     b->ahead_calls++;
     in->cv->content->ahead_calls++;
-    in->guess_calls += guess;
+    in->ahead.guess_calls += guess;
     client_inode_ref(in);
     a->call.rpc.done = on_filled;
     rpc_client_call(conn, &a->call.rpc, MSG_block_fill, msg_block_fill_desc(), &m, clock_ns() + FILL_MS * NS_PER_MS);
@@ -250,7 +323,8 @@ uint64_t client_ahead_share(struct curvine_file *f)
 /* Small ranges only serve to keep many connections busy. Each is a request that the store bills. */
 static uint64_t next_range_bytes(const struct curvine *cv, uint64_t window)
 {
-    return range_bytes(cv->content->ahead_calls >= CROWD_CALLS ? window * (RANGES / CROWD_RANGES) : window);
+    const bool is_crowded = cv->content->ahead_calls >= CROWD_CALLS && window < RANGES * RANGE_BYTES;
+    return range_bytes(is_crowded ? window * (RANGES / CROWD_RANGES) : window);
 }
 
 /* At a worker: the next range. Returns how far it got, 0: no further now. */
@@ -271,13 +345,17 @@ static uint64_t ahead_in_memory(struct client_inode *in, const struct client_seg
     return c ? min(s->n, c->offset + c->n - s->offset) : 0;
 }
 
-/* An object store is slow, so [from, end) is to be on its way though we have no memory for it. The window is shorter than on this host,
- * and has as many ranges. */
+static uint64_t window_at_owners(const struct curvine_file *f)
+{
+    return min(get(&f->window), remote_window(f->cv) + get(&f->inode->ahead.extra_bytes));
+}
+
+/* An object store is slow, so the owners fetch [from, end) though we have no memory for it. */
 static void ahead_at_owners(struct curvine_file *f, uint64_t from, uint64_t end)
 {
     struct client_inode *in = f->inode;
     uint64_t size = in->layout.size, owners[CLIENT_OWNERS_MAX];
-    uint64_t range = next_range_bytes(f->cv, min(get(&f->window), remote_window(f->cv)));
+    uint64_t range = next_range_bytes(f->cv, window_at_owners(f));
     for (uint64_t at = max(from, get(&f->ahead_of_owners)); at < end && (at + range <= end || end == size);) {
         if (in->layout.next_known && (at >> in->layout.shift) >= in->layout.known_end)
             return;
@@ -310,7 +388,7 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
             const uint64_t share = w ? 0 : client_ahead_share(f);
             if (!w && at >= from + share) {
                 set(&f->ahead_due, at - share + min(share / 4, (uint64_t)REFILL_BYTES));
-                return ahead_at_owners(f, at, min(end, from + remote_window(f->cv)));
+                return ahead_at_owners(f, at, min(end, from + window_at_owners(f)));
             }
             if (!w && client_copy_request(in, s.block, s.offset))
                 return; /* the next read goes on here */
@@ -323,31 +401,73 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
     }
 }
 
-/* ---- guesses: only reads drive them, so they end when the reader stops ---- */
+/* ---- guesses ---- */
 
-/* Returns how far it got from at, 0: no further now. */
-static uint64_t guess_range(struct client_inode *in, uint64_t at, uint64_t end)
+/* Asks the worker that would serve the read. Returns how far it got from at, 0: no further now. */
+static uint64_t request_range(struct client_inode *in, uint64_t at, uint64_t n, bool guess)
 {
     uint64_t owners[CLIENT_OWNERS_MAX];
-    if (in->guess_calls >= GUESS_CALLS || in->guess_refused || in->layout.next_known || !client_map_ready(in->cv))
+    if (in->layout.next_known || !client_map_ready(in->cv))
         return 0;
-    const struct client_seg s = client_plan(in, at, min((uint64_t)RANGE_MAX, end - at));
+    const struct client_seg s = client_plan(in, at, n);
     const bool clean = s.kind == SEG_MISS && !client_extent_find(in, s.block);
     struct client_worker *w = clean ? client_block_local(in, s.block) : NULL;
     if (clean && !w && client_block_owners(in, s.block, owners))
         w = client_worker_find(in->cv, owners[0]);
-    return w && w->up ? ahead_at_worker(in, w, &s, true) : s.n;
+    return w && w->up ? ahead_at_worker(in, w, &s, guess) : s.n;
 }
 
-static void fetch_rest(struct curvine_file *f)
+static uint64_t guess_range(struct client_inode *in, uint64_t at, uint64_t end)
+{
+    const uint64_t extra = get(&in->ahead.extra_bytes),
+                   range = range_bytes((uint64_t)GUESS_CALLS * RANGE_BYTES + extra);
+    if (in->ahead.guess_calls >= GUESS_CALLS + extra / RANGE_WIDE || in->ahead.guess_refused)
+        return 0;
+    return request_range(in, at, min(range, end - at), true);
+}
+
+/* Each call that ends starts the next ones, because the reader may be waiting somewhere else. */
+static void fetch_rest(struct client_inode *in)
+{
+    struct client_ahead *a = &in->ahead;
+    const uint64_t size = in->layout.size;
+    if (list_empty(&in->open_files) || in->cv->state == CLIENT_CLOSING)
+        return;
+    for (uint64_t n = 1; n && a->rest_bytes < min(a->rest_earned, size); a->rest_bytes += n)
+        n = guess_range(in, (a->rest_first + a->rest_bytes) % size, size);
+}
+
+static void earn_rest(struct curvine_file *f)
+{
+    struct client_ahead *a = &f->inode->ahead;
+    const uint64_t first = a->coverage.first;
+    if (!(f->inode->layout.flags & LAYOUT_PREFETCH))
+        return;
+    if (!a->rest_bytes) /* the other tensors of a layer lie on both sides */
+        a->rest_first = (first - min(first, a->coverage.bytes * REST_RATIO / 2)) / RANGE_BYTES * RANGE_BYTES;
+    a->rest_earned = max(a->rest_earned, rest_earned(f));
+    fetch_rest(f->inode);
+}
+
+/* At first only a request of the largest size counts as split. At a round offset, the program itself has probably chosen that size. */
+static bool is_split(const struct curvine_file *f)
+{
+    const uint64_t first = get(&f->first_bytes), split = get(&f->split_bytes);
+    return split ? first == split && split != SPLIT_NONE : first == SPLIT_MOST && get(&f->began) % SPLIT_MOST;
+}
+
+bool client_ahead_miss(struct curvine_file *f)
 {
     struct client_inode *in = f->inode;
-    const uint64_t size = in->layout.size, earned = in->layout.flags & LAYOUT_PREFETCH ? rest_earned(f) : 0;
-    const uint64_t first = f->coverage.first;
-    if (!f->rest_bytes) /* the other tensors of its layer lie on both sides */
-        f->rest_first = (first - min(first, earned / 2)) / RANGE_MAX * RANGE_MAX;
-    for (uint64_t n = 1; n && f->rest_bytes < earned; f->rest_bytes += n)
-        n = guess_range(in, (f->rest_first + f->rest_bytes) % size, size);
+    const uint64_t began = get(&f->began), first = get(&f->first_bytes);
+    const uint64_t end = min(began + SPLIT_READS * first, (uint64_t)in->layout.size);
+    in->ahead.misses++;
+    if (get(&f->window) || !is_split(f) || f->random || !(in->layout.flags & LAYOUT_PREFETCH))
+        return false;
+    uint64_t at = (began + first + CLIENT_FILL_BYTES - 1) / CLIENT_FILL_BYTES * CLIENT_FILL_BYTES;
+    for (uint64_t n = 1; n && at < end; at += n)
+        n = request_range(in, at, end - at, false);
+    return true;
 }
 
 static void fetch_strides(struct curvine_file *f)
@@ -373,7 +493,7 @@ void client_ahead_job(struct loop_job *job)
         return;
     client_ahead_run(f, f->next);
     fetch_strides(f);
-    fetch_rest(f);
+    earn_rest(f);
 }
 
 /* ---- advice ---------------------------------------------------------------------------------------------------------------- */
@@ -383,7 +503,7 @@ static struct client_block *fetch_range(struct client_inode *in, uint64_t from, 
 {
     for (uint64_t at = from, n = 1; at < end && n && client_layout_ready(in, (uint32_t)(at >> in->layout.shift));
          at += n) {
-        struct client_seg s = client_plan(in, at, min((uint64_t)RANGE_MAX, end - at));
+        struct client_seg s = client_plan(in, at, min((uint64_t)RANGE_BYTES, end - at));
         struct client_worker *w = s.kind == SEG_MISS ? client_block_local(in, s.block) : NULL;
         struct client_block *requested = !w && s.kind == SEG_MISS ? client_copy_request(in, s.block, s.offset) : NULL;
         if (requested)

@@ -230,7 +230,8 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
         client_io_wait(io, &whole->waiting, read_go);
         return true;
     }
-    io->jumped = f->began && f->earned <= JUMP_BYTES && s->n <= JUMP_BYTES;
+    const bool goes_on = !io->exact && client_ahead_miss(f);
+    io->jumped = f->began && f->earned <= JUMP_BYTES && s->n <= JUMP_BYTES && !goes_on;
     if (io->by_message && s->n <= JUMP_BYTES) {
         io->error = read_remote(io, s);
         return false;

@@ -175,6 +175,8 @@ void client_read(struct client_io *io);
 /* A read of [offset, end): any thread. Returns true when there is something to be fetched ahead: client_ahead_post(). */
 bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end);
 void client_ahead_post(struct curvine_file *f);
+/* On the loop: a read has to wait. Returns whether it is the start of a longer one, whose other chunks were requested. */
+bool client_ahead_miss(struct curvine_file *f);
 /* How far this reader may be ahead of itself in the chunk cache. It counts as one of those who share that from now on. */
 uint64_t client_ahead_share(struct curvine_file *f);
 void client_ahead_leave(struct curvine_file *f);

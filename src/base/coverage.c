@@ -34,6 +34,7 @@ bool coverage_add(struct coverage *c, uint64_t size, uint64_t offset, uint64_t e
         const uint64_t chosen = cell << shift | hash_u64(cell + 1) >> (64 - shift);
         if (offset <= chosen && chosen < end && !has(c, cell)) {
             c->cells[cell / 64] |= 1ull << cell % 64;
+            c->total += 1ull << shift;
             added = cell;
         }
     }
