@@ -71,3 +71,25 @@ worker_count() { # COUNTER
 worker_counts() { # COUNTER VALUE
     [ "$(worker_count "$1")" = "$2" ]
 }
+
+mounted() { # [OPTION...]
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    attach "$@"
+    mkdir -p m
+    c mount :/s m 3>&-
+    ls -R m >/dev/null
+}
+
+fetched_mib() {
+    [[ -s counted && -r far.log ]] || unreadable far.log || return
+    tail -n +$(($(<counted) + 1)) far.log | awk '$1 == "bytes" { sum += $2 } END { print int(sum / 1048576) }'
+}
+
+has_fetched() { # OPERATOR MIB
+    echo "$(fetched_mib) MiB, expected $*"
+    test "$(fetched_mib)" "$@"
+}
+
+read_whole() {
+    (cd m && xargs cat >/dev/null)
+}

@@ -5,28 +5,6 @@ load ../lib
 load ../s3
 load ../distant
 
-mounted() { # [OPTION...]
-    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
-    attach "$@"
-    mkdir -p m
-    c mount :/s m 3>&-
-    ls -R m >/dev/null
-}
-
-fetched_mib() {
-    [[ -s counted && -r far.log ]] || unreadable far.log || return
-    tail -n +$(($(<counted) + 1)) far.log | awk '$1 == "bytes" { sum += $2 } END { print int(sum / 1048576) }'
-}
-
-has_fetched() { # OPERATOR MIB
-    echo "$(fetched_mib) MiB, expected $*"
-    test "$(fetched_mib)" "$@"
-}
-
-read_whole() {
-    (cd m && xargs cat >/dev/null)
-}
-
 read_at() { # MIB... of the file set/d000/f0000
     python3 -c 'import os, sys; fd = os.open("m/set/d000/f0000", os.O_DIRECT); [os.pread(fd, 1 << 20, int(n) << 20) for n in sys.argv[1:]]' "$@"
 }
