@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from .bucket import KEY, SECRET, Bucket
-from .host import BIN, ROOT, TOOLS, at_end, await_port, free_port, metric, own_network, run, start, stop, until, words
+from .host import BIN, ROOT, TOOLS, at_end, await_port, free_port, metric, own_network, remove, run, start, stop, until, words
 
 JUICEFS = os.path.abspath(shutil.which(os.environ.get("JUICEFS", "juicefs")) or "/no/juicefs")
 OTHER_BIN = os.environ.get("CV_OTHER_BIN") and os.path.abspath(os.environ["CV_OTHER_BIN"])
@@ -139,6 +139,15 @@ class JuiceFS(Fuse):
         super().__init__("juicefs", JUICEFS, "mount", "--no-usage-report", url, Path("juicefs").resolve(), "--cache-dir", cache, *flags)
         self.data = cache
 
+    def again(self) -> "JuiceFS":
+        """A new mount with an empty cache. It ends with the caller's scope."""
+        if os.path.ismount(self.path):
+            run("umount", self.path)
+            stop(self.daemon)
+        remove(self.data)
+        self.mount()
+        return self
+
     def load(self, name: str) -> None:
         run(JUICEFS, "warmup", self.path / name)
 
@@ -153,6 +162,7 @@ def other_programs() -> Path:
 
 class Curvine(System):
     """A cluster of "cv local up FLAG...". Its daemons start behind the prefix `host`, and all its commands behind `network`."""
+    attachment = ":/b"
 
     def __init__(self, name: str = "curvine", *flags: object, host: Sequence[object] = (), network: Sequence[object] = ()) -> None:
         super().__init__(name)
@@ -184,12 +194,13 @@ class Curvine(System):
         run(self.programs / "cv-worker", "-c", config, "format", "--cluster", self.json("raft", "status")["cluster"])
         start(f"{self}.log", self.programs / "cv-worker", "-c", config, ready="registered with")
 
-    def attach(self, bucket: Bucket, *flags: object) -> "Curvine":
-        self("mount", "s3://bucket", ":/b", "--param", f"endpoint={bucket.endpoint}", *flags)
+    def attach(self, bucket: Bucket, *flags: object, at: str = ":/b") -> "Curvine":
+        self.attachment = at
+        self("mount", "s3://bucket", at, "--param", f"endpoint={bucket.endpoint}", *flags)
         return self
 
     def load(self, name: str) -> None:
-        self("load", "-r", f":/b/{name}")
+        self("load", "-r", f"{self.attachment}/{name}")
 
     def mount(self, source: str = ":/", *flags: object) -> "Curvine":
         self.source, self.flags, self.mount_port = source, flags, free_port()

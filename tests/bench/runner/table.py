@@ -9,6 +9,7 @@ from .host import machine_cpu_s, setting, stolen_s
 
 ROUNDS = setting("ROUNDS", 5)
 TITLES = {"curvine": "Curvine", "juicefs": "JuiceFS", "moosefs": "MooseFS", "hollow": "empty FUSE", "floor": "minimal server",
+          "empty": "empty cache", "load": "`cv load`",
           "disk": "the disk", "beside": "with a local worker", "async": "minimal, not blocking"}
 T = TypeVar("T")
 Figure = TypeVar("Figure", float, tuple[float, str])
