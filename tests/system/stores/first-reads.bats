@@ -10,7 +10,6 @@ FILE=m/set/d000/f0000
 
 teardown() {
     [ -z "${held:-}" ] || exec {held}<&-
-    rm -f shut
     cluster_stop
     end_started
 }
@@ -123,21 +122,16 @@ read_parts() { # KIB...
     has_fetched -le 1024
 }
 
-@test "the requests for a column that the kernel splits leave together, until a reader shows that it reads no more" {
-    local reader
-    far_start --gate GET shut
+@test "the first part of a column that the kernel splits fetches the others, until a reader shows that it reads no more" {
+    far_start
     objects set 1 1 $((96 << 20))
     mounted
-    head -c 1 $FILE >/dev/null
     count_anew
-    touch shut
-    read_parts 10700 71700 30700 3>&- &
-    reader=$!
-    until_ok 20 at_least 2 GET
-    rm shut
-    wait $reader
+    read_parts 10700 71700 30700
+    until_ok 20 has_fetched -ge 9 # the open's chunk, two for each read, and two more for the first
     cv local down --dir c 3>&-
-    at_most 4 GET
+    has_fetched -le 9
+    at_most 5 GET
 }
 
 @test "a reader that begins at the footer gets only eight times its longest stretch" {
