@@ -187,6 +187,7 @@ int bucket_open(struct ufs *u, const struct bucket_dialect *dialect, struct text
         return r;
     if (u->enforced & UFS_ENFORCES_PUT && (dialect->has_conditions || b->place.aws))
         u->abilities |= UFS_GUARDS_COPY;
+    b->no_tags |= b->place.aws; /* its HeadObject has x-amz-tagging-count */
     if (unique_names)
         u->abilities |= UFS_UNIQUE_NAMES;
     if (dialect->lists_metadata)

@@ -88,6 +88,7 @@ static void end(struct bucket_write *x, int result)
 static void call_reset(struct bucket_write *x, struct bucket_kind_row kind, void (*on_response)(struct bucket_job *))
 {
     call_fini(&x->call);
+    x->key_is_checked = false;
     x->call = (struct bucket_call){.kind = kind, .on_response = on_response, .release = release};
 }
 
@@ -434,7 +435,7 @@ static void attempt(struct bucket_job *j)
     bool server_decides =
         (creates || ((enforced & needed) && can_send_condition(x))) && j->http.result != -CV_UNREACHABLE;
     j->op->message[0] = '\0';
-    if (!x->w->expect || j->op->change->blind || server_decides || x->is_written)
+    if (!x->w->expect || j->op->change->blind || server_decides || x->is_written || x->key_is_checked)
         send_write(x);
     else
         head(x, false, on_stat_before);
@@ -552,10 +553,11 @@ static void on_previous_stat(struct bucket_job *j)
         x->w->from.key.n && strcmp(c->from_root, j->op->ufs->root) != 0 ? BUCKET_SAME_SERVICE : BUCKET_SAME_PLACE;
     if (!(copies || x->w->same_content) || !found_is(j, x->w->from.identity))
         bucket_headers_remove(&j->seen, BUCKET_MD5);
+    x->key_is_checked = x->origin == BUCKET_SAME_PLACE && strcmp(x->from_key, j->key) == 0 && found_is(j, x->w->expect);
     x->inherited = j->seen;
     j->seen = (struct bucket_headers){0};
-    if (!(copies && j->dialect->copies_tags) &&
-        (has_tags(x) || !bucket_of(j)->no_tags)) /* not every service counts them in a HEAD */
+    bucket_of(j)->no_tags |= has_tags(x); /* so this service counts them in a HEAD, which not every service does */
+    if (!(copies && j->dialect->copies_tags) && (has_tags(x) || !bucket_of(j)->no_tags))
         get_document(x, j->dialect->tags_query, on_tags);
     else
         get_acl(x);

@@ -36,6 +36,7 @@ struct bucket_write {
     char start[2];                  /* of the body */
     unsigned damaged, follow_ups;
     bool trims;
+    bool key_is_checked;  /* the last request was a HEAD of the key, and found the expected object */
     bool omits_condition; /* after a 501, which may have had another cause */
     int verdict;          /* the result, unless the last HEAD knows better */
 };

@@ -56,6 +56,18 @@ PROTECTED=('x-amz-server-side-encryption: aws:kms' 'x-amz-server-side-encryption
     has "no room for more metadata"
 }
 
+@test "tags that another program sets between two of our appends stay" {
+    s3_start data
+    attach --rw
+    for key in first second; do
+        echo 1 >m/$key
+        echo 2 >>m/$key
+        s3_curl "data/$key?tagging=" -X PUT --data-binary '<Tagging><TagSet><Tag><Key>a</Key><Value>blue</Value></Tag></TagSet></Tagging>'
+        echo 3 >>m/$key
+        s3_curl "data/$key?tagging=" | grep blue
+    done
+}
+
 @test "a copy to another service keeps headers and tags, and never decrypts without being told" {
     mock_start first
     samples
