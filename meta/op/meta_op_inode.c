@@ -157,10 +157,13 @@ static void set_times(struct run *u, const struct msg_setattr *msg, struct meta_
         i->mtime_ns = msg->valid & SETATTR_MTIME_NOW ? inode_time(u) : (int64_t)msg->mtime_ns;
 }
 
-/* enum writeback_change. A new owner may cost the set-id bits. */
-static uint32_t changes_of(uint32_t valid, const struct meta_inode *i, uint32_t old_mode)
+/* Returns enum writeback_change, or 0 if the request has only repeated the old values. A new owner may cost the set-id bits. */
+static uint32_t changes_of(uint32_t valid, const struct meta_inode *i, const struct meta_inode *old)
 {
-    return (valid & SETATTR_MODE || i->mode != old_mode ? WRITEBACK_SET_MODE : 0) |
+    if (i->mode == old->mode && i->uid == old->uid && i->gid == old->gid &&
+        (!(valid & SETATTR_MTIME) || i->mtime_ns == old->mtime_ns))
+        return 0;
+    return (valid & SETATTR_MODE || i->mode != old->mode ? WRITEBACK_SET_MODE : 0) |
            (valid & SETATTR_UID ? WRITEBACK_SET_UID : 0) | (valid & SETATTR_GID ? WRITEBACK_SET_GID : 0) |
            (valid & SETATTR_MTIME ? WRITEBACK_SET_TIME : 0);
 }
@@ -274,7 +277,7 @@ int op_setattr(struct run *u)
         r = r ? r : keep_inline(u, &truncation);
         if (r < 0)
             return r;
-        const uint32_t old_mode = i.mode;
+        const struct meta_inode old = i;
         if (v & SETATTR_SIZE)
             truncation_put(u, &i, &truncation, msg->handle);
         if (v & (SETATTR_UID | SETATTR_GID))
@@ -284,10 +287,13 @@ int op_setattr(struct run *u)
         if (v & SETATTR_FLAGS)
             i.flags = (i.flags & ~PROTECTIONS) | msg->flags;
         set_times(u, msg, &i);
-        if (v & (SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_FLAGS | SETATTR_MTIME) && i.attachment)
+        const uint32_t settable = SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_MTIME;
+        const uint32_t changes = v & settable ? changes_of(v, &i, &old) : 0;
+        const bool stays_local = v & settable && !writeback_is_on(u, i.attachment);
+        if ((changes || stays_local || v & SETATTR_FLAGS) && i.attachment)
             i.flags |= INODE_LOCAL_ATTRS;
-        if (v & (SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_MTIME))
-            writeback_attributes(u, &i, changes_of(v, &i, old_mode));
+        if (changes)
+            writeback_attributes(u, &i, changes);
         if (capability == 0 && !truncation.capability)
             put_no_capability(u, &i);
         i.ctime_ns = inode_time(u);

@@ -249,8 +249,10 @@ int op_setxattr(struct run *u)
     if (!has && i.xattr_name_bytes + msg->name.n + 1 > META_XATTR_MAX)
         return -ENOSPC;
     struct change change cleanup(change_fini) = {0};
-    r = object ? object_record_check(u, &i, msg->value)
-               : change_read(u, &i, msg->name, has ? &old : NULL, &msg->value, &change);
+    const bool is_same = has && !object && text_equal(old, msg->value);
+    r = object    ? object_record_check(u, &i, msg->value)
+        : is_same ? 0
+                  : change_read(u, &i, msg->name, has ? &old : NULL, &msg->value, &change);
     if (r < 0 || u->dry)
         return r;
     r = put_reserve(u, 4,
@@ -272,7 +274,8 @@ int op_setxattr(struct run *u)
         i.xattr_count += !has;
         i.xattr_name_bytes += has ? 0 : msg->name.n + 1;
         change_put(u, &i, &change);
-        writeback_attributes(u, &i, WRITEBACK_SET_XATTR);
+        if (!is_same)
+            writeback_attributes(u, &i, WRITEBACK_SET_XATTR);
     }
     put_inode(u, &i);
     put_op(u, REDO_setxattr, i.id, 0, msg->value.n);

@@ -23,7 +23,7 @@ SCHEDULE(the_commits_of_a_table_arrive_after_its_data_and_in_their_order)
     makes(w, "t/"), makes(w, "t/_delta_log/"), makes(w, "t/day/");
     saves(w, strcpy(promised.endless, "t/day/part"), 1);
     saves(w, "t/_delta_log/1.json", 0), saves(w, "t/_delta_log/2.json", 0), saves(w, "t/_delta_log/3.json", 0);
-    DO(w, setattr, .inode = find(w->names, "t/_delta_log/1.json")->inode, .valid = SETATTR_MODE, .mode = 0644);
+    DO(w, setattr, .inode = find(w->names, "t/_delta_log/1.json")->inode, .valid = SETATTR_MTIME, .mtime_ns = 1);
     run_for(w, 3);
     expect_reason(w, "t/_delta_log/1.json", REASON_ENTRY, "t/day/part");
     strcpy(promised.endless, "t/_delta_log/2.json");

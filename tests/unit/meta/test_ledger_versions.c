@@ -240,7 +240,8 @@ SCHEDULE(no_small_file_deletion_cut_or_flush_of_another_path_hurries_a_log)
 /* A new time makes a new entry, as the next line would. */
 static void touches(struct world *w, const char *key)
 {
-    DO(w, setattr, .inode = find(w->names, key)->inode, .valid = SETATTR_MODE, .mode = 0644);
+    static uint64_t mtime_ns; /* the old value would change nothing */
+    DO(w, setattr, .inode = find(w->names, key)->inode, .valid = SETATTR_MTIME, .mtime_ns = ++mtime_ns);
 }
 
 SCHEDULE(a_log_that_grows_after_a_cut_stops_no_further_cut)

@@ -141,7 +141,8 @@ STORY(what_has_arrived_is_not_repeated_while_the_file_stays_queued)
     set(w, "user.c");
     set(w, "user.d");
     expect_task(w, "-a+c+d");
-    set(w, "user.c");
+    DO(w, setxattr, .inode = file, .name = TEXT("user.c"), .value = TEXT("2"));
+    set(w, "user.d"); /* its old value */
     set(w, "user.e");
     rig_crash(&w->rig, w->rig.committed);
     end_task(w);
