@@ -68,6 +68,13 @@ static bool ends_without_leader(struct client_call *call)
     return client_local_open_take(call) || (call->request->op == CURVINE_OPEN && client_open_cache_take(call));
 }
 
+static void note_truncation(struct curvine_file *f, uint64_t size)
+{
+    client_finalize_change(f, false);
+    f->saves.truncated = true;
+    f->saves.may_be_mapped = (f->flags & O_ACCMODE) == O_RDWR && size > f->inode->layout.size;
+}
+
 static void on_submitted(struct loop_job *job)
 {
     struct client_call *call = container_of(job, struct client_call, job);
@@ -77,7 +84,7 @@ static void on_submitted(struct loop_job *job)
     if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_MTIME)
         client_gather_expect_close(client_inode_find(call->cv, call->request->inode));
     if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_SIZE && call->request->file)
-        client_finalize_change(call->request->file, false);
+        note_truncation(call->request->file, call->request->size);
     if (call->result < 0 || durable || client_attr_serve(call))
         client_call_finish(call, call->result);
     else if (!client_barrier_hold(call) && !client_finalize_holds(call) && !ends_without_leader(call))

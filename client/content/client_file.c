@@ -56,9 +56,9 @@ static void join(struct client_inode *in, struct curvine_file *f, struct curvine
         in->coherent_version = q->attr.version;
     f->handle = q->handle;
     client_state_open(f, layout);
-    f->saves.emptied = q->created || q->flags & O_TRUNC;
+    f->saves.truncated = q->created || q->flags & O_TRUNC;
     f->finalization.wanted = layout->attachment && (f->flags & O_ACCMODE) != O_RDONLY;
-    if (f->saves.emptied || call_of(q)->repeats_open)
+    if (f->saves.truncated || call_of(q)->repeats_open)
         client_finalize_change(f, false);
     list_push_back(&in->open_files, &f->link);
     if (!in->uid || (f->flags & O_ACCMODE) != O_RDONLY) {

@@ -28,10 +28,16 @@ bool client_finalize_is_requested(const struct curvine_request *q)
     }
 }
 
+bool client_finalize_is_last_close(const struct curvine_request *q)
+{
+    return q->op == CURVINE_FLUSH && q->flags == CLIENT_FLUSH_OF_LAST && !q->file->saves.may_be_mapped;
+}
+
 uint64_t client_finalize_begin(const struct curvine_request *q)
 {
     struct client_finalization *s = &q->file->finalization;
-    if (!client_finalize_is_requested(q) || (q->op == CURVINE_FLUSH ? s->last_write : s->changes) <= s->reported)
+    const bool needs_write = q->op == CURVINE_FLUSH && !client_finalize_is_last_close(q);
+    if (!client_finalize_is_requested(q) || (needs_write ? s->last_write : s->changes) <= s->reported)
         return 0;
     if (q->op == CURVINE_RELEASE && q->flags == CLIENT_RELEASE_UNAWAITED && !s->holds) {
         s->holds = true;

@@ -5,6 +5,7 @@
  *
  *      FLUSH     by the process that opened it, if it was written. Shells close a copy of the descriptor before they write.
  *                With --rw also by the last writer, and by an SDK, since that promises the bucket.
+ *                With --rw, the opener's last descriptor also seals a file that was only created or truncated.
  *      FSYNC     of a mapping that has outlived its descriptor, and with --fsync bucket
  *      RELEASE   also if it was only created or truncated
  *
@@ -36,6 +37,8 @@ struct client_finalize_order {
 void client_finalize_change(struct curvine_file *f, bool writes);
 /* Would this FLUSH, FSYNC or RELEASE seal a written file? */
 bool client_finalize_is_requested(const struct curvine_request *q);
+/* Is this a FLUSH that also seals a file which was only created or truncated? */
+bool client_finalize_is_last_close(const struct curvine_request *q);
 /* The last change that it seals; 0: none. Give that to client_finalize_finish() when the workers have all earlier writes. */
 uint64_t client_finalize_begin(const struct curvine_request *q);
 void client_finalize_finish(struct curvine_file *f, uint64_t change);

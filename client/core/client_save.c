@@ -60,6 +60,9 @@ static void on_response(struct client_master_call *call, int result);
 
 static void request_wait(struct saving *s, uint32_t flags)
 {
+    const struct curvine_request *q = s->request;
+    if (!changes_name(q) && !(q->op == CURVINE_RELEASE && q->flags))
+        flags |= WRITEBACK_REPORTS;
     const struct msg_writeback_wait m = {
         {.uid = geteuid(), .gid = getegid()}, s->inode, flags | WRITEBACK_PATIENT, s->hurried_ns, s->handle};
     s->requesting = true;
@@ -104,11 +107,12 @@ bool client_saves_note(struct client_saves *s, const struct curvine_request *q)
 {
     const enum curvine_op op = q->op;
     const bool commits = op == CURVINE_FSYNC && q->flags == CLIENT_FSYNC_OF_NFS;
-    bool closes = op == CURVINE_FLUSH ? s->written : (op == CURVINE_RELEASE || commits) && (s->written || s->emptied);
+    const bool is_last = op == CURVINE_RELEASE || commits || client_finalize_is_last_close(q);
+    bool closes = is_last ? s->written || s->truncated : op == CURVINE_FLUSH && s->written;
     closes = closes && client_finalize_is_requested(q);
     s->written |= op == CURVINE_WRITE || op == CURVINE_ALLOCATE;
     if (closes)
-        s->written = s->emptied = false;
+        s->written = s->truncated = false;
     return s->flags & ((op == CURVINE_FSYNC ? ATTR_FSYNC_SAVES : 0) | (closes ? ATTR_CLOSE_SAVES : 0));
 }
 

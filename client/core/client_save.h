@@ -11,8 +11,9 @@
 struct client_saves {
     uint32_t flags; /* ATTR_CLOSE_SAVES, ATTR_FSYNC_SAVES */
     bool written;   /* since it last waited */
-    bool
-        emptied; /* by its opening. Only the last close counts that: shells close a copy of the descriptor before they write */
+    /* Or created. Only the last close waits for that, because shells close a copy of the descriptor before they write. */
+    bool truncated;
+    bool may_be_mapped; /* a truncation has extended it, so a mapping may fill it after the last close */
 };
 
 /* An operation on the file begins. Returns whether it has to wait. */

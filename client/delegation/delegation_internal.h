@@ -45,6 +45,7 @@ struct delegation_node {
     struct delegation_block *blocks; /* from block 0 on, without gaps */
     uint32_t data_bytes;
     uint8_t block_count, block_shift;
+    uint8_t name_bytes;               /* of a directory */
     uint64_t open, writing, reported; /* a bit for each handle; told: it is in the log */
 };
 
@@ -61,7 +62,9 @@ struct delegation_tree {
     struct delegation_budget *budget; /* NULL: it lies below no quota */
     uint64_t used_ns;
     uint32_t attachment;
-    uint32_t entry; /* of change_log.roots */
+    uint32_t entry;        /* of change_log.roots */
+    uint32_t key_space;    /* as in changes_response */
+    uint32_t longest_path; /* no path below the root has more bytes */
     bool has_store;
     uint8_t
         replicas; /* of the workers in the terms, so many get a new block; 0: one, and the leader takes no stale marks */

@@ -9,7 +9,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "attachment/attachment_key.h"
 #include "client/delegation/delegation_internal.h"
+#include "wire/objects.h"
 
 #define PAGE_ENTRIES   1024u
 #define PAGE_BYTES     (256u << 10)
@@ -38,6 +40,29 @@ static int check_free(const struct delegation_run *u, const struct delegation_no
     struct delegation_name *e;
     int r = find(u, dir, name, W_OK, &e);
     return r == 0 ? -EEXIST : r == -ENOENT ? 0 : r;
+}
+
+/* Counts a '/' before each name below the tree's root. */
+static uint32_t path_bytes(const struct delegation_node *dir)
+{
+    uint32_t bytes = 0;
+    for (; dir->parent; dir = dir->parent)
+        bytes += 1 + dir->name_bytes;
+    return bytes;
+}
+
+/* Can the store surely hold this name in `dir`? Otherwise the leader decides. moved (may be NULL): the node that gets the name. */
+static bool admit_key(const struct delegation_node *dir, struct text name, const struct delegation_node *moved)
+{
+    struct delegation_tree *tree = dir->tree;
+    if (!tree->key_space)
+        return true;
+    const uint32_t bytes = path_bytes(dir) + 1 + name.n;
+    const uint32_t below = moved && moved->names ? tree->longest_path - path_bytes(moved) : 0;
+    if (bytes + below >= tree->key_space || !attachment_name_is_portable(name))
+        return false;
+    tree->longest_path = max(tree->longest_path, bytes + below);
+    return true;
 }
 
 /* ---- reading ---- */
@@ -97,6 +122,7 @@ static void attach(const struct delegation_run *u, struct delegation_node *dir, 
     if (S_ISDIR(n->attr.mode)) {
         dir->attr.nlink++;
         n->parent = dir;
+        n->name_bytes = (uint8_t)delegation_name_text(e).n;
     }
     n->attr.ctime_ns = u->time_ns;
     directory_changed(u, dir);
@@ -116,6 +142,7 @@ static struct rec_attr new_attr(const struct delegation_run *u, uint32_t mode, u
         .mtime_ns = u->time_ns,
         .btime_ns = u->time_ns,
         .version = 1,
+        .flags = dir->flags & ATTR_IN_BUCKET,
     };
 }
 
@@ -125,6 +152,8 @@ static int make(struct delegation_run *u, struct text name, uint32_t mode, struc
 {
     struct delegations *o = u->o;
     int r = mode & (S_ISUID | S_ISGID) ? DELEGATION_CANNOT : check_free(u, u->node, name);
+    if (r == 0 && !admit_key(u->node, name, NULL))
+        r = DELEGATION_CANNOT;
     if (r || (r = delegation_budget_check(u, (struct quota_headroom){1, 1})))
         return r;
     if (o->next_id == o->terms.ids_to)
@@ -283,7 +312,7 @@ int delegation_op_rename(struct delegation_run *u, const struct msg_rename *m)
     struct delegation_node *moved = old->node;
     if (other && m->flags)
         return -EEXIST;
-    if (!may_move(u, moved, to) || (other && other->node == moved))
+    if (!may_move(u, moved, to) || (other && other->node == moved) || !admit_key(to, m->new_name, moved))
         return DELEGATION_CANNOT;
     if (other && (r = prepare_removal(u, other->node, S_ISDIR(moved->attr.mode))))
         return r;

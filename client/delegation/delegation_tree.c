@@ -103,8 +103,11 @@ bool delegation_tree_new(struct delegations *o, const struct msg_changes_respons
         o->tree_count < CHANGE_LOG_ROOTS - 1 && (budget || !a->quota) ? malloc(sizeof(*t)) : NULL;
     if (!t)
         return false;
-    *t = (struct delegation_tree){
-        .used_ns = now_ns, .attachment = a->attachment, .has_store = a->has_store, .replicas = a->replicas};
+    *t = (struct delegation_tree){.used_ns = now_ns,
+                                  .attachment = a->attachment,
+                                  .has_store = a->has_store,
+                                  .key_space = a->key_space,
+                                  .replicas = a->replicas};
     list_init(&t->nodes);
     t->root = delegation_node_new(o, t, &a->claimed);
     if (!t->root) {

@@ -73,6 +73,7 @@ enum client_closer {
     CLIENT_RELEASE_UNAWAITED,
     CLIENT_RELEASE_UNFINISHED, /* the mount ends while a program writes the file */
     CLIENT_FSYNC_OF_NFS,       /* by an NFS server: it may stand for its client's close */
+    CLIENT_FLUSH_OF_LAST,      /* with --rw: the opener has written nothing, and closes its last descriptor */
 };
 
 /* Has anybody here asked for a lock on this inode since it is open? Only then can a close have locks to release. Any thread. */

@@ -2,7 +2,8 @@
 /*
  * Commits tell the master what was written. An inode has one write_commit in flight at a time, with its size, mtime and
  * the lengths of its blocks, or with the whole content when it is inline. A commit is caused by FLUSH, FSYNC or
- * RELEASE, by a truncation, or by the tick, a second after the first write.
+ * RELEASE, by a truncation, or by the tick, a second after the first write. The tick commits sooner if a file for a bucket has
+ * grown by a part, because the upload can then begin.
  *
  * "dirty_generation" counts writes. A commit carries the count at which it was made, so each waiting request knows when
  * all of its writes are committed.
@@ -309,8 +310,10 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
         .known_mtime_ns = in->layout.times.reported_mtime_ns,
         .ctime_ns = in->layout.times.ctime_ns,
         .failure = in->writer->failure,
+        .preallocated = in->writer->preallocated,
         .lengths = wire_list_of(&list, c->count),
     };
+    in->writer->committed_size = size;
     in->writer->base.last_sent_ns = c->mtime_ns = q.mtime_ns;
     if (!in->writer->base.first_sent_ns)
         in->writer->base.first_sent_ns = q.mtime_ns;

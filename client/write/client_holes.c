@@ -133,6 +133,7 @@ static void allocate_end(struct client_io *io)
     if (io->error == -CV_UNKNOWN_MESSAGE) /* a worker of an older version */
         io->error = -EOPNOTSUPP;
     if (!io->error) {
+        in->writer->preallocated |= grows(io) && io->end > in->layout.size;
         if (grows(io))
             client_size_grow(io, io->end);
         client_times_written(io); /* also where there was nothing to do, as on other file systems */

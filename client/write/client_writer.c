@@ -90,7 +90,7 @@ void client_error_reported(const struct curvine_request *q)
         return;
     w->error_reported |= f->errors_closed != w->error_count;
     f->errors_closed = w->error_count;
-    if (closer != CLIENT_FLUSH_BY_OPENER && closer != CLIENT_FLUSH_BY_WRITER)
+    if (closer != CLIENT_FLUSH_BY_OPENER && closer != CLIENT_FLUSH_BY_WRITER && closer != CLIENT_FLUSH_OF_LAST)
         f->errors_reported = w->error_count;
 }
 

@@ -123,6 +123,8 @@ struct client_writer {
     bool base_unreported; /* the leader may not have checked it: client_reopen_handle() */
     uint64_t base_handle; /* the one whose reassertion counts as that check */
     uint64_t commit_generation, dirty_since_ns;
+    uint64_t committed_size;        /* in the last commit that was sent */
+    bool preallocated;              /* fallocate has extended the file since it was opened for writing */
     struct curvine_file *finalizer; /* the commit in flight has its seal; may be NULL */
     bool loss_unreported;           /* a restored file may have to send COMMIT_LOST */
     uint64_t closed_handle;         /* by the commit in flight */

@@ -4,9 +4,11 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
+#include "attachment/early_upload.h"
 #include "base/error.h"
 #include "client/write/client_writer.h"
 #include "wire/delegation.h"
+#include "wire/objects.h"
 
 #define COMMIT_AFTER_MS 1000
 
@@ -60,8 +62,11 @@ void client_writer_open(struct client_inode *in, struct curvine_file *f, struct 
                         const struct rec_layout *layout, bool overtaken)
 {
     client_touch_earlier(in, layout);
-    if ((q->flags & O_ACCMODE) != O_RDONLY && !has_writer(in)) /* the master forgets them with the last writer */
-        client_extents_end_grants(in);
+    if ((q->flags & O_ACCMODE) != O_RDONLY && !has_writer(in)) {
+        client_extents_end_grants(in); /* the master forgets them with the last writer */
+        in->writer->committed_size = in->layout.size;
+        in->writer->preallocated = false;
+    }
     if (finds_unguarded_writes(in, q)) {
         in->writer->base_unreported = true;
         in->writer->base_handle = 0;
@@ -138,6 +143,14 @@ void client_writer_reopened(struct client_inode *in)
     client_inode_unref(in);
 }
 
+/* A worker can upload only the committed parts of an open file. */
+static bool has_new_part(const struct client_inode *in)
+{
+    if (in->layout.size < in->writer->committed_size + early_upload_start(0) || list_empty(&in->open_files))
+        return false;
+    return list_entry(in->open_files.next, struct curvine_file, link)->saves.flags & ATTR_IN_BUCKET;
+}
+
 void client_writer_tick(struct client_inode *in, uint64_t now)
 {
     client_gather_tick(in, now);
@@ -147,7 +160,7 @@ void client_writer_tick(struct client_inode *in, uint64_t now)
     if (in->writer->loss_unreported && (in->writer->loss_unreported = client_finalize_next(in) != NULL))
         client_commit_start(in, 0);
     if (client_inode_dirty(in) && !in->writer->full.spilling &&
-        now >= in->writer->dirty_since_ns + COMMIT_AFTER_MS * NS_PER_MS) {
+        (now >= in->writer->dirty_since_ns + COMMIT_AFTER_MS * NS_PER_MS || has_new_part(in))) {
         client_commit_start(in, 0);
         if (!in->writer->dirty_since_ns)
             in->writer->dirty_since_ns = now;

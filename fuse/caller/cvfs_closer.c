@@ -63,23 +63,51 @@ static bool is_descriptor_of(uint32_t thread, const char *number, uint64_t inode
     return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &about) == 0 && about.stx_ino == inode;
 }
 
-/* Python keeps a copy of the descriptor for each mapping. False if we cannot see the process. */
-static bool has_descriptor_at(uint32_t thread, uint64_t inode, uint64_t position)
+#define ANY_POSITION    UINT64_MAX
+#define GENERATIONS_MAX 3 /* of child processes that are searched for a descriptor */
+
+static uint64_t number_after(const char *text, const char *label, int base)
 {
-    char text[256], file[32], first_line[32];
+    const char *at = strstr(text, label);
+    return at ? strtoull(at + strlen(label), NULL, base) : 0;
+}
+
+/* Has the thread a descriptor that can write the file? Returns 1 or 0, or a negative errno if we cannot see the process. */
+static int has_descriptor(uint32_t thread, uint64_t inode, uint64_t position)
+{
+    char text[256], file[32];
     bool found = false;
-    snprintf(first_line, sizeof(first_line), "pos:\t%" PRIu64 "\n", position);
     snprintf(file, sizeof(file), "/proc/%u/fdinfo", thread);
     DIR *all = opendir(file);
     if (!all)
-        return false;
+        return -errno;
     for (const struct dirent *e; !found && (e = readdir(all));) {
         snprintf(file, sizeof(file), "fdinfo/%.16s", e->d_name);
-        found = strstr(read_about(thread, file, text, sizeof(text)), first_line) &&
-                is_descriptor_of(thread, e->d_name, inode);
+        read_about(thread, file, text, sizeof(text));
+        if ((number_after(text, "flags:", 8) & O_ACCMODE) == O_RDONLY ||
+            (position != ANY_POSITION && number_after(text, "pos:", 10) != position))
+            continue;
+        const uint64_t shown = number_after(text, "\nino:", 10);
+        found = shown ? shown == inode : is_descriptor_of(thread, e->d_name, inode);
     }
     closedir(all);
     return found;
+}
+
+/* A shell keeps a copy of the descriptor, and a launcher has given one to its child. True if we cannot tell. */
+static bool may_stay_open(uint32_t thread, uint64_t inode, unsigned generation)
+{
+    char children[1024], file[48];
+    const int r = has_descriptor(thread, inode, ANY_POSITION);
+    if (r != 0 || generation == GENERATIONS_MAX)
+        return r > 0 || (r < 0 && !generation);
+    snprintf(file, sizeof(file), "task/%u/children", thread);
+    read_about(thread, file, children, sizeof(children));
+    char *next = children;
+    for (uint32_t child; (child = (uint32_t)strtoul(next, &next, 10));)
+        if (may_stay_open(child, inode, generation + 1))
+            return true;
+    return false;
 }
 
 /* To stretch a file finishes it as little as a truncation does. But with --rw, the program's last close has to wait for the store. */
@@ -91,9 +119,12 @@ uint32_t cvfs_closer_flush(struct cvfs_closer *c, uint32_t thread, uint64_t inod
                                                                           : CLIENT_FLUSH_BY_OTHER;
     c->closed = true;
     const uint64_t size = atomic_exchange(&c->stretched_to, 0);
-    if (size && (!c->follows_writers || has_descriptor_at(thread, inode, size)))
+    if (size &&
+        (!c->follows_writers || has_descriptor(thread, inode, size) > 0)) /* Python keeps one for each mapping */
         return CLIENT_FLUSH_BY_OTHER;
     c->mapped = false;
+    if (c->follows_writers && c->truncated && !c->has_written && !may_stay_open(thread, inode, 0))
+        return CLIENT_FLUSH_OF_LAST;
     return CLIENT_FLUSH_BY_OPENER;
 }
 

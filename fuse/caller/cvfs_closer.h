@@ -17,6 +17,7 @@ struct cvfs_closer {
     _Atomic bool writer_is_other;
     _Atomic bool unflushed;
     _Atomic bool has_written;
+    _Atomic bool truncated;        /* or created, through this handle */
     _Atomic bool is_program;       /* its syncs do not come from an NFS server */
     _Atomic bool closed, mapped;   /* the opener has flushed; a mapping has written since the last seal */
     _Atomic uint64_t stretched_to; /* by its only write; else 0 */

@@ -127,7 +127,9 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, stru
     h->inode = r->q.attr.inode;
     h->flags = flags;
     h->truncator = flags & O_TRUNC && r->in->opcode == FUSE_OPEN ? truncator_of_open(r) : 0;
-    h->closer = (struct cvfs_closer){.opener = r->in->pid, .follows_writers = r->q.attr.flags & ATTR_CLOSE_SAVES};
+    h->closer = (struct cvfs_closer){.opener = r->in->pid,
+                                     .follows_writers = r->q.attr.flags & ATTR_CLOSE_SAVES,
+                                     .truncated = r->q.created || flags & O_TRUNC};
     h->read_only = r->q.attr.flags & CURVINE_READ_ONLY;
     error = cvfs_node_open(&fs->nodes, &r->q.attr, flags, &keep);
     if (error == 0 && fs->features & CVFS_PASSTHROUGH)

@@ -25,6 +25,8 @@ static struct curvine_file *file_of(struct cvfs_request *r, uint64_t number)
     if (h) {
         cvfs_node_returned(&r->fs->nodes, h->inode, atomic_exchange(&h->truncator, 0));
         cvfs_node_returned(&r->fs->nodes, h->inode, r->in->pid);
+        if (r->q.op == CURVINE_SETATTR && r->q.valid & CURVINE_SET_SIZE)
+            h->closer.truncated = true;
     }
     return h ? h->file : NULL;
 }

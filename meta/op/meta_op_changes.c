@@ -198,6 +198,7 @@ static void claim(struct changes_run *t)
     t->response.attachment = d.attachment;
     t->response.quota = quota_within(u, &d);
     t->response.has_store = has_ufs(u, d.attachment);
+    t->response.key_space = writeback_key_space(u, &d);
     t->response.replicas = replicas_are_tracked(u->m) ? (uint8_t)replicas_written(u->m, &d) : 0;
 }
 

@@ -559,7 +559,7 @@ static void commit_put(struct run *u, struct meta_inode *i, const struct msg_wri
     i->size = size;
     eviction_resized(u, i);
     writeback_written(u, i);
-    writeback_committed(u, i);
+    writeback_committed(u, i, msg->preallocated);
     writeback_unfinalize(u, i, msg->handle, overwrites);
     if (msg->failure)
         writeback_failed(u, i, msg->failure == COMMIT_FAILED);

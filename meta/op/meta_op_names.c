@@ -144,6 +144,8 @@ static int make(struct run *u, uint64_t parent, const struct new_node *n, enum r
     if (r < 0)
         return r;
     const bool staged = new_node_is_staged(u, &dir, n);
+    if (!staged && (r = writeback_check_name(u, &dir, n->name, n->mode)) < 0)
+        return r;
     struct new_node node = *n;
     if (kind == REDO_mkdir && u->q->message.head.flags & OP_AS_OBJECT && !staged && writeback_may_imply(u, &dir))
         node.prefix = n->name;
@@ -244,6 +246,8 @@ int op_link(struct run *u)
     if (i.nlink >= META_NLINK_MAX)
         return -EMLINK;
     if ((r = quota_check_link(u, &i, &dir)) < 0 || (r = quota_check_credit(u, &i, NULL)) < 0)
+        return r;
+    if ((r = writeback_check_name(u, &dir, msg->name, i.mode)) < 0)
         return r;
     if ((r = writeback_first_admit_name(u, &dir, msg->name)) < 0 || writeback_has_intent(&i))
         return r < 0 ? r : -CV_STORE_FIRST;

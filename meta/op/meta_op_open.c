@@ -221,6 +221,8 @@ int op_create(struct run *u)
         r = check_open(u, &i, msg->flags | O_CREAT);
     if (r == 0 && exists)
         r = read_opening(u, &i, msg->flags, &truncation, &a->layout);
+    if (r == 0 && !exists && msg->name.n)
+        r = writeback_check_name(u, &dir, msg->name, S_IFREG);
     uint64_t credit = 0;
     if (r == 0 && !exists)
         r = msg->name.n ? writeback_first_admit_name(u, &dir, msg->name) : read_credit(u, msg, &dir, &credit);

@@ -164,6 +164,12 @@ static int check_quotas(struct rename *n)
     return r == 0 && n->msg->flags & WHITEOUT ? quota_check_new(n->u, &n->parent) : r;
 }
 
+static int check_keys(struct rename *n)
+{
+    int r = writeback_check_move(n->u, &n->moved, n->new_parent, n->msg->new_name);
+    return r == 0 && n->exchange ? writeback_check_move(n->u, &n->other, &n->parent, n->msg->name) : r;
+}
+
 /* Under another parent, ufs_at must say all of the key. */
 static int pin_origins(struct rename *n)
 {
@@ -281,7 +287,7 @@ int op_rename(struct run *u)
     if (!same && r == 0)
         r = check_staging(&n);
     if (!same && r == 0)
-        r = check_quotas(&n);
+        r = check_quotas(&n) ?: check_keys(&n);
     if (!same && r == 0)
         r = pin_origins(&n);
     if (!same && r == 0 && writeback_goes_first(u, n.parent.attachment)) /* a bucket cannot exchange keys */

@@ -158,7 +158,7 @@ int op_trash_restore(struct run *u)
     if (r == 0)
         r = dir.attachment != i.attachment ? -EXDEV : S_ISDIR(i.mode) && dir.nlink >= META_NLINK_MAX ? -EMLINK : 0;
     if (r == 0)
-        r = quota_check_link(u, &i, &dir);
+        r = quota_check_link(u, &i, &dir) ?: writeback_check_name(u, &dir, msg->name, i.mode);
     if (r == 0)
         r = origin_pin(u, &i, key);
     if (r != 0 || u->dry)

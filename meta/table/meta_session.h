@@ -73,6 +73,7 @@ struct handle {
     uint32_t flags;                /* of open(2) */
     bool wrote;                    /* its session has changed the content while it was open */
     bool rewrites;                 /* it has emptied the file, and has not sealed it since */
+    bool preallocated;             /* its session has extended the file with fallocate (writeback_early.c) */
     bool joined;                   /* another session has written since emptied_ns */
     bool inherited;                /* an earlier leader opened it */
     uint64_t called_ns;            /* since then a truncation waits for it to yield; 0: none does */

@@ -18,10 +18,18 @@
 bool writeback_is_on(const struct run *u, uint32_t attachment);
 uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment); /* ATTR_CLOSE_SAVES, ATTR_FSYNC_SAVES */
 
+/* Can the store hold a new name (writeback_names.c)? `path` lies in `dir`. Errors: those of attachment_key_check() and of read_*. */
+int writeback_check_name(struct run *u, const struct meta_inode *dir, struct text path, uint32_t mode);
+/* The same for a new name of `i`, and for the names below it. */
+int writeback_check_move(struct run *u, const struct meta_inode *i, const struct meta_inode *dir, struct text name);
+/* How many bytes a key may have after that of this directory. 0: there is no limit, or it is not known. */
+uint32_t writeback_key_space(struct run *u, const struct meta_inode *dir);
+
 /* Call these before put_inode(i). They do nothing outside of such an attachment. */
 void writeback_made(struct run *u, struct meta_inode *i, struct text name);
-void writeback_written(struct run *u, struct meta_inode *i);   /* with its new size */
-void writeback_committed(struct run *u, struct meta_inode *i); /* after that, for a commit: a close may follow */
+void writeback_written(struct run *u, struct meta_inode *i); /* with its new size */
+void writeback_committed(struct run *u, struct meta_inode *i,
+                         bool preallocated); /* after that, for a commit: a close may follow */
 void writeback_failed(struct run *u, struct meta_inode *i, bool failed); /* after that: is a failed write not mended? */
 void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed); /* enum writeback_change */
 void writeback_emptied(struct run *u, struct meta_inode *dir); /* a name has left it, perhaps the last */

@@ -134,6 +134,8 @@ void writeback_written(struct run *u, struct meta_inode *i)
         return;
     const struct meta_inode before = *i;
     queue(u, i, 0);
+    if (is_cached(u, i->attachment)) /* no program has been told that this write has failed */
+        i->writeback_flags &= ~(uint32_t)MARK_CONFLICT_REPORTED;
     i->writeback_bytes = bytes_to_send(i);
     writeback_account(u, &before, i);
 }

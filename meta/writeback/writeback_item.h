@@ -14,6 +14,7 @@
  *      writeback_intent.c   begins and ends intents
  *      writeback_overwrite.c  a file inherits from the one that it has replaced
  *      writeback_finalize.c     which content is finished
+ *      writeback_names.c    refuses names that the store cannot hold
  *      writeback_hold.c     an upload sends one state of its file
  *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
  *      writeback_inbox.c    what operations tell the ledger
@@ -96,6 +97,8 @@ enum writeback_mark {
 };
 #define MARK_CHANGES_SHIFT 18
 #define MARK_DESCRIBED     (1u << 31) /* its record has changed since it was queued. Only from level 12 on */
+/* With --rw: a close or fsync has failed with the row's conflict (rw_conflict.c). No bit is free, and only rounds need this one. */
+#define MARK_CONFLICT_REPORTED MARK_CLASHES
 
 /* ledger_flags of an inode row */
 enum ledger_flag {

@@ -134,6 +134,8 @@ int attachment_writeback_set(struct attachment_writeback *m, struct text name, s
     const char *expected;
     if (value.n && value.n < sizeof(s))
         memcpy(s, value.p, value.n);
+    if (text_equal(name, TEXT("part_size")) && parse_size(s, &m->part_bytes) < 0)
+        m->part_bytes = 0;
     if (text_equal(name, TEXT("max_dirty")))
         expected = parse_size(s, &m->max_dirty_bytes) == 0 && m->max_dirty_bytes ? NULL : "a size such as 100GiB";
     else if (text_equal(name, TEXT("max_dirty_age")))

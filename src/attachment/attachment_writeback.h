@@ -8,6 +8,7 @@ struct attachment_writeback {
     uint64_t max_dirty_bytes, max_dirty_age_ms, fence_ms;
     bool last_wins, fsync_bucket, no_attributes;
     struct text markers; /* borrows the parameter's value */
+    uint64_t part_bytes; /* 0: the default. The store checks this parameter */
 };
 #define ATTACHMENT_WRITEBACK_DEFAULTS ((struct attachment_writeback){1ull << 40, 10 * 60 * 1000, 30 * 1000})
 

@@ -193,6 +193,11 @@ void ufs_write(struct ufs *u, struct ufs_op *op, const struct ufs_write *w, void
     parts_step(op->state);
 }
 
+const char *ufs_uri(const struct ufs *u)
+{
+    return u->uri;
+}
+
 unsigned ufs_abilities(const struct ufs *u)
 {
     const bool puts = u->enforced & UFS_ENFORCES_PUT && has_conditions(u);

@@ -174,6 +174,7 @@ enum ufs_ability {
     UFS_UNIQUE_NAMES = 1 << 30,   /* the user says that no object has the name of a directory */
 };
 unsigned ufs_abilities(const struct ufs *u);
+const char *ufs_uri(const struct ufs *u);
 /* Is the store known to judge this condition at COMPLETE? UFS_WRITE_PROBE finds out. */
 bool ufs_guards_parts(const struct ufs *u, const struct ufs_identity *expect);
 

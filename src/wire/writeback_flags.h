@@ -50,6 +50,7 @@ enum writeback_outcome {
 enum writeback_wait_flag {
     WRITEBACK_HURRY = 1,   /* with the first question: save it now, even if it is open or blocked */
     WRITEBACK_PATIENT = 2, /* the caller has a deadline, and would rather wait than hear of a transient failure */
+    WRITEBACK_REPORTS = 4, /* a program gets the error of this wait */
 };
 
 enum writeback_requester {

@@ -15,14 +15,13 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
-#include "base/utf8.h"
 #include "base/xattr_changes.h"
+#include "attachment/attachment_key.h"
 #include "attachment/object_record.h"
 #include "wire/objects.h"
 #include "worker/writeback/writeback_condition.h"
 #include "worker/writeback/writeback_lease.h"
 
-#define BUCKET_KEY_MAX    1024
 #define COPIED_PART_BYTES ((uint64_t)256 << 20)
 
 static struct ufs_identity identity_of(const struct rec_writeback_object *o)
@@ -543,13 +542,6 @@ static void stat_directory(struct task *t, struct ufs *u)
     ufs_stat(u, &t->op, text_of(t->key), on_directory_stat);
 }
 
-static bool is_utf8(const char *s)
-{
-    for (size_t n; *s && (n = utf8_length((const unsigned char *)s));)
-        s += n;
-    return !*s;
-}
-
 /* Only whole parts, and only while they have the size that they had at first. */
 static void begin_early(struct task *t, const struct ufs *u)
 {
@@ -645,7 +637,7 @@ static void begin(struct task *t, struct ufs *u)
 {
     bool bucket = !(ufs_abilities(u) & UFS_CAN_RENAME), deletes = t->what.step == WRITEBACK_DELETE;
     bool is_new = bucket && !t->what.expect.key.n, directory = S_ISDIR(t->what.mode);
-    int bad = !is_new ? 0 : strlen(t->key) > BUCKET_KEY_MAX ? -ENAMETOOLONG : is_utf8(t->key) ? 0 : -EILSEQ;
+    int bad = is_new ? attachment_key_check(text_of(ufs_uri(u)), t->what.key, directory) : 0;
     t->moves = !bucket && !directory && t->what.flags & WRITEBACK_MAY_MOVE &&
                !ufs_segment_bytes(t->what.previous.key, &t->previous) &&
                (is_renamed(t) || !(t->what.flags & WRITEBACK_OVERWRITE));
@@ -680,7 +672,7 @@ static void begin(struct task *t, struct ufs *u)
         return stat_key(t, u); /* the other steps leave no tag, and are simply repeated */
     t->in_op = false;
     if (bad)
-        give_up(t, bad, "a key of a bucket must be UTF-8, and 1024 bytes at most");
+        give_up(t, bad, attachment_key_problem((uint32_t)-bad));
     else
         proceed(t);
 }

@@ -215,11 +215,13 @@ static int finish(struct ledger *l, struct writeback_item *t)
 
 /* --- the turn ------------------------------------------------------------------------------------------------------- */
 
-/* A mount keeps its own directory for a second. Returns when to look again, or 0. */
-static uint64_t delegated_until(struct ledger *l, const struct meta_inode *i)
+/* A mount keeps its own directory for a second, unless a large file there can begin its upload. Returns when to look again, or 0. */
+static uint64_t delegated_until(struct ledger *l, const struct writeback_item *t)
 {
+    const struct meta_inode *i = &t->inode;
     const uint64_t now = l->u->now_ns, until_ns = i->writeback_since_ns + WRITEBACK_DELAY_NS;
-    if (now < until_ns && delegation_may_exist(l->u, i) && !(i->writeback_flags & (MARK_URGENT | MARK_FULL)))
+    if (now < until_ns && delegation_may_exist(l->u, i) && !(i->writeback_flags & (MARK_URGENT | MARK_FULL)) &&
+        !writeback_early_is_suited(l->u, i))
         return until_ns;
     int r = delegation_check(l->u, i);
     return r == -CV_OWNED || !ledger_ok(l, r) ? max(now + GIVE_BACK_NS, ledger_recheck_ns(l, until_ns)) : 0;
@@ -232,7 +234,7 @@ int ledger_advance_inode(struct ledger *l, uint64_t inode)
         return l->error; /* another turn has dealt with it */
     struct ledger_entry *e = ledger_item_entry(l, t);
     const struct meta_writeback_row *row = &t->row;
-    const uint64_t delegated_ns = row->step ? 0 : delegated_until(l, &t->inode);
+    const uint64_t delegated_ns = row->step ? 0 : delegated_until(l, t);
     if (delegated_ns)
         return recheck(l, t, delegated_ns);
     if (row->error && (row->error == CV_WRITE_FAILED || !row->attempts)) /* the turn shows whether that still holds */

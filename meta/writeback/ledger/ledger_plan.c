@@ -24,6 +24,7 @@
  *   in K3.
  * The leader cancels an upload when no entry wants its inode at that key any more.
  */
+#include "attachment/attachment_key.h"
 #include "meta/lease/meta_pause.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 #include "meta/writeback/writeback_overwrite.h"
@@ -464,6 +465,24 @@ static int choose_move(struct visit n, struct ledger_step *s)
     return GOES_ON;
 }
 
+static int check_key(const struct writeback_item *t, const struct ledger_entry *e, const struct ledger_key *k)
+{
+    if (e->row.flags & ENTRY_TOO_LONG)
+        return -ENAMETOOLONG;
+    return k->row.has_object ? 0 : attachment_key_check(t->attachment->attachment.uri, k->key, k->directory);
+}
+
+/* W5. No retry can help a key that the store cannot hold, so deletions do not wait for it. A marker still protects the older checkpoint. */
+static int block_key(struct visit n, int error)
+{
+    if (n.e->row.kind != KIND_MARKER) {
+        n.e->row.kind = KIND_SPARSE;
+        n.e->row.order_ns = LEDGER_PASSABLE;
+    }
+    ledger_stall(n.e);
+    return ledger_block(n.l, n.t, (uint32_t)-error);
+}
+
 int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledger_entry *e)
 {
     const struct visit n = {l, e, t};
@@ -477,10 +496,9 @@ int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledg
     e->row.reason = 0;
     if (!ledger_has_failed(t))
         e->row.flags &= ~(uint32_t)ENTRY_IDLE;
-    if (e->row.flags & ENTRY_TOO_LONG) {
-        ledger_stall(e);
-        return ledger_block(l, t, ENAMETOOLONG);
-    }
+    const int key_error = check_key(t, e, k);
+    if (key_error)
+        return block_key(n, key_error);
     if (due > now) /* a flush or a cut makes it due at once */
         return postpone(n, REASON_DELAY,
                         min(due == UINT64_MAX ? ledger_recheck_ns(l, e->row.first_ns) : due, now + WRITEBACK_DELAY_NS));

@@ -71,7 +71,8 @@ enum ledger_entry_flag {
     ENTRY_TEMP_PREFIX = 8192, /* a stalled rename that stands for a temporary prefix: ledger_temp_prefix.c */
 };
 
-#define LEDGER_PASSABLE   1u         /* the order_ns of a log or a temporary prefix: deletions do not wait for it */
+#define LEDGER_PASSABLE                                                                                                \
+    1u /* the order_ns of a log, a temporary prefix or an impossible key: deletions do not wait for it */
 #define LEDGER_LOG_BYTES  (1u << 20) /* a smaller file costs little to send again */
 #define LEDGER_CLOSED_MAX 16u        /* generations */
 #define LEDGER_DEPTH_MAX  56u        /* deeper directories count as one, which only adds waits */

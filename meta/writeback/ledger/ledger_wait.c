@@ -17,7 +17,7 @@
  * - W5. A deletion waits for the deletions of the markers whose scope has its key. It also waits for all writes of the attachment except logs,
  *   because any of them may be its replacement. So one refused file stops all later deletions. A sparse file or a failed rename stops a
  *   deletion in only two cases. Either it is the new name of the deleted file, or it lies in or below the nearest directory above the deleted
- *   key that the user has not removed.
+ *   key that the user has not removed. A file whose key the store cannot hold stops a deletion only in the first case.
  * - W6. An open entry of the phases 4 to 7 also needs *quiet*. That means no removal or rename for 250 ms, no own directory, and no change in
  *   the inbox that is older than a recorded one. The leader recalls an own directory after a second.
  *

@@ -34,3 +34,9 @@ struct rw_plan {
 
 /* Changes nothing. */
 int rw_decide(struct writeback_item *t, const struct writeback_offer *o, struct rw_plan *ret);
+
+/* --- rw_conflict.c --- */
+/* When the file gives way to the other program's object. UINT64_MAX: never. */
+uint64_t rw_conflict_expiry_ns(const struct writeback_item *t);
+int rw_conflict_has_expired(struct writeback_item *t, struct meta_inode *ret_parent); /* 1 or 0 */
+int rw_conflict_drop(struct writeback_item *t, struct meta_inode *parent);

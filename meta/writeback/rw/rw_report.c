@@ -11,6 +11,7 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
 {
     struct meta_inode *i = &t->inode;
     writeback_object_written(t, object);
+    i->writeback_flags &= ~(uint32_t)MARK_CONFLICT_REPORTED;
     if (t->row.source_key.n)
         writeback_clean_put(t, (struct wire_list){0});
     if (t->row.step == WRITEBACK_UPLOAD && t->row.stamp != writeback_stamp(i) && !t->row.obsolete_key.n &&
@@ -55,7 +56,10 @@ static uint64_t step_ended(struct writeback_item *t, const struct msg_writeback_
         return done(t, msg, counters);
     if (t->row.step == WRITEBACK_DELETE)
         return not_deleted(t, msg, counters);
-    return writeback_not_written(t, msg) ? writeback_item_front(t) : writeback_report_error(t);
+    if (writeback_not_written(t, msg))
+        return writeback_item_front(t);
+    const uint64_t retry_ns = writeback_report_error(t), expiry_ns = rw_conflict_expiry_ns(t);
+    return expiry_ns > t->u->now_ns ? min(retry_ns, expiry_ns) : retry_ns;
 }
 
 int rw_report(struct writeback_item *t)

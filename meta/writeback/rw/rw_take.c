@@ -157,6 +157,9 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
     int r = writeback_item_read(t, u, inode);
     if (r == 0 && waits_for_spreading(t))
         return VISIT_PASSED;
+    struct meta_inode parent;
+    if (r == 0 && (r = rw_conflict_has_expired(t, &parent)) > 0)
+        return (pass->offer.put ? rw_conflict_drop(t, &parent) : 0) ?: VISIT_HANDLED;
     if (r == 0)
         r = rw_decide(t, &pass->offer, &k.plan);
     if (r == 0 && overwrites_partner(t))

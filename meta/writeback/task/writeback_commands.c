@@ -71,6 +71,19 @@ static void call_writer(const struct writeback_item *t)
         pause_begin(u, t->inode.id, PAUSE_UPLOAD);
 }
 
+static int note_conflict_reported(struct writeback_item *t)
+{
+    if (t->u->dry || t->row.error != CV_SYNC_CONFLICT || !is_cached(t->u, t->inode.attachment) ||
+        t->inode.writeback_flags & MARK_CONFLICT_REPORTED)
+        return 0;
+    int r = writeback_item_reserve(t->u, 0);
+    if (r < 0)
+        return r;
+    t->inode.writeback_flags |= MARK_CONFLICT_REPORTED;
+    writeback_item_put(t, t->inode.writeback_due_ns, false);
+    return 0;
+}
+
 int op_writeback_wait(struct run *u)
 {
     const struct msg_writeback_wait *msg = &u->q->message.writeback_wait;
@@ -124,7 +137,7 @@ int op_writeback_wait(struct run *u)
             ? buf_append(&u->q->data, t.row.message.p, t.row.message.n)
             : 0;
     a->message = key_of(u->q->data.p, (uint32_t)u->q->data.n);
-    return r;
+    return r == 0 && msg->flags & WRITEBACK_REPORTS && !paused ? note_conflict_reported(&t) : r;
 }
 
 static enum writeback_state state_of(const struct writeback_item *t, bool open)

@@ -9,10 +9,11 @@
  * S3 takes an object's metadata with the first request. Only a copy could change it, and a versioned bucket would keep both
  * objects. So the object has the modification time of that moment, and the step is aborted if a program sets an attribute.
  *
- * More parts go whenever the file has grown by writeback_early_bytes (64 MiB). An attempt that runs at the close also sends
+ * The upload begins when the file has one whole part. More parts go whenever the file has grown by writeback_early_bytes (64 MiB). An attempt that runs at the close also sends
  * the short last part. Otherwise the rest goes a tenth of a second after the close.
  *
- * A client's first commit comes after a second. An earlier one would waste parts of the files that get a rename or chmod after their close.
+ * Downloaders give a file its size first, with fallocate or ftruncate, and fill it in any order. No attempt begins for such a file,
+ * because its parts would hold zeros.
  *
  * An attempt that reports no parts asks for no more attempts. Errors are left to the ordinary upload.
  *
@@ -22,11 +23,13 @@
  *
  * A rename of the file starts its upload again, too.
  */
+#include "attachment/early_upload.h"
 #include "attachment/special_name.h"
 #include "base/bound.h"
 #include "meta/writeback/task/writeback_task.h"
 
 #define DISTURBED (MARK_FULL | MARK_SPILLS | MARK_FAILED | MARK_INTENT | MARK_IN_THE_WAY | MARK_CLASHES)
+#define HOLES_MAX (1u << 20) /* a writer may skip a header, and fill it in last */
 
 /* Parts belong to their key, so a rename wastes them. */
 bool writeback_seems_temporary(struct text name)
@@ -34,18 +37,31 @@ bool writeback_seems_temporary(struct text name)
     return !name.n || special_name_is(SPECIAL_TEMPORARY, name);
 }
 
-static bool is_suited(const struct run *u, const struct meta_inode *i)
+bool writeback_early_is_suited(const struct run *u, const struct meta_inode *i)
 {
-    return i->writeback_bytes >= bound(writeback_early_bytes) && S_ISREG(i->mode) && i->nlink && !i->base_bytes &&
-           !(i->writeback_flags & (DISTURBED | MARK_BLOCKED)) && allows_prefetch(u, i->attachment) &&
-           attachment_is_bucket(registry_find(&u->m->attachments, i->attachment)->attachment.uri) &&
-           !writeback_seems_temporary(i->writeback_name);
+    if (i->writeback_bytes < early_upload_start(0) || !writeback_is_on(u, i->attachment))
+        return false;
+    const struct registry_row *k = registry_find(&u->m->attachments, i->attachment);
+    return i->writeback_bytes >= early_upload_start(k->writeback.part_bytes) && S_ISREG(i->mode) && i->nlink &&
+           !i->base_bytes && !(i->writeback_flags & (DISTURBED | MARK_BLOCKED)) && allows_prefetch(u, i->attachment) &&
+           attachment_is_bucket(k->attachment.uri) && !writeback_seems_temporary(i->writeback_name);
 }
 
-void writeback_committed(struct run *u, struct meta_inode *i)
+static bool has_unwritten_space(const struct writeback_item *t)
 {
-    if (!writeback_is_member(i) && is_suited(u, i))
-        writeback_bring_forward(u, i, u->now_ns + WRITEBACK_EARLY_NS);
+    handle_for_each (h, &t->u->m->sessions, t->inode.id)
+        if (h->preallocated)
+            return true;
+    return content_allocated(&t->inode) + HOLES_MAX < t->inode.size;
+}
+
+void writeback_committed(struct run *u, struct meta_inode *i, bool preallocated)
+{
+    if (preallocated)
+        handle_for_each (h, &u->m->sessions, i->id)
+            h->preallocated |= handle_writes(h);
+    if (!writeback_is_member(i) && writeback_early_is_suited(u, i))
+        writeback_bring_forward(u, i, u->now_ns + WRITEBACK_EARLY_NS / 2);
 }
 
 bool writeback_early_is_wasted(const struct writeback_item *t)
@@ -56,7 +72,7 @@ bool writeback_early_is_wasted(const struct writeback_item *t)
 
 bool writeback_early_only_grows(const struct writeback_item *t)
 {
-    return is_suited(t->u, &t->inode) && writeback_waits_for_close(t) && !writeback_is_overdue(t) &&
+    return writeback_early_is_suited(t->u, &t->inode) && writeback_waits_for_close(t) && !writeback_is_overdue(t) &&
            !(t->inode.writeback_flags & MARK_URGENT) && !t->below_intent;
 }
 
@@ -71,9 +87,17 @@ static int awaits_attributes(const struct writeback_item *t)
     return r == -ENOENT ? 1 : r < 0 ? r : (parent.mode & (S_IRWXG | S_IRWXO)) != 0;
 }
 
+/* The next upload of an open log copies the log's beginning from its object (writeback_extends_object). Early parts would send that again. */
+static bool begins_with_object(const struct writeback_item *t)
+{
+    return t->row.in_ledger && t->row.saved_version_ns > LEDGER_NEVER_FINALIZED &&
+           !(t->inode.ledger_flags & LEDGER_REPLACED) && t->at.size >= WRITEBACK_LARGE_BYTES;
+}
+
 int writeback_early_may_begin(const struct writeback_item *t)
 {
-    if (!writeback_early_only_grows(t) || t->row.predecessor || writeback_item_is_marker(t, t->wanted))
+    if (!writeback_early_only_grows(t) || has_unwritten_space(t) || begins_with_object(t) || t->row.predecessor ||
+        writeback_item_is_marker(t, t->wanted))
         return 0;
     int r = awaits_attributes(t);
     return r < 0 ? r : !r;
@@ -81,7 +105,7 @@ int writeback_early_may_begin(const struct writeback_item *t)
 
 bool writeback_early_has_grown(const struct writeback_item *t)
 {
-    return t->row.parts && t->inode.size >= t->row.done_bytes + bound(writeback_early_bytes);
+    return t->row.parts && t->inode.size >= t->row.done_bytes + bound(writeback_early_bytes) && !has_unwritten_space(t);
 }
 
 /* A worker of 0.5 would then not look for stray uploads. None is left at this level. */

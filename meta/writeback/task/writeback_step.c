@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The step in an inode's row, from its start to its report, whichever planner has chosen it. */
+#include "attachment/attachment_key.h"
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
@@ -61,7 +62,6 @@ void writeback_block(struct writeback_item *t, uint32_t error)
     } reasons[] = {
         {CV_WRITE_FAILED, MARK_FAILED, "a write to this file failed, so it may be incomplete"},
         {CV_WRITE_FAILED, 0, "its writer's mount or session ended before the close, so it may be incomplete"},
-        {ENAMETOOLONG, 0, "the path is too long for a key: rename it, or a directory above it"},
         {CV_UFS_FAILED, 0, "it waits for a private directory above it, which is blocked"},
         {ENOTEMPTY, 0, "the store keeps this directory until the blocked files in it have left"},
         {EOPNOTSUPP, 0,
@@ -71,11 +71,14 @@ void writeback_block(struct writeback_item *t, uint32_t error)
          "the store has it without its trusted.overlay.* attributes: move it to scratch space, or accept that "
          "with cv sync retry --overwrite"},
     };
-    size_t n = 0;
-    for (; reasons[n].error != error || reasons[n].marks & ~t->inode.writeback_flags; n++)
-        assert(n + 1 < array_size(reasons));
+    const char *message = attachment_key_problem(error);
+    for (size_t n = 0; !message; n++) {
+        assert(n < array_size(reasons));
+        if (reasons[n].error == error && !(reasons[n].marks & ~t->inode.writeback_flags))
+            message = reasons[n].message;
+    }
     t->row.error = error;
-    t->row.message = text_of(reasons[n].message);
+    t->row.message = text_of(message);
 }
 
 /* --- reports -------------------------------------------------------------------------------------------------------- */

@@ -21,6 +21,7 @@ int writeback_tree_read(const struct writeback_item *directory, struct writeback
 
 /* --- writeback_early.c --- */
 bool writeback_seems_temporary(struct text name);
+bool writeback_early_is_suited(const struct run *u, const struct meta_inode *i); /* by its size, name and store */
 bool writeback_early_only_grows(const struct writeback_item *t);
 int writeback_early_may_begin(const struct writeback_item *t);  /* 1 or 0 */
 bool writeback_early_has_grown(const struct writeback_item *t); /* enough for another attempt */

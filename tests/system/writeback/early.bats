@@ -183,6 +183,66 @@ arrives() {
     parts_sent 6
 }
 
+# With the default bounds, in a directory that the mount has just made.
+@test "the first whole part begins the upload" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    far_start
+    attach --mode fs
+    mkdir m
+    c mount s3://data/rw :/rw "${s3_params[@]}" --rw
+    c mount :/ m 3>&-
+    head -c 17M /dev/urandom >file
+    mkfifo pipe
+    for path in s rw; do
+        mkdir m/$path/step
+        dd if=pipe of=m/$path/step/file bs=1M status=none 3>&- &
+        writer=$!
+        exec 7>pipe
+        cat file >&7
+        until_ok 30 has_parts 1
+        exec 7>&-
+        wait "$writer"
+        c sync flush :/$path
+    done
+    cmp file "$s3_data/data/step/file"
+    cmp file "$s3_data/data/rw/step/file"
+    parts_sent 4
+}
+
+# Writes the first part last. The small file shows that the workers have looked at the large one.
+fills_in_any_order() { # CALL
+    python3 - "$1" "$s3_data/data" <<'END'
+import os, sys, time
+data, fd = open("file", "rb").read(), os.open("m/download", os.O_RDWR | os.O_CREAT, 0o644)
+os.posix_fallocate(fd, 0, len(data)) if sys.argv[1] == "fallocate" else os.ftruncate(fd, len(data))
+os.pwrite(fd, data[10 << 20:], 10 << 20)
+os.fsync(fd)
+other = os.open("m/other", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
+os.write(other, data[:5 << 20])
+deadline = time.monotonic() + 30
+while not any("/other?" in line and "partNumber" in line for line in open("far.log")):
+    assert time.monotonic() < deadline
+    time.sleep(0.05)
+os.pwrite(fd, data[:10 << 20], 0)
+os.close(fd)
+END
+    c sync flush :/s
+    cmp file "$s3_data/data/download"
+    [ "$(grep -c '^PUT .*/download?.*partNumber=' far.log)" = 6 ]
+}
+
+@test "space that fallocate has reserved is not uploaded before it is written" {
+    far_start
+    open_file --mode fs
+    fills_in_any_order fallocate
+}
+
+@test "nor is a hole" {
+    far_start
+    open_file --rw
+    fills_in_any_order ftruncate
+}
+
 @test "cp -p sends each part once" {
     begin --mode fs
     mkfifo source

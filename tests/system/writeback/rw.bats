@@ -60,19 +60,80 @@ assert open("s3.data/data/synced").read() == "x"'
     keys_are x
 }
 
-@test "an object that is named like a directory keeps its content, and an impossible key waits for another name" {
+@test "an object that is named like a directory keeps its content" {
     s3_start_any data
     echo content | s3_put data d/ -
     echo other | s3_put data d/f -
     attach --rw
     chmod 700 m/d
-    echo x >x
-    run -1 cp x m/$'\xff'
-    run -3 c sync errors
-    has "must be UTF-8"
-    mv m/$'\xff' m/x
     saved
-    [ "$(s3_get data d/; s3_get data x)" = $'content\nx' ]
+    [ "$(s3_get data d/)" = content ]
+}
+
+@test "the close of a created or truncated file reports that the bucket has refused it" {
+    s3_start data
+    for key in emptied shortened; do echo old | s3_put data "refused-$key" -; done
+    s3_proxy --method PUT --path refused --count 1000 --status 403 --code AccessDenied
+    s3_params[1]=endpoint=$s3_proxy_endpoint
+    attach --rw
+    for code in 'open("m/refused-new", "w")' 'open("m/refused-mapping", "w+")' 'open("m/refused-emptied", "w")' \
+        'open("m/refused-shortened", "r+"); f.truncate(1)'; do
+        run -1 python3 -c "f = $code; f.close()"
+        has PermissionError
+    done
+    run -1 touch m/refused-touched
+    python3 -c 'import os; open("m/_SUCCESS", "w").close(); assert os.path.exists("s3.data/data/_SUCCESS")'
+}
+
+@test "the bucket never gets the empty file of a program that is about to write" {
+    s3_start data
+    echo old | s3_put data f -
+    attach --rw
+    bash -c '{ cat s3.data/data/f; echo shell; } >m/f'
+    [ "$(xargs <s3.data/data/f)" = "old shell" ]
+    python3 - <<'END'
+import ctypes, os, subprocess
+def stored():
+    return open("s3.data/data/f").read().split()
+with open("m/f", "w") as f:
+    child = subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=f)
+assert stored() == ["old", "shell"]
+child.communicate(b"child")
+assert stored() == ["child"]
+libc = ctypes.CDLL(None)
+libc.mmap.restype = ctypes.c_void_p
+fd = os.open("m/f", os.O_RDWR | os.O_TRUNC)
+os.ftruncate(fd, 6)
+mapping = libc.mmap(None, ctypes.c_size_t(6), 3, 1, fd, ctypes.c_size_t(0))
+os.close(fd)
+assert stored() == ["child"]
+ctypes.memmove(mapping, b"mapped", 6)
+END
+    until_ok 20 grep -q mapped s3.data/data/f
+}
+
+@test "after a reported conflict the mount shows the other object, which a program can then replace" {
+    s3_start data
+    attach --rw --param max_staleness=1h
+    echo ours >ours
+    for key in known unreported; do cp ours m/$key; done
+    for key in known unknown unreported; do echo theirs | s3_put data $key -; done
+    for key in known unknown known; do
+        run -1 cp ours m/$key
+        has "Stale file handle"
+    done
+    python3 -c 'import os; os.truncate("m/unreported", 2)'
+    until_ok 20 count_is blocked 3
+    c mount update :/s --param max_staleness=1s
+    until_ok 90 eval '[ "$(cat m/known m/unknown | xargs)" = "theirs theirs" ]'
+    [ "$(cat m/unreported)" = ou ]
+    [ "$(cat s3.data/data/{known,unknown,unreported} | xargs)" = "theirs theirs theirs" ]
+    for key in known unknown; do
+        cp ours m/$key
+        s3_get data $key | cmp - ours
+    done
+    until_ok 20 count_is pending 1
+    c fsck
 }
 
 @test "a change of names that the bucket refuses fails, and changes nothing" {
@@ -133,4 +194,25 @@ while True: os.pwrite(f, b"theirs", 100); os.fsync(f)'
     c mount :/s m
     "$CV_TOOLS/cv-small" m 16 160 600000 write
     "$CV_TOOLS/cv-small" store 16 160 600000 read
+}
+
+@test "attributes that are set to their old values send nothing" {
+    s3_start data
+    attach --rw
+    mkdir m/d
+    head -c 100k /dev/urandom >m/d/f
+    set_all() {
+        chown -R "$(id -u):$(id -g)" m/d
+        chmod -R u+x m/d
+        touch -d 2020-02-02 m/d m/d/f
+        python3 -c 'import os; os.setxattr("m/d/f", "user.a", b"b")'
+        saved
+    }
+    set_all
+    before=$(s3_requests PUT)
+    set_all
+    [ "$(s3_requests PUT)" = "$before" ]
+    chmod g+w m/d/f
+    saved
+    [ "$(s3_requests PUT)" != "$before" ]
 }

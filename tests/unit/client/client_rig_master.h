@@ -16,6 +16,7 @@ static inline struct rec_attr rig_attr(struct rig *g, uint64_t inode)
     return (struct rec_attr){.inode = inode,
                              .mode = S_IFREG | 0644,
                              .nlink = 1,
+                             .flags = g->attr_flags,
                              .size = f->size,
                              .version = f->version,
                              .mtime_ns = f->mtime_ns,

@@ -141,7 +141,8 @@ struct rig {
     int held_error;                /* of its answer: it is not executed then */
     _Atomic uint64_t handles_from; /* older handles are those of another leader */
     bool shared, read_only;
-    bool marks; /* feature level 7, for two replicas */
+    uint32_t attr_flags; /* of each file */
+    bool marks;          /* feature level 7, for two replicas */
     _Atomic bool refuses_marks;
     _Atomic uint32_t mark_flags;  /* of the last replica_stale */
     _Atomic uint32_t open_blocks; /* that the answer of an open describes; 0: all */

@@ -4,6 +4,9 @@
 
 #include "base/bound.h"
 #include "client/core/client_inode.h"
+#include "client/write/client_write.h"
+#include "tests/unit/client/client_tick.h"
+#include "wire/objects.h"
 
 /* The append knew its place and waited for the inline content to go to a block when the file became empty. */
 TEST(what_waits_to_be_appended_goes_behind_the_new_end)
@@ -25,6 +28,44 @@ TEST(what_waits_to_be_appended_goes_behind_the_new_end)
     ck_assert_uint_eq(rig.files[0].size, sizeof(bytes));
     curvine_close(cv);
     rig_stop(&rig);
+}
+
+/* The time of this tick is before the first write, so only the file's growth can start a commit. */
+static int tick_commits(void *file)
+{
+    struct client_inode *in = ((struct curvine_file *)file)->inode;
+    client_writer_tick(in, 0);
+    return in->pending.commit_call != NULL;
+}
+
+static int is_drained(void *file)
+{
+    return list_empty(&((struct curvine_file *)file)->inode->pending.writes);
+}
+
+static bool commits_after(uint32_t attr_flags, size_t size)
+{
+    static char bytes[2 << 20];
+    rig_start(&rig, 1, 1, true);
+    rig.attr_flags = attr_flags;
+    struct curvine *cv = rig_client(&rig);
+    struct curvine_file *f = rig_open_file(cv, 0, O_RDWR | O_DIRECT);
+    loop_call(cv->loop, stop_tick, cv);
+    ck_assert_int_eq(curvine_pwrite(f, bytes, size, 0), size);
+    ck_assert(loop_call(cv->loop, is_drained, f));
+    const bool commits = loop_call(cv->loop, tick_commits, f);
+    ck_assert_int_eq(curvine_file_close(f), 0);
+    curvine_close(cv);
+    rig_stop(&rig);
+    return commits;
+}
+
+TEST(the_first_tick_after_a_whole_part_commits_a_file_for_a_bucket)
+{
+    ck_assert_int_eq(bounds_lower("writeback_early_bytes=2097152"), 0);
+    ck_assert(commits_after(ATTR_IN_BUCKET, 2 << 20));
+    ck_assert(!commits_after(ATTR_IN_BUCKET, 1 << 20));
+    ck_assert(!commits_after(0, 2 << 20));
 }
 
 TEST(files_are_opened_again_for_a_leader_that_knows_no_handles)

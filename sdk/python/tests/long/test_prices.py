@@ -6,7 +6,9 @@ import socket
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any, TextIO
 
 import pytest
 
@@ -124,3 +126,40 @@ def test_scattered_files_of_a_large_directory(bucket, cluster, gateway, price): 
         print(f"\n| 100 among 50,000 | {way} | {direct:g} | {cold:g} | {warm:g} |", end="")
         assert direct and 0 < cold <= 2 * direct + LOOK_UP and warm <= direct
         cluster.cv("umount", "--yes", f":/{bucket.name}")
+
+
+# The attachment's mode, what exists before, the program, and the most requests for each of its 10 files, appends or parts.
+# The bucket has no ACLs. One that has them gets one more request for each change of an object.
+WRITERS = {
+    "append": ("--rw", "open('log', 'w').write('start')", "for n in range(10):\n    with open('log', 'a') as f:\n        f.write('x')", 3),
+    "unzip": ("--rw", """import zipfile
+with zipfile.ZipFile(TMP + '/a.zip', 'w') as archive:
+    for n in range(10):
+        archive.writestr(zipfile.ZipInfo(str(n), (2020, 1, 1, 0, 0, 0)), os.urandom(100000))""",
+              "subprocess.run(['unzip', '-q', TMP + '/a.zip'], check=True)", 4),
+    "Zarr": ("--rw", "import zarr; zarr.create_array('z', shape=100000, chunks=10000, dtype='f8'); os.mkdir('z/c')",
+             "import numpy, zarr; zarr.open_array('z')[:] = numpy.random.default_rng(1).random(100000)", 6.5),
+    "idle chown": ("--mode=fs", "for n in range(10):\n    open(str(n), 'wb').write(bytes(100000))",
+                   "subprocess.run(f'chown -R {os.getuid()}:{os.getgid()} * && chmod -R u+r *', shell=True, check=True)", 0),
+    "preallocated download": ("--mode=fs", "", """fd = os.open('download', os.O_RDWR | os.O_CREAT, 0o644)
+os.posix_fallocate(fd, 0, 160 << 20)
+for n in reversed(range(20)):
+    os.pwrite(fd, os.urandom(8 << 20), n << 23)
+    os.fsync(fd)""", 1.8),
+}
+
+
+@pytest.mark.parametrize("name", WRITERS)
+def test_the_price_of_a_write(name: str, bucket: Any, cluster: Any, meter: TextIO, mounted: Callable[[str], Path], tmp_path: Path) -> None:
+    mode, before, program, most = WRITERS[name]
+    path = f"/{bucket.name}"
+    curvine.attach(bucket.url, path, params=bucket.params | {"max_staleness": "1h", "acl": "none"},
+                   mode="cache" if mode == "--rw" else "fs", rw=mode == "--rw")
+    top = mounted(path)
+    for code in before, program:
+        meter.read()
+        subprocess.run([sys.executable, "-c", f"import os, subprocess; TMP = {str(tmp_path)!r}; os.listdir()\n{code}"], check=True, cwd=top)
+        cluster.cv("sync", "flush", f":{path}")
+    requests = re.findall(r"(?m)^[A-Z]+ /\S+", meter.read())
+    print(f"\n| {name} | {len(requests) / 10:g} |", end="")
+    assert len(requests) <= 10 * most and bool(requests) == bool(most), requests
