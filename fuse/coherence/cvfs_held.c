@@ -3,6 +3,7 @@
 
 #include "base/bytes.h"
 #include "base/cleanup.h"
+#include "base/error.h"
 #include "base/log.h"
 #include "client/rpc/client_query.h"
 #include "fuse/cvfs_internal.h"
@@ -43,7 +44,7 @@ static void *run(void *arg)
     while (thread_rest(&fs->notify.held.thread, UINT64_MAX)) {
         const int r = respond_to_queries(fs);
         if (r < 0)
-            log_debug("cannot tell the leader which directories the kernel holds: %s", curvine_strerror(r));
+            log_debug("cannot tell the leader which directories the kernel holds: %s", cv_error_text(r));
     }
     return NULL;
 }
