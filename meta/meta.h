@@ -354,10 +354,11 @@ struct meta_request {
     uint64_t being_listed; /* yours to set: bit `inode % 64` for each of those whose listing still runs */
     /* Yours to set, for MSG forget and forget_scan: how many listings run, at directory % META_LISTING_COUNTS. NULL: none. */
     const _Atomic uint16_t *listings;
-    uint32_t hold_ms;   /* the response says "nothing yet": hold it back so long, or until META_EFFECT_WRITEBACK */
-    uint32_t prepares;  /* how often it went back to be prepared; for metrics */
-    uint32_t rows_read; /* in all its runs; for metrics */
-    bool skips_install; /* after meta_read(): its fetched rows are not worth meta_install() */
+    uint32_t hold_ms;     /* the response says "nothing yet": hold it back so long, or until META_EFFECT_WRITEBACK */
+    bool awaits_counters; /* of MSG writeback_take: only META_EFFECT_COUNTERS of its attachment ends that hold early */
+    uint32_t prepares;    /* how often it went back to be prepared; for metrics */
+    uint32_t rows_read;   /* in all its runs; for metrics */
+    bool skips_install;   /* after meta_read(): its fetched rows are not worth meta_install() */
     struct meta_unlisted unlisted; /* after -CV_NOT_LISTED */
     struct meta_expiring expiring;
     struct buf catalog_uses; /* struct meta_catalog_use */
@@ -633,6 +634,7 @@ enum meta_effect_kind {
     META_EFFECT_ORPHANED,   /* inode lost its last name */
     META_EFFECT_SAVED,      /* the store has its written blocks; a: its new base_version */
     META_EFFECT_WRITEBACK,  /* write-back has work, or has finished some */
+    META_EFFECT_COUNTERS,   /* the write-back counters of attachment a have changed */
     META_EFFECT_FENCED,     /* workers are to refuse writes under the epochs from a to epoch */
     META_EFFECT_SESSION_OPENED,
     META_EFFECT_SESSION_CLOSED, /* session */

@@ -106,7 +106,7 @@ static void grace_fired(struct loop_timer *timer);
 static void on_iteration_end(struct loop_hook *hook)
 {
     struct master_applier *s = container_of(hook, struct master_applier, iteration_hook);
-    const uint64_t news = s->core->writeback_news;
+    const uint64_t news = s->core->writeback_news + s->core->counter_news;
     /* They have waited longest. But a client that attached is answered only when the thread ufs, which reads committed rows,
      * can find the attachment. */
     bool released = applier_release(s), held = released && s->attachments_change;
@@ -132,7 +132,7 @@ static void on_iteration_end(struct loop_hook *hook)
     watch_window(s, filling, window_ns);
     s->attachments_change &= filling || s->batches.count > 0;
     /* Who asked for a leader waits, too, and so does write-back: its news come with the commit, after the release. */
-    applier_post(s, held || s->serves_anew || news != s->core->writeback_news);
+    applier_post(s, held || s->serves_anew || news != s->core->writeback_news + s->core->counter_news);
     s->serves_anew = false;
     s->in_flight = s->batches.count;
     if (s->disk_unreported)
@@ -183,6 +183,8 @@ static void on_effect(void *arg, const struct meta_effect *e)
         master_workers_fence(s->o.workers, e->inode, e->a, e->epoch);
     else if (e->kind == META_EFFECT_WRITEBACK)
         s->core->writeback_news++;
+    else if (e->kind == META_EFFECT_COUNTERS)
+        master_core_note_counters(s->core, (uint32_t)e->a);
     else if (e->kind == META_EFFECT_WORKERS && s->o.workers)
         master_workers_set_duty(s->o.workers, e->inode, (enum worker_duty)e->a);
     else if (e->kind == META_EFFECT_ATTACHMENTS && s->o.ufs)

@@ -283,6 +283,8 @@ void applier_step_down(struct master_applier *s, bool lost)
     master_core_write_lock(s->core);
     applier_commit_some(s);
     s->core->leading = 0;
+    for (uint32_t slot = 0; slot < MASTER_NEWS_SLOTS; slot++) /* idle workers must poll the next leader */
+        master_core_note_counters(s->core, slot);
     if (s->o.workers)
         master_workers_follow(s->o.workers);
     /* Requests wait no longer: a retry with the same slot finds out what became of them. */

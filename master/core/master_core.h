@@ -25,6 +25,8 @@
 
 enum master_disk { MASTER_DISK_OWN = 1, MASTER_DISK_JOURNAL = 2 };
 
+#define MASTER_NEWS_SLOTS 256
+
 struct master_core {
     struct meta *meta;
     struct master_store *store;
@@ -50,18 +52,20 @@ struct master_core {
     _Atomic uint64_t released_index; /* log index of that batch, or the last applied: what such answers rest on */
     _Atomic uint64_t view;           /* counts up, under the write lock, when batches not released were taken back */
     _Atomic uint64_t writeback_news; /* counts META_EFFECT_WRITEBACK */
-    _Atomic uint64_t led_since_ns;   /* when `leading` began */
-    _Atomic uint64_t node;           /* our journal's id */
-    _Atomic uint64_t leader;         /* node that leads as far as the journal knows; 0: nobody */
-    _Atomic uint32_t disks_low;      /* enum master_disk: whose file system is nearly full; then another should lead */
-    _Atomic bool disk_held;          /* ours is so full that nothing is written to it */
-    _Atomic bool refuses_new;        /* and when no other can: nothing new is made */
-    _Atomic uint64_t disk_free;      /* bytes of ours */
-    _Atomic uint64_t names_max;      /* the bound on names that follows from it and from the options */
-    _Atomic uint64_t damaged_ns;     /* since then (clock_ns()) the database cannot be read in all places; 0: it can */
-    _Atomic uint32_t incarnation;    /* of the cluster */
-    _Atomic uint32_t later;          /* a later one that somebody has heard of, for which ours was given up; 0: none */
-    _Atomic bool left;               /* and our journal has left for it: we serve no more */
+    /* These count META_EFFECT_COUNTERS: for all attachments, and at attachment % MASTER_NEWS_SLOTS. */
+    _Atomic uint64_t counter_news, slot_news[MASTER_NEWS_SLOTS];
+    _Atomic uint64_t led_since_ns; /* when `leading` began */
+    _Atomic uint64_t node;         /* our journal's id */
+    _Atomic uint64_t leader;       /* node that leads as far as the journal knows; 0: nobody */
+    _Atomic uint32_t disks_low;    /* enum master_disk: whose file system is nearly full; then another should lead */
+    _Atomic bool disk_held;        /* ours is so full that nothing is written to it */
+    _Atomic bool refuses_new;      /* and when no other can: nothing new is made */
+    _Atomic uint64_t disk_free;    /* bytes of ours */
+    _Atomic uint64_t names_max;    /* the bound on names that follows from it and from the options */
+    _Atomic uint64_t damaged_ns;   /* since then (clock_ns()) the database cannot be read in all places; 0: it can */
+    _Atomic uint32_t incarnation;  /* of the cluster */
+    _Atomic uint32_t later;        /* a later one that somebody has heard of, for which ours was given up; 0: none */
+    _Atomic bool left;             /* and our journal has left for it: we serve no more */
 
     _Atomic uint64_t repair_wants_bytes; /* of room, for missing replicas; written by the repair */
 
@@ -114,6 +118,13 @@ int master_core_damaged(struct master_core *c, int error);
 
 /* A thread that may block: run a reading message as root. The response is in q. Errors: the message's; -CV_NOT_LISTED; of the disk. */
 int master_core_read(struct master_core *c, struct meta_request *q, uint16_t type, const void *message);
+
+/* The apply thread: ends the held polls of this attachment, once the network loops are woken. */
+static inline void master_core_note_counters(struct master_core *c, uint32_t attachment)
+{
+    c->slot_news[attachment % MASTER_NEWS_SLOTS]++;
+    c->counter_news++;
+}
 
 /* Any thread: do we lead, as far as we know? Requests are executed then; what may be answered: master_core_certain(). */
 static inline bool master_core_leads(const struct master_core *c)

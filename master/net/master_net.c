@@ -627,6 +627,8 @@ static void on_request(struct rpc_request *rpc, void *user)
         uint16_t type = rpc->header.type == MSG_origin_changed ? MSG_origin : rpc->header.type;
         r = meta_request_decode(&q->base.meta, type, rpc->body, rpc->header.body_len);
         q->base.meta.as_of_ns = q->received_ns;
+        if (r == 0 && type == MSG_writeback_take)
+            q->slot_news = n->core->slot_news[q->base.meta.message.writeback_take.attachment % MASTER_NEWS_SLOTS];
         if (r == 0)
             r = master_peer_check_request(rpc_peer_user(rpc->peer), &q->base.meta);
     }
@@ -684,7 +686,9 @@ int master_net_init(struct master_net *n, uint32_t number, struct master_core *c
         list_init(&n->waiting[mode]);
     list_init(&n->uncertain);
     list_init(&n->leader_waiters);
-    list_init(&n->idle);
+    list_init(&n->idle.requests);
+    for (uint32_t slot = 0; slot < MASTER_NEWS_SLOTS; slot++)
+        list_init(&n->idle_polls[slot].requests);
     loop_timer_init(&n->leader_waiters_timer, net_leader_waiters_fired);
     list_init(&n->calling);
     loop_timer_init(&n->calls_timer, net_calls_fired);

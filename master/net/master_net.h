@@ -24,6 +24,12 @@
 #include "meta/attachment/meta_changes.h"
 #include "rpc/rpc_server.h"
 
+/* Responses that say "nothing yet" (hold_ms). They leave early when a counter of the core changes. */
+struct held_responses {
+    struct list requests;
+    uint64_t news; /* that counter when they were last released */
+};
+
 struct master_net {
     struct master_home home;
     struct master_core *core;
@@ -38,10 +44,12 @@ struct master_net {
     struct list arrived;            /* to be looked at at the end of the turn */
     struct list waiting[ACK_MODES]; /* reads that are done but rest on a batch that is not safe; ascending by it */
     struct list leader_waiters;     /* struct master_leader_waiter: who leads? oldest first */
-    struct loop_timer leader_waiters_timer; /* of the oldest */
-    struct list uncertain;                  /* done, but do we lead? in order of executed_ns */
-    struct list idle;                       /* answers that say "nothing yet" (hold_ms) */
-    uint64_t idle_news;                     /* core.writeback_news when they were last released */
+    struct loop_timer leader_waiters_timer;              /* of the oldest */
+    struct list uncertain;                               /* done, but do we lead? in order of executed_ns */
+    struct held_responses idle;                          /* until core.writeback_news changes */
+    struct held_responses idle_polls[MASTER_NEWS_SLOTS]; /* with awaits_counters: until core.slot_news changes */
+    uint64_t counter_news;                               /* core.counter_news when idle_polls were last checked */
+    uint32_t held_count;                                 /* in all of these */
     struct lease_post post;
     struct list calling;           /* changes whose responses wait for the holders of leases */
     struct loop_timer calls_timer; /* they look whether those leases have run out */
@@ -72,7 +80,7 @@ struct net_request {
     struct buf encrypted; /* the parameters of an attachment */
     struct buf id_map;    /* of the key that a worker asks about */
     struct loop_timer idle_timer;
-    uint64_t news; /* core.writeback_news when it came */
+    uint64_t news, slot_news; /* of the core, when the request came */
     struct master_import_wait wait;
     struct meta_changes changes; /* of MSG compare */
     uint32_t requested;          /* how often names were asked for */

@@ -224,26 +224,42 @@ static void idle_ended(struct loop_timer *timer)
     struct net_request *q = container_of(timer, struct net_request, idle_timer);
     loop_timer_stop(q->net->loop, timer);
     list_remove(&q->link);
+    q->net->held_count--;
     q->base.meta.hold_ms = 0;
     q->received_ns = clock_ns(); /* the wait was wanted: it is no latency */
     net_respond(q, 0, q->received_ns);
 }
 
-/* Its sender will ask again at once, so it waits here until that is worth it. */
-static void stay_idle(struct net_request *q, uint64_t now)
+/* The sender asks again at once, so its response waits here. Returns false if there has been news since the request came. */
+static bool hold_response(struct net_request *q, uint64_t now)
 {
+    struct master_net *n = q->net;
+    const struct meta_request *m = &q->base.meta;
+    const uint32_t slot = m->awaits_counters ? m->message.writeback_take.attachment % MASTER_NEWS_SLOTS : 0;
+    if (m->awaits_counters ? q->slot_news != n->core->slot_news[slot] : q->news != n->core->writeback_news)
+        return false;
     rpc_request_park(q->rpc);
-    list_push_back(&q->net->idle, &q->link);
+    list_push_back(m->awaits_counters ? &n->idle_polls[slot].requests : &n->idle.requests, &q->link);
+    n->held_count++;
     loop_timer_init(&q->idle_timer, idle_ended);
-    loop_timer_start(q->net->loop, &q->idle_timer, now + q->base.meta.hold_ms * NS_PER_MS);
+    loop_timer_start(n->loop, &q->idle_timer, now + m->hold_ms * NS_PER_MS);
+    return true;
+}
+
+static void release_held(struct held_responses *held, uint64_t news)
+{
+    while (news != held->news && !list_empty(&held->requests))
+        idle_ended(&list_entry(held->requests.next, struct net_request, link)->idle_timer);
+    held->news = news;
 }
 
 static void release_idle(struct master_net *n)
 {
-    uint64_t news = n->core->writeback_news;
-    while (news != n->idle_news && !list_empty(&n->idle))
-        idle_ended(&list_entry(n->idle.next, struct net_request, link)->idle_timer);
-    n->idle_news = news;
+    const uint64_t counter_news = n->core->counter_news;
+    release_held(&n->idle, n->core->writeback_news);
+    for (uint32_t slot = 0; counter_news != n->counter_news && slot < MASTER_NEWS_SLOTS; slot++)
+        release_held(&n->idle_polls[slot], n->core->slot_news[slot]);
+    n->counter_news = counter_news;
 }
 
 /* A client must have the notices of a listing before it hears that the directory is fresh. */
@@ -256,8 +272,8 @@ static bool follows_notices(const struct net_request *q)
 void net_respond(struct net_request *q, int error, uint64_t now)
 {
     struct master_net *n = q->net;
-    if (!error && q->base.meta.hold_ms && q->news == n->core->writeback_news)
-        return stay_idle(q, now);
+    if (!error && q->base.meta.hold_ms && hold_response(q, now))
+        return;
     if (!error && q->base.meta.provision.number && q->view != n->core->view)
         error = -CV_UNKNOWN_OUTCOME; /* it may have been undone while it waited for the holders of leases */
     if (q->op == MASTER_OP_origin_changed && !error && is_moved_by_us(q))
@@ -497,7 +513,7 @@ static void release_some(const struct list *waiting, uint64_t released, uint64_t
 
 /* All that answers wait for. */
 struct standing {
-    uint64_t leading, lease_until_ns, confirmed_ns, safe[ACK_MODES], view, writeback_news;
+    uint64_t leading, lease_until_ns, confirmed_ns, safe[ACK_MODES], view, news;
 };
 
 static struct standing standing_of(const struct master_core *c)
@@ -506,7 +522,7 @@ static struct standing standing_of(const struct master_core *c)
                          .lease_until_ns = c->lease_until_ns,
                          .confirmed_ns = c->confirmed_ns,
                          .view = c->view,
-                         .writeback_news = c->writeback_news};
+                         .news = c->writeback_news + c->counter_news};
     for (int mode = 0; mode < ACK_MODES; mode++)
         s.safe[mode] = max((uint64_t)c->safe[mode], (uint64_t)c->safe[ACK_QUORUM]);
     return s;
@@ -517,7 +533,7 @@ bool net_anybody_waits(const struct master_net *n)
     for (int mode = 0; mode < ACK_MODES; mode++)
         if (!list_empty(&n->waiting[mode]))
             return true;
-    return !list_empty(&n->uncertain) || !list_empty(&n->leader_waiters) || !list_empty(&n->idle);
+    return !list_empty(&n->uncertain) || !list_empty(&n->leader_waiters) || n->held_count;
 }
 
 /* ---- who leads? ----------------------------------------------------------------------------------------------- */

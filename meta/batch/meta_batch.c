@@ -175,6 +175,9 @@ static void effects_notify(struct meta *m, const struct batch *b)
         if (f.kind)
             m->effect(m->effect_arg, &f);
     }
+    for (const struct row *row = b->rows; m->counter_rows.count && row < b->rows + b->row_count; row++)
+        if (row->table == META_TABLE_counters)
+            m->effect(m->effect_arg, &(struct meta_effect){.kind = META_EFFECT_COUNTERS, .a = get_be64(row->key + 1)});
 }
 
 /* The batch's rows are the committed state now. */

@@ -7,6 +7,24 @@
 #include "meta/writeback/rw/rw.h"
 #include "meta/writeback/task/writeback_pass.h"
 
+#define IDLE_POLLS_PER_S 500u   /* of all workers for all attachments */
+#define IDLE_HOLD_MAX_MS 15000u /* released workers give a poll up after 20 s */
+
+/* If not, only a change of the counters can give a worker a task. */
+static bool has_work(const struct run *u, uint32_t attachment, const struct meta_writeback_counters *counters)
+{
+    return counters->queued || counters->entries || counters->cutoff_wanted_ns || counters->converting ||
+           counters->round_state || counters->round_wanted_ns ||
+           (!counters->generation && writeback_gets_ledger(u, attachment));
+}
+
+/* Each worker polls for each attachment, so the hold grows with their product. */
+static uint32_t idle_hold_ms(const struct meta *m)
+{
+    const uint64_t ms = (uint64_t)m->workers.count * m->counter_rows.count * 1000 / IDLE_POLLS_PER_S;
+    return (uint32_t)min(max(ms, (uint64_t)META_HOLD_MS), (uint64_t)IDLE_HOLD_MAX_MS);
+}
+
 static int plan(struct run *u, uint32_t attachment, const struct meta_writeback_counters *counters)
 {
     if (counters->generation)
@@ -27,13 +45,16 @@ int op_writeback_take(struct run *u)
     struct registry_row *worker = registry_find(&u->m->workers, msg->worker);
     if (!writeback_is_on(u, msg->attachment))
         return -ENOENT;
-    if (worker && !u->dry)
-        worker->hint_ns = u->now_ns;
-    u->q->hold_ms = META_HOLD_MS;
+    const uint8_t paused = writeback_paused(u, &counters);
+    const bool idle =
+        paused == WRITEBACK_PAUSED || (paused && !counters.queued) || !has_work(u, msg->attachment, &counters);
+    u->q->awaits_counters = idle;
+    u->q->hold_ms = idle ? idle_hold_ms(u->m) : META_HOLD_MS;
+    if (worker && !u->dry) /* a worker keeps its own large files while we hold its poll */
+        worker->hint_ns = max(worker->hint_ns, u->now_ns + (u->q->hold_ms - META_HOLD_MS) * WRITEBACK_MS);
     u->q->response.writeback_take.time_ns = u->now_ns;
     u->q->to_list_count = 0;
-    const uint8_t paused = writeback_paused(u, &counters);
-    if (paused == WRITEBACK_PAUSED || (paused && !counters.queued))
+    if (idle)
         return 0;
     int r = paused ? writeback_pass_sweep(u)
                    : (counters.queued ? writeback_release_lost(u) : 0) ?: plan(u, msg->attachment, &counters);

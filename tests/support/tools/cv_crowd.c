@@ -39,7 +39,7 @@
 #define BUSY_MS        100
 #define LOOK_MS        10
 #define SESSIONS_EVERY 4 /* heartbeats */
-#define POLLS_MAX      4 /* writable attachments */
+#define POLLS_MAX      8 /* writable attachments */
 
 struct poll {
     struct rpc_call call;
