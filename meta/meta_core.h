@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside the namespace core: the state, and what its files offer one another. For users: meta.h.
+ * The inside header of the namespace core: its state, and the functions that its files share. Others use meta.h.
  *
  * From the top down; "make circles" checks that no files call each other:
  *
@@ -14,15 +14,16 @@
  *      attachment/       what attachments allow, and their keys in stores
  *      meta_replica.c    replicas of written blocks
  *      batch/            rows are read through the layers, put into the open batch, and committed or undone
- *      lease/            who holds a lease, a catalog, a turn or an own directory, and hears of changes
+ *      lease/            leases, catalogs, write leases and delegations, and the notices to their holders
  *      meta_usage.c      the sums of quotas                meta_record.c   committed records, in memory
  *      meta_rows.c       rows, delta
  *      table/            what is in memory: the tree, sessions, leases, attachments, the age of listings
  *      format/           rows and log entries as bytes
  *
- * An operation is one function (op/meta_op_*.c) that runs twice: dry, under the shared lock, on whatever thread has the
- * request, to find what is not in memory; then on the apply thread, for good. It first sees all it needs (read_*), checks, and
- * returns what is wrong; after `if (u->dry) return 0` it only puts (put_*), which cannot fail.
+ * An operation is one function (op/meta_op_*.c) that runs twice. The *dry* run, on any thread and under the shared
+ * lock, finds the rows that are not in memory. The real run is on the apply thread. The function first reads all rows
+ * that it needs (read_*), checks them, and returns any error. After `if (u->dry) return 0` it only writes rows (put_*),
+ * which cannot fail.
  */
 #pragma once
 
@@ -52,7 +53,7 @@
 #include "wire/delegation.h"
 #include "wire/id_map.h"
 
-/* Counters of this incarnation begin above it. */
+/* Each restore begins a new incarnation. Its ids and epochs lie above this base. */
 static inline uint64_t incarnation_base(uint32_t incarnation)
 {
     return incarnation > 1 ? (incarnation - 1ull) * INCARNATION_STEP : 0;
@@ -62,7 +63,7 @@ struct totals {
     uint64_t inodes, directories, orphans, bytes;
 };
 
-/* A closed batch that is not committed; in one block with its rows and its payload. */
+/* A closed, uncommitted batch. One allocation holds it, its rows and its payload. */
 struct batch {
     struct list link; /* in meta.inflight, oldest first */
     struct meta_payload *payload;
@@ -72,13 +73,13 @@ struct batch {
     uint32_t feature_level, incarnation;
     struct totals totals;
     uint64_t time_ns;
-    uint64_t memory; /* of the block */
+    uint64_t memory; /* bytes of that allocation */
 };
 
 #define ROW_CHUNK   256u
 #define VALUE_CHUNK (512u << 10)
 
-/* The batch being filled. Its rows are in the overlay already; keys and values lie in chunks that are used again. */
+/* The batch being filled. Its rows are in the overlay already. Its keys and values lie in reusable chunks. */
 struct open_batch {
     uint64_t number;
     uint32_t op_count, row_count, ops_n;
@@ -98,18 +99,18 @@ static inline struct row *open_batch_row(const struct open_batch *o, uint32_t i)
     return &o->chunks[i / ROW_CHUNK][i % ROW_CHUNK];
 }
 
-/* What the leader is doing about the trash: meta_trash.h. */
+/* The leader's progress in emptying the trash (meta_trash.h). */
 struct trash_state {
-    bool kept;                             /* making room has passed over files that a silent session may have open */
+    bool kept;                             /* freeing space has skipped files that a silent session may have open */
     uint64_t now_ns;                       /* of the last tick */
     uint64_t next_ns, attachments_version; /* the next pass begins then, or when attachments have changed */
     uint32_t attachment;                   /* where the pass is; 0: none is under way */
     uint64_t from_ns;
-    uint64_t wanted_bytes, blocks_from_ns; /* for a full cache; no older entry has blocks */
-    uint64_t space_until_ns;               /* until then, workers may still be deleting what was released */
+    uint64_t wanted_bytes, blocks_from_ns; /* to free for a full cache; no older entry has blocks */
+    uint64_t space_until_ns;               /* until then, workers may still be deleting released blocks */
 };
 
-/* The bound on names: op/meta_op_forget.c. */
+/* The state of keeping the number of names within its bound (op/meta_op_forget.c). */
 struct forgetting {
     struct used used;
     struct used shown;    /* directories that this leader has shown to a mount. Its period never ends */
@@ -129,9 +130,9 @@ struct block_range {
 
 /* Changes of one file that wait for its upload: writeback/writeback_hold.c. */
 struct hold_wait {
-    uint64_t inode, task_id; /* ticket 0: the upload has not begun */
+    uint64_t inode, task_id; /* task_id 0: the upload has not begun */
     struct block_range wanted, copied;
-    uint64_t since_ns, requested_ns; /* the first and the last question of a change; since_ns 0: none waits */
+    uint64_t since_ns, requested_ns;                 /* the first and last try of a change; since_ns 0: none waits */
     uint64_t last_contact_ns, progress_ns, progress; /* of the worker */
 };
 
@@ -141,11 +142,11 @@ struct hold_wait {
 #define PURGE_RING              1024
 #define WRITEBACK_CHANGED_SLOTS 4096
 
-/* Who has last changed what, by hash. Keys that share an entry only make a change wait that need not. */
+/* The last change of each inode and name, by hash. A collision only makes a provisional change wait needlessly. */
 #define LAST_CHANGES 4096u
 struct last_change {
     uint64_t batch;
-    uint64_t session; /* all uncommitted changes here are provisional ones of this session; 0: not so */
+    uint64_t session; /* all uncommitted changes here are provisional ones of this session; else 0 */
 };
 
 static inline uint64_t key_of_inode(uint64_t inode)
@@ -153,7 +154,7 @@ static inline uint64_t key_of_inode(uint64_t inode)
     return hash_u64(inode);
 }
 
-/* Of a directory: all that does not change with its names. */
+/* Stands for a directory's attributes, except those that change with its names. */
 static inline uint64_t key_of_rights(uint64_t directory)
 {
     return hash_u64(~directory);
@@ -170,20 +171,20 @@ struct meta {
     struct row_table overlay;
     uint32_t overlay_rows_of[META_TABLE_COUNT]; /* rows in flight by table: most scans find none */
     struct meta_delta *delta, *immutable;
-    uint64_t generation;  /* goes up when rows leave the sealed delta: what was read from the base before is stale */
+    uint64_t generation;  /* counts deltas written to the base. Rows fetched under an older one are stale */
     struct list inflight; /* struct batch */
     struct open_batch open;
     uint64_t batch_committed;
     struct totals now; /* executed, so with what is in flight */
-    uint64_t time_ns;  /* the last given */
+    uint64_t time_ns;  /* of the last executed change */
     struct meta_clock clock;
-    uint64_t inherited_ns;   /* the last that earlier leaders gave */
+    uint64_t inherited_ns;   /* time_ns when we began to lead */
     struct meta_state state; /* committed */
     bool has_root, root_committed;
     uint32_t incarnation, level; /* level: of features, as executed */
 
     uint64_t next_id, id_limit,
-        id_requested; /* ids from next_id to id_limit are ours to give; asked for up to id_requested */
+        id_requested; /* we may use ids in [next_id, id_limit); up to id_requested is uncommitted */
     struct session_table sessions;
     struct locks locks;
     struct registry attachments, workers, counter_rows;
@@ -193,12 +194,12 @@ struct meta {
         writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
     uint64_t writeback_removed_ns[WRITEBACK_CHANGED_SLOTS], writeback_removed_anywhere_ns; /* rounds_past.c */
     struct record_set records[RECORD_KINDS_MAX];
-    struct fresh listed, looked_up; /* directories that were listed whole; names that were seen there */
-    struct fresh guessed;           /* directories whose listing nobody had asked for; UINT64_MAX: nor any before */
+    struct fresh listed, looked_up; /* when directories were last listed whole; when names were last confirmed */
+    struct fresh guessed;           /* directories whose listing was speculative; UINT64_MAX: all earlier ones too */
     struct fresh took;              /* directories whose listing takes long, with its duration in place of a time */
     uint16_t forgettings[1024];     /* by directory: how often cv free --names has forgotten names */
-    struct fresh markers;           /* how far in the queue a marker has found no older file: see rounds_order.c */
-    uint32_t attachment_next, attachment_limit; /* the next attachment's id; as it is committed */
+    struct fresh markers; /* by marker: the place in the queue up to which no older file waits (rounds_order.c) */
+    uint32_t attachment_next, attachment_limit; /* the next attachment's id: as executed, as committed */
 
     bool leading, purge_allowed;
     bool space_first;       /* the cache has run short, so removed files no longer wait for silent sessions */
@@ -207,36 +208,36 @@ struct meta {
     uint32_t epoch;
     uint64_t purge_ring[PURGE_RING]; /* orphans that became purgeable */
     uint32_t purge_first, purge_count;
-    bool purge_scan; /* orphans may be there that the ring has not */
+    bool purge_scan; /* there may be purgeable orphans outside the ring */
     uint64_t purge_cursor;
     uint64_t purge_again_ns; /* meta_catalog.h keeps some orphans until then; 0: none */
     struct trash_state trash;
     struct forgetting forgetting;
     struct bookmarks bookmarks;
 
-    struct buf fences; /* struct meta_fence: grants of sessions that ended, to be taken back */
+    struct buf fences; /* struct meta_fence: write grants of ended sessions, to be revoked */
 
     void (*effect)(void *arg, const struct meta_effect *e);
     void *effect_arg;
     void (*removed)(void *arg, const struct meta_request *q, const struct meta_removal *r);
     void *removed_arg;
     uint32_t (*place)(void *arg, uint64_t inode, uint32_t block, uint64_t near, uint32_t max, uint64_t *ret);
-    bool (*checked)(void *arg, uint64_t worker); /* NULL: none has to */
+    bool (*checked)(void *arg, uint64_t worker); /* NULL: no worker has to check its blocks */
     void *place_arg;
     struct meta_replicas replicas; /* all NULL: no repair */
     struct pause {
         uint64_t inode, until_ns;
         unsigned reasons;
-    } pauses[PAUSES_MAX]; /* files whose writers get no turn: meta_pause.h */
+    } pauses[PAUSES_MAX]; /* files whose writers get no write lease: meta_pause.h */
     struct block_move {
         uint64_t inode, worker, session, requested_ns;
-        uint64_t idle_epoch; /* the writer holds still while the file has this epoch */
+        uint64_t idle_epoch; /* the writer is idle while the file has this epoch */
         uint32_t block;
     } moves[MOVES_MAX]; /* blocks that leave a full worker: meta_move.h */
     struct hold_wait hold_waits[HOLD_WAITS_MAX];
     struct meta_lease_lock leases;
-    uint64_t write_queue_positions;      /* given to writers that queue */
-    _Atomic uint64_t no_claims_until_ns; /* a request waits for all own directories */
+    uint64_t write_queue_positions;      /* the last one given to a waiting writer */
+    _Atomic uint64_t no_claims_until_ns; /* no new delegations until then: a request waits for all to end */
     uint64_t installed, prepare_again;
 
     struct {
@@ -246,7 +247,7 @@ struct meta {
     struct last_change last_changes[LAST_CHANGES];
 };
 
-/* May a session have this inode open, and not have told this leader? Only until silent sessions time out. */
+/* May a session have this inode open without having reported it to this leader? Only until silent sessions time out. */
 static inline bool may_be_open_unreported(const struct meta *m, uint64_t inode)
 {
     return m->leading && !m->purge_allowed && m->sessions.unreported && inode < m->inherited_ids;
@@ -257,28 +258,29 @@ static inline bool is_kept_for_silent(const struct meta *m, uint64_t inode)
     return may_be_open_unreported(m, inode) && !m->space_first;
 }
 
-/* A request being run. */
+/* One run of a request, dry or real. */
 struct run {
-    struct meta *m; /* changed by the apply thread only: not when dry, not by reads */
+    struct meta *m; /* only the apply thread changes it: no dry run, no read */
     struct meta_request *q;
     bool dry;
-    uint64_t now_ns;             /* the leader's time of this operation */
-    uint64_t first_id;           /* inodes from this id on are its own work */
-    uint64_t made;               /* ids taken so far */
-    uint32_t lease_reduction_ms; /* the response's lease is so much shorter: what it shows has to be asked for again */
-    struct meta_slot_row result; /* for the slot: what a repetition is answered from */
-    uint64_t called_root;        /* the own directory that it has last called back */
-    uint64_t paused;             /* the file whose writers it has paused, to truncate it; 0: none */
-    const struct rec_change *logged; /* the client has answered it already; NULL: no */
+    uint64_t now_ns;                 /* the leader's time of this operation */
+    uint64_t first_id;               /* inodes from this id on were created by this run */
+    uint64_t made;                   /* ids taken so far */
+    uint32_t lease_reduction_ms;     /* shortens the response's lease, since its metadata goes stale sooner */
+    struct meta_slot_row result;     /* stored in the slot, to respond to a retry */
+    uint64_t called_root;            /* the last delegated directory that it has recalled */
+    uint64_t paused;                 /* the file whose writers it has paused, to truncate it; 0: none */
+    const struct rec_change *logged; /* a change from a delegation's log, already acknowledged; else NULL */
 
     /* meta_provisional.h */
-    bool may_provide;                     /* its kind could be provisional. Then a new file is a newborn */
-    bool provisional;                     /* and it is */
-    uint64_t new_id;                      /* of the file that it makes; 0: the next one */
-    const struct rec_provision *replayed; /* it was executed once, with these choices; NULL: no */
+    bool may_provide; /* the change is of a kind that may be provisional. A new file is then a newborn */
+    bool provisional; /* the change is provisional */
+    uint64_t new_id;  /* for the file that it creates; 0: the next free id */
+    const struct rec_provision *replayed; /* a replay: the choices of the first execution; else NULL */
 };
 
-/* Its client has had the response, so nothing may refuse it for now only. Its handle may not be known yet. */
+/* The program already has the result of this change, so temporary conditions must not refuse it. The leader may not
+ * know its handle yet. */
 static inline bool was_acknowledged(const struct run *u)
 {
     return u->logged || u->replayed;
@@ -290,7 +292,7 @@ static inline uint64_t date_of(const struct run *u)
     return u->now_ns - min(u->now_ns, u->m->clock.ahead_ns);
 }
 
-/* Staged files never had a name that users know. */
+/* Report a removal to the daemon, except that of a staged file, whose name users never knew. */
 static inline void notify_removal(const struct run *u, const struct meta_inode *i, struct meta_removal r)
 {
     r.directory = S_ISDIR(i->mode) ? i->id : 0;
@@ -299,7 +301,7 @@ static inline void notify_removal(const struct run *u, const struct meta_inode *
         u->m->removed(u->m->removed_arg, u->q, &r);
 }
 
-/* The time since an inode got this date. One that lies ahead is from a clock that now_ns has gone on from. */
+/* The age of an inode's timestamp. One in the future came from a clock that was ahead, so now_ns measures it. */
 static inline uint64_t age_of(const struct run *u, int64_t date_ns)
 {
     const uint64_t then_ns = (uint64_t)max(date_ns, (int64_t)0);
@@ -318,18 +320,18 @@ static inline struct inode_times times_of(const struct meta_inode *i)
     return (struct inode_times){i->atime_ns, i->mtime_ns, i->ctime_ns};
 }
 
-/* --- seeing: through tree, overlay, delta, sealed, and what the request fetched. 0; -ENOENT: it does not exist;
- * -CV_NOT_PREPARED: noted in the request; -CV_BAD_FORMAT, -CV_FORMAT_TOO_NEW: a row of the base; -ENOMEM. All raise
- * q->depends to the batch of what they saw, also of an absence. --------------------------------------------------- */
+/* --- Reading rows: from the tree, the overlay, the deltas, and the rows that the request has fetched. Errors: -ENOENT;
+ * -CV_NOT_PREPARED the row was noted for fetching; -CV_BAD_FORMAT, -CV_FORMAT_TOO_NEW for a row of the base; -ENOMEM.
+ * Each read raises q->depends to the batch of the row, or of its removal. */
 
 int read_inode(struct run *u, uint64_t id, struct meta_inode *ret);
-/* The row of the directory must have been seen: its batch is that of the last change of any of its names. */
+/* Read the directory's inode first. Names store no batch, so the directory's batch stands for theirs. */
 int read_name(struct run *u, uint64_t parent, struct text name, struct meta_dentry *ret);
-/* Any row; its value stays until the request is run again. */
+/* Read a row of any table. The value is valid until the request runs again. */
 int read_row(struct run *u, enum meta_table table, struct text key, struct text *ret);
 void depend_on_batch(struct run *u, uint32_t batch);
 
-/* Loops over many inodes release the memory of their texts. */
+/* read_inode() copies texts into the request. A loop over many inodes releases them back to a mark. */
 static inline uint32_t texts_mark(const struct run *u)
 {
     return u->q->texts_used;
@@ -339,20 +341,20 @@ static inline void texts_release(struct run *u, uint32_t mark)
     u->q->texts_used = mark;
 }
 
-/* Note what is missing. Returns -CV_NOT_PREPARED, or -ENOMEM, -E2BIG. */
+/* Note a missing row or range, for meta_fetch(). Returns -CV_NOT_PREPARED, or -ENOMEM, -E2BIG. */
 int need_row(struct run *u, enum meta_table table, struct text key);
 int need_scan(struct run *u, enum meta_table table, struct text from, uint32_t prefix_n, uint32_t limit,
               bool keys_only);
 struct meta_need *need_find(struct meta_request *q, bool scan, enum meta_table table, struct text key,
                             uint32_t prefix_n);
-/* Forget what was fetched from a base that has moved on. */
+/* Drop the fetched rows if the base has changed since. */
 void need_check(const struct meta *m, struct meta_request *q);
 
-/* The row above the base: overlay, delta, sealed. NULL: the base decides. */
+/* Find a row in the overlay or the deltas. NULL: the base decides. */
 const struct row *layers_find(const struct meta *m, enum meta_table table, struct text key, uint32_t hash);
 
-/* Rows of a table whose keys begin with a prefix, in order, from a key on, merged from all layers; removed ones left out.
- * page: rows asked of the base at a time. After -CV_NOT_PREPARED there is no use in going on. Always end with scan_fini. */
+/* Iterates in key order over the rows of a table with a given prefix, from a key on. It merges all layers, and skips
+ * tombstones. page: rows to fetch from the base at a time. Stop after -CV_NOT_PREPARED. Always call scan_fini(). */
 struct scan {
     struct run *u;
     enum meta_table table;
@@ -368,23 +370,23 @@ struct scan {
 };
 int scan_init(struct scan *s, struct run *u, enum meta_table table, struct text from, uint32_t prefix_n, uint32_t page,
               bool keys_only);
-/* The same of any table. Unless order_wants() it, the scan sees nothing of the deltas. */
+/* As scan_init(), for any table. Unless order_wants() the table, the scan misses the rows of the deltas. */
 int scan_init_any(struct scan *s, struct run *u, enum meta_table table, struct text from, uint32_t prefix_n,
                   uint32_t page, bool keys_only);
 /* -ENODATA at the end. Key and value stay until the request is run again. */
 int scan_next(struct scan *s, struct text *key, struct text *value);
 void scan_fini(struct scan *s);
 
-/* --- putting: rows of the open batch and the tree beside it. Reserve first, then they cannot fail. -------------- */
+/* --- Writing rows into the open batch and the tree. Reserve first: the put_*() functions then cannot fail. */
 
 /* Errors: -ENOMEM; -CV_BUSY: too much is in flight. bytes: of keys and values. */
 int put_reserve(struct run *u, uint32_t rows, uint64_t bytes);
-/* For what has to follow rows that are put already. Without memory it stops the node. */
+/* For rows that must follow those already put. It ignores the limit in flight. Without memory it stops the node. */
 void put_reserve_surely(struct run *u, uint32_t rows, uint64_t bytes);
 int put_reserve_ops(struct run *u, uint32_t ops); /* for more than four */
 #define PUT_INODE_BYTES (META_INODE_MAX + 16)     /* to reserve for an inode row */
 #define PUT_NAME_BYTES  (META_KEY_MAX + 16)
-/* Of one that is at hand, the bytes beyond the fields of fixed size. */
+/* The bytes of an inode's variable-length fields. */
 static inline uint32_t inode_text_bytes(const struct meta_inode *i)
 {
     return i->target.n + i->ufs_etag.n + i->ufs_version.n + i->ufs_at.n + i->writeback_name.n + i->acl.n +
@@ -397,38 +399,39 @@ void put_no_inode(struct run *u, const struct meta_inode *i);
 void put_name(struct run *u, uint64_t parent, struct text name, uint64_t child, uint8_t type); /* child 0: remove */
 void put_row(struct run *u, enum meta_table table, struct text key, struct text value);
 void put_no_row(struct run *u, enum meta_table table, struct text key);
-/* The operation's own record. Each operation that puts rows tells one. */
+/* Add an operation record to the batch. Each operation that puts rows must add at least one. */
 void put_op(struct run *u, enum redo_kind kind, uint64_t inode, uint64_t other, uint64_t extra);
 
-/* An id for something new. Check with ids_left() first (-CV_BUSY when there are none). */
+/* Ids for new inodes, sessions and quotas. Call ids_left() first, which returns -CV_BUSY if too few are left. */
 int ids_left(struct run *u, uint32_t n);
 uint64_t id_next(const struct run *u);
 uint64_t id_take(struct run *u);
 void put_grant(struct run *u);
 
-/* Take what was put into the open batch out of it, and begin one of this number. Its rows stay in the overlay. */
+/* Empty the open batch, and give it this number. Its rows stay in the overlay. */
 void open_reset(struct meta *m, uint64_t number);
 void open_fini(struct open_batch *o);
 
-/* What put_reserve() adds for the calls of writeback/writeback.h: two inodes with six rows each, their directory with two, the counter row, and a row for
- * each of the nearest directories above. Each of the two may also enter a key into the index. */
+/* put_reserve() adds this for the hooks of writeback/writeback.h: two inodes with six rows each, their directory with
+ * two, the counter row, and a row for each of the nearest directories above. Each of the two inodes may also add a key
+ * to the index. */
 #define WRITEBACK_DOUBT_ROWS 8u
 #define WRITEBACK_INDEX_ROWS 9u
 #define WRITEBACK_HOOK_ROWS  (18u + WRITEBACK_DOUBT_ROWS + 2 * WRITEBACK_INDEX_ROWS)
 #define WRITEBACK_HOOK_BYTES (6656u + 2 * WRITEBACK_INDEX_ROWS * PUT_NAME_BYTES)
 
-/* --- what a row means for what is always in memory: sessions, slots, grants, attachments, workers (meta_resident.c) --- */
+/* --- tables that are always in memory: sessions, slots, grants, attachments, workers (meta_resident.c) --- */
 
-/* What stands in the layers for the key of r, or nothing (top NULL): adjust what is always in memory. */
+/* Update those tables for the key of r. top: the key's newest row in the layers, or NULL if they have none. */
 void row_now(struct meta *m, const struct row *r, const struct row *top);
 void row_committed(struct meta *m, const struct row *r);
 /* A row of the base, when the node starts. */
 void row_loaded(struct meta *m, const struct row *r);
-/* What slots remember without a row was the last leader's alone. */
+/* Drop the results that slots hold without a row, such as errors. They are valid only under one leader. */
 void slots_forget_all(struct meta *m);
 /* End the grants of h's session on h's inode. Each worker refuses writes under them after its next heartbeat. */
 void grants_fence(struct meta *m, const struct handle *h);
-/* An orphan nobody holds open any more. */
+/* Queue an orphan that nobody has open any more for purging. */
 void purge_wanted(struct meta *m, uint64_t inode);
 
 void batch_init(struct meta *m);
@@ -436,24 +439,24 @@ void batch_fini(struct meta *m);
 
 /* --- leases and notices (meta_notice.c) ------------------------------------------------------------------------ */
 
-void notice_shown(const struct run *u, const struct meta_inode *i); /* the response shows it, or names in it */
-/* put_*() call these. Call notice_inode() yourself before you give a file another parent: its lease goes by the parent. */
+void notice_shown(const struct run *u, const struct meta_inode *i); /* grant a lease on it, or on its names */
+/* put_*() call these. Call notice_inode() yourself before a file gets another parent, which keys its lease. */
 void notice_inode(const struct run *u, const struct meta_inode *i);
 void notice_name(const struct run *u, uint64_t directory, struct text name);
 /* After put_name(): the name led to this inode before. */
 void notice_name_removed(const struct run *u, uint64_t directory, struct text name, uint64_t inode);
-/* The request has succeeded. If its response has no lease, get name leases, or set its lease_ms to 0. */
+/* After a successful request whose response has no directory lease: grant name leases, or set lease_ms to 0. */
 void notice_names_shown(const struct run *u);
 void notice_all(const struct run *u);
-void notice_repeated(const struct run *u); /* its first execution may still wait for holders */
+void notice_repeated(const struct run *u); /* a retry waits for the holders that its first execution called */
 void notice_write_lease(const struct run *u, uint64_t inode, uint64_t session, bool for_copy);
 void notice_give_back(const struct run *u, uint64_t root, uint64_t session);
 void notice_shown_by(const struct run *u, const struct meta_inode *i,
-                     uint64_t session);                           /* it hears of changes from now on */
+                     uint64_t session);                           /* send it notices of i from now on */
 bool notice_others_know(const struct run *u, uint64_t directory); /* another session may have a lease on its names */
 void notice_missed(const struct run *u, uint64_t session, uint32_t shown_ms); /* leases_missed() */
-void notice_came_back(const struct run *u);  /* the caller has told this leader its handles */
-bool notice_inheriting(const struct run *u); /* some holder of leases has not */
+void notice_came_back(const struct run *u);  /* the caller has reported its handles to this leader */
+bool notice_inheriting(const struct run *u); /* some holder of an earlier leader's leases has not */
 
 enum reachability { REACHABLE_NEVER, REACHABLE_NOW, REACHABLE_NO_MORE };
 enum reachability notice_reachability(const struct run *u, uint64_t session);
@@ -503,13 +506,13 @@ static inline bool is_root(const struct meta_caller *c)
 {
     return c->uid == 0;
 }
-/* Do modes, ACLs and owners not limit the caller? That gives no right to administer the cluster. */
+/* Does the caller bypass modes, ACLs and ownership? That gives no right to administer the cluster. */
 static inline bool is_privileged(const struct meta_caller *c)
 {
     return is_root(c) || (c->group_count && get_le32(c->groups) == GROUP_KERNEL_CHECKED);
 }
-/* May the caller remove or replace `victim` in `parent`? is_dir: it must be a directory, or must not be. -EACCES, -EPERM
- * (sticky), -ENOTDIR, -EISDIR: as Linux orders them. */
+/* May the caller remove or replace `victim` in `parent`? is_dir: it must be a directory, or must not be. -EACCES,
+ * -EPERM (sticky), -ENOTDIR, -EISDIR: as Linux orders them. */
 int may_delete(const struct meta_caller *c, const struct meta_inode *parent, const struct meta_inode *victim,
                bool is_dir);
 
@@ -520,23 +523,24 @@ static inline struct text key_of(const uint8_t *key, uint32_t n)
     return (struct text){(const char *)key, n};
 }
 
-/* What a response about a name is good for. */
+/* How long a client may cache this response about a name. */
 static inline uint32_t lease_ms(const struct run *u)
 {
     return u->m->options.lease_ms - u->lease_reduction_ms;
 }
 
-/* --- origins (meta_origin.c) --------------------------------------------------------------------------------------- */
+/* --- origins (meta_origin.c) -------------------------------------------------------------------------------------- */
 #define META_ORIGIN_KEY_MAX 4097
-/* The key within its attachment. -ENOENT the attachment is gone; -ENODATA it is not from there; -ENAMETOOLONG. */
+/* The key of the inode's object within its attachment. Errors: -ENOENT the attachment is gone; -ENODATA the inode is
+ * not from the store; -ENAMETOOLONG. */
 int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_KEY_MAX], struct text *ret);
-/* Has its attachment a store whose objects have headers, and the feature level to use them? */
+/* Is the attachment's store a bucket, whose objects have headers? False below the feature level that uses them. */
 bool origin_is_bucket(const struct run *u, uint32_t attachment);
-/* A read-only bucket whose directories have no attributes. Any key below a directory confirms it. */
+/* Is it a read-only bucket whose directories have no attributes? There, any key below a directory confirms it. */
 bool origin_is_plain(const struct run *u, uint32_t attachment);
-/* The stored record of a file or directory (attachment/object_record.h); empty if it has none, or one that has lapsed. */
+/* The stored record of a file or directory (attachment/object_record.h); empty if it has no current one. */
 int origin_record_read(struct run *u, const struct meta_inode *i, struct text *ret);
-/* It will have another place here: ufs_at becomes its whole key (in `key`, which must stay). */
+/* Before an inode moves or gets a second name: set ufs_at to its whole key, which borrows from `key`. */
 int origin_pin(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
 
 /* Is `ancestor` on the way from `below` (included) up to the root? 1 or 0. */
@@ -544,7 +548,7 @@ int is_above(struct run *u, uint64_t ancestor, const struct meta_inode *below);
 
 /* --- attachments (meta_attachment.c) ------------------------------------------------------------------------------ */
 
-/* Takes no change of content or names. Also of an attachment that is gone: what was below it is on its way out. */
+/* Does the attachment refuse changes of content and names? A removed attachment does, while its tree is purged. */
 static inline bool read_only(const struct run *u, uint32_t attachment)
 {
     const struct registry_row *r = attachment ? registry_find(&u->m->attachments, attachment) : NULL;
@@ -559,17 +563,16 @@ static inline bool has_ufs(const struct run *u, uint32_t attachment)
     return r && r->now && r->attachment.mode != ATTACHMENT_SCRATCH;
 }
 
-bool is_cached(const struct run *u, uint32_t attachment);            /* mode cache: what its store has counts */
-bool allows_prefetch(const struct run *u, uint32_t attachment);      /* may content move that nobody has asked for? */
-uint64_t max_staleness_ns(const struct run *u, uint32_t attachment); /* UINT64_MAX: its store is never asked again */
-bool writes_back(const struct run *u, uint32_t attachment);          /* mode fs: what is here counts */
-bool listed_whole(const struct run *u,
-                  uint32_t attachment); /* names are made and removed here: meta_step.c lists first */
-/* Its row. Reserve: META_ATTACHMENT_MAX. */
+bool is_cached(const struct run *u, uint32_t attachment);            /* mode cache: the store is the truth */
+bool allows_prefetch(const struct run *u, uint32_t attachment);      /* may content be fetched speculatively? */
+uint64_t max_staleness_ns(const struct run *u, uint32_t attachment); /* UINT64_MAX: metadata never goes stale */
+bool writes_back(const struct run *u, uint32_t attachment);          /* mode fs: the namespace is the truth */
+bool listed_whole(const struct run *u, uint32_t attachment); /* writable, so meta_step.c lists whole directories */
+/* Put the attachment's row. Reserve: META_ATTACHMENT_MAX. */
 void put_attachment(struct run *u, const struct meta_attachment_row *row);
-/* Something below it is written. put_reserve() counts with it. */
+/* Mark the attachment as written to. put_reserve() includes its row. */
 void attachment_written(struct run *u, uint32_t attachment);
-/* Is it, or a directory below it, where an attachment begins? 1 or 0. */
+/* Is the top directory of an attachment at or below this directory? 1 or 0. */
 int is_above_attachment(struct run *u, uint64_t directory);
 
 /* What drop_link() returns. */
@@ -582,23 +585,23 @@ enum {
 
 #define META_NLINK_MAX 0x7fffffffu
 
-/* Set-id bits and capabilities do not survive a change of content or owner by others than root: the mode after it. */
+/* The mode after a change of content. A caller other than root clears the set-id bits of a file. */
 uint32_t mode_after_write(const struct meta_caller *c, const struct meta_inode *i);
-/* Remove the xattr security.capability if there is one: see it first (0, -ENOENT, ...), then put. */
+/* Remove the xattr security.capability: read it first (0, -ENOENT, ...), and put its removal if it exists. */
 int read_capability(struct run *u, const struct meta_inode *i);
 void put_no_capability(struct run *u, struct meta_inode *i);
 
-/* --- content -------------------------------------------------------------------------------------------------------- */
+/* --- content ------------------------------------------------------------------------------------------------------ */
 
 #define FILE_BYTES_MAX ((1ull << 63) - 1)
 #define EXTENTS_OPEN   64u   /* extents in the response of an open */
-#define EXTENTS_PAGE   1024u /* most in any answer */
+#define EXTENTS_PAGE   1024u /* most in any response */
 
 static inline uint32_t block_shift_of(const struct meta_inode *i)
 {
     return i->block_shift ? i->block_shift : META_BLOCK_SHIFT;
 }
-/* The epoch of the next grant or cut: above all before, and above base_version, since it becomes a version. */
+/* The epoch of the next grant or truncation. It becomes a version, so it exceeds base_version and all epochs. */
 static inline uint64_t next_epoch(const struct run *u, const struct meta_inode *i)
 {
     uint64_t newest = max(i->epoch, i->base_version);
@@ -614,7 +617,7 @@ static inline uint64_t content_allocated(const struct meta_inode *i)
     return i->flags & INODE_HAS_EXTENTS ? i->size : max(inlined, min(i->base_bytes, i->size));
 }
 
-/* Answers of repetitions; u->result says what was done. */
+/* Build the response to a retry of an executed request. u->result has the first result. */
 int open_again(struct run *u, uint32_t flags);
 int write_grant_again(struct run *u);
 void write_commit_again(struct run *u);

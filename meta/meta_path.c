@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds paths and inodes in the tree in memory (meta_path.h). */
 #include "meta/meta_path.h"
 
 #include <dirent.h>
@@ -9,7 +10,7 @@
 #include "base/hash.h"
 #include "meta/meta_core.h"
 
-/* Small directories are searched also when the budget is used up, so a file in a huge one still shows where it is. */
+/* So many names are searched even without budget. A file in a huge directory then still shows its parents. */
 #define FREE_NAMES 256
 
 static bool resident(const struct tree *t, uint64_t id, struct meta_inode *ret)
@@ -20,7 +21,7 @@ static bool resident(const struct tree *t, uint64_t id, struct meta_inode *ret)
 
 static const struct name *name_of(const struct tree *t, const struct meta_inode *i, uint32_t *budget)
 {
-    struct text guess = i->ufs_at; /* what came from a bucket mostly has the name it has there */
+    struct text guess = i->ufs_at; /* an imported file usually has the same name as in its bucket */
     const struct name *n =
         guess.n ? tree_name(t, i->parent, guess, (uint32_t)hash_bytes(i->parent, guess.p, guess.n)) : NULL;
     if (n && name_child(n) == i->id)
@@ -135,7 +136,7 @@ bool meta_path_only_directory(const struct meta *m, struct meta_inode *dir)
     return true;
 }
 
-/* Takes its names from the budget. A level costs one, so that bounds the depth, too. */
+/* Is the whole tree listed and in memory? Its names use up the budget, which also bounds the depth. */
 static bool is_listed_within(const struct meta *m, uint64_t directory, uint32_t *budget)
 {
     struct meta_inode i;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The committed records in memory, as one sorted array for each kind (meta_record.h). */
 #include "meta/meta_record.h"
 
 #include "base/search.h"
@@ -6,7 +7,7 @@
 
 #define FIRST_CAPACITY 16u
 
-/* Where the key is, or belongs. Returns whether it is there. */
+/* Sets *ret to the index of the key, or to where it belongs. Returns whether the key exists. */
 static bool seek(const struct record_set *s, struct text key, uint32_t *ret)
 {
     *ret = search_first(i, s->count, text_compare(s->records[i]->key, key) >= 0);

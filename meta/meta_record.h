@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The committed records (wire/record.h), which every master has in memory, leading or not. Changes that are not
- * committed stand in the overlay only. Locks as in meta.h; a record's texts are valid while the lock is held.
+ * Small key-value records (wire/record.h), such as keys and jobs. Every master has the committed ones in memory.
+ * Uncommitted changes are only in the overlay. Locks as in meta.h; a record's texts are valid while the lock is held.
  */
 #pragma once
 
@@ -13,7 +13,7 @@ struct row;
 
 bool meta_record_find(const struct meta *m, enum record_kind kind, struct text key, struct rec_record *ret); /* [R] */
 
-/* Also a change that is not committed here yet: its response may have left already. [R] */
+/* As meta_record_find(), but includes uncommitted changes, whose response may have been sent already. [R] */
 bool meta_record_newest(const struct meta *m, enum record_kind kind, struct text key, struct rec_record *ret);
 
 /* The first record whose key follows `after`. [R] To walk a kind:
@@ -31,12 +31,13 @@ struct record_set {
     uint64_t value_bytes;
 };
 
-/* A row of the table is committed or loaded. Errors: -ENOMEM. */
+/* Update the set from a committed or loaded row of the table `record`. Errors: -ENOMEM. */
 int records_commit(struct meta *m, const struct row *r);
 void records_fini(struct meta *m);
 
-/* meta_op_record.c, for operations that check rights and limits themselves. record_read() gives the newest version, committed or not,
- * or the revision RECORD_ABSENT. Reserve for all records of a change first; that uses the request's data. */
+/* meta_op_record.c, for operations that check rights and limits themselves. record_read() gives the newest version,
+ * committed or not, or the revision RECORD_ABSENT. Reserve for all records of a change first; that uses the request's
+ * data. */
 struct run;
 struct rec_record record_read(struct run *u, uint8_t kind, struct text key);
 int record_reserve(struct run *u, uint32_t count, uint64_t value_bytes);

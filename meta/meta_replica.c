@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Seven rules keep the replicas in sync equal:
+ * Counts replicas, updates their states, and decides which need repair (meta_replica.h). Seven rules keep the replicas
+ * in sync equal:
  * 1. The client sends each write to all of them. If some fail, it acknowledges the write only after the master has
  *    marked those stale, and has told the readers. The last replica never becomes stale.
  * 2. Before a writer overwrites bytes, the row becomes *unsettled*, because the replicas may differ if the writer
@@ -14,8 +15,8 @@
  * 6. A write that got no response may still arrive later. So the next overwrite of its block uses a new epoch, and
  *    workers then refuse the late write.
  * 7. The same operation (worker/repair/copy_block.h) repairs a block, settles it, or moves it off a draining worker.
- *    The leader gives the block a new version, and a worker makes the replicas equal. The result, or a report of damage,
- *    counts only if the row has not changed meanwhile.
+ *    The leader gives the block a new version, and a worker makes the replicas equal. The result, or a report of
+ *    damage, counts only if the row has not changed meanwhile.
  *
  * fsync also covers what any host wrote and closed before the file was opened. So the first fsync after an open
  * contacts each worker that stores a part of the file. If the file has over 64 blocks, it contacts every live worker.
@@ -27,7 +28,7 @@ void meta_on_replicas(struct meta *m, const struct meta_replicas *r)
     m->replicas = *r;
 }
 
-/* --- how many ------------------------------------------------------------------------------------------------------------- */
+/* --- numbers of replicas ------------------------------------------------------------------------------------------ */
 
 static struct attachment_replicas params_of(const struct meta *m, const struct meta_inode *i)
 {
@@ -70,7 +71,7 @@ bool replica_counts(const struct meta *m, uint64_t worker)
     return state & META_WORKER_IN && state & META_WORKER_UP;
 }
 
-/* --- lists of workers ------------------------------------------------------------------------------------------------------ */
+/* --- lists of workers --------------------------------------------------------------------------------------------- */
 
 bool workers_have(const uint64_t *workers, uint32_t count, uint64_t worker)
 {
@@ -105,9 +106,9 @@ uint32_t workers_unpack(struct text packed, uint64_t ret[META_REPLICAS_MAX])
     return n;
 }
 
-/* --- a row ------------------------------------------------------------------------------------------------------------------ */
+/* --- extent rows -------------------------------------------------------------------------------------------------- */
 
-/* Nothing says what happened to a row of an earlier level, or in the lost log of an earlier incarnation. */
+/* A row of an earlier feature level or incarnation counts as unsettled, because its history is unknown. */
 bool extent_is_unsettled(const struct meta *m, const struct meta_extent *row)
 {
     bool unknown = !(row->flags & EXTENT_TRACKED) || row->version < incarnation_base(m->incarnation);
@@ -151,7 +152,7 @@ bool extent_is_unchecked(const struct meta *m, const struct meta_extent *row)
 {
     if (!m->checked || row->version >= incarnation_base(m->incarnation))
         return false;
-    bool all_out = row->valid_length > 0; /* nobody waits for those, but then nobody has looked */
+    bool all_out = row->valid_length > 0; /* workers that are out pass checked() without having checked */
     for (uint32_t k = 0; k < row->replica_count; k++) {
         if (!m->checked(m->place_arg, row->replicas[k]))
             return true;
@@ -171,7 +172,7 @@ bool extent_has_unreported_writer(const struct meta *m, uint64_t inode, const st
     return may_be_open_unreported(m, inode) && (!row->writer || (s && !s->reported));
 }
 
-/* --- repair ----------------------------------------------------------------------------------------------------------------- */
+/* --- repair ------------------------------------------------------------------------------------------------------- */
 
 /* A worker that is out stays in the row until another one replaces it: it may come back with all it had. */
 bool extent_needs_repair(const struct meta *m, const struct meta_inode *i, const struct meta_extent *row,

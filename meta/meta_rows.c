@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The hash table, the B+ tree and the delta that hold rows in memory (meta_rows.h). */
 #include "meta/meta_rows.h"
 
 #include <assert.h>
@@ -21,7 +22,7 @@ uint32_t row_hash(enum meta_table table, struct text key)
     return (uint32_t)hash_bytes(table, key.p, key.n);
 }
 
-/* --- table ----------------------------------------------------------------------------------------------------------- */
+/* --- table -------------------------------------------------------------------------------------------------------- */
 
 int row_table_init(struct row_table *t, uint32_t buckets)
 {
@@ -69,7 +70,7 @@ void row_table_replace(struct row_table *t, struct row *r, struct row *by)
     }
 }
 
-/* --- order: a B+ tree of row pointers that only grows ------------------------------------------------------------------ */
+/* --- order: a B+ tree of row pointers that only grows ------------------------------------------------------------- */
 
 #define FANOUT 32
 
@@ -140,14 +141,14 @@ void order_fini(struct order *o)
 }
 
 /* How many rows of the node are smaller than the key. */
-static uint32_t below(const struct order_node *node, enum meta_family family, struct text key)
+static uint32_t count_smaller(const struct order_node *node, enum meta_family family, struct text key)
 {
     return search_first(i, node->count,
                         row_compare(meta_table_family(node->rows[i]->table), row_key(node->rows[i]), family, key) >= 0);
 }
 
-/* Split a full node: its upper half goes to a new right neighbour; all of nothing when insertion is at its end, so
- * that names created in order leave full nodes behind. */
+/* Split a full node: its upper half moves to a new right neighbour. An insertion at the end moves as little as
+ * possible, so that names created in order leave full nodes behind. */
 static struct order_node *split(struct order *o, struct order_node *node, uint32_t at)
 {
     struct order_node *right = node_new(o, node->leaf);
@@ -179,7 +180,7 @@ static void put_at(struct order_node *node, uint32_t at, struct row *r, struct o
 /* Insert below node; when it had to be split, *ret is the new right half, else NULL. */
 static int insert_below(struct order *o, struct order_node *node, struct row *r, struct order_node **ret)
 {
-    uint32_t at = below(node, meta_table_family(r->table), row_key(r));
+    uint32_t at = count_smaller(node, meta_table_family(r->table), row_key(r));
     struct order_node *child = NULL, *right = NULL;
     *ret = NULL;
     if (!node->leaf) {
@@ -210,7 +211,7 @@ static int insert_below(struct order *o, struct order_node *node, struct row *r,
     return 0;
 }
 
-/* The leaf of the last insertion takes this row too when it lies strictly within its rows, or after the very last. */
+/* Fast path: insert into the leaf of the last insertion, if that has space and the row belongs there. */
 static bool insert_recent(struct order *o, struct row *r)
 {
     struct order_node *leaf = o->recent;
@@ -222,7 +223,7 @@ static bool insert_recent(struct order *o, struct row *r)
         put_at(leaf, leaf->count, r, NULL);
         return true;
     }
-    put_at(leaf, below(leaf, meta_table_family(r->table), row_key(r)), r, NULL);
+    put_at(leaf, count_smaller(leaf, meta_table_family(r->table), row_key(r)), r, NULL);
     return true;
 }
 
@@ -258,11 +259,11 @@ struct order_cursor order_seek(const struct order *o, enum meta_family family, s
 {
     struct order_cursor c = {o->root, 0};
     while (c.leaf && !c.leaf->leaf) {
-        uint32_t at = below(c.leaf, family, from);
+        uint32_t at = count_smaller(c.leaf, family, from);
         c.leaf = c.leaf->children[at ? at - 1 : 0];
     }
     if (c.leaf)
-        c.at = below(c.leaf, family, from);
+        c.at = count_smaller(c.leaf, family, from);
     skip_empty(&c);
     return c;
 }
@@ -278,7 +279,7 @@ void order_next(struct order_cursor *c)
     skip_empty(c);
 }
 
-/* --- delta ----------------------------------------------------------------------------------------------------------- */
+/* --- delta -------------------------------------------------------------------------------------------------------- */
 
 void meta_payload_ref(struct meta_payload *p)
 {
@@ -320,7 +321,7 @@ int delta_reserve(struct meta_delta *d)
 void delta_put(struct meta_delta *d, struct row *r)
 {
     struct row *old = row_table_find(&d->table, r->table, row_key(r), r->hash);
-    if (old) { /* its place in table and order stays; the memory of both lasts as long as the delta */
+    if (old) { /* reuse its place in table and order. Both payloads live as long as the delta */
         old->key = r->key;
         old->value = r->value;
         old->value_n = r->value_n;
@@ -358,9 +359,9 @@ struct meta_delta *meta_delta_free(struct meta_delta *d)
     return NULL;
 }
 
-/* --- writing out ----------------------------------------------------------------------------------------------------- */
+/* --- writing out -------------------------------------------------------------------------------------------------- */
 
-/* A row that the order lacks. Its key is short, so a copy of it decides every comparison without a visit to the row. */
+/* A row that is not in the order. Its key is short, so sorting compares a copy and never touches the row. */
 struct sorted_row {
     uint64_t head[2]; /* the family, then the key, filled up with zeros */
     const struct row *row;

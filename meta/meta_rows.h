@@ -4,13 +4,13 @@
  *
  *      struct row        a key and its value (or its removal); both lie in the payload of the batch that wrote it
  *      struct row_table  rows by key: a chained hash
- *      struct order      the rows that are ever listed (names, xattrs, extents, orphans ...) in key order: a B+ tree that
+ *      struct order      the rows that scans read (names, xattrs, extents, orphans ...) in key order: a B+ tree that
  *                        only grows, since a removed row stays as a tombstone until the whole layer goes
  *      overlay           a row_table in which a key may have several versions, newest first in its chain
  *      struct meta_delta committed rows: table and order, one version a key, and the payloads it holds on to
  *
- * Owner: the apply thread (exclusive lock); readers look under the shared lock. A sealed delta does not change any more, so
- * the writing thread reads it without a lock.
+ * Owner: the apply thread (exclusive lock); readers hold the shared lock. An immutable delta does not change any more,
+ * so the writing thread reads it without a lock.
  */
 #pragma once
 
@@ -40,7 +40,7 @@ static inline struct text row_value(const struct row *r)
     return (struct text){(const char *)r->value, r->value_n};
 }
 
-/* The same for a name in the tree and for its row: of a dentry hash_bytes(parent, name), of an inode hash_u64(id). */
+/* Equals the tree's hashes: hash_bytes(parent, name) for a dentry, and hash_u64(id) for an inode. */
 uint32_t row_hash(enum meta_table table, struct text key);
 
 struct row_table {
@@ -51,10 +51,10 @@ struct row_table {
 
 int row_table_init(struct row_table *t, uint32_t buckets); /* a power of two. Errors: -ENOMEM */
 void row_table_fini(struct row_table *t);
-/* The first, that is the newest, version. */
+/* Find the newest version of a key. */
 struct row *row_table_find(const struct row_table *t, enum meta_table table, struct text key, uint32_t hash);
 void row_table_push(struct row_table *t, struct row *r);
-/* The row must be in it; by: NULL takes it out, else that stands in its place. */
+/* Replace r, which must be in the table, with `by`. NULL removes r. */
 void row_table_replace(struct row_table *t, struct row *r, struct row *by);
 
 /* --- order ------------------------------------------------------------------------------------------------------ */
@@ -73,16 +73,16 @@ struct order_cursor {
     uint32_t at;
 };
 
-/* Is a table listed in order somewhere? */
+/* Do scans read this table, so that deltas must keep its rows in order? */
 bool order_wants(enum meta_table table);
 
 /* The key must not be there yet. Errors: -ENOMEM. */
 int order_insert(struct order *o, struct row *r);
 void order_fini(struct order *o);
 
-/* Stand before the first row of the family with a key >= from. */
+/* A cursor at the first row of the family with a key >= from. */
 struct order_cursor order_seek(const struct order *o, enum meta_family family, struct text from);
-/* The row there, or NULL at the end. */
+/* The row at the cursor, or NULL at the end. */
 struct row *order_get(const struct order_cursor *c);
 void order_next(struct order_cursor *c);
 
@@ -97,10 +97,10 @@ struct meta_delta {
     struct meta_payload **payloads; /* held until the delta is freed */
     size_t payload_count, payload_capacity;
     uint64_t operations, bytes;
-    struct meta_state state; /* at sealing */
+    struct meta_state state; /* when it was rotated */
     uint64_t from_applied;
 
-    /* for writing: a merge of the order with the rows that it lacks */
+    /* Writing merges the order with these rows, which are not in the order. */
     struct sorted_row *sorted;
     size_t sorted_count, at;
     struct order_cursor ordered;

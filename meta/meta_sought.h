@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a look-up in a bucket has to find out. A HEAD finds an object. Only a LIST, which costs as much as 12 HEADs, finds a
- * directory. If both exist, the directory gets the name (ufs/ufs_escape.h).
+ * Which requests a lookup in a bucket needs. A HEAD finds an object. Only a LIST, which costs as much as 12 HEADs,
+ * finds a directory. If both exist, the directory gets the name (ufs/ufs_escape.h).
  *
- * A file that a HEAD alone has found is INODE_UNCHECKED. It serves requests with OP_WANTS_FILE. All others wait for the LIST, since
- * they may pass through the name next: a kernel does not say, and gives ENOTDIR by itself.
+ * A file that only a HEAD has found is INODE_UNCHECKED. It serves requests with OP_WANTS_FILE. All others wait for the
+ * LIST, because their path may continue through the name. A kernel does not reveal that, and would return ENOTDIR.
  */
 #pragma once
 
-/* Each one's answer will do for those below it. */
+/* The result of each kind also serves the kinds after it. */
 enum meta_sought {
     SOUGHT_ANY,  /* a HEAD and a LIST */
     SOUGHT_FILE, /* a LIST only if the object is missing or empty: some tools mark a directory with an empty one */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Gathers the facts that decide whether imported names are fresh (meta_staleness.h). */
 #include "meta/meta_staleness.h"
 
 #include "meta/meta_core.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the sums of quotas in step with the inode rows (meta_usage.h). */
 #include "meta/meta_usage.h"
 
 #include "base/log.h"
@@ -113,7 +114,7 @@ void quota_changed(struct meta *m, struct quota *q)
         list_push_back(&m->quotas.changed, &q->changed);
 }
 
-/* To a quota and all above it. sign: 1 or -1. */
+/* Add sums to a quota and to all quotas above it. sign: 1 or -1. */
 static void add_up(struct meta *m, uint64_t id, const struct meta_quota_row *sums, int sign)
 {
     const uint64_t times = (uint64_t)sign;
@@ -145,23 +146,24 @@ static void set_parent(struct meta *m, struct quota *q, uint64_t parent)
     quota_changed(m, q);
 }
 
-static void queue(struct meta *m, uint64_t directory)
+static void queue_for_walk(struct meta *m, uint64_t directory)
 {
     if (buf_append(&m->quotas.queued, &directory, sizeof(directory)) < 0)
         log_fatal(-ENOMEM, "note a directory to be counted");
 }
 
-/* What has left q may not know that yet, and would close a circle. That link is cut, and the walk looks for its new end. */
+/* A quota that has moved out of q may still name q as its parent, which would form a cycle. So unlink it, and let the
+ * walk find its new parent. */
 void quota_move(struct meta *m, struct quota *q, uint64_t parent)
 {
     if (parent == quota_id(q)) {
         parent = 0;
-        queue(m, q->now.directory);
+        queue_for_walk(m, q->now.directory);
     }
     quota_for_each_up (above, m, parent)
         if (above->now.parent == quota_id(q)) {
             set_parent(m, above, 0);
-            queue(m, above->now.directory);
+            queue_for_walk(m, above->now.directory);
         }
     set_parent(m, q, parent);
 }
@@ -178,7 +180,7 @@ void quota_assign(struct meta *m, struct meta_inode *i, uint64_t quota)
     if (!S_ISDIR(i->mode) || !i->entries)
         return;
     i->quota_flags |= QUOTA_PENDING;
-    queue(m, i->id);
+    queue_for_walk(m, i->id);
 }
 
 /* --- inodes --- */
@@ -222,8 +224,8 @@ static bool is_same(const struct meta_charge *a, const struct meta_charge *b)
            a->unlisted == b->unlisted && a->pending == b->pending;
 }
 
-/* An operation may put one inode several times. Then the overlay has what was booked last. */
-static struct meta_charge booked(const struct meta *m, const struct meta_inode *i)
+/* The inode's current charge. An operation may put an inode twice, so a row in the overlay overrides i->charged. */
+static struct meta_charge current_charge(const struct meta *m, const struct meta_inode *i)
 {
     uint8_t key[META_KEY_MAX];
     struct meta_inode last;
@@ -235,7 +237,7 @@ static struct meta_charge booked(const struct meta *m, const struct meta_inode *
                                                                            : usage_charge(&last);
 }
 
-/* A removal frees the space at once, also in the trash. But a file that somebody still has open counts until it is closed. */
+/* A removal frees the space at once, also in the trash. But an open file counts until it is closed. */
 static void lose_name(struct meta *m, struct meta_inode *i)
 {
     struct quota *own = quota_on(m, i);
@@ -251,7 +253,7 @@ static void lose_name(struct meta *m, struct meta_inode *i)
 
 void usage_book(struct meta *m, struct meta_inode *i, bool removed)
 {
-    const struct meta_charge before = booked(m, i);
+    const struct meta_charge before = current_charge(m, i);
     i->quota_flags &= (uint8_t)~QUOTA_FREED;
     if (removed || !i->nlink)
         lose_name(m, i);

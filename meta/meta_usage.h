@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What quotas hold. Every master has all quota rows in memory, as executed and as committed.
+ * The usage of quotas. Every master has all quota rows in memory, as executed and as committed.
  *
- * An inode row names the innermost quota that it counts in, and a quota row the next one above it. A quota's sums include those of
- * the quotas below it. An id that names no quota any more means none, and no id is used twice. So removing a quota changes one row.
+ * An inode row names the innermost quota that it counts in, and a quota row the next one above it. A quota's sums
+ * include those of the quotas below it. An id that names no quota any more means none, and no id is used twice. So
+ * removing a quota changes one row.
  *
- * No operation keeps count itself: put_inode() books the difference between the old row and the new one. The changed quota rows
- * join the batch when the operation ends (meta_quota.h). Owner: the apply thread; readers look under the shared lock.
+ * No operation keeps count itself: put_inode() books the difference between the old row and the new one. The changed
+ * quota rows join the batch when the operation ends (meta_quota.h). Owner: the apply thread; readers hold the shared
+ * lock.
  */
 #pragma once
 
@@ -27,10 +29,10 @@ struct quota {
 
 struct quotas {
     struct link_table all;
-    struct list changed; /* by the operation that runs */
-    struct buf queued;   /* u64 each: directories that it has given another quota, whose names have to follow */
+    struct list changed; /* by the running operation */
+    struct buf queued;   /* u64 each: directories whose quota it has changed. Their names still need the new one */
     bool walking;        /* the table quota_walk may have rows */
-    bool purge_first;    /* the walk and purging take turns */
+    bool purge_first;    /* alternates, so that the walk and purging share the apply thread */
     uint64_t walk_from;
 };
 
@@ -47,28 +49,28 @@ static inline uint64_t quota_id(const struct quota *q)
 }
 #define quota_for_each_up(q, m, id) for (struct quota *q = quota_find(m, id); q; q = quota_find(m, q->now.parent))
 
-/* Its own directory does not count. */
+/* The quota's own directory does not count. */
 static inline uint64_t quota_files_used(const struct quota *q)
 {
     return q->now.inodes - (q->now.inodes > 0);
 }
 struct quota_headroom quota_local_headroom(const struct quota *q);
-struct quota_headroom quota_headroom(const struct meta *m, uint64_t quota); /* the least of it and those above it */
+struct quota_headroom quota_headroom(const struct meta *m, uint64_t quota); /* the least on the way to the root */
 
 /* The bytes that an inode counts with: the size of a regular file, or more if more is allocated. */
 uint64_t usage_bytes(const struct meta_inode *i);
 struct meta_charge usage_charge(const struct meta_inode *i);
 
-/* For put_inode() and put_no_inode(), of an inode that has or had a quota. It may change the quota fields of the row. */
+/* put_inode() and put_no_inode() call it if the inode has or had a quota. It may change the row's quota fields. */
 void usage_book(struct meta *m, struct meta_inode *i, bool removed);
 
-/* The rest is for operations that have reserved. Without memory they stop the node: rows are changed already. */
+/* These need put_reserve() first. If memory runs out they stop the node, because rows have changed already. */
 struct quota *quota_add(struct meta *m, uint64_t id, const struct meta_quota_row *row);
 void quota_changed(struct meta *m, struct quota *q);
 void quota_move(struct meta *m, struct quota *q, uint64_t parent);
 void quota_remove(struct meta *m, struct quota *q);
-void quota_settle(struct meta *m, struct quota *q); /* frees it if nothing is left of it */
-/* Give an inode, whose row is put next, another quota. What is below it follows in the background. */
+void quota_settle(struct meta *m, struct quota *q); /* frees q if its row is gone, and that is committed */
+/* Give an inode another quota. The caller puts its row. The background walk then updates the inodes below it. */
 void quota_assign(struct meta *m, struct meta_inode *i, uint64_t quota);
 
 /* As row_now() and row_committed(), for the table quota. */
