@@ -1,25 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where content lies: layouts, extent rows, inline rows, and what a new size does to them.
+ * Reads and writes the rows that locate a file's content, builds layouts from them, and truncates files.
  *
  *      inline row          the whole content, up to INLINE_MAX bytes, as long as no block was committed
  *      extent row          a written block: version, epoch, valid length, replicas
  *      neither             bytes [0, base_bytes) are the under file system's, everything else zeros
  *
- * Setting the size ends every grant of the file: rows after the new end go, the row the end lies in gets a new epoch, so
- * that a worker or writer that knows it by the old one is refused. That is done whichever way the size moves, since
- * blocks may be granted, and written, far behind the size known here.
+ * Setting the size ends every grant of the file. Rows after the new end are removed. The row of the new end gets a new
+ * epoch, so the old one is refused. That also happens when the file grows, since blocks may be granted and written far
+ * beyond the committed size.
  *
- * How much space a file takes is asked with every stat(2), so the inode row has the sum of its extent rows, and who changes
- * one of them changes the sum. A file that was first written before level 3 has no sum: it says its size.
+ * Every stat(2) needs the allocated bytes, so the inode row keeps the sum over its extent rows. A file that was first
+ * written before level 3 has no sum, and reports its size.
  *
- * An order may reach its worker at any later time, so it must never cover bytes that were written after the leader decided it:
+ * An order may reach its worker at any later time, so it must never cover bytes that were written after the leader
+ * decided it:
  * - A truncation covers the epochs up to the file's. The next grant takes a later one.
  * - "Saved, and may be evicted" covers the versions below the new base version. Each later version is higher.
  * - A deletion covers the whole inode. Nobody has it open, and its number is never used again.
- * - The removal of a replica, and a response to blocks_check, name a version and an epoch. The worker does nothing if either has changed.
- * A new file may use the epoch of its creation for its first grant. So a truncation before that grant covers no epoch, and a saved file gives
- * that epoch up.
+ * - The removal of a replica, and a response to blocks_check, name a version and an epoch. The worker does nothing if
+ *   either has changed.
+ * A new file may use the epoch of its creation for its first grant. So a truncation before that grant covers no epoch,
+ * and a saved file gives that epoch up.
  */
 #include "meta/lease/meta_pause.h"
 #include "meta/lease/meta_overwrite.h"
@@ -74,7 +76,7 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
     };
     if (read_only(u, i->attachment))
         ret->flags |= LAYOUT_READ_ONLY;
-    /* A client may still have grants from an earlier open. It gives them up when it asks for the turn. */
+    /* A client may still have grants from an earlier open. It gives them up when it requests the write lease. */
     bool meets_upload =
         (u->q->type == MSG_open || u->q->type == MSG_create) && writeback_is_busy(i) && i->flags & INODE_HAS_EXTENTS;
     if (writer && (meets_upload || handle_shared(&u->m->sessions, i->id, u->q->caller.session) ||
@@ -88,9 +90,9 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
         ret->flags |= LAYOUT_COUNTED;
 }
 
-/* --- the space it takes ------------------------------------------------------------------------------------------------ */
+/* --- allocated bytes ---------------------------------------------------------------------------------------------- */
 
-/* Not if an under file system has content of it: that is in blocks without a row, too. */
+/* A file with base content is not counted, because that content also lies in blocks without a row. */
 void content_count(const struct run *u, struct meta_inode *i)
 {
     if (i->flags & INODE_HAS_EXTENTS || i->base_bytes || u->m->level < META_LEVEL_HOLES)
@@ -105,7 +107,7 @@ void content_recount(struct meta_inode *i, const struct meta_extent *before, con
         i->allocated += (uint64_t)(after->valid_length - after->holes) - (before->valid_length - before->holes);
 }
 
-/* --- rows ----------------------------------------------------------------------------------------------------------------- */
+/* --- rows --------------------------------------------------------------------------------------------------------- */
 
 int extent_read(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret)
 {
@@ -237,7 +239,7 @@ int layout_read(struct run *u, const struct meta_inode *i, uint32_t first, uint3
     if (!S_ISREG(i->mode))
         return 0;
     int r = inline_read(u, i, &data);
-    if (r == 0 && data.n) /* blocks that are granted do not count yet */
+    if (r == 0 && data.n) /* blocks that are granted but uncommitted do not count yet */
         r = buf_append(&u->q->data, data.p, data.n);
     if (r < 0)
         return r;
@@ -245,9 +247,9 @@ int layout_read(struct run *u, const struct meta_inode *i, uint32_t first, uint3
     return !data.n && i->flags & INODE_HAS_EXTENTS ? extents_read(u, i->id, first, most, ret) : 0;
 }
 
-/* --- a new size ----------------------------------------------------------------------------------------------------------- */
+/* --- truncation --------------------------------------------------------------------------------------------------- */
 
-/* See, or if `remove` remove, the rows after the new end. */
+/* Count the rows after the new end, or with `remove` remove them. */
 static int truncate_rows(struct run *u, const struct meta_inode *i, struct truncation *c, bool remove)
 {
     struct scan s;
@@ -316,7 +318,8 @@ static void truncate_inline(struct run *u, struct meta_inode *i, const struct tr
             key_of(value, (uint32_t)c->size + 1));
 }
 
-/* Programs truncate a lock file at each try. That must not cost an upload. A mount has counted a logged change already. */
+/* Programs truncate an empty lock file at each try, which must not cost an upload. A logged change never qualifies,
+ * since its mount has already counted a new version. */
 static bool changes_only_times(const struct run *u, const struct meta_inode *i, const struct truncation *c)
 {
     return !c->size && !i->size && !(i->flags & INODE_HAS_EXTENTS) && !u->logged && !c->capability &&
@@ -338,7 +341,7 @@ void truncation_put(struct run *u, struct meta_inode *i, struct truncation *c, u
             struct meta_extent before = c->extent;
             c->extent.epoch = i->epoch;
             c->extent.valid_length = min(c->extent.valid_length, inside);
-            /* Where the holes are its worker knows. At least so many are left, and who writes there next counts again. */
+            /* Only the worker knows where the holes are. Keep a lower bound, which the next writer corrects. */
             c->extent.holes -= min(c->extent.holes, before.valid_length - c->extent.valid_length);
             extent_put(u, i->id, c->boundary, &c->extent);
             content_recount(i, &before, &c->extent);
@@ -365,19 +368,19 @@ void truncation_put(struct run *u, struct meta_inode *i, struct truncation *c, u
     }
     if (!c->size)
         writeback_truncated(u, i, write_handle(u, handle, i->id));
-    writeback_failed(u, i, false); /* whoever sets the size knows what the file has */
+    writeback_failed(u, i, false); /* the caller has defined the content anew */
     if (!handle)
         writeback_finalize(u, i, FINALIZER_PATH, 0);
     if (c->capability)
         put_no_capability(u, i);
-    /* Workers truncate the blocks up to the epoch in the log, and that order may arrive after later writes. So it must spare
-     * an epoch that the next grant can still use. */
+    /* Workers truncate the blocks up to the epoch in the log, and that order may arrive after later writes. So it must
+     * spare an epoch that the next grant can still use. */
     const bool keeps_epoch = !had_blocks && (u->logged || is_newborn(u, i));
     assert(keeps_epoch || !is_newborn(u, i));
     put_op(u, REDO_truncate, i->id, c->size, keeps_epoch ? 0 : i->epoch);
 }
 
-/* --- shared --------------------------------------------------------------------------------------------------------------- */
+/* --- shared ------------------------------------------------------------------------------------------------------- */
 
 void content_changed(struct run *u, struct meta_inode *i)
 {

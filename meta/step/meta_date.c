@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fetches and updates the times of directories in buckets (meta_date.h). */
 #include "meta/step/meta_date.h"
 
 #include "meta/meta_path.h"
@@ -8,7 +9,7 @@
 
 #define DATE_FLAGS (UFS_FLAG_UNDATED | UFS_FLAG_DATED | UFS_FLAG_LARGE | UFS_FLAG_CROWDED)
 
-/* These keep the questions for dates apart from those for names. */
+/* These keep the queries for dates apart from those for names, in has_response(). */
 #define QUESTION_THIS_DATE      0x6f776e2064617465ull
 #define QUESTION_CHILDREN_DATES 0x6368696c6472656eull
 
@@ -17,8 +18,9 @@ static const struct meta_attachment_row *attachment_of(const struct run *u, cons
     return &registry_find(&u->m->attachments, i->attachment)->attachment;
 }
 
-/* Any change of names here separates mtime from btime. Without a flag, a directory may have been made here, or have its time from
- * the metadata of its marker. The ufs_etag of such a marker is "+". */
+/* Does the directory take its time from the bucket? Not after a local change of names, which makes mtime differ from
+ * btime. A directory without a flag may have been created here, or may have its time from its marker's metadata. The
+ * ufs_etag of such a marker is "+". */
 static bool follows_bucket(const struct run *u, const struct meta_inode *i)
 {
     if (!S_ISDIR(i->mode) || !i->nlink || i->flags & (INODE_LOCAL_ATTRS | INODE_STAGED) ||
@@ -74,7 +76,7 @@ int due_dates_add(struct run *u, struct due_dates *due, const struct meta_inode 
     return undated_append(&due->list, child->id, key);
 }
 
-/* A renewal follows a change that we have seen, which older pages may lack. */
+/* A renewal follows a known change, which older pages may lack. So it needs a query from after the call began. */
 static int request_dates(struct run *u, const struct meta_inode *dir, const struct due_dates *due, uint64_t question)
 {
     struct meta_request *q = u->q;
@@ -140,8 +142,9 @@ bool date_take(const struct run *u, struct meta_inode *dir, const struct directo
            set_date(dir, directory_date_ns(date), flags_of(date));
 }
 
-/* For a change whose date is not known: programs must see another time, and the order of directories must stay. */
-static bool advance(struct meta_inode *dir, uint32_t flags)
+/* After a change of unknown date, add a minimal step: programs must see a new time, but directories keep their
+ * order. */
+static bool advance_date(struct meta_inode *dir, uint32_t flags)
 {
     return set_date(dir, dir->mtime_ns + DATE_DIGEST_NS, flags & UFS_FLAG_DATED ? flags : flags | UFS_FLAG_UNDATED);
 }
@@ -156,19 +159,19 @@ bool date_follow(const struct run *u, struct meta_inode *dir, const struct direc
     }
     const bool is_dated = flags & UFS_FLAG_DATED;
     if (!listed || !listed->is_known || (flags & UFS_FLAG_LARGE && !changed) || (!is_dated && !date_is_lacking(u, dir)))
-        return changed && advance(dir, flags);
+        return changed && advance_date(dir, flags);
     const int64_t time_ns = directory_date_ns(listed);
     if (listed->names == listed->directories) { /* its time is borrowed, and only a request can renew it */
         const bool is_same = dir->mtime_ns % (int64_t)NS_PER_MS / DATE_DIGEST_NS == listed->digest;
-        return (changed || (is_dated && !is_same)) && advance(dir, 0);
+        return (changed || (is_dated && !is_same)) && advance_date(dir, 0);
     }
     if (dir->flags & ATTR_INCOMPLETE && dir->mtime_ns / DATE_DIGEST_NS == time_ns / DATE_DIGEST_NS)
         return false; /* the mark of date_forget() stays until the next listing */
     return set_date(dir, time_ns, flags_of(listed));
 }
 
-/* From now on we do not notice when the store changes the directory. So programs that remember its listing must see another time.
- * Half a microsecond is enough for a time in floating point. */
+/* From now on we do not notice when the store changes the directory. So programs that remember its listing must see
+ * another time. Half a microsecond is enough for a time in floating point. */
 void date_forget(const struct run *u, struct meta_inode *dir)
 {
     const int64_t half_ns = DATE_DIGEST_NS / 2;

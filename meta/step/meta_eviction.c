@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts the bytes of scratch space that evicts, and makes writers wait for the deleter (meta_eviction.h). */
 #include "meta/step/meta_eviction.h"
 
-#define PATIENCE_NS   5000000000ull /* less than clients wait: they shall hear why */
-#define ATIME_STEP_NS 60000000000ll /* atime moves by at least this, */
-#define ATIME_STEPS   16            /* or by this part of the file's age */
+#define PATIENCE_NS   5000000000ull /* shorter than the timeout of clients, so that they get the real error */
+#define ATIME_STEP_NS 60000000000ll /* a new atime is stored when the old one is this old, */
+#define ATIME_STEPS   16            /* or older than this part of the file's age */
 #define LARGE_PARTS   4             /* a large file has more than this part of the limit */
 
 uint64_t eviction_limit(const struct meta *m, uint32_t attachment)
@@ -62,7 +63,7 @@ uint64_t eviction_counted(const struct meta *m, uint32_t attachment, uint64_t us
     return handle_shared(&m->sessions, k->eviction.large, 0) ? used - size + min(size, limit / LARGE_PARTS) : used;
 }
 
-/* Somebody is about to wait for the deleter. */
+/* Note that a request is about to wait for the deleter. False if the deleter has made no progress for too long. */
 static bool is_worth_waiting(const struct run *u, struct registry_row *k)
 {
     if (u->now_ns > k->eviction.waited_ns + PATIENCE_NS)
@@ -84,7 +85,7 @@ int eviction_check_new(struct run *u, const struct meta_inode *dir)
     return 0;
 }
 
-/* Clients may keep the old atime, or all readers of a file would end each other's leases. */
+/* It sends no notice of the new atime. Otherwise all readers of a file would end each other's leases. */
 void eviction_opened(struct run *u, struct meta_inode *i)
 {
     if (u->logged || u->replayed || !S_ISREG(i->mode) || !i->nlink || !eviction_limit(u->m, i->attachment))

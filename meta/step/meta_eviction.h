@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The namespace's part in scratch space that evicts (the parameter evict). A worker deletes the files: worker/job/worker_eviction.h.
+ * The namespace's part in scratch space that evicts (the parameter evict). A worker deletes the files:
+ * worker/job/worker_eviction.h.
  *
  *      the bytes in use    a quota without a limit, made with the attachment
  *      the last use        atime, which each open moves
  *      at the limit        new names wait with -CV_BUSY
  *      on each worker      a part of the limit: worker/volume/volume_scratch.c
- *      a full worker       its writers wait, and the deleter hears how much they want
+ *      a full worker       its writers wait, and the deleter learns how much space they want
  *
  * Nobody waits for a deleter that has deleted nothing for five seconds.
  *
@@ -19,27 +20,27 @@
 #include "meta/meta_core.h"
 #include "meta/format/meta_evicts.h"
 
-/* Bytes; 0: it does not evict. */
+/* The attachment's limit in bytes; 0: it does not evict. */
 uint64_t eviction_limit(const struct meta *m, uint32_t attachment);
 
 bool eviction_is_used(const struct meta *m); /* by any attachment */
-/* As is_kept_for_silent(), but no file that may be evicted is: the workers would hold the limit twice. */
+/* As is_kept_for_silent(), but false for a file that may be evicted. Otherwise workers would hold twice the limit. */
 bool eviction_leaves_to_silent(const struct meta *m, const struct meta_inode *i);
 
-/* The attachment's directory has just been put. Reserve: one id and one row. */
+/* Give a new attachment's directory the quota that counts its bytes. Reserve: one id and one row. */
 void eviction_attach(struct run *u, uint64_t directory);
 
-/* A name is about to be made in dir. Errors: -CV_BUSY. */
+/* Before a name is created in dir. Errors: -CV_BUSY the attachment is at its limit, so wait for the deleter. */
 int eviction_check_new(struct run *u, const struct meta_inode *dir);
-/* The file has got a new size. */
+/* After a change of size: keep track of the attachment's largest file. */
 void eviction_resized(struct run *u, const struct meta_inode *i);
 /* Of the bytes in use, those that count against the limit: all but the surplus. */
 uint64_t eviction_counted(const struct meta *m, uint32_t attachment, uint64_t used);
-/* The file has been opened. It may put its row. */
+/* After an open: advance the file's atime and put its row, unless the atime is recent. */
 void eviction_opened(struct run *u, struct meta_inode *i);
-/* The deleter has removed a name. */
+/* Note progress: the deleter has removed a name. */
 void eviction_deleted(struct run *u, uint32_t attachment);
-/* A worker has refused a write. Returns whether room may come. */
+/* A worker has refused a write for lack of space. Returns whether eviction may free some. */
 bool eviction_want_space(struct run *u, uint64_t bytes);
-/* The sum of what was wanted under this leader. */
+/* The sum of the bytes that eviction_want_space() has got under this leader. */
 uint64_t eviction_wanted(const struct meta *m, uint32_t attachment);

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Notes which inodes are in use, and prepares imported files for being forgotten (meta_forget.h). */
 #include "meta/step/meta_forget.h"
 
 #include "meta/lease/meta_catalog.h"
 #include "meta/meta_path.h"
 
-/* A program that walks a tree comes back to the files that it has listed further up. */
+/* The parents count as used, because a program that walks a tree comes back to the files that it has listed there. */
 void forget_note_use(const struct run *u, const struct meta_inode *i)
 {
     const struct used *used = &u->m->forgetting.used;
@@ -36,7 +37,7 @@ bool forget_mount_may_have(const struct meta *m, uint64_t directory)
     return directory < f->shown_below || used_lately(&f->shown, directory);
 }
 
-/* An inode without a version has no content at workers. One that may still be open stays as an orphan, and needs its version. */
+/* Removing an inode without a version sends no order to workers. A file that may be open must keep its version. */
 void forget_without_drop(const struct run *u, struct meta_inode *file)
 {
     if (file->nlink == 1 && !handle_any(&u->m->sessions, file->id) && !may_be_open_unreported(u->m, file->id) &&

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks single rows for damage (meta_fsck.h). */
 #include "meta/step/meta_fsck.h"
 
 #include <dirent.h>
@@ -18,15 +19,15 @@ static uint64_t stamp_of(const struct meta_inode *i)
     return hash_bytes(i->id, parts, sizeof(parts));
 }
 
-/* value: empty when there is no row. */
+/* Does the tree's copy of an inode differ from its row? value is empty if there is no row. */
 static bool tree_differs(const struct run *u, uint64_t id, struct text value)
 {
     const struct node *n = id < META_ID_LIMIT ? tree_node(&u->m->tree, id) : NULL;
     return n && (n->flags & NODE_ABSENT ? value.n > 0 : !text_equal(node_row(n), value));
 }
 
-/* The rows that its flags promise. */
-static int judge_own_rows(struct run *u, const struct meta_inode *i, uint8_t *ret)
+/* Check that the rows exist which the inode's flags promise. */
+static int check_promised_rows(struct run *u, const struct meta_inode *i, uint8_t *ret)
 {
     uint8_t key[META_KEY_MAX];
     struct text value;
@@ -70,7 +71,7 @@ int fsck_judge_inode(struct run *u, uint64_t id, struct text value, struct rec_f
         return 0;
     const int saved = writeback_has_obsolete_blocks(u, &i);
     ret->inode.flags |= saved > 0 ? FSCK_SAVED : 0;
-    return saved < 0 ? saved : judge_own_rows(u, &i, &ret->damage);
+    return saved < 0 ? saved : check_promised_rows(u, &i, &ret->damage);
 }
 
 int fsck_read_inode(struct run *u, uint64_t id, struct rec_fsck_row *ret)
@@ -96,7 +97,7 @@ int fsck_judge_name(struct run *u, struct text value, struct rec_fsck_row *ret)
     int r = fsck_read_inode(u, d.child, ret);
     if (r < 0 || ret->damage)
         return r;
-    if (!ret->inode.mode) /* an id that was never given out cannot be brought back: it will be another inode's */
+    if (!ret->inode.mode) /* an id that was never given out cannot be restored: another inode will get it */
         ret->damage = d.type == DT_DIR && d.child < u->m->next_id ? DAMAGE_DIRECTORY_MISSING : DAMAGE_NAME_DANGLING;
     else if (d.type != IFTODT(ret->inode.mode))
         ret->damage = DAMAGE_NAME_TYPE;
@@ -109,7 +110,7 @@ bool fsck_is_leftover(enum meta_table table, const struct rec_fsck_row *owner)
            (!owner->inode.mode || (table == META_TABLE_orphan && !(owner->inode.flags & FSCK_DELETED)));
 }
 
-/* --- rows that are judged by their keys --------------------------------------------------------------------------------- */
+/* --- rows that are checked by their keys -------------------------------------------------------------------------- */
 
 static int trash_is_leftover(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
 {
@@ -125,7 +126,7 @@ static int trash_is_leftover(struct run *u, struct text key, struct text value, 
     return meta_inode_decode(row.inode, value, &i) == 0 && i.trashed_ns != get_be64(key.p + TRASH_ATTACHMENT_BYTES);
 }
 
-/* A job's record and its pages are stray unless that record can be read. */
+/* A job's record and its pages are leftovers unless that record can be decoded. */
 static int job_is_leftover(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
 {
     uint8_t own[META_KEY_MAX];

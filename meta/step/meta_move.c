@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The leader's table of blocks that move off a full worker (meta_move.h). */
 #include "meta/step/meta_move.h"
 
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
 #include "wire/writeback_flags.h"
 
-#define FORGOTTEN_NS 5000000000ull /* since its writer last asked */
+#define FORGOTTEN_NS 5000000000ull /* an entry may be reused so long after its writer's last request */
 
-/* MOVES_MAX: there is none. */
+/* The index of the file's move, or MOVES_MAX if it has none. */
 static uint32_t index_of(const struct meta *m, uint64_t inode)
 {
     uint32_t n = 0;
@@ -72,7 +73,7 @@ int move_request(struct run *u, const struct meta_inode *i, const struct msg_wri
     }
     if (!move || msg->requester != REQUESTER_MOVES)
         return OUTLOOK_MOVE;
-    /* A question that arrives late finds a grant. So only the next one shows that the writer is idle. */
+    /* A delayed request may find a newer grant. So only the next request proves that the writer is idle. */
     if (handle_granted(&m->sessions, i->id, session)) {
         handle_end_grants(&m->sessions, i->id, 0);
         return OUTLOOK_MOVE;

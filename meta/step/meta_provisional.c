@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A provisional change goes to the journals within 25 ms, or when another client looks at it. */
+/* Decides which changes may be provisional, and makes requests wait for replays (meta_provisional.h). A provisional
+ * change goes to the journals within 25 ms, or when another client reads it. */
 #include "meta/step/meta_provisional.h"
 
 #include <errno.h>
@@ -10,7 +11,7 @@
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
-#define READS_WAIT_MS 500u /* for a replay. A mount that lives needs a few milliseconds */
+#define READS_WAIT_MS 500u /* for a replay. A living mount needs a few milliseconds */
 #define FIRST_IDS     64u  /* a range is IDS_GROWTH times the one before, so that short sessions use up few */
 #define IDS_GROWTH    16u
 
@@ -36,7 +37,7 @@ void provisional_put_state(struct run *u, const struct session *s, const struct 
             key_of(value, meta_slot_encode(state, value)));
 }
 
-/* An earlier leader may have given ids of its range to files whose changes nobody replays. */
+/* A range from an earlier leader is unusable: that leader may have given its ids to files that nobody replays. */
 static bool has_ids(const struct meta *m, const struct meta_slot_row *state)
 {
     return state->ids_from < state->ids_to && state->ids_from >= m->replays.ids_from;
@@ -71,7 +72,7 @@ void meta_await_replays(struct meta *m, uint64_t now_ns)
     m->replays.ids_from = m->next_id;
 }
 
-/* For how long a request of another session waits. */
+/* How long a request of this type waits for the replays of other sessions. */
 static uint32_t wait_ms(const struct run *u)
 {
     uint32_t lease_ms = u->m->options.lease_ms;
@@ -115,9 +116,9 @@ int provisional_admit(struct run *u, const struct session *s)
     return wait_ns && u->q->as_of_ns && u->q->as_of_ns < m->replays.since_ns + wait_ns ? -CV_REPLAYS_AWAITED : 0;
 }
 
-/* --- which changes fit --- */
+/* --- which changes may be provisional --- */
 
-/* Where the store is the truth, or is waited for, the leader has to answer. So it has to where an attachment asks for `quorum`. */
+/* Not where the store is the truth, where calls may wait for the store, or where the attachment demands `quorum`. */
 bool attachment_allows_early(const struct run *u, uint32_t attachment)
 {
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);
@@ -133,7 +134,7 @@ bool is_newborn(const struct run *u, const struct meta_inode *i)
            i->epoch > i->base_version && !i->delegation_session;
 }
 
-/* A replay comes before the handles. Its caller then needs the rights that a reassert would ask for. */
+/* A replay arrives before the handles are reasserted. So its caller needs the rights that a reassert would check. */
 static bool is_our_newborn(const struct run *u, const struct meta_inode *i)
 {
     const struct meta_caller *c = &u->q->caller;
@@ -143,7 +144,7 @@ static bool is_our_newborn(const struct run *u, const struct meta_inode *i)
                        : handle_has_made(&u->m->sessions, i->id, c->session);
 }
 
-/* Rights that were taken away must not come back, so only times may change. */
+/* May this setattr be provisional? If it were lost, revoked rights would come back. So it may change only times. */
 static bool keeps_rights(const struct msg_setattr *m, const struct meta_inode *i)
 {
     return (S_ISDIR(i->mode) || !(i->mode & (S_ISUID | S_ISGID))) && (S_ISDIR(i->mode) || !i->xattr_count) &&
@@ -173,11 +174,11 @@ static bool fits_inode(const struct run *u, uint16_t type, const struct meta_ino
     }
 }
 
-/* What a change is about: an inode, or a name in a directory. */
+/* The inode, or the name in a directory, that a change concerns. */
 struct subject {
     struct meta_inode at; /* the inode or the directory */
     struct text name;
-    uint64_t inode; /* 0: it is to be made */
+    uint64_t inode; /* 0: the change creates it */
 };
 
 static int read_subject(struct run *u, uint16_t type, struct subject *ret)
@@ -216,9 +217,9 @@ int provisional_fits(struct run *u, uint16_t type, uint64_t *ret_inode)
     return r;
 }
 
-/* --- what a change or a read rests on --- */
+/* --- dependencies of a change or a read --- */
 
-/* Is the last change under this key committed, or a provisional one of the caller's session? A replay cannot bring back any other. */
+/* Is the last change under this key committed, or a provisional one of the caller? A replay restores no other. */
 static bool is_ours(const struct run *u, uint64_t key)
 {
     const struct last_change *c = &u->m->last_changes[key % LAST_CHANGES];
@@ -248,14 +249,14 @@ void provisional_read(struct run *u)
 
 /* --- one change --- */
 
-/* Weaker ack modes answer early by themselves. */
+/* Weaker ack modes respond early anyway. */
 static bool waits_for_majority(const struct run *u, uint32_t attachment)
 {
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);
     return u->q->quorum && !(k && meta_attachment_ack(&k->attachment) != ATTACHMENT_ACK_CLUSTER);
 }
 
-/* The next leader has to find the range in the log: that makes it wait for this session. */
+/* The range of ids must be committed, because that makes the next leader wait for this session's replay. */
 static bool range_is_committed(const struct run *u, const struct slot *slot)
 {
     return has_ids(u->m, &slot->now) && slot->now.ids_to == slot->committed.ids_to;
@@ -283,7 +284,7 @@ int provisional_begin(struct run *u, struct session *s)
     return 0;
 }
 
-static void provide(struct run *u, uint64_t number)
+static void fill_provision(struct run *u, uint64_t number)
 {
     struct meta_request *q = u->q;
     struct rec_provision *p = &q->provision;
@@ -299,7 +300,7 @@ static void provide(struct run *u, uint64_t number)
     u->m->replays.batch = u->m->open.number;
 }
 
-/* A response that waits for its batch says that a majority has all provisional changes before it. */
+/* A response that waits for its batch also confirms that a majority has all earlier provisional changes. */
 void provisional_end(struct run *u, const struct session *s)
 {
     struct meta_request *q = u->q;
@@ -309,7 +310,7 @@ void provisional_end(struct run *u, const struct session *s)
     struct meta_slot_row state = slot->now;
     state.ids_from += u->new_id != 0;
     if (u->provisional)
-        provide(u, ++state.sequence);
+        fill_provision(u, ++state.sequence);
     q->provision.done = u->provisional ? slot->committed.sequence : state.sequence;
     if ((u->may_provide && renew_ids(u, &state)) || u->provisional)
         provisional_put_state(u, s, &state);

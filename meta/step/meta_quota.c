@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks changes against quotas, and puts the quota rows (meta_quota.h). */
 #include "meta/step/meta_quota.h"
 
 #include "meta/lease/meta_delegation.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_eviction.h"
 
-/* A client that asks before it writes gets no block only this far beyond twice the limit: its writes are answered already. */
+/* A client with GRANT_QUOTAS checks before it acknowledges writes. So its grants are refused only this far beyond twice
+ * the limit. */
 #define GRANT_SLACK_BYTES (1ull << 30)
 
-/* --- room --- */
+/* --- headroom --- */
 
 uint64_t quota_within(const struct run *u, const struct meta_inode *dir)
 {
@@ -24,7 +26,7 @@ static bool fits(struct run *u, const struct quota *q, struct quota_headroom wan
     return false;
 }
 
-static int check(struct run *u, const struct meta_inode *i, struct quota_headroom wanted)
+static int check_headroom(struct run *u, const struct meta_inode *i, struct quota_headroom wanted)
 {
     quota_for_each_up (q, u->m, i->quota)
         if (!fits(u, q, wanted))
@@ -34,17 +36,18 @@ static int check(struct run *u, const struct meta_inode *i, struct quota_headroo
 
 /* --- checks --- */
 
-/* It needs a byte, too: the content of small files comes with a commit, which is never refused. */
+/* A new inode needs a free byte too, because small files get their content in a commit, which is never refused. */
 int quota_check_new(struct run *u, const struct meta_inode *dir)
 {
-    return check(u, dir, (struct quota_headroom){1, 1}) ?: eviction_check_new(u, dir);
+    return check_headroom(u, dir, (struct quota_headroom){1, 1}) ?: eviction_check_new(u, dir);
 }
 
 int quota_check_size(struct run *u, const struct meta_inode *i, uint64_t size)
 {
     if (content_credit(u->m, i) && size - min(size, usage_bytes(i)) <= content_space_on_credit(u->m, i))
         return 0;
-    return i->quota && size > usage_bytes(i) ? check(u, i, (struct quota_headroom){size - usage_bytes(i), 0}) : 0;
+    return i->quota && size > usage_bytes(i) ? check_headroom(u, i, (struct quota_headroom){size - usage_bytes(i), 0})
+                                             : 0;
 }
 
 int quota_check_grant(struct run *u, const struct meta_inode *i, const struct msg_write_grant *msg)
@@ -55,12 +58,12 @@ int quota_check_grant(struct run *u, const struct meta_inode *i, const struct ms
     quota_for_each_up (q, u->m, first_byte < usage_bytes(i) ? 0 : i->quota)
         if (q->now.bytes_limit &&
             q->now.bytes + first_byte - usage_bytes(i) > 2 * q->now.bytes_limit + GRANT_SLACK_BYTES)
-            return check(u, i, (struct quota_headroom){first_byte + 1 - usage_bytes(i), 0});
+            return check_headroom(u, i, (struct quota_headroom){first_byte + 1 - usage_bytes(i), 0});
     return 0;
 }
 
 /* The quota that a directory will have when the walk has ended. */
-static int read_home(struct run *u, uint64_t id, uint64_t *ret)
+static int read_final_quota(struct run *u, uint64_t id, uint64_t *ret)
 {
     struct meta_inode dir;
     for (uint32_t mark = texts_mark(u);; id = dir.parent) {
@@ -74,17 +77,17 @@ static int read_home(struct run *u, uint64_t id, uint64_t *ret)
     }
 }
 
-/* Does what has this quota, and lies in `parent`, count where the names of dir do? 1 or 0. */
-static int is_at_home(struct run *u, uint64_t quota, uint64_t parent, const struct meta_inode *dir)
+/* Does an inode with this quota and this parent count in the same quota as the names of dir? 1 or 0. */
+static int is_in_same_quota(struct run *u, uint64_t quota, uint64_t parent, const struct meta_inode *dir)
 {
     uint64_t here = 0, there = 0;
     if (parent == dir->id || quota_find(u->m, quota) == quota_find(u->m, dir->quota))
         return 1;
     if (!u->m->quotas.walking)
         return 0;
-    int r = read_home(u, parent, &here);
+    int r = read_final_quota(u, parent, &here);
     if (r == 0)
-        r = read_home(u, dir->id, &there);
+        r = read_final_quota(u, dir->id, &there);
     return r == 0 ? here == there : r == -ENOENT ? 0 : r;
 }
 
@@ -99,7 +102,7 @@ static int covers(struct run *u, const struct quota *q, const struct meta_inode 
     return 0;
 }
 
-/* An unnamed file that counts already brings nothing new to the quotas that have it. */
+/* Does i already count in q? Naming such an unnamed file adds nothing to q. */
 static bool counts_in(const struct run *u, const struct meta_inode *i, const struct quota *q)
 {
     quota_for_each_up (above, u->m, i->charged.quota)
@@ -112,7 +115,7 @@ int quota_check_copy(struct run *u, const struct meta_inode *source, const struc
                      const struct meta_inode *replaced)
 {
     const uint64_t freed = replaced ? usage_bytes(replaced) : 0;
-    return check(u, dir, (struct quota_headroom){source->size - min(source->size, freed), !replaced});
+    return check_headroom(u, dir, (struct quota_headroom){source->size - min(source->size, freed), !replaced});
 }
 
 int quota_check_credit(struct run *u, const struct meta_inode *i, const struct meta_inode *replaced)
@@ -129,7 +132,7 @@ int quota_check_link(struct run *u, const struct meta_inode *i, const struct met
     if (u->logged || !(i->quota | dir->quota))
         return 0;
     if (i->nlink) {
-        int r = is_at_home(u, i->quota, i->parent, dir);
+        int r = is_in_same_quota(u, i->quota, i->parent, dir);
         return r == 0 ? -EXDEV : min(r, 0);
     }
     quota_for_each_up (q, u->m, dir->quota)
@@ -138,8 +141,8 @@ int quota_check_link(struct run *u, const struct meta_inode *i, const struct met
     return 0;
 }
 
-/* What it takes along. False: that is not known. */
-static bool weigh(const struct run *u, const struct meta_inode *i, struct quota_headroom *ret)
+/* The bytes and files that move with i. False: they are unknown, as for a non-empty directory without a quota. */
+static bool usage_of_move(const struct run *u, const struct meta_inode *i, struct quota_headroom *ret)
 {
     const struct quota *own = quota_on(u->m, i);
     *ret = own ? (struct quota_headroom){own->now.bytes, own->now.inodes} : (struct quota_headroom){usage_bytes(i), 1};
@@ -150,14 +153,14 @@ int quota_check_move(struct run *u, const struct meta_inode *i, const struct met
                      const struct meta_inode *to, const struct meta_inode *leaving)
 {
     struct quota_headroom wanted, freed = {0};
-    int home = u->logged ? 1 : is_at_home(u, from->quota, from->id, to);
+    int home = u->logged ? 1 : is_in_same_quota(u, from->quota, from->id, to);
     if (home)
         return min(home, 0);
     if (!S_ISDIR(i->mode) && i->nlink > 1)
         return -EXDEV;
-    bool known = weigh(u, i, &wanted);
+    bool known = usage_of_move(u, i, &wanted);
     if (leaving && (S_ISDIR(leaving->mode) || leaving->nlink == 1))
-        (void)weigh(u, leaving, &freed);
+        (void)usage_of_move(u, leaving, &freed);
     wanted = (struct quota_headroom){wanted.bytes - min(wanted.bytes, freed.bytes),
                                      wanted.files - min(wanted.files, freed.files)};
     quota_for_each_up (q, u->m, to->quota) {

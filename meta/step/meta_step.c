@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Steps that operations share: finding and checking what a message names, in Linux's order, and creating and removing
- * inodes with their names. They call what is below them (read_*, put_*, attachments, origins, content), never an operation.
+ * Steps that operations share. They resolve and check the names in a message, in Linux's order, decide when a store
+ * must be queried, and create and unlink inodes. They call lower layers only, never an operation.
  */
 #include <dirent.h>
 
@@ -21,9 +21,9 @@
 #include "wire/objects.h"
 #include "attachment/object_growth.h"
 
-#define WITNESSES_MAX 8u /* that one request tries: a whole tree may be gone */
+#define WITNESSES_MAX 8u /* HEADs that one request tries for a directory: a whole tree may be gone */
 
-/* --- seeing ------------------------------------------------------------------------------------------------------------- */
+/* --- reading inodes ----------------------------------------------------------------------------------------------- */
 
 int check_name(struct text name)
 {
@@ -36,8 +36,9 @@ int check_name(struct text name)
     return memchr(name.p, '/', name.n) || memchr(name.p, 0, name.n) ? -EINVAL : 0;
 }
 
-/* How soon the response may leave goes by the attachments of what it is about: the strictest of them (master_ack.h). */
-static void about(struct run *u, const struct meta_inode *i)
+/* Note that the request concerns this inode. The response follows the strictest ack mode among the attachments of such
+ * inodes (master_ack.h). */
+static void note_concerned(struct run *u, const struct meta_inode *i)
 {
     const struct registry_row *k = i->attachment ? registry_find(&u->m->attachments, i->attachment) : NULL;
     u->q->attachment = i->attachment ? i->attachment : u->q->attachment;
@@ -45,8 +46,8 @@ static void about(struct run *u, const struct meta_inode *i)
     u->q->acks |= (uint8_t)(1u << (k && k->now ? meta_attachment_ack(&k->attachment) : ATTACHMENT_ACK_CLUSTER));
 }
 
-/* Nobody holds it that is known, and who asks has told all he holds: it only waits to be purged, or for others to tell. (A
- * directory that was taken off with its names is there until it is empty.) */
+/* Is this an orphan that the caller cannot have open? It has no handle, and the caller has reported all of its own. It
+ * only waits for the purge, or for other sessions to report. A detached directory exists until it is empty. */
 static bool is_gone(const struct run *u, const struct meta_inode *i)
 {
     if (!(i->flags & INODE_ORPHAN) || i->entries || handle_any(&u->m->sessions, i->id))
@@ -62,7 +63,7 @@ int read_target(struct run *u, uint64_t id, struct meta_inode *ret)
 {
     int r = read_inode(u, id, ret);
     if (r == 0)
-        about(u, ret);
+        note_concerned(u, ret);
     if (r == 0)
         r = delegation_enter(u, ret) ?: catalog_recall(u, ret);
     if (r == 0 && is_gone(u, ret))
@@ -76,10 +77,10 @@ int read_directory(struct run *u, uint64_t id, struct meta_inode *ret)
     return r == 0 && !S_ISDIR(ret->mode) ? -ENOTDIR : r;
 }
 
-/* --- names that an under file system may have, or have otherwise -------------------------------------------------------- */
+/* --- names that are missing or stale, and queries to the store ---------------------------------------------------- */
 
-/* A response no longer counts when its names were forgotten before the request could use them. The bound on names leaves them alone
- * for the rest of this period, because the request has noted its use. */
+/* The id of a query about this directory. It changes when names are forgotten there, so that the request queries again.
+ * The bound on names then spares them for this period, because the request has noted its use. */
 static uint64_t question_of(const struct run *u, uint64_t directory)
 {
     const struct meta *m = u->m;
@@ -99,20 +100,20 @@ bool has_response(const struct meta_request *q, uint64_t question, struct text n
     return false;
 }
 
-/* The complement of a question stands for the same one without a LIST. */
+/* The complement of a query's id stands for the same query without a LIST. */
 static bool was_requested(const struct run *u, uint64_t directory, struct text name)
 {
     const uint64_t question = question_of(u, directory);
     return has_response(u->q, question, name) || has_response(u->q, ~question, name);
 }
 
-/* Who asks wants what is here, however old. */
-static bool shows_known(const struct run *u)
+/* Does the caller accept the current rows, however stale? */
+static bool accepts_stale(const struct run *u)
 {
     return u->q->op->has_head && u->q->message.head.flags & OP_KNOWN;
 }
 
-/* A job wants names that are not older than itself. */
+/* A job wants names that are not older than the job. Returns its age, or 0 for other callers. */
 static uint64_t job_age_ns(const struct run *u)
 {
     const uint32_t n = u->q->op->has_head ? (u->q->message.head.flags & OP_AGE_MASK) >> OP_AGE_SHIFT : 0;
@@ -136,8 +137,9 @@ static bool is_in_tree(const struct run *u, const struct meta_inode *dir)
            origin_is_bucket(u, dir->attachment) && !(u->q->op->has_head && u->q->message.head.flags & OP_FRESH);
 }
 
-/* What renews a subdirectory also proves its name. So a path through this directory does not need its listing. */
-static bool only_passes(const struct run *u, const struct meta_inode *dir, uint64_t child)
+/* Does the request only pass through dir to a subdirectory? Renewing that one also confirms its name, so the listing of
+ * dir need not be renewed. */
+static bool only_passes_through(const struct run *u, const struct meta_inode *dir, uint64_t child)
 {
     return child && !has_mostly_files(dir) && origin_is_plain(u, dir->attachment) &&
            (dir->entries >= META_IMPORT_NAMES || fresh_at(&u->m->listed, child));
@@ -148,18 +150,18 @@ static uint64_t began_ns(const struct run *u)
     return u->q->as_of_ns - min(meta_request_age_ns(u->q), u->q->as_of_ns);
 }
 
-/* Is what we know of this directory (and of child in it, unless 0) too old to be shown? Says for how long it may be believed,
- * too. oldest: when it must have been asked for. */
-static bool is_old(struct run *u, const struct meta_inode *dir, uint64_t child, uint64_t *oldest)
+/* Is the listing of dir, or the name of child unless that is 0, too stale to show? *oldest gets the earliest time of a
+ * query that would do. It also shortens the response's lease, and sets q->expiring. */
+static bool is_stale(struct run *u, const struct meta_inode *dir, uint64_t child, uint64_t *oldest)
 {
     uint64_t allowed = max_staleness_in(u, dir);
     *oldest = 0;
     if (u->q->as_of_ns && u->q->op->has_head && u->q->message.head.flags & OP_FRESH && is_cached(u, dir->attachment))
         allowed = min(allowed, job_age_ns(u));
-    if (!u->q->as_of_ns || allowed == UINT64_MAX || shows_known(u))
+    if (!u->q->as_of_ns || allowed == UINT64_MAX || accepts_stale(u))
         return false;
     struct fresh_verdict v = judge_names(u, dir->id, 0, allowed);
-    if (v.expiring && !job_age_ns(u) && !only_passes(u, dir, child)) /* a slow one cannot wait for its tree */
+    if (v.expiring && !job_age_ns(u) && !only_passes_through(u, dir, child)) /* a slow listing is renewed alone */
         u->q->expiring = (struct meta_expiring){dir->id, fresh_at(&u->m->listed, dir->id), allowed, dir->entries,
                                                 is_in_tree(u, dir) && !fresh_at(&u->m->took, dir->id)};
     if (child)
@@ -172,10 +174,10 @@ static bool is_old(struct run *u, const struct meta_inode *dir, uint64_t child, 
 
 static bool is_listed(const struct run *u, const struct meta_inode *dir)
 {
-    return shows_known(u) || !(dir->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
+    return accepts_stale(u) || !(dir->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
 }
 
-static bool only_reads(const struct run *u)
+static bool is_lookup_or_walk(const struct run *u)
 {
     return u->q->type == MSG_lookup || u->q->type == MSG_walk;
 }
@@ -188,14 +190,14 @@ static bool walks_through(const struct run *u, struct text name)
 
 static enum meta_sought sought_of(const struct run *u, struct text name)
 {
-    const uint32_t flags = only_reads(u) ? u->q->message.head.flags : 0;
+    const uint32_t flags = is_lookup_or_walk(u) ? u->q->message.head.flags : 0;
     if (!(flags & OP_WANTS_FILE) || walks_through(u, name) || u->m->level < META_LEVEL_NAMES)
         return SOUGHT_ANY;
     return flags & OP_AS_OBJECT ? SOUGHT_OBJECT : SOUGHT_FILE;
 }
 
-/* Narrow the question that request_from_store() has put, unless that is for all names. */
-static void seek_only(struct meta_unlisted *unlisted, enum meta_sought sought)
+/* Narrow the query that request_from_store() has prepared, unless it is for a whole listing. */
+static void narrow_query(struct meta_unlisted *unlisted, enum meta_sought sought)
 {
     if (!unlisted->name.n || sought == SOUGHT_ANY)
         return;
@@ -203,24 +205,26 @@ static void seek_only(struct meta_unlisted *unlisted, enum meta_sought sought)
     unlisted->question = ~unlisted->question;
 }
 
-/* A removed name stays in the store for a while, and writeback_hides() is sure of it only in a directory that was listed before. So
- * read_old_name() lists a writable directory before its first change. Leaders of level 12 do not. One page renews a small directory. */
+/* A removed name stays in the store for a while, and writeback_hides() is sure of it only in a directory that was
+ * listed before. So read_old_name() lists a writable directory before its first change. Leaders of level 12 do not. One
+ * page renews a small directory. */
 static bool may_request_one_name(const struct run *u, const struct meta_inode *dir)
 {
     if (!writeback_is_on(u, dir->attachment))
         return !listed_whole(u, dir->attachment);
-    return only_reads(u) && u->m->level >= META_LEVEL_LEDGER &&
+    return is_lookup_or_walk(u) && u->m->level >= META_LEVEL_LEDGER &&
            (!is_listed(u, dir) || dir->entries >= META_IMPORT_NAMES);
 }
 
-/* A change there renews the listing, which serves the next changes. But it need not wait for all of a long one. */
+/* In a large, listed, writable directory, a change renews the whole listing, which serves the next changes. But it need
+ * not wait for the end of that listing. */
 static bool is_large_and_known(const struct run *u, const struct meta_inode *dir)
 {
     return writeback_is_on(u, dir->attachment) && u->m->level >= META_LEVEL_LEDGER && is_listed(u, dir) &&
            dir->entries >= META_IMPORT_NAMES;
 }
 
-/* The under file system has to be asked first: -CV_NOT_LISTED. -ENOENT: it cannot have the directory. */
+/* Prepare q->unlisted, and return -CV_NOT_LISTED. Errors: -ENOENT the directory has no key in the store. */
 static int request_from_store(struct run *u, const struct meta_inode *dir, struct text name, uint64_t oldest,
                               bool known)
 {
@@ -237,7 +241,7 @@ static int request_from_store(struct run *u, const struct meta_inode *dir, struc
     if (r == 0 && at.n)
         r = buf_append(&q->data, "/", 1);
     if (r < 0)
-        return r == -CV_NOT_PREPARED || r == -ENOMEM ? r : -ENOENT; /* it is not there */
+        return r == -CV_NOT_PREPARED || r == -ENOMEM ? r : -ENOENT;
     q->unlisted =
         (struct meta_unlisted){dir->id, dir->attachment, key_of(q->data.p, (uint32_t)q->data.n), name, oldest, known};
     q->unlisted.wants_listing = wants_listing;
@@ -248,20 +252,20 @@ static int request_from_store(struct run *u, const struct meta_inode *dir, struc
     return -CV_NOT_LISTED;
 }
 
-/* A listing that nobody had asked for confirms names, and denies none: our guess must not hide an object that was put after it.
- * In mode fs any listing is final. */
+/* Was the last listing speculative? That confirms names, but denies none: our guess must not hide an object that was
+ * put after it. In mode fs any listing is final. */
 static bool is_guessed(const struct run *u, const struct meta_inode *dir)
 {
-    return u->q->as_of_ns && !shows_known(u) && fresh_at(&u->m->guessed, dir->id) && !writes_back(u, dir->attachment);
+    return u->q->as_of_ns && !accepts_stale(u) && fresh_at(&u->m->guessed, dir->id) && !writes_back(u, dir->attachment);
 }
 
 /* A name is not among our rows: -ENOENT, or -CV_NOT_LISTED if the under file system may have it. */
-static int not_here(struct run *u, const struct meta_inode *dir, struct text name)
+static int confirm_absent(struct run *u, const struct meta_inode *dir, struct text name)
 {
     uint64_t oldest = 0;
     if (!dir->nlink || !has_ufs(u, dir->attachment))
         return -ENOENT;
-    const bool is_fresh = !is_old(u, dir, 0, &oldest) && is_listed(u, dir);
+    const bool is_fresh = !is_stale(u, dir, 0, &oldest) && is_listed(u, dir);
     if (is_fresh) {
         if (!is_guessed(u, dir))
             return -ENOENT;
@@ -275,7 +279,7 @@ static int not_here(struct run *u, const struct meta_inode *dir, struct text nam
     }
     const int r = request_from_store(u, dir, name, oldest, is_listed(u, dir));
     if (r == -CV_NOT_LISTED) {
-        seek_only(&u->q->unlisted, sought);
+        narrow_query(&u->q->unlisted, sought);
         u->q->unlisted.guess_lacks_name = is_fresh;
     }
     return r;
@@ -288,7 +292,8 @@ bool is_dated(const struct run *u, const struct meta_inode *i)
            !(fresh_at(&u->m->guessed, i->id) == UINT64_MAX && origin_is_plain(u, i->attachment));
 }
 
-/* The directory is read again: a walk has released its texts, and seeing a child has overwritten them. */
+/* Query the store for a name, or return -ENOENT if the request has done so. The directory is read again, because a walk
+ * has released its texts, and reading a child has overwritten them. */
 static int request_again(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
 {
     struct meta_inode dir;
@@ -298,7 +303,7 @@ static int request_again(struct run *u, uint64_t directory, struct text name, ui
 static int request_object(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
 {
     struct meta_request *q = u->q;
-    char copy[META_NAME_MAX]; /* a witness lies in the tree, which seeing may change */
+    char copy[META_NAME_MAX]; /* a witness's name lies in the tree, which a read may change */
     name.p = memcpy(copy, name.p, name.n);
     const int r = request_again(u, directory, name, oldest);
     if (r != -CV_NOT_LISTED)
@@ -307,12 +312,12 @@ static int request_object(struct run *u, uint64_t directory, struct text name, u
         return -ENOMEM;
     q->unlisted.key.p = (const char *)q->data.p;
     q->unlisted.name.p = q->unlisted.key.p + q->unlisted.key.n;
-    seek_only(&q->unlisted, SOUGHT_KNOWN_FILE);
+    narrow_query(&q->unlisted, SOUGHT_KNOWN_FILE);
     return r;
 }
 
-/* A LIST costs as much as 12 HEADs. So a HEAD confirms a file, and a directory by a file below it, its witness.
- * Errors: -ENOENT it takes a whole look-up. */
+/* Confirm a stale name cheaply: a LIST costs as much as 12 HEADs. A HEAD confirms a file. A HEAD of any file below a
+ * directory, its *witness*, confirms the directory. Errors: -ENOENT it takes a full lookup. */
 static int request_head_or_list(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child,
                                 uint64_t oldest)
 {
@@ -335,11 +340,11 @@ static int request_head_or_list(struct run *u, const struct meta_inode *dir, str
     return witness.n ? request_object(u, i.id, witness, oldest) : -ENOENT;
 }
 
-/* A name is among our rows: 0, or -CV_NOT_LISTED if it may be gone by now, or another object. */
-static int still_here(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child)
+/* A name is among our rows: 0, or -CV_NOT_LISTED if it is stale, so that its object may be gone or replaced. */
+static int confirm_present(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child)
 {
     uint64_t oldest;
-    if (!dir->attachment || !is_old(u, dir, child, &oldest) || was_requested(u, dir->id, name))
+    if (!dir->attachment || !is_stale(u, dir, child, &oldest) || was_requested(u, dir->id, name))
         return 0;
     int r = request_head_or_list(u, dir, name, child, oldest);
     if (r == -ENOENT)
@@ -352,13 +357,13 @@ static int check_file(struct run *u, uint64_t directory, struct text name, uint6
 {
     struct meta_inode dir;
     uint64_t oldest;
-    if (!u->q->as_of_ns || shows_known(u) || sought_of(u, name) != SOUGHT_ANY ||
+    if (!u->q->as_of_ns || accepts_stale(u) || sought_of(u, name) != SOUGHT_ANY ||
         has_response(u->q, question_of(u, directory), name))
         return 0;
     int r = read_inode(u, directory, &dir);
     if (r < 0 || (writes_back(u, dir.attachment) && is_listed(u, &dir))) /* in mode fs a listing is final */
         return r;
-    is_old(u, &dir, child, &oldest);
+    is_stale(u, &dir, child, &oldest);
     r = request_from_store(u, &dir, name, oldest, true);
     return r == -ENOENT ? 0 : r;
 }
@@ -368,7 +373,7 @@ static int require_all_names(struct run *u, const struct meta_inode *dir, bool f
     uint64_t oldest = 0;
     if (!dir->nlink || !has_ufs(u, dir->attachment))
         return 0;
-    const bool doubtful = is_old(u, dir, 0, &oldest) || (!guess_will_do && is_guessed(u, dir));
+    const bool doubtful = is_stale(u, dir, 0, &oldest) || (!guess_will_do && is_guessed(u, dir));
     if ((!(doubtful && first) && is_listed(u, dir)) || was_requested(u, dir->id, (struct text){NULL, 0}))
         return 0;
     int r = request_from_store(u, dir, (struct text){NULL, 0}, oldest, is_listed(u, dir));
@@ -385,7 +390,7 @@ int read_fresh_name(struct run *u, const struct meta_inode *dir, struct text nam
     if (!u->q->as_of_ns || !dir->nlink || !writeback_goes_first(u, dir->attachment) || was_requested(u, dir->id, name))
         return 0;
     int r = request_from_store(u, dir, name, began_ns(u), is_listed(u, dir));
-    if (r == -CV_NOT_LISTED && is_listed(u, dir)) { /* writeback_hides() knows what we are removing */
+    if (r == -CV_NOT_LISTED && is_listed(u, dir)) { /* writeback_hides() filters names being removed */
         u->q->unlisted.name = name;
         u->q->unlisted.wants_listing = false;
     }
@@ -403,7 +408,7 @@ uint64_t fresh_left_ns(struct run *u, const struct meta_inode *dir, uint64_t chi
     uint64_t oldest;
     if (allowed_ns == UINT64_MAX)
         return UINT64_MAX;
-    return !u->q->as_of_ns || is_old(u, dir, child, &oldest) ? 0 : judge_names(u, dir->id, child, allowed_ns).left_ns;
+    return !u->q->as_of_ns || is_stale(u, dir, child, &oldest) ? 0 : judge_names(u, dir->id, child, allowed_ns).left_ns;
 }
 
 int require_comparison(struct run *u, const struct meta_inode *dir, bool known_only)
@@ -417,7 +422,7 @@ int require_comparison(struct run *u, const struct meta_inode *dir, bool known_o
                : request_from_store(u, dir, (struct text){NULL, 0}, began_ns(u), false);
 }
 
-/* --- names that are there, and that are to be made --------------------------------------------------------------------------- */
+/* --- existing and new names --------------------------------------------------------------------------------------- */
 
 int read_old_name(struct run *u, const struct meta_inode *parent, struct text name, struct meta_inode *ret)
 {
@@ -425,24 +430,24 @@ int read_old_name(struct run *u, const struct meta_inode *parent, struct text na
     int r = may(&u->q->caller, parent, MAY_EXEC);
     if (r == 0)
         r = check_name(name);
-    if (r == 0 && !only_reads(u) && !is_listed(u, parent) && writeback_is_on(u, parent->attachment))
+    if (r == 0 && !is_lookup_or_walk(u) && !is_listed(u, parent) && writeback_is_on(u, parent->attachment))
         r = require_listing(u, parent, false);
     if (r == 0)
         r = read_name(u, parent->id, name, &d);
     else
         return r;
     if (r < 0)
-        return r == -ENOENT ? not_here(u, parent, name) : r;
+        return r == -ENOENT ? confirm_absent(u, parent, name) : r;
     used_note(&u->m->forgetting.used, d.child); /* also while the request waits for the store */
-    r = still_here(u, parent, name, d.child);
+    r = confirm_present(u, parent, name, d.child);
     if (r == 0)
         r = read_inode(u, d.child, ret);
     if (r == 0 && ret->flags & INODE_UNCHECKED)
         r = check_file(u, parent->id, name, d.child) ?: read_inode(u, d.child, ret);
     if (r == 0 && is_vacant(u, ret)) /* reading the child may have overwritten the parent's texts */
-        return read_inode(u, parent->id, ret) ?: not_here(u, ret, name);
+        return read_inode(u, parent->id, ret) ?: confirm_absent(u, ret, name);
     if (r == 0)
-        about(u, ret);
+        note_concerned(u, ret);
     if (r == 0)
         subtree_reached(u, parent->id, ret);
     if (r == 0)
@@ -462,7 +467,7 @@ int read_new_name(struct run *u, uint64_t parent, struct text name, struct meta_
         return r;
     r = read_name(u, parent, name, &d);
     if (r == -ENOENT)
-        r = not_here(u, ret, name);
+        r = confirm_absent(u, ret, name);
     if (r != -ENOENT)
         return r == 0 ? -EEXIST : r;
     if (ret->nlink == 0)
@@ -473,7 +478,7 @@ int read_new_name(struct run *u, uint64_t parent, struct text name, struct meta_
     return r < 0 ? r : writeback_read_doomed(u, ret);
 }
 
-/* --- putting ------------------------------------------------------------------------------------------------------------ */
+/* --- writing rows ------------------------------------------------------------------------------------------------- */
 
 void directory_changed(struct run *u, struct meta_inode *d, int entries, int links)
 {
@@ -481,13 +486,13 @@ void directory_changed(struct run *u, struct meta_inode *d, int entries, int lin
     d->nlink += (uint32_t)links;
     d->change++;
     d->mtime_ns = d->ctime_ns = inode_time(u);
-    if (d->attachment) /* what a name was made, moved or removed for is nowhere else either */
+    if (d->attachment) /* the store lacks this change of names, too */
         attachment_written(u, d->attachment);
 }
 
 _Static_assert(INODE_STAGED == ATTR_STAGED && INODE_UNCHECKED == ATTR_UNCHECKED, "clients see the flags of the row");
 
-/* A mount has answered a logged change already, and has not told of the flag. */
+/* A logged mkdir of STAGING_NAME is not staged, since its mount has already shown the inode without the flag. */
 bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, const struct new_node *n)
 {
     return parent->flags & INODE_STAGED || (S_ISDIR(n->mode) && text_equal(n->name, TEXT(STAGING_NAME)) && !u->logged &&
@@ -521,10 +526,10 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
     if (parent->mode & S_ISGID && directory)
         ret->mode |= S_ISGID;
     else if ((n->mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP) && !is_root(c) && !in_group(c, ret->gid))
-        ret->mode &= ~(uint32_t)S_ISGID; /* nobody gets a program of a group he is not in */
+        ret->mode &= ~(uint32_t)S_ISGID; /* only members of a group may create its set-gid programs */
     if (u->logged)
         delegation_inherit(u, parent, ret);
-    if (u->may_provide) /* a grant of it may be lost after workers have acted on it: the next one gets a later epoch */
+    if (u->may_provide) /* a grant may be lost after workers acted on it, so the next one needs a later epoch */
         ret->epoch = next_epoch(u, ret);
     acl_inherit(parent, n->masked, ret);
     ret->ufs_at = n->prefix;
@@ -561,7 +566,7 @@ void put_orphan(struct run *u, struct meta_inode *i, bool held)
             key_of(value, meta_u64_encode(u->now_ns, value)));
     m->now.orphans++;
     if (held)
-        handle_set_orphan(&m->sessions, i->id); /* or the walk that begins with purging finds it */
+        handle_set_orphan(&m->sessions, i->id); /* the last close purges it, or else the scan of orphans */
     else
         purge_wanted(m, i->id);
 }
@@ -612,7 +617,7 @@ void orphan_adopt(struct run *u, struct meta_inode *i, const struct meta_inode *
     quota_follow(u, i, parent);
 }
 
-/* --- answers ------------------------------------------------------------------------------------------------------------ */
+/* --- responses ---------------------------------------------------------------------------------------------------- */
 
 /* Notices carry names, so only a caller who may read a directory gets its lease. */
 void lease_cover(const struct run *u, const struct meta_inode *i)

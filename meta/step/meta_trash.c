@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Moves inodes into the trash and out of it, and schedules their expiry (meta_trash.h). */
 #include "meta/step/meta_trash.h"
 
 #include "meta/step/meta_quota.h"
@@ -29,7 +30,8 @@ void trash_expect(struct run *u, uint32_t attachment, uint64_t removed_ns)
     u->m->trash.next_ns = min(u->m->trash.next_ns, removed_ns + keep_ns + slack_ns);
 }
 
-/* The store would have to keep its object under a staging key, where readers of the prefix take that for data. */
+/* Does the file bypass a trash that keeps only cached data? Its object would need a staging key, which readers of the
+ * prefix would take for data. */
 static bool is_only_in_store(const struct run *u, const struct meta_inode *i)
 {
     return i->base_bytes &&
@@ -55,7 +57,7 @@ int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct
     i->nlink = 0;
     i->flags |= INODE_ORPHAN;
     i->ctime_ns = inode_time(u);
-    i->trashed_ns = u->now_ns++; /* it is a key, and one request may remove several */
+    i->trashed_ns = u->now_ns++; /* the time is a unique key, and one request may remove several files */
     put_inode(u, i);
     put_row(u, META_TABLE_trash, trash_key(i->attachment, i->trashed_ns, key), encoded);
     if (row.has_blocks)
@@ -93,7 +95,7 @@ void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes)
     if (m->level < META_LEVEL_POSIX)
         return;
     t->now_ns = max(wall_ns, m->time_ns);
-    if (t->now_ns > t->space_until_ns) /* before that, the workers' figures do not show what was freed */
+    if (t->now_ns > t->space_until_ns) /* before that, the workers' figures do not show the freed space */
         t->wanted_bytes = wanted_bytes;
     if (t->attachment || (t->now_ns < t->next_ns && t->attachments_version == m->attachments.version && !m->full))
         return;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The trash of an attachment (docs/guides/checkpoints.md). An inode that loses its last name there becomes an orphan that is not purged: it has
- * trashed_ns, and a row in the table trash instead of one in the table orphan. For clients it is gone, like any orphan.
+ * The trash of an attachment (docs/guides/checkpoints.md). An inode that loses its last name there becomes an orphan
+ * that is not purged: it has trashed_ns, and a row in the table trash instead of one in the table orphan. For clients
+ * it is gone, like any orphan.
  *
- * The table is sorted by attachment and time. An entry that may have blocks stands there a second time, under attachment 0, so that a
- * full cache finds the oldest of all attachments without reading past small files.
+ * The table is sorted by attachment and time. An entry that may have blocks stands there a second time, under
+ * attachment 0, so that a full cache finds the oldest of all attachments without reading past small files.
  *
  *      meta_op_trash.c  listing, restoring, purging, expiry
  *      meta_trash.c     the rows
@@ -13,28 +14,28 @@
 
 #include "meta/meta_core.h"
 
-#define TRASH_WITH_BLOCKS      0 /* instead of an attachment */
+#define TRASH_WITH_BLOCKS      0 /* in a key, in place of an attachment */
 #define TRASH_KEY_BYTES        13
 #define TRASH_ATTACHMENT_BYTES 5     /* of a key, before the time */
-#define TRASH_SCAN_ROWS        1024u /* asked of the base at a time: it may still have many that were purged */
+#define TRASH_SCAN_ROWS        1024u /* fetched at a time: the base may still have many that were purged */
 #define TRASH_ROWS             2
 #define TRASH_BYTES            (TRASH_ROWS * (TRASH_KEY_BYTES + META_TRASH_MAX))
 
 struct text trash_key(uint32_t attachment, uint64_t removed_ns, uint8_t key[TRASH_KEY_BYTES]);
 
-/* How long the attachment keeps what is removed. 0 also of an attachment that is gone, and while the master's disk is full. */
+/* How long the attachment keeps removed files. 0 if it is gone, and while the master's disk is full. */
 uint64_t trash_keep_ns(const struct run *u, uint32_t attachment);
-/* See to it that an entry of this attachment and time will expire. */
+/* Schedule a pass over the trash for when this entry expires. */
 void trash_expect(struct run *u, uint32_t attachment, uint64_t removed_ns);
 
 /* drop_link() for a name that a user removes. Reserve: that of drop_link(), TRASH_ROWS and TRASH_BYTES. */
 int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct text name);
 
-/* Take an inode out of the trash. Its row is the caller's to put. */
+/* Take an inode out of the trash. The caller puts its row. */
 void trash_take_out(struct run *u, struct meta_inode *i, bool has_blocks);
 
 /* Has the attachment any entry? 1 or 0. */
 int trash_has_entries(struct run *u, uint32_t attachment);
 
-/* As trash_drop_link(), for a file whose name another one takes. */
+/* As trash_drop_link(), for a file that another one replaces. */
 int trash_drop_replaced(struct run *u, struct meta_inode *i, uint64_t parent, struct text name);
