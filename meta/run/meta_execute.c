@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Running a request: who asks (session), was it run before (slot), the operation itself, what the slot remembers.
+ * Runs a request: checks its session, detects a retry by its slot, calls the operation, and stores the result.
  *
- * Exactly once: a slot remembers its highest sequence and what that request did. The same sequence again is answered from
- * that memory, with attributes as they are now: of what was committed and of what is still in flight (then the response
- * depends on the same batch, so it waits for the same commit as the first one). A lower sequence is refused.
+ * Exactly once: a slot stores its highest sequence and that request's result. A retry with the same sequence gets its
+ * response from that result, with the current attributes. If the first execution is uncommitted, the retry waits for
+ * the same batch. A lower sequence is refused.
  *
- * What changed nothing (an error, an open) has no row; the slot of this leader remembers it all the same. Under a new
- * leader such a request is executed anew if it comes again. That is sound: nothing happened the first time, and the
- * client asks again only because it never saw the response, so the request takes place at the moment of the second try. It
- * does ask of a client that it closes its connection to the old leader before it asks the new one. Answers that say "not
- * now" no slot remembers: the client does ask again having seen them.
+ * A request that changed nothing (an error, an open) puts no slot row, so only this leader remembers it. A new leader
+ * executes its retry anew. That is sound: nothing happened the first time, and the client never saw the response. But
+ * the client must close its connection to the old leader before it retries. No slot stores a "not now" response,
+ * because the client retries after receiving one.
  */
 #include "meta/lease/meta_delegation.h"
 
@@ -36,11 +35,11 @@ static int read_attr_or_gone(struct run *u, uint64_t id, struct rec_attr *ret)
     if (r == 0)
         attr_fill(u, ret, &i);
     else if (r == -ENOENT)
-        ret->inode = id; /* gone meanwhile: no links, nothing else is known */
+        ret->inode = id; /* deleted meanwhile: the response has only its id */
     return r == -ENOENT ? 0 : r;
 }
 
-/* Where the content is by now. */
+/* Read the current layout, if the file still exists. */
 static int read_layout_or_gone(struct run *u, uint64_t id, struct rec_layout *ret)
 {
     struct meta_inode i;
@@ -50,7 +49,7 @@ static int read_layout_or_gone(struct run *u, uint64_t id, struct rec_layout *re
     return r == -ENOENT ? 0 : r;
 }
 
-/* The response of a repetition. */
+/* Build the response to a retry from the slot's result. */
 static int repeat_response(struct run *u)
 {
     const struct meta_slot_row *s = &u->result;
@@ -84,7 +83,7 @@ static int repeat_response(struct run *u)
     case MSG_write_commit:
         attr = &a->write_commit.attr;
         a->write_commit.lease_ms = u->m->options.lease_ms;
-        a->write_commit.size_limit = u->m->quotas.all.count > 0; /* the writer asks */
+        a->write_commit.size_limit = u->m->quotas.all.count > 0; /* a limit of 1 makes the writer query its quota */
         write_commit_again(u);
         break;
     case MSG_create:
@@ -115,7 +114,7 @@ static int repeat_response(struct run *u)
     return r;
 }
 
-/* --- session and slot --------------------------------------------------------------------------------------------------- */
+/* --- session and slot --------------------------------------------------------------------------------------------- */
 
 static int read_session(struct run *u, uint64_t id, struct session **ret)
 {
@@ -129,7 +128,8 @@ static int read_session(struct run *u, uint64_t id, struct session **ret)
     return id && id < max(m->next_id, m->id_limit) ? -CV_SESSION_ENDED : -CV_SESSION_UNKNOWN;
 }
 
-/* 0: not run before; 1: it was, u->result says what it did; -CV_SLOT_BAD. */
+/* Returns 0 for a new request, and 1 for a retry, whose first result is then in u->result. Errors: -CV_SLOT_BAD; the
+ * error of the first execution. */
 static int slot_check(struct run *u, const struct session *s, const struct rec_op_head *h)
 {
     if (h->slot >= s->slot_count)
@@ -160,8 +160,8 @@ static void slot_remember(struct run *u, struct slot *slot, const struct rec_op_
     slot->batch = u->q->depends ? (uint32_t)u->q->depends : (uint32_t)u->m->batch_committed;
 }
 
-/* The daemon has to get something, and then runs the request again. */
-static bool lacks_something(int r)
+/* Must the daemon fetch a row, query a store or await a recall, and then run the request again? */
+static bool must_run_again(int r)
 {
     return r == -CV_NOT_PREPARED || r == -CV_NOT_LISTED || r == -CV_OWNED;
 }
@@ -171,15 +171,15 @@ static bool waits_for_store(int r)
     return r == -CV_STORE_FIRST || r == -CV_STORE_WORKS;
 }
 
-/* "Not now" is none: it is asked again under the same number, and has to be looked at anew. That includes CV_NO_SPACE, a
- * grant when no worker takes data: clients are told CV_NO_WORKER and ask again until one does. */
+/* Is the result final, so that the slot stores it? After "not now", the client retries with the same sequence. That
+ * includes CV_NO_SPACE, when no worker takes data: clients get CV_NO_WORKER, and retry until one does. */
 static bool is_outcome(int r)
 {
-    return !lacks_something(r) && r != -CV_BUSY && r != -CV_NO_SPACE && r != -CV_TOO_MUCH_UNSAVED && r != -ENOMEM &&
+    return !must_run_again(r) && r != -CV_BUSY && r != -CV_NO_SPACE && r != -CV_TOO_MUCH_UNSAVED && r != -ENOMEM &&
            !waits_for_store(r);
 }
 
-static bool makes_more(const struct meta_request *q)
+static bool grows_namespace(const struct meta_request *q)
 {
     switch (q->type) {
     case MSG_mkdir:
@@ -206,7 +206,7 @@ static int run_once(struct run *u, struct session *s)
         return r;
     if (!u->dry && ((r = session_slot(s, h->slot, &slot)) < 0 || (r = provisional_begin(u, s)) < 0))
         return r;
-    r = u->m->full && makes_more(u->q) ? -ENOSPC : u->q->op->run(u);
+    r = u->m->full && grows_namespace(u->q) ? -ENOSPC : u->q->op->run(u);
     if (!u->dry && r == 0)
         provisional_end(u, s);
     if (!u->dry && is_outcome(r))
@@ -260,7 +260,7 @@ static void run_begin(struct run *u)
     memset(&q->response, 0, sizeof(q->response));
 }
 
-/* Every client asks again after CV_BUSY. */
+/* All clients retry after CV_BUSY, so it replaces the errors that a client may not know. */
 static int error_for_client(const struct meta_request *q, int r)
 {
     return r == -CV_REPLAYS_AWAITED || (waits_for_store(r) && !(q->message.head.flags & OP_PATIENT)) ? -CV_BUSY : r;
@@ -275,7 +275,7 @@ static bool needs_rows_of_tree(const struct meta_request *q)
     return false;
 }
 
-/* Epochs and sweeps read each of millions of files once in a while. */
+/* Training epochs and sweeps read each of millions of files once in a while. */
 static bool is_part_of_bulk_read(const struct meta_request *q)
 {
     switch (q->type) {
@@ -290,15 +290,15 @@ static bool is_part_of_bulk_read(const struct meta_request *q)
     }
 }
 
-/* In a full tree, the rows of bulk reads would only replace each other, and occupy the apply thread for each sample. A few requests still
- * install theirs, so that directories and hot files get into memory. */
+/* In a full tree, the rows of bulk reads would only replace each other, and occupy the apply thread for each sample. A
+ * few requests still install theirs, so that directories and hot files get into memory. */
 static bool skips_install(const struct meta *m, const struct meta_request *q)
 {
     return !needs_rows_of_tree(q) ||
            (is_part_of_bulk_read(q) && tree_is_full(&m->tree) && hash_u64(q->as_of_ns) % INSTALLS_EVERY);
 }
 
-/* --- entry points ------------------------------------------------------------------------------------------------------- */
+/* --- entry points ------------------------------------------------------------------------------------------------- */
 
 int meta_read(const struct meta *m, struct meta_request *q)
 {
@@ -306,7 +306,7 @@ int meta_read(const struct meta *m, struct meta_request *q)
     struct run u = {.m = (struct meta *)(uintptr_t)m, .q = q, .dry = true};
     run_begin(&u);
     int r = run_request(&u);
-    if (lacks_something(r))
+    if (must_run_again(r))
         return r;
     if (q->type == MSG_open && !q->response.open.single.count) {
         q->op_class = META_APPLIER; /* this run has prepared it */
@@ -326,7 +326,7 @@ int meta_prepare(const struct meta *m, struct meta_request *q)
     struct run u = {.m = (struct meta *)(uintptr_t)m, .q = q, .dry = true};
     run_begin(&u);
     int r = run_request(&u);
-    return lacks_something(r) ? r : 0; /* anything else is for the apply thread to find */
+    return must_run_again(r) ? r : 0; /* the apply thread reports any other error */
 }
 
 int meta_check_subtree(const struct meta *m, struct meta_request *q)
@@ -349,7 +349,7 @@ int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns)
         q->prepares++;
         m->prepare_again++;
     }
-    if (lacks_something(r) || r == -CV_BUSY)
+    if (must_run_again(r) || r == -CV_BUSY)
         return r;
     assert(r == 0 || !q->changed || q->op->type == 0 || writeback_goes_first(&u, q->attachment));
     q->error = error_for_client(q, r);

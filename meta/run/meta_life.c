@@ -28,7 +28,7 @@ static struct meta_options options_of(const struct meta_options *o)
     return r;
 }
 
-/* --- loading -------------------------------------------------------------------------------------------------------------- */
+/* --- loading ------------------------------------------------------------------------------------------------------ */
 
 struct load {
     struct meta *m;
@@ -189,7 +189,7 @@ struct meta *meta_free(struct meta *m)
     return NULL;
 }
 
-/* --- leading and following -------------------------------------------------------------------------------------------------- */
+/* --- leading and following ---------------------------------------------------------------------------------------- */
 
 static bool handles_forget(void *arg, struct session *s)
 {
@@ -269,7 +269,8 @@ bool meta_session_has_reported(const struct meta *m, uint64_t session)
     return !s || s->reported || !m->leading || m->purge_allowed;
 }
 
-/* While sessions are silent, only files that were made under this leader are purged. The walk finds the others later. */
+/* Make the next request that purges orphans or releases trash. While sessions are silent, only files that were created
+ * under this leader are purged. The scan of orphans finds the others later. */
 static bool next_purge(struct meta *m, struct meta_request *q)
 {
     if (!m->purge_allowed && !m->sessions.unreported)
@@ -277,7 +278,7 @@ static bool next_purge(struct meta *m, struct meta_request *q)
     while (m->purge_count) {
         uint64_t inode = m->purge_ring[m->purge_first++ % PURGE_RING];
         m->purge_count--;
-        if (is_kept_for_silent(m, inode) && !eviction_is_used(m)) /* otherwise its row decides */
+        if (is_kept_for_silent(m, inode) && !eviction_is_used(m)) /* with eviction, inner_purge() decides */
             continue;
         meta_request_inner(q, META_OP_purge, inode);
         return true;
@@ -312,7 +313,7 @@ bool meta_next_inner(struct meta *m, struct meta_request *q)
     return m->quotas.walking;
 }
 
-/* --- delta hand-over ---------------------------------------------------------------------------------------------------------- */
+/* --- rotating the delta ------------------------------------------------------------------------------------------- */
 
 struct meta_delta_load meta_delta_load(const struct meta *m)
 {
@@ -346,7 +347,7 @@ void meta_delta_written(struct meta *m, struct meta_delta *d)
     m->generation++;
 }
 
-/* --- figures -------------------------------------------------------------------------------------------------------------------- */
+/* --- figures ------------------------------------------------------------------------------------------------------ */
 
 bool meta_is_formatted(const struct meta *m)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests: decoded from a message, the rows they fetch from the base, and their responses. No operation runs here. */
+/* Decodes requests, fetches their missing rows from the base, and encodes their responses. No operation runs here. */
 #include <dirent.h>
 #include <fcntl.h>
 
@@ -104,7 +104,7 @@ void meta_request_sweep(struct meta_request *q, struct meta_import *what)
 void meta_unlisted_requested(struct meta_request *q)
 {
     uint64_t hash = hash_bytes(q->unlisted.question, q->unlisted.name.p, q->unlisted.name.n);
-    buf_append(&q->requested, &hash, sizeof(hash)); /* without memory it is asked for once more */
+    buf_append(&q->requested, &hash, sizeof(hash)); /* without memory, the store is just queried again */
 }
 
 int meta_response_encode(const struct meta_request *q, struct buf *b)
@@ -114,11 +114,11 @@ int meta_response_encode(const struct meta_request *q, struct buf *b)
     return d ? wire_encode(d, &q->response, b) : 0;
 }
 
-/* --- fetching ---------------------------------------------------------------------------------------------------------- */
+/* --- fetching ----------------------------------------------------------------------------------------------------- */
 
 static int fetch_row(const struct meta_base *base, struct meta_request *q, struct meta_need *n, bool memory)
 {
-    uint8_t key[META_KEY_MAX + 1]; /* the store may move while the value is appended to it */
+    uint8_t key[META_KEY_MAX + 1]; /* q->store may move while the value is appended to it */
     memcpy(key, q->store.p + n->key_at, n->key_n);
     size_t before = q->store.n;
     int r = base->get(base->context, meta_table_family(n->table), key_of(key, n->key_n), memory, &q->store);
@@ -168,7 +168,7 @@ static bool fetch_page_row(void *arg, struct text key, struct text value)
 static int fetch_scan(const struct meta_base *base, struct meta_request *q, struct meta_need *n, bool memory)
 {
     uint8_t from[META_KEY_MAX + 1];
-    if (n->key_n) /* a scan of a whole table has no key, and the store no memory yet */
+    if (n->key_n) /* a scan of a whole table has no key, and q->store may still be NULL */
         memcpy(from, q->store.p + n->key_at, n->key_n);
     size_t before = q->store.n;
     struct fetch_page page = {q, n, 0};
@@ -187,7 +187,7 @@ static int fetch_scan(const struct meta_base *base, struct meta_request *q, stru
     return 0;
 }
 
-/* Files that were made together have ids near each other. The next row of a range costs a tenth of a look-up. */
+/* Files that were made together have ids near each other. The next row of a range costs a tenth of a lookup. */
 #define CLUSTER_NEEDS_MIN 8
 #define CLUSTER_GAP_MAX   8
 
@@ -196,7 +196,7 @@ struct wanted_inode {
     struct meta_need *need;
 };
 
-/* Sorted; `at` moves from the first to `end`. */
+/* Wanted inodes with nearby ids, sorted, which one scan fetches. `at` moves from the first to `end`. */
 struct cluster {
     struct meta_request *q;
     const struct wanted_inode *at, *end;
@@ -209,7 +209,7 @@ static int compare_wanted(const void *first, const void *second)
     return (a->id > b->id) - (a->id < b->id);
 }
 
-/* An inode that the range lacks is left to a look-up of its own. */
+/* An inode that the scan does not find is fetched separately later. */
 static bool cluster_row(void *arg, struct text key, struct text value)
 {
     struct cluster *c = arg;
@@ -226,8 +226,8 @@ static bool cluster_row(void *arg, struct text key, struct text value)
     return c->at < c->end && !c->error;
 }
 
-/* A range ends only with its prefix. After a removal its inodes may be gone, and millions that follow. So the ids of a cluster differ only
- * in their last byte. */
+/* A scan ends only with its prefix. After a removal, it might pass millions of deleted inodes. So the ids of a cluster
+ * differ only in their last byte. */
 static bool is_near(uint64_t id, uint64_t next)
 {
     return next - id <= CLUSTER_GAP_MAX && next >> 8 == id >> 8;
@@ -261,7 +261,7 @@ static int fetch_clusters(const struct meta_base *base, struct meta_request *q, 
     return r;
 }
 
-/* Who looks a name up wants its inode next. If the name needed the disk, so will the inode: one trip to a thread gets both. */
+/* A lookup needs the inode after the name. If the name needed the disk, so will the inode, so one fetch gets both. */
 static void need_inode_of(struct meta_request *q, const struct meta_need *n)
 {
     uint8_t key[META_KEY_MAX];
@@ -291,7 +291,7 @@ int meta_fetch(const struct meta_base *base, struct meta_request *q, bool memory
     return missing;
 }
 
-/* --- into the tree ----------------------------------------------------------------------------------------------------- */
+/* --- installing fetched rows in the tree -------------------------------------------------------------------------- */
 
 static void install_inode(struct meta *m, struct text key, const struct meta_need *n, struct text value)
 {
@@ -321,8 +321,8 @@ static void install_name(struct meta *m, struct text key, const struct meta_need
     m->installed++;
 }
 
-/* All names of a directory, as a merge of what was fetched with the layers. It is complete from here on; a name that finds
- * no room, or leaves, takes that back. */
+/* Install all names of a directory, merged from the fetched rows and the layers, and mark it complete. If a name does
+ * not fit or is evicted, the tree clears that mark. */
 static void install_directory(struct meta *m, struct meta_request *q, uint64_t id)
 {
     const struct node *d = tree_node(&m->tree, id);
@@ -351,7 +351,7 @@ static void install_directory(struct meta *m, struct meta_request *q, uint64_t i
 void meta_install(struct meta *m, struct meta_request *q)
 {
     if (q->type == MSG_fsck_scan || q->type == MSG_remove_below || q->type == MSG_forget_scan ||
-        q->type == MSG_replica_list) /* it reads everything once: that must not push out what is in use */
+        q->type == MSG_replica_list) /* these read each row once, and must not evict rows in use */
         return;
     need_check(m, q);
     for (int pass = 0; pass < 3; pass++) /* directories before their names */
