@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A change recalls the group of 64 inodes around each one that it touches. New files recall only their directory's group. If a holder is
- * silent, the change waits until its lease ends. A removed file then counts as open for master.session_timeout_ms, so its object gets a
+ * Grants, recalls and invalidates the entries of catalogs (meta_catalog.h). A change recalls the group of 64 inodes
+ * around each one that it touches. New files recall only their directory's group. If a holder is silent, the change
+ * waits until its lease ends. A removed file then counts as open for master.session_timeout_ms, so its object gets a
  * staging copy. New access times are sent without waiting.
  *
  * A client's catalog keeps the usual promises:
@@ -34,7 +35,7 @@
 
 static_assert(CATALOG_GROUP_INODES == 64, "a group has a word of bits");
 
-/* What catalogs may know of an inode. */
+/* The state of an inode's catalog lease. */
 enum standing { NOT_GIVEN, GIVEN, RECALLED, NO_RESPONSE };
 
 static uint64_t bit_of(uint64_t id)
@@ -42,7 +43,7 @@ static uint64_t bit_of(uint64_t id)
     return 1ull << id % 64;
 }
 
-/* NULL: there is no table. */
+/* Lock the table of leases. NULL: there is none. */
 static struct leases *lock(const struct run *u, uint64_t *ret_now_ns)
 {
     const struct meta_lease_lock *l = &u->m->leases;
@@ -104,8 +105,9 @@ static struct catalog_group *keep_if_used(struct leases *t, struct catalog_group
     return NULL;
 }
 
-/* Let time pass for its recall. NULL: the group is forgotten. Kernels show what catalogs gave them for a lease. */
-static struct catalog_group *advance(const struct run *u, struct leases *t, struct catalog_group *g, uint64_t now_ns)
+/* Advance the group's recall to now. NULL: the group was freed. Kernels keep catalog entries for one more lease. */
+static struct catalog_group *advance_recall(const struct run *u, struct leases *t, struct catalog_group *g,
+                                            uint64_t now_ns)
 {
     struct catalog_recall *r = g->recall;
     if (r && !r->shown_until_ns && leases_settled(t, &r->barrier, now_ns)) {
@@ -129,7 +131,7 @@ static struct catalog_group *group_of(const struct run *u, struct leases *t, uin
     for (struct link *l = link_table_find(&t->groups, inode / CATALOG_GROUP_INODES); l; l = link_table_next(l)) {
         struct catalog_group *g = container_of(l, struct catalog_group, link);
         if (g->attachment == attachment)
-            return advance(u, t, g, now_ns);
+            return advance_recall(u, t, g, now_ns);
     }
     return NULL;
 }
@@ -200,7 +202,7 @@ void catalog_inode_ended(const struct run *u, const struct meta_inode *i)
 
 /* ---- granting ---- */
 
-/* NULL: no room. */
+/* Find or create a group. NULL: the table is full. */
 static struct catalog_group *group_get(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode,
                                        uint64_t now_ns)
 {
@@ -219,7 +221,7 @@ static struct lease_holder *holder_of(const struct run *u, const struct leases *
     return h && now_ns < h->until_ns && h->listens == LISTENS_LEASES ? h : NULL;
 }
 
-static bool give(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode, uint64_t now_ns)
+static bool lease_inode(const struct run *u, struct leases *t, uint32_t attachment, uint64_t inode, uint64_t now_ns)
 {
     struct catalog_group *g = group_get(u, t, attachment, inode, now_ns);
     if (!g || g->recall)
@@ -228,7 +230,7 @@ static bool give(const struct run *u, struct leases *t, uint32_t attachment, uin
     return true;
 }
 
-/* The files of a writable directory stay in catalogs while others are made beside them. */
+/* Only read-only parents are leased, so that creating a file does not recall its siblings from catalogs. */
 void catalog_grant(const struct run *u, struct msg_catalog_page_response *a)
 {
     uint64_t now_ns;
@@ -240,8 +242,8 @@ void catalog_grant(const struct run *u, struct msg_catalog_page_response *a)
     if (h) {
         h->catalogs |= a->entries.count ? bit_of(a->attachment) : 0;
         rec_for_each (catalog_entry, e, &a->entries)
-            if (!give(u, t, a->attachment, e.attr.inode, now_ns) ||
-                (with_parents && !give(u, t, a->attachment, e.parent, now_ns)))
+            if (!lease_inode(u, t, a->attachment, e.attr.inode, now_ns) ||
+                (with_parents && !lease_inode(u, t, a->attachment, e.parent, now_ns)))
                 a->recalled |= catalog_group_bit(e.attr.inode);
         a->holder = h->number;
         a->stamp = t->stamp;
@@ -256,7 +258,7 @@ bool catalog_grant_single(const struct run *u, struct rec_catalog_single *single
     if (!t)
         return false;
     struct lease_holder *h = holder_of(u, t, now_ns);
-    const bool is_given = h && give(u, t, single->attachment, single->entry.attr.inode, now_ns);
+    const bool is_given = h && lease_inode(u, t, single->attachment, single->entry.attr.inode, now_ns);
     if (is_given) {
         h->singles |= bit_of(single->attachment);
         single->holder = h->number;
@@ -266,7 +268,8 @@ bool catalog_grant_single(const struct run *u, struct rec_catalog_single *single
     return is_given;
 }
 
-/* Changes in own directories send no notices. A walk takes those of other sessions back. */
+/* Changes in delegated directories send no notices, so a path through the caller's gets no lease. A walk recalls those
+ * of other sessions. */
 void catalog_path_add(const struct run *u, struct catalog_path *p, const struct meta_inode *directory,
                       uint64_t staleness_ns)
 {
@@ -430,20 +433,21 @@ static bool is_change(const struct meta_request *q)
     return q->type == MSG_open ? q->message.open.flags & (O_ACCMODE | O_TRUNC) : q->type && q->op->once == META_ONCE;
 }
 
-static void sweep(const struct run *u, struct leases *t, uint64_t now_ns)
+static void sweep_recalls(const struct run *u, struct leases *t, uint64_t now_ns)
 {
     unsigned left = SWEEP;
     list_for_each_safe (e, &t->recalls) {
-        const struct catalog_group *g = advance(u, t, list_entry(e, struct catalog_recall, of_age)->group, now_ns);
+        const struct catalog_group *g =
+            advance_recall(u, t, list_entry(e, struct catalog_recall, of_age)->group, now_ns);
         if (!--left || (g && g->recall))
             break;
     }
 }
 
-/* The session that wants the change is called like any other. */
+/* The session that wants the change gets the recall like any other. */
 static void begin_recall(const struct run *u, struct leases *t, struct catalog_group *g, uint64_t now_ns)
 {
-    sweep(u, t, now_ns);
+    sweep_recalls(u, t, now_ns);
     if (!(g->recall = calloc(1, sizeof(*g->recall))))
         return;
     g->recall->group = g;
@@ -455,7 +459,7 @@ static void begin_recall(const struct run *u, struct leases *t, struct catalog_g
     notify_holders(t, &c, bit_of(g->attachment));
 }
 
-/* Begin or prolong the recall of its group, if catalogs have it. Returns its standing after that. */
+/* Begin or prolong the recall of the inode's group, if catalogs have the inode. Returns its standing after that. */
 static enum standing recall(const struct run *u, const struct meta_inode *i)
 {
     uint64_t now_ns;
@@ -487,7 +491,7 @@ bool catalog_withdraw(const struct run *u, const struct meta_inode *i)
     return recall(u, i) == NOT_GIVEN;
 }
 
-/* ---- notices. They have no names, because they also go to clients that may not read the directory. ---- */
+/* ---- notices: they have no names, since they also go to clients that may not read the directory ---- */
 
 static bool may_lose_name(const struct meta_request *q, const struct meta_inode *i)
 {
@@ -506,7 +510,8 @@ static bool stays_passable(const struct run *u, const struct lease_change *cause
            old.parent == dir->parent && rights_hash(&old) == rights_hash(dir);
 }
 
-/* Returns whether holders must hear of it. For one lease, a further change waits for them like the first. */
+/* Invalidate the tickets that this change affects. Returns whether holders need a notice. For one lease, a further
+ * change waits for them like the first. */
 static bool outdate_paths(const struct run *u, struct leases *t, const struct lease_change *cause,
                           const struct meta_inode *i)
 {

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's side of wire/catalog.h. It remembers which inodes it has given out, and which holders have pages of
- * which attachments. It does not remember who has which page. So a lease takes one bit, and lasts while its session
- * renews. Attachments share bits, which costs only a needless notice.
+ * The leader's leases on the catalogs of clients (wire/catalog.h). It remembers which inodes it has given out, and
+ * which holders have pages of which attachments. It does not remember who has which page. So a lease takes one bit, and
+ * lasts while its session renews. Attachments share bits, which costs only a needless notice.
  *
  * The leader may not know that such a file is open. If a listing removes it, it outlives its name for as long as a
- * silent session lasts. A client's change waits instead, until the holders have told their open files:
+ * silent session lasts. A client's change waits instead, until the holders have reported their open files:
  *
- *      given --(a change comes)--> recalling --(all have answered)--> recalled --(no change for 30 s)--> forgotten
+ *      given --(a change comes)--> recalling --(all acknowledge)--> recalled --(no change for 30 s)--> forgotten
  *
  * For a ticket, a walk gives out the directories of its path. Tickets outlive sessions, so a change also renews their
  * states. They keep no file open, so they need no recall.
@@ -18,20 +18,21 @@
 #include "wire/catalog.h"
 
 bool catalog_covers(const struct run *u, uint32_t attachment);
-/* Of all that decides who may read or search it. */
+/* A hash of the inode's mode, owner, group and ACL. */
 uint64_t rights_hash(const struct meta_inode *i);
 
 /* Lease the entries of this page: sets holder, stamp and recalled. Without entries, only the first two. */
 void catalog_grant(const struct run *u, struct msg_catalog_page_response *a);
 
-/* The same for one entry: sets holder and stamp. False: the caller gets no leases, or the file's group is recalled. */
+/* Lease one entry: sets holder and stamp. False: the caller gets no leases, or the file's group is recalled. */
 bool catalog_grant_single(const struct run *u, struct rec_catalog_single *single);
 
-/* The table of meta_readable.h. Other requests may clear it at any time, and a file must not outlast its way there.
- * So catalog_readable_add() returns false after a clear since catalog_readable_begin(), as it does without room. */
+/* Access to the table of meta_readable.h. Other requests may clear it at any time, and a file's bit must not outlast
+ * those of its directories. So catalog_readable_add() returns false after a clear since catalog_readable_begin(), as it
+ * does when the table is full. */
 uint64_t catalog_readable_begin(const struct run *u);
 bool catalog_readable_add(const struct run *u, uint64_t begun, struct text reader, uint64_t inode);
-/* Append its span to the request's data. Returns 1, or 0 if the inode has no bit. Errors: -ENOMEM. */
+/* Append the bits around the inode to the request's data. Returns 1, or 0 if the inode has no bit. Errors: -ENOMEM. */
 int catalog_append_readable(const struct run *u, struct text reader, uint64_t inode);
 
 /* The directories that a walk has passed. */
@@ -47,28 +48,28 @@ void catalog_path_add(const struct run *u, struct catalog_path *p, const struct 
                       uint64_t staleness_ns);
 /* Lease the path to this file. Returns its catalog_state, in the request's data, or nothing. */
 struct text catalog_grant_path(const struct run *u, const struct catalog_path *p, const struct meta_inode *file);
-/* Lease it for the files of its last directory. The caller reports their uses, so it gets all of max_staleness. */
+/* Lease a path for the files of its last directory. The caller reports their uses, so it gets all of max_staleness. */
 struct catalog_state catalog_grant_directory(const struct run *u, const struct catalog_path *p);
 /* Lease one step of a path, as for tickets: its notices have no names. False: the caller gets no leases. */
 bool catalog_grant_step(const struct run *u, const struct meta_inode *parent, const struct meta_inode *child);
 
-/* The request is about this inode. Errors: -CV_OWNED it would change it, and its group is being recalled. */
+/* If the request would change this inode, recall it from the catalogs. Errors: -CV_OWNED the recall has not ended. */
 int catalog_recall(const struct run *u, const struct meta_inode *i);
-/* Recall it without waiting. True: no catalog or kernel has it from a page, so its removal costs no notice to them. */
+/* Recall the inode without waiting. True: no catalog or kernel has it from a page, so its removal costs no notice. */
 bool catalog_withdraw(const struct run *u, const struct meta_inode *i);
-/* Does its group stay out of pages, because of a recent change? */
+/* Does the inode's group stay out of pages, because of a recent change? */
 bool catalog_is_recalled(const struct run *u, const struct meta_inode *i);
-/* Must catalogs hear of its changes? */
+/* May a catalog have the inode, and so need notices of its changes? */
 bool catalog_has(const struct run *u, const struct meta_inode *i);
-/* The same for a file, or its directory has given tickets. */
+/* As catalog_has(), but also true if tickets were given for the file's directory. */
 bool catalog_is_in_data_set(const struct run *u, const struct meta_inode *i);
 
-/* With the table of leases locked. cause: the ordinary notice. */
+/* Notify the catalogs of a change. The caller holds the lock of the leases. cause: the ordinary notice. */
 void catalog_inode_changed(const struct run *u, struct leases *t, const struct lease_change *cause,
                            const struct meta_inode *i);
-/* The same, after a NOTICE_ALL. files: they may have changed without a notice of their own. */
+/* Invalidate all tickets after a NOTICE_ALL, under the same lock. files: files may have changed without a notice. */
 void catalog_all_changed(struct leases *t, bool files);
-/* Its row is deleted. */
+/* Clear the bits of an inode whose row is deleted. */
 void catalog_inode_ended(const struct run *u, const struct meta_inode *i);
 
 /* The new access times of one request. They go to catalogs in one notice, for which nobody waits. */
@@ -81,7 +82,7 @@ void catalog_atimes_send(const struct run *u, struct catalog_atimes *a); /* and 
 
 /* May a client have this file open without a handle? */
 bool catalog_may_be_open(const struct run *u, const struct meta_inode *i);
-/* The same, because a holder has not answered its recall. */
+/* May a client have it open, because that client has not responded to a recall? */
 bool catalog_recall_failed(const struct run *u, const struct meta_inode *i);
 /* Is it too early to purge this orphan? Then meta_catalog_tick() comes back to it. */
 bool catalog_keeps_orphan(struct run *u, const struct meta_inode *i);

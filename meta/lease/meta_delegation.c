@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks requests against delegations, and recalls those that are in the way (meta_delegation.h). */
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -42,7 +43,7 @@ static void call_owner(struct run *u, struct session *s, uint64_t root)
     u->called_root = root;
 }
 
-/* Is it still the own of the session that its row names? 1 or 0. */
+/* Is the inode still delegated to the session that its row names? 1 or 0. */
 static int is_delegated(struct run *u, const struct meta_inode *i, const struct session *s)
 {
     struct meta_inode root;
@@ -57,7 +58,7 @@ static int is_delegated(struct run *u, const struct meta_inode *i, const struct 
     return r == 0 ? root.delegation_root != 0 : r == -ENOENT ? 0 : r;
 }
 
-/* These change nothing that a log depends on. An owner sends them after its log. */
+/* These requests need no recall: they change nothing that a log depends on. An owner sends them after its log. */
 static bool may_pass(const struct run *u, const struct meta_inode *i)
 {
     const struct meta_request *q = u->q;
@@ -65,7 +66,7 @@ static bool may_pass(const struct run *u, const struct meta_inode *i)
            (q->op_class == META_READ && q->caller.session == i->delegation_session);
 }
 
-/* Returns 1 for an owned inode that the request may use. */
+/* Returns 1 for a delegated inode that the request may use, and 0 for an inode that is not delegated. */
 static int admit(struct run *u, const struct meta_inode *i)
 {
     struct session *s = i->delegation_session ? session_find(&u->m->sessions, i->delegation_session) : NULL;
@@ -78,7 +79,7 @@ static int admit(struct run *u, const struct meta_inode *i)
         call_owner(u, s, i->delegation_root);
         return -CV_OWNED;
     }
-    /* The former owner's kernel may still show it, though no response of ours gave a lease. */
+    /* The former owner's kernel may still cache the inode without a lease, so it needs the next notices. */
     if (s && !delegated && !u->dry && u->now_ns < s->gave_back_ns + KERNEL_KEEPS_NS)
         notice_shown_by(u, i, i->delegation_session);
     return delegated;
@@ -126,7 +127,7 @@ bool delegation_may_refuse(struct run *u, const struct meta_inode *i)
     return !was_acknowledged(u);
 }
 
-/* Blocks may reach a worker and never be told. So the row has their epoch as used, and the next writer gets a later one. */
+/* Blocks may reach a worker unreported. So the row marks their epoch as used, and the next writer gets a later one. */
 void delegation_inherit(const struct run *u, const struct meta_inode *parent, struct meta_inode *i)
 {
     i->delegation_session = parent->delegation_session;

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Own directories, as the leader sees them (docs/reference/semantics.md). A mount claims an empty directory. Until it gives that back, only
- * its log (meta_op_changes.c) changes anything below it. Other requests call the mount and wait.
+ * Delegations, as the leader sees them ("own directories" in docs/reference/semantics.md). A mount claims an empty
+ * directory. Until it gives that back, only its log (meta_op_changes.c) changes anything below it. Other requests
+ * recall the delegation and wait.
  *
- * Each inode below names the session and the claimed directory, so one row decides for the whole tree. The state of the log is in an
- * extra slot of the session. It is committed and undone with the changes, and a new leader finds everything in rows.
+ * Each inode below names the session and the claimed directory, so one row decides for the whole tree. The state of the
+ * log is in an extra slot of the session. It is committed and undone with the changes, and a new leader finds
+ * everything in rows.
  */
 #pragma once
 
@@ -13,24 +15,25 @@
 /* The state of the session's log, as executed. */
 struct meta_slot_row delegation_log_state(struct run *u, const struct session *s);
 
-/* The request is about this inode. Errors: -CV_OWNED; -EPERM a logged change leaves its own directories; those of read_inode(). */
+/* Recall the inode's delegation if the request conflicts with it. Errors: -CV_OWNED; -EPERM a logged change reaches
+ * outside its session's delegations; those of read_inode(). */
 int delegation_check(struct run *u, const struct meta_inode *i);
-/* Only ask for the rows that delegation_check() needs. */
+/* Only read the rows that delegation_check() needs. */
 int delegation_prepare(struct run *u, const struct meta_inode *i);
-/* The same, for a request that may look into it. */
+/* As delegation_check(), and also refuses a lease on a delegated inode. */
 int delegation_enter(struct run *u, const struct meta_inode *i);
-/* Its session still has some own directory, so a grant may be untold. */
+/* Has the inode's session still any delegation? Then the inode may have unreported grants. */
 bool delegation_may_exist(struct run *u, const struct meta_inode *i);
-/* A listing shows its attributes without waiting. */
+/* A listing shows a delegated directory without a recall. This refuses the listing's lease instead. */
 void delegation_listed(struct run *u, const struct meta_inode *i);
 
-/* Some requests are about the whole namespace. True: mounts have own directories, and are called. */
+/* For requests that concern the whole namespace: recall all delegations. Returns true while any exist. */
 bool delegation_must_wait_for_all(struct run *u);
 
-/* The request meets back-pressure. False: it was answered already, so its mount is called instead. */
+/* May back-pressure refuse the request? Not if it was acknowledged. A logged change causes a recall instead. */
 bool delegation_may_refuse(struct run *u, const struct meta_inode *i);
 
-/* Of a logged change: its new inode. */
+/* Give the new inode of a logged change the delegation of its parent. */
 void delegation_inherit(const struct run *u, const struct meta_inode *parent, struct meta_inode *i);
 
 /* The ids of inodes that may have blocks before they have rows, also by provisional changes. Errors: -ENOMEM. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells the table of leases what answers show and what operations change. */
+/* Connects operations to the table of leases: responses get leases, and changes send notices to their holders. */
 #include <stdio.h>
 #include <sys/stat.h>
 
@@ -11,7 +11,7 @@ void meta_on_leases(struct meta *m, const struct meta_lease_lock *lock)
     m->leases = *lock;
 }
 
-/* NULL: there is no table. */
+/* Lock the table of leases. NULL: there is none. */
 static struct leases *lock(const struct run *u, uint64_t *ret_now_ns)
 {
     const struct meta_lease_lock *l = &u->m->leases;
@@ -92,8 +92,7 @@ void notice_names_shown(const struct run *u)
 static struct leases *change_begin(const struct run *u, struct lease_change *c, uint64_t key)
 {
     c->barrier = &u->q->barrier;
-    c->session =
-        u->q->type == MSG_remove_below ? 0 : u->q->caller.session; /* its response does not say what has changed */
+    c->session = u->q->type == MSG_remove_below ? 0 : u->q->caller.session; /* the caller needs its notices too */
     struct leases *t = lock(u, &c->now_ns);
     if (t)
         leases_changed(t, c, key);
@@ -122,10 +121,10 @@ void notice_inode(const struct run *u, const struct meta_inode *i)
     struct lease_change c = {.notice = {.kind = NOTICE_INODE, .inode = i->id, .version = i->change, .size = i->size}};
     if (i->id >= u->first_id || i->id == u->new_id || u->logged)
         return;
-    if (u->q->type == MSG_accessed) /* or a thousand readers of one data set would all call each other */
+    if (u->q->type == MSG_accessed) /* only to the caller: a thousand readers would all notify each other */
         return notify_one(u, &c, u->q->caller.session);
     if (S_ISDIR(i->mode) && changes_permissions(u->q))
-        c.notice.name = TEXT("."); /* the mount must make sure that the kernel takes them: cvfs_notify.h */
+        c.notice.name = TEXT("."); /* the mount must make the kernel reload permissions: cvfs_notify.h */
     struct leases *t = change_begin(u, &c, lease_key(i));
     if (!t)
         return;
@@ -156,7 +155,7 @@ void notice_name_removed(const struct run *u, uint64_t directory, struct text na
     unlock(u);
 }
 
-/* Catalogs keep what the change cannot have touched. */
+/* The notice names the attachment, so that catalogs keep the entries of other attachments. */
 static struct rec_notice notice_of_all(const struct meta_request *q)
 {
     const uint32_t attachment = q->type == MSG_attachment_update   ? q->message.attachment_update.attachment

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which grants and commits overwrite bytes, and counts them (meta_overwrite.h). */
 #include "meta/lease/meta_overwrite.h"
 
 #include "wire/replica.h"

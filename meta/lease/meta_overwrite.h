@@ -1,27 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A reader can take one state of a file, as with If-Match on S3. The inode counts the changes of existing bytes, before they happen. The
- * reader copies bytes, and delivers them only if the count is still that of its open (client/layout/client_state.c).
+ * Counts overwrites, so that a reader can read one consistent state of a file, as with If-Match on S3. The inode counts
+ * the changes of existing bytes, before they happen. The reader copies bytes, and delivers them only if the count is
+ * still that of its open (client/layout/client_state.c).
  *
- * A writer announces only the first overwrite of its turn. So such an open first makes these writers yield. Appends, repairs, uploads
- * and changes of names do not count.
+ * A writer announces only the first overwrite under its write lease. So such an open first makes these writers yield.
+ * Appends, repairs, uploads and changes of names do not count.
  */
 #pragma once
 
 #include "meta/meta_core.h"
 
-/* The caller puts the inode. */
+/* Count an overwrite. The caller puts the inode. */
 void overwrite_count(const struct run *u, struct meta_inode *i);
-/* For a layout. */
+/* The value for a layout: the count + 1, or 0 below its feature level. */
 uint64_t overwrite_shown(const struct run *u, const struct meta_inode *i);
 
-/* Does the grant let its writer overwrite from now on? Does it count? */
+/* The first: may the writer overwrite after this grant? The second: does the grant count as an overwrite? */
 bool overwrite_is_granted(const struct msg_write_grant *msg);
 bool overwrite_by_grant(const struct run *u, const struct meta_inode *i, const struct msg_write_grant *msg);
 /* Does new inline content change a byte below the size? */
 bool overwrite_by_inline(const struct meta_inode *i, struct text before, struct text after);
 
-/* Tell the writers of all other sessions to yield, so that they announce their next overwrite. Returns whether there are any. */
+/* Make other sessions' writers yield, so that they announce their next overwrite. Returns whether there are any. */
 bool overwrite_renew(const struct run *u, const struct meta_inode *i, uint64_t but_session);
-/* Before an open with OPEN_ONE_STATE. Errors: -CV_FILE_CHANGED writers were told to yield; -CV_BUSY we do not know the writers yet. */
+/* Before an open with OPEN_ONE_STATE. Errors: -CV_FILE_CHANGED writers must yield; -CV_BUSY they are still unknown. */
 int overwrite_stop(const struct run *u, const struct meta_inode *i);

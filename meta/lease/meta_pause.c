@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Pauses the writers of a file, and revokes write leases (meta_pause.h). */
 #include "meta/lease/meta_pause.h"
 
 static struct pause *pause_of(struct meta *m, uint64_t inode)
@@ -76,7 +77,8 @@ bool handle_lacks_write_lease(const struct run *u, const struct handle *own)
     return own->yielded;
 }
 
-/* Repairs raise the version too. So may a commit of the writer whose response it lacks, but only by one: others can restore its mtime. */
+/* Has somebody else written since `base`? Repairs raise the version too. So may the writer's own commit whose response
+ * was lost, but only by one: others can restore its mtime. */
 static bool has_changed(const struct meta_inode *i, const struct rec_write_base *base)
 {
     const uint64_t mtime_ns = (uint64_t)i->mtime_ns;
